@@ -10,11 +10,11 @@ import (
 type idempotency uint8
 
 const (
-	// repeatable: nothing that the client would notice. /meta/connect, subscribe,
+	// idempotent: nothing that the client would notice. /meta/connect, subscribe,
 	// unsubscribe and disconnect say what shall be, not what to do; of two handshakes
 	// the session of the first is swept.
 	idempotent idempotency = iota
-	// once: a publish, a message to a service, any other request that is not safe by
+	// notIdempotent: a publish, a message to a service, any other request that is not safe by
 	// its HTTP method, and a body that was passed on as it came.
 	notIdempotent
 )
