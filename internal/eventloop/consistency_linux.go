@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// ConsistencyCheck reports what contradicts itself in the state of the loop. It is for
-// tests, which call it after each step, in the loop's goroutine.
+// ConsistencyCheck reports violations of the loop's invariants. Tests call it after each step, in the
+// loop's goroutine.
 func (l *Loop) ConsistencyCheck() error {
 	var errs []error
 	wrong := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }

@@ -14,12 +14,12 @@
 //     handlers need no locks, and no other goroutine may touch a [Socket].
 //   - Events are edge-triggered: what a handler leaves unread is not reported again until
 //     more comes.
-//   - A handler misses nothing, but may be called for nothing. It is never called after its
-//     socket was closed or released, even when an event of the same batch was on its way.
+//   - A handler misses no event, but may be called spuriously. It is never called after its socket was
+//     closed or released, even if the current batch has an event for that socket.
 //   - [Socket.Pending] tells which other sockets of the batch have something to read, before
 //     their handlers are called.
-//   - Sockets enter and leave a loop even where the process may open no more files: the loop
-//     keeps some descriptors in reserve for the moment in which a socket has two.
+//   - Sockets can enter and leave a loop even at the limit of open files. A socket briefly needs two
+//     descriptors for that, so the loop keeps some in reserve.
 //   - A loop that waits blocks no thread, since it waits in the poller of the Go runtime. One
 //     that is never out of work lets other goroutines run each millisecond.
 //   - When Run ends, every handler has been told Hangup and Ended, all sockets are closed, and
@@ -27,6 +27,6 @@
 //
 // # Goroutines and locks
 //
-// [New] starts none. [Loops.Run] has one for each loop. The only lock is that of the calls
-// left by Post, a leaf.
+// [New] starts no goroutines. [Loops.Run] starts one for each loop. The only lock guards the queue of
+// posted calls, and is a leaf.
 package eventloop

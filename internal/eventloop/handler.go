@@ -4,10 +4,9 @@ import "errors"
 
 // Handler is told what has happened to a socket of a [Loop].
 //
-// Ready is called in the loop's goroutine and must not wait. Events are reported once,
-// when they come (edges): who is told of Readable reads until ErrAgain, or until less
-// came than there was room for; who is told of Hangup reads until the end. It may come
-// for nothing. After Close, Abort or Release it is not called any more.
+// Ready is called in the loop's goroutine and must not block. Events are edge-triggered. After
+// Readable, the handler must read until ErrAgain or a short read; after Hangup, until the end of the
+// stream. Ready may be called spuriously, but never after Close, Abort or Release.
 type Handler interface{ Ready(s *Socket, e Events) }
 
 // Events is what has happened to a socket.
@@ -21,18 +20,16 @@ const (
 	// Hangup: the other side has closed its sending half or everything, or the
 	// connection is broken.
 	Hangup
-	// Ended goes with Hangup when Run has ended and nothing is known about the
-	// connection.
+	// Ended accompanies Hangup when Run has ended. The state of the connection is then unknown.
 	Ended
-	// Expired: the deadline that the socket had has passed. It comes alone.
+	// Expired: the socket's deadline has passed. It is never combined with other events.
 	Expired
 )
 
-// ErrAgain is the error of Read when nothing is there, and of Write when there is no
-// room for the rest.
+// ErrAgain is returned by Read when no data is available, and by Write when there is no room for the
+// remaining bytes.
 var ErrAgain = errors.New("eventloop: not now")
 
-// ErrNoLoop is the error of Adopt and Dial where sockets cannot be in a loop: not on
-// this system, not this kind of connection, or the loop does not run. The connection is
-// as it was, for a goroutine to serve.
+// ErrNoLoop is returned by Adopt and Dial if the system or the kind of connection is not supported, or
+// the loop is not running. The connection is unchanged, so a goroutine can serve it.
 var ErrNoLoop = errors.New("eventloop: no loop for this connection")

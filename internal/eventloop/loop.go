@@ -31,8 +31,8 @@ func New(n int) *Loops {
 	return ls
 }
 
-// Run runs the loops, until ctx ends; then the handlers of all sockets are told so
-// (Hangup and Ended), and what they have not closed is closed. It is to be called once.
+// Run runs the loops until ctx ends. Every handler then gets Hangup and Ended, and any socket that it
+// leaves open is closed. Call Run only once.
 func (ls *Loops) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -41,18 +41,17 @@ func (ls *Loops) Run(ctx context.Context) error {
 	for i, l := range ls.loops {
 		running.Go(func() {
 			errs[i] = l.run(ctx)
-			cancel() // one cannot go on without the others: their sockets are shared out
+			cancel() // sockets are spread over all loops, so the loops stop together
 		})
 	}
 	running.Wait()
 	return errors.Join(errs...)
 }
 
-// Next is a loop for the next socket, one after the other. What belongs together must
-// be in one.
+// Next returns a loop for the next socket, round-robin. Sockets that work together must share a loop.
 func (ls *Loops) Next() *Loop { return ls.loops[int(ls.next.Add(1))%len(ls.loops)] }
 
-// All are the loops, to be read only.
+// All returns the loops. The caller must not modify the slice.
 func (ls *Loops) All() []*Loop { return ls.loops }
 
 // posts are the calls that other goroutines have left for a loop.
@@ -89,12 +88,12 @@ func (p *posts) run() {
 	p.mu.Unlock()
 }
 
-// maxSpare is how many calls there is room for while none is left.
+// maxSpare is the largest capacity of an empty call queue that is kept for reuse.
 const maxSpare = 1024
 
-// Post has a call made in the loop's goroutine, where all else about its sockets
-// happens. It may be called from any goroutine. False means that the loop does not run
-// and that the call will not be made. One that was taken is, be it at the end of Run.
+// Post schedules call in the loop's goroutine, where all work on the loop's sockets happens. It may be
+// called from any goroutine. It returns false, and drops the call, if the loop is not running. An
+// accepted call always runs, at the latest when Run ends.
 func (l *Loop) Post(call func()) bool {
 	p := &l.posts
 	p.mu.Lock()
@@ -109,8 +108,9 @@ func (l *Loop) Post(call func()) bool {
 	return true
 }
 
-// Scratch is a buffer of 64 KiB for whoever is called by the loop, until he returns.
+// Scratch returns a shared 64 KiB buffer. A handler or posted call may use it until returning to the
+// loop.
 func (l *Loop) Scratch() []byte { return l.scratch }
 
-// Now is the time at which the loop was woken last: near enough for deadlines.
+// Now returns the time at which the loop last woke, which is accurate enough for deadlines.
 func (l *Loop) Now() time.Time { return l.now }

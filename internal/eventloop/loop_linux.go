@@ -10,12 +10,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Loop serves sockets in one goroutine: no lock is taken for what happens on them, and
-// the system is told of each of them once. Its epoll set waits in that of the Go
-// runtime, so that the goroutine costs no thread and is scheduled like all others.
+// Loop serves sockets in one goroutine. Handling events takes no locks, and each socket is registered
+// with epoll only once. The Go runtime's poller watches the loop's epoll set, so the goroutine ties up
+// no thread and is scheduled like any other.
 //
-// But for Post, everything about a loop and its sockets is to be done in its goroutine:
-// in a Handler, or in a call that was posted.
+// Except for Post, a loop and its sockets may be used only in the loop's goroutine: in a Handler or a
+// posted call.
 type Loop struct {
 	posts posts
 
@@ -24,15 +24,15 @@ type Loop struct {
 	epoll      int       // its descriptor
 	waker      int       // eventfd
 	slots      []*Socket // nil: free
-	free       []int32   // slots
-	generation int32     // counts sockets, so that events of a former one in the slot are known
+	free       []int32   // indexes of free slots
+	generation int32     // numbers the sockets, to detect stale events for a reused slot
 	scratch    []byte
 	began      time.Time
 	now        time.Time
 
 	timeouts []*Timeouts
-	alarmAt  time.Duration // when run wakes by itself; 0: not
-	overdue  int           // events told since then, while there are more; 0: the alarm is not over
+	alarmAt  time.Duration // when run wakes by itself; 0: no alarm
+	overdue  int           // events dispatched while a due alarm is put off; 0: none is put off
 
 	reserve reserve
 }
@@ -42,8 +42,8 @@ const scratchSize = 64 << 10
 // wakerSlot is the slot of the waker in events.
 const wakerSlot = -1
 
-// batch is how many events are taken at a time, and maxBusy for how long a loop goes on
-// with what comes before it lets other goroutines run.
+// batch is how many events are fetched at a time. maxBusy is how long a busy loop runs before it yields
+// to other goroutines.
 const (
 	batch   = 256
 	maxBusy = time.Millisecond
@@ -94,7 +94,7 @@ func (l *Loop) run(ctx context.Context) error {
 	events := make([]unix.EpollEvent, batch)
 	n, yield := 0, false
 	var failed error
-	since := l.now // when other goroutines could run
+	since := l.now // when other goroutines last had a chance to run
 	wait := func(fd uintptr) bool {
 		if yield {
 			yield = false
@@ -137,16 +137,16 @@ func (l *Loop) run(ctx context.Context) error {
 			}
 		}
 		if late && (l.alarmAt == 0 || l.overdue > 0) {
-			_ = l.file.SetReadDeadline(time.Time{}) // it is open
+			_ = l.file.SetReadDeadline(time.Time{}) // cannot fail: the file is open
 		}
 	}
 	return nil
 }
 
-// moreToCome is asked when a deadline has passed and n events were told: may there be more
-// that happened before? A loop that stood still learns of the answer and of the deadline
-// for it at the same moment, and the answer goes first. The system tells events in their
-// order, so that after one for each socket there is none left of that time.
+// moreToCome is called when a deadline has passed and n events were dispatched. It reports whether
+// earlier events may still be queued. A loop that was paused sees an answer and its deadline at the
+// same moment, and the answer must win. The kernel reports events in order, so after one event per
+// socket no earlier ones remain.
 func (l *Loop) moreToCome(n int) bool {
 	l.overdue += n
 	if n < batch || l.overdue > len(l.slots) {
@@ -155,8 +155,8 @@ func (l *Loop) moreToCome(n int) bool {
 	return l.overdue > 0
 }
 
-// markPending marks the sockets on which something is to be read, so that those that are
-// told of what happened before know.
+// markPending marks the readable sockets of a batch, so that handlers called earlier in the batch can
+// check Socket.Pending.
 func (l *Loop) markPending(events []unix.EpollEvent) {
 	for _, e := range events {
 		if e.Fd == wakerSlot || e.Events&^unix.EPOLLOUT == 0 {
@@ -168,14 +168,14 @@ func (l *Loop) markPending(events []unix.EpollEvent) {
 	}
 }
 
-// dispatch tells the handler of the socket to which an event belongs.
+// dispatch passes an event to its socket's handler.
 func (l *Loop) dispatch(e unix.EpollEvent) {
 	if e.Fd == wakerSlot {
-		return // its edges are all that counts
+		return // the waker is edge-triggered and need not be read
 	}
 	s := l.slots[e.Fd]
 	if s == nil || s.generation != e.Pad {
-		return // of one that is closed
+		return // stale event for a closed socket
 	}
 	s.pending = false
 	if s.dialing {
@@ -197,19 +197,19 @@ func (l *Loop) dispatch(e unix.EpollEvent) {
 	s.handler.Ready(s, told)
 }
 
-// wakeAt has the loop wake at a time after its beginning, if it would not before.
+// wakeAt sets the alarm to l.began + at, unless an earlier alarm is set.
 func (l *Loop) wakeAt(at time.Duration) {
 	if l.alarmAt > 0 && l.alarmAt <= at {
 		return
 	}
 	l.alarmAt = max(at, 1)
-	_ = l.file.SetReadDeadline(l.began.Add(at)) // it is open
+	_ = l.file.SetReadDeadline(l.began.Add(at)) // cannot fail: the file is open
 }
 
-// wake is called by run, or under the lock of posts while they are open.
+// wake is called by run, or with posts.mu held while posts.open is true.
 func (l *Loop) wake() { rawWake(l.waker) }
 
-// end tells the handlers that are left, and closes everything.
+// end notifies the remaining handlers and closes everything.
 func (l *Loop) end() {
 	l.posts.run()
 	for slot, s := range l.slots {
@@ -218,7 +218,7 @@ func (l *Loop) end() {
 		}
 		s.handler.Ready(s, Hangup|Ended)
 		s.Close()
-		if last := l.slots[slot]; last != nil { // its last words have not left
+		if last := l.slots[slot]; last != nil { // a closed TLS socket that is still flushing
 			last.close()
 		}
 	}
@@ -233,7 +233,7 @@ func (l *Loop) end() {
 		l.posts.run()
 	}
 	if l.waker >= 0 {
-		unix.Close(l.waker) // nobody wakes it any more
+		unix.Close(l.waker) // wake is no longer called
 	}
 	if l.file != nil {
 		l.file.Close()
@@ -241,7 +241,7 @@ func (l *Loop) end() {
 	l.reserve.close()
 }
 
-// register gives a socket a slot and tells the system of it.
+// register gives a socket a slot and adds it to the epoll set.
 func (l *Loop) register(s *Socket) error {
 	if n := len(l.free); n > 0 {
 		s.slot, l.free = l.free[n-1], l.free[:n-1]
@@ -265,10 +265,10 @@ func (l *Loop) register(s *Socket) error {
 
 const edge = unix.EPOLLET & 0xffffffff
 
-// socketError is why a connection failed, as the system numbers it; 0: it stands.
+// socketError returns the errno of a failed connection, or 0 if it is established.
 func socketError(fd int) int32 {
 	code, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ERROR)
-	if err != nil { // it is a socket
+	if err != nil { // not expected, since fd is a socket
 		return int32(unix.EBADF)
 	}
 	return int32(code)

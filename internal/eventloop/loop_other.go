@@ -50,7 +50,7 @@ func (s *Socket) Loop() *Loop { return nil }
 // Open is false.
 func (s *Socket) Open() bool { return false }
 
-// Err is that of Dial.
+// Err returns ErrNoLoop, as Dial does.
 func (s *Socket) Err() error { return ErrNoLoop }
 
 // Read fails.

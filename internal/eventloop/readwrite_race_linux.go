@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// The race detector takes what one goroutine writes to a connection and another reads
-// from it for an order between the two. It does so in the calls of package syscall.
+// The race detector treats a write to a connection as happening before another goroutine's read from
+// it, but only if both go through syscall.Write and syscall.Read.
 
 func rawRead(fd int, p []byte) (int, syscall.Errno) { return detected(syscall.Read, fd, p) }
 

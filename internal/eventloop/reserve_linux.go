@@ -7,15 +7,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// reserve is descriptors that stand for nothing. A socket needs a second descriptor for a
-// moment when it comes into a loop or leaves it; where the process may open no more, one
-// of these gives up its place. It is had again at once, since the first is closed then. That
-// there are several is for the case that another goroutine is quicker to take it.
+// reserve holds placeholder descriptors. A socket briefly needs a second descriptor when it enters or
+// leaves a loop. At the limit of open files, a placeholder is closed to make room, and is reopened as
+// soon as the socket's old descriptor is closed. There are several in case another goroutine takes the
+// freed descriptor first.
 type reserve struct{ files []int }
 
 const reserveSize = 4
 
-// fill opens those that are missing, as far as it can.
+// fill opens as many of the missing placeholders as it can.
 func (r *reserve) fill() {
 	for len(r.files) < reserveSize {
 		fd, err := unix.Eventfd(0, unix.EFD_CLOEXEC)
@@ -26,7 +26,7 @@ func (r *reserve) fill() {
 	}
 }
 
-// release closes one; false when there is none.
+// release closes one placeholder. It returns false if none is left.
 func (r *reserve) release() bool {
 	n := len(r.files)
 	if n == 0 {
@@ -37,7 +37,7 @@ func (r *reserve) release() bool {
 	return true
 }
 
-// close closes all.
+// close closes all placeholders.
 func (r *reserve) close() {
 	for r.release() {
 	}

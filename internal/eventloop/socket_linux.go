@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Socket is a TCP socket in a [Loop]. It is a value to be embedded in what it is for, and
-// must not be moved or copied while it is open. The zero value is closed.
+// Socket is a TCP socket in a [Loop]. Embed it by value in the struct that uses it, and do not move or
+// copy it while it is open. The zero value is closed.
 type Socket struct {
 	loop       *Loop // nil: closed
 	handler    Handler
@@ -23,8 +23,8 @@ type Socket struct {
 	generation int32
 	dialing    bool
 	pending    bool
-	failure    int32 // of the dial, as the system numbers it
-	tls        *TLS  // nil: what passes is passed as it is
+	failure    int32 // errno of a failed dial
+	tls        *TLS  // nil: plain TCP
 
 	// the deadline
 	in         *Timeouts // nil: none
@@ -32,9 +32,8 @@ type Socket struct {
 	due        time.Duration
 }
 
-// Adopt takes a connection over: it is out of the hands of the Go runtime then, and conn
-// is closed (its Close is not called on the way: that of the TCP connection itself is).
-// On failure conn is as it was.
+// Adopt moves a connection from the Go runtime into the loop: it duplicates the descriptor and closes
+// conn. The Close method of any wrapper around conn is not called. On failure, conn is unchanged.
 func (l *Loop) Adopt(s *Socket, conn *net.TCPConn, h Handler) error {
 	if l.file == nil {
 		return ErrNoLoop
@@ -65,9 +64,8 @@ func (l *Loop) Adopt(s *Socket, conn *net.TCPConn, h Handler) error {
 	return nil
 }
 
-// Dial begins a connection and does not wait for it: the handler is told Writable when
-// it stands, or Hangup when it does not (see Err). A failure that shows at once is
-// returned, as that of a full table of descriptors is.
+// Dial starts connecting and does not wait. The handler gets Writable on success, or Hangup on failure
+// (see Err). Immediate failures, such as running out of descriptors, are returned.
 func (l *Loop) Dial(s *Socket, addr netip.AddrPort, h Handler) error {
 	if l.file == nil {
 		return ErrNoLoop
@@ -95,7 +93,7 @@ func (l *Loop) Dial(s *Socket, addr netip.AddrPort, h Handler) error {
 	return nil
 }
 
-// keepIdle is that of net.Dialer, in seconds.
+// keepIdle is net.Dialer's default keep-alive period, in seconds.
 const keepIdle = 15
 
 func sockaddr(addr netip.AddrPort) (family int, to unix.Sockaddr) {
@@ -111,7 +109,7 @@ func sockaddr(addr netip.AddrPort) (family int, to unix.Sockaddr) {
 	return unix.AF_INET6, to6
 }
 
-// Loop is where the socket is; nil when it is closed.
+// Loop returns the socket's loop, or nil if the socket is closed.
 func (s *Socket) Loop() *Loop { return s.loop }
 
 // Open tells whether the socket is in its loop.
@@ -125,7 +123,8 @@ func (s *Socket) Err() error {
 	return os.NewSyscallError("connect", syscall.Errno(s.failure))
 }
 
-// Read reads what is there: ErrAgain when that is nothing, io.EOF at the end.
+// Read reads the available data. It returns ErrAgain if there is none, and io.EOF at the end of the
+// stream.
 func (s *Socket) Read(p []byte) (int, error) {
 	switch {
 	case s.loop == nil:
@@ -149,9 +148,9 @@ func (s *Socket) read(p []byte) (int, error) {
 	return n, nil
 }
 
-// Write writes what there is room for, and returns ErrAgain when that is not all. Writable
-// tells when there is more. With TLS, n may be len(p) all the same: then everything was
-// taken, and a part of it has not left yet. Write says when it has, of nothing, too.
+// Write writes as much of p as fits, and returns ErrAgain if some remains. A Writable event signals
+// more room. With TLS, Write may return len(p) with ErrAgain: all of p was accepted, but part is still
+// buffered. A later Write, even an empty one, succeeds only once that part is flushed.
 func (s *Socket) Write(p []byte) (int, error) {
 	switch {
 	case s.loop == nil:
@@ -177,8 +176,7 @@ func (s *Socket) write(p []byte) (int, error) {
 	return written, nil
 }
 
-// Moved tells whether something has left, since it was asked last, of what Write took and
-// could not write.
+// Moved reports whether any TLS bytes buffered by Write have been flushed since the last call to Moved.
 func (s *Socket) Moved() bool {
 	if s.tls == nil {
 		return false
@@ -188,8 +186,8 @@ func (s *Socket) Moved() bool {
 	return moved
 }
 
-// Quiet tells whether the socket is open on the other side, with nothing to read. With TLS
-// nobody can tell.
+// Quiet reports whether the peer still has the connection open and there is nothing to read. With TLS
+// this cannot be known, so Quiet returns false.
 func (s *Socket) Quiet() bool {
 	if s.loop == nil || s.tls != nil {
 		return false
@@ -197,9 +195,9 @@ func (s *Socket) Quiet() bool {
 	return rawPeek(s.fd) == syscall.EAGAIN
 }
 
-// Pending tells whether the handler is still to be told, in this iteration of the loop, that
-// something can be read: bytes, or the end. It costs no call of the system; what has come
-// since the iteration began it does not know, as [Socket.Quiet] does.
+// Pending reports whether the current batch has an undelivered read event (data or EOF) for the socket.
+// It makes no system call, so unlike [Socket.Quiet] it misses anything that arrived after the batch was
+// fetched.
 func (s *Socket) Pending() bool { return s.pending }
 
 // Control calls f with the descriptor, for options of the socket.
@@ -239,11 +237,11 @@ func (s *Socket) Close() {
 
 func (s *Socket) close() {
 	s.unregister()
-	unix.Close(s.fd) // it is out of the epoll set thereby: the descriptor is the only one
+	unix.Close(s.fd) // also removes the socket from the epoll set, since this is its only descriptor
 	s.fd = -1
 }
 
-// Abort closes the socket so that the other side is told by a reset.
+// Abort closes the socket with a TCP reset.
 func (s *Socket) Abort() {
 	if s.loop == nil {
 		return
@@ -252,19 +250,18 @@ func (s *Socket) Abort() {
 	s.close()
 }
 
-// Release gives the socket to the Go runtime, as a connection like any other. The Socket
-// is closed; after a failure, so is the connection. Over it TLS goes on ([TLS.Over]), if
-// it was spoken.
+// Release hands the socket to the Go runtime as an ordinary connection. The Socket is closed; on
+// failure, so is the connection. If the socket used TLS, pass the connection to [TLS.Over] to continue.
 func (s *Socket) Release() (net.Conn, error) {
 	if s.loop == nil {
 		return nil, net.ErrClosed
 	}
 	l := s.loop
 	s.unregister()
-	_ = unix.EpollCtl(l.epoll, unix.EPOLL_CTL_DEL, s.fd, nil) // it is there
+	_ = unix.EpollCtl(l.epoll, unix.EPOLL_CTL_DEL, s.fd, nil) // cannot fail: the socket is registered
 	file := os.NewFile(uintptr(s.fd), "")
 	s.fd = -1
-	conn, err := net.FileConn(file) // of a duplicate
+	conn, err := net.FileConn(file) // duplicates the descriptor
 	for tooMany(err) && l.reserve.release() {
 		conn, err = net.FileConn(file)
 	}

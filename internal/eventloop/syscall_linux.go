@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The calls on sockets that never wait are made without telling the scheduler, which
-// would get ready for a call that does, and costs a twentieth of each.
+// Non-blocking socket calls use RawSyscall. Otherwise the scheduler would prepare for a blocking call,
+// which accounts for a twentieth of each call's cost.
 
 // nothing is where an empty slice points.
 var nothing byte
@@ -20,7 +20,7 @@ func start(p []byte) unsafe.Pointer {
 	return unsafe.Pointer(&p[0])
 }
 
-// rawPeek is EAGAIN when there is nothing to read.
+// rawPeek returns EAGAIN if there is nothing to read.
 func rawPeek(fd int) syscall.Errno {
 	var one [1]byte
 	for {
@@ -35,11 +35,11 @@ func rawPeek(fd int) syscall.Errno {
 // rawWake adds to an eventfd.
 func rawWake(fd int) {
 	one := [8]byte{1}
-	// It fails only when it has been called 2^64 times and nobody has looked.
+	// The write fails only after 2^64 calls without a read.
 	_, _, _ = syscall.RawSyscall(syscall.SYS_WRITE, uintptr(fd), uintptr(start(one[:])), uintptr(len(one)))
 }
 
-// epollNow takes what has happened and does not wait.
+// epollNow fetches the ready events without blocking.
 func epollNow(epoll int, events []unix.EpollEvent) (int, error) {
 	n, _, errno := syscall.RawSyscall6(syscall.SYS_EPOLL_PWAIT, uintptr(epoll), uintptr(unsafe.Pointer(&events[0])),
 		uintptr(len(events)), 0, 0, 0)

@@ -2,9 +2,9 @@ package eventloop
 
 import "time"
 
-// Timeouts are deadlines that all lie the same time ahead when they are set, so that
-// the first set is the first to pass: a list, and no heap. They belong to one loop and
-// its goroutine. When one passes, the socket's handler is told so (Expired), once.
+// Timeouts holds deadlines that share one duration. They expire in the order in which they were set, so
+// a list suffices instead of a heap. A Timeouts belongs to one loop and its goroutine. When a deadline
+// passes, the socket's handler gets Expired once.
 type Timeouts struct {
 	// fixed after construction
 	loop  *Loop
@@ -13,8 +13,8 @@ type Timeouts struct {
 	first, last *Socket
 }
 
-// Timeouts are those of a duration; asked for again, they are the same. To be called in
-// the loop's goroutine.
+// Timeouts returns the loop's list for a duration, creating it on first use. Call it in the loop's
+// goroutine.
 func (l *Loop) Timeouts(after time.Duration) *Timeouts {
 	for _, t := range l.timeouts {
 		if t.after == after {
@@ -26,8 +26,8 @@ func (l *Loop) Timeouts(after time.Duration) *Timeouts {
 	return t
 }
 
-// Set gives the socket a deadline, in place of the one that it had: a socket has one at
-// a time. One that is closed gets none: its handler is not called any more.
+// Set replaces the socket's deadline; a socket has only one at a time. Set ignores a closed socket,
+// whose handler must not be called again.
 func (t *Timeouts) Set(s *Socket) {
 	if !s.Open() {
 		return
@@ -63,7 +63,7 @@ func (s *Socket) ClearTimeout() {
 	s.in, s.prev, s.next = nil, nil, nil
 }
 
-// expire tells those whose deadline has passed, and returns when the next does.
+// expire sends Expired to the sockets whose deadline has passed, and returns the next deadline, if any.
 func (l *Loop) expire() (next time.Duration, some bool) {
 	now := l.now.Sub(l.began)
 	for _, t := range l.timeouts {

@@ -7,10 +7,9 @@ import (
 	"time"
 )
 
-// TLS is a connection that speaks TLS and can pass between goroutines and loops while it
-// lasts. Its handshake needs a goroutine. After that a [Socket] carries it as well
-// ([Socket.Secure]), without goroutine or buffer: Read, Write and all else about the socket
-// are then about what is inside of TLS.
+// TLS is a TLS connection that can move between goroutines and loops. The handshake needs a goroutine.
+// After that, a [Socket] can carry the connection without a goroutine or buffer (see [Socket.Secure]).
+// The socket's Read, Write and other methods then operate on the plaintext.
 //
 // Only one goroutine may use it at a time.
 type TLS struct {
@@ -24,31 +23,32 @@ func Server(conn net.Conn, config *tls.Config) *TLS {
 	return &TLS{Conn: tls.Server(b, config), below: b}
 }
 
-// Over has a connection that blocks carry it from now on: the one that [Socket.Release]
-// returned, or one around it.
+// Over continues the TLS connection on the blocking connection conn, which is the result of
+// [Socket.Release] or a wrapper around it.
 func (t *TLS) Over(conn net.Conn) { t.below.Conn = conn }
 
-// NetConn is the connection below, for those who ask it about its socket; nil in a loop.
+// NetConn returns the underlying connection, for access to its socket. It returns nil while t is in a
+// loop.
 func (t *TLS) NetConn() net.Conn { return t.below.Conn }
 
-// below is the connection over which TLS is spoken.
+// below is the transport underlying a TLS connection.
 //
-// For package tls a write that fails is the end, so in a loop all that it writes is taken.
-// What the other side does not take is kept, and [Socket.Write] takes nothing more before it
-// has left: it is one record at most, and a few alerts.
+// Package tls treats a failed write as fatal, so in a loop below accepts every write in full and
+// buffers what does not fit. [Socket.Write] accepts nothing more until the buffer is flushed, so the
+// buffer holds at most one record and a few alerts.
 type below struct {
-	net.Conn         // a goroutine's; nil while a loop has it
-	sock     *Socket // nil while a goroutine has it
+	net.Conn         // nil while in a loop
+	sock     *Socket // nil while in a goroutine
 	kept     []byte  // what could not be written yet
-	shut     bool    // nothing more is sent after that
-	moved    bool    // some of it has left
-	dry      bool    // all was read that there was when the present read began
-	hung     bool    // there may be an end to read, of which no event tells
-	late     bool    // something may be unread, because something was kept
+	shut     bool    // half-close once kept is flushed
+	moved    bool    // part of kept was flushed; see Socket.Moved
+	dry      bool    // the current readTLS has drained the socket
+	hung     bool    // there may be an EOF to read that no further event will report
+	late     bool    // data may be unread, because reading paused until kept is flushed
 }
 
-// errNothingYet is what package tls hears when nothing has come: an error after which it can
-// go on.
+// errNothingYet is returned to package tls when no data is available. It is temporary, so the
+// connection stays usable.
 var errNothingYet error = nothingYet{}
 
 type nothingYet struct{}
@@ -92,7 +92,7 @@ func (b *below) write(p []byte) (int, error) {
 	return b.sock.write(p)
 }
 
-// flush writes what is kept; ErrAgain when that is more than there is room for.
+// flush writes the buffered bytes. It returns ErrAgain if some remain.
 func (b *below) flush() error {
 	if len(b.kept) == 0 {
 		return nil
@@ -131,9 +131,9 @@ func (b *below) SetWriteDeadline(t time.Time) error {
 	return b.Conn.SetWriteDeadline(t)
 }
 
-// Secure has the socket speak TLS from now on, as t does: the handshake is over, and the
-// connection below it is the one that the socket has just adopted. The handler is told once
-// that there is something to read, since t may have read it already.
+// Secure makes the socket carry t. The handshake must be complete, and the socket must have just
+// adopted t's underlying connection. The handler gets one Readable event, since t may already have
+// buffered data.
 func (s *Socket) Secure(t *TLS) {
 	s.tls = t
 	t.below.Conn, t.below.sock = nil, s
@@ -141,7 +141,7 @@ func (s *Socket) Secure(t *TLS) {
 	s.tellAgain()
 }
 
-// tellAgain has the handler told that there is something to read.
+// tellAgain schedules a Readable event for the handler.
 func (s *Socket) tellAgain() {
 	slot, generation := s.slot, s.generation
 	l := s.loop
@@ -152,7 +152,7 @@ func (s *Socket) tellAgain() {
 	})
 }
 
-// told is what the handler is told of events on the connection below.
+// told translates events on the underlying socket into events for the handler.
 func (b *below) told(e Events) Events {
 	b.hung = b.hung || e&Hangup != 0
 	if e&Writable == 0 {
@@ -170,8 +170,8 @@ func (b *below) told(e Events) Events {
 	return e
 }
 
-// readTLS reads as [Socket.Read] does: all that is there, also when it came in several
-// records. Nothing is read from a client that takes nothing, since reading may write.
+// readTLS implements [Socket.Read] for TLS. It reads all available data, even across records. It reads
+// nothing while output is buffered, because a TLS read may also write.
 func (s *Socket) readTLS(p []byte) (int, error) {
 	b, n := s.tls.below, 0
 	b.dry = false
@@ -191,7 +191,7 @@ func (s *Socket) readTLS(p []byte) (int, error) {
 		if n == 0 {
 			return 0, err
 		}
-		s.tellAgain() // of the end, which comes after what was read
+		s.tellAgain() // return the data now, and the error on the next read
 		break
 	}
 	if n == 0 && len(p) > 0 {
@@ -223,7 +223,7 @@ func (s *Socket) writeTLS(p []byte) (int, error) {
 	return written, nil
 }
 
-// closeWriteTLS says in TLS, and below, that no more is sent.
+// closeWriteTLS sends close_notify, then half-closes the TCP connection.
 func (s *Socket) closeWriteTLS() error {
 	if err := s.tls.Conn.CloseWrite(); err != nil {
 		return err
@@ -235,12 +235,10 @@ func (s *Socket) closeWriteTLS() error {
 	return s.shutdown()
 }
 
-// partingTime is how long the other side has to take the last words of a connection that
-// was closed.
+// partingTime is how long the peer has to accept the buffered bytes of a closed connection.
 const partingTime = 5 * time.Second
 
-// closeTLS says goodbye, and closes the socket once that, and what was written before, has
-// left.
+// closeTLS sends close_notify, and closes the socket once all output is flushed.
 func (s *Socket) closeTLS() {
 	b := s.tls.below
 	if err := s.tls.Conn.CloseWrite(); err != nil || len(b.kept) == 0 {
@@ -256,7 +254,7 @@ func (s *Socket) closeTLS() {
 	l.Timeouts(partingTime).Set(last)
 }
 
-// parting is the handler of a connection that is closed, until its last words have left.
+// parting handles a closed connection until its buffered bytes are flushed.
 type parting struct{}
 
 func (parting) Ready(s *Socket, e Events) {

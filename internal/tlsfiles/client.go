@@ -10,7 +10,7 @@ import (
 	"github.com/halleycomet/halley/internal/filewatch"
 )
 
-// Authorities is a pool of certificate authorities, as their PEM file is now.
+// Authorities is a pool of certificate authorities, reloadable from a PEM file.
 type Authorities struct {
 	name    string
 	files   *filewatch.Files
@@ -37,20 +37,20 @@ func LoadAuthorities(file string) (*Authorities, error) {
 // Pool returns the current pool. A reload replaces it and never changes it.
 func (a *Authorities) Pool() *x509.CertPool { return a.current.Load() }
 
-// File is what to reload.
+// File returns the file to pass to [RunAll].
 func (a *Authorities) File() *File { return &File{name: a.name, files: a.files} }
 
-// Dialer has the TLS of a client, as its files are now.
+// Dialer provides client TLS configurations from reloadable files.
 type Dialer struct {
 	// Fixed after construction.
-	authorities *Authorities // nil: those of the system
+	authorities *Authorities // nil: the system's authorities
 	pair        *pair        // nil: no client certificate
 	serverName  string       // empty: the host that is dialled
 	insecure    bool
 
 	mu sync.Mutex
 	// Guarded by mu.
-	pool    *x509.CertPool // with which current was made
+	pool    *x509.CertPool // the pool that current was built with
 	current *tls.Config
 }
 
@@ -79,9 +79,9 @@ func LoadDialer(f DialerFiles) (*Dialer, error) {
 	return d, nil
 }
 
-// Client returns the configuration of a client that trusts the authorities of a PEM file and no
-// others, or those of the system if caFile is empty. The file is read once. No session is resumed, so
-// every handshake verifies the certificate that the server has now.
+// Client returns a client configuration that trusts only the authorities in the PEM file caFile, or the
+// system's authorities if caFile is empty. The file is read once. No session is resumed, so every
+// handshake verifies the server's current certificate.
 func Client(caFile string) (*tls.Config, error) {
 	d, err := LoadDialer(DialerFiles{CAFile: caFile})
 	if err != nil {
@@ -121,7 +121,7 @@ func (d *Dialer) Config(host string) *tls.Config {
 	return cfg
 }
 
-// Files lists what to reload.
+// Files returns the files to pass to [RunAll].
 func (d *Dialer) Files() []*File {
 	var files []*File
 	if d.authorities != nil {

@@ -13,13 +13,13 @@ import (
 	"github.com/halleycomet/halley/internal/invalid"
 )
 
-// Set has the certificates of a server, as their files are now. Its methods may be called from any
+// Set holds a server's certificates, reloadable from their files. Its methods may be called from any
 // goroutine.
 type Set struct{ pairs []*pair }
 
 // pair is a certificate with its key.
 type pair struct {
-	name    string // of the file with the certificate
+	name    string // path of the certificate file
 	files   *filewatch.Files
 	current atomic.Pointer[tls.Certificate]
 }
@@ -29,9 +29,9 @@ func Load(certFile, keyFile string) (*Set, error) {
 	return LoadSet([]string{certFile}, []string{keyFile})
 }
 
-// LoadSet reads certificates (PEM, the leaf first, then the intermediates) and their keys, in the
-// same order. A certificate and its key may be in one file. The error joins one for each bad pair,
-// made by [invalid.Entry].
+// LoadSet reads certificates (PEM, the leaf first, then the intermediates) and their keys, in the same
+// order. A certificate and its key may be in one file. The returned error joins one [invalid.Entry]
+// error for each bad pair.
 func LoadSet(certFiles, keyFiles []string) (*Set, error) {
 	if len(certFiles) != len(keyFiles) || len(certFiles) == 0 {
 		return nil, fmt.Errorf("%d certificates and %d keys", len(certFiles), len(keyFiles))
@@ -94,8 +94,8 @@ func (s *Set) Server() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}, GetCertificate: s.Certificate}
 }
 
-// Certificate returns the first certificate that has the name the client asks for and a key the
-// client understands, or the first of all. It is a tls.Config.GetCertificate.
+// Certificate returns the first certificate that matches the requested name and has a key that the
+// client supports. If none does, it returns the first in the set. Use it as tls.Config.GetCertificate.
 func (s *Set) Certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	if len(s.pairs) > 1 {
 		for _, p := range s.pairs {
@@ -107,10 +107,10 @@ func (s *Set) Certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) 
 	return s.pairs[0].current.Load(), nil
 }
 
-// Collector returns the metrics of the certificates. They have the label file if there are several.
+// Collector returns the certificate metrics, with a "file" label if there are several certificates.
 func (s *Set) Collector() prometheus.Collector { return newCollector(s.Files(), len(s.pairs) > 1) }
 
-// Files lists what to reload.
+// Files returns the files to pass to [RunAll].
 func (s *Set) Files() []*File {
 	var files []*File
 	for _, p := range s.pairs {

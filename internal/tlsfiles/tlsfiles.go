@@ -1,10 +1,10 @@
 // Package tlsfiles makes TLS configurations from PEM files and reloads the files when they change.
 //
-// A [Set] has the certificates of a server, a [Dialer] what a client trusts and shows, and
-// [Authorities] are a pool of their own, for servers that verify clients. Each lists its [File]s;
-// [RunAll] looks at them every [Period]. New contents apply to new connections. If they cannot be
-// used, the previous contents stay in use, and the failure is logged once and counted (see package
-// reread).
+// A [Set] holds a server's certificates. A [Dialer] holds a client's trusted authorities and its
+// certificate. [Authorities] is a standalone pool, for servers that verify clients. Each lists its
+// [File]s, which [RunAll] checks every [Period]. New contents apply to new connections. If new contents
+// are unusable, the previous ones stay in use, and the failure is logged once and counted (see package
+// filewatch).
 //
 // The minimum version is TLS 1.2, and the only protocol on top is HTTP/1.1: neither program speaks
 // HTTP/2.
@@ -23,11 +23,11 @@ import (
 	"github.com/halleycomet/halley/internal/filewatch"
 )
 
-// Period is the time between two looks at the files.
+// Period is the interval at which files are checked for changes.
 const Period = 5 * time.Second
 
-// File is something that is read again when its file changes, or one of its files. Its name in
-// the metrics is the path of the first.
+// File is a file, or a group of files that are reloaded together when any of them changes. Metrics name
+// it by the path of the first file.
 type File struct {
 	name    string
 	files   *filewatch.Files
@@ -43,7 +43,7 @@ func RunAll(ctx context.Context, files []*File, log *zap.Logger) {
 	all.Wait()
 }
 
-// FilesCollector returns the metrics of files, each with the label file.
+// FilesCollector returns the metrics of files, each with a "file" label.
 func FilesCollector(files []*File) prometheus.Collector { return newCollector(files, true) }
 
 type collector struct {

@@ -2,18 +2,18 @@ package tunnel
 
 import "github.com/halleycomet/halley/internal/wsframe"
 
-// maxWords bounds a message that is refused, compressed or not, and all answers together: in
-// bytes. What is beyond that gets none.
+// maxWords is the limit in bytes for one refused message, compressed or not, and for all answers
+// together. Messages beyond either limit get no answer.
 const maxWords = 64 << 10
 
-// lastWords are what a client says after its comet was told the end, and before it is told
-// itself. No comet gets that any more. The owner of the tunnel refuses each message, and the
-// client has the answers before the close frame.
+// lastWords handles the messages that a client sends after the comet was sent a close frame and before
+// the client is sent one. They reach no comet. The tunnel's owner refuses each message, and the client
+// gets the answers before its close frame.
 type lastWords struct {
 	owner   Owner
 	in      wsframe.Decoder
 	deaf    bool   // nothing more can be read, or answered
-	awaited bool   // only the rest of a message is waited for, before the client is told the end
+	awaited bool   // the client's close frame is waiting only for the rest of a message
 	answers []byte // frames
 }
 
@@ -21,7 +21,7 @@ func wordsFor(owner Owner) lastWords {
 	return lastWords{owner: owner, in: wsframe.Decoder{Limit: maxWords, Deflate: true}}
 }
 
-// hear takes what the client has sent. Bytes of p are changed.
+// hear decodes bytes from the client and refuses each text message. It modifies p.
 func (w *lastWords) hear(p []byte) {
 	for len(p) > 0 && !w.deaf {
 		var m wsframe.Message
@@ -37,8 +37,8 @@ func (w *lastWords) hear(p []byte) {
 			w.refuse(m.Payload)
 			continue
 		}
-		// Where the client keeps its context between messages, this one may refer to those that
-		// went by. It cannot be read then, but never reads as something else.
+		// If the client keeps its compression context, this message may refer to earlier ones. Inflating then
+		// fails, but never yields the wrong text.
 		_ = wsframe.Inflate(m.Payload, maxWords, w.refuse)
 	}
 }
@@ -57,14 +57,14 @@ func (w *lastWords) refuse(message []byte) {
 	}
 }
 
-// hush drops what is half there, and all that follows.
+// hush discards any partial message and all further input.
 func (w *lastWords) hush() { w.deaf, w.in = true, wsframe.Decoder{} }
 
-// whole tells whether no message is half there.
+// whole reports whether the input is at a message boundary.
 func (w *lastWords) whole() bool { return w.in.Between() }
 
-// goodbye is what the client is told at the end, after what the comet has said: the answers to
-// its last words, if there are any and messages may stand there, and a close frame, if one may.
+// goodbye returns the final frames for the client: the answers to its last words, if the comet's stream
+// is at a message boundary, and a close frame, if the stream is at a frame boundary.
 func (t *Tunnel) goodbye(said *wsframe.Follower, last *lastWords) (frames []byte) {
 	if !said.Between() {
 		return nil

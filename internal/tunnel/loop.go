@@ -10,46 +10,46 @@ import (
 	"github.com/halleycomet/halley/internal/wsframe"
 )
 
-// looped carries a tunnel whose two connections are sockets of one loop: it has no
-// goroutine, and no buffer while nothing moves. What comes is read into the loop's
-// scratch and written on at once. What the other side does not take is kept, and
-// nothing more is read before it has left: each direction holds one chunk at most.
+// looped carries a tunnel whose two connections are sockets of one loop. It has no goroutine, and no
+// buffer while idle. Data is read into the loop's scratch buffer and written out at once. Unwritten
+// bytes are buffered, and reading pauses until they are flushed, so each direction holds at most one
+// chunk.
 //
-// But for attend all of it happens in the loop's goroutine.
+// All methods except attend run in the loop's goroutine.
 type looped struct {
 	// Fixed after construction.
 	*Tunnel
 	loop  *eventloop.Loop
-	mover Mover // nil: the client does not go on without its comet
+	mover Mover // nil: the client cannot move to another comet
 
 	// Owned by the loop.
 	client, comet eventloop.Socket
 	down, up      stream           // from comet to client, and back
-	frames, said  wsframe.Follower // what was read of down, and of up
-	deaf          bool             // the comet takes nothing more: what the client sends is dropped
-	leaving       bool             // it was asked to end, and has begun to
+	frames, said  wsframe.Follower // track the frames read from down and up, respectively
+	deaf          bool             // the comet accepts no more data, so the client's is dropped
+	leaving       bool             // the graceful close requested by Ask has begun
 	late          bool             // the comet did not answer in time
-	told          bool             // the client was told the end, or will be when what is kept has left
-	gentle        bool             // it was told one at which the comet is well
-	moves         bool             // the client goes on without the comet, when it has taken all
-	replied       bool             // the comet has answered the end that it was told
+	told          bool             // the client's final frames are written or buffered
+	gentle        bool             // the reason for closing is one that leaves the comet healthy
+	moves         bool             // the client goes to the mover once its buffer is flushed
+	replied       bool             // the comet has answered our close frame
 	finished      bool
-	last          *lastWords // of the client, from when the comet was told the end; nil: it was not
+	last          *lastWords // nil until the comet is sent a close frame
 }
 
 // stream is one direction.
 type stream struct {
 	kept *kept // what could not be written yet
-	more bool  // there may be something to read; the loop says so once
-	hung bool  // the end is not far
-	over bool  // the end was read
+	more bool  // there may be data to read; the loop reports that only once
+	hung bool  // the source has hung up, so read until EOF
+	over bool  // the end of the stream was read
 }
 
-// kept is what one side has not taken yet.
+// kept buffers the bytes that one side has not accepted yet.
 type kept struct {
 	buf  []byte
-	off  int       // so much of it has left
-	took time.Time // when something was taken last
+	off  int       // bytes of buf already written
+	took time.Time // when a write last made progress
 }
 
 var keeps = sync.Pool{New: func() any { return &kept{buf: make([]byte, 0, chunk.Size)} }}
@@ -67,11 +67,11 @@ func (d *stream) drop() {
 	d.kept = nil
 }
 
-// turn is how much one direction of a tunnel passes on before others have their turn.
+// turn is how many bytes one direction forwards before it yields to the loop's other work.
 const turn = 4 * chunk.Size
 
-// start passes on what came before the loop had the tunnel. Whatever else happens is
-// an event, or somebody's wish.
+// start forwards the bytes read before the loop took over. All later work is triggered by an event, or
+// by Shut or Ask.
 func (t *looped) start(begun Begun) {
 	t.passes(t.frames.Feed(begun.Frames))
 	if t.mover != nil {
@@ -90,7 +90,7 @@ func (t *looped) start(begun Begun) {
 // attend is called from any goroutine.
 func (t *looped) attend() { t.loop.Post(func() { t.heed() }) }
 
-// Ready is called by the loop; not for a socket that is closed, as both are at the end.
+// Ready is called by the loop, but never for a closed socket, and so never after finish.
 func (t *looped) Ready(s *eventloop.Socket, e eventloop.Events) {
 	switch {
 	case e&eventloop.Ended != 0:
@@ -102,7 +102,7 @@ func (t *looped) Ready(s *eventloop.Socket, e eventloop.Events) {
 	}
 }
 
-// ready is Ready of the socket that in comes from and out goes to.
+// ready handles events on the socket that is the source of in and the destination of out.
 func (t *looped) ready(in, out *stream, e eventloop.Events) {
 	if e&(eventloop.Readable|eventloop.Hangup) != 0 {
 		in.more, in.hung = true, in.hung || e&eventloop.Hangup != 0
@@ -116,7 +116,7 @@ func (t *looped) ready(in, out *stream, e eventloop.Events) {
 	t.pump(in)
 }
 
-// ends are the sockets of a direction.
+// ends returns the source and destination sockets of d.
 func (t *looped) ends(d *stream) (from, to *eventloop.Socket) {
 	if d == &t.down {
 		return &t.comet, &t.client
@@ -124,7 +124,7 @@ func (t *looped) ends(d *stream) (from, to *eventloop.Socket) {
 	return &t.client, &t.comet
 }
 
-// pump passes on what there is to read. It tells whether the tunnel goes on.
+// pump forwards the available data. It reports whether the tunnel is still open.
 func (t *looped) pump(d *stream) bool {
 	from, _ := t.ends(d)
 	for left := turn; d.more && d.kept == nil && !d.over && from.Open() && !t.moves; {
@@ -135,7 +135,7 @@ func (t *looped) pump(d *stream) bool {
 		buf := t.loop.Scratch()[:chunk.Size]
 		n, err := from.Read(buf)
 		if n < len(buf) && !d.hung {
-			d.more = false // what comes later is told anew
+			d.more = false // later data raises a new event
 		}
 		switch {
 		case errors.Is(err, eventloop.ErrAgain):
@@ -157,7 +157,7 @@ func (t *looped) pump(d *stream) bool {
 	return !t.finished
 }
 
-// pass passes on what was read, or drops it where nobody is to have it any more.
+// pass forwards p, or drops it if the destination should get nothing more.
 func (t *looped) pass(d *stream, p []byte) bool {
 	switch {
 	case d == &t.up && t.last != nil:
@@ -173,8 +173,8 @@ func (t *looped) pass(d *stream, p []byte) bool {
 	return t.write(d, p) && (t.Asked() == None || t.heed())
 }
 
-// passToClose passes on what the comet says up to its close frame. After that the tunnel ends as it was asked to, or
-// the client goes on without the comet, or it has the close frame, too.
+// passToClose forwards the comet's bytes up to its close frame. At that frame, either a graceful close
+// completes, or the client moves to another comet, or the frame is forwarded too.
 func (t *looped) passToClose(p []byte) bool {
 	n, messages, found := t.frames.BeforeClose(p)
 	t.passes(messages)
@@ -197,9 +197,8 @@ func (t *looped) passToClose(p []byte) bool {
 	return t.Asked() == None || t.heed()
 }
 
-// passUp passes on what the client says; if the tunnel is about to end, to the end of
-// the frame. When it ends already, the client's time does not begin anew with all that
-// it says.
+// passUp forwards the client's bytes, one frame at a time if a graceful close is pending. Once the
+// tunnel is closing, more data from the client does not extend the client's deadline.
 func (t *looped) passUp(p []byte) bool {
 	if t.Asked() == None || t.isShut() != None || t.told {
 		t.passes(t.said.Feed(p))
@@ -213,7 +212,7 @@ func (t *looped) passUp(p []byte) bool {
 	return n == len(p) || t.pass(&t.up, p[n:])
 }
 
-// write writes p, and keeps what is not taken.
+// write writes p and buffers any unwritten part.
 func (t *looped) write(d *stream, p []byte) bool {
 	_, to := t.ends(d)
 	if d == &t.up {
@@ -239,7 +238,7 @@ func (t *looped) write(d *stream, p []byte) bool {
 	return t.lost(d)
 }
 
-// flush writes what is kept, as far as it is taken.
+// flush writes as much of the buffer as the destination accepts.
 func (t *looped) flush(d *stream) bool {
 	_, to := t.ends(d)
 	n, err := to.Write(d.kept.buf[d.kept.off:])

@@ -5,10 +5,10 @@ import (
 	"github.com/halleycomet/halley/internal/wsframe"
 )
 
-// How the tunnel of a loop ends. Each function tells whether it goes on.
+// This file closes tunnels that a loop carries. Unless noted otherwise, a bool result reports whether
+// the tunnel is still open.
 
-// heed looks at whether somebody wants the tunnel to end. It tells whether the tunnel
-// goes on.
+// heed acts on a pending Shut or Ask.
 func (t *looped) heed() bool {
 	if t.finished || t.told {
 		return !t.finished
@@ -22,21 +22,21 @@ func (t *looped) heed() bool {
 	case t.down.kept == nil:
 		return t.farewell()
 	}
-	t.lingers(&t.client) // for what is kept
+	t.lingers(&t.client) // time to accept the buffered bytes
 	return true
 }
 
-// leave ends the tunnel in order, as far as that can be done now.
+// leave advances the graceful close as far as is possible now.
 func (t *looped) leave() {
 	t.part()
-	// What the comet has sent until now is passed on in any case.
+	// Always forward what the comet has sent so far.
 	if t.late && !t.down.more && t.down.kept == nil && t.frames.Between() {
 		t.conclude()
 	}
 }
 
-// part tells the comet the end, as its client would, if a message of the client's is not half
-// there.
+// part sends the comet a close frame on the client's behalf, unless the client is in the middle of a
+// message.
 func (t *looped) part() {
 	if !t.leaving {
 		t.leaving = true
@@ -50,25 +50,25 @@ func (t *looped) part() {
 	t.awaits()
 	bye := wsframe.MaskedClose(wsframe.GoingAway)
 	t.in -= int64(len(bye))
-	t.write(&t.up, bye) // if the comet is gone, its end will be read
+	t.write(&t.up, bye) // if the comet is gone, a read will notice
 }
 
-// awaits bounds the time in which the comet is to answer, or the client to end its
-// message; while there is something that the comet does not take, that is bounded.
+// awaits sets the deadline for the comet to answer, or for the client to finish its message. While
+// bytes are buffered for the comet, the write timeout applies instead.
 func (t *looped) awaits() {
 	if t.up.kept == nil {
 		t.loop.Timeouts(answerTime).Set(&t.comet)
 	}
 }
 
-// answered is called when the comet has said its last word.
+// answered is called when the comet has answered our close frame with its own.
 func (t *looped) answered() bool {
 	t.down.over, t.replied = true, true
 	t.conclude()
 	return t.farewell()
 }
 
-// conclude has the tunnel end as it was asked to.
+// conclude marks the tunnel as shut, for the reason passed to Ask.
 func (t *looped) conclude() { t.why.CompareAndSwap(uint32(None), t.wish.Load()) }
 
 // sourceEnded is called when one side sends no more.
@@ -84,37 +84,36 @@ func (t *looped) sourceEnded(d *stream) bool {
 	return t.farewell()
 }
 
-// comeOut tells the comet that the client has ended, and waits for the comet's end.
+// comeOut passes the client's EOF on to the comet and waits for the comet to close.
 func (t *looped) comeOut() bool {
 	if t.comet.Open() {
-		_ = t.comet.CloseWrite() // fails when it has ended already
+		_ = t.comet.CloseWrite() // fails if the connection has already ended
 		t.lingers(&t.comet)
 	}
 	return t.settle()
 }
 
-// hear takes what the client says after the comet was told the end.
+// hear handles bytes that the client sends after the comet was sent a close frame.
 func (t *looped) hear(p []byte) bool {
 	t.last.hear(p)
 	return !t.last.awaited || !t.last.whole() || t.farewell()
 }
 
-// heard takes what the client has said until now, and tells whether that is all. For a
-// message that is half there it has what is left of the comet's time.
+// heard reads what the client has sent so far, and reports whether there is nothing more to wait for.
+// The client has until the comet's deadline to finish a partial message.
 func (t *looped) heard() bool {
 	if t.last == nil {
 		return true
 	}
 	t.last.awaited = false
-	t.up.more = true // the loop may yet have to say so
+	t.up.more = true // the loop may not have reported the data yet
 	t.pump(&t.up)
 	t.last.awaited = !t.last.whole() && !t.late && !t.deaf && !t.up.over && t.up.kept == nil
 	return !t.last.awaited
 }
 
-// farewell tells the client the end: with a close frame, if one may stand there. A
-// comet that is well, and was not told so, still gets what the client has sent before it
-// knew.
+// farewell ends the stream to the client, with a close frame if the stream is at a frame boundary. A
+// healthy comet that was not sent a close frame still gets the client's data in flight.
 func (t *looped) farewell() bool {
 	code := wsframe.Code(0)
 	if t.replied {
@@ -147,9 +146,9 @@ func (t *looped) farewell() bool {
 	return true
 }
 
-// hush ends what the client is sent, and waits for its end.
+// hush half-closes the client's connection and waits for the client to close.
 func (t *looped) hush() bool {
-	_ = t.client.CloseWrite() // fails when it has ended already
+	_ = t.client.CloseWrite() // fails if the connection has already ended
 	t.lingers(&t.client)
 	return t.settle()
 }
@@ -162,18 +161,18 @@ func (t *looped) settle() bool {
 	return !t.finished
 }
 
-// lost is called when a side takes nothing any more because it is gone.
+// lost is called when a write fails because the destination of d is gone.
 func (t *looped) lost(d *stream) bool {
 	if d == &t.down {
 		t.finish()
 		return false
 	}
-	t.deaf = true // the comet's end will be read
+	t.deaf = true // a read will notice that the comet is gone
 	d.drop()
 	return true
 }
 
-// finish ends all at once.
+// finish closes both sides and ends the tunnel immediately.
 func (t *looped) finish() {
 	if t.finished {
 		return
@@ -186,15 +185,14 @@ func (t *looped) finish() {
 	t.over()
 }
 
-// patient bounds for how long a side may take nothing. The limit is looked at in
-// quarters, because the kernel says that there is room again only when there is much
-// of it.
+// patient sets the write timeout for s. The write is retried after each quarter of the limit, because
+// the kernel reports a socket as writable only when there is a lot of room.
 func (t *looped) patient(s *eventloop.Socket) { t.loop.Timeouts(max(t.limit/4, 1)).Set(s) }
 
-// lingers bounds the time in which a side is to end.
+// lingers sets the deadline for s to close.
 func (t *looped) lingers(s *eventloop.Socket) { t.loop.Timeouts(Linger).Set(s) }
 
-// expired is called when the time of the side has passed to which d goes.
+// expired is called when the deadline of d's destination has passed.
 func (t *looped) expired(d *stream) bool {
 	toClient := d == &t.down
 	if d.kept != nil {
@@ -224,10 +222,10 @@ func (t *looped) expired(d *stream) bool {
 	return true
 }
 
-// stuck is called from time to time while a side does not take what is kept for it.
+// stuck is called periodically while a side does not accept the bytes buffered for it.
 func (t *looped) stuck(d *stream, toClient bool) bool {
 	switch waited := t.loop.Now().Sub(d.kept.took); {
-	case toClient && t.isShut() != None: // its time was that of Linger
+	case toClient && t.isShut() != None: // the deadline that passed was Linger
 		t.finish()
 		return false
 	case waited < t.limit:
@@ -236,7 +234,7 @@ func (t *looped) stuck(d *stream, toClient bool) bool {
 		return true
 	case toClient:
 		t.why.CompareAndSwap(uint32(None), uint32(ClientStuck))
-		t.client.Abort() // what it has not taken is dropped, instead of being kept by the kernel
+		t.client.Abort() // makes the kernel discard unsent data
 		t.finish()
 		return false
 	}

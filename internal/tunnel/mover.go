@@ -6,23 +6,25 @@ import (
 	"github.com/halleycomet/halley/internal/wsframe"
 )
 
-// Mover follows a tunnel, so that its client can go on with another comet on the same WebSocket. The loop that carries
-// the tunnel calls the methods, which do not wait. Tunnels that goroutines carry are not followed.
+// Mover watches a tunnel's traffic, so that the client can continue with another comet on the same
+// WebSocket. The tunnel's loop calls the methods, which must not block. Tunnels carried by goroutines
+// do not use a Mover.
 type Mover interface {
-	// Says takes what the client sends, and returns what of it the comet is to have now. If the client does not
-	// stay, it belongs to another comet, and leaves.
+	// Says receives bytes from the client and returns the bytes to forward to the comet now. If stays is
+	// false, the client belongs to another comet and leaves this tunnel.
 	Says(p []byte) (pass []byte, stays bool)
-	// Hears takes what the comet sends.
+	// Hears receives bytes from the comet.
 	Hears(p []byte)
-	// Survives tells whether the client can go on when the tunnel ends for this reason, None if the comet has ended
-	// it, with this code, or 0 if there was no close frame. It returns the frames that the client is told first. It
-	// is called once, unless it says no.
+	// Survives reports whether the client can continue after the tunnel ends, and returns the frames to
+	// send to the client first. why is None if the comet ended the tunnel. code is the comet's close code,
+	// or 0 if there was no close frame. Once Survives has returned true, it is not called again.
 	Survives(why End, code wsframe.Code) (last []byte, ok bool)
-	// Leaves takes the connection of a client that goes on. The tunnel ends next.
+	// Leaves takes over the connection of a client that continues. The tunnel then ends.
 	Leaves(client net.Conn)
 }
 
-// closing reads the close frame of a comet that p begins with. If not all of it is there, it says nothing.
+// closing returns the code of the comet's close frame at the start of p, or NoStatus if the frame is
+// incomplete.
 func closing(p []byte) wsframe.Code {
 	h, n := wsframe.ParseHeader(p)
 	if n == 0 || uint64(len(p)-n) < h.Size {
@@ -31,19 +33,19 @@ func closing(p []byte) wsframe.Code {
 	return wsframe.CodeOf(p[n : n+int(h.Size)])
 }
 
-// says takes what the client has sent.
+// says forwards bytes from the client, through the mover if there is one.
 func (t *looped) says(p []byte) bool {
 	if t.mover != nil {
 		pass, stays := t.mover.Says(p)
 		if p = pass; !stays {
-			_, _ = t.comet.Write(wsframe.MaskedClose(wsframe.GoingAway)) // its own end is no matter
+			_, _ = t.comet.Write(wsframe.MaskedClose(wsframe.GoingAway)) // no need to wait for the comet's answer
 			return t.letGo(nil)
 		}
 	}
 	return len(p) == 0 || t.pass(&t.up, p)
 }
 
-// survives has the client go on without this comet, if it can. It tells whether it does.
+// survives lets the client continue without this comet, and reports whether that was possible.
 func (t *looped) survives(code wsframe.Code) bool {
 	if t.mover == nil || t.told || t.up.over || t.said.Closed() || !t.frames.BetweenMessages() {
 		return false
@@ -59,7 +61,7 @@ func (t *looped) survives(code wsframe.Code) bool {
 	return ok
 }
 
-// letGo lets the client go, once it has taken all that is for it.
+// letGo closes the comet's side, and releases the client once all its data is written.
 func (t *looped) letGo(last []byte) bool {
 	t.told, t.moves = true, true
 	if t.isShut().lost() {
@@ -79,7 +81,7 @@ func (t *looped) letGo(last []byte) bool {
 	return t.depart()
 }
 
-// depart is called when the client has taken all.
+// depart hands the client to the mover, after all its data is written.
 func (t *looped) depart() bool {
 	client, err := t.client.Release()
 	if err == nil {

@@ -13,30 +13,31 @@ type Sides struct {
 	Client, Comet net.Conn
 	Source        *chunk.Source // reads Comet
 
-	// What a loop may take over: the sockets under the two. Without both of them goroutines carry the tunnel.
+	// The sockets underlying Client and Comet, for a loop to take over. If either is nil, goroutines carry
+	// the tunnel.
 	ClientSocket, CometSocket *net.TCPConn
-	// ClientTLS is spoken over ClientSocket; nil: no TLS is.
+	// ClientTLS is the TLS connection over ClientSocket, or nil for plain TCP.
 	ClientTLS *eventloop.TLS
-	// Mover has the client go on with another comet; nil: its WebSocket ends with the tunnel. It is heeded if a loop
-	// carries the tunnel.
+	// Mover lets the client continue with another comet. If it is nil, the client's WebSocket ends with
+	// the tunnel. It is used only if a loop carries the tunnel.
 	Mover Mover
 
 	// Release gives up Comet. It is called at the end.
 	Release func()
-	// Taken is called when a loop has taken both sockets over: Client and Comet are
-	// nobody's any more. What it returns is called at the end in the place of Release.
+	// Taken is called when a loop has taken over both sockets; Client and Comet must no longer be used.
+	// The function it returns replaces Release.
 	Taken func() (release func())
 }
 
-// Opening is a tunnel between the answer to its upgrade and its first bytes. It can be
-// shut and asked to end already.
+// Opening is a tunnel whose upgrade has been answered but which has not forwarded any bytes yet. Shut
+// and Ask may already be called.
 type Opening struct {
 	*Tunnel
 	sides Sides
-	pair  *pair // carries it, unless a loop takes it over
+	pair  *pair // the carrier, unless a loop takes over
 }
 
-// Open opens a tunnel. Either side may take nothing for at most the limit.
+// Open opens a tunnel. limit is how long a write to either side may make no progress.
 func Open(sides Sides, limit time.Duration, owner Owner) *Opening {
 	t := &Tunnel{opened: time.Now(), limit: limit, owner: owner, release: sides.Release}
 	o := &Opening{Tunnel: t, sides: sides, pair: &pair{Tunnel: t, client: sides.Client, comet: sides.Comet}}
@@ -51,8 +52,8 @@ func (o *Opening) Abandon() { o.pair.abandon() }
 // comet's answer to the upgrade, frames that followed it, and what the client sent early.
 type Begun struct{ Answer, Frames, Early []byte }
 
-// Start has one of the loops carry the tunnel, or goroutines where none can; nil: there
-// are none.
+// Start runs the tunnel in one of the loops, or in goroutines if loops is nil or cannot take the
+// tunnel.
 func (o *Opening) Start(loops *eventloop.Loops, begun Begun) {
 	if loops == nil || o.sides.ClientSocket == nil || o.sides.CometSocket == nil || o.sides.Source.Raw() == nil {
 		o.pair.start(begun, o.sides.Source)
@@ -64,8 +65,8 @@ func (o *Opening) Start(loops *eventloop.Loops, begun Begun) {
 	}
 }
 
-// startIn has a loop carry the tunnel; it is called in the loop. Where the system has
-// nothing left for that, goroutines do it.
+// startIn moves the tunnel into l, and runs in l's goroutine. If the system lacks the resources for
+// that, it falls back to goroutines.
 func (o *Opening) startIn(l *eventloop.Loop, begun Begun) {
 	t := &looped{Tunnel: o.Tunnel, loop: l, mover: o.sides.Mover}
 	if l.Adopt(&t.comet, o.sides.CometSocket, t) != nil {
@@ -89,7 +90,7 @@ func (o *Opening) startIn(l *eventloop.Loop, begun Begun) {
 	if o.sides.ClientTLS != nil {
 		t.client.Secure(o.sides.ClientTLS)
 	}
-	// From here on nothing is held but two descriptors and what looped has.
+	// From here on, the tunnel holds only two descriptors and the fields of looped.
 	t.release = o.sides.Taken()
 	t.carriedBy(t)
 	t.start(begun)

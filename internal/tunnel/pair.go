@@ -16,11 +16,10 @@ import (
 // No buffer is held while nothing moves. io.Copy is not used: between two TCP
 // connections it splices, and an idle tunnel would hold two pipes, four descriptors.
 //
-// Only the goroutine from comet to client writes to the client, so a close frame of
-// the balancer's own cannot get between the bytes of another.
+// Only toClient writes to the client, so the balancer's own close frame cannot land in the middle of
+// another frame.
 //
-// Tunnels are carried so where no loop does it: under TLS, and on other systems than
-// Linux.
+// A pair is used where a loop cannot be, such as with TLS to the comet or on systems other than Linux.
 type pair struct {
 	// Fixed after construction.
 	*Tunnel
@@ -28,41 +27,39 @@ type pair struct {
 
 	// Safe for any goroutine.
 	ending  atomic.Int32            // directions that have ended
-	told    atomic.Bool             // the client was told the end
-	parting atomic.Pointer[parting] // from when the comet was told it; nil: it was not
+	told    atomic.Bool             // the stream to the client has been ended
+	parting atomic.Pointer[parting] // nil until the comet is sent a close frame
 
 	// Owned by the goroutine from comet to client.
 	frames wsframe.Follower
-	until  time.Time // when the comet is late; zero while nobody wants the tunnel to end
-	late   bool      // it did not answer in time
+	until  time.Time // the comet's deadline to answer; zero until a close is requested
+	late   bool      // the comet did not answer in time
 
 	// Owned by the goroutine from client to comet.
 	said wsframe.Follower
 }
 
-// start begins to pass bytes on, those first that were read before.
+// start begins forwarding, with the bytes in begun first.
 func (t *pair) start(begun Begun, comet *chunk.Source) {
 	go t.toClient(begun.Answer, begun.Frames, comet)
 	go t.toComet(begun.Early)
 }
 
-// attend sees that both goroutines look at why and wish.
+// attend makes both goroutines check t.why and t.wish.
 func (t *pair) attend() {
-	t.comet.SetReadDeadline(past) // wakes toClient, which knows where the stream is
+	t.comet.SetReadDeadline(past) // wakes toClient, which tracks the comet's frames
 	if t.isShut() != None {
-		t.client.SetWriteDeadline(time.Now().Add(Linger)) // also when the client takes nothing
+		t.client.SetWriteDeadline(time.Now().Add(Linger)) // in case the client is not reading
 	} else if !t.told.Load() {
-		t.client.SetReadDeadline(past) // wakes toComet, which knows that of the other
+		t.client.SetReadDeadline(past) // wakes toComet, which tracks the client's frames
 	}
 }
 
-// level is for how long nothing comes from a comet that is late, until it is taken for
-// having nothing more.
+// level is how long a late comet must be silent before it is assumed to have nothing more to send.
 const level = 20 * time.Millisecond
 
-// obliged is called when the comet was waited for in vain: it tells whether the tunnel
-// goes on all the same, because it was asked to end, and the comet has time to answer or
-// is within a frame.
+// obliged is called when a read from the comet times out. It reports whether to keep reading: a
+// graceful close is under way, and the comet still has time to answer or is in the middle of a frame.
 func (t *pair) obliged() bool {
 	why, now := t.Asked(), time.Now()
 	if why == None || t.isShut() != None {
@@ -80,10 +77,10 @@ func (t *pair) obliged() bool {
 	}
 	t.late = !now.Before(t.until)
 	t.patient()
-	return t.isShut() == None // shut may have come just before
+	return t.isShut() == None // Shut may have just been called
 }
 
-// patient bounds the silence of a comet that is to answer.
+// patient sets the read deadline while the comet's answer is awaited.
 func (t *pair) patient() {
 	switch {
 	case !t.late:
@@ -95,14 +92,14 @@ func (t *pair) patient() {
 	}
 }
 
-// write passes p on. A side that takes nothing of it for the limit is stuck, and the
-// tunnel ends; whatever it takes gives it new time. The limit is looked at in quarters,
-// because the kernel says that there is room again only when there is much of it; and they
-// are counted, because one in which this process stood still says nothing of the side.
+// write writes p to one side. If the write makes no progress for t.limit, that side is stuck and the
+// tunnel ends; any progress restarts the clock. The write is retried after each quarter of the limit,
+// because the kernel reports a socket as writable only when there is a lot of room. Quarters are
+// counted instead of elapsed time, so that a pause of this process is not blamed on the peer.
 func (t *pair) write(to net.Conn, p []byte, stuck End) error {
 	quarters := 4
 	if isTLS(to) {
-		quarters = 1 // a record of which a part was written cannot be taken up again
+		quarters = 1 // a partly written TLS record cannot be resumed
 	}
 	step := max(t.limit/time.Duration(quarters), 1)
 	for idle := 1; ; idle++ {
@@ -110,7 +107,7 @@ func (t *pair) write(to net.Conn, p []byte, stuck End) error {
 			return err
 		}
 		if t.isShut() != None {
-			to.SetWriteDeadline(time.Now().Add(Linger)) // shut may have come just before
+			to.SetWriteDeadline(time.Now().Add(Linger)) // Shut may have just been called
 		}
 		n, err := to.Write(p)
 		if stuck == ClientStuck {
@@ -130,11 +127,10 @@ func (t *pair) write(to net.Conn, p []byte, stuck End) error {
 	}
 }
 
-// toClient passes on what the comet sends, until it or the client ends, or shut is
-// called.
+// toClient forwards the comet's bytes until either side ends or Shut is called.
 func (t *pair) toClient(answer, frames []byte, comet *chunk.Source) {
 	defer t.end()
-	answered := false // the comet has said its last word
+	answered := false // the comet has answered our close frame
 	err := t.write(t.client, answer, ClientStuck)
 	if err == nil && len(frames) > 0 {
 		err = t.write(t.client, frames, ClientStuck)
@@ -148,7 +144,7 @@ func (t *pair) toClient(answer, frames []byte, comet *chunk.Source) {
 		if rerr != nil {
 			if !errors.Is(rerr, os.ErrDeadlineExceeded) && t.parting.Load() != nil {
 				t.Shut(t.Asked())
-				answered = true // in a way
+				answered = true // ending the connection counts as an answer
 			}
 			break
 		}
@@ -171,7 +167,7 @@ func (t *pair) toClient(answer, frames []byte, comet *chunk.Source) {
 			break
 		}
 	}
-	if err != nil { // the client is gone, or takes nothing
+	if err != nil { // the client is gone, or is not reading
 		if t.isShut() == ClientStuck {
 			Drop(t.client)
 		}
@@ -199,8 +195,8 @@ func (t *pair) toClient(answer, frames []byte, comet *chunk.Source) {
 	}
 }
 
-// forget drops what the comet says after the client was told that this is the end.
-// The comet still gets what the client had sent before it knew.
+// forget discards the comet's bytes after the stream to the client has ended. Meanwhile the comet still
+// gets the client's data in flight.
 func (t *pair) forget(comet *chunk.Source) {
 	t.comet.SetReadDeadline(time.Now().Add(2 * Linger))
 	for {
@@ -212,9 +208,8 @@ func (t *pair) forget(comet *chunk.Source) {
 	}
 }
 
-// toComet passes on what the client sends, until the comet is told the end. When it is
-// to have nothing more, the rest is read and refused, and once the client was told, too,
-// dropped, until it has seen its end.
+// toComet forwards the client's bytes until the comet is sent a close frame. Later messages are
+// refused. Once the client has been sent a close frame too, its bytes are discarded until it closes.
 func (t *pair) toComet(early []byte) {
 	defer t.end()
 	defer t.heard()
@@ -242,25 +237,24 @@ func (t *pair) toComet(early []byte) {
 	}
 }
 
-// listens is called when toComet was woken: it tells whether the client may still say
-// something that counts.
+// listens is called when a deadline wakes toComet. It reports whether to keep reading from the client.
 func (t *pair) listens(client *chunk.Source) bool {
 	if t.told.Load() {
-		return false // its time to end is over
+		return false // the client's time to close is up
 	}
 	t.client.SetReadDeadline(time.Time{})
 	if p := t.parting.Load(); p != nil && !p.heard && p.over.Load() {
 		t.hearOut(client, p)
 		t.client.SetReadDeadline(time.Time{})
 	}
-	if t.told.Load() { // which may have come just before
+	if t.told.Load() { // told may have just been set
 		t.client.SetReadDeadline(time.Now().Add(Linger))
 	}
 	return true
 }
 
-// say passes on what the client says; if the tunnel is about to end, to the end of the
-// message.
+// say forwards the client's bytes. If a graceful close is pending, forwarding stops at the end of the
+// current message.
 func (t *pair) say(p []byte) (err error) {
 	for len(p) > 0 && err == nil {
 		if parting := t.parting.Load(); parting != nil {
@@ -281,13 +275,13 @@ func (t *pair) say(p []byte) (err error) {
 	return err
 }
 
-// leaves tells whether the tunnel was asked to end, and neither side was told yet.
+// leaves reports whether a graceful close is pending and neither side has been sent a close frame.
 func (t *pair) leaves() bool {
 	return t.Asked() != None && t.isShut() == None && !t.told.Load() && t.parting.Load() == nil
 }
 
-// part tells the comet the end, as its client would, if it is time and a message of the
-// client's is not half there.
+// part sends the comet a close frame on the client's behalf, if a graceful close is pending and the
+// client is not in the middle of a message.
 func (t *pair) part() error {
 	if !t.leaves() || !t.said.BetweenMessages() {
 		return nil
@@ -313,33 +307,33 @@ func (t *pair) abandon() {
 	t.end()
 }
 
-// Drop ends a connection of which nothing is expected any more, by a reset; what was
-// written and not yet taken is dropped with it, instead of being kept by the kernel.
+// Drop resets a connection that is no longer needed, so that the kernel discards unsent data instead of
+// keeping it.
 func Drop(c net.Conn) {
 	if s, ok := c.(interface{ Abort() }); ok {
 		s.Abort()
 		return
 	}
-	if over, ok := c.(interface{ NetConn() net.Conn }); ok { // of TLS
+	if over, ok := c.(interface{ NetConn() net.Conn }); ok { // a TLS connection
 		Drop(over.NetConn())
 		return
 	}
 	if l, ok := c.(interface{ SetLinger(sec int) error }); ok {
-		_ = l.SetLinger(0) // what cannot be set leaves it to the kernel
+		_ = l.SetLinger(0) // on failure, the kernel closes in the usual way
 	}
 	c.Close()
 }
 
-// CloseWrite says that no more will be written.
+// CloseWrite half-closes c, or closes it if it does not support that.
 func CloseWrite(c net.Conn) {
 	if half, ok := c.(interface{ CloseWrite() error }); ok {
-		_ = half.CloseWrite() // fails when it has ended already
+		_ = half.CloseWrite() // fails if the connection has already ended
 		return
 	}
 	c.Close()
 }
 
-// isTLS tells whether what is written to a connection goes out in records of TLS.
+// isTLS reports whether conn is a TLS connection.
 func isTLS(conn net.Conn) bool {
 	_, is := conn.(interface{ ConnectionState() tls.ConnectionState })
 	return is

@@ -9,22 +9,23 @@ import (
 	"github.com/halleycomet/halley/internal/chunk"
 )
 
-// parting is a pair between the ends that comet and client are told. The goroutine that reads the
-// client hears its last words, and the one that writes to it asks for them.
+// parting is the state of a pair after the comet is sent a close frame and before the client is sent
+// one. toComet collects the client's last words, and toClient asks for them.
 type parting struct {
-	until time.Time     // how long the comet has to answer, and the client to finish a message
-	over  atomic.Bool   // the comet has said all, and the client is to be told the end
-	done  chan struct{} // closed when last has all that is to be answered
+	until time.Time     // deadline for the comet to answer, and for the client to finish a message
+	over  atomic.Bool   // the comet has finished, and the client's close frame is due
+	done  chan struct{} // closed when last is complete
 
-	last  lastWords // of who reads the client, until done is closed; then of the other
-	heard bool      // done is closed; owned by who reads the client
+	last  lastWords // owned by toComet until done is closed, then by toClient
+	heard bool      // done is closed; owned by toComet
 }
 
-// moment is how long a client is still heard when its comet has said all: time enough to read what it has sent.
+// moment is how long reading from the client continues after the comet has finished: long enough to
+// read what the client has already sent.
 const moment = 5 * time.Millisecond
 
-// lastWords waits for what the client has said until now; nil: it said nothing that is to be answered,
-// or cannot be waited for.
+// lastWords waits until toComet has read what the client has sent so far. It returns nil if there is
+// nothing to answer or the wait times out.
 func (t *pair) lastWords() *lastWords {
 	p := t.parting.Load()
 	if p == nil {
@@ -32,7 +33,7 @@ func (t *pair) lastWords() *lastWords {
 	}
 	p.over.Store(true)
 	t.client.SetReadDeadline(past) // wakes toComet
-	// It may be kept by a comet that takes nothing.
+	// toComet may be blocked writing to a comet that is not reading.
 	patience := time.NewTimer(max(time.Until(p.until), 0) + 10*moment)
 	defer patience.Stop()
 	select {
@@ -43,8 +44,8 @@ func (t *pair) lastWords() *lastWords {
 	}
 }
 
-// hearOut hears what the client has said until now. For a message that is half there it has what is left of the
-// comet's time.
+// hearOut reads what the client has sent so far. The client has until the comet's deadline to finish a
+// partial message.
 func (t *pair) hearOut(client *chunk.Source, p *parting) {
 	defer t.heard()
 	for until := time.Now().Add(moment); ; {
@@ -66,14 +67,14 @@ func (t *pair) hearOut(client *chunk.Source, p *parting) {
 	}
 }
 
-// hear takes what the client says after the comet was told the end.
+// hear handles bytes that the client sends after the comet was sent a close frame.
 func (p *parting) hear(said []byte) {
 	if !p.heard {
 		p.last.hear(said)
 	}
 }
 
-// heard says that nothing more that the client says is answered.
+// heard marks the last words as complete. Later client messages get no answer.
 func (t *pair) heard() {
 	if p := t.parting.Load(); p != nil && !p.heard {
 		p.heard = true

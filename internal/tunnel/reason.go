@@ -10,7 +10,7 @@ import (
 type End uint8
 
 const (
-	// None: it has not; the client and the comet ended it between them.
+	// None: the balancer did not end the tunnel; the client and the comet closed it themselves.
 	None End = iota
 	// Stopping: the balancer stops.
 	Stopping
@@ -18,9 +18,9 @@ const (
 	Draining
 	// CometDown: the comet is down, or gone.
 	CometDown
-	// ClientStuck: the client took nothing for the limit.
+	// ClientStuck: the client accepted no data within the write timeout.
 	ClientStuck
-	// CometStuck: the comet took nothing for as long.
+	// CometStuck: the comet accepted no data within the write timeout.
 	CometStuck
 
 	ends = int(CometStuck) + 1
@@ -45,8 +45,8 @@ func (e End) String() string {
 	return "End(" + strconv.Itoa(int(e)) + ")"
 }
 
-// code is what the client is told, if it can be told anything. A comet that went
-// without a word is as good as down.
+// code returns the close code for the client, if a close frame can be sent. A comet that left without a
+// close frame is treated as down.
 func (e End) code() wsframe.Code {
 	if e == Stopping {
 		return wsframe.GoingAway
@@ -54,9 +54,9 @@ func (e End) code() wsframe.Code {
 	return wsframe.Restart
 }
 
-// lost tells whether the comet is taken for dead. What it has not read by then is taken back
-// by a reset: it may only stand still, and its clients are told that they have lost it.
+// lost reports whether the comet is presumed dead. Its connection is then reset to withdraw unread
+// data: the comet may only be paused, while its clients are told that it is gone.
 func (e End) lost() bool { return e == CometDown || e == CometStuck }
 
-// gentle tells whether the comet is well: it gets what the client has sent.
+// gentle reports whether the comet is healthy, and so should still get the client's data.
 func (e End) gentle() bool { return e == Stopping || e == Draining }

@@ -6,26 +6,26 @@ import (
 	"time"
 )
 
-// Ending is a tunnel as far as it can be ended. None of the methods waits.
+// Ending has the methods needed to end a tunnel. None of them blocks.
 type Ending interface {
-	// Shut ends it now: with a close frame, plainly within a frame.
+	// Shut ends the tunnel now, with a close frame unless the stream is in the middle of a frame.
 	Shut(why End)
-	// Ask ends it in order.
+	// Ask closes the tunnel gracefully.
 	Ask(why End)
 	// Asked tells whether Ask was called, and why.
 	Asked() End
-	// Opened is when it was opened.
+	// Opened returns when the tunnel was opened.
 	Opened() time.Time
 }
 
-// Set is the tunnels to one comet, or all of them.
+// Set holds the tunnels to one comet, or to all comets.
 type Set struct {
 	mu sync.Mutex
 	// Guarded by mu.
 	set map[Ending]struct{}
 }
 
-// NewSet is a set with nothing in it.
+// NewSet returns an empty set.
 func NewSet() *Set { return &Set{set: make(map[Ending]struct{})} }
 
 // Add registers a tunnel until Remove is called.
@@ -49,20 +49,20 @@ func (s *Set) CloseAll(why End) {
 	}
 }
 
-// closeStep is the pause between two looks at tunnels that are closed over a time.
+// closeStep is the interval at which CloseOver checks the tunnels.
 const closeStep = 20 * time.Millisecond
 
-// closeGrace is how long after its window CloseOver waits for tunnels that take their
-// time: for the answer of the comet, and for the client to take it.
+// closeGrace is how long CloseOver waits for slow tunnels after its window: time for the comet to
+// answer, and for the client to read the answer.
 const closeGrace = 2 * answerTime
 
-// CloseOver ends every tunnel in order, one after the other, evenly spread over nine
-// tenths of the window, but none before it is of age. Those that come meanwhile are among
-// them. What is left closeGrace after the window, and the time to come of age, is shut plainly.
+// CloseOver closes all tunnels gracefully, spread evenly over nine tenths of window, including tunnels
+// added meanwhile. A tunnel is not asked to close until it has been open for age. Tunnels still open
+// after window + age + closeGrace are shut.
 //
-// It waits until all have ended, and leaves the rest as it is when ctx ends. So clients
-// come back at a rate that whoever takes them can bear: as many a second as there are
-// tunnels, divided by the window.
+// CloseOver waits for the tunnels to end. If ctx ends first, it leaves the remaining ones alone.
+// Spreading the closes keeps the reconnect rate bearable: about the number of tunnels divided by
+// window.
 func (s *Set) CloseOver(ctx context.Context, why End, window, age time.Duration) {
 	began := time.Now()
 	tick := time.NewTicker(closeStep)
@@ -92,8 +92,8 @@ func (s *Set) CloseOver(ctx context.Context, why End, window, age time.Duration)
 	}
 }
 
-// share is how many of n have their turn in the time passed, when all are to have it
-// in the time that there is.
+// share returns how many of n tunnels are due after the duration passed, if all n are spread over the
+// duration there.
 func share(n int, passed, there time.Duration) float64 {
 	if there <= passed {
 		return float64(n)
@@ -113,7 +113,7 @@ func (s *Set) those(which func(Ending) bool) []Ending {
 	return some
 }
 
-// Len is how many there are.
+// Len returns the number of tunnels.
 func (s *Set) Len() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()

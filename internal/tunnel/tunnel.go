@@ -1,6 +1,6 @@
-// Package tunnel passes the bytes of WebSockets on, untouched, between a client and a
-// comet, and ends them in order: with a close frame where one may stand, after the
-// comet's last word where there is time for it.
+// Package tunnel forwards WebSocket bytes unchanged between a client and a comet. It closes tunnels
+// gracefully: with a close frame if the stream is at a frame boundary, and after the comet's last
+// message if time allows.
 //
 // A tunnel is carried by an event loop, which serves many of them without goroutines, or
 // by two goroutines of its own. An idle one holds no buffer.
@@ -11,63 +11,59 @@ import (
 	"time"
 )
 
-// Linger is how long one side of a tunnel has to end after the other did. An end
-// that is not awaited turns into a reset when something was still under way, and a
-// reset swallows what was sent before it.
+// Linger is how long one side of a tunnel has to close after the other has closed. Closing without
+// waiting causes a reset if data is still in flight, and a reset discards data sent before it.
 const Linger = time.Second
 
-// answerTime is how long a comet that is told the end has to answer it, and a client to
-// finish the message before which it cannot be told.
+// answerTime is how long a comet has to answer a close frame. It is also how long a client has to
+// finish a partly sent message, which holds up that close frame.
 const answerTime = time.Second
 
 // past is a deadline that has passed.
 var past = time.Unix(1, 0)
 
-// Tunnel passes the bytes of one WebSocket on, untouched, in both directions. How it
-// does it is another's affair: a loop's, which serves many of them (see looped), or
-// that of two goroutines of its own (see pair).
+// Tunnel forwards the bytes of one WebSocket unchanged, in both directions. A carrier does the copying:
+// either an event loop that serves many tunnels (see looped), or two dedicated goroutines (see pair).
 type Tunnel struct {
-	// Fixed before it is known to others.
+	// Fixed before the tunnel is shared.
 	opened  time.Time
-	limit   time.Duration // for how long either side may take nothing
+	limit   time.Duration // how long a write to either side may make no progress
 	owner   Owner
-	release func() // gives up the connection to the comet; called before the owner is told the end
+	release func() // releases the comet connection; called before Owner.Ended
 
-	// Owned by who carries each direction: the bytes that the client sent, and was sent.
+	// Bytes from and to the client. Each count belongs to the goroutine that carries its direction.
 	in, out int64
 
 	// Safe for any goroutine.
-	why  atomic.Uint32 // the End for which Shut was called; None while it was not
-	wish atomic.Uint32 // the End for which Ask was called
+	why  atomic.Uint32 // the End passed to Shut; None until then
+	wish atomic.Uint32 // the End passed to Ask
 	by   atomic.Pointer[carrier]
 }
 
-// Owner is who has a tunnel opened. Who carries it calls the methods, which do not wait.
+// Owner receives the events of a tunnel that it opened. The carrier calls its methods, which must not
+// block.
 type Owner interface {
-	// Count is told of messages that pass, either way.
+	// Count records messages forwarded in either direction.
 	Count(messages int)
-	// Refuse is given a text message of the client's that no comet gets any more, because the
-	// tunnel ends, and returns the text that answers it; nil: there is no answer but the end.
-	// It does not keep the message.
+	// Refuse returns the answer to a client's text message that no comet will get, because the tunnel is
+	// closing. Nil means no answer other than the close. Refuse must not retain message.
 	Refuse(message []byte) (answer []byte)
-	// Ended is called once, when both directions have ended, with why the tunnel was shut;
-	// None when client and comet ended it between them.
+	// Ended is called once, when both directions have ended. why is the reason the tunnel was shut, or
+	// None if the client and the comet closed it themselves.
 	Ended(t *Tunnel, why End)
 }
 
-// carrier is who passes the bytes of a tunnel on.
+// carrier copies the bytes of a tunnel.
 type carrier interface {
-	// attend has it look at why and wish. It is called from any goroutine and does not
-	// wait.
+	// attend makes the carrier check Tunnel.why and Tunnel.wish. It may be called from any goroutine and
+	// does not block.
 	attend()
 }
 
-// carriedBy says who passes the bytes on, from now on. Whoever it is looks at why and
-// wish after that.
+// carriedBy sets the carrier. The new carrier must check t.why and t.wish afterwards.
 func (t *Tunnel) carriedBy(c carrier) { t.by.Store(&c) }
 
-// Shut ends the tunnel, with a close frame if one may stand where the stream is. It does
-// not wait.
+// Shut ends the tunnel, with a close frame if the stream is at a frame boundary. It does not block.
 func (t *Tunnel) Shut(why End) {
 	if t.why.CompareAndSwap(uint32(None), uint32(why)) {
 		(*t.by.Load()).attend()
@@ -77,13 +73,13 @@ func (t *Tunnel) Shut(why End) {
 // isShut tells whether Shut was called, and why.
 func (t *Tunnel) isShut() End { return End(t.why.Load()) }
 
-// Ask ends the tunnel in order, so that nothing is lost that the comet has sent: between
-// two messages of the client's the comet gets a close frame, as if it were the client's,
-// and nothing more. What it sends is passed on until its own close frame comes, which
-// the client gets with the code of why. Without an answer of the comet in answerTime the
-// tunnel ends between two frames of its own, as soon as there is nothing more to be
-// passed on. What the client says meanwhile is refused (see lastWords). Ask does not wait
-// for any of it.
+// Ask closes the tunnel gracefully, losing nothing that the comet has sent. It does not block.
+//
+// Between two client messages, the comet is sent a close frame on the client's behalf, and nothing
+// after that. The comet's frames are forwarded until its own close frame arrives, which the client gets
+// with the code for why. If the comet does not answer within answerTime, the tunnel ends between two of
+// the comet's frames, as soon as nothing is left to forward. Messages that the client sends meanwhile
+// are refused (see lastWords).
 func (t *Tunnel) Ask(why End) {
 	if t.wish.CompareAndSwap(uint32(None), uint32(why)) && t.isShut() == None {
 		(*t.by.Load()).attend()
@@ -96,18 +92,17 @@ func (t *Tunnel) Asked() End { return End(t.wish.Load()) }
 // Opened is when the tunnel was opened.
 func (t *Tunnel) Opened() time.Time { return t.opened }
 
-// passes tells of messages that pass.
+// passes reports forwarded messages to the owner.
 func (t *Tunnel) passes(messages int) {
 	if messages > 0 {
 		t.owner.Count(messages)
 	}
 }
 
-// Passed is how many bytes the client has sent, and was sent. It may be asked once the
-// tunnel has ended.
+// Passed returns the number of bytes from and to the client. Call it only after the tunnel has ended.
 func (t *Tunnel) Passed() (in, out int64) { return t.in, t.out }
 
-// over is called by who carries it when both directions have ended.
+// over is called by the carrier when both directions have ended.
 func (t *Tunnel) over() {
 	t.release()
 	t.owner.Ended(t, t.isShut())
