@@ -10,20 +10,23 @@ import (
 	"github.com/halleycomet/halley/internal/wsframe"
 )
 
-// A WebSocket that has lost its comet waits in its event loop until the client says something that is for another
-// comet: a handshake, or a message of a session that a living comet has. All else is answered here.
+// A WebSocket that has lost its comet waits in its event loop until the client sends a message for
+// another comet: a handshake, or a message for a session on a live comet. All other messages are
+// answered here.
 
 const (
 	// aloneTime is how long the client has to handshake: it may pause between two connects.
 	aloneTime = 30 * time.Second
-	// maxTold is how often it is advised to.
+	// maxTold limits how many times the client is advised to handshake.
 	maxTold = 16
 
-	// closedSilent is a reason in halley_balancer_tunnels_closed_total, beside those of tunnel.End.
+	// closedSilent is a reason label of halley_balancer_tunnels_closed_total, in addition to the
+	// tunnel.End values.
 	closedSilent = "silent"
 )
 
-// stayAlone begins with that. The client is sent last first, and if it ends with that, nothing more.
+// stayAlone puts the connection in the state clientAlone and sends the frames in last. If ends is set,
+// nothing is sent after them.
 func (c *fastConn) stayAlone(s *webSocket, last []byte, ends bool) {
 	c.state, c.alone, c.last = clientAlone, s, ends
 	c.loop.events.Timeouts(aloneTime).Set(&c.sock)
@@ -33,10 +36,10 @@ func (c *fastConn) stayAlone(s *webSocket, last []byte, ends bool) {
 	}
 }
 
-// listen is called when something has come, or there is room to write.
+// listen is called when the socket is readable or writable.
 func (c *fastConn) listen() {
 	for c.state == clientAlone && c.say(nil) {
-		if s := c.alone; len(s.first) > 0 { // the client has taken the replies to what came before
+		if s := c.alone; len(s.first) > 0 { // the replies to earlier messages are flushed
 			c.goOn(s.first)
 			return
 		}
@@ -54,7 +57,7 @@ func (c *fastConn) listen() {
 	}
 }
 
-// hear answers what the client says, or takes it to a comet.
+// hear answers the client's messages, or saves them to be sent to a comet.
 func (c *fastConn) hear(p []byte) {
 	s := c.alone
 	said, next, ended := s.talk.Alone(p, s.answer)
@@ -72,14 +75,14 @@ func (c *fastConn) hear(p []byte) {
 	}
 }
 
-// goOn takes the WebSocket to a comet, which gets next first.
+// goOn moves the WebSocket to a comet. next holds the first bytes to send there.
 func (c *fastConn) goOn(next []byte) {
 	s := c.alone
 	c.alone, s.first = nil, nil
 	c.leave(exitMoved, s.handoff(next))
 }
 
-// say sends frames, after what the client has not taken yet. It reports whether it has taken all.
+// say sends frames after any buffered output. It reports whether everything was written.
 func (c *fastConn) say(frames []byte) bool {
 	c.answer = append(c.answer, frames...)
 	if len(c.answer) == 0 {
@@ -88,7 +91,7 @@ func (c *fastConn) say(frames []byte) bool {
 	n, err := c.sock.Write(c.answer)
 	switch c.answer = c.answer[n:]; {
 	case errors.Is(err, eventloop.ErrAgain):
-		return false // the time for that is aloneTime
+		return false // aloneTime limits the wait
 	case err != nil:
 		c.answer = nil
 		c.close()
@@ -113,7 +116,7 @@ func (c *fastConn) dismissAlone(code wsframe.Code, why string) {
 	c.say(wsframe.Close(code))
 }
 
-// silent is called when the client has been silent for too long, or takes nothing.
+// silent is called when the client has been silent for too long, or is not reading.
 func (c *fastConn) silent() {
 	if c.last || len(c.answer) > 0 {
 		c.close()

@@ -13,23 +13,23 @@ import (
 	"github.com/halleycomet/halley/internal/eventloop"
 )
 
-// clientState is what is going on on a connection on the fast path.
+// clientState is the state of a connection on the fast path.
 type clientState uint8
 
 const (
-	// clientRests: nothing of a request has come.
+	// clientRests: idle, waiting for a request.
 	clientRests clientState = iota
-	// clientReads: a part of one has.
+	// clientReads: part of a request has arrived.
 	clientReads
-	// clientWaits: for the answer of a comet.
+	// clientWaits: waiting for a comet's answer.
 	clientWaits
-	// clientWrites: the answer, of which not all could be written.
+	// clientWrites: part of the answer is still to be written.
 	clientWrites
-	// clientParked: until its request can be served.
+	// clientParked: waiting until the request can be served.
 	clientParked
-	// clientAlone: it is a WebSocket that has lost its comet.
+	// clientAlone: a WebSocket that has lost its comet.
 	clientAlone
-	// clientLeft: it is not on the fast path any more.
+	// clientLeft: no longer on the fast path.
 	clientLeft
 )
 
@@ -44,30 +44,30 @@ type fastConn struct {
 	peer       netip.Addr
 
 	state clientState
-	spoke bool // something has come, now or formerly
-	more  bool // something may be unread, or the end has come
-	hup   bool // the client has closed its sending half, or everything
-	gone  bool // that has been noticed while it waits
-	last  bool // the connection ends with its answer
+	spoke bool // the client has sent data at some point
+	more  bool // there may be unread data or an EOF
+	hup   bool // the client has closed or half-closed the connection
+	gone  bool // the hang-up was noticed while waiting for the comet
+	last  bool // close the connection after this answer
 
-	// request is what has come of the request, and while the comet has it, all of it.
+	// request holds the request bytes read so far. The whole request is kept until the comet answers.
 	request []byte
 	// answer is what could not be written yet.
 	answer []byte
-	parked *parked    // while it is
-	alone  *webSocket // that has lost its comet
+	parked *parked    // set in the state clientParked
+	alone  *webSocket // set in the state clientAlone
 
-	// While it waits.
+	// Set in the state clientWaits.
 	wire   *upstream.Conn
 	comet  *fleet.Comet
 	room   permit
 	reason Reason
-	cookie string // that the comet sees (decision.requestCookie)
+	cookie string // the cookie sent to the comet (fleet.Decision.RequestCookie)
 	idName string // as in headers.Rules
 	id     headers.RequestID
-	body   int // of the request
+	body   int // length of the request body
 	kind   recordKind
-	began  time.Time // or since when it rests
+	began  time.Time // start of the request, or of the idle period
 }
 
 // Ready is called by the loop.
@@ -98,12 +98,12 @@ func (c *fastConn) Ready(_ *eventloop.Socket, e eventloop.Events) {
 	}
 }
 
-// expired is called when the deadline of what the connection is doing has passed.
+// expired is called when the deadline for the current state has passed.
 func (c *fastConn) expired() {
 	switch c.state {
 	case clientRests, clientReads:
 		if c.state == clientRests && c.spoke {
-			c.endRest() // as the server does with what was idle for too long
+			c.endRest() // like the server's idle timeout
 			return
 		}
 		c.leave(exitLate, &handoff{front: c.request, late: true})
@@ -118,15 +118,15 @@ func (c *fastConn) expired() {
 	}
 }
 
-// endRest closes a connection that is between two requests, unless the next has just come: its
-// client could not know whether it was read.
+// endRest closes an idle connection, unless a request has just arrived: the client could not tell
+// whether that request had been read.
 func (c *fastConn) endRest() {
 	if c.read(); c.state == clientRests {
 		c.close()
 	}
 }
 
-// read reads what has come of a request.
+// read reads the available bytes of a request.
 func (c *fastConn) read() {
 	p := c.loop.events.Scratch()
 	before := copy(p, c.request)
@@ -141,12 +141,12 @@ func (c *fastConn) read() {
 		c.spoke, c.more = true, false
 		c.received(p[:before+n])
 		if c.hup && c.state == clientReads {
-			c.read() // the end, of which nothing more is told
+			c.read() // read the EOF, which no further event will report
 		}
 	}
 }
 
-// write goes on with an answer.
+// write continues writing an answer.
 func (c *fastConn) write() {
 	n, err := c.sock.Write(c.answer)
 	c.answer = c.answer[n:]
@@ -156,7 +156,7 @@ func (c *fastConn) write() {
 		c.rest()
 	case !errors.Is(err, eventloop.ErrAgain):
 		c.close()
-	case n > 0, c.sock.Moved(): // it is the silence that is bounded
+	case n > 0, c.sock.Moved(): // any progress restarts the timeout
 		c.loop.events.Timeouts(c.loop.b.conf().Limits.WriteTimeout).Set(&c.sock)
 	}
 }
@@ -176,8 +176,8 @@ func (c *fastConn) rest() {
 	}
 }
 
-// leave gives the connection to the server, and its request with what is known of it.
-// What is in v is not the fast path's any more.
+// leave hands the connection to the server, with the request and its state in v. The server takes
+// ownership of everything in v.
 func (c *fastConn) leave(why exit, v *handoff) {
 	l := c.loop
 	l.path.metrics.exits[why].Inc()
@@ -192,7 +192,7 @@ func (c *fastConn) leave(why exit, v *handoff) {
 		return
 	}
 	l.serve(clientSocket{TCPConn: tcp, slot: c.slot, from: c.from, over: c.over}, v)
-	l.path.clients.Add(-1) // later than it is counted there
+	l.path.clients.Add(-1) // only after the server has counted the connection
 }
 
 // close ends the connection, if it is still on the fast path.
@@ -206,7 +206,7 @@ func (c *fastConn) close() {
 	c.loop.path.clients.Add(-1)
 }
 
-// Ended ends it together with what it waits for.
+// Ended closes the connection and abandons its parked or forwarded request.
 func (c *fastConn) Ended() {
 	if c.state == clientLeft {
 		return

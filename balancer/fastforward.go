@@ -13,7 +13,7 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// received is called with all that has come of a request.
+// received is called with all bytes of the request read so far.
 func (c *fastConn) received(data []byte) {
 	l := c.loop
 	rq := &l.rq
@@ -45,7 +45,7 @@ func (c *fastConn) received(data []byte) {
 		c.leave(exitLimit, &handoff{front: clone(data)})
 		return
 	}
-	// Last of all: who leaves the fast path unsent is counted by the handler.
+	// Check this last, because the handler counts any request that leaves the fast path unsent.
 	if !l.b.admission.mayRequest(&rq.conf.Config, rq.IP) {
 		room.leave()
 		c.leave(exitLimit, &handoff{front: clone(data)})
@@ -70,7 +70,7 @@ func (c *fastConn) received(data []byte) {
 
 func clone(p []byte) []byte { return append(make([]byte, 0, len(p)), p...) }
 
-// count counts a request that waits for the answer of its comet, or does no more.
+// count adds n to the counts of requests waiting for a comet's answer.
 func (c *fastConn) count(n int64) {
 	c.comet.Load.Busy.Add(n)
 	c.loop.b.metrics.held.Add(float64(n))
@@ -79,8 +79,8 @@ func (c *fastConn) count(n int64) {
 	}
 }
 
-// hungUp is called when the client has gone, if only with its sending half, while it
-// waits. Like the vigil it gives an answer that comes at once the time to do so.
+// hungUp is called when a waiting client closes or half-closes its connection. Like [upstream.Watcher],
+// it leaves time for an immediate answer to arrive.
 func (c *fastConn) hungUp() {
 	if c.gone {
 		return
@@ -93,7 +93,7 @@ func (c *fastConn) hungUp() {
 	c.loop.events.Timeouts(upstream.Moment).Set(&c.sock)
 }
 
-// depart ends what waits for an answer that nobody would read.
+// depart records and abandons a request whose client has gone.
 func (c *fastConn) depart() {
 	b := c.loop.b
 	r := record{began: c.began, ended: c.loop.events.Now(), comet: c.comet, reason: c.reason, kind: c.kind, by: byNobody, in: int64(c.body)}
@@ -108,13 +108,13 @@ func (c *fastConn) send(rq *request) {
 	c.wire.Ask(c, l.out, c.kind == recordPoll, rq.out.Wait, rq.conf.Limits.DialTimeout)
 }
 
-// Failed is called when there is no answer: what follows is for the handler to decide.
+// Failed is called when the comet gives no answer. The handler decides what to do next.
 func (c *fastConn) Failed(fail *upstream.Failure) {
 	c.wire = nil
 	c.leave(exitFailed, c.handoff(fail, nil))
 }
 
-// handoff is what the handler has to know of a request that was sent.
+// handoff returns the state that the handler needs to take over a request already sent.
 func (c *fastConn) handoff(fail *upstream.Failure, w *upstream.Conn) *handoff {
 	c.count(-1)
 	return &handoff{
@@ -127,7 +127,7 @@ func (c *fastConn) handoff(fail *upstream.Failure, w *upstream.Conn) *handoff {
 	}
 }
 
-// Begun leaves an answer that is not the fast path's to the handler.
+// Begun passes an answer that the fast path cannot relay to the handler.
 func (c *fastConn) Begun(w *upstream.Conn) {
 	c.wire = nil
 	c.leave(exitAnswer, c.handoff(nil, w))
@@ -151,11 +151,11 @@ func (c *fastConn) Answered(a upstream.Answer, answer []byte) {
 	if r.saw(answer[len(answer)-body:]); r.lost {
 		l.parse(&l.rq, c.peer, c.over, c.request)
 		c.slot.toldLost(l.rq.ClientID)
-		l.b.shortLived.lost(l.rq.conf.address(l.rq.IP), l.rq.ClientID, now) // the first: others leave the fast path
+		l.b.shortLived.lost(l.rq.conf.address(l.rq.IP), l.rq.ClientID, now) // a first loss; later ones leave the fast path
 	}
 	l.b.fleet.Answered(c.comet)
 	if what := faultOfStatus(status, fleet.KindBayeux, c.kind == recordPoll); what != "" {
-		l.parse(&l.rq, c.peer, c.over, c.request) // who reports it
+		l.parse(&l.rq, c.peer, c.over, c.request) // the routing keys identify the reporting client
 		l.b.fleet.Observe(c.comet, what, &l.rq.RoutingKeys)
 	}
 	l.b.finish(&r, c)
@@ -179,7 +179,7 @@ func (c *fastConn) Answered(a upstream.Answer, answer []byte) {
 	}
 }
 
-// withLine is an answer with one more header.
+// withLine returns a copy of answer with one more header.
 func withLine(answer []byte, body int, name, value string) []byte {
 	head := len(answer) - body - len("\r\n")
 	out := append(make([]byte, 0, len(answer)+len(name)+len(value)+len(": \r\n")), answer[:head]...)
@@ -197,15 +197,15 @@ func hasLine(head []byte, name string) bool {
 	return false
 }
 
-// describe tells what the access log says of the request. It is read once more: that
-// is rarely wanted.
+// describe fills in the request's access log fields. They are rarely needed, so it parses the request
+// again.
 func (c *fastConn) describe(f *accesslog.Request) {
 	l := c.loop
 	h := &fasthttp.RequestHeader{}
 	l.mem.Reset(c.request)
 	l.br.Reset(&l.mem)
 	if h.Read(l.br) != nil {
-		return // it could be read before
+		return // not expected: the request was parsed before
 	}
 	f.Client = l.b.inForce().proxies.Client(c.peer, h.PeekAll(fasthttp.HeaderXForwardedFor))
 	f.Method, f.Target, f.Proto, f.Host = h.Method(), h.RequestURI(), h.Protocol(), h.Host()

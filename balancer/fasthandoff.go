@@ -11,20 +11,20 @@ import (
 	"github.com/halleycomet/halley/internal/workerpool"
 )
 
-// handoff is that of a connection to the server, for one request that is the
-// handler's. It belongs to the goroutine in which the server serves it.
+// handoff is the state passed with a connection from the fast path to the server, so that the handler
+// can serve one request. It belongs to the goroutine that serves the connection.
 type handoff struct {
 	// Fixed after construction.
 	home *fastLoop
 
-	front  []byte             // what the fast path has read, and nobody else yet
-	whole  []byte             // all that was read of the request, as long as nobody has read more
-	late   bool               // the time for the rest is up
-	prior  *priorAttempt      // the request has been sent already; nil once that is known
-	waited *parked            // the request has waited on the fast path; likewise
-	parked *parked            // it is to wait there
-	worker *workerpool.Worker // that serves it
-	idle   bool               // it is between two requests
+	front  []byte             // bytes read by the fast path that the server has not consumed yet
+	whole  []byte             // all bytes read by the fast path; nil once the server reads more
+	late   bool               // the deadline for reading the rest has passed
+	prior  *priorAttempt      // set if the request was already sent; cleared by priorAttemptOf
+	waited *parked            // set if the request was parked; cleared by waitedBefore
+	parked *parked            // set if the request is to be parked on the fast path
+	worker *workerpool.Worker // the worker that serves the connection
+	idle   bool               // the connection is between requests
 }
 
 // priorAttempt is what became of a request on the fast path.
@@ -34,13 +34,14 @@ type priorAttempt struct {
 	id     headers.RequestID
 	began  time.Time
 	waited time.Duration
-	// Either it failed, or its answer has begun.
+	// Either the request failed, or its answer has begun.
 	fail *upstream.Failure
 	wire *upstream.Conn
 }
 
-// read reads for the server, if ok: else the connection itself is to be read. Between
-// two requests it is over: the server takes what it is told for the end.
+// read gives the server the bytes that the fast path has read. If ok is false, the caller must read
+// from the connection itself. Between requests, read returns io.EOF so that the server lets go of the
+// connection.
 func (v *handoff) read(c *clientConn, p []byte) (n int, ok bool, err error) {
 	switch {
 	case v == nil:
@@ -60,7 +61,7 @@ func (v *handoff) read(c *clientConn, p []byte) (n int, ok bool, err error) {
 	return 0, false, nil
 }
 
-// end drops what the server did not come to.
+// end releases the resources of a prior attempt that the handler never took over.
 func (v *handoff) end() {
 	if t := v.prior; t != nil {
 		t.room.leave()
@@ -74,7 +75,7 @@ func (v *handoff) end() {
 	v.prior = nil
 }
 
-// Run has the server serve it, until it is closed or goes back to the fast path.
+// Run has the server serve c until c is closed or returns to the fast path.
 func (c *clientConn) Run(w *workerpool.Worker) {
 	v := c.handoff
 	v.worker = w
@@ -82,7 +83,7 @@ func (c *clientConn) Run(w *workerpool.Worker) {
 	if c.over != nil {
 		conn = c.over
 	}
-	_ = v.home.b.server.ServeConn(conn) // says how the connection ended
+	_ = v.home.b.server.ServeConn(conn) // the error only says how the connection ended
 	v.end()
 }
 
@@ -99,7 +100,7 @@ func (c *clientConn) goHome() error {
 	return c.TCPConn.Close()
 }
 
-// priorAttemptOf is what became of the request on the fast path, if it came from there.
+// priorAttemptOf returns and clears the request's attempt on the fast path, or nil if there was none.
 func priorAttemptOf(conn net.Conn) *priorAttempt {
 	c := clientOf(conn)
 	if c == nil || c.handoff == nil {
@@ -118,7 +119,7 @@ func leaveWorker(conn net.Conn) {
 	}
 }
 
-// workerOf is the worker that serves the connection, to be told when the request waits.
+// workerOf returns the worker that serves conn. The worker must be notified before the request blocks.
 func workerOf(conn net.Conn) *workerpool.Worker {
 	if c := clientOf(conn); c != nil && c.handoff != nil {
 		return c.handoff.worker

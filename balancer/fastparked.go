@@ -7,37 +7,38 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// parked is a request that waits on the fast path (waiting.go): its connection, what was read of
-// it, and what is known of it.
+// parked holds the bytes and state of a request whose connection waits on the fast path (see
+// waiting.go).
 type parked struct {
 	waiting
 	request []byte
 	until   time.Time
-	seen    *fleet.Snapshot // it waits for news since then, too; nil: only for the time
-	news    bool            // there were some
+	seen    *fleet.Snapshot // resume early if the fleet changes from this snapshot; nil: wait the full time
+	news    bool            // the fleet has changed
 }
 
-// park has the request go back to its event loop to wait there, if it came from one and can be
-// read once more.
+// park arranges for the request to wait in its event loop. It returns false if the request did not come
+// from a loop or cannot be read again.
 func (rq *request) park(until time.Time, seen *fleet.Snapshot) bool {
 	c := clientOf(rq.ctx.Conn())
 	if c == nil || c.handoff == nil || c.handoff.whole == nil || c.handoff.late {
 		return false
 	}
-	rq.asItCame() // gives back what it had in hand
+	rq.asItCame() // give back the turn in a drain, and undo any changes made for it
 	c.handoff.parked = &parked{waiting: rq.waits, request: c.handoff.whole, until: until, seen: seen}
 	return true
 }
 
-// leaveParked ends the handler of a request that waits in its event loop: nothing is answered,
-// and the connection goes back there.
+// leaveParked ends the handler for a parked request. No answer is sent, and the connection returns to
+// its event loop.
 func leaveParked(ctx *fasthttp.RequestCtx) {
 	ctx.Response.Reset()
 	ctx.SetConnectionClose()
 	clientOf(ctx.Conn()).letGo.Store(true)
 }
 
-// waitedBefore is what is known of a request that may have waited in its event loop.
+// waitedBefore returns the waiting state saved when the request was parked, or a new state if it was
+// not parked.
 func waitedBefore(ctx *fasthttp.RequestCtx) waiting {
 	c := clientOf(ctx.Conn())
 	if c == nil || c.handoff == nil || c.handoff.waited == nil {
@@ -51,8 +52,8 @@ func waitedBefore(ctx *fasthttp.RequestCtx) waiting {
 	return p.waiting
 }
 
-// handoff is the way of the request back to the handler; that of nothing is for a
-// connection without one.
+// handoff returns the handoff that takes the request back to the handler. A nil p gives an empty
+// handoff, for a connection without a request.
 func (p *parked) handoff() *handoff {
 	if p == nil {
 		return &handoff{}
@@ -77,11 +78,11 @@ func (c *fastConn) park(p *parked) {
 	}
 }
 
-// parkedSteps are the times after which it is looked whether a request has waited long
-// enough: few, because a loop has a list for each.
+// parkedSteps are the intervals at which a parked request's deadline is checked. There are only a few,
+// because a loop keeps one timeout list for each duration.
 var parkedSteps = [...]time.Duration{time.Second, 100 * time.Millisecond, 10 * time.Millisecond}
 
-// goOnParked waits on, or ends it when its time has come.
+// goOnParked resumes the request if its deadline has passed, and otherwise schedules the next check.
 func (c *fastConn) goOnParked() {
 	left := time.Until(c.parked.until)
 	if left <= 0 {
@@ -105,7 +106,7 @@ func (c *fastConn) resume() {
 	c.leave(exitWaited, p.handoff())
 }
 
-// unpark notes that the request waits no longer, if it did.
+// unpark clears the parked request, if any, and updates the counts.
 func (c *fastConn) unpark() {
 	if p := c.parked; p != nil {
 		c.parked = nil
@@ -114,7 +115,8 @@ func (c *fastConn) unpark() {
 	}
 }
 
-// wake ends the waiting of all that wait for news of the comets; or of all.
+// wake resumes the parked requests that wait for a change in the fleet, or every parked request if all
+// is set.
 func (l *fastLoop) wake(all bool) {
 	for c := l.first; c != nil; {
 		next := c.next
@@ -126,8 +128,8 @@ func (l *fastLoop) wake(all bool) {
 	}
 }
 
-// dismiss has a request that waits answered at once, and its connection end: another needs
-// the place, which is free from now on.
+// dismiss has a parked request answered at once and its connection closed. The slot is freed
+// immediately, because another connection needs it.
 func (c *fastConn) dismiss() {
 	c.parked.over = true
 	c.slot.yield()

@@ -19,12 +19,11 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// fastPath is the short way of the everyday request: one whole Bayeux request, on a plain
-// connection or one of TLS, for a comet that is certain, answered with a short answer. It is read,
-// routed and written in an event loop, without a goroutine, and waits there if it is a
-// poll. Whatever is in any way unusual leaves the fast path for the handler, which decides
-// about everything and needs no fast path: what was read of it goes along, and how far it
-// came. So the fast path refuses nothing, answers nothing by itself and sends nothing twice.
+// fastPath serves the common case: one complete Bayeux request, over plain TCP or TLS, whose comet is
+// certain and whose answer is short. The request is read, routed and written in an event loop, without
+// a goroutine; a poll also waits there. Anything unusual goes to the handler, along with the bytes read
+// and the progress made so far. The handler makes all decisions and works without the fast path. So the
+// fast path never refuses a request, answers one itself, or sends one twice.
 //
 // A connection that has left comes back when its request is answered.
 type fastPath struct {
@@ -32,12 +31,12 @@ type fastPath struct {
 	b       *Balancer
 	metrics *fastMetrics
 	all     []*fastLoop     // one for each loop
-	workers workerpool.Pool // serve those that have left
+	workers workerpool.Pool // serve connections that have left the fast path
 
 	// Safe for any goroutine.
 	turn    atomic.Uint32
 	clients atomic.Int64 // connections on the fast path
-	parked  atomic.Int64 // those that wait until their request can be served
+	parked  atomic.Int64 // connections waiting until their request can be served
 }
 
 func newFastPath(b *Balancer) *fastPath {
@@ -50,14 +49,14 @@ func newFastPath(b *Balancer) *fastPath {
 	return ls
 }
 
-// wait waits, when the loops have ended, for those that were served meanwhile.
+// wait waits for the workers to finish. Call it after the loops have ended.
 func (ls *fastPath) wait() {
 	if ls != nil {
 		ls.workers.Close()
 	}
 }
 
-// adopt takes a connection that was accepted; false leaves it to the server.
+// adopt takes over an accepted connection. If it returns false, the server must serve the connection.
 func (ls *fastPath) adopt(accepted net.Conn) bool {
 	c := clientOf(accepted)
 	if ls == nil || c == nil || c.late.Load() {
@@ -70,12 +69,12 @@ func (ls *fastPath) adopt(accepted net.Conn) bool {
 type clientSocket struct {
 	*net.TCPConn
 	slot *connSlot
-	from net.Addr   // of the client, where a proxy told it; nil: who is connected
-	over *clientTLS // nil: no TLS is spoken
+	from net.Addr   // client address reported by a proxy; nil: use the peer's address
+	over *clientTLS // nil: plain TCP
 
-	alone *webSocket // that has lost its comet; nil: it is none
-	last  []byte     // what that is sent first
-	ends  bool       // and then nothing more
+	alone *webSocket // set if this is a WebSocket that has lost its comet
+	last  []byte     // frames to send first on that WebSocket
+	ends  bool       // close the WebSocket after those frames
 }
 
 func (c *clientConn) socket() clientSocket {
@@ -86,17 +85,17 @@ func (c *clientConn) socket() clientSocket {
 	return s
 }
 
-// wake ends the waiting of requests that wait for news of the comets.
+// wake resumes the parked requests that wait for a change in the fleet.
 func (ls *fastPath) wake() {
 	if ls != nil && ls.parked.Load() > 0 {
 		ls.each(func(l *fastLoop) { l.wake(false) })
 	}
 }
 
-// next is a part of the fast path for the next connection, one after the other.
+// next returns the loop for the next connection, round-robin.
 func (ls *fastPath) next() *fastLoop { return ls.all[int(ls.turn.Add(1))%len(ls.all)] }
 
-// each has a call made in every event loop.
+// each posts call to every event loop.
 func (ls *fastPath) each(call func(*fastLoop)) {
 	if ls == nil {
 		return
@@ -114,7 +113,8 @@ func (ls *fastPath) len() int {
 	return int(ls.clients.Load())
 }
 
-// interrupt is upstream.interrupt, of what is on the fast path; gone that of close, too.
+// interrupt is the fast path's counterpart of [upstream.Pool.Interrupt] and, if gone is set, of
+// [upstream.Pool.Close].
 func (ls *fastPath) interrupt(u *upstream.Pool, gone bool) {
 	ls.each(func(l *fastLoop) {
 		if p := l.pools[u]; p != nil {
@@ -128,7 +128,7 @@ func (ls *fastPath) interrupt(u *upstream.Pool, gone bool) {
 	})
 }
 
-// letGo is upstream.letGo, of what is on the fast path.
+// letGo is the fast path's counterpart of [upstream.Pool.LetGo].
 func (ls *fastPath) letGo(u *upstream.Pool) {
 	ls.each(func(l *fastLoop) {
 		if p := l.pools[u]; p != nil {
@@ -146,8 +146,8 @@ func (ls *fastPath) makeRoom(u *upstream.Pool) {
 	})
 }
 
-// retire is the beginning of a slow end: connections end with the answer to their next
-// request, also those that still come in.
+// retire begins a gradual shutdown: each connection, including new ones, is closed after its next
+// answer.
 func (ls *fastPath) retire() {
 	ls.each(func(l *fastLoop) {
 		l.stopping, l.retiring = true, true
@@ -162,7 +162,7 @@ func (ls *fastPath) retire() {
 	})
 }
 
-// releasePolls is upstream.releasePolls, of what is on the fast path.
+// releasePolls is the fast path's counterpart of [upstream.Pool.ReleasePolls].
 func (ls *fastPath) releasePolls(most int) (n int) {
 	if ls == nil {
 		return 0
@@ -183,8 +183,8 @@ func (l *fastLoop) releasePolls(most int) (n int) {
 	return n
 }
 
-// release is the beginning of the end: connections between two requests are closed,
-// others after theirs.
+// release begins the shutdown. Connections between requests are closed now, and the others after their
+// answer.
 func (ls *fastPath) release() { ls.each((*fastLoop).release) }
 
 func (l *fastLoop) release() {
@@ -202,8 +202,8 @@ func (l *fastLoop) release() {
 	}
 }
 
-// evict ends up to n connections of a kind, those of each event loop that have lasted longest,
-// and returns how many they were.
+// evict ends up to n connections of the given kind, oldest first within each event loop, and returns
+// how many it ended.
 func (ls *fastPath) evict(kind evictable, n int) (ended int) {
 	if ls == nil || ls.clients.Load() == 0 || kind == evictWaiting && ls.parked.Load() == 0 {
 		return 0
@@ -237,7 +237,7 @@ func (l *fastLoop) evict(kind evictable, n int) int {
 	return len(some)
 }
 
-// evictable tells whether a connection is one of a kind that makes room.
+// evictable reports whether c is of the kind being evicted.
 func (c *fastConn) evictable(kind evictable) bool {
 	switch c.state {
 	case clientParked:
@@ -249,7 +249,7 @@ func (c *fastConn) evictable(kind evictable) bool {
 	}
 }
 
-// closeSilent closes the connections on which nothing has come.
+// closeSilent closes the connections whose client has never sent anything.
 func (ls *fastPath) closeSilent() {
 	ls.each(func(l *fastLoop) { l.close(func(c *fastConn) bool { return !c.spoke }) })
 }
@@ -270,9 +270,9 @@ type fastLoop struct {
 	first, last *fastConn
 	pools       map[*upstream.Pool]*upstream.LoopPool
 	stopping    bool
-	retiring    bool // but connections that rest are left, and new ones served
+	retiring    bool // stopping, but idle connections stay open and new ones are served
 
-	// Of the request that is being read.
+	// Scratch space for the request being read.
 	br     *bufio.Reader
 	mem    bytes.Reader
 	header fasthttp.RequestHeader
@@ -280,7 +280,7 @@ type fastLoop struct {
 	out    []byte
 }
 
-// pool is the fast path's connections to a comet.
+// pool returns this loop's pool of connections to a comet.
 func (l *fastLoop) pool(u *upstream.Pool) *upstream.LoopPool {
 	p := l.pools[u]
 	if p == nil {
@@ -290,8 +290,8 @@ func (l *fastLoop) pool(u *upstream.Pool) *upstream.LoopPool {
 	return p
 }
 
-// adopt takes a connection over; false leaves it as it is. spoke says that it had a
-// request before; with p its request is to wait.
+// adopt takes over a connection, or returns false and leaves it unchanged. spoke says whether the
+// connection has already carried a request. p, if not nil, is a request to park.
 func (l *fastLoop) adopt(s clientSocket, spoke bool, p *parked) bool {
 	l.path.clients.Add(1)
 	ok := l.events.Post(func() { l.enter(s, spoke, p) })
@@ -310,7 +310,7 @@ func (l *fastLoop) enter(s clientSocket, spoke bool, p *parked) {
 		return
 	}
 	if err := l.events.Adopt(&c.sock, s.TCPConn, c); err != nil && s.alone != nil {
-		s.Close() // the server knows nothing of frames
+		s.Close() // the HTTP server cannot handle WebSocket frames
 		s.slot.leave()
 		l.path.clients.Add(-1)
 		return
@@ -350,7 +350,7 @@ func (l *fastLoop) close(which func(*fastConn) bool) {
 	}
 }
 
-// peer is the address of the client, or of a proxy that has not told it.
+// peer returns the client address reported by a proxy, or else the socket's remote address.
 func (s clientSocket) peer() netip.Addr {
 	if a, ok := s.from.(*net.TCPAddr); ok {
 		return clientip.Normalize(a.AddrPort().Addr())
@@ -375,8 +375,8 @@ func (l *fastLoop) serve(s clientSocket, v *handoff) {
 	}
 }
 
-// trim empties a buffer, and lets go of a large one: most connections wait most of the
-// time.
+// trim empties a buffer, and drops it if it is large, because most connections spend most of their time
+// waiting.
 func trim(b []byte) []byte {
 	if cap(b) > keptBuffer {
 		return nil
@@ -387,5 +387,5 @@ func trim(b []byte) []byte {
 // keptBuffer is the largest buffer that a connection keeps for its next request.
 const keptBuffer = 1 << 10
 
-// since is for how long something has been going on there.
+// since returns the time elapsed since t, by the loop's clock.
 func (l *fastLoop) since(t time.Time) time.Duration { return l.events.Now().Sub(t) }

@@ -16,41 +16,41 @@ import (
 type exit uint8
 
 const (
-	// exitNone: it does not.
+	// exitNone: the request stays on the fast path.
 	exitNone exit = iota
-	// exitUnfinished: nor does this one, of which more is to come.
+	// exitUnfinished: the request is incomplete, and also stays.
 	exitUnfinished
-	// exitOther: it is no everyday request: a page, an upgrade, a GET, a body in chunks.
+	// exitOther: the request is unusual: a page, an upgrade, a GET, a chunked body.
 	exitOther
-	// exitPipelined: another begins right behind it.
+	// exitPipelined: another request follows immediately.
 	exitPipelined
-	// exitLarge: it is long.
+	// exitLarge: the head or body is too large.
 	exitLarge
-	// exitLate: the rest of it did not come in time.
+	// exitLate: the rest of the request did not arrive in time.
 	exitLate
-	// exitHandshake: it begins a session.
+	// exitHandshake: the request begins a session.
 	exitHandshake
-	// exitRoute: it is not certain which comet gets it, or none does.
+	// exitRoute: the comet is uncertain, or there is none.
 	exitRoute
-	// exitComet: its comet is not reached by the fast path.
+	// exitComet: the fast path cannot connect to this comet (see upstream.Pool.Plain).
 	exitComet
-	// exitDrain: its client is to be moved to another comet, or may be where it was
-	// before that began.
+	// exitDrain: the client is to be moved to another comet, or may still be on the comet it used before
+	// the drain began.
 	exitDrain
-	// exitStopping: it is a poll, and the balancer stops.
+	// exitStopping: the request is a poll, and the balancer is stopping.
 	exitStopping
-	// exitLimit: its comet is at a limit.
+	// exitLimit: the comet or the client's request rate is at a limit.
 	exitLimit
-	// exitAnswer: its answer is long, of unknown length, or unusual.
+	// exitAnswer: the answer is long, of unknown length, or unusual.
 	exitAnswer
 	// exitFailed: the comet gave no answer.
 	exitFailed
-	// exitTarpit: its client goes on asking for a session that it was told is lost, or the
-	// balancer ends it.
+	// exitTarpit: the client keeps polling a session that it was told is lost, or the balancer is ending
+	// the session.
 	exitTarpit
-	// exitWaited: it has waited on the fast path for what it lacked.
+	// exitWaited: the request was parked, and its wait is over.
 	exitWaited
-	// exitMoved: it is the WebSocket of a client that has lost its comet, and handshakes.
+	// exitMoved: a client that has lost its comet handshakes on its WebSocket.
 	exitMoved
 
 	exits = int(exitMoved) + 1
@@ -64,8 +64,7 @@ func (e exit) String() string {
 	}[e]
 }
 
-// maxFastBody is the largest body of a request on the fast path: it is kept until it is
-// answered.
+// maxFastBody limits request bodies on the fast path, where each is kept until the answer arrives.
 const maxFastBody = 16 << 10
 
 var (
@@ -73,8 +72,8 @@ var (
 	headEnd  = []byte("\r\n\r\n")
 )
 
-// parse reads a request. What the handler would refuse, or read differently, is for
-// the handler. over is the TLS that the client speaks, nil for none.
+// parse parses a request. Anything that the handler would refuse or interpret differently is left to
+// the handler. over is the client's TLS connection, or nil.
 func (l *fastLoop) parse(rq *request, peer netip.Addr, over *clientTLS, data []byte) (body []byte, why exit) {
 	conf := l.b.inForce()
 	rq.conf = conf
@@ -88,7 +87,7 @@ func (l *fastLoop) parse(rq *request, peer netip.Addr, over *clientTLS, data []b
 	if end < 0 {
 		switch {
 		case bytes.Contains(data, []byte("\n\n")):
-			return nil, exitOther // lines may end so
+			return nil, exitOther // lines may end with a bare LF
 		case len(data) >= framing.MaxHead:
 			return nil, exitLarge
 		}
@@ -143,8 +142,7 @@ func (l *fastLoop) parse(rq *request, peer netip.Addr, over *clientTLS, data []b
 	return body, exitNone
 }
 
-// plainHost tells whether a host is one about which parsers of URLs have nothing to
-// say.
+// plainHost reports whether host is simple enough that no URL parser would object to it.
 func plainHost(host []byte) bool {
 	for _, c := range host {
 		switch {

@@ -10,12 +10,12 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// startBy is how long after an upgrade its tunnel must have begun: a connection that
-// breaks just then is never handed over.
+// startBy is how soon after an upgrade the tunnel must start. It is needed because fasthttp never hands
+// over a connection that breaks at that moment.
 const startBy = 10 * time.Second
 
-// openTunnel takes the client's connection over. The tunnel is known from now on: a
-// comet that goes down in this moment takes it along.
+// openTunnel takes over the client's connection. The tunnel is registered before it starts, so it is
+// shut even if the comet goes down in between.
 func (b *Balancer) openTunnel(ctx *fasthttp.RequestCtx, rq *request, w *upstream.Conn, d fleet.Decision, answer, frames []byte, end func()) {
 	w.Conn.SetDeadline(time.Time{})
 	owner := b.ownerOf(rq, d, clientOf(ctx.Conn()), end)
@@ -24,7 +24,7 @@ func (b *Balancer) openTunnel(ctx *fasthttp.RequestCtx, rq *request, w *upstream
 		sides.Mover = s
 	}
 	if rq.waits.socket != nil {
-		answer = nil // the client has that of its first comet
+		answer = nil // the client already got an upgrade answer from its first comet
 	}
 	t := tunnel.Open(sides, b.conf().Limits.WriteTimeout, owner)
 	set := backendOf(d.Comet).tunnels
@@ -62,16 +62,15 @@ func (b *Balancer) sides(client net.Conn, w *upstream.Conn) tunnel.Sides {
 	return s
 }
 
-// tunnelOwner follows a tunnel to its end. It holds nothing of the request but what is told
-// of it.
+// tunnelOwner implements tunnel.Owner. It keeps only the request details needed for the final record.
 type tunnelOwner struct {
 	b      *Balancer
 	comet  *fleet.Comet
 	passed func(messages int)
-	slot   *connSlot // of the client's connection
+	slot   *connSlot // the client connection's slot
 	end    func()
-	socket *webSocket // that can go on without the comet; nil: it cannot
-	left   bool       // it does
+	socket *webSocket // nil if the WebSocket cannot move to another comet
+	left   bool       // the WebSocket has left this tunnel and stays open
 
 	// for the record at the end
 	reason Reason
@@ -80,7 +79,7 @@ type tunnelOwner struct {
 	of     describer
 }
 
-// ownerOf is that of a tunnel that begins now.
+// ownerOf returns the owner for a new tunnel.
 func (b *Balancer) ownerOf(rq *request, d fleet.Decision, client *clientConn, end func()) *tunnelOwner {
 	o := &tunnelOwner{
 		b: b, comet: d.Comet, passed: backendOf(d.Comet.Current()).counts.passed, end: end,
@@ -95,7 +94,7 @@ func (b *Balancer) ownerOf(rq *request, d fleet.Decision, client *clientConn, en
 // Count counts messages.
 func (o *tunnelOwner) Count(messages int) { o.passed(messages) }
 
-// Refuse answers what the client says after its comet was let go.
+// Refuse answers a message that the client sends after its comet was sent a close frame.
 func (*tunnelOwner) Refuse(message []byte) []byte { return refuseLast(message) }
 
 // Ended records the tunnel.
@@ -114,13 +113,12 @@ func (o *tunnelOwner) Ended(t *tunnel.Tunnel, why tunnel.End) {
 	o.b.metrics.tunnels.Dec()
 	o.end()
 	o.slot.leave()
-	// Who stops the balancer waits for the sets to be empty: all is counted then.
+	// Remove last: shutdown waits for the sets to empty, and everything must be counted by then.
 	backendOf(o.comet).tunnels.Remove(t)
 	o.b.tunnels.Remove(t)
 }
 
-// plainTCP is the socket of a connection on which bytes pass as they are, nil where
-// there is more to it.
+// plainTCP returns the socket of conn, or nil if conn adds a layer such as TLS.
 func plainTCP(conn net.Conn) *net.TCPConn {
 	switch c := conn.(type) {
 	case *net.TCPConn:
@@ -131,8 +129,8 @@ func plainTCP(conn net.Conn) *net.TCPConn {
 	return nil
 }
 
-// unwrap is the connection under a hijacked one. fasthttp hands out a wrapper with
-// the reader of the requests in it, a buffer that a tunnel would hold for its life.
+// unwrap returns the connection underlying a hijacked one. fasthttp's wrapper holds the request reader,
+// whose buffer would otherwise live as long as the tunnel.
 func unwrap(conn net.Conn) net.Conn {
 	if h, ok := conn.(interface{ UnsafeConn() net.Conn }); ok {
 		return h.UnsafeConn()
@@ -140,8 +138,8 @@ func unwrap(conn net.Conn) net.Conn {
 	return conn
 }
 
-// buffered takes what the wrapper of a hijacked connection has read beyond the
-// request. With the deadline passed nothing new is read.
+// buffered returns the bytes that the wrapper of a hijacked connection has read beyond the request. A
+// deadline in the past prevents new reads from the socket.
 func buffered(conn net.Conn) []byte {
 	raw := unwrap(conn)
 	if raw == conn || raw.SetReadDeadline(upstream.Past) != nil {
