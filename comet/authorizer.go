@@ -16,10 +16,10 @@ const (
 	OperationPublish
 )
 
-// Authorizer decides on operations on the channel to which it was added, or on those that match the
-// pattern to which it was added. It is called like the methods of a [SecurityPolicy], after that
-// has allowed the operation. If a channel has several authorizers, the operation is denied if one
-// of them denies it, or if none grants it. Operations on a channel without authorizers are allowed.
+// Authorizer decides on operations on the channel to which it was added or, if it was added to a
+// pattern, on all matching channels. It is called like the methods of a [SecurityPolicy], after the
+// policy has allowed the operation. If a channel has authorizers, at least one must grant the operation
+// and none may deny it. Operations on a channel without authorizers are allowed.
 type Authorizer func(op Operation, channel string, s *Session, m *Message) Verdict
 
 // Verdict is the result of an [Authorizer]: [Grant], [Refuse] or [Ignore]. The zero value is

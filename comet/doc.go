@@ -1,7 +1,7 @@
 // Package comet implements a Bayeux server, as a library with a fasthttp handler. It speaks Bayeux
 // 1.0 the way CometD's clients expect it, over long-polling, callback-polling (JSONP) and
 // WebSocket. A server can run alone or in a cloud of several (see [Cloud]). It can run behind a
-// balancer, of which it only knows the form of the clientIds and cookies that it creates.
+// balancer; all it knows about the balancer is the format to use for clientIds and cookies.
 //
 // # How messages flow
 //
@@ -69,7 +69,7 @@
 //  3. Its session is checked.
 //  4. The policy, then the authorizers, decide whether a missing channel may be created, then whether the operation is
 //     allowed.
-//  5. Listeners and services see what is published, those of the widest pattern first, then outgoing extensions do.
+//  5. Listeners and services see a published message, widest pattern first. Then outgoing extensions see it.
 //  6. It is queued for the subscribers.
 //  7. Outgoing extensions see the reply.
 //

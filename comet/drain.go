@@ -22,9 +22,9 @@ const (
 	drainGrace = 2 * time.Second
 )
 
-// Drain sends clients to other comets, in order and at a limited rate. It returns how many it has
-// not told, which is 0 unless ctx ends first. From its start on, handshakes are refused with the
-// advice to handshake elsewhere. Each session is served as usual until it is drained:
+// Drain sends clients to other comets, gracefully and at a limited rate. It returns the number of
+// clients not yet told to move, which is 0 unless ctx ends first. Once Drain is called, handshakes are
+// refused with the advice to handshake elsewhere. Each session is served as usual until it is drained:
 //
 //   - A held connect is answered with 402 and advice to handshake, together with the messages queued for
 //     the session.
@@ -36,9 +36,9 @@ const (
 // A session with the ack extension is drained only after it has acknowledged everything. What a
 // client has sent by then is still accepted.
 //
-// The rate is [Config.DrainRate], or higher if ctx's deadline requires it. Other comets are not
-// sent away, so that they still get what clients publish until they are drained. After Drain, call
-// [Server.Leave] and end Run's context.
+// The rate is [Config.DrainRate], or higher if ctx's deadline requires it. Other comets stay linked, so
+// they still get what the remaining clients publish. After Drain, call [Server.Leave] and end Run's
+// context.
 func (s *Server) Drain(ctx context.Context) (left int) {
 	s.draining.Store(true)
 	waiting := s.sessions.ordinary()

@@ -35,10 +35,10 @@ type Failure struct{ Data any }
 
 func (f *Failure) Error() string { return fmt.Sprint("the call failed: ", f.Data) }
 
-// HandleCall registers f for remote calls to a target: "time", or with parameters as in
-// [Server.HandleService] "rooms/{room}/history". Calls beyond the limits are refused with
-// 503::too_many_calls, which makes them fail at the client. Messages without a sender are not
-// answered. The error wraps [bayeux.ErrChannel].
+// HandleCall registers f for remote calls to a target, such as "time". The target may have parameters,
+// as in "rooms/{room}/history" (see [Server.HandleService]). Calls beyond the limits are refused with
+// 503::too_many_calls, which makes them fail at the client. Messages without a sender are not answered.
+// The error for an invalid target wraps [bayeux.ErrChannel].
 func (s *Server) HandleCall(target string, f Call) (remove func(), err error) {
 	return s.handle("call", "/service/"+strings.TrimPrefix(target, "/"), func(m *Message) bayeux.Error {
 		if m.From == nil {

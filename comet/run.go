@@ -45,9 +45,9 @@ func (s *Server) Run(ctx context.Context) error {
 }
 
 // Leave begins the shutdown before Run's context ends. From now on clients are refused with 402 and
-// advice to handshake, which leads them to other comets. What they have published before is still
-// forwarded to other comets, and no publish that these would miss is answered with success. Call it
-// before the cloud says goodbye.
+// advice to handshake, which leads them to other comets. Messages already published are still
+// forwarded, and no publish succeeds if the other comets would miss it. Call Leave before stopping the
+// cloud.
 func (s *Server) Leave() { s.leaving.Store(true) }
 
 // refuses tells whether the messages of a session are answered any more.

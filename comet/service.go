@@ -9,14 +9,14 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// Service answers messages on a channel, like CometD's AbstractService. A result other than nil is
-// delivered to the session that has sent m, on the same channel, without an id, and before the
-// reply to m. It is data as for [Channel.Publish].
+// Service answers messages on a channel, like CometD's AbstractService. A non-nil answer is delivered
+// to the sender of m, on the same channel, without an id, and before the reply to m. The answer may be
+// any value that [Channel.Publish] accepts as data.
 //
-// It is called like a [Listener], and must be quick, since later messages of the same client wait
-// for it. Use a [Call] for anything that takes time. If it returns an error or panics, the error is
-// logged and the reply is 500::internal_error. To tell the client about a failure, return it as the
-// answer.
+// A Service is called like a [Listener], and must be quick, since later messages of the same client
+// wait for it. Use a [Call] for anything that takes time. If a Service returns an error or panics, the
+// error is logged and the reply is 500::internal_error. To give the client details of a failure, return
+// them as the answer.
 type Service func(m *Message) (answer any, err error)
 
 // HandleService registers f for the messages on a channel, on all channels that match a pattern, or

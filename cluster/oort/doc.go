@@ -1,6 +1,6 @@
 // Package oort links a comet to the other comets of its cloud. It speaks the wire protocol of CometD's Oort, so
-// Go and Java comets can form one cloud. The protocol is the same in CometD 5.0 to 8.0, to which statements like
-// "CometD does …" refer.
+// Go and Java comets can form one cloud. The protocol is the same in CometD 5.0 to 8.0; "CometD" below means
+// these versions.
 //
 // # Overview
 //
@@ -13,8 +13,8 @@
 // never to another comet, so each crosses one link.
 //
 // A comet links to the comets in the cluster's views ([Members]), to those in [Config.Static], to those that link
-// to it with the right secret, and to those that these announce. It never dials a URL from anyone else. The number
-// of links is limited.
+// to it with the right secret, and to any comet announced by one of the above. It never dials a URL from anyone
+// else. The number of links is limited.
 //
 // # Handshake
 //
