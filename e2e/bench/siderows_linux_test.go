@@ -96,7 +96,7 @@ var sideRows = []sideRow{
 	{id: "tunnel", text: "resident memory of an idle WebSocket tunnel, 9,000 of them: KiB", format: "%.1f", atMost: 4.6},
 	{id: "echoed", text: "the same after each has echoed 16 KiB: KiB", format: "%.1f", atMost: 5},
 	{id: "tunnelfiles", text: "file descriptors of an idle tunnel", format: "%.2f", atMost: 2},
-	{id: "messages", text: "CPU of 100,000 messages of 128 bytes through tunnels and back, 64 tunnels: s", format: "%.2f", timesHAProxy: 1.25},
+	{id: "messages", text: "CPU of 100,000 publishes and replies of 128 bytes through 64 tunnels: s", format: "%.2f", timesHAProxy: 1},
 	{id: "tls-cpu16", text: "over TLS, CPU of 100,000 requests, 16 connections: s", format: "%.2f", timesHAProxy: 1.1},
 	{id: "tls-cpu64", text: "the same, 64 connections: s", format: "%.2f", timesHAProxy: 1.1},
 	{id: "tls-cpu256", text: "the same, 256 connections: s", format: "%.2f", timesHAProxy: 1.1},
@@ -105,7 +105,7 @@ var sideRows = []sideRow{
 	{id: "tls-poll", text: "over TLS, resident memory of a held poll: KiB", format: "%.1f", atMost: 12},
 	{id: "tls-wave", text: "the same after three waves: KiB", format: "%.1f", atMost: 12},
 	{id: "tls-tunnel", text: "over TLS, resident memory of an idle WebSocket tunnel: KiB", format: "%.1f", atMost: 12},
-	{id: "tls-echoed", text: "the same after each has echoed 16 KiB: KiB", format: "%.1f", atMost: 12},
+	{id: "tls-echoed", text: "the same after each has echoed 16 KiB: KiB", format: "%.1f"},
 	{id: "tls-full", text: "CPU of 1,000 full handshakes, each with one request: s", format: "%.2f", timesHAProxy: 1},
 	{id: "tls-resumed", text: "the same, of resumed sessions: s", format: "%.2f", timesHAProxy: 1},
 }

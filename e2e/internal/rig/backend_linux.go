@@ -22,6 +22,9 @@ type Backend struct {
 	mu       sync.Mutex
 	commands []string // guarded by mu
 	wake     int      // an eventfd: there are some
+
+	echoFrame []byte // the reply to a publish of echoSize bytes on a WebSocket
+	echoSize  int
 }
 
 // NewBackend listens on a free port of 127.0.0.1.
@@ -172,12 +175,16 @@ func (b *Backend) read(s *sock, data []byte) (used int, err error) {
 	return used, nil
 }
 
+// echo answers a publish on a WebSocket with a reply of the same size.
 func (b *Backend) echo(s *sock, data []byte) (int, error) {
 	payload, size, err := readFrame(data)
 	if size == 0 || err != nil {
 		return 0, err
 	}
-	return size, b.write(s, frame(payload, false))
+	if b.echoSize != len(payload) {
+		b.echoSize, b.echoFrame = len(payload), frame([]byte(padded(replyForm, len(payload))), false)
+	}
+	return size, b.write(s, b.echoFrame)
 }
 
 func (b *Backend) request(s *sock, data []byte) (int, error) {

@@ -83,7 +83,7 @@ func (c *Client) Upgrade(cookies []string, within time.Duration) error {
 	return nil
 }
 
-// EchoEach sends one message of size bytes through each tunnel, a few at a time, and wants it back.
+// EchoEach sends one publish of size bytes through each tunnel, a few at a time, and wants a reply of that size.
 func (c *Client) EchoEach(size int, within time.Duration) error {
 	const atOnce = 64
 	sent := 0
@@ -111,7 +111,7 @@ func (c *Client) Echo(size, total int, within time.Duration) (time.Duration, err
 // echo has atOnce messages on their way until it has sent total of them. next says which tunnel
 // takes one, given that whose message is back, or nil at the beginning.
 func (c *Client) echo(size, total, atOnce int, within time.Duration, next func(*sock) *sock) error {
-	message := frame(bytes.Repeat([]byte("m"), size), true)
+	message, want := frame([]byte(padded(publishForm, size)), true), padded(replyForm, size)
 	sent, echoed := 0, 0
 	send := func(back *sock) error {
 		if sent == total {
@@ -127,7 +127,7 @@ func (c *Client) echo(size, total, atOnce int, within time.Duration, next func(*
 		if used == 0 || err != nil {
 			return 0, err
 		}
-		if len(payload) != size || payload[0] != 'm' || used != len(data) || !s.waits {
+		if string(payload) != want || used != len(data) || !s.waits {
 			return 0, fmt.Errorf("tunnel %d: echo of %d bytes, %d read", s.slot, len(payload), len(data))
 		}
 		s.waits = false

@@ -74,16 +74,16 @@ func acceptKey(key []byte) string {
 	return base64.StdEncoding.EncodeToString(sum[:])
 }
 
-// binary begins each frame.
-const binary = wsframe.Fin | wsframe.OpBinary
+// text begins each frame.
+const text = wsframe.Fin | wsframe.OpText
 
-// frame is a binary frame of WebSocket. A client masks (RFC 6455, 5.3); a mask of
+// frame is a text frame of WebSocket. A client masks (RFC 6455, 5.3); a mask of
 // zeros leaves the payload as it is, and is a mask.
 func frame(payload []byte, masked bool) []byte {
 	if masked {
-		return wsframe.AppendMasked(nil, binary, 0, payload)
+		return wsframe.AppendMasked(nil, text, 0, payload)
 	}
-	return wsframe.AppendFrame(nil, binary, payload)
+	return wsframe.AppendFrame(nil, text, payload)
 }
 
 // readFrame reads one frame of a client or of a server; size is 0 while it is not
@@ -93,7 +93,7 @@ func readFrame(data []byte) (payload []byte, size int, err error) {
 	switch {
 	case size == 0:
 		return nil, 0, nil
-	case h.First != binary:
+	case h.First != text:
 		return nil, 0, fmt.Errorf("a frame begins with %#x", h.First)
 	case h.Size > 1<<24:
 		return nil, 0, fmt.Errorf("a frame of %d bytes", h.Size)

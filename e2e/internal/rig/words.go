@@ -13,6 +13,9 @@ const (
 
 	// aClientID has the form of CometD's.
 	aClientID = "4l1bf7p9wkzcnrh6vxd2yq0t5sm"
+
+	publishForm = `[{"id":"7","channel":"/bench/one","clientId":"` + aClientID + `","data":"%s"}]`
+	replyForm   = `[{"id":"7","channel":"/bench/one","clientId":"` + aClientID + `","successful":true,"ext":"%s"}]`
 )
 
 // padded fills a text that has one %s up to a length.
@@ -21,11 +24,11 @@ func padded(format string, length int) string {
 }
 
 var (
-	publishBody = padded(`[{"id":"7","channel":"/bench/one","clientId":"`+aClientID+`","data":"%s"}]`, publishLength)
+	publishBody = padded(publishForm, publishLength)
 	connectBody = `[{"id":"8","channel":"/meta/connect","clientId":"` + aClientID + `","connectionType":"long-polling"}]`
 
 	// ReplyBody is what the backend answers to a publish, and what a client wants to get.
-	ReplyBody = padded(`[{"id":"7","channel":"/bench/one","clientId":"`+aClientID+`","successful":true,"ext":"%s"}]`, replyLength)
+	ReplyBody = padded(replyForm, replyLength)
 	reply     = fmt.Appendf(nil, "HTTP/1.1 200 OK\r\nContent-Type: application/json;charset=UTF-8\r\nContent-Length: %d\r\n\r\n%s", len(ReplyBody), ReplyBody)
 )
 
