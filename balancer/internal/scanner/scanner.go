@@ -3,6 +3,8 @@
 package scanner
 
 import (
+	"encoding/binary"
+	"math/bits"
 	"unicode/utf8"
 
 	"github.com/halleycomet/halley/bayeux"
@@ -81,7 +83,7 @@ type scanner struct {
 }
 
 func (s *scanner) skipSpace() {
-	for len(s.rest) > 0 && (s.rest[0] == ' ' || s.rest[0] == '\t' || s.rest[0] == '\n' || s.rest[0] == '\r') {
+	for len(s.rest) > 0 && s.rest[0] <= ' ' && (s.rest[0] == ' ' || s.rest[0] == '\t' || s.rest[0] == '\n' || s.rest[0] == '\r') {
 		s.rest = s.rest[1:]
 	}
 }
@@ -94,19 +96,51 @@ func (s *scanner) consume(c byte) bool {
 	return true
 }
 
-// fields may each stand only once in a message (see bayeux.Parse).
-var fields = [...]string{
-	"channel", "clientId", "id", "data", "ext", "advice", "connectionType", "subscription", "successful", "error",
-	"supportedConnectionTypes",
-}
+// field is a field that may appear only once in a message (see bayeux.Parse), as a bit.
+type field uint16
 
 const (
-	channelField      = 0
-	clientIDField     = 1
-	idField           = 2
-	subscriptionField = 7
-	successfulField   = 8
+	channelField field = 1 << iota
+	clientIDField
+	idField
+	dataField
+	extField
+	adviceField
+	connectionTypeField
+	subscriptionField
+	successfulField
+	errorField
+	connectionTypesField
 )
+
+// fieldOf returns the field with this name, or 0.
+func fieldOf(name []byte) field {
+	switch string(name) {
+	case "channel":
+		return channelField
+	case "clientId":
+		return clientIDField
+	case "id":
+		return idField
+	case "data":
+		return dataField
+	case "ext":
+		return extField
+	case "advice":
+		return adviceField
+	case "connectionType":
+		return connectionTypeField
+	case "subscription":
+		return subscriptionField
+	case "successful":
+		return successfulField
+	case "error":
+		return errorField
+	case "supportedConnectionTypes":
+		return connectionTypesField
+	}
+	return 0
+}
 
 // message reads one message.
 func (s *scanner) message() (ok bool) {
@@ -114,7 +148,7 @@ func (s *scanner) message() (ok bool) {
 	if !s.consume('{') {
 		return false
 	}
-	seen := 0
+	var seen field
 	for s.skipSpace(); ; s.skipSpace() {
 		name, plain := s.plainString()
 		if !plain {
@@ -125,19 +159,11 @@ func (s *scanner) message() (ok bool) {
 			return false
 		}
 		s.skipSpace()
-		field := -1
-		for i := range fields {
-			if string(name) == fields[i] {
-				field = i
-				break
-			}
+		field := fieldOf(name)
+		if seen&field != 0 {
+			return false
 		}
-		if field >= 0 {
-			if seen&(1<<field) != 0 {
-				return false
-			}
-			seen |= 1 << field
-		}
+		seen |= field
 		value := s.rest
 		switch field {
 		case channelField:
@@ -177,17 +203,26 @@ func (s *scanner) plainString() ([]byte, bool) {
 	if !s.consume('"') {
 		return nil, false
 	}
-	for i, c := range s.rest {
-		switch {
-		case c == '"':
-			text := s.rest[:i]
-			s.rest = s.rest[i+1:]
-			return text, true
-		case c < ' ', c == '\\', c >= utf8.RuneSelf:
-			return nil, false
+	n := plainPrefix(s.rest)
+	text := s.rest[:n]
+	s.rest = s.rest[n:]
+	return text, s.consume('"')
+}
+
+// plainPrefix returns how many bytes p has before its first quote, backslash, control character or non-ASCII byte.
+func plainPrefix(p []byte) (n int) {
+	const ones = 0x0101010101010101
+	for ; len(p)-n >= 8; n += 8 {
+		// Each term sets the top bit of the bytes that it looks for. A borrow affects only bytes after the first of them.
+		w := binary.LittleEndian.Uint64(p[n:])
+		if found := (w | (w - ' '*ones) | ((w ^ '"'*ones) - ones) | ((w ^ '\\'*ones) - ones)) & (0x80 * ones); found != 0 {
+			return n + bits.TrailingZeros64(found)/8
 		}
 	}
-	return nil, false
+	for n < len(p) && p[n] >= ' ' && p[n] < utf8.RuneSelf && p[n] != '"' && p[n] != '\\' {
+		n++
+	}
+	return n
 }
 
 // skipValue skips a value.
@@ -222,7 +257,7 @@ func (s *scanner) skipWord(w string) bool {
 // skipString skips a string.
 func (s *scanner) skipString() bool {
 	p := s.rest
-	for i := 1; i < len(p); i++ {
+	for i := 1 + plainPrefix(p[1:]); i < len(p); i += 1 + plainPrefix(p[i+1:]) {
 		switch c := p[i]; {
 		case c == '"':
 			s.rest = p[i+1:]

@@ -106,3 +106,20 @@ func BenchmarkScan(b *testing.B) {
 		}
 	})
 }
+
+// Every byte is classified correctly at every position of a word.
+func TestPlainPrefix(t *testing.T) {
+	for c := range 256 {
+		for at := range 19 {
+			p := []byte(" !#[]~\x7fa !#[]~\x7fa !#")
+			p[at] = byte(c)
+			want := len(p)
+			if c < ' ' || c > 0x7f || c == '"' || c == '\\' {
+				want = at
+			}
+			if got := plainPrefix(p); got != want {
+				t.Fatalf("%q: %d, want %d", p, got, want)
+			}
+		}
+	}
+}
