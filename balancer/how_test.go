@@ -60,6 +60,8 @@ type running struct {
 	addr string
 	url  string
 	stop func()
+
+	way carriage // of its tunnels, if the test has chosen one
 }
 
 // quick is a configuration for tests.

@@ -69,8 +69,7 @@ type tunnelOwner struct {
 	passed func(messages int)
 	slot   *connSlot // the client connection's slot
 	end    func()
-	socket *webSocket // nil if the WebSocket cannot move to another comet
-	left   bool       // the WebSocket has left this tunnel and stays open
+	left   bool // the WebSocket continues without the comet
 
 	// for the record at the end
 	reason Reason
@@ -104,9 +103,6 @@ func (o *tunnelOwner) Ended(t *tunnel.Tunnel, why tunnel.End) {
 		began: o.began, comet: o.comet, reason: o.reason, kind: recordTunnel, status: fasthttp.StatusSwitchingProtocols,
 		waited: o.waited, in: in, out: out, end: why,
 	}, o.of)
-	if o.socket != nil && !o.left {
-		o.socket.remember()
-	}
 	if why != tunnel.None && !o.left {
 		o.b.metrics.closed.WithLabelValues(why.String()).Inc()
 	}

@@ -201,13 +201,21 @@ func rawSocket(conns chan<- net.Conn) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		conn, _ := hijack(w)
 		io.WriteString(conn, "HTTP/1.1 101 Odd Reason\r\nupgrade: websocket\r\nx-raw:  kept \r\nConnection: Upgrade\r\n\r\n")
+		if r.URL.RawQuery == "leaves" {
+			io.CopyN(io.Discard, conn, int64(len(disconnectFrame)))
+		}
 		conns <- conn
 	}
 }
 
+var disconnectFrame = string(wsframetest.Frame(1, true, []byte(`[{"channel":"/meta/disconnect"}]`), true))
+
 // rawDial upgrades by hand and returns the head of the answer.
 func (r *running) rawDial(early string) (net.Conn, *bufio.Reader, string) {
 	r.t.Helper()
+	if r.way == followed {
+		return r.rawUpgrade("/cometd?leaves", "", disconnectFrame+early)
+	}
 	return r.rawUpgrade("/socket", "", early)
 }
 

@@ -93,7 +93,7 @@ func TestIdleTunnelCosts(t *testing.T) {
 		return len(names)
 	}
 	open := func() {
-		b.rawDial("")
+		b.rawUpgrade("/cometd", "", "")
 		conn := <-comets
 		t.Cleanup(func() { conn.Close() })
 	}

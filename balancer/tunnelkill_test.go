@@ -159,6 +159,7 @@ func testCometKilledAtAnyPlace(t *testing.T, way carriage) {
 				d.mu.Lock()
 				d.wrote.Reset() // the 101
 				d.mu.Unlock()
+				c.ReadMessage() // the disconnect
 				tc.says(c, d.dieAfter)
 				d.kill()
 				<-killed
@@ -170,7 +171,11 @@ func testCometKilledAtAnyPlace(t *testing.T, way carriage) {
 				line = &heard{Conn: c}
 				return line, err
 			}}
-			c, resp, err := dialer.Dial("ws://"+b.addr+"/socket", nil)
+			path := "/socket"
+			if way == followed {
+				path = "/cometd"
+			}
+			c, resp, err := dialer.Dial("ws://"+b.addr+path, nil)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -178,6 +183,7 @@ func testCometKilledAtAnyPlace(t *testing.T, way carriage) {
 			if resp.Header.Get("Sec-WebSocket-Extensions") == "" {
 				t.Fatal("no compression was negotiated")
 			}
+			err = c.WriteMessage(websocket.TextMessage, []byte(`[{"channel":"/meta/disconnect"}]`))
 			for err == nil {
 				_, _, err = c.ReadMessage()
 			}

@@ -11,13 +11,16 @@ type carriage string
 const (
 	inLoop       carriage = "loop"
 	inGoroutines carriage = "goroutines"
+	// followed is a loop with WebSockets on the Bayeux path, whose messages the balancer reads. Raw clients begin with
+	// a disconnect, so that their WebSockets end like all others instead of moving.
+	followed carriage = "followed"
 )
 
 // eachWay runs a test with every carriage that this system has.
 func eachWay(t *testing.T, test func(*testing.T, carriage)) {
 	t.Helper()
-	for _, way := range []carriage{inLoop, inGoroutines} {
-		if way == inLoop && runtime.GOOS != "linux" {
+	for _, way := range []carriage{inLoop, followed, inGoroutines} {
+		if way != inGoroutines && runtime.GOOS != "linux" {
 			continue
 		}
 		t.Run(string(way), func(t *testing.T) { test(t, way) })
@@ -38,6 +41,7 @@ func (way carriage) listing(t *testing.T, cfg Config, comets ...*fakeComet) *run
 		b.loops = nil
 	}
 	r := start(t, b)
+	r.way = way
 	r.until("ready", b.Ready)
 	return r
 }
@@ -46,6 +50,9 @@ func (way carriage) listing(t *testing.T, cfg Config, comets ...*fakeComet) *run
 // one: a loop has taken its connection away.
 func (r *running) carried() carriage {
 	if r.tunnels.Len() == 1 && r.clients.len() == 0 {
+		if r.way == followed {
+			return followed
+		}
 		return inLoop
 	}
 	return inGoroutines

@@ -1,7 +1,6 @@
 package balancer
 
 import (
-	"cmp"
 	"net"
 	"slices"
 	"time"
@@ -18,46 +17,55 @@ import (
 )
 
 const (
-	// maxUpgrade is the longest head of an upgrade that is kept for the next comet, in bytes.
+	// maxUpgrade is the longest upgrade request that is kept for the next comet, in bytes.
 	maxUpgrade = 4 << 10
-	// maxFirst is how much of what a client says first is held back until it is clear which comet gets it.
+	// maxFirst is how much of a client's first message is held back until it is clear which comet gets it.
 	maxFirst = 8 << 10
 	// maxSocketMoves is how often a WebSocket survives the loss of its comet within movesWindow.
 	maxSocketMoves = 3
 	movesWindow    = time.Minute
-	// maxSearches is how often in a row it goes to the comet of a session, and finds that this is another one now.
+	// maxSearches is how often in a row a WebSocket may be redirected to the comet of its session.
 	maxSearches = 3
 )
 
-// webSocket is the WebSocket of a client that goes on when its comet is lost, drains, or is not the one that has the
-// client's session. The client is told that its session is lost, and handshakes anew. Its upgrade is then sent once
-// more, to the comet that is chosen for that, by the same way as any request (see handoff), and the next tunnel begins
-// with the handshake.
+// webSocket is a client's WebSocket that stays open when its comet is lost, drains, or does not have the client's
+// session. The client is told that its session is lost, and handshakes again. Its upgrade request is then routed and
+// sent once more like any other request (see handoff), and the next tunnel begins with the handshake.
 //
-// Until its client has said something, no comet has had anything but the upgrade: the first messages tell where it
-// belongs.
+// The client's first message is held back, because it may show that the WebSocket belongs to another comet.
 type webSocket struct {
 	// Fixed after construction.
 	b       *Balancer
-	upgrade []byte // its head, as the client sent it
+	upgrade []byte // the head of the request, as the client sent it
 	terms   string // what the client and its first comet negotiated
 	from    net.Addr
 	over    *clientTLS
 
-	// Owned by the loop that carries its tunnel, then by that in which it waits, then by the request that takes it on.
+	// Owned in turn by the loop of its tunnel, the loop in which it waits, and the request that repeats its upgrade.
 	talk    dialogue.Dialogue
-	owner   *tunnelOwner   // of its present tunnel
-	first   []byte         // what the client said first, until it is settled which comet has that
-	settled bool           // it is
-	orphan  bool           // that is for a session whose comet is down
-	to      string         // the clientId of the session that it goes on with; empty: a new one
-	learnt  string         // the clientId of a session that is remembered; see remember
-	last    []byte         // frames that the client is sent if its comet has gone, and has only said goodbye
-	lost    []*fleet.Comet // that it had; what the client still says to its sessions there is not taken there
-	since   int64          // when it lost the first one of those that are counted, in Unix nanoseconds
-	moves   uint8          // how many these are
-	told    uint8          // how often the client was advised to handshake since it has no comet
-	sought  uint8          // how often it went to the comet of a session, since one was the right one
+	owner   *tunnelOwner   // of the current tunnel
+	first   []byte         // the client's first bytes, until it is settled which comet gets them
+	to      string         // the clientId of the session to continue with; empty for a new session
+	last    []byte         // frames for the client if the comet that closed with 1000 turns out to have stopped
+	lost    []*fleet.Comet // former comets; late messages for sessions there do not lead back to them
+	moves   recentMoves
+	settled bool  // the current comet gets the client's messages
+	orphan  bool  // the first message is for a session whose comet is down
+	told    uint8 // how often the client was advised to handshake since it lost its comet
+	sought  uint8 // redirects since it was last settled
+}
+
+// recentMoves are the times of a WebSocket's last moves, oldest first.
+type recentMoves []time.Time
+
+// allow records a move, unless there have been too many lately.
+func (m *recentMoves) allow(now time.Time) bool {
+	*m = slices.DeleteFunc(*m, func(at time.Time) bool { return now.Sub(at) >= movesWindow })
+	if len(*m) == maxSocketMoves {
+		return false
+	}
+	*m = append(*m, now)
+	return true
 }
 
 // follows reports whether the WebSocket of an upgrade can go on with another comet.
@@ -71,8 +79,8 @@ func termsOf(head []byte) string {
 	return upstream.Header(head, "Sec-WebSocket-Protocol") + "\n" + upstream.Header(head, "Sec-WebSocket-Extensions")
 }
 
-// joins has the WebSocket of a request belong to its next tunnel. It is nil if it must end with that: the client's
-// messages cannot be read.
+// joins attaches a request's WebSocket to its next tunnel. It returns nil if the WebSocket cannot outlive the tunnel,
+// because the client's messages cannot be read.
 func (b *Balancer) joins(rq *request, o *tunnelOwner, head []byte) *webSocket {
 	if !rq.Followed {
 		return nil
@@ -91,8 +99,7 @@ func (b *Balancer) joins(rq *request, o *tunnelOwner, head []byte) *webSocket {
 		}
 	}
 	s.lost = slices.DeleteFunc(s.lost, func(c *fleet.Comet) bool { return c == o.comet.Current() })
-	s.talk, s.owner, s.settled, s.first, s.told, s.learnt = talk, o, false, nil, 0, ""
-	o.socket = s
+	s.talk, s.owner, s.settled, s.first, s.told = talk, o, false, nil, 0
 	return s
 }
 
@@ -108,27 +115,31 @@ func upgradeOf(h *fasthttp.RequestHeader) []byte {
 	return append(head, "\r\n"...)
 }
 
-// Says is that of tunnel.Mover.
-func (s *webSocket) Says(p []byte) (pass []byte, stays bool) {
+// Says implements tunnel.Mover.
+func (s *webSocket) Says(p []byte, now time.Time, mayLeave bool) (pass []byte, stays bool) {
 	if len(p) == 0 {
 		return nil, true
 	}
 	if s.settled {
-		s.talk.Said(p, time.Now(), nil)
+		s.talk.Said(p, now, nil)
+		s.remember()
 		return p, true
 	}
 	s.first = append(s.first, p...)
 	seen := false
 	s.to = ""
-	ended := s.talk.Said(p, time.Now(), func(messages []bayeux.Message) {
+	ended := s.talk.Said(p, now, func(messages []bayeux.Message) {
 		if !seen {
 			seen, s.to = true, s.belongs(messages)
 		}
 	})
 	switch {
-	case (s.to != "" || s.orphan) && s.sought < maxSearches:
+	case (s.to != "" || s.orphan) && mayLeave && s.sought < maxSearches:
 		s.sought++
 		return nil, false
+	case ended == 0 && s.talk.Between() && s.talk.Readable(): // only pings and pongs
+		pass, s.first = s.first, nil
+		return pass, true
 	case ended == 0 && len(s.first) < maxFirst && s.talk.Readable():
 		return nil, true
 	}
@@ -150,54 +161,40 @@ func (s *webSocket) belongs(messages []bayeux.Message) (clientID string) {
 		s.orphan = true
 		return ""
 	case s.owner != nil && c.Current() == s.owner.comet.Current():
-		if !c.Gossips {
-			s.learnt = facts.ClientID
-		}
 		return ""
 	}
 	return facts.ClientID
 }
 
-// mayMove counts the loss of a comet, and reports whether the client may go on without.
-func (s *webSocket) mayMove() bool {
-	if now := time.Now().UnixNano(); now-s.since > int64(movesWindow) {
-		s.moves, s.since = 0, now
-	}
-	if s.moves == maxSocketMoves {
-		return false
-	}
-	s.moves++
-	return true
-}
-
-// Hears is that of tunnel.Mover.
+// Hears implements tunnel.Mover.
 func (s *webSocket) Hears(p []byte) {
-	if began := s.talk.Heard(p); began != "" && !s.owner.comet.Gossips && s.b.conf().Routing.LearnSessions > 0 {
-		s.learnt = began
-		s.remember()
+	if began := s.talk.Heard(p); began != "" && !s.owner.comet.Gossips {
+		s.b.stickTable.Learn(began, s.owner.comet.NameTag)
 	}
 }
 
-// remember has the client find its session with its next WebSocket. It is called at the end of this one, too, which may
-// have lasted longer than sessions are remembered.
+// remember keeps the session of each /meta/connect in the stick table, as a poll does, so that the client's next
+// WebSocket finds it.
 func (s *webSocket) remember() {
-	if id := cmp.Or(s.talk.Session(), s.learnt); id != "" && !s.owner.comet.Gossips {
-		s.b.stickTable.Learn(id, s.owner.comet.NameTag)
+	switch id, unseen := s.talk.Connected(); {
+	case id == "" || s.owner.comet.Gossips:
+	case unseen:
+		s.b.stickTable.Claim(id, s.owner.comet.NameTag)
+	default:
+		s.b.stickTable.Renew(id, s.owner.comet.NameTag)
 	}
 }
 
-// Survives is that of tunnel.Mover.
+// Survives implements tunnel.Mover.
 func (s *webSocket) Survives(why tunnel.End, code wsframe.Code) (last []byte, ok bool) {
-	if s.b.isStopping() || !s.ends(why, code) || !s.mayMove() {
+	now := time.Now()
+	if s.b.isStopping() || !s.ends(why, code) || !s.moves.allow(now) {
 		return nil, false
 	}
-	reply := mayBeRead
-	if why == tunnel.Draining && code != 0 {
-		reply = lostOnSocket // the comet has answered all that it has read, and then its end
-	}
-	if last, ok = s.talk.Lost(time.Now(), reply); !ok {
+	if last, ok = s.talk.Lost(now, mayBeRead); !ok {
 		return nil, false
 	}
+	s.first = nil // at most part of a message, which talk still has
 	if s.lost = append(s.lost, s.owner.comet.Current()); len(s.lost) > maxSocketMoves {
 		s.lost = s.lost[1:]
 	}
@@ -238,7 +235,7 @@ func (s *webSocket) ends(why tunnel.End, code wsframe.Code) bool {
 	return false
 }
 
-// Leaves is that of tunnel.Mover.
+// Leaves implements tunnel.Mover.
 func (s *webSocket) Leaves(client net.Conn) {
 	s.owner.left = true
 	tcp, ok := client.(*net.TCPConn)
@@ -261,7 +258,7 @@ func (s *webSocket) Leaves(client net.Conn) {
 	case s.last != nil:
 		at.last, s.last = s.last, nil
 		c := &clientConn{TCPConn: tcp, clients: s.b.clients, slot: at.slot.hold()}
-		s.b.clients.add(c) // who stops the balancer waits for it
+		s.b.clients.add(c) // so that a stopping balancer waits for it
 		go func() {
 			if backendOf(comet).refuses() {
 				s.b.countMove(movedEnded)
@@ -276,7 +273,7 @@ func (s *webSocket) Leaves(client net.Conn) {
 	}
 }
 
-// takes has a WebSocket without a comet wait in an event loop.
+// takes parks a WebSocket without a comet in an event loop.
 func (ls *fastPath) takes(s clientSocket) {
 	if !ls.next().adopt(s, true, nil) {
 		s.slot.leave()
@@ -284,7 +281,7 @@ func (ls *fastPath) takes(s clientSocket) {
 	}
 }
 
-// answer replies to what the client says while it has no comet; nil: it is for one.
+// answer replies to what the client says while it has no comet. It returns nil for messages that a comet must get.
 func (s *webSocket) answer(messages []bayeux.Message) []byte {
 	if s.to = s.belongs(messages); s.to != "" || scanner.FactsOf(messages).Handshake {
 		return nil
@@ -295,7 +292,7 @@ func (s *webSocket) answer(messages []bayeux.Message) []byte {
 	return repliesTo(messages, lostOnSocket)
 }
 
-// handoff is the upgrade once more, and after it what the next comet gets first.
+// handoff repeats the upgrade request, followed by the first frames for the next comet.
 func (s *webSocket) handoff(next []byte) *handoff {
 	front := append(append(make([]byte, 0, len(s.upgrade)+len(next)), s.upgrade...), next...)
 	return &handoff{front: front, waited: &parked{waiting: waiting{arrived: time.Now(), socket: s}}}
@@ -317,8 +314,7 @@ func mayBeRead(m *bayeux.Message) bayeux.Reply {
 	return bayeux.ReplyTo(m).Fail(bayeux.ErrorCometLost)
 }
 
-// stays has a WebSocket for which there is no comet wait for its client's next words. Those that were for a comet are
-// answered.
+// stays answers the messages of a WebSocket for which no comet was found, and parks it until its client sends more.
 func (b *Balancer) stays(ctx *fasthttp.RequestCtx, rq *request, reply replier) {
 	s := rq.waits.socket
 	headers.ResetResponse(ctx)
@@ -342,9 +338,8 @@ func (b *Balancer) stays(ctx *fasthttp.RequestCtx, rq *request, reply replier) {
 	})
 }
 
-// notTaken is called when the upgrade of a WebSocket was sent once more, and may have led to an answer of HTTP. Then
-// the WebSocket ends, and its client comes back with a new one; unless it was only to be brought to its session, which
-// is lost to it now.
+// notTaken runs after a repeated upgrade, and acts if no tunnel came of it. A client that was on its way to an existing
+// session is told that the session is lost. Any other WebSocket is closed, so that the client opens a new one.
 func (b *Balancer) notTaken(ctx *fasthttp.RequestCtx, rq *request) {
 	switch {
 	case ctx.Hijacked(), clientOf(ctx.Conn()).letGo.Load():

@@ -8,13 +8,11 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/netip"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/fasthttp/websocket"
-	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/internal/sticky"
 	"github.com/halleycomet/halley/internal/wsframe"
@@ -328,32 +326,6 @@ func TestWebSocketResetWithoutAComet(t *testing.T) {
 		}
 		return n == len(idle) && b.fast.len() == n
 	})
-}
-
-// A comet that speaks TLS cannot be left by its WebSockets, so these go by address, where their clients come back.
-func TestWebSocketsOfSecureCometsGoByAddress(t *testing.T) {
-	var comets []*fakeComet
-	for _, name := range []string{"a", "c", "d"} {
-		c := newBayeuxComet(t, name)
-		comets = append(comets, c)
-	}
-	members := gossipOf(comets...)
-	view := members.View()
-	for i := range view.Nodes {
-		view.Nodes[i].URL = strings.Replace(view.Nodes[i].URL, "http:", "https:", 1)
-	}
-	b, err := New(quick(), members)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r := start(t, b)
-	r.until("the comets are known", func() bool { return len(b.fleet.Snapshot().Comets) == 3 })
-	for range 30 {
-		d := b.fleet.Route(&fleet.RoutingKeys{Upgrade: true, Followed: true, IP: netip.MustParseAddr("192.0.2.1")})
-		if d.Comet != nil && d.Reason != ReasonPlacedIP {
-			t.Fatalf("placed by %s", d.Reason)
-		}
-	}
 }
 
 // Faye's client has its session by HTTP. If the comet has died when it comes with its WebSocket, its subscribe is not refused:

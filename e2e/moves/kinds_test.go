@@ -38,7 +38,8 @@ func TestEveryClient(t *testing.T) {
 		"outlives its comet":                 outlivesComet,
 		"outlives its CometD server":         outlivesServer,
 		"finds its session at a comet":       findsComet,
-		"finds its session at CometD server": findsServer,
+		"finds its session at CometD server": func(t *testing.T, h hosts) { t.Helper(); findsServer(t, h) },
+		"finds its learnt session":           func(t *testing.T, h hosts) { t.Helper(); findsServer(t, h, "--learn-sessions", "1000") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel() // they mostly wait
@@ -171,13 +172,20 @@ func outlivesServer(t *testing.T, h hosts) {
 	front := cloud.New(t).StaticBalancer("balancer", []string{first.URL, "http://" + addr})
 	front.Ready()
 	all := h.enter(t, front.URL())
+	rest := func() {
+		select {
+		case <-time.After(quiet):
+		case <-t.Context().Done():
+		}
+	}
 	second := peer.StartServer(t, peer.JavaServer, "second", addr)
 	front.Takes(second.URL)
-	select {
-	case <-time.After(quiet):
-	case <-t.Context().Done():
-	}
+	rest()
 	outlive(t, all, "killed", first.Kill)
+	peer.StartServer(t, peer.JavaServer, "third", strings.TrimPrefix(first.URL, "http://"))
+	front.Takes(first.URL)
+	rest()
+	outlive(t, all, "drained", func() { drain(t, front, addr) })
 }
 
 // A client whose connection breaks while its server lives goes on with its session, on a new socket that says nothing of
@@ -188,13 +196,13 @@ func findsComet(t *testing.T, h hosts) {
 	found(t, s.door, h.enter(t, "http://"+s.door.Addr()+cloud.Path))
 }
 
-func findsServer(t *testing.T, h hosts) {
+func findsServer(t *testing.T, h hosts, flags ...string) {
 	t.Helper()
 	var urls []string
 	for i := range 3 {
 		urls = append(urls, peer.StartServer(t, peer.JavaServer, fmt.Sprint("server-", i+1), "127.0.0.1:0").URL)
 	}
-	front := cloud.New(t).StaticBalancer("balancer", urls)
+	front := cloud.New(t).StaticBalancer("balancer", urls, flags...)
 	front.Ready()
 	for _, url := range urls {
 		front.Takes(url)

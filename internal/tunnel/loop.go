@@ -2,6 +2,7 @@ package tunnel
 
 import (
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -32,7 +33,9 @@ type looped struct {
 	told          bool             // the client's final frames are written or buffered
 	gentle        bool             // the reason for closing is one that leaves the comet healthy
 	moves         bool             // the client goes to the mover once its buffer is flushed
-	replied       bool             // the comet has answered our close frame
+	stays         bool             // the client will not continue without the comet
+	closeStart    [3]byte          // the start of the comet's close frame, until its code has arrived
+	closeLen      uint8            // bytes in closeStart
 	finished      bool
 	last          *lastWords // nil until the comet is sent a close frame
 }
@@ -128,6 +131,9 @@ func (t *looped) ends(d *stream) (from, to *eventloop.Socket) {
 func (t *looped) pump(d *stream) bool {
 	from, _ := t.ends(d)
 	for left := turn; d.more && d.kept == nil && !d.over && from.Open() && !t.moves; {
+		if d == &t.up && t.holdsClient() {
+			return true
+		}
 		if left <= 0 {
 			t.loop.Post(func() { t.pump(d) })
 			return true
@@ -176,6 +182,9 @@ func (t *looped) pass(d *stream, p []byte) bool {
 // passToClose forwards the comet's bytes up to its close frame. At that frame, either a graceful close
 // completes, or the client moves to another comet, or the frame is forwarded too.
 func (t *looped) passToClose(p []byte) bool {
+	if t.closeLen > 0 {
+		p, t.closeLen = slices.Concat(t.closeStart[:t.closeLen], p), 0
+	}
 	n, messages, found := t.frames.BeforeClose(p)
 	t.passes(messages)
 	if t.mover != nil {
@@ -186,11 +195,8 @@ func (t *looped) passToClose(p []byte) bool {
 		return false
 	case found && t.last != nil:
 		return t.answered()
-	case found && t.survives(closing(p[n:])):
-		return !t.finished
 	case found:
-		t.frames.Feed(p[n:])
-		return t.write(&t.down, p[n:]) && (t.Asked() == None || t.heed())
+		return t.cometCloses(p[n:])
 	case t.last != nil:
 		return !t.late || t.heed()
 	}

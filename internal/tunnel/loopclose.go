@@ -63,7 +63,7 @@ func (t *looped) awaits() {
 
 // answered is called when the comet has answered our close frame with its own.
 func (t *looped) answered() bool {
-	t.down.over, t.replied = true, true
+	t.down.over = true
 	t.conclude()
 	return t.farewell()
 }
@@ -115,13 +115,10 @@ func (t *looped) heard() bool {
 // farewell ends the stream to the client, with a close frame if the stream is at a frame boundary. A
 // healthy comet that was not sent a close frame still gets the client's data in flight.
 func (t *looped) farewell() bool {
-	code := wsframe.Code(0)
-	if t.replied {
-		code = wsframe.GoingAway
-	}
-	if t.survives(code) {
+	if t.survives(0) {
 		return !t.finished
 	}
+	t.stays = true
 	if !t.heard() {
 		return true
 	}

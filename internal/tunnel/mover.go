@@ -2,6 +2,7 @@ package tunnel
 
 import (
 	"net"
+	"time"
 
 	"github.com/halleycomet/halley/internal/wsframe"
 )
@@ -11,8 +12,8 @@ import (
 // do not use a Mover.
 type Mover interface {
 	// Says receives bytes from the client and returns the bytes to forward to the comet now. If stays is
-	// false, the client belongs to another comet and leaves this tunnel.
-	Says(p []byte) (pass []byte, stays bool)
+	// false, the client belongs to another comet and leaves this tunnel, which is possible only if mayLeave.
+	Says(p []byte, now time.Time, mayLeave bool) (pass []byte, stays bool)
 	// Hears receives bytes from the comet.
 	Hears(p []byte)
 	// Survives reports whether the client can continue after the tunnel ends, and returns the frames to
@@ -23,20 +24,44 @@ type Mover interface {
 	Leaves(client net.Conn)
 }
 
-// closing returns the code of the comet's close frame at the start of p, or NoStatus if the frame is
-// incomplete.
-func closing(p []byte) wsframe.Code {
-	h, n := wsframe.ParseHeader(p)
-	if n == 0 || uint64(len(p)-n) < h.Size {
-		return wsframe.NoStatus
+// closeCode returns the code of the comet's close frame at the start of p. It is not ok if p ends before the code.
+func closeCode(p []byte) (code wsframe.Code, ok bool) {
+	const header, withCode = 2, 4
+	switch {
+	case len(p) < header:
+		return 0, false
+	case p[1] < withCode-header || p[1] > wsframe.MaxControl:
+		return wsframe.NoStatus, true
+	case len(p) < withCode:
+		return 0, false
 	}
-	return wsframe.CodeOf(p[n : n+int(h.Size)])
+	return wsframe.CodeOf(p[header:withCode]), true
+}
+
+// cometCloses handles the comet's own close frame at the start of p.
+func (t *looped) cometCloses(p []byte) bool {
+	code, ok := closeCode(p)
+	switch {
+	case !ok:
+		t.closeLen = uint8(copy(t.closeStart[:], p))
+		return true
+	case t.survives(code):
+		return !t.finished
+	}
+	t.frames.Feed(p)
+	return t.write(&t.down, p) && (t.Asked() == None || t.heed())
+}
+
+// holdsClient reports whether the client's bytes are left unread, because its draining comet has been sent a close frame.
+// They wait in the socket, and are answered after the comet's last message.
+func (t *looped) holdsClient() bool {
+	return t.mover != nil && t.last != nil && !t.stays && t.Asked() == Draining
 }
 
 // says forwards bytes from the client, through the mover if there is one.
 func (t *looped) says(p []byte) bool {
 	if t.mover != nil {
-		pass, stays := t.mover.Says(p)
+		pass, stays := t.mover.Says(p, t.loop.Now(), !t.stays && t.frames.BetweenMessages())
 		if p = pass; !stays {
 			_, _ = t.comet.Write(wsframe.MaskedClose(wsframe.GoingAway)) // no need to wait for the comet's answer
 			return t.letGo(nil)
@@ -47,7 +72,7 @@ func (t *looped) says(p []byte) bool {
 
 // survives lets the client continue without this comet, and reports whether that was possible.
 func (t *looped) survives(code wsframe.Code) bool {
-	if t.mover == nil || t.told || t.up.over || t.said.Closed() || !t.frames.BetweenMessages() {
+	if t.mover == nil || t.stays || t.told || t.up.over || t.said.Closed() || !t.frames.BetweenMessages() {
 		return false
 	}
 	why := t.isShut()

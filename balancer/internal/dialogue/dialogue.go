@@ -5,7 +5,6 @@ package dialogue
 
 import (
 	"bytes"
-	"slices"
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/scanner"
@@ -19,32 +18,23 @@ const (
 	maxMessage = 64 << 10
 	// maxReply is the longest message of a comet that is searched for replies.
 	maxReply = 16 << 10
-	// maxOpen is how many messages may wait for their reply, and maxID how long their ids may be.
-	maxOpen, maxID = 16, 32
-	// maxText bounds what else is kept of a message for its reply: its channel and subscription.
-	maxText = 256
-	// forgiven is how long after a message that cannot be replied to the client no longer waits for the reply.
-	forgiven = 10 * time.Second
+	// replyTimeout is how long a client waits for a reply.
+	replyTimeout = 10 * time.Second
 )
 
 // Dialogue belongs to one goroutine at a time. It is small, because each tunnel has one.
 type Dialogue struct {
 	client, comet wsframe.Decoder
 
-	open    []request // without a reply, in their order
-	connect string    // the id of the client's last /meta/connect, if it is held
-	doubt   int64     // until when the client may wait for a reply that nobody can give, in Unix nanoseconds
-	session string    // see Session
-	opaque  bool      // compressed messages of the comet cannot be read
-	spoke   bool      // the comet has sent a compressed message
-	broken  bool      // what the client sends cannot be read
-	left    bool      // the client has said goodbye
-}
-
-// request is a message of the client's that waits for its reply.
-type request struct {
-	id, channel, subscription string
-	faye                      bool // it is a subscribe of Faye's client
+	open    pending
+	connect string // the id of the client's last /meta/connect, if it is held
+	doubt   int64  // until when the client may wait for a reply that nobody can give, in Unix nanoseconds
+	session string // see Connected
+	unseen  bool   // the reply to the last handshake was not seen
+	opaque  bool   // compressed messages of the comet cannot be read
+	spoke   bool   // the comet has sent a compressed message
+	broken  bool   // what the client sends cannot be read
+	left    bool   // the client has said goodbye
 }
 
 // New follows a WebSocket on which this was negotiated. It is not ok if the client's messages cannot be read.
@@ -67,6 +57,9 @@ func (d *Dialogue) Again() *Dialogue {
 // Readable reports whether what the client sends can be read.
 func (d *Dialogue) Readable() bool { return !d.broken }
 
+// Between reports whether the client has finished every message and frame that it has begun.
+func (d *Dialogue) Between() bool { return d.client.Between() }
+
 // Said takes what the client sends to its comet. Each frame with messages is shown to see, unless that is nil. It
 // returns how many messages and close frames came to their end.
 func (d *Dialogue) Said(p []byte, now time.Time, see func([]bayeux.Message)) (ended int) {
@@ -80,37 +73,38 @@ func (d *Dialogue) Said(p []byte, now time.Time, see func([]bayeux.Message)) (en
 					see(messages)
 				}
 			}
-			return outline(text, func(o scanner.Outline) { d.asks(o, text, now) })
+			var few [2]scanner.Outline
+			all, ok := outline(few[:0], text)
+			for i := range all {
+				d.asks(&all[i], text, now)
+			}
+			return ok
 		})
 		switch {
 		case m.Op == wsframe.OpClose:
 			d.left = true
 		case m.Op < wsframe.OpClose && !ok:
-			d.doubt = now.Add(forgiven).UnixNano()
+			d.doubt = now.Add(replyTimeout).UnixNano()
 		}
 		return true
 	})
 	return ended
 }
 
-// outline calls f for each message of a text. It is not ok, and calls nothing, if there are none to be read.
-func outline(text []byte, f func(scanner.Outline)) (ok bool) {
-	var few [4]scanner.Outline
-	all := few[:0]
-	if !scanner.Each(text, func(o scanner.Outline) bool { all = append(all, o); return true }) {
-		messages, err := bayeux.Parse(text)
-		if err != nil {
-			return false
-		}
-		all = all[:0]
-		for i := range messages {
-			all = append(all, scanner.OutlineOf(&messages[i]))
-		}
+// outline returns the outlines of the messages in text, in buf if they fit. It is not ok if text is no Bayeux.
+func outline(buf []scanner.Outline, text []byte) (all []scanner.Outline, ok bool) {
+	all = buf
+	if scanner.Each(text, func(o scanner.Outline) bool { all = append(all, o); return true }) {
+		return all, true
 	}
-	for _, o := range all {
-		f(o)
+	messages, err := bayeux.Parse(text)
+	if err != nil {
+		return nil, false
 	}
-	return true
+	for i := range messages {
+		buf = append(buf, scanner.OutlineOf(&messages[i]))
+	}
+	return buf, true
 }
 
 // each decodes what the client sends, in a copy, because decoding changes it. It ends when f returns false. What
@@ -146,22 +140,25 @@ func (d *Dialogue) text(m wsframe.Message, read func([]byte) (ok bool)) (ok bool
 }
 
 // asks notes that a message of a text waits for its reply.
-func (d *Dialogue) asks(o scanner.Outline, text []byte, now time.Time) {
-	if d.opaque && string(o.Channel) == bayeux.MetaConnect && string(o.ClientID) != d.session {
-		d.session = string(o.ClientID)
-	}
-	switch {
-	case string(o.Channel) == bayeux.MetaDisconnect:
+func (d *Dialogue) asks(o *scanner.Outline, text []byte, now time.Time) {
+	faye := false
+	switch string(o.Channel) {
+	case bayeux.MetaDisconnect:
 		d.left = true
-	case len(o.ID) == 0:
-	case string(o.Channel) == bayeux.MetaConnect && len(o.ID) <= maxID:
-		d.connect = string(o.ID)
-	case d.opaque, len(d.open) == maxOpen, len(o.ID) > maxID, len(o.Channel)+len(o.Subscription) > maxText:
-		d.doubt = now.Add(forgiven).UnixNano()
-	default:
-		r := request{id: string(o.ID), channel: string(o.Channel), subscription: string(o.Subscription)}
-		r.faye = r.channel == bayeux.MetaSubscribe && seemsFayes(text)
-		d.open = append(d.open, r)
+		return
+	case bayeux.MetaHandshake:
+		d.unseen, d.session = d.opaque, ""
+	case bayeux.MetaSubscribe:
+		faye = seemsFayes(text)
+	case bayeux.MetaConnect:
+		d.session = string(o.ClientID)
+		if len(o.ID) <= maxID {
+			d.connect = string(o.ID)
+			return
+		}
+	}
+	if len(o.ID) > 0 && (d.opaque || !d.open.add(o, faye, now)) {
+		d.doubt = now.Add(replyTimeout).UnixNano()
 	}
 }
 
@@ -171,11 +168,18 @@ func seemsFayes(text []byte) bool {
 	return err == nil && len(messages) == 1 && scanner.SeemsFayes(&messages[0])
 }
 
-// Session is the clientId of the last /meta/connect, if the replies to handshakes cannot be read.
-func (d *Dialogue) Session() string { return d.session }
+// Connected returns the clientId of the last /meta/connect since the previous call, or "" if there was none. If unseen
+// is true, that connect was the first after a handshake whose reply could not be read.
+func (d *Dialogue) Connected() (clientID string, unseen bool) {
+	if d.session != "" {
+		clientID, unseen = d.session, d.unseen
+		d.session, d.unseen = "", false
+	}
+	return clientID, unseen
+}
 
-// successful stands in each reply, and hardly ever elsewhere.
-var successful = []byte(`"successful"`)
+// successful is the end of the field name that marks a reply. A search is fastest if its first byte is rare.
+var successful = []byte(`ful"`)
 
 // Heard takes what the comet sends to its client. It returns the clientId of a session that begins with that.
 func (d *Dialogue) Heard(p []byte) (began string) {
@@ -192,16 +196,20 @@ func (d *Dialogue) Heard(p []byte) (began string) {
 		}
 		p = rest
 		switch {
-		case m.Op != wsframe.OpText || m.Skipped:
+		case m.Op != wsframe.OpText:
+		case m.Skipped:
+			d.open.miss()
 		case !m.Deflated:
-			if d.connect != "" || len(d.open) > 0 || d.opaque {
+			if d.connect != "" || !d.open.empty() || d.opaque {
 				read(m.Payload)
 			}
-		case d.opaque && !d.spoke, !d.opaque && len(d.open) > 0:
+		case d.opaque && !d.spoke, !d.opaque && !d.open.empty():
 			// The first message refers to no earlier one. Halley compresses long messages only, and a reply to a
 			// connect is short.
 			d.spoke = true
-			_ = wsframe.Inflate(m.Payload, maxMessage, read) // what is no message is none of ours
+			if wsframe.Inflate(m.Payload, maxMessage, read) != nil {
+				d.open.miss()
+			}
 		}
 	}
 	return began
@@ -212,8 +220,10 @@ func (d *Dialogue) replied(text []byte) (began string) {
 	if !bytes.Contains(text, successful) {
 		return ""
 	}
-	outline(text, func(o scanner.Outline) {
-		switch {
+	var few [2]scanner.Outline
+	all, _ := outline(few[:0], text)
+	for i := range all {
+		switch o := &all[i]; {
 		case !o.Reply:
 		case string(o.Channel) == bayeux.MetaConnect:
 			if string(o.ID) == d.connect {
@@ -221,13 +231,10 @@ func (d *Dialogue) replied(text []byte) (began string) {
 			}
 		default:
 			if string(o.Channel) == bayeux.MetaHandshake {
-				began = string(o.ClientID)
+				began, d.unseen = string(o.ClientID), false
 			}
-			d.open = slices.DeleteFunc(d.open, func(r request) bool { return r.id == string(o.ID) })
+			d.open.replied(o.ID)
 		}
-	})
-	if len(d.open) == 0 {
-		d.open = nil
 	}
 	return began
 }
@@ -241,27 +248,26 @@ func (d *Dialogue) Lost(now time.Time, reply func(*bayeux.Message) bayeux.Reply)
 	if d.broken || d.left || now.UnixNano() < d.doubt {
 		return nil, false
 	}
-	open := d.open
-	if d.connect != "" {
-		open = append(open, request{id: d.connect, channel: bayeux.MetaConnect})
-	}
-	d.open, d.connect = nil, ""
-	if len(open) == 0 {
-		return nil, true
-	}
-	text := []byte{'['}
-	for i, r := range open {
-		if i > 0 {
-			text = append(text, ',')
-		}
-		m := bayeux.Message{Channel: r.channel, ID: r.id, HasID: true, Subscription: bayeux.RawJSON(r.subscription)}
-		answer := reply(&m)
+	var text []byte
+	d.open.expire(now)
+	d.open.remove(func(r *request) bool {
+		m := r.message()
+		answer := reply(m)
 		if r.faye {
-			answer = bayeux.ReplyTo(&m)
+			answer = bayeux.ReplyTo(m)
 			answer.Successful = true
 		}
-		text = answer.AppendJSON(text)
+		text = answer.AppendJSON(append(text, ','))
+		return true
+	})
+	if d.connect != "" {
+		answer := reply(&bayeux.Message{Channel: bayeux.MetaConnect, ID: d.connect, HasID: true})
+		text, d.connect = answer.AppendJSON(append(text, ',')), ""
 	}
+	if text == nil {
+		return nil, true
+	}
+	text[0] = '['
 	return wsframe.TextFrame(false, append(text, ']')), true
 }
 

@@ -3,6 +3,7 @@ package dialogue_test
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -42,6 +43,7 @@ func reply(id, channel string) string {
 
 func TestLost(t *testing.T) {
 	context := wsframe.Negotiated{Deflate: true, ServerContext: true}
+	long := hears(`[{"channel":"/a","data":"` + strings.Repeat("x", 20_000) + `"},` + reply("4", "/a")[1:])
 	alone := wsframe.Negotiated{Deflate: true}
 	for _, tc := range []struct {
 		name  string
@@ -69,6 +71,11 @@ func TestLost(t *testing.T) {
 		{name: "no message, later", said: [][]byte{says("hello")}, after: 11 * time.Second},
 		{name: "no frames", said: [][]byte{[]byte("GET / HTTP/1.1\r\n\r\n")}, after: time.Hour, not: true},
 		{name: "a message over the limit", said: [][]byte{says(`[{"id":"9","channel":"/a","data":"` + strings.Repeat("x", 70_000) + `"}]`)}, not: true},
+		{name: "16 without a reply", said: slices.Repeat([][]byte{says(publish)}, 16), open: "4" + strings.Repeat(" 4", 15)},
+		{name: "17 without a reply", said: slices.Repeat([][]byte{says(publish)}, 17), not: true},
+		{name: "no reply for long", said: [][]byte{says(publish)}, after: time.Minute, open: "4"},
+		{name: "a reply may be in a long message", said: [][]byte{says(publish), nil, long}, open: "4"},
+		{name: "a reply may be in a long message, later", said: [][]byte{says(publish), nil, long}, after: 11 * time.Second},
 		{name: "a long id", said: [][]byte{says(`[{"id":"` + strings.Repeat("9", 33) + `","channel":"/a"}]`)}, not: true},
 	} {
 		for _, step := range []int{1, 7, 1 << 20} {
@@ -110,7 +117,11 @@ func TestLost(t *testing.T) {
 // ids are those of the messages in frames of a server.
 func ids(t *testing.T, frames []byte) string {
 	t.Helper()
-	var all []string
+	return strings.Join(idList(t, frames), " ")
+}
+
+func idList(t *testing.T, frames []byte) (all []string) {
+	t.Helper()
 	d := wsframe.Decoder{Limit: 1 << 20, Server: true}
 	for len(frames) > 0 {
 		m, rest, err := d.Next(frames)
@@ -126,7 +137,7 @@ func ids(t *testing.T, frames []byte) string {
 			all = append(all, messages[i].ID)
 		}
 	}
-	return strings.Join(all, " ")
+	return all
 }
 
 // A client of Faye's is not told that its subscribe has failed: it would never subscribe again.
@@ -200,7 +211,7 @@ func FuzzDialogue(f *testing.F) {
 	f.Add(append(deflated(publish), says(connect)...), wsframe.TextFrame(true, []byte(reply("4", "/a"))), uint8(1), true)
 	f.Add(says(goodbye), []byte{0x88, 0}, uint8(9), false)
 	f.Fuzz(func(t *testing.T, client, comet []byte, step uint8, deflate bool) {
-		d, _ := dialogue.New(wsframe.Negotiated{Deflate: deflate})
+		d, _ := dialogue.New(wsframe.Negotiated{Deflate: deflate, ServerContext: step%4 == 2})
 		asked := map[string]bool{}
 		was, heard := bytes.Clone(client), bytes.Clone(comet)
 		for rest := client; len(rest) > 0; {
@@ -220,8 +231,8 @@ func FuzzDialogue(f *testing.F) {
 		if !ok {
 			return
 		}
-		for id := range strings.FieldsSeq(ids(t, frame)) {
-			if !asked[id] && !strings.ContainsFunc(id, func(r rune) bool { return r <= ' ' || r > '~' }) {
+		for _, id := range idList(t, frame) {
+			if !asked[id] && !strings.ContainsFunc(id, func(r rune) bool { return r > '~' }) {
 				t.Fatalf("%q was replied to, and not asked: %v", id, asked)
 			}
 		}

@@ -115,3 +115,15 @@ func BenchmarkRouteNewSession(b *testing.B) {
 		route(r, s, o)
 	}
 }
+
+// WebSockets cannot leave a comet that speaks TLS, so they go by address, where their clients come back.
+func TestWebSocketsOfSecureCometsGoByAddress(t *testing.T) {
+	for secure, want := range map[bool]Reason{false: ReasonPlacedLoad, true: ReasonPlacedIP} {
+		cs := gossiping(3)
+		cs[1].Secure = secure
+		d := route(&RoutingKeys{Upgrade: true, Followed: true, IP: testIP(1)}, testSnapshot(cs...), testOptions(1))
+		if d.Comet == nil || d.Reason != want {
+			t.Errorf("a comet speaks TLS: %v; placed by %s, want %s", secure, d.Reason, want)
+		}
+	}
+}

@@ -19,8 +19,8 @@ import (
 const maxID = 64
 
 // Table knows of which comet a session is whose clientId has no tag in it: from the
-// answers to handshakes that passed by. Only what a comet answered is learnt, so no
-// client can make an entry or change one. What was not used for the longest time goes
+// answers to handshakes that passed by. No client can change an entry or push one
+// out (see Claim). What was not used for the longest time goes
 // first when there is no more room.
 //
 // One mutex guards it, which is held for one look into a map: with two processors that
@@ -80,7 +80,26 @@ func (t *Table) Find(clientID string) (tag sticky.Tag, ok bool) {
 }
 
 // Learn enters a session that a comet has begun, by the tag of the comet's name.
-func (t *Table) Learn(clientID string, comet sticky.Tag) {
+func (t *Table) Learn(clientID string, comet sticky.Tag) { t.enter(clientID, comet, true) }
+
+// Claim enters a session on the client's word, for comets whose replies cannot be read. It does nothing if the session
+// is known or the table is full.
+func (t *Table) Claim(clientID string, comet sticky.Tag) { t.enter(clientID, comet, false) }
+
+// Renew keeps a session from expiring, if it is known to be on this comet.
+func (t *Table) Renew(clientID string, comet sticky.Tag) {
+	_, life := t.bounds()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.table == nil {
+		return
+	}
+	if o, ok := t.table.Get(clientID); ok && o.tag == comet {
+		o.until = time.Now().Add(life)
+	}
+}
+
+func (t *Table) enter(clientID string, comet sticky.Tag, certain bool) {
 	sessions, life := t.bounds()
 	switch {
 	case sessions == 0:
@@ -108,6 +127,9 @@ func (t *Table) Learn(clientID string, comet sticky.Tag) {
 		}
 		t.table.RemoveOldest()
 		t.expiries.Inc()
+	}
+	if !certain && (t.table.Contains(clientID) || t.table.Len() >= sessions) {
+		return
 	}
 	if t.table.Add(clientID, &entry{comet, now.Add(life)}) {
 		t.evictions.Inc()

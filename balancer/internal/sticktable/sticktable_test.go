@@ -144,3 +144,30 @@ func TestLearntMemory(t *testing.T) {
 	}
 	runtime.KeepAlive(l)
 }
+
+// What a client says can neither change an entry nor push one out, and renews only a session on its own comet.
+func TestClaimAndRenew(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const a, b = sticky.Tag("aaaaaaaa"), sticky.Tag("bbbbbbbb")
+		l := tableOf(2)
+		has := func(want map[string]sticky.Tag) {
+			t.Helper()
+			for id, tag := range want {
+				if got, _ := l.Find(id); got != tag {
+					t.Errorf("%s is on %q, want %q", id, got, tag)
+				}
+			}
+		}
+		l.Learn("known", a)
+		l.Renew("unknown", b)
+		for _, id := range []string{"known", "new", "too many"} {
+			l.Claim(id, b)
+		}
+		has(map[string]sticky.Tag{"known": a, "new": b, "too many": "", "unknown": ""})
+		time.Sleep(4 * time.Minute)
+		l.Renew("known", a)
+		l.Renew("new", a)
+		time.Sleep(4 * time.Minute)
+		has(map[string]sticky.Tag{"known": a, "new": ""})
+	})
+}

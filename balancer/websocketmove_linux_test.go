@@ -1,0 +1,322 @@
+package balancer
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/sticky"
+	"github.com/halleycomet/halley/internal/wsframe"
+	"github.com/halleycomet/halley/internal/wsframe/wsframetest"
+)
+
+// scriptedSocket is a WebSocket on the Bayeux path. The test plays both the client and the comets, byte by byte.
+type scriptedSocket struct {
+	leaving
+	first, second *fakeComet
+	upgrades      chan net.Conn
+	received      *bufio.Reader // by the client
+}
+
+// scriptSocket opens a WebSocket at the first of two comets, with additional request headers.
+func scriptSocket(t *testing.T, cfg Config, headers string) *scriptedSocket {
+	t.Helper()
+	needsFastPath(t)
+	s := &scriptedSocket{upgrades: make(chan net.Conn, 1)}
+	s.first, s.second = newFakeComet(t, "first", rawSocket(s.upgrades)), newFakeComet(t, "second", rawSocket(s.upgrades))
+	s.running = run(t, cfg, gossipOf(s.first, s.second))
+	s.open("Cookie: BAYEUX_BROWSER=" + sticky.NewCookie(s.running.comet(s.first).NameTag) + "\r\n" + headers)
+	return s
+}
+
+func (s *scriptedSocket) open(headers string) {
+	s.t.Helper()
+	s.client, s.received, _ = s.rawUpgrade("/cometd", headers, "")
+	s.nextComet()
+}
+
+// nextComet waits until a comet has accepted the upgrade.
+func (s *scriptedSocket) nextComet() {
+	s.t.Helper()
+	select {
+	case conn := <-s.upgrades:
+		s.comet = conn
+		s.t.Cleanup(func() { conn.Close() })
+	case <-time.After(10 * time.Second):
+		s.t.Fatal("no comet got an upgrade")
+	}
+}
+
+func clientFrame(text string) []byte { return wsframetest.Frame(1, true, []byte(text), true) }
+
+// passes sends a message and waits until the comet has it.
+func (s *scriptedSocket) passes(text string) {
+	s.t.Helper()
+	frame := clientFrame(text)
+	s.client.Write(frame)
+	s.hears(s.comet, frame)
+}
+
+// moves sends a handshake and waits until the next comet has it.
+func (s *scriptedSocket) moves() {
+	s.t.Helper()
+	frame := clientFrame(handshake)
+	s.client.Write(frame)
+	s.nextComet()
+	if _, err := io.CopyN(io.Discard, s.comet, int64(len(frame))); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// gets reads the client's next frame. want is "close CODE", or "ID ERROR" for each reply in it.
+func (s *scriptedSocket) gets(want ...string) {
+	s.t.Helper()
+	s.client.SetReadDeadline(time.Now().Add(10 * time.Second))
+	d := wsframe.Decoder{Limit: 1 << 20, Server: true}
+	var m wsframe.Message
+	for m.Op == 0 {
+		c, err := s.received.ReadByte()
+		if err == nil {
+			m, _, err = d.Next([]byte{c})
+		}
+		if err != nil {
+			s.t.Fatalf("%v; want %q", err, want)
+		}
+	}
+	var got []string
+	if m.Op == wsframe.OpClose {
+		got = append(got, fmt.Sprintf("close %d", wsframe.CodeOf(m.Payload)))
+	}
+	replies, _ := bayeux.Parse(m.Payload)
+	for i := range replies {
+		got = append(got, strings.TrimSpace(replies[i].ID+" "+replies[i].Error))
+	}
+	if fmt.Sprint(got) != fmt.Sprint(want) {
+		s.t.Fatalf("the client got %q, want %q", got, want)
+	}
+}
+
+// losesComet ends the comet's connection while it holds a connect.
+func (s *scriptedSocket) losesComet() {
+	s.t.Helper()
+	s.passes(connect("2", "lost"))
+	s.comet.Close()
+	s.gets("2 402::session_unknown")
+}
+
+func TestWebSocketPublishMayHaveBeenRead(t *testing.T) {
+	s := scriptSocket(t, quick(), "")
+	s.passes(connect("2", "lost"))
+	s.passes(publish("3", "lost"))
+	s.passes(`[{"id":"4","channel":"/meta/subscribe","clientId":"lost","subscription":"/a"}]`)
+	s.comet.Close()
+	s.gets("3 502::comet_lost", "4 402::session_unknown", "2 402::session_unknown")
+}
+
+// In a drain, only messages that never reached the comet get 402, however many there are.
+func TestWebSocketMessagesDuringADrain(t *testing.T) {
+	s := scriptSocket(t, quick(), "")
+	s.passes(connect("2", "lost"))
+	s.passes(publish("3", "lost"))
+	if err := s.Drain(s.first.name, true); err != nil {
+		t.Fatal(err)
+	}
+	s.hearsClose()
+	for i := range 40 {
+		s.client.Write(clientFrame(publish(fmt.Sprint("late", i), "lost")))
+	}
+	s.comet.Write(wsframe.Close(wsframe.InternalError))
+	s.gets("3 502::comet_lost", "2 402::session_unknown")
+	for i := range 40 {
+		s.gets(fmt.Sprint("late", i, " 402::session_unknown"))
+	}
+	s.moves()
+}
+
+func TestWebSocketMovesThreeTimesAMinute(t *testing.T) {
+	s := scriptSocket(t, quick(), "")
+	for range 3 {
+		s.losesComet()
+		s.moves()
+		s.comet.Write(wsframe.TextFrame(false, []byte(`[{"id":"1","channel":"/meta/handshake","successful":true}]`)))
+		s.gets("1")
+	}
+	s.comet.Close()
+	s.gets("close 1012")
+
+	var m recentMoves
+	for _, move := range []struct {
+		second int64
+		want   bool
+	}{{0, true}, {58, true}, {59, true}, {59, false}, {61, true}, {62, false}, {118, true}} {
+		if got := m.allow(time.Unix(move.second, 0)); got != move.want {
+			t.Errorf("a move at %d s is allowed: %v", move.second, got)
+		}
+	}
+}
+
+// upgradeWith accepts upgrades with an additional header.
+func upgradeWith(header string, conns chan<- net.Conn) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		conn, _ := hijack(w)
+		io.WriteString(conn, "HTTP/1.1 101 OK\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"+header+"\r\n\r\n")
+		conns <- conn
+	}
+}
+
+func TestWebSocketIsNotAccepted(t *testing.T) {
+	for name, handler := range map[string]http.HandlerFunc{
+		"refused":             func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) },
+		"another subprotocol": upgradeWith("Sec-WebSocket-Protocol: other", make(chan net.Conn, 2)),
+		"another extension":   upgradeWith("Sec-WebSocket-Extensions: permessage-deflate; client_no_context_takeover", make(chan net.Conn, 2)),
+	} {
+		t.Run(name+" by the next comet", func(t *testing.T) {
+			s := scriptSocket(t, quick(), "")
+			s.first.serve(handler)
+			s.second.serve(handler)
+			s.losesComet()
+			s.client.Write(clientFrame(handshake))
+			s.gets("close 1012")
+		})
+		t.Run(name+" by the comet of its session", func(t *testing.T) {
+			s := scriptSocket(t, quick(), "")
+			s.second.serve(handler)
+			s.client.Write(clientFrame(connect("2", s.second.clientID())))
+			s.gets("2 402::session_unknown")
+			s.second.serve(rawSocket(s.upgrades))
+			s.moves()
+		})
+	}
+}
+
+func TestWebSocketWithALongUpgrade(t *testing.T) {
+	scriptSocket(t, quick(), "X-Pad: "+strings.Repeat("x", 3700)+"\r\n").losesComet()
+
+	s := scriptSocket(t, quick(), "X-Pad: "+strings.Repeat("x", 4096)+"\r\n")
+	s.passes(connect("2", "lost"))
+	s.comet.Close()
+	s.gets("close 1012")
+}
+
+// A ping does not wait for the first message, which still leads to its session.
+func TestWebSocketPingsBeforeItsFirstMessage(t *testing.T) {
+	s := scriptSocket(t, quick(), "")
+	ping := wsframetest.Frame(9, true, []byte("there?"), true)
+	s.client.Write(ping)
+	s.hears(s.comet, ping)
+	frame := clientFrame(connect("2", s.second.clientID()))
+	s.client.Write(frame)
+	s.nextComet()
+	s.hears(s.comet, frame)
+}
+
+// A WebSocket cannot go to the comet of its session while another comet is in the middle of a message.
+func TestWebSocketStaysWithinAMessage(t *testing.T) {
+	s := scriptSocket(t, quick(), "")
+	fragment := wsframetest.Frame(1, false, []byte("["), false)
+	s.comet.Write(fragment)
+	s.hears(s.client, fragment)
+	s.passes(connect("2", s.second.clientID()))
+}
+
+func TestWebSocketLosesItsCometWithinItsFirstMessage(t *testing.T) {
+	s := scriptSocket(t, quick(), "")
+	frame := clientFrame(connect("2", "lost"))
+	s.client.Write(frame[:20])
+	s.comet.Write(wsframe.TextFrame(false, []byte(`[{"id":"0","channel":"/a"}]`)))
+	s.gets("0")
+	s.comet.Close()
+	s.until("it has lost its comet", func() bool { return s.scrape("tunnels_moved_total") == 1 })
+	s.client.Write(frame[20:])
+	s.gets("2 402::session_unknown")
+}
+
+func TestWebSocketCloseFrameInTwoParts(t *testing.T) {
+	for code, want := range map[wsframe.Code]string{wsframe.Restart: "2 402::session_unknown", wsframe.PolicyViolation: "close 1008"} {
+		for at := 1; at < 4; at++ {
+			s := scriptSocket(t, quick(), "")
+			s.passes(connect("2", "lost"))
+			s.comet.Write(append(wsframe.TextFrame(false, []byte(`[{"id":"0","channel":"/a"}]`)), wsframe.Close(code)[:at]...))
+			s.gets("0")
+			s.comet.Write(wsframe.Close(code)[at:])
+			s.gets(want)
+		}
+	}
+}
+
+func TestWebSocketIgnoresTheAdvice(t *testing.T) {
+	s := scriptSocket(t, quick(), "")
+	s.losesComet()
+	for range maxTold + 1 {
+		s.client.Write(clientFrame(connect("3", "lost")))
+		s.gets("3 402::session_unknown")
+	}
+	s.gets("close 1012")
+}
+
+func TestWebSocketIsLoggedForEachComet(t *testing.T) {
+	cfg := quick()
+	cfg.AccessLog = filepath.Join(t.TempDir(), "access.log")
+	s := scriptSocket(t, cfg, "")
+	s.losesComet()
+	s.first.kill()
+	s.moves()
+	s.client.Close()
+	s.comet.Close()
+	s.stop()
+	text, err := os.ReadFile(cfg.AccessLog)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"first", "second"} {
+		if n := strings.Count(string(text), `"comet":"`+name+`"`); n != 1 {
+			t.Errorf("%d lines name the %s comet:\n%s", n, name, text)
+		}
+	}
+}
+
+// Sessions are learnt inside WebSockets, and from the client only after a handshake whose reply cannot be read.
+func TestLearnInsideWebSockets(t *testing.T) {
+	needsFastPath(t)
+	cfg := quick()
+	cfg.Routing.LearnSessions = 10
+	s := &scriptedSocket{upgrades: make(chan net.Conn, 1)}
+	s.running = listing(t, cfg, newFakeComet(t, "a", upgradeWith("Sec-WebSocket-Extensions: permessage-deflate; client_no_context_takeover", s.upgrades)))
+	s.open("Sec-WebSocket-Extensions: permessage-deflate\r\n")
+	known := func(id string, want bool) {
+		t.Helper()
+		if _, got := s.stickTable.Find(id); got != want {
+			t.Errorf("session %q is known: %v", id, got)
+		}
+	}
+	begin := func(id string) {
+		s.passes(handshake)
+		reply := wsframe.TextFrame(true, []byte(`[{"id":"1","channel":"/meta/handshake","successful":true,"clientId":"`+id+`"}]`))
+		s.comet.Write(reply)
+		s.hears(s.client, reply)
+	}
+	begin("readable")
+	known("readable", true)
+	s.passes(connect("2", "invented"))
+	begin("unreadable")
+	s.passes(connect("3", "unreadable"))
+	known("unreadable", true)
+	s.passes(connect("4", "invented"))
+	known("invented", false)
+
+	// A connect makes its session the most recently used one.
+	s.passes(connect("5", "readable"))
+	for i := range cfg.Routing.LearnSessions - 1 {
+		s.stickTable.Learn(fmt.Sprint(i), "aaaaaaaa")
+	}
+	known("readable", true)
+	known("unreadable", false)
+}
