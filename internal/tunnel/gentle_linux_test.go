@@ -37,7 +37,7 @@ func TestTunnelLetsADeadCometGo(t *testing.T) {
 	h.fills(&h.l.up)
 	h.do(func() {
 		h.l.why.Store(uint32(CometDown))
-		h.l.heed()
+		h.l.checkEnd()
 		if h.l.comet.Open() || h.l.up.kept != nil || h.l.finished {
 			t.Errorf("open: %v, finished: %v", h.l.comet.Open(), h.l.finished)
 		}
@@ -202,7 +202,7 @@ func TestTunnelOfACometThatTakesNothingMore(t *testing.T) {
 			happens(h)
 			h.do(func() {
 				h.l.wish.Store(uint32(Stopping))
-				h.l.heed()
+				h.l.checkEnd()
 			})
 			h.comet.Close()
 			h.hears(h.client, wsframe.Close(wsframe.Restart))

@@ -27,7 +27,7 @@ func (w *lastWords) hear(p []byte) {
 		var m wsframe.Message
 		var err error
 		if m, p, err = w.in.Next(p); err != nil || m.Op == wsframe.OpClose {
-			w.hush()
+			w.halfCloseClient()
 			return
 		}
 		if m.Op != wsframe.OpText {
@@ -51,14 +51,14 @@ func (w *lastWords) refuse(message []byte) {
 	switch {
 	case len(answer) == 0:
 	case len(w.answers)+len(answer) > maxWords:
-		w.hush()
+		w.halfCloseClient()
 	default:
 		w.answers = wsframe.AppendFrame(w.answers, wsframe.Fin|wsframe.OpText, answer)
 	}
 }
 
-// hush discards any partial message and all further input.
-func (w *lastWords) hush() { w.deaf, w.in = true, wsframe.Decoder{} }
+// halfCloseClient discards any partial message and all further input.
+func (w *lastWords) halfCloseClient() { w.deaf, w.in = true, wsframe.Decoder{} }
 
 // whole reports whether the input is at a message boundary.
 func (w *lastWords) whole() bool { return w.in.Between() }

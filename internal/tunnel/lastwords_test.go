@@ -28,7 +28,7 @@ var lastSaid = []struct {
 	{"several", slices.Concat(text("a"), text("b"), text("c")), slices.Concat(answer("a"), answer("b"), answer("c"))},
 	{"one with a mask", wsframe.AppendMasked(nil, 0x81, 0x12345678, []byte("masked")), answer("masked")},
 	{"a large one", text(strings.Repeat("x", 50_000)), answer(strings.Repeat("x", 50_000))},
-	{"one that needs no answer", slices.Concat(text("hush"), text("b")), answer("b")},
+	{"one that needs no answer", slices.Concat(text("halfCloseClient"), text("b")), answer("b")},
 	{"fragments, and a ping between them", slices.Concat(
 		wsframetest.Frame(1, false, []byte("in "), true), wsframetest.Frame(9, true, []byte("ping"), true),
 		wsframetest.Frame(0, false, nil, true), wsframetest.Frame(0, true, []byte("pieces"), true),

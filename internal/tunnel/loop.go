@@ -86,12 +86,12 @@ func (t *looped) start(begun Begun) {
 		return
 	}
 	if t.mover != nil && t.says(begun.Early) || t.mover == nil && t.write(&t.up, begun.Early) {
-		t.heed()
+		t.checkEnd()
 	}
 }
 
 // attend is called from any goroutine.
-func (t *looped) attend() { t.loop.Post(func() { t.heed() }) }
+func (t *looped) attend() { t.loop.Post(func() { t.checkEnd() }) }
 
 // Ready is called by the loop, but never for a closed socket, and so never after finish.
 func (t *looped) Ready(s *eventloop.Socket, e eventloop.Events) {
@@ -146,7 +146,7 @@ func (t *looped) pump(d *stream) bool {
 		switch {
 		case errors.Is(err, eventloop.ErrAgain):
 			d.more = false
-			return d == &t.up || !t.late || t.heed()
+			return d == &t.up || !t.late || t.checkEnd()
 		case err != nil:
 			d.over = true
 			return t.sourceEnded(d)
@@ -176,7 +176,7 @@ func (t *looped) pass(d *stream, p []byte) bool {
 		return t.passToClose(p)
 	}
 	t.passes(t.frames.Feed(p))
-	return t.write(d, p) && (t.Asked() == None || t.heed())
+	return t.write(d, p) && (t.Asked() == None || t.checkEnd())
 }
 
 // passToClose forwards the comet's bytes up to its close frame. At that frame, either a graceful close
@@ -198,9 +198,9 @@ func (t *looped) passToClose(p []byte) bool {
 	case found:
 		return t.cometCloses(p[n:])
 	case t.last != nil:
-		return !t.late || t.heed()
+		return !t.late || t.checkEnd()
 	}
-	return t.Asked() == None || t.heed()
+	return t.Asked() == None || t.checkEnd()
 }
 
 // passUp forwards the client's bytes, one frame at a time if a graceful close is pending. Once the
@@ -267,7 +267,7 @@ func (t *looped) flush(d *stream) bool {
 	case d == &t.down && t.moves:
 		return t.depart()
 	case d == &t.down && t.told:
-		return t.hush()
+		return t.halfCloseClient()
 	}
-	return t.heed() && t.pump(d)
+	return t.checkEnd() && t.pump(d)
 }

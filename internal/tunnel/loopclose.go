@@ -8,8 +8,8 @@ import (
 // This file closes tunnels that a loop carries. Unless noted otherwise, a bool result reports whether
 // the tunnel is still open.
 
-// heed acts on a pending Shut or Ask.
-func (t *looped) heed() bool {
+// checkEnd acts on a pending Shut or Ask.
+func (t *looped) checkEnd() bool {
 	if t.finished || t.told {
 		return !t.finished
 	}
@@ -75,7 +75,7 @@ func (t *looped) conclude() { t.why.CompareAndSwap(uint32(None), t.wish.Load()) 
 func (t *looped) sourceEnded(d *stream) bool {
 	switch {
 	case d == &t.up:
-		return t.comeOut()
+		return t.halfCloseComet()
 	case t.told:
 		return t.settle()
 	case t.last != nil:
@@ -84,8 +84,8 @@ func (t *looped) sourceEnded(d *stream) bool {
 	return t.farewell()
 }
 
-// comeOut passes the client's EOF on to the comet and waits for the comet to close.
-func (t *looped) comeOut() bool {
+// halfCloseComet passes the client's EOF on to the comet and waits for the comet to close.
+func (t *looped) halfCloseComet() bool {
 	if t.comet.Open() {
 		_ = t.comet.CloseWrite() // fails if the connection has already ended
 		t.lingers(&t.comet)
@@ -137,14 +137,14 @@ func (t *looped) farewell() bool {
 		t.up.drop()
 	}
 	if t.down.kept == nil {
-		return t.hush()
+		return t.halfCloseClient()
 	}
 	t.lingers(&t.client)
 	return true
 }
 
-// hush half-closes the client's connection and waits for the client to close.
-func (t *looped) hush() bool {
+// halfCloseClient half-closes the client's connection and waits for the client to close.
+func (t *looped) halfCloseClient() bool {
 	_ = t.client.CloseWrite() // fails if the connection has already ended
 	t.lingers(&t.client)
 	return t.settle()
@@ -205,7 +205,7 @@ func (t *looped) expired(d *stream) bool {
 			t.finish()
 			return false
 		}
-		return t.comeOut()
+		return t.halfCloseComet()
 	case !toClient && t.up.over:
 		t.down.over = true
 		if t.told {
@@ -214,7 +214,7 @@ func (t *looped) expired(d *stream) bool {
 		return t.farewell()
 	case !toClient && t.leaving && !t.told:
 		t.late = true
-		return t.heed()
+		return t.checkEnd()
 	}
 	return true
 }
@@ -238,5 +238,5 @@ func (t *looped) stuck(d *stream, toClient bool) bool {
 	t.why.CompareAndSwap(uint32(None), uint32(CometStuck))
 	t.deaf = true
 	d.drop()
-	return t.heed()
+	return t.checkEnd()
 }

@@ -49,7 +49,7 @@ func (t *looped) cometCloses(p []byte) bool {
 		return !t.finished
 	}
 	t.frames.Feed(p)
-	return t.write(&t.down, p) && (t.Asked() == None || t.heed())
+	return t.write(&t.down, p) && (t.Asked() == None || t.checkEnd())
 }
 
 // holdsClient reports whether the client's bytes are left unread, because its draining comet has been sent a close frame.

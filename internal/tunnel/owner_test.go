@@ -14,9 +14,9 @@ type owner struct {
 func (o *owner) Count(messages int)       { o.messages.Add(int64(messages)) }
 func (o *owner) Ended(_ *Tunnel, why End) { o.ended <- why }
 
-// Refuse answers a message with "no " and itself, and one that says hush not at all.
+// Refuse answers a message with "no " and itself, and one that says halfCloseClient not at all.
 func (o *owner) Refuse(message []byte) []byte {
-	if bytes.Equal(message, []byte("hush")) {
+	if bytes.Equal(message, []byte("halfCloseClient")) {
 		return nil
 	}
 	return append([]byte("no "), message...)

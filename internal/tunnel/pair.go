@@ -45,48 +45,13 @@ func (t *pair) start(begun Begun, comet *chunk.Source) {
 	go t.toComet(begun.Early)
 }
 
-// attend makes both goroutines check t.why and t.wish.
-func (t *pair) attend() {
-	t.comet.SetReadDeadline(past) // wakes toClient, which tracks the comet's frames
-	if t.isShut() != None {
-		t.client.SetWriteDeadline(time.Now().Add(Linger)) // in case the client is not reading
-	} else if !t.told.Load() {
-		t.client.SetReadDeadline(past) // wakes toComet, which tracks the client's frames
-	}
-}
-
-// level is how long a late comet must be silent before it is assumed to have nothing more to send.
-const level = 20 * time.Millisecond
-
-// obliged is called when a read from the comet times out. It reports whether to keep reading: a
-// graceful close is under way, and the comet still has time to answer or is in the middle of a frame.
-func (t *pair) obliged() bool {
-	why, now := t.Asked(), time.Now()
-	if why == None || t.isShut() != None {
-		return false
-	}
-	if t.until.IsZero() {
-		t.until = now.Add(answerTime)
-	}
-	if p := t.parting.Load(); p != nil && !t.late {
-		t.until = p.until
-	}
-	if t.late && t.frames.Between() {
-		t.Shut(why)
-		return false
-	}
-	t.late = !now.Before(t.until)
-	t.patient()
-	return t.isShut() == None // Shut may have just been called
-}
-
 // patient sets the read deadline while the comet's answer is awaited.
 func (t *pair) patient() {
 	switch {
 	case !t.late:
 		t.comet.SetReadDeadline(t.until)
 	case t.frames.Between():
-		t.comet.SetReadDeadline(time.Now().Add(level))
+		t.comet.SetReadDeadline(time.Now().Add(quietTime))
 	default:
 		t.comet.SetReadDeadline(time.Time{})
 	}
@@ -138,7 +103,7 @@ func (t *pair) toClient(answer, frames []byte, comet *chunk.Source) {
 	}
 	for err == nil {
 		c, rerr := comet.Next()
-		if errors.Is(rerr, os.ErrDeadlineExceeded) && t.obliged() {
+		if errors.Is(rerr, os.ErrDeadlineExceeded) && t.awaitsComet() {
 			continue
 		}
 		if rerr != nil {
@@ -273,64 +238,6 @@ func (t *pair) say(p []byte) (err error) {
 		p = p[n:]
 	}
 	return err
-}
-
-// leaves reports whether a graceful close is pending and neither side has been sent a close frame.
-func (t *pair) leaves() bool {
-	return t.Asked() != None && t.isShut() == None && !t.told.Load() && t.parting.Load() == nil
-}
-
-// part sends the comet a close frame on the client's behalf, if a graceful close is pending and the
-// client is not in the middle of a message.
-func (t *pair) part() error {
-	if !t.leaves() || !t.said.BetweenMessages() {
-		return nil
-	}
-	t.parting.Store(&parting{until: time.Now().Add(answerTime), done: make(chan struct{}), last: wordsFor(t.owner)})
-	bye := wsframe.MaskedClose(wsframe.GoingAway)
-	t.in -= int64(len(bye))
-	return t.write(t.comet, bye, CometStuck)
-}
-
-// end closes both sides when both directions have ended.
-func (t *pair) end() {
-	if t.ending.Add(1) == 2 {
-		t.client.Close()
-		t.comet.Close()
-		t.over()
-	}
-}
-
-// abandon ends a tunnel that was never started.
-func (t *pair) abandon() {
-	t.ending.Store(1)
-	t.end()
-}
-
-// Drop resets a connection that is no longer needed, so that the kernel discards unsent data instead of
-// keeping it.
-func Drop(c net.Conn) {
-	if s, ok := c.(interface{ Abort() }); ok {
-		s.Abort()
-		return
-	}
-	if over, ok := c.(interface{ NetConn() net.Conn }); ok { // a TLS connection
-		Drop(over.NetConn())
-		return
-	}
-	if l, ok := c.(interface{ SetLinger(sec int) error }); ok {
-		_ = l.SetLinger(0) // on failure, the kernel closes in the usual way
-	}
-	c.Close()
-}
-
-// CloseWrite half-closes c, or closes it if it does not support that.
-func CloseWrite(c net.Conn) {
-	if half, ok := c.(interface{ CloseWrite() error }); ok {
-		_ = half.CloseWrite() // fails if the connection has already ended
-		return
-	}
-	c.Close()
 }
 
 // isTLS reports whether conn is a TLS connection.

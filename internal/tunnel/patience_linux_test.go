@@ -139,7 +139,7 @@ func TestTunnelLooksAtTheComet(t *testing.T) {
 	h.fills(&h.l.up)
 	h.do(func() {
 		h.l.wish.Store(uint32(Draining))
-		h.l.heed()
+		h.l.checkEnd()
 		h.l.loop.Timeouts(answerTime / 2).Set(&h.l.client)
 	})
 	h.waitsOut(&h.l.comet, func() {})
