@@ -6,14 +6,13 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// ackExt is the key of the extension of acknowledged messages. A client that asks
-// for it in its handshake gets messages with connect replies only; each such reply
-// has a number, one more than the last, and the next connect names the number that
-// the client saw last. What it has not acknowledged so goes along with every
-// connect reply, on whatever transport, until it has. (CometD's extension.)
+// ackExt is the key of CometD's acknowledged messages extension. A client that asks for it in its
+// handshake gets messages only with connect replies. The replies are numbered consecutively, and each
+// connect names the last number that the client saw. Unacknowledged messages are resent with every
+// connect reply, on any transport.
 const ackExt = "ack"
 
-// acks is what a session with that extension remembers. A nil one is empty.
+// acks is a session's state for the ack extension. A nil *acks is empty.
 type acks struct {
 	batch int64     // the number of the next connect reply
 	sent  []unacked // in order; their numbers never fall
@@ -22,17 +21,17 @@ type acks struct {
 
 type unacked struct {
 	*outgoing
-	batch int64 // of the reply with which it was sent first
+	batch int64 // the number of the first reply that carried the message
 }
 
-// ack is what a connect says of it.
+// ack is the acknowledgement carried by a connect.
 type ack struct {
 	given bool
 	batch int64
 }
 
-// ackOf reads the acknowledgement of a connect. What is no whole number from 0 up,
-// written in digits, is none.
+// ackOf reads a connect's acknowledgement. It ignores anything but a non-negative integer written in
+// digits.
 func ackOf(m *bayeux.Message) ack {
 	if m.Ext == "" {
 		return ack{}
@@ -41,8 +40,8 @@ func ackOf(m *bayeux.Message) ack {
 	return ack{given: err == nil, batch: int64(n)}
 }
 
-// acknowledge turns the extension on, for a handshake. withHandshake: messages may go with
-// its reply, which is then number 1.
+// acknowledge enables the extension during a handshake. If withHandshake is set, the handshake reply
+// may carry messages and counts as batch 1.
 func (s *session) acknowledge(withHandshake bool) (ext bayeux.RawJSON) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -60,10 +59,10 @@ func (s *session) acknowledged() bool {
 	return s.acks != nil
 }
 
-// ackedLocked forgets what the client has, and tells whether something is left that
-// it should get again at once. A number that the session never gave out is that of
-// another session, and acknowledges nothing: CometD would forget everything. A
-// connect without a number waits as usual, and gets everything with its reply.
+// ackedLocked drops the acknowledged messages and reports whether others must be resent at once. A
+// number that this session never issued belongs to another session and acknowledges nothing (CometD
+// would drop everything). A connect without a number is held as usual, and its reply carries
+// everything.
 func (s *session) ackedLocked(a ack) (again bool) {
 	if !a.given {
 		return false
@@ -93,9 +92,9 @@ func (s *session) dispatchLocked(ext bayeux.RawJSON, emit func(*outgoing)) bayeu
 	return ext.With(ackExt, number)
 }
 
-// dueLocked takes what goes with a connect reply for the first time. To a client that
-// refused a message over its WebSocket nothing is sent in the same bulk again, which it
-// would refuse as a whole: what it has not acknowledged is given a new number.
+// dueLocked takes the new messages for a connect reply. A client that refused an oversized WebSocket
+// message would refuse the same batch again, so its unacknowledged messages are requeued and get new
+// batch numbers.
 func (s *session) dueLocked() []*outgoing {
 	if s.messageLimit == nil || s.via != webSocket {
 		return s.queue.take()
@@ -115,7 +114,7 @@ func (a *acks) unsend() []*outgoing {
 	return all
 }
 
-// forget forgets what was sent up to a batch, which the client took.
+// forget drops the messages up to and including batch, which the client has acknowledged.
 func (a *acks) forget(batch int64, c *messageLimit) {
 	n := 0
 	for n < len(a.sent) && a.sent[n].batch <= batch {

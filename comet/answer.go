@@ -14,19 +14,19 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// answer is the answer to a request of long-polling or, with a callback, of
-// callback-polling: the messages first, the replies after them, that to a connect
-// last. Only the reply to a handshake comes before the messages that go with it.
+// answer is the response to a long-polling request or, if callback is set, a callback-polling request.
+// Messages come first, then replies, with the connect reply last. Only a handshake reply precedes its
+// messages.
 type answer struct {
 	callback string
 	messages []*outgoing
 	replies  []bayeux.Reply
-	status   int  // of an answer without a body; 0: it has one
+	status   int  // set if the answer has no body, otherwise 0
 	last     bool // the connection is closed after it
 }
 
-// connect adds the reply to a connect that ended for the given reason, and the messages
-// that go with it. s is nil when the connect was of no session.
+// connect adds the reply to a connect that ended for the given reason, and the messages that go with
+// it. s is nil if the session is unknown.
 func (a *answer) connect(srv *Server, s *session, c *connect, why outcome) {
 	reply, messages := c.reply, []*outgoing(nil)
 	switch {
@@ -37,7 +37,7 @@ func (a *answer) connect(srv *Server, s *session, c *connect, why outcome) {
 	case why == outcomeReplaced:
 		a.status = srv.cfg.DuplicateMetaConnectHTTPResponseCode
 		return
-	case why == outcomeClientGone: // nothing is taken for who has gone
+	case why == outcomeClientGone: // leave the messages queued
 		a.last = true
 		a.replies = append(a.replies, s.reconnectReply(reply))
 		return
@@ -50,7 +50,7 @@ func (a *answer) connect(srv *Server, s *session, c *connect, why outcome) {
 	}
 }
 
-// addMessages adds messages. The slice stays its owner's.
+// addMessages adds messages without modifying the caller's slice.
 func (a *answer) addMessages(messages []*outgoing) {
 	if len(a.messages) == 0 {
 		a.messages = messages
@@ -106,14 +106,14 @@ func (a *answer) appendJSON(dst []byte) []byte {
 	return append(dst, ']')
 }
 
-// largeBody is an answer of more than writeChunk bytes. fasthttp gives an answer
-// the write timeout as a whole; here each chunk has it, so that a slow client that
-// has much to catch up with is not cut: what such an answer carried is lost then.
+// largeBody is an answer of more than writeChunk bytes. fasthttp applies the write timeout to the
+// whole answer; largeBody applies it to each chunk. Otherwise a slow client with a lot to catch up on
+// would be cut off, and the answer's messages lost.
 type largeBody struct {
 	srv      *Server
 	conn     net.Conn
 	rest     []byte
-	reserved int // of the backlog
+	reserved int // bytes reserved in the backlog
 }
 
 // Close is called by fasthttp, whatever became of the answer.
@@ -123,8 +123,8 @@ func (b *largeBody) Close() error {
 	return nil
 }
 
-// WriteTo writes the answer, and leaves no deadline behind that a fasthttp server
-// without a timeout of its own would not know of.
+// WriteTo writes the answer and then clears the deadline, because a fasthttp server without a write
+// timeout would never reset it.
 func (b *largeBody) WriteTo(w io.Writer) (n int64, err error) {
 	for len(b.rest) > 0 && err == nil {
 		chunk := b.rest[:min(len(b.rest), writeChunk)]
@@ -140,12 +140,12 @@ func (b *largeBody) WriteTo(w io.Writer) (n int64, err error) {
 	return n, err
 }
 
-// Read is what makes it a body. fasthttp prefers WriteTo.
+// Read exists only to satisfy io.Reader. fasthttp prefers WriteTo.
 func (b *largeBody) Read([]byte) (int, error) { return 0, errors.ErrUnsupported }
 
-// renewDeadline gives what is written before an answer is made, as "100 Continue"
-// is, and the answer to what is no request, a deadline: fasthttp sets none there,
-// and that of the last answer on the connection may be over.
+// renewDeadline sets a write deadline for interim responses such as "100 Continue", and for the
+// response to a malformed request. fasthttp sets none for these, and the previous response's deadline
+// may have passed.
 func (s *Server) renewDeadline(conn net.Conn, state fasthttp.ConnState) {
 	if state == fasthttp.StateActive {
 		conn.SetWriteDeadline(time.Now().Add(s.cfg.WriteTimeout))

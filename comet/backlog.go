@@ -7,29 +7,28 @@ import (
 	"go.uber.org/zap"
 )
 
-// backlog is how much waits in all sessions together, and in large answers that their
-// clients have not taken yet: one client can let many wait at once, each with all that
-// it has not acknowledged. Each session accounts for its share
-// in steps, so that a session whose messages leave as they come, or nearly so,
-// touches no memory that all sessions share.
+// backlog counts the bytes queued in all sessions, plus those of large answers that clients have not
+// read yet. (One client can leave many answers unread, each holding all its unacknowledged messages.)
+// Sessions report their share in whole steps, so a session whose queue stays nearly empty never
+// touches the shared counter.
 type backlog struct {
 	max   int64 // fixed after construction
 	bytes atomic.Int64
 }
 
-// backlogStep is what of a session's backlog is not counted.
+// backlogStep is the unit in which a session's backlog is counted. The remainder is ignored.
 const backlogStep = 4 << 10
 
 // steps is how many whole steps n bytes are.
 func steps(n int) int { return n / backlogStep }
 
-// fits tells whether a session may have so many more steps.
+// fits reports whether the backlog can grow by the given number of steps.
 func (b *backlog) fits(more int) bool {
 	return more <= 0 || b.bytes.Load()+int64(more)*backlogStep <= b.max
 }
 
-// reserve takes room for an answer that its client does not take at once; false when
-// there is none.
+// reserve reserves n bytes for an answer that cannot be written at once. It returns false if the
+// backlog has no room.
 func (b *backlog) reserve(n int) bool {
 	if b.bytes.Add(int64(n)) > b.max {
 		b.bytes.Add(-int64(n))
@@ -40,8 +39,8 @@ func (b *backlog) reserve(n int) bool {
 
 func (b *backlog) release(n int) { b.bytes.Add(-int64(n)) }
 
-// answerDropped notes that there was no room for an answer, with so many messages, and
-// that its connection is closed instead. What is to be acknowledged comes again.
+// answerDropped records that an answer did not fit in the backlog, so its connection is being closed.
+// Its messages count as dropped unless the ack extension will resend them.
 func (s *Server) answerDropped(session *session, messages int) {
 	if session == nil || session.acknowledged() {
 		messages = 0
@@ -53,15 +52,14 @@ func (s *Server) answerDropped(session *session, messages int) {
 	}
 }
 
-// bytesLocked is what waits for the session, and what its client has not
-// acknowledged.
+// bytesLocked returns the size of the session's queued and unacknowledged messages.
 func (s *session) bytesLocked() int {
 	n := s.queue.bytes
 	if s.receipts != nil {
 		return n + s.receipts.bytes
 	}
 	if s.acks != nil {
-		return n + s.acks.bytes // what is in the outbox is among the unacknowledged
+		return n + s.acks.bytes // acks.bytes includes the messages in the outbox
 	}
 	if s.outbox != nil {
 		n += s.outbox.bytes
@@ -69,8 +67,8 @@ func (s *session) bytesLocked() int {
 	return n
 }
 
-// accountLocked brings the backlog of all up to date. What waits for a session that
-// has ended leaves with its last answer, or never.
+// accountLocked updates the session's share of the backlog. An ended session counts as zero: its
+// messages are sent with its last answer or not at all.
 func (s *session) accountLocked() {
 	now := 0
 	if s.state.live() {
@@ -88,7 +86,7 @@ func (s *session) accountLocked() {
 // again and again, fills it (CVE-2025-53114).
 func (s *session) roomLocked(o *outgoing) (Drop, bool) {
 	if !s.acceptsLocked(o) {
-		return DropTooLarge, false // and forgets nothing for it
+		return DropTooLarge, false // checked first, so that makeRoom evicts nothing in vain
 	}
 	maxMessages, maxBytes := s.srv.cfg.MaxQueue, s.srv.cfg.MaxQueueBytes
 	if s.peer {

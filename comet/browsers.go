@@ -8,9 +8,8 @@ import (
 	"github.com/halleycomet/halley/internal/sticky"
 )
 
-// browser names the held connects of which a browser can afford few: those over one
-// HTTP transport with the same cookie. A client without the cookie has no browser,
-// and is never limited.
+// browser is the key by which held connects are limited: a cookie and an HTTP transport. A client
+// without the cookie is never limited.
 type browser struct {
 	cookie string
 	via    transport
@@ -27,7 +26,7 @@ type browsers struct {
 	held map[browser]int
 }
 
-// add counts one more held connect, if there may be one.
+// add counts one more held connect. It returns false if the browser is at its limit.
 func (b *browsers) add(id browser) bool {
 	if id.cookie == "" || b.max < 0 {
 		return true
@@ -61,8 +60,8 @@ func (s *Server) cookieOf(ctx *fasthttp.RequestCtx) string {
 	return string(ctx.Request.Header.Cookie(s.cfg.Cookie.Name))
 }
 
-// browserOf is by what a browser is known of the value of its cookie: the part that
-// stays when a balancer pins the browser to another comet.
+// browserOf returns the part of a cookie value that identifies the browser. That part stays the same
+// when a balancer pins the browser to another comet.
 func browserOf(cookie string) string {
 	if _, random, ok := sticky.SplitCookie(cookie); ok {
 		return random
@@ -78,14 +77,14 @@ func (s *Server) setCookie(ctx *fasthttp.RequestCtx, sent, newCookie string) {
 	}
 }
 
-// owner is who may speak for a session where its clientId is not enough: the browser or
-// the WebSocket that has shaken hands. It is kept only where the configuration asks for it.
+// owner is the browser or WebSocket that sent a session's handshake. It is recorded only if the
+// configuration requires more than a clientId to use a session.
 type owner struct {
-	browser string  // by the cookie of the handshake, new or adopted; empty over WebSocket
-	sock    *socket // of the handshake, nil over HTTP
+	browser string  // from the handshake's cookie, new or adopted; empty over WebSocket
+	sock    *socket // the handshake's socket; nil over HTTP
 }
 
-// setOwner notes who has shaken hands, if that is ever asked for.
+// setOwner records who sent the handshake, if the configuration needs it.
 func (s *session) setOwner(o owner) {
 	if s.srv.cfg.TrustClientSession && !s.srv.cfg.RequireHandshakePerConnection {
 		return
@@ -95,10 +94,10 @@ func (s *session) setOwner(o owner) {
 	s.owner = &o
 }
 
-// find is the session for which a clientId speaks on this connection, nil for none.
-// Who knows a clientId may speak for it, unless the comet is told to be stricter: over
-// HTTP by TrustClientSession (the cookie is to be that of the handshake), over
-// WebSocket by RequireHandshakePerConnection (so is the socket).
+// find returns the session with this clientId, or nil if there is none that this connection may use.
+// The clientId is enough unless the configuration is stricter. With TrustClientSession off, an HTTP
+// request must carry the handshake's cookie. With RequireHandshakePerConnection on, a WebSocket must
+// be the one that sent the handshake.
 func (x *exchange) find(id string) *session {
 	s := x.srv.sessions.find(id)
 	if s == nil || s.peer {

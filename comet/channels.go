@@ -11,10 +11,9 @@ import (
 // channels knows who subscribed to what. A channel is here while it has
 // subscribers.
 //
-// The lock order is channels, then session: messages are put into the queues
-// under the read lock, so nobody gets a message after the reply to its
-// unsubscribe. (Nobody but sessions with extensions that see what they get: these
-// run under no lock.)
+// The lock order is channels, then session. Messages are queued under the read lock, so no session
+// gets a message after its unsubscribe reply. Sessions with Outgoing extensions are the exception,
+// because extensions run without locks.
 type channels struct {
 	// fixed after construction
 	limits channelLimits
@@ -38,7 +37,7 @@ type channelLimits struct {
 type channel struct {
 	name        string
 	subscribers []*subscription
-	ordinary    int // how many of them are no peers
+	ordinary    int // the number of subscribers that are not peers
 }
 
 // subscription is one session's place among the subscribers of a channel.
@@ -49,9 +48,8 @@ type subscription struct {
 	index   int // in channel.subscribers
 }
 
-// subscribe is idempotent: added tells whether the session was no subscriber before.
-// It returns an error when the session has ended, or one of the limits would be
-// exceeded.
+// subscribe is idempotent: added reports whether the subscription is new. It returns an error if the
+// session has ended or a limit would be exceeded.
 func (c *channels) subscribe(s *session, peer bool, name string) (added bool, bad bayeux.Error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -69,7 +67,7 @@ func (c *channels) subscribe(s *session, peer bool, name string) (added bool, ba
 		return false, bayeux.Denied(bayeux.OperationCreate, bayeux.ReasonLimit)
 	}
 	if ch == nil {
-		name = strings.Clone(name) // not a piece of a whole request
+		name = strings.Clone(name) // do not keep the whole request in memory
 		ch = &channel{name: name}
 		if c.byName == nil {
 			c.byName = make(map[string]*channel)
@@ -138,7 +136,7 @@ func (c *channels) has(name string) bool {
 	return c.byName[name] != nil
 }
 
-// subscribers are those of exactly this name that are no peers.
+// subscribers returns the sessions subscribed to exactly this name, except peers.
 func (c *channels) subscribers(name string) (all []*Session) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -184,13 +182,13 @@ type interestChange struct {
 	wanted  bool
 }
 
-// interest tells the cloud the changes one at a time and in order, under no lock
-// that the cloud could meet again. The lock order is interest, then channels.
+// interest serializes the calls to Cloud.Interest and keeps them in order. They hold no lock that the
+// cloud would need to call the comet back. The lock order is interest, then channels.
 type interest struct {
 	mu sync.Mutex // held while the cloud is told
 }
 
-// announce returns when every change made before the call has been told.
+// announce returns once every change made before the call has been reported to the cloud.
 func (c *channels) announce(cloud Cloud) {
 	if cloud == nil {
 		c.takeChanges()

@@ -7,8 +7,8 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// template is a channel name with parameters: each segment of the form {name}
-// stands for any one segment. A name without parameters, or a pattern, is one, too.
+// template is a channel name in which each segment of the form {name} matches any one segment. Plain
+// names and patterns are valid templates too.
 type template struct {
 	segments []string
 	params   bool
@@ -57,7 +57,8 @@ func parameter(segment string) (string, bool) {
 	return name, ok && closed && name != "" && !strings.ContainsAny(name, "{}")
 }
 
-// match is for channels that match the pattern.
+// match matches a channel against the template and returns its parameters. The channel must already
+// match t.pattern.
 func (t *template) match(channel string) (params map[string]string, ok bool) {
 	if !t.params {
 		return nil, true

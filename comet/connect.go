@@ -7,10 +7,9 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// connect handles /meta/connect. The first of a session, and one that asks for a
-// timeout of 0, is answered at once; over HTTP also one that is not alone in its
-// request (CometD does the same). What a client asks for is capped by Timeout,
-// the interval too: it lengthens the session's life.
+// connect handles /meta/connect. As in CometD, a connect is answered at once if it is the session's
+// first, asks for a timeout of 0, or shares an HTTP request with other messages. Timeout caps the
+// timeout that a client asks for, and also the interval, which extends the session's life.
 func (x *exchange) connect(m *bayeux.Message, reply bayeux.Reply) (bayeux.Reply, *connect) {
 	a := connectRequest{sock: x.sock, via: x.transport, timeout: -1, interval: -1, ack: ackOf(m)}
 	if x.session.receipts != nil {
@@ -28,14 +27,14 @@ func (x *exchange) connect(m *bayeux.Message, reply bayeux.Reply) (bayeux.Reply,
 		hold = 0
 	}
 	if hold > 0 {
-		// It may be kept for long, and is not to keep the whole request.
+		// The reply may be held for a long time, and must not keep the whole request in memory.
 		reply.Channel, reply.ID = bayeux.MetaConnect, strings.Clone(reply.ID)
 	}
 	return reply, &connect{reply: reply, holdFor: hold, number: number}
 }
 
-// connectReplyLocked makes the reply to a connect that ends for the given reason, or
-// for that which the session's state gives by now.
+// connectReplyLocked builds the reply to a connect that ends for the given reason. The session's
+// current state may override the reason.
 func (s *session) connectReplyLocked(reply bayeux.Reply, why outcome) bayeux.Reply {
 	if why == outcomeMessages || why == outcomeTimeout {
 		why = s.outcomeLocked()
@@ -64,9 +63,9 @@ func (s *session) connectReplyLocked(reply bayeux.Reply, why outcome) bayeux.Rep
 	return reply
 }
 
-// adviceLocked is what accompanies every connect reply of the session. CometD sends
-// it only when it changed; a client that has it twice is no worse off, and one that
-// lost an answer, or was told to poll because its browser was crowded, is better off.
+// adviceLocked returns the advice sent with every connect reply. CometD sends advice only when it
+// changes. Repeating it is harmless, and helps a client that lost an answer or was told to poll
+// because its browser held too many connects.
 func (s *session) adviceLocked() *bayeux.Advice {
 	a := s.srv.advice(s.interval, s.timeoutLocked())
 	if a.MaxInterval > 0 {
@@ -90,14 +89,13 @@ func (s *Server) advice(interval, timeout time.Duration) *bayeux.Advice {
 	return a
 }
 
-// rehandshake sends a client to handshake at once, here or, when the comet
-// leaves, wherever the balancer leads it.
+// rehandshake returns the advice to handshake at once. If this comet is leaving, the balancer routes
+// that handshake to another.
 func (s *Server) rehandshake() *bayeux.Advice {
 	return &bayeux.Advice{Reconnect: bayeux.ReconnectHandshake, Timeout: s.cfg.Timeout}
 }
 
-// outcomeLocked is why a connect that nobody completed is answered, by the state in
-// which its session is by now.
+// outcomeLocked derives a connect's outcome from the session's current state.
 func (s *session) outcomeLocked() outcome {
 	switch {
 	case s.srv.refuses(s), s.drainByReplyLocked():
@@ -110,14 +108,13 @@ func (s *session) outcomeLocked() outcome {
 	return outcomeMessages
 }
 
-// overrides holds settings that one session has for itself, in place of the comet's;
-// a negative one is not set (CometD's ServerSession.setTimeout and its like).
+// overrides holds per-session settings that replace the comet's, like CometD's
+// ServerSession.setTimeout. A negative value means unset.
 type overrides struct {
 	timeout, interval, maxInterval time.Duration
 }
 
-// override changes the session's own settings. What it set holds from the next connect
-// reply on.
+// override changes the session's own settings, effective from the next connect reply.
 func (s *session) override(change func(*overrides)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -128,9 +125,8 @@ func (s *session) override(change func(*overrides)) {
 	s.interval = s.configuredIntervalLocked()
 }
 
-// setConnectOnly makes messages leave with connect replies alone, or again as soon
-// as may be. A session with acknowledged messages stays as it is, and so does a local
-// one, which never connects.
+// setConnectOnly sets whether messages are sent only with connect replies, or as soon as possible. It
+// has no effect on sessions with the ack extension, or on local sessions, which never connect.
 func (s *session) setConnectOnly(only bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -5,12 +5,11 @@ import (
 	"fmt"
 )
 
-// consistencyCheck reports what contradicts itself in the state of the comet: what sessions,
-// channels and sockets say of each other, queues and their counts, held connects, and
-// whether something waits that nobody is going to send. It is for tests, which call it after
-// each step, in any goroutine.
+// consistencyCheck reports contradictions in the comet's state. It checks the references between
+// sessions, channels and sockets, the queue counters and the held connects, and looks for messages
+// that nothing will send. Tests call it after each step, from any goroutine.
 //
-// It holds the lock of the channels, for writing, and then those of all sessions.
+// It takes the channels' write lock, and then every session's lock.
 func (s *Server) consistencyCheck() error {
 	var f faults
 	sessions, sockets := s.sessions.check(&f)
@@ -18,7 +17,7 @@ func (s *Server) consistencyCheck() error {
 	defer s.channels.mu.Unlock()
 	for _, ch := range s.channels.byName {
 		for _, sub := range ch.subscribers {
-			sessions[sub.session] = true // also one that has just come, or is about to go
+			sessions[sub.session] = true // including sessions that are just being added or removed
 		}
 	}
 	for one := range sessions {
@@ -50,7 +49,7 @@ func (s *Server) consistencyCheck() error {
 	return errors.Join(append(f.found, s.conns.ConsistencyCheck(), s.poller.ConsistencyCheck())...)
 }
 
-// leftoverCheck reports what is left when Run has returned, and with it all answers.
+// leftoverCheck reports anything left over after Run has returned and all answers are finished.
 func (s *Server) leftoverCheck() error {
 	var f faults
 	sessions, sockets := s.sessions.check(&f)
@@ -100,7 +99,7 @@ func (f *faults) add(format string, args ...any) {
 	f.found = append(f.found, err)
 }
 
-// check returns what is there, too.
+// check checks the registry, and returns its sessions and sockets.
 func (r *registry) check(f *faults) (map[*session]bool, map[*socket]bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -124,8 +123,7 @@ func (r *registry) check(f *faults) (map[*session]bool, map[*socket]bool) {
 	return sessions, sockets
 }
 
-// checkLocked looks from the channels to their subscribers, and at what the cloud is still
-// to be told.
+// checkLocked checks each channel's subscribers, and the interest changes not yet announced.
 func (c *channels) checkLocked(f *faults) {
 	for name, ch := range c.byName {
 		if ch.name != name || len(ch.subscribers) == 0 {
@@ -158,7 +156,7 @@ func (c *channels) checkLocked(f *faults) {
 	}
 }
 
-// checkSessionLocked looks from a session to the channels.
+// checkSessionLocked checks a session's subscriptions against the channels.
 func (c *channels) checkSessionLocked(f *faults, s *session) {
 	for sub := range s.subscriptions.all() {
 		ch := c.byName[sub.channel.name]
@@ -222,7 +220,8 @@ func (s *session) checkLocked(f *faults) {
 	}
 }
 
-// checkWaitingLocked looks whether somebody is going to send what waits. Nothing is leased.
+// checkWaitingLocked checks that something will send the queued messages. It assumes that none are
+// leased.
 func (s *session) checkWaitingLocked(f *faults) {
 	if s.queue.lazy > 0 && !s.urgentLocked() && (s.lazyTimer == nil || s.lazyTimer.due.IsZero()) {
 		f.add("lazy messages wait, and no timer runs")
@@ -258,7 +257,7 @@ func (q *queue) check(f *faults, name string) {
 	}
 }
 
-// check is given the sessions whose locks are held.
+// check checks the socket. The caller holds the locks of the given sessions.
 func (k *socket) check(f *faults, sessions map[*session]bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -276,8 +275,8 @@ func (k *socket) check(f *faults, sessions map[*session]bool) {
 	}
 }
 
-// check is given the connects that are held at the moment. More are counted while a session
-// ends whose connect is still to be completed.
+// check compares the counts with the connects that are actually held. A count may be higher while an
+// ending session's connect has yet to be completed.
 func (b *browsers) check(f *faults, held map[browser]int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -12,7 +12,7 @@ func (s *session) enqueue(o *outgoing) (Drop, bool) {
 		return "", true
 	}
 	if why, ok := s.roomLocked(o); !ok {
-		s.accountLocked() // what was forgotten to make room
+		s.accountLocked() // roomLocked may have evicted messages
 		return why, false
 	}
 	s.queue.append(o)
@@ -25,7 +25,7 @@ func (s *session) enqueue(o *outgoing) (Drop, bool) {
 	return "", true
 }
 
-// urgentLocked tells whether something must not wait any longer.
+// urgentLocked reports whether the queue has messages that should be sent now.
 func (s *session) urgentLocked() bool {
 	return s.queue.urgent() || s.queue.ready() && (s.flushLazy || s.peer)
 }
@@ -45,8 +45,8 @@ func (s *session) take() []*outgoing {
 	return s.takeLocked()
 }
 
-// takeLast is what the answer to a connect of a session that has ended carries: what
-// waits, whatever the way of delivery was.
+// takeLast takes the queued messages of an ended session for its last connect answer, regardless of
+// the delivery mode.
 func (s *session) takeLast() []*outgoing {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -56,8 +56,8 @@ func (s *session) takeLast() []*outgoing {
 	return s.takeLocked()
 }
 
-// takeLocked empties the queue, and before it what a socket has not sent, unless
-// one is still at it.
+// takeLocked takes the unsent messages in the outbox, followed by those in the queue. It takes nothing
+// while a socket is still writing.
 func (s *session) takeLocked() []*outgoing {
 	if s.queue.leased > 0 || s.outbox.beingWritten() || s.receipts.blocked() {
 		return nil
@@ -75,7 +75,7 @@ func (s *session) takeLocked() []*outgoing {
 	return all
 }
 
-// wakeLocked sees to it that what waits is on its way.
+// wakeLocked triggers delivery of the queued messages.
 func (s *session) wakeLocked() {
 	if s.sock != nil && s.outbox.ready() {
 		s.sock.wake()

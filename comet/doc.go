@@ -86,10 +86,10 @@
 // Callbacks cost nothing where none are registered. A broadcast is encoded once and shared in any
 // case, unless a subscriber has extensions of its own that see its messages.
 //
-// Other comets have no sessions here, so no policy, authorizer or session listener is called for
-// them. Messages that they forward reach the channel listeners of each comet where a client or a
-// local session has subscribed, with [Message.Forwarded] set. Services and remote calls answer only
-// clients of their own comet.
+// Other comets are not exposed as a [Session], so no policy, authorizer or session listener is
+// called for them. Messages that they forward reach the channel listeners of each comet where a
+// client or a local session has subscribed, with [Message.Forwarded] set. Services and remote calls
+// answer only clients of their own comet.
 //
 // # On the wire
 //
@@ -116,7 +116,7 @@
 // # Deliberate differences from CometD's server
 //
 //   - Every connect reply carries advice, not only when it has changed, and always with a timeout: CometD's JavaScript
-//     client uses its own defaults for what is missing. So does the reply 402.
+//     client uses its own defaults for what is missing. 402 replies carry advice too.
 //   - Some requests that CometD answers with HTTP 500 get a proper reply: [] gets [], a malformed channel gets
 //     405::channel_invalid or 403::subscription_invalid, malformed advice is ignored, and a handshake among other
 //     messages gets 400.
@@ -130,7 +130,7 @@
 //   - A client whose WebSocket breaks before its first connect is told to handshake again when it connects over another
 //     one. In CometD it goes on without what it subscribed to just before.
 //   - Over WebSocket, the other replies of a frame do not wait for its connect, and the reply to a held connect comes
-//     before that to a disconnect. CometD's JavaScript client does not close its socket otherwise.
+//     before the disconnect reply. CometD's JavaScript client does not close its socket otherwise.
 //   - A WebSocket may be opened on any path below Path. A binary message is refused, not ignored. An older socket of the
 //     same session is closed.
 //   - Origins are checked, and only the same host is allowed by default. CORS is built in.

@@ -14,11 +14,11 @@ const (
 	// drainPause is how long Drain waits before it looks again at the sessions that
 	// could not be told yet.
 	drainPause = 20 * time.Millisecond
-	// drainShare is the part of the time given to Drain in which it begins with all
-	// sessions, so that those that cannot be drained at once have some time, too.
+	// drainShare is the fraction of Drain's time within which every session starts draining. The rest
+	// is left for sessions that cannot be drained at once.
 	drainShare = 0.75
-	// drainGrace is how long a client that holds no connect has for its next one.
-	// Who is silent for longer, and has nothing waiting, need not be told.
+	// drainGrace is how long to wait for the next connect of a client that has none held. A client
+	// that is silent for longer, and has nothing queued, need not be told to move.
 	drainGrace = 2 * time.Second
 )
 
@@ -99,7 +99,7 @@ func pause(ctx context.Context, d time.Duration) {
 func (s *Server) drainSession(session *session) {
 	sock, done := session.beginDrain()
 	if !done {
-		return // its next connect tells it
+		return // the client will be told on its next connect
 	}
 	s.forget(session)
 	session.complete(outcomeLeaving)
@@ -108,8 +108,8 @@ func (s *Server) drainSession(session *session) {
 	}
 }
 
-// stillDraining drops the sessions that are drained. They are subscribed to nothing any
-// more: their clients are served elsewhere by now.
+// stillDraining filters out the drained sessions and removes their subscriptions, since their clients
+// are served elsewhere by now.
 func (s *Server) stillDraining(draining []drainingSession) []drainingSession {
 	now := time.Now()
 	left := draining[:0]
@@ -126,7 +126,7 @@ func (s *Server) stillDraining(draining []drainingSession) []drainingSession {
 	return left
 }
 
-// forget ends the subscriptions of a session that goes on otherwise.
+// forget removes a session's subscriptions without ending the session.
 func (s *Server) forget(session *session) {
 	left := s.channels.forget(session)
 	s.channels.announce(s.cloud)
@@ -135,20 +135,20 @@ func (s *Server) forget(session *session) {
 	}
 }
 
-// drainState is how far a session is drained. Its [State] does not change by that: what
-// its client has sent already is still taken.
+// drainState is the progress of a session's drain. Draining does not change the session's [State], so
+// messages that the client has already sent are still accepted.
 type drainState uint8
 
 const (
 	drainNone drainState = iota
 	// drainDue: its client is told to go elsewhere as soon as it can be.
 	drainDue
-	// drainDone: its client has been told, or need not be. A connect is unknown.
+	// drainDone: the client has been told, or need not be. Further connects get a 402.
 	drainDone
 )
 
-// beginDrain begins to drain the session. done says that its client is told now, by its held
-// connect, which the caller completes, or by its socket, which the caller closes.
+// beginDrain starts draining the session. If done is true, the caller must tell the client now, by
+// completing its held connect or closing its socket.
 func (s *session) beginDrain() (sock *socket, done bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -157,7 +157,8 @@ func (s *session) beginDrain() (sock *socket, done bool) {
 	case s.drain == drainDone || s.held == nil && s.sock == nil || s.joiningLocked():
 		return nil, false
 	case !s.losesNothingLocked():
-		// What waits, or is not acknowledged, takes this connect; the next one is told.
+		// Use this connect to deliver queued or unacknowledged messages, and the next one to tell the
+		// client to move.
 		s.completeLocked(outcomeTimeout)
 		return nil, false
 	}
@@ -165,22 +166,23 @@ func (s *session) beginDrain() (sock *socket, done bool) {
 	return s.sock, true
 }
 
-// canDrain tells whether beginDrain would have it done now.
+// canDrain reports whether beginDrain would return done now.
 func (s *session) canDrain() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.drain == drainDue && (s.held != nil || s.sock != nil) && s.losesNothingLocked() && !s.joiningLocked()
 }
 
-// joiningLocked tells whether a client on a socket has only just shaken hands. What it subscribes to comes before its
-// second connect, and Faye's clients do not ask again for what was refused, as it would be on another socket.
+// joiningLocked reports whether a WebSocket client has only just completed its handshake. A client
+// subscribes before its second connect. On another socket those subscribes would be refused, and
+// Faye's clients do not retry them.
 func (s *session) joiningLocked() bool {
 	return s.sock != nil && s.connects < 2 && time.Since(time.UnixMilli(s.created)) < drainGrace
 }
 
-// drainByReplyLocked is for a connect that is being answered: whether the answer tells the
-// client to go. On a socket it does not: the client would handshake on the same one.
-// It is told by the close frame.
+// drainByReplyLocked reports whether the connect reply being built should tell the client to move. A
+// WebSocket client is told by the close frame instead, because after a reply it would handshake on the
+// same socket.
 func (s *session) drainByReplyLocked() bool {
 	if s.drain == drainDue && s.sock == nil && s.losesNothingLocked() {
 		s.drain = drainDone
@@ -188,15 +190,15 @@ func (s *session) drainByReplyLocked() bool {
 	return s.drain == drainDone
 }
 
-// losesNothingLocked tells whether the client loses nothing if it is told now: all that it
-// is to acknowledge has been, and what waits goes ahead of the answer or of the close
-// frame. Ahead of that goes only what may leave without a connect reply.
+// losesNothingLocked reports whether the client can be told to move without losing messages: none
+// await acknowledgement, and any queued ones will be sent before the answer or close frame. Messages
+// that need a connect reply are not sent before a close frame.
 func (s *session) losesNothingLocked() bool {
 	return s.acks == nil && (s.sock == nil || !s.connectOnly) || s.waitingLocked() == 0
 }
 
-// drained tells whether nothing is to be waited for. A client that has not connected
-// since long before its drain began, or for the grace since then, is not expected to.
+// drained reports whether Drain can stop waiting for the session. A client is not expected back if its
+// last connect, or the start of its drain (overdue), was more than drainGrace ago.
 func (s *session) drained(now time.Time, overdue bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

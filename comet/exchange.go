@@ -28,9 +28,9 @@ type exchange struct {
 	transport transport
 	mayBePeer bool // neither JSONP nor sent by a web page: may be a peer
 	remote    net.Addr
-	conn      net.Conn      // on which it came; nil of a local session
+	conn      net.Conn      // nil for a local session
 	request   *requestInfo  // nil when no callback could ask for it
-	local     *LocalSession // that speaks, nil for a remote client
+	local     *LocalSession // the sender; nil for a remote client
 	sock      *socket       // nil over HTTP
 	alone     bool          // there is only one message
 	cookie    string        // the value of the browser cookie; empty over WebSocket
@@ -40,10 +40,10 @@ type exchange struct {
 	replies       []bayeux.Reply
 	connects      []connect
 	handshaken    bool        // a handshake succeeded
-	newCookie     string      // the cookie that its client is to have, if it brought none
+	newCookie     string      // the cookie to set if the client sent none
 	withHandshake []*outgoing // what goes with the reply to a handshake
 	afterReply    []func()    // to be done when the replies are under way
-	message       *Message    // the message in work, once a callback has seen it
+	message       *Message    // the current message, once a callback has seen it
 	reset         resetState  // whether its client has reset the connection
 }
 
@@ -52,7 +52,7 @@ type connect struct {
 	reply   bayeux.Reply
 	holdFor time.Duration // how long it may be held; 0: answer at once
 	number  int           // its place among the connects of the session; 0: the last one
-	message *Message      // for the extensions that see the reply; nil: none do
+	message *Message      // passed to Reply extensions; nil if there are no extensions
 }
 
 // handle takes all messages of a request.
@@ -81,7 +81,7 @@ func (x *exchange) handle(messages []bayeux.Message) {
 	}
 }
 
-// messageForReply is the message in work when extensions are to see its reply.
+// messageForReply returns the current message if extensions must see its reply, or else nil.
 func (x *exchange) messageForReply() *Message {
 	if !x.extended() {
 		return nil
@@ -89,7 +89,7 @@ func (x *exchange) messageForReply() *Message {
 	return x.message
 }
 
-// sender is the session of the message in work: in a handshake, the new one.
+// sender returns the current message's session. For a handshake, that is the new session.
 func (x *exchange) sender() *session {
 	if x.message != nil && x.message.From != nil {
 		return (*session)(x.message.From)
@@ -97,8 +97,8 @@ func (x *exchange) sender() *session {
 	return x.session
 }
 
-// take handles one message: the checks that come before all others, in CometD's
-// order, then the extensions, then what its channel is for.
+// take handles one message: it runs the basic checks in CometD's order, then the extensions, and then
+// dispatches by channel.
 func (x *exchange) take(in *bayeux.Message) (bayeux.Reply, *connect) {
 	reply := bayeux.ReplyTo(in)
 	switch {
@@ -143,8 +143,8 @@ func (x *exchange) take(in *bayeux.Message) (bayeux.Reply, *connect) {
 	return x.publish(in, reply), nil
 }
 
-// extended tells whether extensions see the messages of this exchange: those of
-// other comets they do not.
+// extended reports whether any extension sees this exchange's messages. Extensions never see messages
+// from other comets.
 func (x *exchange) extended() bool {
 	if x.session != nil && x.session.peer {
 		return false
@@ -152,18 +152,18 @@ func (x *exchange) extended() bool {
 	return !x.srv.extensions.empty() || !x.session.extensions().empty()
 }
 
-// unknown is the reply to a message of no session, or to any while the comet
-// leaves. Only /meta/connect gets advice, as in CometD.
+// unknown returns the reply for an unknown session, which is also used while the comet is leaving.
+// Only /meta/connect gets advice, as in CometD.
 func (x *exchange) unknown(m *bayeux.Message, reply bayeux.Reply) bayeux.Reply {
 	reply = reply.Fail(bayeux.ErrorSessionUnknown)
 	if m.Channel == bayeux.MetaConnect {
 		reply.Advice = x.srv.rehandshake()
 		if x.session != nil && x.session.endedByServer() {
-			// An extension ended it just now, and the goodbye goes with this answer.
+			// An extension has just ended the session; this answer carries the /meta/disconnect.
 			reply.Advice = denied()
 		}
 		if x.session == nil && (x.srv.draining.Load() || x.srv.leaving.Load()) {
-			// It may be the check of a balancer that has no gossip.
+			// This may be a health check from a balancer that does not use gossip.
 			sendElsewhere(&reply, bayeux.ElsewhereLeaving)
 		}
 	}

@@ -64,8 +64,8 @@ func (s *Server) incoming(m *Message, session *session, reply bayeux.Reply) (_ b
 	return reply, true
 }
 
-// outgoingReply shows a reply to the extensions; false means that it is not sent.
-// m is nil when there were no extensions when it came.
+// outgoingReply passes a reply to the extensions and reports whether to send it. m is nil if there
+// were no extensions when the message arrived.
 func (s *Server) outgoingReply(m *Message, session *session, reply bayeux.Reply) (bayeux.Reply, bool) {
 	if m == nil {
 		return reply, true

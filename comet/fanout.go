@@ -5,15 +5,13 @@ import "github.com/halleycomet/halley/bayeux"
 // audience says which subscribers a message goes to.
 type audience struct {
 	ordinary, peers bool
-	not             *session // who gets none of it, though subscribed
+	not             *session // excluded even if subscribed
 }
 
-// fanOut puts the message that encode makes, once and only if somebody wants it,
-// into the queue of every subscriber of name in the audience: one copy per
-// session, whatever it subscribed to. It returns the number of copies, and the
-// sessions whose queues are full, which the caller cuts, and those with extensions
-// of their own that see what they get, which the caller serves, since these run under
-// no lock.
+// fanOut queues a message for every subscriber of name in the audience, once per session however many
+// of its subscriptions match. encode is called at most once, and only if needed. fanOut returns the
+// number of copies queued and two lists for the caller to handle: sessions whose queues had no room
+// (see Server.overflow), and sessions with Outgoing extensions, which must run without locks.
 func (c *channels) fanOut(name string, to audience, encode func() *outgoing) (copies int, full []overflow, extended []*session) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()

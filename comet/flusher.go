@@ -5,14 +5,13 @@ import (
 	"sync"
 )
 
-// task is something short to do for a connection, away from the locks under which
-// it turned out to be needed: typically one write that does not block.
+// task is a short job for a connection, typically one non-blocking write. It runs outside the locks
+// under which it was scheduled.
 type task interface{ run() }
 
-// flusher runs tasks in a few goroutines that exist only while there is something
-// to do. A task that is scheduled while it runs runs again afterwards or at the
-// same time; whoever schedules it keeps a flag, so that it is here once at a time,
-// which also bounds the queue: one place for each connection.
+// flusher runs tasks on a few goroutines that exist only while there is work. If a running task is
+// scheduled, it runs again, possibly concurrently. Callers keep a flag to avoid scheduling a task
+// twice, which also bounds the queue to one entry per connection.
 //
 // Its lock is a leaf: tasks are scheduled under any lock, and run under none.
 type flusher struct {
@@ -21,23 +20,22 @@ type flusher struct {
 
 	mu sync.Mutex
 	// guarded by mu
-	tasks   []task // those from head on, in the order in which they came
+	tasks   []task // tasks[head:] are pending, oldest first
 	head    int
 	running int           // goroutines
-	ended   chan struct{} // closed when the last of them ends; nil: nobody waits
+	ended   chan struct{} // closed when the last goroutine exits; nil if nobody is waiting
 }
 
 const (
-	// flushBatch is how many tasks one goroutine takes at a time, and how many
-	// must wait for each before another one is started.
+	// flushBatch is how many tasks a goroutine takes at a time. Another goroutine starts when more
+	// than this many are pending per goroutine.
 	flushBatch = 32
 	// flushKeep is the capacity of the queue, in tasks, that is kept while there
 	// is nothing to do.
 	flushKeep = 16 << 10
 )
 
-// schedule has t run soon. It does not block, and allocates nothing but, now and
-// then, room in the queue.
+// schedule queues t to run soon. It does not block, and allocates only to grow the queue.
 func (f *flusher) schedule(t task) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -53,9 +51,9 @@ func (f *flusher) schedule(t task) {
 	}
 }
 
-// limit is how many goroutines may run at once: on half of the processors, since
-// the others are needed for those who read what is written, and for reading; and
-// what waits a little longer leaves in fewer writes.
+// limit returns how many goroutines may run at once. The default is half the processors, which leaves
+// the rest for reading and for the receivers. Messages that wait a little longer also need fewer
+// writes.
 func (f *flusher) limit() int {
 	if f.most > 0 {
 		return f.most
@@ -78,8 +76,7 @@ func (f *flusher) work() {
 	}
 }
 
-// take moves the next tasks into batch; when there are none, the goroutine that
-// asked has ended.
+// take moves the next tasks into batch. If it returns 0, the calling goroutine must exit.
 func (f *flusher) take(batch []task) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -109,8 +106,7 @@ func (f *flusher) restLocked() {
 	}
 }
 
-// wait returns when nothing is left to do, or at any such moment if tasks go on
-// coming.
+// wait blocks until the flusher is idle. More tasks may be scheduled afterwards.
 func (f *flusher) wait() {
 	if ended := f.ending(); ended != nil {
 		<-ended

@@ -16,9 +16,9 @@ import (
 const oortExt = "org.cometd.oort"
 
 const (
-	// fullInterval is when a client may handshake again that found no room.
+	// fullInterval is the retry interval advised to a client when the comet is full.
 	fullInterval = 5 * time.Second
-	// peerInterval is when a comet may handshake again that was refused.
+	// peerInterval is the retry interval advised to a comet whose handshake was refused.
 	peerInterval = 2 * time.Second
 )
 
@@ -96,9 +96,9 @@ func (x *exchange) handshake(in *bayeux.Message, reply bayeux.Reply) bayeux.Repl
 	return reply
 }
 
-// activate makes a session usable. A socket is no longer that of the session it had,
-// and becomes that of the new one with the next message: what is pushed before its
-// client knows the clientId would not be understood (as in CometD).
+// activate makes a session usable. A socket is unbound from its previous session now, but bound to the
+// new one only with the next message, as in CometD: the client would not understand messages pushed
+// before it knows its clientId.
 func (x *exchange) activate(session *session) {
 	by := owner{browser: browserOf(x.cookie), sock: x.sock}
 	if x.sock == nil && x.cookie == "" && x.local == nil {
@@ -134,14 +134,14 @@ func (s *Server) deny(reply bayeux.Reply, why Refusal, advice *bayeux.Advice) ba
 	return reply
 }
 
-// sendElsewhere tells a balancer that has no gossip why another comet is to be asked.
+// sendElsewhere tells a balancer that does not use gossip why it should try another comet.
 func sendElsewhere(reply *bayeux.Reply, why string) {
 	reply.SetExt(bayeux.ExtElsewhere, bayeux.RawJSON(strconv.Quote(why)))
 }
 
-// peerAdvice is for a comet that was refused, given what it and the cloud said of
-// themselves. The reason may be mended at either end, and a Java comet that is told
-// "none" stays away until it is restarted. Only one that met itself has no business here.
+// peerAdvice returns the advice for a refused comet, given the Oort ext of its handshake and of our
+// reply. It advises a retry, because the cause may be fixed at either end, and a Java comet that is
+// told "none" stays away until it restarts. Only a comet that has connected to itself gets "none".
 func (s *Server) peerAdvice(ext, replyExt bayeux.RawJSON) *bayeux.Advice {
 	if id := replyExt.Field("oortId").Text(); id != "" && id == ext.Field("oortId").Text() {
 		return denied()

@@ -6,34 +6,31 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// heldConnect is a /meta/connect that waits for its answer. Whoever completes it first
-// does so under the lock of its session, by taking it out of there: a message, its
-// timer, a newer connect, the end of the session, the client's hang-up, or the
-// comet's leaving. It needs no goroutine of its own: the completer tells done over
-// HTTP, and queues the reply over WebSocket.
+// heldConnect is a /meta/connect that waits for its answer. It is completed by whichever comes first:
+// a message, its timer, a newer connect, the end of the session, a client hang-up, or the comet
+// leaving. Completion removes it from the session, under the session's lock. It needs no goroutine:
+// completeLocked calls done for HTTP, and queues the reply for WebSocket.
 type heldConnect struct {
 	// fixed after construction
-	connect         // that waits; its reply is for when all is well
+	connect         // its reply is the one for a normal outcome
 	sock    *socket // nil over HTTP
 	// done is told the outcome, once, over HTTP only. It is called under the lock of
 	// the session, so it must not block, nor call the session.
 	done func(outcome)
-	// browser is what it counts for among the held connects of one browser, over
-	// HTTP only; empty when it does not.
+	// browser is the browser whose limit this connect counts against, if any. HTTP only.
 	browser browser
 
-	// crowded: it was not held because its browser holds too many. replaced: because
-	// a newer connect has come since its own did. Set by holdConnect.
+	// holdConnect sets these to say why the connect was not held: its browser holds too many
+	// (crowded), or a newer connect has arrived (replaced).
 	crowded, replaced bool
 
 	// guarded by the session
 	timer *time.Timer
 }
 
-// holdConnect makes h the held connect of the session for at most d, and reports false,
-// without doing so, when there is an answer already: the session has ended,
-// messages wait for a connect reply, or h is crowded; or when a newer connect has
-// come, which is not to be replaced by an older one that comes late.
+// holdConnect holds h for at most d. It returns false instead if h should be answered now: the session
+// has ended, messages are waiting for a connect reply, or the browser is at its limit. It also returns
+// false if a newer connect has arrived, which a delayed older one must not replace.
 func (s *session) holdConnect(h *heldConnect, d time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -56,7 +53,7 @@ func (s *session) holdConnect(h *heldConnect, d time.Duration) bool {
 	return true
 }
 
-// completeHeld completes h, unless another did.
+// completeHeld completes h if it is still held.
 func (s *session) completeHeld(h *heldConnect, why outcome) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -65,8 +62,7 @@ func (s *session) completeHeld(h *heldConnect, why outcome) {
 	}
 }
 
-// completeLocked completes the held connect, if there is one. From here on the
-// session's time runs.
+// completeLocked completes the held connect, if there is one, and sets the session's expiry deadline.
 func (s *session) completeLocked(why outcome) {
 	h := s.held
 	if h == nil {
@@ -82,15 +78,14 @@ func (s *session) completeLocked(why outcome) {
 	}
 	switch why {
 	case outcomeReplaced, outcomeClientGone, outcomeLeaving:
-		// Not answered, as in CometD: the client that sent a second connect, or
-		// lost its socket, no longer waits for the first; one that is told
-		// goodbye learns it from the close code.
+		// No reply, as in CometD. A client that sent a second connect or lost its socket no longer
+		// waits for this one. If the comet is leaving, the close code says so.
 	default:
 		reply := s.connectReplyLocked(h.reply, why)
 		if h.message == nil {
 			s.replyLocked(h.sock, reply)
 		} else {
-			// Extensions run under no lock; whoever completes h has one.
+			// Extensions must run without locks, and the session's lock is held here.
 			s.srv.callbacks.start(func() { s.replySeen(h.sock, h.message, reply) })
 		}
 		s.flushLazyLocked()
@@ -128,10 +123,9 @@ func (s *session) replyLocked(k *socket, reply bayeux.Reply) {
 	}
 }
 
-// answerPoll ends a connect over HTTP, that nobody completed or that was completed
-// for the given reason: it returns the reply and the messages that go before it. Those
-// are left to a newer connect, if one has come meanwhile: its
-// answer, which may be on its way, is the one that the client waits for.
+// answerPoll finishes an HTTP connect, held or not, and returns the reply and the messages that
+// precede it. If a newer connect has arrived, the messages are left for that one, because the client
+// is waiting for its answer instead.
 func (s *session) answerPoll(reply bayeux.Reply, why outcome, number int) (bayeux.Reply, []*outgoing) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -15,9 +15,9 @@ import (
 	"github.com/halleycomet/halley/internal/park"
 )
 
-// heldPoll is a connect that is held over HTTP. It waits in the goroutine of its handler
-// at first, then on its parked connection; whoever completes it does not write, but wakes
-// the goroutine, or has the flusher run the poll.
+// heldPoll is a connect that is held over HTTP. It waits in its handler's goroutine at first, then on
+// a parked connection. Completing it writes nothing: it wakes the goroutine, or schedules the poll on
+// the flusher.
 type heldPoll struct {
 	// fixed after construction
 	session  *session
@@ -29,28 +29,27 @@ type heldPoll struct {
 	released  chan outcome
 	conn      *park.Conn
 	origin    string
-	header    *fasthttp.ResponseHeader // nil: of the usual form
+	header    *fasthttp.ResponseHeader // nil if setHeaders can rebuild it
 	last      bool                     // the connection is closed afterwards
 	proxied   bool                     // it came through a balancer or another proxy
-	keepAlive bool                     // HTTP/1.0 that asked for it
+	keepAlive bool                     // an HTTP/1.0 client asked for keep-alive
 
 	state atomic.Int32
 	why   outcome // written by completed, before the state
 
-	carried int // messages of the answer; owned by who makes it
+	carried int // the number of messages in the answer; owned by its writer
 }
 
-// The states of a poll. It is completed in each of the others, by completed, and parked
-// once at most.
+// The states of a poll. The completed method moves it to pollDone from either of the other two. A poll
+// is parked at most once.
 const (
 	pollWaits int32 = iota // in the handler
 	pollParked
 	pollDone
 )
 
-// await holds a connect for as long as it may be held, and returns why it is to be
-// answered. ok is false when the poll was parked: it is answered by itself then, and what
-// the handler answers goes nowhere.
+// await holds a connect for up to c.holdFor and returns the outcome. ok is false if the poll was
+// parked: it then writes its own answer, and the handler's response is discarded.
 func (s *Server) await(ctx *fasthttp.RequestCtx, x *exchange, c *connect, callback string) (why outcome, ok bool) {
 	if c.holdFor == 0 {
 		return outcomeMessages, true
@@ -128,7 +127,7 @@ func (p *heldPoll) ClientGone() { p.session.completeHeld(&p.held, outcomeClientG
 // Since is when the poll came.
 func (p *heldPoll) Since() time.Time { return p.began }
 
-// completed takes the outcome, under the lock of the session.
+// completed records the outcome. The caller holds the session's lock.
 func (p *heldPoll) completed(why outcome) {
 	p.why = why
 	if p.state.Swap(pollDone) == pollParked {
@@ -138,8 +137,8 @@ func (p *heldPoll) completed(why outcome) {
 	}
 }
 
-// run answers a parked poll, in the flusher, or in a goroutine of its own when
-// extensions see the reply: they may take their time, and the flusher has none.
+// run answers a parked poll on the flusher. If extensions see the reply, it uses a separate goroutine,
+// because they may be slow and the flusher must not block.
 func (p *heldPoll) run() {
 	if p.why == outcomeClientGone && !p.proxied {
 		time.AfterFunc(clientGonePause, p.write)
@@ -169,7 +168,7 @@ func (p *heldPoll) write() {
 	}
 }
 
-// response makes the whole response, as the HTTP server does of what respond gives it.
+// response builds the same HTTP response that the server would send after Server.respond.
 func (p *heldPoll) response(s *scratch) []byte {
 	srv, h := p.session.srv, &s.header
 	if p.header != nil {
@@ -178,7 +177,7 @@ func (p *heldPoll) response(s *scratch) []byte {
 		p.setHeaders(h)
 	}
 	if (p.why == outcomeMessages || p.why == outcomeTimeout) && p.conn.PeerClosed() {
-		p.why = outcomeClientGone // nothing is taken for who has gone meanwhile
+		p.why = outcomeClientGone // the client has just gone; leave the messages queued
 	}
 	a := answer{callback: p.callback}
 	a.connect(srv, p.session, &p.held.connect, p.why)
@@ -196,7 +195,7 @@ func (p *heldPoll) response(s *scratch) []byte {
 	return s.out
 }
 
-// writeRest has the rest of an answer written, if there is room to keep it.
+// writeRest writes the rest of an answer in the background, if the backlog has room for it.
 func (p *heldPoll) writeRest(rest []byte) {
 	if srv := p.session.srv; !srv.backlog.reserve(len(rest)) {
 		srv.answerDropped(p.session, p.carried)
@@ -206,13 +205,13 @@ func (p *heldPoll) writeRest(rest []byte) {
 	go p.finish(bytes.Clone(rest))
 }
 
-// finish writes the rest of an answer, at the pace of a largeBody.
+// finish writes the rest of an answer, with a timeout per chunk like largeBody.
 func (p *heldPoll) finish(rest []byte) {
 	defer p.session.srv.backlog.release(len(rest))
 	p.conn.Finish(rest, p.last, p.session.srv.cfg.WriteTimeout)
 }
 
-// scratch is what it takes to make an answer.
+// scratch holds reusable buffers for building an answer.
 type scratch struct {
 	header fasthttp.ResponseHeader
 	body   []byte
@@ -221,7 +220,7 @@ type scratch struct {
 
 var scratches = sync.Pool{New: func() any { return new(scratch) }}
 
-// setHeaders makes the headers that the handler of an ordinary request has made.
+// setHeaders rebuilds the headers that Handler sets for an ordinary request.
 func (p *heldPoll) setHeaders(h *fasthttp.ResponseHeader) {
 	h.Reset()
 	origins.Apply(h, p.origin)
@@ -230,16 +229,16 @@ func (p *heldPoll) setHeaders(h *fasthttp.ResponseHeader) {
 	}
 }
 
-// A client that closes its connection while its poll is held, and one that closes only its
-// sending half and goes on reading, look alike. So its poll ends with a reply that costs
-// nothing if nobody reads it: what comes for the session waits for its next connect.
+// A client that closes its connection during a held poll looks the same as one that half-closes and
+// keeps reading. So the poll gets a reply that is safe to lose: messages stay queued for the next
+// connect.
 
-// clientGonePause is how long that reply waits: who closes the sending half after each request
-// would otherwise poll as fast as it is answered. A balancer that lets go of a poll, and
-// awaits its end, has it at once.
+// clientGonePause delays that reply. Without it, a client that half-closes after each request would
+// poll in a tight loop. A balancer that releases a poll and waits for it to end gets the reply at
+// once.
 const clientGonePause = 200 * time.Millisecond
 
-// reconnectReply is the reply that has a client connect again, without anything that waits for it.
+// reconnectReply returns a reply that makes the client connect again. It takes no messages.
 func (s *session) reconnectReply(reply bayeux.Reply) bayeux.Reply {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -62,8 +62,8 @@ func (s *Server) Handler(ctx *fasthttp.RequestCtx) {
 	}
 }
 
-// under tells whether a request is for Path or below it. Its path counts without escapes, dots
-// and double slashes, and without the parameters of its segments.
+// under reports whether a request is for Path or below it. The path is compared after resolving
+// escapes, dots and double slashes, and removing segment parameters.
 func (s *Server) under(uri *fasthttp.URI) bool {
 	path := uri.Path()
 	if written := uri.PathOriginal(); bytes.IndexByte(written, ';') >= 0 {
@@ -90,9 +90,9 @@ func (s *Server) jsonp(ctx *fasthttp.RequestCtx) {
 	}
 }
 
-// messages reads the messages of a request: the body of a POST, whatever its type
-// says, except that a form may carry them in its message fields; of a GET the
-// message parameters. Several are read one after the other.
+// messages parses a request's messages. A POST carries them in its body, whatever the content type, or
+// in the "message" fields of a form. A GET carries them in "message" parameters. Multiple values are
+// read in order.
 func (s *Server) messages(ctx *fasthttp.RequestCtx, t transport) ([]bayeux.Message, error) {
 	var texts [][]byte
 	if t == longPolling {
@@ -109,7 +109,7 @@ func (s *Server) messages(ctx *fasthttp.RequestCtx, t transport) ([]bayeux.Messa
 	return bayeux.ParseAll(texts)
 }
 
-// refuse answers a request that is no Bayeux, in plain text.
+// refuse answers an invalid Bayeux request in plain text.
 func (s *Server) refuse(ctx *fasthttp.RequestCtx, why Refusal, status int, text string) {
 	s.refused(why, zap.ByteString("path", ctx.Path()), zap.Stringer("remote", ctx.RemoteAddr()))
 	ctx.Response.ResetBody()

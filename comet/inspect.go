@@ -9,8 +9,8 @@ import (
 
 // Query selects a page of the sessions or channels of a comet.
 type Query struct {
-	// Prefix selects sessions by the beginning of their shortened clientId, and channels by that of
-	// their name.
+	// Prefix selects the sessions whose shortened clientId, or the channels whose name, starts with
+	// it.
 	Prefix string
 	// Offset is how many of these to skip. A negative number means 0.
 	Offset int
@@ -123,7 +123,7 @@ func (s *Server) InspectChannels(q Query) Page[ChannelInfo] {
 	return page
 }
 
-// choose cuts a page out of what matches.
+// choose returns the requested page of the matching items.
 func choose[I, T any](page *Page[I], all []T, q Query) []T {
 	page.Matched, page.Items = len(all), []I{}
 	page.Offset = min(max(q.Offset, 0), len(all))

@@ -8,17 +8,16 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// A lazy message is queued like any other, but wakes nobody: it leaves with the next
-// message that is not lazy, with any answer that carries the queue, when a held
-// connect has had its time, or when its own time is over. Lazy is a property of the
-// message, given by the channels that it was published to, and never on the wire. A
-// peer's session knows no laziness: the comets at the other end have their own.
+// A lazy message is queued like any other, but does not trigger delivery. It is sent with the next
+// non-lazy message, with any answer that carries the queue, when a held connect times out, or when its
+// own timeout expires. A message gets its laziness from the channels it is published to; the flag is
+// never on the wire. Peer sessions ignore it, because the receiving comet applies its own settings.
 
-// lazyTimer is what wakes a session for its lazy messages. (CometD's timer is not
-// armed again once a message that is not lazy has passed it by; this one is.)
+// lazyTimer wakes a session to send its lazy messages. Unlike CometD's timer, it is rearmed even after
+// a non-lazy message has flushed the queue.
 type lazyTimer struct {
 	timer *time.Timer
-	due   time.Time // zero: at rest
+	due   time.Time // zero if the timer is stopped
 }
 
 // delayLazyLocked lets what is queued wait for at most d.
@@ -38,8 +37,7 @@ func (s *session) delayLazyLocked(d time.Duration) {
 	}
 }
 
-// lazyDue is called when the time of a lazy message is over, and perhaps once more
-// when that message has left before.
+// lazyDue is called when the lazy timer fires, which may happen after the message has been sent.
 func (s *session) lazyDue() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -49,7 +47,7 @@ func (s *session) lazyDue() {
 	}
 }
 
-// flushLazyLocked lets lazy messages leave as if they were not.
+// flushLazyLocked makes the queued lazy messages urgent.
 func (s *session) flushLazyLocked() {
 	if s.queue.lazy > 0 {
 		s.flushLazy = true

@@ -21,7 +21,7 @@ type LocalSession struct {
 	// guarded by mu
 	session   *session // nil before the handshake
 	callbacks map[string][]func(*bayeux.Message)
-	draining  bool // a goroutine takes what the session got
+	draining  bool // a goroutine is running drain
 }
 
 // NewLocalSession returns a local client that has no session yet; see [LocalSession.Handshake].
@@ -104,7 +104,7 @@ func (l *LocalSession) request(channel, field string, value bayeux.RawJSON) (bay
 	return l.send(m)
 }
 
-// send has a message handled as that of a remote client.
+// send handles m as if a remote client had sent it.
 func (l *LocalSession) send(m *bayeux.Message) (bayeux.Reply, error) {
 	x := &exchange{srv: l.srv, local: l, alone: true}
 	l.mu.Lock()
@@ -153,7 +153,7 @@ func (l *LocalSession) drain() {
 			l.mu.Lock()
 			l.draining = false
 			l.mu.Unlock()
-			session.wake() // for what came in between
+			session.wake() // in case a message arrived since take
 			return
 		}
 		for _, o := range all {

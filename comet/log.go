@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// logLimiter lets one log line a second through, of those that strangers cause.
+// logLimiter limits log lines that clients can trigger to one per second.
 type logLimiter struct {
 	mu sync.Mutex
 	// guarded by mu
@@ -16,8 +16,7 @@ type logLimiter struct {
 	suppressed int
 }
 
-// allow tells whether a line may be written now, and how many were not since the
-// last one.
+// allow reports whether a line may be logged now, and how many were suppressed since the last.
 func (s *logLimiter) allow(now time.Time) (suppressed int, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -29,19 +28,17 @@ func (s *logLimiter) allow(now time.Time) (suppressed int, ok bool) {
 	return suppressed, true
 }
 
-// warning is a line in the log that a flusher writes, since what it tells of was found
-// under a lock.
+// warning is a task that writes a log line on behalf of code that holds a lock.
 type warning func()
 
 func (w warning) run() { w() }
 
-// maxLogged is how many bytes of a stranger's text go into the log.
+// maxLogged is how many bytes of untrusted text are logged.
 const maxLogged = 100
 
 func truncate(text string) string { return text[:min(len(text), maxLogged)] }
 
-// debugLog turns what fasthttp has to say into debug lines: it is about single
-// connections that broke.
+// debugLog logs fasthttp's messages at debug level, since they concern single broken connections.
 type debugLog struct{ log *zap.Logger }
 
 func (q debugLog) Printf(format string, args ...any) {

@@ -63,10 +63,9 @@ func (s *Server) poll(ctx *fasthttp.RequestCtx, t transport, callback string, ma
 	s.respond(ctx, x.session, &a)
 }
 
-// alone tells whether the rule about handshakes is kept. Faye's clients put what their
-// application publishes at that moment into the same request, and would repeat the whole
-// for ever if it was refused: the handshake is answered, and the others as messages of no
-// session.
+// alone reports whether a request obeys the rule that a handshake must be its only message. Faye's
+// clients are exempt: they batch pending publishes with the handshake, and would retry a refused
+// request forever. Their handshake is answered, and the other messages fail with an unknown session.
 func alone(messages []bayeux.Message) bool {
 	if len(messages) < 2 {
 		return true
@@ -82,8 +81,8 @@ func alone(messages []bayeux.Message) bool {
 	return handshakes == 0 || handshakes == 1 && ofFaye
 }
 
-// respond gives an answer to the HTTP server. A large one that finds no room is not made,
-// and the connection is closed.
+// respond passes an answer to the HTTP server. If a large answer does not fit in the backlog, it is
+// dropped and the connection is closed.
 func (s *Server) respond(ctx *fasthttp.RequestCtx, session *session, a *answer) {
 	if a.last {
 		ctx.SetConnectionClose()
@@ -105,10 +104,10 @@ func (s *Server) respond(ctx *fasthttp.RequestCtx, session *session, a *answer) 
 	ctx.Response.SetBodyRaw(body)
 }
 
-// slowDown has a poll for a session that is not known wait if its client was told that
-// before, on the same connection, and asks again and again. It waits in its goroutine,
-// since such clients are few; false means that it has gone. Behind a proxy the connection
-// is that of many, and a balancer slows them down itself.
+// slowDown delays a client that keeps polling on the same connection after being told that its session
+// is unknown. It blocks the goroutine, since such clients are rare, and returns false if the client
+// hangs up. Proxied requests are not delayed: many clients share the connection, and a balancer slows
+// them down itself.
 func (s *Server) slowDown(ctx *fasthttp.RequestCtx, messages []bayeux.Message) bool {
 	if len(messages) == 0 || messages[0].Channel != bayeux.MetaConnect || proxied(&ctx.Request.Header) {
 		return true

@@ -48,8 +48,8 @@ func (m *Message) Header(name string) string { return m.request.get(name) }
 // include "Cookie".
 func (m *Message) Cookie(name string) string { return m.request.cookie(name) }
 
-// RemoteAddr returns the address of the connection that carried the message, which is that of the
-// balancer or proxy if there is one. It is nil if the message did not come over a connection.
+// RemoteAddr returns the remote address of the connection that carried the message. Behind a balancer
+// or proxy, this is the proxy's address. It is nil if the message did not come over a connection.
 func (m *Message) RemoteAddr() net.Addr {
 	if m.request == nil {
 		return nil
@@ -79,7 +79,7 @@ func (m *Message) withParams(params map[string]string) *Message {
 	return &copied
 }
 
-// messageFor is m as callbacks see it: one object for all of them, made for the first.
+// messageFor wraps m for callbacks. The wrapper is created on first use and shared by all of them.
 func (x *exchange) messageFor(m *bayeux.Message) *Message {
 	if x.message == nil || x.message.Message != m {
 		x.message = &Message{Message: m, request: x.request}
@@ -94,9 +94,9 @@ func (x *exchange) messageFor(m *bayeux.Message) *Message {
 	return x.message
 }
 
-// requestInfo is what callbacks may learn of the HTTP request that brought a message.
-// It is a copy, so it outlives the request, and of few headers, so that it costs
-// little while a socket is open.
+// requestInfo is what callbacks can see of the HTTP request that carried a message. It is a copy, so
+// it outlives the request, and holds only a few headers, so it is cheap to keep while a socket is
+// open.
 type requestInfo struct {
 	remote  net.Addr
 	headers []header
@@ -104,7 +104,7 @@ type requestInfo struct {
 
 type header struct{ name, value string }
 
-// requestInfoOf is nil when nobody is registered who could ask for it.
+// requestInfoOf returns nil if no callback is registered that could use the information.
 func (s *Server) requestInfoOf(ctx *fasthttp.RequestCtx) *requestInfo {
 	if !s.hasCallbacks() {
 		return nil

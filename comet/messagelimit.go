@@ -9,55 +9,52 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// How large a message a client takes over a WebSocket is its own affair: one that is
-// larger has it close the connection with 1009, and what did not leave whole would come
-// first on the next one, again and again. So what it refuses is dropped, and what it is
-// known to refuse is not sent.
+// Each client has its own limit on the size of WebSocket messages, and closes the connection with 1009
+// when one exceeds it. A partly sent message would be resent first on the next connection, and so on
+// forever. So a refused message is dropped, and messages known to be too large are not sent.
 
-// peerMessageSize is how large a message other comets may send, if that is more than
-// clients may: the lists with which components of a cloud greet a comet that joins grow
-// with the number of users.
+// peerMessageSize is the size limit for messages from other comets, unless the limit for clients is
+// higher. The lists that cloud components send to a joining comet grow with the number of users.
 const peerMessageSize = 16 << 20
 
-// joinedSize is how large a frame of several messages may be: less than any limit that
-// clients are known to have, so that no message is refused for its neighbours.
+// joinedSize is the size limit for a frame of several messages. It is below every known client limit,
+// so joining never causes a message to be refused.
 const joinedSize = 32 << 10
 
 // largeFrom is the size in bytes from which a message counts as large: no client is known
 // that refuses smaller ones.
 const largeFrom = 1 << 10
 
-// largeMessage is what is remembered of a large message when it has left. It is shared by all
-// whom the message went to.
+// largeMessage describes a large message after it has been sent. All recipients share it.
 type largeMessage struct {
 	channel string
 	size    int
 }
 
-// newOutgoing is a message on its way, that waits for others for lazy at most.
+// newOutgoing returns an outgoing message whose delivery may be delayed by up to lazy.
 func newOutgoing(channel string, json []byte, lazy time.Duration) *outgoing {
 	o := &outgoing{json: json, lazy: lazy}
 	if len(json) >= largeFrom {
-		// Not a piece of the whole request.
+		// Copy the name, so as not to keep the whole request in memory.
 		o.large = &largeMessage{channel: string([]byte(channel)), size: o.size()}
 	}
 	return o
 }
 
-// size is that of the message as a WebSocket carries it.
+// size returns the message's size as a WebSocket payload.
 func (o *outgoing) size() int { return len(o.json) + len("[]") }
 
-// messageLimit is what a session knows of the largest message that its client takes.
+// messageLimit is what a session knows about its client's message size limit.
 type messageLimit struct {
 	max      int  // larger ones are refused
-	declared bool // by the client, for every transport; otherwise it refused one, over WebSocket
-	// accepted is the largest that it has acknowledged since it refused one.
+	declared bool // the client stated max, for all transports; otherwise it was inferred, for WebSocket
+	// accepted is the largest size that the client has acknowledged since it refused a message.
 	accepted int
-	// refused is the message that was refused last, which may still wait.
+	// refused is the last message refused. It may still be queued.
 	refused *largeMessage
 }
 
-// declareLimit reads what the client of a handshake says that it takes.
+// declareLimit records the size limit that a client declares in its handshake.
 func (s *session) declareLimit(m *bayeux.Message) {
 	if m.Ext == "" {
 		return
@@ -69,9 +66,8 @@ func (s *session) declareLimit(m *bayeux.Message) {
 	}
 }
 
-// sentMessage is the largest message that a socket has begun to send for a session. The
-// client took what was smaller than the one that it refuses, so if it refuses any it
-// refuses this one.
+// sentMessage is the largest message that a socket has begun to send for a session. If the client
+// refuses any message for its size, this one must be too large.
 type sentMessage struct {
 	session *session
 	message *largeMessage
@@ -80,7 +76,7 @@ type sentMessage struct {
 // noteLargest notes the largest of the messages that are about to be written.
 func (k *socket) noteLargest(s *session, l *largeMessage) {
 	if k.largest.session == s && k.largest.message.size >= l.size {
-		return // only the writer, who asks, changes it
+		return // no lock needed: only the writer changes k.largest, and it is the caller
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -98,7 +94,7 @@ func (k *socket) tooLarge() {
 	}
 }
 
-// refusedLarge notes that the client refused a message; false when that was known.
+// refusedLarge records that the client refused a message. It returns false if that was already known.
 func (s *session) refusedLarge(l *largeMessage) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -112,15 +108,13 @@ func (s *session) refusedLarge(l *largeMessage) bool {
 	return !known
 }
 
-// acceptsLocked tells whether a message is not too large for the client, for all that is
-// known.
+// acceptsLocked reports whether o is within the client's size limit, as far as that is known.
 func (s *session) acceptsLocked(o *outgoing) bool {
 	c := s.messageLimit
 	return c == nil || o.size() <= c.max || o.reply || !c.declared && s.via != webSocket
 }
 
-// dropTooLargeLocked drops from a queue, of which nothing is leased, what is too large for the
-// client.
+// dropTooLargeLocked drops the messages in q that are too large for the client. q must have no lease.
 func (s *session) dropTooLargeLocked(q *queue) {
 	if c := s.messageLimit; c == nil || c.declared && c.refused == nil {
 		return // nothing that is too large was queued
@@ -141,9 +135,9 @@ func (s *session) dropTooLargeLocked(q *queue) {
 	s.accountLocked()
 }
 
-// fitBeforeAck tells how many of the messages may leave before the client has acknowledged
-// them: those that are no larger than what it took, or else one. So the one that it
-// refuses next is known, and no other is sent again because of it.
+// fitBeforeAck returns how many messages may be sent before the next acknowledgement: the leading ones
+// that are no larger than c.accepted, or else just one. That way the next refusal identifies the
+// message, and causes no others to be resent.
 func (c *messageLimit) fitBeforeAck(waiting []*outgoing) int {
 	if c == nil || c.declared {
 		return len(waiting)
@@ -156,8 +150,8 @@ func (c *messageLimit) fitBeforeAck(waiting []*outgoing) int {
 	return len(waiting)
 }
 
-// fitInAnswer tells how many of the messages go into one HTTP answer, which a client that said
-// what it takes would refuse as a whole.
+// fitInAnswer returns how many messages fit in one HTTP answer. A client that declared a limit applies
+// it to the whole answer.
 func (c *messageLimit) fitInAnswer(waiting []*outgoing) int {
 	if c == nil || !c.declared {
 		return len(waiting)
@@ -181,7 +175,7 @@ func (c *messageLimit) acknowledged(o *outgoing) {
 	}
 }
 
-// largeOrSize is what is remembered of the message, or its size if it is not large.
+// largeOrSize returns o.large or, for a small message, a record with only the size.
 func (o *outgoing) largeOrSize() *largeMessage {
 	if o.large != nil {
 		return o.large
@@ -189,8 +183,8 @@ func (o *outgoing) largeOrSize() *largeMessage {
 	return &largeMessage{size: o.size()}
 }
 
-// tooLarge counts a message that its receiver does not take. It may be called under
-// locks, so the line is written elsewhere.
+// tooLarge counts a message that is too large for its receiver. It may be called under locks, so the
+// flusher writes the log line.
 func (s *Server) tooLarge(to *session, l *largeMessage) {
 	s.dropped(DropTooLarge, 1)
 	if suppressed, ok := s.sizeWarnings.allow(time.Now()); ok {
@@ -207,7 +201,7 @@ func (s *Server) tooLarge(to *session, l *largeMessage) {
 	}
 }
 
-// frameLimit is how large a message a WebSocket of this session may bring.
+// frameLimit returns the size limit for incoming WebSocket messages from this session.
 func (s *Server) frameLimit(session *session) int {
 	if session != nil && session.peer {
 		return max(s.cfg.MaxMessageSize, peerMessageSize)

@@ -9,7 +9,7 @@ import (
 
 // stats are the metrics of a comet, all under halley_comet_.
 type stats struct {
-	registry *registry // whose sessions are counted when somebody asks
+	registry *registry // its sessions are counted on each scrape
 
 	sessions, sockets                           prometheus.GaugeFunc
 	handshakes, connects, publishes, deliveries prometheus.Counter
@@ -49,7 +49,7 @@ func (s *stats) all() []prometheus.Collector {
 	return []prometheus.Collector{s.sessions, s.sockets, s.handshakes, s.connects, s.publishes, s.deliveries, s.errors, s.refused, s.drops, s.cuts}
 }
 
-// Describe makes a [prometheus.Collector] of it, with Collect.
+// Describe implements [prometheus.Collector].
 func (s *stats) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{sessionsDesc, heldDesc, messagesDesc, bytesDesc} {
 		ch <- d
@@ -59,7 +59,7 @@ func (s *stats) Describe(ch chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect see Describe.
+// Collect implements [prometheus.Collector].
 func (s *stats) Collect(ch chan<- prometheus.Metric) {
 	s.takeSessionStats().collect(ch)
 	for _, c := range s.all() {
@@ -74,7 +74,7 @@ func (s *Server) Collector() prometheus.Collector { return s.stats }
 // not count.
 func (s *Server) Sessions() int { return s.sessions.clients() }
 
-// refused counts a refusal, and tells it to those who debug.
+// refused counts a refusal and logs it at debug level.
 func (s *Server) refused(why Refusal, fields ...zap.Field) {
 	s.stats.refused.WithLabelValues(string(why)).Inc()
 	s.log.Debug("refused", append(fields, zap.String("reason", string(why)))...)
@@ -83,8 +83,8 @@ func (s *Server) refused(why Refusal, fields ...zap.Field) {
 // failed counts an unsuccessful reply.
 func (s *stats) failed(e bayeux.Error) { s.errors.WithLabelValues(e.Kind()).Inc() }
 
-// sessionStats is what there is of sessions at one moment. It is taken when the metrics are
-// scraped, one session after the other, so that deliveries keep no account of it.
+// sessionStats holds totals over all sessions. They are gathered session by session on each scrape, so
+// that delivery does not have to maintain them.
 type sessionStats struct {
 	byTransport [len(transportNames)]int // clients
 	held        int                      // polls

@@ -2,13 +2,13 @@ package comet
 
 import "github.com/halleycomet/halley/bayeux"
 
-// outbox is what leaves over a socket because of one reply: the messages that the
-// reply to a connect permits and then that reply, or the reply to a handshake and
-// then the messages of its making. The writer leases it ahead of the queue. Only
-// sessions whose messages do not leave as they come have one; a nil outbox is empty.
+// outbox holds a reply and the messages that go with it over a socket: messages followed by a connect
+// reply, or a handshake reply followed by the messages queued during the handshake. The writer leases
+// the outbox before the queue. Only sessions that tie messages to replies have one; a nil outbox is
+// empty.
 type outbox struct {
 	queue
-	writer *socket // of what is leased
+	writer *socket // holds the lease
 }
 
 // ready tells whether there is something to lease, beingWritten whether it is
@@ -17,7 +17,7 @@ func (p *outbox) ready() bool        { return p != nil && p.queue.ready() }
 func (p *outbox) beingWritten() bool { return p != nil && p.leased > 0 }
 func (p *outbox) hasMessages() bool  { return p.messages() > 0 && !p.beingWritten() }
 
-// messages counts what is no reply and not on its way.
+// messages counts the entries that are neither replies nor leased.
 func (p *outbox) messages() (n int) {
 	if p == nil {
 		return 0
@@ -45,8 +45,7 @@ func (p *outbox) takeAll() []*outgoing {
 	return p.take()
 }
 
-// forgetReplies drops the replies among some places of it: nobody waits for them
-// any more.
+// forgetReplies drops the replies in waiting[from:to], which the client no longer expects.
 func (p *outbox) forgetReplies(from, to int) {
 	kept := p.waiting[:from]
 	for i, o := range p.waiting[from:] {
@@ -60,9 +59,9 @@ func (p *outbox) forgetReplies(from, to int) {
 	p.waiting = kept
 }
 
-// sendConnectReplyLocked puts the messages of a session and the reply to a connect on their way
-// over its socket. With acknowledgements they are all that the client has not
-// acknowledged, and what an earlier reply wanted to take along is among them.
+// sendConnectReplyLocked sends the session's messages and a connect reply over its socket. With the
+// ack extension it sends all unacknowledged messages, which include any that an earlier reply left in
+// the outbox.
 func (s *session) sendConnectReplyLocked(reply bayeux.Reply) {
 	p := s.outboxLocked()
 	if s.acks != nil {
@@ -77,8 +76,8 @@ func (s *session) sendConnectReplyLocked(reply bayeux.Reply) {
 	s.sock.wake()
 }
 
-// takeForHandshake takes the messages that were made for the session while it was made. With
-// acknowledgements they are the first batch.
+// takeForHandshake takes the messages queued during the handshake. With the ack extension they are the
+// first batch.
 func (s *session) takeForHandshake() (messages []*outgoing) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -89,8 +88,8 @@ func (s *session) takeForHandshake() (messages []*outgoing) {
 	return messages
 }
 
-// sendHandshakeReply puts the reply to a handshake and those messages on their way over k, which
-// becomes the session's socket.
+// sendHandshakeReply sends a handshake reply and then messages over k, which becomes the session's
+// socket.
 func (s *session) sendHandshakeReply(k *socket, reply bayeux.Reply, messages []*outgoing) {
 	s.addHandshakeReply(reply, messages)
 	s.bind(k)
@@ -126,7 +125,7 @@ func (s *session) outboxLocked() *outbox {
 	return s.outbox
 }
 
-// asOutgoing is a reply as one of the messages that leave in order.
+// asOutgoing wraps a reply so that it can be queued in order with messages.
 func asOutgoing(reply *bayeux.Reply) *outgoing {
 	return &outgoing{json: reply.AppendJSON(nil), reply: true}
 }

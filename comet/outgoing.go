@@ -11,11 +11,11 @@ import (
 // by whoever needs the form first, and its bytes are shared by all subscribers
 // and never changed.
 type outgoing struct {
-	json []byte // the message object; of several, with commas
-	// lazy is how long it may wait for others to leave with; 0: it does not.
+	json []byte // one message object, or several separated by commas
+	// lazy is how long the message may wait to be sent with others; 0 if it is not lazy.
 	lazy  time.Duration
-	reply bool          // of one session, among its messages
-	large *largeMessage // nil of small ones
+	reply bool          // a reply to one session, queued among its messages
+	large *largeMessage // nil for small messages
 
 	uncompressed encoding
 	deflated     encoding
@@ -27,7 +27,7 @@ type encoding struct {
 	bytes []byte
 }
 
-// joinedOf is several messages that leave together.
+// joinedOf combines several messages to be sent in one frame.
 func joinedOf(all []*outgoing) *outgoing {
 	var json []byte
 	channel := ""

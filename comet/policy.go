@@ -110,11 +110,10 @@ func (s *Server) decide(ask func() Decision) (d Decision, ok bool) {
 type operation struct {
 	op      Operation
 	channel string
-	onError bayeux.Operation // as it stands in errors
+	onError bayeux.Operation // the operation's name in errors
 }
 
-// permits asks the policy, and then the authorizers. The error is empty when the
-// session may.
+// permits asks the policy, and then the authorizers. The error is empty if the operation is allowed.
 func (s *Server) permits(session *session, m *Message, o operation) bayeux.Error {
 	if s.policy != nil {
 		decision, ok := s.decide(func() Decision {
@@ -138,11 +137,11 @@ func (s *Server) permits(session *session, m *Message, o operation) bayeux.Error
 	return s.authorized(session, m, o)
 }
 
-// hasRules tells whether anybody is to be asked.
+// hasRules reports whether there is a policy or any authorizer.
 func (s *Server) hasRules() bool { return s.policy != nil || s.registered.authorizers.Load() > 0 }
 
-// authorize asks about a channel that is subscribed to or published to, and first,
-// when it does not exist, about its creation.
+// authorize checks a subscribe or publish. If the channel does not exist, it first checks that the
+// session may create it.
 func (x *exchange) authorize(in *bayeux.Message, o operation, creation bayeux.Operation) bayeux.Error {
 	s := x.srv
 	if x.session.peer || !s.hasRules() {
@@ -157,8 +156,8 @@ func (x *exchange) authorize(in *bayeux.Message, o operation, creation bayeux.Op
 	return s.permits(x.session, m, o)
 }
 
-// callSafely runs a callback, and tells whether it did not panic. A panic ends nothing:
-// it is logged, and the caller answers.
+// callSafely runs a callback and returns false if it panicked. The panic is only logged; the caller
+// decides how to answer.
 func (s *Server) callSafely(what string, callback func()) (ok bool) {
 	defer func() {
 		if fault := recover(); fault != nil {

@@ -44,15 +44,15 @@ func (s *Server) Deliver(m *bayeux.Message) {
 	if bayeux.KindOf(name) != bayeux.Broadcast || bayeux.IsWild(name) || !bayeux.ValidChannel(name) || protected(name) {
 		return
 	}
-	// What a listener here deletes, it deletes here: the publisher has its reply.
+	// A deletion by a listener affects only this comet: the publisher already has its reply.
 	_ = s.publish(name, m, func(m *bayeux.Message) *Message {
 		return &Message{Message: m, Forwarded: true}
 	}, nil, audience{ordinary: true})
 }
 
-// publish gives a message to the listeners and then, if it is on a broadcast
-// channel, to the subscribers. see makes of it what callbacks see, if there are any.
-// The error is empty when nobody deleted the message.
+// publish passes a message to the listeners and then, on a broadcast channel, to the subscribers. see
+// wraps the message for callbacks, if there are any. The error is empty unless the message was
+// deleted.
 func (s *Server) publish(name string, in *bayeux.Message, see func(*bayeux.Message) *Message, from *session, to audience) bayeux.Error {
 	lazy := false
 	if s.registered.listeners.Load() > 0 {
@@ -95,8 +95,8 @@ func (s *Server) notify(name string, m *Message) bayeux.Error {
 	return ""
 }
 
-// broadcast gives a message to subscribers. It is encoded once; only those with
-// extensions of their own that see it get an encoding of their own.
+// broadcast queues a message for subscribers. They share one encoding, except for sessions with
+// Outgoing extensions.
 func (s *Server) broadcast(name string, m *bayeux.Message, f flags, to audience) {
 	copies, full, extended := s.channels.fanOut(name, to, func() *outgoing {
 		return newOutgoing(name, m.AppendBroadcast(nil), f.wait(s.cfg.MaxLazyTimeout))
@@ -120,12 +120,12 @@ func (s *Server) broadcast(name string, m *bayeux.Message, f flags, to audience)
 	}
 }
 
-// A comet that stood still finds what its clients sent meanwhile. Those who have given it up
-// were told that their messages are lost, and have gone on elsewhere: a balancer resets the
-// connections to a comet that it takes for dead. What was published on them would come too
-// late, and after what the same clients have published since.
+// When a frozen comet resumes, it reads what clients sent in the meantime. A balancer that declared it
+// dead will have reset those connections and told the clients that their messages were lost, and the
+// clients will have moved on. Publishing those messages now would deliver them late, after newer ones
+// from the same clients.
 
-// resetState is what is known of a reset, which is looked for when it first matters.
+// resetState caches whether the connection was reset. It is checked on first use.
 type resetState uint8
 
 const (
@@ -134,7 +134,8 @@ const (
 	resetYes
 )
 
-// clientReset tells whether the client has given up what it publishes with this request.
+// clientReset reports whether the client has reset the connection, abandoning this request's
+// publishes.
 func (x *exchange) clientReset() bool {
 	if x.reset == resetUnknown {
 		x.reset = resetNo
@@ -145,8 +146,8 @@ func (x *exchange) clientReset() bool {
 	return x.reset == resetYes
 }
 
-// mayBeReset is false when it is known, without asking the system, that the connection
-// stood when its reader was woken.
+// mayBeReset returns false if it is known, without a system call, that the connection was intact when
+// its reader woke up.
 func (k *socket) mayBeReset() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -5,19 +5,18 @@ import "slices"
 // queue holds messages in order. It is guarded by its session, which keeps it
 // within limits.
 //
-// It is emptied in one of two ways: taken, by an HTTP answer, or leased by the
-// writer of a socket, which says afterwards what did not leave. What is leased
-// stays in its place until then, and nothing can be taken meanwhile; so nothing is
-// lost, doubled or overtaken when a client moves to another connection.
+// Messages are either taken by an HTTP answer, or leased by a socket's writer, which later reports how
+// many it sent. Until then, leased messages stay in place and nothing can be taken. So no message is
+// lost, duplicated or reordered when a client moves to another connection.
 type queue struct {
-	waiting []*outgoing // the first leased of them are on their way
+	waiting []*outgoing // waiting[:leased] are being written
 	leased  int
-	lazy    int // of waiting: those that may wait for others
-	bytes   int // of their JSON, which is shared with the queues of others
+	lazy    int // the number of lazy messages in waiting
+	bytes   int // the size of the messages' JSON, which other queues share
 }
 
-// keepCapacity is up to how many places a queue keeps when it is empty: a session
-// whose messages leave as they come allocates nothing for the next one.
+// keepCapacity is the largest capacity that an empty queue keeps, so that a session that keeps up does
+// not allocate for each message.
 const keepCapacity = 8
 
 func (q *queue) append(o *outgoing) {
@@ -32,8 +31,7 @@ func (q *queue) count(o *outgoing, sign int) {
 	}
 }
 
-// ready tells whether there is something to take or to lease, and urgent whether
-// something of that is not lazy.
+// ready reports whether there are messages to take or lease; urgent, whether any of them is not lazy.
 func (q *queue) ready() bool  { return q.leased == 0 && len(q.waiting) > 0 }
 func (q *queue) urgent() bool { return q.leased == 0 && len(q.waiting) > q.lazy }
 
@@ -63,7 +61,7 @@ func (q *queue) putBack(all []*outgoing) {
 	q.waiting = append(slices.Clip(all), q.waiting...)
 }
 
-// drop forgets what is not leased, and returns how many messages that were.
+// drop discards the messages that are not leased, and returns their number.
 func (q *queue) drop() int {
 	gone := q.waiting[q.leased:]
 	n := len(gone)
@@ -75,9 +73,8 @@ func (q *queue) drop() int {
 	return n
 }
 
-// join makes one of up to n neighbours, so that they leave in one frame, or of all
-// with n < 1, as far as that makes no frame of more than size bytes. Nothing must be
-// leased.
+// join merges adjacent messages into frames of at most n messages (any number if n < 1) and at most
+// size bytes. The queue must have no lease.
 func (q *queue) join(n, size int) {
 	if n < 1 {
 		n = len(q.waiting)
@@ -106,20 +103,19 @@ func (q *queue) join(n, size int) {
 	q.waiting = joined
 }
 
-// lease lends out everything that waits, appended to into.
+// lease leases all queued messages and appends them to into.
 func (q *queue) lease(into []*outgoing) []*outgoing {
 	q.leased = len(q.waiting)
 	return append(into, q.waiting...)
 }
 
-// settle ends the lease, of which the first sent messages have left. The rest is
-// again what is next.
+// settle ends the lease and removes waiting[:sent]. The rest stay at the front of the queue.
 func (q *queue) settle(sent int) {
 	q.removeSent(sent)
 	q.leased = 0
 }
 
-// removeSent takes the first sent messages off a lease.
+// removeSent removes waiting[:sent] from the queue and from the lease.
 func (q *queue) removeSent(sent int) {
 	q.leased -= sent
 	for _, o := range q.waiting[:sent] {

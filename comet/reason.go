@@ -73,7 +73,7 @@ const (
 	outcomeMessages   outcome = iota // something to deliver
 	outcomeTimeout                   // held for as long as was allowed
 	outcomeReplaced                  // a newer connect of the session took over
-	outcomeEnded                     // the session was disconnected in order
+	outcomeEnded                     // the session was disconnected cleanly
 	outcomeCut                       // the session was cut, or expired
 	outcomeClientGone                // the client is gone
 	outcomeLeaving                   // the comet is going away

@@ -9,25 +9,24 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// receipts is what a session of another comet remembers of what was sent, so that a cut
-// of its connection loses nothing. The link counts the messages that it receives, and
-// tells their number with each connect and, over a WebSocket, now and then between them.
-// Until then they are kept; what the link lacks when it comes back on a new connection
-// is sent again, and nothing else is. (The ack extension, which CometD's links have,
-// lets messages leave with connect replies only.) A nil one is empty.
+// receipts keeps the messages sent to another comet, so that none are lost if the connection breaks.
+// That comet's link counts the messages it receives and reports the count with each connect and, over
+// WebSocket, occasionally in between. Messages are kept until they are confirmed. When the link
+// reconnects, exactly the missing ones are resent. (CometD's links use the ack extension, which sends
+// messages only with connect replies.) A nil *receipts is empty.
 type receipts struct {
 	sent     int64 // messages, since the session began
-	received int64 // of these, as the link says
+	received int64 // the count that the link has reported
 	kept     []*outgoing
 	bytes    int // of kept
-	// unconfirmed: a connection was lost, or an HTTP answer sent. Nothing leaves until the link
-	// has said what it has.
+	// unconfirmed: a connection was lost, or an HTTP answer was sent. Nothing more is sent until the
+	// link reports its count.
 	unconfirmed bool
-	// resend: it has, and what it lacks is to go back to the queue.
+	// resend: the link has reported its count, and the missing messages must be requeued.
 	resend bool
 }
 
-// receipt is what a connect says of it.
+// receipt is the count of received messages that a link reports.
 type receipt struct {
 	given bool
 	count int64
@@ -38,14 +37,14 @@ func receiptOf(text string) receipt {
 	return receipt{err == nil, int64(n)}
 }
 
-// countReceipts begins to remember what is sent, for a handshake.
+// countReceipts enables receipts during a handshake.
 func (s *session) countReceipts() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.receipts = new(receipts)
 }
 
-// blocked tells whether nothing may leave yet.
+// blocked reports whether sending is suspended.
 func (r *receipts) blocked() bool { return r != nil && (r.unconfirmed || r.resend) }
 
 // connectionLost notes that what was sent last may not have arrived.
@@ -65,7 +64,7 @@ func (r *receipts) record(all []*outgoing) {
 	}
 	r.kept = append(r.kept, all...)
 	r.sent += int64(len(all))
-	r.confirmed(r.received) // the link may have been faster
+	r.confirmed(r.received) // the link may already have confirmed them
 }
 
 // confirmed forgets what the link has received.
@@ -89,8 +88,8 @@ func (r *receipts) forget(n int) {
 	}
 }
 
-// makeRoom forgets the oldest messages where they leave no room for what waits: at once
-// some more than needed, since moving the others takes time.
+// makeRoom evicts the oldest kept messages until the rest are within the given limits. It evicts some
+// extra, because shifting the slice is expensive.
 func (r *receipts) makeRoom(messages, bytes int) {
 	if r == nil || len(r.kept) <= messages && r.bytes <= bytes {
 		return
@@ -129,9 +128,9 @@ func (s *session) receipt(text string) {
 	}
 }
 
-// receivedLocked takes the count of a connect. On another connection than the last
-// messages it says what is to be sent again. A link that does not count any more has
-// all, for what is known.
+// receivedLocked handles the count in a connect. If the last messages went over another connection,
+// the count determines what to resend. A link that sends no count is assumed to have received
+// everything.
 func (s *session) receivedLocked(m receipt, overHTTP bool) {
 	r := s.receipts
 	if r == nil {
@@ -148,8 +147,8 @@ func (s *session) receivedLocked(m receipt, overHTTP bool) {
 	s.wakeLocked()
 }
 
-// resendLocked puts what the link lacks in front of what waits, as soon as no writer of
-// a former connection has any of it.
+// resendLocked puts the messages that the link missed at the front of the queue, once no writer of an
+// earlier connection holds a lease.
 func (s *session) resendLocked() {
 	r := s.receipts
 	if r == nil || !r.resend || s.queue.leased > 0 {
@@ -179,5 +178,5 @@ func (s *Server) forgotten(to *session, messages int) {
 	}
 }
 
-// counts tells whether the link of a handshake counts what it receives.
+// counts reports whether a link's handshake offers to count received messages.
 func counts(m *bayeux.Message) bool { return m.ExtField(bayeux.ExtReceived) == "0" }

@@ -8,9 +8,8 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// registrations is what the program said about channels and patterns: who listens,
-// who authorizes, and how messages go. While it is empty, it costs a publish a few
-// atomic loads.
+// registrations holds the listeners, authorizers and flags that the program has set on channels and
+// patterns. While it is empty, a publish pays only a few atomic loads for it.
 type registrations struct {
 	authorizers, listeners, subscriptions, flags atomic.Int32 // how many there are
 
@@ -19,7 +18,7 @@ type registrations struct {
 	byName map[string]*registration
 }
 
-// registration is what was said about one channel or pattern.
+// registration holds the callbacks and flags of one channel or pattern.
 type registration struct {
 	authorizers   []*entry[Authorizer]
 	listeners     []*entry[listener]
@@ -27,18 +26,18 @@ type registration struct {
 	flags         flags
 }
 
-// flags is how the messages of a channel go. The zero value is the default.
+// flags are a channel's options. The zero value is the default.
 type flags struct {
 	persistent  bool
 	lazy        bool
 	lazyTimeout time.Duration
-	// toPublisher is 0 when nothing was said, 1 for yes, -1 for no.
+	// toPublisher is 0 if unset, 1 for yes, -1 for no.
 	toPublisher int
 }
 
 var unregistered registration
 
-// of is what was said about exactly this name.
+// of returns the registration for exactly this name.
 func (r *registrations) of(name string) *registration {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -50,7 +49,7 @@ func (r *registrations) of(name string) *registration {
 
 func (r *registrations) knows(name string) bool { return r.of(name) != &unregistered }
 
-// change replaces what was said about name.
+// change replaces the registration for name with an edited copy.
 func (r *registrations) change(name string, edit func(*registration)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -81,8 +80,8 @@ func countFlags(f flags) int32 {
 	return 1
 }
 
-// flagsFor adds up what was said about the channel and the patterns that match it.
-// It is lazy if any is, and the most specific timeout counts, as in CometD.
+// flagsFor merges the flags of the channel and of the patterns that match it. The result is lazy if
+// any of them is, and the most specific timeout wins, as in CometD.
 func (r *registrations) flagsFor(channel string) (all flags) {
 	if r.flags.Load() == 0 {
 		return flags{}
@@ -100,8 +99,8 @@ func (r *registrations) flagsFor(channel string) (all flags) {
 	return all
 }
 
-// exists tells whether a channel is there, so that nobody creates it by using it: a
-// service channel also when it matches a pattern that somebody listens to.
+// exists reports whether a channel exists, so that using it does not count as creating it. A service
+// channel also exists if a matching pattern has a listener.
 func (s *Server) exists(channel string) bool {
 	return s.registered.knows(channel) || s.channels.has(channel) || bayeux.KindOf(channel) == bayeux.Service && s.hasListeners(channel)
 }
@@ -122,10 +121,10 @@ type callbackList[T any] struct {
 	entries atomic.Pointer[[]*entry[T]]
 }
 
-// entry is one registration: its address tells it from another of the same callback.
+// entry wraps a callback. Its address distinguishes two registrations of the same callback.
 type entry[T any] struct{ call T }
 
-// add returns what removes it again.
+// add adds a callback and returns a function that removes it.
 func (l *callbackList[T]) add(call T) (remove func()) {
 	e := &entry[T]{call}
 	l.replace(func(old []*entry[T]) []*entry[T] { return append(old, e) })
@@ -141,7 +140,7 @@ func (l *callbackList[T]) replace(change func([]*entry[T]) []*entry[T]) {
 	l.entries.Store(&now)
 }
 
-// all is not to be changed.
+// all returns the entries. The caller must not modify the slice.
 func (l *callbackList[T]) all() []*entry[T] {
 	if l == nil {
 		return nil

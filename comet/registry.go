@@ -10,10 +10,10 @@ type registry struct {
 	mu sync.RWMutex
 	// guarded by mu
 	byID    map[string]*session
-	peers   int // of the sessions
+	peers   int // how many of the sessions are peers
 	sockets map[*socket]struct{}
 	closed  bool          // the comet leaves: nothing is added any more
-	empty   chan struct{} // closed when closed and the last socket has gone
+	empty   chan struct{} // closed once the registry is closed and has no sockets
 }
 
 func newRegistry() *registry {
@@ -22,7 +22,7 @@ func newRegistry() *registry {
 	}
 }
 
-// add is false when the comet leaves.
+// add registers a session. It returns false if the comet is leaving.
 func (r *registry) add(s *session) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -63,7 +63,7 @@ func (r *registry) all() []*session {
 	return all
 }
 
-// ordinary lists the sessions of remote clients, which other comets are not.
+// ordinary lists the sessions of remote clients, excluding other comets.
 func (r *registry) ordinary() []*session {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -76,14 +76,14 @@ func (r *registry) ordinary() []*session {
 	return all
 }
 
-// clients counts the sessions that are not those of other comets.
+// clients counts the sessions, excluding other comets.
 func (r *registry) clients() int {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return len(r.byID) - r.peers
 }
 
-// addSocket is false when the comet leaves.
+// addSocket registers a socket. It returns false if the comet is leaving.
 func (r *registry) addSocket(k *socket) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -114,7 +114,7 @@ func (r *registry) idle(since time.Time) (idle []*socket) {
 	return idle
 }
 
-// close ends the adding and returns the sockets that are left.
+// close prevents further additions and returns the remaining sockets.
 func (r *registry) close() []*socket {
 	r.mu.Lock()
 	defer r.mu.Unlock()

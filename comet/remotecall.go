@@ -58,7 +58,7 @@ func (s *Server) call(m *Message, f Call) bayeux.Error {
 		cancel()
 		return bayeux.ErrorTooManyCalls
 	}
-	in := *m.Message // the request's own goes on to the extensions
+	in := *m.Message // copy it: the original goes on to the extensions
 	m.Message = &in
 	var once sync.Once
 	answer := func(result any, err error) {
@@ -131,7 +131,7 @@ func (s *Server) deliverAnswer(m *Message, successful bool, data any) error {
 	return m.From.deliver(&Message{Message: out})
 }
 
-// calls are those of one session that run.
+// calls tracks a session's running remote calls.
 type calls struct {
 	mu      sync.Mutex
 	ended   bool
@@ -157,7 +157,7 @@ func (c *calls) begin(cancel context.CancelFunc, limit int) (done func(), ok boo
 	}, true
 }
 
-// cancel ends the contexts of all: nobody waits for them any more.
+// cancel cancels all running calls, whose results are no longer wanted.
 func (c *calls) cancel() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -11,10 +11,9 @@ import (
 
 // The ways in which a session ends.
 
-// remove takes a session out of everything, in this order: no more messages are
-// queued for it, nobody finds it, nobody sends it anything, and whoever listens
-// learns why (of other comets nobody does). ok is false when that was done before.
-// Its held connect is left to the caller.
+// remove ends a session. In order, it stops queueing messages, unregisters the session, removes its
+// subscriptions, and notifies the listeners (unless it is a peer). ok is false if the session had
+// already ended. The caller must complete the held connect.
 func (s *Server) remove(session *session, e event, drop bool, goodbye *outgoing, why Cause) (waiting int, ok bool) {
 	if waiting, ok = session.end(e, drop, goodbye); !ok {
 		return 0, false
@@ -35,9 +34,9 @@ func (s *Server) peerGone(session *session, disconnected bool) {
 	}
 }
 
-// overflow is for a message for which its session had no room: the message is
-// dropped, or the session is cut, as FullQueue says. What a client is promised to get
-// again until it acknowledges it cannot be dropped, unless it is too large for it.
+// overflow handles a message that did not fit in a session's queue. It drops the message or cuts the
+// session, according to FullQueue. The ack extension promises delivery, so with it a message is
+// dropped only if it is too large for the client.
 func (s *Server) overflow(session *session, why Drop, o *outgoing) (cut bool) {
 	if why == DropTooLarge {
 		s.tooLarge(session, o.largeOrSize())
@@ -80,8 +79,8 @@ func (s *Server) sweepUntil(ctx context.Context) {
 	for {
 		select {
 		case now := <-ticker.C:
-			// That is when the tick was due. After a standstill of this process it is a time
-			// before that, and what clients sent meanwhile is read before the next.
+			// now is when the tick was due. If the process was frozen, that time excludes the freeze,
+			// and what clients sent meanwhile is read before the next tick.
 			s.sweep(now)
 			s.conns.CloseExpired(now)
 		case <-ctx.Done():
@@ -90,8 +89,7 @@ func (s *Server) sweepUntil(ctx context.Context) {
 	}
 }
 
-// sweep ends the sessions whose time is over. As in CometD nobody is told: whoever
-// comes back learns it by a 402.
+// sweep ends expired sessions. As in CometD, clients are not notified: one that comes back gets a 402.
 func (s *Server) sweep(now time.Time) {
 	for _, k := range s.sessions.idle(now.Add(-s.cfg.WebSocketIdleTimeout)) {
 		k.abort()
@@ -140,9 +138,9 @@ func (s *Server) disconnect(session *session) {
 	session.complete(outcomeEnded)
 }
 
-// willBeTaken tells whether something takes along what waits, should the session end now:
-// a socket, a connect that is held or in work, or the answer to another request. Whoever
-// comes later finds no session.
+// willBeTaken reports whether the queued messages would still be delivered if the session ended now:
+// by a socket, by a connect that is held or being handled, or by the answer to another request. Later
+// requests will not find the session.
 func (s *session) willBeTaken() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -172,8 +170,8 @@ func (x *exchange) disconnect(reply bayeux.Reply) bayeux.Reply {
 	return reply
 }
 
-// disconnected is what tells a client that the server ended its session. It has
-// no id: that is how CometD's clients know it from a reply.
+// disconnected tells a client that the server ended its session. It has no id, which is how CometD's
+// clients distinguish it from a reply.
 var disconnected = &outgoing{json: []byte(`{"channel":"` + bayeux.MetaDisconnect + `","successful":true}`)}
 
 // Expire ends the session as if its client had not connected in time. Its held connect, or its next

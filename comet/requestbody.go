@@ -10,10 +10,10 @@ import (
 	"github.com/halleycomet/halley/internal/framing"
 )
 
-// takeWhole sees to it that nothing of a request is left to be read as the next one on its
-// connection, whatever the settings of the server that the handler is mounted in: a proxy
-// would give the answer to another client. Where that is in doubt the connection ends. It
-// returns false for a request that it has refused.
+// takeWhole ensures that no part of a request is left to be parsed as the next request, however the
+// enclosing server is configured. Otherwise a proxy would pass the extra response to another client.
+// If in doubt, takeWhole marks the connection to be closed. It returns false if it refused the
+// request.
 func (s *Server) takeWhole(ctx *fasthttp.RequestCtx) bool {
 	h := &ctx.Request.Header
 	head := framing.Read(h.RawHeaders())
@@ -28,12 +28,12 @@ func (s *Server) takeWhole(ctx *fasthttp.RequestCtx) bool {
 		return false
 	}
 	if s.ownsConn(ctx) {
-		// Only here: what wraps the handler in another server may have added headers.
+		// Check only on our own server: in another, middleware may have added headers.
 		if head.Chunked && framing.HasTrailers(h) {
 			ctx.SetConnectionClose()
 		}
 	} else if framing.IsForm(h) {
-		ctx.SetConnectionClose() // the server may have read it up to its last boundary only
+		ctx.SetConnectionClose() // the server may have stopped reading at the form's last boundary
 	}
 	return true
 }
@@ -61,7 +61,7 @@ func (s *Server) takeBody(ctx *fasthttp.RequestCtx) error {
 	return nil
 }
 
-// maxBody is twice the limit, which is enforced later: a body that is a little too large is
-// read, so that its sender sees the 413, CORS headers and all. One that is much too large
-// finds the connection closed, perhaps before that.
+// maxBody is twice MaxMessageSize, which is enforced later. A slightly oversized body is read in full,
+// so that its sender sees the 413 with its CORS headers. With a much larger body, the connection may
+// close before the sender sees the response.
 func (s *Server) maxBody() int { return 2 * s.cfg.MaxMessageSize }

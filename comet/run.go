@@ -50,12 +50,12 @@ func (s *Server) Run(ctx context.Context) error {
 // cloud.
 func (s *Server) Leave() { s.leaving.Store(true) }
 
-// refuses tells whether the messages of a session are answered any more.
+// refuses reports whether the session's messages are refused because the comet is shutting down.
 func (s *Server) refuses(session *session) bool {
 	return s.stopped.Load() || s.leaving.Load() && (session == nil || !session.peer && session.local == nil)
 }
 
-// sayGoodbye says goodbye to everybody.
+// sayGoodbye answers all held connects, closes all sockets, and waits for them to finish.
 func (s *Server) sayGoodbye() {
 	s.Leave()
 	s.stopped.Store(true)

@@ -46,7 +46,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 	case err != nil:
 		err = fmt.Errorf("comet: shut down: %w", err)
 	}
-	ln.Close() // Shutdown does not know it when Serve had not come so far
+	ln.Close() // Shutdown misses the listener if Serve had not registered it yet
 	if serveErr := <-served; serveErr != nil && !errors.Is(serveErr, net.ErrClosed) {
 		err = errors.Join(err, fmt.Errorf("comet: serve: %w", serveErr))
 	}
@@ -63,9 +63,9 @@ func (s *Server) FasthttpServer() *fasthttp.Server {
 	server.ConnState = s.renewDeadline
 	server.Logger = debugLog{s.log}
 	server.ReadTimeout, server.IdleTimeout = s.cfg.ReadTimeout, s.cfg.IdleTimeout
-	server.WriteTimeout = s.cfg.WriteTimeout // of an answer, from when it is made
+	server.WriteTimeout = s.cfg.WriteTimeout // per answer, counted from when it is ready
 	server.MaxRequestBodySize = s.maxBody()
-	// Buffers are for the time in which something is read or written (see ahead).
+	// Hold buffers only while reading or writing (see readAhead in internal/park).
 	server.ReduceMemoryUsage = true
 	return server
 }
@@ -100,9 +100,8 @@ func TLSListener(ln net.Listener, config *tls.Config) net.Listener {
 	return netpoll.NewTLSListener(ln, config)
 }
 
-// acceptFailed is told that there is no room for another connection. The connections that
-// have been idle longest make some: their clients ask for nothing at the moment, and
-// perhaps never have.
+// acceptFailed is called when there is no room for another connection. It closes the connections that
+// have been idle longest: their clients have no request pending, and may never have sent one.
 func (s *Server) acceptFailed(err error) {
 	closed := s.conns.Evict(evictions)
 	if suppressed, ok := s.acceptWarnings.allow(time.Now()); ok {
@@ -113,15 +112,15 @@ func (s *Server) acceptFailed(err error) {
 // evictions is how many idle connections are closed at once.
 const evictions = 16
 
-// openConns are the connections that the HTTP server serves since they were accepted.
-// At the end it waits for each request that has begun, and closes none: a client that
-// stands still in the middle of one would hold up the end.
+// openConns tracks the connections that the HTTP server has accepted and is still serving. On shutdown
+// the server waits for every started request without closing its connection, so a client that stalls
+// mid-request would block the shutdown.
 type openConns struct {
 	mu  sync.Mutex
 	all map[net.Conn]struct{} // guarded by mu
 }
 
-// openOf begins to note those of a server, before it serves.
+// openOf starts tracking a server's connections. Call it before the server starts serving.
 func openOf(server *fasthttp.Server) *openConns {
 	o := &openConns{all: make(map[net.Conn]struct{})}
 	former := server.ConnState
@@ -145,7 +144,7 @@ func (o *openConns) note(conn net.Conn, state fasthttp.ConnState) {
 	}
 }
 
-// close closes what is left of them.
+// close closes the remaining connections.
 func (o *openConns) close() {
 	o.mu.Lock()
 	var left []net.Conn
@@ -157,6 +156,6 @@ func (o *openConns) close() {
 		if parked, ok := conn.(interface{ UnsafeConn() net.Conn }); ok {
 			conn = parked.UnsafeConn() // its own Close may only park it
 		}
-		_ = conn.Close() // whoever serves it closes it, too
+		_ = conn.Close() // the serving goroutine closes it too
 	}
 }

@@ -39,11 +39,11 @@ type Server struct {
 	// each with a lock of its own
 	channels  channels
 	backlog   backlog  // what waits in all sessions
-	browsers  browsers // held connects of each
+	browsers  browsers // held connects per browser
 	flusher   flusher
 	tarpit    tarpit.Table
 	calls     *workerLimit // remote calls
-	callbacks *workerLimit // of local sessions, and of extensions about held connects
+	callbacks *workerLimit // local session callbacks, and Reply extensions for held connects
 
 	// warnings that clients cause
 	queueWarnings  logLimiter // about full queues

@@ -58,11 +58,11 @@ func (s *Server) handle(what, channel string, f listener) (remove func(), err er
 	}), nil
 }
 
-// listener is what all that see published messages come down to. The error is empty
-// when the message may go on.
+// listener is the common form of all callbacks for published messages. An empty error lets the message
+// through.
 type listener func(m *Message) bayeux.Error
 
-// listen returns what takes l away again.
+// listen registers l and returns a function that removes it.
 func (s *Server) listen(pattern string, l listener) (remove func()) {
 	e := &entry[listener]{l}
 	s.registered.change(pattern, func(r *registration) { r.listeners = append(slices.Clip(r.listeners), e) })

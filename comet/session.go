@@ -17,10 +17,10 @@ type session struct {
 	srv     *Server
 	created int64 // when, in milliseconds since 1970
 	// remote and local are fixed before anybody else sees the session.
-	remote net.Addr      // of the connection of the handshake
-	local  *LocalSession // whose session it is, nil of a remote client
+	remote net.Addr      // the address that the handshake came from
+	local  *LocalSession // nil for a remote client
 
-	extras atomic.Pointer[extras] // nil of most
+	extras atomic.Pointer[extras] // nil for most sessions
 
 	// guarded by the channels
 	subscriptions subscribed
@@ -33,36 +33,36 @@ type session struct {
 	// connectOnly: messages leave with the replies to connects and with nothing else
 	// (CometD's metaConnectDeliverOnly).
 	connectOnly  bool
-	flushLazy    bool // what is lazy leaves, too
+	flushLazy    bool // send lazy messages now too
 	queue        queue
-	backlogSteps int // of the backlog of all sessions
-	// batches counts the HTTP requests in work whose answer will carry the queue; a
-	// held connect is not woken for what they will carry.
+	backlogSteps int // this session's share of Server.backlog
+	// batches counts the HTTP requests in progress whose answers will carry the queued messages. A
+	// held connect is not woken for those messages.
 	batches  int
 	connects int          // how many connects have come
 	held     *heldConnect // the held connect
 	sock     *socket      // the socket that drains the queue
-	shaken   *socket      // that of the handshake, until the first connect that counts; nil over HTTP
-	// deadline is when the session expires; zero while a connect is in work or held.
+	shaken   *socket      // the handshake's socket, until a connect is accepted; nil over HTTP
+	// deadline is when the session expires; zero while a connect is being handled or held.
 	deadline time.Time
-	// touched is when its client said something last; kept with MaxProcessing only.
+	// touched is when the client last sent a message; tracked only if MaxProcessing is set.
 	touched time.Time
 	// interval is the advised interval, or what the client asked for in its last
 	// connect.
 	interval time.Duration
 	drain    drainState // while the comet drains
-	cut      bool       // it ended for want of room, and its client is to begin anew
+	cut      bool       // ended by a full queue; the client must handshake again
 
-	// What few sessions have, nil without.
+	// Optional state, nil for most sessions.
 	outbox *outbox // what goes with a connect reply over a socket
 	acks   *acks   // the extension of acknowledged messages
-	// receipts are of a link that counts what it receives.
+	// receipts is set for a link that counts the messages it receives.
 	receipts *receipts
-	// messageLimit is how large a message its client takes.
+	// messageLimit is the client's message size limit.
 	messageLimit *messageLimit
-	lazyTimer    *lazyTimer // of messages that may wait
+	lazyTimer    *lazyTimer // flushes lazy messages
 	overrides    *overrides // settings of its own
-	owner        *owner     // who may speak for it, if not all that know its id
+	owner        *owner     // who may use the session, if its id is not enough
 }
 
 func (s *Server) newSession(id string, peer bool) *session {
@@ -114,10 +114,9 @@ type connectRequest struct {
 	receipt  receipt
 }
 
-// connect notes a /meta/connect, completes the one that is held, and tells for how
-// long the new one may be held: not at all when it is the session's first, or when
-// the client has to get again what it has not acknowledged. number is its place among
-// the connects of the session.
+// connect records a /meta/connect, completes the held one, and returns how long the new one may be
+// held. hold is 0 for the session's first connect, or if unacknowledged messages must be resent.
+// number is the connect's sequence number in the session.
 func (s *session) connect(a connectRequest) (hold time.Duration, number int, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -159,7 +158,7 @@ func (s *session) socket() *socket {
 	return s.sock
 }
 
-// startBatch and endBatch stand around an HTTP request whose answer carries the queue.
+// startBatch and endBatch bracket an HTTP request whose answer carries the queued messages.
 func (s *session) startBatch() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -173,10 +172,10 @@ func (s *session) endBatch() {
 	s.wakeLocked()
 }
 
-// end ends the session for good; false when it had ended before. Its held
-// connect is still to be completed. goodbye, if not nil, is the last thing its
-// client gets. It returns how many messages still wait; with drop they are
-// forgotten, otherwise they may yet leave with the last answer.
+// end ends the session for good; ok is false if it had already ended. The caller must complete the
+// held connect. goodbye, if not nil, is the last message for the client. waiting is the number of
+// undelivered messages. They are discarded if drop is set, and may otherwise still be sent with the
+// last answer.
 func (s *session) end(e event, drop bool, goodbye *outgoing) (waiting int, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -214,7 +213,7 @@ func (s *session) complete(why outcome) {
 	s.completeLocked(why)
 }
 
-// expired tells whether the session's time is over, and which.
+// expired reports whether the session has expired, and why.
 func (s *session) expired(now time.Time) (Drop, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -231,7 +230,7 @@ func (s *session) expired(now time.Time) (Drop, bool) {
 	return "", false
 }
 
-// endedByServer tells that the session was disconnected, and not by its client.
+// endedByServer reports whether the server, rather than the client, disconnected the session.
 func (s *session) endedByServer() bool {
 	if x := s.extras.Load(); x != nil {
 		x.mu.Lock()
@@ -241,7 +240,7 @@ func (s *session) endedByServer() bool {
 	return false
 }
 
-// wake looks again whether something waits.
+// wake triggers delivery of any queued messages.
 func (s *session) wake() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

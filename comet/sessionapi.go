@@ -82,8 +82,8 @@ func (h *Session) SetMaxInterval(d time.Duration) {
 // It has no effect on sessions with the ack extension, or on local ones, which never connect.
 func (h *Session) SetMetaConnectDeliverOnly(only bool) { (*session)(h).setConnectOnly(only) }
 
-// RemoteAddr returns the address of the connection of the handshake, which is that of the balancer
-// or proxy if there is one. It is nil for a local session.
+// RemoteAddr returns the address that the handshake came from. Behind a balancer or proxy, this is the
+// proxy's address. It is nil for a local session.
 func (h *Session) RemoteAddr() net.Addr { return h.remote }
 
 // Subscriptions returns the sorted channels and patterns to which the session has subscribed.
@@ -188,7 +188,7 @@ func (h *Session) OnRemoved(f func(*Session, Cause)) {
 	}
 }
 
-// extras is what few sessions have.
+// extras holds state that few sessions need.
 type extras struct {
 	extensions callbackList[Extension]
 
@@ -210,12 +210,12 @@ func (s *session) extra() *extras {
 	return s.extras.Load()
 }
 
-// rewrites tells whether extensions of the session see what it gets.
+// rewrites reports whether the session has an Outgoing extension.
 func (s *session) rewrites() bool {
 	return slices.ContainsFunc(s.extensions().all(), func(e *entry[Extension]) bool { return e.call.Outgoing != nil })
 }
 
-// extensions of no session are none.
+// extensions returns the session's extensions. A nil session has none.
 func (s *session) extensions() *callbackList[Extension] {
 	if s == nil {
 		return nil

@@ -60,7 +60,7 @@ func (s *Server) added(session *session, m *Message) {
 	}
 }
 
-// removed tells of the end of a session and of its subscriptions.
+// removed notifies the listeners that a session and its subscriptions have ended.
 func (s *Server) removed(session *session, channels []string, why Cause) {
 	for _, channel := range channels {
 		s.unsubscribed(session, channel, nil)
@@ -102,7 +102,7 @@ func (s *Server) hasSubscriptionListeners(channel string) bool {
 	return len(s.listenersTo(channel)) > 0
 }
 
-// listenersTo are those of the server, then those of the channel.
+// listenersTo returns the server's subscription listeners, followed by the channel's.
 func (s *Server) listenersTo(channel string) []*entry[SubscriptionListener] {
 	all := s.subscriptionListeners.all()
 	if s.registered.subscriptions.Load() == 0 {

@@ -33,17 +33,17 @@ func (s *session) shakenOver(k *socket) {
 	s.shaken = k
 }
 
-// strayedLocked tells whether the client has left the socket of its handshake before it connected,
-// and connects over k. What it had said there may be lost, and with it what its application has
-// subscribed to: CometD's clients do that once in a session, so this one is to have another. The
-// session takes other messages until its time is over: Faye's client says again what got no answer,
-// and what is refused then it forgets.
+// strayedLocked reports whether the client is sending its first connect over k after a handshake on
+// another socket. Messages sent on that socket may be lost, including subscribes. CometD's clients
+// subscribe once per session, so the client needs a new session. The old one accepts other messages
+// until it expires, because Faye's client resends unanswered messages and discards any that are then
+// refused.
 func (s *session) strayedLocked(k *socket) bool {
 	return s.state == StateHandshaken && s.shaken != nil && k != nil && s.shaken != k && !s.peer
 }
 
-// unbind parts the session from k, which is gone or serves another session now.
-// The connect that was held there is forgotten, and the session's time runs.
+// unbind detaches the session from k, which has closed or now serves another session. A connect held
+// on k is dropped, and the session's expiry deadline is set.
 func (s *session) unbind(k *socket) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -61,8 +61,8 @@ func (s *session) unbind(k *socket) {
 	s.wakeLocked()
 }
 
-// leaveSocketLocked forgets the socket, and the replies that it has not sent. What a
-// outbox has of acknowledged messages is kept elsewhere.
+// leaveSocketLocked forgets the socket and its unsent replies. With the ack extension the outbox's
+// messages are dropped too, since s.acks still has them.
 func (s *session) leaveSocketLocked() {
 	s.sock = nil
 	s.receipts.connectionLost()
@@ -76,8 +76,8 @@ func (s *session) leaveSocketLocked() {
 	s.accountLocked()
 }
 
-// lease hands what may leave now to the writer of k, appended to into, until
-// settle. What it appended nothing to is no lease.
+// lease appends the messages that may be sent now to into, and leases them to k's writer until settle
+// is called. If nothing was appended, there is no lease.
 func (s *session) lease(k *socket, into []*outgoing) []*outgoing {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,7 +105,7 @@ func (s *session) lendLocked(q *queue, into []*outgoing) []*outgoing {
 	return q.lease(into)
 }
 
-// leaseSent takes the first sent messages, which have left, off a lease.
+// leaseSent removes the given number of sent messages from the front of the lease.
 func (s *session) leaseSent(sent int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -117,7 +117,7 @@ func (s *session) leaseSent(sent int) {
 	}
 }
 
-// settle ends a lease, of which the first sent messages have left.
+// settle ends a lease. sent is how many of its messages were written.
 func (s *session) settle(sent int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -126,7 +126,7 @@ func (s *session) settle(sent int) {
 		switch p.settle(sent); {
 		case p.writer == s.sock:
 		case s.acks != nil:
-			p.first(rest) // sent again with the next connect reply, or already behind this
+			p.first(rest) // the next connect reply resends them, or has already queued them again
 		default:
 			p.forgetReplies(0, rest)
 		}

@@ -46,11 +46,11 @@ func nameOf(names []string, i int) string {
 	return names[i]
 }
 
-// live tells whether the session can be spoken for.
+// live reports whether the session has been accepted and has not ended.
 func (s State) live() bool { return s == StateHandshaken || s == StateConnected }
 
-// next is the whole life of a session: the state after e, and whether e may
-// happen in s at all. What may not happen changes nothing.
+// next is the session's state machine. It returns the state after e, and whether e is allowed in s. An
+// event that is not allowed changes nothing.
 func next(s State, e event) (State, bool) {
 	switch {
 	case s == StateNew && e == eventAccept:

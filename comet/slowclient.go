@@ -2,8 +2,8 @@ package comet
 
 import "time"
 
-// stall waits for room without a goroutine. It is false when the writer has to look
-// again at once.
+// stall suspends the write until the connection is writable, without keeping a goroutine. It returns
+// false if the writer must recheck the socket's state at once.
 func (k *socket) stall(f *inFlightWrite) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -17,7 +17,7 @@ func (k *socket) stall(f *inFlightWrite) bool {
 	return true
 }
 
-// setTimerLocked has timedOut called after some time.
+// setTimerLocked schedules timedOut to run after d.
 func (k *socket) setTimerLocked(d time.Duration) {
 	if k.timer == nil {
 		k.timer = time.AfterFunc(d, k.timedOut)
@@ -26,9 +26,9 @@ func (k *socket) setTimerLocked(d time.Duration) {
 	}
 }
 
-// timedOut is called when a client had no room for some time: it is tried once more,
-// since the system tells of room only when there is much; or when it has not
-// answered a close frame.
+// timedOut is called when a write has stalled for too long, or the client has not answered a close
+// frame. A stalled write is tried once more, because the kernel reports a socket as writable only when
+// it has plenty of room.
 func (k *socket) timedOut() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -43,7 +43,7 @@ func (k *socket) timedOut() {
 	}
 }
 
-// repliesSent takes replies that have left off what the reader waits for.
+// repliesSent records that n bytes of replies were written, and unthrottles the reader if possible.
 func (k *socket) repliesSent(n int) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -59,28 +59,26 @@ func (k *socket) repliesSent(n int) {
 	k.armLocked()
 }
 
-// throttledLocked tells whether nothing is to be read, since the client does not
-// read its replies.
+// throttledLocked reports whether reading is paused because the client is not reading its replies.
 func (k *socket) throttledLocked() bool { return k.unsent > replyLimit && !k.writeClosed }
 
-// progress tells whether a client takes what is written to it fast enough: writeChunk
-// bytes within the write timeout, or all there is. A deadline that began anew with each
-// write would let a client that takes a few bytes now and then keep its backlog for ever.
-// Only the time in which the client has no room counts. It belongs to one run of a writer:
-// that it ended means that all was taken.
+// progress tracks whether a client reads fast enough: writeChunk bytes, or everything pending, within
+// the write timeout. A deadline renewed on each write would let a client keep its backlog forever by
+// reading a few bytes at a time. Only time spent stalled counts. Each run of the writer starts afresh,
+// since the previous run wrote everything.
 type progress struct {
 	timeout time.Duration
-	stalled time.Duration // without room, since the bytes were counted anew
+	stalled time.Duration // time spent stalled since bytes was last reset
 	bytes   int
 }
 
 // remaining is how much longer the client may take for the needed bytes.
 func (p *progress) remaining() time.Duration { return p.timeout - p.stalled }
 
-// needed is how many bytes the client still has to take, if there are so many.
+// needed returns how many more bytes the client must read to reset the timeout.
 func (p *progress) needed() int { return writeChunk - p.bytes }
 
-// add notes that n bytes left after the client had no room for a while.
+// add records that n bytes were written after a stall of the given length.
 func (p *progress) add(n int, waited time.Duration) {
 	p.stalled += waited
 	if p.bytes += n; p.bytes >= writeChunk {

@@ -25,16 +25,13 @@ const (
 // socket is a WebSocket as the sessions see it: the messages of its session and
 // the replies to its client leave here, messages first.
 //
-// Where connections can be parked (see [netpoll.Poller.Conn]) a socket on which nothing
-// moves has no goroutine, no buffer and no timer: the poller tells it when something
-// can be read, and a goroutine reads until nothing is there; what is to be written
-// is written by the flusher, without waiting for the client. A connection that has
-// no room for it makes the socket stall: the rest stays leased from the session
-// until the poller tells that there is room.
+// Where connections can be parked (see [netpoll.Poller.Conn]), an idle socket has no goroutine, buffer
+// or timer. When the poller reports it readable, a goroutine reads all available data. The flusher
+// does the writing, without blocking. If the send buffer is full, the socket stalls: the unsent
+// messages stay leased from the session until the poller reports it writable.
 //
-// Otherwise (not Linux, or a listener of somebody else's) a goroutine reads, and another one, which exists
-// only while there is something to write, writes. Both ways share everything but
-// the calls that read and write.
+// Otherwise (not on Linux, or with a third-party listener), one goroutine reads, and a second one runs
+// while there is something to write. The two modes differ only in the read and write calls.
 //
 // The lock order is session, then socket; neither is held while something is
 // written.
@@ -42,7 +39,7 @@ type socket struct {
 	// fixed after construction
 	srv       *Server
 	conn      net.Conn
-	polled    *netpoll.Conn // nil: goroutines wait
+	polled    *netpoll.Conn // nil if goroutines do blocking I/O
 	deflate   bool
 	mayBePeer bool          // not opened by a web page: may be a peer
 	request   *requestInfo  // of the upgrade; nil when no callback could ask for it
@@ -59,24 +56,24 @@ type socket struct {
 	// what waits to be written
 	replies    []byte // frames
 	unsent     int    // bytes of replies, of which some may be in the hands of the writer
-	pong       []byte // the answer to the newest ping, a frame; nil when it has left
+	pong       []byte // the frame that answers the newest ping; nil once the writer has it
 	closeFrame []byte // the close frame, once it is decided; sent last
 	unwritten  bool   // something came since the writer last looked
 
-	stalled     *inFlightWrite // what the connection has no room for; nil: not stalled
+	stalled     *inFlightWrite // the write that is waiting for buffer space, if any
 	timer       *time.Timer    // runs while stalled, and while the client's close frame is awaited
 	unthrottled chan struct{}  // the reading goroutine waits for the replies to leave
 	largest     sentMessage    // written by the writer alone
 
-	writing     bool // the writer is at work, or about to be
-	reading     bool // the reader is
-	peerClosed  bool // the client's end of stream is to be read
-	aborting    bool // the end, at once: the writer is to give up
-	retired     bool // the session moved away: the writer is to give up in the middle of a frame
+	writing     bool // the writer is running or scheduled
+	reading     bool // the reader is running or scheduled
+	peerClosed  bool // the client has hung up; read on to EOF
+	aborting    bool // closing at once: the writer must stop
+	retired     bool // the session moved away: the writer must stop, even mid-frame
 	writeClosed bool // nothing is written any more
 	readClosed  bool // nothing is read any more
-	garbage     bool // what the client sends is not taken for frames any more
-	closed      bool // the end has begun
+	garbage     bool // input is no longer parsed as frames
+	closed      bool // teardown has begun
 }
 
 func newSocket(s *Server, conn net.Conn, deflate, mayBePeer bool) *socket {
@@ -88,8 +85,8 @@ func newSocket(s *Server, conn net.Conn, deflate, mayBePeer bool) *socket {
 	return k
 }
 
-// attach makes s the session whose messages are written here; nil for none. What
-// the writer has of another session's and has not sent goes back there.
+// attach makes s, which may be nil, the session whose messages are written here. The writer returns
+// any unsent messages to the previous session.
 func (k *socket) attach(s *session) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -99,7 +96,7 @@ func (k *socket) attach(s *session) {
 	}
 }
 
-// attached is that session.
+// attached returns the session set by attach.
 func (k *socket) attached() *session {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -161,9 +158,8 @@ func (k *socket) send(frame []byte) {
 	k.wakeLocked()
 }
 
-// queuePong queues the answer to a ping, instead of one that has not left yet: only
-// the newest ping needs one (RFC 6455, section 5.5.3). So whoever pings and does
-// not read fills nothing.
+// queuePong queues a pong, replacing any unsent one: only the newest ping needs an answer (RFC 6455,
+// section 5.5.3). So a client that pings without reading cannot fill a buffer.
 func (k *socket) queuePong(frame []byte) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -190,8 +186,8 @@ func (k *socket) closeLocked(code wsframe.Code, reason string) {
 	k.wakeLocked()
 }
 
-// retire ends the connection because the session moved to another one. A frame of
-// which a part has left is given up now: the client has left this connection.
+// retire closes the connection because the session has moved to another one. A partly written frame is
+// abandoned, since the client has left this connection.
 func (k *socket) retire() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -214,9 +210,8 @@ func (k *socket) abortLocked() {
 	k.startWriterLocked()
 }
 
-// interruptLocked makes a write that waits for the client give up. A writing
-// goroutine sets its deadline under the same lock, so it is not undone for what
-// is on its way.
+// interruptLocked interrupts a write that is waiting for the client. A blocking writer sets its
+// deadline under the same lock, so it cannot undo the interruption for the current write.
 func (k *socket) interruptLocked() {
 	switch {
 	case k.writeClosed:
@@ -227,7 +222,7 @@ func (k *socket) interruptLocked() {
 	}
 }
 
-// closeReadLocked ends the reading. What is read already may still be in work.
+// closeReadLocked stops reading. Data already read may still be being handled.
 func (k *socket) closeReadLocked() {
 	k.readClosed = true
 	if k.polled == nil {
@@ -242,15 +237,15 @@ func (k *socket) closeReadLocked() {
 // longAgo is a deadline that has passed. (Not the zero time, which means none.)
 var longAgo = time.Unix(1, 0)
 
-// ended tells whether the close frame is decided or the connection gone: what
-// the client still sends is not heeded.
+// ended reports whether a close frame is queued or the connection is gone. Further messages from the
+// client are then ignored.
 func (k *socket) ended() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.writeClosed || k.closeFrame != nil
 }
 
-// armLocked has the poller tell what the socket waits for.
+// armLocked registers the events that the socket is waiting for with the poller.
 func (k *socket) armLocked() {
 	if k.polled == nil || k.closed || k.peerClosed {
 		return

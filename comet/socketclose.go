@@ -7,8 +7,8 @@ import (
 	"github.com/halleycomet/halley/internal/netpoll"
 )
 
-// writeFailed ends the writer when nothing can be written any more, and the reader; but when
-// the client has closed the connection, what it said before is read first: it may be why.
+// writeFailed stops the writer and the reader when writing is no longer possible. If the client closed
+// the connection, its remaining input is read first, because it may give the reason.
 func (k *socket) writeFailed(f *inFlightWrite, why error) {
 	f.endLease()
 	k.recycle(f)
@@ -23,8 +23,7 @@ func (k *socket) writeFailed(f *inFlightWrite, why error) {
 	}
 }
 
-// awaitCloseLocked has the client heard out, for a short while, when nothing is written any
-// more.
+// awaitCloseLocked keeps reading for up to closeGrace after writing has ended.
 func (k *socket) awaitCloseLocked() {
 	if !k.readClosed {
 		k.setTimerLocked(closeGrace)
@@ -41,15 +40,14 @@ func (k *socket) awaitCloseLocked() {
 // reset, and what was sent may be lost.
 func (k *socket) closeFrameSent() {
 	if k.endWriting() {
-		// What it sends further is not understood: it learns at once that nothing
-		// more is said.
+		// The client's input can no longer be parsed, so send it EOF at once.
 		if half, ok := k.conn.(interface{ CloseWrite() error }); ok {
-			_ = half.CloseWrite() // if it fails the end of its time does it
+			_ = half.CloseWrite() // on failure, the closeGrace timer closes the connection
 		}
 	}
 }
 
-// endWriting tells whether what the client sends is no frames.
+// endWriting closes the write side and reports whether the client has sent invalid frames.
 func (k *socket) endWriting() (garbage bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

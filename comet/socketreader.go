@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// readChunk is the size of the buffers into which parked sockets are read, in
-	// bytes; they are borrowed while something is there.
+	// readChunk is the size in bytes of the read buffers that parked sockets borrow while they have
+	// data.
 	readChunk = 16 << 10
-	// waitChunk is the size of the buffer of a goroutine that waits.
+	// waitChunk is the size of a blocking reader's buffer.
 	waitChunk = 2 << 10
 )
 
@@ -33,13 +33,13 @@ func (k *socket) read() {
 	k.closeIfDone()
 }
 
-// keepReading tells whether the reader of a parked socket is to go on. When it is not, the
-// socket waits again, if there is something to wait for.
+// keepReading reports whether a parked socket's reader should continue. If not, it rearms the poller
+// as needed.
 func (k *socket) keepReading(full, nothing bool) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if nothing {
-		k.peerClosed = false // it was not the end
+		k.peerClosed = false // not EOF after all
 	}
 	if !k.readClosed && (k.peerClosed || full && !k.throttledLocked()) {
 		return true
@@ -62,14 +62,15 @@ func (k *socket) readBlocking() {
 	k.closeIfDone()
 }
 
-// throttle waits until few replies wait.
+// throttle blocks while the unsent replies exceed replyLimit.
 func (k *socket) throttle() {
 	if end := k.throttleEnd(); end != nil {
 		<-end
 	}
 }
 
-// throttleEnd is closed when few replies wait; nil: it is so.
+// throttleEnd returns a channel that is closed when reading may resume, or nil if there is no need to
+// wait.
 func (k *socket) throttleEnd() chan struct{} {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -102,14 +103,14 @@ func (k *socket) receive(p []byte, err error) bool {
 	return false
 }
 
-// takesFrames tells whether what the client sends is still taken for frames.
+// takesFrames reports whether input is still parsed as frames.
 func (k *socket) takesFrames() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return !k.readClosed && !k.garbage
 }
 
-// readsOn is false when nothing is to be read any more; the reader has ended then.
+// readsOn reports whether to continue reading. If not, it marks the reader as stopped.
 func (k *socket) readsOn() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -119,8 +120,8 @@ func (k *socket) readsOn() bool {
 	return !k.readClosed
 }
 
-// readEnded ends the reader at the end of the stream. A close frame, ours or the
-// answer to the client's, still leaves.
+// readEnded stops the reader at EOF. A pending close frame is still sent, whichever side began the
+// close.
 func (k *socket) readEnded() {
 	if session := k.attached(); session != nil {
 		session.unbind(k)
@@ -133,8 +134,7 @@ func (k *socket) readEnded() {
 	}
 }
 
-// refuseBytes answers bytes that are no frames. What comes after them is read and
-// forgotten, until the client has closed, too.
+// refuseBytes answers a framing violation. Further input is discarded until the client closes too.
 func (k *socket) refuseBytes(violation error) {
 	if !k.ended() {
 		if errors.Is(violation, wsframe.ErrTooLarge) {
@@ -152,7 +152,7 @@ func (k *socket) refuseBytes(violation error) {
 // receiveFrame handles a whole message or control frame.
 func (k *socket) receiveFrame(got wsframe.Message) {
 	if !k.noteFrame() && got.Op != wsframe.OpClose {
-		return // until the client's close frame, or the end of its time
+		return // ignore everything until the client's close frame or the timeout
 	}
 	switch got.Op {
 	case wsframe.OpPing:
@@ -175,7 +175,7 @@ func (k *socket) receiveFrame(got wsframe.Message) {
 	}
 }
 
-// noteFrame notes that the client is alive, and tells whether it is heeded.
+// noteFrame records that the client is alive, and reports whether its frames are still handled.
 func (k *socket) noteFrame() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()

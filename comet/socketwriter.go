@@ -8,33 +8,32 @@ import (
 	"github.com/halleycomet/halley/internal/netpoll"
 )
 
-// inFlightWrite is what a writer has taken to write, in the order in which it leaves: a
-// pong, the messages that it leased from a session, replies and perhaps the close
-// frame. It is kept only while the connection has no room for it.
+// inFlightWrite is the data that a writer has taken, in sending order: a pong, messages leased from a
+// session, replies, and possibly the close frame. The socket keeps it only while stalled.
 type inFlightWrite struct {
 	head     []byte
 	session  *session    // that the messages belong to
-	messages []*outgoing // those that have not left whole
+	messages []*outgoing // not yet fully written
 	tail     []byte
 	replies  int  // bytes at the beginning of tail that are replies
 	last     bool // tail ends with the close frame
 
-	off          int  // bytes of the first of all this that have left
+	off          int  // bytes already written of the first pending item
 	finishFrame  bool // the session has moved on, but the frame that began is finished
 	leased       bool // settle is due
 	progress     progress
-	stalledSince time.Time // since when there has been no room; zero: there is
+	stalledSince time.Time // zero if not stalled
 
 	buf     []byte        // scratch
-	largest *largeMessage // of the messages in what is to be written next
+	largest *largeMessage // the largest message in the next write
 }
 
 var writePool = sync.Pool{New: func() any { return new(inFlightWrite) }}
 
 func (f *inFlightWrite) empty() bool { return len(f.head)+len(f.messages)+len(f.tail) == 0 }
 
-// run is the writer. It takes what is there and writes it, until nothing is there
-// or the connection has no room; in the latter case it comes again when there is.
+// run is the writer. It writes until nothing is pending or the send buffer is full. In the latter case
+// it runs again when the connection is writable.
 func (k *socket) run() {
 	f := k.takeWrite()
 	for {
@@ -70,7 +69,7 @@ func (k *socket) run() {
 	k.closeIfDone()
 }
 
-// takeWrite returns what the writer had when it stalled, or nothing.
+// takeWrite returns the stalled write, or an empty one.
 func (k *socket) takeWrite() *inFlightWrite {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -85,9 +84,8 @@ func (k *socket) takeWrite() *inFlightWrite {
 	return f
 }
 
-// loadNext takes what waits. When it is false nothing did, and the writer has ended.
-// What is taken of the replies is taken before the messages are, so none of them
-// overtakes a message that was there before it.
+// loadNext loads pending data into f. If there is none, it marks the writer as stopped and returns
+// false. Replies are collected before messages are leased, so no reply overtakes an earlier message.
 func (k *socket) loadNext(f *inFlightWrite) bool {
 	if !k.loadReplies(f) {
 		return false
@@ -117,9 +115,9 @@ func (k *socket) loadReplies(f *inFlightWrite) bool {
 	return true
 }
 
-// mayWrite is called before each write. It is false when the connection is to be
-// given up. When the session has moved on, its messages go back to it; only when
-// it left the connection in good order a frame that has begun is finished first.
+// mayWrite is called before each write, and returns false if the connection must be abandoned. If the
+// session has moved on, its messages are returned to it. A partly written frame is finished first,
+// unless the socket was retired.
 func (k *socket) mayWrite(f *inFlightWrite) bool {
 	aborting, moved, retired := k.writeState(f)
 	switch {
@@ -137,8 +135,8 @@ func (k *socket) mayWrite(f *inFlightWrite) bool {
 	return true
 }
 
-// writeState looks at what may stop a write. A writing goroutine gets its deadline
-// here: one that is interrupted afterwards has it set to the past.
+// writeState returns the conditions that can stop a write. It also sets a blocking writer's deadline,
+// which a later interruptLocked moves into the past.
 func (k *socket) writeState(f *inFlightWrite) (aborting, moved, retired bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -148,7 +146,7 @@ func (k *socket) writeState(f *inFlightWrite) (aborting, moved, retired bool) {
 	return k.aborting, k.session != f.session, k.retired
 }
 
-// timeout is how long the client may take for what is next.
+// timeout returns the time allowed for the next write.
 func (f *inFlightWrite) timeout() time.Duration {
 	if f.last {
 		return min(closeGrace, f.progress.remaining())
@@ -156,7 +154,7 @@ func (f *inFlightWrite) timeout() time.Duration {
 	return f.progress.remaining()
 }
 
-// endLease ends the lease: what has not left whole is the session's again.
+// endLease returns the messages that were not fully written to the session.
 func (f *inFlightWrite) endLease() {
 	clear(f.messages)
 	f.messages = f.messages[:0]
@@ -185,7 +183,7 @@ func (k *socket) writeNext(f *inFlightWrite) (n int, err error) {
 	return n, err
 }
 
-// waited notes the time since the connection last had no room.
+// waited records a write attempt and the time spent stalled before it.
 func (f *inFlightWrite) waited(n int, err error) {
 	now := time.Now()
 	if f.stalledSince.IsZero() {
@@ -224,8 +222,8 @@ func (f *inFlightWrite) next(deflate bool) []byte {
 	return buf[off:]
 }
 
-// wrote takes n bytes off what is to be written. A frame of which only a part has
-// left is still there whole: should it stay so, its message goes elsewhere.
+// wrote advances f by n written bytes. A partly written message stays in f, so that it can be sent on
+// another connection if its frame is never finished.
 func (k *socket) wrote(f *inFlightWrite, n int) {
 	n += f.off
 	f.off = 0
@@ -260,7 +258,7 @@ func (k *socket) wrote(f *inFlightWrite, n int) {
 	}
 }
 
-// messagesSent takes messages that have left off the lease.
+// messagesSent removes n written messages from the lease.
 func (f *inFlightWrite) messagesSent(n int) {
 	left := copy(f.messages, f.messages[n:])
 	clear(f.messages[left:])
@@ -273,14 +271,13 @@ func (f *inFlightWrite) messagesSent(n int) {
 	}
 }
 
-// keepScratch is how large the scratch of a writer may be to be used again: bytes,
-// and messages.
+// keepScratch (in bytes) and keepMessages limit the capacity of the writer buffers that are reused.
 const (
 	keepScratch  = 2 * writeChunk
 	keepMessages = 1 << 10
 )
 
-// recycle gives the scratch of a writer back.
+// recycle returns f and its buffers to the pool.
 func (k *socket) recycle(f *inFlightWrite) {
 	buf, messages := f.buf[:0], f.messages[:0]
 	if cap(buf) > keepScratch {

@@ -71,8 +71,8 @@ func (x *exchange) subscribeOne(m *bayeux.Message, name string) bayeux.Error {
 	return ""
 }
 
-// unsubscribe handles /meta/unsubscribe in the same way. To leave a channel that
-// one is not in is fine, as long as somebody is in it.
+// unsubscribe handles /meta/unsubscribe like subscribe. The session need not be subscribed, as long as
+// the channel exists.
 func (x *exchange) unsubscribe(m *bayeux.Message, reply bayeux.Reply) bayeux.Reply {
 	names, bad := subscriptions(m)
 	if bad != "" {
@@ -98,8 +98,8 @@ func (x *exchange) unsubscribe(m *bayeux.Message, reply bayeux.Reply) bayeux.Rep
 	return reply
 }
 
-// subscriptions reads the names in a message's subscription field. An empty array
-// is a missing one; CometD's reply to it lacks successful, which breaks clients.
+// subscriptions reads the names in a message's subscription field. An empty array counts as missing.
+// (CometD's reply to it has no "successful" field, which breaks clients.)
 func subscriptions(m *bayeux.Message) ([]string, bayeux.Error) {
 	if m.Subscription == "" || m.Subscription == "null" {
 		return nil, bayeux.ErrorSubscriptionMissing

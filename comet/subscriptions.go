@@ -5,12 +5,11 @@ import (
 	"slices"
 )
 
-// subscribed are the subscriptions of one session, by name. Most sessions have few,
-// which a map would make several times as large; a map is made when they are many.
-// Guarded by the channels.
+// subscribed holds one session's subscriptions, by name. Most sessions have only a few, and use a
+// slice because a map would take several times the memory. Guarded by channels.mu.
 type subscribed struct {
 	few  []*subscription
-	many map[string]*subscription // instead, when there have been more than fewSubscriptions
+	many map[string]*subscription // replaces few once there are more than fewSubscriptions
 }
 
 const fewSubscriptions = 8
@@ -30,7 +29,7 @@ func (s *subscribed) of(name string) *subscription {
 	return nil
 }
 
-// add adds one that is not there.
+// add adds sub, which must not be present yet.
 func (s *subscribed) add(sub *subscription) {
 	if s.many == nil && len(s.few) < fewSubscriptions {
 		s.few = append(s.few, sub)
@@ -46,7 +45,7 @@ func (s *subscribed) add(sub *subscription) {
 	s.many[sub.channel.name] = sub
 }
 
-// remove removes one that is there.
+// remove removes sub, which must be present.
 func (s *subscribed) remove(sub *subscription) {
 	delete(s.many, sub.channel.name)
 	s.few = slices.DeleteFunc(s.few, func(one *subscription) bool { return one == sub })
@@ -55,7 +54,7 @@ func (s *subscribed) remove(sub *subscription) {
 	}
 }
 
-// all are those that are there when it is called: they may be removed meanwhile.
+// all iterates over a snapshot, so the caller may remove subscriptions as it goes.
 func (s *subscribed) all() iter.Seq[*subscription] {
 	all := slices.Clone(s.few)
 	for _, sub := range s.many {

@@ -67,7 +67,7 @@ func acceptKey(key []byte) string {
 	return base64.StdEncoding.EncodeToString(sum[:])
 }
 
-// offers tells whether the lists of a header, which may come several times, have a value.
+// offers reports whether any occurrence of a comma-separated header contains value.
 func offers(h *fasthttp.RequestHeader, header, value string) bool {
 	for _, list := range h.PeekAll(header) {
 		for offered := range bytes.SplitSeq(list, []byte{','}) {

@@ -11,8 +11,7 @@ import (
 	"github.com/halleycomet/halley/internal/wsframe"
 )
 
-// inOwnServer is the key of a user value that marks the requests of a server whose
-// settings are ours.
+// inOwnServer is the key of a user value that marks requests to a server made by FasthttpServer.
 type inOwnServer struct{}
 
 // ownHandler is the handler of such a server.
@@ -21,13 +20,12 @@ func (s *Server) ownHandler(ctx *fasthttp.RequestCtx) {
 	s.Handler(ctx)
 }
 
-// ownsConn tells whether closing a hijacked connection is ours. In a server with other
-// settings it is closed when the hijack handler returns.
+// ownsConn reports whether the comet is responsible for closing a hijacked connection. A server with
+// other settings closes it when the hijack handler returns.
 func (s *Server) ownsConn(ctx *fasthttp.RequestCtx) bool { return ctx.UserValue(inOwnServer{}) != nil }
 
-// serveSocket makes a socket of a connection whose upgrade has been answered. It
-// returns at once when closing the connection is ours (ownsConn), and when the socket
-// has ended otherwise.
+// serveSocket serves an upgraded connection as a socket. It returns at once if ownsConn is set, and
+// otherwise blocks until the socket has closed.
 func (s *Server) serveSocket(conn net.Conn, deflate, mayBePeer, ownsConn bool, from *requestInfo) {
 	first := buffered(conn, conn.SetReadDeadline)
 	for {
@@ -67,10 +65,9 @@ func (s *Server) receive(k *socket, text []byte) {
 	s.frame(messages, k, k.mayBePeer)
 }
 
-// frame handles the messages of one frame. The socket serves the session of the
-// first, to which it moves when that is another one than before: whoever knows a
-// clientId may speak for it, on any socket. (CometD keeps a socket with its first
-// session and answers 402 to others while that lives.)
+// frame handles the messages of one frame. The socket is bound to the first message's session, even if
+// it served another before: a clientId may be used on any socket. (CometD keeps a socket with its
+// first session, and answers 402 to others while that session lives.)
 func (s *Server) frame(messages []bayeux.Message, k *socket, mayBePeer bool) {
 	defer func() {
 		if fault := recover(); fault != nil {
@@ -129,7 +126,7 @@ func (s *Server) holdOnSocket(x *exchange, c connect) {
 	x.session.answerSocket(x.sock, c)
 }
 
-// refuseFrame counts a frame that is no list of messages, and closes.
+// refuseFrame counts a refused frame and closes the socket.
 func (s *Server) refuseFrame(k *socket, why Refusal, code wsframe.Code, text string) {
 	s.refused(why, zap.Stringer("remote", k.conn.RemoteAddr()))
 	k.close(code, text)

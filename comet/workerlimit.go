@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// workerLimit is a bounded number of goroutines that run callbacks, and of which none
-// begins after the end.
+// workerLimit runs callbacks on a bounded number of goroutines, and starts none after end is called.
 type workerLimit struct {
 	limit int // fixed after construction; 0: none
 
@@ -14,15 +13,14 @@ type workerLimit struct {
 	// guarded by mu
 	working int
 	ended   bool
-	idle    chan struct{} // closed when ended and the last has returned
+	idle    chan struct{} // closed once ended is set and all goroutines have returned
 }
 
 func newWorkerLimit(limit int) *workerLimit {
 	return &workerLimit{limit: limit, idle: make(chan struct{})}
 }
 
-// start runs f in a goroutine; false means that there are too many, or that the end
-// has come.
+// start runs f in a goroutine. It returns false if the limit is reached or end has been called.
 func (c *workerLimit) start(f func()) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -45,7 +43,8 @@ func (c *workerLimit) exit() {
 	}
 }
 
-// end lets nobody begin any more; the result is closed when nobody works.
+// end prevents new goroutines, and returns a channel that is closed when the running ones have
+// returned.
 func (c *workerLimit) end() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()

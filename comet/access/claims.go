@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// find looks for a claim of the whole name, then along its dots.
+// find looks up a claim by its full name, and then as a dot-separated path.
 func (c Claims) find(name string) (any, bool) {
 	if v, ok := c[name]; ok {
 		return v, true
@@ -25,8 +25,7 @@ func (c Claims) find(name string) (any, bool) {
 	return at, true
 }
 
-// textOf is a text, or a whole number as it is written in JSON. Beyond 2^53 a number
-// has no certain value, and so no text.
+// textOf returns a string or an integer as text. Numbers beyond 2^53 are rejected as imprecise.
 func textOf(value any) (string, bool) {
 	switch v := value.(type) {
 	case string:
@@ -75,7 +74,7 @@ func plain(v any) bool {
 	return false
 }
 
-// same compares a value of JSON with one of a rule, whose numbers have several types.
+// same compares a JSON value with a rule's value, which may have any of several numeric types.
 func same(claim, wanted any) bool {
 	switch w := wanted.(type) {
 	case int:

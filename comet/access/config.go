@@ -138,7 +138,7 @@ func (c *Config) keyFiles() (given []keyFile) {
 	return given
 }
 
-// loadKeys reads a key file once, as Validate and the beginning do.
+// loadKeys reads a key file once, without watching it.
 func loadKeys(c *Config, f keyFile) (v *verifier, err error) {
 	files := filewatch.New(func(contents [][]byte) (err error) {
 		v, err = c.verifier(f, contents[0])

@@ -7,7 +7,7 @@ import (
 	"github.com/halleycomet/halley/comet"
 )
 
-// expiries holds the sessions that end at a known time, by its second.
+// expiries groups sessions by the second in which they expire.
 type expiries struct {
 	mu sync.Mutex
 	// guarded by mu
@@ -37,7 +37,7 @@ func (e *expiries) remove(s *comet.Session, ends time.Time) {
 	}
 }
 
-// due takes out those whose second is over.
+// due removes and returns the sessions that expired before the current second.
 func (e *expiries) due(now time.Time) (over []*comet.Session) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

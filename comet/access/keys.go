@@ -16,8 +16,8 @@ import (
 	"github.com/MicahParks/jwkset"
 )
 
-// key verifies signatures, by the algorithms that fit it and by no others: so a
-// token cannot make a secret of a public key, nor choose "none".
+// key verifies signatures, using only the algorithms that match its type. So a token cannot have a
+// public key used as an HMAC secret, or choose "none".
 type key struct {
 	id         string // empty: any token may be signed with it
 	algorithms []string
@@ -80,7 +80,7 @@ func newKey(id string, material any) (key, error) {
 	return k, nil
 }
 
-// readSecret takes a file for one secret. A line break at the end is no part of it.
+// readSecret reads a file as a single secret, ignoring trailing line breaks.
 func readSecret(data []byte) ([]key, error) {
 	secret := bytes.TrimRight(data, "\r\n")
 	if bytes.HasPrefix(bytes.TrimSpace(secret), []byte("-----BEGIN ")) {

@@ -55,10 +55,9 @@ func checkPattern(pattern string) string {
 	return ""
 }
 
-// covers tells whether everything that is meant by channel, itself a name or a
-// pattern, is covered by a rule's pattern: /a/** covers /a/b, /a/* and /a/b/**, but
-// not /a; /a/* covers /a/b and /a/*, but not /a/**. missing tells that it would be,
-// were there the claims of the pattern or had they other values.
+// covers reports whether a rule's pattern covers all of channel, which may itself be a pattern: /a/**
+// covers /a/b, /a/* and /a/b/**, but not /a; /a/* covers /a/b and /a/*, but not /a/**. missing means
+// that the shape matches, but a claim used in the pattern is absent or has a different value.
 func covers(pattern []segment, channel string, claims Claims) (covered, missing bool) {
 	rest := strings.TrimPrefix(bayeux.CleanChannel(channel), "/")
 	for i, s := range pattern {
@@ -74,7 +73,7 @@ func covers(pattern []segment, channel string, claims Claims) (covered, missing 
 			value, ok := claims.segment(s.claim)
 			missing = missing || !ok || value != text
 			if text == "*" || text == "**" {
-				return false, false // all values are more than one
+				return false, false // a wildcard matches more than the claim's value
 			}
 		case s.text == "*" && text == "**":
 			return false, false
@@ -86,8 +85,8 @@ func covers(pattern []segment, channel string, claims Claims) (covered, missing 
 	return true, missing
 }
 
-// segment is a claim that can be a segment of a channel: a text or a whole number
-// that has nothing special in it.
+// segment returns a claim as a channel segment. The claim must be an integer, or a non-empty string
+// without / or *.
 func (c Claims) segment(name string) (string, bool) {
 	value, ok := c.find(name)
 	if !ok {

@@ -111,7 +111,7 @@ func (p *Policy) Run(ctx context.Context) error {
 	return nil
 }
 
-// endExpired looks each second who is to be ended.
+// endExpired checks once a second for sessions whose tokens have expired, and ends them.
 func (p *Policy) endExpired(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -134,7 +134,7 @@ type identity struct {
 	ends   time.Time // zero: never
 }
 
-// attribute is where it is kept.
+// attribute is the name of the session attribute that holds the identity.
 const attribute = "halley.access"
 
 func identityOf(s *comet.Session) *identity {
@@ -201,7 +201,7 @@ func (p *Policy) token(m *comet.Message) string {
 // CanCreate checks the rules.
 func (p *Policy) CanCreate(s *comet.Session, channel string, _ *comet.Message) comet.Decision {
 	if bayeux.KindOf(channel) != bayeux.Broadcast {
-		return comet.Allow() // they are never created: whether it may be published is what counts
+		return comet.Allow() // such channels are never created; only CanPublish matters
 	}
 	return p.ask(Create, s, channel)
 }

@@ -78,7 +78,7 @@ const (
 	NoClaim Reason = "claim"
 )
 
-// reasons from the farthest from a grant to the nearest.
+// reasons is ordered by how close each comes to a grant, the closest last.
 var reasons = []Reason{NoRule, NoOperation, NotWho, NoClaim, Granted}
 
 // Rules is an immutable set of rules. The zero value denies everything except the creation of
@@ -134,7 +134,7 @@ func (r *Rule) decide(op Operation, channel string, claims Claims) Reason {
 	return Granted
 }
 
-// who is Authenticated also where only a token can have what the rule asks for.
+// who returns r.Who. It defaults to Authenticated, since only rules that need claims may omit it.
 func (r *Rule) who() Who {
 	if r.Who == "" {
 		return Authenticated

@@ -91,7 +91,7 @@ func inFile(path string, err error) error {
 	return errors.Join(errs...)
 }
 
-// oneLine keeps the place and the words of the parser, without its excerpt.
+// oneLine returns a parser error's line number and message, without the source excerpt.
 func oneLine(err error) string {
 	var syntax yaml.Error
 	if errors.As(err, &syntax) && syntax.GetToken() != nil {

@@ -13,7 +13,7 @@ import (
 // Claims are the claims of a token, as decoded by encoding/json.
 type Claims map[string]any
 
-// verifier verifies tokens. It never changes; other keys make another one.
+// verifier verifies tokens. It is immutable, and is replaced when the keys change.
 type verifier struct {
 	keys     []key
 	parser   *jwt.Parser
@@ -63,8 +63,8 @@ func newVerifier(cfg *Config, keys []key) (*verifier, error) {
 	return v, nil
 }
 
-// verify returns what the token says and when it ends (zero: never), with the leeway,
-// or why it is not believed.
+// verify returns the token's claims and its expiry including the leeway (zero: never), or the reason
+// for rejecting it.
 func (v *verifier) verify(token string) (claims Claims, ends time.Time, why Denial) {
 	if len(token) > MaxToken {
 		return nil, time.Time{}, DeniedTooLong
@@ -115,7 +115,7 @@ func (v *verifier) find(t *jwt.Token) (any, error) {
 	return set, nil
 }
 
-// untrusted is why the token is no word of whoever has the key.
+// untrusted returns the reason why a token could not be parsed or its signature verified.
 func untrusted(err error) Denial {
 	switch {
 	case errors.Is(err, errNoKey):
@@ -127,15 +127,15 @@ func untrusted(err error) Denial {
 	case errors.Is(err, jwt.ErrTokenUnverifiable):
 		return DeniedAlgorithm
 	}
-	// What is not among the valid methods is called an invalid signature, too.
+	// The library also reports a disallowed algorithm as an invalid signature.
 	if strings.Contains(err.Error(), "signing method") {
 		return DeniedAlgorithm
 	}
 	return DeniedSignature
 }
 
-// refused is why a token is not good here and now. Several reasons may hold; the
-// first of this list is told.
+// refused returns the reason why a token's claims failed validation. If several apply, the first case
+// below wins.
 func (v *verifier) refused(said jwt.MapClaims, err error) Denial {
 	switch {
 	case errors.Is(err, jwt.ErrTokenExpired):

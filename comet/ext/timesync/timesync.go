@@ -103,8 +103,7 @@ func parse(said bayeux.RawJSON) (a asked, ok bool) {
 	return a, ok
 }
 
-// number reads a number of milliseconds; a fraction is cut off. What is too large to
-// be one is none.
+// number parses a number of milliseconds, truncating any fraction. It rejects values beyond ±2^53.
 func number(r bayeux.RawJSON) (int64, bool) {
 	v, err := strconv.ParseFloat(string(r), 64)
 	if err != nil || v < -1<<53 || v > 1<<53 {
