@@ -24,12 +24,12 @@ type Cluster struct {
 	local   *localNode
 	inbox   *inbox
 	hub     *hub
-	table   *table // the updater's once Run runs
+	table   *table // owned by the updater during Run
 	count   *counters
 	logs    *logs
 	started chan struct{}
 	synced  chan struct{}
-	reach   func(addr string) error // nil, or a test's word on who is cut off
+	reach   func(addr string) error // test hook that simulates partitions; otherwise nil
 
 	ran  atomic.Bool
 	addr atomic.Pointer[string] // set before started is closed
@@ -118,27 +118,25 @@ func (c *Cluster) Run(ctx context.Context) error {
 	return err
 }
 
-// settleShare is the part of LeaveTimeout, one in so many, that streams which others
-// hold open can take from the goodbye.
+// settleShare limits the wait for open inbound streams to LeaveTimeout/settleShare.
 const settleShare = 4
 
-// goodbye announces Leaving, so that the others take what follows for a departure
-// and not for a failure, and departs.
+// goodbye leaves the cluster. It announces Leaving first, so that other nodes see a departure rather
+// than a failure.
 func (c *Cluster) goodbye(g *gossip, u *updater) {
 	deadline := time.Now().Add(c.cfg.LeaveTimeout)
 	c.logs.leaving.Store(true)
 	c.SetState(Leaving)
-	// From here on, who exchanges state with this node hears that it is leaving. Who
-	// has begun already may have heard that it is up, and is itself not known here
-	// before the exchange ends: without the wait it would get no goodbye.
+	// From now on, state exchanges report this node as leaving. A node that is already mid-exchange
+	// may have heard that it is up, and is unknown here until the exchange ends. Wait for that, or the
+	// node would get no goodbye.
 	g.announce(0)
 	g.transport.settle(c.cfg.LeaveTimeout / settleShare)
 	u.flush()
 	others := c.View().liveAddrs()
 	delete(others, g.addr())
 	g.sendGoodbyes(c.local.node.memberName(), slices.Collect(maps.Keys(others)))
-	// Also when it was announced before: the departure takes the place of news that
-	// has not gone out yet.
+	// Announce again and wait, because the leave message replaces any update not yet sent.
 	g.announce(time.Until(deadline))
 	if err := g.leave(time.Until(deadline)); err != nil {
 		level := zapcore.WarnLevel
@@ -149,7 +147,7 @@ func (c *Cluster) goodbye(g *gossip, u *updater) {
 	}
 }
 
-// stayed tells whether another node is there that is not about to go itself.
+// stayed reports whether any other node is still Up.
 func (c *Cluster) stayed() bool {
 	return slices.ContainsFunc(c.View().Nodes, func(n Node) bool { return n.Addr != c.Addr() && n.State == Up })
 }

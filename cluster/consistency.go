@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// consistencyCheck reports what contradicts itself in the state of the membership. It is for
-// tests, which call it when Run does not run, or has ended: the table is the updater's.
+// consistencyCheck reports contradictions in the membership state. Tests call it only before or after
+// Run, because the updater owns the table during Run.
 func (c *Cluster) consistencyCheck() error {
 	errs := []error{c.table.check(), c.hub.check()}
 	if want := c.table.view(); !slices.Equal(c.View().Nodes, want.Nodes) {

@@ -16,7 +16,7 @@
 // # Guarantees
 //
 //   - With the default timings, a node that stops answering is Failed in the views of the others after
-//     about a second. A node that leaves in order is Left at once, or Failed if its goodbye was lost. The
+//     about a second. A node that leaves gracefully is Left at once, or Failed if its goodbye was lost. The
 //     goodbye waits up to a quarter of [Config.LeaveTimeout] for state exchanges that others have begun, so
 //     that it also reaches nodes that are just joining.
 //   - Nodes never stop looking for lost ones. memberlist forgets a node that it has given up, so every node

@@ -14,8 +14,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// gossip is a running memberlist behind the few words that the rest of the package
-// uses.
+// gossip wraps a running memberlist in the few operations that this package needs.
 type gossip struct {
 	// Fixed after construction.
 	list      *memberlist.Memberlist
@@ -28,8 +27,7 @@ type gossip struct {
 	failing atomic.Int64 // when a probe last got no direct answer, nanoseconds after began; 0: never
 }
 
-// delegate answers memberlist's questions and takes its news. It is called under
-// memberlist's lock.
+// delegate implements memberlist's callbacks. It is called under memberlist's lock.
 type delegate struct {
 	local  *localNode
 	inbox  *inbox
@@ -48,7 +46,7 @@ func (delegate) MergeRemoteState([]byte, bool)    {}
 func (d delegate) NotifyJoin(n *memberlist.Node)  { d.inbox.put(eventOf(n, false)) }
 func (d delegate) NotifyLeave(n *memberlist.Node) { d.inbox.put(eventOf(n, true)) }
 
-// NotifyMsg gets the user messages: goodbyes, and those of later releases.
+// NotifyMsg handles goodbye and kill messages, and ignores kinds added by later releases.
 func (d delegate) NotifyMsg(b []byte) {
 	switch {
 	case len(b) < 2:
@@ -61,12 +59,12 @@ func (d delegate) NotifyMsg(b []byte) {
 
 func (d delegate) NotifyUpdate(n *memberlist.Node) { d.inbox.put(eventOf(n, false)) }
 
-// eventOf copies what the gossip lends us.
+// eventOf copies n, which memberlist owns, into an event.
 func eventOf(n *memberlist.Node, gone bool) event {
 	return event{member: n.Name, addr: n.Address(), meta: append([]byte(nil), n.Meta...), gone: gone}
 }
 
-// bindTries is how often a port is sought that is free for TCP and UDP both.
+// bindTries limits the attempts to find a port that is free for both TCP and UDP.
 const bindTries = 20
 
 // startGossip binds, and begins to listen and to gossip.
@@ -108,7 +106,7 @@ func startGossip(ctx context.Context, cfg *Config, d delegate, out *logs, reach 
 	return g, nil
 }
 
-// settings are memberlist's, made from ours.
+// settings translates cfg into a memberlist configuration.
 func (g *gossip) settings(cfg *Config, d delegate, logger *log.Logger) *memberlist.Config {
 	m := memberlist.DefaultLANConfig()
 	m.Name = memberName(cfg.Name, cfg.Tag)
@@ -127,7 +125,7 @@ func (g *gossip) settings(cfg *Config, d delegate, logger *log.Logger) *memberli
 		// Validate has checked the lengths, which is all that can be wrong.
 		m.Keyring, _ = memberlist.NewKeyring(cfg.Keys, cfg.Keys[0])
 	}
-	// Asked when a probe got no direct answer; stop wants to know when that was.
+	// memberlist calls this when a probe gets no direct answer. Record the time for stop.
 	m.DisableTcpPingsForNode = func(string) bool {
 		g.failing.Store(int64(time.Since(g.began)))
 		return false
@@ -149,9 +147,9 @@ func (g *gossip) join(addr string) error {
 	return nil
 }
 
-// announce announces what this node says of itself now, and waits at most wait for it to be sent.
+// announce broadcasts this node's current metadata, and waits up to wait for it to be sent.
 func (g *gossip) announce(wait time.Duration) {
-	_ = g.list.UpdateNode(max(wait, time.Millisecond)) // an error says that the wait was over
+	_ = g.list.UpdateNode(max(wait, time.Millisecond)) // an error only means that the wait timed out
 }
 
 // The kinds of user messages; doc.go has their form.
@@ -160,7 +158,7 @@ const (
 	messageKill    = 2
 )
 
-// kill sends a node, by its name in the gossip, the message that ends it.
+// kill sends the kill message to the node with this member name.
 func (g *gossip) kill(member string) error {
 	for _, n := range g.list.Members() {
 		if n.Name == member {
@@ -170,8 +168,8 @@ func (g *gossip) kill(member string) error {
 	return fmt.Errorf("cluster: %s is gone", member)
 }
 
-// sendGoodbyes says goodbye to each of the addresses by itself. Gossip spreads by chance, and
-// the departure, which tells nobody whether it was one in order, may outrun it.
+// sendGoodbyes sends a goodbye directly to each address. Gossip spreads randomly, so the Leaving state
+// may be overtaken by the leave message, which does not show whether the departure was graceful.
 func (g *gossip) sendGoodbyes(member string, addrs []string) {
 	msg := append([]byte{messageGoodbye}, member...)
 	for _, addr := range addrs {
@@ -185,9 +183,9 @@ func (g *gossip) leave(wait time.Duration) error {
 	return g.list.Leave(max(wait, time.Millisecond))
 }
 
-// stop ends everything and waits for what memberlist leaves running: streams, whose
-// connections are closed, and a probe in flight, which only time ends: memberlist
-// has nothing to cancel it with, nor a word for its end.
+// stop shuts memberlist down and waits for what it leaves running: streams, whose connections are
+// closed, and any probe in flight. memberlist can neither cancel a probe nor signal its end, so stop
+// sleeps until the probe must have timed out.
 func (g *gossip) stop() error {
 	err := g.list.Shutdown()
 	g.transport.drain(time.Second)

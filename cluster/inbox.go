@@ -2,8 +2,8 @@ package cluster
 
 import "sync"
 
-// event is what the gossip tells of one incarnation: the last word counts, so a
-// later event replaces an earlier one that was not yet read, goodbye apart.
+// event is a gossip update about one incarnation. A later event replaces an unread earlier one, but
+// keeps its goodbye flag.
 type event struct {
 	member  string // name in the gossip
 	addr    string // empty when the event is a goodbye and nothing else
@@ -38,7 +38,7 @@ func (b *inbox) put(ev event) {
 		before.goodbye = true
 		b.pending[ev.member] = before
 	case ev.addr == "" && len(b.pending) >= maxGoodbyes:
-		// Dropped: its sender will be taken for failed instead of left.
+		// Dropped: the sender will be marked Failed instead of Left.
 	default:
 		ev.goodbye = ev.goodbye || before.goodbye
 		b.pending[ev.member] = ev

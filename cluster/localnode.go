@@ -12,7 +12,7 @@ type status struct {
 	load  int
 }
 
-// localNode is what this node tells of itself.
+// localNode holds the metadata that this node announces.
 type localNode struct {
 	// Fixed after construction.
 	node    Node
@@ -40,7 +40,7 @@ func (l *localNode) set(f func(*status)) {
 	}
 }
 
-// meta is given to the gossip, and from then on counts as announced.
+// meta returns the encoded metadata for the gossip, and marks it as announced.
 func (l *localNode) meta() []byte {
 	l.mu.Lock()
 	l.announced = l.current
@@ -50,16 +50,15 @@ func (l *localNode) meta() []byte {
 	return encodeMeta(n)
 }
 
-// changes reports whether the gossip has an old state, and whether it has an old
-// load.
+// changes reports whether the state and the load have changed since they were announced.
 func (l *localNode) changes() (state, load bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.current.state != l.announced.state, l.current.load != l.announced.load
 }
 
-// announce tells the gossip of changes until ctx ends: of a state at once, of a
-// load at most once in interval. publish fetches meta and queues it for the gossip.
+// announce publishes changes until ctx ends: state changes at once, load changes at most once per
+// interval. publish must call meta and queue the result for the gossip.
 func (l *localNode) announce(ctx context.Context, interval time.Duration, publish func()) {
 	var next <-chan time.Time // set while a load waits
 	var last time.Time

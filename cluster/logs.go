@@ -20,13 +20,13 @@ type logs struct {
 	count *counters
 
 	limit   limiter
-	leaving atomic.Bool // the others do not answer this node any more, and need not
-	closed  atomic.Bool // after Run: timers of memberlist may still speak
+	leaving atomic.Bool // other nodes are no longer expected to answer
+	closed  atomic.Bool // set after Run, when memberlist's timers may still log
 }
 
-// Write takes one line of memberlist's logger: "[LEVEL] memberlist: text". What it
-// refuses it tells nobody but its log, so the counting is done here, by the text; a
-// test holds the texts.
+// Write handles one line from memberlist's logger: "[LEVEL] memberlist: text". memberlist reports
+// refused packets only in its log, so they are counted here by matching the text. A test pins these
+// texts.
 func (l *logs) Write(line []byte) (int, error) {
 	size := len(line)
 	if l.closed.Load() {
@@ -34,10 +34,10 @@ func (l *logs) Write(line []byte) (int, error) {
 	}
 	level, text := splitLine(line)
 	if strings.Contains(text, net.ErrClosed.Error()) || strings.HasSuffix(text, ": operation was canceled") {
-		level = zapcore.DebugLevel // what was under way when this node ended
+		level = zapcore.DebugLevel // interrupted by this node's shutdown
 	}
 	if strings.HasPrefix(text, "Failed fallback TCP ping") {
-		level = zapcore.DebugLevel // as a ping by UDP without an answer: that the node fails is said if it does
+		level = zapcore.DebugLevel // like an unanswered UDP ping; a node failure is logged separately
 	}
 	if l.leaving.Load() && strings.HasPrefix(text, "Suspect ") {
 		level = zapcore.DebugLevel
@@ -120,8 +120,8 @@ func classify(level zapcore.Level, text string) lineClass {
 	return lineError
 }
 
-// lineClass says which limit a log line falls under: the refused have their own, so
-// that a flood from outside does not silence the rest.
+// lineClass selects the rate limit for a log line. Refusals have their own classes, so that a flood
+// from outside does not suppress other lines.
 type lineClass uint8
 
 const (
@@ -150,7 +150,7 @@ type limiter struct {
 
 type bucket struct {
 	used       int       // tokens taken
-	since      time.Time // up to where tokens have been given back
+	since      time.Time // tokens have been refilled up to this time
 	suppressed uint64    // lines not logged since the last one that was
 }
 

@@ -25,8 +25,7 @@ const (
 	fieldStarted = 7
 )
 
-// encodeMeta writes what a node says of itself. Config.Validate has seen to it that
-// this never exceeds metaMax.
+// encodeMeta encodes a node's metadata. Config.Validate ensures that it fits in metaMax.
 func encodeMeta(n Node) []byte {
 	b := make([]byte, 1, 128)
 	b[0] = metaVersion
@@ -50,8 +49,7 @@ func appendField(b []byte, id byte, value []byte) []byte {
 	return append(b, value...)
 }
 
-// decodeMeta reads what another node says of itself. The result shares no memory
-// with b; Addr is left empty.
+// decodeMeta decodes another node's metadata. The result shares no memory with b; Addr is left empty.
 func decodeMeta(b []byte) (Node, error) {
 	n := Node{State: Up}
 	if len(b) == 0 || b[0] == 0 {
@@ -95,8 +93,8 @@ func (n *Node) setField(id byte, value []byte) error {
 func (n *Node) setNumber(id byte, v uint64) {
 	switch id {
 	case fieldState:
-		// A state of a later release says something other than plainly up, and
-		// Left and Failed are nobody's to say of himself.
+		// Treat anything but Up as Leaving. That covers states from later releases, and Left and
+		// Failed, which a node cannot announce about itself.
 		n.State = Leaving
 		if v == uint64(Up) {
 			n.State = Up
@@ -109,7 +107,7 @@ func (n *Node) setNumber(id byte, v uint64) {
 	}
 }
 
-// check reports all that is wrong with what a node says of itself.
+// check reports all errors in a node's metadata.
 func (n *Node) check() error {
 	var errs []error
 	if err := checkName(n.Name); err != nil {

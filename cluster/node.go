@@ -51,7 +51,7 @@ func (s State) String() string {
 // Live reports whether a node in this state is currently a member of the cluster.
 func (s State) Live() bool { return s == Up || s == Leaving }
 
-// gone is the state of a node in state s after it went.
+// gone returns the state that follows s when the node disappears.
 func (s State) gone() State {
 	if s == Leaving || s == Left {
 		return Left

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// maxTargets bounds the addresses of the join list, and likewise the lost ones,
-	// dialled in one round; which ones is left to chance, so each has its turn.
+	// maxTargets limits how many join list addresses, and how many lost members, are dialled in one
+	// round. They are chosen at random, so each gets a turn.
 	maxTargets = 16
 	// firstRetry is the pause of a node that knows nobody, doubled up to
 	// Config.RejoinInterval.
@@ -37,9 +37,9 @@ type rejoiner struct {
 
 	// Owned by the goroutine of run.
 	reached    []string             // dialled with success in the round before
-	nonMembers map[string]time.Time // reached, yet no member's address: until when to leave alone
+	nonMembers map[string]time.Time // addresses that answered but that no member advertises: skip until this time
 	lastLost   []string             // the lost members of the round before
-	logged     map[string]bool      // missing, of whom the log tells already
+	logged     map[string]bool      // missing addresses that have already been logged
 }
 
 // run dials until ctx ends.
@@ -60,8 +60,8 @@ func (r *rejoiner) run(ctx context.Context) {
 	}
 }
 
-// round dials everybody who is missing once, and reports whether this node has
-// company now, or nobody to look for.
+// round dials each missing node once. It reports whether this node now knows another, or has none to
+// look for.
 func (r *rejoiner) round(ctx context.Context) bool {
 	seeds, resolved := r.resolve(ctx)
 	view := r.view()
@@ -80,9 +80,9 @@ func (r *rejoiner) round(ctx context.Context) bool {
 	return len(live) > 1
 }
 
-// noteNonMembers finds out which of the addresses reached in the last round are no
-// member's, and forgets all that when somebody was lost: it may be a seed that is
-// dialled by one address and advertises another.
+// noteNonMembers records the addresses reached in the last round that no member advertises. It clears
+// the records when the set of lost members changes: a lost member may be a seed that is dialled at one
+// address and advertises another.
 func (r *rejoiner) noteNonMembers(live map[string]bool, lost []string) {
 	for _, addr := range r.reached {
 		if !live[addr] {
@@ -103,7 +103,7 @@ func (r *rejoiner) withoutNonMembers(seeds []string) []string {
 	return slices.DeleteFunc(seeds, func(addr string) bool { return now.Before(r.nonMembers[addr]) })
 }
 
-// targets chooses whom to dial: the missing of the join list, then of the lost.
+// targets chooses the addresses to dial: first seeds, then lost members, skipping live ones.
 func targets(seeds, lost []string, live map[string]bool) []string {
 	var chosen []string
 	for _, from := range [][]string{seeds, lost} {
@@ -119,8 +119,8 @@ func targets(seeds, lost []string, live map[string]bool) []string {
 	return chosen
 }
 
-// dialAll dials all at once and returns those that answered. A node that is alone says
-// each time why it is.
+// dialAll dials the addresses concurrently and returns those that answered. If this node is alone,
+// every failure is logged.
 func (r *rejoiner) dialAll(ctx context.Context, addrs []string, alone bool) []string {
 	var (
 		wg     sync.WaitGroup
@@ -151,8 +151,8 @@ func (r *rejoiner) dialAll(ctx context.Context, addrs []string, alone bool) []st
 	return joined
 }
 
-// logMissing tells that one could not be reached: of a node that is away while others are
-// there only once, until it has been back.
+// logMissing logs that addr could not be reached. Unless this node is alone, repeats are logged at
+// debug level until addr has come back.
 func (r *rejoiner) logMissing(addr string, err error, alone bool) {
 	if alone {
 		r.logs.line(lineJoin, zapcore.WarnLevel, "could not join yet, trying again: "+err.Error())

@@ -13,7 +13,7 @@ type change uint8
 const (
 	changeNone    change = iota // nothing new
 	changeJoined                // an incarnation came, or came back
-	changeUpdated               // a live one says something else of itself
+	changeUpdated               // a live incarnation's metadata changed
 	changeGone                  // a live one went, or one was heard of only as gone
 )
 
@@ -25,7 +25,7 @@ type table struct {
 	limit   int
 	dropped uint64 // gone incarnations forgotten for want of room
 
-	duplicates map[duplicate]time.Time // live under one name since; zero: reported
+	duplicates map[duplicate]time.Time // when each pair was first seen; zero once reported
 }
 
 // duplicate is a pair of live incarnations of one stable name.
@@ -35,9 +35,8 @@ func newTable(limit int) *table {
 	return &table{live: make(map[string]Node), limit: limit, duplicates: make(map[duplicate]time.Time)}
 }
 
-// apply takes in one event. An error means that the metadata could not be
-// understood, and that the event changed nothing; a node known before and now gone
-// is taken for gone all the same.
+// apply applies one event. If the metadata is invalid, it returns an error and changes nothing, except
+// that a known node's departure is applied anyway.
 func (t *table) apply(ev event, now time.Time) (Node, change, error) {
 	if ev.addr == "" {
 		return t.applyGoodbye(ev.member)
@@ -75,7 +74,7 @@ func (t *table) apply(ev event, now time.Time) (Node, change, error) {
 	return n, changeUpdated, nil
 }
 
-// applyGoodbye takes in the goodbye of a live node. Others may say what they like.
+// applyGoodbye marks a live node as Leaving. Goodbyes from other nodes are ignored.
 func (t *table) applyGoodbye(member string) (Node, change, error) {
 	n, ok := t.live[member]
 	if !ok || n.State == Leaving {
@@ -91,7 +90,7 @@ func (t *table) remove(member string) {
 	maps.DeleteFunc(t.duplicates, func(o duplicate, _ time.Time) bool { return o.a == member || o.b == member })
 }
 
-// addGone adds n to the gone, the oldest of which make room.
+// addGone adds n to t.gone, evicting the oldest entries if necessary.
 func (t *table) addGone(n Node) {
 	t.gone = slices.DeleteFunc(t.gone, func(g Node) bool { return g.memberName() == n.memberName() })
 	t.gone = append(t.gone, n)
@@ -109,10 +108,10 @@ func (t *table) noteDuplicates(n Node, now time.Time) {
 	}
 }
 
-// dueDuplicates returns the pairs of live incarnations of one name that have been there
-// together for at least patience, each pair once, and how long to wait until the
-// next could be due, 0 for never. A killed node that came back is such a pair until
-// its failure is noticed; two nodes configured with one name stay one.
+// dueDuplicates returns the pairs of live incarnations that have shared a name for at least patience,
+// each pair only once, and the time until the next may be due (0 for never). A killed and restarted
+// node forms such a pair until its failure is detected; two nodes configured with the same name do so
+// permanently.
 func (t *table) dueDuplicates(now time.Time, patience time.Duration) (due []duplicate, wait time.Duration) {
 	for pair, since := range t.duplicates {
 		if since.IsZero() {
@@ -130,7 +129,8 @@ func (t *table) dueDuplicates(now time.Time, patience time.Duration) (due []dupl
 	return due, wait
 }
 
-// addFormer takes over what an earlier incarnation of self knew. There is room for all that lived.
+// addFormer imports the view of an earlier incarnation of self. It raises the limit to fit all nodes
+// that were live in that view.
 func (t *table) addFormer(former *View, self *Node) {
 	var lived []Node
 	for _, n := range former.Nodes {

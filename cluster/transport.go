@@ -20,8 +20,8 @@ type transport struct {
 	advertise  netip.AddrPort
 	maxStreams int
 	count      *counters
-	reach      func(addr string) error // nil, or a test's word on who is cut off
-	ctx        context.Context         // ends with dialling
+	reach      func(addr string) error // test hook that simulates partitions; otherwise nil
+	ctx        context.Context         // cancelled by stopDials
 	stopDials  context.CancelFunc
 	done       chan struct{} // closed by Shutdown
 	accepted   chan net.Conn
@@ -167,8 +167,8 @@ func (t *transport) DialAddressTimeout(a memberlist.Address, timeout time.Durati
 	return conn, nil
 }
 
-// Shutdown closes everything. It is called by memberlist, whose goroutines that
-// hold connections end by that; drain waits for them.
+// Shutdown is called by memberlist and closes everything. That ends memberlist's goroutines that hold
+// connections; drain waits for them.
 func (t *transport) Shutdown() error {
 	t.mu.Lock()
 	if t.shutdown {

@@ -17,7 +17,7 @@ type updater struct {
 	doubleAfter time.Duration
 	markSynced  chan struct{} // a token: close synced once what was pending is published
 	synced      chan struct{}
-	flushes     chan chan struct{} // closed in return once what was pending is published
+	flushes     chan chan struct{} // each channel received is closed once pending events are published
 
 	// Owned by the goroutine of run.
 	table    *table

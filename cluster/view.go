@@ -47,9 +47,9 @@ func compareNodes(a, b Node) int {
 // sameNode tells whether two incarnations are of one node.
 func (n *Node) sameNode(other *Node) bool { return n.Name == other.Name && n.Role == other.Role }
 
-// supersede marks live incarnations as gone whose place, the gossip address or the
-// URL, is taken by a newer one of the same node: two processes cannot share it, so
-// the older is dead however long the gossip takes to notice.
+// supersede marks a live incarnation as gone if a newer one of the same node has its gossip address or
+// URL. Two processes cannot share these, so the older one is dead even if the gossip has not noticed
+// yet.
 func supersede(sorted []Node) {
 	for i := range sorted {
 		old := &sorted[i]
@@ -68,8 +68,8 @@ func supersede(sorted []Node) {
 	}
 }
 
-// lost returns the gossip addresses at which members were lost and may come back:
-// of every node whose newest incarnation has failed.
+// lost returns the gossip addresses of the nodes whose newest incarnation has failed, and which may
+// come back.
 func (v *View) lost() []string {
 	var addrs []string
 	for i, n := range v.Nodes {

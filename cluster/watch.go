@@ -9,7 +9,7 @@ import (
 type hub struct {
 	mu       sync.Mutex
 	view     *View                      // guarded by mu
-	watchers map[chan *View]func() bool // guarded by mu; value: forgets the watcher's context
+	watchers map[chan *View]func() bool // guarded by mu; the value stops the context.AfterFunc
 	closed   bool                       // guarded by mu
 }
 
@@ -34,8 +34,8 @@ func (h *hub) publish(v *View) {
 	}
 }
 
-// offer puts v into ch, whose buffer is one, in the place of what was there. Only
-// the holder of the hub's lock sends, so the second send cannot block.
+// offer replaces the contents of ch, which has a buffer of one, with v. Only the holder of the hub's
+// lock sends, so the send cannot block.
 func offer(ch chan *View, v *View) {
 	select {
 	case <-ch:

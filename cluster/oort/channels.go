@@ -6,8 +6,8 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// clusterPrefixes are the channels on which comets speak among themselves. CometD
-// keeps them, too, from ordinary subscribers of /**.
+// clusterPrefixes are the channels that comets use among themselves. CometD also hides them from
+// ordinary subscribers to /**.
 var clusterPrefixes = []string{"/oort/", "/seti/"}
 
 func clusterChannel(channel string) bool {

@@ -40,7 +40,7 @@ type Cloud struct {
 	comet   Comet
 	log     *zap.Logger
 	wake    chan struct{} // holds one token when Run has something to look at
-	ready   chan struct{} // closed, with mu held, when clients need not wait for the start any more
+	ready   chan struct{} // closed, with mu held, when WaitReady no longer needs to block
 
 	counts counters // atomics
 
@@ -51,7 +51,7 @@ type Cloud struct {
 	peers        map[string]*peer        // those linked to us, by oortId
 	sessions     map[string]*peer        // the same, by session
 	interests    map[string]*interest    // what is observed, by channel
-	confirmWaits map[string]*confirmWait // who waits for a confirmation, by channel
+	confirmWaits map[string]*confirmWait // pending Confirmed calls, by channel
 	drops        []string                // sessions for Run to drop
 	throttles    map[string]*throttle    // of log lines
 	running      bool                    // Run was called
@@ -149,7 +149,7 @@ func (c *Cloud) Run(ctx context.Context) error {
 			}
 		case <-start:
 			start, known = nil, true
-			select { // the view that is complete
+			select { // pick up the synced view
 			case v := <-views:
 				if v != nil {
 					c.applyView(v)
@@ -162,7 +162,7 @@ func (c *Cloud) Run(ctx context.Context) error {
 	}
 }
 
-// signal makes Run look around.
+// signal wakes Run.
 func (c *Cloud) signal() {
 	select {
 	case c.wake <- struct{}{}:
@@ -170,8 +170,8 @@ func (c *Cloud) signal() {
 	}
 }
 
-// dropSessions ends the sessions of peers that were replaced. It is done here and
-// not where the replacement is found, since the comet may hold locks there.
+// dropSessions ends the sessions of replaced peers. Run does this because the comet may hold locks at
+// the point where a replacement is detected.
 func (c *Cloud) dropSessions() {
 	c.mu.Lock()
 	ids := c.drops
@@ -182,7 +182,7 @@ func (c *Cloud) dropSessions() {
 	}
 }
 
-// close ends the membership: nobody is taken in any more, nobody is waited for.
+// close stops all links, refuses new peers, and releases all waiters.
 func (c *Cloud) close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -163,7 +163,7 @@ var (
 )
 
 // checkURL decides whether u may be an Oort URL. CometD asks for a scheme and a
-// host; we also leave out what no Bayeux endpoint has.
+// host; we also reject parts that no Bayeux endpoint URL has.
 func checkURL(u string) error {
 	if len(u) > maxURLLen {
 		return errURLLong

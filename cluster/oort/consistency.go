@@ -5,10 +5,9 @@ import (
 	"fmt"
 )
 
-// consistencyCheck reports what contradicts itself in the state of the cloud: what peers and
-// sessions, links and their states, and interests and subscriptions say of each other, and
-// whether somebody waits for nothing. It is for tests, which call it after each step, in any
-// goroutine.
+// consistencyCheck reports contradictions in the cloud's state. It compares peers with sessions, links
+// with their states, and interests with subscriptions, and looks for waiters that should have been
+// released. Tests call it after each step, from any goroutine.
 func (c *Cloud) consistencyCheck() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

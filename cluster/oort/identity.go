@@ -37,8 +37,8 @@ func newIdentity(cfg *Config) identity {
 // has tells whether a URL is this comet's: its own, or an alias.
 func (me *identity) has(u string) bool { return u == me.url || slices.Contains(me.aliases, u) }
 
-// encodeSecret is how the secret stands on the wire: base64, with padding, of its
-// SHA-512 (CometD's Oort.encodeSecret; its documentation says SHA-1).
+// encodeSecret returns the secret's wire form: its SHA-512 in padded base64 (as in CometD's
+// Oort.encodeSecret, although the documentation says SHA-1).
 func encodeSecret(secret string) string {
 	sum := sha512.Sum512([]byte(secret))
 	return base64.StdEncoding.EncodeToString(sum[:])
@@ -137,9 +137,8 @@ var refusals = []Refusal{
 // maxIDLen is the longest oortId accepted, in bytes. CometD's are UUIDs.
 const maxIDLen = 128
 
-// check decides on a handshake by what it says; empty means accepted. The secret
-// comes first: who does not have it learns nothing from the answer. It is compared
-// in constant time.
+// check validates a handshake; an empty result means accepted. The secret is checked first, in
+// constant time, so that a caller without it learns nothing from the answer.
 func (me *identity) check(ext *handshakeExt) Refusal {
 	switch {
 	case subtle.ConstantTimeCompare([]byte(ext.Secret), []byte(me.secret)) != 1:

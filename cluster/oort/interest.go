@@ -27,9 +27,9 @@ const (
 	subscriptionDenied
 )
 
-// confirmWait is where those wait whose channel is not yet confirmed by all.
+// confirmWait is shared by the callers waiting for all peers to confirm one channel.
 type confirmWait struct {
-	done    chan struct{} // closed when it is
+	done    chan struct{} // closed when the channel is confirmed
 	waiting int           // guarded by the cloud's mu
 }
 
@@ -66,8 +66,8 @@ func (c *Cloud) Interest(channel string, wanted bool) {
 	}
 }
 
-// note makes a link look at a channel whose interest has changed. Before the join
-// there is nothing to note: the join takes all that is wanted then. The lock is held.
+// note marks a channel whose interest has changed as dirty on the link. This is not needed before the
+// join, which subscribes to everything wanted at that time. The lock is held.
 func (l *link) note(channel string, wanted bool) {
 	if l.state != Joining && l.state != Joined {
 		return
@@ -128,7 +128,8 @@ func (c *Cloud) Confirmed(ctx context.Context, channel string) {
 	c.confirmAll()
 }
 
-// holds reports whether a link keeps those waiting who listen on channel. The lock is held.
+// holds reports whether subscribers to channel must wait for this link's confirmation. The lock is
+// held.
 func (l *link) holds(channel string) bool {
 	m := l.subscriptions[channel]
 	return l.state.connected() && l.peerID != "" && !l.late && m != subscriptionConfirmed && m != subscriptionDenied
@@ -147,7 +148,7 @@ func (c *Cloud) confirmed(channel string) bool {
 	return true
 }
 
-// confirm lets those go who wait for channel, if it is confirmed. The lock is held.
+// confirm releases the waiters for channel, if it is confirmed. The lock is held.
 func (c *Cloud) confirm(channel string) {
 	if g := c.confirmWaits[channel]; g != nil && c.confirmed(channel) {
 		close(g.done)

@@ -9,8 +9,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// A batch goes in one frame, and peers bound their frames (CometD's maxMessageSize
-// is 64 KiB by default): larger ones are cut, in the same order.
+// A batch is sent in one frame, and peers limit the frame size (CometD's maxMessageSize is 64 KiB by
+// default). Larger batches are split, preserving order.
 const (
 	maxBatchBytes = 32 << 10
 	// requestBytes is what a request takes besides its channel and data: id,
@@ -25,8 +25,7 @@ type task struct {
 	join     bool // a join batch; else a change of subscriptions
 }
 
-// work sends what there is to send on the link. It is false when something was not
-// taken and must be tried again later.
+// work sends the link's pending requests. It returns false if some failed and must be retried later.
 func (l *link) work(ctx context.Context, cl *client.Client) bool {
 	for {
 		t := l.cloud.task(l)
@@ -48,7 +47,7 @@ func (l *link) work(ctx context.Context, cl *client.Client) bool {
 	}
 }
 
-// task decides what comes next on a link; nothing when all is said.
+// task returns the link's next task, which is empty if there is nothing to send.
 func (c *Cloud) task(l *link) task {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -61,7 +60,7 @@ func (c *Cloud) task(l *link) task {
 	return task{}
 }
 
-// joinBatch is the join of section "Joining" of the package overview. The lock is held.
+// joinBatch builds the requests described under "Joining" in the package doc. The lock is held.
 func (c *Cloud) joinBatch(l *link) []client.Request {
 	reqs := make([]client.Request, 0, len(c.interests)+3)
 	reqs = append(reqs, client.SubscribeRequest(channelCloud))
@@ -81,7 +80,7 @@ func (c *Cloud) joinBatch(l *link) []client.Request {
 	return append(reqs, client.PublishRequest(channelJoin, c.me.join()))
 }
 
-// known lists the URLs of the comets to which a link of ours stands. The lock is held.
+// known lists the URLs of the comets to which we have an established link. The lock is held.
 func (c *Cloud) known() []string {
 	var urls []string
 	for _, l := range c.links {
@@ -93,8 +92,7 @@ func (c *Cloud) known() []string {
 	return slices.Compact(urls)
 }
 
-// changes is what brings the observed channels at the peer to what is wanted now.
-// The lock is held.
+// changes returns the requests that bring our subscriptions at the peer up to date. The lock is held.
 func (c *Cloud) changes(l *link) []client.Request {
 	const most = maxBatchBytes / requestBytes
 	reqs := make([]client.Request, 0, min(len(l.dirty), most))
@@ -120,8 +118,8 @@ func (c *Cloud) changes(l *link) []client.Request {
 	return reqs
 }
 
-// applyReplies takes the replies to a batch into the subscriptions. It reports whether the last one
-// was successful.
+// applyReplies updates the link's subscriptions from the replies to a batch. It reports whether the
+// last reply was successful.
 func (c *Cloud) applyReplies(l *link, session uint64, batch []client.Request, replies []client.Reply) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -152,7 +150,7 @@ func (c *Cloud) applyReplies(l *link, session uint64, batch []client.Request, re
 	return replies[len(replies)-1].Successful
 }
 
-// retryChanges has a change of subscriptions, whose replies did not come, looked at again.
+// retryChanges marks unanswered subscription changes as dirty again.
 func (c *Cloud) retryChanges(l *link, t task) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -173,7 +171,7 @@ func (c *Cloud) joinAnswered(l *link, session uint64, successful bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if l.session != session {
-		return true // another session: begun anew by what began it
+		return true // a newer session has started, and sends its own join
 	}
 	if !successful {
 		c.warn("join-refused", "a comet does not take our join; sent again", zap.String("url", l.url))

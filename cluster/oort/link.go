@@ -13,17 +13,16 @@ import (
 	"go.uber.org/zap"
 )
 
-// link is the session that this comet keeps at another. (CometD: OortComet and
-// ClientCometInfo.) A goroutine runs it; what the client calls back comes on a
-// second one.
+// link is this comet's session at another comet. (CometD: OortComet and ClientCometInfo.) One
+// goroutine runs the link; the client's callbacks run on another.
 type link struct {
 	// Fixed after construction.
 	cloud *Cloud
 	url   string        // what is dialled
-	alias string        // under which name the other side had contacted us, if it did
+	alias string        // the URL by which the peer contacted us, if it did
 	wake  chan struct{} // holds one token when the goroutine has something to look at
 
-	// mute is set while what the link brings comes by another link too.
+	// mute is set while another link delivers the same messages.
 	mute atomic.Bool
 
 	// Guarded by the cloud's mu.
@@ -32,7 +31,7 @@ type link struct {
 	down          time.Time // when it was last connected, or was made
 	unjoinedSince time.Time // when it was last joined, or was made
 	failed        error     // what ended the last attempt
-	warned        warning   // what was last logged of its not being joined
+	warned        warning   // the last "not joined" warning
 	static        bool      // the configuration wants it
 	gossip        gossip
 	tag           string    // the incarnation that gossip named last
@@ -40,11 +39,11 @@ type link struct {
 	peerID        string    // who answered the last handshake
 	peerURL       string    // and what it calls itself
 	duplicateOf   *link     // in Duplicate: the link that carries everything
-	session       uint64    // counts sessions and resumptions: what was learned in one is nothing in the next
+	session       uint64    // incremented for each session or resumption, to discard stale results
 	subscriptions map[string]subscription
 	dirty         map[string]struct{} // channels to look at: wanted and subscriptions may differ
 	late          bool                // nobody waits for it until it answers
-	handshakeSent time.Time           // when the handshake was sent that is not answered yet; zero: none is
+	handshakeSent time.Time           // when the pending handshake was sent; zero if there is none
 	dialNow       bool                // dial at once, no pause
 	cancel        context.CancelFunc  // ends the goroutine; nil: not started
 	abort         context.CancelFunc  // ends the client; nil: there is none
@@ -59,7 +58,7 @@ func newLink(c *Cloud, url, alias string, now time.Time) *link {
 	}
 }
 
-// signal makes the link's goroutine look around.
+// signal wakes the link's goroutine.
 func (l *link) signal() {
 	select {
 	case l.wake <- struct{}{}:
@@ -67,8 +66,8 @@ func (l *link) signal() {
 	}
 }
 
-// run keeps a client on the link until ctx ends, one after the other: a client ends
-// when the peer wants no more of it, or when another should begin.
+// run runs one client after another until ctx ends. A client ends when the peer tells it to stop, or
+// when the link is restarted.
 func (l *link) run(ctx context.Context) {
 	pause := l.cloud.cfg.MinBackoff
 	for ctx.Err() == nil {
@@ -126,7 +125,7 @@ func (l *link) runClient(parent context.Context) {
 	defer cancel()
 	cl, err := client.New(l.clientConfig())
 	if err != nil {
-		// The URL was looked at before; this is a mistake of ours.
+		// The URL was validated earlier, so this is a bug.
 		c.log.Error("link cannot be made", zap.String("url", l.url), zap.Error(err))
 		return
 	}
@@ -160,9 +159,9 @@ func (l *link) runClient(parent context.Context) {
 	}
 }
 
-// refused takes an error for what it is if the peer has refused our handshake. The
-// client goes on or has ended, as the peer advised; the link is tried on in any case.
-// The lock is held.
+// refused reports whether err means that the peer refused our handshake, and if so moves the link to
+// Refused. The client continues or stops as the peer advised; the link retries either way. The lock is
+// held.
 func (l *link) refused(err error) bool {
 	var refusal *client.ReplyError
 	if !errors.As(err, &refusal) || refusal.Channel != bayeux.MetaHandshake {

@@ -8,8 +8,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// onHandshake takes the reply to our handshake: who is there, and whether we are
-// linked to it already under another name.
+// onHandshake handles the reply to our handshake. It records the peer's identity, and checks whether
+// another link already reaches that peer under a different URL.
 func (l *link) onHandshake(r client.Reply) {
 	c := l.cloud
 	ext, _ := parseExt(r.ExtField(ExtKey))
@@ -44,7 +44,7 @@ func (l *link) onHandshake(r client.Reply) {
 	}
 }
 
-// connectionChanged takes what the client tells of its connection.
+// connectionChanged handles a connection event from the client.
 func (l *link) connectionChanged(e event) {
 	c := l.cloud
 	c.mu.Lock()
@@ -84,8 +84,7 @@ func (l *link) onMessage(m *bayeux.Message) {
 	l.cloud.comet.Deliver(m)
 }
 
-// transition lets an event happen to a link, and does what its new state asks for. The
-// lock is held.
+// transition applies an event to a link and performs the actions of the new state. The lock is held.
 func (c *Cloud) transition(l *link, e event) {
 	old := l.state
 	l.state = next(old, e)
@@ -130,10 +129,9 @@ func (c *Cloud) transition(l *link, e event) {
 	c.signal()
 }
 
-// dialSoon makes a link that is down dial at once: there is a sign that the comet is
-// back. What may still succeed is left alone for a moment: a lost connection to be
-// taken up again, and a handshake on its way; if that fails, the next one follows at
-// once. The lock is held.
+// dialSoon redials a link that is down, after a sign that the comet is back. A reconnect or handshake
+// in progress first gets a moment to succeed; if the handshake fails, the next follows at once. The
+// lock is held.
 func (c *Cloud) dialSoon(l *link) {
 	moment := 8 * c.cfg.MinBackoff
 	switch {

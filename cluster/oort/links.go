@@ -11,22 +11,21 @@ import (
 type gossip uint8
 
 const (
-	gossipNone   gossip = iota // nothing, or not to be believed: the comet itself has spoken since
+	gossipNone   gossip = iota // nothing, or outdated: the comet has contacted us since
 	gossipUp                   // it is there
 	gossipFailed               // it was there and no longer answers
-	gossipLeft                 // it was there and has gone in order
+	gossipLeft                 // it has left gracefully
 )
 
-// goodbyeGrace is how long a link to a comet that has said goodbye may stay connected:
-// time for what is still on the way, and for a peer that only dials anew.
+// goodbyeGrace is how long a link may stay connected after its comet has said goodbye. It allows for
+// messages in flight, and for a peer that is only redialling.
 const goodbyeGrace = 5 * time.Second
 
 // wanted decides whether a link is kept, and for how long that holds without
 // anything else happening (0: for ever).
 //
-// A link to a comet that gossip has given up is kept while it is connected: an
-// overloaded observer takes the living for dead, and a link cut and made anew
-// loses what was on the way.
+// A connected link is kept even if gossip reports its comet as failed. An overloaded node can mistake
+// live nodes for dead ones, and recreating a link loses the messages in flight.
 func (l *link) wanted(now time.Time, forgetAfter time.Duration) (keep bool, until time.Duration) {
 	if l.state == Closed {
 		return false, 0
@@ -52,7 +51,7 @@ func (l *link) wanted(now time.Time, forgetAfter time.Duration) (keep bool, unti
 	return left > 0, max(0, left)
 }
 
-// connected reports whether a session at the peer and a connection to it stand.
+// connected reports whether the link has both a session at the peer and a connection to it.
 func (s State) connected() bool { return s == Handshaken || s == Joining || s == Joined }
 
 // reconcile starts the links that are new, stops those that are not wanted, and
@@ -116,10 +115,10 @@ func (c *Cloud) linkTo(u string) *link {
 	return c.links[u]
 }
 
-// applyView takes what the cluster knows into the links.
+// applyView updates the links from a cluster view.
 func (c *Cloud) applyView(v *cluster.View) {
 	live := make(map[string]cluster.Node)
-	left := make(map[string]bool) // tags of those that went in order
+	left := make(map[string]bool) // tags of the nodes that left gracefully
 	for _, n := range v.Nodes {
 		if n.Role != cluster.RoleComet || n.URL == c.me.url {
 			continue
@@ -164,7 +163,7 @@ func (c *Cloud) applyView(v *cluster.View) {
 		if _, ok := live[u]; ok || l.gossip != gossipUp {
 			continue
 		}
-		// What became of former incarnations at this URL says nothing of the last one.
+		// Only the latest incarnation at this URL counts.
 		if l.gossip = gossipFailed; left[l.tag] {
 			l.gossip = gossipLeft
 		}

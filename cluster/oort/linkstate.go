@@ -61,7 +61,7 @@ type event uint8
 const (
 	// evAccepted: the peer took our handshake; a new session begins.
 	evAccepted event = iota + 1
-	// evPeer: the peer's own handshake is known, of the incarnation that answered ours.
+	// evPeer: the incarnation that answered our handshake has sent its own.
 	evPeer
 	// evJoined: the peer took the whole join batch.
 	evJoined
@@ -81,8 +81,8 @@ const (
 
 var events = []event{evAccepted, evPeer, evJoined, evCut, evResumed, evRefused, evEnded, evDuplicate, evStop}
 
-// next is the whole life of a link: the state that follows s when e happens. An
-// event that means nothing in s leaves it as it is.
+// next is the link's state machine: it returns the state after e. An event that does not apply in s
+// changes nothing.
 func next(s State, e event) State {
 	if s == Closed {
 		return Closed

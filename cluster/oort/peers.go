@@ -38,7 +38,7 @@ func (c *Cloud) PeerHandshake(sessionID string, raw bayeux.RawJSON) (bayeux.RawJ
 	return c.me.reply(), why == ""
 }
 
-// admit gives an authenticated comet its place and connects back to it.
+// admit registers an authenticated comet as a peer and connects back to it.
 func (c *Cloud) admit(sessionID string, ext *handshakeExt) Refusal {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -47,7 +47,7 @@ func (c *Cloud) admit(sessionID string, ext *handshakeExt) Refusal {
 	}
 	p := &peer{session: sessionID, id: ext.ID, url: ext.URL}
 	if old := c.peers[ext.ID]; old != nil {
-		// The same incarnation once more: the newer session stands, the state is kept.
+		// The same incarnation again: use the newer session, and keep the join state.
 		p.joined = old.joined
 		c.forget(old)
 	} else {
@@ -65,23 +65,23 @@ func (c *Cloud) admit(sessionID string, ext *handshakeExt) Refusal {
 
 	l := c.linkTo(ext.URL)
 	if l == nil && ext.AliasURL != "" {
-		// It connects back to us, under the name that it was called by: that link is ours.
+		// The peer is connecting back. AliasURL is the URL that we dialled, so it identifies our link.
 		l = c.links[ext.AliasURL]
 	}
 	if l == nil {
 		if l = c.ensure(ext.URL, ext.CometURL, time.Now()); l == nil {
-			return "" // it hears us, we do not hear it: logged by ensure
+			return "" // the peer gets our messages, but not the reverse; ensure has logged it
 		}
 	}
 	l.goodbye = time.Time{}
 	if l.gossip != gossipUp {
-		l.gossip = gossipNone // it is here, whatever was said of it
+		l.gossip = gossipNone // the peer is alive, whatever gossip said
 	}
 	switch {
 	case l.peerID != "" && l.peerID != ext.ID:
 		c.restart(l) // our session, connected or not, was with an incarnation that is gone
 	case !l.state.connected():
-		c.dialSoon(l) // it is there
+		c.dialSoon(l) // the peer is back
 	case l.peerID == ext.ID:
 		c.transition(l, evPeer)
 	}
@@ -140,8 +140,8 @@ func (c *Cloud) peerJoin(sessionID string, data bayeux.RawJSON) {
 	}
 }
 
-// peerCloud takes the list of comets that a peer knows, and links those that we do
-// not know. (CometD: CloudListener.) The list of anybody else is never read.
+// peerCloud handles a peer's list of known comets, and links to those that are new to us. (CometD:
+// CloudListener.) Lists from sessions that are not peers are ignored.
 func (c *Cloud) peerCloud(sessionID string, data bayeux.RawJSON) {
 	urls, ok := data.Strings()
 	c.mu.Lock()
@@ -191,7 +191,7 @@ func (c *Cloud) PeerGone(sessionID string, disconnected bool) {
 	}
 }
 
-// refused counts and logs a comet that got no place.
+// refused counts and logs a refused handshake.
 func (c *Cloud) refused(why Refusal, ext *handshakeExt) {
 	c.counts.refused[why].Add(1)
 	c.mu.Lock()

@@ -38,8 +38,8 @@ func (c *Cloud) WaitReady(ctx context.Context) {
 	}
 }
 
-// setReady lets those go who wait for the start, and is false when it had happened
-// before. The lock is held.
+// setReady releases the callers of WaitReady. It returns false if the cloud was already ready. The
+// lock is held.
 func (c *Cloud) setReady() bool {
 	select {
 	case <-c.ready:
@@ -50,8 +50,8 @@ func (c *Cloud) setReady() bool {
 	}
 }
 
-// checkReady ends the start once nobody is missing. The comets that are there must be
-// known.
+// checkReady marks the cloud as ready if no link is still starting. Call it only once the cluster view
+// is synced.
 func (c *Cloud) checkReady() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -63,7 +63,7 @@ func (c *Cloud) checkReady() {
 // maxMissing bounds the comets that are named in a log line.
 const maxMissing = 10
 
-// missing lists comets that may still be linked at the start. The lock is held.
+// missing lists up to maxMissing comets whose links are still starting. The lock is held.
 func (c *Cloud) missing() []string {
 	var urls []string
 	for u, l := range c.links {
@@ -89,8 +89,8 @@ func (c *Cloud) starting(l *link) bool {
 	return false
 }
 
-// synced returns what is closed when the first views are complete. *cluster.Cluster
-// tells it; of others the present view counts.
+// synced returns a channel that is closed when the initial view is complete. *cluster.Cluster provides
+// one; for Members without Synced, the current view counts as complete.
 func synced(m Members) <-chan struct{} {
 	if s, ok := m.(interface{ Synced() <-chan struct{} }); ok {
 		return s.Synced()

@@ -11,17 +11,17 @@ import (
 	"github.com/halleycomet/halley/bayeux/client"
 )
 
-// A comet that the configuration names and that is not joined may be one whose URL
-// is misspelt, which nobody but the operator can know: so it is logged.
+// A configured comet that has not joined is logged, because its URL may be misspelt and only the
+// operator can tell.
 const (
-	// unjoinedPatience is how long such a comet may take, at its start or a restart,
-	// before a word is said; and the least time between two lines.
+	// unjoinedPatience is how long such a comet may take to start or restart before the first warning.
+	// It is also the minimum time between warnings.
 	unjoinedPatience = 5 * time.Second
-	// unjoinedEvery is how often the same is said again.
+	// unjoinedEvery is how often the same warning is repeated.
 	unjoinedEvery = time.Minute
 )
 
-// warning is what was logged of a link and when.
+// warning records the last warning logged for a link.
 type warning struct {
 	at   time.Time // zero: nothing
 	kind string
@@ -83,8 +83,8 @@ func (l *link) whyUnjoined() error {
 	return errors.New("no answer yet")
 }
 
-// kindOf leaves the addresses of a connection out of an error: their ports are
-// others at each attempt.
+// kindOf returns an error's text without the connection's addresses, whose ports change with each
+// attempt.
 func kindOf(err error) string {
 	var op *net.OpError
 	if errors.As(err, &op) {
@@ -93,9 +93,9 @@ func kindOf(err error) string {
 	return err.Error()
 }
 
-// onRetry keeps why an attempt failed. A certificate that is not trusted mends itself
-// for no link, configured or not, so that is said of each, once for as long as it lasts.
-// Where the comet has shown itself meanwhile, the next attempt follows at once.
+// onRetry records why an attempt failed. An untrusted certificate will not fix itself, so it is logged
+// for every link, configured or not, once per run of such failures. If the comet has shown signs of
+// life meanwhile, the next attempt starts at once.
 func (l *link) onRetry(err error) {
 	l.cloud.mu.Lock()
 	defer l.cloud.mu.Unlock()
