@@ -74,12 +74,12 @@ func (c *Cookie) Validate() error {
 	return errs.Err()
 }
 
-// notToken tells the characters that RFC 6265 keeps out of cookie names.
+// notToken reports whether RFC 6265 forbids r in cookie names.
 func notToken(r rune) bool {
 	return r <= ' ' || r >= 0x7f || strings.ContainsRune(`()<>@,;:\"/[]?={}`, r)
 }
 
-// notAttribute tells the characters that cannot stand in an attribute's value.
+// notAttribute reports whether r is forbidden in an attribute's value.
 func notAttribute(r rune) bool { return r < ' ' || r >= 0x7f || r == ';' }
 
 // SetCookie returns the value of a Set-Cookie header that sets the cookie. The attributes are in

@@ -63,8 +63,8 @@ var (
 // Receivers of a message parse it again, often recursively.
 const MaxDepth = 128
 
-// tooDeep tells whether JSON is nested deeper than MaxDepth, without recursion. Of
-// what is no JSON it may say anything.
+// tooDeep reports whether JSON is nested deeper than MaxDepth, without recursion. The result is
+// unspecified for invalid JSON.
 func tooDeep(body []byte) bool {
 	depth, inString := 0, false
 	for i := 0; i < len(body); i++ {
@@ -207,7 +207,7 @@ func (m *Message) set(f field, v gjson.Result) {
 	}
 }
 
-// text is the string that v is, or nothing.
+// text returns v's value if it is a string, and "" otherwise.
 func text(v gjson.Result) string {
 	if v.Type != gjson.String {
 		return ""
@@ -215,11 +215,10 @@ func text(v gjson.Result) string {
 	return v.String()
 }
 
-// broadcastDrops are the fields that a subscriber never sees of what was
-// published: clientId would hand out the publisher's session, id belongs to the
-// publisher's reply (CometD drops these two), and advice, successful and error
-// belong to replies: clients obey an advice wherever it stands, so a publisher
-// could otherwise stop every subscriber of a channel.
+// broadcastDrops are the fields removed from a published message before subscribers get it. clientId
+// would give away the publisher's session, and id belongs to the publisher's reply (CometD drops these
+// two). advice, successful and error belong to replies. Clients obey advice in any message, so a
+// publisher could otherwise stop every subscriber of a channel.
 const broadcastDrops = fieldClientID | fieldID | fieldAdvice | fieldSuccessful | fieldError
 
 // AppendBroadcast appends the message in the form that subscribers get: all fields as they were

@@ -5,13 +5,13 @@ import (
 	"errors"
 )
 
-// Z85 is how CometD's binary extension writes bytes: four of them, as one number with
-// the most significant first, are five digits to the base of 85, as in ZeroMQ's RFC
-// 32. Beyond that RFC the length may be any: of the n bytes that are left at the end,
-// padded with zeros, the first n+1 digits are written.
+// z85 is the alphabet of the encoding used by CometD's binary extension. As in ZeroMQ's RFC 32, four
+// bytes are read as a big-endian number and written as five base-85 digits. Unlike in the RFC, any
+// length is allowed: a final group of n bytes is padded with zeros, and its first n+1 digits are
+// written.
 const z85 = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-:+=^!/*?&<>()[]{}@%$#"
 
-// z85Value is the value of a digit plus one; 0 means that it is none.
+// z85Value maps a digit to its value plus one, and any other byte to 0.
 var z85Value = func() (values [256]byte) {
 	for i := range len(z85) {
 		values[z85[i]] = byte(i + 1)

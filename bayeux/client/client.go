@@ -44,7 +44,7 @@ type session struct {
 	id      string
 	conn    connection    // nil while the connection is down; guarded by Client.mu
 	handled chan struct{} // closed when OnHandshake has returned
-	receipt *receipt      // nil: the server does not ask for any
+	receipt *receipt      // nil if the server does not use receipts
 }
 
 // connection is one connection to the server: a WebSocket, or the connections of
@@ -56,8 +56,8 @@ type connection interface {
 	exchange(ctx context.Context, out batch, wait time.Duration) ([]Reply, error)
 	// broken is closed when the connection can no longer be used.
 	broken() <-chan struct{}
-	// tell tells the server how many messages have been received, if that is possible
-	// beside the requests.
+	// tell reports the number of received messages to the server, if the transport can do so outside a
+	// request.
 	tell(received uint64)
 	// close ends the connection within the bound of ctx, and leaves nothing alive.
 	close(ctx context.Context, reason string)

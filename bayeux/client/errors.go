@@ -93,7 +93,7 @@ func statusError(resp *http.Response) *StatusError {
 		e.Location = to.String()
 	}
 	if kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type")); kind == "text/plain" && resp.Body != nil {
-		text, _ := io.ReadAll(io.LimitReader(resp.Body, maxReason)) // what there is
+		text, _ := io.ReadAll(io.LimitReader(resp.Body, maxReason)) // a partial read is fine
 		line, _, _ := strings.Cut(strings.TrimSpace(string(text)), "\n")
 		e.Text = strings.Map(func(r rune) rune {
 			if !unicode.IsPrint(r) {

@@ -54,9 +54,9 @@ func newInbox(limit int) *inbox {
 	}
 }
 
-// put appends an event. While the queue is full it waits: at most patience,
-// then it returns ErrOverflow, and ErrClosed once broken is closed. With an
-// error the event was not taken. One message always fits into an empty queue.
+// put appends an event, waiting while the queue is full. It returns ErrOverflow after patience, or
+// ErrClosed once broken is closed; in both cases the event was not queued. An empty queue accepts a
+// message of any size.
 func (b *inbox) put(e event, patience time.Duration, broken <-chan struct{}) error {
 	if b.offer(e) {
 		return nil

@@ -55,7 +55,7 @@ func (c *Client) newPolling() *polling {
 }
 
 func (p *polling) transport() Transport { return LongPolling }
-func (p *polling) tell(uint64)          {} // each connect does
+func (p *polling) tell(uint64)          {} // each connect carries the count
 
 func (p *polling) broken() <-chan struct{} { return p.life.Done() }
 
@@ -142,7 +142,7 @@ func (p *polling) fetch(req *http.Request) ([]byte, error) {
 func (p *polling) close(context.Context, string) {
 	p.end()
 	for _, slot := range []chan struct{}{p.connect, p.other} {
-		slot <- struct{}{} // wait for the request; the lane stays taken
+		slot <- struct{}{} // wait for the request, and never release the slot
 	}
 	p.requests.CloseIdleConnections()
 }

@@ -7,9 +7,8 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// A receipt is told between two connects when so many messages, or bytes, have come since
-// the last one: seldom enough to cost nothing, and often enough for the server to keep
-// little.
+// Between connects, a receipt is sent after this many messages or bytes. That is rare enough to be
+// cheap, and often enough that the server need not keep many messages.
 const (
 	receiptMessages = 256
 	receiptBytes    = 1 << 20
@@ -20,12 +19,12 @@ const (
 type receipt struct {
 	received atomic.Uint64
 
-	// Owned by the goroutine that receives: over long-polling the server has messages in
-	// the answers to connects only.
+	// Owned by the receiving goroutine. There is only one, since over long-polling the server sends
+	// messages only in answers to connects.
 	messages, bytes int // since the server was told
 }
 
-// add counts a message, and tells whether it is time to tell the server.
+// add counts a message and reports whether a receipt is due.
 func (r *receipt) add(bytes int) bool {
 	if r == nil {
 		return false
@@ -40,7 +39,7 @@ func (r *receipt) add(bytes int) bool {
 	return true
 }
 
-// ext is what a connect says.
+// ext returns the ext for a connect, which carries the count.
 func (r *receipt) ext() bayeux.RawJSON {
 	if r == nil {
 		return ""
@@ -53,7 +52,7 @@ func (c *Client) askToResume(ext bayeux.RawJSON) bayeux.RawJSON {
 	return ext.With(bayeux.ExtReceived, "0").With(bayeux.ExtMaxMessageSize, number(uint64(c.cfg.MaxMessageSize)))
 }
 
-// receipt is that of the session, nil while there is none.
+// receipt returns the current session's receipt, or nil if there is no session.
 func (c *Client) receipt() *receipt {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -8,14 +8,14 @@ type call struct {
 	replies    []Reply
 	unanswered int
 	err        error
-	done       chan struct{} // closed when left is 0 or err is set; both are final then
+	done       chan struct{} // closed when unanswered is 0 or err is set; both are final then
 }
 
 func newCall(ids []string) *call {
 	return &call{ids: ids, replies: make([]Reply, len(ids)), unanswered: len(ids), done: make(chan struct{})}
 }
 
-// wants tells which reply m is, -1 when it is none of them, or came before.
+// wants returns the index of the unanswered request that m replies to, or -1.
 func (k *call) wants(m *bayeux.Message) int {
 	for i, id := range k.ids {
 		if id == m.ID && k.replies[i].ID == "" {
@@ -32,13 +32,12 @@ func (k *call) answer(i int, m *bayeux.Message) {
 	}
 }
 
-// answers is how a connection finds whom a reply is for. The function returned hands
-// it over; nil means that nobody waits.
+// answers looks up the call that is waiting for a reply. It returns a function that delivers the
+// reply, or nil if no call is waiting.
 type answers func(m *bayeux.Message) (deliver func())
 
-// receive sorts what came over a connection: replies to those who wait, messages to
-// the inbox, in the order of arrival. An error means that the connection is of no
-// more use.
+// receive dispatches incoming messages in order: replies to the waiting calls, the rest to the inbox.
+// After an error the connection is unusable.
 func (c *Client) receive(l connection, msgs []bayeux.Message, find answers) error {
 	receipt := c.receipt()
 	for i := range msgs {
@@ -49,8 +48,8 @@ func (c *Client) receive(l connection, msgs []bayeux.Message, find answers) erro
 			case deliver == nil:
 				c.lateReplies.Add(1)
 			case m.Channel == bayeux.MetaHandshake && m.Successful && m.ClientID != "":
-				// Before the handshake is known to Run, so that OnHandshake stands in
-				// front of whatever message comes next.
+				// Establish the session before Run sees the reply, so that OnHandshake is queued ahead
+				// of the next message.
 				c.establish(l, Reply{Message: *m})
 				receipt = c.receipt()
 				deliver()
@@ -67,7 +66,7 @@ func (c *Client) receive(l connection, msgs []bayeux.Message, find answers) erro
 			continue
 		}
 		if err := c.inbox.put(event{msg: m}, c.cfg.MaxNetworkDelay, l.broken()); err != nil {
-			if receipt == nil { // otherwise they come again
+			if receipt == nil { // with receipts, the server resends them
 				c.inbox.drop(countMessages(msgs[i:]))
 			}
 			return err

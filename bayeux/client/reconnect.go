@@ -47,7 +47,7 @@ type decision struct {
 // LaterDelay is the minimum pause after a close code for which [CloseError.Later] is true.
 const LaterDelay = time.Second
 
-// The advice of a server that gave none: CometD's clients have the same.
+// The defaults if the server gives no advice, as in CometD's clients.
 const (
 	defaultHold     = 60 * time.Second
 	defaultInterval = 0
@@ -86,9 +86,8 @@ type failures struct {
 	refused    int // a reply came, and was unsuccessful
 }
 
-// after counts what a decision says of its attempt. Any reply ends the count of what
-// went unanswered: how long a server could not be reached says nothing about when to
-// come back to it once it can.
+// after returns the counts updated for the attempt that led to d. Any reply resets unanswered: once a
+// server is reachable, the length of its outage should not affect the backoff.
 func (f failures) after(d decision) failures {
 	switch {
 	case d.reason == ReasonBroken || d.reason == ReasonUnreachable:
@@ -117,8 +116,8 @@ func (p backoff) afterError(s step, err error, before failures) decision {
 	return d
 }
 
-// afterHandshake decides what follows a handshake reply (err == nil) or its
-// failure, and before what had failed until then.
+// afterHandshake decides what follows a handshake reply (err == nil) or a failed handshake. before
+// counts the earlier failures.
 func (p backoff) afterHandshake(r *Reply, err error, before failures) decision {
 	if err != nil {
 		return p.afterError(stepHandshake, err, before)
@@ -152,7 +151,7 @@ func (p backoff) afterConnect(r *Reply, err error, before failures) decision {
 	advice := adviceOf(r)
 	if r.Successful {
 		if advice.Reconnect == bayeux.ReconnectNone {
-			// This is how a connect is answered whose session the server ended.
+			// The server sends this reply when it has ended the session.
 			return decision{step: stepStop, reason: ReasonDisconnected, err: ErrServerDisconnect}
 		}
 		return decision{step: stepConnect, delay: advice.Interval, reason: ReasonAnswered}
@@ -161,8 +160,8 @@ func (p backoff) afterConnect(r *Reply, err error, before failures) decision {
 	case advice.Reconnect == bayeux.ReconnectNone:
 		return decision{step: stepStop, reason: ReasonAdvised, err: fmt.Errorf("%w: %w", ErrAdvisedNone, r.Err())}
 	case advice.Reconnect == bayeux.ReconnectHandshake, unknown && advice.Reconnect == "":
-		// At once after the advised interval: the server paces it. Only when the
-		// last session did not come to a single connect, something is amiss.
+		// The server sets the pace with the advised interval. Back off only if the last session never
+		// had a successful connect.
 		reason := ReasonAdvised
 		if unknown {
 			reason = ReasonUnknown
@@ -186,7 +185,7 @@ func adviceOf(r *Reply) bayeux.Advice {
 	return a
 }
 
-// fallback is what a WebSocket that did not open says about the next handshake.
+// fallback says which transport to use after a WebSocket failed to open.
 type fallback int
 
 const (
@@ -195,10 +194,9 @@ const (
 	fallbackForGood                 // another transport for good
 )
 
-// afterDial decides it. CometD's clients leave the WebSocket for good whenever
-// it did not open at first; a server that is not there, or a gateway that has
-// no server at the moment, says nothing of WebSockets though, so here only a
-// plain refusal counts for good. A WebSocket that has opened once is kept, as
+// afterDial chooses the fallback. CometD's clients abandon WebSocket for good if the first attempt
+// fails. Here only an outright refusal does that, because an unreachable server or a gateway without a
+// backend says nothing about WebSocket support. Once a WebSocket has opened, there is no fallback, as
 // with CometD's stickyReconnect.
 func afterDial(err error, openedBefore bool) fallback {
 	var dial *dialError

@@ -88,8 +88,7 @@ func (r *runner) handshake(ctx context.Context) decision {
 	return r.backoff.afterHandshake(nil, err, r.failures)
 }
 
-// handshakeOver handshakes over the connection that stands, offering the transports
-// that are left.
+// handshakeOver handshakes over the open connection, offering the remaining transports.
 func (r *runner) handshakeOver(ctx context.Context, usable []Transport) decision {
 	m := wireMessage{
 		ID:         r.c.nextID(),
@@ -124,8 +123,8 @@ func (r *runner) handshakeOver(ctx context.Context, usable []Transport) decision
 	return next
 }
 
-// choose picks the first own transport that the server supports. A server that
-// names none supports the one over which it answered.
+// choose picks the first usable transport that the server supports. If the server lists none, it picks
+// the current one.
 func choose(usable []Transport, current Transport, reply *Reply) (Transport, bool) {
 	theirs, ok := reply.SupportedConnectionTypes.Strings()
 	if !ok || len(theirs) == 0 {
@@ -142,7 +141,7 @@ func choose(usable []Transport, current Transport, reply *Reply) (Transport, boo
 // connect sends one /meta/connect, over a new connection where the old one broke.
 func (r *runner) connect(ctx context.Context) decision {
 	s := r.session()
-	if s == nil { // its handshake reply came in, and its connection broke, in the same moment
+	if s == nil { // the connection broke just as the handshake reply arrived
 		return decision{step: stepHandshake, reason: ReasonBroken, err: ErrNoSession}
 	}
 	if err := r.open(ctx, r.transport); err != nil {
@@ -154,7 +153,7 @@ func (r *runner) connect(ctx context.Context) decision {
 	m.Ext = s.receipt.ext()
 	hold := r.advice.Timeout
 	if !r.up {
-		// Answered at once, so that the application soon knows how things are.
+		// Ask for an immediate answer, so that the application soon learns that it is connected.
 		m.Advice, hold = &wireAdvice{Timeout: 0}, 0
 	}
 	reply, err := r.send(ctx, m, hold+r.c.cfg.MaxNetworkDelay)
@@ -271,8 +270,8 @@ func (r *runner) sessionLost(err error) {
 	}
 }
 
-// goodbye ends the session, telling the server when it was the application that
-// ended it, and the connection.
+// goodbye ends the session and closes the connection. If the application stopped the client, it first
+// sends a /meta/disconnect.
 func (r *runner) goodbye(err error) {
 	if s := r.session(); err == nil && s != nil && r.conn != nil && !isClosed(r.conn.broken()) {
 		m := wireMessage{ID: r.c.nextID(), Channel: bayeux.MetaDisconnect, ClientID: s.id}

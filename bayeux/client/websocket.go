@@ -15,8 +15,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// socket is a connection over one WebSocket. One goroutine reads; whoever sends,
-// writes, one at a time.
+// socket is a connection over one WebSocket. One goroutine reads; senders take turns writing.
 type socket struct {
 	// Fixed after construction.
 	c       *Client
@@ -96,8 +95,8 @@ func (c *Client) dialSocket(ctx context.Context) (*socket, error) {
 func (s *socket) transport() Transport    { return WebSocket }
 func (s *socket) broken() <-chan struct{} { return s.failed }
 
-// tell sends a pong that nobody asked for: it is small, needs no reply, and may pass
-// between the frames of others.
+// tell sends the count in an unsolicited pong, which is small, needs no reply, and may be interleaved
+// with other frames.
 func (s *socket) tell(received uint64) {
 	deadline := time.Now().Add(s.c.cfg.MaxNetworkDelay)
 	// When it fails, the reader learns why, or the next connect tells the number.
@@ -203,7 +202,7 @@ func (s *socket) forget(k *call, err error) {
 	s.end(k, err)
 }
 
-// end needs mu.
+// end unregisters a call, and fails it with err if it is unfinished. The caller holds mu.
 func (s *socket) end(k *call, err error) {
 	for _, id := range k.ids {
 		delete(s.calls, id)
@@ -242,7 +241,7 @@ func (s *socket) failure() error {
 	return s.err
 }
 
-// fail ends the socket at once and everybody who waits on it.
+// fail closes the socket at once and fails all pending calls.
 func (s *socket) fail(err error) {
 	if s.setFailed(err) {
 		s.conn.Close()
