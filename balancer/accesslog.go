@@ -5,10 +5,12 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// describer is a request that can describe itself to the access log. It is asked only when there is one.
+// describer is a request that can describe itself to the access log. It is used only if that log is
+// enabled.
 type describer interface{ describe(*accesslog.Request) }
 
-// entry makes the access log's entry of a record. of may be nil where nothing is known of the request.
+// entry builds the access log entry for r. The describer may be nil if nothing is known about the
+// request.
 func (r *record) entry(of describer) accesslog.Entry {
 	e := accesslog.Entry{
 		Began: r.began, Ended: r.ended, Waited: r.waited, Kind: r.kind.String(), By: r.by.String(), Reason: string(r.reason),
@@ -21,7 +23,7 @@ func (r *record) entry(of describer) accesslog.Entry {
 		e.End = r.end.String()
 	}
 	if of != nil {
-		var request accesslog.Request // apart from the entry, since it goes to the heap
+		var request accesslog.Request // separate from e, because it escapes to the heap
 		of.describe(&request)
 		e.Request = request
 	}
@@ -36,7 +38,7 @@ func (rq *request) describe(f *accesslog.Request) {
 	}
 }
 
-// refusedRequest is a request that was refused before anything was made of it.
+// refusedRequest is a request that was refused before any processing.
 type refusedRequest struct{ ctx *fasthttp.RequestCtx }
 
 func (s refusedRequest) describe(f *accesslog.Request) { describeCtx(s.ctx, f) }
@@ -51,13 +53,13 @@ func describeCtx(ctx *fasthttp.RequestCtx, f *accesslog.Request) {
 	}
 }
 
-// endedRequest is the description of a request that is over while its tunnel lasts.
+// endedRequest describes a finished upgrade request for as long as its tunnel is open.
 type endedRequest struct{ request accesslog.Request }
 
 func (e *endedRequest) describe(to *accesslog.Request) { *to = e.request }
 
-// describeNow has a request described while its buffers are valid, for an entry that comes later. It returns nil
-// without an access log.
+// describeNow copies a request's description while its buffers are valid, for an entry that is written
+// later. It returns nil if there is no access log.
 func (b *Balancer) describeNow(of describer) describer {
 	if b.accessLog == nil {
 		return nil

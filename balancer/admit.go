@@ -25,19 +25,19 @@ const (
 	// maxKeys is how many networks, and how many addresses, are remembered. Each takes
 	// about 100 bytes.
 	maxKeys = 100_000
-	// requestsBurst is how much of requests-per-ip is saved up: a page opens with
-	// several requests at once.
+	// requestsBurst is the burst of requests-per-ip, as a duration: a page load sends several requests at
+	// once.
 	requestsBurst = 2 * time.Second
 )
 
-// admission admits what begins a session, at a pace.
+// admission rate-limits new sessions, and requests per address.
 type admission struct {
 	// Fixed after construction.
 	clock func() time.Time
 	since time.Time
 
 	// Safe for any goroutine.
-	waiting atomic.Int64 // those that have their turn ahead
+	waiting atomic.Int64 // requests waiting for their turn
 
 	mu sync.Mutex
 	// Guarded by mu.
@@ -48,17 +48,17 @@ type admission struct {
 
 func newAdmission(clock func() time.Time) *admission {
 	return &admission{
-		clock: clock, since: clock().Add(-time.Hour), // nothing came before: whatever may be saved up is
+		clock: clock, since: clock().Add(-time.Hour), // in the past, so that the full burst is available at once
 		networks: ratelimit.NewKeyed[netip.Prefix](maxKeys), ips: ratelimit.NewKeyed[netip.Addr](maxKeys),
 	}
 }
 
-// now is by the monotonic clock.
+// now reads the monotonic clock.
 func (a *admission) now() int64 { return int64(a.clock().Sub(a.since)) }
 
-// handshake lets a handshake of a client through after the time that it returns, unless,
-// for the reason that it returns, that would be longer than its patience. takers are the
-// comets that share the rate.
+// handshake reserves a turn for a handshake and returns how long to wait for it. If the wait would exceed
+// patience, it returns the reason for refusing instead. takers is the number of comets that accept new
+// sessions.
 func (a *admission) handshake(conf *Config, ip netip.Addr, takers int, patience time.Duration) (after time.Duration, why Reason) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -79,8 +79,8 @@ func (a *admission) handshake(conf *Config, ip netip.Addr, takers int, patience 
 	return max(after, wait), ""
 }
 
-// request lets a request of an address through after the time that it returns, or tells
-// after how long it may send another: if that is longer than its patience.
+// request returns how long a request from ip must wait. If that exceeds patience, ok is false and after
+// says when the client may send another.
 func (a *admission) request(conf *Config, ip netip.Addr, patience time.Duration) (after time.Duration, ok bool) {
 	rate := conf.RequestsPerIP
 	if rate <= 0 {
@@ -91,8 +91,8 @@ func (a *admission) request(conf *Config, ip netip.Addr, patience time.Duration)
 	return a.ips.Take(conf.address(ip), a.now(), time.Second/time.Duration(rate), requestsBurst, max(0, patience))
 }
 
-// mayRequest is request for who leaves it to others to send the client away: they ask
-// again.
+// mayRequest is like request, but allows no wait. It is for callers that leave the refusal to the
+// handler, which checks again.
 func (a *admission) mayRequest(conf *Config, ip netip.Addr) bool {
 	rate := conf.RequestsPerIP
 	if rate <= 0 {
@@ -110,14 +110,14 @@ var (
 	lostDesc    = prometheus.NewDesc("halley_balancer_paced_forgotten_total", "Client networks and addresses dropped from tracking for lack of room while they were over their limit.", []string{"by"}, nil)
 )
 
-// Describe is that of a prometheus.Collector.
+// Describe implements prometheus.Collector.
 func (a *admission) Describe(ch chan<- *prometheus.Desc) {
 	ch <- waitingDesc
 	ch <- pacesDesc
 	ch <- lostDesc
 }
 
-// Collect likewise.
+// Collect implements prometheus.Collector.
 func (a *admission) Collect(ch chan<- prometheus.Metric) {
 	a.mu.Lock()
 	networks, ips, lostNetworks, lostIPs := a.networks.Len(), a.ips.Len(), a.networks.Forgotten(), a.ips.Forgotten()
@@ -132,18 +132,18 @@ func (a *admission) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// network is what of a client's address its handshakes are counted by.
+// network returns the prefix under which a client's handshakes are counted.
 func (c *Config) network(ip netip.Addr) netip.Prefix {
 	bits := c.Routing.IPPrefix6
 	if ip.Is4() {
 		bits = c.Routing.IPPrefix4
 	}
-	net, _ := ip.Prefix(bits) // of no address, none
+	net, _ := ip.Prefix(bits) // the zero address gives the zero prefix
 	return net
 }
 
-// address is what limits per address go by: an IPv4 address, and of IPv6 the network
-// that a single host draws its addresses from.
+// address returns the key for per-address limits: the address itself for IPv4, and for IPv6 the network
+// from which a single host draws its addresses.
 func (c *Config) address(ip netip.Addr) netip.Addr {
 	if net, err := ip.Prefix(c.Routing.IPPrefix6); err == nil && ip.Is6() {
 		return net.Addr()
@@ -151,8 +151,8 @@ func (c *Config) address(ip netip.Addr) netip.Addr {
 	return ip
 }
 
-// admit has a request that begins a session wait for its turn. It is not admitted when
-// that does not come in time, or when its waiting ends otherwise.
+// admit makes a request that begins a session wait for its turn. The request is not admitted if its turn
+// does not come in time or the wait is interrupted.
 func (b *Balancer) admit(rq *request) (why Reason, admitted bool) {
 	if rq.waits.admitted || rq.Kind != fleet.KindBayeux || !rq.Handshake && !rq.Upgrade {
 		return "", true
@@ -164,7 +164,7 @@ func (b *Balancer) admit(rq *request) (why Reason, admitted bool) {
 		seen := b.fleet.Snapshot()
 		takers := seen.Takers()
 		if takers == 0 {
-			return "", true // it waits for a comet, and is asked again
+			return "", true // admit is called again once there is a comet
 		}
 		after, why := b.admission.handshake(&rq.conf.Config, rq.IP, takers, time.Until(last))
 		if why == "" {
@@ -172,8 +172,8 @@ func (b *Balancer) admit(rq *request) (why Reason, admitted bool) {
 			b.await(rq, time.Now().Add(after), nil)
 			return "", rq.woken == wokenDue
 		}
-		if b.await(rq, last, seen) != wokenNews { // more comets take more
-			return why, b.isStopping() && rq.woken == wokenDue // it is the next balancer's herd
+		if b.await(rq, last, seen) != wokenNews { // retry if the fleet changes: more comets allow a higher rate
+			return why, b.isStopping() && rq.woken == wokenDue // if refused, it would join the herd at the next balancer
 		}
 	}
 }

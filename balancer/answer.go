@@ -40,24 +40,24 @@ const (
 	ReasonPreflight Reason = "preflight"
 )
 
-// adviceTimeout stands in the balancer's advice, because CometD's JavaScript client
-// takes its own default for what an advice leaves out. It is CometD's default; the
-// comet that the client reaches next advises its own.
+// adviceTimeout is the timeout in the balancer's advice. It is needed because CometD's JavaScript client
+// falls back to its own defaults for omitted fields. The value is CometD's default; the client's next
+// comet advises its own.
 const adviceTimeout = 30 * time.Second
 
 // replier makes the reply to one message.
 type replier func(m *bayeux.Message) bayeux.Reply
 
-// The balancer's own answers advise no interval: CometD's Java client heeds none, and
-// others take it for seconds. Who has to wait does so before its request is answered
-// (waiting.go). And no session that may live is advised anything: its client would keep
-// the advice for as long as its comet has no other.
+// The balancer's own answers advise no interval: CometD's Java client ignores it, and others read it as
+// seconds. To delay a client, the balancer holds its request instead (waiting.go). A session that may
+// still be alive gets no advice at all, because its client would keep that advice until the comet sent a
+// new one.
 
-// sessionLost replies for a comet that is down: its sessions are gone. An advice to other
-// messages than /meta/connect would only come in between.
+// sessionLost replies on behalf of a comet that is down, whose sessions are gone. Only /meta/connect gets
+// advice; on other replies it would interfere.
 //
-// Faye's client forgets a channel when its subscribe is refused, so it is told that it has subscribed. It does so in its
-// next session, to which the reply to its connect leads.
+// Faye's client forgets a channel when its subscribe is refused, so it is told that the subscribe
+// succeeded. The reply to its connect then makes it start a new session, in which it subscribes again.
 func sessionLost(m *bayeux.Message) bayeux.Reply {
 	if m.Channel == bayeux.MetaSubscribe && scanner.SeemsFayes(m) {
 		r := bayeux.ReplyTo(m)
@@ -71,16 +71,15 @@ func sessionLost(m *bayeux.Message) bayeux.Reply {
 	return r
 }
 
-// refusal replies that nobody has taken the message, or that it is not known what became
-// of it.
+// refusal returns a replier for messages that no comet accepted, or whose outcome is unknown.
 func refusal(err bayeux.Error) replier {
 	return func(m *bayeux.Message) bayeux.Reply {
 		r := bayeux.ReplyTo(m).Fail(err)
 		if m.Channel == bayeux.MetaHandshake {
 			r.Advice = &bayeux.Advice{Reconnect: bayeux.ReconnectHandshake, Timeout: adviceTimeout}
 			if scanner.IsFaye(m) {
-				// It comes again by itself after a pause; advised to handshake it does so without one,
-				// and the first subscription of its application is lost.
+				// Faye's client retries by itself after a pause. If advised to handshake, it skips the
+				// pause and loses the application's first subscription.
 				r.Advice.Reconnect = bayeux.ReconnectRetry
 			}
 		}
@@ -88,12 +87,12 @@ func refusal(err bayeux.Error) replier {
 	}
 }
 
-// goOn replies to a held poll that is let go because the balancer stops: the session
-// lives, and the client is to ask again, by whatever balancer it finds then. Of the
-// other messages in the batch it is not known what became.
+// goOn replies to a held poll that is released because the balancer is stopping. The session is still
+// alive, and the client should poll again through any balancer. The outcome of other messages in the
+// batch is unknown.
 //
-// There is no advice in it, because that would stay in force: CometD's servers send
-// theirs only when it changes.
+// The reply has no advice, because the client would keep it: CometD's servers send advice only when it
+// changes.
 func goOn(m *bayeux.Message) bayeux.Reply {
 	r := bayeux.ReplyTo(m)
 	if m.Channel != bayeux.MetaConnect {
@@ -124,15 +123,15 @@ func repliesTo(messages []bayeux.Message, reply replier) []byte {
 	return append(dst, ']')
 }
 
-// retryInterval draws the interval of an advice to come back later.
+// retryInterval returns a random duration between RetryMin and RetryMax.
 func (b *Balancer) retryInterval() time.Duration {
 	l := &b.conf().Limits
 	return l.RetryMin + time.Duration(rand.Int64N(int64(l.RetryMax-l.RetryMin)+1))
 }
 
-// answer answers a request in the comet's place: each message of it in Bayeux with
-// HTTP status 200, because CometD's client looks at the body of no other status. A
-// request without messages gets a plain 502, 503 or 504.
+// answer answers a request on the comet's behalf. Each message gets a Bayeux reply, with HTTP status 200
+// because CometD's client ignores the body otherwise. A request without messages gets a plain 429, 502,
+// 503 or 504.
 func (b *Balancer) answer(ctx *fasthttp.RequestCtx, rq *request, o *outcome) {
 	if o.parked {
 		leaveParked(ctx)
@@ -142,7 +141,7 @@ func (b *Balancer) answer(ctx *fasthttp.RequestCtx, rq *request, o *outcome) {
 	if o.gone {
 		b.finishOwn(rq, o.why, byNobody)
 		ctx.SetConnectionClose()
-		ctx.Conn().Close() // whoever has only stopped sending gets no answer either
+		ctx.Conn().Close() // a client that only half-closed gets no answer either
 		return
 	}
 	if o.hangUp {
@@ -174,7 +173,7 @@ func (b *Balancer) answer(ctx *fasthttp.RequestCtx, rq *request, o *outcome) {
 	ctx.SetBody(body)
 }
 
-// answerPlain answers what is no Bayeux message.
+// answerPlain answers a request that has no Bayeux messages.
 func (b *Balancer) answerPlain(ctx *fasthttp.RequestCtx, o *outcome) {
 	status, text := fasthttp.StatusServiceUnavailable, "no comet is available, try again later\n"
 	switch o.why {
@@ -210,8 +209,8 @@ func (b *Balancer) answerPreflight(ctx *fasthttp.RequestCtx, rq *request) {
 	ctx.SetStatusCode(fasthttp.StatusNoContent)
 }
 
-// allowOrigin writes the CORS headers that a comet would, if its policy is this one:
-// a page of another origin could not read the answer otherwise.
+// allowOrigin writes the CORS headers that a comet with the same origin policy would send. Without them,
+// a cross-origin page could not read the answer.
 func (b *Balancer) allowOrigin(ctx *fasthttp.RequestCtx, apply func(*fasthttp.ResponseHeader, string)) {
 	origin := string(ctx.Request.Header.Peek(fasthttp.HeaderOrigin))
 	if !b.inForce().origins.Allows(origin, string(ctx.Request.Header.Host())) {

@@ -14,18 +14,17 @@ import (
 )
 
 const (
-	// firstFrame is how long a client on a WebSocket of the balancer's own has for its
-	// first message.
+	// firstFrame is how long to wait for the first message on a WebSocket that the balancer answers
+	// itself.
 	firstFrame = 5 * time.Second
-	// maxOwnSockets bounds those WebSockets; what comes beyond is hung up on.
+	// maxOwnSockets limits the number of such WebSockets. Further ones are closed.
 	maxOwnSockets = 20_000
 )
 
-// answerSocket answers an upgrade of the Bayeux path in the comet's place. It is
-// never refused with a status: CometD's client would fall back to long-polling and
-// stay there. The WebSocket is accepted, what the client says first is answered, and
-// it is closed with 1013. The client may say that much later, and comets be back by then:
-// what is no handshake gets no answer then, and its client sends it again.
+// answerSocket answers an upgrade of the Bayeux path on the comet's behalf. It does not refuse with an
+// HTTP status, because CometD's client would fall back to long-polling for good. Instead it accepts the
+// WebSocket, answers the first message and closes with 1013. If comets are back by the time that message
+// arrives, only a handshake is answered; the client resends anything else.
 func (b *Balancer) answerSocket(ctx *fasthttp.RequestCtx, rq *request, o *outcome) {
 	if o.parked {
 		leaveParked(ctx)
@@ -47,7 +46,7 @@ func (b *Balancer) answerSocket(ctx *fasthttp.RequestCtx, rq *request, o *outcom
 	maxBody := int64(b.conf().Limits.MaxBody)
 	upgrader := websocket.FastHTTPUpgrader{
 		ReadBufferSize: 1024, WriteBufferSize: 1024,
-		// The answer tells nobody anything, so any page may have it.
+		// The answer reveals nothing, so any origin may read it.
 		CheckOrigin: func(*fasthttp.RequestCtx) bool { return true },
 		Error:       func(ctx *fasthttp.RequestCtx, status int, err error) { refuse(ctx, status, err.Error()+"\n") },
 	}
@@ -63,11 +62,11 @@ func (b *Balancer) answerSocket(ctx *fasthttp.RequestCtx, rq *request, o *outcom
 				_ = conn.WriteMessage(websocket.TextMessage, repliesTo(messages, o.reply))
 			}
 		}
-		// Who does not take it is not there.
+		// If the write fails, the client is gone.
 		bye := websocket.FormatCloseMessage(int(wsframe.TryLater), "no comet is available")
 		_ = conn.WriteControl(websocket.CloseMessage, bye, time.Now().Add(time.Second))
-		// The client's own close frame ends it; until then what it still sends must
-		// not turn our close into a reset that swallows the frames before it.
+		// Read until the client's close frame. Closing with unread data would send a reset, which could
+		// discard the frames just written.
 		conn.SetReadDeadline(time.Now().Add(tunnel.Linger))
 		for {
 			if _, _, err := conn.NextReader(); err != nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 )
 
-// attempt is a request at one comet: from the room that it takes there to its answer, or to
-// what follows without one. It may be sent there several times.
+// attempt is the delivery of a request to one comet, from taking a permit to the answer or the verdict on
+// a failure. The request may be sent to that comet several times.
 type attempt struct {
 	// Fixed after construction.
 	b    *Balancer
@@ -17,14 +17,14 @@ type attempt struct {
 	fleet.Decision
 
 	room    permit
-	resent  int            // how often the comet took it and broke the connection
-	failing time.Time      // since when its dials fail, all in the same way; zero: the last did not
-	shaking bool           // they do for want of TLS
+	resent  int            // times the comet accepted the request and then broke the connection
+	failing time.Time      // when dials began to fail in the current way; zero if the last one succeeded
+	shaking bool           // the dials time out in the TLS handshake
 	instead fleet.Decision // leads to the comet that takes the handshake in place of this one
 }
 
-// run returns without a failure when the comet's answer was passed on. Otherwise the verdict
-// tells what follows.
+// run returns a nil failure if the comet's answer was relayed. Otherwise the verdict says what to do
+// next.
 func (a *attempt) run() (verdict, *upstream.Failure) {
 	if fail := a.enter(); fail != nil {
 		return a.judge(fail, time.Time{}), fail
@@ -56,17 +56,18 @@ func (a *attempt) run() (verdict, *upstream.Failure) {
 			a.prepare(fail.Kept)
 		case fail.Stage.OfDial():
 			a.rq.out.Watcher.Begin()
-			<-time.After(redialPause) // a host that is out of reach may be said to be so at once
+			<-time.After(redialPause) // dialling an unreachable host can fail immediately
 		default:
 			a.resent++
 		}
 	}
 }
 
-// redialPause parts the dials of a comet that does not answer them.
+// redialPause is the pause between failed dials to a comet.
 const redialPause = 20 * time.Millisecond
 
-// enter takes room at the comet, or waits for it. A request that was sent by an event loop has it.
+// enter takes a permit for the comet, waiting if necessary. A request sent by an event loop already has
+// one.
 func (a *attempt) enter() (fail *upstream.Failure) {
 	if a.rq.prior != nil {
 		a.room = a.rq.prior.room
@@ -76,7 +77,8 @@ func (a *attempt) enter() (fail *upstream.Failure) {
 	return fail
 }
 
-// ending gives the room back. A tunnel calls it at its end, and must not hold the request until then.
+// ending returns a function that releases the permit. A tunnel keeps the function until it closes, so the
+// function must not reference the request.
 func (a *attempt) ending() (end func()) {
 	load, room := a.Comet.Load, a.room
 	return func() {
@@ -85,9 +87,9 @@ func (a *attempt) ending() (end func()) {
 	}
 }
 
-// prepare writes the request as it goes to this comet. Here alone a poll is changed that must not
-// be held: because its client is moved from a comet that drains, or because the balancer
-// stops and the comet goes on holding the poll on kept.
+// prepare builds the request for this comet. This is the only place where a poll is rewritten so that it
+// is not held, either because its client is being moved off a draining comet, or because the balancer is
+// stopping while the comet still holds the original poll on the connection kept.
 func (a *attempt) prepare(kept *upstream.Conn) {
 	if kept != nil {
 		a.rq.call(kept)
@@ -98,8 +100,8 @@ func (a *attempt) prepare(kept *upstream.Conn) {
 	out.Head = a.rq.from.AppendTo(out.Head[:0], a.Comet.Addr, a.rq.conf.Cookie.Name, a.RequestCookie)
 }
 
-// send sends it once, and waits until the answer begins. What an event loop has sent is not sent again: its
-// fate is told.
+// send sends the request once and waits for the answer to begin. If an event loop has already sent it,
+// send returns that result instead.
 func (a *attempt) send(fresh bool) (began time.Time, w *upstream.Conn, fail *upstream.Failure) {
 	rq, out := a.rq, &a.rq.out
 	if before := rq.prior; before != nil {
@@ -107,7 +109,7 @@ func (a *attempt) send(fresh bool) (began time.Time, w *upstream.Conn, fail *ups
 		return before.began, before.wire, before.fail
 	}
 	began = time.Now()
-	if out.Held && out.Watcher.Left() { // what is no poll is sent all the same
+	if out.Held && out.Watcher.Left() { // requests other than polls are sent anyway
 		return began, nil, &upstream.Failure{Stage: upstream.ClientGone, Err: upstream.ErrWoken}
 	}
 	if out.Held && a.b.isStopping() && rq.onlyConnects() {
@@ -120,7 +122,7 @@ func (a *attempt) send(fresh bool) (began time.Time, w *upstream.Conn, fail *ups
 	return began, w, fail
 }
 
-// pointless tells why there is no point in waiting for the answer; nil: there is one.
+// pointless returns the reason to stop waiting for the answer, or nil to keep waiting.
 func (a *attempt) pointless() *upstream.Failure {
 	switch out := &a.rq.out; {
 	case out.Watcher.Left():
@@ -133,7 +135,7 @@ func (a *attempt) pointless() *upstream.Failure {
 	return nil
 }
 
-// judge asks the rules what follows a failure of what was sent at that time.
+// judge returns the verdict on a failed send that started at began.
 func (a *attempt) judge(fail *upstream.Failure, began time.Time) verdict {
 	f := failed{
 		idempotency: a.rq.idempotency, spent: a.rq.out.Spent, called: a.rq.called, resent: a.resent,
@@ -151,15 +153,16 @@ func (a *attempt) judge(fail *upstream.Failure, began time.Time) verdict {
 		if shaking := fail.Stage == upstream.TLSTimeout; a.failing.IsZero() || a.shaking != shaking {
 			a.failing, a.shaking = began, shaking
 		}
-		f.dialing = began.Sub(a.failing) // this dial, which began after that time, has failed too
+		f.dialing = began.Sub(a.failing) // measured to the start of the latest failed dial
 	}
 	f.stage = fail.Stage
 	return f.verdict()
 }
 
-// standsStill is asked when a comet took a connection and did not shake hands in time, and says for how long that is tried again.
-// Without TLS the request would be with the comet by now, and wait for its answer until the checks hold the comet for
-// down: so it does here, unless it can go to another.
+// standsStill returns how long to keep redialling a comet that accepts connections but does not finish
+// the TLS handshake in time. Without TLS, the request would have been sent and would wait until the
+// health checks declared the comet down. It waits just as long here, unless it can go to another comet or
+// the balancer is stopping.
 func (a *attempt) standsStill(fail *upstream.Failure) time.Duration {
 	if !a.Comet.Current().Lives() {
 		fail.Stage = upstream.QueueDown
@@ -170,8 +173,9 @@ func (a *attempt) standsStill(fail *upstream.Failure) time.Duration {
 	return a.rq.out.Wait
 }
 
-// keepsSessions reports a comet that could not be dialled for as long as is worth trying, and tells whether it keeps its
-// sessions all the same: others have reached it meanwhile, or too many comets are out of reach.
+// keepsSessions is called when redialling has been given up. It reports whether the comet keeps its
+// sessions anyway, because it was reached in the meantime or because too many comets are unreachable.
+// Otherwise the fleet marks it down.
 func (a *attempt) keepsSessions(fail *upstream.Failure) bool {
 	return backendOf(a.Comet).up.ReachedSince(a.failing) || a.b.fleet.Unreachable(a.Comet, fail)
 }
@@ -183,7 +187,7 @@ func (a *attempt) another() (found bool) {
 	return found
 }
 
-// another is the decision for a handshake that its comet has failed, if there is one.
+// another picks a different comet, if there is one, for a handshake that failed at d.Comet.
 func (b *Balancer) another(rq *request, d fleet.Decision) (fleet.Decision, bool) {
 	if !rq.Handshake || rq.idempotency != idempotent {
 		return d, false

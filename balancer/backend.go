@@ -15,26 +15,26 @@ import (
 	"github.com/halleycomet/halley/internal/tunnel"
 )
 
-// backend is a comet as it is used: the connections to it, who waits for one, and what is counted. The fleet keeps it
-// with the comet, and looks into none.
+// backend is the balancer's state for one comet: connections, queue and counters. The fleet stores it
+// with the comet but treats it as opaque.
 type backend struct {
 	up      *upstream.Pool
 	tunnels *tunnel.Set         // the tunnels to it
-	limits  *concurrencyLimiter // what it is used for, and how far it may be
-	counts  *cometCounts        // what was counted under its name
+	limits  *concurrencyLimiter // counts and limits the connections in use
+	counts  *cometCounts        // the metrics under the comet's name
 
-	drain atomic.Pointer[drain] // that moves its clients; nil while none does
+	drain atomic.Pointer[drain] // nil unless its clients are being moved
 
 	mu sync.Mutex
 	// Guarded by mu.
-	dialled time.Time // when it was last found out whether it refuses connections
+	dialled time.Time // when refuses last dialled
 	refused bool
 }
 
-// refusedFor is for how long it is taken for granted that a comet refuses connections, or does not.
+// refusedFor is how long the result of refuses is cached.
 const refusedFor = 100 * time.Millisecond
 
-// refuses reports whether the comet refuses connections. Of all that ask at the same time one dials.
+// refuses reports whether the comet refuses connections. Concurrent callers share one dial.
 func (to *backend) refuses() bool {
 	to.mu.Lock()
 	defer to.mu.Unlock()
@@ -48,11 +48,12 @@ func (to *backend) refuses() bool {
 	return to.refused
 }
 
-// backendOf is what belongs to a comet that the fleet has found.
+// backendOf returns the backend of a comet in the fleet.
 func backendOf(c *fleet.Comet) *backend { return c.Backend.(*backend) }
 
-// connect prepares for connections to a comet; there is none yet. Those of its predecessor at the same address go on,
-// but idle ones are of no use where one of the two is reached by TLS, or under another name.
+// connect creates a comet's backend, without dialling. It inherits the connections of old, the
+// predecessor at the same address, but closes the idle ones if only one of the two uses TLS or their
+// certificate names differ.
 func (b *Balancer) connect(c, old *fleet.Comet) fleet.Backend {
 	to := &backend{counts: b.metrics.of(c.Name)}
 	if old == nil {
@@ -70,20 +71,20 @@ func (b *Balancer) connect(c, old *fleet.Comet) fleet.Backend {
 	return to
 }
 
-// Reached is told that the comet has answered a check that began then.
+// Reached records that the comet answered a health check that started at began.
 func (to *backend) Reached(began time.Time) { to.up.Reach(began) }
 
 // Roomy reports whether the comet is well below its limits.
 func (to *backend) Roomy() bool { return to.limits.roomy() }
 
-// AdmitWaiting lets in those who wait, as far as the limits of now have room.
+// AdmitWaiting admits as many queued requests as the current limits allow.
 func (to *backend) AdmitWaiting() {
 	if to.limits.waiters.Load() > 0 {
 		to.limits.handOver()
 	}
 }
 
-// check asks a comet whether it is well, as the configuration says at that moment.
+// check runs one health check with the current configuration.
 func (l *live) check(ctx context.Context, c *fleet.Comet) (healthcheck.Result, error) {
 	dial := func(ctx context.Context, addr, certName string) (net.Conn, error) {
 		o, err := l.connector.Open(ctx, addr, certName, upstream.Origin{})

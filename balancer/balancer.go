@@ -26,11 +26,11 @@ import (
 // [Balancer.Serve] concurrently.
 type Balancer struct {
 	// Fixed after construction.
-	live       *live // the configuration, by conf()
+	live       *live // the configuration; read it with conf
 	log        *zap.Logger
 	members    Members // nil without gossip
 	fleet      *fleet.Fleet
-	stickTable *sticktable.Table // of which comet learnt sessions are
+	stickTable *sticktable.Table // maps learnt sessions to their comets
 	metrics    *metrics
 	server     *fasthttp.Server
 	tunnels    *tunnel.Set // all of them
@@ -39,21 +39,21 @@ type Balancer struct {
 	drains     *drains // comets that begin to drain
 	access     *accesslog.Metrics
 	accessLog  *accesslog.Log                  // nil: none is written
-	handshakes *handshakes                     // those that have not come in yet
-	certs      *certs                          // nil: no TLS is spoken
-	tlsFiles   []*tlsfiles.File                // that are read again
+	handshakes *handshakes                     // connections still in the PROXY or TLS handshake
+	certs      *certs                          // nil without TLS
+	tlsFiles   []*tlsfiles.File                // reloaded when they change
 	watch      *netpoll.Poller                 // the clients whose requests wait
-	loops      *eventloop.Loops                // that serve sockets without goroutines; nil: none does
-	fast       *fastPath                       // in these loops; nil: every request goes by the handler
+	loops      *eventloop.Loops                // serve sockets without goroutines; may be nil
+	fast       *fastPath                       // runs in loops; if nil, the handler gets every request
 	stopping   chan struct{}                   // closed by stop
-	pages      func(*fasthttp.RequestCtx) bool // of one's own; nil: there are none
+	pages      func(*fasthttp.RequestCtx) bool // serves the program's own pages; may be nil
 	stopOnce   sync.Once
 
 	// Safe for any goroutine.
 	admission   *admission
 	connLimiter *connLimiter
-	shortLived  *shortLived  // sessions
-	ended       ended        // likewise
+	shortLived  *shortLived  // tracks sessions that are lost right after their handshake
+	ended       ended        // sessions that the balancer has ended
 	ownSockets  atomic.Int64 // WebSockets that the balancer itself answers
 	tight       atomic.Int64 // second of the last warning that there is no room for connections
 }
@@ -116,16 +116,15 @@ func (b *Balancer) newServer() *fasthttp.Server {
 	s.ConnState = b.clients.state
 	s.Logger = quietLogger{b.log}
 	s.ReadTimeout, s.WriteTimeout, s.IdleTimeout = l.ReadTimeout, l.WriteTimeout, l.IdleTimeout
-	// The bodies of other paths are passed on as they come; this is how much of one fasthttp
-	// reads in advance.
+	// Bodies on other paths are streamed; the size only limits how much fasthttp reads ahead.
 	s.StreamRequestBody, s.MaxRequestBodySize = true, chunk.Size
 	// Nothing is added to what a comet answered.
 	s.NoDefaultDate, s.NoDefaultContentType = true, true
 	return s
 }
 
-// cometDown is told of a comet that went down, or is gone: whoever waits for it is
-// answered, and its tunnels end, so that their clients go elsewhere.
+// cometDown is called when a comet is down or gone. It releases the requests waiting for the comet and
+// closes its tunnels, so that their clients go elsewhere.
 func (b *Balancer) cometDown(c *fleet.Comet) {
 	to := backendOf(c)
 	to.limits.flush()
@@ -156,7 +155,7 @@ func (b *Balancer) Run(ctx context.Context) error {
 
 // tidy closes connections to comets that have been idle for too long.
 func (b *Balancer) tidy(ctx context.Context) {
-	// Looked at often enough for a limit that a reload makes short.
+	// Tick often enough to notice when a reload shortens the limit.
 	every := func() time.Duration {
 		return min(max(b.conf().Limits.MaxIdleTime/4, 10*time.Millisecond), time.Second)
 	}
@@ -176,14 +175,14 @@ func (b *Balancer) tidy(ctx context.Context) {
 }
 
 const (
-	// silentTime is how long a connection on which nothing came yet has for it.
+	// silentTime is how long a stopping balancer waits for a connection's first bytes.
 	silentTime = 100 * time.Millisecond
-	// closeTime is how long closed connections have to be noticed.
+	// closeTime is how long to wait for closed connections to be cleaned up.
 	closeTime = 2 * time.Second
 )
 
-// stop ends everything that Serve began, and returns when nothing of it is alive.
-// Requests under way have so much time.
+// stop shuts down everything that Serve started and waits for it to end. within is the time that requests
+// in progress have to finish.
 func (b *Balancer) stop(within time.Duration) {
 	b.stopOnce.Do(func() { close(b.stopping) })
 	b.fast.release()
@@ -206,7 +205,7 @@ func (b *Balancer) stop(within time.Duration) {
 		b.log.Warn("some requests did not end in time", zap.Int("connections", b.clients.len()+b.fast.len()))
 	}
 	closing.Wait()
-	b.tunnels.CloseOver(ctx, tunnel.Stopping, 0, introduction(within)) // those that were on their way
+	b.tunnels.CloseOver(ctx, tunnel.Stopping, 0, introduction(within)) // upgrades that were still in progress
 	b.tunnels.CloseAll(tunnel.Stopping)
 	b.waitForClients(ctx)
 	b.handshakes.closeAll()
@@ -220,8 +219,8 @@ func (b *Balancer) stop(within time.Duration) {
 	b.waitForClients(ctx)
 }
 
-// stopPause is the shortest time between the ends of two tunnels, on average, that is
-// worth the waiting: 100 clients a second are a burden for nobody.
+// stopPause is the longest average pause between closing two tunnels. Going slower gains nothing: 100
+// clients a second are no burden.
 const stopPause = 10 * time.Millisecond
 
 // stopWindow is the time over which n tunnels are closed when the balancer stops. The
@@ -230,9 +229,9 @@ func stopWindow(n int, stopTime time.Duration) time.Duration {
 	return min(time.Duration(n)*stopPause, max(stopTime-tunnel.Linger, stopTime/2))
 }
 
-// introduction is how old a WebSocket is at least before it is closed because the balancer stops.
-// By then its client has subscribed. Its session lives on, and what it was about to subscribe to
-// would be lost: CometD's clients subscribe once in a session, whatever becomes of it.
+// introduction returns the age that a WebSocket must reach before a stopping balancer closes it, so that
+// its client has time to subscribe. The session outlives the WebSocket, and CometD's clients subscribe
+// only once per session, even if that fails, so closing earlier would lose subscriptions.
 func introduction(stopTime time.Duration) time.Duration { return min(time.Second, stopTime/4) }
 
 // waitForClients waits until no connection of a client is left, or ctx ends.
@@ -271,8 +270,8 @@ func (b *Balancer) Collectors() []prometheus.Collector {
 	return append(all, b.admission, b.connLimiter, cometGauges{b.fleet}, b.stickTable.Gauge(), tlsfiles.FilesCollector(b.tlsFiles))
 }
 
-// quietLogger takes what fasthttp logs: errors of connections, of which the metrics
-// tell more.
+// quietLogger logs fasthttp's messages at debug level. They are connection errors, which the metrics
+// cover better.
 type quietLogger struct{ log *zap.Logger }
 
 func (l quietLogger) Printf(format string, args ...any) {

@@ -21,7 +21,7 @@ type clientBody struct {
 	conn    net.Conn
 	chunked bool
 	ended   bool
-	absent  bool  // more of it should have come
+	absent  bool  // the rest of the body did not arrive
 	read    int64 // bytes of it so far
 }
 
@@ -44,8 +44,8 @@ func (b *clientBody) Read(p []byte) (int, error) {
 }
 
 const (
-	// maxDrain is how much of a body that nobody wants is read, so that the client
-	// comes to read the answer; drainTime is for how long.
+	// maxDrain and drainTime limit how much of an unwanted body is read, and for how long, so that the
+	// client gets as far as reading the answer.
 	maxDrain  = 256 << 10
 	drainTime = 500 * time.Millisecond
 )
@@ -59,9 +59,9 @@ func bodyOf(ctx *fasthttp.RequestCtx) *clientBody {
 	return &clientBody{src: stream, conn: ctx.Conn(), chunked: length == headers.Chunked}
 }
 
-// finishBody sees to it that no byte of a body that was not read to its end can be
-// taken for the next request: what is left is read, or the connection ends. The body
-// of a connection that ends anyway is left alone: an upload may still be at it.
+// finishBody keeps the unread rest of a body from being parsed as the next request, by discarding it or
+// closing the connection. If the connection is closing anyway, the body is left alone: an upload may
+// still be reading it.
 func finishBody(ctx *fasthttp.RequestCtx) {
 	b := bodyOf(ctx)
 	if b == nil {
@@ -72,7 +72,7 @@ func finishBody(ctx *fasthttp.RequestCtx) {
 		return
 	}
 	b.conn.SetReadDeadline(time.Now().Add(drainTime))
-	_, _ = io.CopyN(io.Discard, b, maxDrain) // whether it ended is what counts
+	_, _ = io.CopyN(io.Discard, b, maxDrain) // only b.ended matters
 	if !b.ended {
 		ctx.SetConnectionClose()
 		leaveUnread(b.conn, true)
@@ -105,8 +105,7 @@ func readAll(body io.Reader, length int64, limit int) ([]byte, error) {
 	}
 }
 
-// errNoMessages means that a request to the Bayeux path carries no messages where
-// messages may be.
+// errNoMessages means that a request to the Bayeux path has no messages in any supported form.
 var errNoMessages = errors.New("no messages")
 
 // readMessages takes the messages out of a request, in each of the forms in which
@@ -146,13 +145,12 @@ func has(messages []bayeux.Message, channel string) bool {
 	return slices.ContainsFunc(messages, func(m bayeux.Message) bool { return m.Channel == channel })
 }
 
-// tooMuch marks a head that announces more than is taken. No client can send it: it is not a valid
-// header name.
+// tooMuch is the header that marks a request whose Content-Length is over the limit. No client can send
+// it: it is not a valid header name.
 const tooMuch = "\x00"
 
-// headReceived is called before anything of a body is read, or asked for with a 100. A
-// body that is too long by its own account is neither: it is taken off the request, and
-// guard refuses what is left.
+// headReceived is called before the body is read or requested with 100 Continue. If the declared length
+// is over the limit, it prevents both by removing the body from the request, which guard then refuses.
 func (b *Balancer) headReceived(h *fasthttp.RequestHeader) fasthttp.RequestConfig {
 	framing.EndIfLast(h)
 	conf := b.inForce()
@@ -166,15 +164,15 @@ func (b *Balancer) headReceived(h *fasthttp.RequestHeader) fasthttp.RequestConfi
 
 func announcedTooMuch(h *fasthttp.RequestHeader) bool { return len(h.Peek(tooMuch)) > 0 }
 
-// refuseTooLarge refuses a body under the Bayeux path of which so much was read.
+// refuseTooLarge refuses an oversized body under the Bayeux path. read is the number of bytes read so
+// far.
 func (b *Balancer) refuseTooLarge(ctx *fasthttp.RequestCtx, read int64) {
 	refuse(ctx, fasthttp.StatusRequestEntityTooLarge, "the request body is larger than max-body allows\n")
 	ctx.SetConnectionClose()
 	b.finishRefused(ctx, reasonTooLarge, fasthttp.StatusRequestEntityTooLarge, read)
 }
 
-// refuseBody refuses a body that could not be read: it did not come, in time or at all,
-// or it came and is malformed.
+// refuseBody refuses a request whose body timed out, is incomplete or is malformed.
 func (b *Balancer) refuseBody(ctx *fasthttp.RequestCtx, body *clientBody, err error) {
 	status, text := fasthttp.StatusBadRequest, "the request body is malformed\n"
 	var failed net.Error

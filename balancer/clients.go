@@ -16,8 +16,8 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// clients is the connections of clients, those that were taken over for a WebSocket
-// included: fasthttp forgets these, and its Shutdown leaves them as they are.
+// clients tracks client connections, including those hijacked for a WebSocket, which fasthttp forgets and
+// does not close in Shutdown.
 type clients struct {
 	mu sync.Mutex
 	// Guarded by mu.
@@ -26,7 +26,7 @@ type clients struct {
 
 func newClients() *clients { return &clients{set: make(map[net.Conn]struct{})} }
 
-// state follows the server.
+// state is the server's ConnState hook.
 func (c *clients) state(conn net.Conn, s fasthttp.ConnState) {
 	if cc := clientOf(conn); cc != nil {
 		conn = cc
@@ -43,7 +43,7 @@ func (c *clients) state(conn net.Conn, s fasthttp.ConnState) {
 			cc.rests.Store(0)
 		}
 	case fasthttp.StateClosed:
-		c.remove(conn) // of one that is no clientConn
+		c.remove(conn) // needed only if conn is not a clientConn
 	}
 }
 
@@ -68,7 +68,7 @@ func (c *clients) len() int {
 	return len(c.set)
 }
 
-// close closes the connections that are to be.
+// close closes the connections that match the predicate.
 func (c *clients) close(which func(net.Conn) bool) {
 	c.mu.Lock()
 	var some []net.Conn
@@ -87,17 +87,16 @@ func (c *clients) close(which func(net.Conn) bool) {
 	}
 }
 
-// What clientConn.between says.
+// Values of clientConn.between.
 const (
 	betweenNone uint32 = iota
 	betweenIdle
-	betweenEnds // it is, and the balancer stops
+	betweenEnds // idle, and the balancer is stopping
 )
 
-// endIdle ends the connections that are between two requests, and waits until they have
-// ended, or ctx does. The time of whoever waits for the next request is over, and he looks
-// once more (see lastLook): the server would close them without a look, and a client whose
-// request was on its way could not know whether it was read.
+// endIdle closes idle connections and waits until they are gone or ctx ends. It expires their read
+// deadlines, so that each reader checks once more for a request (see lastLook). The server would close
+// them without checking, and a client with a request in flight could not know whether it was read.
 func (c *clients) endIdle(ctx context.Context) {
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
@@ -127,15 +126,14 @@ func (c *clients) endIdle(ctx context.Context) {
 
 func anyClient(net.Conn) bool { return true }
 
-// silentClient is one that has sent nothing yet. Browsers open such connections in
-// advance; fasthttp takes one for busy until it is 5 s old.
+// silentClient reports whether conn has sent nothing yet. Browsers open such connections in advance, and
+// fasthttp treats them as busy until they are 5 s old.
 func silentClient(conn net.Conn) bool {
 	c, ok := conn.(*clientConn)
 	return ok && !c.spoke.Load() && !c.late.Load()
 }
 
-// know makes a clientConn of what a listener has accepted; what is no TCP stays as it
-// is.
+// know wraps an accepted TCP connection in a clientConn. Other connections are returned unchanged.
 func (c *clients) know(conn net.Conn) net.Conn {
 	if tcp, ok := conn.(*net.TCPConn); ok {
 		return &clientConn{TCPConn: tcp, clients: c}
@@ -143,34 +141,34 @@ func (c *clients) know(conn net.Conn) net.Conn {
 	return conn
 }
 
-// clientConn is known to clients until it is closed, by whomever. And it notices its
-// end: fasthttp takes the end of a connection between two chunks of a body for the
-// end of the body, and half an upload would be passed on as a whole.
+// clientConn is a connection that stays in clients until it is closed, no matter by whom. It also records
+// EOF: fasthttp mistakes EOF between two chunks for the end of the body, so a partial upload would be
+// forwarded as complete.
 type clientConn struct {
 	*net.TCPConn
 	clients *clients
-	from    net.Addr    // of the client, where a proxy told it; nil: who is connected
-	spoke   atomic.Bool // something came
-	late    atomic.Bool // its handshake ended while the balancer stops: its request is on its way
+	from    net.Addr    // client address reported by a proxy; nil means the peer's
+	spoke   atomic.Bool // the client has sent data
+	late    atomic.Bool // the handshake finished during shutdown, so a request is on its way
 	ended   atomic.Bool
-	slow    atomic.Bool   // the last read waited in vain
+	slow    atomic.Bool   // the last read timed out
 	unread  atomic.Bool   // the client may still be sending what nobody will read
 	cut     atomic.Bool   // it was closed because the balancer stops, or to make room
 	between atomic.Uint32 // whether it is between two requests
-	over    *secureConn   // the TLS that is spoken on it, fixed before the server has it; nil: none is
+	over    *secureConn   // the TLS layer, set before the server gets the connection; nil without TLS
 
-	slot   *connSlot    // its place among all connections
-	left   atomic.Bool  // that was given back
-	rests  atomic.Int64 // since when no request of it is served, in Unix nanoseconds; 0: one is
+	slot   *connSlot    // its share of the connection limit
+	left   atomic.Bool  // slot has been released
+	rests  atomic.Int64 // idle since, in Unix nanoseconds; 0 during a request
 	awaits atomic.Pointer[awaited]
-	// feed is the connection to the comet from which an answer is passed on, if one is.
+	// feed is the comet connection from which an answer is being streamed, if any.
 	feed atomic.Pointer[net.Conn]
 
 	handoff *handoff    // nil: it was never on the fast path
-	letGo   atomic.Bool // the server was told of an end, and the connection goes back there
+	letGo   atomic.Bool // the server was given EOF, and the connection returns to the fast path
 }
 
-// RemoteAddr is the address of the client, as far as it is told here.
+// RemoteAddr returns the client address from the PROXY header, or else the peer's address.
 func (c *clientConn) RemoteAddr() net.Addr {
 	if c.from != nil {
 		return c.from
@@ -178,8 +176,8 @@ func (c *clientConn) RemoteAddr() net.Addr {
 	return c.TCPConn.RemoteAddr()
 }
 
-// feedFrom says from where an answer comes that is passed on as it does; nil when it
-// is over.
+// feedFrom records the comet connection from which an answer is being streamed. Pass nil when the answer
+// ends.
 func (c *clientConn) feedFrom(comet net.Conn) {
 	if comet == nil {
 		c.feed.Store(nil)
@@ -191,7 +189,7 @@ func (c *clientConn) feedFrom(comet net.Conn) {
 	}
 }
 
-// cutOff closes both at once: who reads from a comet that says nothing does not
+// cutOff closes the connection together with its feed: a goroutine reading from a silent comet would not
 // notice that the client is gone.
 func (c *clientConn) cutOff() {
 	c.cut.Store(true)
@@ -202,37 +200,36 @@ func (c *clientConn) cutOff() {
 	c.TCPConn.Close()
 }
 
-// Close ends the connection in a way that an answer just written survives: what is
-// closed with something unread is reset, and a reset swallows what was sent before.
+// Close closes the connection without losing an answer that was just written. Closing with unread data
+// sends a reset, which can discard what was sent before it.
 func (c *clientConn) Close() error {
 	if c.letGo.Swap(false) {
 		return c.goHome()
 	}
 	if c.unread.Swap(false) && c.TCPConn.CloseWrite() == nil {
 		c.TCPConn.SetReadDeadline(time.Now().Add(tunnel.Linger))
-		_, _ = io.Copy(io.Discard, c.TCPConn) // the time is the bound
+		_, _ = io.Copy(io.Discard, c.TCPConn) // bounded by the deadline
 	}
 	c.clients.remove(c)
 	return c.TCPConn.Close()
 }
 
-// leaveUnread says whether something of a request is left unread for good.
+// leaveUnread records whether part of a request will never be read.
 func leaveUnread(conn net.Conn, left bool) {
 	if c := clientOf(conn); c != nil {
 		c.unread.Store(left)
 	}
 }
 
-// SetWriteDeadline does not fail on a connection that was closed: the write does.
-// fasthttp would otherwise let go of the request's reader before it closes the answer,
-// and with it the upload that reads there.
+// SetWriteDeadline never fails; on a closed connection the write fails instead. Otherwise fasthttp would
+// release the request's reader while an upload still uses it, because only closing the answer stops the
+// upload.
 func (c *clientConn) SetWriteDeadline(t time.Time) error {
 	_ = c.TCPConn.SetWriteDeadline(t)
 	return nil
 }
 
-// turns is told by the server that a request has begun, or has ended and the next is
-// waited for.
+// turns is called when the connection becomes active or idle.
 func (c *clientConn) turns(idle bool) {
 	if idle {
 		c.between.Store(betweenIdle)
@@ -250,7 +247,7 @@ func (c *clientConn) turns(idle bool) {
 	}
 }
 
-// SetReadDeadline is one that has passed, if the time is up.
+// SetReadDeadline substitutes a deadline in the past if the time already ran out on the fast path.
 func (c *clientConn) SetReadDeadline(t time.Time) error {
 	if c.handoff != nil && c.handoff.late {
 		t = upstream.Past
@@ -258,11 +255,11 @@ func (c *clientConn) SetReadDeadline(t time.Time) error {
 	return c.TCPConn.SetReadDeadline(t)
 }
 
-// waitsInLoop tells whether its request goes on waiting in its event loop, so that what the
-// server answers is not meant.
+// waitsInLoop reports whether the request is parked in its event loop, in which case the server's answer
+// must be discarded.
 func (c *clientConn) waitsInLoop() bool { return c.handoff != nil && c.handoff.parked != nil }
 
-// Write leaves out what is not meant.
+// Write discards the server's answer to a parked request.
 func (c *clientConn) Write(p []byte) (int, error) {
 	if c.over == nil && c.waitsInLoop() {
 		return len(p), nil
@@ -293,8 +290,8 @@ func (c *clientConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// lastLook tells whether the next request has come at the end of the time for which the
-// connection was idle.
+// lastLook reports whether a request has arrived just as an idle connection timed out, and if so extends
+// the deadline.
 func (c *clientConn) lastLook() bool {
 	if c.between.Load() == betweenNone {
 		return false
@@ -303,8 +300,8 @@ func (c *clientConn) lastLook() bool {
 	return err == nil && tcpinfo.Unread(raw) && c.TCPConn.SetReadDeadline(time.Now().Add(silentTime)) == nil
 }
 
-// sayEnd tells the client at once that the balancer stops, when nothing more has come: thousands
-// may have to be closed, and until then each could send a request that nobody reads.
+// sayEnd half-closes an idle connection as soon as its read times out during shutdown. Closing thousands
+// of connections takes time, during which each client could send a request that is never read.
 func (c *clientConn) sayEnd(err error, conn interface{ CloseWrite() error }) {
 	if err != nil && c.between.Load() == betweenEnds && errors.Is(err, os.ErrDeadlineExceeded) {
 		_ = conn.CloseWrite() // fails when the client has gone

@@ -5,8 +5,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// cometGauges tells what each comet is used for when it is asked to. Incarnations of one name that are
-// there at once count together.
+// cometGauges collects each comet's connection use at scrape time. Concurrent incarnations of one name
+// are added together.
 type cometGauges struct{ fleet *fleet.Fleet }
 
 var (
@@ -22,7 +22,7 @@ func (cometGauges) Describe(ch chan<- *prometheus.Desc) {
 }
 
 func (g cometGauges) Collect(ch chan<- prometheus.Metric) {
-	comets := g.fleet.Snapshot().Comets // by name
+	comets := g.fleet.Snapshot().Comets // sorted by name
 	gauge := func(d *prometheus.Desc, n int64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(n), labels...)
 	}

@@ -9,10 +9,10 @@ import (
 	"github.com/halleycomet/halley/internal/discovery"
 )
 
-// cometName is the stable name of the comet that somebody means by a text: its name, that
-// of the list or of the gossip, its URL in any spelling, host:port, host, port or tag. It
-// fails with [ErrSeveralComets] where more than one is meant. What nobody is called by is
-// returned as it is: the comet may be away just now.
+// cometName resolves user input to a comet's stable name. It accepts the name from the list or from
+// gossip, the URL in any spelling, host:port, host, port or tag, and fails with [ErrSeveralComets] if
+// several comets match. Input that matches none is returned as the name, since the comet may be
+// temporarily absent.
 func (b *Balancer) cometName(called string) (string, error) {
 	return nameOf(b.Comets(), called)
 }
@@ -47,7 +47,7 @@ func nameOf(comets []CometStatus, called string) (string, error) {
 // maxNamed bounds how many comets an error lists.
 const maxNamed = 10
 
-// noSuchComet is [ErrNoSuchComet] with what there is instead.
+// noSuchComet wraps [ErrNoSuchComet] with a list of the known comets.
 func noSuchComet(comets []CometStatus) error {
 	var names []string
 	for _, c := range comets {
@@ -64,7 +64,7 @@ func noSuchComet(comets []CometStatus) error {
 	return fmt.Errorf("%w; known comets: %s", ErrNoSuchComet, strings.Join(names, ", "))
 }
 
-// isAt tells whether the text is the URL of a comet, or enough of it.
+// isAt reports whether text is the comet's URL, host:port, host or port.
 func isAt(c *CometStatus, text string) bool {
 	at, err := discovery.ParseURL(c.URL)
 	if err != nil {

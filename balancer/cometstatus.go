@@ -68,7 +68,7 @@ func (b *Balancer) Comets() []CometStatus {
 	return all
 }
 
-// reasonsOf are causes as the status tells them.
+// reasonsOf converts causes to strings for the status.
 func reasonsOf(causes []lifecycle.Cause) (reasons []string) {
 	for _, why := range causes {
 		reasons = append(reasons, string(why))

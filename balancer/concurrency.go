@@ -25,15 +25,14 @@ const (
 // String is the metric label.
 func (u use) String() string { return [uses]string{"request", "poll", "tunnel"}[u] }
 
-// concurrencyLimiter counts what a comet is used for and keeps it within the limits of one comet
-// (CometLimits). What finds no room may queue for it, each use in its order; nobody who comes later goes before
-// those in the queue.
+// concurrencyLimiter counts the connections in use to one comet and enforces CometLimits. Requests over a
+// limit may wait in a FIFO queue, one per use; new arrivals never overtake it.
 //
-// Counting takes no lock, and neither does entering or leaving while nobody queues.
-// The locks of a limiter are taken while no other is held, and none is taken under it.
+// Counting is lock-free, as are entering and leaving while the queues are empty. mu is never held
+// together with another lock.
 type concurrencyLimiter struct {
 	// Fixed after construction.
-	limits func() *Limits // those of now
+	limits func() *Limits // returns the current limits
 
 	// Safe for any goroutine.
 	conns   atomic.Int64
@@ -43,7 +42,7 @@ type concurrencyLimiter struct {
 
 	mu sync.Mutex
 	// Guarded by mu.
-	queues [uses]list.List // of *waiter, the first to come first
+	queues [uses]list.List // of *waiter, oldest first
 	next   uint64          // number of the next waiter
 }
 
@@ -58,21 +57,20 @@ type permit struct {
 	use     use
 }
 
-// enter takes a permit if there is room and nobody queues for one. It is meant for the
-// fast path: no lock, no allocation, two atomic additions. Who gets ok must call leave
-// once, when the answer has been passed on or the tunnel has ended; who does not goes
-// the slow way, which queues (Balancer.enter).
+// enter takes a permit if there is room and no request is queued for one. It is meant for the fast path:
+// no lock, no allocation, two atomic additions. If ok, the caller must call leave once, when the answer
+// has been relayed or the tunnel has ended. Otherwise it falls back to Balancer.enter, which queues.
 func (g *concurrencyLimiter) enter(u use) (s permit, ok bool) {
 	if g.queued[u].Load() > 0 || !g.take(u) {
 		if g.waiters.Load() > 0 {
-			g.handOver() // take may have stood in somebody's way for a moment
+			g.handOver() // the failed take may have briefly blocked a waiter
 		}
 		return permit{}, false
 	}
 	return permit{g, u}, true
 }
 
-// leave gives the permit back, to the first in the queue that it fits.
+// leave releases the permit to the first waiter that can use it.
 func (s permit) leave() {
 	g := s.limiter
 	if g == nil {
@@ -126,8 +124,8 @@ func addBelow(n *atomic.Int64, limit int) bool {
 	}
 }
 
-// waiter is a place in the queue. ready is closed when it is over: there is a permit, or
-// the comet is down.
+// waiter is a place in the queue. ready is closed when the wait ends: a permit was granted, or the comet
+// is down.
 type waiter struct {
 	use    use
 	number uint64
@@ -135,11 +133,11 @@ type waiter struct {
 	ready  chan struct{}
 
 	// Guarded by limiter.mu, and fixed once ready is closed.
-	at      *list.Element // nil once it is over
+	at      *list.Element // nil once the wait has ended
 	granted bool
 }
 
-// queue takes the last place in the queue. It is not ok when the queue is full.
+// queue appends a waiter to the queue. ok is false if the queue is full.
 func (g *concurrencyLimiter) queue(u use) (t *waiter, ok bool) {
 	g.mu.Lock()
 	if g.waiters.Load() >= int64(g.limits().Comet.MaxQueue) {
@@ -152,11 +150,11 @@ func (g *concurrencyLimiter) queue(u use) (t *waiter, ok bool) {
 	g.queued[u].Add(1)
 	g.waiters.Add(1)
 	g.mu.Unlock()
-	g.handOver() // whoever left before did not see it
+	g.handOver() // a permit may have been released before t was queued
 	return t, true
 }
 
-// end gives a place up. granted tells that it became a permit before; it is the caller's.
+// end removes t from the queue. If t was already granted a permit, the caller now owns that permit.
 func (g *concurrencyLimiter) end(t *waiter) (s permit, granted bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -169,8 +167,8 @@ func (g *concurrencyLimiter) end(t *waiter) (s permit, granted bool) {
 	return permit{g, t.use}, true
 }
 
-// handOver gives what room there is to those who queue: of the first ones of each
-// queue to the one that came first, as far as its own limit allows it.
+// handOver grants the free permits to waiters, oldest first, skipping queues whose use is at its own
+// limit.
 func (g *concurrencyLimiter) handOver() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -193,7 +191,7 @@ func (g *concurrencyLimiter) handOver() {
 			first.granted = true
 			g.over(first)
 		case g.fits(first.use):
-			return // there are as many connections as there may be, of whatever use
+			return // MaxConns is reached
 		}
 	}
 }
@@ -224,8 +222,8 @@ func (g *concurrencyLimiter) flush() {
 	}
 }
 
-// roomy reports whether the comet is far enough below its limits, by a tenth, and
-// nobody queues: it does not become full again by the next request.
+// roomy reports whether the queues are empty and the comet is a tenth below its limits, so that the next
+// request will not make it full again.
 func (g *concurrencyLimiter) roomy() bool {
 	l := g.limits()
 	below := func(n *atomic.Int64, limit int) bool { return limit <= 0 || n.Load()*10 < int64(limit)*9 }

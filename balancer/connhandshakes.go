@@ -6,26 +6,26 @@ import (
 	"sync"
 )
 
-// maxHandshakes bounds the connections that shake hands at a time. Beyond it the one that
-// takes longest is closed: as a rule it is silent, while a handshake takes a moment.
+// maxHandshakes limits concurrent connection handshakes. At the limit the oldest connection is closed:
+// handshakes are quick, so it is probably silent.
 const maxHandshakes = 2048
 
-// handshakes is the connections that shake hands: TLS, or the header of a proxy.
+// handshakes tracks connections that are in the TLS handshake or still sending a PROXY header.
 type handshakes struct {
 	limit   int
-	crowded func() // told of each that is closed because there are too many
+	crowded func() // called for each connection closed because of the limit
 
 	mu sync.Mutex
 	// Guarded by mu.
 	order list.List // of *clientConn, the oldest first
-	over  bool      // nobody shakes hands any more
+	over  bool      // closeAll was called
 }
 
 func newHandshakes(limit int, crowded func()) *handshakes {
 	return &handshakes{limit: limit, crowded: crowded}
 }
 
-// add enters one until undo is called.
+// add tracks c until undo is called.
 func (g *handshakes) add(c *clientConn) (undo func()) {
 	g.mu.Lock()
 	var oldest *clientConn
@@ -49,7 +49,7 @@ func (g *handshakes) add(c *clientConn) (undo func()) {
 	}
 }
 
-// closeAll hangs up on all of them, and on who comes later.
+// closeAll closes all tracked connections, and any that are added later.
 func (g *handshakes) closeAll() {
 	g.mu.Lock()
 	g.over = true
@@ -57,7 +57,7 @@ func (g *handshakes) closeAll() {
 	g.close(anyClient)
 }
 
-// close hangs up on some.
+// close closes the connections that match the predicate.
 func (g *handshakes) close(which func(net.Conn) bool) {
 	g.mu.Lock()
 	var some []*clientConn

@@ -30,7 +30,7 @@ type connLimiter struct {
 	mu sync.Mutex
 	// Guarded by mu.
 	open int
-	byIP map[netip.Addr]int // of those that are open
+	byIP map[netip.Addr]int // open connections per address
 }
 
 func newConnLimiter() *connLimiter {
@@ -62,7 +62,7 @@ func defaultMaxConns() int {
 type connSlot struct {
 	limiter *connLimiter
 	held    atomic.Int32
-	tar     tarpit.Client // who is on the connection
+	tar     tarpit.Client // tarpit state of the connection's client
 	// yielded is set when the slot was given to another connection while this one is still open.
 	// This one then ends with its next answer.
 	yielded atomic.Bool

@@ -43,9 +43,9 @@ func classOf(status int) class {
 type movedWay uint8
 
 const (
-	movedByPoll   movedWay = iota // its connect was told
+	movedByPoll   movedWay = iota // by the reply to its connect
 	movedByTunnel                 // its WebSocket was closed
-	movedByForce                  // of the first, those who may miss something that waited
+	movedByForce                  // the subset of movedByPoll that may miss queued messages
 
 	movedWays = int(movedByForce) + 1
 )
@@ -53,14 +53,14 @@ const (
 // String is the metric label.
 func (w movedWay) String() string { return [movedWays]string{"poll", "tunnel", "forced"}[w] }
 
-// how is by what requests are counted, beside the comet.
+// how holds the labels of the request counter, other than the comet.
 type how struct {
 	reason Reason
 	class  class
 }
 
-// cometCounts are the metrics under one comet's name, those of all its incarnations
-// together. Each is looked up once, because that costs more than to count.
+// cometCounts holds the metrics for one comet name, shared by all its incarnations. Each metric is looked
+// up only once, because the lookup costs more than the increment.
 type cometCounts struct {
 	// Fixed after construction.
 	name    string
@@ -70,7 +70,7 @@ type cometCounts struct {
 	unknown prometheus.Counter
 	cut     prometheus.Counter
 	moved   [movedWays]prometheus.Counter
-	passed  func(messages int) // counts those of tunnels
+	passed  func(messages int) // counts messages that pass through tunnels
 
 	// Safe for any goroutine. The map is never changed, but replaced by a larger one.
 	requests atomic.Pointer[map[how]prometheus.Counter]
@@ -101,7 +101,7 @@ func newCometCounts(m *metrics, name string) *cometCounts {
 	return c
 }
 
-// request is the counter of requests by h.
+// request returns the request counter with the labels h.
 func (c *cometCounts) request(h how) prometheus.Counter {
 	if n := (*c.requests.Load())[h]; n != nil {
 		return n
@@ -124,7 +124,7 @@ func (c *cometCounts) request(h how) prometheus.Counter {
 	return n
 }
 
-// unknownSessions is how many polls the comet did not know the session of.
+// unknownSessions returns how many polls the comet answered with "session unknown".
 func (c *cometCounts) unknownSessions() int64 {
 	var m dto.Metric
 	if err := c.unknown.Write(&m); err != nil {
@@ -151,7 +151,7 @@ func (c *cometCounts) Transition(to lifecycle.State, why lifecycle.Cause) {
 // Fault counts what a request found wrong with the comet.
 func (c *cometCounts) Fault(what fleet.Fault) { c.add(c.metrics.faults, string(what)) }
 
-// Spared counts what would have left the comet out, were it not one of too many.
+// Spared counts a failure that did not eject the comet because too many were already ejected.
 func (c *cometCounts) Spared(why lifecycle.Cause) { c.add(c.metrics.spared, string(why)) }
 
 // Checked counts a check of the comet.
@@ -159,15 +159,14 @@ func (c *cometCounts) Checked(r healthcheck.Result) {
 	c.metrics.checks.WithLabelValues(c.name, string(r)).Inc()
 }
 
-// forget sees to it that nothing more appears under the name.
+// forget prevents new series from being created under the name.
 func (c *cometCounts) forget() {
 	c.mu.Lock()
 	c.forgotten = true
 	c.mu.Unlock()
 }
 
-// count takes a finished request into account. A request is counted in one place:
-// that of its comet; answered, refused, or hung up on.
+// count records a finished request in exactly one counter: its comet's, answered, refused or hangups.
 func (m *metrics) count(r *record) {
 	if r.kind == recordTunnel {
 		c := r.comet.Current()
@@ -196,8 +195,8 @@ func (m *metrics) count(r *record) {
 		if r.cut {
 			c.cut.Inc()
 		}
-		// A poll that is held is healthy: its time tells of the client's advice. What
-		// others are asked for is the time until the comet began to answer.
+		// A poll's duration reflects the advised timeout, not the comet's health. For other requests,
+		// measure the time until the comet began to answer.
 		took := r.waited
 		if r.kind == recordPoll {
 			took = r.ended.Sub(r.began)

@@ -8,16 +8,15 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// denial is why a comet of ours denied a handshake in a way that sends the client
-// elsewhere.
+// denial is the reason why a Halley comet denied a handshake that another comet may accept.
 type denial uint8
 
 const (
-	// notDenied: it did not, or the client is meant.
+	// notDenied: the handshake was not denied, or the denial is meant for the client.
 	notDenied denial = iota
-	// deniedLeaving: it leaves. The gossip says so too, and may be late.
+	// deniedLeaving: the comet is leaving. Gossip reports this too, but may lag.
 	deniedLeaving
-	// deniedFull: it has as many sessions as it may.
+	// deniedFull: the comet has reached its session limit.
 	deniedFull
 )
 
@@ -26,10 +25,10 @@ const maxDenial = 4 << 10
 
 var errDenied = errors.New("the comet denied the handshake")
 
-// readDenial reads the answer to a handshake, as JSON or as a script. A comet that
-// leaves denies with the advice to handshake, at once; one that is full, after an
-// interval; one whose policy refuses the client, with the advice not to come again. Of one that does not gossip the
-// answer has to show that it is of ours: what others deny may be meant for the client, whatever they advise.
+// readDenial classifies the answer to a handshake, in JSON or JSONP. A leaving comet advises an immediate
+// handshake, a full one a handshake after an interval, and one whose policy rejects the client advises
+// not to reconnect. If the comet does not gossip, the answer must show that it is from Halley: a denial
+// by another server may be meant for the client, whatever the advice.
 func readDenial(answer []byte, gossips bool) denial {
 	if len(answer) > maxDenial || !bytes.Contains(answer, []byte(bayeux.ErrorHandshakeDenied)) {
 		return notDenied
@@ -59,8 +58,8 @@ func readDenial(answer []byte, gossips bool) denial {
 	return notDenied
 }
 
-// denied takes an answer to a handshake into account, and tells whether it is not to be
-// passed on: another comet takes the handshake, or it waits until one does.
+// denied tells the fleet if the answer denies a handshake, and reports whether to withhold the answer.
+// The handshake then goes to another comet, or waits for one.
 func (b *Balancer) denied(rq *request, d fleet.Decision, answer []byte) bool {
 	if !rq.Handshake || rq.idempotency != idempotent {
 		return false

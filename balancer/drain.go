@@ -14,26 +14,24 @@ import (
 )
 
 const (
-	// drainShare is the part of the time of a drain in which all clients have their
-	// turn, so that whoever cannot be moved at once has some time, too.
+	// drainShare is the fraction of the drain time within which every client gets a turn. The rest is for
+	// clients that cannot be moved at once.
 	drainShare = 0.75
-	// drainGrace is how long a client that holds no poll has for its next one before a
-	// drain is taken for done.
+	// drainGrace is how long to wait for clients that are between polls before a drain counts as done.
 	drainGrace = 2 * time.Second
-	// drainLook is the pause between two looks at how far a drain has come.
+	// drainLook is the interval between checks of a drain's progress.
 	drainLook = 50 * time.Millisecond
 	// drainForce is how long before the deadline the polls that are still held are
 	// broken off.
 	drainForce = 2 * time.Second
 )
 
-// drain moves the clients of one comet to others, at a bounded rate and inside a
-// deadline. The comet gets no new sessions meanwhile, which is the fleet's doing. Its
-// polls have their turn as they come (drainpoll.go); its tunnels are closed one after
-// the other.
+// drain moves the clients of one comet to others, at a bounded rate and within a deadline. Meanwhile the
+// fleet gives the comet no new sessions. Polls take turns as they arrive (drainpoll.go), and tunnels are
+// closed one by one.
 //
-// A comet that has said goodbye itself, or denies handshakes because it leaves, moves its clients itself: it
-// knows what waits for them. It has no drain here.
+// A comet that has said goodbye, or denies handshakes because it is leaving, gets no drain. It moves its
+// own clients, since it knows which messages are queued for them.
 type drain struct {
 	// Fixed after construction.
 	comet       *fleet.Comet
@@ -47,11 +45,11 @@ type drain struct {
 	polled  atomic.Int64 // when one of its polls was last seen, in Unix nanoseconds
 	polls   atomic.Int64 // clients moved by their poll
 	tunnels atomic.Int64 // tunnels closed
-	forced  atomic.Int64 // of the polls, those whose client may miss what waited for it
-	done    atomic.Bool  // nobody is left who shows himself
+	forced  atomic.Int64 // the subset of polls that may miss queued messages
+	done    atomic.Bool  // no active client is left
 }
 
-// newDrain makes the drain of a comet with about as many sessions.
+// newDrain creates a drain for c. sessions is an estimate of its session count.
 func newDrain(c *fleet.Comet, cfg *Config, sessions int64) *drain {
 	now := time.Now()
 	perSecond := drainRate(cfg, sessions)
@@ -61,8 +59,8 @@ func newDrain(c *fleet.Comet, cfg *Config, sessions int64) *drain {
 	}
 }
 
-// drainRate is how many clients have their turn in a second: as many as configured, or
-// what it takes to be done in time.
+// drainRate returns how many clients to move per second: the configured rate, or more if needed to finish
+// in time.
 func drainRate(cfg *Config, sessions int64) float64 {
 	configured := cfg.DrainRate
 	if configured == 0 {
@@ -81,23 +79,23 @@ func (dr *drain) turn() bool {
 	return dr.limit.Allow()
 }
 
-// giveBack is called when a turn was for nothing: by address comes also who was moved
-// already. As many as the limit allows at once are kept for others.
+// giveBack returns a wasted turn: routing by address also brings in clients that were already moved. At
+// most one burst of returned turns is kept.
 func (dr *drain) giveBack() {
 	if dr.unused.Add(1) > int64(dr.limit.Burst()) {
 		dr.unused.Add(-1)
 	}
 }
 
-// leave takes the drain off a comet that drains no more. If it drains again by now, whoever
-// was to begin that may have found this one there still: then this one goes on.
+// leave detaches dr from a comet that has stopped draining. If the comet is already draining again, the
+// new runDrain may have seen dr and given up, so dr carries on and leave returns false.
 func (dr *drain) leave() (left bool) {
 	c := dr.comet
 	backendOf(c).drain.Store(nil)
 	return !c.Is(lifecycle.Draining) || !backendOf(c).drain.CompareAndSwap(nil, dr)
 }
 
-// late tells whether the deadline is so near, or over, that nothing waits any more.
+// late reports whether the deadline is near or past, so that clients must be moved without waiting.
 func (dr *drain) late(now time.Time) bool { return !now.Before(dr.deadline.Add(-dr.force())) }
 
 // force is how long before the deadline polls are broken off.
@@ -105,8 +103,8 @@ func (dr *drain) force() time.Duration {
 	return min(drainForce, dr.deadline.Sub(dr.began)/4)
 }
 
-// window is the time over which n tunnels are closed: at the pace of the drain, and not
-// beyond its deadline, after which those that still come have a moment.
+// window returns the time over which to close n tunnels: at the drain's rate, but within its deadline.
+// Tunnels that open after the deadline get a short window.
 func (dr *drain) window(n int, now time.Time) time.Duration {
 	window := time.Duration(float64(n) / float64(dr.limit.Limit()) * float64(time.Second))
 	return max(min(window, dr.deadline.Sub(now)), 2*drainLook)
@@ -117,7 +115,7 @@ func (dr *drain) left() (polls, tunnels int64) {
 	return dr.comet.Load.Held.Load(), int64(backendOf(dr.comet).tunnels.Len())
 }
 
-// quiet tells whether nobody is left who shows himself.
+// quiet reports whether no poll or tunnel is left and no poll has been seen for drainGrace.
 func (dr *drain) quiet(now time.Time) bool {
 	polls, tunnels := dr.left()
 	return polls == 0 && tunnels == 0 && now.Sub(time.Unix(0, dr.polled.Load())) > drainGrace && now.Sub(dr.began) > drainGrace
@@ -147,7 +145,7 @@ func (dr *drain) status() *DrainStatus {
 	}
 }
 
-// drains are the comets that begin to drain, until Balancer.runDrains takes them.
+// drains queues comets that have begun to drain, for Balancer.runDrains.
 type drains struct {
 	wake   chan struct{} // buffer 1
 	active atomic.Int64  // comets that are being emptied
@@ -159,7 +157,7 @@ type drains struct {
 
 func newDrains() *drains { return &drains{wake: make(chan struct{}, 1)} }
 
-// begin is told of a comet that begins to drain, and why.
+// begin is called when a comet begins to drain.
 func (ds *drains) begin(c *fleet.Comet, why lifecycle.Cause) {
 	if why == lifecycle.CauseGoodbye || why == lifecycle.CauseSuperseded || why == lifecycle.CauseDenied {
 		return // it moves its clients itself
@@ -197,8 +195,8 @@ func (b *Balancer) runDrains(ctx context.Context) {
 	}
 }
 
-// runDrain empties one comet, until it drains no more, is down or gone. When nobody is
-// left it goes on, in case somebody comes.
+// runDrain empties one comet, until the comet stops draining or is down or gone. It keeps running after
+// the last client has left, in case another arrives.
 func (b *Balancer) runDrain(ctx context.Context, c *fleet.Comet) {
 	ctx, cancel := context.WithCancel(ctx)
 	dr := newDrain(c, b.conf(), c.Load.Known())
@@ -252,8 +250,8 @@ func (b *Balancer) drainEnds(dr *drain, what string) {
 		zap.Stringer("state", dr.comet.State()), zap.Duration("after", time.Since(dr.began)))
 }
 
-// closeTunnels closes the tunnels to a comet that drains, those that come meanwhile
-// included, while there is a comet where their clients can go.
+// closeTunnels closes the tunnels to a draining comet, including new ones, as long as another comet can
+// take their clients.
 func (b *Balancer) closeTunnels(ctx context.Context, dr *drain) {
 	tick := time.NewTicker(drainLook)
 	defer tick.Stop()

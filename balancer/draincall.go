@@ -46,7 +46,7 @@ func (b *Balancer) Drain(name string, force bool) error {
 		return fmt.Errorf("drain %q: %w", name, ErrLastComet)
 	}
 	if err := b.fleet.Drain(name); err != nil {
-		return fmt.Errorf("drain %q: %w", called, noSuchComet(b.Comets())) // it went just now
+		return fmt.Errorf("drain %q: %w", called, noSuchComet(b.Comets())) // the comet has just been removed
 	}
 	return nil
 }

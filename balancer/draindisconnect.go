@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	// disconnectAfter is how long the session of a client that was moved lives on at its
-	// comet: what the client had sent before it knew is still taken.
+	// disconnectAfter is how long a moved client's old session is kept, so that the comet still accepts
+	// messages that were in flight.
 	disconnectAfter = 2 * time.Second
 	// disconnectTime bounds one /meta/disconnect.
 	disconnectTime = 2 * time.Second
-	// maxDisconnects bounds those that wait. Beyond it sessions are left to expire, as
-	// those whose comet does not answer are.
+	// maxDisconnects limits the pending disconnects. Further sessions are left to expire, as they are
+	// when the comet does not answer.
 	maxDisconnects = 10_000
-	// maxPartAnswer bounds the answer, in bytes.
+	// maxPartAnswer limits the answer to a disconnect, in bytes.
 	maxPartAnswer = 64 << 10
 )
 
@@ -32,7 +32,7 @@ type deferredDisconnect struct {
 	out upstream.Request
 }
 
-// deferredDisconnects are those of one drain, the first due first.
+// deferredDisconnects holds the pending disconnects of one drain, earliest first.
 type deferredDisconnects struct {
 	mu sync.Mutex
 	// Guarded by mu.
@@ -49,7 +49,7 @@ func (p *deferredDisconnects) add(one deferredDisconnect) bool {
 	return true
 }
 
-// due takes the first if its time has come.
+// due removes and returns the first disconnect if it is due.
 func (p *deferredDisconnects) due(now time.Time) (deferredDisconnect, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -62,8 +62,8 @@ func (p *deferredDisconnects) due(now time.Time) (deferredDisconnect, bool) {
 	return one, true
 }
 
-// disconnectLater has the session of a request ended at its comet, in the name of its
-// client: with the same headers.
+// disconnectLater schedules a /meta/disconnect for the request's session, to be sent with the client's
+// own headers.
 func (b *Balancer) disconnectLater(rq *request, d fleet.Decision, clientID string) {
 	bye := bayeux.Message{Raw: bayeux.RawJSON(`{"id":"bye","channel":"/meta/disconnect"}`).With("clientId", bayeux.String(clientID))}
 	one := deferredDisconnect{due: time.Now().Add(disconnectAfter), out: upstream.Request{Wait: disconnectTime}}

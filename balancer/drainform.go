@@ -10,8 +10,8 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// write makes the request, in the form in which its client sent it, one with these
-// messages: JSON or a form in the body of a POST, or the query of a GET for JSONP.
+// write replaces the request's messages, keeping the encoding that the client used: JSON or a form in the
+// body of a POST, or the query of a GET for JSONP.
 func (rq *request) write(messages []bayeux.Message, out *upstream.Request, from *headers.Request) {
 	text := appendMessages(nil, messages)
 	if rq.ctx.IsGet() {
@@ -25,7 +25,7 @@ func (rq *request) write(messages []bayeux.Message, out *upstream.Request, from 
 	out.Body, from.Body = text, int64(len(text))
 }
 
-// isForm tells whether messages stand in a form, as bayeux.Texts has it.
+// isForm reports whether bayeux.Texts treats the body as a form.
 func isForm(mime, body []byte) bool {
 	texts := bayeux.Texts(string(mime), body)
 	return len(texts) != 1 || !bytes.Equal(texts[0], body)
@@ -43,8 +43,8 @@ func appendMessages(dst []byte, messages []bayeux.Message) []byte {
 	return append(dst, ']')
 }
 
-// replaceMessages puts one text in the place of all messages in a query; the other
-// parameters stay as they are.
+// replaceMessages replaces all message parameters in a query with one that holds text. Other parameters
+// are unchanged.
 func replaceMessages(path, text []byte) []byte {
 	path, query, _ := bytes.Cut(path, []byte{'?'})
 	out := append(append([]byte(nil), path...), '?')
@@ -58,7 +58,7 @@ func replaceMessages(path, text []byte) []byte {
 	return append(append(out, "message="...), url.QueryEscape(string(text))...)
 }
 
-// unwrapJSONP takes the call of the callback off an answer.
+// unwrapJSONP strips the callback wrapper from an answer.
 func unwrapJSONP(callback string, answer []byte) []byte {
 	if callback == "" {
 		return answer

@@ -10,28 +10,27 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// migration is the part of a request that moves its client: its /meta/connect is asked
-// not to be held, so that the comet answers at once with all that waits for the
-// client. That answer is passed on, and its connect reply says that the session is
-// unknown, with advice to handshake. The session is ended at the comet a little later:
-// what its client has sent already is still taken.
+// migration is the state of a request that moves its client. The /meta/connect is rewritten so that the
+// comet answers at once with all queued messages. That answer is relayed with its connect reply changed
+// to "session unknown" and advice to handshake. The session is disconnected a little later, so that
+// messages in flight are still accepted.
 //
-// A client with the ack extension is moved by an answer that brings nothing but
-// replies: all that came before has been acknowledged by the connect itself.
+// A client with the ack extension is moved only by an answer that contains nothing but replies, because
+// its connect has then acknowledged all earlier messages.
 type migration struct {
 	drain *drain
 	acks  bool // the connect acknowledges: the ack extension is in use
-	last  bool // the time is over: it is moved whatever the answer brings
+	last  bool // time is up: move the client whatever the answer contains
 }
 
-// passWhole passes on an answer that is to be looked at as a whole: one that moves its
-// client, or of a comet that may not know the session.
+// passWhole relays an answer that must be inspected in full: one that moves its client, or one from a
+// comet that may not know the session.
 func (b *Balancer) passWhole(rq *request, w *upstream.Conn, d fleet.Decision, end func()) *upstream.Failure {
 	response := &rq.ctx.Response
 	if fail := relay(rq.ctx, w, getReader(w), &rq.conf.Limits, &rq.rec, func() {}, nil); fail != nil {
 		return fail
 	}
-	if rq.ctx.Hijacked() { // a client of HTTP/1.0 gets it as it comes
+	if rq.ctx.Hijacked() { // the answer is streamed to an HTTP/1.0 client
 		end()
 		b.finishAnswered(rq, d)
 		return nil
@@ -66,7 +65,7 @@ func (b *Balancer) passWhole(rq *request, w *upstream.Conn, d fleet.Decision, en
 	return nil
 }
 
-// move makes of the answer of a comet the one that moves its client, if it can be.
+// move rewrites the comet's answer so that it moves the client, if possible.
 func (b *Balancer) move(rq *request, d fleet.Decision) {
 	t, response := rq.migration, &rq.ctx.Response
 	replies, err := bayeux.Parse(unwrapJSONP(rq.callback, response.Body()))
@@ -83,7 +82,7 @@ func (b *Balancer) move(rq *request, d fleet.Decision) {
 		}
 		return
 	case t.acks && !bare && !t.last:
-		return // its next connect says that this has come
+		return // wait for the next connect to acknowledge these messages
 	}
 	connect := rq.connect()
 	b.disconnectLater(rq, d, connect.ClientID)
@@ -93,7 +92,7 @@ func (b *Balancer) move(rq *request, d fleet.Decision) {
 	b.moved(t.drain, t.acks && !bare)
 }
 
-// rewrite makes an answer of these messages.
+// rewrite replaces the answer's body with messages.
 func (rq *request) rewrite(messages []bayeux.Message) {
 	body := appendMessages(nil, messages)
 	if rq.callback != "" {

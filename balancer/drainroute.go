@@ -2,10 +2,10 @@ package balancer
 
 import "github.com/halleycomet/halley/balancer/internal/fleet"
 
-// formerly is the comet where a session without a key of its own was before its comet
-// began to drain: by address alone its requests would go elsewhere at once, with the
-// session left behind. Who has been moved is unknown there, and the request is sent
-// where the others go.
+// formerly routes a request that has only its address as a key to the comet it used before that comet
+// began to drain. Otherwise the request would go elsewhere at once and leave its session behind. If the
+// client has already moved, the draining comet does not know the session, and the request is then routed
+// normally.
 func (b *Balancer) formerly(rq *request, d fleet.Decision) (fleet.Decision, bool) {
 	if d.Reason != ReasonIP || rq.stranger || b.drains.active.Load() == 0 {
 		return d, false

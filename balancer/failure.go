@@ -6,69 +6,68 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 )
 
-// idempotency is what sending a request twice would do.
+// idempotency says whether a request can safely be sent twice.
 type idempotency uint8
 
 const (
-	// idempotent: nothing that the client would notice. /meta/connect, subscribe,
-	// unsubscribe and disconnect say what shall be, not what to do; of two handshakes
-	// the session of the first is swept.
+	// idempotent: the client would not notice a repeat. /meta/connect, subscribe, unsubscribe and
+	// disconnect describe a desired state, and the extra session of a repeated handshake is swept.
 	idempotent idempotency = iota
-	// notIdempotent: a publish, a message to a service, any other request that is not safe by
-	// its HTTP method, and a body that was passed on as it came.
+	// notIdempotent: a publish, a service message, any other request with an unsafe HTTP method, or a
+	// request with a streamed body.
 	notIdempotent
 )
 
-// verdict is what follows from a failure.
+// verdict says what to do with a failed request.
 type verdict uint8
 
 const (
 	// again: send it to the same comet on a new connection.
 	again verdict = iota
-	// elsewhere: the comet is down, or as good as; ask route again.
+	// elsewhere: the comet is down, or effectively so; route the request again.
 	elsewhere
-	// unsure: answer that it is not known what became of it.
+	// unsure: answer that the outcome is unknown.
 	unsure
-	// later: answer that the client shall come back later.
+	// later: tell the client to retry later.
 	later
-	// moveOn: answer that the client shall go on by another connection.
+	// moveOn: tell the client to continue on another connection.
 	moveOn
 	// aside: another comet takes the handshake.
 	aside
-	// denied: none does.
+	// denied: no comet takes the handshake.
 	denied
-	// moved: answer that the session has ended, to be begun elsewhere.
+	// moved: tell the client that its session has ended, so that it starts one elsewhere.
 	moved
 	// hangUp: there is nobody left to answer.
 	hangUp
 )
 
-// maxAgain is how often a request is sent to one comet again after the comet took it
-// and broke the connection. A comet that does so each time is not to be pestered.
+// maxAgain limits how many times a request is resent to a comet that accepted it and then broke the
+// connection, so that a comet that always does so is not hammered.
 const maxAgain = 2
 
-// failed is a request to which a comet gave no answer, with all on which it depends what follows.
+// failed holds the facts that decide the verdict on a request that a comet did not answer.
 type failed struct {
 	stage       upstream.Stage
 	idempotency idempotency
-	spent       bool // a part of its body was passed on as it came: it cannot be sent again
-	called      bool // the balancer stops, and the comet was asked for what waits
+	spent       bool // part of the body was streamed, so the request cannot be resent
+	called      bool // the balancer is stopping and has asked the comet for queued messages
 	resent      int  // how often it was sent again after the comet took it
 
 	dialing time.Duration // for how long its dials have been failing
-	redial  time.Duration // for how long that is tried
+	redial  time.Duration // how long to keep redialling
 
-	// Asked only when it matters.
+	// Called only when needed.
 	keepsSessions func() bool // whether a comet that cannot be dialled keeps its sessions; otherwise it is down from now on
-	another       func() bool // whether another comet takes the request instead, which is a handshake
+	another       func() bool // whether the request is a handshake that another comet can take
 }
 
-// verdict is the whole of the rules for what follows when a comet gave no answer.
+// verdict contains all the rules for handling a request that a comet did not answer.
 func (f *failed) verdict() verdict {
 	repeats := f.idempotency == idempotent && !f.spent
 	switch f.stage {
 	case upstream.Refused, upstream.QueueDown, upstream.UnknownSession:
-		return elsewhere // it got nothing, and has no such session
+		return elsewhere // the comet did not get the request, or does not have the session
 	case upstream.DialTimeout, upstream.Unreachable:
 		// It proves nothing yet: sessions live through short blips.
 		switch {
@@ -79,7 +78,7 @@ func (f *failed) verdict() verdict {
 		}
 		return elsewhere
 	case upstream.TLSTimeout:
-		// It may only stand still, which is for the checks to find out.
+		// The comet may only be stalled; the health checks decide.
 		if f.dialing < f.redial {
 			return again
 		}
@@ -115,7 +114,7 @@ func (f *failed) verdict() verdict {
 	case upstream.ClientBroke, upstream.ClientGone:
 		return hangUp
 	case upstream.Timeout:
-		// It has the request, and may yet act on it.
+		// The comet has the request and may still act on it.
 	}
 	if f.called {
 		return moveOn
@@ -123,7 +122,7 @@ func (f *failed) verdict() verdict {
 	return f.insteadOr(unsure)
 }
 
-// insteadOr is the verdict where another comet may take a handshake.
+// insteadOr returns aside if another comet can take the handshake, and otherwise v.
 func (f *failed) insteadOr(v verdict) verdict {
 	if f.another() {
 		return aside

@@ -2,5 +2,5 @@
 
 package balancer
 
-// openFilesLimit is not known here.
+// openFilesLimit returns 0: the limit is unknown on this system.
 func openFilesLimit() int { return 0 }

@@ -4,8 +4,8 @@ package balancer
 
 import "syscall"
 
-// openFilesLimit is how many files the process may have open, 0 for any number. Go has
-// raised the soft limit to the hard one when it began.
+// openFilesLimit returns how many files the process may open, or 0 if there is no limit. Go raises the
+// soft limit to the hard limit at startup.
 func openFilesLimit() int {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil || limit.Cur > 1<<30 {

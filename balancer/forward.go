@@ -19,52 +19,50 @@ type request struct {
 	rec         record
 	migration   *migration // moves its client to another comet; nil as a rule
 	original    *original
-	stranger    bool             // the comet that is left does not know its session
-	called      bool             // its comet is asked for what waits, since the balancer stops
-	kept        *upstream.Conn   // on which that comet holds the poll as it came; nil: it does not
-	conf        *inForce         // the configuration, from its beginning to its end
+	stranger    bool             // the draining comet does not know the session
+	called      bool             // the balancer is stopping and asks the comet for queued messages
+	kept        *upstream.Conn   // the connection on which the comet still holds the original poll, or nil
+	conf        *inForce         // the configuration, fixed for the whole request
 	messages    []bayeux.Message // nil when there are none to be answered one by one
-	callback    string           // of JSONP; empty for JSON
+	callback    string           // the JSONP callback; empty for JSON
 	preflight   bool             // a CORS preflight of the Bayeux path
 	idempotency idempotency
 	from        headers.Request
 	out         upstream.Request
-	body        *clientBody   // passed on as it comes; nil when it is not
-	prior       *priorAttempt // what became of it on the fast path; nil when it was not sent there
+	body        *clientBody   // nil unless the body is streamed
+	prior       *priorAttempt // the result of sending it on the fast path, or nil
 	hold        time.Duration // how long it may wait for a comet
 	waits       waiting
-	woken       woken // how its last waiting ended; its handler returns if the client has gone or it is parked
+	woken       woken // why the last wait ended; the handler returns on wokenGone and wokenParked
 }
 
-// outcome is how a request ended that no comet has answered.
+// outcome describes the end of a request that no comet answered.
 type outcome struct {
 	why   Reason
 	reply replier
 	// hangUp: the client is gone, or its upload broke off: broke tells how.
 	hangUp bool
 	broke  error
-	// gone: it hung up while it waited, and nothing can be said to it.
+	// gone: the client hung up while waiting and cannot be answered.
 	gone bool
-	// parked: it waits in its event loop, and nothing is said to it yet.
+	// parked: the request waits in its event loop and is not answered yet.
 	parked bool
-	// later: it is refused for now, and nothing of it can have been done.
+	// later: the request is refused for now and can safely be retried.
 	later bool
-	// lost: its client is told that its session is.
+	// lost: the client is told that its session is lost.
 	lost bool
-	// back is after how long the client may come back, when that is known.
+	// back is how long the client should wait before retrying, if known.
 	back time.Duration
 }
 
-// pass takes the answer that has begun on w to the client and gives the connection
-// back. It calls end when all has been passed on; after a failure, with nothing
-// passed on, it does not, and w is closed.
+// pass relays the answer that has begun on w to the client, releases w, and calls end when it is done. If
+// it fails before relaying anything, it closes w and does not call end.
 type pass func(w *upstream.Conn, d fleet.Decision, end func()) *upstream.Failure
 
 // maxMoves bounds how many comets one request is sent to.
 const maxMoves = 4
 
-// deliver sends a request to its comet and has the answer passed on. It returns nil
-// when that was done.
+// deliver sends a request to its comet and relays the answer with pass. It returns nil on success.
 func (b *Balancer) deliver(rq *request, pass pass) *outcome {
 	defer rq.out.Watcher.End()
 	defer rq.letKeptGo()
@@ -125,7 +123,7 @@ func (b *Balancer) ask(rq *request, pass pass) *outcome {
 	return &outcome{why: d.Reason, reply: refusal(bayeux.ErrorNoComet)}
 }
 
-// outcomeOf is how a request ends that no other comet is asked after this one.
+// outcomeOf returns the outcome of a request that failed at c and will not be tried on another comet.
 func (b *Balancer) outcomeOf(rq *request, v verdict, fail *upstream.Failure, c *fleet.Comet) *outcome {
 	switch v {
 	case hangUp:

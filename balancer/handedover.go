@@ -16,7 +16,7 @@ import (
 // [Config.StopTime]. Connections without a request in that time are closed.
 var ErrHandedOver = errors.New("balancer: another process has taken over")
 
-// retirePause parts the looks at who is left.
+// retirePause is the interval between checks for remaining clients.
 const retirePause = 50 * time.Millisecond
 
 // retire lets clients go without closing a connection on which a request may be under
@@ -33,8 +33,8 @@ func (b *Balancer) retire(entrances []*acceptor) {
 	b.yield(ctx, entrances)
 }
 
-// yield accepts nobody any more. Who was accepted is served until the answer to his
-// next request, and polls are answered; it returns when all have gone, or ctx ends.
+// yield stops accepting connections and answers held polls. Open connections are served until their next
+// request is answered. It returns when all have closed or ctx ends.
 func (b *Balancer) yield(ctx context.Context, entrances []*acceptor) {
 	b.stopOnce.Do(func() { close(b.stopping) })
 	for _, e := range entrances {

@@ -28,13 +28,13 @@ const (
 	reasonBody        Reason = "body"         // the body did not come, or is malformed
 	reasonMalformed   Reason = "malformed"    // no HTTP request
 	reasonHeaders     Reason = "headers"      // a head that is too long
-	reasonPlainHTTP   Reason = "plain_http"   // sent to https
+	reasonPlainHTTP   Reason = "plain_http"   // redirected to https
 	reasonTimeout     Reason = "timeout"      // a head that did not come
-	reasonPanic       Reason = "panic"        // a mistake of the balancer's own
+	reasonPanic       Reason = "panic"        // a bug in the balancer
 )
 
-// guard runs a handler: a panic costs its request and not the process, and no byte of
-// a body that nobody has read is taken for the next request.
+// guard wraps a handler so that a panic fails only its request, and an unread body is never parsed as the
+// next request.
 func (b *Balancer) guard(handler fasthttp.RequestHandler) fasthttp.RequestHandler {
 	return func(ctx *fasthttp.RequestCtx) {
 		trailers := headers.WatchTrailers(&ctx.Request.Header)
@@ -128,14 +128,14 @@ func (b *Balancer) newRequest(ctx *fasthttp.RequestCtx) *request {
 	if rq.prior = priorAttemptOf(ctx.Conn()); rq.prior != nil {
 		rq.rec.began, rq.waits.arrived = rq.prior.began, rq.prior.began
 		if len(rq.prior.id.Bytes()) > 0 {
-			rq.from.ID = rq.prior.id // that which the comet was sent
+			rq.from.ID = rq.prior.id // the ID already sent to the comet
 		}
 	}
 	rq.out.Worker = workerOf(ctx.Conn())
 	return rq
 }
 
-// learn is what the head of a request tells of it.
+// learn fills in rq from the request header.
 func (rq *request) learn(h *fasthttp.RequestHeader, conf *inForce, peer netip.Addr, https bool) {
 	rq.conf = conf
 	rq.RoutingKeys = fleet.RoutingKeys{Kind: fleet.KindPage, IP: conf.proxies.Client(peer, h.PeekAll(fasthttp.HeaderXForwardedFor))}
@@ -153,7 +153,7 @@ func (b *Balancer) serveUpgrade(ctx *fasthttp.RequestCtx, rq *request, bayeuxPat
 		rq.Kind = fleet.KindBayeux
 	}
 	rq.rec.kind = recordUpgrade
-	rq.idempotency = idempotent // nothing is said yet
+	rq.idempotency = idempotent // no message has been sent yet
 	rq.from.Upgrade = true
 	rq.out.Alone = true
 	rq.Followed = bayeuxPath && b.follows(ctx)
@@ -172,10 +172,9 @@ func (b *Balancer) serveUpgrade(ctx *fasthttp.RequestCtx, rq *request, bayeuxPat
 	}
 }
 
-// serveBayeux serves a request to the Bayeux path. Its body is kept: it decides the
-// route, and may be sent again. What cannot be read as messages is passed on by
-// cookie or address like any other request, and it is the comet that refuses it: the
-// client gets the very answer that it would get without a balancer.
+// serveBayeux serves a request to the Bayeux path. The body is buffered, because it decides the route and
+// may have to be resent. A body that cannot be parsed as messages is routed by cookie or address and left
+// for the comet to refuse, so the client gets the same answer as without a balancer.
 func (b *Balancer) serveBayeux(ctx *fasthttp.RequestCtx, rq *request, body *clientBody) {
 	if body != nil {
 		whole, err := readAll(body, int64(ctx.Request.Header.ContentLength()), rq.conf.Limits.MaxBody)
@@ -221,7 +220,7 @@ func (b *Balancer) serveBayeux(ctx *fasthttp.RequestCtx, rq *request, body *clie
 func (b *Balancer) passAnswer(ctx *fasthttp.RequestCtx, rq *request) pass {
 	return func(w *upstream.Conn, d fleet.Decision, end func()) *upstream.Failure {
 		if rq.migration != nil || rq.called || d.Reason == ReasonDraining {
-			return b.passWhole(rq, w, d, end) // a session that goes on, and sets no cookie
+			return b.passWhole(rq, w, d, end) // an existing session, so no cookie is set
 		}
 		rq.rec.sniffer = b.snifferOf(rq, d.Comet)
 		fail := relay(ctx, w, getReader(w), &rq.conf.Limits, &rq.rec, b.answered(rq, d, end),
@@ -239,14 +238,13 @@ func (b *Balancer) passAnswer(ctx *fasthttp.RequestCtx, rq *request) pass {
 	}
 }
 
-// refuse answers what is not passed on to any comet.
+// refuse rejects a request without sending it to a comet.
 func (b *Balancer) refuse(ctx *fasthttp.RequestCtx, why Reason, status int, text string) {
 	refuse(ctx, status, text)
 	b.finishRefused(ctx, why, status, 0)
 }
 
-// parseError answers what fasthttp could not read as a request. Nothing of it is
-// repeated in the answer.
+// parseError answers input that fasthttp could not parse as a request. The answer never echoes the input.
 func (b *Balancer) parseError(ctx *fasthttp.RequestCtx, err error) {
 	var small *fasthttp.ErrSmallBuffer
 	var timeout net.Error
@@ -256,7 +254,7 @@ func (b *Balancer) parseError(ctx *fasthttp.RequestCtx, err error) {
 	case errors.As(err, &timeout) && timeout.Timeout(), errors.Is(err, fasthttp.ErrTimeout):
 		b.refuse(ctx, reasonTimeout, fasthttp.StatusRequestTimeout, "the request did not arrive in time\n")
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.As(err, &timeout):
-		// Hung up, or at least no more will be sent: it was no request, and counts as none.
+		// The client closed or half-closed the connection. This is not counted as a request.
 		refuse(ctx, fasthttp.StatusBadRequest, "the request is incomplete\n")
 	default:
 		b.refuse(ctx, reasonMalformed, fasthttp.StatusBadRequest, "this is not an HTTP request\n")
@@ -271,7 +269,7 @@ func underPath(h *fasthttp.RequestHeader, prefix string) bool {
 	return endpoint.Has(prefix, path)
 }
 
-// peerOf is the address that is connected.
+// peerOf returns the remote address of the connection.
 func peerOf(ctx *fasthttp.RequestCtx) netip.Addr {
 	if a, ok := ctx.RemoteAddr().(*net.TCPAddr); ok {
 		return clientip.Normalize(a.AddrPort().Addr())

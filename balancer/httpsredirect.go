@@ -9,8 +9,8 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// toHTTPS sends clients of plain HTTP to https, if they are to be: it tells whether
-// the request was answered so. What a trusted proxy has taken by https passes.
+// toHTTPS redirects a plain HTTP request to https, if so configured, and reports whether it answered the
+// request. Requests that a trusted proxy received over https are not redirected.
 func (b *Balancer) toHTTPS(ctx *fasthttp.RequestCtx) bool {
 	conf := b.inForce()
 	if conf.TLS.RedirectPort == 0 || ctx.IsTLS() {
@@ -32,8 +32,7 @@ func (b *Balancer) toHTTPS(ctx *fasthttp.RequestCtx) bool {
 	return true
 }
 
-// appendLocation appends where a request goes to by https. Not every host that a
-// client may send is fit to be repeated.
+// appendLocation appends the request's https URL. It returns false if the host is not safe to echo.
 func appendLocation(dst, host, path []byte, port int) ([]byte, bool) {
 	var name []byte
 	if end := bytes.LastIndexByte(host, ']'); bytes.HasPrefix(host, []byte("[")) && end > 0 {
@@ -56,8 +55,7 @@ func appendLocation(dst, host, path []byte, port int) ([]byte, bool) {
 
 const hostChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._[]:"
 
-// tellSecure has browsers come by https from now on, if they are to (RFC 6797). What a
-// comet says of it itself, stands.
+// tellSecure adds the HSTS header (RFC 6797) if it is configured and the comet has not set one.
 func (b *Balancer) tellSecure(ctx *fasthttp.RequestCtx) {
 	hsts := b.conf().TLS.strictTransport()
 	h := &ctx.Response.Header
@@ -67,7 +65,7 @@ func (b *Balancer) tellSecure(ctx *fasthttp.RequestCtx) {
 	h.Set(fasthttp.HeaderStrictTransportSecurity, hsts)
 }
 
-// strictTransport is the value of the header; empty: there is none.
+// strictTransport returns the value of the HSTS header, or "" if it is disabled.
 func (t *TLS) strictTransport() string {
 	if t.HSTS == 0 {
 		return ""

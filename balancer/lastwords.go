@@ -7,9 +7,9 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// refuseLast answers the messages that a client sends over its WebSocket when the comet was told
-// the end of it already: nobody has taken them, and they may be sent again. The WebSocket is
-// closed next, so what its client then does again by itself gets no answer.
+// refuseLast refuses messages that a client sends after the comet's side of its WebSocket was told to
+// close. No comet got them, so they are safe to resend. Messages that the client repeats by itself once
+// the WebSocket closes get no reply.
 func refuseLast(text []byte) []byte {
 	messages, err := bayeux.Parse(text)
 	if err != nil {

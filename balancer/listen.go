@@ -50,7 +50,7 @@ func (b *Balancer) ServeListeners(ctx context.Context, handler fasthttp.RequestH
 		handler = b.Handler
 	}
 	if b.accessLog != nil {
-		defer b.accessLog.Start()() // it ends when all else has
+		defer b.accessLog.Start()() // stops after everything else
 	}
 	b.server.Handler = b.guard(handler)
 	var entrances []*acceptor
@@ -96,15 +96,15 @@ func (b *Balancer) ServeListeners(ctx context.Context, handler fasthttp.RequestH
 			stopTime = min(stopTime, closeTime)
 			break
 		}
-		// Who was accepted in the last moment has his request under way. Where the socket
-		// outlives this process, the connection would otherwise be the only one that fails.
+		// A connection accepted just now has a request in flight. If the socket outlives this process,
+		// that connection would be the only one to fail without this wait.
 		brief, cancel := context.WithTimeout(context.Background(), min(stopTime, silentTime))
 		b.yield(brief, entrances)
 		cancel()
 	}
 	b.stop(stopTime)
 	for _, e := range entrances {
-		e.Close() // the server does not know it when it had not come so far
+		e.Close() // the server may not have registered the listener yet
 	}
 	for range left {
 		if err := <-served; err != nil && !errors.Is(err, net.ErrClosed) {
@@ -114,30 +114,28 @@ func (b *Balancer) ServeListeners(ctx context.Context, handler fasthttp.RequestH
 	return errors.Join(errs...)
 }
 
-// crowded is told that there is no room for another connection, and warns once a
-// second.
+// crowded warns, at most once a second, that there is no room for another connection.
 func (b *Balancer) crowded(err error) {
 	if now := time.Now().Unix(); b.tight.Swap(now) != now {
 		b.log.Warn("no room for another connection", zap.Error(err))
 	}
 }
 
-// acceptor is one listener together with what a connection has to pass before its
-// first request is read: the header of the PROXY protocol, the handshake of TLS. Each does so in a goroutine of
-// its own, in its own time, and only then comes out of Accept. Where there is nothing
-// to pass, Accept is that of the listener.
+// acceptor wraps a listener with the steps that precede a connection's first request: the PROXY header
+// and the TLS handshake. Each connection goes through them in its own goroutine before Accept returns it.
+// If neither is configured, Accept calls the listener directly.
 type acceptor struct {
 	// Fixed after construction.
 	b     *Balancer
 	ln    *accept.Listener
-	tls   *tls.Config   // nil: none is spoken here
-	proxy ProxyProtocol // whether proxies introduce their clients
-	fast  *fastPath     // takes those that have passed; nil: the server does
-	ready chan net.Conn // those that have passed
+	tls   *tls.Config   // nil without TLS
+	proxy ProxyProtocol // whether to expect a PROXY header
+	fast  *fastPath     // adopts ready connections; if nil, the server gets them
+	ready chan net.Conn // connections that have finished the handshake
 	shut  chan struct{} // closed by Close
 	ended chan struct{} // closed when the listener has ended, with failed set
 
-	retired atomic.Bool // those that were accepted may still come in
+	retired atomic.Bool // connections already accepted may finish their handshake
 
 	once   sync.Once
 	failed error
@@ -158,7 +156,7 @@ func (b *Balancer) newAcceptor(ln Listener) (*acceptor, error) {
 	return e, nil
 }
 
-// open tells that a connection has nothing to pass.
+// open reports whether connections need neither a PROXY header nor TLS.
 func (e *acceptor) open() bool { return e.tls == nil && e.proxy == ProxyProtocolOff }
 
 // serve answers what comes in until the listener ends.
@@ -198,8 +196,8 @@ func (e *acceptor) Accept() (net.Conn, error) {
 	}
 }
 
-// Close ends it. Who was about to come in is hung up on, unless it was retired: then he
-// does, until stop hangs up on who is left.
+// Close closes the listener and the connections still in their handshake. After retire, those connections
+// may finish instead, until stop closes the rest.
 func (e *acceptor) Close() error {
 	e.once.Do(func() {
 		if !e.retired.Load() {
@@ -209,7 +207,7 @@ func (e *acceptor) Close() error {
 	return e.ln.Close()
 }
 
-// retire accepts nobody any more. Who was about to come in does.
+// retire stops accepting connections, but lets handshakes in progress finish.
 func (e *acceptor) retire() {
 	e.retired.Store(true)
 	e.ln.Close()
@@ -239,7 +237,7 @@ func (e *acceptor) acceptAll() {
 		}
 		c, ok := known.(*clientConn)
 		if !ok {
-			conn.Close() // no socket, which only a listener of somebody else's makes
+			conn.Close() // not TCP, which only happens with a custom listener
 			continue
 		}
 		undo := e.b.handshakes.add(c)
@@ -253,7 +251,7 @@ func (e *acceptor) acceptAll() {
 			if e.fast.adopt(passed) {
 				return
 			}
-			e.b.clients.add(c) // before it is taken off there, so that stop finds it
+			e.b.clients.add(c) // before undo removes it from handshakes, so that stop finds it
 			select {
 			case e.ready <- passed:
 			case <-e.shut:
@@ -263,8 +261,8 @@ func (e *acceptor) acceptAll() {
 	}
 }
 
-// handshake lets a connection pass, or tells why not; that is counted, and logged for
-// those only who look closely: anybody can cause it.
+// handshake reads the PROXY header and runs the TLS handshake. Failures are counted, but logged only at
+// debug level, because anyone can cause them.
 func (e *acceptor) handshake(c *clientConn) (net.Conn, error) {
 	conn, err := e.admit(c)
 	if err != nil {

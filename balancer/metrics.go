@@ -14,7 +14,7 @@ type metrics struct {
 	// times, polls and lives are how long requests took, polls were held and tunnels
 	// lived, by comet.
 	times, polls, lives *prometheus.HistogramVec
-	// messages counts those that passed in tunnels, by comet.
+	// messages counts messages that passed through tunnels, by comet.
 	messages *prometheus.CounterVec
 	// unknown counts polls whose session their comet did not know, by comet.
 	unknown *prometheus.CounterVec
@@ -30,8 +30,8 @@ type metrics struct {
 	closed *prometheus.CounterVec
 	// movedSockets counts WebSockets that stayed open when their comet was lost or left, by reason.
 	movedSockets *prometheus.CounterVec
-	// tunnels, held and waiting are the tunnels, the requests that a comet has, and those
-	// that cannot be served yet, now.
+	// tunnels is the number of open tunnels, held the number of requests awaiting a comet's answer, and
+	// waiting the number that cannot be served yet.
 	tunnels, held, waiting prometheus.Gauge
 	// hangups counts clients that went away while their request waited.
 	hangups prometheus.Counter
@@ -39,12 +39,12 @@ type metrics struct {
 	// ended; queued is the time for which they waited, by comet.
 	queues *prometheus.CounterVec
 	queued *prometheus.HistogramVec
-	// transitions counts changes of state, by comet, new state and reason; faults what
-	// requests found wrong, by comet and kind; spared what was not let happen because
-	// too many comets failed, by comet and reason.
+	// transitions counts state changes, by comet, new state and reason. faults counts failures seen by
+	// requests, by comet and kind. spared counts ejections suppressed because too many comets failed, by
+	// comet and reason.
 	transitions, faults, spared *prometheus.CounterVec
-	// moved counts the clients moved from comets that drain, by comet and how; unparted
-	// the sessions of those that were left to expire.
+	// moved counts clients moved off draining comets, by comet and method. unparted counts their old
+	// sessions that were left to expire.
 	moved    *prometheus.CounterVec
 	unparted prometheus.Counter
 	// learnt counts what happened to sessions that are learnt, by event (learnt, hit,
@@ -58,8 +58,7 @@ type metrics struct {
 	byName map[string]*cometCounts // of the comets that are not gone
 }
 
-// The bounds of the histograms, in seconds: of what is answered at once, of what may
-// be held for as long as comets hold it, and of what lives.
+// Histogram buckets in seconds, for ordinary requests, held polls, queue waits and tunnel lifetimes.
 var (
 	quickly   = []float64{0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10}
 	heldFor   = []float64{0.01, 0.1, 1, 5, 10, 20, 31, 61, 121}
@@ -129,7 +128,7 @@ func (m *metrics) collectors() []prometheus.Collector {
 	}
 }
 
-// of are the counts under a comet's name.
+// of returns the counters for a comet name, creating them if needed.
 func (m *metrics) of(comet string) *cometCounts {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -157,8 +156,7 @@ func (m *metrics) forget(comet string) {
 	}
 }
 
-// entryMetrics are the counters of what clients have to pass before their first
-// request.
+// entryMetrics counts the steps that precede a connection's first request.
 type entryMetrics struct {
 	// handshakes counts handshakes of clients that speak TLS, by their result.
 	handshakes *prometheus.CounterVec
@@ -186,8 +184,7 @@ func (m *entryMetrics) collectors() []prometheus.Collector {
 type fastMetrics struct {
 	// answers counts requests that were answered on the fast path.
 	answers prometheus.Counter
-	// left counts those that left it, by reason; exits are its counters, which are
-	// looked up once.
+	// left counts requests that left the fast path, by reason. exits caches its counters.
 	left  *prometheus.CounterVec
 	exits [exits]prometheus.Counter
 }

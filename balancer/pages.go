@@ -5,9 +5,9 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// wholeBody is up to which length a body is read before the request is sent on.
-// fasthttp reads that much in advance anyway, so it is there already. Longer bodies,
-// and those of unknown length, are passed on as they come, beside their answer.
+// wholeBody is the longest body that is read in full before the request is forwarded; fasthttp reads that
+// far ahead anyway. Longer bodies, and those of unknown length, are streamed concurrently with the
+// answer.
 const wholeBody = 8 << 10
 
 // ServePages adds your own pages to those of the comets. The handler is called first for each
@@ -16,9 +16,9 @@ const wholeBody = 8 << 10
 // before the balancer serves.
 func (b *Balancer) ServePages(handler func(*fasthttp.RequestCtx) bool) { b.pages = handler }
 
-// servePage serves everything outside the Bayeux path, where existing fleets have
-// their pages: by cookie or address to the comet where the client's session is, any
-// method and size, streamed both ways at once.
+// servePage proxies requests outside the Bayeux path, where existing fleets serve their pages. They are
+// routed by cookie or address to the comet that has the client's session. Any method and size is allowed,
+// in full duplex.
 func (b *Balancer) servePage(ctx *fasthttp.RequestCtx, rq *request, body *clientBody) {
 	h := &ctx.Request.Header
 	length := int64(h.ContentLength())

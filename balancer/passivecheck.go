@@ -6,12 +6,11 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// faultOf tells what a failed request says of the comet; empty when nothing.
+// faultOf returns the fault to charge to the comet for a failed request, or "" if there is none.
 //
-// An idle connection that turns out closed is none: comets close them when they like.
-// Neither is what a client breaks off, or the balancer; nor how a WebSocket ends, which
-// nobody asks here. What pages meet with, beyond that no connection can be made, says
-// more of the pages.
+// An idle connection found closed is not a fault, since comets may close them at any time. Nor is an
+// abort by the client or the balancer; the end of a WebSocket is never reported here. For pages only dial
+// failures count, because other failures say more about the page than about the comet.
 func faultOf(s upstream.Stage, k fleet.Kind, reused bool) fleet.Fault {
 	if s == upstream.DialTimeout || s == upstream.Unreachable || s == upstream.TLSTimeout {
 		return fleet.FaultDial
@@ -32,9 +31,9 @@ func faultOf(s upstream.Stage, k fleet.Kind, reused bool) fleet.Fault {
 	return ""
 }
 
-// faultOfStatus is the same of an answer. The 500 of a /meta/connect is none: with it
-// CometD's server ends one that was superseded by another
-// (duplicateMetaConnectHttpResponseCode, 500 by default; 408 in older ones).
+// faultOfStatus is like faultOf for an answer's status. A 500 to a /meta/connect is not a fault: CometD's
+// server uses it to end a superseded connect (duplicateMetaConnectHttpResponseCode, 500 by default and
+// 408 in older versions).
 func faultOfStatus(status int, k fleet.Kind, held bool) fleet.Fault {
 	if k != fleet.KindBayeux {
 		return ""

@@ -10,14 +10,14 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// How a poll is changed that its comet must not hold: because the comet drains, or because the
-// balancer stops.
+// This file rewrites polls that must not be held, because the comet is draining or the balancer is
+// stopping.
 
-// A poll whose turn has not come may be held for as long, so that it comes again soon.
+// A poll that gets no turn is held for a time in this range, so that its client polls again soon.
 const deniedLeast, deniedMost = time.Second, 3 * time.Second
 
-// takeTurn is asked before a poll is sent to c: does it move its client? If it does,
-// the request is changed for that; one that is to come again soon is changed, too.
+// takeTurn decides whether a poll about to be sent to d.Comet moves its client, and if so rewrites it. A
+// poll that gets no turn has its timeout shortened instead.
 func (b *Balancer) takeTurn(rq *request, d fleet.Decision) {
 	if d.Reason == ReasonDraining {
 		rq.from.Uncompressed = true // the answer tells whether the comet knows the session
@@ -27,7 +27,7 @@ func (b *Balancer) takeTurn(rq *request, d fleet.Decision) {
 		return
 	}
 	now := time.Now()
-	if d.Reason != ReasonDraining { // else it may be nobody of the comet's
+	if d.Reason != ReasonDraining { // otherwise the session may not belong to this comet
 		dr.polled.Store(now.UnixNano())
 	}
 	if b.fleet.Snapshot().Takers() == 0 {
@@ -76,8 +76,7 @@ type original struct {
 	wait    time.Duration
 }
 
-// asItCame takes back what was changed to move the client: it is no client of the
-// comet that drains.
+// asItCame undoes the changes made to move a client that turned out not to belong to the draining comet.
 func (rq *request) asItCame() {
 	if t := rq.migration; t != nil {
 		t.drain.giveBack()
@@ -91,8 +90,7 @@ func (rq *request) asItCame() {
 	rq.from.Uncompressed = false
 }
 
-// onlyConnects tells whether there is nothing in the request but what brings the client
-// its messages.
+// onlyConnects reports whether every message in the request is a /meta/connect.
 func (rq *request) onlyConnects() bool {
 	for i := range rq.messages {
 		if rq.messages[i].Channel != bayeux.MetaConnect {
@@ -102,8 +100,8 @@ func (rq *request) onlyConnects() bool {
 	return true
 }
 
-// call has the poll answered at once with what waits for its client. The comet holds it
-// on kept.
+// call rewrites the poll so that the comet answers at once with the queued messages. kept is the
+// connection on which the comet still holds the original.
 func (rq *request) call(kept *upstream.Conn) {
 	rq.called, rq.kept = true, kept
 	rq.hurry(rq.connect(), 0)

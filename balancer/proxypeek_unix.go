@@ -9,11 +9,11 @@ import (
 	"syscall"
 )
 
-// canPeek says that a header can be looked at without taking what follows it along.
+// canPeek says that this system can inspect a header without consuming the bytes after it.
 const canPeek = true
 
-// peekProxy waits until it is certain whether a connection begins with a PROXY header,
-// and for the whole of it. Nothing is taken from the connection.
+// peekProxy waits until a complete PROXY header has arrived or it is clear that there is none. It
+// consumes no bytes.
 func peekProxy(conn *net.TCPConn, buf []byte) (n int, span proxySpan, err error) {
 	raw, err := conn.SyscallConn()
 	if err != nil {
@@ -34,7 +34,7 @@ func peekProxy(conn *net.TCPConn, buf []byte) (n int, span proxySpan, err error)
 				failed = io.EOF
 			default:
 				n, span = spanOf(buf[:got])
-				return span != spanMore // what comes then wakes us again
+				return span != spanMore // more data wakes us again
 			}
 			return true
 		}

@@ -36,12 +36,12 @@ const (
 const (
 	proxyOK        Reason = "ok"        // it names the client
 	proxyLocal     Reason = "local"     // the proxy speaks for itself, or names no address of TCP
-	proxyNone      Reason = "none"      // there was none, and need not be
-	proxyMissing   Reason = "missing"   // there was none
+	proxyNone      Reason = "none"      // no header, and none required
+	proxyMissing   Reason = "missing"   // a required header is missing
 	proxyMalformed Reason = "malformed" // it is wrong, or longer than maxProxyHeader
-	proxyUntrusted Reason = "untrusted" // who connects is no trusted proxy
+	proxyUntrusted Reason = "untrusted" // the peer is not a trusted proxy
 	proxyTimeout   Reason = "timeout"   // it did not come in time
-	proxyClosed    Reason = "closed"    // the connection ended before
+	proxyClosed    Reason = "closed"    // the connection ended before the header did
 )
 
 const (
@@ -54,14 +54,14 @@ const (
 	proxyFixed     = 16
 )
 
-// proxySpan is where the header ends that data begins with.
+// proxySpan is the result of looking for a PROXY header at the start of the data.
 type proxySpan uint8
 
 const (
-	spanMore      proxySpan = iota // that cannot be told yet
+	spanMore      proxySpan = iota // more data is needed
 	spanNone                       // data begins with no such header
 	spanWhole                      // the header is there
-	spanMalformed                  // it is longer than it may be, or a line that ends otherwise
+	spanMalformed                  // the header is too long, or its line does not end in CRLF
 )
 
 // spanOf finds the end of a PROXY header, so that not a byte beyond it is read.
@@ -101,9 +101,9 @@ var (
 
 func begins(data, prefix []byte) bool { return bytes.HasPrefix(data, prefix) }
 
-// parseProxy reads a whole header. The address is that of the client, and not valid
-// where the proxy names none of TCP: it speaks for itself, or the client came to it by
-// a socket of the file system.
+// parseProxy parses a complete header and returns the client's address. The address is invalid if the
+// header has no TCP source: the proxy connected on its own behalf, or the client reached it over a Unix
+// socket.
 func parseProxy(header []byte) (client netip.AddrPort, err error) {
 	r := bufio.NewReaderSize(bytes.NewReader(header), proxyFixed+maxProxyHeader)
 	h, err := proxyproto.Read(r)
@@ -130,8 +130,8 @@ func parseProxy(header []byte) (client netip.AddrPort, err error) {
 	}
 }
 
-// readProxyHeader reads the PROXY header of a connection, if it is to have one, and notes
-// whose connection it is.
+// readProxyHeader reads a connection's PROXY header, if one is expected, and records the client's
+// address.
 func (b *Balancer) readProxyHeader(c *clientConn, mode ProxyProtocol) error {
 	conf := b.inForce()
 	result := func(why Reason, err error) error {

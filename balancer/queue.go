@@ -16,7 +16,7 @@ type queueEnd string
 const (
 	// queueGranted: there was room in time.
 	queueGranted queueEnd = "granted"
-	// queueFull: as many wait already as may.
+	// queueFull: the queue was full.
 	queueFull queueEnd = "queue_full"
 	// queueLate: there was no room within Limits.QueueTime.
 	queueLate queueEnd = "queue_timeout"
@@ -41,8 +41,8 @@ func (rq *request) useOf() use {
 	return useRequest
 }
 
-// brief tells whether the comet answers a request at once though there is a connect in it:
-// that is not alone, or asks for it. (The fast path does not look so closely.)
+// brief reports whether the comet will answer a request at once despite its connect, because the connect
+// is batched with other messages or asks for a timeout of 0. The fast path does not check this.
 func (rq *request) brief() bool {
 	if len(rq.messages) == 0 {
 		return false
@@ -90,8 +90,8 @@ func (b *Balancer) enter(rq *request, d fleet.Decision) (permit, *upstream.Failu
 
 var errAtLimit = errors.New("the comet is at a limit of its own")
 
-// wait waits in the queue of a comet. Polls do not outlast their clients, and end with
-// the balancer; what else queues then has the balancer's time to end.
+// wait waits in a comet's queue. A poll stops waiting when its client hangs up or the balancer stops;
+// other requests get the stop time to finish.
 func (b *Balancer) wait(rq *request, c *fleet.Comet, t *waiter) (permit, queueEnd) {
 	rq.out.Worker.Blocking()
 	timer := time.NewTimer(rq.conf.Limits.QueueTime)
@@ -119,7 +119,7 @@ func (b *Balancer) wait(rq *request, c *fleet.Comet, t *waiter) (permit, queueEn
 		s.leave()
 		return permit{}, end
 	}
-	return s, queueGranted // if only in the last moment
+	return s, queueGranted // even if the timer has just fired
 }
 
 // laterReason is why a client is told to come later.

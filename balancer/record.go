@@ -18,14 +18,14 @@ type record struct {
 	ended time.Time // finish asks the clock when it is zero
 	// waited is how long the comet took until its answer began; 0 when none did.
 	waited time.Duration
-	comet  *fleet.Comet // who was asked last; nil when nobody was
-	reason Reason       // of the route; or why the balancer answered or refused
+	comet  *fleet.Comet // the last comet tried, or nil
+	reason Reason       // the routing reason, or why the balancer answered or refused
 	kind   recordKind
 	by     answerer
 	status int   // 0 when the client got no answer
 	in     int64 // bytes of the request's body; of a tunnel, what the client sent
 	out    int64 // bytes of the answer's body; of a tunnel, what the client was sent
-	// sniffer reads along what a comet answers to a handshake; nil when nobody wants it.
+	// sniffer inspects the answer to a handshake; nil for other requests.
 	sniffer *sniffer
 	// lost: the comet told a poll that it does not know the session.
 	lost bool
@@ -35,7 +35,7 @@ type record struct {
 	end tunnel.End
 }
 
-// recordKind is what kind of request it was, as far as its time is concerned.
+// recordKind classifies a request for the duration metrics.
 type recordKind uint8
 
 const (
@@ -47,7 +47,7 @@ const (
 	recordPoll
 	// recordUpgrade: an upgrade to WebSocket, until its answer.
 	recordUpgrade
-	// recordTunnel: what came of it, at its end.
+	// recordTunnel: the tunnel that followed an upgrade, recorded when it ends.
 	recordTunnel
 
 	recordKinds = int(recordTunnel) + 1
@@ -66,9 +66,9 @@ const (
 	byComet answerer = iota
 	// byBalancer: the balancer in a comet's place.
 	byBalancer
-	// byRefusal: the balancer, of what it passes on to nobody.
+	// byRefusal: the balancer, rejecting a request without forwarding it.
 	byRefusal
-	// byNobody: the client went away before.
+	// byNobody: the client left before the answer.
 	byNobody
 )
 
@@ -77,8 +77,8 @@ func (a answerer) String() string {
 	return [...]string{"comet", "balancer", "refused", "nobody"}[a]
 }
 
-// finish counts a finished request, and writes its line in the access log. It may be
-// called from any goroutine; of may be nil where nothing is known of the request.
+// finish counts a finished request and writes its line in the access log. It may be called from any
+// goroutine. The describer may be nil if nothing is known about the request.
 func (b *Balancer) finish(r *record, of describer) {
 	if r.ended.IsZero() {
 		r.ended = time.Now()
@@ -92,8 +92,7 @@ func (b *Balancer) finish(r *record, of describer) {
 	}
 }
 
-// finishRefused makes the record of a request that is refused, of whose body so much
-// was read.
+// finishRefused records a refused request. read is the number of body bytes read.
 func (b *Balancer) finishRefused(ctx *fasthttp.RequestCtx, why Reason, status int, read int64) {
 	r := record{began: ctx.Time(), by: byRefusal, reason: why, status: status, in: read}
 	switch h := &ctx.Request.Header; {
@@ -133,8 +132,8 @@ func (b *Balancer) finishAnswered(rq *request, d fleet.Decision) {
 	b.finish(r, rq)
 }
 
-// answered is what follows when a comet's answer was passed on, or broke off: end,
-// and the record.
+// answered returns the function to call when a comet's answer has been relayed or has broken off. It
+// calls end and finishes the record.
 func (b *Balancer) answered(rq *request, d fleet.Decision, end func()) func() {
 	return func() {
 		end()

@@ -7,16 +7,15 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// ended are the sessions that the balancer ends, by the hash of their clientIds, until
-// their next poll comes, which is told so. They have had a subscribe refused: nobody
-// repeats that while the session lives, and the client would miss all messages. After its
-// next handshake its application subscribes anew.
+// ended holds the clientId hashes of sessions that the balancer has ended, until their next poll is told
+// so. A session is ended when one of its subscribes is refused: clients do not retry a subscribe within a
+// session, and would miss all its messages. After a new handshake the application subscribes again.
 //
-// There are a few places, since this is rare. Who loses his to another goes on without
-// his subscription.
+// This is rare, so the table is small. A session whose entry is overwritten continues without its
+// subscription.
 type ended struct {
 	places [256]atomic.Uint64
-	some   atomic.Int64 // how many are taken
+	some   atomic.Int64 // number of occupied places
 }
 
 var endedSeed = maphash.MakeSeed()
@@ -32,7 +31,7 @@ func (e *ended) add(clientID string) {
 	}
 }
 
-// has tells whether the session is among them.
+// has reports whether the session was ended.
 func (e *ended) has(clientID string) bool {
 	if e.some.Load() == 0 {
 		return false
@@ -41,7 +40,7 @@ func (e *ended) has(clientID string) bool {
 	return place.Load() == h
 }
 
-// take is has, once.
+// take is like has, but also removes the session.
 func (e *ended) take(clientID string) bool {
 	if !e.has(clientID) {
 		return false
@@ -54,8 +53,8 @@ func (e *ended) take(clientID string) bool {
 	return true
 }
 
-// endDeaf makes of the refusal of a subscribe the end of its session: with the connect
-// beside it, or else with the next one. Of other messages it stays the refusal that it was.
+// endDeaf turns a refused subscribe into the end of its session. The client is told in the reply to the
+// connect in the same batch, or else to the next one. Other messages keep their original refusal.
 func (b *Balancer) endDeaf(rq *request, o *outcome) *outcome {
 	if !rq.subscribes() || rq.Handshake || rq.ClientID == "" || o.lost || o.hangUp {
 		return o

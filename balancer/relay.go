@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// wholeAnswer is up to which length an answer is read whole before the first byte
-	// of it is passed on. Longer ones, and those of unknown length, are streamed.
+	// wholeAnswer is the longest answer that is read in full before it is relayed. Longer ones, and those
+	// of unknown length, are streamed.
 	wholeAnswer = 64 << 10
 )
 
@@ -35,19 +35,17 @@ func putReader(br *bufio.Reader) {
 	readers.Put(br)
 }
 
-// relay reads the answer on w, through br, into that for the client, and notes in rec
-// how much there was of it. It calls done
-// when the answer has been passed on or has failed on the way, and gives w back.
-// After a failure nothing has been passed on, done is not called, and w is closed. An
-// answer that is short enough to be read whole is a failure, too, if denied says so.
+// relay reads the answer on w through br into the client's response, and records its size in rec. When
+// the answer has been relayed or has broken off midway, it releases w and calls done. If it returns a
+// failure, nothing was relayed, done is not called, and w is closed. An answer short enough to be read in
+// full is also a failure if denied returns true; w may then be reused.
 //
-// An answer that begins before the body of its request is over is passed on while the
-// rest of the body is. When it ends before the body does, nobody reads on: both
-// connections end, as the client is told.
+// An answer that begins before the request body ends is streamed concurrently with that body. If the
+// answer ends first, the rest of the body is not read and both connections close, as announced to the
+// client.
 //
-// Interim answers (1xx) are not passed on: a 100 was asked for by nobody, because
-// the balancer sends it itself, and fasthttp has no way to write others in their
-// order among the answers of a connection.
+// Interim answers (1xx) are dropped. The balancer sends 100 Continue itself, and fasthttp cannot write
+// the others in order among a connection's answers.
 func relay(ctx *fasthttp.RequestCtx, w *upstream.Conn, br *bufio.Reader, limits *Limits, rec *record, done func(), denied func(answer []byte) bool) *upstream.Failure {
 	answer, head, err := upstream.NextAnswer(br, ctx.IsHead())
 	if err != nil {
@@ -57,13 +55,13 @@ func relay(ctx *fasthttp.RequestCtx, w *upstream.Conn, br *bufio.Reader, limits 
 	return relayRest(ctx, w, br, answer, head, limits, rec, done, denied)
 }
 
-// relayRest is relay for an answer of which the head was taken off br.
+// relayRest is like relay, for an answer whose head has already been read from br.
 func relayRest(ctx *fasthttp.RequestCtx, w *upstream.Conn, br *bufio.Reader, answer upstream.Answer, head []byte, limits *Limits, rec *record, done func(), denied func([]byte) bool) *upstream.Failure {
 	fail := func(err error) *upstream.Failure {
 		putReader(br)
 		return w.Break(err)
 	}
-	ctx.Response.ResetBody() // of an answer that broke
+	ctx.Response.ResetBody() // left over from a broken answer
 	err := headers.SetResponse(ctx, answer.AppendHead(nil, head))
 	if err != nil {
 		return fail(fmt.Errorf("read answer: %w", err))
@@ -72,8 +70,8 @@ func relayRest(ctx *fasthttp.RequestCtx, w *upstream.Conn, br *bufio.Reader, ans
 	if !both && !w.EndUpload() && w.Broke != nil {
 		return fail(w.Broke)
 	}
-	// A server on fasthttp may take what stands behind a form for another request, whose answer
-	// would be the next client's.
+	// A fasthttp server may parse the bytes after a form as another request, whose answer would go to the
+	// next client.
 	closing := answer.Close || framing.IsForm(&ctx.Request.Header)
 	if both {
 		ctx.SetConnectionClose() // the body may never end
@@ -172,7 +170,7 @@ func feedFrom(client, comet net.Conn) {
 	}
 }
 
-// Read bounds the silence of both sides, not the time of the whole.
+// Read applies its timeouts to each pause on either side, not to the whole transfer.
 func (b *answerBody) Read(p []byte) (int, error) {
 	if b.ended {
 		return 0, io.EOF
@@ -186,7 +184,7 @@ func (b *answerBody) Read(p []byte) (int, error) {
 	b.rec.out += int64(n)
 	b.rec.sniffer.see(p[:n])
 	if errors.Is(err, io.EOF) && b.chunked && b.w.Ended {
-		err = io.ErrUnexpectedEOF // fasthttp takes an end between two chunks for the end
+		err = io.ErrUnexpectedEOF // fasthttp mistakes EOF between two chunks for the end of the body
 	}
 	if u := b.w.Upload; u != nil && n > 0 {
 		u.Moved()
@@ -232,7 +230,7 @@ func (b *answerBody) untilClose(ctx *fasthttp.RequestCtx) {
 		defer b.Close()
 		conn.SetWriteDeadline(time.Now().Add(b.limits.WriteTimeout))
 		if _, err := conn.Write(head); err == nil {
-			_, _ = io.Copy(conn, onlyReader{b}) // the end of the connection tells all there is to tell
+			_, _ = io.Copy(conn, onlyReader{b}) // closing is the only way to signal an error
 		}
 	})
 }

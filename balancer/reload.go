@@ -18,9 +18,9 @@ import (
 	"go.uber.org/zap"
 )
 
-// live is the configuration in force. All parts of a balancer share it, and Reload
-// swaps it as a whole. Whoever needs two settings that must belong together takes one
-// snapshot and reads both from it; a request takes its own once (request.conf).
+// live holds the current configuration, which all parts of a balancer share and Reload replaces as a
+// whole. To read several settings consistently, take one snapshot; each request does so once
+// (request.conf).
 type live struct {
 	// Safe for any goroutine.
 	now atomic.Pointer[inForce]
@@ -31,7 +31,7 @@ type live struct {
 	mu sync.Mutex // held during a reload: one at a time
 }
 
-// inForce is a configuration with what is made of it. Nothing in it ever changes.
+// inForce is an immutable configuration together with the values derived from it.
 type inForce struct {
 	Config
 	origins  origins.Policy
@@ -58,7 +58,7 @@ func newLive(cfg Config) (*live, error) {
 	return l, nil
 }
 
-// upstream makes the connections to a comet.
+// upstream creates the connection pool for a comet.
 func (l *live) upstream(addr string) *upstream.Pool {
 	return upstream.New(addr, l.connector, func() *upstream.Limits { return &l.now.Load().upstream })
 }
@@ -70,7 +70,7 @@ func newInForce(cfg Config) (*inForce, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	// What the caller does to its slices later is not to be seen here.
+	// Copy the slices, in case the caller modifies them later.
 	cfg.Comets = slices.Clone(cfg.Comets)
 	cfg.TrustedProxies = slices.Clone(cfg.TrustedProxies)
 	cfg.Origins = slices.Clone(cfg.Origins)
@@ -101,7 +101,7 @@ func newInForce(cfg Config) (*inForce, error) {
 	return in, nil
 }
 
-// newFleetSettings are those of a configuration with such a list of comets.
+// newFleetSettings derives the fleet's settings from cfg and its parsed list of comets.
 func newFleetSettings(cfg *Config, listed []discovery.Entry) fleet.Settings {
 	return fleet.Settings{
 		Listed: listed, DNSInterval: cfg.Discovery.DNSInterval, LeaveTime: cfg.DrainTime + drainGrace,
@@ -118,7 +118,7 @@ var errNobody = errors.New("comets: none are listed, and there is no gossip to f
 // conf is the configuration as it is now; see live.
 func (b *Balancer) conf() *Config { return b.live.conf() }
 
-// inForce is the same with what was made of it.
+// inForce returns the current configuration with its derived values.
 func (b *Balancer) inForce() *inForce { return b.live.now.Load() }
 
 // Reload applies another configuration while the balancer runs. It closes no connection, and
@@ -146,7 +146,7 @@ func (b *Balancer) Reload(cfg Config) (applied, needRestart []string, err error)
 	if len(applied) == 0 {
 		return nil, needRestart, nil
 	}
-	// Once more: what stays must agree with what comes.
+	// Validate again: the settings that were kept must be compatible with the new ones.
 	next, err := newInForce(cfg)
 	if err == nil && b.members == nil && !cfg.lists() {
 		err = errNobody

@@ -11,28 +11,26 @@ import (
 )
 
 const (
-	// youth is how old a session may be for its loss to count as one right after its
-	// handshake.
+	// youth is the maximum age at which a lost session counts as short-lived.
 	youth = 10 * time.Second
-	// atOnce is how soon a client is back that was told to handshake.
+	// atOnce is how soon a client is expected back after being told to handshake.
 	atOnce = 2 * time.Second
 )
 
-// shortLived slows clients down that lose each session right after its handshake, and are
-// told to handshake again each time: those without cookies in front of comets that are
-// only listed, say, or that a comet's policy throws out. What waits is the answer that
-// tells them, each longer than the last.
+// shortLived slows down clients that lose every session right after the handshake and are told to
+// handshake again, such as clients without cookies whose comets do not gossip, or clients that a comet's
+// policy throws out. It delays the answer that reports the loss, for longer each time.
 //
-// The next session may begin on another connection, so nothing but the address and the
-// moment tells that it is the same client's: the first handshake from an address that was
-// just told of a loss goes on from there. Nobody else behind the address has to wait, also
-// when a comet ends and all of them lose their sessions at once.
+// The next session may begin on another connection, so the client is recognised only by address and
+// timing: the first handshake from an address that was just told of a loss inherits its count. Other
+// clients behind that address are not delayed, even when a comet dies and they all lose their sessions at
+// once.
 //
-// Both tables have a bounded number of places, which those seen last have.
+// Both tables have a fixed size, and newer entries overwrite older ones.
 type shortLived struct {
 	seed maphash.Seed
-	// until is when the last session is old that may be one too many, in Unix nanoseconds;
-	// 0: there is none.
+	// until is when the last session that could be delayed outgrows youth, in Unix nanoseconds, or 0 if
+	// there is none.
 	until atomic.Int64
 
 	mu sync.Mutex
@@ -45,7 +43,7 @@ type shortLived struct {
 type youngSession struct {
 	id    uint64 // the hash of its clientId
 	began time.Time
-	lost  int // how many its client has lost before, one after the other
+	lost  int // consecutive sessions that its client lost before this one
 }
 
 // loser is an address whose client was told that its session is lost.
@@ -55,7 +53,7 @@ type loser struct {
 	told time.Time
 }
 
-// back tells whether a handshake at that time is that of the client.
+// back reports whether a handshake from ip at now counts as this client returning.
 func (l *loser) back(ip netip.Addr, now time.Time) bool {
 	return l.ip == ip && !now.Before(l.told) && now.Sub(l.told) <= atOnce
 }
@@ -105,8 +103,8 @@ func (s *shortLived) lost(ip netip.Addr, clientID string, now time.Time) (delay 
 	return delay
 }
 
-// slows tells whether the answer to a poll of that session may have to wait. It costs
-// nothing while nobody's do.
+// slows reports whether the answer to a poll of this session may need a delay. It takes no lock while
+// there is no such session.
 func (s *shortLived) slows(clientID string) bool {
 	until := s.until.Load()
 	if until == 0 {
@@ -122,7 +120,7 @@ func (s *shortLived) slows(clientID string) bool {
 	return place.id == h && place.lost > 0
 }
 
-// slowLoser has the answer wait that tells a client once more that its session is lost.
+// slowLoser delays the "session lost" answer to a client that keeps losing its sessions.
 func (b *Balancer) slowLoser(rq *request) {
 	now := time.Now()
 	if delay := b.shortLived.lost(rq.conf.address(rq.IP), rq.ClientID, now); delay > 0 && !b.isStopping() {

@@ -13,22 +13,20 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// sniffer reads the answer to a handshake, which tells which session begins. It reads along
-// while the answer is passed on, and has learnt before the answer has come to its end
-// at the client.
+// sniffer extracts the new session from the answer to a handshake. It reads the answer as it is relayed,
+// and records the session before the client has received all of it.
 type sniffer struct {
 	young *shortLived
 	ip    netip.Addr        // the client's
-	table *sticktable.Table // nil: it is not to be learnt whose it is
+	table *sticktable.Table // nil if the session's comet need not be learnt
 	comet *fleet.Comet
 	jsonp bool
 	seen  []byte
-	lost  bool // the answer is longer than it may be
+	lost  bool // the answer is too long to inspect
 }
 
-// snifferOf is the sniffer for a request that goes to c; nil when it is no handshake. Whose
-// the session is is not learnt when that is off, or the comet gossips: its clientIds say
-// so.
+// snifferOf returns the sniffer for a request to c, or nil if it is not a handshake. The session's comet
+// is not learnt if learning is off, or if c gossips and so tags its clientIds.
 func (b *Balancer) snifferOf(rq *request, c *fleet.Comet) *sniffer {
 	if !rq.Handshake {
 		return nil
@@ -102,7 +100,7 @@ func (l *sniffer) sessions(encoding string) (ids []string, ok bool) {
 	for i := range messages {
 		m := &messages[i]
 		if m.Channel == bayeux.MetaHandshake && m.Successful && m.ClientID != "" {
-			ids = append(ids, strings.Clone(m.ClientID)) // the rest of the answer is let go
+			ids = append(ids, strings.Clone(m.ClientID)) // do not retain the whole answer
 		}
 	}
 	return ids, true

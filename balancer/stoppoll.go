@@ -10,35 +10,36 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// When a balancer stops, no poll may be lost with what its comet answers: without the
-// ack extension a comet forgets what it has written.
+// A stopping balancer must not drop a comet's answer to a poll: without the ack extension, a comet
+// forgets messages once it has written them.
 //
-//   - A poll that comes from now on is not sent: what waits stays in its session. The
-//     client is told to go on, by another connection.
-//   - One that is held is let go: the balancer closes its sending half, and reads on. A
-//     comet of ours ends the poll then, or is about to answer it.
-//   - A comet that takes no notice, as CometD's, is asked: the poll is sent again, not to
-//     be held. That ends the one that it holds, and brings what waits; what it wrote into
-//     that one meanwhile goes along.
+//   - A new poll is not forwarded, so queued messages stay in the session. The client is told to
+//     continue on another connection.
+//   - A held poll is released: the balancer half-closes the connection and keeps reading. A Halley
+//     comet then ends the poll, unless it is about to answer it.
+//   - If the comet ignores the half-close, as CometD's does, the poll is resent with a timeout of 0.
+//     That ends the held poll and fetches the queued messages. Any messages written to the held poll
+//     in the meantime are added to the answer.
 
-// Clients come back at once, each to shake hands, over TLS, and to be looked up. So polls are
-// let go one after the other: what spreads the herd must not be an advice (see goOn).
+// Released clients return at once, and each costs a TLS handshake and a lookup. Polls are therefore
+// released gradually, since advice cannot be used to spread the herd (see goOn).
 
 const (
-	// releasePause parts the polls that are let go.
+	// releasePause is the pause between two batches of released polls.
 	releasePause = 10 * time.Millisecond
-	// maxRelease is the time in which all of them are, if there are many.
+	// maxRelease is the longest time over which the releases are spread.
 	maxRelease = 500 * time.Millisecond
 )
 
-// releaseSteps is in how many steps so many polls are let go, a pause apart. A comet that
-// takes no notice needs two thirds of the time for the stop, and the last poll some, too.
+// releaseSteps returns the number of batches in which to release the polls. They take at most a quarter
+// of the stop time: a comet that ignores the half-close needs two thirds of it, and the last poll needs
+// some too.
 func releaseSteps(polls int64, stopTime time.Duration) int {
 	return max(1, int(min(polls, int64(min(maxRelease, stopTime/4)/releasePause))))
 }
 
-// releasePolls lets go of all polls when the balancer stops, and then of each that comes,
-// until ctx ends.
+// releasePolls waits for the balancer to stop, then releases all held polls and any later ones, until ctx
+// ends.
 func (b *Balancer) releasePolls(ctx context.Context) {
 	select {
 	case <-b.stopping:
@@ -70,8 +71,8 @@ func (b *Balancer) releasePolls(ctx context.Context) {
 	}
 }
 
-// lastSaidTime is how long a comet has to end the poll that it held when it has answered
-// the next: it does both at once.
+// lastSaidTime is how long to wait for the original poll to end once its replacement is answered. A comet
+// does both at the same time.
 const lastSaidTime = 100 * time.Millisecond
 
 func (rq *request) letKeptGo() {
@@ -80,11 +81,10 @@ func (rq *request) letKeptGo() {
 	}
 }
 
-// addLastSaid puts what the comet wrote into the answer to the poll that it held before
-// that to the one by which it was asked.
+// addLastSaid prepends the messages in the answer to the original poll to the answer to its replacement.
 func (rq *request) addLastSaid() {
 	if rq.connect().ExtField("ack") != "" {
-		return // it has said that once more
+		return // the comet has resent unacknowledged messages
 	}
 	said := rq.lastSaid()
 	if len(said) == 0 {
@@ -95,10 +95,9 @@ func (rq *request) addLastSaid() {
 	}
 }
 
-// lastSaid is what the comet wrote into the answer to the poll that it held, without the
-// replies.
+// lastSaid returns the messages, other than replies, in the answer to the original poll.
 func (rq *request) lastSaid() []bayeux.Message {
-	_ = rq.kept.Conn.SetReadDeadline(time.Now().Add(lastSaidTime)) // else it has ended
+	_ = rq.kept.Conn.SetReadDeadline(time.Now().Add(lastSaidTime)) // fails only if the connection is closed
 	br, answer := getReader(rq.kept), fasthttp.AcquireResponse()
 	defer putReader(br)
 	defer fasthttp.ReleaseResponse(answer)

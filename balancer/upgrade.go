@@ -10,9 +10,8 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// passUpgrade passes the answer to an upgrade on. A 101 begins a tunnel and is
-// passed on as the comet wrote it, but for the cookie; any other answer is one like
-// others.
+// passUpgrade relays the answer to an upgrade. A 101 opens a tunnel and is relayed as written, plus the
+// cookie and the request ID. Other answers are relayed normally.
 func (b *Balancer) passUpgrade(ctx *fasthttp.RequestCtx, rq *request) pass {
 	return func(w *upstream.Conn, d fleet.Decision, end func()) *upstream.Failure {
 		br := getReader(w)

@@ -9,10 +9,10 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// What cannot be served yet waits here, instead of being told to come back later: many
-// clients heed no interval, and some take its milliseconds for seconds. Handshakes,
-// upgrades, polls and subscribes of a session that may live wait for a comet and for their
-// turn. All else waits for a comet, no longer than Limits.Hold.
+// Requests that cannot be served yet wait here instead of being told to retry later, because many clients
+// ignore the advised interval and some read its milliseconds as seconds. Handshakes, upgrades, and the
+// polls and subscribes of sessions that may be alive wait for a comet and for their turn. Other requests
+// wait for a comet for at most Limits.Hold.
 //
 // A request that came from the fast path goes back there to wait, without a goroutine
 // (fastparked.go), and is handled anew when there is a reason to. Others wait in their
@@ -22,35 +22,34 @@ import (
 // request up after 10 s, and its servers a session 10 s after its last poll.
 const longestWait = 8 * time.Second
 
-// longestUpgrade is the same for upgrades: CometD's Java client waits 5 s for a WebSocket,
-// and does without for good when it does not come.
+// longestUpgrade is longestWait for upgrades: CometD's Java client waits 5 s for a WebSocket, then gives
+// up on WebSockets for good.
 const longestUpgrade = 4 * time.Second
 
-// waiting is what is known of a request that may have to wait. It goes along when the
-// request waits on the fast path.
+// waiting is the state of a request that may have to wait. It is preserved while the request is parked on
+// the fast path.
 type waiting struct {
 	arrived time.Time
-	held    time.Time     // until when it waits for a comet at most; zero: it did not have to
-	longer  time.Duration // how long it waits beyond that before it is refused; 0: not drawn yet
+	held    time.Time     // deadline for finding a comet; zero if it has not had to wait
+	longer  time.Duration // random extra wait before it is refused; 0 until chosen
 	refusal *outcome      // the answer when nothing has changed meanwhile
-	socket  *webSocket    // that goes on with another comet; nil for a request that a client has sent
+	socket  *webSocket    // the WebSocket that is changing comets; nil for a client's own request
 
-	admitted bool // it has its turn among those who begin a session
-	inTurn   bool // it waits for that
-	counted  bool // for requests-per-ip
-	delayed  bool // for asking again for a session that is lost
+	admitted bool // it has passed the rate limit for new sessions
+	inTurn   bool // it is waiting for its turn under that limit
+	counted  bool // already counted for requests-per-ip
+	delayed  bool // already delayed for polling a lost session again
 	over     bool // it is to wait no longer: the balancer stops, or needs the connection
 }
 
-// patient tells whether a request is not refused at once: its client would only come
-// again, or, with a subscribe, never.
+// patient reports whether a request should wait rather than be refused at once. Its client would only
+// retry immediately or, in the case of a subscribe, never.
 func (rq *request) patient() bool {
 	return rq.Kind == fleet.KindBayeux && (rq.out.Held || rq.idempotency == idempotent)
 }
 
-// refusedAt is when a patient request is refused that may wait so long for what it
-// lacks: later than that, by a time of its own, so that those who came together do not
-// come back together.
+// refusedAt returns when to refuse a patient request: after wait plus a random delay, so that clients
+// that arrived together do not retry together.
 func (rq *request) refusedAt(wait time.Duration) time.Time {
 	l := &rq.conf.Limits
 	if rq.waits.longer == 0 {
@@ -67,12 +66,11 @@ func (rq *request) refusedAt(wait time.Duration) time.Time {
 	return rq.waits.arrived.Add(wait)
 }
 
-// subscribes tells whether there is a subscribe in the request. Refused while its session
-// lives it is repeated by nobody, and the client misses all messages: it waits for as long
-// as it may.
+// subscribes reports whether the request contains a subscribe. Such a request waits as long as possible,
+// because clients do not retry a refused subscribe within a session and would miss all its messages.
 func (rq *request) subscribes() bool { return has(rq.messages, bayeux.MetaSubscribe) }
 
-// heldUntil is until when a request waits for a comet, when d is all that there is.
+// heldUntil returns the deadline for waiting for a comet, given a decision d that found none.
 func (rq *request) heldUntil(d fleet.Decision) time.Time {
 	if rq.patient() && d.Owner == nil {
 		return rq.refusedAt(rq.hold)
@@ -97,14 +95,14 @@ const (
 	wokenParked
 )
 
-// awaited is a request that waits in its goroutine, as its connection knows it: another may
-// need that.
+// awaited is a connection's handle on a request that waits in its goroutine. It allows the request to be
+// evicted in favour of a new connection.
 type awaited struct {
 	since time.Time
 	ended chan struct{}
 }
 
-// began is since when it waits, in Unix nanoseconds; 0 for none.
+// began returns when the wait began, in Unix nanoseconds, or 0 if w is nil.
 func (w *awaited) began() int64 {
 	if w == nil {
 		return 0
@@ -112,8 +110,8 @@ func (w *awaited) began() int64 {
 	return w.since.UnixNano()
 }
 
-// dismiss has the request that waits on the connection answered at once, and the connection
-// end: its place is free from now on. It is false when none waits any more.
+// dismiss frees the connection's slot and wakes its waiting request, which is answered at once before the
+// connection closes. It returns false if no request is waiting.
 func (c *clientConn) dismiss() bool {
 	w := c.awaits.Swap(nil)
 	if w == nil {
@@ -124,8 +122,8 @@ func (c *clientConn) dismiss() bool {
 	return true
 }
 
-// await has a request wait until a time; with a snapshot, by which it could not be
-// served, for news of the comets, too.
+// await makes a request wait until the given time. If seen, the snapshot that could not serve it, is not
+// nil, a change in the fleet also ends the wait.
 func (b *Balancer) await(rq *request, until time.Time, seen *fleet.Snapshot) woken {
 	left := time.Until(until)
 	if left <= 0 || rq.waits.over || b.isStopping() {
@@ -144,12 +142,12 @@ func (b *Balancer) await(rq *request, until time.Time, seen *fleet.Snapshot) wok
 	return b.rest(rq, left, news)
 }
 
-// rest has a request wait in its goroutine.
+// rest makes a request wait in its goroutine.
 func (b *Balancer) rest(rq *request, left time.Duration, news <-chan struct{}) woken {
 	var gone <-chan struct{}
 	if rq.patient() {
 		v := rq.out.Watcher
-		if v == nil { // of an upgrade, whose connection is to be a tunnel's
+		if v == nil { // an upgrade: watch only during the wait, since a tunnel will take the connection
 			v = &upstream.Watcher{Watcher: b.watch, Conn: rq.ctx.Conn(), Out: &rq.out}
 			defer v.End()
 		}
@@ -189,8 +187,8 @@ func (b *Balancer) countWaiting(w *waiting, n int64) {
 	}
 }
 
-// putOff has a request that is to be refused for now wait until its client may come back,
-// and tells whether it is to be tried again: there is news of the comets since seen.
+// putOff delays a temporary refusal until the client may retry. It returns true if the fleet has changed
+// since seen, so that the request should be tried again.
 func (b *Balancer) putOff(rq *request, o *outcome, seen *fleet.Snapshot) (again bool) {
 	if !o.later || !rq.patient() {
 		return false
@@ -201,7 +199,7 @@ func (b *Balancer) putOff(rq *request, o *outcome, seen *fleet.Snapshot) (again 
 	return again
 }
 
-// slot is that of the client's connection; nil where there is none.
+// slot returns the slot of the client's connection, or nil.
 func (rq *request) slot() *connSlot {
 	if c := clientOf(rq.ctx.Conn()); c != nil {
 		return c.slot
@@ -209,11 +207,10 @@ func (rq *request) slot() *connSlot {
 	return nil
 }
 
-// comesTooSoon has a request wait that comes before its time: from an address that sends
-// too many, or from a client that goes on asking for a session that it was told is lost.
-// It returns the refusal of one that would have to wait for too long.
+// comesTooSoon delays a request whose address is over its rate limit, or whose client keeps polling a
+// session that it was told is lost. It returns a refusal if the wait would be too long.
 func (b *Balancer) comesTooSoon(rq *request) *outcome {
-	if o := rq.waits.refusal; o != nil { // it has waited for that, in its event loop
+	if o := rq.waits.refusal; o != nil { // it has already waited in its event loop
 		rq.waits.refusal = nil
 		return &outcome{why: o.why, reply: o.reply, back: o.back}
 	}
@@ -240,13 +237,11 @@ func (b *Balancer) comesTooSoon(rq *request) *outcome {
 	return nil
 }
 
-// place asks route, and while no comet is there, waits for one as long as the
-// request may. Comets that restart together, or a balancer that has just started,
-// then cost their clients a moment and no error.
+// place routes a request, waiting as long as allowed if there is no comet. When all comets restart
+// together, or the balancer has just started, clients thus see a short delay instead of an error.
 //
-// A poll whose comet is down waits too while no comet is healthy: its client is to
-// handshake, and nobody is there yet to take the handshake. What else its client
-// sends is lost already, and is told so at once.
+// A poll whose comet is down also waits while no comet is healthy, because none could take the handshake
+// that follows. The client's other messages are already lost, and are answered at once.
 func (b *Balancer) place(rq *request) fleet.Decision {
 	for rq.woken == wokenDue {
 		seen := b.fleet.Snapshot()

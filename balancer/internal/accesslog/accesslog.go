@@ -19,10 +19,10 @@ import (
 const (
 	// maxLines is how many lines wait for a slow disk.
 	maxLines = 4096
-	// bufferSize is how much is written at once, after flushDelay at the latest.
+	// bufferSize is the size of the write buffer, which is flushed at least every flushDelay.
 	bufferSize = 256 << 10
 	flushDelay = time.Second
-	// closeTimeout is how long the last lines have at the end.
+	// closeTimeout is how long to wait at shutdown for the last lines to be written.
 	closeTimeout = time.Second
 )
 
@@ -64,7 +64,7 @@ func NewMetrics() *Metrics {
 	}
 }
 
-// Collector returns what is to be registered.
+// Collector returns the collector to register.
 func (m *Metrics) Collector() prometheus.Collector { return m.all }
 
 // Open opens the file at path, or stdout or stderr. Later failures are reported to log.
@@ -195,7 +195,7 @@ func (l *Log) fail(err error) {
 	}
 }
 
-// reopen opens the file anew after it was rotated: another file, or none, has its name.
+// reopen reopens the log after rotation, that is, when its path is missing or names a different file.
 func (l *Log) reopen() {
 	if l.file == os.Stdout || l.file == os.Stderr {
 		return

@@ -23,14 +23,14 @@ type Entry struct {
 
 // Request is what the client sent. The texts may point into its buffers: Append reads them before it returns.
 type Request struct {
-	Client             netip.Addr // who is connected, or whom a trusted proxy names
+	Client             netip.Addr // the peer, or the client named by a trusted proxy
 	Method, Target     []byte
 	Proto, Host        []byte
 	Agent, Referer, ID []byte
 	TLS                uint16 // crypto/tls's number of the version; 0 without TLS
 }
 
-// Clone returns a copy that outlives those buffers, with as much of the texts as a line has room for.
+// Clone returns a copy that outlives the request's buffers, with each text cut to maxText bytes.
 func (r *Request) Clone() Request {
 	c := *r
 	for _, text := range []*[]byte{&c.Method, &c.Target, &c.Proto, &c.Host, &c.Agent, &c.Referer, &c.ID} {

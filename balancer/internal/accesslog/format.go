@@ -18,7 +18,7 @@ const (
 	Combined Format = "combined"
 )
 
-// maxText bounds, in bytes, each text in a line that a client chose.
+// maxText limits each client-supplied field of a line, in bytes.
 const maxText = 2048
 
 // appendJSON appends an entry as a JSON object. Times are in seconds.

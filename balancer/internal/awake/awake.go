@@ -7,13 +7,12 @@ import (
 	"time"
 )
 
-// parts is in how many steps the time is counted.
+// parts is the number of steps into which a timeout is divided.
 const parts = 8
 
-// WithTimeout is context.WithTimeout for waiting on a comet: the time in which this
-// process stood still (it was stopped, its machine was paused or overloaded) says nothing
-// of the comet. So the timeout runs in steps, and a step that took too long counts as one.
-// However often the process stands still, the timeout ends.
+// WithTimeout is like context.WithTimeout, for waiting on a comet. Time during which this process was
+// suspended (stopped, or on a paused or overloaded machine) is not the comet's fault, so the timeout runs
+// in steps, and a step that overruns still counts as one. The timeout always expires eventually.
 func WithTimeout(parent context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
 	var wait func(steps int)
@@ -29,7 +28,7 @@ func WithTimeout(parent context.Context, timeout time.Duration) (context.Context
 	return timeoutContext{ctx, parent}, func() { cancel(nil) }
 }
 
-// timeoutContext ends with the error of a deadline, although that is not known before.
+// timeoutContext ends with context.DeadlineExceeded, although it has no fixed deadline.
 type timeoutContext struct {
 	context.Context
 	parent context.Context
@@ -43,7 +42,7 @@ func (c timeoutContext) Err() error {
 	return err
 }
 
-// Value hides the context within, whose own Err children would get otherwise.
+// Value hides the embedded context, so that child contexts use our Err instead of its own.
 func (c timeoutContext) Value(key any) any { return c.parent.Value(key) }
 
 // AfterFunc spares each child a goroutine.

@@ -34,7 +34,7 @@ func ParseProxies(list []string) (Proxies, error) {
 	return p, errors.Join(errs...)
 }
 
-// Contain reports whether an address is that of a trusted proxy.
+// Contain reports whether an address belongs to a trusted proxy.
 func (p Proxies) Contain(a netip.Addr) bool {
 	for _, net := range p.trusted {
 		if net.Contains(a) {

@@ -37,7 +37,8 @@ type Dialogue struct {
 	left    bool   // the client has said goodbye
 }
 
-// New follows a WebSocket on which this was negotiated. It is not ok if the client's messages cannot be read.
+// New returns a Dialogue for a WebSocket with the negotiated options n. ok is false if the client's
+// messages cannot be read.
 func New(n wsframe.Negotiated) (d Dialogue, ok bool) {
 	return Dialogue{
 		client: wsframe.Decoder{Limit: maxMessage, Deflate: n.Deflate, Skip: true},
@@ -46,7 +47,7 @@ func New(n wsframe.Negotiated) (d Dialogue, ok bool) {
 	}, !n.ClientContext
 }
 
-// Again is the same WebSocket before anything was said on it.
+// Again resets d to the state of a new WebSocket with the same negotiated options, and returns it.
 func (d *Dialogue) Again() *Dialogue {
 	*d = Dialogue{client: d.client, comet: d.comet, opaque: d.opaque}
 	d.client.Reset()
@@ -60,8 +61,8 @@ func (d *Dialogue) Readable() bool { return !d.broken }
 // Between reports whether the client has finished every message and frame that it has begun.
 func (d *Dialogue) Between() bool { return d.client.Between() }
 
-// Said takes what the client sends to its comet. Each frame with messages is shown to see, unless that is nil. It
-// returns how many messages and close frames came to their end.
+// Said processes bytes from the client to its comet. It calls see, if not nil, with the messages of each
+// frame, and returns the number of messages and close frames completed.
 func (d *Dialogue) Said(p []byte, now time.Time, see func([]bayeux.Message)) (ended int) {
 	d.each(p, func(m wsframe.Message, _, _ []byte) bool {
 		if m.Op <= wsframe.OpClose {
@@ -107,8 +108,8 @@ func outline(buf []scanner.Outline, text []byte) (all []scanner.Outline, ok bool
 	return buf, true
 }
 
-// each decodes what the client sends, in a copy, because decoding changes it. It ends when f returns false. What
-// follows a message is in two parts, of which both are as the client sent them.
+// each calls f for each message from the client, until f returns false. It decodes a copy of p, because
+// decoding modifies its input. part and rest together are the unmodified bytes after the message.
 func (d *Dialogue) each(p []byte, f func(m wsframe.Message, part, rest []byte) bool) {
 	c := chunk.Get()
 	defer c.Free()
@@ -128,7 +129,7 @@ func (d *Dialogue) each(p []byte, f func(m wsframe.Message, part, rest []byte) b
 	}
 }
 
-// text reads the text of a frame. It is not ok if there is none, or read says so.
+// text calls read with the text of m. It returns false if m has no readable text or read returns false.
 func (d *Dialogue) text(m wsframe.Message, read func([]byte) (ok bool)) (ok bool) {
 	switch {
 	case m.Op != wsframe.OpText || m.Skipped:
@@ -139,7 +140,7 @@ func (d *Dialogue) text(m wsframe.Message, read func([]byte) (ok bool)) (ok bool
 	return wsframe.Inflate(m.Payload, maxMessage, func(text []byte) { ok = read(text) }) == nil && ok
 }
 
-// asks notes that a message of a text waits for its reply.
+// asks records that o, one of the messages in text, awaits a reply.
 func (d *Dialogue) asks(o *scanner.Outline, text []byte, now time.Time) {
 	faye := false
 	switch string(o.Channel) {
@@ -162,7 +163,8 @@ func (d *Dialogue) asks(o *scanner.Outline, text []byte, now time.Time) {
 	}
 }
 
-// seemsFayes reports whether a text, which is one of messages, is of Faye's client. That sends each message by itself.
+// seemsFayes reports whether text appears to come from Faye's client, which sends each message on its
+// own.
 func seemsFayes(text []byte) bool {
 	messages, err := bayeux.Parse(text)
 	return err == nil && len(messages) == 1 && scanner.SeemsFayes(&messages[0])
@@ -181,7 +183,7 @@ func (d *Dialogue) Connected() (clientID string, unseen bool) {
 // successful is the end of the field name that marks a reply. A search is fastest if its first byte is rare.
 var successful = []byte(`ful"`)
 
-// Heard takes what the comet sends to its client. It returns the clientId of a session that begins with that.
+// Heard processes bytes from the comet to its client. If they begin a session, it returns the clientId.
 func (d *Dialogue) Heard(p []byte) (began string) {
 	read := func(text []byte) {
 		if id := d.replied(text); id != "" {
@@ -239,8 +241,8 @@ func (d *Dialogue) replied(text []byte) (began string) {
 	return began
 }
 
-// Lost replies to all that the comet has left open, as a frame for the client; nil if there is nothing. It is not ok
-// if the client may wait for a reply that cannot be given, or wants no more.
+// Lost returns a frame with replies to all messages that the comet left unanswered, or nil if there are
+// none. ok is false if the client is leaving, or may be waiting for a reply that cannot be given.
 //
 // The reply to a subscribe of Faye's client is a successful one: it would forget a channel that was refused, and subscribes
 // anew in its next session.
@@ -275,17 +277,17 @@ func (d *Dialogue) Lost(now time.Time, reply func(*bayeux.Message) bayeux.Reply)
 type Ended uint8
 
 const (
-	// NotEnded means that it can.
+	// NotEnded means that the client can still be served.
 	NotEnded Ended = iota
-	// ClientClosed means that it has closed the WebSocket.
+	// ClientClosed means that the client has closed the WebSocket.
 	ClientClosed
-	// Unreadable means that it sends no frames, or no messages.
+	// Unreadable means that the client sent invalid frames or messages.
 	Unreadable
 )
 
-// Alone takes what the client says while it has no comet. For each frame with messages, answer returns the text that
-// replies to them, or nil if they are for a comet: then next is that frame and all that follows, and nothing more is
-// read. The frames in said are for the client.
+// Alone processes bytes from a client that has no comet. For each frame of messages, answer returns the
+// reply, or nil if the messages need a comet. In that case Alone stops, and next holds that frame and
+// everything after it. said holds the frames to send to the client.
 func (d *Dialogue) Alone(p []byte, answer func([]bayeux.Message) []byte) (said, next []byte, ended Ended) {
 	d.each(p, func(m wsframe.Message, part, rest []byte) bool {
 		switch m.Op {

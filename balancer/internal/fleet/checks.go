@@ -33,7 +33,7 @@ func (f *Fleet) watch(ctx context.Context, c *Comet) {
 	}
 }
 
-// checkEnded draws the consequences of a check, and says when the next one is due.
+// checkEnded applies the result of a check and returns the pause before the next one.
 func (f *Fleet) checkEnded(c *Comet, began time.Time, result healthcheck.Result, err error) (pause time.Duration) {
 	s := f.cfg.Settings()
 	pause = s.CheckInterval
@@ -48,7 +48,7 @@ func (f *Fleet) checkEnded(c *Comet, began time.Time, result healthcheck.Result,
 		if result == healthcheck.OK {
 			c.Backend.Reached(began)
 		}
-		// Looking no more often bounds how often a comet can become full and open again.
+		// Doing this only once per check limits how fast a comet can flap between full and open.
 		f.forgive(c)
 		if !c.checked {
 			c.checked, f.dirty = true, true
@@ -69,14 +69,14 @@ func (f *Fleet) checkEnded(c *Comet, began time.Time, result healthcheck.Result,
 			c.spared.Store(false)
 		}
 		f.retire(c)
-		// One that the gossip has given up comes back as another incarnation, if at
-		// all, and the gossip will say so: there is no hurry.
+		// There is no hurry to recheck a comet that gossip has given up: it can only return as a new
+		// incarnation, which gossip will announce.
 		doubted := c.cond.Base == lifecycle.Down || c.cond.Base == lifecycle.Suspect
 		if (result != healthcheck.OK || doubted) && !(c.Is(lifecycle.Down) && c.health.GivenUp) {
 			pause = s.RecheckInterval
 		}
 	})
-	c.Backend.AdmitWaiting() // the limits may be others now
+	c.Backend.AdmitWaiting() // the limits may have changed
 	return pause
 }
 

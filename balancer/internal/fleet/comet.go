@@ -18,11 +18,11 @@ import (
 type Comet struct {
 	// Fixed after construction.
 	discovery.Endpoint
-	Name    string     // the same in all its incarnations; of one that does not gossip the origin
+	Name    string     // the same for all incarnations; the origin if it does not gossip
 	NameTag sticky.Tag // of Name; in cookies
 	Tag     sticky.Tag // of the incarnation; in clientIds. Empty when it does not gossip
-	Gossips bool       // it is known by more than the list
-	Load    *Load      // goes on to its successor
+	Gossips bool       // known from gossip, not only from the list
+	Load    *Load      // inherited by its successor
 	Backend Backend    // what the fleet's owner keeps with it
 
 	urlTag  sticky.Tag // of its origin, under which it may be or have been listed
@@ -36,11 +36,11 @@ type Comet struct {
 	share     atomic.Uint32         // its weight
 	tier      atomic.Uint32         // it is a backup of the comets of lower tiers
 	fresh     atomic.Int64          // when it last became healthy while others were at work, in Unix nanoseconds; 0 never
-	successor atomic.Pointer[Comet] // who took over its connections, at the same address
+	successor atomic.Pointer[Comet] // the comet at the same address that took over its connections
 	wake      chan struct{}         // buffer 1: check now
-	isFull    atomic.Bool           // cond.full
-	spared    atomic.Bool           // it would be left out, if it were not one of too many
-	faults    faultReports          // of what clients met with
+	isFull    atomic.Bool           // mirrors cond.Full
+	spared    atomic.Bool           // it would be ejected, but too many comets already are
+	faults    faultReports          // recent failures seen by clients
 
 	// Guarded by Fleet.mu.
 	cond       lifecycle.Condition
@@ -48,11 +48,11 @@ type Comet struct {
 	recovering bool      // it has been down since it was healthy last
 	certain    bool      // it is down, and its process is gone without a doubt
 	health     healthcheck.Record
-	drains     []lifecycle.Cause // why it is to be left; empty when it is not
-	unlisted   unlisted          // when the list has lost it
-	since      time.Time         // of the state
-	why        lifecycle.Cause   // of the state
-	label      string            // what the list calls it; empty: nothing
+	drains     []lifecycle.Cause // reasons for draining it; empty if there are none
+	unlisted   unlisted          // set once it is removed from the list
+	since      time.Time         // when it entered its state
+	why        lifecycle.Cause   // why it entered its state
+	label      string            // its display name in the list, if any
 	forget     context.CancelFunc
 	checked    bool // at least one check has ended
 }
@@ -60,11 +60,11 @@ type Comet struct {
 // Backend is what the fleet's owner keeps with a comet, the connections to it above all. The fleet uses it by these
 // methods only.
 type Backend interface {
-	// Reached is called when the comet has answered a check that began then.
+	// Reached is called when the comet has answered a check that started at began.
 	Reached(began time.Time)
 	// Roomy reports whether the comet is well below the limits of its use.
 	Roomy() bool
-	// AdmitWaiting lets requests go on that wait for the comet, if there is room by the limits of now.
+	// AdmitWaiting admits as many queued requests as the current limits allow.
 	AdmitWaiting()
 }
 
@@ -76,7 +76,7 @@ type Counts interface {
 	Checked(healthcheck.Result)
 	// Fault counts a failure that a request met with.
 	Fault(Fault)
-	// Spared counts what would have left a comet out, were it not one of too many.
+	// Spared counts a failure that did not eject a comet because too many were already ejected.
 	Spared(why lifecycle.Cause)
 }
 
@@ -120,11 +120,10 @@ func (c *Comet) State() lifecycle.State { return lifecycle.State(c.state.Load())
 // Lives reports whether requests of the comet's sessions may be sent to it.
 func (c *Comet) Lives() bool { return c.State().Lives() }
 
-// worstRank is that of a comet that is not for new sessions at all.
+// worstRank is the rank of a comet that takes no new sessions.
 const worstRank = 1 << 20
 
-// rank orders the comets for new sessions: first by how open they are, then backups
-// after those that they are the backups of.
+// rank orders the comets for new sessions, lowest first: by openness, then by backup tier.
 func (c *Comet) rank() int {
 	open := c.State().Openness()
 	if open == 0 {
@@ -142,11 +141,11 @@ func (c *Comet) Open() bool {
 // Weight is how many new clients the comet gets in proportion to others.
 func (c *Comet) Weight() int { return int(c.share.Load()) }
 
-// Backup reports whether the comet gets new sessions only while those that are no backups take none.
+// Backup reports whether the comet gets new sessions only while no primary comet takes any.
 func (c *Comet) Backup() bool { return c.tier.Load() > 0 }
 
-// opening tells whether and how the comet may get new sessions: of those whose weight
-// is not 0, the comets of the lowest rank get them, in proportion to their weights.
+// opening returns the comet's rank and weight for new sessions. Among comets with a nonzero weight, those
+// of the lowest rank share new sessions in proportion to their weights.
 func (c *Comet) opening() (rank int, weight uint64) {
 	if rank = c.rank(); rank == worstRank {
 		return rank, 0
@@ -154,8 +153,8 @@ func (c *Comet) opening() (rank int, weight uint64) {
 	return rank, uint64(c.share.Load())
 }
 
-// Current returns the comet that this one lives on as, itself as a rule: one that was known by the list alone, or was
-// started again, may have a successor at its address.
+// Current returns c's latest successor, or c itself if it has none. A comet may get a successor at its
+// address if it was known only from the list, or has restarted.
 func (c *Comet) Current() *Comet {
 	for h := c.successor.Load(); h != nil; h = c.successor.Load() {
 		c = h

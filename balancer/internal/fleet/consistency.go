@@ -8,8 +8,8 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 )
 
-// ConsistencyCheck reports what contradicts itself in what the fleet knows. It is for tests,
-// which call it after each step, in any goroutine.
+// ConsistencyCheck reports violations of the fleet's invariants. Tests call it after each step, from any
+// goroutine.
 func (f *Fleet) ConsistencyCheck() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -52,7 +52,7 @@ func (f *Fleet) ConsistencyCheck() error {
 	return errors.Join(errs...)
 }
 
-// checkComet looks at one that is there. The caller holds mu.
+// checkComet checks a comet that is not gone. The caller holds mu.
 func (f *Fleet) checkComet(c *Comet, wrong func(c *Comet, format string, args ...any)) {
 	if c.State() != c.cond.State() || c.isFull.Load() != c.cond.Full {
 		wrong(c, "seems to be another than it is: %+v", c.cond)
@@ -79,8 +79,8 @@ func (f *Fleet) checkComet(c *Comet, wrong func(c *Comet, format string, args ..
 	}
 }
 
-// leads reports whether the successors of a comet that is gone end with one that is there, or is gone likewise. The
-// caller holds mu.
+// leads reports whether a gone comet's chain of successors ends at a comet that is in the fleet or is
+// also gone. The caller holds mu.
 func (f *Fleet) leads(c *Comet) bool {
 	seen := make(map[*Comet]bool)
 	for next := c.successor.Load(); next != nil; next = c.successor.Load() {
@@ -93,7 +93,7 @@ func (f *Fleet) leads(c *Comet) bool {
 	return c.Is(lifecycle.Gone) || f.comets[c.key()] == c
 }
 
-// checkSnapshot compares what requests are routed by with what is known. The caller holds mu.
+// checkSnapshot compares the routing snapshot with the fleet's state. The caller holds mu.
 func (f *Fleet) checkSnapshot(wrong func(c *Comet, format string, args ...any)) {
 	s := f.Snapshot()
 	comets := f.sorted()

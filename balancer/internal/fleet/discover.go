@@ -89,8 +89,8 @@ func (f *Fleet) apply(v *cluster.View) (found []*Comet) {
 		}
 		f.heard(c, n)
 	}
-	// The dead come second: the one that has the address of a dead one may have taken
-	// over its connections by now.
+	// Handle dead comets second, so that a new comet at the same address can first take over their
+	// connections.
 	for _, n := range nodes {
 		if !n.dead() {
 			continue
@@ -113,10 +113,9 @@ func (f *Fleet) apply(v *cluster.View) (found []*Comet) {
 	return found
 }
 
-// applyList adds the comets of the list that are not there under a gossip name, and
-// gives each its weight. Those that the list has lost keep their sessions until they
-// are moved or go down, and get no new ones.
-// The caller holds mu.
+// applyList adds the listed comets that are not already known from gossip, and sets all weights. Comets
+// removed from the list get no new sessions, but keep their existing ones until those are moved or the
+// comet goes down. The caller holds mu.
 func (f *Fleet) applyList(list []discovery.Comet) (found []*Comet) {
 	at := make(map[string]discovery.Comet, len(list))
 	for _, l := range list {
@@ -129,7 +128,7 @@ func (f *Fleet) applyList(list []discovery.Comet) (found []*Comet) {
 			f.weigh(c, l)
 		case c.Gossips:
 			f.weigh(c, discovery.Comet{Weight: 1})
-		} // else it keeps its weight: by that the clients that come by address are found, until they are moved
+		} // otherwise keep the weight, so that clients routed by address find the comet until they are moved
 		delete(at, c.Addr)
 		if !c.Gossips {
 			f.delist(c, listed)
@@ -147,12 +146,12 @@ func (f *Fleet) applyList(list []discovery.Comet) (found []*Comet) {
 
 // weigh gives a comet the weight and the name that the list has for it. The caller holds mu.
 func (f *Fleet) weigh(c *Comet, l discovery.Comet) {
-	if !c.Gossips { // else it has one
+	if !c.Gossips { // a comet that gossips has its own name
 		c.label = l.Name
 	}
 	share, tier := c.share.Swap(l.Weight), c.tier.Swap(l.Tier)
 	if share != l.Weight || tier != l.Tier {
-		f.dirty = true // somebody may wait for it
+		f.dirty = true // requests may be waiting for a comet
 	}
 }
 
@@ -160,20 +159,20 @@ func (f *Fleet) weigh(c *Comet, l discovery.Comet) {
 type node struct {
 	cluster.Node
 	at       discovery.Endpoint
-	newest   bool // of its name
+	newest   bool // the newest incarnation of its name
 	replaced bool // a newer live one has its address: its process cannot be there any more
 }
 
 func (n *node) key() string { return cometKey(n.Name, sticky.Tag(n.Tag)) }
 
-// dead reports whether there is no doubt that the process is gone. That the gossip
-// has given it up leaves one: a check decides.
+// dead reports whether the process is certainly gone. Being given up by gossip is not proof; a check
+// decides that case.
 func (n *node) dead() bool { return n.replaced || n.State == cluster.Left }
 
-// gossiped lists the comets of a view, less those that make no sense.
+// gossiped lists the comets in a view, skipping any with an invalid URL or tag.
 func (f *Fleet) gossiped(v *cluster.View) []*node {
 	var nodes []*node
-	holder := make(map[string]*node) // of an address
+	holder := make(map[string]*node) // the newest live node at each address
 	for i, n := range v.Nodes {
 		if n.Role != cluster.RoleComet {
 			continue
@@ -224,10 +223,9 @@ func (f *Fleet) discover(at discovery.Endpoint, name string, tag sticky.Tag, sta
 	return c
 }
 
-// predecessor finds the comet at c's address whose connections lead to c: an entry
-// of the list that turns out to gossip, which is the same process; or an incarnation
-// that has been down before, so that what was connected since is connected to c,
-// which came back in its place before the gossip noticed. The caller holds mu.
+// predecessor returns the comet at c's address whose connections actually lead to c. That is either a
+// list entry for the same process, which turns out to gossip, or an earlier incarnation that has been
+// down and that c replaced before gossip noticed. The caller holds mu.
 func (f *Fleet) predecessor(c *Comet) *Comet {
 	for _, old := range f.comets {
 		if old.Addr == c.Addr && old.key() != c.key() && (!old.Gossips || old.downAt.Load() != 0) {
@@ -237,8 +235,8 @@ func (f *Fleet) predecessor(c *Comet) *Comet {
 	return nil
 }
 
-// inherit hands what is known of old to c, which has its connections, and ends old
-// without a word to its clients. The caller holds mu.
+// inherit transfers old's state to c, which already has its connections, and removes old without
+// disturbing its clients. The caller holds mu.
 func (f *Fleet) inherit(c, old *Comet) {
 	c.Load = old.Load
 	c.fresh.Store(old.fresh.Load())
@@ -288,8 +286,7 @@ func (f *Fleet) remember(n *node, why lifecycle.Cause) {
 	f.dirty = true
 }
 
-// heard takes over what the gossip says of a comet that is there. The caller holds
-// mu.
+// heard applies gossip about a comet that is in the fleet. The caller holds mu.
 func (f *Fleet) heard(c *Comet, n *node) {
 	c.Load.heard(int64(n.Load))
 	f.setDraining(c, lifecycle.CauseSuperseded, !n.newest)

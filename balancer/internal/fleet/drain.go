@@ -55,7 +55,7 @@ func (f *Fleet) Undrain(name string) error {
 	return nil
 }
 
-// setDraining adds or removes a reason to leave a comet. The caller holds mu.
+// setDraining adds or removes a reason for draining a comet. The caller holds mu.
 func (f *Fleet) setDraining(c *Comet, why lifecycle.Cause, is bool) {
 	i := slices.Index(c.drains, why)
 	if is == (i >= 0) {

@@ -8,9 +8,8 @@ import (
 // mostEjected is how many of n comets may be left out at a time.
 func (s *Settings) mostEjected(n int) int { return max(1, (n*s.MaxEjected+99)/100) }
 
-// standing is how many comets there are beside one, and how many of them are left out
-// for evidence that proves nothing. Those that drain, that were never well, or whose
-// process is gone for certain are not counted.
+// standing counts all comets but one, and how many of them are ejected on inconclusive evidence. It
+// excludes comets that are draining, were never healthy, or are certainly dead.
 type standing struct {
 	comets, down, doubted int
 }
@@ -38,10 +37,9 @@ func (f *Fleet) standing(but *Comet) (s standing) {
 	return s
 }
 
-// guardEjection decides what becomes of an event that would leave a comet out: nothing, if it
-// has failed alone or for certain; when too many are left out already, one that is to
-// go down comes under suspicion, and one that is to come under suspicion for what
-// clients met with does not. The caller holds mu.
+// guardEjection applies MaxEjected to an event that would eject a comet. The event is unchanged if the
+// failure is certain or the limit is not reached. Otherwise a comet that would go down only becomes
+// suspect, and one that failed requests would make suspect stays healthy. The caller holds mu.
 func (f *Fleet) guardEjection(c *Comet, e lifecycle.Event, why lifecycle.Cause) (tempered lifecycle.Event, happens bool) {
 	wasWell := c.cond.Base == lifecycle.Healthy || c.cond.Base == lifecycle.Suspect
 	if !wasWell || c.cond.Draining || why.Proves() {
@@ -60,7 +58,7 @@ func (f *Fleet) guardEjection(c *Comet, e lifecycle.Event, why lifecycle.Cause) 
 	return e, true
 }
 
-// spare counts an event that was not let happen, and logs the first of a row.
+// spare counts a suppressed ejection, and logs the first of a series.
 func (f *Fleet) spare(c *Comet, why lifecycle.Cause, out int) {
 	c.counts.Spared(why)
 	if c.spared.Swap(true) {

@@ -28,18 +28,18 @@ type Config struct {
 	Members Members
 	// CometsFile is a file that lists comets. Empty: there is none.
 	CometsFile string
-	// DNSServer is asked for the names in lists. Empty: whom the system asks.
+	// DNSServer resolves the names in lists. Empty means the system's resolver.
 	DNSServer string
 	// Log must be set.
 	Log *zap.Logger
 
 	// Check asks a comet whether it is well.
 	Check func(context.Context, *Comet) (healthcheck.Result, error)
-	// Learnt returns the comet of a session whose clientId does not say it, by the tag of the comet's name.
+	// Learnt returns the name tag of the comet that has a session with an untagged clientId.
 	Learnt func(clientID string) (sticky.Tag, bool)
 
-	// Connect returns the backend of a new comet. If connections to another comet at its address lead to it now,
-	// that one is its predecessor; else that is nil. It is called under the fleet's lock.
+	// Connect returns the backend of a new comet. predecessor is the comet at the same address whose
+	// connections now lead to c, or nil. Connect is called under the fleet's lock.
 	Connect func(c, predecessor *Comet) Backend
 	// Counts returns the counts of a comet's name. They are needed until Forget is called, when no comet has the
 	// name any more. Both are called under the fleet's lock.
@@ -60,7 +60,7 @@ type Config struct {
 type Fleet struct {
 	// Fixed after construction.
 	cfg     Config
-	options routeOptions // draws; the rest is in the settings
+	options routeOptions // only the random sources and the clock; routing adds the settings
 	finder  *discovery.Finder
 
 	// Safe for any goroutine.
@@ -70,7 +70,7 @@ type Fleet struct {
 	// Guarded by mu.
 	mu         sync.Mutex
 	comets     map[string]*Comet // by name and tag; those that are not gone
-	tombstones []*Comet          // those that are, oldest first
+	tombstones []*Comet          // comets that are gone, oldest first
 	synced     bool              // the gossip is known, or there is none
 	listed     bool              // each name in the list was looked up at least once
 	ready      bool
@@ -100,7 +100,7 @@ func New(cfg Config) (*Fleet, error) {
 	return f, nil
 }
 
-// finderConfig is what the finder is made of.
+// finderConfig returns the configuration of the discovery.Finder.
 func (f *Fleet) finderConfig() discovery.Config {
 	return discovery.Config{
 		File:     f.cfg.CometsFile,
@@ -112,7 +112,7 @@ func (f *Fleet) finderConfig() discovery.Config {
 	}
 }
 
-// listChanged is called when the list of comets may be another.
+// listChanged is called when the list of comets may have changed.
 func (f *Fleet) listChanged() {
 	select {
 	case f.again <- struct{}{}:
@@ -140,7 +140,7 @@ func (f *Fleet) Changed() <-chan struct{} {
 	return f.change
 }
 
-// routing is what route depends on, now.
+// routing returns the current options for route.
 func (f *Fleet) routing() routeOptions {
 	o, s := f.options, f.cfg.Settings()
 	o.place, o.keys, o.slowStart, o.prefixes = s.Place, s.Keys, s.SlowStart, s.Prefixes

@@ -5,7 +5,7 @@ import "sync/atomic"
 // Load is how busy a comet is, as far as this balancer knows.
 type Load struct {
 	gossiped atomic.Int64 // sessions, as the comet says
-	placed   atomic.Int64 // sessions placed here lately, which it may not have said yet
+	placed   atomic.Int64 // recently placed sessions, which gossiped may not include yet
 	Busy     atomic.Int64 // requests in flight, held polls and tunnels of this balancer
 	Held     atomic.Int64 // polls among them that wait for their answer
 }
@@ -25,16 +25,16 @@ func (l *Load) Known() int64 { return max(l.gossiped.Load(), l.Busy.Load()) }
 // Sessions estimates the number of sessions, those included that were placed a moment ago.
 func (l *Load) Sessions() int64 { return l.Known() + l.placed.Load() }
 
-// heard takes over what the comet says of itself. What was placed before it said
-// something new is in that number.
+// heard records the session count that the comet gossips. A changed count includes the sessions placed so
+// far.
 func (l *Load) heard(n int64) {
 	if l.gossiped.Swap(n) != n {
 		l.placed.Store(0)
 	}
 }
 
-// age lets half of what was placed lately be forgotten: those sessions are in the
-// gossiped number, among the requests under way, or gone.
+// age halves the count of recently placed sessions. By now they are included in gossiped or Busy, or have
+// ended.
 func (l *Load) age() {
 	n := l.placed.Load()
 	l.placed.CompareAndSwap(n, n/2)

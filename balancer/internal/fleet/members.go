@@ -6,7 +6,7 @@ import (
 	"github.com/halleycomet/halley/cluster"
 )
 
-// Members is what the balancer wants of the gossip; *cluster.Cluster has it.
+// Members is the balancer's view of the gossip. *cluster.Cluster implements it.
 type Members interface {
 	// View is the membership now. Nobody changes a view.
 	View() *cluster.View

@@ -5,7 +5,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// collector tells how the comets are when it is asked to.
+// collector collects the comets' states at scrape time.
 type collector struct{ fleet *Fleet }
 
 var (
@@ -14,14 +14,14 @@ var (
 	sparedDesc = prometheus.NewDesc("halley_balancer_comets_spared", "Failing comets that stay in service because of max-ejected.", nil, nil)
 )
 
-// Describe is that of a prometheus.Collector.
+// Describe implements prometheus.Collector.
 func (collector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- statesDesc
 	ch <- stateDesc
 	ch <- sparedDesc
 }
 
-// Collect likewise. Of several incarnations of a name the newest counts as its state.
+// Collect implements prometheus.Collector. For each name it reports the state of the newest incarnation.
 func (g collector) Collect(ch chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, n int, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(n), labels...)

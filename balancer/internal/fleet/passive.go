@@ -19,7 +19,7 @@ const (
 	FaultDial Fault = "dial"
 	// FaultReset: a connection that was new broke before an answer came.
 	FaultReset Fault = "reset"
-	// FaultBroken: the answer broke, or was none.
+	// FaultBroken: the answer broke off or was invalid.
 	FaultBroken Fault = "broken"
 	// FaultTimeout: no answer came in time.
 	FaultTimeout Fault = "timeout"
@@ -27,8 +27,8 @@ const (
 	FaultStatus Fault = "status"
 )
 
-// reporter is a client that met with a fault: its address, and its session or, without
-// one, nothing. It counts once.
+// reporter identifies a client that saw a fault, by its address and its session, if any. Each reporter
+// counts once.
 type reporter struct {
 	ip      netip.Addr
 	session uint64
@@ -42,7 +42,7 @@ func (r *RoutingKeys) reporter() reporter {
 	return w
 }
 
-// faultReports is who met with faults of one comet lately.
+// faultReports lists the clients that recently saw a fault at one comet.
 type faultReports struct {
 	mu sync.Mutex
 	// Guarded by mu.
@@ -54,9 +54,8 @@ type faultReport struct {
 	at time.Time
 }
 
-// add takes a reporter into account, and reports whether there are enough of them now. It
-// begins anew then. Those of one address are at most half of them: whoever names many
-// sessions is still one.
+// add records a reporter and reports whether there are now enough, in which case the list is reset. One
+// address supplies at most half of those needed, since a single client can claim many sessions.
 func (e *faultReports) add(w reporter, now time.Time, need int, window time.Duration) (enough bool) {
 	if need <= 0 {
 		return false
@@ -85,8 +84,8 @@ func (e *faultReports) add(w reporter, now time.Time, need int, window time.Dura
 	return true
 }
 
-// Observe reports a failure that a request met with at c; an empty one is none. When enough clients have met with
-// one, c is under suspicion and checked at once.
+// Observe records a fault that a request saw at c, and ignores an empty one. Once enough clients have
+// seen a fault, c becomes suspect and is checked at once.
 func (f *Fleet) Observe(c *Comet, what Fault, r *RoutingKeys) {
 	if what == "" {
 		return
@@ -98,7 +97,7 @@ func (f *Fleet) Observe(c *Comet, what Fault, r *RoutingKeys) {
 		return
 	}
 	f.update(func() {
-		// Of one that is not healthy it is known already, and checks decide.
+		// This affects only a healthy comet; for the others, the checks decide.
 		if e, happens := f.guardEjection(c, lifecycle.EventDoubt, lifecycle.CausePassive); happens {
 			f.transition(c, e, lifecycle.CausePassive, zap.String("last", string(what)))
 		}

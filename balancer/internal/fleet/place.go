@@ -7,14 +7,13 @@ import (
 	"github.com/halleycomet/halley/internal/sticky"
 )
 
-// place chooses a comet for a request that no key of a session has decided: one that
-// begins a session, or whose session nobody knows.
+// place chooses a comet for a request that no session key has routed, because its session is new or
+// unknown.
 //
-// A new session that can be pinned goes by load, and so does a WebSocket whose client
-// finds its session again by clientId. By IP goes what cannot be pinned: another
-// WebSocket without a cookie, whose client may open its next one without a cookie
-// too, and the handshake of a client of Faye's, which has opened such a socket before and
-// will use it afterwards.
+// A new session that can be pinned is placed by load, as is a WebSocket that can be led back to its
+// session by clientId. The rest are placed by IP: any other WebSocket without a cookie, since the
+// client's next one may also lack it, and a handshake from Faye's client, which has already opened such a
+// socket and will use it afterwards.
 func place(r *RoutingKeys, s *Snapshot, o routeOptions) Decision {
 	found := r.Kind == KindBayeux && r.Upgrade && r.Followed && findable(s, &o)
 	byLoad := !o.keys.IP || found
@@ -43,13 +42,12 @@ func place(r *RoutingKeys, s *Snapshot, o routeOptions) Decision {
 	return d
 }
 
-// pinnable reports whether the later requests of a session placed now will find it
-// without the client's address: by their cookie, or, when all comets make clientIds
-// with tags or clientIds are learnt, by those.
+// pinnable reports whether later requests can find a new session without the client's address: by cookie,
+// or by clientId if all comets tag their clientIds or clientIds are learnt.
 func pinnable(s *Snapshot, o *routeOptions) bool { return o.keys.Cookie || knowsOwners(s, o) }
 
-// findable reports whether a WebSocket may be placed by load, because it is taken to its
-// session by the clientId. That is not done with those of comets that speak TLS.
+// findable reports whether a WebSocket can be led to its session by clientId, and so may be placed by
+// load. This is not supported for comets reached over TLS.
 func findable(s *Snapshot, o *routeOptions) bool {
 	return o.place != PlaceIP && knowsOwners(s, o) && !slices.ContainsFunc(s.Comets, func(c *Comet) bool { return c.Open() && c.CertName() != "" })
 }
@@ -70,10 +68,9 @@ func knowsOwners(s *Snapshot, o *routeOptions) bool {
 	return true
 }
 
-// mints reports whether the request gets a new browser cookie: a handshake or an upgrade
-// whose cookie says nothing. By its address alone a WebSocket would leave its session as
-// soon as another comet comes. But a cookie that a comet of others has made stays when
-// one connects: that comet knows sessions over HTTP by its value.
+// mints reports whether a request without a usable cookie gets a new one. Handshakes and upgrades do:
+// routed by address alone, a WebSocket would lose its session when a comet is added. However, an upgrade
+// keeps a cookie set by a third-party comet, which identifies HTTP sessions by its value.
 func mints(r *RoutingKeys, c *Comet, k Keys) bool {
 	if !k.Cookie || r.Kind != KindBayeux {
 		return false
@@ -97,11 +94,10 @@ func placeReason(r *RoutingKeys, byLoad bool) Reason {
 	return ReasonIP
 }
 
-// lessLoaded draws two of the comets that take new sessions, by their weights, and
-// chooses the one with fewer of them in proportion to its weight. Two draws are nearly
-// as even as a look at all, and do not send everybody to the one comet that has just
-// come. One that has become healthy later than the other takes only a part of what it
-// is chosen for.
+// lessLoaded draws two comets that take new sessions, at random by weight, and returns the one with fewer
+// sessions per weight. Two draws balance almost as well as comparing all comets, and do not send every
+// client to one that has just joined. During slow start, the comet that became healthy later gets only
+// some of the draws it wins.
 func lessLoaded(comets []*Comet, o *routeOptions) *Comet {
 	open := make([]offer, 0, 16)
 	lowest, total := worstRank, 0
@@ -170,8 +166,8 @@ func (a offer) lighter(b offer) bool {
 	return (a.comet.Load.Sessions()+1)*b.weight < (b.comet.Load.Sessions()+1)*a.weight
 }
 
-// drawn is the offer that a number drawn below the sum of the weights stands for, when
-// the one at skip is left out.
+// drawn maps n, a number below the sum of the weights, to the index of an offer, ignoring the offer at
+// skip.
 func drawn(open []offer, skip, n int) int {
 	at := 0
 	for i := range open {
@@ -186,16 +182,14 @@ func drawn(open []offer, skip, n int) int {
 	return at
 }
 
-// fullRamp is the whole of the new sessions that would come to a comet.
+// fullRamp is the value of ramp that means 100 %.
 const fullRamp = 1000
 
-// ramp is how much of the new sessions that would come to a comet it takes, of
-// fullRamp: nothing at the moment when it became healthy, all once Settings.SlowStart is
-// over.
+// ramp returns the share of its new sessions that a comet accepts: 0 when it becomes healthy, rising to
+// fullRamp after Settings.SlowStart.
 //
-// It holds for placing by load only. What is chosen by rendezvous hashing must be the
-// same at every moment, and on every balancer: a ramp would move clients to another
-// comet and on again while it climbs.
+// It applies only to placement by load. Rendezvous hashing must give the same result at all times and on
+// every balancer, and a rising ramp would keep moving clients.
 func (c *Comet) ramp(o *routeOptions) int {
 	began := c.fresh.Load()
 	if began == 0 || o.slowStart <= 0 {

@@ -28,15 +28,14 @@ const (
 	ReasonRehomed Reason = "rehomed"
 	// ReasonOwnerDown: the comet of the session is known and down; the balancer answers.
 	ReasonOwnerDown Reason = "owner_down"
-	// ReasonDraining: by the client's address, to a comet that is being left: its session
-	// is there still.
+	// ReasonDraining: the client's address led to a draining comet, which still has its session.
 	ReasonDraining Reason = "draining"
 	// ReasonNoComet: no comet is healthy.
 	ReasonNoComet Reason = "no_comet"
 	// ReasonNotReady: the balancer does not know its comets yet.
 	ReasonNotReady Reason = "not_ready"
 
-	// The same for what is no Bayeux message.
+	// The same for requests other than Bayeux messages.
 	ReasonPageCookie   Reason = "page_cookie"
 	ReasonPageRehomed  Reason = "page_rehomed"
 	ReasonPageIP       Reason = "page_ip"

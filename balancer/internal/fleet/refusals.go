@@ -8,11 +8,11 @@ import (
 	"go.uber.org/zap"
 )
 
-// deniedFor is how long a denial counts when the gossip does not say likewise.
+// deniedFor is how long a denial stays in effect unless gossip confirms it.
 const deniedFor = 5 * time.Second
 
-// Denied reports that c denied a handshake, because it leaves or else because it has as many sessions as it may. It gets
-// no new ones for a while.
+// Denied records that c denied a handshake, because it is leaving or else at its session limit. It gets
+// no new sessions for a while.
 func (f *Fleet) Denied(c *Comet, leaves bool) {
 	c = c.Current()
 	f.update(func() {
@@ -35,8 +35,8 @@ func (f *Fleet) Full(c *Comet, connections int64) {
 	})
 }
 
-// asked takes into account what a check says of whether a comet leaves that does not gossip. Such a comet is the same
-// one to the balancer when it has been started again: then its goodbye is over at once. The caller holds mu.
+// asked uses a check's result to track whether a comet that does not gossip is leaving. Such a comet
+// keeps its identity across a restart, so the restart must end its drain at once. The caller holds mu.
 func (f *Fleet) asked(c *Comet, began time.Time, result healthcheck.Result, by healthcheck.Kind) {
 	switch {
 	case result == healthcheck.Leaving:
@@ -47,8 +47,8 @@ func (f *Fleet) asked(c *Comet, began time.Time, result healthcheck.Result, by h
 	}
 }
 
-// forgive lets new sessions come again to a comet that denied them long ago, or was full
-// and has room. The caller holds mu.
+// forgive reopens a comet to new sessions once its denial has expired or, if it was full, once it has
+// room. The caller holds mu.
 func (f *Fleet) forgive(c *Comet) {
 	if time.Since(c.deniedAt) < deniedFor {
 		return

@@ -6,12 +6,10 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/rendezvous"
 )
 
-// chooseByHash chooses for a key among the comets that take new sessions, and nil when
-// there are none. Each comet bids by a hash of the key and its name and by its weight
-// alone, so all balancers choose the same whatever order they know the comets in. When
-// the list changes only those keys move whose comet went, or which a new comet wins;
-// when a weight grows only keys to that comet, when it falls only keys from it; never
-// a key between two others.
+// chooseByHash returns the comet for a key among those that take new sessions, or nil if there are none.
+// Each comet's bid depends only on its weight and a hash of the key and its name, so all balancers agree
+// whatever the order of their comets. Adding a comet or raising its weight only moves keys to it;
+// removing it or lowering its weight only moves keys away from it. No key moves between two other comets.
 func chooseByHash(comets []*Comet, key uint64) *Comet {
 	return chooseByHashAmong(comets, key, (*Comet).opening)
 }
@@ -34,7 +32,7 @@ func chooseByHashAmong(comets []*Comet, key uint64, opening func(*Comet) (rank i
 	return best
 }
 
-// Formerly returns the comet to which an address led before those that are being emptied began to drain.
+// Formerly returns the comet that ip would be routed to if the comets being emptied were not draining.
 func (f *Fleet) Formerly(ip netip.Addr, emptying func(*Comet) bool) *Comet {
 	return chooseByHashAmong(f.Snapshot().Comets, f.cfg.Settings().Prefixes.Key(ip), func(c *Comet) (rank int, weight uint64) {
 		if emptying(c) {

@@ -7,18 +7,17 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 )
 
-// quietTime is for how long nothing was under way to a comet before its sessions count
-// as gone: CometD's comets forget a session that sends nothing for 10 s (maxInterval).
+// quietTime is how long a comet must have no traffic before its sessions count as gone. CometD forgets a
+// session that is silent for 10 s (maxInterval).
 const quietTime = 10 * time.Second
 
-// unlisted is what is remembered of a comet that the list has lost.
+// unlisted is the state of a comet that was removed from the list.
 type unlisted struct {
 	since time.Time // zero while it is listed
-	quiet time.Time // since when nothing was under way; zero while something is
+	quiet time.Time // idle since; zero while it is busy
 }
 
-// over reports whether the comet has been left, or has had the time to be: nothing was
-// under way for long enough, or leaveTime is over.
+// over reports whether the comet has been idle for quietTime or unlisted for leaveTime.
 func (u *unlisted) over(now time.Time, busy bool, leaveTime time.Duration) bool {
 	switch {
 	case u.since.IsZero():
@@ -43,8 +42,7 @@ func (f *Fleet) delist(c *Comet, listed bool) {
 	f.retire(c)
 }
 
-// retire lets go of a comet that the list has lost, once it is down or was left. The
-// caller holds mu.
+// retire removes an unlisted comet once it is down or drained. The caller holds mu.
 func (f *Fleet) retire(c *Comet) {
 	if !slices.Contains(c.drains, lifecycle.CauseUnlisted) {
 		return

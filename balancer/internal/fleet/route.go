@@ -25,13 +25,13 @@ const (
 type RoutingKeys struct {
 	Kind           Kind
 	Upgrade        bool       // to WebSocket
-	Followed       bool       // it can go on with another comet, once its client has said of which its session is
-	Anew           bool       // it has lost its comet, and its client is about to handshake
+	Followed       bool       // the WebSocket can switch comets once its client names its session
+	Anew           bool       // the WebSocket has lost its comet, and its client is about to handshake
 	Handshake      bool       // holds a /meta/handshake
-	Faye           bool       // the handshake is that of a client of Faye's
+	Faye           bool       // the handshake is from Faye's client
 	ClientID       string     // of the messages; empty when there is none
 	Cookie         string     // value of the browser cookie; empty when there is none
-	SeveralCookies bool       // the cookie stands there more than once
+	SeveralCookies bool       // the cookie appears more than once
 	IP             netip.Addr // of the client
 }
 
@@ -51,14 +51,12 @@ type Decision struct {
 	// Empty leaves the request's cookies as they came.
 	RequestCookie string
 
-	// SetCookie is the value that the browser gets with the answer (Cookie.setCookie).
-	// Empty sets none.
+	// SetCookie is the cookie value to set in the answer (see bayeux.Cookie.SetCookie). Empty sets none.
 	SetCookie string
 }
 
-// moved is the decision when another comet answered than the one it named: the
-// cookie names the comet that answered, and keeps its random part. The request to c
-// must be sent with the requestCookie of this.
+// moved returns d redirected to c. A cookie being set now names c, and keeps its random part. The request
+// to c must use the result's RequestCookie.
 func (d Decision) moved(c *Comet) Decision {
 	if d.SetCookie != "" {
 		_, random, _ := sticky.SplitCookie(d.SetCookie)
@@ -73,12 +71,12 @@ func (d Decision) moved(c *Comet) Decision {
 type routeOptions struct {
 	place Place
 	keys  Keys
-	// learnt tells of which comet a session without a tag is, by the tag of the comet's
-	// name; nil when nothing is learnt.
+	// learnt returns the name tag of the comet that has an untagged session. It is nil if learning is
+	// off.
 	learnt func(clientID string) (sticky.Tag, bool)
-	// prefixes are what of a client's address counts.
+	// prefixes says how many bits of a client's address are used.
 	prefixes rendezvous.Prefixes
-	// slowStart is for how long a fresh comet is spared.
+	// slowStart is the ramp-up time of a newly healthy comet.
 	slowStart time.Duration
 	// choose draws a number below n.
 	choose func(n int) int
@@ -91,11 +89,11 @@ type routeOptions struct {
 // route decides which comet gets a request. It is pure: the same request, comets and
 // draws give the same decision.
 //
-// The keys are asked in order: the clientId, when it begins with the tag of an
-// incarnation known, or when it was learnt; the browser cookie, when it begins with the tag of a name known;
-// the address of the client. A handshake asks for a new session: its clientId says
-// nothing, and when its cookie names a comet that takes no new sessions, it is moved. So
-// is an upgrade, in which a session will begin, or goes on where the cookie says.
+// The keys are tried in order: the clientId, if it begins with the tag of a known incarnation or was
+// learnt; the browser cookie, if it begins with the tag of a known name; and the client's address. A
+// handshake starts a new session, so its clientId is ignored, and it is moved if its cookie names a comet
+// that takes no new sessions. The same goes for an upgrade, which either starts a session or continues
+// one on the cookie's comet.
 func route(r *RoutingKeys, s *Snapshot, o routeOptions) Decision {
 	if !s.Ready {
 		return Decision{Reason: pick(r, ReasonNotReady, ReasonPageNotReady)}
@@ -164,10 +162,9 @@ func routeByCookie(r *RoutingKeys, s *Snapshot, tag sticky.Tag, random string) (
 	return d, true
 }
 
-// mayBegin reports whether a handshake or an upgrade that names c stays there. A comet
-// that is suspect, full or a backup keeps its sessions, and an upgrade may be of one; a
-// handshake goes where there is less doubt. A weight of 0 keeps new clients away, and
-// not those that have been there.
+// mayBegin reports whether a handshake or upgrade whose cookie names c stays on c. A suspect, full or
+// backup comet keeps upgrades, which may belong to its sessions, but loses handshakes to a better-ranked
+// comet. A weight of 0 keeps away new clients, but not returning ones.
 func (r *RoutingKeys) mayBegin(c *Comet, s *Snapshot) bool {
 	switch c.State() {
 	case lifecycle.Unknown:
@@ -186,8 +183,8 @@ func (r *RoutingKeys) owned(c *Comet, why Reason) Decision {
 	return Decision{Owner: c, Reason: ReasonOwnerDown}
 }
 
-// canonical sees to it that the comet finds the cookie that counts, and no other of
-// that name before it: CometD's server looks at the first.
+// canonical ensures that the comet sees only the cookie used for routing when several have its name,
+// because CometD's server reads the first.
 func (r *RoutingKeys) canonical(o routeOptions, d Decision) Decision {
 	if o.keys.Cookie && r.SeveralCookies && d.Comet != nil && d.RequestCookie == "" {
 		if _, _, tagged := sticky.SplitCookie(r.Cookie); tagged {

@@ -10,24 +10,24 @@ import (
 
 // Settings are the parts of the configuration that the fleet goes by. A reload makes new ones.
 type Settings struct {
-	// Who is there.
-	Listed      []discovery.Entry // comets that do not gossip, or not only
+	// Membership.
+	Listed      []discovery.Entry // listed comets, which may also gossip
 	DNSInterval time.Duration     // between two lookups of a name in the list
-	LeaveTime   time.Duration     // for which a comet that the list has lost is kept for its clients
+	LeaveTime   time.Duration     // how long an unlisted comet is kept for its clients
 
-	// How well the comets are.
+	// Health.
 	Check           healthcheck.Kind
-	CheckInterval   time.Duration // of one that is well
-	RecheckInterval time.Duration // of one that is down or in doubt
+	CheckInterval   time.Duration // for a healthy comet
+	RecheckInterval time.Duration // for a comet that is down or suspect
 	Fall, Rise      int           // checks in a row after which a comet is down, or healthy again
-	PassiveFailures int           // clients that meet with a failure within PassiveWindow before a comet is suspect; 0: however many, it is not
+	PassiveFailures int           // clients that must see a failure within PassiveWindow to make a comet suspect; 0 disables this
 	PassiveWindow   time.Duration
 	MaxEjected      int // percent of the comets that may be left out without proof
 
-	// Where a request goes.
+	// Routing.
 	Place     Place
 	Keys      Keys
-	Prefixes  rendezvous.Prefixes // what of a client's address counts
-	SlowStart time.Duration       // for which a comet that has become healthy is spared
+	Prefixes  rendezvous.Prefixes // how many bits of a client's address are used
+	SlowStart time.Duration       // ramp-up time of a newly healthy comet
 	Learnt    bool                // clientIds without a tag are looked up, too
 }

@@ -7,17 +7,17 @@ import (
 	"github.com/halleycomet/halley/internal/sticky"
 )
 
-// Snapshot is the comets as they are known at one moment. It never changes, but the state and the load of a comet in it
-// are always those of now.
+// Snapshot is the set of comets known at one moment. The set is immutable, but each comet's state and
+// load are always current.
 type Snapshot struct {
-	// Ready is set once the first gossip sync and the first round of checks have
-	// ended. Before, nobody is called dead.
+	// Ready is set once the first gossip sync and the first round of checks have ended. Until then no
+	// comet is considered dead.
 	Ready bool
 
 	// Comets are those that are there, in any state but Gone, ordered by name.
 	Comets []*Comet
 
-	// byTag finds an incarnation, the last ones that are gone included.
+	// byTag finds an incarnation, including recently gone ones.
 	byTag map[sticky.Tag]*Comet
 
 	// byNameTag finds the newest incarnation of a name, gone or not. A comet that is
@@ -40,7 +40,7 @@ func (s *Snapshot) Takers() int {
 	return n
 }
 
-// opener reports whether a comet is more open to new sessions than c.
+// opener reports whether any comet ranks better than c for new sessions.
 func (s *Snapshot) opener(c *Comet) bool {
 	mine := c.rank()
 	for _, other := range s.Comets {

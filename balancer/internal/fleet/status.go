@@ -10,12 +10,12 @@ import (
 // Status is what the fleet knows of one comet at a moment.
 type Status struct {
 	*Comet
-	// Label is what the list calls it; empty: nothing.
+	// Label is its display name in the list, if any.
 	Label string
 	// Since is when it came into its state, and Reason why.
 	Since  time.Time
 	Reason lifecycle.Cause
-	// Drains is why it is to be left; empty when it is not.
+	// Drains lists the reasons for draining it, if any.
 	Drains []lifecycle.Cause
 	// CheckError is what was wrong with the last check; empty: nothing.
 	CheckError string

@@ -43,7 +43,7 @@ type departing struct {
 	why   lifecycle.Cause
 }
 
-// update runs do under the lock, then publishes what it changed and tells of it.
+// update runs do under the lock, publishes any change, and runs the callbacks after unlocking.
 func (f *Fleet) update(do func()) {
 	f.mu.Lock()
 	do()
@@ -66,8 +66,7 @@ func (f *Fleet) update(do func()) {
 	}
 }
 
-// transition moves a comet by an event and remembers what follows from it. The
-// caller holds mu.
+// transition applies an event to a comet's state and queues the resulting callbacks. The caller holds mu.
 func (f *Fleet) transition(c *Comet, e lifecycle.Event, why lifecycle.Cause, more ...zap.Field) {
 	now, before := time.Now(), c.cond
 	c.cond = before.Next(e)

@@ -7,7 +7,8 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// Malformed says what is wrong with a head, in words for the client; nothing for a good one.
+// Malformed returns a message for the client that says what is wrong with a request head, or "" if it is
+// valid.
 //
 // fasthttp accepts some requests that other parsers refuse, or read differently. Those that pass here and in
 // internal/framing are read alike by all. No request of a browser or a Bayeux client is refused.

@@ -36,20 +36,20 @@ type Request struct {
 	ID           RequestID
 	Body         int64 // its length, or Chunked or NoBody
 
-	peer    netip.Addr // who is connected, which may be a proxy
+	peer    netip.Addr // the remote address, which may be a proxy's
 	trusted bool       // it is a proxy whose X-Forwarded headers are believed
 	https   bool
 	trace   traceParent
 }
 
-// Lengths of bodies. Chunked is that of fasthttp.
+// Special body lengths. Chunked has the same value as in fasthttp.
 const (
 	Chunked = -1
 	NoBody  = -2
 )
 
-// NewRequest prepares the head of a request without a body. peer is who is connected; if it is trusted, its word
-// about the client is passed on.
+// NewRequest prepares the head of a request without a body. peer is the remote address; if it is trusted,
+// its headers about the client are passed on.
 func NewRequest(rules Rules, h *fasthttp.RequestHeader, peer netip.Addr, trusted, https bool) Request {
 	r := Request{
 		Rules: rules, Header: h, https: https, peer: peer, trusted: trusted, Body: NoBody, trace: newTraceParent(rules.Trace, h),
@@ -115,7 +115,7 @@ func (r *Request) AppendTo(dst []byte, addr, cookieName, cookie string) []byte {
 		case "Host", "Content-Length", "Transfer-Encoding", "Trailer", "Http2-Settings", "Expect":
 			continue // written anew, or meant for us alone
 		case "Proxy":
-			// No header of HTTP's. CGI makes HTTP_PROXY of it, which programs take for a setting.
+			// Not a standard header. CGI turns it into HTTP_PROXY, which programs read as a setting.
 			continue
 		case "Cookie":
 			if cookie != "" {

@@ -33,7 +33,7 @@ func (id *RequestID) assign(h *fasthttp.RequestHeader, name string, trusted bool
 	id.n = uint8(len(appendRandom(appendRandom(id.text[:0]))))
 }
 
-// isRequestID reports whether an id can stand in a log and in a header.
+// isRequestID reports whether an id is safe to put in a log and in a header.
 func isRequestID(v []byte) bool {
 	return len(v) > 0 && len(v) <= maxRequestID &&
 		len(bytes.Trim(v, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._~+/=:@")) == 0

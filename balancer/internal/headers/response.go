@@ -7,12 +7,12 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// SetResponse gives the answer to the client a head, as it is to be passed on.
+// SetResponse parses head into the header of the client's response.
 func SetResponse(ctx *fasthttp.RequestCtx, head []byte) error {
 	KeepNamesOf(ctx, head)
 	h := &ctx.Response.Header
 	err := h.Read(bufio.NewReaderSize(bytes.NewReader(head), len(head)))
-	h.ResetConnectionClose() // where the end of the body is that of the comet's connection
+	h.ResetConnectionClose() // set by Read if the body ends when the comet closes its connection
 	return err
 }
 

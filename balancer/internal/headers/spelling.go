@@ -6,10 +6,10 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// Names of headers are case-insensitive (RFC 9110, 5.1), but some programs know only one spelling, so names
-// pass as they came. fasthttp's parser normalizes them, and must, or a lookup would miss some. Therefore the names
-// of a request are taken from its lines (nextHeader), and those of an answer are noted before it is parsed and
-// restored at the very end.
+// Header names are case-insensitive (RFC 9110, 5.1), but some programs accept only one spelling, so the
+// original is preserved. fasthttp's parser must normalize names for lookups to work. A request's names
+// are therefore taken from its raw lines (Next), and an answer's are saved before parsing and restored at
+// the very end.
 
 // appendCanonical appends the name of a header as fasthttp's parser spells it.
 func appendCanonical(dst, name []byte) []byte {
@@ -39,7 +39,7 @@ func spellingOf(ctx *fasthttp.RequestCtx) *spelling {
 	return s
 }
 
-// KeepNames has these headers of the answer sent under names that are spelled exactly so.
+// KeepNames makes the answer use exactly these spellings for the named headers.
 func KeepNames(ctx *fasthttp.RequestCtx, names ...string) {
 	for _, name := range names {
 		keepName(ctx, []byte(name))
@@ -69,7 +69,7 @@ func isWrittenByFasthttp(canonical []byte) bool {
 	return false
 }
 
-// KeepNamesOf does the same for all headers in the head of a comet's answer.
+// KeepNamesOf is like KeepNames for all headers in the head of a comet's answer.
 func KeepNamesOf(ctx *fasthttp.RequestCtx, head []byte) {
 	ctx.RemoveUserValue(spellingKey{}) // of an answer that broke off
 	_, lines, _ := bytes.Cut(head, []byte{'\n'})
@@ -87,8 +87,8 @@ func KeepNamesOf(ctx *fasthttp.RequestCtx, head []byte) {
 	}
 }
 
-// RestoreNames gives the headers of the answer the names that were kept. It must come last: fasthttp does not find
-// them any more.
+// RestoreNames applies the saved spellings to the answer's headers. Call it last: afterwards fasthttp can
+// no longer look them up.
 func RestoreNames(ctx *fasthttp.RequestCtx) {
 	s := spellingOf(ctx)
 	if s == nil {
@@ -113,6 +113,6 @@ func RestoreNames(ctx *fasthttp.RequestCtx) {
 		h.Add(one.name, one.value)
 	}
 	if s.trailer != "" && len(h.PeekTrailerKeys()) > 0 {
-		_ = h.SetTrailer(s.trailer) // it was taken before
+		_ = h.SetTrailer(s.trailer) // this value was accepted before
 	}
 }

@@ -22,9 +22,9 @@ var cgiSensitive = []string{
 	"Accept-Encoding", "X-Real-Ip",
 }
 
-// drops reports whether a header is left out for its name alone: it is that of the request's id, or servers may
-// confuse it with a header that the balancer sets or removes. That holds for trusted proxies, too: they write
-// hyphens, so any other name came from their client.
+// drops reports whether a header is dropped because of its name: it is the request ID header, or servers
+// may confuse it with one that the balancer sets or removes. This also applies to trusted proxies: they
+// write hyphens, so any other spelling came from their client.
 func (r *Request) drops(name []byte) bool {
 	if r.IDHeader != "" && (len(name) == len(r.IDHeader) && strings.EqualFold(string(name), r.IDHeader) || r.Underscores != UnderscoresPass && sameCGIName(name, r.IDHeader)) {
 		return true
@@ -68,8 +68,9 @@ func sameCGIName(name []byte, own string) bool {
 	return true
 }
 
-// cgiCharacter maps the characters of a header's name to those of its CGI variable (RFC 3875, 4.1.18). Some servers
-// fold more of the others than the hyphen; here all are folded.
+// cgiCharacter maps the characters of a header name to those of its CGI variable (RFC 3875, 4.1.18). Some
+// servers turn more than the hyphen into an underscore, so this table does so for every non-alphanumeric
+// character.
 var cgiCharacter = func() (to [256]byte) {
 	for i := range to {
 		switch c := byte(i); {

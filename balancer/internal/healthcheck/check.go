@@ -22,9 +22,9 @@ import (
 type Kind string
 
 const (
-	// Connect asks for something small that every Bayeux server answers at once,
-	// and makes no session for: a /meta/connect of a session that nobody has, or, of a
-	// comet that gossips, no messages at all. Its counters tell nothing of checks then.
+	// Connect sends a small request that every Bayeux server answers at once without creating a session:
+	// a /meta/connect for an unknown session or, to a comet that gossips, an empty array, which its
+	// counters ignore.
 	Connect Kind = "connect"
 	// Bayeux does what a client does: a handshake, a /meta/connect that is not to
 	// be held, and a disconnect, on one connection. It finds out when a server still
@@ -32,7 +32,7 @@ const (
 	// policies, listeners and counters of the server see. A handshake that is denied is
 	// an answer.
 	Bayeux Kind = "bayeux"
-	// HTTP asks for Config.CheckPath by GET; a status from 200 to 399 is well.
+	// HTTP sends a GET request for Settings.Page. A status from 200 to 399 is a success.
 	HTTP Kind = "http"
 )
 
@@ -41,14 +41,13 @@ type Result string
 
 const (
 	OK      Result = "ok"
-	Leaving Result = "leaving" // it is well, and says that it leaves
+	Leaving Result = "leaving" // healthy, but says that it is leaving
 	Refused Result = "refused" // nothing listens there
-	Failed  Result = "failed"  // no answer in time, or none of a Bayeux server
+	Failed  Result = "failed"  // no answer in time, or not a Bayeux answer
 )
 
 const (
-	// AskOurs is what a comet of ours is asked, and AskOthers what others are, unless
-	// by a whole session.
+	// AskOurs and AskOthers are the bodies of a Connect check, for comets that gossip and for all others.
 	AskOurs   = `[]`
 	AskOthers = `[{"id":"1","channel":"/meta/connect","clientId":"halleycheck","connectionType":"long-polling","advice":{"timeout":0}}]`
 
@@ -74,7 +73,7 @@ type Settings struct {
 	Timeout time.Duration
 }
 
-// Dial connects to addr, with TLS if certName says for whom the certificate must be.
+// Dial connects to addr. If certName is not empty, it uses TLS and expects that name in the certificate.
 type Dial func(ctx context.Context, addr, certName string) (net.Conn, error)
 
 // Ask asks a comet over HTTP whether it is well, on a new connection each time: that

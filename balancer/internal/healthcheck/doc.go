@@ -1,9 +1,7 @@
 // Package healthcheck asks comets whether they are well, and says what follows from the answers.
 //
-// [Ask] is one check, over HTTP: for something small that every Bayeux server answers, for a
-// whole session, or for a page. A [Record] remembers how the last ones ended, and judges: which
-// event of package lifecycle a result is, if it is one.
+// [Ask] runs one check over HTTP: a small Bayeux request, a whole session, or a page. A [Record]
+// remembers recent results and decides which lifecycle event, if any, a new result causes.
 //
-// There is no goroutine and no lock here: when to ask, and what an event brings about, is for
-// the caller.
+// The package has no goroutines or locks. The caller schedules the checks and acts on the events.
 package healthcheck

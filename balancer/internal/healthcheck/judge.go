@@ -12,32 +12,30 @@ import (
 // Record is what is remembered of a comet's checks and of what the gossip says.
 type Record struct {
 	fails, oks int    // checks in a row
-	Failure    string // what was wrong with the last one; empty when it was well
-	GivenUp    bool   // the gossip holds it for dead
+	Failure    string // the error of the last check; empty if it succeeded
+	GivenUp    bool   // gossip considers the comet dead
 
-	// Against comets that come and go: how often in a row the comet has failed soon
-	// after it was well, since when it was well last, and until when it is not taken
-	// for well again.
+	// Flap damping. relapses counts consecutive failures soon after a recovery, well is when the comet
+	// last became healthy, and wait is the earliest time it may do so again.
 	relapses   int
 	well, wait time.Time
 }
 
 const (
-	// steady is for how long a comet must have been well for a failure to be its first.
+	// steady is how long a comet must stay healthy for its next failure not to count as a relapse.
 	steady = time.Minute
-	// maxWait bounds for how long a comet must answer that has failed too often.
+	// maxWait limits the probation of a comet that keeps failing.
 	maxWait = time.Minute
 )
 
-// fallGivenUp is how many failed checks in a row bring down a comet that the gossip has
-// given up, where Config.Fall asks for more. The gossip gives up within a second or two,
-// a check waits for as long: with one alone, a comet that stands still for a moment
-// (stopped, or in a long collection) would lose its sessions for a check that had begun
-// before, and say no more than the gossip did.
+// fallGivenUp caps Config.Fall for a comet that gossip has given up. One failed check is not enough:
+// gossip gives up within a second or two, about the timeout of a check, so a check already running adds
+// no evidence. A comet that paused briefly (stopped, or in a long garbage collection) would lose its
+// sessions.
 const fallGivenUp = 2
 
-// waitAfter is for how long a comet must answer before it is well again: at once at
-// first, then 2 s, 4 s, 8 s and so on.
+// waitAfter returns how long a comet must keep answering before it is healthy again: 0 at first, then 2
+// s, 4 s, 8 s and so on.
 func waitAfter(relapses int) time.Duration {
 	if relapses < 2 {
 		return 0
@@ -45,9 +43,8 @@ func waitAfter(relapses int) time.Duration {
 	return min(maxWait, time.Second<<min(relapses-1, 10))
 }
 
-// Entered is told that the comet's base state changes. What counts towards the end of
-// one state does not count towards that of the next, but for failures: the check that
-// brought a comet under suspicion is the first of those that bring it down.
+// Entered records a change of the comet's base state and resets the check counts. Failures carry over
+// into Suspect: the check that made a comet suspect also counts towards bringing it down.
 func (h *Record) Entered(from, to lifecycle.State, now time.Time) {
 	if from == to {
 		return
@@ -67,8 +64,8 @@ func (h *Record) Entered(from, to lifecycle.State, now time.Time) {
 	}
 }
 
-// Judge takes the result of a check of a comet with base state s into account. When
-// happens is set, that is what follows.
+// Judge records the result of a check of a comet in base state s. If happens is true, e is the resulting
+// event.
 func (h *Record) Judge(s lifecycle.State, r Result, fall, rise int, now time.Time) (e lifecycle.Event, why lifecycle.Cause, happens bool) {
 	if r == OK {
 		h.fails = 0
@@ -94,7 +91,7 @@ func (h *Record) Judge(s lifecycle.State, r Result, fall, rise int, now time.Tim
 	return lifecycle.EventDoubt, lifecycle.CauseCheck, true
 }
 
-// Explain keeps in short what was wrong with the last check, if anything was.
+// Explain stores a short form of the last check's error in Failure, or clears it.
 func (h *Record) Explain(r Result, err error) {
 	if r == OK || err == nil {
 		h.Failure = ""

@@ -1,8 +1,8 @@
 // Package lifecycle has the states of a comet, what moves it from one to another, and why.
 //
-// A comet's [Condition] is how it answers, whether it is to be left, and whether it is full.
-// [Condition.Next] moves it by an [Event], and its [State] follows from it. Who causes an
-// event, and whether it is let happen, is decided by the caller, who names the [Cause].
+// A comet's [Condition] is its health, whether it is draining, and whether it is full. [Condition.Next]
+// applies an [Event] to it, and the [State] is derived from it. The caller decides which events to apply,
+// and names their [Cause].
 //
 //	          checks or clients in doubt        too many checks fail, refused
 //	Healthy ───────────────────────────▶ Suspect ───────────────────────────▶ Down

@@ -2,7 +2,7 @@ package lifecycle
 
 import "fmt"
 
-// State is how a comet is.
+// State is the state of a comet.
 type State uint8
 
 const (
@@ -13,13 +13,12 @@ const (
 	// Suspect: there is some evidence against it. It keeps its sessions, and gets new
 	// ones only while no comet is healthy; checks decide soon.
 	Suspect
-	// Full: it is well, and at one of the limits of its own. It keeps its sessions,
-	// whose requests may have to wait, and gets new ones only while no other comet
-	// takes any.
+	// Full: it is healthy, but at one of its limits. It keeps its sessions, whose requests may have to
+	// wait, and gets new ones only while no other comet takes any.
 	Full
-	// Draining: it answers, and is to be left: it has said goodbye, another
-	// incarnation has taken its name, the admin wants it, or the list does not name it
-	// any more. It keeps its sessions until they are moved, and gets no new ones.
+	// Draining: it answers, but is being emptied because it said goodbye, another incarnation took its
+	// name, the admin asked for it, or it is no longer listed. It keeps its sessions until they are
+	// moved, and gets no new ones.
 	Draining
 	// Down: it does not answer. It is checked on and may come back.
 	Down
@@ -58,8 +57,7 @@ func (s State) Lives() bool { return s < Down }
 // MostOpen is the openness of a healthy comet.
 const MostOpen = 3
 
-// Openness ranks the comets for new sessions: those of the highest rank above 0 that
-// is there get them.
+// Openness ranks states for new sessions, which go to the comets with the highest nonzero value.
 func (s State) Openness() int {
 	switch s {
 	case Healthy:
@@ -80,7 +78,7 @@ type Condition struct {
 	Full     bool
 }
 
-// State is the one that counts: what keeps more away from the comet goes first.
+// State returns the effective state: the most restrictive part of the condition wins.
 func (c Condition) State() State {
 	switch {
 	case !c.Base.Lives():
@@ -99,7 +97,7 @@ type Event uint8
 const (
 	// EventAnswers: as many checks as needed were answered.
 	EventAnswers Event = iota
-	// EventWavers: likewise, of a comet that has failed too often lately.
+	// EventWavers: like EventAnswers, for a comet that has failed too often lately.
 	EventWavers
 	// EventDoubt: a check failed, or clients met with failures.
 	EventDoubt
@@ -109,9 +107,9 @@ const (
 	EventFull
 	// EventRoom: it is well below its limits again.
 	EventRoom
-	// EventDrain: there is a reason to leave it.
+	// EventDrain: there is a reason to drain it.
 	EventDrain
-	// EventUndrain: there is none any more.
+	// EventUndrain: no reason to drain it is left.
 	EventUndrain
 	// EventGone: it left, is no longer known, or its address has another owner.
 	EventGone
@@ -159,7 +157,7 @@ const (
 	CauseFound       Cause = "found"              // it was listed or gossiped
 	CauseAnswers     Cause = "answers"            // as many checks as Config.Rise succeeded
 	CauseWavers      Cause = "on_probation"       // likewise, after failing too often: it has to answer for a while
-	CausePassive     Cause = "client_failures"    // clients met with as many as Outliers.PassiveFailures
+	CausePassive     Cause = "client_failures"    // Outliers.PassiveFailures clients saw it fail
 	CauseCheck       Cause = "check_failed"       // one, so far
 	CauseRefused     Cause = "connection_refused" // to a request or a check
 	CauseUnreachable Cause = "unreachable"        // no connection within the time for dialling again
@@ -168,14 +166,14 @@ const (
 	CauseGoodbye     Cause = "goodbye"            // said by gossip
 	CauseBack        Cause = "goodbye_withdrawn"  // likewise
 	CauseAdmin       Cause = "drained_by_admin"
-	CauseUndrained   Cause = "undrained"         // by the admin, or whatever it was drained for is over
+	CauseUndrained   Cause = "undrained"         // by the admin, or the reason for draining has ended
 	CauseLimit       Cause = "at_limit"          // a request found no room
 	CauseDenied      Cause = "denies_handshakes" // because it leaves
-	CauseSessions    Cause = "session_limit"     // it has as many as it may, and denied one
+	CauseSessions    Cause = "session_limit"     // it denied a handshake at its session limit
 	CauseRoom        Cause = "room_again"        // it is a tenth below its limits
 	CauseSuperseded  Cause = "superseded"        // another incarnation has its name
 	CauseReplaced    Cause = "replaced"          // another comet has its address
-	CauseLeft        Cause = "left"              // in order, by gossip
+	CauseLeft        Cause = "left"              // gossip reported an orderly exit
 	CauseUnlisted    Cause = "unlisted"          // nobody knows it any more
 	CauseInherited   Cause = "inherited"         // what is at its address is now known under another name or tag
 )

@@ -48,18 +48,18 @@ func (l *Limiter) Reserve(now int64, interval, burst, patience time.Duration) (a
 	return max(after, 0), true
 }
 
-// idle reports whether a new limiter would decide the same.
+// idle reports whether l has no backlog, and so behaves like a new limiter.
 func (l *Limiter) idle(now int64) bool { return max(l.next, l.retry) <= now }
 
 // Keyed has a limiter for each key. It remembers a bounded number of them, those used last; a forgotten key
 // starts afresh, which gains it one burst.
 type Keyed[K comparable] struct {
 	most         int
-	young, older map[K]Limiter // together at most this many
+	young, older map[K]Limiter // together limited to most
 	forgotten    int
 }
 
-// NewKeyed returns limiters for at most so many keys.
+// NewKeyed returns a Keyed that remembers up to most keys.
 func NewKeyed[K comparable](most int) Keyed[K] {
 	return Keyed[K]{most: most, young: make(map[K]Limiter)}
 }

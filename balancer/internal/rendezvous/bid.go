@@ -2,16 +2,13 @@ package rendezvous
 
 import "math/bits"
 
-// depth is how far a hash lies below the top of its range: -log2 of (x+1)/2^64, in
-// units of 2^-32. A server whose depth for a key is the least in proportion to its
-// weight wins the key: of servers with weights w1, w2, ... the first wins w1 of
-// w1+w2+..., since -ln of a number drawn evenly, divided by w, is the waiting time for
-// an event of rate w, and the first event to happen is that of rate w1 with just this
-// probability.
+// depth returns how far a hash lies below the top of its range: -log2((x+1)/2^64), in units of 2^-32. The
+// server with the lowest depth per weight wins a key. Among weights w1, w2, ..., the first wins with
+// probability w1/(w1+w2+...): for uniform u, -ln(u)/w is exponentially distributed with rate w, and that
+// is the probability that the first such variable is the smallest.
 //
-// It is computed in integers, digit by digit, and not with math.Log, so that
-// balancers on processors of different kinds come to the same bit, and it never falls
-// as x grows less, so that servers of one weight are ordered as their hashes are.
+// It is computed bit by bit in integers rather than with math.Log, so that the result is identical on all
+// processors. It is monotonic in x, so servers of equal weight are ordered by their hashes.
 func depth(x uint64) uint64 {
 	x++
 	if x == 0 {
@@ -21,10 +18,10 @@ func depth(x uint64) uint64 {
 	return uint64(zeros+1)<<32 - digits(x<<zeros)
 }
 
-// digits is log2 of y/2^63, which is from 1 to below 2, in units of 2^-32.
+// digits returns log2(y/2^63) in units of 2^-32, for y/2^63 in [1, 2).
 func digits(y uint64) uint64 {
 	found := uint64(0)
-	for range 32 { // the square of y has the next digit before the point
+	for range 32 { // squaring y yields the next bit
 		hi, lo := bits.Mul64(y, y)
 		found <<= 1
 		if hi >= 1<<63 {
@@ -37,7 +34,7 @@ func digits(y uint64) uint64 {
 	return found
 }
 
-// steps has the digits of 256 places, and of the end, for a quick look.
+// steps tabulates digits at 256 evenly spaced points and at the upper end, for quick estimates.
 var steps = func() (s [257]uint64) {
 	for i := range uint64(256) {
 		s[i] = digits(1<<63 | i<<55)
@@ -46,7 +43,7 @@ var steps = func() (s [257]uint64) {
 	return s
 }()
 
-// about tells between what the depth of a hash lies.
+// about returns lower and upper bounds for depth(x).
 func about(x uint64) (least, most uint64) {
 	x++
 	if x == 0 {
@@ -63,19 +60,19 @@ type Bid struct {
 	Weight uint64 // 16 bits at most
 	Hash   uint64 // of server and key; see Mix
 
-	least, most uint64 // the depth of the hash is from least to most; both 0 when nobody has looked
+	least, most uint64 // bounds for the depth of Hash; both 0 until computed
 }
 
 // Beats reports whether b wins against o. It is a total order: whoever compares, in
 // whatever order, finds the same winner.
 func (b *Bid) Beats(o *Bid) bool {
-	if b.Weight == o.Weight && b.Hash != o.Hash { // the rule, small enough to be inlined
+	if b.Weight == o.Weight && b.Hash != o.Hash { // the common case, small enough to be inlined
 		return b.Hash > o.Hash
 	}
 	return b.outweighs(o)
 }
 
-// outweighs is the whole of the comparison.
+// outweighs is the full comparison.
 func (b *Bid) outweighs(o *Bid) bool {
 	if b.Weight != o.Weight {
 		b.look()
@@ -99,9 +96,9 @@ func (b *Bid) outweighs(o *Bid) bool {
 	return b.Name < o.Name
 }
 
-// Mix makes one hash of that of a server's name and that of a key. It is the finalizer of
-// splitmix64: a bijection in which each bit of the input turns half the bits of the output,
-// so the hashes of two servers for one key have nothing to do with each other.
+// Mix combines the hashes of a server's name and a key. It is the splitmix64 finalizer, a bijection in
+// which each input bit flips half of the output bits, so two servers' hashes for one key are
+// uncorrelated.
 func Mix(name, key uint64) uint64 {
 	x := name ^ key
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
@@ -115,7 +112,7 @@ func (b *Bid) look() {
 	}
 }
 
-// exact makes the two bounds one.
+// exact sets both bounds to the exact depth.
 func (b *Bid) exact() {
 	if b.least != b.most {
 		b.most = depth(b.Hash)

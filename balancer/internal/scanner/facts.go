@@ -9,15 +9,15 @@ import (
 
 // Facts are what the messages of a request say about its route, and about how long it may take.
 type Facts struct {
-	// ClientID is the first one with a tag in it, else the first of all. CometD's server finds the session
-	// of a request by its first message, too.
+	// ClientID is the first tagged clientId, or else the first clientId. CometD's server also finds a
+	// request's session by its first message.
 	ClientID  string
 	Handshake bool // there is a /meta/handshake
 	Faye      bool // and it comes from Faye's client
 	Connect   bool // there is a /meta/connect
 }
 
-// FactsOf finds them in messages that were parsed.
+// FactsOf returns the Facts of parsed messages.
 func FactsOf(messages []bayeux.Message) (f Facts) {
 	tagged := false
 	for i := range messages {
@@ -46,10 +46,9 @@ func IsFaye(handshake *bayeux.Message) bool {
 	return slices.Contains(types, "in-process") || slices.Contains(types, "eventsource")
 }
 
-// SeemsFayes tells whether a message seems to come from Faye's client, by the order of its fields:
-// the channel is the first, and the id the last, but for an extension's. That client sends all
-// again that got no answer; a message that was refused it does not, and it forgets the channel
-// of a subscription.
+// SeemsFayes guesses from the field order whether a message comes from Faye's client: channel is first
+// and id last, ignoring ext. That client resends unanswered messages but not refused ones, and forgets a
+// channel whose subscribe is refused.
 func SeemsFayes(m *bayeux.Message) bool {
 	var first, last string
 	m.Raw.Members(func(key string, _ bayeux.RawJSON) {

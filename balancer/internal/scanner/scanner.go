@@ -1,5 +1,5 @@
-// Package scanner finds in Bayeux messages what the balancer routes their request by, and whether it may be
-// held: in the messages themselves, or faster in their text.
+// Package scanner extracts from Bayeux messages the facts that decide a request's route and whether it
+// may be held. It works on parsed messages or, faster, on their text.
 package scanner
 
 import (
@@ -38,7 +38,7 @@ func Scan(body []byte) (f Facts, ok bool) {
 
 // Outline is what a message and its reply have in common, in the text of the message.
 type Outline struct {
-	Channel, ID, ClientID []byte // of an id that is a number its text
+	Channel, ID, ClientID []byte // a numeric id is given as its text
 	Subscription          []byte // as JSON
 	Reply                 bool   // it has the field successful
 }
@@ -50,8 +50,8 @@ func OutlineOf(m *bayeux.Message) Outline {
 	}
 }
 
-// Each outlines the messages of a text one by one, until f returns false. It is ok for the same texts as Scan, but
-// it shows handshakes, too. If it is not, f may have seen some of the messages.
+// Each calls f with the outline of each message in body, until f returns false. It accepts the same input
+// as Scan, plus handshakes. If ok is false, f may already have seen some messages.
 func Each(body []byte, f func(Outline) bool) (ok bool) {
 	s := scanner{rest: body}
 	s.skipSpace()

@@ -1,8 +1,8 @@
-// Package sticktable remembers of which comet a session is, where its clientId does not say so:
-// sessions of servers that are not Halley's, as they were learnt from answers to handshakes.
-// The table is bounded, and what expires or has no room any more is counted.
+// Package sticktable maps sessions to comets when the clientId does not identify the comet, as with
+// servers other than Halley. Entries are learnt from answers to handshakes. The table is bounded, and
+// counts expiries and evictions.
 //
-// There is no goroutine here. One mutex guards a table; nobody is called under it.
+// The package has no goroutines. One mutex guards each table, and no callback runs under it.
 package sticktable
 
 import (
@@ -18,13 +18,11 @@ import (
 // 31. With it the table is bounded in bytes as it is in entries.
 const maxID = 64
 
-// Table knows of which comet a session is whose clientId has no tag in it: from the
-// answers to handshakes that passed by. No client can change an entry or push one
-// out (see Claim). What was not used for the longest time goes
-// first when there is no more room.
+// Table maps untagged clientIds to comets, as learnt from answers to handshakes. No client can change or
+// evict an entry (see Claim). When the table is full, the least recently used entry is evicted.
 //
-// One mutex guards it, which is held for one look into a map: with two processors that
-// do nothing but ask, a question takes no longer than with one (BenchmarkLearnt).
+// Its mutex is held only for a map lookup: with two processors doing nothing else, a lookup takes no
+// longer than with one (BenchmarkLearnt).
 type Table struct {
 	// Fixed after construction.
 	bounds func() (sessions int, life time.Duration)
@@ -34,7 +32,7 @@ type Table struct {
 	mu sync.Mutex
 	// Guarded by mu.
 	table *simplelru.LRU[string, *entry] // nil before the first entry
-	room  int                            // of table
+	room  int                            // capacity of table
 }
 
 // entry is the comet of a session, by the tag of its name: the comet may come and
@@ -44,8 +42,8 @@ type entry struct {
 	until time.Time
 }
 
-// New makes an empty table. Of how many sessions it knows the comet, 0 being none,
-// and how long it keeps one that is not asked for, may change at any time. It counts by event.
+// New returns an empty table. bounds returns the capacity (0 disables the table) and the lifetime of an
+// unused entry; both may change at any time. events is a counter labelled by event.
 func New(bounds func() (sessions int, life time.Duration), events *prometheus.CounterVec) *Table {
 	of := func(event string) prometheus.Counter { return events.WithLabelValues(event) }
 	return &Table{
@@ -54,7 +52,7 @@ func New(bounds func() (sessions int, life time.Duration), events *prometheus.Co
 	}
 }
 
-// Find tells of which comet a session is, by the tag of the comet's name.
+// Find returns the name tag of the session's comet.
 func (t *Table) Find(clientID string) (tag sticky.Tag, ok bool) {
 	_, life := t.bounds()
 	now := time.Now()
@@ -120,7 +118,7 @@ func (t *Table) enter(clientID string, comet sticky.Tag, certain bool) {
 		t.evictions.Add(float64(t.table.Resize(sessions)))
 		t.room = sessions
 	}
-	for range 2 { // one comes, so that two go: the dead do not pile up
+	for range 2 { // remove up to two expired entries per insert, so that they do not pile up
 		_, oldest, ok := t.table.GetOldest()
 		if !ok || !now.After(oldest.until) {
 			break

@@ -5,10 +5,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Acked is how many bytes the other side has acknowledged of a connection that we
-// made (tcpi_bytes_acked, since Linux 4.2); it outlives a reset. Linux counts our SYN as one,
-// so there is no such connection with none: 0 is what systems say that do not count (gVisor,
-// older kernels), and is not to be taken for a request that nobody has read.
+// Acked returns how many bytes the peer has acknowledged on an outgoing connection (tcpi_bytes_acked,
+// since Linux 4.2). The count survives a reset. Linux counts our SYN as one byte, so 0 means that the
+// system does not count (gVisor, older kernels), not that the request is unread.
 func Acked(raw interface{ Control(func(fd uintptr)) error }) (n uint64, known bool) {
 	err := raw.Control(func(fd uintptr) {
 		n, known = ackedOf(unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO))
@@ -16,7 +15,8 @@ func Acked(raw interface{ Control(func(fd uintptr)) error }) (n uint64, known bo
 	return n, known && err == nil
 }
 
-// ackedInLoop is Acked of a socket in an event loop. It costs less garbage, since it is known what is called.
+// ackedInLoop is Acked for a socket in an event loop. It allocates less, because it avoids the interface
+// call.
 func ackedInLoop(s *eventloop.Socket) (n uint64, known bool) {
 	err := s.Control(func(fd uintptr) {
 		n, known = ackedOf(unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO))

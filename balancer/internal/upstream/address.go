@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Where a comet is reached, and since when it has been.
+// This file tracks a comet's address and when the comet was last reached.
 
 // Plain tells whether the comet is reached by event loops: over plain TCP, at an address
 // that needs no name to be looked up.
@@ -14,17 +14,17 @@ func (u *Pool) Plain() bool {
 	return ok && u.CertName == "" && u.proxy == ProxyOff
 }
 
-// NameTime is for how long the address behind a name is taken for known.
+// NameTime is how long a resolved address is cached.
 const NameTime = 30 * time.Second
 
-// Seen is the address that was found behind a name.
+// Seen is the address that a name resolved to.
 type Seen struct {
 	Addr netip.AddrPort
 	At   time.Time
 }
 
-// Literal is the address, if it is known: it is one, or the name has been dialled
-// lately.
+// Literal returns the comet's IP address and port, if they were given literally or the name was dialled
+// recently.
 func (u *Pool) Literal() (addr netip.AddrPort, ok bool) {
 	s := u.Seen.Load()
 	if s == nil {
@@ -42,8 +42,8 @@ func (u *Pool) Reach(now time.Time) {
 	}
 }
 
-// ReachedSince tells whether one was made since then, whatever became of others: the
-// comet is there, and has more to do than it can take.
+// ReachedSince reports whether any connection succeeded after t. If so, other failed dials mean that the
+// comet is overloaded rather than gone.
 func (u *Pool) ReachedSince(t time.Time) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -16,21 +16,21 @@ import (
 type Answer struct {
 	Status int
 	Head   int  // the length of the head
-	Body   int  // that of the body; headers.Chunked or UntilClose when the head does not say
+	Body   int  // the length of the body, or headers.Chunked or UntilClose
 	Close  bool // no other request may follow on the connection
-	Edit   bool // some headers end here
-	// Plain answers are short, and written in a way that nobody can misread. Clients may get them as they came, but
-	// for the headers that end here. Others are written anew.
+	Edit   bool // it has hop-by-hop headers to remove
+	// Plain answers are short and unambiguous. They can be relayed verbatim, except for hop-by-hop
+	// headers. Other answers are rewritten.
 	Plain bool
 
 	odd             bool  // not plain
 	keeps           bool  // Connection says keep-alive
-	names           bool  // Connection names headers, which end here, too
+	names           bool  // Connection names further hop-by-hop headers
 	length, chunked bool  // which header says where the body ends
-	seen            uint8 // of singles
+	seen            uint8 // one bit for each of singles
 }
 
-// singles are headers of which the HTTP library passes one on.
+// singles are the headers for which fasthttp keeps only one value.
 var singles = [...]string{"Content-Type", "Content-Encoding", "Server"}
 
 const (
@@ -52,12 +52,13 @@ var (
 	errFraming = errors.New("the answer has a Transfer-Encoding other than chunked")
 )
 
-// ReadAnswer reads the head at the beginning of data. Nobody else decides where an answer ends, and whether its connection
-// can be used again.
+// ReadAnswer parses the head at the start of data. It is the only place that decides where an answer ends
+// and whether the answer allows its connection to be reused.
 //
-// Servers may end lines with a bare LF, put spaces around names and values, fold headers, leave out the reason, and
-// speak HTTP/1.0. Refused is what others may read differently: several lengths, and codings other than chunked. If
-// there are chunks and a length, the chunks count, the length is not passed on, and the connection is closed (RFC 9112, 6.3).
+// Servers may end lines with a bare LF, put spaces around names and values, fold headers, omit the
+// reason, and speak HTTP/1.0. Ambiguous framing is refused: several lengths, or a coding other than
+// chunked. If an answer is chunked and also has a length, the length is dropped and the connection is
+// closed afterwards (RFC 9112, 6.3).
 func ReadAnswer(data []byte) (Answer, error) {
 	var a Answer
 	l := lines{rest: data}
@@ -86,7 +87,7 @@ func ReadAnswer(data []byte) (Answer, error) {
 	switch {
 	case a.Status < 200, a.Status == 204:
 		a.Body, a.length, a.chunked, a.odd = 0, false, false, true
-	case a.Status == 304: // what is said of the body is about the one that is not sent
+	case a.Status == 304: // the headers describe a body that is not sent
 		a.Body, a.odd = 0, true
 	case a.chunked:
 		a.Body, a.odd = headers.Chunked, true
@@ -97,7 +98,7 @@ func ReadAnswer(data []byte) (Answer, error) {
 	return a, nil
 }
 
-// header takes note of a header. old is that of lines.
+// header records one header. old means that the answer is not HTTP/1.1.
 func (a *Answer) header(name, value []byte, old bool) error {
 	switch {
 	case is(name, "Content-Length"):
@@ -107,7 +108,7 @@ func (a *Answer) header(name, value []byte, old bool) error {
 		a.length = true
 	case is(name, "Transfer-Encoding"):
 		switch {
-		case old: // which knows no chunks
+		case old: // HTTP/1.0 has no chunks
 			a.Close = true
 		case a.chunked || !is(value, "chunked"):
 			return errFraming
@@ -158,7 +159,7 @@ func (a *Answer) readLength(value []byte) bool {
 	return len(value) > 0
 }
 
-// AppendTo appends a plain answer without the headers that end here, and with the id of its request where there are ids.
+// AppendTo appends a plain answer without its hop-by-hop headers, adding the request ID if idName is set.
 func (a *Answer) AppendTo(dst, data []byte, idName string, id []byte) []byte {
 	head := data[:a.Head-len("\r\n")]
 	for len(head) > 0 {
@@ -177,7 +178,7 @@ func (a *Answer) AppendTo(dst, data []byte, idName string, id []byte) []byte {
 	return append(dst, data[a.Head-len("\r\n"):]...)
 }
 
-// AppendHead appends the head of any answer as nobody can misread it, without the headers that end here.
+// AppendHead appends the head of any answer in normalized form, without its hop-by-hop headers.
 func (a *Answer) AppendHead(dst, head []byte) []byte {
 	l := lines{rest: head}
 	status, _ := l.status() // it was read before, without an error
@@ -214,7 +215,7 @@ func appendHeader(dst, name, value []byte) []byte {
 	return append(dst, "\r\n"...)
 }
 
-// namedIn are the headers that Connection names, but for those that say where the body ends.
+// namedIn returns the headers that Connection names, except Content-Length and Transfer-Encoding.
 func namedIn(l lines) (named [][]byte) {
 	for name, value, _ := l.header(); len(name) > 0; name, value, _ = l.header() {
 		if !is(name, "Connection") {
@@ -245,8 +246,9 @@ func Header(head []byte, name string) string {
 // maxInterim is how many interim answers may come before the one that counts.
 const maxInterim = 16
 
-// NextAnswer takes the head of an answer off br, and waits for all of it; the head is good until more is read. Interim answers
-// (1xx) are left out. One to a HEAD has no body, whatever it says.
+// NextAnswer reads a complete answer head from br, skipping interim answers (1xx). head is valid until
+// the next read. If toHead is set, the request was a HEAD, and the answer has no body whatever its
+// headers say.
 func NextAnswer(br *bufio.Reader, toHead bool) (a Answer, head []byte, err error) {
 	a, head, err = NextUpgrade(br)
 	switch {
@@ -280,7 +282,7 @@ func nextHead(br *bufio.Reader) (a Answer, head []byte, err error) {
 		}
 		head, _ = br.Peek(br.Buffered())
 		if a, err = ReadAnswer(head); !errors.Is(err, ErrPartial) {
-			_, _ = br.Discard(a.Head) // of which all is there
+			_, _ = br.Discard(a.Head) // already buffered
 			return a, head[:a.Head], err
 		}
 	}

@@ -10,27 +10,27 @@ import (
 	"github.com/halleycomet/halley/internal/tunnel"
 )
 
-// blocking is what a connection has that a goroutine carries.
+// blocking is the state of a connection that is served by a goroutine.
 type blocking struct {
-	from   Origin // for whom it is
+	from   Origin // the client that it was opened for
 	Conn   net.Conn
 	Source *chunk.Source
 	socket syscall.RawConn
-	ferry  *ferry // what the kernel was given instead of sent, where the connection is one of TLS
+	ferry  *ferry // counts the encrypted bytes, in place of sent; nil without TLS
 
 	Broke  error        // the client broke off within the request
 	Upload *upload      // passes the body of the present request on; nil when there is none, or it ended
-	ahead  []byte       // what an event loop has read of an answer, and nobody else yet
+	ahead  []byte       // unconsumed answer bytes read by an event loop
 	first  *chunk.Chunk // the beginning of an answer, and how much of it was taken
 	taken  int
 
 	// Guarded by Pool.mu.
-	woken bool // while it waited, and why
+	woken bool // its wait was interrupted, for the reason in why
 	why   Stage
 	gone  bool // closed, and no longer counted
 }
 
-// end ends the upload on the connection, too.
+// end closes the connection and stops its upload.
 func (b *blocking) end(w *Conn, reset bool) {
 	if reset {
 		tunnel.Drop(b.Conn)

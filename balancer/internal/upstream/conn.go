@@ -13,17 +13,17 @@ import (
 
 // Conn is one connection to a comet. It belongs to one request at a time.
 //
-// Connections differ only in who carries them: a goroutine, which waits for what comes, or an event loop, which tells of
-// it. What is known of a connection, and what follows from it, is in this file and the same for both. A connection may go
-// from an event loop to a goroutine, within a request.
+// A connection is served either by a goroutine, which blocks on it, or by an event loop, which delivers
+// events. This file holds the state and logic common to both. A connection may move from an event loop to
+// a goroutine during a request.
 type Conn struct {
 	Pool *Pool
 	receipt
 	sent   uint64 // bytes written
-	began  uint64 // how many these were when the present request began
+	began  uint64 // value of sent when the current request began
 	reused bool   // it has served before
 	held   bool   // it carries a poll that the comet may hold
-	cut    bool   // no other request can follow: this one was not sent to its end, was answered before, or given up
+	cut    bool   // not reusable: the request was sent only in part, answered early, or abandoned
 	Ended  bool   // the comet has closed it, and sends no more than what is there to read
 
 	IdleSince time.Time // guarded by Pool.mu while a goroutine carries it
@@ -43,8 +43,9 @@ func (w *Conn) begin() {
 	}
 }
 
-// wrote notes how much was written of a request. Where that failed in the middle it is not the last word: the comet may have
-// answered before it had read everything (413, say). What there is, or the end, is there to read.
+// wrote records how much of a request was written. An error after a partial write is not yet a failure:
+// the comet may have answered before reading everything (413, say). The next read returns that answer or
+// the end of the connection.
 func (w *Conn) wrote(n int, err error) *Failure {
 	w.sent += uint64(n)
 	if err != nil && w.sent == w.began {
@@ -58,10 +59,9 @@ func (w *Conn) wrote(n int, err error) *Failure {
 // not be written to its end.
 func (w *Conn) unanswered(err error, cut bool) *Failure {
 	if errors.Is(err, io.EOF) && !cut && w.unacked() {
-		// The end came with nothing of this request acknowledged: the comet closed
-		// the connection before it could read any of it. After a reset one cannot be
-		// sure: the acknowledgement may not have been sent when it happened. Where it was
-		// the write that was told of the reset, the end is all that is read of it.
+		// EOF with none of the request acknowledged means that the comet closed the connection before it
+		// could read any of it. A reset proves nothing, since it may have preceded the acknowledgement.
+		// Hence !cut: if the write saw the reset, the read sees only EOF.
 		return &Failure{Stage: Unsent, Err: errors.New("connection was closed before the request arrived")}
 	}
 	return &Failure{Stage: Sent, Err: fmt.Errorf("await answer: %w", err)}
@@ -78,7 +78,7 @@ func (w *Conn) unacked() bool {
 	return w.unread(ackedInLoop(&w.Sock))
 }
 
-// Break ends the connection, on which an answer has begun that did not come to its end.
+// Break closes a connection whose answer began but did not finish, and returns the failure.
 func (w *Conn) Break(err error) *Failure {
 	why := Answering
 	if w.blocking != nil {
@@ -88,12 +88,12 @@ func (w *Conn) Break(err error) *Failure {
 	case w.blocking != nil && w.Broke != nil:
 		why, err = ClientBroke, w.Broke
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		why = Timeout // it would take as long again
+		why = Timeout // a retry would take just as long
 	}
 	return w.fail(&Failure{Stage: why, Err: err})
 }
 
-// fail ends the connection, unless the comet still holds its poll, with the request that failed.
+// fail completes f and closes the connection, unless the comet still holds a poll on it.
 func (w *Conn) fail(f *Failure) *Failure {
 	f.Reused = w.reused
 	if f.Stage == Kept {
@@ -116,18 +116,18 @@ func (w *Conn) canServe() bool {
 	return w.first == nil && len(w.ahead) == 0 && !w.Source.Over() && w.Conn.SetDeadline(time.Time{}) == nil
 }
 
-// letGo tells the comet that nobody waits for its answer any more. One that is on its way already is taken: what is
-// in it would be lost.
+// letGo half-closes the connection to tell the comet that no answer is wanted. An answer already in
+// flight is still read, or its messages would be lost.
 func (w *Conn) letGo() {
 	w.cut = true
 	if w.blocking != nil {
 		tunnel.CloseWrite(w.Conn)
 		return
 	}
-	_ = w.Sock.CloseWrite() // one that has ended is read to its end in any case
+	_ = w.Sock.CloseWrite() // even if this fails, the connection is read to its end
 }
 
-// isFarewell tells whether an answer is how a server ends what nobody waits for: there is no message in it.
+// isFarewell reports whether an answer merely ends an abandoned poll and carries no messages.
 func isFarewell(a Answer, err error) bool {
 	switch {
 	case errors.Is(err, ErrPartial), err == nil && a.Status < http.StatusOK:
@@ -139,7 +139,7 @@ func isFarewell(a Answer, err error) bool {
 // Close ends the connection; more than once is harmless.
 func (w *Conn) Close() { w.end(false) }
 
-// end closes the connection, by a reset if what the comet was asked is taken back.
+// end closes the connection. A reset withdraws the request from the comet.
 func (w *Conn) end(reset bool) {
 	if w.blocking != nil {
 		w.blocking.end(w, reset)

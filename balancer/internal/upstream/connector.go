@@ -15,21 +15,21 @@ import (
 // Connector makes the connections to comets.
 type Connector struct {
 	TLS   *tlsfiles.Dialer
-	Proxy ProxyVersion // what each begins with
+	Proxy ProxyVersion // the PROXY header that starts each connection
 }
 
-// Opened is a new connection to a comet, and what is to be known of it to tell later
-// whether a request can have arrived.
+// Opened is a new connection to a comet, with the state needed to tell later whether a request may have
+// arrived.
 type Opened struct {
 	Conn  net.Conn
-	sock  syscall.RawConn // of the socket that carries it; nil when it is none
+	sock  syscall.RawConn // the underlying socket, or nil
 	ferry *ferry          // nil without TLS
 	acked uint64          // what was acknowledged before anything was written; 0: that is not known
 	sent  uint64          // bytes written so far, without TLS
 }
 
-// Open dials, says for whom the connection is where comets are told, and, when it is
-// named for which host the certificate must be, shakes hands; all until ctx ends.
+// Open dials addr, sends the PROXY header if one is configured, and runs the TLS handshake if certName is
+// set. ctx bounds the whole operation.
 func (k *Connector) Open(ctx context.Context, addr, certName string, from Origin) (o Opened, err error) {
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "tcp", addr)
@@ -62,7 +62,7 @@ func (k *Connector) Open(ctx context.Context, addr, certName string, from Origin
 	return o, nil
 }
 
-// shakeError is a connection that stood, and over which no TLS came about.
+// shakeError means that the TCP connection succeeded but the TLS handshake failed.
 type shakeError struct {
 	addr string
 	err  error
@@ -71,9 +71,9 @@ type shakeError struct {
 func (e *shakeError) Error() string { return "TLS with " + e.addr + ": " + e.err.Error() }
 func (e *shakeError) Unwrap() error { return e.err }
 
-// ferry is what carries a connection of TLS to a comet. It counts what is handed to
-// the kernel: of that, and not of what is in it, TCP tells what has arrived. Whoever
-// did not get the whole of the first record of a request has read nothing of it.
+// ferry is the transport under a TLS connection to a comet. It counts the bytes given to the kernel,
+// because TCP acknowledges those rather than the plaintext. A comet that did not get a request's whole
+// first record has read none of the request.
 type ferry struct {
 	net.Conn
 	written atomic.Uint64

@@ -6,7 +6,7 @@ import (
 	"github.com/halleycomet/halley/internal/framing"
 )
 
-// lines takes the head of an answer apart. Everybody who wants something of a head has it from here.
+// lines splits an answer head into its status and headers. All head parsing goes through it.
 type lines struct {
 	rest []byte
 	odd  bool // something was written in an unusual way
@@ -32,7 +32,7 @@ func (l *lines) next() ([]byte, error) {
 	return line, nil
 }
 
-// status is the status line from the status on, which has three digits.
+// status returns the status line, starting at the three-digit code.
 func (l *lines) status() ([]byte, error) {
 	const version = "HTTP/1.1"
 	for len(l.rest) > 0 && (l.rest[0] == '\r' || l.rest[0] == '\n') { // some bodies are followed by an empty line
@@ -60,8 +60,8 @@ func (l *lines) status() ([]byte, error) {
 	return line, nil
 }
 
-// header is the next header, without the spaces around name and value; there is no name behind the last. A value that is
-// folded has the ends of its lines in it.
+// header returns the next header, with name and value trimmed. The name is empty after the last one. A
+// folded value keeps its line breaks.
 func (l *lines) header() (name, value []byte, err error) {
 	begin := l.rest
 	line, err := l.next()
@@ -91,7 +91,7 @@ func (l *lines) header() (name, value []byte, err error) {
 	return name, value, nil
 }
 
-// is tells whether text is a word, in any case.
+// is reports whether text equals word, ignoring ASCII case.
 func is(text []byte, word string) bool {
 	if len(text) != len(word) {
 		return false

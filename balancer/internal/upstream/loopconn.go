@@ -12,15 +12,15 @@ import (
 	"github.com/halleycomet/halley/internal/eventloop"
 )
 
-// connState is what is going on on a connection to a comet.
+// connState is the state of a comet connection in an event loop.
 type connState uint8
 
 const (
 	// ConnIdle: it is in the pool.
 	ConnIdle connState = iota
-	// connDials: it is not there yet.
+	// connDials: it is being dialled.
 	connDials
-	// ConnSends: a request, of which not all could be written.
+	// ConnSends: part of a request remains to be written.
 	ConnSends
 	// ConnWaits: for the answer.
 	ConnWaits
@@ -28,7 +28,8 @@ const (
 	ConnAnswers
 )
 
-// looped is what a connection has that an event loop carries. It belongs to the goroutine of the loop.
+// looped is the state of a connection that is served by an event loop. It belongs to the loop's
+// goroutine.
 type looped struct {
 	Sock       eventloop.Socket
 	home       *LoopPool
@@ -39,15 +40,15 @@ type looped struct {
 	// buf is what is left of the request to be written, or what has come of the answer.
 	buf      []byte
 	State    connState
-	released bool // the comet was told that nobody waits, and may have answered before
+	released bool // half-closed by release; an answer may still be in flight
 }
 
 // Asker waits for the answer to a request that was sent by an event loop. One of its methods is called, once.
 type Asker interface {
 	// Answered is called with a whole answer, as it came.
 	Answered(a Answer, data []byte)
-	// Begun is called when an answer has begun that is not for event loops, with the connection
-	// from which it is read.
+	// Begun is called when an answer begins that an event loop cannot handle. The answer must be read
+	// from w.
 	Begun(w *Conn)
 	// Failed is called when there is no answer.
 	Failed(fail *Failure)
@@ -55,7 +56,8 @@ type Asker interface {
 	Ended()
 }
 
-// Ask sends a request, on a connection that is idle or new. The comet may hold it, and has so much time for the answer.
+// Ask sends a request on an idle or new connection. held says that the comet may hold it, and wait limits
+// the time until the answer.
 func (w *Conn) Ask(c Asker, request []byte, held bool, wait, dialTimeout time.Duration) {
 	w.Client, w.held, w.Wait = c, held, wait
 	if w.State == ConnIdle {
@@ -90,7 +92,7 @@ func (w *Conn) release() {
 	}
 }
 
-// end takes the connection out of its pool, in whose list of idle ones it is no more.
+// end closes the connection and removes it from its pool. It must already be off the idle list.
 func (l *looped) end(w *Conn, reset bool) {
 	switch {
 	case !l.Sock.Open():
@@ -129,7 +131,7 @@ func (w *Conn) Ready(_ *eventloop.Socket, e eventloop.Events) {
 	case e&eventloop.Expired != 0:
 		w.expired()
 	case w.State == ConnIdle:
-		if e&(eventloop.Readable|eventloop.Hangup) != 0 { // nobody has asked, or it ends
+		if e&(eventloop.Readable|eventloop.Hangup) != 0 { // unsolicited data, or a hangup
 			w.Discard()
 		}
 	case w.State == connDials:
@@ -253,7 +255,7 @@ func (w *Conn) read() {
 		}
 		w.buf = append(make([]byte, 0, max(len(data), a.Head+a.Body)), data...)
 		if w.Ended {
-			w.read() // the end, of which nothing more is told
+			w.read() // read the EOF now: no further event will report it
 		}
 		return
 	case w.released && isFarewell(a, err):
@@ -283,7 +285,7 @@ func (w *Conn) read() {
 // failed ends the request without an answer.
 func (w *Conn) failed(why Stage, err error) { w.tell(w.fail(&Failure{Stage: why, Err: err})) }
 
-// tell tells who has asked that there is no answer.
+// tell reports a failure to the Asker.
 func (w *Conn) tell(fail *Failure) {
 	c := w.Client
 	w.Client = nil
@@ -297,8 +299,8 @@ func (w *Conn) keeps() {
 	}
 }
 
-// leave gives the connection, on which that much of an answer has come, to a goroutine; false: that failed, and
-// was told.
+// leave hands the connection to a goroutine, along with ahead, the part of the answer already read. On
+// failure it notifies the Asker and returns false.
 func (w *Conn) leave(ahead []byte) bool {
 	conn, err := w.Sock.Release()
 	w.unlink()

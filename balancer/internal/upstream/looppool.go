@@ -14,9 +14,9 @@ type LoopPool struct {
 	Up      *Pool
 	Crowded func()    // called when idle connections have to make room for a new one
 	Idle    []*Conn   // the longest idle first
-	Known   int       // how many of these, the first, rested before this turn of the loop
-	Turn    time.Time // which turn that is
-	First   *Conn     // of all
+	Known   int       // how many at the front of Idle were idle before this turn of the loop
+	Turn    time.Time // the turn for which Known was counted
+	First   *Conn     // head of the list of all connections
 	Gone    bool      // nothing is kept any more
 }
 
@@ -30,14 +30,13 @@ func (p *LoopPool) Conn() *Conn {
 
 // Take is the newest idle connection that is still good; nil when there is none.
 //
-// What a comet says unasked must not be taken for the answer to the next request. Behind
-// an answer it ends the connection. What comes while the connection rests is an event,
-// which may not have been told yet; and the system is asked for events once a turn. So
-// those come first that rested when it was last asked, as long as they have no event, and
-// only where there is none the system is asked about one more. (What comes between that
-// and the request, nobody can tell from its answer.)
+// Unsolicited data from a comet must not be mistaken for the next answer. If it directly follows an
+// answer, the connection is closed. If it arrives while the connection is idle, it raises an event, but
+// the loop polls for events only once per turn. Take therefore prefers connections that were already idle
+// at the last poll and have no pending event, and checks any other with a system call. (Data that arrives
+// between that check and the request cannot be told from the answer.)
 //
-// One that has rested for long is looked at in any case: that is when comets close them.
+// A connection that has been idle for a while is always checked, because comets close such connections.
 func (p *LoopPool) Take() *Conn {
 	p.Settle()
 	for len(p.Idle) > 0 {
@@ -56,7 +55,7 @@ func (p *LoopPool) Take() *Conn {
 	return nil
 }
 
-// Settle counts those that are known to have rested when the turn began.
+// Settle updates Known if a new turn of the loop has begun.
 func (p *LoopPool) Settle() {
 	if now := p.Loop.Now(); !now.Equal(p.Turn) {
 		p.Turn, p.Known = now, len(p.Idle)
@@ -95,8 +94,7 @@ func (p *LoopPool) CloseIdle() {
 	p.Idle, p.Known = p.Idle[:0], 0
 }
 
-// Fail ends the waiting for answers, if none of them has come; with held, of polls
-// alone.
+// Fail fails the requests whose answers have not begun. If held is set, it fails only polls.
 func (p *LoopPool) Fail(why Stage, held bool) {
 	var waiting []*Conn // an answer that is read after all may change the list
 	for w := p.First; w != nil; w = w.Next {
@@ -106,7 +104,7 @@ func (p *LoopPool) Fail(why Stage, held bool) {
 	}
 	for _, w := range waiting {
 		switch {
-		case w.Client == nil: // it was needed for another
+		case w.Client == nil: // its request ended while an earlier one was handled
 		case why == Drained:
 			w.giveUp(why, ErrWoken)
 		default:
@@ -115,8 +113,7 @@ func (p *LoopPool) Fail(why Stage, held bool) {
 	}
 }
 
-// ReleasePolls lets go of so many polls that are held, if there are as many, and returns
-// how many they were.
+// ReleasePolls releases up to most held polls and returns how many it released.
 func (p *LoopPool) ReleasePolls(most int) (n int) {
 	for w := p.First; w != nil && n < most; {
 		next := w.Next

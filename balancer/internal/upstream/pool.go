@@ -20,16 +20,15 @@ import (
 // that few are in use and the rest grow old and are closed; each is looked at
 // before it is used again, since a comet may have closed it meanwhile.
 //
-// fasthttp's own client is not used for this: it gives no word on whether a byte of
-// a failed request can have arrived, on which it depends whether a publish may be
-// sent again.
+// fasthttp's client is not used, because it does not report whether any byte of a failed request may have
+// arrived, which decides whether a publish can be resent.
 type Pool struct {
 	// Fixed after construction.
 	addr   string
-	limits func() *Limits // those of now
+	limits func() *Limits // returns the current limits
 	Dial   func(from Origin, timeout time.Duration) (Opened, error)
-	proxy  ProxyVersion // what each connection begins with
-	// CertName is that of the comet's certificate; empty when it does not speak TLS.
+	proxy  ProxyVersion // the PROXY header that starts each connection
+	// CertName is the name expected in the comet's certificate, or empty without TLS.
 	CertName string
 
 	// Safe for any goroutine.
@@ -39,23 +38,23 @@ type Pool struct {
 	mu sync.Mutex
 	// Guarded by mu.
 	idle    []*Conn            // the longest idle first
-	waiting map[*Conn]*Request // those that wait for the first byte of an answer, and to what
+	waiting map[*Conn]*Request // connections awaiting the first byte of an answer, with their requests
 	open    int                // all connections, tunnels included
-	reached time.Time          // when one was made last, a check's included
+	reached time.Time          // time of the last successful connection, including health checks
 	closed  bool               // the comet was removed: nothing is kept any more
 }
 
-// Limits is what bounds the connections to a comet, and the silence on them.
+// Limits holds the connection limits and timeouts for a comet.
 type Limits struct {
 	MaxConns, MaxIdle int
 	MaxIdleTime       time.Duration
 	AnswerTime        time.Duration // for the rest of an answer that has begun
 	Silence           time.Duration // of both sides, while an answer is passed on
 	BodyTime          time.Duration // for the client's next piece of a body
-	StopTime          time.Duration // for all of the balancer's end
+	StopTime          time.Duration // for the balancer's whole shutdown
 }
 
-// New makes no connection yet. The limits are asked for each time.
+// New returns a pool without dialling. It calls limits whenever it needs them, so they may change.
 func New(addr string, connector *Connector, limits func() *Limits) *Pool {
 	u := &Pool{addr: addr, limits: limits, proxy: connector.Proxy, waiting: make(map[*Conn]*Request)}
 	u.Dial = func(from Origin, timeout time.Duration) (Opened, error) {
@@ -69,9 +68,8 @@ func New(addr string, connector *Connector, limits func() *Limits) *Pool {
 	return u
 }
 
-// Get returns a connection: the newest idle one that is still good, else a new one.
-// With fresh set it dials. The stage of the failure is one of those of a dial.
-// A connection serves no other origin than its own.
+// Get returns the newest usable idle connection for the origin from, or else dials a new one. If fresh is
+// set, it always dials. A failure has one of the stages that dialStage returns.
 func (u *Pool) Get(from Origin, fresh bool, timeout time.Duration) (*Conn, *Failure) {
 	for !fresh {
 		w := u.takeIdle(from)
@@ -93,7 +91,7 @@ func (u *Pool) Get(from Origin, fresh bool, timeout time.Duration) (*Conn, *Fail
 	}
 	u.mu.Unlock()
 	if spare != nil {
-		spare.Close() // the gate counts those in use; the idle ones make room
+		spare.Close() // the concurrency limiter counts only connections in use, so idle ones must make room
 	}
 
 	o, err := u.Dial(from, timeout)
@@ -137,7 +135,7 @@ func (u *Pool) Put(w *Conn) {
 	keep := !u.closed && !w.gone && len(u.idle)+int(u.Kept.Load()) < u.limits().MaxIdle
 	var old *Conn
 	if !keep && !u.closed && !w.gone && w.from != (Origin{}) && len(u.idle) > 0 {
-		// What nobody else can use may be used by nobody again: the newest has the best
+		// A connection tied to one client may never be reused. Keep the newest, which has the best
 		// chance.
 		old, keep = u.idle[0], true
 		u.idle = slices.Delete(u.idle, 0, 1)
@@ -174,7 +172,7 @@ func (u *Pool) Entered() (crowded bool) {
 	return most > 0 && u.open > most
 }
 
-// Left is called when such a connection has ended, or one that a tunnel has taken over.
+// Left is called when a connection owned by an event loop or a tunnel has closed.
 func (u *Pool) Left() {
 	u.mu.Lock()
 	u.open--
@@ -232,7 +230,7 @@ func (u *Pool) Interrupt() {
 	u.CloseIdle()
 }
 
-// LetGo has the polls that are held sent again, to be answered at once.
+// LetGo interrupts held polls, so that they are resent and answered at once.
 func (u *Pool) LetGo() {
 	u.mu.Lock()
 	for w := range u.waiting {
@@ -243,8 +241,7 @@ func (u *Pool) LetGo() {
 	u.mu.Unlock()
 }
 
-// ReleasePolls lets go of so many polls that are held, if there are as many, and returns
-// how many they were.
+// ReleasePolls releases up to most held polls and returns how many it released.
 func (u *Pool) ReleasePolls(most int) (n int) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -8,11 +8,11 @@ import (
 	"github.com/pires/go-proxyproto"
 )
 
-// ProxyVersion is the version of the PROXY protocol that comets are spoken to in.
+// ProxyVersion is the version of the PROXY protocol used on connections to comets.
 type ProxyVersion string
 
 const (
-	// ProxyOff: they are spoken to in HTTP alone.
+	// ProxyOff sends no header.
 	ProxyOff ProxyVersion = "off"
 	// ProxyV1 is the line of text.
 	ProxyV1 ProxyVersion = "v1"
@@ -20,12 +20,12 @@ const (
 	ProxyV2 ProxyVersion = "v2"
 )
 
-// Origin is for whom a connection to a comet is: the client, and where it came in. The
-// zero origin is the balancer itself.
+// Origin identifies the client for which a comet connection is opened: its address, and the local address
+// it connected to. The zero Origin is the balancer itself.
 type Origin struct{ Client, At netip.AddrPort }
 
-// OriginOf is the origin of a request, if comets are told of it. Where a proxy in front
-// has told of the client in a header, the client's port is not known, and 0.
+// OriginOf returns the origin of a request, or the zero Origin for ProxyOff. If the client's address came
+// from a proxy's HTTP header, its port is unknown and set to 0.
 func OriginOf(version ProxyVersion, client netip.Addr, peer, at net.Addr) Origin {
 	if version == ProxyOff {
 		return Origin{}
@@ -38,7 +38,7 @@ func OriginOf(version ProxyVersion, client netip.Addr, peer, at net.Addr) Origin
 	return o
 }
 
-// plainPort is an address of TCP, that of IPv4 as such; the zero one of anything else.
+// plainPort returns a TCP address with IPv4 unmapped, or the zero value for any other kind of address.
 func plainPort(a net.Addr) netip.AddrPort {
 	tcp, ok := a.(*net.TCPAddr)
 	if !ok {
@@ -48,8 +48,8 @@ func plainPort(a net.Addr) netip.AddrPort {
 	return netip.AddrPortFrom(clientip.Normalize(at.Addr()), at.Port())
 }
 
-// Header is what a connection to a comet begins with. Both addresses are of one family:
-// where they are not, that of IPv4 is written as one of IPv6.
+// Header returns the PROXY header for o. If the two addresses differ in family, the IPv4 one is written
+// as IPv6.
 func (o Origin) Header(version ProxyVersion) ([]byte, error) {
 	h := &proxyproto.Header{Version: 2, Command: proxyproto.LOCAL, TransportProtocol: proxyproto.UNSPEC}
 	if version == ProxyV1 {
@@ -65,12 +65,12 @@ func (o Origin) Header(version ProxyVersion) ([]byte, error) {
 	return h.Format()
 }
 
-// tellOrigin writes that header, and says how long it is.
+// tellOrigin writes the PROXY header and returns its length.
 func tellOrigin(conn net.Conn, version ProxyVersion, from Origin) (uint64, error) {
 	header, err := from.Header(version)
 	if err != nil {
 		return 0, err
 	}
-	n, err := conn.Write(header) // for which a new connection always has room
+	n, err := conn.Write(header) // always fits in a new connection's send buffer
 	return uint64(n), err
 }

@@ -19,20 +19,19 @@ type Request struct {
 	Head []byte
 	// Body is the whole body when it was kept.
 	Body []byte
-	// Stream is the body when it is passed on as it comes from the client, of length bytes; -1 is
-	// sent in chunks. spent is set once something was read from it: the request then
-	// cannot be sent again. Until the upload has ended, both are its own.
+	// Stream is the body when it is streamed from Client. It has Length bytes; -1 means chunked. Spent is
+	// set once it has been read from, after which the request cannot be resent. The upload owns Stream
+	// and Spent until it ends.
 	Stream io.Reader
 	Client net.Conn
 	Length int64
 	Spent  bool
-	// Alone wants a new connection: for what cannot be sent twice, and for tunnels.
+	// Alone requires a new connection. It is set for requests that cannot be resent, and for tunnels.
 	Alone bool
-	// Wait bounds the silence until the answer begins, held tells that the comet may
-	// let it last.
+	// Wait limits the time until the answer begins. Held says that the comet may hold the request.
 	Wait time.Duration
 	Held bool
-	// From is for whom it is, where comets are told by the connection itself.
+	// From is the client to name in the PROXY header, if one is sent.
 	From Origin
 	// Worker runs the handler; nil when that has a goroutine of its own.
 	Worker *workerpool.Worker
@@ -40,10 +39,9 @@ type Request struct {
 	Watcher *Watcher
 }
 
-// RoundTrip sends a request to the comet and waits until its answer begins. The returned
-// connection is to be read, then given back or closed.
-// Once the connection is where it can be woken, may is asked whether there is still a point
-// in waiting.
+// RoundTrip sends a request to the comet and waits until the answer begins. The caller must read the
+// answer, then return or close the connection. Once the wait can be interrupted, RoundTrip calls may,
+// which returns a failure if waiting has become pointless.
 func (u *Pool) RoundTrip(out *Request, fresh bool, dialTimeout time.Duration, may func() *Failure) (*Conn, *Failure) {
 	out.Worker.Blocking()
 	w, fail := u.Get(out.From, fresh, dialTimeout)
@@ -61,7 +59,7 @@ func (u *Pool) RoundTrip(out *Request, fresh bool, dialTimeout time.Duration, ma
 	return w, nil
 }
 
-// send writes the request, but for a body that is passed on as it comes.
+// send writes the request, except for a streamed body.
 func (w *Conn) send(out *Request) *Failure {
 	w.begin()
 	w.Conn.SetWriteDeadline(time.Now().Add(out.Wait))
@@ -77,8 +75,8 @@ func (w *Conn) send(out *Request) *Failure {
 	return w.wrote(int(n), err)
 }
 
-// await waits for the first bytes of the answer. Meanwhile it has a body passed on,
-// whose end is when the comet's time begins to run.
+// await waits for the first bytes of the answer, and meanwhile uploads any streamed body. The comet's
+// timeout starts when that body ends.
 func (w *Conn) await(out *Request, may func() *Failure) *Failure {
 	wait := out.Wait
 	if w.cut {
@@ -99,7 +97,7 @@ func (w *Conn) await(out *Request, may func() *Failure) *Failure {
 	var err error
 	stop := may()
 	if stop != nil && stop.Stage == Released {
-		w.Pool.wakeOne(w, out, Released) // the comet has it by now, and what it says is not to be lost
+		w.Pool.wakeOne(w, out, Released) // the request has been sent, so its answer must not be lost
 		stop = nil
 	}
 	if stop == nil {
@@ -149,15 +147,15 @@ func (w *Conn) await(out *Request, may func() *Failure) *Failure {
 	}
 }
 
-// ReleaseTime is how long a comet has to end a poll that is let go, if there is as much:
-// afterwards it may have to be asked.
+// ReleaseTime is how long a comet has to end a released poll, if the stop time allows. After that the
+// poll may have to be resent.
 const ReleaseTime = 500 * time.Millisecond
 
 func (u *Pool) releaseTime() time.Duration {
 	return min(ReleaseTime, u.limits().StopTime/3)
 }
 
-// lastWord waits, when the comet was told that nobody waits any more, for an answer that was on its way already.
+// lastWord half-closes the connection and waits for an answer that may already be in flight.
 func (w *Conn) lastWord() (*chunk.Chunk, error) {
 	w.letGo()
 	w.Conn.SetReadDeadline(time.Now().Add(w.Pool.releaseTime()))
@@ -172,5 +170,5 @@ func (w *Conn) lastWord() (*chunk.Chunk, error) {
 	return first, nil
 }
 
-// ErrWoken is why a request failed whose waiting was broken off.
+// ErrWoken is the error of a request whose wait was interrupted.
 var ErrWoken = errors.New("stopped waiting for the answer")

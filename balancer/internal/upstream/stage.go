@@ -20,9 +20,9 @@ const (
 	// Aside: the comet is at a limit, or denied a handshake because it leaves, and
 	// another takes the handshake.
 	Aside
-	// QueueFull: it is at a limit, and as many requests queue for it as may.
+	// QueueFull: the comet is at a limit, and its queue is full.
 	QueueFull
-	// QueueTimeout: there was no room at it in time.
+	// QueueTimeout: the request timed out in the comet's queue.
 	QueueTimeout
 	// QueueDown: it went down while the request queued for it.
 	QueueDown
@@ -39,17 +39,15 @@ const (
 	Timeout
 	// Down: the comet went down while its answer was awaited.
 	Down
-	// Released: the balancer stops, and let go of a poll that the comet held, or did
-	// not send it any more.
+	// Released: the balancer is stopping, and released a held poll or did not send it.
 	Released
-	// Kept: likewise, and the comet took no notice.
+	// Kept: the balancer released a poll, but the comet still holds it.
 	Kept
 	// ClientBroke: the client broke off within its own request.
 	ClientBroke
 	// ClientGone: the client hung up while its answer was awaited.
 	ClientGone
-	// Drained: the comet drains, and a poll that it held was broken off at the end of
-	// that time.
+	// Drained: a held poll was interrupted at the end of its comet's drain time.
 	Drained
 	// UnknownSession: a comet that drains, to which the request was sent by address, does
 	// not know its session.
@@ -104,12 +102,12 @@ func (s Stage) String() string {
 	return fmt.Sprintf("stage(%d)", uint8(s))
 }
 
-// givesUp tells whether the comet may only stand still, with the request in its hands, while
-// the client is told that it is lost. The request is taken back then, by a reset: a comet of
-// ours does not publish it any more.
+// givesUp reports whether the client is told that its request is lost although the comet may only be
+// stalled and still have it. The request is then withdrawn with a reset, so that a Halley comet no longer
+// publishes it.
 func (s Stage) givesUp() bool { return s == Down || s == Timeout }
 
-// OfDial tells whether no connection came about, and another try may bring one.
+// OfDial reports whether the dial failed in a way that is worth retrying.
 func (s Stage) OfDial() bool {
 	return s == DialTimeout || s == Unreachable || s == TLSTimeout
 }
@@ -119,7 +117,7 @@ type Failure struct {
 	Stage  Stage
 	Err    error
 	Reused bool // the connection had served before
-	// Kept is, after Kept, the connection on which the comet holds the poll.
+	// Kept is the connection on which the comet still holds the poll, if Stage is Kept.
 	Kept *Conn
 }
 

@@ -12,28 +12,24 @@ import (
 	"github.com/halleycomet/halley/internal/chunk"
 )
 
-// settle is how long an upload has to end once the answer has begun, before the two
-// are taken for a conversation. A comet answers as a rule when it has read the whole
-// body, and then all that is missing is that the goroutine notices.
+// settle is how long an upload has to finish after the answer begins, before the exchange counts as full
+// duplex. Comets usually answer after reading the whole body, so the goroutine only needs time to notice.
 const settle = 10 * time.Millisecond
 
-// impatient is how long the answer of a comet that takes no more of the request is
-// waited for: it is there already, or will never be.
+// impatient is how long to wait for an answer once the comet stops accepting the request. By then the
+// answer has been sent, or never will be.
 const impatient = time.Second
 
-// upload passes the body of a request on to a comet as it comes, in a goroutine of
-// its own, while the answer is awaited and passed on: what a server answers while it
-// still reads would otherwise fill the buffers between the two until both wait.
+// upload streams a request body to a comet in its own goroutine, while the answer is awaited and relayed.
+// Otherwise a server that answers while still reading could fill the buffers and deadlock.
 //
-// It belongs to its connection: who ends the connection ends the upload first (Conn.Close, and
-// answerBody.Close after the handler). fasthttp keeps the request, and the reader that
-// its body comes from, until the body of the answer is closed, so the body is never
-// read beyond its time.
+// An upload belongs to its connection and is stopped before that is closed or released (Conn.Close, and
+// answerBody.Close after the handler). fasthttp keeps the request and its body reader until the answer's
+// body is closed, so the upload never uses them after their release.
 //
-// Until the answer begins, the silence of the client and that of the comet are
-// bounded each for itself. Afterwards what moves in either direction gives new time
-// to both: a side that listens may be silent, and a comet that cannot get rid of its
-// answer may not read on.
+// Until the answer begins, the client and the comet have separate timeouts. After that, traffic in either
+// direction extends both: a side that is listening may be silent, and a comet that is blocked on writing
+// its answer may stop reading.
 type upload struct {
 	// Fixed after construction.
 	w      *Conn
@@ -77,7 +73,7 @@ func (u *upload) run() {
 	}
 }
 
-// pass copies the body. It is cut when the comet took no more.
+// pass copies the body. It returns true if the comet stopped accepting it.
 func (u *upload) pass() (cut bool) {
 	c := chunk.Get()
 	defer c.Free()
@@ -133,8 +129,8 @@ func (u *upload) write(p []byte) bool {
 	return err == nil
 }
 
-// allow gives one step of the upload its time, which is longer once the answer has
-// begun.
+// allow sets the deadline for one read or write, using Limits.Silence once the answer has begun. It
+// returns false if the upload was stopped.
 func (u *upload) allow(set func(time.Time) error, before time.Duration) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -144,11 +140,11 @@ func (u *upload) allow(set func(time.Time) error, before time.Duration) bool {
 	if u.answering {
 		before = u.limits.Silence
 	}
-	_ = set(time.Now().Add(before)) // what cannot be set fails in the step itself
+	_ = set(time.Now().Add(before)) // if this fails, so does the read or write
 	return true
 }
 
-// Moved gives both directions new time, once the answer has begun.
+// Moved extends the deadlines in both directions, once the answer has begun.
 func (u *upload) Moved() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -180,8 +176,7 @@ func (u *upload) Over() bool {
 	}
 }
 
-// stop ends the upload, and returns when nothing of it is alive. It tells whether
-// all of the body was sent.
+// stop ends the upload, waits for its goroutine, and reports whether the whole body was sent.
 func (u *upload) stop() bool {
 	select {
 	case <-u.done:

@@ -16,16 +16,16 @@ const Moment = 5 * time.Millisecond
 // gone must end at its comet at once, or the next message would be written into the
 // void instead of being kept for the next poll.
 //
-// It belongs to the goroutine of the handler, but for what hungUp uses. A nil Watcher
-// watches nobody.
+// It belongs to the handler's goroutine, except for the fields that hungUp uses. A nil Watcher does
+// nothing.
 type Watcher struct {
 	// Fixed after construction.
 	Watcher *netpoll.Poller
 	Conn    net.Conn
 	Out     *Request
 
-	// Owned by the goroutine of the handler; gone is made before anybody else sees it.
-	Cancel func()        // nil until begin
+	// Owned by the handler's goroutine. Gone is created before any other goroutine can see it.
+	Cancel func()        // nil until Begin
 	Gone   chan struct{} // closed by hungUp
 
 	// Safe for any goroutine.
@@ -52,7 +52,7 @@ func (v *Watcher) hungUp() {
 	}
 }
 
-// on names the connection that waits; to be called before left is asked.
+// on records the connection that is waiting. Call it before Left.
 func (v *Watcher) on(w *Conn) {
 	if v != nil {
 		v.waits.Store(w)
@@ -77,7 +77,7 @@ func (v *Watcher) Left() bool {
 	}
 }
 
-// End lets the client be: the connection may serve its next request.
+// End stops watching, so that the connection can serve its next request.
 func (v *Watcher) End() {
 	if v != nil && v.Cancel != nil {
 		v.Cancel()
