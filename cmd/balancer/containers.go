@@ -19,8 +19,8 @@ type containers struct {
 	labels map[string]label // guarded by mu: by the name of a comet
 }
 
-// label is the name of a container, valid for a while. It was looked up by the address of one
-// incarnation. The next one may have another address, and another container this one.
+// label is the name of a container, valid for a while. It was looked up by the address of one incarnation.
+// The next incarnation may get a new address, and the old address may go to another container.
 type label struct {
 	text  string
 	tag   string

@@ -42,7 +42,7 @@ func demoCommand() cli.Command {
 	}
 }
 
-// wayOut adds a hint to the error for a port in use, which a first look must not fail on.
+// wayOut adds a hint to the error for a port in use, so that a first-time user is not stuck.
 func wayOut(err error, listen string) error {
 	if !errors.Is(err, syscall.EADDRINUSE) {
 		return err

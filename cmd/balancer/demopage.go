@@ -16,7 +16,7 @@ import (
 type cloud struct {
 	balancer   *balancer.Balancer
 	containers *containers
-	kill       func(tag string) error // nil: nobody gossips
+	kill       func(tag string) error // nil without gossip
 }
 
 // addDemoPage adds the page to the balancer. The page's own clients connect like all others.

@@ -14,7 +14,7 @@ import (
 	"github.com/halleycomet/halley/internal/cli"
 )
 
-// drainLook is the pause between two looks at the progress of a drain.
+// drainLook is the interval at which the progress of a drain is polled.
 const drainLook = 500 * time.Millisecond
 
 func drainCommand() cli.Command {
@@ -63,7 +63,7 @@ func undrainCommand() cli.Command {
 	}
 }
 
-// awaitDrain prints the progress of a drain until the comets have no clients left. Several may have
+// awaitDrain prints the progress of a drain until the comets have no clients left. Several comets may have
 // the same name.
 func awaitDrain(ctx context.Context, admin *adminOf, w io.Writer, comets []balancer.CometStatus) error {
 	if len(comets) == 0 {
@@ -106,13 +106,13 @@ func drainLeft(comets []balancer.CometStatus, name string) (left bool, line stri
 		}
 		switch {
 		case c.State == balancer.Down.String(), c.State == balancer.Gone.String():
-			continue // its clients know
+			continue // its clients have already noticed
 		case c.State != balancer.Draining.String() && c.State != balancer.Unknown.String():
 			undrained = true
 		}
 		polls, tunnels = polls+c.Held, tunnels+int64(c.Tunnels)
 		if c.Drain == nil {
-			left = true // it begins, or the comet moves its clients itself
+			left = true // the drain is just starting, or the comet moves its clients itself
 			continue
 		}
 		left = left || !c.Drain.Done

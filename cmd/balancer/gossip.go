@@ -21,15 +21,15 @@ import (
 type gossip struct {
 	// Fixed after construction.
 	first *cluster.Cluster
-	again func(former *cluster.View) (*cluster.Cluster, error) // an incarnation after one that knew this
-	homes func() cli.Homes                                     // the addresses that it finds by itself
+	again func(former *cluster.View) (*cluster.Cluster, error) // creates an incarnation, given the previous one's view
+	homes func() cli.Homes                                     // returns the addresses that the node detects itself
 	log   *zap.Logger
 	views chan *cluster.View // buffer 1: the newest view that was not fetched
-	asks  chan chan error    // for run to leave, or to come back
-	knows chan struct{}      // closed when last has what the first sync brought
-	anews chan struct{}      // holds a token when another incarnation has its address
+	asks  chan chan error    // asks run to leave or to rejoin
+	knows chan struct{}      // closed once last holds the result of the first sync
+	anews chan struct{}      // holds a token once a new incarnation has its address
 
-	known bool // knows is closed; run's
+	known bool // knows is closed; owned by run
 
 	// Safe for any goroutine.
 	now  atomic.Pointer[cluster.Cluster]
@@ -105,7 +105,7 @@ func (g *gossip) anew(ctx context.Context) *cluster.Cluster {
 		}
 		c, err := g.again(g.View())
 		if err != nil {
-			if err.Error() != told { // not once a second, for as long as there is no network
+			if err.Error() != told { // avoid logging every second while the network is down
 				told = err.Error()
 				g.log.Warn("gossip cannot restart yet, trying again", zap.Error(err))
 			}
@@ -116,8 +116,8 @@ func (g *gossip) anew(ctx context.Context) *cluster.Cluster {
 	}
 }
 
-// be runs a membership until ctx ends, its address is gone, or someone asks to leave, whose channel
-// it returns.
+// be runs a membership until ctx ends, its address is gone, or someone asks to leave. In the last case it
+// returns the channel of that request.
 func (g *gossip) be(ctx context.Context, c *cluster.Cluster) (left chan error, err error) {
 	var watch sync.WaitGroup
 	defer watch.Wait()
@@ -148,13 +148,13 @@ func (g *gossip) be(ctx context.Context, c *cluster.Cluster) (left chan error, e
 		case <-synced:
 			synced = nil
 			if c != g.first {
-				views = c.Watch(ctx) // what it knew before was not all
+				views = c.Watch(ctx) // views before the sync are incomplete
 			}
 			if g.known {
 				break
 			}
-			// Who is told reads View: what it does not have yet would be missing, and a
-			// balancer without comets would think that it knows them all.
+			// Publish before closing knows, because waiters then read View. With a stale view, a balancer
+			// could take an empty list of comets to be complete.
 			g.publish(c.View())
 			g.known = true
 			close(g.knows)

@@ -99,7 +99,7 @@ func (n *process) enter(ctx context.Context) error {
 	return nil
 }
 
-// entered returns a function that starts run when this process serves.
+// entered returns a function that starts run once this process is serving.
 func (n *process) entered(run func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		select {

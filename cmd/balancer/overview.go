@@ -22,7 +22,7 @@ var pageFiles embed.FS
 func page() fs.FS {
 	files, err := fs.Sub(pageFiles, "page")
 	if err != nil {
-		panic(err) // the folder is in the program
+		panic(err) // the directory is embedded
 	}
 	return files
 }
@@ -38,7 +38,7 @@ type overview struct {
 	Events   []recent.Line    `json:"events"`
 }
 
-// A quarter of an hour is kept, of no more than a hundred comets.
+// The history covers 15 minutes and at most 100 comets.
 const (
 	overviewInterval = 5 * time.Second
 	overviewPoints   = 180
@@ -115,7 +115,7 @@ func (o *observer) sample(families []*dto.MetricFamily, sessions float64, now ti
 	}
 	sample := map[history.Name]float64{{What: "clients"}: clients, {What: "sessions"}: sessions, {What: "requests"}: 0, {What: "messages"}: 0}
 	for comet, t := range totals {
-		b := before[comet] // of one that has just come: nothing
+		b := before[comet] // zero for a new comet
 		rate := max(0, t.requests-b.requests) / seconds
 		sample[history.Name{What: "requests"}] += rate
 		sample[history.Name{What: "requests", Of: comet}] = rate

@@ -22,8 +22,8 @@ const watchPeriod = time.Second
 // logLevel is the only setting outside balancer.Config that can be reloaded.
 const logLevel = "log-level"
 
-// reloader reads the settings again from all sources, at SIGHUP and when the file has changed, and
-// applies those that need no restart. Its goroutine is that of run.
+// reloader reads the settings again from all sources, at SIGHUP and when the file has changed, and applies
+// those that need no restart. It works in the goroutine that calls run.
 type reloader struct {
 	// Fixed after construction.
 	log      *zap.Logger
@@ -32,7 +32,7 @@ type reloader struct {
 		Reload(balancer.Config) (applied, needRestart []string, err error)
 	}
 	again func() (*settings, error)
-	start *settings        // what the program began with
+	start *settings        // the settings at startup
 	hangs chan os.Signal   // SIGHUP
 	file  *filewatch.Files // nil: not watched
 	total *prometheus.CounterVec
@@ -41,8 +41,8 @@ type reloader struct {
 
 	mu sync.Mutex
 	// Guarded by mu.
-	logged  cli.LogLevel // that of the settings, whatever the admin made of it
-	running bool         // the start is over
+	logged  cli.LogLevel // the configured level, ignoring changes through the admin server
+	running bool         // startup is complete
 }
 
 func newReloader(n *process, call cli.Call, hangs chan os.Signal) *reloader {
@@ -78,8 +78,8 @@ func newReloader(n *process, call cli.Call, hangs chan os.Signal) *reloader {
 				r.failed(err)
 			}
 		})
-		// What the file holds now is known, unless it has changed since the start: a
-		// mistake in it is told by the first looks of run.
+		// Record the file's current contents. If it has changed since startup and now has a mistake, the
+		// first checks in run report that.
 		_ = r.file.Load()
 	}
 	return r
@@ -138,7 +138,7 @@ func (r *reloader) reload() error {
 	if len(applied)+len(restart) > 0 {
 		result = "applied"
 	} else if !r.running {
-		return nil // the file is as the start found it: nobody asked for this reading
+		return nil // the initial load found no change; do not count it as a reload
 	}
 	r.total.WithLabelValues(result).Inc()
 	r.good.Set(1)

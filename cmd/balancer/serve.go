@@ -70,9 +70,9 @@ type process struct {
 	level zap.AtomicLevel // of log
 
 	listeners   node.Listeners
-	predecessor *handover.Predecessor // from whom they come; nil: from nobody
+	predecessor *handover.Predecessor // the process that hands over the listeners, or nil
 	serving     chan struct{}         // closed when this process accepts connections
-	left        atomic.Bool           // to a successor
+	left        atomic.Bool           // a successor has taken over the listeners
 	members     *gossip               // nil without gossip
 	balancer    *balancer.Balancer
 	containers  containers

@@ -23,7 +23,7 @@ type settings struct {
 	keys     []string
 
 	HandoverSocket string // empty: none
-	watch          bool   // look at the file of --config
+	watch          bool   // watch the --config file
 	demoPage       bool
 }
 
@@ -124,7 +124,7 @@ func declareLimits(s *cli.Settings, l *balancer.Limits) {
 func (s *settings) check() error {
 	r := cli.NewReport(s.Source)
 	if _, port, err := net.SplitHostPort(s.Admin); err == nil && s.demoPage && s.AdminToken == "" {
-		s.Admin = net.JoinHostPort("127.0.0.1", port) // a demonstration is to begin without a token, too
+		s.Admin = net.JoinHostPort("127.0.0.1", port) // let a demo start without a token
 	}
 	s.Settings.Check(r, cluster.RoleBalancer, "")
 	s.checkHandover(r)

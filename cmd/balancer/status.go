@@ -79,7 +79,7 @@ func printStatus(w io.Writer, comets []balancer.CometStatus, now time.Time) erro
 	return nil
 }
 
-// superseded is the reason of a comet whose name another comet has taken.
+// superseded is the status reason of a comet whose name another comet has taken.
 const superseded = "superseded"
 
 // sessions returns the approximate number of a comet's sessions, or - if it is down: the last

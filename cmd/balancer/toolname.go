@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// cometTool returns how to call the comet program from where this one was called, for hints to
-// copy.
+// cometTool returns the command that runs the comet program, judging by how this program was started. It
+// appears in hints for the user to copy.
 func cometTool() string {
 	executable, _ := os.Executable()
 	info, _ := debug.ReadBuildInfo()
@@ -27,7 +27,7 @@ func cometToolOf(called, executable string, info *debug.BuildInfo, there func(st
 		switch {
 		case there(sources):
 			return "go run " + sources
-		case info == nil || !strings.HasSuffix(info.Path, "/cmd/balancer"): // it was given files
+		case info == nil || !strings.HasSuffix(info.Path, "/cmd/balancer"): // go run was given file names
 			return name
 		}
 		tool := "go run " + strings.TrimSuffix(info.Path, "balancer") + name
@@ -36,7 +36,8 @@ func cometToolOf(called, executable string, info *debug.BuildInfo, there func(st
 		}
 		return tool
 	}
-	// Called by a path, as bin/balancer: the other one is beside it, and perhaps nowhere else.
+	// When started by a path such as bin/balancer, look for comet in the same directory: it may not be on
+	// PATH.
 	at := strings.LastIndexAny(called, `/`+string(filepath.Separator)) + 1
 	beside := called[:at] + name + filepath.Ext(called)
 	if at == 0 || !there(beside) || strings.ContainsAny(beside, " '\"$") {

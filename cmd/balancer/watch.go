@@ -79,7 +79,7 @@ func eventLine(e recent.Line) string {
 	line := e.Time.Local().Format(time.TimeOnly) + "  "
 	comet, about := e.Fields["comet"].(string)
 	if name, ok := e.Fields["name"].(string); ok && about {
-		comet = name // which the list gave it
+		comet = name // the name from the list of comets
 	}
 	if about {
 		line += comet + ": " + strings.TrimPrefix(e.Message, "comet ")
@@ -87,7 +87,7 @@ func eventLine(e recent.Line) string {
 		line += e.Message
 	}
 	for _, key := range slices.Sorted(maps.Keys(e.Fields)) {
-		// The rest has the table, or the event before.
+		// The omitted fields appear in the table or in the previous event.
 		if known := []string{"comet", "name", "tag", "addr", "from"}; !about || !slices.Contains(known, key) {
 			line += fmt.Sprintf("  %s=%v", key, e.Fields[key])
 		}

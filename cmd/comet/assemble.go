@@ -46,7 +46,7 @@ type process struct {
 	log   *zap.Logger
 	level zap.AtomicLevel // of log
 
-	homes     cli.Homes // before the listeners: what changes while they are made is noticed, too
+	homes     cli.Homes // set before binding, so that changes during binding are noticed
 	listeners node.Listeners
 	clients   net.Listener  // listeners.Listen, with TLS where there is a certificate
 	certs     *tlsfiles.Set // nil without TLS
@@ -58,7 +58,7 @@ type process struct {
 	admin     *admin.Admin   // nil without an admin address
 
 	leaving chan struct{} // closed when the node begins to leave
-	unready func()        // closes it
+	unready func()        // closes leaving
 }
 
 // assemble builds the parts. Apart from listening, nothing runs yet.
@@ -135,7 +135,8 @@ func (n *process) makeCloud() (err error) {
 		}
 		cfg.Aliases = append(cfg.Aliases, alias)
 	}
-	// What clients may publish here they may publish at the others, too.
+	// Links must accept messages as large as clients may publish here, since clients may publish them on
+	// other comets too.
 	cfg.MaxMessageSize = max(cfg.MaxMessageSize, int64(n.set.comet.MaxMessageSize)+messageSlack)
 	if cfg.TLS, err = tlsfiles.Client(n.set.security.cometCA); err != nil {
 		return fmt.Errorf("comet-ca: %w", err)

@@ -47,7 +47,7 @@ type chaosSettings struct {
 	seed      int
 
 	expect       []string
-	expectations []chaos.Expectation // by check
+	expectations []chaos.Expectation // set by check
 	asJSON       bool
 	report       string
 }

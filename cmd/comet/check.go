@@ -38,7 +38,7 @@ func (s *settings) check() error {
 	return r.Err()
 }
 
-// loopbackSecret is the secret of comets without one that only this machine can reach.
+// loopbackSecret is the default secret of comets that only this machine can reach.
 const loopbackSecret = "loopback"
 
 // checkKeys reports missing keys. A node that others can reach needs them.

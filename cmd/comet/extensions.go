@@ -10,9 +10,9 @@ import (
 	"github.com/halleycomet/halley/internal/cli"
 )
 
-// extensions are CometD extensions other than message acknowledgement. All are off by default, as
-// in CometD, whose clients work without them: an extension sees every message, and a held connect
-// keeps its request for it.
+// extensions are CometD extensions other than message acknowledgement. All are off by default, as in
+// CometD, whose clients work without them: an extension sees every message, and a held connect has to keep
+// its request for the extension.
 type extensions struct {
 	timesync, timestamp bool
 	maxInactivity       time.Duration

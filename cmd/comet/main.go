@@ -18,8 +18,8 @@
 // SIGTERM stops it immediately, with status 1. With gossip, --oort or HALLEY_OORT_SECRET it is part of
 // a cloud, otherwise it serves alone.
 //
-// A comet that has found its own address, and loses it to get another one, restarts within the same
-// process. Its sessions are lost.
+// A comet that detected its own address restarts within the same process if that address is replaced by
+// another. Its sessions are lost.
 //
 // The lines of --port-file are like the fields of the log line "listening": listen, admin and gossip,
 // the last two if they are in use. The file exists only while the comet listens.

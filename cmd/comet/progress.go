@@ -16,7 +16,7 @@ type liveLine struct {
 	terminal bool
 
 	mu    sync.Mutex
-	shown bool          // guarded by mu: the line stands there
+	shown bool          // guarded by mu: the line is on the screen
 	last  time.Duration // guarded by mu: when the last plain line was written
 }
 

@@ -49,12 +49,12 @@ func readData(arg string, stdin io.Reader) (bayeux.RawJSON, error) {
 		if len(data) > maxData {
 			return "", fmt.Errorf("%s has more than %d bytes", from, maxData)
 		}
-		// Shells and editors of Windows write UTF-16, or a mark in front.
+		// Windows shells and editors write UTF-16 or a byte order mark.
 		if data, err = charset.Text(data); err != nil {
 			return "", cli.Usagef("%s, %v", from, err)
 		}
 	}
-	if !utf8.Valid(data) { // which the JSON of Go does not mind
+	if !utf8.Valid(data) { // encoding/json does not check this
 		return "", cli.Usagef("%s is not UTF-8", from)
 	}
 	if !json.Valid(data) {

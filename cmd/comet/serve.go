@@ -33,7 +33,7 @@ func serveCommand() cli.Command {
 						return err
 					}
 					if ctx.Err() != nil {
-						return nil // it was asked to end meanwhile
+						return nil // the comet was asked to stop in the meantime
 					}
 				}
 			}}
@@ -75,7 +75,7 @@ func (n *process) runParts(ctx context.Context) error {
 	add := func(p part, ctx context.Context) {
 		g.Add(func() error {
 			if err := p.run(ctx); err != nil {
-				// The group tells of the first only.
+				// The group returns only the first error.
 				n.log.Error("part ended", zap.String("part", p.name), zap.Error(err))
 				return fmt.Errorf("%s: %w", p.name, err)
 			}
@@ -142,8 +142,8 @@ func (n *process) drain(leaving context.Context) {
 	n.server.Drain(ctx)
 }
 
-// part runs as long as the node does. Failures are reported under its name, which is that of the
-// responsible setting if there is one.
+// part runs as long as the node does. It is named after the setting that controls it, if any, and failures
+// are reported under that name.
 type part struct {
 	name string
 	run  func(context.Context) error

@@ -24,7 +24,7 @@ type settings struct {
 }
 
 func declareServe(s *cli.Settings) *settings {
-	host, _ := os.Hostname() // without one, Check says that a name has to be given
+	host, _ := os.Hostname() // if this fails, Check asks for a name
 	set := &settings{
 		Settings: node.Declare(s, "127.0.0.1:8081", host, node.Usage{
 			Listen: "clients, balancers and other comets", Name: "Name of this comet. It must be unique in the cloud and stay the same after a restart.", Admin: "/healthz, /readyz, /metrics, /sessions, /channels, /log-level and /debug/pprof/",
@@ -46,8 +46,8 @@ func declareServe(s *cli.Settings) *settings {
 	return set
 }
 
-// declareComet binds the settings of the Bayeux server. Those that CometD has, too, have the same
-// names with dashes (docs/from-cometd.md lists them all).
+// declareComet binds the settings of the Bayeux server. Settings shared with CometD use its names, spelled
+// with dashes (docs/from-cometd.md lists them all).
 func declareComet(s *cli.Settings, c *comet.Config) {
 	declareProtocol(s, c)
 	declareLimits(s, c)
@@ -58,7 +58,7 @@ func declareComet(s *cli.Settings, c *comet.Config) {
 	}.Declare(s)
 }
 
-// declareProtocol binds what clients notice of the protocol.
+// declareProtocol binds the protocol settings that are visible to clients.
 func declareProtocol(s *cli.Settings, c *comet.Config) {
 	s.Duration(&c.Timeout, "timeout", "How long to hold a /meta/connect.")
 	s.Duration(&c.Interval, "interval", "How long clients should pause between /meta/connect requests.")

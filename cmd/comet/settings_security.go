@@ -52,7 +52,7 @@ func (set *security) scheme() string {
 	return "http"
 }
 
-// check reports what is wrong. url is that of --url, or empty.
+// check reports what is wrong. url is the value of --url, or empty.
 func (set *security) check(r *cli.Report, url string) {
 	certErr, keyErr := tlsfiles.Check(set.certFiles, set.keyFiles)
 	r.Add("tls-cert", certErr)

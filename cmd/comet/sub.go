@@ -66,7 +66,7 @@ func sub(ctx context.Context, flags *toolFlags, url string, channels []string, c
 		s.subscribe()
 	}
 	cfg.OnRetry = func(err error) {
-		// One that comes later may be for a while, like any other failure then.
+		// After the first subscription, a redirect may be temporary and is retried like any other failure.
 		if redirected(url, err) != nil && !s.held {
 			stop(err)
 			return

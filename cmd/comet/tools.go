@@ -47,7 +47,7 @@ func (f *toolFlags) config(url string) client.Config {
 	return cfg
 }
 
-// newClient creates a client. Its only possible mistake is the URL from the command line.
+// newClient creates a client. It can fail only because of the URL from the command line.
 func newClient(cfg client.Config) (*client.Client, error) {
 	u, err := url.Parse(cfg.URL)
 	if err != nil || u.Hostname() == "" || !slices.Contains([]string{"http", "https", "ws", "wss"}, u.Scheme) {

@@ -13,7 +13,7 @@ import (
 // trust has the CAs that a tool trusts.
 type trust struct {
 	caFile string
-	config *tls.Config // by check
+	config *tls.Config // set by check
 }
 
 func (t *trust) declare(s *cli.Settings) {
