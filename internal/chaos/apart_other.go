@@ -4,7 +4,7 @@ package chaos
 
 import "syscall"
 
-// What is done elsewhere has no counterpart here.
+// Process groups are used only on Unix.
 
 func apart() *syscall.SysProcAttr { return nil }
 func killGroup(int)               {}

@@ -4,9 +4,9 @@ package chaos
 
 import "syscall"
 
-// apart keeps Ctrl-C from a command: a terminal sends it to all processes of a group. Who interrupts a run wants
-// back what was taken away, and that may need the command's end.
+// apart puts a command in its own process group, so that it does not get the terminal's Ctrl-C. An
+// interrupted run must still undo its faults, which may require the command to finish.
 func apart() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
-// killGroup kills what a command that was set apart has started.
+// killGroup kills the process group of a command that was started with apart.
 func killGroup(leader int) { _ = syscall.Kill(-leader, syscall.SIGKILL) } // there may be nothing left

@@ -8,38 +8,38 @@ import (
 	"github.com/halleycomet/halley/internal/crowd"
 )
 
-// client is one that comes back. All that is not said to be shared belongs to its goroutine.
+// client is a simulated client that reconnects. Unless noted otherwise, its fields belong to its goroutine.
 type client struct {
 	// fixed
 	run     *run
-	ctx     context.Context // ends when it is to say goodbye
-	after   time.Duration   // it comes in so long after the others
+	ctx     context.Context // ends when the client should disconnect
+	after   time.Duration   // delay before the first connection
 	number  int
 	kind    int
-	room    *room      // nil of a publisher
-	speaker *publisher // nil of others
-	cookies *crowd.Jar // nil: it keeps none
+	room    *room      // nil for a publisher
+	speaker *publisher // nil for a subscriber
+	cookies *crowd.Jar // nil if the client keeps no cookies
 
 	session
 	pauses  pauses
 	trouble *trouble // why it is not connected; nil at first
 
 	got  crowd.Seen
-	from time.Duration // when it asked to subscribe, as it came in
+	from time.Duration // when it asked to subscribe while first connecting
 
 	entered bool // it has been connected once
 	// While it is away:
 	away   bool
 	since  time.Duration
-	hitIn  *window       // the last in which it was hit
-	former string        // the session that it had
-	asked  time.Duration // when it sent a connect to be answered at once, while it waits for that
+	hitIn  *window       // the last window in which it was hit
+	former string        // its previous session
+	asked  time.Duration // when it sent a connect with timeout 0 that is still unanswered
 }
 
 func (c *client) is() Kind { return c.run.tally.kinds[c.kind] }
 
-// live is the client's goroutine. Nearly all of its time it waits in Receive, which is called from here: a stack that is
-// not deep then needs half the memory.
+// live is the client's goroutine. It spends nearly all its time in Receive, which is called directly from
+// here because a shallow stack needs half the memory.
 func (c *client) live(all *sync.WaitGroup) {
 	for c.comeIn() {
 		for c.heard(c.link.Receive()) {
@@ -49,8 +49,8 @@ func (c *client) live(all *sync.WaitGroup) {
 	all.Done()
 }
 
-// comeIn brings the client in, or back, until the server holds its connect. It is false when that will not be:
-// the run is over, or it stays away for good.
+// comeIn connects or reconnects the client, retrying until the server holds its connect. It returns false
+// if the run is over or the client gives up for good.
 func (c *client) comeIn() bool {
 	next, wait := handshake, c.after
 	for {
@@ -74,7 +74,7 @@ func (c *client) comeIn() bool {
 	}
 }
 
-// tryIn is try, at whose first time no more than so many others do the same.
+// tryIn calls try, limiting how many clients make their first attempt at the same time.
 func (c *client) tryIn(next step) *trouble {
 	if c.entered || c.trouble != nil {
 		return c.try(next)
@@ -102,7 +102,7 @@ func (c *client) decide() (step, time.Duration) {
 	return next, wait + c.advice.interval
 }
 
-// heard takes what came while the client waited. It is false when the client has to come back.
+// heard handles the result of Receive. It returns false if the client has to reconnect.
 func (c *client) heard(text *[]byte, err error) bool {
 	c.trouble = c.takes(text, err)
 	return c.trouble == nil
@@ -119,8 +119,8 @@ func (c *client) takes(text *[]byte, err error) *trouble {
 
 // leave notes that the client is away, and since when.
 func (c *client) leave(now time.Duration) {
-	// Who polls publishes over another connection, which may stand, or be made at once. Whether there still is a
-	// session is heard there, too.
+	// A long-polling publisher publishes over a second connection, which may still be open or can be
+	// reopened at once. Replies on that connection also show whether the session still exists.
 	if c.speaker != nil && (c.trouble.told || c.is().Transport == crowd.WebSocket) {
 		c.speaker.lost(c.id)
 	}

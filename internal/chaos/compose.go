@@ -11,25 +11,25 @@ import (
 	"time"
 )
 
-// Compose does something to a container of a service of Docker's compose: which one and what is
-// drawn by a seed. After a while the container is as it was.
+// Compose injects a fault into a container of a Docker Compose service and undoes it after a while. The
+// container and the fault are chosen at random, based on a seed.
 type Compose struct {
 	// Service is the service's name, or PROJECT/SERVICE.
 	Service string
-	// Deeds are drawn from. Default: all of AllDeeds.
+	// Deeds are the faults to choose from. Default: AllDeeds.
 	Deeds []Deed
 	// Outage is how long a container stays away.
 	Outage time.Duration
 
-	// Docker runs a docker command and returns what it wrote. Nil: the program docker does.
+	// Docker runs a docker command and returns its output. If nil, the docker executable is used.
 	Docker func(ctx context.Context, args ...string) (string, error)
 
 	mu   sync.Mutex
 	rng  *rand.Rand // guarded by mu, like all below
-	of   string     // the service with its project, once it was found: another project may begin later
-	deck []Deed     // what is drawn before any deed comes again
+	of   string     // PROJECT/SERVICE, pinned once found, since another project may start later
+	deck []Deed     // deeds left to draw before any repeats
 	last string     // the container that was drawn last
-	busy []string   // containers to which another fault does something
+	busy []string   // containers with a fault in progress
 }
 
 // Deed is what can be done to a container.
@@ -37,21 +37,22 @@ type Deed string
 
 // The deeds.
 const (
-	Kill       Deed = "kill"       // no goodbye
-	Stop       Deed = "stop"       // it is told to end, and has the time that it wants
-	Pause      Deed = "pause"      // it stands still
-	Disconnect Deed = "disconnect" // it is taken off its networks
+	Kill       Deed = "kill"       // killed without warning
+	Stop       Deed = "stop"       // asked to stop, and given time to do so
+	Pause      Deed = "pause"      // frozen
+	Disconnect Deed = "disconnect" // removed from its networks
 )
 
-// AllDeeds lists them.
+// AllDeeds returns every Deed.
 func AllDeeds() []Deed { return []Deed{Kill, Stop, Pause, Disconnect} }
 
-// Seed says what the draws depend on, beside the names of the containers. It comes before the first Do.
+// Seed seeds the random choices, which also depend on the container names. Call it before the first Do.
 func (c *Compose) Seed(seed uint64) { c.rng = rand.New(rand.NewPCG(seed, 0)) }
 
 func (c *Compose) String() string { return "a fault of the service " + c.Service }
 
-// Do does one deed to one container, and has it back. Several may go on at a time, each with a container of its own.
+// Do applies one deed to one container and then restores the container. Concurrent calls use different
+// containers.
 func (c *Compose) Do(ctx context.Context, begun func(string)) error {
 	all, err := c.containers(ctx)
 	if err != nil {
@@ -62,11 +63,11 @@ func (c *Compose) Do(ctx context.Context, begun func(string)) error {
 		return err
 	}
 	defer c.leave(name)
-	// What is begun is brought back, also when the run ends meanwhile.
+	// Always undo a fault once it has begun, even if the run ends meanwhile.
 	whole := context.WithoutCancel(ctx)
 	undo, err := c.deed(whole, name, deed, begun)
 	if err == nil {
-		_ = pause(ctx, c.Outage) // the end of the run only makes it shorter
+		_ = pause(ctx, c.Outage) // the end of the run only shortens the outage
 	}
 	switch away := undo(); {
 	case away == nil:
@@ -78,8 +79,8 @@ func (c *Compose) Do(ctx context.Context, begun func(string)) error {
 	}
 }
 
-// draw chooses a container, and what is done to it. Every deed comes once before one comes again. No container comes
-// twice in a row: the clients of one that was away are at the others.
+// draw chooses a container and a deed. Every deed is used once before any repeats. It avoids choosing a
+// container twice in a row, since that container's clients have moved to the others.
 func (c *Compose) draw(all []string) (name string, deed Deed, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -107,12 +108,12 @@ func (c *Compose) leave(name string) {
 	c.busy = slices.DeleteFunc(c.busy, func(other string) bool { return other == name })
 }
 
-// deed does it, and returns what takes it back.
+// deed applies a deed to a container and returns a function that undoes it.
 func (c *Compose) deed(ctx context.Context, name string, deed Deed, begun func(string)) (undo func() error, err error) {
 	if deed == Disconnect {
 		return c.disconnect(ctx, name, begun)
 	}
-	back := "start" // which does no harm to a container that Docker has started itself
+	back := "start" // harmless if Docker has already restarted the container
 	if deed == Pause {
 		back = "unpause"
 	}
@@ -121,13 +122,14 @@ func (c *Compose) deed(ctx context.Context, name string, deed Deed, begun func(s
 	return func() error { _, err := c.docker(ctx, back, name); return err }, err
 }
 
-// place is what a container is in a network.
+// place is a container's configuration in a network.
 type place struct {
 	Aliases, Links []string
-	IPAMConfig     struct{ IPv4Address, IPv6Address string } // addresses that were asked for
+	IPAMConfig     struct{ IPv4Address, IPv6Address string } // static addresses, if requested
 }
 
-// connect has a container in a network as it was there: the others find it by its aliases.
+// connect returns the docker arguments that reattach a container to a network as before, including the
+// aliases by which other containers find it.
 func (p place) connect(network, name string) []string {
 	args := []string{"network", "connect"}
 	add := func(flag string, values ...string) {

@@ -38,7 +38,7 @@ func (r *run) conclude(report *Report, end time.Duration) {
 	}
 	publishes := r.publishes(windows)
 	last := r.now()
-	shaken := last + slot // with the slot in which the run ended
+	shaken := last + slot // include the slot in which the run ended
 	for i, w := range windows {
 		until := shaken
 		if i+1 < len(windows) {
@@ -64,7 +64,7 @@ func (r *run) conclude(report *Report, end time.Duration) {
 		all.unknown += p.unknown
 		report.Contradicted += p.contradicted
 	}
-	// A client that was hit by several faults is one client.
+	// A client that was hit by several faults counts once.
 	for i := range total.groups {
 		total.groups[i].hit = hit[i]
 	}
@@ -79,7 +79,7 @@ func (r *run) conclude(report *Report, end time.Duration) {
 	report.Tool.judge()
 }
 
-// missing counts what clients should have got and have not, and who is away still.
+// missing counts the messages that clients missed and the clients that are still away.
 func (r *run) missing() {
 	for _, c := range r.clients {
 		if !c.entered {
@@ -98,10 +98,10 @@ func (r *run) missing() {
 	}
 }
 
-// fates are what became of messages.
+// fates counts messages by outcome.
 type fates struct{ published, refused, unknown, contradicted int }
 
-// publishes counts them by the faults.
+// publishes returns the fates of the messages published in each window.
 func (r *run) publishes(windows []*window) []fates {
 	all := make([]fates, len(windows))
 	for _, to := range r.rooms {
@@ -163,7 +163,7 @@ func (r *run) outcome(w *window, sizes []int, p fates) Outcome {
 	return o
 }
 
-// report is the time axis up to a moment.
+// report returns the points of the time axis up to until.
 func (t *tally) report(until time.Duration) []Point {
 	seconds := t.interval.Seconds()
 	n := min(int(t.since(until)/t.interval)+1, len(t.points))
@@ -184,8 +184,8 @@ func (t *tally) report(until time.Duration) []Point {
 	return all
 }
 
-// From here on this process is taken to have been the bottleneck: by its share of the processors in one second, and
-// by what one in a hundred publishes was late, in milliseconds.
+// Thresholds above which this process counts as the bottleneck: its share of all CPUs in any one second,
+// and the 99th percentile of its publishing lag in milliseconds.
 const (
 	busy    = 0.8
 	lagging = 50

@@ -22,24 +22,24 @@ const (
 // mixed stands for all choices in turn.
 const mixed = "mixed"
 
-// Mixed are all transports, or all ways of reconnecting, in turn.
+// These values cycle through all transports, or all ways of reconnecting.
 const (
 	MixedTransports crowd.Transport = mixed
 	MixedLike       Like            = mixed
 )
 
-// Config says what a run does. Begin with [DefaultConfig]; names in brackets are
-// those of the settings of `comet chaos`.
+// Config says what a run does. Begin with [DefaultConfig]; names in brackets are the settings of `comet
+// chaos`.
 type Config struct {
-	// URL is the server's or balancer's, with the path under which it speaks Bayeux: http, https, ws
-	// or wss. No default.
+	// URL is the Bayeux endpoint of a server or balancer, including the path: http, https, ws or wss. No
+	// default.
 	URL string
 
 	// TLS [ca-file] has the authorities to trust, for https and wss. Default: those of
 	// the system.
 	TLS *tls.Config
 
-	// Token is shown with every connection, as Authorization: Bearer. Default: none is.
+	// Token is sent on every connection as Authorization: Bearer. Default: none.
 	Token string
 
 	// Clients [clients] is how many subscribe. Default 100.
@@ -49,26 +49,29 @@ type Config struct {
 	// Default mixed.
 	Transport crowd.Transport
 
-	// Like [like] is whose pauses and decisions they have when something ends. Default javascript.
+	// Like [like] selects the client library to imitate when a connection or session ends. Default
+	// javascript.
 	Like Like
 
-	// Cookies [cookies] is how many of them keep cookies. Default all.
+	// Cookies [cookies] is how many clients keep cookies. Default all.
 	Cookies Share
 
-	// Ack [ack] is how many of them ask for the ack extension. Default none.
+	// Ack [ack] is how many clients ask for the ack extension. Default none.
 	Ack Share
 
-	// Addresses [addresses] is from how many local addresses they come, where the URL is of this
+	// Addresses [addresses] is the number of source addresses that clients use if the server is on this
 	// machine. Default 0: each has its own.
 	Addresses int
 
-	// Ramp [ramp] is over how long they come in. Default 0: as fast as the server takes them.
+	// Ramp [ramp] is the period over which clients connect. Default 0: as fast as the server accepts them.
 	Ramp time.Duration
 
-	// Rooms [rooms] is over how many channels they are spread. Default 10, or as many as there are clients.
+	// Rooms [rooms] is the number of channels that clients are spread over. Default 10, or as many as there
+	// are clients.
 	Rooms int
 
-	// Publishers [publishers] is how many sessions publish, at most one a room. Default 10, or as many as there are rooms.
+	// Publishers [publishers] is how many sessions publish, at most one per room. Default 10, or as many as
+	// there are rooms.
 	Publishers int
 
 	// Rate [rate] is how many messages a second are published in all. Default 100.
@@ -77,27 +80,28 @@ type Config struct {
 	// Size [size] is the length of a message's data as JSON. Bytes, at least 64; default 100.
 	Size int
 
-	// Duration [duration] is how long is published. Default 1 minute.
+	// Duration [duration] is how long to publish. Default 1 minute.
 	Duration time.Duration
 
-	// Late [late] is from when on a message counts as late. Default 1 s.
+	// Late [late] is the delay after which a message counts as late. Default 1 s.
 	Late time.Duration
 
-	// Settle [settle] is how long nothing moves when all are in (in a cloud the other servers hear meanwhile
-	// of what is subscribed to), and how long nothing comes before all is taken to have come. Default 2 s.
+	// Settle [settle] is the pause after all clients have connected, which lets subscriptions spread
+	// through a cloud. It is also the quiet period at the end after which all messages are assumed to have
+	// arrived. Default 2 s.
 	Settle time.Duration
 
-	// Grace [grace] is how long at the end is waited for clients that are away, and for messages on
-	// their way. Default 15 s.
+	// Grace [grace] is how long to wait at the end for disconnected clients and for messages in transit.
+	// Default 15 s.
 	Grace time.Duration
 
 	// Plan is which faults happen when. Default none.
 	Plan []Planned
 
-	// Log is told in a line what happens. Nil: nobody is.
+	// Log, if not nil, is called with one line per event.
 	Log func(line string)
 
-	// Progress is told each second how it stands. Nil: nobody is.
+	// Progress, if not nil, is called every second with the state of the run.
 	Progress func(Progress)
 }
 
@@ -120,14 +124,14 @@ func DefaultConfig() Config {
 	}
 }
 
-// maxMessages bounds what is published in a run, each of which takes four bytes.
+// maxMessages limits the messages in a run. Tracking each takes four bytes.
 const maxMessages = 50_000_000
 
-// maxFaults bounds the parts of a run that are counted apart.
+// maxFaults limits the faults in a run, each of which has its own counters.
 const maxFaults = 5000
 
-// Validate reports all mistakes at once, each beginning with its setting. The URL
-// is checked by [Run]: it is no setting.
+// Validate reports all mistakes at once, each beginning with its setting. The URL is checked by [Run],
+// since it is not a setting.
 func (c *Config) Validate() error {
 	var errs invalid.Errors
 	count := func(setting string, n, least, most int) {
@@ -181,7 +185,7 @@ func (c *Config) Validate() error {
 	return errs.Err()
 }
 
-// kinds are what the clients are, in turn.
+// kinds returns the kinds that are assigned to clients in turn.
 func (c *Config) kinds() []Kind {
 	transports := []crowd.Transport{c.Transport}
 	if c.Transport == MixedTransports {

@@ -14,13 +14,13 @@ import (
 // ErrNoContainer means that no container of the service runs.
 var ErrNoContainer = errors.New("no running containers")
 
-// Ready says why nothing could be done now: there is no docker, or no container of the service.
+// Ready returns an error if docker is unavailable or the service has no running container.
 func (c *Compose) Ready(ctx context.Context) error {
 	_, err := c.containers(ctx)
 	return err
 }
 
-// containers lists those of the service that run, by name.
+// containers returns the sorted names of the service's running containers.
 func (c *Compose) containers(ctx context.Context) ([]string, error) {
 	text, err := c.docker(ctx, "ps", "--filter", "label=com.docker.compose.service", "--filter", "status=running",
 		"--format", `{{.Label "com.docker.compose.project"}}/{{.Label "com.docker.compose.service"}} {{.Names}} {{.Label "com.docker.compose.oneoff"}}`)
@@ -34,7 +34,7 @@ func (c *Compose) containers(ctx context.Context) ([]string, error) {
 	for line := range strings.Lines(text) {
 		words := strings.Fields(line)
 		if len(words) < 2 || len(words) == 3 && words[2] == "True" {
-			continue // one of `docker compose run` is somebody's command
+			continue // skip one-off containers from `docker compose run`
 		}
 		_, service, _ := strings.Cut(words[0], "/")
 		if wanted != service && wanted != words[0] {

@@ -10,16 +10,16 @@ import (
 	"github.com/halleycomet/halley/internal/crowd"
 )
 
-// entry is how far the coming in has got.
+// entry tracks the progress of the initial connections.
 type entry struct {
 	publishers, clients int
-	gone                int           // clients that came in, and will not come back
-	moved               time.Duration // when one came in last
-	why                 string        // one did not come in, last
-	wrong               bool          // why tells that the URL is wrong
+	gone                int           // clients that connected and later gave up for good
+	moved               time.Duration // when the latest client connected
+	why                 string        // reason for the latest failure to connect
+	wrong               bool          // that failure shows that the URL is wrong
 }
 
-// enter has all come in, and waits until they are, or no more come.
+// enter starts all clients and waits until they have connected or progress stops.
 func (r *run) enter(ctx, staying context.Context, all *sync.WaitGroup) error {
 	r.say("connecting %s over %s", plural(r.cfg.Clients, "client"), map[crowd.Transport]string{
 		crowd.WebSocket: "WebSocket", crowd.LongPolling: "long-polling", MixedTransports: "WebSocket and long-polling",
@@ -61,7 +61,7 @@ func (r *run) enter(ctx, staying context.Context, all *sync.WaitGroup) error {
 	}
 }
 
-// admit starts a client's life.
+// admit initializes a client and starts its goroutine.
 func (r *run) admit(ctx context.Context, all *sync.WaitGroup, c *client) {
 	c.run, c.ctx, c.advice, c.batch = r, ctx, defaultAdvice, -1
 	if c.is().Cookies {
@@ -81,7 +81,7 @@ func (r *run) lose(c *client, why *trouble) {
 	}
 }
 
-// came notes how a client's try to come in went.
+// came records the result of a client's attempt to connect for the first time.
 func (r *run) came(c *client, err *trouble) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

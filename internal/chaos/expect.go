@@ -10,13 +10,13 @@ import (
 	"time"
 )
 
-// Expectation is what a report should say of the whole run: `back.p99<500ms`, `doubled=0`, `missed<0.1%`.
+// Expectation is a condition on the results of the whole run: `back.p99<500ms`, `doubled=0`, `missed<0.1%`.
 type Expectation struct {
 	text string
 	name string
 	op   string
 	most float64 // in the unit of the value: a count, milliseconds or percent
-	part bool    // of all deliveries, in percent
+	part bool    // most is a percentage of all deliveries
 }
 
 // unit is what a value is measured in.
@@ -25,16 +25,16 @@ type unit int
 const (
 	counted unit = iota
 	timed
-	delivered // counted, and a part of all deliveries
+	delivered // a count, or a percentage of all deliveries
 )
 
-// value is one of a report that can be expected.
+// value is a figure in a report that an expectation can test.
 type value struct {
 	unit unit
 	of   func(*Report) float64
 }
 
-// values are those that can be expected, by name.
+// values holds every testable value by name.
 var values = func() map[string]value {
 	all := map[string]value{
 		"hit":             {counted, func(r *Report) float64 { return float64(r.Total.Hit) }},
@@ -102,7 +102,7 @@ func ParseExpectation(text string) (Expectation, error) {
 
 func (e Expectation) String() string { return e.text }
 
-// Check says in words what is otherwise than expected; nil when all is as it should be.
+// Check returns an error that describes the unmet expectations, or nil if all are met.
 func (r *Report) Check(all []Expectation) error {
 	var errs []error
 	for _, e := range all {
@@ -125,7 +125,8 @@ func (r *Report) Check(all []Expectation) error {
 	return errors.Join(errs...)
 }
 
-// Failed says how many faults failed; nil when none did. What was to be shown by them was not.
+// Failed returns an error that says how many faults failed, or nil if none did. A failed fault did not test
+// what it was meant to.
 func (r *Report) Failed() error {
 	failed := 0
 	for i := range r.Faults {

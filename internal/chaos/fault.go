@@ -20,14 +20,14 @@ type Planned struct {
 
 // Act is what can be done to a server.
 type Act interface {
-	// Do does it. It calls begun at the moment when the fault begins, and says in a few words what
-	// that is. It returns when the fault is over: what was taken away is back. When ctx ends, it is
-	// brought back at once.
+	// Do injects the fault. It calls begun with a short description at the moment the fault begins, and
+	// returns once the fault has been undone. If ctx ends, the fault is undone at once.
 	Do(ctx context.Context, begun func(what string)) error
 	String() string
 }
 
-// ready says which act of a plan cannot work, before anybody has waited for it. An act that can know has a method Ready.
+// ready reports an act that cannot work before the run starts, to save the user the wait. Acts that can
+// check this have a Ready method.
 func ready(ctx context.Context, plan []Planned) error {
 	for _, p := range plan {
 		if act, ok := p.Act.(interface{ Ready(context.Context) error }); ok {
@@ -39,7 +39,7 @@ func ready(ctx context.Context, plan []Planned) error {
 	return nil
 }
 
-// Command is a fault that a shell does.
+// Command is a fault caused by a shell command.
 type Command string
 
 func (c Command) String() string { return string(c) }
@@ -67,7 +67,7 @@ func (c Command) run(ctx context.Context, begun func(string), patience time.Dura
 	begun(string(c))
 	err = cmd.Run()
 	switch {
-	case err == nil, errors.Is(err, context.Canceled): // then it had ended, and nobody had to end it
+	case err == nil, errors.Is(err, context.Canceled): // the command finished without being killed
 		return nil
 	case ctx.Err() != nil && cmd.ProcessState != nil && cmd.ProcessState.ExitCode() < 0:
 		killGroup(cmd.Process.Pid)
@@ -80,14 +80,14 @@ func (c Command) run(ctx context.Context, begun func(string), patience time.Dura
 	return fmt.Errorf("%w%s", err, text.said())
 }
 
-// outputs are for what a command writes. They are files: a program that it leaves running, such as a server that is there
-// again, has them open still, and would die of a pipe that nobody reads.
+// outputs creates files for a command's stdout and stderr. Pipes would not do: a program that the command
+// leaves running, such as a restarted server, keeps them open and would die once nobody reads them.
 func outputs() (output, said *os.File, err error) {
 	for _, f := range []**os.File{&output, &said} {
 		if *f, err = os.CreateTemp("", "comet-chaos-"); err != nil {
 			return nil, nil, fmt.Errorf("a file for the output: %w", err)
 		}
-		os.Remove((*f).Name()) // it is there while it is open
+		os.Remove((*f).Name()) // the file remains usable while open
 	}
 	return output, said, nil
 }
@@ -95,7 +95,7 @@ func outputs() (output, said *os.File, err error) {
 // end reads the end of a file.
 func end(f *os.File) (t tail) {
 	if size, err := f.Seek(0, io.SeekEnd); err == nil {
-		_, _ = io.Copy(&t, io.NewSectionReader(f, max(0, size-tailSize), tailSize)) // what cannot be read is not told
+		_, _ = io.Copy(&t, io.NewSectionReader(f, max(0, size-tailSize), tailSize)) // unreadable output is left out
 	}
 	return t
 }
@@ -113,7 +113,8 @@ func (t *tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// said is the end of an error: the last two lines, since the last is often where to find help.
+// said returns the last two lines as a suffix for an error. The last line alone often just points to the
+// help.
 func (t *tail) said() string {
 	var lines []string
 	for line := range strings.Lines(string(t.text)) {

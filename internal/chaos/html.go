@@ -37,7 +37,7 @@ func toInt(n any) int64 {
 	return 0
 }
 
-// WriteHTML writes the report as one page that needs nothing else.
+// WriteHTML writes the report as a self-contained page.
 func (r *Report) WriteHTML(w io.Writer) error {
 	summary := r.sentences(&r.Total)
 	if s := r.unpublished(); s != "" {
@@ -63,7 +63,7 @@ func (r *Report) WriteHTML(w io.Writer) error {
 type story struct {
 	Fault
 	Left      float64 // percent of the time axis
-	Flag      bool    // its number has room over the charts
+	Flag      bool    // there is room for its number above the charts
 	Sentences []string
 }
 
@@ -80,7 +80,7 @@ func (r *Report) stories() []story {
 	return all
 }
 
-// flagWidth is what the number of a fault takes on a telephone, in percent of the time axis.
+// flagWidth is the width of a fault's number on a phone screen, in percent of the time axis.
 const flagWidth = 4
 
 // left is where a moment stands on the time axis, in percent.
@@ -93,8 +93,8 @@ func (r *Report) span() float64 {
 	return max(r.Interval, float64(len(r.Points))*r.Interval)
 }
 
-// chart is one picture over the time axis. Its lines are drawn in a field 1000 wide and 100 high, which
-// the page stretches; what is text stands beside them, so that it is never stretched.
+// chart is one picture over the time axis. Its lines are drawn in a field 1000 wide and 100 high, which the
+// page stretches; labels are placed outside that field, so that they are never stretched.
 type chart struct {
 	Title string
 	Unit  string
@@ -153,7 +153,7 @@ func (r *Report) linear(title, unit string, ticks []mark, all ...series) chart {
 	return c
 }
 
-// logarithmic has latencies, of which the worst may be ten thousand times the best.
+// logarithmic returns a log-scale chart. It suits latencies, which may differ by a factor of 10,000.
 func (r *Report) logarithmic(title, unit string, ticks []mark, all ...series) chart {
 	least, most := math.Inf(1), 0.0
 	for i := range r.Points {
@@ -180,7 +180,7 @@ func (r *Report) logarithmic(title, unit string, ticks []mark, all ...series) ch
 	return c
 }
 
-// power is ten to a power of milliseconds, as a label.
+// power formats 10^e milliseconds as a label.
 func power(e float64) string {
 	switch {
 	case e >= 3:
@@ -206,14 +206,14 @@ func (r *Report) line(s series, height func(float64) float64) line {
 		y := 100 - 100*min(1, max(0, h))
 		fmt.Fprintf(&b, "%s%.1f %.1f", map[bool]string{true: "L", false: "M"}[drawing], x, y)
 		if !drawing {
-			b.WriteString("h0.1") // one point alone is to be seen
+			b.WriteString("h0.1") // keep an isolated point visible
 		}
 		drawing = true
 	}
-	return line{Name: s.name, Color: s.color, Path: template.HTMLAttr(`d="` + b.String() + `"`)} //nolint:gosec // numbers that were written here
+	return line{Name: s.name, Color: s.color, Path: template.HTMLAttr(`d="` + b.String() + `"`)} //nolint:gosec // only numbers formatted above
 }
 
-// nice is the next round number.
+// nice rounds v up to a round number.
 func nice(v float64) float64 {
 	if v <= 0 {
 		return 1
@@ -234,7 +234,7 @@ func amount(v float64) string {
 	return number(int64(v))
 }
 
-// ticks are some round moments.
+// ticks returns marks at round times along the time axis.
 func (r *Report) ticks() []mark {
 	span := r.span()
 	step := 0.1
@@ -250,7 +250,7 @@ func (r *Report) ticks() []mark {
 	return all
 }
 
-// clock is a moment on the time axis.
+// clock formats a time as an axis label.
 func clock(seconds float64) string {
 	if seconds < 60 {
 		return fmt.Sprintf("%.3g s", seconds)

@@ -21,7 +21,7 @@ type step int
 
 const (
 	handshake step = iota // make a new session
-	connect               // go on with the one that it had
+	connect               // continue the existing session
 	never                 // it stays away for good
 )
 
@@ -29,7 +29,7 @@ func (s step) String() string { return [...]string{"handshake", "connect", "neve
 
 // trouble is why a client cannot go on.
 type trouble struct {
-	step step // at which: handshake or connect
+	step step // the step that failed: handshake or connect
 	// told says that the server answered, and refused. Otherwise there was no answer.
 	told bool
 	// reconnect is the advice of that answer, if it had one.
@@ -47,22 +47,23 @@ type pauses struct {
 	since   time.Duration // when the first connect failed; 0: none has
 }
 
-// Of CometD's clients: the pause grows by this each time,
+// backoffStep is how much CometD's clients lengthen the pause after each failure.
 const backoffStep = time.Second
 
-// up to these.
+// The longest pauses of CometD's clients.
 const (
 	maxBackoffJavaScript = time.Minute
 	maxBackoffJava       = 30 * time.Second
 )
 
-// retryFaye is after how long Faye sends again what was not answered.
+// retryFaye is how long Faye waits before resending an unanswered message.
 const retryFaye = 5 * time.Second
 
 // networkDelay is how long CometD's clients wait for an answer, beyond the time for which the server holds it.
 const networkDelay = 10 * time.Second
 
-// patience is how long an answer is waited for, which the server may hold for some time. timeout is that of the last advice.
+// patience returns how long to wait for an answer that the server may hold for up to held. timeout comes
+// from the last advice.
 func (l Like) patience(held, timeout time.Duration) time.Duration {
 	if l == LikeFaye {
 		return timeout * 6 / 5
@@ -96,7 +97,7 @@ func (l Like) next(p *pauses, t *trouble, a advice, now time.Duration) (step, ti
 	return handshake, 0
 }
 
-// nextHandshake is for CometD's clients, whose first pause after a refused handshake is none.
+// nextHandshake is for CometD's clients, which retry the first refused handshake without a pause.
 func (l Like) nextHandshake(p *pauses, t *trouble, a advice) (step, time.Duration) {
 	wait := p.backoff
 	l.grow(p)
@@ -139,7 +140,7 @@ func (l Like) grow(p *pauses) {
 	p.backoff = min(p.backoff+backoffStep, most)
 }
 
-// advice is the last one that a client has got.
+// advice is the latest advice that a client has received.
 type advice struct {
 	reconnect                      bayeux.Reconnect
 	interval, timeout, maxInterval time.Duration
@@ -148,7 +149,8 @@ type advice struct {
 // defaultAdvice is what clients begin with.
 var defaultAdvice = advice{timeout: time.Minute}
 
-// heed takes what a message advises. What it leaves out is for CometD's client in JavaScript the default again.
+// heed applies a message's advice. As in CometD's JavaScript client, omitted fields revert to their
+// defaults, except when imitating Faye.
 func (a *advice) heed(l Like, text bayeux.RawJSON) bayeux.Reconnect {
 	n, ok := bayeux.ParseAdvice(text)
 	if !ok {

@@ -6,14 +6,14 @@ import (
 	"github.com/halleycomet/halley/internal/crowd"
 )
 
-// frame is what came over a link, or why nothing does any more.
+// frame is the data received on a link, or the error that ended the link.
 type frame struct {
 	text *[]byte
 	err  error
 }
 
-// rest lets a pause pass. Over a socket there are frames meanwhile, and its end, which is no trouble while no answer is
-// waited for: after the pause the client opens another.
+// rest pauses for d. Meanwhile a WebSocket may deliver frames or close. A close is harmless while no answer
+// is pending: the client opens a new socket after the pause.
 func (c *client) rest(d time.Duration) error {
 	over := time.Now().Add(d)
 	for d > 0 && c.link != nil && c.link.Duplex() {
@@ -41,7 +41,7 @@ func (c *client) rest(d time.Duration) error {
 	return pause(c.ctx, time.Until(over))
 }
 
-// wait has the next frame waited for, without a deadline. hangUp ends that.
+// wait starts receiving the next frame in the background, without a deadline. hangUp cancels it.
 func (c *client) wait() {
 	if !c.run.leaving.Load() {
 		c.link.Deadline(time.Time{})
@@ -64,7 +64,7 @@ func (c *client) receive() (*[]byte, error) {
 	return f.text, f.err
 }
 
-// overhear takes a frame for which nobody has asked.
+// overhear handles an unsolicited frame.
 func (c *client) overhear(text *[]byte) error {
 	c.run.took(c, *text)
 	replies, err := crowd.Replies(*text)

@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// Progress is how a run stands.
+// Progress is a snapshot of a run.
 type Progress struct {
-	At, Of     time.Duration // since the publishing began, and how long that is
+	At, Of     time.Duration // elapsed and total publishing time
 	Connected  int           // clients
 	Clients    int
 	Published  int // in the last second, like those below
@@ -18,8 +18,8 @@ type Progress struct {
 	Handshakes int
 }
 
-// publish publishes for as long as is to be, while the faults happen, and waits for who is away and what is
-// on its way. It returns when the publishing ended.
+// publish publishes for the configured duration while the faults happen, then waits for disconnected
+// clients and messages in transit. It returns the time at which publishing ended.
 func (r *run) publish(ctx context.Context, report *Report) time.Duration {
 	zero := r.now()
 	r.tally.start(zero)
@@ -33,7 +33,7 @@ func (r *run) publish(ctx context.Context, report *Report) time.Duration {
 	defer unwatch()
 
 	r.schedule(zero)
-	sending, give := context.WithCancel(r.living) // beyond the end, for what was due before
+	sending, give := context.WithCancel(r.living) // outlives publishing, to send overdue messages
 	defer give()
 	for _, p := range r.publishers {
 		loops.Go(func() { p.publish(sending, planned) })
@@ -49,7 +49,7 @@ func (r *run) publish(ctx context.Context, report *Report) time.Duration {
 		report.Interrupted = true
 		give()
 	}
-	stop() // what the faults took away comes back
+	stop() // undoes the faults in progress
 	r.say("waiting for disconnected clients and for messages in transit")
 	done := make(chan struct{})
 	go func() {
@@ -100,7 +100,7 @@ func (r *run) happen(ctx context.Context, zero time.Duration, p Planned) {
 	}
 }
 
-// fault marks the begin of one.
+// fault records the start of a fault.
 func (r *run) fault(what string) *window {
 	r.say("after %s: %s", long(millis(r.tally.since(r.now()))), what)
 	r.mu.Lock()
@@ -108,12 +108,12 @@ func (r *run) fault(what string) *window {
 	return r.tally.begin(what, r.now())
 }
 
-// graceInterrupted is for who does not want to wait, but for a report that is right: comets that were apart need some
-// seconds to be together again.
+// graceInterrupted limits the grace period of an interrupted run. The user does not want to wait, but the
+// report must be correct, and partitioned comets need a few seconds to reconnect.
 const graceInterrupted = 10 * time.Second
 
-// echo is until when something may come that a fault has kept back: for as long again as it lasted, since who tries again
-// does so in ever longer pauses.
+// echo returns the time until which messages delayed by a fault may still arrive. Because retries back off,
+// it allows as long again as the fault lasted.
 func (r *run) echo() time.Duration {
 	last := time.Duration(0)
 	for _, w := range *r.tally.windows.Load() {
@@ -124,9 +124,9 @@ func (r *run) echo() time.Duration {
 	return last
 }
 
-// settle waits until all are back and nothing more comes, but no longer than it may. The faults and the publishers have
-// ended when done is closed; publishers that have more to say than there is time for end when give is called, and what
-// they said last has a moment to come.
+// settle waits up to most until all clients are back and nothing more arrives. done is closed once the
+// faults and publishers have ended. If time runs out first, settle stops the publishers by calling give,
+// and allows a moment for their last messages to arrive.
 func (r *run) settle(most time.Duration, give func(), done <-chan struct{}) {
 	grace, cancel := context.WithTimeout(r.living, most)
 	defer cancel()
@@ -160,7 +160,7 @@ func (r *run) alive() int {
 	return r.entry.clients - r.entry.gone
 }
 
-// watch looks each second at how the run stands, and at this process.
+// watch samples the run's progress and this process's CPU use every second.
 func (r *run) watch(ctx context.Context, report *Report) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -183,7 +183,7 @@ func (r *run) watch(ctx context.Context, report *Report) {
 	}
 }
 
-// sight is what is counted at one moment.
+// sight is a snapshot of the counters.
 type sight struct {
 	at, cpu                          time.Duration
 	published, delivered, handshakes int64

@@ -22,12 +22,12 @@ type publisher struct {
 
 	mu   sync.Mutex
 	id   string        // guarded by mu, like all below; "" while there is no session
-	out  crowd.Link    // on which is published
+	out  crowd.Link    // the link to publish on
 	back chan struct{} // closed when there is a session
 }
 
-// ready says with which session is published from now on, and over which link. Beside one that polls there is
-// another, which stays as long as the publisher.
+// ready sets the session and link to publish with. Long-polling uses a second link, which lasts as long as
+// the publisher.
 func (p *publisher) ready(id string, l crowd.Link) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -40,7 +40,7 @@ func (p *publisher) ready(id string, l crowd.Link) {
 	}
 }
 
-// lost says that a session is no more, or that nobody can be reached with it.
+// lost records that a session has ended or can no longer reach the server.
 func (p *publisher) lost(id string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -58,7 +58,7 @@ func (p *publisher) hush() {
 	}
 }
 
-// session waits until there is one.
+// session waits until the publisher has a session.
 func (p *publisher) session(ctx context.Context) (id string, out crowd.Link, ok bool) {
 	for {
 		p.mu.Lock()
@@ -75,8 +75,8 @@ func (p *publisher) session(ctx context.Context) (id string, out crowd.Link, ok 
 	}
 }
 
-// publish publishes by the clock what is due before end. What could not be sent then is sent as soon as there
-// is a session, until ctx ends.
+// publish sends, on schedule, the messages that are due before end. Those that cannot be sent on time are
+// sent as soon as there is a session, until ctx ends.
 func (p *publisher) publish(ctx context.Context, end time.Duration) {
 	defer p.hush()
 	alarm := time.NewTimer(0)
@@ -108,11 +108,13 @@ func (p *publisher) publish(ctx context.Context, end time.Duration) {
 	}
 }
 
-// again is after how long is tried again to send what could not leave: its session may be about to end, or the server may be back.
+// again is the pause before retrying a failed send. By then the session may have ended, or the server may
+// be back.
 const again = 100 * time.Millisecond
 
-// send publishes one message. Over long-polling it waits for the reply. It says whether that is done: what could not leave, or came
-// with a session that is no more, is kept. No server takes a request that it has not got to its end.
+// send publishes one message, and over long-polling waits for the reply. It returns false if the message
+// must be sent again, because the write failed or the session is gone. Resending is safe, since no server
+// accepts an incomplete request.
 func (p *publisher) send(id string, out crowd.Link, to *room, seq int64) bool {
 	text := crowd.Text()
 	defer crowd.Release(text)
@@ -139,8 +141,8 @@ func (p *publisher) send(id string, out crowd.Link, to *room, seq int64) bool {
 	return true
 }
 
-// hear waits for the reply to a publish, and says whether there was a session. Of what goes wrong here the session's own
-// connection will tell; what became of the message is not known.
+// hear waits for the reply to a publish, and returns false if the session is gone. Connection failures
+// leave the message's fate unknown; the session's own connection will report them.
 func (p *publisher) hear(id string, out crowd.Link, to *room, seq int64) bool {
 	answer, err := out.Receive()
 	if err != nil {
@@ -168,10 +170,11 @@ func (p *publisher) hear(id string, out crowd.Link, to *room, seq int64) bool {
 	return true
 }
 
-// noSession begins the error of who has no session. Its words differ from server to server.
+// noSession is the prefix of the error for an unknown session. The rest differs between servers.
 const noSession = "402:"
 
-// replied takes the reply to a publish. A balancer that has lost the server on the way does not know whether it took the message.
+// replied handles the reply to a publish. It ignores the reply of a balancer that lost the comet
+// mid-request, since the comet may or may not have taken the message.
 func (r *run) replied(m *bayeux.Message) {
 	if m.Error != string(bayeux.ErrorCometLost) {
 		r.answered(m)

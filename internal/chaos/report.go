@@ -6,23 +6,23 @@ import (
 	"github.com/halleycomet/halley/internal/crowd"
 )
 
-// Report is what a run found. Its JSON is that of `comet chaos --json`. Moments are seconds
-// from when the publishing began, and other times are milliseconds.
+// Report is what a run found. `comet chaos --json` prints it. Moments are seconds from when the publishing
+// began, and other times are milliseconds.
 type Report struct {
 	URL     string    `json:"url"`
 	Started time.Time `json:"started"`
-	// Seconds is for how long was published.
+	// Seconds is how long publishing lasted.
 	Seconds float64 `json:"seconds"`
 	// Interrupted says that the run was ended before its time.
 	Interrupted bool `json:"interrupted"`
 
 	Clients    int     `json:"clients"`   // asked for
-	Connected  int     `json:"connected"` // came in
+	Connected  int     `json:"connected"` // connected successfully
 	Rooms      int     `json:"rooms"`
 	Publishers int     `json:"publishers"`
-	Rate       float64 `json:"rate"` // of publishes a second, in all
+	Rate       float64 `json:"rate"` // total publishes per second
 	Size       int     `json:"size_bytes"`
-	// LateMillis is from when on a message is late.
+	// LateMillis is the delay after which a message is late.
 	LateMillis float64 `json:"late_after_ms"`
 
 	// Total is the outcome of the whole run.
@@ -31,7 +31,7 @@ type Report struct {
 	Before Outcome `json:"before"`
 	Faults []Fault `json:"faults"`
 
-	// Contradicted counts publishes that the server refused, and that somebody got.
+	// Contradicted counts publishes that the server refused but a client received.
 	Contradicted int `json:"refused_yet_delivered"`
 	// Stray counts deliveries that no client had asked for.
 	Stray int64 `json:"stray"`
@@ -48,14 +48,14 @@ type Report struct {
 	Tool Tool `json:"tool"`
 }
 
-// Fault is one that happened, and what it did to the clients until the next.
+// Fault describes an injected fault and its effect on the clients up to the next fault.
 type Fault struct {
 	At float64 `json:"at_seconds"`
-	// Until is when it was over: when its command had ended, or what was taken away was back.
-	// 0: it was not over when the run ended.
+	// Until is when the fault ended: its command finished or it was undone. It is 0 if the fault outlasted
+	// the run.
 	Until float64 `json:"until_seconds"`
 	What  string  `json:"what"`
-	// Error says why it could not be done.
+	// Error says why the fault failed.
 	Error string `json:"error,omitempty"`
 	Outcome
 }
@@ -64,11 +64,11 @@ type Fault struct {
 type Outcome struct {
 	// Hit counts the clients whose connection or session ended.
 	Hit int `json:"clients_hit"`
-	// Resumed counts how often one came back with the session that it had.
+	// Resumed counts reconnections that kept the session.
 	Resumed int `json:"sessions_resumed"`
-	// Away counts those who had not come back when the run ended.
+	// Away counts the clients that had not come back when the run ended.
 	Away int `json:"clients_still_away"`
-	// Back is for how long they were away, of those who came back.
+	// Back is how long the clients that came back were away.
 	Back Times `json:"back"`
 	// Handshakes, and how many there were in the busiest second.
 	Handshakes    int `json:"handshakes"`
@@ -82,21 +82,21 @@ type Outcome struct {
 	// Latency is from when a message was due to when a client got it.
 	Latency Times `json:"latency"`
 
-	// Groups are the same clients by what they are.
+	// Groups breaks the outcome down by kind of client.
 	Groups []Group `json:"groups"`
 }
 
-// Deliveries are of one message to one client each.
+// Deliveries counts deliveries. A delivery is one message to one client.
 type Deliveries struct {
 	Delivered int64 `json:"delivered"`
 	Missed    int64 `json:"missed"`
 	Doubled   int64 `json:"doubled"`
 	Late      int64 `json:"late"` // among those delivered
-	// Overtaken came after one that was published later.
+	// Overtaken counts messages that arrived after one that was published later.
 	Overtaken int64 `json:"overtaken"`
 }
 
-// Group are the clients of one kind.
+// Group is the outcome for clients of one kind.
 type Group struct {
 	Kind
 	Clients int   `json:"clients"`
@@ -106,7 +106,7 @@ type Group struct {
 	Deliveries
 }
 
-// Kind is what a client is.
+// Kind describes how a client behaves.
 type Kind struct {
 	Transport crowd.Transport `json:"transport"`
 	Ack       bool            `json:"ack"`
@@ -123,28 +123,28 @@ type Times struct {
 	Max   float64 `json:"max_ms"`
 }
 
-// Point is one interval on the time axis. Rates are per second. Who got nothing any more is not connected, also while
-// it did not know.
+// Point is one interval on the time axis. Rates are per second. A client that has stopped receiving counts
+// as disconnected even before it notices.
 type Point struct {
 	At         float64 `json:"at_seconds"`
 	Connected  int     `json:"connected"`
 	Published  float64 `json:"published_per_second"`
 	Delivered  float64 `json:"delivered_per_second"`
 	Handshakes float64 `json:"handshakes_per_second"`
-	// Latency is that of the messages that were due in the interval.
+	// Latency covers the messages that were due in the interval.
 	Latency Times `json:"latency"`
 }
 
 // Tool tells whether this process was the bottleneck.
 type Tool struct {
-	// CPUSeconds is its processor time, and CPUShare what part it had of this machine's processors in its
-	// busiest second, from 0 to 1.
+	// CPUSeconds is the process's CPU time. CPUShare is its share of this machine's CPUs in its busiest
+	// second, from 0 to 1.
 	CPUSeconds float64 `json:"cpu_seconds"`
 	CPUShare   float64 `json:"cpu_share_peak"`
-	// Lag is by how much it was behind its own clock when a message was to be published.
+	// Lag is how far behind schedule the process was when publishing.
 	Lag Times `json:"lag"`
-	// MemoryPerClient is its own, in bytes.
+	// MemoryPerClient is this process's memory per client, in bytes.
 	MemoryPerClient int64 `json:"memory_per_client_bytes"`
-	// Bottleneck says in words why its figures are not to be trusted; empty if they are.
+	// Bottleneck explains why the figures cannot be trusted. It is empty if they can.
 	Bottleneck string `json:"bottleneck,omitempty"`
 }

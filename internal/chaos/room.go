@@ -20,17 +20,17 @@ type room struct {
 
 // What is known of a message.
 const (
-	taken   uint32 = 1 << iota // the server said so
+	taken   uint32 = 1 << iota // the server confirmed it
 	refused                    // the server said that it did not take it
 	seen                       // a client has got it
 
-	known = iota // so many bits; those above them are how much later than it was due it was published, in milliseconds
+	known = iota // number of flag bits; the higher bits hold the publishing delay in milliseconds
 )
 
 // due is when a message was to be published.
 func (r *room) due(seq int64) time.Duration { return r.first + time.Duration(seq)*r.step }
 
-// sends notes that a message leaves now. It may come to a client at once.
+// sends records that a message is about to be sent. A client may receive it immediately.
 func (r *room) sends(seq int64, now time.Duration) {
 	r.fates[seq].Store(uint32(max(0, now-r.due(seq))/time.Millisecond) << known)
 	r.published.Store(seq + 1)
@@ -54,7 +54,8 @@ func (r *room) note(seq int64, fate uint32) {
 // isTaken says whether the server has taken a message, as far as is known.
 func (r *room) isTaken(seq int64) bool { return r.fates[seq].Load()&(taken|seen) != 0 }
 
-// owed is when the first message was published that a client should have got before a moment, from a number on.
+// owed returns the publishing time of the first taken message with a sequence number of at least from, if
+// it was published before the given time.
 func (r *room) owed(from int64, before time.Duration) (time.Duration, bool) {
 	for seq := from; seq < r.published.Load() && r.sent(seq) < before; seq++ {
 		if r.isTaken(seq) {
@@ -64,12 +65,12 @@ func (r *room) owed(from int64, before time.Duration) (time.Duration, bool) {
 	return 0, false
 }
 
-// publication is the id of a publish: it names what the reply is about.
+// publication returns the ID for a publish, which identifies the message in the reply.
 func publication(room int, seq int64) string {
 	return "p" + strconv.Itoa(room) + "x" + strconv.FormatInt(seq, 10)
 }
 
-// published reads such an id.
+// published parses an ID made by publication.
 func published(id string) (room int, seq int64, ok bool) {
 	numbers, found := strings.CutPrefix(id, "p")
 	first, second, two := strings.Cut(numbers, "x")

@@ -20,13 +20,13 @@ type run struct {
 	cfg        Config
 	dialer     *crowd.Dialer
 	marks      *crowd.Marks
-	begin      time.Time // from which moments are counted
+	begin      time.Time // zero of the run's clock
 	living     context.Context
-	door       chan struct{} // holds one for each client that comes in or leaves
+	door       chan struct{} // semaphore for clients that are connecting or leaving
 	rooms      []*room
 	publishers []*publisher
-	clients    []*client // that subscribe
-	speakers   []*client // the publishers' own
+	clients    []*client // the subscribers
+	speakers   []*client // the publishers' clients
 	self       *crowd.Process
 	tally      *tally
 
@@ -34,7 +34,7 @@ type run struct {
 	stray   atomic.Int64
 
 	mu       sync.Mutex
-	lags     spread // guarded by mu, like all below: by how much this process was behind its own clock
+	lags     spread // guarded by mu, like all below: how far this process was behind schedule
 	troubles map[string]int
 	refused  map[string]int
 	entry    entry
@@ -43,11 +43,11 @@ type run struct {
 // atOnce is how many clients come in or leave at the same time.
 const atOnce = 50
 
-// ErrEarly is of a run whose context ended before anything was published.
+// ErrEarly means that the run's context ended before anything was published.
 var ErrEarly = errors.New("interrupted before anything was published: there is nothing to report")
 
-// Run does a run and tells what was found. That something was lost is told in the report, and is
-// no error. When ctx ends, the report is of what was until then.
+// Run performs a run and returns its report. Losses appear in the report and are not errors. If ctx ends,
+// the report covers the run so far.
 func Run(ctx context.Context, cfg Config) (*Report, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	return report, err
 }
 
-// audit is the run, with what is right to be told.
+// audit performs the run. cfg has been validated.
 func audit(ctx context.Context, cfg Config) (*Report, error) {
 	if err := ready(ctx, cfg.Plan); err != nil {
 		return nil, err
@@ -134,7 +134,7 @@ func prepare(ctx, living context.Context, cfg Config) (*run, error) {
 // now is the run's clock.
 func (r *run) now() time.Duration { return time.Since(r.begin) }
 
-// address is the number by which a client has its local address.
+// address returns the index of a client's source address.
 func (r *run) address(client int) int {
 	if r.cfg.Addresses > 0 {
 		return client % r.cfg.Addresses
@@ -148,7 +148,7 @@ func (r *run) say(format string, args ...any) {
 	}
 }
 
-// memory is that of this process, without what it has done with.
+// memory returns this process's resident memory after releasing garbage.
 func (r *run) memory() int64 {
 	if r.self == nil {
 		return 0
@@ -176,7 +176,7 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// maxReasons bounds how many reasons are counted apart.
+// maxReasons bounds how many reasons are counted separately.
 const maxReasons = 50
 
 // tell counts a reason.
@@ -233,12 +233,12 @@ func (r *run) took(c *client, text []byte) {
 	}
 }
 
-// lag notes by how much this process was behind its own clock.
+// lag records how far this process was behind schedule.
 func (r *run) lag(by time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.lags.add(by)
 }
 
-// errNobody begins what ends a run before it has begun.
+// errNobody is wrapped by the error of a run in which no client could connect.
 var errNobody = errors.New("no client could connect")

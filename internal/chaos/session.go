@@ -14,22 +14,22 @@ import (
 	"github.com/halleycomet/halley/internal/crowd"
 )
 
-// session is what a client has with the server.
+// session is a client's connection and Bayeux session state.
 type session struct {
-	mu   sync.Mutex // held while link changes, and while another goroutine has it
+	mu   sync.Mutex // held to change link, or to use it from another goroutine
 	link crowd.Link // nil: not connected
 
-	pending    chan frame  // one that was waited for when a pause ended; nil: none was
+	pending    chan frame  // a receive still in progress after a pause, or nil
 	later      *time.Timer // sends the next connect; nil without an interval
-	id         string      // "" before the first
+	id         string      // "" before the first handshake
 	subscribed bool
 	advice     advice
-	batch      int64 // of the ack extension: the last that came; -1: not in use
+	batch      int64 // last batch received with the ack extension; -1 if not in use
 }
 
 const metaConnect = bayeux.MetaConnect
 
-// try makes a session, or goes on with the one that there is, and has a connect answered at once.
+// try starts a session or resumes the current one, and sends a connect that asks for an immediate reply.
 func (c *client) try(next step) *trouble {
 	if err := c.dial(); err != nil {
 		return c.failed(next, fmt.Errorf("connect: %w", err))
@@ -70,10 +70,10 @@ func (c *client) dial() error {
 	return nil
 }
 
-// past is a deadline that ends what waits.
+// past is an expired deadline, used to interrupt blocked calls.
 var past = time.Unix(1, 0)
 
-// wake ends the wait of a client whose run is leaving.
+// wake interrupts a waiting client at the end of the run.
 func (c *client) wake() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -106,7 +106,7 @@ func (c *client) goodbye() {
 	}
 	request := fmt.Appendf(nil, `[{"channel":"/meta/disconnect","clientId":"%s","id":"5"}]`, c.id)
 	if c.link.Duplex() {
-		_ = c.link.Send(request) // of one that is gone there is nothing to say goodbye to
+		_ = c.link.Send(request) // a dead connection needs no goodbye
 		return
 	}
 	c.run.door <- struct{}{}
@@ -140,7 +140,7 @@ func (c *client) shake() *trouble {
 	if err != nil {
 		return err
 	}
-	// The text of the reply is not kept for it.
+	// Clone the ID so that it does not keep the whole reply in memory.
 	if c.id = strings.Clone(reply.ClientID); c.id == "" {
 		return &trouble{step: handshake, why: "the reply to the handshake has no clientId"}
 	}
@@ -156,8 +156,8 @@ func acks(reply *bayeux.Message) bool {
 	return string(ext) == "true" || string(ext.Field("enabled")) == "true"
 }
 
-// subscribe subscribes where the session is not yet subscribed. A refusal is trouble only for who has never
-// come in: others go on, and ask again with their next connect.
+// subscribe subscribes the session unless it already is. A refusal is trouble only for a client that has
+// never connected; others carry on and retry with their next connect.
 func (c *client) subscribe() *trouble {
 	if c.room == nil || c.subscribed {
 		return nil
@@ -166,7 +166,7 @@ func (c *client) subscribe() *trouble {
 	_, err := c.ask(connect, bayeux.MetaSubscribe,
 		fmt.Sprintf(`[{"channel":"/meta/subscribe","clientId":"%s","subscription":"%s","id":"2"}]`, c.id, c.room.channel))
 	if !c.entered {
-		c.from = before // also if it is refused: it may come in all the same, and subscribe a little later
+		c.from = before // even if refused: the client may still connect, and subscribe a little later
 	}
 	switch {
 	case err == nil:
@@ -186,7 +186,8 @@ func (c *client) hold() *trouble {
 	}
 	interval := c.advice.interval
 	if interval > 0 && c.link.Duplex() {
-		// Frames come meanwhile. A socket that takes no connect ends the reading as well.
+		// Keep reading frames during the interval. If the connect cannot be sent, closing the socket ends
+		// the read too.
 		c.deadline(interval + c.advice.timeout)
 		l, request := c.link, c.request(false)
 		c.later = time.AfterFunc(interval, func() {
@@ -239,7 +240,7 @@ func (c *client) ask(at step, channel, request string) (*bayeux.Message, *troubl
 func (c *client) deadline(held time.Duration) {
 	c.link.Deadline(time.Now().Add(c.is().Like.patience(held, c.advice.timeout)))
 	if c.run.leaving.Load() {
-		c.link.Deadline(past) // in place of the one that has just been overwritten
+		c.link.Deadline(past) // restore the deadline set by wake, which was just overwritten
 	}
 }
 
@@ -253,8 +254,8 @@ func (c *client) await(at step, channel string) (*bayeux.Message, *trouble) {
 	}
 }
 
-// sift takes an answer or frame: it counts the deliveries, and finds the reply on a channel. Without one more is to be
-// read. A reply that is not successful is trouble.
+// sift counts the deliveries in an answer or frame and returns the reply on channel. If both results are
+// nil, the caller must read on. An unsuccessful reply is trouble.
 func (c *client) sift(text *[]byte, err error, at step, channel string) (*bayeux.Message, *trouble) {
 	if err != nil {
 		return nil, c.failed(at, err)
@@ -288,7 +289,7 @@ func (c *client) sift(text *[]byte, err error, at step, channel string) (*bayeux
 	return nil, nil
 }
 
-// failed is the trouble of an answer that did not come.
+// failed returns the trouble for a request that got no answer.
 func (c *client) failed(at step, err error) *trouble {
 	why := crowd.Reason(err)
 	var late net.Error
@@ -298,8 +299,8 @@ func (c *client) failed(at step, err error) *trouble {
 	return &trouble{step: at, why: why, wrong: c.misled(err)}
 }
 
-// misled tells whether an error says that no Bayeux server is at the URL. That there is no WebSocket says so only where
-// nobody comes in without one.
+// misled reports whether err shows that there is no Bayeux server at the URL. A refused upgrade counts only
+// if all clients use WebSocket.
 func (c *client) misled(err error) bool {
 	var moved crowd.RedirectError
 	var status crowd.StatusError

@@ -6,8 +6,8 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// spread counts times, in microseconds with two digits, up to an hour; what takes longer
-// counts as an hour. It takes room only once there is one.
+// spread is a histogram of durations in microseconds, with two significant digits, capped at one hour. It
+// is allocated on first use.
 type spread struct{ h *hdrhistogram.Histogram }
 
 const (

@@ -6,20 +6,21 @@ import (
 	"time"
 )
 
-// ahead is how long before a fault a message may have been due that was still on its way when it began.
+// ahead is how long before a fault a message may be due and still count as in transit when the fault
+// begins.
 const ahead = time.Second
 
 // slot is the width of the counters of handshakes, from which the busiest second is found.
 const slot = 100 * time.Millisecond
 
-// tally counts what happens, by the faults and on the time axis.
+// tally counts events per fault and along the time axis.
 type tally struct {
 	// fixed
 	kinds    []Kind
 	late     time.Duration
 	interval time.Duration // of the points
 
-	windows atomic.Pointer[[]*window] // the first is that before the first fault; a new list with each fault
+	windows atomic.Pointer[[]*window] // window 0 precedes the first fault; the slice is replaced at each fault
 	points  []point
 	hands   []atomic.Int32 // handshakes in each slot
 
@@ -29,7 +30,7 @@ type tally struct {
 	up        atomic.Int64 // clients that are connected
 
 	changing sync.Mutex    // held while up changes
-	changed  time.Duration // when it did last; guarded by changing
+	changed  time.Duration // when up last changed; guarded by changing
 }
 
 // window is the time from a fault to the next.
@@ -55,7 +56,7 @@ type group struct {
 type point struct {
 	published, delivered atomic.Int64
 	up                   atomic.Int64 // one more than how many clients were connected after the last change; 0: nothing changed
-	cut                  atomic.Int64 // clients of these that got nothing any more, as they noticed later
+	cut                  atomic.Int64 // clients counted in up that later turned out to be cut off
 
 	mu      sync.Mutex
 	latency spread // guarded by mu
@@ -70,7 +71,7 @@ func newTally(kinds []Kind, late, length time.Duration) *tally {
 	return t
 }
 
-// someday is a moment that does not come.
+// someday is a time that is never reached.
 const someday = 1<<62 - 1
 
 // start says that the publishing begins.
@@ -84,7 +85,7 @@ func (t *tally) since(moment time.Duration) time.Duration {
 	return moment - time.Duration(t.origin.Load())
 }
 
-// interval is the time between two points: a round one, so that there are some 300.
+// interval returns a round time between two points, chosen to give about 300 points.
 func interval(length time.Duration) time.Duration {
 	for _, d := range []time.Duration{100 * time.Millisecond, 200 * time.Millisecond, 500 * time.Millisecond,
 		time.Second, 2 * time.Second, 5 * time.Second, 10 * time.Second, 30 * time.Second, time.Minute} {
@@ -118,7 +119,7 @@ func (t *tally) in(at time.Duration) *window {
 	return all[i]
 }
 
-// at is the point in which a moment lies; what comes after the last counts with it.
+// at returns the point that contains moment. Times past the end map to the last point.
 func (t *tally) at(moment time.Duration) *point {
 	return &t.points[min(max(0, int(t.since(moment)/t.interval)), len(t.points)-1)]
 }
@@ -127,7 +128,7 @@ func (t *tally) at(moment time.Duration) *point {
 func (t *tally) connected(by int64, now time.Duration) {
 	t.changing.Lock()
 	defer t.changing.Unlock()
-	// Who is overtaken by another does not change the past: what came after it would lack this one.
+	// A caller that was overtaken must not update an earlier point, or later points would lack its change.
 	now = max(now, t.changed)
 	t.changed = now
 	up := t.up.Add(by)
@@ -143,7 +144,7 @@ func (t *tally) cut(since, now time.Duration) {
 	}
 }
 
-// delivery counts one to a client, of a message that was due at a moment.
+// delivery counts the delivery of a message to one client. due is when the message was due.
 func (t *tally) delivery(kind int, due, now time.Duration, count func(*Deliveries)) {
 	w := t.in(due + ahead)
 	w.mu.Lock()
@@ -163,7 +164,7 @@ func (t *tally) delivery(kind int, due, now time.Duration, count func(*Deliverie
 	t.delivered.Add(1)
 }
 
-// count counts something else that is about a message, of a moment.
+// count updates other counters for a message, in the window that the time at is attributed to.
 func (t *tally) count(kind int, at time.Duration, count func(*Deliveries)) {
 	w := t.in(at + ahead)
 	w.mu.Lock()
@@ -171,7 +172,7 @@ func (t *tally) count(kind int, at time.Duration, count func(*Deliveries)) {
 	count(&w.groups[kind].Deliveries)
 }
 
-// handshake counts one that is sent.
+// handshake counts a handshake request.
 func (t *tally) handshake(now time.Duration) {
 	if at := t.since(now); at >= 0 {
 		t.hands[min(int(at/slot), len(t.hands)-1)].Add(1)
@@ -179,7 +180,7 @@ func (t *tally) handshake(now time.Duration) {
 	}
 }
 
-// handshakes sums those from one moment to another, and finds the busiest second.
+// handshakes returns the number of handshakes in a period and in its busiest second.
 func (t *tally) handshakes(from, to time.Duration) (all, peak int) {
 	second := int(time.Second / slot)
 	from, to = max(0, t.since(from)), max(0, t.since(to))

@@ -50,7 +50,7 @@ func (r *Report) Write(w io.Writer) error {
 	return err
 }
 
-// manyFaults is from how many on those are not listed that nobody noticed.
+// manyFaults is the number of faults above which those that affected no client are not listed.
 const manyFaults = 20
 
 func (r *Report) heading(b *strings.Builder) {
@@ -81,11 +81,11 @@ func (f *Fault) title() string {
 	return text
 }
 
-// table has the clients by what they are.
+// table writes the results by kind of client.
 func (r *Report) table(b *strings.Builder) {
 	b.WriteString("\n")
 	t := tabwriter.NewWriter(b, 0, 0, 2, ' ', tabwriter.AlignRight)
-	widest := 0 // the names begin at the left, all else ends at the right
+	widest := 0 // names are left-aligned, everything else right-aligned
 	for _, g := range r.Total.Groups {
 		widest = max(widest, len(r.Name(g.Kind)))
 	}
@@ -100,7 +100,7 @@ func (r *Report) table(b *strings.Builder) {
 	t.Flush() // writes to memory
 }
 
-// Name is what tells clients of a kind from the others of this run.
+// Name returns a label that distinguishes k from the other kinds in this run.
 func (r *Report) Name(k Kind) string {
 	parts := []string{string(k.Transport)}
 	differs := func(of func(Kind) string) {

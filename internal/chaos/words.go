@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// aftermath tells what clients went through after a fault. Of one that failed, and that nobody noticed, there is nothing to tell.
+// aftermath tells what clients went through after a fault. It returns nil for a failed fault that affected
+// no client.
 func (r *Report) aftermath(f *Fault) []string {
 	if f.Error != "" && f.fine() {
 		return nil
@@ -19,7 +20,7 @@ func (o *Outcome) fine() bool {
 	return o.Hit == 0 && o.Missed == 0 && o.Doubled == 0 && o.Late == 0 && o.Overtaken == 0 && o.Refused == 0 && o.Unknown == 0
 }
 
-// unit says what a delivery is where the sentences speak of some.
+// unit returns the definition of a delivery if the summary mentions deliveries.
 func (o *Outcome) unit() string {
 	if o.Missed+o.Doubled+o.Late+o.Overtaken == 0 {
 		return ""
@@ -43,7 +44,7 @@ func (r *Report) sentences(o *Outcome) []string {
 	case o.Back.Count == 0:
 	case o.Back.Count == 1:
 		say("%s was back after %s.", map[bool]string{true: "It", false: "One"}[o.Hit == 1], long(o.Back.Max))
-	case o.Back.Count < 100: // then the last is the 99th of 100, too
+	case o.Back.Count < 100: // the 99th percentile equals the maximum
 		say("Half of them were back after %s, the last after %s.", long(o.Back.P50), long(o.Back.Max))
 	default:
 		say("Half of them were back after %s, 99 of 100 after %s, the last after %s.", long(o.Back.P50), long(o.Back.P99), long(o.Back.Max))
@@ -86,16 +87,17 @@ func (o *Outcome) returned() string {
 	return number(o.Away) + " did not come back"
 }
 
-// unpublished tells of messages that nobody could publish: a server that is gone for good makes nobody miss them.
+// unpublished describes the messages that could not be published. They do not count as missed, even if the
+// server is gone for good.
 func (r *Report) unpublished() string {
 	n := int64(r.Rate*r.Seconds) - int64(r.Total.Published)
-	if r.Interrupted || n <= int64(r.Publishers) { // each has its last message a little before or after the end
+	if r.Interrupted || n <= int64(r.Publishers) { // each publisher's last message may fall just before or after the end
 		return ""
 	}
 	return plural(n, "message") + " could not be published by the end."
 }
 
-// meanings are of reasons that only those know who know the protocols.
+// meanings explains reasons to readers who do not know the protocols.
 var meanings = []struct{ part, meaning string }{
 	{"closed with 1001", "the server went away"},
 	{"closed with 1006", "the connection ended without a close frame or an answer"},
@@ -105,7 +107,7 @@ var meanings = []struct{ part, meaning string }{
 	{"402:", "the server no longer knows the session"},
 }
 
-// explained is a reason with what it means.
+// explained appends the meaning, if known, to a reason.
 func explained(reason string) string {
 	for _, m := range meanings {
 		if strings.Contains(reason, m.part) {
@@ -115,7 +117,7 @@ func explained(reason string) string {
 	return reason
 }
 
-// long is a time for people: three digits are enough.
+// long formats milliseconds for people, with about three digits.
 func long(ms float64) string {
 	switch {
 	case ms < 10:
@@ -141,7 +143,7 @@ func percent(part, whole int64) string {
 	return strconv.FormatFloat(p, 'g', 3, 64) + "%"
 }
 
-// number is a count with its thousands parted.
+// number formats n with thousands separators.
 func number[T int | int64](n T) string {
 	s := strconv.FormatInt(int64(n), 10)
 	for i := len(s) - 3; i > 0; i -= 3 {

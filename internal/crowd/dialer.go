@@ -32,14 +32,13 @@ type Dialer struct {
 	timeout time.Duration
 	spread  bool // clients have addresses of their own
 
-	// Frozen is the first client that will read nothing: from it on, connections hold
-	// little that is unread. 0: all read.
+	// Frozen is the number of the first client that reads nothing. It and all later clients get a small
+	// receive buffer. 0 means that all clients read.
 	Frozen int
 }
 
-// NewDialer looks up whether clients can have addresses of their own. trust may be nil, which
-// trusts what the system does; a token is shown with every connection, unless it is empty;
-// no connection is waited for longer than the timeout.
+// NewDialer returns a Dialer, after checking whether each client can have its own source address. A nil
+// trust uses the system's CAs. A non-empty token is sent on every connection. timeout limits each dial.
 func NewDialer(ctx context.Context, target string, trust *tls.Config, token string, timeout time.Duration) (*Dialer, error) {
 	u, err := url.Parse(target)
 	if err != nil || u.Hostname() == "" || !slices.Contains([]string{"http", "https", "ws", "wss"}, u.Scheme) {
@@ -115,8 +114,9 @@ func (d *Dialer) from(ctx context.Context, client int) (net.Conn, error) {
 	return c, nil
 }
 
-// origin is the client's address for the header X-Forwarded-For; empty where clients have none of their own. A container's port
-// is one of this machine, but Docker shows all who come by it with one address.
+// origin returns the client's address for X-Forwarded-For, or "" if clients share an address. The header is
+// needed for a container's published port, which is local but makes all clients appear to come from one
+// address.
 func (d *Dialer) origin(client int) string {
 	if !d.spread {
 		return ""

@@ -1,12 +1,12 @@
-// Package crowd has many Bayeux clients in one process: their connections, the
-// addresses that they come from, and messages by which each knows what it has got and
-// what not. What they do with these, packages load and chaos say.
+// Package crowd provides the parts for running many Bayeux clients in one process: connections, source
+// addresses, and numbered messages that show each client what it has missed. Packages load and chaos define
+// how the clients behave.
 //
 // # Connections
 //
-// A [Link] is one connection, over WebSocket or HTTP. While nothing comes, one over HTTP has no
-// buffer and a WebSocket a small one; with the goroutine that waits for it, a client takes some 6 KB.
-// A [Jar] keeps a client's cookies over all its connections.
+// A [Link] is one connection, over WebSocket or HTTP. An idle HTTP link has no buffer, and an idle
+// WebSocket has a small one; with the goroutine that waits for it, a client takes some 6 KB. A [Jar] keeps
+// a client's cookies over all its connections.
 //
 // # Messages
 //
@@ -15,6 +15,6 @@
 //
 //	"hRUN-ROOM-NUMBER-NANOSECONDS-xxxxxx"
 //
-// A server may write the message anew as it likes; the string survives. [Seen] is the set
-// of numbers that a client has got, exact however late they come.
+// A server may re-encode the message as it likes; the string survives. [Seen] is the set of numbers that a
+// client has got, exact however late they come.
 package crowd

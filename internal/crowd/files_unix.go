@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// OpenFiles tells how many more files this process may open. Go has raised the
-// soft limit to the hard one when it began.
+// OpenFiles tells how many more files this process may open. Go raises the soft limit to the hard limit at
+// startup.
 func OpenFiles() (int, bool) {
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil || limit.Cur > 1<<30 {

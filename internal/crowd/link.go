@@ -14,18 +14,18 @@ type Link interface {
 	Send(request []byte) error
 	// Receive waits for the next answer or frame. The caller gives it back to Release.
 	Receive() (*[]byte, error)
-	// Deadline ends Receive with an error.
+	// Deadline sets the time at which Receive fails.
 	Deadline(time.Time)
 	// Duplex says whether Send may be called by others while Receive waits, and
 	// whether frames come without having been asked for.
 	Duplex() bool
-	// Beside is a link of the same client on which requests can be sent while this one waits
-	// for an answer: the link itself where it is duplex.
+	// Beside returns a link for the same client that can send requests while this one waits for an answer.
+	// A duplex link returns itself.
 	Beside(ctx context.Context) Link
 	Close()
 }
 
-// texts holds buffers for what is read and written: a client has one only while there is something.
+// texts holds buffers for what is read and written: a client has one only while it has data in transit.
 var texts = sync.Pool{New: func() any { b := make([]byte, 0, 4096); return &b }}
 
 // Text is an empty buffer for a request. It goes back to Release.

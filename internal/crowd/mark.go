@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// MinSize is the length of a message's data that holds the longest mark.
+// MinSize is the smallest data size that fits the longest mark.
 const MinSize = 64
 
 // Marks writes and finds the data of a run's messages.
@@ -24,7 +24,7 @@ type Mark struct {
 	Sent time.Duration // on the clock of the run
 }
 
-// NewMarks has the marks of a run, whose data is size bytes long as JSON.
+// NewMarks returns the marks of a run, whose data is size bytes long as JSON.
 func NewMarks(run string, size int) *Marks {
 	return &Marks{prefix: []byte(`"h` + run + "-"), size: size}
 }

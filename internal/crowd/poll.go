@@ -19,8 +19,8 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// poll is a connection for HTTP requests, one after the other. It is opened anew
-// when the server has closed it in order, or may have closed it meanwhile.
+// poll is a connection for HTTP requests, one after the other. It is reopened if the server has closed it
+// cleanly, or may have closed it meanwhile.
 type poll struct {
 	// fixed
 	d       *Dialer
@@ -38,8 +38,7 @@ type poll struct {
 	at   time.Time // guarded by mu: the deadline
 }
 
-// trusted is for how long an idle connection is taken to be open still. Node closes
-// after five seconds.
+// trusted is how long an idle connection is assumed to stay open. Node closes after five seconds.
 const trusted = time.Second
 
 // StatusError is an HTTP status that no Bayeux answer has.
@@ -91,8 +90,8 @@ func (p *poll) Send(request []byte) error {
 	return nil
 }
 
-// open tells whether an idle connection still is. Browsers and Node notice at once when one is closed; whoever
-// writes to it all the same cannot know whether the request was read.
+// open reports whether an idle connection is still open. Browsers and Node notice a close at once. A client
+// that wrote to a closed connection could not know whether its request was read.
 func open(conn net.Conn) bool {
 	if over, ok := conn.(*tls.Conn); ok {
 		conn = over.NetConn()
@@ -111,7 +110,7 @@ func (p *poll) current() net.Conn {
 	return p.conn
 }
 
-// reopen dials in place of the connection that was there.
+// reopen replaces the connection with a new one.
 func (p *poll) reopen() error {
 	conn, err := p.d.from(p.ctx, p.client)
 	if err != nil {
@@ -137,7 +136,7 @@ func (p *poll) reopen() error {
 // readers are lent to the connections on which an answer has begun.
 var readers = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, 4096) }}
 
-// errNoRequest is the mistake of waiting for an answer to nothing.
+// errNoRequest means that Receive was called before Send.
 var errNoRequest = errors.New("no request was sent")
 
 func (p *poll) Receive() (*[]byte, error) {
@@ -145,15 +144,15 @@ func (p *poll) Receive() (*[]byte, error) {
 	if conn == nil {
 		return nil, errNoRequest
 	}
-	p.rested = time.Time{} // until the answer is there to its end
-	// While nothing comes there is one byte, no buffer, and a stack that is not deep.
+	p.rested = time.Time{} // until the whole answer has been read
+	// Wait with a one-byte read, so that an idle client has no buffer and a shallow stack.
 	if n, err := conn.Read(p.first[:]); n == 0 {
 		return nil, cmp.Or(err, io.ErrNoProgress)
 	}
 	return p.answer(conn)
 }
 
-// answer reads the answer of which the first byte is there.
+// answer reads an answer whose first byte is in p.first.
 func (p *poll) answer(conn net.Conn) (*[]byte, error) {
 	reader := readers.Get().(*bufio.Reader)
 	defer readers.Put(reader)
@@ -186,7 +185,7 @@ func (p *poll) Deadline(t time.Time) {
 	defer p.mu.Unlock()
 	p.at = t
 	if p.conn != nil {
-		_ = p.conn.SetReadDeadline(t) // the next read tells of a closed one
+		_ = p.conn.SetReadDeadline(t) // the next read reports a closed connection
 	}
 }
 

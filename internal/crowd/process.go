@@ -19,7 +19,7 @@ const tick = 10 * time.Millisecond
 // Self is this process's id.
 func Self() int { return os.Getpid() }
 
-// OpenProcess says whether the process can be read.
+// OpenProcess returns the process with the given ID, or an error if its statistics cannot be read.
 func OpenProcess(pid int) (*Process, error) {
 	p := &Process{dir: "/proc/" + strconv.Itoa(pid)}
 	if _, err := p.CPU(); err != nil {
@@ -31,9 +31,9 @@ func OpenProcess(pid int) (*Process, error) {
 	return p, nil
 }
 
-// Resident is the memory of the process that is in memory now, in bytes.
+// Resident returns the resident memory of the process in bytes.
 func (p *Process) Resident() (int64, error) {
-	// Exact, where status has counters that each thread brings up to date now and then.
+	// smaps_rollup is exact, unlike status, whose counters each thread updates only occasionally.
 	text, err := os.ReadFile(p.dir + "/smaps_rollup")
 	if err != nil {
 		return 0, err

@@ -9,8 +9,8 @@ import (
 
 var successful = []byte(`"successful"`)
 
-// Replies reads the replies in a frame or answer. Without one it is not parsed: every reply says whether it was
-// successful, and no message does.
+// Replies returns the replies in a frame or answer. It skips parsing if the text lacks "successful", which
+// every reply has and no other message does.
 func Replies(text []byte) ([]bayeux.Message, error) {
 	if !bytes.Contains(text, successful) {
 		return nil, nil

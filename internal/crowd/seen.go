@@ -2,8 +2,8 @@ package crowd
 
 import "slices"
 
-// Seen is the set of the message numbers that a client has got, exact however
-// they come. It is kept as what is missing between them, so it is small where little is.
+// Seen is the exact set of message numbers that a client has received, in any order. It stores only the
+// gaps, so it is small when little is missing.
 type Seen struct {
 	// Top is one above the highest number.
 	Top int64
@@ -11,16 +11,16 @@ type Seen struct {
 	gaps []Gap
 }
 
-// Gap is a row of numbers that have not come: from From up to, not including, To.
+// Gap is a range of numbers that have not come: from From up to, not including, To.
 type Gap struct{ From, To int64 }
 
-// Arrival is what a delivery is to a client.
+// Arrival classifies a delivery to a client.
 type Arrival int
 
 // The arrivals.
 const (
-	InOrder   Arrival = iota // the first of its number, above all before
-	Overtaken                // the first of its number, after a higher one
+	InOrder   Arrival = iota // new, and higher than all earlier numbers
+	Overtaken                // new, but received after a higher number
 	Doubled                  // its number was there already
 )
 
@@ -65,7 +65,7 @@ func (s *Seen) find(seq int64) (int, bool) {
 	})
 }
 
-// Has says whether a number is in it.
+// Has reports whether seq is in the set.
 func (s *Seen) Has(seq int64) bool {
 	if seq >= s.Top {
 		return false
@@ -86,7 +86,7 @@ func (s *Seen) Missing(limit int64, yield func(Gap)) {
 	}
 }
 
-// Count is how many numbers are in it.
+// Count returns the size of the set.
 func (s *Seen) Count() int64 {
 	n := s.Top
 	for _, g := range s.gaps {

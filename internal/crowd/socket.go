@@ -24,7 +24,7 @@ type socket struct {
 // UpgradeError is the answer of a server that takes no WebSocket.
 type UpgradeError struct {
 	Code   int
-	Status string // the code with its words
+	Status string // the code and its reason phrase
 }
 
 func (e UpgradeError) Error() string { return "the server does not accept WebSockets: " + e.Status }
@@ -32,14 +32,14 @@ func (e UpgradeError) Error() string { return "the server does not accept WebSoc
 // writeBuffers are shared: a client writes rarely.
 var writeBuffers sync.Pool
 
-// readBuffer holds a small frame, of which there are many; what is larger is read past it.
+// readBuffer fits the common small frames. Larger reads bypass the buffer.
 const readBuffer = 256
 
 func (d *Dialer) socket(ctx context.Context, client int, cookies *Jar) (Link, error) {
 	given := func() bool { return true }
 	dial := func(dialing context.Context, _, _ string) (net.Conn, error) {
 		conn, err := d.from(dialing, client)
-		if err == nil { // what follows heeds its deadline alone, and not the end of ctx
+		if err == nil { // the upgrade obeys only its deadline, not cancellation of ctx
 			given = context.AfterFunc(ctx, func() { conn.Close() })
 		}
 		return conn, err
@@ -96,7 +96,8 @@ func (s *socket) Receive() (*[]byte, error) {
 	return rest(r)
 }
 
-// rest reads a frame that has begun. It stands apart so that the stack of who waits for one is not deep.
+// rest reads the rest of a frame. It is a separate function to keep the stack shallow while waiting for a
+// frame.
 func rest(r io.Reader) (*[]byte, error) {
 	text := Text()
 	into := bytes.NewBuffer(*text)
@@ -107,8 +108,8 @@ func rest(r io.Reader) (*[]byte, error) {
 	return text, nil
 }
 
-// closed leaves the text of a close frame out of the error, so that equal ends
-// count as one.
+// closed leaves the text of a close frame out of the error, so that closes with the same code are counted
+// together.
 func closed(err error) error {
 	var c *websocket.CloseError
 	if errors.As(err, &c) {
@@ -117,7 +118,7 @@ func closed(err error) error {
 	return err
 }
 
-func (s *socket) Deadline(t time.Time)        { _ = s.conn.SetReadDeadline(t) } // the next read tells of a closed one
+func (s *socket) Deadline(t time.Time)        { _ = s.conn.SetReadDeadline(t) } // the next read reports a closed connection
 func (s *socket) Duplex() bool                { return true }
 func (s *socket) Beside(context.Context) Link { return s }
 func (s *socket) Close()                      { s.conn.Close() }

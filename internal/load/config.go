@@ -17,18 +17,17 @@ const (
 	LongPolling = crowd.LongPolling
 )
 
-// Config says what a run does. Begin with [DefaultConfig]; names in brackets are
-// those of the settings of `comet load`.
+// Config says what a run does. Begin with [DefaultConfig]; names in brackets are the settings of `comet
+// load`.
 type Config struct {
-	// URL is the server's, with the path under which it speaks Bayeux: http, https, ws
-	// or wss. No default.
+	// URL is the server's Bayeux endpoint, including the path: http, https, ws or wss. No default.
 	URL string
 
 	// TLS [ca-file] has the authorities to trust, for https and wss. Default: those of
 	// the system.
 	TLS *tls.Config
 
-	// Token is shown with every connection, as Authorization: Bearer. Default: none is.
+	// Token is sent on every connection as Authorization: Bearer. Default: none.
 	Token string
 
 	// Transport [transport] of clients and publishers. Default WebSocket.
@@ -37,44 +36,44 @@ type Config struct {
 	// Clients [clients] is how many subscribe. Default 100.
 	Clients int
 
-	// Frozen [frozen] is how many more clients come and subscribe, and from then on read
-	// nothing. Before the load begins they alone are sent 8 MiB, which no connection holds: what
-	// follows waits in the server, as long as that keeps them. What they miss is not
-	// counted: they show what they do to the others. Default 0.
+	// Frozen [frozen] is the number of extra clients that subscribe and then stop reading. Before the load
+	// begins, they alone are sent 8 MiB, more than a connection can buffer, so later messages queue in the
+	// server for as long as it keeps these clients. Their losses are not counted: they are there to show
+	// their effect on the other clients. Default 0.
 	Frozen int
 
-	// Rooms [rooms] is over how many channels they are spread. Default 1.
+	// Rooms [rooms] is the number of channels that clients are spread over. Default 1.
 	Rooms int
 
-	// Publishers [publishers] is how many sessions publish; room I has publisher I
-	// modulo their number, so more than there are rooms would be idle. Default 1.
+	// Publishers [publishers] is how many sessions publish. Room i uses publisher i % Publishers, so
+	// publishers beyond the number of rooms would be idle. Default 1.
 	Publishers int
 
 	// Rate [rate] is how many messages a second are published in all, over the rooms in
 	// turn. Default 10.
 	Rate float64
 
-	// Window [window] publishes in a closed loop instead: so many messages of each
-	// room may be on their way. Default 0, which is by rate.
+	// Window [window] selects a closed loop instead, with this many messages in flight per room. Default 0,
+	// which publishes at Rate.
 	Window int
 
 	// Size [size] is the length of a message's data as JSON. Bytes, at least 64;
 	// default 100.
 	Size int
 
-	// Duration [duration] is how long it is measured. 0 publishes nothing beyond the
-	// waves: the clients then only wait. Default 10 s.
+	// Duration [duration] is how long to measure. 0 publishes nothing beyond the waves: the clients then
+	// only wait. Default 10 s.
 	Duration time.Duration
 
-	// WarmUp [warm-up] is how long is published before that. Default 2 s.
+	// WarmUp [warm-up] is how long to publish before measuring. Default 2 s.
 	WarmUp time.Duration
 
-	// Waves [waves] is how often, before that, one message goes to all clients at
-	// once, after which the memory is read. Default 0.
+	// Waves [waves] is how many times one message is sent to all clients at once before the warm-up. Memory
+	// is read after each wave. Default 0.
 	Waves int
 
-	// Settle [settle] is how long nothing moves when all are in, and before the memory is
-	// read after a wave. Default 2 s.
+	// Settle [settle] is the pause after all clients have connected, and before the memory is read after a
+	// wave. Default 2 s.
 	Settle time.Duration
 
 	// AtOnce [at-once] is how many clients open their sessions at the same time.
@@ -90,7 +89,7 @@ type Config struct {
 	// the default, reads none. Linux only.
 	PID int
 
-	// Log is told in a line what goes on, at the begin of each phase. Nil: nobody is.
+	// Log, if not nil, is called with one line at the start of each phase.
 	Log func(line string)
 }
 
@@ -111,8 +110,8 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate reports all mistakes at once, each beginning with its setting. The URL
-// is checked by [Run]: it is no setting.
+// Validate reports all mistakes at once, each beginning with its setting. The URL is checked by [Run],
+// since it is not a setting.
 func (c *Config) Validate() error {
 	var errs invalid.Errors
 	count := func(setting string, n, least, most int) {

@@ -9,7 +9,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// enter brings in the publishers, then the clients, so many at once.
+// enter connects the publishers and then the clients, Config.AtOnce clients at a time.
 func (r *run) enter(ctx context.Context, end context.CancelCauseFunc) error {
 	for i := range r.cfg.Publishers {
 		p, err := r.openPublisher(ctx, i)
@@ -36,7 +36,7 @@ func (r *run) enter(ctx context.Context, end context.CancelCauseFunc) error {
 				if err != nil {
 					told.Do(func() { first = err })
 					r.lose(err)
-					// Where nobody comes in, not everybody has to find out.
+					// Give up early if no client can connect.
 					if out.Add(1) >= int64(r.cfg.AtOnce) && in.Load() == 0 {
 						return
 					}
@@ -64,7 +64,7 @@ func (r *run) enter(ctx context.Context, end context.CancelCauseFunc) error {
 	return r.freeze(ctx)
 }
 
-// stay is a client's life after it came in.
+// stay runs a connected client until its session ends.
 func (r *run) stay(ctx context.Context, s *session) {
 	err := s.stay(ctx)
 	s.link.Close()

@@ -2,7 +2,7 @@ package load
 
 import "fmt"
 
-// reserve is for what a process opens beside its clients.
+// reserve is the number of file descriptors set aside for uses other than clients.
 const reserve = 32
 
 // files is how many connections the run has at most.
@@ -10,13 +10,13 @@ func (c *Config) files() int {
 	publishers := c.Publishers
 	if c.Transport == LongPolling {
 		publishers *= 2
-		// The goodbyes have connections of their own, as the clients' are waiting.
+		// Disconnects need their own connections, since the clients' connections hold polls.
 		publishers += c.AtOnce
 	}
 	return c.Clients + c.Frozen + publishers + reserve
 }
 
-// fits says whether so many files may be opened.
+// fits returns an error if the run needs more file descriptors than are free.
 func (c *Config) fits(free int) error {
 	need := c.files()
 	if need <= free {

@@ -13,7 +13,7 @@ const (
 	fillSize     = 32 << 10
 )
 
-// freeze brings in those that will read nothing, and fills their connections.
+// freeze connects the frozen clients and fills their connection buffers.
 func (r *run) freeze(ctx context.Context) error {
 	if r.cfg.Frozen == 0 {
 		return nil
@@ -27,7 +27,7 @@ func (r *run) freeze(ctx context.Context) error {
 		context.AfterFunc(ctx, s.link.Close)
 	}
 	p := r.publishers[0]
-	// Its id is none of a room's: its reply counts for nothing.
+	// The ID belongs to no room, so the reply is not counted.
 	message := fmt.Appendf(nil, `[{"channel":%q,"clientId":%q,"id":"f","data":%q}]`, r.freezer, p.session.id, strings.Repeat("x", fillSize))
 	for range fillMessages {
 		if ctx.Err() != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/halleycomet/halley/internal/crowd"
 )
 
-// leave ends all sessions: the server has nothing of the run left then, unless it
-// does not answer within the timeout.
+// leave ends all sessions, so that the run leaves nothing behind on a server that answers within the
+// timeout.
 func (r *run) leave(ctx context.Context, end context.CancelCauseFunc) {
 	r.goodbye.Store(true)
 	bounded, cancel := context.WithTimeout(ctx, r.cfg.Timeout)
@@ -22,12 +22,12 @@ func (r *run) leave(ctx context.Context, end context.CancelCauseFunc) {
 	}
 	if r.cfg.Transport == WebSocket {
 		for _, s := range all {
-			// Of one that is gone there is nothing to say goodbye to.
+			// A dead connection needs no goodbye.
 			_ = s.link.Send(fmt.Appendf(nil, disconnect, s.id))
 		}
 		ended := make(chan struct{})
 		go func() {
-			r.readers.Wait() // which the reply ends
+			r.readers.Wait() // each reader ends at the reply
 			close(ended)
 		}()
 		select {
@@ -38,7 +38,7 @@ func (r *run) leave(ctx context.Context, end context.CancelCauseFunc) {
 		<-ended
 		return
 	}
-	end(nil) // the held connects
+	end(nil) // aborts the held connects
 	r.readers.Wait()
 	var next atomic.Int64
 	var workers sync.WaitGroup

@@ -50,7 +50,7 @@ func (r *run) rested() bool {
 	return r.waiting.Load() >= sessions
 }
 
-// moment is what is counted at one moment.
+// moment is a snapshot of the counters.
 type moment struct {
 	at                 time.Duration
 	deliveries         int64

@@ -17,12 +17,12 @@ const (
 	digits     = 3
 )
 
-// shards is over how many locks the deliveries are spread.
+// shards is the number of locks that deliveries are spread over.
 const shards = 16
 
 // meter counts deliveries. Clients write to its shards; Run reads them.
 type meter struct {
-	from, until atomic.Int64 // when what is measured is sent: nanoseconds of the run
+	from, until atomic.Int64 // messages sent in this period are measured; nanoseconds of the run
 	shards      [shards]shard
 }
 
@@ -30,14 +30,14 @@ type shard struct {
 	mu sync.Mutex
 	counts
 	latency *hdrhistogram.Histogram
-	_       [64]byte // shards of one processor's are not in another's cache line
+	_       [64]byte // padding against false sharing
 }
 
-// counts are deliveries by what they were.
+// counts holds the number of deliveries by kind.
 type counts struct {
-	first     int64 // of their number, to their client
+	first     int64 // first delivery of a message to a client
 	doubled   int64
-	overtaken int64 // also first
+	overtaken int64 // also counted in first
 	stray     int64 // of another room, or never published
 }
 
@@ -50,8 +50,7 @@ func newMeter() *meter {
 	return m
 }
 
-// measure says from now on what is measured: messages sent from one moment to
-// another.
+// measure sets the period in which a message must be sent for its latency to be recorded.
 func (m *meter) measure(from, until time.Duration) {
 	m.until.Store(int64(until))
 	m.from.Store(int64(from))

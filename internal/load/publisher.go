@@ -16,8 +16,8 @@ type publisher struct {
 	session *session
 	rooms   []*room
 
-	mu  sync.Mutex // held while a message is numbered and sent, so that both have one order
-	out crowd.Link // guarded by mu: the session's own, or beside a held connect a second one
+	mu  sync.Mutex // held while a message is numbered and sent, to keep sends in sequence
+	out crowd.Link // guarded by mu: the session's link, or a second one with long-polling
 }
 
 // openPublisher opens publisher n of the run.
@@ -92,8 +92,8 @@ func (p *publisher) reply() error {
 	return nil
 }
 
-// pace publishes to the publisher's rooms in turn, one message each interval from a
-// first moment on, until ctx ends. What is late is sent at once, and the lag kept.
+// pace publishes to the publisher's rooms in turn, one message each interval from a first moment on, until
+// ctx ends. Overdue messages are sent at once, and the lag is recorded.
 func (p *publisher) pace(ctx context.Context, first, interval time.Duration) error {
 	r := p.session.run
 	alarm := time.NewTimer(0)
@@ -133,8 +133,7 @@ func (p *publisher) cycle(ctx context.Context, to *room, window int) error {
 	return nil
 }
 
-// arrivedOrLate waits until a message has come to all, or its time is over. It is
-// false when ctx ends.
+// arrivedOrLate waits until a message has reached all clients or timed out. It returns false if ctx ends.
 func (r *run) arrivedOrLate(ctx context.Context, to *room, seq int64) bool {
 	for {
 		all, sent := to.settled(seq)

@@ -5,17 +5,17 @@ import (
 	"time"
 )
 
-// Report is what a run measured. Its JSON is that of `comet load --json`.
+// Report is what a run measured. `comet load --json` prints it.
 type Report struct {
 	URL        string    `json:"url"`
 	Transport  Transport `json:"transport"`
 	Clients    int       `json:"clients"`   // asked for
-	Connected  int       `json:"connected"` // came in
-	Frozen     int       `json:"frozen"`    // came beside them, and read nothing
+	Connected  int       `json:"connected"` // connected successfully
+	Frozen     int       `json:"frozen"`    // extra clients that read nothing
 	Rooms      int       `json:"rooms"`
 	Publishers int       `json:"publishers"`
 	Size       int       `json:"size_bytes"`
-	// OpenSeconds is how long it took until all were in.
+	// OpenSeconds is how long it took to connect all clients.
 	OpenSeconds float64 `json:"open_seconds"`
 
 	// Memory is the server's; its numbers are 0 when no process was named.
@@ -33,7 +33,7 @@ type Report struct {
 	Unanswered int64 `json:"unanswered"`
 	// Delivered counts the first delivery of each message to each client.
 	Delivered int64 `json:"delivered"`
-	// Lost counts those that should have been, also to clients that are gone.
+	// Lost counts expected deliveries that did not happen, including those to clients that are gone.
 	Lost int64 `json:"lost"`
 	// Doubled counts further deliveries of the same message to the same client.
 	Doubled int64 `json:"doubled"`
@@ -41,7 +41,7 @@ type Report struct {
 	Overtaken int64 `json:"overtaken"`
 	// Stray counts deliveries that no client had asked for.
 	Stray int64 `json:"stray"`
-	// Gone are the clients that did not come in or did not stay, by reason.
+	// Gone counts the clients that failed to connect or dropped out, by reason.
 	Gone map[string]int `json:"gone"`
 }
 
@@ -56,10 +56,10 @@ type Memory struct {
 	Waves         []Wave `json:"waves"`
 }
 
-// Wave is one message to all, and what it left.
+// Wave is the result of sending one message to all clients, including the memory in use afterwards.
 type Wave struct {
-	// Answered says that all clients had it and waited again within the timeout,
-	// which took Seconds.
+	// Answered reports whether all clients received the message and were waiting again within the timeout.
+	// Seconds is how long that took.
 	Answered  bool    `json:"answered"`
 	Seconds   float64 `json:"seconds"`
 	Bytes     int64   `json:"bytes"`
@@ -72,15 +72,15 @@ type Measured struct {
 	Published  int64   `json:"published"`
 	Deliveries int64   `json:"deliveries"`
 	PerSecond  float64 `json:"deliveries_per_second"`
-	// Latency is that of the messages published between them.
+	// Latency covers the messages published in the measured period.
 	Latency Latency `json:"latency"`
-	// Lag is by how much a publisher was behind its clock at worst: where it is
-	// large, the latency is told too well. 0 in a closed loop.
+	// Lag is the furthest that any publisher fell behind schedule. If it is large, Latency is understated.
+	// It is 0 in a closed loop.
 	Lag float64 `json:"lag_ms"`
 	// ServerCPU and ToolCPU are processor seconds, of the server and of this process.
 	ServerCPU float64 `json:"server_cpu_seconds"`
 	ToolCPU   float64 `json:"tool_cpu_seconds"`
-	// CPUPerMillion is the server's for a million deliveries.
+	// CPUPerMillion is the server's CPU time per million deliveries.
 	CPUPerMillion float64 `json:"server_cpu_seconds_per_million"`
 }
 

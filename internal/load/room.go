@@ -9,28 +9,28 @@ import (
 	"github.com/halleycomet/halley/internal/crowd"
 )
 
-// room is one channel: what was published to it, and how far that has come.
+// room is one channel, with the delivery progress of its messages.
 type room struct {
 	// fixed
 	index   int
 	channel string
 
-	// counted by all
+	// updated by all goroutines
 	members   atomic.Int32  // clients that are subscribed and not gone
 	published atomic.Int64  // messages sent; the next one's number
 	slots     []slot        // of message N: slots[N%len(slots)]
 	arrived   chan struct{} // holds a token after a message has come to all
 
-	// held while a message is numbered, and while a member leaves: of each message it is
-	// certain whether the member counts
+	// held while numbering a message or removing a member, so that it is clear which members each message
+	// counts
 	mu      sync.Mutex
 	refused []int64 // numbers of messages that the server refused; guarded by mu
 }
 
-// slot counts to how many clients a message has still to come. The number stands
-// in it, so that what comes late counts for no later message.
+// slot counts the clients that have yet to receive a message. It includes the message's number, so that a
+// late delivery is not credited to a later message.
 type slot struct {
-	state atomic.Uint64 // the lower half of the number << 32 | the rest
+	state atomic.Uint64 // low 32 bits of the number << 32 | clients remaining
 	sent  atomic.Int64  // nanoseconds
 }
 
@@ -72,7 +72,7 @@ func (r *room) came(seq int64) {
 	}
 }
 
-// leave takes a member away. What it has not got is not waited for.
+// leave removes a member and stops waiting for its outstanding deliveries.
 func (r *room) leave(s *crowd.Seen) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -107,8 +107,8 @@ func (r *room) tell() {
 	}
 }
 
-// settled says whether a message has come to all, and when it was sent. Of one whose
-// slot another has taken nothing is known any more.
+// settled reports whether a message has reached all clients, and when it was sent. Once its slot is reused,
+// the message is forgotten and counts as settled.
 func (r *room) settled(seq int64) (all bool, sent time.Duration) {
 	s := &r.slots[seq%int64(len(r.slots))]
 	state := s.state.Load()

@@ -18,7 +18,7 @@ type run struct {
 	cfg    Config
 	dialer *crowd.Dialer
 	marks  *crowd.Marks
-	begin  time.Time // from which moments are counted
+	begin  time.Time // zero of the run's clock
 	rooms  []*room
 	// freezer is the channel that only frozen clients are subscribed to.
 	freezer string
@@ -30,11 +30,11 @@ type run struct {
 	publishers []*publisher
 	clients    []*session // those that came in
 
-	// counted by all
+	// updated by all goroutines
 	waiting  atomic.Int64 // connects that the server holds
 	replies  atomic.Int64 // to publishes
 	worstLag atomic.Int64 // nanoseconds
-	goodbye  atomic.Bool  // the clients leave: that a session ends is no failure
+	goodbye  atomic.Bool  // clients are leaving, so sessions are expected to end
 	readers  sync.WaitGroup
 
 	mu      sync.Mutex
@@ -42,11 +42,12 @@ type run struct {
 	refused map[string]int // publishes, by error; guarded by mu
 }
 
-// errPublisher begins what ends a run early: without its publishers it measures nothing.
+// errPublisher is wrapped by the error of a failed publisher, which ends the run: nothing can be measured
+// without publishers.
 var errPublisher = errors.New("a publisher failed")
 
-// Run does a run and tells what was measured. That clients or messages were lost is
-// told in the report, and is no error; that a publisher was lost, or ctx has ended, is one.
+// Run performs a run and returns its report. Lost clients and messages appear in the report and are not
+// errors. Run fails if a publisher is lost or ctx ends.
 func Run(ctx context.Context, cfg Config) (*Report, error) {
 	r, err := prepare(ctx, cfg)
 	if err != nil {
@@ -121,8 +122,7 @@ func (r *run) phases(ctx context.Context, end context.CancelCauseFunc, report *R
 		return err
 	}
 	report.Connected, report.OpenSeconds = len(r.clients), (r.now() - begun).Seconds()
-	// Also of use without a memory to read: in a cloud the other servers hear meanwhile
-	// of what is subscribed to.
+	// Pause even if memory is not measured, to let subscriptions spread through a cloud.
 	if err := r.settle(ctx); err != nil {
 		return err
 	}
@@ -172,7 +172,7 @@ func (r *run) readMemory(into *int64) (err error) {
 	return nil
 }
 
-// lose counts a client that did not come in or did not stay.
+// lose counts a client that failed to connect or dropped out.
 func (r *run) lose(err error) {
 	reason := crowd.Reason(err)
 	r.mu.Lock()
@@ -180,7 +180,7 @@ func (r *run) lose(err error) {
 	r.gone[reason]++
 }
 
-// late keeps the worst lag of the publishers behind their clock.
+// late records the furthest that any publisher has fallen behind schedule.
 func (r *run) late(by time.Duration) {
 	for {
 		worst := r.worstLag.Load()

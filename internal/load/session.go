@@ -19,7 +19,7 @@ type session struct {
 	// fixed
 	run    *run
 	client int
-	room   *room // nil of a publisher
+	room   *room // nil for a publisher
 	link   crowd.Link
 
 	// owned by the reader
@@ -36,7 +36,7 @@ type session struct {
 // defaultHold is how long a connect may be held where the server has not said it.
 const defaultHold = 60 * time.Second
 
-// Messages of a session. Their ids differ within it, which is all that is needed.
+// Messages of a session. Their IDs only need to differ within the session.
 const (
 	handshakeRequest = `[{"channel":"/meta/handshake","version":"1.0","minimumVersion":"1.0","supportedConnectionTypes":["%s"],"id":"1"}]`
 	subscribeRequest = `[{"channel":"/meta/subscribe","clientId":"%s","subscription":%s,"id":"2"}]`
@@ -81,7 +81,7 @@ func (s *session) begin() error {
 	return s.connect()
 }
 
-// subscription is the client's, as JSON.
+// subscription returns the client's channels as JSON.
 func (s *session) subscription() string {
 	if s.client >= s.run.dialer.Frozen {
 		return fmt.Sprintf("[%q,%q]", s.room.channel, s.run.freezer)
@@ -111,8 +111,8 @@ func (s *session) ask(channel, request string) (bayeux.Message, error) {
 	}
 }
 
-// read reads the next frame or answer, counts its deliveries and returns its
-// replies. That one of them tells of the session's end is an error.
+// read reads the next frame or answer, counts its deliveries and returns its replies. It fails if a reply
+// ends the session.
 func (s *session) read() ([]bayeux.Message, error) {
 	text, err := s.link.Receive()
 	if err != nil {
@@ -172,7 +172,7 @@ func (s *session) connect() error {
 	return s.link.Send(fmt.Appendf(nil, nextConnect, s.id, s.run.cfg.Transport))
 }
 
-// stay lives until the session ends, or ctx does, which is no error.
+// stay keeps the session going until it ends. It returns nil if ctx ends first.
 func (s *session) stay(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, s.link.Close)
 	defer stop()
@@ -209,13 +209,14 @@ func (s *session) answered() {
 	}
 }
 
-// again sends the next connect when the advice has it.
+// again sends the next connect after the advised interval.
 func (s *session) again(ctx context.Context) error {
 	switch {
 	case s.interval <= 0:
 		return s.connect()
 	case s.link.Duplex():
-		// Frames come meanwhile. A socket that takes no connect ends the reading as well.
+		// Keep reading frames during the interval. If the connect cannot be sent, closing the socket ends
+		// the read too.
 		s.link.Deadline(time.Time{})
 		s.timer = time.AfterFunc(s.interval, func() {
 			if s.connect() != nil {
@@ -234,12 +235,12 @@ func (s *session) again(ctx context.Context) error {
 	}
 }
 
-// publication is the id of a publish: it names what the reply is about.
+// publication returns the ID for a publish, which identifies the message in the reply.
 func publication(room int, seq int64) string {
 	return "p" + strconv.Itoa(room) + "x" + strconv.FormatInt(seq, 10)
 }
 
-// published reads such an id.
+// published parses an ID made by publication.
 func published(id string) (room int, seq int64, ok bool) {
 	first, second, found := strings.Cut(strings.TrimPrefix(id, "p"), "x")
 	room, err1 := strconv.Atoi(first)

@@ -1,5 +1,5 @@
-// Package crowdtest has a Bayeux server for tests, which does what they tell it, and knows what
-// each client has got.
+// Package crowdtest provides a scriptable Bayeux server for tests that records what each client has
+// received.
 package crowdtest
 
 import (
@@ -24,7 +24,7 @@ type Server struct {
 	*httptest.Server
 	// Advice is sent with each reply to a handshake or connect.
 	Advice string
-	// Deliver makes of the n-th delivery to a session, from 0, what is delivered.
+	// Deliver returns the messages to send in place of a session's nth delivery, counted from 0.
 	Deliver func(session string, n int, message string) []string
 	// Delay is how long each delivery is kept back.
 	Delay time.Duration
@@ -34,10 +34,10 @@ type Server struct {
 	Last func(answer string) bool
 	// Header may add to an answer over HTTP.
 	Header func(h http.Header)
-	// Request sees each one over HTTP.
+	// Request is called for each HTTP request.
 	Request func(r *http.Request)
 
-	sockets sync.WaitGroup // those that are read
+	sockets sync.WaitGroup // sockets that are being read
 
 	mu        sync.Mutex
 	sessions  map[string]*session // guarded by mu, like all below
@@ -62,7 +62,7 @@ type session struct {
 // client is one address that has subscribed: what it should have got, and what it has.
 type client struct {
 	channel string
-	from    int // the first of the channel's messages that was for it
+	from    int // index of the first message it should receive
 	got     map[string]bool
 }
 
@@ -130,7 +130,7 @@ func (f *Server) serveSocket(w http.ResponseWriter, r *http.Request, host string
 		if err != nil {
 			return
 		}
-		// A socket's held connect is never answered: nothing of the tests waits so long.
+		// A socket's held connect is never answered: no test waits that long.
 		answer, held := f.take(body, host, conn)
 		last := false
 		f.mu.Lock()
@@ -147,7 +147,7 @@ func (f *Server) serveSocket(w http.ResponseWriter, r *http.Request, host string
 	}
 }
 
-// unknown is the reply to who has no session.
+// unknown returns the reply for an unknown session.
 func unknown(m *bayeux.Message) string {
 	advice := ""
 	if m.Channel == bayeux.MetaConnect {
@@ -156,8 +156,7 @@ func unknown(m *bayeux.Message) string {
 	return fmt.Sprintf(`{"channel":%q,"id":%q,"successful":false,"error":"402::session_unknown"%s}`, m.Channel, m.ID, advice)
 }
 
-// take answers the messages of a request. held is the session whose connect among
-// them is to be held.
+// take answers the messages of a request. held is the session whose connect must be held, if any.
 func (f *Server) take(body []byte, host string, conn *websocket.Conn) (answer []string, held *session) {
 	messages, err := bayeux.Parse(body)
 	if err != nil {
@@ -260,8 +259,8 @@ func (f *Server) gotLocked(s *session, message string) {
 // Cut breaks the connection of a session over a socket. It may be called by Deliver and Refuse.
 func (f *Server) Cut(session string) { f.sessions[session].socket.Close() }
 
-// Forget ends every session for which which says so, as a server does that dies and is there again: sockets are closed, and who
-// polls is told that there is no such session. It returns how many there were.
+// Forget ends the sessions selected by which, as a server restart would: sockets are closed, and polling
+// clients are told that their session is unknown. It returns the number of sessions ended.
 func (f *Server) Forget(which func(subscription string, n int) bool) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -296,7 +295,8 @@ func (f *Server) Missed() int {
 	return missed
 }
 
-// Goodbyes is how many sessions have said so. All clients have gone: what they sent over their sockets is read to its end first.
+// Goodbyes returns how many sessions have disconnected. Call it after all clients have gone: it first waits
+// until their sockets have been read to the end.
 func (f *Server) Goodbyes() int {
 	f.sockets.Wait()
 	f.mu.Lock()
