@@ -1,7 +1,6 @@
-// Package accept keeps a server alive that has no room for another connection at the
-// moment: no file descriptor, or no memory in the system. fasthttp takes the first
-// such error of a listener for its end, and a server that ends because many clients
-// came takes all those along that it has.
+// Package accept keeps a server alive while it is temporarily out of file descriptors or system memory for
+// new connections. fasthttp treats the first such listener error as fatal, so a surge of clients would stop
+// the server and drop all existing connections.
 package accept
 
 import (
@@ -13,14 +12,13 @@ import (
 )
 
 const (
-	// minPause and maxPause bound the time after which it is tried again. It doubles
-	// with each failure in a row. The connections that come meanwhile wait in the
-	// system's queue.
+	// minPause and maxPause bound the pause before a retry, which doubles with each consecutive failure.
+	// Meanwhile, new connections wait in the kernel's backlog.
 	minPause = 5 * time.Millisecond
 	maxPause = 200 * time.Millisecond
 )
 
-// Listener is a listener whose Accept fails only when it will go on failing.
+// Listener is a listener whose Accept returns only permanent errors.
 type Listener struct {
 	net.Listener
 	// Fixed after construction.
@@ -29,8 +27,8 @@ type Listener struct {
 	close  func() error
 }
 
-// WithRetry makes one of ln. failed is called for each temporary failure, before the pause
-// that follows it: it is to make room, or to warn, which should not be once each time.
+// WithRetry wraps ln in a Listener. failed is called for each temporary failure, before the pause. It
+// should free resources or log a rate-limited warning.
 func WithRetry(ln net.Listener, failed func(error)) *Listener {
 	l := &Listener{Listener: ln, failed: failed, closed: make(chan struct{})}
 	l.close = sync.OnceValue(func() error {
@@ -61,7 +59,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 // Close closes the listener, and ends a pause.
 func (l *Listener) Close() error { return l.close() }
 
-// temporary tells whether Accept may succeed the next time, although it has failed so.
+// temporary reports whether Accept may succeed when retried after err.
 func temporary(err error) bool {
 	for _, e := range []error{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.ECONNABORTED, syscall.EINTR} {
 		if errors.Is(err, e) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Action does something with the values for the braces in the path and the URL parameters. Its
+// Action handles a request, given the values of the path's {placeholders} and the URL parameters. Its
 // result is returned as JSON, its error with the status of a [Failure], or 500.
 type Action func(path map[string]string, parameters url.Values) (any, error)
 

@@ -73,10 +73,10 @@ type Config struct {
 // no token, and neither do requests for unknown paths, which get 404.
 type Admin struct {
 	cfg  Config
-	open map[string]http.HandlerFunc // for everybody who may come
-	rest map[string]http.HandlerFunc // with the token, where one is set
+	open map[string]http.HandlerFunc // handlers that need no token
+	rest map[string]http.HandlerFunc // handlers that need the token, if one is set
 
-	origins *http.CrossOriginProtection // of requests that change something
+	origins *http.CrossOriginProtection // checks requests that change state
 }
 
 // New returns an admin server. It starts nothing.
@@ -98,7 +98,7 @@ func New(cfg Config) *Admin {
 	addProfiles(a.rest)
 	if cfg.LogLevel != nil {
 		a.rest[logLevelPath] = func(w http.ResponseWriter, r *http.Request) {
-			w.Header().Set("Content-Type", "application/json") // which zap leaves to be guessed
+			w.Header().Set("Content-Type", "application/json") // zap does not set it
 			cfg.LogLevel.ServeHTTP(w, r)
 		}
 	}
@@ -109,9 +109,9 @@ func New(cfg Config) *Admin {
 const readyPath = "/readyz"
 
 const (
-	// shutdownPatience is how long the end waits for answers that are being written.
+	// shutdownPatience is how long shutdown waits for answers that are being written.
 	shutdownPatience = time.Second
-	// writePatience is how long an answer may take, beside the time of a profile.
+	// writePatience is how long an answer may take, in addition to the duration of a profile.
 	writePatience = 10 * time.Second
 )
 
@@ -121,7 +121,7 @@ func (a *Admin) Serve(ctx context.Context, ln net.Listener) error {
 		Handler:           a,
 		ReadHeaderTimeout: 5 * time.Second,
 		ReadTimeout:       5 * time.Second,
-		// The time to write is set by ServeHTTP, since a profile needs its own.
+		// ServeHTTP sets the write deadline, since profiles need a longer one.
 		IdleTimeout:    time.Minute,
 		MaxHeaderBytes: 16 << 10,
 	}
@@ -148,8 +148,8 @@ func (a *Admin) Serve(ctx context.Context, ln net.Listener) error {
 func (a *Admin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	if r.ContentLength != 0 {
-		// A proxy in front may see another end of the body, as where it has both a length and
-		// chunks, of which net/http does not tell.
+		// A proxy in front may disagree about where the body ends, for example if the request has both
+		// Content-Length and chunked encoding. net/http does not expose that case.
 		w.Header().Set("Connection", "close")
 	}
 	within(w, writePatience)

@@ -55,7 +55,7 @@ func Known(parameters url.Values, names ...string) error {
 
 const (
 	profilePath = "/debug/pprof/"
-	// maxProfile bounds the time of a profile: it costs, and somebody waits for it.
+	// maxProfile limits the duration of a profile, which is costly and keeps the caller waiting.
 	maxProfile = 60 * time.Second
 )
 

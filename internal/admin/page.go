@@ -20,7 +20,7 @@ func (a *Admin) addPage(files fs.FS) {
 			http.ServeFileFS(w, r, files, name)
 		}
 	}
-	names, _ := fs.Glob(files, "*") // the pattern is good
+	names, _ := fs.Glob(files, "*") // the pattern is valid
 	for _, name := range names {
 		path := "/" + name
 		if name == "index.html" {

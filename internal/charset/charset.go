@@ -1,8 +1,8 @@
-// Package charset makes UTF-8 of files as editors, shells and spreadsheets save them:
-// with a byte order mark, or in UTF-16 or UTF-32, with a mark or without.
+// Package charset converts files saved by editors, shells and spreadsheets to plain UTF-8. It handles UTF-8
+// with a byte order mark, UTF-16 with or without one, and UTF-32 with one.
 //
-// Other encodings (Windows-1252, say) cannot be told from each other, so nothing is
-// guessed: [Text] refuses them and says where. It has no state and starts nothing.
+// Other encodings (Windows-1252, say) cannot be told from each other, so nothing is guessed: [Text] refuses
+// them and says where. The package has no state and starts nothing.
 package charset
 
 import (
@@ -15,7 +15,7 @@ import (
 	"golang.org/x/text/encoding/unicode/utf32"
 )
 
-// form is an encoding whose texts are known by their beginning.
+// form is an encoding that is recognized by its byte order mark.
 type form struct {
 	name string
 	mark string
@@ -24,7 +24,7 @@ type form struct {
 
 const utf8Name = "UTF-8"
 
-// forms have the longer marks first: that of UTF-32 begins with one of UTF-16.
+// forms lists UTF-32 before UTF-16, because a UTF-32 mark begins with a UTF-16 mark.
 var forms = []form{
 	{utf8Name, "\xef\xbb\xbf", utf.UTF8},
 	{"UTF-32", "\xff\xfe\x00\x00", utf32.UTF32(utf32.LittleEndian, utf32.IgnoreBOM)},
@@ -38,10 +38,10 @@ var (
 	utf16be = utf.UTF16(utf.BigEndian, utf.IgnoreBOM)
 )
 
-// Decode returns a text of which the encoding is plain as UTF-8 without a mark, and
-// anything else as it is: certificates may stand between remarks in any encoding, and a
-// secret of random bytes may begin like a marked text in UTF-16. So of such a text, most
-// has to be ASCII, as it is in all keys and tokens.
+// Decode converts data to UTF-8 without a mark if its encoding is clear, and otherwise returns it
+// unchanged: certificates may be surrounded by comments in any encoding, and a random secret may happen to
+// begin with a UTF-16 mark. UTF-16 and UTF-32 are therefore converted only if the text is mostly ASCII, as
+// all keys and tokens are.
 func Decode(data []byte) []byte {
 	text, name, ok := decode(data)
 	ascii := 0
@@ -56,8 +56,8 @@ func Decode(data []byte) []byte {
 	return text
 }
 
-// decode also names the encoding that data seems to have. Where it cannot be read in that
-// after all, it is not ok, and the text is data as it is.
+// decode converts data and names its apparent encoding. If data is invalid in that encoding, it is returned
+// unchanged and ok is false.
 func decode(data []byte) (text []byte, name string, ok bool) {
 	f, mark := detect(data)
 	text, err := f.NewDecoder().Bytes(data[len(mark):])
@@ -67,8 +67,8 @@ func decode(data []byte) (text []byte, name string, ok bool) {
 	return text, f.name, true
 }
 
-// detect finds the encoding by its mark. Without one a text is UTF-16 where at least half
-// of its characters are of those that leave every other byte zero, and else UTF-8.
+// detect finds the encoding by its mark. Unmarked text is UTF-16 if at least half of its characters have a
+// zero high byte, and UTF-8 otherwise.
 func detect(data []byte) (f form, mark string) {
 	for _, f := range forms {
 		if bytes.HasPrefix(data, []byte(f.mark)) {
@@ -93,14 +93,14 @@ func detect(data []byte) (f form, mark string) {
 
 // Error is why a file cannot be read as text.
 type Error struct {
-	Line int // where it shows
+	Line int // where the problem was found
 	Why  string
 }
 
 func (e *Error) Error() string { return fmt.Sprintf("line %d: %s", e.Line, e.Why) }
 
-// Text is [Decode] for what has to be readable; its errors are of type [*Error]. Comments, which begin with # at the beginning of a
-// line or after a blank, may be in any: nobody reads them but people.
+// Text is [Decode] for data that must be valid text; its errors are of type [*Error]. Comments, which begin
+// with # at the beginning of a line or after a blank, may be in any encoding, since only people read them.
 func Text(data []byte) ([]byte, error) {
 	text, name, ok := decode(data)
 	if !ok && name != utf8Name {
@@ -119,7 +119,7 @@ func Text(data []byte) ([]byte, error) {
 	return bytes.TrimPrefix(text, []byte("\ufeff")), nil
 }
 
-// uncommented is the line up to its comment. A # within quotes begins none.
+// uncommented is the line up to its comment. A # within quotes does not start a comment.
 func uncommented(line []byte) []byte {
 	var quote byte
 	for i, b := range line {

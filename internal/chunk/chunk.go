@@ -1,5 +1,5 @@
-// Package chunk reads connections into borrowed buffers: nobody holds one while nothing
-// moves. Held polls and idle tunnels are what a balancer has most of.
+// Package chunk reads from connections into pooled buffers, so that an idle connection holds no buffer.
+// Most of a balancer's connections are held polls and idle tunnels.
 package chunk
 
 import "sync"

@@ -11,11 +11,11 @@ type Source struct {
 	conn net.Conn
 	raw  syscall.RawConn
 
-	// What try leaves behind.
+	// The results of try.
 	got  *Chunk
 	err  error
 	over bool
-	try  func(fd uintptr) bool // made once: a closure for each read would be garbage
+	try  func(fd uintptr) bool // created once, to avoid allocating a closure per read
 }
 
 // NewSource is a source that reads a connection.
@@ -33,11 +33,11 @@ func NewSource(conn net.Conn) *Source {
 // Raw is the socket that is read; nil when the connection is no plain socket.
 func (s *Source) Raw() syscall.RawConn { return s.raw }
 
-// Over says that the end came together with the last bytes.
+// Over reports whether the stream ended with the last bytes read.
 func (s *Source) Over() bool { return s.over }
 
-// Next waits for bytes. The chunk is the caller's until he frees it. Deadlines of
-// the connection hold; the end of the stream is io.EOF.
+// Next waits for bytes. The caller owns the chunk and must free it. The connection's deadlines apply; the
+// end of the stream is io.EOF.
 func (s *Source) Next() (*Chunk, error) {
 	if s.raw == nil || !lazyReads {
 		c := Get()

@@ -10,9 +10,9 @@ import (
 
 const lazyReads = true
 
-// tryRead is called by the runtime's poller: at once, and then whenever the socket
-// has become readable. Only here is a buffer taken, and given back when there was
-// nothing; false lets the goroutine wait on.
+// tryRead is called by the runtime's poller: at once, and then whenever the socket has become readable. It
+// borrows a buffer only for the read. If there is no data, it frees the buffer and returns false to keep
+// waiting.
 func (s *Source) tryRead(fd uintptr) bool {
 	c := Get()
 	for {

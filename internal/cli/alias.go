@@ -9,17 +9,17 @@ import (
 // A setting can have several names. All of them work as flag, variable and key of the file, but help
 // and examples show only one. Messages about a value use the name by which it was set.
 
-// Alias adds a name that another program had for the setting. If the variables of both names are
-// set, that of the setting's own name is used.
+// Alias adds a name that another program had for the setting. If the variables of both names are set, the
+// setting's own name wins.
 func (s *Settings) Alias(name, other string) {
 	set := s.named(name)
 	s.claim(set, other)
 	set.names = append(set.names, other)
 }
 
-// Formerly adds a name that this program had for the setting. If the variables of both names are
-// set, that of the former name is used: in an environment shared by several programs, the other one
-// may be meant for them.
+// Formerly adds a name that this program had for the setting. If the variables of both names are set, the
+// former name wins: in an environment shared by several programs, the other variable may be meant for
+// another program.
 func (s *Settings) Formerly(name, former string) {
 	set := s.named(name)
 	s.claim(set, former)

@@ -5,18 +5,18 @@ import (
 	"strings"
 )
 
-// borrowing is about settings for which another program has variables of its own.
+// borrowing describes settings for which another program has variables of its own.
 type borrowing struct {
 	names   []string
 	allowed func(variable func(name string) string) bool
 	refusal string
 }
 
-// Borrow separates the variables of these settings. The first, of the former name if there is one,
-// belongs to this program, the others to another program. Both may run in one environment, so the
-// other program's variables are used only if no other source has the setting, and if allowed
-// returns true. It is called when everything else has been read, and can look up variables.
-// Otherwise a warning lists the ignored variables with the refusal.
+// Borrow marks settings whose variables are split between two programs. A setting's first variable (for its
+// former name, if it has one) belongs to this program, and the rest to the other. Both may run in one
+// environment, so the other program's variables are used only if no other source has the setting, and if
+// allowed returns true. allowed is called after everything else has been read, and can look up variables.
+// If it returns false, a warning lists the ignored variables with the refusal.
 func (s *Settings) Borrow(names []string, allowed func(variable func(name string) string) bool, refusal string) {
 	for _, name := range names {
 		s.named(name).borrows = true

@@ -2,9 +2,9 @@ package cli
 
 import "strings"
 
-// CometD spells its options maxInterval or ws.idleTimeout. The file takes them so,
-// too: a name with a dot or a capital letter is that of the setting max-interval or
-// ws-idle-timeout. (A bare number of milliseconds is a time here as well.)
+// CometD spells its options maxInterval or ws.idleTimeout. The file accepts this spelling too, and maps
+// such keys, which have a dot or a capital letter, to max-interval and ws-idle-timeout. As in CometD, a
+// bare number is a duration in milliseconds.
 
 // renamed maps CometD's options, in the spelling of settings, to settings with another name.
 var renamed = map[string]string{"oort-url": "url", "oort-cloud": "oort"}

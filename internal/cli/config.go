@@ -41,7 +41,7 @@ func (p *Program) configCommand(of Command) Command {
 						return nil
 					}
 					if err := of.check(check, call, p.warner(configCommandName, call)); err != nil {
-						// Not mistakes of this command line: the status is ExitFailed.
+						// The command line itself is valid, so the status is ExitFailed.
 						return errors.New(about(check, err))
 					}
 					fmt.Fprintf(call.Stdout, "%s: no mistakes\n", check)

@@ -35,14 +35,14 @@ func (s *Settings) checkFiles() error {
 			}
 			if err := readable(path); err != nil {
 				errs = append(errs, wrong(set.at(i+1), set.name, invalid.Entry(i+1, err)))
-				set.unread = true // what else would be said of it follows from this
+				set.unread = true // suppress follow-up errors
 			}
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// folder reports why no file can be created in a directory, as far as a look at it tells.
+// folder reports why no file can be created in a directory, as far as os.Stat can tell.
 func folder(path string) error {
 	info, err := os.Stat(path)
 	if err == nil && !info.IsDir() {

@@ -17,14 +17,14 @@ import (
 // disconnected from its network, if another container has taken its address by the time it returns.
 type Homes struct {
 	found      []home
-	interfaces interfaces // nil: those of this machine
+	interfaces interfaces // nil: this machine's interfaces
 }
 
 type interfaces = func() ([]ownAddr, error)
 
 type home struct {
 	find finder
-	at   ownAddr // what it has found
+	at   ownAddr // the address that find returned
 }
 
 // finder returns the address for a setting, as HOST:PORT or as a URL.

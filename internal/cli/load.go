@@ -187,7 +187,7 @@ func isText(arg string) bool {
 // collector is the pflag.Value that keeps the values of a flag.
 type collector struct {
 	set   *Setting
-	name  string // the one of the flag
+	name  string // the name used on the command line
 	found map[string]given
 }
 
@@ -233,7 +233,7 @@ func (s *Settings) readEnv(src source) (found map[string]given, err error) {
 				g.borrowed = set.borrows && name != set.names[0]
 				found[set.name] = g
 			case !set.same(first, g):
-				// No mistake: a file of variables for several programs may have one for each.
+				// Only warn: an environment file shared by several programs may have one variable for each.
 				src.warnf("%s and %s are the same setting but differ; using %[1]s", first.at.label, g.at.label)
 			}
 		}

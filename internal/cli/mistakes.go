@@ -26,8 +26,7 @@ type mistake struct {
 func (m *mistake) Error() string { return m.at.label + ": " + m.bad.Err.Error() }
 func (m *mistake) Unwrap() error { return m.bad }
 
-// wrong returns what is wrong with a setting that was given at a place. Of joined errors, those
-// that know their place keep it.
+// wrong attaches a position and a setting to err. Joined errors that already have a position keep it.
 func wrong(at position, setting string, err error) error {
 	var errs []error
 	for _, one := range invalid.Split(err) {
@@ -42,7 +41,7 @@ func wrong(at position, setting string, err error) error {
 	return errors.Join(errs...)
 }
 
-// mistakes are all that is wrong with how one command was called.
+// mistakes holds all errors in one invocation of a command.
 type mistakes struct {
 	command string
 	err     error
@@ -76,7 +75,7 @@ func (m *mistakes) inFile() bool {
 	return len(all) == 1 && lineOf(all[0]) < math.MaxInt
 }
 
-// lineOf is the line of the file that a mistake is about, or past all of them.
+// lineOf returns the file line of a mistake, or math.MaxInt if it has none.
 func lineOf(err error) int {
 	if m, ok := errors.AsType[*mistake](err); ok && m.at.line > 0 {
 		return m.at.line
@@ -98,7 +97,7 @@ func (m *mistakes) Unwrap() error { return m.err }
 // usageError ends a program with ExitUsage.
 type usageError struct {
 	said    string
-	command string // "" when it is about which command
+	command string // "" if the command name itself is wrong
 }
 
 func (e *usageError) Error() string { return e.said }

@@ -104,7 +104,7 @@ type kind int
 const (
 	privateV4 kind = iota
 	privateV6
-	globalV4 // public, and those of providers and test beds: 100.64.0.0/10, 198.18.0.0/15
+	globalV4 // public, carrier-grade NAT and benchmarking: 100.64.0.0/10, 198.18.0.0/15
 	globalV6
 	localV4 // loopback and link-local: only where they are asked for
 	localV6
@@ -196,7 +196,7 @@ func nodeURL(raw string, interfaces func() ([]ownAddr, error)) (string, error) {
 	} else {
 		u, err := url.Parse(raw)
 		if err != nil || u.Hostname() == "" || u.User != nil {
-			return raw, nil //nolint:nilerr // others complain of it
+			return raw, nil //nolint:nilerr // reported elsewhere
 		}
 		scheme, host = u.Scheme+"://", u.Hostname()
 		if port = u.Port(); port != "" {

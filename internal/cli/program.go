@@ -124,7 +124,7 @@ func (p *Program) runCommand(ctx context.Context, cmd Command, call Call) error 
 		return err
 	}
 	call.Args = rest
-	src.warn = nil // the environment is the same ever after
+	src.warn = nil // the environment does not change, so reloads need not warn again
 	call.again = func(declare func(*Settings) Action) error {
 		next := cmd
 		next.Declare = declare
@@ -151,9 +151,9 @@ func (c Command) load(src source) (action Action, rest []string, err error) {
 		return action, nil, err
 	}
 	err = errors.Join(err, c.countArgs(rest))
-	// A check sees defaults where a value could not be read. What it finds then may
-	// not be the user's mistake, but a mistake kept back costs another start. Only
-	// where a whole file could not be read, it would find little else.
+	// Check sees defaults for unreadable values and may report spurious mistakes, but withholding a real
+	// one would cost the user another start. Skip it only if the whole file was unreadable, when nearly all
+	// its findings would be spurious.
 	if action.Check != nil && !settings.lost {
 		err = errors.Join(err, action.Check())
 	}
@@ -220,7 +220,7 @@ func (p *Program) fail(call Call, err error) int {
 		fmt.Fprintf(call.Stderr, "%s: %v\nSee %s --help.\n", who, err, who)
 		return ExitUsage
 	}
-	// The package that a program is named after may have said its name already.
+	// Errors from the package that the program is named after may already have this prefix.
 	fmt.Fprintf(call.Stderr, "%s: %s\n", p.Name, strings.TrimPrefix(err.Error(), p.Name+": "))
 	return ExitFailed
 }

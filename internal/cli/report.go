@@ -11,13 +11,12 @@ import (
 	"github.com/halleycomet/halley/internal/invalid"
 )
 
-// Report collects what is wrong with settings that each could be read, and adds where each was
-// given. About one that could not be read it says nothing: the variable does not hold what the
-// user wrote.
+// Report collects validation errors and adds where each setting was given. It ignores settings that could
+// not be parsed, since their variables do not hold what the user wrote.
 type Report struct {
 	settings *Settings
 	errs     []error
-	told     map[string]bool // settings of which an earlier check has complained
+	told     map[string]bool // settings that an earlier check has reported
 }
 
 // NewReport begins a report of these settings.
@@ -28,8 +27,8 @@ func NewReport(s *Settings) *Report {
 // Err returns everything reported, or nil.
 func (r *Report) Err() error { return errors.Join(r.errs...) }
 
-// Add reports what is wrong with a setting, each of joined errors for itself. An error made by
-// [invalid.Entry] is reported at the line of that entry. A nil err reports nothing.
+// Add reports what is wrong with a setting, splitting joined errors. An error made by [invalid.Entry] is
+// reported at the line of that entry. A nil err reports nothing.
 func (r *Report) Add(setting string, err error) {
 	for _, bad := range invalid.Of(setting, err) {
 		r.add(bad)

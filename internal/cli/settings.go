@@ -17,14 +17,14 @@ type Settings struct {
 
 	// written by load
 	file string // the YAML file, "" for none
-	lost bool   // nothing could be read of it
+	lost bool   // the file could not be read at all
 }
 
 // Setting is one declared setting.
 type Setting struct {
 	// fixed by the declaration
 	name   string
-	names  []string // all by which it goes; of several variables that are set, the first counts
+	names  []string // all its names; if several variables are set, the first wins
 	usage  string
 	unit   string                     // what stands for the value in the help
 	preset string                     // the default as a user would write it
@@ -32,23 +32,23 @@ type Setting struct {
 	get    func() string              // what is stored, to be compared
 	many   bool                       // takes several texts: repeated flags, a YAML sequence
 	isBool bool                       // the flag alone means true
-	pair   bool                       // said by Pairs
+	pair   bool                       // set by Pairs
 	secret bool                       // environment and _FILE only, never shown
 	noEnv  bool
 	file   bool // its values name files to read
 	made   bool // its value names a file that the program makes
 
-	reloads bool // said by Reloads
-	borrows bool // said by Borrow: only the variable of the first name is this program's
+	reloads bool // set by Reloads
+	borrows bool // set by Borrow: only the variable of the first name is this program's
 
-	// of the example file
-	sample string // what stands there instead of the default
-	active bool   // it stands there uncommented
+	// for the example file
+	sample string // shown instead of the default
+	active bool   // the line is not commented out
 
 	// written by load
 	from    position   // of the source that won, zero for the default
 	entries []position // of a list in the file, one for each entry
-	unread  bool       // the strongest source could not be read: the variable holds another's value
+	unread  bool       // the strongest source could not be read: the variable holds a weaker source's value
 }
 
 // NoEnv removes the environment variable of the setting, and returns the setting.
@@ -70,8 +70,8 @@ func (set *Setting) Local(value string) *Setting {
 	return set
 }
 
-// Reloads marks settings that a running program can reload. Once there are any, help and example
-// say of all others that they need a restart.
+// Reloads marks settings that a running program can reload. Once there are any, help and example mark all
+// others as needing a restart.
 func (s *Settings) Reloads(names ...string) {
 	for _, name := range names {
 		s.named(name).reloads = true
@@ -251,8 +251,8 @@ func (s *Settings) Source(name string) string {
 	return name
 }
 
-// at is where the setting was given, or where one entry of it was, counted from 1. Only lists
-// in the file have a place for each entry.
+// at returns the position of the setting, or of one of its entries, counted from 1. Only lists in the file
+// have a position per entry.
 func (set *Setting) at(entry int) position {
 	switch {
 	case entry > 0 && entry <= len(set.entries):

@@ -19,8 +19,8 @@ const textTime = "15:04:05.000"
 //
 //	15:04:05.000 INFO  listening  listen=127.0.0.1:8080 name="comet 1"
 //
-// zap's own has the fields as JSON at the end of the line. Here that is a step on the
-// way, in which each field has got its form already; a terminal is slower than this.
+// zap's console encoder prints the fields as JSON at the end of the line. This encoder uses JSON as an
+// intermediate step that formats each field, which is still faster than a terminal.
 type textEncoder struct{ zapcore.Encoder }
 
 // newTextEncoder returns an encoder whose fields are formatted as cfg says.

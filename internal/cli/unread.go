@@ -22,9 +22,9 @@ func (p *Program) warner(command string, call Call) func(string) {
 // composed are variables that docker-compose.yml reads itself.
 var composed = []string{"HALLEY_PORT", "HALLEY_ADMIN_PORT", "HALLEY_IMAGE", "HALLEY_VERSION"}
 
-// warnUnread warns about variables that the program does not read although it looks like it: those
-// with almost the name of a known one, and settings of its sister. These are not errors, since
-// programs may share the environment.
+// warnUnread warns about variables that look like settings but that the program does not read: those with
+// almost the name of a known one, and settings of its sister. These are not errors, since programs may
+// share the environment.
 func (p *Program) warnUnread(command string, call Call) {
 	if len(call.Environ) == 0 {
 		return
@@ -43,7 +43,7 @@ func (p *Program) warnUnread(command string, call Call) {
 			}
 		}
 	}
-	// The tools beside the program do not tell of it each time that they are called.
+	// The other commands are tools, which should not repeat this warning on every call.
 	if len(sisters) > 0 && (command == p.Default || command == configCommandName) {
 		slices.Sort(sisters)
 		warn(fmt.Sprintf("%s ignores these settings of %s: %s", p.Name, p.Sister.Name, strings.Join(sisters, ", ")))

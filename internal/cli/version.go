@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// version overrides what the Go toolchain knows of the build, which is nothing where
-// the sources are no checkout and no module of a proxy:
+// version overrides the version recorded by the Go toolchain, which has none unless the sources come from a
+// checkout or a module proxy:
 //
 //	go build -ldflags "-X github.com/halleycomet/halley/internal/cli.version=v1.2.3" ./cmd/...
 var version string

@@ -103,7 +103,7 @@ func yamlValue(value ast.Node, path string, here position, key string, set *Sett
 		there := at(path, entry).of(key)
 		text, err := scalar(entry)
 		if t := entry.GetToken(); t.Type == token.NullType && t.Value == "null" {
-			text, err = t.Value, nil // written out, it is a word like others: there is an origin of this name
+			text, err = t.Value, nil // keep a literal null as a word: it is a valid origin
 		}
 		if err != nil {
 			errs = append(errs, wrong(there, set.name, err))
@@ -160,7 +160,7 @@ func at(path string, n ast.Node) position { return inFile(path, n.GetToken().Pos
 
 func inFile(path string, line int) position { return position{fmt.Sprintf("%s:%d", path, line), line} }
 
-// of is the place of a key, or of a part of its value.
+// of returns p labelled with key, for the key itself or a part of its value.
 func (p position) of(key string) position { return position{p.label + ": " + shown(key), p.line} }
 
 // yamlSyntax keeps the line and the message of the parser, but not its excerpt of the file, which

@@ -20,16 +20,15 @@ type cutter struct {
 
 func newCutter() *cutter { return &cutter{conns: make(map[*cutConn]struct{})} }
 
-// cut ends the comet's connections: it lets nothing be written any more, so that
-// nobody who notices says goodbye, calls end, then closes the listener and resets
-// every connection. What is dialled later is reset too.
+// cut ends the comet's connections. It first blocks all writes, so that no goodbye gets out, then calls
+// end, closes the listener and resets every connection. Connections dialled later are reset too.
 func (c *cutter) cut(end func()) {
 	c.mu.Lock()
 	conns, listener := c.conns, c.listener
 	c.conns = nil
 	c.mu.Unlock()
 	end()
-	// First, as the kernel does it for a process that dies: a peer that finds its
+	// Close the listener first, as the kernel does for a process that dies: a peer that finds its
 	// connection reset must find the next one refused.
 	if listener != nil {
 		listener.Close()
@@ -75,7 +74,7 @@ func (c *cutter) track(conn net.Conn) (net.Conn, error) {
 	return tracked, nil
 }
 
-// listen makes the connections of l ones that the cutter can reset.
+// listen wraps l so that the cutter can reset the connections it accepts.
 func (c *cutter) listen(l net.Listener) net.Listener {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -100,7 +99,7 @@ func (l cutListener) Accept() (net.Conn, error) {
 	}
 }
 
-// cutConn is a TCP connection that forgets itself when it is closed.
+// cutConn is a TCP connection that removes itself from its cutter when it is closed.
 type cutConn struct {
 	*net.TCPConn
 	cutter *cutter

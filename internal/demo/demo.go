@@ -43,14 +43,14 @@ type Config struct {
 	// Out gets the few lines that say where the demo listens and what to try.
 	Out io.Writer
 
-	// Tool is how the comet program is called in these lines. Default "comet".
+	// Tool is the command for the comet program shown in those lines. Default "comet".
 	Tool string
 
 	// Log gets what the parts have to say. Nil: nothing is logged.
 	Log *zap.Logger
 }
 
-// DefaultConfig returns the defaults that the fields name.
+// DefaultConfig returns the defaults documented on the fields.
 func DefaultConfig() Config {
 	return Config{Listen: "127.0.0.1:8080", Comets: 3, Out: io.Discard, Tool: "comet", Log: zap.NewNop()}
 }
@@ -91,7 +91,7 @@ type demo struct {
 	show     *show.Show
 	nodes    []*node
 
-	lives context.Context // that of every comet; fixed when run begins
+	lives context.Context // parent context of every comet; set when run begins
 }
 
 // Run runs the demo until ctx ends. Everything is stopped when it returns.
@@ -155,9 +155,8 @@ func build(ctx context.Context, cfg Config, listener net.Listener) (*demo, error
 	return d, nil
 }
 
-// pageOrigins are the origins of pages that came from the demo: on loopback by
-// any name of this machine, elsewhere those of the same host, which is what an
-// empty list means.
+// pageOrigins returns the origins of the demo's own pages. On loopback these cover every name of this
+// machine. Elsewhere it returns an empty list, which allows the same host only.
 func pageOrigins(addr net.Addr) []string {
 	tcp, ok := addr.(*net.TCPAddr)
 	if !ok || !tcp.IP.IsLoopback() {
@@ -217,7 +216,7 @@ func (d *demo) startNodes(ctx context.Context) error {
 
 func (d *demo) start(n *node) error { return n.start(d.lives) }
 
-// endNodes ends all comets in order, at the same time.
+// endNodes stops all comets gracefully and concurrently.
 func (d *demo) endNodes(endLives func()) {
 	endLives()
 	var all sync.WaitGroup

@@ -18,8 +18,7 @@
 //
 // # Goroutines and locks
 //
-// Run owns one group: the web server, the balancer, its membership, and one
-// supervisor per comet. A supervisor owns what its comet runs. A node's mutex
-// guards its running life, a cutter's its connections; they are never held
-// together.
+// Run owns one group: the web server, the balancer, its membership, and one supervisor per comet. A
+// supervisor owns what its comet runs. A node's mutex guards its running life, and a cutter's mutex guards
+// its connections; they are never held together.
 package demo

@@ -9,7 +9,7 @@ import (
 	"github.com/halleycomet/halley/internal/show"
 )
 
-// Comets joins what the balancer sees with what the buttons did.
+// Comets combines the balancer's view of each comet with whether the demo is running it.
 func (d *demo) Comets() []show.Comet {
 	seen := d.balancer.Comets()
 	out := make([]show.Comet, 0, len(d.nodes))
@@ -37,7 +37,7 @@ func (d *demo) node(name string) (*node, error) {
 	return d.nodes[at], nil
 }
 
-// Kill ends a comet: all its connections in one moment.
+// Kill stops a comet, resetting all its connections at once.
 func (d *demo) Kill(name string) error {
 	n, err := d.node(name)
 	if err != nil {
@@ -70,7 +70,7 @@ func (d *demo) Start(name string) error {
 	return notNow(d.start(n))
 }
 
-// notNow marks what is refused because of how things are.
+// notNow wraps errors that are due to the current state in show.ErrNotNow.
 func notNow(err error) error {
 	for _, why := range []error{errRunning, errStopped, balancer.ErrLastComet, balancer.ErrStillDrains, balancer.ErrNoSuchComet} {
 		if errors.Is(err, why) {

@@ -88,7 +88,7 @@ func (n *node) stop() error {
 	if l == nil {
 		return errStopped
 	}
-	// The cause must stand before anything ends by itself for want of a listener.
+	// Set the cause before closing the listener makes any part stop by itself.
 	l.cutter.cut(func() { l.cancel(errVanish) })
 	<-l.ended
 	return nil

@@ -17,7 +17,7 @@ type Endpoint struct {
 	Secure bool   // it is reached over TLS
 	Path   string // of the Bayeux endpoint in the URL, empty when there is none
 
-	host string // for which its certificate must be; empty: the host in Addr
+	host string // the name its certificate must have; empty: the host in Addr
 }
 
 // CertName returns the host name to expect in the comet's certificate, or "" without TLS.
@@ -30,7 +30,7 @@ func (e *Endpoint) CertName() string {
 	}
 	host, _, err := net.SplitHostPort(e.Addr)
 	if err != nil {
-		return e.Addr // of which ParseURL has made one with a port
+		return e.Addr // not expected: ParseURL always adds a port
 	}
 	return host
 }

@@ -18,13 +18,13 @@ const maxWeight = 1<<16 - 1
 type Comet struct {
 	Endpoint
 	Weight uint32 // how many clients it gets in proportion to others, 65535 at most
-	Tier   uint32 // 0, or it is a backup of those of lower tiers
-	Name   string // what people call it; empty when it is called by its URL
+	Tier   uint32 // above 0, the comet is a backup for lower tiers
+	Name   string // display name; if empty, the URL is shown
 }
 
 // Entry is an entry of a list: one comet, or a name that stands for several.
 type Entry struct {
-	one    Comet  // what a name stands for gets its weight and tier from it, too
+	one    Comet  // for a DNS name, gives the weight and tier of the comets found
 	lookup lookup // zero for one comet
 }
 
@@ -142,7 +142,7 @@ func parseTarget(raw string) (Entry, error) {
 	if scheme == "" {
 		e.lookup.scheme = "http"
 	}
-	// The name is read as the host of a comet is, and found fault with in its words.
+	// Parse the name like a comet's host, to get the same error messages.
 	u, err := parseListed(e.lookup.scheme + "://" + rest)
 	if err != nil {
 		return Entry{}, err
@@ -164,7 +164,7 @@ func parseTarget(raw string) (Entry, error) {
 	return e, nil
 }
 
-// Parse reads a list. Its error joins one for each bad entry, made by [invalid.Entry].
+// Parse reads a list. The error joins one [invalid.Entry] error per bad entry.
 func Parse(texts []string) ([]Entry, error) {
 	var g entryList
 	var errs []error

@@ -43,7 +43,7 @@ type Finder struct {
 	cfg     Config
 	file    *filewatch.Files // nil without one
 	lookups *prometheus.CounterVec
-	wake    chan struct{} // buffer 1: the names may be others
+	wake    chan struct{} // buffer 1: the names may have changed
 
 	mu sync.Mutex
 	// Guarded by mu.
@@ -204,7 +204,7 @@ func (f *Finder) answered(l lookup, at *followed, got []Comet, err error) {
 	f.mu.Lock()
 	if f.names[l] != at {
 		f.mu.Unlock()
-		return // it is not asked for any more
+		return // the name has been removed
 	}
 	f.lookups.WithLabelValues(l.String(), string(result)).Inc()
 	changed := !at.asked

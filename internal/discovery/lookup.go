@@ -36,7 +36,7 @@ func NewResolver(addr string) Resolver {
 }
 
 const (
-	// lookupTime bounds one lookup, that of an SRV record's targets included.
+	// lookupTime bounds one lookup, including the lookups of SRV targets.
 	lookupTime = 5 * time.Second
 	// maxListed bounds the comets of one name or file.
 	maxListed = 4096
@@ -109,7 +109,7 @@ func lookUpService(ctx context.Context, dns Resolver, l lookup) ([]Comet, error)
 		if a.Priority != b.Priority {
 			return int(a.Priority) - int(b.Priority)
 		}
-		return int(b.Weight) - int(a.Weight) // of two that name one comet the first counts
+		return int(b.Weight) - int(a.Weight) // if two records name the same comet, the first wins
 	})
 	var list []Comet
 	known := make(map[string]bool)
@@ -144,8 +144,8 @@ func lookUpService(ctx context.Context, dns Resolver, l lookup) ([]Comet, error)
 type answers struct {
 	list    []Comet
 	missing map[string]bool // addresses in list that the last answer did not have
-	trouble lookupResult    // why the last one did not count; empty when it did
-	asked   bool            // there was a first one, or none in time
+	trouble lookupResult    // result of the last lookup; empty before the first
+	asked   bool            // the first lookup has finished or timed out
 }
 
 // lookupResult is the result of a lookup, and the metric label.

@@ -1,5 +1,5 @@
-// Package dnstest has what answers for the names of tests: a [Server] that is asked over
-// the network, and a [Table] that stands in for a resolver.
+// Package dnstest provides DNS for tests: a [Server] that is queried over the network, and a [Table] that
+// stands in for a resolver.
 package dnstest
 
 import (
@@ -13,15 +13,15 @@ import (
 
 // Server is a name server with the zone that the test writes.
 type Server struct {
-	// Addr is where it is asked, over UDP and TCP.
+	// Addr is the server's UDP and TCP address.
 	Addr string
 
 	mu    sync.Mutex
 	zone  []dns.RR
-	rcode int // unless 0, the answer to everything
+	rcode int // if not 0, the response code for every query
 }
 
-// NewServer makes one that ends with the test.
+// NewServer starts a Server that stops when the test ends.
 func NewServer(t testing.TB) *Server {
 	t.Helper()
 	n := &Server{}
@@ -62,7 +62,7 @@ func NewServer(t testing.TB) *Server {
 	return n
 }
 
-// Has makes the records all that there are.
+// Has replaces the zone with the given records.
 func (n *Server) Has(t testing.TB, records ...string) {
 	t.Helper()
 	var zone []dns.RR
@@ -105,5 +105,5 @@ func (n *Server) answer(w dns.ResponseWriter, q *dns.Msg) {
 	if w.LocalAddr().Network() == "udp" {
 		m.Truncate(dns.MinMsgSize)
 	}
-	_ = w.WriteMsg(m) // who asked may have given up
+	_ = w.WriteMsg(m) // the client may have given up
 }

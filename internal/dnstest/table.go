@@ -17,7 +17,7 @@ type Table struct {
 	asked map[string]int
 }
 
-// NewTable makes one of the addresses of hosts and the records of services, both by name.
+// NewTable returns a Table with the given host addresses and SRV records, both keyed by name.
 func NewTable(hosts map[string][]string, srv map[string][]*net.SRV) *Table {
 	if hosts == nil {
 		hosts = make(map[string][]string)
@@ -25,7 +25,7 @@ func NewTable(hosts map[string][]string, srv map[string][]*net.SRV) *Table {
 	return &Table{hosts: hosts, srv: srv, asked: make(map[string]int)}
 }
 
-// LookupNetIP is that of a net.Resolver, of whatever network.
+// LookupNetIP is like the net.Resolver method, but ignores the network.
 func (d *Table) LookupNetIP(_ context.Context, _, host string) (addrs []netip.Addr, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -42,7 +42,7 @@ func (d *Table) LookupNetIP(_ context.Context, _, host string) (addrs []netip.Ad
 	return addrs, nil
 }
 
-// LookupSRV is that of a net.Resolver, of whole names only.
+// LookupSRV is like the net.Resolver method, but takes only full names.
 func (d *Table) LookupSRV(_ context.Context, _, _, name string) (string, []*net.SRV, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -52,7 +52,7 @@ func (d *Table) LookupSRV(_ context.Context, _, _, name string) (string, []*net.
 	return "", slices.Clone(d.srv[name]), nil
 }
 
-// Set gives a host its addresses; without any it is not there.
+// Set sets a host's addresses. A host without addresses does not exist.
 func (d *Table) Set(host string, addrs ...string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -66,7 +66,7 @@ func (d *Table) SetService(name string, records ...*net.SRV) {
 	d.srv[name] = records
 }
 
-// Fails has every lookup fail from now on; with nil, answered again.
+// Fails makes every lookup fail with err. A nil err restores normal answers.
 func (d *Table) Fails(err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -1,5 +1,5 @@
-// Package endpoint tells which paths belong to the Bayeux endpoint. Comet and balancer share
-// it, so that the balancer keeps to their comets the very requests that comets serve.
+// Package endpoint tells which paths belong to the Bayeux endpoint. Comet and balancer share it, so that
+// the balancer applies sticky routing to exactly the requests that comets serve.
 //
 // A path may be written in several ways. Any character may be escaped (RFC 3986, 2.4:
 // /%63ometd is /cometd), and a segment may have parameters (3.3): servlet containers write
@@ -10,11 +10,11 @@ package endpoint
 
 import "bytes"
 
-// Has tells whether a path, as it stands in a request and without its query, is that of the
-// endpoint or below it. Dots and double slashes are taken as they are.
+// Has reports whether a raw request path, without its query, is the endpoint or below it. Dots and double
+// slashes are not normalised.
 func Has(endpoint string, path []byte) bool {
 	if rest, ok := bytes.CutPrefix(path, []byte(endpoint)); ok && (len(rest) == 0 || rest[0] == '/' || endpoint == "/") {
-		return true // as it is nearly always written
+		return true // the common case
 	}
 	if bytes.IndexByte(path, ';') < 0 && bytes.IndexByte(path, '%') < 0 {
 		return false

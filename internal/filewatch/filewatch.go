@@ -161,7 +161,7 @@ func (f *Files) named(err error) error {
 	return fmt.Errorf("%s: %w", strings.Join(f.paths, ", "), err)
 }
 
-// digest also distinguishes contents that differ only in the border between two files.
+// digest also distinguishes contents that differ only in where one file ends and the next begins.
 func digest(contents [][]byte) (sum [sha256.Size]byte) {
 	h := sha256.New()
 	for _, data := range contents {

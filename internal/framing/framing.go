@@ -1,10 +1,10 @@
 // Package framing keeps the HTTP servers of the balancer and of comets agreed on where a
 // request ends.
 //
-// A proxy sends the requests of many clients over one connection. If the server behind it
-// sees another end than the proxy did, the rest of one client's request is answered to the
-// next client. So both sides are built on the same options ([NewServer]), and refuse the
-// same requests: those that parsers are known to read in several ways ([Read]).
+// A proxy sends the requests of many clients over one connection. If the server behind it disagrees about
+// where a request ends, the answer to the leftover bytes goes to the next client. So both sides are built
+// on the same options ([NewServer]), and refuse the same requests: those that parsers are known to read in
+// several ways ([Read]).
 //
 // It owns no goroutine and no lock.
 package framing
@@ -30,8 +30,8 @@ const (
 func NewServer(maxHead int) *fasthttp.Server {
 	return &fasthttp.Server{
 		ReadBufferSize: maxHead,
-		// fasthttp would read a form up to its last boundary only, and take what its
-		// Content-Length has behind that for the next request.
+		// Otherwise fasthttp reads a form only up to its last boundary, and treats the rest of the body as
+		// the next request.
 		DisablePreParseMultipartForm: true,
 		// Closing a WebSocket must close its connection at once.
 		KeepHijackedConns:     true,
@@ -45,17 +45,16 @@ func NewServer(maxHead int) *fasthttp.Server {
 	}
 }
 
-// EndIfLast makes a request the last one on its connection, whoever answers it, if it is odd
-// or asks for that.
+// EndIfLast marks a request as the last on its connection if its framing is ambiguous or it asks to close.
+// This applies whichever handler answers it.
 func EndIfLast(h *fasthttp.RequestHeader) {
 	if Closes(h) || Read(h.RawHeaders()).Odd != "" {
 		h.SetConnectionClose()
 	}
 }
 
-// Closes tells whether a request is to be the last one on its connection. fasthttp knows no
-// other spelling than "close", which may stand in capitals and among other options (RFC 9110,
-// 7.6.1).
+// Closes tells whether a request is to be the last one on its connection. fasthttp recognises only the
+// exact value "close", but the option is case-insensitive and may appear in a list (RFC 9110, 7.6.1).
 func Closes(h *fasthttp.RequestHeader) bool {
 	if h.ConnectionClose() {
 		return true
@@ -72,15 +71,16 @@ func Closes(h *fasthttp.RequestHeader) bool {
 
 // Head is what the header lines of a request say of its framing.
 type Head struct {
-	// Odd tells what other parsers may read differently, in a line for the client. Empty: nothing.
+	// Odd is a one-line message for the client about what other parsers may read differently. It is empty
+	// if the framing is unambiguous.
 	Odd string
 	// Chunked: the body comes in chunks.
 	Chunked bool
 }
 
-// Read looks at header lines as they came. Odd are ends of lines that are not CR LF, lines that
-// are continued (RFC 9112, 5.2, lets a server refuse them), names that are no tokens, more than one
-// framing of the body, and any other than a length or chunks (RFC 9112, 6.1).
+// Read inspects raw header lines. It sets Odd for line endings other than CR LF, folded lines (RFC 9112,
+// 5.2, lets a server refuse them), names that are not tokens, multiple framing headers, and any framing
+// other than a length or chunks (RFC 9112, 6.1).
 func Read(raw []byte) (head Head) {
 	framings := 0
 	for len(raw) > 0 {
@@ -99,7 +99,7 @@ func Read(raw []byte) (head Head) {
 		if !found || !IsToken(name) {
 			return Head{Odd: "invalid header name\n"}
 		}
-		switch len(name) { // most are of another length
+		switch len(name) { // the length rules out most names
 		case len(fasthttp.HeaderContentLength):
 			if bytes.EqualFold(name, []byte(fasthttp.HeaderContentLength)) {
 				framings++
@@ -121,8 +121,8 @@ func Read(raw []byte) (head Head) {
 	return head
 }
 
-// HasTrailers tells whether anything came behind a body in chunks that has been read. Where such
-// trailers end is a matter of opinion: fasthttp takes lines there that end in a bare LF.
+// HasTrailers reports whether trailers followed a chunked body that has been read. Parsers disagree on
+// where trailers end: fasthttp accepts trailer lines that end in a bare LF.
 func HasTrailers(h *fasthttp.RequestHeader) bool {
 	const requestLine = "POST / HTTP/1.1\r\n"
 	head := append([]byte(requestLine), h.RawHeaders()...)
@@ -135,8 +135,8 @@ func HasTrailers(h *fasthttp.RequestHeader) bool {
 // up to its last boundary only.
 func IsForm(h *fasthttp.RequestHeader) bool { return len(h.MultipartFormBoundary()) > 0 }
 
-// IsToken tells whether a header's name is one (RFC 9110, 5.6.2). fasthttp lets names with
-// spaces in them pass.
+// IsToken reports whether a header name is a valid token (RFC 9110, 5.6.2). fasthttp lets names with spaces
+// in them pass.
 func IsToken(name []byte) bool {
 	for _, c := range name {
 		if !tokenChars[c] {

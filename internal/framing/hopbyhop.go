@@ -2,8 +2,8 @@ package framing
 
 import "strings"
 
-// hopByHop is the headers that are for the next hop alone (RFC 9110, 7.6.1), whether they ask or answer. Those that say where
-// a message ends are not among them: who passes a message on writes them anew.
+// hopByHop lists the request and response headers that apply only to the next hop (RFC 9110, 7.6.1).
+// Framing headers are not listed, since a proxy rewrites them.
 var hopByHop = [...]string{
 	"Connection", "Keep-Alive", "Proxy-Authenticate", "Proxy-Authentication-Info", "Proxy-Authorization", "Proxy-Connection", "TE", "Upgrade",
 }

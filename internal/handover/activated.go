@@ -8,10 +8,9 @@ import (
 	"github.com/coreos/go-systemd/v22/activation"
 )
 
-// Activated takes the listening sockets with which a supervisor has started this
-// process, by the names that it gave them; none when there are none. A single socket
-// may have any name, and then has the first of names; otherwise each must be one of names.
-// The environment is cleared of it, so that no child takes them for its own.
+// Activated returns the listening sockets passed by a supervisor, if any, keyed by name. Each must have one
+// of names, except that a single socket with another name is returned under names[0]. The activation
+// variables are unset so that child processes do not claim the sockets.
 func Activated(names ...string) (map[string]net.Listener, error) {
 	given, err := activation.ListenersWithNames()
 	if err != nil {

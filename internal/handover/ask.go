@@ -11,21 +11,21 @@ import (
 	"time"
 )
 
-// ErrEnough is the error of [Predecessor.Ready] when the old process has waited for too
-// long and goes on: the new one is to end.
+// ErrEnough is returned by [Predecessor.Ready] if the old process has given up waiting and keeps running.
+// The new process must exit.
 var ErrEnough = errors.New("handover: this process was not ready in time, so the old one keeps running")
 
 // Predecessor is the process that gives its sockets away. Its methods are for one
 // goroutine at a time.
 type Predecessor struct {
 	line    line
-	sockets []socketLine // those of line.came
+	sockets []socketLine // describes line.came, in the same order
 	gossip  string
 	tickets [][]byte
 }
 
-// Ask asks the process that offers its sockets at path for them. Both results are nil
-// when nobody does.
+// Ask requests the sockets of the process that offers them at path. It returns nil, nil if there is no such
+// process.
 func Ask(path string) (*Predecessor, error) {
 	conn, err := net.DialTimeout("unix", path, answerTime)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
@@ -67,7 +67,7 @@ func (p *Predecessor) Take(name, addr string) (net.Listener, error) {
 		if s.Name != name || s.Addr != addr || p.line.came[i] == nil {
 			continue
 		}
-		ln, err := net.FileListener(p.line.came[i]) // of a duplicate
+		ln, err := net.FileListener(p.line.came[i]) // duplicates the descriptor
 		p.line.came[i].Close()
 		p.line.came[i] = nil
 		if err != nil {
@@ -78,8 +78,8 @@ func (p *Predecessor) Take(name, addr string) (net.Listener, error) {
 	return nil, nil
 }
 
-// Gossip is the address that the old process has in the gossip; empty when it is not
-// there, or at an address that nobody else wants.
+// Gossip returns the old process's gossip address. It is empty if that process does not gossip, or uses an
+// address that no successor would need.
 func (p *Predecessor) Gossip() string { return p.gossip }
 
 // TicketKeys are the keys with which the old process encrypts TLS session tickets.
@@ -101,8 +101,8 @@ func (p *Predecessor) Yield() error {
 	return nil
 }
 
-// Ready says that this process accepts connections from now on, and waits until the old
-// one does not any more. A process that has gone by now is no error.
+// Ready announces that this process now accepts connections, and waits until the old one has stopped
+// accepting. It is not an error if the old process has already exited.
 func (p *Predecessor) Ready() error {
 	err := p.exchange(lineReady, lineTaken)
 	if errors.Is(err, ErrEnough) {
@@ -112,7 +112,7 @@ func (p *Predecessor) Ready() error {
 }
 
 func (p *Predecessor) exchange(say, want string) error {
-	saying := p.line.say(say) // what it said before it went is heard all the same
+	saying := p.line.say(say) // even if this fails, read what the peer sent before it left
 	got, err := p.line.hear(time.Now().Add(answerTime))
 	switch {
 	case got == lineEnough:
@@ -125,11 +125,10 @@ func (p *Predecessor) exchange(say, want string) error {
 	return nil
 }
 
-// Close ends the conversation: an old process that was not told Ready goes on.
+// Close closes the connection. Unless Ready was called, the old process keeps running.
 func (p *Predecessor) Close() { p.line.close() }
 
-// Await calls Ready once ready is true, which it looks at from time to time, until ctx
-// ends.
+// Await polls ready and calls Ready once it returns true. It gives up when ctx ends.
 func (p *Predecessor) Await(ctx context.Context, ready func() bool) error {
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()

@@ -3,7 +3,7 @@
 // stays the same to the kernel: connections that nobody has accepted yet wait in its
 // queue, whoever accepts them.
 //
-// There are two ways to come by sockets:
+// There are two ways to obtain sockets:
 //
 //   - [Activated]: a supervisor that holds them has started the process (LISTEN_PID,
 //     LISTEN_FDS and LISTEN_FDNAMES, as systemd.socket(5) and sd_listen_fds(3)
@@ -13,25 +13,25 @@
 //
 // # The protocol
 //
-// One line of text each, over a stream socket. N is the new process, O the old one:
+// Each message is one line of text on a stream socket. N is the new process, O the old one:
 //
 //	N  {"version":1}
 //	O  {"version":1,"sockets":[{"name":"listen","addr":"127.0.0.1:8080"}],"gossip":"10.0.0.1:7946"}
 //	   with the descriptors of the sockets, in their order (SCM_RIGHTS); "tickets" may
 //	   follow, the keys of its TLS session tickets in base64
-//	N  yield      O is to leave the gossip, whose address both cannot have
+//	N  yield      O must leave the gossip, since the two cannot share its address
 //	O  yielded
 //	N  ready      N accepts connections from now on
-//	O  taken      O accepts none any more, and ends in its own time
+//	O  taken      O has stopped accepting, and exits when it is done
 //
-// Nothing but the first two is required. Until "ready" O goes on as before. When N goes
-// away before that, O takes the gossip up again. When O goes away, N goes on alone. When
-// N is not ready within [Patience], O says "enough" and goes on; N is to end then.
+// Only the first two messages are required. O serves as usual until "ready". If N disappears before that, O
+// rejoins the gossip. If O disappears, N continues alone. If N is not ready within [Patience], O sends
+// "enough" and keeps running, and N must exit.
 //
-// The sockets of both sides are for processes of one user, or of root: the file has mode
-// 0600, and each side looks at who the other is (Linux).
+// Each side accepts only a peer that runs as the same user or as root: the socket file has mode 0600, and
+// on Linux both check the peer's credentials.
 //
 // # Goroutines and locks
 //
-// [Offer.Run] is one goroutine, and has no others. There are no locks.
+// [Offer.Run] runs in its caller's goroutine and starts no others. There are no locks.
 package handover

@@ -15,20 +15,20 @@ import (
 	"go.uber.org/zap"
 )
 
-// ErrTaken is the error of [Offer.Run] when another process has taken over: this one
-// accepts no connection any more, and is to end when those that it has are done.
+// ErrTaken is returned by [Offer.Run] when another process has taken over. This process accepts no more
+// connections, and must exit once its existing ones are done.
 var ErrTaken = errors.New("handover: another process has taken over")
 
 // Socket is a listening socket that is given away.
 type Socket struct {
 	Name     string // of the setting
-	Addr     string // that was configured, which need not be the one that was got
+	Addr     string // as configured; the bound address may differ
 	Listener net.Listener
 }
 
 // Offer gives the sockets of this process to the next one.
 type Offer struct {
-	// Path is the Unix socket at which it is made.
+	// Path is the Unix socket on which the offer is made.
 	Path string
 	// Sockets are those that are given away.
 	Sockets []Socket
@@ -39,10 +39,10 @@ type Offer struct {
 	Yield, Resume func(context.Context) error
 	// TicketKeys returns the keys of this process's TLS session tickets. Nil: there are none.
 	TicketKeys func() [][32]byte
-	// Log is told who comes.
+	// Log records takeover attempts.
 	Log *zap.Logger
 
-	patience time.Duration // of a test; 0: Patience
+	patience time.Duration // set by tests; 0 means Patience
 }
 
 // Run offers until ctx ends, or until somebody has taken over: then it returns ErrTaken.
@@ -74,7 +74,7 @@ func (o *Offer) Run(ctx context.Context) error {
 	}
 }
 
-// serve talks with one that came.
+// serve runs the protocol with one new process.
 func (o *Offer) serve(ctx context.Context, conn *net.UnixConn) (taken bool, err error) {
 	l := &line{conn: conn}
 	defer l.close()
@@ -105,7 +105,7 @@ func (o *Offer) serve(ctx context.Context, conn *net.UnixConn) (taken bool, err 
 		case err != nil:
 			return false, err
 		case said == lineReady:
-			_ = l.say(lineTaken) // it serves, whether it hears this or not
+			_ = l.say(lineTaken) // the new process serves whether or not it gets this
 			return true, nil
 		case said == lineYield && o.Gossip != "" && !yielded:
 			yielded = true
@@ -121,8 +121,8 @@ func (o *Offer) serve(ctx context.Context, conn *net.UnixConn) (taken bool, err 
 	}
 }
 
-// give says what there is, and passes it. The descriptors are the listeners' own: they
-// stay open for as long as the calls below them last.
+// give sends the hello with the listeners' own descriptors. The nested Control calls keep them open until
+// it has been sent.
 func (o *Offer) give(l *line) error {
 	h := hello{Version: version, Gossip: o.Gossip}
 	if o.TicketKeys != nil {
@@ -158,21 +158,20 @@ func (o *Offer) give(l *line) error {
 	return give(o.Sockets)
 }
 
-// place is the listening Unix socket, and the file that it is.
+// place is the listening Unix socket and its file.
 type place struct {
 	*net.UnixListener
 	path string
 	file fs.FileInfo
 }
 
-// listen puts the socket there with its mode set already, in place of that of the
-// process of before.
+// listen creates the socket, sets its mode, and then renames it over the previous process's socket.
 func (o *Offer) listen() (*place, error) {
 	if err := isSocket(o.Path); err != nil {
 		return nil, err
 	}
 	path := o.Path + "." + strconv.Itoa(os.Getpid())
-	_ = os.Remove(path) // left by a process of the same number
+	_ = os.Remove(path) // left by a process with the same PID
 	ln, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 	if err != nil {
 		return nil, err
@@ -194,9 +193,9 @@ func (o *Offer) listen() (*place, error) {
 	return &place{UnixListener: ln, path: o.Path, file: file}, nil
 }
 
-// remove removes the file, if it is not another's by now.
+// remove deletes the socket file unless another process has replaced it.
 func (p *place) remove() {
 	if now, err := os.Lstat(p.path); err == nil && os.SameFile(now, p.file) {
-		_ = os.Remove(p.path) // nobody listens there, which is as good
+		_ = os.Remove(p.path) // a leftover file without a listener is harmless
 	}
 }

@@ -4,5 +4,5 @@ package handover
 
 import "net"
 
-// trusted leaves it to the mode of the file.
+// trusted relies on the mode of the socket file.
 func trusted(*net.UnixConn) error { return nil }

@@ -12,8 +12,8 @@ func unixRights(fds []int) []byte { return syscall.UnixRights(fds...) }
 
 func rightsSpace(n int) int { return syscall.CmsgSpace(4 * n) }
 
-// readRights takes the descriptors of a message. They are closed on exec already: so
-// the net package receives them.
+// readRights extracts the descriptors from a control message. Package net has already made them
+// close-on-exec.
 func readRights(oob []byte) (files []*os.File, err error) {
 	messages, err := syscall.ParseSocketControlMessage(oob)
 	if err != nil {

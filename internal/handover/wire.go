@@ -16,7 +16,7 @@ const (
 	// maxSockets is how many sockets are passed at once, and maxLine the longest line.
 	maxSockets = 16
 	maxLine    = 16 << 10
-	// answerTime is how long the other side has for what it does at once.
+	// answerTime is the timeout for steps that the peer should complete at once.
 	answerTime = 10 * time.Second
 )
 
@@ -45,11 +45,11 @@ type socketLine struct {
 	Addr string `json:"addr"`
 }
 
-// line is a connection on which lines are said.
+// line is a connection that carries lines of text.
 type line struct {
 	conn *net.UnixConn
 	rest []byte     // read, and not yet a whole line
-	came []*os.File // descriptors, in the order of their coming
+	came []*os.File // received descriptors, in order
 }
 
 func (l *line) say(text string, fds ...int) error {
@@ -117,7 +117,7 @@ func (l *line) hearHello() (h hello, err error) {
 	return h, nil
 }
 
-// close closes the connection, and what came and was not taken.
+// close closes the connection and any received descriptors that were not taken.
 func (l *line) close() {
 	for _, f := range l.came {
 		if f != nil {

@@ -1,5 +1,5 @@
-// Package history keeps how some numbers went lately, in bounded memory. It has no goroutine;
-// one mutex guards the numbers.
+// Package history keeps the recent values of a set of time series, in bounded memory. It has no goroutine;
+// one mutex guards the values.
 package history
 
 import (
@@ -8,28 +8,30 @@ import (
 	"sync"
 )
 
-// Name is what a number is of: "requests" of a comet, or of all when that is empty.
+// Name identifies a series, such as the "requests" of one comet, or of all comets if Of is empty.
 type Name struct {
 	What string `json:"what"`
 	Of   string `json:"of,omitempty"`
 }
 
-// History has the last points of each number.
+// History holds the latest points of each series.
 type History struct {
 	points, names int
 
 	mu    sync.Mutex
 	count int                // samples so far; guarded by mu, like all below
-	rings map[Name][]float64 // point i of all at i % points
-	since map[Name]int       // the sample with which a number came
+	rings map[Name][]float64 // sample i is at index i % points
+	since map[Name]int       // the first sample of each series
 }
 
-// New keeps so many points of so many numbers that are of something, and of all others.
+// New returns a History that keeps the given number of points per series. names limits the number of
+// series, but those with an empty Of are always kept.
 func New(points, names int) *History {
 	return &History{points: points, names: names, rings: map[Name][]float64{}, since: map[Name]int{}}
 }
 
-// Add adds a point to each number. One that is missing is forgotten; one too many is not kept.
+// Add appends a point to each series. It drops series that are missing from sample, and ignores new ones
+// beyond the limit.
 func (h *History) Add(sample map[Name]float64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -53,13 +55,13 @@ func (h *History) Add(sample map[Name]float64) {
 	h.count++
 }
 
-// Series is how a number went, up to now.
+// Series holds the recent values for one name, oldest first.
 type Series struct {
 	Name
 	Values []float64 `json:"values"`
 }
 
-// Series has all, by name.
+// Series returns all series, sorted by name.
 func (h *History) Series() []Series {
 	h.mu.Lock()
 	defer h.mu.Unlock()

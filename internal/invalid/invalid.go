@@ -45,13 +45,13 @@ func Entry(i int, err error) error {
 // Errors collects bad values.
 type Errors []error
 
-// Of returns what is wrong with a setting as one Error for each of joined errors. One that is made
-// by [Entry] keeps its entry.
+// Of splits joined errors into one Error each for the setting. Errors made by [Entry] keep their entry
+// number.
 func Of(setting string, err error) []*Error {
 	var all []*Error
 	for _, one := range Split(err) {
 		bad := &Error{Setting: setting, Err: one}
-		if inner, ok := one.(*Error); ok { //nolint:errorlint // one deeper down is part of the cause
+		if inner, ok := one.(*Error); ok { //nolint:errorlint // a wrapped Error is part of the cause
 			bad.Entry, bad.Err = inner.Entry, inner.Err
 		}
 		all = append(all, bad)
@@ -66,7 +66,7 @@ func (e *Errors) Add(setting string, err error) {
 	}
 }
 
-// Addf adds a cause in words.
+// Addf is like Add with a formatted cause.
 func (e *Errors) Addf(setting, format string, args ...any) {
 	e.Add(setting, fmt.Errorf(format, args...))
 }

@@ -21,13 +21,13 @@ type Conn struct {
 	// Guarded by the poller.
 	handler    Handler // nil: not armed
 	events     Events
-	slot       int32 // among what is armed
+	slot       int32 // index in Poller.slots
 	generation int32 // of the arming
 }
 
-// Conn makes a connection ready to wait. It is false when that cannot be: it is neither
-// a TCP or Unix socket nor a [*TLS] whose handshake is over (but a wrapper, say, which may
-// hold bytes of its own), or Run does not run. Its caller then waits in a goroutine.
+// Conn prepares c for waiting in the poller. It returns false if Run is not running, or if c is not a TCP
+// socket, a Unix socket or a [*TLS] that has finished its handshake (a wrapper, for example, may buffer
+// bytes). The caller must then wait in a goroutine.
 func (p *Poller) Conn(c net.Conn) (*Conn, bool) {
 	ready := &Conn{poller: p}
 	if over, ok := c.(*TLS); ok && over.below.shaken.Load() {
@@ -43,7 +43,7 @@ func (p *Poller) Conn(c net.Conn) (*Conn, bool) {
 	return ready, p.epoll != nil
 }
 
-// rawOf is the socket of a plain connection; nil: it is none.
+// rawOf returns the socket of a plain TCP or Unix connection, or nil for any other.
 func rawOf(c net.Conn) syscall.RawConn {
 	var raw syscall.RawConn
 	var err error
@@ -59,7 +59,7 @@ func rawOf(c net.Conn) syscall.RawConn {
 	return raw
 }
 
-// Arm waits for events, once, and has h told. It replaces what was armed before.
+// Arm arranges for h to be called once when one of the events occurs. It replaces any earlier arming.
 func (c *Conn) Arm(e Events, h Handler) {
 	p := c.poller
 	p.mu.Lock()
@@ -68,7 +68,7 @@ func (c *Conn) Arm(e Events, h Handler) {
 		go h.Ready(Hangup | Ended)
 		return
 	}
-	if c.tls != nil && e&Readable != 0 && c.tls.unread { // of which the system knows nothing
+	if c.tls != nil && e&Readable != 0 && c.tls.unread { // epoll cannot see bytes buffered by TLS
 		if c.handler != nil {
 			p.disarmLocked(c.slot, c.generation)
 		}
@@ -79,10 +79,10 @@ func (c *Conn) Arm(e Events, h Handler) {
 	p.registerLocked(c, c.slot)
 }
 
-// Disarm takes an arming back. It tells whether Ready will not be called; otherwise
-// it has been, or is about to return, or nothing was armed.
+// Disarm cancels an arming and reports whether it prevented the call to Ready. If not, that call has been
+// made or is under way, or nothing was armed.
 //
-// The system is not told: its event, should it come, finds nobody.
+// The epoll registration stays in place; a later event is ignored.
 func (c *Conn) Disarm() bool {
 	p := c.poller
 	p.mu.Lock()
@@ -90,8 +90,8 @@ func (c *Conn) Disarm() bool {
 	return c.handler != nil && p.disarmLocked(c.slot, c.generation) != nil
 }
 
-// TryRead reads what is there: ErrAgain when that is nothing, io.EOF at the end.
-// If it is less than there is room for, nothing more is there.
+// TryRead reads without blocking. It returns ErrAgain if no data is available, and io.EOF at the end of the
+// stream. A short read means that no more data is available.
 func (c *Conn) TryRead(p []byte) (n int, err error) {
 	if c.tls != nil {
 		return c.tls.tryRead(p)
@@ -118,8 +118,8 @@ func tryRead(raw syscall.RawConn, p []byte) (n int, err error) {
 	return o.n, nil
 }
 
-// TryWrite writes what there is room for: n < len(p) with ErrAgain when that is not
-// all. What is written next begins with p[n], or the connection is closed.
+// TryWrite writes without blocking, and returns n < len(p) with ErrAgain if p does not fit. The caller must
+// then continue with p[n] or close the connection.
 func (c *Conn) TryWrite(p []byte) (n int, err error) {
 	if c.tls != nil {
 		return c.tls.tryWrite(p)
@@ -146,9 +146,8 @@ func tryWrite(raw syscall.RawConn, p []byte) (n int, err error) {
 	return o.n, nil
 }
 
-// PeerClosed tells whether the other side has closed the connection, or its sending half, and
-// nothing of what it sent is left to be read. Over TLS the latter does not count: its last
-// word is left in any case.
+// PeerClosed reports whether the peer has closed or half-closed the connection and left no unread data.
+// Over TLS, unread data is ignored, since the closing alert always remains.
 func (c *Conn) PeerClosed() bool {
 	o := calls.Get().(*call)
 	defer o.done()
@@ -166,7 +165,7 @@ func (c *Conn) PeerClosed() bool {
 	return o.n == 0
 }
 
-// hasRoom tells whether there is much room to write, or an error to be told.
+// hasRoom reports whether the socket has ample room to write, or a pending error.
 func hasRoom(raw syscall.RawConn) bool {
 	o := calls.Get().(*call)
 	defer o.done()

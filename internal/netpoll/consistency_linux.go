@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// ConsistencyCheck reports what contradicts itself in the state of the poller. It is for
-// tests, which call it after each step, in any goroutine.
+// ConsistencyCheck reports inconsistencies in the state of the poller. It is for tests, which call it after
+// each step, in any goroutine.
 func (p *Poller) ConsistencyCheck() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -3,11 +3,11 @@
 // waits for, and read and written without blocking. [Poller.Watch] notices clients that hang
 // up while a goroutine is busy with their request.
 //
-// Connections of TLS wait likewise, if they are of [NewTLSListener] and their handshake is
-// over: what is read and written then is what is inside of TLS (see [TLS]).
+// TLS connections from [NewTLSListener] can wait in the same way once their handshake is complete. Reads
+// and writes then carry plaintext (see [TLS]).
 //
-// It works on Linux only. Elsewhere [Poller.Conn] refuses, so that goroutines wait as usual,
-// and Watch notices nothing: that a client has gone shows when its answer is written.
+// The package works on Linux only. Elsewhere [Poller.Conn] refuses, so that goroutines wait as usual, and
+// Watch notices nothing: a departed client is noticed only when its answer is written.
 //
 // # What a Poller guarantees
 //
@@ -17,31 +17,31 @@
 //     taken bytes off the socket that have not been read.
 //   - Arming is for one call. By then the Conn is disarmed, so Ready may arm it again. No
 //     lock of this package is held.
-//   - Arm on what is armed replaces the events and the Handler. Until Arm or Disarm returns,
+//   - Arming an armed Conn replaces the events and the Handler. Until Arm or Disarm returns,
 //     the former Handler may be called; afterwards only a call that had begun may go on.
-//   - What is true already when Arm is called counts: bytes that wait, room to write, a
+//   - Conditions that already hold at Arm are reported: unread bytes, room to write, a
 //     hang-up. So nothing is missed between a TryRead that finds nothing, and Arm.
-//   - Ready may be called for nothing (another goroutine has read the bytes, say), but never
-//     too few times: TryRead and TryWrite tell what is true.
+//   - Ready may be called spuriously (another goroutine has read the bytes, say), but never
+//     too few times: TryRead and TryWrite report the actual state.
 //   - More events can be reported than were armed: Hangup always, and Readable with it.
 //   - To close a connection, Disarm it first: closing an armed one on this side calls nobody
 //     and leaves a slot of 8 bytes taken. Disarm afterwards is as good, and may be called at
 //     any time, by any goroutine.
-//   - A hang-up is also a client's closing of its sending half: whether the other half
+//   - A half-close by the client counts as a hang-up, since whether the client
 //     still listens cannot be known. It is reported again after each Arm.
-//   - When Run ends, every armed Conn is told Hangup and Ended before Run returns, and what
-//     is armed later at once. Before Run, Conn refuses; what was given to Watch is watched
-//     from Run on.
+//   - When Run ends, every armed Conn is told Hangup and Ended before Run returns, and a Conn
+//     armed later is told at once. Before Run, [Poller.Conn] returns false, and calls to Watch
+//     take effect once Run starts.
 //   - TryRead and TryWrite never wait: neither for the network, nor for a reader or a
 //     writer in another goroutine, and they heed no deadlines. Like Arm and Disarm they
-//     allocate nothing, but for what package tls does. There only one goroutine may read at a
+//     allocate nothing, except inside package tls. Over TLS only one goroutine may read at a
 //     time, and one write. Calls from several goroutines are safe, but who gets which bytes,
 //     and in which order they leave, is the caller's affair.
 //
 // # Goroutines and locks
 //
-// [New] starts none, [Poller.Run] is one. The lock of a Poller is a leaf, and nobody is called
-// under it, so all of its methods may be called under any lock of the caller.
+// [New] starts no goroutine, and [Poller.Run] occupies one. A Poller's lock is a leaf and no handler runs
+// under it, so callers may hold any lock when they call its methods.
 package netpoll
 
 import (
@@ -66,8 +66,8 @@ const (
 	Ended
 )
 
-// Handler is told what has happened to a connection that was armed. Ready must not
-// wait: all connections of the poller wait with it.
+// Handler is told what has happened to a connection that was armed. Ready must not block, since that would
+// stall all of the poller's connections.
 type Handler interface{ Ready(e Events) }
 
 // ErrAgain is the error of TryRead when nothing is there, and of TryWrite when there
@@ -81,9 +81,9 @@ func (again) Error() string   { return "netpoll: not now" }
 func (again) Timeout() bool   { return true }
 func (again) Temporary() bool { return true }
 
-// NewTLSListener is [tls.NewListener], but for connections that can wait in a Poller, if those
-// of ln are TCP or Unix sockets. config should disable dynamic record sizing: what is written
-// at once then leaves at once.
+// NewTLSListener is like [tls.NewListener], but its connections can wait in a Poller if ln accepts TCP or
+// Unix sockets. config should disable dynamic record sizing, so that data written together is sent
+// together.
 func NewTLSListener(ln net.Listener, config *tls.Config) net.Listener {
 	return &tlsListener{ln, config}
 }

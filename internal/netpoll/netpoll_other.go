@@ -26,7 +26,7 @@ func (*Poller) Watch(net.Conn, func()) (cancel func()) { return func() {} }
 // ConsistencyCheck finds nothing: there is no state.
 func (*Poller) ConsistencyCheck() error { return nil }
 
-// Conn is always false.
+// Conn always returns false.
 func (*Poller) Conn(net.Conn) (*Conn, bool) { return nil, false }
 
 // Conn is never made on this system.

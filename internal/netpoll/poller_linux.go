@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Poller is a set of connections that wait. They are all in one epoll set of its own,
-// which waits in that of the Go runtime.
+// Poller is a set of waiting connections. It has its own epoll set, which is in turn watched by the Go
+// runtime's poller.
 type Poller struct {
 	mu sync.Mutex
 	// Guarded by mu.
@@ -21,14 +21,14 @@ type Poller struct {
 	ended      bool            // Run has ended
 	slots      []*Conn         // what is armed
 	free       []int32         // slots without a Conn
-	generation int32           // counts armings, so that the event of a former one is known
+	generation int32           // counts armings, to recognise stale events
 }
 
 // New makes a Poller.
 func New() *Poller { return &Poller{} }
 
-// Run wakes connections until ctx ends. It fails at once if the system has no epoll
-// set to give. It is to be called once.
+// Run wakes connections until ctx ends. It fails at once if it cannot create an epoll set. Call it only
+// once.
 func (p *Poller) Run(ctx context.Context) error {
 	defer p.end() // after the epoll set is closed
 	file, err := newSet()
@@ -91,8 +91,8 @@ func (p *Poller) begin(epoll syscall.RawConn) {
 	}
 }
 
-// registerLocked tells the system what c waits for. Under the lock, since of two
-// armings the later must be told last. When that fails c is woken.
+// registerLocked registers c's events with epoll, and wakes c if that fails. It runs under the lock so that
+// armings reach the kernel in order.
 func (p *Poller) registerLocked(c *Conn, slot int32) {
 	if p.epoll == nil {
 		return // until Run
@@ -107,7 +107,7 @@ func (p *Poller) registerLocked(c *Conn, slot int32) {
 	}
 }
 
-// end is the end of Run.
+// end marks Run as ended and wakes all armed connections.
 func (p *Poller) end() {
 	p.mu.Lock()
 	p.epoll, p.ended = nil, true
@@ -144,8 +144,8 @@ func (p *Poller) disarm(slot, generation int32) Handler {
 	return p.disarmLocked(slot, generation)
 }
 
-// disarmLocked takes an arming back and returns whom to tell; nil when that generation of
-// the slot has been disarmed already, or armed anew.
+// disarmLocked cancels an arming and returns its handler; nil when that generation of the slot has been
+// disarmed already, or armed anew.
 func (p *Poller) disarmLocked(slot, generation int32) Handler {
 	c := p.slots[slot]
 	if c == nil || c.generation != generation {
@@ -158,12 +158,11 @@ func (p *Poller) disarmLocked(slot, generation int32) Handler {
 	return h
 }
 
-// Watch watches a connection until it hangs up, when gone is called once, or until
-// cancel is; gone may still be running when cancel returns. One that has hung up
-// already is noticed too. A connection is watched or armed once at a time. One of TLS
-// is watched by the socket that carries it; what has no socket is not watched.
+// Watch calls gone once if conn hangs up before cancel is called, or has already hung up. gone may still be
+// running when cancel returns. A connection can have only one watch or arming at a time. For TLS, the
+// underlying socket is watched; a connection without a socket is not watched.
 //
-// For those that wait in a goroutine of their own. gone must not wait.
+// Watch is for callers that wait in their own goroutine. gone must not block.
 func (p *Poller) Watch(conn net.Conn, gone func()) (cancel func()) {
 	if carried, ok := conn.(interface{ NetConn() net.Conn }); ok {
 		conn = carried.NetConn()

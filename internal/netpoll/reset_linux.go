@@ -7,10 +7,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Reset tells whether the other side has reset the connection, which this side has not
-// ended. What it had sent can still be read, by who is late; but it has given that up.
+// Reset reports whether the peer has reset a connection that this side has not shut down. A late reader can
+// still read data sent before the reset, but the peer has abandoned that data.
 //
-// The error that goes with a reset is no sign: it is told once, to whoever reads or writes.
+// The socket error cannot be used for this, since only the first read or write reports it.
 func Reset(conn net.Conn) bool {
 	for {
 		switch c := conn.(type) {

@@ -4,5 +4,5 @@ package netpoll
 
 import "net"
 
-// Reset is always false: this system is not asked.
+// Reset always returns false on this system.
 func Reset(net.Conn) bool { return false }

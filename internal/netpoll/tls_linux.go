@@ -13,20 +13,20 @@ import (
 // TLS is a connection that speaks TLS, as its server, and can wait in a Poller when its
 // handshake is over. One goroutine at a time may read, and one may write.
 //
-// Package tls has state that must stay whole when nothing has come, or when there is no room
-// to write. An error after which it can go on, [ErrAgain], sees to the former. For the latter
-// all that it writes is taken: what the client does not take is kept, and nothing more is
-// written before that has left. It is one record at most, and some replies of TLS's own.
+// Package tls must keep its state intact when a read or write would block. Reads return [ErrAgain], from
+// which it can recover. Writes are accepted in full: whatever does not fit into the socket is buffered, and
+// nothing more is written until that has been sent. The buffer holds at most one record plus a few TLS
+// protocol replies.
 type TLS struct {
 	*tls.Conn
 	below below
 
-	unread bool // the reader's: something may have been taken off the socket, but not read
-	owed   bool // the writer's: the next byte is in what is kept already
+	unread bool // owned by the reader: package tls may hold unread data
+	owed   bool // owned by the writer: the caller's next byte is already buffered
 }
 
-// Server speaks TLS over conn. The connection can wait if that is a TCP or Unix socket: it is
-// a [*TLS] then.
+// Server returns the server side of a TLS connection over conn. If conn is a TCP or Unix socket, the result
+// is a [*TLS], which can wait in a Poller.
 func Server(conn net.Conn, config *tls.Config) net.Conn {
 	raw := rawOf(conn)
 	if raw == nil {
@@ -56,8 +56,8 @@ func (t *TLS) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// tryRead reads all that is there, in as many records as it came, as far as there is room. An
-// error that comes after some bytes is told again by the next call.
+// tryRead fills p with the available data, across records. An error that follows some bytes is returned by
+// the next call.
 func (t *TLS) tryRead(p []byte) (n int, err error) {
 	if len(p) == 0 {
 		return 0, nil
@@ -80,7 +80,7 @@ func (t *TLS) tryRead(p []byte) (n int, err error) {
 // maxRecord is how many bytes a record of TLS holds.
 const maxRecord = 16 << 10
 
-// Write waits until all has left.
+// Write blocks until all of p has been written to the socket.
 func (t *TLS) Write(p []byte) (n int, err error) {
 	if !t.below.shaken.Load() {
 		return t.Conn.Write(p)
@@ -100,9 +100,9 @@ func (t *TLS) Write(p []byte) (n int, err error) {
 	return n, err
 }
 
-// tryWrite writes what there is room for, and begins no record where there is little: it would
-// count as written, and be lost if the client is given up. Should one be kept in part all the
-// same, its writer has to come back for it: so the last byte counts as not written until then.
+// tryWrite writes without blocking. It starts no record when the socket is nearly full, since the record
+// would count as written but be lost if the client is dropped. If part of a record is buffered anyway, the
+// caller must call again to flush it, so the last byte is reported as unwritten until then.
 func (t *TLS) tryWrite(p []byte) (n int, err error) {
 	if err := t.below.flush(); err != nil {
 		return 0, err
@@ -130,18 +130,19 @@ func (t *TLS) tryWrite(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// below is the socket as package tls sees it. Until the handshake is over it is as any other.
+// below is the socket as package tls sees it. Until the handshake is over it behaves like an ordinary
+// connection.
 type below struct {
 	net.Conn
 	raw    syscall.RawConn
 	shaken atomic.Bool // the handshake is over
 
 	// owned by the reader
-	trying bool // nothing is waited for
-	dry    bool // all was read that there was when tryRead began
+	trying bool // reads must not block
+	dry    bool // this tryRead has emptied the socket
 
 	mu   sync.Mutex
-	kept []byte // guarded by mu: what there has been no room for
+	kept []byte // guarded by mu: output that did not fit into the socket
 }
 
 func (b *below) Read(p []byte) (int, error) {
@@ -156,8 +157,8 @@ func (b *below) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// maxKept is how much is kept. A client that has TLS answer it again and again, and takes
-// none of the answers, reaches it.
+// maxKept limits the buffered output. A client reaches it by repeatedly provoking TLS replies without
+// reading them.
 const maxKept = 2 * maxRecord
 
 var errTakesNothing = errors.New("netpoll: the client keeps sending without reading the answers")
@@ -182,7 +183,7 @@ func (b *below) Write(p []byte) (n int, err error) {
 	return len(p), nil
 }
 
-// flush writes what is kept; ErrAgain when that is more than there is room for.
+// flush writes the buffered output. It returns ErrAgain if some remains.
 func (b *below) flush() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 
 // Listeners are the TCP listeners of a node.
 type Listeners struct {
-	Listen net.Listener // nil where clients come by TLS alone
+	Listen net.Listener // nil if clients use only the TLS address
 	TLS    net.Listener // nil without such an address
 	Admin  net.Listener // nil without an admin address
 

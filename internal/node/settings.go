@@ -23,7 +23,7 @@ type Settings struct {
 	Source *cli.Settings
 
 	Name       string
-	Listen     string // empty: none; only where there is TLSListen
+	Listen     string // may be empty only if TLSListen is set
 	TLSListen  string // empty: none
 	Admin      string // empty: none
 	Gossip     string // empty: no gossip
@@ -33,7 +33,7 @@ type Settings struct {
 	LogFormat  *cli.LogFormat
 	AdminToken string
 
-	// Cluster holds what is set of the membership; Member completes it.
+	// Cluster holds the configured membership settings; Member completes it.
 	Cluster cluster.Config
 }
 
@@ -112,7 +112,7 @@ func (s *Settings) Check(r *cli.Report, role cluster.Role, url string) {
 	}
 	if s.Gossips() {
 		cfg := s.member(role, "check", url)
-		// What Member finds out later stands for something valid here.
+		// Use valid placeholders for the addresses that Member resolves later.
 		for _, addr := range []*string{&cfg.Bind, &cfg.Advertise} {
 			if _, port, err := net.SplitHostPort(*addr); err == nil && cli.Chosen(*addr) {
 				*addr = "127.0.0.1:" + port

@@ -11,8 +11,8 @@ import (
 	"github.com/halleycomet/halley/internal/invalid"
 )
 
-// preflightAge is for how many seconds a browser may keep the answer to a
-// preflight: half an hour, as Jetty's filter, with which CometD is deployed, has it.
+// preflightAge is for how many seconds a browser may keep the answer to a preflight: half an hour, as in
+// the Jetty filter that CometD is deployed with.
 const preflightAge = "1800"
 
 // preflightHeaders are those a Bayeux client may set. CometD's JavaScript client
@@ -23,8 +23,8 @@ var preflightHeaders = []string{"Content-Type", "Accept", "Authorization", "X-Re
 // anyHeader in a list of headers stands for those that a script asks for.
 const anyHeader = "*"
 
-// CheckHeaders checks a list of further headers that scripts may set. Its error joins one for each bad
-// entry, made by [invalid.Entry].
+// CheckHeaders checks a list of further headers that scripts may set. The error joins one [invalid.Entry]
+// error per bad entry.
 func CheckHeaders(list []string) error {
 	var errs []error
 	for i, name := range list {
@@ -37,7 +37,7 @@ func CheckHeaders(list []string) error {
 
 func isToken(name string) bool { return name != "" && strings.Trim(name, tokenChars) == "" }
 
-// tokenChars are those of which names of headers are made (RFC 9110, 5.6.2).
+// tokenChars are the characters allowed in header names (RFC 9110, 5.6.2).
 const tokenChars = "!#$%&'*+-.^_`|~0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
 // Apply writes the headers that let a script of an allowed origin read this
@@ -52,9 +52,9 @@ func Apply(h *fasthttp.ResponseHeader, origin string) {
 	h.Set(fasthttp.HeaderAccessControlAllowCredentials, "true")
 }
 
-// ApplyPreflight writes the answer to an OPTIONS request of an allowed origin, whose
-// scripts may set more headers, too. Where these are any, the answer has the names for which
-// the request asks: "*" itself means nothing to requests with credentials.
+// ApplyPreflight writes the answer to an OPTIONS request from an allowed origin. more lists additional
+// headers that scripts may set. If it contains "*", the answer echoes the requested names, since "*" is not
+// a wildcard for requests with credentials.
 func ApplyPreflight(h *fasthttp.ResponseHeader, origin string, more []string, request *fasthttp.RequestHeader) {
 	Apply(h, origin)
 	if origin == "" {

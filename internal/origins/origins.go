@@ -20,11 +20,10 @@ type Policy struct {
 	suffixes []origin // host is ".a.example" for an entry "*.a.example"
 }
 
-// origin in its compared form: lower case, the scheme's usual port left empty.
+// origin is an origin normalised for comparison: in lower case, with a default port left empty.
 type origin struct{ scheme, host, port string }
 
-// Parse reads the entries of a list. Its error joins one for each bad entry, made by
-// [invalid.Entry].
+// Parse reads the entries of a list. The error joins one [invalid.Entry] error per bad entry.
 func Parse(list []string) (Policy, error) {
 	var p Policy
 	var errs []error
@@ -105,8 +104,8 @@ func (p Policy) Allows(origin, host string) bool {
 		return false
 	}
 	if !p.listed {
-		// The Host header has no scheme; read with the origin's, a port that is
-		// usual for it may be written or left out on either side.
+		// The Host header has no scheme. Parsing it with the origin's scheme lets either side omit the
+		// default port.
 		own, ok := parse(scheme, host)
 		return ok && own == o
 	}

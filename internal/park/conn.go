@@ -11,16 +11,14 @@ import (
 	"github.com/halleycomet/halley/internal/workerpool"
 )
 
-// Conn is an HTTP connection that can be parked. The HTTP server lets go of it because
-// it reads what it takes for the end of the stream between two requests, where that is
-// not answered. It then gives all its buffers back and calls Close, which does not close
-// the connection but parks it until there is something to read; then a worker has the
-// server serve it again.
+// Conn is an HTTP connection that can be parked. To make the HTTP server release it, Read reports EOF
+// between two requests, where the server sends no answer. The server frees its buffers and calls Close,
+// which parks the connection instead of closing it. Once it is readable, a worker hands it back to the
+// server.
 //
-// While a request is held (see [Conn.Park]) the connection discards what the HTTP server
-// writes as the answer, and is not read before the real one has been written. What the
-// HTTP server has read beyond that request stays in its buffer: it keeps its goroutine,
-// which waits.
+// While a request is held (see [Conn.Park]) the connection discards what the HTTP server writes as the
+// answer, and is not read before the real one has been written. If the HTTP server has read past that
+// request, it keeps its buffer and waits in its goroutine.
 type Conn struct {
 	// fixed after construction
 	net.Conn // the connection itself
@@ -33,16 +31,16 @@ type Conn struct {
 	discard    bool               // what is written goes nowhere
 	wasHeld    bool               // a request was held since it was accepted or came back
 	parkAtOnce bool               // the last pause between two requests was long
-	deadline   time.Time          // that the HTTP server has set for the next request
-	ahead      *readAhead         // what has been read, and not been taken; nil: nothing
+	deadline   time.Time          // set by the HTTP server for the next request
+	ahead      *readAhead         // read but not yet consumed; may be nil
 	worker     *workerpool.Worker // nil: a goroutine of the HTTP server serves it
 
 	mu sync.Mutex
 	// guarded by mu
 	polled    *netpoll.Conn // to wait without a goroutine; made when it is needed
 	held      Request       // nil: no request is held
-	heldLong  bool          // the last one was, for long
-	releasing bool          // the HTTP server was told the end, and will close
+	heldLong  bool          // the last held request took Delay or longer
+	releasing bool          // the HTTP server got EOF and will call Close
 	released  bool          // the HTTP server has let go
 	answered  chan struct{} // closed when the held request is answered; nil: no other waits behind it
 	lingering bool          // in a wait for the next request that can be interrupted
@@ -69,7 +67,7 @@ func (c *Conn) stateChanged(state fasthttp.ConnState) {
 	}
 }
 
-// Write writes, unless a request is held and the answer left to another.
+// Write writes p, or discards it if the request is held and will be answered later.
 func (c *Conn) Write(p []byte) (int, error) {
 	if c.discard {
 		return len(p), nil
@@ -78,7 +76,7 @@ func (c *Conn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// Close is called by the HTTP server when it lets go, and when it closes.
+// Close is called by the HTTP server, both to release the connection for parking and to close it.
 func (c *Conn) Close() error {
 	c.mu.Lock()
 	switch {
@@ -98,8 +96,7 @@ func (c *Conn) Close() error {
 	return nil
 }
 
-// shut closes the connection itself. More than once is harmless, and how it ends is
-// of no interest.
+// shut closes the underlying connection, ignoring errors. It may be called more than once.
 func (c *Conn) shut() {
 	c.listener.pool.remove(c)
 	c.mu.Lock()
@@ -111,9 +108,8 @@ func (c *Conn) shut() {
 	_ = c.Conn.Close()
 }
 
-// awaitRequest parks the connection until its next request; the HTTP server has let go.
-// When it came back for nothing, as for a part of a record of TLS, it has been idle all the
-// time.
+// awaitRequest parks the connection until its next request; the HTTP server has let go. A spurious wake-up,
+// such as for a partial TLS record, does not reset the idle time.
 func (c *Conn) awaitRequest() {
 	if !c.listener.pool.setIdle(c, time.Now(), c.fresh && c.worker != nil) {
 		c.shut()
@@ -156,5 +152,5 @@ func (c *Conn) Run(w *workerpool.Worker) {
 	_ = c.listener.server.ServeConn(c.served()) // says how the connection ended
 }
 
-// UnsafeConn is the connection itself, for who takes it over.
+// UnsafeConn returns the underlying connection, for callers that take it over.
 func (c *Conn) UnsafeConn() net.Conn { return c.Conn }

@@ -17,15 +17,15 @@
 //	              └────▶ held ────────▶ idle ──────┘ readable
 //	                        Answered
 //
-// The files follow it: listener.go (accepted), conn.go (served, idle), read.go (how the
-// HTTP server is made to let go), linger.go, hold.go (held and answered), pool.go (which
-// connections are idle, or busy; the end).
+// The files follow this life cycle: listener.go (accepted), conn.go (served, idle), read.go (how the HTTP
+// server is made to let go), linger.go, hold.go (held and answered), pool.go (which connections are idle,
+// or busy; shutdown).
 //
-// Only Linux is served. No connection is parked elsewhere, nor before the Poller runs;
-// handlers wait in their goroutines. One of TLS (secured.go) has a goroutine until its
-// handshake is over, and is then as any other. What TLS has read ahead of the request that is
-// held is fetched before (Conn.readBehind); a part of a record wakes a worker, which finds
-// nothing whole and lets go again.
+// Connections are parked only on Linux, and only once the Poller runs; otherwise handlers wait in their
+// goroutines. A TLS connection (secured.go) keeps a goroutine until its handshake is complete, and then
+// behaves like any other. Data that TLS has buffered beyond a held request is fetched before parking
+// (Conn.readBehind). A partial record wakes a worker, which finds nothing to read and parks the connection
+// again.
 //
 // # What a Pool guarantees
 //
@@ -33,7 +33,7 @@
 //     request is answered as the handler would have: requests are answered in their order,
 //     also those sent right behind one that is held, whose goroutine waits.
 //   - [Request].ClientGone is called while the request is held and its client is gone; not
-//     after Answered, but for a call that is running then. It answers nothing by itself.
+//     after Answered, except for a call already in progress. It answers nothing by itself.
 //   - A connection that has been idle for the IdleTimeout of its server is closed by the
 //     next [Pool.CloseExpired], and any idle one by [Pool.Close]; requests that are held
 //     are to be answered by those who hold them, or closed by [Pool.Abort].
@@ -41,18 +41,18 @@
 //
 // # Goroutines
 //
-// [New] starts none. A Pool has a few workers for the connections that come back and are
-// served (see internal/workerpool; [Pool.Wait] waits for them). [Conn.Finish] waits in the
-// goroutine of its caller (Abort ends it, or the time that it has). A timer interrupts
-// connections that linger, while there are any. The other goroutines are the HTTP server's:
-// for new connections, until they are parked for the first time.
+// [New] starts no goroutine. A Pool has a few workers for the connections that come back and are served
+// (see internal/workerpool; [Pool.Wait] waits for them). [Conn.Finish] waits in the goroutine of its caller
+// (until Abort or its timeout at the latest). A timer interrupts connections that linger, while there are
+// any. The other goroutines are the HTTP server's: for new connections, until they are parked for the first
+// time.
 //
 // # Locks
 //
-// In this order, where more than one is held; nothing is written or read under any:
+// Locks are taken in this order, and no I/O happens under any of them:
 //
 //	pool       (which connections are idle or busy)
-//	connection (who has it)
+//	connection (its current owner)
 //	lingerers  (those that wait for their next request in a goroutine)
 //	internal/netpoll (what is armed), a leaf
 //

@@ -11,30 +11,31 @@ import (
 	"github.com/halleycomet/halley/internal/netpoll"
 )
 
-// Delay is how long a request waits in the goroutine of its handler before its connection
-// is parked: one that is over sooner, as under load, is cheaper that way. The connection is
-// parked at once where the last request on it was held for longer (see [Conn.HeldLong]).
+// Delay is how long a request waits in the goroutine of its handler before its connection is parked: this
+// is cheaper for requests that finish sooner, as they do under load. The connection is parked at once where
+// the last request on it was held for longer (see [Conn.HeldLong]).
 const Delay = 5 * time.Millisecond
 
-// Request is one that is held: it waits for its answer on a parked connection.
+// Request is a held request, which waits for its answer on a parked connection.
 type Request interface {
-	// Park is called by [Conn.Park], when the connection can be parked, before that
-	// returns. When it returns true the request is held, and whoever completes it answers
-	// it from then on, be it before Conn.Park has returned. False: it has been completed
-	// meanwhile, and the handler answers as ever. What is to be known of ctx is noted here.
+	// Park is called from [Conn.Park] if the connection can be parked, and must save whatever it needs from
+	// ctx. If it returns true, the request is held, and whoever completes it must answer it, possibly
+	// before Conn.Park returns. It returns false if the request has already completed; the handler then
+	// answers as usual.
 	Park(ctx *fasthttp.RequestCtx, c *Conn) bool
 	// ClientGone is called when the client has gone, or the poller's Run ends. The request
 	// still has to be answered. It is called in the poller's goroutine, and must not wait.
 	ClientGone()
-	// Since is when it began to wait. It is called under a lock: a plain value.
+	// Since returns when the request began to wait. It is called under a lock, so it should only return a
+	// stored value.
 	Since() time.Time
 }
 
 // ConnOf is the connection on which a request came; nil when it cannot be parked.
 func ConnOf(ctx *fasthttp.RequestCtx) *Conn { return connOf(ctx.Conn()) }
 
-// HeldLong tells whether the last request that was held took Delay or longer: the next
-// will, too.
+// HeldLong tells whether the last request that was held took Delay or longer, which suggests that the next
+// one will too.
 func (c *Conn) HeldLong() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -45,9 +46,9 @@ func (c *Conn) HeldLong() bool {
 // next connection that has come back is served meanwhile.
 func (c *Conn) Blocking() { c.worker.Blocking() }
 
-// Park holds the request of ctx and parks its connection, if that can be, and if the
-// request has not been completed meanwhile (see Request). Its handler then returns; what
-// ctx has for an answer goes nowhere. The connection is r's until Answered.
+// Park holds the request in ctx and parks its connection. It returns false if the connection cannot be
+// parked or the request has already completed (see Request). On success the handler must return, the
+// response in ctx is discarded, and r owns the connection until Answered.
 func (c *Conn) Park(ctx *fasthttp.RequestCtx, r Request) bool {
 	if polled, _ := c.parkable(); polled == nil || !c.caughtUp || !c.listener.pool.add(c) {
 		return false
@@ -68,16 +69,16 @@ func (c *Conn) Park(ctx *fasthttp.RequestCtx, r Request) bool {
 	return true
 }
 
-// CloseAfter tells whether the connection is to be closed after the answer to ctx: because
-// the client or the handler says so, or the HTTP server's settings.
+// CloseAfter tells whether the connection is to be closed after the answer to ctx: the client, the handler
+// or the HTTP server's settings may require it.
 func (c *Conn) CloseAfter(ctx *fasthttp.RequestCtx) bool {
 	server := c.listener.server
 	return ctx.Request.Header.ConnectionClose() || ctx.Response.Header.ConnectionClose() || server.DisableKeepalive ||
 		server.MaxRequestsPerConn > 0 && ctx.ConnRequestNum() >= uint64(server.MaxRequestsPerConn)
 }
 
-// discarded is the body of an answer that goes nowhere: when it is written, the connection
-// has discarded all that was written before it, and discards nothing afterwards.
+// discarded is the body of a discarded answer. Writing it flushes everything before it, which the
+// connection drops, and then turns discarding off.
 type discarded struct{ conn *Conn }
 
 // WriteTo flushes the header.
@@ -89,27 +90,27 @@ func (d discarded) WriteTo(w io.Writer) (n int64, err error) {
 	return 0, err
 }
 
-// Read is what makes it a body. fasthttp prefers WriteTo.
+// Read exists only to satisfy io.Reader. fasthttp prefers WriteTo.
 func (discarded) Read([]byte) (int, error) { return 0, errors.ErrUnsupported }
 
-// PeerClosed tells whether the client of the request that is held has gone, be it that
-// ClientGone is still to be called.
+// PeerClosed reports whether the held request's client has gone, even if ClientGone has not been called
+// yet.
 func (c *Conn) PeerClosed() bool { return c.polled.PeerClosed() }
 
-// TryWrite writes what there is room for, of the response to the request that is held
-// (see [netpoll.Conn.TryWrite]). Whatever is not written goes on in a goroutine, by
-// Finish, or the connection is closed, by Answered.
+// TryWrite writes as much of the held request's response as it can without blocking (see
+// [netpoll.Conn.TryWrite]). If some remains, the caller must pass it to Finish in a goroutine, or close the
+// connection with Answered.
 func (c *Conn) TryWrite(p []byte) (n int, err error) { return c.polled.TryWrite(p) }
 
-// finishChunk is how much of a response a client must take within the time that it has.
+// finishChunk is how much of a response a client must read within each timeout.
 const finishChunk = 64 << 10
 
-// Finish writes the rest of a response, and ends with Answered. It waits for the
-// client, which has the time timeout for each 64 KiB: a deadline for the whole would
-// cut a slow client that has much to read. One that takes less is closed.
+// Finish writes the rest of a response, blocking as needed, and calls Answered. The client must read each
+// 64 KiB within timeout or is disconnected. A single deadline would cut off slow clients with large
+// responses.
 func (c *Conn) Finish(rest []byte, last bool, timeout time.Duration) {
 	for len(rest) > 0 {
-		_ = c.Conn.SetWriteDeadline(time.Now().Add(timeout)) // fails only with the write
+		_ = c.Conn.SetWriteDeadline(time.Now().Add(timeout)) // if this fails, so does the write
 		n, err := c.Conn.Write(rest[:min(len(rest), finishChunk)])
 		if err != nil {
 			c.Answered(true)
@@ -121,9 +122,8 @@ func (c *Conn) Finish(rest []byte, last bool, timeout time.Duration) {
 	c.Answered(last)
 }
 
-// Answered notes that the answer to the request that is held has been written, or never
-// will be; with last the connection is closed then. Once for each request; the connection
-// is not the caller's any more.
+// Answered records that the held request's answer has been written, or never will be, and closes the
+// connection if last is set. Call it once per request. The caller no longer owns the connection afterwards.
 func (c *Conn) Answered(last bool) {
 	c.mu.Lock()
 	c.heldLong = time.Since(c.held.Since()) >= Delay

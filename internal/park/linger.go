@@ -7,18 +7,16 @@ import (
 )
 
 const (
-	// lingerTime is how long a connection waits in its goroutine for its next request,
-	// at most, before it is parked. Coming back from there costs about as much as the
-	// request.
+	// lingerTime is how long a connection waits in its goroutine for its next request, at most, before it
+	// is parked. Resuming a parked connection costs about as much as the request.
 	lingerTime = 200 * time.Millisecond
-	// maxLingering is how many connections may wait so at a time.
+	// maxLingering is how many connections may linger at a time.
 	maxLingering = 1024
 )
 
-// lingerers interrupts connections that have waited for their next request for half of
-// lingerTime to the whole. A timer or a deadline for each wait would cost a tenth of a
-// short request: a timer that is the next one of all wakes the thread that waits for
-// the network.
+// lingerers interrupts connections that have waited between lingerTime/2 and lingerTime for their next
+// request. A timer or deadline per wait would cost a tenth of a short request, because setting the earliest
+// timer wakes the runtime's network poller thread.
 //
 // The lock order is connection, then lingerers.
 type lingerers struct {
@@ -86,8 +84,8 @@ func (l *lingerers) tick() {
 	}
 }
 
-// linger waits for the next request in the goroutine. It is over, and the deadline for
-// reading is any, when the connection is to be parked, whether something was read or not.
+// linger waits for the next request in the calling goroutine. over reports that the time for lingering is
+// up, whether or not anything was read. The read deadline is then undefined.
 func (c *Conn) linger(p []byte) (n int, over bool, err error) {
 	all := &c.listener.pool.lingerers
 	c.mu.Lock()
@@ -106,7 +104,7 @@ func (c *Conn) linger(p []byte) (n int, over bool, err error) {
 	return n, over, err
 }
 
-// interrupt ends the nth wait of the connection, if it lasts.
+// interrupt ends the nth wait of the connection, if it is still in progress.
 func (c *Conn) interrupt(nth uint32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

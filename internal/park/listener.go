@@ -23,12 +23,12 @@ type listener struct {
 // can park them (see [Conn.Park]). It is to be called before the server serves. What
 // must hold:
 //
-//   - The server's settings stay as they are then. ConnState is replaced by one that
-//     calls the former.
-//   - Only TCP and Unix sockets are parked, plain or of [netpoll.NewTLSListener], on Linux,
-//     while the poller's Run runs. With MaxConnsPerIP nothing is, since fasthttp counts
-//     there what it closes.
-//   - Requests on one connection count anew (see MaxRequestsPerConn) after it has been
+//   - The server's settings must not change afterwards. ConnState is replaced by a hook that
+//     also calls the previous one.
+//   - Only TCP and Unix sockets are parked, plain or from [netpoll.NewTLSListener], on Linux,
+//     while the poller's Run runs. With MaxConnsPerIP nothing is parked, since fasthttp
+//     then counts the connections that it closes.
+//   - A connection's request count restarts (see MaxRequestsPerConn) after it has been
 //     idle for a while.
 //   - A handler that waits without parking the connection says so by [Conn.Blocking].
 func (p *Pool) Listener(server *fasthttp.Server, ln net.Listener) net.Listener {

@@ -27,12 +27,12 @@ type Pool struct {
 	empty chan struct{} // closed when, while closing, nothing is here any more
 }
 
-// New makes a Pool whose connections wait in the poller. It starts nothing: connections
-// are parked while the poller's Run runs, and who runs that also calls CloseExpired now
-// and then, and Close, before the poller's Run ends.
+// New makes a Pool whose connections wait in the poller. It starts nothing: connections are parked while
+// the poller's Run runs, and the poller's owner must call CloseExpired periodically, and Close before the
+// poller's Run ends.
 func New(poller *netpoll.Poller) *Pool { return &Pool{poller: poller} }
 
-// add notes that a connection is ours from now on; false when the end has begun.
+// add registers a connection with the pool. It returns false if the pool is closing.
 func (p *Pool) add(c *Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -45,8 +45,8 @@ func (p *Pool) add(c *Conn) bool {
 	return true
 }
 
-// setIdle notes that a connection waits for its next request, or still does; false when it may
-// not, or has for too long.
+// setIdle marks a connection as idle, keeping its idle time if still is set. It returns false if the pool
+// is closing or the idle timeout has passed.
 func (p *Pool) setIdle(c *Conn, now time.Time, still bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -61,8 +61,8 @@ func (p *Pool) setIdle(c *Conn, now time.Time, still bool) bool {
 	return true
 }
 
-// setBusy notes that a request has come, and after what time; false when the connection
-// was not idle.
+// setBusy marks an idle connection as busy and returns how long it was idle. ok is false if it was not
+// idle.
 func (p *Pool) setBusy(c *Conn, now time.Time) (idle time.Duration, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -82,8 +82,8 @@ func (p *Pool) remove(c *Conn) {
 	p.checkEmptyLocked()
 }
 
-// CloseExpired closes the connections that have been idle for too long: for the
-// IdleTimeout of their server, and up to the time between two calls more.
+// CloseExpired closes the connections that have been idle for their server's IdleTimeout. They may outlive
+// the timeout by up to the interval between calls.
 func (p *Pool) CloseExpired(now time.Time) {
 	for _, c := range p.takeExpired(now) {
 		c.shut()
@@ -98,7 +98,7 @@ func (p *Pool) takeExpired(now time.Time) (all []*Conn) {
 		switch limit := c.listener.idleTimeout; {
 		case limit == 0: // of a server without timeouts
 		case now.Sub(c.idleSince) < limit:
-			return all // there is one limit, or hardly more
+			return all // the rest are newer, and nearly always have the same limit
 		default:
 			c.unlist()
 			all = append(all, c)
@@ -124,10 +124,9 @@ func (p *Pool) Evict(n int) int {
 	return len(out)
 }
 
-// Close begins the end: idle connections are closed, and none will be idle any more; those
-// that are accepted from now on are not parked. The channel is closed when the others have
-// been answered and are closed, too, which those who hold their requests have to see to, or
-// Abort. To be called once; Wait comes last.
+// Close starts the shutdown. It closes idle connections, lets no others become idle, and stops parking
+// newly accepted ones. The returned channel is closed once all remaining connections are closed too; for
+// that, held requests must be answered or Abort called. Call Close once, and Wait last.
 func (p *Pool) Close() (empty <-chan struct{}) {
 	p.mu.Lock()
 	p.closing.Store(true)
@@ -151,9 +150,8 @@ func (p *Pool) Abort() {
 	}
 }
 
-// Wait waits, after the channel of Close has been closed, for the goroutines that serve
-// connections which have come back from being idle. One that comes back in that moment,
-// after Abort, is closed.
+// Wait waits for the workers that serve resumed connections. Call it after the channel returned by Close is
+// closed. A connection that resumes just then, after Abort, is closed.
 func (p *Pool) Wait() { p.workers.Close() }
 
 func (p *Pool) checkEmptyLocked() {
@@ -166,12 +164,12 @@ func (p *Pool) checkEmptyLocked() {
 	}
 }
 
-// Stats is how many connections there are of some kinds.
+// Stats counts connections by state.
 type Stats struct {
 	Idle      int // between two requests, without a goroutine
 	Busy      int // not idle, and have been parked before
-	Held      int // of those: a request is held, without a goroutine
-	Pipelined int // of those: another request waits behind the one that is held, in a goroutine
+	Held      int // subset of Busy: a request is held, without a goroutine
+	Pipelined int // subset of Busy: another request waits in a goroutine behind the held one
 }
 
 // Stats looks at each connection, for tests and inspection.
@@ -196,7 +194,7 @@ func (p *Pool) Stats() (n Stats) {
 	return n
 }
 
-// connList is a list without elements of its own. It is guarded by the pool.
+// connList is an intrusive linked list. It is guarded by the pool.
 type connList struct{ first, last *Conn }
 
 func (l *connList) append(c *Conn) {

@@ -9,7 +9,8 @@ import (
 	"github.com/halleycomet/halley/internal/netpoll"
 )
 
-// SetReadDeadline is shortened while the connection may be parked.
+// SetReadDeadline only records the deadline between requests, when the wait may be cut short to park the
+// connection.
 func (c *Conn) SetReadDeadline(t time.Time) error {
 	if c.fresh || c.idle {
 		c.deadline = t
@@ -18,8 +19,7 @@ func (c *Conn) SetReadDeadline(t time.Time) error {
 	return c.Conn.SetReadDeadline(t)
 }
 
-// Read reads. Where the next request would begin it waits only for a moment, if the
-// connection can be parked.
+// Read implements net.Conn. Between requests it waits only briefly if the connection can be parked.
 func (c *Conn) Read(p []byte) (int, error) {
 	if c.ahead != nil {
 		return c.takeAhead(p), nil
@@ -34,8 +34,8 @@ func (c *Conn) Read(p []byte) (int, error) {
 	return c.readRequest(p)
 }
 
-// readRequest reads the beginning of the next request. While there is none it tells the
-// HTTP server the end of the stream, so that it lets go.
+// readRequest reads the beginning of the next request. If there is none yet, it returns io.EOF to make the
+// HTTP server release the connection.
 func (c *Conn) readRequest(p []byte) (int, error) {
 	polled, held := c.parkable()
 	switch {
@@ -55,7 +55,7 @@ func (c *Conn) readRequest(p []byte) (int, error) {
 			return c.began(n), err
 		}
 		if n > 0 {
-			c.Conn.SetReadDeadline(c.deadline) // which was changed to interrupt it
+			c.Conn.SetReadDeadline(c.deadline) // restore the deadline that interrupt changed
 			return c.began(n), nil
 		}
 	}
@@ -78,8 +78,8 @@ func (c *Conn) began(n int) int {
 	return n
 }
 
-// parkable returns what the connection can be parked with, or nil. When a request is
-// held the HTTP server is to let go now.
+// parkable returns the connection's poller handle, or nil if it cannot be parked. If held is true, the HTTP
+// server must release the connection now.
 func (c *Conn) parkable() (polled *netpoll.Conn, held bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -94,17 +94,17 @@ func (c *Conn) parkable() (polled *netpoll.Conn, held bool) {
 
 // readAhead is a buffer for what is read at the beginning of a request.
 //
-// An HTTP server that is to use little memory (see fasthttp's ReduceMemoryUsage) waits
-// for a request by reading one byte, and has a large buffer only while it reads the
-// rest. That would be one more system call for each request.
+// An HTTP server that is to use little memory (see fasthttp's ReduceMemoryUsage) waits for a request by
+// reading one byte, and has a large buffer only while it reads the rest. Without this buffer, that would
+// cost one more system call for each request.
 type readAhead struct {
 	buf  [2048]byte
-	r, w int // what is between them has not been taken
+	r, w int // buf[r:w] is unread
 }
 
 var readAheads = sync.Pool{New: func() any { return new(readAhead) }}
 
-// readAhead reads the beginning of the next request, of which p is the first byte.
+// readAhead reads the beginning of the next request and returns its first byte in p.
 func (c *Conn) readAhead(p []byte) (int, error) {
 	a := readAheads.Get().(*readAhead)
 	n, err := c.readRequest(a.buf[:])
@@ -128,15 +128,15 @@ func (c *Conn) takeAhead(p []byte) int {
 	return n
 }
 
-// readBehind reads what has come right behind the request that is in work, if TLS may have
-// taken it off the socket already: nothing would tell of it. The HTTP server finds it ahead.
+// readBehind moves data that follows the current request into the read-ahead buffer, where the HTTP server
+// will find it. TLS may already have taken that data off the socket, so no event would announce it.
 func (c *Conn) readBehind() {
 	if _, ok := c.Conn.(*netpoll.TLS); !ok || c.ahead != nil {
 		return
 	}
 	a := readAheads.Get().(*readAhead)
 	a.r = 0
-	if a.w, _ = c.polled.TryRead(a.buf[:]); a.w > 0 { // an error is told again
+	if a.w, _ = c.polled.TryRead(a.buf[:]); a.w > 0 { // the next read reports any error again
 		c.ahead = a
 	} else {
 		readAheads.Put(a)

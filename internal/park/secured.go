@@ -7,8 +7,7 @@ import (
 	"github.com/halleycomet/halley/internal/netpoll"
 )
 
-// secured is a connection of TLS as the HTTP server is to see it, which knows such by their
-// methods.
+// secured adds the methods by which the HTTP server recognises a TLS connection.
 type secured struct {
 	*Conn
 	over *netpoll.TLS
@@ -22,7 +21,7 @@ func (c *Conn) served() net.Conn {
 	return c
 }
 
-// connOf is what served made something of; nil when it was somebody else.
+// connOf returns the Conn behind a result of served, or nil for any other connection.
 func connOf(conn net.Conn) *Conn {
 	switch c := conn.(type) {
 	case *Conn:
@@ -42,5 +41,5 @@ func (s *secured) Handshake() error {
 	return s.over.Handshake()
 }
 
-// ConnectionState is what was agreed on.
+// ConnectionState returns the negotiated TLS parameters.
 func (s *secured) ConnectionState() tls.ConnectionState { return s.over.ConnectionState() }

@@ -17,17 +17,17 @@ type Line struct {
 	Fields  map[string]any `json:"fields,omitempty"`
 }
 
-// Lines are the last ones. Its zero value keeps none.
+// Lines holds the most recent log lines. The zero value keeps none.
 type Lines struct {
 	mu   sync.Mutex
 	ring []Line // guarded by mu, like next
-	next int    // how many there have been
+	next int    // total number of lines added
 }
 
 // New keeps the last n lines.
 func New(n int) *Lines { return &Lines{ring: make([]Line, n)} }
 
-// List has them, the latest first.
+// List returns the lines, newest first.
 func (l *Lines) List() []Line {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -47,8 +47,8 @@ func (l *Lines) add(line Line) {
 	}
 }
 
-// Core is beside the core of a log. Of the program itself it keeps what is at least information, of the parts that have
-// a name (gossip talks much, in its library's own words) only errors.
+// Core returns a core to use alongside a logger's own. It keeps entries at info level and above, but only
+// errors from named loggers, since gossip logs a lot, in its library's wording.
 func (l *Lines) Core() zapcore.Core { return &core{lines: l} }
 
 type core struct {

@@ -12,18 +12,18 @@ import (
 	"github.com/halleycomet/halley/bayeux/client"
 )
 
-// A number comes so often, while somebody looks.
+// A number is published every beat, as long as the page was viewed within glanced.
 const (
 	beat    = 250 * time.Millisecond
 	glanced = 30 * time.Second
 )
 
-// inRange is how many numbers a process has for itself. They begin with the second at which it does, so that whoever
-// hears them can tell them from those of the balancer before, of another one, and of anybody else. Up to the year 2106
-// JavaScript counts so far.
+// inRange is the size of each process's range of numbers. The range derives from the second in which the
+// process started, so clients can tell its numbers from those of an earlier balancer, another balancer or
+// any other publisher. JavaScript can represent them until the year 2106.
 const inRange = 1 << 20
 
-// ours says whether a number is one of this process. It is called with mu held.
+// ours reports whether n is in this process's range. It is called with mu held.
 func (s *Show) ours(n int64) bool { return n/inRange == s.number/inRange }
 
 // count publishes one number after the other, until ctx ends.
@@ -48,7 +48,7 @@ func (s *Show) count(ctx context.Context) {
 	}()
 	defer func() { <-ended }()
 	n, taken := int64(0), true
-	var last time.Time // when a number was taken, while somebody looks
+	var last time.Time // when the last number was accepted; zero while nobody is watching
 	tick := time.NewTicker(beat)
 	defer tick.Stop()
 	for {
@@ -57,7 +57,7 @@ func (s *Show) count(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		// What was not taken, as far as is known, is published once more.
+		// A number that is not known to have been accepted is published again.
 		if !s.watched(glanced) {
 			last = time.Time{}
 			continue
@@ -78,7 +78,7 @@ func (s *Show) count(ctx context.Context) {
 	}
 }
 
-// ownDoor trusts whoever answers: that is this process.
+// ownDoor returns a TLS configuration that skips verification, since the server is this process.
 func ownDoor() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: true} //nolint:gosec // the connection does not leave this machine
 }

@@ -4,20 +4,21 @@
 //
 // # What is on the picture
 //
-// Nothing that does not exist. Each client is a session: this tab, the other tabs, which tell of each other on a
-// channel, and those that this process runs when somebody asks for more. They come in through the balancer's own
-// door, over both transports. A dot that moves is a message that was delivered.
+// Everything shown is real. Each client is a session: this tab, the other tabs, which announce themselves
+// on a channel, and those that this process runs when somebody asks for more. They connect through the
+// balancer's regular listener, over both transports. A dot that moves is a message that was delivered.
 //
-// A message with a number is published four times a second while somebody looks. By the numbers each client knows
-// what it has missed. The publisher sends a number again until the server has taken it, and who got it twice takes it
-// for one: what is missing is what a client has missed. Each process has a range of numbers for itself, so a balancer
-// that was restarted, a second one, or a stranger who publishes on the channel confuse nobody.
+// A message with a number is published four times a second while somebody looks. By the numbers each client
+// knows what it has missed. The publisher sends a number again until the server has taken it, and clients
+// ignore duplicates, so every gap is a real miss. Each process has a range of numbers for itself, so a
+// balancer that was restarted, a second one, or a stranger who publishes on the channel confuse nobody.
 //
 // # The scripts
 //
-// words.js has the sentences, account.js what this tab has missed, heard.js what becomes of messages that anybody may
-// have published: these three need no browser, and are tested without one. said.js sends the lines of the chat until they
-// are taken, chat.js shows them. bayeux.js is the client, picture.js the picture, and page.js joins them.
+// words.js has the sentences, account.js what this tab has missed, heard.js the handling of messages that
+// anybody may have published: these three need no browser, and are tested without one. said.js sends the
+// lines of the chat until they are taken, chat.js shows them. bayeux.js is the client, picture.js the
+// picture, and page.js joins them.
 //
 // # Paths
 //
@@ -30,11 +31,12 @@
 //	POST /demo/clients?more=N     brings N more clients; with more=0 all leave
 //	POST /demo/move?from=NAME     pins this browser to another comet than NAME
 //
-// Commands are taken from pages of this address alone, and only where the host is an address or localhost, or its
-// origin is listed: a name of the internet that suddenly leads here is nobody's.
+// Commands are accepted only from pages with a listed origin, or from the balancer's own pages when the
+// host is an IP address or localhost. Other host names are not trusted, since anyone can point one here
+// (DNS rebinding).
 //
 // # Goroutines and locks
 //
-// Run owns all: one for the numbers, and one for each client with what that needs. One mutex guards what they have
-// found.
+// Run owns all goroutines: one that publishes the numbers, and one per client plus those the client needs.
+// One mutex guards their results.
 package show

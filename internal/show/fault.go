@@ -7,23 +7,23 @@ import (
 	"time"
 )
 
-// fault is what happened last, and so what the clients' losses belong to.
+// fault is the latest disruption, to which the clients' losses are attributed.
 type fault struct {
 	number int    // 0: none has happened
 	what   string // empty: nobody pressed a button for it
 	deeds  []string
 	began  time.Time
 	last   time.Time     // when a button was pressed, or a client lost its comet
-	silent time.Duration // no number could be published for so long
+	silent time.Duration // longest time in which no number could be published
 }
 
-// A fault has so many deeds at most, and its sentence names the first of them.
+// A fault has at most maxDeeds deeds. named is how many of them, from the first, its description lists.
 const (
 	maxDeeds = 100
 	named    = 3
 )
 
-// of makes the deeds of the fault these.
+// of sets the fault's deeds and description.
 func (f *fault) of(deeds []string) {
 	f.deeds, f.what = deeds, strings.Join(deeds[:min(named, len(deeds))], ", ")
 	if more := len(deeds) - named; more > 0 {
@@ -31,13 +31,14 @@ func (f *fault) of(deeds []string) {
 	}
 }
 
-// apart is the least time between two losses that have nothing to do with each other.
+// apart is the time after which a further loss counts as a new fault.
 const apart = 10 * time.Second
 
-// inARow is how soon one button follows another.
+// inARow is the time within which consecutive button presses count as one fault.
 const inARow = 2 * time.Second
 
-// cause does something to a comet. What its clients lose meanwhile belongs to that already.
+// cause applies do to a comet. It records the fault first, so that losses during the call are attributed to
+// it.
 func (s *Show) cause(what, name string, do func(string) error) error {
 	s.mu.Lock()
 	before := s.fault
@@ -51,12 +52,13 @@ func (s *Show) cause(what, name string, do func(string) error) error {
 	comets := s.fleet.Comets()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.see(comets, pressed) // to end a comet takes its time
+	s.see(comets, pressed) // count from the button press, since stopping a comet takes time
 	return nil
 }
 
-// see notes whose comet is gone. Clients over long-polling notice it late: while there is no comet at all, the balancer
-// holds their polls for a while. Who is seen to have none now has had none since that time. It is called with mu held.
+// see marks the clients whose comet is gone as having lost it at since. Long-polling clients notice late
+// themselves, because the balancer holds their polls for a while if there is no comet at all. It is called
+// with mu held.
 func (s *Show) see(comets []Comet, since time.Time) {
 	for _, v := range s.visitors {
 		switch gone := v.here && v.session != "" && cometOf(comets, v.session) < 0; {
@@ -68,7 +70,7 @@ func (s *Show) see(comets []Comet, since time.Time) {
 	}
 }
 
-// undone takes back what was not done after all. Other buttons may have been pressed meanwhile.
+// undone removes a failed deed from the fault. Other buttons may have been pressed meanwhile.
 func (s *Show) undone(what string, before fault) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -108,8 +110,8 @@ func (s *Show) lost(now time.Time) int {
 	return s.fault.number
 }
 
-// silence notes for how long no number was taken until now. The fault that has cut off the publisher, too, explains why
-// clients that were away for long have missed little.
+// silence records a period, ending now, in which no number was accepted. If a fault also cut off the
+// publisher, this explains why clients missed little despite a long absence.
 func (s *Show) silence(now time.Time, lasted time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -123,16 +125,16 @@ type report struct {
 	What   string  `json:"what"`
 	Ago    float64 `json:"ago_ms"`    // since it began; 0: there was none
 	Last   float64 `json:"last_ms"`   // since the last button, or loss of a comet, that belongs to it
-	Silent float64 `json:"silent_ms"` // meanwhile nothing could be published for so long
+	Silent float64 `json:"silent_ms"` // longest time in which nothing could be published
 	Kinds  []moved `json:"kinds"`
 }
 
-// moved are the clients of one transport.
+// moved summarises the clients of one transport.
 type moved struct {
 	Transport string  `json:"transport"`
-	Clients   int     `json:"clients"`   // those that have come since are none of them, where it has hit any
+	Clients   int     `json:"clients"`   // if any were hit, excludes those added after the fault
 	Hit       int     `json:"hit"`       // they lost their comet
-	Away      int     `json:"away"`      // they have no other yet
+	Away      int     `json:"away"`      // they have no new comet yet
 	Median    float64 `json:"median_ms"` // until they were back
 	Worst     float64 `json:"worst_ms"`
 	Missed    int64   `json:"missed"` // by all, since the fault

@@ -11,8 +11,8 @@ import (
 	"github.com/halleycomet/halley/internal/sticky"
 )
 
-// seat gives a new browser its cookie with the page. Without one its WebSocket would go by
-// its address, and all browsers of one machine have the same: they would share one comet.
+// seat gives a new browser its cookie with the page. Without one its WebSocket would be routed by address,
+// so all browsers on one machine would share one comet.
 func (s *Show) seat(ctx *fasthttp.RequestCtx) {
 	comets := s.withoutOwn(s.fleet.Comets())
 	if tag, _, ok := sticky.SplitCookie(string(ctx.Request.Header.Cookie(s.cookie.Name))); ok &&
@@ -24,8 +24,8 @@ func (s *Show) seat(ctx *fasthttp.RequestCtx) {
 	}
 }
 
-// withoutOwn leaves the clients of this process out of the sessions: two windows are to be on two comets, whoever else is
-// there.
+// withoutOwn subtracts this process's clients from the session counts, so that two browser windows land on
+// different comets regardless of those clients.
 func (s *Show) withoutOwn(comets []Comet) []Comet {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -41,13 +41,13 @@ func (s *Show) withoutOwn(comets []Comet) []Comet {
 	return comets
 }
 
-// cometOf is the comet that made a session, by its place in the list; -1: none of them did.
+// cometOf returns the index of the comet that created a session, or -1.
 func cometOf(comets []Comet, session string) int {
 	return slices.IndexFunc(comets, func(c Comet) bool { return c.Tag != "" && strings.HasPrefix(session, c.Tag) })
 }
 
-// emptiest is the comet with the fewest sessions. Those of browsers that are just coming
-// are not counted yet, so the turns of the comets go round.
+// emptiest returns the comet with the fewest sessions. Browsers that are still connecting are not counted
+// yet, so ties are broken round-robin.
 func emptiest(comets []Comet, turn int) string {
 	turn %= len(comets)
 	order := slices.Concat(comets[turn:], comets[:turn])
@@ -56,8 +56,8 @@ func emptiest(comets []Comet, turn int) string {
 	}).Name
 }
 
-// rank is higher for what will take fewer clients: right after the start no comet is
-// known to be healthy.
+// rank orders comets by how likely they are to accept clients, best first. Running comets come second,
+// since none is known to be healthy right after startup.
 func rank(c Comet) int {
 	switch {
 	case c.State == healthy:

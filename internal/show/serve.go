@@ -35,7 +35,7 @@ var served = map[string]struct{ file, kind string }{
 // balancer under any loopback name.
 const pagePolicy = "default-src 'self'; img-src 'self' data:; connect-src 'self' http://localhost:* http://127.0.0.1:* ws://localhost:* ws://127.0.0.1:*; base-uri 'none'; frame-ancestors 'none'"
 
-// Serve answers what belongs to the page, and says whether the request did.
+// Serve handles requests for the demo page, and reports whether it handled this one.
 func (s *Show) Serve(ctx *fasthttp.RequestCtx) bool {
 	path, query, _ := strings.Cut(string(ctx.Request.Header.RequestURI()), "?")
 	if f, ok := served[path]; ok && (ctx.IsGet() || ctx.IsHead()) {
@@ -61,13 +61,15 @@ func (s *Show) Serve(ctx *fasthttp.RequestCtx) bool {
 	return true
 }
 
-// mayCommand says whether a page may. A browser names the page's origin with each command; who names none is no browser.
+// mayCommand reports whether a page with this origin may send commands. Browsers send an origin with every
+// command, so a request without one is not from a browser.
 func (s *Show) mayCommand(origin, host string) bool {
 	var own origins.Policy // pages of the same host
 	return origin == "" || near(host) && own.Allows(origin, host) || s.listed && s.origins.Allows(origin, host)
 }
 
-// near says that a host is an address or this machine, and so not a name that anybody can have lead here.
+// near reports whether host is an IP address or localhost, as opposed to a name that anyone could point
+// here.
 func near(host string) bool {
 	name := host
 	if h, _, err := net.SplitHostPort(host); err == nil {
@@ -110,7 +112,7 @@ func serveJSON(ctx *fasthttp.RequestCtx, v any) {
 	ctx.SetBody(body)
 }
 
-// answer answers what stands behind /demo/.
+// answer handles the paths under /demo/.
 func (s *Show) answer(ctx *fasthttp.RequestCtx, rest, query string) {
 	var args fasthttp.Args
 	args.Parse(query)
@@ -150,7 +152,7 @@ func (s *Show) answer(ctx *fasthttp.RequestCtx, rest, query string) {
 	}
 }
 
-// OwnURL is where this process reaches an address at which it listens itself.
+// OwnURL returns the URL at which this process can reach its own listener.
 func OwnURL(scheme string, at net.Addr, path string) string {
 	host, port, _ := net.SplitHostPort(at.String())
 	if ip, err := netip.ParseAddr(host); err == nil && ip.IsUnspecified() {

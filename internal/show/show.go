@@ -17,10 +17,10 @@ import (
 	"github.com/halleycomet/halley/internal/origins"
 )
 
-// Comet is one as the page shows it.
+// Comet is a comet as the page shows it.
 type Comet struct {
 	Name     string `json:"name"`
-	Label    string `json:"label"`    // what people call it
+	Label    string `json:"label"`    // display name
 	Tag      string `json:"tag"`      // of its clientIds; empty while it does not run
 	URL      string `json:"url"`      // its own, behind the balancer
 	State    string `json:"state"`    // as the balancer sees it
@@ -31,29 +31,29 @@ type Comet struct {
 	Sessions int    `json:"sessions"` // all of them
 }
 
-// Fleet is what the page shows, and its buttons command.
+// Fleet is the set of comets that the page shows and its buttons control.
 type Fleet interface {
 	Comets() []Comet
 	// Kill ends a comet as a crash does.
 	Kill(name string) error
-	// Drain has its clients moved to others.
+	// Drain moves a comet's clients to other comets.
 	Drain(name string) error
-	// Start has it serve again, after either.
+	// Start puts a comet back in service after Kill or Drain.
 	Start(name string) error
 }
 
-// What a Fleet refuses.
+// Errors returned by a Fleet.
 var (
-	// ErrNoComet: none has that name.
+	// ErrNoComet means that no comet has the given name.
 	ErrNoComet = errors.New("no such comet")
-	// ErrNotNow begins the reason for which something cannot be done now.
+	// ErrNotNow is wrapped by errors for actions that are not possible at the moment.
 	ErrNotNow = errors.New("not possible now")
 )
 
 // Config says what is shown.
 type Config struct {
 	Fleet Fleet
-	// Origins are those of other sites whose pages may command.
+	// Origins lists other sites whose pages may send commands.
 	Origins []string
 	// Cookie is the one that pins a browser to a comet.
 	Cookie bayeux.Cookie
@@ -62,7 +62,7 @@ type Config struct {
 	Log *zap.Logger
 }
 
-// Show is the page with all that moves on it.
+// Show serves the page and runs the clients shown on it.
 type Show struct {
 	// Fixed after construction.
 	fleet   Fleet
@@ -72,20 +72,20 @@ type Show struct {
 	url     string
 	address func(client int) net.Addr // nil: clients have none of their own
 	log     *zap.Logger
-	wishes  chan int      // for so many more clients; 0: for none at all
-	ended   chan struct{} // closed when Run has
+	wishes  chan int      // number of clients to add; 0 removes all
+	ended   chan struct{} // closed when Run returns
 
 	seats  atomic.Uint32 // how many browsers got their cookie with the page
-	looked atomic.Int64  // when somebody last did, in nanoseconds since 1970
+	looked atomic.Int64  // when the page was last viewed, in Unix nanoseconds
 
 	mu       sync.Mutex
-	number   int64      // guarded by mu, like all below: the last that was published, or is just being
+	number   int64      // guarded by mu, like all below: the latest number, published or in flight
 	speaker  string     // the session that published it
 	visitors []*visitor // by their number
 	fault    fault
 }
 
-// New builds it; Run has it live.
+// New returns a Show. Call Run to start it.
 func New(ctx context.Context, cfg Config) (*Show, error) {
 	policy, err := origins.Parse(cfg.Origins)
 	if err != nil {
@@ -103,13 +103,13 @@ func New(ctx context.Context, cfg Config) (*Show, error) {
 	return s, nil
 }
 
-// Clients come at a click, and go when nobody has looked for long.
+// Clients are added by a button, and removed when nobody has viewed the page for a long time.
 const (
 	maxVisitors = 120
 	unwatched   = 10 * time.Minute
 )
 
-// Run has the numbers published and the clients come and go, until ctx ends.
+// Run publishes the numbers and adds and removes clients until ctx ends.
 func (s *Show) Run(ctx context.Context) error {
 	defer close(s.ended)
 	s.mu.Lock()
@@ -168,7 +168,7 @@ func (s *Show) watched(within time.Duration) bool {
 type state struct {
 	Comets  []Comet `json:"comets"`
 	Number  int64   `json:"number"`  // the last that was published
-	Speaker string  `json:"speaker"` // the comet at which it was
+	Speaker string  `json:"speaker"` // the comet on which it was published
 	Clients []guest `json:"clients"`
 	Fault   report  `json:"fault"`
 }
@@ -224,5 +224,5 @@ func (s *Show) command(name, verb string) error {
 	return ErrNoVerb
 }
 
-// ErrNoVerb: a comet can be killed, drained and started.
+// ErrNoVerb means that a command is not kill, drain or start.
 var ErrNoVerb = errors.New("unknown command; use kill, drain or start")

@@ -15,7 +15,7 @@ import (
 // numbersChannel is the channel of the messages that are counted.
 const numbersChannel = "/demo/count"
 
-// transports are those that clients have in turn.
+// transports are assigned to clients in turn.
 var transports = []client.Transport{client.WebSocket, client.LongPolling}
 
 // visitor is a client that this process runs. All that is not fixed is guarded by Show.mu.
@@ -24,25 +24,25 @@ type visitor struct {
 	show      *Show
 	number    int
 	transport client.Transport
-	after     int // the number of the last fault when it came
+	after     int // number of the latest fault when the client was added
 	leave     context.CancelFunc
 
 	session string
 	here    bool  // it is connected, and hears the numbers
-	leaving bool  // what it loses now is no loss
+	leaving bool  // losses no longer count
 	got     int64 // messages
 	last    int64 // the highest number that came
 
-	alone time.Time     // when its comet was seen to be gone, as long as it has not noticed; zero: it has one
+	alone time.Time     // when its comet was seen to be gone, until the client notices; otherwise zero
 	since time.Time     // when it lost its comet
-	fault int           // by the number of the last that hit it; 0: none has
+	fault int           // number of the last fault that hit it, or 0
 	took  time.Duration // until it was back
 
 	missed   int64
-	missedIn int // the number of the fault at which, or after which, it missed them
+	missedIn int // number of the fault that missed is attributed to
 }
 
-// newVisitor is nil when there are enough.
+// newVisitor adds a visitor, or returns nil if there are already maxVisitors.
 func (s *Show) newVisitor() *visitor {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -55,7 +55,8 @@ func (s *Show) newVisitor() *visitor {
 	return v
 }
 
-// config is that of a client with an address of its own, as far as the system has them: the balancer spreads by it.
+// config returns a client's configuration. Where the system allows, each client gets its own source
+// address, since the balancer spreads clients by address.
 func (s *Show) config(number int, transport client.Transport) client.Config {
 	cfg := client.DefaultConfig(s.url)
 	cfg.Transports, cfg.Proxy = []client.Transport{transport}, nil

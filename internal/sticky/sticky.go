@@ -10,15 +10,13 @@
 //	clientId = incarnation tag (8) + random (22), 131 random bits
 //	cookie   = name tag (8)        + random (18), 107 random bits
 //
-// An incarnation tag is drawn at random when a comet starts, so a restarted
-// comet has another one and the clientIds of its former life point nowhere. A
-// name tag is derived from the comet's stable name (of a backend known only by
-// a list: from its normalised URL), so a cookie survives a restart and every
+// An incarnation tag is drawn at random when a comet starts, so a restarted comet has another one and the
+// clientIds of its former life point nowhere. A name tag is derived from the comet's stable name (or, for a
+// backend known only from a list, from its normalised URL), so a cookie survives a restart and every
 // balancer computes the same one.
 //
-// A value of another form (a clientId or cookie made by another server) carries
-// no tag. The lengths differ from those that CometD makes (26 or 27, and 16),
-// and a tag counts only when it is that of a known comet.
+// A value of another form (a clientId or cookie made by another server) carries no tag. The lengths differ
+// from those that CometD makes (26 or 27, and 16), and a tag counts only when it belongs to a known comet.
 //
 // The package has no goroutines, no locks and no state.
 package sticky

@@ -1,6 +1,6 @@
-// Package tarpit slows clients down that ask for a session again and again though they
-// were told that it is lost. Some understand no 402, and do so as fast as they are
-// answered. Their polls wait before they are looked at, each twice as long as the last.
+// Package tarpit slows down clients that keep polling a session after being told that it is lost. Some
+// clients do not understand error 402 and retry as fast as they are answered. Their polls are delayed
+// before processing, each twice as long as the last.
 //
 // It starts no goroutine and holds no lock.
 package tarpit
@@ -18,10 +18,10 @@ const (
 	Longest = 8 * time.Second
 )
 
-// Client remembers of one client the session that was refused last, and how often. The
-// zero value remembers none. It is safe for any goroutine.
+// Client records a client's most recently refused session and how often it was refused. The zero value
+// remembers none. It is safe for any goroutine.
 type Client struct {
-	state atomic.Uint64 // the hash of the session's clientId, and the number in the last byte
+	state atomic.Uint64 // hash of the clientId, with the refusal count in the low byte
 }
 
 const numberBits = 0xff
@@ -48,12 +48,11 @@ func (c *Client) Delay(clientID string) time.Duration {
 	return min(Longest, First<<min(state&numberBits-1, 10))
 }
 
-// Table is for a server that has no place of its own to remember something of a
-// connection. It has a bounded number of places, which some clients may share: then it
-// remembers the last of them.
+// Table is for servers that have no per-connection state. It has a fixed number of slots. A slot shared by
+// several clients remembers the latest.
 type Table [1024]Client
 
-// Of is the place of the connection with that address and port.
+// Of returns the slot for the connection with that address and port.
 func (t *Table) Of(remote string) *Client {
 	return &t[maphash.String(seed, remote)%uint64(len(t))]
 }

@@ -4,8 +4,8 @@ package tcpinfo
 
 import "syscall"
 
-// Quiet cannot be asked here: a connection that was closed is noticed when it is used.
+// Quiet always returns true on this system. A closed connection is noticed when it is used.
 func Quiet(syscall.RawConn) bool { return true }
 
-// Unread cannot be asked here either.
+// Unread always returns false on this system.
 func Unread(syscall.RawConn) bool { return false }

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Quiet tells whether an idle connection is open and has nothing to read. Unexpected bytes
-// are as bad as its end: they would be taken for the answer to the next request.
+// Quiet tells whether an idle connection is open and has nothing to read. Unexpected bytes are as bad as a
+// close: they would be taken for the answer to the next request.
 func Quiet(raw syscall.RawConn) bool {
 	_, err := peek(raw)
 	return errors.Is(err, unix.EAGAIN)

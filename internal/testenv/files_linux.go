@@ -8,9 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TakeFiles takes all file descriptors that the process may open, until it is called
-// back or the test ends. What is closed meanwhile can be opened again by whoever comes
-// first.
+// TakeFiles uses up all of the process's file descriptors until back is called or the test ends. A
+// descriptor closed in the meantime is available to whoever opens one first.
 func TakeFiles(tb testing.TB) (back func()) {
 	tb.Helper()
 	var was unix.Rlimit
@@ -26,14 +25,14 @@ func TakeFiles(tb testing.TB) (back func()) {
 		return err == nil
 	}
 	back = func() {
-		_ = unix.Setrlimit(unix.RLIMIT_NOFILE, &was) // what it was is allowed
+		_ = unix.Setrlimit(unix.RLIMIT_NOFILE, &was) // restoring the old limit is allowed
 		for _, fd := range taken {
 			unix.Close(fd)
 		}
 		taken = nil
 	}
 	tb.Cleanup(back)
-	// What is open is to be below the limit: else its end would give room to nobody.
+	// Keep all open descriptors below the limit; otherwise closing one would not free a slot.
 	open, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
 		tb.Fatal(err)

@@ -17,8 +17,8 @@ import (
 // absence is a failure.
 const RequireVar = "HALLEY_REQUIRE"
 
-// probes say why a tool cannot be used, or nil. Each is asked once a process:
-// asking Docker takes a process start of its own.
+// probes say why a tool cannot be used, or nil. Costly probes run only once, since probing Docker, for
+// example, starts a process.
 var probes = map[string]func() error{
 	"node":    sync.OnceValue(probeNode),
 	"java":    sync.OnceValue(probeJava),
@@ -48,14 +48,14 @@ func Need(tb testing.TB, what string) {
 	need(tb, what, probe(), os.Getenv(RequireVar))
 }
 
-// Lacks is Need for what turns out to be missing later, such as packages that a
-// tool which is there cannot fetch.
+// Lacks is Need for what turns out to be missing later, such as packages that an installed tool cannot
+// fetch.
 func Lacks(tb testing.TB, what string, missing error) {
 	tb.Helper()
 	need(tb, what, missing, os.Getenv(RequireVar))
 }
 
-// need decides what a missing tool means, apart from the machine.
+// need skips or fails the test if a tool is missing. It does not inspect the machine.
 func need(tb testing.TB, what string, missing error, require string) {
 	tb.Helper()
 	if missing == nil {
@@ -102,8 +102,8 @@ func probeDocker() error {
 	return nil
 }
 
-// probeNetns makes a namespace, enters it, and removes it: each has rights of its
-// own. The command exists on Linux only.
+// probeNetns makes a namespace, enters it, and removes it: each step needs different privileges. The
+// command exists on Linux only.
 func probeNetns() error {
 	if err := inPath("ip"); err != nil {
 		return err
@@ -127,8 +127,7 @@ func probeNetns() error {
 	return nil
 }
 
-// Compose returns the words that start compose here: the plugin's, or the older
-// program's of its own.
+// Compose returns the command that runs Docker Compose: the plugin, or the older standalone program.
 func Compose() ([]string, error) {
 	if err := inPath("docker"); err != nil {
 		return nil, err
@@ -144,7 +143,7 @@ func Compose() ([]string, error) {
 	return []string{"docker-compose"}, nil
 }
 
-// System returns the path of a program that may be where only root looks for programs.
+// System looks for a program in PATH and in /usr/sbin, which often only root has in its PATH.
 func System(name string) (string, error) {
 	if path, err := exec.LookPath(name); err == nil {
 		return path, nil

@@ -31,8 +31,8 @@ func Ratio(f float64) float64 {
 	return Slack * f
 }
 
-// Clients returns how many clients a test should run: n, or an eighth of it (at
-// least two) under the race detector, which makes each several times as dear.
+// Clients returns how many clients a test should run: n, or an eighth of it (at least two) under the race
+// detector, which makes each several times as expensive.
 func Clients(n int) int { return clients(n, Race) }
 
 func clients(n int, race bool) int {

@@ -2,9 +2,9 @@ package testenv
 
 import "slices"
 
-// Settle takes samples of figures that other work on the machine blurs, and returns
-// the median of each. While one of them is beyond its bound it takes more samples than
-// the least, up to most: chance goes away with more of them, and a fault does not.
+// Settle samples figures that are noisy on a busy machine, and returns the median of each. It takes least
+// samples, and continues up to most while any median exceeds its bound: noise averages out, but a real
+// fault does not.
 func Settle(least, most int, bounds []float64, sample func() []float64) []float64 {
 	all := make([][]float64, len(bounds))
 	medians := make([]float64, len(bounds))
@@ -21,7 +21,7 @@ func Settle(least, most int, bounds []float64, sample func() []float64) []float6
 	}
 }
 
-// Median is the middle one of values, or between the two in the middle.
+// Median returns the middle value, or the mean of the two middle values.
 func Median(values []float64) float64 {
 	sorted := slices.Sorted(slices.Values(values))
 	n := len(sorted)

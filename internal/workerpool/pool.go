@@ -1,6 +1,6 @@
-// Package workerpool runs tasks that come in crowds, a few at a time. When a message
-// goes to all clients, all of their connections need a goroutine at once. One for each,
-// most of them waiting for a processor, would take ten times the memory of what they do.
+// Package workerpool runs bursts of tasks, a few at a time. When a message goes to all clients, all of
+// their connections need a goroutine at once. A goroutine for each, mostly waiting for a CPU, would take
+// ten times as much memory as the work itself.
 //
 // A [Pool] therefore starts two workers for each processor. A task that is about to wait
 // says so ([Worker.Blocking]), and another begins in its place, as the Go scheduler does
@@ -28,7 +28,7 @@ type Pool struct {
 	running  int // workers whose task has not blocked
 	workers  int // all of them
 	overdue  *time.Timer
-	watching bool          // overdue runs
+	watching bool          // the overdue timer is running
 	closed   chan struct{} // closed when the last worker ends, and no more begin; nil: the pool is open
 }
 
@@ -39,7 +39,7 @@ type Task interface{ Run(w *Worker) }
 // others are started.
 const patience = time.Millisecond
 
-// maxIdleQueue is the capacity of the queue, in tasks, that is kept while it is empty.
+// maxIdleQueue is the largest capacity, in tasks, that an empty queue retains.
 const maxIdleQueue = 16 << 10
 
 // size is how many workers run at a time, not counting those that are blocked.
@@ -120,7 +120,7 @@ func (p *Pool) next() Task {
 	return t
 }
 
-// blocked takes a worker off those that run, and lets another begin.
+// blocked stops counting a worker as running, and starts another if needed.
 func (p *Pool) blocked() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -13,11 +13,11 @@ type Code uint16
 const (
 	Normal          Code = 1000 // the session moved to another connection
 	GoingAway       Code = 1001 // the server stops
-	ProtocolError   Code = 1002 // these are not the frames of a client
+	ProtocolError   Code = 1002 // invalid client frames
 	Unsupported     Code = 1003 // a binary message
 	NoStatus        Code = 1005 // never sent: it stands for a close frame without a code
 	InvalidPayload  Code = 1007 // not a list of messages
-	PolicyViolation Code = 1008 // a handshake that is not alone
+	PolicyViolation Code = 1008 // a handshake batched with other messages
 	TooLarge        Code = 1009
 	InternalError   Code = 1011
 	Restart         Code = 1012 // the comet leaves or is gone: CometD's client comes back on a new socket
@@ -32,8 +32,8 @@ func CodeOf(payload []byte) Code {
 	return Code(binary.BigEndian.Uint16(payload))
 }
 
-// validClose tells whether the payload of a close frame is one: empty, or a code
-// that may be sent and a reason in UTF-8. One byte alone is taken for no code.
+// validClose tells whether the payload of a close frame is valid: empty, or a code that may be sent and a
+// reason in UTF-8. A single byte counts as having no code.
 func validClose(payload []byte) bool {
 	switch code := CodeOf(payload); {
 	case len(payload) < 2:

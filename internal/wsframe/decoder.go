@@ -6,32 +6,31 @@ import (
 	"math/rand/v2"
 )
 
-// Decoder makes messages and control frames of the bytes of a WebSocket client,
-// in whatever pieces they come (RFC 6455, section 5). Between frames it holds
-// nothing; of what has not come whole it holds what has come, not what was
-// announced. It belongs to the goroutine that reads.
+// Decoder assembles messages and control frames from a WebSocket client's bytes, however they are split
+// (RFC 6455, section 5). It buffers only incomplete frames and messages, and only the bytes received, not
+// the announced length. It belongs to the reading goroutine.
 type Decoder struct {
-	Limit   int  // of the payload of a message, in bytes, before it is decompressed
+	Limit   int  // maximum payload of a message, in bytes, before decompression
 	Deflate bool // permessage-deflate was negotiated; fixed after construction
-	Server  bool // the bytes are those of a server, which masks nothing; fixed as well
+	Server  bool // decode a server's frames, which are unmasked; fixed as well
 	Skip    bool // a message over the limit is skipped instead of being an error; fixed as well
 
-	part *part // what has not come whole; nil: nothing
+	part *part // the incomplete frame or message, or nil
 }
 
-// part is what a decoder holds of frames that have not come whole.
+// part is a decoder's state for an incomplete frame or message.
 type part struct {
 	header [maxHeader]byte
 	have   int // bytes of the header
 
 	frame     Header // while in is true
-	in        bool   // the header is whole, some of its payload is not there
+	in        bool   // the header is complete, but the payload is not
 	remaining int    // bytes of the payload that have not come
-	masked    int    // those that have come, for the mask
+	masked    int    // payload bytes received, as the offset into the mask
 
 	control []byte // payload of a control frame
 
-	// a message of which a frame has come
+	// the message being assembled
 	begun    bool
 	op       byte
 	deflated bool
@@ -46,9 +45,8 @@ type frame struct {
 	whole   bool // all of it has come
 }
 
-// Message is a whole message (text or binary) or a control frame (close, ping,
-// pong). Its payload is good until the decoder is called again, at most as long
-// as the bytes that it was given.
+// Message is a whole message (text or binary) or a control frame (close, ping, pong). Its payload is valid
+// until the next call to the decoder, and no longer than the input slice.
 type Message struct {
 	Op       byte // 0: nothing whole yet
 	Deflated bool
@@ -66,15 +64,14 @@ func Masked(m Message) []byte {
 }
 
 var (
-	// ErrProtocol is for bytes that are no frames of a WebSocket client.
+	// ErrProtocol means that the input is not valid WebSocket client frames.
 	ErrProtocol = errors.New("not the frames of a WebSocket client")
 	// ErrTooLarge is for a message over the limit.
 	ErrTooLarge = errors.New("message too large")
 )
 
-// Next reads from p up to the end of the first message or control frame, and
-// returns that and what is left of p. Bytes of p are changed. After an error
-// nothing more can be read.
+// Next reads from p up to the end of the first message or control frame, and returns that and what is left
+// of p. It modifies p. After an error nothing more can be read.
 func (d *Decoder) Next(p []byte) (got Message, rest []byte, err error) {
 	for len(p) > 0 {
 		f, n, err := d.frame(p)
@@ -89,16 +86,15 @@ func (d *Decoder) Next(p []byte) (got Message, rest []byte, err error) {
 	return Message{}, p, nil
 }
 
-// Reset drops what has come of a message.
+// Reset discards any partial message.
 func (d *Decoder) Reset() { d.part = nil }
 
-// Between tells whether nothing has come of which the rest is still to come.
+// Between reports whether no frame or message is partially received.
 func (d *Decoder) Between() bool { return d.part == nil }
 
-// frame reads one frame, or what has come of it, and tells how many bytes that
-// were. The payload of a frame that has come in one piece lies in p; of others that
-// of a control frame is returned, too, and that of a message has been appended to
-// part.payload.
+// frame reads a frame, or as much of it as p holds, and returns the number of bytes consumed. If the
+// payload arrived in one piece, f.payload points into p. Otherwise a control frame's payload is returned
+// from a buffer, and a data frame's payload is appended to part.payload.
 func (d *Decoder) frame(p []byte) (f frame, n int, err error) {
 	pt := d.part
 	if pt == nil || !pt.in {
@@ -133,8 +129,8 @@ func (d *Decoder) frame(p []byte) (f frame, n int, err error) {
 	return f, n, nil
 }
 
-// header reads the header of a frame, of which a part may have come before, and tells
-// how many bytes of it lie in p; none when p is used up before it is whole.
+// header reads a frame header, which may have begun in an earlier call. n is the number of header bytes in
+// p, or 0 if the header is still incomplete.
 func (d *Decoder) header(p []byte) (h Header, n int, err error) {
 	head, before := p, 0
 	if d.part != nil && d.part.have > 0 {
@@ -168,7 +164,7 @@ func (d *Decoder) header(p []byte) (h Header, n int, err error) {
 	return h, size - before, nil
 }
 
-// hold makes room for what is not whole.
+// hold returns d.part, allocating it if needed.
 func (d *Decoder) hold() *part {
 	if d.part == nil {
 		d.part = new(part)
@@ -181,8 +177,7 @@ func (pt *part) keepHeader(p []byte) {
 	pt.have += copy(pt.header[pt.have:], p)
 }
 
-// check is called with the first two bytes of each frame, even when no more have
-// come: what may not be there is an error.
+// check validates the first two bytes of a frame as soon as they have arrived.
 func (d *Decoder) check(first, second byte) error {
 	begun := d.part != nil && d.part.begun
 	fin, compressed, size := first&Fin != 0, first&Compressed != 0, second&^maskBit
@@ -203,7 +198,7 @@ func (d *Decoder) check(first, second byte) error {
 	return nil
 }
 
-// take puts a frame that has come whole to the others of its message.
+// take adds a complete frame to its message.
 func (d *Decoder) take(f frame) (got Message, whole bool, err error) {
 	op, compressed, fin := f.Op(), f.First&Compressed != 0, f.First&Fin != 0
 	if op >= OpClose {
@@ -216,7 +211,7 @@ func (d *Decoder) take(f frame) (got Message, whole bool, err error) {
 		return Message{Op: op, Payload: f.payload}, true, nil
 	}
 	pt := d.part
-	if pt == nil && fin { // all of it lies in what was read
+	if pt == nil && fin { // the whole message is in the input slice
 		return Message{Op: op, Deflated: compressed, Payload: f.payload}, true, nil
 	}
 	pt = d.hold()

@@ -51,7 +51,7 @@ func acceptDeflateOffer(offer string) (answer string, ok bool) {
 				return "", false
 			}
 		case "client_max_window_bits":
-			// It is a hint, and any window of a client can be read.
+			// This is only a hint, and any client window size can be decompressed.
 			if valued && !isWindowBits(value) {
 				return "", false
 			}
@@ -120,7 +120,7 @@ func Inflate(compressed []byte, limit int, use func([]byte)) error {
 	return nil
 }
 
-// rest gives the inflater back for another message, without what this one has left.
+// rest drops the current message's input and any oversized buffer, and returns z to the pool.
 func (z *inflater) rest() {
 	z.from.Reset(nil)
 	if z.out.Cap() > keepInflated {

@@ -16,7 +16,7 @@ type Follower struct {
 type followed uint8
 
 const (
-	closed  followed = 1 << iota // one closed the stream: nothing may follow it
+	closed  followed = 1 << iota // a close frame was seen: nothing may follow it
 	partial                      // a message has begun, and its last frame has not
 )
 
@@ -82,8 +82,8 @@ func (f *Follower) note(first byte) {
 	}
 }
 
-// BeforeClose takes the next bytes of the stream up to a close frame. It returns how many they
-// are, how many messages begin in them, and whether there is such a frame.
+// BeforeClose consumes p up to a close frame. It returns the number of bytes consumed, how many messages
+// begin in them, and whether it found a close frame.
 func (f *Follower) BeforeClose(p []byte) (n, messages int, found bool) {
 	for n < len(p) {
 		if f.Between() && p[n]&opcodeBits == OpClose {
@@ -98,12 +98,11 @@ func (f *Follower) BeforeClose(p []byte) (n, messages int, found bool) {
 	return n, messages, false
 }
 
-// Between tells whether the stream stands between two frames, where a control
-// frame may be put: they may stand between the fragments of a message, too.
+// Between reports whether the stream is at a frame boundary, where a control frame may be inserted, even
+// within a fragmented message.
 func (f *Follower) Between() bool { return f.have == 0 && f.left() == 0 && !f.Closed() }
 
-// BetweenMessages tells whether the stream stands between two messages, where another may
-// be put.
+// BetweenMessages reports whether the stream is at a message boundary, where a message may be inserted.
 func (f *Follower) BetweenMessages() bool { return f.Between() && f.state&partial == 0 }
 
 // Closed tells whether a close frame went by.

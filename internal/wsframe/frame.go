@@ -2,10 +2,9 @@
 // that are compressed in them (RFC 7692). A stream can also be followed without reading
 // what is in its frames.
 //
-// WebSocket frames (RFC 6455, section 5.2) are written by this package itself:
-// one encoding serves all subscribers, many leave in one write, and the number of
-// bytes that a broken connection took tells which frames did not leave. A server
-// neither masks nor, here, fragments.
+// WebSocket frames (RFC 6455, section 5.2) are written by this package itself: one encoding serves all
+// subscribers, many frames go out in one write, and the byte count of a failed write shows which frames
+// were not sent. Server frames are never masked, and this package does not fragment them.
 package wsframe
 
 import (
@@ -43,7 +42,7 @@ const (
 // Header is the header of a frame.
 type Header struct {
 	First byte   // opcode, Fin and Compressed
-	Mask  uint32 // its first byte is the lowest; 0 leaves the payload as it is
+	Mask  uint32 // little-endian; 0 leaves the payload as it is
 	Size  uint64 // of the payload
 }
 
@@ -64,8 +63,8 @@ func ParseHeader(p []byte) (h Header, size int) {
 	return h, size
 }
 
-// sizes are those of the header that p begins with, and of its payload; 0 when p holds only
-// a part of the header.
+// sizes returns the header and payload sizes of the frame at the start of p, or zeros if the header is
+// incomplete.
 func sizes(p []byte) (header int, payload uint64) {
 	if len(p) < 2 {
 		return 0, 0
@@ -134,7 +133,7 @@ func TextFrame(deflate bool, payload []byte) []byte {
 	first := byte(Fin | OpText)
 	if deflate {
 		var z bytes.Buffer
-		// The only error is the buffer's, which has none.
+		// Only the writer can fail, and a bytes.Buffer never does.
 		_ = flate.StatelessDeflate(&z, payload, false, nil)
 		payload = bytes.TrimSuffix(z.Bytes(), []byte{0, 0, 0xff, 0xff})
 		first |= Compressed

@@ -11,13 +11,13 @@ const (
 // Negotiated is what both sides of a WebSocket have agreed on.
 type Negotiated struct {
 	Deflate bool // messages may be compressed
-	// Whoever keeps a context refers to earlier messages in later ones. Those can only be read by a reader
-	// of all of them.
+	// A side that keeps a compression context refers back to earlier messages, so decompressing one of its
+	// messages requires all earlier ones.
 	ClientContext, ServerContext bool
 }
 
-// ReadNegotiated reads the header Sec-WebSocket-Extensions of the answer to an upgrade. It is not ok if there
-// is an extension that this package does not know.
+// ReadNegotiated reads the header Sec-WebSocket-Extensions of the answer to an upgrade. ok is false if
+// there is an extension that this package does not know.
 func ReadNegotiated(extensions string) (n Negotiated, ok bool) {
 	for extension := range strings.SplitSeq(extensions, ",") {
 		name, parameters, _ := strings.Cut(extension, ";")
@@ -40,8 +40,9 @@ func ReadNegotiated(extensions string) (n Negotiated, ok bool) {
 	return n, true
 }
 
-// OfferNoClientContext adds to each offer of permessage-deflate in a header Sec-WebSocket-Extensions that the client
-// can do without a context. Servers then ask it to, so that each of its messages can be read by itself.
+// OfferNoClientContext adds client_no_context_takeover to each permessage-deflate offer in a
+// Sec-WebSocket-Extensions header. Servers then ask the client to keep no context, so that each of its
+// messages can be decompressed on its own.
 func OfferNoClientContext(extensions []byte) []byte {
 	var offers []string
 	for offer := range strings.SplitSeq(string(extensions), ",") {

@@ -9,8 +9,8 @@ import (
 	"github.com/halleycomet/halley/internal/wsframe"
 )
 
-// Frame is a frame of a server, or with a mask of a client. The mask is of zeros, which
-// leaves the payload as it is.
+// Frame returns a server frame, or a client frame if mask is set. The mask is all zeros, which leaves the
+// payload unchanged.
 func Frame(op byte, fin bool, payload []byte, mask bool) []byte {
 	if fin {
 		op |= wsframe.Fin
@@ -27,7 +27,7 @@ const maxPayload = 16 << 20
 // Read reads one frame of a server.
 func Read(r *bufio.Reader) (h wsframe.Header, payload []byte, err error) {
 	size := 0
-	for n := 2; size == 0; n++ { // no more than the header may have come
+	for n := 2; size == 0; n++ { // never peek past the header: nothing more may have arrived
 		head, err := r.Peek(n)
 		if err != nil {
 			return h, nil, err
