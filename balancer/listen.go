@@ -42,9 +42,9 @@ func (b *Balancer) ServeHandler(ctx context.Context, ln net.Listener, handler fa
 // end. With a nil handler, most requests need no goroutine. A handler of your own must see every
 // request, so each of them runs in one.
 func (b *Balancer) ServeListeners(ctx context.Context, handler fasthttp.RequestHandler, listeners ...Listener) error {
-	lanes := b.fast
+	fast := b.fast
 	if handler != nil || b.loops == nil {
-		lanes = nil
+		fast = nil
 	}
 	if handler == nil {
 		handler = b.Handler
@@ -59,7 +59,7 @@ func (b *Balancer) ServeListeners(ctx context.Context, handler fasthttp.RequestH
 		if err != nil {
 			return fmt.Errorf("balancer: serve %v: %w", ln.Addr(), err)
 		}
-		e.fast = lanes
+		e.fast = fast
 		entrances = append(entrances, e)
 	}
 	watch, unwatch := context.WithCancel(context.Background())
@@ -75,8 +75,9 @@ func (b *Balancer) ServeListeners(ctx context.Context, handler fasthttp.RequestH
 			if err := b.loops.Run(watch); err != nil {
 				b.log.Warn("everything is served by goroutines", zap.Error(err))
 			}
-			lanes.wait()
+			fast.wait()
 		})
+		b.loops.WaitStarted() // or the first connections would be served by goroutines
 	}
 	defer watching.Wait()
 	defer unwatch()

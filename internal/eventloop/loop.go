@@ -15,7 +15,8 @@ type Loops struct {
 	loops []*Loop
 
 	// safe for any goroutine
-	next atomic.Uint32
+	next     atomic.Uint32
+	starting sync.WaitGroup // loops that have yet to start or fail
 }
 
 // New makes n loops; n below 1 means one for each processor (GOMAXPROCS). It
@@ -25,6 +26,7 @@ func New(n int) *Loops {
 		n = runtime.GOMAXPROCS(0)
 	}
 	ls := &Loops{}
+	ls.starting.Add(n)
 	for range n {
 		ls.loops = append(ls.loops, newLoop())
 	}
@@ -40,13 +42,16 @@ func (ls *Loops) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	for i, l := range ls.loops {
 		running.Go(func() {
-			errs[i] = l.run(ctx)
+			errs[i] = l.run(ctx, ls.starting.Done)
 			cancel() // sockets are spread over all loops, so the loops stop together
 		})
 	}
 	running.Wait()
 	return errors.Join(errs...)
 }
+
+// WaitStarted waits until Run has started every loop, or has failed to. Before that, loops refuse calls and sockets.
+func (ls *Loops) WaitStarted() { ls.starting.Wait() }
 
 // Next returns a loop for the next socket, round-robin. Sockets that work together must share a loop.
 func (ls *Loops) Next() *Loop { return ls.loops[int(ls.next.Add(1))%len(ls.loops)] }

@@ -76,14 +76,16 @@ func (l *Loop) open() (err error) {
 	return nil
 }
 
-func (l *Loop) run(ctx context.Context) error {
+func (l *Loop) run(ctx context.Context, started func()) error {
 	defer l.end()
 	if err := l.open(); err != nil {
+		started()
 		return fmt.Errorf("eventloop: %w", err)
 	}
 	l.posts.mu.Lock()
 	l.posts.open = true
 	l.posts.mu.Unlock()
+	started()
 	stop := context.AfterFunc(ctx, func() { l.Post(func() {}) })
 	defer stop()
 	raw, err := l.file.SyscallConn()

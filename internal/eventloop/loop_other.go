@@ -21,7 +21,8 @@ type Loop struct {
 
 func newLoop() *Loop { return new(Loop) }
 
-func (l *Loop) run(ctx context.Context) error {
+func (l *Loop) run(ctx context.Context, started func()) error {
+	started()
 	<-ctx.Done()
 	return nil
 }
