@@ -175,7 +175,7 @@ func (b *Balancer) readProxyHeader(c *clientConn, mode ProxyProtocol) error {
 	case !client.IsValid():
 		return result(proxyLocal, nil)
 	}
-	if !conf.proxies.Contain(client.Addr()) && !c.slot.setAddress(client.Addr(), conf.MaxConnsPerIP) {
+	if !conf.proxies.Contain(client.Addr()) && !c.slot.setAddress(conf.address(client.Addr()), conf.MaxConnsPerIP) {
 		b.connLimiter.shut.WithLabelValues(string(shutPerIP)).Inc()
 		return fmt.Errorf("%v has too many connections", client.Addr())
 	}

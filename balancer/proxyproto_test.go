@@ -292,7 +292,11 @@ func TestConnectionsOfClientsBehindAProxy(t *testing.T) {
 	b := listing(t, cfg, forwards(t))
 	open := func(client string) (conn net.Conn, answered bool) {
 		c := b.connection()
-		io.WriteString(c, "PROXY TCP4 "+client+" 192.0.2.1 12345 443\r\nGET /page HTTP/1.1\r\nHost: a\r\n\r\n")
+		addresses := "TCP4 " + client + " 192.0.2.1"
+		if strings.Contains(client, ":") {
+			addresses = "TCP6 " + client + " 2001:db8:ffff::1"
+		}
+		io.WriteString(c, "PROXY "+addresses+" 12345 443\r\nGET /page HTTP/1.1\r\nHost: a\r\n\r\n")
 		n, _ := c.Read(make([]byte, 1000))
 		return c, n > 0
 	}
@@ -302,6 +306,11 @@ func TestConnectionsOfClientsBehindAProxy(t *testing.T) {
 	_, other := open("203.0.113.8")
 	if !first || !second || third || !other {
 		t.Errorf("let in: %v %v %v, and another's %v", first, second, third, other)
+	}
+	for i, client := range []string{"2001:db8::1", "2001:db8::2", "2001:db8::3"} {
+		if _, in := open(client); in != (i < 2) {
+			t.Errorf("connection %d of one IPv6 network was let in: %v", i+1, in)
+		}
 	}
 	one.Close()
 	b.until("there is room again", func() bool {
