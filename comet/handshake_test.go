@@ -41,7 +41,18 @@ func TestDeliveryDuringHandshake(t *testing.T) {
 	mustBe(t, c.hear(), `[{"channel":"/hello","data":3}]`)
 }
 
-// Without that it waits for the first message of the client, also on a socket.
+// A WebSocket stays usable if an extension suppresses the reply that those messages would follow.
+func TestDeliveryDuringSuppressedHandshake(t *testing.T) {
+	f := startTCP(t, greet)
+	f.welcoming()
+	f.AddExtension(Extension{Reply: func(m *Message) bool { return m.Channel != "/meta/handshake" }})
+	c := f.ws()
+	c.say(handshakeBody)
+	c.say(`[{"channel":"/meta/connect","clientId":"nobody"}]`)
+	mustHold(t, c.hear(), `"/meta/connect"`)
+}
+
+// Without delivery during the handshake it waits for the first message of the client, also on a socket.
 func TestNoDeliveryDuringHandshake(t *testing.T) {
 	f := startTCP(t, nil)
 	f.welcoming()

@@ -93,7 +93,7 @@ func (h *Session) Subscriptions() []string { return h.srv.channels.subscriptions
 var ErrEnded = errors.New("the session has ended")
 
 // ErrFull is returned for a message that was dropped because the queue of the session is full (see
-// [Config.FullQueue]).
+// [Config.FullQueue]), or because it is larger than the client accepts.
 var ErrFull = errors.New("the queue of the session is full")
 
 // Deliver queues a message for the session, whether or not it has subscribed to the channel. The

@@ -95,7 +95,7 @@ func (s *Server) frame(messages []bayeux.Message, k *socket, mayBePeer bool) {
 	x.handle(messages)
 	k.in.Limit = s.frameLimit(x.session)
 	switch {
-	case len(x.withHandshake) > 0:
+	case len(x.withHandshake) > 0 && len(x.replies) > 0: // an extension may have suppressed the reply
 		x.session.sendHandshakeReply(k, x.replies[0], x.withHandshake)
 	case len(x.replies) > 0 || len(messages) == 0:
 		k.reply(x.replies...)
