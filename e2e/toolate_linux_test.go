@@ -43,8 +43,8 @@ func TestStandstillPublishesNothingTooLate(t *testing.T) {
 	if m, err := speaker.Publish("/news", `"too late by HTTP"`); err != nil || m.Error != lost {
 		t.Fatalf("the publish was answered %q, %v", m.Error, err)
 	}
-	if code, _, err := socket.AwaitClose(proc.Patience); code != 1012 {
-		t.Fatalf("the WebSocket was closed with %d, %v", code, err)
+	if m, _, err := socket.Answer("9", proc.Patience); err != nil || m.Error != lost {
+		t.Fatalf("the publish over WebSocket was answered %q, %v", m.Error, err)
 	}
 	speaker.MustHandshake()
 	speaker.MustPublish("/news", `"in time"`)

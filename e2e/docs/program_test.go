@@ -24,6 +24,20 @@ func TestEmbeddedCometServes(t *testing.T) {
 	}
 }
 
+// With the page's service and authorizer, clients can call the one and are stopped by the other.
+func TestEmbeddedCometAuthorizes(t *testing.T) {
+	program, _ := embedded(t)
+	_, rest, _ := strings.Cut(pages(t)["docs/embedding.md"], "before the call to `Serve`:\n\n")
+	snippet, _, _ := strings.Cut(rest, "\n\n")
+	const serve = "log.Fatal(server.Serve("
+	at := startEmbedded(t, build(t, change(t, program, [][2]string{{serve, snippet + "\n" + serve}})))
+	for channel, want := range map[string]int{"/service/greet": 0, "/stocks/a": 1} {
+		if status := tool(t, nil, "pub", at, channel, `"you"`).Wait(proc.Patience); status != want {
+			t.Errorf("publishing to %s ended with status %d, want %d", channel, status, want)
+		}
+	}
+}
+
 // With the end that the page gives for linked programs, what is published at one reaches the clients of the other.
 func TestEmbeddedCometsAreLinked(t *testing.T) {
 	program, end := embedded(t)
