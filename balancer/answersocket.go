@@ -32,7 +32,7 @@ func (b *Balancer) answerSocket(ctx *fasthttp.RequestCtx, rq *request, o *outcom
 	}
 	defer b.finishOwn(rq, o.why, byBalancer)
 	if rq.waits.socket != nil {
-		b.stays(ctx, rq, o.reply)
+		b.stays(ctx, rq.waits.socket, o.reply)
 		return
 	}
 	headers.ResetResponse(ctx)

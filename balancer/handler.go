@@ -38,8 +38,12 @@ const (
 func (b *Balancer) guard(handler fasthttp.RequestHandler) fasthttp.RequestHandler {
 	return func(ctx *fasthttp.RequestCtx) {
 		trailers := headers.WatchTrailers(&ctx.Request.Header)
+		var moving *webSocket // whose upgrade this request repeats
 		if c := clientOf(ctx.Conn()); c != nil {
 			c.rests.Store(0)
+			if c.handoff != nil && c.handoff.waited != nil {
+				moving = c.handoff.waited.socket
+			}
 		}
 		defer func() {
 			if r := recover(); r != nil {
@@ -67,6 +71,9 @@ func (b *Balancer) guard(handler fasthttp.RequestHandler) fasthttp.RequestHandle
 			return
 		}
 		handler(ctx)
+		if moving != nil {
+			b.notTaken(ctx, moving)
+		}
 	}
 }
 
@@ -161,7 +168,6 @@ func (b *Balancer) serveUpgrade(ctx *fasthttp.RequestCtx, rq *request, bayeuxPat
 	if s := rq.waits.socket; s != nil {
 		rq.ClientID, rq.Anew = s.to, s.to == ""
 		rq.waits.admitted = rq.waits.admitted || !rq.Anew // no session begins
-		defer b.notTaken(ctx, rq)
 	}
 	switch o := b.deliver(rq, b.passUpgrade(ctx, rq)); {
 	case o == nil:

@@ -315,8 +315,7 @@ func mayBeRead(m *bayeux.Message) bayeux.Reply {
 }
 
 // stays answers the messages of a WebSocket for which no comet was found, and parks it until its client sends more.
-func (b *Balancer) stays(ctx *fasthttp.RequestCtx, rq *request, reply replier) {
-	s := rq.waits.socket
+func (b *Balancer) stays(ctx *fasthttp.RequestCtx, s *webSocket, reply replier) {
 	headers.ResetResponse(ctx)
 	ctx.HijackSetNoResponse(true)
 	ctx.Hijack(func(conn net.Conn) {
@@ -340,12 +339,12 @@ func (b *Balancer) stays(ctx *fasthttp.RequestCtx, rq *request, reply replier) {
 
 // notTaken runs after a repeated upgrade, and acts if no tunnel came of it. A client that was on its way to an existing
 // session is told that the session is lost. Any other WebSocket is closed, so that the client opens a new one.
-func (b *Balancer) notTaken(ctx *fasthttp.RequestCtx, rq *request) {
+func (b *Balancer) notTaken(ctx *fasthttp.RequestCtx, s *webSocket) {
 	switch {
 	case ctx.Hijacked(), clientOf(ctx.Conn()).letGo.Load():
 		return
-	case rq.waits.socket.to != "":
-		b.stays(ctx, rq, sessionLost)
+	case s.to != "":
+		b.stays(ctx, s, sessionLost)
 		return
 	}
 	headers.ResetResponse(ctx)

@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,6 +18,7 @@ import (
 	"github.com/halleycomet/halley/internal/sticky"
 	"github.com/halleycomet/halley/internal/wsframe"
 	"github.com/halleycomet/halley/internal/wsframe/wsframetest"
+	"github.com/valyala/fasthttp"
 )
 
 // scriptedSocket is a WebSocket on the Bayeux path. The test plays both the client and the comets, byte by byte.
@@ -195,6 +198,39 @@ func TestWebSocketIsNotAccepted(t *testing.T) {
 			s.moves()
 		})
 	}
+}
+
+// A program's own handler sees the repeated upgrade. If it refuses, the client gets a close frame and no HTTP.
+func TestWebSocketIsRefusedByAnOwnHandler(t *testing.T) {
+	s := &scriptedSocket{upgrades: make(chan net.Conn, 1)}
+	b, err := New(quick(), gossipOf(newFakeComet(t, "a", rawSocket(s.upgrades))))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var expired atomic.Bool
+	var wg sync.WaitGroup
+	t.Cleanup(wg.Wait)
+	wg.Go(func() { b.Run(t.Context()) })
+	wg.Go(func() {
+		b.ServeHandler(t.Context(), ln, func(ctx *fasthttp.RequestCtx) {
+			if expired.Load() {
+				ctx.SetStatusCode(http.StatusUnauthorized)
+				return
+			}
+			b.Handler(ctx)
+		})
+	})
+	s.running = &running{Balancer: b, t: t, addr: ln.Addr().String()}
+	s.until("ready", b.Ready)
+	s.open("")
+	s.losesComet()
+	expired.Store(true)
+	s.client.Write(clientFrame(handshake))
+	s.gets("close 1012")
 }
 
 func TestWebSocketWithALongUpgrade(t *testing.T) {
