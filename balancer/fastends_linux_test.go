@@ -76,7 +76,7 @@ func scriptedOne(t *testing.T, url string) *running {
 
 // A comet that ends in the midst of its answer is noticed at once, also when the loop
 // is told of the end together with what came before it.
-func TestLaneNoticesTheEnd(t *testing.T) {
+func TestFastPathNoticesTheEnd(t *testing.T) {
 	const answer = "HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nhalf"
 	for _, part := range []int{1, 20, len(answer)} {
 		b := scriptedOne(t, scripted(t, func(conn *net.TCPConn, br *bufio.Reader, _ string, length int) bool {
@@ -98,7 +98,7 @@ func TestLaneNoticesTheEnd(t *testing.T) {
 
 // One that says nothing more in the midst of an answer that is not the fast path's is not
 // waited for longer than any other.
-func TestLaneLeavesStalledAnswers(t *testing.T) {
+func TestFastPathLeavesStalledAnswers(t *testing.T) {
 	for name, answer := range map[string]string{
 		"long":      "HTTP/1.1 200 OK\r\nContent-Length: 40000\r\n\r\nhalf",
 		"in chunks": "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTrailer: ",
@@ -119,7 +119,7 @@ func TestLaneLeavesStalledAnswers(t *testing.T) {
 }
 
 // A client that ends in the midst of its request is told so, and forgotten at once.
-func TestLaneForgetsHalfARequest(t *testing.T) {
+func TestFastPathForgetsHalfARequest(t *testing.T) {
 	a := newFakeComet(t, "a", ok)
 	b := listing(t, quick(), a)
 	request := rawRequest(publish("1", "x"))
@@ -143,7 +143,7 @@ func TestLaneForgetsHalfARequest(t *testing.T) {
 
 // A comet may answer before it has read all of a request. What it has not read is never
 // followed by another request, of which that would be the beginning.
-func TestLaneEarlyAnswer(t *testing.T) {
+func TestFastPathEarlyAnswer(t *testing.T) {
 	needsFastPath(t)
 	for name, pieces := range map[string][]string{
 		"whole":     {"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n[]"},

@@ -79,7 +79,7 @@ func TestExcursionPassesItsTurn(t *testing.T) {
 
 // Without a descriptor left, what leaves its event loop is answered all the same: by the
 // comet, where a connection to it stands, and else by the balancer.
-func TestLaneLeftWithoutFiles(t *testing.T) {
+func TestFastPathLeftWithoutFiles(t *testing.T) {
 	needsFastPath(t)
 	long := strings.Repeat("x", upstream.MaxLoopAnswer)
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// laned is how many requests were answered on the fast path.
+// fastAnswers is how many requests were answered on the fast path.
 func (r *running) fastAnswers() int { return int(r.scrape("lane_answers_total")) }
 
 func needsFastPath(t testing.TB) {

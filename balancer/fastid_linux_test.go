@@ -7,7 +7,7 @@ import (
 )
 
 // A client is told one id of its request, whatever the comet says.
-func TestLaneAnswersWithOneID(t *testing.T) {
+func TestFastPathAnswersWithOneID(t *testing.T) {
 	needsFastPath(t)
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		w.Header()["x-request-id"] = []string{"a", "b"}

@@ -19,7 +19,7 @@ import (
 
 const brief = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n[]"
 
-// keptInLanes is how many connections to comets rest on the fast path.
+// keptInLoops is how many connections to comets rest on the fast path.
 func (r *running) keptInLoops() (n int) {
 	r.t.Helper()
 	r.inLoops(func(l *fastLoop) {
@@ -32,7 +32,7 @@ func (r *running) keptInLoops() (n int) {
 
 // A connection to a comet that ends when the comet has its request, or a part of it,
 // leaves it open what became of that: nothing is sent twice.
-func TestLaneSendsNothingTwice(t *testing.T) {
+func TestFastPathSendsNothingTwice(t *testing.T) {
 	needsFastPath(t)
 	for name, message := range map[string]string{
 		"all was sent": publish("2", "x"),
@@ -83,7 +83,7 @@ func TestLaneSendsNothingTwice(t *testing.T) {
 }
 
 // An answer that came before the comet broke off the request counts.
-func TestLaneAnswerBeforeAReset(t *testing.T) {
+func TestFastPathAnswerBeforeAReset(t *testing.T) {
 	needsFastPath(t)
 	answer := make(chan struct{})
 	b := scriptedOne(t, scripted(t, func(conn *net.TCPConn, br *bufio.Reader, _ string, length int) bool {
@@ -139,7 +139,7 @@ func untilTCP(s *eventloop.Socket, state uint8) {
 }
 
 // A dial that hangs has limits.dial-timeout; then it is the handler's to dial.
-func TestLaneHangingDial(t *testing.T) {
+func TestFastPathHangingDial(t *testing.T) {
 	needsFastPath(t)
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -175,7 +175,7 @@ func TestLaneHangingDial(t *testing.T) {
 }
 
 // On a connection that has served before, too, an answer has limits.upstream-timeout.
-func TestLaneWaitsForAnswers(t *testing.T) {
+func TestFastPathWaitsForAnswers(t *testing.T) {
 	needsFastPath(t)
 	end := make(chan struct{})
 	t.Cleanup(func() { close(end) })
@@ -203,7 +203,7 @@ func TestLaneWaitsForAnswers(t *testing.T) {
 }
 
 // A connection on which something came behind an answer is not used again.
-func TestLaneKeepsNothingBehindAnAnswer(t *testing.T) {
+func TestFastPathKeepsNothingBehindAnAnswer(t *testing.T) {
 	needsFastPath(t)
 	b, comet := tapped(t, nil)
 	comet.answerWith(tapAnswer + evil)
@@ -219,7 +219,7 @@ func TestLaneKeepsNothingBehindAnAnswer(t *testing.T) {
 }
 
 // Neither is one that ends with its answer, of which nothing more is told.
-func TestLaneKeepsNothingThatEnds(t *testing.T) {
+func TestFastPathKeepsNothingThatEnds(t *testing.T) {
 	needsFastPath(t)
 	answer := make(chan struct{})
 	b := scriptedOne(t, scripted(t, func(conn *net.TCPConn, br *bufio.Reader, _ string, length int) bool {
@@ -249,7 +249,7 @@ func TestLaneKeepsNothingThatEnds(t *testing.T) {
 }
 
 // Nor one on which the comet was told that nobody waits, and answered all the same.
-func TestLaneKeepsNothingThatItEnded(t *testing.T) {
+func TestFastPathKeepsNothingThatItEnded(t *testing.T) {
 	needsFastPath(t)
 	answer, end := make(chan struct{}), make(chan struct{})
 	t.Cleanup(func() { close(end) })

@@ -46,7 +46,7 @@ func (r *running) in(l *fastLoop, do func(*fastLoop)) {
 	<-done
 }
 
-// untilLane waits until a connection of a client on the fast path is as it should be.
+// untilFast waits until a connection of a client on the fast path is as it should be.
 func (r *running) untilFast(what string, is func(*fastConn) bool) {
 	r.t.Helper()
 	r.until(what, func() bool {
@@ -61,7 +61,7 @@ func (r *running) untilFast(what string, is func(*fastConn) bool) {
 }
 
 // What the handler decides about leaves the fast path before anything of it is sent.
-func TestLaneParses(t *testing.T) {
+func TestFastPathParses(t *testing.T) {
 	needsFastPath(t)
 	cfg := quick()
 	cfg.Limits.MaxBody = 100
@@ -96,7 +96,7 @@ func TestLaneParses(t *testing.T) {
 
 // Connections to a comet that rest on the fast path end when the comet closes them, is down,
 // or when their time is over.
-func TestLaneConnectionsThatRest(t *testing.T) {
+func TestFastPathConnectionsThatRest(t *testing.T) {
 	needsFastPath(t)
 	for _, c := range []struct {
 		what  string
@@ -136,7 +136,7 @@ func TestLaneConnectionsThatRest(t *testing.T) {
 }
 
 // A comet that says that it closes a connection gets no more on it.
-func TestLaneBelievesClose(t *testing.T) {
+func TestFastPathBelievesClose(t *testing.T) {
 	needsFastPath(t)
 	var came atomic.Int32
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
@@ -158,7 +158,7 @@ func TestLaneBelievesClose(t *testing.T) {
 
 // An answer of which a part comes has limits.upstream-timeout for the rest, also where
 // its beginning could be awaited for longer. It is not asked for again: that would take as long.
-func TestLaneAnswerStops(t *testing.T) {
+func TestFastPathAnswerStops(t *testing.T) {
 	needsFastPath(t)
 	var came atomic.Int32
 	a := newFakeComet(t, "a", nil)
@@ -180,7 +180,7 @@ func TestLaneAnswerStops(t *testing.T) {
 
 // A poll may be held for longer than other requests wait; while it is, it counts as
 // held, and when its client hangs up it leaves its room at the comet.
-func TestLaneHoldsPolls(t *testing.T) {
+func TestFastPathHoldsPolls(t *testing.T) {
 	needsFastPath(t)
 	var held atomic.Int32
 	release := make(chan struct{}, 1)
@@ -231,7 +231,7 @@ func TestLaneHoldsPolls(t *testing.T) {
 }
 
 // Answers that are faults count against the comet, by whatever way they pass.
-func TestLaneSeesFaults(t *testing.T) {
+func TestFastPathSeesFaults(t *testing.T) {
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) })
 	b := listing(t, quick(), a)
 	b.post(publish("1", "x"))
@@ -242,7 +242,7 @@ func TestLaneSeesFaults(t *testing.T) {
 
 // While the balancer stops, the answer to what is under way ends its connection, and
 // says so; and a comet that does not notice that its poll is let go delays nothing.
-func TestLaneStops(t *testing.T) {
+func TestFastPathStops(t *testing.T) {
 	needsFastPath(t)
 	var held atomic.Int32
 	release := make(chan struct{})
@@ -284,7 +284,7 @@ func TestLaneStops(t *testing.T) {
 }
 
 // At the end of a drain polls are broken off, and nothing else.
-func TestLaneLetsGoOfPollsOnly(t *testing.T) {
+func TestFastPathLetsGoOfPollsOnly(t *testing.T) {
 	needsFastPath(t)
 	var came atomic.Int32
 	release := make(chan struct{})
@@ -311,7 +311,7 @@ func TestLaneLetsGoOfPollsOnly(t *testing.T) {
 
 // A new connection has read-timeout for its first request, and each request for its
 // rest, whatever idle-timeout is.
-func TestLaneReadTimeout(t *testing.T) {
+func TestFastPathReadTimeout(t *testing.T) {
 	needsFastPath(t)
 	cfg := quick()
 	cfg.Limits.ReadTimeout, cfg.Limits.IdleTimeout = 100*time.Millisecond, time.Hour
@@ -334,7 +334,7 @@ func TestLaneReadTimeout(t *testing.T) {
 
 // Half a head is no reason to keep a connection while others find no room, and an idle
 // connection of one event loop makes room for what another needs.
-func TestLanesMakeRoom(t *testing.T) {
+func TestFastPathMakesRoom(t *testing.T) {
 	needsFastPath(t)
 	cfg := quick()
 	cfg.MaxConns = 1
@@ -369,7 +369,7 @@ func TestLanesMakeRoom(t *testing.T) {
 }
 
 // The address that was found behind a name is not taken for known for ever.
-func TestLaneForgetsNames(t *testing.T) {
+func TestFastPathForgetsNames(t *testing.T) {
 	u := &upstream.Pool{}
 	for _, c := range []struct {
 		s  *upstream.Seen
@@ -388,7 +388,7 @@ func TestLaneForgetsNames(t *testing.T) {
 }
 
 // A request that finds its comet at a limit leaves the fast path and counts once against requests-per-ip.
-func TestLaneCountsARequestOnce(t *testing.T) {
+func TestFastPathCountsARequestOnce(t *testing.T) {
 	needsFastPath(t)
 	const others = 25
 	free := make(chan struct{})

@@ -24,7 +24,7 @@ import (
 
 // Each request goes by the fast path, or leaves it for the reason that is counted, and is
 // answered all the same; what comes after it on the connection goes by the fast path again.
-func TestLaneExits(t *testing.T) {
+func TestFastPathExits(t *testing.T) {
 	needsFastPath(t)
 	long := strings.Repeat("x", upstream.MaxLoopAnswer)
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
@@ -103,7 +103,7 @@ func TestLaneExits(t *testing.T) {
 
 // A request may come in whatever pieces, several at once, and a second one behind a
 // poll that is held.
-func TestLaneTakesPieces(t *testing.T) {
+func TestFastPathTakesPieces(t *testing.T) {
 	needsFastPath(t)
 	var held atomic.Int32
 	release := make(chan struct{})
@@ -152,7 +152,7 @@ func TestLaneTakesPieces(t *testing.T) {
 }
 
 // A request whose rest does not come ends in time, as without the fast path.
-func TestLaneDoesNotWaitForever(t *testing.T) {
+func TestFastPathDoesNotWaitForever(t *testing.T) {
 	a := newFakeComet(t, "a", ok)
 	cfg := quick()
 	cfg.Limits.ReadTimeout, cfg.Limits.IdleTimeout = 100*time.Millisecond, 200*time.Millisecond
@@ -215,7 +215,7 @@ func TestKillUnderManyPolls(t *testing.T) {
 }
 
 // The address of a name is found out by the handler, and the fast path uses it for a while.
-func TestLaneAndNames(t *testing.T) {
+func TestFastPathAndNames(t *testing.T) {
 	needsFastPath(t)
 	a := newFakeComet(t, "a", ok)
 	_, port, _ := net.SplitHostPort(a.addr)
@@ -231,14 +231,14 @@ func TestLaneAndNames(t *testing.T) {
 }
 
 // What waits on the fast path is small.
-func TestLaneIsSmall(t *testing.T) {
+func TestFastPathIsSmall(t *testing.T) {
 	if n := unsafe.Sizeof(fastConn{}) + unsafe.Sizeof(upstream.Conn{}); n > 800 {
 		t.Errorf("a poll that is held takes %d bytes and its request", n)
 	}
 }
 
 // Reading and routing a request, and reading its answer, allocates little.
-func TestLaneAllocatesLittle(t *testing.T) {
+func TestFastPathAllocatesLittle(t *testing.T) {
 	needsFastPath(t)
 	if testenv.Race {
 		t.Skip("the race detector allocates")
@@ -269,7 +269,7 @@ func TestLaneAllocatesLittle(t *testing.T) {
 
 // What was read of an answer is what others read of it once it is passed on: the HTTP library on its way to the
 // client, and the client.
-func FuzzLaneAnswer(f *testing.F) {
+func FuzzFastPathAnswer(f *testing.F) {
 	for _, answer := range oddAnswers {
 		f.Add([]byte(answer))
 	}

@@ -44,7 +44,7 @@ func (p *tap) stray() {
 // What the comet says unasked, be it right before the next request, is not the answer to
 // that: neither where its event is still to be told, nor where the system was not asked
 // since.
-func TestLaneTakesNoStrayAnswer(t *testing.T) {
+func TestFastPathTakesNoStrayAnswer(t *testing.T) {
 	needsFastPath(t)
 	b, comet, conn, ask := pooled(t)
 	request := rawRequest(publish("1", "x"))
@@ -121,7 +121,7 @@ func TestLaneTakesNoStrayAnswer(t *testing.T) {
 
 // Those come first of which the loop would know if anything had come on them: these need
 // not be looked at. Among them the last to be used does.
-func TestLaneUsesWhatItKnows(t *testing.T) {
+func TestFastPathUsesWhatItKnows(t *testing.T) {
 	needsFastPath(t)
 	_, comet := tapped(t, nil)
 	up := liveOf(t, quick()).upstream(comet.addr)
@@ -194,7 +194,7 @@ func (s dialled) Ready(_ *eventloop.Socket, e eventloop.Events) {
 
 // A comet that is gone keeps no connection, not that either on which its last answer has
 // begun.
-func TestLaneKeepsNothingOfWhoIsGone(t *testing.T) {
+func TestFastPathKeepsNothingOfWhoIsGone(t *testing.T) {
 	needsFastPath(t)
 	rest := make(chan struct{})
 	cfg := quick()
@@ -229,7 +229,7 @@ func TestLaneKeepsNothingOfWhoIsGone(t *testing.T) {
 }
 
 // The fast path reaches comets on plain TCP, at an address, that need not be told of anybody.
-func TestLaneReachesPlainComets(t *testing.T) {
+func TestFastPathReachesPlainComets(t *testing.T) {
 	introduced := quick()
 	introduced.CometProxyProtocol = upstream.ProxyV2
 	for _, c := range []struct {

@@ -59,7 +59,7 @@ func (r *running) narrowed() {
 func writes(c *fastConn) bool { return c.state == clientWrites }
 
 // An answer that its client takes slowly arrives whole, and delays nobody.
-func TestLaneSlowReader(t *testing.T) {
+func TestFastPathSlowReader(t *testing.T) {
 	needsFastPath(t)
 	b, conn := slowly(t, quick())
 	b.untilFast("the answer is being written", writes)
@@ -75,7 +75,7 @@ func TestLaneSlowReader(t *testing.T) {
 }
 
 // A client that takes nothing has limits.write-timeout.
-func TestLaneWriteTimeout(t *testing.T) {
+func TestFastPathWriteTimeout(t *testing.T) {
 	plainOnly(t, "the tunnel takes the answer")
 	needsFastPath(t)
 	cfg := quick()
@@ -85,7 +85,7 @@ func TestLaneWriteTimeout(t *testing.T) {
 }
 
 // It is the silence that is bounded: what a client takes gives it new time.
-func TestLaneWriteTimeoutAnew(t *testing.T) {
+func TestFastPathWriteTimeoutAnew(t *testing.T) {
 	plainOnly(t, "the tunnel takes the answer")
 	needsFastPath(t)
 	cfg := quick()

@@ -19,7 +19,7 @@ import (
 // When the balancer stops, connections between two requests end, those on which nothing
 // came yet have a moment for it, and what is answered ends with its answer, which says
 // so. What comes later is hung up on.
-func TestLanesRelease(t *testing.T) {
+func TestFastPathReleases(t *testing.T) {
 	needsFastPath(t)
 	came, answer := make(chan struct{}), make(chan struct{})
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
@@ -82,7 +82,7 @@ func TestLanesRelease(t *testing.T) {
 }
 
 // Who hangs up while he waits has a moment for his answer, counted from his request.
-func TestLaneGivesAMoment(t *testing.T) {
+func TestFastPathGivesAMoment(t *testing.T) {
 	needsFastPath(t)
 	answer := make(chan struct{}, 1)
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
@@ -127,7 +127,7 @@ func TestLaneGivesAMoment(t *testing.T) {
 }
 
 // A connection that rests keeps a small buffer for its next request, and no large one.
-func TestLaneKeepsSmallBuffers(t *testing.T) {
+func TestFastPathKeepsSmallBuffers(t *testing.T) {
 	needsFastPath(t)
 	b := listing(t, quick(), newFakeComet(t, "a", ok))
 	conn := b.connection()
@@ -148,7 +148,7 @@ func TestLaneKeepsSmallBuffers(t *testing.T) {
 }
 
 // A comet that is down, and answers what it had begun to, is checked at once.
-func TestLaneAnswerOfWhoIsDown(t *testing.T) {
+func TestFastPathAnswerOfWhoIsDown(t *testing.T) {
 	needsFastPath(t)
 	rest := make(chan struct{})
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
@@ -182,7 +182,7 @@ func TestLaneAnswerOfWhoIsDown(t *testing.T) {
 
 // An answer that is there when the waiting for it ends is taken: of a poll it may have messages that nobody
 // has elsewhere.
-func TestLaneAnswerInTheLastMoment(t *testing.T) {
+func TestFastPathAnswerInTheLastMoment(t *testing.T) {
 	needsFastPath(t)
 	for name, end := range map[string]func(*upstream.LoopPool, *upstream.Conn){
 		"its time is over":  func(_ *upstream.LoopPool, w *upstream.Conn) { w.Ready(&w.Sock, eventloop.Expired) },

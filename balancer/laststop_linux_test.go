@@ -19,7 +19,7 @@ import (
 
 // A request that has come when its idle connection is to be closed, but was not noticed yet, is
 // answered: its client could not know otherwise whether it was read.
-func TestLaneAnswersWhatCameBeforeTheEnd(t *testing.T) {
+func TestFastPathAnswersWhatCameBeforeTheEnd(t *testing.T) {
 	plainOnly(t, "clients are found by their ports")
 	needsFastPath(t)
 	t.Run("the balancer stops", func(t *testing.T) { testAnswersWhatCame(t, true, (*fastLoop).release) })

@@ -8,7 +8,7 @@ import (
 )
 
 // withoutFastPath has everything go by the handler, which must be able to do everything: the suite passes both ways.
-var withoutFastPath = os.Getenv("HALLEY_TEST_LANES") == "off"
+var withoutFastPath = os.Getenv("HALLEY_TEST_FASTPATH") == "off"
 
 // byHandler is the balancer without its fast path, where the suite runs so.
 func byHandler(b *Balancer) {

@@ -132,7 +132,7 @@ func TestShortLivedOfANetwork(t *testing.T) {
 }
 
 // Who loses young sessions is slowed down, too, where the answers pass through the fast path.
-func TestShortLivedInALane(t *testing.T) {
+func TestShortLivedOnTheFastPath(t *testing.T) {
 	var sessions atomic.Int64
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), "handshake") {

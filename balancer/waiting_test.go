@@ -28,7 +28,7 @@ func patiently() Config {
 
 // Handshakes that no comet can take wait without a goroutine, and are served when one is
 // back, each once and in its order.
-func TestHandshakesWaitInTheirLane(t *testing.T) {
+func TestHandshakesWaitOnTheFastPath(t *testing.T) {
 	plainOnly(t, "the tunnel has goroutines")
 	needsFastPath(t)
 	b, a := nobody(t, patiently())
