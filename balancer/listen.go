@@ -136,6 +136,8 @@ type acceptor struct {
 	shut  chan struct{} // closed by Close
 	ended chan struct{} // closed when the listener has ended, with failed set
 
+	protocols protocols // one of them drives each connection that has passed
+
 	retired atomic.Bool // connections already accepted may finish their handshake
 
 	once   sync.Once
@@ -145,7 +147,7 @@ type acceptor struct {
 func (b *Balancer) newAcceptor(ln Listener) (*acceptor, error) {
 	e := &acceptor{
 		b: b, ln: accept.WithRetry(ln, b.crowded),
-		proxy: b.conf().ProxyProtocol,
+		proxy: b.conf().ProxyProtocol, protocols: clientProtocols(),
 		ready: make(chan net.Conn), shut: make(chan struct{}), ended: make(chan struct{}),
 	}
 	if ln.TLS {
@@ -249,16 +251,21 @@ func (e *acceptor) acceptAll() {
 				c.Close()
 				return
 			}
-			if e.fast.adopt(passed) {
-				return
-			}
-			e.b.clients.add(c) // before undo removes it from handshakes, so that stop finds it
-			select {
-			case e.ready <- passed:
-			case <-e.shut:
-				passed.Close()
-			}
+			e.protocols.of(passed).drive(e, passed)
 		})
+	}
+}
+
+// driveHTTP1 gives a connection to the fast path, or else to the server.
+func (e *acceptor) driveHTTP1(conn net.Conn) {
+	if e.fast.adopt(conn) {
+		return
+	}
+	e.b.clients.add(clientOf(conn)) // before it leaves b.handshakes, so that stop finds it
+	select {
+	case e.ready <- conn:
+	case <-e.shut:
+		conn.Close()
 	}
 }
 

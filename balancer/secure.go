@@ -179,6 +179,39 @@ func (b *Balancer) secure(c *clientConn, cfg *tls.Config) (net.Conn, error) {
 	return conn, nil
 }
 
+// protocol is an application protocol that clients can choose by ALPN.
+type protocol struct {
+	name  string
+	drive func(*acceptor, net.Conn) // takes over a connection, and returns without waiting for its end
+}
+
+// protocols are listed in order of preference. The last one also serves clients without ALPN or TLS.
+type protocols []protocol
+
+// clientProtocols returns the protocols that the balancer speaks. A client that offers only others
+// fails the handshake.
+func clientProtocols() protocols { return protocols{{"http/1.1", (*acceptor).driveHTTP1}} }
+
+func (ps protocols) names() (names []string) {
+	for _, p := range ps {
+		names = append(names, p.name)
+	}
+	return names
+}
+
+// of chooses the protocol that drives conn, whose handshake must be complete.
+func (ps protocols) of(conn net.Conn) protocol {
+	if c, ok := conn.(*secureConn); ok {
+		negotiated := c.ConnectionState().NegotiatedProtocol
+		for _, p := range ps {
+			if p.name == negotiated {
+				return p
+			}
+		}
+	}
+	return ps[len(ps)-1]
+}
+
 // wrongScheme is what a client is told that speaks plain HTTP where TLS is spoken.
 const wrongScheme = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain;charset=UTF-8\r\nConnection: close\r\nContent-Length: 27\r\n\r\nthis address speaks https.\n"
 

@@ -146,7 +146,7 @@ func newCerts(t *TLS) (*certs, error) {
 	c := &certs{set: set, server: &tls.Config{
 		MinVersion:   tlsVersions[t.MinVersion],
 		CipherSuites: suites,
-		NextProtos:   []string{"http/1.1"},
+		NextProtos:   clientProtocols().names(),
 		// So that an answer is sent as one record, in one write.
 		DynamicRecordSizingDisabled: true,
 		GetCertificate:              set.Certificate,
