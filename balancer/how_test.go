@@ -114,7 +114,7 @@ func start(t *testing.T, b *Balancer) *running {
 	wg.Go(func() { b.ServeListeners(ctx, nil, Listener{Listener: ln, TLS: everythingOverTLS}) })
 	r := &running{Balancer: b, t: t, addr: addr, url: "http://" + addr}
 	r.stop = sync.OnceFunc(func() { cancel(); wg.Wait() })
-	t.Cleanup(r.stop)
+	t.Cleanup(func() { r.mustBeConsistent(); r.stop(); r.mustBeEmpty() })
 	return r
 }
 
@@ -127,10 +127,24 @@ func listing(t *testing.T, cfg Config, comets ...*fakeComet) *running {
 	return run(t, cfg, nil)
 }
 
-// until waits for a condition that another goroutine brings about.
+// until waits for a condition that another goroutine brings about, and then checks the invariants.
 func (r *running) until(what string, cond func() bool) {
 	r.t.Helper()
 	until(r.t, what, cond)
+	r.mustBeConsistent()
+}
+
+func (r *running) mustBeConsistent() {
+	r.t.Helper()
+	if err := r.consistencyCheck(); err != nil {
+		r.t.Errorf("the balancer is inconsistent: %v", err)
+	}
+}
+
+// mustBeEmpty checks a balancer that has stopped. Only then is the fast path's count exact.
+func (r *running) mustBeEmpty() {
+	r.t.Helper()
+	r.until("no connection or slot is left", func() bool { return r.fast.len() == 0 && r.connLimiter.len() == 0 })
 }
 
 func until(t *testing.T, what string, cond func() bool) {

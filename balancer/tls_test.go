@@ -81,7 +81,7 @@ func startAt(t *testing.T, b *Balancer, secure bool) *running {
 	wg.Go(func() { b.ServeListeners(ctx, nil, Listener{Listener: ln, TLS: secure}) })
 	r := &running{Balancer: b, t: t, addr: ln.Addr().String(), url: "http://" + ln.Addr().String()}
 	r.stop = sync.OnceFunc(func() { cancel(); wg.Wait() })
-	t.Cleanup(r.stop)
+	t.Cleanup(func() { r.mustBeConsistent(); r.stop(); r.mustBeEmpty() })
 	return r
 }
 

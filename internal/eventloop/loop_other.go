@@ -31,6 +31,9 @@ func (l *Loop) wake() {}
 
 func (l *Loop) wakeAt(time.Duration) {}
 
+// ConsistencyCheck finds nothing.
+func (l *Loop) ConsistencyCheck() error { return nil }
+
 // Adopt fails.
 func (l *Loop) Adopt(*Socket, *net.TCPConn, Handler) error { return ErrNoLoop }
 
