@@ -7,7 +7,9 @@ import (
 )
 
 // The check that all other tests rely on finds what is broken on purpose.
-func TestConsistencyCheck(t *testing.T) {
+func TestConsistencyCheck(t *testing.T) { everyKind(t, testConsistencyCheck) }
+
+func testConsistencyCheck(t *testing.T, adopted adopter) {
 	for _, c := range []struct {
 		want   string
 		damage func(l *Loop, all []*Socket) (repair func())

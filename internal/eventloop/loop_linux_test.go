@@ -118,8 +118,29 @@ type peer interface {
 	CloseWrite() error
 }
 
+// adopter makes a socket of one kind in the loop, and its other side.
+type adopter func(testing.TB, *Loop, Handler) (peer, *Socket)
+
+// carried returns what to read and write on a released connection. sec is the socket's TLS, if any.
+func carried(sec *TLS, conn net.Conn) net.Conn {
+	if sec == nil {
+		return conn
+	}
+	sec.Over(conn)
+	return sec
+}
+
+// rejoin takes a released connection back into the loop.
+func rejoin(l *Loop, s *Socket, sec *TLS, conn net.Conn, h Handler) error {
+	err := l.Adopt(s, conn.(*net.TCPConn), h)
+	if err == nil && sec != nil {
+		s.Secure(sec)
+	}
+	return err
+}
+
 // everyKind runs a test with sockets that speak TLS, and with those that do not.
-func everyKind(t *testing.T, test func(t *testing.T, adopted func(testing.TB, *Loop, Handler) (peer, *Socket))) {
+func everyKind(t *testing.T, test func(t *testing.T, adopted adopter)) {
 	t.Run("plain", func(t *testing.T) {
 		test(t, func(t testing.TB, l *Loop, h Handler) (peer, *Socket) { return adopted(t, l, h) })
 	})
@@ -156,7 +177,7 @@ func (h *echo) Ready(s *Socket, e Events) {
 // Everything comes back, in pieces as a slow reader takes them.
 func TestLoopEchoes(t *testing.T) { everyKind(t, testEchoes) }
 
-func testEchoes(t *testing.T, adopted func(testing.TB, *Loop, Handler) (peer, *Socket)) {
+func testEchoes(t *testing.T, adopted adopter) {
 	l, _ := looping(t)
 	client, s := adopted(t, l, &echo{})
 	sent := bytes.Repeat([]byte("0123456789abcdef"), 1<<17)
@@ -213,10 +234,13 @@ func TestLoopDials(t *testing.T) {
 }
 
 // A connection that was given back is one of the Go runtime, and can come again.
-func TestLoopGivesBack(t *testing.T) {
+func TestLoopGivesBack(t *testing.T) { everyKind(t, testGivesBack) }
+
+func testGivesBack(t *testing.T, adopted adopter) {
 	l, _ := looping(t)
 	told := make(chan Events, 10)
 	client, s := adopted(t, l, handlerFunc(func(_ *Socket, e Events) { told <- e }))
+	sec := s.tls
 	for range 3 {
 		var conn net.Conn
 		var err error
@@ -226,18 +250,19 @@ func TestLoopGivesBack(t *testing.T) {
 		}
 		client.Write([]byte("ping"))
 		got := make([]byte, 4)
-		if _, err := io.ReadFull(conn, got); err != nil || string(got) != "ping" {
+		if _, err := io.ReadFull(carried(sec, conn), got); err != nil || string(got) != "ping" {
 			t.Fatalf("read %q, %v", got, err)
 		}
 		if conn.RemoteAddr().String() != client.LocalAddr().String() {
 			t.Fatalf("remote address %v", conn.RemoteAddr())
 		}
-		for len(told) > 0 {
-			<-told
-		}
-		do(t, l, func() { err = l.Adopt(s, conn.(*net.TCPConn), handlerFunc(func(_ *Socket, e Events) { told <- e })) })
+		do(t, l, func() { err = rejoin(l, s, sec, conn, handlerFunc(func(_ *Socket, e Events) { told <- e })) })
 		if err != nil {
 			t.Fatal(err)
+		}
+		do(t, l, func() {}) // the Readable event that TLS gets on joining is over
+		for len(told) > 0 {
+			<-told
 		}
 		client.Write([]byte("again"))
 		for e := Events(0); e&Readable == 0; {
@@ -255,7 +280,7 @@ func TestLoopGivesBack(t *testing.T) {
 // nothing of what comes to another that has its place.
 func TestLoopTellsOfHangups(t *testing.T) { everyKind(t, testHangups) }
 
-func testHangups(t *testing.T, adopted func(testing.TB, *Loop, Handler) (peer, *Socket)) {
+func testHangups(t *testing.T, adopted adopter) {
 	l, _ := looping(t)
 	told := make(chan Events, 10)
 	client, s := adopted(t, l, handlerFunc(func(_ *Socket, e Events) { told <- e }))
@@ -303,11 +328,17 @@ func TestLoopKnowsWhoIsQuiet(t *testing.T) {
 	if quiet {
 		t.Fatal("quiet after the end")
 	}
+	_, s = secured(t, l, &echo{})
+	if do(t, l, func() { quiet = s.Quiet() }); quiet {
+		t.Fatal("quiet over TLS, which may have buffered data")
+	}
 }
 
 // Deadlines pass in the order in which they were set; one that is taken back, or that of
 // a closed socket, does not.
-func TestLoopTimeouts(t *testing.T) {
+func TestLoopTimeouts(t *testing.T) { everyKind(t, testTimeouts) }
+
+func testTimeouts(t *testing.T, adopted adopter) {
 	l, _ := looping(t)
 	expired := make(chan *Socket, 10)
 	h := handlerFunc(func(s *Socket, e Events) {
@@ -343,7 +374,9 @@ func TestLoopTimeouts(t *testing.T) {
 }
 
 // A closed socket is not told of a deadline that somebody sets, who has not heard of that.
-func TestLoopTimeoutOfAClosedSocket(t *testing.T) {
+func TestLoopTimeoutOfAClosedSocket(t *testing.T) { everyKind(t, testTimeoutOfAClosedSocket) }
+
+func testTimeoutOfAClosedSocket(t *testing.T, adopted adopter) {
 	l, _ := looping(t)
 	expired := make(chan *Socket, 2)
 	h := handlerFunc(func(s *Socket, e Events) {
@@ -366,7 +399,7 @@ func TestLoopTimeoutOfAClosedSocket(t *testing.T) {
 // At the end every handler is told, every socket closed, and nothing is taken any more.
 func TestLoopEnds(t *testing.T) { everyKind(t, testEnds) }
 
-func testEnds(t *testing.T, adopted func(testing.TB, *Loop, Handler) (peer, *Socket)) {
+func testEnds(t *testing.T, adopted adopter) {
 	l, stop := looping(t)
 	var ended atomic.Int32
 	var clients []peer
@@ -394,7 +427,9 @@ func testEnds(t *testing.T, adopted func(testing.TB, *Loop, Handler) (peer, *Soc
 
 // A loop that always has something to do leaves others their turn, and calls from many
 // goroutines are all made, in the order of each.
-func TestLoopPosts(t *testing.T) {
+func TestLoopPosts(t *testing.T) { everyKind(t, testPosts) }
+
+func testPosts(t *testing.T, adopted adopter) {
 	l, _ := looping(t)
 	client, _ := adopted(t, l, &echo{})
 	go func() { // never idle
@@ -448,7 +483,9 @@ func TestLoopRefusesBeforeRun(t *testing.T) {
 }
 
 // What a loop does for each request allocates nothing.
-func TestLoopAllocatesNothing(t *testing.T) {
+func TestLoopAllocatesNothing(t *testing.T) { everyKind(t, testAllocatesNothing) }
+
+func testAllocatesNothing(t *testing.T, adopted adopter) {
 	l, _ := looping(t)
 	h := &echo{rest: make([]byte, 0, 64)}
 	client, s := adopted(t, l, h)
@@ -459,7 +496,11 @@ func TestLoopAllocatesNothing(t *testing.T) {
 		io.ReadFull(client, b)
 		l.Post(func() { l.Timeouts(time.Minute).Set(s) })
 	})
-	if n > 1 && !testenv.Race { // the closure
+	most := 1.0 // the closure
+	if _, is := client.(*tls.Conn); is {
+		most += 4 // package tls allocates for each read of its transport: the client's one, and echo's three
+	}
+	if n > most && !testenv.Race {
 		t.Fatalf("%v allocations for each", n)
 	}
 }

@@ -13,7 +13,9 @@ import (
 
 // Deadlines of several durations pass in the order of their times, each once and without
 // anything else that wakes the loop; what expired is in no list any more.
-func TestLoopTimeoutsOfSeveralDurations(t *testing.T) {
+func TestLoopTimeoutsOfSeveralDurations(t *testing.T) { everyKind(t, testTimeoutsOfSeveralDurations) }
+
+func testTimeoutsOfSeveralDurations(t *testing.T, adopted adopter) {
 	l, _ := looping(t)
 	expired := make(chan *Socket, 10)
 	after := []time.Duration{10 * time.Millisecond, 90 * time.Millisecond, 50 * time.Millisecond}
@@ -65,7 +67,9 @@ func TestLoopTimeoutsOfSeveralDurations(t *testing.T) {
 }
 
 // A call that is taken is made, also one that is left when the loop ends.
-func TestLoopPostsAtItsEnd(t *testing.T) {
+func TestLoopPostsAtItsEnd(t *testing.T) { everyKind(t, testPostsAtItsEnd) }
+
+func testPostsAtItsEnd(t *testing.T, adopted adopter) {
 	l, stop := looping(t)
 	depth, made := 0, 0
 	var again func()
@@ -135,7 +139,9 @@ func TestLoopDialsAsNet(t *testing.T) {
 }
 
 // When the last deadline has passed the loop rests: it is not woken by that again.
-func TestLoopRestsAfterTheLastDeadline(t *testing.T) {
+func TestLoopRestsAfterTheLastDeadline(t *testing.T) { everyKind(t, testRestsAfterTheLastDeadline) }
+
+func testRestsAfterTheLastDeadline(t *testing.T, adopted adopter) {
 	l, _ := looping(t)
 	expired := make(chan struct{}, 1)
 	_, s := adopted(t, l, handlerFunc(func(_ *Socket, e Events) {
@@ -163,6 +169,10 @@ func TestLoopRestsAfterTheLastDeadline(t *testing.T) {
 // A loop that stood still tells first what has happened meanwhile, and then which
 // deadlines have passed: of more sockets than it asks for at a time.
 func TestLoopTellsWhatHappenedBeforeDeadlines(t *testing.T) {
+	everyKind(t, testTellsWhatHappenedBeforeDeadlines)
+}
+
+func testTellsWhatHappenedBeforeDeadlines(t *testing.T, adopted adopter) {
 	l, _ := looping(t)
 	const sockets = 2*batch + 10
 	late := 0 // in the loop

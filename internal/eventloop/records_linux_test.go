@@ -16,6 +16,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/halleycomet/halley/internal/tlstest"
 )
 
 // recordWriter writes records of TLS 1.3 in the place of a client, one by one, so that a test
@@ -98,7 +100,7 @@ func (s *secrets) Write(p []byte) (int, error) {
 // read from c.
 func writing(t *testing.T, l *Loop, h Handler) (w *recordWriter, c *tls.Conn, s *Socket) {
 	t.Helper()
-	server, client := certificate(t)
+	server, client := tlstest.Configs(t)
 	log := &secrets{}
 	client.KeyLogWriter = log
 	c, sec, under := shaken(t, server, client, nil)

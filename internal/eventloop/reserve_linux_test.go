@@ -14,27 +14,32 @@ import (
 
 // A socket comes and goes where no descriptor is left, as often as it likes; and where
 // there is not even one in reserve, it does not.
-func TestLoopWithoutFiles(t *testing.T) {
+func TestLoopWithoutFiles(t *testing.T) { everyKind(t, testWithoutFiles) }
+
+func testWithoutFiles(t *testing.T, adopted adopter) {
 	l, _ := looping(t)
-	client, server := pair(t)
-	var conn net.Conn = server
+	client, s := adopted(t, l, new(echo))
+	sec := s.tls
+	var conn net.Conn
+	var err error
+	if do(t, l, func() { conn, err = s.Release() }); err != nil {
+		t.Fatal(err)
+	}
 	back := testenv.TakeFiles(t)
-	var s Socket
 	for i := range 3 * reserveSize {
 		do(t, l, func() {
-			if err := l.Adopt(&s, conn.(*net.TCPConn), new(echo)); err != nil {
+			if err := rejoin(l, s, sec, conn, new(echo)); err != nil {
 				t.Errorf("Adopt %d: %v", i, err)
 			}
 		})
 		if t.Failed() {
 			return
 		}
-		var err error
 		do(t, l, func() { conn, err = s.Release() })
 		if err != nil {
 			t.Fatalf("Release %d: %v", i, err)
 		}
-		if _, err := io.WriteString(conn, "x"); err != nil {
+		if _, err := io.WriteString(carried(sec, conn), "x"); err != nil {
 			t.Fatal(err)
 		}
 		if n, err := client.Read(make([]byte, 1)); n != 1 {
@@ -47,11 +52,11 @@ func TestLoopWithoutFiles(t *testing.T) {
 		}
 		kept := l.reserve
 		l.reserve = reserve{}
-		if err := l.Adopt(&s, conn.(*net.TCPConn), new(echo)); err == nil {
+		if err := rejoin(l, s, sec, conn, new(echo)); err == nil {
 			t.Error("a descriptor was left")
 		}
 		l.reserve = kept
-		if err := l.Adopt(&s, conn.(*net.TCPConn), new(echo)); err != nil {
+		if err := rejoin(l, s, sec, conn, new(echo)); err != nil {
 			t.Error(err)
 		}
 		kept, l.reserve = l.reserve, reserve{}
@@ -76,31 +81,30 @@ func TestLoopWithoutFiles(t *testing.T) {
 
 // Who is told first in a turn knows of those that are still to be told that there is
 // something to read.
-func TestLoopPending(t *testing.T) {
+func TestLoopPending(t *testing.T) { everyKind(t, testPending) }
+
+func testPending(t *testing.T, adopted adopter) {
 	l, _ := looping(t)
-	var first, second Socket
+	var first, second *Socket
+	written := false // owned by the loop
 	told := make(chan [2]bool, 10)
 	tell := handlerFunc(func(s *Socket, e Events) {
-		if e&Readable != 0 {
+		if written && e&Readable != 0 {
 			told <- [2]bool{first.Pending(), second.Pending()}
 		}
 	})
-	one, server1 := pair(t)
-	other, server2 := pair(t)
+	one, first := adopted(t, l, tell)
+	other, second := adopted(t, l, tell)
 	do(t, l, func() {
-		if err := errors.Join(l.Adopt(&first, server1, tell), l.Adopt(&second, server2, tell)); err != nil {
-			t.Error(err)
-		}
-	})
-	do(t, l, func() {
+		written = true
 		for _, c := range []struct {
-			client *net.TCPConn
+			client peer
 			s      *Socket
-		}{{one, &first}, {other, &second}} {
+		}{{one, first}, {other, second}} {
 			if _, err := io.WriteString(c.client, "x"); err != nil {
 				t.Error(err)
 			}
-			for end := time.Now().Add(20 * time.Second); c.s.Quiet() && time.Now().Before(end); {
+			for end := time.Now().Add(20 * time.Second); rawPeek(c.s.fd) == unix.EAGAIN && time.Now().Before(end); {
 			}
 		}
 		if first.Pending() || second.Pending() {

@@ -1,35 +1,17 @@
 package eventloop
 
 import (
-	"bytes"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"io"
 	"net"
-	"os"
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/halleycomet/halley/internal/tlstest"
 )
-
-// certificate is one for a server, and what its clients trust.
-func certificate(t testing.TB) (server, client *tls.Config) {
-	t.Helper()
-	authority := tlstest.New(t)
-	pair, err := tls.LoadX509KeyPair(authority.Pair(t, t.TempDir(), time.Now().Add(time.Hour)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	pem, err := os.ReadFile(authority.File)
-	if err != nil {
-		t.Fatal(err)
-	}
-	trusted := x509.NewCertPool()
-	trusted.AppendCertsFromPEM(pem)
-	return &tls.Config{Certificates: []tls.Certificate{pair}}, &tls.Config{RootCAs: trusted, ServerName: "localhost"}
-}
 
 // shaken is a connection after its handshake, of which the client's side is over another
 // connection than the socket, if there is a way for it.
@@ -52,7 +34,7 @@ func shaken(t testing.TB, server, client *tls.Config, way func(net.Conn) net.Con
 // secured is adopted, with TLS.
 func secured(t testing.TB, l *Loop, h Handler) (*tls.Conn, *Socket) {
 	t.Helper()
-	server, client := certificate(t)
+	server, client := tlstest.Configs(t)
 	c, sec, under := shaken(t, server, client, nil)
 	return c, secure(t, l, sec, under, h)
 }
@@ -96,40 +78,62 @@ func (c *collector) Ready(s *Socket, e Events) {
 	}
 }
 
-// A client that takes nothing costs one record, whatever it sends, and gets everything when it
-// reads again.
+// clog writes until the socket takes no more, and returns how much it took. It then shrinks the send
+// buffer, so that a late acknowledgement makes no room: only a client that reads does.
+func clog(t *testing.T, s *Socket) (sent int) {
+	t.Helper()
+	var err error
+	for message := make([]byte, 1<<20); err == nil; {
+		var n int
+		n, err = s.Write(message)
+		sent += n
+	}
+	if !errors.Is(err, ErrAgain) {
+		t.Error(err)
+	}
+	if err := unix.SetsockoptInt(s.fd, unix.SOL_SOCKET, unix.SO_SNDBUF, 1); err != nil {
+		t.Error(err)
+	}
+	return sent
+}
+
+// buffered leaves text in TLS's own buffer, where epoll cannot see it.
+func buffered(t *testing.T, client *tls.Conn, server *TLS, text string) {
+	t.Helper()
+	if _, err := io.WriteString(client, "-"+text); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := server.Read(make([]byte, 1)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A client that takes nothing costs one record, and is not read from. Once it has caught up, the
+// handler is woken for what was left unread.
 func TestTLSKeepsOneRecord(t *testing.T) {
 	l, _ := looping(t)
-	client, s := secured(t, l, handlerFunc(func(*Socket, Events) {}))
-	message := bytes.Repeat([]byte("x"), 1<<20)
+	server, config := tlstest.Configs(t)
+	client, sec, under := shaken(t, server, config, nil)
+	buffered(t, client, sec, "request")
+	readable := make(chan struct{}, 10)
+	s := secure(t, l, sec, under, handlerFunc(func(_ *Socket, e Events) {
+		if e&Readable != 0 {
+			readable <- struct{}{}
+		}
+	}))
+	receive(t, readable, "the event on joining the loop")
 	sent := 0
 	do(t, l, func() {
-		for {
-			n, err := s.Write(message)
-			sent += n
-			if errors.Is(err, ErrAgain) {
-				break
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
+		sent = clog(t, s)
 		if kept := len(s.tls.below.kept); kept == 0 || kept > maxRecord+1024 {
 			t.Errorf("%d bytes are kept", kept)
 		}
-		if n, err := s.Write(message); n != 0 || !errors.Is(err, ErrAgain) {
+		if n, err := s.Write([]byte("more")); n != 0 || !errors.Is(err, ErrAgain) {
 			t.Errorf("took %d bytes more: %v", n, err)
 		}
-	})
-	if _, err := client.Write([]byte("request")); err != nil {
-		t.Fatal(err)
-	}
-	do(t, l, func() {
 		if n, err := s.Read(l.Scratch()); n != 0 || !errors.Is(err, ErrAgain) {
 			t.Errorf("read %d bytes from a client that takes nothing: %v", n, err)
 		}
-	})
-	do(t, l, func() {
 		if s.Moved() {
 			t.Error("something has left")
 		}
@@ -137,17 +141,18 @@ func TestTLSKeepsOneRecord(t *testing.T) {
 	if _, err := io.ReadFull(client, make([]byte, sent)); err != nil {
 		t.Fatal(err)
 	}
+	receive(t, readable, "the event for what was left unread")
 	do(t, l, func() {
 		if !s.Moved() || s.Moved() {
 			t.Error("it is not told, once, that something has left")
 		}
+		if n, err := s.Read(l.Scratch()); string(l.Scratch()[:n]) != "request" {
+			t.Errorf("read %q: %v", l.Scratch()[:n], err)
+		}
 	})
-	for read := 0; read == 0; {
-		do(t, l, func() { read, _ = s.Read(l.Scratch()) })
-	}
 }
 
-// What was written comes before the end, however slowly it is taken.
+// What was written comes first, then close_notify, then the end of the TCP stream.
 func TestTLSCloseComesLast(t *testing.T) {
 	for name, end := range map[string]func(*Socket){
 		"close":       (*Socket).Close,
@@ -155,19 +160,21 @@ func TestTLSCloseComesLast(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			l, _ := looping(t)
-			client, s := secured(t, l, handlerFunc(func(*Socket, Events) {}))
+			server, config := tlstest.Configs(t)
+			client, sec, under := shaken(t, server, config, tlstest.Strict)
+			s := secure(t, l, sec, under, handlerFunc(func(*Socket, Events) {}))
 			sent := 0
 			do(t, l, func() {
-				for again := false; !again; {
-					n, err := s.Write(make([]byte, 1<<20))
-					sent += n
-					again = errors.Is(err, ErrAgain)
-				}
+				sent = clog(t, s)
 				end(s)
+				sec.below.sock.ClearTimeout() // a busy machine may need more than partingTime
 			})
-			got, err := io.ReadAll(client) // fails without close_notify
-			if err != nil || len(got) != sent {
-				t.Fatalf("%d of %d bytes came: %v", len(got), sent, err)
+			client.SetReadDeadline(time.Now().Add(20 * time.Second))
+			if got, err := io.Copy(io.Discard, client); err != nil || got != int64(sent) {
+				t.Fatalf("%d of %d bytes came: %v", got, sent, err)
+			}
+			if n, err := client.NetConn().Read(make([]byte, 1)); !errors.Is(err, tlstest.ErrTruncated) {
+				t.Errorf("after close_notify: %d bytes, %v", n, err)
 			}
 		})
 	}
@@ -183,10 +190,7 @@ func TestTLSPartingIsBounded(t *testing.T) {
 		}
 	}))
 	do(t, l, func() {
-		for again := false; !again; {
-			_, err := s.Write(make([]byte, 1<<20))
-			again = errors.Is(err, ErrAgain)
-		}
+		clog(t, s)
 		slot := s.slot
 		s.Close()
 		closed = true
@@ -204,15 +208,18 @@ func TestTLSPartingIsBounded(t *testing.T) {
 // A connection keeps its state between loops and goroutines.
 func TestTLSGoesBackAndForth(t *testing.T) {
 	l, _ := looping(t)
-	server, client := certificate(t)
+	server, client := tlstest.Configs(t)
 	c, sec, under := shaken(t, server, client, nil)
 	for range 3 {
 		// What comes together with the end of the goroutine's turn is not lost.
-		if _, err := c.Write([]byte("to a loop")); err != nil {
-			t.Fatal(err)
-		}
+		buffered(t, c, sec, "to a loop")
 		h := &echo{}
-		s := secure(t, l, sec, under, h)
+		s := secure(t, l, sec, under, handlerFunc(func(s *Socket, e Events) {
+			if e&Readable != 0 { // every new socket is reported as writable
+				h.Ready(s, e)
+			}
+		}))
+		c.SetReadDeadline(time.Now().Add(20 * time.Second))
 		got := make([]byte, len("to a loop"))
 		if _, err := io.ReadFull(c, got); err != nil || string(got) != "to a loop" {
 			t.Fatalf("echoed %q: %v", got, err)
