@@ -45,7 +45,8 @@ func until(t *testing.T, what string, cond func() bool) {
 type byHand struct {
 	t             *testing.T
 	l             *looped
-	client, comet *net.TCPConn // their own ends
+	client, comet peer     // their own ends
+	wire          *metered // the socket below client
 	ended         chan End
 
 	// Owned by the loop.
@@ -54,13 +55,13 @@ type byHand struct {
 
 // tunnelByHand is one whose sides may take nothing for that long. The buffers of its
 // sockets are small.
-func tunnelByHand(t *testing.T, limit time.Duration) *byHand {
+func (k kind) tunnelByHand(t *testing.T, limit time.Duration) *byHand {
 	t.Helper()
-	return tunnelWithBuffers(t, limit, 32<<10)
+	return k.tunnelWithBuffers(t, limit, 32<<10)
 }
 
 // tunnelWithBuffers is one whose sockets have such buffers; 0 leaves them to the system.
-func tunnelWithBuffers(t *testing.T, limit time.Duration, size int) *byHand {
+func (k kind) tunnelWithBuffers(t *testing.T, limit time.Duration, size int) *byHand {
 	t.Helper()
 	loop := startLoops(t).Next()
 	h := &byHand{t: t, ended: make(chan End, 1), passed: make(map[*eventloop.Socket]int)}
@@ -68,22 +69,45 @@ func tunnelWithBuffers(t *testing.T, limit time.Duration, size int) *byHand {
 	h.l.carriedBy(h.l)
 	client, outer := tcpPair(t)
 	comet, inner := tcpPair(t)
-	h.client, h.comet = outer, inner
 	for _, c := range []*net.TCPConn{client, outer, comet, inner} {
 		if size > 0 {
 			c.SetReadBuffer(size)
 			c.SetWriteBuffer(size)
 		}
 	}
+	h.wire, h.comet = &metered{peer: outer}, inner
+	var ours peer
+	h.client, ours = k.connect(t, h.wire, client)
 	h.do(func() {
 		if err := loop.Adopt(&h.l.comet, comet, h); err != nil {
 			t.Error(err)
 		}
 		if err := loop.Adopt(&h.l.client, client, h); err != nil {
 			t.Error(err)
+		} else if sec, ok := ours.(*eventloop.TLS); ok {
+			h.l.client.Secure(sec)
 		}
 	})
 	return h
+}
+
+// metered counts the bytes written.
+type metered struct {
+	peer
+	written int
+}
+
+func (m *metered) Write(p []byte) (int, error) {
+	n, err := m.peer.Write(p)
+	m.written += n
+	return n, err
+}
+
+// clientSends writes p as the client and waits, in the loop, until it has reached the tunnel's socket.
+func (h *byHand) clientSends(p []byte) {
+	before := h.wire.written
+	h.client.Write(p)
+	h.arrives(&h.l.client, h.wire.written-before)
 }
 
 // Ready keeps from the tunnel that its time has passed.
@@ -149,7 +173,7 @@ func (h *byHand) finished() (yes bool) {
 }
 
 // hears reads just this on one side.
-func (h *byHand) hears(from *net.TCPConn, want ...[]byte) {
+func (h *byHand) hears(from net.Conn, want ...[]byte) {
 	h.t.Helper()
 	all := slices.Concat(want...)
 	got := make([]byte, len(all))
@@ -160,7 +184,7 @@ func (h *byHand) hears(from *net.TCPConn, want ...[]byte) {
 }
 
 // hearsEnd reads the end on one side.
-func (h *byHand) hearsEnd(from *net.TCPConn) {
+func (h *byHand) hearsEnd(from net.Conn) {
 	h.t.Helper()
 	from.SetReadDeadline(time.Now().Add(20 * time.Second))
 	if rest, err := io.ReadAll(from); len(rest) > 0 || err != nil {
@@ -199,8 +223,10 @@ func (h *byHand) arrives(s *eventloop.Socket, n int) {
 }
 
 // One direction of a tunnel passes on so much, and then others have their turn.
-func TestTunnelTurnIsBounded(t *testing.T) {
-	h := tunnelWithBuffers(t, long, 0)
+func TestTunnelTurnIsBounded(t *testing.T) { everyKind(t, testTunnelTurnIsBounded) }
+
+func testTunnelTurnIsBounded(t *testing.T, k kind) {
+	h := k.tunnelWithBuffers(t, long, 0)
 	sent := wsframetest.Frame(2, true, make([]byte, 3*turn), false)
 	turns := make(chan int64, 1)
 	// While the loop is kept, more than a turn arrives from the comet.

@@ -14,9 +14,11 @@ import (
 )
 
 // The end of a comet, and what it said last, may come at once.
-func TestTunnelReadsToTheEnd(t *testing.T) {
+func TestTunnelReadsToTheEnd(t *testing.T) { t.Parallel(); everyKind(t, testTunnelReadsToTheEnd) }
+
+func testTunnelReadsToTheEnd(t *testing.T, k kind) {
 	t.Parallel()
-	h := tunnelByHand(t, long)
+	h := k.tunnelByHand(t, long)
 	last := wsframetest.Frame(1, true, []byte("last"), false)
 	h.do(func() {
 		h.comet.Write(last)
@@ -31,9 +33,11 @@ func TestTunnelReadsToTheEnd(t *testing.T) {
 
 // A comet that is down is let go at once, by a reset, with what it has not taken. What its
 // client still says is dropped, and nobody counts it.
-func TestTunnelLetsADeadCometGo(t *testing.T) {
+func TestTunnelLetsADeadCometGo(t *testing.T) { t.Parallel(); everyKind(t, testTunnelLetsADeadCometGo) }
+
+func testTunnelLetsADeadCometGo(t *testing.T, k kind) {
 	t.Parallel()
-	h := tunnelByHand(t, long)
+	h := k.tunnelByHand(t, long)
 	h.fills(&h.l.up)
 	h.do(func() {
 		h.l.why.Store(uint32(CometDown))
@@ -57,11 +61,13 @@ func TestTunnelLetsADeadCometGo(t *testing.T) {
 
 // A comet that is well gets what the client has said before it knew, and may end in its
 // time; what it says is dropped.
-func TestTunnelEndsGentlyByHand(t *testing.T) {
+func TestTunnelEndsGentlyByHand(t *testing.T) { everyKind(t, testTunnelEndsGentlyByHand) }
+
+func testTunnelEndsGentlyByHand(t *testing.T, k kind) {
 	said, more := wsframetest.Frame(1, true, []byte("said"), true), wsframetest.Frame(1, true, []byte("more"), true)
 	begin := func(t *testing.T) *byHand {
 		t.Parallel()
-		h := tunnelByHand(t, long)
+		h := k.tunnelByHand(t, long)
 		h.client.Write(said)
 		h.hears(h.comet, said)
 		h.l.Shut(Stopping)
@@ -104,7 +110,7 @@ func TestTunnelEndsGentlyByHand(t *testing.T) {
 	})
 	t.Run("the comet takes nothing", func(t *testing.T) {
 		t.Parallel()
-		h := tunnelByHand(t, long)
+		h := k.tunnelByHand(t, long)
 		h.fills(&h.l.up)
 		h.l.Shut(Stopping)
 		h.hears(h.client, wsframe.Close(wsframe.GoingAway))
@@ -117,9 +123,11 @@ func TestTunnelEndsGentlyByHand(t *testing.T) {
 }
 
 // A comet that is late is heard to the end of its frame, wherever that ends.
-func TestTunnelHearsALateComet(t *testing.T) {
+func TestTunnelHearsALateComet(t *testing.T) { t.Parallel(); everyKind(t, testTunnelHearsALateComet) }
+
+func testTunnelHearsALateComet(t *testing.T, k kind) {
 	t.Parallel()
-	h := tunnelByHand(t, long)
+	h := k.tunnelByHand(t, long)
 	two := wsframetest.Frame(1, true, make([]byte, 2*chunk.Size), false)
 	h.comet.Write(two[:len(two)-chunk.Size])
 	h.hears(h.client, two[:len(two)-chunk.Size])
@@ -145,7 +153,12 @@ func TestTunnelHearsALateComet(t *testing.T) {
 // its tunnel may have been over before.
 func TestTunnelHearsALateCometOut(t *testing.T) {
 	t.Parallel()
-	h := tunnelByHand(t, long)
+	everyKind(t, testTunnelHearsALateCometOut)
+}
+
+func testTunnelHearsALateCometOut(t *testing.T, k kind) {
+	t.Parallel()
+	h := k.tunnelByHand(t, long)
 	more := wsframetest.Frame(1, true, []byte("more"), false)
 	h.l.Ask(Stopping)
 	h.hears(h.comet, []byte{0x88, 0x82})
@@ -166,15 +179,19 @@ func TestTunnelHearsALateCometOut(t *testing.T) {
 // the balancer's.
 func TestTunnelOfACometThatSaidGoodbye(t *testing.T) {
 	t.Parallel()
-	h := tunnelByHand(t, long)
+	everyKind(t, testTunnelOfACometThatSaidGoodbye)
+}
+
+func testTunnelOfACometThatSaidGoodbye(t *testing.T, k kind) {
+	t.Parallel()
+	h := k.tunnelByHand(t, long)
 	bye := wsframetest.Frame(8, true, []byte{3, 232}, false)
 	said, answer := wsframetest.Frame(1, true, []byte("said"), true), wsframetest.Frame(8, true, []byte{3, 232}, true)
 	h.comet.Write(bye)
 	h.hears(h.client, bye)
 	h.l.Ask(Stopping)
 	h.do(func() {
-		h.client.Write(append(said[:len(said):len(said)], answer...))
-		h.arrives(&h.l.client, len(said)+len(answer))
+		h.clientSends(slices.Concat(said, answer))
 	})
 	h.hears(h.comet, said, answer)
 	h.comet.Close()
@@ -185,6 +202,10 @@ func TestTunnelOfACometThatSaidGoodbye(t *testing.T) {
 
 // A comet that takes nothing more is not told the end. That is its own, when it comes.
 func TestTunnelOfACometThatTakesNothingMore(t *testing.T) {
+	everyKind(t, testTunnelOfACometThatTakesNothingMore)
+}
+
+func testTunnelOfACometThatTakesNothingMore(t *testing.T, k kind) {
 	for name, happens := range map[string]func(h *byHand){
 		"a write fails": func(h *byHand) {
 			h.fills(&h.l.up)
@@ -198,7 +219,7 @@ func TestTunnelOfACometThatTakesNothingMore(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			h := tunnelByHand(t, long)
+			h := k.tunnelByHand(t, long)
 			happens(h)
 			h.do(func() {
 				h.l.wish.Store(uint32(Stopping))
@@ -217,7 +238,12 @@ func TestTunnelOfACometThatTakesNothingMore(t *testing.T) {
 // frame, and for its end.
 func TestTunnelStartsWithinItsEnd(t *testing.T) {
 	t.Parallel()
-	h := tunnelByHand(t, long)
+	everyKind(t, testTunnelStartsWithinItsEnd)
+}
+
+func testTunnelStartsWithinItsEnd(t *testing.T, k kind) {
+	t.Parallel()
+	h := k.tunnelByHand(t, long)
 	said, half := wsframetest.Frame(1, true, []byte("said"), true), wsframetest.Frame(1, true, []byte("of a frame"), false)
 	h.do(func() {
 		h.l.wish.Store(uint32(Stopping))
@@ -240,7 +266,7 @@ func TestTunnelStartsWithinItsEnd(t *testing.T) {
 	h.comet.Close()
 	h.ends(Stopping)
 
-	h = tunnelByHand(t, long)
+	h = k.tunnelByHand(t, long)
 	h.do(func() {
 		h.l.why.Store(uint32(CometDown))
 		h.l.start(Begun{Answer: []byte("answer")})
@@ -252,9 +278,11 @@ func TestTunnelStartsWithinItsEnd(t *testing.T) {
 
 // Messages are counted from the first, which came before the loop had the tunnel, to the last, which the comet sends after it
 // was told the end.
-func TestTunnelCountsMessages(t *testing.T) {
+func TestTunnelCountsMessages(t *testing.T) { t.Parallel(); everyKind(t, testTunnelCountsMessages) }
+
+func testTunnelCountsMessages(t *testing.T, k kind) {
 	t.Parallel()
-	h := tunnelByHand(t, long)
+	h := k.tunnelByHand(t, long)
 	said, heard, bye := wsframetest.Frame(1, true, []byte("said"), true), wsframetest.Frame(2, true, []byte("heard"), false), wsframetest.Frame(8, true, []byte{3, 233}, false)
 	h.do(func() {
 		h.l.start(Begun{Answer: []byte("answer"), Frames: slices.Concat(heard, heard), Early: said})

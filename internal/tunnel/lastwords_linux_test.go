@@ -11,9 +11,9 @@ import (
 )
 
 // asked is a tunnel whose comet was told the end.
-func asked(t *testing.T, why End) *byHand {
+func (k kind) asked(t *testing.T, why End) *byHand {
 	t.Helper()
-	h := tunnelWithBuffers(t, long, 0)
+	h := k.tunnelWithBuffers(t, long, 0)
 	h.l.Ask(why)
 	h.hears(h.comet, toldTheComet)
 	io.CopyN(io.Discard, h.comet, 6)
@@ -24,9 +24,8 @@ func asked(t *testing.T, why End) *byHand {
 func (h *byHand) tells(client, comet []byte) {
 	h.t.Helper()
 	h.do(func() {
-		h.client.Write(client)
+		h.clientSends(client)
 		h.comet.Write(comet)
-		h.arrives(&h.l.client, len(client))
 		h.arrives(&h.l.comet, len(comet))
 		h.l.Ready(&h.l.comet, eventloop.Readable)
 	})
@@ -43,11 +42,13 @@ func (h *byHand) over(why End) {
 
 // What the client says after the comet was told the end is refused, also what the loop has not yet read when the comet's
 // answer comes: between the comet's last message and the close frame.
-func TestTunnelRefusesLastWords(t *testing.T) {
+func TestTunnelRefusesLastWords(t *testing.T) { everyKind(t, testTunnelRefusesLastWords) }
+
+func testTunnelRefusesLastWords(t *testing.T, k kind) {
 	for _, tc := range lastSaid {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
-			h := asked(t, Stopping)
+			h := k.asked(t, Stopping)
 			h.tells(tc.said, slices.Concat(cometSays, cometGoes))
 			h.hears(h.client, cometSays, tc.heard, wsframe.Close(wsframe.GoingAway))
 			h.over(Stopping)
@@ -59,11 +60,13 @@ func TestTunnelRefusesLastWords(t *testing.T) {
 }
 
 // For a message that is half there the client has as long as the comet had to answer, and no longer.
-func TestTunnelHearsAMessageOut(t *testing.T) {
+func TestTunnelHearsAMessageOut(t *testing.T) { everyKind(t, testTunnelHearsAMessageOut) }
+
+func testTunnelHearsAMessageOut(t *testing.T, k kind) {
 	half := slices.Concat(text("whole"), wsframetest.Frame(1, false, []byte("half"), true))
 	waits := func(t *testing.T) *byHand {
 		t.Parallel()
-		h := asked(t, Draining)
+		h := k.asked(t, Draining)
 		h.tells(half, cometGoes)
 		h.do(func() {
 			if h.l.told {
@@ -95,11 +98,13 @@ func TestTunnelHearsAMessageOut(t *testing.T) {
 
 // The comet is told the end between two messages of the client's, not between two fragments of one. A client that does not
 // end its message is told first, and the comet gets the rest.
-func TestTunnelPassesAMessageWhole(t *testing.T) {
+func TestTunnelPassesAMessageWhole(t *testing.T) { everyKind(t, testTunnelPassesAMessageWhole) }
+
+func testTunnelPassesAMessageWhole(t *testing.T, k kind) {
 	begin, rest := wsframetest.Frame(1, false, []byte("be"), true), wsframetest.Frame(0, true, []byte("gun"), true)
 	begun := func(t *testing.T) *byHand {
 		t.Parallel()
-		h := tunnelByHand(t, long)
+		h := k.tunnelByHand(t, long)
 		h.client.Write(begin)
 		h.hears(h.comet, begin)
 		h.l.Ask(Stopping)
@@ -127,7 +132,12 @@ func TestTunnelPassesAMessageWhole(t *testing.T) {
 // Within a message of the comet's, which it does not end, there is room for the close frame alone.
 func TestTunnelRefusesNothingWithinAMessage(t *testing.T) {
 	t.Parallel()
-	h := asked(t, Stopping)
+	everyKind(t, testTunnelRefusesNothingWithinAMessage)
+}
+
+func testTunnelRefusesNothingWithinAMessage(t *testing.T, k kind) {
+	t.Parallel()
+	h := k.asked(t, Stopping)
 	half := wsframetest.Frame(1, false, []byte("half"), false)
 	h.tells(text("late"), half)
 	h.expires(&h.l.comet)

@@ -65,11 +65,13 @@ var (
 )
 
 // What the client says after the comet was told the end is refused: between the comet's last message and the close frame.
-func TestPairRefusesLastWords(t *testing.T) {
+func TestPairRefusesLastWords(t *testing.T) { everyKind(t, testPairRefusesLastWords) }
+
+func testPairRefusesLastWords(t *testing.T, k kind) {
 	for _, tc := range lastSaid {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := startPair(time.Minute)
+				p := k.startPair(t, time.Minute)
 				p.Ask(Stopping)
 				p.hears(t, p.comet, toldTheComet)
 				io.CopyN(io.Discard, p.comet, 6)
@@ -93,7 +95,9 @@ func TestPairRefusesLastWords(t *testing.T) {
 }
 
 // For a message that is half there the client has as long as the comet had to answer, and no longer.
-func TestPairHearsAMessageOut(t *testing.T) {
+func TestPairHearsAMessageOut(t *testing.T) { everyKind(t, testPairHearsAMessageOut) }
+
+func testPairHearsAMessageOut(t *testing.T, k kind) {
 	for _, tc := range []struct {
 		name  string
 		rest  bool
@@ -101,7 +105,7 @@ func TestPairHearsAMessageOut(t *testing.T) {
 	}{{"its rest comes", true, answerTime / 2}, {"it does not", false, answerTime}} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := startPair(time.Minute)
+				p := k.startPair(t, time.Minute)
 				p.Ask(Draining)
 				p.hears(t, p.comet, toldTheComet)
 				io.CopyN(io.Discard, p.comet, 6)
@@ -124,9 +128,11 @@ func TestPairHearsAMessageOut(t *testing.T) {
 }
 
 // The comet is told the end between two messages of the client's, not between two fragments of one.
-func TestPairPassesAMessageWhole(t *testing.T) {
+func TestPairPassesAMessageWhole(t *testing.T) { everyKind(t, testPairPassesAMessageWhole) }
+
+func testPairPassesAMessageWhole(t *testing.T, k kind) {
 	synctest.Test(t, func(t *testing.T) {
-		p := startPair(time.Minute)
+		p := k.startPair(t, time.Minute)
 		begin, rest := wsframetest.Frame(1, false, []byte("be"), true), wsframetest.Frame(0, true, []byte("gun"), true)
 		p.client.Write(begin)
 		p.hears(t, p.comet, begin)

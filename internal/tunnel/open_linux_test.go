@@ -18,19 +18,21 @@ import (
 // opened is a tunnel that is about to start, with both its ends.
 type opened struct {
 	*Opening
-	client, comet *net.TCPConn // their own ends
-	released      int          // how often the connection to the comet was given up
+	client, comet peer // their own ends
+	released      int  // how often the connection to the comet was given up
 	ended         chan End
 }
 
-func openTunnel(t *testing.T) *opened {
+func (k kind) openTunnel(t *testing.T) *opened {
 	t.Helper()
 	o := &opened{ended: make(chan End, 1)}
 	client, outer := tcpPair(t)
 	comet, inner := tcpPair(t)
-	o.client, o.comet = outer, inner
+	theirs, ours := k.connect(t, outer, client)
+	sec, _ := ours.(*eventloop.TLS)
+	o.client, o.comet = theirs, inner
 	o.Opening = Open(Sides{
-		Client: client, Comet: comet, Source: chunk.NewSource(comet), ClientSocket: client, CometSocket: comet,
+		Client: ours, ClientTLS: sec, Comet: comet, Source: chunk.NewSource(comet), ClientSocket: client, CometSocket: comet,
 		Release: func() { o.released++ },
 		Taken:   func() func() { t.Error("a loop has taken it"); return func() {} },
 	}, time.Second, &owner{ended: o.ended})
@@ -57,9 +59,11 @@ func (o *opened) ends(t *testing.T, want End) {
 }
 
 // While a loop does not take a connection, goroutines do; likewise without loops.
-func TestTunnelWithoutLoop(t *testing.T) {
+func TestTunnelWithoutLoop(t *testing.T) { everyKind(t, testTunnelWithoutLoop) }
+
+func testTunnelWithoutLoop(t *testing.T, k kind) {
 	for _, loops := range []*eventloop.Loops{eventloop.New(1), nil} { // which nobody runs
-		o := openTunnel(t)
+		o := k.openTunnel(t)
 		o.Start(loops, Begun{Answer: []byte("answer")})
 		if got := (*o.by.Load()).(*pair); got != o.pair {
 			t.Error("the goroutines do not have it")
@@ -75,13 +79,15 @@ func TestTunnelWithoutLoop(t *testing.T) {
 
 // A loop that has taken only one of the two connections gives it back, and the
 // goroutines know what was wanted of the tunnel meanwhile.
-func TestTunnelOfWhichALoopTakesHalf(t *testing.T) {
+func TestTunnelOfWhichALoopTakesHalf(t *testing.T) { everyKind(t, testTunnelOfWhichALoopTakesHalf) }
+
+func testTunnelOfWhichALoopTakesHalf(t *testing.T, k kind) {
 	for _, end := range []func(*Tunnel){
 		func(t *Tunnel) { t.Shut(Stopping) },
 		func(t *Tunnel) { t.Ask(Stopping) },
 	} {
 		loops := startLoops(t)
-		o := openTunnel(t)
+		o := k.openTunnel(t)
 		closed, _ := tcpPair(t)
 		closed.Close()
 		o.sides.ClientSocket = closed
@@ -96,12 +102,14 @@ func TestTunnelOfWhichALoopTakesHalf(t *testing.T) {
 
 // A tunnel that never starts gives its connections up, at once also when it is asked to
 // end meanwhile.
-func TestTunnelIsAbandoned(t *testing.T) {
-	o := openTunnel(t)
+func TestTunnelIsAbandoned(t *testing.T) { everyKind(t, testTunnelIsAbandoned) }
+
+func testTunnelIsAbandoned(t *testing.T, k kind) {
+	o := k.openTunnel(t)
 	o.Ask(Draining)
 	o.Abandon()
 	o.ends(t, None)
-	for _, side := range []*net.TCPConn{o.client, o.comet} {
+	for _, side := range []peer{o.client, o.comet} {
 		side.SetReadDeadline(time.Now().Add(10 * time.Second))
 		if n, err := side.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 			t.Errorf("%d bytes, %v", n, err)

@@ -44,23 +44,26 @@ func line() (a, b halves) {
 // paired is a tunnel that two goroutines carry, in a bubble: its time is the test's.
 type paired struct {
 	*pair
-	client, comet halves // their own ends
+	client, comet peer // their own ends
 	ended         chan End
 	began         time.Time
 }
 
 // startPair has one begin, with nothing to be passed on.
-func startPair(limit time.Duration) *paired { return startPairWith(limit, Begun{}) }
+func (k kind) startPair(t *testing.T, limit time.Duration) *paired {
+	return k.startPairWith(t, limit, Begun{})
+}
 
 // startPairWith has one begin with what was read before.
-func startPairWith(limit time.Duration, begun Begun) *paired {
+func (k kind) startPairWith(t *testing.T, limit time.Duration, begun Begun) *paired {
 	p := &paired{ended: make(chan End, 1), began: time.Now()}
-	var client, comet halves
-	client, p.client = line()
+	var client, comet peer
+	inner, outer := line()
+	p.client, client = k.connect(t, outer, inner)
 	comet, p.comet = line()
-	t := &Tunnel{limit: limit, release: func() {}, owner: &owner{ended: p.ended}}
-	p.pair = &pair{Tunnel: t, client: client, comet: comet}
-	t.carriedBy(p.pair)
+	tunnel := &Tunnel{limit: limit, release: func() {}, owner: &owner{ended: p.ended}}
+	p.pair = &pair{Tunnel: tunnel, client: client, comet: comet}
+	tunnel.carriedBy(p.pair)
 	begun.Answer = []byte("answer")
 	p.start(begun, chunk.NewSource(comet))
 	if n, err := io.ReadFull(p.client, make([]byte, 6)); err != nil {
@@ -97,10 +100,11 @@ func (p *paired) hearsEnd(t *testing.T, from io.Reader) {
 
 // A side that takes a little now and then is not stuck, however long it needs for one
 // piece; one that takes nothing is, and no sooner than after the limit.
+// This holds only without TLS, which cannot resume a write that has timed out.
 func TestPairIsPatient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit = time.Second
-		p := startPair(limit)
+		p := plain.startPair(t, limit)
 		go p.comet.Write(wsframetest.Frame(2, true, make([]byte, 10_000), false))
 		for range 30 {
 			<-time.After(limit / 2)
@@ -121,9 +125,11 @@ func TestPairIsPatient(t *testing.T) {
 }
 
 // A comet that is down is let go at once, by a reset, and its client has its time to end.
-func TestPairLetsADeadCometGo(t *testing.T) {
+func TestPairLetsADeadCometGo(t *testing.T) { everyKind(t, testPairLetsADeadCometGo) }
+
+func testPairLetsADeadCometGo(t *testing.T, k kind) {
 	synctest.Test(t, func(t *testing.T) {
-		p := startPair(time.Minute)
+		p := k.startPair(t, time.Minute)
 		p.Shut(CometDown)
 		p.hears(t, p.client, wsframe.Close(wsframe.Restart))
 		p.hearsEnd(t, p.client)
@@ -141,7 +147,9 @@ func TestPairLetsADeadCometGo(t *testing.T) {
 
 // A comet that is well gets what the client has said before it knew, and may end in its
 // time; what it says is dropped.
-func TestPairEndsGently(t *testing.T) {
+func TestPairEndsGently(t *testing.T) { everyKind(t, testPairEndsGently) }
+
+func testPairEndsGently(t *testing.T, k kind) {
 	for _, tc := range []struct {
 		name string
 		ends func(t *testing.T, p *paired)
@@ -172,7 +180,7 @@ func TestPairEndsGently(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := startPair(time.Minute)
+				p := k.startPair(t, time.Minute)
 				p.Shut(Stopping)
 				p.hears(t, p.client, wsframe.Close(wsframe.GoingAway))
 				p.hearsEnd(t, p.client)
@@ -199,10 +207,12 @@ func TestPairEndsGently(t *testing.T) {
 
 // What the balancer says to the comet is not counted as the client's. Messages are counted from the first, which came before
 // the tunnel began, to the last, which the comet sends after it was told the end.
-func TestPairCounts(t *testing.T) {
+func TestPairCounts(t *testing.T) { everyKind(t, testPairCounts) }
+
+func testPairCounts(t *testing.T, k kind) {
 	synctest.Test(t, func(t *testing.T) {
 		said, heard, bye := wsframetest.Frame(1, true, []byte("said"), true), wsframetest.Frame(2, true, []byte("heard"), false), wsframetest.Frame(8, true, []byte{3, 233}, false)
-		p := startPairWith(time.Minute, Begun{Frames: slices.Concat(heard, heard), Early: said})
+		p := k.startPairWith(t, time.Minute, Begun{Frames: slices.Concat(heard, heard), Early: said})
 		p.hears(t, p.client, heard, heard)
 		p.hears(t, p.comet, said)
 		p.Ask(Draining)
@@ -236,9 +246,10 @@ func (c *standing) Write(p []byte) (int, error) {
 }
 
 // A side is not stuck because the process itself stood still for longer than the limit.
+// This holds only without TLS, which cannot resume a write that has timed out.
 func TestPairAfterAStandstill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := startPair(time.Second)
+		p := plain.startPair(t, time.Second)
 		synctest.Wait() // its own writes are over
 		if err := p.write(&standing{Conn: p.pair.client, still: time.Minute}, []byte("x"), ClientStuck); err != nil {
 			t.Errorf("after a standstill: %v, %v", err, p.isShut())

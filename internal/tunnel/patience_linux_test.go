@@ -16,14 +16,43 @@ import (
 // long is more than a test takes: what happens all the same has another reason.
 const long = 10 * time.Minute
 
+// clientFallsBehind makes the tunnel buffer output for a client that also sends something. Over TLS the
+// client must send first, because nothing is read from it while it is behind.
+func (h *byHand) clientFallsBehind(k kind, send func()) {
+	h.t.Helper()
+	if k == overTLS {
+		send()
+		h.fills(&h.l.down)
+		return
+	}
+	h.fills(&h.l.down)
+	send()
+}
+
+// What a client sends while it is behind reaches the comet, at the latest when it has caught up.
+func TestTunnelHearsAClientThatWasBehind(t *testing.T) {
+	everyKind(t, func(t *testing.T, k kind) {
+		h := k.tunnelByHand(t, long)
+		h.fills(&h.l.down)
+		h.do(func() { h.clientSends(text("meanwhile")) })
+		h.client.CloseWrite()
+		h.hears(h.client, muchMore)
+		h.hears(h.comet, text("meanwhile"))
+		h.hearsEnd(h.comet)
+	})
+}
+
 // What one side does not take is kept, and the rest of the tunnel waits for it, at its
 // end, too. Then it is told the end.
-func TestTunnelKeepsTheEnd(t *testing.T) {
+func TestTunnelKeepsTheEnd(t *testing.T) { t.Parallel(); everyKind(t, testTunnelKeepsTheEnd) }
+
+func testTunnelKeepsTheEnd(t *testing.T, k kind) {
 	t.Parallel()
-	h := tunnelByHand(t, long)
-	h.fills(&h.l.down)
-	h.client.CloseWrite()
-	h.hearsEnd(h.comet)
+	h := k.tunnelByHand(t, long)
+	h.clientFallsBehind(k, func() {
+		h.client.CloseWrite()
+		h.hearsEnd(h.comet)
+	})
 	h.expires(&h.l.comet) // which has not ended, too
 	if h.finished() {
 		t.Fatal("it has ended without what was kept")
@@ -35,17 +64,20 @@ func TestTunnelKeepsTheEnd(t *testing.T) {
 
 // A client that takes nothing has no more than its time when the tunnel is to end,
 // whatever it still sends.
-func TestTunnelEndsWithoutItsClient(t *testing.T) {
+func TestTunnelEndsWithoutItsClient(t *testing.T) { everyKind(t, testTunnelEndsWithoutItsClient) }
+
+func testTunnelEndsWithoutItsClient(t *testing.T, k kind) {
 	for name, says := range map[string]func(h *byHand){
 		"silent":         func(*byHand) {},
 		"within a frame": func(h *byHand) { h.client.Write([]byte("more")) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			h := tunnelByHand(t, long)
-			h.fills(&h.l.down)
-			h.client.Write(wsframetest.Frame(2, true, make([]byte, 1<<20), true)[:100])
-			h.hears(h.comet, wsframetest.Frame(2, true, make([]byte, 1<<20), true)[:100])
+			h := k.tunnelByHand(t, long)
+			h.clientFallsBehind(k, func() {
+				h.client.Write(wsframetest.Frame(2, true, make([]byte, 1<<20), true)[:100])
+				h.hears(h.comet, wsframetest.Frame(2, true, make([]byte, 1<<20), true)[:100])
+			})
 			h.l.Ask(Draining)
 			h.l.Shut(CometDown)
 			h.waitsOut(&h.l.client, func() { says(h) })
@@ -57,9 +89,11 @@ func TestTunnelEndsWithoutItsClient(t *testing.T) {
 
 // A client that takes something now and then is not stuck; one that is, is cut, and what
 // it has not taken is dropped.
-func TestTunnelIsPatient(t *testing.T) {
+func TestTunnelIsPatient(t *testing.T) { t.Parallel(); everyKind(t, testTunnelIsPatient) }
+
+func testTunnelIsPatient(t *testing.T, k kind) {
 	t.Parallel()
-	h := tunnelByHand(t, long)
+	h := k.tunnelByHand(t, long)
 	late := func() {
 		if h.l.down.kept != nil {
 			h.l.down.kept.took = time.Time{}
@@ -83,9 +117,11 @@ func TestTunnelIsPatient(t *testing.T) {
 
 // There may be room for what is kept when its time has passed; there is no deadline
 // for a side that has taken everything.
-func TestTunnelCatchesUp(t *testing.T) {
+func TestTunnelCatchesUp(t *testing.T) { t.Parallel(); everyKind(t, testTunnelCatchesUp) }
+
+func testTunnelCatchesUp(t *testing.T, k kind) {
 	t.Parallel()
-	h := tunnelByHand(t, 40*time.Millisecond)
+	h := k.tunnelByHand(t, 40*time.Millisecond)
 	h.do(func() {
 		h.l.down.kept = keep([]byte("kept"), h.l.loop.Now())
 		h.l.Ready(&h.l.client, eventloop.Expired)
@@ -112,7 +148,12 @@ func TestTunnelCatchesUp(t *testing.T) {
 // and then all of it.
 func TestTunnelWaitsForTheAnswer(t *testing.T) {
 	t.Parallel()
-	h := tunnelByHand(t, long)
+	everyKind(t, testTunnelWaitsForTheAnswer)
+}
+
+func testTunnelWaitsForTheAnswer(t *testing.T, k kind) {
+	t.Parallel()
+	h := k.tunnelByHand(t, long)
 	h.fills(&h.l.up)
 	h.l.Ask(Draining)
 	h.hears(h.comet, muchMore)
@@ -133,9 +174,11 @@ func TestTunnelWaitsForTheAnswer(t *testing.T) {
 
 // A comet that takes nothing is looked at as often as its limit wants, also while its
 // answer is awaited.
-func TestTunnelLooksAtTheComet(t *testing.T) {
+func TestTunnelLooksAtTheComet(t *testing.T) { t.Parallel(); everyKind(t, testTunnelLooksAtTheComet) }
+
+func testTunnelLooksAtTheComet(t *testing.T, k kind) {
 	t.Parallel()
-	h := tunnelByHand(t, 40*time.Millisecond)
+	h := k.tunnelByHand(t, 40*time.Millisecond)
 	h.fills(&h.l.up)
 	h.do(func() {
 		h.l.wish.Store(uint32(Draining))
