@@ -59,7 +59,6 @@ func TestCollectors(t *testing.T) {
 // A balancer that stops lets the held polls go in a way that keeps their sessions,
 // lets the rest end, and is done at once.
 func TestStopBound(t *testing.T) {
-	plainOnly(t, "the tunnel goes on accepting")
 	var held, slow atomic.Int32
 	release := make(chan struct{})
 	a := newFakeComet(t, "a", nil)
@@ -115,7 +114,7 @@ func TestStopBound(t *testing.T) {
 	if published.failed() {
 		t.Errorf("the publish: %+v", published)
 	}
-	if _, err := net.Dial("tcp", b.addr); err == nil {
+	if _, err := net.Dial("tcp", b.ownAddr()); err == nil {
 		t.Error("it still accepts connections")
 	}
 	if n := backendOf(b.comet(a)).up.Conns(); n != 0 {

@@ -2,6 +2,7 @@ package balancer
 
 import (
 	"bufio"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net"
@@ -19,7 +20,7 @@ import (
 var slowAnswer = strings.Repeat("0123456789abcdef", upstream.MaxLoopAnswer/16-64)
 
 // slowly is a balancer, and a client with small buffers whose answer is being written.
-func slowly(t *testing.T, cfg Config) (*running, *net.TCPConn) {
+func slowly(t *testing.T, cfg Config) (*running, net.Conn) {
 	t.Helper()
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		io.Copy(io.Discard, r.Body)
@@ -27,7 +28,7 @@ func slowly(t *testing.T, cfg Config) (*running, *net.TCPConn) {
 		io.WriteString(w, slowAnswer)
 	})
 	b := listing(t, cfg, a)
-	conn := b.narrow()
+	conn := b.speaking(b.narrow())
 	b.narrowed()
 	io.WriteString(conn, rawRequest(publish("1", "x")))
 	return b, conn
@@ -39,7 +40,7 @@ func (r *running) narrow() *net.TCPConn {
 	dialer := net.Dialer{Control: func(_, _ string, raw syscall.RawConn) error {
 		return raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF, 1) })
 	}}
-	conn, err := dialer.Dial("tcp", r.addr)
+	conn, err := dialer.Dial("tcp", r.ownAddr())
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -76,7 +77,6 @@ func TestFastPathSlowReader(t *testing.T) {
 
 // A client that takes nothing has limits.write-timeout.
 func TestFastPathWriteTimeout(t *testing.T) {
-	plainOnly(t, "the tunnel takes the answer")
 	needsFastPath(t)
 	cfg := quick()
 	cfg.Limits.WriteTimeout = 50 * time.Millisecond
@@ -86,7 +86,6 @@ func TestFastPathWriteTimeout(t *testing.T) {
 
 // It is the silence that is bounded: what a client takes gives it new time.
 func TestFastPathWriteTimeoutAnew(t *testing.T) {
-	plainOnly(t, "the tunnel takes the answer")
 	needsFastPath(t)
 	cfg := quick()
 	cfg.Limits.WriteTimeout = time.Hour
@@ -106,6 +105,9 @@ func TestFastPathWriteTimeoutAnew(t *testing.T) {
 			}
 		})
 		return n
+	}
+	if over, ok := conn.(*tls.Conn); ok {
+		conn = over.NetConn() // TLS would read a whole record at a time
 	}
 	first := left()
 	b.until("it takes some", func() bool {

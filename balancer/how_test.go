@@ -61,7 +61,8 @@ type running struct {
 	url  string
 	stop func()
 
-	way carriage // of its tunnels, if the test has chosen one
+	way    carriage // of its tunnels, if the test has chosen one
+	behind string   // the balancer's own address, if addr is that of a TLS proxy
 }
 
 // quick is a configuration for tests.
@@ -106,13 +107,13 @@ func start(t *testing.T, b *Balancer) *running {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	byHandler(b)
-	wg.Go(func() { b.Run(ctx) })
-	addr := ln.Addr().String()
+	addr, behind := ln.Addr().String(), ""
 	if everythingOverTLS {
-		addr = secureClients(t, b, ln)
+		addr, behind = secureClients(t, b, ln), addr
 	}
+	wg.Go(func() { b.Run(ctx) })
 	wg.Go(func() { b.ServeListeners(ctx, nil, Listener{Listener: ln, TLS: everythingOverTLS}) })
-	r := &running{Balancer: b, t: t, addr: addr, url: "http://" + addr}
+	r := &running{Balancer: b, t: t, addr: addr, url: "http://" + addr, behind: behind}
 	r.stop = sync.OnceFunc(func() { cancel(); wg.Wait() })
 	t.Cleanup(func() { r.mustBeConsistent(); r.stop(); r.mustBeEmpty() })
 	return r

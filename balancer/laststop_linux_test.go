@@ -20,7 +20,6 @@ import (
 // A request that has come when its idle connection is to be closed, but was not noticed yet, is
 // answered: its client could not know otherwise whether it was read.
 func TestFastPathAnswersWhatCameBeforeTheEnd(t *testing.T) {
-	plainOnly(t, "clients are found by their ports")
 	needsFastPath(t)
 	t.Run("the balancer stops", func(t *testing.T) { testAnswersWhatCame(t, true, (*fastLoop).release) })
 	t.Run("idle for too long", func(t *testing.T) {
@@ -37,10 +36,10 @@ func TestFastPathAnswersWhatCameBeforeTheEnd(t *testing.T) {
 func testAnswersWhatCame(t *testing.T, last bool, end func(*fastLoop)) {
 	a := newFakeComet(t, "a", ok)
 	b := run(t, quick(), gossipOf(a))
-	conns := make([]*net.TCPConn, 4)
+	conns := make([]net.Conn, 4)
 	answers := make([]*bufio.Reader, len(conns))
 	for i := range conns {
-		conns[i] = b.connection()
+		conns[i] = b.direct()
 		answers[i] = bufio.NewReader(conns[i])
 		io.WriteString(conns[i], rawRequest(publish("1", a.clientID())))
 		httpAnswer(t, answers[i])

@@ -65,7 +65,6 @@ func FuzzRefuseLast(f *testing.F) {
 
 // What a client says after its comet was told the end is refused before the client is told it.
 func TestTunnelRefusesLastWords(t *testing.T) {
-	plainOnly(t, "the client's words come later than the comet's end")
 	eachWay(t, testTunnelRefusesLastWords)
 }
 
@@ -74,7 +73,8 @@ func testTunnelRefusesLastWords(t *testing.T, way carriage) {
 		comets := make(chan net.Conn, 1)
 		b := way.listing(t, quick(), newFakeComet(t, "a", rawSocket(comets)))
 		l := &leaving{running: b, why: why}
-		l.client, _, _ = b.rawDial("")
+		l.client = b.direct()
+		b.upgradeOver(l.client, "/socket", "", "")
 		l.comet = <-comets
 		l.ask()
 		l.hearsClose()

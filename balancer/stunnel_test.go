@@ -1,6 +1,8 @@
 package balancer
 
 import (
+	"cmp"
+	"crypto/tls"
 	"net"
 	"os"
 	"testing"
@@ -23,7 +25,7 @@ func plainOnly(t *testing.T, why string) {
 }
 
 // secureClients gives a balancer a certificate, and returns the address at which those are
-// let in who do not speak TLS. It is to be called before the balancer serves at ln.
+// let in who do not speak TLS. It is to be called before the balancer runs.
 func secureClients(t *testing.T, b *Balancer, ln net.Listener) string {
 	t.Helper()
 	authority := tlstest.New(t)
@@ -35,4 +37,32 @@ func secureClients(t *testing.T, b *Balancer, ln net.Listener) string {
 		t.Fatal(err)
 	}
 	return tlstest.Stunnel(t, ln.Addr().String())
+}
+
+// ownAddr is the address at which the balancer itself listens.
+func (r *running) ownAddr() string { return cmp.Or(r.behind, r.addr) }
+
+// direct opens a connection with no proxy in between, for tests that depend on the client's socket or
+// on when its bytes arrive.
+func (r *running) direct() net.Conn {
+	r.t.Helper()
+	conn, err := net.Dial("tcp", r.ownAddr())
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	r.t.Cleanup(func() { conn.Close() })
+	return r.speaking(conn)
+}
+
+// speaking adds TLS to a connection to ownAddr, if the suite runs over TLS.
+func (r *running) speaking(conn net.Conn) net.Conn {
+	r.t.Helper()
+	if r.behind == "" {
+		return conn
+	}
+	over := tls.Client(conn, &tls.Config{InsecureSkipVerify: true})
+	if err := over.Handshake(); err != nil {
+		r.t.Fatal(err)
+	}
+	return over
 }

@@ -29,15 +29,16 @@ func patiently() Config {
 // Handshakes that no comet can take wait without a goroutine, and are served when one is
 // back, each once and in its order.
 func TestHandshakesWaitOnTheFastPath(t *testing.T) {
-	plainOnly(t, "the tunnel has goroutines")
 	needsFastPath(t)
-	b, a := nobody(t, patiently())
+	cfg := patiently()
+	cfg.HandshakeWait = time.Minute // connecting all clients over TLS can take seconds
+	b, a := nobody(t, cfg)
 	before, goroutines := a.requests(), runtime.NumGoroutine()
 	const clients = 300
 	var conns []io.ReadWriter
 	for range clients {
-		conn := b.connection()
-		conn.SetDeadline(time.Now().Add(20 * time.Second))
+		conn := b.direct()
+		conn.SetDeadline(time.Now().Add(2 * time.Minute))
 		io.WriteString(conn, rawRequest(handshake)+rawRequest(publish("2", "x")))
 		conns = append(conns, conn)
 	}
