@@ -133,7 +133,9 @@ func TestStreamingEcho(t *testing.T) {
 				t.Errorf("the comet: %v", err)
 			}
 			runtime.ReadMemStats(&after)
-			if grew := after.TotalAlloc - before.TotalAlloc; grew > 8<<20 {
+			// Package tls pools its record buffers, and the race detector makes pools drop some.
+			pooled := !everythingOverTLS || !testenv.Race
+			if grew := after.TotalAlloc - before.TotalAlloc; grew > 8<<20 && pooled {
 				t.Errorf("%d MiB were allocated for %d MiB there and back", grew>>20, size>>20)
 			}
 			c.Close()

@@ -122,6 +122,8 @@ func (s *stunnel) pass(client *net.TCPConn) {
 			}
 			client.SetReadDeadline(time.Now().Add(lastWords))
 			_, _ = io.Copy(io.Discard, client) // or the client is reset, and does not get its answer
+			// A client that does not read either would never learn that the server has gone.
+			client.SetWriteDeadline(time.Now().Add(5 * lastWords))
 			return
 		}
 		_ = over.CloseWrite()
