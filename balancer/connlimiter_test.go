@@ -145,7 +145,7 @@ func TestSilentConnectionsMakeRoom(t *testing.T) {
 	}
 	var silent []net.Conn
 	for range 200 {
-		silent = append(silent, b.silent("127.0.0.1"))
+		silent = append(silent, b.direct())
 	}
 	shut(t, kept) // it rested longest
 	shut(t, silent[0])

@@ -133,9 +133,7 @@ func TestStreamingEcho(t *testing.T) {
 				t.Errorf("the comet: %v", err)
 			}
 			runtime.ReadMemStats(&after)
-			// Package tls pools its record buffers, and the race detector makes pools drop some.
-			pooled := !everythingOverTLS || !testenv.Race
-			if grew := after.TotalAlloc - before.TotalAlloc; grew > 8<<20 && pooled {
+			if grew := after.TotalAlloc - before.TotalAlloc; grew > 8<<20 && !recordsAllocate {
 				t.Errorf("%d MiB were allocated for %d MiB there and back", grew>>20, size>>20)
 			}
 			c.Close()

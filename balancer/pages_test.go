@@ -84,7 +84,7 @@ func TestBigBodiesStream(t *testing.T) {
 		}
 	}
 	runtime.ReadMemStats(&after)
-	if grew := after.TotalAlloc - before.TotalAlloc; grew > uint64(size/4) {
+	if grew := after.TotalAlloc - before.TotalAlloc; grew > uint64(size/4) && !recordsAllocate {
 		t.Errorf("%d MiB were allocated for %d MiB passed on", grew>>20, 4*size>>20)
 	}
 }

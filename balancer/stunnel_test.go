@@ -8,12 +8,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/internal/testenv"
 	"github.com/halleycomet/halley/internal/tlstest"
 )
 
 // everythingOverTLS has the clients of the whole suite come over TLS: what it holds must hold
 // there, too.
 var everythingOverTLS = os.Getenv("HALLEY_TEST_TLS") == "on"
+
+// recordsAllocate is set if allocations grow with the bytes sent: package tls pools its record buffers,
+// and the race detector makes pools drop some.
+var recordsAllocate = everythingOverTLS && testenv.Race
 
 // plainOnly is for tests that look at what stands between their client and the balancer, or at
 // what the balancer says of TLS itself.
