@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"net"
 	"sync"
+	"time"
 )
 
 // maxHandshakes limits concurrent connection handshakes. At the limit the oldest connection is closed:
@@ -47,6 +48,29 @@ func (g *handshakes) add(c *clientConn) (undo func()) {
 		g.order.Remove(at) // does nothing when it was taken out
 		g.mu.Unlock()
 	}
+}
+
+// evict closes up to n stalled connections, the oldest first, and returns how many. It spares recent
+// ones, or clients that arrive together would only evict each other.
+func (g *handshakes) evict(kind evictable, n int) int {
+	if kind != evictIdle {
+		return 0
+	}
+	var stalled []*clientConn
+	cutoff := time.Now().Add(-idleLong).UnixNano()
+	g.mu.Lock()
+	for e := g.order.Front(); e != nil && len(stalled) < n; e = e.Next() {
+		c := e.Value.(*clientConn)
+		if since := c.rests.Load(); since != 0 && since <= cutoff && c.rests.CompareAndSwap(since, 0) {
+			stalled = append(stalled, c)
+		}
+	}
+	g.mu.Unlock()
+	for _, c := range stalled {
+		c.TCPConn.Close()
+		c.slot.yield() // the new connection cannot wait for the handshake to fail
+	}
+	return len(stalled)
 }
 
 // closeAll closes all tracked connections, and any that are added later.

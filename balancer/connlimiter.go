@@ -141,6 +141,9 @@ func (t *connSlot) setAddress(ip netip.Addr, perIP int) bool {
 	d := t.limiter
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if t.yielded.Load() {
+		return true // it was evicted, and is no longer counted
+	}
 	if perIP > 0 && d.byIP[ip] >= perIP {
 		return false
 	}
@@ -207,7 +210,8 @@ const idleLong = time.Second
 func (b *Balancer) makeRoom() bool {
 	some := max(1, b.connLimiter.len()/100)
 	for kind := evictIdle; kind <= evictNew; kind++ {
-		n := b.fast.evict(kind, some)
+		n := b.handshakes.evict(kind, some)
+		n += b.fast.evict(kind, some-n)
 		if n += b.clients.evict(kind, some-n); n > 0 {
 			b.connLimiter.shut.WithLabelValues(string(shutRoom)).Add(float64(n))
 			return true

@@ -175,6 +175,24 @@ func TestSilentConnectionsMakeRoom(t *testing.T) {
 	}
 }
 
+// A connection that is stuck in its TLS handshake makes room too.
+func TestStalledHandshakeMakesRoom(t *testing.T) {
+	cfg := quick()
+	cfg.MaxConns, cfg.TLS.HandshakeTimeout = 1, time.Hour
+	s := overTLS(t, cfg, newFakeComet(t, "a", ok))
+	began := time.Now()
+	stalled := s.connection()
+	s.until("it is in its handshake", func() bool { return s.handshakes.len() == 1 })
+	s.until("another client is served", func() bool {
+		conn, err := s.connect()
+		return err == nil && getsPage(t, conn) == nil
+	})
+	if took := time.Since(began); took < idleLong {
+		t.Errorf("the handshake was given only %v", took)
+	}
+	shut(t, stalled)
+}
+
 func TestDefaultMaxConns(t *testing.T) {
 	if files, n := openFilesLimit(), defaultMaxConns(); files > 0 && (n <= 0 || 2*n > files) {
 		t.Errorf("%d of %d files", n, files)
