@@ -1,7 +1,5 @@
 package halley;
 
-import jakarta.websocket.ContainerProvider;
-import jakarta.websocket.WebSocketContainer;
 import java.io.BufferedReader;
 import java.io.InputStream;
 import java.io.InputStreamReader;
@@ -137,25 +135,32 @@ public final class Client {
     }
 
     // What all clients have in common: one of each is dear. Cookies are with the transports.
-    private static WebSocketContainer sockets;
+    private static JakartaWebSocketClientContainer sockets;
     private static HttpClient http;
 
     private static synchronized ClientTransport transport(String name) throws Exception {
         if (name.equals("websocket")) {
             if (sockets == null) {
-                sockets = ContainerProvider.getWebSocketContainer();
-                // It starts its client when that is first asked for, and whoever asks meanwhile has one that is not
-                // started: his handshake would fail, and CometD does not try again after that.
-                ((JakartaWebSocketClientContainer)sockets).getExecutor();
+                sockets = new JakartaWebSocketClientContainer(withoutCookies());
+                sockets.start();
+                // The container starts its client on first use. A second caller during that start would fail its
+                // handshake, and CometD does not try again.
+                sockets.getExecutor();
             }
             return new WebSocketTransport(null, null, sockets);
         }
         if (http == null) {
-            http = new HttpClient();
-            http.setHttpCookieStore(new HttpCookieStore.Empty());
-            http.start();
+            http = withoutCookies();
         }
         return new JettyHttpClientTransport(null, http);
+    }
+
+    // A shared HTTP client that kept cookies would send one Bayeux client's cookie for all the others.
+    private static HttpClient withoutCookies() throws Exception {
+        HttpClient shared = new HttpClient();
+        shared.setHttpCookieStore(new HttpCookieStore.Empty());
+        shared.start();
+        return shared;
     }
 
     private void on(String channel, ClientSession.MessageListener listener) {
