@@ -49,6 +49,7 @@ type fastConn struct {
 	hup   bool // the client has closed or half-closed the connection
 	gone  bool // the hang-up was noticed while waiting for the comet
 	last  bool // close the connection after this answer
+	held  bool // in the state clientAlone: the last write is incomplete, even if TLS has taken all its bytes
 
 	// request holds the request bytes read so far. The whole request is kept until the comet answers.
 	request []byte

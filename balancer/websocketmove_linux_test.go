@@ -166,20 +166,22 @@ func TestWebSocketMovesThreeTimesAMinute(t *testing.T) {
 	}
 }
 
-// upgradeWith accepts upgrades with an additional header.
+// upgradeWith accepts upgrades with an additional header, and sends their connections to conns unless that is nil.
 func upgradeWith(header string, conns chan<- net.Conn) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		conn, _ := hijack(w)
 		io.WriteString(conn, "HTTP/1.1 101 OK\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"+header+"\r\n\r\n")
-		conns <- conn
+		if conns != nil {
+			conns <- conn
+		}
 	}
 }
 
 func TestWebSocketIsNotAccepted(t *testing.T) {
 	for name, handler := range map[string]http.HandlerFunc{
 		"refused":             func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) },
-		"another subprotocol": upgradeWith("Sec-WebSocket-Protocol: other", make(chan net.Conn, 2)),
-		"another extension":   upgradeWith("Sec-WebSocket-Extensions: permessage-deflate; client_no_context_takeover", make(chan net.Conn, 2)),
+		"another subprotocol": upgradeWith("Sec-WebSocket-Protocol: other", nil),
+		"another extension":   upgradeWith("Sec-WebSocket-Extensions: permessage-deflate; client_no_context_takeover", nil),
 	} {
 		t.Run(name+" by the next comet", func(t *testing.T) {
 			s := scriptSocket(t, quick(), "")

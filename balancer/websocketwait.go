@@ -85,12 +85,12 @@ func (c *fastConn) goOn(next []byte) {
 // say sends frames after any buffered output. It reports whether everything was written.
 func (c *fastConn) say(frames []byte) bool {
 	c.answer = append(c.answer, frames...)
-	if len(c.answer) == 0 {
+	if len(c.answer) == 0 && !c.held {
 		return true
 	}
 	n, err := c.sock.Write(c.answer)
-	switch c.answer = c.answer[n:]; {
-	case errors.Is(err, eventloop.ErrAgain):
+	switch c.answer, c.held = c.answer[n:], errors.Is(err, eventloop.ErrAgain); {
+	case c.held:
 		return false // aloneTime limits the wait
 	case err != nil:
 		c.answer = nil
@@ -118,7 +118,7 @@ func (c *fastConn) dismissAlone(code wsframe.Code, why string) {
 
 // silent is called when the client has been silent for too long, or is not reading.
 func (c *fastConn) silent() {
-	if c.last || len(c.answer) > 0 {
+	if c.last || c.held {
 		c.close()
 		return
 	}
