@@ -125,7 +125,9 @@ func (s *webSocket) Says(p []byte, now time.Time, mayLeave bool) (pass []byte, s
 		s.remember()
 		return p, true
 	}
-	s.first = append(s.first, p...)
+	if pass = p; s.first != nil {
+		pass, s.first = append(s.first, p...), nil
+	}
 	seen := false
 	s.to = ""
 	ended := s.talk.Said(p, now, func(messages []bayeux.Message) {
@@ -136,14 +138,15 @@ func (s *webSocket) Says(p []byte, now time.Time, mayLeave bool) (pass []byte, s
 	switch {
 	case (s.to != "" || s.orphan) && mayLeave && s.sought < maxSearches:
 		s.sought++
+		s.first = slices.Clone(pass)
 		return nil, false
 	case ended == 0 && s.talk.Between() && s.talk.Readable(): // only pings and pongs
-		pass, s.first = s.first, nil
 		return pass, true
-	case ended == 0 && len(s.first) < maxFirst && s.talk.Readable():
+	case ended == 0 && len(pass) < maxFirst && s.talk.Readable():
+		s.first = slices.Clone(pass)
 		return nil, true
 	}
-	pass, s.settled, s.orphan, s.first, s.to, s.sought = s.first, true, false, nil, "", 0
+	s.settled, s.orphan, s.to, s.sought = true, false, "", 0
 	return pass, true
 }
 
@@ -254,7 +257,7 @@ func (s *webSocket) Leaves(client net.Conn) {
 		s.b.fast.takes(at)
 	case s.to != "":
 		s.b.countMove(movedSession)
-		s.b.fast.next().serve(at, s.handoff(s.first))
+		s.b.fast.next().serve(at, s.handoff())
 	case s.last != nil:
 		at.last, s.last = s.last, nil
 		c := &clientConn{TCPConn: tcp, clients: s.b.clients, slot: at.slot.hold()}
@@ -293,8 +296,9 @@ func (s *webSocket) answer(messages []bayeux.Message) []byte {
 }
 
 // handoff repeats the upgrade request, followed by the first frames for the next comet.
-func (s *webSocket) handoff(next []byte) *handoff {
-	front := append(append(make([]byte, 0, len(s.upgrade)+len(next)), s.upgrade...), next...)
+func (s *webSocket) handoff() *handoff {
+	front := slices.Concat(s.upgrade, s.first)
+	s.first = nil
 	return &handoff{front: front, waited: &parked{waiting: waiting{arrived: time.Now(), socket: s}}}
 }
 

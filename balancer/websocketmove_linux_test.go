@@ -196,6 +196,8 @@ func TestWebSocketIsNotAccepted(t *testing.T) {
 			s.second.serve(handler)
 			s.client.Write(clientFrame(connect("2", s.second.clientID())))
 			s.gets("2 402::session_unknown")
+			s.client.Write(clientFrame(connect("3", "lost")))
+			s.gets("3 402::session_unknown") // the first one is neither sent nor answered again
 			s.second.serve(rawSocket(s.upgrades))
 			s.moves()
 		})

@@ -40,7 +40,8 @@ func (c *fastConn) stayAlone(s *webSocket, last []byte, ends bool) {
 func (c *fastConn) listen() {
 	for c.state == clientAlone && c.say(nil) {
 		if s := c.alone; len(s.first) > 0 { // the replies to earlier messages are flushed
-			c.goOn(s.first)
+			c.alone = nil
+			c.leave(exitMoved, s.handoff())
 			return
 		}
 		p := c.loop.events.Scratch()
@@ -73,13 +74,6 @@ func (c *fastConn) hear(p []byte) {
 		s.first = next
 		c.say(said)
 	}
-}
-
-// goOn moves the WebSocket to a comet. next holds the first bytes to send there.
-func (c *fastConn) goOn(next []byte) {
-	s := c.alone
-	c.alone, s.first = nil, nil
-	c.leave(exitMoved, s.handoff(next))
 }
 
 // say sends frames after any buffered output. It reports whether everything was written.
