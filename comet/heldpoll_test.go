@@ -297,6 +297,7 @@ func TestParkedLargeAnswer(t *testing.T) {
 		t.Run(fmt.Sprint("read: ", reads), func(t *testing.T) {
 			f := startTCP(t, func(c *Config) {
 				c.MaxMessageSize, c.MaxQueueBytes = 32<<20, 64<<20
+				c.MaxInterval = time.Minute // the publisher does not poll, and its upload is slow under the race detector
 				if !reads {
 					c.WriteTimeout = 100 * time.Millisecond
 				}

@@ -199,10 +199,13 @@ func TestSparedUntilItAnswers(t *testing.T) {
 		b.silent("c1:80")
 		b.until("c0:80", lifecycle.Down)
 		b.until("c1:80", lifecycle.Down)
+		synctest.Wait()
+		b.freezes("c2:80") // the check that follows the failure must not answer yet
 		b.fleet.Observe(b.comet("c2:80"), FaultReset, &RoutingKeys{IP: testIP(1)})
 		if n := gathered(t, collector{b.fleet})[""]; n != 1 {
 			t.Errorf("%v comets are spared", n)
 		}
+		b.answers("c2:80")
 		b.want("c2:80", lifecycle.Healthy)
 		b.after(5 * time.Second)
 		if n := gathered(t, collector{b.fleet})[""]; n != 0 {
