@@ -251,17 +251,30 @@ func (b *Balancer) drainEnds(dr *drain, what string) {
 }
 
 // closeTunnels closes the tunnels to a draining comet, including new ones, as long as another comet can
-// take their clients.
+// take their clients. Until drainShare of the time is over, it waits for clients that read slowly or cannot be told yet.
 func (b *Balancer) closeTunnels(ctx context.Context, dr *drain) {
+	set := backendOf(dr.comet).tunnels
+	patience := dr.began.Add(time.Duration(drainShare * float64(dr.deadline.Sub(dr.began))))
 	tick := time.NewTicker(drainLook)
 	defer tick.Stop()
 	for ctx.Err() == nil {
-		if n := backendOf(dr.comet).tunnels.Len(); n > 0 && b.fleet.Snapshot().Takers() > 0 {
-			backendOf(dr.comet).tunnels.CloseOver(ctx, tunnel.Draining, dr.window(n, time.Now()), 0) // its clients subscribe in new sessions
+		switch n, now := set.Len(), time.Now(); {
+		case n == 0 || b.fleet.Snapshot().Takers() == 0:
+		case now.Before(patience):
+			set.AskOver(ctx, tunnel.Draining, dr.window(n, now), dr.canTell)
+		default:
+			set.CloseOver(ctx, tunnel.Draining, dr.window(n, now), 0) // its clients subscribe in new sessions
 		}
 		select {
 		case <-ctx.Done():
 		case <-tick.C:
 		}
 	}
+}
+
+// canTell reports whether a tunnel's client can be told to handshake. That takes a /meta/connect on the WebSocket, and
+// Faye's client sends the first one of a session over HTTP. If it were moved while that poll is held, it could not
+// publish until the poll returns.
+func (dr *drain) canTell(e tunnel.Ending) bool {
+	return dr.comet.Load.Held.Load() == 0 || !e.(*tunnel.Tunnel).Owner().(*tunnelOwner).mayPoll.Load()
 }

@@ -2,6 +2,7 @@ package balancer
 
 import (
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
@@ -70,6 +71,8 @@ type tunnelOwner struct {
 	slot   *connSlot // the client connection's slot
 	end    func()
 	left   bool // the WebSocket continues without the comet
+	// mayPoll is set while the client uses a session without having sent a handshake or a connect in this tunnel.
+	mayPoll atomic.Bool
 
 	// for the record at the end
 	reason Reason

@@ -122,7 +122,7 @@ func (s *webSocket) Says(p []byte, now time.Time, mayLeave bool) (pass []byte, s
 	}
 	if s.settled {
 		s.talk.Said(p, now, nil)
-		s.remember()
+		s.noteConnect()
 		return p, true
 	}
 	if pass = p; s.first != nil {
@@ -133,6 +133,7 @@ func (s *webSocket) Says(p []byte, now time.Time, mayLeave bool) (pass []byte, s
 	ended := s.talk.Said(p, now, func(messages []bayeux.Message) {
 		if !seen {
 			seen, s.to = true, s.belongs(messages)
+			s.owner.mayPoll.Store(!has(messages, bayeux.MetaHandshake))
 		}
 	})
 	switch {
@@ -147,6 +148,7 @@ func (s *webSocket) Says(p []byte, now time.Time, mayLeave bool) (pass []byte, s
 		return nil, true
 	}
 	s.settled, s.orphan, s.to, s.sought = true, false, "", 0
+	s.noteConnect()
 	return pass, true
 }
 
@@ -176,11 +178,16 @@ func (s *webSocket) Hears(p []byte) {
 	}
 }
 
-// remember keeps the session of each /meta/connect in the stick table, as a poll does, so that the client's next
-// WebSocket finds it.
-func (s *webSocket) remember() {
-	switch id, unseen := s.talk.Connected(); {
-	case id == "" || s.owner.comet.Gossips:
+// noteConnect notes that the client has sent a /meta/connect, if it has. Like a poll, that keeps its session in the stick
+// table, so that its next WebSocket finds it.
+func (s *webSocket) noteConnect() {
+	id, unseen := s.talk.Connected()
+	if id == "" {
+		return
+	}
+	s.owner.mayPoll.Store(false)
+	switch {
+	case s.owner.comet.Gossips:
 	case unseen:
 		s.b.stickTable.Claim(id, s.owner.comet.NameTag)
 	default:

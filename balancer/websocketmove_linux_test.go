@@ -144,6 +144,39 @@ func TestWebSocketMessagesDuringADrain(t *testing.T) {
 	s.moves()
 }
 
+// A drain leaves a WebSocket alone while its client's connect is held over HTTP, as Faye's first one is.
+func TestDrainWaitsForAConnectOnTheWebSocket(t *testing.T) {
+	s := scriptSocket(t, quick(), "")
+	held := &s.running.comet(s.first).Load.Held
+	held.Add(1)
+	defer held.Add(-1)
+	s.passes(publish("3", "lost"))
+	if err := s.Drain(s.first.name, true); err != nil {
+		t.Fatal(err)
+	}
+	<-time.After(10 * drainLook)
+	s.passes(publish("4", "lost"))
+	s.passes(connect("5", "lost"))
+	s.hearsClose()
+}
+
+// A message that takes long to pass is not cut off while the drain has time left.
+func TestDrainWaitsForASlowMessage(t *testing.T) {
+	s := scriptSocket(t, quick(), "")
+	s.passes(connect("2", "lost"))
+	frame := wsframe.TextFrame(false, []byte(`[{"channel":"/a","data":1}]`))
+	s.comet.Write(frame[:9])
+	s.hears(s.client, frame[:9])
+	if err := s.Drain(s.first.name, true); err != nil {
+		t.Fatal(err)
+	}
+	s.hearsClose()
+	<-time.After(3 * answerTime)
+	s.comet.Write(frame[9:])
+	s.hears(s.client, frame[9:])
+	s.gets("2 402::session_unknown")
+}
+
 func TestWebSocketMovesThreeTimesAMinute(t *testing.T) {
 	s := scriptSocket(t, quick(), "")
 	for range 3 {

@@ -92,6 +92,9 @@ func (t *Tunnel) Asked() End { return End(t.wish.Load()) }
 // Opened is when the tunnel was opened.
 func (t *Tunnel) Opened() time.Time { return t.opened }
 
+// Owner returns the owner that was passed to Open.
+func (t *Tunnel) Owner() Owner { return t.owner }
+
 // passes reports forwarded messages to the owner.
 func (t *Tunnel) passes(messages int) {
 	if messages > 0 {
