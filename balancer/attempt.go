@@ -187,9 +187,10 @@ func (a *attempt) another() (found bool) {
 	return found
 }
 
-// another picks a different comet, if there is one, for a handshake that failed at d.Comet.
+// another picks a different comet, if there is one, for a handshake that failed at d.Comet, or an upgrade that
+// was placed there by load.
 func (b *Balancer) another(rq *request, d fleet.Decision) (fleet.Decision, bool) {
-	if !rq.Handshake || rq.idempotency != idempotent {
+	if !rq.Handshake && d.Reason != ReasonPlacedLoad || rq.idempotency != idempotent {
 		return d, false
 	}
 	return b.fleet.Another(&rq.RoutingKeys, d)

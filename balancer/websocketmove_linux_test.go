@@ -177,6 +177,19 @@ func TestDrainWaitsForASlowMessage(t *testing.T) {
 	s.gets("2 402::session_unknown")
 }
 
+func TestWebSocketAvoidsACometAtItsLimit(t *testing.T) {
+	cfg := quick()
+	cfg.Limits.Comet.MaxConns, cfg.Routing.SlowStart = 1, 0
+	s := scriptSocket(t, cfg, "")
+	other := &s.running.comet(s.second).Load.Busy
+	other.Add(100) // so that the first one is the less loaded
+	defer other.Add(-100)
+	s.open("")
+	if n := s.scrape("queue_ends_total"); n != 1 || s.second.requests() != 1 {
+		t.Errorf("%v upgrades met a limit, and the other comet got %d", n, s.second.requests())
+	}
+}
+
 func TestWebSocketMovesThreeTimesAMinute(t *testing.T) {
 	s := scriptSocket(t, quick(), "")
 	for range 3 {
