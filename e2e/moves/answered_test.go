@@ -91,6 +91,9 @@ func (a *asker) publish() (sessions int) {
 	if a.why != "" {
 		return a.sessions + 1
 	}
+	if len(a.asked)-len(a.answers) >= 12 { // with more than 16 open, the balancer rightly closes the socket
+		return a.sessions
+	}
 	id := fmt.Sprint("p", len(a.asked))
 	a.asked = append(a.asked, id)
 	a.say(talks, id, a.session, `"data":`+a.data(id))

@@ -198,6 +198,7 @@ func (s *storm) talk(stop <-chan struct{}) {
 			}
 		}
 	}
+	talkers := s.all[:4] // s.all grows meanwhile
 	s.talked.Go(func() {
 		tick := time.NewTicker(200 * time.Millisecond)
 		defer tick.Stop()
@@ -212,7 +213,7 @@ func (s *storm) talk(stop <-chan struct{}) {
 				long = 50_000
 			}
 			text := strings.Repeat("y", long)
-			for i, c := range s.all[:4] {
+			for i, c := range talkers {
 				c.Publish(own(i), said{c.Name, n, text}.String(), fmt.Sprint(n))
 			}
 		}
