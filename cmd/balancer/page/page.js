@@ -135,14 +135,14 @@ function comet(c, now, latest) {
   return [key, row];
 }
 
-function event(e) {
+function event(e, labels) {
   const item = document.createElement('li'), time = document.createElement('time'), text = document.createElement('span');
   const at = new Date(e.time);
   time.dateTime = e.time;
   time.textContent = at.toLocaleTimeString('en', { hour12: false });
   item.className = e.level;
   const { comet, tag, addr, from, state, ...fields } = e.fields ?? {}; // what the table has, or the next event
-  const called = comet && (fields.name || comet.replace(/^https?:\/\//, ''));
+  const called = comet && (fields.name || labels.get(comet) || comet.replace(/^https?:\/\//, ''));
   if (comet) delete fields.name;
   let { reason } = fields;
   delete fields.reason;
@@ -153,7 +153,7 @@ function event(e) {
   text.append(Object.assign(document.createElement('b'), { textContent: comet ? `${called}: ${e.message.replace(/^comet /, '')}` : e.message }));
   const more = Object.entries(fields).filter(([, v]) => v !== '' && v !== 0).map(([k, v]) => `${k.replaceAll('_', ' ').replace('tunnels', 'WebSockets')} ${typeof v === 'object' ? JSON.stringify(v) : v}`);
   if (reason) more.unshift(String(reason).replaceAll('_', ' '));
-  if (more.length) text.append(` ${more.join(', ')}`);
+  if (more.length) text.append(` (${more.join(', ')})`);
   item.append(time, text);
   return item;
 }
@@ -176,10 +176,11 @@ function show(o) {
     if ($('comets').rows[i] !== row) $('comets').insertBefore(row, $('comets').rows[i] ?? null);
   });
   $('none').hidden = all.length > 0;
-  const top = JSON.stringify(o.events[0] ?? '');
+  const labels = new Map(o.comets.map((c) => [c.name, c.label]));
+  const top = JSON.stringify([o.events[0], ...labels]);
   if (top !== newest) {
     newest = top;
-    $('events').replaceChildren(...o.events.map(event));
+    $('events').replaceChildren(...o.events.map((e) => event(e, labels)));
   }
 }
 
