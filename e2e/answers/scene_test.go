@@ -97,14 +97,28 @@ func warmUp(t *testing.T, kinds []kind, hosts map[string]*host, authority *tlste
 	s.open(authority)
 	s.began = time.Now()
 	for _, url := range []string{s.front.URL(), s.url} {
-		s.url = url
 		for _, k := range kinds {
-			s.kinds = []kind{k}
-			s.now()
-			s.enter(rests)
-			s.back(func(*client) time.Duration { return proc.Patience }, kept)
+			s.first(k, url)
 		}
 	}
+}
+
+// first starts a client and waits until it is served. Loading the JVM's classes for TLS can by itself take longer than
+// the client waits, so it gets a second attempt.
+func (s *scene) first(k kind, url string) {
+	s.Helper()
+	for range 2 {
+		s.now()
+		c := start(s.T, s.hosts[k.in], k, rests, url, news)
+		s.clients = append(s.clients, c)
+		for ; time.Since(s.since) < proc.Patience; s.lasts(20 * time.Millisecond) {
+			if _, yes := c.served(s.began, s.since, false); yes {
+				return
+			}
+		}
+		s.Logf("%v: not served:%s", c, c.story(s.began, s.since))
+	}
+	s.Errorf("no client of this kind was served at %s", url)
 }
 
 // start starts a comet that pages may use.
