@@ -60,6 +60,19 @@ func TestRollingRestart(t *testing.T) {
 			t.Errorf("%s ended with status %d", m.Name, status)
 		}
 		s.again(i)
+		// The next burst is for clients that have subscribed again.
+		w = wire.New(t, s.comets[i].URL())
+		w.MustHandshake()
+		back := fmt.Sprintf(`"back %d"`, i)
+		for _, c := range all {
+			proc.Until(t, proc.Patience, c.Name+" is served again", func() error {
+				if c.Copies(news, back) > 0 {
+					return nil
+				}
+				w.MustPublish(news, back)
+				return still{c, before[c], began}
+			})
+		}
 	}
 	quiet()
 	w := wire.New(t, s.comets[0].URL())

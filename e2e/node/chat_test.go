@@ -15,7 +15,7 @@ import (
 func TestChat(t *testing.T) {
 	c := cloud.New(t)
 	comets := c.Comets(3)
-	b := c.Balancer("balancer")
+	b := c.Balancer("balancer", "--place", "ip") // by load, two WebSockets may well share a comet
 	b.Covers(comets...)
 
 	var sockets, polls []peer.Options
