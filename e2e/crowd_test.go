@@ -44,7 +44,7 @@ var bothTransports = []client.Transport{client.WebSocket, client.LongPolling}
 // and waits until all have subscribed.
 func newCrowd(t *testing.T, b *cloud.Balancer, net string, n int, transports ...client.Transport) *crowd {
 	t.Helper()
-	c := &crowd{t: t, net: net, url: b.URL(), channel: "/crowd/" + net, b: b, refused: b.Refused(), left: make(chan struct{})}
+	c := &crowd{t: t, net: net, url: b.URL(), channel: "/crowd/" + net, b: b, refused: refusedRequests(b), left: make(chan struct{})}
 	c.leave = sync.OnceFunc(func() { close(c.left) })
 	if len(transports) == 0 {
 		transports = bothTransports
@@ -195,7 +195,19 @@ func (c *crowd) end() {
 		c.t.Logf("%s: %d clients moved %d times; of %d messages at %d a second they missed %d in all, at most %d each",
 			transport, clients, moves, c.last, c.rate, missed, most)
 	}
-	if n := c.b.Refused() - c.refused; n != 0 {
+	if n := refusedRequests(c.b) - c.refused; n != 0 {
 		c.t.Errorf("%v requests were refused: %v", n, c.b.Refusals())
+	}
+}
+
+// refusedRequests leaves out connections on which no request came in time: Go's HTTP client dials spare ones that it may
+// never use.
+func refusedRequests(b *cloud.Balancer) float64 {
+	const timeout = `reason="timeout"`
+	for {
+		silent := b.Counter("halley_balancer_refused_total", timeout)
+		if all := b.Refused(); silent == b.Counter("halley_balancer_refused_total", timeout) {
+			return all - silent
+		}
 	}
 }

@@ -27,7 +27,7 @@ func TestSecureClientsBound(t *testing.T) {
 	secure := free.Addr().String()
 	free.Close()
 	cert, key := authority.Pair(t, t.TempDir(), time.Now().Add(time.Hour))
-	b := c.Balancer("balancer", "--tls-listen", secure, "--tls-cert", cert, "--tls-key", key)
+	b := c.Balancer("balancer", "--tls-listen", secure, "--tls-cert", cert, "--tls-key", key, "--place", "ip")
 	b.Covers(comets...)
 
 	url := "https://" + secure + cloud.Path

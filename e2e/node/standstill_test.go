@@ -19,7 +19,7 @@ import (
 func TestStandstillOfACometBound(t *testing.T) {
 	c := cloud.New(t)
 	comets := c.Comets(3)
-	b := c.Balancer("balancer")
+	b := c.Balancer("balancer", "--place", "ip")
 	b.Covers(comets...)
 	options := clients()
 	// Those with WebSockets go by address: of both comets, so that some must stay.
