@@ -12,6 +12,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/internal/sticky"
 	"github.com/halleycomet/halley/internal/tunnel"
 )
 
@@ -85,7 +86,7 @@ func (to *backend) AdmitWaiting() {
 }
 
 // check runs one health check with the current configuration.
-func (l *live) check(ctx context.Context, c *fleet.Comet) (healthcheck.Result, error) {
+func (l *live) check(ctx context.Context, c *fleet.Comet) (healthcheck.Result, sticky.Tag, error) {
 	dial := func(ctx context.Context, addr, certName string) (net.Conn, error) {
 		o, err := l.connector.Open(ctx, addr, certName, upstream.Origin{})
 		return o.Conn, err

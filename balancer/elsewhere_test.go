@@ -62,7 +62,7 @@ func TestCheckOfCometThatLeaves(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := liveOf(t, cfg).check(context.Background(), &fleet.Comet{Endpoint: u}); got != healthcheck.Leaving || err != nil {
+		if got, _, err := liveOf(t, cfg).check(context.Background(), &fleet.Comet{Endpoint: u}); got != healthcheck.Leaving || err != nil {
 			t.Errorf("%s: %s, %v", by, got, err)
 		}
 		s.Close()

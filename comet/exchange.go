@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/sticky"
 )
 
 // transport is how a request came.
@@ -161,6 +162,9 @@ func (x *exchange) unknown(m *bayeux.Message, reply bayeux.Reply) bayeux.Reply {
 		if x.session != nil && x.session.endedByServer() {
 			// An extension has just ended the session; this answer carries the /meta/disconnect.
 			reply.Advice = denied()
+		}
+		if m.ClientID == sticky.CheckClientID {
+			reply.SetExt(sticky.ExtTag, bayeux.RawJSON(`"`+x.srv.cfg.Tag+`"`))
 		}
 		if x.session == nil && (x.srv.draining.Load() || x.srv.leaving.Load()) {
 			// This may be a health check from a balancer that does not use gossip.

@@ -40,6 +40,13 @@ const (
 	alphabet = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 )
 
+// A balancer that knows a comet only from a list learns its incarnation tag from health checks. They are connects with
+// CheckClientID, and the comet puts its tag into the ext of the reply, under ExtTag.
+const (
+	CheckClientID = "halleycheck"
+	ExtTag        = "halley.tag"
+)
+
 // Tag names a comet inside a clientId (one incarnation of it) or inside a
 // cookie (its stable name).
 type Tag string

@@ -216,7 +216,7 @@ func (b *bench) counted(event string) (times int) {
 	return times
 }
 
-func (b *bench) check(ctx context.Context, c *Comet) (healthcheck.Result, error) {
+func (b *bench) check(ctx context.Context, c *Comet) (healthcheck.Result, sticky.Tag, error) {
 	b.mu.Lock()
 	mood := b.mood[c.Addr]
 	b.calls[c.Addr]++
@@ -229,18 +229,18 @@ func (b *bench) check(ctx context.Context, c *Comet) (healthcheck.Result, error)
 	}
 	switch {
 	case mood == nil:
-		return healthcheck.OK, nil
+		return healthcheck.OK, "", nil
 	case errors.Is(mood, errLeaving):
-		return healthcheck.Leaving, nil
+		return healthcheck.Leaving, "", nil
 	case errors.Is(mood, errRefused):
-		return healthcheck.Refused, mood
+		return healthcheck.Refused, "", mood
 	case errors.Is(mood, errSilent):
 		select {
 		case <-time.After(checkTimeout):
 		case <-ctx.Done():
 		}
 	}
-	return healthcheck.Failed, mood
+	return healthcheck.Failed, "", mood
 }
 
 func (b *bench) fails(addr string, how error) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/internal/sticky"
 	"go.uber.org/zap"
 )
 
@@ -14,13 +15,13 @@ import (
 func (f *Fleet) watch(ctx context.Context, c *Comet) {
 	for {
 		began := time.Now()
-		result, err := f.cfg.Check(ctx, c)
+		result, tag, err := f.cfg.Check(ctx, c)
 		if ctx.Err() != nil {
 			return
 		}
 		c.counts.Checked(result)
 		c.Load.age()
-		pause := f.checkEnded(c, began, result, err)
+		pause := f.checkEnded(c, began, result, tag, err)
 		timer := time.NewTimer(jitter(pause))
 		select {
 		case <-timer.C:
@@ -34,12 +35,15 @@ func (f *Fleet) watch(ctx context.Context, c *Comet) {
 }
 
 // checkEnded applies the result of a check and returns the pause before the next one.
-func (f *Fleet) checkEnded(c *Comet, began time.Time, result healthcheck.Result, err error) (pause time.Duration) {
+func (f *Fleet) checkEnded(c *Comet, began time.Time, result healthcheck.Result, tag sticky.Tag, err error) (pause time.Duration) {
 	s := f.cfg.Settings()
 	pause = s.CheckInterval
 	f.update(func() {
 		if !c.Gossips {
 			f.asked(c, began, result, s.Check)
+			if tag != "" && tag != c.checkedTag {
+				c.checkedTag, f.dirty = tag, true
+			}
 		}
 		if result == healthcheck.Leaving {
 			result = healthcheck.OK

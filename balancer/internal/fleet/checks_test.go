@@ -135,14 +135,14 @@ func TestLateSuccess(t *testing.T) {
 	var a *Comet
 	list, _ := b.fleet.finder.List()
 	b.fleet.update(func() { a = b.fleet.applyList(list)[0] })
-	b.fleet.checkEnded(a, time.Now(), healthcheck.OK, nil)
+	b.fleet.checkEnded(a, time.Now(), healthcheck.OK, "", nil)
 	began := time.Now()
 	b.fleet.Refused(a)
-	b.fleet.checkEnded(a, began.Add(-time.Millisecond), healthcheck.OK, nil)
+	b.fleet.checkEnded(a, began.Add(-time.Millisecond), healthcheck.OK, "", nil)
 	if !a.Is(lifecycle.Down) {
 		t.Error(a.State())
 	}
-	b.fleet.checkEnded(a, time.Now().Add(time.Millisecond), healthcheck.OK, nil)
+	b.fleet.checkEnded(a, time.Now().Add(time.Millisecond), healthcheck.OK, "", nil)
 	if !a.Is(lifecycle.Healthy) {
 		t.Error(a.State())
 	}
@@ -163,7 +163,7 @@ func TestStatusSaysWhatCheckFailed(t *testing.T) {
 		{healthcheck.Failed, errors.New("check: HTTP status 501"), "HTTP status 501"},
 		{healthcheck.OK, nil, ""},
 	} {
-		b.fleet.checkEnded(a, time.Now(), c.result, c.err)
+		b.fleet.checkEnded(a, time.Now(), c.result, "", c.err)
 		if got := b.fleet.Status()[0].CheckError; got != c.want {
 			t.Errorf("after %v the status says %q, not %q", c.err, got, c.want)
 		}

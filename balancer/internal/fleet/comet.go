@@ -53,6 +53,7 @@ type Comet struct {
 	since      time.Time         // when it entered its state
 	why        lifecycle.Cause   // why it entered its state
 	label      string            // its display name in the list, if any
+	checkedTag sticky.Tag        // takes the place of Tag if it does not gossip; changes when it restarts
 	forget     context.CancelFunc
 	checked    bool // at least one check has ended
 }

@@ -33,8 +33,8 @@ type Config struct {
 	// Log must be set.
 	Log *zap.Logger
 
-	// Check asks a comet whether it is well.
-	Check func(context.Context, *Comet) (healthcheck.Result, error)
+	// Check asks a comet whether it is well. It also returns the tag in its clientIds, if the comet reveals it.
+	Check func(context.Context, *Comet) (healthcheck.Result, sticky.Tag, error)
 	// Learnt returns the name tag of the comet that has a session with an untagged clientId.
 	Learnt func(clientID string) (sticky.Tag, bool)
 

@@ -68,7 +68,7 @@ func TestDenialAfterTheCheckBegan(t *testing.T) {
 		a, began := b.comet("a:80"), time.Now()
 		<-time.After(time.Millisecond)
 		b.fleet.Denied(a, true)
-		b.fleet.checkEnded(a, began, healthcheck.OK, nil)
+		b.fleet.checkEnded(a, began, healthcheck.OK, "", nil)
 		b.want("a:80", lifecycle.Draining)
 	})
 }

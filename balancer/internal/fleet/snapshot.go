@@ -74,6 +74,12 @@ func (f *Fleet) publish() {
 			s.byNameTag[c.NameTag] = c
 		}
 	}
+	for _, c := range s.Comets {
+		// A list may name one comet by several addresses, not all of which work.
+		if known := s.byTag[c.checkedTag]; c.checkedTag != "" && (known == nil || !known.Lives() && c.Lives()) {
+			s.byTag[c.checkedTag] = c
+		}
+	}
 	f.snap.Store(s)
 	close(f.change)
 	f.change = make(chan struct{})

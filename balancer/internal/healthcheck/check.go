@@ -16,6 +16,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/awake"
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/discovery"
+	"github.com/halleycomet/halley/internal/sticky"
 )
 
 // Kind says what a comet is asked by a check.
@@ -49,7 +50,7 @@ const (
 const (
 	// AskOurs and AskOthers are the bodies of a Connect check, for comets that gossip and for all others.
 	AskOurs   = `[]`
-	AskOthers = `[{"id":"1","channel":"/meta/connect","clientId":"halleycheck","connectionType":"long-polling","advice":{"timeout":0}}]`
+	AskOthers = `[{"id":"1","channel":"/meta/connect","clientId":"` + sticky.CheckClientID + `","connectionType":"long-polling","advice":{"timeout":0}}]`
 
 	askHandshake  = `[{"id":"1","channel":"/meta/handshake","version":"1.0","minimumVersion":"1.0","supportedConnectionTypes":["long-polling"],"advice":{"timeout":0,"interval":0}}]`
 	askPoll       = `[{"id":"2","channel":"/meta/connect","clientId":%q,"connectionType":"long-polling","advice":{"timeout":0}}]`
@@ -77,8 +78,9 @@ type Settings struct {
 type Dial func(ctx context.Context, addr, certName string) (net.Conn, error)
 
 // Ask asks a comet over HTTP whether it is well, on a new connection each time: that
-// the comet accepts one is part of the question.
-func Ask(ctx context.Context, to Target, s Settings, dial Dial) (Result, error) {
+// the comet accepts one is part of the question. The tag is the one in the comet's clientIds, if the
+// answer reveals it.
+func Ask(ctx context.Context, to Target, s Settings, dial Dial) (Result, sticky.Tag, error) {
 	ctx, cancel := awake.WithTimeout(ctx, s.Timeout)
 	defer cancel()
 	v := newVisit(ctx, to, s.Path, dial)
@@ -99,13 +101,13 @@ func Ask(ctx context.Context, to Target, s Settings, dial Dial) (Result, error) 
 	}
 	switch {
 	case err == nil && v.leaving:
-		return Leaving, nil
+		return Leaving, v.tag, nil
 	case err == nil:
-		return OK, nil
+		return OK, v.tag, nil
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return Refused, fmt.Errorf("check: %w", err)
+		return Refused, "", fmt.Errorf("check: %w", err)
 	}
-	return Failed, fmt.Errorf("check: %w", err)
+	return Failed, "", fmt.Errorf("check: %w", err)
 }
 
 var errNoReplies = errors.New("the answer is not an array of messages")
@@ -118,6 +120,7 @@ type visit struct {
 	path    string // of the Bayeux endpoint
 	cookies []*http.Cookie
 	leaving bool // an answer said that the comet leaves
+	tag     sticky.Tag
 }
 
 func newVisit(ctx context.Context, to Target, path string, dial Dial) *visit {
@@ -165,6 +168,9 @@ func (v *visit) post(messages string) ([]bayeux.Message, error) {
 	}
 	for i := range replies {
 		v.leaving = v.leaving || replies[i].ExtField(bayeux.ExtElsewhere).Text() == bayeux.ElsewhereLeaving
+		if tag := sticky.Tag(replies[i].ExtField(sticky.ExtTag).Text()); tag.Valid() {
+			v.tag = tag
+		}
 	}
 	return replies, nil
 }
@@ -197,6 +203,7 @@ func (v *visit) converse() error {
 	if err != nil || !r.Successful {
 		return err
 	}
+	v.tag, _ = sticky.ClientIDTag(r.ClientID)
 	for _, step := range []struct{ message, channel string }{
 		{askPoll, bayeux.MetaConnect}, {askDisconnect, bayeux.MetaDisconnect},
 	} {

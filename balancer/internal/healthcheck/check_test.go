@@ -74,7 +74,8 @@ func askedBy(t *testing.T, s Settings, url string) (Result, error) {
 		t.Fatal(err)
 	}
 	s.Path, s.Timeout = "/cometd", cmp.Or(s.Timeout, time.Minute)
-	return Ask(context.Background(), Target{Endpoint: u}, s, plainly)
+	result, _, err := Ask(context.Background(), Target{Endpoint: u}, s, plainly)
+	return result, err
 }
 
 // A server that is gone, and one that takes the request and says nothing, are told
@@ -106,7 +107,7 @@ func TestCheckOfOurs(t *testing.T) {
 			t.Fatal(err)
 		}
 		by := Settings{By: Connect, Path: "/cometd", Timeout: time.Minute}
-		if got, err := Ask(context.Background(), Target{Endpoint: u, Gossips: true}, by, plainly); got != want {
+		if got, _, err := Ask(context.Background(), Target{Endpoint: u, Gossips: true}, by, plainly); got != want {
 			t.Errorf("%q: %s, %v; want %s", answer, got, err, want)
 		}
 		s.Close()
