@@ -24,7 +24,8 @@ const (
 	// maxSocketMoves is how often a WebSocket survives the loss of its comet within movesWindow.
 	maxSocketMoves = 3
 	movesWindow    = time.Minute
-	// maxSearches is how often in a row a WebSocket may be redirected to the comet of its session.
+	// maxSearches is how often in a row a WebSocket may be redirected, to the comet of its session or with a
+	// denied handshake.
 	maxSearches = 3
 )
 
@@ -44,7 +45,7 @@ type webSocket struct {
 	// Owned in turn by the loop of its tunnel, the loop in which it waits, and the request that repeats its upgrade.
 	talk    dialogue.Dialogue
 	owner   *tunnelOwner   // of the current tunnel
-	first   []byte         // the client's first bytes, until it is settled which comet gets them
+	first   []byte         // the client's first bytes, until it is settled which comet gets them; then see keepHandshake
 	to      string         // the clientId of the session to continue with; empty for a new session
 	last    []byte         // frames for the client if the comet that closed with 1000 turns out to have stopped
 	lost    []*fleet.Comet // former comets; late messages for sessions there do not lead back to them
@@ -52,7 +53,7 @@ type webSocket struct {
 	settled bool  // the current comet gets the client's messages
 	orphan  bool  // the first message is for a session whose comet is down
 	told    uint8 // how often the client was advised to handshake since it lost its comet
-	sought  uint8 // redirects since it was last settled
+	sought  uint8 // redirects in a row
 }
 
 // recentMoves are the times of a WebSocket's last moves, oldest first.
@@ -121,7 +122,9 @@ func (s *webSocket) Says(p []byte, now time.Time, mayLeave bool) (pass []byte, s
 		return nil, true
 	}
 	if s.settled {
-		s.talk.Said(p, now, nil)
+		idle := s.talk.Idle()
+		ended := s.talk.Said(p, now, nil)
+		s.keepHandshake(p, idle && ended == 1)
 		s.noteConnect()
 		return p, true
 	}
@@ -147,9 +150,42 @@ func (s *webSocket) Says(p []byte, now time.Time, mayLeave bool) (pass []byte, s
 		s.first = slices.Clone(pass)
 		return nil, true
 	}
-	s.settled, s.orphan, s.to, s.sought = true, false, "", 0
+	s.settled, s.orphan, s.to = true, false, ""
+	s.keepHandshake(pass, ended == 1)
 	s.noteConnect()
 	return pass, true
+}
+
+// keepHandshake keeps the frames that the client has just sent, if they are a single message, a handshake. As over
+// HTTP, it can then be repeated at another comet. Its reply, or anything else from the client, ends that.
+func (s *webSocket) keepHandshake(frames []byte, single bool) {
+	if single && len(frames) <= maxFirst && s.sought < maxSearches && s.talk.Handshaking() {
+		s.first = slices.Clone(frames)
+	} else {
+		s.first, s.sought = nil, 0
+	}
+}
+
+// Withholds implements tunnel.Mover. A comet that is leaving or full denies a handshake, and the client would try
+// again on the same WebSocket.
+func (s *webSocket) Withholds(p []byte) bool {
+	if !s.settled || s.first == nil || s.b.isStopping() {
+		return false
+	}
+	d := wsframe.Decoder{Limit: maxDenial, Server: true} // denials are too short to be compressed
+	m, _, err := d.Next(p)
+	c := s.owner.comet.Current()
+	why := readDenial(m.Payload, c.Gossips)
+	if err != nil || why == notDenied {
+		return false
+	}
+	s.b.fleet.Denied(c, why == deniedLeaving)
+	if why == deniedFull && !s.b.fleet.Snapshot().HasBetter(c) {
+		return false
+	}
+	s.sought++
+	s.b.countMove(movedDenied)
+	return true
 }
 
 // belongs returns the clientId of messages for a living comet that is not the present one. It notes if their comet is down.
@@ -175,6 +211,9 @@ func (s *webSocket) belongs(messages []bayeux.Message) (clientID string) {
 func (s *webSocket) Hears(p []byte) {
 	if began := s.talk.Heard(p); began != "" && !s.owner.comet.Gossips {
 		s.b.stickTable.Learn(began, s.owner.comet.NameTag)
+	}
+	if s.settled && s.first != nil && !s.talk.Handshaking() {
+		s.first, s.sought = nil, 0
 	}
 }
 
@@ -204,7 +243,11 @@ func (s *webSocket) Survives(why tunnel.End, code wsframe.Code) (last []byte, ok
 	if last, ok = s.talk.Lost(now, mayBeRead); !ok {
 		return nil, false
 	}
-	s.first = nil // at most part of a message, which talk still has
+	if s.settled && s.first != nil && code != wsframe.Normal {
+		last = nil // the next comet answers the handshake
+	} else {
+		s.first = nil // talk still has any incomplete message
+	}
 	if s.lost = append(s.lost, s.owner.comet.Current()); len(s.lost) > maxSocketMoves {
 		s.lost = s.lost[1:]
 	}
@@ -223,6 +266,7 @@ func (s *webSocket) Survives(why tunnel.End, code wsframe.Code) (last []byte, ok
 const (
 	movedEnded   = "comet_ended" // the comet has ended its connection
 	movedSession = "session"     // the client's session is on another comet
+	movedDenied  = "denied"      // the comet has denied the handshake, because it is leaving or full
 )
 
 func (b *Balancer) countMove(why string) { b.metrics.movedSockets.WithLabelValues(why).Inc() }

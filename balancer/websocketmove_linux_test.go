@@ -406,3 +406,63 @@ func TestLearnInsideWebSockets(t *testing.T) {
 	known("readable", true)
 	known("unreadable", false)
 }
+
+const welcome = `[{"id":"1","channel":"/meta/handshake","successful":true}]`
+
+// replies sends a message from the comet.
+func (s *scriptedSocket) replies(text string) { s.comet.Write(wsframe.TextFrame(false, []byte(text))) }
+
+// A handshake that a comet denies, or dies with, goes to another comet without the client noticing.
+func TestWebSocketHandshakeIsRepeated(t *testing.T) {
+	for name, fail := range map[string]func(*scriptedSocket){
+		"leaving": func(s *scriptedSocket) { s.replies(denying(leavingAdvice)) },
+		"full":    func(s *scriptedSocket) { s.replies(denying(fullAdvice)) },
+		"killed":  func(s *scriptedSocket) { s.first.kill(); s.comet.Close() },
+		"a later handshake": func(s *scriptedSocket) {
+			s.replies(welcome)
+			s.gets("1")
+			s.passes(handshake)
+			s.replies(denying(leavingAdvice))
+		},
+	} {
+		for _, place := range []Place{PlaceAuto, PlaceIP} { // with the latter, the cookie counts
+			t.Run(fmt.Sprint(name, ", ", place), func(t *testing.T) {
+				cfg := quick()
+				cfg.Place = place
+				s := scriptSocket(t, cfg, "")
+				s.passes(handshake)
+				fail(s)
+				s.nextComet()
+				s.hears(s.comet, clientFrame(handshake))
+				s.replies(welcome)
+				s.gets("1")
+				if n := s.second.requests(); n != 1 {
+					t.Errorf("the other comet got %d upgrades", n)
+				}
+			})
+		}
+	}
+}
+
+func TestWebSocketDenialIsPassedOn(t *testing.T) {
+	for name, deny := range map[string]func(*scriptedSocket){
+		"by policy": func(s *scriptedSocket) { s.replies(denying(`{"reconnect":"none"}`)) },
+		"another message is under way": func(s *scriptedSocket) {
+			s.passes(publish("2", "old"))
+			s.replies(denying(leavingAdvice))
+		},
+		"all comets are full": func(s *scriptedSocket) {
+			s.replies(denying(fullAdvice))
+			s.nextComet()
+			s.hears(s.comet, clientFrame(handshake))
+			s.replies(denying(fullAdvice))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := scriptSocket(t, quick(), "")
+			s.passes(handshake)
+			deny(s)
+			s.gets("1 403::handshake_denied")
+		})
+	}
+}

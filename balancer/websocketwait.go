@@ -39,7 +39,7 @@ func (c *fastConn) stayAlone(s *webSocket, last []byte, ends bool) {
 // listen is called when the socket is readable or writable.
 func (c *fastConn) listen() {
 	for c.state == clientAlone && c.say(nil) {
-		if s := c.alone; len(s.first) > 0 { // the replies to earlier messages are flushed
+		if s := c.alone; len(s.first) > 0 && !c.last { // the replies to earlier messages are flushed
 			c.alone = nil
 			c.leave(exitMoved, s.handoff())
 			return

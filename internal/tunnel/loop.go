@@ -185,6 +185,9 @@ func (t *looped) passToClose(p []byte) bool {
 	if t.closeLen > 0 {
 		p, t.closeLen = slices.Concat(t.closeStart[:t.closeLen], p), 0
 	}
+	if t.withholds(p) {
+		return t.redirect()
+	}
 	n, messages, found := t.frames.BeforeClose(p)
 	t.passes(messages)
 	if t.mover != nil {

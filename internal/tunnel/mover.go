@@ -16,6 +16,9 @@ type Mover interface {
 	Says(p []byte, now time.Time, mayLeave bool) (pass []byte, stays bool)
 	// Hears receives bytes from the comet.
 	Hears(p []byte)
+	// Withholds reports whether bytes from the comet, which begin a message, refuse a client that another comet would
+	// accept. They are then dropped, and the client leaves this tunnel.
+	Withholds(p []byte) bool
 	// Survives reports whether the client can continue after the tunnel ends, and returns the frames to
 	// send to the client first. why is None if the comet ended the tunnel. code is the comet's close code,
 	// or 0 if there was no close frame. Once Survives has returned true, it is not called again.
@@ -63,11 +66,23 @@ func (t *looped) says(p []byte) bool {
 	if t.mover != nil {
 		pass, stays := t.mover.Says(p, t.loop.Now(), !t.stays && t.frames.BetweenMessages())
 		if p = pass; !stays {
-			_, _ = t.comet.Write(wsframe.MaskedClose(wsframe.GoingAway)) // no need to wait for the comet's answer
-			return t.letGo(nil)
+			return t.redirect()
 		}
 	}
 	return len(p) == 0 || t.pass(&t.up, p)
+}
+
+// withholds reports whether the client goes to another comet instead of getting p.
+func (t *looped) withholds(p []byte) bool {
+	return t.mover != nil && !t.stays && !t.up.over && t.frames.BetweenMessages() && t.mover.Withholds(p)
+}
+
+// redirect takes the client from a comet at which it has no session.
+func (t *looped) redirect() bool {
+	if t.last == nil {
+		_, _ = t.comet.Write(wsframe.MaskedClose(wsframe.GoingAway)) // no need to wait for the comet's answer
+	}
+	return t.letGo(nil)
 }
 
 // survives lets the client continue without this comet, and reports whether that was possible.

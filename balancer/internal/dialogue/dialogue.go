@@ -61,6 +61,15 @@ func (d *Dialogue) Readable() bool { return !d.broken }
 // Between reports whether the client has finished every message and frame that it has begun.
 func (d *Dialogue) Between() bool { return d.client.Between() }
 
+// Idle reports whether the client waits for no reply and is between messages.
+func (d *Dialogue) Idle() bool { return d.connect == "" && d.open.empty() && d.Between() }
+
+// Handshaking reports whether the client waits for the reply to a handshake and for no other, and is between messages.
+func (d *Dialogue) Handshaking() bool {
+	r := d.open.first
+	return r != nil && r.next == nil && string(r.channel) == bayeux.MetaHandshake && d.connect == "" && d.Between()
+}
+
 // Said processes bytes from the client to its comet. It calls see, if not nil, with the messages of each
 // frame, and returns the number of messages and close frames completed.
 func (d *Dialogue) Said(p []byte, now time.Time, see func([]bayeux.Message)) (ended int) {

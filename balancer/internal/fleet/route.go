@@ -170,7 +170,7 @@ func (r *RoutingKeys) mayBegin(c *Comet, s *Snapshot) bool {
 	case lifecycle.Unknown:
 		return true
 	case lifecycle.Healthy, lifecycle.Suspect, lifecycle.Full:
-		return !r.Handshake || c.rank() == 0 || !s.opener(c)
+		return !r.Handshake && !r.Anew || c.rank() == 0 || !s.HasBetter(c)
 	}
 	return false
 }

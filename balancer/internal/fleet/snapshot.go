@@ -40,8 +40,8 @@ func (s *Snapshot) Takers() int {
 	return n
 }
 
-// opener reports whether any comet ranks better than c for new sessions.
-func (s *Snapshot) opener(c *Comet) bool {
+// HasBetter reports whether any comet ranks better than c for new sessions.
+func (s *Snapshot) HasBetter(c *Comet) bool {
 	mine := c.rank()
 	for _, other := range s.Comets {
 		if rank, weight := other.opening(); weight > 0 && rank < mine {
