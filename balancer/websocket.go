@@ -44,12 +44,14 @@ type webSocket struct {
 
 	// Owned in turn by the loop of its tunnel, the loop in which it waits, and the request that repeats its upgrade.
 	talk    dialogue.Dialogue
-	owner   *tunnelOwner   // of the current tunnel
-	first   []byte         // the client's first bytes, until it is settled which comet gets them; then see keepHandshake
-	to      string         // the clientId of the session to continue with; empty for a new session
-	last    []byte         // frames for the client if the comet that closed with 1000 turns out to have stopped
-	lost    []*fleet.Comet // former comets; late messages for sessions there do not lead back to them
+	owner   *tunnelOwner    // of the current tunnel
+	first   []byte          // the client's first bytes, until it is settled which comet gets them; then see keepHandshake
+	to      string          // the clientId of the session to continue with; empty for a new session
+	last    []byte          // frames for the client if the comet that closed with 1000 turns out to have stopped
+	lost    []*fleet.Comet  // former comets; late messages for sessions there do not lead back to them
+	origin  *fleet.Decision // the comet that it has left for the comet of its session, until that accepts it
 	moves   recentMoves
+	returns bool  // it was not accepted, and goes back to origin
 	settled bool  // the current comet gets the client's messages
 	orphan  bool  // the first message is for a session whose comet is down
 	told    uint8 // how often the client was advised to handshake since it lost its comet
@@ -100,6 +102,7 @@ func (b *Balancer) joins(rq *request, o *tunnelOwner, head []byte) *webSocket {
 		}
 	}
 	s.lost = slices.DeleteFunc(s.lost, func(c *fleet.Comet) bool { return c == o.comet.Current() })
+	s.origin, s.returns = nil, false
 	s.talk, s.owner, s.settled, s.first, s.told = talk, o, false, nil, 0
 	return s
 }
@@ -298,7 +301,7 @@ func (s *webSocket) Leaves(client net.Conn) {
 		return
 	}
 	at := clientSocket{TCPConn: tcp, slot: s.owner.slot.hold(), from: s.from, over: s.over, alone: s}
-	comet := s.owner.comet
+	comet, reason := s.owner.comet, s.owner.reason
 	s.owner = nil
 	switch {
 	case s.orphan: // its present comet would refuse a subscribe of Faye's, too
@@ -308,6 +311,7 @@ func (s *webSocket) Leaves(client net.Conn) {
 		s.b.fast.takes(at)
 	case s.to != "":
 		s.b.countMove(movedSession)
+		s.origin = &fleet.Decision{Comet: comet, Reason: reason}
 		s.b.fast.next().serve(at, s.handoff())
 	case s.last != nil:
 		at.last, s.last = s.last, nil
@@ -371,12 +375,30 @@ func mayBeRead(m *bayeux.Message) bayeux.Reply {
 
 // stays answers the messages of a WebSocket for which no comet was found, and parks it until its client sends more.
 func (b *Balancer) stays(ctx *fasthttp.RequestCtx, s *webSocket, reply replier) {
+	s.origin, s.returns = nil, false
+	b.parkSocket(ctx, s, func(early []byte) ([]byte, dialogue.Ended) {
+		said, _, ended := s.talk.Again().Alone(early, func(messages []bayeux.Message) []byte { return repliesTo(messages, reply) })
+		return said, ended
+	})
+}
+
+// goBack returns a WebSocket to its first comet, which then gets the client's message and answers it.
+func (b *Balancer) goBack(ctx *fasthttp.RequestCtx, s *webSocket) {
+	s.returns, s.sought = true, maxSearches
+	b.parkSocket(ctx, s, func(early []byte) ([]byte, dialogue.Ended) {
+		s.first = early
+		return nil, dialogue.NotEnded
+	})
+}
+
+// parkSocket ends a repeated upgrade by returning its WebSocket to an event loop. take gets the frames that no comet has
+// read, and returns frames for the client.
+func (b *Balancer) parkSocket(ctx *fasthttp.RequestCtx, s *webSocket, take func(early []byte) ([]byte, dialogue.Ended)) {
 	headers.ResetResponse(ctx)
 	ctx.HijackSetNoResponse(true)
 	ctx.Hijack(func(conn net.Conn) {
-		early := buffered(conn)
+		said, ended := take(buffered(conn))
 		c := clientOf(unwrap(conn))
-		said, _, ended := s.talk.Again().Alone(early, func(messages []bayeux.Message) []byte { return repliesTo(messages, reply) })
 		at := c.socket()
 		at.slot, at.alone, at.last = c.slot.hold(), s, said
 		if ended == dialogue.Unreadable || c.slot != nil && c.slot.yielded.Load() { // another has its place
@@ -393,10 +415,14 @@ func (b *Balancer) stays(ctx *fasthttp.RequestCtx, s *webSocket, reply replier) 
 }
 
 // notTaken runs after a repeated upgrade, and acts if no tunnel came of it. A client that was on its way to an existing
-// session is told that the session is lost. Any other WebSocket is closed, so that the client opens a new one.
+// session learns that the session is lost, from its first comet if possible. Any other WebSocket is closed, so that the
+// client opens a new one.
 func (b *Balancer) notTaken(ctx *fasthttp.RequestCtx, s *webSocket) {
 	switch {
 	case ctx.Hijacked(), clientOf(ctx.Conn()).letGo.Load():
+		return
+	case s.origin != nil && !s.returns:
+		b.goBack(ctx, s)
 		return
 	case s.to != "":
 		b.stays(ctx, s, sessionLost)

@@ -240,10 +240,23 @@ func TestWebSocketIsNotAccepted(t *testing.T) {
 		t.Run(name+" by the comet of its session", func(t *testing.T) {
 			s := scriptSocket(t, quick(), "")
 			s.second.serve(handler)
+			frame := clientFrame(connect("2", s.second.clientID()))
+			s.client.Write(frame)
+			s.nextComet() // the first one again
+			s.hears(s.comet, frame)
+			s.replies(`[{"id":"2","channel":"/meta/connect","successful":false,"error":"402::not here"}]`)
+			s.gets("2 402::not here")
+			s.passes(handshake)
+		})
+		t.Run(name+" by the comet of its session, and then by the first", func(t *testing.T) {
+			s := scriptSocket(t, quick(), "")
+			s.first.serve(handler)
+			s.second.serve(handler)
 			s.client.Write(clientFrame(connect("2", s.second.clientID())))
 			s.gets("2 402::session_unknown")
 			s.client.Write(clientFrame(connect("3", "lost")))
 			s.gets("3 402::session_unknown") // the first one is neither sent nor answered again
+			s.first.serve(rawSocket(s.upgrades))
 			s.second.serve(rawSocket(s.upgrades))
 			s.moves()
 		})
@@ -465,4 +478,16 @@ func TestWebSocketDenialIsPassedOn(t *testing.T) {
 			s.gets("1 403::handshake_denied")
 		})
 	}
+}
+
+func TestWebSocketNeverHandshakes(t *testing.T) {
+	t.Parallel()
+	s := scriptSocket(t, quick(), "")
+	began := time.Now()
+	s.losesComet()
+	s.client.SetReadDeadline(began.Add(2 * aloneTime))
+	if _, err := s.received.Peek(1); err != nil || time.Since(began) < aloneTime-time.Second {
+		t.Fatalf("the wait ended after %v: %v", time.Since(began), err)
+	}
+	s.gets("close 1012")
 }
