@@ -52,7 +52,7 @@
 //	                            messages and 402, advice handshake
 //	its WebSocket's comet goes  open messages are answered, a connect with 402, advice handshake;
 //	                            the WebSocket goes on with the comet that takes the handshake
-//	                            (websocket.go); if it cannot: closed with 1012, or without a
+//	                            (websocketmove.go); if it cannot: closed with 1012, or without a
 //	                            close frame if a frame is incomplete
 //	its WebSocket's comet       the same, spread over the drain time, without losing messages:
 //	drains                      the comet gets a close frame first, as if from the client, and

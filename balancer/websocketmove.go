@@ -1,0 +1,224 @@
+package balancer
+
+import (
+	"net"
+	"slices"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/dialogue"
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/headers"
+	"github.com/halleycomet/halley/balancer/internal/scanner"
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/tunnel"
+	"github.com/halleycomet/halley/internal/wsframe"
+	"github.com/valyala/fasthttp"
+)
+
+// This file takes a WebSocket from one comet to the next.
+
+// Survives implements tunnel.Mover.
+func (s *webSocket) Survives(why tunnel.End, code wsframe.Code) (last []byte, ok bool) {
+	now := time.Now()
+	if s.b.isStopping() || !s.ends(why, code) || !s.moves.allow(now) {
+		return nil, false
+	}
+	if last, ok = s.talk.Lost(now, mayBeRead); !ok {
+		return nil, false
+	}
+	if s.settled && s.first != nil && code != wsframe.Normal {
+		last = nil // the next comet answers the handshake
+	} else {
+		s.first = nil // talk still has any incomplete message
+	}
+	if s.lost = append(s.lost, s.owner.comet.Current()); len(s.lost) > maxSocketMoves {
+		s.lost = s.lost[1:]
+	}
+	switch {
+	case why != tunnel.None:
+		s.b.countMove(why.String())
+	case code == wsframe.Normal && s.owner.comet.Current().Open():
+		s.last, last = append([]byte{}, last...), nil // see Leaves
+	default:
+		s.b.countMove(movedEnded)
+	}
+	return last, true
+}
+
+// Reasons for which a WebSocket goes on with another comet, beside those of tunnel.End.
+const (
+	movedEnded   = "comet_ended" // the comet has ended its connection
+	movedSession = "session"     // the client's session is on another comet
+	movedDenied  = "denied"      // the comet has denied the handshake, because it is leaving or full
+)
+
+func (b *Balancer) countMove(why string) { b.metrics.movedSockets.WithLabelValues(why).Inc() }
+
+// ends reports whether a tunnel ends because of its comet, and not for a reason that the client is to know.
+func (s *webSocket) ends(why tunnel.End, code wsframe.Code) bool {
+	switch why {
+	case tunnel.CometDown, tunnel.CometStuck, tunnel.Draining:
+		return true
+	case tunnel.Stopping, tunnel.ClientStuck:
+		return false
+	}
+	switch code {
+	case 0, wsframe.GoingAway, wsframe.Restart:
+		return true
+	case wsframe.Normal: // some servers say so when they stop
+		c := s.owner.comet.Current()
+		return !c.Gossips || !c.Open()
+	}
+	return false
+}
+
+// Leaves implements tunnel.Mover.
+func (s *webSocket) Leaves(client net.Conn) {
+	s.owner.left = true
+	tcp, ok := client.(*net.TCPConn)
+	if !ok {
+		client.Close()
+		return
+	}
+	at := clientSocket{TCPConn: tcp, slot: s.owner.slot.hold(), from: s.from, over: s.over, alone: s}
+	comet, reason := s.owner.comet, s.owner.reason
+	s.owner = nil
+	switch {
+	case s.orphan: // its present comet would refuse a subscribe of Faye's, too
+		s.b.countMove(movedSession)
+		said, next, ended := s.talk.Again().Alone(s.first, s.answer)
+		s.first, at.last, at.ends = next, said, ended != dialogue.NotEnded
+		s.b.fast.takes(at)
+	case s.to != "":
+		s.b.countMove(movedSession)
+		s.origin = &fleet.Decision{Comet: comet, Reason: reason}
+		s.b.fast.next().serve(at, s.handoff())
+	case s.last != nil:
+		at.last, s.last = s.last, nil
+		c := &clientConn{TCPConn: tcp, clients: s.b.clients, slot: at.slot.hold()}
+		s.b.clients.add(c) // so that a stopping balancer waits for it
+		go func() {
+			if backendOf(comet).refuses() {
+				s.b.countMove(movedEnded)
+			} else {
+				at.last, at.ends = wsframe.Close(wsframe.Normal), true
+			}
+			s.b.fast.takes(at)
+			s.b.clients.remove(c)
+		}()
+	default:
+		s.b.fast.takes(at)
+	}
+}
+
+// takes parks a WebSocket without a comet in an event loop.
+func (ls *fastPath) takes(s clientSocket) {
+	if !ls.next().adopt(s, true, nil) {
+		s.slot.leave()
+		s.Close()
+	}
+}
+
+// answer replies to what the client says while it has no comet. It returns nil for messages that a comet must get.
+func (s *webSocket) answer(messages []bayeux.Message) []byte {
+	if s.to = s.belongs(messages); s.to != "" || scanner.FactsOf(messages).Handshake {
+		return nil
+	}
+	if has(messages, bayeux.MetaConnect) {
+		s.told = min(s.told+1, maxTold+1)
+	}
+	return repliesTo(messages, lostOnSocket)
+}
+
+// handoff repeats the upgrade request, followed by the first frames for the next comet.
+func (s *webSocket) handoff() *handoff {
+	front := slices.Concat(s.upgrade, s.first)
+	s.first = nil
+	return &handoff{front: front, waited: &parked{waiting: waiting{arrived: time.Now(), socket: s}}}
+}
+
+// lostOnSocket replies to a message that no comet has read, since its session is lost.
+func lostOnSocket(m *bayeux.Message) bayeux.Reply {
+	if m.Channel == bayeux.MetaHandshake {
+		return refusal(bayeux.ErrorNoComet)(m)
+	}
+	return sessionLost(m)
+}
+
+// mayBeRead replies to a message that a comet has taken, and not answered.
+func mayBeRead(m *bayeux.Message) bayeux.Reply {
+	if bayeux.KindOf(m.Channel) == bayeux.Meta {
+		return lostOnSocket(m)
+	}
+	return bayeux.ReplyTo(m).Fail(bayeux.ErrorCometLost)
+}
+
+// stays answers the messages of a WebSocket for which no comet was found, and parks it until its client sends more.
+func (b *Balancer) stays(ctx *fasthttp.RequestCtx, s *webSocket, reply replier) {
+	s.origin, s.returns = nil, false
+	b.parkSocket(ctx, s, func(early []byte) ([]byte, dialogue.Ended) {
+		said, _, ended := s.talk.Again().Alone(early, func(messages []bayeux.Message) []byte { return repliesTo(messages, reply) })
+		return said, ended
+	})
+}
+
+// goBack returns a WebSocket to its first comet, which then gets the client's message and answers it.
+func (b *Balancer) goBack(ctx *fasthttp.RequestCtx, s *webSocket) {
+	s.returns, s.sought = true, maxSearches
+	b.parkSocket(ctx, s, func(early []byte) ([]byte, dialogue.Ended) {
+		s.first = early
+		return nil, dialogue.NotEnded
+	})
+}
+
+// parkSocket ends a repeated upgrade by returning its WebSocket to an event loop. take gets the frames that no comet has
+// read, and returns frames for the client.
+func (b *Balancer) parkSocket(ctx *fasthttp.RequestCtx, s *webSocket, take func(early []byte) ([]byte, dialogue.Ended)) {
+	headers.ResetResponse(ctx)
+	ctx.HijackSetNoResponse(true)
+	ctx.Hijack(func(conn net.Conn) {
+		said, ended := take(buffered(conn))
+		c := clientOf(unwrap(conn))
+		at := c.socket()
+		at.slot, at.alone, at.last = c.slot.hold(), s, said
+		if ended == dialogue.Unreadable || c.slot != nil && c.slot.yielded.Load() { // another has its place
+			at.last, at.ends = append(at.last, wsframe.Close(wsframe.Restart)...), true
+		}
+		at.ends = at.ends || ended == dialogue.ClientClosed
+		if !c.handoff.home.adopt(at, true, nil) {
+			c.slot.leave()
+			c.Close()
+			return
+		}
+		b.clients.remove(c)
+	})
+}
+
+// notTaken runs after a repeated upgrade, and acts if no tunnel came of it. A client that was on its way to an existing
+// session learns that the session is lost, from its first comet if possible. Any other WebSocket is closed, so that the
+// client opens a new one.
+func (b *Balancer) notTaken(ctx *fasthttp.RequestCtx, s *webSocket) {
+	switch {
+	case ctx.Hijacked(), clientOf(ctx.Conn()).letGo.Load():
+		return
+	case s.origin != nil && !s.returns:
+		b.goBack(ctx, s)
+		return
+	case s.to != "":
+		b.stays(ctx, s, sessionLost)
+		return
+	}
+	headers.ResetResponse(ctx)
+	ctx.HijackSetNoResponse(true)
+	ctx.Hijack(func(conn net.Conn) {
+		b.metrics.closed.WithLabelValues(closedRefused).Inc()
+		raw := unwrap(conn)
+		raw.SetDeadline(time.Now().Add(tunnel.Linger))
+		_, _ = raw.Write(wsframe.Close(wsframe.Restart)) // whoever does not take it is gone
+		leaveUnread(raw, true)
+		raw.Close()
+	})
+}
+
+// closedRefused is a reason in halley_balancer_tunnels_closed_total, beside those of tunnel.End.
+const closedRefused = "refused"
