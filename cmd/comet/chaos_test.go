@@ -29,7 +29,7 @@ func TestChaos(t *testing.T) {
 	if !strings.Contains(got.stderr.String(), "comet: publishing for 500ms\n") {
 		t.Errorf("says %q", got.stderr)
 	}
-	if html, err := os.ReadFile(page); err != nil || !strings.Contains(string(html), "no message was missed") {
+	if html, err := os.ReadFile(page); err != nil || !strings.Contains(string(html), ": none of ") {
 		t.Errorf("%v: %.300s", err, html)
 	}
 	if n := server.metric("halley_comet_sessions"); n != "0" {

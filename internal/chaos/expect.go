@@ -111,7 +111,7 @@ func (r *Report) Check(all []Expectation) error {
 		var shown string
 		switch {
 		case e.part:
-			got = 100 * got / max(1, float64(r.Total.Delivered+r.Total.Missed))
+			got = 100 * got / max(1, float64(r.Total.expected()))
 			shown = strconv.FormatFloat(got, 'g', 3, 64) + " %"
 		case v.unit == timed:
 			shown = long(got)

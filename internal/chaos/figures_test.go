@@ -47,7 +47,7 @@ func TestCharts(t *testing.T) {
 
 // The time axis has some labels, however long the run was, and latencies have a unit that fits.
 func TestLabels(t *testing.T) {
-	for seconds, want := range map[int]string{1: "0 s, 0.5 s", 60: "0 s, 10 s, 20 s, 30 s, 40 s, 50 s", 86400: "0 s, 4:00:00, 8:00:00, 12:00:00, 16:00:00, 20:00:00"} {
+	for seconds, want := range map[int]string{1: "0 s, 0.5 s", 60: "0 s, 10 s, 20 s, 30 s, 40 s, 50 s", 86400: "0:00:00, 4:00:00, 8:00:00, 12:00:00, 16:00:00, 20:00:00"} {
 		var got []string
 		for _, tick := range (&Report{Interval: float64(seconds)}).ticks() {
 			got = append(got, tick.Label)
@@ -106,12 +106,12 @@ func TestSentences(t *testing.T) {
 	}
 	want := []string{
 		"1,100 of 1,200 clients lost the connection or the session, and 2 did not come back.",
-		"1 delivery was missed: less than 0.01% of those expected.",
-		"2 deliveries were repeated.",
+		"1 of 1,000,000 deliveries was missed (less than 0.01%).",
+		"2 deliveries were doubled: a client got the same message again.",
 		"3 deliveries were more than 1.00 s late; the slowest took 2.50 s.",
 		"1 delivery was out of order.",
 		"1 publish was refused by the server.",
-		"2 messages may be lost: the server did not answer, and no client got them.",
+		"2 published messages got no reply and reached no client (counted as unknown, not as missed).",
 	}
 	if got := r.sentences(&all); !slices.Equal(got, want) {
 		t.Errorf("%q\nwant %q", got, want)

@@ -14,17 +14,16 @@ var pageText string
 
 var page = template.Must(template.New("report").Funcs(template.FuncMap{
 	"long":     long,
-	"clock":    clock,
 	"duration": func(seconds float64) string { return long(seconds * 1000) },
 	"number":   func(n any) string { return number(toInt(n)) },
 	"plural":   func(n any, what string) string { return plural(toInt(n), what) },
-	"were":     func(n any, what string) string { return were(toInt(n), what) },
 	"noun": func(n any, what string) string {
 		_, noun, _ := strings.Cut(plural(toInt(n), what), " ")
 		return noun
 	},
 	"inc":       func(i int) int { return i + 1 },
 	"explained": explained,
+	"segments":  func(s string) []string { return strings.SplitAfter(s, "/") }, // where a URL may wrap
 }).Parse(pageText))
 
 func toInt(n any) int64 {
@@ -43,25 +42,26 @@ func (r *Report) WriteHTML(w io.Writer) error {
 	if s := r.unpublished(); s != "" {
 		summary = append(summary, s)
 	}
-	if s := r.Total.unit(); s != "" {
-		summary = append(summary, s)
-	}
 	var calm []string
 	if len(r.Faults) > 0 && !r.Before.fine() {
 		calm = r.sentences(&r.Before)
 	}
 	return page.Execute(w, struct {
 		*Report
-		Summary []string
-		Calm    []string // before the first fault
-		Stories []story
-		Charts  []chart
-	}{r, summary, calm, r.stories(), r.charts()})
+		Headline string
+		Summary  []string
+		Unit     string
+		Hint     string
+		Calm     []string // before the first fault
+		Stories  []story
+		Charts   []chart
+	}{r, r.headline(), summary, aDelivery, strings.Join(r.unnoticed(), " "), calm, r.stories(), r.charts()})
 }
 
 // story is one fault on the page.
 type story struct {
 	Fault
+	When      string
 	Left      float64 // percent of the time axis
 	Flag      bool    // there is room for its number above the charts
 	Sentences []string
@@ -71,13 +71,22 @@ func (r *Report) stories() []story {
 	var all []story
 	free := 0.0 // from here on there is room for a number
 	for _, f := range r.Faults {
-		s := story{Fault: f, Left: r.left(f.At), Sentences: r.aftermath(&f)}
+		s := story{Fault: f, When: r.when(&f), Left: r.left(f.At), Sentences: r.aftermath(&f)}
 		if s.Flag = s.Left >= free; s.Flag {
 			free = s.Left + flagWidth
 		}
 		all = append(all, s)
 	}
 	return all
+}
+
+// when says when a fault began and, unless that was at once, when it was over.
+func (r *Report) when(f *Fault) string {
+	text := "at " + clock(f.At, r.span())
+	if f.Until-f.At >= 1 {
+		text += ", over at " + clock(f.Until, r.span())
+	}
+	return text
 }
 
 // flagWidth is the width of a fault's number on a phone screen, in percent of the time axis.
@@ -245,18 +254,18 @@ func (r *Report) ticks() []mark {
 	}
 	var all []mark
 	for at := 0.0; at <= span*0.97; at += step {
-		all = append(all, mark{at / span * 100, clock(at)})
+		all = append(all, mark{at / span * 100, clock(at, span)})
 	}
 	return all
 }
 
-// clock formats a time as an axis label.
-func clock(seconds float64) string {
-	if seconds < 60 {
+// clock formats a moment on a time axis that is span seconds long. All moments on one axis have the same format.
+func clock(seconds, span float64) string {
+	if span <= 180 {
 		return fmt.Sprintf("%.3g s", seconds)
 	}
 	whole := int(seconds + 0.5)
-	if whole < 3600 {
+	if span < 3600 {
 		return fmt.Sprintf("%d:%02d", whole/60, whole%60)
 	}
 	return fmt.Sprintf("%d:%02d:%02d", whole/3600, whole/60%60, whole%60)

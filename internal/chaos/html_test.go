@@ -41,7 +41,7 @@ func TestPage(t *testing.T) {
 		t.Errorf("begins with %.20q", text)
 	}
 	for _, want := range []string{
-		"2 faults: 10 deliveries were missed", "3 of 10 clients lost the connection or the session, and all came back.",
+		"2 faults: 10 of 1,000 deliveries were missed", "3 of 10 clients lost the connection or the session, and all came back.",
 		"docker kill &#39;a&#39; &amp;&amp; echo &lt;b&gt;", "This fault failed: exit status 1.", "closed with 1006 (the connection ended without a close frame or an answer)",
 		`x1="16.67%"`, // the first fault, at 10 of 60 s
 		">2,000<", ">50 s<",
@@ -55,12 +55,12 @@ func TestPage(t *testing.T) {
 	}
 	uneasy := sample()
 	uneasy.Before.Missed = 4
-	if text := html(t, uneasy); !strings.Contains(text, "Before the first fault") || !strings.Contains(text, "4 deliveries were missed") {
+	if text := html(t, uneasy); !strings.Contains(text, "Before the first fault") || !strings.Contains(text, "4 of 4 deliveries were missed") {
 		t.Error("what was missed before the first fault is not told")
 	}
 	one := sample()
 	one.Faults, one.Total.Away, one.Total.Missed = one.Faults[:1], 1, 1
-	if want := "<h1>1 fault: 1 client did not come back, 1 delivery was missed</h1>"; !strings.Contains(html(t, one), want) {
+	if want := "<h1>1 fault: 1 of 10 clients did not come back, 1 of 991 deliveries was missed</h1>"; !strings.Contains(html(t, one), want) {
 		t.Errorf("no %q", want)
 	}
 	// Four pictures, six lines.
@@ -182,9 +182,48 @@ func TestAxes(t *testing.T) {
 			t.Errorf("%v: %v, want %v", v, got, want)
 		}
 	}
-	for seconds, want := range map[float64]string{0: "0 s", 0.5: "0.5 s", 59: "59 s", 60: "1:00", 3725: "1:02:05"} {
-		if got := clock(seconds); got != want {
-			t.Errorf("%v: %s, want %s", seconds, got, want)
+	for span, want := range map[float64]string{
+		2:    "0 s, 0.5 s, 1 s, 1.5 s",
+		63:   "0 s, 20 s, 40 s, 60 s",
+		125:  "0 s, 30 s, 60 s, 90 s, 120 s",
+		200:  "0:00, 1:00, 2:00, 3:00",
+		4000: "0:00:00, 0:30:00, 1:00:00",
+	} {
+		var labels []string
+		for _, tick := range (&Report{Interval: span}).ticks() {
+			labels = append(labels, tick.Label)
+		}
+		if got := strings.Join(labels, ", "); got != want {
+			t.Errorf("%v s: %s, want %s", span, got, want)
+		}
+	}
+}
+
+// The hint is given once, however many faults affected no client. A fault that failed needs none.
+func TestHintWhenAFaultAffectedNoClient(t *testing.T) {
+	for quiet, want := range []int{0, 1, 1} {
+		r := sample()
+		for range quiet {
+			r.Faults = append(r.Faults, Fault{At: 59.5, What: "true"})
+		}
+		var b strings.Builder
+		if err := r.Write(&b); err != nil {
+			t.Fatal(err)
+		}
+		for _, text := range []string{b.String(), html(t, r)} {
+			if n := strings.Count(text, "may have tested nothing"); n != want {
+				t.Errorf("%d such faults: %d hints, want %d\n%s", quiet, n, want, text)
+			}
+		}
+	}
+}
+
+func TestHeadlineWhenNothingWasMissed(t *testing.T) {
+	for delivered, want := range map[int64]string{0: "No message was missed", 1200: "None of 1,200 deliveries were missed"} {
+		var r Report
+		r.Total.Delivered = delivered
+		if got := r.headline(); got != want {
+			t.Errorf("%q, want %q", got, want)
 		}
 	}
 }
@@ -203,7 +242,7 @@ func TestSummary(t *testing.T) {
 At 10.0 s: docker kill 'a' && echo <b> (over at 15.0 s)
   3 of 10 clients lost the connection or the session, and all came back.
   Half of them were back after 12 ms, the last after 1.04 s.
-  10 deliveries were missed: 1% of those expected.
+  10 of 1,000 deliveries were missed (1%).
 
 At 59.0 s: reboot
   This fault failed: exit status 1.
@@ -211,7 +250,7 @@ At 59.0 s: reboot
 In total
   3 of 10 clients lost the connection or the session, and all came back.
   Half of them were back after 12 ms, the last after 1.04 s.
-  10 deliveries were missed: 1% of those expected.
+  10 of 1,000 deliveries were missed (1%).
 
              clients  cut off  half back after     99%     all  missed  doubled  late
   websocket       10        3            12 ms  1.04 s  1.04 s      10        0     0

@@ -38,6 +38,9 @@ func (r *Report) Write(w io.Writer) error {
 	if s := r.unpublished(); s != "" {
 		fmt.Fprintf(&b, "\n%s\n", s)
 	}
+	if hint := r.unnoticed(); hint != nil {
+		fmt.Fprintf(&b, "\n%s\n", strings.Join(hint, "\n"))
+	}
 	r.table(&b)
 	if s := r.Total.unit(); s != "" {
 		fmt.Fprintf(&b, "\n%s\n", s)

@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -25,8 +26,10 @@ func (o *Outcome) unit() string {
 	if o.Missed+o.Doubled+o.Late+o.Overtaken == 0 {
 		return ""
 	}
-	return "A delivery is one message to one client."
+	return aDelivery
 }
+
+const aDelivery = "A delivery is one message to one client."
 
 // sentences say what happened, the worst first.
 func (r *Report) sentences(o *Outcome) []string {
@@ -52,10 +55,10 @@ func (r *Report) sentences(o *Outcome) []string {
 	if o.Missed == 0 {
 		say("No message was missed.")
 	} else {
-		say("%s missed: %s of those expected.", were(o.Missed, "delivery"), percent(o.Missed, o.Missed+o.Delivered))
+		say("%s (%s).", o.missed(), percent(o.Missed, o.expected()))
 	}
 	if o.Doubled > 0 {
-		say("%s repeated.", were(o.Doubled, "delivery"))
+		say("%s doubled: a client got the same message again.", were(o.Doubled, "delivery"))
 	}
 	if o.Late > 0 {
 		say("%s more than %s late; the slowest took %s.", were(o.Late, "delivery"), long(r.LateMillis), long(o.Latency.Max))
@@ -67,9 +70,50 @@ func (r *Report) sentences(o *Outcome) []string {
 		say("%s refused by the server.", were(int64(o.Refused), "publish"))
 	}
 	if o.Unknown > 0 {
-		say("%s may be lost: the server did not answer, and no client got %s.", plural(o.Unknown, "message"), map[bool]string{true: "it", false: "them"}[o.Unknown == 1])
+		say("%s got no reply and reached no client (counted as unknown, not as missed).", plural(o.Unknown, "published message"))
 	}
 	return all
+}
+
+// expected is the number of deliveries that should have been made.
+func (d *Deliveries) expected() int64 { return d.Delivered + d.Missed }
+
+// missed says how many deliveries were missed, and out of how many.
+func (d *Deliveries) missed() string {
+	all := plural(d.expected(), "delivery")
+	switch {
+	case d.Missed > 1:
+		return number(d.Missed) + " of " + all + " were missed"
+	case d.Missed == 1:
+		return "1 of " + all + " was missed"
+	case d.Delivered > 1:
+		return "none of " + all + " were missed"
+	}
+	return "no message was missed"
+}
+
+// headline sums up the run in one line.
+func (r *Report) headline() string {
+	text := r.Total.missed()
+	if r.Total.Away > 0 {
+		text = fmt.Sprintf("%s of %s did not come back, %s", number(r.Total.Away), plural(r.Connected, "client"), text)
+	}
+	if len(r.Faults) > 0 {
+		return plural(len(r.Faults), "fault") + ": " + text
+	}
+	return strings.ToUpper(text[:1]) + text[1:]
+}
+
+// unnoticed returns a hint if a fault affected no client. That looks like a perfect failover, but may mean
+// that nothing was tested.
+func (r *Report) unnoticed() []string {
+	if !slices.ContainsFunc(r.Faults, func(f Fault) bool { return f.Error == "" && f.fine() }) {
+		return nil
+	}
+	return []string{
+		"A fault that affected no client may have tested nothing.",
+		"Check that its server had clients: one that was drained or just restarted may have none.",
+	}
 }
 
 // returned says how many of those who were hit came back.
