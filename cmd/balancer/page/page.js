@@ -75,16 +75,24 @@ function put(node, text) {
   if (node.textContent !== text) node.textContent = text;
 }
 
-function plot(figure, values) {
-  const points = Math.max(values.length, 24); // two minutes at least
-  const top = Math.max(1, ...values), last = values.at(-1) ?? 0, from = points - values.length;
+// plot draws values that are interval seconds apart. The time scale grows with the history, in round steps.
+function plot(figure, values, interval) {
+  const minutes = [2, 4, 6, 10].find((m) => m * 60 >= (values.length - 1) * interval) ?? 15;
+  const width = minutes * 60 / interval, from = width + 1 - values.length;
+  const peak = Math.max(0, ...values), last = values.at(-1) ?? 0;
   put(figure.querySelector('b'), values.length ? number(last) : '–');
+  put(figure.querySelector('small'), values.length ? `peak ${number(peak)}` : '');
+  const [start, middle] = figure.querySelector('.scale').children;
+  put(start, `${minutes} min ago`);
+  put(middle, `${minutes / 2} min ago`);
   const svg = figure.querySelector('svg');
-  svg.setAttribute('viewBox', `0 0 ${points - 1} 100`);
-  svg.setAttribute('aria-label', `now ${number(last)}, at most ${number(top)}`);
-  const height = (v) => (96 - 88 * v / top).toFixed(1);
+  svg.setAttribute('viewBox', `0 0 ${width} 100`);
+  svg.setAttribute('aria-label', `now ${number(last)}, at most ${number(peak)} in the last ${minutes} minutes`);
+  const height = (v) => (98 - 90 * v / Math.max(1, peak)).toFixed(1);
   const line = values.map((v, i) => `${from + i} ${height(v)}`).join('L');
-  svg.firstElementChild.setAttribute('d', values.length > 1 ? `M${from} 101L${line}L${points} ${height(last)}V101` : ''); // down where it is not seen
+  const [area, edge] = svg.children;
+  area.setAttribute('d', line && `M${from} 100L${line}V100`);
+  edge.setAttribute('d', line && `M${line}`);
 }
 
 const names = ['Comet', 'State', 'Since', 'Sessions', 'Polls', 'WebSockets', 'Requests/s', 'Messages/s', 'Answer', ''];
@@ -113,10 +121,12 @@ function comet(c, now, latest) {
     if (more) cell.append(Object.assign(document.createElement('small'), { textContent: more }));
   };
   fill(0, called, called === c.url ? '' : c.url);
-  const why = [c.reason?.replaceAll('_', ' '), c.checkError].filter(Boolean).join(': ');
-  fill(1, c.state, c.state === 'down' && drains ? `${why}. When it is back, it will get no new sessions` : why);
-  row.cells[1].className = `state ${c.state}`;
-  fill(2, ago(new Date(c.since), now));
+  const reason = c.reason?.replaceAll('_', ' ');
+  const why = c.checkError?.endsWith(reason) ? c.checkError : [reason, c.checkError].filter(Boolean).join(': ');
+  const state = c.state === 'draining' && c.drain?.done ? 'drained' : c.state; // the JSON says draining until the drain is undone
+  fill(1, state, state === 'down' && drains ? `${why}. When it is back, it will get no new sessions` : why);
+  row.cells[1].className = `state ${state}`;
+  fill(2, ago(new Date(c.since), now), c.drain && drains ? `${number(c.drain.polls + c.drain.tunnels)} moved` : '');
   fill(3, c.state === 'down' ? '–' : number(c.load));
   fill(4, number(c.held));
   fill(5, number(c.tunnels));
@@ -131,7 +141,6 @@ function comet(c, now, latest) {
   button.onclick = () => drains
     ? sure(`Send new sessions to ${called} again? Clients that have moved stay where they are.`, 'Undrain', () => ask(`${path}undrain`, { method: 'POST' }))
     : sure(`Move all clients of ${called} to other comets and send it no new ones?`, 'Drain', () => ask(`${path}drain`, { method: 'POST' }));
-  if (c.drain && drains) fill(2, ago(new Date(c.since), now), `${c.drain.polls + c.drain.tunnels} moved${c.drain.done ? ', done' : ''}`);
   return [key, row];
 }
 
@@ -163,8 +172,8 @@ let newest = ''; // the event on top
 function show(o) {
   const now = new Date(o.now);
   const series = (what, of = '') => o.history.find((s) => s.what === what && (s.of ?? '') === of)?.values ?? [];
-  put($('version'), o.version);
-  for (const figure of document.querySelectorAll('figure')) plot(figure, series(figure.dataset.what));
+  put($('version'), o.version === 'devel' ? 'Development build' : `Version ${o.version}`);
+  for (const figure of document.querySelectorAll('figure')) plot(figure, series(figure.dataset.what), o.interval);
   const all = o.comets.map((c) => comet(c, now, (what, of) => series(what, of).at(-1)));
   for (const [key, row] of rows) {
     if (!all.some(([k]) => k === key)) {
@@ -190,10 +199,10 @@ async function look() {
   clearTimeout(timer);
   try {
     show(await ask('/overview'));
-    put($('fresh'), 'live');
+    put($('fresh'), 'Live');
     $('fresh').className = 'info';
   } catch (error) {
-    put($('fresh'), `not answering: ${error.message}`);
+    put($('fresh'), `Not answering: ${error.message}`);
     $('fresh').className = 'error';
   }
   timer = setTimeout(look, every);

@@ -30,16 +30,18 @@ try {
   }
   const row = page.locator('#comets tr', { hasText: comet });
   await row.locator('td.healthy').waitFor();
-  for (const width of [390, 1280]) { // a long name may not make the page wider than the screen
+  for (const width of [390, 800, 1280]) { // a long name may not make the page wider than the screen
     await page.setViewportSize({ width, height: 900 });
     const wide = await page.evaluate(() => document.documentElement.scrollWidth);
     if (wide > width) throw new Error(`the page is ${wide} wide on a screen of ${width}`);
   }
+  const scale = await page.locator('.scale').first().textContent();
+  if (!/^\d+ min ago.*now$/.test(scale)) throw new Error(`the time scale reads ${scale}`);
   await step('seen');
 
   await row.locator('button').click();
   await page.click('#ask button.do');
-  await row.locator('td.draining').waitFor();
+  await row.locator('td.drained').waitFor(); // it has no clients to move
   await step('drained', { events: await page.textContent('#events') });
 
   await row.locator('button', { hasText: 'Undrain' }).click();
