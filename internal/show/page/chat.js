@@ -19,6 +19,8 @@ class Chat {
   constructor(list) {
     this.list = list;
     this.sent = new Map(); // lines of this tab that have not come back yet, by name
+    // The list's height follows the window's. If it shrank away from its end, it would stop following new lines.
+    new ResizeObserver(() => { list.scrollTop = list.scrollHeight; }).observe(list);
   }
 
   // show adds a line that came. on is the label of its speaker's comet.

@@ -21,7 +21,7 @@ class Picture {
   show(comets, clients, atOnce = this.still.matches) {
     this.comets = comets;
     const width = this.canvas.clientWidth, height = this.canvas.clientHeight;
-    this.size = { width, height, hub: height * .52, ground: height - 46 };
+    this.size = { width, height, hub: height * .5, ground: height - 46 };
     const before = this.clients;
     this.clients = new Map(clients.map((c) => [c.key, Object.assign(before.get(c.key) || { fresh: true }, c)]));
     this.place();
@@ -135,9 +135,6 @@ class Picture {
     }
     const all = [...this.clients.values()];
     for (const c of all) this.line(c, hub, ground);
-    this.box(hub, hubWidth);
-    for (const comet of this.comets) this.comet(comet, ground);
-    for (const c of all) this.client(c);
     pen.fillStyle = '#ffe08a';
     for (const f of this.flights) {
       if (now < f.begin) continue;
@@ -147,6 +144,10 @@ class Picture {
       pen.arc(x, y, f.size, 0, 7);
       pen.fill();
     }
+    // These come last, so that messages pass behind their labels.
+    this.box(hub, hubWidth);
+    for (const comet of this.comets) this.comet(comet, ground);
+    for (const c of all) this.client(c);
   }
 
   line(c, hub, ground) {
@@ -183,7 +184,9 @@ class Picture {
     const size = Math.min(28, room, 13 + 2 * Math.sqrt(comet.sessions));
     pen.beginPath();
     pen.arc(comet.x, y, down ? Math.min(14, room) : size, 0, 7);
-    pen.fillStyle = down ? '#141a33' : comet.color;
+    pen.fillStyle = '#141a33';
+    pen.fill(); // nothing shows through a dimmed comet
+    if (!down) pen.fillStyle = comet.color;
     pen.shadowColor = comet.color;
     pen.shadowBlur = down ? 0 : 18;
     pen.globalAlpha = comet.drains || !answers ? .55 : 1;

@@ -202,6 +202,9 @@ try {
   const [content, screen] = await anna.page.evaluate(() => [document.documentElement.scrollWidth, document.documentElement.clientWidth]);
   must(content <= screen, `the page is ${content} px wide on a screen of ${screen}`);
   await anna.shot('1-telephone');
+  // On a laptop, you can type without scrolling.
+  await anna.page.setViewportSize({ width: 1280, height: 800 });
+  await anna.until(() => document.getElementById('say').getBoundingClientRect().bottom + scrollY <= 800, 'has the chat input on the first screen');
   await anna.page.setViewportSize(size);
   step('telephone');
 
