@@ -70,7 +70,7 @@ type cometCounts struct {
 	unknown prometheus.Counter
 	cut     prometheus.Counter
 	moved   [movedWays]prometheus.Counter
-	passed  func(messages int) // counts messages that pass through tunnels
+	passed  prometheus.Counter // messages that pass through tunnels
 
 	// Safe for any goroutine. The map is never changed, but replaced by a larger one.
 	requests atomic.Pointer[map[how]prometheus.Counter]
@@ -82,8 +82,7 @@ type cometCounts struct {
 
 func newCometCounts(m *metrics, name string) *cometCounts {
 	c := &cometCounts{name: name, metrics: m, queued: m.queued.WithLabelValues(name), unknown: m.unknown.WithLabelValues(name), cut: m.cut.WithLabelValues(name)}
-	messages := m.messages.WithLabelValues(name)
-	c.passed = func(n int) { messages.Add(float64(n)) }
+	c.passed = m.messages.WithLabelValues(name)
 	for w := range c.moved {
 		c.moved[w] = m.moved.WithLabelValues(name, movedWay(w).String())
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/tunnel"
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/valyala/fasthttp"
 )
 
@@ -67,7 +68,7 @@ func (b *Balancer) sides(client net.Conn, w *upstream.Conn) tunnel.Sides {
 type tunnelOwner struct {
 	b      *Balancer
 	comet  *fleet.Comet
-	passed func(messages int)
+	passed prometheus.Counter
 	slot   *connSlot // the client connection's slot
 	end    func()
 	left   bool // the WebSocket continues without the comet
@@ -94,7 +95,7 @@ func (b *Balancer) ownerOf(rq *request, d fleet.Decision, client *clientConn, en
 }
 
 // Count counts messages.
-func (o *tunnelOwner) Count(messages int) { o.passed(messages) }
+func (o *tunnelOwner) Count(messages int) { o.passed.Add(float64(messages)) }
 
 // Refuse answers a message that the client sends after its comet was sent a close frame.
 func (*tunnelOwner) Refuse(message []byte) []byte { return refuseLast(message) }

@@ -127,9 +127,9 @@ func testTunnel(t *testing.T, way carriage) {
 func TestMessagesOfOnePiece(t *testing.T) {
 	a, c := newFakeComet(t, "a", echoSocket), newFakeComet(t, "c", echoSocket)
 	b := listing(t, quick(), a, c)
-	backendOf(b.comet(a)).counts.passed(3)
-	backendOf(b.comet(a)).counts.passed(2)
-	backendOf(b.comet(c)).counts.passed(1)
+	backendOf(b.comet(a)).counts.passed.Add(3)
+	backendOf(b.comet(a)).counts.passed.Add(2)
+	backendOf(b.comet(c)).counts.passed.Add(1)
 	if n := b.scrape("tunnel_messages_total", "comet="+b.comet(a).Name); n != 5 {
 		t.Errorf("%v messages", n)
 	}

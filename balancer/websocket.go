@@ -168,10 +168,12 @@ func (s *webSocket) keepHandshake(frames []byte, single bool) {
 	}
 }
 
-// Withholds implements tunnel.Mover. A comet that is leaving or full denies a handshake, and the client would try
-// again on the same WebSocket.
-func (s *webSocket) Withholds(p []byte) bool {
-	if !s.settled || s.first == nil || s.b.isStopping() {
+func (s *webSocket) keepsHandshake() bool { return s.settled && s.first != nil }
+
+// deniedHere reports whether p denies the kept handshake, and another comet should get it. A comet does that when it is
+// leaving or full, and the client would only try again on the same WebSocket.
+func (s *webSocket) deniedHere(p []byte) bool {
+	if s.b.isStopping() {
 		return false
 	}
 	d := wsframe.Decoder{Limit: maxDenial, Server: true} // denials are too short to be compressed
@@ -210,13 +212,17 @@ func (s *webSocket) belongs(messages []bayeux.Message) (clientID string) {
 }
 
 // Hears implements tunnel.Mover.
-func (s *webSocket) Hears(p []byte) {
+func (s *webSocket) Hears(p []byte, mayLeave bool) (stays bool) {
+	if s.keepsHandshake() && mayLeave && s.deniedHere(p) {
+		return false
+	}
 	if began := s.talk.Heard(p); began != "" && !s.owner.comet.Gossips {
 		s.b.stickTable.Learn(began, s.owner.comet.NameTag)
 	}
-	if s.settled && s.first != nil && !s.talk.Handshaking() {
+	if s.keepsHandshake() && !s.talk.Handshaking() {
 		s.first, s.sought = nil, 0
 	}
+	return true
 }
 
 // noteConnect notes that the client has sent a /meta/connect, if it has. Like a poll, that keeps its session in the stick

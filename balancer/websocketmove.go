@@ -26,7 +26,7 @@ func (s *webSocket) Survives(why tunnel.End, code wsframe.Code) (last []byte, ok
 	if last, ok = s.talk.Lost(now, mayBeRead); !ok {
 		return nil, false
 	}
-	if s.settled && s.first != nil && code != wsframe.Normal {
+	if s.keepsHandshake() && code != wsframe.Normal {
 		last = nil // the next comet answers the handshake
 	} else {
 		s.first = nil // talk still has any incomplete message

@@ -78,7 +78,7 @@ const turn = 4 * chunk.Size
 func (t *looped) start(begun Begun) {
 	t.passes(t.frames.Feed(begun.Frames))
 	if t.mover != nil {
-		t.mover.Hears(begun.Frames)
+		t.mover.Hears(begun.Frames, false)
 	} else {
 		t.passes(t.said.Feed(begun.Early))
 	}
@@ -185,14 +185,12 @@ func (t *looped) passToClose(p []byte) bool {
 	if t.closeLen > 0 {
 		p, t.closeLen = slices.Concat(t.closeStart[:t.closeLen], p), 0
 	}
-	if t.withholds(p) {
+	mayLeave := t.mayLeave()
+	n, messages, found := t.frames.BeforeClose(p)
+	if t.mover != nil && !t.mover.Hears(p[:n], mayLeave) {
 		return t.redirect()
 	}
-	n, messages, found := t.frames.BeforeClose(p)
 	t.passes(messages)
-	if t.mover != nil {
-		t.mover.Hears(p[:n])
-	}
 	switch {
 	case !t.write(&t.down, p[:n]):
 		return false

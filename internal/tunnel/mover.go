@@ -14,11 +14,9 @@ type Mover interface {
 	// Says receives bytes from the client and returns the bytes to forward to the comet now. If stays is
 	// false, the client belongs to another comet and leaves this tunnel, which is possible only if mayLeave.
 	Says(p []byte, now time.Time, mayLeave bool) (pass []byte, stays bool)
-	// Hears receives bytes from the comet.
-	Hears(p []byte)
-	// Withholds reports whether bytes from the comet, which begin a message, refuse a client that another comet would
-	// accept. They are then dropped, and the client leaves this tunnel.
-	Withholds(p []byte) bool
+	// Hears receives bytes from the comet. If stays is false, they refuse a client that another comet would accept. They
+	// are then dropped, and the client leaves this tunnel, which is possible only if mayLeave.
+	Hears(p []byte, mayLeave bool) (stays bool)
 	// Survives reports whether the client can continue after the tunnel ends, and returns the frames to
 	// send to the client first. why is None if the comet ended the tunnel. code is the comet's close code,
 	// or 0 if there was no close frame. Once Survives has returned true, it is not called again.
@@ -64,7 +62,7 @@ func (t *looped) holdsClient() bool {
 // says forwards bytes from the client, through the mover if there is one.
 func (t *looped) says(p []byte) bool {
 	if t.mover != nil {
-		pass, stays := t.mover.Says(p, t.loop.Now(), !t.stays && t.frames.BetweenMessages())
+		pass, stays := t.mover.Says(p, t.loop.Now(), t.mayLeave())
 		if p = pass; !stays {
 			return t.redirect()
 		}
@@ -72,10 +70,8 @@ func (t *looped) says(p []byte) bool {
 	return len(p) == 0 || t.pass(&t.up, p)
 }
 
-// withholds reports whether the client goes to another comet instead of getting p.
-func (t *looped) withholds(p []byte) bool {
-	return t.mover != nil && !t.stays && !t.up.over && t.frames.BetweenMessages() && t.mover.Withholds(p)
-}
+// mayLeave reports whether another comet could take over the stream to the client now.
+func (t *looped) mayLeave() bool { return !t.stays && !t.up.over && t.frames.BetweenMessages() }
 
 // redirect takes the client from a comet at which it has no session.
 func (t *looped) redirect() bool {
@@ -87,7 +83,7 @@ func (t *looped) redirect() bool {
 
 // survives lets the client continue without this comet, and reports whether that was possible.
 func (t *looped) survives(code wsframe.Code) bool {
-	if t.mover == nil || t.stays || t.told || t.up.over || t.said.Closed() || !t.frames.BetweenMessages() {
+	if t.mover == nil || t.told || t.said.Closed() || !t.mayLeave() {
 		return false
 	}
 	why := t.isShut()
