@@ -66,6 +66,7 @@ func TestCompose(t *testing.T) {
 	if left := docker(t, "ps", "--all", "--quiet", "--filter", p.filter()); left != "" {
 		t.Errorf("left after down: %s", left)
 	}
+	p.checkOldEnv()
 }
 
 // makeKeys runs the command that compose shows, as a user would, and reads .env.
