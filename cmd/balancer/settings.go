@@ -46,7 +46,7 @@ func declareServe(s *cli.Settings) *settings {
 	b := &set.balancer
 
 	declareDiscovery(s, b)
-	cli.Enum(s, &b.Place, "place", []balancer.Place{balancer.PlaceAuto, balancer.PlaceLoad, balancer.PlaceIP}, "How to choose the comet of a new session. auto takes the less loaded of two comets if the client can be found there again, and otherwise goes by client address, as it does for clients of Faye over HTTP; load treats those like all others; ip always goes by client address.")
+	cli.Enum(s, &b.Place, "place", []balancer.Place{balancer.PlaceAuto, balancer.PlaceLoad, balancer.PlaceIP}, "How to choose the comet of a new session. auto takes the less loaded of two comets if a cookie or clientId can route the client back to it; other clients, and Faye's over HTTP, are placed by address. load is the same without the exception for Faye. ip always goes by client address.")
 	s.Words(&set.keys, "keys", "KEY", []string{keyClientID, keyCookie, keyIP}, "What ties a client to its comet, any of client-id, cookie, ip.")
 
 	s.List(&b.TrustedProxies, "trusted-proxies", "CIDR", "Networks of proxies whose X-Forwarded-*, Forwarded and PROXY protocol headers are trusted.")
@@ -99,16 +99,16 @@ func declareChecks(s *cli.Settings, b *balancer.Config) {
 	s.Int(&b.Rise, "rise", "CHECKS", "How many checks in a row must succeed before a comet is healthy again.")
 	s.Int(&b.Outliers.PassiveFailures, "passive-failures", "CLIENTS", "Suspect a comet, and check it at once, when this many clients have seen it fail within --passive-window. 0 disables it.")
 	s.Duration(&b.Outliers.PassiveWindow, "passive-window", "Time window of --passive-failures.")
-	s.Int(&b.Outliers.MaxEjected, "max-ejected", "PERCENT", "How much of the fleet, at least one comet, may be taken out of service at a time for failed checks or requests. Comets that refuse connections are always taken out.")
+	s.Int(&b.Outliers.MaxEjected, "max-ejected", "PERCENT", "Maximum percentage of comets that failed checks or requests may take out of service at a time, rounded up to at least one comet. Comets that refuse connections are always taken out.")
 }
 
 func declareLimits(s *cli.Settings, l *balancer.Limits) {
 	s.Bytes(&l.MaxBody, "max-body", "Maximum size of a request body under --path. Other paths have no limit.")
 	s.Duration(&l.DialTimeout, "dial-timeout", "Timeout for connecting to a comet.")
-	s.Duration(&l.Redial, "redial", "How long to retry connections to a comet that time out before it counts as unreachable.")
+	s.Duration(&l.Redial, "redial", "How long to keep retrying when connecting to a comet times out. After that, the comet counts as unreachable.")
 	s.Duration(&l.ConnectTimeout, "connect-timeout", "How long a comet may hold a /meta/connect.")
 	s.Duration(&l.UpstreamTimeout, "upstream-timeout", "How long a comet may stay silent while it answers any other request.")
-	s.Duration(&l.Hold, "hold", "How long a request waits when no comet is healthy. Handshakes and polls wait --retry-min to --retry-max longer, but no more than 8 s in total.")
+	s.Duration(&l.Hold, "hold", "How long a request waits when no comet is healthy. For handshakes and polls, a random time between --retry-min and --retry-max is added, up to a total of 8 s.")
 	s.Duration(&l.RetryMin, "retry-min", "Minimum extra time that a handshake or a poll waits before it is refused.")
 	s.Duration(&l.RetryMax, "retry-max", "Maximum extra time. Each request waits for a random time in between.")
 	s.Int(&l.MaxIdle, "max-idle", "CONNECTIONS", "How many idle connections to keep open to each comet.")
