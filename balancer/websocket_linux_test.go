@@ -289,25 +289,23 @@ func TestWebSocketLeavesADrainingComet(t *testing.T) {
 // A client that resets its connection while it has no comet leaves nothing behind, and takes nobody along.
 func TestWebSocketResetWithoutAComet(t *testing.T) {
 	needsFastPath(t)
-	plainOnly(t, "the reset is one of TCP")
 	comets := make(chan net.Conn, 1)
 	a := newFakeComet(t, "a", rawSocket(comets))
 	b := listing(t, quick(), a)
 	var idle []net.Conn
 	for range 4 { // other connections of each loop
-		conn, err := net.Dial("tcp", b.addr)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer conn.Close()
-		idle = append(idle, conn)
+		idle = append(idle, b.direct())
 	}
 	for range 20 {
-		client, _, _ := b.rawUpgrade("/cometd", "", "")
+		client := b.direct()
+		b.upgradeOver(client, "/cometd", "", "")
 		(<-comets).Close()
 		b.until("it has no comet", func() bool { return b.tunnels.Len() == 0 })
 		for range 5 {
 			client.Write(wsframetest.Frame(1, true, []byte(`[{"id":"1","channel":"/a","clientId":"lost"}]`), true))
+		}
+		if over, ok := client.(interface{ NetConn() net.Conn }); ok {
+			client = over.NetConn()
 		}
 		reset(client)
 	}
