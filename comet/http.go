@@ -6,7 +6,6 @@ import (
 	"net"
 	"time"
 
-	"github.com/fasthttp/websocket"
 	"github.com/valyala/fasthttp"
 	"go.uber.org/zap"
 
@@ -48,7 +47,7 @@ func (s *Server) Handler(ctx *fasthttp.RequestCtx) {
 	case ctx.IsPost():
 		origins.Apply(&ctx.Response.Header, origin)
 		s.refuse(ctx, RefusedTransport, fasthttp.StatusBadRequest, "long-polling is not allowed here")
-	case ctx.IsGet() && websocket.FastHTTPIsWebSocketUpgrade(ctx) && s.cfg.allows(webSocket):
+	case ctx.IsGet() && isUpgrade(&ctx.Request.Header) && s.cfg.allows(webSocket):
 		s.upgrade(ctx, origin == "")
 	case ctx.IsGet() && s.cfg.allows(callbackPolling):
 		origins.Apply(&ctx.Response.Header, origin)

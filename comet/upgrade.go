@@ -2,8 +2,6 @@ package comet
 
 import (
 	"bytes"
-	"crypto/sha1" //nolint:gosec // RFC 6455 wants it, and nothing is kept secret by it
-	"encoding/base64"
 	"net"
 
 	"github.com/valyala/fasthttp"
@@ -11,16 +9,11 @@ import (
 	"github.com/halleycomet/halley/internal/wsframe"
 )
 
-// The names are written as RFC 6455 writes them, since some clients know no other spelling.
-const (
-	headerWebSocketAccept     = "Sec-WebSocket-Accept"
-	headerWebSocketExtensions = "Sec-WebSocket-Extensions"
-	headerWebSocketKey        = "Sec-WebSocket-Key"
-	headerWebSocketProtocol   = "Sec-WebSocket-Protocol"
-	headerWebSocketVersion    = "Sec-WebSocket-Version"
-
-	webSocketVersion = "13"
-)
+// isUpgrade reports whether a request asks for a WebSocket.
+func isUpgrade(h *fasthttp.RequestHeader) bool {
+	return wsframe.HasToken(h.PeekAll(fasthttp.HeaderConnection), "upgrade") &&
+		wsframe.HasToken(h.PeekAll(fasthttp.HeaderUpgrade), "websocket")
+}
 
 // upgrade makes a WebSocket of the request, on any path below Path. (CometD takes
 // the exact path only; clients that append the message type would fail there.)
@@ -28,43 +21,37 @@ func (s *Server) upgrade(ctx *fasthttp.RequestCtx, mayBePeer bool) {
 	refuse := func(text string) { s.refuse(ctx, RefusedTransport, fasthttp.StatusBadRequest, text) }
 	from, to := &ctx.Request.Header, &ctx.Response.Header
 	protocol := s.cfg.WebSocketProtocol
-	key := from.Peek(headerWebSocketKey)
+	key := from.Peek(wsframe.HeaderKey)
 	to.DisableNormalizing()
 	switch {
-	case !offers(from, headerWebSocketVersion, webSocketVersion):
-		to.Set(headerWebSocketVersion, webSocketVersion) // RFC 6455, 4.2.2: the client may try again with it
-		refuse("the WebSocket version must be " + webSocketVersion)
+	case !offers(from, wsframe.HeaderVersion, wsframe.Version):
+		to.Set(wsframe.HeaderVersion, wsframe.Version) // RFC 6455, 4.2.2: the client may try again with it
+		refuse("the WebSocket version must be " + wsframe.Version)
 		return
 	case len(key) == 0:
-		refuse("this is not a WebSocket handshake; it lacks " + headerWebSocketKey)
+		refuse("this is not a WebSocket handshake; it lacks " + wsframe.HeaderKey)
 		return
-	case protocol != "" && !offers(from, headerWebSocketProtocol, protocol):
+	case protocol != "" && !offers(from, wsframe.HeaderProtocol, protocol):
 		refuse("the WebSocket must offer the subprotocol " + protocol)
 		return
 	}
 
 	extension := ""
 	if s.cfg.WebSocketPermessageDeflate {
-		extension = wsframe.AcceptDeflate(from.PeekAll(headerWebSocketExtensions))
+		extension = wsframe.AcceptDeflate(from.PeekAll(wsframe.HeaderExtensions))
 	}
 	ctx.SetStatusCode(fasthttp.StatusSwitchingProtocols)
 	to.Set(fasthttp.HeaderUpgrade, "websocket")
 	to.Set(fasthttp.HeaderConnection, "Upgrade")
-	to.Set(headerWebSocketAccept, acceptKey(key))
+	to.Set(wsframe.HeaderAccept, wsframe.AcceptKey(string(key)))
 	if extension != "" {
-		to.Set(headerWebSocketExtensions, extension)
+		to.Set(wsframe.HeaderExtensions, extension)
 	}
 	if protocol != "" {
-		to.Set(headerWebSocketProtocol, protocol)
+		to.Set(wsframe.HeaderProtocol, protocol)
 	}
 	request, ownsConn := s.requestInfoOf(ctx), s.ownsConn(ctx)
 	ctx.Hijack(func(conn net.Conn) { s.serveSocket(conn, extension != "", mayBePeer, ownsConn, request) })
-}
-
-// acceptKey proves that the handshake was understood (RFC 6455, 4.2.2).
-func acceptKey(key []byte) string {
-	sum := sha1.Sum(append(bytes.Clone(key), "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"...)) //nolint:gosec // see above
-	return base64.StdEncoding.EncodeToString(sum[:])
 }
 
 // offers reports whether any occurrence of a comma-separated header contains value.

@@ -13,9 +13,10 @@ type Code uint16
 const (
 	Normal          Code = 1000 // the session moved to another connection
 	GoingAway       Code = 1001 // the server stops
-	ProtocolError   Code = 1002 // invalid client frames
+	ProtocolError   Code = 1002 // invalid frames
 	Unsupported     Code = 1003 // a binary message
 	NoStatus        Code = 1005 // never sent: it stands for a close frame without a code
+	Abnormal        Code = 1006 // never sent: it stands for an end without a close frame
 	InvalidPayload  Code = 1007 // not a list of messages
 	PolicyViolation Code = 1008 // a handshake batched with other messages
 	TooLarge        Code = 1009
@@ -32,13 +33,16 @@ func CodeOf(payload []byte) Code {
 	return Code(binary.BigEndian.Uint16(payload))
 }
 
+// ReasonOf reads the reason in the payload of a close frame.
+func ReasonOf(payload []byte) string { return string(payload[min(2, len(payload)):]) }
+
 // validClose tells whether the payload of a close frame is valid: empty, or a code that may be sent and a
 // reason in UTF-8. A single byte counts as having no code.
 func validClose(payload []byte) bool {
 	switch code := CodeOf(payload); {
 	case len(payload) < 2:
 		return true
-	case code == 1004, code == NoStatus, code == 1006:
+	case code == 1004, code == NoStatus, code == Abnormal:
 		return false
 	case code >= 1000 && code <= 1013, code >= 3000 && code <= 4999:
 		return utf8.Valid(payload[2:])
@@ -51,15 +55,16 @@ func Close(code Code) []byte { return CloseReason(code, "") }
 
 // CloseReason is Close with a reason in words, of at most 123 bytes.
 func CloseReason(code Code, reason string) []byte {
-	return AppendFrame(nil, Fin|OpClose, closePayload(code, reason))
+	return AppendFrame(nil, Fin|OpClose, ClosePayload(code, reason))
 }
 
 // MaskedClose is a close frame as a client sends it.
 func MaskedClose(code Code) []byte {
-	return AppendMasked(nil, Fin|OpClose, rand.Uint32(), closePayload(code, ""))
+	return AppendMasked(nil, Fin|OpClose, rand.Uint32(), ClosePayload(code, ""))
 }
 
-func closePayload(code Code, reason string) []byte {
+// ClosePayload is the payload of a close frame.
+func ClosePayload(code Code, reason string) []byte {
 	if code == NoStatus {
 		return nil
 	}

@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 )
 
-// Decoder assembles messages and control frames from a WebSocket client's bytes, however they are split
+// Decoder assembles messages and control frames from a WebSocket peer's bytes, however they are split
 // (RFC 6455, section 5). It buffers only incomplete frames and messages, and only the bytes received, not
 // the announced length. It belongs to the reading goroutine.
 type Decoder struct {
@@ -64,8 +64,8 @@ func Masked(m Message) []byte {
 }
 
 var (
-	// ErrProtocol means that the input is not valid WebSocket client frames.
-	ErrProtocol = errors.New("not the frames of a WebSocket client")
+	// ErrProtocol means that the input is not valid WebSocket frames.
+	ErrProtocol = errors.New("invalid WebSocket frame")
 	// ErrTooLarge is for a message over the limit.
 	ErrTooLarge = errors.New("message too large")
 )
@@ -91,6 +91,15 @@ func (d *Decoder) Reset() { d.part = nil }
 
 // Between reports whether no frame or message is partially received.
 func (d *Decoder) Between() bool { return d.part == nil }
+
+// Missing returns how many bytes the payload of a partially received frame still lacks. It is 0 until the
+// frame's header is complete.
+func (d *Decoder) Missing() int {
+	if d.part == nil {
+		return 0
+	}
+	return d.part.remaining
+}
 
 // frame reads a frame, or as much of it as p holds, and returns the number of bytes consumed. If the
 // payload arrived in one piece, f.payload points into p. Otherwise a control frame's payload is returned
