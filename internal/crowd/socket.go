@@ -1,24 +1,19 @@
 package crowd
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"fmt"
-	"io"
-	"net"
 	"net/http"
-	"sync"
 	"time"
 
-	"github.com/fasthttp/websocket"
+	"github.com/halleycomet/halley/internal/wsconn"
+	"github.com/halleycomet/halley/internal/wsframe"
 )
 
 // socket is a WebSocket.
 type socket struct {
-	conn    *websocket.Conn
+	conn    *wsconn.Conn
 	timeout time.Duration
-	mu      sync.Mutex // held while a frame is written
 }
 
 // UpgradeError is the answer of a server that takes no WebSocket.
@@ -29,28 +24,12 @@ type UpgradeError struct {
 
 func (e UpgradeError) Error() string { return "the server does not accept WebSockets: " + e.Status }
 
-// writeBuffers are shared: a client writes rarely.
-var writeBuffers sync.Pool
-
 // readBuffer fits the common small frames. Larger reads bypass the buffer.
 const readBuffer = 256
 
 func (d *Dialer) socket(ctx context.Context, client int, cookies *Jar) (Link, error) {
-	given := func() bool { return true }
-	dial := func(dialing context.Context, _, _ string) (net.Conn, error) {
-		conn, err := d.from(dialing, client)
-		if err == nil { // the upgrade obeys only its deadline, not cancellation of ctx
-			given = context.AfterFunc(ctx, func() { conn.Close() })
-		}
-		return conn, err
-	}
-	wd := websocket.Dialer{
-		NetDialContext: dial, NetDialTLSContext: dial, HandshakeTimeout: d.timeout,
-		ReadBufferSize: readBuffer, WriteBufferSize: 1024, WriteBufferPool: &writeBuffers,
-	}
-	u := *d.target
-	u.User = nil
-	u.Scheme = map[bool]string{true: "wss", false: "ws"}[d.secure()]
+	ctx, cancel := context.WithTimeout(ctx, d.timeout)
+	defer cancel()
 	header := http.Header{}
 	if d.token != "" {
 		header.Set("Authorization", "Bearer "+d.token)
@@ -61,9 +40,17 @@ func (d *Dialer) socket(ctx context.Context, client int, cookies *Jar) (Link, er
 	if pairs := cookies.header(); pairs != "" {
 		header.Set("Cookie", pairs)
 	}
-	conn, answer, err := wd.DialContext(ctx, u.String(), header) //nolint:bodyclose // what is left of a refused upgrade's body is in memory
-	given()
-	if errors.Is(err, websocket.ErrBadHandshake) && answer != nil {
+	request, err := wsconn.NewRequest(ctx, d.target.String(), header)
+	if err != nil {
+		return nil, err
+	}
+	nc, err := d.from(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	limits := wsconn.Limits{ReadBuffer: readBuffer, MaxMessage: maxAnswer}
+	conn, answer, err := wsconn.Upgrade(nc, request, limits) //nolint:bodyclose // it is in memory
+	if errors.Is(err, wsconn.ErrHandshake) {
 		if moved := d.redirected(answer.StatusCode, answer.Header.Get("Location")); moved != nil {
 			return nil, moved
 		}
@@ -75,47 +62,19 @@ func (d *Dialer) socket(ctx context.Context, client int, cookies *Jar) (Link, er
 	for _, line := range answer.Header.Values("Set-Cookie") {
 		cookies.keep(line)
 	}
-	conn.SetReadLimit(maxAnswer)
 	return &socket{conn: conn, timeout: d.timeout}, nil
 }
 
 func (s *socket) Send(request []byte) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if err := s.conn.SetWriteDeadline(time.Now().Add(s.timeout)); err != nil {
-		return err
-	}
-	return s.conn.WriteMessage(websocket.TextMessage, request)
+	return s.conn.Write(wsframe.OpText, request, time.Now().Add(s.timeout))
 }
 
-func (s *socket) Receive() (*[]byte, error) {
-	_, r, err := s.conn.NextReader()
-	if err != nil {
-		return nil, closed(err)
-	}
-	return rest(r)
-}
-
-// rest reads the rest of a frame. It is a separate function to keep the stack shallow while waiting for a
-// frame.
-func rest(r io.Reader) (*[]byte, error) {
-	text := Text()
-	into := bytes.NewBuffer(*text)
-	if _, err := io.Copy(into, r); err != nil {
-		return nil, closed(err)
-	}
-	*text = into.Bytes()
-	return text, nil
-}
-
-// closed leaves the text of a close frame out of the error, so that closes with the same code are counted
-// together.
-func closed(err error) error {
-	var c *websocket.CloseError
-	if errors.As(err, &c) {
-		return fmt.Errorf("closed with %d", c.Code)
-	}
-	return err
+func (s *socket) Receive() (text *[]byte, err error) {
+	err = s.conn.Read(func(_ byte, payload []byte) {
+		text = Text()
+		*text = append(*text, payload...)
+	})
+	return text, err
 }
 
 func (s *socket) Deadline(t time.Time)        { _ = s.conn.SetReadDeadline(t) } // the next read reports a closed connection
