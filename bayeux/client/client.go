@@ -22,8 +22,7 @@ type Client struct {
 	// Fixed after construction.
 	cfg          Config
 	log          *zap.Logger
-	pollURL      string
-	socketURL    string
+	url          string
 	jar          *cookiejar.Jar
 	inbox        *inbox
 	inFlight     chan struct{} // one element for each batch that waits
@@ -85,7 +84,7 @@ func New(cfg Config) (*Client, error) {
 		inFlight: make(chan struct{}, cfg.MaxInFlight),
 		jar:      jar,
 	}
-	c.pollURL, c.socketURL, _ = endpoints(cfg.URL)
+	c.url, _ = endpoint(cfg.URL)
 	return c, nil
 }
 

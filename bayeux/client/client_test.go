@@ -124,23 +124,23 @@ func TestValidateReportsAll(t *testing.T) {
 }
 
 func TestEndpoints(t *testing.T) {
-	for url, want := range map[string][2]string{
-		"http://h:1/cometd":     {"http://h:1/cometd", "ws://h:1/cometd"},
-		"wss://h/cometd?a=b#c":  {"https://h/cometd?a=b", "wss://h/cometd?a=b"},
-		"HTTPS://h":             {"https://h", "wss://h"},
-		"ws://[::1]:80/a/":      {"http://[::1]:80/a/", "ws://[::1]:80/a/"},
-		"http://user@h/":        {},
-		"http:///cometd":        {},
-		"http://:80/cometd":     {},
-		"h:80/cometd":           {},
-		"http://h/%zz":          {},
-		"javascript:alert(1)":   {},
-		"":                      {},
-		"http://h:notaport/com": {},
+	for url, want := range map[string]string{
+		"http://h:1/cometd":     "http://h:1/cometd",
+		"wss://h/cometd?a=b#c":  "https://h/cometd?a=b",
+		"HTTPS://h":             "https://h",
+		"ws://[::1]:80/a/":      "http://[::1]:80/a/",
+		"http://user@h/":        "",
+		"http:///cometd":        "",
+		"http://:80/cometd":     "",
+		"h:80/cometd":           "",
+		"http://h/%zz":          "",
+		"javascript:alert(1)":   "",
+		"":                      "",
+		"http://h:notaport/com": "",
 	} {
-		poll, socket, err := endpoints(url)
-		if [2]string{poll, socket} != want || (err == nil) != (poll != "") {
-			t.Errorf("%q: %q %q %v", url, poll, socket, err)
+		got, err := endpoint(url)
+		if got != want || (err == nil) != (got != "") {
+			t.Errorf("%q: %q %v", url, got, err)
 		}
 	}
 }

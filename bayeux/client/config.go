@@ -140,7 +140,7 @@ func (c *Config) Validate() error {
 	bad := func(field, format string, args ...any) {
 		errs = append(errs, fmt.Errorf("%s: %s", field, fmt.Sprintf(format, args...)))
 	}
-	if _, _, err := endpoints(c.URL); err != nil {
+	if _, err := endpoint(c.URL); err != nil {
 		errs = append(errs, fmt.Errorf("URL: %w", err))
 	}
 	if len(c.Transports) == 0 {
@@ -181,11 +181,11 @@ func (c *Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// endpoints are the URLs of long-polling and of the WebSocket.
-func endpoints(raw string) (poll, socket string, err error) {
+// endpoint is the http or https URL of both transports.
+func endpoint(raw string) (string, error) {
 	u, err := url.Parse(raw)
 	if err != nil {
-		return "", "", err
+		return "", err
 	}
 	secure := ""
 	switch strings.ToLower(u.Scheme) {
@@ -193,17 +193,15 @@ func endpoints(raw string) (poll, socket string, err error) {
 	case "https", "wss":
 		secure = "s"
 	default:
-		return "", "", fmt.Errorf("%q is not an http, https, ws or wss URL", raw)
+		return "", fmt.Errorf("%q is not an http, https, ws or wss URL", raw)
 	}
 	if u.Hostname() == "" {
-		return "", "", fmt.Errorf("%q has no host", raw)
+		return "", fmt.Errorf("%q has no host", raw)
 	}
 	if u.User != nil {
-		return "", "", errors.New("must not contain a user name")
+		return "", errors.New("must not contain a user name")
 	}
 	u.Fragment, u.RawFragment = "", ""
 	u.Scheme = "http" + secure
-	poll = u.String()
-	u.Scheme = "ws" + secure
-	return poll, u.String(), nil
+	return u.String(), nil
 }

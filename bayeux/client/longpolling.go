@@ -102,7 +102,7 @@ func (p *polling) post(ctx context.Context, out batch, wait time.Duration) ([]by
 	ctx, cancel := context.WithTimeoutCause(ctx, wait, ErrTimeout)
 	defer cancel()
 	defer context.AfterFunc(p.life, cancel)()
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, p.c.pollURL, bytes.NewReader(out.body))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, p.c.url, bytes.NewReader(out.body))
 	if err != nil {
 		return nil, err
 	}

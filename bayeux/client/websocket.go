@@ -1,25 +1,24 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"net/http"
 	"strconv"
 	"sync"
 	"time"
 
-	"github.com/fasthttp/websocket"
-
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/wsconn"
+	"github.com/halleycomet/halley/internal/wsframe"
 )
 
 // socket is a connection over one WebSocket. One goroutine reads; senders take turns writing.
 type socket struct {
 	// Fixed after construction.
 	c       *Client
-	conn    *websocket.Conn
+	conn    *wsconn.Conn
 	writing chan struct{} // holds one element while somebody writes
 	failed  chan struct{} // closed by fail
 	read    chan struct{} // closed when the reader has returned
@@ -30,56 +29,12 @@ type socket struct {
 	err   error // why it failed
 }
 
-// dialError is a WebSocket that did not open.
-type dialError struct {
-	reached bool // TCP connected
-	err     error
-}
-
-func (e *dialError) Error() string { return "open WebSocket: " + e.err.Error() }
-func (e *dialError) Unwrap() error { return e.err }
-
 // dialSocket opens a WebSocket and starts its reader. Errors are *dialError.
 func (c *Client) dialSocket(ctx context.Context) (*socket, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.MaxNetworkDelay)
-	defer cancel()
-	dial := c.cfg.Dial
-	if dial == nil {
-		dial = new(net.Dialer).DialContext
-	}
-	failure := &dialError{}
-	var stop func() bool
-	d := websocket.Dialer{
-		Proxy:            c.cfg.Proxy,
-		Jar:              c.jar,
-		TLSClientConfig:  c.cfg.TLS,
-		HandshakeTimeout: c.cfg.MaxNetworkDelay,
-		NetDialContext: func(dialing context.Context, network, addr string) (net.Conn, error) {
-			nc, err := dial(dialing, network, addr)
-			if err == nil {
-				failure.reached = true
-				// The library waits for the answer without a look at the context.
-				stop = context.AfterFunc(ctx, func() { nc.Close() })
-			}
-			return nc, err
-		},
-	}
-	conn, resp, err := d.DialContext(ctx, c.socketURL, c.cfg.Header.Clone()) //nolint:bodyclose // what is left of a refused upgrade's body is in memory
-	if stop != nil && !stop() && err == nil {
-		conn.Close()
-		err = context.Cause(ctx)
-	}
+	conn, err := c.openSocket(ctx)
 	if err != nil {
-		if errors.Is(err, websocket.ErrBadHandshake) && resp.StatusCode != http.StatusSwitchingProtocols {
-			err = statusError(resp)
-		}
-		if ctx.Err() != nil && !errors.Is(err, ctx.Err()) {
-			err = fmt.Errorf("%w (%w)", ctx.Err(), err)
-		}
-		failure.err = err
-		return nil, failure
+		return nil, err
 	}
-	conn.SetReadLimit(c.cfg.MaxMessageSize)
 	s := &socket{
 		c:       c,
 		conn:    conn,
@@ -100,18 +55,20 @@ func (s *socket) broken() <-chan struct{} { return s.failed }
 func (s *socket) tell(received uint64) {
 	deadline := time.Now().Add(s.c.cfg.MaxNetworkDelay)
 	// When it fails, the reader learns why, or the next connect tells the number.
-	_ = s.conn.WriteControl(websocket.PongMessage, strconv.AppendUint(nil, received, 10), deadline)
+	_ = s.conn.Write(wsframe.OpPong, strconv.AppendUint(nil, received, 10), deadline)
 }
 
 func (s *socket) reader() {
 	defer close(s.read)
 	for {
-		kind, body, err := s.conn.ReadMessage()
+		var kind byte
+		var body []byte // a copy, since the parsed messages point into it
+		err := s.conn.Read(func(op byte, payload []byte) { kind, body = op, bytes.Clone(payload) })
 		if err != nil {
 			s.fail(readError(err))
 			return
 		}
-		if kind != websocket.TextMessage {
+		if kind != wsframe.OpText {
 			s.c.ignoredFrame.Add(1) // CometD ignores them as well
 			continue
 		}
@@ -130,14 +87,14 @@ func (s *socket) reader() {
 
 // readError puts a read error into this package's words.
 func readError(err error) error {
-	var closed *websocket.CloseError
+	var closed *wsconn.CloseError
 	if errors.As(err, &closed) {
-		return &CloseError{Code: closed.Code, Reason: closed.Text}
+		return &CloseError{Code: int(closed.Code), Reason: closed.Reason}
 	}
-	if errors.Is(err, websocket.ErrReadLimit) {
+	if errors.Is(err, wsframe.ErrTooLarge) {
 		return ErrTooLarge
 	}
-	return &CloseError{Code: websocket.CloseAbnormalClosure, Reason: err.Error()}
+	return &CloseError{Code: int(wsframe.Abnormal), Reason: err.Error()}
 }
 
 func (s *socket) find(m *bayeux.Message) func() {
@@ -223,13 +180,9 @@ func (s *socket) write(ctx context.Context, body []byte) error {
 		return ctx.Err()
 	}
 	// Not bounded by ctx: half a frame would spoil the socket for all.
-	err := s.conn.SetWriteDeadline(time.Now().Add(s.c.cfg.MaxNetworkDelay))
-	if err == nil {
-		err = s.conn.WriteMessage(websocket.TextMessage, body)
-	}
-	if err != nil {
+	if err := s.conn.Write(wsframe.OpText, body, time.Now().Add(s.c.cfg.MaxNetworkDelay)); err != nil {
 		// The reader may know the reason: a close frame that came before.
-		s.fail(&CloseError{Code: websocket.CloseAbnormalClosure, Reason: err.Error()})
+		s.fail(&CloseError{Code: int(wsframe.Abnormal), Reason: err.Error()})
 		return s.failure()
 	}
 	return nil
@@ -271,8 +224,7 @@ func (s *socket) close(ctx context.Context, reason string) {
 	if !ok {
 		return
 	}
-	frame := websocket.FormatCloseMessage(websocket.CloseNormalClosure, reason)
-	if s.conn.WriteControl(websocket.CloseMessage, frame, deadline) != nil {
+	if s.conn.WriteClose(wsframe.Normal, reason, deadline) != nil {
 		return
 	}
 	select {
