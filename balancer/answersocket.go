@@ -1,13 +1,14 @@
 package balancer
 
 import (
+	"errors"
 	"net"
 	"time"
 
-	"github.com/fasthttp/websocket"
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/tunnel"
+	"github.com/halleycomet/halley/internal/wsconn"
 	"github.com/halleycomet/halley/internal/wsframe"
 	"github.com/valyala/fasthttp"
 	"go.uber.org/zap"
@@ -36,46 +37,60 @@ func (b *Balancer) answerSocket(ctx *fasthttp.RequestCtx, rq *request, o *outcom
 		return
 	}
 	headers.ResetResponse(ctx)
-	headers.KeepNames(ctx, "Sec-WebSocket-Accept", "Sec-WebSocket-Version")
+	headers.KeepNames(ctx, wsframe.HeaderAccept, wsframe.HeaderVersion)
 	if b.ownSockets.Add(1) > maxOwnSockets {
 		b.ownSockets.Add(-1)
 		ctx.HijackSetNoResponse(true)
 		ctx.Hijack(func(conn net.Conn) { conn.Close() })
 		return
 	}
-	maxBody := int64(b.conf().Limits.MaxBody)
-	upgrader := websocket.FastHTTPUpgrader{
-		ReadBufferSize: 1024, WriteBufferSize: 1024,
-		// The answer reveals nothing, so any origin may read it.
-		CheckOrigin: func(*fasthttp.RequestCtx) bool { return true },
-		Error:       func(ctx *fasthttp.RequestCtx, status int, err error) { refuse(ctx, status, err.Error()+"\n") },
+	if err := acceptUpgrade(ctx); err != nil {
+		b.ownSockets.Add(-1)
+		refuse(ctx, fasthttp.StatusBadRequest, err.Error()+"\n")
+		b.log.Debug("upgrade refused", zap.Error(err))
+		return
 	}
-	err := upgrader.Upgrade(ctx, func(conn *websocket.Conn) {
+	limits := wsconn.Limits{ReadBuffer: 1024, MaxMessage: int64(b.conf().Limits.MaxBody)}
+	ctx.Hijack(func(conn net.Conn) {
 		defer b.ownSockets.Add(-1)
 		defer conn.Close()
-		conn.SetReadLimit(maxBody)
-		conn.SetReadDeadline(time.Now().Add(firstFrame))
-		conn.SetWriteDeadline(time.Now().Add(firstFrame))
-		if _, frame, err := conn.ReadMessage(); err == nil {
-			messages, err := bayeux.Parse(frame)
-			if err == nil && (has(messages, bayeux.MetaHandshake) || b.fleet.Snapshot().Takers() == 0) {
-				_ = conn.WriteMessage(websocket.TextMessage, repliesTo(messages, o.reply))
-			}
-		}
-		// If the write fails, the client is gone.
-		bye := websocket.FormatCloseMessage(int(wsframe.TryLater), "no comet is available")
-		_ = conn.WriteControl(websocket.CloseMessage, bye, time.Now().Add(time.Second))
-		// Read until the client's close frame. Closing with unread data would send a reset, which could
-		// discard the frames just written.
-		conn.SetReadDeadline(time.Now().Add(tunnel.Linger))
-		for {
-			if _, _, err := conn.NextReader(); err != nil {
-				return
-			}
+		b.answerAndClose(wsconn.Server(conn, limits), o)
+	})
+}
+
+// acceptUpgrade sets the response that opens a WebSocket, unless the handshake is invalid. The origin is
+// not checked: the balancer's own answer reveals nothing.
+func acceptUpgrade(ctx *fasthttp.RequestCtx) error {
+	from, to := &ctx.Request.Header, &ctx.Response.Header
+	key := string(from.Peek(wsframe.HeaderKey))
+	switch {
+	case !wsframe.HasToken(from.PeekAll(wsframe.HeaderVersion), wsframe.Version):
+		return errors.New("the WebSocket version must be " + wsframe.Version)
+	case key == "":
+		return errors.New("this is not a WebSocket handshake; it lacks " + wsframe.HeaderKey)
+	}
+	ctx.SetStatusCode(fasthttp.StatusSwitchingProtocols)
+	to.Set(fasthttp.HeaderUpgrade, "websocket")
+	to.Set(fasthttp.HeaderConnection, "Upgrade")
+	to.Set(wsframe.HeaderAccept, wsframe.AcceptKey(key))
+	return nil
+}
+
+// answerAndClose answers the first message and closes with 1013. Errors are ignored: the client is then
+// silent or gone, or has been sent another close frame.
+func (b *Balancer) answerAndClose(conn *wsconn.Conn, o *outcome) {
+	deadline := time.Now().Add(firstFrame)
+	conn.SetReadDeadline(deadline)
+	_ = conn.Read(func(_ byte, payload []byte) {
+		messages, err := bayeux.Parse(payload)
+		if err == nil && (has(messages, bayeux.MetaHandshake) || b.fleet.Snapshot().Takers() == 0) {
+			_ = conn.Write(wsframe.OpText, repliesTo(messages, o.reply), deadline)
 		}
 	})
-	if err != nil {
-		b.ownSockets.Add(-1)
-		b.log.Debug("upgrade refused", zap.Error(err))
+	_ = conn.WriteClose(wsframe.TryLater, "no comet is available", time.Now().Add(time.Second))
+	// Read until the client's close frame. Closing with unread data would send a reset, which could
+	// discard the frames just written.
+	conn.SetReadDeadline(time.Now().Add(tunnel.Linger))
+	for conn.Read(func(byte, []byte) {}) == nil {
 	}
 }
