@@ -145,7 +145,7 @@ func (a *attempt) judge(fail *upstream.Failure, began time.Time) verdict {
 	case fail.Stage == upstream.Refused:
 		a.b.fleet.Refused(a.Comet)
 	case fail.Stage == upstream.TLSTimeout:
-		f.redial = a.standsStill(fail)
+		f.redial = a.redialWindow(fail)
 	}
 	if !fail.Stage.OfDial() {
 		a.failing = time.Time{}
@@ -159,11 +159,11 @@ func (a *attempt) judge(fail *upstream.Failure, began time.Time) verdict {
 	return f.verdict()
 }
 
-// standsStill returns how long to keep redialling a comet that accepts connections but does not finish
+// redialWindow returns how long to keep redialling a comet that accepts connections but does not finish
 // the TLS handshake in time. Without TLS, the request would have been sent and would wait until the
 // health checks declared the comet down. It waits just as long here, unless it can go to another comet or
 // the balancer is stopping.
-func (a *attempt) standsStill(fail *upstream.Failure) time.Duration {
+func (a *attempt) redialWindow(fail *upstream.Failure) time.Duration {
 	if !a.Comet.Current().Lives() {
 		fail.Stage = upstream.QueueDown
 	}

@@ -190,7 +190,7 @@ func (b *Balancer) stop(within time.Duration) {
 	defer cancel()
 	var closing sync.WaitGroup
 	closing.Go(func() {
-		b.tunnels.CloseOver(ctx, tunnel.Stopping, stopWindow(b.tunnels.Len(), within), introduction(within))
+		b.tunnels.CloseOver(ctx, tunnel.Stopping, stopWindow(b.tunnels.Len(), within), minTunnelAge(within))
 	})
 	silent := time.AfterFunc(silentTime, func() {
 		b.handshakes.close(silentClient)
@@ -205,7 +205,7 @@ func (b *Balancer) stop(within time.Duration) {
 		b.log.Warn("some requests did not end in time", zap.Int("connections", b.clients.len()+b.fast.len()))
 	}
 	closing.Wait()
-	b.tunnels.CloseOver(ctx, tunnel.Stopping, 0, introduction(within)) // upgrades that were still in progress
+	b.tunnels.CloseOver(ctx, tunnel.Stopping, 0, minTunnelAge(within)) // upgrades that were still in progress
 	b.tunnels.CloseAll(tunnel.Stopping)
 	b.waitForClients(ctx)
 	b.handshakes.closeAll()
@@ -229,10 +229,10 @@ func stopWindow(n int, stopTime time.Duration) time.Duration {
 	return min(time.Duration(n)*stopPause, max(stopTime-tunnel.Linger, stopTime/2))
 }
 
-// introduction returns the age that a WebSocket must reach before a stopping balancer closes it, so that
+// minTunnelAge returns the age that a WebSocket must reach before a stopping balancer closes it, so that
 // its client has time to subscribe. The session outlives the WebSocket, and CometD's clients subscribe
 // only once per session, even if that fails, so closing earlier would lose subscriptions.
-func introduction(stopTime time.Duration) time.Duration { return min(time.Second, stopTime/4) }
+func minTunnelAge(stopTime time.Duration) time.Duration { return min(time.Second, stopTime/4) }
 
 // waitForClients waits until no connection of a client is left, or ctx ends.
 func (b *Balancer) waitForClients(ctx context.Context) {

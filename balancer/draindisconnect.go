@@ -71,7 +71,7 @@ func (b *Balancer) disconnectLater(rq *request, d fleet.Decision, clientID strin
 	rq.write([]bayeux.Message{bye}, &one.out, &from)
 	one.out.Head = from.AppendTo(nil, d.Comet.Addr, rq.conf.Cookie.Name, d.RequestCookie)
 	if !rq.migration.drain.disconnects.add(one) {
-		b.metrics.unparted.Inc()
+		b.metrics.leftToExpire.Inc()
 	}
 }
 
@@ -83,7 +83,7 @@ func (b *Balancer) disconnectMoved(ctx context.Context, dr *drain) {
 	for {
 		for one, ok := dr.disconnects.due(time.Now()); ok && ctx.Err() == nil; one, ok = dr.disconnects.due(time.Now()) {
 			if err := tell(dr.comet, &one.out, b.conf().Limits.DialTimeout); err != nil {
-				b.metrics.unparted.Inc()
+				b.metrics.leftToExpire.Inc()
 				b.log.Debug("could not end the old session of a moved client; it will expire", zap.String("comet", dr.comet.Name), zap.Error(err))
 			}
 		}

@@ -80,7 +80,7 @@ func (b *Balancer) deliver(rq *request, pass pass) *outcome {
 		case rq.woken == wokenGone, rq.out.Watcher.Left():
 			return &outcome{hangUp: true, gone: true}
 		}
-		return b.endDeaf(rq, o)
+		return b.endUnsubscribedSession(rq, o)
 	}
 }
 

@@ -27,7 +27,7 @@ func (b *Balancer) retire(entrances []*acceptor) {
 	defer cancel()
 	var closing sync.WaitGroup
 	closing.Go(func() {
-		b.tunnels.CloseOver(ctx, tunnel.Stopping, stopWindow(b.tunnels.Len(), within), introduction(within))
+		b.tunnels.CloseOver(ctx, tunnel.Stopping, stopWindow(b.tunnels.Len(), within), minTunnelAge(within))
 	})
 	defer closing.Wait()
 	b.yield(ctx, entrances)

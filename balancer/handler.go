@@ -52,7 +52,7 @@ func (b *Balancer) guard(handler fasthttp.RequestHandler) fasthttp.RequestHandle
 				b.refuse(ctx, reasonPanic, fasthttp.StatusInternalServerError, "internal error\n")
 				ctx.SetConnectionClose()
 			}
-			b.tellSecure(ctx)
+			b.addHSTS(ctx)
 			finishBody(ctx)
 			if trailers.Came(&ctx.Request.Header) {
 				ctx.SetConnectionClose()

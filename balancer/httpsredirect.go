@@ -55,8 +55,8 @@ func appendLocation(dst, host, path []byte, port int) ([]byte, bool) {
 
 const hostChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._[]:"
 
-// tellSecure adds the HSTS header (RFC 6797) if it is configured and the comet has not set one.
-func (b *Balancer) tellSecure(ctx *fasthttp.RequestCtx) {
+// addHSTS adds the HSTS header (RFC 6797) if it is configured and the comet has not set one.
+func (b *Balancer) addHSTS(ctx *fasthttp.RequestCtx) {
 	hsts := b.conf().TLS.strictTransport()
 	h := &ctx.Response.Header
 	if hsts == "" || !ctx.IsTLS() || len(h.Peek(fasthttp.HeaderStrictTransportSecurity)) > 0 {

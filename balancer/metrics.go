@@ -43,10 +43,10 @@ type metrics struct {
 	// requests, by comet and kind. spared counts ejections suppressed because too many comets failed, by
 	// comet and reason.
 	transitions, faults, spared *prometheus.CounterVec
-	// moved counts clients moved off draining comets, by comet and method. unparted counts their old
+	// moved counts clients moved off draining comets, by comet and method. leftToExpire counts their old
 	// sessions that were left to expire.
-	moved    *prometheus.CounterVec
-	unparted prometheus.Counter
+	moved        *prometheus.CounterVec
+	leftToExpire prometheus.Counter
 	// learnt counts what happened to sessions that are learnt, by event (learnt, hit,
 	// miss, evicted, expired, unreadable).
 	learnt *prometheus.CounterVec
@@ -106,7 +106,7 @@ func newMetrics() *metrics {
 		waiting:      gauge("waiting", "Requests waiting in the balancer for a comet or for their turn."),
 		moved:        counters("moved_total", "Clients moved off a draining comet, by how they left.", "comet", "how"),
 		movedSockets: counters("tunnels_moved_total", "WebSockets that stayed open and went on with another comet, by the reason for leaving theirs.", "reason"),
-		unparted: prometheus.NewCounter(prometheus.CounterOpts{
+		leftToExpire: prometheus.NewCounter(prometheus.CounterOpts{
 			Namespace: "halley", Subsystem: "balancer", Name: "moved_left_total",
 			Help: "Moved clients whose old session could not be ended. It expires on the old comet.",
 		}),
@@ -124,7 +124,7 @@ func (m *metrics) collectors() []prometheus.Collector {
 		m.answered, m.reroutes, m.refused, m.closed, m.movedSockets,
 		m.tunnels, m.held, m.waiting, m.hangups, m.checks, m.queues, m.queued,
 		m.transitions, m.faults, m.spared, m.learnt,
-		m.moved, m.unparted,
+		m.moved, m.leftToExpire,
 	}
 }
 

@@ -53,9 +53,9 @@ func (e *ended) take(clientID string) bool {
 	return true
 }
 
-// endDeaf turns a refused subscribe into the end of its session. The client is told in the reply to the
+// endUnsubscribedSession turns a refused subscribe into the end of its session. The client is told in the reply to the
 // connect in the same batch, or else to the next one. Other messages keep their original refusal.
-func (b *Balancer) endDeaf(rq *request, o *outcome) *outcome {
+func (b *Balancer) endUnsubscribedSession(rq *request, o *outcome) *outcome {
 	if !rq.subscribes() || rq.Handshake || rq.ClientID == "" || o.lost || o.hangUp {
 		return o
 	}

@@ -80,8 +80,8 @@ func TestStopLeavesTimeToSubscribe(t *testing.T) {
 		defer conn.Close()
 		go stop()
 		_, _, err := conn.ReadMessage()
-		if took := time.Since(opened); !websocket.IsCloseError(err, int(wsframe.GoingAway)) || took < introduction(cfg.StopTime) {
-			t.Errorf("it ends with %v after %v, want %v", err, took, introduction(cfg.StopTime))
+		if took := time.Since(opened); !websocket.IsCloseError(err, int(wsframe.GoingAway)) || took < minTunnelAge(cfg.StopTime) {
+			t.Errorf("it ends with %v after %v, want %v", err, took, minTunnelAge(cfg.StopTime))
 		}
 	}
 	eachWay(t, func(t *testing.T, way carriage) {

@@ -42,13 +42,13 @@ type waiting struct {
 	over     bool // it is to wait no longer: the balancer stops, or needs the connection
 }
 
-// patient reports whether a request should wait rather than be refused at once. Its client would only
+// shouldWait reports whether a request should wait rather than be refused at once. Its client would only
 // retry immediately or, in the case of a subscribe, never.
-func (rq *request) patient() bool {
+func (rq *request) shouldWait() bool {
 	return rq.Kind == fleet.KindBayeux && (rq.out.Held || rq.idempotency == idempotent)
 }
 
-// refusedAt returns when to refuse a patient request: after wait plus a random delay, so that clients
+// refusedAt returns when to refuse a waiting request: after wait plus a random delay, so that clients
 // that arrived together do not retry together.
 func (rq *request) refusedAt(wait time.Duration) time.Time {
 	l := &rq.conf.Limits
@@ -72,7 +72,7 @@ func (rq *request) subscribes() bool { return has(rq.messages, bayeux.MetaSubscr
 
 // heldUntil returns the deadline for waiting for a comet, given a decision d that found none.
 func (rq *request) heldUntil(d fleet.Decision) time.Time {
-	if rq.patient() && d.Owner == nil {
+	if rq.shouldWait() && d.Owner == nil {
 		return rq.refusedAt(rq.hold)
 	}
 	if rq.waits.held.IsZero() {
@@ -145,7 +145,7 @@ func (b *Balancer) await(rq *request, until time.Time, seen *fleet.Snapshot) wok
 // rest makes a request wait in its goroutine.
 func (b *Balancer) rest(rq *request, left time.Duration, news <-chan struct{}) woken {
 	var gone <-chan struct{}
-	if rq.patient() {
+	if rq.shouldWait() {
 		v := rq.out.Watcher
 		if v == nil { // an upgrade: watch only during the wait, since a tunnel will take the connection
 			v = &upstream.Watcher{Watcher: b.watch, Conn: rq.ctx.Conn(), Out: &rq.out}
@@ -190,7 +190,7 @@ func (b *Balancer) countWaiting(w *waiting, n int64) {
 // putOff delays a temporary refusal until the client may retry. It returns true if the fleet has changed
 // since seen, so that the request should be tried again.
 func (b *Balancer) putOff(rq *request, o *outcome, seen *fleet.Snapshot) (again bool) {
-	if !o.later || !rq.patient() {
+	if !o.later || !rq.shouldWait() {
 		return false
 	}
 	rq.waits.refusal = o
@@ -225,7 +225,7 @@ func (b *Balancer) comesTooSoon(rq *request) *outcome {
 		return nil
 	}
 	var patience time.Duration
-	if rq.patient() {
+	if rq.shouldWait() {
 		patience = time.Until(rq.refusedAt(0))
 	}
 	after, ok := b.admission.request(&rq.conf.Config, rq.IP, patience)

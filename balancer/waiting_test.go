@@ -250,7 +250,7 @@ func TestRefusedBesideASubscribe(t *testing.T) {
 		if rq.ClientID = "x"; !polls {
 			rq.messages = messages[:2]
 		}
-		o := b.endDeaf(rq, &outcome{reply: refusal(bayeux.ErrorNoComet)})
+		o := b.endUnsubscribedSession(rq, &outcome{reply: refusal(bayeux.ErrorNoComet)})
 		for i, want := range []bayeux.Error{bayeux.ErrorNoComet, bayeux.ErrorSessionUnknown, bayeux.ErrorSessionUnknown}[:len(rq.messages)] {
 			if got := o.reply(&messages[i]); got.Successful || got.Error != want {
 				t.Errorf("%s: %+v", messages[i].Channel, got)
