@@ -12,11 +12,11 @@ import (
 
 // blocking is the state of a connection that is served by a goroutine.
 type blocking struct {
-	from   Origin // the client that it was opened for
-	Conn   net.Conn
-	Source *chunk.Source
-	socket syscall.RawConn
-	ferry  *ferry // counts the encrypted bytes, in place of sent; nil without TLS
+	from    Origin // the client that it was opened for
+	Conn    net.Conn
+	Source  *chunk.Source
+	socket  syscall.RawConn
+	counter *countingConn // counts the encrypted bytes, in place of sent; nil without TLS
 
 	Broke  error        // the client broke off within the request
 	Upload *upload      // passes the body of the present request on; nil when there is none, or it ended

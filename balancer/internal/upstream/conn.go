@@ -37,8 +37,8 @@ func (w *Conn) begin() {
 	w.began, w.before, w.cut = w.sent, w.sent, false
 	if w.blocking != nil {
 		w.Broke = nil
-		if w.ferry != nil {
-			w.before = w.ferry.written.Load()
+		if w.counter != nil {
+			w.before = w.counter.written.Load()
 		}
 	}
 }

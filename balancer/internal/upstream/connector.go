@@ -21,11 +21,11 @@ type Connector struct {
 // Opened is a new connection to a comet, with the state needed to tell later whether a request may have
 // arrived.
 type Opened struct {
-	Conn  net.Conn
-	sock  syscall.RawConn // the underlying socket, or nil
-	ferry *ferry          // nil without TLS
-	acked uint64          // what was acknowledged before anything was written; 0: that is not known
-	sent  uint64          // bytes written so far, without TLS
+	Conn    net.Conn
+	sock    syscall.RawConn // the underlying socket, or nil
+	counter *countingConn   // nil without TLS
+	acked   uint64          // what was acknowledged before anything was written; 0: that is not known
+	sent    uint64          // bytes written so far, without TLS
 }
 
 // Open dials addr, sends the PROXY header if one is configured, and runs the TLS handshake if certName is
@@ -51,9 +51,9 @@ func (k *Connector) Open(ctx context.Context, addr, certName string, from Origin
 	if certName == "" {
 		return o, nil
 	}
-	o.ferry = &ferry{Conn: conn}
-	o.ferry.written.Store(o.sent)
-	over := tls.Client(o.ferry, k.TLS.Config(certName))
+	o.counter = &countingConn{Conn: conn}
+	o.counter.written.Store(o.sent)
+	over := tls.Client(o.counter, k.TLS.Config(certName))
 	if err := over.HandshakeContext(ctx); err != nil {
 		conn.Close()
 		return o, &shakeError{addr, err}
@@ -71,19 +71,19 @@ type shakeError struct {
 func (e *shakeError) Error() string { return "TLS with " + e.addr + ": " + e.err.Error() }
 func (e *shakeError) Unwrap() error { return e.err }
 
-// ferry is the transport under a TLS connection to a comet. It counts the bytes given to the kernel,
+// countingConn is the transport under a TLS connection to a comet. It counts the bytes given to the kernel,
 // because TCP acknowledges those rather than the plaintext. A comet that did not get a request's whole
 // first record has read none of the request.
-type ferry struct {
+type countingConn struct {
 	net.Conn
 	written atomic.Uint64
 }
 
-func (c *ferry) Write(p []byte) (int, error) {
+func (c *countingConn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
 	c.written.Add(uint64(n))
 	return n, err
 }
 
 // Abort ends the connection by a reset.
-func (c *ferry) Abort() { tunnel.Drop(c.Conn) }
+func (c *countingConn) Abort() { tunnel.Drop(c.Conn) }

@@ -109,7 +109,7 @@ func (u *Pool) Get(from Origin, fresh bool, timeout time.Duration) (*Conn, *Fail
 	}
 	return &Conn{
 		Pool: u, receipt: receipt{atOpen: o.acked}, sent: o.sent,
-		blocking: &blocking{from: from, Conn: o.Conn, Source: chunk.NewSource(o.Conn), socket: o.sock, ferry: o.ferry},
+		blocking: &blocking{from: from, Conn: o.Conn, Source: chunk.NewSource(o.Conn), socket: o.sock, counter: o.counter},
 	}, nil
 }
 

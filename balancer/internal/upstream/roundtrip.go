@@ -66,7 +66,7 @@ func (w *Conn) send(out *Request) *Failure {
 	bufs := net.Buffers{out.Head}
 	switch {
 	case len(out.Body) == 0:
-	case w.ferry != nil && len(out.Body) < chunk.Size:
+	case w.counter != nil && len(out.Body) < chunk.Size:
 		bufs[0] = append(out.Head[:len(out.Head):len(out.Head)], out.Body...) // one record, not two
 	default:
 		bufs = append(bufs, out.Body)
