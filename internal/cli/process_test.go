@@ -86,7 +86,7 @@ func TestSignals(t *testing.T) {
 				}
 			}
 			if c.child == "stubborn" {
-				again := time.NewTicker(oneWish / 2)
+				again := time.NewTicker(signalDebounce / 2)
 				defer again.Stop()
 				go func() {
 					for {

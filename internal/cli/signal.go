@@ -11,12 +11,12 @@ import (
 	"go.uber.org/zap"
 )
 
-// oneWish is the time in which several signals count as one. Some tools (timeout, many supervisors)
+// signalDebounce is the time in which several signals count as one. Some tools (timeout, many supervisors)
 // signal the process and then its whole group.
-const oneWish = 500 * time.Millisecond
+const signalDebounce = 500 * time.Millisecond
 
 // SignalContext returns a context that ends with the first SIGINT or SIGTERM. After a second one,
-// more than oneWish later, the process logs a line and exits at once with status ExitFailed. stop
+// more than signalDebounce later, the process logs a line and exits at once with status ExitFailed. stop
 // restores the default handling of signals.
 func SignalContext(parent context.Context) (ctx context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(parent)
@@ -36,7 +36,7 @@ func SignalContext(parent context.Context) (ctx context.Context, stop func()) {
 			case <-quit:
 				return
 			case s := <-signals:
-				if time.Since(first) <= oneWish {
+				if time.Since(first) <= signalDebounce {
 					continue
 				}
 				NewLogger(os.Stderr, LogWarn).Warn("told twice to end: stopped at once", zap.Stringer("signal", s))
