@@ -27,8 +27,8 @@ type label struct {
 	until time.Time
 }
 
-// forgetful is how long to wait after a name server has not answered.
-const forgetful = 10 * time.Second
+// lookupRetryDelay is how long to wait after a name server has not answered.
+const lookupRetryDelay = 10 * time.Second
 
 // maxLabels limits how many names are remembered.
 const maxLabels = 1000
@@ -51,7 +51,7 @@ func (c *containers) called(s *balancer.CometStatus) string {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
 	defer cancel()
-	called := label{cmp.Or(known.text, s.Name), s.Tag, time.Now().Add(forgetful)}
+	called := label{cmp.Or(known.text, s.Name), s.Tag, time.Now().Add(lookupRetryDelay)}
 	if u, err := url.Parse(s.URL); err == nil {
 		if names, err := net.DefaultResolver.LookupAddr(ctx, u.Hostname()); err == nil && len(names) > 0 {
 			called = label{containerName(names[0]), s.Tag, time.Now().Add(time.Hour)}
