@@ -63,7 +63,7 @@ var answers = []answer{
 	{name: "more requests than queue for the comet", why: "queue_full", cause: limited("comet-max-conns: 1\ncomet-max-queue: 1"), within: 2 * time.Second, session: either},
 	{name: "more sessions than the comets may have", why: "denied", cause: full, within: 6 * time.Second},
 	// Faye makes two pauses: its WebSocket was opened in vain, too.
-	{name: "the comet stands still for a while", why: "timeout", cause: standsStill, within: 7 * time.Second, session: either},
+	{name: "the comet stands still for a while", why: "timeout", cause: freezeComet, within: 7 * time.Second, session: either},
 
 	{name: "the balancer is killed and starts anew", cause: balancerKilled, within: 2 * time.Second, session: kept},
 	{name: "the balancer is stopped and starts anew", cause: balancerStopped, within: 2 * time.Second, session: kept},

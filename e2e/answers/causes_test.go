@@ -158,8 +158,8 @@ func tooManyHandshakes(s *scene) {
 	}
 }
 
-// standsStill breaks no connection.
-func standsStill(s *scene) {
+// freezeComet breaks no connection.
+func freezeComet(s *scene) {
 	s.configure("upstream-timeout: 1s")
 	s.comet.Freeze()
 	s.enter(starts)

@@ -169,9 +169,9 @@ func (m *member) ask(body string) (wire.Message, error) {
 // connections, and a client to send its next poll.
 func TestHerdComesBackAtItsPaceBound(t *testing.T) {
 	n, rate := testenv.Clients(9000), 1500
-	patient := []string{"--max-interval", "2m"}
+	longMaxInterval := []string{"--max-interval", "2m"}
 	c := cloud.New(t)
-	first := c.Comet("comet-1", patient...)
+	first := c.Comet("comet-1", longMaxInterval...)
 	b := c.Balancer("balancer", "--handshake-rate", fmt.Sprint(rate),
 		"--dial-timeout", "20s", "--redial", "20s", "--check-timeout", "20s")
 	b.Covers(first)
@@ -186,7 +186,7 @@ func TestHerdComesBackAtItsPaceBound(t *testing.T) {
 		return nil
 	}
 	proc.Until(t, 3*time.Minute, "all clients poll", allPoll)
-	second := c.Comet("comet-2", patient...)
+	second := c.Comet("comet-2", longMaxInterval...)
 	c.Linked(first, second)
 	b.Covers(first, second)
 	before, sessions := second.Handshakes(), herd.sessions.Load()
