@@ -34,13 +34,13 @@ type Sides struct {
 type Opening struct {
 	*Tunnel
 	sides Sides
-	pair  *pair // the carrier, unless a loop takes over
+	pair  *goroutinePair // the carrier, unless a loop takes over
 }
 
 // Open opens a tunnel. limit is how long a write to either side may make no progress.
 func Open(sides Sides, limit time.Duration, owner Owner) *Opening {
 	t := &Tunnel{opened: time.Now(), limit: limit, owner: owner, release: sides.Release}
-	o := &Opening{Tunnel: t, sides: sides, pair: &pair{Tunnel: t, client: sides.Client, comet: sides.Comet}}
+	o := &Opening{Tunnel: t, sides: sides, pair: &goroutinePair{Tunnel: t, client: sides.Client, comet: sides.Comet}}
 	t.carriedBy(o.pair)
 	return o
 }
@@ -79,7 +79,7 @@ func (o *Opening) startIn(l *eventloop.Loop, begun Begun) {
 			o.pair.abandon()
 			return
 		}
-		o.pair = &pair{Tunnel: o.Tunnel, client: o.sides.Client, comet: conn}
+		o.pair = &goroutinePair{Tunnel: o.Tunnel, client: o.sides.Client, comet: conn}
 		o.carriedBy(o.pair)
 		if o.isShut() != None || o.Asked() != None {
 			o.pair.attend()

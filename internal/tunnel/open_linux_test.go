@@ -65,7 +65,7 @@ func testTunnelWithoutLoop(t *testing.T, k kind) {
 	for _, loops := range []*eventloop.Loops{eventloop.New(1), nil} { // which nobody runs
 		o := k.openTunnel(t)
 		o.Start(loops, Begun{Answer: []byte("answer")})
-		if got := (*o.by.Load()).(*pair); got != o.pair {
+		if got := (*o.by.Load()).(*goroutinePair); got != o.pair {
 			t.Error("the goroutines do not have it")
 		}
 		frame := wsframetest.Frame(1, true, []byte("frame"), false)

@@ -23,7 +23,7 @@ const answerTime = time.Second
 var past = time.Unix(1, 0)
 
 // Tunnel forwards the bytes of one WebSocket unchanged, in both directions. A carrier does the copying:
-// either an event loop that serves many tunnels (see looped), or two dedicated goroutines (see pair).
+// either an event loop that serves many tunnels (see looped), or two dedicated goroutines (see goroutinePair).
 type Tunnel struct {
 	// Fixed before the tunnel is shared.
 	opened  time.Time

@@ -26,7 +26,7 @@ const moment = 5 * time.Millisecond
 
 // lastWords waits until toComet has read what the client has sent so far. It returns nil if there is
 // nothing to answer or the wait times out.
-func (t *pair) lastWords() *lastWords {
+func (t *goroutinePair) lastWords() *lastWords {
 	p := t.parting.Load()
 	if p == nil {
 		return nil
@@ -46,7 +46,7 @@ func (t *pair) lastWords() *lastWords {
 
 // hearOut reads what the client has sent so far. The client has until the comet's deadline to finish a
 // partial message.
-func (t *pair) hearOut(client *chunk.Source, p *parting) {
+func (t *goroutinePair) hearOut(client *chunk.Source, p *parting) {
 	defer t.heard()
 	for until := time.Now().Add(moment); ; {
 		t.client.SetReadDeadline(until)
@@ -75,7 +75,7 @@ func (p *parting) hear(said []byte) {
 }
 
 // heard marks the last words as complete. Later client messages get no answer.
-func (t *pair) heard() {
+func (t *goroutinePair) heard() {
 	if p := t.parting.Load(); p != nil && !p.heard {
 		p.heard = true
 		close(p.done)

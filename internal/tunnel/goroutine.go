@@ -12,15 +12,15 @@ import (
 	"github.com/halleycomet/halley/internal/wsframe"
 )
 
-// pair is two goroutines that pass on the bytes of a tunnel, one for each direction.
+// goroutinePair is two goroutines that pass on the bytes of a tunnel, one for each direction.
 // No buffer is held while nothing moves. io.Copy is not used: between two TCP
 // connections it splices, and an idle tunnel would hold two pipes, four descriptors.
 //
 // Only toClient writes to the client, so the balancer's own close frame cannot land in the middle of
 // another frame.
 //
-// A pair is used where a loop cannot be, such as with TLS to the comet or on systems other than Linux.
-type pair struct {
+// A goroutinePair is used where a loop cannot be, such as with TLS to the comet or on systems other than Linux.
+type goroutinePair struct {
 	// Fixed after construction.
 	*Tunnel
 	client, comet net.Conn
@@ -40,13 +40,13 @@ type pair struct {
 }
 
 // start begins forwarding, with the bytes in begun first.
-func (t *pair) start(begun Begun, comet *chunk.Source) {
+func (t *goroutinePair) start(begun Begun, comet *chunk.Source) {
 	go t.toClient(begun.Answer, begun.Frames, comet)
 	go t.toComet(begun.Early)
 }
 
-// patient sets the read deadline while the comet's answer is awaited.
-func (t *pair) patient() {
+// setCometDeadline sets the read deadline while the comet's answer is awaited.
+func (t *goroutinePair) setCometDeadline() {
 	switch {
 	case !t.late:
 		t.comet.SetReadDeadline(t.until)
@@ -61,7 +61,7 @@ func (t *pair) patient() {
 // tunnel ends; any progress restarts the clock. The write is retried after each quarter of the limit,
 // because the kernel reports a socket as writable only when there is a lot of room. Quarters are
 // counted instead of elapsed time, so that a pause of this process is not blamed on the peer.
-func (t *pair) write(to net.Conn, p []byte, stuck End) error {
+func (t *goroutinePair) write(to net.Conn, p []byte, stuck End) error {
 	quarters := 4
 	if isTLS(to) {
 		quarters = 1 // a partly written TLS record cannot be resumed
@@ -93,7 +93,7 @@ func (t *pair) write(to net.Conn, p []byte, stuck End) error {
 }
 
 // toClient forwards the comet's bytes until either side ends or Shut is called.
-func (t *pair) toClient(answer, frames []byte, comet *chunk.Source) {
+func (t *goroutinePair) toClient(answer, frames []byte, comet *chunk.Source) {
 	defer t.end()
 	answered := false // the comet has answered our close frame
 	err := t.write(t.client, answer, ClientStuck)
@@ -126,7 +126,7 @@ func (t *pair) toClient(answer, frames []byte, comet *chunk.Source) {
 		if answered {
 			t.Shut(t.Asked())
 		} else if t.late {
-			t.patient()
+			t.setCometDeadline()
 		}
 		if answered || t.isShut() != None {
 			break
@@ -162,7 +162,7 @@ func (t *pair) toClient(answer, frames []byte, comet *chunk.Source) {
 
 // forget discards the comet's bytes after the stream to the client has ended. Meanwhile the comet still
 // gets the client's data in flight.
-func (t *pair) forget(comet *chunk.Source) {
+func (t *goroutinePair) forget(comet *chunk.Source) {
 	t.comet.SetReadDeadline(time.Now().Add(2 * Linger))
 	for {
 		c, err := comet.Next()
@@ -175,7 +175,7 @@ func (t *pair) forget(comet *chunk.Source) {
 
 // toComet forwards the client's bytes until the comet is sent a close frame. Later messages are
 // refused. Once the client has been sent a close frame too, its bytes are discarded until it closes.
-func (t *pair) toComet(early []byte) {
+func (t *goroutinePair) toComet(early []byte) {
 	defer t.end()
 	defer t.heard()
 	err := t.say(early)
@@ -203,7 +203,7 @@ func (t *pair) toComet(early []byte) {
 }
 
 // listens is called when a deadline wakes toComet. It reports whether to keep reading from the client.
-func (t *pair) listens(client *chunk.Source) bool {
+func (t *goroutinePair) listens(client *chunk.Source) bool {
 	if t.told.Load() {
 		return false // the client's time to close is up
 	}
@@ -220,7 +220,7 @@ func (t *pair) listens(client *chunk.Source) bool {
 
 // say forwards the client's bytes. If a graceful close is pending, forwarding stops at the end of the
 // current message.
-func (t *pair) say(p []byte) (err error) {
+func (t *goroutinePair) say(p []byte) (err error) {
 	for len(p) > 0 && err == nil {
 		if parting := t.parting.Load(); parting != nil {
 			parting.hear(p)

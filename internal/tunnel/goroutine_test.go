@@ -43,7 +43,7 @@ func line() (a, b halves) {
 
 // paired is a tunnel that two goroutines carry, in a bubble: its time is the test's.
 type paired struct {
-	*pair
+	*goroutinePair
 	client, comet peer // their own ends
 	ended         chan End
 	began         time.Time
@@ -62,8 +62,8 @@ func (k kind) startPairWith(t *testing.T, limit time.Duration, begun Begun) *pai
 	p.client, client = k.connect(t, outer, inner)
 	comet, p.comet = line()
 	tunnel := &Tunnel{limit: limit, release: func() {}, owner: &owner{ended: p.ended}}
-	p.pair = &pair{Tunnel: tunnel, client: client, comet: comet}
-	tunnel.carriedBy(p.pair)
+	p.goroutinePair = &goroutinePair{Tunnel: tunnel, client: client, comet: comet}
+	tunnel.carriedBy(p.goroutinePair)
 	begun.Answer = []byte("answer")
 	p.start(begun, chunk.NewSource(comet))
 	if n, err := io.ReadFull(p.client, make([]byte, 6)); err != nil {
@@ -139,7 +139,7 @@ func testPairLetsADeadCometGo(t *testing.T, k kind) {
 			t.Errorf("ended by %v", why)
 		}
 		p.after(t, Linger, "it ends")
-		if !p.pair.comet.(halves).reset.Load() {
+		if !p.goroutinePair.comet.(halves).reset.Load() {
 			t.Error("the comet may yet act on what the client has said")
 		}
 	})
@@ -251,11 +251,11 @@ func TestPairAfterAStandstill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := plain.startPair(t, time.Second)
 		synctest.Wait() // its own writes are over
-		if err := p.write(&standing{Conn: p.pair.client, still: time.Minute}, []byte("x"), ClientStuck); err != nil {
+		if err := p.write(&standing{Conn: p.goroutinePair.client, still: time.Minute}, []byte("x"), ClientStuck); err != nil {
 			t.Errorf("after a standstill: %v, %v", err, p.isShut())
 		}
-		p.pair.client.Close()
-		p.pair.comet.Close()
+		p.goroutinePair.client.Close()
+		p.goroutinePair.comet.Close()
 		<-p.ended
 	})
 }

@@ -10,7 +10,7 @@ import (
 // How a tunnel ends that goroutines carry.
 
 // attend makes both goroutines check t.why and t.wish.
-func (t *pair) attend() {
+func (t *goroutinePair) attend() {
 	t.comet.SetReadDeadline(past) // wakes toClient, which tracks the comet's frames
 	if t.isShut() != None {
 		t.client.SetWriteDeadline(time.Now().Add(Linger)) // in case the client is not reading
@@ -24,7 +24,7 @@ const quietTime = 20 * time.Millisecond
 
 // awaitsComet is called when a read from the comet times out. It reports whether to keep reading: a
 // graceful close is under way, and the comet still has time to answer or is in the middle of a frame.
-func (t *pair) awaitsComet() bool {
+func (t *goroutinePair) awaitsComet() bool {
 	why, now := t.Asked(), time.Now()
 	if why == None || t.isShut() != None {
 		return false
@@ -40,18 +40,18 @@ func (t *pair) awaitsComet() bool {
 		return false
 	}
 	t.late = !now.Before(t.until)
-	t.patient()
+	t.setCometDeadline()
 	return t.isShut() == None // Shut may have just been called
 }
 
 // leaves reports whether a graceful close is pending and neither side has been sent a close frame.
-func (t *pair) leaves() bool {
+func (t *goroutinePair) leaves() bool {
 	return t.Asked() != None && t.isShut() == None && !t.told.Load() && t.parting.Load() == nil
 }
 
 // part sends the comet a close frame on the client's behalf, if a graceful close is pending and the
 // client is not in the middle of a message.
-func (t *pair) part() error {
+func (t *goroutinePair) part() error {
 	if !t.leaves() || !t.said.BetweenMessages() {
 		return nil
 	}
@@ -62,7 +62,7 @@ func (t *pair) part() error {
 }
 
 // end closes both sides when both directions have ended.
-func (t *pair) end() {
+func (t *goroutinePair) end() {
 	if t.ending.Add(1) == 2 {
 		t.client.Close()
 		t.comet.Close()
@@ -71,7 +71,7 @@ func (t *pair) end() {
 }
 
 // abandon ends a tunnel that was never started.
-func (t *pair) abandon() {
+func (t *goroutinePair) abandon() {
 	t.ending.Store(1)
 	t.end()
 }
