@@ -58,7 +58,7 @@ func (c *chaosSettings) declare(s *cli.Settings) {
 		"Can be repeated. Without a command, --compose chooses the fault.").NoEnv()
 	s.Pairs(&c.every, "every", "WHEN COMMAND", "Like --at, but repeated at this interval. The first fault comes after one interval.").NoEnv()
 	s.String(&c.compose, "compose", "SERVICE", "Docker Compose service to break, as SERVICE or PROJECT/SERVICE. One of its containers, chosen at random, is killed, stopped, paused or disconnected "+
-		"and comes back after --outage, every 20 s unless --at or --every set the time.").NoEnv()
+		"and comes back after --outage. This happens every 20 s unless --at or --every is set.").NoEnv()
 	traffic{clients: &r.Clients, rooms: &r.Rooms, publishers: &r.Publishers, size: &r.Size, rate: &r.Rate}.declare(s)
 	deeds := make([]string, 0, 4)
 	for _, d := range chaos.AllDeeds() {
@@ -74,7 +74,7 @@ func (c *chaosSettings) declare(s *cli.Settings) {
 	shares := []chaos.Share{chaos.None, chaos.Half, chaos.All}
 	cli.Enum(s, &r.Cookies, "cookies", shares, "How many clients keep cookies. CometD's own servers use a cookie to recognize the browser that is polling.").NoEnv()
 	cli.Enum(s, &r.Ack, "ack", shares, "How many clients use message acknowledgement.").NoEnv()
-	s.Int(&r.Addresses, "addresses", "ADDRESSES", "From how many local addresses clients connect if the server is on this machine. 0 gives each client its own.").NoEnv()
+	s.Int(&r.Addresses, "addresses", "ADDRESSES", "How many local addresses the clients connect from, if the server is on this machine. 0 gives each client its own.").NoEnv()
 	s.Duration(&r.Ramp, "ramp", "Time over which clients connect. 0 is as fast as possible.").NoEnv()
 	s.Duration(&r.Duration, "duration", "How long to publish.").NoEnv()
 	s.Duration(&r.Late, "late", "Delay after which a message counts as late.").NoEnv()

@@ -71,7 +71,7 @@ func declareProtocol(s *cli.Settings, c *comet.Config) {
 	s.Bool(&c.AllowMessageDeliveryDuringHandshake, "allow-message-delivery-during-handshake", "Send messages that are queued during a handshake together with its reply.")
 	s.Bool(&c.AckExtension, "ack-extension", "Offer message acknowledgement to clients that ask for it.")
 	s.Bool(&c.ValidateMessageFields, "validate-message-fields", "Reject message IDs that are not made of letters and digits.")
-	s.List(&c.LazyChannels, "lazy-channels", "CHANNEL[=TIME]", "Channels and patterns whose messages may be held back and sent together with others, for up to TIME, or --max-lazy-timeout without it.")
+	s.List(&c.LazyChannels, "lazy-channels", "CHANNEL[=TIME]", "Channels and patterns whose messages may be held back and sent together with others, for up to TIME. TIME defaults to --max-lazy-timeout.")
 	s.Duration(&c.MaxLazyTimeout, "max-lazy-timeout", "Maximum delay of a lazy message. 0 disables delays.")
 	s.Bool(&c.TrustClientSession, "trust-client-session", "Accept a clientId without the browser cookie of its handshake.")
 	s.Int(&c.MaxSessionsPerBrowser, "max-sessions-per-browser", "CONNECTS", "How many /meta/connect requests to hold at a time for one browser cookie. 0 holds none, a negative number means no limit. Clients without the cookie are not limited.")

@@ -63,7 +63,7 @@ func scenarios(waiting, busy int, settled, warm, measured string) []scenario {
 			servers: []server{ours, bare, faye, cometd},
 			figures: []figure{
 				{
-					row: fmt.Sprintf("CPU a million deliveries, %d subscribers, 20/s, 100 bytes: s", busy), format: "%.2f",
+					row: fmt.Sprintf("CPU per million deliveries, %d subscribers, 20/s, 100 bytes: s", busy), format: "%.2f",
 					of:     func(r *load.Report) float64 { return r.Measured.CPUPerMillion },
 					target: ofBare(1.2),
 				},
@@ -83,12 +83,12 @@ func scenarios(waiting, busy int, settled, warm, measured string) []scenario {
 			servers: []server{ours, bareAll, faye, cometd},
 			figures: []figure{
 				{
-					row: fmt.Sprintf("CPU a million deliveries, saturated (%d subscribers, 64 messages on their way): s", busy), format: "%.2f",
+					row: fmt.Sprintf("CPU per million deliveries, saturated (%d subscribers, 64 messages in flight): s", busy), format: "%.2f",
 					of:     func(r *load.Report) float64 { return r.Measured.CPUPerMillion },
 					target: atMost(0.8, "0.8 s"),
 				},
 				{
-					row: "deliveries a second then, with the tool on the same processors", format: "%.0f",
+					row: "deliveries per second when saturated, with the tool on the same processors", format: "%.0f",
 					of: func(r *load.Report) float64 { return r.Measured.PerSecond },
 				},
 			},

@@ -85,7 +85,7 @@ var sideRows = []sideRow{
 	{id: "cpu16", text: "CPU of 100,000 requests, 16 connections: s", format: "%.2f", timesHAProxy: 1.25},
 	{id: "cpu64", text: "the same, 64 connections: s", format: "%.2f", timesHAProxy: 1.25},
 	{id: "cpu256", text: "the same, 256 connections: s", format: "%.2f", timesHAProxy: 1.25},
-	{id: "rate16", text: "requests a second then, 16 connections, all on the same processors", format: "%.0f"},
+	{id: "rate16", text: "requests per second, 16 connections, all on the same processors", format: "%.0f"},
 	{id: saturation, text: "the same, 64 connections", format: "%.0f"},
 	{id: "rate256", text: "the same, 256 connections", format: "%.0f"},
 	{id: "p50", text: "latency at half of HAProxy's rate, open loop, p50: ms", format: "%.2f"},
