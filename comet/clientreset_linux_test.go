@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
@@ -72,6 +73,55 @@ func TestPublishOfAResetConnection(t *testing.T) {
 			published, refused := testutil.ToFloat64(f.stats.publishes), counter(f.stats.errors, string(bayeux.ErrorCometLost))
 			if published+refused != 1 || (refused == 1) != tc.reset {
 				t.Errorf("%v published, %v refused", published, refused)
+			}
+		})
+	}
+}
+
+// A comet that freezes between two publishes that it has read, and is given up meanwhile, drops the second.
+func TestResetBetweenTwoPublishes(t *testing.T) {
+	const batch = `[{"channel":"/x","data":1,"clientId":%q},{"channel":"/x","data":2,"clientId":%[1]q}]`
+	for _, transport := range []string{"long-polling", "websocket"} {
+		t.Run(transport, func(t *testing.T) {
+			ln, err := net.Listen("tcp4", "127.0.0.1:0")
+			if err != nil {
+				t.Fatal(err)
+			}
+			a, dialled := &acceptor{ln, make(chan net.Conn, 1)}, make(chan net.Conn, 1)
+			f := startOn(t, a, func() (net.Conn, error) {
+				conn, err := net.Dial("tcp4", ln.Addr().String())
+				dialled <- conn
+				return conn, err
+			}, nil, nil)
+			frozen, thaw := make(chan struct{}), make(chan struct{})
+			f.AddExtension(Extension{Incoming: func(m *Message) bool {
+				if m.Data == "2" {
+					close(frozen)
+					<-thaw
+				}
+				return true
+			}})
+			var client net.Conn
+			if transport == "websocket" {
+				c := f.ws().shake()
+				client = <-dialled
+				c.say(fmt.Sprintf(batch, c.id))
+			} else {
+				body := fmt.Sprintf(batch, f.handshake())
+				client = <-dialled
+				fmt.Fprintf(client, "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
+			}
+			receive(t, "the second publish", frozen)
+			client.(*net.TCPConn).SetLinger(0)
+			client.Close()
+			server := <-a.accepted
+			eventually(t, "the reset", func() bool { return netpoll.Reset(server) })
+			<-time.After(resetInterval)
+			close(thaw)
+
+			eventually(t, "its refusal", func() bool { return counter(f.stats.errors, string(bayeux.ErrorCometLost)) == 1 })
+			if n := testutil.ToFloat64(f.stats.publishes); n != 1 {
+				t.Errorf("%v published", n)
 			}
 		})
 	}

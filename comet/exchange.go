@@ -45,7 +45,7 @@ type exchange struct {
 	withHandshake []*outgoing // what goes with the reply to a handshake
 	afterReply    []func()    // to be done when the replies are under way
 	message       *Message    // the current message, once a callback has seen it
-	reset         resetState  // whether its client has reset the connection
+	intact        time.Time   // when the connection was last found not to be reset
 }
 
 // connect is a /meta/connect that was accepted. Its reply comes last.

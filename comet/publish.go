@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/halleycomet/halley/bayeux"
-	"github.com/halleycomet/halley/internal/netpoll"
 )
 
 // publish handles a message on a broadcast or service channel.
@@ -124,32 +123,3 @@ func (s *Server) broadcast(name string, m *bayeux.Message, f flags, to audience)
 // dead will have reset those connections and told the clients that their messages were lost, and the
 // clients will have moved on. Publishing those messages now would deliver them late, after newer ones
 // from the same clients.
-
-// resetState caches whether the connection was reset. It is checked on first use.
-type resetState uint8
-
-const (
-	resetUnknown resetState = iota
-	resetNo
-	resetYes
-)
-
-// clientReset reports whether the client has reset the connection, abandoning this request's
-// publishes.
-func (x *exchange) clientReset() bool {
-	if x.reset == resetUnknown {
-		x.reset = resetNo
-		if x.conn != nil && (x.sock == nil || x.sock.mayBeReset()) && netpoll.Reset(x.conn) {
-			x.reset = resetYes
-		}
-	}
-	return x.reset == resetYes
-}
-
-// mayBeReset returns false if it is known, without a system call, that the connection was intact when
-// its reader woke up.
-func (k *socket) mayBeReset() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.polled == nil || k.peerClosed
-}

@@ -46,7 +46,8 @@ type socket struct {
 	done      chan struct{} // closed at the end; nil: nobody waits for it
 
 	// owned by the reader, which is one goroutine at a time
-	in wsframe.Decoder
+	in     wsframe.Decoder
+	intact time.Time // when the connection was last found not to be reset
 
 	mu sync.Mutex
 	// guarded by mu
