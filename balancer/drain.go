@@ -115,6 +115,13 @@ func (dr *drain) left() (polls, tunnels int64) {
 	return dr.comet.Load.Held.Load(), int64(backendOf(dr.comet).tunnels.Len())
 }
 
+// notePoll records that c has answered a poll. If c drains, the drain waits for that client's next poll.
+func notePoll(c *fleet.Comet) {
+	if dr := backendOf(c.Current()).drain.Load(); dr != nil {
+		dr.polled.Store(time.Now().UnixNano())
+	}
+}
+
 // quiet reports whether no poll or tunnel is left and no poll has been seen for drainGrace.
 func (dr *drain) quiet(now time.Time) bool {
 	polls, tunnels := dr.left()

@@ -158,3 +158,24 @@ func TestTell(t *testing.T) {
 		})
 	}
 }
+
+// When a poll from before the drain returns, its client has yet to be moved.
+func TestDrainWaitsForTheClientOfAnOldPoll(t *testing.T) {
+	s := newServer(time.Minute, "s")
+	b, left, _, cookie := fleetOfTwo(t, quick(), s)
+	b.post(publish("1", "s"), cookie) // so that the fast path has a connection
+	release, answered := make(chan struct{}), make(chan struct{})
+	left.serve(func(w http.ResponseWriter, r *http.Request) { <-release; ok(w, r) })
+	go func() {
+		defer close(answered)
+		b.post(connect("2", "s"), cookie)
+	}()
+	b.until("the poll is held", func() bool { return b.comet(left).Load.Held.Load() == 1 })
+	b.drain(left)
+	soon := time.Now().Add(drainGrace)
+	close(release)
+	<-answered
+	if backendOf(b.comet(left)).drain.Load().quiet(soon) {
+		t.Error("the drain does not wait for the client's next poll")
+	}
+}

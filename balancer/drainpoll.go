@@ -2,7 +2,6 @@ package balancer
 
 import (
 	"io"
-	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
@@ -50,9 +49,7 @@ func (b *Balancer) passWhole(rq *request, w *upstream.Conn, d fleet.Decision, en
 		return &upstream.Failure{Stage: upstream.UnknownSession, Err: errStranger}
 	}
 	if rq.rec.kind == recordPoll {
-		if dr := backendOf(d.Comet.Current()).drain.Load(); dr != nil {
-			dr.polled.Store(time.Now().UnixNano())
-		}
+		notePoll(d.Comet)
 	}
 	switch {
 	case rq.migration != nil:

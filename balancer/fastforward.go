@@ -140,6 +140,9 @@ func (c *fastConn) Answered(a upstream.Answer, answer []byte) {
 		l.out = a.AppendTo(l.out[:0], answer, c.idName, c.id.Bytes())
 		answer = l.out
 	}
+	if c.kind == recordPoll {
+		notePoll(c.comet)
+	}
 	c.count(-1)
 	c.room.leave()
 	c.wire = nil
