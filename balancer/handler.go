@@ -163,8 +163,8 @@ func (b *Balancer) serveUpgrade(ctx *fasthttp.RequestCtx, rq *request, bayeuxPat
 	rq.idempotency = idempotent // no message has been sent yet
 	rq.from.Upgrade = true
 	rq.out.Alone = true
-	rq.Followed = bayeuxPath && b.follows(ctx)
-	rq.from.Readable = rq.Followed
+	rq.Movable = bayeuxPath && b.movable(ctx)
+	rq.from.Readable = rq.Movable
 	if s := rq.waits.socket; s != nil {
 		rq.ClientID, rq.Anew = s.to, s.to == ""
 		rq.waits.admitted = rq.waits.admitted || !rq.Anew // no session begins

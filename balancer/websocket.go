@@ -70,8 +70,8 @@ func (m *recentMoves) allow(now time.Time) bool {
 	return true
 }
 
-// follows reports whether the WebSocket of an upgrade can go on with another comet.
-func (b *Balancer) follows(ctx *fasthttp.RequestCtx) bool {
+// movable reports whether the WebSocket of an upgrade can go on with another comet.
+func (b *Balancer) movable(ctx *fasthttp.RequestCtx) bool {
 	h := &ctx.Request.Header
 	return b.fast != nil && b.loops != nil && clientOf(ctx.Conn()) != nil && len(h.RequestURI())+len(h.RawHeaders()) < maxUpgrade
 }
@@ -84,7 +84,7 @@ func termsOf(head []byte) string {
 // joins attaches a request's WebSocket to its next tunnel. It returns nil if the WebSocket cannot outlive the tunnel,
 // because the client's messages cannot be read.
 func (b *Balancer) joins(rq *request, o *tunnelOwner, head []byte) *webSocket {
-	if !rq.Followed {
+	if !rq.Movable {
 		return nil
 	}
 	negotiated, known := wsframe.ReadNegotiated(upstream.Header(head, "Sec-WebSocket-Extensions"))

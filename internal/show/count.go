@@ -78,7 +78,7 @@ func (s *Show) count(ctx context.Context) {
 	}
 }
 
-// ownDoor returns a TLS configuration that skips verification, since the server is this process.
-func ownDoor() *tls.Config {
+// selfTLS returns a TLS configuration that skips verification, since the server is this process.
+func selfTLS() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: true} //nolint:gosec // the connection does not leave this machine
 }

@@ -62,7 +62,7 @@ func (s *Show) config(number int, transport client.Transport) client.Config {
 	cfg.Transports, cfg.Proxy = []client.Transport{transport}, nil
 	// As CometD's clients do, which wait for a second.
 	cfg.BackoffMin = time.Second
-	cfg.TLS = ownDoor()
+	cfg.TLS = selfTLS()
 	if s.address != nil {
 		cfg.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 			return (&net.Dialer{LocalAddr: s.address(number)}).DialContext(ctx, network, address)

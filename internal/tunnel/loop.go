@@ -239,7 +239,7 @@ func (t *looped) write(d *stream, p []byte) bool {
 		return true
 	case errors.Is(err, eventloop.ErrAgain):
 		d.kept = keep(p[n:], t.loop.Now())
-		t.patient(to)
+		t.setWriteTimeout(to)
 		return true
 	}
 	return t.lost(d)

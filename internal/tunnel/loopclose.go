@@ -182,9 +182,9 @@ func (t *looped) finish() {
 	t.over()
 }
 
-// patient sets the write timeout for s. The write is retried after each quarter of the limit, because
+// setWriteTimeout bounds a write to s. The write is retried after each quarter of the limit, because
 // the kernel reports a socket as writable only when there is a lot of room.
-func (t *looped) patient(s *eventloop.Socket) { t.loop.Timeouts(max(t.limit/4, 1)).Set(s) }
+func (t *looped) setWriteTimeout(s *eventloop.Socket) { t.loop.Timeouts(max(t.limit/4, 1)).Set(s) }
 
 // lingers sets the deadline for s to close.
 func (t *looped) lingers(s *eventloop.Socket) { t.loop.Timeouts(Linger).Set(s) }
@@ -227,7 +227,7 @@ func (t *looped) stuck(d *stream, toClient bool) bool {
 		return false
 	case waited < t.limit:
 		_, to := t.ends(d)
-		t.patient(to)
+		t.setWriteTimeout(to)
 		return true
 	case toClient:
 		t.why.CompareAndSwap(uint32(None), uint32(ClientStuck))

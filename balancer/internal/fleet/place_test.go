@@ -121,7 +121,7 @@ func TestWebSocketsOfSecureCometsGoByAddress(t *testing.T) {
 	for secure, want := range map[bool]Reason{false: ReasonPlacedLoad, true: ReasonPlacedIP} {
 		cs := gossiping(3)
 		cs[1].Secure = secure
-		d := route(&RoutingKeys{Upgrade: true, Followed: true, IP: testIP(1)}, testSnapshot(cs...), testOptions(1))
+		d := route(&RoutingKeys{Upgrade: true, Movable: true, IP: testIP(1)}, testSnapshot(cs...), testOptions(1))
 		if d.Comet == nil || d.Reason != want {
 			t.Errorf("a comet speaks TLS: %v; placed by %s, want %s", secure, d.Reason, want)
 		}

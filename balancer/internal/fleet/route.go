@@ -25,7 +25,7 @@ const (
 type RoutingKeys struct {
 	Kind           Kind
 	Upgrade        bool       // to WebSocket
-	Followed       bool       // the WebSocket can switch comets once its client names its session
+	Movable        bool       // the WebSocket can switch comets once its client names its session
 	Anew           bool       // the WebSocket has lost its comet, and its client is about to handshake
 	Handshake      bool       // holds a /meta/handshake
 	Faye           bool       // the handshake is from Faye's client
