@@ -1,5 +1,6 @@
 // Package testenv tells tests what they run on: which outside tools are there,
 // how tight a bound may be asserted, and how many clients the machine bears.
+// It also gives them ports that nobody else can take: see [Port].
 //
 // Two variables of the environment steer it:
 //
