@@ -39,11 +39,11 @@ func (p *Process) Ports(path string) map[string]string {
 	ports := map[string]string{}
 	Until(p.tb, Patience, p.Name+" listens", func() error {
 		if p.Ended() {
-			p.tb.Fatalf("%s ended before it listened, exit status %d", p.Name, p.code)
+			p.tb.Fatalf("%s ended before it listened, exit status %d; %s", p.Name, p.code, p.lastWords())
 		}
 		text, err := os.ReadFile(path)
 		if err != nil {
-			return err
+			return fmt.Errorf("%w; %s", err, p.lastWords())
 		}
 		for line := range strings.Lines(string(text)) {
 			name, addr, ok := strings.Cut(strings.TrimSpace(line), "=")
@@ -55,4 +55,11 @@ func (p *Process) Ports(path string) map[string]string {
 		return nil
 	})
 	return ports
+}
+
+// lastWords is the end of the log on one line, since a summary of failures may show no more than that.
+func (p *Process) lastWords() string {
+	const most = 5
+	all := strings.Split(strings.TrimSpace(p.Log()), "\n")
+	return "its last lines: " + strings.Join(all[max(0, len(all)-most):], " | ")
 }
