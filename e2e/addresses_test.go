@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/e2e/internal/cloud"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // Both programs find their own addresses by a network: nobody knows those of a container
@@ -30,7 +31,7 @@ func TestAddressesByNetwork(t *testing.T) {
 // A comet can be reached under several URLs. Others may name any of them.
 func TestAliases(t *testing.T) {
 	c := cloud.New(t)
-	addr := reserved(t)
+	addr := testenv.Addr(t)
 	_, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		t.Fatal(err)

@@ -10,12 +10,13 @@ import (
 
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/e2e/internal/wire"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // The demo says where it listens and what to try, works there, and is gone after
 // Ctrl-C: exit status 0, nothing more to say, and the port is free again.
 func TestDemoEndsOnInterrupt(t *testing.T) {
-	listen := reserved(t)
+	listen := testenv.Addr(t)
 	p := proc.Start(t, proc.Spec{
 		Name: "demo", Path: proc.Program(t, "balancer"), Args: []string{"demo", "--listen", listen}, Dir: t.TempDir(),
 	})

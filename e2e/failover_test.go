@@ -152,9 +152,7 @@ const absence = 33 * time.Second
 func TestSeedComesBackAfterLongAbsence(t *testing.T) {
 	t.Parallel()
 	c := cloud.New(t)
-	// Not a port that the system gives out: in its absence another program's
-	// connection could take it.
-	seed := c.Comet("seed", "--gossip", reserved(t))
+	seed := c.Comet("seed")
 	others := []*cloud.Comet{c.Comet("comet-2"), c.Comet("comet-3")}
 	b := c.Balancer("balancer", "--join", seed.Gossip)
 	b.Covers(seed, others[0], others[1])

@@ -21,7 +21,7 @@ import (
 // old one. No connection is refused, no request fails, every session lives on, and
 // what was published meanwhile arrives everywhere, once.
 func TestBalancerRestartsUnderLoad(t *testing.T) {
-	for name, gossip := range map[string]string{"gossip at any port": "127.0.0.1:0", "gossip at a port of its own": freePort(t)} {
+	for name, gossip := range map[string]string{"gossip at any port": "127.0.0.1:0", "gossip at a port of its own": testenv.Addr(t)} {
 		t.Run(name, func(t *testing.T) { restartUnderLoad(t, gossip) })
 	}
 }
@@ -29,7 +29,7 @@ func TestBalancerRestartsUnderLoad(t *testing.T) {
 func restartUnderLoad(t *testing.T, gossip string) {
 	c := cloud.New(t)
 	comets := c.Comets(2)
-	listen, admin := freePort(t), freePort(t)
+	listen, admin := testenv.Addr(t), testenv.Addr(t)
 	flags := []string{"--listen", listen, "--admin", admin, "--gossip", gossip, "--stop-time", "3s", "--handover-socket", filepath.Join(t.TempDir(), "s")}
 	b := c.Balancer("balancer", flags...)
 	b.Covers(comets...)
@@ -72,7 +72,7 @@ func TestTLSSessionsOutliveARestart(t *testing.T) {
 			c, authority := cloud.New(t), tlstest.New(t)
 			c.Comets(1)
 			cert, key := authority.Pair(t, t.TempDir(), time.Now().Add(time.Hour))
-			listen, secure := freePort(t), freePort(t)
+			listen, secure := testenv.Addr(t), testenv.Addr(t)
 			flags := []string{
 				"--listen", listen, "--tls-listen", secure, "--tls-cert", cert, "--tls-key", key, "--stop-time", "1s",
 				"--" + way, filepath.Join(t.TempDir(), "file"),

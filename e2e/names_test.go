@@ -9,6 +9,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/e2e/internal/wire"
 	"github.com/halleycomet/halley/internal/dnstest"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // address is an A record, service an SRV record.
@@ -28,7 +29,7 @@ func service(name, target string, m *cloud.Comet) string {
 func TestNamesChangeUnderLoad(t *testing.T) {
 	c := cloud.New(t)
 	z := dnstest.NewServer(t)
-	_, port, _ := net.SplitHostPort(freePort(t))
+	port := testenv.Port(t)
 	comet := func(name, listen string) *cloud.Comet { return c.Comet(name, "--timeout", "2s", "--listen", listen) }
 	// Addresses of one name have one port.
 	one, two := comet("comet-1", "127.0.70.1:"+port), comet("comet-2", "127.0.70.2:"+port)
@@ -100,15 +101,4 @@ func TestGossipAndListAgree(t *testing.T) {
 	if n := unknown(comets) - before; n != 0 {
 		t.Errorf("%v requests at the wrong comet", n)
 	}
-}
-
-// freePort is an address of this machine at which nobody listens.
-func freePort(t *testing.T) string {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	return ln.Addr().String()
 }

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"errors"
-	"net"
 	"testing"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/internal/testenv"
 	"github.com/halleycomet/halley/internal/tlsfiles"
 	"github.com/halleycomet/halley/internal/tlstest"
 )
@@ -37,12 +37,7 @@ func TestTLSAllTheWay(t *testing.T) {
 			return nil
 		})
 	}
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	secure := free.Addr().String()
-	free.Close()
+	secure := testenv.Addr(t)
 	cert, key := pair()
 	front := c.Balancer("front", "--tls-listen", secure, "--tls-cert", cert, "--tls-key", key, "--comet-ca", authority.File)
 	url := "https://" + secure + cloud.Path

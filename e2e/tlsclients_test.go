@@ -18,7 +18,7 @@ func TestTLSVersionsAndSuites(t *testing.T) {
 	c, authority := cloud.New(t), tlstest.New(t)
 	c.Comets(1)
 	cert, key := authority.Pair(t, t.TempDir(), time.Now().Add(time.Hour))
-	secure := freePort(t)
+	secure := testenv.Addr(t)
 	c.Balancer("balancer", "--tls-listen", secure, "--tls-cert", cert, "--tls-key", key)
 	const poll = `[{"channel":"/meta/connect","id":"1","clientId":"gone"}]`
 	clients := map[string]func(version, suite string) *exec.Cmd{

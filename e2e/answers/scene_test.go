@@ -3,7 +3,6 @@ package answers
 import (
 	"errors"
 	"fmt"
-	"net"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -130,14 +129,14 @@ func (s *scene) start(name string, args ...string) *cloud.Comet {
 // open starts the balancer; with an authority, one that clients reach over TLS.
 func (s *scene) open(authority *tlstest.Authority) {
 	s.Helper()
-	listen := unused(s.T)
+	listen := testenv.Addr(s.T)
 	s.flags = []string{
-		"--listen", listen, "--admin", unused(s.T), "--stop-time", "3s", "--origins", elsewhere,
+		"--listen", listen, "--admin", testenv.Addr(s.T), "--stop-time", "3s", "--origins", elsewhere,
 		"--config", s.cloud.File(settings, ""), "--handover-socket", filepath.Join(s.TempDir(), "s"),
 	}
 	s.url = "http://" + listen + cloud.Path
 	if authority != nil {
-		listen = unused(s.T)
+		listen = testenv.Addr(s.T)
 		cert, key := authority.Pair(s.T, s.TempDir(), time.Now().Add(time.Hour))
 		s.flags = append(s.flags, "--tls-listen", listen, "--tls-cert", cert, "--tls-key", key)
 		s.url = "https://" + listen + cloud.Path
@@ -151,17 +150,6 @@ func (s *scene) end() {
 	for _, c := range s.clients {
 		c.tell(s.T, map[string]any{"cmd": "close"})
 	}
-}
-
-// unused is an address that nobody listens on.
-func unused(t *testing.T) string {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	return ln.Addr().String()
 }
 
 // enter brings a client of each kind.

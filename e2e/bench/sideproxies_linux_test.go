@@ -95,7 +95,7 @@ func startOther(path, config string, args ...string) starter {
 			tb.Fatal(err)
 		}
 		dir := tb.TempDir()
-		addr := freeAddress(tb)
+		addr := testenv.Addr(tb)
 		file, err := os.Create(filepath.Join(dir, config))
 		if err != nil {
 			tb.Fatal(err)
@@ -123,17 +123,6 @@ func startOther(path, config string, args ...string) starter {
 		})
 		return p, netip.MustParseAddrPort(addr)
 	}
-}
-
-// freeAddress is one that nobody listened on just now.
-func freeAddress(tb testing.TB) string {
-	tb.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		tb.Fatal(err)
-	}
-	defer ln.Close()
-	return ln.Addr().String()
 }
 
 // backend is a process that answers.

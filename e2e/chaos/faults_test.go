@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/internal/chaos"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // Every server goes through the same: nothing, and then faults.
@@ -15,7 +16,7 @@ func TestServers(t *testing.T) {
 			s := b.start(t, anywhere)
 			t.Run("nothing happens", func(t *testing.T) { nothing(t, b, s, s.url) })
 			t.Run("nothing happens behind a balancer", func(t *testing.T) {
-				nothing(t, b, s, "http://"+balance(t, b, anywhere, s).Listen)
+				nothing(t, b, s, "http://"+balance(t, b, testenv.Addr(t), s).Listen)
 			})
 			t.Run("the balancer is killed", func(t *testing.T) { balancerKilled(t, b, s) })
 			again := func() server { return b.start(t, address(t, s.url)) }
@@ -29,7 +30,7 @@ func TestServers(t *testing.T) {
 // balancerKilled has a balancer killed, which starts anew where it was: everybody is back with the session that he had.
 func balancerKilled(t *testing.T, b brand, s server) {
 	t.Helper()
-	front, before := balance(t, b, anywhere, s), s.count()
+	front, before := balance(t, b, testenv.Addr(t), s), s.count()
 	kill := fmt.Sprintf("kill -9 %d", front.PID())
 	r := begin(t, "http://"+front.Listen+b.path, "--transport", b.transport, "--at", "300ms "+kill)
 	front.Wait(patience)
@@ -68,7 +69,7 @@ func oneKilled(t *testing.T, b brand, s, left server) {
 	t.Helper()
 	// The fault waits until is known how many sessions each server has.
 	kill, now := killing(t, s.Process)
-	front := balance(t, b, anywhere, s, left)
+	front := balance(t, b, testenv.Addr(t), s, left)
 	r := begin(t, "http://"+front.Listen+b.path, "--transport", b.transport, "--at", "300ms "+kill)
 	r.entered(t)
 	stay := left.count()

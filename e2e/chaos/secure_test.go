@@ -3,7 +3,6 @@ package chaos
 import (
 	"errors"
 	"fmt"
-	"net"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -45,9 +44,9 @@ func TestFaultsOverTLS(t *testing.T) {
 				return c.Comet(name, append([]string{"--max-interval", "1m"}, tc.comets...)...)
 			}
 			first := comet("comet-1")
-			secure := unused(t)
+			secure := testenv.Addr(t)
 			flags := []string{
-				"--listen", unused(t), "--admin", unused(t), "--tls-listen", secure, "--tls-cert", cert, "--tls-key", key,
+				"--listen", testenv.Addr(t), "--admin", testenv.Addr(t), "--tls-listen", secure, "--tls-cert", cert, "--tls-key", key,
 				"--comet-ca", authority.File, "--stop-time", "2s", "--handover-socket", filepath.Join(t.TempDir(), "s"),
 			}
 			front := c.Balancer("balancer", flags...)
@@ -196,15 +195,4 @@ func drain(t *testing.T, b *cloud.Balancer, args ...string) {
 	if status := p.Wait(patience); status != 0 {
 		t.Fatalf("%v ended with status %d", args, status)
 	}
-}
-
-// unused is an address that nobody listens on.
-func unused(t *testing.T) string {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	return ln.Addr().String()
 }

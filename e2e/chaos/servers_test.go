@@ -8,6 +8,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // server is one that runs.
@@ -41,6 +42,9 @@ const anywhere = "127.0.0.1:0"
 
 var brands = []brand{
 	{"Halley", "/cometd", "mixed", func(t *testing.T, listen string) server {
+		if listen == anywhere {
+			listen = testenv.Addr(t)
+		}
 		m := cloud.New(t).Comet("comet", "--listen", listen)
 		return server{m.Process, "http://" + m.Listen, func() int { return int(m.Handshakes()) }}
 	}},

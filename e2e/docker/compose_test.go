@@ -144,7 +144,7 @@ func newProject(t *testing.T) *project {
 		t.Fatal(err)
 	}
 	name := fmt.Sprintf("halley-e2e-%d", os.Getpid())
-	p := &project{t: t, name: name, image: name, port: freePort(t), admin: freePort(t), dir: t.TempDir()}
+	p := &project{t: t, name: name, image: name, port: testenv.Port(t), admin: testenv.Port(t), dir: t.TempDir()}
 	if err := os.WriteFile(filepath.Join(p.dir, ".env"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}

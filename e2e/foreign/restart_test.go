@@ -5,7 +5,6 @@ package foreign
 import (
 	"errors"
 	"fmt"
-	"net"
 	"path/filepath"
 	"sync"
 	"syscall"
@@ -15,6 +14,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // A balancer in front of a fleet that is not Halley's is restarted twice, and its settings
@@ -29,7 +29,7 @@ func restartsAndReloads(t *testing.T, kind string) {
 	c := cloud.New(t)
 	const file = "balancer.yaml"
 	flags := []string{
-		"--config", c.File(file, "watch-config: false\nmax-body: 1MiB\n"), "--listen", unused(t), "--admin", unused(t),
+		"--config", c.File(file, "watch-config: false\nmax-body: 1MiB\n"), "--listen", testenv.Addr(t), "--admin", testenv.Addr(t),
 		"--stop-time", "3s", "--handover-socket", filepath.Join(t.TempDir(), "s"),
 	}
 	b := c.StaticBalancer("balancer", urls, flags...)
@@ -104,15 +104,4 @@ func restartsAndReloads(t *testing.T, kind string) {
 		}
 		t.Logf("%s: %d publishes", c.Name, c.n)
 	}
-}
-
-// unused is an address that nobody listens on.
-func unused(t *testing.T) string {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	return ln.Addr().String()
 }

@@ -2,7 +2,6 @@ package foreign
 
 import (
 	"fmt"
-	"net"
 	"testing"
 	"time"
 
@@ -10,6 +9,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/e2e/internal/wire"
+	"github.com/halleycomet/halley/internal/testenv"
 	"github.com/halleycomet/halley/internal/tlstest"
 )
 
@@ -23,12 +23,7 @@ func TestSecureFleet(t *testing.T) {
 		servers = append(servers, peer.StartSecureServer(t, fmt.Sprintf("secure-%d", i+1), authority))
 	}
 	cert, key := authority.Pair(t, t.TempDir(), time.Now().Add(time.Hour))
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	secure := free.Addr().String()
-	free.Close()
+	secure := testenv.Addr(t)
 	b := another(t, servers, "--tls-listen", secure, "--tls-cert", cert, "--tls-key", key, "--comet-ca", authority.File, "--place", "ip")
 
 	places := addresses(t, b.URL(), "46", servers, 4)

@@ -3,7 +3,6 @@ package moves
 import (
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"strconv"
 	"strings"
@@ -168,7 +167,7 @@ const quiet = 10 * time.Second
 
 func outlivesServer(t *testing.T, h hosts) {
 	t.Helper()
-	first, addr := peer.StartServer(t, peer.JavaServer, "first", "127.0.0.1:0"), unused(t)
+	first, addr := peer.StartServer(t, peer.JavaServer, "first", "127.0.0.1:0"), testenv.Addr(t)
 	front := cloud.New(t).StaticBalancer("balancer", []string{first.URL, "http://" + addr})
 	front.Ready()
 	all := h.enter(t, front.URL())
@@ -226,15 +225,4 @@ func found(t *testing.T, door *cut.Proxy, all []*peer.Client) {
 			}
 		}
 	}
-}
-
-// unused is an address that nobody listens on.
-func unused(t *testing.T) string {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	return ln.Addr().String()
 }

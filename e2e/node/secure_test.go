@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"fmt"
-	"net"
 	"testing"
 	"time"
 
@@ -20,12 +19,7 @@ import (
 func TestSecureClientsBound(t *testing.T) {
 	c, authority := cloud.New(t), tlstest.New(t)
 	comets := c.Comets(2)
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	secure := free.Addr().String()
-	free.Close()
+	secure := testenv.Addr(t)
 	cert, key := authority.Pair(t, t.TempDir(), time.Now().Add(time.Hour))
 	b := c.Balancer("balancer", "--tls-listen", secure, "--tls-cert", cert, "--tls-key", key, "--place", "ip")
 	b.Covers(comets...)

@@ -23,7 +23,7 @@ func TestFromHAProxy(t *testing.T) {
 	p := open(t, "from-haproxy.md", "67")
 	authority := tlstest.New(t)
 	cert, key := authority.Pair(t, p.dir, time.Now().Add(time.Hour))
-	p.moved["10.0.0.5:443"] = free(t, "127.0.0.1") // the certificate is for this host
+	p.moved["10.0.0.5:443"] = testenv.Addr(t) // the certificate is for this host
 	var pem []byte
 	for _, file := range []string{cert, key} {
 		text, err := os.ReadFile(file)

@@ -1,7 +1,6 @@
 package pages
 
 import (
-	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -9,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // page is a page of docs/. Its addresses are moved to this machine: 10.0.0.5:8080 is a free port of 127.0.NET.5.
@@ -58,21 +58,10 @@ func (p *page) here(text string) string {
 	p.tb.Helper()
 	return address.ReplaceAllStringFunc(text, func(there string) string {
 		if p.moved[there] == "" {
-			p.moved[there] = free(p.tb, "127.0."+p.net+"."+address.FindStringSubmatch(there)[1])
+			p.moved[there] = "127.0." + p.net + "." + address.FindStringSubmatch(there)[1] + ":" + testenv.Port(p.tb)
 		}
 		return p.moved[there]
 	})
-}
-
-// free returns an address with a port that nobody has.
-func free(tb testing.TB, host string) string {
-	tb.Helper()
-	l, err := net.Listen("tcp", host+":0")
-	if err != nil {
-		tb.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
 }
 
 // blocks returns the indented blocks below the heading that begins so, up to the next one.

@@ -3,7 +3,6 @@ package siege
 import (
 	"encoding/json"
 	"fmt"
-	"net"
 	"os/exec"
 	"testing"
 	"time"
@@ -28,12 +27,7 @@ func TestWaitingOverTLSBound(t *testing.T) {
 			c, authority := cloud.New(t), tlstest.New(t)
 			m := c.Comet("comet-1", "--timeout", "5m", "--ws-idle-timeout", "6m")
 			cert, key := authority.Pair(t, t.TempDir(), time.Now().Add(time.Hour))
-			ln, err := net.Listen("tcp", "127.0.0.1:0")
-			if err != nil {
-				t.Fatal(err)
-			}
-			secure := ln.Addr().String()
-			ln.Close()
+			secure := testenv.Addr(t)
 			b := c.Balancer("balancer", "--tls-listen", secure, "--tls-cert", cert, "--tls-key", key, "--connect-timeout", "6m")
 			b.Covers(m)
 			load := exec.Command(proc.Program(t, "comet"), "load", "https://"+secure+cloud.Path, "--ca-file", authority.File, "--pid", fmt.Sprint(b.PID()),

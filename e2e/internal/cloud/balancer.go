@@ -10,6 +10,7 @@ import (
 
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/e2e/internal/wire"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // NoChecks are flags of a balancer that checks each comet once, at its start. A
@@ -49,9 +50,9 @@ func (c *Cloud) ActivatedBalancer(name string, socket *os.File, args ...string) 
 // gossiping are the flags of one that gossips with the members so far.
 func (c *Cloud) gossiping(name string, args []string) []string {
 	return defaults(args,
-		"--listen", "127.0.0.1:0",
+		"--listen", testenv.Addr(c.tb),
 		"--admin", "127.0.0.1:0",
-		"--gossip", "127.0.0.1:0",
+		"--gossip", testenv.Addr(c.tb),
 		"--join", strings.Join(c.Seeds, ","),
 		"--path", Path,
 		"--name", name,
@@ -70,7 +71,7 @@ func (c *Cloud) joined(b *Balancer) *Balancer {
 func (c *Cloud) StaticBalancer(name string, comets []string, args ...string) *Balancer {
 	c.tb.Helper()
 	args = defaults(args,
-		"--listen", "127.0.0.1:0",
+		"--listen", testenv.Addr(c.tb),
 		"--admin", "127.0.0.1:0",
 		"--comets", strings.Join(comets, ","),
 		"--path", Path,

@@ -6,6 +6,7 @@ import (
 
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/e2e/internal/wire"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // Comet is a running cmd/comet.
@@ -23,9 +24,9 @@ func (c *Cloud) Comet(name string, args ...string) *Comet {
 	c.tb.Helper()
 	args = defaults(args,
 		"--name", name,
-		"--listen", "127.0.0.1:0",
+		"--listen", testenv.Addr(c.tb),
 		"--admin", "127.0.0.1:0",
-		"--gossip", "127.0.0.1:0",
+		"--gossip", testenv.Addr(c.tb),
 		"--join", strings.Join(c.Seeds, ","),
 		"--path", Path,
 	)

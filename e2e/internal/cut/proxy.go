@@ -4,6 +4,8 @@ import (
 	"net"
 	"sync"
 	"testing"
+
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // Proxy passes connections on to one address.
@@ -36,10 +38,7 @@ type pair struct {
 // New starts a proxy before an address, on a free port.
 func New(tb testing.TB, target string) *Proxy {
 	tb.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		tb.Fatal(err)
-	}
+	ln := testenv.Listen(tb)
 	p := &Proxy{ln: ln, target: target, pairs: map[*pair]bool{}}
 	p.wg.Go(p.accept)
 	tb.Cleanup(p.Close)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/internal/testenv"
 	"github.com/halleycomet/halley/internal/tlsfiles"
 	"github.com/halleycomet/halley/internal/tlstest"
 )
@@ -35,9 +36,13 @@ type Counters struct {
 	Unknown    int
 }
 
-// StartServer starts one of the given kind on a free port, or on the given address.
+// StartServer starts one of the given kind on an address. For 127.0.0.1:0 it takes a port that stays
+// the test's own when the server has ended.
 func StartServer(tb testing.TB, kind, name, listen string, args ...string) *Server {
 	tb.Helper()
+	if listen == "127.0.0.1:0" {
+		listen = testenv.Addr(tb)
+	}
 	s := &Server{tb: tb}
 	spec := proc.Spec{Name: name, Path: "node", Dir: dir(tb, kind), OnLine: s.line, Args: []string{"server.js"}}
 	if kind == JavaServer {

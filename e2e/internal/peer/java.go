@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // Java is CometD's Java server with Oort.
@@ -25,7 +26,7 @@ func StartJava(tb testing.TB, name, secret string, observe, join []string, more 
 	j.Process = proc.Start(tb, proc.Spec{
 		Name: name, Path: "java", Dir: dir(tb, "java-oort"), OnLine: j.line,
 		Args: append([]string{
-			"-Xmx128m", "-jar", "target/java-oort.jar", "--listen", "127.0.0.1:0", "--secret", secret,
+			"-Xmx128m", "-jar", "target/java-oort.jar", "--listen", testenv.Addr(tb), "--secret", secret,
 			"--observe", strings.Join(observe, ","), "--cloud", strings.Join(join, ","),
 		}, more...),
 	})

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // Plain is a server of others that stands by itself.
@@ -30,6 +31,7 @@ func StartJavaServer(tb testing.TB, timeout int) *Plain {
 func startPlain(tb testing.TB, name, program, project string, args ...string) *Plain {
 	tb.Helper()
 	var e events
+	args = append(args, "--listen", testenv.Addr(tb))
 	p := proc.Start(tb, proc.Spec{Name: name, Path: program, Dir: dir(tb, project), Args: args, OnLine: e.line})
 	e.strict(tb, name)
 	return &Plain{Process: p, URL: e.await(tb, proc.Patience, 0, name+" listens", func(e Event) bool { return e.Event == "ready" }).URL}
