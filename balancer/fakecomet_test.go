@@ -19,6 +19,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/internal/sticky"
+	"github.com/halleycomet/halley/internal/testenv"
 	"github.com/pires/go-proxyproto"
 )
 
@@ -49,7 +50,7 @@ func (c *fakeComet) unwell(ill *atomic.Bool) { c.ill.Store(ill) }
 
 func newFakeComet(t *testing.T, name string, handler http.HandlerFunc) *fakeComet {
 	t.Helper()
-	return newFakeCometAt(t, name, "127.0.0.1:0", handler)
+	return newFakeCometAt(t, name, testenv.Addr(t), handler)
 }
 
 func newFakeCometAt(t *testing.T, name, addr string, handler http.HandlerFunc) *fakeComet {

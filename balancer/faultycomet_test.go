@@ -13,6 +13,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // ledger counts how often each message has come to any comet.
@@ -46,7 +48,7 @@ type faultyComet struct {
 }
 
 func newFaultyComet(t *testing.T, l *ledger) *faultyComet {
-	c := &faultyComet{addr: "127.0.0.1:0", ledger: l, conns: make(map[net.Conn]bool)}
+	c := &faultyComet{addr: testenv.Addr(t), ledger: l, conns: make(map[net.Conn]bool)}
 	if err := c.start(); err != nil {
 		t.Fatal(err)
 	}

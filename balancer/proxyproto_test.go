@@ -14,6 +14,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/internal/testenv"
 	"github.com/halleycomet/halley/internal/tlstest"
 )
 
@@ -343,7 +344,7 @@ func testProxyOut(t *testing.T, version upstream.ProxyVersion, secure bool) {
 		a.tls, cfg.CometTLS.CAFile = serverTLS(t, authority), authority.File
 	}
 	a.serve(func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, r.RemoteAddr) })
-	a.start("127.0.0.1:0")
+	a.start(testenv.Addr(t))
 	t.Cleanup(a.kill)
 	b := listing(t, cfg, a)
 	b.untilState(a, lifecycle.Healthy) // checks introduce themselves too

@@ -17,6 +17,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/sticky"
+	"github.com/halleycomet/halley/internal/testenv"
 	"github.com/halleycomet/halley/internal/tlstest"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
@@ -36,7 +37,7 @@ func newSecureComet(t *testing.T, name string, cfg *tls.Config, handler http.Han
 	t.Helper()
 	c := &fakeComet{t: t, name: name, tls: cfg, tag: sticky.NewTag()}
 	c.serve(handler)
-	c.start("127.0.0.1:0")
+	c.start(testenv.Addr(t))
 	t.Cleanup(c.kill)
 	return c
 }
@@ -163,10 +164,7 @@ func texts(logs *observer.ObservedLogs) string {
 // How far a handshake came that failed: a comet is gone only when its dial is refused.
 func TestStageOfFailedHandshake(t *testing.T) {
 	authority := tlstest.New(t)
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testenv.Listen(t)
 	behaviours := make(chan func(net.Conn), 1)
 	go func() {
 		for {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -265,12 +264,7 @@ func TestTwoLiveNodesOfOneNameAreLoggedOnce(t *testing.T) {
 }
 
 func TestSynced(t *testing.T) {
-	dead, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	deadAddr := dead.Addr().String()
-	_ = dead.Close()
+	deadAddr := testenv.Addr(t)
 
 	t.Run("nobody to join", func(t *testing.T) {
 		cfg := testConfig("a", "t1")
@@ -278,7 +272,6 @@ func TestSynced(t *testing.T) {
 		wait(t, "Synced", start(t, nil, cfg).Synced())
 	})
 	t.Run("only itself to join", func(t *testing.T) {
-		// Its own port must be known before: take one that was free just now.
 		cfg := testConfig("a", "t1")
 		cfg.Bind, cfg.Join, cfg.SyncedTimeout = deadAddr, []string{deadAddr}, time.Hour
 		wait(t, "Synced", start(t, nil, cfg).Synced())

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // slowLine passes one TCP connection on to a node, and what the caller says only
@@ -22,10 +24,7 @@ type slowLine struct {
 
 func newSlowLine(tb testing.TB, to string) *slowLine {
 	tb.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		tb.Fatal(err)
-	}
+	listener := testenv.Listen(tb)
 	l := &slowLine{addr: listener.Addr().String(), dialed: make(chan struct{}), open: make(chan struct{})}
 	var work sync.WaitGroup
 	tb.Cleanup(func() {

@@ -12,6 +12,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -46,12 +48,14 @@ func (n *network) reach(from, to string) error {
 	return nil
 }
 
+const anyPort = "127.0.0.1:0"
+
 // testConfig is a node of the test's cluster on loopback.
 func testConfig(name, tag string) Config {
 	cfg := DefaultConfig()
 	cfg.Name, cfg.Tag, cfg.Role = name, tag, RoleComet
 	cfg.URL = "http://" + name + "." + tag + ".example:8080/cometd"
-	cfg.Bind = "127.0.0.1:0"
+	cfg.Bind = anyPort
 	cfg.RejoinInterval = 200 * time.Millisecond
 	cfg.DoubleAfter = time.Hour
 	return cfg
@@ -70,6 +74,10 @@ type node struct {
 // start runs a node; net may be nil. The node is stopped with the test.
 func start(tb testing.TB, net *network, cfg Config) *node {
 	tb.Helper()
+	if cfg.Bind == anyPort {
+		// The others go on dialling a node that has ended, and must not find one of another test there.
+		cfg.Bind = testenv.Addr(tb)
+	}
 	core, logs := observer.New(zapcore.InfoLevel)
 	cfg.Log = zap.New(core)
 	c, err := New(cfg)

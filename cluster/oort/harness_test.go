@@ -20,6 +20,7 @@ import (
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/cluster/oort"
 	"github.com/halleycomet/halley/comet"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // confirmTimeout is so long that whoever runs into it has failed.
@@ -39,7 +40,7 @@ type node struct {
 
 // plan says how a node differs from the others.
 type plan struct {
-	addr    string // where to listen; default: any port
+	addr    string // where to listen; default: a port of the test's own
 	url     string // what the others dial; default: where it listens
 	members oort.Members
 	tls     *tls.Config // of the listener; nil: no TLS
@@ -50,7 +51,7 @@ type plan struct {
 func start(t *testing.T, p plan) *node {
 	t.Helper()
 	if p.addr == "" {
-		p.addr = "127.0.0.1:0"
+		p.addr = testenv.Addr(t)
 	}
 	ln, err := net.Listen("tcp4", p.addr)
 	if err != nil {

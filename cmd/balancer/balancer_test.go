@@ -85,15 +85,13 @@ func fakeComet(t *testing.T) string { return fakeServer(t).URL }
 
 // fakeServer answers every POST as a Bayeux server that knows no session.
 func fakeServer(t *testing.T) *httptest.Server {
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost {
 			io.WriteString(w, `[{"id":"1","channel":"/meta/connect","successful":false,"error":"402::session_unknown"}]`)
 			return
 		}
 		io.WriteString(w, "a page")
 	}))
-	t.Cleanup(s.Close)
-	return s
 }
 
 func TestServeAndStatus(t *testing.T) {

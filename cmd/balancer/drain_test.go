@@ -10,17 +10,16 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/internal/cli"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // A comet of a running balancer is drained and undrained by the commands, as status
 // tells.
 func TestDrainAndUndrain(t *testing.T) {
 	comet := func() *httptest.Server {
-		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		return testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			io.WriteString(w, `[{"id":"1","channel":"/meta/connect","successful":false,"error":"402::session_unknown"}]`)
 		}))
-		t.Cleanup(s.Close)
-		return s
 	}
 	first := comet()
 	one, two := first.URL, comet().URL

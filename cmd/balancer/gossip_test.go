@@ -13,6 +13,7 @@ import (
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/internal/cli"
 	"github.com/halleycomet/halley/internal/sticky"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // member makes a node on loopback.
@@ -20,7 +21,7 @@ func member(t *testing.T, name string, role cluster.Role, change func(*cluster.C
 	t.Helper()
 	cfg := cluster.DefaultConfig()
 	cfg.Name, cfg.Tag, cfg.Role = name, string(sticky.NewTag()), role
-	cfg.Bind = "127.0.0.1:0"
+	cfg.Bind = testenv.Addr(t)
 	if role == cluster.RoleComet {
 		cfg.URL = "http://127.0.0.1:8081/cometd"
 	}

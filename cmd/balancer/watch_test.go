@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"maps"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/internal/history"
 	"github.com/halleycomet/halley/internal/recent"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 func TestOverviewForPeople(t *testing.T) {
@@ -48,7 +48,7 @@ func TestWatchWaits(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	asked := 0
-	admin := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	admin := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch asked++; asked {
 		case 1, 3:
 			if err := json.NewEncoder(w).Encode(overview{Now: time.Now()}); err != nil {
@@ -60,7 +60,6 @@ func TestWatchWaits(t *testing.T) {
 			cancel()
 		}
 	}))
-	defer admin.Close()
 	a := &adminOf{addr: strings.TrimPrefix(admin.URL, "http://")}
 	var out strings.Builder
 	if err := watch(ctx, a, &out); err != nil || strings.Count(out.String(), "no comets") != 2 || strings.Count(out.String(), "HTTP status 502") != 1 {

@@ -12,12 +12,13 @@ import (
 
 	"github.com/halleycomet/halley/internal/cli"
 	"github.com/halleycomet/halley/internal/sticky"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // member is a comet of a cloud on loopback.
 func member(t *testing.T, name string, args ...string) *served {
 	t.Helper()
-	return serve(t, append([]string{"--name", name, "--listen", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--gossip", "127.0.0.1:0"}, args...)...)
+	return serve(t, append([]string{"--name", name, "--listen", testenv.Addr(t), "--admin", "127.0.0.1:0", "--gossip", testenv.Addr(t)}, args...)...)
 }
 
 // Two comets find each other by gossip, a message crosses, and SIGTERM of one is
@@ -72,7 +73,7 @@ func TestCloud(t *testing.T) {
 func TestServeAlone(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "ports")
-	m := lone(t, "--admin", "127.0.0.1:0", "--port-file", file, "--path", "/other")
+	m := lone(t, "--listen", testenv.Addr(t), "--admin", testenv.Addr(t), "--port-file", file, "--path", "/other")
 	if m.Cloud || m.Gossip != "" || m.URL != "http://"+m.Listen+"/other" {
 		t.Errorf("%+v", m)
 	}

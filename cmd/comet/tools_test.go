@@ -48,7 +48,7 @@ func TestSubAndPub(t *testing.T) {
 func TestSubFollowsARestartedServer(t *testing.T) {
 	for _, transport := range []string{"websocket", "long-polling"} {
 		t.Run(transport, func(t *testing.T) {
-			first := lone(t, "--admin", "127.0.0.1:0")
+			first := lone(t, "--listen", testenv.Addr(t), "--admin", "127.0.0.1:0")
 			sub := start(t, nil, nil, "sub", "--transport", transport, first.URL, "/a")
 			first.subscribed("/a")
 			if said := sub.stderr.String(); said != "" {
@@ -73,7 +73,7 @@ func TestSubFollowsARestartedServer(t *testing.T) {
 
 // A redirect ends what has just begun. Later it may be a page for the time of a repair.
 func TestSubOutlastsARedirect(t *testing.T) {
-	first := lone(t, "--admin", "127.0.0.1:0")
+	first := lone(t, "--listen", testenv.Addr(t), "--admin", "127.0.0.1:0")
 	sub := start(t, nil, nil, "sub", "--transport=long-polling", first.URL, "/a")
 	first.subscribed("/a")
 	first.stop()
@@ -132,7 +132,7 @@ func TestPubReadsTextsAsTheyAreSaved(t *testing.T) {
 
 func TestToolsFailBound(t *testing.T) {
 	server := lone(t)
-	closed := "http://" + unusedAddr(t) + "/cometd"
+	closed := "http://" + testenv.Addr(t) + "/cometd"
 	old := httptest.NewServer(http.RedirectHandler("/new?x=1", http.StatusPermanentRedirect))
 	defer old.Close()
 	moved := []string{old.URL + "/cometd redirects to " + old.URL + "/new?x=1; use that URL"}
@@ -211,14 +211,4 @@ func TestHealthOfAServerThatHangsBound(t *testing.T) {
 	if d := time.Since(begun); got.status != 1 || d > testenv.Bound(healthTimeout+500*time.Millisecond) {
 		t.Errorf("status %d after %v: %s", got.status, d, got.stderr)
 	}
-}
-
-func unusedAddr(t *testing.T) string {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	return ln.Addr().String()
 }

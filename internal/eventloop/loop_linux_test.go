@@ -194,10 +194,7 @@ func testEchoes(t *testing.T, adopted adopter) {
 
 func TestLoopDials(t *testing.T) {
 	l, _ := looping(t)
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testenv.Listen(t)
 	addr := ln.Addr().(*net.TCPAddr).AddrPort()
 	told := make(chan Events, 10)
 	dial := func() (s *Socket, err error) {

@@ -17,6 +17,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/discovery"
 	"github.com/halleycomet/halley/internal/sticky"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // What a server must answer to be taken for a comet that is well.
@@ -82,7 +83,7 @@ func askedBy(t *testing.T, s Settings, url string) (Result, error) {
 // apart.
 func TestCheckRefusedAndSilent(t *testing.T) {
 	done := make(chan struct{})
-	s := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-done }))
+	s := testenv.Serve(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-done }))
 	if got, err := askedBy(t, Settings{By: Connect, Timeout: 50 * time.Millisecond}, s.URL); got != Failed {
 		t.Errorf("silent: %s, %v", got, err)
 	}

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // pool is an upstream with a listener that hands the other ends to the test.
@@ -271,12 +273,7 @@ func TestWaitingIsBrokenOff(t *testing.T) {
 }
 
 func TestDialStages(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	ln.Close()
-	u := New(ln.Addr().String(), &Connector{Proxy: ProxyOff}, func() *Limits { return &Limits{} })
+	u := New(testenv.Addr(t), &Connector{Proxy: ProxyOff}, func() *Limits { return &Limits{} })
 	if _, fail := u.Get(Origin{}, false, time.Second); fail == nil || fail.Stage != Refused {
 		t.Errorf("nobody listens: %v", fail)
 	}
