@@ -26,7 +26,9 @@ func (f fault) Do(_ context.Context, begun func(string)) error {
 func audit(t *testing.T, url string, n int, does func()) *chaos.Report {
 	t.Helper()
 	cfg := chaos.DefaultConfig()
-	cfg.URL, cfg.Clients, cfg.Rooms, cfg.Publishers, cfg.Rate = url, max(testenv.Clients(n), 24), 4, 4, 80
+	// Placing by load ignores the transport. With fewer clients, one of three comets may get none of one transport.
+	const fewest = 40
+	cfg.URL, cfg.Clients, cfg.Rooms, cfg.Publishers, cfg.Rate = url, max(testenv.Clients(n), fewest), 4, 4, 80
 	cfg.Settle, cfg.Grace = 500*time.Millisecond, testenv.Bound(20*time.Second)
 	// The publishing ends when the fault is over, and the clients have been back for a while.
 	ctx, end := context.WithCancel(t.Context())

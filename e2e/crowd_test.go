@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -93,6 +94,22 @@ func (c *crowd) spread() {
 	}
 	if len(comets) < 2 {
 		c.t.Fatalf("the clients are at %v", comets)
+	}
+}
+
+// reaches adds clients until a comet has one of each transport. Neither placing by load nor by
+// address promises that: a listed comet's name, which is hashed, has a random port in it.
+func (c *crowd) reaches(tag string) {
+	c.t.Helper()
+	for _, transport := range bothTransports {
+		there := func(k *numbered) bool { return k.transport == transport && k.at(tag) }
+		for i := 0; !slices.ContainsFunc(c.clients, there); i++ {
+			if i == 50 {
+				c.t.Fatalf("%s: none of %d more clients came to comet %s", transport, i, tag)
+			}
+			c.clients = append(c.clients, listenNumbered(c.t, c.url, transport, c.local(150+i), c.channel))
+			c.until("all have subscribed", (*numbered).subscribed)
+		}
 	}
 }
 

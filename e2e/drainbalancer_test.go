@@ -56,6 +56,7 @@ func TestBalancerDrainsAComet(t *testing.T) {
 
 	busy := newCrowd(t, b, "22", testenv.Clients(32))
 	quiet := newCrowd(t, b, "24", testenv.Clients(32), client.LongPolling)
+	busy.reaches(tagOf(t, left))
 	busy.spread()
 	busy.hears(stays, 200)
 	busy.until("messages flow", func(n *numbered) bool { return n.count() > 20 })

@@ -122,6 +122,8 @@ func TestKilledCometComesBackElsewhere(t *testing.T) {
 	comets := c.Comets(3)
 	b := c.Balancer("balancer")
 	b.Covers(comets...)
+	byAddress := c.Balancer("by-address", "--place", "ip")
+	byAddress.Covers(comets...)
 	comets[1].Kill()
 	back := c.Comet("comet-2")
 	if back.Listen == comets[1].Listen {
@@ -131,10 +133,12 @@ func TestKilledCometComesBackElsewhere(t *testing.T) {
 	b.Covers(comets...)
 	c.Linked(comets...)
 
-	// Its sockets too: an address that the first incarnation had is its again.
+	// Its sockets too: an address that the first incarnation had is its again. By load,
+	// during its slow start, it might get none of them.
+	byAddress.Covers(back)
 	before := back.Handshakes()
 	for i := range 24 {
-		s := wire.MustOpen(t, b.URL(), fmt.Sprintf("127.0.11.%d", i+1))
+		s := wire.MustOpen(t, byAddress.URL(), fmt.Sprintf("127.0.11.%d", i+1))
 		s.MustHandshake()
 		s.Close()
 	}

@@ -15,10 +15,14 @@ import (
 	"github.com/halleycomet/halley/internal/testenv"
 )
 
-// visitedCrowd is a crowd with visitors that hears numbers of a comet.
-func visitedCrowd(t *testing.T, b *cloud.Balancer, net string, at *cloud.Comet) *crowd {
+// visitedCrowd is a crowd with visitors that hears numbers of a comet. It is sure to have clients
+// at the reached ones.
+func visitedCrowd(t *testing.T, b *cloud.Balancer, net string, at *cloud.Comet, reached ...*cloud.Comet) *crowd {
 	t.Helper()
 	c := newCrowd(t, b, net, max(testenv.Clients(12), 6))
+	for _, m := range reached {
+		c.reaches(tagOf(t, m))
+	}
 	c.visited(2, wholeVisit)
 	c.hears(at, 50)
 	return c
@@ -84,7 +88,7 @@ func TestCometsFileChangesUnderLoad(t *testing.T) {
 	b := c.StaticBalancer("balancer", nil, "--comets-file", file, "--place", "ip", "--drain-time", "6s")
 	b.Takes(listed(one))
 	b.Takes(listed(two))
-	crowd := visitedCrowd(t, b, "68", two)
+	crowd := visitedCrowd(t, b, "68", two, one)
 
 	write(listed(one), listed(two), listed(three)+" weight=2")
 	b.Takes(listed(three))
@@ -110,7 +114,7 @@ func TestCometsFileChangesUnderLoad(t *testing.T) {
 		t.Errorf("the comet that was removed is %s", s)
 	}
 	crowd.end()
-	if n := crowd.moves(); n != there || there == 0 && !testenv.Race {
+	if n := crowd.moves(); n != there || there == 0 {
 		t.Errorf("%d clients moved; %d were at the comet that was removed", n, there)
 	}
 }

@@ -42,9 +42,16 @@ func TestCookielessClientIsKeptByClientID(t *testing.T) {
 // Over WebSocket the address keeps it: CometD's client comes back on a new
 // cookieless socket with its old clientId in the first frame.
 func TestCookielessSocketIsKeptByAddress(t *testing.T) {
+	cookielessSocketIsKept(t, "--keys", "cookie,ip")
+}
+
+// By default such a socket is placed by load, and that clientId leads it to its session.
+func TestCookielessSocketIsKeptByClientID(t *testing.T) { cookielessSocketIsKept(t) }
+
+func cookielessSocketIsKept(t *testing.T, flags ...string) {
 	c := cloud.New(t)
 	comets := c.Comets(3)
-	b := c.Balancer("balancer")
+	b := c.Balancer("balancer", flags...)
 	b.Covers(comets...)
 	before := handshakes(comets)
 

@@ -117,7 +117,7 @@ func TestUnsubscribe(t *testing.T) {
 }
 
 // A balancer that is killed and started again loses no session: its clients come
-// back to their comets, by clientId and by address, without a handshake.
+// back to their comets, by clientId, without a handshake.
 func TestBalancerRestart(t *testing.T) {
 	c := cloud.New(t)
 	comets := c.Comets(3)
