@@ -31,8 +31,8 @@
 //     what it receives. The links of CometD's comets use the ack extension instead, and may get a message twice.
 //   - A message that a client refuses for its size (close code 1009) is dropped, and so are later ones of that size or
 //     more. Other messages are still delivered.
-//   - A message that arrives on a connection that its client has reset since is refused. A server that was suspended
-//     thus does not publish late what its clients already take for lost. (Linux only; elsewhere it is published.)
+//   - A message is refused if its client has reset the connection after sending it. So a server that resumes after a
+//     pause does not publish messages that its clients have given up on. (Linux only; elsewhere it is published.)
 //   - A session gets one copy of a message, however many of its subscriptions match.
 //   - A newer connection takes over a session atomically, on any transport. Messages are not lost, duplicated or
 //     reordered between the two connections, except for those that the client has not read from the old one.
@@ -77,8 +77,8 @@
 //
 //   - run without any lock of the server, and may call everything in this package (but a listener that always publishes
 //     on its own channel never ends);
-//   - may block, which delays the client whose request it is and everyone who publishes to it, except that remote calls
-//     delay nobody;
+//   - may block, which delays the request being handled (an outgoing extension of a session delays everyone who
+//     publishes to that session; a remote call delays nobody);
 //   - may panic, which is logged and answered with 500::internal_error, and has no other effect;
 //   - may be added and removed at any time, for messages from then on. The exceptions are [Server.SetPolicy] and
 //     [Server.SetCloud].
@@ -128,22 +128,23 @@
 //     may switch between all transports. Clients without a cookie jar would fail otherwise. On a WebSocket, a frame for
 //     another session moves the socket to that session.
 //   - A client whose WebSocket breaks before its first connect is told to handshake again when it connects over another
-//     one. In CometD it goes on without what it subscribed to just before.
+//     one. In CometD the session continues, but lacks the subscriptions requested just before the break.
 //   - Over WebSocket, the other replies of a frame do not wait for its connect, and the reply to a held connect comes
 //     before the disconnect reply. CometD's JavaScript client does not close its socket otherwise.
 //   - A WebSocket may be opened on any path below Path. A binary message is refused, not ignored. An older socket of the
 //     same session is closed.
 //   - Origins are checked, and only the same host is allowed by default. CORS is built in.
 //   - Timeout is the upper limit for what a client asks for with advice.timeout and advice.interval.
-//   - If the client of a held connect disappears, its session's time runs from then, not from the end of the hold.
+//   - If the client of a held connect disappears, the countdown to its session's expiry starts at once, not when the
+//     connect would have timed out.
 //   - Queues are bounded by default, per session and in total. A session over the limit ends, or the message is dropped
 //     (FullQueue). Subscriptions and channels are limited, too, since one client could use up all memory.
 //   - Acknowledging a number that was never sent has no effect. CometD then discards everything, even messages that the
 //     client cannot have received. Unacknowledged messages fill the queue until the session ends (CVE-2025-53114).
-//   - The timer of lazy messages restarts after another message has taken the first ones along. In CometD later ones wait
+//   - After a non-lazy message has flushed the queue, the next lazy message starts a new timer. In CometD it waits
 //     for the end of the connect. Links to other comets get lazy messages at once, and each comet delays them itself.
 //   - The advice multiple-clients is withdrawn with the next reply once it no longer applies; CometD's client would keep
-//     polling. Connects that are not to be held and clients without the cookie do not count.
+//     polling. MaxSessionsPerBrowser counts only connects that would be held and that carry the browser cookie.
 //   - Without AllowMessageDeliveryDuringHandshake, messages queued for a session on a WebSocket are sent with the client's
 //     first message, as in CometD, but never before the reply to the handshake. If only connects deliver messages, a
 //     connect that is replaced leaves its messages to the one that replaces it.

@@ -62,7 +62,7 @@ func declareServe(s *cli.Settings) *settings {
 	declareHeaders(s, b)
 	// A certificate that is set for comets must not make a plain --listen use TLS.
 	node.Balancer.DeclareTLS(s, node.TLS{CertFiles: &b.TLS.CertFiles, KeyFiles: &b.TLS.KeyFiles, CometCA: &b.CometTLS.CAFile},
-		"--tls-listen, or on --listen without it,", func(func(string) string) bool { return set.TLSListen != "" })
+		"--tls-listen, or on --listen if --tls-listen is empty,", func(func(string) string) bool { return set.TLSListen != "" })
 	declareTLS(s, &b.TLS)
 	declareCometTLS(s, &b.CometTLS)
 	declareChecks(s, b)
