@@ -223,3 +223,36 @@ func TestSlowStartAfterSuspicion(t *testing.T) {
 		}
 	})
 }
+
+// Checks tell the tag of a listed comet, which here has two addresses.
+func TestTagOfAListedComet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t, nil, "http://a:80", "http://b:80")
+		b.run()
+		first, second := b.comet("a:80"), b.comet("b:80")
+		starts := func() (clientID string) {
+			tag := sticky.NewTag()
+			b.fleet.checkEnded(first, time.Now(), healthcheck.OK, tag, nil)
+			b.fleet.checkEnded(second, time.Now(), healthcheck.OK, tag, nil)
+			return sticky.NewClientID(tag)
+		}
+		want := func(when, clientID string, c *Comet) {
+			t.Helper()
+			if b.fleet.Owner(clientID) != c {
+				t.Errorf("%s: wrong owner", when)
+			}
+		}
+		old := starts()
+		want("at first", old, first)
+		id := starts()
+		want("after a restart", id, first)
+		want("a session from before the restart", old, nil)
+		if err := b.fleet.Drain(first.Name); err != nil {
+			t.Fatal(err)
+		}
+		want("one address drains", id, second)
+		b.refuses("b:80")
+		b.fleet.Refused(second)
+		want("the other is down", id, first)
+	})
+}

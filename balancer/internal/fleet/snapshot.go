@@ -75,14 +75,19 @@ func (f *Fleet) publish() {
 		}
 	}
 	for _, c := range s.Comets {
-		// A list may name one comet by several addresses, not all of which work.
-		if known := s.byTag[c.checkedTag]; c.checkedTag != "" && (known == nil || !known.Lives() && c.Lives()) {
+		if known := s.byTag[c.checkedTag]; c.checkedTag != "" && (known == nil || c.betterAddress(known)) {
 			s.byTag[c.checkedTag] = c
 		}
 	}
 	f.snap.Store(s)
 	close(f.change)
 	f.change = make(chan struct{})
+}
+
+// betterAddress reports whether a comet that is known under two addresses is better reached as c. If its sessions went to
+// an address that drains, they would be told to move for ever.
+func (c *Comet) betterAddress(other *Comet) bool {
+	return c.Lives() && (!other.Lives() || !other.Gossips && c.rank() < other.rank())
 }
 
 // sorted lists the comets that are not gone by name, the older incarnation first.
