@@ -177,14 +177,14 @@ func (s *webSocket) deniedHere(p []byte) bool {
 		return false
 	}
 	d := wsframe.Decoder{Limit: maxDenial, Server: true} // denials are too short to be compressed
-	m, _, err := d.Next(p)
+	m, rest, err := d.Next(p)
 	c := s.owner.comet.Current()
 	why := readDenial(m.Payload, c.Gossips)
 	if err != nil || why == notDenied {
 		return false
 	}
 	s.b.fleet.Denied(c, why == deniedLeaving)
-	if why == deniedFull && !s.b.fleet.Snapshot().HasBetter(c) {
+	if len(rest) > 0 || why == deniedFull && !s.b.fleet.Snapshot().HasBetter(c) {
 		return false
 	}
 	s.sought++

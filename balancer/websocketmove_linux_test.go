@@ -254,6 +254,9 @@ func TestWebSocketIsNotAccepted(t *testing.T) {
 			s.second.serve(handler)
 			s.client.Write(clientFrame(connect("2", s.second.clientID())))
 			s.gets("2 402::session_unknown")
+			if n := s.first.requests(); n != 2 {
+				t.Errorf("the first comet got %d upgrades", n)
+			}
 			s.client.Write(clientFrame(connect("3", "lost")))
 			s.gets("3 402::session_unknown") // the first one is neither sent nor answered again
 			s.first.serve(rawSocket(s.upgrades))
@@ -457,12 +460,68 @@ func TestWebSocketHandshakeIsRepeated(t *testing.T) {
 	}
 }
 
+// Nothing but an unanswered handshake goes to a second comet.
+func TestWebSocketRepeatsNothingElse(t *testing.T) {
+	const unnumbered = `[{"channel":"/a","clientId":"lost","data":1}]`
+	refused := "1 " + string(bayeux.ErrorNoComet)
+	for name, c := range map[string]struct {
+		messages    []string
+		reply, want string
+	}{
+		"a publish":                   {messages: []string{publish("2", "lost")}, want: "2 502::comet_lost"},
+		"a publish with a handshake":  {messages: []string{strings.TrimSuffix(unnumbered, "]") + "," + handshake[1:]}, want: refused},
+		"a publish after a handshake": {messages: []string{handshake, unnumbered}, want: refused},
+		"an answered handshake":       {messages: []string{handshake}, reply: welcome},
+		"a reply too long to read":    {messages: []string{handshake}, reply: welcome + strings.Repeat(" ", 20<<10), want: refused},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := scriptSocket(t, quick(), "")
+			for _, m := range c.messages {
+				s.passes(m)
+			}
+			if c.reply != "" {
+				s.replies(c.reply)
+				s.gets("1")
+			}
+			s.comet.Close()
+			if c.want != "" {
+				s.gets(c.want)
+			}
+			s.until("it has lost its comet", func() bool { return s.scrape("tunnels_moved_total") == 1 })
+			s.client.Write(clientFrame(connect("9", "lost")))
+			s.gets("9 402::session_unknown") // from the balancer, so no comet has the WebSocket
+		})
+	}
+}
+
+func TestWebSocketHandshakeIsRepeatedThreeTimes(t *testing.T) {
+	needsFastPath(t)
+	s := &scriptedSocket{upgrades: make(chan net.Conn, 1)}
+	var comets []*fakeComet
+	for i := range maxSearches + 2 {
+		comets = append(comets, newFakeComet(t, fmt.Sprint("comet-", i), rawSocket(s.upgrades)))
+	}
+	s.running = run(t, quick(), gossipOf(comets...))
+	s.open("")
+	s.passes(handshake)
+	for range maxSearches {
+		s.replies(denying(fullAdvice))
+		s.nextComet()
+		s.hears(s.comet, clientFrame(handshake))
+	}
+	s.replies(denying(fullAdvice))
+	s.gets("1 403::handshake_denied")
+}
+
 func TestWebSocketDenialIsPassedOn(t *testing.T) {
 	for name, deny := range map[string]func(*scriptedSocket){
 		"by policy": func(s *scriptedSocket) { s.replies(denying(`{"reconnect":"none"}`)) },
 		"another message is under way": func(s *scriptedSocket) {
 			s.passes(publish("2", "old"))
 			s.replies(denying(leavingAdvice))
+		},
+		"a message follows it": func(s *scriptedSocket) {
+			s.comet.Write(append(wsframe.TextFrame(false, []byte(denying(leavingAdvice))), wsframe.TextFrame(false, []byte(`[{"channel":"/a"}]`))...))
 		},
 		"all comets are full": func(s *scriptedSocket) {
 			s.replies(denying(fullAdvice))

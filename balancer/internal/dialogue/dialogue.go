@@ -34,6 +34,7 @@ type Dialogue struct {
 	opaque  bool   // compressed messages of the comet cannot be read
 	spoke   bool   // the comet has sent a compressed message
 	broken  bool   // what the client sends cannot be read
+	batch   bool   // the last WebSocket message of the client held several Bayeux messages
 	left    bool   // the client has said goodbye
 }
 
@@ -64,10 +65,12 @@ func (d *Dialogue) Between() bool { return d.client.Between() }
 // Idle reports whether the client waits for no reply and is between messages.
 func (d *Dialogue) Idle() bool { return d.connect == "" && d.open.empty() && d.Between() }
 
-// Handshaking reports whether the client waits for the reply to a handshake and for no other, and is between messages.
+// Handshaking reports whether the client waits for the reply to a handshake that it sent by itself, and for no other,
+// and is between messages.
 func (d *Dialogue) Handshaking() bool {
 	r := d.open.first
-	return r != nil && r.next == nil && string(r.channel) == bayeux.MetaHandshake && d.connect == "" && d.Between()
+	return r != nil && r.next == nil && string(r.channel) == bayeux.MetaHandshake && !r.missed &&
+		!d.batch && d.connect == "" && d.Between()
 }
 
 // Said processes bytes from the client to its comet. It calls see, if not nil, with the messages of each
@@ -85,6 +88,7 @@ func (d *Dialogue) Said(p []byte, now time.Time, see func([]bayeux.Message)) (en
 			}
 			var few [2]scanner.Outline
 			all, ok := outline(few[:0], text)
+			d.batch = len(all) > 1
 			for i := range all {
 				d.asks(&all[i], text, now)
 			}
