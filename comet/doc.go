@@ -41,8 +41,8 @@
 //     wait for its own replies, and only the newest of its pings is answered.
 //   - An HTTP answer has messages first, then replies in the order of the requests, then the reply to a connect. On a
 //     WebSocket, messages precede the replies of the frame that caused them. If only connects deliver messages (the ack
-//     extension, MetaConnectDeliverOnly, callback-polling), they precede the reply to the connect and come nowhere
-//     else. Messages sent during a handshake follow its reply.
+//     extension, MetaConnectDeliverOnly, callback-polling), messages are sent only with the reply to a connect,
+//     ahead of it. Messages sent during a handshake follow its reply.
 //   - Every dropped message and refused request is counted by reason, see [Drop] and [Refusal].
 //
 // # Embedding
