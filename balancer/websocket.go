@@ -24,7 +24,7 @@ const (
 	maxSocketMoves = 3
 	movesWindow    = time.Minute
 	// maxSearches is how often in a row a WebSocket may be redirected, to the comet of its session or with a
-	// denied handshake.
+	// handshake that was denied or not answered.
 	maxSearches = 3
 )
 

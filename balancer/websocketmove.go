@@ -20,13 +20,16 @@ import (
 // Survives implements tunnel.Mover.
 func (s *webSocket) Survives(why tunnel.End, code wsframe.Code) (last []byte, ok bool) {
 	now := time.Now()
-	if s.b.isStopping() || !s.ends(why, code) || !s.moves.allow(now) {
+	// A comet that is going down may still accept the upgrade of a client that it has just lost. That is no second move.
+	repeats := s.keepsHandshake() && code != wsframe.Normal
+	if s.b.isStopping() || !s.ends(why, code) || !repeats && !s.moves.allow(now) {
 		return nil, false
 	}
 	if last, ok = s.talk.Lost(now, mayBeRead); !ok {
 		return nil, false
 	}
-	if s.keepsHandshake() && code != wsframe.Normal {
+	if repeats {
+		s.sought++
 		last = nil // the next comet answers the handshake
 	} else {
 		s.first = nil // talk still has any incomplete message

@@ -195,7 +195,10 @@ func TestWebSocketMovesThreeTimesAMinute(t *testing.T) {
 	for range 3 {
 		s.losesComet()
 		s.moves()
-		s.comet.Write(wsframe.TextFrame(false, []byte(`[{"id":"1","channel":"/meta/handshake","successful":true}]`)))
+		s.comet.Close() // a comet that ends before the handshake's reply does not count
+		s.nextComet()
+		io.CopyN(io.Discard, s.comet, int64(len(clientFrame(handshake))))
+		s.replies(welcome)
 		s.gets("1")
 	}
 	s.comet.Close()
@@ -458,6 +461,27 @@ func TestWebSocketHandshakeIsRepeated(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A comet that has stopped sends its close frame together with the answer to the upgrade.
+func TestWebSocketIsClosedWithItsUpgrade(t *testing.T) {
+	s := scriptSocket(t, quick(), "")
+	var asked atomic.Bool
+	handler := func(w http.ResponseWriter, r *http.Request) {
+		if asked.Swap(true) {
+			rawSocket(s.upgrades)(w, r)
+			return
+		}
+		conn, _ := hijack(w)
+		defer conn.Close()
+		io.WriteString(conn, "HTTP/1.1 101 OK\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\r\n"+string(wsframe.Close(wsframe.GoingAway)))
+	}
+	s.first.serve(handler)
+	s.second.serve(handler)
+	s.losesComet()
+	s.moves()
+	s.replies(welcome)
+	s.gets("1")
 }
 
 // Nothing but an unanswered handshake goes to a second comet.

@@ -76,16 +76,16 @@ const turn = 4 * chunk.Size
 // start forwards the bytes read before the loop took over. All later work is triggered by an event, or
 // by Shut or Ask.
 func (t *looped) start(begun Begun) {
-	t.passes(t.frames.Feed(begun.Frames))
 	if t.mover != nil {
-		t.mover.Hears(begun.Frames, false)
-	} else {
-		t.passes(t.said.Feed(begun.Early))
-	}
-	if !t.write(&t.down, begun.Answer) || !t.write(&t.down, begun.Frames) {
+		// The comet's first frame may be a close frame, which the client is to survive.
+		if t.write(&t.down, begun.Answer) && t.says(begun.Early) && t.pass(&t.down, begun.Frames) {
+			t.checkEnd()
+		}
 		return
 	}
-	if t.mover != nil && t.says(begun.Early) || t.mover == nil && t.write(&t.up, begun.Early) {
+	t.passes(t.frames.Feed(begun.Frames))
+	t.passes(t.said.Feed(begun.Early))
+	if t.write(&t.down, begun.Answer) && t.write(&t.down, begun.Frames) && t.write(&t.up, begun.Early) {
 		t.checkEnd()
 	}
 }
