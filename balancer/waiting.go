@@ -243,8 +243,8 @@ func (b *Balancer) comesTooSoon(rq *request) *outcome {
 // A poll whose comet is down also waits while no comet is healthy, because none could take the handshake
 // that follows. The client's other messages are already lost, and are answered at once.
 func (b *Balancer) place(rq *request) fleet.Decision {
-	if s := rq.waits.socket; s != nil && s.returns && s.origin.Comet.Lives() {
-		return *s.origin
+	if s := rq.waits.socket; s != nil && s.moving.returns && s.moving.origin.Comet.Lives() {
+		return *s.moving.origin
 	}
 	for rq.woken == wokenDue {
 		seen := b.fleet.Snapshot()

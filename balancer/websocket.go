@@ -4,6 +4,7 @@ import (
 	"net"
 	"slices"
 	"time"
+	"unique"
 
 	"github.com/halleycomet/halley/balancer/internal/dialogue"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
@@ -36,25 +37,37 @@ const (
 type webSocket struct {
 	// Fixed after construction.
 	b       *Balancer
-	upgrade []byte // the head of the request, as the client sent it
-	terms   string // what the client and its first comet negotiated
+	upgrade string                // the head of the request, as the client sent it
+	terms   unique.Handle[string] // what the client and its first comet negotiated
 	from    net.Addr
 	over    *clientTLS
 
 	// Owned in turn by the loop of its tunnel, the loop in which it waits, and the request that repeats its upgrade.
 	talk    dialogue.Dialogue
-	owner   *tunnelOwner    // of the current tunnel
-	first   []byte          // the client's first bytes, until it is settled which comet gets them; then see keepHandshake
-	to      string          // the clientId of the session to continue with; empty for a new session
+	owner   *tunnelOwner // of the current tunnel
+	first   []byte       // the client's first bytes, until it is settled which comet gets them; then see keepHandshake
+	to      string       // the clientId of the session to continue with; empty for a new session
+	moving  *moveState   // nil until it first leaves a comet
+	settled bool         // the current comet gets the client's messages
+	orphan  bool         // the first message is for a session whose comet is down
+	told    uint8        // how often the client was advised to handshake since it lost its comet
+	sought  uint8        // redirects in a row
+}
+
+// moveState is what a WebSocket needs only once it leaves a comet, which most never do.
+type moveState struct {
 	last    []byte          // frames for the client if the comet that closed with 1000 turns out to have stopped
 	lost    []*fleet.Comet  // former comets; late messages for sessions there do not lead back to them
 	origin  *fleet.Decision // the comet that it has left for the comet of its session, until that accepts it
 	moves   recentMoves
-	returns bool  // it was not accepted, and goes back to origin
-	settled bool  // the current comet gets the client's messages
-	orphan  bool  // the first message is for a session whose comet is down
-	told    uint8 // how often the client was advised to handshake since it lost its comet
-	sought  uint8 // redirects in a row
+	returns bool // it was not accepted, and goes back to origin
+}
+
+// prepareMove makes sure that s.moving is set.
+func (s *webSocket) prepareMove() {
+	if s.moving == nil {
+		s.moving = new(moveState)
+	}
 }
 
 // recentMoves are the times of a WebSocket's last moves, oldest first.
@@ -77,8 +90,8 @@ func (b *Balancer) movable(ctx *fasthttp.RequestCtx) bool {
 }
 
 // termsOf is what the answer to an upgrade says about the frames that follow.
-func termsOf(head []byte) string {
-	return upstream.Header(head, "Sec-WebSocket-Protocol") + "\n" + upstream.Header(head, "Sec-WebSocket-Extensions")
+func termsOf(head []byte) unique.Handle[string] {
+	return unique.Make(upstream.Header(head, "Sec-WebSocket-Protocol") + "\n" + upstream.Header(head, "Sec-WebSocket-Extensions"))
 }
 
 // joins attaches a request's WebSocket to its next tunnel. It returns nil if the WebSocket cannot outlive the tunnel,
@@ -95,13 +108,14 @@ func (b *Balancer) joins(rq *request, o *tunnelOwner, head []byte) *webSocket {
 	s := rq.waits.socket
 	if s == nil {
 		c := clientOf(rq.ctx.Conn())
-		s = &webSocket{b: b, upgrade: upgradeOf(&rq.ctx.Request.Header), terms: termsOf(head), from: c.from}
+		s = &webSocket{b: b, upgrade: string(upgradeOf(&rq.ctx.Request.Header)), terms: termsOf(head), from: c.from}
 		if c.over != nil {
 			s.over = c.over.clientTLS
 		}
+	} else {
+		s.moving.lost = slices.DeleteFunc(s.moving.lost, func(c *fleet.Comet) bool { return c == o.comet.Current() })
+		s.moving.origin, s.moving.returns = nil, false
 	}
-	s.lost = slices.DeleteFunc(s.lost, func(c *fleet.Comet) bool { return c == o.comet.Current() })
-	s.origin, s.returns = nil, false
 	s.talk, s.owner, s.settled, s.first, s.told = talk, o, false, nil, 0
 	return s
 }
@@ -200,7 +214,7 @@ func (s *webSocket) belongs(messages []bayeux.Message) (clientID string) {
 		return ""
 	}
 	switch c := s.b.fleet.Owner(facts.ClientID); {
-	case c == nil, slices.Contains(s.lost, c.Current()):
+	case c == nil, s.moving != nil && slices.Contains(s.moving.lost, c.Current()):
 		return ""
 	case !c.Lives():
 		s.orphan = true

@@ -19,10 +19,11 @@ import (
 
 // Survives implements tunnel.Mover.
 func (s *webSocket) Survives(why tunnel.End, code wsframe.Code) (last []byte, ok bool) {
+	s.prepareMove()
 	now := time.Now()
 	// A comet that is going down may still accept the upgrade of a client that it has just lost. That is no second move.
 	repeats := s.keepsHandshake() && code != wsframe.Normal
-	if s.b.isStopping() || !s.ends(why, code) || !repeats && !s.moves.allow(now) {
+	if s.b.isStopping() || !s.ends(why, code) || !repeats && !s.moving.moves.allow(now) {
 		return nil, false
 	}
 	if last, ok = s.talk.Lost(now, mayBeRead); !ok {
@@ -34,14 +35,14 @@ func (s *webSocket) Survives(why tunnel.End, code wsframe.Code) (last []byte, ok
 	} else {
 		s.first = nil // talk still has any incomplete message
 	}
-	if s.lost = append(s.lost, s.owner.comet.Current()); len(s.lost) > maxSocketMoves {
-		s.lost = s.lost[1:]
+	if s.moving.lost = append(s.moving.lost, s.owner.comet.Current()); len(s.moving.lost) > maxSocketMoves {
+		s.moving.lost = s.moving.lost[1:]
 	}
 	switch {
 	case why != tunnel.None:
 		s.b.countMove(why.String())
 	case code == wsframe.Normal && s.owner.comet.Current().Open():
-		s.last, last = append([]byte{}, last...), nil // see Leaves
+		s.moving.last, last = append([]byte{}, last...), nil // see Leaves
 	default:
 		s.b.countMove(movedEnded)
 	}
@@ -77,6 +78,7 @@ func (s *webSocket) ends(why tunnel.End, code wsframe.Code) bool {
 
 // Leaves implements tunnel.Mover.
 func (s *webSocket) Leaves(client net.Conn) {
+	s.prepareMove()
 	s.owner.left = true
 	tcp, ok := client.(*net.TCPConn)
 	if !ok {
@@ -94,10 +96,10 @@ func (s *webSocket) Leaves(client net.Conn) {
 		s.b.fast.takes(at)
 	case s.to != "":
 		s.b.countMove(movedSession)
-		s.origin = &fleet.Decision{Comet: comet, Reason: reason}
+		s.moving.origin = &fleet.Decision{Comet: comet, Reason: reason}
 		s.b.fast.next().serve(at, s.handoff())
-	case s.last != nil:
-		at.last, s.last = s.last, nil
+	case s.moving.last != nil:
+		at.last, s.moving.last = s.moving.last, nil
 		c := &clientConn{TCPConn: tcp, clients: s.b.clients, slot: at.slot.hold()}
 		s.b.clients.add(c) // so that a stopping balancer waits for it
 		go func() {
@@ -135,7 +137,7 @@ func (s *webSocket) answer(messages []bayeux.Message) []byte {
 
 // handoff repeats the upgrade request, followed by the first frames for the next comet.
 func (s *webSocket) handoff() *handoff {
-	front := slices.Concat(s.upgrade, s.first)
+	front := slices.Concat([]byte(s.upgrade), s.first)
 	s.first = nil
 	return &handoff{front: front, waited: &parked{waiting: waiting{arrived: time.Now(), socket: s}}}
 }
@@ -158,7 +160,7 @@ func mayBeRead(m *bayeux.Message) bayeux.Reply {
 
 // stays answers the messages of a WebSocket for which no comet was found, and parks it until its client sends more.
 func (b *Balancer) stays(ctx *fasthttp.RequestCtx, s *webSocket, reply replier) {
-	s.origin, s.returns = nil, false
+	s.moving.origin, s.moving.returns = nil, false
 	b.parkSocket(ctx, s, func(early []byte) ([]byte, dialogue.Ended) {
 		said, _, ended := s.talk.Again().Alone(early, func(messages []bayeux.Message) []byte { return repliesTo(messages, reply) })
 		return said, ended
@@ -167,7 +169,7 @@ func (b *Balancer) stays(ctx *fasthttp.RequestCtx, s *webSocket, reply replier) 
 
 // goBack returns a WebSocket to its first comet, which then gets the client's message and answers it.
 func (b *Balancer) goBack(ctx *fasthttp.RequestCtx, s *webSocket) {
-	s.returns, s.sought = true, maxSearches
+	s.moving.returns, s.sought = true, maxSearches
 	b.parkSocket(ctx, s, func(early []byte) ([]byte, dialogue.Ended) {
 		s.first = early
 		return nil, dialogue.NotEnded
@@ -204,7 +206,7 @@ func (b *Balancer) notTaken(ctx *fasthttp.RequestCtx, s *webSocket) {
 	switch {
 	case ctx.Hijacked(), clientOf(ctx.Conn()).letGo.Load():
 		return
-	case s.origin != nil && !s.returns:
+	case s.moving.origin != nil && !s.moving.returns:
 		b.goBack(ctx, s)
 		return
 	case s.to != "":
