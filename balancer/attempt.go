@@ -35,6 +35,9 @@ func (a *attempt) run() (verdict, *upstream.Failure) {
 	for fresh := a.rq.out.Alone; ; fresh = true {
 		began, w, fail := a.send(fresh)
 		if fail == nil {
+			if a.rq.rec.kind == recordPoll && a.Reason != ReasonDraining { // else the answer tells whose client it is
+				notePoll(a.Comet)
+			}
 			a.b.fleet.Answered(a.Comet)
 			if fail = a.pass(w, a.Decision, end); fail == nil {
 				a.b.fleet.Observe(a.Comet, faultOfStatus(a.rq.ctx.Response.StatusCode(), a.rq.Kind, a.rq.out.Held), &a.rq.RoutingKeys)

@@ -48,7 +48,7 @@ func (b *Balancer) passWhole(rq *request, w *upstream.Conn, d fleet.Decision, en
 		response.Reset()
 		return &upstream.Failure{Stage: upstream.UnknownSession, Err: errStranger}
 	}
-	if rq.rec.kind == recordPoll {
+	if rq.rec.kind == recordPoll && d.Reason == ReasonDraining {
 		notePoll(d.Comet)
 	}
 	switch {
