@@ -79,7 +79,6 @@ func TestTunnelsTakeTurns(t *testing.T) {
 
 // An idle tunnel has two descriptors and no goroutine.
 func TestIdleTunnelCosts(t *testing.T) {
-	plainOnly(t, "the tunnel costs more than the balancer")
 	if runtime.GOOS != "linux" {
 		t.Skip("skipped: loops need Linux")
 	}
@@ -93,7 +92,7 @@ func TestIdleTunnelCosts(t *testing.T) {
 		return len(names)
 	}
 	open := func() {
-		b.rawUpgrade("/cometd", "", "")
+		b.upgradeOver(b.direct(), "/cometd", "", "")
 		conn := <-comets
 		t.Cleanup(func() { conn.Close() })
 	}
@@ -112,14 +111,25 @@ func TestIdleTunnelCosts(t *testing.T) {
 	}
 }
 
+// smallWrites keeps TLS records small, since their reader holds a buffer as large as the largest.
+type smallWrites struct{ net.Conn }
+
+func (c smallWrites) Write(p []byte) (written int, err error) {
+	for written < len(p) && err == nil {
+		var n int
+		n, err = c.Conn.Write(p[written:min(written+512, len(p))])
+		written += n
+	}
+	return written, err
+}
+
 // An idle tunnel keeps nothing of the request by which it began.
 func TestIdleTunnelKeepsNoRequest(t *testing.T) {
-	plainOnly(t, "the tunnel costs more than the balancer")
 	comets := make(chan net.Conn, 1)
 	b := oneLoop(t, quick(), newFakeComet(t, "a", rawSocket(comets)))
 	const size = 12 << 10
 	open := func() {
-		b.rawUpgrade("/socket", "X-Pad: "+strings.Repeat("x", size)+"\r\n", "")
+		b.upgradeOver(smallWrites{b.direct()}, "/socket", "X-Pad: "+strings.Repeat("x", size)+"\r\n", "")
 		conn := <-comets
 		t.Cleanup(func() { conn.Close() })
 	}
@@ -138,5 +148,10 @@ func TestIdleTunnelKeepsNoRequest(t *testing.T) {
 	for range n {
 		open()
 	}
-	b.until("the requests are let go", func() bool { return heap() < before+n*size/2 })
+	most := uint64(size / 2)
+	if everythingOverTLS {
+		most = size // leaves room for the state of TLS, but not for a request beside it
+	}
+	b.until("the requests are let go", func() bool { return heap() < before+n*most })
+	t.Logf("%d bytes a tunnel", (int64(heap())-int64(before))/n)
 }

@@ -495,6 +495,7 @@ func TestWebSocketRepeatsNothingElse(t *testing.T) {
 		"a publish":                   {messages: []string{publish("2", "lost")}, want: "2 502::comet_lost"},
 		"a publish with a handshake":  {messages: []string{strings.TrimSuffix(unnumbered, "]") + "," + handshake[1:]}, want: refused},
 		"a publish after a handshake": {messages: []string{handshake, unnumbered}, want: refused},
+		"a long handshake":            {messages: []string{unnumbered, handshake + strings.Repeat(" ", maxFirst)}, want: refused},
 		"an answered handshake":       {messages: []string{handshake}, reply: welcome},
 		"a reply too long to read":    {messages: []string{handshake}, reply: welcome + strings.Repeat(" ", 20<<10), want: refused},
 	} {
