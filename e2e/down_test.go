@@ -20,12 +20,13 @@ func TestAllCometsDown(t *testing.T) {
 	w := wire.New(t, b.URL())
 	w.MustHandshake()
 	s := wire.MustOpen(t, b.URL(), "127.0.12.1")
-	s.MustHandshake()
+	clientID := s.MustHandshake()
 	for _, m := range comets {
 		m.Kill()
 	}
-	if code, _, err := s.AwaitClose(proc.Patience); err != nil || code != 1012 {
-		t.Errorf("the open socket was closed with %d, %v; want 1012", code, err)
+	connect := `[{"channel":"/meta/connect","id":"c","connectionType":"websocket","clientId":"` + clientID + `"}]`
+	if m, _, err := s.Ask(connect, "c", proc.Patience); err != nil || m.Error != "402::session_unknown" {
+		t.Errorf("a connect on the open socket was answered %q, %v; want 402", m.Error, err)
 	}
 
 	t.Run("http", func(t *testing.T) {
