@@ -168,11 +168,11 @@ func (m *member) ask(body string) (wire.Message, error) {
 // A machine that has other things to do is no sign of trouble here: a comet may take its time to accept thousands of
 // connections, and a client to send its next poll.
 func TestHerdComesBackAtItsPaceBound(t *testing.T) {
-	n, rate := testenv.Clients(9000), 1500
+	n, rate, burst := testenv.Clients(9000), 1500, 250*time.Millisecond
 	longMaxInterval := []string{"--max-interval", "2m"}
 	c := cloud.New(t)
 	first := c.Comet("comet-1", longMaxInterval...)
-	b := c.Balancer("balancer", "--handshake-rate", fmt.Sprint(rate),
+	b := c.Balancer("balancer", "--handshake-rate", fmt.Sprint(rate), "--handshake-burst", burst.String(),
 		"--dial-timeout", "20s", "--redial", "20s", "--check-timeout", "20s")
 	b.Covers(first)
 	herd := startHerd(t, b.Listen, n)
@@ -193,49 +193,60 @@ func TestHerdComesBackAtItsPaceBound(t *testing.T) {
 
 	killed := time.Now()
 	first.Kill()
-	fastest := pace(t, second, before, n)
+	counts := countHandshakes(t, second, before, n, killed)
 	proc.Until(t, 3*time.Minute, "all clients poll again", allPoll)
 	took := time.Since(killed)
-	t.Logf("%d clients were back after %v, at most %.0f in a second; %d were told to come later",
+	fastest := peakRate(counts, 3*time.Second)
+	t.Logf("%d clients were back after %v, at most %.0f a second; %d were told to come later",
 		n, took.Round(10*time.Millisecond), fastest, herd.refused.Load())
 	if made := herd.sessions.Load() - sessions; made != int64(n) {
 		t.Errorf("%d handshakes by %d clients", made, n)
 	}
-	// What has waited for a processor comes all at once.
+	// A busy machine delays handshakes but never brings one forward, so this bound needs no slack.
+	for _, c := range counts {
+		if due := float64(rate)*(c.answered+burst).Seconds() + 1; c.handshakes > due {
+			t.Errorf("%.0f handshakes %v after the kill, want at most %.0f", c.handshakes, c.answered, due)
+			break
+		}
+	}
+	// Delayed handshakes come all at once, so the rate is taken over several seconds.
 	if limit := testenv.Ratio(1.5) * float64(rate); fastest > limit {
-		t.Errorf("%.0f handshakes in a second, at most %.0f were to be", fastest, limit)
+		t.Errorf("%.0f handshakes a second, want at most %.0f", fastest, limit)
 	}
 	ideal := time.Duration(n) * time.Second / time.Duration(rate)
-	if least := ideal * 4 / 5; took < least {
-		t.Errorf("the last was back after %v already, want %v", took, least)
-	}
 	if limit := 2*ideal + testenv.Bound(5*time.Second); took > limit {
 		t.Errorf("the last was back after %v, want %v", took, limit)
 	}
 }
 
-// pace watches a comet until it has had n handshakes, and returns the most that it had
-// in any second.
-func pace(t *testing.T, m *cloud.Comet, before float64, n int) (most float64) {
+// handshakeCount is a reading of a comet's counter, taken some time between question and answer.
+type handshakeCount struct {
+	asked, answered time.Duration
+	handshakes      float64
+}
+
+// countHandshakes reads a comet's counter until it has grown by n.
+func countHandshakes(t *testing.T, m *cloud.Comet, before float64, n int, since time.Time) []handshakeCount {
 	t.Helper()
-	type sample struct {
-		at    time.Time
-		count float64
-	}
-	samples := []sample{{time.Now(), before}}
+	counts := []handshakeCount{{}}
 	proc.Until(t, 2*time.Minute, "all handshakes", func() error {
-		s := sample{time.Now(), m.Handshakes()}
-		samples = append(samples, s)
-		for len(samples) > 2 && s.at.Sub(samples[1].at) >= time.Second {
-			samples = samples[1:]
-		}
-		if span := s.at.Sub(samples[0].at); span >= time.Second {
-			most = max(most, (s.count-samples[0].count)/span.Seconds())
-		}
-		if s.count-before < float64(n) {
-			return fmt.Errorf("%v of %d", s.count-before, n)
+		asked := time.Since(since)
+		handshakes := m.Handshakes() - before
+		counts = append(counts, handshakeCount{asked, time.Since(since), handshakes})
+		if handshakes < float64(n) {
+			return fmt.Errorf("%v of %d", handshakes, n)
 		}
 		return nil
 	})
-	return most
+	return counts
+}
+
+// peakRate returns the most handshakes a second in any period of the given length or longer.
+func peakRate(counts []handshakeCount, period time.Duration) (peak float64) {
+	for i, from := range counts {
+		for _, to := range counts[i+1:] {
+			peak = max(peak, (to.handshakes-from.handshakes)/max(period, to.answered-from.asked).Seconds())
+		}
+	}
+	return peak
 }
