@@ -4,7 +4,6 @@
 package answers
 
 import (
-	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -105,24 +104,7 @@ func TestAnswersInPages(t *testing.T) {
 func run(t *testing.T, kinds []kind, atOnce int, chosen func(*answer) bool) {
 	t.Helper()
 	authority := tlstest.New(t)
-	there := map[string]bool{}
-	hosts := map[string]*host{}
-	kinds = slices.DeleteFunc(slices.Clone(kinds), func(k kind) bool {
-		for _, project := range []string{k.in, k.project} {
-			if _, known := there[project]; !known {
-				there[project] = installed(t, project)
-			}
-		}
-		return !there[k.in] || !there[k.project]
-	})
-	for _, k := range kinds {
-		if hosts[k.in] == nil {
-			hosts[k.in] = open(t, k.in, authority.File)
-		}
-	}
-	if hosts[inBrowser] == nil {
-		t.Run("warm up", func(t *testing.T) { warmUp(t, kinds, hosts, authority) })
-	}
+	kinds, hosts := openHosts(t, kinds, authority)
 	var rows sync.WaitGroup
 	slots := make(chan struct{}, atOnce)
 	for i := range answers {

@@ -13,13 +13,8 @@ import (
 // also Faye's, whose WebSocket is open before it has a session, and whose subscribe nobody repeats.
 func TestFirstSubscriptionBound(t *testing.T) {
 	const each = 12
-	authority, hosts := tlstest.New(t), map[string]*host{}
-	for _, k := range kinds {
-		if _, known := hosts[k.in]; !known {
-			hosts[k.in] = open(t, k.in, authority.File)
-		}
-	}
-	s := &scene{T: t, hosts: hosts, cloud: cloud.New(t)}
+	kinds, hosts := openHosts(t, kinds, tlstest.New(t))
+	s := &scene{T: t, kinds: kinds, hosts: hosts, cloud: cloud.New(t)}
 	t.Cleanup(s.end)
 	comets := s.cloud.Comets(3)
 	s.cloud.Linked(comets...)
@@ -29,7 +24,6 @@ func TestFirstSubscriptionBound(t *testing.T) {
 	s.began = time.Now()
 	s.now()
 	for range each {
-		s.kinds = kinds
 		s.enter(starts)
 	}
 	served := s.back(func(*client) time.Duration { return testenv.Bound(5 * time.Second) }, kept)

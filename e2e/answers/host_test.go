@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http/httptest"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/internal/testenv"
+	"github.com/halleycomet/halley/internal/tlstest"
 )
 
 // host is a process with many clients, no two of which share cookies.
@@ -20,6 +22,33 @@ type host struct {
 	mu      sync.Mutex
 	clients map[string]*client // guarded by mu
 	bad     []string           // guarded by mu: lines that are of no client
+}
+
+// openHosts returns those kinds of client that can be run here, and their hosts, installed and warmed up.
+func openHosts(t *testing.T, kinds []kind, authority *tlstest.Authority) ([]kind, map[string]*host) {
+	t.Helper()
+	there := map[string]bool{}
+	hosts := map[string]*host{}
+	kinds = slices.DeleteFunc(slices.Clone(kinds), func(k kind) bool {
+		for _, project := range []string{k.in, k.project} {
+			if _, known := there[project]; !known {
+				there[project] = installed(t, project)
+			}
+		}
+		return !there[k.in] || !there[k.project]
+	})
+	if len(kinds) == 0 {
+		t.Skip("none of the clients can be run here")
+	}
+	for _, k := range kinds {
+		if hosts[k.in] == nil {
+			hosts[k.in] = open(t, k.in, authority.File)
+		}
+	}
+	if hosts[inBrowser] == nil {
+		t.Run("warm up", func(t *testing.T) { warmUp(t, kinds, hosts, authority) })
+	}
+	return kinds, hosts
 }
 
 // open starts the process of a directory of testdata/clients, whose clients trust an authority.
