@@ -79,6 +79,13 @@ func (a *admission) handshake(conf *Config, ip netip.Addr, takers int, patience 
 	return max(after, wait), ""
 }
 
+// move is like handshake, for the rate of a single comet.
+func (a *admission) move(conf *Config, to *backend, patience time.Duration) (after time.Duration, ok bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return to.moves.Reserve(a.now(), time.Second/time.Duration(conf.HandshakeRate), conf.HandshakeBurst, patience)
+}
+
 // request returns how long a request from ip must wait. If that exceeds patience, ok is false and after
 // says when the client may send another.
 func (a *admission) request(conf *Config, ip netip.Addr, patience time.Duration) (after time.Duration, ok bool) {
@@ -176,4 +183,21 @@ func (b *Balancer) admit(rq *request) (why Reason, admitted bool) {
 			return why, b.isStopping() && rq.woken == wokenDue // if refused, it would join the herd at the next balancer
 		}
 	}
+}
+
+// admitAt makes a WebSocket that has lost its comet wait for its turn at the next one. The limit of admit is not
+// enough: WebSockets move before the fleet knows that their comet is dead, and its share would go to the others.
+func (b *Balancer) admitAt(rq *request, d fleet.Decision) (waited, admitted bool) {
+	until := rq.refusedAt(rq.conf.HandshakeWait)
+	after, admitted := b.admission.move(&rq.conf.Config, backendOf(d.Comet), time.Until(until))
+	if admitted {
+		if after == 0 {
+			return false, true
+		}
+		rq.waits.booked, until = &d, time.Now().Add(after)
+	}
+	rq.waits.inTurn = true
+	b.await(rq, until, nil)
+	rq.waits.inTurn = false
+	return true, admitted
 }

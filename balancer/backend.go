@@ -11,6 +11,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
+	"github.com/halleycomet/halley/balancer/internal/ratelimit"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/sticky"
 	"github.com/halleycomet/halley/internal/tunnel"
@@ -25,6 +26,8 @@ type backend struct {
 	counts  *cometCounts        // the metrics under the comet's name
 
 	drain atomic.Pointer[drain] // nil unless its clients are being moved
+
+	moves ratelimit.Limiter // paces the WebSockets that move here; guarded by admission.mu
 
 	mu sync.Mutex
 	// Guarded by mu.

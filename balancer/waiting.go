@@ -30,10 +30,11 @@ const longestUpgrade = 4 * time.Second
 // the fast path.
 type waiting struct {
 	arrived time.Time
-	held    time.Time     // deadline for finding a comet; zero if it has not had to wait
-	longer  time.Duration // random extra wait before it is refused; 0 until chosen
-	refusal *outcome      // the answer when nothing has changed meanwhile
-	socket  *webSocket    // the WebSocket that is changing comets; nil for a client's own request
+	held    time.Time       // deadline for finding a comet; zero if it has not had to wait
+	longer  time.Duration   // random extra wait before it is refused; 0 until chosen
+	refusal *outcome        // the answer when nothing has changed meanwhile
+	socket  *webSocket      // the WebSocket that is changing comets; nil for a client's own request
+	booked  *fleet.Decision // the comet at which that WebSocket has reserved a turn
 
 	admitted bool // it has passed the rate limit for new sessions
 	inTurn   bool // it is waiting for its turn under that limit
@@ -247,6 +248,11 @@ func (b *Balancer) place(rq *request) fleet.Decision {
 		return *s.moving.origin
 	}
 	for rq.woken == wokenDue {
+		if d := rq.waits.booked; d != nil {
+			if rq.waits.booked = nil; d.Comet.Open() {
+				return *d
+			}
+		}
 		seen := b.fleet.Snapshot()
 		why, admitted := b.admit(rq)
 		if !admitted {
@@ -255,6 +261,14 @@ func (b *Balancer) place(rq *request) fleet.Decision {
 		d := b.fleet.Route(&rq.RoutingKeys)
 		if old, ok := b.formerly(rq, d); ok {
 			return old
+		}
+		if d.Comet != nil && rq.waits.socket != nil && rq.Anew {
+			switch waited, admitted := b.admitAt(rq, d); {
+			case !admitted:
+				return fleet.Decision{Reason: ReasonHandshakeRate}
+			case waited:
+				continue // the comet may have gone meanwhile
+			}
 		}
 		if d.Comet != nil || d.Owner != nil && (!rq.out.Held || seen.Takers() > 0) ||
 			b.await(rq, rq.heldUntil(d), seen) == wokenDue {

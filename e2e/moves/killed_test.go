@@ -94,7 +94,7 @@ func (k kill) Do(ctx context.Context, begun func(string)) error {
 func TestKilledUnderManyBound(t *testing.T) {
 	const rate = 250 // handshakes a second for each comet
 	lost := testenv.Clients(500)
-	s := open(t, 1, "--handshake-rate", fmt.Sprint(rate))
+	s := open(t, 1, "--handshake-rate", fmt.Sprint(rate), "--slow-start", "0") // the other comets are new
 	k := kill{comet: s.comets[0], ready: make(chan struct{}), now: make(chan struct{}), done: make(chan time.Time, 1)}
 	end, report := s.crowd(lost, k)
 	select {
