@@ -247,12 +247,13 @@ func (c *clientConn) turns(idle bool) {
 	}
 }
 
-// SetReadDeadline substitutes a deadline in the past if the time already ran out on the fast path.
+// SetReadDeadline substitutes a deadline in the past if the time already ran out on the fast path, or by endIdle.
 func (c *clientConn) SetReadDeadline(t time.Time) error {
-	if c.handoff != nil && c.handoff.late {
-		t = upstream.Past
+	err := c.TCPConn.SetReadDeadline(t) // first, so that it cannot undo a concurrent endIdle
+	if c.handoff != nil && c.handoff.late || c.between.Load() == betweenEnds {
+		return c.TCPConn.SetReadDeadline(upstream.Past)
 	}
-	return c.TCPConn.SetReadDeadline(t)
+	return err
 }
 
 // waitsInLoop reports whether the request is parked in its event loop, in which case the server's answer

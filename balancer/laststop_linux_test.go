@@ -117,9 +117,12 @@ func TestIdleConnectionIsReadOnceMore(t *testing.T) {
 		}
 		ended := make(chan struct{})
 		go func() { defer close(ended); all.endIdle(t.Context()) }()
-		if sends {
-			until(t, "its time is over", func() bool { return c.SetReadDeadline(upstream.Past) == nil })
-		}
+		until(t, "its time is over", func() bool {
+			all.mu.Lock() // endIdle sets the deadline under it
+			defer all.mu.Unlock()
+			return c.between.Load() == betweenEnds
+		})
+		c.SetReadDeadline(time.Now().Add(time.Hour)) // the server sets its idle timeout after reporting the connection idle
 		late := time.AfterFunc(10*time.Second, func() { c.Close() })
 		p := make([]byte, 100)
 		n, err := c.Read(p)
