@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/chunk"
+	"github.com/halleycomet/halley/internal/tcpinfo"
 )
 
 // parting is the state of a pair after the comet is sent a close frame and before the client is sent
@@ -48,7 +49,7 @@ func (t *goroutinePair) lastWords() *lastWords {
 // partial message.
 func (t *goroutinePair) hearOut(client *chunk.Source, p *parting) {
 	defer t.heard()
-	for until := time.Now().Add(moment); ; {
+	for until, first := time.Now().Add(moment), true; ; first = false {
 		t.client.SetReadDeadline(until)
 		c, err := client.Next()
 		switch {
@@ -57,6 +58,9 @@ func (t *goroutinePair) hearOut(client *chunk.Source, p *parting) {
 			c.Free()
 		case errors.Is(err, os.ErrDeadlineExceeded) && !p.last.whole() && time.Now().Before(p.until):
 			until = p.until
+			continue
+		case errors.Is(err, os.ErrDeadlineExceeded) && first && client.Raw() != nil && tcpinfo.Unread(client.Raw()):
+			until = time.Now().Add(moment) // on a busy machine, the deadline can pass before the socket is read
 			continue
 		default:
 			return
