@@ -71,6 +71,7 @@ func TestAttemptIsPointless(t *testing.T) {
 	if why(&publish) != none || why(&poll) != none || why(&lost) != none {
 		t.Errorf("at first: %v, %v, %v", why(&publish), why(&poll), why(&lost))
 	}
+	a.kill() // or the next check would bring it back
 	b.fleet.Refused(b.comet(a))
 	if got := why(&lost); got != upstream.Down {
 		t.Errorf("the comet is down: %v", got)

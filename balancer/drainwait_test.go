@@ -146,6 +146,7 @@ func TestDrainRateOfManySessions(t *testing.T) {
 	full.Load = 9000
 	v.Nodes = append(v.Nodes, full)
 	gossip.view.Store(&v)
+	<-gossip.views // the first view, which lacks that comet
 	gossip.views <- &v
 	b := run(t, cfg, gossip)
 	b.comet(has).Load.Busy.Add(4500)

@@ -374,6 +374,8 @@ func TestWebSocketIsLoggedForEachComet(t *testing.T) {
 	s.losesComet()
 	s.first.kill()
 	s.moves()
+	s.replies(welcome) // or the handshake would be repeated
+	s.gets("1")
 	s.client.Close()
 	s.comet.Close()
 	s.stop()

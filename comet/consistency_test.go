@@ -114,6 +114,7 @@ func TestConsistencyCheck(t *testing.T) {
 				defer pushed.sock.mu.Unlock()
 				return !pushed.sock.writing
 			})
+			s.flusher.wait()
 			k := pushed.sock
 			change := func(f func()) {
 				for _, l := range []sync.Locker{&s.channels.mu, &holding.mu, &pushed.mu, &k.mu, &s.sessions.mu, &s.browsers.mu, &s.flusher.mu} {

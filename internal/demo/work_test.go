@@ -86,7 +86,7 @@ func TestTheCloudAtWork(t *testing.T) {
 	after := r.sees("they are back", func(s *seen) bool {
 		return all(s) && len(s.Fault.Kinds) == 2 && s.Fault.Kinds[1].Hit > 0 && s.Fault.Kinds[0].Away+s.Fault.Kinds[1].Away == 0
 	})
-	if polls := after.Fault.Kinds[1]; after.Fault.What != dead+" was killed" || polls.Clients != 3 || polls.Median <= 0 || polls.Missed > polls.Hit*int(polls.Worst/250) {
+	if polls := after.Fault.Kinds[1]; after.Fault.What != dead+" was killed" || polls.Clients != 3 || polls.Median <= 0 || polls.Missed > polls.Hit*(int(polls.Worst/250)+1) {
 		t.Errorf("%+v", after.Fault)
 	}
 

@@ -57,12 +57,14 @@ func (v *visit) Park(ctx *fasthttp.RequestCtx, c *Conn) bool {
 func (v *visit) ClientGone()      { v.hungUp <- struct{}{} }
 func (v *visit) Since() time.Time { return v.began }
 
-func (v *visit) answer(body string) {
+func (v *visit) answer(body string) { v.answerWithin(body, patience) }
+
+func (v *visit) answerWithin(body string, timeout time.Duration) {
 	response := fmt.Appendf(nil, "HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
 	n, err := v.conn.TryWrite(response)
 	switch {
 	case errors.Is(err, netpoll.ErrAgain):
-		go v.conn.Finish(response[n:], v.last, 200*time.Millisecond)
+		go v.conn.Finish(response[n:], v.last, timeout)
 	default:
 		v.conn.Answered(v.last || err != nil)
 	}
@@ -323,16 +325,16 @@ func TestFinish(t *testing.T) {
 			b.ask("/hold")
 			v := s.take()
 			s.await("held", func(n Stats) bool { return n.Held == 1 })
+			if !reads {
+				v.answerWithin(large, 200*time.Millisecond)
+				s.await("closed", func(n Stats) bool { return n == Stats{} })
+				return
+			}
 			v.answer(large)
-			if reads {
-				b.hear(large)
-				b.ask("/1")
-				b.hear("/1")
-			}
+			b.hear(large)
+			b.ask("/1")
+			b.hear("/1")
 			s.await("answered", func(n Stats) bool { return n.Held == 0 })
-			if n := s.pool.Stats(); !reads && n != (Stats{}) {
-				t.Errorf("not closed: %+v", n)
-			}
 		})
 	}
 }
