@@ -180,7 +180,11 @@ func (s *scene) speak(at *cloud.Comet) {
 	s.Helper()
 	w := wire.New(s.T, at.URL())
 	w.MustHandshake()
-	s.every(100*time.Millisecond, func(n int) error {
+	pause := 100 * time.Millisecond
+	if s.hosts[inBrowser] != nil {
+		pause = time.Second // each message costs each tab a request, and a browser that falls behind never catches up
+	}
+	s.every(pause, func(n int) error {
 		if s.silent.Load() {
 			return nil
 		}

@@ -236,12 +236,21 @@ try {
   const dead = await ben.holder();
   const handshakes = await ben.handshakes();
   ben.numbers.splice(0, ben.numbers.length - 1);
+  // The pages note the times themselves: on a busy machine, driving the browser takes longer than the move.
+  await anna.page.evaluate(() => addEventListener('click', () => { window.clickedAt = Date.now(); }, { capture: true, once: true }));
+  await ben.page.evaluate((n) => new MutationObserver((_, observer) => {
+    if (Number(document.getElementById('handshakes').textContent) <= n) return;
+    window.backAt = Date.now();
+    observer.disconnect();
+  }).observe(document.getElementById('handshakes'), { childList: true }), handshakes);
   const from = Date.now();
   await anna.press(dead, 'kill');
   const said = Promise.all([anna, ben].map((tab) => tab.shows(`meanwhile from ${tab.name}`)));
   await ben.until((n) => Number(document.getElementById('handshakes').textContent) > n, 'handshakes again', handshakes);
   await ben.anotherThan(restarts ? '' : dead); // one that is back at once may have its clients again
-  step('stopped', { comet: dead, now: await ben.holder(), millis: Date.now() - from });
+  const millis = await ben.page.evaluate(() => window.backAt) - await anna.page.evaluate(() => window.clickedAt);
+  must(millis > 0, `ben had a new session ${millis} ms after the click`);
+  step('stopped', { comet: dead, now: await ben.holder(), millis });
   const within = Date.now() - from + 100;
   await said;
   must(await ben.handshakes() === handshakes + 1, 'ben shook hands more than once');
