@@ -31,7 +31,8 @@ func TestStopAnswersLastWords(t *testing.T) {
 	sent := 0
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	for more := 260; more > 0; <-tick.C { // so many after it has begun to stop: it closes no WebSocket that is not a second old
+	// The balancer begins to close a WebSocket when that is 1 s old, and then waits 1 s for the comet.
+	for began, stopping := time.Now(), false; !stopping || time.Since(began) < 1400*time.Millisecond; <-tick.C {
 		sent++
 		message := fmt.Appendf(nil, `[{"id":"n%d","channel":"/news","data":%d,"clientId":%q}]`, sent, sent, id)
 		if err := socket.Write(wsframe.OpText, message); err != nil {
@@ -39,7 +40,7 @@ func TestStopAnswersLastWords(t *testing.T) {
 		}
 		conn, err := net.Dial("tcp", b.Listen)
 		if err != nil {
-			more--
+			stopping = true
 			continue
 		}
 		conn.Close()

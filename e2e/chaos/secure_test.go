@@ -134,6 +134,7 @@ func hear(t *testing.T, all []*peer.Client, when string, sessions int) {
 	type speaker struct {
 		words, ref string
 		said       int
+		handshakes int // when it last spoke
 		last       time.Time
 	}
 	speakers := make([]speaker, len(all))
@@ -166,10 +167,13 @@ func hear(t *testing.T, all []*peer.Client, when string, sessions int) {
 		}
 		for i, c := range all {
 			s := &speakers[i]
-			if _, known := c.Outcome(s.ref); !again[i] || s.said > 0 && !known || time.Since(s.last) < pause {
+			_, known := c.Outcome(s.ref)
+			pending := s.said > 0 && !known && c.Times("handshake") == s.handshakes // a handshake drops what the client had queued
+			if !again[i] || pending || time.Since(s.last) < pause {
 				continue
 			}
 			s.said++
+			s.handshakes = c.Times("handshake")
 			s.last, s.ref = time.Now(), fmt.Sprintf("%s %d", s.words, s.said)
 			c.Publish(room, s.words, s.ref)
 		}

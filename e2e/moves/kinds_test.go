@@ -15,7 +15,6 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/internal/testenv"
-	"github.com/halleycomet/halley/internal/tlstest"
 )
 
 // hosts are processes that have clients of one project each, or pages.
@@ -28,7 +27,7 @@ const page = "page"
 func TestEveryClient(t *testing.T) {
 	all := hosts{}
 	for _, project := range []string{"node8", "node9", "java-client", "faye"} {
-		all[project] = peer.StartMany(t, project, tlstest.New(t))
+		all[project] = startHost(t, project)
 	}
 	if !testenv.Race { // it is dear, and nothing else runs there than without the race detector
 		all[page] = peer.StartBrowser(t)

@@ -15,7 +15,6 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/e2e/internal/wire"
-	"github.com/halleycomet/halley/internal/tlstest"
 )
 
 var seed = flag.Uint64("seed", 0, "of the moments at which comets are killed; 0 takes another one each time")
@@ -93,7 +92,7 @@ func TestKilledAtAnyMoment(t *testing.T) {
 	s.covered()
 	s.door = cut.New(t, s.front.Listen)
 	for _, project := range []string{"node8", "java-client", "faye"} {
-		s.hosts = append(s.hosts, peer.StartMany(t, project, tlstest.New(t)))
+		s.hosts = append(s.hosts, startHost(t, project))
 	}
 	s.come(2)
 	stop := make(chan struct{})

@@ -119,10 +119,15 @@ func talk(all []*peer.Client) (end func()) {
 		defer close(ended)
 		tick := time.NewTicker(10 * time.Millisecond)
 		defer tick.Stop()
+		sent := map[*peer.Client]int{}
 		for n := 0; ; n++ {
 			select {
 			case <-tick.C:
-				all[n%len(all)].Publish("/talk", "1", fmt.Sprint(n))
+				// A WebSocket with more than 16 unanswered messages cannot be moved.
+				if c := all[n%len(all)]; sent[c]-c.Times("published") < 12 {
+					sent[c]++
+					c.Publish("/talk", "1", fmt.Sprint(n))
+				}
 			case <-stop:
 				return
 			}

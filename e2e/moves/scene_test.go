@@ -15,6 +15,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/e2e/internal/wire"
+	"github.com/halleycomet/halley/internal/tlstest"
 )
 
 // news is what every client subscribes to.
@@ -73,6 +74,22 @@ func (s *scene) covered() {
 	for _, m := range s.living() {
 		s.front.Takes(m.Name)
 	}
+}
+
+// startHost starts a process for clients of a project. A JVM first loads its classes with a comet of its own: beside
+// other work, that can take longer than the 5 s for which CometD's client waits for a WebSocket.
+func startHost(t *testing.T, project string) *peer.Browser {
+	t.Helper()
+	h := peer.StartMany(t, project, tlstest.New(t))
+	if project == "java-client" {
+		m := cloud.New(t).Comet("warm-up")
+		for _, transport := range []string{peer.LongPolling, peer.WebSocket} {
+			c := h.Open(t, peer.Options{Project: project, Transport: transport, URL: m.URL(), Defaults: true})
+			c.Connected(proc.Patience, 0)
+			c.Disconnect()
+		}
+	}
+	return h
 }
 
 // bring starts n clients of a kind over WebSocket, which subscribe to the news.
