@@ -187,17 +187,19 @@ func (b *Balancer) admit(rq *request) (why Reason, admitted bool) {
 
 // admitAt makes a WebSocket that has lost its comet wait for its turn at the next one. The limit of admit is not
 // enough: WebSockets move before the fleet knows that their comet is dead, and its share would go to the others.
-func (b *Balancer) admitAt(rq *request, d fleet.Decision) (waited, admitted bool) {
-	until := rq.refusedAt(rq.conf.HandshakeWait)
-	after, admitted := b.admission.move(&rq.conf.Config, backendOf(d.Comet), time.Until(until))
-	if admitted {
-		if after == 0 {
-			return false, true
-		}
-		rq.waits.booked, until = &d, time.Now().Add(after)
-	}
+// It returns again if the fleet may have changed since seen.
+func (b *Balancer) admitAt(rq *request, d fleet.Decision, seen *fleet.Snapshot) (again, admitted bool) {
 	rq.waits.inTurn = true
-	b.await(rq, until, nil)
-	rq.waits.inTurn = false
-	return true, admitted
+	defer func() { rq.waits.inTurn = false }()
+	last := rq.refusedAt(rq.conf.HandshakeWait)
+	after, ok := b.admission.move(&rq.conf.Config, backendOf(d.Comet), time.Until(last))
+	if !ok {
+		again = b.await(rq, last, seen) == wokenNews
+		return again, b.isStopping() && rq.woken == wokenDue // as in admit
+	}
+	if after > 0 {
+		rq.waits.booked = &d
+		b.await(rq, time.Now().Add(after), nil)
+	}
+	return after > 0, true
 }

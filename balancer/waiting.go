@@ -248,12 +248,11 @@ func (b *Balancer) place(rq *request) fleet.Decision {
 		return *s.moving.origin
 	}
 	for rq.woken == wokenDue {
-		if d := rq.waits.booked; d != nil {
-			if rq.waits.booked = nil; d.Comet.Open() {
-				return *d
-			}
-		}
 		seen := b.fleet.Snapshot()
+		booked := rq.waits.booked
+		if rq.waits.booked = nil; booked != nil && booked.Comet.Open() && !seen.HasBetter(booked.Comet) {
+			return *booked
+		}
 		why, admitted := b.admit(rq)
 		if !admitted {
 			return fleet.Decision{Reason: why}
@@ -262,12 +261,12 @@ func (b *Balancer) place(rq *request) fleet.Decision {
 		if old, ok := b.formerly(rq, d); ok {
 			return old
 		}
-		if d.Comet != nil && rq.waits.socket != nil && rq.Anew {
-			switch waited, admitted := b.admitAt(rq, d); {
+		if d.Comet != nil && rq.waits.socket != nil && rq.Anew && (booked == nil || booked.Comet != d.Comet) {
+			switch again, admitted := b.admitAt(rq, d, seen); {
+			case again:
+				continue
 			case !admitted:
 				return fleet.Decision{Reason: ReasonHandshakeRate}
-			case waited:
-				continue // the comet may have gone meanwhile
 			}
 		}
 		if d.Comet != nil || d.Owner != nil && (!rq.out.Held || seen.Takers() > 0) ||

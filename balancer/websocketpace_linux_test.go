@@ -5,11 +5,12 @@ import (
 	"time"
 
 	"github.com/fasthttp/websocket"
+	"github.com/halleycomet/halley/balancer/internal/fleet"
 )
 
 // crowdOnOneComet opens n WebSockets, kills their comet, and has them handshake. They share an address, so all of them
-// move to the same one of the many other comets. It returns when the handshakes began.
-func crowdOnOneComet(t *testing.T, cfg Config, n int) ([]*websocket.Conn, time.Time) {
+// move to the same one of the many other comets. It also returns the time of the first handshake.
+func crowdOnOneComet(t *testing.T, cfg Config, n int) (*running, []*websocket.Conn, time.Time) {
 	t.Helper()
 	needsFastPath(t)
 	cfg.Place, cfg.HandshakeBurst = PlaceIP, 0
@@ -40,14 +41,14 @@ func crowdOnOneComet(t *testing.T, cfg Config, n int) ([]*websocket.Conn, time.T
 	for _, conn := range conns {
 		tellSocket(t, conn, "3", "/meta/handshake", "")
 	}
-	return conns, began
+	return b, conns, began
 }
 
 // A comet gets moved WebSockets at its own rate, even if the fleet as a whole could take more.
 func TestMovedWebSocketsKeepToTheRateOfTheirComet(t *testing.T) {
 	cfg := quick()
 	cfg.HandshakeRate, cfg.HandshakeWait = 10, 5*time.Second
-	conns, began := crowdOnOneComet(t, cfg, 8)
+	_, conns, began := crowdOnOneComet(t, cfg, 8)
 	for _, conn := range conns {
 		if r := hearReply(t, conn); !r.Successful {
 			t.Errorf("the handshake was answered with %+v", r)
@@ -62,7 +63,7 @@ func TestMovedWebSocketsKeepToTheRateOfTheirComet(t *testing.T) {
 func TestMovedWebSocketWithoutATurnTriesAgain(t *testing.T) {
 	cfg := quick()
 	cfg.HandshakeRate, cfg.HandshakeWait = 1, time.Second
-	conns, _ := crowdOnOneComet(t, cfg, 7)
+	_, conns, _ := crowdOnOneComet(t, cfg, 7)
 	var refused *websocket.Conn
 	for _, conn := range conns {
 		if r := hearReply(t, conn); r.Error == "429::too_many_requests" && r.Advice.Reconnect == "handshake" {
@@ -76,5 +77,39 @@ func TestMovedWebSocketWithoutATurnTriesAgain(t *testing.T) {
 	}
 	if r := askSocket(t, refused, "4", "/meta/handshake", ""); !r.Successful {
 		t.Errorf("the next handshake was answered with %+v", r)
+	}
+}
+
+// A WebSocket goes elsewhere if its next comet is drained while it waits for its turn there.
+func TestMovedWebSocketAvoidsACometThatDrainsMeanwhile(t *testing.T) {
+	cfg := quick()
+	cfg.HandshakeRate, cfg.HandshakeWait = 1, 7*time.Second
+	b, conns, _ := crowdOnOneComet(t, cfg, 5)
+	replies := make(chan socketReply, len(conns))
+	for _, conn := range conns {
+		go func() {
+			reply := []socketReply{{}}
+			if err := conn.ReadJSON(&reply); err != nil {
+				reply[0].Error = err.Error()
+			}
+			replies <- reply[0]
+		}()
+	}
+	next := func() *fleet.Comet {
+		r := <-replies
+		if !r.Successful {
+			t.Fatalf("the handshake was answered with %+v", r)
+		}
+		return b.fleet.Owner(r.ClientID)
+	}
+	next()
+	drained := next() // a second later, when the others have reserved their turns
+	if err := b.Drain(drained.Name, false); err != nil {
+		t.Fatal(err)
+	}
+	next()
+	next()
+	if next() == drained {
+		t.Error("the last one got its session on the drained comet")
 	}
 }
