@@ -11,7 +11,8 @@ import (
 // the cookie that they gave it, and none is unknown.
 func TestChecksBySession(t *testing.T) {
 	each(t, func(t *testing.T, kind string) {
-		servers, b := fleet(t, kind, 2, "--check", "bayeux", "--check-interval", "50ms")
+		servers, b := fleet(t, kind, 2, "--check", "bayeux", "--check-interval", "50ms",
+			"--check-timeout", "20s") // a new JVM takes its time over the first session
 		before := counters(servers)
 		proc.Until(t, proc.Patience, "each server is checked", func() error {
 			for i, s := range servers {
