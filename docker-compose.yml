@@ -40,8 +40,8 @@ services:
       HALLEY_CLUSTER_KEY: &cluster-key '${HALLEY_CLUSTER_KEY:?there are no keys yet; create them with: (echo HALLEY_CLUSTER_KEY=`openssl rand -base64 32`; echo HALLEY_OORT_SECRET=`openssl rand -hex 32`; echo HALLEY_ADMIN_TOKEN=`openssl rand -hex 16`; echo HALLEY_ADMIN_PORT=9090) > .env}'
     ports:
       - 127.0.0.1:${HALLEY_PORT:-8080}:8080
-      # Any free port unless .env sets HALLEY_ADMIN_PORT, because another program may use 9090. It cannot
-      # depend on the token instead: docker-compose 1 has no conditional substitution.
+      # Any free port unless .env sets HALLEY_ADMIN_PORT, because another program may use 9090.
+      # Using 9090 only when a token is set would need conditional substitution, which docker-compose 1 lacks.
       - 127.0.0.1:${HALLEY_ADMIN_PORT:-}:9090
     # This opens a session through the balancer, which is thus healthy if it can reach a comet.
     healthcheck: &health
