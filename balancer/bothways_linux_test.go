@@ -118,6 +118,11 @@ func sameBothWays(t *testing.T, request, answer string) (laned int) {
 	if masked := ourCookie.ReplaceAllString(asked[0], ""); masked != ourCookie.ReplaceAllString(asked[1], "") {
 		t.Errorf("the comet was asked\n%s\nor\n%s", asked[0], asked[1])
 	}
+	if !strings.Contains(answer, "Date: ") { // the balancer's own may differ by a second
+		for i := range answered {
+			answered[i] = dateHeader.ReplaceAllString(answered[i], "Date: now")
+		}
+	}
 	if alike(answered[0]) != alike(answered[1]) {
 		t.Errorf("the client was answered\n%s\nor\n%s", answered[0], answered[1])
 	}
@@ -126,6 +131,8 @@ func sameBothWays(t *testing.T, request, answer string) (laned int) {
 
 // ourCookie is the cookie that the balancer makes up.
 var ourCookie = regexp.MustCompile(`BAYEUX_BROWSER=\w{26}`)
+
+var dateHeader = regexp.MustCompile(`Date: .* GMT`)
 
 // alike is what both ways have to have in common. What does not count: the HTTP server writes some headers
 // first, in its own spelling, and without spaces behind their values, and a reason where there is none.

@@ -49,7 +49,8 @@ func TestHeadersThatLookAlike(t *testing.T) {
 				for _, name := range slices.Concat(forged, others, plain) {
 					sent += name + ": forged\r\n"
 				}
-				b.raw(sent + fmt.Sprintf("Content-Length: %d\r\n\r\n%s", len(body), body))
+				// Not b.raw: a client that half-closes its connection counts as gone.
+				fmt.Fprintf(b.connection(), "%sContent-Length: %d\r\n\r\n%s", sent, len(body), body)
 				if way == "event loop" && b.fast != nil && runtime.GOOS == "linux" {
 					b.until("it went this way", func() bool { return testutil.ToFloat64(b.fast.metrics.answers) == 1 })
 				}
