@@ -155,7 +155,7 @@ func (rq *request) learn(h *fasthttp.RequestHeader, conf *inForce, peer netip.Ad
 
 // serveUpgrade serves an upgrade to WebSocket, of the Bayeux path or another.
 func (b *Balancer) serveUpgrade(ctx *fasthttp.RequestCtx, rq *request, bayeuxPath bool) {
-	rq.Upgrade = true
+	rq.Upgrade, rq.NoUserAgent = true, len(ctx.Request.Header.UserAgent()) == 0
 	if bayeuxPath {
 		rq.Kind = fleet.KindBayeux
 	}

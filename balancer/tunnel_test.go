@@ -159,6 +159,21 @@ func TestTunnelCookie(t *testing.T) {
 	}
 }
 
+// Faye in Node handshakes while its upgrade is under way, and CometD insists on the cookie of the handshake.
+func TestUpgradeWithoutUserAgentGetsNoCookie(t *testing.T) {
+	b := listing(t, quick(), newFakeComet(t, "a", echoSocket))
+	for agent, want := range map[string]int{"": 0, "Mozilla/5.0": 1} {
+		conn, res, err := websocket.DefaultDialer.Dial("ws://"+b.addr+"/cometd", http.Header{"User-Agent": {agent}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		conn.Close()
+		if got := res.Cookies(); len(got) != want {
+			t.Errorf("User-Agent %q got the cookies %v, want %d", agent, got, want)
+		}
+	}
+}
+
 // A browser whose comet is down gets a cookie that names the other one with the 101, and
 // stays there when its old comet is back: its session is not there.
 func TestTunnelStaysWhereItWasLed(t *testing.T) {
@@ -456,7 +471,7 @@ func TestUpgradeAnswersInOtherWords(t *testing.T) {
 			conn.Close()
 		})
 		b := listing(t, quick(), a)
-		client, br, head := b.rawUpgrade("/cometd", "", "")
+		client, br, head := b.rawUpgrade("/cometd", "User-Agent: test\r\n", "") // so that a cookie is added
 		rest, err := io.ReadAll(br)
 		if want := "HTTP/1.1 101"; !strings.HasPrefix(head, want) || !strings.Contains(head, "Upgrade: websocket") || !strings.HasPrefix(string(rest), "frames") {
 			t.Errorf("%q: the client gets %q, %q, %v", answer, head, rest, err)

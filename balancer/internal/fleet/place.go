@@ -71,11 +71,14 @@ func knowsOwners(s *Snapshot, o *routeOptions) bool {
 // mints reports whether a request without a usable cookie gets a new one. Handshakes and upgrades do:
 // routed by address alone, a WebSocket would lose its session when a comet is added. However, an upgrade
 // keeps a cookie set by a third-party comet, which identifies HTTP sessions by its value.
+//
+// Faye's client upgrades and handshakes at the same time, so the upgrade's cookie could replace the handshake's. In
+// Node it is recognized by its missing User-Agent, and gets only the handshake's.
 func mints(r *RoutingKeys, c *Comet, k Keys) bool {
 	if !k.Cookie || r.Kind != KindBayeux {
 		return false
 	}
-	return r.Handshake || r.Upgrade && (r.Cookie == "" || c.Gossips)
+	return r.Handshake || r.Upgrade && (c.Gossips || r.Cookie == "" && !r.NoUserAgent)
 }
 
 func placeReason(r *RoutingKeys, byLoad bool) Reason {

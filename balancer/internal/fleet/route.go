@@ -29,6 +29,7 @@ type RoutingKeys struct {
 	Anew           bool       // the WebSocket has lost its comet, and its client is about to handshake
 	Handshake      bool       // holds a /meta/handshake
 	Faye           bool       // the handshake is from Faye's client
+	NoUserAgent    bool       // the upgrade has no User-Agent header
 	ClientID       string     // of the messages; empty when there is none
 	Cookie         string     // value of the browser cookie; empty when there is none
 	SeveralCookies bool       // the cookie appears more than once
