@@ -5,11 +5,16 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/netip"
+	"os"
 	"runtime"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/testenv"
@@ -81,6 +86,12 @@ func TestExcursionPassesItsTurn(t *testing.T) {
 // comet, where a connection to it stands, and else by the balancer.
 func TestFastPathLeftWithoutFiles(t *testing.T) {
 	needsFastPath(t)
+	testenv.Alone(t, testLeftWithoutFiles)
+}
+
+// No descriptor may become free during this test. The balancer would dial with it, and the comet, which is in
+// the same process, would have none to accept the connection.
+func testLeftWithoutFiles(t *testing.T) {
 	long := strings.Repeat("x", upstream.MaxLoopAnswer)
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
@@ -107,16 +118,16 @@ func TestFastPathLeftWithoutFiles(t *testing.T) {
 		return got
 	}
 	ask(publish("1", "x"))
-	b.until("the checks have ended", func() bool {
+	b.until("both ends of the check's connection are closed", func() bool {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		return len(a.conns) == 1
+		return len(a.conns) == 1 && socketsTo(t, a.addr) == 1
 	})
 	back := testenv.TakeFiles(t)
 	for range 10 { // that is more often than there is something to spare
 		got := ask(handshake)
-		if got != "[]" && !(strings.Contains(got, "503::no_comet") && strings.Contains(got, `"reconnect":"handshake"`)) {
-			t.Fatalf("a handshake is answered %q", got) // by the comet, if somebody has just closed something
+		if !strings.Contains(got, "503::no_comet") || !strings.Contains(got, `"reconnect":"handshake"`) {
+			t.Fatalf("a handshake is answered %q", got)
 		}
 		if got := ask(publish("2", "x")); got != "[]" {
 			t.Fatalf("a publish is answered %q", got)
@@ -135,4 +146,24 @@ func TestFastPathLeftWithoutFiles(t *testing.T) {
 	if n := backendOf(b.comet(a)).limits.conns.Load(); n != 0 {
 		t.Errorf("%d connections are in use", n)
 	}
+}
+
+// socketsTo counts this process's open sockets whose peer is addr, an IPv4 address with a port.
+func socketsTo(t *testing.T, addr string) (n int) {
+	t.Helper()
+	open, err := os.ReadDir("/proc/self/fd")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, e := range open {
+		fd, err := strconv.Atoi(e.Name())
+		if err != nil {
+			t.Fatal(err)
+		}
+		peer, _ := unix.Getpeername(fd) // nil for all but connected sockets
+		if p, ok := peer.(*unix.SockaddrInet4); ok && netip.AddrPortFrom(netip.AddrFrom4(p.Addr), uint16(p.Port)).String() == addr {
+			n++
+		}
+	}
+	return n
 }

@@ -14,7 +14,11 @@ import (
 
 // A socket comes and goes where no descriptor is left, as often as it likes; and where
 // there is not even one in reserve, it does not.
-func TestLoopWithoutFiles(t *testing.T) { everyKind(t, testWithoutFiles) }
+func TestLoopWithoutFiles(t *testing.T) {
+	everyKind(t, func(t *testing.T, adopted adopter) {
+		testenv.Alone(t, func(t *testing.T) { testWithoutFiles(t, adopted) })
+	})
+}
 
 func testWithoutFiles(t *testing.T, adopted adopter) {
 	l, _ := looping(t)

@@ -9,9 +9,12 @@ import (
 )
 
 // TakeFiles uses up all of the process's file descriptors until back is called or the test ends. A
-// descriptor closed in the meantime is available to whoever opens one first.
+// descriptor closed in the meantime is available to whoever opens one first, so the test must run [Alone].
 func TakeFiles(tb testing.TB) (back func()) {
 	tb.Helper()
+	if os.Getenv(aloneVar) == "" {
+		tb.Fatal("testenv: TakeFiles needs a test that runs Alone")
+	}
 	var was unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &was); err != nil {
 		tb.Fatal(err)
