@@ -3,6 +3,7 @@ package conversations
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -134,4 +135,13 @@ func (a *answer) messages() []message {
 		all = append(all, f...)
 	}
 	return all
+}
+
+// sorted returns the answer with its frames in the order of their text.
+func (a *answer) sorted() *answer {
+	b := *a
+	b.frames = slices.SortedFunc(slices.Values(a.frames), func(f, g []message) int {
+		return slices.CompareFunc(f, g, func(m, n message) int { return strings.Compare(m.text, n.text) })
+	})
+	return &b
 }

@@ -2,6 +2,7 @@ package conversations
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,7 +15,22 @@ type conversation struct {
 	name  string            // folder/file without the ending
 	about []string          // the comment at the top
 	skip  map[string]string // servers that take no part, and why
-	steps []*step
+	// unordered has the servers that send the frames of one answer in any order, and why.
+	unordered map[string]string
+	steps     []*step
+}
+
+// exceptions returns the exceptions for other servers, by the word that begins their lines.
+func (c *conversation) exceptions() map[string]map[string]string {
+	return map[string]map[string]string{"skip": c.skip, "unordered": c.unordered}
+}
+
+// same reports whether a server's answer is the one that was recorded.
+func (c *conversation) same(server string, got, recorded *answer) bool {
+	if c.unordered[server] != "" {
+		got, recorded = got.sorted(), recorded.sorted()
+	}
+	return got.String() == recorded.String()
 }
 
 // step is one thing that a client does, and what each server answered to it.
@@ -82,7 +98,7 @@ func load(file string) (*conversation, error) {
 }
 
 func parse(text string) (*conversation, error) {
-	c := &conversation{skip: map[string]string{}}
+	c := &conversation{skip: map[string]string{}, unordered: map[string]string{}}
 	var heard *[]string // the answer to which indented lines belong; nil: to the request
 	type block struct {
 		servers []string
@@ -99,16 +115,17 @@ func parse(text string) (*conversation, error) {
 			last = c.steps[len(c.steps)-1]
 		}
 		inner, indented := strings.CutPrefix(line, "  ")
+		word, rest, _ := strings.Cut(line, " ")
 		switch {
 		case strings.TrimSpace(line) == "":
 		case strings.HasPrefix(line, "#"):
 			c.about = append(c.about, strings.TrimSpace(strings.TrimPrefix(line, "#")))
-		case strings.HasPrefix(line, "skip "):
-			who, why, ok := strings.Cut(strings.TrimPrefix(line, "skip "), ": ")
+		case c.exceptions()[word] != nil:
+			who, why, ok := strings.Cut(rest, ": ")
 			if !ok || !slices.Contains(others, who) {
-				return nil, bad("skip needs one of %q and a reason", others)
+				return nil, bad("%s needs one of %q and a reason", word, others)
 			}
-			c.skip[who] = why
+			c.exceptions()[word][who] = why
 		case strings.HasPrefix(line, "= ") && last != nil:
 			heard = new([]string)
 			blocks = append(blocks, block{strings.Split(strings.TrimPrefix(line, "= "), ", "), heard, last})
@@ -154,9 +171,11 @@ func (c *conversation) String() string {
 	for _, line := range c.about {
 		b.WriteString(strings.TrimSpace("# "+line) + "\n")
 	}
-	for _, server := range others {
-		if why := c.skip[server]; why != "" {
-			fmt.Fprintf(&b, "skip %s: %s\n", server, why)
+	for _, word := range slices.Sorted(maps.Keys(c.exceptions())) {
+		for _, server := range others {
+			if why := c.exceptions()[word][server]; why != "" {
+				fmt.Fprintf(&b, "%s %s: %s\n", word, server, why)
+			}
 		}
 	}
 	for i, s := range c.steps {

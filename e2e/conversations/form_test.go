@@ -22,6 +22,7 @@ func TestForm(t *testing.T) {
 		"1 a SHOUT\n":                      "unknown verb",
 		"skip cometd\n":                    "needs one of",
 		"skip comet: ours\n":               "needs one of",
+		"unordered comet: ours\n":          "needs one of",
 		"  [{}]\n":                         "belongs to a step",
 		"1 a POST\n= comet, jetty\n  200":  "no server",
 		"1 a POST\n= faye\n= faye\n":       "answers twice",
@@ -30,6 +31,37 @@ func TestForm(t *testing.T) {
 	} {
 		if _, err := parse(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", text, err, want)
+		}
+	}
+}
+
+// Only the server that a conversation names may send its frames in another order, and they must be the same frames.
+func TestUnorderedFrames(t *testing.T) {
+	const message, reply = "frame\n{\"data\":1}\n", "frame\n{\"successful\":true}\n"
+	c, err := parse("unordered java: two threads write\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	read := func(text string) *answer {
+		a, err := parseAnswer(strings.Split(strings.TrimSpace(text), "\n"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return a
+	}
+	for _, tc := range []struct {
+		server, got string
+		same        bool
+	}{
+		{"java", message + reply, true},
+		{"java", reply + message, true},
+		{"java", reply, false},
+		{"java", reply + message + message, false},
+		{"faye", reply + message, false},
+		{ours, reply + message, false},
+	} {
+		if got := c.same(tc.server, read(tc.got), read(message+reply)); got != tc.same {
+			t.Errorf("%s, %q: %v, want %v", tc.server, tc.got, got, tc.same)
 		}
 	}
 }

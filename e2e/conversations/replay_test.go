@@ -105,11 +105,13 @@ func replay(t *testing.T, c *conversation, server, url string) {
 		}
 		if *update {
 			lock.Lock()
-			s.heard[server] = got
+			if was := s.heard[server]; was == nil || !c.same(server, got, was) {
+				s.heard[server] = got
+			}
 			lock.Unlock()
 			continue
 		}
-		if got.String() != want.String() {
+		if !c.same(server, got, want) {
 			t.Errorf("step %d, %s %s %s\nrecorded:\n%sanswered:\n%s", i+1, s.who, s.verb, fmt.Sprint(s.body), want, got)
 		}
 	}
