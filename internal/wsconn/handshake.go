@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"net/http/httptrace"
@@ -22,6 +23,11 @@ var ErrHandshake = errors.New("bad WebSocket handshake")
 
 // maxRefusal is how much of the body of such a response is kept, in bytes.
 const maxRefusal = 1024
+
+// maxHeader limits the header of any response, in bytes.
+const maxHeader = 1 << 20
+
+var errLongHeader = errors.New("the header of the response to the WebSocket handshake is longer than 1 MiB")
 
 // NewRequest returns the request for one call of [Upgrade]. header is added to it; it may set Host, but not
 // the handshake's own headers. No compression is offered.
@@ -79,12 +85,19 @@ func (c *Conn) roundTrip(req *http.Request) (*http.Response, error) {
 	if err := req.Write(c.conn); err != nil {
 		return nil, err
 	}
+	limited := &io.LimitedReader{R: c.conn, N: maxHeader}
+	c.in.Reset(limited)
 	if trace := httptrace.ContextClientTrace(req.Context()); trace != nil && trace.GotFirstResponseByte != nil {
 		if _, err := c.in.Peek(1); err == nil {
 			trace.GotFirstResponseByte()
 		}
 	}
-	return http.ReadResponse(c.in, req)
+	resp, err := http.ReadResponse(c.in, req)
+	if err != nil && limited.N == 0 {
+		return nil, errLongHeader
+	}
+	limited.N = math.MaxInt64
+	return resp, err
 }
 
 // verify checks the response, and adopts what it says about compression.

@@ -101,6 +101,26 @@ func TestResponsesThatOpenNoWebSocket(t *testing.T) {
 	})
 }
 
+// The limit is on the response's header, and not on the frames that follow it.
+func TestResponseHeaderIsLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		padded := func(n int) string { return strings.Replace(accepted, "KEY", "KEY\r\nX: "+strings.Repeat("x", n), 1) }
+		if _, _, err := Upgrade(answering(padded(maxHeader)), request(t.Context(), t, nil), small); !errors.Is(err, errLongHeader) {
+			t.Errorf("%v, want %v", err, errLongHeader)
+		}
+		conn, _, err := Upgrade(answering(padded(maxHeader-1000)+strings.Repeat("\x81\x05early", 1000)), request(t.Context(), t, nil), small)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		for range 1000 {
+			if text, err := read(conn); text != "early" || err != nil {
+				t.Fatalf("%q, %v", text, err)
+			}
+		}
+	})
+}
+
 func TestUpgradeEndsWithItsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for cancelAfter, want := range map[time.Duration]error{time.Second: context.Canceled, time.Hour: os.ErrDeadlineExceeded} {
