@@ -114,17 +114,7 @@ func killedBalancer(t *testing.T, kind string) {
 	talk(t, all, "before")
 	address.Retarget(b2.Listen)
 	b1.Kill()
-	for i, c := range all {
-		channel, n := fmt.Sprintf("/self/%d", i), 0
-		proc.Until(t, proc.Patience, c.Name+" hears itself again", func() error {
-			c.Publish(channel, fmt.Sprintf(`"after %d"`, n), fmt.Sprintf("after %d", n))
-			n++
-			if c.Copies(channel, fmt.Sprintf(`"after %d"`, n-1)) == 0 && c.Copies(channel, `"after 0"`) == 0 {
-				return fmt.Errorf("not after %d messages", n)
-			}
-			return nil
-		})
-	}
+	talkAgain(t, all)
 	for _, c := range all {
 		if n := c.Times("handshake"); n != 1 {
 			t.Errorf("%s made %d handshakes", c.Name, n)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/peer"
-	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/internal/testenv"
 )
 
@@ -77,20 +76,7 @@ func (f failover) run(t *testing.T, fail func(*peer.Server), limit time.Duration
 	failed := time.Now()
 	fail(dead)
 	// Each client is either untouched or has a new session: it hears itself again.
-	for i, c := range all {
-		channel := fmt.Sprintf("/self/%d", i)
-		n := 0
-		proc.Until(t, proc.Patience, c.Name+" hears itself again", func() error {
-			c.Publish(channel, fmt.Sprintf(`"after %d"`, n), fmt.Sprintf("after %d", n))
-			n++
-			for k := range n {
-				if c.Copies(channel, fmt.Sprintf(`"after %d"`, k)) > 0 {
-					return nil
-				}
-			}
-			return fmt.Errorf("not after %d messages", n)
-		})
-	}
+	talkAgain(t, all)
 	moved := 0
 	for i, c := range all {
 		switch n := c.Times("handshake"); n {

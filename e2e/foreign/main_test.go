@@ -118,6 +118,26 @@ func talk(t *testing.T, all []*peer.Client, what string) {
 	}
 }
 
+// talkAgain lets every client publish to itself until it hears any of that: the first
+// messages after a failure may be lost.
+func talkAgain(t *testing.T, all []*peer.Client) {
+	t.Helper()
+	for i, c := range all {
+		channel := fmt.Sprintf("/self/%d", i)
+		n := 0
+		proc.Until(t, proc.Patience, c.Name+" hears itself again", func() error {
+			c.Publish(channel, fmt.Sprintf(`"after %d"`, n), fmt.Sprintf("after %d", n))
+			n++
+			for k := range n {
+				if c.Copies(channel, fmt.Sprintf(`"after %d"`, k)) > 0 {
+					return nil
+				}
+			}
+			return fmt.Errorf("not after %d messages", n)
+		})
+	}
+}
+
 // page fetches a page that is not Bayeux.
 func page(t *testing.T, client *http.Client, req *http.Request) *http.Response {
 	t.Helper()
