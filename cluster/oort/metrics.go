@@ -84,7 +84,7 @@ var (
 	descDenied = prometheus.NewDesc("halley_oort_denied_total",
 		"Channels that another comet did not let us observe.", nil, nil)
 	descLate = prometheus.NewDesc("halley_oort_late_total",
-		"Comets that did not confirm a channel in time.", nil, nil)
+		"Times that a subscribe stopped waiting for another comet to confirm that it forwards the channel.", nil, nil)
 )
 
 // Collector returns a collector for the metrics.

@@ -39,7 +39,7 @@ func declareServe(s *cli.Settings) *settings {
 	set := &settings{
 		Settings: node.Declare(s, "127.0.0.1:8080", cmp.Or(host, "balancer"), node.Usage{
 			Listen: "clients", Name: "Name of this balancer in the gossip.", Admin: "a web page for operators, /healthz, /readyz, /metrics, /comets, /log-level and /debug/pprof/",
-			TLSListen: "Additional address for clients that use TLS, HOST:PORT. It can replace --listen (--listen \"\"). Empty: --listen uses TLS if there is a certificate (--tls-cert).",
+			TLSListen: "Additional address for clients that use TLS, HOST:PORT. To listen only here, add --listen \"\". Without it, --listen uses TLS if there is a certificate (--tls-cert).",
 		}),
 		balancer: balancer.DefaultConfig(), keys: []string{keyClientID, keyCookie, keyIP}, watch: true,
 	}

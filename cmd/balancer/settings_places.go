@@ -6,7 +6,7 @@ import (
 )
 
 func declareDiscovery(s *cli.Settings, b *balancer.Config) {
-	s.List(&b.Comets, "comets", "URL", "Comets that do not gossip: http://host:port or https://host:port, dns://name:port for every address of a name, or srv://_service._tcp.name for SRV records (dns+https, srv+https for TLS). Options follow after a space: name=NAME for display, weight=N, backup, ipv4, ipv6. Balancers with the same list route clients alike.").Example("http://127.0.0.1:8081")
+	s.List(&b.Comets, "comets", "URL", "Comets to use besides those found by gossip: http://host:port or https://host:port, dns://name:port for every address of a name, or srv://_service._tcp.name for SRV records (dns+https, srv+https for TLS). Options follow after a space: name=NAME for display, weight=N, backup, ipv4, ipv6. Balancers with the same list route clients alike.").Example("http://127.0.0.1:8081")
 	s.Path(&b.Discovery.CometsFile, "comets-file", "File with more comets in the same format, one per line or as a YAML sequence. Checked for changes every second.")
 	s.Duration(&b.Discovery.DNSInterval, "dns-interval", "Pause between lookups of a name.")
 	s.String(&b.Discovery.DNSServer, "dns-server", "ADDR", "Name server to ask, HOST:PORT. Empty uses the system's.")
@@ -17,5 +17,5 @@ func declareRouting(s *cli.Settings, r *balancer.Routing) {
 	s.Int(&r.IPPrefix6, "ip-prefix6", "BITS", "How many leading bits of an IPv6 address identify a client for routing.")
 	s.Duration(&r.SlowStart, "slow-start", "How long it takes until a comet that has just become healthy gets its full share of new sessions. 0 disables it.")
 	s.Int(&r.LearnSessions, "learn-sessions", "SESSIONS", "How many clientIds of other Bayeux servers to remember, so that clients without cookies stay on their comet. 0 disables it.")
-	s.Duration(&r.LearnTime, "learn-time", "Forget such a clientId when it has not been used over HTTP for this long, and has no WebSocket.")
+	s.Duration(&r.LearnTime, "learn-time", "Forget a clientId remembered by --learn-sessions when it has not been used over HTTP for this long, and has no WebSocket.")
 }
