@@ -134,7 +134,8 @@ func TestReloadUnderRequests(t *testing.T) {
 	}
 	for i := range 100 {
 		cfg.Comets = both[:1+i%2]
-		cfg.Limits.MaxBody, cfg.HandshakeRate, cfg.Limits.Comet.MaxConns = 1000+i, 1+i, i%2*1000
+		cfg.Limits.MaxBody, cfg.Limits.Comet.MaxConns = 1000+i, i%2*1000
+		cfg.HandshakeRate = 1000 + i // a low rate would refuse handshakes, and rightly so
 		cfg.TrustedProxies, cfg.Origins = [][]string{nil, {"127.0.0.1"}}[i%2], [][]string{nil, {"*"}}[i%2]
 		cfg.Cookie.Domain = []string{"", "a.example"}[i%2]
 		if applied, restart, err := b.Reload(cfg); err != nil || len(applied) == 0 || len(restart) > 0 {
