@@ -109,7 +109,7 @@ func TestSuspectThenDown(t *testing.T) {
 	var ill atomic.Bool
 	a := newFakeComet(t, "a", ok)
 	cfg := quick()
-	cfg.CheckInterval, cfg.CheckTimeout = time.Hour, 50*time.Millisecond
+	cfg.CheckInterval = time.Hour
 	cfg.TrustedProxies = []string{"127.0.0.1"}
 	cfg.Outliers.PassiveFailures = 2
 	b := run(t, cfg, gossipOf(a, newFakeComet(t, "b", ok)))

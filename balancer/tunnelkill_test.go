@@ -164,7 +164,9 @@ func testCometKilledAtAnyPlace(t *testing.T, way carriage) {
 				d.kill()
 				<-killed
 			})
-			b := way.listing(t, quick(), a)
+			cfg := quick()
+			cfg.CheckInterval = time.Hour // a check that finds the comet dead cuts off what is still on its way
+			b := way.listing(t, cfg, a)
 			var line *heard
 			dialer := websocket.Dialer{EnableCompression: true, NetDial: func(network, addr string) (net.Conn, error) {
 				c, err := net.Dial(network, addr)
