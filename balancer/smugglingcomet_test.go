@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -65,9 +66,18 @@ func TestHostileRequestsAtAComet(t *testing.T) {
 	cfg.CheckInterval = time.Hour
 	cfg.Comets = []string{"http://" + c.addr}
 	b := run(t, cfg, nil)
+	// The comet may read half a request at any time after it was sent. So those come last, when nothing is counted any more.
+	var whole, halves []hostile
+	for _, tc := range hostiles {
+		if tc.late {
+			halves = append(halves, tc)
+		} else {
+			whole = append(whole, tc)
+		}
+	}
 	n := 0
 	for _, path := range []string{"/cometd", "/page"} {
-		for _, tc := range hostiles {
+		for _, tc := range slices.Concat(whole, halves) {
 			t.Run(path+"/"+tc.name, func(t *testing.T) {
 				want := int64(1)
 				switch {

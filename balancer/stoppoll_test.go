@@ -185,13 +185,14 @@ func TestStopAsksWhoKeepsAPoll(t *testing.T) {
 					}
 					if r.Header.Get("Accept-Encoding") == "gzip" {
 						w.Header().Set("Content-Encoding", "gzip")
-						w.Write(fasthttp.AppendGzipBytes(nil, []byte(text)))
-						return
+						text = string(fasthttp.AppendGzipBytes(nil, []byte(text)))
 					}
+					w.Header().Set("Content-Length", fmt.Sprint(len(text)))
 					io.WriteString(w, text)
+					w.(http.Flusher).Flush()
 				}
 				var held atomic.Int32
-				superseded := make(chan struct{})
+				superseded, ended := make(chan struct{}), make(chan struct{})
 				a := newFakeComet(t, "a", nil)
 				a.serve(func(w http.ResponseWriter, r *http.Request) {
 					text := r.URL.Query().Get("message")
@@ -201,9 +202,11 @@ func TestStopAsksWhoKeepsAPoll(t *testing.T) {
 					}
 					if strings.Contains(text, `"advice":{"timeout":0}`) {
 						close(superseded)
+						<-ended // the balancer waits only a moment for the end of the first poll
 						say(w, r, "["+queued+","+reply+"]")
 						return
 					}
+					defer close(ended)
 					held.Add(1)
 					select { // as CometD's server in Jetty
 					case <-superseded:
@@ -256,7 +259,7 @@ func TestStopDoesNotWaitForAnAnswer(t *testing.T) {
 		a := newFakeComet(t, "a", nil)
 		a.serve(func(http.ResponseWriter, *http.Request) { held.Add(1); <-a.dead })
 		cfg := quick()
-		cfg.StopTime = 400 * time.Millisecond
+		cfg.StopTime = 3 * upstream.ReleaseTime // a third to end the poll, a third to answer the next
 		b, stop := retiring(t, fast, cfg, a)
 		got := make(chan *outcomeOf, 1)
 		go func() {
@@ -269,6 +272,7 @@ func TestStopDoesNotWaitForAnAnswer(t *testing.T) {
 		if g.err != nil {
 			t.Fatal(g.err)
 		}
+		b.until("the comet is asked again", func() bool { return held.Load() > 1 })
 		if r := g.one(t); r.failed() || r.Advice != nil || held.Load() != 2 {
 			t.Errorf("%s, after %d polls", g.body, held.Load())
 		}

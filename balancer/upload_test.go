@@ -40,7 +40,11 @@ func TestUploadToLostComet(t *testing.T) {
 		t.Run(how, func(t *testing.T) {
 			var reading atomic.Bool
 			a := newFakeComet(t, "a", nil)
-			a.serve(func(w http.ResponseWriter, r *http.Request) { reading.Store(true); <-a.dead })
+			a.serve(func(w http.ResponseWriter, r *http.Request) {
+				io.ReadFull(r.Body, make([]byte, 1)) // the head comes before the balancer waits for the answer, the body after
+				reading.Store(true)
+				<-a.dead
+			})
 			cfg := quick()
 			cfg.CheckInterval, cfg.RecheckInterval = time.Hour, time.Hour
 			if how == "stuck" {

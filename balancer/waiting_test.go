@@ -81,7 +81,9 @@ func TestWaitingMakesRoom(t *testing.T) {
 	}
 	<-time.After(idleLong) // those who have just begun to wait are left alone, too
 	fresh := []net.Conn{comes(), comes()}
-	b.until("one is told", func() bool { return b.waiting() == 1 })
+	b.until("one is told", func() bool { // until it has its answer, a comet that is back would serve it
+		return b.waiting() == 1 && b.scrape("answered_total", "reason=no_comet") == 1
+	})
 	a.start(a.addr)
 	for _, conn := range fresh {
 		io.WriteString(conn, rawRequest(handshake))

@@ -361,6 +361,7 @@ func TestUnfinishedAnswerIsWaitedForOnce(t *testing.T) {
 		if got := b.raw("GET /p HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n"); !strings.HasPrefix(got, "HTTP/1.1 504 ") {
 			t.Errorf("answered %q", got)
 		}
+		b.until("the server has read the request", func() bool { return asked.Load() > 0 })
 		if n := asked.Load(); n != 1 {
 			t.Errorf("asked %d times", n)
 		}
