@@ -103,6 +103,10 @@ func TestWhoIsSlowed(t *testing.T) {
 				t.Errorf("%s is slowed: %v", session, got)
 			}
 		}
+		place := func(session string) *youngSession { p, _ := s.session(session); return p }
+		for place("second") == place("another's") { // one would be forgotten for the other
+			s = newShortLived()
+		}
 		s.began(ip, "first", time.Now())
 		want("first", false)
 		s.lost(ip, "first", time.Now())

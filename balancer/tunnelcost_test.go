@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -54,11 +55,21 @@ func TestTunnelsTakeTurns(t *testing.T) {
 	defer wg.Wait()
 	defer flood.Close()
 	defer comet.Close()
-	var passed int64
+	const much = 10 << 20
+	var passed atomic.Int64
 	floods(&wg, comet)
-	wg.Go(func() { passed, _ = io.Copy(io.Discard, flood) })
+	wg.Go(func() {
+		for err := error(nil); err == nil; {
+			var n int64
+			n, err = io.CopyN(io.Discard, flood, 1<<20)
+			passed.Add(n)
+		}
+	})
 	began := time.Now()
-	for i := 0; i < 200 || time.Since(began) < 500*time.Millisecond; i++ {
+	for i := 0; i < 200 || time.Since(began) < 500*time.Millisecond || passed.Load() < much; i++ {
+		if passed.Load() < much && time.Since(began) > 20*time.Second {
+			t.Fatalf("the other passed %d bytes only", passed.Load())
+		}
 		if took := func() time.Duration {
 			at := time.Now()
 			if err := echoes(quiet, "hello"); err != nil {
@@ -68,12 +79,6 @@ func TestTunnelsTakeTurns(t *testing.T) {
 		}(); took > testenv.Bound(500*time.Millisecond) {
 			t.Fatalf("echo %d took %v", i, took)
 		}
-	}
-	comet.Close()
-	flood.Close()
-	wg.Wait()
-	if passed < 10<<20 {
-		t.Errorf("the other passed %d bytes only", passed)
 	}
 }
 
