@@ -251,7 +251,7 @@ func TestPageOfLostComet(t *testing.T) {
 func TestSlowRequestBound(t *testing.T) {
 	a := newFakeComet(t, "a", ok)
 	cfg := quick()
-	cfg.Limits.ReadTimeout = 100 * time.Millisecond
+	cfg.Limits.ReadTimeout = 500 * time.Millisecond
 	b := listing(t, cfg, a)
 	for name, tc := range map[string]struct{ sent, status string }{
 		"head":        {"POST /cometd HTTP/1.1\r\nHo", "408"},

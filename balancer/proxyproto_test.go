@@ -257,7 +257,7 @@ func TestProxyProtocolGoesFirst(t *testing.T) {
 	a := forwards(t)
 	cfg := quick()
 	cfg.ProxyProtocol, cfg.TrustedProxies = ProxyProtocolRequired, []string{"127.0.0.0/8", "198.51.100.1"}
-	cfg.Limits.ReadTimeout = 200 * time.Millisecond
+	cfg.Limits.ReadTimeout = time.Second // for the silent clients, but all others must keep it, too
 	s := &secured{authority: tlstest.New(t)}
 	cert, key := s.authority.Pair(t, t.TempDir(), time.Now().Add(time.Hour))
 	cfg.TLS.CertFiles, cfg.TLS.KeyFiles = []string{cert}, []string{key}

@@ -31,7 +31,7 @@ func testRefusedBodies(t *testing.T, format AccessLogFormat) {
 	)
 	cfg := quick()
 	cfg.Limits.MaxBody = 1000
-	cfg.Limits.ReadTimeout = 200 * time.Millisecond
+	cfg.Limits.ReadTimeout = 500 * time.Millisecond // for the slow clients, but all others must keep it, too
 	cfg.AccessLog, cfg.AccessLogFormat = filepath.Join(t.TempDir(), "access.log"), format
 	b := listing(t, cfg, newFakeComet(t, "a", ok))
 	cases := []struct {

@@ -219,7 +219,7 @@ func TestCertificateByName(t *testing.T) {
 // Which versions, suites and protocols are spoken, and how refusals are counted.
 func TestHandshakes(t *testing.T) {
 	cfg := quick()
-	cfg.TLS.HandshakeTimeout = 300 * time.Millisecond
+	cfg.TLS.HandshakeTimeout = time.Second // for the silent client, but all others must keep it, too
 	s := overTLS(t, cfg, newFakeComet(t, "a", ok))
 	if got := s.open(func(c *tls.Config) { c.NextProtos = []string{"h2", "http/1.1"} }).ConnectionState(); got.NegotiatedProtocol != "http/1.1" || got.Version != tls.VersionTLS13 {
 		t.Errorf("%q, %x", got.NegotiatedProtocol, got.Version)

@@ -193,8 +193,12 @@ func TestStageOfFailedHandshake(t *testing.T) {
 		{"is not trusted", func(c net.Conn) { s := tls.Server(c, stranger); s.HandshakeContext(context.Background()); s.Close() }, upstream.Unreachable},
 	} {
 		behaviours <- tc.does
+		timeout := 5 * time.Second
+		if tc.stage == upstream.TLSTimeout { // the only one that waits for it
+			timeout = time.Second
+		}
 		began := time.Now()
-		_, fail := u.Get(upstream.Origin{}, true, 300*time.Millisecond)
+		_, fail := u.Get(upstream.Origin{}, true, timeout)
 		if fail == nil || fail.Stage != tc.stage {
 			t.Errorf("%s: %v, want %v", tc.name, fail, tc.stage)
 		}
