@@ -1,6 +1,9 @@
 package tarpit
 
-import "testing"
+import (
+	"strconv"
+	"testing"
+)
 
 func TestClient(t *testing.T) {
 	var c Client
@@ -31,7 +34,18 @@ func TestClient(t *testing.T) {
 func TestTable(t *testing.T) {
 	var table Table
 	table.Of("127.0.0.1:1").Refused("lost")
-	if table.Of("127.0.0.1:1").Delay("lost") != First || table.Of("127.0.0.1:2").Delay("lost") != 0 {
-		t.Error("connections are not told apart")
+	if d := table.Of("127.0.0.1:1").Delay("lost"); d != First {
+		t.Errorf("the connection waits %v", d)
+	}
+	// One connection in 1024 shares its slot, and the seed of the process decides which.
+	const others = 100
+	shared := 0
+	for i := range others {
+		if table.Of("127.0.0.1:"+strconv.Itoa(2+i)).Delay("lost") != 0 {
+			shared++
+		}
+	}
+	if shared > 5 { // by chance once in 10⁹ runs
+		t.Errorf("%d of %d other connections are not told apart", shared, others)
 	}
 }
