@@ -272,10 +272,14 @@ func TestStress(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() { defer close(done); s.Run(ctx) }()
-	var all, armers sync.WaitGroup
+	// All connections come first: the fastest armer ends the poller, which then gives out no more.
+	clients := make(map[*Conn]*net.TCPConn)
 	for range 16 {
 		client, server := pair(t)
-		p := conn(t, s, server)
+		clients[conn(t, s, server)] = client
+	}
+	var all, armers sync.WaitGroup
+	for p, client := range clients {
 		quit := make(chan struct{})
 		all.Go(func() {
 			for {
