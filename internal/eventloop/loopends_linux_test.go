@@ -31,8 +31,9 @@ func testTimeoutsOfSeveralDurations(t *testing.T, adopted adopter) {
 		_, s := adopted(t, l, h)
 		all = append(all, s)
 	}
-	began := time.Now()
+	var began time.Time
 	do(t, l, func() {
+		began = l.Now() // deadlines count from when the loop woke, which may be before this call was posted
 		for i, d := range after {
 			l.Timeouts(d).Set(all[i])
 		}
