@@ -2,6 +2,7 @@ package tunnel
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"io"
 	"net"
@@ -51,6 +52,7 @@ type byHand struct {
 
 	// Owned by the loop.
 	passed map[*eventloop.Socket]int // how often the time of a side has passed, and nobody has waited for it
+	first  *eventloop.Socket         // the side whose time has passed first
 }
 
 // tunnelByHand is one whose sides may take nothing for that long. The buffers of its
@@ -114,6 +116,7 @@ func (h *byHand) clientSends(p []byte) {
 func (h *byHand) Ready(s *eventloop.Socket, e eventloop.Events) {
 	if e&eventloop.Expired != 0 {
 		h.passed[s]++
+		h.first = cmp.Or(h.first, s)
 	}
 	if e &^= eventloop.Expired; e != 0 {
 		h.l.Ready(s, e)

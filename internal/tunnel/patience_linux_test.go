@@ -187,7 +187,7 @@ func testTunnelLooksAtTheComet(t *testing.T, k kind) {
 	})
 	h.waitsOut(&h.l.comet, func() {})
 	h.do(func() {
-		if h.passed[&h.l.client] != 0 {
+		if h.first != &h.l.comet { // on a busy machine both may have passed by now
 			t.Error("it had the time of an answer")
 		}
 	})
