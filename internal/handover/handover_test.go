@@ -5,6 +5,7 @@ package handover
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -175,9 +176,21 @@ func TestSuccessorFails(t *testing.T) {
 func TestSuccessorIsLate(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	old := offering(t, path, 50*time.Millisecond)
-	p := ask(t, path)
-	if err := p.Yield(); err != nil {
+	conn, err := net.Dial("unix", path)
+	if err != nil {
 		t.Fatal(err)
+	}
+	p := &Predecessor{line: line{conn: conn.(*net.UnixConn)}}
+	defer p.Close()
+	// The request to yield comes with the greeting, and so before the patience begins to run out.
+	if err := p.line.say(fmt.Sprintf(`{"version":%d}`+"\n%s", version, lineYield)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := p.line.hearHello(); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := p.line.hear(time.Now().Add(answerTime)); got != lineYielded {
+		t.Fatalf("%q, %v", got, err)
 	}
 	until(t, "it has waited for long enough", func() bool { return old.resumes.Load() == 1 })
 	if err := p.Ready(); !errors.Is(err, ErrEnough) {
