@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -29,11 +30,18 @@ func TestMain(m *testing.M) {
 	case "obedient", "slow", "stubborn":
 		p := Program{Name: "child", Default: "wait", Commands: []Command{{Name: "wait", Declare: func(*Settings) Action {
 			return Action{Run: func(ctx context.Context, call Call) error {
+				came := make(chan os.Signal, 2)
+				if os.Getenv(childVar) == "slow" {
+					signal.Notify(came, os.Interrupt, syscall.SIGTERM)
+				}
 				fmt.Fprintln(call.Stdout, "ready")
 				<-ctx.Done()
 				fmt.Fprintln(call.Stdout, context.Cause(ctx))
 				switch os.Getenv(childVar) {
 				case "slow": // it ends with its standard input
+					// Both signals must be there first: one that is handled after Main would kill the process.
+					<-came
+					<-came
 					_, err := io.Copy(io.Discard, os.Stdin)
 					return err
 				case "stubborn":
