@@ -135,18 +135,25 @@ func TestLookUpTime(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	_, err = lookUp(ctx, NewResolver(silent.LocalAddr().String()), lookup{network: "ip4", scheme: "http", name: "a.example", port: "80"})
-	if resultOf(err) != lookupFailed {
-		t.Errorf("%v", err)
-	}
-	// The resolver reads on for a while: it is told that there is nothing to wait for.
+	ctx, timeIsUp := context.WithCancel(t.Context())
+	defer timeIsUp()
+	ended := make(chan error, 1)
+	go func() {
+		_, err := lookUp(ctx, NewResolver(silent.LocalAddr().String()), lookup{network: "ip4", scheme: "http", name: "a.example", port: "80"})
+		ended <- err
+	}()
+	// The time is up only when the question has come: a resolver without time asks nothing.
 	asked := make([]byte, dns.MinMsgSize)
+	silent.SetReadDeadline(time.Now().Add(20 * time.Second))
 	n, from, err := silent.ReadFrom(asked)
 	if err != nil {
 		t.Fatal(err)
 	}
+	timeIsUp()
+	if err := <-ended; resultOf(err) != lookupFailed || !errors.Is(err, context.Canceled) {
+		t.Errorf("%v", err)
+	}
+	// The resolver reads on for a while: it is told that there is nothing to wait for.
 	question := new(dns.Msg)
 	if err := question.Unpack(asked[:n]); err != nil {
 		t.Fatal(err)
