@@ -5,12 +5,13 @@ import (
 	"crypto/x509"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -137,23 +138,25 @@ func TestWhenPollsConnectAnew(t *testing.T) {
 		"the server closes each one": {http.Header{"Connection": {"close"}}, func(*poll) {}, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
-			e := &echo{status: http.StatusOK, header: c.header}
-			s := httptest.NewServer(e)
+			s := httptest.NewUnstartedServer(&echo{status: http.StatusOK, header: c.header})
+			var accepted atomic.Int32 // ports do not tell: that of a closed connection may come again
+			s.Config.ConnState = func(_ net.Conn, state http.ConnState) {
+				if state == http.StateNew {
+					accepted.Add(1)
+				}
+			}
+			s.Start()
 			defer s.Close()
 			l, err := dialer(t, s.URL, nil, "").Open(t.Context(), LongPolling, 0, nil)
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer l.Close()
-			var from []string
 			for range 3 {
 				say(t, l, "[]")
-				r, _ := e.last()
-				from = append(from, r.RemoteAddr)
 				c.between(l.(*poll))
 			}
-			slices.Sort(from)
-			if got := len(slices.Compact(from)); got != c.want {
+			if got := int(accepted.Load()); got != c.want {
 				t.Errorf("%d connections, want %d", got, c.want)
 			}
 		})
