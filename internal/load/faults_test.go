@@ -11,6 +11,28 @@ import (
 	"github.com/halleycomet/halley/internal/testenv"
 )
 
+// publishing makes the warm-up of a run last until the server has got n publishes, however busy the machine is. It
+// wraps f.Refuse.
+func publishing(t *testing.T, f *crowdtest.Server, cfg *Config, n int) {
+	enough, refuse := make(chan struct{}), f.Refuse
+	f.Refuse = func(session string, nth int, m *bayeux.Message) string {
+		if bayeux.KindOf(m.Channel) == bayeux.Broadcast && nth == n-1 { // of the one publisher, to the one room
+			close(enough)
+		}
+		return refuse(session, nth, m)
+	}
+	cfg.Log = func(line string) {
+		if !strings.HasPrefix(line, "measuring") {
+			return
+		}
+		select {
+		case <-enough:
+		case <-time.After(20 * time.Second):
+			t.Errorf("fewer than %d messages are published", n)
+		}
+	}
+}
+
 // Each fault of the server is counted as what it is, and as nothing else.
 func TestFaultsAreCounted(t *testing.T) {
 	type outcome struct{ lost, doubled, overtaken, stray int64 }
@@ -61,6 +83,7 @@ func TestFaultsAreCounted(t *testing.T) {
 				f.Deliver = c.deliver
 				cfg := quick(f.URL, transport)
 				cfg.Timeout = testenv.Bound(2 * time.Second) // what is lost is waited for until nothing comes for a fifth of it
+				publishing(t, f, &cfg, 10)
 				r := run1(t, cfg)
 				if got := (outcome{r.Lost, r.Doubled, r.Overtaken, r.Stray}); got != c.want {
 					t.Errorf("%+v, want %+v", got, c.want)
@@ -68,7 +91,7 @@ func TestFaultsAreCounted(t *testing.T) {
 				if r.Clean() != (c.want == outcome{}) {
 					t.Errorf("clean: %v", r.Clean())
 				}
-				if want := r.Published*int64(cfg.Clients) - c.want.lost; r.Delivered != want || r.Published < 10 { // a busy machine gets to fewer
+				if want := r.Published*int64(cfg.Clients) - c.want.lost; r.Delivered != want || r.Published < 10 {
 					t.Errorf("%d delivered of %d published, want %d", r.Delivered, r.Published, want)
 				}
 			})
@@ -104,7 +127,8 @@ func TestALossDoesNotStopTheLoop(t *testing.T) {
 	}
 	cfg := quick(f.URL, WebSocket)
 	f.Advice = `{"reconnect":"retry","interval":0,"timeout":60000}`
-	cfg.Window, cfg.Timeout, cfg.Duration = 4, time.Second, 1500*time.Millisecond
+	cfg.Window, cfg.Timeout, cfg.Duration = 4, time.Second, 300*time.Millisecond
+	publishing(t, f, &cfg, 30)
 	r := run1(t, cfg)
 	if r.Lost != 1 || r.Published < 30 {
 		t.Errorf("%d lost of %d", r.Lost, r.Published)
@@ -123,6 +147,7 @@ func TestRefusedPublishesAreNotLost(t *testing.T) {
 			}
 			cfg := quick(f.URL, transport)
 			cfg.Window = window
+			publishing(t, f, &cfg, 10)
 			r := run1(t, cfg)
 			if r.Refused["403::publish_denied"] != 2 || r.Lost != 0 || r.Clean() || r.Delivered != (r.Published-2)*int64(cfg.Clients) {
 				t.Errorf("%s, window %d: %+v", transport, window, r)
@@ -147,6 +172,7 @@ func TestClientsThatGoAreCountedByReason(t *testing.T) {
 		return ""
 	}
 	cfg := quick(f.URL, WebSocket)
+	publishing(t, f, &cfg, 10)
 	r := run1(t, cfg)
 	if r.Connected != 9 || r.Gone[`/meta/subscribe: refused: "403::subscribe_denied"`] != 1 || len(r.Gone) != 2 || r.Clean() {
 		t.Errorf("%+v", r)

@@ -110,9 +110,10 @@ func TestACometIsClean(t *testing.T) {
 				if m.Deliveries < 10 || m.Latency.Count < 10 || m.Latency.P50 <= 0 || m.Latency.P50 > m.Latency.P99 || m.Latency.P99 > m.Latency.Max {
 					t.Errorf("%+v", m)
 				}
-				// On a machine that has no time what is late comes in a burst.
-				due, slack := 100*m.Seconds, testenv.Ratio(10)
-				if got := float64(m.Published); cfg.Window == 0 && (got < due-slack || got > due+slack) {
+				// A machine that stands still draws the measuring out, and what was late at its begin comes in a burst.
+				slack := testenv.Ratio(10)
+				least, most := 100*cfg.Duration.Seconds()-slack, 100*(m.Seconds+m.Lag/1000)+slack
+				if got := float64(m.Published); cfg.Window == 0 && (got < least || got > most) {
 					t.Errorf("%v published in %v s by 100 a second", got, m.Seconds)
 				}
 			})
@@ -204,6 +205,8 @@ func TestEachClientHasItsAddress(t *testing.T) {
 		hosts[host]++
 	}
 	run1(t, quick(f.URL, LongPolling))
+	mu.Lock() // the server may still be taking a poll that was given up
+	defer mu.Unlock()
 	if len(hosts) != 11 {
 		t.Errorf("%v", hosts)
 	}
