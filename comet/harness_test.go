@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,6 +25,10 @@ import (
 // patience is how long a test waits for what must happen.
 const patience = 10 * time.Second
 
+// shortWriteTimeout is the WriteTimeout of tests that wait for it to run out. It also limits their TLS
+// handshakes and all their other answers, so it has to outlast a stall of a busy machine.
+const shortWriteTimeout = time.Second
+
 // fixture is a comet that serves a listener in memory, or a TCP one.
 type fixture struct {
 	*Server
@@ -30,6 +36,8 @@ type fixture struct {
 	client *fasthttp.Client
 	dial   func() (net.Conn, error)
 	stop   func() // ends Serve and waits for it
+
+	running atomic.Bool // waitRunning has seen the poller run
 }
 
 func testConfig() Config {
@@ -56,7 +64,11 @@ func startTCP(tb testing.TB, change func(*Config)) *fixture {
 	if overTLS(tb) {
 		ln, addr = TLSListener(ln, certificate(tb)), tlstest.Stunnel(tb, addr)
 	}
-	return startOn(tb, ln, func() (net.Conn, error) { return net.Dial("tcp4", addr) }, change, nil)
+	f := startOn(tb, ln, func() (net.Conn, error) { return net.Dial("tcp4", addr) }, change, nil)
+	if runtime.GOOS == "linux" { // nothing is parked elsewhere
+		f.waitRunning()
+	}
+	return f
 }
 
 func startOn(tb testing.TB, ln net.Listener, dial func() (net.Conn, error), change func(*Config), cloud Cloud) *fixture {

@@ -2,7 +2,6 @@ package comet
 
 import (
 	"bufio"
-	"crypto/tls"
 	"fmt"
 	"io"
 	"net"
@@ -57,16 +56,22 @@ func (f *fixture) waitResting(n int) {
 // waitRunning waits until connections can be parked: those that come before stay in
 // their goroutines for their first request.
 func (f *fixture) waitRunning() {
-	probe, err := f.dial()
+	f.tb.Helper()
+	if f.running.Load() {
+		return
+	}
+	ln, err := net.Listen("tcp4", "127.0.0.1:0") // any socket will do, and the comet should not see it
+	if err != nil {
+		f.tb.Fatal(err)
+	}
+	defer ln.Close()
+	probe, err := net.Dial("tcp4", ln.Addr().String())
 	if err != nil {
 		f.tb.Fatal(err)
 	}
 	defer probe.Close()
-	under := probe
-	if over, ok := probe.(*tls.Conn); ok {
-		under = over.NetConn()
-	}
-	eventually(f.tb, "the poller to run", func() bool { _, ok := f.poller.Conn(under); return ok })
+	eventually(f.tb, "the poller to run", func() bool { _, ok := f.poller.Conn(probe); return ok })
+	f.running.Store(true)
 }
 
 // raw opens a connection with a time limit.
@@ -205,8 +210,8 @@ func testParkedCostsNoGoroutine(t *testing.T, f *fixture) {
 		conn, r := f.raw()
 		rawConnect(t, conn, id)
 		readers[i] = r
+		f.waitParked(i + 1) // one by one: fasthttp starts a worker for each that it serves at the same time
 	}
-	f.waitParked(n)
 	// fasthttp keeps a few that have nothing to do for ten seconds.
 	eventually(t, "the end of their goroutines", func() bool { return runtime.NumGoroutine() < before+n/2 })
 	publish(f, publisher, "/b", 1)
@@ -299,7 +304,7 @@ func TestParkedLargeAnswer(t *testing.T) {
 				c.MaxMessageSize, c.MaxQueueBytes = 32<<20, 64<<20
 				c.MaxInterval = time.Minute // the publisher does not poll, and its upload is slow under the race detector
 				if !reads {
-					c.WriteTimeout = 100 * time.Millisecond
+					c.WriteTimeout = shortWriteTimeout
 				}
 			})
 			id, other := f.connected("/b"), f.connected()
@@ -311,7 +316,7 @@ func TestParkedLargeAnswer(t *testing.T) {
 			f.waitParked(1)
 			large := `"` + strings.Repeat("z", 16<<20) + `"`
 			publish(f, other, "/b", large)
-			f.waitParked(1) // still: the rest is being written
+			conn.SetDeadline(time.Now().Add(patience)) // the upload does not count
 			if !reads {
 				f.waitParked(0)
 				if overTLS(t) {
@@ -323,6 +328,7 @@ func TestParkedLargeAnswer(t *testing.T) {
 				})
 				return
 			}
+			f.waitParked(1) // still: the rest is being written
 			r := bufio.NewReader(conn)
 			var resp fasthttp.Response
 			if err := resp.Read(r); err != nil {

@@ -46,7 +46,7 @@ func (p pipes) Addr() net.Addr { return &net.UnixAddr{Name: "pipes", Net: "unix"
 // waits, and when none has left for the write timeout it is closed.
 func TestPingsWithoutReading(t *testing.T) {
 	ln := make(pipes)
-	f := startOn(t, ln, ln.dial, func(c *Config) { c.WriteTimeout = 300 * time.Millisecond }, nil)
+	f := startOn(t, ln, ln.dial, func(c *Config) { c.WriteTimeout = shortWriteTimeout }, nil)
 	c := f.ws().shake()
 	var k *socket
 	for k = range f.sockets() {

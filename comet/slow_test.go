@@ -46,7 +46,8 @@ func TestFrozenReaderBound(t *testing.T) {
 // on elsewhere with what it had not got.
 func TestWriteTimeout(t *testing.T) {
 	f := startTCP(t, func(c *Config) {
-		c.WriteTimeout = 100 * time.Millisecond
+		c.WriteTimeout = shortWriteTimeout
+		c.MaxInterval = time.Minute // neither session connects meanwhile
 		c.MaxQueueBytes = 64 << 20
 		c.WebSocketPermessageDeflate = false
 		c.MaxQueue = 1 << 20
@@ -54,13 +55,20 @@ func TestWriteTimeout(t *testing.T) {
 	frozen := f.ws().shake("/b")
 	publisher := f.connected()
 	data := `"` + strings.Repeat("z", 32<<10) + `"`
-	n := 0
+	s, n := f.session(frozen.id), 0
 	for ; len(f.sockets()) > 0; n++ {
 		if n == 2000 {
 			t.Fatal("never closed")
 		}
 		publish(f, publisher, "/b", data)
+		eventually(t, "the socket takes more, or is closed", func() bool {
+			closed := len(f.sockets()) == 0
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			return closed || s.bytesLocked() < 8*len(data)
+		})
 	}
+	frozen.SetReadDeadline(time.Now().Add(patience))
 	heard := 0
 	for {
 		if _, _, err := frozen.ReadMessage(); err != nil {

@@ -43,7 +43,8 @@ func (f *fixture) backlog(size int) (id string) {
 // A client that polls and takes nothing of the answer is closed.
 func TestPollWithoutReading(t *testing.T) {
 	f := startTCP(t, func(c *Config) {
-		c.WriteTimeout = 100 * time.Millisecond
+		c.WriteTimeout = shortWriteTimeout
+		c.MaxInterval = time.Minute // the session does not poll while its queue is filled
 		c.MaxQueueBytes = 64 << 20
 	})
 	const size = 24 << 20

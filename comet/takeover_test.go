@@ -92,7 +92,7 @@ func TestSocketsComeAndGo(t *testing.T) { bothWays(t, testSocketsComeAndGo) }
 
 func testSocketsComeAndGo(t *testing.T, start func(*testing.T, func(*Config)) *fixture) {
 	f := start(t, func(c *Config) {
-		c.WriteTimeout = 300 * time.Millisecond
+		c.WriteTimeout = shortWriteTimeout
 		c.MaxQueue = 200
 	})
 	stop := make(chan struct{})
