@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/fasthttp/websocket"
 	"go.uber.org/zap"
@@ -30,6 +31,7 @@ func (n *narrow) until(text string) {
 	n.f.tb.Helper()
 	for {
 		n.c.SetReadLimit(n.limit)
+		n.c.SetReadDeadline(time.Now().Add(patience))
 		_, body, err := n.c.ReadMessage()
 		switch {
 		case err == nil:
@@ -47,6 +49,8 @@ func (n *narrow) until(text string) {
 			}
 			id := n.c.id
 			n.c.Close()
+			// The comet learns of the refusal from the old socket. Until then it would send the message again.
+			eventually(n.f.tb, "the old socket gone", func() bool { return len(n.f.sockets()) == 0 })
 			n.c = n.f.ws()
 			n.c.id = id
 			n.connect()

@@ -174,8 +174,8 @@ func TestCallTimeout(t *testing.T) {
 	})
 	c := caller(t, f)
 	c.call("1", "deaf", "1")
-	mustHold(t, c.hear(), `[{"id":"1"`)
-	mustBe(t, c.hear(), `[{"channel":"/service/deaf","data":{"class":"timeout","message":"the call took too long"},"id":"1","successful":false}]`)
+	got := c.hear() + c.hear() // in any order
+	mustHold(t, got, `[{"id":"1"`, `[{"channel":"/service/deaf","data":{"class":"timeout","message":"the call took too long"},"id":"1","successful":false}]`)
 	close(release)
 	c.call("2", "none", "1")
 	mustHold(t, c.hear(), `[{"id":"2"`) // and not the late result

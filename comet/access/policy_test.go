@@ -269,6 +269,10 @@ func TestExpiredTokensEndSessions(t *testing.T) {
 			t.Error(err)
 		}
 	}
+	// A session is counted after its client has been told.
+	for deadline := time.Now().Add(patience); testutil.ToFloat64(g.policy.stats.expired) < 4 && time.Now().Before(deadline); {
+		<-time.After(time.Millisecond)
+	}
 	if got := testutil.ToFloat64(g.policy.stats.expired); got != 4 {
 		t.Errorf("%v sessions ended", got)
 	}
