@@ -175,7 +175,7 @@ func TestSweepPeriod(t *testing.T) {
 // another message in between, leaves a session that expires (CometD's issue 1716).
 func TestSocketClosedBeforeTheFirstConnect(t *testing.T) {
 	for _, messages := range []string{"", `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/b"}]`} {
-		f := startTCP(t, func(c *Config) { c.MaxInterval, c.SweepPeriod = 200*time.Millisecond, 10*time.Millisecond })
+		f := startTCP(t, nil)
 		c := f.ws()
 		c.say(handshakeBody)
 		c.id = clientID(t, c.hear())
@@ -184,6 +184,10 @@ func TestSocketClosedBeforeTheFirstConnect(t *testing.T) {
 			mustHold(t, c.hear(), `"successful":true`)
 		}
 		c.Close()
-		eventually(t, "the session expired", func() bool { return f.Sessions() == 0 })
+		eventually(t, "the socket gone", func() bool { return len(f.sockets()) == 0 })
+		f.sweep(time.Now().Add(f.cfg.Interval + f.cfg.MaxInterval + time.Second))
+		if f.Sessions() != 0 {
+			t.Errorf("after %q: the session has not expired", messages)
+		}
 	}
 }

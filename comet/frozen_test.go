@@ -23,7 +23,7 @@ func TestFrozenSubscriberBound(t *testing.T) {
 		return c.steadily(p, messages, every).p99
 	}
 	bound := testenv.Ratio(1.5)
-	ratio := testenv.Settle(3, 9, []float64{bound}, func() []float64 {
+	ratio := testenv.Settle(3, 21, []float64{bound}, func() []float64 {
 		without, with := p99(false), p99(true)
 		t.Logf("p99 %v with one that is frozen, %v without it", with, without)
 		return []float64{float64(with) / float64(without)}

@@ -134,7 +134,11 @@ func TestNotHTTP(t *testing.T) {
 		{"too slow", "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\n[", "HTTP/1.1 408 ", RefusedSlow},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f := startTCP(t, func(c *Config) { c.ReadTimeout = 300 * time.Millisecond })
+			f := startTCP(t, func(cfg *Config) {
+				if c.why == RefusedSlow {
+					cfg.ReadTimeout = 2 * time.Second // it is the time for the first byte, too
+				}
+			})
 			conn, err := f.dial()
 			if err != nil {
 				t.Fatal(err)
