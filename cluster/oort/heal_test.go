@@ -29,8 +29,9 @@ func TestLongCutHealsAtOnce(t *testing.T) {
 	}})
 	m.set(a, b)
 	mesh(t, a, b)
-	p.cut(false)
+	p.cut(true) // or the link may be back before the session has ended
 	eventually(t, func() bool { return !a.joined(b) }, func() string { return "the session of the link has not ended" })
+	p.cut(false)
 	mesh(t, a, b)
 	if took := time.Since(*dialled.Load()); took > pause/2 {
 		t.Errorf("joined %v after it was reached", took)

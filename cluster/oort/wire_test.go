@@ -148,9 +148,11 @@ func runCloud(t *testing.T, p *javaPeer, change func(*Config)) (*Cloud, *fakeCom
 	return c, f
 }
 
-// shakes is the peer's own handshake with us, as our comet would pass it on.
+// shakes is the peer's own handshake with us, as our comet would pass it on. It comes after the reply
+// to ours: a link that has waited some time for that reply would take it as a reason to dial anew.
 func (p *javaPeer) shakes(c *Cloud) {
 	p.t.Helper()
+	eventually(p.t, func() bool { return c.stateOf(p.url()) == Handshaken })
 	ext := extOf(p.url(), "java-1")
 	ext.AliasURL = p.url()
 	c.shake(p.t, "inbound", ext)
@@ -297,6 +299,7 @@ func testRefusedLink(t *testing.T, advice string) {
 		return ""
 	})
 	c, _ := runCloud(t, p, func(cfg *Config) { cfg.Log = zap.New(core) })
+	eventually(t, func() bool { return c.stateOf(p.url()) == Refused })
 	for range 5 {
 		p.batch()
 	}
