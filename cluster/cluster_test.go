@@ -109,6 +109,7 @@ func TestGoodbyeNeedsNoGossip(t *testing.T) {
 	}
 	c := still("c")
 	c.SetState(Leaving)
+	c.seesState(c, Leaving) // no gossip would tell d later
 	d := still("d", c.Addr())
 	d.seesState(c, Leaving)
 	d.end()
@@ -301,9 +302,7 @@ func TestSynced(t *testing.T) {
 		if took := time.Since(began); took < cfg.SyncedTimeout {
 			t.Errorf("synced after %v with nobody reached", took)
 		}
-		if a.Stats().JoinFailures == 0 {
-			t.Error("no failed join was counted")
-		}
+		eventually(t, "the count of a failed join", func() bool { return a.Stats().JoinFailures > 0 })
 	})
 }
 

@@ -18,8 +18,9 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patience bounds every wait for a condition; no test takes as long as that.
-const patience = 30 * time.Second
+// patience bounds every wait for a condition; no test takes as long as that. What gossip has missed comes
+// with the first exchange of the full state, up to twice SyncInterval after the start.
+const patience = time.Minute
 
 // network cuts nodes off from each other by their gossip addresses.
 type network struct {

@@ -58,9 +58,9 @@ func TestWithoutTheKeyOneIsRefusedLoggedAndCounted(t *testing.T) {
 			if n := len(f.View().Nodes); n != 1 {
 				t.Errorf("it sees %v", f.View().Nodes)
 			}
-			if f.logs.FilterMessageSnippet("could not join yet, trying again: failed to join").Len() == 0 {
-				t.Error("it does not say why it is alone")
-			}
+			eventually(t, "the line that says why it is alone", func() bool {
+				return f.logs.FilterMessageSnippet("could not join yet, trying again: failed to join").Len() > 0
+			})
 		})
 	}
 	if nodes := a.View().Nodes; len(nodes) != 1 {
