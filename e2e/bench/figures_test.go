@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"slices"
 	"strconv"
 	"testing"
 
@@ -49,21 +50,28 @@ func TestFigures(t *testing.T) {
 	fmt.Printf("\n%s. Medians of %d rounds (least to most).\n\n%s\n", machine(), rounds, tab)
 }
 
-// TestSmallRuns is the same with few clients for a second: it shows that tool, servers
+// TestSmallRuns is the same with few clients for two seconds: it shows that tool, servers
 // and table work, and that nothing is lost.
 func TestSmallRuns(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("skipped: needs /proc")
 	}
-	clients := testenv.Clients(200)
-	tab := &table{columns: columns, scenarios: scenarios(clients, clients, "10ms", "200ms", "1s")}
+	// Processor time is counted in steps of 10 ms. Fewer subscribers, even under the race detector, may cost a
+	// server less than one step.
+	const subscribers = 200
+	tab := &table{columns: columns, scenarios: scenarios(testenv.Clients(200), subscribers, "10ms", "200ms", "2s")}
 	for _, s := range tab.scenarios {
 		for _, srv := range s.servers {
 			t.Run(s.name+"/"+srv.column, func(t *testing.T) {
 				if srv.column != ours.column && srv.column != bare.column && testing.Short() {
 					t.Skip("skipped: -short")
 				}
-				r := measure(t, srv, s.args...)
+				args := s.args
+				if slices.Contains(args, "--warm-up") {
+					// A cold server may need longer than the warm-up for its first message. A wave waits for it.
+					args = append(slices.Clone(args), "--waves", "1")
+				}
+				r := measure(t, srv, args...)
 				if !r.Clean() || r.Memory.BeforeBytes == 0 || r.Delivered == 0 && s.name != "sockets" {
 					t.Errorf("%+v", r)
 				}
