@@ -2,6 +2,7 @@ package main
 
 import (
 	"net/http"
+	"os"
 	"path/filepath"
 	"runtime"
 	"testing"
@@ -17,11 +18,19 @@ func TestHandoverAgainAndAgain(t *testing.T) {
 		t.Skip("skipped: the other side is known on Linux only")
 	}
 	dir := t.TempDir()
-	file := filepath.Join(dir, "ports")
-	args := []string{"--listen", "127.0.0.1:0", "--comets", fakeComet(t), "--port-file", file, "--handover-socket", filepath.Join(dir, "s"), "--stop-time", "1s", "--log-level", "warn"}
+	file, socket := filepath.Join(dir, "ports"), filepath.Join(dir, "s")
+	args := []string{"--listen", "127.0.0.1:0", "--comets", fakeComet(t), "--port-file", file, "--handover-socket", socket, "--stop-time", "1s", "--log-level", "warn"}
 	c := start(t, nil, args...)
 	ports := awaitPorts(t, c, file)
+	var offer os.FileInfo
 	for range 4 {
+		// The offer may come after the port file and the first answer. Until then the next one would start on its own.
+		former := offer
+		await(t, "it offers its sockets", func() bool {
+			var err error
+			offer, err = os.Lstat(socket)
+			return err == nil && !os.SameFile(offer, former)
+		})
 		next := start(t, nil, args...)
 		select {
 		case status := <-next.ended:

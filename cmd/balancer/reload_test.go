@@ -82,9 +82,23 @@ func (s *served) metric(name string) string {
 	return ""
 }
 
+// reloads waits until n reloads with a result are counted, and all that are counted are logged. The log line is
+// the last thing that a reload does.
 func (s *served) reloads(result, n string) {
 	s.t.Helper()
 	await(s.t, n+" reloads "+result, func() bool { return s.metric(`halley_config_reloads_total{result="`+result+`"}`) == n })
+	counted := 0
+	for _, result := range []string{"applied", "unchanged", "failed"} {
+		k, err := strconv.Atoi(s.metric(`halley_config_reloads_total{result="` + result + `"}`))
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		counted += k
+	}
+	await(s.t, "the reloads are logged", func() bool {
+		said := s.stderr.String()
+		return strings.Count(said, "settings were read again")+strings.Count(said, "the settings have mistakes") >= counted
+	})
 }
 
 func (s *served) states() string {
