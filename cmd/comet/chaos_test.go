@@ -11,22 +11,24 @@ import (
 	"github.com/halleycomet/halley/internal/chaos"
 )
 
-// shortChaos is a run that takes no longer than a test may.
-var shortChaos = []string{"chaos", "--clients", "10", "--rooms", "2", "--publishers", "1", "--duration", "500ms", "--settle", "200ms"}
+// shortChaos is a run that takes no longer than a test may. A machine that stands still for a second makes no
+// delivery late.
+var shortChaos = []string{"chaos", "--clients", "10", "--rooms", "2", "--publishers", "1", "--duration", "500ms", "--settle", "200ms", "--late", "1m"}
 
 func TestChaos(t *testing.T) {
 	server := lone(t, "--admin", "127.0.0.1:0")
 	page := filepath.Join(t.TempDir(), "report.html")
-	got := finish(t, append(shortChaos, "--at", "100ms", "exit 3", "--report", page, "--expect", "missed=0, back.max<1ms", server.URL)...)
+	// A fault that has not begun by the end of the publishing is left out, so the end is far from it.
+	got := finish(t, append(shortChaos, "--duration", "3s", "--at", "100ms", "exit 3", "--report", page, "--expect", "missed=0, back.max<1ms", server.URL)...)
 	if got.status != 1 || !strings.HasSuffix(got.stderr.String(), "\ncomet: 1 of 1 fault failed; see the report\n") {
 		t.Errorf("status %d: %s%s", got.status, got.stdout, got.stderr)
 	}
-	for _, text := range []string{": 10 clients in 2 rooms, 50 messages in 500 ms", "ms: exit 3\n", "No client was affected", "This fault failed: exit status 3."} {
+	for _, text := range []string{": 10 clients in 2 rooms, 300 messages in 3.00 s", "s: exit 3\n", "No client was affected", "This fault failed: exit status 3."} {
 		if !strings.Contains(got.stdout.String(), text) {
 			t.Errorf("no %q in\n%s", text, got.stdout)
 		}
 	}
-	if !strings.Contains(got.stderr.String(), "comet: publishing for 500ms\n") {
+	if !strings.Contains(got.stderr.String(), "comet: publishing for 3s\n") {
 		t.Errorf("says %q", got.stderr)
 	}
 	if html, err := os.ReadFile(page); err != nil || !strings.Contains(string(html), ": none of ") {

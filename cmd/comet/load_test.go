@@ -36,7 +36,8 @@ func TestLoad(t *testing.T) {
 
 func TestLoadAsJSON(t *testing.T) {
 	server := lone(t)
-	args := append(shortLoad, "--json", "--window", "4", "--rooms", "5", "--publishers=2", "--size", "1KiB", server.URL)
+	// If the machine stands still for all of the measured time, there is neither a delivery nor processor time in it.
+	args := append(shortLoad, "--duration", "2s", "--json", "--window", "4", "--rooms", "5", "--publishers=2", "--size", "1KiB", server.URL)
 	if _, err := os.Stat("/proc/self/smaps_rollup"); err == nil {
 		args = append(args, "--pid", strconv.Itoa(os.Getpid()))
 	}

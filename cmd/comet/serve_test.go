@@ -39,9 +39,8 @@ func TestCloud(t *testing.T) {
 			return status == http.StatusOK
 		})
 		m.until("the links stand", func() bool { return m.metric(`halley_oort_links{state="joined"}`) == "1" })
-		if got := m.metric(`halley_cluster_nodes{state="up"}`); got != "2" {
-			t.Errorf("%s knows %q nodes", m.URL, got)
-		}
+		// A comet links back to one that links to it, even before its own gossip has told of it.
+		m.until("it knows both nodes", func() bool { return m.metric(`halley_cluster_nodes{state="up"}`) == "2" })
 		if _, body := m.get("/metrics"); !strings.Contains(body, "\nhalley_build_info{") {
 			t.Errorf("the metrics of %s do not tell the version", m.URL)
 		}
