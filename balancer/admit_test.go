@@ -33,6 +33,23 @@ func isIn(t *testing.T, body string) bool {
 	return false
 }
 
+// timeless is like listing, but the clock of the rate limits stands still: no new turn comes,
+// however long the test takes.
+func timeless(t *testing.T, cfg Config, c *fakeComet) *running {
+	t.Helper()
+	cfg.Comets = []string{c.url()}
+	b, err := New(cfg, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	now := time.Now()
+	b.admission = newAdmission(func() time.Time { return now })
+	r := start(t, b)
+	r.until("ready", b.Ready)
+	r.loopsRun()
+	return r
+}
+
 // Clients that all come at once reach the comet at the configured pace, over HTTP and
 // over WebSocket alike: they wait for their turn, and those for whom that takes too long
 // ask again.
@@ -94,7 +111,7 @@ func TestSentAwayForThePace(t *testing.T) {
 	a := newFakeComet(t, "a", ok)
 	cfg := quick()
 	cfg.HandshakeRate, cfg.HandshakeBurst, cfg.HandshakeWait = 1, 0, 0
-	b := listing(t, cfg, a)
+	b := timeless(t, cfg, a)
 	if r := b.post(handshakeMessage); !strings.Contains(r.body, `"successful":true`) {
 		t.Fatalf("the first: %+v", r)
 	}
@@ -145,7 +162,7 @@ func TestTooManyRequestsOfAnAddress(t *testing.T) {
 	a := newFakeComet(t, "a", ok)
 	cfg := quick()
 	cfg.RequestsPerIP, cfg.TrustedProxies = 5, []string{"127.0.0.1"}
-	b := listing(t, cfg, a)
+	b := timeless(t, cfg, a)
 	from := func(ip string) string { return "X-Forwarded-For: " + ip }
 	const publish = `[{"id":"1","channel":"/x","data":1}]`
 	in := 0
@@ -155,7 +172,7 @@ func TestTooManyRequestsOfAnAddress(t *testing.T) {
 			in++
 		}
 	}
-	if in < 10 || in > 20 {
+	if in != 11 { // what is saved up in 2 s, and the one that is due
 		t.Errorf("%d of 30 at once", in)
 	}
 	if last.status != 200 || isIn(t, last.body) {
