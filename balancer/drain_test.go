@@ -54,7 +54,7 @@ func (r *running) drain(c *fakeComet) {
 	if err := r.Drain("http://"+c.addr, false); err != nil {
 		r.t.Fatal(err)
 	}
-	r.until("it drains", func() bool { return backendOf(r.comet(c)).drain.Load() != nil })
+	r.until("it drains", func() bool { return backendOf(r.comet(c)).drain.Load() != nil && r.drains.active.Load() > 0 })
 }
 
 func (r *running) progress(c *fakeComet) *DrainStatus {
@@ -160,22 +160,24 @@ func TestDrainMovesPolls(t *testing.T) {
 // its client. At the end of the time those that are held are asked for what waits.
 func TestDrainAndHeldPolls(t *testing.T) {
 	for _, c := range []struct {
-		name   string
-		hold   time.Duration
-		body   string
-		forced int64
-		alone  bool // by the handler, without the fast path
+		name    string
+		returns bool // with a message, long before the end
+		body    string
+		forced  int64
+		alone   bool // by the handler, without the fast path
 	}{
-		{"returns by itself", 300 * time.Millisecond, connect("1", "s"), 0, false},
-		{"is asked at the end", time.Minute, connect("1", "s"), 0, false},
-		{"is asked at the end, without the fast path", time.Minute, connect("1", "s"), 0, true},
-		{"is pushed out", time.Minute, `[` + strings.Trim(publish("0", "s"), "[]") + `,` + strings.Trim(connect("1", "s"), "[]") + `]`, 1, false},
+		{"returns by itself", true, connect("1", "s"), 0, false},
+		{"is asked at the end", false, connect("1", "s"), 0, false},
+		{"is asked at the end, without the fast path", false, connect("1", "s"), 0, true},
+		{"is pushed out", false, `[` + strings.Trim(publish("0", "s"), "[]") + `,` + strings.Trim(connect("1", "s"), "[]") + `]`, 1, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			cfg := quick()
-			cfg.DrainTime = time.Second
-			s := newServer(c.hold, "s")
+			if !c.returns {
+				cfg.DrainTime = time.Second
+			}
+			s := newServer(time.Minute, "s")
 			left := newFakeComet(t, "a", s.ServeHTTP)
 			b := fastOr(t, !c.alone, cfg, left, newFakeComet(t, "b", newServer(time.Minute).ServeHTTP))
 			cookie := b.cookieOf(left)
@@ -183,9 +185,12 @@ func TestDrainAndHeldPolls(t *testing.T) {
 			go func() { answers <- b.post(c.body, cookie) }()
 			b.until("it is held", func() bool { return b.comet(left).Load.Held.Load() == 1 })
 			b.drain(left)
+			if c.returns {
+				s.queue("s", "hello")
+			}
 			got := <-answers
 			last := got.replies[len(got.replies)-1]
-			if c.hold < time.Second {
+			if c.returns {
 				if last.failed() {
 					t.Fatalf("%s", got.body)
 				}
@@ -198,7 +203,7 @@ func TestDrainAndHeldPolls(t *testing.T) {
 				t.Errorf("progress %+v", st)
 			}
 			b.until("it is done", func() bool { return b.progress(left).Done })
-			if c.hold < time.Second {
+			if c.returns {
 				return
 			}
 			s.note(func() { s.queues["late"] = nil })
@@ -243,6 +248,7 @@ func TestDrainClosesTunnels(t *testing.T) {
 	b.until("it is counted", func() bool {
 		return b.progress(left).Tunnels == 1 && b.scrape("moved_total", "how=tunnel") == 1
 	})
+	b.until("it is gone", func() bool { return backendOf(b.comet(left)).tunnels.Len() == 0 })
 	// The next one goes elsewhere.
 	other := b.dial("/cometd", cookie)
 	if err := echoes(other, "hello"); err != nil || backendOf(b.comet(left)).tunnels.Len() != 0 {

@@ -84,15 +84,23 @@ func TestDrainLeavesOtherAnswers(t *testing.T) {
 func TestDrainForces(t *testing.T) {
 	cfg := quick()
 	cfg.DrainTime = 400 * time.Millisecond
-	s := newServer(time.Minute, "r", "s")
+	s := newServer(time.Minute, "held", "r", "s")
 	b, left, _, cookie := fleetOfTwo(t, cfg, s)
+	// When the time is over, all polls under way are broken off, once. This one shows when that has happened.
+	held := make(chan *answer, 1)
+	go func() { held <- b.post(connect("1", "held"), cookie) }()
+	b.until("it is held", func() bool {
+		return left.requests() == 1 && (!withoutFastPath || backendOf(b.comet(left)).up.Awaited() == 1)
+	})
 	b.drain(left)
-	b.until("the time is over", func() bool { return backendOf(b.comet(left)).drain.Load().late(time.Now()) })
+	if r := (<-held).one(t); !movedReply(r) {
+		t.Fatalf("the poll that was held: %+v", r)
+	}
 	s.queue("s", "hello")
 	for _, c := range []struct {
 		session               string
 		replies, polls, force int
-	}{{"r", 1, 1, 0}, {"s", 2, 2, 1}} {
+	}{{"r", 1, 2, 0}, {"s", 2, 3, 1}} {
 		got := b.post(strings.Replace(connect("1", c.session), `"id"`, `"ext":{"ack":3},"id"`, 1), cookie)
 		if len(got.replies) != c.replies || !movedReply(got.replies[c.replies-1]) {
 			t.Errorf("%s", got.body)
