@@ -302,7 +302,7 @@ func TestTalkIsCutShort(t *testing.T) {
 		})
 		t.Run(name+", both are silent", func(t *testing.T) {
 			cfg := quick()
-			cfg.Limits.ConnectTimeout = 200 * time.Millisecond
+			cfg.Limits.ConnectTimeout = time.Second // the first echo has no longer, either
 			b, a, c, reads := begin(t, cfg)
 			if err := <-reads; err == nil {
 				t.Error("the comet took it for a whole")

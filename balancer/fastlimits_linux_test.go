@@ -60,6 +60,19 @@ func (r *running) untilFast(what string, is func(*fastConn) bool) {
 	})
 }
 
+// setLimits changes the limits in force, also those that a reload would keep. It may be called in a loop.
+func (r *running) setLimits(change func(*Limits)) {
+	r.t.Helper()
+	cfg := r.inForce().Config
+	change(&cfg.Limits)
+	next, err := newInForce(cfg)
+	if err != nil {
+		r.t.Error(err)
+		return
+	}
+	r.live.now.Store(next)
+}
+
 // What the handler decides about leaves the fast path before anything of it is sent.
 func TestFastPathParses(t *testing.T) {
 	needsFastPath(t)
@@ -318,12 +331,16 @@ func TestFastPathReadTimeout(t *testing.T) {
 	b := listing(t, cfg, newFakeComet(t, "a", ok))
 	request := rawRequest(publish("1", "x"))
 	for _, before := range []int{0, 1} {
+		if before > 0 { // the whole request must not be late
+			b.setLimits(func(l *Limits) { l.ReadTimeout = time.Hour })
+		}
 		conn := b.connection()
 		conn.SetDeadline(time.Now().Add(20 * time.Second))
 		br := bufio.NewReader(conn)
 		for range before {
 			io.WriteString(conn, request)
 			httpAnswer(t, br)
+			b.setLimits(func(l *Limits) { l.ReadTimeout = cfg.Limits.ReadTimeout })
 			io.WriteString(conn, request[:40])
 		}
 		if got, err := io.ReadAll(br); err != nil || !strings.HasPrefix(string(got), "HTTP/1.1 408") {

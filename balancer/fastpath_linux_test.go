@@ -155,7 +155,7 @@ func TestFastPathTakesPieces(t *testing.T) {
 func TestFastPathDoesNotWaitForever(t *testing.T) {
 	a := newFakeComet(t, "a", ok)
 	cfg := quick()
-	cfg.Limits.ReadTimeout, cfg.Limits.IdleTimeout = 100*time.Millisecond, 200*time.Millisecond
+	cfg.Limits.ReadTimeout = 100 * time.Millisecond
 	b := listing(t, cfg, a)
 	request := rawRequest(publish("1", "x"))
 	for _, part := range []string{"", "POST", request[:40], request[:len(request)-1]} {
@@ -167,6 +167,8 @@ func TestFastPathDoesNotWaitForever(t *testing.T) {
 			t.Errorf("%q: answered %q", part, got)
 		}
 	}
+	cfg.Limits.ReadTimeout, cfg.Limits.IdleTimeout = time.Hour, 200*time.Millisecond
+	b = listing(t, cfg, a)
 	conn := b.connection()
 	conn.SetDeadline(time.Now().Add(20 * time.Second))
 	br := bufio.NewReader(conn)
@@ -244,7 +246,9 @@ func TestFastPathAllocatesLittle(t *testing.T) {
 		t.Skip("the race detector allocates")
 	}
 	a := newFakeComet(t, "a", ok)
-	b := run(t, quick(), gossipOf(a))
+	cfg := quick()
+	cfg.CheckInterval = time.Hour // what a check allocates would be counted
+	b := run(t, cfg, gossipOf(a))
 	l := b.fast.all[0]
 	request := []byte(rawRequest(publish("1", a.clientID()), "Cookie: BAYEUX_BROWSER=abc\r\nContent-Type: application/json\r\n"))
 	answer := []byte("HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n[]")

@@ -91,13 +91,13 @@ func TestFastPathWriteTimeoutAnew(t *testing.T) {
 	cfg.Limits.WriteTimeout = time.Hour
 	b, conn := slowly(t, cfg)
 	b.untilFast("the answer is being written", writes)
-	cfg = b.inForce().Config
-	cfg.Limits.WriteTimeout = 50 * time.Millisecond
-	next, err := newInForce(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	b.live.now.Store(next)
+	first := 0
+	b.inLoops(func(l *fastLoop) {
+		if l.first != nil { // in its loop, so that nothing is written between the two
+			first = len(l.first.answer)
+			b.setLimits(func(limits *Limits) { limits.WriteTimeout = 50 * time.Millisecond })
+		}
+	})
 	left := func() (n int) {
 		b.inLoops(func(l *fastLoop) {
 			if l.first != nil {
@@ -109,7 +109,6 @@ func TestFastPathWriteTimeoutAnew(t *testing.T) {
 	if over, ok := conn.(*tls.Conn); ok {
 		conn = over.NetConn() // TLS would read a whole record at a time
 	}
-	first := left()
 	b.until("it takes some", func() bool {
 		conn.Read(make([]byte, 512))
 		return left() < first

@@ -134,7 +134,9 @@ func TestHandshakeMoves(t *testing.T) {
 			other := newFakeComet(t, "b", ok)
 			cfg := quick()
 			cfg.CheckInterval = time.Hour // only requests find out
-			cfg.Limits.UpstreamTimeout = 100 * time.Millisecond
+			if broken == "silent" {
+				cfg.Limits.UpstreamTimeout = time.Second // the other comet has no longer, either
+			}
 			b := listing(t, cfg, a, other)
 			if broken == "refused" {
 				a.kill()
@@ -182,7 +184,7 @@ func TestHangingDial(t *testing.T) {
 	a, other := newFakeComet(t, "a", ok), newFakeComet(t, "b", ok)
 	cfg := quick()
 	cfg.CheckInterval = time.Hour
-	cfg.Limits.DialTimeout, cfg.Limits.Redial = 30*time.Millisecond, 200*time.Millisecond
+	cfg.Limits.DialTimeout, cfg.Limits.Redial = 30*time.Millisecond, time.Second
 	b := run(t, cfg, gossipOf(a, other))
 	var dials atomic.Int32
 	backendOf(b.comet(a)).up.Seen.Store(nil) // or the fast path dials, which has no dial to replace
@@ -247,6 +249,7 @@ func TestTimeout(t *testing.T) {
 			t.Errorf("%+v", r)
 		}
 	}
+	b.until("the comet has read both", func() bool { return held.Load() >= 2 })
 	if held.Load() != 2 {
 		t.Errorf("sent %d times", held.Load())
 	}
