@@ -250,13 +250,13 @@ func TestStopSaysSo(t *testing.T) {
 	})
 	b := listing(t, quick(), a)
 	const conns = 20
-	var answered, cut atomic.Int32
+	var busy, cut atomic.Int32
 	var wg sync.WaitGroup
 	for range conns {
 		conn := b.connection()
 		wg.Go(func() {
 			in := bufio.NewReader(conn)
-			for {
+			for n := 1; ; n++ {
 				body := publish("p", "x")
 				fmt.Fprintf(conn, "POST /cometd HTTP/1.1\r\nHost: h\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
 				res, err := http.ReadResponse(in, nil)
@@ -265,13 +265,16 @@ func TestStopSaysSo(t *testing.T) {
 					return
 				}
 				io.Copy(io.Discard, res.Body)
-				if answered.Add(1); res.Close {
+				if n == 10 {
+					busy.Add(1)
+				}
+				if res.Close {
 					return
 				}
 			}
 		})
 	}
-	b.until("all are at work", func() bool { return answered.Load() > 10*conns })
+	b.until("all are at work", func() bool { return busy.Load() == conns })
 	b.stop()
 	wg.Wait()
 	if n := cut.Load(); n > conns/4 { // those that paused for a moment may be

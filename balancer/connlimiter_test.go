@@ -4,6 +4,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -116,6 +117,21 @@ func (d *connLimiter) of(ip string) int {
 	return n
 }
 
+// resting counts the connections that wait for a request. Call it while no request is on the fast path.
+func (r *running) resting() (n int) {
+	if r.fast != nil && runtime.GOOS == "linux" {
+		return r.fast.len()
+	}
+	r.clients.mu.Lock()
+	defer r.clients.mu.Unlock()
+	for conn := range r.clients.set {
+		if clientOf(conn).rests.Load() != 0 {
+			n++
+		}
+	}
+	return n
+}
+
 // Connections that rest make room for new ones, the oldest first; those with a request
 // under way and WebSockets do not, and when there are only such, new ones are closed.
 func TestSilentConnectionsMakeRoom(t *testing.T) {
@@ -143,6 +159,7 @@ func TestSilentConnectionsMakeRoom(t *testing.T) {
 	if err := getsPage(t, kept); err != nil {
 		t.Fatal(err)
 	}
+	b.until("it rests", func() bool { return b.resting() == 1 }) // only after its answer is written
 	var silent []net.Conn
 	for range 200 {
 		silent = append(silent, b.direct())

@@ -101,6 +101,7 @@ func TestNameServerAndRequests(t *testing.T) {
 			t.Fatalf("%d %s", got.status, got.body)
 		}
 	}
+	b.untilState(a, lifecycle.Draining) // also waits for the fleet to publish the change
 	before := other.requests()
 	for i := range 20 {
 		if got := b.post(fmt.Sprintf(`[{"id":"%d","channel":"/meta/handshake"}]`, i)); got.one(t).failed() {
