@@ -66,9 +66,12 @@ func TestConfigurationIsReadAgainUnderLoad(t *testing.T) {
 				t.Errorf("after a file with a mistake there are %v", s)
 			}
 			line := strings.Count(settings("2KiB", comets[:1], watch), "\n") + 1
-			if want := fmt.Sprintf("%s:%d: retry-max", how+file, line); !strings.Contains(b.Log(), want) {
-				t.Errorf("the log does not say %q", want)
-			}
+			proc.Until(t, proc.Patience, "the mistake is logged", func() error {
+				if want := fmt.Sprintf("%s:%d: retry-max", how+file, line); !strings.Contains(b.Log(), want) {
+					return fmt.Errorf("the log does not say %q", want)
+				}
+				return nil
+			})
 
 			change("applied", settings("8KiB", comets, watch))
 			wantMost(t, b, "8KiB", 8<<10)

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"crypto/tls"
+	"fmt"
 	"net"
 	"path/filepath"
 	"slices"
@@ -60,6 +61,12 @@ func TestOneEnvironmentForBothPrograms(t *testing.T) {
 			if c.secure != "" && ports[c.secure] == "" {
 				t.Errorf("nobody listens at %s: %v", c.secure, ports)
 			}
+			proc.Until(t, proc.Patience, "the first lines are read", func() error {
+				if n := strings.Count(p.Log(), "\n"); n < len(c.first) {
+					return fmt.Errorf("%d of %d are", n, len(c.first))
+				}
+				return nil
+			})
 			for i, line := range strings.SplitN(p.Log(), "\n", len(c.first)+1)[:len(c.first)] {
 				if !strings.HasSuffix(line, "warning: "+c.first[i]) {
 					t.Errorf("line %d is %q, want %q", i+1, line, c.first[i])
