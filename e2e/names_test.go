@@ -43,7 +43,7 @@ func TestNamesChangeUnderLoad(t *testing.T) {
 	for _, m := range []*cloud.Comet{one, three, four} {
 		b.Takes(listed(m))
 	}
-	crowd := visitedCrowd(t, b, "69", four)
+	crowd := visitedCrowd(t, b, "69", four, one, three)
 
 	z.Has(t, address(name, one), address(name, two), service(srv, target, three), address(target, three))
 	b.Takes(listed(two))
@@ -53,16 +53,19 @@ func TestNamesChangeUnderLoad(t *testing.T) {
 	}
 	// Now the service is at a comet that the name has already.
 	z.Has(t, address(name, two), service(srv, second, two), address(second, two))
+	// Each name is looked up at its own time. Until both are, clients may move from one of these comets to the other.
+	for _, m := range []*cloud.Comet{one, three} {
+		proc.Until(t, proc.Patience, m.Name+", which no record names any more, drains", func() error {
+			if state := states(t, b)[listed(m)]; state != "draining" && state != "" {
+				return fmt.Errorf("it is %s", state)
+			}
+			return nil
+		})
+	}
 	crowd.leaves(tagOf(t, one))
 	crowd.leaves(tagOf(t, three))
-	s := states(t, b)
-	if s[listed(two)] != "healthy" || s[listed(four)] != "healthy" {
+	if s := states(t, b); s[listed(two)] != "healthy" || s[listed(four)] != "healthy" {
 		t.Errorf("%v", s)
-	}
-	for _, m := range []*cloud.Comet{one, three} {
-		if state := s[listed(m)]; state != "draining" && state != "" {
-			t.Errorf("%s, which no record names any more, is %s", m.Name, state)
-		}
 	}
 	// No answer changes nothing.
 	failed := b.Counter("halley_balancer_lookups_total", `result="empty"`) + b.Counter("halley_balancer_lookups_total", `result="failed"`)
