@@ -14,7 +14,7 @@ import (
 // published meanwhile: the balancer tells the comet that nobody waits any more.
 func TestClientThatHangsUpLosesNothing(t *testing.T) {
 	c := cloud.New(t)
-	comets := c.Comets(1)
+	comets := []*cloud.Comet{c.Comet("comet-1", "--timeout", (2 * proc.Patience).String())} // no poll ends by itself
 	b := c.Balancer("balancer")
 	b.Covers(comets...)
 	w := wire.New(t, b.URL())
@@ -32,8 +32,8 @@ func TestClientThatHangsUpLosesNothing(t *testing.T) {
 			_, err := w.Connect(ctx, -1)
 			ended <- err
 		}()
-		proc.Until(t, proc.Patience, "the comet has the connect", func() error {
-			if comets[0].Counter("halley_comet_connects_total") == before {
+		proc.Until(t, proc.Patience, "the comet holds the connect", func() error {
+			if comets[0].Counter("halley_comet_connects_total") == before || comets[0].Counter("halley_comet_held_polls") == 0 {
 				return errors.New("not yet")
 			}
 			return nil
@@ -44,6 +44,13 @@ func TestClientThatHangsUpLosesNothing(t *testing.T) {
 		}
 		proc.Until(t, proc.Patience, "the balancer noticed", func() error {
 			if b.Counter("halley_balancer_hangups_total") != float64(round+1) {
+				return errors.New("not yet")
+			}
+			return nil
+		})
+		// The comet does not watch the connection of a poll during its first milliseconds.
+		proc.Until(t, proc.Patience, "the comet noticed", func() error {
+			if comets[0].Counter("halley_comet_held_polls") != 0 {
 				return errors.New("not yet")
 			}
 			return nil
