@@ -2,10 +2,9 @@ package e2e
 
 import (
 	"fmt"
-	"net"
+	"slices"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/proc"
@@ -26,25 +25,34 @@ func TestStopAnswersLastWords(t *testing.T) {
 	socket := wire.MustOpen(t, b.URL(), "")
 	id := socket.MustHandshake()
 
-	comet.Freeze()
-	b.Signal(syscall.SIGTERM)
+	// All frames have one size, so what the comet has not read shows when a close frame has come after them.
+	const textSize = 125
+	frameSize := len(wsframe.AppendMasked(nil, wsframe.Fin|wsframe.OpText, 0, make([]byte, textSize)))
+	closeSize := len(wsframe.MaskedClose(wsframe.GoingAway))
 	sent := 0
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	// The balancer begins to close a WebSocket when that is 1 s old, and then waits 1 s for the comet.
-	for began, stopping := time.Now(), false; !stopping || time.Since(began) < 1400*time.Millisecond; <-tick.C {
-		sent++
-		message := fmt.Appendf(nil, `[{"id":"n%d","channel":"/news","data":%d,"clientId":%q}]`, sent, sent, id)
-		if err := socket.Write(wsframe.OpText, message); err != nil {
-			t.Fatal(err)
+	publish := func() {
+		for range 4 {
+			sent++
+			message := fmt.Sprintf(`[{"id":"n%d","channel":"/news","data":%d,"clientId":%q}]`, sent, sent, id)
+			if err := socket.Write(wsframe.OpText, fmt.Appendf(nil, "%-*s", textSize, message)); err != nil {
+				t.Fatal(err)
+			}
 		}
-		conn, err := net.Dial("tcp", b.Listen)
-		if err != nil {
-			stopping = true
-			continue
-		}
-		conn.Close()
 	}
+	comet.Freeze()
+	publish()
+	b.Signal(syscall.SIGTERM)
+	proc.Until(t, proc.Patience, "the balancer has sent the comet a close frame", func() error {
+		sizes, err := unreadSizes(comet.Listen)
+		if err != nil {
+			return err
+		}
+		publish()
+		if !slices.ContainsFunc(sizes, func(n int) bool { return n%frameSize == closeSize }) {
+			return fmt.Errorf("unread bytes: %v", sizes)
+		}
+		return nil
+	})
 	comet.Signal(syscall.SIGCONT)
 
 	code, before, err := socket.AwaitClose(proc.Patience)
