@@ -156,8 +156,9 @@ func TestTokensRulesAndTLS(t *testing.T) {
 					t.Errorf("%s: %v", name, err)
 				}
 			}
-			// Whose token ends while he is here is told to come again, and is then refused.
-			dan := come(t, secure(a), trust, transport, token(t, time.Now().Add(2*time.Second), jwt.MapClaims{"sub": "dan"}))
+			// Whose token ends while he is here is told to come again, and is then refused. The end is rounded down
+			// to a whole second, and he must be in before it.
+			dan := come(t, secure(a), trust, transport, token(t, time.Now().Add(4*time.Second), jwt.MapClaims{"sub": "dan"}))
 			next(t, "dan is in", dan.in)
 			if err := next(t, "dan's session ends", dan.lost); !errors.Is(err, client.Refused(bayeux.ErrorSessionUnknown)) {
 				t.Errorf("dan's session: %v", err)
