@@ -78,11 +78,12 @@ func TestStandstillKeepsWhatNobodyReads(t *testing.T) {
 	for i := 1; len(listeners) < 10; i++ {
 		s := wire.MustOpen(t, b.URL(), fmt.Sprintf("127.0.1.%d", i))
 		if id := s.MustHandshake(); id[:8] == probe.ClientID[:8] {
-			s.MustAsk(fmt.Sprintf(`[{"channel":"/meta/subscribe","subscription":"/news","clientId":%q,"id":"s"}]`, id), "s")
 			s.MustAsk(fmt.Sprintf(`[{"channel":"/meta/connect","connectionType":"websocket","clientId":%q,"id":"c"}]`, id), "c")
 			if err := s.Write(wsframe.OpText, fmt.Appendf(nil, `[{"channel":"/meta/connect","connectionType":"websocket","clientId":%q,"id":"held"}]`, id)); err != nil {
 				t.Fatal(err)
 			}
+			// The reply shows that the comet has read the connect. Read after the standstill, it could take the session back.
+			s.MustAsk(fmt.Sprintf(`[{"channel":"/meta/subscribe","subscription":"/news","clientId":%q,"id":"s"}]`, id), "s")
 			listeners[id] = s
 		}
 	}
