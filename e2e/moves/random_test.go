@@ -124,9 +124,13 @@ func TestKilledAtAnyMoment(t *testing.T) {
 		t.Logf("killed %s: all were served again after %v", b.name, time.Since(at).Round(time.Millisecond))
 	}
 	for i, c := range s.all {
-		if n := len(heard(t, c, news, own(i))); n == 0 {
-			t.Errorf("%s got no message", c.Name)
-		}
+		// A client that came during the last blow may have subscribed only a moment ago.
+		proc.Until(t, proc.Patience, c.Name+" gets a numbered message", func() error {
+			if len(heard(t, c, news, own(i))) == 0 {
+				return errors.New("none yet")
+			}
+			return nil
+		})
 	}
 }
 
