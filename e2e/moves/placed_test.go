@@ -19,11 +19,14 @@ func TestOneAddressIsSpread(t *testing.T) {
 	const clients = 9
 	s := open(t, 3)
 	s.knows(0)
-	all := s.enter(peer.StartMany(t, "node8", tlstest.New(t)), "node8", clients)
-	most := fullest(all)
-	if len(most) > 4 {
-		t.Errorf("%d of %d clients of one address are on one comet of three, want 4 at most", len(most), clients)
+	// A client goes to the less loaded of two comets. The ninth may find four on both.
+	h := peer.StartMany(t, "node8", tlstest.New(t))
+	all := s.enter(h, "node8", clients-1)
+	if n := len(fullest(all)); n > 4 {
+		t.Errorf("%d of %d clients of one address are on one comet of three, want 4 at most", n, len(all))
 	}
+	all = append(all, s.enter(h, "node8", 1)...)
+	most := fullest(all)
 	s.knows(clients)
 	before := marks(all)
 	s.comets[s.owner(most[0])].Kill()
