@@ -55,7 +55,8 @@ func beside(t *testing.T, all []*library, url string, server *proc.Process, befo
 		m.back(t, time.Time{})
 	}
 	kill, now := killing(t, server)
-	r := begin(t, url, "--clients", "6", "--rooms", "1", "--publishers", "1", "--rate", "10", "--like", "mixed", "--at", "100ms "+kill)
+	r := begin(t, url, "--clients", "6", "--rooms", "1", "--publishers", "1", "--rate", "10", "--like", "mixed",
+		"--duration", faultTime.String(), "--at", "100ms "+kill)
 	r.entered(t)
 	before()
 	began := time.Now()
@@ -114,6 +115,19 @@ func (l *library) start(t *testing.T) {
 	}
 	l.models = map[string]*model{}
 	l.Process = proc.Start(t, s)
+	if l.like == chaos.LikeJava {
+		l.warmUp(t)
+	}
+}
+
+// warmUp has a JVM load its classes with a comet of its own: beside other work, that can take longer than the 5 s for which
+// CometD's client waits for a WebSocket.
+func (l *library) warmUp(t *testing.T) {
+	t.Helper()
+	url := cloud.New(t).Comet("warm-up").URL()
+	for _, transport := range []crowd.Transport{crowd.LongPolling, crowd.WebSocket} {
+		l.open(t, url, transport).back(t, time.Time{})
+	}
 }
 
 // line gives an event to its client.

@@ -32,7 +32,7 @@ func balancerKilled(t *testing.T, b brand, s server) {
 	t.Helper()
 	front, before := balance(t, b, testenv.Addr(t), s), s.count()
 	kill := fmt.Sprintf("kill -9 %d", front.PID())
-	r := begin(t, "http://"+front.Listen+b.path, "--transport", b.transport, "--at", "300ms "+kill)
+	r := beginFault(t, "http://"+front.Listen+b.path, b.transport, kill)
 	front.Wait(patience)
 	balance(t, b, front.Listen, s)
 	f := fault(t, r.report(t), kill)
@@ -48,7 +48,7 @@ func balancerKilled(t *testing.T, b brand, s server) {
 func killed(t *testing.T, b brand, s server, again func() server) server {
 	t.Helper()
 	kill := fmt.Sprintf("kill -9 %d", s.PID())
-	r := begin(t, s.url+b.path, "--transport", b.transport, "--at", "300ms "+kill)
+	r := beginFault(t, s.url+b.path, b.transport, kill)
 	s.Wait(patience)
 	s = again()
 	f := fault(t, r.report(t), kill)
@@ -70,7 +70,7 @@ func oneKilled(t *testing.T, b brand, s, left server) {
 	// The fault waits until is known how many sessions each server has.
 	kill, now := killing(t, s.Process)
 	front := balance(t, b, testenv.Addr(t), s, left)
-	r := begin(t, "http://"+front.Listen+b.path, "--transport", b.transport, "--at", "300ms "+kill)
+	r := beginFault(t, "http://"+front.Listen+b.path, b.transport, kill)
 	r.entered(t)
 	stay := left.count()
 	now()

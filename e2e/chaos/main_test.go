@@ -27,7 +27,7 @@ const (
 	rooms      = 4
 	publishers = 4
 	sessions   = clients + publishers
-	published  = 80 // messages, in a second
+	published  = 80 // messages, in a second unless the run has a fault
 )
 
 // patience is for a whole run on a busy machine.
@@ -49,6 +49,17 @@ func begin(t *testing.T, url string, args ...string) *run {
 		"--duration", "1s", "--settle", "300ms", "--grace", "30s", url,
 	}, args...)})
 	return r
+}
+
+// faultTime is the duration of a run with a fault. The fault is left out if the publishing ends before it has begun, as a
+// shorter run does when the machine stalls.
+const faultTime = 2500 * time.Millisecond
+
+// beginFault starts a run with as many messages as any other, early in which a command is run.
+func beginFault(t *testing.T, url, transport, command string) *run {
+	t.Helper()
+	return begin(t, url, "--transport", transport, "--at", "300ms "+command,
+		"--duration", faultTime.String(), "--rate", fmt.Sprint(published/faultTime.Seconds()))
 }
 
 func (r *run) line(text string) {

@@ -9,11 +9,14 @@ import (
 	"github.com/halleycomet/halley/internal/chaos"
 )
 
+// lastWait is how long a run waits for more messages, where none may be missing. It outlasts a stall of the server.
+const lastWait = "1500ms"
+
 // nothing is a run in which nothing happens: nothing is reported, and everything is counted to the message.
 func nothing(t *testing.T, b brand, s server, url string) {
 	t.Helper()
 	before := s.count()
-	clean(t, begin(t, url+b.path, "--transport", b.transport, "--like", "mixed").report(t))
+	clean(t, begin(t, url+b.path, "--transport", b.transport, "--like", "mixed", "--settle", lastWait).report(t))
 	if made := s.count() - before; s.made != nil && made != sessions {
 		t.Errorf("the server has made %d sessions, want %d", made, sessions)
 	}
@@ -31,7 +34,7 @@ func TestNothingHappensWithAcknowledgements(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			url, transport := start(t)
-			clean(t, begin(t, url+"/cometd", "--transport", transport, "--ack", "all").report(t))
+			clean(t, begin(t, url+"/cometd", "--transport", transport, "--ack", "all", "--settle", lastWait).report(t))
 		})
 	}
 }
