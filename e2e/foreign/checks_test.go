@@ -12,7 +12,7 @@ import (
 func TestChecksBySession(t *testing.T) {
 	each(t, func(t *testing.T, kind string) {
 		servers, b := fleet(t, kind, 2, "--check", "bayeux", "--check-interval", "50ms",
-			"--check-timeout", "20s") // a new JVM takes its time over the first session
+			"--check-timeout", "20s") // no check is to fail because the machine is busy
 		before := counters(servers)
 		proc.Until(t, proc.Patience, "each server is checked", func() error {
 			for i, s := range servers {

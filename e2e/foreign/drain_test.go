@@ -120,6 +120,7 @@ func rollingRestart(t *testing.T, kind string) {
 		t.Logf("%s was empty after %v", s.Name, time.Since(began).Round(time.Millisecond))
 		s.Kill() // nobody is there
 		servers[i] = peer.StartServer(t, kind, s.Name, strings.TrimPrefix(s.URL, "http://"))
+		servers[i].WarmUp()
 		drain(t, b, "undrain", s.URL)
 		b.Takes(s.URL)
 	}

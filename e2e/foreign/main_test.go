@@ -22,12 +22,13 @@ func each(t *testing.T, test func(t *testing.T, kind string)) {
 	}
 }
 
-// servers starts n servers.
+// servers starts n servers, and warms them up.
 func servers(t *testing.T, kind string, n int, args ...string) []*peer.Server {
 	t.Helper()
 	var all []*peer.Server
 	for i := range n {
 		all = append(all, peer.StartServer(t, kind, fmt.Sprintf("%s-%d", kind, i+1), "127.0.0.1:0", args...))
+		all[i].WarmUp()
 	}
 	return all
 }

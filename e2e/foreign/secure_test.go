@@ -21,6 +21,7 @@ func TestSecureFleet(t *testing.T) {
 	var servers []*peer.Server
 	for i := range 2 {
 		servers = append(servers, peer.StartSecureServer(t, fmt.Sprintf("secure-%d", i+1), authority))
+		servers[i].WarmUp()
 	}
 	cert, key := authority.Pair(t, t.TempDir(), time.Now().Add(time.Hour))
 	secure := testenv.Addr(t)

@@ -2,7 +2,9 @@ package peer
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
+	"net/http/cookiejar"
 	"strings"
 	"testing"
 	"time"
@@ -69,6 +71,39 @@ func StartSecureServer(tb testing.TB, name string, authority *tlstest.Authority)
 	s.http.Transport = &http.Transport{TLSClientConfig: trust}
 	tb.Cleanup(s.http.CloseIdleConnections)
 	return s
+}
+
+// WarmUp has a whole session with the server, and asks for one that it does not know. A new JVM can take
+// longer over the first of these than a health check waits. The server counts both.
+func (s *Server) WarmUp() {
+	s.tb.Helper()
+	jar, err := cookiejar.New(nil)
+	if err != nil {
+		s.tb.Fatal(err)
+	}
+	browser := http.Client{Transport: s.http.Transport, Jar: jar, Timeout: proc.Patience}
+	post := func(message string) (clientID string) {
+		res, err := browser.Post(s.URL+"/cometd", "application/json", strings.NewReader("["+message+"]"))
+		if err != nil {
+			s.tb.Fatalf("warm up %s: %v", s.Name, err)
+		}
+		defer res.Body.Close()
+		var replies []struct{ ClientID string }
+		if err := json.NewDecoder(res.Body).Decode(&replies); err != nil || len(replies) == 0 {
+			s.tb.Fatalf("warm up %s: no reply to %s: status %d, %v", s.Name, message, res.StatusCode, err)
+		}
+		return replies[0].ClientID
+	}
+	id := post(`{"channel":"/meta/handshake","version":"1.0","supportedConnectionTypes":["long-polling"]}`)
+	for _, fields := range []string{
+		`"channel":"/meta/connect","connectionType":"long-polling","advice":{"timeout":0}`,
+		`"channel":"/meta/subscribe","subscription":"/warm"`,
+		`"channel":"/warm","data":1`,
+		`"channel":"/meta/disconnect"`,
+		`"channel":"/meta/connect","connectionType":"long-polling"`,
+	} {
+		post(fmt.Sprintf(`{"clientId":%q,%s}`, id, fields))
+	}
 }
 
 // Counters asks the server itself, not through the balancer.
