@@ -130,7 +130,8 @@ func rollingRestart(t *testing.T, kind string) {
 	for _, c := range chatters {
 		refused, dropped, missed := c.check(t)
 		moved := c.Times("handshake") - 1
-		if moves += moved; missed > 10*moved {
+		// What is published during a handshake goes before the subscription: ten are half a second.
+		if moves += moved; float64(missed) > testenv.Ratio(10)*float64(moved) {
 			t.Errorf("%s: %d publishes were missed in %d moves", c.Name, missed, moved)
 		}
 		t.Logf("%s: %d publishes, of which %d were refused, %d dropped and %d missed while it moved; %d handshakes",
