@@ -20,7 +20,7 @@ func TestCutLinkOfAJavaServer(t *testing.T) {
 	url := "http://" + front.Addr() + cloud.Path
 	m := c.Comet("comet-1", "--url", url, "--oort", j.URL)
 	front.Retarget(m.Listen)
-	j.Joined(proc.Patience, url)
+	joined(t, j, m, url)
 
 	theirs := peer.Start(t, peer.Options{Project: "node8", URL: j.URL, Transport: peer.WebSocket})
 	theirs.Subscribe("/chat/room")

@@ -2,6 +2,7 @@ package java
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/halleycomet/halley/e2e/internal/cloud"
@@ -10,13 +11,28 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/wire"
 )
 
+// joined waits until a Java server and the comet with an Oort URL have joined each other. Each joins over a
+// link of its own, and what is published at the comet before the Java server has joined does not reach it.
+func joined(t *testing.T, j *peer.Java, m *cloud.Comet, url string) {
+	t.Helper()
+	j.Joined(proc.Patience, url)
+	proc.Until(t, proc.Patience, j.Name+" has joined "+m.Name, func() error {
+		for line := range strings.Lines(m.Log()) {
+			if strings.Contains(line, "comet has joined") && strings.Contains(line, j.URL) {
+				return nil
+			}
+		}
+		return errNone
+	})
+}
+
 // One unchanged CometD server with Oort is named to one of our comets by --oort;
 // a chat crosses both ways.
 func TestChatWithAJavaServer(t *testing.T) {
 	c := cloud.New(t)
 	j := peer.StartJava(t, "java", c.Secret, []string{"/chat/**"}, nil)
 	m := c.Comet("comet-1", "--oort", j.URL)
-	j.Joined(proc.Patience, m.URL())
+	joined(t, j, m, m.URL())
 
 	ours := wire.New(t, m.URL())
 	ours.MustHandshake()
@@ -77,7 +93,7 @@ func TestJavaServerJoinsTwoComets(t *testing.T) {
 	comets := c.Comets(2)
 	j := peer.StartJava(t, "java", c.Secret, []string{"/chat/**"}, []string{comets[0].URL()})
 	for _, m := range comets {
-		j.Joined(proc.Patience, m.URL())
+		joined(t, j, m, m.URL())
 	}
 	theirs := peer.Start(t, peer.Options{Project: "node7", URL: j.URL, Transport: peer.LongPolling})
 	theirs.Subscribe("/chat/room")
@@ -155,7 +171,7 @@ func TestRefusedJavaServerComesBack(t *testing.T) {
 
 	c.Secret, c.Seeds = right, nil
 	again := c.Comet("comet-1", "--listen", m.Listen)
-	j.Joined(proc.Patience, again.URL())
+	joined(t, j, again, again.URL())
 	theirs := peer.Start(t, peer.Options{Project: "node8", URL: j.URL, Transport: peer.WebSocket})
 	theirs.Subscribe("/chat/room")
 	theirs.Connected(proc.Patience, 0)
