@@ -165,9 +165,10 @@ func TestAllCometsDown(t *testing.T) {
 	late := peer.Start(t, peer.Options{Project: "node8", Transport: peer.WebSocket, URL: b.URL(), Local: "127.0.22.100"})
 	late.Subscribe("/chat/room")
 
-	c.Comet("comet-1")
-	for i, p := range all {
-		p.Subscribed(2*proc.Patience, marks[i], "/chat/room")
+	back := c.Comet("comet-1")
+	for _, p := range all {
+		// Between the two kills it may have subscribed at the second comet.
+		awaitSubscribedAt(t, p, "/chat/room", back)
 	}
 	late.Subscribed(2*proc.Patience, 0, "/chat/room")
 	late.Publish("/chat/room", `"again"`, "again")

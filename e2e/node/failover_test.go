@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -115,7 +116,11 @@ func TestCometStops(t *testing.T) {
 	if code := leaving.Stop(proc.Patience); code != 0 {
 		t.Errorf("exit status %d", code)
 	}
-	all[0].Subscribed(proc.Patience, mark, "/chat/room")
+	// The one that publishes may have been there, too.
+	others := slices.DeleteFunc(comets, func(m *cloud.Comet) bool { return m == leaving })
+	for _, p := range all {
+		awaitSubscribedAt(t, p, "/chat/room", others...)
+	}
 	all[1].Publish("/chat/room", `"on"`, "on")
 	all[0].Message(proc.Patience, mark, "/chat/room", `"on"`)
 	copies(t, all[0])

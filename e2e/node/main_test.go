@@ -107,6 +107,26 @@ func owner(t *testing.T, comets []*cloud.Comet, c *peer.Client) *cloud.Comet {
 	return nil
 }
 
+// awaitSubscribedAt waits until a client has subscribed in a session that one of the comets holds.
+func awaitSubscribedAt(t *testing.T, c *peer.Client, channel string, comets ...*cloud.Comet) {
+	t.Helper()
+	proc.Until(t, 2*proc.Patience, c.Name+" is subscribed at a comet that runs", func() error {
+		id, subscribed := "", false
+		for _, e := range c.All() {
+			switch {
+			case e.Event == "handshake":
+				id, subscribed = e.ClientID, false
+			case e.Event == "subscribed" && e.Channel == channel:
+				subscribed = e.OK
+			}
+		}
+		if subscribed && slices.ContainsFunc(comets, func(m *cloud.Comet) bool { return m.Holds(id) }) {
+			return nil
+		}
+		return errors.New(events(c, 0))
+	})
+}
+
 // publisher publishes numbered messages at a comet, one every few milliseconds,
 // until stop is called, which returns their count.
 func publisher(t *testing.T, at *cloud.Comet, channel string) (stop func() int) {
