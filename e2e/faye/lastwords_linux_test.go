@@ -25,6 +25,13 @@ func TestLastWordsAreSaidAgain(t *testing.T) {
 	listener.Listen()
 	client := peer.Start(t, peer.Options{Project: "faye", Transport: peer.WebSocket, URL: b.URL()})
 	client.Connected(proc.Patience, 0)
+	// It connects by long-polling first, where a stopping balancer does refuse a publish.
+	proc.Until(t, proc.Patience, "the client has changed to its WebSocket", func() error {
+		if got := client.Transport(); got != peer.WebSocket {
+			return fmt.Errorf("it uses %s", got)
+		}
+		return nil
+	})
 
 	// While the comet stands still, it cannot end the WebSocket.
 	comet.Freeze()
