@@ -60,6 +60,11 @@ func (p *player) do(s *step, want *answer) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
+	if a.outcome == held && s.verb != "ANSWER" || a.outcome == nothing && s.verb == "SEND" {
+		if err := p.catchUp(); err != nil {
+			return nil, err
+		}
+	}
 	for _, m := range a.messages() {
 		if id := m.field("clientId"); m.field("channel") == "/meta/handshake" && id != "" && !strings.HasPrefix(id, "{") {
 			p.names[cmpOr(s.arg("keep"), "new")] = id
@@ -68,6 +73,23 @@ func (p *player) do(s *step, want *answer) (*answer, error) {
 	}
 	// What has just got its name is recorded under it.
 	return parseAnswer(strings.Split(strings.TrimSuffix(p.names.take(a.String()), "\n"), "\n"))
+}
+
+// catchUp follows a step that got no answer. Silence does not show that the server has read it: after a
+// stall it would find the next step there as well, and might take that first. So the server has to
+// answer something else in between, which changes nothing. Twice, as it may take the first of those first, too.
+func (p *player) catchUp() error {
+	b := p.browser("bystander")
+	for range 2 {
+		req, err := b.request(p.url, &step{verb: "POST", body: []string{`[{"channel":"/meta/subscribe","id":"by","clientId":"nobody","subscription":"/by"}]`}}, p.names)
+		if err != nil {
+			return err
+		}
+		if r := <-b.send(req); r.err != nil {
+			return fmt.Errorf("no answer to a bystander: %w", r.err)
+		}
+	}
+	return nil
 }
 
 func (p *player) act(s *step, want *answer) (*answer, error) {
