@@ -53,7 +53,10 @@ func (c Command) Do(ctx context.Context, begun func(string)) error {
 }
 
 func (c Command) run(ctx context.Context, begun func(string), patience time.Duration) error {
-	cmd := exec.CommandContext(ctx, "sh", "-c", string(c))
+	// ctx takes effect only once the command runs: a fault that has been reported must happen.
+	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	cmd := exec.CommandContext(running, "sh", "-c", string(c))
 	cmd.SysProcAttr = apart()
 	cmd.Cancel = func() error { return nil }
 	cmd.WaitDelay = patience
@@ -65,7 +68,11 @@ func (c Command) run(ctx context.Context, begun func(string), patience time.Dura
 	defer said.Close()
 	cmd.Stdout, cmd.Stderr = output, said
 	begun(string(c))
-	err = cmd.Run()
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	defer context.AfterFunc(ctx, cancel)()
+	err = cmd.Wait()
 	switch {
 	case err == nil, errors.Is(err, context.Canceled): // the command finished without being killed
 		return nil

@@ -43,6 +43,16 @@ func TestACommandGoesOn(t *testing.T) {
 	}
 }
 
+// A fault that stands in the report has happened, even if the publishing ended at that very moment.
+func TestACommandThatHasBegunRuns(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	file := filepath.Join(t.TempDir(), "done")
+	err := Command("echo x > "+file).Do(ctx, func(string) { cancel() })
+	if _, there := os.Stat(file); err != nil || there != nil {
+		t.Error(err, there)
+	}
+}
+
 func TestACommandThatDoesNotEndIsKilled(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	err := Command("exec sleep 600").run(ctx, func(string) { time.AfterFunc(50*time.Millisecond, cancel) }, 50*time.Millisecond)
