@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -186,4 +187,36 @@ func TestDrainWaitsForTheClientOfAnOldPoll(t *testing.T) {
 	if backendOf(b.comet(left)).drain.Load().quiet(soon) {
 		t.Error("the drain does not wait for the client's next poll")
 	}
+}
+
+// The end of the drain time spares a poll that is already moving its client. The comet has taken the
+// queued messages for its answer, so a second poll would come back empty.
+func TestDrainSparesAPollThatMovesItsClient(t *testing.T) {
+	cfg := quick()
+	cfg.DrainTime = 2 * time.Second
+	s := newServer(time.Minute, "held", "slow")
+	b, left, _, cookie := fleetOfTwo(t, cfg, s)
+	brokenOff := make(chan struct{})
+	left.serve(func(w http.ResponseWriter, r *http.Request) {
+		made := httptest.NewRecorder()
+		s.ServeHTTP(made, r)
+		if strings.Contains(made.Body.String(), "hello") {
+			<-brokenOff
+		}
+		w.Write(made.Body.Bytes())
+	})
+	go func() {
+		defer close(brokenOff)
+		b.post(connect("1", "held"), cookie)
+	}()
+	b.until("it is held", func() bool {
+		return left.requests() == 1 && (!withoutFastPath || backendOf(b.comet(left)).up.Awaited() == 1)
+	})
+	b.drain(left)
+	s.queue("slow", "hello")
+	got := b.post(connect("1", "slow"), cookie)
+	if len(got.replies) != 2 || !strings.Contains(got.body, "hello") || !movedReply(got.replies[1]) {
+		t.Errorf("want the message and the advice to handshake, got %s", got.body)
+	}
+	<-brokenOff
 }

@@ -41,7 +41,7 @@ func (b *Balancer) takeTurn(rq *request, d fleet.Decision) {
 	}
 	rq.migration = &migration{drain: dr, acks: connect.ExtField("ack") != "", last: late}
 	rq.hurry(connect, 0)
-	rq.out.Wait = min(rq.out.Wait, rq.conf.Limits.UpstreamTimeout)
+	rq.out.Hurried, rq.out.Wait = true, min(rq.out.Wait, rq.conf.Limits.UpstreamTimeout)
 	rq.from.Uncompressed = true
 }
 
@@ -81,7 +81,7 @@ func (rq *request) asItCame() {
 	if t := rq.migration; t != nil {
 		t.drain.giveBack()
 	}
-	rq.migration = nil
+	rq.migration, rq.out.Hurried = nil, false
 	if o := rq.original; o != nil {
 		rq.original = nil
 		*rq.connect() = o.connect

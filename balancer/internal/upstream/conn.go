@@ -19,12 +19,13 @@ import (
 type Conn struct {
 	Pool *Pool
 	receipt
-	sent   uint64 // bytes written
-	began  uint64 // value of sent when the current request began
-	reused bool   // it has served before
-	held   bool   // it carries a poll that the comet may hold
-	cut    bool   // not reusable: the request was sent only in part, answered early, or abandoned
-	Ended  bool   // the comet has closed it, and sends no more than what is there to read
+	sent    uint64 // bytes written
+	began   uint64 // value of sent when the current request began
+	reused  bool   // it has served before
+	held    bool   // it carries a poll that the comet may hold
+	hurried bool   // as in Request; not used in an event loop
+	cut     bool   // not reusable: the request was sent only in part, answered early, or abandoned
+	Ended   bool   // the comet has closed it, and sends no more than what is there to read
 
 	IdleSince time.Time // guarded by Pool.mu while a goroutine carries it
 

@@ -230,11 +230,12 @@ func (u *Pool) Interrupt() {
 	u.CloseIdle()
 }
 
-// LetGo interrupts held polls, so that they are resent and answered at once.
+// LetGo interrupts held polls, so that they are resent and answered at once. It spares hurried ones, whose
+// answers may be on their way with messages that the comet would not send again.
 func (u *Pool) LetGo() {
 	u.mu.Lock()
 	for w := range u.waiting {
-		if w.held {
+		if w.held && !w.hurried {
 			w.wake(Drained)
 		}
 	}

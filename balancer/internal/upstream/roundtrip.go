@@ -31,6 +31,8 @@ type Request struct {
 	// Wait limits the time until the answer begins. Held says that the comet may hold the request.
 	Wait time.Duration
 	Held bool
+	// Hurried says that the poll asks the comet to answer at once, so [Pool.LetGo] need not interrupt it.
+	Hurried bool
 	// From is the client to name in the PROXY header, if one is sent.
 	From Origin
 	// Worker runs the handler; nil when that has a goroutine of its own.
@@ -48,7 +50,7 @@ func (u *Pool) RoundTrip(out *Request, fresh bool, dialTimeout time.Duration, ma
 	if fail != nil {
 		return nil, fail
 	}
-	w.held = out.Held
+	w.held, w.hurried = out.Held, out.Hurried
 	fail = w.send(out)
 	if fail == nil {
 		fail = w.await(out, may)
