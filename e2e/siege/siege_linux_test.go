@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -27,6 +28,7 @@ type siege struct {
 	t    *testing.T
 	p    *proc.Process
 	addr netip.AddrPort
+	twin netip.AddrPort // a second such balancer, which nobody besieges
 	// Of the comet.
 	big, sockets atomic.Int32 // that it is answering, and that stand
 	odd          atomic.Int32 // requests that should not have come
@@ -39,13 +41,18 @@ func besiege(t *testing.T, args ...string) *siege {
 	s := &siege{t: t}
 	comet := httptest.NewServer(http.HandlerFunc(s.serve))
 	t.Cleanup(comet.Close)
-	ports := filepath.Join(t.TempDir(), "ports")
-	s.p = proc.Start(t, proc.Spec{
-		Name: "balancer", Path: proc.Program(t, "balancer"),
-		Args: append([]string{"serve", "--name", "siege", "--listen", "127.0.0.1:0", "--comets", comet.URL, "--port-file", ports}, args...),
-	})
-	s.addr = netip.MustParseAddrPort(s.p.Ports(ports)["listen"])
-	proc.Until(t, proc.Patience, "the balancer answers", func() error { _, err := s.p99(100 * time.Millisecond); return err })
+	start := func(name string) (*proc.Process, netip.AddrPort) {
+		ports := filepath.Join(t.TempDir(), "ports")
+		p := proc.Start(t, proc.Spec{
+			Name: name, Path: proc.Program(t, "balancer"),
+			Args: append([]string{"serve", "--name", "siege", "--listen", "127.0.0.1:0", "--comets", comet.URL, "--port-file", ports}, args...),
+		})
+		addr := netip.MustParseAddrPort(p.Ports(ports)["listen"])
+		proc.Until(t, proc.Patience, "the "+name+" answers", func() error { _, err := p99(addr, 500*time.Millisecond); return err })
+		return p, addr
+	}
+	_, s.twin = start("twin")
+	s.p, s.addr = start("balancer")
 	return s
 }
 
@@ -113,8 +120,8 @@ func (s *siege) full() {
 
 // p99 is the latency of clients that publish 400 times a second for so long: the median of five
 // parts, so that a pause of the machine, which is in one or two of them, is not taken for a fault.
-func (s *siege) p99(during time.Duration) (time.Duration, error) {
-	c, err := rig.Dial(s.addr, 0, 8)
+func p99(addr netip.AddrPort, during time.Duration) (time.Duration, error) {
+	c, err := rig.Dial(addr, 0, 8)
 	if err != nil {
 		return 0, err
 	}
@@ -135,27 +142,24 @@ func (s *siege) p99(during time.Duration) (time.Duration, error) {
 	return parts[len(parts)/2], nil
 }
 
-// served wants others to be served meanwhile as they were before.
-func (s *siege) served(what string, before time.Duration) {
+// served wants others to be served as well as the twin serves them at the same time. A figure from
+// before the siege would not do: what else runs on the machine changes from second to second.
+func (s *siege) served(what string) {
 	s.t.Helper()
-	during, err := s.p99(2 * time.Second)
-	if err != nil {
-		s.t.Fatalf("%s: others are not served: %v", what, err)
+	var calm time.Duration
+	var twinErr error
+	var beside sync.WaitGroup
+	beside.Go(func() { calm, twinErr = p99(s.twin, 2*time.Second) })
+	during, err := p99(s.addr, 2*time.Second)
+	beside.Wait()
+	if err != nil || twinErr != nil {
+		s.t.Fatalf("%s: others are not served: %v; at the twin: %v", what, err, twinErr)
 	}
-	s.t.Logf("%s: p99 of others %v, before %v", what, during, before)
+	s.t.Logf("%s: p99 of others %v, at the twin %v", what, during, calm)
 	// What others do on the machine makes some milliseconds of nothing.
-	if most := max(time.Duration(testenv.Ratio(3)*float64(before)), testenv.Bound(25*time.Millisecond)); during > most {
-		s.t.Errorf("%s: p99 of others %v, before %v", what, during, before)
+	if most := max(time.Duration(testenv.Ratio(3)*float64(calm)), testenv.Bound(25*time.Millisecond)); during > most {
+		s.t.Errorf("%s: p99 of others is above %v", what, most)
 	}
-}
-
-func (s *siege) calm() time.Duration {
-	s.t.Helper()
-	d, err := s.p99(2 * time.Second)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	return d
 }
 
 func (s *siege) usage() rig.Usage {
@@ -215,7 +219,7 @@ func (s *siege) over(what string, before rig.Usage, within time.Duration) {
 // nobody else notices.
 func TestSilentConnectionsBound(t *testing.T) {
 	s := besiege(t, "--read-timeout", "6s", "--idle-timeout", "6s")
-	calm, before := s.calm(), s.usage()
+	before := s.usage()
 	n := testenv.Clients(6000)
 	began := time.Now()
 	s.connect(n, func(i int) string {
@@ -226,19 +230,19 @@ func TestSilentConnectionsBound(t *testing.T) {
 		}[i%3]
 	})
 	if since := time.Since(began); since < 3*time.Second {
-		s.served("silent connections", calm)
+		s.served("silent connections")
 		s.memory("silent connections", before, n, 32)
 	} else {
 		t.Logf("to connect took %v: the first are gone", since)
 	}
 	s.over("the silence", before, testenv.Bound(20*time.Second))
-	s.served("after silent connections", calm)
+	s.served("after silent connections")
 }
 
 // Connections that send a byte now and then do not get more time than others.
 func TestSlowSendersBound(t *testing.T) {
 	s := besiege(t, "--read-timeout", "2s")
-	calm, before := s.calm(), s.usage()
+	before := s.usage()
 	n := testenv.Clients(1000)
 	began := time.Now()
 	conns := s.connect(n, func(i int) string {
@@ -266,7 +270,7 @@ func TestSlowSendersBound(t *testing.T) {
 			}
 		}
 	}()
-	s.served("slow senders", calm)
+	s.served("slow senders")
 	for i, conn := range conns {
 		conn.SetReadDeadline(began.Add(testenv.Bound(8 * time.Second)))
 		if _, err := io.Copy(io.Discard, conn); isTimeout(err) {
@@ -286,7 +290,7 @@ func isTimeout(err error) bool {
 // connections when they have taken nothing for too long.
 func TestSlowReadersBound(t *testing.T) {
 	s := besiege(t, "--write-timeout", "8s")
-	calm, before := s.calm(), s.usage()
+	before := s.usage()
 	n := testenv.Clients(50)
 	s.connect(n, func(int) string { return "GET /big HTTP/1.1\r\nHost: h\r\n\r\n" })
 	proc.Until(t, proc.Patience, "all answers have begun", func() error {
@@ -296,7 +300,7 @@ func TestSlowReadersBound(t *testing.T) {
 		return nil
 	})
 	s.full()
-	s.served("slow readers", calm)
+	s.served("slow readers")
 	s.memory("slow readers", before, n, 256)
 	proc.Until(t, testenv.Bound(20*time.Second), "the comet is rid of them", func() error {
 		if k := s.big.Load(); k > 0 {
@@ -310,7 +314,7 @@ func TestSlowReadersBound(t *testing.T) {
 // The same with WebSockets whose clients never read while the comet sends all it can.
 func TestSocketsNeverReadBound(t *testing.T) {
 	s := besiege(t, "--write-timeout", "8s")
-	calm, before := s.calm(), s.usage()
+	before := s.usage()
 	n := testenv.Clients(50)
 	conns := s.connect(n, func(int) string {
 		return "GET /cometd HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"
@@ -322,7 +326,7 @@ func TestSocketsNeverReadBound(t *testing.T) {
 		}
 	}
 	s.full()
-	s.served("sockets that never read", calm)
+	s.served("sockets that never read")
 	s.memory("sockets that never read", before, n, 256)
 	proc.Until(t, testenv.Bound(20*time.Second), "the comet is rid of them", func() error {
 		if k := s.sockets.Load(); k > 0 {

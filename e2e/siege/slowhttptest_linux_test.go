@@ -16,7 +16,6 @@ import (
 // served while its connections stand.
 func (s *siege) slow(n int, path string, args ...string) (p *proc.Process, stats string) {
 	s.t.Helper()
-	calm := s.calm()
 	prefix := filepath.Join(s.t.TempDir(), "stats")
 	p = proc.Start(s.t, proc.Spec{
 		Name: "slowhttptest", Path: "slowhttptest",
@@ -25,7 +24,7 @@ func (s *siege) slow(n int, path string, args ...string) (p *proc.Process, stats
 	if path == "/big" {
 		s.full()
 	}
-	s.served("slowhttptest", calm)
+	s.served("slowhttptest")
 	return p, prefix + ".csv"
 }
 
