@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -314,6 +315,40 @@ func TestDrainByAddress(t *testing.T) {
 	})
 	if n := b.scrape("reroutes_total", "reason=stranger"); n != 2 {
 		t.Errorf("%v strangers", n)
+	}
+}
+
+// The replies of a draining comet decide whether a request that came by address goes on to another comet. Neither
+// their number does, nor what a delivered message says.
+func TestDrainByAddressReadsTheReplies(t *testing.T) {
+	cfg := quick()
+	cfg.Keys = Keys{IP: true}
+	servers := []*server{newServer(time.Minute), newServer(time.Minute)}
+	comets := []*fakeComet{newFakeComet(t, "a", servers[0].ServeHTTP), newFakeComet(t, "b", servers[1].ServeHTTP)}
+	b := listing(t, cfg, comets...)
+	id := b.post(handshake).one(t).ClientID
+	home := 0
+	if comets[home].requests() == 0 {
+		home = 1
+	}
+	// A held poll keeps the drain from being done.
+	servers[home].note(func() { servers[home].queues["held"] = nil })
+	held := make(chan *answer, 1)
+	go func() { held <- b.post(connect("1", "held")) }()
+	b.until("it is held", func() bool { return b.comet(comets[home]).Load.Held.Load() == 1 })
+	defer func() { servers[home].queue("held", "bye"); <-held }()
+	b.drain(comets[home])
+
+	servers[home].queue(id, "402::session_unknown")
+	if got := b.post(connect("2", id)); len(got.replies) != 2 || !movedReply(got.replies[1]) {
+		t.Errorf("want the message and the advice to handshake, got %s", got.body)
+	}
+	// CometD's clients send in one batch what was published during their handshake.
+	moved := b.post(handshake).one(t).ClientID
+	batch := slices.Repeat([]string{strings.Trim(publish("3", moved), "[]")}, 50)
+	got := b.post("[" + strings.Join(batch, ",") + "]")
+	if len(got.replies) != len(batch) || got.replies[0].failed() {
+		t.Errorf("a batch after the move is answered %.200s", got.body)
 	}
 }
 

@@ -42,7 +42,7 @@ func (b *Balancer) passWhole(rq *request, w *upstream.Conn, d fleet.Decision, en
 		response.ImmediateHeaderFlush = false
 		response.SetBodyRaw(whole)
 	}
-	if d.Reason == ReasonDraining && isUnknown(response.Body()) {
+	if d.Reason == ReasonDraining && disowns(unwrapJSONP(rq.callback, response.Body())) {
 		rq.stranger = true
 		rq.asItCame()
 		response.Reset()

@@ -1,6 +1,12 @@
 package balancer
 
-import "github.com/halleycomet/halley/balancer/internal/fleet"
+import (
+	"bytes"
+	"strings"
+
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/bayeux"
+)
 
 // formerly routes a request that has only its address as a key to the comet it used before that comet
 // began to drain. Otherwise the request would go elsewhere at once and leave its session behind. If the
@@ -16,6 +22,26 @@ func (b *Balancer) formerly(rq *request, d fleet.Decision) (fleet.Decision, bool
 		return d, false
 	}
 	return fleet.Decision{Comet: c, Reason: ReasonDraining}, true
+}
+
+// disowns reports whether an answer says that the comet does not know the session, and neither accepts nor
+// delivers anything. Only then can the answer be dropped and the request sent to another comet.
+func disowns(answer []byte) (unknown bool) {
+	if !bytes.Contains(answer, []byte(`"402::`)) {
+		return false // spares most answers the parsing
+	}
+	replies, err := bayeux.Parse(answer)
+	if err != nil {
+		return false
+	}
+	for i := range replies {
+		m := &replies[i]
+		if m.Successful || !m.HasSuccessful {
+			return false
+		}
+		unknown = unknown || strings.HasPrefix(m.Error, "402::")
+	}
+	return unknown
 }
 
 // emptying tells whether clients are being moved from the comet.
