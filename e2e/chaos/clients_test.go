@@ -172,19 +172,22 @@ func (l *library) open(t *testing.T, url string, transport crowd.Transport) *mod
 }
 
 // back waits until a client is connected and subscribed since a moment. It returns how long that took from when its
-// connection broke, and by how many handshakes.
+// connection broke, and by how many handshakes. A pause that Faye's client causes by chance is left out.
 func (m *model) back(t *testing.T, since time.Time) (took time.Duration, handshakes int) {
 	t.Helper()
 	proc.Until(t, patience, "a client is connected and subscribed", func() error {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		var broke, connected, subscribed int64
+		var pause time.Duration
 		handshakes = 0
-		for _, e := range m.events {
+		for i, e := range m.events {
 			switch {
 			case e.At < since.UnixMilli():
 			case e.Event == "broken" && broke == 0:
 				broke = e.At
+			case peer.ClosedItself(m.events[:i+1]):
+				pause = peer.FayeRetry
 			case e.Event == "handshake":
 				handshakes++
 			case e.Event == "connected":
@@ -196,7 +199,7 @@ func (m *model) back(t *testing.T, since time.Time) (took time.Duration, handsha
 		if connected == 0 || subscribed == 0 {
 			return errors.New("not yet")
 		}
-		took = time.Duration(max(connected, subscribed)-broke) * time.Millisecond
+		took = time.Duration(max(connected, subscribed)-broke)*time.Millisecond - pause
 		return nil
 	})
 	return took, handshakes

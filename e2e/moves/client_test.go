@@ -34,10 +34,11 @@ func served(c *peer.Client, mark int) (at time.Time, yes bool) {
 }
 
 // closed tells how a client's connection ended since a mark, if one did. A connect that was answered, and refused, is no
-// such end.
+// such end, nor is a socket that the client has closed by itself.
 func closed(c *peer.Client, mark int) string {
-	for _, e := range c.All()[mark:] {
-		if e.Event == "broken" && !strings.HasPrefix(e.Error, "402:") {
+	events := c.All()[mark:]
+	for i, e := range events {
+		if e.Event == "broken" && !strings.HasPrefix(e.Error, "402:") && !peer.ClosedItself(events[:i+1]) {
 			return e.Error
 		}
 	}
