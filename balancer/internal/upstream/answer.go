@@ -30,8 +30,8 @@ type Answer struct {
 	seen            uint8 // one bit for each of singles
 }
 
-// singles are the headers for which fasthttp keeps only one value.
-var singles = [...]string{"Content-Type", "Content-Encoding", "Server"}
+// singles are the headers that fasthttp may drop or reorder if they are repeated or empty.
+var singles = [...]string{"Content-Type", "Content-Encoding", "Server", "Date"}
 
 const (
 	// UntilClose is the length of a body that ends with its connection.
@@ -124,7 +124,7 @@ func (a *Answer) header(name, value []byte, old bool) error {
 		a.Edit = a.Edit || framing.IsHopByHop(name)
 		for i, single := range singles {
 			if is(name, single) {
-				a.odd = a.odd || a.seen&(1<<i) != 0
+				a.odd = a.odd || a.seen&(1<<i) != 0 || len(value) == 0
 				a.seen |= 1 << i
 			}
 		}
