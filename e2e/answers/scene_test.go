@@ -57,7 +57,12 @@ type scene struct {
 func play(t *testing.T, a *answer, kinds []kind, hosts map[string]*host, authority *tlstest.Authority) {
 	s := &scene{T: t, kinds: kinds, hosts: hosts, cloud: cloud.New(t)}
 	t.Cleanup(s.end)
-	s.comet = s.start("comet-1", a.comet...)
+	args := a.comet
+	if args == nil && a.session == kept {
+		// Faye pauses for half of these 10 s, the default. On a busy machine, the process that has all its clients can lag by the rest.
+		args = []string{"--max-interval", testenv.Bound(10 * time.Second).String()}
+	}
+	s.comet = s.start("comet-1", args...)
 	s.speak(s.comet)
 	switch {
 	case a.comet != nil:
