@@ -90,7 +90,7 @@ var pages = []kind{
 }
 
 func TestAnswers(t *testing.T) {
-	run(t, kinds, 7, func(*answer) bool { return true })
+	run(t, kinds, 4, func(*answer) bool { return true })
 }
 
 func TestAnswersInPages(t *testing.T) {
@@ -100,7 +100,8 @@ func TestAnswersInPages(t *testing.T) {
 	run(t, pages, 2, func(a *answer) bool { return a.pages })
 }
 
-// run plays the rows that are chosen, so many at a time: they mostly wait.
+// run plays the rows that are chosen, so many at a time. They mostly wait, but all clients of a library share
+// one process, which falls seconds behind on a busy machine if it has too many.
 func run(t *testing.T, kinds []kind, atOnce int, chosen func(*answer) bool) {
 	t.Helper()
 	authority := tlstest.New(t)
