@@ -99,11 +99,11 @@ func (n *process) enter(ctx context.Context) error {
 	return nil
 }
 
-// entered returns a function that starts run once this process is serving.
-func (n *process) entered(run func(context.Context) error) func(context.Context) error {
+// after returns a function that starts run once event is closed.
+func after(event <-chan struct{}, run func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		select {
-		case <-n.serving:
+		case <-event:
 			return run(ctx)
 		case <-ctx.Done():
 			return nil
@@ -113,7 +113,7 @@ func (n *process) entered(run func(context.Context) error) func(context.Context)
 
 // offer passes the sockets to the next process.
 func (n *process) offer(ctx context.Context) error {
-	o := handover.Offer{Path: n.set.HandoverSocket, TicketKeys: n.balancer.TicketKeys, Log: n.log}
+	o := handover.Offer{Path: n.set.HandoverSocket, TicketKeys: n.balancer.TicketKeys, Listening: func() { close(n.offering) }, Log: n.log}
 	for _, s := range []struct {
 		setting, addr string
 		ln            net.Listener

@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -22,14 +24,13 @@ func TestHandoverAgainAndAgain(t *testing.T) {
 	args := []string{"--listen", "127.0.0.1:0", "--comets", fakeComet(t), "--port-file", file, "--handover-socket", socket, "--stop-time", "1s", "--log-level", "warn"}
 	c := start(t, nil, args...)
 	ports := awaitPorts(t, c, file)
-	var offer os.FileInfo
+	var written os.FileInfo
 	for range 4 {
-		// The offer may come after the port file and the first answer. Until then the next one would start on its own.
-		former := offer
-		await(t, "it offers its sockets", func() bool {
+		former := written
+		await(t, "it has written the port file", func() bool {
 			var err error
-			offer, err = os.Lstat(socket)
-			return err == nil && !os.SameFile(offer, former)
+			written, err = os.Lstat(file)
+			return err == nil && !os.SameFile(written, former)
 		})
 		next := start(t, nil, args...)
 		select {
@@ -49,5 +50,26 @@ func TestHandoverAgainAndAgain(t *testing.T) {
 			t.Fatalf("the port file: %+v, %v", now, err)
 		}
 		c = next
+	}
+}
+
+// Scripts start the next balancer as soon as this one has announced itself, so it must not do that before its
+// handover socket exists. Here the socket cannot be created at all.
+func TestNoAnnouncementWithoutHandoverSocket(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("skipped: the other side is known on Linux only")
+	}
+	socket := filepath.Join(t.TempDir(), "s")
+	// A directory is in the way of the socket's temporary name.
+	if err := os.MkdirAll(filepath.Join(socket+"."+strconv.Itoa(os.Getpid()), "full"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	comet := fakeComet(t)
+	for range 10 { // the order of two goroutines is at stake
+		c := start(t, nil, "--listen", "127.0.0.1:0", "--comets", comet, "--handover-socket", socket)
+		status := c.wait(t)
+		if log := c.stderr.String(); status != 1 || !strings.Contains(log, "handover: ") || strings.Contains(log, `"listening"`) {
+			t.Fatalf("status %d: %s", status, log)
+		}
 	}
 }

@@ -72,6 +72,7 @@ type process struct {
 	listeners   node.Listeners
 	predecessor *handover.Predecessor // the process that hands over the listeners, or nil
 	serving     chan struct{}         // closed when this process accepts connections
+	offering    chan struct{}         // closed when a successor can reach the handover socket
 	left        atomic.Bool           // a successor has taken over the listeners
 	members     *gossip               // nil without gossip
 	balancer    *balancer.Balancer
@@ -84,7 +85,7 @@ type process struct {
 
 // assemble builds the parts. Apart from listening, nothing runs yet.
 func assemble(set *settings, log *zap.Logger, level zap.AtomicLevel, events *recent.Lines, call cli.Call, hangs chan os.Signal) (*process, error) {
-	n := &process{set: set, log: log, level: level, serving: make(chan struct{})}
+	n := &process{set: set, log: log, level: level, serving: make(chan struct{}), offering: make(chan struct{})}
 	if err := n.makeParts(events, call, hangs); err != nil {
 		n.close()
 		return nil, err
@@ -187,16 +188,18 @@ func (n *process) run(ctx context.Context) error {
 		return n.balancer.ServeListeners(ctx, nil, n.entrances()...)
 	})
 	if n.demoPage != nil {
-		add("demo-page", n.entered(n.demoPage.Run))
+		add("demo-page", after(n.serving, n.demoPage.Run))
 	}
 	if n.admin != nil {
 		add("observer", n.observer.run)
-		add("admin", n.entered(func(ctx context.Context) error { return n.admin.Serve(ctx, n.listeners.Admin) }))
+		add("admin", after(n.serving, func(ctx context.Context) error { return n.admin.Serve(ctx, n.listeners.Admin) }))
 	}
-	add("announce", n.entered(n.announce))
+	started := n.serving
 	if n.set.HandoverSocket != "" {
-		add("handover", n.entered(n.offer))
+		add("handover", after(n.serving, n.offer))
+		started = n.offering // whoever reads the port file may start a successor at once
 	}
+	add("announce", after(started, n.announce))
 	if err := g.Run(); !errors.Is(err, balancer.ErrHandedOver) {
 		return err
 	}

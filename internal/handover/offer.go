@@ -39,6 +39,8 @@ type Offer struct {
 	Yield, Resume func(context.Context) error
 	// TicketKeys returns the keys of this process's TLS session tickets. Nil: there are none.
 	TicketKeys func() [][32]byte
+	// Listening, if set, is called once the next process can reach Path.
+	Listening func()
 	// Log records takeover attempts.
 	Log *zap.Logger
 
@@ -49,11 +51,14 @@ type Offer struct {
 func (o *Offer) Run(ctx context.Context) error {
 	ln, err := o.listen()
 	if err != nil {
-		return fmt.Errorf("handover: %w", err)
+		return err
 	}
 	defer ln.Close()
 	stop := context.AfterFunc(ctx, func() { ln.Close() })
 	defer stop()
+	if o.Listening != nil {
+		o.Listening()
+	}
 	for {
 		conn, err := ln.AcceptUnix()
 		switch {
@@ -61,7 +66,7 @@ func (o *Offer) Run(ctx context.Context) error {
 			ln.remove()
 			return nil
 		case err != nil:
-			return fmt.Errorf("handover: %w", err)
+			return err
 		}
 		taken, err := o.serve(ctx, conn)
 		switch {
