@@ -126,6 +126,7 @@ func (s *Settings) readFlags(args []string) (found map[string]given, rest []stri
 		return nil, nil, errHelp
 	case errors.Is(err, pflag.ErrHelp):
 		// pflag reads -path as -p -a -t -h.
+		s.garbled = true
 		return found, nil, errors.New("flags begin with two dashes")
 	case err != nil:
 		var valueless *pflag.ValueRequiredError
@@ -147,7 +148,7 @@ func (s *Settings) readFlags(args []string) (found map[string]given, rest []stri
 	if len(errs) > 0 {
 		// Which arguments were meant as values of those flags cannot be known, so
 		// nothing is said about arguments.
-		rest = nil
+		rest, s.garbled = nil, true
 	}
 	found, err = s.join(found)
 	return found, rest, errors.Join(append(errs, err)...)

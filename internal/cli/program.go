@@ -150,7 +150,9 @@ func (c Command) load(src source) (action Action, rest []string, err error) {
 	if errors.Is(err, errHelp) {
 		return action, nil, err
 	}
-	err = errors.Join(err, c.countArgs(rest))
+	if !settings.garbled {
+		err = errors.Join(err, c.countArgs(rest))
+	}
 	// Check sees defaults for unreadable values and may report spurious mistakes, but withholding a real
 	// one would cost the user another start. Skip it only if the whole file was unreadable, when nearly all
 	// its findings would be spurious.

@@ -123,6 +123,8 @@ func TestCommands(t *testing.T) {
 		{"arguments", nil, "sub http://a /x /y", ExitDone, "sub", "http://a /x /y", ""},
 		{"arguments after --", nil, "sub http://a -- -1 --x", ExitDone, "sub", "http://a -1 --x", ""},
 		{"too few arguments", nil, "sub http://a", ExitUsage, "", "", "too few arguments: sub needs URL CHANNEL..."},
+		{"enough arguments and a wrong flag", nil, "sub http://a /x --nope", ExitUsage, "", "", "balancer sub: --nope: unknown flag\nSee"},
+		{"enough arguments and one dash", nil, "sub http://a /x -path", ExitUsage, "", "", "balancer sub: flags begin with two dashes\nSee"},
 		{"too many arguments", nil, "serve x y", ExitUsage, "", "", `unexpected argument "x"`},
 		{"wrong argument", nil, "sub bad /x", ExitUsage, "sub", "bad /x", "balancer sub: \"bad\" is no URL\nSee balancer sub --help.\n"},
 		{"failure", nil, "sub down /x", ExitFailed, "sub", "down /x", "balancer: dial: refused"},

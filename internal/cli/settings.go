@@ -16,8 +16,9 @@ type Settings struct {
 	borrowings []borrowing
 
 	// written by load
-	file string // the YAML file, "" for none
-	lost bool   // the file could not be read at all
+	file    string // the YAML file, "" for none
+	lost    bool   // the file could not be read at all
+	garbled bool   // the flags could not be told from the arguments
 }
 
 // Setting is one declared setting.
