@@ -120,7 +120,7 @@ func TestSentencesOfWhoWasAway(t *testing.T) {
 		"1 of 10 clients lost the connection or the session, and did not come back.":                   {Hit: 1, Away: 1},
 		"4 of 10 clients lost the connection or the session, and none came back.":                      {Hit: 4, Away: 4},
 		"4 of 10 clients lost the connection or the session, and 2 did not come back.":                 {Hit: 4, Away: 2},
-		"Half of them were back after 1.0 ms, 99 of 100 after 2.0 ms, the last after 3.0 ms.": {
+		"Half of them were back after 1.0 ms, 99% after 2.0 ms, the last after 3.0 ms.": {
 			Hit: 10, Back: Times{Count: 100, P50: 1, P99: 2, Max: 3}},
 	} {
 		if got := strings.Join(sample().sentences(&o), " "); !strings.Contains(got, want) {
@@ -242,7 +242,7 @@ func TestSummary(t *testing.T) {
 At 10.0 s: docker kill 'a' && echo <b> (over at 15.0 s)
   3 of 10 clients lost the connection or the session, and all came back.
   Half of them were back after 12 ms, the last after 1.04 s.
-  10 of 1,000 deliveries were missed (1%).
+  10 of 1,000 deliveries after this fault were missed (1%).
 
 At 59.0 s: reboot
   This fault failed: exit status 1.

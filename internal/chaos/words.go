@@ -13,7 +13,7 @@ func (r *Report) aftermath(f *Fault) []string {
 	if f.Error != "" && f.fine() {
 		return nil
 	}
-	return r.sentences(&f.Outcome)
+	return r.sentencesAbout(&f.Outcome, " after this fault")
 }
 
 // fine says that no client noticed anything.
@@ -32,7 +32,10 @@ func (o *Outcome) unit() string {
 const aDelivery = "A delivery is one message to one client."
 
 // sentences say what happened, the worst first.
-func (r *Report) sentences(o *Outcome) []string {
+func (r *Report) sentences(o *Outcome) []string { return r.sentencesAbout(o, "") }
+
+// sentencesAbout is sentences for a part of the run. when says which, because its deliveries are not all of them.
+func (r *Report) sentencesAbout(o *Outcome, when string) []string {
 	if o.fine() {
 		return []string{"No client was affected: every message arrived once and on time."}
 	}
@@ -50,12 +53,12 @@ func (r *Report) sentences(o *Outcome) []string {
 	case o.Back.Count < 100: // the 99th percentile equals the maximum
 		say("Half of them were back after %s, the last after %s.", long(o.Back.P50), long(o.Back.Max))
 	default:
-		say("Half of them were back after %s, 99 of 100 after %s, the last after %s.", long(o.Back.P50), long(o.Back.P99), long(o.Back.Max))
+		say("Half of them were back after %s, 99%% after %s, the last after %s.", long(o.Back.P50), long(o.Back.P99), long(o.Back.Max))
 	}
 	if o.Missed == 0 {
 		say("No message was missed.")
 	} else {
-		say("%s (%s).", o.missed(), percent(o.Missed, o.expected()))
+		say("%s (%s).", o.missed(when), percent(o.Missed, o.expected()))
 	}
 	if o.Doubled > 0 {
 		say("%s doubled: a client got the same message again.", were(o.Doubled, "delivery"))
@@ -79,8 +82,8 @@ func (r *Report) sentences(o *Outcome) []string {
 func (d *Deliveries) expected() int64 { return d.Delivered + d.Missed }
 
 // missed says how many deliveries were missed, and out of how many.
-func (d *Deliveries) missed() string {
-	all := plural(d.expected(), "delivery")
+func (d *Deliveries) missed(when string) string {
+	all := plural(d.expected(), "delivery") + when
 	switch {
 	case d.Missed > 1:
 		return number(d.Missed) + " of " + all + " were missed"
@@ -94,7 +97,7 @@ func (d *Deliveries) missed() string {
 
 // headline sums up the run in one line.
 func (r *Report) headline() string {
-	text := r.Total.missed()
+	text := r.Total.missed("")
 	if r.Total.Away > 0 {
 		text = fmt.Sprintf("%s of %s did not come back, %s", number(r.Total.Away), plural(r.Connected, "client"), text)
 	}
@@ -145,7 +148,7 @@ func (r *Report) unpublished() string {
 var meanings = []struct{ part, meaning string }{
 	{"closed with 1001", "the server went away"},
 	{"closed with 1006", "the connection ended without a close frame or an answer"},
-	{"closed with 1012", "the server is restarting"},
+	{"closed with 1012", "the server wants the client to reconnect"},
 	{"closed with 1013", "the server wants the client to try again later"},
 	{"EOF", "the connection ended without a close frame or an answer"},
 	{"402:", "the server no longer knows the session"},
@@ -153,6 +156,9 @@ var meanings = []struct{ part, meaning string }{
 
 // explained appends the meaning, if known, to a reason.
 func explained(reason string) string {
+	if answer, is := strings.CutPrefix(reason, "refused: "); is {
+		reason = "got " + answer // elsewhere in the report, only publishes are "refused"
+	}
 	for _, m := range meanings {
 		if strings.Contains(reason, m.part) {
 			return reason + " (" + m.meaning + ")"

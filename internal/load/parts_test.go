@@ -141,7 +141,7 @@ measured      10.00 s: 20 published, 19 delivered, 2/s
 latency       p50 1.00 ms, p90 2.00 ms, p99 3.00 ms, p99.9 4.00 ms, max 5.00 ms
   lag         the publishers were up to 7.0 ms late
 CPU time      1.00 s, 3.00 s per million deliveries; this tool 2.00 s
-published     30
+published     30 in the whole run
   unanswered  1
   refused     4: 403::x
 delivered     29; lost 5, doubled 6, overtaken 7, stray 8

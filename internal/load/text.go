@@ -26,7 +26,7 @@ func (r *Report) Write(w io.Writer) error {
 	if m := r.Measured; m != nil {
 		m.lines(line, r.Memory.BeforeBytes > 0)
 	}
-	line("published", "%d", r.Published)
+	line("published", "%d in the whole run", r.Published)
 	if r.Unanswered > 0 {
 		line("  unanswered", "%d", r.Unanswered)
 	}
