@@ -17,10 +17,10 @@ import (
 	"github.com/halleycomet/halley/internal/cli"
 )
 
-// askPatience is the timeout of a request to a balancer's admin server.
+// askPatience is the timeout of a request to a balancer's admin listener.
 const askPatience = 5 * time.Second
 
-// adminOf is the admin server of a running balancer.
+// adminOf is the admin listener of a running balancer.
 type adminOf struct{ addr, token string }
 
 func declareAdmin(s *cli.Settings) *adminOf {
@@ -89,7 +89,7 @@ func (a *adminOf) ask(ctx context.Context, method, path string, into any) error 
 		if method == http.MethodPost && said != "" && said != "404 page not found" {
 			return errors.New(said)
 		}
-		return fmt.Errorf("%s: HTTP status %d (%s): is --admin the address of a balancer?", req.URL, resp.StatusCode, said)
+		return fmt.Errorf("%s: HTTP status %d (%s): --admin must be the balancer's admin address, not the one for clients", req.URL, resp.StatusCode, said)
 	}
 	if err := json.NewDecoder(resp.Body).Decode(into); err != nil {
 		return errors.New("the answer is not from a balancer")

@@ -41,7 +41,7 @@ func TestDrainAndUndrain(t *testing.T) {
 		{"drain 127.0.0.1", 1, "", "the name matches several comets: "},
 		{"drain", 2, "", "too few arguments"},
 		{"drain a b", 2, "", "unexpected argument"},
-		{"drain --wait " + one, 0, "0 moved, 0 of them by force; 0 polls and 0 WebSockets left", ""},
+		{"drain --wait " + one, 0, "clients moved: 0 (forced: 0), polls left: 0, WebSockets left: 0", ""},
 		{"status", 0, "done, 0 moved", ""},
 		{"status --json", 0, `"state": "draining"`, ""},
 		{"drain " + two, 1, "", "no other comet accepts new sessions"},

@@ -41,7 +41,7 @@ type reloader struct {
 
 	mu sync.Mutex
 	// Guarded by mu.
-	logged  cli.LogLevel // the configured level, ignoring changes through the admin server
+	logged  cli.LogLevel // the configured level, ignoring changes through the admin listener
 	running bool         // startup is complete
 }
 

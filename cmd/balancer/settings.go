@@ -39,19 +39,19 @@ func declareServe(s *cli.Settings) *settings {
 	set := &settings{
 		Settings: node.Declare(s, "127.0.0.1:8080", cmp.Or(host, "balancer"), node.Usage{
 			Listen: "clients", Name: "Name of this balancer in the gossip.", Admin: "a web page for operators, /healthz, /readyz, /metrics, /comets, /log-level and /debug/pprof/",
-			TLSListen: "Additional address for clients that use TLS, HOST:PORT. To listen only here, add --listen \"\". Without it, --listen uses TLS if there is a certificate (--tls-cert).",
+			TLSListen: "Additional address for clients that use TLS, HOST:PORT. To listen only here, add --listen \"\". If --tls-listen is not set and there is a certificate (--tls-cert), --listen uses TLS.",
 		}),
 		balancer: balancer.DefaultConfig(), keys: []string{keyClientID, keyCookie, keyIP}, watch: true,
 	}
 	b := &set.balancer
 
 	declareDiscovery(s, b)
-	cli.Enum(s, &b.Place, "place", []balancer.Place{balancer.PlaceAuto, balancer.PlaceLoad, balancer.PlaceIP}, "How to choose the comet of a new session. auto takes the less loaded of two comets if a cookie or clientId can route the client back to it; other clients, and Faye's over HTTP, are placed by address. load is the same without the exception for Faye. ip always goes by client address.")
+	cli.Enum(s, &b.Place, "place", []balancer.Place{balancer.PlaceAuto, balancer.PlaceLoad, balancer.PlaceIP}, "How to choose the comet of a new session. auto: the less loaded of two random comets, if a cookie or clientId can route the client back to it; otherwise, and for Faye's handshakes over HTTP, by client address. load: like auto, without the exception for Faye. ip: always by client address.")
 	s.Words(&set.keys, "keys", "KEY", []string{keyClientID, keyCookie, keyIP}, "What ties a client to its comet, any of client-id, cookie, ip.")
 
 	s.List(&b.TrustedProxies, "trusted-proxies", "CIDR", "Networks of proxies whose X-Forwarded-*, Forwarded and PROXY protocol headers are trusted.")
 	s.Duration(&b.DrainTime, "drain-time", "Time in which the clients of a draining comet are moved to others. Keep it above the comets' --timeout.")
-	s.Int(&b.DrainRate, "drain-rate", "PER SECOND", "How many clients per second to move off a draining comet; more if --drain-time requires it. 0 uses --handshake-rate.")
+	s.Int(&b.DrainRate, "drain-rate", "PER SECOND", "How many clients per second to move off a draining comet; more if --drain-time requires it. 0 uses the value of --handshake-rate.")
 	s.String(&b.AccessLog, "access-log", "FILE", "Log every finished request to this file, or to stdout or stderr. Empty disables the access log.").Made()
 	cli.Enum(s, &b.AccessLogFormat, "access-log-format", []balancer.AccessLogFormat{balancer.AccessLogJSON, balancer.AccessLogCombined}, "Format of the access log: json, or combined as in Apache and nginx.")
 	s.Duration(&b.StopTime, "stop-time", "How long requests in progress may take to finish when the balancer stops. WebSockets are closed one by one over this time.")
@@ -99,7 +99,7 @@ func declareChecks(s *cli.Settings, b *balancer.Config) {
 	s.Int(&b.Rise, "rise", "CHECKS", "How many checks in a row must succeed before a comet is healthy again.")
 	s.Int(&b.Outliers.PassiveFailures, "passive-failures", "CLIENTS", "Suspect a comet, and check it at once, when this many clients have seen it fail within --passive-window. 0 disables it.")
 	s.Duration(&b.Outliers.PassiveWindow, "passive-window", "Time window of --passive-failures.")
-	s.Int(&b.Outliers.MaxEjected, "max-ejected", "PERCENT", "Maximum percentage of comets that failed checks or requests may take out of service at a time, rounded up to at least one comet. Comets that refuse connections are always taken out.")
+	s.Int(&b.Outliers.MaxEjected, "max-ejected", "PERCENT", "At most this percentage of comets (rounded up, at least one) is taken out of service because of failed checks or requests. Comets that refuse connections are always taken out.")
 }
 
 func declareLimits(s *cli.Settings, l *balancer.Limits) {
@@ -108,7 +108,7 @@ func declareLimits(s *cli.Settings, l *balancer.Limits) {
 	s.Duration(&l.Redial, "redial", "How long to keep retrying when connecting to a comet times out. After that, the comet counts as unreachable.")
 	s.Duration(&l.ConnectTimeout, "connect-timeout", "How long a comet may hold a /meta/connect.")
 	s.Duration(&l.UpstreamTimeout, "upstream-timeout", "How long a comet may stay silent while it answers any other request.")
-	s.Duration(&l.Hold, "hold", "How long a request waits when no comet is healthy. For handshakes and polls, a random time between --retry-min and --retry-max is added, up to a total of 8 s.")
+	s.Duration(&l.Hold, "hold", "How long a request waits when no comet can take it. Handshakes and polls wait this time plus a random --retry-min to --retry-max, and 8 s at most.")
 	s.Duration(&l.RetryMin, "retry-min", "Minimum extra time that a handshake or a poll waits before it is refused.")
 	s.Duration(&l.RetryMax, "retry-max", "Maximum extra time. Each request waits for a random time in between.")
 	s.Int(&l.MaxIdle, "max-idle", "CONNECTIONS", "How many idle connections to keep open to each comet.")

@@ -12,7 +12,7 @@ func declareTLS(s *cli.Settings, t *balancer.TLS) {
 	s.Path(&t.ClientCAFile, "tls-client-ca", "PEM file with the CAs that sign client certificates. Empty: clients are not asked for a certificate.")
 	cli.Enum(s, &t.ClientCert, "tls-client-cert", []balancer.ClientCert{balancer.ClientCertRequest, balancer.ClientCertRequire}, "With --tls-client-ca, whether clients may (request) or must (require) present a certificate.")
 	s.String(&t.MinVersion, "tls-min-version", "1.2|1.3", "Minimum TLS version for clients.")
-	s.String(&t.TicketKeysFile, "tls-ticket-keys", "FILE", "File with the keys of TLS session tickets, so that clients resume their sessions after a restart and at other balancers that share the file. If the file does not exist, the balancer creates it and adds a new key every day. Empty: the keys are lost with the process.").Made()
+	s.String(&t.TicketKeysFile, "tls-ticket-keys", "FILE", "File with the keys of TLS session tickets, so that clients resume their sessions after a restart and at other balancers that share the file. If the file does not exist, the balancer creates it and adds a new key every day. Empty: the keys are lost at a restart, unless it is a handover.").Made()
 	s.Duration(&t.HandshakeTimeout, "tls-handshake-timeout", "Timeout for a client's TLS handshake.")
 	s.Int(&t.RedirectPort, "redirect-https", "PORT", "Redirect plain HTTP requests to https on this port, with status 308. This is the port that clients see, usually 443. 0 disables it.")
 	s.Duration(&t.HSTS, "hsts", "How long browsers should use https only, sent as Strict-Transport-Security. 0 disables it.")
@@ -36,7 +36,7 @@ func declareProxy(s *cli.Settings, b *balancer.Config) {
 func declareHeaders(s *cli.Settings, b *balancer.Config) {
 	s.List(&b.ForwardHeaders, "forward-headers", "HEADER", "Headers that tell comets about the client, any of x-forwarded-for, x-forwarded-proto, x-forwarded-host, x-forwarded-port, forwarded. Incoming headers of this kind are removed unless the sender is in --trusted-proxies.")
 	cli.Enum(s, &b.HeadersWithUnderscores, "headers-with-underscores", []balancer.Underscores{balancer.UnderscoresSafe, balancer.UnderscoresDrop, balancer.UnderscoresPass}, "What to do with request headers whose names contain an underscore or another unusual character. CGI, WSGI, Rack and PHP cannot tell X_Forwarded_For from X-Forwarded-For. safe removes those that look like a header that the balancer sets or removes, drop removes all of them, and pass keeps them.")
-	s.String(&b.RequestIDHeader, "request-id-header", "HEADER", "Header with the ID of a request. IDs set by --trusted-proxies are kept, all others are new. Empty disables request IDs.")
+	s.String(&b.RequestIDHeader, "request-id-header", "HEADER", "Header with the ID of a request. An ID from a trusted proxy is kept; otherwise the balancer generates one. Empty disables request IDs.")
 	cli.Enum(s, &b.Trace, "trace", []balancer.Trace{balancer.TraceOff, balancer.TraceOn, balancer.TraceSampled}, "Whether to add a traceparent header (W3C Trace Context) to requests without one: off, on, or sampled to have the trace recorded, too.")
 }
 

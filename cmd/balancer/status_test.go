@@ -14,7 +14,7 @@ import (
 func TestStatusTellsFailedChecks(t *testing.T) {
 	var out strings.Builder
 	err := printStatus(&out, []balancer.CometStatus{{Name: "a"}, {Name: "b", CheckError: "HTTP status 501"}}, time.Now())
-	if err != nil || !strings.HasSuffix(out.String(), "\nThe last check of b failed: HTTP status 501\n") || strings.Contains(out.String(), "check of a") {
+	if err != nil || !strings.HasSuffix(out.String(), "\nThe last check of comet \"b\" failed: HTTP status 501\n") || strings.Contains(out.String(), `comet "a"`) {
 		t.Errorf("%v, printed\n%s", err, out.String())
 	}
 }

@@ -69,8 +69,8 @@ func (c *chaosSettings) declare(s *cli.Settings) {
 	s.Duration(&c.outage, "outage", "How long a container stays down.").NoEnv()
 	s.Int(&c.seed, "seed", "NUMBER", "Seed of the random choices, to repeat a run. 0 picks one and prints it.").NoEnv()
 
-	cli.Enum(s, &r.Transport, "transport", []crowd.Transport{chaos.MixedTransports, crowd.WebSocket, crowd.LongPolling}, "Transport of clients and publishers. mixed uses both in turn.").NoEnv()
-	cli.Enum(s, &r.Like, "like", []chaos.Like{chaos.LikeJavaScript, chaos.LikeJava, chaos.LikeFaye, chaos.MixedLike}, "Which client to imitate when a connection or a session ends: CometD's JavaScript or Java client, or Faye.").NoEnv()
+	cli.Enum(s, &r.Transport, "transport", []crowd.Transport{chaos.MixedTransports, crowd.WebSocket, crowd.LongPolling}, "Transport of clients and publishers. With mixed, half of them use each.").NoEnv()
+	cli.Enum(s, &r.Like, "like", []chaos.Like{chaos.LikeJavaScript, chaos.LikeJava, chaos.LikeFaye, chaos.MixedLike}, "Which client to imitate when a connection or a session ends: CometD's JavaScript or Java client, or Faye. With mixed, a third of the clients imitate each.").NoEnv()
 	shares := []chaos.Share{chaos.None, chaos.Half, chaos.All}
 	cli.Enum(s, &r.Cookies, "cookies", shares, "How many clients keep cookies. CometD's own servers use a cookie to recognize the browser that is polling.").NoEnv()
 	cli.Enum(s, &r.Ack, "ack", shares, "How many clients use message acknowledgement.").NoEnv()
@@ -78,7 +78,7 @@ func (c *chaosSettings) declare(s *cli.Settings) {
 	s.Duration(&r.Ramp, "ramp", "Time over which clients connect. 0 is as fast as possible.").NoEnv()
 	s.Duration(&r.Duration, "duration", "How long to publish.").NoEnv()
 	s.Duration(&r.Late, "late", "Delay after which a message counts as late.").NoEnv()
-	s.Duration(&r.Settle, "settle", "How long to wait after all clients have connected. At the end, the run counts as complete when nothing has arrived for this long.").NoEnv()
+	s.Duration(&r.Settle, "settle", "Pause before publishing starts. After publishing, the run ends when nothing has arrived for this long, or after --grace at the latest.").NoEnv()
 	s.Duration(&r.Grace, "grace", "How long to wait at the end for disconnected clients and for messages in transit.").NoEnv()
 
 	s.List(&c.expect, "expect", "EXPECTATION", "Conditions for the whole run, such as 'back.p99<500ms, missed<0.1%, doubled=0'. If one fails, the exit status is 1. Available values: "+

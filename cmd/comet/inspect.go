@@ -8,7 +8,7 @@ import (
 	"github.com/halleycomet/halley/internal/admin"
 )
 
-// queries show sessions and channels on the admin server.
+// queries show sessions and channels on the admin listener.
 func (n *process) queries() map[string]func(url.Values) (any, error) {
 	return map[string]func(url.Values) (any, error){
 		"/sessions": query(n.server.InspectSessions),

@@ -57,7 +57,7 @@ func declareLoad(s *cli.Settings, c *load.Config) {
 	traffic{clients: &c.Clients, rooms: &c.Rooms, publishers: &c.Publishers, size: &c.Size, rate: &c.Rate}.declare(s)
 	cli.Enum(s, &c.Transport, "transport", []load.Transport{load.WebSocket, load.LongPolling}, "Transport of clients and publishers.").NoEnv()
 	s.Int(&c.Frozen, "frozen", "CLIENTS", "How many additional clients connect and then stop reading. What they miss is not counted.").NoEnv()
-	s.Int(&c.Window, "window", "MESSAGES", "Publish in a closed loop instead of at --rate, with this many messages in flight per channel. 0 disables it.").NoEnv()
+	s.Int(&c.Window, "window", "MESSAGES", "Instead of using --rate, publish as fast as messages are delivered, with this many in flight per channel. 0 disables it.").NoEnv()
 	s.Duration(&c.Duration, "duration", "How long to measure. 0 publishes only the waves.").NoEnv()
 	s.Duration(&c.WarmUp, "warm-up", "How long to publish before measuring.").NoEnv()
 	s.Int(&c.Waves, "waves", "WAVES", "Before the warm-up, send one message to all clients at once, this many times. Memory is measured after each.").NoEnv()

@@ -47,7 +47,7 @@ func (l *liveLine) clearLocked() {
 func (l *liveLine) progress(p chaos.Progress) {
 	at := fmt.Sprintf("%3.0f of %.0f s", p.At.Seconds(), p.Of.Seconds())
 	if p.At > p.Of {
-		at = fmt.Sprintf("%.0f s after the end", (p.At - p.Of).Seconds())
+		at = fmt.Sprintf("finishing for %.0f s", (p.At - p.Of).Seconds())
 	}
 	text := fmt.Sprintf("%s  %d of %d clients connected  %d published/s  %d delivered/s  %d handshakes/s",
 		at, p.Connected, p.Clients, p.Published, p.Delivered, p.Handshakes)

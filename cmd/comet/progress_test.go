@@ -22,7 +22,7 @@ func TestLiveLineOnATerminal(t *testing.T) {
 		"\r  1 of 60 s  9 of 10 clients connected  5 published/s  50 delivered/s  1 handshakes/s\x1b[K" +
 		"\r  2 of 60 s  10 of 10 clients connected  0 published/s  0 delivered/s  0 handshakes/s\x1b[K" +
 		"\r\x1b[Kcomet: a fault\n" +
-		"\r4 s after the end  8 of 10 clients connected  0 published/s  0 delivered/s  0 handshakes/s\x1b[K" +
+		"\rfinishing for 4 s  8 of 10 clients connected  0 published/s  0 delivered/s  0 handshakes/s\x1b[K" +
 		"\r\x1b[K"
 	if out.String() != want {
 		t.Errorf("%q\nwant %q", out.String(), want)

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/halleycomet/halley/bayeux"
@@ -18,7 +20,7 @@ func pubCommand(stdin io.Reader) cli.Command {
 	return cli.Command{
 		Name:    "pub",
 		Args:    "URL CHANNEL JSON",
-		Brief:   "Publish a message. JSON is its data, or - to read it from standard input.",
+		Brief:   "Publish a message with JSON as its data. Pass '-' to read the data from standard input.",
 		MinArgs: 3,
 		MaxArgs: 3,
 		Declare: func(s *cli.Settings) cli.Action {
@@ -70,7 +72,7 @@ func pub(ctx context.Context, flags *toolFlags, url, channel string, data bayeux
 	var c *client.Client
 	cfg.OnHandshake = func(client.Reply) {
 		// Once only: after a failure nobody knows whether it was published.
-		work.done(c.Publish(ctx, channel, data))
+		work.done(explainRefusal(c.Publish(ctx, channel, data), channel))
 	}
 	waits := &retries{w: stderr}
 	cfg.OnRetry = func(err error) {
@@ -87,4 +89,17 @@ func pub(ctx context.Context, flags *toolFlags, url, channel string, data bayeux
 	}
 	err = work.run(ctx, flags.timeout, c, func() error { return last })
 	return cmp.Or(redirected(url, err), err)
+}
+
+// explainRefusal says that it was the publish that the server refused, and names the most common cause.
+func explainRefusal(err error, channel string) error {
+	var refused *client.ReplyError
+	if !errors.As(err, &refused) {
+		return err
+	}
+	text := fmt.Sprintf("the server refused to publish to %q: %s", channel, cmp.Or(refused.Text, "no reason given"))
+	if !strings.HasPrefix(channel, "/") {
+		text += " (channels begin with /)"
+	}
+	return errors.New(text)
 }

@@ -31,9 +31,9 @@ func declareServe(s *cli.Settings) *settings {
 		}),
 		comet: comet.DefaultConfig(), oort: oort.DefaultConfig(), drain: 25 * time.Second,
 	}
-	s.List(&set.urls, "url", "URL", "URL at which balancers and other comets reach this one, never through a balancer (its Oort URL). Any further URLs are aliases. Defaults to the address of --listen with --path.")
+	s.List(&set.urls, "url", "URL", "This comet's Oort URL, at which balancers and other comets reach it directly. Any further URLs are aliases. Defaults to the address of --listen with --path.")
 	s.List(&set.oort.Static, "oort", "URL", "Oort URLs of comets that do not gossip.")
-	s.List(&set.oort.Channels, "oort-channels", "CHANNEL", "Channels to observe on all comets even without a subscriber here.")
+	s.List(&set.oort.Channels, "oort-channels", "CHANNEL", "Channels that the other comets always forward to this one, even without a subscriber here.")
 	s.Duration(&set.drain, "drain-timeout", "How long the comet may take to stop after SIGTERM, including the time to move its clients away.")
 	s.Bool(&set.demoKill, "demo-kill", "Let the demo page of a balancer (--demo-page) crash this comet. Something else has to restart it. For demonstrations only.")
 	declareComet(s, &set.comet)
@@ -86,7 +86,7 @@ func declareLimits(s *cli.Settings, c *comet.Config) {
 	s.Bytes(&c.MaxQueueBytes, "max-queue-bytes", "Maximum size of the queue of a session.")
 	s.Bytes(&c.MaxTotalQueueBytes, "max-total-queue-bytes", "Maximum size of all queues together.")
 	cli.Enum(s, &c.FullQueue, "full-queue", []comet.FullQueue{comet.FullQueueCut, comet.FullQueueDrop}, "What to do with a message for a full queue: cut ends the session, drop drops the message.")
-	s.Int(&c.PeerQueueFactor, "peer-queue-factor", "FACTOR", "How many times larger the queues of other comets may be than those of clients.")
+	s.Int(&c.PeerQueueFactor, "peer-queue-factor", "FACTOR", "How many times larger this comet's queue for another comet may be than its queue for a client.")
 	s.Int(&c.MaxSessions, "max-sessions", "SESSIONS", "Maximum number of clients with a session. 0 means no limit.")
 	s.Int(&c.MaxSubscriptions, "max-subscriptions", "CHANNELS", "Maximum number of channels and patterns that a session may subscribe to. 0 means no limit.")
 	s.Int(&c.MaxChannels, "max-channels", "CHANNELS", "Maximum number of channels and patterns with subscribers. 0 means no limit.")
@@ -102,7 +102,7 @@ func declareTransports(s *cli.Settings, c *comet.Config) {
 	s.Int(&c.WebSocketMessagesPerFrame, "ws-messages-per-frame", "MESSAGES", "Maximum number of messages in a WebSocket frame. 0 or less puts all that are queued into one.")
 	s.Duration(&c.WebSocketIdleTimeout, "ws-idle-timeout", "Close a WebSocket when nothing has been received on it for this long.")
 	s.Bool(&c.RequireHandshakePerConnection, "ws-require-handshake-per-connection", "Reject a clientId on any WebSocket other than the one of its handshake.")
-	s.Duration(&c.ShutdownTimeout, "shutdown-timeout", "How long to wait at the end for clients to read what is queued for them.")
+	s.Duration(&c.ShutdownTimeout, "shutdown-timeout", "How long to wait, as the last step of a shutdown, for clients to read what is queued for them. Counts towards --drain-timeout.")
 	s.Int(&c.DrainRate, "drain-rate", "SESSIONS", "How many sessions per second, at least, to move away when the comet stops.")
 }
 

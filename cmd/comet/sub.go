@@ -23,7 +23,7 @@ func subCommand() cli.Command {
 		MinArgs: 2,
 		MaxArgs: -1,
 		Declare: func(s *cli.Settings) cli.Action {
-			flags := declareTool(s, "How long the first subscription may take. Once subscribed, sub waits indefinitely for a server that it has lost.")
+			flags := declareTool(s, "How long the first subscription may take. Once subscribed, sub keeps trying to reconnect if the connection is lost.")
 			return cli.Action{Check: flags.check, Run: func(ctx context.Context, call cli.Call) error {
 				return sub(ctx, flags, call.Args[0], call.Args[1:], call)
 			}}

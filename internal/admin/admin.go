@@ -79,7 +79,7 @@ type Admin struct {
 	origins *http.CrossOriginProtection // checks requests that change state
 }
 
-// New returns an admin server. It starts nothing.
+// New returns an admin listener. It starts nothing.
 func New(cfg Config) *Admin {
 	a := &Admin{
 		cfg: cfg, open: make(map[string]http.HandlerFunc), rest: make(map[string]http.HandlerFunc),

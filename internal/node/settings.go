@@ -44,7 +44,7 @@ type Usage struct{ Listen, TLSListen, Name, Admin string }
 // Declare binds the settings. listen and name are the defaults of --listen and --name.
 func Declare(s *cli.Settings, listen, name string, usage Usage) *Settings {
 	set := &Settings{Source: s, Cluster: cluster.DefaultConfig(), Listen: listen, Name: name}
-	s.String(&set.Listen, "listen", "ADDR", "Address for "+usage.Listen+", HOST:PORT. Port 0 picks a free one. HOST may also be a network or an interface of this node, as in 10.1.0.0/16:8080 or eth1:8080, and may be left out if the node has only one address. The settings for other addresses accept the same forms.").Example(listen)
+	s.String(&set.Listen, "listen", "ADDR", "Address for "+usage.Listen+", HOST:PORT. Port 0 picks a free one. HOST may also be a network or an interface of this node, as in 10.1.0.0/16:8080 or eth1:8080, or empty for the node's only address. 0.0.0.0 means all interfaces. The settings for other addresses accept the same forms.").Example(listen)
 	if usage.TLSListen != "" {
 		s.String(&set.TLSListen, "tls-listen", "ADDR", usage.TLSListen)
 	}
@@ -52,11 +52,11 @@ func Declare(s *cli.Settings, listen, name string, usage Usage) *Settings {
 	s.String(&set.Gossip, "gossip", "ADDR", "Address for gossip, on TCP and UDP. Empty disables gossip.")
 	s.String(&set.Advertise, "gossip-advertise", "ADDR", "Gossip address that other nodes should use. Defaults to --gossip, with this node's own address if it listens on all interfaces.")
 	s.List(&set.Cluster.Join, "join", "ADDR", "Gossip addresses of other nodes. One that is alive is enough. Names are resolved again on each attempt.")
-	s.String(&set.Admin, "admin", "ADDR", "Address of the admin server, with "+usage.Admin+". Empty disables it.")
+	s.String(&set.Admin, "admin", "ADDR", "Address of the admin listener, with "+usage.Admin+". Empty disables it.")
 	s.String(&set.PortFile, "port-file", "FILE", "Write the bound addresses to this file, one SETTING=ADDR per line, such as listen=127.0.0.1:8080.").Made()
 	set.LogLevel, set.LogFormat = s.Log(), s.LogFormat()
 	s.Keys(&set.Cluster.Keys, "cluster-key", "Keys that encrypt gossip, in base64, 16, 24 or 32 bytes each. The first encrypts, all decrypt.")
-	s.Secret(&set.AdminToken, "admin-token", "Bearer token that the admin server requires.")
+	s.Secret(&set.AdminToken, "admin-token", "Bearer token that the admin listener requires.")
 	return set
 }
 
@@ -71,7 +71,7 @@ type Clients struct {
 // Declare binds the settings.
 func (c Clients) Declare(s *cli.Settings) {
 	s.String(c.Path, "path", "PATH", "URL path of the Bayeux endpoint. Paths below it belong to it, too.")
-	s.List(c.Origins, "origins", "ORIGIN", "Web origins to allow, such as https://a.example or https://*.a.example; * allows any origin, file:// allows apps that load their pages from files, and null allows all pages without an origin. Empty: pages of the same host only. Use the same list for balancers and comets.")
+	s.List(c.Origins, "origins", "ORIGIN", "Web origins to allow, such as https://a.example or https://*.a.example; * allows any origin, file:// allows apps that load their pages from files, and null allows all pages without an origin. Empty: pages of the same host only. Halley's comets refuse other origins; the balancer only uses the list for the CORS headers of its own answers. Give both the same list.")
 	s.List(c.CORSHeaders, "cors-headers", "HEADER", "Request headers that pages of other origins may send in addition to those of Bayeux clients, such as traceparent,baggage; * allows any. Use the same list for balancers and comets.")
 	s.Duration(c.ReadTimeout, "read-timeout", "How long it may take to receive the header of a request and, under --path, its body.")
 	s.Duration(c.WriteTimeout, "write-timeout", "Close the connection of a client that has stopped reading for this long.")
