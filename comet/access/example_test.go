@@ -41,7 +41,9 @@ func ExamplePolicy_Install() {
 		if err != nil {
 			return err
 		}
-		server, err := comet.New(comet.DefaultConfig())
+		settings := comet.DefaultConfig()
+		settings.Name = "app-1"
+		server, err := comet.New(settings)
 		if err != nil {
 			return err
 		}

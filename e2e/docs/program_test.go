@@ -9,28 +9,38 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
+	"time"
+
+	"github.com/fasthttp/websocket"
+	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/halleycomet/halley/e2e/internal/proc"
 )
 
+// serve is the last line of the page's program.
+const serve = "log.Fatal(server.Serve(context.Background(), ln))\n"
+
 // The program of docs/embedding.md builds, and clients can have sessions with it.
 func TestEmbeddedCometServes(t *testing.T) {
-	program, _ := embedded(t)
-	at := startEmbedded(t, build(t, program))
+	at, _ := startEmbedded(t, build(t, embedded(t)))
 	health := tool(t, nil, "health", at)
 	if status := health.Wait(proc.Patience); status != 0 {
 		t.Errorf("comet health ended with status %d:\n%s", status, health.Log())
 	}
 }
 
+// What the page's program publishes reaches its clients.
+func TestEmbeddedCometPublishes(t *testing.T) {
+	at, _ := startEmbedded(t, build(t, change(t, embedded(t), [][2]string{{serve, snippet(t, "clock, err :=") + serve}})))
+	heard := hearing(t, at, "/clock", `/clock "`)
+	proc.Until(t, proc.Patience, "the clock ticks", heard)
+}
+
 // With the page's service and authorizer, clients can call the one and are stopped by the other.
 func TestEmbeddedCometAuthorizes(t *testing.T) {
-	program, _ := embedded(t)
-	_, rest, _ := strings.Cut(pages(t)["docs/embedding.md"], "before the call to `Serve`:\n\n")
-	snippet, _, _ := strings.Cut(rest, "\n\n")
-	const serve = "log.Fatal(server.Serve("
-	at := startEmbedded(t, build(t, change(t, program, [][2]string{{serve, snippet + "\n" + serve}})))
+	at, _ := startEmbedded(t, build(t, change(t, embedded(t), [][2]string{{serve, snippet(t, "// The answer goes") + serve}})))
 	for channel, want := range map[string]int{"/service/greet": 0, "/stocks/a": 1} {
 		if status := tool(t, nil, "pub", at, channel, `"you"`).Wait(proc.Patience); status != want {
 			t.Errorf("publishing to %s ended with status %d, want %d", channel, status, want)
@@ -38,59 +48,130 @@ func TestEmbeddedCometAuthorizes(t *testing.T) {
 	}
 }
 
+// With the page's policy, clients need a token, and may do only what the rules allow.
+func TestEmbeddedCometChecksTokens(t *testing.T) {
+	const secret = "0123456789abcdef0123456789abcdef"
+	path := build(t, change(t, embedded(t), [][2]string{{serve, snippet(t, "checks :=") + serve}}), module+"comet/access")
+	for name, text := range map[string]string{"secret.txt": secret, "rules.yaml": "rules: [{channel: '/user/{sub}', allow: [publish]}]"} {
+		if err := os.WriteFile(filepath.Join(filepath.Dir(path), name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	at, _ := startEmbedded(t, path)
+	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"sub": "ann", "exp": time.Now().Add(time.Hour).Unix()}).SignedString([]byte(secret))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		env     []string
+		channel string
+		status  int
+	}{
+		{[]string{"HALLEY_TOKEN=" + token}, "/user/ann", 0},
+		{[]string{"HALLEY_TOKEN=" + token}, "/user/bob", 1},
+		{nil, "/user/ann", 1},
+	} {
+		pub := proc.Start(t, proc.Spec{Name: "comet pub", Path: proc.Program(t, "comet"), Args: []string{"pub", at, c.channel, "1"}, Env: c.env})
+		if status := pub.Wait(proc.Patience); status != c.status {
+			t.Errorf("publishing to %s with %d tokens ended with status %d, want %d", c.channel, len(c.env), status, c.status)
+		}
+	}
+}
+
 // With the end that the page gives for linked programs, what is published at one reaches the clients of the other.
 func TestEmbeddedCometsAreLinked(t *testing.T) {
-	program, end := embedded(t)
-	const serve = "    log.Fatal(server.Serve(context.Background(), ln))\n"
-	path := build(t, change(t, program, [][2]string{
-		{serve, end},
-		{`"app-1"`, `os.Args[1]`},
-		{`"http://127.0.0.1:8081/cometd"`, `"http://" + ln.Addr().String() + "/cometd"`},
-		{`"http://127.0.0.1:8082/cometd"`, `os.Args[2]`},
-		{`"github.com/halleycomet/halley/comet"`, `"github.com/halleycomet/halley/comet"; "github.com/halleycomet/halley/cluster/oort"`},
-	}))
+	path := build(t, linked(t), module+"cluster/oort")
 	// The first one's entry is no comet. The second links to the first, and that links back.
-	other := httptest.NewServer(http.NotFoundHandler())
-	defer other.Close()
-	first := startEmbedded(t, path, "app-1", other.URL+"/cometd")
-	second := startEmbedded(t, path, "app-2", first)
-	var heard atomic.Bool
-	tool(t, func(line string) {
-		if strings.Contains(line, "linked") {
-			heard.Store(true)
-		}
-	}, "sub", first, "/news")
+	first, _ := startEmbedded(t, path, "app-1", noComet(t))
+	second, _ := startEmbedded(t, path, "app-2", first)
+	heard := hearing(t, first, "/news", "linked")
 	proc.Until(t, proc.Patience, "a message crosses", func() error {
 		if status := tool(t, nil, "pub", second, "/news", `"linked"`).Wait(proc.Patience); status != 0 {
 			return errors.New("comet pub failed")
 		}
-		if !heard.Load() {
-			return errors.New("the subscriber has heard nothing")
-		}
-		return nil
+		return heard()
 	})
 }
 
-// embedded returns the program of the page, and the end that the page gives for linked ones.
-func embedded(t *testing.T) (program, end string) {
-	t.Helper()
-	_, page, found := strings.Cut(pages(t)["docs/embedding.md"], "    package main\n")
-	program, rest, ended := strings.Cut(page, "\n    }\n\n")
-	_, rest, linked := strings.Cut(rest, "    link := oort.DefaultConfig()\n")
-	end, _, closed := strings.Cut(rest, "\n\n")
-	if !found || !ended || !linked || !closed {
-		t.Fatal("docs/embedding.md does not have a program and another end for it")
+// With the page's shutdown, SIGTERM sends clients to other servers (1012, where a mere stop says 1001), and the
+// program exits.
+func TestEmbeddedCometShutsDown(t *testing.T) {
+	program := change(t, linked(t), [][2]string{{"go cloud.Run(context.Background())\n    " + serve, snippet(t, "signalled, restore :=")}})
+	at, p := startEmbedded(t, build(t, program, module+"cluster/oort", "os/signal", "syscall"), "app-1", noComet(t))
+	socket, answer, err := websocket.DefaultDialer.DialContext(t.Context(), "ws"+strings.TrimPrefix(at, "http"), nil)
+	if err != nil {
+		t.Fatal(err)
 	}
-	return "package main\n" + program + "\n}\n", "    link := oort.DefaultConfig()\n" + end + "\n"
+	defer socket.Close()
+	defer answer.Body.Close()
+	var replies []struct{ ClientID string }
+	ask := func(message map[string]any) {
+		t.Helper()
+		if err := errors.Join(socket.SetReadDeadline(time.Now().Add(proc.Patience)), socket.WriteJSON([]any{message}), socket.ReadJSON(&replies)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ask(map[string]any{"channel": "/meta/handshake", "version": "1.0", "supportedConnectionTypes": []string{"websocket"}})
+	ask(map[string]any{"channel": "/meta/connect", "clientId": replies[0].ClientID, "connectionType": "websocket"})
+	p.Signal(syscall.SIGTERM)
+	if _, _, err := socket.ReadMessage(); !websocket.IsCloseError(err, websocket.CloseServiceRestart) {
+		t.Errorf("the client got %v", err)
+	}
+	if status := p.Wait(proc.Patience); status != 0 {
+		t.Errorf("status %d:\n%s", status, p.Log())
+	}
 }
 
-// build returns the path of the built program. It takes any free port, and tells which.
-func build(t *testing.T, program string) string {
+// snippet returns the block of the page that begins with the given text.
+func snippet(t *testing.T, begin string) string {
+	t.Helper()
+	_, rest, found := strings.Cut(pages(t)["docs/embedding.md"], "\n\n    "+begin)
+	if !found {
+		t.Fatalf("docs/embedding.md has no block that begins with %q", begin)
+	}
+	block := begin
+	for line := range strings.Lines(rest) {
+		if block != begin && line != "\n" && !strings.HasPrefix(line, "    ") {
+			break
+		}
+		block += line
+	}
+	return strings.TrimSpace(block) + "\n"
+}
+
+// embedded returns the program of the page.
+func embedded(t *testing.T) string {
+	t.Helper()
+	return snippet(t, "package main")
+}
+
+// linked returns the program with the end that the page gives for linked ones. Its arguments are its name and the URL
+// of another.
+func linked(t *testing.T) string {
+	t.Helper()
+	return change(t, embedded(t), [][2]string{
+		{serve, snippet(t, "link := oort")},
+		{`"app-1"`, `os.Args[1]`},
+		{`"http://127.0.0.1:8081/cometd"`, `"http://" + ln.Addr().String() + "/cometd"`},
+		{`"http://127.0.0.1:8082/cometd"`, `os.Args[2]`},
+	})
+}
+
+// noComet returns the URL of a server that is no comet.
+func noComet(t *testing.T) string {
+	other := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(other.Close)
+	return other.URL + "/cometd"
+}
+
+const module = "github.com/halleycomet/halley/"
+
+// build returns the path of the built program, with more imports. It takes any free port, and tells which.
+func build(t *testing.T, program string, imports ...string) string {
 	t.Helper()
 	program = change(t, program, [][2]string{
-		{`"127.0.0.1:8081"`, `"127.0.0.1:0"`},
-		{`"net"`, `"net"; "os"`},
-		{`log.Fatal(server.Serve(`, `os.Stdout.WriteString(ln.Addr().String() + "\n"); log.Fatal(server.Serve(`},
+		{`net.Listen("tcp", "127.0.0.1:8081")`, `net.Listen("tcp", "127.0.0.1:0"); os.Stdout.WriteString(ln.Addr().String() + "\n")`},
+		{`"net"`, `"` + strings.Join(append(imports, "net", "os"), `"; "`) + `"`},
 	})
 	dir := t.TempDir()
 	source, path := filepath.Join(dir, "main.go"), filepath.Join(dir, "program")
@@ -115,18 +196,38 @@ func change(t *testing.T, text string, changes [][2]string) string {
 	return text
 }
 
-// startEmbedded starts the program and returns the URL of its comet.
-func startEmbedded(t *testing.T, path string, args ...string) string {
+// startEmbedded starts the program in its own directory, and returns the URL of its comet.
+func startEmbedded(t *testing.T, path string, args ...string) (string, *proc.Process) {
 	t.Helper()
 	var address atomic.Pointer[string]
-	proc.Start(t, proc.Spec{Name: "program", Path: path, Args: args, OnLine: func(line string) { address.CompareAndSwap(nil, &line) }})
+	p := proc.Start(t, proc.Spec{
+		Name: "program", Path: path, Args: args, Dir: filepath.Dir(path),
+		OnLine: func(line string) { address.CompareAndSwap(nil, &line) },
+	})
 	proc.Until(t, proc.Patience, "the program listens", func() error {
 		if address.Load() == nil {
 			return errors.New("it has told no address")
 		}
 		return nil
 	})
-	return "http://" + *address.Load() + "/cometd"
+	return "http://" + *address.Load() + "/cometd", p
+}
+
+// hearing subscribes to a channel. The result fails until a message with the text has arrived.
+func hearing(t *testing.T, at, channel, text string) func() error {
+	t.Helper()
+	var heard atomic.Bool
+	tool(t, func(line string) {
+		if strings.Contains(line, text) {
+			heard.Store(true)
+		}
+	}, "sub", at, channel)
+	return func() error {
+		if !heard.Load() {
+			return errors.New("the subscriber has heard nothing")
+		}
+		return nil
+	}
 }
 
 // tool starts a command of comet.
