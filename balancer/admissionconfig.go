@@ -6,8 +6,8 @@ import (
 	"github.com/halleycomet/halley/internal/invalid"
 )
 
-// Admission limits the rate of new sessions and what a client may use. Each balancer counts for
-// itself: several in front of the same comets admit as much each.
+// Admission limits the rate of new sessions and what a client may use. Each balancer counts for itself: with several in
+// front of the same comets, each admits the full amount.
 type Admission struct {
 	// HandshakeBurst is how much of [Config.HandshakeRate] can be saved up, as a time: 1 s admits
 	// one second's worth at once after a pause. Default 250 ms.
@@ -30,10 +30,10 @@ type Admission struct {
 	// and Retry-After. Remember that many clients may share an address. Default 0: no limit.
 	RequestsPerIP int `setting:"requests-per-ip"`
 
-	// MaxConns limits all client connections. At the limit, idle connections are closed, the
-	// longest idle first, then requests that wait for a comet are refused. If there are none, the
-	// new connection is closed. Default 0: half of the files that the process may open, less 100,
-	// which leaves one for a connection to a comet for each.
+	// MaxConns limits all client connections. At the limit, idle connections are closed, the longest idle
+	// first, then requests that wait for a comet are refused. If there are none, the new connection is closed.
+	// Default 0: half of the files that the process may open, less 100, so that each client connection can
+	// have a connection to a comet.
 	MaxConns int
 
 	// MaxConnsPerIP limits the connections of one address, except [Config.TrustedProxies]. Further

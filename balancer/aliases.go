@@ -34,8 +34,8 @@ const (
 type Underscores = headers.Underscores
 
 const (
-	// UnderscoresSafe drops headers that these servers would mistake for one that the balancer sets or
-	// removes, and passes on all others.
+	// UnderscoresSafe drops headers that CGI, WSGI, Rack or PHP would mistake for one that the balancer sets
+	// or removes, and passes on all others.
 	UnderscoresSafe = headers.UnderscoresSafe
 	// UnderscoresDrop drops them all, as nginx does.
 	UnderscoresDrop = headers.UnderscoresDrop
@@ -86,9 +86,9 @@ const (
 type Check = healthcheck.Kind
 
 const (
-	// CheckConnect sends a small request that every Bayeux server answers at once without creating
-	// a session: a /meta/connect for an unknown session or, to comets that gossip, an empty array
-	// of messages, which their counters ignore.
+	// CheckConnect sends a small request that every Bayeux server answers at once without creating a session:
+	// a /meta/connect for an unknown session or, to comets that gossip, an empty array of messages, which
+	// their counters ignore.
 	CheckConnect = healthcheck.Connect
 	// CheckBayeux does what a client does: a handshake, a /meta/connect that is not to be held,
 	// and a disconnect, on one connection. It notices servers that still answer but create or
@@ -103,18 +103,18 @@ const (
 type Place = fleet.Place
 
 const (
-	// PlaceAuto: by load if the client can be kept on its comet by a cookie or clientId, otherwise
-	// by IP.
+	// PlaceAuto: by load if the client can be kept on its comet by a cookie or clientId, otherwise by IP.
+	// Faye's clients are placed by IP.
 	PlaceAuto = fleet.PlaceAuto
-	// PlaceLoad: the same, and Faye's clients are treated like all others.
+	// PlaceLoad: like PlaceAuto, without the exception for Faye's clients.
 	PlaceLoad = fleet.PlaceLoad
 	// PlaceIP: every new session goes by the address of its client.
 	PlaceIP = fleet.PlaceIP
 )
 
-// Keys says what ties a client to its comet, in this order: ClientID uses the tag in the clientId
-// of a message (only for comets that gossip), Cookie the tag in the browser cookie, which the
-// balancer sets, and IP the client's address for requests without another key.
+// Keys says what ties a client to its comet, in this order: ClientID uses the tag in the clientId of a message (only
+// for Halley's comets), Cookie the tag in the browser cookie, which the balancer sets, and IP the client's address for
+// requests without another key.
 type Keys = fleet.Keys
 
 // Members supplies the comets that gossip. It is implemented by *cluster.Cluster.

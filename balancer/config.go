@@ -16,9 +16,8 @@ import (
 	"github.com/halleycomet/halley/internal/origins"
 )
 
-// Config is the configuration of a [Balancer], for [New] and [Balancer.Reload]. Fields that need a
-// restart say so. The names of the settings are derived from those of the fields (see type
-// setting).
+// Config is the configuration of a [Balancer], for [New] and [Balancer.Reload]. Fields that need a restart say so. The
+// names of the settings, which docs/settings.md lists, are derived from those of the fields.
 type Config struct {
 	// Path is the URL path of the Bayeux endpoint, which includes everything below it. Requests for
 	// other paths are proxied without looking into them. Needs a restart. Default "/cometd".
@@ -129,8 +128,8 @@ type Config struct {
 	// collection is slow, not dead.
 	CheckTimeout time.Duration
 
-	// Fall is how many checks in a row must fail before a comet is down. A refused connection
-	// counts at once, and two failures are enough for a comet that gossip has given up. Default 2.
+	// Fall is how many checks in a row must fail before a comet is down. A refused connection counts at once.
+	// Even if Fall is higher, two failures are enough for a comet that gossip reports as failed. Default 2.
 	Fall int
 
 	// Rise is how many checks in a row must succeed before a comet that was down or suspect is
@@ -142,10 +141,10 @@ type Config struct {
 	// service for it.
 	Outliers Outliers
 
-	// HandshakeRate is how many handshakes per second a comet can take. All comets that accept new
-	// sessions together get this many each, over HTTP and as WebSocket upgrades. The rest wait for
-	// up to [Admission.HandshakeWait]. Clients of a dead comet are spread over the time that the
-	// others need. Default 500.
+	// HandshakeRate is how many handshakes per second a comet can take. The total limit is this rate times the
+	// number of comets that accept new sessions, and it counts both handshakes over HTTP and WebSocket
+	// upgrades. Those beyond it wait for up to [Admission.HandshakeWait]. Clients of a dead comet are spread
+	// over the time that the others need. Default 500.
 	HandshakeRate int
 
 	// DrainTime is how long it may take to move the clients of a draining comet to others. Keep it

@@ -11,16 +11,17 @@
 //	                 └ answered ──────────────┘                ▼            ▼              ▼
 //	                                             relay, or tunnel     402, handshake   503, retry
 //
-// Package fleet (balancer/internal/fleet) decides which comet gets a request, with a pure function of the request and an
-// immutable snapshot of the comets. Sending it is a loop around one function with all rules for retries
-// (failed.verdict): each failure has a stage, which says how far the request came.
+// Package fleet (balancer/internal/fleet) decides which comet gets a request, with a pure function of the request and
+// an immutable snapshot of the comets. The request is then sent in a loop. After a failure, one function
+// (failed.verdict) decides on a retry from the failure's stage, that is, how far the request got.
 //
 //   - A refused dial proves that the process is gone, so the comet is down at once.
-//   - A dial that hangs and a connection that breaks prove nothing. The comet is dialled again until a dial fails that
-//     began after Limits.Redial, and the request is repeated there if that is safe. If only the TLS handshake fails, the
-//     comet may be suspended; it is dialled until the health checks consider it down.
-//   - Time during which the balancer itself was suspended does not count against a comet (package awake), and what has
-//     arrived by then counts as in time.
+//   - A dial that hangs and a connection that breaks prove nothing. The balancer keeps dialling for Limits.Redial, and
+//     then makes one last attempt. If a dial succeeds, it repeats the request where that is safe. If only the TLS
+//     handshake fails, the comet's process may be frozen; the balancer keeps dialling until the health checks consider
+//     it down.
+//   - Time during which the balancer itself was suspended does not count against a comet (package awake), and answers
+//     that arrived meanwhile are not treated as late.
 //   - Handshake, connect, subscribe, unsubscribe and disconnect may be repeated. Any other request is repeated only if the
 //     comet certainly read nothing of it: it could not be written at all, or the connection ended with nothing
 //     acknowledged. The latter is known from TCP_INFO on Linux, but not on other systems, nor under gVisor. A reset does
@@ -47,18 +48,20 @@
 //	                            handshake
 //	an upgrade, and no comet    waits in the same way, is accepted, gets its first message
 //	                            answered as above, and is closed with 1013; if a comet is
-//	                            back by then, only a handshake gets an answer
+//	                            back by then, messages other than a handshake get no answer,
+//	                            so that the client sends them again
 //	its comet drains            its next connect is answered at once, with the waiting
 //	                            messages and 402, advice handshake
-//	its WebSocket's comet goes  open messages are answered, a connect with 402, advice handshake;
+//	its WebSocket's comet goes  messages awaiting a reply are answered, a connect with 402,
+//	                            advice handshake;
 //	                            the WebSocket goes on with the comet that takes the handshake
 //	                            (websocketmove.go); if it cannot: closed with 1012, or without a
 //	                            close frame if a frame is incomplete
 //	its WebSocket's comet       the same, spread over the drain time, without losing messages:
 //	drains                      the comet gets a close frame first, as if from the client, and
 //	                            its last messages are passed on
-//	it reads nothing            WebSocket closed after Limits.WriteTimeout, also if the comet
-//	                            reads nothing (1012)
+//	the client or its comet     WebSocket closed after Limits.WriteTimeout, with 1012 if it was
+//	stops reading               the comet
 //	the balancer stops          WebSockets closed with 1001, spread over Config.StopTime,
 //	                            without losing messages; what clients send meanwhile:
 //	                            503::no_comet (lastwords.go); held polls answered one after the
@@ -72,35 +75,37 @@
 //	another path                the comet's answer, or 502, 503 (Retry-After) or 504 in plain
 //	                            text if there is none
 //
-// All answers in Bayeux have HTTP status 200, because CometD's client ignores the body of others, and the CORS headers
-// that a comet would send. A JSONP request gets a script. Advice always includes a timeout, since that client uses its
-// own default for what is missing, and an interval of 0, since others misread it. Sessions that may be alive get no
-// advice: their clients would follow it until the comet sends another one.
+// All answers in Bayeux have HTTP status 200, because CometD's client ignores the body otherwise. They also carry the
+// CORS headers that a comet would send. A JSONP request gets a script. Advice always includes a timeout, since CometD's
+// client would otherwise use its own default. The interval is always 0, since some clients misread other values.
+// Sessions that may be alive get no advice: their clients would follow it until the comet sends another one.
 //
 // # What is passed on
 //
-// Path, query, host, headers and bodies are passed on byte for byte, with header names as they were spelled.
-// Hop-by-hop headers, trailers of requests and interim answers (1xx) are removed. The balancer adds X-Forwarded-For,
-// -Proto and -Host (keeping values from trusted proxies and dropping all others), the ID of the request, a trace if it is
-// to begin one, and the browser cookie if it creates one. It adds nothing else, not even Date, Server or Content-Type. An
-// upgraded WebSocket is a tunnel that passes the 101 and all frames as they were written, except for the cookie in
-// the 101. An offer of permessage-deflate gets client_no_context_takeover, so that the client's messages can be read.
+// Path, query, host, headers and bodies are passed on byte for byte, with header names as they were spelled. Hop-by-hop
+// headers, trailers of requests and interim answers (1xx) are removed. The balancer adds X-Forwarded-For, -Proto and
+// -Host (keeping values from trusted proxies and dropping all others), the ID of the request, a trace if it is to begin
+// one, and the browser cookie if it creates one. Unless it is configured to, it adds nothing else, not even Date,
+// Server or Content-Type. An upgraded WebSocket is a tunnel that passes the 101 and all frames as they were written,
+// except for the cookie in the 101. An offer of permessage-deflate gets client_no_context_takeover, so that the
+// client's messages can be read.
 //
-// Paths other than Config.Path are full duplex. An answer that begins before the end of its request's body is passed on
-// while the rest of the body is. If the length of the body is known, the balancer waits for its first 8 KiB before it
-// sends the request. It tells the client that the connection will close after such an answer. When the answer ends first,
-// or either side goes away, both connections end. If the client may still have an answer to read, the balancer reads what
-// the client sends for up to 1 s first.
+// Paths other than Config.Path are full duplex. If the length of a request's body is known, the balancer waits for its
+// first 8 KiB before it sends the request. An early answer is passed on while the body is still being sent, and tells
+// the client that the connection will close afterwards. When the answer ends first, or either side goes away, both
+// connections end. If the client may still have an answer to read, the balancer reads what the client sends for up to
+// 1 s first.
 //
-// Requests that parsers may read in two ways are normalized or refused (headers.Malformed). Bodies are framed anew. Refused
-// are a Content-Length together with a Transfer-Encoding, codings other than chunked, folded headers, bare LFs, invalid
-// header names, methods in lower case, CONNECT, TRACE, and versions other than HTTP/1.0 and 1.1. Upgrades to anything but
-// WebSocket are not passed on. A connection ends after a request whose body was not read to its end, or had trailers.
+// Requests that parsers may read in two ways are normalized or refused (headers.Malformed). Bodies are framed anew. The
+// balancer refuses a Content-Length together with a Transfer-Encoding, codings other than chunked, folded headers, bare
+// LFs, invalid header names, methods in lower case, CONNECT, TRACE, and versions other than HTTP/1.0 and 1.1. Upgrades
+// to anything but WebSocket are not passed on. A connection ends after a request whose body was not read to its end, or
+// had trailers.
 //
 // # Configuration
 //
-// The current configuration is an immutable snapshot (live), which [Balancer.Reload] replaces as a whole. A request uses
-// the same snapshot from beginning to end. Whatever lives longer, such as a tunnel, keeps the limits with which it began.
+// The current configuration is an immutable snapshot, which [Balancer.Reload] replaces as a whole. A request uses the
+// same snapshot from beginning to end. Whatever lives longer, such as a tunnel, keeps the limits with which it began.
 // The name of a setting is derived from its field; the flag and the errors of [Config.Validate] use the same name.
 //
 // # Limits
@@ -114,14 +119,15 @@
 // Most requests take the fast path: an event loop reads, routes and writes them, and they wait there for their answer. A
 // request qualifies if it is
 //
-//   - a whole POST of at most 16 KiB over HTTP/1.1, with messages but no handshake, and nothing sent behind it;
+//   - a whole POST of at most 16 KiB over HTTP/1.1, with messages but no handshake, and nothing pipelined after it;
 //   - on a connection on Linux, with or without TLS;
 //   - for a known comet that is reached over plain TCP without a PROXY header, and is not at a limit.
 //
-// Its answer must have a Content-Length and be at most 32 KiB. All other requests leave the fast path for the handler, and
-// halley_balancer_lane_exits_total counts the reasons. So do failed ones, together with their stage, and are then treated
-// as if the handler had sent them. If the answer has begun, its connection goes along, and returns to its event loop after
-// the answer. The fast path is part of [Balancer.Serve]; with a server of your own, the handler gets every request.
+// Its answer must have a Content-Length and be at most 32 KiB. All other requests leave the fast path for the handler,
+// and halley_balancer_lane_exits_total counts the reasons. Failed requests also go to the handler, with their stage,
+// and it treats them as if it had sent them. If the answer has begun, the connection to the comet moves to the handler,
+// too, and returns to its event loop after the answer. The fast path is part of [Balancer.Serve]; with a server of your
+// own, the handler gets every request.
 //
 // A request that cannot be served yet, such as a handshake while there is no comet, returns to the fast path once the
 // handler has found that out, and waits there (fastparked.go).
@@ -138,14 +144,14 @@
 // [Balancer.Serve] has
 //
 //   - one per processor, which runs the event loops of the fast path and the tunnels;
-//   - one for each connection that is not on the fast path, in which its request waits. When many leave the fast path at
-//     once, two per processor start at a time;
+//   - one for each connection that is not on the fast path, in which its request waits. When many leave the fast path
+//     at once, their goroutines are started in batches of two per processor;
 //   - another one while a request's body is streamed, which ends before the request and its answer do;
 //   - one that watches for clients that hang up while their requests wait there;
 //   - one that releases polls when the balancer stops.
 //
-// Systems other than Linux have no event loops: each connection has a goroutine and each tunnel two. So does a tunnel to a
-// comet over TLS. An idle tunnel holds no buffer, and a waiting request none for its answer.
+// Systems other than Linux have no event loops: each connection has a goroutine and each tunnel two. On Linux, only a
+// tunnel to a comet over TLS has two. An idle tunnel holds no buffer, and a waiting request none for its answer.
 //
 // # Locks
 //
@@ -157,7 +163,7 @@
 //	sticktable.Table.mu           the learned sessions
 //	metrics.mu, cometCounts.mu    counters
 //	admission.mu, connLimiter.mu  limits
-//	tunnel.Set                    has one each
+//	tunnel.Set                    one lock for each set of tunnels
 //	clients.mu                    the connections of clients
 //	live.mu                       held during a reload
 //

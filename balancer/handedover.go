@@ -9,11 +9,10 @@ import (
 	"github.com/halleycomet/halley/internal/tunnel"
 )
 
-// ErrHandedOver is the cause (context.WithCancelCause) for ending the context of Serve when another
-// process already accepts connections on the same sockets. Clients should then notice nothing. Open
-// connections are served until the answer to their next request, which announces that it closes.
-// Held polls are answered successfully and WebSockets closed with 1001, spread over
-// [Config.StopTime]. Connections without a request in that time are closed.
+// ErrHandedOver is the cause (context.WithCancelCause) for ending the context of Serve when another process already
+// accepts connections on the same sockets. Clients should then notice nothing. Each open connection serves one more
+// request, which is answered with Connection: close. Held polls are answered successfully and WebSockets closed with
+// 1001, spread over [Config.StopTime]. Connections without a request in that time are closed.
 var ErrHandedOver = errors.New("balancer: another process has taken over")
 
 // retirePause is the interval between checks for remaining clients.

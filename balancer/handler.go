@@ -77,9 +77,8 @@ func (b *Balancer) guard(handler fasthttp.RequestHandler) fasthttp.RequestHandle
 	}
 }
 
-// Handler serves one request. It depends on the settings of the balancer's own server, so call it
-// only from a handler passed to [Balancer.ServeHandler], for requests that this does not serve
-// itself.
+// Handler serves one request. It depends on the settings of the balancer's own server, so call it only from a handler
+// passed to [Balancer.ServeHandler], for requests that your handler does not serve.
 func (b *Balancer) Handler(ctx *fasthttp.RequestCtx) {
 	h := &ctx.Request.Header
 	odd := headers.Malformed(h)

@@ -18,8 +18,8 @@ type Limits struct {
 	// Default 10 s.
 	ReadTimeout time.Duration `reload:"restart"`
 
-	// WriteTimeout is how long a client may accept none of its answer, and either side of a
-	// WebSocket nothing of what the other sent. Needs a restart. Default 30 s.
+	// WriteTimeout is how long a write to a client, or to either side of a WebSocket, may make no progress.
+	// Needs a restart. Default 30 s.
 	WriteTimeout time.Duration `reload:"restart"`
 
 	// IdleTimeout is how long a client connection may stay without a request. Needs a restart.
@@ -29,9 +29,9 @@ type Limits struct {
 	// DialTimeout limits a dial to a comet. Default 1 s.
 	DialTimeout time.Duration
 
-	// Redial is how long to retry dials that time out before a comet counts as unreachable. There
-	// is always at least one retry: sessions survive short interruptions, but not a move to another
-	// comet. A refused dial is final. Default 1 s.
+	// Redial is how long to retry dials that time out before a comet counts as unreachable. There is always at
+	// least one retry, because giving up on a comet ends its sessions, while a short interruption does not. A
+	// refused dial is final. Default 1 s.
 	Redial time.Duration
 
 	// ConnectTimeout is how long a comet may hold a /meta/connect. Keep it above the comets'
@@ -44,13 +44,13 @@ type Limits struct {
 	// Default 30 s.
 	UpstreamTimeout time.Duration
 
-	// Hold is how long a request waits when no comet is healthy, before the balancer answers it
-	// itself. Default 2 s.
+	// Hold is how long a request waits when no comet can take it, before the balancer answers it itself.
+	// Default 2 s.
 	Hold time.Duration
 
-	// RetryMin and RetryMax are how much longer a handshake, an upgrade or a poll waits before it
-	// is refused. Each waits for a random time in between. Clients are not advised to wait instead,
-	// since many ignore the interval or take it for seconds. Defaults 2 s and 5 s.
+	// RetryMin and RetryMax are how long a handshake, an upgrade or a poll waits before it is refused, in
+	// addition to Hold or [Admission.HandshakeWait]. Each waits for a random time in between. Clients are not
+	// advised to wait instead, since many ignore the interval or take it for seconds. Defaults 2 s and 5 s.
 	RetryMin, RetryMax time.Duration
 
 	// MaxIdle is how many idle connections to keep to each comet. Default 256.

@@ -24,10 +24,10 @@ type Listener struct {
 	TLS bool
 }
 
-// Serve serves requests on ln, without TLS, until ctx ends. It then shuts down in order. It accepts
-// no more connections and answers held polls, whose sessions stay alive: their clients continue
-// through another balancer, or this one after a restart. WebSockets are closed one after the other
-// with 1001, and other requests have [Config.StopTime] to end. A balancer can serve only once.
+// Serve serves requests on ln, without TLS, until ctx ends. It then shuts down gracefully. It accepts no more
+// connections and answers held polls, whose sessions stay alive: their clients continue through another balancer, or
+// this one after a restart. WebSockets are closed one after the other with 1001, and other requests have
+// [Config.StopTime] to end. A balancer can serve only once.
 func (b *Balancer) Serve(ctx context.Context, ln net.Listener) error {
 	return b.ServeListeners(ctx, nil, Listener{Listener: ln})
 }
@@ -38,9 +38,9 @@ func (b *Balancer) ServeHandler(ctx context.Context, ln net.Listener, handler fa
 	return b.ServeListeners(ctx, handler, Listener{Listener: ln})
 }
 
-// ServeListeners is like [Balancer.ServeHandler] for several listeners. If one of them fails, all
-// end. With a nil handler, most requests need no goroutine. A handler of your own must see every
-// request, so each of them runs in one.
+// ServeListeners is like [Balancer.ServeHandler] for several listeners. If one of them fails, all end. With a nil
+// handler, most requests need no goroutine. A handler of your own must see every request, so every request then needs a
+// goroutine.
 func (b *Balancer) ServeListeners(ctx context.Context, handler fasthttp.RequestHandler, listeners ...Listener) error {
 	fast := b.fast
 	if handler != nil || b.loops == nil {

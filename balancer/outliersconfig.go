@@ -11,9 +11,9 @@ import (
 // at once.
 type Outliers struct {
 	// PassiveFailures is how many clients must see a comet fail within PassiveWindow to make it suspect.
-	// Failures are connections that hang or break, invalid or late answers, and the statuses 500, 502, 503
-	// and 504. Each client counts once, and clients of one address make up at most half of the number. A
-	// suspect comet is checked at once. Default 5; 0 disables this.
+	// Failures are connections that hang or break, invalid or late answers, and the statuses 500, 502, 503 and
+	// 504. Each client counts once, and one address can contribute at most half of the count. A suspect comet
+	// is checked at once. Default 5; 0 disables this.
 	PassiveFailures int
 
 	// PassiveWindow is how long a failure counts towards PassiveFailures. Default 10 s.

@@ -20,11 +20,11 @@ type Routing struct {
 	// or by a re-pinned cookie. Default 10 s; 0 disables it.
 	SlowStart time.Duration
 
-	// LearnSessions is how many clientIds to remember whose comet cannot be told from the clientId.
-	// This is for clients without cookies in front of other Bayeux servers. The balancer learns
-	// them from the replies to handshakes, which are then placed by load. Each balancer knows
-	// only what it has seen. An entry takes about 200 bytes; the least recently used is dropped
-	// first. Needs the key client-id. Default 0: disabled.
+	// LearnSessions is how many sessions to remember for servers whose clientIds do not identify them. This is
+	// for clients without cookies in front of other Bayeux servers. The balancer learns the clientIds from the
+	// replies to handshakes, and can therefore place new sessions by load. Each balancer knows only what it
+	// has seen. An entry takes about 200 bytes; the least recently used is dropped first. Needs the key
+	// client-id. Default 0: disabled.
 	LearnSessions int
 
 	// LearnTime is how long to remember a clientId that is not used over HTTP and has no WebSocket. Keep it above the time

@@ -41,8 +41,8 @@ const (
 // Error implements the error interface.
 func (e Error) Error() string { return string(e) }
 
-// Kind returns the error in a form that is suitable as a metric label, because there are only a
-// few. A program's own reason becomes "other", and so does an error that is not on the list.
+// Kind maps the error to one of a small, fixed set of strings, for use as a metric label. A program's own reason
+// becomes "other", and so does an error that is not on the list.
 func (e Error) Kind() string {
 	switch e {
 	case ErrorChannelMissing, ErrorDataMissing, ErrorSessionUnknown, ErrorHandshakeDenied, ErrorHandshakeFailed,

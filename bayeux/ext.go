@@ -1,7 +1,6 @@
 package bayeux
 
-// Keys in the ext of messages for what Halley's comets add to Bayeux on the links between them. All
-// others ignore them.
+// Ext keys that Halley's comets use on their links. Other servers ignore them.
 const (
 	// ExtMaxMessageSize is sent with a handshake. It is the size in bytes of the largest message that
 	// the client accepts. Larger ones are not sent to it.
@@ -16,8 +15,8 @@ const (
 
 // ExtElsewhere is in the ext of replies with which a Halley comet sends a client to another comet. Its value is the
 // reason, [ElsewhereLeaving] or [ElsewhereFull]. The comet adds it when it refuses a handshake for one of these reasons
-// and, while it shuts down, to the reply to a connect of an unknown session. This informs balancers that know the comet
-// only from a list. Clients ignore it.
+// and, while it shuts down, to the reply to a connect of an unknown session. That is how a balancer without gossip
+// learns that the comet is full or leaving. Clients ignore it.
 const ExtElsewhere = "halley.elsewhere"
 
 // The values of [ExtElsewhere].

@@ -26,8 +26,7 @@ type Reply struct {
 	Subscription RawJSON
 	Advice       *Advice
 	Ext          RawJSON
-	// Timestamp is the time of the reply, as a text that clients do not evaluate. If empty, it is
-	// omitted.
+	// Timestamp is the time of the reply, as a text that clients ignore. If empty, it is omitted.
 	Timestamp string
 	// XMessages is the number of messages that follow a handshake reply. If 0, it is omitted.
 	XMessages int

@@ -68,9 +68,9 @@ var ErrVanish = errors.New("cluster: vanish without saying goodbye")
 
 var errRanBefore = errors.New("cluster: Run can be called only once")
 
-// Run is a member of the cluster until ctx ends. It then says goodbye, for at most
-// [Config.LeaveTimeout], and returns nil when everything is closed. If it cannot bind the address,
-// it returns an error and Started is never closed. It can be called only once.
+// Run keeps this node in the cluster until ctx ends. It then says goodbye, for at most [Config.LeaveTimeout], and
+// returns nil when everything is closed. If it cannot bind the address, it returns an error and Started is never
+// closed. It can be called only once.
 func (c *Cluster) Run(ctx context.Context) error {
 	if c.ran.Swap(true) {
 		return errRanBefore
@@ -165,10 +165,10 @@ func (c *Cluster) Addr() string {
 	return ""
 }
 
-// Synced returns a channel that is closed when waiting longer would not improve the first view: the
-// View then includes everything that the first reached node knew. It is also closed if there is
-// nobody to join, and after [Config.SyncedTimeout] if nobody on the join list has answered. The
-// view may then contain only this node. An incarnation that is in no view is unknown, never dead.
+// Synced returns a channel that is closed when waiting longer would not improve the first view: the View then includes
+// everything known to the first node that answered. It is also closed if there is nobody to join, and after
+// [Config.SyncedTimeout] if nobody on the join list has answered. The view may then contain only this node. An
+// incarnation that is in no view is unknown, never dead.
 func (c *Cluster) Synced() <-chan struct{} { return c.synced }
 
 // View returns the latest view. Before Started it contains only [Config.Former].

@@ -61,9 +61,9 @@ type Config struct {
 	// be longer than a round trip and shorter than ProbeInterval. Default 80ms.
 	ProbeTimeout time.Duration
 
-	// SuspicionMult is how many probe intervals a suspected node has to prove that it is alive, if
-	// all others suspect it (multiplied by log10 of the number of nodes if that is more than ten).
-	// If few suspect it, it has up to twice that time. Default 3.
+	// SuspicionMult is how many probe intervals a node is given to prove that it is alive when all others
+	// suspect it. If only a few suspect it, it gets up to twice as long. In a cluster of more than ten nodes,
+	// the time is multiplied by log10 of their number. Default 3.
 	SuspicionMult int
 
 	// MaxSlowdown is the factor by which a node that seems to be overloaded may slow down its own

@@ -8,10 +8,10 @@
 // together identify an incarnation. In the gossip a node is called Name/Tag, so a comet that is killed and
 // restarts at once, even at another address, is a new member and does not conflict with its old entry.
 //
-// A [View] is an immutable snapshot of all known incarnations: the live ones and the last ones that went
-// ([Config.GoneLimit]). With the latter a balancer can tell the tag of a dead comet from one that it never
-// heard of. An incarnation that is in no view is unknown, not dead: a node that has just started does not
-// know nodes that went before.
+// A [View] is an immutable snapshot of all known incarnations: the live ones and those that departed most recently
+// ([Config.GoneLimit]). With the latter a balancer can tell the tag of a dead comet from one that it never heard of. An
+// incarnation that is in no view is unknown, not dead: a node that has just started does not know nodes that had left
+// by then.
 //
 // # Guarantees
 //
@@ -19,12 +19,12 @@
 //     about a second. A node that leaves gracefully is Left at once, or Failed if its goodbye was lost. The
 //     goodbye waits up to a quarter of [Config.LeaveTimeout] for state exchanges that others have begun, so
 //     that it also reaches nodes that are just joining.
-//   - Nodes never stop looking for lost ones. memberlist forgets a node that it has given up, so every node
-//     keeps dialling its join list, resolving names each time, and the members that it lost. This finds a
-//     seed that restarts without a join list, and rejoins the halves of a split.
+//   - Nodes never stop looking for lost ones. memberlist forgets a node that it has given up, so every node keeps
+//     dialling its join list, resolving names each time, and the members that it lost. This finds a node that restarts
+//     without a join list of its own, and rejoins the halves of a split.
 //   - A process that ends one incarnation and begins another passes on what the first one knew
 //     ([Config.Former]), so that no node that may be alive is missing from the new views.
-//   - With keys, a node neither reads anything from nor sends anything to nodes without one of them. What it
+//   - With keys, a node neither reads anything from nor sends anything to nodes that have none of these keys. What it
 //     refuses is counted ([Stats]) and logged at a limited rate.
 //   - Invalid metadata removes the node that sent it from the views and has no other effect.
 //

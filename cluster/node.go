@@ -19,7 +19,7 @@ const (
 //	Up      -> Leaving   the node said so (SetState, or the end of its Run)
 //	Leaving -> Up        the node has revoked it
 //	Up      -> Failed    it no longer answers, or a newer incarnation has replaced it
-//	Leaving -> Left      it is gone, in order or not
+//	Leaving -> Left      it is gone, whether it shut down cleanly or not
 //	Failed, Left -> Up, Leaving   it turned out to be alive, or a split has healed
 type State uint8
 

@@ -13,9 +13,9 @@ type View struct {
 	// come first, then by age. The last one with a name and role is thus the newest. A balancer and a
 	// comet may have the same name, because both use the name of their machine by default.
 	//
-	// When a killed node returns at another address before its failure is noticed, both incarnations
-	// are live for a moment. If it takes longer, two nodes have been given the same name, which is
-	// logged.
+	// When a killed node returns at another address before its failure is noticed, both incarnations are live
+	// for a moment. If both stay live for longer than Config.DoubleAfter, two nodes have been given the same
+	// name, which is logged.
 	Nodes []Node
 }
 

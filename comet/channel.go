@@ -9,9 +9,9 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// Channel is a handle for a channel or pattern of a server. Getting one does not create the
-// channel. A channel exists while it has subscribers at this comet, or while the program has a
-// listener, an authorizer or a flag on it. [SecurityPolicy] says what that means for clients.
+// Channel is a handle for a channel or pattern of a server. Getting one does not create the channel. A channel exists
+// while it has subscribers at this comet, or while the program has a listener or an authorizer on it or has changed one
+// of its settings. [SecurityPolicy] says what that means for clients.
 //
 // All handles with the same name refer to the same channel. The methods may be called from any
 // goroutine, and from callbacks.
@@ -20,7 +20,7 @@ type Channel struct {
 	name string
 }
 
-// Channel returns the channel or pattern with this name. The error wraps [bayeux.ErrChannel].
+// Channel returns the channel or pattern with this name. If the name is invalid, the error wraps [bayeux.ErrChannel].
 func (s *Server) Channel(name string) (*Channel, error) {
 	if !bayeux.ValidChannel(name) {
 		return nil, fmt.Errorf("comet: channel %q: %w", name, bayeux.ErrChannel)
@@ -35,10 +35,10 @@ func (c *Channel) Name() string { return c.name }
 // returns false, the message is deleted, and its publisher gets 404::message_deleted. It can change
 // the message with the method Set.
 //
-// It is called without any lock, and may call everything in this package. It runs in the goroutine
-// that handles the publisher's request, in the one that calls [Channel.Publish], or in that of the
-// link to another comet. It delays only the reply to the publisher. If it panics, the message is
-// deleted with 500::internal_error.
+// It is called without any lock, and may call everything in this package. It runs in the goroutine that handles the
+// publisher's request, in the one that calls [Channel.Publish], or in that of the link to another comet. A slow
+// listener delays this message, and later ones from the same publisher or link. If it panics, the message is deleted
+// with 500::internal_error.
 type Listener func(m *Message) bool
 
 // AddListener adds a listener for messages published on the channel, or on those that match the
@@ -107,11 +107,10 @@ func (c *Channel) Exists() bool { return c.srv.exists(c.name) }
 // ErrDeleted is returned by [Channel.Publish] if a listener or extension has deleted the message.
 var ErrDeleted = errors.New("the message was deleted")
 
-// Publish publishes data on the channel, at this comet and at the others of its cloud. No policy or
-// authorizer is asked, but listeners and extensions see the message and may delete it
-// ([ErrDeleted]). The data is a [bayeux.RawJSON], a [Payload], or anything that encoding/json can
-// encode. If from is not nil, it is the publisher for the listeners and for
-// [Channel.SetBroadcastToPublisher].
+// Publish publishes data on the channel, at this comet and at the others of its cloud. No policy or authorizer is
+// asked, but listeners and extensions see the message and may delete it ([ErrDeleted]). The data is a [bayeux.RawJSON],
+// a [Payload], or anything that encoding/json can encode. The session from may be nil. Otherwise listeners see it as
+// Message.From, and [Channel.SetBroadcastToPublisher] applies to it. Publishing to a pattern is an error.
 //
 // When Publish returns, the message is in the queue of every subscriber at this comet. Service
 // channels have no subscribers: only listeners at this comet get the message.

@@ -6,8 +6,8 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// Cloud connects a comet with others. Without one it serves alone. The methods are called from many
-// goroutines and without any lock of the comet, so they may call it back.
+// Cloud connects a comet with others. Without one it serves alone. The methods are called from many goroutines and may
+// call the comet back, except that Interest must not call Deliver or end the sessions of clients.
 //
 // A Cloud may also have a method WaitReady(context.Context). Handshakes of clients, except a
 // [LocalSession], are answered after it has returned. When a comet starts, this keeps clients from

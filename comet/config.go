@@ -45,9 +45,9 @@ type Config struct {
 	// CometD's default, means the same.
 	MaxProcessing time.Duration
 
-	// MaxLazyTimeout [max-lazy-timeout] is how long a lazy message may wait for others to be sent
-	// with, unless its channel has a timeout of its own. Default 5 s, as in CometD. With 0 or less,
-	// lazy messages are sent at once.
+	// MaxLazyTimeout [max-lazy-timeout] is how long a lazy message (see [Channel.SetLazy]) may be delayed,
+	// unless its channel has a timeout of its own. Default 5 s, as in CometD. With 0 or less, lazy messages
+	// are sent at once.
 	MaxLazyTimeout time.Duration
 
 	// LazyChannels [lazy-channels] are broadcast channels and patterns whose messages are lazy,
@@ -67,15 +67,14 @@ type Config struct {
 	// it has subscribed. Default on, as in CometD.
 	BroadcastToPublisher bool
 
-	// MetaConnectDeliverOnly [meta-connect-deliver-only] delivers messages only with the replies to
-	// connects, even over WebSocket. This puts everything that a client gets in one order. Default
-	// off, as in CometD, but always on for callback-polling and for sessions with the ack
-	// extension.
+	// MetaConnectDeliverOnly [meta-connect-deliver-only] delivers messages only with the replies to connects,
+	// even over WebSocket. A client then gets all its messages in a single sequence. Default off, as in
+	// CometD, but always on for callback-polling and for sessions with the ack extension.
 	MetaConnectDeliverOnly bool
 
-	// AllowMessageDeliveryDuringHandshake [allow-message-delivery-during-handshake] sends messages
-	// that are queued during a handshake right behind its reply, which then has their number as
-	// x-messages. Default off, as in CometD: they are sent with the first connect.
+	// AllowMessageDeliveryDuringHandshake [allow-message-delivery-during-handshake] sends messages that are
+	// queued during a handshake right after its reply, whose field x-messages says how many follow. Default
+	// off, as in CometD: they are sent with the first connect.
 	AllowMessageDeliveryDuringHandshake bool
 
 	// AckExtension [ack-extension] offers acknowledged messages to clients that ask for them.
@@ -98,9 +97,9 @@ type Config struct {
 	MaxQueue      int
 	MaxQueueBytes int
 
-	// MaxTotalQueueBytes [max-total-queue-bytes] limits the memory for the queues of all sessions,
-	// not counting the first 4 KiB of each, and for large answers that clients are slow to read. An
-	// answer that exceeds it is not sent, and its connection is closed. A message queued for
+	// MaxTotalQueueBytes [max-total-queue-bytes] limits the memory for the queues of all sessions, not
+	// counting the first 4 KiB of each, and for large answers that clients are slow to read. An answer that
+	// would take the total over the limit is not sent, and its connection is closed. A message queued for
 	// several sessions counts for each, although it is stored once. Default 1 GiB.
 	MaxTotalQueueBytes int
 
@@ -134,10 +133,10 @@ type Config struct {
 	MaxSessionsPerBrowser int
 	MultiSessionInterval  time.Duration
 
-	// TrustClientSession [trust-client-session] accepts a clientId with any browser cookie, or
-	// without one. If it is off, an HTTP request needs the cookie that its handshake had or got,
-	// and sessions made over WebSocket cannot be used over HTTP. Default on, unlike in CometD,
-	// where clients without cookies fail.
+	// TrustClientSession [trust-client-session] accepts a clientId with any browser cookie, or without one. If
+	// it is off, an HTTP request needs the cookie that was sent with, or set by, the session's handshake, and
+	// sessions made over WebSocket cannot be used over HTTP. Default on, unlike in CometD, where clients
+	// without cookies fail.
 	TrustClientSession bool
 
 	// DuplicateMetaConnectHTTPResponseCode [duplicate-meta-connect-http-response-code] is the HTTP
@@ -187,10 +186,9 @@ type Config struct {
 	// continue its session on a new socket.
 	RequireHandshakePerConnection bool
 
-	// WriteTimeout [write-timeout] is how long a client may take to accept what is sent to it, or
-	// 64 KiB of that. After that its connection is closed, but the session and its queue stay for
-	// the next connection. Over HTTP, the time during which a connect is held does not count.
-	// Default 10 s.
+	// WriteTimeout [write-timeout] is how long a client may take to read what is written to it, or each 64 KiB
+	// of a larger write. After that its connection is closed, but the session and its queue stay for the next
+	// connection. Over HTTP, the time during which a connect is held does not count. Default 10 s.
 	WriteTimeout time.Duration
 
 	// ReadTimeout [read-timeout] limits receiving a request, IdleTimeout [idle-timeout] the pause

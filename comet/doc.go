@@ -13,9 +13,9 @@
 // A broadcast is encoded once for each form (JSON, frame, compressed frame), and all subscribers
 // share these bytes. The values of data and ext are passed on as the text that was sent.
 //
-// A held connect ends with the first of these: a message, its timeout, a newer connect of the
-// session, the end of the session, the client closing the connection (noticed at once on Linux), or
-// the server shutting down.
+// A /meta/connect is called a connect here, and a poll when it comes over HTTP. A held connect ends with the first of
+// these: a message, its timeout, a newer connect of the session, the end of the session, the client closing the
+// connection (noticed at once on Linux), or the server shutting down.
 //
 // # Guarantees
 //
@@ -25,20 +25,21 @@
 //     A message is queued for every local subscriber before its publisher gets the reply.
 //   - Messages are delivered at most once. What a broken WebSocket did not accept stays in the queue. What was sent in
 //     an HTTP answer is not repeated, even if it never arrived.
-//   - With the ack extension, messages are delivered at least once and in one order while the session lives. Every
-//     connect reply, on any transport, repeats what the client has not acknowledged yet.
+//   - With the ack extension, no message is lost while the session lives, and all arrive in a single sequence. Every
+//     connect reply, on any transport, repeats what the client has not acknowledged yet. A client that has read
+//     messages but not the reply that ends their batch therefore gets them again.
 //   - Messages reach other comets once and in order, even if the connection of a link breaks, because the link counts
 //     what it receives. The links of CometD's comets use the ack extension instead, and may get a message twice.
 //   - A message that a client refuses for its size (close code 1009) is dropped, and so are later ones of that size or
 //     more. Other messages are still delivered.
-//   - A message is refused if its client has reset the connection after sending it. So a server that resumes after a
-//     pause does not publish messages that its clients have given up on. (Linux only; elsewhere it is published.)
+//   - A server that resumes after a pause does not publish messages that its clients have given up on: it discards a
+//     message whose client has already reset the connection. (Linux only; elsewhere it is published.)
 //   - A session gets one copy of a message, however many of its subscriptions match.
 //   - A newer connection takes over a session atomically, on any transport. Messages are not lost, duplicated or
 //     reordered between the two connections, except for those that the client has not read from the old one.
 //   - A client that does not read delays no other. Its messages queue up to a limit, after which the session ends. Its
-//     connection is closed after a write timeout, even if it accepts a few bytes from time to time. Its own requests
-//     wait for its own replies, and only the newest of its pings is answered.
+//     connection is closed after a write timeout, even if it accepts a few bytes from time to time. While replies pile
+//     up for it, the server stops reading its requests, and answers only the newest of its pings.
 //   - An HTTP answer has messages first, then replies in the order of the requests, then the reply to a connect. On a
 //     WebSocket, messages precede the replies of the frame that caused them. If only connects deliver messages (the ack
 //     extension, MetaConnectDeliverOnly, callback-polling), messages are sent only with the reply to a connect,
@@ -80,8 +81,8 @@
 //   - may block, which delays the request being handled (an outgoing extension of a session delays everyone who
 //     publishes to that session; a remote call delays nobody);
 //   - may panic, which is logged and answered with 500::internal_error, and has no other effect;
-//   - may be added and removed at any time, for messages from then on. The exceptions are [Server.SetPolicy] and
-//     [Server.SetCloud].
+//   - may be added and removed at any time, and the change applies to later messages. The exceptions are
+//     [Server.SetPolicy] and [Server.SetCloud].
 //
 // Callbacks cost nothing where none are registered. A broadcast is encoded once and shared in any
 // case, unless a subscriber has extensions of its own that see its messages.
@@ -99,11 +100,11 @@
 // replies with HTTP status 200. What cannot be read as messages is refused with an HTTP status or a
 // close code:
 //
-//	400, 1007   not JSON in UTF-8, or no messages; a protocol field twice in one;
+//	400, 1007   not JSON in UTF-8, or no messages; a protocol field twice in a message;
 //	            nested deeper than bayeux.MaxDepth
 //	400, 1008   a handshake together with other messages
-//	413, 1009   larger than MaxMessageSize, or 16 MiB from another comet over
-//	            WebSocket; 431 for the header of a request
+//	413, 1009   larger than MaxMessageSize (16 MiB for another comet over WebSocket)
+//	431         request headers that are too large
 //	1002        not frames of a WebSocket client
 //	1003        a binary message
 //	403         an Origin that is not allowed, for every method and for upgrades
@@ -121,14 +122,14 @@
 //     405::channel_invalid or 403::subscription_invalid, malformed advice is ignored, and a handshake among other
 //     messages gets 400.
 //   - An empty subscription array gets 403::subscription_missing. CometD's reply has no successful field.
-//   - A broadcast message without data is refused (400::data_missing), since subscribers would take it for a reply. So is
-//     one to a pattern (405::channel_invalid).
+//   - A broadcast message without data is refused (400::data_missing), since subscribers would take it for a reply.
+//     Publishing to a pattern is refused, too (405::channel_invalid).
 //   - Subscribers never see the fields advice, successful and error of a published message, because clients obey them.
 //   - A session is identified by its clientId alone (TrustClientSession is on by default), even with another cookie, and
 //     may switch between all transports. Clients without a cookie jar would fail otherwise. On a WebSocket, a frame for
 //     another session moves the socket to that session.
-//   - A client whose WebSocket breaks before its first connect is told to handshake again when it connects over another
-//     one. In CometD the session continues, but lacks the subscriptions requested just before the break.
+//   - A client whose WebSocket breaks before its first connect is told to handshake again when it connects over a new
+//     WebSocket. In CometD the session continues, but lacks the subscriptions requested just before the break.
 //   - Over WebSocket, the other replies of a frame do not wait for its connect, and the reply to a held connect comes
 //     before the disconnect reply. CometD's JavaScript client does not close its socket otherwise.
 //   - A WebSocket may be opened on any path below Path. A binary message is refused, not ignored. An older socket of the
@@ -140,18 +141,19 @@
 //   - Queues are bounded by default, per session and in total. A session over the limit ends, or the message is dropped
 //     (FullQueue). Subscriptions and channels are limited, too, since one client could use up all memory.
 //   - Acknowledging a number that was never sent has no effect. CometD then discards everything, even messages that the
-//     client cannot have received. Unacknowledged messages fill the queue until the session ends (CVE-2025-53114).
+//     client cannot have received. Unacknowledged messages count towards the limit of the queue; in CometD before 8.0.9
+//     they could pile up without bound (CVE-2025-53114).
 //   - After a non-lazy message has flushed the queue, the next lazy message starts a new timer. In CometD it waits
 //     for the end of the connect. Links to other comets get lazy messages at once, and each comet delays them itself.
 //   - The advice multiple-clients is withdrawn with the next reply once it no longer applies; CometD's client would keep
 //     polling. MaxSessionsPerBrowser counts only connects that would be held and that carry the browser cookie.
-//   - Without AllowMessageDeliveryDuringHandshake, messages queued for a session on a WebSocket are sent with the client's
-//     first message, as in CometD, but never before the reply to the handshake. If only connects deliver messages, a
-//     connect that is replaced leaves its messages to the one that replaces it.
+//   - Without AllowMessageDeliveryDuringHandshake, messages queued for a session on a WebSocket are sent once the
+//     client sends its next message, as in CometD, but never before the reply to the handshake. If only connects
+//     deliver messages, a connect that is replaced leaves its messages to the one that replaces it.
 //   - MaxProcessing must exceed Timeout. CometD would end sessions whose connect is held.
 //   - A handshake beyond MaxSessions is denied with the advice to retry in 5 s. CometD has no limit.
-//   - A channel exists only while it has subscribers, so unsubscribing from one without any gets 400::channel_missing at
-//     once.
+//   - Unless the program has configured a channel, it exists only while it has subscribers. Unsubscribing from one
+//     without any therefore gets 400::channel_missing at once.
 //   - /oort/, /seti/ and /service/oort are closed to ordinary clients, with or without a cloud.
 //   - Callbacks that fail are answered in the protocol (500::internal_error), where CometD answers some with HTTP 500 and
 //     others with success. The error of a denied handshake can include the reason (403:reason:handshake_denied).
@@ -167,18 +169,16 @@
 // notices when clients hang up. Each remote call has a goroutine, and so has a local session while
 // its callbacks run. [Server.Serve] adds those of fasthttp.
 //
-// Connections that wait have neither a goroutine nor a buffer: idle connections, connects that have
-// been held for more than a few milliseconds, and silent WebSockets. They are parked
-// (internal/park), and a poller notices when the client sends something or hangs up. Then one of a
-// few workers serves the connection. Held connects are answered, and WebSockets written to, by the
-// few goroutines of the flusher, which exist only while there is something to write and do not wait
-// for clients. An answer that its client does not read at once gets its own goroutine, until the
-// write timeout.
+// Connections that wait have neither a goroutine nor a buffer: idle connections, connects that have been held for more
+// than a few milliseconds, and silent WebSockets. They are parked (internal/park), and a poller notices when the client
+// sends something or hangs up. Then one of a few workers serves the connection. Held connects are answered, and
+// WebSockets written to, by a few writer goroutines (the flusher), which exist only while there is something to write
+// and do not wait for clients. An answer that its client does not read at once gets its own goroutine, until the write
+// timeout.
 //
-// Connections cannot be parked on systems other than Linux, without Run, or with TLS that does not
-// come from a [TLSListener]. Then held connects wait in fasthttp's goroutines, as do requests that
-// were sent behind a held one on the same connection. Each WebSocket then has one goroutine for
-// reading, and another while there is something to write.
+// Connections cannot be parked on systems other than Linux, without Run, or with TLS that does not come from a
+// [TLSListener]. Then held connects wait in fasthttp's goroutines, as do requests that are pipelined after a held one.
+// Each WebSocket then has one goroutine for reading, and another while there is something to write.
 //
 // # Locks
 //
@@ -189,11 +189,11 @@
 //	session  (its state and queue)
 //	socket   (its replies, and the states of its reader and its writer)
 //
-// All others are leaves: no further lock is taken while one of them is held. Two exceptions are for
-// tests and local sessions: consistencyCheck holds the locks of several sessions at a time, below
-// that of the channels, and a local session has a lock below that of its session.
+// All others are leaves: no further lock is taken while one of them is held. Two exceptions are for tests and local
+// sessions: consistencyCheck holds the locks of several sessions at a time, taken after the channels lock, and a local
+// session has a lock that is taken after its session's.
 //
-// No callback is called and nothing is written to a connection while a lock is held. The cloud is
-// called with only the lock of interest held, so [Cloud].Interest must not call Deliver or end
-// ordinary sessions. It may do everything else.
+// No callback is called and nothing is written to a connection while a lock is held. The cloud is called with only the
+// lock named interest held, so [Cloud].Interest must not call Deliver or end ordinary sessions. It may do everything
+// else.
 package comet

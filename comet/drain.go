@@ -28,17 +28,17 @@ const (
 //
 //   - A held connect is answered with 402 and advice to handshake, together with the messages queued for
 //     the session.
-//   - A socket gets the messages queued for its session, and is closed with 1012. A new client first gets
-//     the time to subscribe.
-//   - The next connect of any other session is answered in the same way. Drain does not wait for it if
-//     nothing is queued for the session.
+//   - A socket gets the messages queued for its session, and is closed with 1012. A client that has just handshaken is
+//     first given time to subscribe.
+//   - The next connect of any other session is answered like a held one. Drain does not wait for it if nothing is
+//     queued for the session.
 //
 // A session with the ack extension is drained only after it has acknowledged everything. What a
 // client has sent by then is still accepted.
 //
-// The rate is [Config.DrainRate], or higher if ctx's deadline requires it. Other comets stay linked, so
-// they still get what the remaining clients publish. After Drain, call [Server.Leave] and end Run's
-// context.
+// The rate is [Config.DrainRate], or higher if ctx's deadline requires it. Other comets stay linked, so they still get
+// what the remaining clients publish. After Drain, call [Server.Leave], stop the cloud if there is one, and then end
+// the context of Serve or Run.
 func (s *Server) Drain(ctx context.Context) (left int) {
 	s.draining.Store(true)
 	waiting := s.sessions.ordinary()

@@ -6,15 +6,15 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// Extension sees messages before and after everything else. Each function may be nil. Extensions of
-// the server ([Server.AddExtension]) see every message, those of a session ([Session.AddExtension])
-// only what that session sends and gets. Those added first see incoming messages first, and replies
-// and outgoing messages last. Extensions of the server come before those of the session in both
-// directions, as in CometD.
+// Extension sees incoming messages before all other callbacks, and outgoing ones after them. Each function may be nil.
+// Extensions of the server ([Server.AddExtension]) see the messages of all clients, those of a session
+// ([Session.AddExtension]) only what that session sends and gets. Incoming functions run in the order in which the
+// extensions were added, Reply and Outgoing in reverse order. Extensions of the server come before those of the session
+// in both directions, as in CometD.
 //
-// The functions are called in the goroutine that handles a request or publishes, without any lock,
-// and may call everything in this package. They should be quick, since Reply and Outgoing delay
-// others than the sender. They do not see messages of other comets.
+// The functions are called in the goroutine that handles a request or publishes, without any lock, and may call
+// everything in this package. They should be quick, since Reply and Outgoing also delay other clients. They do not see
+// messages that other comets forward.
 type Extension struct {
 	// Incoming sees a message before it is processed. The channel and id are well formed, but the
 	// session may be unknown (From is nil then). Incoming may change the message. If it returns
@@ -28,16 +28,15 @@ type Extension struct {
 	// the reply is sent as it is.
 	Reply func(m *Message) bool
 
-	// Outgoing sees a message before it is delivered, and may change it. If it returns false, the
-	// message is deleted. An extension of the server sees a published message once, before it goes to
-	// the subscribers (to is nil then), and a message delivered to a single session with that session
-	// as to. An extension of a session gets its own copy. If Outgoing panics, the message is delivered
-	// as it is.
+	// Outgoing sees a message before it is delivered, and may change it. If it returns false, the message is
+	// deleted. An extension of the server sees a published message once, before it goes to the subscribers;
+	// the first parameter is then nil. For a message to a single session, it is that session. An extension of
+	// a session gets its own copy. If Outgoing panics, the message is delivered as it is.
 	Outgoing func(to *Session, m *Message) bool
 }
 
-// AddExtension adds an extension for all messages. Calling remove removes it. It may also see
-// replies to messages that came before.
+// AddExtension adds an extension for all messages. Calling remove removes it. The extension may see replies to messages
+// that arrived before it was added.
 func (s *Server) AddExtension(e Extension) (remove func()) { return s.extensions.add(e) }
 
 // incoming shows a message to the extensions. The reply is final when ok is false.

@@ -47,10 +47,9 @@ func (l *LocalSession) Session() *Session {
 	return l.session.handle()
 }
 
-// Subscribe subscribes to a channel or pattern and calls f with each of its messages. All callbacks
-// of a local session run one after the other, in a goroutine that exists while messages are queued.
-// If they are so slow that the queue is full, the session is treated like any other. Messages are
-// shared and must not be changed.
+// Subscribe subscribes to a channel or pattern and calls f with each of its messages. All callbacks of a local session
+// run one after the other, in a goroutine that exists while messages are queued. If they are so slow that the queue is
+// full, Config.FullQueue applies: by default, the session ends. Messages are shared and must not be changed.
 func (l *LocalSession) Subscribe(channel string, f func(*bayeux.Message)) error {
 	name := bayeux.CleanChannel(channel)
 	l.mu.Lock()

@@ -10,8 +10,8 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// Message is a message on its way through the comet, as callbacks see it. A callback may keep it,
-// but must not change it after returning, or while others may have it.
+// Message is a message on its way through the comet, as callbacks see it. A callback may keep it, but may change it
+// only before it returns.
 type Message struct {
 	// Message is what was sent. To change it, use its methods Set and SetExt. Subscribers do not see
 	// fields that were changed by assignment.

@@ -47,8 +47,8 @@ const (
 	// DropTooLarge: the message was larger than its receiver accepts. Another comet says so
 	// beforehand, a client by closing its WebSocket with 1009. The session continues.
 	DropTooLarge Drop = "too_large"
-	// DropForgotten: the connection to another comet broke, and more messages were on their way
-	// than the comet keeps for such cases.
+	// DropForgotten: the connection to another comet broke, and more messages were on their way than the comet
+	// keeps for resending.
 	DropForgotten Drop = "forgotten"
 	// DropProcessing: the client sent nothing for longer than MaxProcessing while its connect was
 	// held, and its session ended with messages waiting.

@@ -12,11 +12,11 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// Call answers remote calls, which CometD's clients send with remoteCall: messages with an id on
-// /service/target. Each call runs in a goroutine of its own, without any lock, concurrently with
-// all other messages of its caller. The result is data as for [Channel.Publish], and is sent as
-// soon as the call returns, in a message on the same channel with the same id and successful true.
-// The reply to the call's message itself, which has no data, may come before or after.
+// Call answers remote calls, which CometD's clients send with remoteCall: messages with an id on /service/target. Each
+// call runs in a goroutine of its own, without any lock, concurrently with all other messages of its caller. The result
+// is data as for [Channel.Publish], and is sent as soon as the call returns, in a message on the same channel with the
+// same id and successful true. The caller also gets the usual reply to a publish, without data, before or after the
+// result.
 //
 // An error is answered with successful false and the data
 //

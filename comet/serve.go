@@ -53,9 +53,9 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 	return errors.Join(err, <-left)
 }
 
-// FasthttpServer returns a fasthttp server with suitable settings and this comet's handler. To use
-// a handler of your own, replace it and call [Server.Handler] for requests under Path. The settings
-// also ensure that a proxy in front and your handler agree on where a request ends.
+// FasthttpServer returns a fasthttp server with suitable settings and this comet's handler. To use a handler of your
+// own, set the result's Handler field, and call [Server.Handler] for requests under Path. The settings also ensure that
+// a proxy in front and your handler agree on where a request ends.
 func (s *Server) FasthttpServer() *fasthttp.Server {
 	server := framing.NewServer(framing.MaxProxiedHead) // which limits a JSONP request, too
 	server.Handler = s.ownHandler
@@ -75,17 +75,16 @@ func (s *Server) FasthttpServer() *fasthttp.Server {
 // buffers while they wait, which saves about seven eighths of the memory. [Server.Serve] does this
 // by itself.
 //
-//	server := &fasthttp.Server{Handler: mine} // calls comet.Handler for some paths
-//	err := server.Serve(comet.Parking(server, listener))
+//	server := &fasthttp.Server{Handler: mine} // calls s.Handler for some paths
+//	err := server.Serve(s.Parking(server, listener))
 //
 // Call it before the server serves. It works on Linux while Run is running, for TCP and Unix
 // sockets, either plain or from a [TLSListener]. In all other cases, and with MaxConnsPerIP,
 // everything waits in goroutines as usual.
 //
-// When the handler returns from a request that waits, the server considers the response in ctx as
-// sent. The real response is sent later, with the headers that had been set before the comet's
-// handler was called. After a connection has been idle, its requests are counted from zero again
-// (see MaxRequestsPerConn).
+// For a held connect, [Server.Handler] returns before the response exists, and the comet sends it later. Set your own
+// headers before you call Handler; later changes to ctx are ignored. After a connection has been idle, its requests are
+// counted from zero again (see MaxRequestsPerConn).
 func (s *Server) Parking(server *fasthttp.Server, ln net.Listener) net.Listener {
 	if server.MaxConnsPerIP > 0 {
 		return ln
@@ -93,9 +92,9 @@ func (s *Server) Parking(server *fasthttp.Server, ln net.Listener) net.Listener 
 	return s.conns.Listener(server, accept.WithRetry(ln, s.acceptFailed))
 }
 
-// TLSListener returns a listener that speaks TLS on the connections of ln, like [tls.NewListener].
-// A comet needs no goroutine for such a connection while it waits, and less than half of the
-// memory. Set DynamicRecordSizingDisabled in config, so that an answer is sent as a whole.
+// TLSListener returns a listener that speaks TLS on the connections of ln, like [tls.NewListener]. A comet needs no
+// goroutine for such a connection while it waits, and less than half the memory that it would need with
+// tls.NewListener. Set DynamicRecordSizingDisabled in config, so that an answer is sent as a whole.
 func TLSListener(ln net.Listener, config *tls.Config) net.Listener {
 	return netpoll.NewTLSListener(ln, config)
 }

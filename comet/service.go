@@ -19,10 +19,9 @@ import (
 // them as the answer.
 type Service func(m *Message) (answer any, err error)
 
-// HandleService registers f for the messages on a channel, on all channels that match a pattern, or
-// on all that match a template. In the template "/service/rooms/{room}/members", {room} stands for
-// one segment, which is m.Param("room"). Several services may answer the same message. The error
-// wraps [bayeux.ErrChannel].
+// HandleService registers f for the messages on a channel, on all channels that match a pattern, or on all that match a
+// template. In the template "/service/rooms/{room}/members", {room} stands for one segment, which is m.Param("room").
+// Several services may answer the same message. If the channel is invalid, the error wraps [bayeux.ErrChannel].
 //
 // The channel need not be a service channel. On broadcast channels, f sees messages before their
 // subscribers do.

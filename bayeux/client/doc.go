@@ -7,24 +7,24 @@
 //
 // # Sessions
 //
-// [Client.Run] sends the handshake over the first of [Config.Transports] that works, and continues with the first
-// one that the server supports, too. It then sends one /meta/connect after another. The first one of a session,
-// and the first one after a break, ask for an immediate reply (advice timeout 0, like CometD's clients).
+// [Client.Run] sends the handshake over the first of [Config.Transports] that works, and then uses the first of those
+// transports that the server also supports. It sends one /meta/connect after another. The first connect of a session,
+// and the first after a break, ask for an immediate reply (advice timeout 0, like CometD's clients).
 //
 //	event                                           reaction
 //	connection breaks, no reply in time, HTTP≠200   OnBreak; connects again with the same session, after a backoff
 //	402, or advice "handshake"                      OnDisconnect; handshakes after the advised interval
 //	advice "retry" in an unsuccessful reply         OnBreak; connects again after interval and backoff
 //	advice "none", /meta/disconnect by the server   OnDisconnect; Run returns an error
-//	handshake refused with other advice or none     handshakes again after interval and backoff
+//	handshake refused, with other or no advice      handshakes again after interval and backoff
 //	close code 1013, 1011, 1008                     as for a break, but not before LaterDelay
 //	WebSocket refused by an HTTP status             long-polling from then on (see below)
 //	WebSocket fails otherwise, though TCP works     long-polling for this session
 //
-// Every request has a deadline: MaxNetworkDelay for a reply, plus the advised timeout for that to a /meta/connect.
-// A WebSocket that misses it is closed, as by CometD's JavaScript client. After a WebSocket has opened once, the
-// client does not fall back to long-polling. Unlike CometD's client, it does not conclude from an unreachable
-// server, or from a gateway's 502, 503, 504 or 429, that the server does not support WebSockets.
+// Every request has a deadline: MaxNetworkDelay, plus the advised timeout if it is a /meta/connect. A WebSocket that
+// misses the deadline is closed, as by CometD's JavaScript client. After a WebSocket has opened once, the client does
+// not fall back to long-polling. Unlike CometD's client, it does not conclude from an unreachable server, or from a
+// gateway's 502, 503, 504 or 429, that the server does not support WebSockets.
 //
 // The backoff doubles from BackoffMin to BackoffMax, with jitter. The first handshake after a 402 waits only for
 // the interval that the server advises, however long the server was unreachable before, because the server
@@ -36,9 +36,9 @@
 // server puts messages into the responses of both, their order is undefined, even for one publisher. CometD's
 // metaConnectDeliverOnly avoids this.
 //
-// Nothing is sent twice. Requests in flight when a connection breaks fail with the reason; the server may or may
-// not have processed them. Subscriptions are not renewed automatically: subscribe in OnHandshake, as with CometD's
-// clients. Messages in flight from the server are lost, unless it grants [Config.Resume].
+// Nothing is sent twice. Requests in flight when a connection breaks fail with the connection's error; the server may
+// or may not have processed them. Subscriptions are not renewed automatically: subscribe in OnHandshake, as with
+// CometD's clients. Messages in flight from the server are lost, unless it grants [Config.Resume].
 //
 // Everything is bounded: batches in flight ([ErrBusy]), received messages not yet consumed (the client first stops
 // reading, then fails with [ErrOverflow]), the size of frames and responses ([ErrTooLarge]), and every dial, write
@@ -48,9 +48,9 @@
 // # Wire format
 //
 // A batch is one JSON array, in one text frame or in the body of one POST to [Config.URL]. Message ids are decimal
-// numbers as strings, unique for the lifetime of the client. Like CometD's clients, this one takes a message on a
-// broadcast or service channel for a reply if it has an id and no data, and a /meta/disconnect without an id for
-// one that the server has initiated.
+// numbers as strings, unique for the lifetime of the client. As for CometD's clients, a message on a broadcast or
+// service channel is a reply if it has an id and no data. A /meta/disconnect without an id means that the server has
+// ended the session.
 //
 // Redirects are not followed, since a handshake may carry a secret. Each client has its own cookies, which both
 // transports share.

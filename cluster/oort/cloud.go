@@ -98,7 +98,7 @@ func New(cfg Config, members Members, comet Comet) (*Cloud, error) {
 	return c, nil
 }
 
-// URL returns this comet's name in the cloud.
+// URL returns Config.URL, which identifies this comet in the cloud.
 func (c *Cloud) URL() string { return c.me.url }
 
 // ID returns the oortId of this incarnation.

@@ -18,8 +18,8 @@ import (
 // Config is the configuration of a [Cloud]. Start with [DefaultConfig].
 type Config struct {
 	// URL is this comet's Oort URL: the address of its Bayeux endpoint as other comets reach it
-	// ("http://10.0.0.7:8081/cometd"), never that of a balancer. It is the comet's name in the
-	// cloud and is compared as an exact string.
+	// ("http://10.0.0.7:8081/cometd"), never that of a balancer. It identifies the comet in the cloud and is
+	// compared as an exact string.
 	URL string
 
 	// Aliases are other URLs under which comets may contact this one. Handshakes made to any other
@@ -30,8 +30,8 @@ type Config struct {
 	// are refused. Required.
 	Secret string
 
-	// Static lists the Oort URLs of comets that do not gossip. Links to them are kept forever. The
-	// comet's own URL is ignored, so that all comets can share one list.
+	// Static lists the Oort URLs of comets to link to directly, without finding them through [Members]. Links
+	// to them are kept forever. The comet's own URL is ignored, so that all comets can share one list.
 	Static []string
 
 	// Channels are broadcast channels and patterns to observe on all comets even without local

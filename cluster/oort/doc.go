@@ -40,7 +40,8 @@
 //     them and logs it. A CometD comet closes the link when it gets a message that is too large for it; that message
 //     is then dropped.
 //
-// CometD's links ask for the ack extension ("ext":{"ack":true}), which the comet may grant. These links do not.
+// CometD's links ask for the ack extension ("ext":{"ack":true}), which the comet may grant. Halley's links do not ask
+// for it.
 //
 // # Joining
 //
@@ -48,7 +49,7 @@
 // handshake of the other side. The join is one batch:
 //
 //	/meta/subscribe  "/oort/cloud"
-//	/meta/subscribe  one message for each observed channel
+//	/meta/subscribe  one message for each observed channel (see below)
 //	/oort/cloud      data: the URLs of the comets that it is linked to
 //	/service/oort    data: its own {"oortId","oortURL"}
 //
@@ -58,9 +59,9 @@
 //
 // # Observed channels
 //
-// A comet observes a channel at the others while the channel has a local subscriber, or always if it is in
-// [Config.Channels]. Each link brings the subscriptions at its peer in line with that, one batch at a time. When a
-// session at a peer ends, the link forgets the state of that session and starts over with the next join.
+// A comet subscribes to ("observes") a channel at all other comets, its peers, while the channel has a local
+// subscriber, or always if it is in [Config.Channels]. Each link keeps these subscriptions up to date, one batch at a
+// time. When a session at a peer ends, the link forgets the state of that session and starts over with the next join.
 // [Cloud.Confirmed] lets the reply to a subscribe wait until the established links have caught up.
 //
 // A comet that has just started has no links, so no other comet forwards anything to it or gets anything from it.
@@ -69,9 +70,9 @@
 //
 // # Guarantees
 //
-//   - Each message is delivered once, and for each publisher and channel in the order in which the peer sends. A
-//     broken connection between Halley comets loses nothing as long as the link's session lives at the peer (its
-//     max-interval). What CometD's comets or older ones send while the link is down is lost.
+//   - Each message is delivered once, and for each publisher and channel in the order in which the peer sends. A broken
+//     connection between Halley comets loses nothing as long as the link's session lives at the peer (its
+//     max-interval). What CometD's comets, or Halley's of version 0.1.0, send while the link is down is lost.
 //   - Messages on meta and service channels and on the cloud's own channels (/oort/**, /seti/**) never pass from a
 //     link to local clients. Each message that is not delivered is counted.
 //   - Interest, PeerHandshake, PeerMessage and PeerGone neither block nor call back. Confirmed blocks for at most

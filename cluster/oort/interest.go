@@ -80,10 +80,10 @@ func (l *link) note(channel string, wanted bool) {
 	l.signal()
 }
 
-// Confirmed waits until all linked comets, including those about to join, have confirmed that they
-// forward messages on channel. It returns at the latest after [Config.ConfirmTimeout] or when ctx
-// ends. It does not wait for a link that is down or goes down, or for one that was too late before,
-// until that answers again. A refusal of the channel counts as an answer.
+// Confirmed waits until all linked comets, including those about to join, have confirmed that they forward messages on
+// channel. It returns at the latest after [Config.ConfirmTimeout] or when ctx ends. It does not wait for a link that is
+// down or goes down. A link that has timed out is not waited for until it answers again. A refusal of the channel
+// counts as an answer.
 func (c *Cloud) Confirmed(ctx context.Context, channel string) {
 	channel = bayeux.CleanChannel(channel)
 	c.mu.Lock()

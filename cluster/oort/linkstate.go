@@ -9,8 +9,8 @@ const (
 	// Dialing: there is no session yet. The handshake is in progress or will be repeated. (CometD:
 	// HANDSHAKE_SENT.)
 	Dialing State = iota + 1
-	// Refused: the peer has refused the last handshake. It will be repeated, since the secret may just
-	// be changing.
+	// Refused: the peer has refused the last handshake. It will be repeated, since the secret may be in the
+	// middle of a rotation.
 	Refused
 	// Handshaken: the peer has accepted the handshake. Its own handshake, for the link in the other
 	// direction, is awaited.

@@ -1,6 +1,6 @@
-// Package access is the security policy of the program comet. It authenticates clients by JSON Web
-// Tokens, and authorizes what they do with channels by rules from a file. [New] creates a [Policy]
-// from a [Config], [Policy.Install] adds it to a comet, and [Policy.Run] reloads its files.
+// Package access is the security policy of the program comet. It authenticates clients by JSON Web Tokens, and
+// authorizes what they do with channels by rules from a file. [New] creates a [Policy] from a [Config],
+// [Policy.Install] adds it to a comet, and [Policy.Run] reloads its files and ends sessions whose tokens have expired.
 //
 // # Tokens
 //
@@ -8,15 +8,15 @@
 // Authorization header ("Bearer …") of the HTTP request or WebSocket upgrade. After that, the
 // clientId alone identifies the session, as usual in Bayeux.
 //
-// A token is valid if one of the keys has signed it, with an algorithm that fits this key: HS256,
-// HS384 or HS512 with a secret of at least that many bits, RS… and PS… with RSA keys of at least 2048
-// bits, ES… with the curve that belongs to it, or EdDSA with Ed25519. The header of the token can
-// select one of the keys, but not how a key is used, and "none" fits no key. In addition, exp, nbf,
-// iss and aud must be valid. Tokens with a crit header are refused, and iat is ignored.
+// A token is valid if one of the keys has signed it, with an algorithm that fits this key: HS256, HS384 or HS512 with a
+// secret of at least 256, 384 or 512 bits respectively, RS… and PS… with RSA keys of at least 2048 bits, ES… with the
+// curve that belongs to it, or EdDSA with Ed25519. The header of the token can select one of the keys, but not how a
+// key is used, and "none" fits no key. In addition, exp, nbf, iss and aud must be valid. Tokens with a crit header are
+// refused, and iat is ignored.
 //
-//	event                                    what the client sees                     [Denial]
+//	event                                    what the client sees                     Denial
 //	no token, and anonymous is not allowed   403::handshake_denied, advice none       missing
-//	an invalid token                         the same, even if anonymous is allowed   all others
+//	an invalid token                         the same, even if anonymous is allowed   any other value
 //	the token expires (after the leeway)     within 2 s, its connect is answered      -
 //	                                         with 402, advice handshake
 //
@@ -25,13 +25,12 @@
 //
 // # Rules
 //
-// Rules can only grant something. What no rule grants is denied with
-// 403:denied_by_not_granting:subscribe_denied (or publish_denied, create_denied,
-// channel_create_denied), the errors of CometD's authorizers. Without a rules file, everything is
-// allowed. [Rules.Decide] makes the whole decision. To subscribe to a pattern, a client needs a rule
-// that covers all of it. Creating a channel needs a permission of its own only if a rule mentions it;
-// otherwise, every client that may subscribe or publish may also create the channel. Rules apply when a
-// client subscribes or publishes, so changed rules do not end existing subscriptions.
+// Rules can only grant something. What no rule grants is denied with 403:denied_by_not_granting:subscribe_denied (or
+// publish_denied, create_denied, channel_create_denied), the errors of CometD's authorizers. Without a rules file,
+// everything is allowed. [Rules.Decide] makes the whole decision. To subscribe to a pattern, a client needs a rule that
+// covers all of it. Creating a channel needs a permission of its own only if some rule in the file lists create;
+// otherwise, every client that may subscribe or publish may also create the channel. Rules apply when a client
+// subscribes or publishes, so changed rules do not end existing subscriptions.
 //
 // Rules do not apply to other comets of the cloud, to local sessions, or to what the program itself
 // publishes.

@@ -19,8 +19,7 @@ import (
 // watchPeriod is how often the files are looked at.
 const watchPeriod = 5 * time.Second
 
-// Policy is the [comet.SecurityPolicy] that a configuration asks for. Its methods may
-// be called from any goroutine.
+// Policy is a [comet.SecurityPolicy] built from a [Config]. Its methods may be called from any goroutine.
 type Policy struct {
 	// fixed after construction
 	cfg       Config
@@ -80,7 +79,9 @@ func (p *Policy) logSkipped(skipped []error) {
 	}
 }
 
-// Install sets the policy of a comet. Call it before the comet's Run and before its first request.
+// Install sets the policy of a comet, and adds the listener that tracks when tokens expire. To combine the policy with
+// checks of your own, call Install, and then SetPolicy with a type that embeds the *Policy. Call it before the comet's
+// Run and before its first request.
 func (p *Policy) Install(s *comet.Server) {
 	s.SetPolicy(p)
 	s.AddSessionListener(comet.SessionListener{

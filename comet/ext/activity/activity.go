@@ -22,22 +22,21 @@ const (
 	ClientServer
 )
 
-// New returns the extension, for [comet.Server.AddExtension]. A session ends with the first
-// /meta/connect that arrives later than most after the last activity. Sessions that existed before
-// the extension was added are not affected.
-func New(kind Kind, most time.Duration) comet.Extension { return with(kind, most, time.Now) }
+// New returns the extension, for [comet.Server.AddExtension]. A session ends with the first /meta/connect that arrives
+// more than maxIdle after the last activity. Sessions that existed before the extension was added are not affected.
+func New(kind Kind, maxIdle time.Duration) comet.Extension { return with(kind, maxIdle, time.Now) }
 
-func with(kind Kind, most time.Duration, now func() time.Time) comet.Extension {
+func with(kind Kind, maxIdle time.Duration, now func() time.Time) comet.Extension {
 	return comet.Extension{Incoming: func(m *comet.Message) bool {
 		if m.Channel == bayeux.MetaHandshake && m.From != nil && !m.From.Local() {
-			m.From.AddExtension(watch(kind, most, now))
+			m.From.AddExtension(watch(kind, maxIdle, now))
 		}
 		return true
 	}}
 }
 
 // watch is the extension of one session.
-func watch(kind Kind, most time.Duration, now func() time.Time) comet.Extension {
+func watch(kind Kind, maxIdle time.Duration, now func() time.Time) comet.Extension {
 	var last atomic.Int64
 	active := func() { last.Store(now().UnixNano()) }
 	active()
@@ -45,7 +44,7 @@ func watch(kind Kind, most time.Duration, now func() time.Time) comet.Extension 
 		switch {
 		case m.Channel != bayeux.MetaConnect:
 			active()
-		case m.From != nil && now().UnixNano()-last.Load() > most.Nanoseconds():
+		case m.From != nil && now().UnixNano()-last.Load() > maxIdle.Nanoseconds():
 			m.From.Disconnect()
 		}
 		return true

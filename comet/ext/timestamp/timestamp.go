@@ -1,5 +1,5 @@
-// Package timestamp adds a field "timestamp" with the time to every message and reply that the
-// comet sends, like CometD's TimestampExtension. Clients do not evaluate it.
+// Package timestamp adds a field "timestamp" with the time to every message and reply that the comet sends, like
+// CometD's TimestampExtension. Clients ignore it.
 package timestamp
 
 import (

@@ -11,9 +11,8 @@
 //
 //	"ext":{"timesync":{"tc":1700000000000,"ts":1700000000012,"p":7,"a":4}}
 //
-// a = tc+o+l-ts is the client's error. It is sent only to clients that have sent l, and these get
-// no timesync field at all if their error is smaller than the accuracy, unless l is 0. Malformed
-// fields are ignored.
+// The field a = tc+o+l-ts is the client's error. It is sent only if the client has sent l. If l is not 0 and the error
+// is smaller than the accuracy, the reply has no timesync field at all. Malformed fields are ignored.
 package timesync
 
 import (
