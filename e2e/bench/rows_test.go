@@ -37,7 +37,7 @@ func scenarios(waiting, busy int, settled, warm, measured string) []scenario {
 			name: "sockets", args: with(crowd, "--transport", "websocket"),
 			servers: []server{ours, bare, faye, cometd},
 			figures: []figure{{
-				row: fmt.Sprintf("an idle WebSocket client, at %d: resident memory, KiB", waiting), format: "%.1f",
+				row: fmt.Sprintf("an idle WebSocket client, %d of them: resident memory, KiB", waiting), format: "%.1f",
 				of:     func(r *load.Report) float64 { return kib(r.Memory.IdlePerClient) },
 				target: atMost(8, "8 KiB"),
 			}},
@@ -47,12 +47,12 @@ func scenarios(waiting, busy int, settled, warm, measured string) []scenario {
 			servers: []server{ours, bare, faye, cometd},
 			figures: []figure{
 				{
-					row: fmt.Sprintf("a held long-poll, at %d: resident memory, KiB", waiting), format: "%.1f",
+					row: fmt.Sprintf("a held long-poll, %d of them: resident memory, KiB", waiting), format: "%.1f",
 					of:     func(r *load.Report) float64 { return kib(r.Memory.IdlePerClient) },
 					target: atMost(8, "8 KiB"),
 				},
 				{
-					row: "the same after each was answered and came back three times, KiB", format: "%.1f",
+					row: "the same after three waves, KiB", format: "%.1f",
 					of:     func(r *load.Report) float64 { return kib(r.Memory.Waves[len(r.Memory.Waves)-1].PerClient) },
 					target: atMost(8, "8 KiB"),
 				},
@@ -105,6 +105,6 @@ func atMost(most float64, text string) func(map[string]float64) (string, bool) {
 // ofBare wants a multiple of the bare server's figure.
 func ofBare(times float64) func(map[string]float64) (string, bool) {
 	return func(m map[string]float64) (string, bool) {
-		return fmt.Sprintf("%.1f × bare (is %.2f)", times, m[ours.column]/m[bare.column]), m[ours.column] <= times*m[bare.column]
+		return fmt.Sprintf("%.1f × bare (measured: %.2f)", times, m[ours.column]/m[bare.column]), m[ours.column] <= times*m[bare.column]
 	}
 }

@@ -51,7 +51,7 @@ func TestSideBySide(t *testing.T) {
 			}
 		}
 	}
-	fmt.Printf("\n%s; %s. Medians of %d pairs (least to most), 1/%d of all clients and requests.\n\n%s\n", time.Now().Format("2 January 2006"), machine(), pairs, part, tab)
+	fmt.Printf("\n%s; %s. Medians of %d rounds (least to most), 1/%d of all clients and requests.\n\n%s\n", time.Now().Format("2 January 2006"), machine(), pairs, part, tab)
 }
 
 // smoke measures little and asserts no figure, only that there is one.

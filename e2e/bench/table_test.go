@@ -112,7 +112,7 @@ func TestTable(t *testing.T) {
 	want := `| | comet | bare | Faye 1.4.3 | CometD 8.0.10 | target |
 |---|---:|---:|---:|---:|---|
 | memory | 7.0 (5.0 to 9.0) | 1.0 (1.0 to 1.0) | - | - | 8 KiB: met |
-| lost | 4 (4 to 4) | 2 (1 to 2) | - | - | 1.5 × bare (is 2.00): **missed** |
+| lost | 4 (4 to 4) | 2 (1 to 2) | - | - | 1.5 × bare (measured: 2.00): **missed** |
 | doubled | 0 (0 to 0) | 0 (0 to 0) | - | - | |
 
 Not every run was clean:

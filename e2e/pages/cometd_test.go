@@ -160,7 +160,7 @@ func TestFromCometD(t *testing.T) {
 	replace := m.blocks("### Step 3:")
 	m.do(replace[0])
 	m.stopCometD("java-1")
-	m.do(replace[1])
+	m.do(replace[1:]...)
 	m.talk("with one Java server")
 	m.takeBack("go-2")
 	m.cometd("java-1")
@@ -172,7 +172,7 @@ func TestFromCometD(t *testing.T) {
 	} {
 		m.do(next.Replace(replace[0]))
 		m.stopCometD(next.Replace("java-1"))
-		m.do(next.Replace(replace[1]))
+		m.do(next.Replace(replace[1]), next.Replace(replace[2]))
 	}
 	m.talk("without Java")
 
