@@ -17,5 +17,5 @@ func declareRouting(s *cli.Settings, r *balancer.Routing) {
 	s.Int(&r.IPPrefix6, "ip-prefix6", "BITS", "How many leading bits of an IPv6 address identify a client for routing.")
 	s.Duration(&r.SlowStart, "slow-start", "How long it takes until a comet that has just become healthy gets its full share of new sessions. 0 disables it.")
 	s.Int(&r.LearnSessions, "learn-sessions", "SESSIONS", "How many clientIds of other Bayeux servers to remember, so that clients without cookies stay on their comet. 0 disables it.")
-	s.Duration(&r.LearnTime, "learn-time", "Forget a clientId remembered by --learn-sessions when it has not been used over HTTP for this long, and has no WebSocket.")
+	s.Duration(&r.LearnTime, "learn-time", "Forget a clientId remembered by --learn-sessions when its session has been idle for this long. A request over HTTP or a /meta/connect on a WebSocket counts as activity.")
 }

@@ -44,13 +44,13 @@ type Usage struct{ Listen, TLSListen, Name, Admin string }
 // Declare binds the settings. listen and name are the defaults of --listen and --name.
 func Declare(s *cli.Settings, listen, name string, usage Usage) *Settings {
 	set := &Settings{Source: s, Cluster: cluster.DefaultConfig(), Listen: listen, Name: name}
-	s.String(&set.Listen, "listen", "ADDR", "Address for "+usage.Listen+", HOST:PORT. Port 0 picks a free one. HOST may also be a network or an interface of this node, as in 10.1.0.0/16:8080 or eth1:8080, or empty for the node's only address. 0.0.0.0 means all interfaces. The settings for other addresses accept the same forms.").Example(listen)
+	s.String(&set.Listen, "listen", "ADDR", "Address for "+usage.Listen+", HOST:PORT. Port 0 picks a free one. HOST may also be a network or an interface of this node, as in 10.1.0.0/16:8080 or eth1:8080, or empty to have the node pick its own address. 0.0.0.0 means all interfaces. The settings for other addresses accept the same forms.").Example(listen)
 	if usage.TLSListen != "" {
 		s.String(&set.TLSListen, "tls-listen", "ADDR", usage.TLSListen)
 	}
 	s.String(&set.Name, "name", "NAME", usage.Name+" Defaults to the host name.").Local("node-1")
 	s.String(&set.Gossip, "gossip", "ADDR", "Address for gossip, on TCP and UDP. Empty disables gossip.")
-	s.String(&set.Advertise, "gossip-advertise", "ADDR", "Gossip address that other nodes should use. Defaults to --gossip, with this node's own address if it listens on all interfaces.")
+	s.String(&set.Advertise, "gossip-advertise", "ADDR", "Gossip address that other nodes should use. Defaults to --gossip. If that listens on all interfaces, this node's own address is used as the host.")
 	s.List(&set.Cluster.Join, "join", "ADDR", "Gossip addresses of other nodes. One that is alive is enough. Names are resolved again on each attempt.")
 	s.String(&set.Admin, "admin", "ADDR", "Address of the admin listener, with "+usage.Admin+". Empty disables it.")
 	s.String(&set.PortFile, "port-file", "FILE", "Write the bound addresses to this file, one SETTING=ADDR per line, such as listen=127.0.0.1:8080.").Made()
