@@ -58,7 +58,7 @@ func (c *chaosSettings) declare(s *cli.Settings) {
 		"Can be repeated. Without a command, --compose chooses the fault.").NoEnv()
 	s.Pairs(&c.every, "every", "WHEN COMMAND", "Like --at, but repeated at this interval. The first fault comes after one interval.").NoEnv()
 	s.String(&c.compose, "compose", "SERVICE", "Docker Compose service to break, as SERVICE or PROJECT/SERVICE. One of its containers, chosen at random, is killed, stopped, paused or disconnected "+
-		"and comes back after --outage. This happens every 20 s unless --at or --every is set.").NoEnv()
+		"and comes back after --outage. This happens after 10 s (or halfway through a run shorter than 20 s) and then every 20 s. To choose the times, use --at or --every without a command.").NoEnv()
 	traffic{clients: &r.Clients, rooms: &r.Rooms, publishers: &r.Publishers, size: &r.Size, rate: &r.Rate}.declare(s)
 	deeds := make([]string, 0, 4)
 	for _, d := range chaos.AllDeeds() {

@@ -47,7 +47,7 @@ type traffic struct {
 
 func (t traffic) declare(s *cli.Settings) {
 	s.Int(t.clients, "clients", "CLIENTS", "How many clients subscribe.").NoEnv()
-	s.Int(t.rooms, "rooms", "CHANNELS", "How many channels to spread them over.").NoEnv()
+	s.Int(t.rooms, "rooms", "CHANNELS", "How many channels to spread the clients over. The report calls them rooms.").NoEnv()
 	s.Int(t.publishers, "publishers", "SESSIONS", "How many sessions publish, at most one per channel.").NoEnv()
 	s.Float(t.rate, "rate", "PER-SECOND", "How many messages to publish per second, over all channels.").NoEnv()
 	s.Bytes(t.size, "size", "Size of a message's data as JSON, at least 64.").NoEnv()
@@ -58,10 +58,10 @@ func declareLoad(s *cli.Settings, c *load.Config) {
 	cli.Enum(s, &c.Transport, "transport", []load.Transport{load.WebSocket, load.LongPolling}, "Transport of clients and publishers.").NoEnv()
 	s.Int(&c.Frozen, "frozen", "CLIENTS", "How many additional clients connect and then stop reading. What they miss is not counted.").NoEnv()
 	s.Int(&c.Window, "window", "MESSAGES", "Instead of using --rate, publish as fast as messages are delivered, with this many in flight per channel. 0 disables it.").NoEnv()
-	s.Duration(&c.Duration, "duration", "How long to measure. 0 publishes only the waves.").NoEnv()
+	s.Duration(&c.Duration, "duration", "How long to measure. 0 skips the warm-up and the measurement, but not --waves.").NoEnv()
 	s.Duration(&c.WarmUp, "warm-up", "How long to publish before measuring.").NoEnv()
 	s.Int(&c.Waves, "waves", "WAVES", "Before the warm-up, send one message to all clients at once, this many times. Memory is measured after each.").NoEnv()
-	s.Duration(&c.Settle, "settle", "How long to wait after all clients have connected, and after a wave before memory is measured.").NoEnv()
+	s.Duration(&c.Settle, "settle", "How long to wait once all clients have connected. With --pid, also how long to wait after each wave before measuring memory.").NoEnv()
 	s.Int(&c.AtOnce, "at-once", "CLIENTS", "How many clients connect at the same time.").NoEnv()
 	s.Duration(&c.Timeout, "timeout", "Timeout for an answer, a wave or a delivery.").NoEnv()
 	s.Int(&c.PID, "pid", "PID", "Process ID of the server on this machine, to measure its memory and CPU time (Linux). 0 disables it.").NoEnv()

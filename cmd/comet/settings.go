@@ -62,10 +62,10 @@ func declareComet(s *cli.Settings, c *comet.Config) {
 func declareProtocol(s *cli.Settings, c *comet.Config) {
 	s.Duration(&c.Timeout, "timeout", "How long to hold a /meta/connect.")
 	s.Duration(&c.Interval, "interval", "How long clients should pause between /meta/connect requests.")
-	s.Duration(&c.MaxInterval, "max-interval", "How long a session lives without a /meta/connect, in addition to --interval.")
+	s.Duration(&c.MaxInterval, "max-interval", "How long to wait for a client's next /meta/connect, on top of --interval, before its session expires.")
 	s.Duration(&c.MaxProcessing, "max-processing", "How long a session lives without a message from its client while its /meta/connect is held. Must be longer than --timeout. 0 or less means no limit.")
 	s.Duration(&c.SweepPeriod, "sweep-period", "How often to look for expired sessions.")
-	s.Bool(&c.HandshakeReconnect, "handshake-reconnect", "Send maxInterval with the advice, so that clients that were away for too long handshake by themselves.")
+	s.Bool(&c.HandshakeReconnect, "handshake-reconnect", "Send maxInterval with the advice, so that a client can tell when its session has expired and handshake again by itself.")
 	s.Bool(&c.BroadcastToPublisher, "broadcast-to-publisher", "Deliver a message to its publisher, too, if it has subscribed.")
 	s.Bool(&c.MetaConnectDeliverOnly, "meta-connect-deliver-only", "Deliver messages only with replies to /meta/connect.")
 	s.Bool(&c.AllowMessageDeliveryDuringHandshake, "allow-message-delivery-during-handshake", "Send messages that are queued during a handshake together with its reply.")
@@ -73,9 +73,9 @@ func declareProtocol(s *cli.Settings, c *comet.Config) {
 	s.Bool(&c.ValidateMessageFields, "validate-message-fields", "Reject message IDs that are not made of letters and digits.")
 	s.List(&c.LazyChannels, "lazy-channels", "CHANNEL[=TIME]", "Channels and patterns whose messages may be held back and sent together with others, for up to TIME. TIME defaults to --max-lazy-timeout.")
 	s.Duration(&c.MaxLazyTimeout, "max-lazy-timeout", "Maximum delay of a lazy message. 0 disables delays.")
-	s.Bool(&c.TrustClientSession, "trust-client-session", "Accept a clientId without the browser cookie of its handshake.")
+	s.Bool(&c.TrustClientSession, "trust-client-session", "Accept a clientId even if the request lacks the browser cookie from that session's handshake.")
 	s.Int(&c.MaxSessionsPerBrowser, "max-sessions-per-browser", "CONNECTS", "How many /meta/connect requests to hold at a time for one browser cookie. 0 holds none, a negative number means no limit. Clients without the cookie are not limited.")
-	s.Duration(&c.MultiSessionInterval, "multi-session-interval", "How often sessions beyond --max-sessions-per-browser should poll. 0 refuses them.")
+	s.Duration(&c.MultiSessionInterval, "multi-session-interval", "How often sessions beyond --max-sessions-per-browser should poll. 0 refuses their /meta/connect requests.")
 	s.Int(&c.DuplicateMetaConnectHTTPResponseCode, "duplicate-meta-connect-http-response-code", "STATUS", "HTTP status for a held /meta/connect that a newer one replaces.")
 }
 
@@ -86,7 +86,7 @@ func declareLimits(s *cli.Settings, c *comet.Config) {
 	s.Bytes(&c.MaxQueueBytes, "max-queue-bytes", "Maximum size of the queue of a session.")
 	s.Bytes(&c.MaxTotalQueueBytes, "max-total-queue-bytes", "Maximum size of all queues together.")
 	cli.Enum(s, &c.FullQueue, "full-queue", []comet.FullQueue{comet.FullQueueCut, comet.FullQueueDrop}, "What to do with a message for a full queue: cut ends the session, drop drops the message.")
-	s.Int(&c.PeerQueueFactor, "peer-queue-factor", "FACTOR", "How many times larger this comet's queue for another comet may be than its queue for a client.")
+	s.Int(&c.PeerQueueFactor, "peer-queue-factor", "FACTOR", "The queue for another comet may be this many times as large as the queue for a client.")
 	s.Int(&c.MaxSessions, "max-sessions", "SESSIONS", "Maximum number of clients with a session. 0 means no limit.")
 	s.Int(&c.MaxSubscriptions, "max-subscriptions", "CHANNELS", "Maximum number of channels and patterns that a session may subscribe to. 0 means no limit.")
 	s.Int(&c.MaxChannels, "max-channels", "CHANNELS", "Maximum number of channels and patterns with subscribers. 0 means no limit.")
@@ -96,14 +96,14 @@ func declareLimits(s *cli.Settings, c *comet.Config) {
 func declareTransports(s *cli.Settings, c *comet.Config) {
 	s.Words(&c.AllowedTransports, "allowed-transports", "TRANSPORT", comet.DefaultConfig().AllowedTransports, "Transports to accept, in the order in which they are announced.")
 	s.String(&c.CallbackParameter, "callback-parameter", "NAME", "Query parameter with the name of the JSONP callback.")
-	s.Int(&c.CallbackParameterMaxLength, "callback-parameter-max-length", "CHARACTERS", "Maximum length of that name.")
+	s.Int(&c.CallbackParameterMaxLength, "callback-parameter-max-length", "CHARACTERS", "Maximum length of the JSONP callback's name.")
 	s.String(&c.WebSocketProtocol, "ws-protocol", "NAME", "WebSocket subprotocol that clients must offer. Empty: none is required.")
 	s.Bool(&c.WebSocketPermessageDeflate, "ws-enable-extension-permessage-deflate", "Allow compression on WebSockets (permessage-deflate).")
 	s.Int(&c.WebSocketMessagesPerFrame, "ws-messages-per-frame", "MESSAGES", "Maximum number of messages in a WebSocket frame. 0 or less puts all that are queued into one.")
 	s.Duration(&c.WebSocketIdleTimeout, "ws-idle-timeout", "Close a WebSocket when nothing has been received on it for this long.")
 	s.Bool(&c.RequireHandshakePerConnection, "ws-require-handshake-per-connection", "Reject a clientId on any WebSocket other than the one of its handshake.")
 	s.Duration(&c.ShutdownTimeout, "shutdown-timeout", "How long to wait, as the last step of a shutdown, for clients to read what is queued for them. Counts towards --drain-timeout.")
-	s.Int(&c.DrainRate, "drain-rate", "SESSIONS", "How many sessions per second, at least, to move away when the comet stops.")
+	s.Int(&c.DrainRate, "drain-rate", "SESSIONS", "Minimum number of sessions per second to move away when the comet stops.")
 }
 
 // url returns the comet's own URL as configured, or "" if it is derived from the address.

@@ -20,7 +20,7 @@ type security struct {
 
 func declareAccess(s *cli.Settings, c *access.Config) {
 	*c = access.DefaultConfig()
-	s.String(&c.KeyFile, "jwt-key-file", "FILE", "PEM file with the public keys (RSA, EC, Ed25519) or certificates that verify clients' tokens (JWT). Reloaded when it changes. With this setting or one of the next two, clients need a token.")
+	s.String(&c.KeyFile, "jwt-key-file", "FILE", "PEM file with the public keys (RSA, EC, Ed25519) or certificates that verify clients' tokens (JWT). Reloaded when it changes. If this, --jwt-jwks-file or --jwt-secret-file is set, clients need a token.")
 	s.String(&c.JWKSFile, "jwt-jwks-file", "FILE", "JSON Web Key Set with such keys, instead of --jwt-key-file.")
 	s.String(&c.SecretFile, "jwt-secret-file", "FILE", "File with an HMAC secret of at least 32 bytes, instead of --jwt-key-file.")
 	s.Words(&c.Algorithms, "jwt-algorithms", "NAME", access.Algorithms(), "Signature algorithms to accept, any of "+strings.Join(access.Algorithms(), ", ")+". Empty: all that fit the keys.")
@@ -28,7 +28,7 @@ func declareAccess(s *cli.Settings, c *access.Config) {
 	s.List(&c.Audience, "jwt-audience", "NAME", "Accepted audiences (aud) of tokens. Empty accepts any.")
 	s.Duration(&c.Leeway, "jwt-leeway", "How far the clocks of token issuers may differ from this one.")
 	s.Bool(&c.RequireExpiry, "jwt-require-expiry", "Reject tokens that do not expire (exp).")
-	s.List(&c.Fields, "jwt-fields", "FIELD", "Fields in the ext of a handshake that may contain the token. If none does, it is read from the header Authorization: Bearer.")
+	s.List(&c.Fields, "jwt-fields", "FIELD", "Fields in the ext of a handshake that may contain the token. If none does, the token is read from the header Authorization: Bearer.")
 	s.Bool(&c.EndExpired, "jwt-end-expired", "End a session when its token expires, so that the client returns with a new one.")
 	s.Bool(&c.Anonymous, "anonymous", "Accept clients without a token. A token that is sent still has to be valid.")
 	s.String(&c.RulesFile, "rules-file", "FILE", "YAML file with rules for who may subscribe to, publish to and create which channels (docs/authorization.md). Reloaded when it changes. Empty: everyone may do everything.")
