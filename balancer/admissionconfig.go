@@ -9,12 +9,12 @@ import (
 // Admission limits the rate of new sessions and what a client may use. Each balancer counts for itself: with several in
 // front of the same comets, each admits the full amount.
 type Admission struct {
-	// HandshakeBurst is how much of [Config.HandshakeRate] can be saved up, as a time: 1 s admits
-	// one second's worth at once after a pause. Default 250 ms.
+	// HandshakeBurst is the size of a burst of handshakes, expressed as a time at [Config.HandshakeRate]. With 1 s, one
+	// second's worth of handshakes is admitted at once after a pause. Default 250 ms.
 	HandshakeBurst time.Duration
 
-	// HandshakeWait is how long a handshake, or an upgrade of the Bayeux path, waits for its turn.
-	// If it still has none after another Limits.RetryMin to RetryMax, it is refused, and the client
+	// HandshakeWait is how long a handshake, or an upgrade of the Bayeux path, waits for its turn. A random time
+	// between Limits.RetryMin and RetryMax is added. If its turn has not come by then, it is refused, and the client
 	// tries again. Default 2 s.
 	HandshakeWait time.Duration
 
@@ -24,15 +24,15 @@ type Admission struct {
 	// behind one address. Default 0: no limit.
 	HandshakeRatePrefix int
 
-	// RequestsPerIP is how many requests per second one address may send, for IPv6 one network of
-	// [Routing.IPPrefix6] bits. After a pause, twice as many are admitted at once. Excess polls and
-	// handshakes wait for their turn, other requests are refused, outside the Bayeux path with 429
-	// and Retry-After. Remember that many clients may share an address. Default 0: no limit.
+	// RequestsPerIP is how many requests per second one address may send. For IPv6, a network of [Routing.IPPrefix6]
+	// bits counts as one address. After a pause, twice as many are admitted at once. Excess polls and handshakes wait
+	// for their turn. Other requests are refused; outside the Bayeux path they get 429 and Retry-After. Remember that
+	// many clients may share an address. Default 0: no limit.
 	RequestsPerIP int `setting:"requests-per-ip"`
 
-	// MaxConns limits all client connections. At the limit, idle connections are closed, the longest idle
-	// first, then requests that wait for a comet are refused. If there are none, the new connection is closed.
-	// Default 0: half of the files that the process may open, less 100, so that each client connection can
+	// MaxConns limits all client connections. At the limit, the balancer makes room by closing idle connections, the
+	// longest idle first, and then by refusing requests that wait for a comet. If there are neither, it closes the new
+	// connection. Default 0: half of the files that the process may open, less 100, so that each client connection can
 	// have a connection to a comet.
 	MaxConns int
 

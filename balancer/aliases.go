@@ -50,10 +50,10 @@ type Trace = headers.Trace
 const (
 	// TraceOff begins no traces.
 	TraceOff = headers.TraceOff
-	// TraceOn begins one for each request without a readable trace, and leaves it to others
-	// whether to record it.
+	// TraceOn begins a trace for each request that has no valid one. The servers behind the balancer decide whether to
+	// record it.
 	TraceOn = headers.TraceOn
-	// TraceSampled does the same, and asks others to record it.
+	// TraceSampled does the same, but asks those servers to record it.
 	TraceSampled = headers.TraceSampled
 )
 
@@ -112,9 +112,9 @@ const (
 	PlaceIP = fleet.PlaceIP
 )
 
-// Keys says what ties a client to its comet, in this order: ClientID uses the tag in the clientId of a message (only
-// for Halley's comets), Cookie the tag in the browser cookie, which the balancer sets, and IP the client's address for
-// requests without another key.
+// Keys says which keys tie a client to its comet. They are tried in the order ClientID, Cookie, IP. ClientID uses the
+// tag in the clientId of a message (only for Halley's comets). Cookie uses the tag in the browser cookie, which the
+// balancer sets. IP uses the client's address, for requests without another key.
 type Keys = fleet.Keys
 
 // Members supplies the comets that gossip. It is implemented by *cluster.Cluster.
@@ -141,8 +141,8 @@ const (
 	ReasonPlacedLoad = fleet.ReasonPlacedLoad
 	// ReasonPlacedIP: a new session was placed by the client's address.
 	ReasonPlacedIP = fleet.ReasonPlacedIP
-	// ReasonRepinned: the comet of a handshake's cookie is down, draining or unknown. Another one
-	// got the handshake, and the client a new cookie.
+	// ReasonRepinned: the comet named by a handshake's cookie is down, draining or unknown. The handshake went to
+	// another comet, and the client got a new cookie.
 	ReasonRepinned = fleet.ReasonRepinned
 	// ReasonRehomed: the same for a WebSocket upgrade.
 	ReasonRehomed = fleet.ReasonRehomed

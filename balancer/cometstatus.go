@@ -18,12 +18,12 @@ type CometStatus struct {
 	// Tag is the tag of its incarnation, with which its clientIds begin. It is empty if the comet
 	// does not gossip.
 	Tag string `json:"tag,omitempty"`
-	// State is the comet's state, Since when it was entered and Reason why.
+	// State is the comet's state. Since is when the comet entered that state, and Reason says why.
 	State  string    `json:"state"`
 	Since  time.Time `json:"since"`
 	Reason string    `json:"reason"`
-	// Drains lists the reasons for draining the comet, even while it is down: it then gets no new
-	// sessions when it returns.
+	// Drains lists the reasons for draining the comet. They remain while it is down, so that it gets no new sessions
+	// when it returns.
 	Drains []string `json:"drains,omitempty"`
 	// CheckError is the error of the last health check, if it failed. The state may have another
 	// reason.

@@ -40,11 +40,10 @@ type Config struct {
 	//	backup      gets new sessions only while no other comet accepts any
 	//	ipv4, ipv6  use only addresses of this kind
 	//
-	// A comet is identified by its normalised URL, or by that of its address if it was
-	// found by name, so balancers with the same list route alike. If a comet is listed
-	// more than once, the first entry counts, and Comets comes before the file. A comet
-	// that also gossips, with the same host and port, is one comet under its gossip
-	// name. Comets that disappear from the list are drained. Default none.
+	// A comet is identified by its normalised URL; for one found through DNS, that URL contains its IP address.
+	// Balancers with the same list therefore route alike. If a comet is listed more than once, the first entry counts,
+	// and Comets comes before the file. If a listed comet also gossips, with the same host and port, it counts once,
+	// under its gossip name. Comets that disappear from the list are drained. Default none.
 	Comets []string
 
 	// Discovery says where else to find comets.
@@ -53,7 +52,7 @@ type Config struct {
 	// Place says how the comet of a new session is chosen. Default [PlaceAuto].
 	Place Place
 
-	// Keys tie a client to its comet. Default all three.
+	// Keys tie a client to its comet. Default all three: clientId, cookie and IP address.
 	Keys Keys `setting:"keys"`
 
 	// Routing has more settings for choosing a comet.
@@ -132,19 +131,18 @@ type Config struct {
 	// Even if Fall is higher, two failures are enough for a comet that gossip reports as failed. Default 2.
 	Fall int
 
-	// Rise is how many checks in a row must succeed before a comet that was down or suspect is
-	// healthy again. If it keeps failing within a minute, it has to answer for longer each time, up
-	// to a minute. Default 1.
+	// Rise is how many checks in a row must succeed before a comet that was down or suspect is healthy again. A comet
+	// that repeatedly fails within a minute of recovering must also wait before it counts as healthy. That wait doubles
+	// each time, up to a minute. Default 1.
 	Rise int
 
-	// Outliers says what requests reveal about comets, and how many of them may be taken out of
-	// service for it.
+	// Outliers says when failed requests make a comet suspect, and how many comets may be out of use at a time.
 	Outliers Outliers
 
-	// HandshakeRate is how many handshakes per second a comet can take. The total limit is this rate times the
-	// number of comets that accept new sessions, and it counts both handshakes over HTTP and WebSocket
-	// upgrades. Those beyond it wait for up to [Admission.HandshakeWait]. Clients of a dead comet are spread
-	// over the time that the others need. Default 500.
+	// HandshakeRate is how many handshakes per second a comet can take. The total limit is this rate times the number
+	// of comets that accept new sessions, and it counts both handshakes over HTTP and WebSocket upgrades. Those beyond
+	// it wait for up to [Admission.HandshakeWait]. The handshakes of a dead comet's clients are thus spread over time,
+	// at the rate that the other comets can take. Default 500.
 	HandshakeRate int
 
 	// DrainTime is how long it may take to move the clients of a draining comet to others. Keep it

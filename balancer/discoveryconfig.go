@@ -9,10 +9,10 @@ import (
 
 // Discovery says where to find comets that do not gossip, in addition to [Config.Comets].
 type Discovery struct {
-	// CometsFile is a file with comets in the format of [Config.Comets], one per line with comments
-	// after #, or as a YAML sequence of strings or of mappings with url, name, weight, backup and
-	// family. It is checked for changes every second. A file that cannot be used, or lists no
-	// comet, changes nothing. Replace it with a rename. Needs a restart. Default none.
+	// CometsFile is a file that lists comets in the format of [Config.Comets], one per line; # begins a comment. It may
+	// also be a YAML sequence of such strings, or of mappings with url, name, weight, backup and family. It is checked
+	// for changes every second. A file that cannot be used, or lists no comet, changes nothing. To update it, write a
+	// new file and rename it over the old one. Changing the path needs a restart. Default none.
 	CometsFile string `reload:"restart"`
 
 	// DNSInterval is the pause between two lookups of a name, give or take 10 %. New comets are

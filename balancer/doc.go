@@ -13,7 +13,7 @@
 //
 // Package fleet (balancer/internal/fleet) decides which comet gets a request, with a pure function of the request and
 // an immutable snapshot of the comets. The request is then sent in a loop. After a failure, one function
-// (failed.verdict) decides on a retry from the failure's stage, that is, how far the request got.
+// (failed.verdict) decides whether to retry. It goes by the failure's stage, that is, how far the request got.
 //
 //   - A refused dial proves that the process is gone, so the comet is down at once.
 //   - A dial that hangs and a connection that breaks prove nothing. The balancer keeps dialling for Limits.Redial, and
@@ -27,13 +27,14 @@
 //     acknowledged. The latter is known from TCP_INFO on Linux, but not on other systems, nor under gVisor. A reset does
 //     not say what was read before it, so nothing is certain after one.
 //   - When a comet goes down, for whatever reason, the requests waiting for it are released.
-//   - A client that closes its connection while its messages wait, even only the sending half, gets no answer. The
-//     connection to the comet is closed at once, so that the comet keeps its messages for the next poll. (Only on Linux;
-//     elsewhere this goes unnoticed.)
+//   - If a client closes its connection, or only the sending half, while its Bayeux request waits, it gets no answer.
+//     The connection to the comet is closed at once, so that the comet keeps the client's queued messages for the next
+//     poll. (Only on Linux; elsewhere this goes unnoticed.)
 //
-// Package lifecycle defines the states of a comet, and the one function that changes them. Its events come from health
-// checks, requests, the gossip, the admin and the list of comets. Only a refused connection is proof; other failures
-// together put at most Outliers.MaxEjected of the comets out of use.
+// Package lifecycle defines the states of a comet, and the one function that changes them. The events that cause a
+// change come from health checks, requests, the gossip, the operator and the list of comets. Only a refused connection
+// proves that a comet is down. All other failures together take at most Outliers.MaxEjected percent of the comets out
+// of use.
 //
 // # What clients see
 //
@@ -78,29 +79,30 @@
 // All answers in Bayeux have HTTP status 200, because CometD's client ignores the body otherwise. They also carry the
 // CORS headers that a comet would send. A JSONP request gets a script. Advice always includes a timeout, since CometD's
 // client would otherwise use its own default. The interval is always 0, since some clients misread other values.
-// Sessions that may be alive get no advice: their clients would follow it until the comet sends another one.
+// Sessions that may be alive get no advice, because their clients would keep following it until the comet sent new
+// advice.
 //
 // # What is passed on
 //
 // Path, query, host, headers and bodies are passed on byte for byte, with header names as they were spelled. Hop-by-hop
 // headers, trailers of requests and interim answers (1xx) are removed. The balancer adds X-Forwarded-For, -Proto and
-// -Host (keeping values from trusted proxies and dropping all others), the ID of the request, a trace if it is to begin
-// one, and the browser cookie if it creates one. Unless it is configured to, it adds nothing else, not even Date,
-// Server or Content-Type. An upgraded WebSocket is a tunnel that passes the 101 and all frames as they were written,
-// except for the cookie in the 101. An offer of permessage-deflate gets client_no_context_takeover, so that the
-// client's messages can be read.
+// -Host (keeping values from trusted proxies and dropping all others), the ID of the request, a traceparent if
+// Config.Trace asks for one, and the browser cookie if it creates one. Unless it is configured to, it adds nothing
+// else, not even Date, Server or Content-Type. An upgraded WebSocket is a tunnel that passes the 101 and all frames as
+// they were written, except for the cookie in the 101. If the client offers permessage-deflate, the balancer adds
+// client_no_context_takeover to the offer, so that it can read the client's messages.
 //
 // Paths other than Config.Path are full duplex. If the length of a request's body is known, the balancer waits for its
-// first 8 KiB before it sends the request. An early answer is passed on while the body is still being sent, and tells
-// the client that the connection will close afterwards. When the answer ends first, or either side goes away, both
-// connections end. If the client may still have an answer to read, the balancer reads what the client sends for up to
-// 1 s first.
+// first 8 KiB before it sends the request. If the comet answers while the body is still being sent, the answer is
+// passed on at once, and tells the client that the connection will close afterwards. When the answer ends first, or
+// either side goes away, both connections end. If the client may not have read the answer yet, the balancer keeps
+// reading from the client for up to 1 s before it closes.
 //
-// Requests that parsers may read in two ways are normalized or refused (headers.Malformed). Bodies are framed anew. The
-// balancer refuses a Content-Length together with a Transfer-Encoding, codings other than chunked, folded headers, bare
-// LFs, invalid header names, methods in lower case, CONNECT, TRACE, and versions other than HTTP/1.0 and 1.1. Upgrades
-// to anything but WebSocket are not passed on. A connection ends after a request whose body was not read to its end, or
-// had trailers.
+// Requests that parsers may read in two ways are normalized or refused (headers.Malformed). The balancer writes the
+// length or chunk framing of each body itself. It refuses a Content-Length together with a Transfer-Encoding, codings
+// other than chunked, folded headers, bare LFs, invalid header names, methods in lower case, CONNECT, TRACE, and
+// versions other than HTTP/1.0 and 1.1. Upgrades to anything but WebSocket are not passed on. A connection ends after a
+// request whose body was not read to its end, or had trailers.
 //
 // # Configuration
 //
@@ -110,9 +112,9 @@
 //
 // # Limits
 //
-// New sessions are rate limited (admission, balancer/internal/ratelimit), by handshake message or by WebSocket upgrade.
-// connLimiter counts connections. Each has a slot, which moves with the connection from the server to the fast path to a
-// tunnel, and is released by its last holder.
+// The rate of new sessions is limited (admission, balancer/internal/ratelimit). Handshake messages and WebSocket
+// upgrades both count as new sessions. connLimiter counts connections. Each connection has a slot, which moves with the
+// connection from the server to the fast path to a tunnel, and is released by its last holder.
 //
 // # Fast path
 //
@@ -124,10 +126,10 @@
 //   - for a known comet that is reached over plain TCP without a PROXY header, and is not at a limit.
 //
 // Its answer must have a Content-Length and be at most 32 KiB. All other requests leave the fast path for the handler,
-// and halley_balancer_lane_exits_total counts the reasons. Failed requests also go to the handler, with their stage,
-// and it treats them as if it had sent them. If the answer has begun, the connection to the comet moves to the handler,
-// too, and returns to its event loop after the answer. The fast path is part of [Balancer.Serve]; with a server of your
-// own, the handler gets every request.
+// and halley_balancer_lane_exits_total counts the reasons. Failed requests also go to the handler, which is told their
+// stage and continues as if it had sent them itself. If the answer has begun, the connection to the comet moves to the
+// handler, too, and returns to its event loop after the answer. The fast path is part of [Balancer.Serve]; with
+// [Balancer.ServeHandler] and a handler of your own, it is not used.
 //
 // A request that cannot be served yet, such as a handshake while there is no comet, returns to the fast path once the
 // handler has found that out, and waits there (fastparked.go).
@@ -138,8 +140,9 @@
 //
 // # Goroutines
 //
-// [New] starts none. [Balancer.Run] has one that follows the gossip, one that watches the file of comets, one for each name
-// to look up, one for the health checks of each comet, and one that cleans up connections.
+// [New] starts none. [Balancer.Run] has one that follows the gossip, one that watches the file of comets, one for each
+// name to look up, one for the health checks of each comet, one that cleans up connections, one that begins drains,
+// three for each drain, and those that watch the TLS files.
 //
 // [Balancer.Serve] has
 //

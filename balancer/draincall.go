@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// Why [Balancer.Drain] and [Balancer.Undrain] refuse.
+// Errors returned by [Balancer.Drain] and [Balancer.Undrain].
 var (
 	// ErrNoSuchComet means that no comet has this name.
 	ErrNoSuchComet = errors.New("no comet has that name")
@@ -18,13 +18,13 @@ var (
 	ErrStillDrains = errors.New("the comet is still draining")
 )
 
-// Drain takes a comet out of use. It gets no new sessions, and its clients are moved to others at
-// [Config.DrainRate] and within [Config.DrainTime], without losing queued messages. This applies to
-// this balancer only, until it stops or [Balancer.Undrain] is called, even if the comet restarts.
+// Drain takes a comet out of use. It gets no new sessions, and its clients are moved to others at [Config.DrainRate]
+// and within [Config.DrainTime], without losing queued messages. The drain applies only to this balancer. It lasts
+// until the balancer stops or [Balancer.Undrain] is called, even if the comet restarts.
 //
-// The name is that of [CometStatus], or anything else that identifies one comet: its Label, URL,
-// host:port, host, port or tag. Drain fails with [ErrLastComet] if no other comet accepts new
-// sessions. With force it succeeds, but moves no clients until another comet does.
+// The name is that of [CometStatus], or anything else that identifies one comet: its Label, URL, host:port, host, port
+// or tag. Drain fails with [ErrLastComet] if no other comet accepts new sessions. With force it succeeds, but moves no
+// clients until another comet accepts new sessions.
 func (b *Balancer) Drain(name string, force bool) error {
 	called := name
 	name, err := b.cometName(called)

@@ -9,10 +9,10 @@ import (
 	"github.com/halleycomet/halley/internal/tunnel"
 )
 
-// ErrHandedOver is the cause (context.WithCancelCause) for ending the context of Serve when another process already
-// accepts connections on the same sockets. Clients should then notice nothing. Each open connection serves one more
-// request, which is answered with Connection: close. Held polls are answered successfully and WebSockets closed with
-// 1001, spread over [Config.StopTime]. Connections without a request in that time are closed.
+// ErrHandedOver tells Serve that another process already accepts connections on the same sockets. Cancel Serve's
+// context with it as the cause (see context.WithCancelCause). Clients should then notice nothing. Each open connection
+// serves one more request, which is answered with Connection: close. Held polls are answered successfully and
+// WebSockets closed with 1001, spread over [Config.StopTime]. Connections without a request in that time are closed.
 var ErrHandedOver = errors.New("balancer: another process has taken over")
 
 // retirePause is the interval between checks for remaining clients.

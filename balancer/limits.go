@@ -34,10 +34,9 @@ type Limits struct {
 	// refused dial is final. Default 1 s.
 	Redial time.Duration
 
-	// ConnectTimeout is how long a comet may hold a /meta/connect. Keep it above the comets'
-	// timeout (at most 30 s by default for CometD and Halley) plus network delays. It also limits
-	// pauses within a streamed answer; while the request body is streamed as well, both sides must
-	// pause for that long. Default 2 min.
+	// ConnectTimeout is how long a comet may hold a /meta/connect. Keep it above the comets' timeout (at most 30 s by
+	// default for CometD and Halley) plus network delays. It also limits pauses within a streamed answer. While the
+	// request body is being streamed too, it expires only if both directions pause for that long. Default 2 min.
 	ConnectTimeout time.Duration
 
 	// UpstreamTimeout is how long a comet may send nothing while it answers any other request.

@@ -19,9 +19,9 @@ type Outliers struct {
 	// PassiveWindow is how long a failure counts towards PassiveFailures. Default 10 s.
 	PassiveWindow time.Duration
 
-	// MaxEjected is the maximum percentage of comets, rounded up to at least one, that may be down because
-	// of failed checks or hanging connections, or suspect because of PassiveFailures. When more fail at the
-	// same time, the cause may be this balancer's own network. A comet that would exceed the limit becomes
+	// MaxEjected is the maximum percentage of comets that may be down because of failed checks or hanging connections,
+	// or suspect because of PassiveFailures. The resulting number of comets is rounded up, to at least one. When more
+	// fail at the same time, the cause may be this balancer's own network. A comet that would exceed the limit becomes
 	// suspect instead of down, and keeps its sessions. Default 50.
 	MaxEjected int
 }

@@ -121,11 +121,10 @@ func (b *Balancer) conf() *Config { return b.live.conf() }
 // inForce returns the current configuration with its derived values.
 func (b *Balancer) inForce() *inForce { return b.live.now.Load() }
 
-// Reload applies another configuration while the balancer runs. It closes no connection, and
-// requests in progress keep their settings. It returns the names of the settings that have changed,
-// and of those that differ but need a restart and thus keep their value. If the configuration has
-// an error, nothing changes. Comets that are no longer listed are drained. Reload ignores
-// everything in cfg that is not a setting, such as the log.
+// Reload applies another configuration while the balancer runs. It closes no connection, and requests in progress keep
+// their settings. It returns two lists of changed settings: those that it applied, and those that need a restart and
+// keep their old value. If the configuration has an error, nothing changes. Comets that are no longer listed are
+// drained. Reload ignores everything in cfg that is not a setting, such as the log.
 func (b *Balancer) Reload(cfg Config) (applied, needRestart []string, err error) {
 	l := b.live
 	l.mu.Lock()

@@ -14,17 +14,17 @@ type Routing struct {
 	// address within their /64 at least daily.
 	IPPrefix4, IPPrefix6 int
 
-	// SlowStart is how long new sessions ramp up on a comet that becomes healthy while others are
-	// in use. The share that it would get by load grows evenly from nothing to all. This does not
-	// apply to comets that are healthy when the balancer starts, or to sessions placed by address
-	// or by a re-pinned cookie. Default 10 s; 0 disables it.
+	// SlowStart is the ramp-up time for a comet that becomes healthy while others are in use. During that time, its
+	// share of new sessions grows evenly from zero to what it would get by load. This does not apply to comets that are
+	// healthy when the balancer starts, or to sessions placed by address or by a re-pinned cookie. Default 10 s; 0
+	// disables it.
 	SlowStart time.Duration
 
-	// LearnSessions is how many sessions to remember for servers whose clientIds do not identify them. This is
-	// for clients without cookies in front of other Bayeux servers. The balancer learns the clientIds from the
-	// replies to handshakes, and can therefore place new sessions by load. Each balancer knows only what it
-	// has seen. An entry takes about 200 bytes; the least recently used is dropped first. Needs the key
-	// client-id. Default 0: disabled.
+	// LearnSessions is how many sessions to remember. It is for clients without cookies whose servers are not Halley's,
+	// because the clientIds of such servers do not name the server. The balancer learns the clientIds from the replies
+	// to handshakes, and can therefore place new sessions by load. Each balancer knows only what it has seen. An entry
+	// takes about 200 bytes; the least recently used is dropped first. [Config.Keys] must include ClientID. Default 0:
+	// disabled.
 	LearnSessions int
 
 	// LearnTime is how long to remember a clientId that is not used over HTTP and has no WebSocket. Keep it above the time

@@ -50,11 +50,10 @@ type TLS struct {
 	// MinVersion is the minimum TLS version, "1.2" or "1.3". Default "1.2".
 	MinVersion string `setting:"tls-min-version" reload:"restart"`
 
-	// TicketKeysFile is a file with the keys of session tickets, one per line, each 32 bytes in base64.
-	// The first encrypts new tickets; all decrypt. With this file, tickets survive a restart and work at
-	// all balancers that share it. It is watched. One that does not exist is created, and gets a new key
-	// every day. Default none: the keys are lost with the process, unless [Balancer.TicketKeys] hands
-	// them to another.
+	// TicketKeysFile is a file with the keys of session tickets, one per line, each 32 bytes in base64. The first
+	// encrypts new tickets; all decrypt. With this file, tickets survive a restart and work at all balancers that share
+	// it. The file is watched for changes. If it does not exist, the balancer creates it and adds a new key every day.
+	// Default none: the keys are lost with the process, unless [Balancer.TicketKeys] hands them to another.
 	TicketKeysFile string `setting:"tls-ticket-keys" reload:"restart"`
 
 	// HandshakeTimeout limits a client's TLS handshake. Default 5 s.

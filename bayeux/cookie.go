@@ -7,9 +7,9 @@ import (
 	"github.com/halleycomet/halley/internal/invalid"
 )
 
-// Cookie configures the cookie by which servers and balancers recognize a browser. It is set by a
-// handshake that comes without one; any value that a browser brings is adopted. Names, meanings and
-// defaults are those of CometD's browserCookie options.
+// Cookie configures the cookie by which servers and balancers recognize a browser. It is set in the answer to a
+// handshake that has no such cookie. If the browser already sends one, its value is accepted, whatever it is. Names,
+// meanings and defaults are those of CometD's browserCookie options.
 type Cookie struct {
 	// Name is the cookie's name. Default "BAYEUX_BROWSER", by which CometD's
 	// servers find the session of a request.

@@ -29,8 +29,8 @@ const (
 
 	// The balancer's own. CometD has no such errors, since it has no balancer.
 
-	// ErrorCometLost: the comet was lost while it had the message. It is unknown whether it has
-	// processed it, so the message was not sent again.
+	// ErrorCometLost: the comet failed after the message was sent to it. It may have processed the message, so the
+	// message was not sent again.
 	ErrorCometLost Error = "502::comet_lost"
 	// ErrorTooMany: the client has exceeded a rate limit of the balancer, and should try again later.
 	ErrorTooMany Error = "429::too_many_requests"

@@ -6,17 +6,17 @@ const (
 	// the client accepts. Larger ones are not sent to it.
 	ExtMaxMessageSize = "halley.maxMessageSize"
 
-	// ExtReceived is the number of messages, not counting replies, that the client has received in its
-	// session. The client sends 0 with the handshake, and a server that supports it replies with 0.
-	// Each connect then contains the number, and so does a pong frame from time to time, as decimal
-	// digits. After the next connect, the server sends again what a broken connection has lost.
+	// ExtReceived is the number of messages, not counting replies, that the client has received in its session. The
+	// client sends 0 with the handshake, and a server that supports it replies with 0. The client then sends the
+	// current number with each connect, and from time to time as decimal digits in a pong frame. If a connection
+	// breaks, the server resends the lost messages after the next connect.
 	ExtReceived = "halley.received"
 )
 
 // ExtElsewhere is in the ext of replies with which a Halley comet sends a client to another comet. Its value is the
-// reason, [ElsewhereLeaving] or [ElsewhereFull]. The comet adds it when it refuses a handshake for one of these reasons
-// and, while it shuts down, to the reply to a connect of an unknown session. That is how a balancer without gossip
-// learns that the comet is full or leaving. Clients ignore it.
+// reason, [ElsewhereLeaving] or [ElsewhereFull]. The comet adds it when it refuses a handshake for one of these
+// reasons. While it shuts down, it also adds it when it replies to a connect for an unknown session. That is how a
+// balancer without gossip learns that the comet is full or leaving. Clients ignore it.
 const ExtElsewhere = "halley.elsewhere"
 
 // The values of [ExtElsewhere].

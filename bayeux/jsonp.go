@@ -27,9 +27,9 @@ var (
 	paragraphSeparator = []byte("\u2029")
 )
 
-// AppendJSONP appends an answer for callback-polling. Like Faye's, it begins with a comment, so
-// that the answer never begins with bytes that the client has chosen. The two line terminators that
-// are valid in JSON strings but not in older JavaScript are escaped.
+// AppendJSONP appends an answer for callback-polling. As in Faye, the answer begins with a comment, so that the client
+// cannot choose its first bytes. The two line terminators that are valid in JSON strings but not in older JavaScript
+// are escaped.
 func AppendJSONP(dst []byte, callback string, answer []byte) []byte {
 	dst = append(dst, "/**/"...)
 	dst = append(dst, callback...)

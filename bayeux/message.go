@@ -21,8 +21,8 @@ func (r RawJSON) MarshalJSON() ([]byte, error) {
 	return []byte(r), nil
 }
 
-// Message is a received Bayeux message, a request or a reply. Missing fields have their zero value.
-// Fields without a counterpart here are in Raw.
+// Message is a received Bayeux message, a request or a reply. Missing fields have their zero value. JSON fields that
+// have no field in this struct are available in Raw.
 type Message struct {
 	// Channel is empty if the field is missing or not a string.
 	Channel string
@@ -59,8 +59,8 @@ var (
 	ErrTooDeep = errors.New("nested too deeply")
 )
 
-// MaxDepth is the maximum nesting depth of arrays and objects, including the array of messages.
-// Receivers of a message parse it again, often recursively.
+// MaxDepth is the maximum nesting depth of arrays and objects, including the array of messages. The limit protects the
+// receivers of a message, whose parsers are often recursive.
 const MaxDepth = 128
 
 // tooDeep reports whether JSON is nested deeper than MaxDepth, without recursion. The result is

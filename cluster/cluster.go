@@ -61,9 +61,9 @@ func New(cfg Config) (*Cluster, error) {
 	}, nil
 }
 
-// ErrVanish makes the node disappear without a goodbye if it is the cause (context.WithCancelCause)
-// for the end of Run's context. The others then have to find out by themselves, as after a crash.
-// It is for demos and tests of faults.
+// ErrVanish makes the node disappear without a goodbye. To use it, cancel Run's context with ErrVanish as the cause
+// (see context.WithCancelCause). The others then have to find out by themselves, as after a crash. It is for demos and
+// tests of faults.
 var ErrVanish = errors.New("cluster: vanish without saying goodbye")
 
 var errRanBefore = errors.New("cluster: Run can be called only once")
@@ -165,10 +165,10 @@ func (c *Cluster) Addr() string {
 	return ""
 }
 
-// Synced returns a channel that is closed when waiting longer would not improve the first view: the View then includes
-// everything known to the first node that answered. It is also closed if there is nobody to join, and after
-// [Config.SyncedTimeout] if nobody on the join list has answered. The view may then contain only this node. An
-// incarnation that is in no view is unknown, never dead.
+// Synced returns a channel that is closed when the first view is complete, that is, when it includes everything known
+// to the first node that answered. It is also closed if there is nobody to join, and after [Config.SyncedTimeout] if
+// nobody on the join list has answered. The view may then contain only this node. An incarnation that is in no view is
+// unknown, never dead.
 func (c *Cluster) Synced() <-chan struct{} { return c.synced }
 
 // View returns the latest view. Before Started it contains only [Config.Former].
@@ -179,7 +179,7 @@ func (c *Cluster) View() *View { return c.hub.current() }
 // ctx or Run ends.
 func (c *Cluster) Watch(ctx context.Context) <-chan *View { return c.hub.watch(ctx) }
 
-// SetLoad announces the number of sessions of this node, when it has changed and at most once per
+// SetLoad sets the number of sessions of this node. Changes are announced to the others at most once per
 // [Config.LoadInterval].
 func (c *Cluster) SetLoad(sessions int) {
 	c.local.set(func(s *status) { s.load = max(sessions, 0) })

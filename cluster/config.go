@@ -38,9 +38,9 @@ type Config struct {
 	// be in the list. Empty: this node waits to be found.
 	Join []string
 
-	// Former is the last view of the previous incarnation, if that ended in the same process. Its
-	// members count as Failed until they are found again, and keep their places in the views. Nil:
-	// there was none.
+	// Former is the last view of this node's previous incarnation, if that ran in the same process. The other nodes
+	// that were live in it count as Failed until they are found again. The views have room for all of them, even beyond
+	// GoneLimit. Nil: there was none.
 	Former *View
 
 	// Keys are the secrets of the cluster, 16, 24 or 32 bytes each (AES-128, -192, -256). The
@@ -77,16 +77,16 @@ type Config struct {
 	// what gossip has lost. Default 15s.
 	SyncInterval time.Duration
 
-	// DeadGossip is for how long news is still sent to a dead node, so that it can object. After
-	// that it is forgotten and must be found again through Join. Default 30s.
+	// DeadGossip is how long news is still sent to a node that was declared dead, so that it can show that it is alive.
+	// After that it is forgotten and must be found again through Join. Default 30s.
 	DeadGossip time.Duration
 
 	// StreamTimeout limits each dial and each exchange over TCP. Default 3s.
 	StreamTimeout time.Duration
 
-	// RejoinInterval is how often the nodes in Join and the lost members are dialled, forever,
-	// with up to half of it added or subtracted at random. A node that knows no other begins with
-	// 100ms, and doubles that each time. Default 3s.
+	// RejoinInterval is how often the nodes in Join and the lost members are dialled, give or take 50 % at random. The
+	// dialling never stops. A node that knows no other starts with 100ms, and doubles the pause up to this value.
+	// Default 3s.
 	RejoinInterval time.Duration
 
 	// SyncedTimeout limits the wait for Synced if nobody in Join answers, since the first node of
@@ -99,8 +99,8 @@ type Config struct {
 	// LeaveTimeout limits how long the node takes to say goodbye at the end of Run. Default 2s.
 	LeaveTimeout time.Duration
 
-	// DoubleAfter is for how long two live nodes may have the same name before an error is logged.
-	// It must be longer than it takes to notice a crash. Default 10s.
+	// DoubleAfter is how long two live nodes may have the same name before an error is logged. It must be longer than
+	// it takes to notice a crash. Default 10s.
 	DoubleAfter time.Duration
 
 	// GoneLimit is how many incarnations that are gone are kept in the views. The oldest are dropped

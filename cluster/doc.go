@@ -9,19 +9,19 @@
 // restarts at once, even at another address, is a new member and does not conflict with its old entry.
 //
 // A [View] is an immutable snapshot of all known incarnations: the live ones and those that departed most recently
-// ([Config.GoneLimit]). With the latter a balancer can tell the tag of a dead comet from one that it never heard of. An
-// incarnation that is in no view is unknown, not dead: a node that has just started does not know nodes that had left
-// by then.
+// ([Config.GoneLimit]). The departed ones let a balancer tell the tag of a dead comet from a tag that it has never
+// seen. An incarnation that is in no view is unknown, not dead: a node does not know the nodes that left before it
+// started.
 //
 // # Guarantees
 //
-//   - With the default timings, a node that stops answering is Failed in the views of the others after
-//     about a second. A node that leaves gracefully is Left at once, or Failed if its goodbye was lost. The
-//     goodbye waits up to a quarter of [Config.LeaveTimeout] for state exchanges that others have begun, so
-//     that it also reaches nodes that are just joining.
-//   - Nodes never stop looking for lost ones. memberlist forgets a node that it has given up, so every node keeps
-//     dialling its join list, resolving names each time, and the members that it lost. This finds a node that restarts
-//     without a join list of its own, and rejoins the halves of a split.
+//   - With the default timings, a node that stops answering is Failed in the views of the others after about a second.
+//     A node that leaves gracefully is Left at once, or Failed if its goodbye was lost. Before it says goodbye, a node
+//     waits up to a quarter of [Config.LeaveTimeout] for state exchanges in progress, so that nodes that are just
+//     joining get the goodbye too.
+//   - Nodes never stop looking for lost ones. memberlist forgets a node once it has given up on it. So every node keeps
+//     dialling the members that it lost and the addresses in its join list, whose names it resolves each time. This
+//     finds a node that restarts without a join list of its own, and rejoins the halves of a split.
 //   - A process that ends one incarnation and begins another passes on what the first one knew
 //     ([Config.Former]), so that no node that may be alive is missing from the new views.
 //   - With keys, a node neither reads anything from nor sends anything to nodes that have none of these keys. What it

@@ -8,10 +8,10 @@ import (
 
 // View is an immutable snapshot of the cluster. It is shared, so do not change it.
 type View struct {
-	// Nodes contains all known incarnations, including this node's own: the live ones, and the last
-	// [Config.GoneLimit] that are gone. They are sorted by Name and Role, then those that are gone
-	// come first, then by age. The last one with a name and role is thus the newest. A balancer and a
-	// comet may have the same name, because both use the name of their machine by default.
+	// Nodes contains all known incarnations, including this node's own: the live ones, and the last [Config.GoneLimit]
+	// that are gone. They are sorted by Name and Role. Within the same name and role, gone ones come before live ones,
+	// and older ones before newer ones. The last one with a name and role is thus the newest. A balancer and a comet
+	// may have the same name, because both use the name of their machine by default.
 	//
 	// When a killed node returns at another address before its failure is noticed, both incarnations are live
 	// for a moment. If both stay live for longer than Config.DoubleAfter, two nodes have been given the same

@@ -32,8 +32,8 @@ type Verdict struct {
 // Grant returns a verdict that grants the operation.
 func Grant() Verdict { return Verdict{grant: true} }
 
-// Refuse returns a verdict that denies the operation. The reason becomes the middle part of the
-// error, without colons.
+// Refuse returns a verdict that denies the operation. The reason becomes the middle part of the error, as in
+// 403:reason:publish_denied. Colons in it become spaces.
 func Refuse(reason string) Verdict { return Verdict{deny: true, reason: reason} }
 
 // Ignore returns a verdict that leaves the decision to other authorizers. If all ignore an
@@ -41,8 +41,8 @@ func Refuse(reason string) Verdict { return Verdict{deny: true, reason: reason} 
 func Ignore() Verdict { return Verdict{} }
 
 // GrantTo returns an authorizer that grants the given operations and ignores others, as in
-// GrantTo(OperationSubscribe|OperationPublish). GrantTo(0) on a pattern closes all of its channels,
-// except where another authorizer grants.
+// GrantTo(OperationSubscribe|OperationPublish). GrantTo(0) on a pattern denies every operation on the matching
+// channels, unless another authorizer grants it.
 func GrantTo(ops Operation) Authorizer {
 	return func(op Operation, _ string, _ *Session, _ *Message) Verdict {
 		return Verdict{grant: ops&op != 0}

@@ -74,9 +74,8 @@ func (c *Channel) SetPersistent(on bool) {
 	c.change(func(r *registration) { r.flags.persistent = on })
 }
 
-// SetLazy makes the messages of the channel, or of those that match the pattern, lazy or not. A
-// lazy message is sent with the next one that is not lazy, with the next answer, or after
-// [Config.MaxLazyTimeout].
+// SetLazy sets whether messages on the channel, or on the channels that match the pattern, are lazy. A lazy message is
+// not sent at once. It is sent with the next non-lazy message, with the next answer, or after [Config.MaxLazyTimeout].
 func (c *Channel) SetLazy(on bool) { c.change(func(r *registration) { r.flags.lazy = on }) }
 
 // SetLazyTimeout sets how long lazy messages of the channel may wait. A positive timeout makes the
@@ -85,8 +84,8 @@ func (c *Channel) SetLazyTimeout(d time.Duration) {
 	c.change(func(r *registration) { r.flags.lazyTimeout, r.flags.lazy = max(0, d), d > 0 })
 }
 
-// SetBroadcastToPublisher sets whether publishers that have subscribed to the channel, or to one
-// that matches the pattern, get their own messages. The default is [Config.BroadcastToPublisher].
+// SetBroadcastToPublisher sets whether a publisher that is also a subscriber gets its own messages. It applies to the
+// channel, or to all channels that match the pattern. The default is [Config.BroadcastToPublisher].
 func (c *Channel) SetBroadcastToPublisher(on bool) {
 	c.change(func(r *registration) {
 		if r.flags.toPublisher = -1; on {
@@ -109,8 +108,9 @@ var ErrDeleted = errors.New("the message was deleted")
 
 // Publish publishes data on the channel, at this comet and at the others of its cloud. No policy or authorizer is
 // asked, but listeners and extensions see the message and may delete it ([ErrDeleted]). The data is a [bayeux.RawJSON],
-// a [Payload], or anything that encoding/json can encode. The session from may be nil. Otherwise listeners see it as
-// Message.From, and [Channel.SetBroadcastToPublisher] applies to it. Publishing to a pattern is an error.
+// a [Payload], or anything that encoding/json can encode. The argument from is the sending session, and may be nil. If
+// it is not, listeners see it as Message.From, and [Channel.SetBroadcastToPublisher] applies to it. Publishing to a
+// pattern is an error.
 //
 // When Publish returns, the message is in the queue of every subscriber at this comet. Service
 // channels have no subscribers: only listeners at this comet get the message.

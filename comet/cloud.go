@@ -6,16 +6,17 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// Cloud connects a comet with others. Without one it serves alone. The methods are called from many goroutines and may
-// call the comet back, except that Interest must not call Deliver or end the sessions of clients.
+// Cloud connects a comet with others. Without a Cloud, a comet serves alone. The methods are called from many
+// goroutines and may call the [Server]'s methods, except that Interest must not call Deliver or end the sessions of
+// clients.
 //
-// A Cloud may also have a method WaitReady(context.Context). Handshakes of clients, except a
-// [LocalSession], are answered after it has returned. When a comet starts, this keeps clients from
-// publishing before the other comets have subscribed here.
+// A Cloud may also have a method WaitReady(context.Context). The handshakes of remote clients are then answered only
+// after it has returned. When a comet starts, this keeps clients from publishing before the other comets have
+// subscribed here.
 type Cloud interface {
-	// PeerHandshake decides on a handshake whose ext contains an "org.cometd.oort" object, which it
-	// gets as ext. Unless replyExt is empty, the reply contains it under the same key, even if the
-	// handshake is refused. PeerHandshake is not called for handshakes with an Origin header or over
+	// PeerHandshake accepts or refuses the handshake of another comet (a peer). The argument ext is the
+	// "org.cometd.oort" object in the handshake's ext. A non-empty replyExt is put into the reply under the same key,
+	// even if the handshake is refused. PeerHandshake is not called for handshakes with an Origin header or over
 	// callback-polling: these come from browsers, and are always refused.
 	PeerHandshake(sessionID string, ext bayeux.RawJSON) (replyExt bayeux.RawJSON, accepted bool)
 

@@ -10,8 +10,8 @@ import (
 	"github.com/halleycomet/halley/internal/sticky"
 )
 
-// Config is the configuration of a comet, for [New]. Start with [DefaultConfig]. Names in brackets
-// are those of the settings, which the errors of [Config.Validate] use, too.
+// Config is the configuration of a comet, for [New]. Start with [DefaultConfig]. The name in brackets after a field is
+// its name as a setting of the program comet, and in the errors of [Config.Validate].
 type Config struct {
 	// Name [name] is the stable name of the comet. It must be unique within a cloud and survive
 	// restarts, because the browser cookie carries a tag made from it. Required.
@@ -97,10 +97,10 @@ type Config struct {
 	MaxQueue      int
 	MaxQueueBytes int
 
-	// MaxTotalQueueBytes [max-total-queue-bytes] limits the memory for the queues of all sessions, not
-	// counting the first 4 KiB of each, and for large answers that clients are slow to read. An answer that
-	// would take the total over the limit is not sent, and its connection is closed. A message queued for
-	// several sessions counts for each, although it is stored once. Default 1 GiB.
+	// MaxTotalQueueBytes [max-total-queue-bytes] limits the total memory for all sessions' queues and for large answers
+	// that clients are slow to read. The first 4 KiB of each queue do not count. An answer that would take the total
+	// over the limit is not sent, and its connection is closed. A message queued for several sessions counts for each,
+	// although it is stored once. Default 1 GiB.
 	MaxTotalQueueBytes int
 
 	// FullQueue [full-queue] is what to do with a message that does not fit into a queue. "cut"
@@ -113,8 +113,8 @@ type Config struct {
 	// comets, which carry the traffic of many clients. Default 16.
 	PeerQueueFactor int
 
-	// MaxSessions [max-sessions] is the maximum number of client sessions. Further handshakes are
-	// refused, with the advice to retry after 5 s. Default 0: no limit.
+	// MaxSessions [max-sessions] is the maximum number of client sessions. Further handshakes are refused, with the
+	// advice to handshake again after 5 s. Default 0: no limit.
 	MaxSessions int
 
 	// MaxSubscriptions [max-subscriptions] is how many channels and patterns a session may
@@ -124,12 +124,11 @@ type Config struct {
 	MaxSubscriptions int
 	MaxChannels      int
 
-	// MaxSessionsPerBrowser [max-sessions-per-browser] is how many connects to hold at once for the
-	// same browser cookie, on each HTTP transport. Further ones are answered at once, with the
-	// advice to poll every MultiSessionInterval [multi-session-interval] until there is room. With
-	// an interval of 0 or less they are refused, with advice none. Clients without the cookie are
-	// not limited. A negative number disables the limit; with 0, no connect with the cookie is
-	// held. Default 1 and 2 s, as in CometD.
+	// MaxSessionsPerBrowser [max-sessions-per-browser] is how many connects to hold at once for the same browser
+	// cookie, on each HTTP transport. Further ones are answered at once, with the advice to poll every
+	// MultiSessionInterval [multi-session-interval] until there is room. If that interval is 0 or less, they are
+	// refused instead, with advice none. Clients without the cookie are not limited. A negative MaxSessionsPerBrowser
+	// disables the limit; with 0, no connect with the cookie is held. Default 1 and 2 s, as in CometD.
 	MaxSessionsPerBrowser int
 	MultiSessionInterval  time.Duration
 
@@ -181,14 +180,14 @@ type Config struct {
 	// long. It must exceed Timeout. Default 5 min, as in Jetty under CometD.
 	WebSocketIdleTimeout time.Duration
 
-	// RequireHandshakePerConnection [ws-require-handshake-per-connection] refuses a clientId on a
-	// WebSocket other than that of its handshake, with 402. Default off, as in CometD: a client may
-	// continue its session on a new socket.
+	// RequireHandshakePerConnection [ws-require-handshake-per-connection] answers with 402 if a clientId is used on a
+	// WebSocket other than the one that carried its handshake. Default off, as in CometD: a client may continue its
+	// session on a new socket.
 	RequireHandshakePerConnection bool
 
-	// WriteTimeout [write-timeout] is how long a client may take to read what is written to it, or each 64 KiB
-	// of a larger write. After that its connection is closed, but the session and its queue stay for the next
-	// connection. Over HTTP, the time during which a connect is held does not count. Default 10 s.
+	// WriteTimeout [write-timeout] is how long a client may take to read one write; a large write gets this time for
+	// each 64 KiB. After that its connection is closed, but the session and its queue stay for the next connection.
+	// Over HTTP, the time during which a connect is held does not count. Default 10 s.
 	WriteTimeout time.Duration
 
 	// ReadTimeout [read-timeout] limits receiving a request, IdleTimeout [idle-timeout] the pause
@@ -205,9 +204,9 @@ type Config struct {
 	// accept what is queued for them. Default 5 s.
 	ShutdownTimeout time.Duration
 
-	// RequestHeaders [request-headers] are the headers of HTTP requests and WebSocket upgrades that
-	// callbacks can read with [Message.Header]. Those of a WebSocket are kept while it is open, if
-	// any callback is registered when it opens. Default Authorization and Cookie.
+	// RequestHeaders [request-headers] are the headers of HTTP requests and WebSocket upgrades that callbacks can read
+	// with [Message.Header]. The headers of an upgrade are kept for the life of the WebSocket, but only if a callback
+	// is already registered when it opens. Default Authorization and Cookie.
 	RequestHeaders []string
 
 	// CallTimeout [call-timeout] is how long a remote call may take. Then its caller gets an error,

@@ -1,7 +1,7 @@
-// Package comet implements a Bayeux server, as a library with a fasthttp handler. It speaks Bayeux
-// 1.0 the way CometD's clients expect it, over long-polling, callback-polling (JSONP) and
-// WebSocket. A server can run alone or in a cloud of several (see [Cloud]). It can run behind a
-// balancer; all it knows about the balancer is the format to use for clientIds and cookies.
+// Package comet implements a Bayeux server, as a library with a fasthttp handler. It speaks Bayeux 1.0 the way CometD's
+// clients expect it, over long-polling, callback-polling (JSONP) and WebSocket. A server can run alone or in a cloud of
+// several (see [Cloud]). A server is also called a comet. It can run behind a balancer; all it knows about the balancer
+// is the format to use for clientIds and cookies.
 //
 // # How messages flow
 //
@@ -13,18 +13,20 @@
 // A broadcast is encoded once for each form (JSON, frame, compressed frame), and all subscribers
 // share these bytes. The values of data and ext are passed on as the text that was sent.
 //
-// A /meta/connect is called a connect here, and a poll when it comes over HTTP. A held connect ends with the first of
-// these: a message, its timeout, a newer connect of the session, the end of the session, the client closing the
-// connection (noticed at once on Linux), or the server shutting down.
+// A /meta/connect is called a connect here, and a poll when it comes over HTTP. An HTTP response is called an answer.
+// The Bayeux message that responds to a client's message is called a reply.
+//
+// A held connect ends with the first of these: a message, its timeout, a newer connect of the session, the end of the
+// session, the client closing the connection (noticed at once on Linux), or the server shutting down.
 //
 // # Guarantees
 //
 //   - Each subscriber gets the messages of one publisher on one channel in the order in which the server has read them,
-//     on its WebSocket or in consecutive HTTP answers. A client with two requests on two connections (a held connect,
-//     and a publish whose answer carries messages, too) gets two answers, each in order, but may read either one first.
-//     A message is queued for every local subscriber before its publisher gets the reply.
-//   - Messages are delivered at most once. What a broken WebSocket did not accept stays in the queue. What was sent in
-//     an HTTP answer is not repeated, even if it never arrived.
+//     on its WebSocket or in consecutive HTTP answers. Over HTTP, a held connect and a publish use two connections, and
+//     both answers can carry messages. Each answer is in order, but the client may read either one first. A message is
+//     queued for every local subscriber before its publisher gets the reply.
+//   - Without the ack extension, messages are delivered at most once. Messages that could not be written to a broken
+//     WebSocket stay in the queue. Those sent in an HTTP answer are not repeated, even if they never arrived.
 //   - With the ack extension, no message is lost while the session lives, and all arrive in a single sequence. Every
 //     connect reply, on any transport, repeats what the client has not acknowledged yet. A client that has read
 //     messages but not the reply that ends their batch therefore gets them again.
@@ -41,9 +43,9 @@
 //     connection is closed after a write timeout, even if it accepts a few bytes from time to time. While replies pile
 //     up for it, the server stops reading its requests, and answers only the newest of its pings.
 //   - An HTTP answer has messages first, then replies in the order of the requests, then the reply to a connect. On a
-//     WebSocket, messages precede the replies of the frame that caused them. If only connects deliver messages (the ack
-//     extension, MetaConnectDeliverOnly, callback-polling), messages are sent only with the reply to a connect,
-//     ahead of it. Messages sent during a handshake follow its reply.
+//     WebSocket, messages precede the replies of the frame that caused them. With the ack extension,
+//     MetaConnectDeliverOnly or callback-polling, messages are sent only with the reply to a connect, ahead of it.
+//     Messages sent during a handshake follow its reply.
 //   - Every dropped message and refused request is counted by reason, see [Drop] and [Refusal].
 //
 // # Embedding
@@ -70,35 +72,36 @@
 //  3. Its session is checked.
 //  4. The policy, then the authorizers, decide whether a missing channel may be created, then whether the operation is
 //     allowed.
-//  5. Listeners and services see a published message, widest pattern first. Then outgoing extensions see it.
+//  5. Listeners and services see a published message, widest pattern first. Then the Outgoing functions of extensions
+//     see it.
 //  6. It is queued for the subscribers.
-//  7. Outgoing extensions see the reply.
+//  7. The Reply functions of extensions see the reply.
 //
-// The type of each callback says in which goroutine it runs and what its result does. All callbacks
+// The documentation of each callback type says in which goroutine it runs and what its result does. All callbacks
 //
 //   - run without any lock of the server, and may call everything in this package (but a listener that always publishes
-//     on its own channel never ends);
+//     on its own channel recurses forever);
 //   - may block, which delays the request being handled (an outgoing extension of a session delays everyone who
 //     publishes to that session; a remote call delays nobody);
-//   - may panic, which is logged and answered with 500::internal_error, and has no other effect;
+//   - may panic without harming the server: the panic is logged, and the client gets 500::internal_error unless the
+//     callback's documentation says otherwise;
 //   - may be added and removed at any time, and the change applies to later messages. The exceptions are
 //     [Server.SetPolicy] and [Server.SetCloud].
 //
-// Callbacks cost nothing where none are registered. A broadcast is encoded once and shared in any
-// case, unless a subscriber has extensions of its own that see its messages.
+// Callbacks cost nothing where none are registered. Even with callbacks, a broadcast is encoded once and shared. Only a
+// subscriber with an Outgoing extension of its own gets a separate copy.
 //
-// Other comets are not exposed as a [Session], so no policy, authorizer or session listener is
-// called for them. Messages that they forward reach the channel listeners of each comet where a
-// client or a local session has subscribed, with [Message.Forwarded] set. Services and remote calls
-// answer only clients of their own comet.
+// Other comets are not exposed as a [Session], so no policy, authorizer or session listener is called for them. Channel
+// listeners see the messages that other comets forward, with [Message.Forwarded] set. A channel is normally forwarded
+// only to comets where a client or a local session has subscribed to it. Services and remote calls answer only clients
+// of their own comet.
 //
 // # On the wire
 //
-// All paths at or below [Config.Path] are the same endpoint. A request is a message or an array of
-// messages, sent as the body of a POST of any content type, in the message fields of a form, in the
-// message parameters of a GET with a jsonp callback, or in a text frame. Errors of the protocol are
-// replies with HTTP status 200. What cannot be read as messages is refused with an HTTP status or a
-// close code:
+// All paths at or below [Config.Path] are the same endpoint. A request is a message or an array of messages. It is sent
+// as the body of a POST of any content type, in the "message" fields of a form, in the "message" parameters of a GET
+// with a jsonp callback, or in a text frame. Bayeux errors are sent as replies, with HTTP status 200. A request that
+// cannot be read as messages is refused with an HTTP status or a close code:
 //
 //	400, 1007   not JSON in UTF-8, or no messages; a protocol field twice in a message;
 //	            nested deeper than bayeux.MaxDepth
@@ -111,16 +114,16 @@
 //	404, 405    another path, a method other than GET, POST, OPTIONS
 //	500, 1011   an internal error
 //
-// Close code 1000 means that the session moved to another connection, 1012 that the server drains
-// and the client should reconnect elsewhere, 1001 that the server shuts down.
+// Close code 1000 means that the session moved to another connection. 1012 means that the server is draining, and the
+// client should reconnect elsewhere. 1001 means that the server is shutting down.
 //
 // # Deliberate differences from CometD's server
 //
 //   - Every connect reply carries advice, not only when it has changed, and always with a timeout: CometD's JavaScript
 //     client uses its own defaults for what is missing. 402 replies carry advice too.
-//   - Some requests that CometD answers with HTTP 500 get a proper reply: [] gets [], a malformed channel gets
-//     405::channel_invalid or 403::subscription_invalid, malformed advice is ignored, and a handshake among other
-//     messages gets 400.
+//   - Some requests that CometD answers with HTTP 500 get a proper reply: an empty array gets an empty array, a
+//     malformed channel gets 405::channel_invalid or 403::subscription_invalid, malformed advice is ignored, and a
+//     handshake among other messages gets 400.
 //   - An empty subscription array gets 403::subscription_missing. CometD's reply has no successful field.
 //   - A broadcast message without data is refused (400::data_missing), since subscribers would take it for a reply.
 //     Publishing to a pattern is refused, too (405::channel_invalid).
@@ -140,20 +143,22 @@
 //     connect would have timed out.
 //   - Queues are bounded by default, per session and in total. A session over the limit ends, or the message is dropped
 //     (FullQueue). Subscriptions and channels are limited, too, since one client could use up all memory.
-//   - Acknowledging a number that was never sent has no effect. CometD then discards everything, even messages that the
-//     client cannot have received. Unacknowledged messages count towards the limit of the queue; in CometD before 8.0.9
-//     they could pile up without bound (CVE-2025-53114).
-//   - After a non-lazy message has flushed the queue, the next lazy message starts a new timer. In CometD it waits
-//     for the end of the connect. Links to other comets get lazy messages at once, and each comet delays them itself.
-//   - The advice multiple-clients is withdrawn with the next reply once it no longer applies; CometD's client would keep
-//     polling. MaxSessionsPerBrowser counts only connects that would be held and that carry the browser cookie.
+//   - With the ack extension, acknowledging a batch number that was never sent has no effect. CometD would discard
+//     everything, even messages that the client cannot have received. Unacknowledged messages count towards the limit
+//     of the queue; in CometD before 8.0.9 they could pile up without bound (CVE-2025-53114).
+//   - After a non-lazy message has flushed the queue, the next lazy message starts a new timer. In CometD that message
+//     waits until the held connect ends. Links to other comets get lazy messages at once, and each comet delays them
+//     itself.
+//   - Once the advice multiple-clients no longer applies, the next reply withdraws it. Otherwise CometD's client would
+//     keep polling at intervals. MaxSessionsPerBrowser counts only connects that would be held and that carry the
+//     browser cookie.
 //   - Without AllowMessageDeliveryDuringHandshake, messages queued for a session on a WebSocket are sent once the
-//     client sends its next message, as in CometD, but never before the reply to the handshake. If only connects
-//     deliver messages, a connect that is replaced leaves its messages to the one that replaces it.
+//     client sends its next message, as in CometD, but never before the reply to the handshake. If messages are sent
+//     only with connect replies and a newer connect replaces a held one, the newer one gets the messages.
 //   - MaxProcessing must exceed Timeout. CometD would end sessions whose connect is held.
-//   - A handshake beyond MaxSessions is denied with the advice to retry in 5 s. CometD has no limit.
-//   - Unless the program has configured a channel, it exists only while it has subscribers. Unsubscribing from one
-//     without any therefore gets 400::channel_missing at once.
+//   - A handshake beyond MaxSessions is denied with the advice to handshake again in 5 s. CometD has no limit.
+//   - Unless the program has configured a channel, it exists only while it has subscribers. Unsubscribing from a
+//     channel without subscribers therefore gets 400::channel_missing at once.
 //   - /oort/, /seti/ and /service/oort are closed to ordinary clients, with or without a cloud.
 //   - Callbacks that fail are answered in the protocol (500::internal_error), where CometD answers some with HTTP 500 and
 //     others with success. The error of a denied handshake can include the reason (403:reason:handshake_denied).
@@ -189,11 +194,11 @@
 //	session  (its state and queue)
 //	socket   (its replies, and the states of its reader and its writer)
 //
-// All others are leaves: no further lock is taken while one of them is held. Two exceptions are for tests and local
-// sessions: consistencyCheck holds the locks of several sessions at a time, taken after the channels lock, and a local
-// session has a lock that is taken after its session's.
+// All others are leaves: no further lock is taken while one of them is held. There are two exceptions. In tests,
+// consistencyCheck takes the channels lock and then the locks of several sessions. And a LocalSession has a lock of its
+// own, which is taken after the session lock.
 //
-// No callback is called and nothing is written to a connection while a lock is held. The cloud is called with only the
-// lock named interest held, so [Cloud].Interest must not call Deliver or end ordinary sessions. It may do everything
-// else.
+// No callback is called and nothing is written to a connection while a lock is held. The exception is [Cloud].Interest,
+// which is called with the interest lock held. It must therefore not call Deliver or end the sessions of clients, but
+// may do everything else.
 package comet

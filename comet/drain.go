@@ -30,11 +30,11 @@ const (
 //     the session.
 //   - A socket gets the messages queued for its session, and is closed with 1012. A client that has just handshaken is
 //     first given time to subscribe.
-//   - The next connect of any other session is answered like a held one. Drain does not wait for it if nothing is
-//     queued for the session.
+//   - The next connect of any other session is answered like a held one. If nothing is queued for the session, Drain
+//     waits at most 2 s for that connect.
 //
-// A session with the ack extension is drained only after it has acknowledged everything. What a
-// client has sent by then is still accepted.
+// A session with the ack extension is drained only after it has acknowledged everything. Messages that a client sent
+// before it was drained are still accepted.
 //
 // The rate is [Config.DrainRate], or higher if ctx's deadline requires it. Other comets stay linked, so they still get
 // what the remaining clients publish. After Drain, call [Server.Leave], stop the cloud if there is one, and then end

@@ -13,14 +13,13 @@ import (
 // in both directions, as in CometD.
 //
 // The functions are called in the goroutine that handles a request or publishes, without any lock, and may call
-// everything in this package. They should be quick, since Reply and Outgoing also delay other clients. They do not see
-// messages that other comets forward.
+// everything in this package. They should be quick, since Reply and Outgoing also delay other clients. Only Outgoing
+// sees messages that other comets forward.
 type Extension struct {
-	// Incoming sees a message before it is processed. The channel and id are well formed, but the
-	// session may be unknown (From is nil then). Incoming may change the message. If it returns
-	// false, the message is deleted and answered with m.Reply, if Incoming has made that successful
-	// or set its error, and with 404::message_deleted otherwise. If it panics the reply is
-	// 500::internal_error.
+	// Incoming sees a message before it is processed. The channel and id are well formed, but the session may be
+	// unknown (From is nil then). Incoming may change the message. If it returns false, the message is deleted. The
+	// client then gets m.Reply if Incoming has set its Successful or Error field, and 404::message_deleted otherwise.
+	// If it panics the reply is 500::internal_error.
 	Incoming func(m *Message) bool
 
 	// Reply sees the reply to a message, in m.Reply, before it is written. For a /meta/connect that is
@@ -28,10 +27,10 @@ type Extension struct {
 	// the reply is sent as it is.
 	Reply func(m *Message) bool
 
-	// Outgoing sees a message before it is delivered, and may change it. If it returns false, the message is
-	// deleted. An extension of the server sees a published message once, before it goes to the subscribers;
-	// the first parameter is then nil. For a message to a single session, it is that session. An extension of
-	// a session gets its own copy. If Outgoing panics, the message is delivered as it is.
+	// Outgoing sees a message before it is delivered, and may change it. If it returns false, the message is deleted.
+	// The first parameter is the receiving session. It is nil when an extension of the server sees a published message,
+	// which happens once for all subscribers. An extension of a session gets its own copy of the message. If Outgoing
+	// panics, the message is delivered as it is.
 	Outgoing func(to *Session, m *Message) bool
 }
 

@@ -50,7 +50,7 @@ type SessionInfo struct {
 	// their JSON.
 	Queue      int `json:"queue"`
 	QueueBytes int `json:"queueBytes"`
-	// Subscriptions is the number of its subscriptions, Channels the first of them by name.
+	// Subscriptions is the number of its subscriptions. Channels lists the first 20 by name.
 	Subscriptions int      `json:"subscriptions"`
 	Channels      []string `json:"channels,omitempty"`
 }
@@ -106,8 +106,8 @@ func (s *session) inspect(now time.Time) SessionInfo {
 	return info
 }
 
-// InspectChannels returns channels by name. Subscribing waits while the names are collected,
-// delivery does not.
+// InspectChannels returns channels, sorted by name. While it collects the names, it delays subscribes but not the
+// delivery of messages.
 func (s *Server) InspectChannels(q Query) Page[ChannelInfo] {
 	page, all := Page[ChannelInfo]{}, []ChannelInfo(nil)
 	s.channels.mu.RLock()

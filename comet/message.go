@@ -44,7 +44,7 @@ type Message struct {
 // several headers with the same name are joined with commas. The result is empty if there is none.
 func (m *Message) Header(name string) string { return m.request.get(name) }
 
-// Cookie returns a cookie of the same request as [Message.Header]. [Config.RequestHeaders] must
+// Cookie returns the value of a cookie in the request from which [Message.Header] reads. [Config.RequestHeaders] must
 // include "Cookie".
 func (m *Message) Cookie(name string) string { return m.request.cookie(name) }
 

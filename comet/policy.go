@@ -20,9 +20,9 @@ type SecurityPolicy interface {
 	// s.SetAttribute to keep what you learn from it. A denied handshake is answered with
 	// 403::handshake_denied or 403:reason:handshake_denied.
 	CanHandshake(s *Session, m *Message) Decision
-	// CanCreate decides on a subscribe or publish to a channel that does not exist, that is, one
-	// without subscribers here and on which the program has not registered or set anything.
-	// CanSubscribe or CanPublish is called afterwards.
+	// CanCreate decides on a subscribe or publish to a channel that does not exist. A channel exists if it has
+	// subscribers at this comet, or if the program has registered or set anything on it. CanSubscribe or CanPublish is
+	// called afterwards.
 	CanCreate(s *Session, channel string, m *Message) Decision
 	// CanSubscribe decides on each channel or pattern of a subscribe.
 	CanSubscribe(s *Session, channel string, m *Message) Decision
@@ -35,8 +35,9 @@ type SecurityPolicy interface {
 type Decision struct {
 	Allowed bool
 
-	// Reason says why the operation was denied. It becomes the middle part of the error and must
-	// not contain colons. Empty means denied_by_security_policy or, for a handshake, no reason.
+	// Reason says why the operation was denied. It becomes the middle part of the error, as in
+	// 403:reason:publish_denied. Colons in it become spaces. Empty means denied_by_security_policy or, for a handshake,
+	// no reason.
 	Reason string
 
 	// Ext is an object whose members go into the ext of the reply to a handshake,

@@ -36,8 +36,8 @@ func (x *exchange) publish(m *bayeux.Message, reply bayeux.Reply) bayeux.Reply {
 	return reply
 }
 
-// Deliver passes a message published at another comet to the local subscribers, except other
-// comets, and to the listeners. To keep the order of a publisher's messages, call it in that order.
+// Deliver passes a message published at another comet to this comet's listeners and subscribers. It does not forward
+// the message to other comets. To keep the order of a publisher's messages, call it in that order.
 func (s *Server) Deliver(m *bayeux.Message) {
 	name := bayeux.CleanChannel(m.Channel)
 	if bayeux.KindOf(name) != bayeux.Broadcast || bayeux.IsWild(name) || !bayeux.ValidChannel(name) || protected(name) {

@@ -44,8 +44,8 @@ const (
 	DropUnackedBytes    Drop = "unacked_bytes"
 	// DropTotalBytes: the queues of all sessions together were full.
 	DropTotalBytes Drop = "total_bytes"
-	// DropTooLarge: the message was larger than its receiver accepts. Another comet says so
-	// beforehand, a client by closing its WebSocket with 1009. The session continues.
+	// DropTooLarge: the message was larger than its receiver accepts. Another comet announces its limit in its
+	// handshake. A client reveals it by closing its WebSocket with 1009. The session continues.
 	DropTooLarge Drop = "too_large"
 	// DropForgotten: the connection to another comet broke, and more messages were on their way than the comet
 	// keeps for resending.
@@ -58,8 +58,8 @@ const (
 	// DropLeaving: the message came after the comet, which is shutting down, had told the client
 	// to go elsewhere, and before the client subscribed there.
 	DropLeaving Drop = "leaving"
-	// DropServer: the program ended the session. Session.Disconnect loses the messages that can no
-	// longer be sent with a reply or over a WebSocket, Session.Expire all that were waiting.
+	// DropServer: the program ended the session. Session.Disconnect loses the messages that can no longer be sent with
+	// a reply or over a WebSocket. Session.Expire loses all queued messages.
 	DropServer Drop = "server"
 	// DropReplaced: the cloud ended the session of another comet. Messages that could no longer be
 	// sent are lost.

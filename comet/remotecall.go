@@ -14,16 +14,16 @@ import (
 
 // Call answers remote calls, which CometD's clients send with remoteCall: messages with an id on /service/target. Each
 // call runs in a goroutine of its own, without any lock, concurrently with all other messages of its caller. The result
-// is data as for [Channel.Publish], and is sent as soon as the call returns, in a message on the same channel with the
-// same id and successful true. The caller also gets the usual reply to a publish, without data, before or after the
-// result.
+// may be any value that [Channel.Publish] accepts as data. It is sent as soon as the call returns, in a message with
+// the same channel, the same id and "successful":true. The caller also gets the usual reply to a publish, without data,
+// before or after the result.
 //
-// An error is answered with successful false and the data
+// If the call returns an error, the message has "successful":false and data such as
 //
 //	{"class":"*fs.PathError","message":"open x: file does not exist"}
 //
-// as CometD does with exceptions, so clients see the texts of errors. Return a *[Failure] to send
-// data of your own instead. If the call panics, the class is "panic".
+// CometD reports exceptions in the same way. Clients thus see the text of the error. Return a *[Failure] to send data
+// of your own instead. If the call panics, the class is "panic".
 //
 // The context ends after [Config.CallTimeout], when the caller's session ends, and when the comet
 // stops. After the timeout, the caller gets an answer of class "timeout" at once. A call that
@@ -35,10 +35,10 @@ type Failure struct{ Data any }
 
 func (f *Failure) Error() string { return fmt.Sprint("the call failed: ", f.Data) }
 
-// HandleCall registers f for remote calls to a target, such as "time". The target may have parameters,
-// as in "rooms/{room}/history" (see [Server.HandleService]). Calls beyond the limits are refused with
-// 503::too_many_calls, which makes them fail at the client. Messages without a sender are not answered.
-// The error for an invalid target wraps [bayeux.ErrChannel].
+// HandleCall registers f for remote calls to a target, such as "time". The target may have parameters, as in
+// "rooms/{room}/history" (see [Server.HandleService]). Calls beyond the limits are refused with 503::too_many_calls,
+// which makes them fail at the client. f is not called for messages whose From is nil, such as those that the program
+// publishes without a session. The error for an invalid target wraps [bayeux.ErrChannel].
 func (s *Server) HandleCall(target string, f Call) (remove func(), err error) {
 	return s.handle("call", "/service/"+strings.TrimPrefix(target, "/"), func(m *Message) bayeux.Error {
 		if m.From == nil {

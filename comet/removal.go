@@ -112,9 +112,8 @@ func (s *Server) sweep(now time.Time) {
 	}
 }
 
-// DropSession ends a session. Its client gets a /meta/disconnect without an id, and its connect is
-// answered with advice none, as by CometD's ServerSession.disconnect. PeerGone is not called for
-// it. Unknown ids are ignored.
+// DropSession ends a session. As with CometD's ServerSession.disconnect, its client gets a /meta/disconnect without an
+// id, and its connect is answered with advice none. PeerGone is not called for it. Unknown ids are ignored.
 func (s *Server) DropSession(id string) {
 	if session := s.sessions.find(id); session != nil {
 		s.disconnect(session)

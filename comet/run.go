@@ -13,12 +13,14 @@ import (
 
 var errRanBefore = errors.New("comet: Run or Serve was already called; a comet runs only once")
 
-// Run sweeps expired sessions and watches for clients that hang up, until ctx ends. Then the comet leaves: from that
-// moment every request is refused, each held connect is answered with 402 and advice to handshake (together with what
-// waits for its session), each socket gets what waits for it and is closed with 1001. Run returns when the sockets are
-// gone, at the latest after ShutdownTimeout plus a second or two for close frames; by then, everything that it started
-// has ended, except remote calls and callbacks of local sessions that have not returned within ShutdownTimeout. Run can
-// be called only once, and Server.Serve calls it: a second call returns an error immediately.
+// Run sweeps expired sessions and watches for clients that hang up, until ctx ends. Then the comet shuts down and
+// refuses every request. Each held connect gets its session's queued messages, 402 and the advice to handshake. Each
+// WebSocket gets its queued messages and is closed with 1001.
+//
+// Run returns when the WebSockets are closed, at the latest after ShutdownTimeout plus a second or two for close
+// frames. By then, everything that it started has ended, except remote calls and callbacks of local sessions that have
+// not returned within ShutdownTimeout. [Server.Serve] calls Run, so call only one of the two. A second call returns an
+// error immediately.
 func (s *Server) Run(ctx context.Context) error {
 	if s.ran.Swap(true) {
 		return errRanBefore
@@ -42,9 +44,10 @@ func (s *Server) Run(ctx context.Context) error {
 	return nil
 }
 
-// Leave begins the shutdown before Run's context ends. From now on clients are refused with 402 and advice to
-// handshake, which leads them to other comets. Messages that are already published are still forwarded. New ones from
-// clients are refused, because they might not reach the other comets. Call Leave before stopping the cloud.
+// Leave begins the shutdown before Run's context ends. From then on, clients are refused with 402 (403 for a handshake)
+// and the advice to handshake, which leads them to other comets. Messages that are already published are still
+// forwarded. New ones from clients are refused, because they might not reach the other comets. Call Leave before
+// stopping the cloud.
 func (s *Server) Leave() { s.leaving.Store(true) }
 
 // refuses reports whether the session's messages are refused because the comet is shutting down.

@@ -70,10 +70,9 @@ func (s *Server) FasthttpServer() *fasthttp.Server {
 	return server
 }
 
-// Parking prepares your own HTTP server, which calls this comet's handler for some paths, and the
-// listener that it will serve. Held connects and idle connections then need no goroutine and no
-// buffers while they wait, which saves about seven eighths of the memory. [Server.Serve] does this
-// by itself.
+// Parking is for a fasthttp server of your own that calls [Server.Handler] for some paths. It prepares that server, and
+// returns the listener to serve instead of ln. Held connects and idle connections then need no goroutine and no buffers
+// while they wait, which saves about seven eighths of the memory. [Server.Serve] does this by itself.
 //
 //	server := &fasthttp.Server{Handler: mine} // calls s.Handler for some paths
 //	err := server.Serve(s.Parking(server, listener))

@@ -11,9 +11,9 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// Session is a client of the server, remote or local ([LocalSession]). A session has the same
-// pointer for its whole life, which can thus be compared and used as a key. The methods may be
-// called from any goroutine, and from callbacks. After the session has ended they have no effect.
+// Session is a client of the server, remote or local ([LocalSession]). A session keeps the same *Session for its whole
+// life, so the pointer can be compared and used as a map key. The methods may be called from any goroutine, and from
+// callbacks. They may also be called after the session has ended, but then no longer affect its client.
 type Session session
 
 func (s *session) handle() *Session { return (*Session)(s) }
@@ -61,19 +61,19 @@ func (h *Session) Transport() string {
 	return h.via.String()
 }
 
-// SetTimeout sets a timeout for this session, which replaces that of [Config] from its next connect
-// on. A negative one restores the default.
+// SetTimeout overrides [Config.Timeout] for this session, starting with its next connect. A negative d restores the
+// default.
 func (h *Session) SetTimeout(d time.Duration) {
 	(*session)(h).override(func(t *overrides) { t.timeout = d })
 }
 
-// SetInterval sets an interval for this session, in the same way as [Session.SetTimeout].
+// SetInterval overrides [Config.Interval] for this session, in the same way as [Session.SetTimeout].
 func (h *Session) SetInterval(d time.Duration) {
 	(*session)(h).override(func(t *overrides) { t.interval = d })
 }
 
-// SetMaxInterval sets a maxInterval for this session, in the same way as [Session.SetTimeout],
-// except that 0 restores the default, too.
+// SetMaxInterval overrides [Config.MaxInterval] for this session, in the same way as [Session.SetTimeout], except that
+// 0 restores the default, too.
 func (h *Session) SetMaxInterval(d time.Duration) {
 	(*session)(h).override(func(t *overrides) { t.maxInterval = d })
 }
@@ -174,7 +174,7 @@ func (h *Session) AddExtension(e Extension) (remove func()) {
 	return (*session)(h).extra().extensions.add(e)
 }
 
-// OnRemoved calls f when the session has ended, or at once if it already has.
+// OnRemoved registers f to be called when the session ends. If it has already ended, f is called at once.
 func (h *Session) OnRemoved(f func(*Session, Cause)) {
 	x := (*session)(h).extra()
 	x.mu.Lock()

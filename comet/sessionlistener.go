@@ -22,9 +22,8 @@ type SessionListener struct {
 	// and before its client gets the reply.
 	Added func(s *Session, m *Message)
 
-	// Removed is called once for each session that was added, after the session and its subscriptions
-	// have ended. Expired sessions are removed one after the other in one goroutine, so it should be
-	// quick.
+	// Removed is called once for each session that was added, after the session and its subscriptions have ended. It
+	// should be quick, because expired sessions are removed one after the other in one goroutine.
 	Removed func(s *Session, why Cause)
 }
 

@@ -25,8 +25,10 @@ const (
 	LongPolling Transport = "long-polling"
 )
 
-// Config is the configuration of a [Client]. Start with [DefaultConfig]. The client keeps its own
-// copy.
+// Config is the configuration of a [Client]. Start with [DefaultConfig]. The client keeps its own copy.
+//
+// The On… callbacks all run on one goroutine, in the order of the events. Each may be nil, and may call the methods of
+// the client.
 type Config struct {
 	// URL is the Bayeux endpoint of the server: http or https, or equivalently ws or wss.
 	// Required.
@@ -60,10 +62,9 @@ type Config struct {
 	// 10 s, as in CometD's JavaScript client.
 	MaxNetworkDelay time.Duration
 
-	// BackoffMin and BackoffMax limit the pause after a failure. The n-th failure in a row is
-	// followed by a random pause between half of BackoffMin·2^(n-1) and all of it, at most
-	// BackoffMax, so that clients that were cut off together do not come back together. Default
-	// 500 ms and 30 s.
+	// BackoffMin and BackoffMax limit the pause after a failure. The longest possible pause starts at BackoffMin and
+	// doubles with each failure in a row, up to BackoffMax. The actual pause is a random 50 to 100 % of that, so that
+	// clients that were cut off together do not come back together. Default 500 ms and 30 s.
 	BackoffMin, BackoffMax time.Duration
 
 	// MaxMessageSize is the largest frame or answer accepted, in bytes. Default 4 MiB.
@@ -89,13 +90,11 @@ type Config struct {
 	// Run ends. Default 2 s.
 	DisconnectTimeout time.Duration
 
-	// The callbacks. All run on one goroutine, one after the other, in the order
-	// of the events; each may be nil, and may call the methods of the client.
+	// The callbacks; see the comment on Config.
 
-	// OnHandshake is called with the reply to each successful handshake. The session is new and has no
-	// subscriptions. The first /meta/connect is sent after it has returned, so what it sends with
-	// Batch comes first. It must be quick, since servers end sessions whose first connect is late
-	// (CometD after 10 s).
+	// OnHandshake is called with the reply to each successful handshake. The session is new and has no subscriptions.
+	// The first /meta/connect is sent after OnHandshake has returned, so the requests that OnHandshake sends come
+	// first. It must be quick, since servers end sessions whose first connect is late (CometD after 10 s).
 	OnHandshake func(Reply)
 	// OnConnect is called when the connection is established: after the first /meta/connect
 	// of a session, and again after each OnBreak that the session survived.

@@ -21,14 +21,13 @@
 //	WebSocket refused by an HTTP status             long-polling from then on (see below)
 //	WebSocket fails otherwise, though TCP works     long-polling for this session
 //
-// Every request has a deadline: MaxNetworkDelay, plus the advised timeout if it is a /meta/connect. A WebSocket that
-// misses the deadline is closed, as by CometD's JavaScript client. After a WebSocket has opened once, the client does
-// not fall back to long-polling. Unlike CometD's client, it does not conclude from an unreachable server, or from a
-// gateway's 502, 503, 504 or 429, that the server does not support WebSockets.
+// Every request has a deadline: MaxNetworkDelay, plus the advised timeout if it is a /meta/connect. If a request over a
+// WebSocket misses its deadline, the client closes the WebSocket, as CometD's JavaScript client does. After a WebSocket
+// has opened once, the client does not fall back to long-polling. Unlike CometD's client, it does not conclude from an
+// unreachable server, or from a gateway's 502, 503, 504 or 429, that the server does not support WebSockets.
 //
-// The backoff doubles from BackoffMin to BackoffMax, with jitter. The first handshake after a 402 waits only for
-// the interval that the server advises, however long the server was unreachable before, because the server
-// spreads these handshakes itself.
+// The backoff doubles from BackoffMin to BackoffMax, with jitter. The first handshake after a 402 waits only for the
+// interval that the server advises, even after a long outage. The server itself spreads these handshakes over time.
 //
 // # Guarantees
 //
@@ -38,7 +37,8 @@
 //
 // Nothing is sent twice. Requests in flight when a connection breaks fail with the connection's error; the server may
 // or may not have processed them. Subscriptions are not renewed automatically: subscribe in OnHandshake, as with
-// CometD's clients. Messages in flight from the server are lost, unless it grants [Config.Resume].
+// CometD's clients. When a connection breaks, messages in flight from the server are lost, unless the server grants
+// [Config.Resume].
 //
 // Everything is bounded: batches in flight ([ErrBusy]), received messages not yet consumed (the client first stops
 // reading, then fails with [ErrOverflow]), the size of frames and responses ([ErrTooLarge]), and every dial, write
@@ -48,7 +48,7 @@
 // # Wire format
 //
 // A batch is one JSON array, in one text frame or in the body of one POST to [Config.URL]. Message ids are decimal
-// numbers as strings, unique for the lifetime of the client. As for CometD's clients, a message on a broadcast or
+// numbers as strings, unique for the lifetime of the client. As in CometD's clients, a message on a broadcast or
 // service channel is a reply if it has an id and no data. A /meta/disconnect without an id means that the server has
 // ended the session.
 //

@@ -127,10 +127,9 @@ func (e *CloseError) Error() string {
 	return s
 }
 
-// Later reports whether the code asks the client to wait: 1013 (try again later), 1008 (policy) or
-// 1011 (server error). The client then waits at least [LaterDelay]. After all other codes, such as
-// 1001 and 1012 from a server that shuts down, 1006, or 1000 after an idle timeout, it reconnects
-// as after any failure.
+// Later reports whether the code asks the client to wait: 1013 (try again later), 1008 (policy) or 1011 (server error).
+// The client then waits at least [LaterDelay]. After all other codes, it reconnects as after any failure. These include
+// 1001 and 1012 from a server that shuts down, 1000 after an idle timeout, and 1006.
 func (e *CloseError) Later() bool {
 	return e.Code == 1013 || e.Code == 1008 || e.Code == 1011
 }

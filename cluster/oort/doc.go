@@ -12,9 +12,9 @@
 // opened, because A has subscribed there. Messages that arrive over a link are delivered to local clients only,
 // never to another comet, so each crosses one link.
 //
-// A comet links to the comets in the cluster's views ([Members]), to those in [Config.Static], to those that link
-// to it with the right secret, and to any comet announced by one of the above. It never dials a URL from anyone
-// else. The number of links is limited.
+// A comet links to the comets in the cluster's views ([Members]), to those in [Config.Static], to those that link to it
+// with the right secret, and to any comet announced by one of the above. It never dials a URL learned from any other
+// source. The number of links is limited.
 //
 // # Handshake
 //
@@ -25,17 +25,18 @@
 //	  "oortAliasURL":"<URL under which the other side had contacted us>"}}
 //
 // with oortAliasURL only when connecting back. The reply, even a refusal, carries {"oortURL","oortId"} of the comet
-// that answers. CometD leaves checking the secret to the application; this package always checks it, in constant
-// time. Like CometD, it also checks that cometURL is the receiver's URL. A comet that handshakes with itself is
-// refused for good. Others that are refused are advised to try again, since the reason may be corrected at either
-// end. Of two sessions of one incarnation the newer one is kept, and a new incarnation at a known URL replaces the
-// old one.
+// that answers. CometD leaves checking the secret to the application; this package always checks it, in constant time.
+// Like CometD, it also checks that cometURL is the receiver's URL. A comet that handshakes with itself is refused for
+// good. Other refused comets are advised to try again, since the cause may be fixed at either end. If one incarnation
+// (one run of a comet) opens two sessions, the newer one is kept. A new incarnation at a known URL replaces the old
+// one.
 //
 // Two more fields, "halley.received" and "halley.maxMessageSize", are ignored by CometD:
 //
 //   - With "halley.received", the link counts the messages it receives and reports the count with each connect, and
-//     from time to time in a pong over a WebSocket. If the reply has the field, too, the peer sends again what a
-//     broken connection has lost. (The ack extension would delay all messages until the reply to a connect.)
+//     from time to time in a pong over a WebSocket. If the handshake reply has the field too, the other comet resends
+//     the messages that are lost when a connection breaks. (The ack extension could do this, but would delay all
+//     messages until the reply to a connect.)
 //   - "halley.maxMessageSize" is the largest message that the link accepts. A Halley comet drops larger ones, counts
 //     them and logs it. A CometD comet closes the link when it gets a message that is too large for it; that message
 //     is then dropped.
@@ -72,18 +73,19 @@
 //
 //   - Each message is delivered once, and for each publisher and channel in the order in which the peer sends. A broken
 //     connection between Halley comets loses nothing as long as the link's session lives at the peer (its
-//     max-interval). What CometD's comets, or Halley's of version 0.1.0, send while the link is down is lost.
+//     max-interval). If the peer is a CometD comet or runs Halley 0.1.0, the messages that it sends while the link is
+//     down are lost.
 //   - Messages on meta and service channels and on the cloud's own channels (/oort/**, /seti/**) never pass from a
 //     link to local clients. Each message that is not delivered is counted.
-//   - Interest, PeerHandshake, PeerMessage and PeerGone neither block nor call back. Confirmed blocks for at most
-//     [Config.ConfirmTimeout], and not twice in a row for the same silent peer. WaitReady blocks once, for at most
-//     the same time.
+//   - Interest, PeerHandshake, PeerMessage and PeerGone neither block nor call the [Comet]. Confirmed blocks for at
+//     most [Config.ConfirmTimeout]. Once a peer has timed out, Confirmed does not wait for it until it answers again.
+//     WaitReady blocks only at startup, for at most the same time.
 //
 // # Goroutines
 //
 // New starts none. Run follows the views, starts and stops links, and drops replaced sessions. Each link has one
-// goroutine, which creates clients and sends batches. Each client has its own, one of which calls back into the link
-// and from there Comet.Deliver. All have ended when Run returns.
+// goroutine, which creates clients and sends batches. Each client has goroutines of its own. One of them passes
+// received messages to the link, which calls [Comet].Deliver. All have ended when Run returns.
 //
 // # Locks
 //

@@ -41,8 +41,8 @@ type Peer struct {
 	ID string
 	// State is the state of the link to the comet.
 	State State
-	// Linked reports whether the comet has a session here, Member whether it has joined with that
-	// session.
+	// Linked reports whether the other comet has a session at this one. Member reports whether it has also sent its
+	// join in that session.
 	Linked, Member bool
 	// Since is when State began.
 	Since time.Time

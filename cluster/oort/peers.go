@@ -16,9 +16,9 @@ type peer struct {
 	joined  bool // its join was received
 }
 
-// PeerHandshake decides on a handshake with Oort's ext, given as the value of ExtKey. The result is
-// the ext for the reply under the same key. As in CometD, a refusal has one, too. It is empty if
-// ext is not an object.
+// PeerHandshake accepts or refuses the handshake of another comet. The argument raw is the value of [ExtKey] in the
+// handshake's ext. The first result is the value for the same key in the reply. As in CometD, it is set even for a
+// refusal, unless raw is not an object.
 func (c *Cloud) PeerHandshake(sessionID string, raw bayeux.RawJSON) (bayeux.RawJSON, bool) {
 	ext, ok := parseExt(raw)
 	if !ok {

@@ -7,10 +7,9 @@ import (
 	"go.uber.org/zap"
 )
 
-// WaitReady waits until every comet that was known at the start is linked in both directions or
-// cannot be reached. It returns at the latest after [Config.ConfirmTimeout] or when ctx ends.
-// Before that, messages would not yet reach subscribers at other comets, or come from there. After
-// one call has timed out, WaitReady returns at once.
+// WaitReady waits until every comet that was known at the start is linked in both directions or cannot be reached.
+// Until then, this comet and the others can miss each other's messages. WaitReady returns at the latest after
+// [Config.ConfirmTimeout] or when ctx ends. After one call has timed out, WaitReady returns at once.
 func (c *Cloud) WaitReady(ctx context.Context) {
 	select {
 	case <-c.ready:

@@ -39,8 +39,8 @@ type Config struct {
 	// Default: any or none.
 	Audience []string
 
-	// Leeway [jwt-leeway] is how far the clocks of issuers may differ from this one. Tokens are valid
-	// for that much longer, before nbf and after exp. Default 10 s.
+	// Leeway [jwt-leeway] is how far the clocks of issuers may differ from this one. A token is accepted this long
+	// before its nbf and this long after its exp. Default 10 s.
 	Leeway time.Duration
 
 	// RequireExpiry [jwt-require-expiry] refuses tokens without exp. Default true.

@@ -1,18 +1,18 @@
-// Package access is the security policy of the program comet. It authenticates clients by JSON Web Tokens, and
-// authorizes what they do with channels by rules from a file. [New] creates a [Policy] from a [Config],
+// Package access provides the security policy that the program comet uses. It authenticates clients with JSON Web
+// Tokens, and checks their use of channels against rules from a file. [New] creates a [Policy] from a [Config],
 // [Policy.Install] adds it to a comet, and [Policy.Run] reloads its files and ends sessions whose tokens have expired.
 //
 // # Tokens
 //
-// The client sends its token with the handshake: in the ext, in one of [Config.Fields], or in the
-// Authorization header ("Bearer …") of the HTTP request or WebSocket upgrade. After that, the
-// clientId alone identifies the session, as usual in Bayeux.
+// The client sends its token with the handshake, either in one of the ext fields listed in [Config.Fields] or in the
+// Authorization header ("Bearer …") of the HTTP request or WebSocket upgrade. After that, the clientId alone identifies
+// the session, as usual in Bayeux.
 //
-// A token is valid if one of the keys has signed it, with an algorithm that fits this key: HS256, HS384 or HS512 with a
-// secret of at least 256, 384 or 512 bits respectively, RS… and PS… with RSA keys of at least 2048 bits, ES… with the
-// curve that belongs to it, or EdDSA with Ed25519. The header of the token can select one of the keys, but not how a
-// key is used, and "none" fits no key. In addition, exp, nbf, iss and aud must be valid. Tokens with a crit header are
-// refused, and iat is ignored.
+// A token is valid if it is signed with one of the keys, using an algorithm that fits that key. HS256, HS384 and HS512
+// need a secret of at least 256, 384 and 512 bits respectively. RS… and PS… need an RSA key of at least 2048 bits, ES…
+// a key on the matching curve, and EdDSA an Ed25519 key. The header of the token can select one of the keys, but not
+// how a key is used, and "none" fits no key. In addition, exp, nbf, iss and aud must be valid. Tokens with a crit
+// header are refused, and iat is ignored.
 //
 //	event                                    what the client sees                     Denial
 //	no token, and anonymous is not allowed   403::handshake_denied, advice none       missing

@@ -80,8 +80,8 @@ func (p *Policy) logSkipped(skipped []error) {
 }
 
 // Install sets the policy of a comet, and adds the listener that tracks when tokens expire. To combine the policy with
-// checks of your own, call Install, and then SetPolicy with a type that embeds the *Policy. Call it before the comet's
-// Run and before its first request.
+// checks of your own, call Install, and then SetPolicy with a type that embeds the *Policy. Call Install before the
+// comet's Run and before its first request.
 func (p *Policy) Install(s *comet.Server) {
 	s.SetPolicy(p)
 	s.AddSessionListener(comet.SessionListener{

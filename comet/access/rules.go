@@ -41,8 +41,8 @@ type Rule struct {
 	Channel string
 	// Allow lists the operations.
 	Allow []Operation
-	// Who says which clients the rule is for. It is required unless the rule depends on claims,
-	// through Claims or a {name}: only clients with a token have these.
+	// Who says which clients the rule is for. It is required unless the rule uses claims, in Claims or as a {name} in
+	// Channel. Such a rule is only for clients with a token.
 	Who Who
 	// Claims are conditions, all of which must hold.
 	Claims []Condition
@@ -52,8 +52,8 @@ type Rule struct {
 
 // Condition is a condition for a claim. Exactly one of Equals and Contains must be set.
 type Condition struct {
-	// Name is the name of the claim. The names of nested claims are separated by dots, unless there is
-	// a claim with the whole name.
+	// Name is the name of the claim. Dots select nested claims, as in realm_access.roles, unless the token has a claim
+	// with exactly this name.
 	Name string
 	// Equals is the required value: a string, a number or a boolean.
 	Equals any

@@ -44,7 +44,7 @@ type (
 //	      - {name: role, equals: editor}
 //	      - {name: scope, contains: news.write}
 //
-// All errors are reported at once, except that invalid YAML and unknown names stop the parser.
+// All errors are reported at once. If the YAML is invalid or has an unknown field, only that error is reported.
 func ParseRules(data []byte) (*Rules, error) {
 	data, err := charset.Text(data)
 	if err != nil {

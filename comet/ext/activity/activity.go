@@ -1,7 +1,7 @@
-// Package activity ends the sessions of inactive clients, which send nothing but /meta/connect,
-// like CometD's ActivityExtension. Without it, a page that is left open keeps its session forever.
-// When a /meta/connect finds its session inactive, the client gets a /meta/disconnect without an id
-// and 402::session_unknown with advice none, so it does not return.
+// Package activity ends the sessions of inactive clients, which send nothing but /meta/connect, like CometD's
+// ActivityExtension. Without it, a page that is left open keeps its session forever. When a /meta/connect arrives for
+// an inactive session, the client gets a /meta/disconnect without an id, and 402::session_unknown with advice none. It
+// therefore does not reconnect.
 package activity
 
 import (

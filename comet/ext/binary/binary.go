@@ -2,8 +2,8 @@
 //
 //	{"channel":"/file","data":{"data":"HelloWorld","last":true,"meta":{"name":"a"}},"ext":{"binary":{}}}
 //
-// data.data is encoded as Z85 (see [bayeux.AppendZ85]), last says that no further part follows, and
-// meta is any JSON and may be missing. Clients with the extension send and receive bytes. A comet
+// The field data.data holds the bytes, encoded as Z85 (see [bayeux.AppendZ85]). data.last says that no further part
+// follows. data.meta is optional, and may be any JSON. Clients with the extension send and receive bytes. A comet
 // passes these messages on unchanged, even without this package.
 //
 // In listeners, services and remote calls, use [Of] to get the bytes of a message. To send bytes,

@@ -12,8 +12,8 @@ import (
 // Layout is the time format of CometD's server, for [New].
 const Layout = "Mon Jan 02 15:04:05 MST 2006"
 
-// New returns the extension, for [comet.Server.AddExtension]. The layout is one for
-// [time.Time.Format], and the time is in the machine's time zone.
+// New returns the extension, for [comet.Server.AddExtension]. The layout is passed to [time.Time.Format]. The time is
+// in the machine's time zone.
 func New(layout string) comet.Extension { return with(layout, time.Now) }
 
 func with(layout string, now func() time.Time) comet.Extension {

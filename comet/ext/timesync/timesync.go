@@ -1,8 +1,8 @@
 // Package timesync tells clients the difference between their clock and the comet's, like CometD's
 // TimesyncExtension.
 //
-// A client adds its time tc in milliseconds to its meta messages and, once it knows them, its lag l
-// and its offset o:
+// A client adds its current time tc, in milliseconds, to its meta messages. Once it has measured them, it also adds its
+// network lag l and its clock offset o:
 //
 //	"ext":{"timesync":{"tc":1700000000000,"l":15,"o":-3}}
 //
@@ -11,8 +11,9 @@
 //
 //	"ext":{"timesync":{"tc":1700000000000,"ts":1700000000012,"p":7,"a":4}}
 //
-// The field a = tc+o+l-ts is the client's error. It is sent only if the client has sent l. If l is not 0 and the error
-// is smaller than the accuracy, the reply has no timesync field at all. Malformed fields are ignored.
+// The field a = tc+o+l-ts is the error in the client's estimate of the comet's time. It is sent only if the client has
+// sent l. If l is not 0 and the error is smaller than the accuracy, the reply has no timesync field at all. Malformed
+// fields are ignored.
 package timesync
 
 import (
