@@ -38,43 +38,36 @@
 //
 // # What clients see
 //
-//	its comet is down           connect: 402::session_unknown, advice handshake;
-//	                            others: 402, no advice
-//	and no other is healthy     connect: the same as soon as one is, or after Limits.Hold
-//	its comet was lost while
-//	processing a publish        502::comet_lost for each message; never sent twice
-//	no comet is healthy         handshakes, and polls of sessions that may be alive, wait up
-//	                            to 8 s for one (waiting.go), other messages Limits.Hold;
-//	                            then 503::no_comet, for a handshake with the advice to
-//	                            handshake
-//	an upgrade, and no comet    waits in the same way, is accepted, gets its first message
-//	                            answered as above, and is closed with 1013; if a comet is
-//	                            back by then, messages other than a handshake get no answer,
-//	                            so that the client sends them again
-//	its comet drains            its next connect is answered at once, with the waiting
-//	                            messages and 402, advice handshake
-//	its WebSocket's comet goes  messages awaiting a reply are answered, a connect with 402,
-//	                            advice handshake;
-//	                            the WebSocket goes on with the comet that takes the handshake
-//	                            (websocketmove.go); if it cannot: closed with 1012, or without a
-//	                            close frame if a frame is incomplete
-//	its WebSocket's comet       the same, spread over the drain time, without losing messages:
-//	drains                      the comet gets a close frame first, as if from the client, and
-//	                            its last messages are passed on
-//	the client or its comet     WebSocket closed after Limits.WriteTimeout, with 1012 if it was
-//	stops reading               the comet
-//	the balancer stops          WebSockets closed with 1001, spread over Config.StopTime,
-//	                            without losing messages; what clients send meanwhile:
-//	                            503::no_comet (lastwords.go); held polls answered one after the
-//	                            other within half a second, with success and the waiting
-//	                            messages, and the session lives on (stoppoll.go)
-//	its comet is at a limit     waits up to Limits.QueueTime, then 503::no_comet; a handshake
-//	                            goes to another comet
-//	any answer of a comet       that answer, whatever its status, except that a handshake
-//	                            denied by a Halley comet that is leaving or full goes to
-//	                            another one
-//	another path                the comet's answer, or 502, 503 (Retry-After) or 504 in plain
-//	                            text if there is none
+//   - If a client's comet is down, its connect gets 402::session_unknown with the advice to handshake, and its other
+//     messages get 402 without advice. If no other comet is healthy, the connect first waits for one, for at most
+//     Limits.Hold.
+//   - If the comet is lost while it processes a publish, each message of that request gets 502::comet_lost. A publish
+//     is never sent twice.
+//   - If no comet is healthy, requests wait for one (waiting.go) and then get 503::no_comet, a handshake with the
+//     advice to handshake. Handshakes and the polls of sessions that may be alive wait up to 8 s, other messages for
+//     Limits.Hold.
+//   - An upgrade waits up to 4 s for a comet. If none comes, the balancer accepts the WebSocket, answers its first
+//     message with 503::no_comet, and closes it with 1013. If a comet is back when that message arrives, only a
+//     handshake gets this answer; clients resend the other messages.
+//   - If the comet drains, the client's next connect is answered at once, with the waiting messages, 402 and the advice
+//     to handshake.
+//   - If the comet of a WebSocket is lost, the balancer answers the messages that await a reply; a connect gets 402
+//     with the advice to handshake. The WebSocket then continues with the comet that takes the handshake
+//     (websocketmove.go). If that is not possible, it is closed with 1012, or without a close frame if a frame is
+//     incomplete.
+//   - If the comet of a WebSocket drains, the same happens at some point within the drain time. No message is lost: the
+//     comet first gets a close frame, as if from the client, and its last messages are passed on.
+//   - If a client or its comet stops reading, the WebSocket is closed after Limits.WriteTimeout. If it was the comet,
+//     the code is 1012.
+//   - When the balancer stops, it closes WebSockets with 1001, spread over Config.StopTime and without losing messages.
+//     What their clients send meanwhile gets 503::no_comet (lastwords.go). Held polls are answered within half a
+//     second, successfully and with the waiting messages, and their sessions live on (stoppoll.go).
+//   - If the comet is at a limit, a request waits up to Limits.QueueTime and then gets 503::no_comet. A handshake goes
+//     to another comet instead.
+//   - A comet's answer is passed on whatever its status. The exception is a handshake that one of Halley's comets
+//     denies because it is leaving or full: that goes to another comet.
+//   - A request for another path gets the comet's answer or, if there is none, status 502, 503 (with Retry-After) or
+//     504 in plain text.
 //
 // All answers in Bayeux have HTTP status 200, because CometD's client ignores the body otherwise. They also carry the
 // CORS headers that a comet would send. A JSONP request gets a script. Advice always includes a timeout, since CometD's

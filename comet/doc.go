@@ -103,7 +103,7 @@
 // with a jsonp callback, or in a text frame. Bayeux errors are sent as replies, with HTTP status 200. A request that
 // cannot be read as messages is refused with an HTTP status or a close code:
 //
-//	400, 1007   not JSON in UTF-8, or no messages; a protocol field twice in a message;
+//	400, 1007   not JSON in UTF-8, or not messages; a protocol field twice in a message;
 //	            nested deeper than bayeux.MaxDepth
 //	400, 1008   a handshake together with other messages
 //	413, 1009   larger than MaxMessageSize (16 MiB for another comet over WebSocket)

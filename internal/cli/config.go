@@ -26,7 +26,7 @@ func (p *Program) configCommand(of Command) Command {
 		Declare: func(s *Settings) Action {
 			var check string
 			var example bool
-			s.String(&check, "check", "FILE", "Read FILE as "+of.Name+" would, with the current environment, and report all mistakes. If there are any, the exit status is 1, not 2.").NoEnv()
+			s.String(&check, "check", "FILE", "Read FILE as "+of.Name+" would, with the current environment, and report all mistakes. Mistakes in FILE count as a failure (exit status 1).").NoEnv()
 			s.Bool(&example, "example", "Print a file with every setting, its unit, default and purpose, and whether a change needs a restart.").NoEnv()
 			return Action{
 				Check: func() error {

@@ -44,18 +44,18 @@ type Usage struct{ Listen, TLSListen, Name, Admin string }
 // Declare binds the settings. listen and name are the defaults of --listen and --name.
 func Declare(s *cli.Settings, listen, name string, usage Usage) *Settings {
 	set := &Settings{Source: s, Cluster: cluster.DefaultConfig(), Listen: listen, Name: name}
-	s.String(&set.Listen, "listen", "ADDR", "Address for "+usage.Listen+", HOST:PORT. Port 0 picks a free one. HOST may also be a network or an interface of this node, as in 10.1.0.0/16:8080 or eth1:8080, or empty to have the node pick its own address. 0.0.0.0 means all interfaces. The settings for other addresses accept the same forms.").Example(listen)
+	s.String(&set.Listen, "listen", "ADDR", "Address for "+usage.Listen+", HOST:PORT. Port 0 picks a free one, and host 0.0.0.0 means all interfaces. To use this node's address without writing it out, give a network (10.1.0.0/16:8080), an interface (eth1:8080) or, if the node has only one address, no host (:8080). The settings for other addresses accept the same forms.").Example(listen)
 	if usage.TLSListen != "" {
 		s.String(&set.TLSListen, "tls-listen", "ADDR", usage.TLSListen)
 	}
 	s.String(&set.Name, "name", "NAME", usage.Name+" Defaults to the host name.").Local("node-1")
 	s.String(&set.Gossip, "gossip", "ADDR", "Address for gossip, on TCP and UDP. Empty disables gossip.")
 	s.String(&set.Advertise, "gossip-advertise", "ADDR", "Gossip address that other nodes should use. Defaults to --gossip. If that listens on all interfaces, this node's own address is used as the host.")
-	s.List(&set.Cluster.Join, "join", "ADDR", "Gossip addresses of other nodes. One that is alive is enough. Names are resolved again on each attempt.")
+	s.List(&set.Cluster.Join, "join", "ADDR", "Gossip addresses of other nodes. It is enough if one of them is running. Names are resolved again on each attempt.")
 	s.String(&set.Admin, "admin", "ADDR", "Address of the admin listener, with "+usage.Admin+". Empty disables it.")
 	s.String(&set.PortFile, "port-file", "FILE", "Write the bound addresses to this file, one SETTING=ADDR per line, such as listen=127.0.0.1:8080.").Made()
 	set.LogLevel, set.LogFormat = s.Log(), s.LogFormat()
-	s.Keys(&set.Cluster.Keys, "cluster-key", "Keys that encrypt gossip, in base64, 16, 24 or 32 bytes each. The first encrypts, all decrypt.")
+	s.Keys(&set.Cluster.Keys, "cluster-key", "Keys that encrypt gossip, in base64, 16, 24 or 32 bytes each. The first key is used to encrypt; any of them may decrypt.")
 	s.Secret(&set.AdminToken, "admin-token", "Bearer token that the admin listener requires.")
 	return set
 }

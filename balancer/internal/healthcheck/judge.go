@@ -34,8 +34,8 @@ const (
 // sessions.
 const fallGivenUp = 2
 
-// waitAfter returns how long a comet must keep answering before it is healthy again: 0 at first, then 2
-// s, 4 s, 8 s and so on.
+// waitAfter returns how long after a failure a comet may be healthy again at the earliest: 0 at first, then 2 s, 4 s,
+// 8 s and so on.
 func waitAfter(relapses int) time.Duration {
 	if relapses < 2 {
 		return 0

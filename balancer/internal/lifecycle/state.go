@@ -156,7 +156,7 @@ type Cause string
 const (
 	CauseFound       Cause = "found"              // it was listed or gossiped
 	CauseAnswers     Cause = "answers"            // as many checks as Config.Rise succeeded
-	CauseWavers      Cause = "on_probation"       // likewise, after failing too often: it has to answer for a while
+	CauseWavers      Cause = "on_probation"       // likewise, after failing too often: it stays suspect for a while
 	CausePassive     Cause = "client_failures"    // Outliers.PassiveFailures clients saw it fail
 	CauseCheck       Cause = "check_failed"       // one, so far
 	CauseRefused     Cause = "connection_refused" // to a request or a check
