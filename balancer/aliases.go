@@ -37,9 +37,10 @@ const (
 	// UnderscoresSafe drops headers that CGI, WSGI, Rack or PHP would mistake for one that the balancer sets
 	// or removes, and passes on all others.
 	UnderscoresSafe = headers.UnderscoresSafe
-	// UnderscoresDrop drops them all, as nginx does.
+	// UnderscoresDrop drops all headers whose names contain an underscore or another unusual character, as
+	// nginx does.
 	UnderscoresDrop = headers.UnderscoresDrop
-	// UnderscoresPass passes them all on, for servers that can tell them apart.
+	// UnderscoresPass passes all such headers on, for servers that can tell them apart.
 	UnderscoresPass = headers.UnderscoresPass
 )
 

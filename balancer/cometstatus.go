@@ -15,8 +15,8 @@ type CometStatus struct {
 	Label string `json:"label,omitempty"`
 	// URL is where it is reached.
 	URL string `json:"url"`
-	// Tag is the tag of its incarnation, with which its clientIds begin. It is empty if the comet
-	// does not gossip.
+	// Tag is the tag of its incarnation, with which its clientIds begin. It is empty if the comet does not
+	// gossip, even if health checks have revealed the tag.
 	Tag string `json:"tag,omitempty"`
 	// State is the comet's state. Since is when the comet entered that state, and Reason says why.
 	State  string    `json:"state"`

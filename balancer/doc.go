@@ -42,13 +42,13 @@
 //     messages get 402 without advice. If no other comet is healthy, the connect first waits for one, for at most
 //     Limits.Hold.
 //   - If the comet is lost while it processes a publish, each message of that request gets 502::comet_lost. A publish
-//     is never sent twice.
+//     that the comet may have read is never sent again.
 //   - If no comet is healthy, requests wait for one (waiting.go) and then get 503::no_comet, a handshake with the
-//     advice to handshake. Handshakes and the polls of sessions that may be alive wait up to 8 s, other messages for
-//     Limits.Hold.
+//     advice to handshake. Handshakes, and the polls and subscribes of sessions that may be alive, wait up to 8 s,
+//     other messages for Limits.Hold. A subscribe that has waited in vain gets 402 instead, which forces a new session.
 //   - An upgrade waits up to 4 s for a comet. If none comes, the balancer accepts the WebSocket, answers its first
-//     message with 503::no_comet, and closes it with 1013. If a comet is back when that message arrives, only a
-//     handshake gets this answer; clients resend the other messages.
+//     message with 503::no_comet, and closes it with 1013. If a comet is back when that message arrives, a handshake
+//     still gets this answer, but any other message gets no reply before the close, so that the client sends it again.
 //   - If the comet drains, the client's next connect is answered at once, with the waiting messages, 402 and the advice
 //     to handshake.
 //   - If the comet of a WebSocket is lost, the balancer answers the messages that await a reply; a connect gets 402
@@ -143,7 +143,7 @@
 //   - one for each connection that is not on the fast path, in which its request waits. When many leave the fast path
 //     at once, their goroutines are started in batches of two per processor;
 //   - another one while a request's body is streamed, which ends before the request and its answer do;
-//   - one that watches for clients that hang up while their requests wait there;
+//   - one that watches for clients that hang up while their requests wait outside the fast path;
 //   - one that releases polls when the balancer stops.
 //
 // Systems other than Linux have no event loops: each connection has a goroutine and each tunnel two. On Linux, only a

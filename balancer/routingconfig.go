@@ -20,11 +20,12 @@ type Routing struct {
 	// disables it.
 	SlowStart time.Duration
 
-	// LearnSessions is how many sessions to remember. It is for clients without cookies whose servers are not Halley's,
-	// because the clientIds of such servers do not name the server. The balancer learns the clientIds from the replies
-	// to handshakes, and can therefore place new sessions by load. Each balancer knows only what it has seen. An entry
-	// takes about 200 bytes; the least recently used is dropped first. [Config.Keys] must include ClientID. Default 0:
-	// disabled.
+	// LearnSessions is how many sessions to remember. It is for clients without cookies whose servers are not
+	// Halley's, because the clientIds of such servers do not name the server. It also lets WebSockets be
+	// placed by load when comets are listed rather than found by gossip. The balancer learns the clientIds
+	// from the replies to handshakes, and can therefore place new sessions by load. Each balancer knows only
+	// what it has seen. An entry takes about 200 bytes; the least recently used is dropped first.
+	// [Config.Keys] must include ClientID. Default 0: disabled.
 	LearnSessions int
 
 	// LearnTime is how long to remember a clientId that is not used over HTTP and has no WebSocket. Keep it above the time

@@ -8,8 +8,8 @@ import (
 )
 
 // Cookie configures the cookie by which servers and balancers recognize a browser. It is set in the answer to a
-// handshake that has no such cookie. If the browser already sends one, its value is accepted, whatever it is. Names,
-// meanings and defaults are those of CometD's browserCookie options.
+// handshake that has no such cookie. If the browser already sends one, a server accepts its value, whatever it is; a
+// balancer may replace it. Names, meanings and defaults are those of CometD's browserCookie options.
 type Cookie struct {
 	// Name is the cookie's name. Default "BAYEUX_BROWSER", by which CometD's
 	// servers find the session of a request.

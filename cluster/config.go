@@ -8,8 +8,8 @@ import (
 
 // Config is the configuration of a node. Do not change it after [New].
 type Config struct {
-	// Name is the name of the node. It stays the same after restarts and is unique in the cluster.
-	// 1 to 128 letters, digits, or . _ - :
+	// Name is the name of the node. It stays the same after restarts and is unique among the nodes of its
+	// role. 1 to 128 letters, digits, or . _ - :
 	Name string
 
 	// Tag identifies this incarnation of the node and changes with every start. The clientIds of a
@@ -77,8 +77,9 @@ type Config struct {
 	// what gossip has lost. Default 15s.
 	SyncInterval time.Duration
 
-	// DeadGossip is how long news is still sent to a node that was declared dead, so that it can show that it is alive.
-	// After that it is forgotten and must be found again through Join. Default 30s.
+	// DeadGossip is how long news is still sent to a node that was declared dead, so that it can show that it
+	// is alive. After that it is forgotten and must be found again by dialling (see RejoinInterval). Default
+	// 30s.
 	DeadGossip time.Duration
 
 	// StreamTimeout limits each dial and each exchange over TCP. Default 3s.

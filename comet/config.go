@@ -74,7 +74,7 @@ type Config struct {
 
 	// AllowMessageDeliveryDuringHandshake [allow-message-delivery-during-handshake] sends messages that are
 	// queued during a handshake right after its reply, whose field x-messages says how many follow. Default
-	// off, as in CometD: they are sent with the first connect.
+	// off, as in CometD: they wait for the client's next message, usually its first connect.
 	AllowMessageDeliveryDuringHandshake bool
 
 	// AckExtension [ack-extension] offers acknowledged messages to clients that ask for them.
@@ -86,9 +86,9 @@ type Config struct {
 	// other comets of a cloud would reject them.
 	ValidateMessageFields bool
 
-	// MaxMessageSize [max-message-size] is the maximum size in bytes of a request body, of the
-	// message parameters of a GET, and of a WebSocket message, even after decompression. Other
-	// comets may send up to 16 MiB over WebSocket, if that is more. Default 64 KiB.
+	// MaxMessageSize [max-message-size] is the maximum size in bytes of a request body, of the message
+	// parameters of a GET, and of a WebSocket message, even after decompression. For other comets over
+	// WebSocket, the limit is this value or 16 MiB, whichever is larger. Default 64 KiB.
 	MaxMessageSize int
 
 	// MaxQueue [max-queue] and MaxQueueBytes [max-queue-bytes] limit the queue of a session, in
@@ -190,9 +190,9 @@ type Config struct {
 	// Over HTTP, the time during which a connect is held does not count. Default 10 s.
 	WriteTimeout time.Duration
 
-	// ReadTimeout [read-timeout] limits receiving a request, IdleTimeout [idle-timeout] the pause
-	// between two requests on a connection. Only [Server.FasthttpServer] uses them. Default 30 s
-	// and 2 min.
+	// ReadTimeout [read-timeout] limits receiving a request, IdleTimeout [idle-timeout] the pause between two
+	// requests on a connection. [Server.Serve] and [Server.FasthttpServer] use them; a fasthttp server that
+	// you build yourself does not. Default 30 s and 2 min.
 	ReadTimeout time.Duration
 	IdleTimeout time.Duration
 

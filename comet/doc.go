@@ -31,7 +31,9 @@
 //     connect reply, on any transport, repeats what the client has not acknowledged yet. A client that has read
 //     messages but not the reply that ends their batch therefore gets them again.
 //   - Messages reach other comets once and in order, even if the connection of a link breaks, because the link counts
-//     what it receives. The links of CometD's comets use the ack extension instead, and may get a message twice.
+//     what it receives. This holds while the link's session lives, and for as many messages in transit as fit into its
+//     queue (see [DropForgotten]). The links of CometD's comets use the ack extension instead, and may get a message
+//     twice.
 //   - A message that a client refuses for its size (close code 1009) is dropped, and so are later ones of that size or
 //     more. Other messages are still delivered.
 //   - A server that resumes after a pause does not publish messages that its clients have given up on: it discards a
@@ -50,9 +52,9 @@
 //
 // # Embedding
 //
-// [Server.Serve] serves on a listener of its own. To serve other things as well, use
-// [Server.Handler] in a fasthttp server, preferably one made by [Server.FasthttpServer] with a
-// listener from [Server.Parking]. These are the counterparts of CometD's API:
+// [Server.Serve] serves on a listener of its own. To serve other things as well, use [Server.Handler] in a fasthttp
+// server, preferably one made by [Server.FasthttpServer] with a listener from [Server.Parking], and call [Server.Run]
+// yourself. These are the counterparts of CometD's API:
 //
 //	SecurityPolicy       SecurityPolicy, Server.SetPolicy: handshake, create, subscribe, publish
 //	Authorizer           Channel.AddAuthorizer, GrantTo; asked after the policy
@@ -114,8 +116,8 @@
 //	404, 405    another path, a method other than GET, POST, OPTIONS
 //	500, 1011   an internal error
 //
-// Close code 1000 means that the session moved to another connection. 1012 means that the server is draining, and the
-// client should reconnect elsewhere. 1001 means that the server is shutting down.
+// Close code 1000 means that the session moved to another connection. 1012 is sent by [Server.Drain], and means that
+// the client should reconnect elsewhere. 1001 is sent to the sockets that are left when the context of Run ends.
 //
 // # Deliberate differences from CometD's server
 //
@@ -152,9 +154,9 @@
 //   - Once the advice multiple-clients no longer applies, the next reply withdraws it. Otherwise CometD's client would
 //     keep polling at intervals. MaxSessionsPerBrowser counts only connects that would be held and that carry the
 //     browser cookie.
-//   - Without AllowMessageDeliveryDuringHandshake, messages queued for a session on a WebSocket are sent once the
-//     client sends its next message, as in CometD, but never before the reply to the handshake. If messages are sent
-//     only with connect replies and a newer connect replaces a held one, the newer one gets the messages.
+//   - Without AllowMessageDeliveryDuringHandshake, messages that are queued during a handshake over WebSocket are sent
+//     once the client sends its next message, as in CometD, but never before the reply to the handshake. If messages
+//     are sent only with connect replies and a newer connect replaces a held one, the newer one gets the messages.
 //   - MaxProcessing must exceed Timeout. CometD would end sessions whose connect is held.
 //   - A handshake beyond MaxSessions is denied with the advice to handshake again in 5 s. CometD has no limit.
 //   - Unless the program has configured a channel, it exists only while it has subscribers. Unsubscribing from a

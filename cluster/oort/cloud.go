@@ -58,8 +58,8 @@ type Cloud struct {
 	closing      bool                    // Run is about to return
 }
 
-// New creates a cloud for comet. It starts nothing; see [Cloud.Run]. If members is nil, the cloud
-// consists of [Config.Static] and the comets that link to this one.
+// New creates a cloud for comet. It starts nothing; see [Cloud.Run]. If members is nil, the cloud consists of
+// [Config.Static], the comets that link to this one, and the comets that these announce.
 func New(cfg Config, members Members, comet Comet) (*Cloud, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("oort: %w", err)

@@ -38,8 +38,8 @@
 //     the messages that are lost when a connection breaks. (The ack extension could do this, but would delay all
 //     messages until the reply to a connect.)
 //   - "halley.maxMessageSize" is the largest message that the link accepts. A Halley comet drops larger ones, counts
-//     them and logs it. A CometD comet closes the link when it gets a message that is too large for it; that message
-//     is then dropped.
+//     them and logs it. In the other direction, a CometD comet closes its link when it gets a message that is too large
+//     for it; that message is then dropped.
 //
 // CometD's links ask for the ack extension ("ext":{"ack":true}), which the comet may grant. Halley's links do not ask
 // for it.
@@ -72,9 +72,9 @@
 // # Guarantees
 //
 //   - Each message is delivered once, and for each publisher and channel in the order in which the peer sends. A broken
-//     connection between Halley comets loses nothing as long as the link's session lives at the peer (its
-//     max-interval). If the peer is a CometD comet or runs Halley 0.1.0, the messages that it sends while the link is
-//     down are lost.
+//     connection between Halley comets loses nothing as long as the link's session lives at the peer (its max-interval)
+//     and the messages in transit fit into that session's queue. If the peer is a CometD comet or runs Halley 0.1.0,
+//     the messages that it sends while the link is down are lost.
 //   - Messages on meta and service channels and on the cloud's own channels (/oort/**, /seti/**) never pass from a
 //     link to local clients. Each message that is not delivered is counted.
 //   - Interest, PeerHandshake, PeerMessage and PeerGone neither block nor call the [Comet]. Confirmed blocks for at

@@ -46,7 +46,7 @@ func declareServe(s *cli.Settings) *settings {
 	b := &set.balancer
 
 	declareDiscovery(s, b)
-	cli.Enum(s, &b.Place, "place", []balancer.Place{balancer.PlaceAuto, balancer.PlaceLoad, balancer.PlaceIP}, "How to choose the comet of a new session. auto: the less loaded of two random comets, if a cookie or clientId can route the client back to it; otherwise, and for Faye's handshakes over HTTP, by client address. load: like auto, without the exception for Faye. ip: always by client address.")
+	cli.Enum(s, &b.Place, "place", []balancer.Place{balancer.PlaceAuto, balancer.PlaceLoad, balancer.PlaceIP}, "How to choose the comet of a new session. auto: handshakes over HTTP go to the less loaded of two random comets, except Faye's, which go by client address. WebSockets without a cookie go by load only if all comets gossip or --learn-sessions is set. load: like auto, without the exception for Faye. ip: always by client address.")
 	s.Words(&set.keys, "keys", "KEY", []string{keyClientID, keyCookie, keyIP}, "What ties a client to its comet, any of client-id, cookie, ip.")
 
 	s.List(&b.TrustedProxies, "trusted-proxies", "CIDR", "Networks of proxies whose X-Forwarded-*, Forwarded and PROXY protocol headers are trusted.")

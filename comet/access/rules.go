@@ -14,8 +14,8 @@ const (
 	Subscribe Operation = "subscribe"
 	// Publish to a broadcast or service channel.
 	Publish Operation = "publish"
-	// Create: subscribe or publish to a broadcast channel without subscribers. This needs a permission of its
-	// own only if some rule lists create.
+	// Create: subscribe or publish to a broadcast channel that does not exist yet (see [comet.Channel]). This
+	// needs a permission of its own only if some rule lists create.
 	Create Operation = "create"
 )
 

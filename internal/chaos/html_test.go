@@ -252,8 +252,8 @@ In total
   Half of them were back after 12 ms, the last after 1.04 s.
   10 of 1,000 deliveries were missed (1%).
 
-             clients  cut off  half back after     99%     all  missed  doubled  late
-  websocket       10        3            12 ms  1.04 s  1.04 s      10        0     0
+             clients  cut off  half back after  99% after  all after  missed  doubled  late
+  websocket       10        3            12 ms     1.04 s     1.04 s      10        0     0
 
 A delivery is one message to one client.
 

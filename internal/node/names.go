@@ -73,7 +73,11 @@ type TLS struct {
 // address uses them. speaksTLS reports, once everything else has been read, whether a
 // certificate that is set only in the other program's variables is for this program, too.
 func (n Names) DeclareTLS(s *cli.Settings, t TLS, listen string, speaksTLS func(variable func(name string) string) bool) {
-	s.Paths(t.CertFiles, "tls-cert", "Use TLS on "+listen+" with the certificates in these PEM files, the leaf first in each. With several, clients get the one for the host name they ask for, or else the first. The files are reloaded when they change.")
+	usage := "Use TLS on " + listen + " with the certificates in these PEM files, the leaf first in each. With several, clients get the one for the host name they ask for, or else the first. The files are reloaded when they change."
+	if n.program == Comet.program {
+		usage += " HALLEY_TLS_CERT is ignored if it seems to be meant for the balancer (docs/tls.md)."
+	}
+	s.Paths(t.CertFiles, "tls-cert", usage)
 	s.Paths(t.KeyFiles, "tls-key", "PEM files with the private keys, in the same order.")
 	s.Path(t.CometCA, "comet-ca", "PEM file with the CAs that sign the certificates of comets with an https URL. Empty uses the system's.")
 	for _, r := range renamed {

@@ -44,7 +44,7 @@ type Usage struct{ Listen, TLSListen, Name, Admin string }
 // Declare binds the settings. listen and name are the defaults of --listen and --name.
 func Declare(s *cli.Settings, listen, name string, usage Usage) *Settings {
 	set := &Settings{Source: s, Cluster: cluster.DefaultConfig(), Listen: listen, Name: name}
-	s.String(&set.Listen, "listen", "ADDR", "Address for "+usage.Listen+", HOST:PORT. Port 0 picks a free one, and host 0.0.0.0 means all interfaces. To use this node's address without writing it out, give a network (10.1.0.0/16:8080), an interface (eth1:8080) or, if the node has only one address, no host (:8080). The settings for other addresses accept the same forms.").Example(listen)
+	s.String(&set.Listen, "listen", "ADDR", "Address for "+usage.Listen+", HOST:PORT. Port 0 picks a free one, and host 0.0.0.0 means all interfaces. To use this node's address without writing it out, give a network (10.1.0.0/16:8080), an interface (eth1:8080) or no host (:8080). The last form prefers private and IPv4 addresses, and fails if several fit. The settings for other addresses accept the same forms.").Example(listen)
 	if usage.TLSListen != "" {
 		s.String(&set.TLSListen, "tls-listen", "ADDR", usage.TLSListen)
 	}
@@ -86,7 +86,7 @@ func declareCookie(s *cli.Settings, c *bayeux.Cookie) {
 	s.Int(&c.MaxAge, "browser-cookie-max-age", "SECONDS", "How long browsers keep the cookie. Negative: until they are closed.")
 	s.Bool(&c.Secure, "browser-cookie-secure", "Send the cookie over TLS only (Secure).")
 	s.Bool(&c.HTTPOnly, "browser-cookie-http-only", "Hide the cookie from scripts (HttpOnly).")
-	s.String(&c.SameSite, "browser-cookie-same-site", "Lax|Strict|None", "SameSite attribute of the cookie. Empty omits it.")
+	s.String(&c.SameSite, "browser-cookie-same-site", "Lax|Strict|None", "SameSite attribute of the cookie. By default the attribute is omitted.")
 	s.Bool(&c.Partitioned, "browser-cookie-partitioned", "Keep a separate cookie for each site that embeds the page (Partitioned).")
 }
 
