@@ -26,9 +26,9 @@ type Admission struct {
 
 	// RequestsPerIP is how many requests per second one address may send. For IPv6, a network of
 	// [Routing.IPPrefix6] bits counts as one address. After a pause, twice as many are admitted at once.
-	// Excess polls, subscribes and handshakes wait for their turn. Other requests are refused; outside the
-	// Bayeux path they get 429 and Retry-After. Remember that many clients may share an address. Default 0: no
-	// limit.
+	// Excess polls, subscribes, handshakes and upgrades wait for their turn. Other requests are refused;
+	// outside the Bayeux path they get 429 and Retry-After. Remember that many clients may share an address.
+	// Default 0: no limit.
 	RequestsPerIP int `setting:"requests-per-ip"`
 
 	// MaxConns limits all client connections. At the limit, the balancer makes room by closing idle connections, the

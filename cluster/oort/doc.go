@@ -38,8 +38,8 @@
 //     the messages that are lost when a connection breaks. (The ack extension could do this, but would delay all
 //     messages until the reply to a connect.)
 //   - "halley.maxMessageSize" is the largest message that the link accepts. A Halley comet drops larger ones, counts
-//     them and logs it. In the other direction, a CometD comet closes its link when it gets a message that is too large
-//     for it; that message is then dropped.
+//     them and logs it. A CometD comet announces no such limit. When it gets a message that is too large for it, it
+//     closes its link, and that message is dropped.
 //
 // CometD's links ask for the ack extension ("ext":{"ack":true}), which the comet may grant. Halley's links do not ask
 // for it.
