@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"path/filepath"
 	"strings"
 
 	"go.uber.org/zap"
@@ -23,10 +24,13 @@ func declareHandover(s *cli.Settings, set *settings) {
 // maxSocketPath is the maximum length of a Unix socket's path, less what is appended to it.
 const maxSocketPath = 90
 
-// checkHandover reports a path that is too long for a socket.
+// checkHandover reports a path that is too long for a socket, or is in use.
 func (s *settings) checkHandover(r *cli.Report) {
 	if n := len(s.HandoverSocket); n > maxSocketPath {
 		r.Add("handover-socket", fmt.Errorf("is %d bytes long, more than %d", n, maxSocketPath))
+	}
+	if s.HandoverSocket != "" && filepath.Clean(s.HandoverSocket) == filepath.Clean(s.PortFile) {
+		r.Add("handover-socket", errors.New("is also the port-file"))
 	}
 }
 
@@ -64,9 +68,9 @@ func (n *process) bind() (err error) {
 	return err
 }
 
-// close closes the sockets.
+// close closes the sockets. It leaves the port file to a successor, or to a predecessor that keeps running.
 func (n *process) close() {
-	if n.left.Load() {
+	if n.left.Load() || n.predecessor != nil && !n.tookOver.Load() {
 		n.listeners.Leave()
 	}
 	n.listeners.Close()
@@ -89,9 +93,10 @@ func (n *process) joinGossip(ctx context.Context) error {
 // to.
 func (n *process) enter(ctx context.Context) error {
 	if n.predecessor != nil {
-		if err := n.predecessor.Await(ctx, n.balancer.Ready); ctx.Err() == nil && err != nil {
+		if err := n.predecessor.Await(ctx, n.balancer.Ready); err != nil {
 			return err
 		}
+		n.tookOver.Store(true)
 		n.predecessor.Close()
 		n.log.Info("took over from the balancer before this one")
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -71,5 +72,59 @@ func TestNoAnnouncementWithoutHandoverSocket(t *testing.T) {
 		if log := c.stderr.String(); status != 1 || !strings.Contains(log, "handover: ") || strings.Contains(log, `"listening"`) {
 			t.Fatalf("status %d: %s", status, log)
 		}
+	}
+}
+
+// A successor that fails leaves the running balancer as it was: serving, and with its port file.
+func TestFailedSuccessorChangesNothing(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("skipped: the other side is known on Linux only")
+	}
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
+	// A successor whose only comet does not answer checks stays unready for check-timeout.
+	silent := "http://" + taken.Addr().String()
+	for name, c := range map[string]struct {
+		args   []string
+		stop   bool
+		status int
+	}{
+		"its port file is a directory": {args: []string{"--port-file", t.TempDir()}, status: 1},
+		"its gossip port is in use":    {args: []string{"--gossip", taken.Addr().String()}, status: 1},
+		"it is stopped":                {args: []string{"--comets", silent, "--check-timeout", "1m"}, stop: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			file := filepath.Join(dir, "ports")
+			args := []string{"--listen", "127.0.0.1:0", "--comets", fakeComet(t), "--port-file", file, "--handover-socket", filepath.Join(dir, "s")}
+			old := start(t, nil, args...)
+			ports := awaitPorts(t, old, file)
+			next := start(t, nil, append(args, c.args...)...)
+			if c.stop {
+				await(t, "it has the sockets", func() bool { return strings.Contains(old.stderr.String(), "has the listening sockets") })
+				next.cancel()
+			}
+			if got := next.wait(t); got != c.status || strings.Contains(next.stderr.String(), "took over") {
+				t.Errorf("status %d: %s", got, next.stderr.String())
+			}
+			if now, err := cli.ReadPorts(file); err != nil || now != ports {
+				t.Errorf("the port file: %+v, %v", now, err)
+			}
+			if got := status("http://" + ports.Listen + "/cometd/elsewhere"); got != http.StatusOK || strings.Contains(old.stderr.String(), "has taken over") {
+				t.Errorf("the running one answers %d: %s", got, old.stderr.String())
+			}
+		})
+	}
+}
+
+// The port file would replace the socket.
+func TestHandoverSocketIsNotThePortFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "s")
+	c := start(t, nil, "--listen", "127.0.0.1:0", "--comets", fakeComet(t), "--port-file", path, "--handover-socket", path)
+	if got := c.wait(t); got != 2 || !strings.Contains(c.stderr.String(), "is also the port-file") {
+		t.Errorf("status %d: %s", got, c.stderr.String())
 	}
 }

@@ -73,6 +73,7 @@ type process struct {
 	predecessor *handover.Predecessor // the process that hands over the listeners, or nil
 	serving     chan struct{}         // closed when this process accepts connections
 	offering    chan struct{}         // closed when a successor can reach the handover socket
+	tookOver    atomic.Bool           // the predecessor has stopped accepting connections
 	left        atomic.Bool           // a successor has taken over the listeners
 	members     *gossip               // nil without gossip
 	balancer    *balancer.Balancer

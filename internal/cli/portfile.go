@@ -24,7 +24,7 @@ type Ports struct {
 
 // WriteFile creates the file with a rename, so that readers never see a part of it.
 func (p Ports) WriteFile(path string) error {
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
+	f, err := createBeside(path)
 	if err != nil {
 		return portFileError(path, err)
 	}
@@ -44,6 +44,25 @@ func (p Ports) WriteFile(path string) error {
 	}
 	return nil
 }
+
+// createBeside creates a temporary file that can be renamed to path.
+func createBeside(path string) (*os.File, error) {
+	return os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
+}
+
+// CheckPortFile reports why a port file could not be written. It leaves an existing one alone.
+func CheckPortFile(path string) error {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return portFileError(path, errIrregular)
+	}
+	f, err := createBeside(path)
+	if err != nil {
+		return portFileError(path, err)
+	}
+	return errors.Join(f.Close(), os.Remove(f.Name()))
+}
+
+var errIrregular = errors.New("not a regular file")
 
 // portFileError names the requested file instead of the temporary one.
 func portFileError(path string, err error) error {
@@ -66,7 +85,7 @@ func RemovePorts(path string) error {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err == nil && !info.Mode().IsRegular():
-		return fmt.Errorf("port file %s: not a regular file", path)
+		err = errIrregular
 	case err == nil:
 		err = os.Remove(path)
 	}

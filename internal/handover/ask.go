@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net"
 	"os"
@@ -26,7 +27,21 @@ type Predecessor struct {
 
 // Ask requests the sockets of the process that offers them at path. It returns nil, nil if there is no such
 // process.
-func Ask(path string) (*Predecessor, error) {
+func Ask(path string) (p *Predecessor, err error) {
+	// A process that hangs up has either died or refused us. Asking again tells which.
+	for range askAttempts {
+		p, err = askOnce(path)
+		if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
+			break
+		}
+	}
+	return p, err
+}
+
+// askAttempts allows for a dying process that closes the connection before it closes its listening socket.
+const askAttempts = 3
+
+func askOnce(path string) (*Predecessor, error) {
 	conn, err := net.DialTimeout("unix", path, answerTime)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
 		return nil, nil

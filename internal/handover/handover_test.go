@@ -323,3 +323,34 @@ func TestActivated(t *testing.T) {
 		}
 	}
 }
+
+// A process that dies before it has answered is no predecessor. One that lives and hangs up is an error.
+func TestPredecessorDiesBeforeItAnswers(t *testing.T) {
+	for _, dies := range []bool{true, false} {
+		path := filepath.Join(t.TempDir(), "s")
+		ln, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ln.SetUnlinkOnClose(false)
+		ended := make(chan struct{})
+		go func() {
+			defer close(ended)
+			for {
+				conn, err := ln.Accept()
+				if err != nil {
+					return
+				}
+				if dies {
+					ln.Close()
+				}
+				conn.Close()
+			}
+		}()
+		if p, err := Ask(path); p != nil || (err == nil) != dies {
+			t.Errorf("dies %v: %v, %v", dies, p, err)
+		}
+		ln.Close()
+		<-ended
+	}
+}

@@ -23,12 +23,18 @@ type Listeners struct {
 type Source func(setting, addr string) (net.Listener, error)
 
 // Bind listens on the addresses of the settings, or takes the listeners that a source has. Without
-// sources it first removes the port file of a previous process.
+// sources it first removes the port file of a previous process. With sources that process may be
+// running, and must not be replaced by one that will fail to write the file.
 func (s *Settings) Bind(from ...Source) (l Listeners, err error) {
-	if s.PortFile != "" && len(from) == 0 {
-		if err := cli.RemovePorts(s.PortFile); err != nil {
-			return l, err
-		}
+	switch {
+	case s.PortFile == "":
+	case len(from) == 0:
+		err = cli.RemovePorts(s.PortFile)
+	default:
+		err = cli.CheckPortFile(s.PortFile)
+	}
+	if err != nil {
+		return l, err
 	}
 	for _, a := range []struct {
 		ln            *net.Listener
