@@ -142,7 +142,7 @@ func TestToolsFailBound(t *testing.T) {
 		status int
 		says   []string
 	}{
-		{"pub: refused", []string{"pub", server.URL, "/meta/x", "1"}, 1, []string{`refused to publish to "/meta/x": 403:`}},
+		{"pub: refused", []string{"pub", server.URL, "/meta/x", "1"}, 1, []string{`refused to publish to "/meta/x": 403:`, "denied\n"}},
 		{"pub: no slash", []string{"pub", server.URL, "chat", "1"}, 1, []string{"405::channel_invalid (channels begin with /)"}},
 		{"pub: a pattern", []string{"pub", server.URL, "/a/*", "1"}, 1, []string{"/a/*"}},
 		{"pub: no JSON", []string{"pub", server.URL, "/a", "hello"}, 2, []string{"JSON", "quotes"}},

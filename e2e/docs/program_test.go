@@ -22,12 +22,16 @@ import (
 // serve is the last line of the page's program.
 const serve = "log.Fatal(server.Serve(context.Background(), ln))\n"
 
-// The program of docs/embedding.md builds, and clients can have sessions with it.
+// The program of docs/embedding.md builds, and clients can have sessions with it and call it.
 func TestEmbeddedCometServes(t *testing.T) {
 	at, _ := startEmbedded(t, build(t, embedded(t)))
 	health := tool(t, nil, "health", at)
 	if status := health.Wait(proc.Patience); status != 0 {
 		t.Errorf("comet health ended with status %d:\n%s", status, health.Log())
+	}
+	now, _ := connect(t, at).call("/service/time", 0).(string)
+	if _, err := time.Parse(time.RFC3339, now); err != nil {
+		t.Errorf("the remote call: %v", err)
 	}
 }
 
@@ -41,7 +45,10 @@ func TestEmbeddedCometPublishes(t *testing.T) {
 // With the page's service and authorizer, clients can call the one and are stopped by the other.
 func TestEmbeddedCometAuthorizes(t *testing.T) {
 	at, _ := startEmbedded(t, build(t, change(t, embedded(t), [][2]string{{serve, snippet(t, "// The answer goes") + serve}})))
-	for channel, want := range map[string]int{"/service/greet": 0, "/stocks/a": 1} {
+	if got := connect(t, at).call("/service/greet", "you"); got != "Hello you" {
+		t.Errorf("the service answered %v", got)
+	}
+	for channel, want := range map[string]int{"/news": 0, "/stocks/a": 1} {
 		if status := tool(t, nil, "pub", at, channel, `"you"`).Wait(proc.Patience); status != want {
 			t.Errorf("publishing to %s ended with status %d, want %d", channel, status, want)
 		}
@@ -98,21 +105,7 @@ func TestEmbeddedCometsAreLinked(t *testing.T) {
 func TestEmbeddedCometShutsDown(t *testing.T) {
 	program := change(t, linked(t), [][2]string{{"go cloud.Run(context.Background())\n    " + serve, snippet(t, "signalled, restore :=")}})
 	at, p := startEmbedded(t, build(t, program, module+"cluster/oort", "os/signal", "syscall"), "app-1", noComet(t))
-	socket, answer, err := websocket.DefaultDialer.DialContext(t.Context(), "ws"+strings.TrimPrefix(at, "http"), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer socket.Close()
-	defer answer.Body.Close()
-	var replies []struct{ ClientID string }
-	ask := func(message map[string]any) {
-		t.Helper()
-		if err := errors.Join(socket.SetReadDeadline(time.Now().Add(proc.Patience)), socket.WriteJSON([]any{message}), socket.ReadJSON(&replies)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	ask(map[string]any{"channel": "/meta/handshake", "version": "1.0", "supportedConnectionTypes": []string{"websocket"}})
-	ask(map[string]any{"channel": "/meta/connect", "clientId": replies[0].ClientID, "connectionType": "websocket"})
+	socket := connect(t, at)
 	p.Signal(syscall.SIGTERM)
 	if _, _, err := socket.ReadMessage(); !websocket.IsCloseError(err, websocket.CloseServiceRestart) {
 		t.Errorf("the client got %v", err)

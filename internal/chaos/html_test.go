@@ -273,3 +273,16 @@ Do not trust the times above: this process was up to 340 ms behind its own clock
 		t.Errorf("%s\nwant\n%s", b.String(), want)
 	}
 }
+
+// In the list of reasons, an error is not called "refused", which elsewhere in the report stands for publishes.
+func TestReasonsAreExplained(t *testing.T) {
+	for reason, want := range map[string]string{
+		"refused: 402::session_unknown": "got 402::session_unknown (the server no longer knows the session)",
+		"closed with 1012":              "closed with 1012 (the server wants the client to reconnect)",
+		"connection refused":            "connection refused",
+	} {
+		if got := explained(reason); got != want {
+			t.Errorf("%q: %q, want %q", reason, got, want)
+		}
+	}
+}
