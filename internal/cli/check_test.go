@@ -228,3 +228,39 @@ func TestWhatNeedsARestart(t *testing.T) {
 		}
 	}
 }
+
+// A misspelt flag is one mistake: the setting that it probably means is not reported as missing, too.
+func TestMisspeltFlagIsOneMistake(t *testing.T) {
+	var admin string
+	p := &Program{Name: "p", Default: "ask", Commands: []Command{{
+		Name: "ask",
+		Declare: func(s *Settings) Action {
+			admin = ""
+			s.String(&admin, "admin", "ADDR", "Whom to ask.")
+			return Action{Check: func() error {
+				r := NewReport(s)
+				if admin == "" {
+					r.Needed("admin", "whom to ask")
+				} else {
+					r.Addr("admin", admin)
+				}
+				return r.Err()
+			}}
+		},
+	}}}
+	for args, want := range map[string]string{
+		"--admn a:1":           "p ask: --admn: unknown flag; did you mean --admin?\n",
+		"-admin a:1":           "p ask: -admin: unknown flag; did you mean --admin?\n",
+		"--colour":             "p ask: 2 mistakes:\n  --colour: unknown flag\n  --admin is required: whom to ask\n",
+		"--admn a:1 --admin a": "p ask: 2 mistakes:\n  --admn: unknown flag; did you mean --admin?\n  --admin: ",
+	} {
+		var out, errs strings.Builder
+		status := p.Run(context.Background(), Call{
+			Args: strings.Fields(args), Stdout: &out, Stderr: &errs,
+			LookupEnv: func(string) (string, bool) { return "", false },
+		})
+		if status != ExitUsage || !strings.HasPrefix(errs.String(), want) {
+			t.Errorf("%s: status %d, said %q, want %q", args, status, &errs, want)
+		}
+	}
+}

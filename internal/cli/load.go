@@ -207,6 +207,9 @@ func (s *Settings) unknownFlag(arg string) error {
 	if set := s.find(name); set != nil && set.secret {
 		return fmt.Errorf("--%s: secrets cannot be flags; set %s or %[2]s_FILE", name, set.env())
 	}
+	if meant := s.near(name); meant != nil {
+		meant.unread = true // so that it is not also reported as missing; apply resets this if it has a value
+	}
 	return fmt.Errorf("%s: unknown flag%s", arg, s.hint(name, "--"))
 }
 
