@@ -66,6 +66,11 @@ func readData(arg string, stdin io.Reader) (bayeux.RawJSON, error) {
 }
 
 func pub(ctx context.Context, flags *toolFlags, url, channel string, data bayeux.RawJSON, stderr io.Writer) error {
+	switch channel {
+	case bayeux.MetaHandshake, bayeux.MetaConnect, bayeux.MetaSubscribe, bayeux.MetaUnsubscribe, bayeux.MetaDisconnect:
+		// The server would take the message for a request of the protocol, and might report success.
+		return fmt.Errorf("cannot publish to %q: the channel is reserved for the Bayeux protocol", channel)
+	}
 	work := newOnce()
 	var last error
 	cfg := flags.config(url)
