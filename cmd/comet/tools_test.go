@@ -144,6 +144,9 @@ func TestToolsFailBound(t *testing.T) {
 	}{
 		{"pub: refused", []string{"pub", server.URL, "/meta/x", "1"}, 1, []string{`refused to publish to "/meta/x": 403:`, "denied\n"}},
 		{"pub: a connect", []string{"pub", server.URL, "/meta/connect", "1"}, 1, []string{`cannot publish to "/meta/connect"`, "reserved"}},
+		{"pub: a handshake", []string{"pub", server.URL, "/meta/handshake", "1"}, 1, []string{"reserved"}},
+		{"pub: a subscribe", []string{"pub", server.URL, "/meta/subscribe", "1"}, 1, []string{"reserved"}},
+		{"pub: an unsubscribe", []string{"pub", server.URL, "/meta/unsubscribe", "1"}, 1, []string{"reserved"}},
 		{"pub: a disconnect", []string{"pub", server.URL, "/meta/disconnect", "1"}, 1, []string{`cannot publish to "/meta/disconnect"`}},
 		{"pub: no slash", []string{"pub", server.URL, "chat", "1"}, 1, []string{"405::channel_invalid (channels begin with /)"}},
 		{"pub: a pattern", []string{"pub", server.URL, "/a/*", "1"}, 1, []string{"/a/*"}},

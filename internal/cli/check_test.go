@@ -233,7 +233,7 @@ func TestWhatNeedsARestart(t *testing.T) {
 func TestMisspeltFlagIsOneMistake(t *testing.T) {
 	var admin string
 	p := &Program{Name: "p", Default: "ask", Commands: []Command{{
-		Name: "ask",
+		Name: "ask", ConfigFile: true,
 		Declare: func(s *Settings) Action {
 			admin = ""
 			s.String(&admin, "admin", "ADDR", "Whom to ask.")
@@ -251,6 +251,8 @@ func TestMisspeltFlagIsOneMistake(t *testing.T) {
 	for args, want := range map[string]string{
 		"--admn a:1":           "p ask: --admn: unknown flag; did you mean --admin?\n",
 		"-admin a:1":           "p ask: -admin: unknown flag; did you mean --admin?\n",
+		"-config p.yaml":       "p ask: -config: unknown flag; did you mean --config?\n",
+		"-path --admin a:1":    "p ask: flags begin with two dashes\n",
 		"--colour":             "p ask: 2 mistakes:\n  --colour: unknown flag\n  --admin is required: whom to ask\n",
 		"--admn a:1 --admin a": "p ask: 2 mistakes:\n  --admn: unknown flag; did you mean --admin?\n  --admin: ",
 	} {

@@ -61,7 +61,7 @@ func (s *Settings) load(src source) (rest []string, err error) {
 		if configPath != "" {
 			var fileErr error
 			file, fileErr = s.readFile(configPath)
-			s.file, s.lost = configPath, file == nil
+			s.file, s.lost = configPath, s.lost || file == nil
 			err = errors.Join(err, fileErr)
 		}
 	}
@@ -75,7 +75,20 @@ func (s *Settings) load(src source) (rest []string, err error) {
 		}
 		err = errors.Join(err, set.apply(file[set.name], variable, flags[set.name]))
 	}
-	return rest, errors.Join(err, s.borrow(src, env, file), s.checkFiles())
+	err = errors.Join(err, s.borrow(src, env, file), s.checkFiles())
+	s.excuseMisspelt()
+	return rest, err
+}
+
+// excuseMisspelt keeps a setting from being reported as missing when it has no value because its flag was
+// misspelt. If that flag is --config, any setting may be missing.
+func (s *Settings) excuseMisspelt() {
+	for _, set := range s.list {
+		if set.misspelt && set.from.label == "" {
+			set.unread = true
+			s.lost = s.lost || set.name == configName
+		}
+	}
 }
 
 // apply sets the variable from each source that has the setting, the weakest first, so that
@@ -125,8 +138,8 @@ func (s *Settings) readFlags(args []string) (found map[string]given, rest []stri
 	case errors.Is(err, pflag.ErrHelp) && askedForHelp(args):
 		return nil, nil, errHelp
 	case errors.Is(err, pflag.ErrHelp):
-		// pflag reads -path as -p -a -t -h.
-		s.garbled = true
+		// pflag reads -path as -p -a -t -h, and stops there.
+		s.garbled, s.lost = true, true
 		return found, nil, errors.New("flags begin with two dashes")
 	case err != nil:
 		var valueless *pflag.ValueRequiredError
@@ -208,7 +221,7 @@ func (s *Settings) unknownFlag(arg string) error {
 		return fmt.Errorf("--%s: secrets cannot be flags; set %s or %[2]s_FILE", name, set.env())
 	}
 	if meant := s.near(name); meant != nil {
-		meant.unread = true // so that it is not also reported as missing; apply resets this if it has a value
+		meant.misspelt = true
 	}
 	return fmt.Errorf("%s: unknown flag%s", arg, s.hint(name, "--"))
 }

@@ -154,7 +154,7 @@ func (c Command) load(src source) (action Action, rest []string, err error) {
 		err = errors.Join(err, c.countArgs(rest))
 	}
 	// Check sees defaults for unreadable values and may report spurious mistakes, but withholding a real
-	// one would cost the user another start. Skip it only if the whole file was unreadable, when nearly all
+	// one would cost the user another start. Skip it only if a whole source was unreadable, when nearly all
 	// its findings would be spurious.
 	if action.Check != nil && !settings.lost {
 		err = errors.Join(err, action.Check())

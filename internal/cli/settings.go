@@ -17,7 +17,7 @@ type Settings struct {
 
 	// written by load
 	file    string // the YAML file, "" for none
-	lost    bool   // the file could not be read at all
+	lost    bool   // the file, or the rest of the command line, could not be read at all
 	garbled bool   // the flags could not be told from the arguments
 }
 
@@ -50,6 +50,8 @@ type Setting struct {
 	from    position   // of the source that won, zero for the default
 	entries []position // of a list in the file, one for each entry
 	unread  bool       // the strongest source could not be read: the variable holds a weaker source's value
+
+	misspelt bool // an unknown flag has nearly this name
 }
 
 // NoEnv removes the environment variable of the setting, and returns the setting.
