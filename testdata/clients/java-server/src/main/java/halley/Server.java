@@ -121,7 +121,12 @@ public final class Server {
         bayeux.setOption(Context.class.getName(), context.getContext());
         bayeux.setOption(BayeuxServerImpl.TRANSPORTS_OPTION,
             JettyWebSocketTransport.class.getName() + "," + JSONHttpTransport.class.getName());
-        bayeux.setOption("timeout", options.getOrDefault("timeout", "20000"));
+        long timeout = Long.parseLong(options.getOrDefault("timeout", "20000"));
+        bayeux.setOption("timeout", timeout);
+        if (timeout >= 30_000) {
+            // Jetty would close a WebSocket after 30 s of silence, while its connect is still held.
+            bayeux.setOption("ws.idleTimeout", 2 * timeout);
+        }
         bayeux.setOption("trustClientSession", options.getOrDefault("trust", "false"));
         bayeux.setOption("ws.cometdURLMapping", "/cometd/*");
         Counters counters = new Counters(options.getOrDefault("name", "cometd"));
