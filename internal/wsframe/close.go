@@ -23,6 +23,7 @@ const (
 	InternalError   Code = 1011
 	Restart         Code = 1012 // the comet leaves or is gone: CometD's client comes back on a new socket
 	TryLater        Code = 1013 // no comet is available
+	BadGateway      Code = 1014 // the last one on IANA's list that may be sent
 )
 
 // CodeOf reads the code in the payload of a close frame.
@@ -44,7 +45,7 @@ func validClose(payload []byte) bool {
 		return true
 	case code == 1004, code == NoStatus, code == Abnormal:
 		return false
-	case code >= 1000 && code <= 1013, code >= 3000 && code <= 4999:
+	case code >= 1000 && code <= BadGateway, code >= 3000 && code <= 4999:
 		return utf8.Valid(payload[2:])
 	}
 	return false

@@ -25,8 +25,7 @@ type part struct {
 
 	frame     Header // while in is true
 	in        bool   // the header is complete, but the payload is not
-	remaining int    // bytes of the payload that have not come
-	masked    int    // payload bytes received, as the offset into the mask
+	remaining uint64 // bytes of the payload that have not come
 
 	control []byte // payload of a control frame
 
@@ -98,7 +97,7 @@ func (d *Decoder) Missing() int {
 	if d.part == nil {
 		return 0
 	}
-	return d.part.remaining
+	return int(min(d.part.remaining, math.MaxInt))
 }
 
 // frame reads a frame, or as much of it as p holds, and returns the number of bytes consumed. If the
@@ -117,12 +116,11 @@ func (d *Decoder) frame(p []byte) (f frame, n int, err error) {
 			return frame{h, payload, true}, n + len(payload), nil
 		}
 		pt = d.hold()
-		pt.frame, pt.in, pt.remaining, pt.masked = h, true, int(h.Size), 0
+		pt.frame, pt.in, pt.remaining = h, true, h.Size
 	}
-	chunk := p[n:min(len(p), n+pt.remaining)]
-	applyMask(chunk, pt.frame.Mask, pt.masked)
-	pt.masked += len(chunk)
-	pt.remaining -= len(chunk)
+	chunk := p[n:][:min(uint64(len(p)-n), pt.remaining)]
+	applyMask(chunk, pt.frame.Mask, int((pt.frame.Size-pt.remaining)%4))
+	pt.remaining -= uint64(len(chunk))
 	switch n += len(chunk); {
 	case pt.frame.Op() >= OpClose:
 		pt.control = append(pt.control, chunk...)
@@ -163,7 +161,7 @@ func (d *Decoder) header(p []byte) (h Header, n int, err error) {
 	if d.part != nil {
 		d.part.have, have = 0, len(d.part.payload)
 	}
-	if h.Op() < OpClose && h.Size > uint64(d.Limit-have) {
+	if h.Op() < OpClose && h.Size > uint64(max(d.Limit-have, 0)) {
 		if !d.Skip || h.Size > math.MaxInt64 {
 			return Header{}, 0, ErrTooLarge
 		}

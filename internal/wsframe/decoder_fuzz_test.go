@@ -132,6 +132,8 @@ func FuzzDecoder(f *testing.F) {
 		switch at := decodeAll(stream, 1, limit, deflate).at; {
 		case errors.Is(whole.end, ErrProtocol) && deflate && stream[at-2]&Compressed != 0 && stream[at-2]&0xf != OpText && stream[at-2]&0xf != OpBinary:
 			return // the library lets any frame say that it is compressed, RFC 7692 (section 6) only the first of a message
+		case len(whole.events) > 0 && bytes.HasPrefix(whole.events[len(whole.events)-1], append([]byte{OpClose}, ClosePayload(BadGateway, "")...)):
+			return // the library does not know this code
 		case deflate && (whole.open || whole.inPieces):
 			// The library decompresses what has come, and finds faults of the
 			// compression before those of the frames that follow.
@@ -194,7 +196,7 @@ func decoderSeeds() (seeds [][]byte) {
 		{masked(Fin|OpText, long), masked(Fin|OpBinary, nil)},
 		{masked(OpText, text[:5]), masked(Fin|OpPing, []byte("ping")), masked(0, nil), masked(Fin, text[5:])},
 		{masked(Fin|OpPong, nil), masked(Fin|OpClose, []byte{3, 232, 'b', 'y', 'e'}), text},
-		{masked(Fin|OpClose, nil)}, {masked(Fin|OpClose, []byte{3, 237})}, {masked(Fin|OpClose, []byte{3})},
+		{masked(Fin|OpClose, nil)}, {masked(Fin|OpClose, []byte{3, 237})}, {masked(Fin|OpClose, []byte{3})}, {masked(Fin|OpClose, []byte{3, 246})},
 		{masked(Fin|Compressed|OpText, squeezed), masked(Compressed|OpText, squeezed[:3]), masked(Fin, squeezed[3:])},
 		{masked(Fin|Compressed|OpText, squeezed[:3])}, {masked(Fin|Compressed|OpText, []byte("\xff\xff"))},
 		{masked(Fin|OpText, append(long, "bc"...))}, {masked(OpText, long), masked(Fin, text)},

@@ -3,6 +3,7 @@ package wsframe
 import (
 	"bytes"
 	"io"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -113,7 +114,7 @@ func Inflate(compressed []byte, limit int, use func([]byte)) error {
 		return err
 	}
 	z.out.Reset()
-	if _, err := z.out.ReadFrom(io.LimitReader(z.flate, int64(limit)+1)); err != nil {
+	if _, err := z.out.ReadFrom(io.LimitReader(z.flate, min(int64(limit), math.MaxInt64-1)+1)); err != nil {
 		return err
 	}
 	use(z.out.Bytes())
