@@ -14,6 +14,8 @@
 //     handlers need no locks, and no other goroutine may touch a [Socket].
 //   - Events are edge-triggered: what a handler leaves unread is not reported again until
 //     more comes.
+//   - No socket holds up the others, whatever its handler does with the bytes: in each round of the loop,
+//     [Socket.Read] gives it one [Turn] of work.
 //   - A handler misses no event, but may be called spuriously. It is never called after its socket was
 //     closed or released, even if the current batch has an event for that socket.
 //   - [Socket.Pending] tells which other sockets of the batch have something to read, before

@@ -1,6 +1,9 @@
 package eventloop
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+)
 
 // Handler is told what has happened to a socket of a [Loop].
 //
@@ -29,6 +32,14 @@ const (
 // ErrAgain is returned by Read when no data is available, and by Write when there is no room for the
 // remaining bytes.
 var ErrAgain = errors.New("eventloop: not now")
+
+// Turn is how much work a socket may cause before the other sockets of its loop are served, in bytes that are read,
+// inflated or made (see [Socket.Spend]).
+const Turn = 64 << 10
+
+// ErrYield is the [ErrAgain] that Read returns when the socket's turn is over. There may be more to read, and the
+// handler gets Readable again in the loop's next round.
+var ErrYield = fmt.Errorf("%w: the turn is over", ErrAgain)
 
 // ErrNoLoop is returned by Adopt and Dial if the system or the kind of connection is not supported, or
 // the loop is not running. The connection is unchanged, so a goroutine can serve it.

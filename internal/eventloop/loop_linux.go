@@ -26,6 +26,7 @@ type Loop struct {
 	slots      []*Socket // nil: free
 	free       []int32   // indexes of free slots
 	generation int32     // numbers the sockets, to detect stale events for a reused slot
+	round      uint32    // counts the batches of events; a socket has one turn in each
 	scratch    []byte
 	began      time.Time
 	now        time.Time
@@ -117,6 +118,7 @@ func (l *Loop) run(ctx context.Context, started func()) error {
 		}
 		err := raw.Read(wait)
 		l.now = time.Now()
+		l.round++
 		late := errors.Is(err, os.ErrDeadlineExceeded)
 		switch {
 		case late:

@@ -60,6 +60,15 @@ func (s *Socket) Err() error { return ErrNoLoop }
 // Read fails.
 func (s *Socket) Read([]byte) (int, error) { return 0, net.ErrClosed }
 
+// Spend does nothing.
+func (s *Socket) Spend(int) {}
+
+// PushBack does nothing.
+func (s *Socket) PushBack([]byte) {}
+
+// TakeBack returns nothing.
+func (s *Socket) TakeBack() []byte { return nil }
+
 // Write fails.
 func (s *Socket) Write([]byte) (int, error) { return 0, net.ErrClosed }
 

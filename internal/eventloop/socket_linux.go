@@ -25,6 +25,7 @@ type Socket struct {
 	pending    bool
 	failure    int32 // errno of a failed dial
 	tls        *TLS  // nil: plain TCP
+	turn       turn
 
 	// the deadline
 	in         *Timeouts // nil: none
@@ -123,12 +124,16 @@ func (s *Socket) Err() error {
 	return os.NewSyscallError("connect", syscall.Errno(s.failure))
 }
 
-// Read reads the available data. It returns ErrAgain if there is none, and io.EOF at the end of the
-// stream.
+// Read reads the available data. It returns ErrAgain if there is none, ErrYield if the socket's turn is
+// over, and io.EOF at the end of the stream.
 func (s *Socket) Read(p []byte) (int, error) {
 	switch {
 	case s.loop == nil:
 		return 0, net.ErrClosed
+	case s.yields():
+		return 0, ErrYield
+	case s.turn.unread != nil:
+		return s.readPushedBack(p), nil
 	case s.tls != nil:
 		return s.readTLS(p)
 	}
@@ -145,6 +150,7 @@ func (s *Socket) read(p []byte) (int, error) {
 	case n == 0 && len(p) > 0:
 		return 0, io.EOF
 	}
+	s.Spend(readCost + n)
 	return n, nil
 }
 

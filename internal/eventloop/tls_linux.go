@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net"
 	"time"
+
+	"github.com/halleycomet/halley/internal/contain"
 )
 
 // TLS is a TLS connection that can move between goroutines and loops. The handshake needs a goroutine.
@@ -35,7 +37,7 @@ func (t *TLS) NetConn() net.Conn { return t.below.Conn }
 //
 // Package tls treats a failed write as fatal, so in a loop below accepts every write in full and
 // buffers what does not fit. [Socket.Write] accepts nothing more until the buffer is flushed, so the
-// buffer holds at most one record and a few alerts.
+// buffer holds at most one record, and a few alerts.
 type below struct {
 	net.Conn         // nil while in a loop
 	sock     *Socket // nil while in a goroutine
@@ -61,10 +63,12 @@ func (b *below) Read(p []byte) (int, error) {
 	if b.sock == nil {
 		return b.Conn.Read(p)
 	}
-	if b.dry {
+	// The turn is counted here, below TLS, because records may bring little or no data.
+	if b.dry || b.sock.yields() {
 		return 0, errNothingYet
 	}
 	n, err := b.sock.read(p)
+	b.sock.Spend(n) // for decrypting
 	b.dry = n < len(p) && !b.hung
 	if errors.Is(err, ErrAgain) {
 		err = errNothingYet
@@ -141,17 +145,6 @@ func (s *Socket) Secure(t *TLS) {
 	s.tellAgain()
 }
 
-// tellAgain schedules a Readable event for the handler.
-func (s *Socket) tellAgain() {
-	slot, generation := s.slot, s.generation
-	l := s.loop
-	l.Post(func() {
-		if s := l.slots[slot]; s != nil && s.generation == generation {
-			s.handler.Ready(s, Readable)
-		}
-	})
-}
-
 // told translates events on the underlying socket into events for the handler.
 func (b *below) told(e Events) Events {
 	b.hung = b.hung || e&Hangup != 0
@@ -173,6 +166,7 @@ func (b *below) told(e Events) Events {
 // readTLS implements [Socket.Read] for TLS. It reads all available data, even across records. It reads
 // nothing while output is buffered, because a TLS read may also write.
 func (s *Socket) readTLS(p []byte) (int, error) {
+	defer contain.Mark()
 	b, n := s.tls.below, 0
 	b.dry = false
 	for n < len(p) {
