@@ -7,6 +7,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/contain"
 	"github.com/halleycomet/halley/internal/tunnel"
 	"github.com/halleycomet/halley/internal/wsconn"
 	"github.com/halleycomet/halley/internal/wsframe"
@@ -54,7 +55,7 @@ func (b *Balancer) answerSocket(ctx *fasthttp.RequestCtx, rq *request, o *outcom
 	ctx.Hijack(func(conn net.Conn) {
 		defer b.ownSockets.Add(-1)
 		defer conn.Close()
-		b.answerAndClose(wsconn.Server(conn, limits), o)
+		b.panics.check(b.answerAndClose(wsconn.Server(conn, limits), o))
 	})
 }
 
@@ -76,9 +77,10 @@ func acceptUpgrade(ctx *fasthttp.RequestCtx) error {
 	return nil
 }
 
-// answerAndClose answers the first message and closes with 1013. Errors are ignored: the client is then
-// silent or gone, or has been sent another close frame.
-func (b *Balancer) answerAndClose(conn *wsconn.Conn, o *outcome) {
+// answerAndClose answers the first message and closes with 1013. Its only error is a panic. After any other,
+// the client is silent or gone, or has been sent another close frame.
+func (b *Balancer) answerAndClose(conn *wsconn.Conn, o *outcome) (panicked error) {
+	defer contain.Recover(&panicked)
 	deadline := time.Now().Add(firstFrame)
 	conn.SetReadDeadline(deadline)
 	_ = conn.Read(func(_ byte, payload []byte) {
@@ -93,4 +95,5 @@ func (b *Balancer) answerAndClose(conn *wsconn.Conn, o *outcome) {
 	conn.SetReadDeadline(time.Now().Add(tunnel.Linger))
 	for conn.Read(func(byte, []byte) {}) == nil {
 	}
+	return nil
 }

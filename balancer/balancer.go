@@ -32,6 +32,7 @@ type Balancer struct {
 	fleet      *fleet.Fleet
 	stickTable *sticktable.Table // maps learnt sessions to their comets
 	metrics    *metrics
+	panics     *panics
 	server     *fasthttp.Server
 	tunnels    *tunnel.Set // all of them
 	clients    *clients
@@ -69,7 +70,8 @@ func New(cfg Config, members Members) (*Balancer, error) {
 		return nil, fmt.Errorf("balancer: %w", errNobody)
 	}
 	b := &Balancer{
-		live: live, members: members, log: live.conf().Log, metrics: newMetrics(), access: accesslog.NewMetrics(), entries: newEntryMetrics(),
+		live: live, members: members, log: live.conf().Log, metrics: newMetrics(), panics: newPanics(live.conf().Log),
+		access: accesslog.NewMetrics(), entries: newEntryMetrics(),
 		admission: newAdmission(time.Now), connLimiter: newConnLimiter(), shortLived: newShortLived(), tunnels: tunnel.NewSet(), clients: newClients(), drains: newDrains(), watch: netpoll.New(), loops: eventloop.New(0), stopping: make(chan struct{}),
 	}
 	b.stickTable = sticktable.New(func() (sessions int, life time.Duration) {
@@ -267,7 +269,7 @@ func (b *Balancer) Collectors() []prometheus.Collector {
 	all = append(all, b.fast.collectors()...)
 	all = append(all, b.access.Collector())
 	all = append(all, b.fleet.Collectors()...)
-	return append(all, b.admission, b.connLimiter, cometGauges{b.fleet}, b.stickTable.Gauge(), tlsfiles.FilesCollector(b.tlsFiles))
+	return append(all, b.panics.count, b.admission, b.connLimiter, cometGauges{b.fleet}, b.stickTable.Gauge(), tlsfiles.FilesCollector(b.tlsFiles))
 }
 
 // quietLogger logs fasthttp's messages at debug level. They are connection errors, which the metrics

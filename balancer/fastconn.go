@@ -10,6 +10,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/internal/contain"
 	"github.com/halleycomet/halley/internal/eventloop"
 )
 
@@ -129,6 +130,7 @@ func (c *fastConn) endRest() {
 
 // read reads the available bytes of a request.
 func (c *fastConn) read() {
+	defer contain.RecoverMarked(c.panicked)
 	p := c.loop.events.Scratch()
 	before := copy(p, c.request)
 	n, err := c.sock.Read(p[before:])
@@ -220,6 +222,12 @@ func (c *fastConn) Ended() {
 		w.Close()
 	}
 	c.close()
+}
+
+// panicked ends the connection after a panic in one of its parsers.
+func (c *fastConn) panicked(p *contain.Panic) {
+	c.loop.b.panics.report(p)
+	c.Ended()
 }
 
 // out takes the connection off the fast path's list.

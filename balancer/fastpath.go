@@ -72,9 +72,10 @@ type clientSocket struct {
 	from net.Addr   // client address reported by a proxy; nil: use the peer's address
 	over *clientTLS // nil: plain TCP
 
-	alone *webSocket // set if this is a WebSocket that has lost its comet
-	last  []byte     // frames to send first on that WebSocket
-	ends  bool       // close the WebSocket after those frames
+	alone  *webSocket // set if this is a WebSocket that has lost its comet
+	last   []byte     // frames to send first on that WebSocket
+	ends   bool       // close the WebSocket after those frames
+	unread []byte     // frames that were read from that WebSocket and not handled yet
 }
 
 func (c *clientConn) socket() clientSocket {
@@ -332,6 +333,7 @@ func (l *fastLoop) enter(s clientSocket, spoke bool, p *parked) {
 	if p != nil {
 		c.park(p)
 	} else if s.alone != nil {
+		c.sock.PushBack(s.unread)
 		c.stayAlone(s.alone, s.last, s.ends)
 	} else if spoke {
 		l.events.Timeouts(limits.IdleTimeout).Set(&c.sock)

@@ -8,6 +8,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/scanner"
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/contain"
 	"github.com/halleycomet/halley/internal/framing"
 	"github.com/valyala/fasthttp"
 )
@@ -75,6 +76,7 @@ var (
 // parse parses a request. Anything that the handler would refuse or interpret differently is left to
 // the handler. over is the client's TLS connection, or nil.
 func (l *fastLoop) parse(rq *request, peer netip.Addr, over *clientTLS, data []byte) (body []byte, why exit) {
+	defer contain.Mark()
 	conf := l.b.inForce()
 	rq.conf = conf
 	if conf.TLS.RedirectPort != 0 && over == nil {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/chunk"
+	"github.com/halleycomet/halley/internal/contain"
 	"github.com/halleycomet/halley/internal/eventloop"
 )
 
@@ -19,6 +20,7 @@ import (
 // an event loop.
 type clientTLS struct {
 	*eventloop.TLS
+	panics  *panics
 	subject string // of the client's certificate, as a header shows it; empty: it has none
 	version uint16 // as package tls numbers them
 }
@@ -30,12 +32,20 @@ type secureConn struct {
 	carrier *clientConn
 }
 
+// parse runs a part of package tls that reads what the client sends. A panic in it becomes the connection's error.
+func (c *clientTLS) parse(read func() error) (err error) {
+	defer func() { c.panics.check(err) }()
+	defer contain.Recover(&err)
+	return read()
+}
+
 // Read notices the end, as that of clientConn does.
 func (c *secureConn) Read(p []byte) (int, error) {
 	if n, ok, err := c.carrier.handoff.read(c.carrier, p); ok {
 		return n, err
 	}
-	n, err := c.TLS.Read(p)
+	n := 0
+	err := c.parse(func() (err error) { n, err = c.TLS.Read(p); return err })
 	c.carrier.sayEnd(err, c)
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
@@ -158,9 +168,9 @@ func shakeResult(err error) Reason {
 // secure shakes hands with a client.
 func (b *Balancer) secure(c *clientConn, cfg *tls.Config) (net.Conn, error) {
 	c.SetDeadline(time.Now().Add(b.conf().TLS.HandshakeTimeout))
-	conn := &secureConn{clientTLS: &clientTLS{TLS: eventloop.Server(c, cfg)}, carrier: c}
+	conn := &secureConn{clientTLS: &clientTLS{TLS: eventloop.Server(c, cfg), panics: b.panics}, carrier: c}
 	c.over = conn
-	err := conn.Handshake()
+	err := conn.parse(conn.Handshake)
 	b.entries.handshakes.WithLabelValues(string(shakeResult(err))).Inc()
 	if err != nil {
 		var record tls.RecordHeaderError

@@ -7,6 +7,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/internal/contain"
 	"github.com/halleycomet/halley/internal/tunnel"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/valyala/fasthttp"
@@ -99,6 +100,9 @@ func (o *tunnelOwner) Count(messages int) { o.passed.Add(float64(messages)) }
 
 // Refuse answers a message that the client sends after its comet was sent a close frame.
 func (*tunnelOwner) Refuse(message []byte) []byte { return refuseLast(message) }
+
+// Panicked reports a panic in a parser.
+func (o *tunnelOwner) Panicked(p *contain.Panic) { o.b.panics.report(p) }
 
 // Ended records the tunnel.
 func (o *tunnelOwner) Ended(t *tunnel.Tunnel, why tunnel.End) {

@@ -12,6 +12,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/scanner"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/tunnel"
 	"github.com/halleycomet/halley/internal/wsframe"
 	"github.com/valyala/fasthttp"
 )
@@ -133,43 +134,41 @@ func upgradeOf(h *fasthttp.RequestHeader) []byte {
 }
 
 // Says implements tunnel.Mover.
-func (s *webSocket) Says(p []byte, now time.Time, mayLeave bool) (pass []byte, stays bool) {
+func (s *webSocket) Says(p []byte, now time.Time, mayLeave bool) (v tunnel.Verdict) {
 	if len(p) == 0 {
-		return nil, true
+		return v
 	}
+	idle := s.talk.Idle()
+	said := s.talk.Said(p, now, !s.settled)
+	v.Pass, v.Later, v.Work = p[:said.Read], p[said.Read:], said.Work
 	if s.settled {
-		idle := s.talk.Idle()
-		ended := s.talk.Said(p, now, nil)
-		s.keepHandshake(p, idle && ended == 1)
+		s.keepHandshake(v.Pass, idle && said.Ended == 1)
 		s.noteConnect()
-		return p, true
+		return v
 	}
-	if pass = p; s.first != nil {
-		pass, s.first = append(s.first, p...), nil
+	if s.to = ""; said.First != nil {
+		s.to = s.belongs(said.First)
+		s.owner.mayPoll.Store(!has(said.First, bayeux.MetaHandshake))
 	}
-	seen := false
-	s.to = ""
-	ended := s.talk.Said(p, now, func(messages []bayeux.Message) {
-		if !seen {
-			seen, s.to = true, s.belongs(messages)
-			s.owner.mayPoll.Store(!has(messages, bayeux.MetaHandshake))
+	v.Leaves = (s.to != "" || s.orphan) && mayLeave && s.sought < maxSearches
+	undecided := said.Ended == 0 && s.talk.Readable()
+	if v.Leaves || undecided && !s.talk.Between() && len(s.first)+len(v.Pass) < maxFirst {
+		if v.Leaves {
+			s.sought++
 		}
-	})
-	switch {
-	case (s.to != "" || s.orphan) && mayLeave && s.sought < maxSearches:
-		s.sought++
-		s.first = slices.Clone(pass)
-		return nil, false
-	case ended == 0 && s.talk.Between() && s.talk.Readable(): // only pings and pongs
-		return pass, true
-	case ended == 0 && len(pass) < maxFirst && s.talk.Readable():
-		s.first = slices.Clone(pass)
-		return nil, true
+		s.first, v.Pass = append(s.first, v.Pass...), nil
+		return v
+	}
+	if s.first != nil {
+		v.Pass, s.first = append(s.first, v.Pass...), nil
+	}
+	if undecided && s.talk.Between() { // only pings and pongs
+		return v
 	}
 	s.settled, s.orphan, s.to = true, false, ""
-	s.keepHandshake(pass, ended == 1)
+	s.keepHandshake(v.Pass, said.Ended == 1)
 	s.noteConnect()
-	return pass, true
+	return v
 }
 
 // keepHandshake keeps the frames that the client has just sent, if they are a single message, a handshake. As over
@@ -226,17 +225,18 @@ func (s *webSocket) belongs(messages []bayeux.Message) (clientID string) {
 }
 
 // Hears implements tunnel.Mover.
-func (s *webSocket) Hears(p []byte, mayLeave bool) (stays bool) {
+func (s *webSocket) Hears(p []byte, mayLeave bool) tunnel.Verdict {
 	if s.keepsHandshake() && mayLeave && s.deniedHere(p) {
-		return false
+		return tunnel.Verdict{Leaves: true}
 	}
-	if began := s.talk.Heard(p); began != "" && !s.owner.comet.Gossips {
-		s.b.stickTable.Learn(began, s.owner.comet.NameTag)
+	news := s.talk.Heard(p)
+	if news.Began != "" && !s.owner.comet.Gossips {
+		s.b.stickTable.Learn(news.Began, s.owner.comet.NameTag)
 	}
 	if s.keepsHandshake() && !s.talk.Handshaking() {
 		s.first, s.sought = nil, 0
 	}
-	return true
+	return tunnel.Verdict{Work: news.Work}
 }
 
 // noteConnect notes that the client has sent a /meta/connect, if it has. Like a poll, that keeps its session in the stick

@@ -10,6 +10,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/scanner"
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/contain"
 	"github.com/halleycomet/halley/internal/tunnel"
 	"github.com/halleycomet/halley/internal/wsframe"
 	"github.com/valyala/fasthttp"
@@ -77,7 +78,7 @@ func (s *webSocket) ends(why tunnel.End, code wsframe.Code) bool {
 }
 
 // Leaves implements tunnel.Mover.
-func (s *webSocket) Leaves(client net.Conn) {
+func (s *webSocket) Leaves(client net.Conn, unread []byte) {
 	s.prepareMove()
 	s.owner.left = true
 	tcp, ok := client.(*net.TCPConn)
@@ -85,19 +86,19 @@ func (s *webSocket) Leaves(client net.Conn) {
 		client.Close()
 		return
 	}
-	at := clientSocket{TCPConn: tcp, slot: s.owner.slot.hold(), from: s.from, over: s.over, alone: s}
+	at := clientSocket{TCPConn: tcp, slot: s.owner.slot.hold(), from: s.from, over: s.over, alone: s, unread: unread}
 	comet, reason := s.owner.comet, s.owner.reason
 	s.owner = nil
 	switch {
 	case s.orphan: // its present comet would refuse a subscribe of Faye's, too
 		s.b.countMove(movedSession)
-		said, next, ended := s.talk.Again().Alone(s.first, s.answer)
-		s.first, at.last, at.ends = next, said, ended != dialogue.NotEnded
+		s.talk.Again()
+		s.first, at.unread = nil, slices.Concat(s.first, unread)
 		s.b.fast.takes(at)
 	case s.to != "":
 		s.b.countMove(movedSession)
 		s.moving.origin = &fleet.Decision{Comet: comet, Reason: reason}
-		s.b.fast.next().serve(at, s.handoff())
+		s.b.fast.next().serve(at, s.handoff(unread))
 	case s.moving.last != nil:
 		at.last, s.moving.last = s.moving.last, nil
 		c := &clientConn{TCPConn: tcp, clients: s.b.clients, slot: at.slot.hold()}
@@ -136,8 +137,8 @@ func (s *webSocket) answer(messages []bayeux.Message) []byte {
 }
 
 // handoff repeats the upgrade request, followed by the first frames for the next comet.
-func (s *webSocket) handoff() *handoff {
-	front := slices.Concat([]byte(s.upgrade), s.first)
+func (s *webSocket) handoff(unread []byte) *handoff {
+	front := slices.Concat([]byte(s.upgrade), s.first, unread)
 	s.first = nil
 	return &handoff{front: front, waited: &parked{waiting: waiting{arrived: time.Now(), socket: s}}}
 }
@@ -161,35 +162,36 @@ func mayBeRead(m *bayeux.Message) bayeux.Reply {
 // stays answers the messages of a WebSocket for which no comet was found, and parks it until its client sends more.
 func (b *Balancer) stays(ctx *fasthttp.RequestCtx, s *webSocket, reply replier) {
 	s.moving.origin, s.moving.returns = nil, false
-	b.parkSocket(ctx, s, func(early []byte) ([]byte, dialogue.Ended) {
-		said, _, ended := s.talk.Again().Alone(early, func(messages []bayeux.Message) []byte { return repliesTo(messages, reply) })
-		return said, ended
+	b.parkSocket(ctx, s, func(early []byte) dialogue.Answers {
+		return s.talk.Again().Alone(early, func(messages []bayeux.Message) []byte { return repliesTo(messages, reply) })
 	})
 }
 
 // goBack returns a WebSocket to its first comet, which then gets the client's message and answers it.
 func (b *Balancer) goBack(ctx *fasthttp.RequestCtx, s *webSocket) {
 	s.moving.returns, s.sought = true, maxSearches
-	b.parkSocket(ctx, s, func(early []byte) ([]byte, dialogue.Ended) {
+	b.parkSocket(ctx, s, func(early []byte) dialogue.Answers {
 		s.first = early
-		return nil, dialogue.NotEnded
+		return dialogue.Answers{Progress: dialogue.Progress{Read: len(early)}}
 	})
 }
 
 // parkSocket ends a repeated upgrade by returning its WebSocket to an event loop. take gets the frames that no comet has
-// read, and returns frames for the client.
-func (b *Balancer) parkSocket(ctx *fasthttp.RequestCtx, s *webSocket, take func(early []byte) ([]byte, dialogue.Ended)) {
+// read; the loop goes on with those that it leaves.
+func (b *Balancer) parkSocket(ctx *fasthttp.RequestCtx, s *webSocket, take func(early []byte) dialogue.Answers) {
 	headers.ResetResponse(ctx)
 	ctx.HijackSetNoResponse(true)
 	ctx.Hijack(func(conn net.Conn) {
-		said, ended := take(buffered(conn))
 		c := clientOf(unwrap(conn))
+		defer contain.RecoverMarked(func(p *contain.Panic) { b.panics.report(p); c.Close() })
+		early := buffered(conn)
+		a := take(early)
 		at := c.socket()
-		at.slot, at.alone, at.last = c.slot.hold(), s, said
-		if ended == dialogue.Unreadable || c.slot != nil && c.slot.yielded.Load() { // another has its place
+		at.slot, at.alone, at.last, at.unread = c.slot.hold(), s, a.Frames, early[a.Read:]
+		if a.Ended == dialogue.Unreadable || c.slot != nil && c.slot.yielded.Load() { // another has its place
 			at.last, at.ends = append(at.last, wsframe.Close(wsframe.Restart)...), true
 		}
-		at.ends = at.ends || ended == dialogue.ClientClosed
+		at.ends = at.ends || a.Ended == dialogue.ClientClosed
 		if !c.handoff.home.adopt(at, true, nil) {
 			c.slot.leave()
 			c.Close()

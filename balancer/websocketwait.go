@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/dialogue"
+	"github.com/halleycomet/halley/internal/contain"
 	"github.com/halleycomet/halley/internal/eventloop"
 	"github.com/halleycomet/halley/internal/tunnel"
 	"github.com/halleycomet/halley/internal/wsframe"
@@ -38,10 +39,11 @@ func (c *fastConn) stayAlone(s *webSocket, last []byte, ends bool) {
 
 // listen is called when the socket is readable or writable.
 func (c *fastConn) listen() {
+	defer contain.RecoverMarked(c.panicked)
 	for c.state == clientAlone && c.say(nil) {
 		if s := c.alone; len(s.first) > 0 && !c.last { // the replies to earlier messages are flushed
 			c.alone = nil
-			c.leave(exitMoved, s.handoff())
+			c.leave(exitMoved, s.handoff(c.sock.TakeBack()))
 			return
 		}
 		p := c.loop.events.Scratch()
@@ -61,18 +63,19 @@ func (c *fastConn) listen() {
 // hear answers the client's messages, or saves them to be sent to a comet.
 func (c *fastConn) hear(p []byte) {
 	s := c.alone
-	said, next, ended := s.talk.Alone(p, s.answer)
+	a := s.talk.Alone(p, s.answer)
+	c.sock.Spend(a.Work)
 	switch {
-	case ended == dialogue.ClientClosed:
+	case a.Ended == dialogue.ClientClosed:
 		c.last = true
-		c.say(said)
-	case ended == dialogue.Unreadable, s.told > maxTold:
-		if c.say(said) {
-			c.dismissAlone(wsframe.Restart, closedRefused)
-		}
+		c.say(a.Frames)
+	case a.Ended == dialogue.Unreadable, s.told > maxTold:
+		c.say(a.Frames)
+		c.dismissAlone(wsframe.Restart, closedRefused)
 	default:
-		s.first = next
-		c.say(said)
+		s.first = a.ForComet
+		c.sock.PushBack(p[a.Read:])
+		c.say(a.Frames)
 	}
 }
 

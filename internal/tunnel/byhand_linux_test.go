@@ -230,25 +230,14 @@ func TestTunnelTurnIsBounded(t *testing.T) { everyKind(t, testTunnelTurnIsBounde
 
 func testTunnelTurnIsBounded(t *testing.T, k kind) {
 	h := k.tunnelWithBuffers(t, long, 0)
-	sent := wsframetest.Frame(2, true, make([]byte, 3*turn), false)
-	turns := make(chan int64, 1)
-	// While the loop is kept, more than a turn arrives from the comet.
-	kept, free := make(chan struct{}), make(chan struct{})
-	h.l.loop.Post(func() { close(kept); <-free })
-	<-kept
-	if _, err := h.comet.Write(sent); err != nil {
-		t.Fatal(err)
-	}
-	h.l.loop.Post(func() { // the first turn was when the loop was told that there is something
-		before := h.l.out
-		h.l.pump(&h.l.down)
-		turns <- h.l.out - before
+	sent := wsframetest.Frame(2, true, make([]byte, 3*eventloop.Turn), false)
+	h.do(func() { // meanwhile, more than a turn arrives from the comet
+		h.comet.Write(sent)
+		h.l.Ready(&h.l.comet, eventloop.Readable)
+		h.l.Ready(&h.l.comet, eventloop.Readable) // which is no second turn
+		if n := h.l.out; n == 0 || n > eventloop.Turn {
+			t.Errorf("%d bytes in one turn, want at most %d", n, eventloop.Turn)
+		}
 	})
-	close(free)
-	if n := <-turns; n > turn {
-		t.Errorf("%d bytes in one turn, more than %d", n, turn)
-	} else if n == 0 {
-		t.Error("nothing was left for a second turn")
-	}
 	h.hears(h.client, sent)
 }

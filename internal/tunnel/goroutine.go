@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/chunk"
+	"github.com/halleycomet/halley/internal/contain"
 	"github.com/halleycomet/halley/internal/wsframe"
 )
 
@@ -95,6 +96,7 @@ func (t *goroutinePair) write(to net.Conn, p []byte, stuck End) error {
 // toClient forwards the comet's bytes until either side ends or Shut is called.
 func (t *goroutinePair) toClient(answer, frames []byte, comet *chunk.Source) {
 	defer t.end()
+	defer contain.RecoverMarked(t.panicked)
 	answered := false // the comet has answered our close frame
 	err := t.write(t.client, answer, ClientStuck)
 	if err == nil && len(frames) > 0 {
@@ -178,6 +180,7 @@ func (t *goroutinePair) forget(comet *chunk.Source) {
 func (t *goroutinePair) toComet(early []byte) {
 	defer t.end()
 	defer t.heard()
+	defer contain.RecoverMarked(t.panicked)
 	err := t.say(early)
 	for client := chunk.NewSource(t.client); ; {
 		if err == nil {

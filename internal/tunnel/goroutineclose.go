@@ -4,6 +4,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/halleycomet/halley/internal/contain"
 	"github.com/halleycomet/halley/internal/wsframe"
 )
 
@@ -68,6 +69,13 @@ func (t *goroutinePair) end() {
 		t.comet.Close()
 		t.over()
 	}
+}
+
+// panicked is called after a panic in a parser of one direction, and ends the other one, too.
+func (t *goroutinePair) panicked(p *contain.Panic) {
+	t.owner.Panicked(p)
+	Drop(t.client)
+	t.comet.Close()
 }
 
 // abandon ends a tunnel that was never started.

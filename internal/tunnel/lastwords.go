@@ -1,20 +1,27 @@
 package tunnel
 
-import "github.com/halleycomet/halley/internal/wsframe"
+import (
+	"github.com/halleycomet/halley/internal/contain"
+	"github.com/halleycomet/halley/internal/wsframe"
+)
 
 // maxWords is the limit in bytes for one refused message, compressed or not, and for all answers
 // together. Messages beyond either limit get no answer.
 const maxWords = 64 << 10
 
+// maxInflated is how much of all last words is inflated, in bytes. Later messages get no answer.
+const maxInflated = 4 * maxWords
+
 // lastWords handles the messages that a client sends after the comet was sent a close frame and before
 // the client is sent one. They reach no comet. The tunnel's owner refuses each message, and the client
 // gets the answers before its close frame.
 type lastWords struct {
-	owner   Owner
-	in      wsframe.Decoder
-	deaf    bool   // nothing more can be read, or answered
-	awaited bool   // the client's close frame is waiting only for the rest of a message
-	answers []byte // frames
+	owner    Owner
+	in       wsframe.Decoder
+	deaf     bool   // nothing more can be read, or answered
+	awaited  bool   // the client's close frame is waiting only for the rest of a message
+	answers  []byte // frames
+	inflated int    // bytes
 }
 
 func wordsFor(owner Owner) lastWords {
@@ -23,6 +30,7 @@ func wordsFor(owner Owner) lastWords {
 
 // hear decodes bytes from the client and refuses each text message. It modifies p.
 func (w *lastWords) hear(p []byte) {
+	defer contain.Mark()
 	for len(p) > 0 && !w.deaf {
 		var m wsframe.Message
 		var err error
@@ -39,7 +47,11 @@ func (w *lastWords) hear(p []byte) {
 		}
 		// If the client keeps its compression context, this message may refer to earlier ones. Inflating then
 		// fails, but never yields the wrong text.
-		_ = wsframe.Inflate(m.Payload, maxWords, w.refuse)
+		size := maxWords // an error can come after that much
+		_ = wsframe.Inflate(m.Payload, maxWords, func(text []byte) { size = len(text); w.refuse(text) })
+		if w.inflated += size; w.inflated >= maxInflated {
+			w.halfCloseClient()
+		}
 	}
 }
 

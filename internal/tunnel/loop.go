@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/chunk"
+	"github.com/halleycomet/halley/internal/contain"
 	"github.com/halleycomet/halley/internal/eventloop"
 	"github.com/halleycomet/halley/internal/wsframe"
 )
@@ -70,12 +71,10 @@ func (d *stream) drop() {
 	d.kept = nil
 }
 
-// turn is how many bytes one direction forwards before it yields to the loop's other work.
-const turn = 4 * chunk.Size
-
 // start forwards the bytes read before the loop took over. All later work is triggered by an event, or
 // by Shut or Ask.
 func (t *looped) start(begun Begun) {
+	defer contain.RecoverMarked(t.panicked)
 	if t.mover != nil {
 		// The comet's first frame may be a close frame, which the client is to survive.
 		if t.write(&t.down, begun.Answer) && t.says(begun.Early) && t.pass(&t.down, begun.Frames) {
@@ -91,10 +90,22 @@ func (t *looped) start(begun Begun) {
 }
 
 // attend is called from any goroutine.
-func (t *looped) attend() { t.loop.Post(func() { t.checkEnd() }) }
+func (t *looped) attend() {
+	t.loop.Post(func() {
+		defer contain.RecoverMarked(t.panicked)
+		t.checkEnd()
+	})
+}
+
+// panicked ends the tunnel after a panic in one of its parsers.
+func (t *looped) panicked(p *contain.Panic) {
+	t.owner.Panicked(p)
+	t.finish()
+}
 
 // Ready is called by the loop, but never for a closed socket, and so never after finish.
 func (t *looped) Ready(s *eventloop.Socket, e eventloop.Events) {
+	defer contain.RecoverMarked(t.panicked)
 	switch {
 	case e&eventloop.Ended != 0:
 		t.finish()
@@ -127,31 +138,27 @@ func (t *looped) ends(d *stream) (from, to *eventloop.Socket) {
 	return &t.client, &t.comet
 }
 
-// pump forwards the available data. It reports whether the tunnel is still open.
+// pump forwards the available data, until its source's turn is over. It reports whether the tunnel is still open.
 func (t *looped) pump(d *stream) bool {
 	from, _ := t.ends(d)
-	for left := turn; d.more && d.kept == nil && !d.over && from.Open() && !t.moves; {
+	for d.more && d.kept == nil && !d.over && from.Open() && !t.moves {
 		if d == &t.up && t.holdsClient() {
-			return true
-		}
-		if left <= 0 {
-			t.loop.Post(func() { t.pump(d) })
 			return true
 		}
 		buf := t.loop.Scratch()[:chunk.Size]
 		n, err := from.Read(buf)
-		if n < len(buf) && !d.hung {
-			d.more = false // later data raises a new event
-		}
 		switch {
+		case err == nil:
+			d.more = n == len(buf) || d.hung // later data raises a new event
+		case errors.Is(err, eventloop.ErrYield):
+			return true
 		case errors.Is(err, eventloop.ErrAgain):
 			d.more = false
 			return d == &t.up || !t.late || t.checkEnd()
-		case err != nil:
-			d.over = true
+		default:
+			d.over, d.more = true, d.hung
 			return t.sourceEnded(d)
 		}
-		left -= n
 		if d == &t.up {
 			if !t.says(buf[:n]) {
 				return false
@@ -187,8 +194,11 @@ func (t *looped) passToClose(p []byte) bool {
 	}
 	mayLeave := t.mayLeave()
 	n, messages, found := t.frames.BeforeClose(p)
-	if t.mover != nil && !t.mover.Hears(p[:n], mayLeave) {
-		return t.redirect()
+	if t.mover != nil {
+		v := t.mover.Hears(p[:n], mayLeave)
+		if t.comet.Spend(v.Work); v.Leaves {
+			return t.redirect()
+		}
 	}
 	t.passes(messages)
 	switch {

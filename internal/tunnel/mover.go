@@ -11,18 +11,28 @@ import (
 // WebSocket. The tunnel's loop calls the methods, which must not block. Tunnels carried by goroutines
 // do not use a Mover.
 type Mover interface {
-	// Says receives bytes from the client and returns the bytes to forward to the comet now. If stays is
-	// false, the client belongs to another comet and leaves this tunnel, which is possible only if mayLeave.
-	Says(p []byte, now time.Time, mayLeave bool) (pass []byte, stays bool)
-	// Hears receives bytes from the comet. If stays is false, they refuse a client that another comet would accept. They
-	// are then dropped, and the client leaves this tunnel, which is possible only if mayLeave.
-	Hears(p []byte, mayLeave bool) (stays bool)
+	// Says receives bytes from the client. The client leaves this tunnel if it belongs to another comet.
+	Says(p []byte, now time.Time, mayLeave bool) Verdict
+	// Hears receives bytes from the comet. The client leaves this tunnel if they refuse it and another comet would
+	// not. They are then dropped.
+	Hears(p []byte, mayLeave bool) Verdict
 	// Survives reports whether the client can continue after the tunnel ends, and returns the frames to
 	// send to the client first. why is None if the comet ended the tunnel. code is the comet's close code,
 	// or 0 if there was no close frame. Once Survives has returned true, it is not called again.
 	Survives(why End, code wsframe.Code) (last []byte, ok bool)
-	// Leaves takes over the connection of a client that continues. The tunnel then ends.
-	Leaves(client net.Conn)
+	// Leaves takes over the connection of a client that continues, and the bytes that were read from it and not given
+	// to Says. The tunnel then ends.
+	Leaves(client net.Conn, unread []byte)
+}
+
+// Verdict is what a Mover makes of some bytes.
+type Verdict struct {
+	Leaves bool // the client leaves this tunnel, which is possible only if mayLeave
+	Work   int  // counts against the turn of the socket that the bytes came from
+
+	// Of Says only:
+	Pass  []byte // to forward to the comet now
+	Later []byte // the end of the bytes, which Says has not got to and is to be given again
 }
 
 // closeCode returns the code of the comet's close frame at the start of p. It is not ok if p ends before the code.
@@ -62,8 +72,10 @@ func (t *looped) holdsClient() bool {
 // says forwards bytes from the client, through the mover if there is one.
 func (t *looped) says(p []byte) bool {
 	if t.mover != nil {
-		pass, stays := t.mover.Says(p, t.loop.Now(), t.mayLeave())
-		if p = pass; !stays {
+		v := t.mover.Says(p, t.loop.Now(), t.mayLeave())
+		t.client.Spend(v.Work)
+		t.client.PushBack(v.Later)
+		if p = v.Pass; v.Leaves {
 			return t.redirect()
 		}
 	}
@@ -119,9 +131,10 @@ func (t *looped) letGo(last []byte) bool {
 
 // depart hands the client to the mover, after all its data is written.
 func (t *looped) depart() bool {
+	unread := t.client.TakeBack()
 	client, err := t.client.Release()
 	if err == nil {
-		t.mover.Leaves(client)
+		t.mover.Leaves(client, unread)
 	}
 	t.finish()
 	return false

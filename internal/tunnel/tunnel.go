@@ -9,6 +9,8 @@ package tunnel
 import (
 	"sync/atomic"
 	"time"
+
+	"github.com/halleycomet/halley/internal/contain"
 )
 
 // Linger is how long one side of a tunnel has to close after the other has closed. Closing without
@@ -46,8 +48,10 @@ type Owner interface {
 	// Count records messages forwarded in either direction.
 	Count(messages int)
 	// Refuse returns the answer to a client's text message that no comet will get, because the tunnel is
-	// closing. Nil means no answer other than the close. Refuse must not retain message.
+	// closing. Nil means no answer other than the close. Refuse must not retain message, nor take a lock.
 	Refuse(message []byte) (answer []byte)
+	// Panicked is called when a parser of the tunnel has panicked, or Refuse. The tunnel then ends.
+	Panicked(p *contain.Panic)
 	// Ended is called once, when both directions have ended. why is the reason the tunnel was shut, or
 	// None if the client and the comet closed it themselves.
 	Ended(t *Tunnel, why End)

@@ -1,6 +1,10 @@
 package wsframe
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/halleycomet/halley/internal/contain"
+)
 
 // Follower follows a stream of WebSocket frames (RFC 6455, 5.2) by their headers
 // alone, to know where a frame of our own may be put. Payloads are neither kept nor
@@ -30,6 +34,7 @@ func (f *Follower) left() uint64 {
 
 // Feed takes the next bytes of the stream, and returns how many messages begin in them.
 func (f *Follower) Feed(p []byte) (messages int) {
+	defer contain.Mark()
 	for len(p) > 0 {
 		n, begins := f.next(p)
 		if begins {
@@ -43,6 +48,7 @@ func (f *Follower) Feed(p []byte) (messages int) {
 // Next takes the next bytes of the stream, to the end of the present frame at most, and
 // returns how many.
 func (f *Follower) Next(p []byte) (n int) {
+	defer contain.Mark()
 	n, _ = f.next(p)
 	return n
 }
@@ -85,6 +91,7 @@ func (f *Follower) note(first byte) {
 // BeforeClose consumes p up to a close frame. It returns the number of bytes consumed, how many messages
 // begin in them, and whether it found a close frame.
 func (f *Follower) BeforeClose(p []byte) (n, messages int, found bool) {
+	defer contain.Mark()
 	for n < len(p) {
 		if f.Between() && p[n]&opcodeBits == OpClose {
 			return n, messages, true

@@ -1,6 +1,8 @@
 // Package dialogue follows what a client and its comet say to each other over a WebSocket, while the bytes pass
 // untouched. It knows which messages of the client have no reply yet, so that the balancer can reply to them
 // when the comet is lost, and the client can go on with another comet on the same socket.
+//
+// The work of each call is bounded (see [Progress]), and a panic of its parsers is marked for package contain.
 package dialogue
 
 import (
@@ -9,7 +11,8 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/scanner"
 	"github.com/halleycomet/halley/bayeux"
-	"github.com/halleycomet/halley/internal/chunk"
+	"github.com/halleycomet/halley/internal/contain"
+	"github.com/halleycomet/halley/internal/eventloop"
 	"github.com/halleycomet/halley/internal/wsframe"
 )
 
@@ -18,6 +21,8 @@ const (
 	maxMessage = 64 << 10
 	// maxReply is the longest message of a comet that is searched for replies.
 	maxReply = 16 << 10
+	// maxHearing is how much of a comet's messages is inflated in one call.
+	maxHearing = 2 * eventloop.Turn
 	// replyTimeout is how long a client waits for a reply.
 	replyTimeout = 10 * time.Second
 )
@@ -73,24 +78,29 @@ func (d *Dialogue) Handshaking() bool {
 		!d.batch && d.connect == "" && d.Between()
 }
 
-// Said processes bytes from the client to its comet. It calls see, if not nil, with the messages of each
-// frame, and returns the number of messages and close frames completed.
-func (d *Dialogue) Said(p []byte, now time.Time, see func([]bayeux.Message)) (ended int) {
-	d.each(p, func(m wsframe.Message, _, _ []byte) bool {
+// Speech is the result of [Dialogue.Said].
+type Speech struct {
+	Progress
+	Ended int              // messages and close frames that were completed
+	First []bayeux.Message // those of the first readable frame, if they were asked for
+}
+
+// Said processes bytes from the client to its comet.
+func (d *Dialogue) Said(p []byte, now time.Time, parseFirst bool) (s Speech) {
+	defer contain.Mark()
+	d.each(p, &s.Progress, func(m wsframe.Message) bool {
 		if m.Op <= wsframe.OpClose {
-			ended++
+			s.Ended++
 		}
-		ok := d.text(m, func(text []byte) bool {
-			if see != nil {
-				if messages, err := bayeux.Parse(text); err == nil {
-					see(messages)
-				}
+		ok := readText(m, &s.Progress, func(text []byte) bool {
+			if parseFirst && s.First == nil {
+				s.First, _ = bayeux.Parse(text) // outline notices an error, too
 			}
 			var few [2]scanner.Outline
 			all, ok := outline(few[:0], text)
 			d.batch = len(all) > 1
 			for i := range all {
-				d.asks(&all[i], text, now)
+				d.asks(&all[i], now)
 			}
 			return ok
 		})
@@ -102,68 +112,17 @@ func (d *Dialogue) Said(p []byte, now time.Time, see func([]bayeux.Message)) (en
 		}
 		return true
 	})
-	return ended
+	return s
 }
 
-// outline returns the outlines of the messages in text, in buf if they fit. It is not ok if text is no Bayeux.
-func outline(buf []scanner.Outline, text []byte) (all []scanner.Outline, ok bool) {
-	all = buf
-	if scanner.Each(text, func(o scanner.Outline) bool { all = append(all, o); return true }) {
-		return all, true
-	}
-	messages, err := bayeux.Parse(text)
-	if err != nil {
-		return nil, false
-	}
-	for i := range messages {
-		buf = append(buf, scanner.OutlineOf(&messages[i]))
-	}
-	return buf, true
-}
-
-// each calls f for each message from the client, until f returns false. It decodes a copy of p, because
-// decoding modifies its input. part and rest together are the unmodified bytes after the message.
-func (d *Dialogue) each(p []byte, f func(m wsframe.Message, part, rest []byte) bool) {
-	c := chunk.Get()
-	defer c.Free()
-	for len(p) > 0 && !d.broken {
-		part := c.Buf[:copy(c.Buf[:], p)]
-		p = p[len(part):]
-		for len(part) > 0 {
-			m, left, err := d.client.Next(part)
-			if err != nil {
-				d.broken = true
-				return
-			}
-			if part = left; m.Op != 0 && !f(m, part, p) {
-				return
-			}
-		}
-	}
-}
-
-// text calls read with the text of m. It returns false if m has no readable text or read returns false.
-func (d *Dialogue) text(m wsframe.Message, read func([]byte) (ok bool)) (ok bool) {
-	switch {
-	case m.Op != wsframe.OpText || m.Skipped:
-		return false
-	case !m.Deflated:
-		return read(m.Payload)
-	}
-	return wsframe.Inflate(m.Payload, maxMessage, func(text []byte) { ok = read(text) }) == nil && ok
-}
-
-// asks records that o, one of the messages in text, awaits a reply.
-func (d *Dialogue) asks(o *scanner.Outline, text []byte, now time.Time) {
-	faye := false
+// asks records that o awaits a reply.
+func (d *Dialogue) asks(o *scanner.Outline, now time.Time) {
 	switch string(o.Channel) {
 	case bayeux.MetaDisconnect:
 		d.left = true
 		return
 	case bayeux.MetaHandshake:
 		d.unseen, d.session = d.opaque, ""
-	case bayeux.MetaSubscribe:
-		faye = seemsFayes(text)
 	case bayeux.MetaConnect:
 		d.session = string(o.ClientID)
 		if len(o.ID) <= maxID {
@@ -171,16 +130,9 @@ func (d *Dialogue) asks(o *scanner.Outline, text []byte, now time.Time) {
 			return
 		}
 	}
-	if len(o.ID) > 0 && (d.opaque || !d.open.add(o, faye, now)) {
+	if len(o.ID) > 0 && (d.opaque || !d.open.add(o, now)) {
 		d.doubt = now.Add(replyTimeout).UnixNano()
 	}
-}
-
-// seemsFayes reports whether text appears to come from Faye's client, which sends each message on its
-// own.
-func seemsFayes(text []byte) bool {
-	messages, err := bayeux.Parse(text)
-	return err == nil && len(messages) == 1 && scanner.SeemsFayes(&messages[0])
 }
 
 // Connected returns the clientId of the last /meta/connect since the previous call, or "" if there was none. If unseen
@@ -196,44 +148,49 @@ func (d *Dialogue) Connected() (clientID string, unseen bool) {
 // successful is the end of the field name that marks a reply. A search is fastest if its first byte is rare.
 var successful = []byte(`ful"`)
 
-// Heard processes bytes from the comet to its client. If they begin a session, it returns the clientId.
-func (d *Dialogue) Heard(p []byte) (began string) {
-	read := func(text []byte) {
-		if id := d.replied(text); id != "" {
-			began = id
-		}
-	}
+// News is the result of [Dialogue.Heard].
+type News struct {
+	Began string // the clientId of a session that has begun
+	Work  int    // as in Progress
+}
+
+// Heard processes bytes from the comet to its client. It always gets through them: what it has no time to inflate
+// stays unread, like a message that is too long.
+func (d *Dialogue) Heard(p []byte) (news News) {
+	defer contain.Mark()
+	var done Progress
 	for len(p) > 0 && !d.broken {
-		m, rest, err := d.comet.Next(p)
-		if err != nil {
-			d.broken = true
-			break
+		var m wsframe.Message
+		m, p = d.next(&d.comet, p)
+		if m.Op != wsframe.OpText || !d.looksAt(m) {
+			continue
 		}
-		p = rest
-		switch {
-		case m.Op != wsframe.OpText:
-		case m.Skipped:
+		tooLate := m.Deflated && done.Work >= maxHearing
+		if tooLate || !readText(m, &done, func(text []byte) bool { d.replied(text, &news); return true }) {
 			d.open.miss()
-		case !m.Deflated:
-			if d.connect != "" || !d.open.empty() || d.opaque {
-				read(m.Payload)
-			}
-		case d.opaque && !d.spoke, !d.opaque && !d.open.empty():
-			// The first message refers to no earlier one. Halley compresses long messages only, and a reply to a
-			// connect is short.
-			d.spoke = true
-			if wsframe.Inflate(m.Payload, maxMessage, read) != nil {
-				d.open.miss()
-			}
 		}
 	}
-	return began
+	news.Work = done.Work
+	return news
+}
+
+// looksAt reports whether a message of the comet may hold a reply that is awaited.
+func (d *Dialogue) looksAt(m wsframe.Message) bool {
+	switch {
+	case !m.Deflated:
+		return d.connect != "" || !d.open.empty() || d.opaque
+	case d.opaque: // only the first message refers to no earlier one
+		first := !d.spoke
+		d.spoke = true
+		return first
+	}
+	return !d.open.empty() // Halley compresses long messages only, and a reply to a connect is short
 }
 
 // replied notes the replies among messages of the comet.
-func (d *Dialogue) replied(text []byte) (began string) {
+func (d *Dialogue) replied(text []byte, news *News) {
 	if !bytes.Contains(text, successful) {
-		return ""
+		return
 	}
 	var few [2]scanner.Outline
 	all, _ := outline(few[:0], text)
@@ -246,12 +203,11 @@ func (d *Dialogue) replied(text []byte) (began string) {
 			}
 		default:
 			if string(o.Channel) == bayeux.MetaHandshake {
-				began, d.unseen = string(o.ClientID), false
+				news.Began, d.unseen = string(o.ClientID), false
 			}
 			d.open.replied(o.ID)
 		}
 	}
-	return began
 }
 
 // Lost returns a frame with replies to all messages that the comet left unanswered, or nil if there are
@@ -284,63 +240,4 @@ func (d *Dialogue) Lost(now time.Time, reply func(*bayeux.Message) bayeux.Reply)
 	}
 	text[0] = '['
 	return wsframe.TextFrame(false, append(text, ']')), true
-}
-
-// Ended is why a client without a comet cannot be served any more.
-type Ended uint8
-
-const (
-	// NotEnded means that the client can still be served.
-	NotEnded Ended = iota
-	// ClientClosed means that the client has closed the WebSocket.
-	ClientClosed
-	// Unreadable means that the client sent invalid frames or messages.
-	Unreadable
-)
-
-// Alone processes bytes from a client that has no comet. For each frame of messages, answer returns the
-// reply, or nil if the messages need a comet. In that case Alone stops, and next holds that frame and
-// everything after it. said holds the frames to send to the client.
-func (d *Dialogue) Alone(p []byte, answer func([]bayeux.Message) []byte) (said, next []byte, ended Ended) {
-	d.each(p, func(m wsframe.Message, part, rest []byte) bool {
-		switch m.Op {
-		case wsframe.OpClose:
-			said, ended = append(said, wsframe.Close(closing(m.Payload))...), ClientClosed
-			return false
-		case wsframe.OpPing:
-			said = wsframe.AppendFrame(said, wsframe.Fin|wsframe.OpPong, m.Payload)
-			return true
-		case wsframe.OpPong:
-			return true
-		}
-		var reply []byte
-		if !d.text(m, func(text []byte) bool {
-			messages, err := bayeux.Parse(text)
-			if err == nil {
-				reply = answer(messages)
-			}
-			return err == nil
-		}) {
-			ended = Unreadable
-			return false
-		}
-		if reply != nil {
-			said = append(said, wsframe.TextFrame(false, reply)...)
-			return true
-		}
-		next = append(append(wsframe.Masked(m), part...), rest...)
-		return false
-	})
-	if d.broken {
-		ended = Unreadable
-	}
-	return said, next, ended
-}
-
-// closing is the code that answers a close frame.
-func closing(payload []byte) wsframe.Code {
-	if code := wsframe.CodeOf(payload); code != wsframe.NoStatus {
-		return code
-	}
-	return wsframe.Normal
 }

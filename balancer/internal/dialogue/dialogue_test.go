@@ -92,7 +92,7 @@ func TestLost(t *testing.T) {
 					if heard {
 						d.Heard(part)
 					} else {
-						d.Said(part, start, nil)
+						d.Said(part, start, false)
 					}
 					if !bytes.Equal(part, before) {
 						t.Fatalf("%s: the bytes were changed", tc.name)
@@ -143,8 +143,8 @@ func idList(t *testing.T, frames []byte) (all []string) {
 // A client of Faye's is not told that its subscribe has failed: it would never subscribe again.
 func TestLostSubscribeOfFaye(t *testing.T) {
 	d, _ := dialogue.New(wsframe.Negotiated{})
-	d.Said(says(`[{"channel":"/meta/subscribe","clientId":"c","subscription":"/a","id":"b"}]`), start, nil)
-	d.Said(says(subscribe), start, nil)
+	d.Said(says(`[{"channel":"/meta/subscribe","clientId":"c","subscription":"/a","id":"b"}]`), start, false)
+	d.Said(says(subscribe), start, false)
 	frame, _ := d.Lost(start, lost)
 	want := `[{"id":"b","channel":"/meta/subscribe","successful":true,"subscription":"/a"},` +
 		`{"id":"3","channel":"/meta/subscribe","successful":false,"error":"402::session_unknown","subscription":"/a"}]`
@@ -158,8 +158,8 @@ func TestSessionBegins(t *testing.T) {
 	const answer = `[{"id":"1","channel":"/meta/handshake","successful":true,"clientId":"new"}]`
 	for _, terms := range []wsframe.Negotiated{{}, {Deflate: true}, {Deflate: true, ServerContext: true}} {
 		d, _ := dialogue.New(terms)
-		d.Said(says(`[{"id":"1","channel":"/meta/handshake"}]`), start, nil)
-		if began := d.Heard(wsframe.TextFrame(terms.Deflate, []byte(answer))); began != "new" {
+		d.Said(says(`[{"id":"1","channel":"/meta/handshake"}]`), start, false)
+		if began := d.Heard(wsframe.TextFrame(terms.Deflate, []byte(answer))).Began; began != "new" {
 			t.Errorf("%+v: began %q", terms, began)
 		}
 	}
@@ -180,26 +180,24 @@ func TestAlone(t *testing.T) {
 	for _, frame := range [][]byte{says(handshake), deflated(handshake)} {
 		d, _ := dialogue.New(wsframe.Negotiated{Deflate: true})
 		half := says(publish)
-		d.Said(half[:20], start, nil) // the comet was lost within it
+		d.Said(half[:20], start, false) // the comet was lost within it
 		more := append(append(bytes.Clone(half[20:]), says(subscribe)...), frame...)
-		said, next, ended := d.Alone(append(more, says(connect)...), answer)
-		if got := ids(t, said); got != "4 3" || ended != dialogue.NotEnded {
-			t.Errorf("answered %q, ended %v", got, ended)
+		a := d.Alone(append(more, says(connect)...), answer)
+		if got := ids(t, a.Frames); got != "4 3" || a.Ended != dialogue.NotEnded || a.Read != len(more) {
+			t.Errorf("answered %q, ended %v, read %d bytes and not %d", got, a.Ended, a.Read, len(more))
 		}
 		again, _ := dialogue.New(wsframe.Negotiated{Deflate: true})
-		var got []string
-		again.Said(next, start, func(messages []bayeux.Message) { got = append(got, messages[0].ID) })
-		if strings.Join(got, " ") != "7 2" {
-			t.Errorf("the next comet gets %q", got)
+		if got := again.Said(a.ForComet, start, true).First; len(got) != 1 || got[0].ID != "7" {
+			t.Errorf("the next comet gets %v", got)
 		}
 	}
 	d, _ := dialogue.New(wsframe.Negotiated{})
 	ping := wsframe.AppendMasked(nil, wsframe.Fin|wsframe.OpPing, 1, []byte("x"))
-	said, _, ended := d.Alone(append(ping, wsframe.MaskedClose(wsframe.GoingAway)...), answer)
-	if want := append(wsframe.AppendFrame(nil, wsframe.Fin|wsframe.OpPong, []byte("x")), wsframe.Close(wsframe.GoingAway)...); !bytes.Equal(said, want) || ended != dialogue.ClientClosed {
-		t.Errorf("% x, ended %v", said, ended)
+	a := d.Alone(append(ping, wsframe.MaskedClose(wsframe.GoingAway)...), answer)
+	if want := append(wsframe.AppendFrame(nil, wsframe.Fin|wsframe.OpPong, []byte("x")), wsframe.Close(wsframe.GoingAway)...); !bytes.Equal(a.Frames, want) || a.Ended != dialogue.ClientClosed {
+		t.Errorf("% x, ended %v", a.Frames, a.Ended)
 	}
-	if _, _, ended := d.Alone(says("hello"), answer); ended != dialogue.Unreadable {
+	if ended := d.Alone(says("hello"), answer).Ended; ended != dialogue.Unreadable {
 		t.Errorf("no message: ended %v", ended)
 	}
 }
@@ -215,13 +213,13 @@ func FuzzDialogue(f *testing.F) {
 		asked := map[string]bool{}
 		was, heard := bytes.Clone(client), bytes.Clone(comet)
 		for rest := client; len(rest) > 0; {
-			n := min(int(step)+1, len(rest))
-			d.Said(rest[:n], start, func(messages []bayeux.Message) {
-				for i := range messages {
-					asked[messages[i].ID] = true
-				}
-			})
-			rest = rest[n:]
+			rest = rest[d.Said(rest[:min(int(step)+1, len(rest))], start, false).Read:]
+		}
+		slow, _ := dialogue.New(wsframe.Negotiated{Deflate: deflate})
+		for i := range client {
+			for _, m := range slow.Said(client[i:i+1], start, true).First {
+				asked[m.ID] = true
+			}
 		}
 		d.Heard(comet)
 		if !bytes.Equal(was, client) || !bytes.Equal(heard, comet) {
@@ -245,14 +243,14 @@ func BenchmarkSaid(b *testing.B) {
 	frame, answer := says(`[{"id":"4","channel":"/chat/demo","clientId":"AwAG0K1ZWVmgM6ot2plHErDHLVRAwT","data":{"user":"me","text":"hello, how are you?"}}]`), hears(reply("4", "/chat/demo"))
 	b.ReportAllocs()
 	for b.Loop() {
-		d.Said(frame, start, nil)
+		d.Said(frame, start, false)
 		d.Heard(answer)
 	}
 }
 
 func BenchmarkHeard(b *testing.B) {
 	d, _ := dialogue.New(wsframe.Negotiated{})
-	d.Said(says(connect), start, nil)
+	d.Said(says(connect), start, false)
 	frame := hears(`[{"channel":"/chat/demo","data":{"user":"me","text":"hello, how are you? I am fine, and this message is of a usual length."}}]`)
 	b.ReportAllocs()
 	for b.Loop() {

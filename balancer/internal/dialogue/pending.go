@@ -25,7 +25,7 @@ type request struct {
 	next                      *request
 	id, channel, subscription []byte
 	sent                      time.Time
-	faye                      bool // a subscribe from Faye's client
+	faye                      bool // a subscribe in the style of Faye's client
 	missed                    bool // its reply may have passed in a message that was too long to read
 }
 
@@ -34,7 +34,7 @@ var requests = sync.Pool{New: func() any { return new(request) }}
 func (p *pending) empty() bool { return p.first == nil }
 
 // add appends a message, unless that would exceed a limit.
-func (p *pending) add(o *scanner.Outline, faye bool, now time.Time) (ok bool) {
+func (p *pending) add(o *scanner.Outline, now time.Time) (ok bool) {
 	p.expire(now)
 	n, end := 0, &p.first
 	for ; *end != nil; end = &(*end).next {
@@ -47,7 +47,7 @@ func (p *pending) add(o *scanner.Outline, faye bool, now time.Time) (ok bool) {
 	r.id = append(r.id[:0], o.ID...)
 	r.channel = append(r.channel[:0], o.Channel...)
 	r.subscription = append(r.subscription[:0], o.Subscription...)
-	r.sent, r.faye, r.missed = now, faye, false
+	r.sent, r.faye, r.missed = now, o.SeemsFayes && string(o.Channel) == bayeux.MetaSubscribe, false
 	*end = r
 	return true
 }

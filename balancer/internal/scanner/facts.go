@@ -50,15 +50,25 @@ func IsFaye(handshake *bayeux.Message) bool {
 // and id last, ignoring ext. That client resends unanswered messages but not refused ones, and forgets a
 // channel whose subscribe is refused.
 func SeemsFayes(m *bayeux.Message) bool {
-	var first, last string
-	m.Raw.Members(func(key string, _ bayeux.RawJSON) {
-		if key == "ext" {
-			return
-		}
-		if first == "" {
-			first = key
-		}
-		last = key
-	})
-	return first == "channel" && last == "id"
+	var order fieldOrder
+	m.Raw.Members(func(key string, _ bayeux.RawJSON) { order.add(fieldOf([]byte(key))) })
+	return order.seemsFayes()
 }
+
+// fieldOrder holds the first and the last field of a message, ignoring ext.
+type fieldOrder struct {
+	first, last field
+	begun       bool
+}
+
+func (o *fieldOrder) add(f field) {
+	if f == extField {
+		return
+	}
+	if !o.begun {
+		o.first, o.begun = f, true
+	}
+	o.last = f
+}
+
+func (o *fieldOrder) seemsFayes() bool { return o.first == channelField && o.last == idField }

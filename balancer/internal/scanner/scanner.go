@@ -41,12 +41,14 @@ type Outline struct {
 	Channel, ID, ClientID []byte // a numeric id is given as its text
 	Subscription          []byte // as JSON
 	Reply                 bool   // it has the field successful
+	SeemsFayes            bool   // see the function
 }
 
 // OutlineOf outlines a message that was parsed.
 func OutlineOf(m *bayeux.Message) Outline {
 	return Outline{
 		Channel: []byte(m.Channel), ID: []byte(m.ID), ClientID: []byte(m.ClientID), Subscription: []byte(m.Subscription), Reply: m.HasSuccessful,
+		SeemsFayes: SeemsFayes(m),
 	}
 }
 
@@ -149,6 +151,7 @@ func (s *scanner) message() (ok bool) {
 		return false
 	}
 	var seen field
+	var order fieldOrder
 	for s.skipSpace(); ; s.skipSpace() {
 		name, plain := s.plainString()
 		if !plain {
@@ -164,6 +167,7 @@ func (s *scanner) message() (ok bool) {
 			return false
 		}
 		seen |= field
+		order.add(field)
 		value := s.rest
 		switch field {
 		case channelField:
@@ -190,6 +194,7 @@ func (s *scanner) message() (ok bool) {
 		}
 		s.skipSpace()
 		if !s.consume(',') {
+			s.found.SeemsFayes = order.seemsFayes()
 			return s.consume('}')
 		}
 	}

@@ -1,0 +1,32 @@
+package tunnel
+
+import (
+	"io"
+	"testing"
+
+	"github.com/halleycomet/halley/internal/eventloop"
+	"github.com/halleycomet/halley/internal/wsframe/wsframetest"
+)
+
+// A panic in a parser ends its tunnel, and the loop goes on.
+func TestPanicEndsItsTunnel(t *testing.T) {
+	everyKind(t, func(t *testing.T, k kind) {
+		for name, loops := range map[string]*eventloop.Loops{"loop": startLoops(t), "goroutines": nil} {
+			o := k.openTunnel(t)
+			o.sides.Taken = func() func() { return o.sides.Release }
+			o.Start(loops, Begun{})
+			o.Ask(Stopping)
+			if _, err := io.ReadFull(o.comet, make([]byte, 8)); err != nil { // the close frame
+				t.Fatal(err)
+			}
+			o.client.Write(wsframetest.Frame(1, true, []byte("panic"), true))
+			<-o.ended
+			if n := o.owner.(*owner).panics.Load(); n != 1 || o.released != 1 {
+				t.Errorf("%s: %d panics were reported, and the comet's connection was given up %d times", name, n, o.released)
+			}
+			if loops != nil && !loops.Next().Post(func() {}) {
+				t.Error("the loop has ended")
+			}
+		}
+	})
+}
