@@ -96,5 +96,8 @@ func (l *live) check(ctx context.Context, c *fleet.Comet) (healthcheck.Result, s
 	}
 	cfg := l.conf()
 	by := healthcheck.Settings{By: cfg.Check, Path: cfg.Path, Page: cfg.CheckPath, Timeout: cfg.CheckTimeout}
-	return healthcheck.Ask(ctx, healthcheck.Target{Endpoint: c.Endpoint, Gossips: c.Gossips}, by, dial)
+	// After a failure another process may answer, of which gossip knows nothing yet. The check for listed comets tells
+	// its tag, so that sessions made through other balancers lead to it.
+	known := c.Gossips && !c.Is(Down) && !c.Is(Suspect)
+	return healthcheck.Ask(ctx, healthcheck.Target{Endpoint: c.Endpoint, Gossips: known}, by, dial)
 }

@@ -38,6 +38,7 @@ func (f *Fleet) watch(ctx context.Context, c *Comet) {
 func (f *Fleet) checkEnded(c *Comet, began time.Time, result healthcheck.Result, tag sticky.Tag, err error) (pause time.Duration) {
 	s := f.cfg.Settings()
 	pause = s.CheckInterval
+	c.saw(tag)
 	f.update(func() {
 		if !c.Gossips {
 			f.asked(c, began, result, s.Check)

@@ -32,15 +32,16 @@ type Comet struct {
 
 	// Safe for any goroutine.
 	state     atomic.Uint32
-	downAt    atomic.Int64          // when it went down, in Unix nanoseconds; 0 never
-	share     atomic.Uint32         // its weight
-	tier      atomic.Uint32         // it is a backup of the comets of lower tiers
-	fresh     atomic.Int64          // when it last became healthy while others were at work, in Unix nanoseconds; 0 never
-	successor atomic.Pointer[Comet] // the comet at the same address that took over its connections
-	wake      chan struct{}         // buffer 1: check now
-	isFull    atomic.Bool           // mirrors cond.Full
-	spared    atomic.Bool           // it would be ejected, but too many comets already are
-	faults    faultReports          // recent failures seen by clients
+	downAt    atomic.Int64               // when it went down, in Unix nanoseconds; 0 never
+	share     atomic.Uint32              // its weight
+	tier      atomic.Uint32              // it is a backup of the comets of lower tiers
+	fresh     atomic.Int64               // when it last became healthy while others were at work, in Unix nanoseconds; 0 never
+	successor atomic.Pointer[Comet]      // the comet at the same address that took over its connections
+	seenTag   atomic.Pointer[sticky.Tag] // in its latest answer to a handshake or check; see incarnation.go
+	wake      chan struct{}              // buffer 1: check now
+	isFull    atomic.Bool                // mirrors cond.Full
+	spared    atomic.Bool                // it would be ejected, but too many comets already are
+	faults    faultReports               // recent failures seen by clients
 
 	// Guarded by Fleet.mu.
 	cond       lifecycle.Condition

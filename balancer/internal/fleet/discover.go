@@ -224,11 +224,11 @@ func (f *Fleet) discover(at discovery.Endpoint, name string, tag sticky.Tag, sta
 }
 
 // predecessor returns the comet at c's address whose connections actually lead to c. That is either a
-// list entry for the same process, which turns out to gossip, or an earlier incarnation that has been
-// down and that c replaced before gossip noticed. The caller holds mu.
+// list entry for the same process, which turns out to gossip, or an earlier incarnation that c
+// replaced before gossip noticed: it has been down, or has answered with c's tag. The caller holds mu.
 func (f *Fleet) predecessor(c *Comet) *Comet {
 	for _, old := range f.comets {
-		if old.Addr == c.Addr && old.key() != c.key() && (!old.Gossips || old.downAt.Load() != 0) {
+		if old.Addr == c.Addr && old.key() != c.key() && (!old.Gossips || old.downAt.Load() != 0 || old.latestTag() == c.Tag) {
 			return old
 		}
 	}

@@ -120,7 +120,7 @@ func ownerOf(clientID string, s *Snapshot, o *routeOptions) (*Comet, Reason) {
 		return nil, ""
 	}
 	if tag, ok := sticky.ClientIDTag(clientID); ok {
-		if c := s.byTag[tag]; c != nil {
+		if c := s.tagged(tag); c != nil {
 			return c, ReasonClientID
 		}
 	}
