@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"net"
 
 	"go.uber.org/zap"
@@ -49,8 +50,21 @@ func (s *Settings) Bind(from ...Source) (l Listeners, err error) {
 			return Listeners{}, err
 		}
 	}
+	if err := s.checkAdmin(l.Admin); err != nil {
+		l.Close()
+		return Listeners{}, err
+	}
 	l.portFile = s.PortFile
 	return l, nil
+}
+
+// checkAdmin refuses an admin listener that other machines can reach, unless there is a token. Check has judged only
+// the setting: a socket from a source may be bound to any address, and a name may resolve to any.
+func (s *Settings) checkAdmin(ln net.Listener) error {
+	if ln == nil || s.AdminToken != "" || ln.Addr().Network() == "unix" || cli.IsLoopback(address(ln)) {
+		return nil
+	}
+	return fmt.Errorf("HALLEY_ADMIN_TOKEN: missing, but required because the socket for admin listens on %s, which is not loopback", ln.Addr())
 }
 
 func listen(setting, addr string, from []Source) (net.Listener, error) {
