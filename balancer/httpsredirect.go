@@ -17,7 +17,7 @@ func (b *Balancer) toHTTPS(ctx *fasthttp.RequestCtx) bool {
 		return false
 	}
 	h := &ctx.Request.Header
-	if bytes.EqualFold(h.Peek(fasthttp.HeaderXForwardedProto), []byte("https")) && conf.proxies.Contain(peerOf(ctx)) {
+	if conf.proxies.Contain(peerOf(ctx)) && headers.ForwardedScheme(h) == "https" {
 		return false
 	}
 	path, host := headers.Target(h)

@@ -2,6 +2,7 @@ package headers
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -63,6 +64,10 @@ func appendForwardHeaders(dst []byte, r *Request, host []byte) []byte {
 	if r.https {
 		scheme = "https"
 	}
+	public := scheme // as the client sees it
+	if r.trusted {
+		public = cmp.Or(ForwardedScheme(r.Header), scheme)
+	}
 	if r.Forward&xForwardedFor != 0 {
 		dst = append(dst, "X-Forwarded-For: "...)
 		dst = r.appendChain(dst, fasthttp.HeaderXForwardedFor)
@@ -71,7 +76,7 @@ func appendForwardHeaders(dst []byte, r *Request, host []byte) []byte {
 	}
 	if r.Forward&xForwardedProto != 0 {
 		dst = append(dst, "X-Forwarded-Proto: "...)
-		dst = append(dst, r.trustedOr(fasthttp.HeaderXForwardedProto, scheme)...)
+		dst = r.appendProto(dst, public)
 		dst = append(dst, "\r\n"...)
 	}
 	if r.Forward&xForwardedHost != 0 {
@@ -87,7 +92,7 @@ func appendForwardHeaders(dst []byte, r *Request, host []byte) []byte {
 	}
 	if r.Forward&xForwardedPort != 0 {
 		dst = append(dst, "X-Forwarded-Port: "...)
-		dst = append(dst, r.trustedOr("X-Forwarded-Port", publicPort(host, r.https))...)
+		dst = append(dst, r.trustedOr("X-Forwarded-Port", publicPort(host, public == "https"))...)
 		dst = append(dst, "\r\n"...)
 	}
 	if r.Forward&forwarded != 0 {
