@@ -236,6 +236,8 @@ func (a *Admin) authorized(r *http.Request) bool {
 	if a.cfg.Token == "" {
 		return true
 	}
-	given, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
-	return ok && subtle.ConstantTimeCompare([]byte(given), []byte(a.cfg.Token)) == 1
+	// The scheme may be in any case, and several spaces may follow it (RFC 9110, 11.1 and 11.4).
+	scheme, given, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	given, want := strings.TrimLeft(given, " "), strings.TrimLeft(a.cfg.Token, " ")
+	return strings.EqualFold(scheme, "Bearer") && given != "" && subtle.ConstantTimeCompare([]byte(given), []byte(want)) == 1
 }
