@@ -2,14 +2,15 @@
 
 const $ = (id) => document.getElementById(id);
 const every = 2000; // milliseconds between two looks
-let token = sessionStorage.getItem('token') || '';
+const tokenKey = `token ${location.pathname}`; // other prefixes of this origin may be other balancers
+let token = sessionStorage.getItem(tokenKey) || '';
 
 // ask asks the admin. Without the right token it asks for that first.
 async function ask(path, options = {}) {
   for (;;) {
     const bytes = String.fromCharCode(...new TextEncoder().encode(token)); // fetch refuses a header with other characters
     const headers = { ...options.headers, ...(token && { Authorization: `Bearer ${bytes}` }) };
-    const answer = await fetch(path, { ...options, headers });
+    const answer = await fetch(`.${path}`, { ...options, headers }); // a proxy may serve the page under a prefix
     if (answer.status === 401) {
       await enter();
       continue;
@@ -27,7 +28,7 @@ function enter() {
     dialog.oncancel = (event) => event.preventDefault();
     dialog.onclose = () => {
       token = $('token').value.trim();
-      sessionStorage.setItem('token', token);
+      sessionStorage.setItem(tokenKey, token);
       $('token').value = '';
       entering = null;
       done();

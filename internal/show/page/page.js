@@ -4,8 +4,8 @@ const $ = (id) => document.getElementById(id);
 const talk = '/chat/demo', numbers = '/demo/count', here = '/demo/here';
 const asked = new URLSearchParams(location.search);
 // Another origin's balancer can be named: /?cometd=http://127.0.0.1:8080/cometd
-const url = asked.get('cometd') || '/cometd';
-const base = new URL('/', new URL(url, location.href));
+const url = asked.get('cometd') || 'cometd'; // relative, since a proxy may serve the page under a prefix
+const base = asked.get('cometd') ? new URL('/', new URL(url, location.href)) : new URL('.', location.href);
 const me = Math.random().toString(36).slice(2, 10);
 const picture = new Picture($('picture'));
 const account = new Account();
