@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/cli"
+	"github.com/halleycomet/halley/internal/escape"
 	"github.com/halleycomet/halley/internal/recent"
 )
 
@@ -38,9 +39,10 @@ func watch(ctx context.Context, admin *adminOf, w io.Writer) error {
 		case err != nil && !known:
 			return err
 		case err != nil:
-			fmt.Fprintf(w, "%s%s  %v\n\n", clear, time.Now().Format(time.TimeOnly), err)
+			fmt.Fprint(cli.Unescaped(w), clear)
+			fmt.Fprintf(w, "%s  %v\n\n", time.Now().Format(time.TimeOnly), err)
 		default:
-			fmt.Fprint(w, clear)
+			fmt.Fprint(cli.Unescaped(w), clear)
 			if err := printOverview(w, &o); err != nil {
 				return err
 			}
@@ -92,5 +94,5 @@ func eventLine(e recent.Line) string {
 			line += fmt.Sprintf("  %s=%v", key, e.Fields[key])
 		}
 	}
-	return line
+	return escape.Text(line)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/halleycomet/halley/internal/cli"
 	"github.com/halleycomet/halley/internal/crowd"
+	"github.com/halleycomet/halley/internal/escape"
 	"github.com/halleycomet/halley/internal/load"
 )
 
@@ -32,7 +33,7 @@ func loadCommand() cli.Command {
 			}
 			return cli.Action{Check: check, Run: func(ctx context.Context, call cli.Call) error {
 				cfg.URL, cfg.TLS, cfg.Token = call.Args[0], entry.config, entry.token
-				cfg.Log = func(line string) { fmt.Fprintf(call.Stderr, "comet: %s\n", line) }
+				cfg.Log = func(line string) { fmt.Fprintf(call.Stderr, "comet: %s\n", escape.Text(line)) }
 				return runLoad(ctx, cfg, asJSON, call.Stdout)
 			}}
 		},

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/chaos"
+	"github.com/halleycomet/halley/internal/cli"
+	"github.com/halleycomet/halley/internal/escape"
 )
 
 // liveLine shows the progress of a run: on a terminal in one line that changes, otherwise in a new
@@ -28,7 +30,7 @@ func (l *liveLine) say(text string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.clearLocked()
-	fmt.Fprintf(l.w, "comet: %s\n", text)
+	fmt.Fprintf(l.w, "comet: %s\n", escape.Text(text))
 }
 
 func (l *liveLine) clear() {
@@ -39,7 +41,7 @@ func (l *liveLine) clear() {
 
 func (l *liveLine) clearLocked() {
 	if l.shown {
-		fmt.Fprint(l.w, "\r\x1b[K")
+		fmt.Fprint(cli.Unescaped(l.w), "\r\x1b[K")
 		l.shown = false
 	}
 }
@@ -54,7 +56,7 @@ func (l *liveLine) progress(p chaos.Progress) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.terminal {
-		fmt.Fprintf(l.w, "\r%s\x1b[K", text)
+		fmt.Fprintf(cli.Unescaped(l.w), "\r%s\x1b[K", text)
 		l.shown = true
 		return
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/internal/cli"
+	"github.com/halleycomet/halley/internal/escape"
 )
 
 func subCommand() cli.Command {
@@ -115,7 +116,7 @@ func (s *subscriber) print(m *bayeux.Message) {
 	if data == "" {
 		data = "null"
 	}
-	line := bytes.NewBufferString(m.Channel + " ")
+	line := bytes.NewBufferString(escape.Text(m.Channel) + " ")
 	if err := json.Compact(line, []byte(data)); err != nil {
 		s.stop(fmt.Errorf("message on %s: %w", m.Channel, err))
 		return

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+
+	"github.com/halleycomet/halley/internal/escape"
 )
 
 // Write writes the report for people.
@@ -139,7 +141,7 @@ func (r *Report) reasons(b *strings.Builder) {
 			return strings.Compare(a, b)
 		})
 		for _, reason := range keys {
-			fmt.Fprintf(b, "  %6d  %s\n", counts[reason], explained(reason))
+			fmt.Fprintf(b, "  %6d  %s\n", counts[reason], escape.Text(explained(reason)))
 		}
 	}
 	list("Why clients and publishers were disconnected", r.Troubles)

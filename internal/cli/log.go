@@ -79,7 +79,7 @@ func newLogger(w io.Writer, min zapcore.LevelEnabler, format LogFormat) *zap.Log
 // IsTerminal reports whether w is a character device. This is close enough, and works the same on
 // all systems.
 func IsTerminal(w io.Writer) bool {
-	f, ok := w.(*os.File)
+	f, ok := Unescaped(w).(*os.File)
 	if !ok {
 		return false
 	}

@@ -67,7 +67,8 @@ type Call struct {
 	// Environ lists the environment like os.Environ, for warnings about misspelt names. Nil
 	// disables them.
 	Environ []string
-	// Stdout and Stderr are the program's.
+	// Stdout and Stderr are the program's. Those of a command escape control characters, and its Stderr hides
+	// the passwords of URLs.
 	Stdout, Stderr io.Writer
 
 	again func(declare func(*Settings) Action) error // see Again
@@ -92,6 +93,7 @@ func (p *Program) Main() int {
 
 // Run runs the command of a call and returns the exit status. Errors go to call.Stderr.
 func (p *Program) Run(ctx context.Context, call Call) int {
+	call.Stdout, call.Stderr = output{w: call.Stdout}, output{w: call.Stderr, redacts: true}
 	name, args := p.Default, call.Args
 	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
 		name, args = args[0], args[1:]

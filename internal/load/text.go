@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+
+	"github.com/halleycomet/halley/internal/escape"
 )
 
 // Write writes the report for people.
@@ -72,7 +74,7 @@ func (m *Measured) lines(line lineFunc, process bool) {
 
 func reasons(line lineFunc, name string, counts map[string]int) {
 	for _, reason := range slices.Sorted(maps.Keys(counts)) {
-		line(name, "%d: %s", counts[reason], reason)
+		line(name, "%d: %s", counts[reason], escape.Text(reason))
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"go.uber.org/zap/zapcore"
+
+	"github.com/halleycomet/halley/internal/redact"
 )
 
 // Line is one line of the log.
@@ -73,12 +75,29 @@ func (c *core) Write(e zapcore.Entry, fields []zapcore.Field) error {
 	values := zapcore.NewMapObjectEncoder()
 	for _, f := range append(c.fields[:len(c.fields):len(c.fields)], fields...) {
 		f.AddTo(values)
-		if d, ok := values.Fields[f.Key].(time.Duration); ok {
-			values.Fields[f.Key] = d.Round(time.Millisecond).String()
+		if value, ok := values.Fields[f.Key]; ok {
+			values.Fields[f.Key] = shown(value)
 		}
 	}
 	c.lines.add(Line{Time: e.Time, Level: e.Level.String(), Message: e.Message, Fields: values.Fields})
 	return nil
+}
+
+// shown rounds durations, and hides the passwords of URLs as the log itself does.
+func shown(value any) any {
+	switch v := value.(type) {
+	case time.Duration:
+		return v.Round(time.Millisecond).String()
+	case string:
+		return redact.Text(v)
+	case []any:
+		all := make([]any, len(v))
+		for i := range v {
+			all[i] = shown(v[i])
+		}
+		return all
+	}
+	return value
 }
 
 func (c *core) Sync() error { return nil }

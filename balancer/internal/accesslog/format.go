@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"time"
 	"unicode/utf8"
+
+	"github.com/halleycomet/halley/internal/escape"
 )
 
 // Format is how the lines look.
@@ -110,7 +112,11 @@ func appendText(dst, text []byte) []byte {
 			dst = append(dst, c)
 		default:
 			r, n := utf8.DecodeRune(text)
-			dst = utf8.AppendRune(dst, r)
+			if escape.IsControl(r) {
+				dst = append(dst, escape.Text(string(r))...)
+			} else {
+				dst = utf8.AppendRune(dst, r)
+			}
 			text = text[n:]
 			continue
 		}

@@ -1,0 +1,38 @@
+package redact
+
+import "testing"
+
+func TestText(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		`"http://kim:sesame@a:80/x" and ws://:s@b`:          `"http://kim:xxxxx@a:80/x" and ws://:xxxxx@b`,
+		`http://kim@example.com:se/s@m#e%@a`:                `http://kim@example.com:xxxxx@a`,
+		`{"error":"\"http://k:s\\\"e@a\": no","to":"a@b"}`:  `{"error":"\"http://k:xxxxx@a\": no","to":"a@b"}`,
+		`http://a:80/x,http://kim:sesame@b`:                 `http://a:xxxxx@b`,
+		`{"url":"http://a:80","user":"kim@example.com"}`:    "",
+		`http://a:80/kim@b http://[::1]:80/@ http://kim@a/`: "",
+	} {
+		if want == "" {
+			want = text
+		}
+		if got := Text(text); got != want {
+			t.Errorf("%s: %s, want %s", text, got, want)
+		}
+	}
+}
+
+func TestURL(t *testing.T) {
+	t.Parallel()
+	for raw, want := range map[string]string{
+		"http://kim:sesame@a:80/x": "http://kim:xxxxx@a:80/x",
+		"kim:open \"se/same@a":     "kim:xxxxx@a",
+		"http://a:80/kim@b":        "http://a:80/kim@b",
+		"http://a/k:m@b":           "http://a/k:m@b",
+		"http://kim@a:80":          "http://kim@a:80",
+		"a@b://c":                  "a@b://c",
+	} {
+		if got := URL(raw); got != want {
+			t.Errorf("%s: %s, want %s", raw, got, want)
+		}
+	}
+}
