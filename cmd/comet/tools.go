@@ -4,12 +4,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"net/url"
 	"slices"
 	"time"
 
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/internal/cli"
+	"github.com/halleycomet/halley/internal/crowd"
+	"github.com/halleycomet/halley/internal/escape"
+	"github.com/halleycomet/halley/internal/redact"
 )
 
 // toolFlags are the settings of both sub and pub.
@@ -51,7 +55,15 @@ func (f *toolFlags) config(url string) client.Config {
 func newClient(cfg client.Config) (*client.Client, error) {
 	u, err := url.Parse(cfg.URL)
 	if err != nil || u.Hostname() == "" || !slices.Contains([]string{"http", "https", "ws", "wss"}, u.Scheme) {
-		return nil, cli.Usagef("%q is not a URL like http://host:port/cometd", cfg.URL)
+		return nil, cli.Usagef("%q is not a URL like http://host:port/cometd", redact.URL(cfg.URL))
+	}
+	if u.User != nil { // the client takes it only as a header
+		basic, err := crowd.Authorization(u.User, cfg.Header.Get("Authorization"))
+		if err != nil {
+			return nil, cli.Usagef("%v", err)
+		}
+		u.User = nil
+		cfg.URL, cfg.Header = u.String(), http.Header{"Authorization": {basic}}
 	}
 	c, err := client.New(cfg)
 	if err != nil {
@@ -71,7 +83,7 @@ type retries struct {
 func (r *retries) failed(err error) {
 	if !r.told {
 		r.told = true
-		fmt.Fprintf(r.w, "comet: %v; trying again\n", err)
+		fmt.Fprintf(r.w, "comet: %s; trying again\n", escape.Text(err.Error()))
 	}
 }
 

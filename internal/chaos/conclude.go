@@ -5,11 +5,12 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/crowd"
+	"github.com/halleycomet/halley/internal/redact"
 )
 
 func (r *run) newReport() *Report {
 	report := &Report{
-		URL: r.cfg.URL, Clients: r.cfg.Clients, Rooms: len(r.rooms), Publishers: len(r.publishers),
+		URL: redact.URL(r.cfg.URL), Clients: r.cfg.Clients, Rooms: len(r.rooms), Publishers: len(r.publishers),
 		Rate: r.cfg.Rate, Size: r.cfg.Size, LateMillis: millis(r.cfg.Late), Started: time.Now(),
 		Faults: []Fault{}, Interval: r.tally.interval.Seconds(),
 	}
@@ -51,7 +52,7 @@ func (r *run) conclude(report *Report, end time.Duration) {
 			report.Before = o
 			continue
 		}
-		f := Fault{At: r.tally.since(w.at).Seconds(), What: w.what, Error: w.err, Outcome: o}
+		f := Fault{At: r.tally.since(w.at).Seconds(), What: redact.Text(w.what), Error: redact.Text(w.err), Outcome: o}
 		if w.until > 0 {
 			f.Until = r.tally.since(w.until).Seconds()
 		}

@@ -10,6 +10,8 @@ import (
 	"net/url"
 	"slices"
 	"time"
+
+	"github.com/halleycomet/halley/internal/redact"
 )
 
 // Transport is how clients are connected.
@@ -26,11 +28,11 @@ var ErrURL = errors.New("not a URL like http://host:port/cometd")
 
 // Dialer opens the connections of clients to one server.
 type Dialer struct {
-	target  *url.URL
-	trust   *tls.Config
-	token   string // for the header Authorization, if any
-	timeout time.Duration
-	spread  bool // clients have addresses of their own
+	target        *url.URL
+	trust         *tls.Config
+	authorization string // the value of that header, if any
+	timeout       time.Duration
+	spread        bool // clients have addresses of their own
 
 	// Frozen is the number of the first client that reads nothing. It and all later clients get a small
 	// receive buffer. 0 means that all clients read.
@@ -38,12 +40,18 @@ type Dialer struct {
 }
 
 // NewDialer returns a Dialer, after checking whether each client can have its own source address. A nil
-// trust uses the system's CAs. A non-empty token is sent on every connection. timeout limits each dial.
+// trust uses the system's CAs. A token, or the URL's user and password, is sent on every connection. timeout
+// limits each dial.
 func NewDialer(ctx context.Context, target string, trust *tls.Config, token string, timeout time.Duration) (*Dialer, error) {
 	u, err := url.Parse(target)
 	if err != nil || u.Hostname() == "" || !slices.Contains([]string{"http", "https", "ws", "wss"}, u.Scheme) {
-		return nil, fmt.Errorf("%q is %w", target, ErrURL)
+		return nil, fmt.Errorf("%q is %w", redact.URL(target), ErrURL)
 	}
+	authorization, err := Authorization(u.User, token)
+	if err != nil {
+		return nil, err
+	}
+	u.User = nil
 	if u.Path == "" {
 		u.Path = "/"
 	}
@@ -51,7 +59,7 @@ func NewDialer(ctx context.Context, target string, trust *tls.Config, token stri
 		trust = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
 	trust.ServerName = u.Hostname()
-	return &Dialer{target: u, trust: trust, token: token, timeout: timeout, spread: loopbackHost(ctx, u)}, nil
+	return &Dialer{target: u, trust: trust, authorization: authorization, timeout: timeout, spread: loopbackHost(ctx, u)}, nil
 }
 
 // Open opens a link for a client; its cookies are kept in the jar, if there is one.
@@ -76,9 +84,9 @@ func (d *Dialer) redirected(status int, location string) error {
 	}
 	to, err := d.target.Parse(location)
 	if err != nil {
-		return fmt.Errorf("%s redirects to an invalid URL: %w", d.target.Redacted(), err)
+		return fmt.Errorf("%s redirects to an invalid URL: %w", d.target, err)
 	}
-	return RedirectError{d.target.Redacted(), to.String()}
+	return RedirectError{d.target.String(), to.Redacted()}
 }
 
 // from dials for a client.

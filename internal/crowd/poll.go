@@ -59,9 +59,9 @@ func (p *poll) Send(request []byte) error {
 	b = append(b, " HTTP/1.1\r\nHost: "...)
 	b = append(b, p.d.target.Host...)
 	b = append(b, "\r\nContent-Type: application/json\r\nAccept: */*\r\n"...)
-	if p.d.token != "" {
-		b = append(b, "Authorization: Bearer "...)
-		b = append(b, p.d.token...)
+	if p.d.authorization != "" {
+		b = append(b, "Authorization: "...)
+		b = append(b, p.d.authorization...)
 		b = append(b, "\r\n"...)
 	}
 	if origin := p.d.origin(p.client); origin != "" {

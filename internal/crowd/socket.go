@@ -31,8 +31,8 @@ func (d *Dialer) socket(ctx context.Context, client int, cookies *Jar) (Link, er
 	ctx, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
 	header := http.Header{}
-	if d.token != "" {
-		header.Set("Authorization", "Bearer "+d.token)
+	if d.authorization != "" {
+		header.Set("Authorization", d.authorization)
 	}
 	if origin := d.origin(client); origin != "" {
 		header.Set("X-Forwarded-For", origin)

@@ -3,6 +3,8 @@ package load
 import (
 	"os"
 	"time"
+
+	"github.com/halleycomet/halley/internal/redact"
 )
 
 // Report is what a run measured. `comet load --json` prints it.
@@ -105,7 +107,7 @@ func selfPID() int { return os.Getpid() }
 
 func (r *run) newReport() *Report {
 	return &Report{
-		URL: r.cfg.URL, Transport: r.cfg.Transport, Clients: r.cfg.Clients, Frozen: r.cfg.Frozen, Rooms: r.cfg.Rooms,
+		URL: redact.URL(r.cfg.URL), Transport: r.cfg.Transport, Clients: r.cfg.Clients, Frozen: r.cfg.Frozen, Rooms: r.cfg.Rooms,
 		Publishers: r.cfg.Publishers, Size: r.cfg.Size, Gone: map[string]int{}, Refused: map[string]int{},
 		Memory: Memory{Waves: []Wave{}},
 	}
