@@ -13,7 +13,7 @@
 services:
   balancer:
     image: &image ${HALLEY_IMAGE:-halley}
-    build: &build
+    build:
       context: .
       args:
         BUILDER: ${BUILDER:-golang:1.26}
@@ -60,7 +60,9 @@ services:
   # The name of a comet is its host name, which is the ID of its container.
   comet:
     image: *image
-    build: *build
+    # The balancer's service builds the image. A second `build` would compile everything again.
+    pull_policy: never
+    depends_on: [balancer]
     command: ["/comet"]
     environment:
       HALLEY_LISTEN: 0.0.0.0:8080
