@@ -5,11 +5,11 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/dn"
 	"github.com/halleycomet/halley/internal/invalid"
 	"github.com/halleycomet/halley/internal/tlsfiles"
 )
@@ -212,19 +212,8 @@ func (b *Balancer) InheritTicketKeys(keys [][32]byte) {
 	}
 }
 
-// subjectOf returns the subject of a certificate (RFC 2253). Bytes that are not allowed in a header are
-// escaped.
-func subjectOf(cert *x509.Certificate) string {
-	var s strings.Builder
-	for _, c := range []byte(cert.Subject.String()) {
-		if c < ' ' || c >= 0x7f {
-			fmt.Fprintf(&s, `\%02X`, c)
-		} else {
-			s.WriteByte(c)
-		}
-	}
-	return s.String()
-}
+// subjectOf returns the subject of a certificate (RFC 2253), in bytes that are allowed in a header.
+func subjectOf(cert *x509.Certificate) string { return dn.Format(cert.RawSubject) }
 
 // rereadFiles reloads certificates, authorities and ticket keys when their files change, until ctx ends.
 func (b *Balancer) rereadFiles(ctx context.Context) {
