@@ -34,7 +34,8 @@ const (
 type TLS struct {
 	// CertFiles and KeyFiles are PEM files with certificates (the leaf first, then intermediates) and
 	// their private keys, in the same order. The server name that the client sends (SNI) selects the
-	// certificate; the first one serves all other names. Default none: no TLS.
+	// certificate: a valid one before an expired one, then an exact name before a wildcard. The first one
+	// serves all other names. Default none: no TLS.
 	CertFiles []string `setting:"tls-cert" reload:"restart"`
 	KeyFiles  []string `setting:"tls-key" reload:"restart"`
 
@@ -145,7 +146,7 @@ func newCerts(t *TLS) (*certs, error) {
 	c := &certs{set: set, server: &tls.Config{
 		MinVersion:   tlsVersions[t.MinVersion],
 		CipherSuites: suites,
-		NextProtos:   clientProtocols().names(),
+		NextProtos:   append(clientProtocols().names(), "http/1.0"), // served like a client without ALPN
 		// So that an answer is sent as one record, in one write.
 		DynamicRecordSizingDisabled: true,
 		GetCertificate:              set.Certificate,

@@ -3,9 +3,9 @@ package tlsfiles
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/halleycomet/halley/internal/filewatch"
 )
@@ -15,16 +15,24 @@ type Authorities struct {
 	name    string
 	files   *filewatch.Files
 	current atomic.Pointer[x509.CertPool]
+	skipped atomic.Pointer[[]error] // what is in the file, but not in the pool
 }
 
 // LoadAuthorities reads the file.
 func LoadAuthorities(file string) (*Authorities, error) {
 	a := &Authorities{name: file}
 	a.files = filewatch.New(func(contents [][]byte) error {
-		pool := x509.NewCertPool()
-		if !pool.AppendCertsFromPEM(contents[0]) {
-			return errors.New("contains no PEM certificate")
+		b, err := parseBundle(contents[0])
+		if err != nil {
+			return err
 		}
+		pool := x509.NewCertPool()
+		for _, cert := range b.certs {
+			if cert != nil {
+				pool.AddCert(cert)
+			}
+		}
+		a.skipped.Store(&b.skipped)
 		a.current.Store(pool)
 		return nil
 	}, file)
@@ -38,7 +46,9 @@ func LoadAuthorities(file string) (*Authorities, error) {
 func (a *Authorities) Pool() *x509.CertPool { return a.current.Load() }
 
 // File returns the file to pass to [RunAll].
-func (a *Authorities) File() *File { return &File{name: a.name, files: a.files} }
+func (a *Authorities) File() *File {
+	return &File{name: a.name, files: a.files, warnings: func(time.Time) []error { return *a.skipped.Load() }}
+}
 
 // Dialer provides client TLS configurations from reloadable files.
 type Dialer struct {
@@ -110,7 +120,7 @@ func (d *Dialer) Config(host string) *tls.Config {
 		}
 		if d.pair != nil {
 			d.current.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-				return d.pair.current.Load(), nil
+				return &d.pair.current.Load().Certificate, nil
 			}
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -21,7 +23,7 @@ type Set struct{ pairs []*pair }
 type pair struct {
 	name    string // path of the certificate file
 	files   *filewatch.Files
-	current atomic.Pointer[tls.Certificate]
+	current atomic.Pointer[chain]
 }
 
 // Load reads one certificate and its key; see [LoadSet].
@@ -59,17 +61,24 @@ func loadPair(certFile, keyFile string) (*pair, error) {
 }
 
 func (p *pair) use(contents [][]byte) error {
-	cert, err := tls.X509KeyPair(contents[0], contents[1])
+	next, err := parseChain(contents[0], contents[1])
 	if err != nil {
 		return err
 	}
-	p.current.Store(&cert)
+	if old, now := p.current.Load(), time.Now(); old != nil && old.validAt(now) && now.After(next.Leaf.NotAfter) {
+		return fmt.Errorf("the new certificate expired on %s", next.Leaf.NotAfter.Format(time.RFC3339))
+	}
+	p.current.Store(next)
 	return nil
 }
 
 func (p *pair) expires() time.Time { return p.current.Load().Leaf.NotAfter }
 
-func (p *pair) file() *File { return &File{name: p.name, files: p.files, expires: p.expires} }
+func (p *pair) warnings(now time.Time) []error { return p.current.Load().warnings(now) }
+
+func (p *pair) file() *File {
+	return &File{name: p.name, files: p.files, expires: p.expires, warnings: p.warnings}
+}
 
 // Check checks two settings that list certificates and their keys. Both lists may be empty.
 func Check(certFiles, keyFiles []string) (certErr, keyErr error) {
@@ -91,20 +100,36 @@ func Check(certFiles, keyFiles []string) (certErr, keyErr error) {
 
 // Server returns the configuration of a listener.
 func (s *Set) Server() *tls.Config {
-	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}, GetCertificate: s.Certificate}
+	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1", "http/1.0"}, GetCertificate: s.Certificate}
 }
 
-// Certificate returns the first certificate that matches the requested name and has a key that the
-// client supports. If none does, it returns the first in the set. Use it as tls.Config.GetCertificate.
+// Certificate returns the best certificate that matches the requested name and has a key that the client supports:
+// a valid one before an expired one, then an exact name before a wildcard, then the first. If none matches, it returns
+// the first in the set. Use it as tls.Config.GetCertificate.
 func (s *Set) Certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+	best, highest := s.pairs[0].current.Load(), 0
 	if len(s.pairs) > 1 {
+		now := time.Now()
 		for _, p := range s.pairs {
-			if cert := p.current.Load(); hello.SupportsCertificate(cert) == nil {
-				return cert, nil
+			c := p.current.Load()
+			if rank := c.rank(hello.ServerName, now); rank > highest && hello.SupportsCertificate(&c.Certificate) == nil {
+				best, highest = c, rank
 			}
 		}
 	}
-	return s.pairs[0].current.Load(), nil
+	return &best.Certificate, nil
+}
+
+// rank is positive, and higher for a better certificate among those that match the name.
+func (c *chain) rank(name string, now time.Time) int {
+	rank := 1
+	if slices.ContainsFunc(c.Leaf.DNSNames, func(own string) bool { return strings.EqualFold(own, name) }) {
+		rank++
+	}
+	if c.validAt(now) {
+		rank += 2
+	}
+	return rank
 }
 
 // Collector returns the certificate metrics, with a "file" label if there are several certificates.

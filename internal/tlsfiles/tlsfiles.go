@@ -6,7 +6,10 @@
 // are unusable, the previous ones stay in use, and the failure is logged once and counted (see package
 // filewatch).
 //
-// The minimum version is TLS 1.2, and the only protocol on top is HTTP/1.1: neither program speaks
+// A file with a damaged block is unusable as a whole (see package pemfile). A certificate that has expired, or a block
+// of a type that has no effect, only causes a warning.
+//
+// The minimum version is TLS 1.2, and the only protocol on top is HTTP/1: neither program speaks
 // HTTP/2.
 //
 // Nothing here starts a goroutine except RunAll, which waits for those it starts.
@@ -29,16 +32,20 @@ const Period = 5 * time.Second
 // File is a file, or a group of files that are reloaded together when any of them changes. Metrics name
 // it by the path of the first file.
 type File struct {
-	name    string
-	files   *filewatch.Files
-	expires func() time.Time // nil if it does not expire
+	name     string
+	files    *filewatch.Files
+	expires  func() time.Time            // nil if it does not expire
+	warnings func(now time.Time) []error // about the contents in use; nil if there never are any
 }
 
-// RunAll reloads changed files until ctx ends.
+// RunAll reloads changed files, and logs warnings about their contents, until ctx ends.
 func RunAll(ctx context.Context, files []*File, log *zap.Logger) {
 	var all sync.WaitGroup
 	for _, f := range files {
 		all.Go(func() { f.files.Run(ctx, Period, log) })
+		if f.warnings != nil {
+			all.Go(func() { f.logWarnings(ctx, log) })
+		}
 	}
 	all.Wait()
 }
