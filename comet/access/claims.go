@@ -1,6 +1,8 @@
 package access
 
 import (
+	"encoding/json"
+	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -25,13 +27,15 @@ func (c Claims) find(name string) (any, bool) {
 	return at, true
 }
 
-// textOf returns a string or an integer as text. Numbers beyond 2^53 are rejected as imprecise.
+// textOf returns a string or an integer as text. An integer from 2^53 on counts only if the token spells it out.
 func textOf(value any) (string, bool) {
 	switch v := value.(type) {
 	case string:
 		return v, true
+	case json.Number:
+		return string(v), onlyDigits(strings.TrimPrefix(string(v), "-"))
 	case float64:
-		if v == math.Trunc(v) && math.Abs(v) <= 1<<53 {
+		if v == math.Trunc(v) && math.Abs(v) < maxExact {
 			return strconv.FormatInt(int64(v), 10), true
 		}
 	}
@@ -59,17 +63,28 @@ func (c Condition) holds(claims Claims) bool {
 	case []any:
 		return slices.ContainsFunc(v, func(item any) bool { return same(item, c.Contains) })
 	case string:
-		word, ok := c.Contains.(string)
-		return ok && slices.Contains(strings.Fields(v), word)
+		return slices.ContainsFunc(strings.Fields(v), func(word string) bool { return same(word, c.Contains) })
 	}
 	return false
 }
 
+// Values that only a rules file has.
+type (
+	// longDigits is an integer beyond 64 bits without quotes, which some YAML libraries read as a number and others as
+	// a string. It matches both.
+	longDigits string
+	// ambiguous is a value whose meaning is not clear. It matches nothing.
+	ambiguous struct{}
+)
+
 // plain tells whether a value of a rule can be compared.
 func plain(v any) bool {
-	switch v.(type) {
-	case string, bool, float64, int, int64, uint64:
+	switch v := v.(type) {
+	case string, bool, float64, int, int64, uint64, longDigits, ambiguous:
 		return true
+	case json.Number:
+		_, ok := parseDecimal(string(v))
+		return ok
 	}
 	return false
 }
@@ -77,14 +92,17 @@ func plain(v any) bool {
 // same compares a JSON value with a rule's value, which may have any of several numeric types.
 func same(claim, wanted any) bool {
 	switch w := wanted.(type) {
-	case int:
-		return claim == float64(w)
-	case int64:
-		return claim == float64(w)
-	case uint64:
-		return claim == float64(w)
-	case string, bool, float64:
+	case string, bool:
 		return claim == w
+	case longDigits:
+		return claim == string(w) || same(claim, json.Number(w))
+	case json.Number, float64, int, int64, uint64:
+		got, isNumber := claimed(claim)
+		if !isNumber {
+			return false
+		}
+		want, ok := parseDecimal(fmt.Sprint(w))
+		return ok && got == want
 	}
 	return false
 }

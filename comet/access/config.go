@@ -1,6 +1,7 @@
 package access
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -113,6 +114,15 @@ func (c *Config) Validate() error {
 	if c.RulesFile != "" {
 		_, err := loadRules(c.RulesFile)
 		errs.Add("rules-file", err)
+	}
+	return errs.Err()
+}
+
+// Warnings reports the [Rules.Warnings] of the rules file, which do not keep a policy from working. A policy logs them.
+func (c *Config) Warnings() error {
+	var errs invalid.Errors
+	if rules, err := loadRules(c.RulesFile); err == nil {
+		errs.Add("rules-file", inFile(c.RulesFile, errors.Join(rules.warnings...)))
 	}
 	return errs.Err()
 }

@@ -8,12 +8,13 @@ import (
 	"crypto/rsa"
 	"crypto/x509"
 	"encoding/json"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/MicahParks/jwkset"
+
+	"github.com/halleycomet/halley/internal/pemfile"
 )
 
 // key verifies signatures, using only the algorithms that match its type. So a token cannot have a
@@ -93,11 +94,11 @@ func readSecret(data []byte) ([]key, error) {
 // readPEM takes public keys and certificates. Whether a certificate has expired is
 // not looked at: it only carries the key.
 func readPEM(data []byte) (keys []key, err error) {
-	for {
-		var block *pem.Block
-		if block, data = pem.Decode(data); block == nil {
-			break
-		}
+	blocks, err := pemfile.Parse(data)
+	if err != nil {
+		return nil, err
+	}
+	for _, block := range blocks {
 		material, err := readBlock(block)
 		if err == nil {
 			var k key
@@ -115,7 +116,7 @@ func readPEM(data []byte) (keys []key, err error) {
 	return keys, nil
 }
 
-func readBlock(block *pem.Block) (any, error) {
+func readBlock(block pemfile.Block) (any, error) {
 	switch block.Type {
 	case "PUBLIC KEY":
 		return x509.ParsePKIXPublicKey(block.Bytes)

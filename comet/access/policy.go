@@ -61,6 +61,9 @@ func New(cfg Config) (*Policy, error) {
 			r, err := ParseRules(contents[0])
 			if err == nil {
 				p.rules.Store(r)
+				for _, w := range r.warnings {
+					p.log.Warn("the rules are used, but have a mistake", zap.Error(inFile(cfg.RulesFile, w)))
+				}
 			}
 			return err
 		}, cfg.RulesFile)

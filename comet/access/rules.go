@@ -55,7 +55,8 @@ type Condition struct {
 	// Name is the name of the claim. Dots select nested claims, as in realm_access.roles, unless the token has a claim
 	// with exactly this name.
 	Name string
-	// Equals is the required value: a string, a number or a boolean.
+	// Equals is the required value: a string, a number or a boolean. Numbers are compared exactly, so give a large one
+	// as an integer or a json.Number.
 	Equals any
 	// Contains is a required element if the claim is a list, or a required word if it is a string of
 	// words separated by spaces, like OAuth's scope.
@@ -86,7 +87,12 @@ var reasons = []Reason{NoRule, NoOperation, NotWho, NoClaim, Granted}
 type Rules struct {
 	rules   []Rule
 	creates bool // a rule mentions Create
+
+	warnings []error // about the file
 }
+
+// Warnings returns what [ParseRules] found in the file that probably does not do what its author meant.
+func (r *Rules) Warnings() []error { return slices.Clone(r.warnings) }
 
 // NewRules creates a set of rules, or reports everything that is wrong with them.
 func NewRules(rules []Rule) (*Rules, error) {

@@ -1,9 +1,9 @@
 package access
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 
 	"github.com/goccy/go-yaml"
@@ -11,6 +11,7 @@ import (
 	"github.com/halleycomet/halley/internal/charset"
 	"github.com/halleycomet/halley/internal/filewatch"
 	"github.com/halleycomet/halley/internal/invalid"
+	"github.com/halleycomet/halley/internal/yamlfile"
 )
 
 // The form of a rules file.
@@ -23,9 +24,9 @@ type (
 		Allow   []Operation `yaml:"allow"`
 		Who     Who         `yaml:"who"`
 		Claims  []struct {
-			Name     string `yaml:"name"`
-			Equals   any    `yaml:"equals"`
-			Contains any    `yaml:"contains"`
+			Name     string          `yaml:"name"`
+			Equals   yamlfile.Scalar `yaml:"equals"`
+			Contains yamlfile.Scalar `yaml:"contains"`
 		} `yaml:"claims"`
 	}
 )
@@ -45,15 +46,17 @@ type (
 //	      - {name: scope, contains: news.write}
 //
 // All errors are reported at once. If the YAML is invalid or has an unknown field, only that error is reported.
+// See also [Rules.Warnings].
 func ParseRules(data []byte) (*Rules, error) {
 	data, err := charset.Text(data)
 	if err != nil {
 		return nil, err
 	}
 	var file rulesFile
-	if err := yaml.UnmarshalWithOptions(data, &file, yaml.Strict()); err != nil && !errors.Is(err, io.EOF) {
+	if err := yamlfile.Decode(data, &file, yaml.Strict()); err != nil {
 		return nil, errors.New(oneLine(err))
 	}
+	var warnings mistakes
 	rules := make([]Rule, len(file.Rules))
 	for i, e := range file.Rules {
 		rules[i] = Rule{Channel: e.Channel, Who: Who(strings.ToLower(string(e.Who)))}
@@ -61,13 +64,41 @@ func ParseRules(data []byte) (*Rules, error) {
 			rules[i].Allow = append(rules[i].Allow, Operation(strings.ToLower(string(op))))
 		}
 		for _, c := range e.Claims {
-			rules[i].Claims = append(rules[i].Claims, Condition(c))
+			rules[i].Claims = append(rules[i].Claims, Condition{c.Name, valueOf(c.Equals, &warnings), valueOf(c.Contains, &warnings)})
 		}
 	}
+	warnings = append(warnings, yamlfile.Ignored(data)...)
 	if len(rules) == 0 {
-		return nil, errors.New("has no rules; it must contain rules: and a list")
+		return nil, errors.Join(errors.New("has no rules; it must contain rules: and a list"), warnings.err())
 	}
-	return NewRules(rules)
+	r, err := NewRules(rules)
+	r.warnings = warnings
+	return r, err
+}
+
+// valueOf returns the value of a condition, with all the digits that the file has.
+func valueOf(s yamlfile.Scalar, warnings *mistakes) any {
+	written := json.Number(strings.ReplaceAll(s.Text, "_", ""))
+	if s.LeadingZero() {
+		const advice = `line %d: %s begins with a zero and %s; put it in quotes for a string, or leave out the zero for a number`
+		if !same(written, s.Value) {
+			// To choose between octal, decimal and a string might let in the wrong clients.
+			warnings.add(advice, s.Line, s.Text, "matches nothing")
+			return ambiguous{}
+		}
+		warnings.add(advice, s.Line, s.Text, "is read as a number")
+	}
+	switch s.Value.(type) {
+	case float64:
+		if plain(written) {
+			return written
+		}
+	case string:
+		if digits := strings.TrimPrefix(s.Text, "-"); onlyDigits(digits) && digits[0] != '0' {
+			return longDigits(s.Text)
+		}
+	}
+	return s.Value
 }
 
 func loadRules(path string) (*Rules, error) {

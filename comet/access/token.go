@@ -1,6 +1,8 @@
 package access
 
 import (
+	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,7 +12,8 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 )
 
-// Claims are the claims of a token, as decoded by encoding/json.
+// Claims are the claims of a token, as decoded by encoding/json. A number is a float64, unless that would change it or
+// it is ±2^53 or beyond, as many 64-bit ids are. Then it is a [json.Number].
 type Claims map[string]any
 
 // verifier verifies tokens. It is immutable, and is replaced when the keys change.
@@ -79,7 +82,30 @@ func (v *verifier) verify(token string) (claims Claims, ends time.Time, why Deni
 	if exp, err := said.GetExpirationTime(); err == nil && exp != nil {
 		ends = exp.Add(v.leeway)
 	}
-	return Claims(said), ends, ""
+	if claims, err := v.exactClaims(token); err == nil {
+		return claims, ends, ""
+	}
+	return nil, time.Time{}, DeniedMalformed
+}
+
+// exactClaims decodes the claims of a verified token again, without rounding any number. The library's own option for
+// this would also change how it judges exp and nbf.
+func (v *verifier) exactClaims(token string) (Claims, error) {
+	payload, err := v.parser.DecodeSegment(strings.Split(token, ".")[1])
+	if err != nil {
+		return nil, err
+	}
+	decoder := json.NewDecoder(bytes.NewReader(payload))
+	decoder.UseNumber()
+	var all map[string]any
+	if err := decoder.Decode(&all); err != nil {
+		return nil, err
+	}
+	claims := make(Claims, len(all)) // never nil, which would mean anonymous
+	for name, value := range all {
+		claims[name] = narrow(value)
+	}
+	return claims, nil
 }
 
 var (
