@@ -2,6 +2,7 @@ package discovery
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -32,7 +33,7 @@ type Config struct {
 	// Changed is called, without locks held, when the list may have changed. It must not block.
 	Changed func()
 
-	// Log receives results of lookups.
+	// Log receives results of lookups, and warnings about the file.
 	Log *zap.Logger
 }
 
@@ -118,9 +119,12 @@ func (f *Finder) Refresh() {
 
 // takeFile uses new contents of the file.
 func (f *Finder) takeFile(contents [][]byte) error {
-	list, err := parseFile(contents[0])
+	list, warnings, err := parseList(contents[0])
 	if err != nil {
-		return err
+		return errors.Join(append(warnings, err)...)
+	}
+	for _, w := range warnings {
+		f.cfg.Log.Warn("the list of comets is used, but has a mistake", zap.String("file", f.cfg.File), zap.Error(w))
 	}
 	f.mu.Lock()
 	f.fromFile = list
