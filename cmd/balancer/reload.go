@@ -140,6 +140,9 @@ func (r *reloader) reload() error {
 	} else if !r.running {
 		return nil // the initial load found no change; do not count it as a reload
 	}
+	for _, warning := range next.Source.Warnings() {
+		r.log.Warn("the settings are used, but may not do what was meant", zap.String("warning", warning))
+	}
 	r.total.WithLabelValues(result).Inc()
 	r.good.Set(1)
 	r.last.SetToCurrentTime()

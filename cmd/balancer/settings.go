@@ -11,8 +11,10 @@ import (
 	"github.com/halleycomet/halley/balancer"
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/internal/cli"
+	"github.com/halleycomet/halley/internal/discovery"
 	"github.com/halleycomet/halley/internal/invalid"
 	"github.com/halleycomet/halley/internal/node"
+	"github.com/halleycomet/halley/internal/tlsfiles"
 )
 
 // settings are the settings of `balancer serve`. Those of a package's Config are read directly into
@@ -137,8 +139,24 @@ func (s *settings) check() error {
 		r.Add("demo-page", errors.New("does not work with --proxy-protocol required, since its own clients send no such header; use optional"))
 	}
 	s.checkTLS(r)
+	if r.Strict() {
+		s.checkContents(r)
+	}
 	s.CheckKey(r, s.Open("gossip", "gossip-advertise"))
 	return r.Err()
+}
+
+// checkContents reports the mistakes in files that a running balancer logs when it reads them. They must not keep it
+// from reloading its other settings.
+func (s *settings) checkContents(r *cli.Report) {
+	b := &s.balancer
+	if b.Discovery.CometsFile != "" {
+		r.Add("comets-file", discovery.CheckFile(b.Discovery.CometsFile))
+	}
+	r.Add("tls-cert", tlsfiles.SetWarnings(b.TLS.CertFiles, b.TLS.KeyFiles))
+	r.Add("tls-client-ca", tlsfiles.AuthoritiesWarnings(b.TLS.ClientCAFile))
+	r.Add("comet-cert", tlsfiles.SetWarnings([]string{b.CometTLS.CertFile}, []string{b.CometTLS.KeyFile}))
+	r.Add("comet-ca", tlsfiles.AuthoritiesWarnings(b.CometTLS.CAFile))
 }
 
 // listenTLS reports whether --listen uses TLS. It does if there is a certificate and no

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"time"
 
 	"github.com/halleycomet/halley/balancer"
 	"github.com/halleycomet/halley/internal/cli"
@@ -15,7 +16,7 @@ func declareTLS(s *cli.Settings, t *balancer.TLS) {
 	s.String(&t.TicketKeysFile, "tls-ticket-keys", "FILE", "File with the keys of TLS session tickets, so that clients resume their sessions after a restart and at other balancers that share the file. If the file does not exist, the balancer creates it and adds a new key every day. Empty: the keys are lost at a restart, unless it is a handover.").Made()
 	s.Duration(&t.HandshakeTimeout, "tls-handshake-timeout", "Timeout for a client's TLS handshake.")
 	s.Int(&t.RedirectPort, "redirect-https", "PORT", "Redirect plain HTTP requests to https on this port, with status 308. This is the port that clients see, usually 443. 0 disables it.")
-	s.Duration(&t.HSTS, "hsts", "How long browsers should use https only, sent as Strict-Transport-Security. 0 disables it.")
+	s.Duration(&t.HSTS, "hsts", "How long browsers should use https only, sent as Strict-Transport-Security. 0 disables it.").Usually(365 * 24 * time.Hour)
 }
 
 // declareCometTLS binds TLS for comets.

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"time"
+
 	"github.com/halleycomet/halley/balancer"
 	"github.com/halleycomet/halley/internal/cli"
 )
@@ -15,7 +17,7 @@ func declareDiscovery(s *cli.Settings, b *balancer.Config) {
 func declareRouting(s *cli.Settings, r *balancer.Routing) {
 	s.Int(&r.IPPrefix4, "ip-prefix4", "BITS", "How many leading bits of an IPv4 address identify a client for routing.")
 	s.Int(&r.IPPrefix6, "ip-prefix6", "BITS", "How many leading bits of an IPv6 address identify a client for routing.")
-	s.Duration(&r.SlowStart, "slow-start", "How long it takes until a comet that has just become healthy gets its full share of new sessions. 0 disables it.")
+	s.Duration(&r.SlowStart, "slow-start", "How long it takes until a comet that has just become healthy gets its full share of new sessions. 0 disables it.").Usually(30 * time.Second)
 	s.Int(&r.LearnSessions, "learn-sessions", "SESSIONS", "How many clientIds of other Bayeux servers to remember, so that clients without cookies stay on their comet. 0 disables it.")
 	s.Duration(&r.LearnTime, "learn-time", "Forget a clientId remembered by --learn-sessions when its session has been idle for this long. A request over HTTP or a /meta/connect on a WebSocket counts as activity.")
 }

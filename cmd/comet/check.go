@@ -9,6 +9,7 @@ import (
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/internal/cli"
 	"github.com/halleycomet/halley/internal/invalid"
+	"github.com/halleycomet/halley/internal/tlsfiles"
 )
 
 // check reports everything that is wrong with the settings. It binds nothing and looks up no names.
@@ -34,6 +35,11 @@ func (s *settings) check() error {
 		r.Add("drain-timeout", fmt.Errorf("%v is below 1s", s.drain))
 	}
 	s.security.check(r, s.url())
+	if r.Strict() {
+		r.Add("tls-cert", tlsfiles.SetWarnings(s.security.certFiles, s.security.keyFiles))
+		r.Add("comet-ca", tlsfiles.AuthoritiesWarnings(s.security.cometCA))
+		r.All(s.security.access.Warnings(), nil)
+	}
 	s.checkKeys(r)
 	return r.Err()
 }

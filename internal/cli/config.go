@@ -54,7 +54,7 @@ func (p *Program) configCommand(of Command) Command {
 
 // check reads the file as the command would, without running it.
 func (c Command) check(path string, call Call, warn func(string)) error {
-	_, _, err := c.load(source{args: []string{"--" + configName + "=" + path}, env: call.LookupEnv, file: true, warn: warn})
+	_, _, err := c.load(source{args: []string{"--" + configName + "=" + path}, env: call.LookupEnv, file: true, warn: warn, strict: true})
 	return err
 }
 

@@ -24,7 +24,8 @@
 // choice are not case-sensitive.
 //
 // Secrets are set only by environment variables: HALLEY_OORT_SECRET holds the secret, or
-// HALLEY_OORT_SECRET_FILE the name of a file with it. No message contains a secret.
+// HALLEY_OORT_SECRET_FILE the name of a file with it. White space around it is not part of it.
+// No message contains a secret.
 //
 // A duration is written as in Go (1m30s) or as a number of milliseconds, a size as a number of
 // bytes, KiB, MiB or GiB. The entries of a list are separated by commas; a flag can be repeated,
@@ -46,7 +47,7 @@
 // for another program comes after the file, if it is used at all (Settings.Borrow).
 //
 // There are also warnings for variables whose name looks misspelt, and for those that only the
-// program's sister reads.
+// program's sister reads. Settings.Warnings has those about values and the file.
 //
 // The exit status is 0 for success, 1 for failure and 2 for invalid arguments or settings.
 //

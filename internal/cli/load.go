@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -23,6 +24,8 @@ type source struct {
 	env  func(string) (string, bool)
 	file bool         // whether there is --config
 	warn func(string) // prints a warning; may be nil
+
+	strict bool // for config --check: mistakes that a program tolerates count, too
 }
 
 func (src source) warnf(format string, args ...any) {
@@ -38,12 +41,14 @@ type given struct {
 	err     error      // instead of texts: why there are none
 	entries []position // of a list in the file, one for each entry
 
-	borrowed bool // from a variable of another program
+	untrimmed string // see Settings.Untrimmed
+	borrowed  bool   // from a variable of another program
 }
 
 // load fills the variables from all sources and returns the arguments that are not flags. Its error
 // joins all mistakes, but errHelp comes alone.
 func (s *Settings) load(src source) (rest []string, err error) {
+	s.strict = src.strict
 	var configPath string
 	if src.file {
 		s.String(&configPath, configName, "FILE", configUsage)
@@ -77,6 +82,9 @@ func (s *Settings) load(src source) (rest []string, err error) {
 	}
 	err = errors.Join(err, s.borrow(src, env, file), s.checkFiles())
 	s.excuseMisspelt()
+	for _, warning := range s.Warnings() {
+		src.warnf("%s", warning)
+	}
 	return rest, err
 }
 
@@ -108,7 +116,7 @@ func (set *Setting) apply(weakestFirst ...given) error {
 			errs = append(errs, wrong(g.at, set.name, err))
 			continue
 		}
-		set.from = g.at
+		set.from, set.written, set.untrimmed = g.at, g.texts[len(g.texts)-1], g.untrimmed
 	}
 	return errors.Join(errs...)
 }
@@ -269,11 +277,15 @@ func (set *Setting) readVariable(name string, lookup func(string) (string, bool)
 	case path == "" && text == "":
 		return given{}, nil
 	case path == "":
-		return given{at: position{label: name}, texts: []string{text}}, nil
+		g := given{at: position{label: name}, texts: []string{set.trim(text)}}
+		if g.texts[0] != text {
+			g.untrimmed = text
+		}
+		return g, nil
 	case text != "":
 		return given{}, fmt.Errorf("%s, %[1]s_FILE: set only one of them", name)
 	}
-	data, err := os.ReadFile(path)
+	data, err := os.ReadFile(strings.TrimRight(path, "\r\n"))
 	if err != nil {
 		return given{}, fmt.Errorf("%s_FILE: %w", name, err)
 	}
@@ -281,6 +293,15 @@ func (set *Setting) readVariable(name string, lookup func(string) (string, bool)
 		return given{}, fmt.Errorf("%s_FILE: %s is empty", name, path)
 	}
 	return given{at: position{label: name + "_FILE"}, texts: []string{text}}, nil
+}
+
+// trim removes the line break that echo leaves at the end of a variable. A secret loses all white space around it, as
+// it does in a file. A value of nothing else stays as it is: without it, a token would no longer be required.
+func (set *Setting) trim(text string) string {
+	if set.secret {
+		return cmp.Or(strings.TrimSpace(text), text)
+	}
+	return cmp.Or(strings.TrimRight(text, "\r\n"), text)
 }
 
 func askedForHelp(args []string) bool {

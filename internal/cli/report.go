@@ -24,6 +24,10 @@ func NewReport(s *Settings) *Report {
 	return &Report{settings: s, told: make(map[string]bool)}
 }
 
+// Strict reports whether the report is for config --check. That also lists the mistakes in other files of which the
+// running program only warns.
+func (r *Report) Strict() bool { return r.settings.strict }
+
 // Err returns everything reported, or nil.
 func (r *Report) Err() error { return errors.Join(r.errs...) }
 

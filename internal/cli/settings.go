@@ -16,9 +16,11 @@ type Settings struct {
 	borrowings []borrowing
 
 	// written by load
-	file    string // the YAML file, "" for none
-	lost    bool   // the file, or the rest of the command line, could not be read at all
-	garbled bool   // the flags could not be told from the arguments
+	file      string  // the YAML file, "" for none
+	lost      bool    // the file, or the rest of the command line, could not be read at all
+	garbled   bool    // the flags could not be told from the arguments
+	strict    bool    // see source
+	tolerated []error // mistakes that only count if strict
 }
 
 // Setting is one declared setting.
@@ -39,6 +41,8 @@ type Setting struct {
 	file   bool // its values name files to read
 	made   bool // its value names a file that the program makes
 
+	usual time.Duration // the order of magnitude of a duration; 0 if there is none
+
 	reloads bool // set by Reloads
 	borrows bool // set by Borrow: only the variable of the first name is this program's
 
@@ -48,10 +52,12 @@ type Setting struct {
 
 	// written by load
 	from    position   // of the source that won, zero for the default
+	written string     // the value in that source
 	entries []position // of a list in the file, one for each entry
 	unread  bool       // the strongest source could not be read: the variable holds a weaker source's value
 
-	misspelt bool // an unknown flag has nearly this name
+	untrimmed string // see Settings.Untrimmed
+	misspelt  bool   // an unknown flag has nearly this name
 }
 
 // NoEnv removes the environment variable of the setting, and returns the setting.
@@ -142,7 +148,7 @@ func (s *Settings) Bytes(p *int, name, usage string) *Setting {
 
 // Duration declares a duration.
 func (s *Settings) Duration(p *time.Duration, name, usage string) *Setting {
-	return declare(s, p, name, "DURATION", usage, parseDuration, time.Duration.String)
+	return declare(s, p, name, "DURATION", usage, parseDuration, time.Duration.String).Usually(*p)
 }
 
 // Enum declares a choice of words, which are not case-sensitive.
@@ -253,6 +259,10 @@ func (s *Settings) Source(name string) string {
 	}
 	return name
 }
+
+// Untrimmed returns the variable of a setting with the white space that was removed from it, or "" if there was none.
+// Earlier releases take that for the secret, so a node needs it as a second secret to work with them.
+func (s *Settings) Untrimmed(name string) string { return s.named(name).untrimmed }
 
 // at returns the position of the setting, or of one of its entries, counted from 1. Only lists in the file
 // have a position per entry.

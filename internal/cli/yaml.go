@@ -15,6 +15,7 @@ import (
 	"github.com/goccy/go-yaml/token"
 
 	"github.com/halleycomet/halley/internal/charset"
+	"github.com/halleycomet/halley/internal/yamlfile"
 )
 
 // readFile reads a YAML file with one mapping of names to values or, for lists, sequences. Errors
@@ -36,12 +37,14 @@ func (s *Settings) readFile(path string) (map[string]given, error) {
 	}
 	found := make(map[string]given)
 	var errs []error
+	unread := yamlfile.Unread(data)
 	for i, doc := range file.Docs {
 		if doc.Body == nil {
 			continue // comments only
 		}
 		if i > 0 {
 			errs = append(errs, wrong(at(path, doc.Body), "", errors.New("only one YAML document is read")))
+			unread = 0
 			break
 		}
 		entries, ok := mapping(doc.Body)
@@ -64,6 +67,9 @@ func (s *Settings) readFile(path string) (map[string]given, error) {
 			}
 			found[name] = yamlValue(entry.Value, path, here, key, s.find(name))
 		}
+	}
+	if unread > 0 {
+		errs = append(errs, s.tolerate(wrong(inFile(path, unread), "", yamlfile.ErrUnread)))
 	}
 	found, err = s.join(found)
 	return found, errors.Join(append(errs, err)...)

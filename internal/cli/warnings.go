@@ -1,0 +1,49 @@
+package cli
+
+import (
+	"fmt"
+	"strconv"
+	"time"
+)
+
+// Usually gives the order of magnitude of a duration whose default does not show it, because it is 0. A bare number
+// far below that causes a warning.
+func (set *Setting) Usually(d time.Duration) *Setting {
+	set.usual = d
+	return set
+}
+
+// Warnings lists what the settings were read in spite of: mistakes that only config --check fails on, and bare numbers
+// that look like seconds. They are printed at startup; whoever reloads settings should log them.
+func (s *Settings) Warnings() (all []string) {
+	for _, err := range s.tolerated {
+		all = append(all, err.Error())
+	}
+	for _, set := range s.list {
+		if n, err := strconv.ParseInt(set.written, 10, 64); err == nil && looksLikeSeconds(n, set.usual) {
+			all = append(all, fmt.Sprintf("%s: %d without a unit is milliseconds; write %[2]ds for seconds, or %[2]dms", set.from.label, n))
+		}
+	}
+	return all
+}
+
+// tolerate returns err for config --check, and otherwise keeps it as a warning. This is for mistakes with which
+// programs have always started.
+func (s *Settings) tolerate(err error) error {
+	if s.strict {
+		return err
+	}
+	s.tolerated = append(s.tolerated, err)
+	return nil
+}
+
+// looksLikeSeconds reports whether n milliseconds are implausibly short for a setting with this usual value.
+func looksLikeSeconds(n int64, usual time.Duration) bool {
+	switch {
+	case n <= 0 || usual < time.Second:
+		return false
+	case n%1000 == 0 && usual < time.Hour:
+		return false // whole seconds, as CometD's options have them
+	}
+	return n <= 60 || n <= usual.Milliseconds()/100
+}

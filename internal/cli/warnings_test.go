@@ -1,0 +1,72 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestLooksLikeSeconds(t *testing.T) {
+	t.Parallel()
+	const year = 365 * 24 * time.Hour
+	for _, c := range []struct {
+		n     int64
+		usual time.Duration
+		want  bool
+	}{
+		{30, 20 * time.Second, true}, {120, 20 * time.Second, true}, {5, time.Second, true}, {3600, 30 * time.Minute, true},
+		{31536000, year, true}, {63072000, year, true},
+		{0, time.Minute, false}, {-1, time.Minute, false}, {500, 20 * time.Second, false}, {30000, 20 * time.Second, false},
+		{2000, 5 * time.Minute, false}, {31536000000, year, false}, {50, 0, false}, {50, 100 * time.Millisecond, false},
+	} {
+		if got := looksLikeSeconds(c.n, c.usual); got != c.want {
+			t.Errorf("%d where %v is usual: %v", c.n, c.usual, got)
+		}
+	}
+}
+
+func TestWarningsAboutTheFile(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		text, want string
+		check      int
+	}{
+		{"timeout: 30ms\n---\n", "", ExitDone},
+		{"timeout: 30\n", ":1: timeout: 30 without a unit is milliseconds; write 30s for seconds, or 30ms", ExitDone},
+		{"most: 1\n---\n---\nreuse: true\n", ":4: only one YAML document", ExitFailed},
+		{"---\n# header\n---\nreuse: true\n", ":4: only one YAML document", ExitFailed},
+	} {
+		var f fixture
+		path := write(t, "halley.yaml", c.text)
+		status, _, said := f.run(t.Context(), nil, "--config", path)
+		if status != ExitDone || f.reuse || !strings.Contains(said, c.want) || strings.Contains(said, "warning") != (c.want != "") {
+			t.Errorf("%q: status %d: %s", c.text, status, said)
+		}
+		if status, _, said = f.run(t.Context(), nil, "config", "--check", path); status != c.check || !strings.Contains(said, c.want) {
+			t.Errorf("%q: the check has status %d: %s", c.text, status, said)
+		}
+	}
+}
+
+func TestVariablesThatEndInALineBreak(t *testing.T) {
+	t.Parallel()
+	for given, want := range map[string]string{"a b\n": "a b", " a,b \r\n": "a,b", "\n": "\n"} {
+		var f fixture
+		status, _, said := f.run(t.Context(), map[string]string{"HALLEY_OORT_SECRET": given, "HALLEY_MOST": "3\n"})
+		if status != ExitDone || f.secret != want || f.most != 3 {
+			t.Errorf("%q: status %d, secret %q, most %d: %s", given, status, f.secret, f.most, said)
+		}
+	}
+}
+
+func TestUntrimmed(t *testing.T) {
+	t.Parallel()
+	for given, want := range map[string]string{"word\n": "word\n", "word": ""} {
+		var s Settings
+		s.Secret(new(string), "secret", "A secret.")
+		_, err := s.load(source{env: func(name string) (string, bool) { return map[string]string{"HALLEY_SECRET": given}[name], true }})
+		if got := s.Untrimmed("secret"); err != nil || got != want {
+			t.Errorf("%q: %q, %v", given, got, err)
+		}
+	}
+}
