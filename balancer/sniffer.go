@@ -63,6 +63,7 @@ func (l *sniffer) end(status int, encoding string) {
 		return
 	}
 	for _, id := range ids {
+		l.comet.Began(id)
 		l.young.began(l.ip, id, time.Now())
 		if l.table != nil {
 			l.table.Learn(id, l.comet.NameTag)

@@ -57,9 +57,9 @@ type webSocket struct {
 
 // moveState is what a WebSocket needs only once it leaves a comet, which most never do.
 type moveState struct {
-	last    []byte          // frames for the client if the comet that closed with 1000 turns out to have stopped
-	lost    []*fleet.Comet  // former comets; late messages for sessions there do not lead back to them
-	origin  *fleet.Decision // the comet that it has left for the comet of its session, until that accepts it
+	last    []byte              // frames for the client if the comet that closed with 1000 turns out to have stopped
+	lost    []fleet.Incarnation // former comets; late messages for sessions there do not lead back to them
+	origin  *fleet.Decision     // the comet that it has left for the comet of its session, until that accepts it
 	moves   recentMoves
 	returns bool // it was not accepted, and goes back to origin
 }
@@ -114,7 +114,7 @@ func (b *Balancer) joins(rq *request, o *tunnelOwner, head []byte) *webSocket {
 			s.over = c.over.clientTLS
 		}
 	} else {
-		s.moving.lost = slices.DeleteFunc(s.moving.lost, func(c *fleet.Comet) bool { return c == o.comet.Current() })
+		s.moving.lost = slices.DeleteFunc(s.moving.lost, func(i fleet.Incarnation) bool { return i == o.comet.Incarnation() })
 		s.moving.origin, s.moving.returns = nil, false
 	}
 	s.talk, s.owner, s.settled, s.first, s.told = talk, o, false, nil, 0
@@ -213,7 +213,7 @@ func (s *webSocket) belongs(messages []bayeux.Message) (clientID string) {
 		return ""
 	}
 	switch c := s.b.fleet.Owner(facts.ClientID); {
-	case c == nil, s.moving != nil && slices.Contains(s.moving.lost, c.Current()):
+	case c == nil, s.moving != nil && slices.ContainsFunc(s.moving.lost, func(i fleet.Incarnation) bool { return i.Has(c, facts.ClientID) }):
 		return ""
 	case !c.Lives():
 		s.orphan = true
@@ -230,8 +230,11 @@ func (s *webSocket) Hears(p []byte, mayLeave bool) tunnel.Verdict {
 		return tunnel.Verdict{Leaves: true}
 	}
 	news := s.talk.Heard(p)
-	if news.Began != "" && !s.owner.comet.Gossips {
-		s.b.stickTable.Learn(news.Began, s.owner.comet.NameTag)
+	if news.Began != "" {
+		s.owner.comet.Began(news.Began)
+		if !s.owner.comet.Gossips {
+			s.b.stickTable.Learn(news.Began, s.owner.comet.NameTag)
+		}
 	}
 	if s.keepsHandshake() && !s.talk.Handshaking() {
 		s.first, s.sought = nil, 0

@@ -36,7 +36,7 @@ func (s *webSocket) Survives(why tunnel.End, code wsframe.Code) (last []byte, ok
 	} else {
 		s.first = nil // talk still has any incomplete message
 	}
-	if s.moving.lost = append(s.moving.lost, s.owner.comet.Current()); len(s.moving.lost) > maxSocketMoves {
+	if s.moving.lost = append(s.moving.lost, s.owner.comet.Incarnation()); len(s.moving.lost) > maxSocketMoves {
 		s.moving.lost = s.moving.lost[1:]
 	}
 	switch {

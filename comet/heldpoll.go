@@ -247,5 +247,5 @@ func (s *session) reconnectReply(reply bayeux.Reply) bayeux.Reply {
 
 // proxied tells whether a request has come through a balancer or another proxy.
 func proxied(h *fasthttp.RequestHeader) bool {
-	return len(h.Peek(fasthttp.HeaderXForwardedFor)) > 0
+	return len(h.Peek(fasthttp.HeaderXForwardedFor)) > 0 || len(h.Peek(fasthttp.HeaderForwarded)) > 0
 }

@@ -170,7 +170,7 @@ func checkURL(u string) error {
 	}
 	p, err := url.Parse(u)
 	if err != nil {
-		return err
+		return errURLScheme // the cause may quote a part of a password
 	}
 	switch p.Scheme {
 	case "http", "https", "ws", "wss":

@@ -13,6 +13,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer"
 	"github.com/halleycomet/halley/internal/cli"
+	"github.com/halleycomet/halley/internal/escape"
 )
 
 func statusCommand() cli.Command {
@@ -67,7 +68,7 @@ func printStatus(w io.Writer, comets []balancer.CometStatus, now time.Time) erro
 	}
 	for _, c := range comets {
 		if c.CheckError != "" {
-			fmt.Fprintf(w, "The last check of comet %q failed: %s\n", c.Called(), c.CheckError)
+			fmt.Fprintf(w, "The last check of comet %q failed: %s\n", c.Called(), escape.Text(c.CheckError))
 		}
 		if c.Reason == superseded {
 			fmt.Fprintf(w, "%s has been replaced by a newer comet with the same name. To run both, give each its own --name.\n", c.URL)
