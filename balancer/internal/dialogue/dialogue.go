@@ -203,10 +203,18 @@ func (d *Dialogue) replied(text []byte, news *News) {
 			}
 		default:
 			if string(o.Channel) == bayeux.MetaHandshake {
-				news.Began, d.unseen = string(o.ClientID), false
+				d.handshaken(o, news)
 			}
 			d.open.replied(o.ID)
 		}
+	}
+}
+
+// handshaken notes the reply to a handshake.
+func (d *Dialogue) handshaken(reply *scanner.Outline, news *News) {
+	d.unseen = false
+	if reply.Successful { // Faye's server copies the clientId of a handshake into its refusal, too
+		news.Began = string(reply.ClientID)
 	}
 }
 

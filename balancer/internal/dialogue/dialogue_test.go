@@ -163,6 +163,11 @@ func TestSessionBegins(t *testing.T) {
 			t.Errorf("%+v: began %q", terms, began)
 		}
 	}
+	d, _ := dialogue.New(wsframe.Negotiated{})
+	d.Said(says(`[{"id":"1","channel":"/meta/handshake","clientId":"mine"}]`), start, false)
+	if began := d.Heard(hears(`[{"id":"1","channel":"/meta/handshake","successful":false,"clientId":"mine"}]`)).Began; began != "" {
+		t.Errorf("a refused handshake began %q", began)
+	}
 	if _, ok := dialogue.New(wsframe.Negotiated{Deflate: true, ClientContext: true}); ok {
 		t.Error("a client that keeps its context was followed")
 	}

@@ -41,6 +41,7 @@ type Outline struct {
 	Channel, ID, ClientID []byte // a numeric id is given as its text
 	Subscription          []byte // as JSON
 	Reply                 bool   // it has the field successful
+	Successful            bool   // and that is true
 	SeemsFayes            bool   // see the function
 }
 
@@ -48,7 +49,7 @@ type Outline struct {
 func OutlineOf(m *bayeux.Message) Outline {
 	return Outline{
 		Channel: []byte(m.Channel), ID: []byte(m.ID), ClientID: []byte(m.ClientID), Subscription: []byte(m.Subscription), Reply: m.HasSuccessful,
-		SeemsFayes: SeemsFayes(m),
+		Successful: m.Successful, SeemsFayes: SeemsFayes(m),
 	}
 }
 
@@ -190,7 +191,7 @@ func (s *scanner) message() (ok bool) {
 		case subscriptionField:
 			s.found.Subscription = value
 		case successfulField:
-			s.found.Reply = true
+			s.found.Reply, s.found.Successful = true, string(value) == "true"
 		}
 		s.skipSpace()
 		if !s.consume(',') {
