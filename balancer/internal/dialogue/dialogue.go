@@ -219,16 +219,17 @@ func (d *Dialogue) handshaken(reply *scanner.Outline, news *News) {
 }
 
 // Lost returns a frame with replies to all messages that the comet left unanswered, or nil if there are
-// none. ok is false if the client is leaving, or may be waiting for a reply that cannot be given.
+// none. ok is false if the client is leaving, may be waiting for a reply that cannot be given, or may have
+// had one of the replies already.
 //
 // The reply to a subscribe of Faye's client is a successful one: it would forget a channel that was refused, and subscribes
 // anew in its next session.
 func (d *Dialogue) Lost(now time.Time, reply func(*bayeux.Message) bayeux.Reply) (frame []byte, ok bool) {
-	if d.broken || d.left || now.UnixNano() < d.doubt {
+	d.open.expire(now)
+	if d.broken || d.left || now.UnixNano() < d.doubt || d.open.unsure() {
 		return nil, false
 	}
 	var text []byte
-	d.open.expire(now)
 	d.open.remove(func(r *request) bool {
 		m := r.message()
 		answer := reply(m)

@@ -44,6 +44,7 @@ func reply(id, channel string) string {
 func TestLost(t *testing.T) {
 	context := wsframe.Negotiated{Deflate: true, ServerContext: true}
 	long := hears(`[{"channel":"/a","data":"` + strings.Repeat("x", 20_000) + `"},` + reply("4", "/a")[1:])
+	packed := wsframe.TextFrame(true, []byte(`[{"id":"4","channel":"/a","successful":true,"data":"`+strings.Repeat("x", 100_000)+`"}]`))
 	alone := wsframe.Negotiated{Deflate: true}
 	for _, tc := range []struct {
 		name  string
@@ -74,7 +75,10 @@ func TestLost(t *testing.T) {
 		{name: "16 without a reply", said: slices.Repeat([][]byte{says(publish)}, 16), open: "4" + strings.Repeat(" 4", 15)},
 		{name: "17 without a reply", said: slices.Repeat([][]byte{says(publish)}, 17), not: true},
 		{name: "no reply for long", said: [][]byte{says(publish)}, after: time.Minute, open: "4"},
-		{name: "a reply may be in a long message", said: [][]byte{says(publish), nil, long}, open: "4"},
+		{name: "a reply may be in a long message", said: [][]byte{says(publish), nil, long}, not: true},
+		{name: "a reply may be in a long compressed message", terms: alone, said: [][]byte{says(publish), nil, packed}, not: true},
+		{name: "a reply may be in a long compressed message, later", terms: alone, said: [][]byte{says(publish), nil, packed}, after: 11 * time.Second},
+		{name: "a reply after a long message", said: [][]byte{says(publish), nil, long, nil, hears(reply("4", "/a"))}},
 		{name: "a reply may be in a long message, later", said: [][]byte{says(publish), nil, long}, after: 11 * time.Second},
 		{name: "a long id", said: [][]byte{says(`[{"id":"` + strings.Repeat("9", 33) + `","channel":"/a"}]`)}, not: true},
 	} {

@@ -64,6 +64,16 @@ func (p *pending) miss() {
 	}
 }
 
+// unsure reports whether one of the replies may have passed unseen.
+func (p *pending) unsure() bool {
+	for r := p.first; r != nil; r = r.next {
+		if r.missed {
+			return true
+		}
+	}
+	return false
+}
+
 // expire removes messages whose reply may have passed unseen, once the client no longer waits for it.
 func (p *pending) expire(now time.Time) {
 	p.remove(func(r *request) bool { return r.missed && now.Sub(r.sent) >= replyTimeout })
