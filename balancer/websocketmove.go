@@ -77,6 +77,9 @@ func (s *webSocket) ends(why tunnel.End, code wsframe.Code) bool {
 	return false
 }
 
+// Pong implements tunnel.Mover.
+func (s *webSocket) Pong() []byte { return s.talk.Pong() }
+
 // Leaves implements tunnel.Mover.
 func (s *webSocket) Leaves(client net.Conn, unread []byte) {
 	s.prepareMove()

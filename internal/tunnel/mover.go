@@ -20,6 +20,8 @@ type Mover interface {
 	// send to the client first. why is None if the comet ended the tunnel. code is the comet's close code,
 	// or 0 if there was no close frame. Once Survives has returned true, it is not called again.
 	Survives(why End, code wsframe.Code) (last []byte, ok bool)
+	// Pong returns the frame that a client that leaves is owed for a ping, if any.
+	Pong() []byte
 	// Leaves takes over the connection of a client that continues, and the bytes that were read from it and not given
 	// to Says. The tunnel then ends.
 	Leaves(client net.Conn, unread []byte)
@@ -119,7 +121,7 @@ func (t *looped) letGo(last []byte) bool {
 	}
 	t.deaf, t.down.over = true, true
 	t.up.drop()
-	if !t.write(&t.down, last) {
+	if !t.write(&t.down, append(t.mover.Pong(), last...)) {
 		return false
 	}
 	if t.down.kept != nil {

@@ -32,15 +32,16 @@ type Dialogue struct {
 	client, comet wsframe.Decoder
 
 	open    pending
-	connect string // the id of the client's last /meta/connect, if it is held
-	doubt   int64  // until when the client may wait for a reply that nobody can give, in Unix nanoseconds
-	session string // see Connected
-	unseen  bool   // the reply to the last handshake was not seen
-	opaque  bool   // compressed messages of the comet cannot be read
-	spoke   bool   // the comet has sent a compressed message
-	broken  bool   // what the client sends cannot be read
-	batch   bool   // the last WebSocket message of the client held several Bayeux messages
-	left    bool   // the client has said goodbye
+	connect string  // the id of the client's last /meta/connect, if it is held
+	doubt   int64   // until when the client may wait for a reply that nobody can give, in Unix nanoseconds
+	ping    *string // the payload of the client's last ping, until the comet answers it
+	session string  // see Connected
+	unseen  bool    // the reply to the last handshake was not seen
+	opaque  bool    // compressed messages of the comet cannot be read
+	spoke   bool    // the comet has sent a compressed message
+	broken  bool    // what the client sends cannot be read
+	batch   bool    // the last WebSocket message of the client held several Bayeux messages
+	left    bool    // the client has said goodbye
 }
 
 // New returns a Dialogue for a WebSocket with the negotiated options n. ok is false if the client's
@@ -107,6 +108,8 @@ func (d *Dialogue) Said(p []byte, now time.Time, parseFirst bool) (s Speech) {
 		switch {
 		case m.Op == wsframe.OpClose:
 			d.left = true
+		case m.Op == wsframe.OpPing:
+			d.ping = new(string(m.Payload))
 		case m.Op < wsframe.OpClose && !ok:
 			d.doubt = now.Add(replyTimeout).UnixNano()
 		}
@@ -162,6 +165,9 @@ func (d *Dialogue) Heard(p []byte) (news News) {
 	for len(p) > 0 && !d.broken {
 		var m wsframe.Message
 		m, p = d.next(&d.comet, p)
+		if m.Op == wsframe.OpPong && d.ping != nil && *d.ping == string(m.Payload) {
+			d.ping = nil
+		}
 		if m.Op != wsframe.OpText || !d.looksAt(m) {
 			continue
 		}
@@ -216,6 +222,15 @@ func (d *Dialogue) handshaken(reply *scanner.Outline, news *News) {
 	if reply.Successful { // Faye's server copies the clientId of a handshake into its refusal, too
 		news.Began = string(reply.ClientID)
 	}
+}
+
+// Pong returns the frame that answers the client's last ping, or nil if the comet has done that. Earlier pings need no
+// answer of their own (RFC 6455, 5.5.3).
+func (d *Dialogue) Pong() (frame []byte) {
+	if d.ping != nil {
+		frame, d.ping = wsframe.AppendFrame(nil, wsframe.Fin|wsframe.OpPong, []byte(*d.ping)), nil
+	}
+	return frame
 }
 
 // Lost returns a frame with replies to all messages that the comet left unanswered, or nil if there are
