@@ -51,6 +51,8 @@ type webSocket struct {
 	moving  *moveState   // nil until it first leaves a comet
 	settled bool         // the current comet gets the client's messages
 	orphan  bool         // the first message is for a session whose comet is down
+	used    bool         // it has carried a session, so what its upgrade says may be out of date
+	stale   bool         // a handshake was refused after that: the WebSocket is to be closed
 	told    uint8        // how often the client was advised to handshake since it lost its comet
 	sought  uint8        // redirects in a row
 }
@@ -230,7 +232,13 @@ func (s *webSocket) Hears(p []byte, mayLeave bool) tunnel.Verdict {
 		return tunnel.Verdict{Leaves: true}
 	}
 	news := s.talk.Heard(p)
+	if news.Refused && s.used && mayLeave {
+		// The token of the upgrade may have expired. On a new WebSocket the client sends a fresh one, or is refused for good.
+		s.stale = true
+		return tunnel.Verdict{Leaves: true}
+	}
 	if news.Began != "" {
+		s.used = true
 		s.owner.comet.Began(news.Began)
 		if !s.owner.comet.Gossips {
 			s.b.stickTable.Learn(news.Began, s.owner.comet.NameTag)
@@ -249,6 +257,7 @@ func (s *webSocket) noteConnect() {
 	if id == "" {
 		return
 	}
+	s.used = true
 	s.owner.mayPoll.Store(false)
 	switch {
 	case s.owner.comet.Gossips:

@@ -93,6 +93,10 @@ func (s *webSocket) Leaves(client net.Conn, unread []byte) {
 	comet, reason := s.owner.comet, s.owner.reason
 	s.owner = nil
 	switch {
+	case s.stale:
+		s.b.metrics.closed.WithLabelValues(closedRefused).Inc()
+		at.last, at.ends = wsframe.Close(wsframe.Restart), true
+		s.b.fast.takes(at)
 	case s.orphan: // its present comet would refuse a subscribe of Faye's, too
 		s.b.countMove(movedSession)
 		s.talk.Again()

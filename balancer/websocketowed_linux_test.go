@@ -37,3 +37,17 @@ func TestPingThatALostCometTookIsAnswered(t *testing.T) {
 	s.gets()
 	s.losesComet() // without a second pong
 }
+
+// A WebSocket keeps the headers of its upgrade, and the token in them runs out.
+func TestRefusalAfterASessionClosesTheWebSocket(t *testing.T) {
+	const refusal = `[{"id":"1","channel":"/meta/handshake","successful":false,"error":"403::handshake_denied","advice":{"reconnect":"none"}}]`
+	s := scriptSocket(t, quick(), "")
+	s.passes(handshake)
+	s.replies(refusal)
+	s.gets("1 403::handshake_denied") // on a fresh WebSocket it is meant for the client
+
+	s.losesComet()
+	s.moves()
+	s.replies(refusal)
+	s.gets("close 1012")
+}

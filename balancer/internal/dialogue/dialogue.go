@@ -153,8 +153,9 @@ var successful = []byte(`ful"`)
 
 // News is the result of [Dialogue.Heard].
 type News struct {
-	Began string // the clientId of a session that has begun
-	Work  int    // as in Progress
+	Began   string // the clientId of a session that has begun
+	Refused bool   // a handshake was refused, and the client is not advised to try again
+	Work    int    // as in Progress
 }
 
 // Heard processes bytes from the comet to its client. It always gets through them: what it has no time to inflate
@@ -221,7 +222,10 @@ func (d *Dialogue) handshaken(reply *scanner.Outline, news *News) {
 	d.unseen = false
 	if reply.Successful { // Faye's server copies the clientId of a handshake into its refusal, too
 		news.Began = string(reply.ClientID)
+		return
 	}
+	advice, _ := bayeux.ParseAdvice(bayeux.RawJSON(reply.Advice))
+	news.Refused = advice.Reconnect != bayeux.ReconnectHandshake && advice.Reconnect != bayeux.ReconnectRetry
 }
 
 // Pong returns the frame that answers the client's last ping, or nil if the comet has done that. Earlier pings need no

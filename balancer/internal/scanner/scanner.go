@@ -38,18 +38,18 @@ func Scan(body []byte) (f Facts, ok bool) {
 
 // Outline is what a message and its reply have in common, in the text of the message.
 type Outline struct {
-	Channel, ID, ClientID []byte // a numeric id is given as its text
-	Subscription          []byte // as JSON
-	Reply                 bool   // it has the field successful
-	Successful            bool   // and that is true
-	SeemsFayes            bool   // see the function
+	Channel, ID, ClientID     []byte // a numeric id is given as its text
+	Subscription, Advice, Ext []byte // as JSON
+	Reply                     bool   // it has the field successful
+	Successful                bool   // and that is true
+	SeemsFayes                bool   // see the function
 }
 
 // OutlineOf outlines a message that was parsed.
 func OutlineOf(m *bayeux.Message) Outline {
 	return Outline{
 		Channel: []byte(m.Channel), ID: []byte(m.ID), ClientID: []byte(m.ClientID), Subscription: []byte(m.Subscription), Reply: m.HasSuccessful,
-		Successful: m.Successful, SeemsFayes: SeemsFayes(m),
+		Advice: []byte(m.Advice), Ext: []byte(m.Ext), Successful: m.Successful, SeemsFayes: SeemsFayes(m),
 	}
 }
 
@@ -190,6 +190,10 @@ func (s *scanner) message() (ok bool) {
 		switch value = value[:len(value)-len(s.rest)]; field {
 		case subscriptionField:
 			s.found.Subscription = value
+		case adviceField:
+			s.found.Advice = value
+		case extField:
+			s.found.Ext = value
 		case successfulField:
 			s.found.Reply, s.found.Successful = true, string(value) == "true"
 		}
