@@ -86,7 +86,7 @@ func (b *Balancer) answerAndClose(conn *wsconn.Conn, o *outcome) (panicked error
 	_ = conn.Read(func(_ byte, payload []byte) {
 		messages, err := bayeux.Parse(payload)
 		if err == nil && (has(messages, bayeux.MetaHandshake) || b.fleet.Snapshot().Takers() == 0) {
-			_ = conn.Write(wsframe.OpText, repliesTo(messages, o.reply), deadline)
+			_ = conn.Write(wsframe.OpText, b.refuseOnSocket(messages, o.reply), deadline)
 		}
 	})
 	_ = conn.WriteClose(wsframe.TryLater, "no comet is available", time.Now().Add(time.Second))

@@ -30,7 +30,7 @@ var saidLast = []struct{ name, said, heard string }{
 
 func TestRefuseLast(t *testing.T) {
 	for _, tc := range saidLast {
-		if got := string(refuseLast([]byte(tc.said))); got != tc.heard {
+		if got := string(refuseLast([]byte(tc.said), nil)); got != tc.heard {
 			t.Errorf("%s: %s\nwant %s", tc.name, got, tc.heard)
 		}
 	}
@@ -42,7 +42,7 @@ func FuzzRefuseLast(f *testing.F) {
 		f.Add([]byte(tc.said))
 	}
 	f.Fuzz(func(t *testing.T, said []byte) {
-		answer := refuseLast(said)
+		answer := refuseLast(said, nil)
 		if answer == nil {
 			return
 		}

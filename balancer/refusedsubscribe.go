@@ -4,6 +4,7 @@ import (
 	"hash/maphash"
 	"sync/atomic"
 
+	"github.com/halleycomet/halley/balancer/internal/scanner"
 	"github.com/halleycomet/halley/bayeux"
 )
 
@@ -59,13 +60,27 @@ func (b *Balancer) endUnsubscribedSession(rq *request, o *outcome) *outcome {
 	if !rq.subscribes() || rq.Handshake || rq.ClientID == "" || o.lost || o.hangUp {
 		return o
 	}
-	if !has(rq.messages, bayeux.MetaConnect) {
-		b.ended.add(rq.ClientID)
+	return &outcome{why: o.why, lost: true, reply: b.endSession(rq.ClientID, rq.messages, o.reply)}
+}
+
+// refuseOnSocket returns the replies to messages that no comet gets, although their session may be alive. As over
+// HTTP, a subscribe among them ends that session.
+func (b *Balancer) refuseOnSocket(messages []bayeux.Message, reply replier) []byte {
+	if f := scanner.FactsOf(messages); has(messages, bayeux.MetaSubscribe) && !f.Handshake && f.ClientID != "" {
+		reply = b.endSession(f.ClientID, messages, reply)
 	}
-	return &outcome{why: o.why, lost: true, reply: func(m *bayeux.Message) bayeux.Reply {
+	return repliesTo(messages, reply)
+}
+
+// endSession returns the replier for a batch with a refused subscribe. If the batch has no connect, the next one is told.
+func (b *Balancer) endSession(clientID string, messages []bayeux.Message, others replier) replier {
+	if !has(messages, bayeux.MetaConnect) {
+		b.ended.add(clientID)
+	}
+	return func(m *bayeux.Message) bayeux.Reply {
 		if m.Channel == bayeux.MetaSubscribe || m.Channel == bayeux.MetaConnect {
 			return sessionLost(m)
 		}
-		return o.reply(m)
-	}}
+		return others(m)
+	}
 }

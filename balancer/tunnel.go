@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/dialogue"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/contain"
@@ -24,7 +25,7 @@ func (b *Balancer) openTunnel(ctx *fasthttp.RequestCtx, rq *request, w *upstream
 	owner := b.ownerOf(rq, d, clientOf(ctx.Conn()), end)
 	sides := b.sides(ctx.Conn(), w)
 	if s := b.joins(rq, owner, answer); s != nil {
-		sides.Mover = s
+		sides.Mover, owner.talk = s, &s.talk
 	}
 	if rq.waits.socket != nil {
 		answer = nil // the client already got an upgrade answer from its first comet
@@ -72,7 +73,8 @@ type tunnelOwner struct {
 	passed prometheus.Counter
 	slot   *connSlot // the client connection's slot
 	end    func()
-	left   bool // the WebSocket continues without the comet
+	talk   *dialogue.Dialogue // nil if the WebSocket is not read
+	left   bool               // the WebSocket continues without the comet
 	// mayPoll is set while the client uses a session without having sent a handshake or a connect in this tunnel.
 	mayPoll atomic.Bool
 
@@ -99,7 +101,7 @@ func (b *Balancer) ownerOf(rq *request, d fleet.Decision, client *clientConn, en
 func (o *tunnelOwner) Count(messages int) { o.passed.Add(float64(messages)) }
 
 // Refuse answers a message that the client sends after its comet was sent a close frame.
-func (*tunnelOwner) Refuse(message []byte) []byte { return refuseLast(message) }
+func (o *tunnelOwner) Refuse(message []byte) []byte { return refuseLast(message, o.talk) }
 
 // Panicked reports a panic in a parser.
 func (o *tunnelOwner) Panicked(p *contain.Panic) { o.b.panics.report(p) }

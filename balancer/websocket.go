@@ -50,7 +50,7 @@ type webSocket struct {
 	to      string       // the clientId of the session to continue with; empty for a new session
 	moving  *moveState   // nil until it first leaves a comet
 	settled bool         // the current comet gets the client's messages
-	orphan  bool         // the first message is for a session whose comet is down
+	orphan  bool         // the first message is for a session whose comet is down, or that the balancer has ended
 	used    bool         // it has carried a session, so what its upgrade says may be out of date
 	stale   bool         // a handshake was refused after that: the WebSocket is to be closed
 	told    uint8        // how often the client was advised to handshake since it lost its comet
@@ -207,7 +207,7 @@ func (s *webSocket) deniedHere(p []byte) bool {
 	return true
 }
 
-// belongs returns the clientId of messages for a living comet that is not the present one. It notes if their comet is down.
+// belongs returns the clientId of messages for a living comet that is not the present one. It notes if their session is lost.
 func (s *webSocket) belongs(messages []bayeux.Message) (clientID string) {
 	s.orphan = false
 	facts := scanner.FactsOf(messages)
@@ -215,6 +215,9 @@ func (s *webSocket) belongs(messages []bayeux.Message) (clientID string) {
 		return ""
 	}
 	switch c := s.b.fleet.Owner(facts.ClientID); {
+	case s.b.ended.has(facts.ClientID):
+		s.orphan = true
+		return ""
 	case c == nil, s.moving != nil && slices.ContainsFunc(s.moving.lost, func(i fleet.Incarnation) bool { return i.Has(c, facts.ClientID) }):
 		return ""
 	case !c.Lives():

@@ -134,11 +134,13 @@ func (ls *fastPath) takes(s clientSocket) {
 
 // answer replies to what the client says while it has no comet. It returns nil for messages that a comet must get.
 func (s *webSocket) answer(messages []bayeux.Message) []byte {
-	if s.to = s.belongs(messages); s.to != "" || scanner.FactsOf(messages).Handshake {
+	facts := scanner.FactsOf(messages)
+	if s.to = s.belongs(messages); s.to != "" || facts.Handshake {
 		return nil
 	}
 	if has(messages, bayeux.MetaConnect) {
 		s.told = min(s.told+1, maxTold+1)
+		s.b.ended.take(facts.ClientID)
 	}
 	return repliesTo(messages, lostOnSocket)
 }
@@ -170,7 +172,7 @@ func mayBeRead(m *bayeux.Message) bayeux.Reply {
 func (b *Balancer) stays(ctx *fasthttp.RequestCtx, s *webSocket, reply replier) {
 	s.moving.origin, s.moving.returns = nil, false
 	b.parkSocket(ctx, s, func(early []byte) dialogue.Answers {
-		return s.talk.Again().Alone(early, func(messages []bayeux.Message) []byte { return repliesTo(messages, reply) })
+		return s.talk.Again().Alone(early, func(messages []bayeux.Message) []byte { return b.refuseOnSocket(messages, reply) })
 	})
 }
 

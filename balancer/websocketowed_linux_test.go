@@ -1,8 +1,11 @@
 package balancer
 
 import (
+	"fmt"
+	"net/http"
 	"testing"
 
+	"github.com/halleycomet/halley/internal/tunnel"
 	"github.com/halleycomet/halley/internal/wsframe"
 	"github.com/halleycomet/halley/internal/wsframe/wsframetest"
 )
@@ -50,4 +53,40 @@ func TestRefusalAfterASessionClosesTheWebSocket(t *testing.T) {
 	s.moves()
 	s.replies(refusal)
 	s.gets("close 1012")
+}
+
+const lateSubscribe = `[{"id":"3","channel":"/meta/subscribe","clientId":"%s","subscription":"/a"}]`
+
+// A session does not go on without a subscription that a stopping balancer has refused.
+func TestSubscribeRefusedAtAStopEndsTheSession(t *testing.T) {
+	s := scriptSocket(t, quick(), "")
+	s.passes(connect("2", "alive"))
+	s.why = tunnel.Stopping
+	s.ask()
+	s.hearsClose()
+	s.client.Write(clientFrame(fmt.Sprintf(lateSubscribe, "alive")))
+	s.gets("3 503::no_comet", "2 402::session_unknown") // the comet lets its time to answer pass
+	s.gets("close 1001")
+}
+
+// Nor does it go on if its subscribe came while its comet did not accept the WebSocket.
+func TestSubscribeRefusedOnTheWayEndsTheSession(t *testing.T) {
+	s := scriptSocket(t, quick(), "")
+	s.losesComet()
+	session := s.second.clientID()
+	s.second.serve(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) })
+	s.client.Write(clientFrame(fmt.Sprintf(lateSubscribe, session)))
+	s.gets("3 402::session_unknown")
+	s.second.serve(rawSocket(s.upgrades))
+	s.client.Write(clientFrame(connect("4", session)))
+	s.gets("4 402::session_unknown")
+}
+
+// aiocometd subscribes in one frame with its connect, and forgets a channel that is refused.
+func TestLostSubscribeInABatchIsNotRefused(t *testing.T) {
+	s := scriptSocket(t, quick(), "")
+	s.passes(`[{"channel":"/meta/connect","clientId":"lost","connectionType":"websocket","id":"2"},` +
+		`{"channel":"/meta/subscribe","clientId":"lost","subscription":"/a","id":"3"}]`)
+	s.comet.Close()
+	s.gets("3", "2 402::session_unknown")
 }

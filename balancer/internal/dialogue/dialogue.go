@@ -62,6 +62,12 @@ func (d *Dialogue) Again() *Dialogue {
 	return d
 }
 
+// TakeConnect returns the id of the held /meta/connect, if there is one, for a caller that replies to it.
+func (d *Dialogue) TakeConnect() (id string) {
+	id, d.connect = d.connect, ""
+	return id
+}
+
 // Readable reports whether what the client sends can be read.
 func (d *Dialogue) Readable() bool { return !d.broken }
 
