@@ -48,10 +48,14 @@ func (l *leaving) hears(from net.Conn, want []byte) {
 // hearsClose reads the close frame of a client on the comet's side.
 func (l *leaving) hearsClose() {
 	l.t.Helper()
-	got := make([]byte, 8)
 	l.comet.SetReadDeadline(time.Now().Add(10 * time.Second))
-	if _, err := io.ReadFull(l.comet, got); err != nil || got[0] != 0x88 || got[1] != 0x82 {
+	got := make([]byte, 2)
+	if _, err := io.ReadFull(l.comet, got); err != nil || got[0] != 0x88 || got[1] < 0x82 {
 		l.t.Fatalf("no masked close frame: % x %v", got, err)
+	}
+	got = append(got, make([]byte, 4+got[1]&0x7f)...)
+	if _, err := io.ReadFull(l.comet, got[2:]); err != nil {
+		l.t.Fatal(err)
 	}
 	if code := wsframe.Code(got[6]^got[2])<<8 | wsframe.Code(got[7]^got[3]); code != wsframe.GoingAway {
 		l.t.Fatalf("the comet is told %d", code)

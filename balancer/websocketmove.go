@@ -77,6 +77,9 @@ func (s *webSocket) ends(why tunnel.End, code wsframe.Code) bool {
 	return false
 }
 
+// AwaitsConnect implements tunnel.Mover.
+func (s *webSocket) AwaitsConnect() bool { return s.talk.AwaitsConnect() }
+
 // Pong implements tunnel.Mover.
 func (s *webSocket) Pong() []byte { return s.talk.Pong() }
 

@@ -174,6 +174,7 @@ func TestDrainWaitsForASlowMessage(t *testing.T) {
 	<-time.After(3 * answerTime)
 	s.comet.Write(frame[9:])
 	s.hears(s.client, frame[9:])
+	s.comet.Write(wsframe.Close(wsframe.GoingAway))
 	s.gets("2 402::session_unknown")
 }
 

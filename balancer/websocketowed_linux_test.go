@@ -90,3 +90,34 @@ func TestLostSubscribeInABatchIsNotRefused(t *testing.T) {
 	s.comet.Close()
 	s.gets("3", "2 402::session_unknown")
 }
+
+// With the ack extension, messages wait in the comet for the next connect. A drain lets that connect pass first.
+func TestDrainWaitsForTheNextConnect(t *testing.T) {
+	const (
+		acking   = `[{"id":"%s","channel":"/meta/connect","clientId":"c","ext":{"ack":1}}]`
+		delivery = `[{"channel":"/a","data":1}]`
+		answered = `[{"id":"2","channel":"/meta/connect","successful":true}]`
+	)
+	for name, before := range map[string]struct{ said, got string }{
+		"between two batches": {answered, "2"},
+		"within a batch":      {delivery, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := scriptSocket(t, quick(), "")
+			s.passes(fmt.Sprintf(acking, "2"))
+			s.replies(before.said)
+			s.gets(before.got)
+			s.why = tunnel.Draining
+			s.ask()
+			s.passes(publish("3", "c"))
+			s.replies(`[{"id":"3","channel":"/a","successful":true}]`)
+			s.gets("3")
+			s.passes(fmt.Sprintf(acking, "4"))
+			s.hearsClose()
+			s.replies(delivery)
+			s.comet.Write(wsframe.Close(wsframe.GoingAway))
+			s.gets("")
+			s.gets("4 402::session_unknown")
+		})
+	}
+}

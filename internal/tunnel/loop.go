@@ -221,6 +221,10 @@ func (t *looped) passUp(p []byte) bool {
 		t.passes(t.said.Feed(p))
 		return t.write(&t.up, p)
 	}
+	if t.mover != nil && !t.leaving { // p may hold the connect that the close has waited for
+		t.passes(t.said.Feed(p))
+		return t.write(&t.up, p) && t.checkEnd()
+	}
 	n := t.said.Next(p)
 	if !t.write(&t.up, p[:n]) {
 		return false

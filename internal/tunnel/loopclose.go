@@ -28,6 +28,9 @@ func (t *looped) checkEnd() bool {
 
 // leave advances the graceful close as far as is possible now.
 func (t *looped) leave() {
+	if !t.leaving && t.handsOver() && t.mover.AwaitsConnect() {
+		return
+	}
 	t.part()
 	// Always forward what the comet has sent so far.
 	if t.late && !t.down.more && t.down.kept == nil && t.frames.Between() {
@@ -49,6 +52,9 @@ func (t *looped) part() {
 	t.last = &words
 	t.awaits()
 	bye := wsframe.MaskedClose(wsframe.GoingAway)
+	if t.handsOver() {
+		bye = wsframe.MaskedMoved()
+	}
 	t.in -= int64(len(bye))
 	t.write(&t.up, bye) // if the comet is gone, a read will notice
 }
@@ -56,7 +62,11 @@ func (t *looped) part() {
 // awaits sets the deadline for the comet to answer, or for the client to finish its message. While
 // bytes are buffered for the comet, the write timeout applies instead.
 func (t *looped) awaits() {
-	if t.up.kept == nil {
+	switch {
+	case t.up.kept != nil:
+	case t.handsOver():
+		t.loop.Timeouts(handOverTime).Set(&t.comet)
+	default:
 		t.loop.Timeouts(answerTime).Set(&t.comet)
 	}
 }

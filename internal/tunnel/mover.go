@@ -16,6 +16,9 @@ type Mover interface {
 	// Hears receives bytes from the comet. The client leaves this tunnel if they refuse it and another comet would
 	// not. They are then dropped.
 	Hears(p []byte, mayLeave bool) Verdict
+	// AwaitsConnect reports whether the comet may be keeping messages until the client's next /meta/connect. A drain
+	// waits for that connect.
+	AwaitsConnect() bool
 	// Survives reports whether the client can continue after the tunnel ends, and returns the frames to
 	// send to the client first. why is None if the comet ended the tunnel. code is the comet's close code,
 	// or 0 if there was no close frame. Once Survives has returned true, it is not called again.
@@ -65,10 +68,13 @@ func (t *looped) cometCloses(p []byte) bool {
 	return t.write(&t.down, p) && (t.Asked() == None || t.checkEnd())
 }
 
+// handsOver reports whether the client is asked to leave its session behind, and can be told so on its WebSocket.
+func (t *looped) handsOver() bool { return t.mover != nil && t.Asked() == Draining }
+
 // holdsClient reports whether the client's bytes are left unread, because its draining comet has been sent a close frame.
 // They wait in the socket, and are answered after the comet's last message.
 func (t *looped) holdsClient() bool {
-	return t.mover != nil && t.last != nil && !t.stays && t.Asked() == Draining
+	return t.last != nil && !t.stays && t.handsOver()
 }
 
 // says forwards bytes from the client, through the mover if there is one.

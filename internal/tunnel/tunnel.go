@@ -21,6 +21,10 @@ const Linger = time.Second
 // finish a partly sent message, which holds up that close frame.
 const answerTime = time.Second
 
+// handOverTime replaces answerTime when the client is to get its last messages and move. An overloaded comet needs
+// longer, and the client's own messages can wait that long for their replies.
+const handOverTime = 5 * time.Second
+
 // past is a deadline that has passed.
 var past = time.Unix(1, 0)
 

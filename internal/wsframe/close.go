@@ -64,6 +64,20 @@ func MaskedClose(code Code) []byte {
 	return AppendMasked(nil, Fin|OpClose, rand.Uint32(), ClosePayload(code, ""))
 }
 
+// movedReason is the reason in the close frame with which a balancer tells a comet that it moves the client.
+const movedReason = "moved"
+
+// MaskedMoved is the close frame that asks a comet to send what is queued for the client, and then to end its session.
+// Servers other than Halley's take it for an ordinary one.
+func MaskedMoved() []byte {
+	return AppendMasked(nil, Fin|OpClose, rand.Uint32(), ClosePayload(GoingAway, movedReason))
+}
+
+// IsMoved reports whether payload is that of [MaskedMoved].
+func IsMoved(payload []byte) bool {
+	return CodeOf(payload) == GoingAway && ReasonOf(payload) == movedReason
+}
+
 // ClosePayload is the payload of a close frame.
 func ClosePayload(code Code, reason string) []byte {
 	if code == NoStatus {

@@ -31,17 +31,20 @@ const (
 type Dialogue struct {
 	client, comet wsframe.Decoder
 
-	open    pending
-	connect string  // the id of the client's last /meta/connect, if it is held
-	doubt   int64   // until when the client may wait for a reply that nobody can give, in Unix nanoseconds
-	ping    *string // the payload of the client's last ping, until the comet answers it
-	session string  // see Connected
-	unseen  bool    // the reply to the last handshake was not seen
-	opaque  bool    // compressed messages of the comet cannot be read
-	spoke   bool    // the comet has sent a compressed message
-	broken  bool    // what the client sends cannot be read
-	batch   bool    // the last WebSocket message of the client held several Bayeux messages
-	left    bool    // the client has said goodbye
+	open      pending
+	connect   string  // the id of the client's last /meta/connect, if it is held
+	doubt     int64   // until when the client may wait for a reply that nobody can give, in Unix nanoseconds
+	ping      *string // the payload of the client's last ping, until the comet answers it
+	session   string  // see Connected
+	unseen    bool    // the reply to the last handshake was not seen
+	opaque    bool    // compressed messages of the comet cannot be read
+	spoke     bool    // the comet has sent a compressed message
+	broken    bool    // what the client sends cannot be read
+	batch     bool    // the last WebSocket message of the client held several Bayeux messages
+	connects  bool    // the client has sent a /meta/connect
+	acks      bool    // it uses the ack extension
+	delivered bool    // since its last connect, the comet has sent something that may be a delivery
+	left      bool    // the client has said goodbye
 }
 
 // New returns a Dialogue for a WebSocket with the negotiated options n. ok is false if the client's
@@ -76,6 +79,15 @@ func (d *Dialogue) Between() bool { return d.client.Between() }
 
 // Idle reports whether the client waits for no reply and is between messages.
 func (d *Dialogue) Idle() bool { return d.connect == "" && d.open.empty() && d.Between() }
+
+// AwaitsConnect reports whether the comet may have messages that it sends only after the client's next /meta/connect.
+// With the ack extension that is so from the first message of a batch on.
+func (d *Dialogue) AwaitsConnect() bool {
+	if d.left || d.broken {
+		return false
+	}
+	return (d.connects || d.acks) && d.connect == "" || d.acks && d.delivered
+}
 
 // Handshaking reports whether the client waits for the reply to a handshake that it sent by itself, and for no other,
 // and is between messages.
@@ -132,8 +144,10 @@ func (d *Dialogue) asks(o *scanner.Outline, now time.Time) {
 		return
 	case bayeux.MetaHandshake:
 		d.unseen, d.session = d.opaque, ""
+		d.connects, d.acks = false, bytes.Contains(o.Ext, ackField)
 	case bayeux.MetaConnect:
 		d.session = string(o.ClientID)
+		d.connects, d.acks, d.delivered = true, bytes.Contains(o.Ext, ackField), false
 		if len(o.ID) <= maxID {
 			d.connect = string(o.ID)
 			return
@@ -153,6 +167,9 @@ func (d *Dialogue) Connected() (clientID string, unseen bool) {
 	}
 	return clientID, unseen
 }
+
+// ackField is the key of the ack extension.
+var ackField = []byte(`"ack"`)
 
 // successful is the end of the field name that marks a reply. A search is fastest if its first byte is rare.
 var successful = []byte(`ful"`)
@@ -175,12 +192,17 @@ func (d *Dialogue) Heard(p []byte) (news News) {
 		if m.Op == wsframe.OpPong && d.ping != nil && *d.ping == string(m.Payload) {
 			d.ping = nil
 		}
-		if m.Op != wsframe.OpText || !d.looksAt(m) {
+		if m.Op != wsframe.OpText {
+			continue
+		}
+		if !d.looksAt(m) {
+			d.delivered = true
 			continue
 		}
 		tooLate := m.Deflated && done.Work >= maxHearing
 		if tooLate || !readText(m, &done, func(text []byte) bool { d.replied(text, &news); return true }) {
 			d.open.miss()
+			d.delivered = true
 		}
 	}
 	news.Work = done.Work
@@ -203,6 +225,7 @@ func (d *Dialogue) looksAt(m wsframe.Message) bool {
 // replied notes the replies among messages of the comet.
 func (d *Dialogue) replied(text []byte, news *News) {
 	if !bytes.Contains(text, successful) {
+		d.delivered = true
 		return
 	}
 	var few [2]scanner.Outline
@@ -210,6 +233,7 @@ func (d *Dialogue) replied(text []byte, news *News) {
 	for i := range all {
 		switch o := &all[i]; {
 		case !o.Reply:
+			d.delivered = true
 		case string(o.Channel) == bayeux.MetaConnect:
 			if string(o.ID) == d.connect {
 				d.connect = ""
