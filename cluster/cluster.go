@@ -193,6 +193,11 @@ func (c *Cluster) SetState(state State) {
 	}
 }
 
+// SetStanding announces a comet's standing and the number of its two-way links, at once if they have changed.
+func (c *Cluster) SetStanding(standing Standing, links int) {
+	c.local.setRank(rank{standing, max(links, 0)})
+}
+
 // Kill makes a live node exit at once, without a goodbye, if its [Config.OnKill] is set. The views
 // show whether it did. It is for demonstrations of a failover.
 func (c *Cluster) Kill(tag string) error {

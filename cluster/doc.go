@@ -37,7 +37,7 @@
 // New starts none. Run starts these, and returns when they have ended:
 //
 //	updater    owns the table; turns gossip events into views, closes Synced
-//	announcer  sends this node's state and load to the others
+//	announcer  sends this node's state, standing and load to the others
 //	rejoiner   dials the join list and lost members, up to 16 at once
 //	acceptor   passes accepted streams to memberlist, counted and tracked
 //	memberlist its own: listeners, probe, gossip, push/pull, one per stream
@@ -67,6 +67,8 @@
 //	id 5  state    uvarint: 1 up, 2 leaving; others are read as leaving
 //	id 6  load     uvarint, number of sessions
 //	id 7  started  uvarint, milliseconds since 1970 by that node's clock
+//	id 8  standing uvarint: 1 serving, 2 yielding, 3 cut off, 4 returning; see [Standing]
+//	id 9  links    uvarint, number of a comet's two-way links
 //
 // Name, tag and role are required, and name and tag must match the node's name in the gossip. Unknown ids are
 // skipped, and higher versions are read the same way, so that nodes of different releases can form a cluster.

@@ -12,6 +12,12 @@ type status struct {
 	load  int
 }
 
+// rank is what a comet says about its links.
+type rank struct {
+	standing Standing
+	links    int
+}
+
 // localNode holds the metadata that this node announces.
 type localNode struct {
 	// Fixed after construction.
@@ -21,6 +27,8 @@ type localNode struct {
 	mu        sync.Mutex
 	current   status // guarded by mu
 	announced status // guarded by mu; what the gossip was last given
+	rank      rank   // guarded by mu
+	reranked  bool   // guarded by mu; rank has changed since it was announced
 }
 
 func newLocalNode(n Node) *localNode {
@@ -40,21 +48,29 @@ func (l *localNode) set(f func(*status)) {
 	}
 }
 
+func (l *localNode) setRank(r rank) {
+	l.mu.Lock()
+	l.rank, l.reranked = r, l.reranked || r != l.rank
+	l.mu.Unlock()
+	notify(l.changed)
+}
+
 // meta returns the encoded metadata for the gossip, and marks it as announced.
 func (l *localNode) meta() []byte {
 	l.mu.Lock()
-	l.announced = l.current
+	l.announced, l.reranked = l.current, false
 	n := l.node
 	n.State, n.Load = l.current.state, l.current.load
+	n.Standing, n.Links = l.rank.standing, l.rank.links
 	l.mu.Unlock()
 	return encodeMeta(n)
 }
 
-// changes reports whether the state and the load have changed since they were announced.
+// changes reports whether the state (or rank) and the load have changed since they were announced.
 func (l *localNode) changes() (state, load bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.current.state != l.announced.state, l.current.load != l.announced.load
+	return l.current.state != l.announced.state || l.reranked, l.current.load != l.announced.load
 }
 
 // announce publishes changes until ctx ends: state changes at once, load changes at most once per

@@ -16,13 +16,15 @@ const metaVersion = 1
 
 // The fields of the metadata; doc.go has the format.
 const (
-	fieldName    = 1
-	fieldTag     = 2
-	fieldRole    = 3
-	fieldURL     = 4
-	fieldState   = 5
-	fieldLoad    = 6
-	fieldStarted = 7
+	fieldName     = 1
+	fieldTag      = 2
+	fieldRole     = 3
+	fieldURL      = 4
+	fieldState    = 5
+	fieldLoad     = 6
+	fieldStarted  = 7
+	fieldStanding = 8
+	fieldLinks    = 9
 )
 
 // encodeMeta encodes a node's metadata. Config.Validate ensures that it fits in metaMax.
@@ -39,6 +41,14 @@ func encodeMeta(n Node) []byte {
 	b = appendField(b, fieldLoad, binary.AppendUvarint(nil, uint64(max(n.Load, 0))))
 	if !n.Started.IsZero() {
 		b = appendField(b, fieldStarted, binary.AppendUvarint(nil, uint64(max(n.Started.UnixMilli(), 0))))
+	}
+	required := len(b)
+	if n.Standing != 0 || n.Links != 0 {
+		b = appendField(b, fieldStanding, binary.AppendUvarint(nil, uint64(n.Standing)))
+		b = appendField(b, fieldLinks, binary.AppendUvarint(nil, uint64(max(n.Links, 0))))
+	}
+	if len(b) > metaMax {
+		return b[:required] // the longest URLs that Validate takes leave no room for a standing
 	}
 	return b
 }
@@ -80,7 +90,7 @@ func (n *Node) setField(id byte, value []byte) error {
 		n.Role = Role(value)
 	case fieldURL:
 		n.URL = string(value)
-	case fieldState, fieldLoad, fieldStarted:
+	case fieldState, fieldLoad, fieldStarted, fieldStanding, fieldLinks:
 		v, used := binary.Uvarint(value)
 		if used != len(value) || used == 0 {
 			return fmt.Errorf("field %d is not a number", id)
@@ -101,6 +111,10 @@ func (n *Node) setNumber(id byte, v uint64) {
 		}
 	case fieldLoad:
 		n.Load = int(min(v, math.MaxInt32))
+	case fieldStanding:
+		n.Standing = Standing(min(v, math.MaxUint8))
+	case fieldLinks:
+		n.Links = int(min(v, math.MaxInt32))
 	case fieldStarted:
 		// Year 9999: beyond it a time cannot even be printed.
 		n.Started = time.UnixMilli(int64(min(v, 253_402_300_799_000)))

@@ -59,6 +59,21 @@ func (s State) gone() State {
 	return Failed
 }
 
+// Standing says whether a comet serves clients, given its links to the other comets. The gossip only
+// carries it; package oort decides it. The zero value means that the node announces none.
+type Standing uint8
+
+const (
+	// Serving: the comet serves clients.
+	Serving Standing = iota + 1
+	// Yielding: it still serves, but lacks a link to a comet that ranks higher, and steps back if that lasts.
+	Yielding
+	// CutOff: it has stepped back, and serves no clients.
+	CutOff
+	// Returning: it has stepped back, but has the links that it needs, and serves again if that lasts.
+	Returning
+)
+
 // Node is an incarnation of a node.
 type Node struct {
 	// Name is the stable name of the node, Tag identifies the incarnation. Together they are unique.
@@ -76,6 +91,11 @@ type Node struct {
 
 	// Load is the number of sessions that the node has last announced.
 	Load int
+
+	// Standing and Links, the number of its two-way links, are what a comet has last announced with
+	// [Cluster.SetStanding].
+	Standing Standing
+	Links    int
 
 	// Started is when the incarnation was created, by the node's own clock.
 	Started time.Time
