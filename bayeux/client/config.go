@@ -53,6 +53,10 @@ type Config struct {
 	// defaults of crypto/tls, with the system's authorities.
 	TLS *tls.Config
 
+	// GetTLS takes the place of TLS where the configuration changes, as when authorities are renewed. It
+	// is called whenever a transport is opened, and must not block. Its result is copied.
+	GetTLS func() *tls.Config
+
 	// Proxy returns the HTTP proxy for a request, like the field of http.Transport. Default: the
 	// proxy in the environment variables. Nil: none.
 	Proxy func(*http.Request) (*url.URL, error)

@@ -104,7 +104,7 @@ func (d *socketDialer) connect(req *http.Request) (net.Conn, error) {
 	if req.URL.Scheme != "https" {
 		return conn, nil
 	}
-	cfg := cmp.Or(d.cfg.TLS.Clone(), &tls.Config{})
+	cfg := cmp.Or(d.cfg.cloneTLS(), &tls.Config{})
 	cfg.ServerName = cmp.Or(cfg.ServerName, req.URL.Hostname())
 	// A configuration shared with net/http offers HTTP/2, which has no upgrades.
 	cfg.NextProtos = slices.DeleteFunc(slices.Clone(cfg.NextProtos), func(p string) bool { return p == "h2" })
@@ -117,6 +117,14 @@ func (d *socketDialer) connect(req *http.Request) (net.Conn, error) {
 		trace.TLSHandshakeDone(secure.ConnectionState(), err)
 	}
 	return secure, err
+}
+
+// cloneTLS returns a copy of the TLS configuration that is in force, or nil for the defaults.
+func (c *Config) cloneTLS() *tls.Config {
+	if c.GetTLS != nil {
+		return c.GetTLS().Clone()
+	}
+	return c.TLS.Clone()
 }
 
 // dialServer connects to the server of req, directly or through an HTTP or SOCKS5 proxy.
