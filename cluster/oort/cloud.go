@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
@@ -12,7 +13,9 @@ import (
 	"go.uber.org/zap"
 )
 
-// Comet is the comet that a [Cloud] links to others.
+// Comet is the comet that a [Cloud] links to others. It is implemented by *comet.Server.
+//
+// A Comet may also have that type's method StepBack. Only then does it step back when it is cut off.
 type Comet interface {
 	// Deliver passes a message from another comet to the local subscribers, never to other comets. It
 	// is called in the order of the messages of each link. It may keep the message.
@@ -24,7 +27,8 @@ type Comet interface {
 }
 
 // Members supplies the views of the cluster, the current one first. The channel may be closed when
-// ctx ends. It is implemented by *cluster.Cluster.
+// ctx ends. It is implemented by *cluster.Cluster. Stepping back also needs that type's methods View and
+// SetStanding.
 type Members interface {
 	Watch(ctx context.Context) <-chan *cluster.View
 }
@@ -42,7 +46,8 @@ type Cloud struct {
 	wake    chan struct{} // holds one token when Run has something to look at
 	ready   chan struct{} // closed, with mu held, when WaitReady no longer needs to block
 
-	counts counters // atomics
+	counts counters               // atomics
+	report atomic.Pointer[report] // the latest of keepStanding; never nil
 
 	// mu guards what follows, and the fields of links and peers that say so. It is
 	// never held while the comet, the cluster or a client is called.
@@ -83,6 +88,7 @@ func New(cfg Config, members Members, comet Comet) (*Cloud, error) {
 		throttles:    make(map[string]*throttle),
 	}
 	c.counts.init()
+	c.report.Store(&report{})
 	for _, ch := range cfg.Channels {
 		c.interests[bayeux.CleanChannel(ch)] = &interest{static: true}
 	}
@@ -119,7 +125,9 @@ func (c *Cloud) Run(ctx context.Context) error {
 	if c.members != nil {
 		views = c.members.Watch(ctx)
 	}
-	var links sync.WaitGroup
+	var links, standing sync.WaitGroup
+	defer standing.Wait()
+	standing.Go(func() { c.keepStanding(ctx) })
 	start, known := synced(c.members), false
 	for {
 		wait := c.reconcile(func(l *link) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -29,6 +30,10 @@ type Config struct {
 	// Secret is the shared secret of the cloud (CometD's oort.secret). Comets that do not know it
 	// are refused. Required.
 	Secret string
+
+	// OtherSecrets are accepted like Secret, and offered in their order to a comet that refuses it. They
+	// let a cloud change its secret one comet at a time. See [ParseSecrets].
+	OtherSecrets []string
 
 	// Static lists the Oort URLs of comets to link to directly, without finding them through [Members]. Links
 	// to them are kept forever. The comet's own URL is ignored, so that all comets can share one list.
@@ -76,6 +81,14 @@ type Config struct {
 	// system.
 	TLS *tls.Config
 
+	// GetTLS takes the place of TLS where the configuration changes, as when authorities are renewed. It
+	// is called whenever a link is dialled, and must not block.
+	GetTLS func() *tls.Config
+
+	// StepBackAfter is how long this comet goes on serving without a link to a comet that ranks higher
+	// (see "Stepping back" in the package overview). Default, also for 0: 10 s.
+	StepBackAfter time.Duration
+
 	// LeaveTimeout limits the goodbye to the other comets when Run ends. Default 2 s.
 	LeaveTimeout time.Duration
 
@@ -94,6 +107,7 @@ func DefaultConfig() Config {
 		MinBackoff:      100 * time.Millisecond,
 		MaxBackoff:      10 * time.Second,
 		ForgetAfter:     10 * time.Minute,
+		StepBackAfter:   defaultStepBackAfter,
 		LeaveTimeout:    2 * time.Second,
 		Log:             zap.NewNop(),
 	}
@@ -122,6 +136,12 @@ func (c *Config) Validate() error {
 	})
 	if c.Secret == "" {
 		errs.Addf("Secret", "missing")
+	}
+	if slices.Contains(c.OtherSecrets, "") {
+		errs.Addf("OtherSecrets", "one is empty")
+	}
+	if c.StepBackAfter < 0 {
+		errs.Addf("StepBackAfter", "%v is negative", c.StepBackAfter)
 	}
 	if c.MaxLinks < 1 {
 		errs.Addf("MaxLinks", "%d is less than 1", c.MaxLinks)

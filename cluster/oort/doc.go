@@ -31,6 +31,8 @@
 // (one run of a comet) opens two sessions, the newer one is kept. A new incarnation at a known URL replaces the old
 // one.
 //
+// A comet with [Config.OtherSecrets] accepts each of its secrets. When its own handshake is refused, it offers the next.
+//
 // Two more fields, "halley.received" and "halley.maxMessageSize", are ignored by CometD:
 //
 //   - With "halley.received", the link counts the messages it receives and reports the count with each connect, and
@@ -69,6 +71,17 @@
 // [Cloud.WaitReady] lets its clients wait until all comets that it knows by then are linked in both directions or
 // have turned out to be unreachable.
 //
+// # Stepping back
+//
+// A message crosses one link, so all comets that serve clients must be linked with each other. Each comet gossips its
+// [cluster.Standing] and its number of two-way links. Comets rank by that number; among equals, one that serves comes
+// before one that has stepped back, then the one that started first, then the lower name. A comet steps back after
+// [Config.StepBackAfter] without a two-way link to one that is up, serves and ranks higher. It goes on dialling, and
+// returns when no such comet has been left for a fifth of that time. [Cloud.CutOff] says whom it cannot reach.
+//
+// Nobody steps back for a comet that is about to step back itself, or that gossips no standing, as those of CometD and
+// of earlier releases do not. Without gossip, no comet steps back.
+//
 // # Guarantees
 //
 //   - Each message is delivered once, and for each publisher and channel in the order in which the peer sends. A broken
@@ -83,9 +96,10 @@
 //
 // # Goroutines
 //
-// New starts none. Run follows the views, starts and stops links, and drops replaced sessions. Each link has one
-// goroutine, which creates clients and sends batches. Each client has goroutines of its own. One of them passes
-// received messages to the link, which calls [Comet].Deliver. All have ended when Run returns.
+// New starts none. Run follows the views, starts and stops links, and drops replaced sessions. One goroutine decides
+// the standing, and another is in the comet's StepBack while it is cut off. Each link has one goroutine, which creates
+// clients and sends batches. Each client has goroutines of its own. One of them passes received messages to the link,
+// which calls [Comet].Deliver. All have ended when Run returns.
 //
 // # Locks
 //

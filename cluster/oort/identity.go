@@ -3,7 +3,6 @@ package oort
 import (
 	"crypto/rand"
 	"crypto/sha512"
-	"crypto/subtle"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -26,12 +25,17 @@ const (
 type identity struct {
 	url     string
 	aliases []string
-	id      string // a random UUID, new with every start
-	secret  string // encoded
+	id      string   // a random UUID, new with every start
+	secret  string   // encoded
+	others  []string // Config.OtherSecrets, encoded
 }
 
 func newIdentity(cfg *Config) identity {
-	return identity{url: cfg.URL, aliases: cfg.Aliases, id: newUUID(), secret: encodeSecret(cfg.Secret)}
+	me := identity{url: cfg.URL, aliases: cfg.Aliases, id: newUUID(), secret: encodeSecret(cfg.Secret)}
+	for _, other := range cfg.OtherSecrets {
+		me.others = append(me.others, encodeSecret(other))
+	}
+	return me
 }
 
 // has tells whether a URL is this comet's: its own, or an alias.
@@ -141,7 +145,7 @@ const maxIDLen = 128
 // constant time, so that a caller without it learns nothing from the answer.
 func (me *identity) check(ext *handshakeExt) Refusal {
 	switch {
-	case subtle.ConstantTimeCompare([]byte(ext.Secret), []byte(me.secret)) != 1:
+	case !me.accepts(ext.Secret):
 		return RefusedSecret
 	case ext.ID == "" || len(ext.ID) > maxIDLen:
 		return RefusedMalformed

@@ -44,6 +44,8 @@ type link struct {
 	dirty         map[string]struct{} // channels to look at: wanted and subscriptions may differ
 	late          bool                // nobody waits for it until it answers
 	handshakeSent time.Time           // when the pending handshake was sent; zero if there is none
+	secret        int                 // which secret the next handshake offers; see identity.offering
+	refusals      int                 // handshakes that were refused since the last sign that one may succeed
 	dialNow       bool                // dial at once, no pause
 	cancel        context.CancelFunc  // ends the goroutine; nil: not started
 	abort         context.CancelFunc  // ends the client; nil: there is none
@@ -160,12 +162,15 @@ func (l *link) runClient(parent context.Context) {
 }
 
 // refused reports whether err means that the peer refused our handshake, and if so moves the link to
-// Refused. The client continues or stops as the peer advised; the link retries either way. The lock is
-// held.
+// Refused, unless there is another secret to try. The client continues or stops as the peer advised; the
+// link retries either way. The lock is held.
 func (l *link) refused(err error) bool {
 	var refusal *client.ReplyError
 	if !errors.As(err, &refusal) || refusal.Channel != bayeux.MetaHandshake {
 		return false
+	}
+	if l.offerNextSecret() {
+		return true
 	}
 	if l.state != Refused {
 		text := "a comet refuses our handshake; tried again with pauses"
@@ -183,17 +188,16 @@ func (l *link) clientConfig() client.Config {
 	cfg := client.DefaultConfig(l.url)
 	cfg.Proxy = nil // comets speak to each other directly
 	cfg.Dial = l.cloud.cfg.Dial
-	cfg.TLS = l.cloud.cfg.TLS
+	cfg.TLS, cfg.GetTLS = l.cloud.cfg.TLS, l.cloud.cfg.GetTLS
 	cfg.MaxNetworkDelay = l.cloud.cfg.MaxNetworkDelay
 	cfg.MaxMessageSize, cfg.Resume = l.cloud.cfg.MaxMessageSize, true
 	cfg.BackoffMin, cfg.BackoffMax = l.cloud.cfg.MinBackoff, l.cloud.cfg.MaxBackoff
 	cfg.DisconnectTimeout = l.cloud.cfg.LeaveTimeout
-	ext := l.cloud.me.request(l.url, l.alias)
 	cfg.HandshakeExt = func() bayeux.RawJSON {
 		l.cloud.mu.Lock()
 		defer l.cloud.mu.Unlock()
 		l.handshakeSent = time.Now()
-		return ext
+		return l.cloud.me.offering(l.secret).request(l.url, l.alias)
 	}
 	cfg.OnHandshake = l.onHandshake
 	cfg.OnConnect = func() { l.connectionChanged(evResumed) }

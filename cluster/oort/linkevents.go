@@ -20,6 +20,7 @@ func (l *link) onHandshake(r client.Reply) {
 	}
 	l.peerID, l.peerURL = ext.ID, ext.URL
 	l.goodbye, l.handshakeSent, l.dialNow = time.Time{}, time.Time{}, false
+	l.refusals = 0
 	l.session++
 	clear(l.subscriptions)
 	clear(l.dirty)

@@ -73,6 +73,10 @@ var (
 		"Links to other comets, by state.", []string{"state"}, nil)
 	descPeers = prometheus.NewDesc("halley_oort_peers",
 		"Other comets that have a session here.", nil, nil)
+	descCutOff = prometheus.NewDesc("halley_oort_cut_off",
+		"1 while this comet has stepped back because it is cut off from the cloud, else 0.", nil, nil)
+	descUnreachable = prometheus.NewDesc("halley_oort_unreachable",
+		"1 for each comet that is up in the gossip, but not linked with this one in both directions.", []string{"comet", "reason"}, nil)
 	descChannels = prometheus.NewDesc("halley_oort_channels",
 		"Channels that are observed on the other comets.", nil, nil)
 	descRefused = prometheus.NewDesc("halley_oort_refused_total",
@@ -92,7 +96,10 @@ func (c *Cloud) Collector() prometheus.Collector { return collector{c} }
 
 type collector struct{ c *Cloud }
 
-func (x collector) Describe(ch chan<- *prometheus.Desc) { prometheus.DescribeByCollect(x, ch) }
+func (x collector) Describe(ch chan<- *prometheus.Desc) {
+	prometheus.DescribeByCollect(x, ch)
+	ch <- descUnreachable // which has no values while all is well
+}
 
 func (x collector) Collect(ch chan<- prometheus.Metric) {
 	c := x.c
@@ -115,6 +122,14 @@ func (x collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	gauge(descPeers, peers)
 	gauge(descChannels, channels)
+	report, cutOff := c.report.Load(), 0
+	if report.cutOff {
+		cutOff = 1
+	}
+	gauge(descCutOff, cutOff)
+	for _, g := range report.gaps {
+		gauge(descUnreachable, 1, g.comet, string(g.reason))
+	}
 	for r, n := range c.counts.refused {
 		count(descRefused, n, string(r))
 	}

@@ -73,7 +73,7 @@ func (c *Cloud) admit(sessionID string, ext *handshakeExt) Refusal {
 			return "" // the peer gets our messages, but not the reverse; ensure has logged it
 		}
 	}
-	l.goodbye = time.Time{}
+	l.goodbye, l.refusals = time.Time{}, 0
 	if l.gossip != gossipUp {
 		l.gossip = gossipNone // the peer is alive, whatever gossip said
 	}

@@ -1,0 +1,105 @@
+package oort
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/cluster"
+)
+
+// standingMembers is what stepping back needs of [Members]; *cluster.Cluster has it.
+type standingMembers interface {
+	View() *cluster.View
+	SetStanding(standing cluster.Standing, links int)
+}
+
+// standingComet is what stepping back needs of a [Comet]; *comet.Server has it.
+type standingComet interface {
+	StepBack(ctx context.Context, why func() string)
+}
+
+// looks is how often the standing is decided within Config.StepBackAfter.
+const looks = 20
+
+// CutOff returns nil while the comet serves. When it has stepped back, the error says which comets it
+// cannot reach, and why.
+func (c *Cloud) CutOff() error {
+	if r := c.report.Load(); r.cutOff {
+		return errors.New(r.String())
+	}
+	return nil
+}
+
+// keepStanding applies the rule to the links and the gossip until ctx ends, and carries out its verdicts.
+func (c *Cloud) keepStanding(ctx context.Context) {
+	members, gossips := c.members.(standingMembers)
+	comet, able := c.comet.(standingComet)
+	if !gossips || !able {
+		return
+	}
+	patience := cmp.Or(c.cfg.StepBackAfter, defaultStepBackAfter)
+	period := max(patience/looks, time.Millisecond)
+	tick := time.NewTicker(period)
+	defer tick.Stop()
+	var (
+		v        verdict
+		lasted   map[string]int // for how many looks each gap has lasted
+		comeBack = func() {}
+	)
+	defer func() { comeBack() }()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		self, unlinked, gaps := c.survey(members.View())
+		if self.State != cluster.Up {
+			continue // it is not in the gossip yet, or moves its clients anyway
+		}
+		// Time is counted in ticks, so that a comet that was frozen gets its time to link again.
+		was := steppedBack(v.standing)
+		v = decide(v, self, unlinked, period, patience)
+		members.SetStanding(v.standing, self.Links)
+		lasted = c.warnGaps(gaps, lasted)
+		r := &report{cutOff: steppedBack(v.standing), gaps: gaps}
+		c.report.Store(r)
+		switch {
+		case r.cutOff && !was:
+			c.log.Error("stepping back: this comet takes no clients until it is linked again", zap.Stringer("cause", r))
+			comeBack = c.stepBack(ctx, comet)
+		case was && !r.cutOff:
+			comeBack()
+			c.log.Info("serving again: this comet is no longer cut off", zap.Int("links", self.Links))
+		}
+	}
+}
+
+// stepBack keeps the comet out of service until comeBack is called.
+func (c *Cloud) stepBack(ctx context.Context, comet standingComet) (comeBack func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var away sync.WaitGroup
+	away.Go(func() { comet.StepBack(ctx, func() string { return c.report.Load().String() }) })
+	return func() {
+		cancel()
+		away.Wait()
+	}
+}
+
+// warnGaps logs each gap once, when it has lasted for Config.StepBackAfter. Comets that go on serving log
+// theirs too, since the other end may be one that never steps back.
+func (c *Cloud) warnGaps(gaps []gap, before map[string]int) (lasted map[string]int) {
+	lasted = make(map[string]int, len(gaps))
+	for _, g := range gaps {
+		if lasted[g.comet] = min(before[g.comet], looks) + 1; lasted[g.comet] == looks {
+			c.log.Warn("a comet is alive, but not linked with this one", zap.String("name", g.comet),
+				zap.String("url", g.url), zap.String("reason", string(g.reason)), zap.Error(g.err))
+		}
+	}
+	return lasted
+}
