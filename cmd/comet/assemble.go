@@ -48,8 +48,9 @@ type process struct {
 
 	homes     cli.Homes // set before binding, so that changes during binding are noticed
 	listeners node.Listeners
-	clients   net.Listener  // listeners.Listen, with TLS where there is a certificate
-	certs     *tlsfiles.Set // nil without TLS
+	clients   net.Listener     // listeners.Listen, with TLS where there is a certificate
+	certs     *tlsfiles.Set    // nil without TLS
+	trusted   *tlsfiles.Dialer // comet-ca; nil outside a cloud
 	url       string
 	members   *cluster.Cluster // nil without gossip
 	server    *comet.Server
@@ -138,13 +139,10 @@ func (n *process) makeCloud() (err error) {
 	// Links must accept messages as large as clients may publish here, since clients may publish them on
 	// other comets too.
 	cfg.MaxMessageSize = max(cfg.MaxMessageSize, int64(n.set.comet.MaxMessageSize)+messageSlack)
-	if cfg.TLS, err = tlsfiles.Client(n.set.security.cometCA); err != nil {
-		return fmt.Errorf("comet-ca: %w", err)
+	if err = n.secureLinks(&cfg); err != nil {
+		return err
 	}
 	cfg.LeaveTimeout = n.set.goodbye(cfg.LeaveTimeout)
-	if cfg.Secret == "" {
-		cfg.Secret = loopbackSecret
-	}
 	var members oort.Members
 	if n.members != nil {
 		members = n.members
@@ -167,7 +165,7 @@ func (n *process) metrics() prometheus.Gatherer {
 		registry.MustRegister(n.policy.Collector())
 	}
 	if n.cloud != nil {
-		registry.MustRegister(n.cloud.Collector())
+		registry.MustRegister(n.cloud.Collector(), unchecked{tlsfiles.FilesCollector(n.trusted.Files())})
 	}
 	if n.members != nil {
 		registry.MustRegister(n.members.Collector())
@@ -188,6 +186,9 @@ func (n *process) ready() error {
 		default:
 			return errors.New("the other nodes are not known from the gossip yet")
 		}
+	}
+	if n.cloud != nil {
+		return n.cloud.CutOff()
 	}
 	return nil
 }

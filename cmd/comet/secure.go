@@ -1,9 +1,15 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
 	"fmt"
+	"slices"
 
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/halleycomet/halley/cluster/oort"
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/access"
 	"github.com/halleycomet/halley/internal/tlsfiles"
@@ -25,6 +31,33 @@ func (n *process) makeSecurity() (err error) {
 	return nil
 }
 
+// shortSecret is the length in bytes below which a secret might be guessed.
+const shortSecret = 16
+
+// secureLinks gives the links their secrets and the authorities that they trust.
+func (n *process) secureLinks(cfg *oort.Config) (err error) {
+	cfg.Secret, cfg.OtherSecrets = oort.ParseSecrets(cmp.Or(cfg.Secret, loopbackSecret))
+	short := func(secret string) bool { return len(secret) < shortSecret }
+	if len(cfg.OtherSecrets) > 0 && (short(cfg.Secret) || slices.ContainsFunc(cfg.OtherSecrets, short)) {
+		n.log.Warn("HALLEY_OORT_SECRET has a comma, so each part is accepted as a secret, and one is short enough to be guessed")
+	}
+	if n.trusted, err = tlsfiles.LoadDialer(tlsfiles.DialerFiles{CAFile: n.set.security.cometCA}); err != nil {
+		return fmt.Errorf("comet-ca: %w", err)
+	}
+	cfg.GetTLS = func() *tls.Config {
+		config := n.trusted.Config("")
+		config.ClientSessionCache = nil // so that each link verifies the other comet's current certificate
+		return config
+	}
+	return nil
+}
+
+// unchecked hides a collector's descriptions from the registry. The reloads of comet-ca name their file,
+// those of a single certificate do not, and the registry would refuse the two under one name.
+type unchecked struct{ prometheus.Collector }
+
+func (unchecked) Describe(chan<- *prometheus.Desc) {}
+
 // makePolicy creates the access policy if any of its settings are used.
 func (n *process) makePolicy() (err error) {
 	cfg := n.set.security.access
@@ -45,6 +78,12 @@ func (n *process) keepers() []part {
 	if n.certs != nil {
 		parts = append(parts, part{"certificate", func(ctx context.Context) error {
 			tlsfiles.RunAll(ctx, n.certs.Files(), n.log)
+			return nil
+		}})
+	}
+	if n.trusted != nil && len(n.trusted.Files()) > 0 {
+		parts = append(parts, part{"comet-ca", func(ctx context.Context) error {
+			tlsfiles.RunAll(ctx, n.trusted.Files(), n.log)
 			return nil
 		}})
 	}

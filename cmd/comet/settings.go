@@ -42,7 +42,7 @@ func declareServe(s *cli.Settings) *settings {
 	node.Comet.DeclareTLS(s, node.TLS{CertFiles: &t.certFiles, KeyFiles: &t.keyFiles, CometCA: &t.cometCA},
 		"--listen", set.sharesCertificate)
 	declareAccess(s, &t.access)
-	s.Secret(&set.oort.Secret, "oort-secret", "Secret that all comets of the cloud share.")
+	s.Secret(&set.oort.Secret, "oort-secret", "Secret that all comets of the cloud share. To change it, give several with commas between them. Each is accepted.")
 	return set
 }
 
