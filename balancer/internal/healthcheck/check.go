@@ -157,7 +157,7 @@ func (v *visit) post(messages string) ([]bayeux.Message, error) {
 		return nil, err
 	}
 	if status != http.StatusOK {
-		return nil, fmt.Errorf("HTTP status %d", status)
+		return nil, statusError(status, body)
 	}
 	if !bytes.HasPrefix(bytes.TrimSpace(body), []byte("[")) {
 		return nil, errNoReplies
