@@ -21,6 +21,6 @@ const ExtElsewhere = "halley.elsewhere"
 
 // The values of [ExtElsewhere].
 const (
-	ElsewhereLeaving = "leaving" // the comet is shutting down
+	ElsewhereLeaving = "leaving" // the comet is shutting down, or has stepped back
 	ElsewhereFull    = "full"    // the comet has reached its limit of sessions
 )

@@ -116,8 +116,9 @@
 //	404, 405    another path, a method other than GET, POST, OPTIONS
 //	500, 1011   an internal error
 //
-// Close code 1000 means that the session moved to another connection. 1012 is sent by [Server.Drain], and means that
-// the client should reconnect elsewhere. 1001 is sent to the sockets that are left when the context of Run ends.
+// Close code 1000 means that the session moved to another connection. 1012 is sent by [Server.Drain] and
+// [Server.StepBack], and means that the client should reconnect elsewhere. 1001 is sent to the sockets that are left
+// when the context of Run ends.
 //
 // # Deliberate differences from CometD's server
 //

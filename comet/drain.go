@@ -41,7 +41,11 @@ const (
 // the context of Serve or Run.
 func (s *Server) Drain(ctx context.Context) (left int) {
 	s.draining.Store(true)
-	waiting := s.sessions.ordinary()
+	return s.drainAll(ctx, s.sessions.ordinary())
+}
+
+// drainAll drains sessions at a limited rate, and returns how many were not done when ctx ended.
+func (s *Server) drainAll(ctx context.Context, waiting []*session) (left int) {
 	if len(waiting) == 0 {
 		return 0
 	}

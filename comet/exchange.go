@@ -166,7 +166,7 @@ func (x *exchange) unknown(m *bayeux.Message, reply bayeux.Reply) bayeux.Reply {
 		if m.ClientID == sticky.CheckClientID {
 			reply.SetExt(sticky.ExtTag, bayeux.RawJSON(`"`+x.srv.cfg.Tag+`"`))
 		}
-		if x.session == nil && (x.srv.draining.Load() || x.srv.leaving.Load()) {
+		if x.session == nil && (x.srv.draining.Load() || x.srv.leaving.Load() || x.srv.absence.Load() != nil) {
 			// This may be a health check from a balancer that does not use gossip.
 			sendElsewhere(&reply, bayeux.ElsewhereLeaving)
 		}

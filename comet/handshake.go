@@ -34,6 +34,9 @@ func (x *exchange) handshake(in *bayeux.Message, reply bayeux.Reply) bayeux.Repl
 	if s.leaving.Load() || s.draining.Load() && !peer {
 		return s.deny(reply, RefusedLeaving, s.rehandshake())
 	}
+	if s.absence.Load() != nil && !peer && x.local == nil {
+		return s.deny(reply, RefusedCutOff, s.rehandshake())
+	}
 	if peer && !x.mayBePeer {
 		return s.deny(reply, RefusedPeerPlain, s.peerAdvice("", ""))
 	}
@@ -126,7 +129,7 @@ func (s *Server) deny(reply bayeux.Reply, why Refusal, advice *bayeux.Advice) ba
 	reply = reply.Fail(bayeux.ErrorHandshakeDenied)
 	reply.Advice = advice
 	switch why {
-	case RefusedLeaving:
+	case RefusedLeaving, RefusedCutOff:
 		sendElsewhere(&reply, bayeux.ElsewhereLeaving)
 	case RefusedFull:
 		sendElsewhere(&reply, bayeux.ElsewhereFull)

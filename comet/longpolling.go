@@ -17,6 +17,9 @@ func (s *Server) poll(ctx *fasthttp.RequestCtx, t transport, callback string, ma
 		s.refuseError(ctx, err)
 		return
 	}
+	if s.failCheck(ctx, messages) {
+		return
+	}
 	x := &exchange{
 		srv: s, transport: t, mayBePeer: mayBePeer, alone: len(messages) == 1,
 		remote: ctx.RemoteAddr(), conn: ctx.Conn(), request: s.requestInfoOf(ctx), cookie: s.cookieOf(ctx),

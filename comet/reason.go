@@ -24,6 +24,7 @@ const (
 	RefusedPeer      Refusal = "peer"                // an Oort handshake that the cloud denied
 	RefusedPolicy    Refusal = "policy"              // a handshake that the security policy denied
 	RefusedLeaving   Refusal = "leaving"             // the comet is going away
+	RefusedCutOff    Refusal = "cut_off"             // a handshake, or [503] a health check, while the comet has stepped back
 	RefusedFull      Refusal = "sessions"            // a handshake over MaxSessions
 	RefusedDepth     Refusal = "depth"               // [400, 1007] JSON nested too deeply
 	RefusedPanic     Refusal = "panic"               // [500, 1011] an internal error

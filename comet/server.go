@@ -51,6 +51,8 @@ type Server struct {
 	originWarnings logLimiter // about refused origins
 	acceptWarnings logLimiter // that there is no room for connections
 
+	absence atomic.Pointer[absence] // set during StepBack: no new clients
+
 	ran      atomic.Bool // Run was called
 	draining atomic.Bool // set once, by Drain: no new clients
 	leaving  atomic.Bool // set once, by Leave or when Run's context ends: no more clients
