@@ -13,6 +13,7 @@ type stats struct {
 
 	sessions, sockets                           prometheus.GaugeFunc
 	handshakes, connects, publishes, deliveries prometheus.Counter
+	panics                                      prometheus.Counter
 	errors, refused, drops, cuts                *prometheus.CounterVec
 }
 
@@ -38,6 +39,7 @@ func newStats(r *registry) *stats {
 		connects:   counter("connects_total", "/meta/connect messages accepted."),
 		publishes:  counter("publishes_total", "Messages accepted from clients on broadcast and service channels."),
 		deliveries: counter("deliveries_total", "Copies of messages put into the queues of sessions."),
+		panics:     counter("panics_total", "Internal errors that ended one request or connection."),
 		errors:     vec("errors_total", "Unsuccessful replies, by error.", "error"),
 		refused:    vec("refused_total", "Requests and frames refused, by reason.", "reason"),
 		drops:      vec("drops_total", "Messages that were queued but not delivered, by reason.", "reason"),
@@ -46,7 +48,7 @@ func newStats(r *registry) *stats {
 }
 
 func (s *stats) all() []prometheus.Collector {
-	return []prometheus.Collector{s.sessions, s.sockets, s.handshakes, s.connects, s.publishes, s.deliveries, s.errors, s.refused, s.drops, s.cuts}
+	return []prometheus.Collector{s.sessions, s.sockets, s.handshakes, s.connects, s.publishes, s.deliveries, s.panics, s.errors, s.refused, s.drops, s.cuts}
 }
 
 // Describe implements [prometheus.Collector].
@@ -77,6 +79,9 @@ func (s *Server) Sessions() int { return s.sessions.clients() }
 // refused counts a refusal and logs it at debug level.
 func (s *Server) refused(why Refusal, fields ...zap.Field) {
 	s.stats.refused.WithLabelValues(string(why)).Inc()
+	if why == RefusedPanic {
+		s.stats.panics.Inc()
+	}
 	s.log.Debug("refused", append(fields, zap.String("reason", string(why)))...)
 }
 

@@ -85,6 +85,7 @@ func (s *Server) FasthttpServer() *fasthttp.Server {
 // headers before you call Handler; later changes to ctx are ignored. After a connection has been idle, its requests are
 // counted from zero again (see MaxRequestsPerConn).
 func (s *Server) Parking(server *fasthttp.Server, ln net.Listener) net.Listener {
+	ln = panicReporter{ln, s.parserPanicked}
 	if server.MaxConnsPerIP > 0 {
 		return ln
 	}

@@ -50,6 +50,7 @@ type Server struct {
 	sizeWarnings   logLimiter // about messages that are too large for their receivers
 	originWarnings logLimiter // about refused origins
 	acceptWarnings logLimiter // that there is no room for connections
+	panicWarnings  logLimiter // about panics of parsers
 
 	absence atomic.Pointer[absence] // set during StepBack: no new clients
 

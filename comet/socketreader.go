@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/halleycomet/halley/internal/contain"
 	"github.com/halleycomet/halley/internal/netpoll"
 	"github.com/halleycomet/halley/internal/wsframe"
 )
@@ -88,7 +89,7 @@ func (k *socket) receive(p []byte, err error) bool {
 	for len(p) > 0 && k.takesFrames() {
 		var got wsframe.Message
 		var violation error
-		if got, p, violation = k.in.Next(p); violation != nil {
+		if got, p, violation = k.nextFrame(p); violation != nil {
 			k.refuseBytes(violation)
 			break
 		}
@@ -101,6 +102,12 @@ func (k *socket) receive(p []byte, err error) bool {
 	}
 	k.readEnded()
 	return false
+}
+
+// nextFrame is the decoder's Next, with a panic as an error.
+func (k *socket) nextFrame(p []byte) (got wsframe.Message, rest []byte, err error) {
+	defer contain.Recover(&err)
+	return k.in.Next(p)
 }
 
 // takesFrames reports whether input is still parsed as frames.
@@ -134,15 +141,19 @@ func (k *socket) readEnded() {
 	}
 }
 
-// refuseBytes answers a framing violation. Further input is discarded until the client closes too.
+// refuseBytes answers a framing violation, or a panic of a parser. Further input is discarded until the
+// client closes too.
 func (k *socket) refuseBytes(violation error) {
-	if !k.ended() {
-		if errors.Is(violation, wsframe.ErrTooLarge) {
-			k.srv.refuseFrame(k, RefusedTooLarge, wsframe.TooLarge, "")
-		} else {
-			k.srv.refused(RefusedFrame, zap.Error(violation), zap.Stringer("remote", k.conn.RemoteAddr()))
-			k.close(wsframe.ProtocolError, "")
-		}
+	switch fault, panicked := errors.AsType[*contain.Panic](violation); {
+	case panicked:
+		k.srv.parserPanicked(k.conn.RemoteAddr(), fault)
+		k.close(wsframe.InternalError, "internal error")
+	case k.ended():
+	case errors.Is(violation, wsframe.ErrTooLarge):
+		k.srv.refuseFrame(k, RefusedTooLarge, wsframe.TooLarge, "")
+	default:
+		k.srv.refused(RefusedFrame, zap.Error(violation), zap.Stringer("remote", k.conn.RemoteAddr()))
+		k.close(wsframe.ProtocolError, "")
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -171,7 +182,9 @@ func (k *socket) receiveFrame(got wsframe.Message) {
 	case wsframe.OpBinary:
 		k.srv.refuseFrame(k, RefusedBinary, wsframe.Unsupported, "binary messages are not supported")
 	case wsframe.OpText:
-		k.receiveText(got)
+		if fault := k.receiveText(got); fault != nil {
+			k.refuseBytes(fault)
+		}
 	}
 }
 
@@ -193,12 +206,14 @@ func (k *socket) closeRead() {
 	k.readClosed = true
 }
 
-// receiveText handles a message, decompressed within the limit.
-func (k *socket) receiveText(got wsframe.Message) {
+// receiveText handles a message, decompressed within the limit. The error is a panic in inflating or
+// parsing it, where no lock is held; one in handling its messages does not get past Server.frame.
+func (k *socket) receiveText(got wsframe.Message) (fault error) {
+	defer contain.Recover(&fault)
 	limit := k.in.Limit
 	if !got.Deflated {
 		k.srv.receive(k, got.Payload)
-		return
+		return nil
 	}
 	err := wsframe.Inflate(got.Payload, limit, func(payload []byte) {
 		if len(payload) > limit {
@@ -210,6 +225,7 @@ func (k *socket) receiveText(got wsframe.Message) {
 	if err != nil {
 		k.srv.refuseFrame(k, RefusedJSON, wsframe.InvalidPayload, "not decompressible")
 	}
+	return nil
 }
 
 // idle tells whether the client has sent nothing since then.

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+
+	"github.com/halleycomet/halley/internal/contain"
 )
 
 // TLS is a connection that speaks TLS, as its server, and can wait in a Poller when its
@@ -17,12 +19,17 @@ import (
 // which it can recover. Writes are accepted in full: whatever does not fit into the socket is buffered, and
 // nothing more is written until that has been sent. The buffer holds at most one record plus a few TLS
 // protocol replies.
+//
+// A panic while the client's records are read fails that read and all later ones with a [*contain.Panic].
+// The only locks held then are those of this connection in package tls, which releases them.
 type TLS struct {
 	*tls.Conn
-	below below
+	below   below
+	onPanic func(net.Addr, *contain.Panic) // may be nil; fixed before the first read
 
-	unread bool // owned by the reader: package tls may hold unread data
-	owed   bool // owned by the writer: the caller's next byte is already buffered
+	fault  error // owned by the reader: the panic that ended reading
+	unread bool  // owned by the reader: package tls may hold unread data
+	owed   bool  // owned by the writer: the caller's next byte is already buffered
 }
 
 // Server returns the server side of a TLS connection over conn. If conn is a TCP or Unix socket, the result
@@ -41,17 +48,45 @@ func Server(conn net.Conn, config *tls.Config) net.Conn {
 func (t *TLS) NetConn() net.Conn { return t.below.Conn }
 
 // Handshake shakes hands, in the goroutine of its caller, if that has not been done.
-func (t *TLS) Handshake() error {
-	err := t.Conn.Handshake()
+func (t *TLS) Handshake() (err error) {
+	if t.fault != nil {
+		return t.fault
+	}
+	defer t.notePanic(&err)
+	defer contain.Recover(&err)
+	err = t.Conn.Handshake()
 	if err == nil && !t.below.shaken.Load() {
 		t.below.shaken.Store(true)
 	}
 	return err
 }
 
+// OnPanic has report called with the client's address if reading panics. Call it before the handshake.
+func (t *TLS) OnPanic(report func(net.Addr, *contain.Panic)) { t.onPanic = report }
+
+// notePanic makes *err final if it is a panic, since the state of TLS is then unknown.
+func (t *TLS) notePanic(err *error) {
+	if fault, ok := errors.AsType[*contain.Panic](*err); ok {
+		t.fault = fault
+		if t.onPanic != nil {
+			t.onPanic(t.RemoteAddr(), fault)
+		}
+	}
+}
+
+// decrypt is the Read of package tls, with a panic as an error.
+func (t *TLS) decrypt(p []byte) (n int, err error) {
+	if t.fault != nil {
+		return 0, t.fault
+	}
+	defer t.notePanic(&err)
+	defer contain.Recover(&err)
+	return t.Conn.Read(p)
+}
+
 // Read waits until there is something to read.
 func (t *TLS) Read(p []byte) (int, error) {
-	n, err := t.Conn.Read(p)
+	n, err := t.decrypt(p)
 	t.unread = n > 0 || !errors.Is(err, os.ErrDeadlineExceeded)
 	return n, err
 }
@@ -66,7 +101,7 @@ func (t *TLS) tryRead(p []byte) (n int, err error) {
 	b.trying, b.dry = true, false
 	for n < len(p) && err == nil {
 		var more int
-		more, err = t.Conn.Read(p[n:])
+		more, err = t.decrypt(p[n:])
 		n += more
 	}
 	b.trying = false
