@@ -50,12 +50,18 @@ func ParseAll(texts [][]byte) ([]Message, error) {
 		return Parse(texts[0])
 	}
 	var all []Message
+	size := 0
+	for _, text := range texts {
+		size += len(text)
+	}
 	for _, text := range texts {
 		messages, err := Parse(text)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, messages...)
+		if all = append(all, messages...); len(all) > mostMessages(size) {
+			return nil, errTooMany
+		}
 	}
 	return all, nil
 }

@@ -51,7 +51,8 @@ type Message struct {
 var (
 	// ErrSyntax means that the body is not valid JSON in UTF-8.
 	ErrSyntax = errors.New("not valid JSON in UTF-8")
-	// ErrNotMessages means that the body is valid JSON, but neither an object nor an array of objects.
+	// ErrNotMessages means that the body is valid JSON, but neither an object nor an array of objects, or that
+	// it has over a thousand objects that are, on average, too short to be messages.
 	ErrNotMessages = errors.New("neither a message nor an array of messages")
 	// ErrDuplicateField means that a message has a protocol field twice.
 	ErrDuplicateField = errors.New("duplicate field")
@@ -62,6 +63,13 @@ var (
 // MaxDepth is the maximum nesting depth of arrays and objects, including the array of messages. The limit protects the
 // receivers of a message, whose parsers are often recursive.
 const MaxDepth = 128
+
+// errTooMany is for more objects than [mostMessages].
+var errTooMany = fmt.Errorf("%w: too many objects for their size", ErrNotMessages)
+
+// mostMessages is how many messages are taken from size bytes. There is room for all that have a channel,
+// but not for a run of empty objects, which would need sixty times its size in memory.
+func mostMessages(size int) int { return max(1024, size/len(`{"channel":"/a"}`)) }
 
 // tooDeep reports whether JSON is nested deeper than MaxDepth, without recursion. The result is
 // unspecified for invalid JSON.
@@ -110,6 +118,10 @@ func Parse(body []byte) ([]Message, error) {
 	root.ForEach(func(_, v gjson.Result) bool {
 		if !v.IsObject() {
 			err = ErrNotMessages
+			return false
+		}
+		if len(msgs) == mostMessages(len(body)) {
+			err = errTooMany
 			return false
 		}
 		var m Message
