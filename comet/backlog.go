@@ -1,6 +1,7 @@
 package comet
 
 import (
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -80,6 +81,15 @@ func (s *session) accountLocked() {
 	}
 }
 
+// timesCapped multiplies a limit by a positive factor without overflowing, which on 32 bits takes only
+// 128 MiB times 16. The result is less than math.MaxInt.
+func timesCapped(limit, factor int) int {
+	if limit > (math.MaxInt-1)/factor {
+		return math.MaxInt - 1
+	}
+	return limit * factor
+}
+
 // roomLocked tells whether there is room for one more message. A message larger
 // than the byte limit passes when nothing else is there. What was sent and not
 // acknowledged takes room: a client that never acknowledges, or names an old number
@@ -90,7 +100,7 @@ func (s *session) roomLocked(o *outgoing) (Drop, bool) {
 	}
 	maxMessages, maxBytes := s.srv.cfg.MaxQueue, s.srv.cfg.MaxQueueBytes
 	if s.peer {
-		maxMessages, maxBytes = maxMessages*s.srv.cfg.PeerQueueFactor, maxBytes*s.srv.cfg.PeerQueueFactor
+		maxMessages, maxBytes = timesCapped(maxMessages, s.srv.cfg.PeerQueueFactor), timesCapped(maxBytes, s.srv.cfg.PeerQueueFactor)
 	}
 	s.receipts.makeRoom(maxMessages-len(s.queue.waiting)-1, maxBytes-s.queue.bytes-len(o.json))
 	messages, bytes := len(s.queue.waiting), s.bytesLocked()

@@ -110,6 +110,9 @@ func (x *exchange) take(in *bayeux.Message) (bayeux.Reply, *connect) {
 	case in.HasID && x.srv.cfg.ValidateMessageFields && !bayeux.ValidID(in.ID):
 		return reply.Fail(bayeux.ErrorMessageIDInvalid), nil
 	case in.Channel == bayeux.MetaHandshake:
+		if x.sock != nil {
+			x.sock.paceHandshake()
+		}
 		return x.handshake(in, reply), nil
 	}
 	if x.extended() {

@@ -64,4 +64,4 @@ func (s *Server) takeBody(ctx *fasthttp.RequestCtx) error {
 // maxBody is twice MaxMessageSize, which is enforced later. A slightly oversized body is read in full,
 // so that its sender sees the 413 with its CORS headers. With a much larger body, the connection may
 // close before the sender sees the response.
-func (s *Server) maxBody() int { return 2 * s.cfg.MaxMessageSize }
+func (s *Server) maxBody() int { return timesCapped(s.cfg.MaxMessageSize, 2) }

@@ -17,6 +17,20 @@ func (k *socket) stall(f *inFlightWrite) bool {
 	return true
 }
 
+// yield ends the writer's turn, and schedules the next behind the flusher's other tasks. Otherwise a client
+// that reads as fast as it causes output would keep the flusher to itself.
+func (k *socket) yield(f *inFlightWrite) {
+	if f.empty() {
+		k.recycle(f)
+	} else {
+		f.buf = nil
+		k.mu.Lock()
+		k.stalled = f
+		k.mu.Unlock()
+	}
+	k.srv.flusher.schedule(k)
+}
+
 // setTimerLocked schedules timedOut to run after d.
 func (k *socket) setTimerLocked(d time.Duration) {
 	if k.timer == nil {
@@ -52,10 +66,7 @@ func (k *socket) repliesSent(n int) {
 	if !throttled || k.throttledLocked() {
 		return
 	}
-	if k.unthrottled != nil {
-		close(k.unthrottled)
-		k.unthrottled = nil
-	}
+	k.unthrottleLocked()
 	k.armLocked()
 }
 

@@ -17,6 +17,8 @@ const (
 	replyLimit = 256 << 10
 	// writeChunk is about how much goes into one write.
 	writeChunk = 64 << 10
+	// turnWrites is how many writes a socket gets on the flusher before the others have their turn.
+	turnWrites = 8
 	// closeGrace is how long a close frame may take to leave, and how long the
 	// client may take to answer it.
 	closeGrace = time.Second
@@ -46,8 +48,9 @@ type socket struct {
 	done      chan struct{} // closed at the end; nil: nobody waits for it
 
 	// owned by the reader, which is one goroutine at a time
-	in     wsframe.Decoder
-	intact time.Time // when the connection was last found not to be reset
+	in         wsframe.Decoder
+	intact     time.Time // when the connection was last found not to be reset
+	handshakes int       // how many have come, up to freeHandshakes
 
 	mu sync.Mutex
 	// guarded by mu
@@ -61,7 +64,7 @@ type socket struct {
 	closeFrame []byte // the close frame, once it is decided; sent last
 	unwritten  bool   // something came since the writer last looked
 
-	stalled     *inFlightWrite // the write that is waiting for buffer space, if any
+	stalled     *inFlightWrite // the write that is waiting for buffer space or its next turn, if any
 	timer       *time.Timer    // runs while stalled, and while the client's close frame is awaited
 	unthrottled chan struct{}  // the reading goroutine waits for the replies to leave
 	largest     sentMessage    // written by the writer alone
@@ -143,11 +146,12 @@ func (k *socket) reply(replies ...bayeux.Reply) {
 	k.send(wsframe.TextFrame(k.deflate && len(buf) >= deflateFrom, append(buf, ']')))
 }
 
-// send queues a frame.
+// send queues a frame. A client that has hung up is read to the end without throttling, and what is unsent
+// then is discarded; so its replies beyond replyLimit are not kept in the first place.
 func (k *socket) send(frame []byte) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.writeClosed || k.closeFrame != nil {
+	if k.writeClosed || k.closeFrame != nil || k.peerClosed && k.throttledLocked() {
 		return
 	}
 	if k.replies == nil {
@@ -229,6 +233,11 @@ func (k *socket) closeReadLocked() {
 	if k.polled == nil {
 		k.conn.SetReadDeadline(longAgo)
 	}
+	k.unthrottleLocked()
+}
+
+// unthrottleLocked wakes a reader that waits for the replies to leave.
+func (k *socket) unthrottleLocked() {
 	if k.unthrottled != nil {
 		close(k.unthrottled)
 		k.unthrottled = nil
@@ -271,7 +280,10 @@ func (k *socket) Ready(e netpoll.Events) {
 		k.abortLocked()
 		return
 	}
-	k.peerClosed = k.peerClosed || e&netpoll.Hangup != 0
+	if e&netpoll.Hangup != 0 {
+		k.peerClosed = true
+		k.unthrottleLocked()
+	}
 	if e&(netpoll.Readable|netpoll.Hangup) != 0 && !k.reading && !k.readClosed && (k.peerClosed || !k.throttledLocked()) {
 		k.reading = true
 		go k.read()

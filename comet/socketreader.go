@@ -19,6 +19,10 @@ const (
 	readChunk = 16 << 10
 	// waitChunk is the size of a blocking reader's buffer.
 	waitChunk = 2 << 10
+	// freeHandshakes is how many handshakes on one socket are handled at once. Each further one waits for
+	// handshakePause.
+	freeHandshakes = 100
+	handshakePause = 100 * time.Millisecond
 )
 
 var readBuffers = sync.Pool{New: func() any { return new([readChunk]byte) }}
@@ -63,7 +67,7 @@ func (k *socket) readBlocking() {
 	k.closeIfDone()
 }
 
-// throttle blocks while the unsent replies exceed replyLimit.
+// throttle blocks while the unsent replies exceed replyLimit, unless the client has hung up.
 func (k *socket) throttle() {
 	if end := k.throttleEnd(); end != nil {
 		<-end
@@ -75,7 +79,7 @@ func (k *socket) throttle() {
 func (k *socket) throttleEnd() chan struct{} {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !k.throttledLocked() || k.readClosed {
+	if !k.throttledLocked() || k.readClosed || k.peerClosed {
 		return nil
 	}
 	if k.unthrottled == nil {
@@ -95,6 +99,9 @@ func (k *socket) receive(p []byte, err error) bool {
 		}
 		if got.Op != 0 {
 			k.receiveFrame(got)
+		}
+		if len(p) > 0 {
+			k.throttle() // compressed, one read holds a hundred full messages
 		}
 	}
 	if err == nil || errors.Is(err, netpoll.ErrAgain) {
@@ -226,6 +233,16 @@ func (k *socket) receiveText(got wsframe.Message) (fault error) {
 		k.srv.refuseFrame(k, RefusedJSON, wsframe.InvalidPayload, "not decompressible")
 	}
 	return nil
+}
+
+// paceHandshake slows down a client that handshakes over and over. Each handshake leaves a session behind
+// until it expires, and a balancer counts only the upgrade.
+func (k *socket) paceHandshake() {
+	if k.handshakes < freeHandshakes {
+		k.handshakes++
+		return
+	}
+	pause(k.srv.life, handshakePause)
 }
 
 // idle tells whether the client has sent nothing since then.

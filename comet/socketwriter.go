@@ -9,7 +9,7 @@ import (
 )
 
 // inFlightWrite is the data that a writer has taken, in sending order: a pong, messages leased from a
-// session, replies, and possibly the close frame. The socket keeps it only while stalled.
+// session, replies, and possibly the close frame. The socket keeps it only between two runs of the writer.
 type inFlightWrite struct {
 	head     []byte
 	session  *session    // that the messages belong to
@@ -32,11 +32,15 @@ var writePool = sync.Pool{New: func() any { return new(inFlightWrite) }}
 
 func (f *inFlightWrite) empty() bool { return len(f.head)+len(f.messages)+len(f.tail) == 0 }
 
-// run is the writer. It writes until nothing is pending or the send buffer is full. In the latter case
-// it runs again when the connection is writable.
+// run is the writer. It writes until nothing is pending, its turn is over, or the send buffer is full. In
+// the last case it runs again when the connection is writable.
 func (k *socket) run() {
 	f := k.takeWrite()
-	for {
+	for writes := 0; ; writes++ {
+		if writes == turnWrites && k.polled != nil {
+			k.yield(f)
+			return
+		}
 		if f.empty() && !k.loadNext(f) {
 			k.recycle(f)
 			break
@@ -76,7 +80,9 @@ func (k *socket) takeWrite() *inFlightWrite {
 	f := k.stalled
 	if f != nil {
 		k.stalled = nil
-		k.timer.Stop()
+		if k.timer != nil {
+			k.timer.Stop()
+		}
 		return f
 	}
 	f = writePool.Get().(*inFlightWrite)
@@ -196,7 +202,7 @@ func (f *inFlightWrite) waited(n int, err error) {
 }
 
 // next is what is to be written next: one frame that all subscribers share, or
-// many in the scratch buffer.
+// many in the scratch buffer. They are counted before compression, which is most of the work.
 func (f *inFlightWrite) next(deflate bool) []byte {
 	if len(f.head)+len(f.tail) == 0 && len(f.messages) == 1 {
 		f.largest = f.messages[0].large
@@ -206,10 +212,13 @@ func (f *inFlightWrite) next(deflate bool) []byte {
 		return f.tail[f.off:]
 	}
 	buf, off := append(f.buf[:0], f.head...), f.off
+	taken := 0
 	for _, m := range f.messages {
-		if len(buf)-off >= writeChunk {
-			break
+		if taken >= writeChunk {
+			f.buf = buf
+			return buf[off:]
 		}
+		taken += m.size()
 		buf = append(buf, m.frame(deflate)...)
 		if l := m.large; l != nil && (f.largest == nil || l.size > f.largest.size) {
 			f.largest = l
