@@ -113,7 +113,8 @@ var ErrDeleted = errors.New("the message was deleted")
 // pattern is an error.
 //
 // When Publish returns, the message is in the queue of every subscriber at this comet. Service
-// channels have no subscribers: only listeners at this comet get the message.
+// channels have no subscribers: only listeners at this comet get the message. Messages below /oort/ and /seti/
+// reach only listeners and other comets, even if a session has subscribed to /**.
 func (c *Channel) Publish(from *Session, data any) error {
 	if bayeux.KindOf(c.name) == bayeux.Meta || bayeux.IsWild(c.name) {
 		return fmt.Errorf("comet: publish to %s: %w", c.name, bayeux.ErrChannel)

@@ -12,7 +12,10 @@ type audience struct {
 // of its subscriptions match. encode is called at most once, and only if needed. fanOut returns the
 // number of copies queued and two lists for the caller to handle: sessions whose queues had no room
 // (see Server.overflow), and sessions with Outgoing extensions, which must run without locks.
+//
+// Whoever publishes on a protected channel, only peers get the message, also under a pattern such as /**.
 func (c *channels) fanOut(name string, to audience, encode func() *outgoing) (copies int, full []overflow, extended []*session) {
+	to.ordinary = to.ordinary && !protected(name)
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	var out *outgoing
