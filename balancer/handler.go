@@ -24,6 +24,7 @@ const (
 	reasonVersion     Reason = "version"      // not HTTP/1.0 or 1.1
 	reasonExpectation Reason = "expectation"  // Expect with anything but 100-continue
 	reasonUpgradeBody Reason = "upgrade_body" // an upgrade with a body
+	reasonOrigin      Reason = "origin"       // JSONP from a page that Config.Origins does not allow
 	reasonTooLarge    Reason = "too_large"    // a Bayeux body over Limits.MaxBody
 	reasonBody        Reason = "body"         // the body did not come, or is malformed
 	reasonMalformed   Reason = "malformed"    // no HTTP request
@@ -115,6 +116,9 @@ func (b *Balancer) Handler(ctx *fasthttp.RequestCtx) {
 		ctx.SetConnectionClose()
 	case headers.IsUpgrade(h):
 		b.serveUpgrade(ctx, rq, under)
+	case under && h.IsGet() && ctx.QueryArgs().Has("message") && !rq.conf.origins.AllowsJSONP(h):
+		// Leaving out CORS headers does not keep a page from reading a script. The fast path takes no GET.
+		b.refuse(ctx, reasonOrigin, fasthttp.StatusForbidden, "this origin is not allowed; see the balancer's setting origins\n")
 	case under:
 		b.serveBayeux(ctx, rq, body)
 	case b.pages == nil || !b.pages(ctx):

@@ -93,7 +93,8 @@ type Config struct {
 
 	// MaxQueue [max-queue] and MaxQueueBytes [max-queue-bytes] limit the queue of a session, in
 	// messages and in bytes. Messages that were sent but not acknowledged count. Default 5000 and 4
-	// MiB. (CometD has no limit unless a listener enforces one.)
+	// MiB. Bytes are those of the JSON; the WebSocket frames made from it, which all subscribers share, come
+	// on top. (CometD has no limit unless a listener enforces one.)
 	MaxQueue      int
 	MaxQueueBytes int
 
@@ -152,7 +153,8 @@ type Config struct {
 	// Origins [origins] are the web origins that may use this comet, over HTTP and WebSocket:
 	// "https://a.example", "https://*.a.example", or "*" for any. "file://" is for apps whose
 	// engines use it as the origin of their pages. "null" is for everything that has no origin,
-	// including every sandboxed frame. Default none: only pages from the host in the Host header.
+	// including every sandboxed frame. Callback-polling is judged by its Referer. Default none: only
+	// pages from the host in the Host header, but callback-polling from anywhere.
 	Origins []string
 
 	// CORSHeaders [cors-headers] are request headers that scripts of other origins may set, in

@@ -44,6 +44,9 @@
 //   - A client that does not read delays no other. Its messages queue up to a limit, after which the session ends. Its
 //     connection is closed after a write timeout, even if it accepts a few bytes from time to time. While replies pile
 //     up for it, the server stops reading its requests, and answers only the newest of its pings.
+//   - A client that sends or reads a lot delays no other: each WebSocket is read in a goroutine of its own, and written
+//     in turns of about 512 KiB. After 100 handshakes on one WebSocket, each further one waits 100 ms.
+//   - A panic in TLS, in decoding frames or in parsing messages ends only that connection. It is logged and counted.
 //   - An HTTP answer has messages first, then replies in the order of the requests, then the reply to a connect. On a
 //     WebSocket, messages precede the replies of the frame that caused them. With the ack extension,
 //     MetaConnectDeliverOnly or callback-polling, messages are sent only with the reply to a connect, ahead of it.
@@ -112,7 +115,8 @@
 //	431         request headers that are too large
 //	1002        not frames of a WebSocket client
 //	1003        a binary message
-//	403         an Origin that is not allowed, for every method and for upgrades
+//	403         an Origin that is not allowed, for every method and for upgrades;
+//	            with Origins set, JSONP from a page that is not allowed
 //	404, 405    another path, a method other than GET, POST, OPTIONS
 //	500, 1011   an internal error
 //

@@ -32,10 +32,7 @@ func (s *Server) Handler(ctx *fasthttp.RequestCtx) {
 	origin := string(ctx.Request.Header.Peek(fasthttp.HeaderOrigin))
 	if !s.origins.Allows(origin, string(ctx.Host())) {
 		origins.Apply(&ctx.Response.Header, "")
-		if suppressed, ok := s.originWarnings.allow(time.Now()); ok {
-			s.log.Warn("origin refused", zap.String("origin", truncate(origin)), zap.String("host", truncate(string(ctx.Host()))), zap.Int("suppressed", suppressed))
-		}
-		s.refuse(ctx, RefusedOrigin, fasthttp.StatusForbidden, "this origin is not allowed; see the server's setting origins")
+		s.refuseOrigin(ctx, origin)
 		return
 	}
 	switch {
@@ -61,6 +58,14 @@ func (s *Server) Handler(ctx *fasthttp.RequestCtx) {
 	}
 }
 
+// refuseOrigin answers a request from a page that may not use this comet.
+func (s *Server) refuseOrigin(ctx *fasthttp.RequestCtx, origin string) {
+	if suppressed, ok := s.originWarnings.allow(time.Now()); ok {
+		s.log.Warn("origin refused", zap.String("origin", truncate(origin)), zap.String("host", truncate(string(ctx.Host()))), zap.Int("suppressed", suppressed))
+	}
+	s.refuse(ctx, RefusedOrigin, fasthttp.StatusForbidden, "this origin is not allowed; see the server's setting origins")
+}
+
 // under reports whether a request is for Path or below it. The path is compared after resolving
 // escapes, dots and double slashes, and removing segment parameters.
 func (s *Server) under(uri *fasthttp.URI) bool {
@@ -81,6 +86,8 @@ func (s *Server) jsonp(ctx *fasthttp.RequestCtx) {
 	switch {
 	case callback == "":
 		s.refuse(ctx, RefusedTransport, fasthttp.StatusBadRequest, "a GET needs "+s.cfg.CallbackParameter+"=callback&message=[…] or a WebSocket upgrade")
+	case !s.origins.AllowsJSONP(&ctx.Request.Header):
+		s.refuseOrigin(ctx, origins.OfURL(string(ctx.Referer())))
 	case len(callback) > s.cfg.CallbackParameterMaxLength, !bayeux.ValidCallback(callback):
 		s.refuse(ctx, RefusedCallback, fasthttp.StatusBadRequest, "the callback is not a plain name")
 	default:

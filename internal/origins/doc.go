@@ -17,7 +17,7 @@
 //
 // An empty list allows an origin only if its host and port match the Host header: pages of the endpoint's
 // own site. The scheme is left out of that comparison, since TLS may have been terminated by a proxy. A
-// request without an Origin header is not a cross-origin browser request and is allowed.
+// request without an Origin header is allowed, unless it is JSONP, which [Policy.AllowsJSONP] judges.
 //
 // CometD's JavaScript client sends its requests with credentials, so an answer
 // names the one origin that asked, never "*", and is marked as varying by it.

@@ -1,0 +1,42 @@
+package origins
+
+import (
+	"strings"
+
+	"github.com/valyala/fasthttp"
+)
+
+// AllowsJSONP says whether a request of callback-polling may be served. A script tag sends no Origin, so
+// the page is known only by its Referer, which must be of a listed origin or of the endpoint's own host. A
+// page can withhold its Referer, but not Sec-Fetch-Site. Requests with neither come from programs, or from
+// browsers that tell nothing, and are allowed. So is everything if the list is empty.
+func (p Policy) AllowsJSONP(h *fasthttp.RequestHeader) bool {
+	if !p.listed || p.any {
+		return true
+	}
+	host := string(h.Host())
+	if referer := h.Referer(); len(referer) > 0 {
+		page := OfURL(string(referer))
+		return p.Allows(page, host) || Policy{}.Allows(page, host)
+	}
+	if origin := h.Peek(fasthttp.HeaderOrigin); len(origin) > 0 { // a script tag with the attribute crossorigin
+		return p.Allows(string(origin), host)
+	}
+	switch string(h.Peek("Sec-Fetch-Site")) {
+	case "", "same-origin", "none":
+		return true
+	}
+	return p.null // "same-site" too: a sibling host is another origin
+}
+
+// OfURL returns the origin of a URL such as a Referer: all before its path, or "null" if it has no scheme.
+func OfURL(url string) string {
+	scheme, rest, found := strings.Cut(url, "://")
+	if !found {
+		return "null"
+	}
+	if end := strings.IndexAny(rest, "/?#"); end >= 0 {
+		rest = rest[:end]
+	}
+	return scheme + "://" + rest
+}
