@@ -85,11 +85,10 @@ func (s *Server) FasthttpServer() *fasthttp.Server {
 // headers before you call Handler; later changes to ctx are ignored. After a connection has been idle, its requests are
 // counted from zero again (see MaxRequestsPerConn).
 func (s *Server) Parking(server *fasthttp.Server, ln net.Listener) net.Listener {
-	ln = panicReporter{ln, s.parserPanicked}
 	if server.MaxConnsPerIP > 0 {
 		return ln
 	}
-	return s.conns.Listener(server, accept.WithRetry(ln, s.acceptFailed))
+	return s.conns.Listener(server, accept.WithRetry(panicReporter{ln, s.parserPanicked}, s.acceptFailed))
 }
 
 // TLSListener returns a listener that speaks TLS on the connections of ln, like [tls.NewListener]. A comet needs no
