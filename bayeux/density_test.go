@@ -14,10 +14,10 @@ func TestNumberOfMessagesIsBoundedBySize(t *testing.T) {
 		n       int
 		want    error
 	}{
-		{"{}", 1024, nil},
-		{"{}", 1025, ErrNotMessages},
-		{`{"id":"1"}`, 4000, ErrNotMessages},
-		{`{"channel":"/a"}`, 4000, nil},
+		{"{}", 4096, nil},
+		{"{}", 4097, ErrNotMessages},
+		{`{"id":"1"}`, 5000, ErrNotMessages},
+		{`{"channel":"/a"}`, 5000, nil},
 	} {
 		array := "[" + strings.Repeat(c.message+",", c.n-1) + c.message + "]"
 		for form, texts := range map[string][][]byte{

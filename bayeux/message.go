@@ -52,7 +52,7 @@ var (
 	// ErrSyntax means that the body is not valid JSON in UTF-8.
 	ErrSyntax = errors.New("not valid JSON in UTF-8")
 	// ErrNotMessages means that the body is valid JSON, but neither an object nor an array of objects, or that
-	// it has over a thousand objects that are, on average, too short to be messages.
+	// it has over 4096 objects that are, on average, too short to be messages.
 	ErrNotMessages = errors.New("neither a message nor an array of messages")
 	// ErrDuplicateField means that a message has a protocol field twice.
 	ErrDuplicateField = errors.New("duplicate field")
@@ -69,7 +69,7 @@ var errTooMany = fmt.Errorf("%w: too many objects for their size", ErrNotMessage
 
 // mostMessages is how many messages are taken from size bytes. There is room for all that have a channel,
 // but not for a run of empty objects, which would need sixty times its size in memory.
-func mostMessages(size int) int { return max(1024, size/len(`{"channel":"/a"}`)) }
+func mostMessages(size int) int { return max(4096, size/len(`{"channel":"/a"}`)) }
 
 // tooDeep reports whether JSON is nested deeper than MaxDepth, without recursion. The result is
 // unspecified for invalid JSON.

@@ -39,7 +39,7 @@ func FuzzSocket(f *testing.F) {
 		frame(text|wsframe.Compressed, ""),
 		frame(text|wsframe.Compressed, "\x00\xff\xff\x00\x00"), // a stored block that is cut short
 		slices.Concat(frame(start, "["), bytes.Repeat(frame(0, ""), 50), frame(wsframe.Fin|wsframe.OpPing, ""), frame(wsframe.Fin, "]")),
-		clientText(true, batchOf(1025, "{}")),
+		clientText(true, batchOf(limit/3, "{}")),
 	}
 	for _, size := range []int{125, 126, limit - 1, limit, limit + 1} {
 		padded := "[" + strings.Repeat(" ", size-2) + "]"
