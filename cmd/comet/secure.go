@@ -41,6 +41,9 @@ func (n *process) secureLinks(cfg *oort.Config) (err error) {
 	if len(cfg.OtherSecrets) > 0 && (short(cfg.Secret) || slices.ContainsFunc(cfg.OtherSecrets, short)) {
 		n.log.Warn("HALLEY_OORT_SECRET has a comma, so each part is accepted as a secret, and one is short enough to be guessed")
 	}
+	if whole := n.set.Source.Untrimmed("oort-secret"); whole != "" {
+		cfg.OtherSecrets = append(cfg.OtherSecrets, whole) // earlier releases take the line break for a part of the secret
+	}
 	if n.trusted, err = tlsfiles.LoadDialer(tlsfiles.DialerFiles{CAFile: n.set.security.cometCA}); err != nil {
 		return fmt.Errorf("comet-ca: %w", err)
 	}
