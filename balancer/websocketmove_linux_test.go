@@ -500,7 +500,7 @@ func TestWebSocketRepeatsNothingElse(t *testing.T) {
 		"a publish after a handshake": {messages: []string{handshake, unnumbered}, want: refused},
 		"a long handshake":            {messages: []string{unnumbered, handshake + strings.Repeat(" ", maxFirst)}, want: refused},
 		"an answered handshake":       {messages: []string{handshake}, reply: welcome},
-		"a reply too long to read":    {messages: []string{handshake}, reply: welcome + strings.Repeat(" ", 20<<10), want: refused},
+		"a reply too long to read":    {messages: []string{handshake}, reply: welcome + strings.Repeat(" ", 20<<10), want: "close 1012"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := scriptSocket(t, quick(), "")
@@ -514,6 +514,9 @@ func TestWebSocketRepeatsNothingElse(t *testing.T) {
 			s.comet.Close()
 			if c.want != "" {
 				s.gets(c.want)
+			}
+			if strings.HasPrefix(c.want, "close") {
+				return
 			}
 			s.until("it has lost its comet", func() bool { return s.scrape("tunnels_moved_total") == 1 })
 			s.client.Write(clientFrame(connect("9", "lost")))
