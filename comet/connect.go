@@ -159,4 +159,9 @@ func (s *session) maxIntervalLocked() time.Duration {
 }
 
 // lifetimeLocked is how long the session lives without a connect.
-func (s *session) lifetimeLocked() time.Duration { return s.interval + s.maxIntervalLocked() }
+func (s *session) lifetimeLocked() time.Duration {
+	if s.moved {
+		return drainGrace // for messages that are still on their way
+	}
+	return s.interval + s.maxIntervalLocked()
+}

@@ -51,6 +51,7 @@ type session struct {
 	// connect.
 	interval time.Duration
 	drain    drainState // while the comet drains
+	moved    bool       // a balancer has taken the client away; see sendLast
 	cut      bool       // ended by a full queue; the client must handshake again
 
 	// Optional state, nil for most sessions.

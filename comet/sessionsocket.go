@@ -44,7 +44,19 @@ func (s *session) strayedLocked(k *socket) bool {
 
 // unbind detaches the session from k, which has closed or now serves another session. A connect held
 // on k is dropped, and the session's expiry deadline is set.
-func (s *session) unbind(k *socket) {
+func (s *session) unbind(k *socket) { s.detach(k, outcomeClientGone) }
+
+// giveUp lets another session have k. Its client may still wait for a connect that is held there, so that is answered.
+func (s *session) giveUp(k *socket) { s.detach(k, outcomeTimeout) }
+
+// holdsConnectOn reports whether the session has a connect held on k.
+func (s *session) holdsConnectOn(k *socket) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.held != nil && s.held.sock == k
+}
+
+func (s *session) detach(k *socket, why outcome) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.sock != k {
@@ -53,7 +65,7 @@ func (s *session) unbind(k *socket) {
 	s.leaveSocketLocked()
 	k.attach(nil)
 	if s.held != nil && s.held.sock == k {
-		s.completeLocked(outcomeClientGone)
+		s.completeLocked(why)
 	}
 	if s.deadline.IsZero() && s.held == nil {
 		s.deadline = time.Now().Add(s.lifetimeLocked())
@@ -139,4 +151,5 @@ func (s *session) settle(sent int) {
 	}
 	s.accountLocked()
 	s.wakeLocked()
+	s.closeIfSentLocked()
 }

@@ -180,6 +180,9 @@ func (k *socket) receiveFrame(got wsframe.Message) {
 			session.receipt(string(got.Payload))
 		}
 	case wsframe.OpClose:
+		if wsframe.IsMoved(got.Payload) && k.moveOut() {
+			return
+		}
 		code := wsframe.CodeOf(got.Payload)
 		if code == wsframe.TooLarge {
 			k.tooLarge()

@@ -1,0 +1,49 @@
+package comet
+
+import (
+	"time"
+
+	"github.com/halleycomet/halley/internal/wsframe"
+)
+
+// A balancer that drains this comet takes each WebSocket away with a close frame that says so (wsframe.MaskedMoved).
+// Its client will not use the session again. So the close is answered only after all queued messages, and the session
+// ends as in a drain of the comet's own.
+
+// moveOut handles such a close frame. It returns false if the socket has no client's session to end.
+func (k *socket) moveOut() bool {
+	session := k.attached()
+	if session == nil || session.peer {
+		return false
+	}
+	k.srv.forget(session)
+	return session.sendLast(k)
+}
+
+// sendLast sends all that is queued over k, whatever it would otherwise wait for, and then closes k.
+func (s *session) sendLast(k *socket) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.drain, s.moved = drainDone, true
+	s.completeLocked(outcomeLeaving)
+	if s.sock != k || !s.state.live() {
+		return false
+	}
+	s.deadline = time.Time{} // until the socket has closed
+	if s.connectOnly {
+		s.acks.drop() // no acknowledgement will come, and nothing will be sent again
+		s.moveToOutboxLocked()
+		s.accountLocked()
+	}
+	s.flushLazyLocked()
+	s.wakeLocked()
+	s.closeIfSentLocked()
+	return true
+}
+
+// closeIfSentLocked closes the socket of a moved session once its last message is written.
+func (s *session) closeIfSentLocked() {
+	if s.moved && s.sock != nil && !s.outbox.ready() && !s.outbox.beingWritten() && (s.connectOnly || len(s.queue.waiting) == 0) {
+		s.sock.close(wsframe.GoingAway, "")
+	}
+}
