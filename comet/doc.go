@@ -111,6 +111,8 @@
 //	400, 1007   not JSON in UTF-8, or not messages; a protocol field twice in a message;
 //	            nested deeper than bayeux.MaxDepth
 //	400, 1008   a handshake together with other messages
+//	1008        a handshake denied for good on a WebSocket that has served a session, whose
+//	            upgrade may hold an expired token
 //	413, 1009   larger than MaxMessageSize (16 MiB for another comet over WebSocket)
 //	431         request headers that are too large
 //	1002        not frames of a WebSocket client
@@ -122,7 +124,8 @@
 //
 // Close code 1000 means that the session moved to another connection. 1012 is sent by [Server.Drain] and
 // [Server.StepBack], and means that the client should reconnect elsewhere. 1001 is sent to the sockets that are left
-// when the context of Run ends.
+// when the context of Run ends. A balancer that drains the comet closes with 1001 and the reason "moved": the comet then
+// sends what is queued, and ends the session 2 s later.
 //
 // # Deliberate differences from CometD's server
 //
@@ -137,7 +140,7 @@
 //   - Subscribers never see the fields advice, successful and error of a published message, because clients obey them.
 //   - A session is identified by its clientId alone (TrustClientSession is on by default), even with another cookie, and
 //     may switch between all transports. Clients without a cookie jar would fail otherwise. On a WebSocket, a frame for
-//     another session moves the socket to that session.
+//     another session moves the socket to that session; while a connect is held there, only another connect does.
 //   - A client whose WebSocket breaks before its first connect is told to handshake again when it connects over a new
 //     WebSocket. In CometD the session continues, but lacks the subscriptions requested just before the break.
 //   - Over WebSocket, the other replies of a frame do not wait for its connect, and the reply to a held connect comes

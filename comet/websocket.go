@@ -2,6 +2,7 @@ package comet
 
 import (
 	"net"
+	"slices"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -86,13 +87,16 @@ func (s *Server) frame(messages []bayeux.Message, k *socket, mayBePeer bool) {
 	if len(messages) > 0 && messages[0].Channel != bayeux.MetaHandshake {
 		x.session = x.find(messages[0].ClientID)
 	}
-	if old := k.attached(); x.session != nil && old != x.session {
-		if old != nil {
-			old.unbind(k)
-		}
-		x.session.bind(k)
+	if x.session != nil {
+		k.serve(x.session, messages)
 	}
 	x.handle(messages)
+	if k.used && len(x.replies) == 1 && refusesForGood(&x.replies[0]) {
+		// The token of the upgrade may have expired. On a new socket the client sends a fresh one, or is refused for good.
+		k.close(wsframe.PolicyViolation, "handshake on a new connection")
+		return
+	}
+	k.used = k.used || x.session != nil
 	k.in.Limit = s.frameLimit(x.session)
 	switch {
 	case len(x.withHandshake) > 0 && len(x.replies) > 0: // an extension may have suppressed the reply
@@ -106,6 +110,26 @@ func (s *Server) frame(messages []bayeux.Message, k *socket, mayBePeer bool) {
 	for _, f := range x.afterReply {
 		f()
 	}
+}
+
+// serve binds k to the session of messages. Only a connect takes k from a session that has a connect held there:
+// Faye's client repeats unanswered messages of its old session on the socket of its new one.
+func (k *socket) serve(session *session, messages []bayeux.Message) {
+	switch old := k.attached(); {
+	case old == session:
+		return
+	case old == nil:
+	case old.holdsConnectOn(k) && !slices.ContainsFunc(messages, func(m bayeux.Message) bool { return m.Channel == bayeux.MetaConnect }):
+		return
+	default:
+		old.giveUp(k)
+	}
+	session.bind(k)
+}
+
+// refusesForGood reports whether reply denies a handshake and advises the client not to try again.
+func refusesForGood(reply *bayeux.Reply) bool {
+	return reply.Channel == bayeux.MetaHandshake && !reply.Successful && reply.Advice != nil && reply.Advice.Reconnect == bayeux.ReconnectNone
 }
 
 // holdOnSocket holds a connect as a heartbeat: messages are pushed meanwhile, and
