@@ -111,7 +111,7 @@ func TestInspectChannels(t *testing.T) {
 func TestPagesAreBounded(t *testing.T) {
 	all := make([]int, 3*MaxPage)
 	for _, c := range []struct{ offset, limit, from, n int }{
-		{0, 0, 0, defaultPage}, {-5, 3, 0, 3}, {10, 1 << 40, 10, MaxPage}, {len(all) - 1, 10, len(all) - 1, 1}, {len(all), 10, len(all), 0}, {1, -1, 1, defaultPage},
+		{0, 0, 0, defaultPage}, {-5, 3, 0, 3}, {10, 1<<31 - 1, 10, MaxPage}, {len(all) - 1, 10, len(all) - 1, 1}, {len(all), 10, len(all), 0}, {1, -1, 1, defaultPage},
 	} {
 		var page Page[int]
 		if got := choose(&page, all, Query{Offset: c.offset, Limit: c.limit}); len(got) != c.n || page.Offset != c.from || page.Matched != len(all) {

@@ -39,6 +39,9 @@ halley_comet_handshakes_total 3
 # HELP halley_comet_held_polls /meta/connect requests held over HTTP.
 # TYPE halley_comet_held_polls gauge
 halley_comet_held_polls 1
+# HELP halley_comet_panics_total Internal errors that ended one request or connection.
+# TYPE halley_comet_panics_total counter
+halley_comet_panics_total 0
 # HELP halley_comet_publishes_total Messages accepted from clients on broadcast and service channels.
 # TYPE halley_comet_publishes_total counter
 halley_comet_publishes_total 1

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"time"
@@ -131,7 +132,7 @@ func (p *polling) fetch(req *http.Request) ([]byte, error) {
 	if resp.StatusCode != http.StatusOK {
 		return nil, statusError(resp)
 	}
-	body, err := io.ReadAll(io.LimitReader(resp.Body, p.c.cfg.MaxMessageSize+1))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, min(p.c.cfg.MaxMessageSize, math.MaxInt64-1)+1))
 	if err == nil && int64(len(body)) > p.c.cfg.MaxMessageSize {
 		return nil, ErrTooLarge
 	}

@@ -24,7 +24,7 @@ func TestParseDuration(t *testing.T) {
 }
 
 func TestBytes(t *testing.T) {
-	for text, want := range map[string]int{"0": 0, "65536": 65536, "64KiB": 65536, "1 MiB": 1 << 20, "2GiB": 2 << 30, "12B": 12, "-1": -1} {
+	for text, want := range map[string]int{"0": 0, "65536": 65536, "64KiB": 65536, "1 MiB": 1 << 20, "1GiB": 1 << 30, "12B": 12, "-1": -1} {
 		if got, err := parseBytes(text); err != nil || got != want {
 			t.Errorf("%q: %d, %v; want %d", text, got, err, want)
 		}
@@ -34,7 +34,7 @@ func TestBytes(t *testing.T) {
 			t.Errorf("%q: %d", text, got)
 		}
 	}
-	for n, want := range map[int]string{0: "0", 100: "100", 65536: "64KiB", 1 << 20: "1MiB", 1025: "1025", 3 << 30: "3GiB"} {
+	for n, want := range map[int]string{0: "0", 100: "100", 65536: "64KiB", 1 << 20: "1MiB", 1025: "1025", 1 << 30: "1GiB"} {
 		if got := formatBytes(n); got != want {
 			t.Errorf("%d: %q, want %q", n, got, want)
 		}

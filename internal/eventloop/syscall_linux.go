@@ -24,7 +24,7 @@ func start(p []byte) unsafe.Pointer {
 func rawPeek(fd int) syscall.Errno {
 	var one [1]byte
 	for {
-		_, _, errno := syscall.RawSyscall6(syscall.SYS_RECVFROM, uintptr(fd), uintptr(start(one[:])), 1,
+		_, _, errno := syscall.RawSyscall6(unix.SYS_RECVFROM, uintptr(fd), uintptr(start(one[:])), 1,
 			syscall.MSG_PEEK|syscall.MSG_DONTWAIT, 0, 0)
 		if errno != syscall.EINTR {
 			return errno

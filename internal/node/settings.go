@@ -71,7 +71,7 @@ type Clients struct {
 // Declare binds the settings.
 func (c Clients) Declare(s *cli.Settings) {
 	s.String(c.Path, "path", "PATH", "URL path of the Bayeux endpoint. Paths below it belong to it, too.")
-	s.List(c.Origins, "origins", "ORIGIN", "Web origins to allow, such as https://a.example or https://*.a.example; * allows any origin, file:// allows apps that load their pages from files, and null allows all pages without an origin. Empty: pages of the same host only. Halley's comets refuse other origins; the balancer only uses the list for the CORS headers of its own answers. Give both the same list.")
+	s.List(c.Origins, "origins", "ORIGIN", "Web origins to allow, such as https://a.example or https://*.a.example; * allows any origin, file:// allows apps that load their pages from files, and null allows all pages without an origin. Empty: pages of the same host only. Halley's comets refuse other origins; the balancer uses the list for the CORS headers of its own answers, and to refuse JSONP from other pages. Give both the same list.")
 	s.List(c.CORSHeaders, "cors-headers", "HEADER", "Request headers that pages of other origins may send in addition to those of Bayeux clients, such as traceparent,baggage; * allows any. Use the same list for balancers and comets.")
 	s.Duration(c.ReadTimeout, "read-timeout", "How long it may take to receive the header of a request and, under --path, its body.")
 	s.Duration(c.WriteTimeout, "write-timeout", "Close the connection of a client that has stopped reading for this long.")
