@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"runtime/debug"
+	"strings"
 
 	"github.com/halleycomet/halley/balancer/internal/clientip"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
@@ -181,6 +182,10 @@ func (b *Balancer) serveUpgrade(ctx *fasthttp.RequestCtx, rq *request, bayeuxPat
 	}
 }
 
+// maxKeptMessages is how many parsed messages of a request are kept while it waits: short ones take ten times the memory
+// of their text. A longer batch reaches its comet all the same, but the balancer cannot reply to it in Bayeux.
+const maxKeptMessages = 4096
+
 // serveBayeux serves a request to the Bayeux path. The body is buffered, because it decides the route and
 // may have to be resent. A body that cannot be parsed as messages is routed by cookie or address and left
 // for the comet to refuse, so the client gets the same answer as without a balancer.
@@ -200,7 +205,10 @@ func (b *Balancer) serveBayeux(ctx *fasthttp.RequestCtx, rq *request, body *clie
 	if body != nil {
 		rq.from.Body = int64(len(rq.out.Body))
 	}
-	if messages, callback, err := readMessages(ctx, rq.out.Body); err == nil {
+	switch messages, callback, err := readMessages(ctx, rq.out.Body); {
+	case len(messages) > maxKeptMessages:
+		rq.Kind, rq.ClientID = fleet.KindBayeux, strings.Clone(scanner.FactsOf(messages).ClientID)
+	case err == nil:
 		rq.Kind = fleet.KindBayeux
 		rq.messages, rq.callback = messages, callback
 		rq.rec.kind = recordMessage
@@ -212,7 +220,7 @@ func (b *Balancer) serveBayeux(ctx *fasthttp.RequestCtx, rq *request, body *clie
 			rq.out.Wait, rq.out.Held = rq.conf.Limits.ConnectTimeout, true
 			rq.rec.kind = recordPoll
 		}
-	} else if ctx.IsOptions() {
+	case ctx.IsOptions():
 		rq.preflight, rq.idempotency = true, idempotent
 		rq.hold = 0 // not worth waiting for
 	}
