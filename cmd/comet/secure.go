@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -42,7 +43,7 @@ func (n *process) secureLinks(cfg *oort.Config) (err error) {
 		n.log.Warn("HALLEY_OORT_SECRET has a comma, so each part is accepted as a secret, and one is short enough to be guessed")
 	}
 	if whole := n.set.Source.Untrimmed("oort-secret"); whole != "" {
-		cfg.OtherSecrets = append(cfg.OtherSecrets, whole) // earlier releases take the line break for a part of the secret
+		cfg.OtherSecrets = append(cfg.OtherSecrets, untrimmedSecrets(whole)...)
 	}
 	if n.trusted, err = tlsfiles.LoadDialer(tlsfiles.DialerFiles{CAFile: n.set.security.cometCA}); err != nil {
 		return fmt.Errorf("comet-ca: %w", err)
@@ -53,6 +54,19 @@ func (n *process) secureLinks(cfg *oort.Config) (err error) {
 		return config
 	}
 	return nil
+}
+
+// untrimmedSecrets returns each secret of a variable with the variable's white space around it. Earlier releases take
+// that for a part of their one secret, and whatever put a line break after "NEW,OLD" here put one after "OLD" there.
+func untrimmedSecrets(variable string) []string {
+	list := strings.TrimSpace(variable)
+	before, after, _ := strings.Cut(variable, list)
+	first, others := oort.ParseSecrets(list)
+	secrets := []string{before + first + after}
+	for _, other := range others {
+		secrets = append(secrets, before+other+after)
+	}
+	return secrets
 }
 
 // unchecked hides a collector's descriptions from the registry. The reloads of comet-ca name their file,
