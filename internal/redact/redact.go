@@ -16,6 +16,9 @@ const hidden = "xxxxx"
 // taken whole, so that JSON stays JSON.
 var inText = regexp.MustCompile(`(://[^\s"\\/:\[]*:)((?:[^\s"\\]|\\[^n])+)@`)
 
+// withoutScheme matches user:password@host:port at the start of a word. The port tells it from other text with an @.
+var withoutScheme = regexp.MustCompile(`((?:^|[\s"=])[^\s"\\/:@=\[]+:)[^\s"\\/]+(@[\w.-]+:[0-9])`)
+
 // portAndPath matches what only looks like a password, in http://host:8080/a@b.
 var portAndPath = regexp.MustCompile(`^[0-9]+[/?#]`)
 
@@ -24,6 +27,7 @@ func Text(text string) string {
 	if !strings.Contains(text, "@") {
 		return text
 	}
+	text = withoutScheme.ReplaceAllString(text, "${1}"+hidden+"${2}")
 	return inText.ReplaceAllStringFunc(text, func(found string) string {
 		parts := inText.FindStringSubmatch(found)
 		if portAndPath.MatchString(parts[2]) && !strings.Contains(parts[2], "://") { // else another URL follows
