@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/contain"
-	"github.com/halleycomet/halley/internal/wsframe"
 )
 
 // How a tunnel ends that goroutines carry.
@@ -57,7 +56,7 @@ func (t *goroutinePair) part() error {
 		return nil
 	}
 	t.parting.Store(&parting{until: time.Now().Add(answerTime), done: make(chan struct{}), last: wordsFor(t.owner)})
-	bye := wsframe.MaskedClose(wsframe.GoingAway)
+	bye := t.Asked().bye()
 	t.in -= int64(len(bye))
 	return t.write(t.comet, bye, CometStuck)
 }

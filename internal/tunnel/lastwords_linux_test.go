@@ -15,8 +15,7 @@ func (k kind) asked(t *testing.T, why End) *byHand {
 	t.Helper()
 	h := k.tunnelWithBuffers(t, long, 0)
 	h.l.Ask(why)
-	h.hears(h.comet, toldTheComet)
-	io.CopyN(io.Discard, h.comet, 6)
+	hearsBye(t, h.comet, why)
 	return h
 }
 

@@ -107,8 +107,7 @@ func testPairHearsAMessageOut(t *testing.T, k kind) {
 			synctest.Test(t, func(t *testing.T) {
 				p := k.startPair(t, time.Minute)
 				p.Ask(Draining)
-				p.hears(t, p.comet, toldTheComet)
-				io.CopyN(io.Discard, p.comet, 6)
+				hearsBye(t, p.comet, Draining)
 				said := wsframetest.Frame(1, false, []byte("half"), true)
 				p.client.Write(slices.Concat(text("whole"), said))
 				go p.comet.Write(cometGoes)

@@ -1,9 +1,6 @@
 package tunnel
 
-import (
-	"github.com/halleycomet/halley/internal/eventloop"
-	"github.com/halleycomet/halley/internal/wsframe"
-)
+import "github.com/halleycomet/halley/internal/eventloop"
 
 // This file closes tunnels that a loop carries. Unless noted otherwise, a bool result reports whether
 // the tunnel is still open.
@@ -51,10 +48,7 @@ func (t *looped) part() {
 	words := wordsFor(t.owner)
 	t.last = &words
 	t.awaits()
-	bye := wsframe.MaskedClose(wsframe.GoingAway)
-	if t.handsOver() {
-		bye = wsframe.MaskedMoved()
-	}
+	bye := t.Asked().bye()
 	t.in -= int64(len(bye))
 	t.write(&t.up, bye) // if the comet is gone, a read will notice
 }

@@ -54,6 +54,15 @@ func (e End) code() wsframe.Code {
 	return wsframe.Restart
 }
 
+// bye returns the close frame for the comet. The client of a draining comet does not come back to its session, even if
+// its WebSocket is closed, so the comet is asked for what is queued.
+func (e End) bye() []byte {
+	if e == Draining {
+		return wsframe.MaskedMoved()
+	}
+	return wsframe.MaskedClose(wsframe.GoingAway)
+}
+
 // lost reports whether the comet is presumed dead. Its connection is then reset to withdraw unread
 // data: the comet may only be paused, while its clients are told that it is gone.
 func (e End) lost() bool { return e == CometDown || e == CometStuck }
