@@ -193,9 +193,10 @@ func (c *Cluster) SetState(state State) {
 	}
 }
 
-// SetStanding announces a comet's standing and the number of its two-way links, at once if they have changed.
-func (c *Cluster) SetStanding(standing Standing, links int) {
-	c.local.setRank(rank{standing, max(links, 0)})
+// SetStanding announces a comet's standing, and the numbers of its two-way links and of those that only lead to it, at
+// once if they have changed.
+func (c *Cluster) SetStanding(standing Standing, links, inbound int) {
+	c.local.setRank(rank{standing, max(links, 0), max(inbound, 0)})
 }
 
 // Kill makes a live node exit at once, without a goodbye, if its [Config.OnKill] is set. The views

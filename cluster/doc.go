@@ -69,6 +69,7 @@
 //	id 7  started  uvarint, milliseconds since 1970 by that node's clock
 //	id 8  standing uvarint: 1 serving, 2 yielding, 3 cut off, 4 returning; see [Standing]
 //	id 9  links    uvarint, number of a comet's two-way links
+//	id 10 inbound  uvarint, number of links that lead to a comet, but not back
 //
 // Name, tag and role are required, and name and tag must match the node's name in the gossip. Unknown ids are
 // skipped, and higher versions are read the same way, so that nodes of different releases can form a cluster.

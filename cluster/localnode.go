@@ -16,6 +16,7 @@ type status struct {
 type rank struct {
 	standing Standing
 	links    int
+	inbound  int
 }
 
 // localNode holds the metadata that this node announces.
@@ -61,7 +62,7 @@ func (l *localNode) meta() []byte {
 	l.announced, l.reranked = l.current, false
 	n := l.node
 	n.State, n.Load = l.current.state, l.current.load
-	n.Standing, n.Links = l.rank.standing, l.rank.links
+	n.Standing, n.Links, n.Inbound = l.rank.standing, l.rank.links, l.rank.inbound
 	l.mu.Unlock()
 	return encodeMeta(n)
 }

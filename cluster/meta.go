@@ -25,6 +25,7 @@ const (
 	fieldStarted  = 7
 	fieldStanding = 8
 	fieldLinks    = 9
+	fieldInbound  = 10
 )
 
 // encodeMeta encodes a node's metadata. Config.Validate ensures that it fits in metaMax.
@@ -43,9 +44,10 @@ func encodeMeta(n Node) []byte {
 		b = appendField(b, fieldStarted, binary.AppendUvarint(nil, uint64(max(n.Started.UnixMilli(), 0))))
 	}
 	required := len(b)
-	if n.Standing != 0 || n.Links != 0 {
+	if n.Standing != 0 || n.Links != 0 || n.Inbound != 0 {
 		b = appendField(b, fieldStanding, binary.AppendUvarint(nil, uint64(n.Standing)))
 		b = appendField(b, fieldLinks, binary.AppendUvarint(nil, uint64(max(n.Links, 0))))
+		b = appendField(b, fieldInbound, binary.AppendUvarint(nil, uint64(max(n.Inbound, 0))))
 	}
 	if len(b) > metaMax {
 		return b[:required] // the longest URLs that Validate takes leave no room for a standing
@@ -90,7 +92,7 @@ func (n *Node) setField(id byte, value []byte) error {
 		n.Role = Role(value)
 	case fieldURL:
 		n.URL = string(value)
-	case fieldState, fieldLoad, fieldStarted, fieldStanding, fieldLinks:
+	case fieldState, fieldLoad, fieldStarted, fieldStanding, fieldLinks, fieldInbound:
 		v, used := binary.Uvarint(value)
 		if used != len(value) || used == 0 {
 			return fmt.Errorf("field %d is not a number", id)
@@ -115,6 +117,8 @@ func (n *Node) setNumber(id byte, v uint64) {
 		n.Standing = Standing(min(v, math.MaxUint8))
 	case fieldLinks:
 		n.Links = int(min(v, math.MaxInt32))
+	case fieldInbound:
+		n.Inbound = int(min(v, math.MaxInt32))
 	case fieldStarted:
 		// Year 9999: beyond it a time cannot even be printed.
 		n.Started = time.UnixMilli(int64(min(v, 253_402_300_799_000)))

@@ -92,10 +92,11 @@ type Node struct {
 	// Load is the number of sessions that the node has last announced.
 	Load int
 
-	// Standing and Links, the number of its two-way links, are what a comet has last announced with
-	// [Cluster.SetStanding].
+	// Standing, Links and Inbound are what a comet has last announced with [Cluster.SetStanding]. Links
+	// counts its two-way links, and Inbound the comets that reach it without such a link.
 	Standing Standing
 	Links    int
+	Inbound  int
 
 	// Started is when the incarnation was created, by the node's own clock.
 	Started time.Time

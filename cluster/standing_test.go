@@ -10,15 +10,15 @@ func TestStandingIsAnnouncedAsAChangeOfState(t *testing.T) {
 	t.Parallel()
 	want := Node{Name: "a", Tag: "t", Role: RoleComet, URL: "http://a/cometd", State: Up}
 	c := &Cluster{local: newLocalNode(want)}
-	want.Standing, want.Links = CutOff, 300
-	c.SetStanding(want.Standing, want.Links)
+	want.Standing, want.Links, want.Inbound = CutOff, 300, 2
+	c.SetStanding(want.Standing, want.Links, want.Inbound)
 	if state, _ := c.local.changes(); !state {
 		t.Error("it would wait like a load")
 	}
 	if got, err := decodeMeta(c.local.meta()); err != nil || got != want {
 		t.Errorf("got %+v, %v", got, err)
 	}
-	c.SetStanding(want.Standing, want.Links)
+	c.SetStanding(want.Standing, want.Links, want.Inbound)
 	if state, load := c.local.changes(); state || load {
 		t.Error("the same standing would be announced again")
 	}

@@ -74,10 +74,11 @@
 // # Stepping back
 //
 // A message crosses one link, so all comets that serve clients must be linked with each other. Each comet gossips its
-// [cluster.Standing] and its number of two-way links. Comets rank by that number; among equals, one that serves comes
-// before one that has stepped back, then the one that started first, then the lower name. A comet steps back after
-// [Config.StepBackAfter] without a two-way link to one that is up, serves and ranks higher. It goes on dialling, and
-// returns when no such comet has been left for a fifth of that time. [Cloud.CutOff] says whom it cannot reach.
+// [cluster.Standing] and its number of two-way links. Comets rank by that number; among equals, the one that more of
+// its unlinked comets can dial comes first, then one that has not stepped back, then the one that started first, then
+// the lower name. A comet steps back after [Config.StepBackAfter] without a two-way link to one that is up, serves and
+// ranks higher. It goes on dialling, and returns when no such comet has been left for a fifth of that time.
+// [Cloud.CutOff] says whom it cannot reach.
 //
 // Nobody steps back for a comet that is about to step back itself, or that gossips no standing, as those of CometD and
 // of earlier releases do not. Without gossip, no comet steps back.

@@ -59,8 +59,8 @@ func (r *report) String() string {
 	return "cut off from the cloud: cannot reach " + strings.Join(named, ", ")
 }
 
-// survey compares the links with a view. It returns this comet with its present number of two-way links
-// (zero if the view lacks it), and the comets that are up without such a link.
+// survey compares the links with a view. It returns this comet with its present numbers of links
+// (zero if the view lacks it), and the comets that are up without a two-way link.
 func (c *Cloud) survey(v *cluster.View) (self cluster.Node, unlinked []cluster.Node, gaps []gap) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -81,7 +81,12 @@ func (c *Cloud) survey(v *cluster.View) (self cluster.Node, unlinked []cluster.N
 			}
 		}
 	}
-	self.Links = 0
+	self.Links, self.Inbound = 0, 0
+	for _, p := range c.peers {
+		if slices.ContainsFunc(unlinked, func(n cluster.Node) bool { return n.URL == p.url }) {
+			self.Inbound++
+		}
+	}
 	for _, l := range c.links {
 		if l.twoWay() {
 			self.Links++

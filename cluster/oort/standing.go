@@ -67,11 +67,15 @@ func decide(v verdict, self cluster.Node, unlinked []cluster.Node, elapsed, pati
 
 func steppedBack(s cluster.Standing) bool { return s == cluster.CutOff || s == cluster.Returning }
 
-// outranks reports whether a stays when a and b have no link. Among equals it prefers the one that has the
-// clients, so that neither a newcomer nor the loss of a third comet moves them.
+// outranks reports whether a stays when a and b have no link. Among equals it prefers the one that can be
+// dialled: balancers may not reach the other either, and then nobody would serve. Next it prefers the one that
+// has the clients, so that neither a newcomer nor the loss of a third comet moves them.
 func outranks(a, b *cluster.Node) bool {
 	if a.Links != b.Links {
 		return a.Links > b.Links
+	}
+	if a.Inbound != b.Inbound {
+		return a.Inbound > b.Inbound
 	}
 	if steppedBack(a.Standing) != steppedBack(b.Standing) {
 		return steppedBack(b.Standing)

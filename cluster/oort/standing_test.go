@@ -33,6 +33,8 @@ func TestDecide(t *testing.T) {
 		{"fewer links", serving, func(n *cluster.Node) { older(n); n.Links = 0 }, time.Hour, serving},
 		{"older", serving, older, 10 * time.Second, cutOff},
 		{"a newcomer", serving, func(n *cluster.Node) { n.Links, n.Name, n.Started = 1, "a", began.Add(time.Second) }, time.Hour, serving},
+		{"a newcomer that can be dialled", serving, func(n *cluster.Node) { n.Links, n.Inbound, n.Started = 1, 1, began.Add(time.Second) }, 10 * time.Second, cutOff},
+		{"dialled, but with fewer links", serving, func(n *cluster.Node) { n.Links, n.Inbound = 0, 5 }, time.Hour, serving},
 		{"a lower name", serving, func(n *cluster.Node) { n.Links, n.Name = 1, "a" }, 10 * time.Second, cutOff},
 		{"a higher name", serving, equal, time.Hour, serving},
 		{"frozen", serving, func(n *cluster.Node) { n.State = cluster.Failed }, time.Hour, serving},

@@ -15,7 +15,7 @@ import (
 // standingMembers is what stepping back needs of [Members]; *cluster.Cluster has it.
 type standingMembers interface {
 	View() *cluster.View
-	SetStanding(standing cluster.Standing, links int)
+	SetStanding(standing cluster.Standing, links, inbound int)
 }
 
 // standingComet is what stepping back needs of a [Comet]; *comet.Server has it.
@@ -65,7 +65,7 @@ func (c *Cloud) keepStanding(ctx context.Context) {
 		// Time is counted in ticks, so that a comet that was frozen gets its time to link again.
 		was := steppedBack(v.standing)
 		v = decide(v, self, unlinked, period, patience)
-		members.SetStanding(v.standing, self.Links)
+		members.SetStanding(v.standing, self.Links, self.Inbound)
 		lasted = c.warnGaps(gaps, lasted)
 		r := &report{cutOff: steppedBack(v.standing), gaps: gaps}
 		c.report.Store(r)

@@ -87,7 +87,8 @@ func TestWrongSecretStepsBack(t *testing.T) {
 	c.stands("<nil>")
 }
 
-func TestCometReturnsWhenItTrustsTheOther(t *testing.T) {
+// The older comet steps back, because balancers may not trust its certificate either.
+func TestUntrustedCometStepsBackUntilItIsTrusted(t *testing.T) {
 	t.Parallel()
 	old, renewed := tlstest.New(t), tlstest.New(t)
 	trusting := func(a *tlstest.Authority) *tls.Config {
@@ -103,13 +104,13 @@ func TestCometReturnsWhenItTrustsTheOther(t *testing.T) {
 	p := secure(t, nil, renewed, renewed, zap.NewNop())
 	p.change = func(c *oort.Config) { c.GetTLS = trust.Load }
 	b, _ := gossiping(t, "b", p, seed)
-	b.stands("cut off from the cloud: cannot reach a (its certificate is not trusted)")
-	a.shows(`halley_oort_unreachable{comet="b",reason="one_way"} 1`)
+	a.stands("cut off from the cloud: cannot reach b (it does not link back; its log says why)")
+	b.shows(`halley_oort_unreachable{comet="a",reason="certificate"} 1`)
+	b.stands("<nil>")
 
 	trust.Store(trusting(renewed))
-	b.stands("<nil>")
-	b.shows("halley_oort_cut_off 0")
+	a.stands("<nil>")
+	a.shows("halley_oort_cut_off 0")
 	mesh(t, a, b)
-	b.trust = trust.Load()
-	b.user(t) // its handshake is taken again
+	a.user(t) // its handshake is taken again
 }
