@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/internal/tarpit"
 )
 
@@ -120,8 +121,12 @@ func (s *shortLived) slows(clientID string) bool {
 	return place.id == h && place.lost > 0
 }
 
-// slowLoser delays the "session lost" answer to a client that keeps losing its sessions.
+// slowLoser delays the "session lost" answer to a client that keeps losing its sessions. To be moved by a
+// drain is no such loss: in rolling restarts it may happen to any client, again and again.
 func (b *Balancer) slowLoser(rq *request) {
+	if c := b.fleet.Owner(rq.ClientID); c != nil && c.Is(lifecycle.Draining) {
+		return
+	}
 	now := time.Now()
 	if delay := b.shortLived.lost(rq.conf.address(rq.IP), rq.ClientID, now); delay > 0 && !b.isStopping() {
 		b.rest(rq, delay, nil)
