@@ -29,17 +29,18 @@ type story struct {
 func TestAdminAndLogOfACloud(t *testing.T) {
 	s := &story{t: t, answers: map[string]bool{}}
 	s.tell()
+	s.spare()
 	const answers = "admin.txt"
 	if *update != "" {
 		write(t, answers, slices.Collect(maps.Keys(s.answers)))
-		writeLog(t, s.log, false)
+		writeLog(t, s.log)
 	}
 	for _, line := range read(t, answers) {
 		if !s.answers[line] {
 			complain(t, answers, line, "it is not in the answer any more, or of another type")
 		}
 	}
-	checkLog(t, s.log, false)
+	checkLog(t, s.log)
 }
 
 func (s *story) tell() {
@@ -108,6 +109,18 @@ func (s *story) tell() {
 			s.fields("balancer --access-log", "", request)
 		}
 	}
+}
+
+// spare has both comets of a balancer stand still, which is more than it may give up.
+func (s *story) spare() {
+	c := cloud.New(s.t)
+	a, b := c.Comet("a"), c.Comet("b")
+	front := c.Balancer("front", "--check-interval", "100ms", "--check-timeout", "500ms")
+	front.Takes(a.Name)
+	front.Takes(b.Name)
+	a.Freeze()
+	b.Freeze()
+	s.logs("balancer", front.Process, "comet spared: too many fail at once")
 }
 
 // await waits for a condition. One that does not come true is no end of the story: what is missing by it is told by the

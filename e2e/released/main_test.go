@@ -7,7 +7,7 @@
 //	exits.txt     command lines, and the exit status of each
 //	metrics.txt   metrics with their labels
 //	admin.txt     routes of the admin listeners, and the fields of what they answer; those of the access log
-//	logs.txt      lines of the log: level, message and fields
+//	logs.txt      what a cloud logs of its main events: level, message and fields
 //
 // Everything on a list is still there and of the same type. More may be there. What was wrong in the release, and is
 // otherwise now on purpose, stands in exceptions.txt with the reason. After a release the lists are made anew from a

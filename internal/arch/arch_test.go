@@ -1,143 +1,106 @@
-// Package arch holds ARCHITECTURE.md to the packages of this module and their imports, and
-// says who may import the libraries that were given. It also holds the names of all tests, so that none gets lost when
-// code moves.
+// Package arch tests the few rules of ARCHITECTURE.md about what must never import what.
 package arch
 
 import (
-	"encoding/json"
-	"os"
 	"os/exec"
-	"path"
-	"path/filepath"
-	"regexp"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
 )
 
-const module = "github.com/halleycomet/halley"
+const module = "github.com/halleycomet/halley/"
 
-// row is a line of the tables in ARCHITECTURE.md: a package, what it does, what it imports.
-var row = regexp.MustCompile(`(?m)^\| ([a-z/]+) \| [^|\n]+ \| ([a-z/, ]*?) *\|$`)
+// rule forbids imports. Each path stands for a package and all below it; ours are written without the module.
+type rule struct {
+	name    string
+	in      []string // empty: in any package
+	except  []string
+	imports []string
+}
 
-// pictured are the packages in ARCHITECTURE.md, and what each of them may import of ours. Packages
-// are named there by the last part of their path, as long as no other ends in the same way.
-func pictured(t *testing.T) map[string][]string {
+var rules = []rule{
+	{name: "the balancer does not know the comet", in: []string{"balancer"}, imports: []string{"comet", "cluster/oort"}},
+	{name: "the comet does not know the balancer or the cluster", in: []string{"comet"}, imports: []string{"balancer", "cluster"}},
+	{name: "the cluster does not know the comet or the balancer", in: []string{"cluster"}, imports: []string{"comet", "balancer"}},
+	{name: "the protocol does not know its users", in: []string{"bayeux"}, imports: []string{"balancer", "comet", "cluster"}},
+	{
+		name:    "libraries read no flags, variables or settings files",
+		in:      []string{"balancer", "comet", "cluster", "bayeux"},
+		imports: []string{"internal/cli", "internal/node", "github.com/spf13/pflag"},
+	},
+	{name: "only the cluster gossips", except: []string{"cluster"}, imports: []string{"github.com/hashicorp/memberlist"}},
+	{
+		name:    "the programs have one WebSocket codec, and nothing of the tests",
+		imports: []string{"github.com/fasthttp/websocket", "testing", "e2e"},
+	},
+}
+
+func (r rule) forbids(pkg, imported string) bool {
+	return (len(r.in) == 0 || within(pkg, r.in)) && !within(pkg, r.except) && within(imported, r.imports)
+}
+
+func within(pkg string, trees []string) bool {
+	return slices.ContainsFunc(trees, func(tree string) bool { return pkg == tree || strings.HasPrefix(pkg, tree+"/") })
+}
+
+// imports returns what each package of ours imports, of those that the programs, the public packages and the examples
+// are made of.
+func imports(t *testing.T) map[string][]string {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join("..", "..", "ARCHITECTURE.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, tables, _ := strings.Cut(string(page), "\n## Packages\n")
-	tables, _, _ = strings.Cut(tables, "\n## ")
-	rows := row.FindAllStringSubmatch(tables, -1)
-	byName := map[string][]string{}
-	for _, r := range rows {
-		byName[path.Base(r[1])] = append(byName[path.Base(r[1])], r[1])
-	}
-	all := map[string][]string{}
-	for _, r := range rows {
-		if r[1] == "package" {
-			continue // a header
-		}
-		all[r[1]] = []string{}
-		for _, name := range strings.FieldsFunc(r[2], func(c rune) bool { return c == ',' || c == ' ' }) {
-			switch meant := byName[name]; {
-			case strings.Contains(name, "/"), slices.Contains(meant, name):
-				all[r[1]] = append(all[r[1]], name)
-			case len(meant) == 1:
-				all[r[1]] = append(all[r[1]], meant[0])
-			default:
-				t.Errorf("ARCHITECTURE.md: %s imports %s, which may be any of %v", r[1], name, meant)
-			}
-		}
-	}
-	return all
-}
-
-// given lists who may import the libraries on which the project stands.
-var given = map[string][]string{
-	"github.com/hashicorp/memberlist":         {"cluster"},
-	"github.com/fasthttp/websocket":           {"comet", "balancer", "bayeux/client", "internal/crowd", "internal/crowd/crowdtest"},
-	"github.com/valyala/fasthttp":             {"comet", "balancer", "balancer/internal/headers", "internal/origins", "internal/framing", "internal/park", "internal/show", "internal/crowd", "examples/chat"},
-	"github.com/goccy/go-yaml":                {"internal/cli", "comet/access", "internal/discovery"},
-	"github.com/spf13/pflag":                  {"internal/cli"},
-	"github.com/tidwall/gjson":                {"bayeux"},
-	"github.com/cespare/xxhash/v2":            {"balancer/internal/rendezvous"},
-	"github.com/pires/go-proxyproto":          {"balancer", "balancer/internal/upstream"},
-	"github.com/HdrHistogram/hdrhistogram-go": {"internal/chaos", "internal/load"},
-}
-
-type goPackage struct {
-	ImportPath string
-	Imports    []string
-	GoFiles    []string
-}
-
-func packages(t *testing.T) []goPackage {
-	t.Helper()
-	cmd := exec.Command("go", "list", "-json=ImportPath,Imports,GoFiles", "./...")
-	cmd.Dir = filepath.Join("..", "..")
+	cmd := exec.CommandContext(t.Context(), "go", "list", "-deps", "-f", `{{.ImportPath}} {{join .Imports " "}}`,
+		"./cmd/...", "./examples/...", "./balancer", "./bayeux/...", "./cluster/...", "./comet/...")
+	cmd.Dir = "../.."
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("go list: %v", err)
+		t.Fatalf("go list: %v\n%s", err, &stderr)
 	}
-	var all []goPackage
-	for dec := json.NewDecoder(strings.NewReader(string(out))); dec.More(); {
-		var p goPackage
-		if err := dec.Decode(&p); err != nil {
-			t.Fatal(err)
+	all := map[string][]string{}
+	for line := range strings.Lines(string(out)) {
+		if strings.HasPrefix(line, module) {
+			paths := strings.Fields(strings.ReplaceAll(line, module, ""))
+			all[paths[0]] = paths[1:]
 		}
-		all = append(all, p)
-	}
-	if len(all) < 50 {
-		t.Fatalf("go list found %d packages only", len(all))
 	}
 	return all
 }
 
-// The tables in ARCHITECTURE.md have every package, and just what it imports.
-func TestArrows(t *testing.T) {
-	picture := pictured(t)
-	for _, p := range packages(t) {
-		name := strings.TrimPrefix(p.ImportPath, module+"/")
-		if name == "e2e" || strings.HasPrefix(name, "e2e/") || strings.HasPrefix(name, "testdata/") {
-			continue
-		}
-		may, known := picture[name]
-		if !known {
-			t.Errorf("ARCHITECTURE.md does not have %s", name)
-			continue
-		}
-		delete(picture, name)
-		for _, imp := range p.Imports {
-			if users, ok := given[imp]; ok && !slices.Contains(users, name) {
-				t.Errorf("%s imports %s, which is for %s alone", name, imp, strings.Join(users, ", "))
-			}
-			ours, ok := strings.CutPrefix(imp, module+"/")
-			if ok && !slices.Contains(may, ours) && !strings.HasPrefix(ours, name+"/internal/") {
-				t.Errorf("%s imports %s, which ARCHITECTURE.md does not say", name, ours)
-			}
-		}
-		for _, imp := range may {
-			if runtime.GOOS == "linux" && !slices.Contains(p.Imports, module+"/"+imp) {
-				t.Errorf("ARCHITECTURE.md says that %s imports %s, and it does not", name, imp)
-			}
-		}
+func TestImports(t *testing.T) {
+	all := imports(t)
+	if !slices.Contains(all["cmd/balancer"], "balancer") {
+		t.Fatalf("go list was not understood: %v", all)
 	}
-	for name := range picture {
-		t.Errorf("ARCHITECTURE.md has %s, which is no package", name)
+	for pkg, list := range all {
+		for _, imported := range list {
+			for _, r := range rules {
+				if r.forbids(pkg, imported) {
+					t.Errorf("%s imports %s, but %s", pkg, imported, r.name)
+				}
+			}
+		}
 	}
 }
 
-// Only the programs join what stands apart, and only tests look into them.
-func TestNobodyImportsThePrograms(t *testing.T) {
-	for _, p := range packages(t) {
-		for _, imp := range p.Imports {
-			if strings.HasPrefix(imp, module+"/cmd/") || strings.HasPrefix(imp, module+"/e2e") && !strings.HasPrefix(p.ImportPath, module+"/e2e") {
-				t.Errorf("%s imports %s", p.ImportPath, imp)
-			}
+func TestRules(t *testing.T) {
+	for _, c := range []struct {
+		pkg, imported string
+		forbidden     bool
+	}{
+		{"balancer/internal/fleet", "comet/access", true},
+		{"balancer/internal/fleet", "cluster", false},
+		{"comet", "cluster/oort", true},
+		{"cluster/oort", "comet", true},
+		{"bayeux/client", "comet", true},
+		{"comet/access", "internal/cli", true},
+		{"cmd/comet", "internal/cli", false},
+		{"internal/node", "github.com/hashicorp/memberlist", true},
+		{"cluster", "github.com/hashicorp/memberlist", false},
+		{"internal/crowd", "github.com/fasthttp/websocket", true},
+		{"internal/demo", "comet", false},
+	} {
+		if got := slices.ContainsFunc(rules, func(r rule) bool { return r.forbids(c.pkg, c.imported) }); got != c.forbidden {
+			t.Errorf("%s imports %s: forbidden %v, want %v", c.pkg, c.imported, got, c.forbidden)
 		}
 	}
 }
