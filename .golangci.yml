@@ -2,7 +2,8 @@
 version: "2"
 
 run:
-  timeout: 5m
+  timeout: 10m
+  build-tags: [e2e, bounds, full]
 
 issues:
   # All of them at once.

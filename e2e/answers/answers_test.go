@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package answers holds every answer that the balancer, or a comet, gives in its own name against unmodified clients
 // of each family, with their default options: whatever one is told, it is connected again by itself, has subscribed
 // as its family does, and gets messages.

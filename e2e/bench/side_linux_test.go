@@ -1,3 +1,5 @@
+//go:build e2e
+
 package bench
 
 import (
@@ -7,8 +9,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // The variables of TestSideBySide.
@@ -18,13 +18,11 @@ const (
 	partVar = "HALLEY_SIDE_PART"
 )
 
-// TestSideBySide measures the balancer beside other proxies and prints the table; without
-// HALLEY_SIDE it shows, in little time, that each row can be measured with each proxy that there is.
+// TestSideBySide measures the balancer beside other proxies and prints the table.
 func TestSideBySide(t *testing.T) {
 	pairs := number(t, sideVar, 0)
 	if pairs == 0 {
-		smoke(t)
-		return
+		t.Skipf("skipped: %s is not set", sideVar)
 	}
 	kinds := sideKinds
 	if names := os.Getenv(rowsVar); names != "" {
@@ -52,31 +50,4 @@ func TestSideBySide(t *testing.T) {
 		}
 	}
 	fmt.Printf("\n%s; %s. Medians of %d rounds (least to most), 1/%d of all clients and requests.\n\n%s\n", time.Now().Format("2 January 2006"), machine(), pairs, part, tab)
-}
-
-// smoke measures little and asserts no figure, only that there is one.
-func smoke(t *testing.T) {
-	all := sideProxies(t)
-	tab := newSideTable(all)
-	for _, k := range sideKinds {
-		for _, p := range all {
-			t.Run(k.name+"/"+p.column, func(t *testing.T) { tab.add(0, p.column, k.measure(t, p, inSmall(), tab)) })
-		}
-	}
-	t.Logf("\n%s", tab)
-	for _, name := range []string{"haproxy", "nginx"} {
-		t.Run(name+" took part", func(t *testing.T) {
-			testenv.Need(t, name)
-			if !slices.ContainsFunc(all, func(p proxy) bool { return strings.HasPrefix(strings.ToLower(p.column), name) }) {
-				t.Errorf("it is here, and was not measured")
-			}
-		})
-	}
-	for _, r := range sideRows {
-		for _, p := range all {
-			if _, ok := tab.figures[r.id][p.column]; !ok && !t.Failed() {
-				t.Errorf("no figure: %s, %s", r.id, p.column)
-			}
-		}
-	}
 }

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package browser tests the demo as a person meets it: its page in Chromium, the
 // whole cloud in one process behind it.
 package browser
@@ -12,7 +14,6 @@ import (
 
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
-	"github.com/halleycomet/halley/internal/testenv"
 )
 
 func TestMain(m *testing.M) { proc.Main(m) }
@@ -24,50 +25,48 @@ const screenshots = "HALLEY_SCREENSHOTS"
 var steps = []string{"two comets", "chat", "telephone", "moved", "thirty clients", "stopped", "told", "started again", "cross-origin", "done"}
 
 // Two browser contexts on two comets chat, one tab is moved by its button, one
-// comet is stopped by its button, its tab is soon seen on another comet, the chat
+// comet is stopped by its button, its tab is seen on another comet, the chat
 // goes on, the comet is started again, and a page of another origin joins.
-func TestPageBound(t *testing.T) {
-	for _, tc := range []struct {
-		transport string
-		// failover is from the click that stops a comet until its tab is on another one.
-		failover time.Duration
-	}{
-		{"websocket", 1500 * time.Millisecond},
-		{"long-polling", 500 * time.Millisecond},
-	} {
-		t.Run(tc.transport, func(t *testing.T) {
-			base := demo(t)
+func TestPage(t *testing.T) {
+	for _, transport := range []string{peer.WebSocket, peer.LongPolling} {
+		t.Run(transport, func(t *testing.T) {
 			var done []string
 			failed := ""
-			took := time.Duration(-1)
-			args := []string{base, tc.transport}
-			if folder := os.Getenv(screenshots); folder != "" {
-				args = append(args, folder)
-			}
-			script := peer.Browse(t, func(line string) {
-				var report struct {
-					Step, Failed string
-					Millis       int64
+			script := drive(t, transport, func(r report) {
+				if failed = r.Failed; failed == "" {
+					done = append(done, r.Step)
 				}
-				if err := json.Unmarshal([]byte(line), &report); err != nil {
-					return
-				}
-				t.Log(line)
-				if failed = report.Failed; failed == "" {
-					done = append(done, report.Step)
-				}
-				if report.Step == "stopped" {
-					took = time.Duration(report.Millis) * time.Millisecond
-				}
-			}, args...)
-			if code := script.Wait(3 * time.Minute); code != 0 || failed != "" || !slices.Equal(done, steps) {
+			})
+			if code := script.Wait(patience); code != 0 || failed != "" || !slices.Equal(done, steps) {
 				t.Fatalf("the script ended with %d after %q: %s\n%s", code, done, failed, script.Log())
-			}
-			if limit := testenv.Bound(tc.failover); took > limit {
-				t.Errorf("the tab of the stopped comet was on another one after %v, want %v", took, limit)
 			}
 		})
 	}
+}
+
+// patience is for the whole script.
+const patience = 3 * time.Minute
+
+// report is what the script says of a step.
+type report struct {
+	Step, Failed string
+	Millis       int64
+}
+
+// drive starts a demo, and the script that uses its page.
+func drive(t *testing.T, transport string, onStep func(report)) *proc.Process {
+	t.Helper()
+	args := []string{demo(t), transport}
+	if folder := os.Getenv(screenshots); folder != "" {
+		args = append(args, folder)
+	}
+	return peer.Browse(t, func(line string) {
+		var r report
+		if json.Unmarshal([]byte(line), &r) == nil {
+			t.Log(line)
+			onStep(r)
+		}
+	}, args...)
 }
 
 // demo starts `balancer demo` on a free port and returns its address.

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package chaos runs the program `comet chaos` against our comet and the servers of others, unchanged, with and without
 // a balancer before them, and compares what it reports with what is known otherwise: by the servers' own
 // counters, by how many clients it had, and by what the libraries do whose decisions it imitates.

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package faye tests our comet with the unmodified client of Faye, a Bayeux client of another
 // family, in Node. Its other transports want a browser: see e2e/browser.
 package faye

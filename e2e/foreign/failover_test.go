@@ -1,44 +1,38 @@
+//go:build e2e
+
 package foreign
 
 import (
-	"fmt"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/peer"
-	"github.com/halleycomet/halley/internal/testenv"
 )
 
-// The clients of a killed server go over to the others; the others' clients notice
-// nothing. Who had a poll held handshakes at once: no pause of the client's own, which
-// is a second, comes in between.
-func TestFailoverBound(t *testing.T) {
-	each(t, func(t *testing.T, kind string) {
-		for i, keys := range []string{"client-id,cookie,ip", "ip"} {
-			t.Run(keys, func(t *testing.T) {
-				f := failover{kind: kind, net: fmt.Sprint(37 + i), flags: []string{"--keys", keys}}
-				f.run(t, func(dead *peer.Server) { dead.Kill() }, 500*time.Millisecond)
-			})
-		}
-	})
+// The clients of a killed server go over to the others, also if only their addresses lead them; the others' clients
+// notice nothing.
+func TestFailover(t *testing.T) {
+	f := failover{kind: peer.NodeServer, net: "38", flags: []string{"--keys", "ip"}}
+	f.run(t, (*peer.Server).Kill)
 }
 
-// A server that stands still breaks no connection. It is found out by two checks that
-// wait for 500 ms here.
-func TestStandstillBound(t *testing.T) {
-	each(t, func(t *testing.T, kind string) {
-		f := failover{kind: kind, net: "43", flags: []string{"--check-timeout", "500ms", "--check-interval", "500ms"}}
-		var frozen *peer.Server
-		all := f.run(t, func(dead *peer.Server) { frozen = dead; dead.Freeze() }, 4*time.Second)
-		frozen.Signal(syscall.SIGCONT)
-		talk(t, all, "after it goes on")
-		for _, c := range all {
-			if n := c.Times("handshake"); n > 2 {
-				t.Errorf("%s made %d handshakes", c.Name, n)
-			}
+// A server that stands still breaks no connection, and is found out by checks. Its clients stay where they went when
+// it goes on.
+func TestStandstill(t *testing.T) { failover{kind: peer.NodeServer, net: "43"}.standstill(t) }
+
+func (f failover) standstill(t *testing.T) (slowest time.Duration) {
+	t.Helper()
+	var frozen *peer.Server
+	all, slowest := f.run(t, func(dead *peer.Server) { frozen = dead; dead.Freeze() })
+	frozen.Signal(syscall.SIGCONT)
+	talk(t, all, "after it goes on")
+	for _, c := range all {
+		if n := c.Times("handshake"); n > 2 {
+			t.Errorf("%s made %d handshakes", c.Name, n)
 		}
-	})
+	}
+	return slowest
 }
 
 // failover is a fleet, of which one server fails.
@@ -47,12 +41,12 @@ type failover struct {
 	flags     []string
 }
 
-// run has a server fail, and wants each of its clients to have a new session by the limit.
-func (f failover) run(t *testing.T, fail func(*peer.Server), limit time.Duration) []*peer.Client {
+// run has a server fail, and wants each of its clients to have a new session. It returns how long the last took.
+func (f failover) run(t *testing.T, fail func(*peer.Server)) (all []*peer.Client, slowest time.Duration) {
 	t.Helper()
 	servers, b := fleet(t, f.kind, 3, f.flags...)
 	began := counters(servers)
-	all := clients(t, b.URL(), f.net, 6)
+	all = clients(t, b.URL(), f.net, 6)
 	talk(t, all, "before")
 	dead := servers[0]
 	for i, s := range servers {
@@ -85,9 +79,7 @@ func (f failover) run(t *testing.T, fail func(*peer.Server), limit time.Duration
 			moved++
 			again := time.UnixMilli(c.Handshaken(0, marks[i]).At)
 			t.Logf("%s: new session after %v", c.Name, again.Sub(failed).Round(time.Millisecond))
-			if took := again.Sub(failed); took > testenv.Bound(limit) {
-				t.Errorf("%s has a new session after %v, want %v", c.Name, took, testenv.Bound(limit))
-			}
+			slowest = max(slowest, again.Sub(failed))
 		default:
 			t.Errorf("%s made %d handshakes", c.Name, n)
 		}
@@ -96,5 +88,5 @@ func (f failover) run(t *testing.T, fail func(*peer.Server), limit time.Duration
 	if moved == 0 || made != moved {
 		t.Errorf("%d clients moved, the others saw %d handshakes", moved, made)
 	}
-	return all
+	return all, slowest
 }

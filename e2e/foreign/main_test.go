@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package foreign tests the balancer in front of a fleet that is not ours: servers of
 // CometD in Java, or cometd-nodejs-server, that know nothing of it and of each other.
 package foreign

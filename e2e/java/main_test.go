@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package java tests clouds of our comets and CometD's own Java servers.
 package java
 

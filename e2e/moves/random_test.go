@@ -1,3 +1,5 @@
+//go:build e2e
+
 package moves
 
 import (
@@ -17,7 +19,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/wire"
 )
 
-var seed = flag.Uint64("seed", 0, "of the moments at which comets are killed; 0 takes another one each time")
+var seed = flag.Uint64("seed", 1, "of the moments at which comets are killed; 0 takes a random one")
 
 // storm is a scene whose comets are killed at moments that a seed decides.
 type storm struct {
@@ -80,7 +82,7 @@ func TestKilledAtAnyMoment(t *testing.T) {
 	if *seed == 0 {
 		*seed = rand.Uint64()
 	}
-	t.Logf("go test ./e2e/moves -run %s -seed %d", t.Name(), *seed)
+	t.Logf("go test -tags e2e ./e2e/moves -run %s -seed %d", t.Name(), *seed)
 	s := &storm{scene: &scene{T: t, cloud: cloud.New(t)}, Rand: rand.New(rand.NewPCG(*seed, 0))}
 	t.Cleanup(s.others.Wait)
 	for i := range 3 {

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package node tests Halley with unmodified CometD JavaScript clients, versions 8
 // and 7, over WebSocket and long-polling, each in a process of its own and bound
 // to an address of its own.

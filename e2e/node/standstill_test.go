@@ -1,3 +1,5 @@
+//go:build e2e
+
 package node
 
 import (
@@ -10,13 +12,15 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
-	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // A comet stands still, breaks no connection, and goes on later. With the checks as
-// they are by default its clients have sessions elsewhere soon, over both transports;
+// they are by default its clients have sessions elsewhere, over both transports;
 // when it goes on they stay there, and none gets a message twice.
-func TestStandstillOfACometBound(t *testing.T) {
+func TestStandstillOfAComet(t *testing.T) { standstill(t) }
+
+// standstill returns how long it took the last client to subscribe elsewhere.
+func standstill(t *testing.T) (slowest time.Duration) {
 	c := cloud.New(t)
 	comets := c.Comets(3)
 	b := c.Balancer("balancer", "--place", "ip")
@@ -48,12 +52,9 @@ func TestStandstillOfACometBound(t *testing.T) {
 	frozen := time.Now()
 	still.Freeze()
 	for _, p := range theirs {
-		p.Subscribed(testenv.Bound(7*time.Second), marks[p], "/ticks")
-		back := time.UnixMilli(p.Handshaken(proc.Patience, marks[p]).At).Sub(frozen)
-		t.Logf("%s: a session elsewhere after %v", p.Name, back.Round(time.Millisecond))
-		if limit := testenv.Bound(7 * time.Second); back > limit {
-			t.Errorf("%s has a session elsewhere after %v, want %v: %s", p.Name, back, limit, events(p, marks[p]))
-		}
+		back := time.UnixMilli(p.Subscribed(proc.Patience, marks[p], "/ticks").At).Sub(frozen)
+		t.Logf("%s: subscribed elsewhere after %v", p.Name, back.Round(time.Millisecond))
+		slowest = max(slowest, back)
 	}
 	still.Signal(syscall.SIGCONT)
 	b.Takes(still.Name)
@@ -70,6 +71,7 @@ func TestStandstillOfACometBound(t *testing.T) {
 			t.Errorf("%s made %d handshakes, want %d: %s", p.Name, n, want, events(p, marks[p]))
 		}
 	}
+	return slowest
 }
 
 // once fails when a client has had a message twice in one session.

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package released holds today's tree against the lists of testdata/released: what the last release offered to programs,
 // scripts, dashboards and filters of logs, and what must therefore go on working.
 //
@@ -14,7 +16,7 @@
 // checkout of it, whose path is absolute:
 //
 //	git worktree add /tmp/release COMMIT
-//	go test ./e2e/released -update=/tmp/release
+//	go test -tags e2e ./e2e/released -update=/tmp/release
 package released
 
 import (

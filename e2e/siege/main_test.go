@@ -1,3 +1,5 @@
+//go:build e2e && bounds && full
+
 // Package siege tests what crowds and slow clients do to a balancer and its comets, and to
 // everybody else: thousands that come back at once, that wait for a comet, or that take or
 // send next to nothing.
