@@ -25,6 +25,7 @@ func TestCompose(t *testing.T) {
 	if testenv.Race {
 		t.Skip("skipped: the programs run in containers, where the race detector sees nothing")
 	}
+	proc.ChangesInterfaces(t)
 	p := newProject(t)
 
 	out, err := p.compose("up", "-d")

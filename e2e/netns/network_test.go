@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/internal/testenv"
 )
 
@@ -32,7 +33,7 @@ type network struct {
 func newNetwork(t *testing.T) *network {
 	t.Helper()
 	testenv.Need(t, "netns")
-	// The device and the routes of the test before may take a moment to go.
+	proc.ChangesInterfaces(t)
 	pid, nth := os.Getpid(), networks.Add(1)
 	n := &network{
 		t:      t,
@@ -47,6 +48,12 @@ func newNetwork(t *testing.T) *network {
 	if err := n.open(); err != nil {
 		t.Fatal(err)
 	}
+	// With its namespace it would go only some time after the test.
+	t.Cleanup(func() {
+		if err := ip("link del " + n.uplink); err != nil {
+			t.Error(err)
+		}
+	})
 	return n
 }
 

@@ -35,6 +35,7 @@ func browse(tb testing.TB, script string, onLine func(string), args ...string) *
 		tb.Fatal(err)
 	}
 	d := dir(tb, "browser")
+	proc.KeepsInterfaces(tb)
 	return proc.Start(tb, proc.Spec{
 		Name: "browser", Path: "node", Args: append([]string{filepath.Join(d, script)}, args...),
 		Dir: d, Env: []string{"CHROMIUM=" + path}, OnLine: onLine,

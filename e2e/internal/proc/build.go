@@ -23,8 +23,21 @@ var programs = map[string]func() error{
 // started, by tests that look at a release.
 var Source string
 
-// directory is where this test binary's programs are; Main removes it.
-var directory = sync.OnceValues(func() (string, error) { return os.MkdirTemp("", "halley-e2e-") })
+// directory is where this test binary's programs are; Main removes it. It lies in one that all test binaries share.
+var directory = sync.OnceValues(func() (string, error) {
+	root, err := Root()
+	if err != nil {
+		return "", err
+	}
+	shared := filepath.Join(root, "bin", "test")
+	if testenv.Race {
+		shared += "-race"
+	}
+	if err := os.MkdirAll(shared, 0o755); err != nil {
+		return "", err
+	}
+	return os.MkdirTemp(shared, "run-")
+})
 
 // Main runs the tests of a package that starts our programs, and clears away what
 // was built for them. TestMain calls it.
@@ -38,7 +51,7 @@ func Main(m *testing.M) {
 
 // Program returns the path of one of our programs, "balancer", "comet", "bare" (with
 // which the comet is compared) or "backend" (which stands behind the balancer and others when they are
-// compared), built once for all tests of the binary, with the race detector when they have it.
+// compared), built once for all tests, with the race detector when they have it.
 func Program(tb testing.TB, name string) string {
 	tb.Helper()
 	if err := programs[name](); err != nil {
@@ -48,12 +61,20 @@ func Program(tb testing.TB, name string) string {
 	return filepath.Join(dir, name)
 }
 
+// build brings the shared program up to date, which go build does without linking if it is, and gives this test binary
+// a link of its own: a later build replaces the shared file.
 func build(name, path string) error {
 	dir, err := directory()
 	if err != nil {
 		return fmt.Errorf("make a directory for the programs: %w", err)
 	}
-	args := []string{"build", "-o", filepath.Join(dir, name)}
+	shared := filepath.Join(filepath.Dir(dir), name)
+	unlock, err := Lock(shared + ".lock")
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	args := []string{"build", "-o", shared}
 	if testenv.Race {
 		args = append(args, "-race")
 	}
@@ -66,7 +87,7 @@ func build(name, path string) error {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("go %v: %w\n%s", cmd.Args[1:], err, out)
 	}
-	return nil
+	return os.Link(shared, filepath.Join(dir, name))
 }
 
 // Root returns the directory of go.mod, above the working directory that go test

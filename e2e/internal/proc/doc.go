@@ -1,5 +1,5 @@
 // Package proc starts real processes for the end-to-end tests: the two programs,
-// built once for each test binary, and the clients and servers of others. It
+// built once into bin/test, and the clients and servers of others. It
 // waits for what they say, keeps what they print, and shows it when the test
 // fails.
 //
