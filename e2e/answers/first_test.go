@@ -17,7 +17,6 @@ func TestFirstSubscriptionBound(t *testing.T) {
 	const each = 12
 	kinds, hosts := openHosts(t, kinds, tlstest.New(t))
 	s := &scene{T: t, kinds: kinds, hosts: hosts, cloud: cloud.New(t)}
-	t.Cleanup(s.end)
 	comets := s.cloud.Comets(3)
 	s.cloud.Linked(comets...)
 	s.speak(comets[0])
@@ -31,7 +30,7 @@ func TestFirstSubscriptionBound(t *testing.T) {
 	served := s.back(func(*client) time.Duration { return testenv.Bound(5 * time.Second) }, kept)
 	for _, c := range served {
 		shook := 0
-		for _, e := range c.since(s.began) {
+		for _, e := range c.From(s.began) {
 			if e.Event == "handshake" {
 				shook++
 			}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/cloud"
+	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/e2e/internal/wire"
 	"github.com/halleycomet/halley/internal/testenv"
@@ -42,7 +43,7 @@ const slack = 15 * time.Second
 type scene struct {
 	*testing.T
 	kinds   []kind
-	hosts   map[string]*host
+	hosts   map[string]*peer.Host
 	cloud   *cloud.Cloud
 	flags   []string // of the balancer
 	front   *cloud.Balancer
@@ -52,13 +53,11 @@ type scene struct {
 	began   time.Time   // when the trouble did
 	since   time.Time   // from when on a client can be served
 	silent  atomic.Bool // no news
-	others  sync.WaitGroup
 }
 
 // play has all clients meet with an answer.
-func play(t *testing.T, a *answer, kinds []kind, hosts map[string]*host, authority *tlstest.Authority) {
+func play(t *testing.T, a *answer, kinds []kind, hosts map[string]*peer.Host, authority *tlstest.Authority) {
 	s := &scene{T: t, kinds: kinds, hosts: hosts, cloud: cloud.New(t)}
-	t.Cleanup(s.end)
 	args := a.comet
 	if args == nil && a.session == kept {
 		// Faye pauses for half of these 10 s, the default. On a busy machine, the process that has all its clients can lag by the rest.
@@ -95,9 +94,8 @@ func play(t *testing.T, a *answer, kinds []kind, hosts map[string]*host, authori
 
 // warmUp has one client of each kind come before all others do at the same time. In a JVM that has just started, many
 // first WebSockets take longer than the 5 s that CometD's client waits, and one that was never connected gives up.
-func warmUp(t *testing.T, kinds []kind, hosts map[string]*host, authority *tlstest.Authority) {
+func warmUp(t *testing.T, kinds []kind, hosts map[string]*peer.Host, authority *tlstest.Authority) {
 	s := &scene{T: t, hosts: hosts, cloud: cloud.New(t)}
-	t.Cleanup(s.end)
 	s.comet = s.start("comet")
 	s.speak(s.comet)
 	s.open(authority)
@@ -151,14 +149,6 @@ func (s *scene) open(authority *tlstest.Authority) {
 	s.front = s.cloud.Balancer("balancer", s.flags...)
 }
 
-// end has the clients leave while there is somebody to tell.
-func (s *scene) end() {
-	s.others.Wait()
-	for _, c := range s.clients {
-		c.tell(s.T, map[string]any{"cmd": "close"})
-	}
-}
-
 // enter brings a client of each kind.
 func (s *scene) enter(does string) {
 	s.Helper()
@@ -169,7 +159,9 @@ func (s *scene) enter(does string) {
 
 // every does something again and again, until it fails or the test ends.
 func (s *scene) every(pause time.Duration, do func(n int) error) {
-	s.others.Go(func() {
+	var doing sync.WaitGroup
+	s.Cleanup(doing.Wait) // before the clients and comets that it uses are gone
+	doing.Go(func() {
 		tick := time.NewTicker(pause)
 		defer tick.Stop()
 		for n := 0; do(n) == nil; n++ {
@@ -215,9 +207,9 @@ func (s *scene) chat() {
 	said := map[*client]int{}
 	s.every(500*time.Millisecond, func(n int) error {
 		for _, c := range all {
-			if said[c]-c.outcomes() < unheard {
+			if said[c]-c.Times("published") < unheard {
 				said[c]++
-				c.tell(s.T, map[string]any{"cmd": "publish", "channel": talk, "data": n, "ref": strconv.Itoa(n)})
+				c.Publish(talk, strconv.Itoa(n), strconv.Itoa(n))
 			}
 		}
 		return nil
@@ -297,31 +289,27 @@ func (s *scene) back(within func(*client) time.Duration, session fate) (served [
 // well wants clients to use the transport that they had, and to be heard; and to hear more after that.
 func (s *scene) well(clients []*client) {
 	s.Helper()
-	asked := map[*client]int{}
 	for _, c := range clients {
+		asked, ref := 0, ""
 		proc.Until(s.T, proc.Patience, fmt.Sprintf("%v is well", c), func() error {
-			ref := fmt.Sprint("end ", asked[c])
-			states, published := c.named("state", ""), c.named("published", ref)
-			var err error
+			published, known := c.Outcome(ref)
 			switch {
-			case asked[c] == 0:
-				err = errors.New("it was not asked yet")
-			case len(states) < asked[c] || len(published) == 0:
+			case ref == "":
+			case !known:
 				return fmt.Errorf("it does not answer:%s", c.story(s.began, s.since))
-			case states[asked[c]-1].Transport != c.transport: // Faye changes to its WebSocket when that is open
-				err = fmt.Errorf("it uses %s", states[asked[c]-1].Transport)
-			case !published[0].OK:
-				err = fmt.Errorf("a publish failed: %s", published[0].Error)
-			default:
-				if _, yes := c.served(s.began, time.UnixMilli(published[0].At), false); !yes {
+			case published.OK:
+				if _, yes := c.served(s.began, time.UnixMilli(published.At), false); !yes {
 					return fmt.Errorf("it hears nothing:%s", c.story(s.began, s.since))
 				}
 				return nil
 			}
-			asked[c]++
-			c.tell(s.T, map[string]any{"cmd": "state"})
-			c.tell(s.T, map[string]any{"cmd": "publish", "channel": talk, "data": "end", "ref": fmt.Sprint("end ", asked[c])})
-			return err
+			if got := c.Transport(); got != c.transport { // Faye changes to its WebSocket when that is open
+				return fmt.Errorf("it uses %s", got)
+			}
+			asked++
+			ref = fmt.Sprint("end ", asked)
+			c.Publish(talk, `"end"`, ref)
+			return fmt.Errorf("no publish has succeeded:%s", c.story(s.began, s.since))
 		})
 	}
 }
@@ -330,7 +318,7 @@ func (s *scene) well(clients []*client) {
 func (s *scene) went(clients []*client) {
 	s.Helper()
 	for _, c := range clients {
-		for _, e := range c.since(s.began) {
+		for _, e := range c.From(s.began) {
 			if e.Event == "handshake" && c.does != starts {
 				s.Errorf("%v: made a new session:%s", c, c.story(s.began, s.since))
 				break

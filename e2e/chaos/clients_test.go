@@ -3,12 +3,7 @@
 package chaos
 
 import (
-	"encoding/json"
 	"errors"
-	"fmt"
-	"net/http/httptest"
-	"path/filepath"
-	"sync"
 	"testing"
 	"time"
 
@@ -25,7 +20,7 @@ import (
 func TestBackLikeTheLibrariesBound(t *testing.T) {
 	all := []*library{{like: chaos.LikeJavaScript, project: "node8"}, {like: chaos.LikeJava, project: "java-client"}, {like: chaos.LikeFaye, project: "faye"}}
 	for _, l := range all {
-		l.start(t)
+		l.host = peer.StartHost(t, l.project, "")
 	}
 	t.Run("the server starts anew", func(t *testing.T) {
 		t.Parallel()
@@ -47,14 +42,16 @@ func TestBackLikeTheLibrariesBound(t *testing.T) {
 // beside has clients of both kinds at a server, and kills it.
 func beside(t *testing.T, all []*library, url string, server *proc.Process, before, after func()) {
 	t.Helper()
-	models := map[chaos.Kind]*model{}
+	models := map[chaos.Kind]*peer.Client{}
 	for _, l := range all {
 		for _, transport := range []crowd.Transport{crowd.WebSocket, crowd.LongPolling} {
-			models[chaos.Kind{Transport: transport, Cookies: true, Like: l.like}] = l.open(t, url, transport)
+			m := l.host.Open(t, peer.Options{Project: l.project, URL: url, Transport: string(transport), Defaults: true})
+			m.Subscribe("/models")
+			models[chaos.Kind{Transport: transport, Cookies: true, Like: l.like}] = m
 		}
 	}
 	for _, m := range models {
-		m.back(t, time.Time{})
+		back(t, m, time.Time{})
 	}
 	kill, now := killing(t, server)
 	r := begin(t, url, "--clients", "6", "--rooms", "1", "--publishers", "1", "--rate", "10", "--like", "mixed",
@@ -71,7 +68,7 @@ func beside(t *testing.T, all []*library, url string, server *proc.Process, befo
 	}
 	for _, g := range o.Groups {
 		m := models[g.Kind]
-		took, handshakes := m.back(t, began)
+		took, handshakes := back(t, m, began)
 		imitated := time.Duration(g.Back.Max * float64(time.Millisecond))
 		t.Logf("%s, %s: back after %v, its model after %v", g.Like, g.Transport, imitated.Round(time.Millisecond), took)
 		if g.Hit != 1 || g.Back.Count != 1 || handshakes != 1 {
@@ -83,112 +80,28 @@ func beside(t *testing.T, all []*library, url string, server *proc.Process, befo
 	}
 }
 
-// library is a library of others, in a process with many clients.
+// library is a library of others, whose clients are the models.
 type library struct {
 	like    chaos.Like
 	project string // its directory under testdata/clients
-	*proc.Process
-
-	mu     sync.Mutex
-	models map[string]*model // by their names there; guarded by mu
-}
-
-// start skips the test where the library cannot be run.
-func (l *library) start(t *testing.T) {
-	t.Helper()
-	nobody := httptest.NewServer(nil)
-	defer nobody.Close()
-	there := false
-	t.Run("needs "+l.project, func(t *testing.T) {
-		// Whoever is started has its packages installed.
-		peer.Start(t, peer.Options{Project: l.project, URL: nobody.URL, Transport: peer.LongPolling})
-		there = true
-	})
-	if !there {
-		t.SkipNow()
-	}
-	root, err := proc.Root()
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := proc.Spec{Name: l.project, Dir: filepath.Join(root, "testdata", "clients", l.project), OnLine: l.line, Path: "node", Args: []string{"client.js", "--many"}}
-	if l.like == chaos.LikeJava {
-		s.Path, s.Args = "java", []string{"-Xmx64m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-jar", "target/java-client.jar", "--many"}
-	}
-	l.models = map[string]*model{}
-	l.Process = proc.Start(t, s)
-	if l.like == chaos.LikeJava {
-		l.warmUp(t)
-	}
-}
-
-// warmUp has a JVM load its classes with a comet of its own: beside other work, that can take longer than the 5 s for which
-// CometD's client waits for a WebSocket.
-func (l *library) warmUp(t *testing.T) {
-	t.Helper()
-	url := cloud.New(t).Comet("warm-up").URL()
-	for _, transport := range []crowd.Transport{crowd.LongPolling, crowd.WebSocket} {
-		l.open(t, url, transport).back(t, time.Time{})
-	}
-}
-
-// line gives an event to its client.
-func (l *library) line(text string) {
-	var e struct {
-		Tab string `json:"tab"`
-		peer.Event
-	}
-	if json.Unmarshal([]byte(text), &e) != nil {
-		return
-	}
-	l.mu.Lock()
-	m := l.models[e.Tab]
-	l.mu.Unlock()
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.events = append(m.events, e.Event)
-}
-
-// model is a client of a library, with its default options.
-type model struct {
-	mu     sync.Mutex
-	events []peer.Event // guarded by mu
-}
-
-// open starts a client, which subscribes after each handshake.
-func (l *library) open(t *testing.T, url string, transport crowd.Transport) *model {
-	t.Helper()
-	m, name := &model{}, fmt.Sprintf("%s at %s", transport, url)
-	l.mu.Lock()
-	l.models[name] = m
-	l.mu.Unlock()
-	for _, line := range []string{
-		fmt.Sprintf(`{"tab":%q,"cmd":"open","url":%q,"transport":%q,"defaults":true}`, name, url, transport),
-		fmt.Sprintf(`{"tab":%q,"cmd":"subscribe","channel":"/models"}`, name),
-	} {
-		if err := l.Send(line); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return m
+	host    *peer.Host
 }
 
 // back waits until a client is connected and subscribed since a moment. It returns how long that took from when its
 // connection broke, and by how many handshakes. A pause that Faye's client causes by chance is left out.
-func (m *model) back(t *testing.T, since time.Time) (took time.Duration, handshakes int) {
+func back(t *testing.T, m *peer.Client, since time.Time) (took time.Duration, handshakes int) {
 	t.Helper()
 	proc.Until(t, patience, "a client is connected and subscribed", func() error {
-		m.mu.Lock()
-		defer m.mu.Unlock()
+		events := m.All()
 		var broke, connected, subscribed int64
 		var pause time.Duration
 		handshakes = 0
-		for i, e := range m.events {
+		for i, e := range events {
 			switch {
 			case e.At < since.UnixMilli():
 			case e.Event == "broken" && broke == 0:
 				broke = e.At
-			case peer.ClosedItself(m.events[:i+1]):
+			case peer.ClosedItself(events[:i+1]):
 				pause = peer.FayeRetry
 			case e.Event == "handshake":
 				handshakes++

@@ -28,8 +28,8 @@ func TestFaultsOverTLS(t *testing.T) {
 	authority := tlstest.New(t)
 	cert, key := authority.Pair(t, t.TempDir(), time.Now().Add(time.Hour))
 	hosts := []host{
-		{peer.StartMany(t, "java-client", authority), "java-client"},
-		{peer.StartMany(t, "node9", authority), "node9"},
+		{peer.StartHost(t, "java-client", authority.File), "java-client"},
+		{peer.StartHost(t, "node9", authority.File), "node9"},
 		{peer.StartBrowser(t, cert), "node8"},
 	}
 	for _, tc := range []struct {
@@ -123,7 +123,7 @@ func everybody(t *testing.T, hosts []host, url string) (all []*peer.Client) {
 
 // host is a process with many clients of a library.
 type host struct {
-	*peer.Browser
+	*peer.Host
 	project string
 }
 

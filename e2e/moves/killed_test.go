@@ -14,7 +14,6 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/internal/testenv"
-	"github.com/halleycomet/halley/internal/tlstest"
 )
 
 // A comet is killed under a few clients, again and again: 99 of 100 have a message from another one soon, over the
@@ -30,7 +29,7 @@ func TestKilledUnderFewBound(t *testing.T) {
 	for _, m := range s.comets {
 		s.speak(m, 30*time.Millisecond, 0)
 	}
-	h := peer.StartMany(t, "node8", tlstest.New(t))
+	h := peer.StartHost(t, "node8", "")
 	var rounds [][]back
 	for kills := 1; ; kills++ {
 		// New ones each time: a socket is moved three times a minute at most.

@@ -20,7 +20,7 @@ import (
 )
 
 // hosts are processes that have clients of one project each, or pages.
-type hosts map[string]*peer.Browser
+type hosts map[string]*peer.Host
 
 // page is the host that has a browser.
 const page = "page"
@@ -29,7 +29,7 @@ const page = "page"
 func TestEveryClient(t *testing.T) {
 	all := hosts{}
 	for _, project := range []string{"node8", "node9", "java-client", "faye"} {
-		all[project] = startHost(t, project)
+		all[project] = peer.StartHost(t, project, "")
 	}
 	if !testenv.Race { // it is dear, and nothing else runs there than without the race detector
 		all[page] = peer.StartBrowser(t)

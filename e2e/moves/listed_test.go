@@ -10,13 +10,12 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/cut"
 	"github.com/halleycomet/halley/e2e/internal/peer"
-	"github.com/halleycomet/halley/internal/tlstest"
 )
 
 // With listed comets, the cookie and the address of a moved WebSocket still lead to the old comet. When that is back, the
 // client's next WebSocket must find the new session all the same, even through a balancer that never saw the move.
 func TestMovedSessionIsFoundAmongListedComets(t *testing.T) {
-	host := peer.StartMany(t, "node8", tlstest.New(t))
+	host := peer.StartHost(t, "node8", "")
 	for _, check := range []string{"connect", "bayeux"} {
 		t.Run(check, func(t *testing.T) {
 			s := &scene{T: t, cloud: cloud.New(t)}

@@ -3,40 +3,66 @@
 package moves
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/cut"
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/e2e/internal/wire"
 	"github.com/halleycomet/halley/internal/testenv"
-	"github.com/halleycomet/halley/internal/tlstest"
+	"github.com/halleycomet/halley/internal/wsframe"
 )
 
 // Clients behind one address, whose first socket brings no cookie, are spread over the comets, and spread again when
 // one of these dies.
+//
+// They handshake one by one, each when the balancer's estimate of the loads is exact. Until the next check a new session
+// may count twice, and how evenly clients that come together are spread is therefore up to chance.
 func TestOneAddressIsSpread(t *testing.T) {
 	t.Parallel() // it mostly waits
-	const clients = 9
-	s := open(t, 3)
+	s := open(t, 3, "--slow-start", "0", "--check-interval", "100ms", "--check-timeout", proc.Patience.String())
 	s.knows(0)
+	at := map[string][]*wire.Socket{} // by the tag of the comet
+	var fullest, lastID string
+	sessions := 0
+	place := func(socket *wire.Socket, most int) {
+		t.Helper()
+		id := socket.MustHandshake()
+		connect := `[{"channel":"/meta/connect","id":%q,"clientId":%q,"connectionType":"websocket"}]`
+		socket.MustAsk(fmt.Sprintf(connect, "first", id), "first")
+		if err := socket.Write(wsframe.OpText, fmt.Appendf(nil, connect, "held", id)); err != nil {
+			t.Fatal(err)
+		}
+		tag := id[:8]
+		if at[tag] = append(at[tag], socket); len(at[tag]) >= len(at[fullest]) {
+			fullest, lastID = tag, id
+		}
+		if n := len(at[tag]); n > most {
+			t.Fatalf("%d clients of one address are on one comet, want %d at most", n, most)
+		}
+		sessions++
+		s.knows(sessions)
+	}
 	// A client goes to the less loaded of two comets. The ninth may find four on both.
-	h := peer.StartMany(t, "node8", tlstest.New(t))
-	all := s.enter(h, "node8", clients-1)
-	if n := len(fullest(all)); n > 4 {
-		t.Errorf("%d of %d clients of one address are on one comet of three, want 4 at most", n, len(all))
+	for _, most := range []int{1, 1, 2, 2, 3, 3, 4, 4, 5} {
+		place(wire.MustOpen(t, s.front.URL(), ""), most)
 	}
-	all = append(all, s.enter(h, "node8", 1)...)
-	most := fullest(all)
-	s.knows(clients)
-	before := marks(all)
-	s.comets[s.owner(most[0])].Kill()
-	for _, c := range most {
-		c.Handshaken(proc.Patience, before[c])
+
+	lost := at[fullest]
+	delete(at, fullest)
+	sessions -= len(lost)
+	s.comets[slices.IndexFunc(s.comets, func(m *cloud.Comet) bool { return m.Holds(lastID) })].Kill()
+	for _, socket := range lost {
+		if m, _, err := socket.Answer("held", proc.Patience); err != nil || m.Error != "402::session_unknown" {
+			t.Fatalf("the held connect was answered %q, %v", m.Error, err)
+		}
 	}
-	if n := len(fullest(all)); n > 5 {
-		t.Errorf("%d of %d clients of one address are on one comet of the two that are left, want 5 at most", n, clients)
+	for _, socket := range lost {
+		place(socket, 5)
 	}
 }
 
@@ -44,7 +70,7 @@ func TestOneAddressIsSpread(t *testing.T) {
 func TestFirstSubscribeOfFaye(t *testing.T) {
 	t.Parallel()
 	s := open(t, 3)
-	h, talker := peer.StartMany(t, "faye", tlstest.New(t)), wire.New(t, s.comets[0].URL())
+	h, talker := peer.StartHost(t, "faye", ""), wire.New(t, s.comets[0].URL())
 	talker.MustHandshake()
 	for _, place := range []string{"auto", "load"} {
 		t.Run(place, func(t *testing.T) {

@@ -26,7 +26,7 @@ type storm struct {
 	*scene
 	*rand.Rand
 	gates  []*cut.Proxy // before each comet, for the balancer and the other comets
-	hosts  []*peer.Browser
+	hosts  []*peer.Host
 	all    []*peer.Client
 	talked sync.WaitGroup
 	began  int // comets
@@ -94,7 +94,7 @@ func TestKilledAtAnyMoment(t *testing.T) {
 	s.covered()
 	s.door = cut.New(t, s.front.Listen)
 	for _, project := range []string{"node8", "java-client", "faye"} {
-		s.hosts = append(s.hosts, startHost(t, project))
+		s.hosts = append(s.hosts, peer.StartHost(t, project, ""))
 	}
 	s.come(2)
 	stop := make(chan struct{})

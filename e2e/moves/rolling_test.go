@@ -14,7 +14,6 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/e2e/internal/wire"
 	"github.com/halleycomet/halley/internal/testenv"
-	"github.com/halleycomet/halley/internal/tlstest"
 )
 
 // step is a fault that a test does itself, when all clients are there.
@@ -39,7 +38,7 @@ func TestRollingRestart(t *testing.T) {
 	s := open(t, 3)
 	f := step{make(chan struct{}), make(chan struct{})}
 	end, report := s.crowd(testenv.Clients(60), f)
-	all := s.enter(peer.StartMany(t, "node8", tlstest.New(t)), "node8", 9)
+	all := s.enter(peer.StartHost(t, "node8", ""), "node8", 9)
 	select {
 	case <-f.ready:
 	case r := <-report:

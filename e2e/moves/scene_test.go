@@ -17,7 +17,6 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/e2e/internal/wire"
-	"github.com/halleycomet/halley/internal/tlstest"
 )
 
 // news is what every client subscribes to.
@@ -78,24 +77,8 @@ func (s *scene) covered() {
 	}
 }
 
-// startHost starts a process for clients of a project. A JVM first loads its classes with a comet of its own: beside
-// other work, that can take longer than the 5 s for which CometD's client waits for a WebSocket.
-func startHost(t *testing.T, project string) *peer.Browser {
-	t.Helper()
-	h := peer.StartMany(t, project, tlstest.New(t))
-	if project == "java-client" {
-		m := cloud.New(t).Comet("warm-up")
-		for _, transport := range []string{peer.LongPolling, peer.WebSocket} {
-			c := h.Open(t, peer.Options{Project: project, Transport: transport, URL: m.URL(), Defaults: true})
-			c.Connected(proc.Patience, 0)
-			c.Disconnect()
-		}
-	}
-	return h
-}
-
 // bring starts n clients of a kind over WebSocket, which subscribe to the news.
-func (s *scene) bring(h *peer.Browser, project string, n int) []*peer.Client {
+func (s *scene) bring(h *peer.Host, project string, n int) []*peer.Client {
 	s.Helper()
 	var all []*peer.Client
 	for range n {
@@ -111,7 +94,7 @@ func (s *scene) bring(h *peer.Browser, project string, n int) []*peer.Client {
 }
 
 // enter is bring, and waits until they are subscribed.
-func (s *scene) enter(h *peer.Browser, project string, n int) []*peer.Client {
+func (s *scene) enter(h *peer.Host, project string, n int) []*peer.Client {
 	s.Helper()
 	all := s.bring(h, project, n)
 	for _, c := range all {
@@ -151,8 +134,8 @@ func (s *scene) lasts(d time.Duration) {
 	}
 }
 
-// knows waits until the balancer knows of so many sessions: those who looked whether all is ready have left some, and
-// of new ones it learns a little later.
+// knows waits until the balancer counts so many sessions at the comets that live. Those who looked whether all is ready
+// have left some.
 func (s *scene) knows(sessions int) {
 	s.Helper()
 	proc.Until(s.T, proc.Patience, fmt.Sprint("the balancer knows of ", sessions, " sessions"), func() error {
@@ -170,7 +153,9 @@ func (s *scene) knows(sessions int) {
 		}
 		sum := 0
 		for _, c := range comets {
-			sum += c.Load
+			if slices.ContainsFunc(s.living(), func(m *cloud.Comet) bool { return m.Name == c.Name }) {
+				sum += c.Load
+			}
 		}
 		if sum != sessions {
 			return fmt.Errorf("%+v", comets)

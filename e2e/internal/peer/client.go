@@ -37,6 +37,8 @@ type Options struct {
 	// session outlives its page.
 	Page, Jar string
 	Reload    bool
+	// PageErrors lets pass what the scripts of a tab throw.
+	PageErrors bool
 	// Defaults leaves Faye's client, among many, the five seconds after which it tries again; else it has half a second.
 	Defaults bool
 	// Ack registers CometD's extension for acknowledged messages.
@@ -90,7 +92,7 @@ func Start(tb testing.TB, o Options) *Client {
 func program(dir, project, authority string) proc.Spec {
 	s := proc.Spec{Path: "node", Args: []string{"client.js"}, Dir: dir}
 	if project == "java-client" {
-		s.Path, s.Args = "java", []string{"-Xmx64m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-jar", "target/java-client.jar"}
+		s.Path, s.Args = "java", jvm("512m", project)
 	}
 	switch {
 	case authority == "":

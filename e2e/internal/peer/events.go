@@ -3,6 +3,7 @@ package peer
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -66,6 +67,17 @@ func (e *events) All() []Event {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return append([]Event(nil), e.all...)
+}
+
+// From returns the events from a time on.
+func (e *events) From(at time.Time) []Event {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	i := slices.IndexFunc(e.all, func(v Event) bool { return v.At >= at.UnixMilli() })
+	if i < 0 {
+		return nil
+	}
+	return slices.Clone(e.all[i:])
 }
 
 // Mark is a place in the sequence of events: what came before it is passed over.

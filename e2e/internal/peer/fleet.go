@@ -48,7 +48,7 @@ func StartServer(tb testing.TB, kind, name, listen string, args ...string) *Serv
 	s := &Server{tb: tb}
 	spec := proc.Spec{Name: name, Path: "node", Dir: dir(tb, kind), OnLine: s.line, Args: []string{"server.js"}}
 	if kind == JavaServer {
-		spec.Path, spec.Args = "java", []string{"-Xmx128m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-jar", "target/java-server.jar"}
+		spec.Path, spec.Args = "java", jvm("128m", kind)
 	}
 	spec.Args = append(append(spec.Args, "--name", name, "--listen", listen), args...)
 	s.Process = proc.Start(tb, spec)

@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"sync"
-	"syscall"
 	"testing"
 
 	"github.com/halleycomet/halley/e2e/internal/proc"
@@ -56,6 +55,15 @@ func ofJava(class string) *project {
 // lacks then is a registry, not a program.
 var errStep = errors.New("not installed")
 
+// Need makes a project ready, or skips the test as starting one of its programs would.
+func Need(tb testing.TB, project string) {
+	tb.Helper()
+	if project == "browser" {
+		testenv.Need(tb, "browser")
+	}
+	dir(tb, project)
+}
+
 // dir returns the project's directory, ready to be run. Where its packages cannot
 // be had the test is skipped by name, unless HALLEY_REQUIRE lists what it needs.
 func dir(tb testing.TB, name string) string {
@@ -80,14 +88,11 @@ func dir(tb testing.TB, name string) string {
 // install does nothing when the stamp left by an earlier run still tells the same
 // content.
 func (p *project) install(path string) error {
-	lock, err := os.OpenFile(filepath.Join(path, ".lock"), os.O_CREATE|os.O_RDWR, 0o644)
+	unlock, err := proc.Lock(filepath.Join(path, ".lock"))
 	if err != nil {
 		return err
 	}
-	defer lock.Close()
-	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
-		return fmt.Errorf("lock: %w", err)
-	}
+	defer unlock()
 	var want []byte
 	for _, name := range p.sums {
 		text, err := os.ReadFile(filepath.Join(path, name))

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -8,6 +9,11 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/internal/testenv"
 )
+
+// jvm are the arguments with which java runs a project for a short test: it starts with less work than by default.
+func jvm(heap, project string) []string {
+	return []string{"-Xmx" + heap, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-jar", "target/" + project + ".jar"}
+}
 
 // Java is CometD's Java server with Oort.
 type Java struct {
@@ -25,10 +31,10 @@ func StartJava(tb testing.TB, name, secret string, observe, join []string, more 
 	j := &Java{tb: tb}
 	j.Process = proc.Start(tb, proc.Spec{
 		Name: name, Path: "java", Dir: dir(tb, "java-oort"), OnLine: j.line,
-		Args: append([]string{
-			"-Xmx128m", "-jar", "target/java-oort.jar", "--listen", testenv.Addr(tb), "--secret", secret,
+		Args: slices.Concat(jvm("128m", "java-oort"), []string{
+			"--listen", testenv.Addr(tb), "--secret", secret,
 			"--observe", strings.Join(observe, ","), "--cloud", strings.Join(join, ","),
-		}, more...),
+		}, more),
 	})
 	j.strict(tb, name)
 	j.URL = j.await(tb, proc.Patience, 0, name+" listens", func(e Event) bool { return e.Event == "ready" }).URL

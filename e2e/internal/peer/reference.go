@@ -19,7 +19,7 @@ func StartReference(tb testing.TB, server string, timeout time.Duration) string 
 	spec := proc.Spec{Name: server, Path: "node", OnLine: e.line, Args: []string{"server.js", "--server", server, "--timeout", ms}}
 	if server == "java" {
 		spec.Dir, spec.Path = dir(tb, "java-oort"), "java"
-		spec.Args = []string{"-Xmx128m", "-jar", "target/java-oort.jar", "--listen", "127.0.0.1:0", "--timeout", ms}
+		spec.Args = append(jvm("128m", "java-oort"), "--listen", "127.0.0.1:0", "--timeout", ms)
 	} else {
 		spec.Dir = dir(tb, "reference")
 	}

@@ -12,36 +12,61 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/proc"
-	"github.com/halleycomet/halley/internal/tlstest"
 )
 
-// Browser is a process with many clients: Chromium, and the program that drives its tabs, or a library that has them all
+// Host is a process with many clients: Chromium and the program that drives its tabs, or a library that has them all
 // to itself.
-type Browser struct {
-	proc *proc.Process
+type Host struct {
+	*proc.Process
+	mu    sync.Mutex
+	tabs  map[string]*Client // guarded by mu
+	stray []string           // guarded by mu: lines that are of no client
+}
 
-	mu   sync.Mutex
-	tabs map[string]*Client // guarded by mu
+func newHost(tb testing.TB) *Host {
+	h := &Host{tabs: map[string]*Client{}}
+	tb.Cleanup(func() { // after the end of the process
+		for _, line := range h.stray {
+			tb.Errorf("a host printed a line that is of no client: %.200q", line)
+		}
+	})
+	return h
 }
 
 // StartBrowser starts one for all clients of a test. It trusts the servers with these certificates, which are files.
-func StartBrowser(tb testing.TB, certificates ...string) *Browser {
+func StartBrowser(tb testing.TB, certificates ...string) *Host {
 	tb.Helper()
-	b := &Browser{tabs: map[string]*Client{}}
-	b.proc = browse(tb, "tabs.mjs", b.line, Trusting(tb, certificates...)...)
-	return b
+	h := newHost(tb)
+	h.Process = browse(tb, "tabs.mjs", h.line, Trusting(tb, certificates...)...)
+	return h
 }
 
-// StartMany starts a process with clients of a project, who trust an authority and share no cookies. They are opened as if
-// they were in tabs.
-func StartMany(tb testing.TB, project string, authority *tlstest.Authority) *Browser {
+// StartHost starts a process for clients of a project, who share no cookies and are opened as if they were in tabs. They
+// trust the authority in a PEM file, if one is named.
+func StartHost(tb testing.TB, project, authority string) *Host {
 	tb.Helper()
-	b := &Browser{tabs: map[string]*Client{}}
-	s := program(dir(tb, project), project, authority.File)
-	s.Name, s.Args, s.OnLine = project, append(s.Args, "--many"), b.line
-	b.proc = proc.Start(tb, s)
-	return b
+	h := newHost(tb)
+	s := program(dir(tb, project), project, authority)
+	s.Name, s.Args, s.OnLine = project, append(s.Args, "--many"), h.line
+	h.Process = proc.Start(tb, s)
+	if project == "java-client" {
+		h.warmUp(tb, project)
+	}
+	return h
+}
+
+// warmUp has a JVM load its classes with a comet of its own: beside other work, that can take longer than the 5 s for
+// which CometD's client waits for a WebSocket.
+func (h *Host) warmUp(tb testing.TB, project string) {
+	tb.Helper()
+	m := cloud.New(tb).Comet("warm-up")
+	for _, transport := range []string{LongPolling, WebSocket} {
+		c := h.Open(tb, Options{Project: project, Transport: transport, URL: m.URL(), Defaults: true})
+		c.Connected(proc.Patience, 0)
+		c.Disconnect()
+	}
 }
 
 // Trusting are the flags of a Chromium that trusts the servers with these certificates.
@@ -72,14 +97,14 @@ func Trusting(tb testing.TB, certificates ...string) (flags []string) {
 
 // Open starts a client in a tab of its own, whose page has the origin of the URL, or the one
 // in the options.
-func (b *Browser) Open(tb testing.TB, o Options) *Client {
+func (h *Host) Open(tb testing.TB, o Options) *Client {
 	tb.Helper()
 	dir(tb, o.Project)
 	c := &Client{Name: o.Name(), tb: tb}
-	b.mu.Lock()
-	id := fmt.Sprintf("%d %s", len(b.tabs)+1, c.Name)
-	b.tabs[id] = c
-	b.mu.Unlock()
+	h.mu.Lock()
+	id := fmt.Sprintf("%d %s", len(h.tabs)+1, c.Name)
+	h.tabs[id] = c
+	h.mu.Unlock()
 	c.send = func(line string) error {
 		var command map[string]any
 		if err := json.Unmarshal([]byte(line), &command); err != nil {
@@ -90,13 +115,13 @@ func (b *Browser) Open(tb testing.TB, o Options) *Client {
 		if err != nil {
 			return err
 		}
-		return b.proc.Send(string(text))
+		return h.Send(string(text))
 	}
 	c.strict(tb, c.Name)
 	tb.Cleanup(func() {
 		c.tell(map[string]any{"cmd": "close"})
 		for _, e := range c.All() {
-			if e.Event == "pageerror" {
+			if e.Event == "pageerror" && !o.PageErrors {
 				tb.Errorf("the page of %s: %s", c.Name, e.Error)
 			}
 		}
@@ -121,13 +146,14 @@ func (c *Client) Return(channels ...string) {
 }
 
 // line gives an event to the client of its tab.
-func (b *Browser) line(text string) {
+func (h *Host) line(text string) {
 	var to struct{ Tab string }
 	json.Unmarshal([]byte(text), &to)
-	b.mu.Lock()
-	c := b.tabs[to.Tab]
-	b.mu.Unlock()
-	if c != nil {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if c := h.tabs[to.Tab]; c != nil {
 		c.line(text)
+	} else {
+		h.stray = append(h.stray, text)
 	}
 }
