@@ -14,6 +14,7 @@ import (
 // Both programs find their own addresses by a network: nobody knows those of a container
 // beforehand.
 func TestAddressesByNetwork(t *testing.T) {
+	t.Parallel()
 	const loopback = "127.0.0.0/8:0"
 	c := cloud.New(t)
 	comets := []*cloud.Comet{
@@ -32,6 +33,7 @@ func TestAddressesByNetwork(t *testing.T) {
 
 // A comet can be reached under several URLs. Others may name any of them.
 func TestAliases(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	addr := testenv.Addr(t)
 	_, port, err := net.SplitHostPort(addr)

@@ -70,6 +70,7 @@ func counted(t *testing.T, where string, comets []*cloud.Comet, b *cloud.Balance
 // What cannot be a Bayeux request gets an HTTP status and a sentence, the same
 // from the comet and through the balancer.
 func TestBadRequests(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(2)
 	b := c.Balancer("balancer")
@@ -129,6 +130,7 @@ func TestBadRequests(t *testing.T) {
 
 // What is Bayeux but wrong gets its error in the reply.
 func TestBadMessages(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(2)
 	b := c.Balancer("balancer")
@@ -174,6 +176,7 @@ func TestBadMessages(t *testing.T) {
 // A frame that is not Bayeux text ends its own WebSocket, with the code that says
 // why, and nothing else.
 func TestBadFrames(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(2)
 	b := c.Balancer("balancer")
@@ -225,6 +228,7 @@ func TestBadFrames(t *testing.T) {
 // A handshake of Oort with a wrong secret, or from a browser, makes no peer, and
 // what it announces is not dialled.
 func TestWrongOortSecret(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(2)
 	others := newBystanders(t, comets)

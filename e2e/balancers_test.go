@@ -15,6 +15,7 @@ import (
 // Two balancers that share nothing send the same client to the same comet; when
 // one leaves, its sessions go on through the other.
 func TestTwoBalancersRouteAlike(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(3)
 	b1, b2 := c.Balancer("balancer-1", "--place", "ip"), c.Balancer("balancer-2", "--place", "ip")
@@ -60,6 +61,7 @@ func TestTwoBalancersRouteAlike(t *testing.T) {
 // A balancer that has just started knows nobody. It may make clients wait, but it
 // calls no living session dead.
 func TestRestartedBalancerCallsNoSessionDead(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(3)
 	b := c.Balancer("balancer")

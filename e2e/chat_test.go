@@ -15,6 +15,7 @@ import (
 // Clients on different comets chat through the balancer: each message exactly
 // once at each, every request of a client at its comet.
 func TestChatAcrossComets(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(3)
 	b := c.Balancer("balancer")
@@ -64,6 +65,7 @@ func TestChatAcrossComets(t *testing.T) {
 
 // A message is in the words of its publisher when it comes out at another comet.
 func TestDataTravelsUntouched(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(2)
 	from, to := wire.New(t, comets[0].URL()), wire.New(t, comets[1].URL())
@@ -82,6 +84,7 @@ func TestDataTravelsUntouched(t *testing.T) {
 
 // The channels of the cloud itself are closed to ordinary clients.
 func TestOortChannelsAreRefused(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(2)
 	w := wire.New(t, comets[0].URL())

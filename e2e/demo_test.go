@@ -18,6 +18,7 @@ import (
 // The demo says where it listens and what to try, works there, and is gone after
 // Ctrl-C: exit status 0, nothing more to say, and the port is free again.
 func TestDemoEndsOnInterrupt(t *testing.T) {
+	t.Parallel()
 	listen := testenv.Addr(t)
 	p := proc.Start(t, proc.Spec{
 		Name: "demo", Path: proc.Program(t, "balancer"), Args: []string{"demo", "--listen", listen}, Dir: t.TempDir(),

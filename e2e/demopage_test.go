@@ -15,6 +15,7 @@ import (
 // The page of a balancer ends a comet that lets itself be killed, and says so where one does not. Without --demo-page the
 // paths are those of the comets.
 func TestDemoPageKillsAComet(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	willing, firm := c.Comet("willing", "--demo-kill"), c.Comet("firm")
 	c.Linked(willing, firm)

@@ -15,6 +15,7 @@ import (
 
 // With no comet up, the balancer answers in Bayeux that one should come again.
 func TestAllCometsDown(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(2)
 	b := c.Balancer("balancer")

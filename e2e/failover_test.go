@@ -13,6 +13,7 @@ import (
 
 // A comet that comes back under its name, at another address, gets clients again.
 func TestKilledCometComesBackElsewhere(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(3)
 	b := c.Balancer("balancer")

@@ -22,6 +22,7 @@ import (
 // a cookie of one such address meet at one comet, whichever proxy they come by. What is
 // told by somebody who is no trusted proxy is not believed.
 func TestForwardedAddressKeepsTheSocket(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(3)
 	b := c.Balancer("balancer", "--trusted-proxies", "127.0.62.0/24", "--place", "ip")
@@ -92,6 +93,7 @@ func connects(id string) string {
 // The same by the PROXY protocol in both versions: the address in it is that of the
 // client, for WebSockets and for requests.
 func TestProxyProtocolAddressKeepsTheSocket(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(3)
 	b := c.Balancer("balancer", "--trusted-proxies", "127.0.0.1", "--proxy-protocol", "optional", "--place", "ip")
@@ -144,6 +146,7 @@ func TestProxyProtocolAddressKeepsTheSocket(t *testing.T) {
 
 // Each key does it alone, and without any a session is lost soon.
 func TestEachKeyAlone(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(3)
 	c.Linked(comets...)

@@ -40,6 +40,7 @@ func trap(t *testing.T) (*atomic.Int64, string) {
 // Gossip without the cluster key is refused, and told in the log without letting a
 // stranger fill the disk.
 func TestGossipWithoutTheKey(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(2)
 	others := newBystanders(t, comets)
@@ -77,6 +78,7 @@ func TestGossipWithoutTheKey(t *testing.T) {
 
 // A comet with another key is no member, though it knows a member's address.
 func TestCometWithAnotherKeyStaysOut(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(2)
 	others := newBystanders(t, comets)

@@ -67,6 +67,7 @@ func restartUnderLoad(t *testing.T, gossip string) {
 // a full handshake: the next process has the keys of the tickets, from the one before it or from
 // a file.
 func TestTLSSessionsOutliveARestart(t *testing.T) {
+	t.Parallel()
 	for _, way := range []string{"handover-socket", "tls-ticket-keys"} {
 		t.Run(way, func(t *testing.T) {
 			c, authority := cloud.New(t), tlstest.New(t)

@@ -15,6 +15,7 @@ import (
 // A client that goes away while its connect is held, and comes back, gets what was
 // published meanwhile: the balancer tells the comet that nobody waits any more.
 func TestClientThatHangsUpLosesNothing(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := []*cloud.Comet{c.Comet("comet-1", "--timeout", (2 * proc.Patience).String())} // no poll ends by itself
 	b := c.Balancer("balancer")

@@ -17,6 +17,7 @@ import (
 
 // HAProxy checks both programs at their admin listeners by HTTP/1.0 and without a Host, which is its default.
 func TestCheckedByHAProxy(t *testing.T) {
+	t.Parallel()
 	testenv.Need(t, "haproxy")
 	path, err := testenv.System("haproxy")
 	if err != nil {

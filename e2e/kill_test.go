@@ -47,6 +47,7 @@ func elsewhere(t *testing.T, b *cloud.Balancer, comets []*cloud.Comet, than *clo
 // The sessions of a killed comet are told to handshake, at once and in Bayeux;
 // everybody else's go on.
 func TestKilledCometsSessionsAreToldToHandshake(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(3)
 	b := c.Balancer("balancer")

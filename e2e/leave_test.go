@@ -15,6 +15,7 @@ import (
 // A comet that was sent SIGTERM answers no publish with success that the
 // subscribers at other comets do not get.
 func TestLeavingCometPromisesNothingItDoesNotKeep(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(2)
 	c.Linked(comets...)

@@ -16,6 +16,7 @@ import (
 // A balancer that has comets from a list does not hear their goodbye by gossip. Who shakes hands again with the cookie of a comet that
 // leaves is at another all the same, and is refused nothing.
 func TestListedCometLeaves(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(2)
 	b := c.StaticBalancer("balancer", []string{"http://" + comets[0].Listen, "http://" + comets[1].Listen})

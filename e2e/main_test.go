@@ -6,6 +6,8 @@
 // directories. The rest needs the tag e2e; limits on time and memory need bounds as well, and
 // sieges and the benchmarks' small runs need full too.
 //
+// Tests under load, and those that stop a process for a time, run one by one; the others are parallel.
+//
 // What a comet did is read from that comet's own counters. A test waits for a condition, with a
 // deadline, unless the time that passes is itself what is tested.
 package e2e

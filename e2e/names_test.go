@@ -86,6 +86,7 @@ func TestNamesChangeUnderLoad(t *testing.T) {
 
 // A comet that gossips and is listed, too, is one comet, under the name in its gossip.
 func TestGossipAndListAgree(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(2)
 	b := c.Balancer("balancer", "--comets", listed(comets[0])+" weight=3,"+listed(comets[1]))

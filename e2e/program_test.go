@@ -21,6 +21,7 @@ func run(t *testing.T, program string, env []string, args ...string) (int, strin
 // Every mistake is told at once, by the name of its setting, and the exit status
 // is 2.
 func TestWrongSettingsAreAllReported(t *testing.T) {
+	t.Parallel()
 	for _, tc := range []struct {
 		name, program string
 		env, args     []string
@@ -66,6 +67,7 @@ func TestWrongSettingsAreAllReported(t *testing.T) {
 
 // The lines of a configuration file are settings like any other.
 func TestWrongFileIsReported(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	path := c.File("comet.yaml", "listen: nonsense\npaht: /cometd\nname: a\n")
 	code, log := run(t, "comet", nil, "serve", "--config", path)
@@ -75,6 +77,7 @@ func TestWrongFileIsReported(t *testing.T) {
 }
 
 func TestTakenPortIsAClearError(t *testing.T) {
+	t.Parallel()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -105,6 +108,7 @@ func TestTakenPortIsAClearError(t *testing.T) {
 
 // SIGTERM is a clean end.
 func TestSIGTERMLeavesInOrder(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(2)
 	b := c.Balancer("balancer")

@@ -67,6 +67,7 @@ const cometLost = "502::comet_lost"
 
 // A publish that a comet has read is never sent again, and its sender is told.
 func TestPublishThatWasReadIsNotSentAgain(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	var urls []string
 	var counts []*atomic.Int64
@@ -101,6 +102,7 @@ func TestPublishThatWasReadIsNotSentAgain(t *testing.T) {
 // A stopped comet has the bytes but has not read them; then it is killed. Nobody
 // else gets the message, and the sender learns that it failed.
 func TestPublishToAKilledCometFails(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(2)
 	// No check of the balancer's own, so that nothing but the publish finds out.
@@ -152,6 +154,7 @@ func TestPublishToAKilledCometFails(t *testing.T) {
 // While a comet is killed under a stream of publishes, each is answered in Bayeux,
 // and none comes twice.
 func TestNoPublishComesTwice(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(3)
 	b := c.Balancer("balancer")

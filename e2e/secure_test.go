@@ -98,6 +98,7 @@ func next[T any](t *testing.T, what string, from <-chan T) (v T) {
 // Two comets that speak TLS, to their clients and to each other, ask for tokens and
 // hold to rules, over both transports and across the link.
 func TestTokensRulesAndTLS(t *testing.T) {
+	t.Parallel()
 	c, authority := cloud.New(t), tlstest.New(t)
 	trust, err := tlsfiles.Client(authority.File)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 // Over HTTP the clientId alone keeps a client with its comet: no cookie is ever
 // sent back, and every request comes from another address.
 func TestCookielessClientIsKeptByClientID(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(3)
 	b := c.Balancer("balancer")
@@ -44,11 +45,15 @@ func TestCookielessClientIsKeptByClientID(t *testing.T) {
 // Over WebSocket the address keeps it: CometD's client comes back on a new
 // cookieless socket with its old clientId in the first frame.
 func TestCookielessSocketIsKeptByAddress(t *testing.T) {
+	t.Parallel()
 	cookielessSocketIsKept(t, "--keys", "cookie,ip")
 }
 
 // By default such a socket is placed by load, and that clientId leads it to its session.
-func TestCookielessSocketIsKeptByClientID(t *testing.T) { cookielessSocketIsKept(t) }
+func TestCookielessSocketIsKeptByClientID(t *testing.T) {
+	t.Parallel()
+	cookielessSocketIsKept(t)
+}
 
 func cookielessSocketIsKept(t *testing.T, flags ...string) {
 	c := cloud.New(t)
@@ -82,6 +87,7 @@ func cookielessSocketIsKept(t *testing.T, flags ...string) {
 // Faye's client opens its socket first, then handshakes over HTTP, both without a
 // cookie, and goes on over the socket with the clientId it was given.
 func TestSocketBeforeHandshakeMeetsItsSession(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(3)
 	b := c.Balancer("balancer")
@@ -104,6 +110,7 @@ func TestSocketBeforeHandshakeMeetsItsSession(t *testing.T) {
 
 // A browser's cookie keeps its upgrade with its session, whatever its address is.
 func TestCookieKeepsTheUpgrade(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	comets := c.Comets(3)
 	b := c.Balancer("balancer")

@@ -20,6 +20,7 @@ import (
 // Comets that speak TLS, behind a balancer that does too: clients come by https and
 // wss, stay with their comet, and hear each other.
 func TestTLSAllTheWay(t *testing.T) {
+	t.Parallel()
 	c, authority := cloud.New(t), tlstest.New(t)
 	trust, err := tlsfiles.Client(authority.File)
 	if err != nil {

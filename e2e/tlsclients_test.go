@@ -17,6 +17,7 @@ import (
 // Clients built on OpenSSL are served with each version and suite that the balancer offers, and
 // with no other.
 func TestTLSVersionsAndSuites(t *testing.T) {
+	t.Parallel()
 	c, authority := cloud.New(t), tlstest.New(t)
 	c.Comets(1)
 	cert, key := authority.Pair(t, t.TempDir(), time.Now().Add(time.Hour))

@@ -21,6 +21,7 @@ import (
 // own names, and with that of the other's where it cannot be the other's alone. What is not
 // for it is told of in the first lines.
 func TestOneEnvironmentForBothPrograms(t *testing.T) {
+	t.Parallel()
 	authority := tlstest.New(t)
 	trust, err := tlsfiles.Client(authority.File)
 	if err != nil {
@@ -81,6 +82,7 @@ func TestOneEnvironmentForBothPrograms(t *testing.T) {
 // Environments from the time when each program read its own names only: clients reach a
 // comet through a balancer as they did.
 func TestEnvironmentsOfBefore(t *testing.T) {
+	t.Parallel()
 	authority := tlstest.New(t)
 	cert, key := authority.Pair(t, t.TempDir(), time.Now().Add(time.Hour))
 	for _, c := range []struct {

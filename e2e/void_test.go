@@ -20,6 +20,7 @@ import (
 // whatever transport, at the comet itself and through a balancer; and not once more when it is
 // acknowledged.
 func TestVanishedClientLosesNothing(t *testing.T) {
+	t.Parallel()
 	c := cloud.New(t)
 	m := c.Comet("comet-1")
 	b := c.Balancer("balancer")

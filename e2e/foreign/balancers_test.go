@@ -31,12 +31,7 @@ func (s session) connect(t *testing.T, url string, from int) {
 func another(t *testing.T, servers []*peer.Server, flags ...string) *cloud.Balancer {
 	t.Helper()
 	before := counters(servers)
-	var urls []string
-	for _, s := range servers {
-		urls = append(urls, s.URL)
-	}
-	b := cloud.New(t).StaticBalancer("balancer", urls, append(flags, cloud.NoChecks...)...)
-	b.Ready()
+	b := front(t, servers, append(flags, cloud.NoChecks...)...)
 	proc.Until(t, proc.Patience, "the balancer has checked every server", func() error {
 		for i, s := range servers {
 			if s.Counters().Unknown == before[i].Unknown {
@@ -51,11 +46,7 @@ func another(t *testing.T, servers []*peer.Server, flags ...string) *cloud.Balan
 // Two balancers in front of one fleet share nothing and send the same browser to
 // the same server, by its cookie; one of them stops, and all go on by the other; it
 // comes back, and knows them.
-func TestTwoBalancersAgree(t *testing.T) { each(t, twoBalancersAgree) }
-
-func twoBalancersAgree(t *testing.T, kind string) {
-	t.Helper()
-	servers := servers(t, kind, 3)
+func twoBalancersAgree(t *testing.T, _ string, servers []*peer.Server) {
 	b1, b2 := another(t, servers), another(t, servers)
 	before := counters(servers)
 	var all []session
@@ -101,11 +92,7 @@ func twoBalancersAgree(t *testing.T, kind string) {
 
 // One address before two balancers, as a router or a floating address has it: one of them
 // is killed, and its clients go on by the other with the sessions that they have.
-func TestKilledBalancer(t *testing.T) { each(t, killedBalancer) }
-
-func killedBalancer(t *testing.T, kind string) {
-	t.Helper()
-	servers := servers(t, kind, 3)
+func killedBalancer(t *testing.T, kind string, servers []*peer.Server) {
 	b1, b2 := another(t, servers), another(t, servers)
 	before := counters(servers)
 	address := cut.New(t, b1.Listen)

@@ -62,17 +62,15 @@ func ask(b *cloud.Balancer, server *peer.Server, method, what string) (cometStat
 // publish: no publish fails, and what a client misses is what it published during its
 // move. The servers hold a poll for longer than the drain takes, so those that nothing
 // comes for are asked at its end.
-func TestDrain(t *testing.T) {
-	each(t, func(t *testing.T, kind string) {
-		for i, keys := range []string{"client-id,cookie,ip", "ip"} {
-			t.Run(keys, func(t *testing.T) { drainOne(t, kind, keys, fmt.Sprint(50+i)) })
-		}
-	})
+func drained(t *testing.T, _ string, servers []*peer.Server) {
+	for i, keys := range []string{"client-id,cookie,ip", "ip"} {
+		t.Run(keys, func(t *testing.T) { drainOne(t, servers[:2], keys, fmt.Sprint(50+i)) })
+	}
 }
 
-func drainOne(t *testing.T, kind, keys, net string) {
+func drainOne(t *testing.T, servers []*peer.Server, keys, net string) {
 	t.Helper()
-	servers, b := fleet(t, kind, 2, "--keys", keys, "--drain-time", "6s")
+	b := front(t, servers, "--keys", keys, "--drain-time", "6s")
 	began := counters(servers)
 	all := clients(t, b.URL(), net, 6)
 	talk(t, all, "before")

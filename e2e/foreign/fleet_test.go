@@ -8,18 +8,38 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/wire"
 )
 
+// Tests that kill no server share their servers, since starting these is most of the work. Each has balancers and
+// clients of its own. Those that count unknown sessions come before those whose checks would be counted.
+func TestFleet(t *testing.T) {
+	each(t, func(t *testing.T, kind string) {
+		servers := servers(t, kind, 3)
+		for _, c := range []struct {
+			name string
+			test func(t *testing.T, kind string, servers []*peer.Server)
+		}{
+			{"sticky by cookie", stickyByCookie},
+			{"the cookie goes before the address", cookieGoesBeforeAddress},
+			{"the fleet's own cookie is left alone", fleetsOwnCookieIsLeftAlone},
+			{"sticky by address", stickyByAddress},
+			{"two balancers agree", twoBalancersAgree},
+			{"a balancer is killed", killedBalancer},
+			{"checks by session", checksBySession},
+			{"the balancer restarts and reloads", restartsAndReloads},
+			{"a server is drained", drained},
+		} {
+			t.Run(c.name, func(t *testing.T) { c.test(t, kind, servers) })
+		}
+	})
+}
+
 // Sticky by cookie: the value that the balancer mints is the one that the fleet
 // adopts.
-func TestStickyByCookie(t *testing.T) { each(t, stickyByCookie) }
-
-func stickyByCookie(t *testing.T, kind string) {
-	t.Helper()
-	servers, b := fleet(t, kind, 3, cloud.NoChecks...)
+func stickyByCookie(t *testing.T, kind string, servers []*peer.Server) {
+	b := another(t, servers)
 	before := counters(servers)
 	all := clients(t, b.URL(), "30", 6)
 	if kind == peer.JavaServer {
@@ -35,11 +55,8 @@ func stickyByCookie(t *testing.T, kind string) {
 }
 
 // The cookie is the key, not the address: a browser that moves keeps its session.
-func TestCookieGoesBeforeAddress(t *testing.T) { each(t, cookieGoesBeforeAddress) }
-
-func cookieGoesBeforeAddress(t *testing.T, kind string) {
-	t.Helper()
-	servers, b := fleet(t, kind, 3, cloud.NoChecks...)
+func cookieGoesBeforeAddress(t *testing.T, _ string, servers []*peer.Server) {
+	b := another(t, servers)
 	before := counters(servers)
 	const sessions = 6
 	for i := range sessions {
@@ -58,11 +75,8 @@ func cookieGoesBeforeAddress(t *testing.T, kind string) {
 }
 
 // With the cookie key off, the cookie that a client gets is the fleet's own.
-func TestFleetsOwnCookieIsLeftAlone(t *testing.T) { each(t, fleetsOwnCookieIsLeftAlone) }
-
-func fleetsOwnCookieIsLeftAlone(t *testing.T, kind string) {
-	t.Helper()
-	_, b := fleet(t, kind, 2, append([]string{"--keys", "ip"}, cloud.NoChecks...)...)
+func fleetsOwnCookieIsLeftAlone(t *testing.T, _ string, servers []*peer.Server) {
+	b := another(t, servers, "--keys", "ip")
 	_, own := handshake(t, wire.New(t, b.URL()))
 	if !regexp.MustCompile(`^BAYEUX_BROWSER=[0-9a-z]+$`).MatchString(own) { // ours have capitals
 		t.Errorf("the cookie is %s", own)
@@ -85,11 +99,8 @@ func handshake(t *testing.T, w *wire.Client) (clientID, cookie string) {
 
 // Sticky by address with the cookie key off: the clients keep the fleet's own
 // cookie, which the balancer leaves alone.
-func TestStickyByAddress(t *testing.T) { each(t, stickyByAddress) }
-
-func stickyByAddress(t *testing.T, kind string) {
-	t.Helper()
-	servers, b := fleet(t, kind, 3, append([]string{"--keys", "ip"}, cloud.NoChecks...)...)
+func stickyByAddress(t *testing.T, _ string, servers []*peer.Server) {
+	b := another(t, servers, "--keys", "ip")
 	before := counters(servers)
 	all := clients(t, b.URL(), "31", 12)
 	for r := range 5 {

@@ -39,13 +39,19 @@ func servers(t *testing.T, kind string, n int, args ...string) []*peer.Server {
 func fleet(t *testing.T, kind string, n int, flags ...string) ([]*peer.Server, *cloud.Balancer) {
 	t.Helper()
 	servers := servers(t, kind, n)
+	return servers, front(t, servers, flags...)
+}
+
+// front starts a balancer in front of servers.
+func front(t *testing.T, servers []*peer.Server, flags ...string) *cloud.Balancer {
+	t.Helper()
 	var urls []string
 	for _, s := range servers {
 		urls = append(urls, s.URL)
 	}
 	b := cloud.New(t).StaticBalancer("balancer", urls, flags...)
 	b.Ready()
-	return servers, b
+	return b
 }
 
 // tally reads what the servers have counted: handshakes in all, servers that had

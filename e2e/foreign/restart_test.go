@@ -1,4 +1,4 @@
-//go:build e2e && unix
+//go:build e2e
 
 package foreign
 
@@ -20,11 +20,7 @@ import (
 // A balancer in front of a fleet that is not Halley's is restarted twice, and its settings
 // are changed before and after, while clients publish to themselves: no client notices, each
 // message comes once, and the advice in force is that of the server, which sends it once.
-func TestBalancerRestartsAndReloads(t *testing.T) { each(t, restartsAndReloads) }
-
-func restartsAndReloads(t *testing.T, kind string) {
-	t.Helper()
-	servers := servers(t, kind, 2)
+func restartsAndReloads(t *testing.T, kind string, servers []*peer.Server) {
 	urls := []string{servers[0].URL, servers[1].URL}
 	c := cloud.New(t)
 	const file = "balancer.yaml"
