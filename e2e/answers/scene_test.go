@@ -304,7 +304,7 @@ func (s *scene) well(clients []*client) {
 				return nil
 			}
 			if got := c.Transport(); got != c.transport { // Faye changes to its WebSocket when that is open
-				return fmt.Errorf("it uses %s", got)
+				return fmt.Errorf("it uses %s:%s", got, c.story(s.began, s.since))
 			}
 			asked++
 			ref = fmt.Sprint("end ", asked)
