@@ -150,7 +150,10 @@ func everyKind(t *testing.T, test func(t *testing.T, adopted adopter)) {
 }
 
 // echo writes what it reads.
-type echo struct{ rest []byte }
+type echo struct {
+	buffer []byte // reused, so that echoing allocates nothing
+	rest   []byte // the part of it that is not written yet
+}
 
 func (h *echo) Ready(s *Socket, e Events) {
 	for {
@@ -170,7 +173,8 @@ func (h *echo) Ready(s *Socket, e Events) {
 			s.Close()
 			return
 		}
-		h.rest = append(h.rest[:0], p[:n]...)
+		h.buffer = append(h.buffer[:0], p[:n]...)
+		h.rest = h.buffer
 	}
 }
 
@@ -484,14 +488,14 @@ func TestLoopAllocatesNothing(t *testing.T) { everyKind(t, testAllocatesNothing)
 
 func testAllocatesNothing(t *testing.T, adopted adopter) {
 	l, _ := looping(t)
-	h := &echo{rest: make([]byte, 0, 64)}
-	client, s := adopted(t, l, h)
+	client, s := adopted(t, l, &echo{})
 	do(t, l, func() { l.Timeouts(time.Minute) })
-	b := make([]byte, 16)
+	b, over := make([]byte, 16), make(chan struct{}, 1)
 	n := testing.AllocsPerRun(100, func() {
 		client.Write(b)
 		io.ReadFull(client, b)
-		l.Post(func() { l.Timeouts(time.Minute).Set(s) })
+		l.Post(func() { l.Timeouts(time.Minute).Set(s); over <- struct{}{} })
+		<-over // rounds do not overlap, so each has the same reads
 	})
 	most := 1.0 // the closure
 	if _, is := client.(*tls.Conn); is {
