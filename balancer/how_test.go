@@ -147,16 +147,7 @@ func (r *running) mustBeEmpty() {
 
 func until(t *testing.T, what string, cond func() bool) {
 	t.Helper()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	deadline := time.After(20 * time.Second)
-	for !cond() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("waited in vain: %s", what)
-		}
-	}
+	testenv.Until(t, 20*time.Second, what, cond)
 }
 
 // comet is the balancer's view of a fake comet.
@@ -215,8 +206,6 @@ var testClient = &http.Client{
 	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	Timeout:       30 * time.Second,
 }
-
-func closeTestClient() { testClient.CloseIdleConnections() }
 
 // do sends a request; headers are "Name: value".
 func (r *running) do(method, path, body string, headers ...string) (*answer, error) {

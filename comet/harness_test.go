@@ -19,6 +19,7 @@ import (
 	"github.com/valyala/fasthttp"
 	"github.com/valyala/fasthttp/fasthttputil"
 
+	"github.com/halleycomet/halley/internal/testenv"
 	"github.com/halleycomet/halley/internal/tlstest"
 )
 
@@ -280,31 +281,16 @@ func (f *fixture) waitHeld(id string) {
 	})
 }
 
-// eventually polls without a fixed delay: it yields until the condition holds.
+// eventually waits until the condition holds.
 func eventually(tb testing.TB, what string, ok func() bool) {
 	tb.Helper()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	end := time.After(patience)
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-end:
-			tb.Fatalf("%s: not after %v", what, patience)
-		}
-	}
+	testenv.Until(tb, patience, what, ok)
 }
 
 // receive takes from a channel, in time.
 func receive[T any](tb testing.TB, what string, ch <-chan T) T {
 	tb.Helper()
-	select {
-	case v := <-ch:
-		return v
-	case <-time.After(patience):
-		tb.Fatalf("%s: not after %v", what, patience)
-		panic("unreachable")
-	}
+	return testenv.Receive(tb, patience, what, ch)
 }
 
 func mustHold(tb testing.TB, got string, parts ...string) {

@@ -16,8 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
+	"github.com/halleycomet/halley/internal/testenv"
 	"github.com/halleycomet/halley/internal/tlsfiles"
 )
 
@@ -30,23 +29,10 @@ const (
 	keyVar  = "HALLEY_TEST_KEY"
 )
 
-// notOurs are goroutines of fasthttp that end some time after their server or client.
-var notOurs = []goleak.Option{
-	goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
-	goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"),
-	goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*HostClient).connsCleaner"),
-	goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*Client).mCleaner"),
-}
-
 func TestMain(m *testing.M) {
 	switch role := os.Getenv(roleVar); role {
 	case "":
-		code := m.Run()
-		if err := goleak.Find(notOurs...); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			code = 1
-		}
-		os.Exit(code)
+		testenv.Main(m)
 	default:
 		if err := serveRole(role); err != nil {
 			fmt.Fprintln(os.Stderr, err)

@@ -15,9 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // TestMain makes the certificate of httptest's TLS server one that the standard
@@ -54,7 +53,7 @@ func TestRealSockets(t *testing.T) {
 		{"TLS long-polling", httptest.NewTLSServer, LongPolling},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			defer goleak.VerifyNone(t)
+			testenv.NoLeaks(t)
 			f := &fake{t: t, start: time.Now(), script: make(map[string][]scripted)}
 			srv := c.start(f)
 			defer srv.Close()

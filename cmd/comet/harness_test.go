@@ -176,16 +176,7 @@ func (m *served) metric(name string) string {
 // until waits for a condition that nothing announces.
 func (m *served) until(what string, holds func() bool) {
 	m.t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	deadline := time.After(patience)
-	for !holds() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			m.t.Fatalf("not within %v: %s\n%s", patience, what, m.stderr)
-		}
-	}
+	testenv.Until(m.t, patience, what, holds, m.stderr.String)
 }
 
 // subscribed waits until a client has subscribed to the channel and has its reply:

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"go.uber.org/goleak"
-
 	"github.com/halleycomet/halley/internal/cli"
 	"github.com/halleycomet/halley/internal/sticky"
 	"github.com/halleycomet/halley/internal/testenv"
@@ -24,9 +22,7 @@ func member(t *testing.T, name string, args ...string) *served {
 // Two comets find each other by gossip, a message crosses, and SIGTERM of one is
 // known to the other before the one has ended.
 func TestCloud(t *testing.T) {
-	// fasthttp's worker pool sleeps for up to 10 s before it sees that it was stopped.
-	defer goleak.VerifyNone(t, goleak.IgnoreCurrent(), goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"),
-		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"))
+	testenv.NoLeaks(t)
 	defer admins.CloseIdleConnections()
 	a := member(t, "a")
 	b := member(t, "b", "--join", a.Gossip)

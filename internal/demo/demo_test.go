@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/cluster"
@@ -83,25 +82,18 @@ func (r *running) ask(method, path string, header http.Header) (int, http.Header
 }
 
 // until waits until the comets are as wanted.
-func (r *running) until(what string, wanted func([]show.Comet) bool) []show.Comet {
+func (r *running) until(what string, wanted func([]show.Comet) bool) (comets []show.Comet) {
 	r.t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.After(patience); ; {
-		_, _, body := r.ask(http.MethodGet, "/demo/comets", nil)
-		var comets []show.Comet
+	var body string
+	testenv.Until(r.t, patience, what, func() bool {
+		_, _, body = r.ask(http.MethodGet, "/demo/comets", nil)
+		comets = nil
 		if err := json.Unmarshal([]byte(body), &comets); err != nil {
 			r.t.Fatalf("%s: %v", body, err)
 		}
-		if wanted(comets) {
-			return comets
-		}
-		select {
-		case <-tick.C:
-		case <-deadline:
-			r.t.Fatalf("never %s: %s", what, body)
-		}
-	}
+		return wanted(comets)
+	}, func() string { return body })
+	return comets
 }
 
 func healthy(n int) func([]show.Comet) bool {
@@ -313,9 +305,7 @@ func TestPageOrigins(t *testing.T) {
 }
 
 func TestEndsWithNothingLeft(t *testing.T) {
-	// fasthttp's worker pool sleeps for up to 10 s before it sees that it was stopped.
-	defer goleak.VerifyNone(t, goleak.IgnoreCurrent(), goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"),
-		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"))
+	testenv.NoLeaks(t)
 	r := start(t, 2)
 	r.until("two are healthy", healthy(2))
 	if err := r.end(); err != nil {

@@ -3,7 +3,7 @@ package discovery
 import (
 	"testing"
 
-	"go.uber.org/goleak"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { testenv.Main(m) }

@@ -13,12 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"github.com/halleycomet/halley/internal/testenv"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { testenv.Main(m) }
 
 // pair is the two ends of a TCP connection.
 func pair(t testing.TB) (client, server *net.TCPConn) {
@@ -65,11 +63,7 @@ func looping(t testing.TB) (l *Loop, stop func()) {
 	}
 	t.Cleanup(stop)
 	l = ls.Next()
-	for end := time.Now().Add(20 * time.Second); !l.Post(func() {}); {
-		if time.Now().After(end) {
-			t.Fatal("the loop does not run")
-		}
-	}
+	testenv.Until(t, 20*time.Second, "the loop runs", func() bool { return l.Post(func() {}) })
 	return l, stop
 }
 
@@ -89,14 +83,9 @@ func do(t testing.TB, l *Loop, what func()) {
 	receive(t, done, "the loop's turn")
 }
 
-func receive[T any](t testing.TB, c <-chan T, what string) (v T) {
+func receive[T any](t testing.TB, c <-chan T, what string) T {
 	t.Helper()
-	select {
-	case v = <-c:
-	case <-time.After(20 * time.Second):
-		t.Fatalf("waited in vain: %s", what)
-	}
-	return v
+	return testenv.Receive(t, 20*time.Second, what, c)
 }
 
 // adopted is a socket in the loop, and its other side.

@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // offered is an Offer that runs.
@@ -67,16 +69,7 @@ func offering(t *testing.T, path string, patience time.Duration) *offered {
 
 func until(t *testing.T, what string, cond func() bool) {
 	t.Helper()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	deadline := time.After(20 * time.Second)
-	for !cond() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("waited in vain: %s", what)
-		}
-	}
+	testenv.Until(t, 20*time.Second, what, cond)
 }
 
 func ask(t *testing.T, path string) *Predecessor {

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { testenv.Main(m) }
 
 // pair is the two ends of a TCP connection.
 func pair(t *testing.T) (client, server *net.TCPConn) {
@@ -56,11 +56,7 @@ func consistent(t *testing.T, p *Poller) {
 
 func await(t *testing.T, what string, ch <-chan struct{}) {
 	t.Helper()
-	select {
-	case <-ch:
-	case <-time.After(20 * time.Second):
-		t.Fatalf("waited in vain: %s", what)
-	}
+	testenv.Receive(t, 20*time.Second, what, ch)
 }
 
 func TestWatch(t *testing.T) {

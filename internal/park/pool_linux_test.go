@@ -13,17 +13,13 @@ import (
 	"time"
 
 	"github.com/valyala/fasthttp"
-	"go.uber.org/goleak"
 
 	"github.com/halleycomet/halley/internal/netpoll"
+	"github.com/halleycomet/halley/internal/testenv"
 	"github.com/halleycomet/halley/internal/tlstest"
 )
 
-func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(m, // but for what fasthttp leaves behind for a while
-		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
-		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"))
-}
+func TestMain(m *testing.M) { testenv.Main(m) }
 
 // patience is how long a test waits for what must happen.
 const patience = 10 * time.Second
@@ -148,21 +144,13 @@ func startSite(t testing.TB, idle time.Duration) *site {
 // consistent, too.
 func (s *site) await(what string, ok func(Stats) bool) {
 	s.t.Helper()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for end := time.After(patience); !ok(s.pool.Stats()); {
+	testenv.Until(s.t, patience, what, func() bool {
+		holds := ok(s.pool.Stats())
 		if err := s.pool.ConsistencyCheck(); err != nil {
 			s.t.Fatalf("%s: %v", what, err)
 		}
-		select {
-		case <-tick.C:
-		case <-end:
-			s.t.Fatalf("%s: not after %v: %+v", what, patience, s.pool.Stats())
-		}
-	}
-	if err := s.pool.ConsistencyCheck(); err != nil {
-		s.t.Fatalf("%s: %v", what, err)
-	}
+		return holds
+	}, func() string { return fmt.Sprintf("%+v", s.pool.Stats()) })
 }
 
 func (s *site) take() *visit {

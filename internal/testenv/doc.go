@@ -1,6 +1,11 @@
 // Package testenv tells tests what they run on: which outside tools are there,
 // how tight a bound may be asserted, and how many clients the machine bears.
-// It also gives them ports that nobody else can take: see [Port].
+// It also gives them ports that nobody else can take ([Port]), waits for them ([Until]), and runs them
+// side by side with a check for leaked goroutines ([Main]).
+//
+// A test is parallel unless it counts or changes what belongs to the whole process (allocations,
+// goroutines, descriptors, variables, signals), or depends on how long something really takes. Limits on time and
+// memory are asserted behind the build tag bounds, by tests with Bound in their names.
 //
 // Two variables of the environment steer it:
 //

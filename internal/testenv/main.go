@@ -1,0 +1,49 @@
+package testenv
+
+import (
+	"flag"
+	"runtime"
+	"slices"
+	"strconv"
+	"testing"
+
+	"go.uber.org/goleak"
+)
+
+// atOnce is how many parallel tests run at a time, at least. They mostly wait, so go test's default of
+// one for each processor leaves a small machine idle.
+const atOnce = 16
+
+// SideBySide raises the number of parallel tests that run at a time, unless -parallel is given. TestMain calls it.
+func SideBySide() {
+	flag.Parse()
+	given := false
+	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
+	if !given {
+		_ = flag.Set("test.parallel", strconv.Itoa(max(atOnce, runtime.GOMAXPROCS(0)))) // a number is accepted
+	}
+}
+
+// lingering are goroutines of fasthttp. The first two last as long as the process; the others notice that
+// their server or client has stopped only when their sleep ends.
+var lingering = []goleak.Option{
+	goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
+	goleak.IgnoreAnyFunction("github.com/valyala/fasthttp/stackless.funcWorker"),
+	goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"),
+	goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*HostClient).connsCleaner"),
+	goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*Client).mCleaner"),
+}
+
+// Main is a TestMain: it runs the tests [SideBySide], and fails if they leave a goroutine behind.
+func Main(m goleak.TestingM) {
+	SideBySide()
+	goleak.VerifyTestMain(m, lingering...)
+}
+
+// NoLeaks fails the test if a goroutine that starts from now on outlives it and its later cleanups. The test
+// must not be parallel.
+func NoLeaks(tb testing.TB) {
+	tb.Helper()
+	ignored := append(slices.Clone(lingering), goleak.IgnoreCurrent())
+	tb.Cleanup(func() { goleak.VerifyNone(tb, ignored...) })
+}
