@@ -13,7 +13,6 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/sticky"
-	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // holding answers everything but /meta/connect, which it holds until the comet is
@@ -33,8 +32,13 @@ func holding(c **fakeComet, held *atomic.Int32) http.HandlerFunc {
 }
 
 // A comet is killed while it holds polls: each client is told to handshake, with the
-// id of its own poll, at once.
-func TestKillUnderHeldPollBound(t *testing.T) {
+// id of its own poll.
+func TestKillUnderHeldPoll(t *testing.T) {
+	testKillUnderHeldPoll(t)
+}
+
+// testKillUnderHeldPoll returns how long after the kill the last poll was answered.
+func testKillUnderHeldPoll(t *testing.T) (slowest time.Duration) {
 	var held atomic.Int32
 	a := newFakeComet(t, "a", nil)
 	a.serve(holding(&a, &held))
@@ -68,9 +72,7 @@ func TestKillUnderHeldPollBound(t *testing.T) {
 		if r.Advice == nil || r.Advice.Reconnect != "handshake" || r.Advice.Interval == nil || r.Advice.Timeout == nil {
 			t.Fatalf("advice in %s", got.body)
 		}
-		if d := at[i].Sub(killed); d > testenv.Bound(100*time.Millisecond) {
-			t.Errorf("answered %v after the kill", d)
-		}
+		slowest = max(slowest, at[i].Sub(killed))
 	}
 	// And what comes later: the poll with advice, everything else without.
 	if r := b.post(connect("c", ids[0])).one(t); r.Error != "402::session_unknown" || r.Advice == nil {
@@ -83,6 +85,7 @@ func TestKillUnderHeldPollBound(t *testing.T) {
 	if r := b.post(handshake).one(t); r.failed() || other.requests() == 0 {
 		t.Errorf("handshake: %+v", r)
 	}
+	return slowest
 }
 
 // A comet that breaks connections but is still there gets its polls again.

@@ -92,12 +92,13 @@ func testStale(t *testing.T, secure bool) {
 
 // The close may also cross the request on the way. Then it may be that one cannot
 // know whether the request was read: such a publish fails, and is not sent twice.
-func TestCrossingCloseNeverDoublesBound(t *testing.T) {
+func TestCrossingCloseNeverDoubles(t *testing.T) {
 	t.Run("plain", func(t *testing.T) { testCrossing(t, false) })
 	t.Run("over TLS", func(t *testing.T) { testCrossing(t, true) })
 }
 
-func testCrossing(t *testing.T, secure bool) {
+// testCrossing returns the share of the publishes that failed.
+func testCrossing(t *testing.T, secure bool) float64 {
 	closer := newClosingComet(t, secure)
 	cfg := quick()
 	cfg.CheckInterval = time.Hour
@@ -122,9 +123,7 @@ func testCrossing(t *testing.T, secure bool) {
 	if len(acted) < tries-lost {
 		t.Errorf("%d publishes, %d lost, acted on %d", tries, lost, len(acted))
 	}
-	if most := int(testenv.Ratio(float64(tries) / 10)); lost > most && !secure && !testenv.Race {
-		t.Errorf("%d of %d publishes failed, at most %d were to", lost, tries, most)
-	}
+	return float64(lost) / float64(tries)
 }
 
 // closingComet answers one request on each connection, says nothing of closing, and

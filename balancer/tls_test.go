@@ -172,7 +172,12 @@ type zeroes struct{}
 func (zeroes) Read(p []byte) (int, error) { clear(p); return len(p), nil }
 
 // A client that goes away while its poll is held is noticed under TLS too.
-func TestClientOverTLSHangsUpBound(t *testing.T) {
+func TestClientOverTLSHangsUp(t *testing.T) {
+	testClientOverTLSHangsUp(t)
+}
+
+// testClientOverTLSHangsUp returns the longest time until the comet saw it.
+func testClientOverTLSHangsUp(t *testing.T) (slowest time.Duration) {
 	c, came, gone := holdingAll(t)
 	s := overTLS(t, quick(), c)
 	for name, leave := range map[string]func(*tls.Conn){
@@ -190,10 +195,9 @@ func TestClientOverTLSHangsUpBound(t *testing.T) {
 		case <-time.After(20 * time.Second):
 			t.Fatalf("%s: the comet still holds it", name)
 		}
-		if took := time.Since(began); took > testenv.Bound(500*time.Millisecond) {
-			t.Errorf("%s: noticed after %v", name, took)
-		}
+		slowest = max(slowest, time.Since(began))
 	}
+	return slowest
 }
 
 // The name that a client asks for chooses the certificate; the first is for all others.

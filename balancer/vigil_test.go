@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
-	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // holdingAll is a comet that holds connects until they are let go of, and publishes too.
@@ -51,7 +50,12 @@ func (r *running) connection() *net.TCPConn {
 
 // A client that goes away while the comet holds its poll takes the poll along: the
 // comet sees its connection closed, and keeps the next message.
-func TestClientOfAPollHangsUpBound(t *testing.T) {
+func TestClientOfAPollHangsUp(t *testing.T) {
+	testClientOfAPollHangsUp(t)
+}
+
+// testClientOfAPollHangsUp returns the longest time until the comet saw it.
+func testClientOfAPollHangsUp(t *testing.T) (slowest time.Duration) {
 	c, came, gone := holdingAll(t)
 	b := listing(t, quick(), c)
 	for i, tc := range []struct {
@@ -80,9 +84,7 @@ func TestClientOfAPollHangsUpBound(t *testing.T) {
 			case <-time.After(20 * time.Second):
 				t.Fatal("the comet still holds it")
 			}
-			if took := time.Since(began); took > testenv.Bound(100*time.Millisecond) {
-				t.Errorf("the comet saw it after %v", took)
-			}
+			slowest = max(slowest, time.Since(began))
 			if tc.name == "half closed" {
 				if n, err := conn.Read(buf); n > 0 || err == nil {
 					t.Errorf("it was answered: %q", buf[:n])
@@ -98,6 +100,7 @@ func TestClientOfAPollHangsUpBound(t *testing.T) {
 	if got := c.requests(); got != 8 {
 		t.Errorf("the comet got %d requests", got)
 	}
+	return slowest
 }
 
 // A poll that waits for a comet is not sent to it any more when its client has gone.

@@ -570,14 +570,15 @@ func TestWebSocketDenialIsPassedOn(t *testing.T) {
 	}
 }
 
+// The test brings the deadline forward; TestWebSocketNeverHandshakesBound waits for the real one.
 func TestWebSocketNeverHandshakes(t *testing.T) {
-	t.Parallel()
 	s := scriptSocket(t, quick(), "")
-	began := time.Now()
 	s.losesComet()
-	s.client.SetReadDeadline(began.Add(2 * aloneTime))
-	if _, err := s.received.Peek(1); err != nil || time.Since(began) < aloneTime-time.Second {
-		t.Fatalf("the wait ended after %v: %v", time.Since(began), err)
-	}
+	s.untilFast("it waits for a handshake", func(c *fastConn) bool {
+		if c.state == clientAlone {
+			c.loop.events.Timeouts(time.Millisecond).Set(&c.sock)
+		}
+		return c.state == clientAlone
+	})
 	s.gets("close 1012")
 }

@@ -8,12 +8,16 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
-	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // A client that stops reading delays nobody, is cut when its queue is full, and
 // learns so when it comes back.
-func TestFrozenReaderBound(t *testing.T) {
+func TestFrozenReader(t *testing.T) {
+	testFrozenReader(t)
+}
+
+// testFrozenReader returns how long the slowest message to another client took.
+func testFrozenReader(t *testing.T) (slowest time.Duration) {
 	f := startTCP(t, func(c *Config) {
 		c.MaxQueueBytes = 1 << 20
 		c.MaxQueue = 1 << 20
@@ -31,15 +35,14 @@ func TestFrozenReaderBound(t *testing.T) {
 		began := time.Now()
 		publish(f, publisher, "/b", data)
 		mustBe(t, c.hear(), `[{"channel":"/b","data":`+data+`}]`)
-		if d := time.Since(began); d > testenv.Bound(500*time.Millisecond) {
-			t.Errorf("message %d took %v", i, d)
-		}
+		slowest = max(slowest, time.Since(began))
 	}
 	if f.drops(DropQueueBytes) < 1<<20/(33<<10)-3 { // less those that were being written
 		t.Errorf("only %v messages counted", f.drops(DropQueueBytes))
 	}
 	mustHold(t, f.post(frozen.id, connectBody), "402::session_unknown")
 	eventually(t, "its socket gone", func() bool { return len(f.sockets()) == 1 })
+	return slowest
 }
 
 // A socket that takes nothing for the write timeout is closed; its session goes

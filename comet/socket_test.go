@@ -185,39 +185,3 @@ func TestSocketInAnotherServer(t *testing.T) {
 	server.Shutdown()
 	<-served
 }
-
-// A socket on which nothing moves costs at most 8 KB of memory, with its session, a
-// subscription and a connect that is held.
-func TestIdleSocketMemoryBound(t *testing.T) {
-	if testenv.Race {
-		t.Skip("the race detector has memory of its own")
-	}
-	const n = 5000
-	p := startProcess(t, "comet")
-	before := p.ask("resident")
-	if before == 0 {
-		untold(t, errors.New("resident memory"))
-	}
-	gather(t, p.port, n, true)
-	each := (p.ask("resident") - before) / n
-	t.Logf("%d bytes for each of %d", each, n)
-	if bound := int64(testenv.Ratio(8 << 10)); each > bound {
-		t.Errorf("beyond %d", bound)
-	}
-}
-
-// A broadcast costs the comet little more than it costs a bare loop, and is there
-// about as soon.
-func TestBroadcastBound(t *testing.T) {
-	if testenv.Race {
-		t.Skip("the race detector has costs of its own")
-	}
-	bounds := []float64{testenv.Ratio(1.2), testenv.Ratio(1.5)}
-	medians := testenv.Settle(5, 25, bounds, steadyPairs(t, 40))
-	for i, what := range []string{"CPU for a million deliveries", "p99"} {
-		t.Logf("%s: %.2f of the bare loop's", what, medians[i])
-		if medians[i] > bounds[i] {
-			t.Errorf("%s: %.2f of the bare loop's, beyond %.2f", what, medians[i], bounds[i])
-		}
-	}
-}

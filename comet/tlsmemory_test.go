@@ -1,3 +1,5 @@
+//go:build bounds
+
 package comet
 
 import (

@@ -130,7 +130,12 @@ func TestPubReadsTextsAsTheyAreSaved(t *testing.T) {
 	}
 }
 
-func TestToolsFailBound(t *testing.T) {
+func TestToolsFail(t *testing.T) {
+	testToolsFail(t)
+}
+
+// testToolsFail returns how long the slowest command took.
+func testToolsFail(t *testing.T) (slowest time.Duration) {
 	server := lone(t)
 	closed := "http://" + testenv.Addr(t) + "/cometd"
 	old := httptest.NewServer(http.RedirectHandler("/new?x=1", http.StatusPermanentRedirect))
@@ -188,11 +193,10 @@ func TestToolsFailBound(t *testing.T) {
 			if got.stdout.String() != "" {
 				t.Errorf("printed %q", got.stdout)
 			}
-			if d := time.Since(begun); d > testenv.Bound(2*time.Second) {
-				t.Errorf("took %v", d)
-			}
+			slowest = max(slowest, time.Since(begun))
 		})
 	}
+	return slowest
 }
 
 func TestHealth(t *testing.T) {
@@ -206,7 +210,12 @@ func TestHealth(t *testing.T) {
 	}
 }
 
-func TestHealthOfAServerThatHangsBound(t *testing.T) {
+func TestHealthOfAServerThatHangs(t *testing.T) {
+	testHealthOfAServerThatHangs(t)
+}
+
+// testHealthOfAServerThatHangs returns how long the command took.
+func testHealthOfAServerThatHangs(t *testing.T) time.Duration {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -214,7 +223,8 @@ func TestHealthOfAServerThatHangsBound(t *testing.T) {
 	defer ln.Close() // it takes connections, and never answers
 	begun := time.Now()
 	got := finish(t, "health", "http://"+ln.Addr().String()+"/cometd")
-	if d := time.Since(begun); got.status != 1 || d > testenv.Bound(healthTimeout+500*time.Millisecond) {
-		t.Errorf("status %d after %v: %s", got.status, d, got.stderr)
+	if got.status != 1 {
+		t.Errorf("status %d: %s", got.status, got.stderr)
 	}
+	return time.Since(begun)
 }

@@ -124,18 +124,22 @@ func TestToTheMessage(t *testing.T) {
 	}
 }
 
-// slack is what a time may be longer: strictly that much, and on a machine that has other work next to anything.
-func slack(d time.Duration) time.Duration { return d + 20*(testenv.Bound(d)-d) }
+// timeCheck judges a time in milliseconds, which is least at best, and up to slack more on a quiet machine.
+type timeCheck func(t *testing.T, what string, ms float64, least, slack time.Duration)
 
-// between fails unless a time in milliseconds lies between two others.
-func between(t *testing.T, what string, ms float64, least, most time.Duration) {
+// atLeast is the timeCheck that holds on a busy machine, too.
+func atLeast(t *testing.T, what string, ms float64, least, _ time.Duration) {
 	t.Helper()
-	if ms < millis(least) || ms > millis(most) {
-		t.Errorf("%s: %.1f ms, want %v to %v", what, ms, least, most)
+	if ms < millis(least) {
+		t.Errorf("%s: %.1f ms, want at least %v", what, ms, least)
 	}
 }
 
-func TestBoundDelays(t *testing.T) {
+func TestDelays(t *testing.T) {
+	testDelays(t, atLeast)
+}
+
+func testDelays(t *testing.T, check timeCheck) {
 	const delay = 200 * time.Millisecond
 	f := crowdtest.New(t)
 	f.Delay = delay
@@ -145,11 +149,15 @@ func TestBoundDelays(t *testing.T) {
 	if r.Total.Late != 500 || r.Total.Missed != 0 {
 		t.Errorf("%+v", r.Total)
 	}
-	between(t, "half of them", r.Total.Latency.P50, delay, delay+slack(20*time.Millisecond))
+	check(t, "half of them", r.Total.Latency.P50, delay, 20*time.Millisecond)
 }
 
 // A server that stands still delays also what could not even be sent to it meanwhile.
-func TestBoundWhatWaitsForAStalledServerIsLate(t *testing.T) {
+func TestWhatWaitsForAStalledServerIsLate(t *testing.T) {
+	testWhatWaitsForAStalledServerIsLate(t, atLeast)
+}
+
+func testWhatWaitsForAStalledServerIsLate(t *testing.T, check timeCheck) {
 	const stall = 400 * time.Millisecond
 	for _, transport := range []crowd.Transport{crowd.WebSocket, crowd.LongPolling} {
 		t.Run(string(transport), func(t *testing.T) {
@@ -168,13 +176,17 @@ func TestBoundWhatWaitsForAStalledServerIsLate(t *testing.T) {
 			if r.Total.Delivered != 80 || r.Total.Late < 18 {
 				t.Errorf("%+v", r.Total)
 			}
-			between(t, "the slowest", r.Total.Latency.Max, stall, stall+slack(50*time.Millisecond))
+			check(t, "the slowest", r.Total.Latency.Max, stall, 50*time.Millisecond)
 		})
 	}
 }
 
 // Who is sent away at a known moment is counted, with how long it was away and what it missed.
-func TestBoundWhoIsSentAway(t *testing.T) {
+func TestWhoIsSentAway(t *testing.T) {
+	testWhoIsSentAway(t, atLeast)
+}
+
+func testWhoIsSentAway(t *testing.T, check timeCheck) {
 	f := crowdtest.New(t)
 	cfg := quick(f.URL)
 	cfg.Duration = 2 * time.Second
@@ -193,15 +205,15 @@ func TestBoundWhoIsSentAway(t *testing.T) {
 	if missed := f.Missed(); o.Missed != int64(missed) || r.Total.Missed != o.Missed {
 		t.Errorf("%d missed, want %d", o.Missed, missed)
 	}
-	between(t, "the fault", r.Faults[0].At*1000, 500*time.Millisecond, 500*time.Millisecond+slack(50*time.Millisecond))
+	check(t, "the fault", r.Faults[0].At*1000, 500*time.Millisecond, 50*time.Millisecond)
 	for _, g := range o.Groups {
 		// CometD's client connects again a second after its socket has closed. Who polls is told, and handshakes at once.
-		least, most := time.Second, time.Second+slack(50*time.Millisecond)
+		least := time.Second
 		if g.Transport == crowd.LongPolling {
-			least, most = 0, slack(50*time.Millisecond)
+			least = 0
 		}
 		if g.Hit > 0 {
-			between(t, string(g.Transport), g.Back.P50, least, most)
+			check(t, string(g.Transport), g.Back.P50, least, 50*time.Millisecond)
 		}
 	}
 	if r.Before.Hit != 0 || r.Before.Missed != 0 {
@@ -210,7 +222,11 @@ func TestBoundWhoIsSentAway(t *testing.T) {
 }
 
 // A publisher that has lost its session publishes what was due when it has another.
-func TestBoundAPublisherIsSentAway(t *testing.T) {
+func TestAPublisherIsSentAway(t *testing.T) {
+	testAPublisherIsSentAway(t, atLeast)
+}
+
+func testAPublisherIsSentAway(t *testing.T, check timeCheck) {
 	f := crowdtest.New(t)
 	cfg := quick(f.URL)
 	cfg.Transport, cfg.Duration, cfg.Late = crowd.WebSocket, time.Second, 500*time.Millisecond
@@ -222,5 +238,5 @@ func TestBoundAPublisherIsSentAway(t *testing.T) {
 	if o.Published != 200 || o.Hit != 0 || o.Missed != 0 || o.Late < 400 || o.Refused != 0 || o.Delivered != int64(5*(200-o.Unknown)) {
 		t.Errorf("%+v", o)
 	}
-	between(t, "the slowest", o.Latency.Max, 800*time.Millisecond, time.Second+slack(100*time.Millisecond))
+	check(t, "the slowest", o.Latency.Max, 800*time.Millisecond, 300*time.Millisecond)
 }

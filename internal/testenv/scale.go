@@ -3,6 +3,7 @@ package testenv
 import (
 	"os"
 	"strings"
+	"testing"
 	"time"
 )
 
@@ -20,6 +21,14 @@ func Bound(d time.Duration) time.Duration {
 		return d
 	}
 	return Slack * d
+}
+
+// Within fails the test if something took longer than [Bound] of limit.
+func Within(tb testing.TB, what string, took, limit time.Duration) {
+	tb.Helper()
+	if took > Bound(limit) {
+		tb.Errorf("%s took %v, beyond %v", what, took, Bound(limit))
+	}
 }
 
 // Ratio is Bound for anything that is not a time: bytes, counts, quotients whose

@@ -16,6 +16,7 @@ type verdict struct {
 
 func (v *verdict) Helper()                   {}
 func (v *verdict) Skipf(f string, a ...any)  { v.said = "skip: " + fmt.Sprintf(f, a...) }
+func (v *verdict) Errorf(f string, a ...any) { v.said = "error: " + fmt.Sprintf(f, a...) }
 func (v *verdict) Fatalf(f string, a ...any) { v.said = "fail: " + fmt.Sprintf(f, a...) }
 
 func TestNeed(t *testing.T) {
@@ -92,6 +93,12 @@ func TestScale(t *testing.T) {
 	}
 	if f := Ratio(1.5); f != 1.5 {
 		t.Errorf("strict ratio %v", f)
+	}
+	for took, want := range map[time.Duration]string{time.Second: "", 2 * time.Second: "error: it took 2s, beyond 1s"} {
+		v := &verdict{TB: t}
+		if Within(v, "it", took, time.Second); v.said != want {
+			t.Errorf("got %q, want %q", v.said, want)
+		}
 	}
 	for _, c := range []struct {
 		n    int

@@ -1,0 +1,77 @@
+//go:build bounds
+
+package comet
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/internal/testenv"
+)
+
+// A socket on which nothing moves costs at most 8 KB of memory, with its session, a
+// subscription and a connect that is held.
+func TestIdleSocketMemoryBound(t *testing.T) {
+	if testenv.Race {
+		t.Skip("the race detector has memory of its own")
+	}
+	const n = 5000
+	p := startProcess(t, "comet")
+	before := p.ask("resident")
+	if before == 0 {
+		untold(t, errors.New("resident memory"))
+	}
+	gather(t, p.port, n, true)
+	each := (p.ask("resident") - before) / n
+	t.Logf("%d bytes for each of %d", each, n)
+	if bound := int64(testenv.Ratio(8 << 10)); each > bound {
+		t.Errorf("beyond %d", bound)
+	}
+}
+
+// A broadcast costs the comet little more than it costs a bare loop, and is there
+// about as soon.
+func TestBroadcastBound(t *testing.T) {
+	if testenv.Race {
+		t.Skip("the race detector has costs of its own")
+	}
+	bounds := []float64{testenv.Ratio(1.2), testenv.Ratio(1.5)}
+	medians := testenv.Settle(5, 25, bounds, steadyPairs(t, 40))
+	for i, what := range []string{"CPU for a million deliveries", "p99"} {
+		t.Logf("%s: %.2f of the bare loop's", what, medians[i])
+		if medians[i] > bounds[i] {
+			t.Errorf("%s: %.2f of the bare loop's, beyond %.2f", what, medians[i], bounds[i])
+		}
+	}
+}
+
+// One subscriber of 1,000 that does not read delays the others by nothing: p99 of
+// their deliveries is within 1.5 times that without it.
+func TestFrozenSubscriberBound(t *testing.T) {
+	n := testenv.Clients(1000)
+	const messages, every = 100, 20 * time.Millisecond
+	p := startProcess(t, "comet")
+	p99 := func(frozen bool) time.Duration {
+		c := gather(t, p.port, n, true)
+		defer c.leave()
+		if frozen {
+			c.freeze()
+		}
+		c.steadily(p, messages/5, every) // warms up
+		return c.steadily(p, messages, every).p99
+	}
+	bound := testenv.Ratio(1.5)
+	ratio := testenv.Settle(3, 21, []float64{bound}, func() []float64 {
+		without, with := p99(false), p99(true)
+		t.Logf("p99 %v with one that is frozen, %v without it", with, without)
+		return []float64{float64(with) / float64(without)}
+	})[0]
+	if ratio > bound {
+		t.Errorf("p99 is %.2f times that without it, beyond %.2f", ratio, bound)
+	}
+}
+
+func TestFrozenReaderBound(t *testing.T) {
+	testenv.Within(t, "a message beside a frozen reader", testFrozenReader(t), 500*time.Millisecond)
+}
