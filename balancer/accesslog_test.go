@@ -17,6 +17,7 @@ import (
 // Each request makes one line when it is finished, a WebSocket at its end; by whatever
 // way it went.
 func TestAccessLog(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "access.log")
 	cfg := quick()
 	cfg.AccessLog = file

@@ -153,6 +153,7 @@ func TestRequestsPerIP(t *testing.T) {
 // What begins a session is asked for its pace once, however often it is sent; who waits
 // is counted, and let through when the balancer stops.
 func TestAdmittedOnce(t *testing.T) {
+	t.Parallel()
 	cfg := quick()
 	cfg.HandshakeRate, cfg.HandshakeBurst, cfg.HandshakeWait = 1, 0, 0
 	var b *running

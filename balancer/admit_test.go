@@ -54,6 +54,7 @@ func timeless(t *testing.T, cfg Config, c *fakeComet) *running {
 // over WebSocket alike: they wait for their turn, and those for whom that takes too long
 // ask again.
 func TestHandshakesReachTheCometAtThePace(t *testing.T) {
+	t.Parallel()
 	var mu sync.Mutex
 	var came []time.Time
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
@@ -108,6 +109,7 @@ func TestHandshakesReachTheCometAtThePace(t *testing.T) {
 // in JSON and JSONP, and an upgrade is accepted, answered and closed with 1013. Nothing
 // of it reaches the comet.
 func TestSentAwayForThePace(t *testing.T) {
+	t.Parallel()
 	a := newFakeComet(t, "a", ok)
 	cfg := quick()
 	cfg.HandshakeRate, cfg.HandshakeBurst, cfg.HandshakeWait = 1, 0, 0
@@ -159,6 +161,7 @@ func TestSentAwayForThePace(t *testing.T) {
 // One address that sends too much is told so in Bayeux, elsewhere with 429 and
 // Retry-After; behind a trusted proxy the forwarded address counts.
 func TestTooManyRequestsOfAnAddress(t *testing.T) {
+	t.Parallel()
 	a := newFakeComet(t, "a", ok)
 	cfg := quick()
 	cfg.RequestsPerIP, cfg.TrustedProxies = 5, []string{"127.0.0.1"}

@@ -26,6 +26,7 @@ func widowed(t *testing.T, cfg Config) (*running, *fakeComet) {
 
 // Each message of a batch is answered, the poll last.
 func TestBatchIsAnswered(t *testing.T) {
+	t.Parallel()
 	b, a := widowed(t, quick())
 	id := a.clientID()
 	batch := fmt.Sprintf(`[{"id":"c","channel":"/meta/connect","clientId":%[1]q},{"channel":"/chat","clientId":%[1]q,"data":1},
@@ -55,6 +56,7 @@ func TestBatchIsAnswered(t *testing.T) {
 }
 
 func TestAnswerByJSONP(t *testing.T) {
+	t.Parallel()
 	b, a := widowed(t, quick())
 	get := func(callback string) *answer {
 		return b.get("/cometd/connect?jsonp=" + url.QueryEscape(callback) + "&message=" + url.QueryEscape(connect("9", a.clientID())))
@@ -78,6 +80,7 @@ func TestAnswerByJSONP(t *testing.T) {
 }
 
 func TestFormIsRead(t *testing.T) {
+	t.Parallel()
 	b, a := widowed(t, quick())
 	form := url.Values{"message": {connect("1", a.clientID()), publish("2", a.clientID())}}.Encode()
 	got := b.post(form, "Content-Type: application/x-www-form-urlencoded; charset=UTF-8")
@@ -89,6 +92,7 @@ func TestFormIsRead(t *testing.T) {
 // A page of another origin can read the balancer's answers when the policy lets it,
 // and only then.
 func TestOriginsOfAnswers(t *testing.T) {
+	t.Parallel()
 	cfg := quick()
 	cfg.Origins, cfg.CORSHeaders = []string{"https://app.example"}, []string{"traceparent"}
 	b, a := widowed(t, cfg)
@@ -111,6 +115,7 @@ func TestOriginsOfAnswers(t *testing.T) {
 
 // Unless they are listed, scripts of a page that may come may send any headers.
 func TestAnyHeaderOfAPreflight(t *testing.T) {
+	t.Parallel()
 	cfg := quick()
 	cfg.Origins = []string{"https://app.example"}
 	b, _ := widowed(t, cfg)
@@ -123,6 +128,7 @@ func TestAnyHeaderOfAPreflight(t *testing.T) {
 
 // A preflight is a comet's to answer when there is one.
 func TestPreflightGoesToComet(t *testing.T) {
+	t.Parallel()
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Access-Control-Allow-Origin", "by the comet")
 		w.WriteHeader(http.StatusNoContent)
@@ -207,6 +213,7 @@ func TestEffectOf(t *testing.T) {
 
 // A new browser gets its cookie with the answer, and the comet sees the same value.
 func TestCookieIsMinted(t *testing.T) {
+	t.Parallel()
 	var seen string
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) { seen = r.Header.Get("Cookie"); ok(w, r) })
 	b := listing(t, quick(), a)

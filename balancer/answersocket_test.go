@@ -8,6 +8,7 @@ import (
 )
 
 func TestInvalidUpgradeWithoutComet(t *testing.T) {
+	t.Parallel()
 	b, _ := nobody(t, quick())
 	transport := &http.Transport{}
 	defer transport.CloseIdleConnections()

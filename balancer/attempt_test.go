@@ -107,6 +107,7 @@ func TestAttemptForNobody(t *testing.T) {
 
 // While a comet cannot be dialled, a poll ends when its client leaves, and the comet is not dialled for it any more.
 func TestClientLeavesBetweenDials(t *testing.T) {
+	t.Parallel()
 	a := newFakeComet(t, "a", ok)
 	cfg := quick()
 	cfg.CheckInterval = time.Hour

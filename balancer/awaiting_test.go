@@ -23,6 +23,7 @@ func nobody(t *testing.T, cfg Config) (*running, *fakeComet) {
 }
 
 func TestNoComet(t *testing.T) {
+	t.Parallel()
 	b, _ := nobody(t, quick())
 	for _, body := range []string{handshake, connect("1", "unknown"), publish("1", "unknown")} {
 		r := b.post(body).one(t)
@@ -44,6 +45,7 @@ func TestNoComet(t *testing.T) {
 
 // A request that finds no comet waits for one.
 func TestRequestsAreHeld(t *testing.T) {
+	t.Parallel()
 	cfg := quick()
 	cfg.Limits.Hold = time.Minute
 	b, a := nobody(t, cfg)
@@ -72,6 +74,7 @@ func TestRequestsAreHeld(t *testing.T) {
 // and the client is sent to it, or told to come when there may be one. Whatever else
 // the client says is answered at once.
 func TestLostSessionWithoutComet(t *testing.T) {
+	t.Parallel()
 	lost := func(hold time.Duration) (*running, *fakeComet, string) {
 		a, other := newFakeComet(t, "a", ok), newFakeComet(t, "b", ok)
 		cfg := quick()
@@ -129,6 +132,7 @@ func TestLostSessionWithoutComet(t *testing.T) {
 
 // A poll that was held for long waits all the same when its comet, the last one, dies.
 func TestHeldPollWaitsForAComet(t *testing.T) {
+	t.Parallel()
 	var held atomic.Int32
 	a := newFakeComet(t, "a", nil)
 	a.serve(holding(&a, &held))
@@ -154,6 +158,7 @@ func TestHeldPollWaitsForAComet(t *testing.T) {
 
 // A balancer that does not know its comets yet answers for nobody.
 func TestNotReady(t *testing.T) {
+	t.Parallel()
 	a := newFakeComet(t, "a", ok)
 	members := gossipOf(a)
 	members.done = make(chan struct{})
@@ -182,6 +187,7 @@ func TestNotReady(t *testing.T) {
 // An upgrade that finds no comet is accepted, answered in Bayeux, and closed with
 // 1013: after a refusal CometD's client would stay with long-polling.
 func TestUpgradeWithoutComet(t *testing.T) {
+	t.Parallel()
 	b, _ := nobody(t, quick())
 	conn, resp, err := websocket.DefaultDialer.Dial("ws://"+b.addr+"/cometd", http.Header{"Origin": {"https://other.example"}})
 	if err != nil {
@@ -209,6 +215,7 @@ func TestUpgradeWithoutComet(t *testing.T) {
 
 // An upgrade waits for a comet like everything else.
 func TestUpgradeIsHeld(t *testing.T) {
+	t.Parallel()
 	cfg := quick()
 	cfg.Limits.Hold = time.Minute
 	b, a := nobody(t, cfg)
@@ -231,6 +238,7 @@ func TestUpgradeIsHeld(t *testing.T) {
 
 // One that holds nothing and sends nothing is a connection like another.
 func TestSilentUpgradeWithoutComet(t *testing.T) {
+	t.Parallel()
 	b, _ := nobody(t, quick())
 	conn, _, err := websocket.DefaultDialer.Dial("ws://"+b.addr+"/cometd", nil)
 	if err != nil {

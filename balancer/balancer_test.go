@@ -32,6 +32,7 @@ func TestNewNamesEveryMistake(t *testing.T) {
 }
 
 func TestCollectors(t *testing.T) {
+	t.Parallel()
 	a := newFakeComet(t, "a", ok)
 	b := listing(t, quick(), a)
 	reg := prometheus.NewRegistry()
@@ -58,6 +59,7 @@ func TestCollectors(t *testing.T) {
 // A balancer that stops lets the held polls go in a way that keeps their sessions,
 // and lets the rest end.
 func TestStop(t *testing.T) {
+	t.Parallel()
 	testStop(t)
 }
 
@@ -128,6 +130,7 @@ func testStop(t *testing.T) time.Duration {
 // An answer to a poll that was on its way when the balancer lets the poll go is passed
 // on: the comet has nothing of it any more.
 func TestStopTakesWhatIsOnItsWay(t *testing.T) {
+	t.Parallel()
 	for _, way := range []string{"fast", "handler"} {
 		t.Run(way, func(t *testing.T) {
 			var held atomic.Int32
@@ -163,6 +166,7 @@ func TestStopTakesWhatIsOnItsWay(t *testing.T) {
 
 // A request that does not end is cut off when the balancer stops.
 func TestStopDoesNotWaitForever(t *testing.T) {
+	t.Parallel()
 	var slow atomic.Int32
 	a := newFakeComet(t, "a", nil)
 	a.serve(func(w http.ResponseWriter, r *http.Request) { slow.Add(1); <-a.dead })
@@ -185,6 +189,7 @@ func TestStopDoesNotWaitForever(t *testing.T) {
 // An answer that is passed on as it comes, from a comet that says nothing more, is
 // cut off too, and nobody is left who waits for the rest.
 func TestStopCutsStreams(t *testing.T) {
+	t.Parallel()
 	for _, version := range []string{"1.1", "1.0"} {
 		ended := make(chan struct{})
 		a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
@@ -234,6 +239,7 @@ func TestServeEndsWithItsListener(t *testing.T) {
 
 // A handler that panics costs its request, not the process.
 func TestPanic(t *testing.T) {
+	t.Parallel()
 	b := listing(t, quick(), newFakeComet(t, "a", ok), newFakeComet(t, "b", ok))
 	b.admission = nil // using it panics
 	if got := b.post(handshake); got.status != http.StatusInternalServerError || !strings.Contains(got.header.Get("Content-Type"), "text/plain") {
@@ -247,6 +253,7 @@ func TestPanic(t *testing.T) {
 // Who is busy on a connection of his own is not cut off between two requests when the
 // balancer stops: the answer to the next one says that the connection ends.
 func TestStopSaysSo(t *testing.T) {
+	t.Parallel()
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		io.Copy(io.Discard, r.Body)
 		io.WriteString(w, `[{"id":"p","channel":"/chat","successful":true}]`)

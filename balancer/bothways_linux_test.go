@@ -19,6 +19,7 @@ import (
 // A request goes to its comet by an event loop or by the handler, as it happens. Neither the comet nor
 // the client may be able to tell which of the two it was.
 func TestBothWaysAreOne(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	requests := map[string]string{
 		"publish":   rawRequest(publish("1", "x")),

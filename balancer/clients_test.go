@@ -24,6 +24,7 @@ func (l *tight) Accept() (net.Conn, error) {
 
 // A balancer without a file descriptor left goes on.
 func TestNoFileDescriptors(t *testing.T) {
+	t.Parallel()
 	cfg := DefaultConfig()
 	cfg.Comets = []string{"http://127.0.0.1:1"}
 	b, err := New(cfg, nil)

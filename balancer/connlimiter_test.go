@@ -51,6 +51,7 @@ func shut(t *testing.T, conn net.Conn) {
 // An address has as many connections as it may, WebSockets included; what it closes it
 // may open again. Others, and trusted proxies, are not bounded by it.
 func TestConnectionsOfAnAddress(t *testing.T) {
+	t.Parallel()
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Upgrade") != "" {
 			echoSocket(w, r)
@@ -135,6 +136,7 @@ func (r *running) resting() (n int) {
 // Connections that rest make room for new ones, the oldest first; those with a request
 // under way and WebSockets do not, and when there are only such, new ones are closed.
 func TestSilentConnectionsMakeRoom(t *testing.T) {
+	t.Parallel()
 	release := make(chan struct{})
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		switch {
@@ -194,6 +196,7 @@ func TestSilentConnectionsMakeRoom(t *testing.T) {
 
 // A connection that is stuck in its TLS handshake makes room too.
 func TestStalledHandshakeMakesRoom(t *testing.T) {
+	t.Parallel()
 	cfg := quick()
 	cfg.MaxConns, cfg.TLS.HandshakeTimeout = 1, time.Hour
 	s := overTLS(t, cfg, newFakeComet(t, "a", ok))

@@ -22,6 +22,7 @@ import (
 // Only an answer with which the session would go on is made one that moves the client;
 // all others are passed on as they are. The access log has what the client got.
 func TestDrainLeavesOtherAnswers(t *testing.T) {
+	t.Parallel()
 	const fine = `[{"id":"1","channel":"/meta/connect","successful":true}]`
 	for _, c := range []struct {
 		name   string
@@ -83,6 +84,7 @@ func TestDrainLeavesOtherAnswers(t *testing.T) {
 // Who acknowledges, and has not acknowledged what comes with the last answer, counts as
 // moved by force; who has nothing waiting does not.
 func TestDrainForces(t *testing.T) {
+	t.Parallel()
 	cfg := quick()
 	cfg.DrainTime = 400 * time.Millisecond
 	s := newServer(time.Minute, "held", "r", "s")
@@ -117,6 +119,7 @@ func TestDrainForces(t *testing.T) {
 
 // A client that does not want to be held for long is left as it is.
 func TestDrainOfShortPolls(t *testing.T) {
+	t.Parallel()
 	s := newServer(time.Minute, "s")
 	b, left, _, cookie := fleetOfTwo(t, quick(), s)
 	b.drain(left)
@@ -170,6 +173,7 @@ func TestTell(t *testing.T) {
 
 // When a poll from before the drain returns, its client has yet to be moved.
 func TestDrainWaitsForTheClientOfAnOldPoll(t *testing.T) {
+	t.Parallel()
 	s := newServer(time.Minute, "s")
 	b, left, _, cookie := fleetOfTwo(t, quick(), s)
 	b.post(publish("1", "s"), cookie) // so that the fast path has a connection
@@ -192,6 +196,7 @@ func TestDrainWaitsForTheClientOfAnOldPoll(t *testing.T) {
 // The end of the drain time spares a poll that is already moving its client. The comet has taken the
 // queued messages for its answer, so a second poll would come back empty.
 func TestDrainSparesAPollThatMovesItsClient(t *testing.T) {
+	t.Parallel()
 	cfg := quick()
 	cfg.DrainTime = 2 * time.Second
 	s := newServer(time.Minute, "held", "slow")

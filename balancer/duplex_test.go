@@ -144,6 +144,7 @@ func TestStreamingEcho(t *testing.T) {
 
 // What is said in one direction may depend on what was heard in the other.
 func TestConversation(t *testing.T) {
+	t.Parallel()
 	for name, length := range framings {
 		t.Run(name, func(t *testing.T) {
 			reads := make(chan error, 1)
@@ -179,6 +180,7 @@ func TestConversation(t *testing.T) {
 // An answer that ends before the body does: the client gets it whole and at once, and
 // both connections end.
 func TestAnswerWithoutTheBody(t *testing.T) {
+	t.Parallel()
 	answers := map[string]string{
 		"refused":   "HTTP/1.1 413 Too Large\r\nContent-Length: 4\r\n\r\nmuch",
 		"no answer": "HTTP/1.1 204 No Content\r\n\r\n",
@@ -226,6 +228,7 @@ func TestAnswerWithoutTheBody(t *testing.T) {
 
 // An answer comes while the client pauses within its body.
 func TestAnswerWithinAPause(t *testing.T) {
+	t.Parallel()
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		c := http.NewResponseController(w)
 		c.EnableFullDuplex() // or net/http would wait for the body
@@ -248,6 +251,7 @@ func TestAnswerWithinAPause(t *testing.T) {
 // Who goes away in the middle ends it for the other one, and half a body or half an
 // answer is never taken for a whole.
 func TestTalkIsCutShort(t *testing.T) {
+	t.Parallel()
 	for name, length := range framings {
 		begin := func(t *testing.T, cfg Config) (*running, *fakeComet, *talk, chan error) {
 			reads := make(chan error, 1)
@@ -330,6 +334,7 @@ func TestTalkIsCutShort(t *testing.T) {
 // Who listens may be silent for longer than the limits of one who only sends or only
 // listens, as long as the other one talks.
 func TestListenersMayBeSilent(t *testing.T) {
+	t.Parallel()
 	const step, steps = 60 * time.Millisecond, 30
 	tick := func(each func() error) error {
 		ticker := time.NewTicker(step)

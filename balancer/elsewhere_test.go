@@ -25,6 +25,7 @@ func sending(advice, why string) string {
 
 // A balancer that knows comets of ours from a list alone does not pass on either that they leave, or are full.
 func TestListedCometSendsElsewhere(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		advice, why string
 		state       lifecycle.State

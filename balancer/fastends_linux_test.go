@@ -77,6 +77,7 @@ func scriptedOne(t *testing.T, url string) *running {
 // A comet that ends in the midst of its answer is noticed at once, also when the loop
 // is told of the end together with what came before it.
 func TestFastPathNoticesTheEnd(t *testing.T) {
+	t.Parallel()
 	const answer = "HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nhalf"
 	for _, part := range []int{1, 20, len(answer)} {
 		b := scriptedOne(t, scripted(t, func(conn *net.TCPConn, br *bufio.Reader, _ string, length int) bool {
@@ -99,6 +100,7 @@ func TestFastPathNoticesTheEnd(t *testing.T) {
 // One that says nothing more in the midst of an answer that is not the fast path's is not
 // waited for longer than any other.
 func TestFastPathLeavesStalledAnswers(t *testing.T) {
+	t.Parallel()
 	for name, answer := range map[string]string{
 		"long":      "HTTP/1.1 200 OK\r\nContent-Length: 40000\r\n\r\nhalf",
 		"in chunks": "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTrailer: ",
@@ -144,6 +146,7 @@ func TestFastPathForgetsHalfARequest(t *testing.T) {
 // A comet may answer before it has read all of a request. What it has not read is never
 // followed by another request, of which that would be the beginning.
 func TestFastPathEarlyAnswer(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	for name, pieces := range map[string][]string{
 		"whole":     {"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n[]"},

@@ -8,6 +8,7 @@ import (
 
 // A client is told one id of its request, whatever the comet says.
 func TestFastPathAnswersWithOneID(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		w.Header()["x-request-id"] = []string{"a", "b"}

@@ -33,6 +33,7 @@ func (r *running) keptInLoops() (n int) {
 // A connection to a comet that ends when the comet has its request, or a part of it,
 // leaves it open what became of that: nothing is sent twice.
 func TestFastPathSendsNothingTwice(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	for name, message := range map[string]string{
 		"all was sent": publish("2", "x"),
@@ -140,6 +141,7 @@ func untilTCP(s *eventloop.Socket, state uint8) {
 
 // A dial that hangs has limits.dial-timeout; then it is the handler's to dial.
 func TestFastPathHangingDial(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -176,6 +178,7 @@ func TestFastPathHangingDial(t *testing.T) {
 
 // On a connection that has served before, too, an answer has limits.upstream-timeout.
 func TestFastPathWaitsForAnswers(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	end := make(chan struct{})
 	t.Cleanup(func() { close(end) })

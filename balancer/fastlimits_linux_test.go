@@ -110,6 +110,7 @@ func TestFastPathParses(t *testing.T) {
 // Connections to a comet that rest on the fast path end when the comet closes them, is down,
 // or when their time is over.
 func TestFastPathConnectionsThatRest(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	for _, c := range []struct {
 		what  string
@@ -150,6 +151,7 @@ func TestFastPathConnectionsThatRest(t *testing.T) {
 
 // A comet that says that it closes a connection gets no more on it.
 func TestFastPathBelievesClose(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	var came atomic.Int32
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
@@ -172,6 +174,7 @@ func TestFastPathBelievesClose(t *testing.T) {
 // An answer of which a part comes has limits.upstream-timeout for the rest, also where
 // its beginning could be awaited for longer. It is not asked for again: that would take as long.
 func TestFastPathAnswerStops(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	var came atomic.Int32
 	a := newFakeComet(t, "a", nil)
@@ -245,6 +248,7 @@ func TestFastPathHoldsPolls(t *testing.T) {
 
 // Answers that are faults count against the comet, by whatever way they pass.
 func TestFastPathSeesFaults(t *testing.T) {
+	t.Parallel()
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) })
 	b := listing(t, quick(), a)
 	b.post(publish("1", "x"))
@@ -256,6 +260,7 @@ func TestFastPathSeesFaults(t *testing.T) {
 // While the balancer stops, the answer to what is under way ends its connection, and
 // says so; and a comet that does not notice that its poll is let go delays nothing.
 func TestFastPathStops(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	var held atomic.Int32
 	release := make(chan struct{})
@@ -298,6 +303,7 @@ func TestFastPathStops(t *testing.T) {
 
 // At the end of a drain polls are broken off, and nothing else.
 func TestFastPathLetsGoOfPollsOnly(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	var came atomic.Int32
 	release := make(chan struct{})
@@ -325,6 +331,7 @@ func TestFastPathLetsGoOfPollsOnly(t *testing.T) {
 // A new connection has read-timeout for its first request, and each request for its
 // rest, whatever idle-timeout is.
 func TestFastPathReadTimeout(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	cfg := quick()
 	cfg.Limits.ReadTimeout, cfg.Limits.IdleTimeout = 100*time.Millisecond, time.Hour
@@ -352,6 +359,7 @@ func TestFastPathReadTimeout(t *testing.T) {
 // Half a head is no reason to keep a connection while others find no room, and an idle
 // connection of one event loop makes room for what another needs.
 func TestFastPathMakesRoom(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	cfg := quick()
 	cfg.MaxConns = 1

@@ -13,6 +13,7 @@ import (
 // What happens while a request is on its way to where it waits is no less a reason to look
 // at it again.
 func TestNewsBeforeTheWaiting(t *testing.T) {
+	t.Parallel()
 	b, _ := nobody(t, patiently())
 	rq := &request{conf: b.inForce(), ctx: &fasthttp.RequestCtx{}}
 	rq.idempotency = notIdempotent

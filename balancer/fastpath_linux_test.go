@@ -25,6 +25,7 @@ import (
 // Each request goes by the fast path, or leaves it for the reason that is counted, and is
 // answered all the same; what comes after it on the connection goes by the fast path again.
 func TestFastPathExits(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	long := strings.Repeat("x", upstream.MaxLoopAnswer)
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
@@ -153,6 +154,7 @@ func TestFastPathTakesPieces(t *testing.T) {
 
 // A request whose rest does not come ends in time, as without the fast path.
 func TestFastPathDoesNotWaitForever(t *testing.T) {
+	t.Parallel()
 	a := newFakeComet(t, "a", ok)
 	cfg := quick()
 	cfg.Limits.ReadTimeout = 100 * time.Millisecond
@@ -181,6 +183,7 @@ func TestFastPathDoesNotWaitForever(t *testing.T) {
 
 // A comet that is killed under a thousand polls: each client is told to handshake.
 func TestKillUnderManyPolls(t *testing.T) {
+	t.Parallel()
 	var held atomic.Int32
 	a := newFakeComet(t, "a", nil)
 	a.serve(holding(&a, &held))
@@ -218,6 +221,7 @@ func TestKillUnderManyPolls(t *testing.T) {
 
 // The address of a name is found out by the handler, and the fast path uses it for a while.
 func TestFastPathAndNames(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	a := newFakeComet(t, "a", ok)
 	_, port, _ := net.SplitHostPort(a.addr)

@@ -122,6 +122,7 @@ func TestFastPathTakesNoStrayAnswer(t *testing.T) {
 // Those come first of which the loop would know if anything had come on them: these need
 // not be looked at. Among them the last to be used does.
 func TestFastPathUsesWhatItKnows(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	_, comet := tapped(t, nil)
 	up := liveOf(t, quick()).upstream(comet.addr)

@@ -61,6 +61,7 @@ func writes(c *fastConn) bool { return c.state == clientWrites }
 
 // An answer that its client takes slowly arrives whole, and delays nobody.
 func TestFastPathSlowReader(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	b, conn := slowly(t, quick())
 	b.untilFast("the answer is being written", writes)
@@ -77,6 +78,7 @@ func TestFastPathSlowReader(t *testing.T) {
 
 // A client that takes nothing has limits.write-timeout.
 func TestFastPathWriteTimeout(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	cfg := quick()
 	cfg.Limits.WriteTimeout = 50 * time.Millisecond
@@ -86,6 +88,7 @@ func TestFastPathWriteTimeout(t *testing.T) {
 
 // It is the silence that is bounded: what a client takes gives it new time.
 func TestFastPathWriteTimeoutAnew(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	cfg := quick()
 	cfg.Limits.WriteTimeout = time.Hour

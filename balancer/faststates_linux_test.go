@@ -149,6 +149,7 @@ func TestFastPathKeepsSmallBuffers(t *testing.T) {
 
 // A comet that is down, and answers what it had begun to, is checked at once.
 func TestFastPathAnswerOfWhoIsDown(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	rest := make(chan struct{})
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
@@ -183,6 +184,7 @@ func TestFastPathAnswerOfWhoIsDown(t *testing.T) {
 // An answer that is there when the waiting for it ends is taken: of a poll it may have messages that nobody
 // has elsewhere.
 func TestFastPathAnswerInTheLastMoment(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	for name, end := range map[string]func(*upstream.LoopPool, *upstream.Conn){
 		"its time is over":  func(_ *upstream.LoopPool, w *upstream.Conn) { w.Ready(&w.Sock, eventloop.Expired) },

@@ -22,6 +22,7 @@ import (
 // The file is read at the start, and again when it changes; a broken one changes
 // nothing.
 func TestCometsFile(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "comets")
 	write := func(text string) {
 		t.Helper()
@@ -73,6 +74,7 @@ func (r *running) has(c *fakeComet) bool {
 // From end to end with a name server: the comets of a name get its clients, under the
 // host that the clients named, and a change of the name fails no request.
 func TestNameServerAndRequests(t *testing.T) {
+	t.Parallel()
 	n := dnstest.NewServer(t)
 	hosts := make(chan string, 1000)
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
@@ -115,6 +117,7 @@ func TestNameServerAndRequests(t *testing.T) {
 
 // The certificate of a comet that was found by its name is to be for that name.
 func TestNamesOverTLS(t *testing.T) {
+	t.Parallel()
 	n := dnstest.NewServer(t)
 	n.Has(t, "comets.example. 0 A 127.0.0.1", "others.example. 0 A 127.0.0.1")
 	authority := tlstest.New(t)

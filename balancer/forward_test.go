@@ -34,6 +34,7 @@ func holding(c **fakeComet, held *atomic.Int32) http.HandlerFunc {
 // A comet is killed while it holds polls: each client is told to handshake, with the
 // id of its own poll.
 func TestKillUnderHeldPoll(t *testing.T) {
+	t.Parallel()
 	testKillUnderHeldPoll(t)
 }
 
@@ -90,6 +91,7 @@ func testKillUnderHeldPoll(t *testing.T) (slowest time.Duration) {
 
 // A comet that breaks connections but is still there gets its polls again.
 func TestBlipKeepsSessions(t *testing.T) {
+	t.Parallel()
 	var tries atomic.Int32
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		if tries.Add(1) == 1 {
@@ -107,6 +109,7 @@ func TestBlipKeepsSessions(t *testing.T) {
 
 // A comet that takes requests and breaks each time is not pestered.
 func TestRetriesAreBounded(t *testing.T) {
+	t.Parallel()
 	var tries atomic.Int32
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		tries.Add(1)
@@ -123,6 +126,7 @@ func TestRetriesAreBounded(t *testing.T) {
 // A handshake is placed elsewhere when its comet refuses, breaks or is silent, and
 // the cookie names the comet that answered.
 func TestHandshakeMoves(t *testing.T) {
+	t.Parallel()
 	for _, broken := range []string{"refused", "broken", "silent"} {
 		t.Run(broken, func(t *testing.T) {
 			release := make(chan struct{})
@@ -161,6 +165,7 @@ func TestHandshakeMoves(t *testing.T) {
 // The clientId in the body decides, whatever the cookie says; a request of a session
 // that nobody knows goes to a comet, which answers as it likes.
 func TestAnswersOfCometsPassUnchanged(t *testing.T) {
+	t.Parallel()
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Comet", "a")
 		w.WriteHeader(http.StatusInternalServerError)
@@ -184,6 +189,7 @@ func TestAnswersOfCometsPassUnchanged(t *testing.T) {
 
 // A dial that hangs is tried for a while, then the client is told to handshake.
 func TestHangingDial(t *testing.T) {
+	t.Parallel()
 	a, other := newFakeComet(t, "a", ok), newFakeComet(t, "b", ok)
 	cfg := quick()
 	cfg.CheckInterval = time.Hour
@@ -219,6 +225,7 @@ func (timeoutError) Temporary() bool { return true }
 // A comet that falls silent breaks no connection: once the checks find out, its
 // polls are answered all the same.
 func TestSilentCometReleasesPolls(t *testing.T) {
+	t.Parallel()
 	var held atomic.Int32
 	a := newFakeComet(t, "a", nil)
 	a.serve(holding(&a, &held))
@@ -239,6 +246,7 @@ func TestSilentCometReleasesPolls(t *testing.T) {
 
 // A comet that does not answer in time is answered for, and nothing is sent twice.
 func TestTimeout(t *testing.T) {
+	t.Parallel()
 	var held atomic.Int32
 	release := make(chan struct{})
 	a := newFakeComet(t, "a", func(http.ResponseWriter, *http.Request) { held.Add(1); <-release })
@@ -266,6 +274,7 @@ func TestTimeout(t *testing.T) {
 
 // Cookies are minted, set and shown to the comet only when the key is on.
 func TestCookieKeyOff(t *testing.T) {
+	t.Parallel()
 	a := newFakeComet(t, "a", ok)
 	for _, on := range []bool{true, false} {
 		cfg := quick()

@@ -10,6 +10,7 @@ import (
 
 // What comets are told of a client, by whom it was said before, and where it came in.
 func TestForwardHeaders(t *testing.T) {
+	t.Parallel()
 	plainOnly(t, "comets are told of https")
 	all := []string{ForwardFor, ForwardProto, ForwardHost, ForwardPort, ForwardForwarded}
 	const given = "X-Forwarded-For: 1.2.3.4\r\nX-Forwarded-For: 5.6.7.8\r\nX-Forwarded-Proto: https\r\nX-Forwarded-Host: public.example\r\n" +
@@ -59,6 +60,7 @@ func TestForwardHeaders(t *testing.T) {
 // The id of a request is the same for the comet and the client, and only a proxy can
 // choose it.
 func TestRequestIDs(t *testing.T) {
+	t.Parallel()
 	made := regexp.MustCompile(`^[0-9a-f]{32}$`)
 	for _, tc := range []struct {
 		name, given, trusted, want string // want: "made", "none" or the id
@@ -120,6 +122,7 @@ func headersOf(t *testing.T, answer string) http.Header {
 }
 
 func TestTraces(t *testing.T) {
+	t.Parallel()
 	const valid = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 	begun := regexp.MustCompile(`^00-[0-9a-f]{32}-[0-9a-f]{16}-(00|01)$`)
 	for _, tc := range []struct {

@@ -14,6 +14,7 @@ import (
 // A comet that only stands still may yet read what it was sent. When its client is told that
 // it is lost, the comet is told by a reset that it is not to act on it any more.
 func TestGivenUpRequestsAreTakenBack(t *testing.T) {
+	t.Parallel()
 	authority := tlstest.New(t)
 	for _, tc := range []struct {
 		name string

@@ -31,6 +31,7 @@ func (c *corked) Write(p []byte) (int, error) {
 // A client that stops in the middle of a TLS record is disconnected. Half a record yields no plaintext,
 // so the timeout that was already running applies.
 func TestHalfARecordTimesOut(t *testing.T) {
+	t.Parallel()
 	const short, long = 200 * time.Millisecond, time.Hour
 	request := rawRequest(publish("1", "x"))
 	for _, tc := range []struct {

@@ -116,6 +116,7 @@ func TestNamesOfTheSecondAnswer(t *testing.T) {
 }
 
 func TestWebSocketWithoutACometIsSpelledAsInTheRFC(t *testing.T) {
+	t.Parallel()
 	b, _ := nobody(t, quick())
 	_, _, head := b.rawUpgrade("/cometd", "", "")
 	if !strings.HasPrefix(head, "HTTP/1.1 101 ") || !strings.Contains(head, "\r\nSec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n") {

@@ -47,6 +47,7 @@ var hostileAnswers = []struct {
 // TestHostileAnswers has the comet give such answers on a connection that it keeps. Its client gets one answer
 // in one form, or that of the balancer; and the next client, with a request of its own, gets the answer to that.
 func TestHostileAnswers(t *testing.T) {
+	t.Parallel()
 	b, comet := tapped(t, nil)
 	next := func(t *testing.T, path string) {
 		t.Helper()

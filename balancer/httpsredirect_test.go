@@ -10,6 +10,7 @@ import (
 )
 
 func TestRedirect(t *testing.T) {
+	t.Parallel()
 	plainOnly(t, "nothing is redirected")
 	a := newFakeComet(t, "a", ok)
 	cfg := quick()
@@ -46,6 +47,7 @@ func TestRedirect(t *testing.T) {
 }
 
 func TestTransportSecurity(t *testing.T) {
+	t.Parallel()
 	plainOnly(t, "the header is expected")
 	own := "max-age=1; includeSubDomains"
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {

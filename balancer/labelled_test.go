@@ -13,6 +13,7 @@ import (
 // comets read it so: it goes where its clientId says, and a publish in it is sent
 // once.
 func TestLabelledAsAForm(t *testing.T) {
+	t.Parallel()
 	var read atomic.Int32
 	breaks := func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)

@@ -20,6 +20,7 @@ import (
 // A request that has come when its idle connection is to be closed, but was not noticed yet, is
 // answered: its client could not know otherwise whether it was read.
 func TestFastPathAnswersWhatCameBeforeTheEnd(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	t.Run("the balancer stops", func(t *testing.T) { testAnswersWhatCame(t, true, (*fastLoop).release) })
 	t.Run("idle for too long", func(t *testing.T) {
@@ -151,6 +152,7 @@ func TestIdleConnectionIsReadOnceMore(t *testing.T) {
 
 // A balancer that stops ends idle connections so, before the server closes them. Over TLS it says so in TLS.
 func TestStopTellsIdleConnections(t *testing.T) {
+	t.Parallel()
 	s := (&secured{authority: tlstest.New(t), byServer: true}).start(t, quick(), newFakeComet(t, "a", ok))
 	wire := &countedConn{Conn: s.connection()}
 	conn := tls.Client(wire, s.client)

@@ -65,6 +65,7 @@ func FuzzRefuseLast(f *testing.F) {
 
 // What a client says after its comet was told the end is refused before the client is told it.
 func TestTunnelRefusesLastWords(t *testing.T) {
+	t.Parallel()
 	eachWay(t, testTunnelRefusesLastWords)
 }
 

@@ -62,6 +62,7 @@ const lastPage = "GET /x HTTP/1.1\r\nHost: a\r\n\r\n"
 // Who is in the handshake of TLS when the balancer stops comes in, is answered, and told
 // that the connection ends. Who has not begun with it is hung up on meanwhile.
 func TestStopLetsHandshakesEnd(t *testing.T) {
+	t.Parallel()
 	s := overTLS(t, quick(), newFakeComet(t, "a", ok))
 	gate := make(chan struct{})
 	conn, shook := s.shaking(gate)
@@ -82,6 +83,7 @@ func TestStopLetsHandshakesEnd(t *testing.T) {
 
 // Its request has the time of the stop, too.
 func TestStopAwaitsTheFirstRequest(t *testing.T) {
+	t.Parallel()
 	s := overTLS(t, quick(), newFakeComet(t, "a", ok))
 	gate := make(chan struct{})
 	conn, shook := s.shaking(gate)
@@ -104,6 +106,7 @@ func TestStopAwaitsTheFirstRequest(t *testing.T) {
 // A handshake that does not end is cut off when the time is over, and so is one after
 // which nothing comes.
 func TestStopCutsHandshakes(t *testing.T) {
+	t.Parallel()
 	cfg := quick()
 	cfg.StopTime, cfg.TLS.HandshakeTimeout = 300*time.Millisecond, time.Hour
 	s := overTLS(t, cfg, newFakeComet(t, "a", ok))

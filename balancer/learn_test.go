@@ -40,6 +40,7 @@ func foreignComet(t *testing.T, name string, write func(w http.ResponseWriter, a
 // A client without cookies finds its comet again, in whatever form the comet answers
 // its handshake, and learns that it is down.
 func TestLearnFromAnswers(t *testing.T) {
+	t.Parallel()
 	for name, write := range map[string]func(w http.ResponseWriter, answer string){
 		"whole": func(w http.ResponseWriter, answer string) { io.WriteString(w, answer) },
 		"in chunks": func(w http.ResponseWriter, answer string) {
@@ -114,6 +115,7 @@ func requestsOf(t *testing.T, b *running, c *fakeComet, why Reason) float64 {
 
 // What clients send, and answers that begin no session, make no entry.
 func TestForgedIDsAreNotLearnt(t *testing.T) {
+	t.Parallel()
 	a := foreignComet(t, "a", func(w http.ResponseWriter, answer string) { io.WriteString(w, answer) })
 	cfg := quick()
 	cfg.Routing.LearnSessions = 1000
@@ -136,6 +138,7 @@ func TestForgedIDsAreNotLearnt(t *testing.T) {
 
 // With learning off, and from comets of ours, nothing is.
 func TestLearnOff(t *testing.T) {
+	t.Parallel()
 	say := func(w http.ResponseWriter, answer string) { io.WriteString(w, answer) }
 	a := foreignComet(t, "a", say)
 	b := listing(t, quick(), a)
@@ -152,6 +155,7 @@ func TestLearnOff(t *testing.T) {
 
 // Answers that cannot be read are counted and passed on as they are.
 func TestLearnUnreadable(t *testing.T) {
+	t.Parallel()
 	bodies := []string{"<html>", `[{"channel":"/meta/handshake","successful":true,"clientId":"x"`, strings.Repeat(" ", wholeAnswer+1)}
 	i := 0
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, bodies[i]) })

@@ -20,6 +20,7 @@ import (
 
 // A publish that was read before the connection broke is not sent again.
 func TestPublishIsNeverDoubled(t *testing.T) {
+	t.Parallel()
 	var read atomic.Int32
 	breaks := func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
@@ -65,6 +66,7 @@ func TestPublishIsNeverDoubled(t *testing.T) {
 // A comet closes idle connections whenever it likes: no client ever notices, not
 // even with a publish.
 func TestStaleConnectionsNeverSurface(t *testing.T) {
+	t.Parallel()
 	t.Run("plain", func(t *testing.T) { testStale(t, false) })
 	t.Run("over TLS", func(t *testing.T) { testStale(t, true) })
 }
@@ -93,6 +95,7 @@ func testStale(t *testing.T, secure bool) {
 // The close may also cross the request on the way. Then it may be that one cannot
 // know whether the request was read: such a publish fails, and is not sent twice.
 func TestCrossingCloseNeverDoubles(t *testing.T) {
+	t.Parallel()
 	t.Run("plain", func(t *testing.T) { testCrossing(t, false) })
 	t.Run("over TLS", func(t *testing.T) { testCrossing(t, true) })
 }

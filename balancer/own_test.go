@@ -15,6 +15,7 @@ import (
 // batch, the poll last, as JSON and as a script, to pages of other origins too; what is
 // no Bayeux gets a plain 503 with Retry-After.
 func TestOwnAnswers(t *testing.T) {
+	t.Parallel()
 	const origin = "https://page.example"
 	for _, c := range []struct {
 		name      string

@@ -10,6 +10,7 @@ import (
 
 // Pages of one's own are asked first, and only for what is outside the Bayeux path. Bayeux requests keep their short way.
 func TestOwnPages(t *testing.T) {
+	t.Parallel()
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "the comet's") })
 	asked := make(chan string, 10)
 	cfg := quick()

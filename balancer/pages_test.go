@@ -120,6 +120,7 @@ func TestAnswersAreNotHeldBack(t *testing.T) {
 // A comet that answers before it has the whole request is heard, and what the client
 // still sends is not taken for its next request.
 func TestEarlyAnswer(t *testing.T) {
+	t.Parallel()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -202,6 +203,7 @@ func TestUploadBreaksOff(t *testing.T) {
 
 // Pages keep to the comet of the session.
 func TestPagesAreSticky(t *testing.T) {
+	t.Parallel()
 	name := func(name string) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, name) }
 	}
@@ -227,6 +229,7 @@ func TestPagesAreSticky(t *testing.T) {
 
 // A page whose comet was lost while it had the request: sent again if that is safe.
 func TestPageOfLostComet(t *testing.T) {
+	t.Parallel()
 	var tries atomic.Int32
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		if tries.Add(1) == 1 {
@@ -249,6 +252,7 @@ func TestPageOfLostComet(t *testing.T) {
 
 // Slow clients are cut off.
 func TestSlowRequest(t *testing.T) {
+	t.Parallel()
 	testSlowRequest(t)
 }
 

@@ -53,6 +53,7 @@ func TestFaults(t *testing.T) {
 // do polls that were superseded. When clients of several addresses fail, the comet is
 // suspect and checked at once; it answers, and is well again.
 func TestOneBadClientEjectsNobody(t *testing.T) {
+	t.Parallel()
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		r.Body = io.NopCloser(strings.NewReader(string(body)))
@@ -106,6 +107,7 @@ func TestOneBadClientEjectsNobody(t *testing.T) {
 // A comet that resets each new connection under its clients, and does not answer its
 // checks either, is first suspect and then down: its polls are answered.
 func TestSuspectThenDown(t *testing.T) {
+	t.Parallel()
 	var ill atomic.Bool
 	a := newFakeComet(t, "a", ok)
 	cfg := quick()

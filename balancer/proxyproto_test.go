@@ -180,6 +180,7 @@ func (r *running) proxied(why Reason) float64 {
 const pageOverProxy = "GET /page HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"
 
 func TestProxyProtocol(t *testing.T) {
+	t.Parallel()
 	plainOnly(t, "the header comes first")
 	a := forwards(t)
 	const line = "PROXY TCP4 203.0.113.7 192.0.2.1 12345 443\r\n"
@@ -254,6 +255,7 @@ func (r *running) untilRead(conn *net.TCPConn) {
 // proxies further out, whose headers count only if the one that was introduced is
 // trusted itself.
 func TestProxyProtocolGoesFirst(t *testing.T) {
+	t.Parallel()
 	a := forwards(t)
 	cfg := quick()
 	cfg.ProxyProtocol, cfg.TrustedProxies = ProxyProtocolRequired, []string{"127.0.0.0/8", "198.51.100.1"}
@@ -323,6 +325,7 @@ func TestConnectionsOfClientsBehindAProxy(t *testing.T) {
 
 // Connections to comets begin with the client's address, and serve nobody else.
 func TestProxyProtocolToComets(t *testing.T) {
+	t.Parallel()
 	plainOnly(t, "clients are known by their ports")
 	for _, version := range []upstream.ProxyVersion{upstream.ProxyV1, upstream.ProxyV2} {
 		for _, secure := range []bool{false, true} {

@@ -50,6 +50,7 @@ func newGated(t *testing.T, name string) *gated {
 // What finds its comet at a limit waits in order until there is room; a handshake goes
 // to another comet instead, and the comet is full until there is room again.
 func TestQueueForAComet(t *testing.T) {
+	t.Parallel()
 	a, other := newGated(t, "a"), newFakeComet(t, "b", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Served-By", "b")
 		ok(w, r)
@@ -106,6 +107,7 @@ func TestQueueForAComet(t *testing.T) {
 // A handshake that is pinned to a comet at its limit, before anybody noticed that it is
 // full, goes to another, and its cookie with it.
 func TestHandshakeGoesAside(t *testing.T) {
+	t.Parallel()
 	a, other := newGated(t, "a"), newGated(t, "b")
 	cfg := quick()
 	cfg.Limits.Comet.MaxConns = 1
@@ -136,6 +138,7 @@ func TestHandshakeGoesAside(t *testing.T) {
 // Whose time in the queue is over, and who finds it full, is refused for now: in
 // Bayeux each message of the batch, also as a script; anything else by 503.
 func TestQueueTimeIsOver(t *testing.T) {
+	t.Parallel()
 	a := newGated(t, "a")
 	cfg := quick()
 	cfg.Origins = []string{"https://page.example"}
@@ -234,6 +237,7 @@ func TestQueueEnds(t *testing.T) {
 
 // When a reload raises the limit, those that queue have the room.
 func TestQueueAfterReload(t *testing.T) {
+	t.Parallel()
 	a := newGated(t, "a")
 	cfg := quick()
 	cfg.Comets = []string{a.url()}
@@ -297,6 +301,7 @@ func testQueueEndsAsRoomComes(t *testing.T, end queueEnd, b *Balancer, v *upstre
 
 // The status tells what a comet is used for.
 func TestStatusOfUse(t *testing.T) {
+	t.Parallel()
 	a := newGated(t, "a")
 	held := a.handler.Load()
 	a.serve(func(w http.ResponseWriter, r *http.Request) {

@@ -59,6 +59,7 @@ func hasLabels(m *dto.Metric, labels []string) bool {
 
 // Every request is counted in one place, and once.
 func TestEachRequestIsCountedOnce(t *testing.T) {
+	t.Parallel()
 	streamed := strings.Repeat("x", wholeAnswer+1)
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)

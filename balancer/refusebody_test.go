@@ -15,6 +15,7 @@ import (
 // A body that cannot be taken is refused for what is wrong with it; one that is too long
 // by its own account at the head. What is logged is what was sent and read.
 func TestRefusedBodies(t *testing.T) {
+	t.Parallel()
 	for _, format := range []AccessLogFormat{AccessLogJSON, AccessLogCombined} {
 		t.Run(string(format), func(t *testing.T) { testRefusedBodies(t, format) })
 	}
@@ -113,6 +114,7 @@ func testRefusedBodies(t *testing.T, format AccessLogFormat) {
 
 // What is outside the Bayeux path has no limit.
 func TestPagesOfAnyLength(t *testing.T) {
+	t.Parallel()
 	cfg := quick()
 	cfg.Limits.MaxBody = 1000
 	b := listing(t, cfg, newFakeComet(t, "a", ok))

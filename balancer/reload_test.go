@@ -110,6 +110,7 @@ func TestReloadAppliesWhatItCan(t *testing.T) {
 // Requests go on while the configuration changes under them: none fails, and the
 // race detector sees nothing.
 func TestReloadUnderRequests(t *testing.T) {
+	t.Parallel()
 	a, c := newFakeComet(t, "a", ok), newFakeComet(t, "c", ok)
 	cfg := quick()
 	b := listing(t, cfg, a, c)

@@ -137,6 +137,7 @@ func TestShortLivedOfANetwork(t *testing.T) {
 
 // Who loses young sessions is slowed down, too, where the answers pass through the fast path.
 func TestShortLivedOnTheFastPath(t *testing.T) {
+	t.Parallel()
 	var sessions atomic.Int64
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), "handshake") {
@@ -164,6 +165,7 @@ func TestShortLivedOnTheFastPath(t *testing.T) {
 
 // Likewise where the balancer itself tells of the loss.
 func TestShortLivedOfADeadComet(t *testing.T) {
+	t.Parallel()
 	a, other := newFakeComet(t, "a", ok), newFakeComet(t, "b", ok)
 	b := run(t, quick(), gossipOf(a, other))
 	a.kill()
@@ -184,6 +186,7 @@ func TestShortLivedOfADeadComet(t *testing.T) {
 // Who loses each session right after its handshake, and handshakes on a new connection each
 // time as it is advised, is slowed down, whoever tells it. Others behind its address are not.
 func TestClientWithoutCookies(t *testing.T) {
+	t.Parallel()
 	const rounds = 6
 	var sessions atomic.Int64
 	comet := func(w http.ResponseWriter, r *http.Request) { // as CometD's server does it

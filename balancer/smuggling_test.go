@@ -36,6 +36,7 @@ const inside = "GET /inside HTTP/1.1\r\nHost: h\r\n\r\n"
 // byte, and behind a request that was well. The comet gets nothing, or one request in one form; what follows
 // on the connection stays a request of its own, or is not read.
 func TestHostileRequests(t *testing.T) {
+	t.Parallel()
 	b, comet := tapped(t, func(c *Config) { c.Keys.Cookie = false }) // an upgrade would get one
 	for way := range ways {
 		for _, path := range []string{"/cometd", "/page"} {

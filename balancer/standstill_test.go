@@ -17,6 +17,7 @@ import (
 // A comet that stands still is not out of reach: its machine takes connections, and over TLS, too, what is for it waits until it
 // goes on, or until the checks hold it for down.
 func TestCometOverTLSStandsStill(t *testing.T) {
+	t.Parallel()
 	authority := tlstest.New(t)
 	for name, c := range map[string]struct {
 		then func(b *running, a *fakeComet, goOn func())
@@ -76,6 +77,7 @@ func TestCometOverTLSStandsStill(t *testing.T) {
 // One dial that hung, for however long, is no evidence: this process may have stood still,
 // or a packet was lost. And while others get through, the comet is there.
 func TestHangingDialIsTriedAnew(t *testing.T) {
+	t.Parallel()
 	for name, tc := range map[string]struct {
 		hang  int32 // dials
 		other bool  // another connection is made meanwhile

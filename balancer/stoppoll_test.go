@@ -78,6 +78,7 @@ const queued = `{"channel":"/news","data":"queued"}`
 // What a comet writes in answer to a poll it has no more. A poll that comes while the
 // balancer stops is not sent; with other messages it is, and its answer passed on.
 func TestStopLosesNoPollThatComes(t *testing.T) {
+	t.Parallel()
 	byWay(t, func(t *testing.T, fast bool) {
 		var polls, batches atomic.Int32
 		a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
@@ -122,6 +123,7 @@ func TestStopLosesNoPollThatComes(t *testing.T) {
 
 // An answer that was on its way is passed on whatever its form.
 func TestStopTakesAnyAnswer(t *testing.T) {
+	t.Parallel()
 	for form, pad := range map[string]int{"in chunks": 0, "long": upstream.MaxLoopAnswer} {
 		t.Run(form, func(t *testing.T) {
 			byWay(t, func(t *testing.T, fast bool) {
@@ -165,6 +167,7 @@ type outcomeOf struct {
 // that it holds no poll into whose answer it would write what comes next. What it has
 // written into that is not lost either.
 func TestStopAsksWhoKeepsAPoll(t *testing.T) {
+	t.Parallel()
 	const early, reply = `{"channel":"/news","data":"early"}`, `{"id":"1","channel":"/meta/connect","successful":true,"ext":{"ack":7}}`
 	for _, way := range []string{"fast", "handler", "jsonp"} {
 		for name, tc := range map[string]struct{ ext, last, want string }{
@@ -176,6 +179,7 @@ func TestStopAsksWhoKeepsAPoll(t *testing.T) {
 			"written, compressed": {"", "[" + early + "," + reply + "]", early + "," + queued},
 		} {
 			t.Run(way+", "+name, func(t *testing.T) {
+				t.Parallel()
 				if way == "fast" {
 					needsFastPath(t)
 				}
@@ -254,6 +258,7 @@ func TestStopAsksWhoKeepsAPoll(t *testing.T) {
 
 // A comet that does not answer then either keeps nobody: the session lives on.
 func TestStopDoesNotWaitForAnAnswer(t *testing.T) {
+	t.Parallel()
 	byWay(t, func(t *testing.T, fast bool) {
 		var held atomic.Int32
 		a := newFakeComet(t, "a", nil)
@@ -297,6 +302,7 @@ func TestReleaseSteps(t *testing.T) {
 // Polls are let go one after the other, so that their clients do not all come back in the
 // same moment.
 func TestStopSpreadsThePolls(t *testing.T) {
+	t.Parallel()
 	byWay(t, func(t *testing.T, fast bool) {
 		const polls = 40
 		var held atomic.Int32

@@ -28,7 +28,10 @@ func TestStopWindow(t *testing.T) {
 
 // When the balancer stops, the WebSockets of its clients end one after the other, each
 // with 1001.
-func TestStopSpreadsTheEnds(t *testing.T) { eachWay(t, testStopSpreadsTheEnds) }
+func TestStopSpreadsTheEnds(t *testing.T) {
+	t.Parallel()
+	eachWay(t, testStopSpreadsTheEnds)
+}
 
 func testStopSpreadsTheEnds(t *testing.T, way carriage) {
 	const n = 100
@@ -71,6 +74,7 @@ func testStopSpreadsTheEnds(t *testing.T, way carriage) {
 // A client that has just opened its WebSocket can subscribe before the balancer that stops closes it: its session goes
 // on, and it would hear nothing there.
 func TestStopLeavesTimeToSubscribe(t *testing.T) {
+	t.Parallel()
 	cfg := quick()
 	cfg.StopTime = time.Second
 	test := func(t *testing.T, b *running, stop func()) {

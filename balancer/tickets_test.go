@@ -24,6 +24,7 @@ func (s *secured) resumes(sessions tls.ClientSessionCache) bool {
 // A fleet of clients that comes back at once resumes its sessions, also after a restart and at
 // another balancer: by a file that they share, or by the keys of the process before.
 func TestTicketsOutliveTheBalancer(t *testing.T) {
+	t.Parallel()
 	for _, asks := range []bool{false, true} {
 		a := newFakeComet(t, "a", ok)
 		authority := tlstest.New(t)

@@ -124,6 +124,7 @@ func (s *secured) handshakesEnded(why Reason) float64 {
 }
 
 func TestRequestsOverTLS(t *testing.T) {
+	t.Parallel()
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		if websocket.IsWebSocketUpgrade(r) {
 			echoSocket(w, r)
@@ -222,6 +223,7 @@ func TestCertificateByName(t *testing.T) {
 
 // Which versions, suites and protocols are spoken, and how refusals are counted.
 func TestHandshakes(t *testing.T) {
+	t.Parallel()
 	cfg := quick()
 	cfg.TLS.HandshakeTimeout = time.Second // for the silent client, but all others must keep it, too
 	s := overTLS(t, cfg, newFakeComet(t, "a", ok))
@@ -271,6 +273,7 @@ func TestHandshakes(t *testing.T) {
 
 // However many are silent in their handshake, others come in.
 func TestSilentHandshakesDoNotPileUp(t *testing.T) {
+	t.Parallel()
 	const room, many = 8, 20
 	cfg := quick()
 	cfg.TLS.HandshakeTimeout = time.Hour
@@ -299,6 +302,7 @@ func TestSilentHandshakesDoNotPileUp(t *testing.T) {
 
 // What comets are told of a client's certificate, which nobody else can tell them.
 func TestClientCertificates(t *testing.T) {
+	t.Parallel()
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		io.WriteString(w, "subject="+strings.Join(r.Header.Values("X-SSL-Client-S-DN"), "|"))
 	})

@@ -43,6 +43,7 @@ func newSecureComet(t *testing.T, name string, cfg *tls.Config, handler http.Han
 }
 
 func TestCometsOverTLS(t *testing.T) {
+	t.Parallel()
 	authority := tlstest.New(t)
 	serve := func(w http.ResponseWriter, r *http.Request) {
 		if websocket.IsWebSocketUpgrade(r) {
@@ -91,6 +92,7 @@ func TestCometsOverTLS(t *testing.T) {
 
 // A comet that cannot show who it is gets nothing, and the log says why.
 func TestCometsAreVerified(t *testing.T) {
+	t.Parallel()
 	authority, other := tlstest.New(t), tlstest.New(t)
 	pool := func(a *tlstest.Authority) *x509.CertPool {
 		p := x509.NewCertPool()
@@ -163,6 +165,7 @@ func texts(logs *observer.ObservedLogs) string {
 
 // How far a handshake came that failed: a comet is gone only when its dial is refused.
 func TestStageOfFailedHandshake(t *testing.T) {
+	t.Parallel()
 	authority := tlstest.New(t)
 	ln := testenv.Listen(t)
 	behaviours := make(chan func(net.Conn), 1)

@@ -72,6 +72,7 @@ func TestTunnelOverTLSInALoop(t *testing.T) {
 
 // A client that takes nothing of its answer has limits.write-timeout over TLS, too.
 func TestWriteTimeoutOverTLS(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		io.Copy(io.Discard, r.Body)
@@ -123,6 +124,7 @@ func TestAnswerIsNotHeldBackOverTLS(t *testing.T) {
 
 // A client that takes a little now and then keeps its WebSocket over TLS, too.
 func TestSlowTunnelOverTLS(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	comets := make(chan net.Conn, 1)
 	cfg := quick()

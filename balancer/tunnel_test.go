@@ -69,7 +69,10 @@ func (r *running) dial(path string, headers ...string) *websocket.Conn {
 	return conn
 }
 
-func TestTunnel(t *testing.T) { eachWay(t, testTunnel) }
+func TestTunnel(t *testing.T) {
+	t.Parallel()
+	eachWay(t, testTunnel)
+}
 
 func testTunnel(t *testing.T, way carriage) {
 	a := newFakeComet(t, "a", echoSocket)
@@ -138,6 +141,7 @@ func TestMessagesOfOnePiece(t *testing.T) {
 // The comet of an own fleet names itself in the cookie of the 101; a tagged cookie
 // decides where an upgrade goes.
 func TestTunnelCookie(t *testing.T) {
+	t.Parallel()
 	a, c := newFakeComet(t, "a", echoSocket), newFakeComet(t, "c", echoSocket)
 	cfg := quick()
 	cfg.Place = PlaceIP // without a cookie, the WebSocket would find its session by the clientId alone
@@ -177,6 +181,7 @@ func TestUpgradeWithoutUserAgentGetsNoCookie(t *testing.T) {
 // A browser whose comet is down gets a cookie that names the other one with the 101, and
 // stays there when its old comet is back: its session is not there.
 func TestTunnelStaysWhereItWasLed(t *testing.T) {
+	t.Parallel()
 	for _, gossips := range []bool{true, false} {
 		t.Run(fmt.Sprint("gossips ", gossips), func(t *testing.T) {
 			a, other := newFakeComet(t, "a", echoSocket), newFakeComet(t, "b", echoSocket)
@@ -264,7 +269,10 @@ func (r *running) upgradeOver(conn net.Conn, path, headers, early string) (*bufi
 }
 
 // The 101 is passed on as it was written, and so is what came early on either side.
-func TestTunnelIsRaw(t *testing.T) { eachWay(t, testTunnelIsRaw) }
+func TestTunnelIsRaw(t *testing.T) {
+	t.Parallel()
+	eachWay(t, testTunnelIsRaw)
+}
 
 func testTunnelIsRaw(t *testing.T, way carriage) {
 	comets := make(chan net.Conn, 1)
@@ -297,9 +305,13 @@ func testTunnelIsRaw(t *testing.T, way carriage) {
 }
 
 // How a client sees the end of its comet: a close frame where one may stand.
-func TestTunnelEnds(t *testing.T) { eachWay(t, testTunnelEnds) }
+func TestTunnelEnds(t *testing.T) {
+	t.Parallel()
+	eachWay(t, testTunnelEnds)
+}
 
 func testTunnelEnds(t *testing.T, way carriage) {
+	t.Parallel()
 	whole := wsframetest.Frame(1, true, []byte("whole"), false)
 	half := wsframetest.Frame(1, true, bytes.Repeat([]byte("x"), 60_000), false)[:30_000]
 	fragment := wsframetest.Frame(1, false, []byte("begun"), false)
@@ -323,6 +335,7 @@ func testTunnelEnds(t *testing.T, way carriage) {
 		{"the balancer stops in mid-frame", half, func(b *running, _ *fakeComet, _ net.Conn) { go b.stop() }, nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
+			t.Parallel()
 			comets := make(chan net.Conn, 1)
 			a := newFakeComet(t, "a", rawSocket(comets))
 			b := way.listing(t, quick(), a)
@@ -349,9 +362,13 @@ func testTunnelEnds(t *testing.T, way carriage) {
 
 // A client that takes nothing holds its own tunnel up, and no longer than until it
 // is shut.
-func TestTunnelOfFrozenClient(t *testing.T) { eachWay(t, testTunnelOfFrozenClient) }
+func TestTunnelOfFrozenClient(t *testing.T) {
+	t.Parallel()
+	eachWay(t, testTunnelOfFrozenClient)
+}
 
 func testTunnelOfFrozenClient(t *testing.T, way carriage) {
+	t.Parallel()
 	comets := make(chan net.Conn, 1)
 	a := newFakeComet(t, "a", rawSocket(comets))
 	b := way.listing(t, quick(), a)
@@ -389,9 +406,13 @@ func floods(wg *sync.WaitGroup, conn net.Conn) {
 }
 
 // A side that takes nothing any more loses its tunnel, without anybody else's doing.
-func TestTunnelIsStuck(t *testing.T) { eachWay(t, testTunnelIsStuck) }
+func TestTunnelIsStuck(t *testing.T) {
+	t.Parallel()
+	eachWay(t, testTunnelIsStuck)
+}
 
 func testTunnelIsStuck(t *testing.T, way carriage) {
+	t.Parallel()
 	for _, stuck := range []tunnel.End{tunnel.ClientStuck, tunnel.CometStuck} {
 		t.Run(stuck.String(), func(t *testing.T) {
 			comets := make(chan net.Conn, 1)
@@ -428,11 +449,13 @@ func testTunnelIsStuck(t *testing.T, way carriage) {
 // A client that takes a little now and then keeps its tunnel, however long it needs
 // for one write.
 func TestTunnelOfSlowClient(t *testing.T) {
+	t.Parallel()
 	plainOnly(t, "the tunnel takes what it can; TestSlowTunnelOverTLS has a client of its own")
 	eachWay(t, testTunnelOfSlowClient)
 }
 
 func testTunnelOfSlowClient(t *testing.T, way carriage) {
+	t.Parallel()
 	comets := make(chan net.Conn, 1)
 	a := newFakeComet(t, "a", rawSocket(comets))
 	cfg := quick()
@@ -460,6 +483,7 @@ func testTunnelOfSlowClient(t *testing.T, way carriage) {
 
 // A comet may say something before its 101, and end its lines as it likes.
 func TestUpgradeAnswersInOtherWords(t *testing.T) {
+	t.Parallel()
 	for _, answer := range []string{
 		"HTTP/1.1 101 X\nUpgrade: websocket\n\n",
 		"HTTP/1.1 101\r\nUpgrade: websocket\r\n\r\n",

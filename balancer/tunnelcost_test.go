@@ -36,6 +36,8 @@ func oneLoop(t *testing.T, cfg Config, comets ...*fakeComet) *running {
 
 // A tunnel through which as much passes as its two sides can bear leaves the others
 // in the same loop their turn.
+//
+// Serial: its flood takes all processors.
 func TestTunnelsTakeTurns(t *testing.T) {
 	testTunnelsTakeTurns(t)
 }

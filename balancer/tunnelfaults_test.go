@@ -82,7 +82,10 @@ const (
 // Bytes go both ways at once, torn anywhere and read slowly, and the tunnel ends in
 // some way at some moment. What arrives is what was sent, from its beginning on; all of
 // it, where the sender ended in order; and a close frame only between two frames.
-func TestTunnelsUnderFaults(t *testing.T) { eachWay(t, testTunnelsUnderFaults) }
+func TestTunnelsUnderFaults(t *testing.T) {
+	t.Parallel()
+	eachWay(t, testTunnelsUnderFaults)
+}
 
 func testTunnelsUnderFaults(t *testing.T, way carriage) {
 	for round := range tunnelFaults {

@@ -91,7 +91,10 @@ func noise(n int) []byte {
 // comet is killed at some place of a message of 60 KB. The client gets what the comet
 // wrote, byte for byte, and after that a close frame if one may stand there, else the
 // end of the stream.
-func TestCometKilledAtAnyPlace(t *testing.T) { eachWay(t, testCometKilledAtAnyPlace) }
+func TestCometKilledAtAnyPlace(t *testing.T) {
+	t.Parallel()
+	eachWay(t, testCometKilledAtAnyPlace)
+}
 
 func testCometKilledAtAnyPlace(t *testing.T, way carriage) {
 	message := noise(60_000)

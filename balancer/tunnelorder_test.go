@@ -73,9 +73,13 @@ func (l *leaving) silent(from net.Conn) {
 
 // A tunnel that ends in order passes on all that the comet says before its close frame,
 // and to the comet nothing that follows the one that it was sent.
-func TestTunnelEndsInOrder(t *testing.T) { eachWay(t, testTunnelEndsInOrder) }
+func TestTunnelEndsInOrder(t *testing.T) {
+	t.Parallel()
+	eachWay(t, testTunnelEndsInOrder)
+}
 
 func testTunnelEndsInOrder(t *testing.T, way carriage) {
+	t.Parallel()
 	said, more := wsframetest.Frame(1, true, []byte("said by the client"), true), wsframetest.Frame(1, true, noise(300), false)
 	long := wsframetest.Frame(1, true, noise(60_000), false)
 	bye := wsframetest.Frame(8, true, []byte{3, 233}, false)
@@ -211,7 +215,10 @@ func testTunnelEndsInOrder(t *testing.T, way carriage) {
 
 // When the client or the comet has said its last word already, the end is theirs: what
 // they say of it is passed on, and nothing is added.
-func TestTunnelEndsByItself(t *testing.T) { eachWay(t, testTunnelEndsByItself) }
+func TestTunnelEndsByItself(t *testing.T) {
+	t.Parallel()
+	eachWay(t, testTunnelEndsByItself)
+}
 
 func testTunnelEndsByItself(t *testing.T, way carriage) {
 	fromClient, fromComet := wsframetest.Frame(8, true, []byte{3, 232}, true), wsframetest.Frame(8, true, []byte{3, 232}, false)
@@ -232,7 +239,10 @@ func testTunnelEndsByItself(t *testing.T, way carriage) {
 }
 
 // A comet that goes down while its answer is awaited ends the tunnel at once.
-func TestTunnelEndsByDeath(t *testing.T) { eachWay(t, testTunnelEndsByDeath) }
+func TestTunnelEndsByDeath(t *testing.T) {
+	t.Parallel()
+	eachWay(t, testTunnelEndsByDeath)
+}
 
 func testTunnelEndsByDeath(t *testing.T, way carriage) {
 	comets := make(chan net.Conn, 1)

@@ -54,6 +54,7 @@ func (r *running) loopsRun() {
 // Who waits for a comet has had no turn yet: when one is back, clients begin at the pace,
 // and other news of the comets lets nobody in before.
 func TestTurnsBeginWithAComet(t *testing.T) {
+	t.Parallel()
 	b, a := still(t, func(cfg *Config) {
 		cfg.HandshakeRate, cfg.HandshakeBurst, cfg.HandshakeWait = 1, 0, time.Minute
 	})
@@ -106,6 +107,7 @@ func TestNewsMayBringATurn(t *testing.T) {
 // An address that sends too much is told so, but for what its clients would only send again:
 // that waits. Nothing of it takes room at the comet.
 func TestPollsOfABusyAddressWait(t *testing.T) {
+	t.Parallel()
 	b, a := still(t, func(cfg *Config) { cfg.RequestsPerIP = 10 })
 	for range 21 {
 		if r := b.post(publish("1", "x")).one(t); r.failed() {
@@ -126,6 +128,7 @@ func TestPollsOfABusyAddressWait(t *testing.T) {
 
 // A request counts once for its address, however often it is looked at while it waits.
 func TestWaitingCountsOnce(t *testing.T) {
+	t.Parallel()
 	b, a := still(t, func(cfg *Config) { cfg.RequestsPerIP = 10 })
 	a.kill()
 	b.untilState(a, lifecycle.Down)
@@ -155,6 +158,7 @@ func TestWaitingCountsOnce(t *testing.T) {
 // Only what the fast path has read as a whole, and nothing else, can wait there to be read once
 // more: no request is lost or served twice.
 func TestWhatWaitsElsewhere(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct{ before, ext string }{
 		"behind another request":   {publish("p", "x"), ""},
 		"longer than fast look at": {"", strings.Repeat("x", 20*maxFastBody)},

@@ -15,6 +15,7 @@ import (
 // A header is dropped that servers of the kind of CGI take for one that the balancer sets or removes, whoever
 // sends it and whichever way its request takes.
 func TestHeadersThatLookAlike(t *testing.T) {
+	t.Parallel()
 	forged := []string{
 		"X_Forwarded_For", "x_forwarded_for", "X-Forwarded_For", "X.Forwarded.For", "X~Forwarded!For", "X_FORWARDED_PREFIX", "X_Real_IP",
 		"X_SSL_Client_S_DN", "X_Request_Id", "Content_Length", "Transfer_Encoding", "Proxy_Authorization",

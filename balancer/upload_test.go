@@ -15,6 +15,7 @@ import (
 
 // A comet that has the whole body and does not answer has the time of any other.
 func TestSilenceAfterUpload(t *testing.T) {
+	t.Parallel()
 	release := make(chan struct{})
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		io.Copy(io.Discard, r.Body)
@@ -36,6 +37,7 @@ func TestSilenceAfterUpload(t *testing.T) {
 // A comet that goes down while it reads a body sets its client free, and one that
 // takes nothing of a body is given up.
 func TestUploadToLostComet(t *testing.T) {
+	t.Parallel()
 	for _, how := range []string{"down", "stuck"} {
 		t.Run(how, func(t *testing.T) {
 			var reading atomic.Bool
@@ -68,6 +70,7 @@ func TestUploadToLostComet(t *testing.T) {
 // A short body is there before the request is sent on: it goes by an idle connection
 // like any other request, and is sent again when that turned out to be closed.
 func TestShortBodiesAreCheap(t *testing.T) {
+	t.Parallel()
 	var mu sync.Mutex
 	peers := map[string]int{}
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
@@ -93,6 +96,7 @@ func TestShortBodiesAreCheap(t *testing.T) {
 
 // An upload that is over when its answer comes costs nobody his connection.
 func TestUploadKeepsConnection(t *testing.T) {
+	t.Parallel()
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		io.Copy(io.Discard, r.Body)
 		io.WriteString(w, "thanks")
@@ -125,6 +129,7 @@ func TestUploadKeepsConnection(t *testing.T) {
 // An upload to a client's own pace and a broken one at once: nothing of it is sent
 // twice.
 func TestUploadIsNotSentTwice(t *testing.T) {
+	t.Parallel()
 	var tries atomic.Int32
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		tries.Add(1)

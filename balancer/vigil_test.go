@@ -51,6 +51,7 @@ func (r *running) connection() *net.TCPConn {
 // A client that goes away while the comet holds its poll takes the poll along: the
 // comet sees its connection closed, and keeps the next message.
 func TestClientOfAPollHangsUp(t *testing.T) {
+	t.Parallel()
 	testClientOfAPollHangsUp(t)
 }
 
@@ -105,6 +106,7 @@ func testClientOfAPollHangsUp(t *testing.T) (slowest time.Duration) {
 
 // A poll that waits for a comet is not sent to it any more when its client has gone.
 func TestClientOfAPollWithoutACometHangsUp(t *testing.T) {
+	t.Parallel()
 	c, _, _ := holdingAll(t)
 	cfg := quick()
 	cfg.Limits.Hold = time.Minute

@@ -63,6 +63,7 @@ func TestHandshakesWaitOnTheFastPath(t *testing.T) {
 // A connection that is needed for another client has its request answered at once, and
 // ends; one that has just come, and whose request may be on its way, is left alone.
 func TestWaitingMakesRoom(t *testing.T) {
+	t.Parallel()
 	cfg := patiently()
 	cfg.MaxConns = 3
 	b, a := nobody(t, cfg)
@@ -109,6 +110,7 @@ func TestWaitingMakesRoom(t *testing.T) {
 
 // Who makes room while it waits for its turn does not wait for a comet afterwards.
 func TestWhoMadeRoomWaitsNoMore(t *testing.T) {
+	t.Parallel()
 	cfg := patiently()
 	cfg.MaxConns, cfg.RequestsPerIP = 1, 1
 	cfg.Limits.RetryMin, cfg.Limits.RetryMax = 5*time.Second, 5*time.Second
@@ -133,6 +135,7 @@ func TestWhoMadeRoomWaitsNoMore(t *testing.T) {
 
 // A balancer that stops answers who waits.
 func TestWaitingEndsWithTheBalancer(t *testing.T) {
+	t.Parallel()
 	b, _ := nobody(t, patiently())
 	done := make(chan *answer)
 	go func() { got, _ := b.do(http.MethodPost, "/cometd", handshake); done <- got }()
@@ -177,6 +180,7 @@ func TestRefusedAt(t *testing.T) {
 // A subscribe waits for a comet like a handshake, since nobody repeats it when it is
 // refused; a publish is told sooner.
 func TestSubscribesWait(t *testing.T) {
+	t.Parallel()
 	cfg := quick()
 	cfg.Limits.RetryMin, cfg.Limits.RetryMax = time.Minute, time.Minute
 	b, a := nobody(t, cfg)
@@ -198,30 +202,13 @@ func TestSubscribesWait(t *testing.T) {
 // A subscribe that is refused all the same ends the session, whose client would hear
 // nothing otherwise: it handshakes, and subscribes anew.
 func TestRefusedSubscribeEndsTheSession(t *testing.T) {
-	a := newFakeComet(t, "a", ok)
-	cfg := quick()
-	cfg.Limits.Comet.MaxConns, cfg.Limits.Comet.MaxQueue = 1, 0
-	b := run(t, cfg, gossipOf(a))
+	t.Parallel()
+	a, ask, makeRoom := behindAFullComet(t)
 	session, other := a.clientID(), a.clientID()
-	full, _ := backendOf(b.comet(a)).limits.enter(useTunnel)
-	subscribe := `{"id":"1","channel":"/meta/subscribe","clientId":"` + session + `","subscription":"/x"}`
-	conn := b.connection() // the fast path's, if there are any
-	conn.SetDeadline(time.Now().Add(time.Minute))
-	br := bufio.NewReader(conn)
-	ask := func(body string) reply {
-		t.Helper()
-		io.WriteString(conn, rawRequest(body))
-		var got answer
-		_, got.body = httpAnswer(t, br)
-		if err := json.Unmarshal([]byte(got.body), &got.replies); err != nil {
-			t.Fatalf("%v in %s", err, got.body)
-		}
-		return got.replies[len(got.replies)-1]
-	}
-	if r := ask("[" + subscribe + "]"); r.Error != "402::session_unknown" || r.Advice != nil {
+	if r := ask(`[{"id":"1","channel":"/meta/subscribe","clientId":"` + session + `","subscription":"/x"}]`); r.Error != "402::session_unknown" || r.Advice != nil {
 		t.Errorf("the subscribe: %+v", r)
 	}
-	full.leave()
+	makeRoom()
 	if r := ask(connect("2", other)); r.failed() {
 		t.Errorf("another session: %+v", r)
 	}
@@ -231,11 +218,41 @@ func TestRefusedSubscribeEndsTheSession(t *testing.T) {
 	if r := ask(connect("3", session)); r.failed() {
 		t.Errorf("it is told more than once: %+v", r)
 	}
-	full, _ = backendOf(b.comet(a)).limits.enter(useTunnel)
-	defer full.leave()
-	if r := ask(`[{"id":"4","channel":"/meta/connect","clientId":"` + session + `","connectionType":"long-polling"},` + subscribe + "]"); !r.advises("handshake") {
-		t.Errorf("a poll with a subscribe: %+v", r)
+}
+
+// If a poll came with the refused subscribe, its reply tells the client at once.
+func TestRefusedSubscribeWithAPoll(t *testing.T) {
+	t.Parallel()
+	a, ask, makeRoom := behindAFullComet(t)
+	defer makeRoom()
+	batch := `[{"id":"4","channel":"/meta/connect","clientId":"%","connectionType":"long-polling"},` +
+		`{"id":"1","channel":"/meta/subscribe","clientId":"%","subscription":"/x"}]`
+	if r := ask(strings.ReplaceAll(batch, "%", a.clientID())); !r.advises("handshake") {
+		t.Errorf("%+v", r)
 	}
+}
+
+// behindAFullComet is a client whose comet has no room until makeRoom is called. ask returns the last reply.
+func behindAFullComet(t *testing.T) (a *fakeComet, ask func(body string) reply, makeRoom func()) {
+	t.Helper()
+	a = newFakeComet(t, "a", ok)
+	cfg := quick()
+	cfg.Limits.Comet.MaxConns, cfg.Limits.Comet.MaxQueue = 1, 0
+	b := run(t, cfg, gossipOf(a))
+	full, _ := backendOf(b.comet(a)).limits.enter(useTunnel)
+	conn := b.connection() // the fast path's, if there are any
+	conn.SetDeadline(time.Now().Add(time.Minute))
+	br := bufio.NewReader(conn)
+	return a, func(body string) reply {
+		t.Helper()
+		io.WriteString(conn, rawRequest(body))
+		var got answer
+		_, got.body = httpAnswer(t, br)
+		if err := json.Unmarshal([]byte(got.body), &got.replies); err != nil {
+			t.Fatalf("%v in %s", err, got.body)
+		}
+		return got.replies[len(got.replies)-1]
+	}, full.leave
 }
 
 // What else is in such a batch is told what became of it. The session is ended once, by the
@@ -265,6 +282,7 @@ func TestRefusedBesideASubscribe(t *testing.T) {
 
 // Faye comes again by itself, and is not to be told to handshake at once.
 func TestFayeIsRefused(t *testing.T) {
+	t.Parallel()
 	b, _ := nobody(t, quick())
 	for types, reconnect := range map[string]string{
 		`"in-process","websocket","long-polling"`: "retry", `"eventsource","long-polling"`: "retry",
@@ -281,6 +299,7 @@ func TestFayeIsRefused(t *testing.T) {
 // comes then is not refused, but closed without an answer, so that its client repeats it. A
 // handshake is refused all the same, with the advice to come again.
 func TestLateWordOnASocketWithoutComet(t *testing.T) {
+	t.Parallel()
 	b, a := nobody(t, quick())
 	begins := b.dial("/cometd")
 	defer begins.Close()
@@ -311,6 +330,7 @@ func TestLateWordOnASocketWithoutComet(t *testing.T) {
 // A client that goes on asking for a session that it was told is lost waits longer each
 // time, whoever tells it; one that handshakes does not, nor anybody else.
 func TestTarpit(t *testing.T) {
+	t.Parallel()
 	testTarpit(t)
 }
 

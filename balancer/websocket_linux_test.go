@@ -96,6 +96,7 @@ func newBayeuxComet(t *testing.T, name string) *fakeComet {
 
 // A WebSocket outlives its comet: its client is told to handshake, and has its next session on another comet.
 func TestWebSocketOutlivesItsComet(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	comets := map[sticky.Tag]*fakeComet{}
 	a, c := newBayeuxComet(t, "a"), newBayeuxComet(t, "c")
@@ -138,6 +139,7 @@ func TestWebSocketOutlivesItsComet(t *testing.T) {
 
 // The first message on a WebSocket tells where its session is, and takes it there before the first comet has read it.
 func TestWebSocketFindsItsSession(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	a, c := newBayeuxComet(t, "a"), newBayeuxComet(t, "c")
 	b := run(t, quick(), gossipOf(a, c))
@@ -152,6 +154,7 @@ func TestWebSocketFindsItsSession(t *testing.T) {
 }
 
 func TestWebSocketsArePlacedByLoad(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	all := []*fakeComet{newBayeuxComet(t, "a"), newBayeuxComet(t, "c"), newBayeuxComet(t, "d")}
 	b := run(t, quick(), gossipOf(all...))
@@ -252,6 +255,7 @@ func TestWhichWebSocketsGoOn(t *testing.T) {
 
 // What a client still says to the session that it has left goes to no comet, also while that drains and knows it yet.
 func TestWebSocketLeavesADrainingComet(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	a, c := newBayeuxComet(t, "a"), newBayeuxComet(t, "c")
 	b := run(t, quick(), gossipOf(a, c))
@@ -288,6 +292,7 @@ func TestWebSocketLeavesADrainingComet(t *testing.T) {
 
 // A client that resets its connection while it has no comet leaves nothing behind, and takes nobody along.
 func TestWebSocketResetWithoutAComet(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	comets := make(chan net.Conn, 1)
 	a := newFakeComet(t, "a", rawSocket(comets))
@@ -329,6 +334,7 @@ func TestWebSocketResetWithoutAComet(t *testing.T) {
 // Faye's client has its session by HTTP. If the comet has died when it comes with its WebSocket, its subscribe is not refused:
 // it would never subscribe again.
 func TestWebSocketOfALostSession(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	a, c := newBayeuxComet(t, "a"), newBayeuxComet(t, "c")
 	b := run(t, quick(), gossipOf(a, c))

@@ -126,6 +126,7 @@ func TestWebSocketPublishMayHaveBeenRead(t *testing.T) {
 
 // In a drain, only messages that never reached the comet get 402, however many there are.
 func TestWebSocketMessagesDuringADrain(t *testing.T) {
+	t.Parallel()
 	s := scriptSocket(t, quick(), "")
 	s.passes(connect("2", "lost"))
 	s.passes(publish("3", "lost"))
@@ -146,6 +147,7 @@ func TestWebSocketMessagesDuringADrain(t *testing.T) {
 
 // A drain leaves a WebSocket alone while its client's connect is held over HTTP, as Faye's first one is.
 func TestDrainWaitsForAConnectOnTheWebSocket(t *testing.T) {
+	t.Parallel()
 	s := scriptSocket(t, quick(), "")
 	held := &s.running.comet(s.first).Load.Held
 	held.Add(1)
@@ -162,6 +164,7 @@ func TestDrainWaitsForAConnectOnTheWebSocket(t *testing.T) {
 
 // A message that takes long to pass is not cut off while the drain has time left.
 func TestDrainWaitsForASlowMessage(t *testing.T) {
+	t.Parallel()
 	s := scriptSocket(t, quick(), "")
 	s.passes(connect("2", "lost"))
 	frame := wsframe.TextFrame(false, []byte(`[{"channel":"/a","data":1}]`))
@@ -192,6 +195,7 @@ func TestWebSocketAvoidsACometAtItsLimit(t *testing.T) {
 }
 
 func TestWebSocketMovesThreeTimesAMinute(t *testing.T) {
+	t.Parallel()
 	s := scriptSocket(t, quick(), "")
 	for range 3 {
 		s.losesComet()
@@ -228,6 +232,7 @@ func upgradeWith(header string, conns chan<- net.Conn) http.HandlerFunc {
 }
 
 func TestWebSocketIsNotAccepted(t *testing.T) {
+	t.Parallel()
 	for name, handler := range map[string]http.HandlerFunc{
 		"refused":             func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) },
 		"another subprotocol": upgradeWith("Sec-WebSocket-Protocol: other", nil),
@@ -272,6 +277,7 @@ func TestWebSocketIsNotAccepted(t *testing.T) {
 
 // A program's own handler sees the repeated upgrade. If it refuses, the client gets a close frame and no HTTP.
 func TestWebSocketIsRefusedByAnOwnHandler(t *testing.T) {
+	t.Parallel()
 	s := &scriptedSocket{upgrades: make(chan net.Conn, 1)}
 	b, err := New(quick(), gossipOf(newFakeComet(t, "a", rawSocket(s.upgrades))))
 	if err != nil {
@@ -304,6 +310,7 @@ func TestWebSocketIsRefusedByAnOwnHandler(t *testing.T) {
 }
 
 func TestWebSocketWithALongUpgrade(t *testing.T) {
+	t.Parallel()
 	scriptSocket(t, quick(), "X-Pad: "+strings.Repeat("x", 3700)+"\r\n").losesComet()
 
 	s := scriptSocket(t, quick(), "X-Pad: "+strings.Repeat("x", 4096)+"\r\n")
@@ -346,6 +353,7 @@ func TestWebSocketLosesItsCometWithinItsFirstMessage(t *testing.T) {
 }
 
 func TestWebSocketCloseFrameInTwoParts(t *testing.T) {
+	t.Parallel()
 	for code, want := range map[wsframe.Code]string{wsframe.Restart: "2 402::session_unknown", wsframe.PolicyViolation: "close 1008"} {
 		for at := 1; at < 4; at++ {
 			s := scriptSocket(t, quick(), "")
@@ -369,6 +377,7 @@ func TestWebSocketIgnoresTheAdvice(t *testing.T) {
 }
 
 func TestWebSocketIsLoggedForEachComet(t *testing.T) {
+	t.Parallel()
 	cfg := quick()
 	cfg.AccessLog = filepath.Join(t.TempDir(), "access.log")
 	s := scriptSocket(t, cfg, "")
@@ -393,6 +402,7 @@ func TestWebSocketIsLoggedForEachComet(t *testing.T) {
 
 // Sessions are learnt inside WebSockets, and from the client only after a handshake whose reply cannot be read.
 func TestLearnInsideWebSockets(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	cfg := quick()
 	cfg.Routing.LearnSessions = 10
@@ -436,6 +446,7 @@ func (s *scriptedSocket) replies(text string) { s.comet.Write(wsframe.TextFrame(
 
 // A handshake that a comet denies, or dies with, goes to another comet without the client noticing.
 func TestWebSocketHandshakeIsRepeated(t *testing.T) {
+	t.Parallel()
 	for name, fail := range map[string]func(*scriptedSocket){
 		"leaving": func(s *scriptedSocket) { s.replies(denying(leavingAdvice)) },
 		"full":    func(s *scriptedSocket) { s.replies(denying(fullAdvice)) },
@@ -468,6 +479,7 @@ func TestWebSocketHandshakeIsRepeated(t *testing.T) {
 
 // A comet that has stopped sends its close frame together with the answer to the upgrade.
 func TestWebSocketIsClosedWithItsUpgrade(t *testing.T) {
+	t.Parallel()
 	s := scriptSocket(t, quick(), "")
 	var asked atomic.Bool
 	handler := func(w http.ResponseWriter, r *http.Request) {
@@ -489,6 +501,7 @@ func TestWebSocketIsClosedWithItsUpgrade(t *testing.T) {
 
 // Nothing but an unanswered handshake goes to a second comet.
 func TestWebSocketRepeatsNothingElse(t *testing.T) {
+	t.Parallel()
 	const unnumbered = `[{"channel":"/a","clientId":"lost","data":1}]`
 	refused := "1 " + string(bayeux.ErrorNoComet)
 	for name, c := range map[string]struct {
@@ -526,6 +539,7 @@ func TestWebSocketRepeatsNothingElse(t *testing.T) {
 }
 
 func TestWebSocketHandshakeIsRepeatedThreeTimes(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	s := &scriptedSocket{upgrades: make(chan net.Conn, 1)}
 	var comets []*fakeComet
@@ -545,6 +559,7 @@ func TestWebSocketHandshakeIsRepeatedThreeTimes(t *testing.T) {
 }
 
 func TestWebSocketDenialIsPassedOn(t *testing.T) {
+	t.Parallel()
 	for name, deny := range map[string]func(*scriptedSocket){
 		"by policy": func(s *scriptedSocket) { s.replies(denying(`{"reconnect":"none"}`)) },
 		"another message is under way": func(s *scriptedSocket) {
@@ -572,6 +587,7 @@ func TestWebSocketDenialIsPassedOn(t *testing.T) {
 
 // The test brings the deadline forward; TestWebSocketNeverHandshakesBound waits for the real one.
 func TestWebSocketNeverHandshakes(t *testing.T) {
+	t.Parallel()
 	s := scriptSocket(t, quick(), "")
 	s.losesComet()
 	s.untilFast("it waits for a handshake", func(c *fastConn) bool {

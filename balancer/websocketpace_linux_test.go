@@ -46,6 +46,7 @@ func crowdOnOneComet(t *testing.T, cfg Config, n int) (*running, []*websocket.Co
 
 // A comet gets moved WebSockets at its own rate, even if the fleet as a whole could take more.
 func TestMovedWebSocketsKeepToTheRateOfTheirComet(t *testing.T) {
+	t.Parallel()
 	cfg := quick()
 	cfg.HandshakeRate, cfg.HandshakeWait = 10, 5*time.Second
 	_, conns, began := crowdOnOneComet(t, cfg, 8)
@@ -61,6 +62,7 @@ func TestMovedWebSocketsKeepToTheRateOfTheirComet(t *testing.T) {
 
 // A moved WebSocket whose turn does not come is refused, stays open, and gets its session later.
 func TestMovedWebSocketWithoutATurnTriesAgain(t *testing.T) {
+	t.Parallel()
 	cfg := quick()
 	cfg.HandshakeRate, cfg.HandshakeWait = 1, time.Second
 	_, conns, _ := crowdOnOneComet(t, cfg, 7)
@@ -82,6 +84,7 @@ func TestMovedWebSocketWithoutATurnTriesAgain(t *testing.T) {
 
 // A WebSocket goes elsewhere if its next comet is drained while it waits for its turn there.
 func TestMovedWebSocketAvoidsACometThatDrainsMeanwhile(t *testing.T) {
+	t.Parallel()
 	cfg := quick()
 	cfg.HandshakeRate, cfg.HandshakeWait = 1, 7*time.Second
 	b, conns, _ := crowdOnOneComet(t, cfg, 5)

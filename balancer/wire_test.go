@@ -109,6 +109,7 @@ func (r *running) raw(request string) string {
 // What the comet sees of a request: all that was in it, and what the balancer is
 // there to add.
 func TestRequestOnTheWire(t *testing.T) {
+	t.Parallel()
 	plainOnly(t, "comets are told of https")
 	b, r := recording(t)
 	r.keeps.Store(true)
@@ -246,6 +247,7 @@ func TestRefusedOnTheWire(t *testing.T) {
 // What the client sees of an answer: all that was in it, but for what was meant for
 // the balancer.
 func TestAnswerOnTheWire(t *testing.T) {
+	t.Parallel()
 	b, r := recording(t)
 	for _, tc := range []struct{ name, method, answer, want string }{
 		{"headers", "GET",
@@ -322,6 +324,7 @@ func TestConnectionEndsWhenAsked(t *testing.T) {
 // A server that begins an answer and does not go on is asked once: it would take as long
 // again.
 func TestUnfinishedAnswerIsWaitedForOnce(t *testing.T) {
+	t.Parallel()
 	for _, begins := range []string{"HTTP/1.1 200 OK\r\nContent-Le", "HTTP/1.1 200 OK\nContent-Length: 2\n"} {
 		var asked atomic.Int64
 		cfg := quick()

@@ -37,6 +37,7 @@ func ackReply(n int) string {
 
 // The conversation of section 4.1, over HTTP.
 func TestAckOverHTTP(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	id, other := f.acking(), f.connected()
 	poll := f.held(id, acked(1, ""))
@@ -66,6 +67,7 @@ func TestAckOverHTTP(t *testing.T) {
 
 // With acknowledgements nothing is delivered but with the reply to a connect.
 func TestAckDeliversWithConnectsOnly(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	id := f.acking()
 	mustBe(t, f.post(id, `[{"channel":"/b","clientId":"%","data":1}]`), `[{"channel":"/b","successful":true}]`)
@@ -74,6 +76,7 @@ func TestAckDeliversWithConnectsOnly(t *testing.T) {
 
 // A connect without a number waits as any other does, and gets everything again.
 func TestConnectWithoutAck(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	id, other := f.acking(), f.connected()
 	publish(f, other, "/b", 1)
@@ -86,6 +89,7 @@ func TestConnectWithoutAck(t *testing.T) {
 
 // Numbers that were never given, and what is no number, acknowledge nothing.
 func TestAckNonsense(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	id, other := f.acking(), f.connected()
 	publish(f, other, "/b", 1)
@@ -102,6 +106,7 @@ func TestAckNonsense(t *testing.T) {
 }
 
 func TestAckIsAnOption(t *testing.T) {
+	t.Parallel()
 	f := start(t, func(c *Config) { c.AckExtension = false })
 	r := f.request("POST", "/cometd", `[{"channel":"/meta/handshake","ext":{"ack":true}}]`)
 	if strings.Contains(r.body, "ext") || f.session(clientID(t, r.body)).acknowledged() {
@@ -112,6 +117,7 @@ func TestAckIsAnOption(t *testing.T) {
 // A client that never acknowledges, or repeats an old number, is cut when the limit
 // of its queue is reached: by messages or by bytes.
 func TestClientThatNeverAcksIsCut(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		why    Drop
 		change func(*Config)
@@ -140,6 +146,7 @@ func TestClientThatNeverAcksIsCut(t *testing.T) {
 // Over WebSocket the messages go before the reply that has their number, and nothing
 // is pushed without one.
 func TestAckOverWebSocket(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, nil)
 	c, other := f.wsAcking(), f.connected()
 	c.say(acked(1, ""))
@@ -176,6 +183,7 @@ func (f *fixture) wsAcking() *wsClient {
 // What was written to a socket that has vanished without closing is delivered again on
 // the next connect, on any transport, and from there again on the next.
 func TestWhatWasWrittenIntoTheVoidComesAgain(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, nil)
 	lost, other := f.wsAcking(), f.connected()
 	id := lost.id
@@ -203,6 +211,7 @@ func TestWhatWasWrittenIntoTheVoidComesAgain(t *testing.T) {
 
 // What was acknowledged takes no room any more.
 func TestAcknowledgedMessagesAreForgotten(t *testing.T) {
+	t.Parallel()
 	f := start(t, func(c *Config) { c.MaxQueue = 2 })
 	id, other := f.acking(), f.connected()
 	for i := range 10 {

@@ -10,6 +10,7 @@ import (
 
 // What waits in all sessions together is bounded, and given back when it is taken.
 func TestBacklogOfAllSessions(t *testing.T) {
+	t.Parallel()
 	f := start(t, func(c *Config) {
 		c.MaxMessageSize, c.MaxQueueBytes, c.MaxTotalQueueBytes = 64<<10, 64<<10, 64<<10
 	})
@@ -67,6 +68,7 @@ func TestBacklogStepsAndPeers(t *testing.T) {
 
 // With the policy "drop" the session lives on without the message.
 func TestFullQueueDrops(t *testing.T) {
+	t.Parallel()
 	f := start(t, func(c *Config) { c.MaxQueue, c.FullQueue = 2, FullQueueDrop })
 	id, other := f.connected("/b"), f.connected()
 	for i := range 5 {
@@ -94,6 +96,7 @@ func TestFullQueueDrops(t *testing.T) {
 // What waits for a session that has ended counts no more, although its last answer
 // never comes.
 func TestBacklogOfTheEnded(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	id := f.connected("/b")
 	publish(f, f.connected(), "/b", `"`+strings.Repeat("z", 8<<10)+`"`)

@@ -24,6 +24,7 @@ func (f *fixture) subscribeMany(id, format string, n int) (last string) {
 }
 
 func TestLimitOfSubscriptions(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	id := f.connected()
 	mustHold(t, f.subscribeMany(id, "/c/%d", 1000), `"successful":true`)
@@ -34,6 +35,7 @@ func TestLimitOfSubscriptions(t *testing.T) {
 }
 
 func TestLimitOfChannels(t *testing.T) {
+	t.Parallel()
 	f := start(t, func(c *Config) { c.MaxChannels = 2 })
 	a, b := f.connected("/a", "/b"), f.connected("/a")
 	mustHold(t, f.post(b, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/c"}]`), "403:denied_by_limit:create_denied")
@@ -97,6 +99,7 @@ func TestMillionsOfNamesFromOneClient(t *testing.T) {
 }
 
 func TestLimitOfSessions(t *testing.T) {
+	t.Parallel()
 	f := start(t, func(c *Config) { c.MaxSessions = 2 })
 	id := f.handshake()
 	f.handshake()
@@ -110,6 +113,7 @@ func TestLimitOfSessions(t *testing.T) {
 }
 
 func TestDeepJSONIsRefused(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, nil)
 	deep := `[{"channel":"/b","data":` + strings.Repeat("[", 10_000) + strings.Repeat("]", 10_000) + `}]`
 	if r := f.request("POST", "/cometd", deep); r.status != 400 || f.refusals(RefusedDepth) != 1 {
@@ -123,6 +127,7 @@ func TestDeepJSONIsRefused(t *testing.T) {
 }
 
 func TestLongNamesAreRefused(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	id, long := f.connected(), "/"+strings.Repeat("a", bayeux.MaxChannelLen)
 	mustHold(t, f.post(id, `[{"channel":"`+long+`","clientId":"%","data":1}]`), "405::channel_invalid")

@@ -26,6 +26,7 @@ func (f *fixture) poll(id, cookie string) <-chan response {
 // The second connect of one browser is answered at once, with the advice to poll,
 // until there is room; then it is held and the advice taken back.
 func TestManySessionsInOneBrowser(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	first, second, other := f.connected(), f.connected(), f.connected()
 	held := f.poll(first, "b1")
@@ -59,6 +60,7 @@ func TestManySessionsInOneBrowser(t *testing.T) {
 // Clients without the cookie are never limited; neither are WebSockets, whatever
 // cookie they bring. The transports of HTTP count by themselves.
 func TestWhoIsNotLimited(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, nil)
 	for range 20 {
 		id := f.connected()
@@ -79,6 +81,7 @@ func TestWhoIsNotLimited(t *testing.T) {
 
 // A browser that a balancer has pinned to another comet is the same browser.
 func TestPinnedAnewIsTheSameBrowser(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	first, second := f.connected(), f.connected()
 	cookie := sticky.NewCookie("tagtagAA")
@@ -89,6 +92,7 @@ func TestPinnedAnewIsTheSameBrowser(t *testing.T) {
 }
 
 func TestMaxSessionsPerBrowser(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name   string
 		change func(*Config)
@@ -135,6 +139,7 @@ func TestCrowdedSessionLivesOn(t *testing.T) {
 // A connect that was not to be held is not counted, and not refused (CometD counts it
 // for a moment).
 func TestConnectThatIsNotHeldIsNotCounted(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	first := f.connected()
 	f.poll(first, "b1")

@@ -98,6 +98,7 @@ func (e *everywhere) install(t *testing.T, s *Server) {
 
 // Callbacks run under no lock: each may call everything, for clients of each kind.
 func TestCallbacksMayCallEverything(t *testing.T) {
+	t.Parallel()
 	e := &everywhere{seen: make(map[string]int)}
 	e.busy.Store(true)
 	f := startPrepared(t, nil, func(s *Server) { e.install(t, s) })

@@ -30,6 +30,7 @@ func (a *acceptor) Accept() (net.Conn, error) {
 // Who resets the connection before the comet has come to what he publishes has given it up.
 // One that has only closed it in order has not.
 func TestPublishOfAResetConnection(t *testing.T) {
+	t.Parallel()
 	for _, tc := range []struct {
 		name  string
 		reset bool
@@ -80,6 +81,7 @@ func TestPublishOfAResetConnection(t *testing.T) {
 
 // A comet that freezes between two publishes that it has read, and is given up meanwhile, drops the second.
 func TestResetBetweenTwoPublishes(t *testing.T) {
+	t.Parallel()
 	const batch = `[{"channel":"/x","data":1,"clientId":%q},{"channel":"/x","data":2,"clientId":%[1]q}]`
 	for _, transport := range []string{"long-polling", "websocket"} {
 		t.Run(transport, func(t *testing.T) {

@@ -96,6 +96,7 @@ func (f *fixture) peer(cloud *fakeCloud) string {
 }
 
 func TestPeerHandshake(t *testing.T) {
+	t.Parallel()
 	f, cloud := startCloud(t, false)
 	f.peer(cloud)
 	for _, c := range []struct {
@@ -147,6 +148,7 @@ func TestPeerHandshake(t *testing.T) {
 }
 
 func TestInterest(t *testing.T) {
+	t.Parallel()
 	f, cloud := startCloud(t, false)
 	a, b := f.handshake(), f.handshake()
 	sub := func(id, channel string) {
@@ -176,6 +178,7 @@ func TestInterest(t *testing.T) {
 
 // Who gets what: one hop only, and nothing of the cloud's own to ordinary clients.
 func TestForwarding(t *testing.T) {
+	t.Parallel()
 	f, cloud := startCloud(t, false)
 	one, two, client := f.peer(cloud), f.peer(cloud), f.connected("/**")
 	for _, id := range []string{one, two} {
@@ -211,6 +214,7 @@ func TestForwarding(t *testing.T) {
 }
 
 func TestPeersEnd(t *testing.T) {
+	t.Parallel()
 	f, cloud := startCloud(t, true)
 	id := f.peer(cloud)
 	f.post(id, `[{"channel":"/meta/disconnect","clientId":"%"}]`)
@@ -242,6 +246,7 @@ func TestPeersEnd(t *testing.T) {
 // that the comets would miss whose links are about to end; the links themselves go
 // on.
 func TestLeave(t *testing.T) {
+	t.Parallel()
 	f, cloud := startCloud(t, false)
 	peer, client := f.peer(cloud), f.connected()
 	mustHold(t, f.post(peer, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/b"}]`), `"successful":true`)
@@ -272,6 +277,7 @@ func (c *slowCloud) WaitReady(ctx context.Context) {
 // No client has a session before the cloud is ready; other comets and the program
 // itself, without which it may never be, have.
 func TestHandshakeWaitsForTheCloud(t *testing.T) {
+	t.Parallel()
 	cloud := &slowCloud{waits: make(chan struct{}, 9), ready: make(chan struct{})}
 	ln := fasthttputil.NewInmemoryListener()
 	f := startOn(t, ln, ln.Dial, nil, cloud)

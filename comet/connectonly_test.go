@@ -11,6 +11,7 @@ func connectOnly(c *Config) { c.MetaConnectDeliverOnly = true }
 // With delivery by connects only no other answer carries messages, and a message that
 // a client's own request causes wakes its connect.
 func TestConnectOnlyOverHTTP(t *testing.T) {
+	t.Parallel()
 	f := start(t, connectOnly)
 	id := f.connected("/b")
 	poll := f.held(id, connectBody)
@@ -25,6 +26,7 @@ func TestConnectOnlyOverHTTP(t *testing.T) {
 // Over WebSocket the messages go before the reply to the connect, and nothing is
 // pushed without one.
 func TestConnectOnlyOverWebSocket(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, connectOnly)
 	c, other := f.ws().shake("/b"), f.connected()
 	publish(f, other, "/b", 1)
@@ -101,6 +103,7 @@ func TestStaleRepliesDoNotLeave(t *testing.T) {
 
 // Turned off, what waits leaves at once.
 func TestConnectOnlyNoMore(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, connectOnly)
 	c := f.ws().shake("/b")
 	publish(f, f.connected(), "/b", 1)
@@ -116,6 +119,7 @@ func (s *session) postLockedForTest() {
 
 // The queue of a client that connects and does not read is bounded, too.
 func TestConnectOnlyIsBounded(t *testing.T) {
+	t.Parallel()
 	f := start(t, func(c *Config) { c.MetaConnectDeliverOnly, c.MaxQueue = true, 4 })
 	s := f.newSession("x", false)
 	s.accept(webSocket)

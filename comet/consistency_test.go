@@ -11,6 +11,7 @@ import (
 
 // The check that the other tests rely on finds what is broken on purpose.
 func TestConsistencyCheck(t *testing.T) {
+	t.Parallel()
 	const other = "/other"
 	for _, c := range []struct {
 		want   string

@@ -27,6 +27,7 @@ func (l tightListener) Accept() (net.Conn, error) {
 // A process without a file descriptor left goes on, and closes connections that rest,
 // the oldest first.
 func TestNoFileDescriptors(t *testing.T) {
+	t.Parallel()
 	ln, err := net.Listen("tcp4", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -22,6 +22,7 @@ func drained(ctx context.Context, s *Server) <-chan int {
 const toldReply = `"successful":false,"error":"402::session_unknown","advice":{"reconnect":"handshake","interval":0`
 
 func TestDrainSendsHeldPollsAway(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	id := f.connected("/x")
 	held := f.held(id, `[{"channel":"/meta/connect","clientId":"%","id":"7"}]`)
@@ -49,6 +50,7 @@ func TestDrainSendsHeldPollsAway(t *testing.T) {
 // A client that holds no connect loses nothing: its next one brings what waits, and
 // the 402.
 func TestDrainWaitsForWhatIsQueued(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	id := f.connected("/x")
 	publisher := f.connected()
@@ -79,6 +81,7 @@ func TestDrainWaitsForWhatIsQueued(t *testing.T) {
 }
 
 func TestDrainFlushesSocketsAndClosesThem(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	c := f.ws().shake("/x")
 	c.say(`[{"channel":"/meta/connect","clientId":"%"}]`)
@@ -109,6 +112,7 @@ func TestDrainFlushesSocketsAndClosesThem(t *testing.T) {
 // A client that has only just come over a socket can still subscribe there: what is refused on another one some never ask
 // for again.
 func TestDrainLetsWhoHasJustComeSubscribe(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	c := f.ws().shake()
 	left := drained(t.Context(), f.Server)
@@ -164,6 +168,7 @@ func TestDrainWaitsForNobodyElse(t *testing.T) {
 }
 
 func TestDrainEndsWithItsContext(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	id := f.connected("/x")
 	f.post(f.connected(), `[{"channel":"/x","data":1,"clientId":"%"}]`)
@@ -275,6 +280,7 @@ func TestDrainPassesOverTheSilent(t *testing.T) {
 // A session with acknowledgements is told when it has acknowledged everything, on
 // either transport.
 func TestDrainWaitsForAcknowledgements(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	handshake := `[{"channel":"/meta/handshake","id":"1","ext":{"ack":true}}]`
 	poller := clientID(t, f.request("POST", "/cometd", handshake).body)

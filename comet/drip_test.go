@@ -59,6 +59,7 @@ func TestDrip(t *testing.T) {
 
 // A huge header is refused on a connection that has rested, too, and after a poll.
 func TestHugeHeaderAfterRest(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, nil)
 	conn, r := f.raw()
 	f.waitResting(1)

@@ -8,6 +8,7 @@ import (
 // A session that the program lets expire is told to handshake, by the connect that is
 // held or by the next one, over each transport.
 func TestExpire(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	causes := make(chan Cause, 8)
 	f.AddSessionListener(SessionListener{Removed: func(_ *Session, why Cause) { causes <- why }})
@@ -59,6 +60,7 @@ func TestExpire(t *testing.T) {
 // Of a session that the server ends, what waits is lost and counted where nothing takes
 // it along.
 func TestDisconnectedWithMessages(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	publisher := f.connected()
 	away := f.connected("/a")

@@ -43,6 +43,7 @@ func tracer(t *testing.T, name string, note func(string)) Extension {
 }
 
 func TestExtensionOrder(t *testing.T) {
+	t.Parallel()
 	f := built(t, nil)
 	var mu sync.Mutex
 	var trace []string
@@ -85,6 +86,7 @@ func TestExtensionOrder(t *testing.T) {
 }
 
 func TestExtensionVetoes(t *testing.T) {
+	t.Parallel()
 	f := built(t, nil)
 	f.AddExtension(tracer(t, "1", func(string) {}))
 	f.AddExtension(tracer(t, "2", func(string) {}))
@@ -112,6 +114,7 @@ func TestExtensionVetoes(t *testing.T) {
 
 // A held connect's reply is seen when it is answered, on each transport, parked or not.
 func TestExtensionsSeeHeldConnects(t *testing.T) {
+	t.Parallel()
 	for name, f := range map[string]*fixture{"waiting": built(t, nil), "parked": startTCP(t, nil)} {
 		t.Run(name, func(t *testing.T) { f.tb = t; testHeldConnects(t, f, name == "parked" && runtime.GOOS == "linux") })
 	}
@@ -141,6 +144,7 @@ func testHeldConnects(t *testing.T, f *fixture, parked bool) {
 }
 
 func TestExtensionsMayNotRename(t *testing.T) {
+	t.Parallel()
 	f := built(t, nil)
 	f.AddExtension(Extension{Incoming: func(m *Message) bool {
 		if to := m.ExtField("to"); to != "" {
@@ -158,6 +162,7 @@ func TestExtensionsMayNotRename(t *testing.T) {
 // Extensions of a session that do not see what it gets, as that of activity, leave it
 // the encoding that all share.
 func TestBroadcastIsSharedBesideExtensions(t *testing.T) {
+	t.Parallel()
 	f := built(t, nil)
 	sees := Extension{Incoming: func(*Message) bool { return true }, Reply: func(*Message) bool { return true }}
 	queued := func(id string) *outgoing {

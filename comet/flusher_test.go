@@ -13,6 +13,7 @@ func (f taskFunc) run() { f() }
 // Every task that is scheduled runs once, whoever schedules it and from where,
 // and no goroutine is left.
 func TestFlusher(t *testing.T) {
+	t.Parallel()
 	f := flusher{most: 4}
 	var ran atomic.Int64
 	var all sync.WaitGroup

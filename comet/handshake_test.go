@@ -22,6 +22,7 @@ func greet(c *Config) { c.AllowMessageDeliveryDuringHandshake = true }
 
 // What is queued while a session is made follows the reply to the handshake.
 func TestDeliveryDuringHandshake(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, greet)
 	f.welcoming()
 	body := f.request("POST", "/cometd", handshakeBody).body
@@ -54,6 +55,7 @@ func TestDeliveryDuringSuppressedHandshake(t *testing.T) {
 
 // Without delivery during the handshake it waits for the first message of the client, also on a socket.
 func TestNoDeliveryDuringHandshake(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, nil)
 	f.welcoming()
 	r := f.request("POST", "/cometd", handshakeBody)
@@ -71,6 +73,7 @@ func TestNoDeliveryDuringHandshake(t *testing.T) {
 
 // No messages, no x-messages.
 func TestNothingToGreetWith(t *testing.T) {
+	t.Parallel()
 	f := start(t, greet)
 	r := f.request("POST", "/cometd", handshakeBody)
 	clientID(t, r.body)
@@ -79,6 +82,7 @@ func TestNothingToGreetWith(t *testing.T) {
 
 // With acknowledgements they are batch 1, which the first connect acknowledges, or not.
 func TestGreetingIsTheFirstBatch(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, greet)
 	f.welcoming()
 	const shake = `[{"channel":"/meta/handshake","ext":{"ack":true}}]`

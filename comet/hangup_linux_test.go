@@ -13,6 +13,7 @@ import (
 // A client that closes its sending half after each request, as some clients and proxies do,
 // gets valid answers and all its messages, and does not poll as fast as it can.
 func TestHalfClosed(t *testing.T) {
+	t.Parallel()
 	secure := func(t *testing.T, f *fixture) (net.Conn, *bufio.Reader) {
 		conn, err := f.dial()
 		if err != nil {

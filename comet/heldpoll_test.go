@@ -31,7 +31,7 @@ func startUnparked(t *testing.T, change func(*Config)) *fixture {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return startOn(t, opaque{ln}, func() (net.Conn, error) { return net.Dial("tcp4", ln.Addr().String()) }, change, nil)
+	return startOn(t, opaque{ln}, func() (net.Conn, error) { return net.Dial("tcp4", ln.Addr().String()) }, lasting(change), nil)
 }
 
 // parked counts the connections that wait in the poller: with a held connect, and without.
@@ -226,6 +226,7 @@ func testParkedCostsNoGoroutine(t *testing.T, f *fixture) {
 // A client that hangs up while its connect is parked gets the next message with its
 // next connect.
 func TestParkedHangup(t *testing.T) {
+	t.Parallel()
 	for name, leave := range map[string]func(*net.TCPConn){
 		"closed":           func(c *net.TCPConn) { c.Close() },
 		"half":             func(c *net.TCPConn) { c.CloseWrite() },
@@ -250,6 +251,7 @@ func TestParkedHangup(t *testing.T) {
 
 // So does one that hangs up while its next request waits behind the held connect.
 func TestHangupBehindAParkedPoll(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, nil)
 	id, other := f.connected("/b"), f.connected()
 	conn, _ := f.raw()
@@ -266,6 +268,7 @@ func TestHangupBehindAParkedPoll(t *testing.T) {
 // Requests that were sent right behind a held connect wait for its answer, and
 // nothing of them is lost.
 func TestBehindAParkedPoll(t *testing.T) {
+	t.Parallel()
 	for name, split := range map[string]func(string) (with, later string){
 		"whole":       func(next string) (string, string) { return next, "" },
 		"in part":     func(next string) (string, string) { return next[:30], next[30:] },
@@ -298,11 +301,11 @@ func TestBehindAParkedPoll(t *testing.T) {
 
 // An answer that a client does not take at once goes on for as long as it takes it.
 func TestParkedLargeAnswer(t *testing.T) {
+	t.Parallel()
 	for _, reads := range []bool{true, false} {
 		t.Run(fmt.Sprint("read: ", reads), func(t *testing.T) {
 			f := startTCP(t, func(c *Config) {
 				c.MaxMessageSize, c.MaxQueueBytes = 32<<20, 64<<20
-				c.MaxInterval = time.Minute // the publisher does not poll, and its upload is slow under the race detector
 				if !reads {
 					c.WriteTimeout = shortWriteTimeout
 				}
@@ -345,26 +348,31 @@ func TestParkedLargeAnswer(t *testing.T) {
 // Connections on which nothing comes are closed without a word, whether something
 // was asked before or not.
 func TestRestEnds(t *testing.T) {
+	t.Parallel()
 	for _, asked := range []bool{false, true} {
-		f := startTCP(t, func(c *Config) {
-			c.IdleTimeout = 3 * time.Second
-			c.SweepPeriod = 10 * time.Millisecond
+		t.Run(fmt.Sprint("asked: ", asked), func(t *testing.T) {
+			t.Parallel()
+			f := startTCP(t, func(c *Config) {
+				c.IdleTimeout = 3 * time.Second
+				c.SweepPeriod = 10 * time.Millisecond
+			})
+			conn, r := f.raw()
+			if asked {
+				io.WriteString(conn, post("", `[]`))
+				hear(t, r)
+			}
+			f.waitResting(1)
+			if rest, err := io.ReadAll(r); len(rest) > 0 || err != nil {
+				t.Errorf("%q %v", rest, err)
+			}
+			f.waitResting(0)
 		})
-		conn, r := f.raw()
-		if asked {
-			io.WriteString(conn, post("", `[]`))
-			hear(t, r)
-		}
-		f.waitResting(1)
-		if rest, err := io.ReadAll(r); len(rest) > 0 || err != nil {
-			t.Errorf("%q %v", rest, err)
-		}
-		f.waitResting(0)
 	}
 }
 
 // A connection that has rested serves any request, a WebSocket's too.
 func TestAfterRest(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, nil)
 	conn, r := f.raw()
 	f.waitResting(1)

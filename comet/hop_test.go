@@ -98,6 +98,7 @@ func TestNothingAcknowledgedIsLostNorDoubled(t *testing.T) {
 // Without acknowledgements, but with delivery by connects only, a client that reads
 // what it is answered sees each message once and in order, too.
 func TestConnectOnlyOnChangingTransports(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, connectOnly)
 	h := &hopper{fixture: f, id: f.connected("/b"), random: rand.New(rand.NewPCG(3, 4))}
 	const messages = 300

@@ -15,6 +15,7 @@ const handshakeBody = `[{"channel":"/meta/handshake","id":"1"}]`
 
 // Requests that are no Bayeux, or come in an unusual form.
 func TestHTTP(t *testing.T) {
+	t.Parallel()
 	big := `[{"channel":"/b","data":"` + strings.Repeat("x", 64<<10) + `"}]`
 	encoded := strings.NewReplacer("[", "%5B", "{", "%7B", `"`, "%22", "}", "%7D", "]", "%5D").Replace(handshakeBody)
 	for _, c := range []struct {
@@ -78,6 +79,7 @@ func TestHTTP(t *testing.T) {
 
 // A path is that of the endpoint however it is written.
 func TestPathsOfTheEndpoint(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	for path, want := range map[string]string{
 		"/cometd": "200", "/cometd;jsessionid=node01": "200", "/cometd;a=b;c/handshake;d": "200", "/%63ometd%2Fhandshake": "200",
@@ -124,6 +126,7 @@ func TestFramedTwice(t *testing.T) {
 
 // What fasthttp cannot read as a request is answered and counted, too.
 func TestNotHTTP(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name, sent, status string
 		why                Refusal
@@ -160,6 +163,7 @@ func TestNotHTTP(t *testing.T) {
 }
 
 func TestCORS(t *testing.T) {
+	t.Parallel()
 	f := start(t, func(c *Config) { c.Origins, c.CORSHeaders = []string{"https://a.example"}, []string{"traceparent"} })
 	for _, method := range []string{"POST", "OPTIONS"} {
 		r := f.request(method, "/cometd", handshakeBody, "Origin: https://a.example")
@@ -191,6 +195,7 @@ func TestCORS(t *testing.T) {
 }
 
 func TestCookie(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	r := f.request("POST", "/cometd", handshakeBody)
 	cookie := string(r.header.PeekCookie("BAYEUX_BROWSER"))
@@ -262,6 +267,7 @@ func TestValidateReportsEveryMistake(t *testing.T) {
 
 // Faye's clients send what is published at the moment of a handshake along with it.
 func TestHandshakeOfFayeIsNotAlone(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	const publish = `{"channel":"/b","id":"1","clientId":"lost","data":1}`
 	const handshake = `{"channel":"/meta/handshake","id":"2","version":"1.0","supportedConnectionTypes":["in-process","websocket","long-polling"]}`

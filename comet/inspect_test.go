@@ -82,6 +82,7 @@ func TestInspectSessions(t *testing.T) {
 }
 
 func TestInspectChannels(t *testing.T) {
+	t.Parallel()
 	f, cloud := startCloud(t, false)
 	peer := f.peer(cloud)
 	var names []string

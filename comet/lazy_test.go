@@ -141,6 +141,7 @@ func TestPeersAreNotLazy(t *testing.T) {
 // Over WebSocket a lazy message is not pushed, but with the next, before the reply to
 // a connect whose time is over, or when its own is.
 func TestLazyOverWebSocket(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, func(c *Config) { c.LazyChannels = []string{"/lazy", "/soon=20ms"} })
 	c, other := f.ws().shake("/lazy", "/soon", "/b"), f.connected()
 	publish(f, other, "/lazy", 1)
@@ -160,6 +161,7 @@ func TestLazyOverWebSocket(t *testing.T) {
 }
 
 func TestMaxLazyTimeoutOfZeroIsNotLazy(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		own, preset, want time.Duration
 	}{{0, 0, 0}, {0, -1, 0}, {0, 5, 5}, {7, 5, 7}, {7, 0, 7}} {

@@ -19,6 +19,7 @@ func (i inTheWay) run() {
 // written, gets the message with its next connect: nothing is taken from the queue for
 // who has gone, be it that only the kernel knows yet.
 func TestNothingIsTakenForWhoHasGone(t *testing.T) {
+	t.Parallel()
 	for name, goAway := range map[string]func(*net.TCPConn){
 		"closed":      func(c *net.TCPConn) { c.Close() },
 		"half-closed": func(c *net.TCPConn) { c.CloseWrite() },

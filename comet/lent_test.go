@@ -9,6 +9,7 @@ import (
 // What is not acknowledged goes along with each answer. A client that asks on many
 // connections and reads none of the answers holds no more than the limit of all.
 func TestAnswersThatNobodyReads(t *testing.T) {
+	t.Parallel()
 	const limit = 64 << 20
 	f := startTCP(t, func(c *Config) { c.MaxTotalQueueBytes, c.MaxQueueBytes = limit, 16<<20 })
 	id, other := f.acking(), f.connected()
@@ -53,6 +54,7 @@ func sendPost(conn net.Conn, body string) { conn.Write([]byte(post("", body))) }
 
 // The same with a parked connect, whose messages are lost, and counted.
 func TestParkedAnswerWithoutRoom(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, nil)
 	id := f.connected()
 	conn := f.narrow()

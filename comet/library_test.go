@@ -21,6 +21,7 @@ func (f *fixture) channel(name string) *Channel {
 }
 
 func TestListeners(t *testing.T) {
+	t.Parallel()
 	f := built(t, nil)
 	var order []string
 	note := func(name string) Listener {
@@ -66,6 +67,7 @@ func TestListeners(t *testing.T) {
 }
 
 func TestListenersOfTheCloud(t *testing.T) {
+	t.Parallel()
 	f := built(t, nil)
 	var got []*Message
 	f.channel("/a").AddListener(func(m *Message) bool { got = append(got, m); return m.Data != "0" })
@@ -84,6 +86,7 @@ func TestListenersOfTheCloud(t *testing.T) {
 }
 
 func TestChannelPublish(t *testing.T) {
+	t.Parallel()
 	f := built(t, nil)
 	f.SetPolicy(strict{publish: func(*Session, string, *Message) Decision { return Deny("") }})
 	a := f.channel("/a/")
@@ -121,6 +124,7 @@ func TestChannelPublish(t *testing.T) {
 }
 
 func TestSessionListeners(t *testing.T) {
+	t.Parallel()
 	f := built(t, nil)
 	events := make(chan string, 20)
 	remove := f.AddSessionListener(SessionListener{
@@ -176,6 +180,7 @@ func TestSessionListeners(t *testing.T) {
 }
 
 func TestServerDisconnect(t *testing.T) {
+	t.Parallel()
 	f := built(t, nil)
 	id := f.connected()
 	s := f.Session(id)
@@ -192,6 +197,7 @@ func TestServerDisconnect(t *testing.T) {
 }
 
 func TestSessionHandle(t *testing.T) {
+	t.Parallel()
 	f := built(t, nil)
 	id := f.connected("/b", "/a")
 	s := f.Session(id)

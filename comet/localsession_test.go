@@ -10,6 +10,7 @@ import (
 )
 
 func TestLocalSession(t *testing.T) {
+	t.Parallel()
 	f := built(t, nil)
 	l := f.NewLocalSession()
 	if err := l.Publish("/a", 1); !errors.Is(err, bayeux.ErrorSessionUnknown) {

@@ -16,6 +16,7 @@ func publish(f *fixture, id, channel string, data any) {
 }
 
 func TestHeldConnectIsWokenByAMessage(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	id, other := f.connected("/b"), f.connected()
 	poll := f.held(id, connectBody)
@@ -25,6 +26,7 @@ func TestHeldConnectIsWokenByAMessage(t *testing.T) {
 }
 
 func TestHeldConnectTimesOut(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	id := f.connected("/b")
 	poll := f.held(id, `[{"channel":"/meta/connect","clientId":"%","id":"9","advice":{"timeout":20}}]`)
@@ -32,6 +34,7 @@ func TestHeldConnectTimesOut(t *testing.T) {
 }
 
 func TestConnectWithSomethingWaitingIsAnsweredAtOnce(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	id, other := f.connected("/b"), f.connected()
 	publish(f, other, "/b", 1)
@@ -42,6 +45,7 @@ func TestConnectWithSomethingWaitingIsAnsweredAtOnce(t *testing.T) {
 // What a client's own request causes travels with the answer to it, and the held
 // connect sleeps on; over callback-polling it is the other way round.
 func TestOwnMessagesDoNotWakeTheConnect(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	id := f.connected("/b")
 	poll := f.held(id, connectBody)
@@ -57,6 +61,7 @@ func TestOwnMessagesDoNotWakeTheConnect(t *testing.T) {
 }
 
 func TestNewerConnectTakesOver(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	id, other := f.connected("/b"), f.connected()
 	older := f.held(id, connectBody)
@@ -77,6 +82,7 @@ func TestNewerConnectTakesOver(t *testing.T) {
 }
 
 func TestDisconnectCompletesTheConnect(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	id := f.connected("/b")
 	poll := f.held(id, connectBody)
@@ -92,6 +98,7 @@ func TestDisconnectCompletesTheConnect(t *testing.T) {
 // A client that hangs up while its connect is held gets the next message with its
 // next connect: it is not written into the void.
 func TestHangup(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, nil)
 	id, other := f.connected("/b"), f.connected()
 	conn, err := f.dial()
@@ -123,6 +130,7 @@ func rawConnect(t *testing.T, conn net.Conn, id string) {
 // A connect that comes when the comet leaves, or is held then, is sent elsewhere
 // with what waits; new sessions are refused.
 func TestLeaving(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	id, quiet := f.connected("/b"), f.connected()
 	// JSONP answers carry nothing, so this one stays in the queue.

@@ -73,6 +73,7 @@ func ofSize(kib int) string { return `"` + strings.Repeat("x", kib<<10) + `"` }
 // A message that a client refuses is dropped, and so are those that it is known to
 // refuse: it gets what comes after them.
 func TestRefusedMessageIsDropped(t *testing.T) {
+	t.Parallel()
 	for name, start := range map[string]func(testing.TB, func(*Config)) *fixture{"parked": startTCP, "waiting": start} {
 		t.Run(name, func(t *testing.T) {
 			core, logs := observer.New(zapcore.WarnLevel)
@@ -112,6 +113,7 @@ func TestRefusedMessageIsDropped(t *testing.T) {
 // With the ack extension everything is sent again until it is acknowledged: what is
 // refused is found, one by one, and no other message is lost.
 func TestRefusedMessageAmongUnacknowledged(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, func(c *Config) {
 		c.MaxMessageSize, c.WebSocketPermessageDeflate, c.MaxQueueBytes = 1<<20, false, 64<<20
 	})
@@ -147,6 +149,7 @@ func TestRefusedMessageAmongUnacknowledged(t *testing.T) {
 
 // Another comet may send what clients may not, on any of its connections.
 func TestPeersMaySendMore(t *testing.T) {
+	t.Parallel()
 	f, cloud := startCloud(t, true)
 	list := `[{"channel":"/service/oort","clientId":"%","data":` + ofSize(1<<10) + `,"id":"7"}]`
 	c := f.ws()

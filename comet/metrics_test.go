@@ -9,6 +9,7 @@ import (
 )
 
 func TestMetrics(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	a := f.connected("/b")
 	f.connected("/b")

@@ -22,6 +22,7 @@ func (f *fixture) sockets() map[*socket]struct{} {
 // A client that comes back on a new socket with its old clientId goes on where it
 // was, without a handshake; the old socket is closed.
 func TestNewSocketTakesOver(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, nil)
 	old, other := f.ws().shake("/b"), f.connected()
 	old.say(`[{"channel":"/meta/connect","clientId":"%","id":"5"}]`)
@@ -41,6 +42,7 @@ func TestNewSocketTakesOver(t *testing.T) {
 // begin anew, and does so on the new socket. By HTTP it goes on: there it may have been told to.
 // Faye's client, which repeats the subscribe, is not refused that.
 func TestSocketBreaksBeforeTheFirstConnect(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, nil)
 	for _, say := range []string{"", `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/a"}]`} {
 		old := f.ws()
@@ -66,6 +68,7 @@ func TestSocketBreaksBeforeTheFirstConnect(t *testing.T) {
 
 // From WebSocket to long-polling and back, with a message in each gap.
 func TestTransportChanges(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, nil)
 	c, other := f.ws().shake("/b"), f.connected()
 	id := c.id
@@ -93,6 +96,7 @@ func TestTransportChanges(t *testing.T) {
 // A client hops from socket to socket while messages rush in: each arrives once,
 // over all the sockets together, and one socket stays.
 func TestNothingLostNorDoubledWhenSocketsChange(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, nil)
 	const messages, hops = 3000, 20
 	first := f.ws().shake("/b")

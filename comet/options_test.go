@@ -10,6 +10,7 @@ import (
 )
 
 func TestAllowedTransports(t *testing.T) {
+	t.Parallel()
 	const post, jsonp = `[{"channel":"/meta/handshake"}]`, `/cometd?jsonp=cb&message=[{"channel":"/meta/handshake"}]`
 	for _, c := range []struct {
 		allowed                      []string
@@ -84,6 +85,7 @@ func TestPermessageDeflateIsAnOption(t *testing.T) {
 }
 
 func TestMessagesPerFrame(t *testing.T) {
+	t.Parallel()
 	const a, b, c = `{"channel":"/b","data":1}`, `{"channel":"/b","data":2}`, `{"channel":"/b","data":3}`
 	for n, frames := range map[int][]string{
 		1: {`[` + a + `]`, `[` + b + `]`, `[` + c + `]`},
@@ -138,6 +140,7 @@ func TestRequireHandshakePerConnection(t *testing.T) {
 
 // Without trust a request needs the cookie of its handshake, adopted or minted.
 func TestTrustClientSession(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, func(c *Config) { c.TrustClientSession = false })
 	const cookie = "Cookie: BAYEUX_BROWSER="
 	subscribe := func(id string, headers ...string) string {
@@ -168,6 +171,7 @@ func TestTrustClientSession(t *testing.T) {
 }
 
 func TestBroadcastToPublisher(t *testing.T) {
+	t.Parallel()
 	f := start(t, func(c *Config) { c.BroadcastToPublisher = false })
 	a, b := f.connected("/b"), f.connected("/b")
 	mustBe(t, f.post(a, `[{"channel":"/b","clientId":"%","data":1}]`), `[{"channel":"/b","successful":true}]`)
@@ -175,6 +179,7 @@ func TestBroadcastToPublisher(t *testing.T) {
 }
 
 func TestValidateMessageFieldsIsAnOption(t *testing.T) {
+	t.Parallel()
 	const request = `[{"channel":"/meta/handshake","id":"a-b\"c"}]`
 	f := start(t, nil)
 	mustHold(t, f.request("POST", "/cometd", request).body, "405::message_id_invalid")
@@ -184,6 +189,7 @@ func TestValidateMessageFieldsIsAnOption(t *testing.T) {
 }
 
 func TestCallbackParameter(t *testing.T) {
+	t.Parallel()
 	f := start(t, func(c *Config) { c.CallbackParameter, c.CallbackParameterMaxLength = "cb", 3 })
 	const rest = `&message=[{"channel":"/meta/handshake"}]`
 	if r := f.request("GET", "/cometd?cb=abc"+rest, ""); r.status != 200 || !strings.HasPrefix(r.body, "/**/abc([") {
@@ -197,6 +203,7 @@ func TestCallbackParameter(t *testing.T) {
 }
 
 func TestHandshakeReconnect(t *testing.T) {
+	t.Parallel()
 	f := start(t, func(c *Config) { c.HandshakeReconnect = true })
 	const advice = `"advice":{"reconnect":"retry","interval":0,"timeout":20000,"maxInterval":10000}`
 	r := f.request("POST", "/cometd", handshakeBody)
@@ -205,6 +212,7 @@ func TestHandshakeReconnect(t *testing.T) {
 }
 
 func TestDuplicateMetaConnectResponseCode(t *testing.T) {
+	t.Parallel()
 	f := start(t, func(c *Config) { c.DuplicateMetaConnectHTTPResponseCode = 409 })
 	id := f.connected()
 	poll := f.held(id, connectBody)

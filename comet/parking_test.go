@@ -12,6 +12,7 @@ import (
 
 // An HTTP server of somebody else's can be prepared, and what it sets is kept.
 func TestParkingForeignServer(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, nil)
 	ln, err := net.Listen("tcp4", "127.0.0.1:0")
 	if err != nil {
@@ -58,6 +59,7 @@ func TestParkingForeignServer(t *testing.T) {
 // A held connect whose connection is not watched any more is answered, and the
 // connection closed.
 func TestParkedEnded(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, nil)
 	id := f.connected("/b")
 	conn, r := f.raw()

@@ -22,6 +22,7 @@ import (
 // which connects are parked, answered and given back: each client gets all messages,
 // once and in order.
 func TestParkingUnderFire(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, func(c *Config) { c.SweepPeriod = 3 * time.Millisecond })
 	publisher := f.connected()
 	last := testenv.Clients(400)
@@ -131,6 +132,7 @@ func carried(t *testing.T, body string) (data []int) {
 // Clients that hang up in the very moments in which their connects are parked or
 // answered lose at most what one answer carried, and leave nothing behind.
 func TestHangupsUnderFire(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, nil)
 	f.waitRunning()
 	publisher := f.connected()

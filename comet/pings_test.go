@@ -45,6 +45,7 @@ func (p pipes) Addr() net.Addr { return &net.UnixAddr{Name: "pipes", Net: "unix"
 // A client that pings and never reads fills nothing: of its pongs only the newest
 // waits, and when none has left for the write timeout it is closed.
 func TestPingsWithoutReading(t *testing.T) {
+	t.Parallel()
 	ln := make(pipes)
 	f := startOn(t, ln, ln.dial, func(c *Config) { c.WriteTimeout = shortWriteTimeout }, nil)
 	c := f.ws().shake()
@@ -85,6 +86,7 @@ func TestPingsWithoutReading(t *testing.T) {
 
 // A client that pings and reads gets each pong, also amid its messages.
 func TestPingsOfAReader(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, nil)
 	c := f.ws().shake("/b")
 	publisher := f.connected()

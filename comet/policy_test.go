@@ -40,6 +40,7 @@ func built(tb testing.TB, prepare func(*Server)) *fixture {
 }
 
 func TestPolicyOnHandshakes(t *testing.T) {
+	t.Parallel()
 	var seen []string
 	f := built(t, func(s *Server) {
 		s.SetPolicy(strict{handshake: func(session *Session, m *Message) Decision {
@@ -86,6 +87,7 @@ func TestPolicyOnHandshakes(t *testing.T) {
 }
 
 func TestPolicyOnChannels(t *testing.T) {
+	t.Parallel()
 	var mu sync.Mutex
 	var asked []string
 	note := func(what string, deny func(string) Decision) func(*Session, string, *Message) Decision {
@@ -140,6 +142,7 @@ func TestPolicyOnChannels(t *testing.T) {
 }
 
 func TestAuthorizers(t *testing.T) {
+	t.Parallel()
 	f := built(t, func(s *Server) {
 		for pattern, a := range map[string]Authorizer{
 			"/open/**":     GrantTo(OperationSubscribe | OperationCreate),
@@ -196,6 +199,7 @@ func TestAuthorizers(t *testing.T) {
 }
 
 func TestAuthorizerRemoved(t *testing.T) {
+	t.Parallel()
 	f := built(t, nil)
 	c, _ := f.Channel("/a/**")
 	remove := c.AddAuthorizer(GrantTo(0))

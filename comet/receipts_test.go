@@ -58,6 +58,7 @@ func (f *fixture) settled(id string) {
 
 // A link gets what it lacks on its next connection, whatever that is, and nothing else.
 func TestLinkComesBack(t *testing.T) {
+	t.Parallel()
 	f, _ := startCloud(t, true)
 	publisher := f.connected()
 	c := f.counting()
@@ -119,6 +120,7 @@ func TestRefusedMessageForgetsNoOther(t *testing.T) {
 // Where a count leaves no room for what waits, the oldest are forgotten. That is counted
 // when they turn out to be missing, and only then.
 func TestMessagesOnTheirWayAreBounded(t *testing.T) {
+	t.Parallel()
 	f, _ := startCloudWith(t, true, func(c *Config) { c.MaxQueue, c.PeerQueueFactor = 4, 2 })
 	publisher := f.connected()
 	c := f.counting()
@@ -154,6 +156,7 @@ func TestMessagesOnTheirWayAreBounded(t *testing.T) {
 
 // An HTTP answer is no larger than what the link takes.
 func TestAnswerFitsTheLink(t *testing.T) {
+	t.Parallel()
 	f, _ := startCloud(t, false)
 	publisher := f.connected()
 	body := f.request("POST", "/cometd", countingHandshake).body
@@ -179,6 +182,7 @@ func TestAnswerFitsTheLink(t *testing.T) {
 
 // CometD's links ask for the ack extension, and have it.
 func TestPeerHasTheAckExtension(t *testing.T) {
+	t.Parallel()
 	f, cloud := startCloud(t, false)
 	publisher := f.connected()
 	body := f.request("POST", "/cometd", strings.Replace(peerHandshake, `{"org`, `{"ack":true,"org`, 1)).body

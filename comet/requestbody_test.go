@@ -17,6 +17,7 @@ const inside = "GET /inside HTTP/1.1\r\nHost: x\r\n\r\n"
 // Of what a client sends as one request nothing is answered as another, in whatever server the comet's handler
 // is mounted in.
 func TestOneRequestIsOne(t *testing.T) {
+	t.Parallel()
 	form := "--B\r\nContent-Disposition: form-data; name=\"a\"\r\n\r\n1\r\n--B--\r\n" + strings.Repeat("\r\n", 3000) + inside
 	length := func(body string) string { return fmt.Sprintf("Content-Length: %d\r\n\r\n%s", len(body), body) }
 	for _, c := range []struct {

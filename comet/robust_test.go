@@ -10,6 +10,7 @@ import (
 // Nothing that a comet keeps is borrowed from a request: what one connection sent
 // stays as it was when fasthttp's buffers are used again.
 func TestNothingIsBorrowed(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	id, publisher := f.handshake(), f.handshake()
 	f.post(id, `[{"channel":"/meta/subscribe","clientId":"%","subscription":["/aaaa","/bbbb/*"]}]`)
@@ -28,6 +29,7 @@ func TestNothingIsBorrowed(t *testing.T) {
 
 // A fault of ours is answered with 500, counted, and disturbs nobody.
 func TestPanicsAreContained(t *testing.T) {
+	t.Parallel()
 	cloud := &fakeCloud{} // without its comet: it panics when it is asked
 	ln := fasthttputil.NewInmemoryListener()
 	f := startOn(t, ln, ln.Dial, nil, cloud)

@@ -14,6 +14,7 @@ import (
 // Clients that stand still in the middle of a request, or before their first one, do not make
 // the end a failure.
 func TestEndWithUnfinishedRequests(t *testing.T) {
+	t.Parallel()
 	brief := func(c *Config) { c.ShutdownTimeout = 100 * time.Millisecond }
 	for name, start := range map[string]func(*testing.T) *fixture{
 		"plain": func(t *testing.T) *fixture { return startTCP(t, brief) },
@@ -41,6 +42,7 @@ func TestEndWithUnfinishedRequests(t *testing.T) {
 
 // A request that has begun when the comet is told to end is still answered.
 func TestEndWaitsForRequests(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, nil)
 	conn, r := f.raw()
 	io.WriteString(conn, "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n[")

@@ -9,6 +9,7 @@ import (
 
 // A program that calls both Run and Serve, or one of them twice, learns it at once.
 func TestRunsOnce(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	f.request("POST", "/cometd", "[]")
 	if err := f.Run(t.Context()); !errors.Is(err, errRanBefore) {

@@ -46,6 +46,7 @@ func TestTemplates(t *testing.T) {
 }
 
 func TestServices(t *testing.T) {
+	t.Parallel()
 	f := built(t, nil)
 	remove, err := f.HandleService("/service/{room}/echo", func(m *Message) (any, error) {
 		switch m.Data {
@@ -86,6 +87,7 @@ func (c *wsClient) call(id, target, data string) {
 }
 
 func TestCalls(t *testing.T) {
+	t.Parallel()
 	f := built(t, nil)
 	if _, err := f.HandleCall("/sum/{how}", func(_ context.Context, m *Message) (any, error) {
 		switch m.Param("how") {
@@ -120,6 +122,7 @@ func TestCalls(t *testing.T) {
 }
 
 func TestCallsDelayNothing(t *testing.T) {
+	t.Parallel()
 	release := make(chan struct{})
 	ended := make(chan error, 10)
 	f := startPrepared(t, func(c *Config) { c.MaxSessionCalls, c.MaxCalls = 2, 3 }, func(s *Server) {
@@ -166,6 +169,7 @@ func TestCallsDelayNothing(t *testing.T) {
 }
 
 func TestCallTimeout(t *testing.T) {
+	t.Parallel()
 	release := make(chan struct{})
 	f := startPrepared(t, func(c *Config) { c.CallTimeout = 20 * time.Millisecond }, func(s *Server) {
 		if _, err := s.HandleCall("deaf", func(context.Context, *Message) (any, error) { <-release; return 1, nil }); err != nil {
@@ -182,6 +186,7 @@ func TestCallTimeout(t *testing.T) {
 }
 
 func TestCallsEndWithTheComet(t *testing.T) {
+	t.Parallel()
 	returned := make(chan struct{})
 	f := built(t, func(s *Server) {
 		if _, err := s.HandleCall("wait", func(ctx context.Context, _ *Message) (any, error) {

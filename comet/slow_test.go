@@ -13,6 +13,7 @@ import (
 // A client that stops reading delays nobody, is cut when its queue is full, and
 // learns so when it comes back.
 func TestFrozenReader(t *testing.T) {
+	t.Parallel()
 	testFrozenReader(t)
 }
 
@@ -48,9 +49,9 @@ func testFrozenReader(t *testing.T) (slowest time.Duration) {
 // A socket that takes nothing for the write timeout is closed; its session goes
 // on elsewhere with what it had not got.
 func TestWriteTimeout(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, func(c *Config) {
 		c.WriteTimeout = shortWriteTimeout
-		c.MaxInterval = time.Minute // neither session connects meanwhile
 		c.MaxQueueBytes = 64 << 20
 		c.WebSocketPermessageDeflate = false
 		c.MaxQueue = 1 << 20
@@ -87,6 +88,7 @@ func TestWriteTimeout(t *testing.T) {
 
 // A client that polls and never comes back is cut by count.
 func TestQueueLimit(t *testing.T) {
+	t.Parallel()
 	f := start(t, func(c *Config) { c.MaxQueue = 3 })
 	id, publisher := f.connected("/b"), f.connected()
 	for i := range 3 {
@@ -179,6 +181,7 @@ func TestOrder(t *testing.T) {
 // held nor answered yet: the client is told to handshake, like one whose connect is held,
 // and not to go away.
 func TestCutWhileAConnectIsInWork(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	s := f.sessions.find(f.connected("/a"))
 	hold, number, ok := s.connect(connectRequest{via: longPolling, timeout: -1, interval: -1})

@@ -42,9 +42,9 @@ func (f *fixture) backlog(size int) (id string) {
 
 // A client that polls and takes nothing of the answer is closed.
 func TestPollWithoutReading(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, func(c *Config) {
 		c.WriteTimeout = shortWriteTimeout
-		c.MaxInterval = time.Minute // the session does not poll while its queue is filled
 		c.MaxQueueBytes = 64 << 20
 	})
 	const size = 24 << 20
@@ -105,6 +105,7 @@ func TestPollSlowly(t *testing.T) {
 
 // The write timeout runs neither while a connect is held nor between requests.
 func TestWriteTimeoutIsThatOfWriting(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, func(c *Config) { c.WriteTimeout = 100 * time.Millisecond })
 	id, publisher := f.connected("/b"), f.connected()
 	conn := f.narrow()

@@ -66,6 +66,7 @@ func TestFramesInPieces(t *testing.T) {
 // A client that asks and does not listen is not read any more; when it listens again
 // it gets every reply.
 func TestThrottledSocketGoesOn(t *testing.T) {
+	t.Parallel()
 	bothWays(t, func(t *testing.T, start func(*testing.T, func(*Config)) *fixture) {
 		f := start(t, func(c *Config) { c.WebSocketPermessageDeflate = false })
 		c := f.ws()
@@ -118,7 +119,9 @@ func (f *fixture) throttled() bool {
 
 // A socket on which no frame comes is closed; a ping is enough to keep it.
 func TestIdleSocketsEnd(t *testing.T) {
+	t.Parallel()
 	bothWays(t, func(t *testing.T, start func(*testing.T, func(*Config)) *fixture) {
+		t.Parallel()
 		f := start(t, func(c *Config) {
 			c.Timeout = 100 * time.Millisecond
 			c.WebSocketIdleTimeout = testenv.Bound(500 * time.Millisecond)

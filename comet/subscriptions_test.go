@@ -34,6 +34,7 @@ func TestSubscriptions(t *testing.T) {
 // A session that has ended cannot subscribe any more, although its request was on its
 // way when it did.
 func TestTheEndedCannotSubscribe(t *testing.T) {
+	t.Parallel()
 	f := start(t, nil)
 	s := f.session(f.connected("/b"))
 	f.DropSession(s.id)

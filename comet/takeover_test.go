@@ -18,6 +18,7 @@ import (
 // old one is left in the middle of a frame. What came whole over all of them, one
 // after the other, is every message once and in order.
 func TestTakeoverOfFullSockets(t *testing.T) {
+	t.Parallel()
 	const hops = 6
 	f := startTCP(t, func(c *Config) {
 		c.MaxQueueBytes, c.MaxQueue = 256<<20, 1<<20
@@ -47,6 +48,9 @@ func TestTakeoverOfFullSockets(t *testing.T) {
 	for hop := range hops {
 		full := false
 		for !full { // until the socket has stalled
+			if len(f.sockets()) == 0 || f.Sessions() != 2 {
+				t.Fatalf("hop %d: %d sockets and %d sessions are left", hop, len(f.sockets()), f.Sessions())
+			}
 			publish(f, room, "/b", fmt.Sprintf(`"%d %s"`, published, filler))
 			published++
 			for k := range f.sockets() {
@@ -88,7 +92,11 @@ func (k *socket) isStalled() bool {
 
 // Sockets come, fill up, move their sessions and go in every way, while messages
 // rush in. In the end nothing of them is left, and the comet serves on.
-func TestSocketsComeAndGo(t *testing.T) { bothWays(t, testSocketsComeAndGo) }
+//
+// Serial: its publishers take all processors.
+func TestSocketsComeAndGo(t *testing.T) {
+	bothWays(t, testSocketsComeAndGo)
+}
 
 func testSocketsComeAndGo(t *testing.T, start func(*testing.T, func(*Config)) *fixture) {
 	f := start(t, func(c *Config) {

@@ -8,6 +8,7 @@ import (
 // A client that hangs up while its poll is held over TLS is noticed: what comes for it
 // then waits for its next connect.
 func TestHangUpOverTLS(t *testing.T) {
+	t.Parallel()
 	f := startTLS(t, nil)
 	id, other := f.connected("/b"), f.connected()
 	conn, err := f.dial()

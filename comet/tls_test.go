@@ -36,7 +36,7 @@ func startSecured(t *testing.T, over func(net.Listener, *tls.Config) net.Listene
 	dial := func() (net.Conn, error) {
 		return tls.Dial("tcp4", ln.Addr().String(), &tls.Config{InsecureSkipVerify: true})
 	}
-	return secured{startOn(t, over(ln, certificate(t)), dial, change, nil), ln.Addr().String()}
+	return secured{startOn(t, over(ln, certificate(t)), dial, lasting(change), nil), ln.Addr().String()}
 }
 
 // certificate is one for a server.
@@ -55,6 +55,7 @@ func certificate(tb testing.TB) *tls.Config {
 // connections must hold there, too.
 func overTLS(tb testing.TB) bool { return strings.HasPrefix(tb.Name(), "TestOverTLS/") }
 
+// Serial: so are some of its parts.
 func TestOverTLS(t *testing.T) {
 	for name, test := range map[string]func(*testing.T){
 		"parked answers":               TestParkedAnswers,
@@ -85,6 +86,7 @@ func TestOverTLS(t *testing.T) {
 // Over TLS a poll is held and answered, and a WebSocket pushes, as elsewhere; the end
 // of the comet ends both.
 func TestHeldAndPushedOverTLS(t *testing.T) {
+	t.Parallel()
 	for name, over := range map[string]func(net.Listener, *tls.Config) net.Listener{
 		"parked": TLSListener, "of package tls": tls.NewListener,
 	} {
@@ -119,6 +121,7 @@ func testHeldAndPushed(t *testing.T, f secured) {
 
 // Who connects and does not shake hands is not waited for longer than for a request.
 func TestSilentClientOverTLS(t *testing.T) {
+	t.Parallel()
 	f := startTLS(t, func(c *Config) { c.ReadTimeout = testenv.Bound(250 * time.Millisecond) }) // others have to shake hands in that
 	silent := map[string]net.Conn{}
 	for what, first := range map[string]string{"nothing": "", "half a greeting": "\x16\x03\x01\x02", "no TLS": "GET / HTTP/1.1\r\n\r\n"} {

@@ -11,6 +11,7 @@ import (
 
 // What a client reads of the answer to its upgrade, letter by letter.
 func TestAnswerToAnUpgrade(t *testing.T) {
+	t.Parallel()
 	const key = "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n"
 	for _, c := range []struct {
 		name, headers, status string

@@ -17,6 +17,7 @@ import (
 
 // What is no stream of WebSocket frames gets one close frame, and is counted once.
 func TestViolations(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name, sent string // hex
 		code       uint16
@@ -68,6 +69,7 @@ func TestViolations(t *testing.T) {
 
 // Strangers do not fill the log.
 func TestRefusedOriginsInTheLog(t *testing.T) {
+	t.Parallel()
 	core, logs := observer.New(zapcore.WarnLevel)
 	f := start(t, func(c *Config) { c.Log = zap.New(core) })
 	const refused = 50

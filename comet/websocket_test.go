@@ -10,6 +10,7 @@ import (
 )
 
 func TestSocket(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, nil)
 	c := f.ws().shake("/b")
 	other := f.connected()
@@ -63,6 +64,7 @@ func TestSocket(t *testing.T) {
 
 // Frames that end the connection, each with its code and counted.
 func TestBadFrames(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name, text string
 		kind, code int
@@ -97,6 +99,7 @@ func TestBadFrames(t *testing.T) {
 // Faye opens its socket before it handshakes over HTTP and uses it afterwards; a
 // cookie is asked for by none.
 func TestSocketBeforeTheSession(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, nil)
 	c := f.ws()
 	c.id = f.handshake()
@@ -107,6 +110,7 @@ func TestSocketBeforeTheSession(t *testing.T) {
 }
 
 func TestSocketOrigin(t *testing.T) {
+	t.Parallel()
 	f := startTCP(t, nil)
 	f.ws("Origin: https://comet.example").shake()
 	for i, origin := range []string{"https://evil.example", "https://comet.example.evil.example", "null"} {
@@ -124,6 +128,7 @@ func TestSocketOrigin(t *testing.T) {
 
 // Large messages are compressed for who negotiated it, and every size arrives.
 func TestFrameSizes(t *testing.T) {
+	t.Parallel()
 	for _, compressed := range []bool{false, true} {
 		f := startTCP(t, func(c *Config) {
 			c.WebSocketPermessageDeflate = compressed

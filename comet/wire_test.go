@@ -10,6 +10,7 @@ const advised = `"advice":{"reconnect":"retry","interval":0,"timeout":20000}`
 // Requests of one session over long-polling, and the exact answers. % is the
 // clientId. Sources: bayeux 1.0 and CometD; where ours differs the name says so.
 func TestWire(t *testing.T) {
+	t.Parallel()
 	const pub = `{"channel":"/b","clientId":"%","data":{"x":1},"id":"5"}`
 	for _, c := range []struct {
 		name, before, request, answer string
@@ -159,6 +160,7 @@ func TestWire(t *testing.T) {
 
 // The replies to a handshake, which alone carry a clientId.
 func TestHandshake(t *testing.T) {
+	t.Parallel()
 	const accepted = `"channel":"/meta/handshake","successful":true,"version":"1.0","minimumVersion":"1.0","clientId":"%",` +
 		`"supportedConnectionTypes":["websocket","long-polling","callback-polling"],"advice":{"reconnect":"retry","interval":0,"timeout":20000`
 	for _, c := range []struct{ name, request, answer string }{

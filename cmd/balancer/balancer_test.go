@@ -95,6 +95,7 @@ func fakeServer(t *testing.T) *httptest.Server {
 }
 
 func TestServeAndStatus(t *testing.T) {
+	t.Parallel()
 	comet := fakeComet(t)
 	file := filepath.Join(t.TempDir(), "ports")
 	c := start(t, map[string]string{"HALLEY_ADMIN": "127.0.0.1:0"}, "--listen", "127.0.0.1:0", "--comets", comet, "--port-file", file)
@@ -222,6 +223,7 @@ func TestTheDemoNamesAWayOutOfATakenPort(t *testing.T) {
 }
 
 func TestDemo(t *testing.T) {
+	t.Parallel()
 	c := start(t, map[string]string{"HALLEY_LISTEN": "127.0.0.1:0", "HALLEY_COMETS": "http://elsewhere"}, "demo", "--comets", "2")
 	await(t, "it says where it listens", func() bool {
 		return strings.Contains(c.stdout.String(), "A balancer with 2 comets behind it is running at http://127.0.0.1:")

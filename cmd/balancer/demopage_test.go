@@ -22,6 +22,7 @@ import (
 
 // A demonstration begins without a token, too: its admin is then for this machine alone. Others refuse to start.
 func TestDemoPageWithoutAToken(t *testing.T) {
+	t.Parallel()
 	empty := map[string]string{"HALLEY_ADMIN_TOKEN": ""} // as compose passes on what .env does not have
 	args := []string{"--listen", "127.0.0.1:0", "--admin", "0.0.0.0:0", "--comets", fakeComet(t)}
 	if c := start(t, empty, args...); c.wait(t) != 2 || !strings.Contains(c.stderr.String(), "HALLEY_ADMIN_TOKEN") {
@@ -70,6 +71,7 @@ func TestWhereTheAdminOfADemonstrationIs(t *testing.T) {
 
 // Without --demo-page its paths are those of the comets.
 func TestNoDemoPageUnlessAskedFor(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "ports")
 	c := start(t, nil, "--listen", "127.0.0.1:0", "--comets", fakeComet(t), "--port-file", file)
 	ports := awaitPorts(t, c, file)
@@ -80,6 +82,7 @@ func TestNoDemoPageUnlessAskedFor(t *testing.T) {
 
 // The page's own clients come in where all do, over TLS too, and the page knows the balancer's origins and cookie.
 func TestDemoPageHasTheSettingsOfTheBalancer(t *testing.T) {
+	t.Parallel()
 	cert, key := tlstest.New(t).Pair(t, t.TempDir(), time.Now().Add(time.Hour))
 	for name, args := range map[string][]string{
 		"plain":           {"--listen", "127.0.0.1:0"},

@@ -104,6 +104,7 @@ func TestDocsHaveTheSettings(t *testing.T) {
 // The configurations in the documents are without mistakes, and those that begin with
 // "# defaults" have the defaults.
 func TestDocsHaveWorkingConfigurations(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	authority := tlstest.New(t)
 	cert, key := authority.Pair(t, dir, time.Now().Add(time.Hour))

@@ -16,6 +16,7 @@ import (
 // A comet of a running balancer is drained and undrained by the commands, as status
 // tells.
 func TestDrainAndUndrain(t *testing.T) {
+	t.Parallel()
 	comet := func() *httptest.Server {
 		return testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			io.WriteString(w, `[{"id":"1","channel":"/meta/connect","successful":false,"error":"402::session_unknown"}]`)

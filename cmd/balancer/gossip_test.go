@@ -51,6 +51,7 @@ func noHomes() cli.Homes { return cli.Homes{} }
 // Whoever is told that the gossip is known finds the others in View: a balancer that
 // took an empty one for the whole would be ready without comets.
 func TestViewIsThereWhenSynced(t *testing.T) {
+	t.Parallel()
 	a := member(t, "a", cluster.RoleComet, func(*cluster.Config) {})
 	running(t, a.Run)
 	<-a.Started()
@@ -76,6 +77,7 @@ func TestViewIsThereWhenSynced(t *testing.T) {
 // A balancer that cannot be a member for the moment serves its clients, and is one as soon as it
 // can. It finds those again that it knew, with nobody on its join list, and never forgets them.
 func TestGossipBeginsAnew(t *testing.T) {
+	t.Parallel()
 	a := member(t, "a", cluster.RoleComet, func(*cluster.Config) {})
 	running(t, a.Run)
 	<-a.Started()
@@ -131,6 +133,7 @@ func TestGossipBeginsAnew(t *testing.T) {
 // A balancer whose successor has failed comes back with what it knew: it finds the others with nobody on its
 // join list.
 func TestGossipComesBack(t *testing.T) {
+	t.Parallel()
 	a := member(t, "a", cluster.RoleComet, func(*cluster.Config) {})
 	running(t, a.Run)
 	<-a.Started()

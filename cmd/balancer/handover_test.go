@@ -17,6 +17,7 @@ import (
 // One balancer after the other takes over from the one before, which ends by itself
 // and leaves the port file to its successor.
 func TestHandoverAgainAndAgain(t *testing.T) {
+	t.Parallel()
 	if runtime.GOOS != "linux" {
 		t.Skip("skipped: the other side is known on Linux only")
 	}
@@ -57,6 +58,7 @@ func TestHandoverAgainAndAgain(t *testing.T) {
 // Scripts start the next balancer as soon as this one has announced itself, so it must not do that before its
 // handover socket exists. Here the socket cannot be created at all.
 func TestNoAnnouncementWithoutHandoverSocket(t *testing.T) {
+	t.Parallel()
 	if runtime.GOOS != "linux" {
 		t.Skip("skipped: the other side is known on Linux only")
 	}
@@ -77,6 +79,7 @@ func TestNoAnnouncementWithoutHandoverSocket(t *testing.T) {
 
 // A successor that fails leaves the running balancer as it was: serving, and with its port file.
 func TestFailedSuccessorChangesNothing(t *testing.T) {
+	t.Parallel()
 	if runtime.GOOS != "linux" {
 		t.Skip("skipped: the other side is known on Linux only")
 	}

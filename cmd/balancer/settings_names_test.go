@@ -31,6 +31,7 @@ func TestNamesStandBesideThoseOfTheOtherProgram(t *testing.T) {
 // A reload knows a setting by each of its names: another name for the same value changes
 // nothing, and another value is told of by the setting's own name.
 func TestReloadByOtherNames(t *testing.T) {
+	t.Parallel()
 	authority, comets := tlstest.New(t), "comets: ["+fakeComet(t)+"]\n"
 	cert, key := authority.Pair(t, t.TempDir(), time.Now().Add(time.Hour))
 	s := serve(t, comets+"tls-cert-file: "+cert+"\ntlsKeyFile: "+key+"\n")

@@ -45,6 +45,7 @@ func TestOverviewForPeople(t *testing.T) {
 
 // Who watches sees the balancer go and come back.
 func TestWatchWaits(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	asked := 0

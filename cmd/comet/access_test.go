@@ -24,6 +24,7 @@ func written(t *testing.T, name, text string) string {
 }
 
 func TestToolsShowTokens(t *testing.T) {
+	t.Parallel()
 	server := lone(t, "--admin", "127.0.0.1:0", "--jwt-secret-file", written(t, "secret", jwtSecret), "--jwt-issuer", "us",
 		"--rules-file", written(t, "rules.yaml", "rules: [{channel: '/for/{sub}', allow: [publish, subscribe]}, {channel: '/load/**', allow: [publish, subscribe], who: authenticated}]"))
 	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"iss": "us", "sub": "me", "exp": time.Now().Add(time.Hour).Unix()}).SignedString([]byte(jwtSecret))

@@ -16,6 +16,7 @@ import (
 var shortChaos = []string{"chaos", "--clients", "10", "--rooms", "2", "--publishers", "1", "--duration", "500ms", "--settle", "200ms", "--late", "1m"}
 
 func TestChaos(t *testing.T) {
+	t.Parallel()
 	server := lone(t, "--admin", "127.0.0.1:0")
 	page := filepath.Join(t.TempDir(), "report.html")
 	// A fault that has not begun by the end of the publishing is left out, so the end is far from it.
@@ -40,6 +41,7 @@ func TestChaos(t *testing.T) {
 }
 
 func TestChaosFailsWhenMoreWasExpected(t *testing.T) {
+	t.Parallel()
 	server := lone(t)
 	got := finish(t, append(shortChaos, "--json", "--expect", "missed>0, doubled=0", server.URL)...)
 	var r chaos.Report
@@ -53,6 +55,7 @@ func TestChaosFailsWhenMoreWasExpected(t *testing.T) {
 
 // What a run has found is told also where its page cannot be written.
 func TestChaosWithoutItsPage(t *testing.T) {
+	t.Parallel()
 	server := lone(t)
 	folder := t.TempDir()
 	got := finish(t, append(shortChaos, "--report", folder, "--expect", "missed>0", server.URL)...)
@@ -68,6 +71,7 @@ func TestChaosWithoutItsPage(t *testing.T) {
 
 // Who ends it early gets the report of what was until then.
 func TestChaosIsInterrupted(t *testing.T) {
+	t.Parallel()
 	server := lone(t)
 	c := start(t, nil, nil, append(shortChaos, "--duration", "1h", server.URL)...)
 	c.says(c.stderr, "publishing for 1h")

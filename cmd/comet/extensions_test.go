@@ -23,6 +23,7 @@ func TestExtensionsAreOff(t *testing.T) {
 }
 
 func TestExtensionsAreInstalled(t *testing.T) {
+	t.Parallel()
 	cfg := comet.DefaultConfig()
 	cfg.Name = "a"
 	s, err := comet.New(cfg)
@@ -38,7 +39,6 @@ func TestExtensionsAreInstalled(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- s.Serve(ctx, ln) }()
 	defer func() {
-		http.DefaultClient.CloseIdleConnections()
 		cancel()
 		if err := <-done; err != nil {
 			t.Errorf("Serve: %v", err)

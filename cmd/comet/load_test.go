@@ -14,6 +14,7 @@ import (
 var shortLoad = []string{"load", "--clients", "5", "--duration", "300ms", "--warm-up", "10ms", "--settle", "1ms", "--rate", "50.5"}
 
 func TestLoad(t *testing.T) {
+	t.Parallel()
 	server := lone(t, "--admin", "127.0.0.1:0")
 	for _, transport := range []string{"websocket", "long-polling"} {
 		got := finish(t, append(shortLoad, "--transport", transport, "--waves", "1", server.URL)...)
@@ -35,6 +36,7 @@ func TestLoad(t *testing.T) {
 }
 
 func TestLoadAsJSON(t *testing.T) {
+	t.Parallel()
 	server := lone(t)
 	// If the machine stands still for all of the measured time, there is neither a delivery nor processor time in it.
 	args := append(shortLoad, "--duration", "2s", "--json", "--window", "4", "--rooms", "5", "--publishers=2", "--size", "1KiB", server.URL)
@@ -57,6 +59,7 @@ func TestLoadAsJSON(t *testing.T) {
 // A comet that may queue next to nothing cuts clients: the report says so, and so does the
 // status.
 func TestLoadFailsWhenClientsAreCut(t *testing.T) {
+	t.Parallel()
 	server := lone(t, "--max-message-size", "1KiB")
 	got := finish(t, append(shortLoad, "--size", "2KiB", server.URL)...)
 	if got.status != 1 || !strings.Contains(got.stderr.String(), "a publisher failed") {
@@ -65,6 +68,7 @@ func TestLoadFailsWhenClientsAreCut(t *testing.T) {
 }
 
 func TestLoadOfWrongUsage(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		args   []string
 		status int

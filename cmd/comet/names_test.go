@@ -29,6 +29,7 @@ func TestNamesStandBesideThoseOfTheOtherProgram(t *testing.T) {
 // What an environment for both programs has for balancers, files that are not here included,
 // changes nothing for a comet that ran without.
 func TestVariablesOfBalancers(t *testing.T) {
+	t.Parallel()
 	cert, key := tlstest.New(t).Pair(t, t.TempDir(), time.Now().Add(time.Hour))
 	const (
 		edge   = "HALLEY_TLS_LISTEN=:8443"

@@ -25,6 +25,7 @@ func secured(t *testing.T, authority *tlstest.Authority, dir string) []string {
 }
 
 func TestToolsOverTLS(t *testing.T) {
+	t.Parallel()
 	authority := tlstest.New(t)
 	server := lone(t, append(secured(t, authority, t.TempDir()), "--admin", "127.0.0.1:0")...)
 	if want := "https://" + server.Listen + "/cometd"; server.URL != want {
@@ -70,6 +71,7 @@ func TestToolsOverTLS(t *testing.T) {
 
 // Of several certificates a client is shown that of the name which it asks for.
 func TestSeveralCertificates(t *testing.T) {
+	t.Parallel()
 	authority, dir := tlstest.New(t), t.TempDir()
 	trust, err := tlsfiles.Client(authority.File)
 	if err != nil {
@@ -104,6 +106,7 @@ func TestSeveralCertificates(t *testing.T) {
 // While clients come and go over both transports the certificate is replaced: none
 // of them notices, and those that come later see the new one.
 func TestCertificateIsReplacedUnderLoad(t *testing.T) {
+	t.Parallel()
 	authority, dir := tlstest.New(t), t.TempDir()
 	server := lone(t, append(secured(t, authority, dir), "--admin", "127.0.0.1:0")...)
 	roots, err := tlsfiles.Client(authority.File)
@@ -165,6 +168,7 @@ func TestCertificateIsReplacedUnderLoad(t *testing.T) {
 }
 
 func TestCloudOverTLS(t *testing.T) {
+	t.Parallel()
 	authority := tlstest.New(t)
 	a := member(t, "a", secured(t, authority, t.TempDir())...)
 	b := member(t, "b", append(secured(t, authority, t.TempDir()), "--join", a.Gossip)...)

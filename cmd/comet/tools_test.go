@@ -17,6 +17,7 @@ func lone(t *testing.T, args ...string) *served {
 }
 
 func TestSubAndPub(t *testing.T) {
+	t.Parallel()
 	for _, transport := range []string{"auto", "websocket", "long-polling"} {
 		t.Run(transport, func(t *testing.T) {
 			server := lone(t, "--admin", "127.0.0.1:0")
@@ -46,6 +47,7 @@ func TestSubAndPub(t *testing.T) {
 }
 
 func TestSubFollowsARestartedServer(t *testing.T) {
+	t.Parallel()
 	for _, transport := range []string{"websocket", "long-polling"} {
 		t.Run(transport, func(t *testing.T) {
 			first := lone(t, "--listen", testenv.Addr(t), "--admin", "127.0.0.1:0")
@@ -73,6 +75,7 @@ func TestSubFollowsARestartedServer(t *testing.T) {
 
 // A redirect ends what has just begun. Later it may be a page for the time of a repair.
 func TestSubOutlastsARedirect(t *testing.T) {
+	t.Parallel()
 	first := lone(t, "--listen", testenv.Addr(t), "--admin", "127.0.0.1:0")
 	sub := start(t, nil, nil, "sub", "--transport=long-polling", first.URL, "/a")
 	first.subscribed("/a")
@@ -131,6 +134,7 @@ func TestPubReadsTextsAsTheyAreSaved(t *testing.T) {
 }
 
 func TestToolsFail(t *testing.T) {
+	t.Parallel()
 	testToolsFail(t)
 }
 
@@ -211,6 +215,7 @@ func TestHealth(t *testing.T) {
 }
 
 func TestHealthOfAServerThatHangs(t *testing.T) {
+	t.Parallel()
 	testHealthOfAServerThatHangs(t)
 }
 

@@ -16,6 +16,7 @@ import (
 
 // A key that cannot be used costs nobody else's tokens, whatever is wrong with it.
 func TestOneUnusableKeyInASet(t *testing.T) {
+	t.Parallel()
 	good, err := json.Marshal(jwk(&rsaKey.PublicKey, jwkset.JWKMetadataOptions{KID: "r"}))
 	if err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 // A rule that covers a pattern covers everything that a subscriber to the pattern
 // hears: all patterns and channels of up to three segments are tried with each other.
 func TestWhatIsCoveredIsCoveredWhole(t *testing.T) {
+	t.Parallel()
 	var names []string
 	for level := []string{""}; len(names) < 100; {
 		var next []string

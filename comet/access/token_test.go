@@ -84,6 +84,7 @@ func handmade(header, claims string) string {
 }
 
 func TestVerify(t *testing.T) {
+	t.Parallel()
 	kid := func(id string) map[string]any { return map[string]any{"kid": id} }
 	bearer := func(m jwt.SigningMethod, key any, more jwt.MapClaims) string {
 		return sign(t, m, key, withClaims(more), nil)

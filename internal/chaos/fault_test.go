@@ -13,6 +13,7 @@ import (
 )
 
 func TestCommand(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "done")
 	for command, want := range map[string]string{
 		"echo x > " + file:                     "",
@@ -35,6 +36,7 @@ func TestCommand(t *testing.T) {
 
 // A command that still runs when the publishing ends may come to its end.
 func TestACommandGoesOn(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	file := filepath.Join(t.TempDir(), "done")
 	err := Command("sleep 0.2; echo x > "+file).Do(ctx, func(string) { time.AfterFunc(50*time.Millisecond, cancel) })
@@ -54,6 +56,7 @@ func TestACommandThatHasBegunRuns(t *testing.T) {
 }
 
 func TestACommandThatDoesNotEndIsKilled(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	err := Command("exec sleep 600").run(ctx, func(string) { time.AfterFunc(50*time.Millisecond, cancel) }, 50*time.Millisecond)
 	if err == nil || !strings.Contains(err.Error(), "was killed; what it would have restored may still be down") {
@@ -80,6 +83,7 @@ func (lasting) Do(ctx context.Context, begun func(string)) error {
 
 // What a fault has kept back comes some time after it is over, and is no loss.
 func TestWhatComesLongAfterAFault(t *testing.T) {
+	t.Parallel()
 	f := crowdtest.New(t)
 	f.Delay = 900 * time.Millisecond
 	cfg := quick(f.URL) // it settles when nothing has come for 300 ms
@@ -99,6 +103,7 @@ func (late) Do(ctx context.Context, _ func(string)) error {
 }
 
 func TestNoFaultBeginsAfterTheRun(t *testing.T) {
+	t.Parallel()
 	cfg := quick(crowdtest.New(t).URL)
 	cfg.Plan = []Planned{{Act: late{}}}
 	if r := do(t, cfg); len(r.Faults) != 0 {

@@ -36,6 +36,7 @@ func html(t *testing.T, r *Report) string {
 }
 
 func TestPage(t *testing.T) {
+	t.Parallel()
 	text := html(t, sample())
 	if !strings.HasPrefix(text, "<!doctype html>") {
 		t.Errorf("begins with %.20q", text)

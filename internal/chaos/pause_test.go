@@ -18,6 +18,7 @@ import (
 // A server refuses a connect, and closes the socket after that, as a balancer does that has no server. The client pauses
 // once, and opens another: that the old one has ended is no second failure, which would make its next pause longer.
 func TestSocketEndsDuringAPause(t *testing.T) {
+	t.Parallel()
 	f := crowdtest.New(t)
 	const why = "503::no_comet"
 	f.Refuse = func(_ string, n int, m *bayeux.Message) string {
@@ -40,6 +41,7 @@ func TestSocketEndsDuringAPause(t *testing.T) {
 
 // What comes during a pause is not late.
 func TestFramesComeDuringAPause(t *testing.T) {
+	t.Parallel()
 	testFramesComeDuringAPause(t, atLeast)
 }
 
@@ -66,6 +68,7 @@ func testFramesComeDuringAPause(t *testing.T, check timeCheck) {
 
 // The connect of who comes back is held, as by Faye's server. The session is there, and so is the client.
 func TestWhoIsBackIsHeld(t *testing.T) {
+	t.Parallel()
 	testWhoIsBackIsHeld(t, atLeast)
 }
 

@@ -93,6 +93,7 @@ func TestWhatBecomesOfAMessage(t *testing.T) {
 
 // From some time on every connect breaks off of those who publish. They have their sessions all the same, and other connections.
 func TestWhoPollsPublishesWhileItsConnectIsBroken(t *testing.T) {
+	t.Parallel()
 	f := crowdtest.New(t)
 	var mu sync.Mutex
 	subscribed, connects := map[string]bool{}, map[string]int{}

@@ -136,6 +136,7 @@ func atLeast(t *testing.T, what string, ms float64, least, _ time.Duration) {
 }
 
 func TestDelays(t *testing.T) {
+	t.Parallel()
 	testDelays(t, atLeast)
 }
 
@@ -154,6 +155,7 @@ func testDelays(t *testing.T, check timeCheck) {
 
 // A server that stands still delays also what could not even be sent to it meanwhile.
 func TestWhatWaitsForAStalledServerIsLate(t *testing.T) {
+	t.Parallel()
 	testWhatWaitsForAStalledServerIsLate(t, atLeast)
 }
 
@@ -183,6 +185,7 @@ func testWhatWaitsForAStalledServerIsLate(t *testing.T, check timeCheck) {
 
 // Who is sent away at a known moment is counted, with how long it was away and what it missed.
 func TestWhoIsSentAway(t *testing.T) {
+	t.Parallel()
 	testWhoIsSentAway(t, atLeast)
 }
 
@@ -223,6 +226,7 @@ func testWhoIsSentAway(t *testing.T, check timeCheck) {
 
 // A publisher that has lost its session publishes what was due when it has another.
 func TestAPublisherIsSentAway(t *testing.T) {
+	t.Parallel()
 	testAPublisherIsSentAway(t, atLeast)
 }
 

@@ -109,6 +109,7 @@ func healthy(n int) func([]show.Comet) bool {
 }
 
 func TestStopAndStart(t *testing.T) {
+	t.Parallel()
 	r := start(t, 3)
 	before := r.until("three are healthy", healthy(3))
 	if status, _, body := r.ask(http.MethodPost, "/demo/comets/comet-2/stop", nil); status != http.StatusNoContent {
@@ -132,6 +133,7 @@ func TestStopAndStart(t *testing.T) {
 
 // What the gossip hears of a stopped comet is nothing: it finds out by itself.
 func TestStopSaysGoodbyeToNobody(t *testing.T) {
+	t.Parallel()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -184,6 +186,7 @@ func TestStopSaysGoodbyeToNobody(t *testing.T) {
 }
 
 func TestMoveNamesAnotherHealthyComet(t *testing.T) {
+	t.Parallel()
 	r := start(t, 2)
 	r.until("two are healthy", healthy(2))
 	status, header, body := r.ask(http.MethodPost, "/demo/move?from=comet-1", nil)
@@ -230,6 +233,7 @@ func (r *running) pinned(cookie string) string {
 
 // Browsers of one machine have one address, and still come to different comets.
 func TestThePageSpreadsNewBrowsers(t *testing.T) {
+	t.Parallel()
 	r := start(t, 3)
 	r.until("three are healthy", healthy(3))
 	given := func(had string) string {
@@ -263,6 +267,7 @@ func TestThePageSpreadsNewBrowsers(t *testing.T) {
 }
 
 func TestWhoMayCommand(t *testing.T) {
+	t.Parallel()
 	r := start(t, 1)
 	port := r.base[strings.LastIndexByte(r.base, ':')+1:]
 	for origin, want := range map[string]int{

@@ -69,6 +69,7 @@ func (r *running) press(path string, want int) {
 // Clients come at a click, hear the numbers, and are soon at another comet when theirs is killed or drained. Over
 // long-polling they are back before the next number comes, or miss those of the time that it took.
 func TestTheCloudAtWork(t *testing.T) {
+	t.Parallel()
 	r := start(t, 3)
 	r.until("three are healthy", healthy(3))
 	r.press("clients?more=6", http.StatusNoContent)

@@ -65,6 +65,7 @@ func startComet(t *testing.T) (url string, server *comet.Server) {
 }
 
 func TestACometIsClean(t *testing.T) {
+	t.Parallel()
 	for _, transport := range []Transport{WebSocket, LongPolling} {
 		for name, change := range map[string]func(*Config){
 			"rate":             func(*Config) {},
@@ -136,6 +137,7 @@ func TestTheProcessIsRead(t *testing.T) {
 
 // What a server may do, and does.
 func TestServersDiffer(t *testing.T) {
+	t.Parallel()
 	for name, change := range map[string]func(t *testing.T, f *crowdtest.Server){
 		"closes after each answer": func(_ *testing.T, f *crowdtest.Server) {
 			f.Header = func(h http.Header) { h.Set("Connection", "close") }
@@ -168,6 +170,7 @@ func TestServersDiffer(t *testing.T) {
 }
 
 func TestTLS(t *testing.T) {
+	t.Parallel()
 	f := crowdtest.New(t)
 	secure := httptest.NewTLSServer(f)
 	defer secure.Close()
@@ -185,6 +188,7 @@ func TestTLS(t *testing.T) {
 }
 
 func TestEachClientHasItsAddress(t *testing.T) {
+	t.Parallel()
 	if runtime.GOOS != "linux" {
 		t.Skip("skipped: needs all of 127.0.0.0/8")
 	}
@@ -207,6 +211,7 @@ func TestEachClientHasItsAddress(t *testing.T) {
 
 // They are subscribed, read nothing, and are neither waited for nor counted.
 func TestFrozenClients(t *testing.T) {
+	t.Parallel()
 	for _, transport := range []Transport{WebSocket, LongPolling} {
 		url, server := startComet(t)
 		cfg := quick(url, transport)
@@ -224,6 +229,7 @@ func TestFrozenClients(t *testing.T) {
 }
 
 func TestRunsThatCannotBe(t *testing.T) {
+	t.Parallel()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -271,6 +277,7 @@ func noBayeux(t *testing.T) string {
 }
 
 func TestAnInterruptEndsTheRun(t *testing.T) {
+	t.Parallel()
 	url, _ := startComet(t)
 	for _, transport := range []Transport{WebSocket, LongPolling} {
 		ctx, stop := context.WithCancel(t.Context())

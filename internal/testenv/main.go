@@ -2,6 +2,7 @@ package testenv
 
 import (
 	"flag"
+	"net/http"
 	"runtime"
 	"slices"
 	"strconv"
@@ -16,6 +17,11 @@ const atOnce = 16
 
 // SideBySide raises the number of parallel tests that run at a time, unless -parallel is given. TestMain calls it.
 func SideBySide() {
+	// Closing an httptest.Server closes the idle connections of http.DefaultTransport, which can fail
+	// another test's request.
+	if shared, ok := http.DefaultTransport.(*http.Transport); ok {
+		http.DefaultClient.Transport = shared.Clone()
+	}
 	flag.Parse()
 	given := false
 	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
