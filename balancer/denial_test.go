@@ -46,7 +46,6 @@ func TestReadDenial(t *testing.T) {
 // A comet denies handshakes because it leaves, or is full, before the gossip says so: the
 // client is handed to another comet, with a cookie that names it, and sees no refusal.
 func TestDeniedHandshakeGoesElsewhere(t *testing.T) {
-	t.Parallel()
 	for name, c := range map[string]struct {
 		advice string
 		state  lifecycle.State
@@ -96,7 +95,6 @@ func TestDeniedHandshakeGoesElsewhere(t *testing.T) {
 // Where there is nobody else the handshake waits, and is refused with the advice to come
 // again at once, which the comet's own answer need not have.
 func TestDeniedWithNowhereToGo(t *testing.T) {
-	t.Parallel()
 	for _, c := range []struct {
 		advice string
 		state  lifecycle.State
@@ -121,7 +119,6 @@ func TestDeniedWithNowhereToGo(t *testing.T) {
 
 // What a server of others denies is its own affair, whatever its words are.
 func TestDeniedByAnotherServer(t *testing.T) {
-	t.Parallel()
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, denying(leavingAdvice)) })
 	b := listing(t, quick(), a)
 	if got := b.post(handshake); got.body != denying(leavingAdvice) || !b.comet(a).Is(lifecycle.Healthy) {

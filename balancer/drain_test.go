@@ -217,7 +217,6 @@ func TestDrainAndHeldPolls(t *testing.T) {
 // No more clients have their turn in a second than drain-rate; the others are held for
 // a little while.
 func TestDrainRate(t *testing.T) {
-	t.Parallel()
 	cfg := quick()
 	cfg.DrainRate = 1
 	s := newServer(time.Minute, "s", "r")
@@ -262,7 +261,6 @@ func TestDrainClosesTunnels(t *testing.T) {
 // A session that only its client's address leads to stays with its comet until it is
 // moved, and then goes where the others go.
 func TestDrainByAddress(t *testing.T) {
-	t.Parallel()
 	cfg := quick()
 	cfg.Keys = Keys{IP: true}
 	servers := map[string]*server{}
@@ -324,7 +322,6 @@ func TestDrainByAddress(t *testing.T) {
 // The replies of a draining comet decide whether a request that came by address goes on to another comet. Neither
 // their number does, nor what a delivered message says.
 func TestDrainByAddressReadsTheReplies(t *testing.T) {
-	t.Parallel()
 	cfg := quick()
 	cfg.Keys = Keys{IP: true}
 	servers := []*server{newServer(time.Minute), newServer(time.Minute)}
@@ -358,7 +355,6 @@ func TestDrainByAddressReadsTheReplies(t *testing.T) {
 
 // Undrained, a comet serves as before.
 func TestUndrain(t *testing.T) {
-	t.Parallel()
 	s := newServer(50*time.Millisecond, "s")
 	b, left, other, cookie := fleetOfTwo(t, quick(), s)
 	b.drain(left)

@@ -27,7 +27,6 @@ func byAddress(t *testing.T) (b *running, home *fakeComet, here, there *server) 
 
 // The poll of a client that was moved before uses up no turn of a drain.
 func TestDrainTurnsByAddress(t *testing.T) {
-	t.Parallel()
 	b, home, here, _ := byAddress(t)
 	b.drain(home)
 	dr := backendOf(b.comet(home)).drain.Load()
@@ -83,7 +82,6 @@ func TestDrainTurnsGivenBack(t *testing.T) {
 // A comet that compresses its answers is understood when it says that it does not know
 // the session of a client that was moved; the other gets the request as it came.
 func TestDrainByAddressOfCompressingComet(t *testing.T) {
-	t.Parallel()
 	b, home, here, there := byAddress(t)
 	here.note(func() { here.gzips = true })
 	b.drain(home)

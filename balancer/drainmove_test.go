@@ -84,7 +84,6 @@ func TestDrainLeavesOtherAnswers(t *testing.T) {
 // Who acknowledges, and has not acknowledged what comes with the last answer, counts as
 // moved by force; who has nothing waiting does not.
 func TestDrainForces(t *testing.T) {
-	t.Parallel()
 	cfg := quick()
 	cfg.DrainTime = 400 * time.Millisecond
 	s := newServer(time.Minute, "held", "r", "s")
@@ -119,7 +118,6 @@ func TestDrainForces(t *testing.T) {
 
 // A client that does not want to be held for long is left as it is.
 func TestDrainOfShortPolls(t *testing.T) {
-	t.Parallel()
 	s := newServer(time.Minute, "s")
 	b, left, _, cookie := fleetOfTwo(t, quick(), s)
 	b.drain(left)
@@ -173,7 +171,6 @@ func TestTell(t *testing.T) {
 
 // When a poll from before the drain returns, its client has yet to be moved.
 func TestDrainWaitsForTheClientOfAnOldPoll(t *testing.T) {
-	t.Parallel()
 	s := newServer(time.Minute, "s")
 	b, left, _, cookie := fleetOfTwo(t, quick(), s)
 	b.post(publish("1", "s"), cookie) // so that the fast path has a connection

@@ -66,7 +66,6 @@ func TestDrainWaitsForSomewhereToGo(t *testing.T) {
 // A comet that does not answer the poll that is to move its client has the time for an
 // answer, and not that for which polls may be held.
 func TestDrainOfASilentComet(t *testing.T) {
-	t.Parallel()
 	cfg := quick()
 	cfg.Limits.UpstreamTimeout, cfg.Limits.ConnectTimeout = 300*time.Millisecond, time.Hour
 	left := newFakeComet(t, "a", nil)
@@ -90,7 +89,6 @@ func TestDrainOfASilentComet(t *testing.T) {
 // A comet that drains and is told so again goes on as it does, and when that ends nobody
 // drains any more.
 func TestDrainBegunTwice(t *testing.T) {
-	t.Parallel()
 	b, left, _, _ := fleetOfTwo(t, quick(), newServer(time.Minute))
 	if err := b.Drain("http://"+left.addr, false); err != nil {
 		t.Fatal(err)
@@ -140,7 +138,6 @@ func TestDrainBegunAtAnEnd(t *testing.T) {
 // The rate goes by the sessions that the comet has, as it says, or as many as this
 // balancer knows of if those are more.
 func TestDrainRateOfManySessions(t *testing.T) {
-	t.Parallel()
 	cfg := quick()
 	cfg.DrainTime, cfg.DrainRate = 10*time.Second, 1
 	says, has := newFakeComet(t, "a", ok), newFakeComet(t, "b", ok)

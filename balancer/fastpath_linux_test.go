@@ -182,8 +182,9 @@ func TestFastPathDoesNotWaitForever(t *testing.T) {
 }
 
 // A comet that is killed under a thousand polls: each client is told to handshake.
+//
+// Serial: its clients take all processors.
 func TestKillUnderManyPolls(t *testing.T) {
-	t.Parallel()
 	var held atomic.Int32
 	a := newFakeComet(t, "a", nil)
 	a.serve(holding(&a, &held))

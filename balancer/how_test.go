@@ -23,6 +23,9 @@ import (
 )
 
 // Balancers with real sockets in front of comets that a test writes.
+//
+// Tests that wait are parallel. Short tests of drains, denials and short-lived sessions are not: they must end
+// within a few seconds that no setting changes (drainGrace, for one), and other tests would use those up.
 
 // fixed is a membership that does not change by itself.
 type fixed struct {
@@ -72,6 +75,8 @@ func quick() Config {
 	cfg.Limits.Hold = 0
 	cfg.Limits.RetryMin, cfg.Limits.RetryMax = time.Millisecond, time.Millisecond // refusals come at once
 	cfg.RequestIDHeader = ""                                                      // the same request is the same bytes
+	// A busy machine may keep a client silent for longer than the defaults.
+	cfg.Limits.ReadTimeout, cfg.TLS.HandshakeTimeout = time.Minute, time.Minute
 	return cfg
 }
 

@@ -69,6 +69,7 @@ func TestOneBadClientEjectsNobody(t *testing.T) {
 	})
 	cfg := quick()
 	cfg.CheckInterval = time.Hour // it is what clients find out that counts
+	cfg.Outliers.PassiveWindow = time.Hour
 	cfg.TrustedProxies = []string{"127.0.0.1"}
 	b := run(t, cfg, gossipOf(a, newFakeComet(t, "b", ok)))
 	faults := func(what fleet.Fault) float64 { return count(t, b.metrics.faults.WithLabelValues("a", string(what))) }

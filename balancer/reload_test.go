@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 )
@@ -75,13 +74,13 @@ func TestReloadAppliesWhatItCan(t *testing.T) {
 	b := listing(t, cfg, a)
 	cfg.Comets = []string{"http://" + a.addr}
 
-	cfg.Limits.MaxBody, cfg.Limits.ReadTimeout, cfg.Path = 50, time.Minute, "/elsewhere"
+	cfg.Limits.MaxBody, cfg.Limits.ReadTimeout, cfg.Path = 50, 2*cfg.Limits.ReadTimeout, "/elsewhere"
 	applied, restart, err := b.Reload(cfg)
 	slices.Sort(restart)
 	if err != nil || !slices.Equal(applied, []string{"max-body"}) || !slices.Equal(restart, []string{"path", "read-timeout"}) {
 		t.Fatalf("%v, %v, %v", applied, restart, err)
 	}
-	if got := b.conf(); got.Path != "/cometd" || got.Limits.ReadTimeout != DefaultLimits().ReadTimeout {
+	if got := b.conf(); got.Path != "/cometd" || got.Limits.ReadTimeout != quick().Limits.ReadTimeout {
 		t.Errorf("what needs a restart has changed: %q, %v", got.Path, got.Limits.ReadTimeout)
 	}
 	r := b.post(`[{"id":"1","channel":"/meta/handshake","version":"1.0"},{}]` + strings.Repeat(" ", 50))

@@ -137,7 +137,6 @@ func TestShortLivedOfANetwork(t *testing.T) {
 
 // Who loses young sessions is slowed down, too, where the answers pass through the fast path.
 func TestShortLivedOnTheFastPath(t *testing.T) {
-	t.Parallel()
 	var sessions atomic.Int64
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), "handshake") {
@@ -165,7 +164,6 @@ func TestShortLivedOnTheFastPath(t *testing.T) {
 
 // Likewise where the balancer itself tells of the loss.
 func TestShortLivedOfADeadComet(t *testing.T) {
-	t.Parallel()
 	a, other := newFakeComet(t, "a", ok), newFakeComet(t, "b", ok)
 	b := run(t, quick(), gossipOf(a, other))
 	a.kill()

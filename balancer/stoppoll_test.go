@@ -301,8 +301,9 @@ func TestReleaseSteps(t *testing.T) {
 
 // Polls are let go one after the other, so that their clients do not all come back in the
 // same moment.
+//
+// Serial: all of its polls must be let go within StopTime.
 func TestStopSpreadsThePolls(t *testing.T) {
-	t.Parallel()
 	byWay(t, func(t *testing.T, fast bool) {
 		const polls = 40
 		var held atomic.Int32

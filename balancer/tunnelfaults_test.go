@@ -82,8 +82,9 @@ const (
 // Bytes go both ways at once, torn anywhere and read slowly, and the tunnel ends in
 // some way at some moment. What arrives is what was sent, from its beginning on; all of
 // it, where the sender ended in order; and a close frame only between two frames.
+//
+// Serial: its clients take all processors.
 func TestTunnelsUnderFaults(t *testing.T) {
-	t.Parallel()
 	eachWay(t, testTunnelsUnderFaults)
 }
 

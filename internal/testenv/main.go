@@ -11,9 +11,14 @@ import (
 	"go.uber.org/goleak"
 )
 
-// atOnce is how many parallel tests run at a time, at least. They mostly wait, so go test's default of
-// one for each processor leaves a small machine idle.
-const atOnce = 16
+// atOnce is how many parallel tests run at a time. They mostly wait, so go test's default of one for each
+// processor leaves a small machine idle. Under the race detector they mostly compute, and would starve each other.
+func atOnce() int {
+	if Race {
+		return max(6, runtime.GOMAXPROCS(0))
+	}
+	return max(16, runtime.GOMAXPROCS(0))
+}
 
 // SideBySide raises the number of parallel tests that run at a time, unless -parallel is given. TestMain calls it.
 func SideBySide() {
@@ -26,7 +31,7 @@ func SideBySide() {
 	given := false
 	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
 	if !given {
-		_ = flag.Set("test.parallel", strconv.Itoa(max(atOnce, runtime.GOMAXPROCS(0)))) // a number is accepted
+		_ = flag.Set("test.parallel", strconv.Itoa(atOnce())) // a number is accepted
 	}
 }
 
