@@ -6,7 +6,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/halleycomet/halley/bayeux"
 )
@@ -109,7 +108,7 @@ func TestCallbacksMayCallEverything(t *testing.T) {
 		`{"channel":"/meta/unsubscribe","clientId":"%","subscription":"/b"}]`
 	// One callback at a time does it, and the others pass: by chance one may have its
 	// turn late.
-	for began := time.Now(); e.missing() != "" && time.Since(began) < patience; {
+	for round := 0; e.missing() != "" && round < 2000; round++ {
 		id := f.connected("/a", "/b")
 		f.post(id, publishes)
 		held := f.held(id, `[{"channel":"/meta/connect","clientId":"%","advice":{"timeout":1}}]`)

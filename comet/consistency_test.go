@@ -7,11 +7,12 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // The check that the other tests rely on finds what is broken on purpose.
 func TestConsistencyCheck(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	const other = "/other"
 	for _, c := range []struct {
 		want   string

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/valyala/fasthttp"
+
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // opaque hides what a connection is, so that it is not parked.
@@ -301,11 +303,12 @@ func TestBehindAParkedPoll(t *testing.T) {
 
 // An answer that a client does not take at once goes on for as long as it takes it.
 func TestParkedLargeAnswer(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	for _, reads := range []bool{true, false} {
 		t.Run(fmt.Sprint("read: ", reads), func(t *testing.T) {
 			f := startTCP(t, func(c *Config) {
 				c.MaxMessageSize, c.MaxQueueBytes = 32<<20, 64<<20
+				c.Timeout, c.WriteTimeout = 4*time.Minute, time.Hour // the upload is slow under the race detector
 				if !reads {
 					c.WriteTimeout = shortWriteTimeout
 				}

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // hopper is a client that goes from transport to transport with its session.
@@ -98,7 +100,7 @@ func TestNothingAcknowledgedIsLostNorDoubled(t *testing.T) {
 // Without acknowledgements, but with delivery by connects only, a client that reads
 // what it is answered sees each message once and in order, too.
 func TestConnectOnlyOnChangingTransports(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	f := startTCP(t, connectOnly)
 	h := &hopper{fixture: f, id: f.connected("/b"), random: rand.New(rand.NewPCG(3, 4))}
 	const messages = 300

@@ -4,12 +4,14 @@ import (
 	"net"
 	"strings"
 	"testing"
+
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // What is not acknowledged goes along with each answer. A client that asks on many
 // connections and reads none of the answers holds no more than the limit of all.
 func TestAnswersThatNobodyReads(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	const limit = 64 << 20
 	f := startTCP(t, func(c *Config) { c.MaxTotalQueueBytes, c.MaxQueueBytes = limit, 16<<20 })
 	id, other := f.acking(), f.connected()

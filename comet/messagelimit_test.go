@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/halleycomet/halley/internal/testenv"
 	"github.com/halleycomet/halley/internal/wsframe"
 )
 
@@ -73,13 +74,14 @@ func ofSize(kib int) string { return `"` + strings.Repeat("x", kib<<10) + `"` }
 // A message that a client refuses is dropped, and so are those that it is known to
 // refuse: it gets what comes after them.
 func TestRefusedMessageIsDropped(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	for name, start := range map[string]func(testing.TB, func(*Config)) *fixture{"parked": startTCP, "waiting": start} {
 		t.Run(name, func(t *testing.T) {
 			core, logs := observer.New(zapcore.WarnLevel)
 			f := start(t, func(c *Config) {
 				c.MaxMessageSize, c.WebSocketPermessageDeflate, c.Log = 8<<20, false, zap.New(core)
 				c.MaxQueueBytes = 64 << 20
+				c.Timeout, c.MaxInterval = 4*time.Minute, time.Hour // no connect is answered, and no session ends, meanwhile
 			})
 			n := &narrow{f: f, c: f.ws().shake("/b"), limit: 100 << 10}
 			publisher := f.connected()
@@ -113,7 +115,7 @@ func TestRefusedMessageIsDropped(t *testing.T) {
 // With the ack extension everything is sent again until it is acknowledged: what is
 // refused is found, one by one, and no other message is lost.
 func TestRefusedMessageAmongUnacknowledged(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	f := startTCP(t, func(c *Config) {
 		c.MaxMessageSize, c.WebSocketPermessageDeflate, c.MaxQueueBytes = 1<<20, false, 64<<20
 	})
@@ -149,7 +151,7 @@ func TestRefusedMessageAmongUnacknowledged(t *testing.T) {
 
 // Another comet may send what clients may not, on any of its connections.
 func TestPeersMaySendMore(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	f, cloud := startCloud(t, true)
 	list := `[{"channel":"/service/oort","clientId":"%","data":` + ofSize(1<<10) + `,"id":"7"}]`
 	c := f.ws()

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 var noDeadline = time.Now().Add(time.Hour)
@@ -96,7 +98,7 @@ func TestTransportChanges(t *testing.T) {
 // A client hops from socket to socket while messages rush in: each arrives once,
 // over all the sockets together, and one socket stays.
 func TestNothingLostNorDoubledWhenSocketsChange(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	f := startTCP(t, nil)
 	const messages, hops = 3000, 20
 	first := f.ws().shake("/b")

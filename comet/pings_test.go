@@ -11,6 +11,7 @@ import (
 	"github.com/fasthttp/websocket"
 
 	"github.com/halleycomet/halley/internal/netpoll"
+	"github.com/halleycomet/halley/internal/testenv"
 	"github.com/halleycomet/halley/internal/wsframe"
 )
 
@@ -45,7 +46,7 @@ func (p pipes) Addr() net.Addr { return &net.UnixAddr{Name: "pipes", Net: "unix"
 // A client that pings and never reads fills nothing: of its pongs only the newest
 // waits, and when none has left for the write timeout it is closed.
 func TestPingsWithoutReading(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	ln := make(pipes)
 	f := startOn(t, ln, ln.dial, func(c *Config) { c.WriteTimeout = shortWriteTimeout }, nil)
 	c := f.ws().shake()
@@ -86,7 +87,7 @@ func TestPingsWithoutReading(t *testing.T) {
 
 // A client that pings and reads gets each pong, also amid its messages.
 func TestPingsOfAReader(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	f := startTCP(t, nil)
 	c := f.ws().shake("/b")
 	publisher := f.connected()

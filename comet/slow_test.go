@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // A client that stops reading delays nobody, is cut when its queue is full, and
 // learns so when it comes back.
 func TestFrozenReader(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	testFrozenReader(t)
 }
 
@@ -49,7 +50,7 @@ func testFrozenReader(t *testing.T) (slowest time.Duration) {
 // A socket that takes nothing for the write timeout is closed; its session goes
 // on elsewhere with what it had not got.
 func TestWriteTimeout(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	f := startTCP(t, func(c *Config) {
 		c.WriteTimeout = shortWriteTimeout
 		c.MaxQueueBytes = 64 << 20

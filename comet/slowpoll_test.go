@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/valyala/fasthttp"
+
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // narrow opens a connection that takes little before its client reads.
@@ -42,7 +44,7 @@ func (f *fixture) backlog(size int) (id string) {
 
 // A client that polls and takes nothing of the answer is closed.
 func TestPollWithoutReading(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	f := startTCP(t, func(c *Config) {
 		c.WriteTimeout = shortWriteTimeout
 		c.MaxQueueBytes = 64 << 20

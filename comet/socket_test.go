@@ -66,20 +66,20 @@ func TestFramesInPieces(t *testing.T) {
 // A client that asks and does not listen is not read any more; when it listens again
 // it gets every reply.
 func TestThrottledSocketGoesOn(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	bothWays(t, func(t *testing.T, start func(*testing.T, func(*Config)) *fixture) {
-		f := start(t, func(c *Config) { c.WebSocketPermessageDeflate = false })
+		f := start(t, func(c *Config) { c.WebSocketPermessageDeflate, c.WriteTimeout = false, time.Hour })
 		c := f.ws()
 		raw := c.NetConn().(*net.TCPConn)
 		raw.SetWriteBuffer(32 << 10)
 		ask := wsframetest.Frame(wsframe.OpText, true, []byte("["+strings.Repeat("{},", 2000)+"{}]"), true)
 		asked, rest := 0, []byte(nil)
 		for end := time.Now().Add(patience); !f.throttled(); {
-			if time.Now().After(end) {
-				t.Fatal("read without end")
+			if asked*len(ask) > 64<<20 || time.Now().After(end) { // more than the kernel's buffers hold, or no progress
+				t.Fatalf("not throttled after %d frames", asked)
 			}
 			if len(rest) == 0 {
-				rest, asked = ask, asked+1
+				rest, asked, end = ask, asked+1, time.Now().Add(patience)
 			}
 			raw.SetWriteDeadline(time.Now().Add(10 * time.Millisecond))
 			n, err := raw.Write(rest)
@@ -118,8 +118,9 @@ func (f *fixture) throttled() bool {
 }
 
 // A socket on which no frame comes is closed; a ping is enough to keep it.
+//
+// Serial: each ping must come within the real timeout.
 func TestIdleSocketsEnd(t *testing.T) {
-	t.Parallel()
 	bothWays(t, func(t *testing.T, start func(*testing.T, func(*Config)) *fixture) {
 		t.Parallel()
 		f := start(t, func(c *Config) {

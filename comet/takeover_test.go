@@ -18,7 +18,7 @@ import (
 // old one is left in the middle of a frame. What came whole over all of them, one
 // after the other, is every message once and in order.
 func TestTakeoverOfFullSockets(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	const hops = 6
 	f := startTCP(t, func(c *Config) {
 		c.MaxQueueBytes, c.MaxQueue = 256<<20, 1<<20

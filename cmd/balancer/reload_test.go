@@ -21,6 +21,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer"
 	"github.com/halleycomet/halley/internal/cli"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // served is a balancer with a configuration file, as a program.
@@ -266,7 +267,7 @@ func newWorker(t *testing.T) *worker {
 // Under load comets come and go and limits change: no request fails, what is kept alive
 // stays alive, held polls are answered by the comet that held them, tunnels go on.
 func TestReloadUnderLoad(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	a, b := newWorker(t), newWorker(t)
 	s := serve(t, "comets: ["+a.url+"]\n")
 	url := "http://" + s.ports.Listen + "/cometd"

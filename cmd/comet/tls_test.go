@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/bayeux/client"
+	"github.com/halleycomet/halley/internal/testenv"
 	"github.com/halleycomet/halley/internal/tlsfiles"
 	"github.com/halleycomet/halley/internal/tlstest"
 )
@@ -25,7 +26,7 @@ func secured(t *testing.T, authority *tlstest.Authority, dir string) []string {
 }
 
 func TestToolsOverTLS(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	authority := tlstest.New(t)
 	server := lone(t, append(secured(t, authority, t.TempDir()), "--admin", "127.0.0.1:0")...)
 	if want := "https://" + server.Listen + "/cometd"; server.URL != want {
@@ -128,7 +129,9 @@ func TestCertificateIsReplacedUnderLoad(t *testing.T) {
 	rounds := make(chan struct{}, 1<<16)
 	for _, transport := range []client.Transport{client.WebSocket, client.LongPolling} {
 		load.Go(func() {
-			for loading.Err() == nil {
+			pace := time.NewTicker(20 * time.Millisecond) // which leaves the processors to other tests
+			defer pace.Stop()
+			for ; loading.Err() == nil; <-pace.C {
 				cfg := client.DefaultConfig(server.URL)
 				cfg.TLS, cfg.Transports = roots, []client.Transport{transport}
 				work := newOnce()

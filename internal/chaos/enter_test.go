@@ -15,6 +15,7 @@ import (
 
 	"github.com/halleycomet/halley/internal/crowd"
 	"github.com/halleycomet/halley/internal/crowd/crowdtest"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // It is waited for those who have not come in as long as others still do, and a while longer. A run without any client or
@@ -87,7 +88,7 @@ func TestWhoIsWaitedFor(t *testing.T) {
 
 // A URL that is none of a Bayeux server is told at once, over each transport: by a redirect, a page, or that there is nothing.
 func TestNothingOfBayeuxAtTheURL(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	for _, c := range []struct {
 		answer        http.HandlerFunc
 		polls, socket string // the end of what is told
@@ -143,7 +144,7 @@ func TestWhatMayPass(t *testing.T) {
 // Who interrupts a run before anything was published gets no report, and need not wait: neither for a server that says
 // nothing, nor until nothing moves any more.
 func TestInterruptedBeforeTheBegin(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -164,7 +165,7 @@ func TestInterruptedBeforeTheBegin(t *testing.T) {
 
 // Who interrupts a run in which all is well has the report at once: what was not due yet is not published any more.
 func TestInterruptedWhilePublishing(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	f := crowdtest.New(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -183,7 +184,7 @@ func TestInterruptedWhilePublishing(t *testing.T) {
 
 // Those who keep cookies show them, the others do not, and all come from as many addresses as they should.
 func TestCookiesAndAddresses(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	for _, addresses := range []int{0, 5} {
 		t.Run(fmt.Sprint(addresses), func(t *testing.T) {
 			f := crowdtest.New(t)

@@ -10,10 +10,11 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/crowd/crowdtest"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 func TestCommand(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	file := filepath.Join(t.TempDir(), "done")
 	for command, want := range map[string]string{
 		"echo x > " + file:                     "",
@@ -36,7 +37,7 @@ func TestCommand(t *testing.T) {
 
 // A command that still runs when the publishing ends may come to its end.
 func TestACommandGoesOn(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	file := filepath.Join(t.TempDir(), "done")
 	err := Command("sleep 0.2; echo x > "+file).Do(ctx, func(string) { time.AfterFunc(50*time.Millisecond, cancel) })
@@ -56,7 +57,7 @@ func TestACommandThatHasBegunRuns(t *testing.T) {
 }
 
 func TestACommandThatDoesNotEndIsKilled(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	err := Command("exec sleep 600").run(ctx, func(string) { time.AfterFunc(50*time.Millisecond, cancel) }, 50*time.Millisecond)
 	if err == nil || !strings.Contains(err.Error(), "was killed; what it would have restored may still be down") {
@@ -83,7 +84,7 @@ func (lasting) Do(ctx context.Context, begun func(string)) error {
 
 // What a fault has kept back comes some time after it is over, and is no loss.
 func TestWhatComesLongAfterAFault(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	f := crowdtest.New(t)
 	f.Delay = 900 * time.Millisecond
 	cfg := quick(f.URL) // it settles when nothing has come for 300 ms
@@ -103,7 +104,7 @@ func (late) Do(ctx context.Context, _ func(string)) error {
 }
 
 func TestNoFaultBeginsAfterTheRun(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	cfg := quick(crowdtest.New(t).URL)
 	cfg.Plan = []Planned{{Act: late{}}}
 	if r := do(t, cfg); len(r.Faults) != 0 {

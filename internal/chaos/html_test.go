@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/internal/crowd"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // sample is the report of a run with two faults.
@@ -36,7 +37,7 @@ func html(t *testing.T, r *Report) string {
 }
 
 func TestPage(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	text := html(t, sample())
 	if !strings.HasPrefix(text, "<!doctype html>") {
 		t.Errorf("begins with %.20q", text)

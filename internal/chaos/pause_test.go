@@ -13,12 +13,13 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/crowd"
 	"github.com/halleycomet/halley/internal/crowd/crowdtest"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // A server refuses a connect, and closes the socket after that, as a balancer does that has no server. The client pauses
 // once, and opens another: that the old one has ended is no second failure, which would make its next pause longer.
 func TestSocketEndsDuringAPause(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	f := crowdtest.New(t)
 	const why = "503::no_comet"
 	f.Refuse = func(_ string, n int, m *bayeux.Message) string {
@@ -41,7 +42,7 @@ func TestSocketEndsDuringAPause(t *testing.T) {
 
 // What comes during a pause is not late.
 func TestFramesComeDuringAPause(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	testFramesComeDuringAPause(t, atLeast)
 }
 
@@ -68,7 +69,7 @@ func testFramesComeDuringAPause(t *testing.T, check timeCheck) {
 
 // The connect of who comes back is held, as by Faye's server. The session is there, and so is the client.
 func TestWhoIsBackIsHeld(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	testWhoIsBackIsHeld(t, atLeast)
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/crowd"
 	"github.com/halleycomet/halley/internal/crowd/crowdtest"
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // mouth is a link on which is published: it takes nothing until a moment, and then has an answer to each request.
@@ -93,7 +94,7 @@ func TestWhatBecomesOfAMessage(t *testing.T) {
 
 // From some time on every connect breaks off of those who publish. They have their sessions all the same, and other connections.
 func TestWhoPollsPublishesWhileItsConnectIsBroken(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	f := crowdtest.New(t)
 	var mu sync.Mutex
 	subscribed, connects := map[string]bool{}, map[string]int{}

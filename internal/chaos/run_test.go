@@ -42,7 +42,7 @@ func (a act) Do(_ context.Context, begun func(string)) error {
 }
 
 func TestNothingHappens(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	f := crowdtest.New(t)
 	cfg := quick(f.URL)
 	r := do(t, cfg)
@@ -64,7 +64,7 @@ func TestNothingHappens(t *testing.T) {
 
 // What a server does wrong with single messages is told to the message.
 func TestToTheMessage(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	held := ""
 	for name, c := range map[string]struct {
 		deliver func(chosen bool, n int, m string) []string // one client is chosen
@@ -107,7 +107,7 @@ func TestToTheMessage(t *testing.T) {
 		}, Deliveries{Delivered: 500}, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			testenv.Heavy(t)
 			f := crowdtest.New(t)
 			first := ""
 			f.Deliver = func(s string, n int, m string) []string {
@@ -136,7 +136,7 @@ func atLeast(t *testing.T, what string, ms float64, least, _ time.Duration) {
 }
 
 func TestDelays(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	testDelays(t, atLeast)
 }
 
@@ -155,7 +155,7 @@ func testDelays(t *testing.T, check timeCheck) {
 
 // A server that stands still delays also what could not even be sent to it meanwhile.
 func TestWhatWaitsForAStalledServerIsLate(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	testWhatWaitsForAStalledServerIsLate(t, atLeast)
 }
 
@@ -185,7 +185,7 @@ func testWhatWaitsForAStalledServerIsLate(t *testing.T, check timeCheck) {
 
 // Who is sent away at a known moment is counted, with how long it was away and what it missed.
 func TestWhoIsSentAway(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	testWhoIsSentAway(t, atLeast)
 }
 
@@ -226,7 +226,7 @@ func testWhoIsSentAway(t *testing.T, check timeCheck) {
 
 // A publisher that has lost its session publishes what was due when it has another.
 func TestAPublisherIsSentAway(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	testAPublisherIsSentAway(t, atLeast)
 }
 

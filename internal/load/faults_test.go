@@ -35,7 +35,7 @@ func publishing(t *testing.T, f *crowdtest.Server, cfg *Config, n int) {
 
 // Each fault of the server is counted as what it is, and as nothing else.
 func TestFaultsAreCounted(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	type outcome struct{ lost, doubled, overtaken, stray int64 }
 	held := ""
 	for name, c := range map[string]struct {
@@ -101,8 +101,9 @@ func TestFaultsAreCounted(t *testing.T) {
 }
 
 // In a closed loop nobody waits for a client that is gone.
+//
+// Serial: it counts what is published in a second.
 func TestAClosedLoopGoesOnWithoutTheGone(t *testing.T) {
-	t.Parallel()
 	f := crowdtest.New(t)
 	f.Deliver = func(s string, n int, m string) []string {
 		if s == "s2" && n == 3 {
@@ -119,8 +120,9 @@ func TestAClosedLoopGoesOnWithoutTheGone(t *testing.T) {
 }
 
 // In a closed loop a lost delivery is waited for until the timeout, and then the loop goes on.
+//
+// Serial: it counts what is published in a given time.
 func TestALossDoesNotStopTheLoop(t *testing.T) {
-	t.Parallel()
 	f := crowdtest.New(t)
 	f.Deliver = func(s string, n int, m string) []string {
 		if s == "s1" && n == 10 {
@@ -139,7 +141,7 @@ func TestALossDoesNotStopTheLoop(t *testing.T) {
 }
 
 func TestRefusedPublishesAreNotLost(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	for _, transport := range []Transport{WebSocket, LongPolling} {
 		for _, window := range []int{0, 2} {
 			f := crowdtest.New(t)
@@ -161,7 +163,7 @@ func TestRefusedPublishesAreNotLost(t *testing.T) {
 }
 
 func TestClientsThatGoAreCountedByReason(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	f := crowdtest.New(t)
 	f.Deliver = func(s string, n int, m string) []string {
 		if s == "s2" && n == 3 {
@@ -188,7 +190,7 @@ func TestClientsThatGoAreCountedByReason(t *testing.T) {
 }
 
 func TestALostPublisherEndsTheRun(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	for _, transport := range []Transport{WebSocket, LongPolling} {
 		f := crowdtest.New(t)
 		f.Refuse = func(s string, n int, m *bayeux.Message) string {

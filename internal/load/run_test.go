@@ -64,8 +64,8 @@ func startComet(t *testing.T) (url string, server *comet.Server) {
 	return "http://" + ln.Addr().String() + "/cometd", server
 }
 
+// Serial: messages must arrive within the short time that is measured.
 func TestACometIsClean(t *testing.T) {
-	t.Parallel()
 	for _, transport := range []Transport{WebSocket, LongPolling} {
 		for name, change := range map[string]func(*Config){
 			"rate":             func(*Config) {},
@@ -137,7 +137,7 @@ func TestTheProcessIsRead(t *testing.T) {
 
 // What a server may do, and does.
 func TestServersDiffer(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	for name, change := range map[string]func(t *testing.T, f *crowdtest.Server){
 		"closes after each answer": func(_ *testing.T, f *crowdtest.Server) {
 			f.Header = func(h http.Header) { h.Set("Connection", "close") }
@@ -170,7 +170,7 @@ func TestServersDiffer(t *testing.T) {
 }
 
 func TestTLS(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	f := crowdtest.New(t)
 	secure := httptest.NewTLSServer(f)
 	defer secure.Close()
@@ -188,7 +188,7 @@ func TestTLS(t *testing.T) {
 }
 
 func TestEachClientHasItsAddress(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	if runtime.GOOS != "linux" {
 		t.Skip("skipped: needs all of 127.0.0.0/8")
 	}
@@ -210,8 +210,9 @@ func TestEachClientHasItsAddress(t *testing.T) {
 }
 
 // They are subscribed, read nothing, and are neither waited for nor counted.
+//
+// Serial: its closed loop takes all processors.
 func TestFrozenClients(t *testing.T) {
-	t.Parallel()
 	for _, transport := range []Transport{WebSocket, LongPolling} {
 		url, server := startComet(t)
 		cfg := quick(url, transport)
@@ -229,7 +230,7 @@ func TestFrozenClients(t *testing.T) {
 }
 
 func TestRunsThatCannotBe(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -277,7 +278,7 @@ func noBayeux(t *testing.T) string {
 }
 
 func TestAnInterruptEndsTheRun(t *testing.T) {
-	t.Parallel()
+	testenv.Heavy(t)
 	url, _ := startComet(t)
 	for _, transport := range []Transport{WebSocket, LongPolling} {
 		ctx, stop := context.WithCancel(t.Context())
