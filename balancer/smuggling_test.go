@@ -35,8 +35,9 @@ const inside = "GET /inside HTTP/1.1\r\nHost: h\r\n\r\n"
 // TestHostileRequests sends each of them raw: to the Bayeux path and to another, in one piece, byte by
 // byte, and behind a request that was well. The comet gets nothing, or one request in one form; what follows
 // on the connection stays a request of its own, or is not read.
+//
+// Serial: a connection is kept only if its upload has ended 10 ms after the answer began.
 func TestHostileRequests(t *testing.T) {
-	t.Parallel()
 	b, comet := tapped(t, func(c *Config) { c.Keys.Cookie = false }) // an upgrade would get one
 	for way := range ways {
 		for _, path := range []string{"/cometd", "/page"} {

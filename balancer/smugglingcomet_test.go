@@ -60,8 +60,9 @@ func newCountingComet(t *testing.T) *countingComet {
 
 // TestHostileRequestsAtAComet sends each of them to a real comet: what the balancer takes for one request
 // is one there, and the next client, for whom the same connection is used, is given its own answer.
+//
+// Serial: as TestHostileRequests.
 func TestHostileRequestsAtAComet(t *testing.T) {
-	t.Parallel()
 	c := newCountingComet(t)
 	cfg := quick()
 	cfg.CheckInterval = time.Hour
