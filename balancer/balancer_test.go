@@ -166,7 +166,6 @@ func TestStopTakesWhatIsOnItsWay(t *testing.T) {
 
 // A request that does not end is cut off when the balancer stops.
 func TestStopDoesNotWaitForever(t *testing.T) {
-	t.Parallel()
 	var slow atomic.Int32
 	a := newFakeComet(t, "a", nil)
 	a.serve(func(w http.ResponseWriter, r *http.Request) { slow.Add(1); <-a.dead })
@@ -189,7 +188,6 @@ func TestStopDoesNotWaitForever(t *testing.T) {
 // An answer that is passed on as it comes, from a comet that says nothing more, is
 // cut off too, and nobody is left who waits for the rest.
 func TestStopCutsStreams(t *testing.T) {
-	t.Parallel()
 	for _, version := range []string{"1.1", "1.0"} {
 		ended := make(chan struct{})
 		a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {

@@ -100,7 +100,6 @@ func TestFastPathNoticesTheEnd(t *testing.T) {
 // One that says nothing more in the midst of an answer that is not the fast path's is not
 // waited for longer than any other.
 func TestFastPathLeavesStalledAnswers(t *testing.T) {
-	t.Parallel()
 	for name, answer := range map[string]string{
 		"long":      "HTTP/1.1 200 OK\r\nContent-Length: 40000\r\n\r\nhalf",
 		"in chunks": "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTrailer: ",

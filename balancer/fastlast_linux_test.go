@@ -141,7 +141,6 @@ func untilTCP(s *eventloop.Socket, state uint8) {
 
 // A dial that hangs has limits.dial-timeout; then it is the handler's to dial.
 func TestFastPathHangingDial(t *testing.T) {
-	t.Parallel()
 	needsFastPath(t)
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -178,7 +177,6 @@ func TestFastPathHangingDial(t *testing.T) {
 
 // On a connection that has served before, too, an answer has limits.upstream-timeout.
 func TestFastPathWaitsForAnswers(t *testing.T) {
-	t.Parallel()
 	needsFastPath(t)
 	end := make(chan struct{})
 	t.Cleanup(func() { close(end) })

@@ -174,7 +174,6 @@ func TestFastPathBelievesClose(t *testing.T) {
 // An answer of which a part comes has limits.upstream-timeout for the rest, also where
 // its beginning could be awaited for longer. It is not asked for again: that would take as long.
 func TestFastPathAnswerStops(t *testing.T) {
-	t.Parallel()
 	needsFastPath(t)
 	var came atomic.Int32
 	a := newFakeComet(t, "a", nil)
@@ -331,7 +330,6 @@ func TestFastPathLetsGoOfPollsOnly(t *testing.T) {
 // A new connection has read-timeout for its first request, and each request for its
 // rest, whatever idle-timeout is.
 func TestFastPathReadTimeout(t *testing.T) {
-	t.Parallel()
 	needsFastPath(t)
 	cfg := quick()
 	cfg.Limits.ReadTimeout, cfg.Limits.IdleTimeout = 100*time.Millisecond, time.Hour

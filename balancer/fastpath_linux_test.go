@@ -154,7 +154,6 @@ func TestFastPathTakesPieces(t *testing.T) {
 
 // A request whose rest does not come ends in time, as without the fast path.
 func TestFastPathDoesNotWaitForever(t *testing.T) {
-	t.Parallel()
 	a := newFakeComet(t, "a", ok)
 	cfg := quick()
 	cfg.Limits.ReadTimeout = 100 * time.Millisecond

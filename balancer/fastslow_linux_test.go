@@ -78,7 +78,6 @@ func TestFastPathSlowReader(t *testing.T) {
 
 // A client that takes nothing has limits.write-timeout.
 func TestFastPathWriteTimeout(t *testing.T) {
-	t.Parallel()
 	needsFastPath(t)
 	cfg := quick()
 	cfg.Limits.WriteTimeout = 50 * time.Millisecond
@@ -88,7 +87,6 @@ func TestFastPathWriteTimeout(t *testing.T) {
 
 // It is the silence that is bounded: what a client takes gives it new time.
 func TestFastPathWriteTimeoutAnew(t *testing.T) {
-	t.Parallel()
 	needsFastPath(t)
 	cfg := quick()
 	cfg.Limits.WriteTimeout = time.Hour

@@ -246,7 +246,6 @@ func TestSilentCometReleasesPolls(t *testing.T) {
 
 // A comet that does not answer in time is answered for, and nothing is sent twice.
 func TestTimeout(t *testing.T) {
-	t.Parallel()
 	var held atomic.Int32
 	release := make(chan struct{})
 	a := newFakeComet(t, "a", func(http.ResponseWriter, *http.Request) { held.Add(1); <-release })

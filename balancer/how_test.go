@@ -25,7 +25,8 @@ import (
 // Balancers with real sockets in front of comets that a test writes.
 //
 // Tests that wait are parallel. Short tests of drains, denials and short-lived sessions are not: they must end
-// within a few seconds that no setting changes (drainGrace, for one), and other tests would use those up.
+// within a few seconds that no setting changes (drainGrace, for one), and other tests would use those up. Nor are
+// short tests whose own timeout of some milliseconds also limits the steps that lead up to it.
 
 // fixed is a membership that does not change by itself.
 type fixed struct {

@@ -106,7 +106,6 @@ func TestStopAwaitsTheFirstRequest(t *testing.T) {
 // A handshake that does not end is cut off when the time is over, and so is one after
 // which nothing comes.
 func TestStopCutsHandshakes(t *testing.T) {
-	t.Parallel()
 	cfg := quick()
 	cfg.StopTime, cfg.TLS.HandshakeTimeout = 300*time.Millisecond, time.Hour
 	s := overTLS(t, cfg, newFakeComet(t, "a", ok))

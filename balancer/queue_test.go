@@ -138,7 +138,6 @@ func TestHandshakeGoesAside(t *testing.T) {
 // Whose time in the queue is over, and who finds it full, is refused for now: in
 // Bayeux each message of the batch, also as a script; anything else by 503.
 func TestQueueTimeIsOver(t *testing.T) {
-	t.Parallel()
 	a := newGated(t, "a")
 	cfg := quick()
 	cfg.Origins = []string{"https://page.example"}

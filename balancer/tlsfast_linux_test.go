@@ -72,7 +72,6 @@ func TestTunnelOverTLSInALoop(t *testing.T) {
 
 // A client that takes nothing of its answer has limits.write-timeout over TLS, too.
 func TestWriteTimeoutOverTLS(t *testing.T) {
-	t.Parallel()
 	needsFastPath(t)
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		io.Copy(io.Discard, r.Body)

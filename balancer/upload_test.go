@@ -15,7 +15,6 @@ import (
 
 // A comet that has the whole body and does not answer has the time of any other.
 func TestSilenceAfterUpload(t *testing.T) {
-	t.Parallel()
 	release := make(chan struct{})
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		io.Copy(io.Discard, r.Body)

@@ -324,7 +324,6 @@ func TestConnectionEndsWhenAsked(t *testing.T) {
 // A server that begins an answer and does not go on is asked once: it would take as long
 // again.
 func TestUnfinishedAnswerIsWaitedForOnce(t *testing.T) {
-	t.Parallel()
 	for _, begins := range []string{"HTTP/1.1 200 OK\r\nContent-Le", "HTTP/1.1 200 OK\nContent-Length: 2\n"} {
 		var asked atomic.Int64
 		cfg := quick()

@@ -169,7 +169,6 @@ func TestCallsDelayNothing(t *testing.T) {
 }
 
 func TestCallTimeout(t *testing.T) {
-	t.Parallel()
 	release := make(chan struct{})
 	f := startPrepared(t, func(c *Config) { c.CallTimeout = 20 * time.Millisecond }, func(s *Server) {
 		if _, err := s.HandleCall("deaf", func(context.Context, *Message) (any, error) { <-release; return 1, nil }); err != nil {
