@@ -33,7 +33,7 @@ func TestMovedClientGetsItsQueue(t *testing.T) {
 			client.id = clientID(t, client.hear())
 			client.say(`[{"channel":"/meta/subscribe","clientId":"%","subscription":"/a","id":"2"}]`)
 			client.hear()
-			publisher := f.connected()
+			session, publisher := f.session(client.id), f.connected()
 			const queued = 20
 			for i := range queued {
 				publish(f, publisher, "/a", strconv.Quote("m"+strconv.Itoa(i)+" "+strings.Repeat("x", c.size)))
@@ -53,13 +53,16 @@ func TestMovedClientGetsItsQueue(t *testing.T) {
 			}
 
 			publish(f, publisher, "/a", `"too late"`)
-			session := f.session(client.id)
-			eventually(t, "the session about to expire", func() bool {
-				_, over := session.expired(time.Now().Add(drainGrace + time.Millisecond))
-				return over
+			eventually(t, "the end of the socket", func() bool {
+				session.mu.Lock()
+				defer session.mu.Unlock()
+				return session.sock == nil
 			})
 			session.mu.Lock()
 			defer session.mu.Unlock()
+			if left := time.Until(session.deadline); session.state.live() && (session.deadline.IsZero() || left > drainGrace) {
+				t.Errorf("the session lingers for %v", left)
+			}
 			if n := session.waitingLocked(); n > 0 {
 				t.Errorf("%d messages would count as dropped", n)
 			}

@@ -45,7 +45,9 @@ func TestStepBack(t *testing.T) {
 			t.Errorf("check %d: %d %q", i, r.status, r.body)
 		}
 	}
-	mustBe(t, f.request("POST", "/cometd", `[]`, "X-Forwarded-For: 192.0.2.1").body, `[]`)
+	for _, forwarded := range []string{"X-Forwarded-For: 192.0.2.1", "Forwarded: for=192.0.2.1"} {
+		mustBe(t, f.request("POST", "/cometd", `[]`, forwarded).body, `[]`)
+	}
 	if err := f.NewLocalSession().Handshake(""); err != nil {
 		t.Errorf("a local session: %v", err)
 	}
@@ -58,4 +60,13 @@ func TestStepBack(t *testing.T) {
 		}
 	}
 	f.connected("/x")
+}
+
+// A balancer takes the clients off a failed comet without their queued messages.
+func TestChecksPassWhileClientsAreMoved(t *testing.T) {
+	t.Parallel()
+	f := start(t, nil)
+	f.absence.Store(&absence{why: func() string { return "cannot reach b" }})
+	mustBe(t, f.request("POST", "/cometd", `[]`).body, `[]`)
+	mustHold(t, f.request("POST", "/cometd", `[{"channel":"/meta/connect","clientId":"`+sticky.CheckClientID+`"}]`).body, `"halley.elsewhere":"leaving"`)
 }

@@ -15,6 +15,12 @@ func TestPanicEndsItsTunnel(t *testing.T) {
 			o := k.openTunnel(t)
 			o.sides.Taken = func() func() { return o.sides.Release }
 			o.Start(loops, Begun{})
+			// The tunnel does not end within a frame of the comet's, however late the client's message comes.
+			begun := wsframetest.Frame(1, true, []byte("unfinished"), false)[:3]
+			o.comet.Write(begun)
+			if _, err := io.ReadFull(o.client, begun); err != nil {
+				t.Fatal(err)
+			}
 			o.Ask(Stopping)
 			if _, err := io.ReadFull(o.comet, make([]byte, 8)); err != nil { // the close frame
 				t.Fatal(err)
