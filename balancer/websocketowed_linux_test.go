@@ -2,9 +2,12 @@ package balancer
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"testing"
+	"time"
 
+	"github.com/halleycomet/halley/internal/sticky"
 	"github.com/halleycomet/halley/internal/tunnel"
 	"github.com/halleycomet/halley/internal/wsframe"
 	"github.com/halleycomet/halley/internal/wsframe/wsframetest"
@@ -61,10 +64,16 @@ const lateSubscribe = `[{"id":"3","channel":"/meta/subscribe","clientId":"%s","s
 func TestSubscribeRefusedAtAStopEndsTheSession(t *testing.T) {
 	s := scriptSocket(t, quick(), "")
 	s.passes(connect("2", "alive"))
+	// The tunnel does not end within a frame of the comet's, however late the subscribe comes.
+	frame := wsframe.TextFrame(false, []byte(`[{"channel":"/a","data":1}]`))
+	s.comet.Write(frame[:9])
+	s.hears(s.client, frame[:9])
 	s.why = tunnel.Stopping
 	s.ask()
 	s.hearsClose()
 	s.client.Write(clientFrame(fmt.Sprintf(lateSubscribe, "alive")))
+	s.comet.Write(frame[9:])
+	s.hears(s.client, frame[9:])
 	s.gets("3 503::no_comet", "2 402::session_unknown") // the comet lets its time to answer pass
 	s.gets("close 1001")
 }
@@ -80,6 +89,30 @@ func TestSubscribeRefusedOnTheWayEndsTheSession(t *testing.T) {
 	s.second.serve(rawSocket(s.upgrades))
 	s.client.Write(clientFrame(connect("4", session)))
 	s.gets("4 402::session_unknown")
+}
+
+// Nor if no comet is there, and the balancer answers the upgrade itself.
+func TestSubscribeRefusedWithoutACometEndsTheSession(t *testing.T) {
+	t.Parallel()
+	b, _ := nobody(t, quick())
+	conn, from, _ := b.rawUpgrade("/cometd", "", string(clientFrame(fmt.Sprintf(lateSubscribe, "alive"))))
+	(&scriptedSocket{leaving: leaving{running: b, client: conn}, received: from}).gets("3 402::session_unknown")
+	if !b.ended.has("alive") {
+		t.Error("the session's next connect would reach its comet")
+	}
+}
+
+// The comet has restarted, and only its answer on a WebSocket tells the new tag.
+func TestHandshakeOnAWebSocketTellsTheTag(t *testing.T) {
+	t.Parallel()
+	s := scriptSocket(t, quick(), "")
+	session := sticky.NewClientID(sticky.NewTag())
+	s.passes(handshake)
+	s.replies(`[{"id":"1","channel":"/meta/handshake","successful":true,"clientId":"` + session + `"}]`)
+	s.gets("1")
+	if s.fleet.Owner(session) != s.running.comet(s.first) {
+		t.Error("the session does not lead to its comet")
+	}
 }
 
 // aiocometd subscribes in one frame with its connect, and forgets a channel that is refused.
@@ -119,5 +152,31 @@ func TestDrainWaitsForTheNextConnect(t *testing.T) {
 			s.gets("")
 			s.gets("4 402::session_unknown")
 		})
+	}
+}
+
+// Told that its client moves, a comet sends the queue and ends the session. At a balancer's stop the session goes on.
+func TestOnlyADrainTellsTheCometThatItsClientMoves(t *testing.T) {
+	t.Parallel()
+	for why, want := range map[tunnel.End]bool{tunnel.Draining: true, tunnel.Stopping: false} {
+		s := scriptSocket(t, quick(), "")
+		s.passes(connect("2", "c"))
+		s.why = why
+		s.ask()
+		s.comet.SetReadDeadline(time.Now().Add(time.Minute))
+		d, next := wsframe.Decoder{Limit: wsframe.MaxControl}, make([]byte, 1)
+		var m wsframe.Message
+		for m.Op == 0 {
+			_, err := io.ReadFull(s.comet, next)
+			if err == nil {
+				m, _, err = d.Next(next)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		if m.Op != wsframe.OpClose || wsframe.IsMoved(m.Payload) != want {
+			t.Errorf("%v: the comet gets a frame of kind %d with %q", why, m.Op, m.Payload)
+		}
 	}
 }

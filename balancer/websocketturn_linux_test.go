@@ -92,7 +92,7 @@ func TestPanicInATLSHandshakeEndsItsConnection(t *testing.T) {
 	}
 	c := s.accept(conn).(*clientConn)
 	defer c.Close()
-	if _, err := s.secure(c, faulty); err == nil || count(t, s.panics.count) != 1 || logs.FilterMessageSnippet("panic").Len() != 1 {
+	if _, err := s.secure(c, faulty); err == nil || sumOf(t, "panics_total", s.Collectors()) != 1 || logs.FilterMessageSnippet("panic").Len() != 1 {
 		t.Errorf("%v; %v panics are counted, and the log has %v", err, count(t, s.panics.count), logs.All())
 	}
 	s.open()
