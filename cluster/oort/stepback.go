@@ -65,6 +65,9 @@ func (c *Cloud) keepStanding(ctx context.Context) {
 		// Time is counted in ticks, so that a comet that was frozen gets its time to link again.
 		was := steppedBack(v.standing)
 		v = decide(v, self, unlinked, period, patience)
+		if was && !steppedBack(v.standing) {
+			comeBack() // before anybody is told that it takes clients
+		}
 		members.SetStanding(v.standing, self.Links, self.Inbound)
 		lasted = c.warnGaps(gaps, lasted)
 		r := &report{cutOff: steppedBack(v.standing), gaps: gaps}
@@ -74,7 +77,6 @@ func (c *Cloud) keepStanding(ctx context.Context) {
 			c.log.Error("stepping back: this comet takes no clients until it is linked again", zap.Stringer("cause", r))
 			comeBack = c.stepBack(ctx, comet)
 		case was && !r.cutOff:
-			comeBack()
 			c.log.Info("serving again: this comet is no longer cut off", zap.Int("links", self.Links))
 		}
 	}
