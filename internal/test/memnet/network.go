@@ -1,0 +1,149 @@
+package memnet
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"strconv"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/halleycomet/halley/internal/seam"
+)
+
+// Network connects hosts. Use it only in the bubble in which it was created.
+type Network struct {
+	latency time.Duration
+
+	mu sync.Mutex
+	// Guarded by mu, like all state of hosts and sockets.
+	hosts       map[string]*Host // the newest of each name
+	listeners   map[netip.AddrPort]*listener
+	packetConns map[netip.AddrPort]*packetConn
+	conns       map[*Conn]struct{} // open, or with something left to send
+	faults      map[Scope]fault
+	changed     chan struct{} // closed and replaced when hanging dials should look again
+}
+
+// New returns a network on which everything takes latency to arrive.
+func New(latency time.Duration) *Network {
+	return &Network{
+		latency: latency, hosts: make(map[string]*Host), listeners: make(map[netip.AddrPort]*listener),
+		packetConns: make(map[netip.AddrPort]*packetConn), conns: make(map[*Conn]struct{}),
+		faults: make(map[Scope]fault), changed: make(chan struct{}),
+	}
+}
+
+// Host is a machine, as one process on it sees it. Its Scope is all of its traffic.
+type Host struct {
+	Scope
+	name string
+
+	lastPort uint16
+	killed   bool
+}
+
+var _ seam.Host = (*Host)(nil)
+
+// Host returns the host of that name, which it creates if there is none. After [Host.Kill] it returns a new Host with
+// the same address and the same faults, for the next process.
+func (n *Network) Host(name string) *Host {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	h := n.hosts[name]
+	switch {
+	case h == nil:
+		i := len(n.hosts) + 1
+		h = &Host{Scope: Scope{network: n, host: netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)})}, name: name}
+	case h.killed:
+		h = &Host{Scope: h.Scope, name: name, lastPort: h.lastPort}
+	}
+	n.hosts[name] = h
+	return h
+}
+
+// Name returns the name under which other hosts can dial h.
+func (h *Host) Name() string { return h.name }
+
+// Addr returns "ip:port".
+func (h *Host) Addr(port uint16) string { return netip.AddrPortFrom(h.host, port).String() }
+
+// Kill closes all sockets of h, as the kernel does when a process dies. The goroutines that still use h cannot open new
+// ones, so no other host hears from them again.
+func (h *Host) Kill() {
+	n := h.network
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	h.killed = true
+	for _, l := range n.listeners {
+		if l.host == h {
+			l.closeLocked()
+		}
+	}
+	for _, p := range n.packetConns {
+		if p.host == h {
+			p.closeLocked()
+		}
+	}
+	for c := range n.conns {
+		if c.host == h {
+			c.closeLocked()
+		}
+	}
+	n.resumeLocked()
+}
+
+// resolveLocked turns "host:port" into an address. An empty or unspecified host is h itself.
+func (h *Host) resolveLocked(address string) (netip.AddrPort, error) {
+	name, portText, err := net.SplitHostPort(address)
+	if err != nil {
+		return netip.AddrPort{}, err
+	}
+	port, err := strconv.ParseUint(portText, 10, 16)
+	if err != nil {
+		return netip.AddrPort{}, &net.AddrError{Err: "invalid port", Addr: address}
+	}
+	ip, err := netip.ParseAddr(name)
+	switch named := h.network.hosts[name]; {
+	case name == "" || ip.IsUnspecified():
+		ip = h.host
+	case named != nil:
+		ip = named.host
+	case err != nil:
+		return netip.AddrPort{}, &net.DNSError{Err: "no such host", Name: name, IsNotFound: true}
+	}
+	return netip.AddrPortFrom(ip.Unmap(), uint16(port)), nil
+}
+
+// bindLocked returns the address for a new socket of h. Port 0 stands for a free port.
+func (h *Host) bindLocked(address string, taken func(netip.AddrPort) bool) (netip.AddrPort, error) {
+	addr, err := h.resolveLocked(address)
+	switch {
+	case err != nil:
+		return addr, err
+	case h.killed:
+		return addr, net.ErrClosed
+	case addr.Addr() != h.host:
+		return addr, fmt.Errorf("bind %v: %w", addr, syscall.EADDRNOTAVAIL)
+	case addr.Port() == 0:
+		return h.freePortLocked(), nil
+	case taken(addr):
+		return addr, fmt.Errorf("bind %v: %w", addr, syscall.EADDRINUSE)
+	}
+	return addr, nil
+}
+
+// firstFreePort is the lowest port that a host chooses by itself.
+const firstFreePort = 32768
+
+// freePortLocked returns the next port on which nothing listens. Ports are used in turn.
+func (h *Host) freePortLocked() netip.AddrPort {
+	for {
+		h.lastPort = max(h.lastPort+1, firstFreePort)
+		addr := netip.AddrPortFrom(h.host, h.lastPort)
+		if h.network.listeners[addr] == nil && h.network.packetConns[addr] == nil {
+			return addr
+		}
+	}
+}
