@@ -15,6 +15,7 @@ import (
 	"github.com/halleycomet/halley/internal/eventloop"
 	"github.com/halleycomet/halley/internal/framing"
 	"github.com/halleycomet/halley/internal/netpoll"
+	"github.com/halleycomet/halley/internal/seam"
 	"github.com/halleycomet/halley/internal/tlsfiles"
 	"github.com/halleycomet/halley/internal/tunnel"
 	"github.com/prometheus/client_golang/prometheus"
@@ -141,6 +142,9 @@ func (b *Balancer) cometDown(c *fleet.Comet) {
 // Run follows the gossip, checks the comets, cleans up the connections to them and watches the
 // certificate files, until ctx ends.
 func (b *Balancer) Run(ctx context.Context) error {
+	if host := seam.HostOf(ctx); host != nil {
+		b.live.connector.Host.Store(&host)
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	var tidy sync.WaitGroup
 	tidy.Go(func() { b.tidy(ctx) })

@@ -4,7 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+
+	"github.com/halleycomet/halley/internal/seam"
 )
+
+func init() { seam.RegisterCheck((*Balancer).consistencyCheck) }
 
 // consistencyCheck reports violations of the balancer's invariants: those of the fast path's lists and
 // counts, the connection slots, the event loops and the fleet. Tests call it after each step.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/accept"
+	"github.com/halleycomet/halley/internal/seam"
 	"github.com/valyala/fasthttp"
 	"go.uber.org/zap"
 )
@@ -42,8 +43,8 @@ func (b *Balancer) ServeHandler(ctx context.Context, ln net.Listener, handler fa
 // handler, most requests need no goroutine. A handler of your own must see every request, so every request then needs a
 // goroutine.
 func (b *Balancer) ServeListeners(ctx context.Context, handler fasthttp.RequestHandler, listeners ...Listener) error {
-	fast := b.fast
-	if handler != nil || b.loops == nil {
+	fast, loops := b.fast, b.loops != nil && seam.HostOf(ctx) == nil
+	if handler != nil || !loops {
 		fast = nil
 	}
 	if handler == nil {
@@ -62,7 +63,7 @@ func (b *Balancer) ServeListeners(ctx context.Context, handler fasthttp.RequestH
 		e.fast = fast
 		entrances = append(entrances, e)
 	}
-	watch, unwatch := context.WithCancel(context.Background())
+	watch, unwatch := context.WithCancel(context.WithoutCancel(ctx))
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		if err := b.watch.Run(watch); err != nil {
@@ -70,7 +71,7 @@ func (b *Balancer) ServeListeners(ctx context.Context, handler fasthttp.RequestH
 		}
 	})
 	watching.Go(func() { b.releasePolls(watch) })
-	if b.loops != nil {
+	if loops {
 		watching.Go(func() {
 			if err := b.loops.Run(watch); err != nil {
 				b.log.Warn("everything is served by goroutines", zap.Error(err))

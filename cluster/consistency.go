@@ -4,7 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/halleycomet/halley/internal/seam"
 )
+
+func init() { seam.RegisterCheck((*Cluster).consistencyCheck) }
 
 // consistencyCheck reports contradictions in the membership state. Tests call it only before or after
 // Run, because the updater owns the table during Run.

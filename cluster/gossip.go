@@ -64,9 +64,6 @@ func eventOf(n *memberlist.Node, gone bool) event {
 	return event{member: n.Name, addr: n.Address(), meta: append([]byte(nil), n.Meta...), gone: gone}
 }
 
-// bindTries limits the attempts to find a port that is free for both TCP and UDP.
-const bindTries = 20
-
 // startGossip binds, and begins to listen and to gossip.
 func startGossip(ctx context.Context, cfg *Config, d delegate, out *logs, reach func(string) error) (*gossip, error) {
 	host, port, _ := splitAddr(cfg.Bind, 0)
@@ -75,15 +72,7 @@ func startGossip(ctx context.Context, cfg *Config, d delegate, out *logs, reach 
 		return nil, fmt.Errorf("cluster: bind %q: %w", cfg.Bind, err)
 	}
 	logger := log.New(out, "", 0)
-	var inner *memberlist.NetTransport
-	for range bindTries {
-		inner, err = memberlist.NewNetTransport(&memberlist.NetTransportConfig{
-			BindAddrs: []string{ip.String()}, BindPort: port, Logger: logger,
-		})
-		if err == nil || port != 0 {
-			break
-		}
-	}
+	inner, err := bind(ctx, ip, port, logger)
 	if err != nil {
 		return nil, fmt.Errorf("cluster: bind %q: %w", cfg.Bind, err)
 	}

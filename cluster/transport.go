@@ -16,7 +16,7 @@ import (
 // closed and waited for.
 type transport struct {
 	// Fixed after construction.
-	net        *memberlist.NetTransport
+	net        sockets
 	advertise  netip.AddrPort
 	maxStreams int
 	count      *counters
@@ -154,8 +154,9 @@ func (t *transport) DialAddressTimeout(a memberlist.Address, timeout time.Durati
 			return nil, err
 		}
 	}
-	dialer := net.Dialer{Timeout: timeout}
-	raw, err := dialer.DialContext(t.ctx, "tcp", a.Addr)
+	ctx, cancel := context.WithTimeout(t.ctx, timeout)
+	defer cancel()
+	raw, err := t.net.DialContext(ctx, "tcp", a.Addr)
 	if err != nil {
 		return nil, err
 	}

@@ -3,7 +3,19 @@ package comet
 import (
 	"errors"
 	"fmt"
+
+	"github.com/halleycomet/halley/internal/seam"
 )
+
+func init() {
+	// Not for a comet that is in the middle of its shutdown.
+	seam.RegisterCheck(func(s *Server) error {
+		if s.stopped.Load() {
+			return errors.Join(s.consistencyCheck(), s.leftoverCheck())
+		}
+		return s.consistencyCheck()
+	})
+}
 
 // consistencyCheck reports contradictions in the comet's state. It checks the references between
 // sessions, channels and sockets, the queue counters and the held connects, and looks for messages

@@ -3,7 +3,11 @@ package oort
 import (
 	"errors"
 	"fmt"
+
+	"github.com/halleycomet/halley/internal/seam"
 )
+
+func init() { seam.RegisterCheck((*Cloud).consistencyCheck) }
 
 // consistencyCheck reports contradictions in the cloud's state. It compares peers with sessions, links
 // with their states, and interests with subscriptions, and looks for waiters that should have been

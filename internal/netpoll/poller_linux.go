@@ -10,6 +10,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/halleycomet/halley/internal/seam"
 )
 
 // Poller is a set of waiting connections. It has its own epoll set, which is in turn watched by the Go
@@ -31,6 +33,10 @@ func New() *Poller { return &Poller{} }
 // once.
 func (p *Poller) Run(ctx context.Context) error {
 	defer p.end() // after the epoll set is closed
+	if seam.HostOf(ctx) != nil {
+		<-ctx.Done()
+		return nil
+	}
 	file, err := newSet()
 	if err != nil {
 		return fmt.Errorf("netpoll: %w", err)
@@ -166,6 +172,9 @@ func (p *Poller) disarmLocked(slot, generation int32) Handler {
 func (p *Poller) Watch(conn net.Conn, gone func()) (cancel func()) {
 	if carried, ok := conn.(interface{ NetConn() net.Conn }); ok {
 		conn = carried.NetConn()
+	}
+	if simulated, ok := conn.(seam.Conn); ok {
+		return simulated.OnHangup(gone)
 	}
 	sys, ok := conn.(syscall.Conn)
 	if !ok {

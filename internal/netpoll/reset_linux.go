@@ -5,6 +5,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/halleycomet/halley/internal/seam"
 )
 
 // Reset reports whether the peer has reset a connection that this side has not shut down. A late reader can
@@ -26,6 +28,8 @@ func Reset(conn net.Conn) bool {
 			o := calls.Get().(*call)
 			defer o.done()
 			return raw.Control(o.poll) == nil && o.ready[0].Revents&unix.POLLHUP != 0
+		case seam.Conn:
+			return c.WasReset()
 		default:
 			return false
 		}

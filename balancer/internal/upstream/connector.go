@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"github.com/halleycomet/halley/internal/seam"
 	"github.com/halleycomet/halley/internal/tlsfiles"
 	"github.com/halleycomet/halley/internal/tunnel"
 )
@@ -16,6 +17,8 @@ import (
 type Connector struct {
 	TLS   *tlsfiles.Dialer
 	Proxy ProxyVersion // the PROXY header that starts each connection
+
+	Host atomic.Pointer[seam.Host] // dials in place of the kernel; nil except in tests
 }
 
 // Opened is a new connection to a comet, with the state needed to tell later whether a request may have
@@ -31,8 +34,7 @@ type Opened struct {
 // Open dials addr, sends the PROXY header if one is configured, and runs the TLS handshake if certName is
 // set. ctx bounds the whole operation.
 func (k *Connector) Open(ctx context.Context, addr, certName string, from Origin) (o Opened, err error) {
-	var d net.Dialer
-	conn, err := d.DialContext(ctx, "tcp", addr)
+	conn, err := k.dial(ctx, addr)
 	if err != nil {
 		return o, err
 	}
@@ -60,6 +62,14 @@ func (k *Connector) Open(ctx context.Context, addr, certName string, from Origin
 	}
 	o.Conn = over
 	return o, nil
+}
+
+func (k *Connector) dial(ctx context.Context, addr string) (net.Conn, error) {
+	if host := k.Host.Load(); host != nil {
+		return (*host).DialContext(ctx, "tcp", addr)
+	}
+	var d net.Dialer
+	return d.DialContext(ctx, "tcp", addr)
 }
 
 // shakeError means that the TCP connection succeeded but the TLS handshake failed.
