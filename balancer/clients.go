@@ -41,6 +41,8 @@ func (c *clients) state(conn net.Conn, s fasthttp.ConnState) {
 	case fasthttp.StateHijacked:
 		if cc, ok := conn.(*clientConn); ok {
 			cc.rests.Store(0)
+		} else {
+			c.remove(conn) // it would not report its end; its tunnel is still tracked
 		}
 	case fasthttp.StateClosed:
 		c.remove(conn) // needed only if conn is not a clientConn
