@@ -1,0 +1,87 @@
+package simcloud
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/halleycomet/halley/cluster"
+	"github.com/halleycomet/halley/cluster/oort"
+	"github.com/halleycomet/halley/comet"
+)
+
+// Comet is a comet with its gossip and its links. It keeps its name and address when it is started again.
+type Comet struct {
+	Process
+	// Server and Links are those of the latest start.
+	Server *comet.Server
+	Links  *oort.Cloud
+
+	options []func(*CometConfig)
+}
+
+// AddComets starts n comets, called comet-1, comet-2 and so on, and lets the cloud settle. The options change the
+// default configuration at each start.
+func (c *Cloud) AddComets(n int, options ...func(*CometConfig)) []*Comet {
+	c.Helper()
+	first := len(c.Comets)
+	for range n {
+		host := c.Network.Host(fmt.Sprint("comet-", len(c.Comets)+1))
+		k := &Comet{Process: Process{Host: host, cloud: c}, options: options}
+		c.Comets = append(c.Comets, k)
+		k.Start()
+	}
+	c.Settle()
+	return slices.Clone(c.Comets[first:])
+}
+
+// Start starts a comet that was stopped or killed, as a new incarnation.
+func (k *Comet) Start() {
+	k.cloud.Helper()
+	gossip, ln := k.prepare(cluster.RoleComet)
+	cfg := CometConfig{Server: comet.DefaultConfig(), Gossip: gossip, Links: oort.DefaultConfig()}
+	cfg.Server.Name, cfg.Server.Tag, cfg.Server.Log = k.Name(), k.run.tag, k.run.log
+	cfg.Gossip.URL = k.URL()
+	cfg.Links.URL, cfg.Links.Secret, cfg.Links.Dial, cfg.Links.Log = k.URL(), "simulated", k.DialContext, k.run.log
+	for _, option := range k.options {
+		option(&cfg)
+	}
+	n, err := newNode(cfg)
+	k.cloud.must(err)
+	k.Members, k.Server, k.Links = n.members, n.server, n.links
+	k.launch(func(ctx context.Context) error { return n.run(ctx, ln) }, n.server, n.links)
+}
+
+// Clients returns the clients whose present session was created by the latest start of k.
+func (k *Comet) Clients() []*Client {
+	return slices.DeleteFunc(slices.Clone(k.cloud.Clients), func(client *Client) bool { return !k.created(client.ClientID()) })
+}
+
+func (k *Comet) created(clientID string) bool { return strings.HasPrefix(clientID, string(k.run.tag)) }
+
+// LinkedTo reports whether the link from k to the latest start of other is up.
+func (k *Comet) LinkedTo(other *Comet) bool {
+	return slices.ContainsFunc(k.Links.Peers(), func(p oort.Peer) bool {
+		return p.ID == other.Links.ID() && p.State == oort.Joined && p.Member
+	})
+}
+
+// Sees returns the state of the latest start of other in the gossip of p, or 0 if it is unknown there.
+func (p *Process) Sees(other *Comet) cluster.State {
+	for _, n := range p.Members.View().Nodes {
+		if n.Tag == string(other.run.tag) {
+			return n.State
+		}
+	}
+	return 0
+}
+
+func (k *Comet) unsettled() string {
+	for _, other := range k.cloud.Comets {
+		if k.Running() && other.Running() && other != k && (!k.LinkedTo(other) || k.Sees(other) != cluster.Up) {
+			return fmt.Sprintf("%s sees %s and is linked to it", k.Name(), other.Name())
+		}
+	}
+	return ""
+}
