@@ -4,8 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
+	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -13,6 +14,8 @@ import (
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/halleycomet/halley/internal/seam"
+	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/testenv"
 )
 
@@ -22,43 +25,70 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // with the first exchange of the full state, up to twice SyncInterval after the start.
 const patience = time.Minute
 
-// network cuts nodes off from each other by their gossip addresses.
+// network is a network in memory with a host for each node.
 type network struct {
-	mu   sync.Mutex
-	side map[string]int // guarded by mu; nodes on different sides do not reach each other
+	*memnet.Network
+	hosts map[string]*memnet.Host // by gossip address
+	side  map[string]int          // likewise; nodes on different sides do not reach each other
 }
 
-func newNetwork() *network { return &network{side: make(map[string]int)} }
+func newNetwork() *network {
+	return &network{Network: memnet.New(time.Millisecond), hosts: make(map[string]*memnet.Host), side: make(map[string]int)}
+}
 
+// bubble runs test in virtual time. It fails if a goroutine is left when the nodes have ended.
+func bubble(t *testing.T, test func(*testing.T, *network)) {
+	t.Helper()
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) { test(t, newNetwork()) })
+}
+
+const gossipPort = 7946
+
+// hostOf returns the host on which a node with this configuration runs: the one of its Bind, or else one of its own.
+func (n *network) hostOf(cfg Config) *memnet.Host {
+	if host := n.hosts[cfg.Bind]; host != nil {
+		return host
+	}
+	host := n.Host(cfg.Name + "." + cfg.Tag)
+	n.hosts[host.Addr(gossipPort)] = host
+	return host
+}
+
+// put moves running nodes to a side, by their gossip addresses. All begin on side 0.
 func (n *network) put(side int, addrs ...string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, a := range addrs {
-		n.side[a] = side
+	for _, addr := range addrs {
+		n.side[addr] = side
+	}
+	for a, from := range n.hosts {
+		for b, to := range n.hosts {
+			if n.side[a] == n.side[b] {
+				from.With(to).Heal()
+			} else {
+				from.With(to).Swallow()
+			}
+		}
 	}
 }
 
-var errCut = errors.New("test: cut off")
-
-func (n *network) reach(from, to string) error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.side[from] != n.side[to] {
-		return errCut
+// dial connects a host that is no node to a gossip address.
+func (n *network) dial(tb testing.TB, addr string) net.Conn {
+	tb.Helper()
+	conn, err := n.Host("stranger").DialContext(tb.Context(), "tcp", addr)
+	if err != nil {
+		tb.Fatal(err)
 	}
-	return nil
+	return conn
 }
 
 const anyPort = "127.0.0.1:0"
 
-// testConfig is a node of the test's cluster on loopback.
+// testConfig is a node of the test's cluster, with the default times.
 func testConfig(name, tag string) Config {
 	cfg := DefaultConfig()
 	cfg.Name, cfg.Tag, cfg.Role = name, tag, RoleComet
 	cfg.URL = "http://" + name + "." + tag + ".example:8080/cometd"
 	cfg.Bind = anyPort
-	cfg.RejoinInterval = 200 * time.Millisecond
-	cfg.DoubleAfter = time.Hour
 	return cfg
 }
 
@@ -72,10 +102,14 @@ type node struct {
 	logs *observer.ObservedLogs
 }
 
-// start runs a node; net may be nil. The node is stopped with the test.
+// start runs a node on net, or on loopback if net is nil. The node is stopped with the test.
 func start(tb testing.TB, net *network, cfg Config) *node {
 	tb.Helper()
-	if cfg.Bind == anyPort {
+	ctx := context.Background()
+	if net != nil {
+		host := net.hostOf(cfg)
+		ctx, cfg.Bind = seam.WithHost(ctx, host), host.Addr(gossipPort)
+	} else if cfg.Bind == anyPort {
 		// The others go on dialling a node that has ended, and must not find one of another test there.
 		cfg.Bind = testenv.Addr(tb)
 	}
@@ -85,10 +119,7 @@ func start(tb testing.TB, net *network, cfg Config) *node {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	if net != nil {
-		c.reach = func(to string) error { return net.reach(c.Addr(), to) }
-	}
-	ctx, cancel := context.WithCancelCause(context.Background())
+	ctx, cancel := context.WithCancelCause(ctx)
 	n := &node{Cluster: c, tb: tb, stop: cancel, done: make(chan error, 1), net: net, logs: logs}
 	go func() { n.done <- c.Run(ctx) }()
 	tb.Cleanup(n.end)

@@ -9,41 +9,44 @@ import (
 
 // A node that lets itself be killed is, by who names its tag. Others stay.
 func TestKill(t *testing.T) {
-	killed := make(chan string, 4)
-	willing := func(name string) *node {
-		cfg := testConfig(name, name+"1")
-		cfg.OnKill = func() { killed <- name }
-		return start(t, nil, cfg)
-	}
-	a, b := willing("a"), willing("b")
-	cfg := testConfig("c", "c1")
-	cfg.Join = []string{a.Addr(), b.Addr()}
-	c := start(t, nil, cfg)
-	for _, n := range []*node{a, b} {
-		c.seesState(n, Up)
-	}
-	a.seesState(c, Up)
-
-	if err := a.Kill("c1"); err != nil { // which does not let itself be killed
-		t.Error(err)
-	}
-	if err := c.Kill("none"); err == nil || !strings.Contains(err.Error(), `no live node has the tag "none"`) {
-		t.Errorf("nobody: %v", err)
-	}
-	if err := c.Kill("b1"); err != nil {
-		t.Error(err)
-	}
-	select {
-	case name := <-killed:
-		if name != "b" {
-			t.Errorf("%s was killed", name)
+	bubble(t, func(t *testing.T, net *network) {
+		killed := make(chan string, 4)
+		willing := func(name string) *node {
+			cfg := testConfig(name, name+"1")
+			cfg.OnKill = func() { killed <- name }
+			return start(t, net, cfg)
 		}
-	case <-time.After(patience):
-		t.Fatal("nobody was killed")
-	}
-	if n := len(killed); n != 0 {
-		t.Errorf("%d more were killed", n)
-	}
+		a, b := willing("a"), willing("b")
+		cfg := testConfig("c", "c1")
+		cfg.Join = []string{a.Addr(), b.Addr()}
+		c := start(t, net, cfg)
+		for _, n := range []*node{a, b} {
+			c.seesState(n, Up)
+		}
+		a.seesState(c, Up)
+
+		if err := a.Kill("c1"); err != nil { // which does not let itself be killed
+			t.Error(err)
+		}
+		if err := c.Kill("none"); err == nil || !strings.Contains(err.Error(), `no live node has the tag "none"`) {
+			t.Errorf("nobody: %v", err)
+		}
+		if err := c.Kill("b1"); err != nil {
+			t.Error(err)
+		}
+		select {
+		case name := <-killed:
+			if name != "b" {
+				t.Errorf("%s was killed", name)
+			}
+		case <-time.After(patience):
+			t.Fatal("nobody was killed")
+		}
+		time.Sleep(time.Second)
+		if n := len(killed); n != 0 {
+			t.Errorf("%d more were killed", n)
+		}
+	})
 }
 
 // A message that is broken, or names another incarnation at the same address, ends nobody; nor does any one without OnKill.

@@ -86,6 +86,7 @@ func (s *searcher) dialled() map[string]int {
 }
 
 func TestRejoinerNeverGivesUpAndResolvesAnew(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newSearcher("seed.example:7946", "10.0.0.9:1000", "10.0.0.1:7946")
 		ctx, cancel := context.WithCancel(t.Context())
@@ -204,6 +205,7 @@ func TestRejoinerLeavesStrangersAloneForAWhile(t *testing.T) {
 }
 
 func TestTargetsAreBoundedAndEachHasItsTurn(t *testing.T) {
+	t.Parallel()
 	var seeds, lost []string
 	for i := range 100 {
 		seeds = append(seeds, netip.AddrPortFrom(netip.MustParseAddr("10.1.0.1"), uint16(1000+i)).String())
@@ -230,15 +232,17 @@ func TestTargetsAreBoundedAndEachHasItsTurn(t *testing.T) {
 // An incarnation that begins where another ended finds those who live of whom that knew, without
 // a join list.
 func TestFormerNodesAreFound(t *testing.T) {
-	b := start(t, nil, testConfig("b", "1"))
-	old := testConfig("a", "1")
-	old.Join = []string{b.Addr()}
-	a := start(t, nil, old)
-	allSee(a, b)
-	a.crash()
-	next := testConfig("a", "2")
-	next.Former = a.View()
-	allSee(start(t, nil, next), b)
+	bubble(t, func(t *testing.T, net *network) {
+		b := start(t, net, testConfig("b", "1"))
+		old := testConfig("a", "1")
+		old.Join = []string{b.Addr()}
+		a := start(t, net, old)
+		allSee(a, b)
+		a.crash()
+		next := testConfig("a", "2")
+		next.Former = a.View()
+		allSee(start(t, net, next), b)
+	})
 }
 
 // They are in its view before it runs: nobody who asks early takes them for gone.
