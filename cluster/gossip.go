@@ -178,7 +178,8 @@ func (g *gossip) leave(wait time.Duration) error {
 func (g *gossip) stop() error {
 	err := g.list.Shutdown()
 	g.transport.drain(time.Second)
-	timer := time.NewTimer(g.patience)
+	// A probe may have begun just now. It needs a moment after its timeout to report that it is failing.
+	timer := time.NewTimer(g.patience + g.patience/8)
 	<-timer.C
 	if failed := g.failing.Load(); failed != 0 {
 		timer.Reset(time.Until(g.began.Add(time.Duration(failed) + g.slowest)))
