@@ -1,0 +1,35 @@
+package cluster
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus/testutil"
+)
+
+func TestMetricsCountNodesByState(t *testing.T) {
+	bubble(t, func(t *testing.T, net *network) {
+		a := start(t, net, testConfig("a", "t1"))
+		join := func(name string) *node {
+			cfg := testConfig(name, "t1")
+			cfg.Join = []string{a.Addr()}
+			return start(t, net, cfg)
+		}
+		stays, leaves, crashes := join("b"), join("c"), join("d")
+		allSee(a, stays, leaves, crashes)
+		leaves.end()
+		crashes.crash()
+		a.seesState(leaves, Left)
+		a.seesState(crashes, Failed)
+		const want = `# HELP halley_cluster_nodes Known nodes, by state. A restarted node counts as a new one, and nodes that are gone are remembered for a while.
+# TYPE halley_cluster_nodes gauge
+halley_cluster_nodes{state="failed"} 1
+halley_cluster_nodes{state="leaving"} 0
+halley_cluster_nodes{state="left"} 1
+halley_cluster_nodes{state="up"} 2
+`
+		if err := testutil.CollectAndCompare(a.Collector(), strings.NewReader(want), "halley_cluster_nodes"); err != nil {
+			t.Error(err)
+		}
+	})
+}
