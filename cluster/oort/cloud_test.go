@@ -19,6 +19,7 @@ import (
 // Nobody sleeps between the reply to a subscribe and a publish elsewhere: fifty
 // channels, each used once.
 func TestChatCrossesBothWays(t *testing.T) {
+	t.Parallel()
 	n := trio(t, nil)
 	a, b, c := n[0].user(t), n[1].user(t), n[2].user(t)
 	for i := range 50 {
@@ -34,6 +35,7 @@ func TestChatCrossesBothWays(t *testing.T) {
 }
 
 func TestWildcardInterest(t *testing.T) {
+	t.Parallel()
 	n := trio(t, nil)
 	a, b := n[0].user(t), n[1].user(t)
 	a.subscribe("/room/*")
@@ -52,6 +54,7 @@ func TestWildcardInterest(t *testing.T) {
 }
 
 func TestUnsubscribeEndsInterest(t *testing.T) {
+	t.Parallel()
 	n := trio(t, nil)
 	a, second, b := n[0].user(t), n[0].user(t), n[1].user(t)
 	a.subscribe("/chat", "/fence")
@@ -74,6 +77,7 @@ func TestUnsubscribeEndsInterest(t *testing.T) {
 // Three comets in a ring of links: each message reaches each client once, in the
 // order of its publisher, and no comet passes on what another sent it.
 func TestOneHopAndOrder(t *testing.T) {
+	t.Parallel()
 	n := trio(t, nil)
 	users := [3]*user{n[0].user(t), n[1].user(t), n[2].user(t)}
 	for _, u := range users {
@@ -100,6 +104,7 @@ func TestOneHopAndOrder(t *testing.T) {
 }
 
 func TestStaticChannels(t *testing.T) {
+	t.Parallel()
 	n := trio(t, func(c *oort.Config) { c.Channels = []string{"/static/**"} })
 	b := n[1].user(t)
 	b.publish("/static/x", "1")
@@ -111,47 +116,52 @@ func TestStaticChannels(t *testing.T) {
 
 // One URL is enough: the others come to know each other by what is announced.
 func TestCloudGrowsFromOneURL(t *testing.T) {
-	first := start(t, plan{})
-	know := func(c *oort.Config) { c.Static = []string{first.url} }
-	second := start(t, plan{change: know})
-	third := start(t, plan{change: know})
-	mesh(t, first, second, third)
-	a, b := second.user(t), third.user(t)
-	a.subscribe("/chat")
-	b.publish("/chat", "1")
-	a.gets("/chat 1")
+	bubble(t, func(t *testing.T) {
+		first := start(t, plan{})
+		know := func(c *oort.Config) { c.Static = []string{first.url} }
+		second := start(t, plan{change: know})
+		third := start(t, plan{change: know})
+		mesh(t, first, second, third)
+		a, b := second.user(t), third.user(t)
+		a.subscribe("/chat")
+		b.publish("/chat", "1")
+		a.gets("/chat 1")
 
-	// Who says goodbye, and was only announced, is not dialled on.
-	third.stop()
-	for _, n := range []*node{first, second} {
-		eventually(t, func() bool { return len(n.cloud.Peers()) == 1 }, func() string {
-			return fmt.Sprintf("%s: %+v", n.url, n.cloud.Peers())
-		})
-	}
+		// Who says goodbye, and was only announced, is not dialled on.
+		third.stop()
+		for _, n := range []*node{first, second} {
+			eventually(t, func() bool { return len(n.cloud.Peers()) == 1 }, func() string {
+				return fmt.Sprintf("%s: %+v", n.url, n.cloud.Peers())
+			})
+		}
+	})
 }
 
 func TestWrongSecretIsRefused(t *testing.T) {
-	core, logs := observer.New(zap.WarnLevel)
-	good := start(t, plan{change: logTo(zap.New(core))})
-	bad := start(t, plan{change: func(c *oort.Config) { c.Secret, c.Static = "wrong", []string{good.url} }})
-	eventually(t, func() bool { return good.metric("halley_oort_refused_total", "secret") >= 2 },
-		func() string { return "the link is not tried again" })
-	eventually(t, func() bool { return bad.cloud.Peers()[0].State == oort.Refused },
-		func() string { return fmt.Sprintf("the link is %v", bad.cloud.Peers()) })
-	if p := good.cloud.Peers(); len(p) != 0 {
-		t.Errorf("the refused comet is connected back to: %+v", p)
-	}
-	if n := logs.FilterMessageSnippet("handshake is refused").Len(); n == 0 || n > 3 {
-		t.Errorf("%d log lines", n)
-	}
-	if got := bad.metric("halley_oort_links", "refused"); got != 1 {
-		t.Errorf("%v links refused", got)
-	}
+	bubble(t, func(t *testing.T) {
+		core, logs := observer.New(zap.WarnLevel)
+		good := start(t, plan{change: logTo(zap.New(core))})
+		bad := start(t, plan{change: func(c *oort.Config) { c.Secret, c.Static = "wrong", []string{good.url} }})
+		eventually(t, func() bool { return good.metric("halley_oort_refused_total", "secret") >= 2 },
+			func() string { return "the link is not tried again" })
+		eventually(t, func() bool { return bad.cloud.Peers()[0].State == oort.Refused },
+			func() string { return fmt.Sprintf("the link is %v", bad.cloud.Peers()) })
+		if p := good.cloud.Peers(); len(p) != 0 {
+			t.Errorf("the refused comet is connected back to: %+v", p)
+		}
+		if n := logs.FilterMessageSnippet("handshake is refused").Len(); n == 0 || n > 3 {
+			t.Errorf("%d log lines", n)
+		}
+		if got := bad.metric("halley_oort_links", "refused"); got != 1 {
+			t.Errorf("%v links refused", got)
+		}
+	})
 }
 
 // An ordinary client has no business with the cloud's channels, and what it
 // announces is not believed.
 func TestOrdinaryClientCannotUseClusterChannels(t *testing.T) {
+	t.Parallel()
 	n := trio(t, nil)
 	canary, err := net.Listen("tcp4", "127.0.0.1:0")
 	if err != nil {
@@ -229,28 +239,31 @@ func TestOrdinaryClientCannotUseClusterChannels(t *testing.T) {
 }
 
 func TestPeerRestartedAtTheSameURL(t *testing.T) {
-	a := start(t, plan{})
-	static := func(c *oort.Config) { c.Static = []string{a.url} }
-	b := start(t, plan{change: static})
-	mesh(t, a, b)
-	u := a.user(t)
-	u.subscribe("/chat")
-	old := b.cloud.ID()
-	b.stop()
-	again := start(t, plan{addr: b.addr, change: static})
-	if again.cloud.ID() == old {
-		t.Fatal("the oortId is the old one")
-	}
-	mesh(t, a, again)
-	again.user(t).publish("/chat", "1")
-	u.gets("/chat 1")
-	if p := a.cloud.Peers(); len(p) != 1 {
-		t.Errorf("peers: %+v", p)
-	}
+	bubble(t, func(t *testing.T) {
+		a := start(t, plan{})
+		static := func(c *oort.Config) { c.Static = []string{a.url} }
+		b := start(t, plan{change: static})
+		mesh(t, a, b)
+		u := a.user(t)
+		u.subscribe("/chat")
+		old := b.cloud.ID()
+		b.stop()
+		again := start(t, plan{addr: b.addr, change: static})
+		if again.cloud.ID() == old {
+			t.Fatal("the oortId is the old one")
+		}
+		mesh(t, a, again)
+		again.user(t).publish("/chat", "1")
+		u.gets("/chat 1")
+		if p := a.cloud.Peers(); len(p) != 1 {
+			t.Errorf("peers: %+v", p)
+		}
+	})
 }
 
 // Nothing is lost that is published at a comet from its first answer on.
 func TestFirstPublishAtAReturnedComet(t *testing.T) {
+	t.Parallel()
 	a := start(t, plan{})
 	know := func(c *oort.Config) { c.Static = []string{a.url} }
 	b := start(t, plan{change: know})
@@ -272,64 +285,59 @@ func TestFirstPublishAtAReturnedComet(t *testing.T) {
 
 // A peer that dies without a goodbye and comes back at its URL as another.
 func TestPeerCrashedAndCameBack(t *testing.T) {
-	pa, pb := newProxy(t), newProxy(t)
-	know := func(c *oort.Config) { c.Static = []string{pa.url(), pb.url()} }
-	a := start(t, plan{url: pa.url(), change: know})
-	b := start(t, plan{url: pb.url(), change: know})
-	pa.to(a)
-	pb.to(b)
-	mesh(t, a, b)
-	u := a.user(t)
-	u.subscribe("/chat")
+	bubble(t, func(t *testing.T) {
+		know := func(c *oort.Config) { c.Static = []string{"http://a:8080/cometd", "http://b:8080/cometd"} }
+		a := start(t, plan{addr: "a:8080", change: know})
+		b := start(t, plan{addr: "b:8080", change: know})
+		mesh(t, a, b)
+		u := a.user(t)
+		u.subscribe("/chat")
 
-	pa.cut(true)
-	pb.cut(true)
-	b.stop() // unheard
-	again := start(t, plan{url: pb.url(), change: know})
-	pb.to(again)
-	pa.cut(false)
-	pb.cut(false)
-	mesh(t, a, again)
-	again.user(t).publish("/chat", "1")
-	u.gets("/chat 1")
+		b.host.Kill()
+		b.stop() // unheard
+		again := start(t, plan{addr: b.addr, change: know})
+		mesh(t, a, again)
+		again.user(t).publish("/chat", "1")
+		u.gets("/chat 1")
+	})
 }
 
 func TestCutLinkHeals(t *testing.T) {
-	pa, pb := newProxy(t), newProxy(t)
-	m := newMembers()
-	a := start(t, plan{url: pa.url(), members: m})
-	b := start(t, plan{url: pb.url(), members: m})
-	pa.to(a)
-	pb.to(b)
-	m.set(a, b)
-	mesh(t, a, b)
-	u, v := a.user(t), b.user(t)
-	u.subscribe("/old")
-	u.subscribe("/kept")
+	bubble(t, func(t *testing.T) {
+		m := newMembers()
+		a := start(t, plan{members: m})
+		b := start(t, plan{members: m})
+		m.set(a, b)
+		mesh(t, a, b)
+		u, v := a.user(t), b.user(t)
+		u.subscribe("/old")
+		u.subscribe("/kept")
 
-	// What is subscribed while the link is down does not wait for it.
-	pb.cut(true)
-	eventually(t, func() bool { return !a.joined(b) }, func() string { return "the cut is not noticed" })
-	began := time.Now()
-	u.subscribe("/new")
-	if d := time.Since(began); d >= confirmTimeout {
-		t.Errorf("a subscribe waited %v for a link that is down", d)
-	}
-	u.unsubscribe("/old")
-	pb.cut(false)
-	mesh(t, a, b)
-	u.subscribe("/after") // behind it, /old is taken back
-	before := a.metric("halley_oort_received_total", "")
-	for _, ch := range []string{"/old", "/new", "/kept"} {
-		v.publish(ch, "1")
-	}
-	u.gets("/new 1", "/kept 1")
-	if got := a.metric("halley_oort_received_total", "") - before; got != 2 {
-		t.Errorf("%v messages came over the link, want 2", got)
-	}
+		// What is subscribed while the link is down does not wait for it.
+		heal := a.cutFrom(b)
+		eventually(t, func() bool { return !a.joined(b) }, func() string { return "the cut is not noticed" })
+		began := time.Now()
+		u.subscribe("/new")
+		if d := time.Since(began); d >= confirmTimeout {
+			t.Errorf("a subscribe waited %v for a link that is down", d)
+		}
+		u.unsubscribe("/old")
+		heal()
+		mesh(t, a, b)
+		u.subscribe("/after") // behind it, /old is taken back
+		before := a.metric("halley_oort_received_total", "")
+		for _, ch := range []string{"/old", "/new", "/kept"} {
+			v.publish(ch, "1")
+		}
+		u.gets("/new 1", "/kept 1")
+		if got := a.metric("halley_oort_received_total", "") - before; got != 2 {
+			t.Errorf("%v messages came over the link, want 2", got)
+		}
+	})
 }
 
 func TestDialIsTheirs(t *testing.T) {
+	t.Parallel()
 	dialled := make(chan string, 1000)
 	b := start(t, plan{})
 	a := start(t, plan{change: func(c *oort.Config) {
@@ -347,37 +355,40 @@ func TestDialIsTheirs(t *testing.T) {
 
 // A comet that the cluster no longer names is not dialled on.
 func TestGoneByTheCluster(t *testing.T) {
-	m := newMembers()
-	a := start(t, plan{members: m})
-	b := start(t, plan{members: m})
-	m.set(a, b)
-	mesh(t, a, b)
-	b.stop()
-	m.set(a)
-	eventually(t, func() bool { return len(a.cloud.Peers()) == 0 }, func() string { return fmt.Sprint(a.cloud.Peers()) })
+	bubble(t, func(t *testing.T) {
+		m := newMembers()
+		a := start(t, plan{members: m})
+		b := start(t, plan{members: m})
+		m.set(a, b)
+		mesh(t, a, b)
+		b.stop()
+		m.set(a)
+		eventually(t, func() bool { return len(a.cloud.Peers()) == 0 }, func() string { return fmt.Sprint(a.cloud.Peers()) })
+	})
 }
 
 // Two names of one comet in the list: one link carries, nothing comes twice.
 func TestTwoNamesOfOneComet(t *testing.T) {
-	alias := newProxy(t)
-	b := start(t, plan{change: func(c *oort.Config) { c.Aliases = []string{alias.url()} }})
-	alias.to(b)
-	a := start(t, plan{change: func(c *oort.Config) { c.Static = []string{b.url, alias.url()} }})
-	eventually(t, func() bool {
-		return a.metric("halley_oort_links", "joined") == 1 && a.metric("halley_oort_links", "duplicate") == 1
-	}, func() string { return fmt.Sprintf("%+v", a.cloud.Peers()) })
-	u, v := a.user(t), b.user(t)
-	u.subscribe("/chat")
-	v.publish("/chat", "1")
-	v.publish("/chat", "2")
-	u.gets("/chat 1", "/chat 2")
+	bubble(t, func(t *testing.T) {
+		alias := aliasOf(t, "b")
+		b := start(t, plan{addr: "b:8080", change: func(c *oort.Config) { c.Aliases = []string{alias} }})
+		a := start(t, plan{change: func(c *oort.Config) { c.Static = []string{b.url, alias} }})
+		eventually(t, func() bool {
+			return a.metric("halley_oort_links", "joined") == 1 && a.metric("halley_oort_links", "duplicate") == 1
+		}, func() string { return fmt.Sprintf("%+v", a.cloud.Peers()) })
+		u, v := a.user(t), b.user(t)
+		u.subscribe("/chat")
+		v.publish("/chat", "1")
+		v.publish("/chat", "2")
+		u.gets("/chat 1", "/chat 2")
+	})
 }
 
 func TestLinkToItself(t *testing.T) {
-	alias := newProxy(t)
-	a := start(t, plan{change: func(c *oort.Config) { c.Static = []string{alias.url()} }})
-	alias.to(a)
-	eventually(t, func() bool {
-		return a.metric("halley_oort_refused_total", "self") > 0 && len(a.cloud.Peers()) == 0
-	}, func() string { return fmt.Sprintf("%+v", a.cloud.Peers()) })
+	bubble(t, func(t *testing.T) {
+		a := start(t, plan{addr: "a:8080", change: func(c *oort.Config) { c.Static = []string{aliasOf(t, "a")} }})
+		eventually(t, func() bool {
+			return a.metric("halley_oort_refused_total", "self") > 0 && len(a.cloud.Peers()) == 0
+		}, func() string { return fmt.Sprintf("%+v", a.cloud.Peers()) })
+	})
 }

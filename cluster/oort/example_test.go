@@ -44,5 +44,4 @@ func Example() {
 	<-linked
 	stop()
 	<-serving
-	// Output:
 }

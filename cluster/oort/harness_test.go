@@ -4,11 +4,12 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
-	"io"
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -20,15 +21,75 @@ import (
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/cluster/oort"
 	"github.com/halleycomet/halley/comet"
+	"github.com/halleycomet/halley/internal/seam"
+	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // confirmTimeout is so long that whoever runs into it has failed.
 const confirmTimeout = 10 * time.Second
 
-// node is a comet with its cloud, on loopback.
+// latency is that of the networks in memory.
+const latency = time.Millisecond
+
+// networks has the *memnet.Network of each test that runs in a bubble, by its *testing.T.
+var networks sync.Map
+
+// bubble runs test in virtual time. Its nodes and users are on a network in memory, and links have their default pauses.
+func bubble(t *testing.T, test func(*testing.T)) {
+	t.Helper()
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		networks.Store(t, memnet.New(latency))
+		t.Cleanup(func() {
+			networks.Delete(t)
+			time.Sleep(time.Minute) // fasthttp's workers sleep out their last period
+		})
+		test(t)
+	})
+}
+
+// hostOf returns the test's host of that name, or nil outside a bubble.
+func hostOf(t *testing.T, name string) *memnet.Host {
+	if network, ok := networks.Load(t); ok {
+		return network.(*memnet.Network).Host(name)
+	}
+	return nil
+}
+
+const cometPort = 8080
+
+// cometCount numbers the hosts of comets.
+var cometCount atomic.Int64
+
+// listen listens at addr, or else at an address of its own. The host is nil on loopback.
+func listen(t *testing.T, addr string) (net.Listener, *memnet.Host, string) {
+	t.Helper()
+	var ln net.Listener
+	name, _, err := net.SplitHostPort(addr)
+	if err != nil {
+		name = fmt.Sprint("comet-", cometCount.Add(1))
+	}
+	host := hostOf(t, name)
+	if host != nil {
+		addr = fmt.Sprint(name, ":", cometPort)
+		ln, err = host.Listen(addr)
+	} else {
+		if addr == "" {
+			addr = testenv.Addr(t)
+		}
+		ln, err = net.Listen("tcp4", addr)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return ln, host, addr
+}
+
+// node is a comet with its cloud, on loopback or in a bubble.
 type node struct {
 	t      *testing.T
+	host   *memnet.Host // nil on loopback
 	url    string
 	addr   string
 	scheme string
@@ -50,14 +111,8 @@ type plan struct {
 
 func start(t *testing.T, p plan) *node {
 	t.Helper()
-	if p.addr == "" {
-		p.addr = testenv.Addr(t)
-	}
-	ln, err := net.Listen("tcp4", p.addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	n := &node{t: t, addr: ln.Addr().String(), scheme: "http"}
+	ln, host, addr := listen(t, p.addr)
+	n := &node{t: t, host: host, addr: addr, scheme: "http"}
 	if p.tls != nil {
 		n.scheme = "https"
 		ln = tls.NewListener(ln, p.tls)
@@ -70,14 +125,20 @@ func start(t *testing.T, p plan) *node {
 	if p.comet != nil {
 		p.comet(&ccfg)
 	}
+	var err error
 	if n.comet, err = comet.New(ccfg); err != nil {
 		t.Fatal(err)
 	}
 	cfg := oort.DefaultConfig()
 	cfg.URL, cfg.Secret = n.url, "secret"
-	cfg.MinBackoff, cfg.MaxBackoff = 10*time.Millisecond, 100*time.Millisecond
-	cfg.JoinRetry = 50 * time.Millisecond
 	cfg.ConfirmTimeout = confirmTimeout
+	ctx := context.WithoutCancel(t.Context())
+	if host != nil {
+		ctx, cfg.Dial = seam.WithHost(ctx, host), host.DialContext
+	} else {
+		cfg.MinBackoff, cfg.MaxBackoff = 10*time.Millisecond, 100*time.Millisecond
+		cfg.JoinRetry = 50 * time.Millisecond
+	}
 	if p.change != nil {
 		p.change(&cfg)
 	}
@@ -87,8 +148,8 @@ func start(t *testing.T, p plan) *node {
 	}
 	n.comet.SetCloud(n.cloud)
 
-	cometCtx, stopComet := context.WithCancel(context.WithoutCancel(t.Context()))
-	cloudCtx, stopCloud := context.WithCancel(context.WithoutCancel(t.Context()))
+	cometCtx, stopComet := context.WithCancel(ctx)
+	cloudCtx, stopCloud := context.WithCancel(ctx)
 	cometDone, cloudDone := make(chan error, 1), make(chan error, 1)
 	go func() { cometDone <- n.comet.Serve(cometCtx, ln) }()
 	go func() { cloudDone <- n.cloud.Run(cloudCtx) }()
@@ -106,6 +167,19 @@ func start(t *testing.T, p plan) *node {
 	})
 	t.Cleanup(n.stop)
 	return n
+}
+
+// aliasOf returns another URL of the host with that name in a bubble: the one with its IP address.
+func aliasOf(t *testing.T, name string) string {
+	return "http://" + hostOf(t, name).Addr(cometPort) + "/cometd"
+}
+
+// cutFrom breaks the links between two nodes in a bubble, and refuses new ones until heal is called.
+func (n *node) cutFrom(other *node) (heal func()) {
+	links := n.host.With(other.host)
+	links.Refuse()
+	links.Cut()
+	return links.Heal
 }
 
 // trio starts three comets that know each other by the cluster.
@@ -235,6 +309,9 @@ func (n *node) user(t *testing.T) *user {
 	up := sync.OnceFunc(func() { close(ready) })
 	cfg := client.DefaultConfig(n.scheme + "://" + n.addr + "/cometd")
 	cfg.TLS = n.trust
+	if host := hostOf(t, "users"); host != nil {
+		cfg.Dial, cfg.Proxy = host.DialContext, nil
+	}
 	cfg.OnConnect = up
 	cfg.OnMessage = func(m *bayeux.Message) { u.got <- m.Channel + " " + string(m.Data) }
 	var err error
@@ -291,90 +368,6 @@ func (u *user) gets(want ...string) {
 			u.t.Fatalf("did not get %q", w)
 		}
 	}
-}
-
-// proxy stands in front of a node, or of its successor, and can be cut.
-type proxy struct {
-	ln net.Listener
-	wg sync.WaitGroup
-
-	mu     sync.Mutex
-	target string
-	down   bool
-	conns  map[net.Conn]bool
-}
-
-func newProxy(t *testing.T) *proxy {
-	t.Helper()
-	ln, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := &proxy{ln: ln, conns: make(map[net.Conn]bool)}
-	p.wg.Go(p.accept)
-	t.Cleanup(func() {
-		ln.Close()
-		p.cut(true)
-		p.wg.Wait()
-	})
-	return p
-}
-
-func (p *proxy) url() string { return "http://" + p.ln.Addr().String() + "/cometd" }
-
-func (p *proxy) to(n *node) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.target = n.addr
-}
-
-// cut closes all connections; while down, new ones too.
-func (p *proxy) cut(down bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.down = down
-	for c := range p.conns {
-		c.Close()
-	}
-}
-
-func (p *proxy) accept() {
-	for {
-		in, err := p.ln.Accept()
-		if err != nil {
-			return
-		}
-		p.wg.Go(func() { p.pass(in) })
-	}
-}
-
-func (p *proxy) pass(in net.Conn) {
-	defer in.Close()
-	p.mu.Lock()
-	target, down := p.target, p.down
-	p.mu.Unlock()
-	if down {
-		return
-	}
-	out, err := net.Dial("tcp4", target)
-	if err != nil {
-		return
-	}
-	defer out.Close()
-	p.mu.Lock()
-	p.conns[in], p.conns[out] = true, true
-	down = p.down
-	p.mu.Unlock()
-	if !down {
-		var wg sync.WaitGroup
-		wg.Go(func() { io.Copy(out, in); out.Close(); in.Close() })
-		wg.Go(func() { io.Copy(in, out); out.Close(); in.Close() })
-		wg.Wait()
-	}
-	p.mu.Lock()
-	delete(p.conns, in)
-	delete(p.conns, out)
-	p.mu.Unlock()
 }
 
 func logTo(l *zap.Logger) func(*oort.Config) { return func(c *oort.Config) { c.Log = l } }

@@ -16,6 +16,7 @@ import (
 
 // What a comet takes from its clients reaches the other comets, however large it is.
 func TestLargeMessagesCross(t *testing.T) {
+	t.Parallel()
 	m := newMembers()
 	large := func(c *comet.Config) { c.MaxMessageSize, c.MaxQueueBytes = 8<<20, 64<<20 }
 	a := start(t, plan{members: m, comet: large})
@@ -48,6 +49,7 @@ func TestLargeMessagesCross(t *testing.T) {
 // A comet that takes less says so: what is too large for it is dropped with a word, and
 // the link stands.
 func TestTooLargeForTheOtherComet(t *testing.T) {
+	t.Parallel()
 	m := newMembers()
 	core, said := observer.New(zap.InfoLevel)
 	a := start(t, plan{members: m, comet: func(c *comet.Config) {

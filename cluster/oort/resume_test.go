@@ -1,8 +1,9 @@
 package oort_test
 
 import (
-	"crypto/tls"
+	"context"
 	"fmt"
+	"net"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -10,12 +11,10 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/cluster/oort"
 	"github.com/halleycomet/halley/comet"
-	"github.com/halleycomet/halley/internal/tlsfiles"
 	"github.com/halleycomet/halley/internal/tlstest"
 )
 
@@ -76,55 +75,78 @@ func (s *stream) arrived(missing int) {
 // What is published while the connection of a link breaks, again and again, arrives once
 // and in order.
 func TestCutsLoseNothing(t *testing.T) {
-	authority := tlstest.New(t)
-	pair, err := tlsfiles.Load(authority.Pair(t, t.TempDir(), time.Now().Add(time.Hour)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	trust, err := tlsfiles.Client(authority.File)
-	if err != nil {
-		t.Fatal(err)
-	}
+	t.Parallel()
 	for _, tt := range []struct {
 		name   string
-		tls    *tls.Config
+		tls    bool
 		change func(*comet.Config)
 	}{
 		{name: "plain"},
-		{name: "TLS", tls: pair.Server()},
+		{name: "TLS", tls: true},
 		{name: "long-polling", change: func(c *comet.Config) { c.AllowedTransports = []string{"long-polling"} }},
 		{name: "several messages in a frame", change: func(c *comet.Config) { c.WebSocketMessagesPerFrame = 0 }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			p, m := newProxy(t), newMembers()
-			trusting := func(c *oort.Config) { c.TLS = trust }
-			url := p.url()
-			if tt.tls != nil {
-				url = strings.Replace(url, "http:", "https:", 1)
-			}
-			a := start(t, plan{members: m, url: url, tls: tt.tls, change: trusting, comet: tt.change})
-			p.to(a)
-			core, said := observer.New(zap.InfoLevel)
-			b := start(t, plan{
-				members: m,
-				change:  func(c *oort.Config) { c.TLS, c.Log = trust, zap.New(core) },
-				comet:   func(c *comet.Config) { c.MaxQueue = 100_000 }, // what was missing comes at once
-			})
-			m.set(a, b)
-			mesh(t, a, b)
-			broke := func() int { return said.FilterMessageSnippet("connection broke").Len() }
-			s := newStream(t, a, b)
-			for cuts := 0; broke() < 5; cuts++ { // polling, it may be between two requests
-				if cuts == 100 {
-					t.Fatalf("cut %d times, the link broke %d times", cuts, broke())
+			bubble(t, func(t *testing.T) {
+				m := newMembers()
+				from, trusting := plan{members: m}, func(*oort.Config) {}
+				if tt.tls {
+					authority := tlstest.New(t)
+					from = secure(t, m, authority, authority, zap.NewNop())
+					trusting = from.change
 				}
-				s.publish(5000, 200)
-				s.arrived(4000) // a part is on its way
-				p.cut(false)
-				s.publish(1000, 200)
-				s.arrived(500) // over another connection
-			}
-			s.arrived(0)
+				from.addr, from.comet = "localhost:8080", tt.change // the name in the certificate
+				a, b := start(t, from), start(t, plan{members: m, change: trusting})
+				m.set(a, b)
+				mesh(t, a, b)
+				s := newStream(t, a, b)
+				for range 5 {
+					s.publish(200, 200)
+					time.Sleep(latency / 2)
+					s.publish(200, 200)
+					time.Sleep(latency * 3 / 4) // the first have arrived, but a has not heard so
+					if came := int(s.came.Load()); came == s.sent {
+						t.Fatal("nothing is on its way")
+					}
+					a.host.With(b.host).Cut()
+					s.publish(200, 200)
+					s.arrived(0)
+					time.Sleep(time.Second)
+				}
+			})
 		})
 	}
+}
+
+// Likewise with the kernel's sockets, for which a comet has another writer.
+func TestCutSocketsLoseNothing(t *testing.T) {
+	t.Parallel()
+	m, dialled := newMembers(), make(chan net.Conn, 100)
+	a := start(t, plan{members: m})
+	b := start(t, plan{
+		members: m,
+		comet:   func(c *comet.Config) { c.MaxQueue = 100_000 }, // what was missing comes at once
+		change: func(c *oort.Config) {
+			c.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+				conn, err := new(net.Dialer).DialContext(ctx, network, address)
+				if err == nil {
+					dialled <- conn
+				}
+				return conn, err
+			}
+		},
+	})
+	m.set(a, b)
+	mesh(t, a, b)
+	s := newStream(t, a, b)
+	for range 3 {
+		s.publish(5000, 200)
+		s.arrived(4000) // a part is on its way
+		for len(dialled) > 0 {
+			(<-dialled).Close()
+		}
+		s.publish(1000, 200)
+		s.arrived(500) // over another connection
+	}
+	s.arrived(0)
 }

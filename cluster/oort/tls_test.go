@@ -29,6 +29,7 @@ func secure(t *testing.T, m oort.Members, of, trusted *tlstest.Authority, log *z
 }
 
 func TestLinksOverTLS(t *testing.T) {
+	t.Parallel()
 	authority, m := tlstest.New(t), newMembers()
 	a := start(t, secure(t, m, authority, authority, zap.NewNop()))
 	b := start(t, secure(t, m, authority, authority, zap.NewNop()))
@@ -43,6 +44,7 @@ func TestLinksOverTLS(t *testing.T) {
 // A comet whose certificate comes from elsewhere gets no link, and the log says why,
 // once, though gossip and not the configuration named it.
 func TestUntrustedComet(t *testing.T) {
+	t.Parallel()
 	ours, theirs, m := tlstest.New(t), tlstest.New(t), newMembers()
 	core, said := observer.New(zap.WarnLevel)
 	a := start(t, secure(t, m, ours, ours, zap.New(core)))

@@ -9,10 +9,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
-	"github.com/halleycomet/halley/internal/testenv"
+	"github.com/halleycomet/halley/internal/test/memnet"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 )
@@ -20,8 +21,9 @@ import (
 // javaPeer is a comet written down: long-polling alone, it answers as CometD does
 // and keeps what it was sent.
 type javaPeer struct {
-	t   *testing.T
-	srv *httptest.Server
+	t    *testing.T
+	host *memnet.Host
+	ours *memnet.Host // where the cloud under test runs
 
 	// got has every message but connects; each batch ends with an empty one.
 	got chan bayeux.Message
@@ -35,12 +37,29 @@ type javaPeer struct {
 
 func newJavaPeer(t *testing.T) *javaPeer {
 	p := &javaPeer{t: t, got: make(chan bayeux.Message, 1000), deliver: make(chan string, 100), advice: `{"reconnect":"none","interval":0}`}
-	p.srv = httptest.NewServer(http.HandlerFunc(p.serve))
-	t.Cleanup(p.srv.Close)
+	network := memnet.New(time.Millisecond)
+	p.host, p.ours = network.Host("java"), network.Host("ours")
+	p.listen(8080, p.serve)
 	return p
 }
 
-func (p *javaPeer) url() string { return p.srv.URL + "/cometd" }
+// listen serves HTTP on a port of the peer's host, and returns the Oort URL.
+func (p *javaPeer) listen(port uint16, handler http.HandlerFunc) string {
+	p.t.Helper()
+	ln, err := p.host.Listen(p.host.Addr(port))
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	server := &http.Server{Handler: handler}
+	go server.Serve(ln)
+	p.t.Cleanup(func() { server.Close() })
+	return "http://" + ln.Addr().String() + "/cometd"
+}
+
+func (p *javaPeer) url() string { return "http://" + p.host.Addr(8080) + "/cometd" }
+
+// known makes a cloud dial the peer.
+func (p *javaPeer) known(cfg *Config) { cfg.Static, cfg.Dial = []string{p.url()}, p.ours.DialContext }
 
 func (p *javaPeer) refuseIf(f func(*bayeux.Message) string) {
 	p.mu.Lock()
@@ -102,7 +121,7 @@ func (p *javaPeer) answer(ctx context.Context, m *bayeux.Message) []string {
 func (p *javaPeer) batch() []bayeux.Message {
 	p.t.Helper()
 	var out []bayeux.Message
-	deadline := time.After(10 * time.Second)
+	deadline := time.After(2 * DefaultConfig().MaxBackoff)
 	for {
 		select {
 		case m := <-p.got:
@@ -128,9 +147,7 @@ func lines(msgs []bayeux.Message) []string {
 func runCloud(t *testing.T, p *javaPeer, change func(*Config)) (*Cloud, *fakeComet) {
 	t.Helper()
 	c, f := newTestCloud(t, func(cfg *Config) {
-		cfg.Static = []string{p.url()}
-		cfg.JoinRetry = 20 * time.Millisecond
-		cfg.MinBackoff, cfg.MaxBackoff = 5*time.Millisecond, 20*time.Millisecond
+		p.known(cfg)
 		if change != nil {
 			change(cfg)
 		}
@@ -159,132 +176,141 @@ func (p *javaPeer) shakes(c *Cloud) {
 }
 
 func TestHandshakeAndJoinOnTheWire(t *testing.T) {
-	p := newJavaPeer(t)
-	c, f := runCloud(t, p, func(cfg *Config) { cfg.Channels = []string{"/static/**"} })
-	c.Interest("/chat", true)
+	synctest.Test(t, func(t *testing.T) {
+		p := newJavaPeer(t)
+		c, f := runCloud(t, p, func(cfg *Config) { cfg.Channels = []string{"/static/**"} })
+		c.Interest("/chat", true)
 
-	shake := p.batch()
-	if len(shake) != 1 || shake[0].Channel != bayeux.MetaHandshake {
-		t.Fatalf("first came %q", lines(shake))
-	}
-	want := `{"org.cometd.oort":{"oortURL":"` + urlA + `","oortId":"` + c.ID() + `","oortSecret":"` + encodeSecret("s") + `","cometURL":"` + p.url() + `"},"halley.received":0,"halley.maxMessageSize":16777216}`
-	if got := string(shake[0].Ext); got != want {
-		t.Errorf("ext  %s\nwant %s", got, want)
-	}
-	if got := string(shake[0].SupportedConnectionTypes); got != `["long-polling"]` { // the WebSocket did not open
-		t.Errorf("supportedConnectionTypes %s", got)
-	}
+		shake := p.batch()
+		if len(shake) != 1 || shake[0].Channel != bayeux.MetaHandshake {
+			t.Fatalf("first came %q", lines(shake))
+		}
+		want := `{"org.cometd.oort":{"oortURL":"` + urlA + `","oortId":"` + c.ID() + `","oortSecret":"` + encodeSecret("s") + `","cometURL":"` + p.url() + `"},"halley.received":0,"halley.maxMessageSize":16777216}`
+		if got := string(shake[0].Ext); got != want {
+			t.Errorf("ext  %s\nwant %s", got, want)
+		}
+		if got := string(shake[0].SupportedConnectionTypes); got != `["long-polling"]` { // the WebSocket did not open
+			t.Errorf("supportedConnectionTypes %s", got)
+		}
 
-	p.shakes(c)
-	equal(t, "the join", lines(p.batch()), []string{
-		"/meta/subscribe /oort/cloud", "/meta/subscribe /chat", "/meta/subscribe /static/**",
-		`/oort/cloud ["` + p.url() + `"]`,
-		`/service/oort {"oortId":"` + c.ID() + `","oortURL":"` + urlA + `"}`,
+		p.shakes(c)
+		equal(t, "the join", lines(p.batch()), []string{
+			"/meta/subscribe /oort/cloud", "/meta/subscribe /chat", "/meta/subscribe /static/**",
+			`/oort/cloud ["` + p.url() + `"]`,
+			`/service/oort {"oortId":"` + c.ID() + `","oortURL":"` + urlA + `"}`,
+		})
+		c.Interest("/more", true)
+		c.Confirmed(t.Context(), "/more")
+		equal(t, "afterwards", lines(p.batch()), []string{"/meta/subscribe /more"})
+		c.Interest("/chat", false)
+		equal(t, "afterwards", lines(p.batch()), []string{"/meta/unsubscribe /chat"})
+
+		p.deliver <- `{"channel":"/oort/cloud","data":["http://evil.example/"]},{"channel":"/service/oort","data":{}},{"channel":"/seti/all","data":1},{"channel":"/more","data":{"a":1},"ext":{"e":2}}`
+		p.deliver <- `{"channel":"/more","data":2}`
+		eventually(t, func() bool {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			return len(f.delivered) == 2
+		})
+		equal(t, "delivered", f.delivered, []string{`/more {"a":1}`, "/more 2"})
+		if n := c.counts.dropped[DropCluster].Load() + c.counts.dropped[DropNotBroadcast].Load(); n != 3 {
+			t.Errorf("%d dropped", n)
+		}
+		equal(t, "links", c.linkURLs(), []string{p.url()})
 	})
-	c.Interest("/more", true)
-	c.Confirmed(t.Context(), "/more")
-	equal(t, "afterwards", lines(p.batch()), []string{"/meta/subscribe /more"})
-	c.Interest("/chat", false)
-	equal(t, "afterwards", lines(p.batch()), []string{"/meta/unsubscribe /chat"})
-
-	p.deliver <- `{"channel":"/oort/cloud","data":["http://evil.example/"]},{"channel":"/service/oort","data":{}},{"channel":"/seti/all","data":1},{"channel":"/more","data":{"a":1},"ext":{"e":2}}`
-	p.deliver <- `{"channel":"/more","data":2}`
-	eventually(t, func() bool {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		return len(f.delivered) == 2
-	})
-	equal(t, "delivered", f.delivered, []string{`/more {"a":1}`, "/more 2"})
-	if n := c.counts.dropped[DropCluster].Load() + c.counts.dropped[DropNotBroadcast].Load(); n != 3 {
-		t.Errorf("%d dropped", n)
-	}
-	equal(t, "links", c.linkURLs(), []string{p.url()})
 }
 
 func TestGoodbyeOnTheWire(t *testing.T) {
-	p := newJavaPeer(t)
-	c, _ := newTestCloud(t, func(cfg *Config) { cfg.Static = []string{p.url()} })
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error)
-	go func() { done <- c.Run(ctx) }()
-	p.batch() // the handshake
-	p.shakes(c)
-	p.batch() // the join
-	eventually(t, func() bool { return c.stateOf(p.url()) == Joined })
-	cancel()
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
-	equal(t, "at the end", lines(p.batch()), []string{"/meta/disconnect "})
+	synctest.Test(t, func(t *testing.T) {
+		p := newJavaPeer(t)
+		c, _ := newTestCloud(t, p.known)
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error)
+		go func() { done <- c.Run(ctx) }()
+		p.batch() // the handshake
+		p.shakes(c)
+		p.batch() // the join
+		eventually(t, func() bool { return c.stateOf(p.url()) == Joined })
+		cancel()
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+		equal(t, "at the end", lines(p.batch()), []string{"/meta/disconnect "})
+	})
 }
 
 // A peer that no longer answers does not keep us.
 func TestGoodbyeIsBounded(t *testing.T) {
-	p := newJavaPeer(t)
-	hang := make(chan struct{})
-	t.Cleanup(func() { close(hang) }) // before the server is closed
-	c, _ := newTestCloud(t, func(cfg *Config) { cfg.Static, cfg.LeaveTimeout = []string{p.url()}, 50*time.Millisecond })
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error)
-	go func() { done <- c.Run(ctx) }()
-	p.batch()
-	eventually(t, func() bool { return c.stateOf(p.url()) == Handshaken })
-	p.refuseIf(func(*bayeux.Message) string { <-hang; return "" })
-	cancel()
-	began := time.Now()
-	<-done
-	if d := time.Since(began); d > testenv.Bound(time.Second) {
-		t.Errorf("the goodbye took %v", d)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		p := newJavaPeer(t)
+		c, _ := newTestCloud(t, p.known)
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error)
+		go func() { done <- c.Run(ctx) }()
+		p.batch()
+		eventually(t, func() bool { return c.stateOf(p.url()) == Handshaken })
+		p.host.Freeze()
+		cancel()
+		began := time.Now()
+		<-done
+		if d := time.Since(began); d != c.cfg.LeaveTimeout {
+			t.Errorf("the goodbye took %v", d)
+		}
+	})
 }
 
 func TestJoinIsRepeatedUntilItIsTaken(t *testing.T) {
-	p := newJavaPeer(t)
-	refusals := 2
-	p.refuseIf(func(m *bayeux.Message) string {
-		if m.Channel == channelJoin && refusals > 0 {
-			refusals--
-			return "403::not_yet"
+	synctest.Test(t, func(t *testing.T) {
+		p := newJavaPeer(t)
+		refusals := 2
+		p.refuseIf(func(m *bayeux.Message) string {
+			if m.Channel == channelJoin && refusals > 0 {
+				refusals--
+				return "403::not_yet"
+			}
+			return ""
+		})
+		p.advice = `{"reconnect":"retry","interval":0}`
+		c, _ := runCloud(t, p, nil)
+		p.batch()
+		p.shakes(c)
+		first := lines(p.batch())
+		for range 2 {
+			equal(t, "the repeated join", lines(p.batch()), first)
 		}
-		return ""
+		eventually(t, func() bool { return c.stateOf(p.url()) == Joined })
 	})
-	p.advice = `{"reconnect":"retry","interval":0}`
-	c, _ := runCloud(t, p, nil)
-	p.batch()
-	p.shakes(c)
-	first := lines(p.batch())
-	for range 2 {
-		equal(t, "the repeated join", lines(p.batch()), first)
-	}
-	eventually(t, func() bool { return c.stateOf(p.url()) == Joined })
 }
 
 // An ordinary CometD server answers without Oort's ext, and is left in peace.
 func TestServerWithoutOortIsNotJoined(t *testing.T) {
-	core, logs := observer.New(zap.WarnLevel)
-	p := newJavaPeer(t)
-	plain := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		rec := httptest.NewRecorder()
-		p.serve(rec, r)
-		w.WriteHeader(rec.Code)
-		io.WriteString(w, strings.Replace(rec.Body.String(), ExtKey, "something else", 1))
-	}))
-	t.Cleanup(plain.Close)
-	c, _ := runCloud(t, p, func(cfg *Config) {
-		cfg.Static = []string{plain.URL + "/cometd"}
-		cfg.Log = zap.New(core)
+	synctest.Test(t, func(t *testing.T) {
+		core, logs := observer.New(zap.WarnLevel)
+		p := newJavaPeer(t)
+		plain := p.listen(8081, func(w http.ResponseWriter, r *http.Request) {
+			rec := httptest.NewRecorder()
+			p.serve(rec, r)
+			w.WriteHeader(rec.Code)
+			io.WriteString(w, strings.Replace(rec.Body.String(), ExtKey, "something else", 1))
+		})
+		c, _ := runCloud(t, p, func(cfg *Config) {
+			cfg.Static = []string{plain}
+			cfg.Log = zap.New(core)
+		})
+		p.batch()
+		eventually(t, func() bool { return logs.FilterMessageSnippet("no Oort comet").Len() == 1 })
+		if got := c.stateOf(plain); got != Handshaken {
+			t.Errorf("link is %v", got)
+		}
 	})
-	p.batch()
-	eventually(t, func() bool { return logs.FilterMessageSnippet("no Oort comet").Len() == 1 })
-	if got := c.stateOf(plain.URL + "/cometd"); got != Handshaken {
-		t.Errorf("link is %v", got)
-	}
 }
 
 // Whatever the peer advises: "none" is what released comets and CometD say.
 func TestRefusedLinkIsTriedAgainAndLoggedOnce(t *testing.T) {
 	for _, advice := range []string{"none", "handshake", "retry"} {
-		t.Run(advice, func(t *testing.T) { testRefusedLink(t, advice) })
+		t.Run(advice, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { testRefusedLink(t, advice) })
+		})
 	}
 }
 
