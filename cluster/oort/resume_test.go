@@ -100,11 +100,11 @@ func TestCutsLoseNothing(t *testing.T) {
 				m.set(a, b)
 				mesh(t, a, b)
 				s := newStream(t, a, b)
-				for range 5 {
+				for gap := time.Duration(0); gap < 3*latency; gap += latency / 2 { // the cut meets each part of a round trip
 					s.publish(200, 200)
-					time.Sleep(latency / 2)
+					time.Sleep(gap)
 					s.publish(200, 200)
-					time.Sleep(latency * 3 / 4) // the first have arrived, but a has not heard so
+					time.Sleep(latency * 3 / 4)
 					if came := int(s.came.Load()); came == s.sent {
 						t.Fatal("nothing is on its way")
 					}

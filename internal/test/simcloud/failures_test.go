@@ -140,7 +140,12 @@ func TestNoCometIsHealthy(t *testing.T) {
 
 func TestBrokenLinkLosesNothing(t *testing.T) {
 	for name, fault := range map[string]func(*scene){
-		"cut":     func(s *scene) { s.links().Cut() },
+		"reset": func(s *scene) {
+			s.links().Swallow()
+			time.Sleep(time.Second) // numbers are on their way
+			s.links().Cut()
+			s.links().Heal()
+		},
 		"refused": func(s *scene) { s.links().Refuse(); s.links().Cut() },
 		"silent":  func(s *scene) { s.links().Swallow() },
 	} {
