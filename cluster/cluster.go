@@ -29,7 +29,6 @@ type Cluster struct {
 	logs    *logs
 	started chan struct{}
 	synced  chan struct{}
-	reach   func(addr string) error // test hook that simulates partitions; otherwise nil
 
 	ran  atomic.Bool
 	addr atomic.Pointer[string] // set before started is closed
@@ -77,7 +76,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	}
 	defer c.logs.closed.Store(true)
 	defer c.hub.close()
-	g, err := startGossip(ctx, &c.cfg, delegate{local: c.local, inbox: c.inbox, onKill: c.cfg.OnKill}, c.logs, c.reach)
+	g, err := startGossip(ctx, &c.cfg, delegate{local: c.local, inbox: c.inbox, onKill: c.cfg.OnKill}, c.logs)
 	if err != nil {
 		return err
 	}

@@ -65,7 +65,7 @@ func eventOf(n *memberlist.Node, gone bool) event {
 }
 
 // startGossip binds, and begins to listen and to gossip.
-func startGossip(ctx context.Context, cfg *Config, d delegate, out *logs, reach func(string) error) (*gossip, error) {
+func startGossip(ctx context.Context, cfg *Config, d delegate, out *logs) (*gossip, error) {
 	host, port, _ := splitAddr(cfg.Bind, 0)
 	ip, err := resolveOne(ctx, host)
 	if err != nil {
@@ -82,7 +82,7 @@ func startGossip(ctx context.Context, cfg *Config, d delegate, out *logs, reach 
 		return nil, errors.Join(fmt.Errorf("cluster: advertise %q: %w", cfg.Advertise, err), inner.Shutdown())
 	}
 	t := &transport{
-		net: inner, advertise: advertise, maxStreams: cfg.MaxStreams, count: out.count, reach: reach,
+		net: inner, advertise: advertise, maxStreams: cfg.MaxStreams, count: out.count,
 	}
 	t.start()
 	g := &gossip{

@@ -20,8 +20,7 @@ type transport struct {
 	advertise  netip.AddrPort
 	maxStreams int
 	count      *counters
-	reach      func(addr string) error // test hook that simulates partitions; otherwise nil
-	ctx        context.Context         // cancelled by stopDials
+	ctx        context.Context // cancelled by stopDials
 	stopDials  context.CancelFunc
 	done       chan struct{} // closed by Shutdown
 	accepted   chan net.Conn
@@ -138,9 +137,6 @@ func (t *transport) WriteTo(b []byte, addr string) (time.Time, error) {
 }
 
 func (t *transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
-	if t.reach != nil && t.reach(a.Addr) != nil {
-		return time.Now(), nil //nolint:nilerr // a cut network swallows packets and tells nobody
-	}
 	return t.net.WriteToAddress(b, a)
 }
 
@@ -149,11 +145,6 @@ func (t *transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 }
 
 func (t *transport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	if t.reach != nil {
-		if err := t.reach(a.Addr); err != nil {
-			return nil, err
-		}
-	}
 	ctx, cancel := context.WithTimeout(t.ctx, timeout)
 	defer cancel()
 	raw, err := t.net.DialContext(ctx, "tcp", a.Addr)

@@ -38,6 +38,7 @@ type link struct {
 	goodbye       time.Time // when the peer said goodbye; zero: it did not
 	peerID        string    // who answered the last handshake
 	peerURL       string    // and what it calls itself
+	formerID      string    // peerID of the last session that has ended
 	duplicateOf   *link     // in Duplicate: the link that carries everything
 	session       uint64    // incremented for each session or resumption, to discard stale results
 	subscriptions map[string]subscription

@@ -1,6 +1,7 @@
 package oort
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
@@ -30,9 +31,9 @@ func (l *link) onHandshake(r client.Reply) {
 		return
 	}
 	for _, other := range c.links {
-		if other != l && other.peerID == ext.ID && other.state != Duplicate && other.state != Closed &&
-			(other.state.connected() || other.state == Broken) {
-			// The peer has dropped the older session, as newer ones win there.
+		if other != l && cmp.Or(other.peerID, other.formerID) == ext.ID && other.state != Duplicate && other.state != Closed {
+			// The peer has dropped the older session, as newer ones win there. The older link may have
+			// heard so already. If it went on dialling, the two would oust each other for ever.
 			c.log.Info("two links lead to one comet; the newer stays", zap.String("url", ext.URL),
 				zap.String("older", other.url), zap.String("newer", l.url))
 			other.duplicateOf = l
@@ -116,6 +117,7 @@ func (c *Cloud) transition(l *link, e event) {
 	switch l.state {
 	case Dialing, Refused, Closed:
 		l.session++
+		l.formerID = cmp.Or(l.peerID, l.formerID)
 		l.peerID, l.peerURL = "", ""
 		clear(l.subscriptions)
 		clear(l.dirty)

@@ -126,3 +126,15 @@ func TestTwins(t *testing.T) {
 		t.Errorf("older is %v after the newer has gone", older.state)
 	}
 }
+
+// The peer ends the older session before its reply to the newer handshake arrives.
+func TestTwinWhoseSessionHasJustEnded(t *testing.T) {
+	const alias = "http://b.example/cometd"
+	c, _ := newTestCloud(t, func(cfg *Config) { cfg.Static = []string{alias} })
+	older := c.joinedLink(alias, "id-b")
+	older.connectionChanged(evEnded)
+	c.ensure(urlB, "", time.Now()).onHandshake(shakesBack(t, urlB, "id-b"))
+	if older.state != Duplicate {
+		t.Errorf("older is %v, and would end the session of the newer", older.state)
+	}
+}
