@@ -314,7 +314,7 @@ func TestLateWordOnASocketWithoutComet(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, frame, err := conn.ReadMessage()
-		if back && !websocket.IsCloseError(err, 1013) || !back && !strings.Contains(string(frame), "503::no_comet") {
+		if back && !websocket.IsCloseError(err, 1013) || !back && !strings.Contains(string(frame), "402::session_unknown") {
 			t.Errorf("a comet is back: %v: %s, %v", back, frame, err)
 		}
 		conn.Close()

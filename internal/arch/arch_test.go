@@ -29,10 +29,9 @@ var rules = []rule{
 		imports: []string{"internal/cli", "internal/node", "github.com/spf13/pflag"},
 	},
 	{name: "only the cluster gossips", except: []string{"cluster"}, imports: []string{"github.com/hashicorp/memberlist"}},
-	{
-		name:    "the programs have one WebSocket codec, and nothing of the tests",
-		imports: []string{"github.com/fasthttp/websocket", "testing", "e2e"},
-	},
+	{name: "the programs have one WebSocket codec", imports: []string{"github.com/fasthttp/websocket"}},
+	// Package contain asks whether it runs in a test, so that tests still fail on a panic.
+	{name: "the programs have nothing of the tests", except: []string{"internal/contain"}, imports: []string{"testing", "e2e"}},
 }
 
 func (r rule) forbids(pkg, imported string) bool {
