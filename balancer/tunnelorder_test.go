@@ -53,7 +53,7 @@ func (l *leaving) hearsClose() {
 	if _, err := io.ReadFull(l.comet, got); err != nil || got[0] != 0x88 || got[1] < 0x82 {
 		l.t.Fatalf("no masked close frame: % x %v", got, err)
 	}
-	got = append(got, make([]byte, 4+got[1]&0x7f)...)
+	got = slices.Concat(got, make([]byte, 4+got[1]&0x7f))
 	if _, err := io.ReadFull(l.comet, got[2:]); err != nil {
 		l.t.Fatal(err)
 	}
