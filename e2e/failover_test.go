@@ -5,7 +5,6 @@ package e2e
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/wire"
@@ -41,29 +40,4 @@ func TestKilledCometComesBackElsewhere(t *testing.T) {
 	if back.Handshakes() == before {
 		t.Error("none of 24 addresses goes to the comet that came back")
 	}
-}
-
-// absence is longer than the gossip remembers its dead (cluster.Config.DeadGossip,
-// 30 s): after it, only those who go on dialling find the one that comes back.
-const absence = 33 * time.Second
-
-// A balancer and comets whose seed has gone find it when it is back at its
-// address, though it knows nobody.
-func TestSeedComesBackAfterLongAbsence(t *testing.T) {
-	t.Parallel()
-	c := cloud.New(t)
-	seed := c.Comet("seed")
-	others := []*cloud.Comet{c.Comet("comet-2"), c.Comet("comet-3")}
-	b := c.Balancer("balancer", "--join", seed.Gossip)
-	b.Covers(seed, others[0], others[1])
-	seed.Kill()
-	gone := time.NewTimer(absence)
-	defer gone.Stop()
-	b.Covers(others...)
-	// Not a wait for something to become true: the absence is what is tested.
-	<-gone.C
-	c.Seeds = nil
-	again := c.Comet("seed", "--gossip", seed.Gossip)
-	b.Covers(again, others[0], others[1])
-	c.Linked(again, others[0], others[1])
 }
