@@ -216,11 +216,5 @@ func wait(tb testing.TB, what string, ch <-chan struct{}) {
 // eventually waits for a condition that has no channel to wait for.
 func eventually(tb testing.TB, what string, cond func() bool) {
 	tb.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(patience); !cond(); <-tick.C {
-		if time.Now().After(end) {
-			tb.Fatalf("%s did not happen", what)
-		}
-	}
+	testenv.Until(tb, patience, what, cond)
 }

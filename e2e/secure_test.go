@@ -17,6 +17,7 @@ import (
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/internal/testenv"
 	"github.com/halleycomet/halley/internal/tlsfiles"
 	"github.com/halleycomet/halley/internal/tlstest"
 )
@@ -85,14 +86,9 @@ func come(t *testing.T, url string, trust *tls.Config, transport client.Transpor
 	return b
 }
 
-func next[T any](t *testing.T, what string, from <-chan T) (v T) {
+func next[T any](t *testing.T, what string, from <-chan T) T {
 	t.Helper()
-	select {
-	case v = <-from:
-	case <-time.After(proc.Patience):
-		t.Fatalf("not within %v: %s", proc.Patience, what)
-	}
-	return v
+	return testenv.Receive(t, proc.Patience, what, from)
 }
 
 // Two comets that speak TLS, to their clients and to each other, ask for tokens and

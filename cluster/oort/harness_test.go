@@ -224,17 +224,7 @@ func mesh(t *testing.T, nodes ...*node) {
 // eventually waits until what other goroutines do has come about.
 func eventually(t *testing.T, ok func() bool, otherwise func() string) {
 	t.Helper()
-	deadline := time.NewTimer(20 * time.Second)
-	defer deadline.Stop()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-deadline.C:
-			t.Fatal(otherwise())
-		}
-	}
+	testenv.Until(t, 20*time.Second, "a condition", ok, otherwise)
 }
 
 // metric is the value of one of the cloud's metrics, given with its label if it has one.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/test/memnet"
+	"github.com/halleycomet/halley/internal/testenv"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 )
@@ -342,15 +343,5 @@ func testRefusedLink(t *testing.T, advice string) {
 // eventually waits until what another goroutine does has come about.
 func eventually(t *testing.T, ok func() bool) {
 	t.Helper()
-	deadline := time.NewTimer(15 * time.Second)
-	defer deadline.Stop()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-deadline.C:
-			t.Fatal("it has not come about")
-		}
-	}
+	testenv.Until(t, 15*time.Second, "a condition", ok)
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/halleycomet/halley/internal/eventloop"
+	"github.com/halleycomet/halley/internal/testenv"
 	"github.com/halleycomet/halley/internal/wsframe/wsframetest"
 )
 
@@ -32,13 +33,7 @@ func startLoops(t *testing.T) *eventloop.Loops {
 // until waits until cond holds.
 func until(t *testing.T, what string, cond func() bool) {
 	t.Helper()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(20 * time.Second); !cond(); <-tick.C {
-		if time.Now().After(deadline) {
-			t.Fatalf("not in time: %s", what)
-		}
-	}
+	testenv.Until(t, 20*time.Second, what, cond)
 }
 
 // byHand is a tunnel in a loop of its own. That the time of a side has passed it is told

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/internal/testenv"
 )
 
 // Patience is how long a condition may take that is not itself measured.
@@ -16,21 +18,16 @@ const Patience = 30 * time.Second
 // fails with its last word when the time is over.
 func Until(tb testing.TB, within time.Duration, what string, condition func() error) {
 	tb.Helper()
-	deadline := time.NewTimer(within)
-	defer deadline.Stop()
-	again := time.NewTicker(20 * time.Millisecond)
-	defer again.Stop()
-	for {
-		err := condition()
-		if err == nil {
-			return
+	pace := time.NewTicker(20 * time.Millisecond) // a look is often a request to another process
+	defer pace.Stop()
+	var missing error
+	testenv.Until(tb, within, what, func() bool {
+		if missing != nil {
+			<-pace.C
 		}
-		select {
-		case <-again.C:
-		case <-deadline.C:
-			tb.Fatalf("not within %v: %s: %v", within, what, err)
-		}
-	}
+		missing = condition()
+		return missing == nil
+	}, func() string { return missing.Error() })
 }
 
 // Ports waits for a port file and returns its addresses by name.
