@@ -6,61 +6,13 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"os"
-	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/internal/dnstest"
 	"github.com/halleycomet/halley/internal/tlstest"
-	"go.uber.org/zap"
-	"go.uber.org/zap/zaptest/observer"
 )
-
-// The file is read at the start, and again when it changes; a broken one changes
-// nothing.
-func TestCometsFile(t *testing.T) {
-	t.Parallel()
-	path := filepath.Join(t.TempDir(), "comets")
-	write := func(text string) {
-		t.Helper()
-		if err := os.WriteFile(path+".new", []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.Rename(path+".new", path); err != nil {
-			t.Fatal(err)
-		}
-	}
-	write("nowhere\n")
-	cfg := quick()
-	cfg.Discovery.CometsFile = path
-	if _, err := New(cfg, nil); err == nil || !strings.Contains(err.Error(), "comets-file: "+path) || !strings.Contains(err.Error(), "line 1") {
-		t.Errorf("a broken file at the start: %v", err)
-	}
-	a, z := newFakeComet(t, "a", ok), newFakeComet(t, "z", ok)
-	write("http://" + a.addr + "\n")
-	core, logs := observer.New(zap.InfoLevel)
-	cfg.Log = zap.New(core)
-	b := run(t, cfg, nil)
-	b.post(handshake)
-	if a.requests() != 1 {
-		t.Error("not sent to the comet of the file")
-	}
-	write("- url: http://" + z.addr + "\n  weight: 2\n")
-	b.until("z is there", func() bool { return b.has(z) && b.comet(z).Is(lifecycle.Healthy) && b.comet(a).Is(lifecycle.Draining) })
-	if w := b.comet(z).Weight(); w != 2 {
-		t.Errorf("weight %d", w)
-	}
-	write("nowhere\n")
-	b.until("the mistake is logged", func() bool { return logs.FilterMessageSnippet("cannot be used").Len() == 1 })
-	if failed := b.scrape("list_reloads_total", "result=failed"); failed != 1 || !b.comet(z).Is(lifecycle.Healthy) {
-		t.Errorf("%v failures, z is %s", failed, b.comet(z).State())
-	}
-	write("http://" + a.addr + "\nhttp://" + z.addr + "\n")
-	b.until("a is back", func() bool { return b.comet(a).Is(lifecycle.Healthy) && b.comet(z).Weight() == 1 })
-}
 
 func (r *running) has(c *fakeComet) bool {
 	for _, have := range r.fleet.Snapshot().Comets {

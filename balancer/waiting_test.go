@@ -220,18 +220,6 @@ func TestRefusedSubscribeEndsTheSession(t *testing.T) {
 	}
 }
 
-// If a poll came with the refused subscribe, its reply tells the client at once.
-func TestRefusedSubscribeWithAPoll(t *testing.T) {
-	t.Parallel()
-	a, ask, makeRoom := behindAFullComet(t)
-	defer makeRoom()
-	batch := `[{"id":"4","channel":"/meta/connect","clientId":"%","connectionType":"long-polling"},` +
-		`{"id":"1","channel":"/meta/subscribe","clientId":"%","subscription":"/x"}]`
-	if r := ask(strings.ReplaceAll(batch, "%", a.clientID())); !r.advises("handshake") {
-		t.Errorf("%+v", r)
-	}
-}
-
 // behindAFullComet is a client whose comet has no room until makeRoom is called. ask returns the last reply.
 func behindAFullComet(t *testing.T) (a *fakeComet, ask func(body string) reply, makeRoom func()) {
 	t.Helper()

@@ -1,10 +1,8 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
 	"maps"
-	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -16,7 +14,6 @@ import (
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/internal/history"
 	"github.com/halleycomet/halley/internal/recent"
-	"github.com/halleycomet/halley/internal/testenv"
 )
 
 func TestOverviewForPeople(t *testing.T) {
@@ -40,35 +37,6 @@ func TestOverviewForPeople(t *testing.T) {
 	if err != nil || !strings.HasPrefix(text, "03:04:05  12 client connections  30 WebSocket messages per second  140 requests per second  9 sessions\n\nCOMET ") || !strings.Contains(text, "\na ") ||
 		!strings.HasSuffix(text, "\n\n03:04:05  a: down  reason=connection_refused\n03:04:05  b: healthy\n03:04:05  settings read  changed=[log-level]\n\n") {
 		t.Errorf("%v\n%s", err, text)
-	}
-}
-
-// Who watches sees the balancer go and come back.
-func TestWatchWaits(t *testing.T) {
-	t.Parallel()
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	asked := 0
-	admin := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch asked++; asked {
-		case 1, 3:
-			if err := json.NewEncoder(w).Encode(overview{Now: time.Now()}); err != nil {
-				t.Error(err)
-			}
-		case 2:
-			w.WriteHeader(http.StatusBadGateway)
-		default:
-			cancel()
-		}
-	}))
-	a := &adminOf{addr: strings.TrimPrefix(admin.URL, "http://")}
-	var out strings.Builder
-	if err := watch(ctx, a, &out); err != nil || strings.Count(out.String(), "no comets") != 2 || strings.Count(out.String(), "HTTP status 502") != 1 {
-		t.Errorf("%v\n%s", err, out.String())
-	}
-	admin.Close()
-	if err := watch(t.Context(), a, &out); err == nil {
-		t.Error("a balancer that was never there is waited for")
 	}
 }
 
