@@ -167,7 +167,8 @@ func TestTokensRulesAndTLS(t *testing.T) {
 			}
 		})
 	}
-	for label, want := range map[string]float64{`reason="expired"`: 4, `reason="missing"`: 2} {
+	// Over WebSocket dan is refused twice: on his old socket, which is closed for it, and on the next.
+	for label, want := range map[string]float64{`reason="expired"`: 5, `reason="missing"`: 2} {
 		if got := a.Counter("halley_comet_access_refused_handshakes_total", label); got != want {
 			t.Errorf("%v handshakes refused with %s, want %v", got, label, want)
 		}
