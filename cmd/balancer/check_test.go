@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -97,12 +98,16 @@ func FuzzConfig(f *testing.F) {
 	} {
 		f.Add([]byte(seed))
 	}
+	f.Add([]byte("x: 1\nretry-max: 1\n"))
+	f.Add([]byte("comets: [http://a:1]\nhsts: 31536000\n"))
 	file := filepath.Join(f.TempDir(), "halley.yaml")
+	warning := regexp.MustCompile(`(?m)^balancer config: warning: .*\n`)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if err := os.WriteFile(file, data, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		status, out, said := runProgram(nil, "config", "--check", file)
+		said = warning.ReplaceAllString(said, "")
 		if status == cli.ExitDone {
 			if said != "" || out == "" {
 				t.Errorf("no mistakes, and said %q", said)
