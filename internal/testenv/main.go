@@ -29,7 +29,7 @@ func SideBySide() {
 	}
 	flag.Parse()
 	given := false
-	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
+	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" || f.Name == "test.fuzz" }) // fuzzers compute
 	if !given {
 		_ = flag.Set("test.parallel", strconv.Itoa(atOnce())) // a number is accepted
 	}
