@@ -97,6 +97,9 @@ func (p *Process) cleanup() {
 	p.Signal(syscall.SIGKILL)
 	p.in.Close()
 	<-p.done
+	if strings.Contains(p.log.String(), `"panic":`) { // the field of a panic that a program has survived
+		p.tb.Errorf("%s has logged a panic", p.Name)
+	}
 	if p.tb.Failed() {
 		p.tb.Logf("--- %s ---\n%s", p.Name, p.log)
 	}
