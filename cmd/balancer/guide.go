@@ -26,13 +26,13 @@ var guide = cli.Guide{
 		{Title: "The browser cookie", Settings: "browser-cookie-name browser-cookie-domain browser-cookie-path browser-cookie-max-age browser-cookie-secure " +
 			"browser-cookie-http-only browser-cookie-same-site browser-cookie-partitioned"},
 		{Title: "Health checks", Page: "balancing.md#health-checks", Settings: "check check-path check-interval recheck-interval check-timeout fall rise passive-failures passive-window max-ejected"},
-		{Title: "Limits", Page: "limits.md", Settings: "handshake-rate handshake-burst handshake-wait handshake-rate-prefix requests-per-ip max-conns max-conns-per-ip " +
+		{Title: "Limits", Page: "edge.md#limits", Settings: "handshake-rate handshake-burst handshake-wait handshake-rate-prefix requests-per-ip max-conns max-conns-per-ip " +
 			"comet-max-conns comet-max-held comet-max-waiting comet-max-queue queue-time max-body"},
 		{Title: "Timeouts", Settings: "read-timeout write-timeout idle-timeout dial-timeout redial connect-timeout upstream-timeout hold retry-min retry-max max-idle max-idle-time"},
-		{Title: "Drains and restarts", Page: "restarts.md", Settings: "drain-time drain-rate rebalance-after stop-delay stop-time handover-socket"},
-		{Title: "TLS", Page: "tls.md", Settings: "tls-cert tls-key tls-client-ca tls-client-cert tls-min-version tls-ticket-keys tls-handshake-timeout redirect-https hsts " +
+		{Title: "Drains and restarts", Page: "failures.md#planned-restarts", Settings: "drain-time drain-rate rebalance-after stop-delay stop-time handover-socket"},
+		{Title: "TLS", Page: "edge.md#tls", Settings: "tls-cert tls-key tls-client-ca tls-client-cert tls-min-version tls-ticket-keys tls-handshake-timeout redirect-https hsts " +
 			"comet-ca comet-cert comet-key comet-server-name comet-insecure"},
-		{Title: "Headers and the PROXY protocol", Page: "proxies.md", Settings: "trusted-proxies forward-headers headers-with-underscores " +
+		{Title: "Headers and the PROXY protocol", Page: "edge.md#behind-another-proxy", Settings: "trusted-proxies forward-headers headers-with-underscores " +
 			"request-id-header trace proxy-protocol comet-proxy-protocol"},
 		{Title: "Origins", Page: "security.md#origins", Settings: "origins cors-headers"},
 		{Title: "Access log", Page: "metrics.md#access-log", Settings: "access-log access-log-format"},

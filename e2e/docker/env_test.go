@@ -41,7 +41,7 @@ func (p *project) checkOldEnv() {
 		return nil
 	})
 
-	page, err := os.ReadFile("../../docs/running.md")
+	page, err := os.ReadFile("../../docs/deploy.md")
 	if err != nil {
 		t.Fatal(err)
 	}
