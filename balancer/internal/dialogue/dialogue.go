@@ -2,6 +2,21 @@
 // untouched. It knows which messages of the client have no reply yet, so that the balancer can reply to them
 // when the comet is lost, and the client can go on with another comet on the same socket.
 //
+// # When the client cannot go on
+//
+// The balancer never risks a second reply, so it closes the WebSocket with 1012 if
+//
+//   - the client sent something other than a connect in the last 10 s, and the comet's messages cannot be read, as
+//     CometD's compressed ones;
+//   - a reply may have been in a message of over 16 KiB, or 64 KiB decompressed;
+//   - more than 16 messages await a reply, or one has over 64 KiB, an id of over 32 characters or a channel of over
+//     256;
+//   - the client's messages are unreadable: they use another extension than permessage-deflate, or the server did not
+//     accept client_no_context_takeover;
+//   - the comet died within a message. Within a frame, the connection ends without a close frame.
+//
+// # Work
+//
 // The work of each call is bounded (see [Progress]), and a panic of its parsers is marked for package contain.
 package dialogue
 

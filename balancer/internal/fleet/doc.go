@@ -16,6 +16,17 @@
 // The fleet knows nothing of connections. Its owner keeps them in each comet's [Backend], which is
 // inherited by a successor at the same address.
 //
+// # Failures without proof
+//
+// Failures that clients see are hanging dials, broken new connections, unreadable or late answers, and the statuses
+// 500, 502, 503 and 504 at the Bayeux path. A 500 for a /meta/connect does not count, because CometD ends a replaced
+// poll that way. Each client counts once, and those at one address for at most half of the setting passive-failures.
+//
+// Comets that refuse connections, drain or have never answered are left out of the percentage that may be ejected.
+//
+// A comet that fails twice in a row within a minute of becoming healthy stays suspect until 2 s after the failure. Each
+// further failure doubles that time, up to a minute.
+//
 // # Goroutines
 //
 // [New] starts none. [Fleet.Run] owns one that follows the gossip and the list, one that checks each comet, and

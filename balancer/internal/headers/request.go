@@ -4,6 +4,27 @@
 // Headers pass in the order in which they came, names, values, path and query byte for byte. Those that end at
 // a hop (RFC 9110, 7.6.1) are left out, and so is what clients say about themselves in the name of a proxy.
 // Request.AppendTo names everything that is added.
+//
+// Also left out are Trailer, HTTP2-Settings, Expect, Proxy (CGI would read it as HTTP_PROXY), names such as
+// X_Forwarded_For unless the settings allow them, and Accept-Encoding on polls during a drain. Connection cannot remove
+// Host, Cookie, X-Forwarded-For or the length.
+//
+// # Requests that the balancer refuses with 400
+//
+//   - more than 256 headers, or 32 names in Connection
+//   - an ambiguous length, an encoding other than chunked, malformed chunks, trailers such as Host or Cookie
+//   - folded lines, bare CR or LF, control characters, invalid header names
+//   - a missing, duplicate or malformed Host; a malformed target or version; a lower-case method; an upgrade with a
+//     body
+//
+// # How one request stays one request
+//
+//   - Trailers and chunk extensions are dropped.
+//   - Outside the Bayeux path, bodies are streamed, so a comet may get part of a refused request, but never all of it.
+//   - After a multipart form, the connection to the comet is not reused, because some servers mistake what follows it
+//     for another request.
+//   - A comet's answer of uncertain length becomes a 502 or 502::comet_lost. Extra bytes after an answer close the
+//     connection, unless the next request was already sent: no proxy can tell them from its answer.
 package headers
 
 import (

@@ -76,7 +76,7 @@ type TLS struct {
 func (n Names) DeclareTLS(s *cli.Settings, t TLS, listen string, speaksTLS func(variable func(name string) string) bool) {
 	usage := "Use TLS on " + listen + " with the certificates in these PEM files, the leaf first in each. With several, clients get the one for the host name they ask for, or else the first. The files are reloaded when they change."
 	if n.program == Comet.program {
-		usage += " HALLEY_TLS_CERT is ignored if it seems to be meant for the balancer (docs/edge.md)."
+		usage += " HALLEY_TLS_CERT is ignored if it seems to be meant for the balancer (docs/settings.md)."
 	}
 	s.Paths(t.CertFiles, "tls-cert", usage)
 	s.Paths(t.KeyFiles, "tls-key", "PEM files with the private keys, in the same order.")
