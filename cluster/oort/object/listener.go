@@ -1,0 +1,147 @@
+package object
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/halleycomet/halley/bayeux"
+)
+
+// maxBehind is how many bytes of changes wait for a listener one by one. Further ones are merged.
+const maxBehind = 4 << 20
+
+// slot is a key in an owner's part.
+type slot struct{ owner, key string }
+
+// rawChange is a change of the value in a slot. An empty value is none.
+type rawChange struct {
+	slot
+	before, after bayeux.RawJSON
+}
+
+func (c rawChange) bytes() int { return 64 + len(c.key) + len(c.before) + len(c.after) }
+
+// listener calls a function with the changes, on a goroutine that runs while there are any.
+type listener struct {
+	call func(rawChange)
+
+	mu      sync.Mutex // comes after the object's
+	queue   []rawChange
+	bytes   int                // of queue
+	merged  map[slot]rawChange // what came after the queue was full; no larger than the parts before and after
+	running bool
+	stopped bool
+}
+
+// listen calls f with all that there is, and then with each change.
+func (s *shared) listen(f func(rawChange)) (stop func()) {
+	l := &listener{call: f}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return func() {}
+	}
+	s.listeners = append(s.listeners, l)
+	for owner, part := range s.parts() {
+		for key, value := range part.all() {
+			l.add(rawChange{slot{owner, key}, "", value})
+		}
+	}
+	return func() {
+		l.stop()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.listeners = slices.DeleteFunc(s.listeners, func(other *listener) bool { return other == l })
+	}
+}
+
+// teller returns a function that tells the listeners of changes in an owner's part, while the lock is held.
+func (s *shared) teller(owner string) tellFunc {
+	return func(key string, before, after bayeux.RawJSON) {
+		if before == after {
+			return
+		}
+		for _, l := range s.listeners {
+			l.add(rawChange{slot{owner, key}, before, after})
+		}
+	}
+}
+
+// tellDifference tells of a part's replacement, item by item. Either part may be nil. The lock is held.
+func (s *shared) tellDifference(owner string, before, after content) {
+	if len(s.listeners) == 0 {
+		return
+	}
+	tell := s.teller(owner)
+	get := func(c content, key string) bayeux.RawJSON {
+		if c == nil {
+			return ""
+		}
+		return c.get(key)
+	}
+	if before != nil {
+		for key, value := range before.all() {
+			if get(after, key) == "" {
+				tell(key, value, "")
+			}
+		}
+	}
+	if after != nil {
+		for key, value := range after.all() {
+			tell(key, get(before, key), value)
+		}
+	}
+}
+
+func (l *listener) add(c rawChange) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case l.stopped:
+		return
+	case l.merged == nil && l.bytes < maxBehind:
+		l.queue, l.bytes = append(l.queue, c), l.bytes+c.bytes()
+	case l.merged == nil:
+		l.merged = map[slot]rawChange{c.slot: c}
+	default:
+		if earlier, ok := l.merged[c.slot]; ok {
+			c.before = earlier.before
+		}
+		if l.merged[c.slot] = c; c.before == c.after {
+			delete(l.merged, c.slot)
+		}
+	}
+	if !l.running {
+		l.running = true
+		go func() {
+			for c, ok := l.next(); ok; c, ok = l.next() {
+				l.call(c)
+			}
+		}()
+	}
+}
+
+// next returns the next change. If there is none, the goroutine must end.
+func (l *listener) next() (c rawChange, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.queue) == 0 {
+		for _, c := range l.merged {
+			l.queue, l.bytes = append(l.queue, c), l.bytes+c.bytes()
+		}
+		l.merged = nil
+	}
+	if len(l.queue) == 0 {
+		l.queue, l.running = nil, false
+		return c, false
+	}
+	c, l.queue[0] = l.queue[0], rawChange{}
+	l.queue, l.bytes = l.queue[1:], l.bytes-c.bytes()
+	return c, true
+}
+
+func (l *listener) stop() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stopped, l.queue, l.bytes, l.merged = true, nil, 0, nil
+}

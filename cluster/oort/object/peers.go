@@ -1,0 +1,182 @@
+package object
+
+import (
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/cluster/oort"
+)
+
+// Items that are ahead of their part wait for it, up to these limits for each peer. The rest come with the next pull.
+const (
+	maxEarlyItems = 4096
+	maxEarlyBytes = 1 << 20
+)
+
+// peer is another comet, whether it has the object or not. The lock guards it.
+type peer struct {
+	url     string
+	halley  bool    // it tells its version from time to time
+	part    content // nil: none is known
+	version int64
+
+	early      map[int64]earlyItem // by version
+	earlyBytes int
+
+	pull     *time.Timer // runs while the part is in doubt
+	pulledAt int64       // the version at the last pull that is unanswered, or -1
+	push     *time.Timer // runs while the next push must wait
+	owed     bool        // a push waits
+	absences int         // checks in a row at which it did not observe the object, with no message from it
+}
+
+type earlyItem struct {
+	action string
+	item   bayeux.RawJSON
+}
+
+func (s *shared) onJoin(m oort.Member) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return
+	}
+	s.peers[m.URL] = &peer{url: m.URL, pulledAt: -1}
+	if s.checks == nil {
+		s.after(&s.checks, checkPeriod, s.check)
+	}
+}
+
+// withPeer calls f under the lock, unless the object is closed.
+func (s *shared) withPeer(m oort.Member, f func(*peer)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if p := s.peers[m.URL]; p != nil {
+		f(p)
+	}
+}
+
+func (s *shared) onLeave(m oort.Member) { s.withPeer(m, s.forget) }
+
+func (s *shared) onSubscribe(m oort.Member, _ string) {
+	s.withPeer(m, func(p *peer) {
+		s.pushSoon(p)
+		if p.part == nil || !p.halley { // a CometD server that has made the object again says nothing else of it
+			s.pullSoon(p)
+		}
+	})
+}
+
+func (s *shared) onMessage(from oort.Member, m *bayeux.Message) {
+	in := parseInfo(m.Data)
+	var part content
+	var err error
+	switch {
+	case in.url != from.URL:
+		err = errors.New("it names another owner than its sender")
+	case in.action == actionPull, in.version < 0 && in.current >= 0:
+	case in.version < 0, in.itemType != "" && in.itemType != s.kind.itemType:
+		err = errShape
+	case in.itemType == "":
+		part, err = s.kind.parse(in.object, MaxPartSize) // may take long, so without the lock
+	}
+	if err != nil {
+		s.warn("a message of another comet is ignored", from.URL, err)
+		return
+	}
+	s.withPeer(from, func(p *peer) {
+		p.absences, p.halley = 0, p.halley || in.current >= 0
+		if in.action == actionPull || in.action == actionPush && in.peer != s.url {
+			s.pushSoon(p)
+		}
+		switch {
+		case in.action == actionPull:
+		case in.closed:
+			s.dropPart(p)
+		case part != nil:
+			s.receivePart(p, part, in.version)
+		case in.version >= 0:
+			s.receiveItem(p, in)
+		case p.part == nil || p.version != in.current:
+			s.pullSoon(p)
+		}
+	})
+}
+
+// receivePart takes a whole part. It also takes one of the known version: CometD's may be ahead of the version that they
+// name, and an object that was made again may have come to the same.
+func (s *shared) receivePart(p *peer, part content, version int64) {
+	// An older part was overtaken by items, or CometD has begun to count again. Asking tells which.
+	older := p.part != nil && version < p.version
+	if older && p.pulledAt != p.version {
+		s.pullSoon(p)
+		return
+	}
+	if older {
+		p.early, p.earlyBytes = nil, 0
+	}
+	s.tellDifference(p.url, p.part, part)
+	p.part, p.version, p.pulledAt = part, version, -1
+	stopTimer(&p.pull)
+	s.applyEarly(p)
+	for v := range p.early {
+		older = older || v > p.version
+	}
+	if p.early, p.earlyBytes = nil, 0; older {
+		s.pullSoon(p)
+	}
+}
+
+func (s *shared) receiveItem(p *peer, in info) {
+	switch {
+	case p.part != nil && in.version <= p.version:
+	case p.part != nil && in.version == p.version+1:
+		s.applyItem(p, in.action, in.object)
+		s.applyEarly(p)
+	default:
+		_, doubled := p.early[in.version]
+		if bytes := p.earlyBytes + len(in.action) + len(in.object); !doubled && bytes <= maxEarlyBytes && len(p.early) < maxEarlyItems {
+			if p.early == nil {
+				p.early = map[int64]earlyItem{}
+			}
+			p.early[in.version], p.earlyBytes = earlyItem{strings.Clone(in.action), cloneJSON(in.object)}, bytes
+		}
+		s.pullSoon(p)
+	}
+}
+
+// applyItem applies the item of the next version. One that cannot be applied is skipped, so that the rest go on.
+func (s *shared) applyItem(p *peer, action string, item bayeux.RawJSON) {
+	p.version++
+	if err := p.part.apply(action, item, MaxPartSize, s.teller(p.url)); err != nil {
+		s.warn("an item of another comet is ignored", p.url, err)
+	}
+}
+
+func (s *shared) applyEarly(p *peer) {
+	for {
+		next, ok := p.early[p.version+1]
+		if !ok {
+			return
+		}
+		delete(p.early, p.version+1)
+		p.earlyBytes -= len(next.action) + len(next.item)
+		s.applyItem(p, next.action, next.item)
+	}
+}
+
+func (s *shared) dropPart(p *peer) {
+	s.tellDifference(p.url, p.part, nil)
+	p.part, p.early, p.earlyBytes, p.pulledAt = nil, nil, 0, -1
+	stopTimer(&p.pull)
+}
+
+func (s *shared) forget(p *peer) {
+	s.dropPart(p)
+	stopTimer(&p.push)
+	if delete(s.peers, p.url); len(s.peers) == 0 {
+		stopTimer(&s.checks)
+	}
+}

@@ -1,0 +1,79 @@
+package object
+
+import "time"
+
+const (
+	// pullDelay lets a part arrive that is on its way anyhow.
+	pullDelay = 200 * time.Millisecond
+	// pushPause is the least time between two parts that a peer gets on request.
+	pushPause = time.Second
+	// checkPeriod is how often the views are compared, and the longest pause between two pulls.
+	checkPeriod = 10 * time.Second
+)
+
+// after sets a timer that calls f under the lock, unless stopTimer comes first. All functions here need the lock.
+func (s *shared) after(timer **time.Timer, d time.Duration, f func()) {
+	var t *time.Timer
+	t = time.AfterFunc(d, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if *timer == t {
+			*timer = nil
+			f()
+		}
+	})
+	*timer = t
+}
+
+func stopTimer(timer **time.Timer) {
+	if *timer != nil {
+		(*timer).Stop()
+		*timer = nil
+	}
+}
+
+// pullSoon asks a peer for its part, with growing pauses, until one has come.
+func (s *shared) pullSoon(p *peer) {
+	if p.pull == nil {
+		s.pullAfter(p, pullDelay)
+	}
+}
+
+func (s *shared) pullAfter(p *peer, pause time.Duration) {
+	s.after(&p.pull, pause, func() {
+		p.pulledAt = p.version
+		_ = s.cloud.Send(p.url, servicePrefix+s.channel, s.pullMessage()) // it is repeated
+		s.pullAfter(p, min(max(2*pause, 2*pushPause), checkPeriod))
+	})
+}
+
+// pushSoon sends a peer the own part, at once unless it has just got it. It takes the broadcast channel, where it keeps
+// its place among the items, and where the comet knows what is too large for the peer.
+func (s *shared) pushSoon(p *peer) {
+	if p.owed = p.push != nil; p.owed {
+		return
+	}
+	_ = s.cloud.Send(p.url, s.channel, s.pushMessage(p.url)) // it gets another when it subscribes, or asks again
+	s.after(&p.push, pushPause, func() {
+		if p.owed {
+			s.pushSoon(p)
+		}
+	})
+}
+
+// check repairs what no later message would show: the loss of the last change, or of the news that an object is closed.
+func (s *shared) check() {
+	version := s.versionMessage()
+	for _, p := range s.peers {
+		if s.cloud.Send(p.url, s.channel, version) != nil {
+			if p.absences++; p.absences > 2 {
+				s.dropPart(p)
+			}
+			continue
+		}
+		if p.absences = 0; !p.halley { // CometD cannot compare versions, but it answers a part with its own
+			_ = s.cloud.Send(p.url, s.channel, s.pushMessage(""))
+		}
+	}
+	s.after(&s.checks, checkPeriod, s.check)
+}
