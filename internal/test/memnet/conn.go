@@ -199,6 +199,7 @@ func (c *Conn) sendLocked(s segment) {
 	s.due = time.Now().Add(n.latency)
 	c.sending = append(c.sending, s)
 	c.inFlight += len(s.data)
+	n.sent[min(c.local.Port(), c.remote.Port())] += int64(len(s.data))
 	n.conns[c] = struct{}{} // a closed connection still answers with a reset
 	c.transmitLocked()
 }

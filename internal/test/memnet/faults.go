@@ -13,6 +13,7 @@ type Scope struct {
 	host    netip.Addr
 	other   netip.Addr // zero: any host
 	port    uint16     // of either end; zero: any port
+	remote  uint16     // the port of the other end; zero: any port
 }
 
 // With narrows s to the traffic with one other host.
@@ -27,12 +28,19 @@ func (s Scope) Port(port uint16) Scope {
 	return s
 }
 
+// RemotePort narrows s to the traffic that has this port at the other end: the connections that the host has dialled
+// there, and not those that it has accepted on the same port of its own.
+func (s Scope) RemotePort(port uint16) Scope {
+	s.remote = port
+	return s
+}
+
 func (s Scope) covers(a, b netip.AddrPort) bool {
 	if a.Addr() != s.host {
 		a, b = b, a
 	}
 	return a.Addr() == s.host && (!s.other.IsValid() || b.Addr() == s.other) &&
-		(s.port == 0 || a.Port() == s.port || b.Port() == s.port)
+		(s.port == 0 || a.Port() == s.port || b.Port() == s.port) && (s.remote == 0 || b.Port() == s.remote)
 }
 
 // fault is a set of lasting faults.

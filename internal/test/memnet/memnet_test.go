@@ -285,6 +285,34 @@ func TestHealEndsOneScope(t *testing.T) {
 	})
 }
 
+func TestRemotePortIsOneSided(t *testing.T) {
+	withPair(t, func(p *pair) {
+		must(p.a.Listen(":80"))
+		p.a.RemotePort(80).Refuse()
+		_, err := p.a.DialContext(p.Context(), "tcp", "b:80")
+		p.is("from a", err, syscall.ECONNREFUSED)
+		_, err = p.b.DialContext(p.Context(), "tcp", "a:80")
+		p.is("to a", err, nil)
+	})
+}
+
+func TestTraffic(t *testing.T) {
+	withPair(t, func(p *pair) {
+		is := func(port uint16, wantConns int, wantSent int64) {
+			if conns, sent := p.network.Traffic(port); conns != wantConns || sent != wantSent {
+				p.Errorf("port %d: %d connections and %d bytes, want %d and %d", port, conns, sent, wantConns, wantSent)
+			}
+		}
+		must(p.client.Write([]byte("ask")))
+		must(p.server.Write([]byte("answer")))
+		must(p.pa.WriteTo([]byte("ping"), p.pb.LocalAddr()))
+		is(80, 1, 9)
+		is(53, 0, 4)
+		p.client.Close()
+		is(80, 0, 9)
+	})
+}
+
 func TestKill(t *testing.T) {
 	withPair(t, func(p *pair) {
 		must(p.a.Listen(":80"))

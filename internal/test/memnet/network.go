@@ -23,7 +23,8 @@ type Network struct {
 	packetConns map[netip.AddrPort]*packetConn
 	conns       map[*Conn]struct{} // open, or with something left to send
 	faults      map[Scope]fault
-	changed     chan struct{} // closed and replaced when hanging dials should look again
+	changed     chan struct{}    // closed and replaced when hanging dials should look again
+	sent        map[uint16]int64 // bytes, by the lower of their two ports
 }
 
 // New returns a network on which everything takes latency to arrive.
@@ -31,8 +32,21 @@ func New(latency time.Duration) *Network {
 	return &Network{
 		latency: latency, hosts: make(map[string]*Host), listeners: make(map[netip.AddrPort]*listener),
 		packetConns: make(map[netip.AddrPort]*packetConn), conns: make(map[*Conn]struct{}),
-		faults: make(map[Scope]fault), changed: make(chan struct{}),
+		faults: make(map[Scope]fault), changed: make(chan struct{}), sent: make(map[uint16]int64),
 	}
+}
+
+// Traffic returns how many connections to a port are open, and how many bytes have been sent to it and from it, on all
+// hosts. It counts the payload of connections and packets. The port must be below those that hosts choose themselves.
+func (n *Network) Traffic(port uint16) (conns int, sent int64) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for c := range n.conns {
+		if c.remote.Port() == port && !c.closed && !c.gotReset {
+			conns++
+		}
+	}
+	return conns, n.sent[port]
 }
 
 // Host is a machine, as one process on it sees it. Its Scope is all of its traffic.
