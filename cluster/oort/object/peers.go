@@ -62,6 +62,7 @@ func (s *shared) onLeave(m oort.Member) { s.withPeer(m, s.forget) }
 
 func (s *shared) onSubscribe(m oort.Member, _ string) {
 	s.withPeer(m, func(p *peer) {
+		stopTimer(&p.push) // it cannot have got the last one
 		s.pushSoon(p)
 		if p.part == nil || !p.halley { // a CometD server that has made the object again says nothing else of it
 			s.pullSoon(p)
@@ -114,19 +115,20 @@ func (s *shared) receivePart(p *peer, part content, version int64) {
 		s.pullSoon(p)
 		return
 	}
-	if older {
-		p.early, p.earlyBytes = nil, 0
-	}
 	s.tellDifference(p.url, p.part, part)
 	p.part, p.version, p.pulledAt = part, version, -1
 	stopTimer(&p.pull)
-	s.applyEarly(p)
-	for v := range p.early {
-		older = older || v > p.version
-	}
-	if p.early, p.earlyBytes = nil, 0; older {
+	if older { // it may have been the answer to an earlier question
 		s.pullSoon(p)
+	} else {
+		s.applyEarly(p)
 	}
+	for v := range p.early {
+		if v > p.version {
+			s.pullSoon(p)
+		}
+	}
+	p.early, p.earlyBytes = nil, 0
 }
 
 func (s *shared) receiveItem(p *peer, in info) {

@@ -96,7 +96,9 @@ func newShared(cloud *oort.Cloud, name string, k kind, initial, blank bayeux.Raw
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.broadcast(s.wholeMessage(s.own.json(), "")) // to those that have subscribed already
+	// For those that have subscribed already. They must answer, since they see no new subscription if an object of this
+	// name has only just been closed.
+	s.broadcast(s.pushMessage(""))
 	return s, nil
 }
 

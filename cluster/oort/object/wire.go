@@ -90,7 +90,7 @@ func (s *shared) wholeMessage(part, more bayeux.RawJSON) bayeux.RawJSON {
 	return s.message(jsonMember(fieldVersion, version) + jsonMember(fieldCurrent, version) + more + jsonMember(fieldObject, part))
 }
 
-// pushMessage has the whole own part, for one comet. That answers with its own part, unless it is named as the peer.
+// pushMessage has the whole own part. Its receiver answers with its own, unless it is named as the peer.
 func (s *shared) pushMessage(peer string) bayeux.RawJSON {
 	more := jsonMember(fieldAction, bayeux.String(actionPush))
 	if peer != "" {
