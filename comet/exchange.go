@@ -48,6 +48,7 @@ type exchange struct {
 	withHandshake []*outgoing     // what goes with the reply to a handshake
 	afterReply    []func()        // to be done when the replies are under way
 	message       *Message        // the current message, once a callback has seen it
+	arrived       time.Time       // when a callback first saw a message
 	intact        time.Time       // when the connection was last found not to be reset
 }
 

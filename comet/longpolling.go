@@ -7,6 +7,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/comet/internal/park"
 )
 
 // poll serves one request of long-polling or, with a callback, callback-polling.
@@ -47,6 +48,9 @@ func (s *Server) poll(ctx *fasthttp.RequestCtx, t transport, callback string, ma
 		x.session.startBatch()
 		defer x.session.endBatch()
 	}
+	if c := park.ConnOf(ctx); c != nil && s.policy != nil && slices.ContainsFunc(messages, notConnect) {
+		c.Blocking() // the policy may take its time, but not that of the few workers
+	}
 	x.handle(messages)
 	for _, f := range x.afterReply {
 		defer f()
@@ -70,6 +74,8 @@ func (s *Server) poll(ctx *fasthttp.RequestCtx, t transport, callback string, ma
 	s.respond(ctx, x.session, &a)
 }
 
+func notConnect(m bayeux.Message) bool { return m.Channel != bayeux.MetaConnect }
+
 // alone reports whether a request obeys the rule that a handshake must be its only message. Faye's
 // clients are exempt: they batch pending publishes with the handshake, and would retry a refused
 // request forever. Their handshake is answered, and the other messages fail with an unknown session.
@@ -80,8 +86,7 @@ func alone(messages []bayeux.Message) bool {
 	handshakes, ofFaye := 0, false
 	for i := range messages {
 		if messages[i].Channel == bayeux.MetaHandshake {
-			types, _ := messages[i].SupportedConnectionTypes.Strings()
-			ofFaye = slices.Contains(types, "in-process") || slices.Contains(types, "eventsource")
+			ofFaye = bayeux.IsFaye(&messages[i])
 			handshakes++
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/valyala/fasthttp"
 
@@ -37,6 +38,7 @@ type Message struct {
 	Reply *bayeux.Reply
 
 	request *requestInfo
+	arrived time.Time
 	params  map[string]string
 	values  map[any]any
 }
@@ -47,8 +49,17 @@ type Message struct {
 func (m *Message) Header(name string) string { return m.request.get(name) }
 
 // Cookie returns the value of a cookie in the request from which [Message.Header] reads. [Config.RequestHeaders] must
-// include "Cookie".
+// include "Cookie". See also [Message.OriginChecked].
 func (m *Message) Cookie(name string) string { return m.request.cookie(name) }
+
+// OriginChecked reports whether the message came from a page that may act for its user: the request from which
+// [Message.Header] reads has an Origin that is the server's own, or one of [Config.Origins], if those include neither *
+// nor null. Browsers send cookies for any page, so trust a cookie only if this holds. It never does over JSONP.
+func (m *Message) OriginChecked() bool { return m.request != nil && m.request.originChecked }
+
+// Arrived returns when callbacks saw the first message of the request or frame that carried this one. It is zero for
+// what the program publishes.
+func (m *Message) Arrived() time.Time { return m.arrived }
 
 // RemoteAddr returns the remote address of the connection that carried the message. Behind a balancer
 // or proxy, this is the proxy's address. It is nil if the message did not come over a connection.
@@ -94,7 +105,10 @@ func (m *Message) withParams(params map[string]string) *Message {
 // messageFor wraps m for callbacks. The wrapper is created on first use and shared by all of them.
 func (x *exchange) messageFor(m *bayeux.Message) *Message {
 	if x.message == nil || x.message.Message != m {
-		x.message = &Message{Message: m, request: x.request}
+		if x.arrived.IsZero() {
+			x.arrived = time.Now()
+		}
+		x.message = &Message{Message: m, request: x.request, arrived: x.arrived}
 		switch {
 		case x.session == nil || m.ClientID != x.session.id:
 		case x.session.peer:
@@ -113,6 +127,8 @@ type requestInfo struct {
 	remote  net.Addr
 	headers []header
 	http    *http.Request // nil with fasthttp
+
+	originChecked bool
 }
 
 type header struct{ name, value string }
@@ -123,10 +139,14 @@ func (s *Server) requestInfoOf(ctx *fasthttp.RequestCtx) *requestInfo {
 		return nil
 	}
 	r := &requestInfo{remote: ctx.RemoteAddr()}
+	secure := ctx.IsTLS()
 	if c := httpConnOf(ctx); c != nil {
 		r.http = c.request.WithContext(context.WithoutCancel(c.request.Context()))
 		r.http.Body = http.NoBody
+		secure = r.http.TLS != nil
 	}
+	jsonp := ctx.IsGet() && !(isUpgrade(&ctx.Request.Header) && s.cfg.allows(webSocket))
+	r.originChecked = !jsonp && s.origins.AllowsCookies(&ctx.Request.Header, secure)
 	for _, name := range s.cfg.RequestHeaders {
 		if r.http != nil && strings.EqualFold(name, fasthttp.HeaderCookie) {
 			// The copy lacks cookies that fasthttp finds invalid, such as JSON.

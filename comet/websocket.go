@@ -103,7 +103,8 @@ func (s *Server) frame(messages []bayeux.Message, k *socket, mayBePeer bool) {
 		k.close(wsframe.PolicyViolation, "handshake on a new connection")
 		return
 	}
-	k.used = k.used || x.session != nil
+	// A client that is told to try again stays on its socket, too, for as long as it takes.
+	k.used = k.used || x.session != nil || len(x.replies) == 1 && x.replies[0].Advice != nil && !refusesForGood(&x.replies[0])
 	k.in.Limit = s.frameLimit(x.session)
 	switch {
 	case len(x.withHandshake) > 0 && len(x.replies) > 0: // an extension may have suppressed the reply
