@@ -1,0 +1,114 @@
+package backend
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/halleycomet/halley/bayeux"
+)
+
+// The errors of this file never quote an answer, which may repeat a cookie.
+
+const (
+	maxUser     = 1024 // bytes, as in package seti
+	maxLifetime = 365 * 24 * time.Hour
+)
+
+// Identity is whose cookie a client has.
+type Identity struct {
+	// User is empty if the backend knows the cookie as that of a visitor who is not logged in.
+	User string
+	// Lifetime is how long this holds. It is positive if there is a user.
+	Lifetime time.Duration
+	// Claims is a JSON object, or empty.
+	Claims bayeux.RawJSON
+}
+
+// refusal is the clear no to a call, with the text for the caller.
+type refusal string
+
+func (r refusal) Error() string { return string(r) }
+func (refusal) Unwrap() error   { return ErrRefused }
+
+func readIdentity(status int, body []byte) (Identity, error) {
+	if status == http.StatusUnauthorized || status == http.StatusForbidden {
+		return Identity{}, ErrRefused
+	}
+	answer, err := readSuccess(status, body)
+	if err != nil || answer["user"] == "null" {
+		return Identity{}, err
+	}
+	who := Identity{User: answer["user"].Text()}
+	if digits := string(answer["user"]); strings.Trim(digits, "0123456789") == "" {
+		who.User = digits
+	}
+	if claims := answer["claims"]; claims != "null" {
+		who.Claims = claims
+	}
+	seconds, _ := strconv.ParseFloat(string(answer["expires_in"]), 64)
+	switch {
+	case who.User == "" || len(who.User) > maxUser:
+		return Identity{}, fmt.Errorf("the answer has no user: a string or whole number of 1 to %d bytes, or null", maxUser)
+	case seconds < 1:
+		return Identity{}, errors.New("the answer has no expires_in: a number of seconds, at least 1")
+	case who.Claims != "" && who.Claims[0] != '{':
+		return Identity{}, errors.New("the claims of the answer are not an object")
+	}
+	who.Lifetime = time.Duration(min(seconds, maxLifetime.Seconds()) * float64(time.Second))
+	return who, nil
+}
+
+func readPermission(status int, body []byte) (struct{}, error) {
+	answer, err := readSuccess(status, body)
+	switch {
+	case status == http.StatusForbidden, status == http.StatusOK && answer["allow"] == "false":
+		err = ErrRefused
+	case err == nil && answer["allow"] != "true":
+		err = errors.New("the answer has no allow: true or false")
+	}
+	return struct{}{}, err
+}
+
+func readResult(status int, body []byte) (bayeux.RawJSON, error) {
+	answer, err := readSuccess(status, body)
+	switch text := answer["error"].Text(); {
+	case status/100 == 4, status == http.StatusOK && text != "":
+		return "", refusal(cmp.Or(text, ErrRefused.Error()))
+	case err != nil:
+		return "", err
+	case answer["data"] == "":
+		return "", errors.New("the answer has neither data nor error")
+	}
+	return answer["data"], nil
+}
+
+// readSuccess returns the members of an answer, and an error unless it has status 200 and no member error.
+func readSuccess(status int, body []byte) (map[string]bayeux.RawJSON, error) {
+	answer, err := readObject(body)
+	switch {
+	case status != http.StatusOK:
+		return answer, fmt.Errorf("the answer has status %d", status)
+	case answer["error"] != "" && answer["error"] != "null":
+		return answer, errors.New("the answer has a member error")
+	}
+	return answer, err
+}
+
+// readObject is stricter than encoding/json, which ignores the case of names and takes the last of two.
+func readObject(body []byte) (map[string]bayeux.RawJSON, error) {
+	object, err := bayeux.JSON(bayeux.RawJSON(strings.Trim(string(body), " \t\r\n")))
+	if err != nil || !strings.HasPrefix(string(object), "{") {
+		return nil, errors.New("the answer is not a JSON object")
+	}
+	members, count := make(map[string]bayeux.RawJSON), 0
+	object.Members(func(name string, value bayeux.RawJSON) { members[name], count = value, count+1 })
+	if count > len(members) {
+		return nil, errors.New("the answer has a member twice")
+	}
+	return members, nil
+}

@@ -1,0 +1,32 @@
+// Package backend asks an application's backend what only it knows: whose cookie a handshake has, whether a user may
+// subscribe or publish, and the result of a remote call. Package access decides when the first two are asked, and what
+// clients are told; [Client.Install] adds the third.
+//
+// # On the wire
+//
+// Each request is a POST of {"type":…,"timestamp":…,"data":{…}}, signed with HMAC-SHA256 as Standard Webhooks has it.
+//
+//	type       data                  yes, with status 200                       no
+//	handshake  cookie                {"user":…,"expires_in":…,"claims":{…}}     401, 403
+//	subscribe  user, channel         {"allow":true}                             {"allow":false}, 403
+//	publish    user, channel, data   the same                                   the same
+//	call       user, channel, data   {"data":…}                                 {"error":"text"}, 4xx
+//
+// Anything else is a failure: another status, a redirect, a member twice, a yes with a member error. The backend sees
+// only the data of a message, not its ext. A call is sent at most once. Other requests are sent again, with the same
+// webhook-id, if a kept connection closes without an answer. Calls of one client may overtake each other.
+//
+// # Limits
+//
+// Handshakes, permissions and calls each have a lane with 32 requests at a time. A party has 8 of them at most: that is a
+// user, a session without one, or for handshakes a client's address. Up to 2,048 requests are in a lane, 128 of them of
+// one party, and each waits for 2 s at most.
+//
+// A lane is down after five failures without an answer in between, and then sends one request a second until one is
+// answered. A failed dial and status 503 always count. Timeouts, broken connections, 502 and 504 count once for each
+// party, since what a client sends may cause them.
+//
+// # Goroutines and locks
+//
+// A request runs in the goroutine of its caller; net/http has some for each connection. The lock of a lane is a leaf.
+package backend
