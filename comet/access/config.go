@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/halleycomet/halley/comet/backend"
 	"github.com/halleycomet/halley/internal/files/filewatch"
 	"github.com/halleycomet/halley/internal/invalid"
 )
@@ -18,7 +19,7 @@ import (
 type Config struct {
 	// KeyFile [jwt-key-file] is a PEM file with public keys (RSA, EC, Ed25519) or certificates. A
 	// token may be signed by any of them. Set at most one of KeyFile, JWKSFile and SecretFile. Without
-	// any, tokens are not used and all clients are anonymous.
+	// any, tokens are not used.
 	KeyFile string
 
 	// JWKSFile [jwt-jwks-file] is a JSON Web Key Set with public keys or secrets. A token that names a
@@ -53,8 +54,8 @@ type Config struct {
 	// taken from the Authorization header. Default token and authentication.token.
 	Fields []string
 
-	// Anonymous [anonymous] accepts clients without a token. Clients with an invalid one are still
-	// refused. Default false. Without keys, all clients are accepted anyway.
+	// Anonymous [anonymous] accepts clients without a token or cookie. Clients with an invalid one are still
+	// refused. Default false. Without keys and cookie, all clients are accepted anyway.
 	Anonymous bool
 
 	// EndExpired [jwt-end-expired] ends a session when its token expires. Default true. If it is off,
@@ -65,7 +66,11 @@ type Config struct {
 	// everything is allowed.
 	RulesFile string
 
-	// UserClaim [user-claim] is the claim that names the user in the log of refusals; see [Claims.Text]. Default sub.
+	// Backend is asked where a rule says so, and about its cookie in a handshake without a token. Default none.
+	Backend *backend.Client
+
+	// UserClaim [user-claim] is the claim that names the user to the backend and in the log of refusals; see
+	// [Claims.Text]. Default sub.
 	UserClaim string
 
 	// Log receives what an operator should know. Default: nothing is logged.
@@ -121,7 +126,7 @@ func (c *Config) Validate() error {
 		return nil
 	})
 	if c.RulesFile != "" {
-		_, err := loadRules(c.RulesFile)
+		_, err := c.loadRules()
 		errs.Add("rules-file", err)
 	}
 	return errs.Err()
@@ -130,15 +135,17 @@ func (c *Config) Validate() error {
 // Warnings reports the [Rules.Warnings] of the rules file, which do not keep a policy from working. A policy logs them.
 func (c *Config) Warnings() error {
 	var errs invalid.Errors
-	if rules, err := loadRules(c.RulesFile); err == nil {
+	if rules, err := c.loadRules(); err == nil {
 		errs.Add("rules-file", inFile(c.RulesFile, errors.Join(rules.warnings...)))
 	}
 	return errs.Err()
 }
 
-// Enabled reports whether there is anything to check, that is, whether keys or rules are
+// Enabled reports whether there is anything to check, that is, whether keys, rules or a cookie are
 // configured.
-func (c *Config) Enabled() bool { return len(c.keyFiles()) > 0 || c.RulesFile != "" }
+func (c *Config) Enabled() bool {
+	return len(c.keyFiles()) > 0 || c.RulesFile != "" || c.Backend.Cookie() != ""
+}
 
 // keyFile is a file with keys and how it is read.
 type keyFile struct {

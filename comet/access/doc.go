@@ -37,6 +37,20 @@
 // Rules do not apply to other comets of the cloud, to local sessions, or to what the program itself
 // publishes.
 //
+// # The backend
+//
+// With [Config.Backend], a handshake without a token may have a cookie instead, if [comet.Message.OriginChecked]. The user
+// that the backend names becomes the claims sub and [Config.UserClaim]. A cookie that it refuses is like an invalid token;
+// one from another page, or with the user null, is like none. Over WebSocket, the cookie is that of the upgrade, and the
+// backend judges it anew at each handshake.
+//
+// A rule with ask leaves the decision to the backend, unless another rule allows the operation. It is never asked about
+// create. Without a clear answer, the reason in the error is backend_unavailable, and
+//
+//	a handshake   is advised to come again in 2 to 5 s
+//	a subscribe   ends its session 2 to 5 s later, with advice handshake; Faye's client is told that it has succeeded
+//	a publish     only fails
+//
 // # Files
 //
 // The files with keys and rules are checked for changes every 5 s. If a changed file is invalid, its

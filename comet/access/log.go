@@ -1,7 +1,6 @@
 package access
 
 import (
-	"cmp"
 	"strings"
 
 	"go.uber.org/zap"
@@ -26,7 +25,7 @@ func (p *Policy) logRefusedOperation(s *comet.Session, op Operation, channel str
 }
 
 func (p *Policy) userField(claims Claims) zap.Field {
-	if user := claims.Text(cmp.Or(p.cfg.UserClaim, "sub")); user != "" {
+	if user := claims.Text(p.userClaim()); user != "" {
 		return zap.String("user", truncate(user))
 	}
 	return zap.Skip()

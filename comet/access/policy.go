@@ -2,6 +2,7 @@ package access
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet"
+	"github.com/halleycomet/halley/comet/backend"
 	"github.com/halleycomet/halley/internal/files/filewatch"
 	"github.com/halleycomet/halley/internal/loglimit"
 )
@@ -66,7 +68,7 @@ func New(cfg Config) (*Policy, error) {
 	}
 	if cfg.RulesFile != "" {
 		p.ruleFile = filewatch.New(func(contents [][]byte) error {
-			r, err := ParseRules(contents[0])
+			r, err := cfg.parseRules(contents[0])
 			if err == nil {
 				p.rules.Store(r)
 				for _, w := range r.warnings {
@@ -143,7 +145,7 @@ func (p *Policy) endExpired(ctx context.Context) {
 	}
 }
 
-// identity is what is kept with a session that brought a good token.
+// identity is what is kept with a session that brought a good token or cookie.
 type identity struct {
 	claims Claims
 	ends   time.Time // zero: never
@@ -157,8 +159,8 @@ func identityOf(s *comet.Session) *identity {
 	return who
 }
 
-// ClaimsOf returns the claims of the token with which a session was created, or nil if it is
-// anonymous. Do not change them.
+// ClaimsOf returns the claims of the token with which a session was created, or those that the backend gave for its
+// cookie, or nil if it is anonymous. Do not change them.
 func ClaimsOf(s *comet.Session) Claims {
 	if who := identityOf(s); who != nil {
 		return who.claims
@@ -166,35 +168,42 @@ func ClaimsOf(s *comet.Session) Claims {
 	return nil
 }
 
-// CanHandshake checks the token.
+// CanHandshake checks the token, or else has the backend check the cookie.
 func (p *Policy) CanHandshake(s *comet.Session, m *comet.Message) comet.Decision {
+	if p.cfg.Backend != nil && bayeux.IsFaye(m.Message) {
+		s.SetAttribute(attributeFaye, true)
+	}
 	v := p.verifier.Load()
-	if v == nil || s.Local() {
+	if v == nil && p.cfg.Backend.Cookie() == "" || s.Local() {
 		return comet.Allow()
 	}
-	token := p.token(m)
-	var who identity
-	why := Denial("")
+	who, why := p.identify(v, m)
 	switch {
-	case token == "" && p.cfg.Anonymous:
-	case token == "":
-		why = DeniedMissing
-	default:
-		if who.claims, who.ends, why = v.verify(token); why == "" {
-			s.SetAttribute(attribute, &who)
-		} else if p.provider != nil && p.provider.awaitsKeys(token, v, why) {
-			why = DeniedKeysPending
-		}
+	case why == "":
+		s.SetAttribute(attribute, &who)
+		return comet.Allow()
+	case p.cfg.Anonymous && (why == DeniedMissing || why == DeniedOrigin):
+		return comet.Allow()
 	}
-	if why != "" {
-		p.stats.denied.WithLabelValues(string(why)).Inc()
-		p.logRefusedHandshake(s, m, who.claims, why)
-		if why == DeniedKeysPending {
-			return comeAgain()
-		}
-		return comet.Deny("")
+	p.stats.denied.WithLabelValues(string(why)).Inc()
+	p.logRefusedHandshake(s, m, who.claims, why)
+	if why == DeniedKeysPending || why == DeniedUnavailable {
+		return comeAgain(m, why)
 	}
-	return comet.Allow()
+	return comet.Deny("")
+}
+
+// identify finds out who has sent a handshake. v is nil without keys.
+func (p *Policy) identify(v *verifier, m *comet.Message) (who identity, why Denial) {
+	token := p.token(m)
+	if v == nil || token == "" {
+		return p.identifyByCookie(m)
+	}
+	who.claims, who.ends, why = v.verify(token)
+	if p.provider != nil && p.provider.awaitsKeys(token, v, why) {
+		why = DeniedKeysPending
+	}
+	return who, why
 }
 
 // token finds the token of a handshake, or nothing.
@@ -216,31 +225,38 @@ func (p *Policy) token(m *comet.Message) string {
 }
 
 // CanCreate checks the rules.
-func (p *Policy) CanCreate(s *comet.Session, channel string, _ *comet.Message) comet.Decision {
+func (p *Policy) CanCreate(s *comet.Session, channel string, m *comet.Message) comet.Decision {
 	if bayeux.KindOf(channel) != bayeux.Broadcast {
 		return comet.Allow() // such channels are never created; only CanPublish matters
 	}
-	return p.ask(Create, s, channel)
+	return p.decide(Create, s, channel, m)
 }
 
 // CanSubscribe checks the rules.
-func (p *Policy) CanSubscribe(s *comet.Session, channel string, _ *comet.Message) comet.Decision {
-	return p.ask(Subscribe, s, channel)
+func (p *Policy) CanSubscribe(s *comet.Session, channel string, m *comet.Message) comet.Decision {
+	return p.decide(Subscribe, s, channel, m)
 }
 
 // CanPublish checks the rules.
-func (p *Policy) CanPublish(s *comet.Session, channel string, _ *comet.Message) comet.Decision {
-	return p.ask(Publish, s, channel)
+func (p *Policy) CanPublish(s *comet.Session, channel string, m *comet.Message) comet.Decision {
+	return p.decide(Publish, s, channel, m)
 }
 
-func (p *Policy) ask(op Operation, s *comet.Session, channel string) comet.Decision {
+func (p *Policy) decide(op Operation, s *comet.Session, channel string, m *comet.Message) comet.Decision {
 	r := p.rules.Load()
 	if r == nil || s.Local() {
 		return comet.Allow()
 	}
 	why := r.Decide(op, channel, ClaimsOf(s))
-	if why == Granted {
+	switch why {
+	case Granted:
 		return comet.Allow()
+	case AskBackend:
+		if err := p.askBackend(op, s, channel, m); err == nil {
+			return comet.Allow()
+		} else if !errors.Is(err, backend.ErrRefused) {
+			return comet.Deny(backend.Unavailable)
+		}
 	}
 	p.stats.forbidden.WithLabelValues(string(op), string(why)).Inc()
 	p.logRefusedOperation(s, op, channel, why)

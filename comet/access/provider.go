@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -19,8 +18,6 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 	"go.uber.org/zap"
 
-	"github.com/halleycomet/halley/bayeux"
-	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/internal/loglimit"
 )
 
@@ -94,13 +91,6 @@ func (r *provider) awaitsKeys(token string, v *verifier, why Denial) bool {
 	default:
 	}
 	return true
-}
-
-// comeAgain tells a client to repeat its handshake in 2 to 5 s. No handshake waits for the provider.
-func comeAgain() comet.Decision {
-	return comet.Decision{Reason: string(DeniedKeysPending), Advice: &bayeux.Advice{
-		Reconnect: bayeux.ReconnectHandshake, Interval: 2*time.Second + rand.N(3*time.Second), Timeout: -1,
-	}}
 }
 
 // fetchKeys keeps the keys up to date until ctx ends.

@@ -1,12 +1,14 @@
 package access
 
+import "github.com/halleycomet/halley/comet/backend"
+
 // Denial is the reason for refusing a handshake. It is a metric label and a field in the log.
 type Denial string
 
 const (
-	// DeniedMissing: the client has sent no token, and anonymous clients are not accepted.
+	// DeniedMissing: the client has sent neither a token nor a user's cookie, and anonymous clients are not accepted.
 	DeniedMissing Denial = "missing"
-	// DeniedTooLong: the token has more than MaxToken bytes.
+	// DeniedTooLong: the token has more than MaxToken bytes, or the cookie more than 4,096.
 	DeniedTooLong Denial = "too_long"
 	// DeniedMalformed: the token is not a JWT that this package understands.
 	DeniedMalformed Denial = "malformed"
@@ -29,11 +31,18 @@ const (
 	// DeniedKeysPending: the token cannot be checked until the keys have been fetched from their URL. The client is
 	// advised to handshake again.
 	DeniedKeysPending Denial = "keys_pending"
+	// DeniedOrigin: the client has no token, and its cookie does not count; see [comet.Message.OriginChecked].
+	DeniedOrigin Denial = "origin"
+	// DeniedCookie: the backend has refused the cookie.
+	DeniedCookie Denial = "cookie"
+	// DeniedUnavailable: the backend has not said whose the cookie is. The client is advised to handshake again.
+	DeniedUnavailable Denial = backend.Unavailable
 )
 
 var denials = []Denial{
 	DeniedMissing, DeniedTooLong, DeniedMalformed, DeniedAlgorithm, DeniedKey, DeniedSignature,
 	DeniedExpired, DeniedNotYet, DeniedEndless, DeniedIssuer, DeniedAudience, DeniedKeysPending,
+	DeniedOrigin, DeniedCookie, DeniedUnavailable,
 }
 
 // MaxToken is the maximum size of a token, in bytes. One with the 200 groups that Microsoft Entra may list has 11 KiB.

@@ -27,7 +27,7 @@ type Who string
 const (
 	// Anyone: with or without a token.
 	Anyone Who = "anyone"
-	// Authenticated: with a token.
+	// Authenticated: with a token, or a cookie that the backend has accepted.
 	Authenticated Who = "authenticated"
 	// Anonymous: without a token.
 	Anonymous Who = "anonymous"
@@ -41,6 +41,8 @@ type Rule struct {
 	Channel string
 	// Allow lists the operations.
 	Allow []Operation
+	// Ask lists operations, of Subscribe and Publish, on which the backend decides, unless another rule allows them.
+	Ask []Operation
 	// Who says which clients the rule is for. It is required unless the rule uses claims, in Claims or as a {name} in
 	// Channel. Such a rule is only for clients with a token.
 	Who Who
@@ -77,10 +79,12 @@ const (
 	NotWho Reason = "who"
 	// NoClaim: the token lacks the required claims.
 	NoClaim Reason = "claim"
+	// AskBackend: no rule allows it, but one leaves it to the backend. As the reason of a denial: the backend has said no.
+	AskBackend Reason = "backend"
 )
 
 // reasons is ordered by how close each comes to a grant, the closest last.
-var reasons = []Reason{NoRule, NoOperation, NotWho, NoClaim, Granted}
+var reasons = []Reason{NoRule, NoOperation, NotWho, NoClaim, AskBackend, Granted}
 
 // Rules is an immutable set of rules. The zero value denies everything except the creation of
 // channels.
@@ -130,12 +134,14 @@ func (r *Rule) decide(op Operation, channel string, claims Claims) Reason {
 	switch {
 	case !covered:
 		return NoRule
-	case !slices.Contains(r.Allow, op):
+	case !slices.Contains(r.Allow, op) && !slices.Contains(r.Ask, op):
 		return NoOperation
 	case r.Who == Anonymous && claims != nil, r.who() == Authenticated && claims == nil:
 		return NotWho
 	case missing || !holdAll(r.Claims, claims):
 		return NoClaim
+	case !slices.Contains(r.Allow, op):
+		return AskBackend
 	}
 	return Granted
 }
@@ -156,12 +162,19 @@ func (r *Rule) check(bad func(string, ...any)) {
 	if why := checkPattern(r.Channel); why != "" {
 		bad("channel: %q %s", r.Channel, why)
 	}
-	if len(r.Allow) == 0 {
+	if len(r.Allow)+len(r.Ask) == 0 {
 		bad("allow: is missing; list any of subscribe, publish, create")
 	}
 	for _, op := range r.Allow {
 		if !slices.Contains(operations, op) {
 			bad("allow: %q is not one of subscribe, publish, create", op)
+		}
+	}
+	for _, op := range r.Ask {
+		if op != Subscribe && op != Publish {
+			bad("ask: %q is not one of subscribe, publish", op)
+		} else if slices.Contains(r.Allow, op) {
+			bad("ask: %s is under allow too, so the backend would never be asked", op)
 		}
 	}
 	switch {

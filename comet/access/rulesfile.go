@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/goccy/go-yaml"
@@ -22,6 +23,7 @@ type (
 	ruleEntry struct {
 		Channel string      `yaml:"channel"`
 		Allow   []Operation `yaml:"allow"`
+		Ask     []Operation `yaml:"ask"`
 		Who     Who         `yaml:"who"`
 		Claims  []struct {
 			Name     string          `yaml:"name"`
@@ -59,10 +61,7 @@ func ParseRules(data []byte) (*Rules, error) {
 	var warnings mistakes
 	rules := make([]Rule, len(file.Rules))
 	for i, e := range file.Rules {
-		rules[i] = Rule{Channel: e.Channel, Who: Who(strings.ToLower(string(e.Who)))}
-		for _, op := range e.Allow {
-			rules[i].Allow = append(rules[i].Allow, Operation(strings.ToLower(string(op))))
-		}
+		rules[i] = Rule{Channel: e.Channel, Allow: lower(e.Allow), Ask: lower(e.Ask), Who: Who(strings.ToLower(string(e.Who)))}
 		for _, c := range e.Claims {
 			rules[i].Claims = append(rules[i].Claims, Condition{c.Name, valueOf(c.Equals, &warnings), valueOf(c.Contains, &warnings)})
 		}
@@ -74,6 +73,13 @@ func ParseRules(data []byte) (*Rules, error) {
 	r, err := NewRules(rules)
 	r.warnings = warnings
 	return r, err
+}
+
+func lower(ops []Operation) []Operation {
+	for i, op := range ops {
+		ops[i] = Operation(strings.ToLower(string(op)))
+	}
+	return ops
 }
 
 // valueOf returns the value of a condition, with all the digits that the file has.
@@ -101,13 +107,25 @@ func valueOf(s yamlfile.Scalar, warnings *mistakes) any {
 	return s.Value
 }
 
-func loadRules(path string) (*Rules, error) {
-	data, err := filewatch.Read(path)
+// parseRules also sees to it that there is a backend for the rules that ask one.
+func (c *Config) parseRules(data []byte) (*Rules, error) {
+	r, err := ParseRules(data)
+	if r == nil || c.Backend != nil {
+		return r, err
+	}
+	if i := slices.IndexFunc(r.rules, func(rule Rule) bool { return len(rule.Ask) > 0 }); i >= 0 {
+		err = errors.Join(err, fmt.Errorf("rule %d: ask: there is no backend to ask; set backend-url", i+1))
+	}
+	return r, err
+}
+
+func (c *Config) loadRules() (*Rules, error) {
+	data, err := filewatch.Read(c.RulesFile)
 	if err != nil {
 		return nil, err
 	}
-	rules, err := ParseRules(data)
-	return rules, inFile(path, err)
+	rules, err := c.parseRules(data)
+	return rules, inFile(c.RulesFile, err)
 }
 
 // inFile names the file in each mistake.

@@ -100,7 +100,11 @@ func (v *verifier) exactClaims(token string) (Claims, error) {
 	if err != nil {
 		return nil, err
 	}
-	decoder := json.NewDecoder(bytes.NewReader(payload))
+	return decodeClaims(payload)
+}
+
+func decodeClaims(object []byte) (Claims, error) {
+	decoder := json.NewDecoder(bytes.NewReader(object))
 	decoder.UseNumber()
 	var all map[string]any
 	if err := decoder.Decode(&all); err != nil {
