@@ -36,13 +36,14 @@ func (s *settings) check() error {
 		r.Add("drain-timeout", fmt.Errorf("%v is below 1s", s.drain))
 	}
 	s.security.check(r, s.url())
+	r.All(s.security.backend.Validate(&s.comet), nil)
 	if s.apiToken != "" {
 		r.All((&api.Config{Token: s.apiToken}).Validate(), nil)
 	}
 	if r.Strict() {
 		r.Add("tls-cert", tlsfiles.SetWarnings(s.security.certFiles, s.security.keyFiles))
 		r.Add("comet-ca", tlsfiles.AuthoritiesWarnings(s.security.cometCA))
-		r.All(s.security.access.Warnings(), nil)
+		r.All(s.security.accessToCheck().Warnings(), nil)
 	}
 	s.checkDurable(r)
 	s.checkKeys(r)

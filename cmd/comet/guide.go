@@ -36,5 +36,6 @@ var guide = cli.Guide{
 		{Title: "TLS and origins", Settings: "tls-cert tls-key comet-ca origins cors-headers"},
 		{Title: "Tokens and rules", Settings: "jwt-key-file jwt-jwks-file jwt-secret-file jwt-algorithms jwt-issuer jwt-audience jwt-leeway " +
 			"jwt-require-expiry jwt-fields jwt-end-expired anonymous rules-file user-claim"},
+		{Title: "The backend", Settings: "backend-url backend-cookie backend-channels"},
 	},
 }

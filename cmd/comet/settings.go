@@ -45,7 +45,8 @@ func declareServe(s *cli.Settings) *settings {
 	startup.Comet.DeclareTLS(s, startup.TLS{CertFiles: &t.certFiles, KeyFiles: &t.keyFiles, CometCA: &t.cometCA},
 		"--listen", set.sharesCertificate)
 	declareAccess(s, &t.access)
-	s.String(&t.userClaim, "user-claim", "NAME", "Claim of a client's token that names its user, such as sub. Messages to that user reach all its sessions, on any comet. Empty: sub if HALLEY_API_TOKEN is set, and otherwise sessions have no user.")
+	declareBackend(s, &t.backend)
+	s.String(&t.userClaim, "user-claim", "NAME", "Claim of a client's token that names its user, such as sub. Messages to that user reach all its sessions, on any comet. Empty: sub if HALLEY_API_TOKEN or --backend-cookie is set, and otherwise sessions have no user.")
 	s.Secret(&set.oort.Secret, "oort-secret", "Secret that all comets of the cloud share. To change it, give several with commas between them. Each is accepted.")
 	s.Secret(&set.apiToken, "api-token", "Token with which backends use the HTTP API: at least 32 characters. To change it, give several with commas between them. Without it, there is no API.")
 	return set

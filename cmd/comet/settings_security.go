@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/halleycomet/halley/comet/access"
+	"github.com/halleycomet/halley/comet/backend"
 	"github.com/halleycomet/halley/internal/files/tlsfiles"
 	"github.com/halleycomet/halley/internal/program/cli"
 )
@@ -13,6 +14,7 @@ import (
 type security struct {
 	access    access.Config
 	userClaim string
+	backend   backend.Config
 
 	certFiles []string
 	keyFiles  []string // in the same order
@@ -31,8 +33,15 @@ func declareAccess(s *cli.Settings, c *access.Config) {
 	s.Bool(&c.RequireExpiry, "jwt-require-expiry", "Reject tokens that do not expire (exp).")
 	s.List(&c.Fields, "jwt-fields", "FIELD", "Fields in the ext of a handshake that may contain the token. If none does, the token is read from the header Authorization: Bearer.")
 	s.Bool(&c.EndExpired, "jwt-end-expired", "End a session when its token expires, so that the client returns with a new one.")
-	s.Bool(&c.Anonymous, "anonymous", "Accept clients without a token. A token that is sent still has to be valid.")
+	s.Bool(&c.Anonymous, "anonymous", "Accept clients without a token or --backend-cookie. One that is sent still has to be valid.")
 	s.String(&c.RulesFile, "rules-file", "FILE", "YAML file with rules for who may subscribe to, publish to and create which channels (docs/security.md). Reloaded when it changes. Empty: everyone may do everything.")
+}
+
+func declareBackend(s *cli.Settings, c *backend.Config) {
+	s.String(&c.URL, "backend-url", "URL", "Where the comet asks your backend: https, or http on loopback. Rules with ask need it.")
+	s.String(&c.Cookie, "backend-cookie", "NAME", "Cookie by which the backend identifies clients without a token.")
+	s.List(&c.Channels, "backend-channels", "CHANNEL", "Service channels and patterns whose messages and remote calls the backend answers.")
+	s.Secret(&c.Secret, "backend-secret", "Signs requests to --backend-url: whsec_ and 24 to 64 bytes in base64. To change it, give several with commas between them.")
 }
 
 // sharesCertificate reports whether a certificate in the balancer's variables is for this comet,
@@ -53,6 +62,15 @@ func (set *security) scheme() string {
 	return "http"
 }
 
+// accessToCheck stands in for the backend that the node will add, since rules may need one.
+func (set *security) accessToCheck() *access.Config {
+	cfg := set.access
+	if set.backend.URL != "" {
+		cfg.Backend = new(backend.Client)
+	}
+	return &cfg
+}
+
 // check reports what is wrong. url is the value of --url, or empty.
 func (set *security) check(r *cli.Report, url string) {
 	certErr, keyErr := tlsfiles.Check(set.certFiles, set.keyFiles)
@@ -61,7 +79,7 @@ func (set *security) check(r *cli.Report, url string) {
 	if scheme, _, _ := strings.Cut(strings.ToLower(url), "://"); set.tls() && (scheme == "http" || scheme == "ws") {
 		r.Add("url", errors.New("must be an https URL, since there is a certificate"))
 	}
-	r.All(set.access.Validate(), nil)
+	r.All(set.accessToCheck().Validate(), nil)
 	_, err := tlsfiles.Client(set.cometCA)
 	r.Add("comet-ca", err)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/halleycomet/halley/cluster/oort"
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/access"
+	"github.com/halleycomet/halley/comet/backend"
 	"github.com/halleycomet/halley/internal/invalid"
 	"github.com/halleycomet/halley/internal/net/perimeter"
 )
@@ -49,13 +50,16 @@ type Config struct {
 	CAFile              string
 
 	// UserClaim is the claim of a token that names the user of its session, such as "sub"; see [Node.Seti]. It must be a
-	// string or an integer. Dots select nested claims. Default: "sub" if there is an APIToken and tokens are
-	// verified. Otherwise none, so only the program gives sessions their users.
+	// string or an integer. Dots select nested claims. Default: "sub" with a cookie in Backend, or if there is an
+	// APIToken and tokens are verified. Otherwise none, so only the program gives sessions their users.
 	UserClaim string
 
 	// APIToken is what the program reads from HALLEY_API_TOKEN; see [api.Config.Token]. With it, the server also serves
 	// the HTTP API. Mount the server of a mounted node at [api.Prefix] too. Default: there is no API.
 	APIToken string
+
+	// Backend is the application's backend, if it is to be asked about cookies, rules or calls. Default: none.
+	Backend backend.Config
 
 	// DrainTimeout is the time for leaving. Moving clients away gets 60 % of it; the last messages to users, the
 	// goodbyes and the last writes get at most a tenth each. Default 25 s.
@@ -88,7 +92,7 @@ func (c Config) withDefaults() Config {
 	}
 	c.Name = cmp.Or(c.Name, c.Server.Name, strings.NewReplacer("[", "", "]", "").Replace(own.Host))
 	c.Join, c.Secret = slices.Concat(c.Join, c.Cluster.Join), cmp.Or(c.Secret, c.Links.Secret)
-	if c.APIToken != "" && c.Access.Enabled() {
+	if c.Backend.Cookie != "" || c.APIToken != "" && c.Access.Enabled() {
 		c.UserClaim = cmp.Or(c.UserClaim, "sub")
 	}
 	c.DrainTimeout, c.Log = cmp.Or(c.DrainTimeout, 25*time.Second), cmp.Or(c.Log, zap.NewNop())

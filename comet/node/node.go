@@ -50,7 +50,7 @@ func New(cfg Config) (*Node, error) {
 	}
 	n := &Node{cfg: cfg.withDefaults()}
 	// Each step adds one part, if it is configured, with its tasks and metrics. It may use the parts before it.
-	for _, add := range []func() error{n.addServer, n.addTLS, n.addAccess, n.addGossip, n.addLinks, n.addSeti, n.addAPI} {
+	for _, add := range []func() error{n.addServer, n.addTLS, n.addBackend, n.addAccess, n.addGossip, n.addLinks, n.addSeti, n.addAPI} {
 		if err := add(); err != nil {
 			return nil, err
 		}

@@ -43,7 +43,8 @@ var (
 
 	// Comet has the settings of comets only.
 	Comet = Names{"comet", strings.Fields(`
-		ack-extension allow-message-delivery-during-handshake allowed-transports anonymous broadcast-to-publisher
+		ack-extension allow-message-delivery-during-handshake allowed-transports anonymous
+		backend-channels backend-cookie backend-url broadcast-to-publisher
 		callback-parameter callback-parameter-max-length demo-kill drain-timeout duplicate-meta-connect-http-response-code
 		durable-channels store store-ca store-credentials store-max-age store-max-bytes
 		full-queue handshake-reconnect interval jwt-algorithms jwt-audience jwt-end-expired jwt-fields jwt-issuer
@@ -54,7 +55,7 @@ var (
 		timestamp-extension timesync-extension trust-client-session url user-claim validate-message-fields
 		ws-enable-extension-permessage-deflate ws-idle-timeout ws-messages-per-frame ws-protocol
 		ws-require-handshake-per-connection`),
-		[]string{"api-token", "oort-secret", "token"}}
+		[]string{"api-token", "backend-secret", "oort-secret", "token"}}
 )
 
 // renamed lists settings that used to have another name in comets. Both programs read both names.
