@@ -27,6 +27,9 @@ func (x *exchange) publish(m *bayeux.Message, reply bayeux.Reply) bayeux.Reply {
 	if bad := x.authorize(m, operation{OperationPublish, name, bayeux.OperationPublish}, bayeux.OperationChannelCreate); bad != "" {
 		return reply.Fail(bad)
 	}
+	if x.clientReset() { // while the policy took its time
+		return reply.Fail(bayeux.ErrorCometLost)
+	}
 	s.stats.publishes.Inc()
 	switch {
 	case name == bayeux.ChannelStore:
