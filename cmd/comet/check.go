@@ -36,7 +36,7 @@ func (s *settings) check() error {
 		r.Add("drain-timeout", fmt.Errorf("%v is below 1s", s.drain))
 	}
 	s.security.check(r, s.url())
-	r.All(s.security.backend.Validate(&s.comet), nil)
+	r.All(s.security.backend.Validate(&s.comet), map[string]string{"backend-secret": "HALLEY_BACKEND_SECRET"})
 	if s.apiToken != "" {
 		r.All((&api.Config{Token: s.apiToken}).Validate(), nil)
 	}
