@@ -24,6 +24,8 @@ type Cloud struct {
 	Seeds  []string
 	// APIToken turns the HTTP API on in the comets that are started while it is set.
 	APIToken string
+	// BackendSecret is for comets that have a backend-url.
+	BackendSecret string
 }
 
 // New makes a cloud without members.
@@ -43,6 +45,9 @@ func (c *Cloud) Env() []string {
 	env := []string{"HALLEY_CLUSTER_KEY=" + c.key, "HALLEY_OORT_SECRET=" + c.Secret}
 	if c.APIToken != "" {
 		env = append(env, "HALLEY_API_TOKEN="+c.APIToken)
+	}
+	if c.BackendSecret != "" {
+		env = append(env, "HALLEY_BACKEND_SECRET="+c.BackendSecret)
 	}
 	return env
 }

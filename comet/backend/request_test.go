@@ -1,0 +1,246 @@
+package backend
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/halleycomet/halley/comet"
+	"github.com/halleycomet/halley/internal/test/testenv"
+)
+
+var secret = "whsec_" + base64.StdEncoding.EncodeToString(bytes.Repeat([]byte("k"), 32))
+
+func newClient(t *testing.T, cfg Config) *Client {
+	t.Helper()
+	cfg.Secret = secret
+	c, err := New(cfg, new(comet.DefaultConfig()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Run(t.Context()) })
+	return c
+}
+
+func (c *Client) try(ctx context.Context, l *lane, party string) error {
+	_, err := ask(ctx, c, question{l, party, "subscribe", "hunter2"}, readPermission)
+	return err
+}
+
+// The signatures are those that the Python package standardwebhooks 1.4.2 makes.
+func TestSignature(t *testing.T) {
+	keys, err := parseSecrets(secret + ", whsec_" + strings.Repeat("A", 32))
+	const want = "v1,+pT1EW/QhLjny+qcQhbf1IbHESb0Gs2XUEDOIwNmkrk= v1,86YMRJldQcJFWIS7dpzrFmPDqTlQ6/gxKbM3O+lUSYU="
+	if got := sign(keys, "msg_1", "1700000000", []byte(`{"a":"é"}`)); err != nil || got != want {
+		t.Errorf("%s, %v", got, err)
+	}
+}
+
+func TestValidate(t *testing.T) {
+	const url = "https://app.example/halley"
+	for _, c := range []struct {
+		cfg          Config
+		origin, want string
+	}{
+		{Config{}, "*", ""},
+		{Config{URL: "http://[::1]:80", Secret: secret, Channels: []string{"/service/**"}}, "*", ""},
+		{Config{URL: url, Secret: secret, Cookie: "__Host-id"}, "https://*.app.example", ""},
+		{Config{URL: url, Secret: secret, Cookie: "id"}, "*", "backend-cookie"},
+		{Config{URL: url, Secret: secret, Cookie: "id"}, " null", "backend-cookie"},
+		{Config{URL: url, Secret: secret, Cookie: "id=hunter2"}, "", "backend-cookie"},
+		{Config{Cookie: "id"}, "", "backend-cookie"},
+		{Config{Channels: []string{"/service/a"}}, "", "backend-channels"},
+		{Config{URL: url, Secret: secret, Channels: []string{"/chat"}}, "", "backend-channels"},
+		{Config{URL: url, Secret: secret, Channels: []string{"/service/oort"}}, "", "backend-channels"},
+		{Config{URL: "http://app.example/?hunter2", Secret: secret}, "", "backend-url"},
+		{Config{URL: "https://a:hunter2 @", Secret: secret}, "", "backend-url"},
+		{Config{URL: url}, "", "backend-secret"},
+		{Config{URL: url, Secret: secret + ",whsec_hunter22"}, "", "backend-secret"},
+		{Config{URL: url, Secret: strings.TrimPrefix(secret, "whsec_")}, "", "backend-secret"},
+	} {
+		server := comet.DefaultConfig()
+		server.Origins = []string{c.origin}
+		err := c.cfg.Validate(&server)
+		if text := fmt.Sprint(err); (err == nil) != (c.want == "") || !strings.HasPrefix(text, c.want) || strings.Contains(text, "hunter2") {
+			t.Errorf("%+v with origin %q: %v, want an error about %q", c.cfg, c.origin, err, c.want)
+		}
+	}
+}
+
+func TestWidest(t *testing.T) {
+	got := widest([]string{"/service/a/b", "/service/a/*", "/service/a/**", "/service/a/c", "/service/a", "/service/a"})
+	if !slices.Equal(got, []string{"/service/a/**", "/service/a"}) {
+		t.Error(got)
+	}
+}
+
+func TestOverHTTP(t *testing.T) {
+	t.Parallel()
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, password, _ := r.BasicAuth(); password != "hunter2" {
+			t.Errorf("%s has the password %q", r.URL.Path, password)
+		}
+		switch r.URL.Path {
+		case "/redirect":
+			w.Header().Set("Location", "/yes")
+			w.WriteHeader(http.StatusTemporaryRedirect)
+		case "/cut":
+			w.Header().Set("Content-Length", "100")
+		case "/echo":
+			_, _ = io.Copy(w, r.Body)
+			return
+		}
+		io.WriteString(w, `{"allow":true}`)
+		for r.URL.Path == "/endless" && r.Context().Err() == nil {
+			io.WriteString(w, strings.Repeat(" ", 4096))
+		}
+	})
+	plain, untrusted := testenv.Serve(t, handler).URL, httptest.NewUnstartedServer(handler)
+	untrusted.Config.ErrorLog = zap.NewStdLog(zap.NewNop())
+	untrusted.StartTLS()
+	defer untrusted.Close()
+	for url, want := range map[string]string{
+		plain + "/yes": "yes", plain + "/redirect": "-", plain + "/cut": "-", plain + "/echo": "-", plain + "/endless": "-",
+		untrusted.URL + "/yes": "-", "http://" + testenv.Addr(t) + "/": "-",
+	} {
+		core, logged := observer.New(zap.DebugLevel)
+		c := newClient(t, Config{URL: strings.Replace(url, "//", "//me:hunter2@", 1) + "?hunter2", Log: zap.New(core)})
+		c.permits.timeout = time.Minute
+		if err := c.try(t.Context(), c.permits, "ann"); verdict(err) != want {
+			t.Errorf("%s: %v", url, err)
+		}
+		if text := fmt.Sprint(logged.All()); strings.Contains(text, "hunter2") || (logged.Len() == 1) != (want == "-") {
+			t.Errorf("%s: the log has %s", url, text)
+		}
+	}
+}
+
+// fake is a backend that says yes with a status, after a delay.
+type fake struct {
+	status, delay, requests, running atomic.Int64
+}
+
+func (f *fake) RoundTrip(r *http.Request) (*http.Response, error) {
+	f.requests.Add(1)
+	f.running.Add(1)
+	defer f.running.Add(-1)
+	select {
+	case <-time.After(time.Duration(f.delay.Load())):
+		return &http.Response{StatusCode: int(f.status.Load()), Body: io.NopCloser(strings.NewReader(`{"allow":true}`))}, nil
+	case <-r.Context().Done():
+		return nil, context.Cause(r.Context())
+	}
+}
+
+func withFake(t *testing.T, status int, delay time.Duration, test func(*testing.T, *Client, *fake)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := new(fake)
+		f.status.Store(int64(status))
+		f.delay.Store(int64(delay))
+		c := newClient(t, Config{URL: "https://app.example", Transport: f})
+		test(t, c, f)
+		if l := c.permits; l.entered != 0 || len(l.shares) != 0 || len(l.running) != 0 {
+			t.Errorf("%d requests of %d parties are left, %d running", l.entered, len(l.shares), len(l.running))
+		}
+	})
+}
+
+func TestHerdIsBounded(t *testing.T) {
+	withFake(t, 200, 900*time.Millisecond, func(t *testing.T, c *Client, f *fake) {
+		var all sync.WaitGroup
+		var busy atomic.Int64
+		for i := range maxEntered + 10 {
+			all.Go(func() {
+				if errors.Is(c.try(t.Context(), c.permits, fmt.Sprint(i)), errBusy) {
+					busy.Add(1)
+				}
+			})
+		}
+		synctest.Wait()
+		if f.running.Load() != maxRunning || busy.Load() != 10 {
+			t.Errorf("%d run, and %d are turned away at once", f.running.Load(), busy.Load())
+		}
+		if err := c.try(t.Context(), c.handshakes, "ann"); err != nil {
+			t.Errorf("in another lane: %v", err)
+		}
+		all.Wait()
+		if want := int64(maxEntered + 10 - 3*maxRunning); busy.Load() != want { // three turns begin within maxWait
+			t.Errorf("%d were busy, want %d", busy.Load(), want)
+		}
+	})
+}
+
+func TestOnePartyDelaysNoOther(t *testing.T) {
+	withFake(t, 200, time.Second, func(t *testing.T, c *Client, f *fake) {
+		var all sync.WaitGroup
+		defer all.Wait()
+		for range maxEntered {
+			all.Go(func() { _ = c.try(t.Context(), c.permits, "greedy") })
+		}
+		synctest.Wait()
+		if f.running.Load() != maxPartyRunning {
+			t.Errorf("%d run", f.running.Load())
+		}
+		start := time.Now()
+		if err := c.try(t.Context(), c.permits, "ann"); err != nil || time.Since(start) != time.Second {
+			t.Errorf("after %v: %v", time.Since(start), err)
+		}
+	})
+}
+
+func TestFewProbesWhileDown(t *testing.T) {
+	withFake(t, 503, 0, func(t *testing.T, c *Client, f *fake) {
+		for range 1000 {
+			time.Sleep(10 * time.Millisecond)
+			if err := c.try(t.Context(), c.permits, "ann"); verdict(err) != "-" {
+				t.Fatal(err)
+			}
+		}
+		if n := f.requests.Load(); n != failuresUntilDown+9 {
+			t.Errorf("%d requests in 10 s", n)
+		}
+		f.status.Store(200)
+		time.Sleep(probePause)
+		for range 3 {
+			if err := c.try(t.Context(), c.permits, "ann"); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+}
+
+func TestTimeoutsCountOnceForEachParty(t *testing.T) {
+	withFake(t, 200, time.Hour, func(t *testing.T, c *Client, _ *fake) {
+		for i := range 2 * failuresUntilDown {
+			_ = c.try(t.Context(), c.permits, "0")
+			impatient, cancel := context.WithTimeout(t.Context(), time.Second)
+			_ = c.try(impatient, c.permits, fmt.Sprint(i))
+			cancel()
+		}
+		for i := 1; i < failuresUntilDown; i++ {
+			if c.permits.downLocked() {
+				t.Fatalf("down because of %d parties", i)
+			}
+			_ = c.try(t.Context(), c.permits, fmt.Sprint(i))
+		}
+		if !c.permits.downLocked() {
+			t.Error("not down")
+		}
+	})
+}
