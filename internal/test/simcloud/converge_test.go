@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/simcloud"
 )
 
@@ -26,11 +27,8 @@ func converge(t *testing.T, name string, comets int, rounds ...time.Duration) {
 	t.Run(name, func(t *testing.T) {
 		t.Parallel()
 		simcloud.Test(t, func(c *simcloud.Cloud) {
-			w := &trial{Cloud: c}
-			for _, k := range c.AddComets(comets) {
-				w.actors = append(w.actors, newActor(c, k))
-			}
-			w.agree()
+			c.AddComets(comets)
+			w := newTrial(c)
 			for _, lasts := range rounds {
 				w.round(lasts)
 			}
@@ -45,6 +43,18 @@ type trial struct {
 	actors []*actor
 }
 
+// newTrial gives the objects to all comets but one.
+func newTrial(c *simcloud.Cloud) *trial {
+	w := &trial{Cloud: c}
+	for i, k := range c.Comets {
+		if w.actors = append(w.actors, newActor(c, k)); i > 0 {
+			w.actors[i].toggleObjects()
+		}
+	}
+	w.agree()
+	return w
+}
+
 func (w *trial) round(lasts time.Duration) {
 	w.Rand.Shuffle(len(w.actors), func(i, j int) { w.actors[i], w.actors[j] = w.actors[j], w.actors[i] })
 	intact := w.expectAll(w.actors[:2])
@@ -53,7 +63,7 @@ func (w *trial) round(lasts time.Duration) {
 		w.busy(w.Between(0, 2*time.Second))
 	}
 	if lasts >= forgotten || w.Rand.IntN(3) == 0 {
-		w.partition()
+		w.split(2+w.Rand.IntN(len(w.actors)-2), []func(memnet.Scope){stall, reset, refuse}[w.Rand.IntN(3)])
 	}
 	w.busy(lasts)
 
@@ -90,6 +100,7 @@ func (w *trial) busy(d time.Duration) {
 			if a := w.actors[i]; a.Running() {
 				a.send()
 				a.change()
+				a.write()
 			}
 		}
 		time.Sleep(w.Between(0, 2*time.Millisecond))
@@ -98,7 +109,9 @@ func (w *trial) busy(d time.Duration) {
 
 func (w *trial) restart(i int) {
 	w.actors[i].Start()
-	w.actors[i] = newActor(w.Cloud, w.actors[i].Comet)
+	if w.actors[i] = newActor(w.Cloud, w.actors[i].Comet); w.Rand.IntN(4) > 0 {
+		w.actors[i].toggleObjects()
+	}
 }
 
 // agree waits until all comets are linked and know the truth, and returns since when they do. It must stay so when
@@ -142,7 +155,7 @@ func (w *trial) disagreement() string {
 			}
 		}
 	}
-	return ""
+	return w.wrongObjects()
 }
 
 // expectAll returns a check that the actors have got all that they have sent each other in the meantime.

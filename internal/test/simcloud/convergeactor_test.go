@@ -16,10 +16,11 @@ const resident = "resident"
 // they hear everything that reaches it.
 type actor struct {
 	*simcloud.Comet
-	cloud *simcloud.Cloud
-	id    string
-	users map[string]*comet.LocalSession
-	sent  int
+	cloud   *simcloud.Cloud
+	id      string
+	users   map[string]*comet.LocalSession
+	sent    int
+	objects *objects // nil: it has none
 
 	mu    sync.Mutex
 	last  map[[2]string]int // the last number, by sender and channel

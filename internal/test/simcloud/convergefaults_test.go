@@ -36,11 +36,13 @@ func (w *trial) fault() {
 		{"stop", a.Stop},
 		{"kill and restart", func() { a.Kill(); w.restart(i) }},
 		{"lose the power and restart", func() { a.Swallow(); a.Kill(); a.Cut(); a.Heal(); w.restart(i) }},
+		{"make or close the objects", a.toggleObjects},
+		{"make or close the objects twice", func() { a.toggleObjects(); a.toggleObjects() }},
 		{"freeze", a.Freeze},
 		{"cut " + s.name, s.Cut},
 		{"swallow " + s.name, s.Swallow},
 		{"swallow and then cut " + s.name, func() { s.Swallow(); w.busy(w.Between(0, 3*time.Second)); s.Cut(); s.Heal() }},
-		{"refuse " + s.name, func() { s.Refuse(); s.Cut() }},
+		{"refuse " + s.name, func() { refuse(s.Scope) }},
 		{"flap " + s.name, func() { w.flap(s.Scope) }},
 		{"heal everything", w.Network.Heal},
 	}
@@ -52,26 +54,25 @@ func (w *trial) fault() {
 // flap breaks connections again and again, often before they have joined.
 func (w *trial) flap(s memnet.Scope) {
 	for range 5 {
-		s.Refuse()
-		s.Cut()
+		refuse(s)
 		time.Sleep(w.Between(0, time.Second))
 		s.Heal()
 		w.busy(w.Between(0, 400*time.Millisecond))
 	}
 }
 
-// partition splits the cloud in two. Either the connections stall and go on after the healing, or they are reset.
-func (w *trial) partition() {
-	at, reset := 2+w.Rand.IntN(len(w.actors)-2), w.Rand.IntN(2) == 0
-	var names []string
+// The ways in which a cloud is split: connections stall and go on after the healing, or they are reset and new dials
+// hang, or those are refused too.
+func stall(s memnet.Scope)  { s.Swallow() }
+func reset(s memnet.Scope)  { s.Swallow(); s.Cut() }
+func refuse(s memnet.Scope) { s.Refuse(); s.Cut() }
+
+// split parts the actors at an index.
+func (w *trial) split(at int, how func(memnet.Scope)) {
 	for _, a := range w.actors[at:] {
-		names = append(names, a.Name())
+		w.Note("%s is split off", a.Name())
 		for _, b := range w.actors[:at] {
-			s := a.With(b.Host)
-			if s.Swallow(); reset {
-				s.Cut()
-			}
+			how(a.With(b.Host))
 		}
 	}
-	w.Note("%v are split off, reset: %t", names, reset)
 }
