@@ -74,6 +74,8 @@ func figures(c *simcloud.Cloud, n int) {
 	c.Logf("each idle comet sends %d bytes a second on links, and %d of gossip", links/60/int64(n), gossip/60/int64(n))
 
 	w := newTrial(c)
+	links, _ = during(func() { time.Sleep(20 * time.Second) })
+	c.Logf("with three objects on all comets but one, each sends %d bytes a second on links", links/20/int64(n))
 	for _, a := range w.actors {
 		a.must(a.users[resident].Subscribe("/large", func(*bayeux.Message) {}))
 	}
