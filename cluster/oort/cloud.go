@@ -133,6 +133,7 @@ func (c *Cloud) Run(ctx context.Context) error {
 	defer standing.Wait()
 	standing.Go(func() { c.keepStanding(ctx) })
 	standing.Go(func() { c.tellMembers(ctx) })
+	standing.Go(func() { c.keepIntroducing(ctx) })
 	start, known := synced(c.members), false
 	for {
 		wait := c.reconcile(func(l *link) {

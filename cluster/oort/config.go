@@ -69,8 +69,9 @@ type Config struct {
 	MinBackoff, MaxBackoff time.Duration
 
 	// ForgetAfter is how long to dial an unreachable comet that is known only from another comet, not from
-	// the configuration or the cluster. A forgotten comet can rejoin by linking to this comet. Default 10
-	// min. CometD never forgets.
+	// the configuration or the cluster. A forgotten comet can rejoin by linking to this comet. Without a
+	// cluster, comets also announce their peers again after each tenth of this time. Default 10 min. CometD
+	// never forgets.
 	ForgetAfter time.Duration
 
 	// Dial opens the TCP connections of links. Default: a net.Dialer. Links never use an HTTP

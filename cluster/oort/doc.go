@@ -111,10 +111,11 @@
 //
 // # Goroutines
 //
-// New starts none. Run follows the views, starts and stops links, and drops replaced sessions. One goroutine tells
-// the components who joins and leaves, one decides the standing, and another is in the comet's StepBack while it is cut
-// off. Each link has one goroutine, which creates clients and sends batches. Each client has goroutines of its own. One
-// of them passes received messages to the link, which calls [Comet].Deliver. All have ended when Run returns.
+// New starts none. Run follows the views, starts and stops links, and drops replaced sessions. One goroutine tells the
+// components who joins and leaves, one announces the peers if there is no gossip, one decides the standing, and another
+// is in the comet's StepBack while it is cut off. Each link has one goroutine, which creates clients and sends batches.
+// Each client has goroutines of its own. One of them passes received messages to the link, which calls [Comet].Deliver.
+// All have ended when Run returns.
 //
 // # Locks
 //

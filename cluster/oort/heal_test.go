@@ -56,3 +56,26 @@ func TestSubscribeThatACutHasLostIsRepeated(t *testing.T) {
 		u.gets("/chat 1")
 	})
 }
+
+// Without gossip, two comets that know each other only from a third forget each other during a long cut.
+func TestForgottenCometsMeetAgain(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		first := start(t, plan{})
+		know := func(c *oort.Config) { c.Static = []string{first.url} }
+		a, b := start(t, plan{change: know}), start(t, plan{change: know})
+		mesh(t, first, a, b)
+		heal := a.cutFrom(b)
+		forgetAfter := oort.DefaultConfig().ForgetAfter
+		time.Sleep(forgetAfter + time.Second)
+		heal()
+		time.Sleep(time.Minute)
+		mesh(t, first, a, b)
+
+		// One that has really gone is still forgotten.
+		b.host.Swallow()
+		time.Sleep(2 * forgetAfter)
+		if peers := append(first.cloud.Peers(), a.cloud.Peers()...); len(peers) != 2 {
+			t.Errorf("the two that are left have the peers %+v", peers)
+		}
+	})
+}
