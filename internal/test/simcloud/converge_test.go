@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/cluster"
+	"github.com/halleycomet/halley/cluster/oort"
 	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/simcloud"
 )
@@ -120,24 +122,26 @@ func (w *trial) agree() time.Time {
 	const stays = 2 * time.Second
 	began := time.Now()
 	for {
-		w.Settle()
 		now := time.Now()
 		wrong := w.disagreement()
 		if wrong == "" {
 			time.Sleep(stays)
-			if wrong = w.disagreement(); wrong == "" && w.Settle() == 0 {
+			if wrong = w.disagreement(); wrong == "" {
 				return now
 			}
 		}
 		if took := now.Sub(began); took > 2*time.Minute {
 			w.Fatalf("no agreement after %v: %s", took, wrong)
 		}
-		time.Sleep(50 * time.Millisecond)
+		time.Sleep(100 * time.Millisecond)
 	}
 }
 
 // disagreement returns the first difference between what a comet knows and what the actors have done, or nothing.
 func (w *trial) disagreement() string {
+	if wrong := w.unlinked(); wrong != "" {
+		return wrong
+	}
 	places := map[string][]string{}
 	for _, a := range w.actors {
 		for user := range a.users {
@@ -156,6 +160,22 @@ func (w *trial) disagreement() string {
 		}
 	}
 	return w.wrongObjects()
+}
+
+// unlinked names a comet that lacks a link or gossip, or nothing. With 50 comets, Settle would take longer than they do.
+func (w *trial) unlinked() string {
+	for _, a := range w.actors {
+		linked := map[string]bool{a.Links.ID(): true}
+		for _, p := range a.Links.Peers() {
+			linked[p.ID] = linked[p.ID] || p.State == oort.Joined && p.Member
+		}
+		for _, b := range w.actors {
+			if !linked[b.Links.ID()] || a.Sees(b.Comet) != cluster.Up {
+				return fmt.Sprintf("%s does not see %s, or is not linked to it", a.Name(), b.Name())
+			}
+		}
+	}
+	return ""
 }
 
 // expectAll returns a check that the actors have got all that they have sent each other in the meantime.
