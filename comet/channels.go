@@ -18,6 +18,7 @@ import (
 type channels struct {
 	// fixed after construction
 	limits channelLimits
+	source func(channel string) string // see Server.Derive
 
 	interest interest // has a lock of its own
 
@@ -181,13 +182,13 @@ func (c *channels) subscriptionsOf(s *session) []string {
 	return names
 }
 
-// wanted lists the channels with ordinary subscribers, sorted.
+// wanted lists the channels with ordinary subscribers, sorted, except derived ones.
 func (c *channels) wanted() []string {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	var names []string
 	for name, ch := range c.byName {
-		if ch.ordinary > 0 {
+		if ch.ordinary > 0 && !c.derived(name) {
 			names = append(names, name)
 		}
 	}
@@ -216,7 +217,9 @@ func (c *channels) announce(cloud Cloud) {
 	c.interest.mu.Lock()
 	defer c.interest.mu.Unlock()
 	for _, change := range c.takeChanges() {
-		cloud.Interest(change.channel, change.wanted)
+		if !c.derived(change.channel) {
+			cloud.Interest(change.channel, change.wanted)
+		}
 	}
 }
 

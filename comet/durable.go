@@ -29,6 +29,7 @@ const storeReaders = 4
 type durable struct {
 	// fixed after construction
 	channels []string
+	derived  func(channel string) bool
 	store    store.Store
 	journal  *journal.Journal
 	appends  *prometheus.CounterVec
@@ -58,7 +59,7 @@ func (c *Config) validateDurable(errs *invalid.Errors) {
 }
 
 func (s *Server) newDurable() *durable {
-	d := &durable{}
+	d := &durable{derived: s.channels.derived}
 	d.appending, d.giveUp = context.WithCancel(context.Background())
 	d.peers.bySession = map[*session]storePeer{}
 	for _, name := range s.cfg.DurableChannels {
@@ -99,7 +100,7 @@ func (d *durable) run(ctx context.Context) {
 // keeps reports whether a channel is durable.
 func (d *durable) keeps(channel string) bool {
 	return d != nil && slices.ContainsFunc(d.channels, func(p string) bool { return bayeux.Covers(p, channel) }) &&
-		bayeux.KindOf(channel) == bayeux.Broadcast && !protected(channel)
+		bayeux.KindOf(channel) == bayeux.Broadcast && !protected(channel) && !d.derived(channel)
 }
 
 // keepsAnyOf reports whether a subscription gets messages of durable channels.

@@ -17,7 +17,7 @@ func (x *exchange) publish(m *bayeux.Message, reply bayeux.Reply) bayeux.Reply {
 		return reply.Fail(bayeux.Denied(bayeux.OperationChannelCreate, bayeux.ReasonPolicy))
 	case bayeux.IsWild(name):
 		return reply.Fail(bayeux.ErrorChannelInvalid)
-	case protected(name) && !peer:
+	case protected(name) && !peer, s.channels.derived(name):
 		return reply.Fail(bayeux.Denied(bayeux.OperationPublish, bayeux.ReasonNotGranting))
 	case kind == bayeux.Broadcast && m.Data == "":
 		// Without data it would look like a reply to its subscribers. A service
@@ -68,6 +68,9 @@ func (s *Server) Deliver(m *bayeux.Message) {
 // wraps the message for callbacks, if there are any. The error is empty unless the message was
 // deleted. A message that begins here on a durable channel goes to nobody yet: the caller has to append it.
 func (s *Server) publish(name string, in *bayeux.Message, see func(*bayeux.Message) *Message, from *session, to audience) (*pendingAppend, bayeux.Error) {
+	if s.channels.derived(name) {
+		return nil, bayeux.ErrorChannelInvalid
+	}
 	lazy := false
 	if s.registered.listeners.Load() > 0 {
 		m := see(in)

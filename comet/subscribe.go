@@ -1,6 +1,7 @@
 package comet
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/halleycomet/halley/bayeux"
@@ -48,6 +49,7 @@ func (x *exchange) subscribe(m *bayeux.Message, reply bayeux.Reply) bayeux.Reply
 
 func (x *exchange) subscribeOne(m *bayeux.Message, name string, p *positions) bayeux.Error {
 	s, peer := x.srv, x.session.peer
+	source := s.channels.sourceOf(name)
 	switch kind := bayeux.KindOf(name); {
 	case kind == bayeux.Meta && meta[name]:
 		return bayeux.Denied(bayeux.OperationSubscribe, bayeux.ReasonPolicy)
@@ -55,8 +57,10 @@ func (x *exchange) subscribeOne(m *bayeux.Message, name string, p *positions) ba
 		return bayeux.Denied(bayeux.OperationCreate, bayeux.ReasonPolicy)
 	case protected(name) && !peer:
 		return bayeux.Denied(bayeux.OperationSubscribe, bayeux.ReasonNotGranting)
+	case bayeux.IsWild(source) && !peer:
+		return bayeux.ErrorSubscriptionInvalid
 	}
-	if bad := x.authorize(m, operation{OperationSubscribe, name, bayeux.OperationSubscribe}, bayeux.OperationCreate); bad != "" {
+	if bad := x.authorize(m, operation{OperationSubscribe, cmp.Or(source, name), bayeux.OperationSubscribe}, bayeux.OperationCreate); bad != "" {
 		return bad
 	}
 	if bayeux.KindOf(name) == bayeux.Service {
@@ -71,7 +75,7 @@ func (x *exchange) subscribeOne(m *bayeux.Message, name string, p *positions) ba
 		return bad
 	}
 	s.channels.announce(s.cloud)
-	if s.cloud != nil && !peer {
+	if s.cloud != nil && !peer && source == "" {
 		s.cloud.Confirmed(s.life, name)
 	}
 	if added && protected(name) {
