@@ -27,6 +27,7 @@ func (s *Seti) Associate(user string, session *comet.Session) error {
 	}
 	s.watch()
 	user = strings.Clone(user) // it may be part of a whole request
+	defer s.reassigned(session)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch session.State() {
@@ -53,6 +54,7 @@ func (s *Seti) associate(user string, session *comet.Session) {
 
 // Disassociate takes a session from its user, if it has one. The session goes on.
 func (s *Seti) Disassociate(session *comet.Session) {
+	defer s.reassigned(session)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.disassociate(session)
@@ -76,6 +78,10 @@ func (s *Seti) disassociate(session *comet.Session) {
 		s.localChange(at.user, false)
 	}
 }
+
+// OnAssociate has f called after each call of Associate and Disassociate, in its goroutine and without a lock. Ask
+// [Seti.User] for the result. There is one such function; set it before the first request.
+func (s *Seti) OnAssociate(f func(*comet.Session)) { s.reassigned = f }
 
 // watchSessions waits for the first user, since a server with listeners does more work for each request.
 func (s *Seti) watchSessions() {
