@@ -1,0 +1,147 @@
+package presence
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/comet"
+)
+
+const (
+	// maxNames is how many users a watcher is told by name.
+	maxNames = 200
+	// pace is the pause between two rounds of messages to watchers.
+	pace = 500 * time.Millisecond
+)
+
+// audience is who watches a room at this comet.
+type audience struct {
+	room, channel string
+	// The watchers that have had a list, and those that wait for one.
+	told, waiting map[*comet.Session]struct{}
+	// How many users the former know of, and what has changed since.
+	count  int
+	untold changes[string]
+}
+
+// message is what watchers get. It has Users, or Joined and Left, or neither.
+type message struct {
+	Users  []string `json:"users,omitzero"`
+	Joined []string `json:"joined,omitzero"`
+	Left   []string `json:"left,omitzero"`
+	Count  int      `json:"count"`
+}
+
+// watch has a session get a list in the next round if it is subscribed to channel, and otherwise forgets it.
+func (p *Presence) watch(session *comet.Session, channel, room string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	a := p.audiences[room]
+	if a == nil {
+		a = &audience{room: room, channel: strings.Clone(channel), told: map[*comet.Session]struct{}{}, waiting: map[*comet.Session]struct{}{}}
+		p.audiences[room] = a
+	}
+	p.watchers -= len(a.told) + len(a.waiting)
+	delete(a.told, session)
+	delete(a.waiting, session)
+	if session.Subscribed(channel) {
+		a.waiting[session] = struct{}{}
+		p.makeDue(a)
+	}
+	n := len(a.told) + len(a.waiting)
+	if p.watchers += n; n == 0 {
+		delete(p.audiences, room)
+		delete(p.due, a)
+	}
+}
+
+// changed notes for the watchers that a user has joined or left. The lock is held.
+func (p *Presence) changed(room, user string, joined bool) {
+	if a := p.audiences[room]; a != nil && len(a.told) > 0 {
+		a.untold.note(user, joined)
+		p.makeDue(a)
+	}
+}
+
+func (p *Presence) makeDue(a *audience) {
+	p.due[a] = struct{}{}
+	select {
+	case p.wake <- struct{}{}:
+	default:
+	}
+}
+
+// tellWatchers sends all messages to watchers, so that each gets them in order, until ctx ends.
+func (p *Presence) tellWatchers(ctx context.Context) {
+	for receive(ctx, p.wake) {
+		p.mu.Lock()
+		due := p.due
+		p.due = map[*audience]struct{}{}
+		p.mu.Unlock()
+		for a := range due {
+			p.tell(a)
+		}
+		receive(ctx, time.After(pace))
+	}
+}
+
+// tell brings the watchers of a room up to date. The batch ends with the very state that the list shows.
+func (p *Presence) tell(a *audience) {
+	p.mu.Lock()
+	count := len(p.rooms[a.room])
+	few, wereFew := count <= maxNames, a.count <= maxNames
+	var toList, toBatch []*comet.Session
+	switch {
+	case few && wereFew && len(a.untold) > 0:
+		toBatch = slices.Collect(maps.Keys(a.told))
+	case count != a.count:
+		toList = slices.Collect(maps.Keys(a.told))
+	}
+	toList = slices.AppendSeq(toList, maps.Keys(a.waiting))
+	list, untold := message{Count: count}, a.untold
+	if few && len(toList) > 0 {
+		list.Users = p.usersIn(a.room)
+	}
+	maps.Copy(a.told, a.waiting)
+	a.waiting, a.count, a.untold = map[*comet.Session]struct{}{}, count, nil
+	p.mu.Unlock()
+
+	slices.Sort(list.Users)
+	p.deliver(a, toList, list)
+	if len(toBatch) == 0 {
+		return
+	}
+	batch := message{Joined: []string{}, Left: []string{}, Count: count}
+	for _, user := range slices.Sorted(maps.Keys(untold)) {
+		if untold[user] {
+			batch.Joined = append(batch.Joined, user)
+		} else {
+			batch.Left = append(batch.Left, user)
+		}
+	}
+	p.deliver(a, toBatch, batch)
+}
+
+func (p *Presence) deliver(a *audience, to []*comet.Session, m message) {
+	data, _ := bayeux.JSON(m) // strings and a number
+	for _, session := range to {
+		if session.Subscribed(a.channel) && errors.Is(session.Deliver(a.channel, data), comet.ErrFull) {
+			p.watch(session, a.channel, a.room) // later batches would not fit what it knows
+		}
+	}
+}
+
+// receive waits for a channel, and returns false if ctx ends first.
+func receive[T any](ctx context.Context, c <-chan T) bool {
+	select {
+	case <-c:
+		return ctx.Err() == nil
+	case <-ctx.Done():
+		return false
+	}
+}
