@@ -57,6 +57,7 @@ func (s *settings) nodeConfig(ln net.Listener, log *zap.Logger) (node.Config, er
 		Listener: ln, URL: urls[0], Name: s.Name, Secret: s.oort.Secret, APIToken: s.apiToken, DrainTimeout: s.drain, Log: log,
 		CertFiles: s.security.certFiles, KeyFiles: s.security.keyFiles, CAFile: s.security.cometCA, UserClaim: s.security.userClaim,
 		Server: &s.comet, Access: &s.security.access, Backend: s.security.backend, Cluster: new(s.Cluster), Links: new(s.oort),
+		PresenceChannels: s.presence,
 	}
 	cfg.Links.Aliases = urls[1:]
 	if whole := s.Source.Untrimmed("oort-secret"); whole != "" {

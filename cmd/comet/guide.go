@@ -23,6 +23,7 @@ var guide = cli.Guide{
 		{Title: "The process", Settings: "listen admin name path port-file log-level log-format drain-timeout drain-rate shutdown-timeout demo-kill"},
 		{Title: "The cloud", Settings: "gossip gossip-advertise join url oort oort-channels"},
 		{Title: "Durable channels", Settings: "durable-channels store store-dir store-max-age store-max-bytes store-credentials store-ca"},
+		{Title: "Presence", Settings: "presence-channels"},
 		{Title: "Protocol", Settings: "timeout interval max-interval max-processing sweep-period handshake-reconnect broadcast-to-publisher " +
 			"meta-connect-deliver-only allow-message-delivery-during-handshake validate-message-fields lazy-channels max-lazy-timeout " +
 			"ack-extension timesync-extension timestamp-extension max-inactivity"},

@@ -23,6 +23,7 @@ type settings struct {
 	drain    time.Duration
 	demoKill bool
 	apiToken string
+	presence []string
 }
 
 func declareServe(s *cli.Settings) *settings {
@@ -39,6 +40,7 @@ func declareServe(s *cli.Settings) *settings {
 	s.Duration(&set.drain, "drain-timeout", "How long the comet may take to stop after SIGTERM, including the time to move its clients away.")
 	s.Bool(&set.demoKill, "demo-kill", "Let the demo page of a balancer (--demo-page) crash this comet. Something else has to restart it. For demonstrations only.")
 	declareDurable(s, set)
+	s.List(&set.presence, "presence-channels", "CHANNEL", "Channels and patterns on which clients and backends can ask which users are subscribed.")
 	declareComet(s, &set.comet)
 	declareExtensions(s, &set.extra)
 	t := &set.security
@@ -46,7 +48,7 @@ func declareServe(s *cli.Settings) *settings {
 		"--listen", set.sharesCertificate)
 	declareAccess(s, &t.access)
 	declareBackend(s, &t.backend)
-	s.String(&t.userClaim, "user-claim", "NAME", "Claim of a client's token that names its user, such as sub. Messages to that user reach all its sessions, on any comet. Empty: sub if HALLEY_API_TOKEN or --backend-cookie is set, and otherwise sessions have no user.")
+	s.String(&t.userClaim, "user-claim", "NAME", "Claim of a client's token that names its user, such as sub. Messages to that user reach all its sessions, on any comet. Empty: sub if HALLEY_API_TOKEN, --backend-cookie or --presence-channels is set, and otherwise sessions have no user.")
 	s.Secret(&set.oort.Secret, "oort-secret", "Secret that all comets of the cloud share. To change it, give several with commas between them. Each is accepted.")
 	s.Secret(&set.apiToken, "api-token", "Token with which backends use the HTTP API: at least 32 characters. To change it, give several with commas between them. Without it, there is no API.")
 	return set

@@ -1,5 +1,5 @@
-// Package api is the HTTP API with which a backend in any language publishes, reads the history of durable channels, and
-// looks users up. The file openapi.yaml describes its requests and answers.
+// Package api is the HTTP API with which a backend in any language publishes, reads the history of durable channels, asks
+// who is present, and looks users up. The file openapi.yaml describes its requests and answers.
 //
 // [API.Install] serves it on a comet's own port, where balancers find it; package node does that when it has a token. An
 // [API] is also an [http.Handler], for a port of your own.
@@ -30,6 +30,7 @@ import (
 
 	"github.com/halleycomet/halley/cluster/oort/seti"
 	"github.com/halleycomet/halley/comet"
+	"github.com/halleycomet/halley/comet/presence"
 	"github.com/halleycomet/halley/internal/invalid"
 	"github.com/halleycomet/halley/internal/loglimit"
 	"github.com/halleycomet/halley/internal/web/endpoint"
@@ -54,6 +55,8 @@ type Config struct {
 	Token string
 	// Users reaches the users of the cloud. Nil: requests that name a user get the status 501.
 	Users *seti.Seti
+	// Presence knows who is subscribed. Nil: no channel has presence.
+	Presence *presence.Presence
 	// Log receives warnings about wrong tokens. Default: nothing is logged.
 	Log *zap.Logger
 }
@@ -86,6 +89,7 @@ type API struct {
 	// fixed after construction
 	server        *comet.Server
 	users         *seti.Seti
+	presence      *presence.Presence
 	log           *zap.Logger
 	tokens        [][sha256.Size]byte // hashed, so that a comparison does not reveal their length
 	requests      *prometheus.CounterVec
@@ -104,7 +108,7 @@ func New(cfg Config, server *comet.Server) (*API, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("api: %w", err)
 	}
-	a := &API{server: server, users: cfg.Users, log: cmp.Or(cfg.Log, zap.NewNop()).Named("api")}
+	a := &API{server: server, users: cfg.Users, presence: cfg.Presence, log: cmp.Or(cfg.Log, zap.NewNop()).Named("api")}
 	for _, token := range cfg.tokens() {
 		a.tokens = append(a.tokens, sha256.Sum256([]byte(token)))
 	}

@@ -89,6 +89,31 @@ paths:
         "410": {$ref: "#/components/responses/Error"}
         "429": {$ref: "#/components/responses/Error"}
         5XX: {$ref: "#/components/responses/Error"}
+  /halley/v1/presence:
+    get:
+      operationId: presence
+      summary: List the users who are subscribed to a channel on any comet, or were a moment ago.
+      parameters:
+        - {name: channel, in: query, required: true, description: One of presence-channels; not a pattern., schema: {type: string}}
+        - {name: after, in: query, description: The last name of the page before., schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}}
+      responses:
+        "200":
+          description: A page.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [users, count, more]
+                properties:
+                  users: {type: array, description: Sorted by their bytes., items: {type: string}}
+                  count: {type: integer, description: The users on all pages.}
+                  more: {type: boolean, description: "Ask again, after the last name."}
+        "400": {$ref: "#/components/responses/Error"}
+        "401": {$ref: "#/components/responses/Error"}
+        "403": {$ref: "#/components/responses/Error"}
+        "429": {$ref: "#/components/responses/Error"}
+        5XX: {$ref: "#/components/responses/Error"}
   /halley/v1/users/{name}:
     parameters:
       - {name: name, in: path, required: true, description: "Percent-encoded, slashes too.", schema: {type: string}}
@@ -145,7 +170,7 @@ components:
         channel:
           type: string
           maxLength: 1024
-          description: Not a pattern, and not below /meta, /oort or /seti. Below /service only with `user`.
+          description: Not a pattern, not below /meta, /oort or /seti, and none that tells presence. Below /service only with `user`.
         data: {description: "Any JSON value, nested at most 120 levels deep."}
         user:
           type: string
@@ -221,6 +246,7 @@ components:
             | 400 | bad_request, bad_channel | see `message` |
             | 400 | durable_user | a message to a user on a durable channel |
             | 400 | not_durable | history or an Idempotency-Key for a channel that is not durable |
+            | 400 | no_presence | the channel is a pattern, or not among the presence-channels |
             | 400 | unknown_position | the store has not issued `after` |
             | 401 | unauthorized | the token is missing or wrong |
             | 403 | browser | the request has an Origin or Sec-Fetch-Site header |
@@ -235,9 +261,9 @@ components:
             | 503 | elsewhere, no_comet | nothing was done, unless the balancer has resent a request with an Idempotency-Key |
             | 503 | not_kept, store_away | the store refused the message, or does not answer |
             | 504 | store_timeout | the store may still keep the message |
-          enum: [bad_request, bad_channel, durable_user, not_durable, unknown_position, unauthorized, browser, not_found,
-            method_not_allowed, expired, too_large, message_deleted, too_many_requests, internal_error, no_users, comet_lost,
-            comet_timeout, elsewhere, no_comet, not_kept, store_away, store_timeout]
+          enum: [bad_request, bad_channel, durable_user, not_durable, no_presence, unknown_position, unauthorized, browser,
+            not_found, method_not_allowed, expired, too_large, message_deleted, too_many_requests, internal_error, no_users,
+            comet_lost, comet_timeout, elsewhere, no_comet, not_kept, store_away, store_timeout]
         message: {type: string, description: For people.}
         index: {type: integer, description: "In a list, the message that has failed, from 0. Those after it were not tried."}
         results:

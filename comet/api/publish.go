@@ -47,6 +47,8 @@ func (a *API) publish(all []publication, keys []string) (results []result, index
 	for i, p := range all {
 		durable := a.server.Durable(p.Channel)
 		switch {
+		case a.server.Derived(bayeux.CleanChannel(p.Channel)):
+			f = fail(http.StatusBadRequest, "bad_channel", "%q is reserved for presence", p.Channel)
 		case p.user != "" && durable:
 			f = fail(http.StatusBadRequest, "durable_user", "%q is durable, but a message to a user is never kept; give the user a channel of their own", p.Channel)
 		case len(keys) > 0 && !durable:

@@ -78,10 +78,12 @@ func (a *API) serve(r *request) ([]byte, *failure) {
 		allow = "POST"
 	case path == "history" && r.method == http.MethodGet:
 		return encode(a.history(r))
-	case path == "history":
+	case path == "presence" && r.method == http.MethodGet:
+		return encode(a.servePresence(r))
+	case path == "history", path == "presence":
 		allow = "GET"
 	case !isUser || strings.Contains(name, "/"):
-		return nil, fail(http.StatusNotFound, "not_found", "there are %[1]spublish, %[1]shistory and %[1]susers/NAME, with %%2F for a slash in NAME", Prefix)
+		return nil, fail(http.StatusNotFound, "not_found", "there are %[1]spublish, %[1]shistory, %[1]spresence and %[1]susers/NAME, with %%2F for a slash in NAME", Prefix)
 	case r.method == http.MethodGet, r.method == http.MethodDelete:
 		return encode(a.serveUser(r, name))
 	default:

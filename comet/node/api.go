@@ -10,7 +10,7 @@ func (n *Node) addAPI() (err error) {
 	if n.cfg.APIToken == "" {
 		return nil
 	}
-	if n.api, err = api.New(api.Config{Token: n.cfg.APIToken, Users: n.seti, Log: n.cfg.Log}, n.server); err != nil {
+	if n.api, err = api.New(api.Config{Token: n.cfg.APIToken, Users: n.seti, Presence: n.presence, Log: n.cfg.Log}, n.server); err != nil {
 		return err
 	}
 	n.api.Install()

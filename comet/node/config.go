@@ -50,9 +50,12 @@ type Config struct {
 	CAFile              string
 
 	// UserClaim is the claim of a token that names the user of its session, such as "sub"; see [Node.Seti]. It must be a
-	// string or an integer. Dots select nested claims. Default: "sub" with a cookie in Backend, or if there is an
-	// APIToken and tokens are verified. Otherwise none, so only the program gives sessions their users.
+	// string or an integer. Dots select nested claims. Default: "sub" with a cookie in Backend, or if tokens are
+	// verified and there is an APIToken or presence. Otherwise none, so only the program gives sessions their users.
 	UserClaim string
+
+	// PresenceChannels are the channels and patterns on which clients can ask who is there; see [Node.Presence].
+	PresenceChannels []string
 
 	// APIToken is what the program reads from HALLEY_API_TOKEN; see [api.Config.Token]. With it, the server also serves
 	// the HTTP API. Mount the server of a mounted node at [api.Prefix] too. Default: there is no API.
@@ -92,7 +95,7 @@ func (c Config) withDefaults() Config {
 	}
 	c.Name = cmp.Or(c.Name, c.Server.Name, strings.NewReplacer("[", "", "]", "").Replace(own.Host))
 	c.Join, c.Secret = slices.Concat(c.Join, c.Cluster.Join), cmp.Or(c.Secret, c.Links.Secret)
-	if c.Backend.Cookie != "" || c.APIToken != "" && c.Access.Enabled() {
+	if c.Backend.Cookie != "" || (c.APIToken != "" || len(c.PresenceChannels) > 0) && c.Access.Enabled() {
 		c.UserClaim = cmp.Or(c.UserClaim, "sub")
 	}
 	c.DrainTimeout, c.Log = cmp.Or(c.DrainTimeout, 25*time.Second), cmp.Or(c.Log, zap.NewNop())

@@ -24,6 +24,7 @@ import (
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/access"
 	"github.com/halleycomet/halley/comet/api"
+	"github.com/halleycomet/halley/comet/presence"
 	"github.com/halleycomet/halley/internal/files/tlsfiles"
 )
 
@@ -35,9 +36,10 @@ type Node struct {
 	members    *cluster.Cluster // nil without gossip
 	cloud      *oort.Cloud      // nil outside a cloud
 	seti       *seti.Seti
-	api        *api.API // nil without a token
-	cloudTasks []task   // stopped when the clients have been moved away
-	tasks      []task   // stopped after those, with the server
+	presence   *presence.Presence // nil without channels
+	api        *api.API           // nil without a token
+	cloudTasks []task             // stopped when the clients have been moved away
+	tasks      []task             // stopped after those, with the server
 	collectors []prometheus.Collector
 
 	ran, leaving atomic.Bool
@@ -50,7 +52,9 @@ func New(cfg Config) (*Node, error) {
 	}
 	n := &Node{cfg: cfg.withDefaults()}
 	// Each step adds one part, if it is configured, with its tasks and metrics. It may use the parts before it.
-	for _, add := range []func() error{n.addServer, n.addTLS, n.addBackend, n.addAccess, n.addGossip, n.addLinks, n.addSeti, n.addAPI} {
+	for _, add := range []func() error{
+		n.addServer, n.addTLS, n.addBackend, n.addAccess, n.addGossip, n.addLinks, n.addSeti, n.addPresence, n.addAPI,
+	} {
 		if err := add(); err != nil {
 			return nil, err
 		}

@@ -21,7 +21,12 @@ type rule struct {
 var rules = []rule{
 	{name: "the balancer does not know the comet", in: []string{"balancer"}, imports: []string{"comet", "cluster/oort"}},
 	{name: "the comet does not know the balancer", in: []string{"comet"}, imports: []string{"balancer"}},
-	{name: "only the node joins the comet and the cluster", in: []string{"comet"}, except: []string{"comet/node", "comet/api"}, imports: []string{"cluster", "comet/node"}},
+	{
+		name:    "only the node joins the comet and the cluster",
+		in:      []string{"comet"},
+		except:  []string{"comet/node", "comet/api", "comet/presence"},
+		imports: []string{"cluster", "comet/node"},
+	},
 	{name: "the cluster does not know the comet or the balancer", in: []string{"cluster"}, except: []string{"cluster/oort/seti"}, imports: []string{"comet", "balancer"}},
 	{name: "Seti knows only the comet's sessions", in: []string{"cluster/oort/seti"}, imports: []string{"comet/node", "comet/access", "balancer"}},
 	{name: "the protocol does not know its users", in: []string{"bayeux"}, imports: []string{"balancer", "comet", "cluster"}},

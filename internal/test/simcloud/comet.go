@@ -23,7 +23,7 @@ type Comet struct {
 	Store  *memstore.Conn
 
 	options []func(*CometConfig)
-	seti    *seti.Seti
+	node    *node.Node
 }
 
 // CometConfig configures the parts of a comet.
@@ -33,6 +33,8 @@ type CometConfig struct {
 	Links  oort.Config
 	// DrainTimeout is that of node.Config.
 	DrainTimeout time.Duration
+	// PresenceChannels are those of node.Config.
+	PresenceChannels []string
 	// Setup, if set, is called before the server serves: for policies, extensions and listeners.
 	Setup func(*comet.Server)
 }
@@ -66,10 +68,11 @@ func (k *Comet) Start() {
 	n, err := node.New(node.Config{
 		Listener: ln, URL: k.URL(), Name: k.Name(), Gossip: cfg.Gossip.Bind, Log: k.run.log,
 		Server: &cfg.Server, Cluster: &cfg.Gossip, Links: &cfg.Links, DrainTimeout: cfg.DrainTimeout,
+		PresenceChannels: cfg.PresenceChannels,
 	})
 	k.cloud.must(err)
 	k.Members, k.Server, k.Links = n.Cluster(), n.Server(), n.Cloud()
-	k.seti = n.Seti()
+	k.node = n
 	if cfg.Setup != nil {
 		cfg.Setup(k.Server)
 	}
@@ -77,7 +80,10 @@ func (k *Comet) Start() {
 }
 
 // Seti returns that of the latest start.
-func (k *Comet) Seti() *seti.Seti { return k.seti }
+func (k *Comet) Seti() *seti.Seti { return k.node.Seti() }
+
+// Node returns that of the latest start.
+func (k *Comet) Node() *node.Node { return k.node }
 
 // Clients returns the clients whose present session was created by the latest start of k.
 func (k *Comet) Clients() []*Client {

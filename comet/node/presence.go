@@ -1,0 +1,22 @@
+package node
+
+import "github.com/halleycomet/halley/comet/presence"
+
+// Presence returns who is subscribed to [Config.PresenceChannels] in the cloud, or nil if there are none.
+func (n *Node) Presence() *presence.Presence { return n.presence }
+
+func (n *Node) addPresence() (err error) {
+	if len(n.cfg.PresenceChannels) == 0 {
+		return nil
+	}
+	cfg := presence.Config{Channels: n.cfg.PresenceChannels, Server: n.server, Users: n.seti, Cloud: n.cloud, Log: n.cfg.Log}
+	if n.members != nil {
+		cfg.Synced = n.members.Synced()
+	}
+	if n.presence, err = presence.New(cfg); err != nil {
+		return err
+	}
+	n.AddTask("presence", n.presence.Run)
+	n.collectors = append(n.collectors, n.presence.Collector())
+	return nil
+}
