@@ -16,6 +16,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/cluster/oort/seti"
 	"github.com/halleycomet/halley/comet"
+	"github.com/halleycomet/halley/comet/presence"
 	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/internal/net/seam"
 	"github.com/halleycomet/halley/internal/test/memnet"
@@ -78,8 +79,10 @@ func start(tb testing.TB) *fixture {
 	f.must(err)
 	users, err := seti.New(seti.Config{Server: server, URL: "http://alone/cometd"})
 	f.must(err)
+	present, err := presence.New(presence.Config{Channels: []string{"/rooms/*"}, Server: server, Users: users})
+	f.must(err)
 	core, logs := observer.New(zap.DebugLevel)
-	f.API, err = New(Config{Token: token + " , " + nextToken + "\n", Users: users, Log: zap.New(core)}, server)
+	f.API, err = New(Config{Token: token + " , " + nextToken + "\n", Users: users, Presence: present, Log: zap.New(core)}, server)
 	f.must(err)
 	f.Install()
 	f.via, f.logs = server, logs
@@ -87,6 +90,7 @@ func start(tb testing.TB) *fixture {
 	ctx := seam.WithHost(tb.Context(), memnet.New(0).Host("alone")) // no epoll, which would stop a bubble's clock
 	running.Go(func() { server.Run(ctx) })
 	running.Go(func() { users.Run(ctx) })
+	running.Go(func() { present.Run(ctx) })
 	tb.Cleanup(running.Wait)
 	testenv.Until(tb, 10*patience, "the store is read", func() bool {
 		_, err := server.History(tb.Context(), "/kept/a", 0, 1)

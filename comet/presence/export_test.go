@@ -1,0 +1,14 @@
+package presence
+
+import "github.com/halleycomet/halley/comet"
+
+// Update is a subscription's event that comes late.
+func (p *Presence) Update(session *comet.Session, channel string) { p.update(session, channel) }
+
+// Kept returns the number of entries in all tables about users and watchers.
+func (p *Presence) Kept() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.rooms) + p.pairs + len(p.seats) + len(p.stays) + p.ending.Len() + len(p.perUser) + p.bytes + len(p.unshared) +
+		len(p.parts) + p.heard + len(p.gone) + len(p.orphans) + len(p.audiences) + len(p.due) + p.watchers
+}
