@@ -7,6 +7,7 @@ import (
 
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/comet/api"
+	"github.com/halleycomet/halley/comet/presence"
 	"github.com/halleycomet/halley/internal/files/tlsfiles"
 	"github.com/halleycomet/halley/internal/invalid"
 	"github.com/halleycomet/halley/internal/net/perimeter"
@@ -35,6 +36,7 @@ func (s *settings) check() error {
 	if s.drain < time.Second {
 		r.Add("drain-timeout", fmt.Errorf("%v is below 1s", s.drain))
 	}
+	r.All((&presence.Config{Channels: s.presence}).Validate(), nil)
 	s.security.check(r, s.url())
 	r.All(s.security.backend.Validate(&s.comet), map[string]string{"backend-secret": "HALLEY_BACKEND_SECRET"})
 	if s.apiToken != "" {

@@ -33,6 +33,11 @@ func TestMistakesAreAllReported(t *testing.T) {
 			says: []string{"--timeout: ", "--max-queue: ", "--browser-cookie-same-site: ", "--origins: ", "--duplicate-meta-connect-http-response-code: "},
 		},
 		{
+			name: "of presence",
+			args: []string{"--presence-channels", "/rooms/*,/presence/x"},
+			says: []string{"--presence-channels: ", `"/presence/x"`},
+		},
+		{
 			name: "of the links",
 			args: []string{"--oort", "http://127.0.0.1:1/cometd,nowhere", "--oort-channels", "/ok,/meta/x", "--name", "no spaces here", "--gossip", "127.0.0.1:0"},
 			says: []string{"--oort: ", `"nowhere"`, "--oort-channels: ", `"/meta/x"`, "--name: "},
