@@ -1,0 +1,152 @@
+package object
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/cluster/oort"
+)
+
+// callTimeout is how long a call without a deadline waits, as in CometD.
+const callTimeout = 5 * time.Second
+
+// call waits for its result. The service's mu guards it until done is closed.
+type call struct {
+	id      int64
+	awaited map[string]bool // by URL: who may still answer
+	done    chan struct{}
+	data    bayeux.RawJSON
+	err     error
+}
+
+// finish ends the call, unless it has ended.
+func (c *call) finish(data bayeux.RawJSON, err error) {
+	if c.awaited != nil {
+		c.awaited, c.data, c.err = nil, data, err
+		close(c.done)
+	}
+}
+
+// excuse notes why a comet has no answer. If nobody has one, the call fails with the reason that promises least: a
+// comet that has left may have done the work, and a busy one may be the owner.
+func (c *call) excuse(url string, why error) {
+	if !c.awaited[url] {
+		return
+	}
+	if !errors.Is(c.err, ErrLeft) && (c.err == nil || !errors.Is(why, ErrIgnored)) {
+		c.err = why
+	}
+	if delete(c.awaited, url); len(c.awaited) == 0 {
+		c.finish("", c.err)
+	}
+}
+
+// Call calls the comet with this Oort URL, which may be this one, and waits for the result: until ctx ends, or for 5 s if
+// it has no deadline. It fails at once with [oort.ErrUnreachable] if that comet is no member, and with [ErrLeft] when it
+// leaves. The error of a handler comes as a [*Failure], and so does an ignored call from CometD.
+func (s *Service[P, R]) Call(ctx context.Context, url string, parameter P) (R, error) {
+	return s.call(ctx, url, false, parameter)
+}
+
+// CallOwner calls all comets, also this one, when it is unknown which owns what the call is about. The others return
+// [ErrIgnored], and the first result or [*Failure] counts. If all ignore the call, it fails with ErrIgnored. But CometD's
+// servers ignore it in silence, so with one of them in the cloud it waits for as long as [Service.Call] does.
+func (s *Service[P, R]) CallOwner(ctx context.Context, parameter P) (R, error) {
+	return s.call(ctx, "", true, parameter)
+}
+
+func (s *Service[P, R]) call(ctx context.Context, url string, everybody bool, parameter P) (result R, err error) {
+	if _, ok := ctx.Deadline(); !ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+	}
+	if err := ctx.Err(); err != nil {
+		return result, err
+	}
+	text, err := s.encode(parameter)
+	if err != nil {
+		return result, fmt.Errorf("the parameter: %w", err)
+	}
+	c, err := s.begin(url, everybody)
+	if err != nil {
+		return result, err
+	}
+	defer s.forget(c)
+
+	deadline, _ := ctx.Deadline()
+	timeout := jsonInt(time.Until(deadline).Milliseconds() + 1)
+	request := s.envelope(c.id).With(fieldTimeout, timeout).With(fieldParameter, text)
+	if !everybody {
+		err = s.send(url, s.requests, request)
+	} else if s.cloud != nil {
+		err = s.cloud.Broadcast(s.broadcast, request)
+	}
+	if everybody && err == nil {
+		err = s.send(s.self, s.broadcast, request)
+	}
+	if err != nil {
+		return result, err
+	}
+
+	select {
+	case <-ctx.Done():
+		return result, ctx.Err()
+	case <-c.done:
+	}
+	if c.err != nil {
+		return result, c.err
+	}
+	if err := json.Unmarshal([]byte(c.data), &result); err != nil {
+		return *new(R), fmt.Errorf("the result: %w", err)
+	}
+	return result, nil
+}
+
+func (s *Service[P, R]) begin(url string, everybody bool) (*call, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return nil, ErrClosed
+	}
+	s.lastID++
+	c := &call{id: s.lastID, awaited: map[string]bool{}, done: make(chan struct{})}
+	for member := range s.comets {
+		if everybody || member == url {
+			c.awaited[member] = true
+		}
+	}
+	if len(c.awaited) == 0 {
+		return nil, fmt.Errorf("%q: %w", url, oort.ErrUnreachable)
+	}
+	s.calls[c.id] = c
+	return c, nil
+}
+
+func (s *Service[P, R]) forget(c *call) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.calls, c.id)
+}
+
+// settle takes a result, if that comet was asked and has not answered yet. Late ones are normal.
+func (s *Service[P, R]) settle(from string, id int64, result bayeux.RawJSON) {
+	data := cmp.Or(result.Field(fieldData), "null")
+	succeeded, declined := result.Field(fieldSucceeded) == "true", declines[result.Field(fieldDeclined).Text()]
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch c := s.calls[id]; {
+	case c == nil || !c.awaited[from]:
+	case succeeded:
+		c.finish(data, nil)
+	case declined != nil:
+		c.excuse(from, declined)
+	default:
+		c.finish("", &Failure{Comet: from, Data: data})
+	}
+}
