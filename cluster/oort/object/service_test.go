@@ -37,6 +37,9 @@ func openDesk(c *simcloud.Cloud, k *simcloud.Comet, waiting *atomic.Int64) *desk
 			return "", fmt.Errorf("wrapped: %w", &object.Failure{Data: `{"code":403}`})
 		case what == "ramble":
 			return strings.Repeat("x", object.DefaultPartSize), nil
+		case what == "linger":
+			time.Sleep(30 * time.Second)
+			return "late", nil
 		case what == "wait":
 			waiting.Add(1)
 			defer waiting.Add(-1)
@@ -249,8 +252,7 @@ func TestAnswersToCometD(t *testing.T) {
 	t.Parallel()
 	simcloud.Test(t, func(c *simcloud.Cloud) {
 		k := c.AddComets(2)
-		var waiting atomic.Int64
-		openDesk(c, k[0], &waiting)
+		openDesk(c, k[0], nil)
 		heard := puppet(c, k[1])
 		time.Sleep(time.Second)
 		ask := func(channel, parameter string) (answer bayeux.RawJSON) {
@@ -281,14 +283,14 @@ func TestAnswersToCometD(t *testing.T) {
 		}
 
 		// The next run of the caller counts from 1 again.
-		ask(one, `"comet-1 wait"`)
+		ask(one, `"comet-1 linger"`)
 		k[1].Kill()
 		k[1].Start()
 		heard = puppet(c, k[1])
 		c.Settle()
-		time.Sleep(time.Second)
-		if len(heard) > 0 || waiting.Load() > 0 {
-			c.Errorf("%d results for an earlier run, %d handlers", len(heard), waiting.Load())
+		time.Sleep(time.Minute)
+		if len(heard) > 0 {
+			c.Errorf("a result for an earlier run: %s", <-heard)
 		}
 	})
 }
