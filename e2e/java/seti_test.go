@@ -46,6 +46,11 @@ func startJava(t *testing.T, name, address string, cloud ...string) *server {
 
 func startGo(t *testing.T, name, address string, cloud ...string) *server {
 	t.Helper()
+	return startGoWith(t, nil, name, address, cloud...)
+}
+
+func startGoWith(t *testing.T, env []string, name, address string, cloud ...string) *server {
+	t.Helper()
 	var mu sync.Mutex
 	var events []peer.Event
 	self, err := os.Executable()
@@ -57,7 +62,7 @@ func startGo(t *testing.T, name, address string, cloud ...string) *server {
 		defer mu.Unlock()
 		return slices.Clone(events)
 	}}
-	s.Process = proc.Start(t, proc.Spec{Name: name, Path: self, Args: append([]string{asComet, address, setiSecret}, cloud...), OnLine: func(line string) {
+	s.Process = proc.Start(t, proc.Spec{Name: name, Path: self, Env: env, Args: append([]string{asComet, address, setiSecret}, cloud...), OnLine: func(line string) {
 		mu.Lock()
 		defer mu.Unlock()
 		if e := (peer.Event{}); json.Unmarshal([]byte(line), &e) == nil {

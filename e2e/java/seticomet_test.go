@@ -7,11 +7,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"log"
 	"net"
 	"os"
+	"strconv"
 
 	"go.uber.org/zap"
 
@@ -28,12 +28,18 @@ type command struct {
 	ClientID string          `json:"clientId,omitempty"`
 	Channel  string          `json:"channel,omitempty"`
 	Data     json.RawMessage `json:"data,omitempty"`
+	Name     string          `json:"name,omitempty"`
+	Number   int64           `json:"number,omitempty"`
+	URL      string          `json:"url,omitempty"`
 }
 
-const asComet = "as-comet"
+const (
+	asComet     = "as-comet"
+	firstTicket = "FIRST_TICKET"
+)
 
 // With the arguments "as-comet ADDRESS SECRET URL...", the test binary is a program with an embedded comet, which takes
-// the same commands as the Java server and can be killed like it.
+// the same commands as the Java server and can be killed like it. With the variable firstTicket, it runs an application.
 func init() {
 	if len(os.Args) > 3 && os.Args[1] == asComet {
 		if err := runComet(os.Args[2], os.Args[3], os.Args[4:]); err != nil {
@@ -54,6 +60,10 @@ func runComet(address, secret string, cloud []string) error {
 	if err != nil {
 		return err
 	}
+	var app *application
+	if first, err := strconv.ParseInt(os.Getenv(firstTicket), 10, 64); err == nil {
+		app = newApplication(n, first)
+	}
 	ctx, stop := context.WithCancel(context.Background())
 	go func() {
 		defer stop()
@@ -62,7 +72,7 @@ func runComet(address, secret string, cloud []string) error {
 			if in.Decode(&c) != nil { // "stop", or the end
 				return
 			}
-			if err := obey(n, c, os.Stdout); err != nil {
+			if err := obey(n, app, c, os.Stdout); err != nil {
 				log.Fatal(err)
 			}
 		}
@@ -70,7 +80,7 @@ func runComet(address, secret string, cloud []string) error {
 	return n.Run(ctx)
 }
 
-func obey(n *node.Node, c command, out io.Writer) (err error) {
+func obey(n *node.Node, app *application, c command, out io.Writer) (err error) {
 	var result any
 	switch c.Do {
 	case "associate":
@@ -89,7 +99,7 @@ func obey(n *node.Node, c command, out io.Writer) (err error) {
 	case "lookup":
 		result, err = n.Seti().Lookup(context.Background(), c.Users[0])
 	default:
-		err = fmt.Errorf("no such command: %q", c.Do)
+		result, err = app.obey(c)
 	}
 	return errors.Join(err, json.NewEncoder(out).Encode(map[string]any{"event": "done", "ref": c.Ref, "data": result}))
 }

@@ -34,7 +34,7 @@ var projects = map[string]*project{
 	"reference":   ofNode(),
 	"browser":     ofNode(),
 	"resume":      ofNode(),
-	"java-oort":   ofJava("OortNode"),
+	"java-oort":   ofJava("OortNode", "Application"),
 	"java-client": ofJava("Client"),
 	"java-server": ofJava("Server"),
 }
@@ -45,8 +45,12 @@ func ofNode() *project {
 	}}
 }
 
-func ofJava(class string) *project {
-	return &project{need: "java", sums: []string{"pom.xml", "src/main/java/halley/" + class + ".java"}, out: "target", steps: [][]string{
+func ofJava(classes ...string) *project {
+	sums := []string{"pom.xml"}
+	for _, class := range classes {
+		sums = append(sums, "src/main/java/halley/"+class+".java")
+	}
+	return &project{need: "java", sums: sums, out: "target", steps: [][]string{
 		{"mvn", "-B", "-q", "-o", "package"},
 		{"mvn", "-B", "-q", "package"},
 	}}

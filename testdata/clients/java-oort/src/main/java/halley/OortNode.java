@@ -39,7 +39,8 @@ import org.eclipse.jetty.websocket.server.WebSocketUpgradeHandler;
  * One server of CometD 8 with Oort, unchanged and embedded in Jetty.
  *
  * <p>Options: {@code --listen HOST:PORT} (port 0 takes a free one), {@code --secret TEXT},
- * {@code --observe CHANNEL,...}, {@code --cloud URL,...}, {@code --timeout MS}, {@code --seti true}.</p>
+ * {@code --observe CHANNEL,...}, {@code --cloud URL,...}, {@code --timeout MS}, {@code --seti true},
+ * and with that {@code --application FIRST-TICKET}, which runs an {@link Application}.</p>
  *
  * <p>It prints one JSON object a line on stdout: {@code ready} with its URL and Oort id,
  * {@code joined} and {@code left} with the other's, {@code refused} for each handshake with the Oort
@@ -91,7 +92,7 @@ public final class OortNode {
         BufferedReader in = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         for (String line = in.readLine(); line != null && !line.equals("stop"); line = in.readLine()) {
             if (oort.seti != null && line.startsWith("{")) {
-                obey(oort.seti, (Map<?, ?>)new JSON().fromJSON(line));
+                obey(oort.seti, oort.application, (Map<?, ?>)new JSON().fromJSON(line));
             } else {
                 emit("unknown", "line", line);
             }
@@ -105,9 +106,9 @@ public final class OortNode {
      * Does what the field {@code do} says, and then prints {@code done} with the command's {@code ref}.
      * {@code associate} gives each of {@code users} the session {@code clientId}, or else a local one;
      * {@code disassociate} takes all their sessions here; {@code send} sends them {@code data} on
-     * {@code channel}; {@code users} prints all users of the cloud as {@code data}.
+     * {@code channel}; {@code users} prints all users of the cloud as {@code data}. The rest is the application's.
      */
-    private static void obey(Seti seti, Map<?, ?> command) {
+    private static void obey(Seti seti, Application application, Map<?, ?> command) {
         BayeuxServer bayeux = seti.getOort().getBayeuxServer();
         List<String> users = command.get("users") instanceof Object[] names
             ? Arrays.stream(names).map(String::valueOf).toList() : List.of();
@@ -118,7 +119,7 @@ public final class OortNode {
             case "disassociate" -> users.forEach(seti::disassociate);
             case "send" -> seti.sendMessage(users, (String)command.get("channel"), command.get("data"));
             case "users" -> result = seti.getUserIds();
-            default -> throw new IllegalArgumentException(command.toString());
+            default -> result = application.obey(command);
         }
         emit("done", "ref", command.get("ref"), "data", result);
     }
@@ -149,6 +150,7 @@ public final class OortNode {
         private final Map<String, String> options;
         private Oort node;
         private Seti seti;
+        private Application application;
 
         private OortServlet(String url, Map<String, String> options) {
             this.url = url;
@@ -182,6 +184,9 @@ public final class OortNode {
                 if (options.containsKey("seti")) {
                     seti = new Seti(node);
                     seti.start();
+                }
+                if (options.containsKey("application")) {
+                    application = new Application(seti, Long.parseLong(options.get("application")));
                 }
             } catch (Exception x) {
                 throw new ServletException(x);
