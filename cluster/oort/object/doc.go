@@ -61,8 +61,18 @@
 // "halley.closed" marks the last message of an object. "halley.version" repeats the version in each whole part. At each
 // check it is sent without a part, and with -1 as "oort.info.version". A peer that never sends it is also pushed the part.
 //
+// A call is published on /service/oort/service/NAME, or for all on /oort/service/NAME, and its result on the first of
+// these with /result:
+//
+//	{"oort.service.id":1,"oort.service.url":"<the caller's>","oort.service.parameter":5,"halley.timeout":5000}
+//	{"oort.service.id":1,"oort.service.url":"<the called one's>","oort.service.result":true,"oort.service.data":6}
+//
+// A failure with "halley.declined" ("ignored" or "busy") leaves a call to all open for the others. It is not sent for one
+// without "halley.timeout", since CometD takes the first answer.
+//
 // # Goroutines and locks
 //
-// There are only timers, and the listeners' goroutines while changes wait. An object's lock comes after that of the
-// cloud's components, and before the cloud's, the comet's and a listener's own.
+// There are only timers, the listeners' goroutines while changes wait, and one for each running handler. An object's lock
+// comes after that of the cloud's components, and before the cloud's, the comet's and a listener's own. A service's is a
+// leaf.
 package object

@@ -27,15 +27,15 @@ const (
 )
 
 var (
-	// ErrTooLarge means that a change was refused, since other comets might not take the part any more.
-	ErrTooLarge = errors.New("the part would be too large")
+	// ErrTooLarge means that a change or a call was refused, since other comets might not take the part or the parameter.
+	ErrTooLarge = errors.New("too large")
 	// ErrNull means that a value is null in JSON, which CometD's objects cannot hold.
 	ErrNull = errors.New("the value is null")
 	// ErrClosed means that Close has been called.
 	ErrClosed = errors.New("closed")
 )
 
-// Option is an option of a shared object.
+// Option is an option of a shared object or a service.
 type Option func(*shared)
 
 // PartSize lets this comet's part have up to so many bytes of JSON, at most [MaxPartSize]. CometD servers that have the
