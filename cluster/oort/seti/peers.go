@@ -120,6 +120,9 @@ func (s *Seti) receivePresence(from oort.Member, data bayeux.RawJSON, inOrder bo
 	if !inOrder {
 		s.settleCometD(p)
 	}
+	if replace && fields["alive"] == "true" && !p.halley && !p.listed {
+		inOrder = false // CometD takes no lock between making its first list and sending it, so changes can overtake it
+	}
 	switch {
 	case replace && !inOrder && p.listed:
 		return // it says nothing that the other link does not

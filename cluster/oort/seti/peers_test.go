@@ -44,11 +44,12 @@ func newJoined(tb testing.TB) *Seti {
 	return s
 }
 
-// hear takes a presence in short: "+ann,bob", "-ann", a list "=ann", its first piece "=ann…", a later one "+ann…", or a
-// list that has taken the other link, "~ann".
+// hear takes a presence in short: "+ann,bob", "-ann", a list "=ann", its first piece "=ann…", a later one "+ann…", a
+// list that has taken the other link, "~ann", or the one with which CometD answers a subscription, "!ann".
 func (s *Seti) hear(step string) {
 	names, more := strings.CutSuffix(step[1:], "…")
-	data := map[string]any{"oortURL": other.URL, "presence": step[0] != '-', "replace": step[0] == '=' || step[0] == '~'}
+	data := map[string]any{"oortURL": other.URL, "presence": step[0] != '-', "replace": strings.Contains("=~!", step[:1])}
+	data["alive"] = step[0] == '!'
 	data["userIds"] = append([]string{}, strings.FieldsFunc(names, func(r rune) bool { return r == ',' })...)
 	if more {
 		data[fieldMore] = true
@@ -84,6 +85,8 @@ func TestPresences(t *testing.T) {
 		{"the other link brings the only list", "~ann,bob", "ann,bob", true},
 		{"that list is older than changes", "+eve -bob ~ann,bob", "ann,eve", true},
 		{"that list is older than a list", "=ann ~bob", "ann", true},
+		{"CometD's first list is older than changes", "+eve -bob !ann,bob ~ann,eve", "ann,eve", true},
+		{"its later lists replace", "!ann +eve !bob", "bob", true},
 		{"who has gone may return", "-bob +bob ~ann", "ann,bob", true},
 	} {
 		s := newJoined(t)
