@@ -38,7 +38,7 @@ func declareAccess(s *cli.Settings, c *access.Config) {
 }
 
 func declareBackend(s *cli.Settings, c *backend.Config) {
-	s.String(&c.URL, "backend-url", "URL", "Where the comet asks your backend: https, or http on loopback. Rules with ask need it.")
+	s.String(&c.URL, "backend-url", "URL", "Where the comet asks your backend: https, or http in a network that you trust. Rules with ask need it.")
 	s.String(&c.Cookie, "backend-cookie", "NAME", "Cookie by which the backend identifies clients without a token.")
 	s.List(&c.Channels, "backend-channels", "CHANNEL", "Service channels and patterns whose messages and remote calls the backend answers.")
 	s.Secret(&c.Secret, "backend-secret", "Signs requests to --backend-url: whsec_ and 24 to 64 bytes in base64. To change it, give several with commas between them.")

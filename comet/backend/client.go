@@ -73,11 +73,15 @@ func New(cfg Config, server *comet.Config) (*Client, error) {
 	c.requests, c.durations = newMetrics()
 	c.life, c.stop = context.WithCancel(context.Background())
 	if cfg.Transport == nil {
-		c.cfg.Transport = &http.Transport{
-			Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: questionTimeout}).DialContext,
+		transport := &http.Transport{
+			DialContext:         (&net.Dialer{Timeout: questionTimeout}).DialContext,
 			TLSHandshakeTimeout: questionTimeout, MaxIdleConnsPerHost: 3 * maxRunning, IdleConnTimeout: idleTimeout,
 			MaxResponseHeaderBytes: 64 << 10, DisableCompression: true,
 		}
+		if u.Scheme == "https" { // or the proxy could read cookies and forge answers
+			transport.Proxy = http.ProxyFromEnvironment
+		}
+		c.cfg.Transport = transport
 	}
 	return c, nil
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
@@ -19,8 +18,8 @@ import (
 
 // Config says where the backend is, and what it is asked. Names in brackets are those of the settings of the program comet.
 type Config struct {
-	// URL [backend-url] gets all requests: https, or http on loopback. A user and password in it are sent as basic
-	// authentication. Empty: there is no backend.
+	// URL [backend-url] gets all requests: https, or http if the network is trusted. A user and password in it are sent as
+	// basic authentication. Empty: there is no backend.
 	URL string
 
 	// Secret [backend-secret] signs the requests: whsec_ and 24 to 64 bytes in base64. To change it, give several with
@@ -33,7 +32,7 @@ type Config struct {
 	// Channels [backend-channels] are the service channels and patterns whose messages the backend answers. Default: none.
 	Channels []string
 
-	// Transport sends the requests. Default: one that trusts the system's authorities and obeys HTTPS_PROXY.
+	// Transport sends the requests. Default: one that trusts the system's authorities and, for https, obeys HTTPS_PROXY.
 	Transport http.RoundTripper
 
 	// Log receives what an operator should know. Default: nothing is logged.
@@ -72,17 +71,12 @@ func (c *Config) Validate(server *comet.Config) error {
 	return errs.Err()
 }
 
-// parseURL insists on TLS, since requests carry cookies, and answers are not signed.
 func parseURL(text string) (*url.URL, error) {
 	u, err := url.Parse(text)
-	if err != nil || u.Hostname() == "" {
-		return nil, errors.New("is not a URL like https://app.example/halley")
+	if err != nil || u.Hostname() == "" || u.Scheme != "https" && u.Scheme != "http" {
+		return nil, errors.New("is not a URL like https://app.example/halley or http://backend:8000/halley")
 	}
-	ip, _ := netip.ParseAddr(u.Hostname())
-	if u.Scheme == "https" || u.Scheme == "http" && (ip.IsLoopback() || u.Hostname() == "localhost") {
-		return u, nil
-	}
-	return nil, errors.New("must be an https URL; http is only for localhost and loopback addresses")
+	return u, nil
 }
 
 func parseSecrets(list string) (keys [][]byte, err error) {

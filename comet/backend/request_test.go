@@ -67,7 +67,9 @@ func TestValidate(t *testing.T) {
 		{Config{Channels: []string{"/service/a"}}, "", "backend-channels"},
 		{Config{URL: url, Secret: secret, Channels: []string{"/chat"}}, "", "backend-channels"},
 		{Config{URL: url, Secret: secret, Channels: []string{"/service/oort"}}, "", "backend-channels"},
-		{Config{URL: "http://app.example/?hunter2", Secret: secret}, "", "backend-url"},
+		{Config{URL: "http://backend:8000", Secret: secret}, "", ""},
+		{Config{URL: "backend:8000", Secret: secret}, "", "backend-url"},
+		{Config{URL: "ws://app.example/?hunter2", Secret: secret}, "", "backend-url"},
 		{Config{URL: "https://a:hunter2 @", Secret: secret}, "", "backend-url"},
 		{Config{URL: url}, "", "backend-secret"},
 		{Config{URL: url, Secret: secret + ",whsec_hunter22"}, "", "backend-secret"},
@@ -78,6 +80,14 @@ func TestValidate(t *testing.T) {
 		err := c.cfg.Validate(&server)
 		if text := fmt.Sprint(err); (err == nil) != (c.want == "") || !strings.HasPrefix(text, c.want) || strings.Contains(text, "hunter2") {
 			t.Errorf("%+v with origin %q: %v, want an error about %q", c.cfg, c.origin, err, c.want)
+		}
+	}
+}
+
+func TestOnlyHTTPSGoesThroughAProxy(t *testing.T) {
+	for url, want := range map[string]bool{"https://app.example": true, "http://backend:8000": false} {
+		if got := newClient(t, Config{URL: url}).cfg.Transport.(*http.Transport).Proxy != nil; got != want {
+			t.Errorf("%s: %v", url, got)
 		}
 	}
 }
