@@ -22,9 +22,9 @@
 // user, a session without one, or for handshakes a client's address. Up to 2,048 requests are in a lane, 128 of them of
 // one party, and each waits for 2 s at most.
 //
-// A lane is down after five failures without an answer in between, and then sends one request a second until one is
-// answered. A failed dial and status 503 always count. Timeouts, broken connections, 502 and 504 count once for each
-// party, since what a client sends may cause them.
+// A party whose request gets no answer, or status 502, 503 or 504, is a suspect for 30 s, or until it gets one. All
+// suspects together count as one party. After five such failures with no answer in between, the lane is down: it sends
+// one request a second for the suspects, until any request is answered. Others are held back only if 100 parties have failed.
 //
 // # Goroutines and locks
 //

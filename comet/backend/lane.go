@@ -3,7 +3,7 @@ package backend
 import (
 	"context"
 	"errors"
-	"slices"
+	"maps"
 	"sync"
 	"time"
 )
@@ -18,7 +18,12 @@ const (
 
 	failuresUntilDown = 5
 	probePause        = time.Second
+	maxSuspects       = 100
+	suspicion         = 30 * time.Second
 )
+
+// allSuspects is the party in whose share the requests of all suspects are.
+const allSuspects = ""
 
 var (
 	errBusy      = errors.New("too many requests wait for the backend")
@@ -28,6 +33,9 @@ var (
 
 // lane bounds one kind of request, so that slow calls keep nobody from logging in, and strangers' handshakes keep no user
 // from subscribing. A request waits for a place in its party's share, and then for one in the lane, each in order of arrival.
+//
+// What a client sends may make the backend hang or fail. So a failure makes its party a suspect, and only suspects are held
+// back, until there are too many of them to blame.
 type lane struct {
 	// fixed after construction
 	timeout   time.Duration
@@ -37,18 +45,23 @@ type lane struct {
 	mu sync.Mutex
 	// guarded by mu
 	entered   int
-	shares    map[string]*share // by party, while it has requests
-	failed    []string          // the party of each failure that counts, since the last answer
-	nextProbe time.Time         // while down
+	shares    map[string]*share    // by party, while it has requests
+	suspects  map[string]time.Time // when the last request of each has failed
+	failures  int                  // since the last answer
+	nextProbe time.Time            // while down
 }
 
 type share struct {
+	party   string
 	running chan struct{}
 	entered int // guarded by the lane
 }
 
 func newLane(timeout time.Duration, maxAnswer int) *lane {
-	return &lane{timeout: timeout, maxAnswer: maxAnswer, running: make(chan struct{}, maxRunning), shares: make(map[string]*share)}
+	return &lane{
+		timeout: timeout, maxAnswer: maxAnswer, running: make(chan struct{}, maxRunning),
+		shares: make(map[string]*share), suspects: make(map[string]time.Time),
+	}
 }
 
 // enter waits until a request may be sent. Without an error, leave must be called when it is over.
@@ -62,7 +75,7 @@ func (l *lane) enter(ctx context.Context, party string) (leave func(), err error
 		for _, places := range held {
 			<-places
 		}
-		l.quit(party, own)
+		l.quit(own)
 	}
 	timer := time.NewTimer(maxWait)
 	defer timer.Stop()
@@ -78,7 +91,7 @@ func (l *lane) enter(ctx context.Context, party string) (leave func(), err error
 			return nil, errAbandoned
 		}
 	}
-	if !l.maySend() {
+	if !l.maySend(party) {
 		leave()
 		return nil, errDown
 	}
@@ -88,14 +101,19 @@ func (l *lane) enter(ctx context.Context, party string) (leave func(), err error
 func (l *lane) join(party string) (*share, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	maps.DeleteFunc(l.suspects, func(_ string, failed time.Time) bool { return time.Since(failed) > suspicion })
+	if l.pausesLocked(party) {
+		return nil, errDown
+	}
+	if _, is := l.suspects[party]; is {
+		party = allSuspects
+	}
 	own := l.shares[party]
 	switch {
-	case l.pausesLocked():
-		return nil, errDown
 	case l.entered >= maxEntered, own != nil && own.entered >= maxPartyEntered:
 		return nil, errBusy
 	case own == nil:
-		own = &share{running: make(chan struct{}, maxPartyRunning)}
+		own = &share{party: party, running: make(chan struct{}, maxPartyRunning)}
 		l.shares[party] = own
 	}
 	l.entered++
@@ -103,48 +121,47 @@ func (l *lane) join(party string) (*share, error) {
 	return own, nil
 }
 
-func (l *lane) quit(party string, own *share) {
+func (l *lane) quit(own *share) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.entered--
 	if own.entered--; own.entered == 0 {
-		delete(l.shares, party)
+		delete(l.shares, own.party)
 	}
 }
 
-// maySend lets one request in each probePause through while the backend is down.
-func (l *lane) maySend() bool {
+// maySend lets one request in each probePause through, of those that are held back.
+func (l *lane) maySend(party string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.pausesLocked() {
+	if l.pausesLocked(party) {
 		return false
 	}
 	l.nextProbe = time.Now().Add(probePause)
 	return true
 }
 
-func (l *lane) downLocked() bool   { return len(l.failed) >= failuresUntilDown }
-func (l *lane) pausesLocked() bool { return l.downLocked() && time.Now().Before(l.nextProbe) }
+func (l *lane) downLocked() bool { return l.failures >= failuresUntilDown }
 
-// health is what one request has shown of the backend.
-type health int
-
-const (
-	answering health = iota // if only with an error
-	silent                  // perhaps because of what this client sent, so it counts once for each party
-	absent                  // which no client can cause
-)
+func (l *lane) pausesLocked(party string) bool {
+	_, suspect := l.suspects[party]
+	tooMany := min(l.failures, len(l.suspects)) >= maxSuspects
+	return l.downLocked() && (suspect || tooMany) && time.Now().Before(l.nextProbe)
+}
 
 // observe notes the outcome of a request, and reports whether the backend now counts as down, and whether that is new.
-func (l *lane) observe(party string, h health) (down, changed bool) {
+func (l *lane) observe(party string, answered bool) (down, changed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	was := l.downLocked()
-	switch {
-	case h == answering:
-		l.failed = nil
-	case !was && (h == absent || !slices.Contains(l.failed, party)):
-		l.failed = append(l.failed, party)
+	if answered {
+		l.failures = 0
+		delete(l.suspects, party)
+	} else {
+		l.failures++
+		if len(l.suspects) < maxSuspects {
+			l.suspects[party] = time.Now()
+		}
 	}
 	return l.downLocked(), l.downLocked() != was
 }

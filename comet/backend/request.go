@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"strconv"
 	"strings"
@@ -42,9 +41,9 @@ func ask[T any](ctx context.Context, c *Client, q question, read func(status int
 		return result, errAbandoned // which says nothing about the backend
 	}
 	c.durations.WithLabelValues(q.kind).Observe(time.Since(start).Seconds())
-	switch down, changed := q.lane.observe(q.party, healthOf(status, err)); {
+	switch down, changed := q.lane.observe(q.party, answered(status, err)); {
 	case changed && down:
-		c.log.Warn("the backend is down; until it answers, it gets one such request a second", zap.String("type", q.kind))
+		c.log.Warn("the backend seems down; until it answers, clients that it has failed get one such request a second between them", zap.String("type", q.kind))
 	case changed:
 		c.log.Info("the backend answers again", zap.String("type", q.kind))
 	}
@@ -54,16 +53,13 @@ func ask[T any](ctx context.Context, c *Client, q question, read func(status int
 	return read(status, body)
 }
 
-// healthOf says what the outcome of a request tells about the backend.
-func healthOf(status int, err error) health {
-	op, _ := errors.AsType[*net.OpError](err)
-	switch {
-	case status == http.StatusServiceUnavailable, op != nil && (op.Op == "dial" || op.Op == "proxyconnect"):
-		return absent
-	case status == http.StatusBadGateway, status == http.StatusGatewayTimeout, err != nil && !errors.Is(err, errTooLarge):
-		return silent
+// answered reports whether the backend itself has answered, if only with an error.
+func answered(status int, err error) bool {
+	switch status {
+	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+		return false
 	}
-	return answering
+	return err == nil || errors.Is(err, errTooLarge)
 }
 
 var errTooLarge = errors.New("the answer is too large")

@@ -235,22 +235,93 @@ func TestFewProbesWhileDown(t *testing.T) {
 	})
 }
 
-func TestTimeoutsCountOnceForEachParty(t *testing.T) {
-	withFake(t, 200, time.Hour, func(t *testing.T, c *Client, _ *fake) {
-		for i := range 2 * failuresUntilDown {
-			_ = c.try(t.Context(), c.permits, "0")
-			impatient, cancel := context.WithTimeout(t.Context(), time.Second)
-			_ = c.try(impatient, c.permits, fmt.Sprint(i))
-			cancel()
-		}
-		for i := 1; i < failuresUntilDown; i++ {
-			if c.permits.downLocked() {
-				t.Fatalf("down because of %d parties", i)
-			}
+// However many clients there are, the backend is left nearly alone, and all return with it.
+func TestCrowdSparesABackendThatIsDown(t *testing.T) {
+	withFake(t, 502, 0, func(t *testing.T, c *Client, f *fake) {
+		for i := range 1000 {
+			time.Sleep(10 * time.Millisecond)
 			_ = c.try(t.Context(), c.permits, fmt.Sprint(i))
 		}
-		if !c.permits.downLocked() {
-			t.Error("not down")
+		if n := f.requests.Load(); n != maxSuspects+9 {
+			t.Errorf("%d requests in 10 s", n)
+		}
+		f.status.Store(200)
+		time.Sleep(probePause)
+		for i := range 1000 {
+			if err := c.try(t.Context(), c.permits, fmt.Sprint(i)); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+}
+
+func TestAbandonedRequestsAreNoFailures(t *testing.T) {
+	withFake(t, 200, time.Hour, func(t *testing.T, c *Client, _ *fake) {
+		impatient, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := c.try(impatient, c.permits, "ann"); !errors.Is(err, errAbandoned) || c.permits.failures > 0 {
+			t.Errorf("%v, and %d failures", err, c.permits.failures)
+		}
+	})
+}
+
+// picky passes the requests that name a poison to another backend.
+type picky struct{ sound, poisoned *fake }
+
+func (p picky) RoundTrip(r *http.Request) (*http.Response, error) {
+	if body, _ := io.ReadAll(r.Body); bytes.Contains(body, []byte("poison")) {
+		return p.poisoned.RoundTrip(r)
+	}
+	return p.sound.RoundTrip(r)
+}
+
+func TestPoisonOfAFewHarmsNoOther(t *testing.T) {
+	for name, delay := range map[string]time.Duration{"hangs": time.Hour, "fails": 0} {
+		t.Run(name, func(t *testing.T) {
+			withFake(t, 200, 0, func(t *testing.T, c *Client, sound *fake) {
+				poisoned := new(fake)
+				poisoned.status.Store(http.StatusServiceUnavailable)
+				poisoned.delay.Store(int64(delay))
+				c.cfg.Transport = picky{sound, poisoned}
+				var all sync.WaitGroup
+				defer all.Wait()
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				for i := range 48 {
+					all.Go(func() {
+						for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
+							_, _ = ask(ctx, c, question{c.permits, fmt.Sprint(i % 6), "publish", "poison"}, readPermission)
+						}
+					})
+				}
+				time.Sleep(3 * questionTimeout) // until each has failed once
+				for range 20 {
+					time.Sleep(730 * time.Millisecond)
+					start := time.Now()
+					if err := c.try(t.Context(), c.permits, "ann"); err != nil || time.Since(start) > 0 {
+						t.Fatalf("after %v: %v", time.Since(start), err)
+					}
+				}
+			})
+		})
+	}
+}
+
+// After a failover, 500 users of one office come at once, and those who are turned away come again as Faye's client does.
+func TestOfficeBehindOneAddressGetsIn(t *testing.T) {
+	withFake(t, 200, 50*time.Millisecond, func(t *testing.T, c *Client, _ *fake) {
+		start := time.Now()
+		var all sync.WaitGroup
+		for range 500 {
+			all.Go(func() {
+				for c.try(t.Context(), c.handshakes, "office") != nil {
+					time.Sleep(5 * time.Second)
+				}
+			})
+		}
+		all.Wait()
+		if took := time.Since(start); took > 20*time.Second {
+			t.Errorf("it took %v", took)
 		}
 	})
 }
