@@ -33,6 +33,9 @@ const (
 	maxResult   = 256 << 10
 )
 
+// attributeBegun marks a session for which the backend has decided on a subscribe.
+const attributeBegun = "halley.backend.begun"
+
 // Unavailable is what clients are told if the backend has not said yes or no.
 const Unavailable = "backend_unavailable"
 
@@ -109,23 +112,30 @@ func (c *Client) Identify(m *comet.Message) (Identity, error) {
 	if network, err := addr.Prefix(64); err == nil { // one IPv6 client has all of these
 		party = network.String()
 	}
-	return ask(c.life, c, question{c.handshakes, party, "handshake", map[string]string{"cookie": m.Cookie(c.cfg.Cookie)}}, readIdentity)
+	return ask(c.life, c, question{c.handshakes, party, "handshake", map[string]string{"cookie": m.Cookie(c.cfg.Cookie)}, false}, readIdentity)
 }
 
 // MaySubscribe asks whether the sender of m may subscribe to a channel or pattern; nil means yes. An empty user is none.
 func (c *Client) MaySubscribe(m *comet.Message, user, channel string) error {
-	return c.permit(m, "subscribe", operation{User: userName(user), Channel: channel})
+	// A subscribe without an answer costs a session all that it has. So those that have begun go first: in a herd that
+	// took turns, hardly any would get all its answers, and the rest would begin again without end.
+	begun := m.From.Attribute(attributeBegun) != nil
+	err := c.permit(m, "subscribe", operation{User: userName(user), Channel: channel}, begun)
+	if !begun && (err == nil || errors.Is(err, ErrRefused)) {
+		m.From.SetAttribute(attributeBegun, true)
+	}
+	return err
 }
 
 // MayPublish is like [Client.MaySubscribe], and also shows the backend the data of m.
 func (c *Client) MayPublish(m *comet.Message, user, channel string) error {
-	return c.permit(m, "publish", operation{userName(user), channel, m.Data})
+	return c.permit(m, "publish", operation{userName(user), channel, m.Data}, false)
 }
 
-func (c *Client) permit(m *comet.Message, kind string, o operation) error {
+func (c *Client) permit(m *comet.Message, kind string, o operation, urgent bool) error {
 	ctx, cancel := context.WithDeadline(c.life, m.Arrived().Add(requestBudget))
 	defer cancel()
-	_, err := ask(ctx, c, question{c.permits, o.party(m.From), kind, o}, readPermission)
+	_, err := ask(ctx, c, question{c.permits, o.party(m.From), kind, o, urgent}, readPermission)
 	return err
 }
 
@@ -133,7 +143,7 @@ func (c *Client) permit(m *comet.Message, kind string, o operation) error {
 func (c *Client) Install(s *comet.Server, userOf func(*comet.Session) string) error {
 	call := func(ctx context.Context, m *comet.Message) (any, error) {
 		o := operation{userName(userOf(m.From)), bayeux.CleanChannel(m.Channel), m.Data}
-		result, err := ask(ctx, c, question{c.calls, o.party(m.From), "call", o}, readResult)
+		result, err := ask(ctx, c, question{c.calls, o.party(m.From), "call", o, false}, readResult)
 		if err == nil {
 			return result, nil
 		}

@@ -20,7 +20,7 @@
 //
 // Handshakes, permissions and calls each have a lane with 32 requests at a time. A party has 8 of them at most: that is a
 // user, a session without one, or for handshakes a client's address. Up to 2,048 requests are in a lane, 128 of them of
-// one party, and each waits for 2 s at most.
+// one party, and each waits for 2 s at most. The further subscribes of a session pass the other permissions.
 //
 // A party whose request gets no answer, or status 502, 503 or 504, is a suspect for 30 s, or until it gets one. All
 // suspects together count as one party. After five such failures with no answer in between, the lane is down: it sends

@@ -41,6 +41,7 @@ type lane struct {
 	timeout   time.Duration
 	maxAnswer int
 	running   chan struct{}
+	gate      chan struct{} // held while waiting for running, so that those who skip it have one request ahead of them, not all
 
 	mu sync.Mutex
 	// guarded by mu
@@ -59,37 +60,49 @@ type share struct {
 
 func newLane(timeout time.Duration, maxAnswer int) *lane {
 	return &lane{
-		timeout: timeout, maxAnswer: maxAnswer, running: make(chan struct{}, maxRunning),
+		timeout: timeout, maxAnswer: maxAnswer, running: make(chan struct{}, maxRunning), gate: make(chan struct{}, 1),
 		shares: make(map[string]*share), suspects: make(map[string]time.Time),
 	}
 }
 
 // enter waits until a request may be sent. Without an error, leave must be called when it is over.
-func (l *lane) enter(ctx context.Context, party string) (leave func(), err error) {
+func (l *lane) enter(ctx context.Context, party string, urgent bool) (leave func(), err error) {
 	own, err := l.join(party)
 	if err != nil {
 		return nil, err
 	}
-	var held []chan struct{}
-	leave = func() {
-		for _, places := range held {
-			<-places
-		}
-		l.quit(own)
-	}
 	timer := time.NewTimer(maxWait)
 	defer timer.Stop()
-	for _, places := range []chan struct{}{own.running, l.running} {
+	take := func(places chan struct{}) bool {
 		select {
 		case places <- struct{}{}:
-			held = append(held, places)
+			return true
 		case <-timer.C:
-			leave()
-			return nil, errBusy
+			err = errBusy
 		case <-ctx.Done():
-			leave()
-			return nil, errAbandoned
+			err = errAbandoned
 		}
+		return false
+	}
+	if !take(own.running) {
+		l.quit(own)
+		return nil, err
+	}
+	if urgent {
+		take(l.running)
+	} else if take(l.gate) {
+		take(l.running)
+		<-l.gate
+	}
+	if err != nil {
+		<-own.running
+		l.quit(own)
+		return nil, err
+	}
+	leave = func() {
+		<-l.running
+		<-own.running
+		l.quit(own)
 	}
 	if !l.maySend(party) {
 		leave()

@@ -25,12 +25,14 @@ type question struct {
 	party string
 	kind  string // the type in the body
 	data  any
+	// urgent lets it pass the others that wait.
+	urgent bool
 }
 
 // ask sends a question when its lane lets it, and has read interpret the answer.
 func ask[T any](ctx context.Context, c *Client, q question, read func(status int, body []byte) (T, error)) (result T, err error) {
 	defer func() { c.record(q.kind, err) }()
-	leave, err := q.lane.enter(ctx, q.party)
+	leave, err := q.lane.enter(ctx, q.party, q.urgent)
 	if err != nil {
 		return result, err
 	}

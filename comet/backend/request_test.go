@@ -38,7 +38,7 @@ func newClient(t *testing.T, cfg Config) *Client {
 }
 
 func (c *Client) try(ctx context.Context, l *lane, party string) error {
-	_, err := ask(ctx, c, question{l, party, "subscribe", "hunter2"}, readPermission)
+	_, err := ask(ctx, c, question{l, party, "subscribe", "hunter2", false}, readPermission)
 	return err
 }
 
@@ -165,7 +165,7 @@ func withFake(t *testing.T, status int, delay time.Duration, test func(*testing.
 		f.delay.Store(int64(delay))
 		c := newClient(t, Config{URL: "https://app.example", Transport: f})
 		test(t, c, f)
-		if l := c.permits; l.entered != 0 || len(l.shares) != 0 || len(l.running) != 0 {
+		if l := c.permits; l.entered != 0 || len(l.shares) != 0 || len(l.running)+len(l.gate) != 0 {
 			t.Errorf("%d requests of %d parties are left, %d running", l.entered, len(l.shares), len(l.running))
 		}
 	})
@@ -290,7 +290,7 @@ func TestPoisonOfAFewHarmsNoOther(t *testing.T) {
 				for i := range 48 {
 					all.Go(func() {
 						for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
-							_, _ = ask(ctx, c, question{c.permits, fmt.Sprint(i % 6), "publish", "poison"}, readPermission)
+							_, _ = ask(ctx, c, question{c.permits, fmt.Sprint(i % 6), "publish", "poison", false}, readPermission)
 						}
 					})
 				}

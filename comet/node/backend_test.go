@@ -373,6 +373,27 @@ func TestSlowBatchEndsBeforeTheClientGivesUp(t *testing.T) {
 	})
 }
 
+// Five times as many subscribes come as the backend can answer. It must not work for sessions that are then ended.
+func TestHerdFinishesTheSessionsThatItBegins(t *testing.T) {
+	withApplication(t, func(c *node.Config) { c.Access.Anonymous = true }, func(a *application) {
+		a.answers(200, isAnn, 900*time.Millisecond)
+		var all sync.WaitGroup
+		for range 200 {
+			time.Sleep(30 * time.Millisecond)
+			all.Go(func() {
+				replies, _ := bayeux.Parse([]byte(a.send(http.MethodPost, "", hello, a.header(""))))
+				v := visit(replies[0].ClientID)
+				if strings.Contains(a.post(v.subscribe("/rooms/1")), succeeded) {
+					if answer := a.post(strings.Repeat(v.subscribe("/rooms/2")+",", 3) + v.subscribe("/rooms/3")); strings.Count(answer, succeeded) != 4 {
+						a.t.Errorf("after the first subscribe: %s", answer)
+					}
+				}
+			})
+		}
+		all.Wait()
+	})
+}
+
 func TestCallsAreAnsweredToTheCaller(t *testing.T) {
 	withApplication(t, nil, func(a *application) {
 		const help = "/service/open/help"
