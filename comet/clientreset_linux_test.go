@@ -128,3 +128,34 @@ func TestResetBetweenTwoPublishes(t *testing.T) {
 		})
 	}
 }
+
+// The balancer may give a client up while the policy asks a slow backend.
+func TestResetWhileThePolicyDecides(t *testing.T) {
+	t.Parallel()
+	s, err := New(testConfig())
+	if err != nil {
+		t.Fatal(err)
+	}
+	asked, decided := make(chan struct{}), make(chan struct{})
+	s.SetPolicy(strict{publish: func(*Session, string, *Message) Decision { close(asked); <-decided; return Allow() }})
+	ln, dial := loopback(t)
+	a := &acceptor{ln, make(chan net.Conn, 1)}
+	f := serve(t, s, a, dial)
+	body := fmt.Sprintf(`[{"channel":"/x","data":1,"clientId":%q}]`, f.handshake())
+	<-a.accepted
+	client, _ := f.raw()
+	server := receive(t, "the connection", a.accepted)
+	fmt.Fprintf(client, "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
+	receive(t, "the question", asked)
+	client.(*net.TCPConn).SetLinger(0)
+	client.Close()
+	eventually(t, "the reset", func() bool { return netpoll.Reset(server) })
+	<-time.After(resetInterval)
+	close(decided)
+
+	published := func() float64 { return testutil.ToFloat64(f.stats.publishes) }
+	eventually(t, "its end", func() bool { return published()+counter(f.stats.errors, string(bayeux.ErrorCometLost)) == 1 })
+	if published() != 0 {
+		t.Error("it was published")
+	}
+}
