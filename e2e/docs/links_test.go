@@ -11,6 +11,8 @@ import (
 var (
 	link    = regexp.MustCompile(`\]\(([^)\s]+)\)`)
 	heading = regexp.MustCompile(`(?m)^#+ +(.+)$`)
+	// code is a fenced block, an indented one, or a span.
+	code    = regexp.MustCompile("(?ms:^```.*?^```)|\n(\n+    .*)+|`[^`\n]*`")
 	mention = regexp.MustCompile(`\bdocs/[a-z-]+\.md\b`)
 )
 
@@ -18,7 +20,7 @@ var (
 func TestLinksLeadSomewhere(t *testing.T) {
 	texts := pages(t)
 	for name, text := range texts {
-		for _, found := range link.FindAllStringSubmatch(text, -1) {
+		for _, found := range link.FindAllStringSubmatch(code.ReplaceAllString(text, "\n"), -1) {
 			if strings.Contains(found[1], "://") {
 				continue
 			}
@@ -40,6 +42,13 @@ func TestLinksLeadSomewhere(t *testing.T) {
 				t.Errorf("%s names %s, which is no page", name, found)
 			}
 		}
+	}
+}
+
+func TestCodeHasNoLinks(t *testing.T) {
+	const page = "[`a`](1) `f[T](x)`\n\n    f[T](x)\n\n    f[T](x)\n\n- item\n    [b](2)\n```go\nf[T](x)\n```\n[c](3)\n```\n```\n"
+	if got := strings.Join(link.FindAllString(code.ReplaceAllString(page, "\n"), -1), ""); got != "](1)](2)](3)" {
+		t.Error(got)
 	}
 }
 

@@ -105,6 +105,12 @@ func TestEmbeddedCloudIsTheExample(t *testing.T) {
 	}
 }
 
+// The page's shared map compiles, given a node.
+func TestEmbeddedMapCompiles(t *testing.T) {
+	withMap := embedded(t) + "func share(n *node.Node) {\n" + snippet(t, "scores, err :=") + "}\n"
+	build(t, withMap, module+"comet/node", module+"cluster/oort/object")
+}
+
 // snippet returns the block of the page that begins with the given text.
 func snippet(t *testing.T, begin string) string {
 	t.Helper()
