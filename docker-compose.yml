@@ -77,6 +77,8 @@ services:
       HALLEY_OORT_SECRET: &oort-secret '${HALLEY_OORT_SECRET:?there are no keys yet; create them with: (echo HALLEY_CLUSTER_KEY=`openssl rand -base64 32`; echo HALLEY_OORT_SECRET=`openssl rand -hex 32`; echo HALLEY_ADMIN_TOKEN=`openssl rand -hex 16`; echo HALLEY_ADMIN_PORT=9090) > .env}'
       # If it is set, backends can use the HTTP API through the balancer.
       HALLEY_API_TOKEN: ${HALLEY_API_TOKEN:-}
+      # Signs the requests to your backend, if you add HALLEY_BACKEND_URL here.
+      HALLEY_BACKEND_SECRET: ${HALLEY_BACKEND_SECRET:-}
     deploy:
       replicas: 3
     healthcheck: *health

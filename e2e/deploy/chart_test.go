@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/comet"
+	"github.com/halleycomet/halley/comet/backend"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -103,6 +105,21 @@ func TestValuesReachTheContainers(t *testing.T) {
 	}
 }
 
+func TestBackendURLBringsItsSecret(t *testing.T) {
+	t.Parallel()
+	const name, url = "HALLEY_BACKEND_SECRET", "http://backend:8000/halley"
+	all := parse(t, render(t, "comet: {settings: {backend-url: '"+url+"'}}"))
+	must(t, (&backend.Config{URL: url, Secret: keysOf(t, all)[name]}).Validate(new(comet.DefaultConfig())))
+	for _, w := range all.workloads() {
+		if got := strings.Contains(w.Raw, name); got != (nameOf(w) == "halley-comet") {
+			t.Errorf("%s has the secret: %v", nameOf(w), got)
+		}
+	}
+	if strings.Contains(parse(t, render(t, "")).workloads().named(t, "halley-comet").Raw, name) {
+		t.Error("an existing Secret would need it without a backend")
+	}
+}
+
 func TestChartRefusesMistakes(t *testing.T) {
 	t.Parallel()
 	for values, want := range map[string]string{
@@ -136,8 +153,8 @@ func TestKeysSurviveAnUpgrade(t *testing.T) {
 	installed := parse(t, render(t, ""))
 	first := keysOf(t, installed)
 	all := slices.Concat(slices.Collect(maps.Values(first)), slices.Collect(maps.Values(keysOf(t, parse(t, render(t, ""))))))
-	if slices.Sort(all); len(slices.Compact(all)) != 10 {
-		t.Error("two installations do not have ten different keys")
+	if slices.Sort(all); len(slices.Compact(all)) != 12 {
+		t.Error("two installations do not have twelve different keys")
 	}
 
 	// As much of an API server as Helm needs to look a Secret up.

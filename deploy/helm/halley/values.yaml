@@ -2,9 +2,10 @@
 image: ""
 imagePullSecrets: []
 
-# A Secret of your own, with HALLEY_CLUSTER_KEY, HALLEY_OORT_SECRET, HALLEY_ADMIN_TOKEN, HALLEY_METRICS_TOKEN and, for
-# the API, HALLEY_API_TOKEN. Without it the chart generates them once. Tools that render with `helm template`, such as
-# Argo CD, cannot read the generated keys back and would change them each time: they need this.
+# A Secret of your own, with HALLEY_CLUSTER_KEY, HALLEY_OORT_SECRET, HALLEY_ADMIN_TOKEN, HALLEY_METRICS_TOKEN, for the
+# API HALLEY_API_TOKEN, and for comet.settings.backend-url HALLEY_BACKEND_SECRET. Without it the chart generates them
+# once. Tools that render with `helm template`, such as Argo CD, cannot read the generated keys back and would change
+# them each time: they need this.
 existingSecret: ""
 
 # Whether backends may use the HTTP API, with HALLEY_API_TOKEN from the Secret.

@@ -12,6 +12,9 @@ args:
   {{- if .Values.api }}
   {{- include "halley.keys" (list . "HALLEY_API_TOKEN") | nindent 2 }}
   {{- end }}
+  {{- if get .Values.comet.settings "backend-url" }}
+  {{- include "halley.keys" (list . "HALLEY_BACKEND_SECRET") | nindent 2 }}
+  {{- end }}
 {{- end }}
 {{- $durable := get .Values.comet.settings "durable-channels" }}
 {{- if and $durable (not .Values.store.replicas) (not .Values.comet.settings.store) }}

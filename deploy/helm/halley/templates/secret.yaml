@@ -11,4 +11,5 @@ data:
   {{- range list "HALLEY_CLUSTER_KEY" "HALLEY_OORT_SECRET" "HALLEY_ADMIN_TOKEN" "HALLEY_METRICS_TOKEN" "HALLEY_API_TOKEN" }}
   {{ . }}: {{ get $old . | default (randBytes 32 | b64enc) | quote }}
   {{- end }}
+  HALLEY_BACKEND_SECRET: {{ get $old "HALLEY_BACKEND_SECRET" | default (print "whsec_" (randBytes 32) | b64enc) | quote }}
 {{- end }}
