@@ -19,7 +19,11 @@ func (p *Policy) logRefusedHandshake(s *comet.Session, m *comet.Message, claims 
 
 // logRefusedOperation has a limit of its own, so that strangers' handshakes do not hide what users are refused.
 func (p *Policy) logRefusedOperation(s *comet.Session, op Operation, channel string, why Reason) {
-	p.denials.Log(p.log, zap.WarnLevel, "no rule allows an operation; others in the same second are only counted",
+	text := "no rule allows an operation"
+	if why == AskBackend {
+		text = "the backend refuses an operation"
+	}
+	p.denials.Log(p.log, zap.WarnLevel, text+"; others in the same second are only counted",
 		zap.String("operation", string(op)), zap.String("channel", truncate(channel)), zap.String("reason", string(why)),
 		p.userField(ClaimsOf(s)), zap.Stringer("client", s.ClientAddr()), zap.Stringer("remote", s.RemoteAddr()))
 }

@@ -55,7 +55,7 @@ type Client struct {
 	life                       context.Context
 	stop                       context.CancelFunc
 
-	warnings loglimit.Limiter
+	warnings, outages, recoveries loglimit.Limiter
 }
 
 // New creates a client for a server with these settings. It starts nothing; see [Client.Run].

@@ -45,9 +45,10 @@ func ask[T any](ctx context.Context, c *Client, q question, read func(status int
 	c.durations.WithLabelValues(q.kind).Observe(time.Since(start).Seconds())
 	switch down, changed := q.lane.observe(q.party, answered(status, err)); {
 	case changed && down:
-		c.log.Warn("the backend seems down; until it answers, clients that it has failed get one such request a second between them", zap.String("type", q.kind))
+		c.outages.Log(c.log, zap.WarnLevel, "the backend seems down; until it answers, clients that it has failed get one such request a second between them",
+			zap.String("type", q.kind))
 	case changed:
-		c.log.Info("the backend answers again", zap.String("type", q.kind))
+		c.recoveries.Log(c.log, zap.InfoLevel, "the backend answers again", zap.String("type", q.kind))
 	}
 	if err != nil {
 		return result, err

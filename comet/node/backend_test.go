@@ -303,8 +303,11 @@ func TestRulesAskTheBackend(t *testing.T) {
 		a.post(ann.subscribe("/rooms/1"), succeeded)
 		a.wasAsked(`publish {"user":"ann","channel":"/rooms/1","data":[1]}`, `subscribe {"user":"ann","channel":"/rooms/1"}`)
 
-		a.answers(200, `{"allow":false}`, 0)
+		a.answers(200, `{"allow":false}`, time.Second) // the log takes one refusal a second
 		a.post(ann.subscribe("/rooms/2"), "403:denied_by_not_granting:subscribe_denied")
+		if a.logged.FilterMessageSnippet("the backend refuses").Len() != 1 {
+			a.t.Errorf("the log has %v", a.logged.All())
+		}
 		a.post(ann.publish("/rooms/1"), "403:denied_by_not_granting:publish_denied")
 		a.answers(500, "", 0)
 		a.post(ann.publish("/rooms/1"), "403:backend_unavailable:publish_denied")
