@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -105,6 +106,13 @@ func TestOverHTTP(t *testing.T) {
 		if _, password, _ := r.BasicAuth(); password != "hunter2" {
 			t.Errorf("%s has the password %q", r.URL.Path, password)
 		}
+		body, _ := io.ReadAll(r.Body)
+		keys, _ := parseSecrets(secret)
+		id, at := r.Header.Get("webhook-id"), r.Header.Get("webhook-timestamp")
+		seconds, _ := strconv.ParseInt(at, 10, 64)
+		if id == "" || time.Since(time.Unix(seconds, 0)).Abs() > time.Hour || r.Header.Get("webhook-signature") != sign(keys, id, at, body) {
+			t.Errorf("%s is not signed: %v", body, r.Header)
+		}
 		switch r.URL.Path {
 		case "/redirect":
 			w.Header().Set("Location", "/yes")
@@ -112,7 +120,7 @@ func TestOverHTTP(t *testing.T) {
 		case "/cut":
 			w.Header().Set("Content-Length", "100")
 		case "/echo":
-			_, _ = io.Copy(w, r.Body)
+			w.Write(body)
 			return
 		}
 		io.WriteString(w, `{"allow":true}`)
@@ -126,16 +134,45 @@ func TestOverHTTP(t *testing.T) {
 	defer untrusted.Close()
 	for url, want := range map[string]string{
 		plain + "/yes": "yes", plain + "/redirect": "-", plain + "/cut": "-", plain + "/echo": "-", plain + "/endless": "-",
-		untrusted.URL + "/yes": "-", "http://" + testenv.Addr(t) + "/": "-",
+		untrusted.URL + "/yes": "-", untrusted.URL + "/trusted": "yes", "http://" + testenv.Addr(t) + "/": "-",
 	} {
 		core, logged := observer.New(zap.DebugLevel)
 		c := newClient(t, Config{URL: strings.Replace(url, "//", "//me:hunter2@", 1) + "?hunter2", Log: zap.New(core)})
 		c.permits.timeout = time.Minute
-		if err := c.try(t.Context(), c.permits, "ann"); verdict(err) != want {
+		transport := c.cfg.Transport.(*http.Transport)
+		transport.TLSHandshakeTimeout = time.Minute
+		if strings.HasSuffix(url, "/trusted") {
+			transport.TLSClientConfig = untrusted.Client().Transport.(*http.Transport).TLSClientConfig
+		}
+		if err := c.try(t.Context(), c.permits, "ann"); verdict(err) != want || errors.Is(err, errTooLarge) != strings.HasSuffix(url, "/endless") {
 			t.Errorf("%s: %v", url, err)
 		}
 		if text := fmt.Sprint(logged.All()); strings.Contains(text, "hunter2") || (logged.Len() == 1) != (want == "-") {
 			t.Errorf("%s: the log has %s", url, text)
+		}
+	}
+}
+
+// The backend dies on the second request, which comes over a kept connection.
+func TestOnlyCallsAreNeverRepeated(t *testing.T) {
+	t.Parallel()
+	for _, call := range []bool{true, false} {
+		var requests atomic.Int64
+		c := newClient(t, Config{URL: testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			_, _ = io.Copy(io.Discard, r.Body)
+			if requests.Add(1) == 2 {
+				panic(http.ErrAbortHandler)
+			}
+			io.WriteString(w, `{"allow":true}`)
+		})).URL})
+		c.cfg.Transport.(*http.Transport).IdleConnTimeout = 0
+		l := c.permits
+		if call {
+			l = c.calls
+		}
+		l.timeout = time.Minute
+		if first, second := c.try(t.Context(), l, "ann"), c.try(t.Context(), l, "ann"); first != nil || (second != nil) != call {
+			t.Errorf("call %v: %v, then %v, after %d requests", call, first, second, requests.Load())
 		}
 	}
 }

@@ -244,6 +244,7 @@ func TestCookieOfAForeignPageCountsForNothing(t *testing.T) {
 			"no origin":            a.send(http.MethodPost, "", hello, a.header("")),
 			"a sandbox":            a.send(http.MethodPost, "", hello, a.header("null")),
 			"another origin":       a.send(http.MethodPost, "", hello, a.header("http://evil.example")),
+			"too long a cookie":    a.send(http.MethodPost, "", hello, http.Header{"Origin": {own}, "Cookie": {"login=" + strings.Repeat("a", 4097)}}),
 			"no cookie":            a.send(http.MethodPost, "", hello, http.Header{"Origin": {own}}),
 		} {
 			if !strings.Contains(answer, "handshake_denied") && !strings.Contains(answer, "origin is not allowed") {
