@@ -2,6 +2,7 @@ package bayeux
 
 import (
 	"encoding/json"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/tidwall/gjson"
@@ -41,9 +42,9 @@ func (r RawJSON) With(key string, value RawJSON) RawJSON {
 // value removes it. The value must be valid JSON.
 func (m *Message) Set(name string, value RawJSON) {
 	m.Raw = m.Raw.With(name, value)
-	m.clear(fields[name])
-	if value != "" {
-		m.set(fields[name], gjson.Parse(string(value)))
+	m.clear(fieldOf(name))
+	if v := strings.TrimSpace(string(value)); v != "" {
+		m.set(fieldOf(name), v)
 	}
 }
 
@@ -110,7 +111,7 @@ func JSON(value any) (RawJSON, error) {
 	switch {
 	case !utf8.Valid(text):
 		return "", ErrSyntax
-	case tooDeep(text, 2): // the array and the message
+	case tooDeep(string(raw), 2): // the array and the message
 		return "", ErrTooDeep
 	}
 	return raw, nil

@@ -41,7 +41,10 @@ func TestSet(t *testing.T) {
 	if m.Ext != "" || m.Raw != `{"channel":"/a","own":true,"data":"new","timestamp":"now"}` {
 		t.Errorf("%+v", m)
 	}
-	for name := range fields { // each field is known to both ways of changing it
+	// Each field is known to both ways of changing it.
+	for _, name := range []string{
+		"channel", "id", "clientId", "connectionType", "error", "successful", "data", "ext", "advice", "subscription", "supportedConnectionTypes",
+	} {
 		m := Message{Raw: "{}"}
 		for _, value := range []RawJSON{`"1"`, "true", "{}"} {
 			m.Set(name, value)

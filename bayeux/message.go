@@ -1,10 +1,9 @@
 package bayeux
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"unicode/utf8"
 
 	"github.com/tidwall/gjson"
@@ -73,92 +72,61 @@ var errTooMany = fmt.Errorf("%w: too many objects for their size", ErrNotMessage
 // but not for a run of empty objects, which would need sixty times its size in memory.
 func mostMessages(size int) int { return max(4096, size/len(`{"channel":"/a"}`)) }
 
-// tooDeep reports whether JSON that lies within depth levels is nested deeper than MaxDepth, without recursion. The
-// result is unspecified for invalid JSON.
-func tooDeep(body []byte, depth int) bool {
-	inString := false
-	for i := 0; i < len(body); i++ {
-		switch c := body[i]; {
-		case inString && c == '\\':
-			i++
-		case c == '"':
-			inString = !inString
-		case inString:
-		case c == '[' || c == '{':
-			if depth++; depth > MaxDepth {
-				return true
-			}
-		case c == ']' || c == '}':
-			depth--
-		}
-	}
-	return false
-}
-
 // Parse parses the messages of a request, a response or a WebSocket frame. An empty array gives no
 // messages and no error. The result does not alias body.
 func Parse(body []byte) ([]Message, error) {
-	around := 0
-	if bytes.HasPrefix(bytes.TrimSpace(body), []byte("{")) {
+	s := string(body)
+	i := nextToken(s, 0)
+	alone, around := i < len(s) && s[i] == '{', 0
+	if alone {
 		around = 1 // the array
 	}
-	if tooDeep(body, around) {
+	if tooDeep(s, around) { // first, since the validator is recursive
 		return nil, ErrTooDeep
 	}
-	if !utf8.Valid(body) || !json.Valid(body) {
+	if !utf8.Valid(body) || !gjson.ValidBytes(body) {
 		return nil, ErrSyntax
 	}
-	root := gjson.Parse(string(body))
-	if root.IsObject() {
-		m, err := parseMessage(root)
-		if err != nil {
-			return nil, err
+	if !alone {
+		if s[i] != '[' {
+			return nil, ErrNotMessages
 		}
-		return []Message{m}, nil
-	}
-	if !root.IsArray() {
-		return nil, ErrNotMessages
+		i = nextToken(s, i+1)
 	}
 	msgs := make([]Message, 0, 1)
-	var err error
-	root.ForEach(func(_, v gjson.Result) bool {
-		if !v.IsObject() {
-			err = ErrNotMessages
-			return false
+	for i < len(s) && s[i] != ']' {
+		if s[i] != '{' {
+			return nil, ErrNotMessages
 		}
-		if len(msgs) == mostMessages(len(body)) {
-			err = errTooMany
-			return false
+		if len(msgs) == mostMessages(len(s)) {
+			return nil, errTooMany
 		}
-		var m Message
-		if m, err = parseMessage(v); err != nil {
-			return false
+		if len(msgs) == 1 { // the others are likely to be of the first one's size
+			msgs = slices.Grow(msgs, min(len(s)/len(msgs[0].Raw), 128))
 		}
-		msgs = append(msgs, m)
-		return true
-	})
-	if err != nil {
-		return nil, err
+		msgs = append(msgs, Message{})
+		m := &msgs[len(msgs)-1]
+		if err := m.parse(s[i:]); err != nil {
+			return nil, err
+		}
+		i = nextToken(s, i+len(m.Raw))
 	}
 	return msgs, nil
 }
 
-func parseMessage(obj gjson.Result) (Message, error) {
-	m := Message{Raw: RawJSON(obj.Raw)}
+// parse reads the valid object with which s begins.
+func (m *Message) parse(s string) (err error) {
 	var seen field
-	var err error
-	obj.ForEach(func(k, v gjson.Result) bool {
-		name := k.String()
-		f := fields[name]
-		if f != 0 && seen&f != 0 {
-			err = fmt.Errorf("%w %q", ErrDuplicateField, name)
-			return false
+	end := eachMember(s, 0, func(key, value string) {
+		f := fieldOf(text(key))
+		if seen&f != 0 && err == nil {
+			err = fmt.Errorf("%w %q", ErrDuplicateField, text(key))
 		}
 		seen |= f
-		m.set(f, v)
-		return true
+		m.set(f, value)
 	})
-	return m, err
+	m.Raw = RawJSON(s[:end])
+	return err
 }
 
 // field is a set of protocol fields.
@@ -178,31 +146,45 @@ const (
 	fieldSupportedConnectionTypes
 )
 
-var fields = map[string]field{
-	"channel":                  fieldChannel,
-	"id":                       fieldID,
-	"clientId":                 fieldClientID,
-	"connectionType":           fieldConnectionType,
-	"error":                    fieldError,
-	"successful":               fieldSuccessful,
-	"data":                     fieldData,
-	"ext":                      fieldExt,
-	"advice":                   fieldAdvice,
-	"subscription":             fieldSubscription,
-	"supportedConnectionTypes": fieldSupportedConnectionTypes,
+// fieldOf returns the protocol field of that name, or none.
+func fieldOf(name string) field {
+	switch name {
+	case "channel":
+		return fieldChannel
+	case "id":
+		return fieldID
+	case "clientId":
+		return fieldClientID
+	case "connectionType":
+		return fieldConnectionType
+	case "error":
+		return fieldError
+	case "successful":
+		return fieldSuccessful
+	case "data":
+		return fieldData
+	case "ext":
+		return fieldExt
+	case "advice":
+		return fieldAdvice
+	case "subscription":
+		return fieldSubscription
+	case "supportedConnectionTypes":
+		return fieldSupportedConnectionTypes
+	}
+	return 0
 }
 
-func (m *Message) set(f field, v gjson.Result) {
+// set gives a field the JSON value v.
+func (m *Message) set(f field, v string) {
 	switch f {
 	case fieldChannel:
 		m.Channel = text(v)
 	case fieldID:
-		switch v.Type {
-		case gjson.String:
-			m.ID, m.HasID = v.String(), true
-		case gjson.Null:
-		default:
-			m.ID, m.HasID = v.Raw, true
+		if v[0] == '"' {
+			m.ID, m.HasID = text(v), true
+		} else if v != "null" {
+			m.ID, m.HasID = v, true
 		}
 	case fieldClientID:
 		m.ClientID = text(v)
@@ -211,26 +193,18 @@ func (m *Message) set(f field, v gjson.Result) {
 	case fieldError:
 		m.Error = text(v)
 	case fieldSuccessful:
-		m.Successful, m.HasSuccessful = v.Type == gjson.True, v.IsBool()
+		m.Successful, m.HasSuccessful = v == "true", v == "true" || v == "false"
 	case fieldData:
-		m.Data = RawJSON(v.Raw)
+		m.Data = RawJSON(v)
 	case fieldExt:
-		m.Ext = RawJSON(v.Raw)
+		m.Ext = RawJSON(v)
 	case fieldAdvice:
-		m.Advice = RawJSON(v.Raw)
+		m.Advice = RawJSON(v)
 	case fieldSubscription:
-		m.Subscription = RawJSON(v.Raw)
+		m.Subscription = RawJSON(v)
 	case fieldSupportedConnectionTypes:
-		m.SupportedConnectionTypes = RawJSON(v.Raw)
+		m.SupportedConnectionTypes = RawJSON(v)
 	}
-}
-
-// text returns v's value if it is a string, and "" otherwise.
-func text(v gjson.Result) string {
-	if v.Type != gjson.String {
-		return ""
-	}
-	return v.String()
 }
 
 // broadcastDrops are the fields removed from a published message before subscribers get it. clientId
@@ -242,20 +216,20 @@ const broadcastDrops = fieldClientID | fieldID | fieldAdvice | fieldSuccessful |
 // AppendBroadcast appends the message in the form that subscribers get: all fields as they were
 // published, except those that concern only the publisher.
 func (m *Message) AppendBroadcast(dst []byte) []byte {
+	// Not by the size of Raw: the result may wait in queues, and what is dropped can be large.
+	dst = slices.Grow(dst, len(`{"channel":"","data":,"ext":}`)+len(m.Channel)+len(m.Data)+len(m.Ext))
 	dst = append(dst, '{')
-	first := true
-	gjson.Parse(string(m.Raw)).ForEach(func(k, v gjson.Result) bool {
-		if fields[k.String()]&broadcastDrops != 0 {
-			return true
+	empty := len(dst)
+	eachMember(string(m.Raw), nextToken(string(m.Raw), 0), func(key, value string) {
+		if fieldOf(text(key))&broadcastDrops != 0 {
+			return
 		}
-		if !first {
+		if len(dst) > empty {
 			dst = append(dst, ',')
 		}
-		first = false
-		dst = append(dst, k.Raw...)
+		dst = append(dst, key...)
 		dst = append(dst, ':')
-		dst = append(dst, v.Raw...)
-		return true
+		dst = append(dst, value...)
 	})
 	return append(dst, '}')
 }
@@ -283,7 +257,7 @@ func (r RawJSON) Field(key string) RawJSON {
 }
 
 // Text returns the string that r represents, or an empty one if r is not a JSON string.
-func (r RawJSON) Text() string { return text(gjson.Parse(string(r))) }
+func (r RawJSON) Text() string { return gjson.Parse(string(r)).Str }
 
 // Strings returns the strings of an array, or a single string if r is one. The second result is
 // false if r is neither, or if an element is not a string.
