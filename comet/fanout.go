@@ -1,7 +1,8 @@
 package comet
 
 import (
-	"github.com/halleycomet/halley/bayeux"
+	"strings"
+
 	"github.com/halleycomet/halley/comet/internal/journal"
 )
 
@@ -24,15 +25,10 @@ func (c *channels) fanOut(name string, to audience, encode func() *outgoing) (co
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	var out *outgoing
-	var seen [8]string
-	matched := seen[:0] // the names before this one that have subscribers
-	for _, pattern := range bayeux.Covering(name) {
-		ch := c.byName[pattern]
-		if ch == nil {
-			continue
-		}
+	matched := c.coveringLocked(make([]*channel, 0, 8), name)
+	for i, ch := range matched {
 		for _, sub := range ch.subscribers {
-			if sub.peer && !to.peers || !sub.peer && !to.ordinary || sub.session == to.not || sub.session.subscribedToAny(matched) {
+			if sub.peer && !to.peers || !sub.peer && !to.ordinary || sub.session == to.not || sub.session.subscribedToAny(matched[:i]) {
 				continue
 			}
 			if to.keptIn != nil && sub.session.srv.durable.peers.reads(sub.session, *to.keptIn, name) {
@@ -54,9 +50,25 @@ func (c *channels) fanOut(name string, to audience, encode func() *outgoing) (co
 			}
 			copies++
 		}
-		matched = append(matched, pattern)
 	}
 	return copies, full, extended
+}
+
+// coveringLocked appends those of [bayeux.Covering] that have subscribers, without allocating the names of the patterns.
+func (c *channels) coveringLocked(found []*channel, name string) []*channel {
+	var buf [128]byte
+	look := func(prefix, wild string) {
+		if ch := c.byName[string(append(append(buf[:0], prefix...), wild...))]; ch != nil {
+			found = append(found, ch)
+		}
+	}
+	look(name, "")
+	end := strings.LastIndexByte(name, '/')
+	look(name[:end], "/*")
+	for ; end >= 0; end = strings.LastIndexByte(name[:end], '/') {
+		look(name[:end], "/**")
+	}
+	return found
 }
 
 // overflow is a session whose queue is full.
@@ -67,9 +79,9 @@ type overflow struct {
 }
 
 // subscribedToAny is called under the lock of the channels.
-func (s *session) subscribedToAny(names []string) bool {
-	for _, name := range names {
-		if s.subscriptions.of(name) != nil {
+func (s *session) subscribedToAny(channels []*channel) bool {
+	for _, ch := range channels {
+		if s.subscriptions.of(ch.name) != nil {
 			return true
 		}
 	}

@@ -101,16 +101,15 @@ const deflateFrom = 1024
 // as CometD sends it (messagesPerFrame 1).
 func (o *outgoing) frame(deflate bool) []byte {
 	if deflate && len(o.json) >= deflateFrom {
-		o.deflated.Do(func() { o.deflated.bytes = wsframe.TextFrame(true, arrayOf(o.json)) })
+		o.deflated.Do(func() { o.deflated.bytes = wsframe.TextFrame(true, appendArray(make([]byte, 0, o.size()), o.json)) })
 		return o.deflated.bytes
 	}
-	o.uncompressed.Do(func() { o.uncompressed.bytes = wsframe.TextFrame(false, arrayOf(o.json)) })
+	o.uncompressed.Do(func() { o.uncompressed.bytes = appendArray(wsframe.BeginText(o.size()), o.json) })
 	return o.uncompressed.bytes
 }
 
-func arrayOf(json []byte) []byte {
-	out := make([]byte, 0, len(json)+2)
-	out = append(out, '[')
-	out = append(out, json...)
-	return append(out, ']')
+func appendArray(dst, json []byte) []byte {
+	dst = append(dst, '[')
+	dst = append(dst, json...)
+	return append(dst, ']')
 }

@@ -138,7 +138,8 @@ func (k *socket) startWriterLocked() {
 
 // reply queues the replies of one frame.
 func (k *socket) reply(replies ...bayeux.Reply) {
-	buf := []byte{'['}
+	const usualReply = 96 // bytes
+	buf := append(make([]byte, 0, usualReply*len(replies)), '[')
 	for i := range replies {
 		if i > 0 {
 			buf = append(buf, ',')

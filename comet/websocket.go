@@ -84,7 +84,7 @@ func (s *Server) frame(messages []bayeux.Message, k *socket, mayBePeer bool) {
 	}
 	x := &exchange{
 		srv: s, transport: webSocket, mayBePeer: mayBePeer, sock: k, alone: len(messages) == 1,
-		remote: k.conn.RemoteAddr(), conn: k.conn, request: k.request,
+		remote: k.conn.RemoteAddr(), conn: k.conn, request: k.request, replies: make([]bayeux.Reply, 0, len(messages)),
 	}
 	if k.forwarded != nil {
 		x.remote = k.forwarded

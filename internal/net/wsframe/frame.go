@@ -127,6 +127,9 @@ func appendHeader(dst []byte, first, masked byte, n int) []byte {
 	}
 }
 
+// BeginText returns the header of an uncompressed text frame, with room for the n bytes that the caller appends.
+func BeginText(n int) []byte { return appendHeader(make([]byte, 0, n+10), Fin|OpText, 0, n) }
+
 // TextFrame frames one text message, compressed by itself (no context is kept
 // between messages) when deflate is set.
 func TextFrame(deflate bool, payload []byte) []byte {
