@@ -45,6 +45,7 @@ type session struct {
 	conn    connection    // nil while the connection is down; guarded by Client.mu
 	handled chan struct{} // closed when OnHandshake has returned
 	receipt *receipt      // nil if the server does not use receipts
+	acks    *acks         // nil if it does not use the ack extension
 }
 
 // connection is one connection to the server: a WebSocket, or the connections of

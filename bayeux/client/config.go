@@ -77,8 +77,10 @@ type Config struct {
 
 	// Resume asks the server to keep what it has sent until this client has received it, so that
 	// nothing is lost or duplicated when a connection breaks, and to send nothing larger than
-	// MaxMessageSize. Halley's comets grant it only to other comets (see [bayeux.ExtReceived]);
-	// other servers ignore it. Default off.
+	// MaxMessageSize. Halley's comets grant that to other comets (see [bayeux.ExtReceived]). Otherwise,
+	// unless Durable is set, the server may grant CometD's ack extension. It then sends messages only
+	// with connect replies. If one is too large or malformed, the rest of its batch is lost, and what
+	// came before it may come again. Default off.
 	Resume bool
 
 	// Durable makes subscriptions to durable channels continue where they left off, across broken connections and new

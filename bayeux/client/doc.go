@@ -38,7 +38,8 @@
 // Nothing is sent twice. Requests in flight when a connection breaks fail with the connection's error; the server may
 // or may not have processed them. Subscriptions are not renewed automatically: subscribe in OnHandshake, as with
 // CometD's clients. When a connection breaks, messages in flight from the server are lost, unless the server grants
-// [Config.Resume] or the channel is durable.
+// [Config.Resume] or the channel is durable. With the ack extension, the server resends a whole batch; unlike CometD's
+// clients, this one skips the part that it has already.
 //
 // With [Config.Durable], a subscription to a durable channel misses nothing and repeats nothing, also across sessions and
 // servers, or [Config.OnGap] is called. To continue in another process, save [Client.Position] and pass it to

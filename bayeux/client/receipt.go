@@ -49,24 +49,26 @@ func (r *receipt) ext() bayeux.RawJSON {
 
 // askToResume adds to the ext of a handshake what Config.Resume asks for.
 func (c *Client) askToResume(ext bayeux.RawJSON) bayeux.RawJSON {
+	if !c.cfg.Durable { // whose positions tell better what has come
+		ext = ext.With(ackExt, "true")
+	}
 	return ext.With(bayeux.ExtReceived, "0").With(bayeux.ExtMaxMessageSize, number(uint64(c.cfg.MaxMessageSize)))
 }
 
-// receipt returns the current session's receipt, or nil if there is no session.
-func (c *Client) receipt() *receipt {
+// counters returns what counts the messages of the current session. At least one of the two is nil.
+func (c *Client) counters() (*receipt, *acks) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.session == nil {
-		return nil
+		return nil, nil
 	}
-	return c.session.receipt
+	return c.session.receipt, c.session.acks
 }
 
 func number(n uint64) bayeux.RawJSON { return bayeux.RawJSON(strconv.FormatUint(n, 10)) }
 
-// Resumes reports whether the server has granted [Config.Resume] to the present session.
+// Resumes reports whether the server has granted [Config.Resume] to the present session, and no message of it was given up.
 func (c *Client) Resumes() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.session != nil && c.session.receipt != nil
+	receipt, acks := c.counters()
+	return receipt != nil || acks.complete()
 }

@@ -39,7 +39,7 @@ type answers func(m *bayeux.Message) (deliver func())
 // receive dispatches incoming messages in order: replies to the waiting calls, the rest to the inbox.
 // After an error the connection is unusable.
 func (c *Client) receive(l connection, msgs []bayeux.Message, find answers) error {
-	receipt := c.receipt()
+	receipt, acks := c.counters()
 	for i := range msgs {
 		m := &msgs[i]
 		if isReply(m) {
@@ -57,7 +57,7 @@ func (c *Client) receive(l connection, msgs []bayeux.Message, find answers) erro
 				// Establish the session before Run sees the reply, so that OnHandshake is queued ahead
 				// of the next message.
 				c.establish(l, Reply{Message: *m})
-				receipt = c.receipt()
+				receipt, acks = c.counters()
 				deliver()
 			default:
 				deliver()
@@ -71,12 +71,16 @@ func (c *Client) receive(l connection, msgs []bayeux.Message, find answers) erro
 			c.lateReplies.Add(1)
 			continue
 		}
+		if acks.skip() {
+			continue
+		}
 		if err := c.queue(l, m); err != nil {
-			if receipt == nil { // with receipts, the server resends them
+			if receipt == nil && acks == nil { // or else the server resends them
 				c.inbox.drop(c.countLost(msgs[i:]))
 			}
 			return err
 		}
+		acks.add()
 		if receipt.add(len(m.Raw)) {
 			l.tell(receipt.received.Load())
 		}
@@ -115,8 +119,12 @@ func (c *Client) countLost(msgs []bayeux.Message) (n int) {
 // OnHandshake.
 func (c *Client) establish(l connection, reply Reply) {
 	s := &session{id: reply.ClientID, conn: l, handled: make(chan struct{})}
-	if c.cfg.Resume && reply.ExtField(bayeux.ExtReceived) != "" {
+	switch {
+	case !c.cfg.Resume:
+	case reply.ExtField(bayeux.ExtReceived) != "":
 		s.receipt = new(receipt)
+	case grantsAcks(&reply):
+		s.acks = new(acks)
 	}
 	c.mu.Lock()
 	c.session = s

@@ -151,7 +151,7 @@ func (r *runner) connect(ctx context.Context) decision {
 	}
 	r.attach(s)
 	m := wireMessage{ID: r.c.nextID(), Channel: bayeux.MetaConnect, ClientID: s.id, ConnectionType: r.transport}
-	m.Ext = s.receipt.ext()
+	m.Ext = s.acks.beginConnect(s.receipt.ext())
 	r.c.positions.mark(&m, nil)
 	hold := r.advice.Timeout
 	if !r.up {
@@ -162,6 +162,9 @@ func (r *runner) connect(ctx context.Context) decision {
 	next := r.backoff.afterConnect(reply, err, r.failures)
 	if errors.Is(err, bayeux.ErrTooDeep) && s.receipt.ext() != "" {
 		next.step = stepHandshake // in this session, the server would send that message again for ever
+	}
+	if s.acks.endConnect(reply, err) {
+		r.log.Warn("bayeux client: a batch of messages cannot be read; the rest of it is lost", zap.Error(err))
 	}
 	if reply != nil && reply.Advice != "" {
 		r.advice = adviceOf(reply)

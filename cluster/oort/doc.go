@@ -37,7 +37,7 @@
 //
 //   - With "halley.received", the link counts the messages it receives and reports the count with each connect, and
 //     from time to time in a pong over a WebSocket. If the handshake reply has the field too, the other comet resends
-//     the messages that are lost when a connection breaks. (The ack extension could do this, but would delay all
+//     the messages that are lost when a connection breaks. (The ack extension does this too, but delays all
 //     messages until the reply to a connect.)
 //   - "halley.maxMessageSize" is the largest message that the link accepts. A Halley comet drops larger ones, counts
 //     them and logs it. A CometD comet announces no such limit. When it gets a message that is too large for it, it
@@ -46,8 +46,8 @@
 // A comet with durable channels also says what it reads from which store ([bayeux.ExtStore]), so that it gets none of
 // that over its links.
 //
-// CometD's links ask for the ack extension ("ext":{"ack":true}), which the comet may grant. Halley's links do not ask
-// for it.
+// All links ask for the ack extension ("ext":{"ack":true}). A Halley comet grants it only to those that do not count.
+// With it, messages cross in batches, one for each round trip.
 //
 // # Joining
 //
@@ -101,8 +101,11 @@
 //
 //   - Each message is delivered once, and for each publisher and channel in the order in which the peer sends. A broken
 //     connection between Halley comets loses nothing as long as the link's session lives at the peer (its max-interval)
-//     and the messages in transit fit into that session's queue. If the peer is a CometD comet or runs Halley 0.1.0,
-//     the messages that it sends while the link is down are lost.
+//     and the messages in transit fit into that session's queue. The same holds if the peer is a CometD comet: it resends
+//     whole batches, and the link skips as many messages as it has of them. (So the application there must not take
+//     messages out of the link's queue.) A message that the link cannot read is given up with the rest of its batch, which
+//     is logged; only then can some come twice. If the peer has the ack extension off, or runs Halley 0.1.0, the messages
+//     in transit are lost.
 //   - Messages on meta and service channels and on the cloud's own channels (/oort/**, /seti/**) never pass from a
 //     link to local clients. Each message that is not delivered is counted.
 //   - Interest, PeerHandshake and PeerGone neither block nor call the [Comet]. PeerMessage and PeerSubscribed call

@@ -1,0 +1,99 @@
+package client
+
+import (
+	"errors"
+	"strconv"
+	"sync"
+
+	"github.com/halleycomet/halley/bayeux"
+)
+
+// ackExt is the key of CometD's acknowledged messages extension.
+const ackExt = "ack"
+
+// acks is a session's side of that extension, see [Config.Resume]. A nil one does nothing.
+//
+// The server sends messages only before connect replies, and numbers those. A connect names the last number that has
+// come, and is answered with all messages since then, in their order. So if a WebSocket breaks within such a batch, the
+// next batch begins with those that have come already. They are counted, and skipped then.
+type acks struct {
+	mu sync.Mutex
+	// Guarded by mu.
+	batch   uint64 // the number that the next connect names
+	taken   int    // how many messages after that batch have gone into the inbox
+	offered int    // how many the server has sent for the present connect
+	gaveUp  bool   // messages were lost
+}
+
+// grantsAcks reports whether a handshake reply enables the extension, in either of CometD's forms.
+func grantsAcks(reply *Reply) bool {
+	ext := reply.ExtField(ackExt)
+	return ext == "true" || ext.Field("enabled") == "true"
+}
+
+// beginConnect adds the number of the last batch to the ext of a connect.
+func (a *acks) beginConnect(ext bayeux.RawJSON) bayeux.RawJSON {
+	if a == nil {
+		return ext
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.offered = 0
+	return ext.With(ackExt, number(a.batch))
+}
+
+// endConnect takes the outcome of a connect. A batch that cannot be read would come again for ever, so the next connect
+// acknowledges it unseen; the result says so.
+func (a *acks) endConnect(reply *Reply, err error) (givenUp bool) {
+	if a == nil {
+		return false
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if errors.Is(err, ErrTooLarge) || errors.Is(err, ErrProtocol) {
+		a.batch, a.taken, a.gaveUp = a.batch+1, 0, true
+		return true
+	}
+	if reply != nil && reply.Successful {
+		if batch, err := strconv.ParseUint(string(reply.ExtField(ackExt)), 10, 64); err == nil {
+			a.batch = batch
+		}
+		a.taken -= a.offered
+	}
+	return false
+}
+
+// skip reports whether the next message has come before, and counts it then.
+func (a *acks) skip() bool {
+	if a == nil {
+		return false
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.offered >= a.taken {
+		return false
+	}
+	a.offered++
+	return true
+}
+
+// add counts a message that has gone into the inbox.
+func (a *acks) add() {
+	if a == nil {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.offered++
+	a.taken++
+}
+
+// complete reports whether the extension is on and has saved all messages so far.
+func (a *acks) complete() bool {
+	if a == nil {
+		return false
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return !a.gaveUp
+}

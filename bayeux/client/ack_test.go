@@ -1,0 +1,96 @@
+package client
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/halleycomet/halley/bayeux"
+)
+
+// numbered sends messages with these numbers as their data.
+func numbered(numbers ...int) scripted {
+	return func(p *peer, _ bayeux.Message) {
+		for _, n := range numbers {
+			p.send(fmt.Sprintf(`{"channel":"/a","data":%d}`, n))
+		}
+	}
+}
+
+func endOfBatch(n int) scripted {
+	return answering(fmt.Sprintf(`"successful":true,"ext":{"ack":%d}`, n))
+}
+
+func TestAcknowledgedMessages(t *testing.T) {
+	t.Parallel()
+	cut := closing(1001, "")
+	for _, tt := range []struct {
+		name, granted  string
+		connects       []scripted
+		acks, messages string
+		resumes        bool
+	}{
+		{
+			name: "cuts within batches", granted: `{"ack":true}`,
+			connects: []scripted{
+				then(numbered(1), endOfBatch(1)),
+				then(numbered(2, 3), cut),
+				then(numbered(2), cut),
+				then(numbered(2, 3, 4), cut),
+				then(numbered(2, 3, 4, 5), endOfBatch(5)),
+				then(numbered(5, 6), endOfBatch(6)), // equal to the one before, but another
+			},
+			acks: "0 1 1 1 1 5 6", messages: "1 2 3 4 5 5 6", resumes: true,
+		},
+		{
+			name: "what has come is resent in two batches", granted: `{"ack":{"enabled":true,"batch":1}}`,
+			connects: []scripted{then(numbered(1, 2), cut), then(numbered(1), endOfBatch(2)), then(numbered(2, 3), endOfBatch(3))},
+			acks:     "0 0 2 3", messages: "1 2 3", resumes: true,
+		},
+		{
+			name: "a malformed message", granted: `{"ack":true}`,
+			connects: []scripted{endOfBatch(1), then(numbered(1), sending(`{"channel":"/a","data":NaN}`)), then(numbered(2), endOfBatch(3))},
+			acks:     "0 1 2 3", messages: "1 2",
+		},
+		{
+			name: "too large a message", granted: `{"ack":true}`,
+			connects: []scripted{sending(`{"channel":"/a","data":"` + strings.Repeat("x", 1000) + `"}`), then(numbered(1), endOfBatch(2))},
+			acks:     "0 1 2", messages: "1",
+		},
+		{
+			name: "not granted", granted: `{}`,
+			connects: []scripted{then(numbered(1), cut), then(numbered(2), endOfBatch(1))},
+			messages: "1 2",
+		},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFake(t)
+				f.on("/meta/handshake", answering(`"successful":true,"clientId":"c1","ext":`+tt.granted))
+				f.on("/meta/connect", append(slices.Clone(tt.connects), silence)...)
+				a := f.run(func(c *Config, _ *app) { c.Resume, c.MaxMessageSize, c.BackoffMax = true, 1000, c.BackoffMin })
+				pass(5 * time.Second)
+				if asked := f.message("/meta/handshake", 0).Ext.Field("ack"); asked != "true" {
+					t.Errorf("the handshake has ack %q", asked)
+				}
+				var acks, messages []string
+				for i := range len(tt.connects) + 1 {
+					acks = append(acks, string(f.message("/meta/connect", i).Ext.Field("ack")))
+				}
+				for _, line := range a.heard() {
+					if data, ok := strings.CutPrefix(line, "message /a "); ok {
+						messages = append(messages, data)
+					}
+				}
+				equal(t, "acknowledged", strings.Fields(strings.Join(acks, " ")), strings.Fields(tt.acks))
+				equal(t, "delivered", messages, strings.Fields(tt.messages))
+				if a.Resumes() != tt.resumes {
+					t.Errorf("Resumes is %v", a.Resumes())
+				}
+			})
+		})
+	}
+}
