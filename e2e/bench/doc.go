@@ -16,4 +16,8 @@
 //
 // takes that many pairs: in each, every proxy in turn is started for each kind of run, and the
 // ratios are those of the same pair.
+//
+// And what a message across a link costs two comets, beside two CometD servers:
+//
+//	HALLEY_LINK=5 go test -tags e2e ./e2e/bench -run 'TestLink$' -v
 package bench
