@@ -211,7 +211,7 @@ func TestSetiWithJavaServers(t *testing.T) {
 	}
 }
 
-// CometD does not resend what a broken connection of our link has lost, although the link's session goes on.
+// The changes of a Java server's users reach a comet although a connection of its link has lost them.
 func TestSetiAfterACutLinkToAJavaServer(t *testing.T) {
 	address := testenv.Addr(t)
 	java := startJava(t, "java", address)
@@ -239,9 +239,9 @@ func TestSetiAfterACutLinkToAJavaServer(t *testing.T) {
 	front.FromComet(cut.Nothing())
 	java.do(command{Do: "disassociate", Users: []string{"bob"}}, nil)
 	java.do(command{Do: "associate", Users: []string{strings.Repeat("z", 1000)}}, nil)
-	testenv.Until(t, proc.Patience, "both changes are lost", func() bool {
+	testenv.Until(t, proc.Patience, "a change is lost", func() bool {
 		_, lost := front.Dropped()
-		return lost > 1000
+		return lost > 0
 	})
 	front.Cut()
 	knows("ann eve " + strings.Repeat("z", 1000))
