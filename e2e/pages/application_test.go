@@ -29,6 +29,8 @@ func TestApplication(t *testing.T) {
 	a.serves("127.0.0.1:8080/cometd/halley.js")
 	backend := a.do("## Make tokens")[0]
 	a.serves("127.0.0.1:8000/token")
+	presence := a.blocks("## Show who is there")
+	a.changes = append(a.changes, "if (reply.successful) {\n", "if (reply.successful) {\n"+presence[0])
 	a.do("## Connect and subscribe")
 	peer.ReadPage(t, a.here("http://127.0.0.1:8000"), a.add)
 	a.shows("subscribed", 1)
@@ -36,6 +38,16 @@ func TestApplication(t *testing.T) {
 	a.shows("notice: hello from curl", 1)
 	a.shows("inbox: hello from Python", 1)
 	a.shows("inbox: hello from Node", 1)
+	proc.Until(t, proc.Patience, "the page shows that Ann is present", func() error {
+		// The first list may be older than her subscribe.
+		if a.count(`presence: {"users":["ann"],"count":1}`)+a.count(`presence: {"joined":["ann"],"left":[],"count":1}`) == 0 {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	if found := a.succeeds(strings.TrimSpace(presence[1])); !strings.Contains(found, `"users":["ann"]`) {
+		t.Errorf("the API does not show Ann as present:\n%s", found)
+	}
 	if found := a.lookUp(); !strings.Contains(found, "/inbox/ann") {
 		t.Errorf("comet user does not show the subscription:\n%s", found)
 	}
@@ -85,6 +97,7 @@ func TestApplication(t *testing.T) {
 type application struct {
 	*page
 	changes []string // replacements in the files: the port, and shorter times
+	env     []string
 	mu      sync.Mutex
 	items   []string // what the browser shows
 }
@@ -98,7 +111,7 @@ func newApplication(t *testing.T) *application {
 	testenv.Lacks(t, "python", err)
 	peer.Need(t, "browser")
 	peer.Need(t, "node9")
-	a := &application{page: open(t, "application.md", "27")}
+	a := &application{page: open(t, "application.md", "27"), env: []string{apiToken}}
 	host, port, _ := strings.Cut(a.here("127.0.0.1:8000"), ":")
 	a.changes = []string{
 		`"127.0.0.1", 8000`, fmt.Sprintf("%q, %s", host, port),
@@ -117,7 +130,11 @@ func newApplication(t *testing.T) *application {
 	return a
 }
 
-const apiToken = "HALLEY_API_TOKEN=0123456789abcdef0123456789abcdef"
+// These stand for the variables that the reader exports.
+const (
+	apiToken      = "HALLEY_API_TOKEN=0123456789abcdef0123456789abcdef"
+	backendSecret = "HALLEY_BACKEND_SECRET=whsec_0123456789abcdef0123456789abcdef"
+)
 
 // fileName is the comment that a file begins with.
 var fileName = regexp.MustCompile(`^(?:#|//|<!--) (\S+\.\w+)(?: -->)?\n`)
@@ -136,8 +153,8 @@ func (a *application) do(heading string) (running []*proc.Process) {
 		for line := range strings.Lines(strings.TrimSpace(strings.ReplaceAll(block, "\\\n", ""))) {
 			switch command, background := strings.CutSuffix(strings.TrimSpace(line), " &"); {
 			case background:
-				running = append(running, a.run(command, apiToken))
-			case strings.HasPrefix(command, "export HALLEY_API_TOKEN="), command == "npm install --prefix public cometd":
+				running = append(running, a.run(command, a.env...))
+			case strings.HasPrefix(command, "export HALLEY_"), command == "npm install --prefix public cometd":
 			default:
 				a.succeeds(command)
 			}
@@ -149,7 +166,7 @@ func (a *application) do(heading string) (running []*proc.Process) {
 // succeeds runs a command, and returns its output.
 func (a *application) succeeds(command string) string {
 	a.tb.Helper()
-	p := a.run(command, apiToken)
+	p := a.run(command, a.env...)
 	if status := p.Wait(proc.Patience); status != 0 {
 		a.tb.Fatalf("%s: status %d", command, status)
 	}
