@@ -74,12 +74,9 @@ func declareStoreNode(s *cli.Settings) *storeNode {
 	return n
 }
 
-// loopbackSecret is the default secret of a store that only this machine can reach.
-const loopbackSecret = "loopback"
-
 // storeSecrets returns the secrets of a store and its comets, for a value of HALLEY_OORT_SECRET.
 func storeSecrets(list string) []string {
-	first, others := oort.ParseSecrets(cmp.Or(list, loopbackSecret))
+	first, others := oort.ParseSecrets(cmp.Or(list, perimeter.LoopbackSecret))
 	return append(others, first)
 }
 

@@ -26,6 +26,7 @@ import (
 	"github.com/halleycomet/halley/comet/api"
 	"github.com/halleycomet/halley/comet/presence"
 	"github.com/halleycomet/halley/internal/files/tlsfiles"
+	"github.com/halleycomet/halley/internal/net/perimeter"
 )
 
 // Node is a comet with everything around it. Its methods may be called from any goroutine, except AddTask.
@@ -143,9 +144,8 @@ func (n *Node) addGossip() (err error) {
 }
 
 const (
-	loopbackSecret = "loopback" // of comets that only this machine can reach
-	shortSecret    = 16         // the length in bytes below which a secret might be guessed
-	messageSlack   = 64 << 10   // how many bytes the extensions of other comets may add to a message
+	shortSecret  = 16       // the length in bytes below which a secret might be guessed
+	messageSlack = 64 << 10 // how many bytes the extensions of other comets may add to a message
 )
 
 func (n *Node) addLinks() error {
@@ -157,7 +157,7 @@ func (n *Node) addLinks() error {
 	// What clients may publish here, they may publish on other comets too.
 	cfg.MaxMessageSize = max(cfg.MaxMessageSize, int64(n.cfg.Server.MaxMessageSize)+messageSlack)
 
-	secret, others := oort.ParseSecrets(cmp.Or(n.cfg.Secret, loopbackSecret))
+	secret, others := oort.ParseSecrets(cmp.Or(n.cfg.Secret, perimeter.LoopbackSecret))
 	short := func(secret string) bool { return len(secret) < shortSecret }
 	if len(others) > 0 && (short(secret) || slices.ContainsFunc(others, short)) {
 		cfg.Log.Warn("the Oort secret has a comma, so each part is accepted as a secret, and one is short enough to be guessed")

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"net"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -21,6 +22,23 @@ func TestLinksTakeWhatClientsMayPublish(t *testing.T) {
 	}
 	if got := n.cfg.Links.MaxMessageSize; got <= int64(server.MaxMessageSize) {
 		t.Errorf("links take %d bytes", got)
+	}
+}
+
+// Comets of earlier releases link with this secret when they are given none.
+func TestSecretOnLoopbackStaysTheSame(t *testing.T) {
+	t.Parallel()
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	n, err := New(Config{Listener: ln, Gossip: "127.0.0.1:0"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := n.cfg.Links.Secret; got != "loopback" {
+		t.Errorf("the secret is %q", got)
 	}
 }
 

@@ -12,6 +12,10 @@ import (
 	"strings"
 )
 
+// LoopbackSecret is the default secret of comets and stores that only this machine can reach. They must agree on it,
+// also across releases.
+const LoopbackSecret = "loopback"
+
 // IsLoopback reports whether an address, HOST:PORT or a URL, can only be reached from this machine.
 // Of all names, only localhost counts.
 func IsLoopback(addr string) bool {
