@@ -1,7 +1,7 @@
 // Package comet implements a Bayeux server, as a library for net/http and fasthttp. It speaks Bayeux 1.0 the way
 // CometD's clients expect it, over long-polling, callback-polling (JSONP) and WebSocket. A server can run alone or in a
-// cloud of several (see [Cloud]). A server is also called a comet. It can run behind a balancer; all it knows about the
-// balancer is the format to use for clientIds and cookies.
+// cloud of several (see comet/node). A server is also called a comet. It can run behind a balancer; all it knows about
+// the balancer is the format to use for clientIds and cookies.
 //
 // # How messages flow
 //

@@ -1,6 +1,6 @@
-// Package node is a whole comet: the Bayeux server with its tokens and rules, the gossip, and the links to the other
-// comets. [New] puts them together, and [Node.Run] runs them and leaves the cloud in the right order. The program comet
-// is built on it.
+// Package node is a whole comet: the Bayeux server with access, users, presence and the API, the gossip, and the links.
+// [New] puts them together, and [Node.Run] runs them and leaves the cloud in the right order. The program comet is built
+// on it.
 //
 // A node serves on a listener, or is mounted in the program's own HTTP server, as in the example. On a listener, waiting
 // clients need much less memory.
