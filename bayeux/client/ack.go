@@ -17,12 +17,22 @@ const ackExt = "ack"
 // come, and is answered with all messages since then, in their order. So if a WebSocket breaks within such a batch, the
 // next batch begins with those that have come already. They are counted, and skipped then.
 type acks struct {
+	first connection // the one that has brought the handshake reply
+
 	mu sync.Mutex
 	// Guarded by mu.
 	batch   uint64 // the number that the next connect names
 	taken   int    // how many messages after that batch have gone into the inbox
 	offered int    // how many the server has sent for the present connect
+	early   int    // how many of those that follow the handshake reply have yet to come
 	gaveUp  bool   // messages were lost
+}
+
+// newAcks begins with a handshake reply. The messages that follow it could not be told from the first ones of the first
+// connect, which brings them again. So they are skipped.
+func newAcks(l connection, reply *Reply) *acks {
+	early, _ := strconv.Atoi(string(reply.Raw.Field("x-messages")))
+	return &acks{first: l, early: early}
 }
 
 // grantsAcks reports whether a handshake reply enables the extension, in either of CometD's forms.
@@ -63,13 +73,17 @@ func (a *acks) endConnect(reply *Reply, err error) (givenUp bool) {
 	return false
 }
 
-// skip reports whether the next message has come before, and counts it then.
-func (a *acks) skip() bool {
+// skip reports whether the next message on l has come before or will come again, and counts it then.
+func (a *acks) skip(l connection) bool {
 	if a == nil {
 		return false
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if a.early > 0 && l == a.first {
+		a.early--
+		return true
+	}
 	if a.offered >= a.taken {
 		return false
 	}

@@ -76,20 +76,52 @@ func TestAcknowledgedMessages(t *testing.T) {
 				if asked := f.message("/meta/handshake", 0).Ext.Field("ack"); asked != "true" {
 					t.Errorf("the handshake has ack %q", asked)
 				}
-				var acks, messages []string
+				var acks []string
 				for i := range len(tt.connects) + 1 {
 					acks = append(acks, string(f.message("/meta/connect", i).Ext.Field("ack")))
 				}
-				for _, line := range a.heard() {
-					if data, ok := strings.CutPrefix(line, "message /a "); ok {
-						messages = append(messages, data)
-					}
-				}
 				equal(t, "acknowledged", strings.Fields(strings.Join(acks, " ")), strings.Fields(tt.acks))
-				equal(t, "delivered", messages, strings.Fields(tt.messages))
+				equal(t, "delivered", numbersHeard(a), strings.Fields(tt.messages))
 				if a.Resumes() != tt.resumes {
 					t.Errorf("Resumes is %v", a.Resumes())
 				}
+			})
+		})
+	}
+}
+
+// numbersHeard lists the data of the messages that were delivered.
+func numbersHeard(a *app) (numbers []string) {
+	for _, line := range a.heard() {
+		if data, ok := strings.CutPrefix(line, "message /a "); ok {
+			numbers = append(numbers, data)
+		}
+	}
+	return numbers
+}
+
+// The messages that follow a handshake reply may arrive before or after the first connect has left, or not at all.
+func TestMessagesOfAnAcknowledgedHandshakeComeOnce(t *testing.T) {
+	t.Parallel()
+	granted := answering(`"successful":true,"clientId":"c1","x-messages":2,"ext":{"ack":{"enabled":true,"batch":1}}`)
+	batch := then(numbered(1, 2, 3), endOfBatch(2))
+	for name, tt := range map[string]struct {
+		via       Transport
+		handshake scripted
+		connects  []scripted
+	}{
+		"before":  {LongPolling, then(granted, numbered(1, 2)), []scripted{batch}},
+		"after":   {WebSocket, granted, []scripted{then(numbered(1, 2), batch)}},
+		"cut off": {WebSocket, granted, []scripted{then(numbered(1), closing(1001, "")), batch}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFake(t)
+				f.on("/meta/handshake", tt.handshake)
+				f.on("/meta/connect", tt.connects...)
+				a := f.run(func(c *Config, _ *app) { c.Resume, c.Transports = true, []Transport{tt.via} })
+				pass(5 * time.Second)
+				equal(t, "delivered", numbersHeard(a), []string{"1", "2", "3"})
 			})
 		})
 	}

@@ -71,7 +71,7 @@ func (c *Client) receive(l connection, msgs []bayeux.Message, find answers) erro
 			c.lateReplies.Add(1)
 			continue
 		}
-		if acks.skip() {
+		if acks.skip(l) {
 			continue
 		}
 		if err := c.queue(l, m); err != nil {
@@ -124,7 +124,7 @@ func (c *Client) establish(l connection, reply Reply) {
 	case reply.ExtField(bayeux.ExtReceived) != "":
 		s.receipt = new(receipt)
 	case grantsAcks(&reply):
-		s.acks = new(acks)
+		s.acks = newAcks(l, &reply)
 	}
 	c.mu.Lock()
 	c.session = s
