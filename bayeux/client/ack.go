@@ -52,6 +52,11 @@ func (a *acks) beginConnect(ext bayeux.RawJSON) bayeux.RawJSON {
 	return ext.With(ackExt, number(a.batch))
 }
 
+// noBatchError marks an HTTP answer that is not what the server has sent, such as a proxy's page.
+type noBatchError struct{ error }
+
+func (e noBatchError) Unwrap() error { return e.error }
+
 // endConnect takes the outcome of a connect. A batch that cannot be read would come again for ever, so the next connect
 // acknowledges it unseen; the result says so.
 func (a *acks) endConnect(reply *Reply, err error) (givenUp bool) {
@@ -60,7 +65,7 @@ func (a *acks) endConnect(reply *Reply, err error) (givenUp bool) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if errors.Is(err, ErrTooLarge) || errors.Is(err, ErrProtocol) {
+	if errors.Is(err, ErrTooLarge) || errors.Is(err, ErrProtocol) && !errors.As(err, new(noBatchError)) {
 		a.batch, a.taken, a.gaveUp = a.batch+1, 0, true
 		return true
 	}

@@ -126,3 +126,25 @@ func TestMessagesOfAnAcknowledgedHandshakeComeOnce(t *testing.T) {
 		})
 	}
 }
+
+// A proxy's page, or an answer that ends early, is no reason to acknowledge what has not come.
+func TestOnlyABatchIsGivenUp(t *testing.T) {
+	t.Parallel()
+	for body, want := range map[string]bayeux.RawJSON{
+		"<h1>Back soon</h1>":            "0",
+		`[{"channel":"/a","data":1},{"`: "0",
+		"[]":                            "0",
+		`[{"channel":"/a","data":NaN}]`: "1",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFake(t)
+			f.on("/meta/handshake", answering(`"successful":true,"clientId":"c1","ext":{"ack":true}`))
+			f.on("/meta/connect", status(200, body))
+			f.run(func(c *Config, _ *app) { c.Resume, c.Transports = true, []Transport{LongPolling} })
+			pass(5 * time.Second)
+			if got := f.message("/meta/connect", 1).Ext.Field("ack"); got != want {
+				t.Errorf("after %s, batch %s is acknowledged, want %s", body, got, want)
+			}
+		})
+	}
+}

@@ -79,7 +79,11 @@ func (p *polling) exchange(ctx context.Context, out batch, wait time.Duration) (
 	}
 	msgs, err := bayeux.Parse(body)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrProtocol, err)
+		err = fmt.Errorf("%w: %w", ErrProtocol, err)
+		if body = bytes.TrimSpace(body); !bytes.HasPrefix(body, []byte("[")) || !bytes.HasSuffix(body, []byte("]")) {
+			err = noBatchError{err}
+		}
+		return nil, err
 	}
 	k := newCall(out.ids)
 	err = p.c.receive(p, msgs, func(m *bayeux.Message) func() {
@@ -90,7 +94,7 @@ func (p *polling) exchange(ctx context.Context, out batch, wait time.Duration) (
 		return func() { k.answer(i, m) }
 	})
 	if err == nil && k.unanswered > 0 {
-		err = fmt.Errorf("%w: a request was not answered", ErrProtocol)
+		err = noBatchError{fmt.Errorf("%w: a request was not answered", ErrProtocol)}
 	}
 	if err != nil {
 		return nil, err
