@@ -2,8 +2,10 @@ package client
 
 import (
 	"errors"
+	"io"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/halleycomet/halley/bayeux"
 )
@@ -21,11 +23,12 @@ type acks struct {
 
 	mu sync.Mutex
 	// Guarded by mu.
-	batch   uint64 // the number that the next connect names
-	taken   int    // how many messages after that batch have gone into the inbox
-	offered int    // how many the server has sent for the present connect
-	early   int    // how many of those that follow the handshake reply have yet to come
-	gaveUp  bool   // messages were lost
+	batch   uint64    // the number that the next connect names
+	taken   int       // how many messages after that batch have gone into the inbox
+	offered int       // how many the server has sent for the present connect
+	early   int       // how many of those that follow the handshake reply have yet to come
+	gaveUp  bool      // messages were lost
+	came    time.Time // when a part of a batch came last
 }
 
 // newAcks begins with a handshake reply. The messages that follow it could not be told from the first ones of the first
@@ -85,6 +88,7 @@ func (a *acks) skip(l connection) bool {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	a.came = time.Now()
 	if a.early > 0 && l == a.first {
 		a.early--
 		return true
@@ -115,4 +119,36 @@ func (a *acks) complete() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return !a.gaveUp
+}
+
+// fallsSilent waits until no part of a batch has come for a while, and returns false if done is closed first. A reply
+// that waits behind a long batch is not overdue: a new connection would begin with the same batch, and never get further.
+func (a *acks) fallsSilent(while time.Duration, done <-chan struct{}) bool {
+	for a != nil {
+		a.mu.Lock()
+		left := time.Until(a.came.Add(while))
+		a.mu.Unlock()
+		if left <= 0 {
+			break
+		}
+		select {
+		case <-done:
+			return false
+		case <-time.After(left):
+		}
+	}
+	return true
+}
+
+// batchReader reads a batch from an HTTP answer, and notes its progress.
+type batchReader struct {
+	io.Reader
+	acks *acks
+}
+
+func (r batchReader) Read(p []byte) (int, error) {
+	r.acks.mu.Lock()
+	r.acks.came = time.Now()
+	r.acks.mu.Unlock()
+	return r.Reader.Read(p)
 }

@@ -1,7 +1,9 @@
 package client
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -145,6 +147,47 @@ func TestOnlyABatchIsGivenUp(t *testing.T) {
 			if got := f.message("/meta/connect", 1).Ext.Field("ack"); got != want {
 				t.Errorf("after %s, batch %s is acknowledged, want %s", body, got, want)
 			}
+		})
+	}
+}
+
+// slowConn reads a hundred bytes in a tenth of a second.
+type slowConn struct{ net.Conn }
+
+func (c slowConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p[:min(len(p), 100)])
+	time.Sleep(time.Duration(n) * time.Millisecond)
+	return n, err
+}
+
+// A batch is resent from its beginning, so one that takes longer than MaxNetworkDelay would never get through. Silence
+// still breaks the connection.
+func TestLongBatchOverASlowLine(t *testing.T) {
+	t.Parallel()
+	for _, via := range []Transport{WebSocket, LongPolling} {
+		t.Run(string(via), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFake(t)
+				f.on("/meta/handshake", answering(`"successful":true,"clientId":"c1","ext":{"ack":true}`))
+				f.on("/meta/connect", then(numbered(make([]int, 1000)...), endOfBatch(1)), then(numbered(1), silence), silence, silence, silence)
+				a := f.run(func(c *Config, _ *app) {
+					c.Resume, c.Transports = true, []Transport{via}
+					c.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+						conn, err := f.ln.dial(ctx, network, address)
+						return slowConn{conn}, err
+					}
+				})
+				pass(time.Minute)
+				if n := len(numbersHeard(a)); n < 1000 {
+					t.Errorf("%d of 1000 messages came", n)
+				}
+				pass(time.Minute)
+				if !slices.Contains(a.heard(), "break: "+ErrTimeout.Error()) {
+					t.Error("the silent connection was kept")
+				}
+				a.stop()
+				pass(time.Second) // for the last read
+			})
 		})
 	}
 }

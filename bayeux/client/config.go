@@ -64,7 +64,8 @@ type Config struct {
 
 	// MaxNetworkDelay is how long a reply may take, in addition to the time for which the server
 	// may hold a /meta/connect. It also limits each dial with its upgrade, and each write. Default
-	// 10 s, as in CometD's JavaScript client.
+	// 10 s, as in CometD's JavaScript client. With the ack extension (see Resume), a reply may take longer
+	// while a batch of messages keeps coming.
 	MaxNetworkDelay time.Duration
 
 	// BackoffMin and BackoffMax limit the pause after a failure. The longest possible pause starts at BackoffMin and

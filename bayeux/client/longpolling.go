@@ -104,9 +104,18 @@ func (p *polling) exchange(ctx context.Context, out batch, wait time.Duration) (
 
 // post sends one request and returns the body of its answer.
 func (p *polling) post(ctx context.Context, out batch, wait time.Duration) ([]byte, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, wait, ErrTimeout)
-	defer cancel()
-	defer context.AfterFunc(p.life, cancel)()
+	var acks *acks
+	if out.connect {
+		_, acks = p.c.counters()
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(p.life, func() { cancel(nil) })()
+	defer time.AfterFunc(wait, func() {
+		if acks.fallsSilent(p.c.cfg.MaxNetworkDelay, ctx.Done()) {
+			cancel(ErrTimeout)
+		}
+	}).Stop()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, p.c.url, bytes.NewReader(out.body))
 	if err != nil {
 		return nil, err
@@ -115,7 +124,7 @@ func (p *polling) post(ctx context.Context, out batch, wait time.Duration) ([]by
 		req.Header[name] = values
 	}
 	req.Header.Set("Content-Type", "application/json;charset=UTF-8")
-	body, err := p.fetch(req)
+	body, err := p.fetch(req, acks)
 	switch {
 	case err == nil:
 		return body, nil
@@ -127,7 +136,7 @@ func (p *polling) post(ctx context.Context, out batch, wait time.Duration) ([]by
 	return nil, err
 }
 
-func (p *polling) fetch(req *http.Request) ([]byte, error) {
+func (p *polling) fetch(req *http.Request, acks *acks) ([]byte, error) {
 	resp, err := p.client.Do(req)
 	if err != nil {
 		return nil, err
@@ -136,7 +145,11 @@ func (p *polling) fetch(req *http.Request) ([]byte, error) {
 	if resp.StatusCode != http.StatusOK {
 		return nil, statusError(resp)
 	}
-	body, err := io.ReadAll(io.LimitReader(resp.Body, min(p.c.cfg.MaxMessageSize, math.MaxInt64-1)+1))
+	r := io.LimitReader(resp.Body, min(p.c.cfg.MaxMessageSize, math.MaxInt64-1)+1)
+	if acks != nil {
+		r = batchReader{r, acks}
+	}
+	body, err := io.ReadAll(r)
 	if err == nil && int64(len(body)) > p.c.cfg.MaxMessageSize {
 		return nil, ErrTooLarge
 	}

@@ -165,7 +165,15 @@ func (s *socket) exchange(ctx context.Context, out batch, wait time.Duration) ([
 		s.forget(k, err)
 		return nil, err
 	}
-	timer := time.AfterFunc(wait, s.timeOut)
+	timeOut := s.timeOut
+	if _, acks := s.c.counters(); acks != nil {
+		timeOut = func() {
+			if acks.fallsSilent(s.c.cfg.MaxNetworkDelay, k.done) {
+				s.timeOut()
+			}
+		}
+	}
+	timer := time.AfterFunc(wait, timeOut)
 	defer timer.Stop()
 	select {
 	case <-k.done:
