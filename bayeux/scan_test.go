@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"reflect"
 	"slices"
 	"testing"
 	"unicode/utf8"
@@ -15,6 +16,7 @@ func FuzzParseLikeEncodingJSON(f *testing.F) {
 		`[{"channel":"/a","data":{"a":[1,{"b":"]}\""}]},"id":7},{},{"data":"\\","ext":null}]`,
 		" [ { \"d\\u0061ta\" :\t-1.5e3\r, \"channel\" : \"\\/a\\\\\\\"\" } ,\n{\"data\":true\n} ] ",
 		`{"data":[],"":"","successful":true} `, `[{"data":1},2]`, `[{"data":01}]`, `[{"data":1,}]`, `[{"a":"\x"}]`,
+		`[{"client\u0049d":"a\ud83d\ude00\ud83d","\u0069d":1,"x":{"clientId":"b"},"x":2},{"clientId":7}]`, `null`, `[null]`, ` [ ] `,
 		`[{}]]`, `[{},]`, `,[]`, `{"`, `{"a":"\`, "{\"a\":\"\x01\"}", "[]\x00", `{"a":-}`, `{"a":1.}`, `{"a":nul}`, ``,
 	} {
 		f.Add([]byte(seed))
@@ -25,19 +27,35 @@ func FuzzParseLikeEncodingJSON(f *testing.F) {
 		if valid := utf8.Valid(body) && json.Valid(body); !errors.Is(err, ErrTooDeep) && valid == errors.Is(err, ErrSyntax) {
 			t.Fatalf("%q: valid is %v, and the error %v", body, valid, err)
 		}
-		if err != nil {
+		if errors.Is(err, ErrSyntax) || errors.Is(err, ErrTooDeep) || errors.Is(err, ErrDuplicateField) || errors.Is(err, errTooMany) {
 			return
 		}
-		var want []json.RawMessage
-		if json.Unmarshal(body, &want) != nil {
-			want = []json.RawMessage{bytes.TrimSpace(body)}
+		want := []json.RawMessage{bytes.TrimSpace(body)}
+		if want[0][0] == '[' {
+			want = nil
+			json.Unmarshal(body, &want)
 		}
-		if !slices.EqualFunc(msgs, want, func(m Message, raw json.RawMessage) bool {
-			var members map[string]json.RawMessage
-			return json.Unmarshal(raw, &members) == nil && m.Raw == RawJSON(raw) &&
-				m.Data == RawJSON(members["data"]) && m.Ext == RawJSON(members["ext"]) && m.Channel == RawJSON(members["channel"]).Text()
-		}) {
+		if objects := !slices.ContainsFunc(want, func(raw json.RawMessage) bool { return raw[0] != '{' }); objects != (err == nil) {
+			t.Fatalf("%q: all are objects is %v, and the error %v", body, objects, err)
+		}
+		if err == nil && !slices.EqualFunc(msgs, want, readsAs) {
 			t.Fatalf("%q gives %+v", body, msgs)
 		}
 	})
+}
+
+// readsAs reports whether m and its broadcast are what encoding/json finds in raw.
+func readsAs(m Message, raw json.RawMessage) bool {
+	var members, passedOn map[string]json.RawMessage
+	if json.Unmarshal(raw, &members) != nil || json.Unmarshal(m.AppendBroadcast(nil), &passedOn) != nil {
+		return false
+	}
+	var channel, clientID string // stay empty for other types
+	json.Unmarshal(members["channel"], &channel)
+	json.Unmarshal(members["clientId"], &clientID)
+	for _, name := range []string{"clientId", "id", "advice", "successful", "error"} {
+		delete(members, name)
+	}
+	return m.Raw == RawJSON(raw) && m.Channel == channel && m.ClientID == clientID &&
+		m.Data == RawJSON(members["data"]) && m.Ext == RawJSON(members["ext"]) && reflect.DeepEqual(passedOn, members)
 }
