@@ -101,6 +101,9 @@ var ErrEnded = errors.New("the session has ended")
 // [Config.FullQueue]), or because it is larger than the client accepts.
 var ErrFull = errors.New("the queue of the session is full")
 
+// ErrTooLarge comes together with [ErrFull] if the message is larger than the client accepts, so that waiting is no use.
+var ErrTooLarge = errors.New("the message is larger than the client accepts")
+
 // Deliver queues a message for the session, whether or not it has subscribed to the channel. The
 // data is the same as for [Channel.Publish]. Extensions see the message.
 func (h *Session) Deliver(channel string, data any) error {
@@ -127,6 +130,9 @@ func (h *Session) deliver(m *Message) error {
 	if why, ok := s.enqueue(o); !ok {
 		if h.srv.overflow(s, why, o) {
 			return fmt.Errorf("comet: deliver: %w", ErrEnded)
+		}
+		if why == DropTooLarge {
+			return fmt.Errorf("comet: deliver: %w: %w", ErrFull, ErrTooLarge)
 		}
 		return fmt.Errorf("comet: deliver: %w", ErrFull)
 	}

@@ -12,7 +12,8 @@
 //	{"joined":["cy"],"left":[],"count":3}     the changes since the message before
 //	{"count":201}                             instead of either, above 200 users
 //
-// at most twice a second. A watcher whose full queue has dropped one of these gets a list again.
+// at most twice a second. A watcher whose full queue has dropped one of these gets a list again. A list that is
+// larger than a client accepts is dropped, and tried again when the room changes.
 //
 // Each comet keeps its own pairs of channel and user in its part of the shared map "halley.presence". The pairs of a
 // comet that has left are orphans: the others keep them for 10 s. A comet that starts asks them on

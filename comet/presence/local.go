@@ -41,7 +41,7 @@ func (p *Presence) update(session *comet.Session, channel string) {
 	if p.named(channel) {
 		p.count(session, channel)
 	} else if source := p.source(channel); source != "" {
-		p.watch(session, channel, roomOf(source))
+		p.watch(session, channel, roomOf(source), true)
 	}
 }
 

@@ -37,8 +37,9 @@ type message struct {
 	Count  int      `json:"count"`
 }
 
-// watch has a session get a list in the next round if it is subscribed to channel, and otherwise forgets it.
-func (p *Presence) watch(session *comet.Session, channel, room string) {
+// watch has a session wait for a list if it is subscribed to channel, and otherwise forgets it. The list comes in the
+// next round if soon is set, and otherwise when the room is due anyway.
+func (p *Presence) watch(session *comet.Session, channel, room string, soon bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	a := p.audiences[room]
@@ -50,8 +51,9 @@ func (p *Presence) watch(session *comet.Session, channel, room string) {
 	delete(a.told, session)
 	delete(a.waiting, session)
 	if session.Subscribed(channel) {
-		a.waiting[session] = struct{}{}
-		p.makeDue(a)
+		if a.waiting[session] = struct{}{}; soon {
+			p.makeDue(a)
+		}
 	}
 	n := len(a.told) + len(a.waiting)
 	if p.watchers += n; n == 0 {
@@ -62,7 +64,7 @@ func (p *Presence) watch(session *comet.Session, channel, room string) {
 
 // changed notes for the watchers that a user has joined or left. The lock is held.
 func (p *Presence) changed(room, user string, joined bool) {
-	if a := p.audiences[room]; a != nil && len(a.told) > 0 {
+	if a := p.audiences[room]; a != nil {
 		a.untold.note(user, joined)
 		p.makeDue(a)
 	}
@@ -130,8 +132,12 @@ func (p *Presence) tell(a *audience) {
 func (p *Presence) deliver(a *audience, to []*comet.Session, m message) {
 	data, _ := bayeux.JSON(m) // strings and a number
 	for _, session := range to {
-		if session.Subscribed(a.channel) && errors.Is(session.Deliver(a.channel, data), comet.ErrFull) {
-			p.watch(session, a.channel, a.room) // later batches would not fit what it knows
+		if !session.Subscribed(a.channel) {
+			continue
+		}
+		// Later batches would not fit what it knows. A list that is too large for it stays so until the room changes.
+		if err := session.Deliver(a.channel, data); errors.Is(err, comet.ErrFull) {
+			p.watch(session, a.channel, a.room, m.Joined != nil || !errors.Is(err, comet.ErrTooLarge))
 		}
 	}
 }
