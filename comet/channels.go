@@ -17,8 +17,8 @@ import (
 // because extensions run without locks.
 type channels struct {
 	// fixed after construction
-	limits channelLimits
-	source func(channel string) string // see Server.Derive
+	limits  channelLimits
+	sources []func(channel string) string // see Server.Derive
 
 	interest interest // has a lock of its own
 

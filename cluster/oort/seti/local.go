@@ -80,8 +80,14 @@ func (s *Seti) disassociate(session *comet.Session) {
 }
 
 // OnAssociate has f called after each call of Associate and Disassociate, in its goroutine and without a lock. Ask
-// [Seti.User] for the result. There is one such function; set it before the first request.
-func (s *Seti) OnAssociate(f func(*comet.Session)) { s.reassigned = f }
+// [Seti.User] for the result. Call OnAssociate before the first request.
+func (s *Seti) OnAssociate(f func(*comet.Session)) { s.onAssociate = append(s.onAssociate, f) }
+
+func (s *Seti) reassigned(session *comet.Session) {
+	for _, f := range s.onAssociate {
+		f(session)
+	}
+}
 
 // watchSessions waits for the first user, since a server with listeners does more work for each request.
 func (s *Seti) watchSessions() {

@@ -57,7 +57,7 @@ type Seti struct {
 	wakeSender  chan struct{} // holds one token when there may be presences to send
 	wakeTeller  chan struct{} // the same, for the listeners
 	remoteLimit int           // of remoteBytes
-	reassigned  func(*comet.Session)
+	onAssociate []func(*comet.Session)
 
 	mu          sync.RWMutex
 	sessions    map[string][]*comet.Session // by user
@@ -81,7 +81,7 @@ func New(cfg Config) (*Seti, error) {
 		server: cfg.Server, cloud: cfg.Cloud, url: cfg.URL, log: cmp.Or(cfg.Log, zap.NewNop()).Named("seti"),
 		wakeSender: make(chan struct{}, 1), wakeTeller: make(chan struct{}, 1), remoteLimit: 256 << 20,
 		sessions: map[string][]*comet.Session{}, users: map[*comet.Session]association{},
-		peers: map[string]*peer{}, requests: map[uint64]*request{}, reassigned: func(*comet.Session) {},
+		peers: map[string]*peer{}, requests: map[uint64]*request{},
 	}
 	s.drops, s.watch = newDrops(s.log), sync.OnceFunc(s.watchSessions)
 	if s.cloud == nil {
