@@ -123,7 +123,9 @@ func (p *Presence) takeOver(from string, h handover) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, k := range h.Pairs {
-		p.keep(k, until)
+		if _, user := k.split(); user != "" {
+			p.keep(k, until)
+		}
 	}
 	if h.Done {
 		p.peers[from] = true
