@@ -70,6 +70,17 @@ func TestEventsOutOfOrder(t *testing.T) {
 		b.Session().Disconnect()
 		n.Presence().Update(b.Session(), room)
 		n.Presence().Update(b.Session(), asking)
+		n.Presence().Update(open(t, n, "bob").Session(), room)
+		// And the end of a subscription may be heard after the next has begun.
+		again := open(t, n, "cy", room, asking)
+		n.Presence().Update(again.Session(), room)
+		n.Presence().Update(again.Session(), asking)
+		time.Sleep(linger + settled)
+		if got, users := metrics(t, n), usersOf(t, n, room); got != "[0 1 1 1]" || !slices.Equal(users, []string{"cy"}) {
+			t.Errorf("the metrics are %s, and the users %q", got, users)
+		}
+		must(t, again.Disconnect())
+		time.Sleep(linger + settled)
 		if got := metrics(t, n); got != "[0 0 0 0]" {
 			t.Errorf("the metrics are %s", got)
 		}
