@@ -59,6 +59,9 @@ func (s *settings) nodeConfig(ln net.Listener, log *zap.Logger) (node.Config, er
 		Server: &s.comet, Access: &s.security.access, Backend: s.security.backend, Cluster: new(s.Cluster), Links: new(s.oort),
 		PresenceChannels: s.presence,
 	}
+	if len(s.presence) > 0 && cfg.UserClaim == "" {
+		cfg.UserClaim = "sub" // also without keys, so that the node warns: nothing else gives this program's sessions a user
+	}
 	cfg.Links.Aliases = urls[1:]
 	if whole := s.Source.Untrimmed("oort-secret"); whole != "" {
 		cfg.Links.OtherSecrets = untrimmedSecrets(whole)
