@@ -41,6 +41,8 @@ type Config struct {
 	Users  *seti.Seti
 	// Cloud is the server's cloud. Nil: the comet serves alone.
 	Cloud *oort.Cloud
+	// PeerQueue is how many messages the server queues for another comet. Default: 10,000 or more.
+	PeerQueue int
 	// Synced is closed when the gossip has found the other comets. Nil: there is no gossip.
 	Synced <-chan struct{}
 	// Log receives what an operator should know. Default: nothing is logged.
@@ -70,6 +72,7 @@ type Presence struct {
 	users     *seti.Seti
 	cloud     *oort.Cloud // nil for a comet that serves alone, and so is shared
 	shared    *object.Map[pair, int]
+	burst     int // how many changes go out in a sharePeriod
 	synced    <-chan struct{}
 	ready     chan struct{} // closed when the other comets have said who is there
 	wake      chan struct{} // holds one token when an audience is due
@@ -112,6 +115,7 @@ func New(cfg Config) (*Presence, error) {
 	}
 	p := &Presence{
 		users: cfg.Users, cloud: cfg.Cloud, synced: cfg.Synced, log: cmp.Or(cfg.Log, zap.NewNop()).Named("presence"),
+		burst: min(max(cmp.Or(cfg.PeerQueue, 4*maxShared)/4, 1), maxShared),
 		ready: make(chan struct{}), wake: make(chan struct{}, 1), uncounted: newUncounted(),
 		rooms: map[string]map[string]int{}, seats: map[seat]*stay{}, stays: map[pair]*stay{}, perUser: map[string]int{},
 		parts: map[string]map[pair]struct{}{}, peers: map[string]bool{}, gone: map[string]time.Time{}, orphans: map[pair]time.Time{},

@@ -9,7 +9,8 @@ import (
 	"github.com/halleycomet/halley/cluster/oort/object"
 )
 
-// Each change is a message to each comet, so a burst must not fill their queues: maxShared go out in a sharePeriod.
+// Each change is a message to each comet, so a burst must not fill their queues. In a sharePeriod go out at most maxShared,
+// and a quarter of what such a queue holds.
 const (
 	sharePeriod = 100 * time.Millisecond
 	maxShared   = 2500
@@ -46,12 +47,12 @@ func (p *Presence) onLeave(from oort.Member) {
 func (p *Presence) share() {
 	var batch changes[pair]
 	p.mu.Lock()
-	if len(p.unshared) <= maxShared {
+	if len(p.unshared) <= p.burst {
 		batch, p.unshared = p.unshared, nil
 	}
 	for k, come := range p.unshared {
 		delete(p.unshared, k)
-		if batch.note(k, come); len(batch) == maxShared {
+		if batch.note(k, come); len(batch) == p.burst {
 			break
 		}
 	}
