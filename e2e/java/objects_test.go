@@ -52,8 +52,6 @@ func (f *fleet) running() []*server {
 	return slices.DeleteFunc(slices.Clone(f.servers[:]), func(s *server) bool { return s == nil })
 }
 
-func isJava(s *server) bool { return strings.HasPrefix(s.Name, "java") }
-
 // start starts the kind of server that the name says. With a first ticket above zero it is the primary.
 func (f *fleet) start(place int, name string, first int64) {
 	f.t.Helper()
