@@ -32,7 +32,11 @@ func drainCommand() cli.Command {
 				Check: func() error { return admin.check(s) },
 				Run: func(ctx context.Context, call cli.Call) error {
 					comets, err := admin.drain(ctx, call.Args[0], "drain", force)
-					if err != nil || !wait {
+					if err != nil {
+						return err
+					}
+					if !wait {
+						_, err := fmt.Fprintln(call.Stdout, "draining; repeat the command with --wait to see when no client is left")
 						return err
 					}
 					return awaitDrain(ctx, admin, call.Stdout, comets)

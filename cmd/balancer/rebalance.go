@@ -25,7 +25,11 @@ func rebalanceCommand() cli.Command {
 				Check: func() error { return admin.check(s) },
 				Run: func(ctx context.Context, call cli.Call) error {
 					var status *balancer.RebalanceStatus
-					if err := admin.ask(ctx, http.MethodPost, "/rebalance", &status); err != nil || !wait {
+					if err := admin.ask(ctx, http.MethodPost, "/rebalance", &status); err != nil {
+						return err
+					}
+					if !wait {
+						_, err := fmt.Fprintln(call.Stdout, "rebalancing; repeat the command with --wait to see the result")
 						return err
 					}
 					return awaitRebalance(ctx, admin, call.Stdout, status)

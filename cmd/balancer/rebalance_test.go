@@ -32,10 +32,10 @@ func TestRebalanceCommand(t *testing.T) {
 		status    int
 		out, said string
 	}{
-		{"rebalance", 0, "", ""},
+		{"rebalance", 0, "rebalancing; repeat the command with --wait to see the result\n", ""},
 		{"rebalance --wait", 0, "clients moved: 0; the load is even\n", ""},
 		{"rebalance x", 2, "", "unexpected argument"},
-		{"drain " + one, 0, "", ""},
+		{"drain " + one, 0, "draining; repeat the command with --wait to see when no client is left\n", ""},
 		{"rebalance", 1, "", "fewer than two comets accept new sessions"},
 	} {
 		got, out, said := runProgram(nil, append(strings.Fields(c.args), "--admin", admin)...)
