@@ -38,11 +38,12 @@ func TestDocsHaveWorkingConfigurations(t *testing.T) {
 		t.Fatal(err)
 	}
 	files := regexp.MustCompile(`/[\w/-]*/[\w-]+\.(crt|key|sock|log|txt)\b`)
+	ofOthers := regexp.MustCompile(`^((#.*\n)?rules:|# comet\.yaml|image:)`)
 	n := 0
 	for _, page := range markdown(t) {
 		for _, m := range regexp.MustCompile("(?ms)^```yaml\n(.*?)^```").FindAllStringSubmatch(page.text, -1) {
 			text := m[1]
-			if strings.HasPrefix(text, "rules:") || strings.HasPrefix(text, "# rules.yaml") || strings.HasPrefix(text, "# comet.yaml") || strings.HasPrefix(text, "image:") {
+			if ofOthers.MatchString(text) {
 				continue // a comet's, or the values of the chart
 			}
 			n++
