@@ -140,6 +140,15 @@ func (c *Cloud) tellMembers(ctx context.Context) {
 	}
 }
 
+// WaitMembers is [Cloud.WaitReady], after which the components have also been told of the comets that have joined. Their
+// callbacks must not call it.
+func (c *Cloud) WaitMembers(ctx context.Context) {
+	c.WaitReady(ctx)
+	c.components.mu.Lock()
+	defer c.components.mu.Unlock()
+	c.updateMembers("")
+}
+
 // updateMembers tells who has left and then who has joined. The peer with the ID heard counts as joined: what it has
 // sent may be ahead of its join, which takes the other link. The components' lock is held.
 func (c *Cloud) updateMembers(heard string) {

@@ -66,7 +66,7 @@ func (s *Service[P, R]) call(ctx context.Context, url string, everybody bool, pa
 		ctx, cancel = context.WithTimeout(ctx, callTimeout)
 		defer cancel()
 	}
-	if err := ctx.Err(); err != nil {
+	if err := s.awaitCloud(ctx); err != nil {
 		return result, err
 	}
 	text, err := s.encode(parameter)
@@ -106,6 +106,15 @@ func (s *Service[P, R]) call(ctx context.Context, url string, everybody bool, pa
 		return *new(R), fmt.Errorf("the result: %w", err)
 	}
 	return result, nil
+}
+
+// awaitCloud holds back the calls of a comet that has just started. It would take itself for the whole cloud.
+func (s *Service[P, R]) awaitCloud(ctx context.Context) error {
+	if s.cloud != nil && !s.linked.Load() {
+		s.cloud.WaitMembers(ctx)
+		s.linked.Store(ctx.Err() == nil)
+	}
+	return ctx.Err()
 }
 
 func (s *Service[P, R]) begin(url string, everybody bool) (*call, error) {

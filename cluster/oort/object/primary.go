@@ -3,10 +3,15 @@ package object
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/halleycomet/halley/cluster/oort"
 )
+
+// primaryGrace is how long the first calls wait for the others' roles, which may still be on their way.
+const primaryGrace = time.Second
 
 // ErrNoPrimary means that no comet is known to be the primary. The call was not sent.
 var ErrNoPrimary = errors.New("no primary")
@@ -14,8 +19,10 @@ var ErrNoPrimary = errors.New("no primary")
 // PrimaryService is a [Service] that one comet provides for all, like CometD's OortPrimaryService. The program says which
 // comet that is. There is no election: while it is away, calls fail. Its name is also taken as that of an [Object].
 type PrimaryService[P, R any] struct {
-	service *Service[P, R]
-	roles   *Object[bool]
+	service   *Service[P, R]
+	roles     *Object[bool]
+	seen      <-chan struct{}  // closed when there has been a primary
+	graceEnds func() time.Time // primaryGrace after the first call
 }
 
 // NewPrimaryService joins the service of that name. Only the primary's handler is called. The cloud may be nil.
@@ -32,7 +39,14 @@ func NewPrimaryService[P, R any](cloud *oort.Cloud, name string, primary bool, h
 		service.Close()
 		return nil, err
 	}
-	return &PrimaryService[P, R]{service, roles}, nil
+	seen := make(chan struct{})
+	see := sync.OnceFunc(func() { close(seen) })
+	roles.Listen(func(c Change[bool]) {
+		if c.New {
+			see()
+		}
+	})
+	return &PrimaryService[P, R]{service, roles, seen, sync.OnceValue(func() time.Time { return time.Now().Add(primaryGrace) })}, nil
 }
 
 // Primary returns the Oort URL of the primary, if one is known. Of several it is the lowest; CometD's servers may take
@@ -46,9 +60,23 @@ func (s *PrimaryService[P, R]) Primary() (url string, ok bool) {
 	return "", false
 }
 
-// Call is [Service.Call] to the primary. Without one, it fails at once with [ErrNoPrimary].
+// Call is [Service.Call] to the primary. Without one, it fails with [ErrNoPrimary]: at once, except that the first calls
+// wait a second for one. A primary that was killed counts for about 10 s more, and calls to it time out.
 func (s *PrimaryService[P, R]) Call(ctx context.Context, parameter P) (result R, err error) {
+	if err := s.service.awaitCloud(ctx); err != nil {
+		return result, err
+	}
+	deadline := s.graceEnds()
 	url, ok := s.Primary()
+	if wait := time.Until(deadline); !ok && wait > 0 && s.service.cloud != nil {
+		select {
+		case <-s.seen:
+		case <-time.After(wait):
+		case <-ctx.Done():
+			return result, ctx.Err()
+		}
+		url, ok = s.Primary()
+	}
 	if !ok && !s.service.isClosed() {
 		return result, ErrNoPrimary
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 
 	"go.uber.org/zap"
 
@@ -60,7 +61,7 @@ type Handler[P, R any] func(ctx context.Context, from string, parameter P) (R, e
 //
 // A call is sent once, and never repeated. Each runs in a goroutine of its own, so calls that overlap have no order. A
 // comet runs at most 4,096 handlers of a service, with 64 MiB of parameters; further calls get [ErrBusy]. A comet that
-// lacks the service does not answer.
+// lacks the service does not answer. The first calls after the start wait for the links; see [oort.Cloud.WaitReady].
 type Service[P, R any] struct {
 	cloud                       *oort.Cloud // nil if the comet serves alone
 	self                        string
@@ -70,6 +71,7 @@ type Service[P, R any] struct {
 	log                         *zap.Logger
 	unregister                  func()
 	handlers                    sync.WaitGroup
+	linked                      atomic.Bool // the comets that were there at the start have joined
 
 	malformed, unanswered, busy, panics loglimit.Limiter
 
