@@ -74,10 +74,13 @@ func readPermission(status int, body []byte) (struct{}, error) {
 	return struct{}{}, err
 }
 
+// readResult wants a reason with any 4xx but 403. Without one, and with 429, the backend has rejected the comet's
+// signature, URL or load rather than the call, and the operator must hear of that.
 func readResult(status int, body []byte) (bayeux.RawJSON, error) {
 	answer, err := readSuccess(status, body)
+	mayRefuse := status == http.StatusOK || status/100 == 4 && status != http.StatusTooManyRequests
 	switch text := answer["error"].Text(); {
-	case status/100 == 4, status == http.StatusOK && text != "":
+	case status == http.StatusForbidden, mayRefuse && text != "":
 		return "", refusal(cmp.Or(text, ErrRefused.Error()))
 	case err != nil:
 		return "", err

@@ -10,8 +10,9 @@
 //	handshake  cookie                {"user":…,"expires_in":…,"claims":{…}}     401, 403
 //	subscribe  user, channel         {"allow":true}                             {"allow":false}, 403
 //	publish    user, channel, data   the same                                   the same
-//	call       user, channel, data   {"data":…}                                 {"error":"text"}, 4xx
+//	call       user, channel, data   {"data":…}                                 {"error":"text"}, 403
 //
+// The error of a call may come with status 200, or any 4xx but 429.
 // Anything else is a failure: another status, a redirect, a member twice, a yes with a member error. The backend sees
 // only the data of a message, not its ext. A call is sent at most once. Other requests are sent again, with the same
 // webhook-id, if a kept connection closes without an answer. Calls of one client may overtake each other.

@@ -410,7 +410,8 @@ func TestCallsAreAnsweredToTheCaller(t *testing.T) {
 		}{
 			{200, isAnn, `"data":"done","id":"7","successful":true`},
 			{200, `{"error":"sold out"}`, `"data":{"error":"sold out"},"id":"7","successful":false`},
-			{404, "", `"data":{"error":"refused"},"id":"7","successful":false`},
+			{403, "", `"data":{"error":"refused"},"id":"7","successful":false`},
+			{400, "", `"data":{"error":"backend_unavailable"},"id":"7","successful":false`},
 			{500, `{"error":"stack"}`, `"data":{"error":"backend_unavailable"},"id":"7","successful":false`},
 		} {
 			a.answers(c.status, c.body, time.Second)
