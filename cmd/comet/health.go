@@ -62,6 +62,14 @@ func wantsToken(err error) bool {
 	return errors.Is(err, client.ErrAdvisedNone) && errors.Is(err, client.Refused(bayeux.ErrorHandshakeDenied))
 }
 
+// hintAtToken says where a token goes, if err may be for the lack of one.
+func (e *entry) hintAtToken(address string, err error) error {
+	if wantsToken(err) && !e.hasCredentials(address) {
+		return fmt.Errorf("%w; if the server wants a token, set HALLEY_TOKEN", err)
+	}
+	return err
+}
+
 // hasCredentials reports whether there is a token, or a user in the URL.
 func (e *entry) hasCredentials(address string) bool {
 	u, err := url.Parse(address)

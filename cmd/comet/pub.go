@@ -101,7 +101,7 @@ func pub(ctx context.Context, flags *toolFlags, url, channel string, data bayeux
 		return err
 	}
 	err = work.run(ctx, flags.timeout, c, func() error { return last })
-	return cmp.Or(redirected(url, err), err)
+	return cmp.Or(redirected(url, err), flags.entry.hintAtToken(url, err))
 }
 
 // explainRefusal says that it was the publish that the server refused, and names the most common cause.

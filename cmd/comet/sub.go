@@ -105,7 +105,7 @@ func sub(ctx context.Context, flags *toolFlags, since time.Duration, url string,
 	if cause := context.Cause(running); err == nil && ctx.Err() == nil && cause != nil {
 		err = cause
 	}
-	return cmp.Or(redirected(url, err), err)
+	return cmp.Or(redirected(url, err), flags.entry.hintAtToken(url, err))
 }
 
 // subscribe subscribes the session unless it already is. If the connection breaks meanwhile, the
