@@ -46,6 +46,8 @@ func TestRooms(t *testing.T) {
 		t.Errorf("the browser's script has failed with status %d", status)
 	}
 
+	t.Run("a killed backend returns", func(t *testing.T) { killBackend(t, example, "http://127.0.0.1:"+port+"/session") })
+
 	// Wait returns when nobody has the example's output open any more, and all its processes inherit that.
 	example.Signal(syscall.SIGINT)
 	if status := example.Wait(proc.Patience); status != 0 {
@@ -133,4 +135,29 @@ func checkSignatures(t *testing.T, url string) {
 			t.Errorf("%s: status %d", c.name, answer.StatusCode)
 		}
 	}
+}
+
+func killBackend(t *testing.T, example *proc.Process, url string) {
+	var pid int
+	_, command, _ := strings.Cut(example.Log(), "kill -STOP ")
+	if _, err := fmt.Sscan(command, &pid); err != nil {
+		t.Fatal(err)
+	}
+	backend, err := os.FindProcess(pid)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := backend.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	proc.Until(t, proc.Patience, "another backend serves", func() error {
+		if !strings.Contains(example.Log(), "The backend is now process") {
+			return errors.New("not started")
+		}
+		answer, err := (&http.Client{Timeout: proc.Patience}).Get(url)
+		if err != nil {
+			return err
+		}
+		return answer.Body.Close()
+	})
 }

@@ -52,7 +52,7 @@ def answer_comet(kind: str, data: dict[str, Any]) -> Answer:
             return 200, {"allow": may_enter(user, room)}
         case "call", {"user": user, "channel": "/service/say", "data": {"room": str(room), "text": str(text), "id": str(key)}}:
             return 200, say(user, room, text, key)
-    return 400, {}
+    return 400, {"error": "invalid message"}
 
 
 def say(user: str, room: str, text: str, key: str) -> dict[str, Any]:
@@ -96,8 +96,9 @@ class Handler(SimpleHTTPRequestHandler):
 
     def webhook(self, body: bytes) -> Answer:
         if not self.is_signed(body):
-            # Not 401, which would tell a comet with the wrong secret that its user is logged out.
-            return 400, {"error": "the signature is wrong or too old"}
+            self.log_error("a signature is wrong or too old")
+            # A comet would take 401, or an error text, for a refusal of its user.
+            return 400, {}
         question = json.loads(body)
         try:
             return answer_comet(question["type"], question["data"])

@@ -13,6 +13,7 @@ import tempfile
 import time
 from collections.abc import Callable
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 from urllib.request import ProxyHandler, Request, build_opener
 
@@ -70,7 +71,8 @@ def run(port: int, store_port: int, programs: Path | None, cleanup: ExitStack) -
     start([programs / "comet", "store", "--listen", store, "--store-dir", data / "store", "--log-level", "warn"], {})
     balancer, front = serve("balancer", [programs / "balancer", *cloud], {})
     url = f"http://{front['listen']}"
-    backend = start([sys.executable, "backend.py"], KEYS | {"ROOMS_ORIGIN": origin, "ROOMS_BALANCER": url})
+    start_backend = partial(start, [sys.executable, "backend.py"], KEYS | {"ROOMS_ORIGIN": origin, "ROOMS_BALANCER": url})
+    backend = start_backend()
     cloud += ["--join", front["gossip"], "--store", f"nats://{store}", "--backend-url", f"{origin}/halley"]
     comets = [serve(name, [programs / "comet", "--config", "comet.yaml", "--name", name, *cloud], KEYS) for name in "abc"]
     wait_for("the backend", backend, lambda: answers(f"{origin}/session"))
@@ -81,7 +83,12 @@ def run(port: int, store_port: int, programs: Path | None, cleanup: ExitStack) -
         print(f"    kill -9 {comet.pid}  # the comet at {addresses['listen']}")
     print(f"    kill -STOP {backend.pid}  # the backend hangs, until kill -CONT {backend.pid}")
     print("\nCtrl-C ends everything.", flush=True)
-    signal.pause()
+    while True:
+        backend.wait()
+        print("The backend has ended. It starts again in 5 s, without its logins.", flush=True)
+        time.sleep(5)
+        backend = start_backend()
+        print(f"The backend is now process {backend.pid}.", flush=True)
 
 
 def main() -> None:
