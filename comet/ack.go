@@ -76,12 +76,16 @@ func (s *session) confirmBatchLocked(a ack) (again bool) {
 // same batch again, so its batch is put together anew.
 func (s *session) releaseBatchLocked(reply *bayeux.Reply) (n int) {
 	b := &s.mailbox
+	resent := b.Unacknowledged()
 	b.Rewind()
 	n = b.Len()
 	if s.messageLimit != nil && s.via == webSocket {
 		b.Release(0)
 		s.dropTooLargeLocked()
 		n = s.messageLimit.fitBeforeAck(b.Waiting())
+	}
+	if s.peer {
+		n = s.fitForJettyLocked(n, resent)
 	}
 	b.Release(n)
 	reply.Ext = reply.Ext.With(ackExt, bayeux.RawJSON(strconv.FormatInt(b.EndBatch(), 10)))

@@ -33,7 +33,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 	}
 	for _, why := range []Drop{
 		DropQueueMessages, DropQueueBytes, DropUnackedMessages, DropUnackedBytes, DropTotalBytes, DropExpired, DropProcessing,
-		DropLeaving, DropServer, DropReplaced, DropTooLarge, DropForgotten,
+		DropLeaving, DropServer, DropReplaced, DropTooLarge, DropForgotten, DropUnreadable,
 	} {
 		if !strings.Contains(string(text), "`"+string(why)+"`") {
 			t.Errorf("the reason %s is not documented", why)

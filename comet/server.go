@@ -55,6 +55,7 @@ type Server struct {
 
 	// warnings that clients cause
 	queueWarnings  loglimit.Limiter // about full queues
+	classWarnings  loglimit.Limiter // about messages that CometD's servers cannot read
 	sizeWarnings   loglimit.Limiter // about messages that are too large for their receivers
 	originWarnings loglimit.Limiter // about refused origins
 	acceptWarnings loglimit.Limiter // that there is no room for connections

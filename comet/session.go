@@ -31,6 +31,8 @@ type session struct {
 	// peer is set for another comet, and fixed after construction. Here it takes no room, and keeps a session in the
 	// allocator's size class of 352 bytes.
 	peer bool
+	// misses is guarded by mu, and here for the same reason; see maxMisses.
+	misses uint8
 
 	mu sync.Mutex
 	// guarded by mu
