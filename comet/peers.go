@@ -27,6 +27,23 @@ func (s *Server) SendToPeers(channel string, data bayeux.RawJSON, sessionID stri
 	return copies
 }
 
+// PeerHasRoom reports whether the queue of another comet's session is empty, or would be half full at most with so many
+// more bytes. An *oort.Cloud calls it for its components.
+func (s *Server) PeerHasRoom(sessionID string, bytes int) bool {
+	peer := s.sessions.find(sessionID)
+	if peer == nil {
+		return true // nothing can overflow
+	}
+	peer.mu.Lock()
+	defer peer.mu.Unlock()
+	maxMessages, maxBytes := peer.queueLimits()
+	messages, queued := peer.mailbox.Len(), peer.mailbox.Bytes()
+	if peer.countsLocked() {
+		messages, queued = peer.mailbox.Unwritten()
+	}
+	return messages == 0 || messages < maxMessages/2 && bytes <= maxBytes/2-queued
+}
+
 // peerSubscribed tells the cloud of a new subscription to one of its own channels.
 func (s *Server) peerSubscribed(peer *session, channel string) {
 	if c, ok := s.cloud.(interface{ PeerSubscribed(string, string) }); ok {

@@ -60,6 +60,13 @@ func (c *Cloud) Send(url, channel string, data bayeux.RawJSON) error {
 	return ErrUnreachable
 }
 
+// HasRoom reports whether so many bytes on a broadcast channel leave room for other messages to the comet with this Oort
+// URL. A full queue ends that comet's session here, so what is large and can wait should ask first.
+func (c *Cloud) HasRoom(url string, bytes int) bool {
+	comet, ok := c.comet.(interface{ PeerHasRoom(string, int) bool })
+	return !ok || comet.PeerHasRoom(c.sessionOf(url), bytes)
+}
+
 func checkMessage(channel string, data bayeux.RawJSON) error {
 	if !reserved(channel) {
 		return fmt.Errorf("oort: send on %q: %w", channel, ErrNotReserved)

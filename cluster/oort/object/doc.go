@@ -32,10 +32,14 @@
 //	to Halley  16 MiB ([oort.Config.MaxMessageSize]); a CometD server pushes 1 MiB at most (maxSendBayeuxMessageSize)
 //	to CometD  64 KiB (ws.maxMessageSize)
 //
+// A part that a peer asks for waits while that peer's queue is half full. Changes do not wait, and each Set sends the whole
+// part: a burst that fills the queue (64 MiB by default) ends the peer's session, as any other messages would.
+//
 // Of each other comet, an object keeps at most MaxPartSize and [MaxItems], and 1 MiB of items that came too early.
 //
 // Jetty's JSON parser, which CometD uses by default, takes a member called "class" or "x-class" for the name of a Java
-// class, and can fail on the whole message. Use neither as a key or a field in an object that such a server has.
+// class, and can fail on the whole message. Use neither as a key or a field in an object or service that such a server has.
+// It would not get the part. A call or result would close the link once, and fail with those that are sent with it.
 //
 // # Listeners
 //

@@ -1,6 +1,9 @@
 package object
 
-import "time"
+import (
+	"sync"
+	"time"
+)
 
 const (
 	// pullDelay lets a part arrive that is on its way anyhow.
@@ -47,18 +50,34 @@ func (s *shared) pullAfter(p *peer, pause time.Duration) {
 	})
 }
 
-// pushSoon sends a peer the own part, at once unless it has just got it. It takes the broadcast channel, where it keeps
-// its place among the items, and where the comet knows what is too large for the peer.
+// pushSoon sends a peer the own part, at once unless it has just got it or has no room. It takes the broadcast channel,
+// where it keeps its place among the items, and where the comet knows what is too large for the peer.
 func (s *shared) pushSoon(p *peer) {
 	if p.owed = p.push != nil; p.owed {
 		return
 	}
-	_ = s.cloud.Send(p.url, s.channel, s.pushMessage(p.url)) // it gets another when it subscribes, or asks again
+	p.owed = !s.push(p, p.url)
 	s.after(&p.push, pushPause, func() {
 		if p.owed {
 			s.pushSoon(p)
 		}
 	})
+}
+
+// pushing keeps objects from counting on the same room. It comes after an object's lock.
+var pushing sync.Mutex
+
+// push sends a peer the own part, and reports whether there was room. At a join the parts of all objects are due at once.
+// If they ended the peer's session, they would do so again at its next join.
+func (s *shared) push(p *peer, answerTo string) bool {
+	pushing.Lock()
+	defer pushing.Unlock()
+	bytes, _ := s.own.size()
+	room := s.cloud.HasRoom(p.url, bytes)
+	if room {
+		_ = s.cloud.Send(p.url, s.channel, s.pushMessage(answerTo)) // it gets another when it subscribes, or asks again
+	}
+	return room
 }
 
 // check repairs what no later message would show: the loss of the last change, or of the news that an object is closed.
@@ -72,7 +91,7 @@ func (s *shared) check() {
 			continue
 		}
 		if p.absences = 0; !p.halley { // CometD cannot compare versions, but it answers a part with its own
-			_ = s.cloud.Send(p.url, s.channel, s.pushMessage(""))
+			s.push(p, "")
 		}
 	}
 	s.after(&s.checks, checkPeriod, s.check)

@@ -203,3 +203,24 @@ func TestLargestParts(t *testing.T) {
 		c.Until("the part has come", func() bool { return len(small.Owners()) == 3 })
 	})
 }
+
+// All parts are due when a comet joins. If they filled its queue, that would end its session, and so again at each join.
+func TestPartsThatTogetherExceedTheLinksQueue(t *testing.T) {
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		small := func(cfg *simcloud.CometConfig) { cfg.Server.MaxQueueBytes, cfg.Server.PeerQueueFactor = 128<<10, 1 }
+		k := c.AddComets(2, small)
+		var owners, views []*object.Object[string]
+		for i := range 40 {
+			owners = append(owners, opened(object.NewObject(k[0].Links, strconv.Itoa(i), strings.Repeat("x", 20<<10)))(c))
+		}
+		k[1].Kill()
+		k[1].Start()
+		for i := range owners {
+			views = append(views, opened(object.NewObject(k[1].Links, strconv.Itoa(i), ""))(c))
+		}
+		c.Until("all parts have come", func() bool {
+			return !slices.ContainsFunc(views, func(o *object.Object[string]) bool { return len(o.Owners()) < 2 })
+		})
+		prints(c, c.Logs.FilterMessageSnippet("queue is full").Len(), "0")
+	})
+}
