@@ -114,13 +114,15 @@ func (l *List[T]) Len() int { return l.count() }
 
 // Listen calls f with every element, and then whenever one comes or goes. See "Listeners" in the package overview.
 func (l *List[T]) Listen(f func(ListChange[T])) (stop func()) {
-	return l.listen(func(raw rawChange) {
+	each := &listener{}
+	each.call = func(raw rawChange) {
 		before, _ := strconv.Atoi(string(raw.before)) // none is 0
 		after, _ := strconv.Atoi(string(raw.after))
 		for range max(after-before, before-after) {
-			if value, ok := decodeValue[T](l.shared, raw.owner, bayeux.RawJSON(raw.key)); ok {
+			if value, ok := decodeValue[T](l.shared, raw.owner, bayeux.RawJSON(raw.key)); ok && !each.isStopped() {
 				f(ListChange[T]{raw.owner, value, after > before})
 			}
 		}
-	})
+	}
+	return l.listen(each)
 }

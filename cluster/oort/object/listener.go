@@ -33,9 +33,8 @@ type listener struct {
 	stopped bool
 }
 
-// listen calls f with all that there is, and then with each change.
-func (s *shared) listen(f func(rawChange)) (stop func()) {
-	l := &listener{call: f}
+// listen has l called with all that there is, and then with each change.
+func (s *shared) listen(l *listener) (stop func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -144,4 +143,10 @@ func (l *listener) stop() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.stopped, l.queue, l.bytes, l.merged = true, nil, 0, nil
+}
+
+func (l *listener) isStopped() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.stopped
 }

@@ -182,10 +182,10 @@ func (m *Map[K, V]) Len() int { return m.count() }
 
 // Listen calls f with every entry, and then whenever one comes, changes or goes. See "Listeners" in the package overview.
 func (m *Map[K, V]) Listen(f func(MapChange[K, V])) (stop func()) {
-	return m.listen(func(raw rawChange) {
+	return m.listen(&listener{call: func(raw rawChange) {
 		key, isKey := m.parseKey(raw.owner, raw.key)
 		if c, ok := decodeChange[V](m.shared, raw); isKey && ok {
 			f(MapChange[K, V]{key, c})
 		}
-	})
+	}})
 }

@@ -78,11 +78,11 @@ func valuesUnder[T any](s *shared, key string) iter.Seq2[string, T] {
 
 // Listen calls f with every part, and then whenever one comes, changes or goes. See "Listeners" in the package overview.
 func (o *Object[T]) Listen(f func(Change[T])) (stop func()) {
-	return o.listen(func(raw rawChange) {
+	return o.listen(&listener{call: func(raw rawChange) {
 		if c, ok := decodeChange[T](o.shared, raw); ok {
 			f(c)
 		}
-	})
+	}})
 }
 
 // Long is a counter to which each comet adds its own share. It is CometD's OortLong.

@@ -159,3 +159,16 @@ func BenchmarkItems(b *testing.B) {
 		})
 	}
 }
+
+func TestStoppedListenerHearsNoFurtherCopies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := opened(object.NewList[string](nil, "l"))(t)
+		succeeds(t, l.Add("a", "a", "a"))
+		var heard record
+		l.Listen(func(c object.ListChange[string]) {
+			heard.add(c.Element)
+			l.Close()
+		})
+		prints(t, heard.take(), "[a]")
+	})
+}
