@@ -28,7 +28,8 @@ const (
 	fieldDeclined  = "halley.declined" // in a failure: why it is no answer of the handler; see [declines]
 )
 
-// Why a call has no result. After ErrLeft, as after the end of its context, the handler may have done its work.
+// Why a call has no result. After ErrLeft, as after the end of its context, the handler may have done its work, or
+// may yet do it: a call that waits for a broken link is not taken back.
 var (
 	// ErrIgnored is what a [Handler] returns if its comet does not own what the call is about.
 	ErrIgnored = errors.New("the call was ignored")

@@ -294,3 +294,18 @@ func TestAnswersToCometD(t *testing.T) {
 		}
 	})
 }
+
+func TestResultForAClosedServiceFitsNoCallOfTheNext(t *testing.T) {
+	t.Parallel()
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		k, desks, _ := openDesks(c, 2)
+		later(c, desks[0], k[1].URL(), "comet-2 linger")
+		time.Sleep(time.Second)
+		desks[0].Close()
+		next := later(c, openDesk(c, k[0], nil), k[1].URL(), "comet-2 wait")
+		time.Sleep(time.Minute)
+		if len(next) > 0 {
+			c.Errorf("the call has ended with %v", <-next)
+		}
+	})
+}
