@@ -95,7 +95,7 @@ func (s *session) inspect(now time.Time) SessionInfo {
 	defer s.mu.Unlock()
 	info := SessionInfo{
 		ID: shortID(s.id), State: s.state.String(), Transport: s.via.String(), Peer: s.peer,
-		Seconds: now.Sub(time.UnixMilli(s.created)).Round(time.Millisecond).Seconds(), Held: s.held != nil,
+		Seconds: float64(now.UnixMilli()-s.created) / 1000, Held: s.held != nil,
 		Queue: s.waitingLocked(), QueueBytes: s.mailbox.Bytes(),
 	}
 	switch {
