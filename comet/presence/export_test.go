@@ -5,6 +5,9 @@ import "github.com/halleycomet/halley/comet"
 // Update is a subscription's event that comes late.
 func (p *Presence) Update(session *comet.Session, channel string) { p.update(session, channel) }
 
+// Check is the consistency check.
+func (p *Presence) Check() error { return p.check() }
+
 // Kept returns the number of entries in all tables about users and watchers.
 func (p *Presence) Kept() int {
 	p.mu.Lock()

@@ -40,6 +40,9 @@ func FuzzHandover(f *testing.F) {
 		for _, data := range []string{first, second, `{"have":[]}`} {
 			p.onMessage(oort.Member{URL: "http://other/cometd"}, &bayeux.Message{Data: bayeux.RawJSON(data)})
 		}
+		if err := p.check(); err != nil {
+			t.Error(err)
+		}
 		for room, users := range p.rooms {
 			if users[""] > 0 {
 				t.Errorf("%q has a user without a name", room)

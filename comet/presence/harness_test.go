@@ -149,6 +149,7 @@ func usersOf(t testing.TB, n *node.Node, channel string) []string {
 	t.Helper()
 	users, err := n.Presence().Users(t.Context(), channel)
 	must(t, err)
+	must(t, n.Presence().Check())
 	return users
 }
 
