@@ -27,6 +27,7 @@
 //
 //   - A comet that restarts alone, or with all others, has nobody to ask. Its users join as they return. Nor has one
 //     that is not told where the others are, until they have found it.
+//   - A handover fills a link's queue to the half at most. The users in the rest join as they return.
 //   - The clients of CometD's servers, and of comets without the channel in their configuration, are not counted. They
 //     cannot watch either: there, the channels below /presence are ordinary ones.
 //   - At each comet, a user is counted on at most 2,000 channels, and all pairs take at most 12 MiB: about 400,000 with

@@ -1,12 +1,23 @@
 package presence
 
-import "github.com/halleycomet/halley/comet"
+import (
+	"time"
+
+	"github.com/halleycomet/halley/comet"
+)
 
 // Update is a subscription's event that comes late.
 func (p *Presence) Update(session *comet.Session, channel string) { p.update(session, channel) }
 
 // Check is the consistency check.
 func (p *Presence) Check() error { return p.check() }
+
+// Orphan keeps a user for so long, as if their comet had left.
+func (p *Presence) Orphan(channel, user string, d time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.keep(pairOf(roomOf(channel), user), time.Now().Add(d))
+}
 
 // Kept returns the number of entries in all tables about users and watchers.
 func (p *Presence) Kept() int {

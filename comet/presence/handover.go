@@ -108,6 +108,10 @@ func (p *Presence) handOver(to string, have []string) {
 	p.mu.Unlock()
 	send := func(h handover) {
 		data, _ := bayeux.JSON(h)
+		if !h.Done && !p.cloud.HasRoom(to, len(data)) { // an early leave is better than a broken link
+			p.warnings.Log(p.log, zap.WarnLevel, "a handover does not fit into the link's queue", zap.String("url", to))
+			return
+		}
 		_ = p.cloud.Send(to, channelHandover, data) // it logs who has not answered
 	}
 	for left, pairs := range byTime {

@@ -25,3 +25,19 @@ func TestABurstFitsASmallQueue(t *testing.T) {
 		}
 	})
 }
+
+func TestAHandoverFitsASmallQueue(t *testing.T) {
+	t.Parallel()
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		t := c.T
+		small := func(cfg *simcloud.CometConfig) { cfg.Server.MaxQueue = 10 }
+		old := c.AddComets(1, withPresence(c), small)[0]
+		for i := range 5000 { // each time takes a message of its own
+			old.Node().Presence().Orphan(room, fmt.Sprint("user-", i), linger-time.Duration(i)*time.Microsecond)
+		}
+		young := c.AddComets(1, withPresence(c), small)[0]
+		if n, cuts := len(usersOf(t, young.Node(), room)), c.Logs.FilterMessageSnippet("queue is full").All(); n == 0 || len(cuts) > 0 {
+			t.Errorf("%d users are known, after %v", n, cuts)
+		}
+	})
+}
