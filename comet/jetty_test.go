@@ -52,7 +52,7 @@ func TestBatchesOfALinkThatFailsOnClasses(t *testing.T) {
 		for i, answer := range answers + "-" {
 			var batch []string
 			for _, o := range s.takeLocked(&bayeux.Reply{}) {
-				batch = append(batch, strings.Trim(string(o.json), `{"class:[]}`))
+				batch = append(batch, strings.Trim(strings.Replace(string(o.json), `"class":`, "", 1), `{"[]}`))
 			}
 			got = append(got, fmt.Sprint(batch))
 			s.confirmBatchLocked(ack{given: answer == '+', number: int64(i + 1)})
