@@ -119,8 +119,8 @@ func (e *Engine) serve(ctx context.Context, started func()) error {
 	if err := context.Cause(ctx); err != nil {
 		return err
 	}
-	if health := s.Healthz(nil); !s.JetStreamIsClustered() && health.Error != "" {
-		return fmt.Errorf("%s: %s; the log above has the cause", e.cfg.Dir, health.Error)
+	if fault := faultOf(s); !s.JetStreamIsClustered() && fault != "" {
+		return fmt.Errorf("%s: %s; the log above has the cause", e.cfg.Dir, fault)
 	}
 	if e.cfg.Listen != "" {
 		conn, err := answerChecks(s)
@@ -138,8 +138,8 @@ func (e *Engine) serve(ctx context.Context, started func()) error {
 			return context.Cause(ctx)
 		case <-time.After(checkPeriod):
 		}
-		if health := s.Healthz(nil); !s.JetStreamEnabled() || strings.Contains(health.Error, "write error") {
-			return errors.New(health.Error)
+		if fault := faultOf(s); !s.JetStreamEnabled() || strings.Contains(fault, "write error") {
+			return errors.New(fault)
 		}
 	}
 }

@@ -3,6 +3,8 @@ package engine
 import (
 	"context"
 	"errors"
+	"strings"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -19,13 +21,30 @@ func answerChecks(s *server.Server) (*nats.Conn, error) {
 		return nil, err
 	}
 	_, err = conn.Subscribe(healthPrefix+s.Name(), func(m *nats.Msg) {
-		_ = m.Respond([]byte(s.Healthz(nil).Error)) // without an answer the check fails
+		_ = m.Respond([]byte(faultOf(s))) // without an answer the check fails
 	})
 	if err = errors.Join(err, conn.Flush()); err != nil {
 		conn.Close()
 		return nil, err
 	}
 	return conn, nil
+}
+
+// checkable is what faultOf needs of a server.
+type checkable interface {
+	Healthz(*server.HealthzOptions) *server.HealthStatus
+	ReadyForConnections(time.Duration) bool
+}
+
+// faultOf returns what is wrong with a server, or nothing. Healthz gives itself a millisecond to see that the server has
+// started, and a busy machine may not run it for that long.
+func faultOf(s checkable) string {
+	for {
+		fault := s.Healthz(nil).Error
+		if !strings.HasPrefix(fault, "failed to be ready for connections") || !s.ReadyForConnections(time.Second) {
+			return fault
+		}
+	}
 }
 
 // Check asks the node at HOST:PORT whether it can write, and, if it is one of three, has a leader and has caught up.
