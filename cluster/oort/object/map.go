@@ -13,7 +13,7 @@ import (
 )
 
 // Key is the type of a map's keys.
-type Key interface{ ~string | ~int64 }
+type Key interface{ ~string | ~int | ~int64 }
 
 // Map is a map in which each comet has its own entries, and sees those of the others. Several may have the same key. It
 // is CometD's OortStringMap or OortLongMap.

@@ -36,11 +36,11 @@ var (
 )
 
 // Option is an option of a shared object or a service.
-type Option func(*shared)
+type Option struct{ partSize int }
 
 // PartSize lets this comet's part have up to so many bytes of JSON, at most [MaxPartSize]. CometD servers that have the
 // object need a ws.maxMessageSize of 4 KiB more.
-func PartSize(bytes int) Option { return func(s *shared) { s.limit = bytes } }
+func PartSize(bytes int) Option { return Option{bytes} }
 
 // shared is an object of any kind and type: this comet's part, and what it knows of the others'.
 type shared struct {
@@ -71,7 +71,7 @@ func newShared(cloud *oort.Cloud, name string, k kind, initial, blank bayeux.Raw
 		version: firstVersion(), peers: map[string]*peer{},
 	}
 	for _, option := range options {
-		option(s)
+		s.limit = option.partSize
 	}
 	if len(name) > maxName || !bayeux.ValidChannel(s.channel) || bayeux.IsWild(s.channel) || s.channel != bayeux.CleanChannel(s.channel) {
 		return nil, s.wrap(fmt.Errorf("the name must be fit to end a channel, and have at most %d bytes", maxName))
