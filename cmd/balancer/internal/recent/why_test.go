@@ -2,6 +2,7 @@ package recent
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -29,6 +30,10 @@ func TestWhy(t *testing.T) {
 		{"checks_failed", fmt.Errorf("check: %w", context.DeadlineExceeded), "Its health checks fail. There was no answer in time."},
 		{"check_failed", &url.Error{Op: "Post", URL: "http://a", Err: io.EOF}, "A health check has failed. The connection was closed without an answer."},
 		{"", &net.DNSError{Name: "a.example", IsNotFound: true}, "DNS does not know a.example."},
+		{"", &net.DNSError{Name: "a.example"}, "DNS gives no answer for a.example."},
+		{"", &tls.CertificateVerificationError{Err: errors.New("x509: it has expired")}, "Its certificate is not accepted: it has expired."},
+		{"", os.NewSyscallError("connect", syscall.EHOSTUNREACH), "There is no route to its address."},
+		{"", os.NewSyscallError("socket", syscall.EMFILE), "This balancer has too many open files."},
 		{"", errors.New("comets.txt has no comets"), "comets.txt has no comets."},
 	} {
 		lines := New(1)
