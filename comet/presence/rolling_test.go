@@ -29,10 +29,16 @@ func TestRollingRestarts(t *testing.T) {
 			k.Stop()
 			k.Start()
 			c.Settle()
+			if since := time.Since(began); since < linger || since > linger+2*time.Second {
+				if there := slices.Contains(usersOf(t, k.Node(), room), "zoe"); there != (since < linger) {
+					t.Errorf("after %v, %s has zoe: %t", since, k.Name(), there)
+				}
+			}
 			time.Sleep(settled)
 		}
+		// Comets end an orphan some milliseconds apart, so a client that moves just then is told of the leave by both.
 		for _, k := range c.Clients {
-			if p := pageOf(t, k); !slices.Equal(p.left, []string{"zoe"}) || !slices.Equal(p.names(), stayers) {
+			if p := pageOf(t, k); !slices.Equal(slices.Compact(p.left), []string{"zoe"}) || !slices.Equal(p.names(), stayers) {
 				t.Errorf("%s has %q, and saw %q leave", k.Name(), p.names(), p.left)
 			}
 		}
