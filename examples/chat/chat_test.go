@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -215,15 +216,65 @@ func TestChatOnSeveralComets(t *testing.T) {
 	ann.hears(`/members/demo ["ann"]`)
 }
 
+func TestRefusals(t *testing.T) {
+	ann := arrive(t, start(t), client.WebSocket, "ann")
+	ann.hears(`/members/demo ["ann"]`)
+	for _, c := range []struct{ channel, data, want string }{
+		{"/service/members", `{"room":"a/b","user":"ann"}`, "no such room"},
+		{"/service/members", `"demo"`, "no such room"},
+		{"/service/members", `{"room":"demo"}`, "a name has 1 to 32 characters"},
+		{"/service/members", `{"room":"demo","user":"` + strings.Repeat("ä", maxName+1) + `"}`, "a name has 1 to 32 characters"},
+		{"/service/privatechat", `{"room":"other","peer":"ann","chat":"psst"}`, "join first"},
+	} {
+		ann.say(c.channel, c.data)
+		ann.hears(c.channel + ` {"error":"` + c.want + `"}`)
+	}
+}
+
+// The program serves its page, and nothing else, at the address that it prints.
 func TestPage(t *testing.T) {
-	resp, err := http.Get("http://" + start(t) + "/")
-	if err != nil {
+	ctx, cancel := context.WithCancel(t.Context())
+	printed, out := io.Pipe()
+	done := make(chan error, 1)
+	go func() {
+		defer out.Close()
+		done <- run(ctx, []string{"-listen", "127.0.0.1:0"}, out)
+	}()
+	defer func() {
+		http.DefaultClient.CloseIdleConnections()
+		cancel()
+		if err := <-done; err != nil {
+			t.Errorf("run: %v", err)
+		}
+	}()
+	var url string
+	if _, err := fmt.Fscanln(printed, &url); err != nil {
 		t.Fatal(err)
 	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	if err != nil || resp.StatusCode != 200 || !strings.Contains(string(body), "/meta/handshake") {
-		t.Errorf("%d %s %v", resp.StatusCode, body, err)
+	for path, want := range map[string]int{"": http.StatusOK, "other": http.StatusNotFound} {
+		resp, err := http.Get(url + path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, err := io.ReadAll(resp.Body)
+		resp.Body.Close()
+		if err != nil || resp.StatusCode != want || strings.Contains(string(body), "/meta/handshake") != (want == http.StatusOK) {
+			t.Errorf("/%s: %d %s %v", path, resp.StatusCode, body, err)
+		}
+	}
+}
+
+func TestDoesNotStart(t *testing.T) {
+	t.Setenv("HALLEY_OORT_SECRET", "")
+	for want, args := range map[string][]string{
+		"in use": {"-listen", testenv.Listen(t).Addr().String()},
+		"Secret": {"-listen", "127.0.0.1:0", "-gossip", "127.0.0.1:0"},
+	} {
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		if err := run(ctx, args, io.Discard); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v: %v, want %q", args, err, want)
+		}
+		cancel()
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"os/signal"
@@ -31,24 +32,31 @@ import (
 var page []byte
 
 func main() {
-	address := flag.String("listen", "127.0.0.1:8099", "where to listen")
-	gossip := flag.String("gossip", "", "where to gossip with other comets")
-	join := flag.String("join", "", "the gossip address of another comet")
-	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	ln, err := net.Listen("tcp", *address)
-	if err == nil {
-		fmt.Printf("http://%s/\n", ln.Addr())
-		err = serve(ctx, ln, node.Config{
-			Gossip: *gossip, Join: strings.Fields(*join),
-			Secret: os.Getenv("HALLEY_OORT_SECRET"), ClusterKey: os.Getenv("HALLEY_CLUSTER_KEY"),
-		})
-	}
-	if err != nil {
+	if err := run(ctx, os.Args[1:], os.Stdout); err != nil {
 		fmt.Fprintln(os.Stderr, "chat:", err)
 		os.Exit(1)
 	}
+}
+
+// run listens as the arguments say, prints the page's address, and serves until ctx ends.
+func run(ctx context.Context, args []string, out io.Writer) error {
+	flags := flag.NewFlagSet("chat", flag.ExitOnError)
+	address := flags.String("listen", "127.0.0.1:8099", "where to listen")
+	gossip := flags.String("gossip", "", "where to gossip with other comets")
+	join := flags.String("join", "", "the gossip address of another comet")
+	_ = flags.Parse(args) // exits on an error
+	ln, err := net.Listen("tcp", *address)
+	if err != nil {
+		return err
+	}
+	defer ln.Close()
+	fmt.Fprintf(out, "http://%s/\n", ln.Addr())
+	return serve(ctx, ln, node.Config{
+		Gossip: *gossip, Join: strings.Fields(*join),
+		Secret: os.Getenv("HALLEY_OORT_SECRET"), ClusterKey: os.Getenv("HALLEY_CLUSTER_KEY"),
+	})
 }
 
 const cometPath = "/cometd"
