@@ -344,6 +344,16 @@ func TestCloseExpired(t *testing.T) {
 	holding.hear("held")
 }
 
+// Without an idle timeout, an idle connection stays for ever.
+func TestNoIdleTimeout(t *testing.T) {
+	s := startSite(t, 0)
+	b := s.connect()
+	s.await("idle", func(n Stats) bool { return n.Idle == 1 })
+	s.pool.CloseExpired(time.Now().Add(1000 * time.Hour))
+	b.ask("/1")
+	b.hear("/1")
+}
+
 // To make room, those that have been idle longest go first.
 func TestEvict(t *testing.T) {
 	s := startSite(t, time.Minute)
