@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/miekg/dns"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // Server is a name server with the zone that the test writes.
@@ -24,23 +26,12 @@ type Server struct {
 // NewServer starts a Server that stops when the test ends.
 func NewServer(t testing.TB) *Server {
 	t.Helper()
-	n := &Server{}
-	var conn net.PacketConn
-	var ln net.Listener
-	var err error
-	for range 20 { // until a port is free for both
-		if conn, err = net.ListenPacket("udp", "127.0.0.1:0"); err != nil {
-			continue
-		}
-		if ln, err = net.Listen("tcp", conn.LocalAddr().String()); err == nil {
-			break
-		}
-		conn.Close()
-	}
+	ln := testenv.Listen(t) // on a port that is free for UDP too
+	n := &Server{Addr: ln.Addr().String()}
+	conn, err := net.ListenPacket("udp", n.Addr)
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.Addr = conn.LocalAddr().String()
 	for _, s := range []*dns.Server{{PacketConn: conn}, {Listener: ln}} {
 		s.Handler = dns.HandlerFunc(n.answer)
 		started, ended := make(chan struct{}), make(chan struct{})
