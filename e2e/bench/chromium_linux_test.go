@@ -21,7 +21,7 @@ import (
 // TestSideBySide with one of 241 bytes. Without HALLEY_FIGURES a few clients of a balancer show that it works.
 func TestFiguresOfChromium(t *testing.T) {
 	rounds, first, clients, settle := number(t, roundsVar, 0), 200, 1000, 8*time.Second
-	all := append(sideProxies(t), proxy{column: ours.column})
+	all := append(proxies(t, "."), proxy{column: ours.column})
 	if rounds == 0 {
 		rounds, first, clients, settle = 1, 2, 6, 0
 		all = all[:1]

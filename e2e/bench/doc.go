@@ -20,4 +20,8 @@
 // And what a message across a link costs two comets, beside two CometD servers:
 //
 //	HALLEY_LINK=5 go test -tags e2e ./e2e/bench -run 'TestLink$' -v
+//
+// And how long clients are away when their server is killed, behind each proxy:
+//
+//	HALLEY_FAILOVER=5 go test -tags e2e ./e2e/bench -run 'TestFailover$' -v
 package bench

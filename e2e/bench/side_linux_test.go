@@ -36,7 +36,7 @@ func TestSideBySide(t *testing.T) {
 		}
 	}
 	part := max(1, number(t, partVar, 1))
-	all := sideProxies(t)
+	all := proxies(t, ".")
 	tab := newSideTable(all)
 	for pair := range pairs {
 		for _, k := range kinds {

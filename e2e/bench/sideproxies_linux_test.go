@@ -39,9 +39,10 @@ const (
 	theHAProxy = "HAProxy"
 )
 
-// sideProxies are the balancer, and those of the others that this machine has. Another HAProxy may be
-// named by HAPROXY, and another balancer, or other settings, by BALANCER: a path, and flags behind it.
-func sideProxies(t *testing.T) []proxy {
+// proxies are the balancer, and those of the others that this machine has, with their configurations in a folder of
+// testdata/bench. Another HAProxy may be named by HAPROXY, and another balancer, or other settings, by BALANCER: a path,
+// and flags behind it.
+func proxies(t *testing.T, folder string) []proxy {
 	t.Helper()
 	all := []proxy{{column: ourColumn, start: startBalancer(proc.Program(t, "balancer"))}}
 	if other := strings.Fields(os.Getenv("BALANCER")); len(other) > 0 {
@@ -53,7 +54,7 @@ func sideProxies(t *testing.T) []proxy {
 		if err != nil || version == nil {
 			t.Fatalf("%s %s: %v: %s", path, versionFlag, err, out)
 		}
-		all = append(all, proxy{column: name + " " + string(version), start: startOther(path, config, args...)})
+		all = append(all, proxy{column: name + " " + string(version), start: startOther(path, filepath.Join(folder, config), args...)})
 	}
 	if path, err := testenv.System("haproxy"); err == nil {
 		add(theHAProxy, path, "-v", "haproxy.cfg", "-db", "-f")
@@ -98,7 +99,7 @@ func startOther(path, config string, args ...string) starter {
 		}
 		dir := tb.TempDir()
 		addr := testenv.Addr(tb)
-		file, err := os.Create(filepath.Join(dir, config))
+		file, err := os.Create(filepath.Join(dir, filepath.Base(config)))
 		if err != nil {
 			tb.Fatal(err)
 		}

@@ -12,7 +12,7 @@ import (
 
 // Each row of TestSideBySide can be measured with each proxy that there is. No figure is asserted, only that there is one.
 func TestSmallSideRuns(t *testing.T) {
-	all := sideProxies(t)
+	all := proxies(t, ".")
 	tab := newSideTable(all)
 	for _, k := range sideKinds {
 		for _, p := range all {

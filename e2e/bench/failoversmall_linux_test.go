@@ -1,0 +1,10 @@
+//go:build e2e && full
+
+package bench
+
+import "testing"
+
+// TestSmallFailoverRuns is one round of TestFailover. It asserts no figure, only that clients are hit and all come back.
+func TestSmallFailoverRuns(t *testing.T) {
+	t.Logf("\n%s", measureFailovers(t, 1, failovers(t, 100)))
+}
