@@ -23,5 +23,5 @@
 //
 // And how long clients are away when their server is killed, behind each proxy:
 //
-//	HALLEY_FAILOVER=5 go test -tags e2e ./e2e/bench -run 'TestFailover$' -v
+//	HALLEY_FAILOVER=3 go test -tags e2e ./e2e/bench -run 'TestFailover$' -v
 package bench
