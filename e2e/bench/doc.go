@@ -1,7 +1,7 @@
 // Package bench measures the comet beside other servers, all in one run and by the
 // same tool, `comet load`: docs/performance.md has the figures and how to read them.
 //
-//	HALLEY_FIGURES=3 go test -tags e2e ./e2e/bench -run 'Figures$' -v -timeout 90m
+//	HALLEY_FIGURES=2 go test -tags e2e ./e2e/bench -run 'Figures$' -v -timeout 90m
 //
 // prints the table as markdown. The number is that of the rounds: in each, every server
 // is started afresh, one after the other, and a figure is the median of the rounds.
@@ -12,7 +12,7 @@
 //
 // Likewise the balancer, beside HAProxy and nginx (testdata/bench):
 //
-//	HALLEY_SIDE=7 go test -tags e2e ./e2e/bench -run SideBySide -v -timeout 90m
+//	HALLEY_SIDE=3 go test -tags e2e ./e2e/bench -run SideBySide -v -timeout 90m
 //
 // takes that many pairs: in each, every proxy in turn is started for each kind of run, and the
 // ratios are those of the same pair.
