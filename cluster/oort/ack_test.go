@@ -19,6 +19,7 @@ import (
 type meddler struct {
 	keys         []string     // of the handshake's ext
 	hidden, left atomic.Int64 // keys that were hidden; bytes until the next cut, if positive
+	down         atomic.Bool  // nothing can be written
 }
 
 func (m *meddler) dial(c *oort.Config) {
@@ -38,6 +39,9 @@ type meddledConn struct {
 }
 
 func (c meddledConn) Write(p []byte) (int, error) {
+	if c.down.Load() {
+		return 0, net.ErrClosed
+	}
 	p = slices.Clone(p)
 	plain := slices.Clone(p)
 	if p[0] == 0x81 && p[1]&0x7f == 126 { // a masked text frame of a handshake's size
@@ -105,12 +109,14 @@ func TestCutRenewsSubscriptionsWithoutTheAckExtension(t *testing.T) {
 				a, b := start(t, plan{members: m}), start(t, plan{members: m, change: link.dial})
 				m.set(a, b)
 				mesh(t, a, b)
-				atA := a.part()
-				b.part()
+				atA, atB := a.part(), b.part()
 				atA.heard(b, "join "+b.cloud.ID(), "subscribe "+toAll)
 				a.host.With(b.host).Cut()
 				time.Sleep(5 * time.Second)
 				atA.heard(b, tt.heard...)
+				if n := int(atB.observed.Load()); n != len(tt.heard) {
+					t.Errorf("OnObserve was called %d times, want %d", n, len(tt.heard))
+				}
 			})
 		})
 	}

@@ -29,6 +29,10 @@ type Component struct {
 	// here and may have missed messages. That is the moment to send it the component's state.
 	OnSubscribe func(from Member, channel string)
 
+	// OnObserve is the reverse: it is called before a join makes this comet observe the channels at a member, after all
+	// that an earlier subscription has brought. Some messages in between may have been lost.
+	OnObserve func(at Member)
+
 	// OnMessage gets what other comets send on the channels. It may keep the message.
 	OnMessage func(from Member, m *bayeux.Message)
 }
@@ -176,6 +180,18 @@ func (c *Cloud) updateMembers(heard string) {
 		cs.members[member.ID] = member
 		for _, k := range cs.all {
 			tell(k.OnJoin, member)
+		}
+	}
+}
+
+// tellObserving calls OnObserve for the comet with that ID, if it is a member.
+func (c *Cloud) tellObserving(id string) {
+	cs := c.components
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	if member, told := cs.members[id]; told {
+		for _, k := range cs.all {
+			tell(k.OnObserve, member)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -25,6 +26,7 @@ type part struct {
 	unregister func()
 	mu         sync.Mutex
 	events     map[string][]string
+	observed   atomic.Int64 // calls of OnObserve
 }
 
 func (n *node) part() *part {
@@ -41,6 +43,7 @@ func (n *node) part() *part {
 		OnJoin:      func(m oort.Member) { note(m, "join "+m.ID) },
 		OnLeave:     func(m oort.Member) { note(m, "leave "+m.ID) },
 		OnSubscribe: func(m oort.Member, channel string) { note(m, "subscribe "+channel) },
+		OnObserve:   func(oort.Member) { p.observed.Add(1) },
 		OnMessage:   func(from oort.Member, m *bayeux.Message) { note(from, string(m.Data)) },
 	})
 	must(n.t, err)
@@ -153,6 +156,26 @@ func TestComponentsAreToldOnceWhoJoinsAndLeaves(t *testing.T) {
 
 		b.stop()
 		atA.heard(b, "leave "+b.cloud.ID())
+	})
+}
+
+// Only the session of a's link expires, so b stays a member.
+func TestComponentsAreToldOfANewSessionOfTheirLink(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		m, link := newMembers(), new(meddler)
+		a, b := start(t, plan{members: m, change: link.dial}), start(t, plan{members: m})
+		m.set(a, b)
+		mesh(t, a, b)
+		atA := a.part()
+		b.part()
+		atA.heard(b, "join "+b.cloud.ID(), "subscribe "+toAll)
+		link.down.Store(true)
+		time.Sleep(2 * time.Minute)
+		link.down.Store(false)
+		mesh(t, a, b)
+		if atA.heard(b); atA.observed.Load() != 1 {
+			t.Errorf("OnObserve was called %d times, want once", atA.observed.Load())
+		}
 	})
 }
 

@@ -21,6 +21,7 @@ const (
 // task is the next thing to send on a link.
 type task struct {
 	session  uint64
+	peerID   string
 	requests []client.Request
 	join     bool             // a join batch; else a change of subscriptions
 	renewals []client.Request // go first if the peer does not resend what a broken connection has lost
@@ -33,7 +34,8 @@ func (l *link) work(ctx context.Context, cl *client.Client) bool {
 		if len(t.requests) == 0 {
 			return true
 		}
-		if len(t.renewals) > 0 && !cl.Resumes() {
+		if t.join && (len(t.renewals) == 0 || !cl.Resumes()) {
+			l.cloud.tellObserving(t.peerID)
 			t.requests = append(t.renewals, t.requests...)
 		}
 		var last bool
@@ -58,7 +60,7 @@ func (c *Cloud) task(l *link) task {
 	switch l.state {
 	case Joining:
 		renewals := l.renewals() // before joinBatch adds to the subscriptions
-		return task{session: l.session, requests: c.joinBatch(l), join: true, renewals: renewals}
+		return task{session: l.session, peerID: l.peerID, requests: c.joinBatch(l), join: true, renewals: renewals}
 	case Joined:
 		return task{session: l.session, requests: c.changes(l)}
 	}

@@ -9,7 +9,6 @@ import (
 	"net"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 
@@ -211,16 +210,13 @@ func TestSetiWithJavaServers(t *testing.T) {
 	}
 }
 
-// The changes of a Java server's users reach a comet although a connection of its link has lost them.
-func TestSetiAfterACutLinkToAJavaServer(t *testing.T) {
-	address := testenv.Addr(t)
-	java := startJava(t, "java", address)
-	java.do(command{Do: "associate", Users: []string{"ann", "bob"}}, nil)
-	front, links := cut.New(t, address), oort.DefaultConfig()
+// linkedComet runs a comet in this process, whose link to the Java server takes the connections that dial makes. It
+// returns a function that waits until the comet knows just these users.
+func linkedComet(t *testing.T, java *server, dial func() (net.Conn, error)) (knows func(users ...string)) {
+	t.Helper()
+	links := oort.DefaultConfig()
 	links.Static = []string{java.url}
-	links.Dial = func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, front.Addr())
-	}
+	links.Dial = func(context.Context, string, string) (net.Conn, error) { return dial() }
 	n, err := node.New(node.Config{Listener: testenv.Listen(t), Secret: setiSecret, Links: &links})
 	if err != nil {
 		t.Fatal(err)
@@ -228,21 +224,71 @@ func TestSetiAfterACutLinkToAJavaServer(t *testing.T) {
 	ended := make(chan error)
 	go func() { ended <- n.Run(t.Context()) }()
 	t.Cleanup(func() { <-ended })
-	knows := func(want string) {
+	return func(users ...string) {
 		t.Helper()
-		testenv.Until(t, proc.Patience, "the comet knows "+want, func() bool { return strings.Join(n.Seti().Users(), " ") == want })
+		want := slices.Sorted(slices.Values(users))
+		proc.Until(t, proc.Patience, "the comet knows the users", func() error {
+			if got := n.Seti().Users(); !slices.Equal(got, want) {
+				return fmt.Errorf("it knows %d, beginning with %.10q, not these %d", len(got), got[:min(len(got), 5)], len(want))
+			}
+			return nil
+		})
 	}
-	knows("ann bob")
+}
+
+// The changes of a Java server's users reach a comet although a connection of its link has lost them.
+func TestSetiAfterACutLinkToAJavaServer(t *testing.T) {
+	address := testenv.Addr(t)
+	java := startJava(t, "java", address)
+	java.do(command{Do: "associate", Users: []string{"ann", "bob"}}, nil)
+	front := cut.New(t, address)
+	knows := linkedComet(t, java, func() (net.Conn, error) { return net.Dial("tcp", front.Addr()) })
+	knows("ann", "bob")
 	java.do(command{Do: "associate", Users: []string{"eve"}}, nil)
-	knows("ann bob eve")
+	knows("ann", "bob", "eve")
 
 	front.FromComet(cut.Nothing())
 	java.do(command{Do: "disassociate", Users: []string{"bob"}}, nil)
-	java.do(command{Do: "associate", Users: []string{strings.Repeat("z", 1000)}}, nil)
+	java.do(command{Do: "associate", Users: []string{"zoe"}}, nil)
 	testenv.Until(t, proc.Patience, "a change is lost", func() bool {
 		_, lost := front.Dropped()
 		return lost > 0
 	})
 	front.Cut()
-	knows("ann eve " + strings.Repeat("z", 1000))
+	knows("ann", "eve", "zoe")
+}
+
+// lateConn writes an upgrade and a handshake, and the rest when it may.
+type lateConn struct {
+	net.Conn
+	writes int
+	may    <-chan struct{}
+}
+
+func (c *lateConn) Write(p []byte) (int, error) {
+	if c.writes++; c.writes > 2 {
+		<-c.may
+	}
+	return c.Conn.Write(p)
+}
+
+// CometD answers a subscription with the list of its users, and changes can overtake that list. Here it arrives while
+// users come, and after one that has taken the other link.
+func TestSetiWhileUsersComeToAJavaServer(t *testing.T) {
+	address := testenv.Addr(t)
+	java := startJava(t, "java", address)
+	var users []string
+	for i := range 4000 {
+		users = append(users, fmt.Sprint("user-", i))
+	}
+	java.do(command{Do: "associate", Users: users[:2000]}, nil)
+	held, release := context.WithCancel(t.Context())
+	knows := linkedComet(t, java, func() (net.Conn, error) {
+		conn, err := net.Dial("tcp", address)
+		return &lateConn{Conn: conn, may: held.Done()}, err
+	})
+	knows(users[:2000]...)
+	release()
+	java.do(command{Do: "associate", Users: users[2000:]}, nil)
+	knows(users...)
 }

@@ -2,6 +2,7 @@ package seti
 
 import (
 	"maps"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -10,8 +11,13 @@ import (
 	"github.com/halleycomet/halley/cluster/oort"
 )
 
-// entryBytes is about what a remote user takes besides the name.
-const entryBytes = 64
+const (
+	// entryBytes is about what a remote user takes besides the name.
+	entryBytes = 64
+	// maxGone ends the wait for the list that answers a subscription, once another has come. A Seti that starts after the
+	// subscription sends none.
+	maxGone = 10_000
+)
 
 // peer is one run of another comet. Seti.mu guards what follows lastMessage.
 type peer struct {
@@ -29,7 +35,8 @@ type peer struct {
 	listing bool // the pieces of a list are arriving
 	listed  bool // a list has arrived
 	full    bool // names were left out since its last list began
-	// gone has those who went before the first list arrived, since that list may be older.
+	// gone has those who went while the list that answers a subscription is awaited, since that list may be older.
+	// Otherwise it is nil.
 	gone map[string]struct{}
 
 	// What it gets.
@@ -39,6 +46,11 @@ type peer struct {
 
 func (p *peer) has(user string) bool {
 	_, ok := p.users[user]
+	return ok
+}
+
+func (p *peer) went(user string) bool {
+	_, ok := p.gone[user]
 	return ok
 }
 
@@ -91,8 +103,20 @@ func (s *Seti) onSubscribe(from oort.Member, channel string) {
 	}
 }
 
-// receivePresence applies a presence. Those on /seti/all are in order. The list that CometD sends on this comet's own
-// channel takes the other link, and may be older than they are.
+// onObserve prepares for the list with which CometD answers: what is known by now counts only if the list confirms it.
+func (s *Seti) onObserve(at oort.Member) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if p := s.peerOf(at); p != nil && !p.halley {
+		s.forgetGone(p)
+		p.list++
+		p.gone = map[string]struct{}{}
+	}
+}
+
+// receivePresence applies a presence. Those on /seti/all are in order, but for the list with which CometD answers a
+// subscription: it takes no lock between making and sending that, so changes can overtake it. The list that CometD sends on
+// this comet's own channel takes the other link, and may be older than all of them.
 func (s *Seti) receivePresence(from oort.Member, data bayeux.RawJSON, inOrder bool) {
 	fields := map[string]bayeux.RawJSON{}
 	data.Members(func(key string, value bayeux.RawJSON) {
@@ -120,29 +144,44 @@ func (s *Seti) receivePresence(from oort.Member, data bayeux.RawJSON, inOrder bo
 	if !inOrder {
 		s.settleCometD(p)
 	}
-	if replace && fields["alive"] == "true" && !p.halley && !p.listed {
-		inOrder = false // CometD takes no lock between making its first list and sending it, so changes can overtake it
-	}
 	switch {
-	case replace && !inOrder && p.listed:
-		return // it says nothing that the other link does not
-	case replace && inOrder:
+	case replace && !inOrder:
+		s.takeInterimList(p, users)
+		return
+	case replace && fields["alive"] == "true" && !p.halley && p.gone != nil && !p.full:
+		p.listing = true // those who have come since the subscription bear its number already
+		users = slices.DeleteFunc(users, p.went)
+	case replace:
 		p.list++
 		p.listing, p.full = true, false
 		s.forgetGone(p)
 	}
 	for _, user := range users {
-		if _, went := p.gone[user]; !present {
+		if !present {
 			s.removeRemote(p, user)
-		} else if inOrder || !went {
-			s.addRemote(p, user)
+		} else if inOrder || !p.went(user) {
+			s.addRemote(p, user, p.list)
 		}
 	}
-	if (replace || p.listing) && inOrder == p.listing && fields[fieldMore] != "true" {
+	if p.listing && inOrder && fields[fieldMore] != "true" {
 		s.endList(p)
 	}
 	if len(p.users) < p.most/4 { // a map keeps the memory of its largest size
 		p.users, p.most = maps.Collect(maps.All(p.users)), len(p.users)
+	}
+}
+
+// takeInterimList fills the table until a list comes in order, which has to confirm these users. Once there is a list, it
+// says nothing that the other link does not.
+func (s *Seti) takeInterimList(p *peer, users []string) {
+	if p.listed {
+		return
+	}
+	p.listed = true
+	for _, user := range users {
+		if !p.has(user) && !p.went(user) {
+			s.addRemote(p, user, p.list-1)
+		}
 	}
 }
 
@@ -158,12 +197,12 @@ func (s *Seti) endList(p *peer) {
 	}
 }
 
-func (s *Seti) addRemote(p *peer, user string) {
+func (s *Seti) addRemote(p *peer, user string, list uint32) {
 	if p.has(user) {
-		p.users[strings.Clone(user)] = p.list // the assignment replaces the key, too
+		p.users[strings.Clone(user)] = list // the assignment replaces the key, too
 	} else if s.reserve(p, user) {
 		user = strings.Clone(user) // or it would keep the whole message in memory
-		p.users[user] = p.list
+		p.users[user] = list
 		p.most = max(p.most, len(p.users))
 		s.tell(user, p.url, true)
 	}
@@ -175,7 +214,10 @@ func (s *Seti) removeRemote(p *peer, user string) {
 		s.remoteBytes -= entryBytes + len(user)
 		s.tell(strings.Clone(user), p.url, false)
 	}
-	if _, noted := p.gone[user]; p.gone != nil && !noted && s.reserve(p, user) {
+	if p.listed && len(p.gone) >= maxGone {
+		s.forgetGone(p)
+	}
+	if p.gone != nil && !p.went(user) && s.reserve(p, user) {
 		p.gone[strings.Clone(user)] = struct{}{}
 	}
 }

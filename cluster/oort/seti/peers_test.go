@@ -45,8 +45,13 @@ func newJoined(tb testing.TB) *Seti {
 }
 
 // hear takes a presence in short: "+ann,bob", "-ann", a list "=ann", its first piece "=ann…", a later one "+ann…", a
-// list that has taken the other link, "~ann", or the one with which CometD answers a subscription, "!ann".
+// list that has taken the other link, "~ann", or the one with which CometD answers a subscription, "!ann". A "?" is no
+// presence, but that subscription.
 func (s *Seti) hear(step string) {
+	if step == "?" {
+		s.onObserve(other)
+		return
+	}
 	names, more := strings.CutSuffix(step[1:], "…")
 	data := map[string]any{"oortURL": other.URL, "presence": step[0] != '-', "replace": strings.Contains("=~!", step[:1])}
 	data["alive"] = step[0] == '!'
@@ -86,7 +91,15 @@ func TestPresences(t *testing.T) {
 		{"that list is older than changes", "+eve -bob ~ann,bob", "ann,eve", true},
 		{"that list is older than a list", "=ann ~bob", "ann", true},
 		{"CometD's first list is older than changes", "+eve -bob !ann,bob ~ann,eve", "ann,eve", true},
-		{"its later lists replace", "!ann +eve !bob", "bob", true},
+		{"also after a list on the other link", "~ann,bob ? +eve -bob !ann,bob", "ann,eve", true},
+		{"and if that comes in between", "+eve -bob ~ann,bob,eve !ann,bob", "ann,eve", true},
+		{"it corrects the list of the other link", "? ~ann,bob !ann", "ann", true},
+		{"its later lists replace", "!ann +eve ? !bob", "bob", true},
+		{"they may be older than changes, too", "!ann,bob,zoe ? +eve -bob !ann,bob", "ann,eve", true},
+		{"who went before the subscription may be back", "~ann,bob -bob ? !ann,bob", "ann,bob", true},
+		{"a list that nobody awaits replaces", "!ann +eve !bob", "bob", true},
+		{"a Seti stops while its list is awaited", "~ann +eve =", "", true},
+		{"a subscription does not disturb the pieces of a list", "=ann… ? +bob", "ann,bob", true},
 		{"who has gone may return", "-bob +bob ~ann", "ann,bob", true},
 	} {
 		s := newJoined(t)
@@ -116,6 +129,18 @@ func TestNamesOfPeersAreLimited(t *testing.T) {
 	}
 	if s.hear("=a"); !s.peers[other.URL].known() {
 		t.Error("a list that fits is not taken for whole")
+	}
+}
+
+func TestListThatNeverComesIsGivenUp(t *testing.T) {
+	t.Parallel()
+	s := newJoined(t)
+	s.hear("~")
+	for i := range maxGone + 2 {
+		s.hear(fmt.Sprint("-", i))
+	}
+	if s.mustBeConsistent(t); s.remoteBytes != 0 {
+		t.Errorf("users who have gone take %d bytes", s.remoteBytes)
 	}
 }
 
@@ -165,7 +190,7 @@ func FuzzMessages(f *testing.F) {
 		s := newJoined(t)
 		s.remoteLimit = 300
 		m := &bayeux.Message{Channel: []string{channelAll, channelOf(ownURL), channelRequests}[channel%3], Data: bayeux.RawJSON(data)}
-		for _, step := range []string{"+a", "=a,c…", "+d"} {
+		for _, step := range []string{"+a", "~b", "?", "=a,c…", "+d"} {
 			s.onMessage(other, m)
 			s.hear(step)
 			s.mustBeConsistent(t)

@@ -90,7 +90,7 @@ func New(cfg Config) (*Seti, error) {
 	s.url, s.id = s.cloud.URL(), idOf(s.cloud.URL())
 	_, err := s.cloud.Register(oort.Component{
 		Channels: []string{channelAll, channelRequests, channelOf(s.url)},
-		OnJoin:   s.onJoin, OnLeave: s.onLeave, OnSubscribe: s.onSubscribe, OnMessage: s.onMessage,
+		OnJoin:   s.onJoin, OnLeave: s.onLeave, OnSubscribe: s.onSubscribe, OnObserve: s.onObserve, OnMessage: s.onMessage,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("seti: %w", err)
