@@ -109,13 +109,16 @@ func TestCutRenewsSubscriptionsWithoutTheAckExtension(t *testing.T) {
 				a, b := start(t, plan{members: m}), start(t, plan{members: m, change: link.dial})
 				m.set(a, b)
 				mesh(t, a, b)
-				atA, atB := a.part(), b.part()
+				atA, atB := a.part(), b.observer(a)
+				b.part()
 				atA.heard(b, "join "+b.cloud.ID(), "subscribe "+toAll)
 				a.host.With(b.host).Cut()
 				time.Sleep(5 * time.Second)
 				atA.heard(b, tt.heard...)
-				if n := int(atB.observed.Load()); n != len(tt.heard) {
-					t.Errorf("OnObserve was called %d times, want %d", n, len(tt.heard))
+				if tt.heard == nil {
+					atB.heard(a)
+				} else {
+					atB.heard(a, "observe "+a.cloud.ID(), "greeting")
 				}
 			})
 		})

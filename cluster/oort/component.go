@@ -29,8 +29,9 @@ type Component struct {
 	// here and may have missed messages. That is the moment to send it the component's state.
 	OnSubscribe func(from Member, channel string)
 
-	// OnObserve is the reverse: it is called before a join makes this comet observe the channels at a member, after all
-	// that an earlier subscription has brought. Some messages in between may have been lost.
+	// OnObserve is called just before this comet's link subscribes anew at a member, because messages from there may have
+	// been lost. For the first subscription it may not be called. Where the link's session goes on, the old subscription
+	// may still bring some messages afterwards.
 	OnObserve func(at Member)
 
 	// OnMessage gets what other comets send on the channels. It may keep the message.

@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -26,28 +25,27 @@ type part struct {
 	unregister func()
 	mu         sync.Mutex
 	events     map[string][]string
-	observed   atomic.Int64 // calls of OnObserve
 }
 
 func (n *node) part() *part {
 	n.t.Helper()
 	p := &part{t: n.t, events: map[string][]string{}}
-	note := func(m oort.Member, event string) {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.events[m.URL] = append(p.events[m.URL], event)
-	}
 	var err error
 	p.unregister, err = n.cloud.Register(oort.Component{
 		Channels:    []string{toAll, toOne},
-		OnJoin:      func(m oort.Member) { note(m, "join "+m.ID) },
-		OnLeave:     func(m oort.Member) { note(m, "leave "+m.ID) },
-		OnSubscribe: func(m oort.Member, channel string) { note(m, "subscribe "+channel) },
-		OnObserve:   func(oort.Member) { p.observed.Add(1) },
-		OnMessage:   func(from oort.Member, m *bayeux.Message) { note(from, string(m.Data)) },
+		OnJoin:      func(m oort.Member) { p.note(m, "join "+m.ID) },
+		OnLeave:     func(m oort.Member) { p.note(m, "leave "+m.ID) },
+		OnSubscribe: func(m oort.Member, channel string) { p.note(m, "subscribe "+channel) },
+		OnMessage:   func(from oort.Member, m *bayeux.Message) { p.note(from, string(m.Data)) },
 	})
 	must(n.t, err)
 	return p
+}
+
+func (p *part) note(m oort.Member, event string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.events[m.URL] = append(p.events[m.URL], event)
 }
 
 // heard checks all that the part has been told of a comet since the last call.
@@ -159,6 +157,26 @@ func TestComponentsAreToldOnceWhoJoinsAndLeaves(t *testing.T) {
 	})
 }
 
+// observer has a part of from greet each subscriber, and returns a part of n that notes OnObserve and the greetings.
+func (n *node) observer(from *node) *part {
+	n.t.Helper()
+	const channel = "/oort/greeting"
+	p := &part{t: n.t, events: map[string][]string{}}
+	_, err := from.cloud.Register(oort.Component{
+		Channels:    []string{channel},
+		OnSubscribe: func(m oort.Member, _ string) { _ = from.cloud.Send(m.URL, channel, "1") },
+	})
+	must(n.t, err)
+	_, err = n.cloud.Register(oort.Component{
+		Channels:  []string{channel},
+		OnObserve: func(m oort.Member) { p.note(m, "observe "+m.ID) },
+		OnMessage: func(m oort.Member, _ *bayeux.Message) { p.note(m, "greeting") },
+	})
+	must(n.t, err)
+	p.heard(from, "greeting")
+	return p
+}
+
 // Only the session of a's link expires, so b stays a member.
 func TestComponentsAreToldOfANewSessionOfTheirLink(t *testing.T) {
 	bubble(t, func(t *testing.T) {
@@ -166,16 +184,12 @@ func TestComponentsAreToldOfANewSessionOfTheirLink(t *testing.T) {
 		a, b := start(t, plan{members: m, change: link.dial}), start(t, plan{members: m})
 		m.set(a, b)
 		mesh(t, a, b)
-		atA := a.part()
-		b.part()
-		atA.heard(b, "join "+b.cloud.ID(), "subscribe "+toAll)
+		atA := a.observer(b)
 		link.down.Store(true)
 		time.Sleep(2 * time.Minute)
 		link.down.Store(false)
 		mesh(t, a, b)
-		if atA.heard(b); atA.observed.Load() != 1 {
-			t.Errorf("OnObserve was called %d times, want once", atA.observed.Load())
-		}
+		atA.heard(b, "observe "+b.cloud.ID(), "greeting")
 	})
 }
 

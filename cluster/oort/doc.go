@@ -79,8 +79,8 @@
 // A [Component] is a part of the program that talks to its counterparts on other comets, Go or Java, over channels of
 // its own. These are in the join like all observed channels, and no ordinary client gets or sends anything on them.
 // [Cloud.Broadcast] reaches all comets that have the component, and [Cloud.Send] one. A comet has joined from its join
-// until its session here ends; a link that breaks and resumes is no event. Nothing is queued on the receiving side: a
-// message is passed to its component by the goroutine that has read it.
+// until its session here ends; a link that breaks and resumes is neither a leave nor a join. Nothing is queued on the
+// receiving side: a message is passed to its component by the goroutine that has read it.
 //
 // # Stepping back
 //

@@ -106,7 +106,7 @@ func (s *shared) onMessage(from oort.Member, m *bayeux.Message) {
 	})
 }
 
-// receivePart takes a whole part. It also takes one of the known version: CometD's may be ahead of the version that they
+// receivePart takes a whole part. It also takes one of the known version: CometD's may not match the version that they
 // name, and an object that was made again may have come to the same.
 func (s *shared) receivePart(p *peer, part content, version int64) {
 	// An older part was overtaken by items, or CometD has begun to count again. Asking tells which.

@@ -10,6 +10,8 @@
 //     for a user that nobody knows goes to all comets.
 //   - A comet's users are forgotten when it leaves the cloud: at its goodbye or restart, or when its session here
 //     expires. After any cut or restart, all comets come to know the same users again.
+//   - CometD's lists have no versions, and its servers resend only with the ack extension. Without that, a user who comes
+//     and goes there within the round trip in which a link subscribes again may stay wrong until the user's next change.
 //   - The names from all other comets take at most 256 MiB. A comet whose names do not fit gets all messages to users.
 //   - Without users, there are no timers and no traffic but an empty list for each comet that joins.
 //

@@ -49,7 +49,7 @@ func newJoined(tb testing.TB) *Seti {
 // presence, but that subscription.
 func (s *Seti) hear(step string) {
 	if step == "?" {
-		s.onObserve(other)
+		s.component().OnObserve(other)
 		return
 	}
 	names, more := strings.CutSuffix(step[1:], "…")
@@ -93,6 +93,8 @@ func TestPresences(t *testing.T) {
 		{"CometD's first list is older than changes", "+eve -bob !ann,bob ~ann,eve", "ann,eve", true},
 		{"also after a list on the other link", "~ann,bob ? +eve -bob !ann,bob", "ann,eve", true},
 		{"and if that comes in between", "+eve -bob ~ann,bob,eve !ann,bob", "ann,eve", true},
+		{"who goes after that list is noted as well", "-bob ~ann -eve !ann,bob,eve", "ann", true},
+		{"nothing overtakes a list of Halley's", "+ann… +eve !bob", "bob", true},
 		{"it corrects the list of the other link", "? ~ann,bob !ann", "ann", true},
 		{"its later lists replace", "!ann +eve ? !bob", "bob", true},
 		{"they may be older than changes, too", "!ann,bob,zoe ? +eve -bob !ann,bob", "ann,eve", true},
@@ -130,15 +132,24 @@ func TestNamesOfPeersAreLimited(t *testing.T) {
 	if s.hear("=a"); !s.peers[other.URL].known() {
 		t.Error("a list that fits is not taken for whole")
 	}
+	for step := range strings.FieldsSeq("=a,b,c ? !a") {
+		s.hear(step)
+	}
+	if !s.peers[other.URL].known() {
+		t.Error("the answer to a subscription fits, and is not taken for whole")
+	}
 }
 
-func TestListThatNeverComesIsGivenUp(t *testing.T) {
+func TestAwaitedListIsGivenUpOnceThereIsAnother(t *testing.T) {
 	t.Parallel()
 	s := newJoined(t)
-	s.hear("~")
-	for i := range maxGone + 2 {
+	for i := range maxGone + 1 {
 		s.hear(fmt.Sprint("-", i))
 	}
+	if s.hear("~0"); len(s.Users()) != 0 {
+		t.Error("the first list has brought back a user who has gone")
+	}
+	s.hear("-ann")
 	if s.mustBeConsistent(t); s.remoteBytes != 0 {
 		t.Errorf("users who have gone take %d bytes", s.remoteBytes)
 	}
@@ -149,6 +160,7 @@ func TestPeerSpeaksOnlyForItself(t *testing.T) {
 	s := newJoined(t)
 	s.onMessage(other, &bayeux.Message{Channel: channelAll, Data: `{"userIds":["ann"],"oortURL":"http://third/cometd","presence":true}`})
 	s.onJoin(oort.Member{URL: other.URL, ID: "2"})
+	s.hear("?")
 	s.hear("+bob")
 	if s.onLeave(other); len(s.Users()) != 0 || len(s.peers) != 1 {
 		t.Errorf("users %v of %d comets", s.Users(), len(s.peers))

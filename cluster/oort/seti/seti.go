@@ -88,11 +88,7 @@ func New(cfg Config) (*Seti, error) {
 		return s, nil
 	}
 	s.url, s.id = s.cloud.URL(), idOf(s.cloud.URL())
-	_, err := s.cloud.Register(oort.Component{
-		Channels: []string{channelAll, channelRequests, channelOf(s.url)},
-		OnJoin:   s.onJoin, OnLeave: s.onLeave, OnSubscribe: s.onSubscribe, OnObserve: s.onObserve, OnMessage: s.onMessage,
-	})
-	if err != nil {
+	if _, err := s.cloud.Register(s.component()); err != nil {
 		return nil, fmt.Errorf("seti: %w", err)
 	}
 	s.mu.Lock()
@@ -101,6 +97,13 @@ func New(cfg Config) (*Seti, error) {
 		s.owe(p, wholeList)
 	}
 	return s, nil
+}
+
+func (s *Seti) component() oort.Component {
+	return oort.Component{
+		Channels: []string{channelAll, channelRequests, channelOf(s.url)},
+		OnJoin:   s.onJoin, OnLeave: s.onLeave, OnSubscribe: s.onSubscribe, OnObserve: s.onObserve, OnMessage: s.onMessage,
+	}
 }
 
 // Run tells the other comets and the listeners who comes and goes, until ctx ends. It returns nil.
