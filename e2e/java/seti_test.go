@@ -3,6 +3,7 @@
 package java
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -41,6 +42,18 @@ func startJava(t *testing.T, name, address string, cloud ...string) *server {
 	t.Helper()
 	j := peer.StartJava(t, name, setiSecret, nil, cloud, "--seti", "true", "--timeout", "2000", "--listen", address)
 	return &server{Process: j.Process, t: t, url: j.URL, events: j.All}
+}
+
+// startSecondJava returns once the first Java server has all three lists of the new one: for its subscription, its join
+// and its question. CometD lets a list undo the changes that have overtaken it, so no user may come before.
+func startSecondJava(first *server, name, address string, cloud ...string) *server {
+	first.t.Helper()
+	before := len(first.events())
+	s := startJava(first.t, name, address, append(cloud, first.url)...)
+	testenv.Until(s.t, proc.Patience, first.Name+" has the lists of "+name, func() bool {
+		return len(slices.DeleteFunc(first.events()[before:], func(e peer.Event) bool { return e.Event != "list" || e.URL != s.url })) >= 3
+	})
+	return s
 }
 
 func startGo(t *testing.T, name, address string, cloud ...string) *server {
@@ -172,7 +185,7 @@ func (s *server) gotAll() {
 func TestSetiWithJavaServers(t *testing.T) {
 	javaAddress, goAddress := testenv.Addr(t), testenv.Addr(t)
 	java1 := startJava(t, "java-1", testenv.Addr(t)).populate(0)
-	java2 := startJava(t, "java-2", javaAddress, java1.url).populate(0)
+	java2 := startSecondJava(java1, "java-2", javaAddress).populate(0)
 	agree(t, java1, java2)
 	// A list of these is more than the 64 KiB that a Java server takes, so java-1 has to hear of them one by one.
 	for i := range 6000 {
@@ -193,7 +206,7 @@ func TestSetiWithJavaServers(t *testing.T) {
 	java2.Kill()
 	go2.Kill()
 	agree(t, java1, go1)
-	java2 = startJava(t, "java-2-again", javaAddress, java1.url, go1.url).populate(10) // gets the list of go-1 in pieces
+	java2 = startSecondJava(java1, "java-2-again", javaAddress, go1.url).populate(10) // gets the list of go-1 in pieces
 	go2 = startGo(t, "go-2-again", goAddress, java1.url, java2.url, go1.url).populate(10)
 	agree(t, java1, java2, go1, go2)
 	exchange(t, "a welcome", java1, java2, go1, go2)
@@ -258,16 +271,21 @@ func TestSetiAfterACutLinkToAJavaServer(t *testing.T) {
 	knows("ann", "eve", "zoe")
 }
 
-// lateConn writes an upgrade and a handshake, and the rest when it may.
+// lateConn is a link's WebSocket, which subscribes only when it may.
 type lateConn struct {
 	net.Conn
-	writes int
-	may    <-chan struct{}
+	may <-chan struct{}
 }
 
-func (c *lateConn) Write(p []byte) (int, error) {
-	if c.writes++; c.writes > 2 {
-		<-c.may
+func (c lateConn) Write(p []byte) (int, error) {
+	if p[0] == 0x81 && p[1]&0x7f == 126 { // a masked text frame of a join's size
+		text := slices.Clone(p[8:])
+		for i := range text {
+			text[i] ^= p[4+i%4]
+		}
+		if bytes.Contains(text, []byte("/meta/subscribe")) {
+			<-c.may
+		}
 	}
 	return c.Conn.Write(p)
 }
@@ -285,7 +303,7 @@ func TestSetiWhileUsersComeToAJavaServer(t *testing.T) {
 	held, release := context.WithCancel(t.Context())
 	knows := linkedComet(t, java, func() (net.Conn, error) {
 		conn, err := net.Dial("tcp", address)
-		return &lateConn{Conn: conn, may: held.Done()}, err
+		return lateConn{Conn: conn, may: held.Done()}, err
 	})
 	knows(users[:2000]...)
 	release()

@@ -47,7 +47,8 @@ import org.eclipse.jetty.websocket.server.WebSocketUpgradeHandler;
  * extension that its policy turns away, {@code session} for each ordinary client. It stops in
  * order at a line {@code stop} on stdin, and when stdin ends.</p>
  *
- * <p>With Seti, a line on stdin may also be a command in JSON; see {@link #obey}.</p>
+ * <p>With Seti, it prints {@code list} with the sender's URL when it has taken a list of users, and a
+ * line on stdin may also be a command in JSON; see {@link #obey}.</p>
  */
 public final class OortNode {
     public static void main(String[] args) throws Exception {
@@ -182,7 +183,15 @@ public final class OortNode {
             try {
                 node.start();
                 if (options.containsKey("seti")) {
-                    seti = new Seti(node);
+                    seti = new Seti(node) {
+                        @Override
+                        protected void receiveRemotePresence(Map<String, Object> presence) {
+                            super.receiveRemotePresence(presence);
+                            if (Boolean.TRUE.equals(presence.get("replace"))) {
+                                emit("list", "url", presence.get("oortURL"));
+                            }
+                        }
+                    };
                     seti.start();
                 }
                 if (options.containsKey("application")) {
