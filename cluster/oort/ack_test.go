@@ -118,7 +118,7 @@ func TestCutRenewsSubscriptionsWithoutTheAckExtension(t *testing.T) {
 				if tt.heard == nil {
 					atB.heard(a)
 				} else {
-					atB.heard(a, "observe "+a.cloud.ID(), "greeting")
+					atB.heard(a, "observe "+a.cloud.ID(), "subscribed")
 				}
 			})
 		})

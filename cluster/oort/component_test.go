@@ -157,23 +157,22 @@ func TestComponentsAreToldOnceWhoJoinsAndLeaves(t *testing.T) {
 	})
 }
 
-// observer has a part of from greet each subscriber, and returns a part of n that notes OnObserve and the greetings.
+// observer returns a part that notes when n is about to subscribe at from, and when it has.
 func (n *node) observer(from *node) *part {
 	n.t.Helper()
-	const channel = "/oort/greeting"
+	const channel = "/oort/observed"
 	p := &part{t: n.t, events: map[string][]string{}}
 	_, err := from.cloud.Register(oort.Component{
 		Channels:    []string{channel},
-		OnSubscribe: func(m oort.Member, _ string) { _ = from.cloud.Send(m.URL, channel, "1") },
+		OnSubscribe: func(oort.Member, string) { p.note(oort.Member{URL: from.url}, "subscribed") },
 	})
 	must(n.t, err)
 	_, err = n.cloud.Register(oort.Component{
 		Channels:  []string{channel},
 		OnObserve: func(m oort.Member) { p.note(m, "observe "+m.ID) },
-		OnMessage: func(m oort.Member, _ *bayeux.Message) { p.note(m, "greeting") },
 	})
 	must(n.t, err)
-	p.heard(from, "greeting")
+	p.heard(from, "subscribed")
 	return p
 }
 
@@ -189,7 +188,7 @@ func TestComponentsAreToldOfANewSessionOfTheirLink(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		link.down.Store(false)
 		mesh(t, a, b)
-		atA.heard(b, "observe "+b.cloud.ID(), "greeting")
+		atA.heard(b, "observe "+b.cloud.ID(), "subscribed")
 	})
 }
 
