@@ -134,6 +134,8 @@ const (
 	ReasonLearnt = fleet.ReasonLearnt
 	// ReasonCookie: the browser cookie begins with the tag of this comet's name.
 	ReasonCookie = fleet.ReasonCookie
+	// ReasonLogin: this server has the user's login, or is a comet without pages that takes its place.
+	ReasonLogin = fleet.ReasonLogin
 	// ReasonIP: there was no other key, so the client's address decided.
 	ReasonIP = fleet.ReasonIP
 	// ReasonNoKey: there was no key at all, so the less loaded of two comets was taken.

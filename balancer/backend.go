@@ -88,10 +88,11 @@ func (to *backend) AdmitWaiting() {
 	}
 }
 
-// check runs one health check, and tells the fleet whether the comet offers the API.
+// check runs one health check, and tells the fleet whether the comet has pages and the API.
 func (b *Balancer) check(ctx context.Context, c *fleet.Comet) (healthcheck.Result, sticky.Tag, error) {
 	result, facts, err := b.live.check(ctx, c)
 	if err == nil {
+		c.NotePages(!facts.NoPages)
 		b.fleet.NoteAPI(c, facts.API)
 	}
 	return result, facts.Tag, err

@@ -33,8 +33,8 @@ type Config struct {
 	//
 	// Use dns+https and srv+https for comets with TLS. Options follow after a space:
 	//
-	//	name=NAME   display name of a single comet, for the status, the log and
-	//	            drains. It does not affect routing and can change at any time.
+	//	name=NAME   name of a single comet, for the status, the log, drains and
+	//	            Routing.RouteCookie. The balancer's own cookies do not depend on it.
 	//	weight=N    share of new clients relative to other comets, 0 (none) to 65535.
 	//	            Default 1. SRV records bring their own.
 	//	backup      gets new sessions only while no other comet accepts any
@@ -239,6 +239,9 @@ func (c *Config) Validate() error {
 	}
 	if c.Routing.LearnSessions > 0 && !c.Keys.ClientID {
 		errs.Addf("learn-sessions", "needs client-id in keys")
+	}
+	if c.Routing.RouteCookie != "" && !c.Keys.Cookie {
+		errs.Addf("route-cookie", "needs cookie in keys")
 	}
 	if c.Keys == (Keys{}) {
 		errs.Addf("keys", "at least one key is needed; without any, clients cannot return to their comets")

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/halleycomet/halley/balancer/internal/fleet"
 )
 
 // Errors returned by [Balancer.Drain] and [Balancer.Undrain].
@@ -45,7 +47,7 @@ func (b *Balancer) Drain(name string, force bool) error {
 	case !others && !force:
 		return fmt.Errorf("drain %q: %w", name, ErrLastComet)
 	}
-	if err := b.fleet.Drain(name); err != nil {
+	if err := b.fleet.Drain(name, fleet.MoveClients); err != nil {
 		return fmt.Errorf("drain %q: %w", called, noSuchComet(b.Comets())) // the comet has just been removed
 	}
 	return nil

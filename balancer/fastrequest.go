@@ -172,6 +172,12 @@ func plainHost(host []byte) bool {
 // route asks which comet gets the request.
 func (l *fastLoop) route(rq *request) (fleet.Decision, exit) {
 	d := l.b.fleet.Route(&rq.RoutingKeys)
+	if d.Reason == ReasonIP || d.Reason == ReasonNoKey { // the others need not pay for reading more cookies
+		rq.readLogin(&l.header)
+		if rq.HasCookies {
+			d = l.b.fleet.Route(&rq.RoutingKeys)
+		}
+	}
 	switch {
 	case d.Comet == nil, d.SetCookie != "":
 		return d, exitRoute

@@ -66,6 +66,7 @@ func (b *Balancer) guard(handler fasthttp.RequestHandler) fasthttp.RequestHandle
 				ctx.SetConnectionClose()
 			}
 			headers.RestoreNames(ctx)
+			saveHijackedHead(ctx)
 		}()
 		if announcedTooMuch(&ctx.Request.Header) {
 			b.refuseTooLarge(ctx, 0)
@@ -111,6 +112,8 @@ func (b *Balancer) Handler(ctx *fasthttp.RequestCtx) {
 		rq.from.Body = 0
 	}
 	under := underPath(h, rq.conf.Path)
+	rq.Browser = headers.AcceptsHTML(h) || headers.PostsFromOwnPage(h)
+	rq.Endpoint = under && !rq.Browser // pages lie below a path such as /
 	switch {
 	case headers.IsUpgrade(h) && body != nil:
 		b.refuse(ctx, reasonUpgradeBody, fasthttp.StatusBadRequest, "an upgrade request must not have a body\n")
@@ -134,6 +137,7 @@ func (b *Balancer) newRequest(ctx *fasthttp.RequestCtx) *request {
 	rq := &request{ctx: ctx, waits: waitedBefore(ctx)}
 	rq.rec = record{began: rq.waits.arrived, kind: recordPage}
 	rq.learn(&ctx.Request.Header, b.inForce(), peerOf(ctx), ctx.IsTLS())
+	rq.readLogin(&ctx.Request.Header)
 	rq.out.From = upstream.OriginOf(rq.conf.CometProxyProtocol, rq.IP, ctx.RemoteAddr(), ctx.LocalAddr())
 	if c, ok := ctx.Conn().(*secureConn); ok {
 		rq.from.Subject = c.subject
@@ -245,16 +249,18 @@ func (b *Balancer) passAnswer(ctx *fasthttp.RequestCtx, rq *request) pass {
 		rq.rec.sniffer = b.snifferOf(rq, d.Comet)
 		fail := relay(ctx, w, getReader(w), &rq.conf.Limits, &rq.rec, b.answered(rq, d, end),
 			func(answer []byte) bool { return b.denied(rq, d, answer) })
-		if fail == nil && rq.rec.lost {
+		if fail != nil {
+			return fail
+		}
+		if rq.rec.lost {
 			b.slowLoser(rq)
 		}
-		if fail == nil {
-			rq.from.SetResponseID(ctx)
-		}
-		if fail == nil && d.SetCookie != "" {
+		rq.from.SetResponseID(ctx)
+		if d.SetCookie != "" {
 			ctx.Response.Header.Add(fasthttp.HeaderSetCookie, rq.conf.Cookie.SetCookie(d.SetCookie))
 		}
-		return fail
+		b.setPin(rq, d)
+		return nil
 	}
 }
 

@@ -14,7 +14,7 @@ func TestMoveByADrainDoesNotSlowTheNextSession(t *testing.T) {
 	t.Parallel()
 	leaving, other := newFakeComet(t, "a", ok), newFakeComet(t, "b", ok)
 	b := run(t, quick(), gossipOf(leaving, other))
-	if err := b.fleet.Drain("a"); err != nil {
+	if err := b.Drain("a", true); err != nil {
 		t.Fatal(err)
 	}
 	b.untilState(leaving, lifecycle.Draining)

@@ -17,7 +17,7 @@ const wholeBody = 8 << 10
 func (b *Balancer) ServePages(handler func(*fasthttp.RequestCtx) bool) { b.pages = handler }
 
 // servePage proxies requests outside the Bayeux path, where existing fleets serve their pages. They are
-// routed by cookie or address to the comet that has the client's session. Any method and size is allowed,
+// routed to the server that has the user's login. Any method and size is allowed,
 // in full duplex.
 func (b *Balancer) servePage(ctx *fasthttp.RequestCtx, rq *request, body *clientBody) {
 	h := &ctx.Request.Header

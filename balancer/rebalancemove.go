@@ -188,6 +188,9 @@ func (b *Balancer) sendOn(rq *request, reply *bayeux.Message, why Reason) bool {
 	}
 	if t.next = t.round.issue(t.source, ticket{browser: keyOf(browser)}); t.next != nil && browser != "" {
 		rq.ctx.Response.Header.Add(fasthttp.HeaderSetCookie, rq.conf.Cookie.SetCookie(sticky.Repin(t.next.NameTag, browser)))
+		if rq.HasCookies && rq.Pin == "" && !t.drain.comet.Gossips { // only that cookie has led to the login so far
+			rq.ctx.Response.Header.Add(fasthttp.HeaderSetCookie, rq.pinTo(t.drain.comet))
+		}
 	}
 	return t.next != nil
 }

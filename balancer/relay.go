@@ -222,17 +222,27 @@ func (b *answerBody) Close() error {
 func (b *answerBody) untilClose(ctx *fasthttp.RequestCtx) {
 	ctx.Response.Header.Del(fasthttp.HeaderTransferEncoding)
 	ctx.Response.Header.SetConnectionClose()
-	headers.RestoreNames(ctx)
-	head := append([]byte(nil), ctx.Response.Header.Header()...)
+	head := new([]byte)
+	ctx.SetUserValue(hijackedHead{}, head)
 	ctx.HijackSetNoResponse(true)
 	ctx.Hijack(func(conn net.Conn) {
 		defer conn.Close()
 		defer b.Close()
 		conn.SetWriteDeadline(time.Now().Add(b.limits.WriteTimeout))
-		if _, err := conn.Write(head); err == nil {
+		if _, err := conn.Write(*head); err == nil {
 			_, _ = io.Copy(conn, onlyReader{b}) // closing is the only way to signal an error
 		}
 	})
+}
+
+// hijackedHead is the key of the user value into which saveHijackedHead puts the head for untilClose.
+type hijackedHead struct{}
+
+// saveHijackedHead is called when the handler has added its cookies and other headers to an answer.
+func saveHijackedHead(ctx *fasthttp.RequestCtx) {
+	if head, ok := ctx.UserValue(hijackedHead{}).(*[]byte); ok {
+		*head = bytes.Clone(ctx.Response.Header.Header())
+	}
 }
 
 // onlyReader hides every method but Read.

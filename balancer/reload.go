@@ -11,6 +11,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/rendezvous"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/files/tlsfiles"
 	"github.com/halleycomet/halley/internal/net/discovery"
 	"github.com/halleycomet/halley/internal/web/clientip"
@@ -39,6 +40,8 @@ type inForce struct {
 	heads    headers.Rules // of requests to comets
 	upstream upstream.Limits
 	fleet    fleet.Settings
+
+	serverCookie bayeux.Cookie
 }
 
 func newLive(cfg Config) (*live, error) {
@@ -97,6 +100,7 @@ func newInForce(cfg Config) (*inForce, error) {
 	if err != nil {
 		return nil, err
 	}
+	in.serverCookie = serverCookieOf(cfg.Cookie)
 	in.fleet = newFleetSettings(&cfg, listed)
 	return in, nil
 }

@@ -3,6 +3,7 @@ package balancer
 import (
 	"time"
 
+	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/invalid"
 )
 
@@ -31,6 +32,12 @@ type Routing struct {
 	// LearnTime is how long to remember a clientId that is not used over HTTP and has no WebSocket. Keep it above the time
 	// that comets hold a poll. Default 5 min.
 	LearnTime time.Duration
+
+	// RouteCookie is the name of a cookie by which another proxy has kept users with their servers, such as that of
+	// HAProxy's "cookie … insert", or a JSESSIONID with a route. Its value is the name of a server in [Config.Comets],
+	// or ends in a dot and that name. It is read while a browser has no pin of the balancer's, and never set.
+	// [Config.Keys] must include Cookie. Default none.
+	RouteCookie string
 }
 
 // maxLearn limits Routing.LearnSessions to about 2 GB.
@@ -57,6 +64,9 @@ func (r *Routing) validate() error {
 	}
 	if r.LearnTime <= 0 {
 		errs.Addf("learn-time", "%v is not positive", r.LearnTime)
+	}
+	if r.RouteCookie != "" && (&bayeux.Cookie{Name: r.RouteCookie}).Validate() != nil {
+		errs.Addf("route-cookie", "%q is not a cookie name", r.RouteCookie)
 	}
 	return errs.Err()
 }

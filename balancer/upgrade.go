@@ -41,6 +41,9 @@ func (b *Balancer) passUpgrade(ctx *fasthttp.RequestCtx, rq *request) pass {
 		if d.SetCookie != "" {
 			answer = headers.AppendLine(answer, fasthttp.HeaderSetCookie, []byte(rq.conf.Cookie.SetCookie(d.SetCookie)))
 		}
+		if rq.needsPin(d, false) {
+			answer = headers.AppendLine(answer, fasthttp.HeaderSetCookie, []byte(rq.pinTo(d.Home)))
+		}
 		if rq.from.IDHeader != "" {
 			answer = headers.AppendLine(answer, rq.from.IDHeader, rq.from.ID.Bytes())
 		}

@@ -251,8 +251,8 @@ func TestAnswerOnTheWire(t *testing.T) {
 	b, r := recording(t)
 	for _, tc := range []struct{ name, method, answer, want string }{
 		{"headers", "GET",
-			"HTTP/1.1 203 Fine So\r\nserver: S\r\nX-A: 1\r\nSet-Cookie: a=1; Path=/\r\nSet-Cookie: a=2\r\nConnection: X-Hop, keep-alive\r\nX-Hop: 1\r\nKeep-Alive: timeout=5\r\nContent-Length: 2\r\n\r\nok",
-			"HTTP/1.1 203 Fine So\r\nServer: S\r\nContent-Length: 2\r\nX-A: 1\r\nSet-Cookie: a=1; Path=/\r\nSet-Cookie: a=2\r\nConnection: close\r\n\r\nok"},
+			"HTTP/1.1 203 Fine So\r\nserver: S\r\nEtag: 1\r\nSet-Cookie: a=1; Path=/\r\nSet-Cookie: a=2\r\nConnection: X-Hop, keep-alive\r\nX-Hop: 1\r\nKeep-Alive: timeout=5\r\nContent-Length: 2\r\n\r\nok",
+			"HTTP/1.1 203 Fine So\r\nServer: S\r\nContent-Length: 2\r\nEtag: 1\r\nSet-Cookie: a=1; Path=/\r\nSet-Cookie: a=2\r\nConnection: close\r\n\r\nok"},
 		{"HEAD", "HEAD",
 			"HTTP/1.1 200 OK\r\nContent-Length: 1234567\r\nConnection: close\r\n\r\n",
 			"HTTP/1.1 200 OK\r\nContent-Length: 1234567\r\nConnection: close\r\n\r\n"},

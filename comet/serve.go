@@ -14,6 +14,7 @@ import (
 
 	"github.com/halleycomet/halley/internal/net/accept"
 	"github.com/halleycomet/halley/internal/net/netpoll"
+	"github.com/halleycomet/halley/internal/web/endpoint"
 	"github.com/halleycomet/halley/internal/web/framing"
 )
 
@@ -23,6 +24,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	server := s.FasthttpServer()
+	server.Handler = s.serveWithoutPages
 	open := openOf(server)
 	served := make(chan error, 1)
 	go func() {
@@ -51,6 +53,16 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 		err = errors.Join(err, fmt.Errorf("comet: serve: %w", serveErr))
 	}
 	return errors.Join(err, <-left)
+}
+
+// serveWithoutPages is the handler of Serve. It tells balancers' checks that pages must go to other servers, unless
+// something other than the API intercepts requests.
+func (s *Server) serveWithoutPages(ctx *fasthttp.RequestCtx) {
+	check := string(ctx.UserAgent()) == endpoint.CheckAgent
+	s.ownHandler(ctx)
+	if h := &ctx.Response.Header; check && (s.intercept == nil || len(h.Peek(endpoint.APIHeader)) > 0) {
+		h.Set(endpoint.PagesHeader, endpoint.NoPages)
+	}
 }
 
 // FasthttpServer returns a fasthttp server with suitable settings and this comet's handler. To use a handler of your

@@ -247,7 +247,7 @@ func TestTagOfAListedComet(t *testing.T) {
 		id := starts()
 		want("after a restart", id, first)
 		want("a session from before the restart", old, nil)
-		if err := b.fleet.Drain(first.Name); err != nil {
+		if err := b.fleet.Drain(first.Name, MoveClients); err != nil {
 			t.Fatal(err)
 		}
 		want("one address drains", id, second)

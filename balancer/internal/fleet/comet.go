@@ -42,6 +42,9 @@ type Comet struct {
 	wake      chan struct{}              // buffer 1: check now
 	isFull    atomic.Bool                // mirrors cond.Full
 	offersAPI atomic.Bool                // it takes requests for the HTTP API
+	pageless  atomic.Bool                // it has said that it serves no pages
+	keeps     atomic.Bool                // it drains, but nobody is to be moved
+	emptied   atomic.Bool                // see NoteEmptied
 	spared    atomic.Bool                // it would be ejected, but too many comets already are
 	faults    faultReports               // recent failures seen by clients
 

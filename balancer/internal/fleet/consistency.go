@@ -65,8 +65,8 @@ func (f *Fleet) checkComet(c *Comet, wrong func(c *Comet, format string, args ..
 			wrong(c, "is to be left twice for %s", why)
 		}
 	}
-	if f.drained[c.Name] != slices.Contains(c.drains, lifecycle.CauseAdmin) {
-		wrong(c, "is drained by the admin: %v, but is to be left for %q", f.drained[c.Name], c.drains)
+	if _, drained := f.drained[c.Name]; drained != slices.Contains(c.drains, lifecycle.CauseAdmin) {
+		wrong(c, "is drained by the admin: %v, but is to be left for %q", drained, c.drains)
 	}
 	if c.unlisted.since.IsZero() == slices.Contains(c.drains, lifecycle.CauseUnlisted) {
 		wrong(c, "off the list since %v, but is to be left for %q", c.unlisted.since, c.drains)

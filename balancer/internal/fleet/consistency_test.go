@@ -52,7 +52,7 @@ func TestConsistencyCheck(t *testing.T) {
 				return func() { a.drains = nil }
 			}},
 			{"drained by the admin: true", func() func() {
-				f.drained["a"] = true
+				f.drained["a"] = MoveClients
 				return func() { delete(f.drained, "a") }
 			}},
 			{"off the list since", func() func() {
@@ -162,7 +162,7 @@ func TestConsistentWhateverHappens(t *testing.T) {
 					b.fails(host+":80", []error{nil, errRefused, errSilent, errLeaving}[rng.IntN(4)])
 				case one == nil:
 				case what == 8:
-					_ = b.fleet.Drain(one.Name) // it may have gone
+					_ = b.fleet.Drain(one.Name, MoveClients) // it may have gone
 				case what == 9:
 					_ = b.fleet.Undrain(one.Name) // it may drain still
 				case what == 10:

@@ -146,8 +146,8 @@ func (f *Fleet) applyList(list []discovery.Comet) (found []*Comet) {
 
 // weigh gives a comet the weight and the name that the list has for it. The caller holds mu.
 func (f *Fleet) weigh(c *Comet, l discovery.Comet) {
-	if !c.Gossips { // a comet that gossips has its own name
-		c.label = l.Name
+	if !c.Gossips && c.label != l.Name { // a comet that gossips has its own name
+		c.label, f.dirty = l.Name, true
 	}
 	share, tier := c.share.Swap(l.Weight), c.tier.Swap(l.Tier)
 	if share != l.Weight || tier != l.Tier {
@@ -202,7 +202,7 @@ func (f *Fleet) discover(at discovery.Endpoint, name string, tag sticky.Tag, sta
 	c := newComet(at, name, tag, started)
 	c.since, c.why = time.Now(), lifecycle.CauseFound
 	c.counts = f.cfg.Counts(c.Name)
-	if f.drained[name] {
+	if _, drained := f.drained[name]; drained {
 		c.drains = append(c.drains, lifecycle.CauseAdmin)
 		c.cond.Draining, c.why = true, lifecycle.CauseAdmin
 	}
@@ -216,6 +216,7 @@ func (f *Fleet) discover(at discovery.Endpoint, name string, tag sticky.Tag, sta
 	} else {
 		c.Load = &Load{}
 	}
+	f.updateKeeps(c)
 	if c.state.Store(uint32(c.cond.State())); c.Is(lifecycle.Draining) {
 		f.drains = append(f.drains, departing{c, c.drains[0]})
 	}
@@ -239,6 +240,7 @@ func (f *Fleet) predecessor(c *Comet) *Comet {
 // disturbing its clients. The caller holds mu.
 func (f *Fleet) inherit(c, old *Comet) {
 	c.Load = old.Load
+	c.pageless.Store(old.pageless.Load())
 	c.fresh.Store(old.fresh.Load())
 	if !old.Gossips || old.cond.Base == lifecycle.Healthy {
 		c.cond.Base, c.cond.Full = old.cond.Base, old.cond.Full
@@ -249,7 +251,7 @@ func (f *Fleet) inherit(c, old *Comet) {
 	if !old.Gossips {
 		c.health = old.health
 		if slices.Contains(old.drains, lifecycle.CauseAdmin) && !c.cond.Draining {
-			f.drained[c.Name] = true // the name under which it was drained is no more
+			f.drained[c.Name] = f.drained[old.Name] // the name under which it was drained is no more
 			delete(f.drained, old.Name)
 			c.drains, c.cond.Draining = append(c.drains, lifecycle.CauseAdmin), true
 			for _, other := range f.comets {

@@ -8,18 +8,35 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 )
 
-// Drain keeps new sessions away from all comets of a name, also when they restart, until [Fleet.Undrain].
-func (f *Fleet) Drain(name string) error {
+// DrainMode says what becomes of the clients of a comet that the admin drains.
+type DrainMode uint8
+
+const (
+	// MoveClients has them moved to other comets.
+	MoveClients DrainMode = iota
+	// KeepClients lets them stay, and begin new sessions there.
+	KeepClients
+)
+
+// Keeps reports whether the comet drains with [KeepClients], and for no other reason.
+func (c *Comet) Keeps() bool { return c.keeps.Load() }
+
+// updateKeeps is called when the reasons for draining c have changed. The caller holds mu.
+func (f *Fleet) updateKeeps(c *Comet) {
+	c.keeps.Store(len(c.drains) == 1 && f.drained[c.Name] == KeepClients)
+}
+
+// Drain keeps new clients away from all comets of a name, also when they restart, until [Fleet.Undrain]. The latest mode
+// counts.
+func (f *Fleet) Drain(name string, mode DrainMode) error {
 	known := false
 	f.update(func() {
 		for _, c := range f.comets {
 			if c.Name == name {
-				known = true
+				known, f.drained[name] = true, mode
 				f.setDraining(c, lifecycle.CauseAdmin, true)
+				f.updateKeeps(c)
 			}
-		}
-		if known {
-			f.drained[name] = true
 		}
 	})
 	if !known {
@@ -33,7 +50,7 @@ func (f *Fleet) Undrain(name string) error {
 	var known, was bool
 	var still []string
 	f.update(func() {
-		was = f.drained[name]
+		_, was = f.drained[name]
 		delete(f.drained, name)
 		for _, c := range f.comets {
 			if c.Name != name {
@@ -63,6 +80,7 @@ func (f *Fleet) setDraining(c *Comet, why lifecycle.Cause, is bool) {
 	}
 	if is {
 		c.drains = append(c.drains, why)
+		f.updateKeeps(c)
 		f.transition(c, lifecycle.EventDrain, why)
 		return
 	}
@@ -73,4 +91,5 @@ func (f *Fleet) setDraining(c *Comet, why lifecycle.Cause, is bool) {
 		}
 		f.transition(c, lifecycle.EventUndrain, back)
 	}
+	f.updateKeeps(c)
 }

@@ -18,7 +18,7 @@ func TestDrainByAdmin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := synced(t, at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up))
 		a := b.comet("a:80")
-		if err := b.fleet.Drain("a"); err != nil {
+		if err := b.fleet.Drain("a", MoveClients); err != nil {
 			t.Fatal(err)
 		}
 		b.want("a:80", lifecycle.Draining)
@@ -33,7 +33,7 @@ func TestDrainByAdmin(t *testing.T) {
 		if d := b.owner(1); d.Comet != a {
 			t.Errorf("its session: %+v", d)
 		}
-		if err := b.fleet.Drain("a"); err != nil || len(b.drains) != 1 {
+		if err := b.fleet.Drain("a", MoveClients); err != nil || len(b.drains) != 1 {
 			t.Errorf("again: %v, told %d times", err, len(b.drains))
 		}
 
@@ -74,7 +74,7 @@ func TestDrainByAdmin(t *testing.T) {
 func TestDrainForTwoReasons(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := synced(t, at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up))
-		if err := b.fleet.Drain("a"); err != nil {
+		if err := b.fleet.Drain("a", MoveClients); err != nil {
 			t.Fatal(err)
 		}
 		g.says(at("a", "a", 1, cluster.Leaving), at("b", "b", 2, cluster.Up))
@@ -89,7 +89,7 @@ func TestDrainForTwoReasons(t *testing.T) {
 			t.Errorf("reason %q", why)
 		}
 		// What was drained and is gone can be undrained, once.
-		if err := b.fleet.Drain("a"); err != nil {
+		if err := b.fleet.Drain("a", MoveClients); err != nil {
 			t.Fatal(err)
 		}
 		g.says(at("b", "b", 2, cluster.Up))
@@ -99,7 +99,7 @@ func TestDrainForTwoReasons(t *testing.T) {
 		if err := b.fleet.Undrain("a"); err == nil {
 			t.Error("one that nobody knows any more was undrained twice")
 		}
-		for _, err := range []error{b.fleet.Drain("c"), b.fleet.Undrain("c")} {
+		for _, err := range []error{b.fleet.Drain("c", MoveClients), b.fleet.Undrain("c")} {
 			if err == nil || !strings.Contains(err.Error(), `"c"`) {
 				t.Errorf("nobody's name: %v", err)
 			}
@@ -117,7 +117,7 @@ func TestDrainInherited(t *testing.T) {
 		g.says()
 		close(g.synced)
 		synctest.Wait()
-		if err := b.fleet.Drain("http://a:80"); err != nil {
+		if err := b.fleet.Drain("http://a:80", MoveClients); err != nil {
 			t.Fatal(err)
 		}
 		g.says(at("comet-a", "a", 1, cluster.Up))
@@ -138,7 +138,7 @@ func TestDrainInheritedByAll(t *testing.T) {
 		g.says(at("comet-a", "old", 1, cluster.Up))
 		close(g.synced)
 		synctest.Wait()
-		if err := b.fleet.Drain("http://a:80"); err != nil {
+		if err := b.fleet.Drain("http://a:80", MoveClients); err != nil {
 			t.Fatal(err)
 		}
 		g.says(at("comet-a", "old", 1, cluster.Up), at("comet-a", "a", 2, cluster.Up))

@@ -105,7 +105,7 @@ func TestOutliersOfWhatIsLeft(t *testing.T) {
 			b.refuses(addr)
 			b.fleet.Refused(b.comet(addr))
 		}
-		if err := b.fleet.Drain("http://c2:80"); err != nil {
+		if err := b.fleet.Drain("http://c2:80", MoveClients); err != nil {
 			t.Fatal(err)
 		}
 		b.silent("c3:80")
@@ -179,7 +179,7 @@ func TestOutliersByClients(t *testing.T) {
 			}
 		}
 		for i := range 2 {
-			if err := f.Drain(fmt.Sprintf("http://c%d:80", i)); err != nil {
+			if err := f.Drain(fmt.Sprintf("http://c%d:80", i), MoveClients); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -75,11 +75,11 @@ type Fleet struct {
 	synced     bool              // the gossip is known, or there is none
 	listed     bool              // each name in the list was looked up at least once
 	ready      bool
-	change     chan struct{}   // closed, and replaced, when anything changes
-	dirty      bool            // something has changed since the last publish
-	downs      []*Comet        // for Down, once mu is free
-	drains     []departing     // for Drains, likewise
-	drained    map[string]bool // names of those that the admin drains, also before they are known
+	change     chan struct{}        // closed, and replaced, when anything changes
+	dirty      bool                 // something has changed since the last publish
+	downs      []*Comet             // for Down, once mu is free
+	drains     []departing          // for Drains, likewise
+	drained    map[string]DrainMode // names of those that the admin drains, also before they are known
 }
 
 // New builds a fleet that knows nobody yet. It fails when the file of comets cannot be read.
@@ -88,7 +88,7 @@ func New(cfg Config) (*Fleet, error) {
 		cfg:     cfg,
 		options: routeOptions{choose: rand.IntN, mint: sticky.NewCookie, now: time.Now},
 		comets:  make(map[string]*Comet),
-		drained: make(map[string]bool),
+		drained: make(map[string]DrainMode),
 		synced:  cfg.Members == nil,
 		change:  make(chan struct{}),
 		again:   make(chan struct{}, 1),
@@ -145,7 +145,8 @@ func (f *Fleet) Changed() <-chan struct{} {
 func (f *Fleet) routing() routeOptions {
 	o, s := f.options, f.cfg.Settings()
 	o.place, o.keys, o.slowStart, o.prefixes = s.Place, s.Keys, s.SlowStart, s.Prefixes
-	if s.Learnt {
+	o.shared = s.SharedSessions
+	if s.Learnt && !s.SharedSessions {
 		o.learnt = f.cfg.Learnt
 	}
 	return o
@@ -162,7 +163,7 @@ func (f *Fleet) Owner(clientID string) *Comet {
 // why.
 func (f *Fleet) Route(r *RoutingKeys) Decision {
 	d := route(r, f.Snapshot(), f.routing())
-	if d.Comet != nil && r.Kind == KindBayeux && (r.Handshake || r.Upgrade) {
+	if d.Comet != nil && (r.beginsSession() || r.Browser && d.Reason == ReasonPageNoKey) {
 		d.Comet.Load.placed.Add(1)
 	}
 	return d

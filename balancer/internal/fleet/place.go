@@ -99,10 +99,15 @@ func placeReason(r *RoutingKeys, byLoad bool) Reason {
 // client to one that has just joined. During slow start, the comet that became healthy later gets only
 // some of the draws it wins.
 func lessLoaded(comets []*Comet, o *routeOptions) *Comet {
+	return lessLoadedAmong(comets, o, (*Comet).opening)
+}
+
+// lessLoadedAmong is the same, with another measure of how open comets are.
+func lessLoadedAmong(comets []*Comet, o *routeOptions, opening func(*Comet) (rank int, weight uint64)) *Comet {
 	open := make([]offer, 0, 16)
 	lowest, total := worstRank, 0
 	for _, c := range comets {
-		rank, weight := c.opening()
+		rank, weight := opening(c)
 		if weight == 0 || rank > lowest {
 			continue
 		}
@@ -131,15 +136,17 @@ func lessLoaded(comets []*Comet, o *routeOptions) *Comet {
 }
 
 // Another chooses another comet for a handshake that the comet of d has not taken; the cookie names the new one. It is
-// not ok when no other takes new sessions.
+// not ok when no other takes new sessions, or none that can know the user's login.
 func (f *Fleet) Another(r *RoutingKeys, d Decision) (again Decision, ok bool) {
 	var others []*Comet
-	for _, c := range f.Snapshot().Comets {
-		if c != d.Comet {
+	s, o := f.Snapshot(), f.routing()
+	home := findSessionHome(r, s, &o).server
+	bound := home != nil && home.keepsUsers() && (r.Pin != "" || r.Route != "") // a guess is not worth a failure
+	for _, c := range s.Comets {
+		if c != d.Comet && (!bound || c == home || !c.hasPages()) {
 			others = append(others, c)
 		}
 	}
-	o := f.routing()
 	to := lessLoaded(others, &o)
 	if to == nil {
 		return d, false

@@ -12,6 +12,8 @@ const (
 	ReasonLearnt Reason = "learnt"
 	// ReasonCookie: the browser cookie begins with the tag of that comet's name.
 	ReasonCookie Reason = "cookie"
+	// ReasonLogin: the server has the user's login, or is a comet without pages that takes its place.
+	ReasonLogin Reason = "login"
 	// ReasonIP: no other key; by the client's address.
 	ReasonIP Reason = "ip"
 	// ReasonNoKey: no key at all; the less loaded of two.

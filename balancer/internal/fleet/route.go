@@ -35,6 +35,9 @@ type RoutingKeys struct {
 	Cookie         string     // value of the browser cookie; empty when there is none
 	SeveralCookies bool       // the cookie appears more than once
 	IP             netip.Addr // of the client
+	Endpoint       bool       // a KindPage request that any comet can serve, such as a preflight of the Bayeux path
+	Browser        bool       // a KindPage request of a client that keeps cookies, by the look of it
+	Login
 }
 
 // Decision is where a request goes, and why.
@@ -55,6 +58,11 @@ type Decision struct {
 
 	// SetCookie is the cookie value to set in the answer (see bayeux.Cookie.SetCookie). Empty sets none.
 	SetCookie string
+
+	// Home is the server that the server cookie should name, and does not yet. It is a StandIn if the browser's
+	// cookies name another that is away.
+	Home    *Comet
+	StandIn bool
 }
 
 // moved returns d redirected to c. A cookie being set now names c, and keeps its random part. The request
@@ -76,6 +84,8 @@ type routeOptions struct {
 	// learnt returns the name tag of the comet that has an untagged session. It is nil if learning is
 	// off.
 	learnt func(clientID string) (sticky.Tag, bool)
+	// shared says that listed servers can go on with each other's sessions.
+	shared bool
 	// prefixes says how many bits of a client's address are used.
 	prefixes rendezvous.Prefixes
 	// slowStart is the ramp-up time of a newly healthy comet.
@@ -96,27 +106,37 @@ type routeOptions struct {
 // handshake starts a new session, so its clientId is ignored, and it is moved if its cookie names a comet
 // that takes no new sessions. The same goes for an upgrade, which either starts a session or continues
 // one on the cookie's comet.
+//
+// Pages go to the server that has the user's login, and no new session goes to another one with pages (login.go).
 func route(r *RoutingKeys, s *Snapshot, o routeOptions) Decision {
-	if !s.Ready {
+	switch {
+	case !s.Ready:
 		return Decision{Reason: pick(r, ReasonNotReady, ReasonPageNotReady)}
-	}
-	if r.API {
+	case r.API:
 		return routeAPI(r, s, &o)
+	case r.Kind == KindPage && !r.Endpoint && s.hasPages():
+		return r.canonical(o, routePage(r, s, &o))
 	}
 	if r.Kind == KindBayeux && !r.Handshake {
 		if c, why := ownerOf(r.ClientID, s, &o); c != nil {
 			return r.canonical(o, r.owned(c, why))
 		}
 	}
-	if o.keys.Cookie && !(r.Anew && findable(s, &o)) {
-		if tag, random, ok := sticky.SplitCookie(r.Cookie); ok {
-			if d, ok := routeByCookie(r, s, tag, random); ok {
-				return r.canonical(o, d)
-			}
-		}
+	d, byCookie := routeByCookie(r, s, &o)
+	if !byCookie {
+		d = place(r, s, o)
 	}
-	return r.canonical(o, place(r, s, o))
+	if !byCookie || r.beginsSession() {
+		d = keepWithLogin(r, d, s, &o)
+	}
+	return r.canonical(o, d)
 }
+
+// beginsSession reports whether the request may begin a session.
+func (r *RoutingKeys) beginsSession() bool { return r.Handshake || r.Upgrade && r.Kind == KindBayeux }
+
+// handsOver reports whether the sessions of c are to go on at other servers now.
+func (o *routeOptions) handsOver(c *Comet) bool { return o.shared && !c.Gossips && !c.keepsUsers() }
 
 // ownerOf is the comet of a session, if its clientId tells that.
 func ownerOf(clientID string, s *Snapshot, o *routeOptions) (*Comet, Reason) {
@@ -136,12 +156,15 @@ func ownerOf(clientID string, s *Snapshot, o *routeOptions) (*Comet, Reason) {
 	return nil, ""
 }
 
-// routeByCookie routes a request with a tagged cookie. It is not ok when the cookie
-// says nothing.
-func routeByCookie(r *RoutingKeys, s *Snapshot, tag sticky.Tag, random string) (Decision, bool) {
-	c := s.byNameTag[tag]
-	fresh := r.Handshake || r.Upgrade && r.Kind == KindBayeux // may begin a session
+// routeByCookie routes a request by its browser cookie. It is not ok when the cookie says nothing.
+func routeByCookie(r *RoutingKeys, s *Snapshot, o *routeOptions) (Decision, bool) {
+	tag, random, tagged := sticky.SplitCookie(r.Cookie)
+	if !tagged || !o.keys.Cookie || r.Anew && findable(s, o) {
+		return Decision{}, false
+	}
+	c, fresh := s.byNameTag[tag], r.beginsSession()
 	switch {
+	case c != nil && o.handsOver(c) && (!c.Lives() || s.Takers() > 0):
 	case c != nil && fresh && r.mayBegin(c, s),
 		c != nil && !fresh && c.Lives():
 		return Decision{Comet: c, Reason: pick(r, ReasonCookie, ReasonPageCookie)}, true
@@ -169,11 +192,13 @@ func routeByCookie(r *RoutingKeys, s *Snapshot, tag sticky.Tag, random string) (
 
 // mayBegin reports whether a handshake or upgrade whose cookie names c stays on c. A suspect, full or
 // backup comet keeps upgrades, which may belong to its sessions, but loses handshakes to a better-ranked
-// comet. A weight of 0 keeps away new clients, but not returning ones.
+// comet. A weight of 0, or a drain that keeps its clients, keeps away new clients, but not returning ones.
 func (r *RoutingKeys) mayBegin(c *Comet, s *Snapshot) bool {
 	switch c.State() {
 	case lifecycle.Unknown:
 		return true
+	case lifecycle.Draining:
+		return c.Keeps()
 	case lifecycle.Healthy, lifecycle.Suspect, lifecycle.Full:
 		return !r.Handshake && !r.Anew || c.rank() == 0 || !s.HasBetter(c)
 	}

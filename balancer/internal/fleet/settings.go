@@ -30,4 +30,6 @@ type Settings struct {
 	Prefixes  rendezvous.Prefixes // how many bits of a client's address are used
 	SlowStart time.Duration       // ramp-up time of a newly healthy comet
 	Learnt    bool                // clientIds without a tag are looked up, too
+
+	SharedSessions bool // listed servers can go on with each other's sessions
 }

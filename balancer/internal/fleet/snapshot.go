@@ -23,6 +23,9 @@ type Snapshot struct {
 	// byNameTag finds the newest incarnation of a name, gone or not. A comet that is
 	// listed and gossips is found by both of its names.
 	byNameTag map[sticky.Tag]*Comet
+
+	// byLabel finds a comet by its name in the list or the gossip.
+	byLabel map[string]*Comet
 }
 
 // Takers counts the comets that get new sessions: those of the lowest rank.
@@ -57,6 +60,7 @@ func (f *Fleet) publish() {
 	s := &Snapshot{
 		Comets:    f.sorted(),
 		byTag:     make(map[sticky.Tag]*Comet),
+		byLabel:   make(map[string]*Comet),
 		byNameTag: make(map[sticky.Tag]*Comet),
 	}
 	f.ready = f.ready || f.synced && f.listed && !slices.ContainsFunc(s.Comets, func(c *Comet) bool { return !c.checked })
@@ -75,6 +79,7 @@ func (f *Fleet) publish() {
 		}
 	}
 	for _, c := range s.Comets {
+		s.byLabel[cmp.Or(c.label, c.Name)] = c
 		if known := s.byTag[c.checkedTag]; c.checkedTag != "" && (known == nil || c.betterAddress(known)) {
 			s.byTag[c.checkedTag] = c
 		}

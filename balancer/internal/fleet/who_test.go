@@ -46,7 +46,7 @@ func listedOnly(n int) (cs []*Comet) {
 
 // testSnapshot is ready and knows the comets, those that are gone by their tags only.
 func testSnapshot(cs ...*Comet) *Snapshot {
-	s := &Snapshot{Ready: true, byTag: map[sticky.Tag]*Comet{}, byNameTag: map[sticky.Tag]*Comet{}}
+	s := &Snapshot{Ready: true, byLabel: map[string]*Comet{}, byTag: map[sticky.Tag]*Comet{}, byNameTag: map[sticky.Tag]*Comet{}}
 	for _, c := range cs {
 		if !c.Is(lifecycle.Gone) {
 			s.Comets = append(s.Comets, c)
@@ -54,7 +54,7 @@ func testSnapshot(cs ...*Comet) *Snapshot {
 		if c.Tag != "" {
 			s.byTag[c.Tag] = c
 		}
-		s.byNameTag[c.urlTag] = c
+		s.byNameTag[c.urlTag], s.byLabel[c.label] = c, c
 	}
 	for _, c := range cs {
 		s.byNameTag[c.NameTag] = c

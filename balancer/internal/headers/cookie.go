@@ -32,6 +32,18 @@ func ReadCookie(headers [][]byte, name string) (value string, several bool) {
 	return value, several
 }
 
+// HasOtherCookie reports whether the Cookie headers have a cookie that is not called name.
+func HasOtherCookie(headers [][]byte, name string) bool {
+	for _, h := range headers {
+		for pair := range bytes.SplitSeq(h, []byte{';'}) {
+			if _, named := cookieNamed(pair, name); !named && len(bytes.TrimSpace(pair)) > 0 {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // rewriteCookie joins the values of all Cookie headers into one, with the cookie called name set to value: in the place
 // of the first of that name, or at the end. Further ones of that name are dropped; the others stay byte for byte.
 func rewriteCookie(dst []byte, headers [][]byte, name, value string) []byte {

@@ -79,6 +79,8 @@ type Settings struct {
 type Facts struct {
 	Tag sticky.Tag // the one in its clientIds
 	API string     // the value of [endpoint.APIHeader]
+
+	NoPages bool // see [endpoint.PagesHeader]
 }
 
 // Dial connects to addr. If certName is not empty, it uses TLS and expects that name in the certificate.
@@ -201,6 +203,7 @@ func (v *visit) do(method, path, body string) (status int, answer []byte, err er
 	}
 	defer resp.Body.Close()
 	v.API = resp.Header.Get(endpoint.APIHeader)
+	v.NoPages = resp.Header.Get(endpoint.PagesHeader) == endpoint.NoPages
 	v.cookies = append(v.cookies, resp.Cookies()...)
 	answer, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
 	return resp.StatusCode, answer, err

@@ -6,6 +6,13 @@ const APIPath = "/halley/v1"
 // CheckAgent is the User-Agent of a balancer's health checks, in every release.
 const CheckAgent = "halley-balancer check"
 
+// PagesHeader has the value NoPages in the answers to health checks of a comet that serves only Bayeux and the API. Any
+// other server may have pages.
+const (
+	PagesHeader = "Halley-Pages"
+	NoPages     = "none"
+)
+
 // APIHeader is in a comet's answers to health checks if it has the API. The balancer learns from it where to send API
 // requests.
 const APIHeader = "Halley-Api"

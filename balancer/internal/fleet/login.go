@@ -1,0 +1,206 @@
+package fleet
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/balancer/internal/rendezvous"
+	"github.com/halleycomet/halley/internal/web/sticky"
+)
+
+// A server with pages may keep a user's login in its memory. So a browser uses only one such server, its home: for its
+// pages, and for its Bayeux sessions unless a comet without pages has them.
+
+// Login is what a request tells of the server that has its user's login.
+type Login struct {
+	Pin        string // value of the server cookie, in the form of a browser cookie
+	Route      string // value of another proxy's cookie: a server's name, or anything that ends in .NAME
+	HasCookies bool   // there is a cookie other than the browser cookie, so there may be a login
+}
+
+// home is the server that has a browser's login, if there is one.
+type home struct {
+	server  *Comet // nil if nothing leads to one
+	reason  Reason // for a page
+	pinned  bool   // the server cookie names it
+	standIn bool   // it takes the place of a server that is away, and may return with the login
+}
+
+// findHome takes the first of these that leads to a server with pages: the server cookie, the route cookie, the browser
+// cookie, the address. Earlier releases sent pages by the last two, so logins that have no pin are there.
+func findHome(r *RoutingKeys, s *Snapshot, o *routeOptions) home {
+	if !o.keys.Cookie {
+		return home{}
+	}
+	pinTag, pinRandom, hasPin := sticky.SplitCookie(r.Pin)
+	if c := s.byNameTag[pinTag]; c.servesPages() {
+		return home{server: c, reason: ReasonPageCookie, pinned: true}
+	}
+	routed := s.findByRoute(r.Route)
+	h := home{reason: ReasonPageRehomed, standIn: hasPin || routed != nil}
+	tag, random, _ := sticky.SplitCookie(r.Cookie)
+	switch last := s.byNameTag[tag]; {
+	case routed.servesPages():
+		h = home{server: routed, reason: ReasonPageCookie, standIn: hasPin}
+	case last.servesPages():
+		h.server, h.reason = last, ReasonPageCookie
+	case hasPin, last != nil && last.hasPages():
+		h.server = chooseByHashAmong(s.Comets, rendezvous.Hash(cmp.Or(pinRandom, random)), (*Comet).pageOpening)
+	case r.HasCookies && o.keys.IP:
+		h.server, h.reason = chooseByHashAmong(s.Comets, o.prefixes.Key(r.IP), (*Comet).loginOpening), ReasonPageIP
+	}
+	return h
+}
+
+// findSessionHome is findHome for the Bayeux endpoint. Halley's comets take a user's session wherever the pages came
+// from, so only a pin binds it to one of them.
+func findSessionHome(r *RoutingKeys, s *Snapshot, o *routeOptions) home {
+	if !r.HasCookies {
+		return home{}
+	}
+	h := findHome(r, s, o)
+	if h.server == nil || h.server.Gossips && !h.pinned || h.reason == ReasonPageIP && r.Handshake && o.place == PlaceLoad {
+		return home{}
+	}
+	return h
+}
+
+// routePage routes a request for the application. A browser without a home gets one by load.
+func routePage(r *RoutingKeys, s *Snapshot, o *routeOptions) Decision {
+	h := findHome(r, s, o)
+	switch {
+	case h.server != nil:
+	case !o.keys.IP, r.Browser && o.keys.Cookie && o.place != PlaceIP:
+		h.server, h.reason = lessLoadedAmong(s.Comets, o, (*Comet).pageOpening), ReasonPageNoKey
+	default:
+		h.server, h.reason = chooseByHashAmong(s.Comets, o.prefixes.Key(r.IP), (*Comet).pageOpening), ReasonPageIP
+	}
+	if h.server == nil {
+		return Decision{Reason: ReasonPageNoComet}
+	}
+	return h.addPin(Decision{Comet: h.server, Reason: h.reason}, o)
+}
+
+// keepWithLogin corrects the decision for a request at the Bayeux endpoint that no session key has routed, so that it
+// does not reach a server with pages other than its home. Comets without pages keep their share of new sessions, and take
+// those of a home that drains. Only if there is none do these go to another server.
+func keepWithLogin(r *RoutingKeys, d Decision, s *Snapshot, o *routeOptions) Decision {
+	h := findSessionHome(r, s, o)
+	switch {
+	case h.server == nil:
+		return d
+	case !r.beginsSession() && h.reason == ReasonPageIP:
+		return Decision{Comet: h.server, Reason: pick(r, ReasonIP, ReasonPageIP)}
+	case !r.beginsSession() && !o.handsOver(h.server):
+		return Decision{Comet: h.server, Reason: pick(r, ReasonLogin, ReasonPageCookie)}
+	case !r.beginsSession():
+		return d
+	case d.Comet != nil && !d.Comet.hasPages(), d.Comet == h.server:
+	case h.server.keepsUsers():
+		d = r.redirect(d, h.server, o)
+	default:
+		if c := lessLoadedAmong(s.Comets, o, (*Comet).pagelessOpening); c != nil {
+			d = r.redirect(d, c, o)
+		}
+	}
+	return h.addPin(d, o)
+}
+
+// redirect sends a new session to c for the sake of its login, and the browser cookie with it.
+func (r *RoutingKeys) redirect(d Decision, c *Comet, o *routeOptions) Decision {
+	switch _, _, tagged := sticky.SplitCookie(r.Cookie); {
+	case tagged:
+		d.SetCookie = r.Cookie
+	case d.Comet == nil && mints(r, c, o.keys):
+		d.SetCookie = o.mint(c.NameTag)
+	}
+	d = d.moved(c)
+	d.Reason = ReasonLogin
+	return d
+}
+
+// addPin has the answer name the home in the server cookie, unless that does so already.
+func (h home) addPin(d Decision, o *routeOptions) Decision {
+	if o.keys.Cookie && !h.pinned && (!h.standIn || d.Comet == h.server) {
+		d.Home, d.StandIn = h.server, h.standIn
+	}
+	return d
+}
+
+// findByRoute returns the server that the value of a route cookie names, or nil. Names may contain dots, so the longest
+// one counts.
+func (s *Snapshot) findByRoute(value string) *Comet {
+	const longestName = 255 // bounds the work for a long value
+	value = value[max(0, len(value)-longestName-1):]
+	for more := value != ""; more; _, value, more = strings.Cut(value, ".") {
+		if c := s.byLabel[value]; c != nil {
+			return c
+		}
+	}
+	return nil
+}
+
+// hasPages reports whether any server has pages, be it down. A comet that gossips counts only while it answers, since it
+// may never have been asked.
+func (s *Snapshot) hasPages() bool {
+	for _, c := range s.Comets {
+		if c.hasPages() && (!c.Gossips || c.Lives() && !c.Is(lifecycle.Unknown)) {
+			return true
+		}
+	}
+	return false
+}
+
+// AllHavePages reports whether no comet is without pages.
+func (s *Snapshot) AllHavePages() bool {
+	return !slices.ContainsFunc(s.Comets, func(c *Comet) bool { return !c.hasPages() })
+}
+
+// NotePages records whether c may have pages, by its answer to a check.
+func (c *Comet) NotePages(has bool) { c.pageless.Store(!has) }
+
+// NoteEmptied records whether a drain has moved all of c's clients. Its pages then go to others too, so that it can be
+// stopped.
+func (c *Comet) NoteEmptied(is bool) { c.emptied.Store(is) }
+
+func (c *Comet) hasPages() bool { return !c.pageless.Load() }
+
+// servesPages reports whether c, which may be nil, still gets the pages of its users.
+func (c *Comet) servesPages() bool {
+	return c != nil && c.hasPages() && c.Lives() && (c.keepsUsers() || !c.emptied.Load())
+}
+
+// keepsUsers reports whether c lives, and nobody is being moved from it.
+func (c *Comet) keepsUsers() bool { return c.Lives() && (!c.Is(lifecycle.Draining) || c.Keeps()) }
+
+// pageOpening is opening for pages. Servers with a weight of 0, and then those that drain, are the last resort.
+func (c *Comet) pageOpening() (rank int, weight uint64) {
+	rank, weight = c.opening()
+	switch {
+	case !c.hasPages(), !c.Lives(), c.Is(lifecycle.Unknown):
+		return worstRank, 0
+	case weight == 0:
+		return max(rank, worstRank-1), 1
+	}
+	return rank, weight
+}
+
+// loginOpening is pageOpening for a browser that may be logged in: its address leads to the same server while that is
+// suspect or full.
+func (c *Comet) loginOpening() (rank int, weight uint64) {
+	rank, weight = c.pageOpening()
+	if c.Open() {
+		rank = int(c.tier.Load())
+	}
+	return rank, weight
+}
+
+// pagelessOpening is opening among the comets without pages.
+func (c *Comet) pagelessOpening() (rank int, weight uint64) {
+	if c.hasPages() {
+		return worstRank, 0
+	}
+	return c.opening()
+}

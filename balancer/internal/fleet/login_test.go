@@ -1,0 +1,169 @@
+package fleet
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/internal/web/sticky"
+)
+
+func pinnedTo(c *Comet) Login { return Login{Pin: sticky.NewCookie(c.NameTag), HasCookies: true} }
+
+func withoutPages(n int) []*Comet {
+	cs := gossiping(n)
+	for _, c := range cs {
+		c.NotePages(false)
+	}
+	return cs
+}
+
+// requestsOfAUser are those that need the login.
+var requestsOfAUser = map[string]RoutingKeys{
+	"page":                   {Kind: KindPage, Browser: true},
+	"script's request":       {Kind: KindPage},
+	"handshake":              {Handshake: true},
+	"upgrade":                {Upgrade: true, Movable: true},
+	"WebSocket that moves":   {Upgrade: true, Movable: true, Anew: true},
+	"poll of an old session": {ClientID: "old", Cookie: untagged},
+}
+
+// destinations routes a request from 100 addresses, with sessions being learnt.
+func destinations(r RoutingKeys, cs ...*Comet) map[*Comet]int {
+	s, o, all := testSnapshot(cs...), testOptions(1), map[*Comet]int{}
+	o.learnt = func(string) (sticky.Tag, bool) { return "", false }
+	for i := range 100 {
+		r.IP = testIP(i)
+		all[route(&r, s, o).Comet]++
+	}
+	return all
+}
+
+func TestLoginHolds(t *testing.T) {
+	for state, change := range map[string]func(*Comet){
+		"healthy":     func(*Comet) {},
+		"not checked": func(c *Comet) { c.state.Store(uint32(lifecycle.Unknown)) },
+		"suspect":     func(c *Comet) { c.state.Store(uint32(lifecycle.Suspect)) },
+		"full":        func(c *Comet) { c.state.Store(uint32(lifecycle.Full)) },
+		"backup":      func(c *Comet) { c.tier.Store(1) },
+		"weight 0":    func(c *Comet) { c.share.Store(0) },
+		"kept":        func(c *Comet) { c.state.Store(uint32(lifecycle.Draining)); c.keeps.Store(true) },
+	} {
+		cs := listedOnly(4)
+		cs[0].label, cs[1].label = "eu.java-1", "java-1"
+		change(cs[0])
+		for by, login := range map[string]Login{
+			"pin":              pinnedTo(cs[0]),
+			"pin before route": {Pin: pinnedTo(cs[0]).Pin, Route: "java-1", HasCookies: true},
+			"name":             {Route: "eu.java-1", HasCookies: true},
+			"suffix":           {Route: strings.Repeat("a.", 2000) + "eu.java-1", HasCookies: true},
+		} {
+			for kind, r := range requestsOfAUser {
+				r.Login = login
+				if n := destinations(r, cs...)[cs[0]]; n != 100 {
+					t.Errorf("%s, by %s, %s: %d of 100 reach the login", state, by, kind, n)
+				}
+			}
+		}
+	}
+}
+
+// Earlier releases sent pages by the browser cookie, or else by address.
+func TestLoginWithoutAPin(t *testing.T) {
+	cs := listedOnly(4)
+	for i := range 50 {
+		was := chooseByHash(cs, testKey(i))
+		was.state.Store(uint32(lifecycle.Suspect))
+		for kind, r := range requestsOfAUser {
+			r.IP, r.HasCookies = testIP(i), true
+			if d := route(&r, testSnapshot(cs...), testOptions(uint64(i))); d.Comet != was || r.ClientID == "" && d.Home != was {
+				t.Errorf("%s by address: %+v", kind, d)
+			}
+			r.Cookie = sticky.NewCookie(cs[0].NameTag)
+			if d := route(&r, testSnapshot(cs...), testOptions(uint64(i))); d.Comet != cs[0] {
+				t.Errorf("%s by cookie: %+v", kind, d)
+			}
+		}
+		was.state.Store(uint32(lifecycle.Healthy))
+	}
+}
+
+func TestCometsWithoutPages(t *testing.T) {
+	cs := append(listedOnly(2), withoutPages(1)...)
+	home, other, comet := cs[0], cs[1], cs[2]
+	for _, r := range []RoutingKeys{{}, {Browser: true}, {Cookie: sticky.NewCookie(comet.NameTag)}, {Login: pinnedTo(comet)}} {
+		r.Kind = KindPage
+		if got := destinations(r, cs...); got[home]+got[other] != 100 {
+			t.Errorf("%+v: %d pages went to the comet", r, got[comet])
+		}
+	}
+	handshake, page := RoutingKeys{Handshake: true, Login: pinnedTo(home)}, RoutingKeys{Kind: KindPage, Login: pinnedTo(home)}
+	if got := destinations(handshake, cs...); got[other] != 0 || got[comet] < 20 || got[comet] > 50 {
+		t.Errorf("sessions: %d at the other server, %d at the comet", got[other], got[comet])
+	}
+	want := func(when string, r RoutingKeys, c *Comet) {
+		t.Helper()
+		if n := destinations(r, cs...)[c]; n != 100 {
+			t.Errorf("%s: %d of 100 went the right way", when, n)
+		}
+	}
+	home.state.Store(uint32(lifecycle.Draining))
+	want("sessions in a drain", handshake, comet)
+	want("pages in a drain", page, home)
+	home.NoteEmptied(true)
+	other.share.Store(0)
+	want("pages after a drain", page, other)
+	other.state.Store(uint32(lifecycle.Down))
+	want("pages after the last server's drain", page, home)
+	home.state.Store(uint32(lifecycle.Down))
+	want("pages while their servers are down", page, nil)
+	want("preflights meanwhile", RoutingKeys{Kind: KindPage, Endpoint: true}, comet)
+	cs = cs[2:]
+	want("pages without such servers", page, comet)
+}
+
+// While its server is away, all that a browser sends goes to one other server, from any address.
+func TestStandIn(t *testing.T) {
+	cs := listedOnly(4)
+	cs[0].state.Store(uint32(lifecycle.Down))
+	used := map[*Comet]bool{}
+	for range 100 {
+		login := pinnedTo(cs[0])
+		d := route(&RoutingKeys{Kind: KindPage, Login: login}, testSnapshot(cs...), testOptions(1))
+		used[d.Comet] = true
+		for kind, r := range requestsOfAUser {
+			r.Login = login
+			if n := destinations(r, cs...)[d.Comet]; n != 100 || !d.StandIn {
+				t.Fatalf("%s: %d of 100 follow %+v", kind, n, d)
+			}
+		}
+	}
+	if len(used) != 3 || used[cs[0]] {
+		t.Errorf("%d servers stand in", len(used))
+	}
+}
+
+// Halley's comets of a release that does not tell of its pages go on getting sessions by load.
+func TestOnlyAPinBindsToAComet(t *testing.T) {
+	cs := gossiping(3)
+	d := route(&RoutingKeys{Handshake: true, Login: Login{HasCookies: true}}, testSnapshot(cs...), testOptions(1))
+	if d.Reason != ReasonPlacedLoad || d.Home != nil {
+		t.Errorf("%+v", d)
+	}
+	if n := destinations(RoutingKeys{Handshake: true, Login: pinnedTo(cs[0])}, cs...)[cs[0]]; n != 100 {
+		t.Errorf("%d of 100 follow the pin", n)
+	}
+}
+
+func FuzzRouteLogin(f *testing.F) {
+	f.Add("abcdefghABCDEFGHIJKLMNOPQR", "x.java-1", "", uint8(0))
+	f.Fuzz(func(t *testing.T, pin, routeCookie, cookie string, bits uint8) {
+		cs := append(listedOnly(2), withoutPages(1)...)
+		cs[0].label = "java-1"
+		cs[0].state.Store(uint32(lifecycle.Down))
+		r := &RoutingKeys{Kind: KindPage, Cookie: cookie, Browser: bits&1 != 0, Login: Login{pin, routeCookie, bits&2 != 0}}
+		if d := route(r, testSnapshot(cs...), testOptions(uint64(bits))); d.Comet != cs[1] {
+			t.Errorf("%+v", d)
+		}
+	})
+}

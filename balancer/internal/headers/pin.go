@@ -1,0 +1,73 @@
+package headers
+
+import (
+	"bytes"
+
+	"github.com/valyala/fasthttp"
+)
+
+// This file reads what decides whether an answer may tie its browser to a server.
+
+// AcceptsHTML reports whether a request asks for a document. Java's HttpURLConnection says so by default, and is left out.
+func AcceptsHTML(h *fasthttp.RequestHeader) bool {
+	return bytes.Contains(h.Peek(fasthttp.HeaderAccept), []byte("text/html")) && !bytes.HasPrefix(h.UserAgent(), []byte("Java/"))
+}
+
+// PostsFromOwnPage reports whether a request is a POST by a page of the same host, such as a script's login.
+func PostsFromOwnPage(h *fasthttp.RequestHeader) bool {
+	_, host, found := bytes.Cut(h.Peek(fasthttp.HeaderOrigin), []byte("://"))
+	return found && h.IsPost() && bytes.EqualFold(host, h.Host())
+}
+
+// IsCrossSite reports whether another site has caused the request, so that the browser may have withheld its cookies.
+func IsCrossSite(h *fasthttp.RequestHeader) bool {
+	return string(h.Peek("Sec-Fetch-Site")) == "cross-site"
+}
+
+// SetsCookie reports whether an answer sets a cookie with another name than except.
+func SetsCookie(h *fasthttp.ResponseHeader, except string) bool {
+	for name := range h.Cookies() {
+		if string(name) != except {
+			return true
+		}
+	}
+	return false
+}
+
+// IsPrivate reports whether an answer forbids shared caches to keep it (RFC 9111, 3).
+func IsPrivate(h *fasthttp.ResponseHeader) bool {
+	control := h.PeekAll(fasthttp.HeaderCacheControl)
+	return containsToken(control, []byte("private")) || containsToken(control, []byte("no-store"))
+}
+
+// InvitesCaching reports whether an answer has a lifetime or a validator, as static files do. Expires does not count if
+// it lies at the beginning of time, where servlet containers put it when they set a cookie.
+func InvitesCaching(h *fasthttp.ResponseHeader) bool {
+	for _, list := range h.PeekAll(fasthttp.HeaderCacheControl) {
+		for d := range bytes.SplitSeq(bytes.ToLower(list), []byte{','}) {
+			switch name, value, _ := bytes.Cut(bytes.TrimSpace(d), []byte{'='}); string(name) {
+			case "public", "max-age", "s-maxage":
+				if string(value) != "0" {
+					return true
+				}
+			}
+		}
+	}
+	expires, err := fasthttp.ParseHTTPDate(h.Peek(fasthttp.HeaderExpires))
+	return err == nil && expires.Year() > 1970 || len(h.Peek(fasthttp.HeaderETag)) > 0 || len(h.Peek(fasthttp.HeaderLastModified)) > 0
+}
+
+// MakePrivate keeps shared caches from storing an answer. What it says to the browser's own cache stays.
+func MakePrivate(h *fasthttp.ResponseHeader) {
+	control := []byte("private")
+	for _, list := range h.PeekAll(fasthttp.HeaderCacheControl) {
+		for d := range bytes.SplitSeq(list, []byte{','}) {
+			d = bytes.TrimSpace(d)
+			if name, _, _ := bytes.Cut(d, []byte{'='}); !bytes.EqualFold(name, []byte("public")) && !bytes.EqualFold(name, []byte("s-maxage")) {
+				control = append(append(control, ", "...), d...)
+			}
+		}
+	}
+	h.Del(fasthttp.HeaderCacheControl)
+	h.SetBytesV(fasthttp.HeaderCacheControl, control)
+}
