@@ -3,6 +3,7 @@ package balancer
 import (
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 )
@@ -26,17 +27,19 @@ type attempt struct {
 // run returns a nil failure if the comet's answer was relayed. Otherwise the verdict says what to do
 // next.
 func (a *attempt) run() (verdict, *upstream.Failure) {
+	if a.rq.Handshake {
+		a.b.noteHandshake(a.b.identifyClient(a.rq), a.Comet, arrival.Asked)
+	}
 	if fail := a.enter(); fail != nil {
 		return a.judge(fail, time.Time{}), fail
 	}
-	a.Comet.Load.Begin()
-	end := a.ending()
+	end := a.beginLoad()
 	a.prepare(nil)
 	for fresh := a.rq.out.Alone; ; fresh = true {
 		began, w, fail := a.send(fresh)
 		if fail == nil {
 			if a.rq.rec.kind == recordPoll && a.Reason != ReasonDraining { // else the answer tells whose client it is
-				notePoll(a.Comet)
+				a.b.notePoll(a.Comet)
 			}
 			a.b.fleet.Answered(a.Comet)
 			if fail = a.pass(w, a.Decision, end); fail == nil {
@@ -80,11 +83,19 @@ func (a *attempt) enter() (fail *upstream.Failure) {
 	return fail
 }
 
-// ending returns a function that releases the permit. A tunnel keeps the function until it closes, so the
-// function must not reference the request.
-func (a *attempt) ending() (end func()) {
+// beginLoad counts the request in its comet's load, and returns a function that ends this and releases the permit. A tunnel
+// keeps the function until it closes, so the function must not reference the request.
+func (a *attempt) beginLoad() (end func()) {
 	load, room := a.Comet.Load, a.room
+	upload := a.rq.Kind == fleet.KindPage && (a.rq.body != nil || len(a.rq.out.Body) > 0)
+	load.Begin()
+	if upload {
+		load.Uploads.Add(1)
+	}
 	return func() {
+		if upload {
+			load.Uploads.Add(-1)
+		}
 		load.Done()
 		room.leave()
 	}

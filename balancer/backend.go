@@ -55,6 +55,11 @@ func (to *backend) refuses() bool {
 // backendOf returns the backend of a comet in the fleet.
 func backendOf(c *fleet.Comet) *backend { return c.Backend.(*backend) }
 
+// sharesSessions reports whether other servers can go on with the sessions of c. Halley's comets cannot.
+func (b *Balancer) sharesSessions(c *fleet.Comet) bool {
+	return b.conf().Routing.SharedSessions && !c.Gossips
+}
+
 // connect creates a comet's backend, without dialling. It inherits the connections of old, the
 // predecessor at the same address, but closes the idle ones if only one of the two uses TLS or their
 // certificate names differ.

@@ -2,10 +2,12 @@ package balancer
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
@@ -26,7 +28,7 @@ const (
 	drainForce = 2 * time.Second
 )
 
-// drain moves the clients of one comet to others, at a bounded rate and within a deadline. Meanwhile the
+// drain moves the clients of one comet to others, at their pace (drainpace.go) and within a deadline. Meanwhile the
 // fleet gives the comet no new sessions. Polls take turns as they arrive (drainpoll.go), and tunnels are
 // closed one by one.
 //
@@ -37,7 +39,10 @@ type drain struct {
 	comet       *fleet.Comet
 	began       time.Time
 	deadline    time.Time
-	limit       *rate.Limiter       // the turns of polls; see turn
+	limit       *rate.Limiter // the highest rate; see turn
+	floor       *rate.Limiter // the lowest; see updateFloor
+	arrivals    *arrival.Move
+	keeps       bool                // nobody is moved: the drain only waits for the clients to go
 	disconnects deferredDisconnects // has a lock of its own
 
 	// Safe for any goroutine.
@@ -46,53 +51,22 @@ type drain struct {
 	polls   atomic.Int64 // clients moved by their poll
 	tunnels atomic.Int64 // tunnels closed
 	forced  atomic.Int64 // the subset of polls that may miss queued messages
-	done    atomic.Bool  // no active client is left
+	done    atomic.Bool  // no active client is left, and none is under way
 }
 
 // newDrain creates a drain for c. sessions is an estimate of its session count.
-func newDrain(c *fleet.Comet, cfg *Config, sessions int64) *drain {
+func newDrain(c *fleet.Comet, cfg *Config, sessions int64, arrivals *arrival.Move) *drain {
 	now := time.Now()
 	perSecond := drainRate(cfg, sessions)
 	return &drain{
 		comet: c, began: now, deadline: now.Add(cfg.DrainTime),
-		limit: rate.NewLimiter(rate.Limit(perSecond), 1+int(perSecond/20)),
+		limit: rate.NewLimiter(rate.Limit(perSecond), 1+int(perSecond/20)), floor: rate.NewLimiter(0, 0), arrivals: arrivals,
 	}
 }
 
-// drainRate returns how many clients to move per second: the configured rate, or more if needed to finish
-// in time.
-func drainRate(cfg *Config, sessions int64) float64 {
-	configured := cfg.DrainRate
-	if configured == 0 {
-		configured = cfg.HandshakeRate
-	}
-	return max(float64(configured), float64(sessions)/(drainShare*cfg.DrainTime.Seconds()))
-}
-
-// turn takes a turn for a poll, if one is left.
-func (dr *drain) turn() bool {
-	for n := dr.unused.Load(); n > 0; n = dr.unused.Load() {
-		if dr.unused.CompareAndSwap(n, n-1) {
-			return true
-		}
-	}
-	return dr.limit.Allow()
-}
-
-// giveBack returns a wasted turn: routing by address also brings in clients that were already moved. At
-// most one burst of returned turns is kept.
-func (dr *drain) giveBack() {
-	if dr.unused.Add(1) > int64(dr.limit.Burst()) {
-		dr.unused.Add(-1)
-	}
-}
-
-// leave detaches dr from a comet that has stopped draining. If the comet is already draining again, the
-// new runDrain may have seen dr and given up, so dr carries on and leave returns false.
-func (dr *drain) leave() (left bool) {
-	c := dr.comet
-	backendOf(c).drain.Store(nil)
-	return !c.Is(lifecycle.Draining) || !backendOf(c).drain.CompareAndSwap(nil, dr)
+// applies reports whether the comet still drains in this way.
+func (dr *drain) applies() bool {
+	return dr.comet.Is(lifecycle.Draining) && dr.comet.Keeps() == dr.keeps
 }
 
 // late reports whether the deadline is near or past, so that clients must be moved without waiting.
@@ -115,10 +89,16 @@ func (dr *drain) left() (polls, tunnels int64) {
 	return dr.comet.Load.Held.Load(), int64(backendOf(dr.comet).tunnels.Len())
 }
 
-// notePoll records that c has answered a poll. If c drains, the drain waits for that client's next poll.
-func notePoll(c *fleet.Comet) {
-	if dr := backendOf(c.Current()).drain.Load(); dr != nil {
-		dr.polled.Store(time.Now().UnixNano())
+// notePoll records that c has answered a poll. If c drains, the drain waits for that client's next poll. A shared session
+// has moved with this answer, since that poll goes to another server.
+func (b *Balancer) notePoll(c *fleet.Comet) {
+	dr := backendOf(c.Current()).drain.Load()
+	if dr == nil {
+		return
+	}
+	dr.polled.Store(time.Now().UnixNano())
+	if !dr.keeps && b.sharesSessions(c) && b.fleet.Snapshot().Takers() > 0 {
+		b.moved(dr, false)
 	}
 }
 
@@ -138,7 +118,13 @@ type DrainStatus struct {
 	Tunnels int64 `json:"tunnels"`
 	// Forced counts the polls among them that were cut off, so that their clients may miss a message.
 	Forced int64 `json:"forced"`
-	// Done reports whether no poll and no WebSocket is left.
+	// Denied counts the moved clients whose next handshake was refused for good, as when only this comet has their login.
+	Denied int `json:"denied"`
+	// Uploads counts the requests with a body, other than Bayeux messages, that the comet has not finished.
+	Uploads int64 `json:"uploads"`
+	// Keep reports whether the clients stay; see [Balancer.DrainKeepingClients].
+	Keep bool `json:"keep,omitempty"`
+	// Done reports whether no poll, WebSocket or upload is left, and no moved client waits for its new session.
 	Done bool `json:"done"`
 }
 
@@ -146,9 +132,11 @@ func (dr *drain) status() *DrainStatus {
 	if dr == nil {
 		return nil
 	}
+	uploads := dr.comet.Load.Uploads.Load()
 	return &DrainStatus{
 		Began: dr.began, Deadline: dr.deadline, Polls: dr.polls.Load(), Tunnels: dr.tunnels.Load(),
-		Forced: dr.forced.Load(), Done: dr.done.Load(),
+		Forced: dr.forced.Load(), Denied: dr.arrivals.Progress().Denied, Uploads: uploads, Keep: dr.keeps,
+		Done: dr.done.Load() && uploads == 0 && dr.keeps == dr.comet.Keeps(),
 	}
 }
 
@@ -159,6 +147,7 @@ type drains struct {
 	// watched counts those and a rebalancing. While it is 0, the fast path need not look at either.
 	watched    atomic.Int64
 	rebalancer rebalancer
+	arrivals   arrival.Tracker
 
 	mu sync.Mutex
 	// Guarded by mu.
@@ -208,60 +197,74 @@ func (b *Balancer) runDrains(ctx context.Context) {
 	}
 }
 
-// runDrain empties one comet, until the comet stops draining or is down or gone. It keeps running after
-// the last client has left, in case another arrives.
+// runDrain drains one comet, until the comet stops draining or is down or gone. It begins anew if the kind of drain
+// changes, or if another has begun meanwhile, whose runDrain may have seen this one and given up.
 func (b *Balancer) runDrain(ctx context.Context, c *fleet.Comet) {
-	ctx, cancel := context.WithCancel(ctx)
-	dr := newDrain(c, b.conf(), c.Load.Known())
-	if !backendOf(c).drain.CompareAndSwap(nil, dr) {
-		cancel()
-		return // it drains already
+	for c.Is(lifecycle.Draining) && ctx.Err() == nil {
+		dr := newDrain(c, b.conf(), c.Load.Known(), b.drains.arrivals.NewMove())
+		dr.keeps = c.Keeps()
+		if !backendOf(c).drain.CompareAndSwap(nil, dr) {
+			return // it drains already
+		}
+		b.emptyComet(ctx, dr)
 	}
+}
+
+// emptyComet carries out a drain for as long as it applies, also after the last client has left, in case another arrives.
+func (b *Balancer) emptyComet(ctx context.Context, dr *drain) {
+	ctx, cancel := context.WithCancel(ctx)
+	c := dr.comet
 	b.drains.active.Add(1)
 	b.drains.watched.Add(1)
 	var closing sync.WaitGroup
 	defer func() {
+		c.NoteEmptied(false)
+		backendOf(c).drain.Store(nil)
 		b.drains.active.Add(-1)
 		b.drains.watched.Add(-1)
+		dr.arrivals.Close()
 		cancel()
 		closing.Wait()
 	}()
 	polls, tunnels := dr.left()
 	b.log.Info("draining", zap.String("comet", c.Name), zap.Int64("polls", polls), zap.Int64("tunnels", tunnels),
-		zap.Int("per_second", int(dr.limit.Limit())), zap.Duration("within", dr.deadline.Sub(dr.began)))
-	closing.Go(func() { b.closeTunnels(ctx, dr) })
-	closing.Go(func() { b.disconnectMoved(ctx, dr) })
-	tick := time.NewTicker(drainLook)
-	defer tick.Stop()
-	broken := false
-	for {
-		select {
-		case <-ctx.Done():
+		zap.Int("per_second", int(dr.limit.Limit())), zap.Duration("within", dr.deadline.Sub(dr.began)), zap.Bool("keep", dr.keeps))
+	if !dr.keeps {
+		closing.Go(func() { b.closeTunnels(ctx, dr) })
+		closing.Go(func() { b.disconnectMoved(ctx, dr) })
+	}
+	for broken, warned := false, false; pause(ctx); {
+		if !dr.applies() {
+			b.drainEnds(dr, "draining ended")
 			return
-		case now := <-tick.C:
-			if !c.Is(lifecycle.Draining) && dr.leave() {
-				b.drainEnds(dr, "draining ended")
-				return
-			}
-			if !broken && dr.late(now) && b.fleet.Snapshot().Takers() > 0 {
-				broken = true
-				backendOf(c).up.LetGo()
-				b.fast.letGo(backendOf(c).up)
-			}
-			if quiet := dr.quiet(now); quiet != dr.done.Load() {
-				dr.done.Store(quiet)
-				if quiet {
-					b.drainEnds(dr, "drained")
-				}
-			}
+		}
+		now, moved := time.Now(), dr.arrivals.Advance()
+		dr.updateFloor(now)
+		if !warned && moved.Denied > 0 {
+			warned = true
+			b.log.Warn("moved clients are denied a new session; if only this comet has their logins, use drain --keep", zap.String("comet", c.Name))
+		}
+		if !broken && !dr.keeps && dr.late(now) && b.fleet.Snapshot().Takers() > 0 {
+			broken = true
+			backendOf(c).up.LetGo()
+			b.fast.letGo(backendOf(c).up)
+		}
+		done := dr.quiet(now) && moved.UnderWay == 0
+		if !dr.keeps && (done || broken) {
+			c.NoteEmptied(true)
+		}
+		if was := dr.done.Swap(done); done && !was {
+			b.drainEnds(dr, "drained")
 		}
 	}
 }
 
 func (b *Balancer) drainEnds(dr *drain, what string) {
 	polls, tunnels := dr.left()
-	b.log.Info(what, zap.String("comet", dr.comet.Name), zap.Int64("polls", dr.polls.Load()), zap.Int64("tunnels", dr.tunnels.Load()),
-		zap.Int64("forced", dr.forced.Load()), zap.Int64("polls_left", polls), zap.Int64("tunnels_left", tunnels),
+	s := dr.status()
+	b.log.Info(what, zap.String("comet", dr.comet.Name), zap.Int64("polls", s.Polls), zap.Int64("tunnels", s.Tunnels),
+		zap.Int64("forced", s.Forced), zap.Int("denied", s.Denied),
+		zap.Int64("polls_left", polls), zap.Int64("tunnels_left", tunnels), zap.Int64("uploads_left", s.Uploads),
 		zap.Stringer("state", dr.comet.State()), zap.Duration("after", time.Since(dr.began)))
 }
 
@@ -269,20 +272,27 @@ func (b *Balancer) drainEnds(dr *drain, what string) {
 // take their clients. Until drainShare of the time is over, it waits for clients that read slowly or cannot be told yet.
 func (b *Balancer) closeTunnels(ctx context.Context, dr *drain) {
 	set := backendOf(dr.comet).tunnels
-	patience := dr.began.Add(time.Duration(drainShare * float64(dr.deadline.Sub(dr.began))))
-	tick := time.NewTicker(drainLook)
-	defer tick.Stop()
-	for ctx.Err() == nil {
-		switch n, now := set.Len(), time.Now(); {
-		case n == 0 || b.fleet.Snapshot().Takers() == 0:
-		case now.Before(patience):
-			set.AskOver(ctx, tunnel.Draining, dr.window(n, now), dr.canTell)
-		default:
-			set.CloseOver(ctx, tunnel.Draining, dr.window(n, now), 0) // its clients subscribe in new sessions
+	for sleep(ctx, drainLook/2) {
+		if set.Len() == 0 || b.fleet.Snapshot().Takers() == 0 {
+			continue
 		}
-		select {
-		case <-ctx.Done():
-		case <-tick.C:
+		unasked := slices.DeleteFunc(set.All(), func(t tunnel.Ending) bool { return t.Asked() != tunnel.None })
+		if now := time.Now(); !now.Before(dr.lastTurn()) {
+			for _, t := range unasked {
+				ownerOfTunnel(t).noteDeparture(dr)
+			}
+			set.CloseOver(ctx, tunnel.Draining, dr.window(set.Len(), now), 0) // its clients subscribe in new sessions
+			continue
+		}
+		for _, t := range unasked {
+			if !dr.canTell(t) {
+				continue
+			}
+			if !dr.hasRoom() || !dr.turn() {
+				break
+			}
+			ownerOfTunnel(t).noteDeparture(dr)
+			t.Ask(tunnel.Draining)
 		}
 	}
 }

@@ -28,6 +28,16 @@ var (
 // or tag. Drain fails with [ErrLastComet] if no other comet accepts new sessions. With force it succeeds, but moves no
 // clients until another comet accepts new sessions.
 func (b *Balancer) Drain(name string, force bool) error {
+	return b.beginDrain(name, force, fleet.MoveClients)
+}
+
+// DrainKeepingClients is like [Balancer.Drain], but moves nobody: the comet gets no new users, and keeps the pages and
+// sessions of those that it has. A later call of either method replaces the earlier.
+func (b *Balancer) DrainKeepingClients(name string, force bool) error {
+	return b.beginDrain(name, force, fleet.KeepClients)
+}
+
+func (b *Balancer) beginDrain(name string, force bool, mode fleet.DrainMode) error {
 	called := name
 	name, err := b.cometName(called)
 	if err != nil {
@@ -47,7 +57,7 @@ func (b *Balancer) Drain(name string, force bool) error {
 	case !others && !force:
 		return fmt.Errorf("drain %q: %w", name, ErrLastComet)
 	}
-	if err := b.fleet.Drain(name, fleet.MoveClients); err != nil {
+	if err := b.fleet.Drain(name, mode); err != nil {
 		return fmt.Errorf("drain %q: %w", called, noSuchComet(b.Comets())) // the comet has just been removed
 	}
 	return nil

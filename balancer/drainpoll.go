@@ -54,7 +54,7 @@ func (b *Balancer) passWhole(rq *request, w *upstream.Conn, d fleet.Decision, en
 		return &upstream.Failure{Stage: upstream.UnknownSession, Err: errStranger}
 	}
 	if rq.rec.kind == recordPoll && d.Reason == ReasonDraining {
-		notePoll(d.Comet)
+		b.notePoll(d.Comet)
 	}
 	switch {
 	case rq.migration != nil:
@@ -78,6 +78,11 @@ func (b *Balancer) move(rq *request, d fleet.Decision) {
 	switch {
 	case reply == nil:
 		return
+	case b.sharesSessions(d.Comet):
+		if t.round != nil && b.sendOn(rq, reply, d.Reason) { // a drain needs no new cookie
+			b.moved(t.drain, false)
+		}
+		return
 	case !reply.Successful:
 		if a, ok := bayeux.ParseAdvice(reply.Advice); ok && a.Reconnect == bayeux.ReconnectHandshake {
 			b.moved(t.drain, false) // by the comet itself
@@ -85,9 +90,12 @@ func (b *Balancer) move(rq *request, d fleet.Decision) {
 		return
 	case t.acks && !bare && !t.last:
 		return // wait for the next connect to acknowledge these messages
+	case !t.last && !t.drain.hasRoom():
+		return // others have gone since it got its turn
 	case t.round != nil && !b.sendOn(rq, reply, d.Reason):
 		return
 	}
+	t.drain.noteDeparture(b.identifyClient(rq))
 	connect := rq.connect()
 	b.disconnectLater(rq, d, connect.ClientID)
 	lost := sessionLost(connect)
@@ -135,8 +143,12 @@ func connectReply(replies []bayeux.Message) (reply *bayeux.Message, bare bool) {
 
 // forceMove answers a poll that is broken off at the end of a drain and cannot be sent
 // again, because of what else is in its batch.
-func (b *Balancer) forceMove(c *fleet.Comet) *outcome {
+func (b *Balancer) forceMove(rq *request, c *fleet.Comet) *outcome {
+	if b.sharesSessions(c) {
+		return &outcome{why: ReasonDrained, reply: goOn}
+	}
 	if dr := backendOf(c.Current()).drain.Load(); dr != nil {
+		dr.noteDeparture(b.identifyClient(rq))
 		b.moved(dr, true)
 	}
 	unsure := refusal(bayeux.ErrorCometLost)

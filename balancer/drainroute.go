@@ -16,7 +16,7 @@ func (b *Balancer) formerly(rq *request, d fleet.Decision) (fleet.Decision, bool
 	if d.Reason != ReasonIP || rq.stranger || b.drains.active.Load() == 0 {
 		return d, false
 	}
-	emptying := func(c *fleet.Comet) bool { return backendOf(c).emptying() }
+	emptying := func(c *fleet.Comet) bool { return backendOf(c).emptying() && !b.sharesSessions(c) }
 	c := b.fleet.Formerly(rq.IP, emptying)
 	if c == nil || !emptying(c) {
 		return d, false
@@ -27,7 +27,7 @@ func (b *Balancer) formerly(rq *request, d fleet.Decision) (fleet.Decision, bool
 // mayMove reports whether a request must leave the fast path, because its client may be moved or may have been. It also
 // counts a poll for a rebalancing.
 func (b *Balancer) mayMove(rq *request, d fleet.Decision) bool {
-	if b.drains.active.Load() > 0 && (d.Reason == ReasonIP || rq.out.Held && backendOf(d.Comet.Current()).drain.Load() != nil) {
+	if b.drains.active.Load() > 0 && (d.Reason == ReasonIP || rq.out.Held && backendOf(d.Comet.Current()).drain.Load() != nil && !d.Comet.Keeps()) {
 		return true
 	}
 	if !rq.out.Held {
@@ -57,7 +57,7 @@ func disowns(answer []byte) (unknown bool) {
 	return unknown
 }
 
-// emptying tells whether clients are being moved from the comet.
+// emptying tells whether the comet drains, and still has clients.
 func (to *backend) emptying() bool {
 	dr := to.drain.Load()
 	return dr != nil && !dr.done.Load()

@@ -28,7 +28,7 @@ func TestDrainRates(t *testing.T) {
 			t.Errorf("%+v: %v", c, got)
 		}
 		// In a moment no more than what comes in a twentieth of a second.
-		if got := newDrain(nil, &cfg, c.sessions).limit; float64(got.Limit()) != c.want || got.Burst() != 1+int(c.want)/20 {
+		if got := newDrain(nil, &cfg, c.sessions, nil).limit; float64(got.Limit()) != c.want || got.Burst() != 1+int(c.want)/20 {
 			t.Errorf("%+v: %v a second, %d at once", c, got.Limit(), got.Burst())
 		}
 	}

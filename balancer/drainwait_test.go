@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/fasthttp/websocket"
-	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 )
 
 // While no comet takes clients nothing is broken off, also when the time is over: polls
@@ -108,31 +107,6 @@ func TestDrainBegunTwice(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.until("nobody drains any more", func() bool { return to.drain.Load() == nil && b.drains.active.Load() == 0 })
-}
-
-// A drain that ends while its comet begins to drain again goes on: who was to begin found
-// it there still.
-func TestDrainBegunAtAnEnd(t *testing.T) {
-	a := newFakeComet(t, "a", ok)
-	cfg := quick()
-	cfg.CheckInterval = time.Hour // it says no more than what is said of it here
-	b := run(t, cfg, gossipOf(a))
-	c := b.comet(a)
-	b.untilState(a, lifecycle.Healthy)
-	leaves := func(want bool) {
-		t.Helper()
-		dr := &drain{comet: c}
-		backendOf(c).drain.Store(dr)
-		if got := dr.leave(); got != want || (backendOf(c).drain.Load() == nil) != want {
-			t.Errorf("%s: left %v, nobody drains it: %v", c.State(), got, backendOf(c).drain.Load() == nil)
-		}
-	}
-	leaves(true)
-	b.fleet.Denied(c, true)
-	leaves(false)
-	a.kill()
-	b.fleet.Refused(c)
-	leaves(true)
 }
 
 // The rate goes by the sessions that the comet has, as it says, or as many as this

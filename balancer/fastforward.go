@@ -143,7 +143,7 @@ func (c *fastConn) Answered(a upstream.Answer, answer []byte) {
 	}
 	watched := c.kind == recordPoll && l.b.drains.watched.Load() > 0
 	if watched {
-		notePoll(c.comet)
+		l.b.notePoll(c.comet)
 	}
 	c.count(-1)
 	c.room.leave()

@@ -133,7 +133,7 @@ func (b *Balancer) outcomeOf(rq *request, v verdict, fail *upstream.Failure, c *
 	case denied:
 		return &outcome{why: ReasonDenied, reply: refusal(bayeux.ErrorHandshakeDenied), later: true}
 	case moved:
-		return b.forceMove(c)
+		return b.forceMove(rq, c)
 	case moveOn:
 		return &outcome{why: ReasonStopping, reply: goOn}
 	default:

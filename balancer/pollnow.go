@@ -39,12 +39,12 @@ func (b *Balancer) takeTurn(rq *request, d fleet.Decision) {
 	if d.Reason != ReasonDraining { // otherwise the session may not belong to this comet
 		dr.polled.Store(now.UnixNano())
 	}
-	if b.fleet.Snapshot().Takers() == 0 {
-		return // there is nowhere to go
+	if dr.keeps || b.fleet.Snapshot().Takers() == 0 {
+		return // it stays, or there is nowhere to go
 	}
 	connect := rq.connect()
 	late := m.round == nil && dr.late(now) // a rebalancing forces nobody
-	if m.round.blocked() || !late && !dr.turn() {
+	if m.round.blocked() || !late && (!dr.hasRoom() || !dr.turn()) {
 		rq.hurry(connect, deniedLeast+rand.N(deniedMost-deniedLeast))
 		return
 	}

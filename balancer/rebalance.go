@@ -33,6 +33,10 @@ type RebalanceStatus struct {
 	// Unmovable counts the clients on comets with more than their share that cannot be moved: those that are routed by
 	// address, and those that share the cookie by which they are routed.
 	Unmovable int `json:"unmovable"`
+	// Denied counts the moved clients whose next handshake was refused for good. If most are, the rebalancing is Stopped,
+	// and no automatic one begins until [Balancer.Rebalance] is called.
+	Denied  int  `json:"denied"`
+	Stopped bool `json:"stopped,omitempty"`
 	// Even reports whether each comet had its share of this balancer's clients, within a tenth, at the last count.
 	Even bool `json:"even"`
 }
@@ -112,7 +116,7 @@ func (b *Balancer) standings() (all []standing, draining bool) {
 			state = lifecycle.Healthy // a comet at its limit goes back and forth between the two
 		}
 		all = append(all, standing{c, state, c.Weight(), c.Backup(), c.DownAt()})
-		draining = draining || state == lifecycle.Draining && (backendOf(c).emptying() || roughClients(c) > 0)
+		draining = draining || state == lifecycle.Draining && !c.Keeps() && (backendOf(c).emptying() || roughClients(c) > 0)
 	}
 	return all, draining
 }
@@ -192,8 +196,8 @@ func (b *Balancer) runRebalancer(ctx context.Context) {
 			b.rebalance(ctx, *b.Rebalancing())
 			watch = loadWatch{}
 		case <-tick.C: // its time may be from before a rebalancing
-			switch now, after := time.Now(), b.conf().RebalanceAfter; {
-			case after == 0:
+			switch now, after, last := time.Now(), b.conf().RebalanceAfter, b.Rebalancing(); {
+			case after == 0, last != nil && last.Stopped:
 				watch = loadWatch{}
 			case watch.uneven(b, now, after):
 				// Clients that come back, or cannot be moved, are not to be troubled again and again.

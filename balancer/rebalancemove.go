@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/dialogue"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
@@ -62,12 +63,12 @@ type ticket struct {
 	issued  time.Time
 }
 
-func (b *Balancer) newRound(comets []*fleet.Comet, loads []spread.Load, plan spread.Plan, budget int) *round {
+func (b *Balancer) newRound(comets []*fleet.Comet, loads []spread.Load, plan spread.Plan, budget int, arrivals *arrival.Move) *round {
 	ro := &round{fleet: b.fleet, budget: budget}
 	for i, c := range comets {
 		switch n := plan[i]; {
 		case n < 0:
-			ro.sources = append(ro.sources, &source{drain: newDrain(c, b.conf(), int64(-n)), tunnels: backendOf(c).tunnels.All(), left: -n})
+			ro.sources = append(ro.sources, &source{drain: newDrain(c, b.conf(), int64(-n), arrivals), tunnels: backendOf(c).tunnels.All(), left: -n})
 		case n > 0:
 			ro.targets = append(ro.targets, &target{comet: c, load: loads[i], quota: n})
 		}
@@ -155,13 +156,14 @@ func (ro *round) askTunnels(s *source, n *census) {
 		if !o.bayeux || o.fixed.Load() || t.Asked() != tunnel.None || !s.drain.canTell(t) || !backendOf(c).tunnels.Has(t) {
 			continue
 		}
-		if !s.drain.turn() {
+		if !s.drain.hasRoom() || !s.drain.turn() {
 			return
 		}
 		if ro.issue(s, ticket{talk: o.talk, browser: o.browser}) == nil {
 			s.drain.giveBack()
 			return
 		}
+		o.noteDeparture(s.drain)
 		t.Ask(tunnel.Draining)
 	}
 	if all, fixed := n.pollers(c); all == fixed {
@@ -198,7 +200,7 @@ func (b *Balancer) sendOn(rq *request, reply *bayeux.Message, why Reason) bool {
 // steer redirects a request that begins a session, if its client has a ticket.
 func (b *Balancer) steer(rq *request, d fleet.Decision) fleet.Decision {
 	ro, s := b.drains.rebalancer.round.Load(), rq.waits.socket
-	if ro == nil || d.Comet == nil || rq.Kind != fleet.KindBayeux || !rq.Handshake && !rq.Upgrade || s != nil && !rq.Anew {
+	if ro == nil || d.Comet == nil || rq.Kind != fleet.KindBayeux || !rq.Handshake && !rq.Upgrade || s != nil && !rq.Anew && !s.resumes {
 		return d
 	}
 	browser := keyOf(b.fleet.Browser(rq.Cookie))

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/spread"
 	"go.uber.org/zap"
@@ -19,6 +20,7 @@ const maxRounds = 5
 type rebalancing struct {
 	b         *Balancer
 	census    *census
+	arrivals  *arrival.Move
 	status    RebalanceStatus
 	shown     bool       // an automatic one is not until it has something to do
 	standings []standing // at the latest count
@@ -29,11 +31,12 @@ type rebalancing struct {
 // rebalance runs a rebalancing to its end, and reports whether the load is even then.
 func (b *Balancer) rebalance(ctx context.Context, status RebalanceStatus) (even bool) {
 	rb := &b.drains.rebalancer
-	r := &rebalancing{b: b, census: newCensus(), status: status, shown: !status.Automatic}
+	r := &rebalancing{b: b, census: newCensus(), arrivals: b.drains.arrivals.NewMove(), status: status, shown: !status.Automatic}
 	rb.census.Store(r.census)
 	b.drains.watched.Add(1)
 	ctx, cancel := context.WithCancel(ctx)
 	r.run(ctx)
+	r.arrivals.Close()
 	b.drains.watched.Add(-1)
 	rb.census.Store(nil)
 	cancel()
@@ -45,7 +48,10 @@ func (b *Balancer) rebalance(ctx context.Context, status RebalanceStatus) (even 
 		if !s.Even {
 			what = "the load is still uneven"
 		}
-		b.log.Info(what, zap.Int("moved", s.Moved), zap.Int("unmovable", s.Unmovable), zap.Duration("after", s.Ended.Sub(s.Began).Round(time.Second)))
+		if s.Stopped {
+			b.log.Warn("rebalancing stopped: most moved clients are denied a new session; does only one comet have each login?")
+		}
+		b.log.Info(what, zap.Int("moved", s.Moved), zap.Int("denied", s.Denied), zap.Int("unmovable", s.Unmovable), zap.Duration("after", s.Ended.Sub(s.Began).Round(time.Second)))
 	}
 	return r.status.Even
 }
@@ -63,14 +69,15 @@ func (r *rebalancing) run(ctx context.Context) {
 		if !slices.Equal(before, r.standings) {
 			r.budget = plan.Moves() + plan.Moves()/5
 		}
-		if r.status.Even || r.status.Automatic && !r.shown && r.status.Left < fewestMoves {
+		r.checkArrivals()
+		if r.status.Even || r.status.Stopped || r.status.Automatic && !r.shown && r.status.Left < fewestMoves {
 			return
 		}
 		if r.shown = b.drains.rebalancer.report(r.status); !r.shown || rounds == maxRounds || r.budget == 0 || !plan.Worthwhile(loads) {
 			return
 		}
 		b.log.Info("rebalancing", zap.Int("clients", min(plan.Moves(), r.budget)), zap.Bool("automatic", r.status.Automatic))
-		r.move(ctx, b.newRound(comets, loads, plan, r.budget))
+		r.move(ctx, b.newRound(comets, loads, plan, r.budget, r.arrivals))
 	}
 }
 
@@ -124,7 +131,8 @@ func (r *rebalancing) move(ctx context.Context, ro *round) {
 	deadline, before := time.Now().Add(b.conf().DrainTime), r.status.Moved
 	for over := false; !over; {
 		standings, draining := b.standings()
-		if draining || !slices.Equal(standings, r.standings) || time.Now().After(deadline) {
+		underWay := r.checkArrivals()
+		if draining || r.status.Stopped || !slices.Equal(standings, r.standings) || time.Now().After(deadline) {
 			ro.stop()
 		}
 		for _, s := range ro.sources {
@@ -133,11 +141,18 @@ func (r *rebalancing) move(ctx context.Context, ro *round) {
 		moved, left, travelling := ro.progress()
 		r.status.Moved, r.status.Left = before+moved, left
 		rb.report(r.status)
-		over = left+travelling == 0 || !pause(ctx)
+		over = left+travelling+underWay == 0 || !pause(ctx)
 	}
 	if r.budget -= r.status.Moved - before; time.Now().After(deadline) {
 		r.budget = 0 // another round would wait for the same clients
 	}
+}
+
+// checkArrivals notes in the status what has become of the moved clients, and returns how many are still under way.
+func (r *rebalancing) checkArrivals() (underWay int) {
+	p := r.arrivals.Advance()
+	r.status.Denied, r.status.Stopped = p.Denied, r.status.Stopped || p.MostlyDenied()
+	return p.UnderWay
 }
 
 // pause waits until it is time to look again. It returns false if ctx has ended.

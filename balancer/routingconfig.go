@@ -38,6 +38,11 @@ type Routing struct {
 	// or ends in a dot and that name. It is read while a browser has no pin of the balancer's, and never set.
 	// [Config.Keys] must include Cookie. Default none.
 	RouteCookie string
+
+	// SharedSessions says that the listed servers keep their sessions in a common store, as Faye does with Redis. When
+	// one dies or drains, its clients then go on at another with the same session. LearnSessions has no effect then.
+	// Default false: they are told to handshake.
+	SharedSessions bool
 }
 
 // maxLearn limits Routing.LearnSessions to about 2 GB.

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/arrival"
+	"github.com/halleycomet/halley/balancer/internal/dialogue"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/sticktable"
 	"github.com/halleycomet/halley/bayeux"
@@ -16,13 +18,15 @@ import (
 // sniffer extracts the new session from the answer to a handshake. It reads the answer as it is relayed,
 // and records the session before the client has received all of it.
 type sniffer struct {
-	young *shortLived
-	ip    netip.Addr        // the client's
-	table *sticktable.Table // nil if the session's comet need not be learnt
-	comet *fleet.Comet
-	jsonp bool
-	seen  []byte
-	lost  bool // the answer is too long to inspect
+	young  *shortLived
+	ip     netip.Addr        // the client's
+	table  *sticktable.Table // nil if the session's comet need not be learnt
+	comet  *fleet.Comet
+	tell   func(arrival.Event) // is told whether the handshake was accepted or denied
+	jsonp  bool
+	seen   []byte
+	lost   bool // the answer is too long to inspect
+	denied bool // it refuses the handshake, without the advice to try again
 }
 
 // snifferOf returns the sniffer for a request to c, or nil if it is not a handshake. The session's comet
@@ -32,6 +36,8 @@ func (b *Balancer) snifferOf(rq *request, c *fleet.Comet) *sniffer {
 		return nil
 	}
 	l := &sniffer{young: b.shortLived, ip: rq.conf.address(rq.IP), comet: c, jsonp: rq.callback != ""}
+	client := b.identifyClient(rq)
+	l.tell = func(e arrival.Event) { b.noteHandshake(client, c, e) }
 	if !c.Gossips && rq.conf.Routing.LearnSessions > 0 && rq.conf.Keys.ClientID {
 		l.table = b.stickTable
 	}
@@ -52,7 +58,13 @@ func (l *sniffer) see(part []byte) {
 
 // end is called at the end of the answer, with its status and how it is encoded.
 func (l *sniffer) end(status int, encoding string) {
-	if l == nil || status != 200 {
+	if l == nil {
+		return
+	}
+	if status != 200 {
+		if asksForLogin(status) {
+			l.tell(arrival.Denied)
+		}
 		return
 	}
 	ids, ok := l.sessions(encoding)
@@ -62,7 +74,11 @@ func (l *sniffer) end(status int, encoding string) {
 		}
 		return
 	}
+	if l.denied {
+		l.tell(arrival.Denied)
+	}
 	for _, id := range ids {
+		l.tell(arrival.Accepted)
 		l.comet.Began(id)
 		l.young.began(l.ip, id, time.Now())
 		if l.table != nil {
@@ -99,8 +115,11 @@ func (l *sniffer) sessions(encoding string) (ids []string, ok bool) {
 		return nil, false
 	}
 	for i := range messages {
-		m := &messages[i]
-		if m.Channel == bayeux.MetaHandshake && m.Successful && m.ClientID != "" {
+		switch m := &messages[i]; {
+		case m.Channel != bayeux.MetaHandshake:
+		case !m.Successful:
+			l.denied = dialogue.IsFinal(m.Advice)
+		case m.ClientID != "":
 			ids = append(ids, strings.Clone(m.ClientID)) // do not retain the whole answer
 		}
 	}

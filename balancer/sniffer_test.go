@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/sticktable"
 )
@@ -42,7 +43,7 @@ func TestLessons(t *testing.T) {
 		{"no clientId", strings.Replace(good, `"x"`, `""`, 1), "", false, 200, 0, 0},
 	} {
 		table, m := newTable(t, 10)
-		l := &sniffer{young: newShortLived(), table: table, comet: &fleet.Comet{NameTag: "tag00001"}, jsonp: c.jsonp}
+		l := &sniffer{young: newShortLived(), table: table, comet: &fleet.Comet{NameTag: "tag00001"}, jsonp: c.jsonp, tell: func(arrival.Event) {}}
 		l.see([]byte(c.answer[:10]))
 		l.see([]byte(c.answer[10:]))
 		l.end(c.status, c.encoding)

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/dialogue"
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
@@ -81,6 +82,8 @@ type tunnelOwner struct {
 	// mayPoll is set while the client uses a session without having sent a handshake or a connect in this tunnel.
 	mayPoll atomic.Bool
 
+	client arrival.Client
+
 	// for a rebalancing
 	browser key
 	fixed   atomic.Bool // its client cannot be sent to a comet of the balancer's choice
@@ -96,13 +99,20 @@ type tunnelOwner struct {
 // ownerOf returns the owner for a new tunnel.
 func (b *Balancer) ownerOf(rq *request, d fleet.Decision, client *clientConn, end func()) *tunnelOwner {
 	o := &tunnelOwner{
-		b: b, comet: d.Comet, passed: backendOf(d.Comet.Current()).counts.passed, end: end,
+		b: b, comet: d.Comet, passed: backendOf(d.Comet.Current()).counts.passed, end: end, client: b.identifyClient(rq),
 		reason: d.Reason, began: rq.rec.began, waited: rq.rec.waited, of: b.describeNow(rq),
 	}
 	if client != nil {
 		o.slot = client.slot.hold()
 	}
 	return o
+}
+
+// noteDeparture tells a drain that the tunnel is about to be closed, if a handshake is to follow.
+func (o *tunnelOwner) noteDeparture(dr *drain) {
+	if o.bayeux && !o.b.sharesSessions(o.comet) {
+		dr.noteDeparture(o.client)
+	}
 }
 
 // Count counts messages.

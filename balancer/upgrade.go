@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
+	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
@@ -22,6 +23,9 @@ func (b *Balancer) passUpgrade(ctx *fasthttp.RequestCtx, rq *request) pass {
 			return &upstream.Failure{Stage: upstream.Answering, Err: fmt.Errorf("read answer to upgrade: %w", err)}
 		}
 		if a.Status != fasthttp.StatusSwitchingProtocols {
+			if rq.Kind == fleet.KindBayeux && asksForLogin(a.Status) {
+				b.noteHandshake(b.identifyClient(rq), d.Comet, arrival.Denied)
+			}
 			fail := relayRest(ctx, w, br, a, head, &rq.conf.Limits, &rq.rec, b.answered(rq, d, end), nil)
 			if fail == nil {
 				rq.from.SetResponseID(ctx)

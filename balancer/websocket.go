@@ -6,6 +6,7 @@ import (
 	"time"
 	"unique"
 
+	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/dialogue"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
@@ -52,6 +53,7 @@ type webSocket struct {
 	settled bool         // the current comet gets the client's messages
 	orphan  bool         // the first message is for a session whose comet is down, or that the balancer has ended
 	used    bool         // it has carried a session, so what its upgrade says may be out of date
+	resumes bool         // the session that it had on its last comet goes on at any other
 	stale   bool         // a handshake was refused after that: the WebSocket is to be closed
 	told    uint8        // how often the client was advised to handshake since it lost its comet
 	sought  uint8        // redirects in a row
@@ -150,7 +152,11 @@ func (s *webSocket) FromClient(p []byte, now time.Time, mayLeave bool) (v tunnel
 	}
 	if s.to = ""; said.First != nil {
 		s.to = s.belongs(said.First)
-		s.owner.mayPoll.Store(!has(said.First, bayeux.MetaHandshake))
+		handshake := has(said.First, bayeux.MetaHandshake)
+		if handshake {
+			s.b.noteHandshake(s.owner.client, s.owner.comet, arrival.Asked)
+		}
+		s.owner.mayPoll.Store(!handshake)
 		if s.owner.mayPoll.Load() && len(said.First) > 0 && scanner.SeemsFayes(&said.First[0]) {
 			s.owner.fixed.Store(true) // it handshakes over HTTP, and is placed by address
 		}
@@ -238,6 +244,9 @@ func (s *webSocket) FromComet(p []byte, mayLeave bool) tunnel.Verdict {
 		return tunnel.Verdict{Leaves: true}
 	}
 	news := s.talk.Heard(p)
+	if news.Refused {
+		s.b.noteHandshake(s.owner.client, s.owner.comet, arrival.Denied)
+	}
 	if news.Refused && s.used && mayLeave {
 		// The token of the upgrade may have expired. On a new WebSocket the client sends a fresh one, or is refused for good.
 		s.stale = true
@@ -245,6 +254,7 @@ func (s *webSocket) FromComet(p []byte, mayLeave bool) tunnel.Verdict {
 	}
 	if news.Began != "" {
 		s.used = true
+		s.b.noteHandshake(s.owner.client, s.owner.comet, arrival.Accepted)
 		s.owner.comet.Began(news.Began)
 		if !s.owner.comet.Gossips {
 			s.b.stickTable.Learn(news.Began, s.owner.comet.NameTag)

@@ -27,7 +27,15 @@ func (s *webSocket) TryMove(why tunnel.End, code wsframe.Code) (last []byte, ok 
 	if s.b.isStopping() || !s.ends(why, code) || !repeats && !s.moving.moves.allow(now) {
 		return nil, false
 	}
-	if last, ok = s.talk.Lost(now, mayBeRead); !ok {
+	reply := mayBeRead
+	s.resumes = s.b.sharesSessions(s.owner.comet)
+	if s.resumes {
+		if s.talk.Subscribing() { // no reply would be true, and Faye's client repeats it on its next WebSocket
+			return nil, false
+		}
+		reply = goOnElsewhere
+	}
+	if last, ok = s.talk.Lost(now, reply); !ok {
 		return nil, false
 	}
 	if repeats {
@@ -138,7 +146,11 @@ func (ls *fastPath) takes(s clientSocket) {
 // answer replies to what the client says while it has no comet. It returns nil for messages that a comet must get.
 func (s *webSocket) answer(messages []bayeux.Message) []byte {
 	facts := scanner.FactsOf(messages)
-	if s.to = s.belongs(messages); s.to != "" || facts.Handshake {
+	s.to = s.belongs(messages)
+	if s.resumes && !facts.Handshake && !s.orphan {
+		s.to = facts.ClientID
+	}
+	if s.to != "" || facts.Handshake {
 		return nil
 	}
 	if has(messages, bayeux.MetaConnect) {
@@ -169,6 +181,14 @@ func mayBeRead(m *bayeux.Message) bayeux.Reply {
 		return lostOnSocket(m)
 	}
 	return bayeux.ReplyTo(m).Fail(bayeux.ErrorCometLost)
+}
+
+// goOnElsewhere is mayBeRead for a session that other servers share. The client's next connect takes it to one of them.
+func goOnElsewhere(m *bayeux.Message) bayeux.Reply {
+	if m.Channel == bayeux.MetaConnect {
+		return goOn(m)
+	}
+	return mayBeRead(m)
 }
 
 // stays answers the messages of a WebSocket for which no comet was found, and parks it until its client sends more.

@@ -45,10 +45,10 @@ func (a *adminOf) comets(ctx context.Context) (comets []balancer.CometStatus, er
 }
 
 // drain starts or ends the drain of a comet and returns its new status.
-func (a *adminOf) drain(ctx context.Context, name, what string, force bool) (comets []balancer.CometStatus, err error) {
+func (a *adminOf) drain(ctx context.Context, name, what string, options url.Values) (comets []balancer.CometStatus, err error) {
 	path := "/comets/" + url.PathEscape(name) + "/" + what
-	if force {
-		path += "?force=true"
+	if len(options) > 0 {
+		path += "?" + options.Encode()
 	}
 	return comets, a.ask(ctx, http.MethodPost, path, &comets)
 }

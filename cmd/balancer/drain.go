@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"time"
 
 	"github.com/halleycomet/halley/balancer"
@@ -24,14 +25,22 @@ func drainCommand() cli.Command {
 		MinArgs: 1,
 		MaxArgs: 1,
 		Declare: func(s *cli.Settings) cli.Action {
-			force, wait := false, false
+			var force, keep, wait bool
 			admin := declareAdmin(s)
 			s.Bool(&force, "force", "Drain the comet even if no other one accepts new sessions. Its clients stay until one does.")
-			s.Bool(&wait, "wait", "Print the progress, and return when no client is left.")
+			s.Bool(&keep, "keep", "Move nobody: the comet gets no new users, and keeps those that it has, with their logins.").NoEnv()
+			s.Bool(&wait, "wait", "Print the progress, and return when no client or upload is left.")
 			return cli.Action{
 				Check: func() error { return admin.check(s) },
 				Run: func(ctx context.Context, call cli.Call) error {
-					comets, err := admin.drain(ctx, call.Args[0], "drain", force)
+					options := url.Values{}
+					if force {
+						options.Set("force", "true")
+					}
+					if keep {
+						options.Set("keep", "true")
+					}
+					comets, err := admin.drain(ctx, call.Args[0], "drain", options)
 					if err != nil {
 						return err
 					}
@@ -58,7 +67,7 @@ func undrainCommand() cli.Command {
 			return cli.Action{
 				Check: func() error { return admin.check(s) },
 				Run: func(ctx context.Context, call cli.Call) error {
-					_, err := admin.drain(ctx, call.Args[0], "undrain", false)
+					_, err := admin.drain(ctx, call.Args[0], "undrain", nil)
 					return err
 				},
 			}
@@ -102,7 +111,7 @@ func awaitDrain(ctx context.Context, admin *adminOf, w io.Writer, comets []balan
 // drainLeft reports whether the comets with a name have clients left, and returns the progress as a
 // line.
 func drainLeft(comets []balancer.CometStatus, name string) (left bool, line string, undrained bool) {
-	var polls, tunnels, moved, forced int64
+	var polls, tunnels, moved, forced, denied, uploads int64
 	for _, c := range comets {
 		if c.Name != name {
 			continue
@@ -120,8 +129,15 @@ func drainLeft(comets []balancer.CometStatus, name string) (left bool, line stri
 		}
 		left = left || !c.Drain.Done
 		moved, forced = moved+c.Drain.Polls+c.Drain.Tunnels, forced+c.Drain.Forced
+		denied, uploads = denied+int64(c.Drain.Denied), uploads+c.Drain.Uploads
 	}
 	line = fmt.Sprintf("clients moved: %d (forced: %d), polls left: %d, WebSockets left: %d", moved, forced, polls, tunnels)
+	if uploads > 0 {
+		line += fmt.Sprintf(", uploads left: %d", uploads)
+	}
+	if denied > 0 {
+		line += fmt.Sprintf(", denied: %d (if only this comet has their logins, use --keep)", denied)
+	}
 	return left, line, undrained
 }
 
@@ -142,8 +158,11 @@ func drainActions(b *balancer.Balancer) map[string]admin.Action {
 		"/comets/{name}/drain": func(r *http.Request) (any, error) {
 			name, parameters := r.PathValue("name"), r.URL.Query()
 			force := parameters.Get("force") == "true"
-			if err := admin.Known(parameters, "force"); err != nil {
+			if err := admin.Known(parameters, "force", "keep"); err != nil {
 				return nil, &admin.Failure{Status: http.StatusBadRequest, Err: err}
+			}
+			if parameters.Get("keep") == "true" {
+				return after(name, b.DrainKeepingClients(name, force))
 			}
 			return after(name, b.Drain(name, force))
 		},

@@ -22,7 +22,7 @@ var guide = cli.Guide{
 	Topics: []cli.Topic{
 		{Title: "The process", Settings: "listen tls-listen admin name path port-file log-level log-format watch-config demo-page"},
 		{Title: "Discovery", Page: "balancing.md#where-comets-come-from", Settings: "gossip gossip-advertise join comets comets-file dns-interval dns-server"},
-		{Title: "Routing", Page: "balancing.md#how-a-client-stays-with-its-comet", Settings: "keys place ip-prefix4 ip-prefix6 slow-start route-cookie learn-sessions learn-time"},
+		{Title: "Routing", Page: "balancing.md#how-a-client-stays-with-its-comet", Settings: "keys place ip-prefix4 ip-prefix6 slow-start route-cookie shared-sessions learn-sessions learn-time"},
 		{Title: "The browser cookie", Settings: "browser-cookie-name browser-cookie-domain browser-cookie-path browser-cookie-max-age browser-cookie-secure " +
 			"browser-cookie-http-only browser-cookie-same-site browser-cookie-partitioned"},
 		{Title: "Health checks", Page: "balancing.md#health-checks", Settings: "check check-path check-interval recheck-interval check-timeout fall rise passive-failures passive-window max-ejected"},

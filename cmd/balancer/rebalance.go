@@ -65,15 +65,20 @@ func awaitRebalance(ctx context.Context, admin *adminOf, w io.Writer, status *ba
 }
 
 func rebalanceResult(w io.Writer, status *balancer.RebalanceStatus) error {
+	moved := fmt.Sprintf("clients moved: %d", status.Moved)
+	if status.Denied > 0 {
+		moved += fmt.Sprintf(", denied: %d", status.Denied)
+	}
 	switch {
+	case status.Stopped:
+		return errors.New(moved + "; stopped, because most were denied a new session. A client cannot move if only its comet has its login")
 	case status.Even:
-		_, err := fmt.Fprintf(w, "clients moved: %d; the load is even\n", status.Moved)
+		_, err := fmt.Fprintln(w, moved+"; the load is even")
 		return err
 	case status.Unmovable > 0:
-		return fmt.Errorf("clients moved: %d; the load is still uneven: %d cannot be moved, because they are routed by address or share a cookie",
-			status.Moved, status.Unmovable)
+		return fmt.Errorf("%s; the load is still uneven: %d cannot be moved, because they are routed by address or share a cookie", moved, status.Unmovable)
 	}
-	return fmt.Errorf("clients moved: %d; the load is still uneven: clients did not poll within drain-time or went elsewhere, or the comets kept changing", status.Moved)
+	return errors.New(moved + "; the load is still uneven: clients did not poll within drain-time, arrived slowly or went elsewhere, or the comets kept changing")
 }
 
 // rebalanceAction is the admin action behind rebalance. It returns the status.

@@ -54,3 +54,14 @@ func TestRebalanceSaysWhyItFailed(t *testing.T) {
 		}
 	}
 }
+
+func TestRebalanceReportsDenials(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	if err := rebalanceResult(&out, &balancer.RebalanceStatus{Moved: 9, Denied: 1, Even: true}); err != nil || out.String() != "clients moved: 9, denied: 1; the load is even\n" {
+		t.Errorf("%q, %v", &out, err)
+	}
+	if err := rebalanceResult(&out, &balancer.RebalanceStatus{Moved: 9, Denied: 8, Stopped: true, Even: true}); !strings.Contains(fmt.Sprint(err), "denied: 8; stopped") {
+		t.Error(err)
+	}
+}

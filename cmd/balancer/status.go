@@ -105,8 +105,15 @@ func progress(c *balancer.CometStatus) string {
 		return "pending"
 	case d == nil:
 		return "-"
-	case d.Done:
-		return fmt.Sprintf("done, %d moved", d.Polls+d.Tunnels)
+	case d.Keep:
+		return "keeps its users"
 	}
-	return fmt.Sprintf("%d moved", d.Polls+d.Tunnels)
+	moved := fmt.Sprintf("%d moved", d.Polls+d.Tunnels)
+	if d.Denied > 0 {
+		moved += fmt.Sprintf(", %d denied", d.Denied)
+	}
+	if d.Done {
+		return "done, " + moved
+	}
+	return moved
 }

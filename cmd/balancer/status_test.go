@@ -54,3 +54,11 @@ func TestStatusSays(t *testing.T) {
 		})
 	}
 }
+
+func TestDrainsShowDenialsAndUploads(t *testing.T) {
+	t.Parallel()
+	c := balancer.CometStatus{Name: "a", State: "draining", Drain: &balancer.DrainStatus{Polls: 3, Denied: 2, Uploads: 1}}
+	if _, line, _ := drainLeft([]balancer.CometStatus{c}, "a"); !strings.Contains(line, "uploads left: 1, denied: 2") || progress(&c) != "3 moved, 2 denied" {
+		t.Errorf("%q, %q", line, progress(&c))
+	}
+}

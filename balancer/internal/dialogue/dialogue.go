@@ -269,8 +269,23 @@ func (d *Dialogue) handshaken(reply *scanner.Outline, news *News) {
 		news.Began = string(reply.ClientID)
 		return
 	}
-	advice, _ := bayeux.ParseAdvice(bayeux.RawJSON(reply.Advice))
-	news.Refused = advice.Reconnect != bayeux.ReconnectHandshake && advice.Reconnect != bayeux.ReconnectRetry
+	news.Refused = IsFinal(bayeux.RawJSON(reply.Advice))
+}
+
+// IsFinal reports whether the advice of a refused handshake leaves its client no further try.
+func IsFinal(advice bayeux.RawJSON) bool {
+	a, _ := bayeux.ParseAdvice(advice)
+	return a.Reconnect != bayeux.ReconnectHandshake && a.Reconnect != bayeux.ReconnectRetry
+}
+
+// Subscribing reports whether the client waits for the reply to a subscribe or an unsubscribe.
+func (d *Dialogue) Subscribing() bool {
+	for r := d.open.first; r != nil; r = r.next {
+		if c := string(r.channel); c == bayeux.MetaSubscribe || c == bayeux.MetaUnsubscribe {
+			return true
+		}
+	}
+	return false
 }
 
 // Pong returns the frame that answers the client's last ping, or nil if the comet has done that. Earlier pings need no

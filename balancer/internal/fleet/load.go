@@ -8,6 +8,7 @@ type Load struct {
 	placed   atomic.Int64 // recently placed sessions, which gossiped may not include yet
 	Busy     atomic.Int64 // requests in flight, held polls and tunnels of this balancer
 	Held     atomic.Int64 // polls among them that wait for their answer
+	Uploads  atomic.Int64 // requests among them that have a body, but no Bayeux messages
 }
 
 // Begin counts a request, a held poll or a tunnel until the returned func is called.

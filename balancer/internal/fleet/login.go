@@ -77,7 +77,7 @@ func routePage(r *RoutingKeys, s *Snapshot, o *routeOptions) Decision {
 	default:
 		h.server, h.reason = chooseByHashAmong(s.Comets, o.prefixes.Key(r.IP), (*Comet).pageOpening), ReasonPageIP
 	}
-	if h.server == nil {
+	if h.server == nil || h.reason != ReasonPageCookie && s.Takers() == 0 { // a fleet that is closed takes no new users
 		return Decision{Reason: ReasonPageNoComet}
 	}
 	return h.addPin(Decision{Comet: h.server, Reason: h.reason}, o)

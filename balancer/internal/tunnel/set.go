@@ -64,39 +64,25 @@ const closeGrace = 2 * answerTime
 // Spreading the closes keeps the reconnect rate bearable: about the number of tunnels divided by
 // window.
 func (s *Set) CloseOver(ctx context.Context, why End, window, age time.Duration) {
-	end := time.Now().Add(window + age + closeGrace)
-	old := func(t Ending) bool { return time.Since(t.Opened()) >= age }
-	s.askOver(ctx, why, window, old, func(int) bool {
-		if time.Now().Before(end) {
-			return s.Len() == 0
-		}
-		s.CloseAll(why)
-		return true
-	})
-}
-
-// AskOver asks the tunnels that are ready to close gracefully, spread as by CloseOver. It returns when it has asked
-// them all, and leaves them as much time to end as they need.
-func (s *Set) AskOver(ctx context.Context, why End, window time.Duration, ready func(Ending) bool) {
-	s.askOver(ctx, why, window, ready, func(unasked int) bool { return unasked == 0 })
-}
-
-// askOver asks tunnels in steps until done, which is told how many of the ready ones still wait for their turn.
-func (s *Set) askOver(ctx context.Context, why End, window time.Duration, ready func(Ending) bool, done func(unasked int) bool) {
 	began := time.Now()
+	end := began.Add(window + age + closeGrace)
 	tick := time.NewTicker(closeStep)
 	defer tick.Stop()
 	due := 0.0 // tunnels whose turn has come
 	for last := began; ; {
 		now := time.Now()
-		left := s.filter(func(t Ending) bool { return t.Asked() == None && ready(t) })
+		left := s.filter(func(t Ending) bool { return t.Asked() == None && now.Sub(t.Opened()) >= age })
 		due += share(len(left), now.Sub(last), began.Add(window-window/10).Sub(last))
 		last = now
 		for ; due >= 1 && len(left) > 0; due-- {
 			left[0].Ask(why)
 			left = left[1:]
 		}
-		if done(len(left)) {
+		if s.Len() == 0 {
+			return
+		}
+		if !now.Before(end) {
+			s.CloseAll(why)
 			return
 		}
 		select {

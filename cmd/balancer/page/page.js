@@ -135,10 +135,10 @@ function comet(c, now, latest) {
   fill(0, called, [called !== c.url && c.url, about(c)].filter(Boolean).join('\n'));
   const reason = c.reason?.replaceAll('_', ' ');
   const why = c.checkError?.endsWith(reason) ? reason : [reason, c.checkError].filter(Boolean).join(': ');
-  const state = c.state === 'draining' && c.drain?.done ? 'drained' : c.state; // the JSON says draining until the drain is undone
+  const state = c.state === 'draining' && c.drain?.done && !c.drain.keep ? 'drained' : c.state; // the JSON says draining until the drain is undone
   fill(1, state, state === 'down' && drains ? `${why}. When it is back, it will get no new sessions` : why);
   row.cells[1].className = `state ${state}`;
-  fill(2, ago(new Date(c.since), now), c.drain && drains ? `${number(c.drain.polls + c.drain.tunnels)} moved` : '');
+  fill(2, ago(new Date(c.since), now), c.drain && drains ? drainProgress(c.drain) : '');
   fill(3, c.state === 'down' ? '–' : number(c.load));
   fill(4, number(c.held));
   fill(5, number(c.tunnels));
@@ -176,12 +176,21 @@ function event(e, labels) {
   return item;
 }
 
+// drainProgress says what a drain has done to the clients.
+function drainProgress(d) {
+  return d.keep ? 'keeps its users' : moves(d.polls + d.tunnels, d.denied);
+}
+
+function moves(moved, denied) {
+  return `${number(moved)} moved${denied ? `, ${number(denied)} denied` : ''}`;
+}
+
 // rebalancing says how far the latest rebalancing has got, or what came of it.
 function rebalancing(r, now) {
   if (!r) return '';
   if (!r.ended) return r.moved + r.left ? `Rebalancing: ${number(r.moved)} moved, ${number(r.left)} to go` : 'Rebalancing: counting the clients';
   const result = r.even ? 'even' : r.unmovable ? `still uneven, since ${number(r.unmovable)} cannot be moved` : 'still uneven';
-  return `Rebalanced ${ago(new Date(r.ended), now)} ago: ${number(r.moved)} moved, ${result}`;
+  return `Rebalanced ${ago(new Date(r.ended), now)} ago: ${moves(r.moved, r.denied)}, ${r.stopped ? 'and therefore stopped' : result}`;
 }
 
 let newest = ''; // the event on top

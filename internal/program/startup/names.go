@@ -37,7 +37,7 @@ var (
 		handover-socket headers-with-underscores handshake-burst handshake-rate handshake-rate-prefix handshake-wait hold hsts ip-prefix4
 		ip-prefix6 json keys learn-sessions learn-time max-body max-conns max-conns-per-ip max-ejected max-idle
 		max-idle-time passive-failures passive-window place proxy-protocol queue-time rebalance-after recheck-interval redial
-		redirect-https request-id-header requests-per-ip retry-max retry-min rise slow-start stop-delay stop-time tls-client-ca
+		redirect-https request-id-header requests-per-ip retry-max retry-min rise route-cookie shared-sessions slow-start stop-delay stop-time tls-client-ca
 		tls-client-cert tls-handshake-timeout tls-listen tls-min-version tls-ticket-keys trace trusted-proxies upstream-timeout wait watch-config`),
 		nil}
 

@@ -1,0 +1,78 @@
+package balancer
+
+import (
+	"hash/maphash"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/arrival"
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/valyala/fasthttp"
+	"golang.org/x/time/rate"
+)
+
+// This file decides when the next client of a drain or a rebalancing may go: no faster than the drain's rate, no faster
+// than the earlier ones get their new sessions, and in a drain no slower than its time requires.
+
+// drainRate returns how many clients to move per second at most: the configured rate, or more if needed to finish in time.
+func drainRate(cfg *Config, sessions int64) float64 {
+	configured := cfg.DrainRate
+	if configured == 0 {
+		configured = cfg.HandshakeRate
+	}
+	return max(float64(configured), float64(sessions)/(drainShare*cfg.DrainTime.Seconds()))
+}
+
+// turn takes a turn under the drain's rate, if one is left.
+func (dr *drain) turn() bool {
+	for n := dr.unused.Load(); n > 0; n = dr.unused.Load() {
+		if dr.unused.CompareAndSwap(n, n-1) {
+			return true
+		}
+	}
+	return dr.limit.Allow()
+}
+
+// giveBack returns a wasted turn: routing by address also brings in clients that were already moved. At
+// most one burst of returned turns is kept.
+func (dr *drain) giveBack() {
+	if dr.unused.Add(1) > int64(dr.limit.Burst()) {
+		dr.unused.Add(-1)
+	}
+}
+
+// lastTurn is when every client should have had its turn.
+func (dr *drain) lastTurn() time.Time {
+	return dr.began.Add(time.Duration(drainShare * float64(dr.deadline.Sub(dr.began))))
+}
+
+// updateFloor sets the rate at which the clients that are left must go, whether or not the others arrive.
+func (dr *drain) updateFloor(now time.Time) {
+	polls, tunnels := dr.left()
+	perSecond := float64(polls+tunnels+1) / max(dr.lastTurn().Sub(now).Seconds(), 0.001)
+	dr.floor.SetLimitAt(now, rate.Limit(perSecond))
+	dr.floor.SetBurstAt(now, 1+int(perSecond/4))
+}
+
+// hasRoom reports whether arrivals, or the lack of time, let another client go.
+func (dr *drain) hasRoom() bool { return dr.arrivals.HasRoom() || dr.floor.Tokens() >= 1 }
+
+// noteDeparture records that a client is told to begin a session elsewhere.
+func (dr *drain) noteDeparture(c arrival.Client) {
+	dr.floor.Allow()
+	dr.arrivals.Depart(c, dr.comet.NameTag)
+}
+
+// identifyClient returns what a moved client is recognized by when it handshakes again.
+func (b *Balancer) identifyClient(rq *request) arrival.Client {
+	return arrival.Client{uint32(keyOf(rq.Pin)), uint32(keyOf(b.fleet.Browser(rq.Cookie))), uint32(maphash.Comparable(keySeed, rq.IP))}
+}
+
+// noteHandshake tells the moves that are under way what has happened to a client's handshake at a comet.
+func (b *Balancer) noteHandshake(c arrival.Client, at *fleet.Comet, e arrival.Event) {
+	b.drains.arrivals.Note(c, at.NameTag, e)
+}
+
+// asksForLogin reports whether a status is one with which a filter turns a handshake or an upgrade away.
+func asksForLogin(status int) bool {
+	return status == fasthttp.StatusUnauthorized || status == fasthttp.StatusForbidden || fasthttp.StatusCodeIsRedirect(status)
+}

@@ -1,0 +1,43 @@
+package balancer
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/fasthttp/websocket"
+)
+
+// The denials come by a reply or by the status of the repeated upgrade. Until they are certain, nobody else is moved.
+func TestRebalancingStopsWhenWebSocketsAreDenied(t *testing.T) {
+	t.Parallel()
+	for name, deny := range map[string]http.HandlerFunc{
+		"filter": func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) },
+		"policy": func(w http.ResponseWriter, r *http.Request) {
+			if conn, err := upgrader.Upgrade(w, r, nil); err == nil {
+				defer conn.Close()
+				conn.ReadMessage()
+				conn.WriteMessage(websocket.TextMessage, []byte(denyHandshake))
+				conn.ReadMessage()
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a := newBayeuxComet(t, "a")
+			b := lopsidedFleet(t, a, newFakeComet(t, "c", deny))
+			for range 80 {
+				conn := b.dial("/cometd", b.pinOf(a))
+				tellSocket(t, conn, "2", "/meta/connect", askSocket(t, conn, "1", "/meta/handshake", "").ClientID)
+				go func() {
+					if _, _, err := conn.ReadMessage(); err == nil {
+						conn.WriteMessage(websocket.TextMessage, []byte(handshake))
+					}
+				}()
+			}
+			b.rebalance()
+			b.until("it has stopped", func() bool { return b.Rebalancing().Stopped })
+			if s := b.Rebalancing(); s.Moved >= 40 {
+				t.Errorf("%+v", s)
+			}
+		})
+	}
+}

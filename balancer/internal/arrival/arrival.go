@@ -1,0 +1,252 @@
+// Package arrival follows the clients that a drain or a rebalancing has moved, until they have a new session or are
+// denied one. It says how many more may go meanwhile.
+//
+// # Pace
+//
+// As many clients may be under way as have got through in the last second, and a few more. So the number doubles with
+// each round trip while handshakes are quick, and where they queue, the queue is about a second long. A client that does
+// not show up counts as having got through: it may have closed its page, or gone to another balancer.
+//
+// # Denials
+//
+// A denial counts only for a client that was moved, and only if it gets no session at another comet soon after. It may
+// have shown an old token, or the handshake was that of a stranger at its address.
+//
+// The package has no goroutines. Its one lock, Tracker.mu, is a leaf.
+package arrival
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/halleycomet/halley/internal/web/sticky"
+)
+
+const (
+	// headStart is how many clients may be under way before any has arrived.
+	headStart = 8
+	// paceTime is how long a client that got through makes room for another, and how long one has to show up.
+	paceTime = time.Second
+	// replyTime is how long clients wait for the reply to a handshake.
+	replyTime = 10 * time.Second
+	// A denial stands after denialTime, or after anonymousDenialTime for a client that is known by its address alone.
+	denialTime, anonymousDenialTime = 2 * time.Second, 6 * time.Second
+	// memoryTime is how long a moved client is recognized.
+	memoryTime = 20 * time.Second
+	// maxTrips limits the clients that are followed, to a few megabytes. Beyond it, moves go at their own rate.
+	maxTrips = 1 << 15
+	// maxSearch limits how many clients with one key a handshake is compared with.
+	maxSearch = 256
+)
+
+// Client has hashes of what identifies a client, the best first and its address last. 0 stands for what it lacks.
+type Client [3]uint32
+
+// Event is what happens to a client's handshake.
+type Event uint8
+
+const (
+	// Asked means that it has reached the balancer.
+	Asked Event = iota
+	// Accepted means that it has made a session.
+	Accepted
+	// Denied means that it was refused, without the advice to try again.
+	Denied
+)
+
+// state is how far a moved client has got.
+type state uint8
+
+const (
+	waiting state = iota // for the reply to its handshake
+	away                 // it was told to move
+	doubted              // it was denied a moment ago
+	missing              // it has not shown up, or got no reply, in time
+	arrived
+	denied
+
+	states = int(denied) + 1
+)
+
+// trip is the way of one client.
+type trip struct {
+	move        *Move
+	from        sticky.Tag // the comet that it has left
+	left, since time.Time
+	state       state
+	anonymous   bool
+}
+
+// Tracker has the clients of all moves. Its zero value is ready.
+type Tracker struct {
+	size atomic.Int64 // of trips; changed under mu
+
+	mu sync.Mutex
+	// Guarded by mu.
+	trips map[uint32]*queues // by the best key of their clients
+}
+
+// queues has the trips of one key that have not ended, by state, oldest first.
+type queues [arrived][]*trip
+
+// add files a trip under its state. One that has ended is forgotten. The caller holds mu.
+func (t *Tracker) add(q *queues, tr *trip) {
+	if tr.state < arrived {
+		q[tr.state] = append(q[tr.state], tr)
+	} else {
+		t.size.Add(-1)
+	}
+}
+
+// Move is one drain or rebalancing.
+type Move struct {
+	tracker *Tracker
+
+	// Guarded by tracker.mu.
+	counts  [states]int
+	through []time.Time // when clients got through within paceTime, oldest first
+	closed  bool
+}
+
+// Progress counts the clients of a move, but for those that were lost sight of.
+type Progress struct{ UnderWay, Arrived, Denied int }
+
+// MostlyDenied reports whether several clients were denied, and more than arrived or still may.
+func (p Progress) MostlyDenied() bool { return p.Denied > max(1, p.Arrived+p.UnderWay) }
+
+// NewMove begins a move. Its owner calls [Move.Advance] several times a second, and [Move.Close] at the end.
+func (t *Tracker) NewMove() *Move { return &Move{tracker: t} }
+
+// HasRoom reports whether the clients under way are few enough for another one to go.
+func (m *Move) HasRoom() bool {
+	m.tracker.mu.Lock()
+	defer m.tracker.mu.Unlock()
+	return m.progress().UnderWay < headStart+len(m.through)
+}
+
+// Progress returns the counts.
+func (m *Move) Progress() Progress {
+	m.tracker.mu.Lock()
+	defer m.tracker.mu.Unlock()
+	return m.progress()
+}
+
+func (m *Move) progress() Progress {
+	return Progress{m.counts[waiting] + m.counts[away] + m.counts[doubted], m.counts[arrived], m.counts[denied]}
+}
+
+// Depart records that a client is told to leave a comet.
+func (m *Move) Depart(c Client, from sticky.Tag) {
+	t, now := m.tracker, time.Now()
+	best := slices.IndexFunc(c[:], func(key uint32) bool { return key != 0 })
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if best < 0 || m.closed || t.size.Load() == maxTrips {
+		return
+	}
+	if t.trips == nil {
+		t.trips = map[uint32]*queues{}
+	}
+	if t.trips[c[best]] == nil {
+		t.trips[c[best]] = new(queues)
+	}
+	t.add(t.trips[c[best]], &trip{move: m, from: from, left: now, since: now, state: away, anonymous: best == len(c)-1})
+	t.size.Add(1)
+	m.counts[away]++
+}
+
+// rules say to which state an event leads, and from which. Of several clients with one key, it is taken to be about the
+// first one in the first of those states.
+var rules = [...]struct {
+	to   state
+	from []state
+}{
+	Asked:    {waiting, []state{away, missing}},
+	Accepted: {arrived, []state{waiting, away, doubted, missing}},
+	Denied:   {doubted, []state{waiting, away, missing}},
+}
+
+// Note records what has happened to the handshake of any client at a comet. While nobody moves, it takes no lock.
+func (t *Tracker) Note(c Client, at sticky.Tag, e Event) {
+	if t.size.Load() == 0 {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	q := cmp.Or(t.trips[c[0]], t.trips[c[1]], t.trips[c[2]])
+	if q == nil {
+		return
+	}
+	for _, s := range rules[e].from {
+		if i := slices.IndexFunc(q[s][:min(len(q[s]), maxSearch)], func(tr *trip) bool { return tr.from != at }); i >= 0 {
+			tr := q[s][i]
+			q[s][i] = q[s][0]
+			q[s] = q[s][1:]
+			tr.enter(rules[e].to, time.Now())
+			t.add(q, tr)
+			return
+		}
+	}
+}
+
+func (tr *trip) enter(s state, now time.Time) {
+	m := tr.move
+	if s == arrived || s == missing && tr.state == away {
+		m.through = append(m.through, now)
+	}
+	m.counts[tr.state]--
+	m.counts[s]++
+	tr.state, tr.since = s, now
+}
+
+// expire applies the time limits, and reports whether the trip can be forgotten.
+func (tr *trip) expire(now time.Time) bool {
+	switch age := now.Sub(tr.since); {
+	case tr.state == away && age >= paceTime, tr.state == waiting && age >= replyTime:
+		tr.enter(missing, now)
+	case tr.state == doubted && (age >= anonymousDenialTime || age >= denialTime && !tr.anonymous):
+		tr.enter(denied, now)
+	}
+	return tr.state == missing && now.Sub(tr.left) >= memoryTime
+}
+
+// Advance lets time pass for the clients of the move, and returns the counts.
+func (m *Move) Advance() Progress {
+	now := time.Now()
+	m.tracker.mu.Lock()
+	defer m.tracker.mu.Unlock()
+	m.tracker.forget(func(tr *trip) bool { return tr.move == m && tr.expire(now) })
+	m.through = slices.DeleteFunc(m.through, func(at time.Time) bool { return now.Sub(at) >= paceTime })
+	return m.progress()
+}
+
+// Close forgets the clients of the move.
+func (m *Move) Close() {
+	m.tracker.mu.Lock()
+	defer m.tracker.mu.Unlock()
+	m.closed = true
+	m.tracker.forget(func(tr *trip) bool { return tr.move == m })
+}
+
+// forget removes the trips that are over, and files the others under the state in which that function leaves them. The
+// caller holds mu.
+func (t *Tracker) forget(over func(*trip) bool) {
+	for key, q := range t.trips {
+		for s, all := range *q {
+			q[s] = q[s][len(all):] // leaves those that have just come from other states
+			for _, tr := range all {
+				if over(tr) {
+					t.size.Add(-1)
+				} else {
+					t.add(q, tr)
+				}
+			}
+		}
+		if !slices.ContainsFunc(q[:], func(all []*trip) bool { return len(all) > 0 }) {
+			delete(t.trips, key)
+		}
+	}
+}

@@ -1,0 +1,108 @@
+package arrival
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+const address = 7
+
+func inMove(t *testing.T, test func(*testing.T, *Tracker, *Move)) {
+	synctest.Test(t, func(t *testing.T) {
+		tracker := new(Tracker)
+		m := tracker.NewMove()
+		test(t, tracker, m)
+		m.Close()
+		m.Depart(Client{2: address}, "a")
+		if n := tracker.size.Load(); n != 0 || len(tracker.trips) != 0 {
+			t.Errorf("%d clients are left under %d keys", n, len(tracker.trips))
+		}
+	})
+}
+
+func after(m *Move, d time.Duration) Progress {
+	time.Sleep(d)
+	return m.Advance()
+}
+
+// fill lets as many clients go as may.
+func fill(m *Move) (n int) {
+	for ; m.HasRoom(); n++ {
+		m.Depart(Client{2: address}, "a")
+	}
+	return n
+}
+
+func TestPace(t *testing.T) {
+	inMove(t, func(t *testing.T, tracker *Tracker, m *Move) {
+		step := func(when string, want int, then ...Event) {
+			t.Helper()
+			if got := fill(m); got != want {
+				t.Fatalf("%s: %d go, want %d", when, got, want)
+			}
+			for _, e := range then {
+				for range want {
+					tracker.Note(Client{2: address}, "b", e)
+				}
+			}
+		}
+		step("at first", 8, Asked, Accepted)
+		step("after arrivals", 16, Asked)
+		after(m, 9*time.Second)
+		step("while handshakes wait", 0)
+		after(m, time.Second)
+		step("when those are given up", 8)
+		after(m, time.Second)
+		step("when clients do not show up", 16)
+	})
+}
+
+func TestWhichDenialsCount(t *testing.T) {
+	ann, stranger, anonymous := Client{1, 2, address}, Client{3, 4, address}, Client{2: address}
+	for name, c := range map[string]struct {
+		moved, denied Client
+		then          func(*Tracker, *Move)
+		want          int
+	}{
+		"its own":             {moved: ann, denied: ann, want: 1},
+		"with a newer cookie": {moved: Client{1: 2, 2: address}, denied: ann, want: 1},
+		"without cookies":     {moved: anonymous, denied: anonymous, want: 1},
+		"a stranger's":        {moved: ann, denied: stranger},
+		"a program's":         {moved: ann, denied: anonymous},
+		"for an old token":    {moved: ann, denied: ann, then: func(t *Tracker, m *Move) { after(m, time.Second); t.Note(ann, "b", Accepted) }},
+		"before it goes back": {moved: ann, denied: ann, want: 1, then: func(t *Tracker, _ *Move) { t.Note(ann, "a", Accepted) }},
+		"a stranger's, before a slow arrival": {moved: anonymous, denied: anonymous, then: func(t *Tracker, m *Move) {
+			after(m, 5*time.Second)
+			t.Note(anonymous, "b", Accepted)
+		}},
+	} {
+		inMove(t, func(t *testing.T, tracker *Tracker, m *Move) {
+			m.Depart(c.moved, "a")
+			for range 5 {
+				tracker.Note(c.denied, "b", Asked)
+				tracker.Note(c.denied, "b", Denied)
+			}
+			if c.then != nil {
+				c.then(tracker, m)
+			}
+			if p := after(m, time.Minute); p.Denied != c.want || p.MostlyDenied() || tracker.size.Load() != 0 {
+				t.Errorf("%s: %+v", name, p)
+			}
+		})
+	}
+}
+
+func TestManyBehindOneAddress(t *testing.T) {
+	inMove(t, func(t *testing.T, tracker *Tracker, m *Move) {
+		for range maxTrips + 1 {
+			m.Depart(Client{2: address}, "a")
+		}
+		for range maxTrips + 1 {
+			tracker.Note(Client{2: address}, "b", Denied)
+		}
+		if p := after(m, time.Minute); p.Denied != maxTrips {
+			t.Errorf("%+v", p)
+		}
+	})
+}
