@@ -27,6 +27,8 @@ type backend struct {
 
 	drain atomic.Pointer[drain] // nil unless its clients are being moved
 
+	warnings warnings // has a lock of its own
+
 	moves ratelimit.Limiter // paces the WebSockets that move here; guarded by admission.mu
 
 	mu sync.Mutex
@@ -97,6 +99,7 @@ func (to *backend) AdmitWaiting() {
 func (b *Balancer) check(ctx context.Context, c *fleet.Comet) (healthcheck.Result, sticky.Tag, error) {
 	result, facts, err := b.live.check(ctx, c)
 	if err == nil {
+		b.checkPaths(c, facts.NoEndpoint)
 		c.NotePages(!facts.NoPages)
 		b.fleet.NoteAPI(c, facts.API)
 	}
@@ -111,6 +114,7 @@ func (l *live) check(ctx context.Context, c *fleet.Comet) (healthcheck.Result, h
 	}
 	cfg := l.conf()
 	by := healthcheck.Settings{By: cfg.Check, Path: cfg.Path, Page: cfg.CheckPath, Timeout: cfg.CheckTimeout}
+	by.FindEndpoint = c.Is(Unknown) || c.Is(Down) || backendOf(c).warnings.list() != nil
 	// After a failure another process may answer, of which gossip knows nothing yet. The check for listed comets tells
 	// its tag, so that sessions made through other balancers lead to it.
 	known := c.Gossips && !c.Is(Down) && !c.Is(Suspect)

@@ -10,8 +10,8 @@ import (
 type CometStatus struct {
 	// Name is the comet's stable name, or its normalised URL when it does not gossip.
 	Name string `json:"name"`
-	// Label is the display name from the list of comets. It does not affect routing, which uses
-	// Name.
+	// Label is the display name from the list of comets. The balancer's cookies and
+	// metrics use Name.
 	Label string `json:"label,omitempty"`
 	// URL is where it is reached.
 	URL string `json:"url"`
@@ -28,6 +28,8 @@ type CometStatus struct {
 	// CheckError is the error of the last health check, if it failed. The state may have another
 	// reason.
 	CheckError string `json:"checkError,omitempty"`
+	// Warnings describe settings that look wrong, and their cures. They do not keep clients from the comet.
+	Warnings []string `json:"warnings,omitempty"`
 	// Load is the estimated number of its sessions.
 	Load int64 `json:"load"`
 	// Held is the number of this balancer's polls that the comet holds, Tunnels the number of
@@ -68,7 +70,7 @@ func (b *Balancer) Comets() []CometStatus {
 			Drains: reasonsOf(c.Drains), CheckError: c.CheckError, Load: c.Load.Sessions(), Held: c.Load.Held.Load(),
 			Tunnels: to.tunnels.Len(), Connections: to.up.Conns(), Queue: to.limits.waiters.Load(), Unknown: to.counts.unknownSessions(),
 			Drain: to.drain.Load().status(), Gossips: c.Gossips, Weight: c.Weight(), Backup: c.Backup(),
-			Version: c.Said.Version,
+			Version: c.Said.Version, Warnings: to.warnings.list(),
 		}
 		if c.Said.State.Live() { // what a lost comet said last is no longer true
 			all[i].Store = string(c.Said.Store)

@@ -20,7 +20,8 @@ import (
 // names of the settings, which docs/settings.md lists, are derived from those of the fields.
 type Config struct {
 	// Path is the URL path of the Bayeux endpoint, which includes everything below it. Requests for
-	// other paths are proxied without looking into them. Needs a restart. Default "/cometd".
+	// other paths are proxied without looking into them. A final /*, as in a servlet mapping, is ignored.
+	// Needs a restart. Default "/cometd".
 	Path string `reload:"restart"`
 
 	// Comets lists comets that do not gossip. An entry is one of
@@ -215,6 +216,14 @@ func DefaultConfig() Config {
 
 		ProxyProtocol: ProxyProtocolOff, CometProxyProtocol: upstream.ProxyOff,
 	}
+}
+
+// withoutWildcard turns a servlet mapping such as /cometd/* into the path that it stands for.
+func withoutWildcard(path string) string {
+	if path == "/*" {
+		return "/"
+	}
+	return strings.TrimSuffix(path, "/*")
 }
 
 // lists reports whether any comets are configured, including those of a file.

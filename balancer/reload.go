@@ -48,6 +48,7 @@ func newLive(cfg Config) (*live, error) {
 	if cfg.Log == nil {
 		cfg.Log = zap.NewNop()
 	}
+	cfg.Path = withoutWildcard(cfg.Path)
 	first, err := newInForce(cfg)
 	if err != nil {
 		return nil, err
@@ -134,6 +135,7 @@ func (b *Balancer) Reload(cfg Config) (applied, needRestart []string, err error)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	old := l.now.Load()
+	cfg.Path = withoutWildcard(cfg.Path)
 	keepHanded(&cfg, &old.Config)
 	if _, err := newInForce(cfg); err != nil {
 		return nil, nil, fmt.Errorf("balancer: reload: %w", err)

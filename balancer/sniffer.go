@@ -33,7 +33,7 @@ type sniffer struct {
 // is not learnt if learning is off, or if c gossips and so tags its clientIds.
 func (b *Balancer) snifferOf(rq *request, c *fleet.Comet) *sniffer {
 	if !rq.Handshake {
-		return nil
+		return b.sniffStrayHandshake(rq, c)
 	}
 	l := &sniffer{young: b.shortLived, ip: rq.conf.address(rq.IP), comet: c, jsonp: rq.callback != ""}
 	client := b.identifyClient(rq)

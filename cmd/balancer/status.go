@@ -70,6 +70,9 @@ func printStatus(w io.Writer, comets []balancer.CometStatus, now time.Time) erro
 		if c.CheckError != "" {
 			fmt.Fprintf(w, "The last check of comet %q failed: %s\n", c.Called(), escape.Text(c.CheckError))
 		}
+		for _, text := range c.Warnings {
+			fmt.Fprintf(w, "Warning about comet %q: %s\n", c.Called(), escape.Text(text))
+		}
 		if c.Reason == superseded {
 			fmt.Fprintf(w, "%s has been replaced by a newer comet with the same name. To run both, give each its own --name.\n", c.URL)
 		}

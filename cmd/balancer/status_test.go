@@ -62,3 +62,12 @@ func TestDrainsShowDenialsAndUploads(t *testing.T) {
 		t.Errorf("%q, %q", line, progress(&c))
 	}
 }
+
+func TestStatusShowsWarnings(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	err := printStatus(&out, []balancer.CometStatus{{Name: "a", Warnings: []string{"set --path\x1b"}}}, time.Now())
+	if err != nil || !strings.Contains(out.String(), `Warning about comet "a": set --path`) || strings.Contains(out.String(), "\x1b") {
+		t.Errorf("%q, %v", &out, err)
+	}
+}

@@ -73,6 +73,8 @@ type Settings struct {
 	Path    string // of the Bayeux endpoint, where the target has none of its own
 	Page    string // for HTTP
 	Timeout time.Duration
+
+	FindEndpoint bool // HTTP also asks whether there is anything at Path
 }
 
 // Facts are what a comet's answers reveal about it.
@@ -80,7 +82,8 @@ type Facts struct {
 	Tag sticky.Tag // the one in its clientIds
 	API string     // the value of [endpoint.APIHeader]
 
-	NoPages bool // see [endpoint.PagesHeader]
+	NoPages    bool // see [endpoint.PagesHeader]
+	NoEndpoint bool // see Settings.FindEndpoint
 }
 
 // Dial connects to addr. If certName is not empty, it uses TLS and expects that name in the certificate.
@@ -99,6 +102,10 @@ func Ask(ctx context.Context, to Target, s Settings, dial Dial) (Result, Facts, 
 		if err = v.get(s.Page); err == nil && to.Gossips && v.API == "" {
 			_, _ = v.post(AskOurs) // only for the facts: the page may be the embedding program's
 		}
+		if err == nil && !to.Gossips && s.FindEndpoint {
+			status, _, _ := v.do(http.MethodPost, v.path, AskOthers)
+			v.NoEndpoint = lacksEndpoint(status)
+		}
 	case s.By == Bayeux:
 		err = v.converse()
 	case to.Gossips:
@@ -112,7 +119,7 @@ func Ask(ctx context.Context, to Target, s Settings, dial Dial) (Result, Facts, 
 	switch {
 	case err == nil && v.leaving:
 		return Leaving, v.Facts, nil
-	case err == nil:
+	case err == nil, errors.Is(err, errNeedsLogin):
 		return OK, v.Facts, nil
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return Refused, Facts{}, fmt.Errorf("check: %w", err)
@@ -120,16 +127,15 @@ func Ask(ctx context.Context, to Target, s Settings, dial Dial) (Result, Facts, 
 	return Failed, Facts{}, fmt.Errorf("check: %w", err)
 }
 
-var errNoReplies = errors.New("the answer is not an array of messages")
-
 // visit is one check: a connection, and what a client would remember.
 type visit struct {
-	ctx     context.Context
-	client  *http.Client
-	origin  string // scheme and host
-	path    string // of the Bayeux endpoint
-	cookies []*http.Cookie
-	leaving bool // an answer said that the comet leaves
+	ctx      context.Context
+	client   *http.Client
+	origin   string // scheme and host
+	path     string // of the Bayeux endpoint
+	cookies  []*http.Cookie
+	location string // to which the last answer redirects
+	leaving  bool   // an answer said that the comet leaves
 	Facts
 }
 
@@ -157,6 +163,9 @@ func (v *visit) get(path string) error {
 	if err == nil && (status < 200 || status > 399) {
 		err = fmt.Errorf("GET %s: HTTP status %d", path, status)
 	}
+	if needsLogin(status) {
+		err = fmt.Errorf("%w; set --check-path to a page that needs no login", err)
+	}
 	return err
 }
 
@@ -167,7 +176,7 @@ func (v *visit) post(messages string) ([]bayeux.Message, error) {
 		return nil, err
 	}
 	if status != http.StatusOK {
-		return nil, statusError(status, body)
+		return nil, v.statusError(status, body)
 	}
 	if !bytes.HasPrefix(bytes.TrimSpace(body), []byte("[")) {
 		return nil, errNoReplies
@@ -203,6 +212,7 @@ func (v *visit) do(method, path, body string) (status int, answer []byte, err er
 	}
 	defer resp.Body.Close()
 	v.API = resp.Header.Get(endpoint.APIHeader)
+	v.location = resp.Header.Get("Location")
 	v.NoPages = resp.Header.Get(endpoint.PagesHeader) == endpoint.NoPages
 	v.cookies = append(v.cookies, resp.Cookies()...)
 	answer, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswer))

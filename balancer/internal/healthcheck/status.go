@@ -1,6 +1,7 @@
 package healthcheck
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -9,10 +10,40 @@ import (
 // maxExplanation is the longest explanation that is taken from an answer, in bytes.
 const maxExplanation = 1024
 
+// The cures for answers that come from something other than a Bayeux endpoint.
+const (
+	cureOfPath   = "set --path to the Bayeux endpoint, with the application's context path"
+	cureOfFilter = "if a login filter answers, use --check http with a --check-path that needs no login; otherwise " + cureOfPath
+)
+
+var (
+	errNoReplies = errors.New("the answer is not an array of messages; " + cureOfFilter)
+	// errNeedsLogin ends a check with success: like a denied handshake, it shows that the application runs.
+	errNeedsLogin = errors.New("the endpoint needs a login")
+)
+
+func needsLogin(status int) bool {
+	return status == http.StatusUnauthorized || status == http.StatusForbidden
+}
+
+// lacksEndpoint reports whether a status says that nothing takes a POST at a path.
+func lacksEndpoint(status int) bool {
+	return status == http.StatusNotFound || status == http.StatusMethodNotAllowed
+}
+
 // statusError is the error for an answer with the wrong status. A comet that is cut off from its cloud
 // explains its 503 in one line, which the operator should see. Since that goes to terminals, it is taken
 // only if it is printable ASCII, and no markup.
-func statusError(status int, body []byte) error {
+func (v *visit) statusError(status int, body []byte) error {
+	switch {
+	case needsLogin(status):
+		return errNeedsLogin
+	case lacksEndpoint(status):
+		return fmt.Errorf("HTTP status %d at %s; unless the application is starting or stopping, %s", status, v.path, cureOfPath)
+	case status/100 == 3:
+		to := v.location[:strings.IndexAny(v.location+"?", ";?")] // what follows may be a session's id
+		return fmt.Errorf("HTTP status %d at %s, to %+.200q; %s", status, v.path, to, cureOfFilter)
+	}
 	line := strings.TrimSpace(string(body))
 	plain := !strings.ContainsFunc(line, func(r rune) bool { return r < ' ' || r > '~' || r == '<' })
 	if status != http.StatusServiceUnavailable || line == "" || len(line) > maxExplanation || !plain {

@@ -136,7 +136,7 @@ function comet(c, now, latest) {
   const reason = c.reason?.replaceAll('_', ' ');
   const why = c.checkError?.endsWith(reason) ? reason : [reason, c.checkError].filter(Boolean).join(': ');
   const state = c.state === 'draining' && c.drain?.done && !c.drain.keep ? 'drained' : c.state; // the JSON says draining until the drain is undone
-  fill(1, state, state === 'down' && drains ? `${why}. When it is back, it will get no new sessions` : why);
+  fill(1, state, state === 'down' && drains ? `${why}. When it is back, it will get no new sessions` : [why, ...c.warnings ?? []].join('. Warning: '));
   row.cells[1].className = `state ${state}`;
   fill(2, ago(new Date(c.since), now), c.drain && drains ? drainProgress(c.drain) : '');
   fill(3, c.state === 'down' ? '–' : number(c.load));

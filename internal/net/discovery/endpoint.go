@@ -73,7 +73,7 @@ func parseListed(raw string) (Endpoint, error) {
 		return Endpoint{}, err
 	}
 	if e.Path != "" && e.Path != "/" {
-		return Endpoint{}, errors.New("has a path: use http://host:port")
+		return Endpoint{}, errors.New("has a path: use http://host:port, and give the Bayeux endpoint's path to --path")
 	}
 	e.URL, e.Path = e.Origin, ""
 	return e, nil
