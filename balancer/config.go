@@ -153,7 +153,7 @@ type Config struct {
 	DrainTime time.Duration
 
 	// DrainRate is how many clients per second to move off a draining comet, or more if DrainTime
-	// requires it. Default 0: HandshakeRate.
+	// requires it. Fewer move while their new sessions are slow to begin. Default 0: HandshakeRate.
 	DrainRate int
 
 	// RebalanceAfter makes the balancer call [Balancer.Rebalance] by itself, once the load has been uneven for this long

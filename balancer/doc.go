@@ -57,6 +57,8 @@
 //     incomplete.
 //   - If the comet of a WebSocket drains, the same happens at some point within the drain time. No message is lost: the
 //     comet first gets a close frame, as if from the client, and its last messages are passed on.
+//   - With Routing.SharedSessions, a client whose comet is lost or drains gets no 402: its poll goes to another comet,
+//     and on a WebSocket its connect succeeds, so that the next one does.
 //   - A client that is moved to even out the load sees the same as in a drain, and its next session is steered to the comet
 //     that the plan names (rebalance.go).
 //   - If a client or its comet stops reading, the WebSocket is closed after Limits.WriteTimeout. If it was the comet,
@@ -82,7 +84,8 @@
 // Path, query, host, headers and bodies are passed on byte for byte, with header names as they were spelled. Hop-by-hop
 // headers, trailers of requests and interim answers (1xx) are removed. The balancer adds X-Forwarded-For, -Proto and
 // -Host (keeping values from trusted proxies and dropping all others), the ID of the request, a traceparent if
-// Config.Trace asks for one, and the browser cookie if it creates one. Unless it is configured to, it adds nothing
+// Config.Trace asks for one, and the browser cookie if it creates one. An answer that gets the server cookie may
+// be made private for that (login.go). Unless it is configured to, it adds nothing
 // else, not even Date, Server or Content-Type. An upgraded WebSocket is a tunnel that passes the 101 and all frames as
 // they were written, except for the cookie in the 101. If the client offers permessage-deflate, the balancer adds
 // client_no_context_takeover to the offer, so that it can read the client's messages.
@@ -164,6 +167,8 @@
 //	admission.mu, connLimiter.mu  limits
 //	tunnel.Set                    one lock for each set of tunnels
 //	census.mu, round.mu           the counts and the moves of a rebalancing; rebalancer.mu its status
+//	arrival.Tracker.mu            the clients that were moved
+//	warnings.mu                   the suspected mistakes about one comet
 //	clients.mu                    the connections of clients
 //	live.mu                       held during a reload
 //

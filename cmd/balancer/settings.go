@@ -55,7 +55,7 @@ func declareServe(s *cli.Settings) *settings {
 
 	s.List(&b.TrustedProxies, "trusted-proxies", "CIDR", "Networks of proxies whose X-Forwarded-*, Forwarded and PROXY protocol headers are trusted.")
 	s.Duration(&b.DrainTime, "drain-time", "Time in which the clients of a draining comet are moved to others. Keep it above the time for which comets hold a poll (their timeout setting).")
-	s.Int(&b.DrainRate, "drain-rate", "PER SECOND", "How many clients per second to move off a draining comet; more if --drain-time requires it. 0 uses the value of --handshake-rate.")
+	s.Int(&b.DrainRate, "drain-rate", "PER SECOND", "How many clients per second to move off a draining comet; fewer while their new sessions are slow to begin, more if --drain-time requires it. 0 uses the value of --handshake-rate.")
 	s.Duration(&b.RebalanceAfter, "rebalance-after", "Rebalance once the load has been uneven for this long, with no comet draining, coming or going. 0 never does: a client that moves misses messages on channels that are not durable.")
 	s.String(&b.AccessLog, "access-log", "FILE", "Log every finished request to this file, or to stdout or stderr. Empty disables the access log.").Made()
 	cli.Enum(s, &b.AccessLogFormat, "access-log-format", []balancer.AccessLogFormat{balancer.AccessLogJSON, balancer.AccessLogCombined}, "Format of the access log: json, or combined as in Apache and nginx.")

@@ -11,7 +11,8 @@
 //
 // Where a request goes is decided by a pure function of its [RoutingKeys] and of an immutable [Snapshot]. Its keys
 // are asked in order: the clientId, the browser cookie, the address of the client. A new session goes to the less
-// loaded of two comets. Each [Decision] has a [Reason], which is the metric label.
+// loaded of two comets, or to the server that has its user's [Login].
+// Each [Decision] has a [Reason], which is the metric label.
 //
 // The fleet knows nothing of connections. Its owner keeps them in each comet's [Backend], which is
 // inherited by a successor at the same address.
