@@ -103,7 +103,8 @@ func Ask(ctx context.Context, to Target, s Settings, dial Dial) (Result, Facts, 
 			_, _ = v.post(AskOurs) // only for the facts: the page may be the embedding program's
 		}
 		if err == nil && !to.Gossips && s.FindEndpoint {
-			status, _, _ := v.do(http.MethodPost, v.path, AskOthers)
+			probe := *v // the other facts must not differ from check to check
+			status, _, _ := probe.do(http.MethodPost, v.path, AskOthers)
 			v.NoEndpoint = lacksEndpoint(status)
 		}
 	case s.By == Bayeux:
