@@ -3,7 +3,6 @@ package balancer
 import (
 	"time"
 
-	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 )
@@ -27,9 +26,7 @@ type attempt struct {
 // run returns a nil failure if the comet's answer was relayed. Otherwise the verdict says what to do
 // next.
 func (a *attempt) run() (verdict, *upstream.Failure) {
-	if a.rq.Handshake {
-		a.b.noteHandshake(a.b.identifyClient(a.rq), a.Comet, arrival.Asked)
-	}
+	a.b.noteAsking(a.rq, a.Comet)
 	if fail := a.enter(); fail != nil {
 		return a.judge(fail, time.Time{}), fail
 	}

@@ -59,6 +59,7 @@ func (dr *drain) hasRoom() bool { return dr.arrivals.HasRoom() || dr.floor.Token
 // noteDeparture records that a client is told to begin a session elsewhere.
 func (dr *drain) noteDeparture(c arrival.Client) {
 	dr.floor.Allow()
+	dr.polled.Store(time.Now().UnixNano()) // it may pause before it shows up
 	dr.arrivals.Depart(c, dr.comet.NameTag)
 }
 
@@ -70,6 +71,17 @@ func (b *Balancer) identifyClient(rq *request) arrival.Client {
 // noteHandshake tells the moves that are under way what has happened to a client's handshake at a comet.
 func (b *Balancer) noteHandshake(c arrival.Client, at *fleet.Comet, e arrival.Event) {
 	b.drains.arrivals.Note(c, at.NameTag, e)
+}
+
+// noteAsking is noteHandshake for a request on its way to a comet. The new WebSocket of a moved client is not compressed,
+// because of CometD's compressed messages only the first can be read, and that is the 402 for the old session.
+func (b *Balancer) noteAsking(rq *request, at *fleet.Comet) {
+	if !rq.Handshake && !rq.Movable {
+		return
+	}
+	if b.drains.arrivals.Note(b.identifyClient(rq), at.NameTag, arrival.Asked) && rq.waits.socket == nil && !at.Gossips {
+		rq.from.Uncompressed = true
+	}
 }
 
 // asksForLogin reports whether a status is one with which a filter turns a handshake or an upgrade away.

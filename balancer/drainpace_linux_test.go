@@ -41,3 +41,27 @@ func TestRebalancingStopsWhenWebSocketsAreDenied(t *testing.T) {
 		})
 	}
 }
+
+// CometD's client first asks for its old session, so the denial is not the first message, and must not be compressed.
+func TestDenialOnANewWebSocketIsRead(t *testing.T) {
+	a := newBayeuxComet(t, "a")
+	b := lopsidedFleet(t, a, newFakeComet(t, "c", func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Sec-WebSocket-Extensions") != "" {
+			t.Error("compression is offered")
+		}
+		echoSocket(w, r)
+	}))
+	pin := b.pinOf(a)
+	old := b.dial("/cometd", pin)
+	tellSocket(t, old, "2", "/meta/connect", askSocket(t, old, "1", "/meta/handshake", "").ClientID)
+	b.drain(a)
+	hearReply(t, old)
+	conn, _, err := (&websocket.Dialer{EnableCompression: true}).Dial("ws://"+b.addr+"/cometd", http.Header{"Cookie": {pin[len("Cookie: "):]}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	askSocket(t, conn, "3", "/meta/connect", "old")
+	conn.WriteMessage(websocket.TextMessage, []byte(denyHandshake)) // its echo is the denial
+	b.until("the denial is counted", func() bool { return b.progress(a).Denied == 1 })
+}

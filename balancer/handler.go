@@ -177,6 +177,7 @@ func (b *Balancer) serveUpgrade(ctx *fasthttp.RequestCtx, rq *request, bayeuxPat
 	rq.from.Readable = rq.Movable
 	if s := rq.waits.socket; s != nil {
 		rq.ClientID, rq.Anew = s.to, s.to == ""
+		rq.from.Uncompressed = strings.HasSuffix(s.terms.Value(), "\n") // it has no extensions, and can get none now
 		rq.waits.admitted = rq.waits.admitted || !rq.Anew // no session begins
 	}
 	switch o := b.deliver(rq, b.passUpgrade(ctx, rq)); {

@@ -152,11 +152,7 @@ func (s *webSocket) FromClient(p []byte, now time.Time, mayLeave bool) (v tunnel
 	}
 	if s.to = ""; said.First != nil {
 		s.to = s.belongs(said.First)
-		handshake := has(said.First, bayeux.MetaHandshake)
-		if handshake {
-			s.b.noteHandshake(s.owner.client, s.owner.comet, arrival.Asked)
-		}
-		s.owner.mayPoll.Store(!handshake)
+		s.owner.mayPoll.Store(!has(said.First, bayeux.MetaHandshake))
 		if s.owner.mayPoll.Load() && len(said.First) > 0 && scanner.SeemsFayes(&said.First[0]) {
 			s.owner.fixed.Store(true) // it handshakes over HTTP, and is placed by address
 		}

@@ -49,7 +49,7 @@ type Client [3]uint32
 type Event uint8
 
 const (
-	// Asked means that it has reached the balancer.
+	// Asked means that it, or the upgrade before it, has reached the balancer.
 	Asked Event = iota
 	// Accepted means that it has made a session.
 	Accepted
@@ -169,16 +169,17 @@ var rules = [...]struct {
 	Denied:   {doubted, []state{waiting, away, missing}},
 }
 
-// Note records what has happened to the handshake of any client at a comet. While nobody moves, it takes no lock.
-func (t *Tracker) Note(c Client, at sticky.Tag, e Event) {
+// Note records what has happened to the handshake of any client at a comet, and reports whether that is taken for a
+// moved one. While nobody moves, it takes no lock.
+func (t *Tracker) Note(c Client, at sticky.Tag, e Event) (moved bool) {
 	if t.size.Load() == 0 {
-		return
+		return false
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	q := cmp.Or(t.trips[c[0]], t.trips[c[1]], t.trips[c[2]])
 	if q == nil {
-		return
+		return false
 	}
 	for _, s := range rules[e].from {
 		if i := slices.IndexFunc(q[s][:min(len(q[s]), maxSearch)], func(tr *trip) bool { return tr.from != at }); i >= 0 {
@@ -187,9 +188,10 @@ func (t *Tracker) Note(c Client, at sticky.Tag, e Event) {
 			q[s] = q[s][1:]
 			tr.enter(rules[e].to, time.Now())
 			t.add(q, tr)
-			return
+			return true
 		}
 	}
+	return false
 }
 
 func (tr *trip) enter(s state, now time.Time) {

@@ -156,6 +156,9 @@ func (r *Request) AppendTo(dst []byte, addr, cookieName, cookie string) []byte {
 				continue
 			}
 		case "Sec-Websocket-Extensions":
+			if r.Uncompressed {
+				continue
+			}
 			if r.Readable {
 				value = wsframe.OfferNoClientContext(value)
 			}
