@@ -43,6 +43,7 @@ type drain struct {
 	floor       *rate.Limiter // the lowest; see updateFloor
 	arrivals    *arrival.Move
 	keeps       bool                // nobody is moved: the drain only waits for the clients to go
+	optional    bool                // it is part of a rebalancing
 	disconnects deferredDisconnects // has a lock of its own
 
 	// Safe for any goroutine.

@@ -53,8 +53,11 @@ func (dr *drain) updateFloor(now time.Time) {
 	dr.floor.SetBurstAt(now, 1+int(perSecond/4))
 }
 
-// hasRoom reports whether arrivals, or the lack of time, let another client go.
-func (dr *drain) hasRoom() bool { return dr.arrivals.HasRoom() || dr.floor.Tokens() >= 1 }
+// hasRoom reports whether arrivals, or the lack of time, let another client go. A rebalancing, which need not move
+// anybody, also waits while most seem to be denied.
+func (dr *drain) hasRoom() bool {
+	return dr.arrivals.HasRoom() && !(dr.optional && dr.arrivals.SeemsDenied()) || dr.floor.Tokens() >= 1
+}
 
 // noteDeparture records that a client is told to begin a session elsewhere.
 func (dr *drain) noteDeparture(c arrival.Client) {

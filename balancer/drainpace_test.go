@@ -200,7 +200,7 @@ func TestRebalancingStopsWhenMostAreDenied(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(15 * time.Second)
-		if _, denied, _ := m.seen(); !s.Stopped || s.Denied != denied || s.Moved != denied || denied > 10 {
+		if _, denied, _ := m.seen(); !s.Stopped || s.Denied != denied || s.Moved != denied || denied > 3 {
 			t.Errorf("%+v; %d were denied", s, denied)
 		}
 	})

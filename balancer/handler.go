@@ -113,7 +113,7 @@ func (b *Balancer) Handler(ctx *fasthttp.RequestCtx) {
 	}
 	under := underPath(h, rq.conf.Path)
 	rq.Browser = headers.AcceptsHTML(h) || headers.PostsFromOwnPage(h)
-	rq.Endpoint = under && !rq.Browser // pages lie below a path such as /
+	rq.Endpoint = under && !rq.Browser && (rq.conf.Path != "/" || h.IsOptions()) // pages may lie below the path
 	switch {
 	case headers.IsUpgrade(h) && body != nil:
 		b.refuse(ctx, reasonUpgradeBody, fasthttp.StatusBadRequest, "an upgrade request must not have a body\n")
@@ -178,7 +178,7 @@ func (b *Balancer) serveUpgrade(ctx *fasthttp.RequestCtx, rq *request, bayeuxPat
 	if s := rq.waits.socket; s != nil {
 		rq.ClientID, rq.Anew = s.to, s.to == ""
 		rq.from.Uncompressed = strings.HasSuffix(s.terms.Value(), "\n") // it has no extensions, and can get none now
-		rq.waits.admitted = rq.waits.admitted || !rq.Anew // no session begins
+		rq.waits.admitted = rq.waits.admitted || !rq.Anew               // no session begins
 	}
 	switch o := b.deliver(rq, b.passUpgrade(ctx, rq)); {
 	case o == nil:

@@ -12,12 +12,12 @@ import (
 // routes by it.
 
 // serverCookieOf derives the server cookie from the browser cookie. It is for all paths. Balancers that share a host and
-// keep their browser cookies apart by name keep these apart, too.
+// keep their browser cookies apart by name or path keep these apart, too.
 func serverCookieOf(browser bayeux.Cookie) bayeux.Cookie {
 	server := browser
 	server.Name, server.Path = "HALLEY_SERVER", "/"
-	if browser.Name != bayeux.DefaultCookie().Name {
-		server.Name = browser.Name + "_SERVER"
+	if usual := bayeux.DefaultCookie(); browser.Name != usual.Name || browser.Path != usual.Path {
+		server.Name += "_" + string(sticky.NameTag(browser.Name+browser.Path))
 	}
 	return server
 }
@@ -35,24 +35,17 @@ func (rq *request) readLogin(h *fasthttp.RequestHeader) {
 	}
 }
 
-// pinTo returns the value of the Set-Cookie header that pins the browser to a server.
-func (rq *request) pinTo(server *fleet.Comet) string {
-	return rq.conf.serverCookie.SetCookie(sticky.NewCookie(server.NameTag))
-}
-
 // needsPin reports whether the answer in rq.ctx should pin its browser. One that sets a cookie may be a login, and does.
 // Any other must not replace a pin that is still of use: one to a server that may return, or one that the browser has
-// withheld. At a stand-in, a form that was accepted may be a login that has kept its cookie.
+// withheld.
 func (rq *request) needsPin(d fleet.Decision, setsCookie bool) bool {
 	switch h := &rq.ctx.Request.Header; {
-	case d.Home == nil:
+	case d.Pin == "":
 		return false
 	case setsCookie:
 		return true
-	case headers.IsCrossSite(h), rq.Kind == fleet.KindPage && rq.ctx.Response.StatusCode() >= fasthttp.StatusBadRequest:
+	case d.PinOnLogin, headers.IsCrossSite(h), rq.Kind == fleet.KindPage && rq.ctx.Response.StatusCode() >= fasthttp.StatusBadRequest:
 		return false
-	case d.StandIn:
-		return rq.Kind == fleet.KindPage && h.IsPost()
 	}
 	return rq.HasCookies || rq.Browser
 }
@@ -60,7 +53,7 @@ func (rq *request) needsPin(d fleet.Decision, setsCookie bool) bool {
 // setPin adds the server cookie to the answer in rq.ctx, if it is needed and no shared cache will hand it to others. For
 // that, a dynamic answer is made private. A static file is left alone.
 func (b *Balancer) setPin(rq *request, d fleet.Decision) {
-	if d.Home == nil {
+	if d.Pin == "" {
 		return
 	}
 	h := &rq.ctx.Response.Header
@@ -75,10 +68,14 @@ func (b *Balancer) setPin(rq *request, d fleet.Decision) {
 		}
 		headers.MakePrivate(h)
 	}
-	h.Add(fasthttp.HeaderSetCookie, rq.pinTo(d.Home))
-	// In a rolling upgrade, earlier balancers find the login by the browser cookie. Beside comets without pages, that
-	// cookie would keep all sessions away from them.
-	if d.Reason == ReasonPageNoKey && rq.Cookie == "" && b.fleet.Snapshot().AllHavePages() {
-		h.Add(fasthttp.HeaderSetCookie, rq.conf.Cookie.SetCookie(sticky.NewCookie(d.Home.NameTag)))
+	// Until a browser has a login, the browser cookie is enough, and cannot replace the pin that another tab has just got.
+	// Balancers of earlier releases follow it, too. But it would keep all sessions from the comets without pages.
+	byBrowserCookie := !rq.HasCookies && (rq.Cookie == "" || d.Reason == ReasonPageCookie) && rq.conf.Cookie.Path == "/" &&
+		b.fleet.Snapshot().AllHavePages()
+	if byBrowserCookie && rq.Cookie == "" {
+		h.Add(fasthttp.HeaderSetCookie, rq.conf.Cookie.SetCookie(d.Pin))
+	}
+	if setsCookie || !byBrowserCookie {
+		h.Add(fasthttp.HeaderSetCookie, rq.conf.serverCookie.SetCookie(d.Pin))
 	}
 }

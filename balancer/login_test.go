@@ -71,10 +71,12 @@ func TestWhichAnswersPin(t *testing.T) {
 		"Java program":        {asks: acceptHTML + "\nUser-Agent: Java/17"},
 		"error":               {path: "/missing", asks: acceptHTML},
 		"another site's form": {method: "POST", asks: acceptHTML + "\nSec-Fetch-Site: cross-site"},
-		"pinned":              {asks: b.pinOf(a), says: login},
+		"pinned":              {asks: b.pinOf(a) + "\n" + acceptHTML},
+		"renewal":             {asks: b.pinOf(a), says: login, pins: true, control: "private"},
+		"page for a CDN":      {asks: acceptHTML, says: control + "private\nSurrogate-Control: max-age=9", control: "private"},
 		"stand-in":            {asks: acceptHTML + "\n" + away},
 		"login at a stand-in": {asks: away, says: login, pins: true, control: "private"},
-		"form at a stand-in":  {method: "POST", asks: away, pins: true},
+		"form at a stand-in":  {method: "POST", asks: away},
 	} {
 		says := url.Values{}
 		for line := range strings.Lines(c.says) {
@@ -85,7 +87,11 @@ func TestWhichAnswersPin(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if pins := cookieIn(got.header, "HALLEY_SERVER") != ""; pins != c.pins || strings.Join(got.header["Cache-Control"], "|") != c.control {
+		cookie := "HALLEY_SERVER"
+		if !strings.Contains(c.asks+c.says, "Cookie") && cookieIn(got.header, cookie) == "" {
+			cookie = "BAYEUX_BROWSER"
+		}
+		if pins := cookieIn(got.header, cookie) != ""; pins != c.pins || strings.Join(got.header["Cache-Control"], "|") != c.control {
 			t.Errorf("%s: %v", name, got.header)
 		}
 	}
@@ -159,5 +165,22 @@ func TestPinInAStreamedAnswerToHTTP10(t *testing.T) {
 	r.answer.Store("HTTP/1.1 200 OK\r\nSet-Cookie: sid=1\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n\r\n")
 	if got := b.raw("GET / HTTP/1.0\r\nHost: h\r\n\r\n"); !strings.Contains(got, "HALLEY_SERVER=") || !strings.HasSuffix(got, "\r\nok") {
 		t.Errorf("%q", got)
+	}
+}
+
+// Another tab may just have logged in at another server.
+func TestFirstPageWithoutALoginLeavesThePinAlone(t *testing.T) {
+	t.Parallel()
+	if got := listing(t, quick(), newPageServer(t, "a")).get("/", acceptHTML); cookieIn(got.header, "HALLEY_SERVER") != "" {
+		t.Error(got.header)
+	}
+}
+
+func TestApplicationsOfOneHostHaveTheirOwnPins(t *testing.T) {
+	t.Parallel()
+	a, c := DefaultConfig().Cookie, DefaultConfig().Cookie
+	a.Path, c.Path = "/a/cometd", "/c/cometd"
+	if pin := serverCookieOf(a); pin.Name == serverCookieOf(c).Name || pin.Path != "/" {
+		t.Errorf("%+v", pin)
 	}
 }

@@ -68,7 +68,9 @@ func (b *Balancer) newRound(comets []*fleet.Comet, loads []spread.Load, plan spr
 	for i, c := range comets {
 		switch n := plan[i]; {
 		case n < 0:
-			ro.sources = append(ro.sources, &source{drain: newDrain(c, b.conf(), int64(-n), arrivals), tunnels: backendOf(c).tunnels.All(), left: -n})
+			dr := newDrain(c, b.conf(), int64(-n), arrivals)
+			dr.optional = true
+			ro.sources = append(ro.sources, &source{drain: dr, tunnels: backendOf(c).tunnels.All(), left: -n})
 		case n > 0:
 			ro.targets = append(ro.targets, &target{comet: c, load: loads[i], quota: n})
 		}
@@ -190,8 +192,8 @@ func (b *Balancer) sendOn(rq *request, reply *bayeux.Message, why Reason) bool {
 	}
 	if t.next = t.round.issue(t.source, ticket{browser: keyOf(browser)}); t.next != nil && browser != "" {
 		rq.ctx.Response.Header.Add(fasthttp.HeaderSetCookie, rq.conf.Cookie.SetCookie(sticky.Repin(t.next.NameTag, browser)))
-		if rq.HasCookies && rq.Pin == "" && !t.drain.comet.Gossips { // only that cookie has led to the login so far
-			rq.ctx.Response.Header.Add(fasthttp.HeaderSetCookie, rq.pinTo(t.drain.comet))
+		if pin := b.fleet.MissingPin(&rq.RoutingKeys); pin != "" {
+			rq.ctx.Response.Header.Add(fasthttp.HeaderSetCookie, rq.conf.serverCookie.SetCookie(pin))
 		}
 	}
 	return t.next != nil

@@ -46,7 +46,7 @@ func (b *Balancer) passUpgrade(ctx *fasthttp.RequestCtx, rq *request) pass {
 			answer = headers.AppendLine(answer, fasthttp.HeaderSetCookie, []byte(rq.conf.Cookie.SetCookie(d.SetCookie)))
 		}
 		if rq.needsPin(d, false) {
-			answer = headers.AppendLine(answer, fasthttp.HeaderSetCookie, []byte(rq.pinTo(d.Home)))
+			answer = headers.AppendLine(answer, fasthttp.HeaderSetCookie, []byte(rq.conf.serverCookie.SetCookie(d.Pin)))
 		}
 		if rq.from.IDHeader != "" {
 			answer = headers.AppendLine(answer, rq.from.IDHeader, rq.from.ID.Bytes())

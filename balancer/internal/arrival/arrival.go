@@ -127,6 +127,13 @@ func (m *Move) HasRoom() bool {
 	return m.progress().UnderWay < headStart+len(m.through)
 }
 
+// SeemsDenied reports whether the move will be [Progress.MostlyDenied] unless that changes.
+func (m *Move) SeemsDenied() bool {
+	m.tracker.mu.Lock()
+	defer m.tracker.mu.Unlock()
+	return m.counts[doubted]+m.counts[denied] > max(1, m.counts[arrived])
+}
+
 // Progress returns the counts.
 func (m *Move) Progress() Progress {
 	m.tracker.mu.Lock()

@@ -15,7 +15,7 @@ import (
 
 // Login is what a request tells of the server that has its user's login.
 type Login struct {
-	Pin        string // value of the server cookie, in the form of a browser cookie
+	Pin        string // value of the server cookie, see pinValue
 	Route      string // value of another proxy's cookie: a server's name, or anything that ends in .NAME
 	HasCookies bool   // there is a cookie other than the browser cookie, so there may be a login
 }
@@ -23,6 +23,7 @@ type Login struct {
 // home is the server that has a browser's login, if there is one.
 type home struct {
 	server  *Comet // nil if nothing leads to one
+	routed  *Comet // the server that the route cookie names, or nil
 	reason  Reason // for a page
 	pinned  bool   // the server cookie names it
 	standIn bool   // it takes the place of a server that is away, and may return with the login
@@ -35,21 +36,25 @@ func findHome(r *RoutingKeys, s *Snapshot, o *routeOptions) home {
 		return home{}
 	}
 	pinTag, pinRandom, hasPin := sticky.SplitCookie(r.Pin)
-	if c := s.byNameTag[pinTag]; c.servesPages() {
-		return home{server: c, reason: ReasonPageCookie, pinned: true}
-	}
-	routed := s.findByRoute(r.Route)
-	h := home{reason: ReasonPageRehomed, standIn: hasPin || routed != nil}
 	tag, random, _ := sticky.SplitCookie(r.Cookie)
-	switch last := s.byNameTag[tag]; {
-	case routed.servesPages():
-		h = home{server: routed, reason: ReasonPageCookie, standIn: hasPin}
-	case last.servesPages():
-		h.server, h.reason = last, ReasonPageCookie
+	pinned, routed, last := s.byNameTag[pinTag], s.findByRoute(r.Route), s.byNameTag[tag]
+	// The other proxy has placed the browser since it was pinned.
+	rerouted := routed != pinned && s.servesPages(routed) && !strings.HasPrefix(pinRandom, string(routed.NameTag))
+	h := home{routed: routed, reason: ReasonPageCookie, standIn: !rerouted && (hasPin || routed != nil)}
+	switch {
+	case s.servesPages(pinned) && !rerouted:
+		h.server, h.pinned = pinned, true
+	case s.servesPages(routed):
+		h.server = routed
+	case s.servesPages(last):
+		h.server = last
 	case hasPin, last != nil && last.hasPages():
 		h.server = chooseByHashAmong(s.Comets, rendezvous.Hash(cmp.Or(pinRandom, random)), (*Comet).pageOpening)
+		h.reason, h.standIn = ReasonPageRehomed, true
 	case r.HasCookies && o.keys.IP:
-		h.server, h.reason = chooseByHashAmong(s.Comets, o.prefixes.Key(r.IP), (*Comet).loginOpening), ReasonPageIP
+		key := o.prefixes.Key(r.IP)
+		h.server, h.reason = chooseByHashAmong(s.Comets, key, (*Comet).loginOpening), ReasonPageIP
+		h.standIn = h.standIn || h.server != chooseByHashAmong(s.Comets, key, (*Comet).listedOpening)
 	}
 	return h
 }
@@ -80,7 +85,7 @@ func routePage(r *RoutingKeys, s *Snapshot, o *routeOptions) Decision {
 	if h.server == nil || h.reason != ReasonPageCookie && s.Takers() == 0 { // a fleet that is closed takes no new users
 		return Decision{Reason: ReasonPageNoComet}
 	}
-	return h.addPin(Decision{Comet: h.server, Reason: h.reason}, o)
+	return h.addPin(r, Decision{Comet: h.server, Reason: h.reason}, o)
 }
 
 // keepWithLogin corrects the decision for a request at the Bayeux endpoint that no session key has routed, so that it
@@ -105,7 +110,7 @@ func keepWithLogin(r *RoutingKeys, d Decision, s *Snapshot, o *routeOptions) Dec
 			d = r.redirect(d, c, o)
 		}
 	}
-	return h.addPin(d, o)
+	return h.addPin(r, d, o)
 }
 
 // redirect sends a new session to c for the sake of its login, and the browser cookie with it.
@@ -121,12 +126,34 @@ func (r *RoutingKeys) redirect(d Decision, c *Comet, o *routeOptions) Decision {
 	return d
 }
 
-// addPin has the answer name the home in the server cookie, unless that does so already.
-func (h home) addPin(d Decision, o *routeOptions) Decision {
-	if o.keys.Cookie && !h.pinned && (!h.standIn || d.Comet == h.server) {
-		d.Home, d.StandIn = h.server, h.standIn
+// addPin lets the answer name the home in the server cookie.
+func (h home) addPin(r *RoutingKeys, d Decision, o *routeOptions) Decision {
+	if mayWait := h.pinned || h.standIn; o.keys.Cookie && (!mayWait || d.Comet == h.server) {
+		d.Pin, d.PinOnLogin = h.pinValue(r, o), mayWait
 	}
 	return d
+}
+
+// pinValue has the form of a browser cookie. Its random part begins with the tag of the server that the route cookie
+// names, if any, so that a change of that cookie shows.
+func (h home) pinValue(r *RoutingKeys, o *routeOptions) string {
+	if h.pinned {
+		return r.Pin
+	}
+	pin := o.mint(h.server.NameTag)
+	if h.routed != nil {
+		pin = sticky.Repin(h.server.NameTag, string(h.routed.NameTag)+pin[2*sticky.TagLen:])
+	}
+	return pin
+}
+
+// MissingPin returns the server cookie that a browser needs before its browser cookie changes, or "".
+func (f *Fleet) MissingPin(r *RoutingKeys) string {
+	o := f.routing()
+	if h := findSessionHome(r, f.Snapshot(), &o); h.server != nil {
+		return h.addPin(r, Decision{}, &o).Pin
+	}
+	return ""
 }
 
 // findByRoute returns the server that the value of a route cookie names, or nil. Names may contain dots, so the longest
@@ -168,8 +195,8 @@ func (c *Comet) NoteEmptied(is bool) { c.emptied.Store(is) }
 func (c *Comet) hasPages() bool { return !c.pageless.Load() }
 
 // servesPages reports whether c, which may be nil, still gets the pages of its users.
-func (c *Comet) servesPages() bool {
-	return c != nil && c.hasPages() && c.Lives() && (c.keepsUsers() || !c.emptied.Load())
+func (s *Snapshot) servesPages(c *Comet) bool {
+	return c != nil && c.hasPages() && c.Lives() && (c.keepsUsers() || !c.emptied.Load() || s.Takers() == 0)
 }
 
 // keepsUsers reports whether c lives, and nobody is being moved from it.
@@ -195,6 +222,14 @@ func (c *Comet) loginOpening() (rank int, weight uint64) {
 		rank = int(c.tier.Load())
 	}
 	return rank, weight
+}
+
+// listedOpening is pageOpening as if no server were away.
+func (c *Comet) listedOpening() (rank int, weight uint64) {
+	if !c.hasPages() {
+		return worstRank, 0
+	}
+	return int(c.tier.Load()), uint64(c.share.Load())
 }
 
 // pagelessOpening is opening among the comets without pages.

@@ -53,10 +53,11 @@ func TestLoginHolds(t *testing.T) {
 		cs[0].label, cs[1].label = "eu.java-1", "java-1"
 		change(cs[0])
 		for by, login := range map[string]Login{
-			"pin":              pinnedTo(cs[0]),
-			"pin before route": {Pin: pinnedTo(cs[0]).Pin, Route: "java-1", HasCookies: true},
-			"name":             {Route: "eu.java-1", HasCookies: true},
-			"suffix":           {Route: strings.Repeat("a.", 2000) + "eu.java-1", HasCookies: true},
+			"pin":                 pinnedTo(cs[0]),
+			"pin before route":    {Pin: string(cs[0].NameTag+cs[1].NameTag) + "0123456789", Route: "java-1", HasCookies: true},
+			"route that is newer": {Pin: pinnedTo(cs[1]).Pin, Route: "eu.java-1", HasCookies: true},
+			"name":                {Route: "eu.java-1", HasCookies: true},
+			"suffix":              {Route: strings.Repeat("a.", 2000) + "eu.java-1", HasCookies: true},
 		} {
 			for kind, r := range requestsOfAUser {
 				r.Login = login
@@ -76,7 +77,7 @@ func TestLoginWithoutAPin(t *testing.T) {
 		was.state.Store(uint32(lifecycle.Suspect))
 		for kind, r := range requestsOfAUser {
 			r.IP, r.HasCookies = testIP(i), true
-			if d := route(&r, testSnapshot(cs...), testOptions(uint64(i))); d.Comet != was || r.ClientID == "" && d.Home != was {
+			if d := route(&r, testSnapshot(cs...), testOptions(uint64(i))); d.Comet != was || r.ClientID == "" && (d.PinOnLogin || !strings.HasPrefix(d.Pin, string(was.NameTag))) {
 				t.Errorf("%s by address: %+v", kind, d)
 			}
 			r.Cookie = sticky.NewCookie(cs[0].NameTag)
@@ -115,6 +116,9 @@ func TestCometsWithoutPages(t *testing.T) {
 	want("pages after a drain", page, other)
 	other.state.Store(uint32(lifecycle.Down))
 	want("pages after the last server's drain", page, home)
+	if n := destinations(page, home, other)[home]; n != 100 {
+		t.Errorf("a forced drain has left %d of 100 pages", n)
+	}
 	home.state.Store(uint32(lifecycle.Down))
 	want("pages while their servers are down", page, nil)
 	want("preflights meanwhile", RoutingKeys{Kind: KindPage, Endpoint: true}, comet)
@@ -133,7 +137,7 @@ func TestStandIn(t *testing.T) {
 		used[d.Comet] = true
 		for kind, r := range requestsOfAUser {
 			r.Login = login
-			if n := destinations(r, cs...)[d.Comet]; n != 100 || !d.StandIn {
+			if n := destinations(r, cs...)[d.Comet]; n != 100 || !d.PinOnLogin {
 				t.Fatalf("%s: %d of 100 follow %+v", kind, n, d)
 			}
 		}
@@ -143,11 +147,29 @@ func TestStandIn(t *testing.T) {
 	}
 }
 
+// Whatever led to a server that is away, only a new login leaves it for good.
+func TestOnlyALoginPinsToAStandIn(t *testing.T) {
+	cs := listedOnly(3)
+	away := chooseByHash(cs, testKey(1))
+	away.label = "away"
+	s, o := testSnapshot(cs...), testOptions(1)
+	for _, r := range []RoutingKeys{{}, {Cookie: sticky.NewCookie(away.NameTag)}, {Login: Login{Route: "away"}}, {Login: pinnedTo(away)}} {
+		r.Kind, r.IP, r.HasCookies = KindPage, testIP(1), true
+		away.state.Store(uint32(lifecycle.Down))
+		d := route(&r, s, o)
+		away.state.Store(uint32(lifecycle.Healthy))
+		r.Pin = d.Pin
+		if !d.PinOnLogin || route(&r, s, o).Comet != d.Comet {
+			t.Errorf("%+v: %+v", r, d)
+		}
+	}
+}
+
 // Halley's comets of a release that does not tell of its pages go on getting sessions by load.
 func TestOnlyAPinBindsToAComet(t *testing.T) {
 	cs := gossiping(3)
 	d := route(&RoutingKeys{Handshake: true, Login: Login{HasCookies: true}}, testSnapshot(cs...), testOptions(1))
-	if d.Reason != ReasonPlacedLoad || d.Home != nil {
+	if d.Reason != ReasonPlacedLoad || d.Pin != "" {
 		t.Errorf("%+v", d)
 	}
 	if n := destinations(RoutingKeys{Handshake: true, Login: pinnedTo(cs[0])}, cs...)[cs[0]]; n != 100 {

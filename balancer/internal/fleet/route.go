@@ -59,10 +59,10 @@ type Decision struct {
 	// SetCookie is the cookie value to set in the answer (see bayeux.Cookie.SetCookie). Empty sets none.
 	SetCookie string
 
-	// Home is the server that the server cookie should name, and does not yet. It is a StandIn if the browser's
-	// cookies name another that is away.
-	Home    *Comet
-	StandIn bool
+	// Pin is the value of the server cookie that names the browser's home, or empty. With PinOnLogin, it is to be set
+	// only with a cookie of the application: the browser has it already, or its login may be on a server that is away.
+	Pin        string
+	PinOnLogin bool
 }
 
 // moved returns d redirected to c. A cookie being set now names c, and keeps its random part. The request

@@ -2,6 +2,7 @@ package headers
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/valyala/fasthttp"
 )
@@ -37,12 +38,22 @@ func SetsCookie(h *fasthttp.ResponseHeader, except string) bool {
 // IsPrivate reports whether an answer forbids shared caches to keep it (RFC 9111, 3).
 func IsPrivate(h *fasthttp.ResponseHeader) bool {
 	control := h.PeekAll(fasthttp.HeaderCacheControl)
-	return containsToken(control, []byte("private")) || containsToken(control, []byte("no-store"))
+	return (containsToken(control, []byte("private")) || containsToken(control, []byte("no-store"))) && !instructsCDN(h)
+}
+
+// cdnControls are the headers that a CDN obeys in place of Cache-Control (RFC 9213).
+var cdnControls = [...]string{"CDN-Cache-Control", "Surrogate-Control"}
+
+func instructsCDN(h *fasthttp.ResponseHeader) bool {
+	return slices.ContainsFunc(cdnControls[:], func(name string) bool { return len(h.Peek(name)) > 0 })
 }
 
 // InvitesCaching reports whether an answer has a lifetime or a validator, as static files do. Expires does not count if
 // it lies at the beginning of time, where servlet containers put it when they set a cookie.
 func InvitesCaching(h *fasthttp.ResponseHeader) bool {
+	if h.StatusCode() == fasthttp.StatusNotModified || instructsCDN(h) {
+		return true
+	}
 	for _, list := range h.PeekAll(fasthttp.HeaderCacheControl) {
 		for d := range bytes.SplitSeq(bytes.ToLower(list), []byte{','}) {
 			switch name, value, _ := bytes.Cut(bytes.TrimSpace(d), []byte{'='}); string(name) {
@@ -67,6 +78,9 @@ func MakePrivate(h *fasthttp.ResponseHeader) {
 				control = append(append(control, ", "...), d...)
 			}
 		}
+	}
+	for _, name := range cdnControls {
+		h.Del(name)
 	}
 	h.Del(fasthttp.HeaderCacheControl)
 	h.SetBytesV(fasthttp.HeaderCacheControl, control)
