@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,10 +15,10 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// project is one directory under testdata/clients and how it is made ready.
+// project is one directory under testdata and how it is made ready.
 type project struct {
 	need  string     // what testenv is asked for
-	sums  []string   // files whose content decides whether it is ready
+	sums  []string   // patterns of the files whose content decides whether it is ready
 	out   string     // what the command makes: the stamp lies in it, and goes with it
 	steps [][]string // one of these commands, tried in order, makes it ready
 	once  sync.Once
@@ -73,19 +74,24 @@ func Need(tb testing.TB, project string) {
 // be had the test is skipped by name, unless HALLEY_REQUIRE lists what it needs.
 func dir(tb testing.TB, name string) string {
 	tb.Helper()
-	p := projects[name]
+	return projects[name].prepare(tb, filepath.Join("testdata", "clients", name))
+}
+
+// prepare makes the project ready in a folder of the repository, and returns its full path.
+func (p *project) prepare(tb testing.TB, folder string) string {
+	tb.Helper()
 	testenv.Need(tb, p.need)
 	root, err := proc.Root()
 	if err != nil {
 		tb.Fatal(err)
 	}
-	path := filepath.Join(root, "testdata", "clients", name)
+	path := filepath.Join(root, folder)
 	p.once.Do(func() { p.err = p.install(path) })
 	if errors.Is(p.err, errStep) {
-		testenv.Lacks(tb, p.need, fmt.Errorf("testdata/clients/%s: %w", name, p.err))
+		testenv.Lacks(tb, p.need, fmt.Errorf("%s: %w", folder, p.err))
 	}
 	if p.err != nil {
-		tb.Fatalf("prepare testdata/clients/%s: %v", name, p.err)
+		tb.Fatalf("prepare %s: %v", folder, p.err)
 	}
 	return path
 }
@@ -98,13 +104,9 @@ func (p *project) install(path string) error {
 		return err
 	}
 	defer unlock()
-	var want []byte
-	for _, name := range p.sums {
-		text, err := os.ReadFile(filepath.Join(path, name))
-		if err != nil {
-			return err
-		}
-		want = append(want, text...)
+	want, err := readFiles(os.DirFS(path), p.sums)
+	if err != nil {
+		return err
 	}
 	stamp := filepath.Join(path, p.out, ".installed")
 	if have, err := os.ReadFile(stamp); err == nil && bytes.Equal(have, want) {
@@ -121,4 +123,22 @@ func (p *project) install(path string) error {
 		failed = fmt.Errorf("%w: %v: %w\n%s", errStep, step, err, out)
 	}
 	return failed
+}
+
+// readFiles joins the content of the files that match the patterns.
+func readFiles(folder fs.FS, patterns []string) (all []byte, err error) {
+	for _, pattern := range patterns {
+		names, _ := fs.Glob(folder, pattern)
+		if len(names) == 0 {
+			return nil, fmt.Errorf("no file matches %s", pattern)
+		}
+		for _, name := range names {
+			text, err := fs.ReadFile(folder, name)
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, text...)
+		}
+	}
+	return all, nil
 }

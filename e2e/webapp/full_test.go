@@ -1,0 +1,11 @@
+//go:build e2e && full
+
+package webapp
+
+import "testing"
+
+// otherGenerations are tested before a release. .ci/run finds their tests by the file's tag, so each needs a function
+// of its own in such a file.
+var otherGenerations = []string{"3.1", "5.0", "8"}
+
+func TestPairOfOtherGenerations(t *testing.T) { runGenerations(t, otherGenerations, testPair) }
