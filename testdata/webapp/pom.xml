@@ -100,7 +100,10 @@
           <groupId>org.slf4j</groupId><artifactId>slf4j-simple</artifactId><version>2.0.17</version>
         </dependency>
         <dependency>
-          <groupId>org.apache.tomcat.embed</groupId><artifactId>tomcat-embed-websocket</artifactId><version>10.1.44</version>
+          <groupId>org.eclipse.jetty.ee10</groupId><artifactId>jetty-ee10-webapp</artifactId><version>12.0.25</version>
+        </dependency>
+        <dependency>
+          <groupId>org.eclipse.jetty.ee10.websocket</groupId><artifactId>jetty-ee10-websocket-jakarta-client</artifactId><version>12.0.25</version>
         </dependency>
         <dependency>
           <groupId>org.cometd.java</groupId><artifactId>cometd-java-oort</artifactId><version>7.0.17</version>
@@ -110,7 +113,7 @@
           <groupId>org.cometd.java</groupId><artifactId>cometd-java-server-http-jakarta</artifactId><version>8.0.10</version>
         </dependency>
         <dependency>
-          <groupId>org.cometd.java</groupId><artifactId>cometd-java-server-websocket-jakarta</artifactId><version>8.0.10</version>
+          <groupId>org.cometd.java</groupId><artifactId>cometd-java-server-websocket-jetty</artifactId><version>8.0.10</version>
         </dependency>
         <dependency>
           <groupId>org.cometd.java</groupId><artifactId>cometd-java-client-http-jetty</artifactId><version>8.0.10</version>

@@ -22,7 +22,8 @@ cometd.addListener('/meta/handshake', (/** @type {Message} */ reply) => {
     if (reply.successful) cometd.subscribe(ROOM, showMessage);
 });
 cometd.addListener('/meta/subscribe', (/** @type {Message} */ reply) => {
-    report('subscribed', {ok: reply.successful, channel: ROOM, transport: cometd.getTransport()?.getType()});
+    const transport = cometd.getTransport();
+    report('subscribed', {ok: reply.successful, channel: ROOM, transport: transport?.type ?? transport?.getType()});
 });
 cometd.addListener('/meta/connect', (/** @type {Message} */ reply) => {
     if (!reply.successful) report('broken', {error: reply.error});

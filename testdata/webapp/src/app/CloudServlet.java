@@ -16,9 +16,9 @@ import org.cometd.oort.Seti;
 import org.cometd.server.DefaultSecurityPolicy;
 import org.eclipse.jetty.util.ajax.JSON;
 
-/** Sets up the policy, Seti and a map, joins the cloud, and lets tests use them at /control/COMMAND. */
+/** Sets up the policy, Seti and a map, and lets tests use them at /control/COMMAND. */
 public final class CloudServlet extends HttpServlet {
-    private Oort oort;
+    private static volatile Oort oort;
     private Seti seti;
     private OortStringMap<String> map;
 
@@ -45,6 +45,10 @@ public final class CloudServlet extends HttpServlet {
         } catch (Exception x) {
             throw new ServletException(x);
         }
+    }
+
+    /** Is called when the container has started: Jetty 12 opens no WebSocket before. */
+    static void joinCloud() {
         Main.cloud().forEach(oort::observeComet);
     }
 
@@ -53,6 +57,7 @@ public final class CloudServlet extends HttpServlet {
         String[] args = request.getParameterValues("arg");
         Object result = null;
         switch (request.getPathInfo()) {
+            case "/set-guard" -> System.setProperty("app.guard", args[0]);
             case "/comets" -> result = oort.getKnownComets();
             case "/has-session" -> result = oort.getBayeuxServer().getSession(args[0]) != null;
             case "/associate" -> seti.associate(args[0], oort.getBayeuxServer().getSession(args[1]));

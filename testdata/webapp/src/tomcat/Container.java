@@ -8,7 +8,7 @@ import org.apache.catalina.servlets.DefaultServlet;
 import org.apache.catalina.startup.Tomcat;
 import org.apache.tomcat.util.scan.StandardJarScanner;
 
-/** Tomcat 9 or 10, without JSP. */
+/** Tomcat 9, without JSP. */
 final class Container {
     static AutoCloseable start(URI url, Path www, Path descriptor) throws Exception {
         Tomcat tomcat = new Tomcat();
