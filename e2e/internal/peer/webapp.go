@@ -68,6 +68,7 @@ func StartWebapp(tb testing.TB, o WebappOptions) *Webapp {
 	tb.Helper()
 	w := launchWebapp(tb, o)
 	w.awaitReady()
+	w.Control("join")
 	return w
 }
 
@@ -87,8 +88,13 @@ func StartWebappPair(tb testing.TB, o WebappOptions, addresses ...string) []*Web
 	for _, w := range pair {
 		w.awaitReady()
 	}
+	// One after the other, so that their joins do not cross.
+	pair[0].Control("join")
 	for i, w := range pair {
 		w.Joined(proc.Patience, pair[1-i].URL)
+	}
+	if len(o.Cloud) > 0 {
+		pair[1].Control("join")
 	}
 	return pair
 }

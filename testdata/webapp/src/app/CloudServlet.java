@@ -18,7 +18,7 @@ import org.eclipse.jetty.util.ajax.JSON;
 
 /** Sets up the policy, Seti and a map, and lets tests use them at /control/COMMAND. */
 public final class CloudServlet extends HttpServlet {
-    private static volatile Oort oort;
+    private Oort oort;
     private Seti seti;
     private OortStringMap<String> map;
 
@@ -45,11 +45,10 @@ public final class CloudServlet extends HttpServlet {
         } catch (Exception x) {
             throw new ServletException(x);
         }
-    }
-
-    /** Is called when the container has started: Jetty 12 opens no WebSocket before. */
-    static void joinCloud() {
-        Main.cloud().forEach(oort::observeComet);
+        // The option oort.channels would be applied by another thread, perhaps in the middle of a join.
+        for (String channel : Main.setting("channels").split(",")) {
+            oort.observeChannel(channel);
+        }
     }
 
     @Override
@@ -58,6 +57,7 @@ public final class CloudServlet extends HttpServlet {
         Object result = null;
         switch (request.getPathInfo()) {
             case "/set-guard" -> System.setProperty("app.guard", args[0]);
+            case "/join" -> Main.cloud().forEach(oort::observeComet);
             case "/comets" -> result = oort.getKnownComets();
             case "/has-session" -> result = oort.getBayeuxServer().getSession(args[0]) != null;
             case "/associate" -> seti.associate(args[0], oort.getBayeuxServer().getSession(args[1]));

@@ -16,7 +16,6 @@ public final class Main {
             .replaceAll(name -> Matcher.quoteReplacement(setting(name.group(1))));
         URI url = URI.create(setting("url"));
         AutoCloseable container = Container.start(url, www, Files.writeString(Files.createTempFile("web", ".xml"), descriptor));
-        CloudServlet.joinCloud();
         emit("ready", url.toString());
         System.in.read();
         container.close();

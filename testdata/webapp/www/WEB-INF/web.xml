@@ -33,7 +33,6 @@
     <servlet-class>org.cometd.oort.OortStaticConfigServlet</servlet-class>
     <init-param><param-name>oort.url</param-name><param-value>${url}</param-value></init-param>
     <init-param><param-name>oort.secret</param-name><param-value>${secret}</param-value></init-param>
-    <init-param><param-name>oort.channels</param-name><param-value>${channels}</param-value></init-param>
     <!-- 8: <init-param><param-name>clientTransportFactories</param-name> -->
     <!-- 8: <param-value>org.cometd.client.websocket.jakarta.WebSocketTransport$Factory,halley.PollingFactory</param-value></init-param> -->
     <load-on-startup>2</load-on-startup>
