@@ -1,6 +1,6 @@
 // Package oort links a comet to the other comets of its cloud. It speaks the wire protocol of CometD's Oort, so
-// Go and Java comets can form one cloud. The protocol is the same in CometD 5.0 to 8.0; "CometD" below means
-// these versions.
+// Go and Java comets can form one cloud. "CometD" below means 5.0 to 8.0; "Older versions" says what differs
+// back to 2.7.
 //
 // # Overview
 //
@@ -63,6 +63,15 @@
 // connection resumes, since parts of it may have been lost. A batch of more than 32 KiB is split into several, in
 // order.
 //
+// # Older versions
+//
+//   - Before 4.0.5, oortSecret has SHA-1. Both digests are accepted. SHA-1 is offered only after SHA-512 of each secret
+//     was refused, and not to a comet that is known by gossip.
+//   - Before 3.0.9, the join has no oortId. That of the handshake counts.
+//   - When the session of a killed comet expires, CometD 2 disconnects the link that serves its successor, and links
+//     again only after a handshake. So the link to a server that is not Halley's shakes hands anew if that server goes on
+//     answering without a link back: [Config.JoinRetry] after its goodbye, and [Config.MaxNetworkDelay] after a handshake.
+//
 // # Observed channels
 //
 // A comet subscribes to ("observes") a channel at all other comets, its peers, while the channel has a local
@@ -95,7 +104,8 @@
 // serves has. So it does not during an election among the store's nodes, or when nobody reaches the store.
 //
 // Nobody steps back for a comet that is about to step back itself, or that gossips no standing, as those of CometD and
-// of earlier releases do not. Without gossip, no comet steps back.
+// of earlier releases do not. Without gossip, no comet steps back. [Cloud.Isolated] tells of one that is linked with
+// none of [Config.Static].
 //
 // # Guarantees
 //

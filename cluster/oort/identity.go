@@ -2,6 +2,7 @@ package oort
 
 import (
 	"crypto/rand"
+	"crypto/sha1" //nolint:gosec // see encodeOldSecret
 	"crypto/sha512"
 	"encoding/base64"
 	"encoding/json"
@@ -28,12 +29,15 @@ type identity struct {
 	id      string   // a random UUID, new with every start
 	secret  string   // encoded
 	others  []string // Config.OtherSecrets, encoded
+	old     []string // all of them, encoded as before CometD 4.0.5
 }
 
 func newIdentity(cfg *Config) identity {
 	me := identity{url: cfg.URL, aliases: cfg.Aliases, id: newUUID(), secret: encodeSecret(cfg.Secret)}
+	me.old = []string{encodeOldSecret(cfg.Secret)}
 	for _, other := range cfg.OtherSecrets {
 		me.others = append(me.others, encodeSecret(other))
+		me.old = append(me.old, encodeOldSecret(other))
 	}
 	return me
 }
@@ -45,6 +49,13 @@ func (me *identity) has(u string) bool { return u == me.url || slices.Contains(m
 // Oort.encodeSecret, although the documentation says SHA-1).
 func encodeSecret(secret string) string {
 	sum := sha512.Sum512([]byte(secret))
+	return base64.StdEncoding.EncodeToString(sum[:])
+}
+
+// encodeOldSecret returns the wire form before CometD 4.0.5. SHA-1's collisions do not matter here: they help
+// nobody to find the digest of an unknown secret.
+func encodeOldSecret(secret string) string {
+	sum := sha1.Sum([]byte(secret)) //nolint:gosec // the protocol demands it
 	return base64.StdEncoding.EncodeToString(sum[:])
 }
 

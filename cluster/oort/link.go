@@ -36,8 +36,10 @@ type link struct {
 	gossip        gossip
 	tag           string    // the incarnation that gossip named last
 	goodbye       time.Time // when the peer said goodbye; zero: it did not
+	oldJoin       bool      // the peer's last join had no id, as before CometD 3.0.9
 	peerID        string    // who answered the last handshake
 	peerURL       string    // and what it calls itself
+	halley        bool      // and whether it is one of Halley's comets
 	formerID      string    // peerID of the last session that has ended
 	duplicateOf   *link     // in Duplicate: the link that carries everything
 	session       uint64    // incremented for each session or resumption, to discard stale results
@@ -180,13 +182,16 @@ func (l *link) refused(err error) bool {
 	if !errors.As(err, &refusal) || refusal.Channel != bayeux.MetaHandshake {
 		return false
 	}
-	if l.offerNextSecret() {
+	// CometD 2 refuses a comet's second session without an error, after it has accepted the secret.
+	if refusal.Text != "" && l.offerNextSecret() {
 		return true
 	}
 	if l.state != Refused {
 		text := "a comet refuses our handshake; tried again with pauses"
 		if strings.HasPrefix(refusal.Text, "403:") {
 			text += "; do both have the same secret (HALLEY_OORT_SECRET, CometD's oort.secret), and is this URL one that it knows as its own?"
+		} else if refusal.Text == "" {
+			text += "; it may be waiting for our former session to expire"
 		}
 		l.cloud.log.Warn(text,
 			zap.String("url", l.url), zap.String("error", refusal.Text))

@@ -20,6 +20,7 @@ func (l *link) onHandshake(r client.Reply) {
 		return
 	}
 	l.peerID, l.peerURL = ext.ID, ext.URL
+	l.halley = r.ExtField(bayeux.ExtReceived) != ""
 	l.goodbye, l.handshakeSent, l.dialNow = time.Time{}, time.Time{}, false
 	l.refusals = 0
 	l.wantsReport, l.reported = r.ExtField(bayeux.ExtStore) == "true", ""

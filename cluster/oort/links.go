@@ -68,7 +68,7 @@ func (c *Cloud) reconcile(start func(*link)) time.Duration {
 			if l.cancel == nil {
 				start(l)
 			}
-			for _, d := range []time.Duration{until, c.warnUnjoined(l, now)} {
+			for _, d := range []time.Duration{until, c.inviteBack(l, now), c.warnUnjoined(l, now)} {
 				if d > 0 && (next == 0 || d < next) {
 					next = d
 				}

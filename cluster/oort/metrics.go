@@ -77,6 +77,8 @@ var (
 		"Other comets that have a session here.", nil, nil)
 	descCutOff = prometheus.NewDesc("halley_oort_cut_off",
 		"1 while this comet has stepped back because it is cut off from the cloud, else 0.", nil, nil)
+	descIsolated = prometheus.NewDesc("halley_oort_isolated",
+		"1 while this comet is linked with none of the servers in its setting oort, else 0.", nil, nil)
 	descUnreachable = prometheus.NewDesc("halley_oort_unreachable",
 		"1 for each comet that is up in the gossip, but not linked with this one in both directions.", []string{"comet", "reason"}, nil)
 	descChannels = prometheus.NewDesc("halley_oort_channels",
@@ -129,6 +131,11 @@ func (x collector) Collect(ch chan<- prometheus.Metric) {
 		cutOff = 1
 	}
 	gauge(descCutOff, cutOff)
+	isolated := 0
+	if c.Isolated() != nil {
+		isolated = 1
+	}
+	gauge(descIsolated, isolated)
 	for _, g := range report.gaps {
 		gauge(descUnreachable, 1, g.comet, string(g.reason))
 	}

@@ -123,7 +123,7 @@ func (c *Cloud) PeerMessage(sessionID string, m *bayeux.Message) {
 	}
 }
 
-// peerJoin takes the join of a peer. (CometD: JoinListener.)
+// peerJoin takes the join of a peer. (CometD: JoinListener.) Before CometD 3.0.9, only the handshake has the id.
 func (c *Cloud) peerJoin(sessionID string, data bayeux.RawJSON) {
 	id, u := data.Field("oortId").Text(), data.Field("oortURL").Text()
 	c.mu.Lock()
@@ -132,9 +132,13 @@ func (c *Cloud) peerJoin(sessionID string, data bayeux.RawJSON) {
 	if p == nil {
 		return
 	}
-	if id != p.id || u != p.url {
-		c.warn("join", "a comet joins as another than it shook hands as", zap.String("url", p.url), zap.String("joins-as", u))
+	if id != "" && id != p.id || u != p.url {
+		c.warn("join", "a comet joins as another than it shook hands as", zap.String("url", p.url), zap.String("joins-as", truncate(u)),
+			zap.String("id", p.id), zap.String("joins-as-id", truncate(id)))
 		return
+	}
+	if l := c.linkTo(p.url); l != nil {
+		l.oldJoin = id == ""
 	}
 	if !p.joined {
 		p.joined = true
@@ -176,7 +180,7 @@ func (c *Cloud) peerCloud(sessionID string, data bayeux.RawJSON) {
 // PeerGone reports that the session of a peer has ended, by its goodbye or because it was silent
 // for too long. As in CometD, the link to a comet that has said goodbye is closed, unless the
 // configuration or the cluster names that comet. The link to a silent one is kept, since it may
-// return.
+// return. See also inviteBack.
 func (c *Cloud) PeerGone(sessionID string, disconnected bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/cluster"
 )
 
@@ -257,4 +258,39 @@ func TestNobodyIsTakenInWhileLeaving(t *testing.T) {
 		t.Error("accepted")
 	}
 	equal(t, "links", c.linkURLs(), nil)
+}
+
+func TestJoinMayLackItsID(t *testing.T) {
+	for data, want := range map[bayeux.RawJSON]bool{
+		`{"oortURL":"` + urlB + `"}`:                    true,
+		`{"oortURL":"` + urlB + `","oortId":"another"}`: false,
+		`{"oortURL":"` + urlC + `"}`:                    false,
+		`{}`:                                            false,
+	} {
+		c, _ := newTestCloud(t, nil)
+		c.shake(t, "s1", extOf(urlB, "id-b"))
+		c.PeerMessage("s1", &bayeux.Message{Channel: channelJoin, Data: data})
+		if got := c.Peers()[0].Member; got != want {
+			t.Errorf("%s: joined is %v", data, got)
+		}
+	}
+}
+
+func TestWhichRefusalsLeadToSHA1(t *testing.T) {
+	for _, c := range []struct {
+		gossip     gossip
+		text, want string
+	}{
+		{gossipNone, "403::Handshake denied", encodeOldSecret("s")},
+		{gossipUp, "403::handshake_denied", encodeSecret("s")},
+		{gossipNone, "", encodeSecret("s")}, // a second session
+	} {
+		cloud, _ := newTestCloud(t, func(cfg *Config) { cfg.Static = []string{urlB} })
+		l := cloud.links[urlB]
+		l.gossip = c.gossip
+		l.onRetry(&client.ReplyError{Channel: bayeux.MetaHandshake, Text: c.text})
+		if got := cloud.me.offering(l.secret).secret; got != c.want {
+			t.Errorf("%+v: offers %s", c, got)
+		}
+	}
 }

@@ -22,21 +22,22 @@ func ParseSecrets(list string) (secret string, others []string) {
 	return all[0], all[1:]
 }
 
+// digests returns the encoded secrets in the order in which they are offered.
+func (me *identity) digests() []string { return slices.Concat([]string{me.secret}, me.others, me.old) }
+
 // accepts reports whether an encoded secret is one of this comet's, in constant time.
 func (me *identity) accepts(secret string) bool {
-	match := subtle.ConstantTimeCompare([]byte(secret), []byte(me.secret))
-	for _, other := range me.others {
-		match |= subtle.ConstantTimeCompare([]byte(secret), []byte(other))
+	match := 0
+	for _, digest := range me.digests() {
+		match |= subtle.ConstantTimeCompare([]byte(secret), []byte(digest))
 	}
 	return match == 1
 }
 
-// offering returns the identity that shakes hands with the i-th secret, where 0 is Config.Secret.
+// offering returns the identity that shakes hands with the i-th of its digests.
 func (me *identity) offering(i int) *identity {
 	with := *me
-	if i > 0 {
-		with.secret = me.others[i-1]
-	}
+	with.secret = me.digests()[i]
 	return &with
 }
 
@@ -45,6 +46,9 @@ func (me *identity) offering(i int) *identity {
 // failure yet. The lock is held.
 func (l *link) offerNextSecret() bool {
 	secrets := 1 + len(l.cloud.me.others)
+	if l.gossip == gossipNone { // a comet that gossips is Halley's, and needs no SHA-1
+		secrets += len(l.cloud.me.old)
+	}
 	l.secret = (l.secret + 1) % secrets
 	if l.refusals++; l.refusals >= secrets {
 		return false

@@ -345,3 +345,35 @@ func eventually(t *testing.T, ok func() bool) {
 	t.Helper()
 	testenv.Until(t, 15*time.Second, "a condition", ok)
 }
+
+func TestSecretOfOlderCometD(t *testing.T) {
+	const sha1OfS = "oPFJCiDQIRyZe0S8NX4Zct6riuM=" // printf s | openssl dgst -sha1 -binary | base64
+	secretOf := func(m *bayeux.Message) string { return m.ExtField(ExtKey).Field("oortSecret").Text() }
+	synctest.Test(t, func(t *testing.T) {
+		core, logs := observer.New(zap.WarnLevel)
+		p := newJavaPeer(t)
+		p.refuseIf(func(m *bayeux.Message) string {
+			if m.Channel == bayeux.MetaHandshake && secretOf(m) != sha1OfS {
+				return "403::Handshake denied"
+			}
+			return ""
+		})
+		c, _ := runCloud(t, p, func(cfg *Config) { cfg.Secret, cfg.OtherSecrets, cfg.Log = "new", []string{"s"}, zap.New(core) })
+		for i, want := range []string{encodeSecret("new"), encodeSecret("s"), encodeOldSecret("new"), sha1OfS} {
+			if got := secretOf(&p.batch()[0]); got != want {
+				t.Errorf("offer %d is %s, want %s", i, got, want)
+			}
+		}
+		eventually(t, func() bool { return c.stateOf(p.url()) == Handshaken })
+		if logs.Len() > 0 {
+			t.Errorf("warned: %v", logs.All())
+		}
+		for secret, want := range map[string]bool{sha1OfS: true, encodeOldSecret("another"): false} {
+			ext := extOf(p.url(), "java-1")
+			ext.Secret = secret
+			if _, got := c.PeerHandshake("inbound", mustJSON(ext)); got != want {
+				t.Errorf("%s: accepted is %v", secret, got)
+			}
+		}
+	})
+}

@@ -38,9 +38,13 @@ func newNode(set *settings, listeners startup.Listeners, log *zap.Logger, level 
 		metrics := prometheus.NewRegistry()
 		metrics.MustRegister(n.Collectors()...)
 		metrics.MustRegister(admin.BuildInfo(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+		var warning func() error
+		if n.Cloud() != nil {
+			warning = n.Cloud().Isolated
+		}
 		a := admin.New(admin.Config{
 			Token: set.AdminToken, MetricsToken: set.MetricsToken, Alone: func() bool { return n.Cluster() != nil && n.Cluster().Alone() },
-			Ready: n.Ready, Metrics: metrics, Queries: queries(n.Server()), LogLevel: &level,
+			Ready: n.Ready, Warning: warning, Metrics: metrics, Queries: queries(n.Server()), LogLevel: &level,
 		})
 		n.AddTask("admin", func(ctx context.Context) error { return a.Serve(ctx, listeners.Admin) })
 	}

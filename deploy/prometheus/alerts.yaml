@@ -69,6 +69,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no link with {{ $labels.comet }}: {{ $labels.reason }}."
 
+      - alert: HalleyCometIsolated
+        expr: halley_oort_isolated == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is linked with none of its oort servers."
+
       - alert: HalleyCometCutOff
         expr: halley_oort_cut_off == 1
         for: 2m

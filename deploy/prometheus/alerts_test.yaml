@@ -141,6 +141,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: halley_oort_isolated{job="halley",instance="a"}
+        values: 0x9 1x19 0x30
+    alert_rule_test:
+      - {alertname: HalleyCometIsolated, eval_time: 11m}
+      - alertname: HalleyCometIsolated
+        eval_time: 27m
+        exp_alerts:
+          - exp_labels: {job: halley, instance: a, severity: critical}
+            exp_annotations: {summary: "a is linked with none of its oort servers."}
+      - {alertname: HalleyCometIsolated, eval_time: 45m}
+
+  - interval: 1m
+    input_series:
       - series: halley_oort_cut_off{job="halley",instance="a"}
         values: 0x9 1x19 0x30
     alert_rule_test:

@@ -42,6 +42,10 @@ type Config struct {
 	// status 200, or no first node could ever start. It may be nil.
 	Alone func() bool
 
+	// Warning returns what is wrong although the program is ready, or nil. /readyz shows it to anybody, with status 200.
+	// It may be nil.
+	Warning func() error
+
 	// Metrics are the metrics of the program.
 	Metrics prometheus.Gatherer
 
@@ -215,11 +219,16 @@ func (a *Admin) ready(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}
+	text := "ready"
 	if a.cfg.Alone != nil && a.cfg.Alone() {
-		io.WriteString(w, "ready, but alone: no other node was found through join\n")
-		return
+		text += ", but alone: no other node was found through join"
 	}
-	io.WriteString(w, "ready\n")
+	if a.cfg.Warning != nil {
+		if err := a.cfg.Warning(); err != nil {
+			text += "; warning: " + err.Error()
+		}
+	}
+	io.WriteString(w, text+"\n")
 }
 
 // setWriteTimeout sets the deadline for writing an answer. Recorders in tests have none.
