@@ -1,10 +1,12 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http/cookiejar"
+	"net/url"
 	"slices"
 	"strconv"
 	"sync"
@@ -24,6 +26,7 @@ type Client struct {
 	log          *zap.Logger
 	url          string
 	jar          *cookiejar.Jar
+	site         *url.URL // whose cookies the jar keeps
 	inbox        *inbox
 	positions    *positions    // nil without Config.Durable
 	inFlight     chan struct{} // one element for each batch that waits
@@ -90,6 +93,8 @@ func New(cfg Config) (*Client, error) {
 		c.positions = &positions{handed: map[string]uint64{}}
 	}
 	c.url, _ = endpoint(cfg.URL)
+	c.site, _ = url.Parse(c.url)
+	c.site.Host = cmp.Or(cfg.Header.Get("Host"), c.site.Host)
 	return c, nil
 }
 

@@ -43,7 +43,8 @@ type Config struct {
 	// goroutine of Run, and must not block. If it is nil or returns nothing, there is no ext.
 	HandshakeExt func() bayeux.RawJSON
 
-	// Header is added to every HTTP request, including WebSocket upgrades.
+	// Header is added to every HTTP request, including WebSocket upgrades. Its Host replaces that of the URL, except
+	// for TLS. Its cookies are sent with those that the server sets, which win if they have the same name.
 	Header http.Header
 
 	// Dial opens the TCP connections of both transports. Nil: net.Dialer.

@@ -83,7 +83,6 @@ func (c *Client) upgrade(ctx context.Context, dial func(context.Context, string,
 	d := websocket.Dialer{
 		NetDialContext:  dial,
 		TLSClientConfig: c.cfg.cloneTLS(),
-		Jar:             c.jar,
 		WriteBufferSize: maxFrame,
 		WriteBufferPool: &writeBuffers,
 	}
@@ -110,7 +109,10 @@ func (c *Client) upgrade(ctx context.Context, dial func(context.Context, string,
 			err = fmt.Errorf("through the proxy %s: %w", proxy.Host, err)
 		}
 	}()
-	conn, resp, err := d.DialContext(ctx, "ws"+strings.TrimPrefix(c.url, "http"), c.cfg.Header) //nolint:bodyclose // it is in memory
+	conn, resp, err := d.DialContext(ctx, "ws"+strings.TrimPrefix(c.url, "http"), c.requestHeader()) //nolint:bodyclose // it is in memory
+	if resp != nil {
+		c.jar.SetCookies(c.site, resp.Cookies())
+	}
 	if resp != nil && resp.StatusCode != http.StatusSwitchingProtocols {
 		return nil, statusError(resp)
 	}

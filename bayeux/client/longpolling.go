@@ -44,7 +44,6 @@ func (c *Client) newPolling() *polling {
 		requests: t,
 		client: &http.Client{
 			Transport: t,
-			Jar:       c.jar,
 			// A handshake may carry a secret: it goes to the URL that was named, or nowhere.
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
@@ -120,9 +119,7 @@ func (p *polling) post(ctx context.Context, out batch, wait time.Duration) ([]by
 	if err != nil {
 		return nil, err
 	}
-	for name, values := range p.c.cfg.Header {
-		req.Header[name] = values
-	}
+	req.Header, req.Host = p.c.requestHeader(), p.c.site.Host
 	req.Header.Set("Content-Type", "application/json;charset=UTF-8")
 	body, err := p.fetch(req, acks)
 	switch {
@@ -142,6 +139,7 @@ func (p *polling) fetch(req *http.Request, acks *acks) ([]byte, error) {
 		return nil, err
 	}
 	defer resp.Body.Close()
+	p.c.jar.SetCookies(p.c.site, resp.Cookies())
 	if resp.StatusCode != http.StatusOK {
 		return nil, statusError(resp)
 	}
