@@ -88,6 +88,7 @@ func (c *chaosSettings) declare(s *cli.Settings) {
 	s.String(&c.report, "report", "FILE", "Also write the report to this file, as an HTML page.").NoEnv().Made()
 	s.Bool(&c.asJSON, "json", "Print the report as JSON.").NoEnv()
 	c.entry.declare(s)
+	c.entry.declareLogin(s)
 }
 
 func (c *chaosSettings) check(s *cli.Settings) error {
@@ -101,6 +102,7 @@ func (c *chaosSettings) check(s *cli.Settings) error {
 	if c.outage < 0 {
 		r.Add("outage", fmt.Errorf("%v is negative", c.outage))
 	}
+	c.run.Login = c.entry.login
 	r.All(c.run.Validate(), nil)
 	c.expectations = nil
 	for _, text := range c.expect {
@@ -174,7 +176,7 @@ func (c *chaosSettings) plan() error {
 }
 
 func (c *chaosSettings) start(ctx context.Context, call cli.Call) error {
-	c.run.URL, c.run.TLS, c.run.Token = call.Args[0], c.entry.config, c.entry.token
+	c.run.URL, c.run.TLS, c.run.Token, c.run.Header = call.Args[0], c.entry.config, c.entry.token, c.entry.header
 	screen := &liveLine{w: call.Stderr, terminal: cli.IsTerminal(call.Stderr)}
 	c.run.Log, c.run.Progress = screen.say, screen.progress
 	if c.compose != "" {
@@ -186,7 +188,7 @@ func (c *chaosSettings) start(ctx context.Context, call cli.Call) error {
 		return cli.Usagef("%v", err)
 	}
 	if err != nil {
-		return err
+		return c.entry.explainError(c.run.URL, err)
 	}
 	return errors.Join(c.write(report, call.Stdout), report.Failed(), report.Broken(), report.Check(c.expectations))
 }

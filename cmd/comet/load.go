@@ -32,9 +32,9 @@ func loadCommand() cli.Command {
 				return errors.Join(r.Err(), entry.check())
 			}
 			return cli.Action{Check: check, Run: func(ctx context.Context, call cli.Call) error {
-				cfg.URL, cfg.TLS, cfg.Token = call.Args[0], entry.config, entry.token
+				cfg.URL, cfg.TLS, cfg.Token, cfg.Header = call.Args[0], entry.config, entry.token, entry.header
 				cfg.Log = func(line string) { fmt.Fprintf(call.Stderr, "comet: %s\n", escape.Text(line)) }
-				return runLoad(ctx, cfg, asJSON, call.Stdout)
+				return entry.explainError(cfg.URL, runLoad(ctx, cfg, asJSON, call.Stdout))
 			}}
 		},
 	}

@@ -7,7 +7,7 @@
 //	comet user URL NAME                print a user's sessions
 //	comet load URL                     load-test a Bayeux server
 //	comet chaos URL                    report what clients lose when something breaks
-//	comet health URL                   check that a session can be opened
+//	comet health URL...                check that a session can be opened, and that servers hear each other
 //	comet store --store-dir DIR        run a node of the store for durable channels
 //	comet store-health                 check such a node
 //	comet config --check FILE          report all mistakes in a configuration

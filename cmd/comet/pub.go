@@ -35,7 +35,7 @@ func pubCommand(stdin io.Reader) cli.Command {
 					return err
 				}
 				if s.Source("user") != "user" { // given, even if empty: a private message must not go to everybody
-					caller.tls, caller.timeout = flags.entry.config, flags.timeout
+					caller.entry, caller.timeout = &flags.entry, flags.timeout
 					return caller.publish(ctx, call.Args[0], user, call.Args[1], data)
 				}
 				return pub(ctx, flags, call.Args[0], call.Args[1], data, call.Stderr)
@@ -96,12 +96,12 @@ func pub(ctx context.Context, flags *toolFlags, url, channel string, data bayeux
 		last = err
 		waits.failed(err)
 	}
-	c, err := newClient(cfg)
+	c, err := flags.entry.newClient(cfg, nil)
 	if err != nil {
 		return err
 	}
 	err = work.run(ctx, flags.timeout, c, func() error { return last })
-	return cmp.Or(redirected(url, err), flags.entry.hintAtToken(url, err))
+	return flags.entry.explainError(url, err)
 }
 
 // explainRefusal says that it was the publish that the server refused, and names the most common cause.

@@ -2,10 +2,10 @@ package main
 
 import (
 	"errors"
-	"fmt"
 	"net/url"
 
 	"github.com/halleycomet/halley/bayeux/client"
+	"github.com/halleycomet/halley/internal/crowd"
 )
 
 // redirected returns an error with the URL that a server redirects to, or nil if it does not. The
@@ -18,5 +18,5 @@ func redirected(address string, err error) error {
 	if u, err := url.Parse(address); err == nil {
 		address = u.Redacted()
 	}
-	return fmt.Errorf("%s redirects to %s; use that URL", address, status.Location)
+	return crowd.RedirectError{From: address, To: status.Location, Status: status.Status}
 }

@@ -88,7 +88,7 @@ func sub(ctx context.Context, flags *toolFlags, since time.Duration, url string,
 	}
 	cfg.Durable, cfg.OnMessage, cfg.OnGap = true, s.print, s.warn
 	var err error
-	if s.client, err = newClient(cfg); err != nil {
+	if s.client, err = flags.entry.newClient(cfg, nil); err != nil {
 		return err
 	}
 	if s.past {
@@ -99,13 +99,13 @@ func sub(ctx context.Context, flags *toolFlags, since time.Duration, url string,
 	err = s.client.Run(running)
 	select {
 	case <-late:
-		return errInTime(flags.timeout, s.last)
+		return flags.entry.explainError(url, errInTime(flags.timeout, s.last))
 	default:
 	}
 	if cause := context.Cause(running); err == nil && ctx.Err() == nil && cause != nil {
 		err = cause
 	}
-	return cmp.Or(redirected(url, err), flags.entry.hintAtToken(url, err))
+	return flags.entry.explainError(url, err)
 }
 
 // subscribe subscribes the session unless it already is. If the connection breaks meanwhile, the

@@ -137,7 +137,7 @@ func TestCertificateIsReplacedUnderLoad(t *testing.T) {
 				work := newOnce()
 				cfg.OnConnect = func() { work.done(nil) }
 				cfg.OnRetry = work.done
-				c, err := newClient(cfg)
+				c, err := client.New(cfg)
 				if err == nil {
 					err = work.run(t.Context(), patience, c, func() error { return nil })
 				}

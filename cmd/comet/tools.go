@@ -4,16 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
-	"slices"
 	"time"
 
 	"github.com/halleycomet/halley/bayeux/client"
-	"github.com/halleycomet/halley/internal/crowd"
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/program/escape"
-	"github.com/halleycomet/halley/internal/program/redact"
 )
 
 // toolFlags are the settings of both sub and pub.
@@ -44,32 +39,10 @@ func (f *toolFlags) check() error {
 
 func (f *toolFlags) config(url string) client.Config {
 	cfg := client.DefaultConfig(url)
-	f.entry.apply(&cfg)
 	if f.transport != auto {
 		cfg.Transports = []client.Transport{f.transport}
 	}
 	return cfg
-}
-
-// newClient creates a client. It can fail only because of the URL from the command line.
-func newClient(cfg client.Config) (*client.Client, error) {
-	u, err := url.Parse(cfg.URL)
-	if err != nil || u.Hostname() == "" || !slices.Contains([]string{"http", "https", "ws", "wss"}, u.Scheme) {
-		return nil, cli.Usagef("%q is not a URL like http://host:port/cometd", redact.URL(cfg.URL))
-	}
-	if u.User != nil { // the client takes it only as a header
-		basic, err := crowd.Authorization(u.User, cfg.Header.Get("Authorization"))
-		if err != nil {
-			return nil, cli.Usagef("%v", err)
-		}
-		u.User = nil
-		cfg.URL, cfg.Header = u.String(), http.Header{"Authorization": {basic}}
-	}
-	c, err := client.New(cfg)
-	if err != nil {
-		return nil, cli.Usagef("%v", err)
-	}
-	return c, nil
 }
 
 // retries tells the user why a tool is waiting, once each time the server is away. It belongs to

@@ -2,8 +2,8 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,6 +15,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet/api"
+	"github.com/halleycomet/halley/internal/crowd"
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/program/escape"
 	"github.com/halleycomet/halley/internal/program/redact"
@@ -28,13 +29,11 @@ func userCommand() cli.Command {
 		MinArgs: 2,
 		MaxArgs: 2,
 		Declare: func(s *cli.Settings) cli.Action {
-			var cas trust
-			caller := apiCaller{timeout: 10 * time.Second}
-			cas.declare(s)
+			caller := apiCaller{entry: &entry{}, timeout: 10 * time.Second}
+			caller.entry.declareHTTP(s)
 			caller.declare(s)
 			s.Duration(&caller.timeout, "timeout", "How long the answer may take.").NoEnv()
-			return cli.Action{Check: cas.check, Run: func(ctx context.Context, call cli.Call) error {
-				caller.tls = cas.config
+			return cli.Action{Check: caller.entry.check, Run: func(ctx context.Context, call cli.Call) error {
 				// Dots too, or a proxy might take the name ".." for a step up.
 				name := strings.ReplaceAll(url.PathEscape(call.Args[1]), ".", "%2E")
 				answer, err := caller.call(ctx, http.MethodGet, call.Args[0], "users/"+name, "")
@@ -53,7 +52,7 @@ func userCommand() cli.Command {
 // apiCaller is how the tools use the HTTP API.
 type apiCaller struct {
 	token   string
-	tls     *tls.Config
+	entry   *entry
 	timeout time.Duration
 }
 
@@ -83,9 +82,14 @@ func (c *apiCaller) call(ctx context.Context, method, address, path, body string
 	if err != nil {
 		return nil, err
 	}
-	request.Header = http.Header{"Authorization": {"Bearer " + strings.TrimSpace(token)}, "Content-Type": {"application/json"}}
+	request.Header, err = crowd.Authorize(c.entry.header, nil, strings.TrimSpace(token))
+	if err != nil {
+		return nil, cli.Usagef("%v", err)
+	}
+	request.Header.Set("Content-Type", "application/json")
+	request.Host = cmp.Or(request.Header.Get("Host"), request.Host)
 	// A transport follows no redirect, which would send the token to a server that nobody has named.
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: c.tls, DisableKeepAlives: true}
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: c.entry.config, DisableKeepAlives: true}
 	response, err := transport.RoundTrip(request)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return nil, errInTime(c.timeout, nil)

@@ -1,41 +1,81 @@
 package crowd
 
 import (
+	"net/http"
+	"slices"
 	"strings"
 	"sync"
+	"time"
 )
 
-// Jar keeps the cookies of one client over all its connections. Attributes do not matter:
-// all its requests go to one URL. A nil Jar keeps none.
+// What a jar takes: about as much as a browser does for one site.
+const (
+	maxCookies    = 180
+	maxCookieSize = 4096
+)
+
+// Jar keeps the cookies of one client over all its connections, one for each name. Domains and paths do not matter:
+// all its requests go to one application. A nil Jar keeps none.
 type Jar struct {
 	mu    sync.Mutex
 	pairs []string // name=value; guarded by mu
 }
 
-// keep keeps the cookie of a Set-Cookie line.
+// keep keeps the cookie of a Set-Cookie line, or deletes it if the line says so.
 func (j *Jar) keep(line string) {
-	if j == nil {
+	pair, _, _ := strings.Cut(line, ";")
+	if j == nil || len(pair) > maxCookieSize {
 		return
 	}
-	pair, _, _ := strings.Cut(line, ";")
-	name, _, _ := strings.Cut(pair, "=")
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	for i, old := range j.pairs {
-		if strings.HasPrefix(old, name+"=") {
-			j.pairs[i] = pair
-			return
-		}
+	switch i := slices.IndexFunc(j.pairs, namedLike(pair)); {
+	case isExpired(line):
+		j.pairs = slices.DeleteFunc(j.pairs, namedLike(pair))
+	case i >= 0:
+		j.pairs[i] = strings.Clone(pair)
+	case len(j.pairs) < maxCookies:
+		j.pairs = append(j.pairs, strings.Clone(pair))
 	}
-	j.pairs = append(j.pairs, pair)
 }
 
-// header is the value of a Cookie line, "" for none.
-func (j *Jar) header() string {
+// keepAll keeps the cookies of an answer.
+func (j *Jar) keepAll(answer *http.Response) {
+	for _, line := range answer.Header.Values("Set-Cookie") {
+		j.keep(line)
+	}
+}
+
+func namedLike(pair string) func(string) bool {
+	name, _, _ := strings.Cut(pair, "=")
+	return func(other string) bool { return strings.HasPrefix(other, name+"=") }
+}
+
+func isExpired(line string) bool {
+	c, err := http.ParseSetCookie(line)
+	return err == nil && (c.MaxAge < 0 || c.MaxAge == 0 && !c.Expires.IsZero() && c.Expires.Before(time.Now()))
+}
+
+// merge returns the value of a Cookie line: the jar's cookies, and those of given that have other names.
+func (j *Jar) merge(given string) string {
 	if j == nil {
-		return ""
+		return given
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return strings.Join(j.pairs, "; ")
+	pairs := slices.Clip(j.pairs)
+	for pair := range strings.SplitSeq(given, ";") {
+		pair = strings.TrimSpace(pair)
+		if pair != "" && !slices.ContainsFunc(j.pairs, namedLike(pair)) {
+			pairs = append(pairs, pair)
+		}
+	}
+	return strings.Join(pairs, "; ")
+}
+
+// AddTo adds the jar's cookies to a header, where they replace those of the same name.
+func (j *Jar) AddTo(header http.Header) {
+	if pairs := j.merge(header.Get("Cookie")); pairs != "" {
+		header.Set("Cookie", pairs)
+	}
 }

@@ -1,13 +1,17 @@
 package crowd
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
+	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/halleycomet/halley/internal/program/redact"
@@ -27,11 +31,12 @@ var ErrURL = errors.New("not a URL like http://host:port/cometd")
 
 // Dialer opens the connections of clients to one server.
 type Dialer struct {
-	target        *url.URL
-	trust         *tls.Config
-	authorization string // the value of that header, if any
-	timeout       time.Duration
-	spread        bool // clients have addresses of their own
+	target  *url.URL
+	trust   *tls.Config
+	header  http.Header // of all requests
+	head    string      // the start of a POST, up to the lines that differ between clients
+	timeout time.Duration
+	spread  bool // clients have addresses of their own
 
 	// Frozen is the number of the first client that reads nothing. It and all later clients get a small
 	// receive buffer. 0 means that all clients read.
@@ -39,14 +44,18 @@ type Dialer struct {
 }
 
 // NewDialer returns a Dialer, after checking whether each client can have its own source address. A nil
-// trust uses the system's CAs. A token, or the URL's user and password, is sent on every connection. timeout
-// limits each dial.
-func NewDialer(ctx context.Context, target string, trust *tls.Config, token string, timeout time.Duration) (*Dialer, error) {
+// trust uses the system's CAs. A token, or the URL's user and password, is sent on every connection, and so are
+// the headers. timeout limits each dial.
+func NewDialer(ctx context.Context, target string, trust *tls.Config, token string, timeout time.Duration, headers ...http.Header) (*Dialer, error) {
 	u, err := url.Parse(target)
 	if err != nil || u.Hostname() == "" || !slices.Contains([]string{"http", "https", "ws", "wss"}, u.Scheme) {
 		return nil, fmt.Errorf("%q is %w", redact.URL(target), ErrURL)
 	}
-	authorization, err := Authorization(u.User, token)
+	header := http.Header{}
+	for _, h := range headers {
+		maps.Copy(header, h)
+	}
+	header, err = Authorize(header, u.User, token)
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +67,25 @@ func NewDialer(ctx context.Context, target string, trust *tls.Config, token stri
 		trust = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
 	trust.ServerName = u.Hostname()
-	return &Dialer{target: u, trust: trust, authorization: authorization, timeout: timeout, spread: loopbackHost(ctx, u)}, nil
+	return &Dialer{target: u, trust: trust, header: header, head: postHead(u, header), timeout: timeout, spread: loopbackHost(ctx, u)}, nil
+}
+
+func postHead(target *url.URL, header http.Header) string {
+	var head strings.Builder
+	fmt.Fprintf(&head, "POST %s HTTP/1.1\r\nHost: %s\r\n", target.RequestURI(), cmp.Or(header.Get("Host"), target.Host))
+	lines := http.Header{"Content-Type": {"application/json"}, "Accept": {"*/*"}}
+	maps.Copy(lines, header)
+	_ = lines.WriteSubset(&head, map[string]bool{"Host": true, "Cookie": true}) // a builder does not fail
+	return head.String()
+}
+
+// headerOf returns a new header for a request of a client, without the cookies of its jar.
+func (d *Dialer) headerOf(client int) http.Header {
+	header := d.header.Clone()
+	if origin := d.origin(client); origin != "" {
+		header.Set("X-Forwarded-For", origin)
+	}
+	return header
 }
 
 // Open opens a link for a client; its cookies are kept in the jar, if there is one.
@@ -67,13 +94,6 @@ func (d *Dialer) Open(ctx context.Context, t Transport, client int, cookies *Jar
 		return d.socket(ctx, client, cookies)
 	}
 	return &poll{d: d, ctx: ctx, client: client, cookies: cookies}, nil
-}
-
-// RedirectError tells where a server sends its clients instead.
-type RedirectError struct{ From, To string }
-
-func (e RedirectError) Error() string {
-	return fmt.Sprintf("%s redirects to %s; use that URL", e.From, e.To)
 }
 
 // redirected is the error of an answer that redirects, or nil.
@@ -85,7 +105,7 @@ func (d *Dialer) redirected(status int, location string) error {
 	if err != nil {
 		return fmt.Errorf("%s redirects to an invalid URL: %w", d.target, err)
 	}
-	return RedirectError{d.target.String(), to.Redacted()}
+	return RedirectError{d.target.String(), to.Redacted(), status}
 }
 
 // from dials for a client.
@@ -118,11 +138,11 @@ func (d *Dialer) from(ctx context.Context, client int) (net.Conn, error) {
 	return c, nil
 }
 
-// origin returns the client's address for X-Forwarded-For, or "" if clients share an address. The header is
-// needed for a container's published port, which is local but makes all clients appear to come from one
-// address.
+// origin returns the client's address for X-Forwarded-For, or "" if clients share an address or it is given.
+// The header is needed for a container's published port, which is local but makes all clients appear to come from
+// one address.
 func (d *Dialer) origin(client int) string {
-	if !d.spread {
+	if !d.spread || d.header["X-Forwarded-For"] != nil {
 		return ""
 	}
 	return localAddress(client).String()

@@ -12,7 +12,7 @@
 //
 // A [Link] is one connection, over WebSocket or HTTP. An idle HTTP link has no buffer, and an idle
 // WebSocket has a small one; with the goroutine that waits for it, a client takes some 6 KB. A [Jar] keeps
-// a client's cookies over all its connections.
+// a client's cookies over all its connections, also those of its [Login].
 //
 // # Messages
 //

@@ -108,7 +108,7 @@ func TestCookiesAndToken(t *testing.T) {
 				}
 			}
 			jar.keep("H=3; Secure")
-			if got := jar.header(); got != "Home=1; H=3" {
+			if got := jar.merge(""); got != "Home=1; H=3" {
 				t.Errorf("after another value: %q", got)
 			}
 			// Beside a link that waits there is another of the same client.
@@ -206,7 +206,7 @@ func TestAnswersThatAreNone(t *testing.T) {
 		{http.StatusBadGateway, "", "HTTP status 502", "the server does not accept WebSockets: 502 Bad Gateway"},
 		{http.StatusNotModified, "", "HTTP status 304", "the server does not accept WebSockets: 304 Not Modified"},
 		{http.StatusBadGateway, "/other", "HTTP status 502", "the server does not accept WebSockets: 502 Bad Gateway"},
-		{http.StatusFound, "/other", "URL/cometd redirects to URL/other; use that URL", "URL/cometd redirects to URL/other; use that URL"},
+		{http.StatusMovedPermanently, "/other", "URL/cometd redirects to URL/other; use that URL", "URL/cometd redirects to URL/other; use that URL"},
 	} {
 		e := &echo{status: c.status, header: http.Header{}}
 		if c.location != "" {

@@ -54,22 +54,13 @@ func (p *poll) Send(request []byte) error {
 	}
 	text := Text()
 	defer Release(text)
-	b := append(*text, "POST "...)
-	b = append(b, p.d.target.RequestURI()...)
-	b = append(b, " HTTP/1.1\r\nHost: "...)
-	b = append(b, p.d.target.Host...)
-	b = append(b, "\r\nContent-Type: application/json\r\nAccept: */*\r\n"...)
-	if p.d.authorization != "" {
-		b = append(b, "Authorization: "...)
-		b = append(b, p.d.authorization...)
-		b = append(b, "\r\n"...)
-	}
+	b := append(*text, p.d.head...)
 	if origin := p.d.origin(p.client); origin != "" {
 		b = append(b, "X-Forwarded-For: "...)
 		b = append(b, origin...)
 		b = append(b, "\r\n"...)
 	}
-	if cookies := p.cookies.header(); cookies != "" {
+	if cookies := p.cookies.merge(p.d.header.Get("Cookie")); cookies != "" {
 		b = append(b, "Cookie: "...)
 		b = append(b, cookies...)
 		b = append(b, "\r\n"...)

@@ -1,9 +1,9 @@
 package crowd
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"net/http"
 	"time"
 
 	"github.com/halleycomet/halley/internal/net/wsconn"
@@ -30,26 +30,22 @@ const readBuffer = 256
 func (d *Dialer) socket(ctx context.Context, client int, cookies *Jar) (Link, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
-	header := http.Header{}
-	if d.authorization != "" {
-		header.Set("Authorization", d.authorization)
-	}
-	if origin := d.origin(client); origin != "" {
-		header.Set("X-Forwarded-For", origin)
-	}
-	if pairs := cookies.header(); pairs != "" {
-		header.Set("Cookie", pairs)
-	}
+	header := d.headerOf(client)
+	cookies.AddTo(header)
 	request, err := wsconn.NewRequest(ctx, d.target.String(), header)
 	if err != nil {
 		return nil, err
 	}
+	request.Host = cmp.Or(header.Get("Host"), request.Host)
 	nc, err := d.from(ctx, client)
 	if err != nil {
 		return nil, err
 	}
 	limits := wsconn.Limits{ReadBuffer: readBuffer, MaxMessage: maxAnswer}
 	conn, answer, err := wsconn.Upgrade(nc, request, limits) //nolint:bodyclose // it ends with the connection
+	if answer != nil {
+		cookies.keepAll(answer)
+	}
 	if errors.Is(err, wsconn.ErrHandshake) {
 		if moved := d.redirected(answer.StatusCode, answer.Header.Get("Location")); moved != nil {
 			return nil, moved
@@ -58,9 +54,6 @@ func (d *Dialer) socket(ctx context.Context, client int, cookies *Jar) (Link, er
 	}
 	if err != nil {
 		return nil, err
-	}
-	for _, line := range answer.Header.Values("Set-Cookie") {
-		cookies.keep(line)
 	}
 	return &socket{conn: conn, timeout: d.timeout}, nil
 }

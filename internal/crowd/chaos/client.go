@@ -28,6 +28,8 @@ type client struct {
 	from  time.Duration // when it asked to subscribe while first connecting
 	audit *clientAudit  // nil unless it resumes
 
+	login      loginState
+	denied     bool // it was turned away before it had been connected
 	subscribed bool // in this session
 	entered    bool // it has been connected once
 	// While it is away:
@@ -105,6 +107,9 @@ func (c *client) decide() (step, time.Duration) {
 	if !c.entered {
 		c.run.countEntry(c, c.trouble)
 	}
+	if c.hasLostLogin() {
+		return handshake, c.forgetLogin()
+	}
 	next, wait := c.is().Like.next(&c.pauses, c.trouble, c.Advice, now)
 	return next, wait + c.Advice.Interval
 }
@@ -167,5 +172,5 @@ func (c *client) markConnected(now time.Duration) {
 	if !c.entered {
 		c.run.countEntry(c, nil)
 	}
-	c.away, c.entered = false, true
+	c.away, c.entered, c.login = false, true, loginProven
 }

@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"crypto/tls"
+	"net/http"
 	"slices"
 	"time"
 
@@ -41,6 +42,13 @@ type Config struct {
 
 	// Token is sent on every connection as Authorization: Bearer. Default: none.
 	Token string
+
+	// Header [header] is sent on every connection. Default: none.
+	Header http.Header
+
+	// Login [login] logs each client in before it connects, and again when it is denied later. Users count from 1,
+	// the publishers last. Default: none.
+	Login crowd.Login
 
 	// Clients [clients] is how many subscribe. Default 100.
 	Clients int
@@ -157,6 +165,9 @@ func (c *Config) Validate() error {
 	choice("like", string(c.Like), string(LikeJavaScript), string(LikeJava), string(LikeFaye), mixed)
 	choice("cookies", string(c.Cookies), string(None), string(Half), string(All))
 	choice("ack", string(c.Ack), string(None), string(Half), string(All))
+	if len(c.Login) > 0 && c.Cookies != All {
+		errs.Addf("cookies", "with --login, all clients need them")
+	}
 	count("clients", c.Clients, 1, crowd.MaxClients/2)
 	count("addresses", c.Addresses, 0, crowd.MaxClients)
 	count("rooms", c.Rooms, 1, 10_000)

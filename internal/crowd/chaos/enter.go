@@ -14,6 +14,7 @@ import (
 type entry struct {
 	publishers, clients int
 	gone                int           // clients that connected and later gave up for good
+	denied              int           // clients and publishers that were turned away at first
 	moved               time.Duration // when the latest client connected
 	why                 string        // reason for the latest failure to connect
 	wrong               bool          // that failure shows that the URL is wrong
@@ -49,11 +50,15 @@ func (r *run) enter(ctx, staying context.Context, all *sync.WaitGroup) error {
 			return errNotDurable
 		case now.publishers == len(r.publishers) && now.clients == len(r.clients):
 			return nil
+		case now.publishers+now.clients == 0 && now.denied > 0 && (now.wrong || now.denied == len(r.publishers)+len(r.clients)):
+			return fmt.Errorf("%w: %w: %s", errNobody, ErrDenied, now.why)
 		case now.wrong && now.publishers+now.clients == 0:
 			return fmt.Errorf("%w: %s", errNobody, now.why)
 		case r.now() < max(now.moved, r.cfg.Ramp)+networkDelay:
 		case now.clients == 0:
 			return fmt.Errorf("%w: %s", errNobody, now.why)
+		case now.publishers < len(r.publishers) && now.denied > 0:
+			return fmt.Errorf("a publisher could not connect: %w: %s", ErrDenied, now.why)
 		case now.publishers < len(r.publishers):
 			return fmt.Errorf("a publisher could not connect: %s", now.why)
 		default:
@@ -92,6 +97,10 @@ func (r *run) countGone(c *client, why *trouble) {
 func (r *run) countEntry(c *client, err *trouble) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if err != nil && !c.denied && crowd.IsDenial(err.cause) {
+		c.denied = true
+		r.entry.denied++
+	}
 	switch e := &r.entry; {
 	case err != nil && e.wrong:
 		return

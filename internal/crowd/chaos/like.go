@@ -36,6 +36,7 @@ type trouble struct {
 	// reconnect is the advice of that answer, if it had one.
 	reconnect bayeux.Reconnect
 	why       string
+	cause     error // nil if there is no more to it than why
 	// wrong says that no Bayeux server is at the URL: another try will not find one.
 	wrong bool
 }

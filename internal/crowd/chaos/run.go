@@ -98,7 +98,7 @@ func audit(ctx context.Context, cfg Config) (*Report, error) {
 }
 
 func prepare(ctx, living context.Context, cfg Config) (*run, error) {
-	dialer, err := crowd.NewDialer(ctx, cfg.URL, cfg.TLS, cfg.Token, networkDelay)
+	dialer, err := crowd.NewDialer(ctx, cfg.URL, cfg.TLS, cfg.Token, networkDelay, cfg.Header)
 	if err != nil {
 		return nil, err
 	}

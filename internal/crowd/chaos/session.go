@@ -25,6 +25,9 @@ func (c *client) Replied(m *bayeux.Message) { c.run.countReply(m) }
 
 // try starts a session or resumes the current one, and sends a connect that asks for an immediate reply.
 func (c *client) try(next step) *trouble {
+	if err := c.logIn(); err != nil {
+		return c.troubleOf(handshake, err)
+	}
 	if err := c.Dial(c.ctx, c.run.dialer, c.is().Transport, c.run.address(c.number), c.cookies); err != nil {
 		return c.troubleOf(next, err)
 	}
@@ -93,6 +96,12 @@ func (c *client) troubleOf(at step, err error) *trouble {
 	if err == nil {
 		return nil
 	}
+	t := c.describeError(at, err)
+	t.cause = err
+	return t
+}
+
+func (c *client) describeError(at step, err error) *trouble {
 	channel := bayeux.MetaConnect
 	if failed, ok := errors.AsType[*crowd.RequestError](err); ok {
 		channel, err = failed.Channel, failed.Err

@@ -2,6 +2,7 @@ package load
 
 import (
 	"crypto/tls"
+	"net/http"
 	"time"
 
 	"github.com/halleycomet/halley/internal/crowd"
@@ -29,6 +30,9 @@ type Config struct {
 
 	// Token is sent on every connection as Authorization: Bearer. Default: none.
 	Token string
+
+	// Header [header] is sent on every connection. Default: none.
+	Header http.Header
 
 	// Transport [transport] of clients and publishers. Default WebSocket.
 	Transport Transport

@@ -77,7 +77,7 @@ func prepare(ctx context.Context, cfg Config) (*run, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	dialer, err := crowd.NewDialer(ctx, cfg.URL, cfg.TLS, cfg.Token, cfg.Timeout)
+	dialer, err := crowd.NewDialer(ctx, cfg.URL, cfg.TLS, cfg.Token, cfg.Timeout, cfg.Header)
 	if err != nil {
 		return nil, err
 	}

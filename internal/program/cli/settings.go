@@ -180,6 +180,13 @@ func (s *Settings) List(p *[]string, name, unit, usage string) *Setting {
 	})
 }
 
+// Repeated declares a setting that can be repeated. Unlike those of a list, its values may have commas.
+func (s *Settings) Repeated(p *[]string, name, unit, usage string) *Setting {
+	set := s.Pairs(p, name, unit, usage)
+	set.pair = false
+	return set
+}
+
 // Pairs declares a setting that can be repeated and takes two arguments each time: --at 10s 'reboot
 // now'. Both are stored as one string with a space between them. The second may be omitted; a flag
 // or a URL is not taken for it.

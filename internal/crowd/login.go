@@ -1,0 +1,113 @@
+package crowd
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+)
+
+// Login is the requests that log a user in, in their order. Each is a path, for a GET, or a path, a space and a form or
+// JSON, for a POST. {n} stands for the user's number. No error quotes a query or a body.
+type Login []string
+
+const (
+	maxRedirects = 10
+	maxLoginPage = 1 << 20 // what is read of an answer's header, and of its body, in bytes
+)
+
+// Validate checks the paths.
+func (l Login) Validate() error {
+	for _, request := range l {
+		path, _, _ := strings.Cut(request, " ")
+		if _, err := url.ParseRequestURI(path); err != nil || !strings.HasPrefix(path, "/") {
+			return errors.New("must begin with a path on the server, as in --login /app/login 'user=test{n}&password=secret'")
+		}
+	}
+	return nil
+}
+
+// Browser makes the requests of a login.
+type Browser struct {
+	Server    *url.URL // any of its URLs
+	Transport *http.Transport
+	Header    http.Header
+	Cookies   *Jar
+}
+
+// LogIn makes the requests for the user with this number, and keeps their cookies.
+func (b Browser) LogIn(ctx context.Context, login Login, user int) error {
+	b.Transport.MaxResponseHeaderBytes, b.Transport.DisableKeepAlives = maxLoginPage, true
+	for _, request := range login {
+		path, body, _ := strings.Cut(strings.ReplaceAll(request, "{n}", strconv.Itoa(user)), " ")
+		if err := b.visitPage(ctx, path, body); err != nil {
+			pattern, _, _ := strings.Cut(request, " ")
+			return fmt.Errorf("log in at %s: %w", cutParameters(pattern), err)
+		}
+	}
+	return nil
+}
+
+// visitPage follows redirects within the server. One that leaves it ends the visit, so that no secret goes elsewhere.
+func (b Browser) visitPage(ctx context.Context, path, body string) error {
+	site := url.URL{Scheme: strings.Replace(b.Server.Scheme, "ws", "http", 1), Host: b.Server.Host}
+	for range maxRedirects {
+		status, next, err := b.sendRequest(ctx, site.String()+path, body)
+		switch {
+		case err != nil:
+			return err
+		case status >= http.StatusBadRequest:
+			return StatusError(status)
+		case status/100 != 3 || next == nil || next.Host != site.Host && next.Host != b.Header.Get("Host"):
+			return nil
+		case status != http.StatusTemporaryRedirect && status != http.StatusPermanentRedirect:
+			body = ""
+		}
+		path = next.RequestURI()
+	}
+	return errors.New("too many redirects")
+}
+
+func (b Browser) sendRequest(ctx context.Context, address, body string) (status int, location *url.URL, _ error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, strings.NewReader(body))
+	if err != nil {
+		return 0, nil, errors.New("invalid URL") // the cause quotes it
+	}
+	request.Header.Set("Accept", "text/html,*/*")
+	maps.Copy(request.Header, b.Header)
+	request.Host = cmp.Or(b.Header.Get("Host"), request.Host)
+	b.Cookies.AddTo(request.Header)
+	if body != "" {
+		request.Method = http.MethodPost
+		request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	}
+	if json.Valid([]byte(body)) {
+		request.Header.Set("Content-Type", "application/json")
+	}
+	answer, err := b.Transport.RoundTrip(request)
+	if err != nil {
+		return 0, nil, err
+	}
+	defer answer.Body.Close()
+	b.Cookies.keepAll(answer)
+	location, _ = answer.Location() // nil without one
+	_, err = io.Copy(io.Discard, io.LimitReader(answer.Body, maxLoginPage))
+	return answer.StatusCode, location, err
+}
+
+// LogIn logs a user in, from the address of a client.
+func (d *Dialer) LogIn(ctx context.Context, login Login, user, client int, cookies *Jar) error {
+	ctx, cancel := context.WithTimeout(ctx, d.timeout)
+	defer cancel()
+	dial := func(context.Context, string, string) (net.Conn, error) { return d.from(ctx, client) }
+	transport := &http.Transport{DialContext: dial, DialTLSContext: dial}
+	return Browser{Server: d.target, Transport: transport, Header: d.headerOf(client), Cookies: cookies}.LogIn(ctx, login, user)
+}
