@@ -118,6 +118,9 @@ func (c *Cloud) observe(channels []string, wanted bool) {
 		}
 		for _, l := range c.links {
 			l.note(channel, wanted)
+			if wanted {
+				l.repeatJoin() // the component has missed what came for the first
+			}
 		}
 	}
 }

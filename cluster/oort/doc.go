@@ -67,7 +67,8 @@
 //
 //   - Before 4.0.5, oortSecret has SHA-1. Both digests are accepted. SHA-1 is offered only after SHA-512 of each secret
 //     was refused, and not to a comet that is known by gossip.
-//   - Before 3.0.9, the join has no oortId. That of the handshake counts.
+//   - Before 3.0.9, the join has no oortId. That of the handshake counts. Such a server sends its components' state
+//     only for a join, so ours is repeated for a new component, and by [Cloud.RepeatJoin].
 //   - When the session of a killed comet expires, CometD 2 disconnects the link that serves its successor, and links
 //     again only after a handshake. So the link to a server that is not Halley's shakes hands anew if that server goes on
 //     answering without a link back: [Config.JoinRetry] after its goodbye, and [Config.MaxNetworkDelay] after a handshake.

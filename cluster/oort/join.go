@@ -62,7 +62,7 @@ func (c *Cloud) task(l *link) task {
 		renewals := l.renewals() // before joinBatch adds to the subscriptions
 		return task{session: l.session, peerID: l.peerID, requests: c.joinBatch(l), join: true, renewals: renewals}
 	case Joined:
-		return task{session: l.session, requests: c.changes(l)}
+		return task{session: l.session, requests: append(c.changes(l), l.takeRejoin()...)}
 	}
 	return task{}
 }
@@ -176,6 +176,10 @@ func (c *Cloud) retryChanges(l *link, t task) {
 		return
 	}
 	for _, req := range t.requests {
+		if req.Channel == channelJoin {
+			l.rejoinDue = true
+			continue
+		}
 		ch := req.Subscription[0]
 		if l.subscriptions[ch] == subscriptionSent {
 			l.dirty[ch] = struct{}{}

@@ -37,6 +37,8 @@ type link struct {
 	tag           string    // the incarnation that gossip named last
 	goodbye       time.Time // when the peer said goodbye; zero: it did not
 	oldJoin       bool      // the peer's last join had no id, as before CometD 3.0.9
+	rejoinDue     bool      // our join is to be sent again; see RepeatJoin
+	rejoined      time.Time // when that was last decided
 	peerID        string    // who answered the last handshake
 	peerURL       string    // and what it calls itself
 	halley        bool      // and whether it is one of Halley's comets

@@ -26,6 +26,7 @@ func testCometJoins(t *testing.T, generation string) {
 	m.checkSeti()
 	m.openMap() // too late for the part that the server sends at the join
 	m.checkMap()
+	m.checkReopenedMap()
 }
 
 // mixedCloud is a Java server and a comet, each with a client. Java's user and map entry are older than the comet.
@@ -139,4 +140,12 @@ func (m *mixedCloud) checkMap() {
 	m.awaitAtJava("find", "ours", `"comet"`)
 	m.must(m.topics.Delete("ours"))
 	m.awaitAtJava("find", "ours", "null")
+}
+
+// CometD 2 answers only the first part that it gets from a comet with its own.
+func (m *mixedCloud) checkReopenedMap() {
+	m.topics.Close()
+	m.java.Control("put", "early", "java")
+	m.openMap()
+	m.checkMap()
 }

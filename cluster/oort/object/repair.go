@@ -46,6 +46,7 @@ func (s *shared) pullAfter(p *peer, pause time.Duration) {
 	s.after(&p.pull, pause, func() {
 		p.pulledAt = p.version
 		_ = s.cloud.Send(p.url, servicePrefix+s.channel, s.pullMessage()) // it is repeated
+		s.cloud.RepeatJoin(p.url)
 		s.pullAfter(p, min(max(2*pause, 2*pushPause), checkPeriod))
 	})
 }
