@@ -99,7 +99,7 @@ func (to *backend) AdmitWaiting() {
 func (b *Balancer) check(ctx context.Context, c *fleet.Comet) (healthcheck.Result, sticky.Tag, error) {
 	result, facts, err := b.live.check(ctx, c)
 	if err == nil {
-		b.checkPaths(c, facts.NoEndpoint)
+		b.warnOfFacts(c, facts)
 		c.NotePages(!facts.NoPages)
 		b.fleet.NoteAPI(c, facts.API)
 	}

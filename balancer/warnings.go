@@ -11,6 +11,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
+	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/web/endpoint"
 	"go.uber.org/zap"
@@ -66,13 +67,13 @@ func (b *Balancer) logWarning(c *fleet.Comet, text string) {
 	b.log.Warn("a setting looks wrong", zap.String("comet", c.Name), zap.Error(errors.New(text)))
 }
 
-// checkPaths warns if a comet that has passed a check does not serve the balancer's path. missing is what the check found.
-func (b *Balancer) checkPaths(c *fleet.Comet, missing bool) {
-	var text string
+// warnOfFacts warns if a comet that has passed a check does not serve the balancer's path, or has a warning of its own.
+func (b *Balancer) warnOfFacts(c *fleet.Comet, facts healthcheck.Facts) {
+	text := facts.Warning
 	switch path := b.conf().Path; {
 	case c.Path != "" && !endpoint.Has(strings.TrimSuffix(c.Path, "/"), []byte(path)) && !endpoint.Has(path, []byte(c.Path)):
 		text = fmt.Sprintf("it serves Bayeux at %q, but the balancer's path is %q; give both the same --path", c.Path, path)
-	case missing:
+	case facts.NoEndpoint:
 		text = fmt.Sprintf("it has no Bayeux endpoint at %q; set --path to the endpoint, with the application's context path", path)
 	}
 	if backendOf(c).warnings.setChecked(text) {

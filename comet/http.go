@@ -31,6 +31,7 @@ func (s *Server) Handler(ctx *fasthttp.RequestCtx) {
 		s.refuse(ctx, RefusedPath, fasthttp.StatusNotFound, "nothing here; the Bayeux endpoint is "+s.cfg.Path)
 		return
 	}
+	s.warnCheck(ctx)
 	if s.wantsScript(ctx) {
 		serveScript(ctx)
 		return

@@ -62,6 +62,19 @@ func (s *Server) failCheck(ctx *fasthttp.RequestCtx, messages []bayeux.Message) 
 	return true
 }
 
+// isolator is a [Cloud] that knows whether it is linked with none of the servers that it should join.
+type isolator interface{ Isolated() error }
+
+// warnCheck has the answer to a health check say if the comet is isolated, for the balancer's status.
+func (s *Server) warnCheck(ctx *fasthttp.RequestCtx) {
+	h := &ctx.Request.Header
+	if cloud, ok := s.cloud.(isolator); ok && string(h.UserAgent()) == endpoint.CheckAgent && !proxied(h) {
+		if err := cloud.Isolated(); err != nil {
+			ctx.Response.Header.Set(endpoint.WarningHeader, err.Error())
+		}
+	}
+}
+
 // isCheck recognises the requests with which balancers check a comet. A check's handshake differs from a
 // client's only in its User-Agent, and would pass if it were merely denied. What a balancer forwards is
 // never a check, so clients behind it do not learn the names of comets.

@@ -79,8 +79,9 @@ type Settings struct {
 
 // Facts are what a comet's answers reveal about it.
 type Facts struct {
-	Tag sticky.Tag // the one in its clientIds
-	API string     // the value of [endpoint.APIHeader]
+	Tag     sticky.Tag // the one in its clientIds
+	API     string     // the value of [endpoint.APIHeader]
+	Warning string     // the value of [endpoint.WarningHeader]
 
 	NoPages    bool // see [endpoint.PagesHeader]
 	NoEndpoint bool // see Settings.FindEndpoint
@@ -214,6 +215,7 @@ func (v *visit) do(method, path, body string) (status int, answer []byte, err er
 	defer resp.Body.Close()
 	v.API = resp.Header.Get(endpoint.APIHeader)
 	v.location = resp.Header.Get("Location")
+	v.Warning = readExplanation(resp.Header.Get(endpoint.WarningHeader))
 	v.NoPages = resp.Header.Get(endpoint.PagesHeader) == endpoint.NoPages
 	v.cookies = append(v.cookies, resp.Cookies()...)
 	answer, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswer))

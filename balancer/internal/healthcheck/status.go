@@ -32,8 +32,7 @@ func lacksEndpoint(status int) bool {
 }
 
 // statusError is the error for an answer with the wrong status. A comet that is cut off from its cloud
-// explains its 503 in one line, which the operator should see. Since that goes to terminals, it is taken
-// only if it is printable ASCII, and no markup.
+// explains its 503 in one line, which the operator should see.
 func (v *visit) statusError(status int, body []byte) error {
 	switch {
 	case needsLogin(status):
@@ -44,10 +43,19 @@ func (v *visit) statusError(status int, body []byte) error {
 		to := v.location[:strings.IndexAny(v.location+"?", ";?")] // what follows may be a session's id
 		return fmt.Errorf("HTTP status %d at %s, to %+.200q; %s", status, v.path, to, cureOfFilter)
 	}
-	line := strings.TrimSpace(string(body))
-	plain := !strings.ContainsFunc(line, func(r rune) bool { return r < ' ' || r > '~' || r == '<' })
-	if status != http.StatusServiceUnavailable || line == "" || len(line) > maxExplanation || !plain {
+	line := readExplanation(string(body))
+	if status != http.StatusServiceUnavailable || line == "" {
 		return fmt.Errorf("HTTP status %d", status)
 	}
 	return fmt.Errorf("HTTP status %d: %s", status, line)
+}
+
+// readExplanation returns what a comet says to its operator. Since that goes to terminals, it is taken only if it is a
+// short line of printable ASCII, and no markup.
+func readExplanation(text string) string {
+	line := strings.TrimSpace(text)
+	if len(line) > maxExplanation || strings.ContainsFunc(line, func(r rune) bool { return r < ' ' || r > '~' || r == '<' }) {
+		return ""
+	}
+	return line
 }

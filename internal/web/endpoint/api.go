@@ -13,6 +13,9 @@ const (
 	NoPages     = "none"
 )
 
+// WarningHeader is in a comet's answers to health checks while it serves, but its operator should look at it.
+const WarningHeader = "Halley-Warning"
+
 // APIHeader is in a comet's answers to health checks if it has the API. The balancer learns from it where to send API
 // requests.
 const APIHeader = "Halley-Api"
