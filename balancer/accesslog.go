@@ -48,6 +48,9 @@ func describeCtx(ctx *fasthttp.RequestCtx, f *accesslog.Request) {
 	f.Client = peerOf(ctx)
 	f.Method, f.Target, f.Proto, f.Host = h.Method(), h.RequestURI(), h.Protocol(), h.Host()
 	f.Agent, f.Referer = h.UserAgent(), h.Referer()
+	if string(h.Peek(fasthttp.HeaderAccept)) == "text/event-stream" {
+		f.Target = accesslog.HideClientID(f.Target)
+	}
 	if s := ctx.TLSConnectionState(); s != nil {
 		f.TLS = s.Version
 	}

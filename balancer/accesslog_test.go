@@ -122,3 +122,20 @@ func BenchmarkFinishWithAccessLog(bench *testing.B) {
 		})
 	}
 }
+
+func TestAccessLogHasNoSecrets(t *testing.T) {
+	t.Parallel()
+	const secret = "sesame0123456789sesame"
+	for _, format := range []AccessLogFormat{AccessLogJSON, AccessLogCombined} {
+		cfg := quick()
+		cfg.AccessLog, cfg.AccessLogFormat = filepath.Join(t.TempDir(), "log"), format
+		b := listing(t, cfg, newFakeComet(t, "a", ok))
+		b.get("/cometd?jsonp=f&message=" + secret)
+		b.get("/cometd/"+secret, "Accept: text/event-stream")
+		b.post(connect("1", secret), "Referer: http://h/app;jsessionid="+secret)
+		b.stop()
+		if text, err := os.ReadFile(cfg.AccessLog); err != nil || strings.Count(string(text), "xxxxx") != 3 || strings.Contains(string(text), "sesame") {
+			t.Errorf("%s, %v", text, err)
+		}
+	}
+}

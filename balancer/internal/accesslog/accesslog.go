@@ -94,6 +94,7 @@ func (l *Log) open() (err error) {
 
 // Append queues the line of an entry. It never waits, and keeps nothing of the entry.
 func (l *Log) Append(e *Entry) {
+	e.Request.Target, e.Request.Referer = hideSecrets(e.Request.Target), hideSecrets(e.Request.Referer)
 	next := lines.Get().(*line)
 	if l.format == Combined {
 		next.text = appendCombined(next.text[:0], e)

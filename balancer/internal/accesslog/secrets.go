@@ -1,0 +1,66 @@
+package accesslog
+
+import (
+	"bytes"
+	"net/url"
+	"slices"
+	"strings"
+)
+
+// hidden stands for a secret.
+const hidden = "xxxxx"
+
+// secretNames end the names of parameters whose values are not logged. JSONP has whole Bayeux messages in "message".
+var secretNames = []string{"message", "token", "jwt", "authorization", "secret", "password", "sessionid", "clientid"}
+
+// minClientID is the length from which a segment is taken for a clientId.
+const minClientID = 20
+
+// hideSecrets returns the logged part of a URL without the secrets in its query and path parameters.
+func hideSecrets(target []byte) []byte {
+	if bytes.IndexByte(target, '=') < 0 {
+		return target
+	}
+	path, query, hasQuery := bytes.Cut(target[:min(len(target), maxText+1)], []byte{'?'})
+	shown := appendParameters(nil, path, ";/")
+	if hasQuery {
+		shown = appendParameters(append(shown, '?'), query, "&")
+	}
+	return shown
+}
+
+// appendParameters appends text, in which each name=value ends at one of the separators.
+func appendParameters(dst, text []byte, separators string) []byte {
+	for len(text) > 0 {
+		end := bytes.IndexAny(text, separators)
+		if end < 0 {
+			end = len(text)
+		}
+		if name, _, ok := bytes.Cut(text[:end], []byte{'='}); ok && isSecret(string(name)) {
+			dst = append(append(dst, name...), "="+hidden...)
+		} else {
+			dst = append(dst, text[:end]...)
+		}
+		next := min(end+1, len(text))
+		dst, text = append(dst, text[end:next]...), text[next:]
+	}
+	return dst
+}
+
+func isSecret(name string) bool {
+	if plain, err := url.QueryUnescape(name); err == nil {
+		name = plain
+	}
+	name = strings.ToLower(name)
+	return slices.ContainsFunc(secretNames, func(end string) bool { return strings.HasSuffix(name, end) })
+}
+
+// HideClientID returns the target of an EventSource without the clientId that Faye puts at the end of its path.
+func HideClientID(target []byte) []byte {
+	path, _, _ := bytes.Cut(target, []byte{'?'})
+	last := bytes.LastIndexByte(path, '/') + 1
+	if len(path)-last < minClientID {
+		return target
+	}
+	return slices.Concat(path[:last], []byte(hidden), target[len(path):])
+}

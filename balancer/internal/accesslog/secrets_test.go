@@ -1,0 +1,33 @@
+package accesslog
+
+import (
+	"bytes"
+	"net/url"
+	"testing"
+)
+
+func TestHideSecrets(t *testing.T) {
+	for target, want := range map[string]string{
+		"/cometd?jsonp=f&message=[a;b/c?d=e]&_=1": "/cometd?jsonp=f&message=xxxxx&_=1",
+		"/?%6dessage=a&message=b":                 "/?%6dessage=xxxxx&message=xxxxx",
+		"/app;JSESSIONID=a;v=1/page?q=a=b&&":      "/app;JSESSIONID=xxxxx;v=1/page?q=a=b&&",
+		"https://h/?access_token=a":               "https://h/?access_token=xxxxx",
+		"/message?token":                          "/message?token",
+	} {
+		if got := string(hideSecrets([]byte(target))); got != want {
+			t.Errorf("%s: %s", target, got)
+		}
+	}
+}
+
+func FuzzHideSecrets(f *testing.F) {
+	f.Add("/cometd;a=b", "jsonp=f")
+	f.Fuzz(func(t *testing.T, path, query string) {
+		const secret = "sesame"
+		before := url.PathEscape(path) + "?" + query
+		got := hideSecrets([]byte(before + "&message=" + secret))
+		if bytes.Count(got, []byte(secret)) > bytes.Count([]byte(before), []byte(secret)) || len(got) > 3*maxText {
+			t.Errorf("%q", got)
+		}
+	})
+}
