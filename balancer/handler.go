@@ -293,7 +293,7 @@ func (b *Balancer) parseError(ctx *fasthttp.RequestCtx, err error) {
 func underPath(h *fasthttp.RequestHeader, prefix string) bool {
 	path, _ := headers.Target(h)
 	path, _, _ = bytes.Cut(path, []byte{'?'})
-	return endpoint.Has(prefix, path)
+	return endpoint.MayReach(prefix, path)
 }
 
 // peerOf returns the remote address of the connection.

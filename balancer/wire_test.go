@@ -198,7 +198,7 @@ func TestPathsOfTheEndpoint(t *testing.T) {
 	r.keeps.Store(true)
 	for path, bayeux := range map[string]bool{
 		"/cometd": true, "/cometd;jsessionid=node01": true, "/cometd;jsessionid=node01?a=b": true, "/cometd/handshake;jsessionid=node01": true,
-		"/%63ometd": true, "/cometd%2Fhandshake": true, "/cometd/../admin": true, "/cometdx": false, "/cometdx;/cometd": false, "/cometd%3Bx": false,
+		"//cometd": true, "/a/%2e%2e/cometd": true, "/%63ometd": true, "/cometd%2Fhandshake": true, "/cometd/../admin": true, "/cometdx": false, "/cometdx;/cometd": false, "/cometd%3Bx": false,
 		"/x?/cometd;": false,
 	} {
 		const handshake = `[{"channel":"/meta/handshake"}]`

@@ -1,7 +1,6 @@
 package comet
 
 import (
-	"bytes"
 	"errors"
 	"net"
 	"net/http"
@@ -73,17 +72,19 @@ func (s *Server) refuseOrigin(ctx *fasthttp.RequestCtx, origin string) {
 	s.refuse(ctx, RefusedOrigin, fasthttp.StatusForbidden, "this origin is not allowed; see the server's setting origins")
 }
 
-// under reports whether a request is for Path or below it. The path is compared after resolving
-// escapes, dots and double slashes, and removing segment parameters.
+// under reports whether a request is for the Bayeux endpoint. No path of the API is, even without an API and with the
+// Path /: a program may have mounted the server there without its login.
 func (s *Server) under(uri *fasthttp.URI) bool {
-	path := uri.Path()
-	if written := uri.PathOriginal(); bytes.IndexByte(written, ';') >= 0 {
-		var plain fasthttp.URI
-		plain.SetPathBytes(endpoint.WithoutParameters(written))
-		path = plain.Path()
+	path := uri.PathOriginal()
+	if len(path) == 0 || path[0] != '/' {
+		path = append([]byte{'/'}, path...) // a router has stripped the slash with a prefix
 	}
-	rest, ok := bytes.CutPrefix(path, []byte(s.cfg.Path))
-	return ok && (len(rest) == 0 || rest[0] == '/' || s.cfg.Path == "/")
+	return endpoint.Has(s.cfg.Path, path) && !endpoint.Climbs(path) && !s.belongsToAPI(path)
+}
+
+// belongsToAPI reports whether a path is the API's, unless Path was put there.
+func (s *Server) belongsToAPI(path []byte) bool {
+	return endpoint.Has(endpoint.APIPath, path) && !endpoint.Has(endpoint.APIPath, []byte(s.cfg.Path))
 }
 
 // jsonp serves callback-polling. As in CometD there is no default callback.
@@ -124,7 +125,7 @@ func (s *Server) messages(ctx *fasthttp.RequestCtx, t transport) ([]bayeux.Messa
 
 // refuse answers an invalid Bayeux request in plain text.
 func (s *Server) refuse(ctx *fasthttp.RequestCtx, why Refusal, status int, text string) {
-	s.refused(why, zap.ByteString("path", ctx.Path()), zap.Stringer("remote", ctx.RemoteAddr()))
+	s.refused(why, zap.ByteString("path", endpoint.WithoutParameters(ctx.Path())), zap.Stringer("remote", ctx.RemoteAddr()))
 	ctx.Response.ResetBody()
 	ctx.Response.SetStatusCode(status)
 	ctx.Response.Header.Set(fasthttp.HeaderXContentTypeOptions, "nosniff")

@@ -83,7 +83,7 @@ func TestPathsOfTheEndpoint(t *testing.T) {
 	f := start(t, nil)
 	for path, want := range map[string]string{
 		"/cometd": "200", "/cometd;jsessionid=node01": "200", "/cometd;a=b;c/handshake;d": "200", "/%63ometd%2Fhandshake": "200",
-		"/cometdx": "404", "/cometdx;/cometd": "404", "/cometd%3Bx": "404", "/cometd/../admin": "404", "/cometd;a/../admin;/cometd": "404",
+		"//cometd": "200", "/a/../cometd": "404", "/cometdx": "404", "/cometdx;/cometd": "404", "/cometd%3Bx": "404", "/cometd/../admin": "404", "/cometd;a/../admin;/cometd": "404",
 	} {
 		conn, err := f.dial()
 		if err != nil {

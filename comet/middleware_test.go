@@ -353,3 +353,25 @@ func TestUnreadAnswerInNetHTTP(t *testing.T) {
 		}
 	})
 }
+
+// A program mounts the server at the API's path without its login.
+func TestMountOfTheAPIOpensNoSession(t *testing.T) {
+	t.Parallel()
+	for _, endpoint := range []string{"/cometd", "/"} {
+		cfg := DefaultConfig()
+		cfg.Path = endpoint
+		s, err := New(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, mounted := range []http.Handler{s, http.StripPrefix("/halley/v1", s)} {
+			mux := http.NewServeMux()
+			mux.Handle("/halley/v1/", mounted)
+			for _, path := range []string{"/halley/v1/cometd", "/halley/v%31/%2e%2e/%2e%2e/cometd", "/%68alley/v1/..%2f..%2fcometd", "/halley/v1/..;/..;/cometd"} {
+				if w := postTo(t.Context(), mux, path, handshakeBody); w.Code != http.StatusNotFound {
+					t.Errorf("Path %s, %s: status %d", endpoint, path, w.Code)
+				}
+			}
+		}
+	}
+}

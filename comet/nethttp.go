@@ -134,10 +134,8 @@ func (s *Server) copyRequest(to *fasthttp.Request, r *http.Request) {
 	uri.SetHost(r.Host)
 	uri.SetQueryString(r.URL.RawQuery)
 	uri.SetPath(r.URL.EscapedPath())
-	if !s.under(uri) {
-		if sent, err := url.ParseRequestURI(r.RequestURI); err == nil {
-			uri.SetPath(sent.EscapedPath()) // a router has stripped a prefix
-		}
+	if sent, err := url.ParseRequestURI(r.RequestURI); err == nil && (!s.under(uri) || s.belongsToAPI([]byte(sent.EscapedPath()))) {
+		uri.SetPath(sent.EscapedPath()) // a router may have stripped a prefix
 	}
 	for name, values := range r.Header {
 		if name == fasthttp.HeaderConnection {

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"bytes"
 	"errors"
 	"io"
 	"net/http"
@@ -51,7 +50,7 @@ func (a *API) intercept(ctx *fasthttp.RequestCtx) (answered bool) {
 	var body []byte
 	var f *failure
 	switch path := ctx.URI().PathOriginal(); {
-	case bytes.HasPrefix(path, []byte(Prefix)):
+	case endpoint.Has(endpoint.APIPath, path):
 		body, f = a.serve(requestOf(ctx))
 	case string(h.UserAgent()) == endpoint.CheckAgent:
 		offer := endpoint.APIElsewhere
@@ -60,7 +59,7 @@ func (a *API) intercept(ctx *fasthttp.RequestCtx) (answered bool) {
 		}
 		ctx.Response.Header.Set(endpoint.APIHeader, offer)
 		return false
-	case !h.IsPost() || len(h.Peek("Authorization")) == 0 || !endpoint.Has(a.server.Path(), path):
+	case !h.IsPost() || len(h.Peek("Authorization")) == 0 || !endpoint.Has(a.server.Path(), path) || endpoint.Climbs(path):
 		return false
 	default:
 		if body, f = a.serveSessionless(requestOf(ctx), string(h.ContentType())); body == nil && f == nil {

@@ -3,21 +3,26 @@
 //
 // A path may be written in several ways. Any character may be escaped (RFC 3986, 2.4:
 // /%63ometd is /cometd), and a segment may have parameters (3.3): servlet containers write
-// the session into links, /cometd;jsessionid=node01, until they know that cookies work.
+// the session into links, /cometd;jsessionid=node01, until they know that cookies work. Empty segments
+// are ignored, since clients that join URLs make them.
+//
+// Routers disagree about dots, so these never lead into an endpoint ([Has]), and a comet serves no path
+// that they might lead out of it ([Climbs]). The balancer must also reckon with servers that resolve them
+// ([MayReach]).
 //
 // It owns no goroutine and no lock.
 package endpoint
 
-import "bytes"
+import (
+	"bytes"
+	pathpkg "path"
+	"strings"
+)
 
-// Has reports whether a raw request path, without its query, is the endpoint or below it. Dots and double
-// slashes are not normalised.
+// Has reports whether a raw request path, without its query, is the endpoint or below it.
 func Has(endpoint string, path []byte) bool {
 	if rest, ok := bytes.CutPrefix(path, []byte(endpoint)); ok && (len(rest) == 0 || rest[0] == '/' || endpoint == "/") {
 		return true // the common case
-	}
-	if bytes.IndexByte(path, ';') < 0 && bytes.IndexByte(path, '%') < 0 {
-		return false
 	}
 	for i := range len(endpoint) {
 		if endpoint[i] == '/' && i > 0 {
@@ -28,10 +33,48 @@ func Has(endpoint string, path []byte) bool {
 			return false
 		}
 		path = rest
+		if c == '/' {
+			path = skipEmptySegments(path)
+		}
 	}
 	path = skipParameters(path)
 	c, _ := next(path)
 	return len(path) == 0 || c == '/' || endpoint == "/"
+}
+
+// MayReach is like [Has], but also holds if a server that resolves dots would find the path at the endpoint.
+func MayReach(endpoint string, path []byte) bool {
+	return Has(endpoint, path) || mayHaveDots(path) && strings.HasPrefix(pathpkg.Clean(string(decode(path)))+"/", endpoint+"/")
+}
+
+// Climbs reports whether a path has the segment "..", in any spelling.
+func Climbs(path []byte) bool {
+	return mayHaveDots(path) && bytes.Contains(append(decode(path), '/'), []byte("/../"))
+}
+
+func mayHaveDots(path []byte) bool {
+	return bytes.Contains(path, []byte("/.")) || bytes.IndexByte(path, '%') >= 0
+}
+
+// decode returns a copy of a path without parameters and escapes.
+func decode(path []byte) (plain []byte) {
+	for path = WithoutParameters(path); len(path) > 0; {
+		var c byte
+		c, path = next(path)
+		plain = append(plain, c)
+	}
+	return plain
+}
+
+// skipEmptySegments cuts off the empty segments with which a path goes on after a slash.
+func skipEmptySegments(path []byte) []byte {
+	for {
+		c, rest := next(skipParameters(path))
+		if c != '/' {
+			return path
+		}
+		path = rest
+	}
 }
 
 // WithoutParameters is a path without the parameters of its segments.

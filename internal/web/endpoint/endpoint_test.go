@@ -1,6 +1,11 @@
 package endpoint
 
-import "testing"
+import (
+	"strings"
+	"testing"
+
+	"github.com/valyala/fasthttp"
+)
 
 func TestHas(t *testing.T) {
 	for _, c := range []struct {
@@ -19,6 +24,9 @@ func TestHas(t *testing.T) {
 		{"/cometd", "/cometd%2Fhandshake", true},
 		{"/cometd", "%2Fcometd", true},
 		{"/cometd", "/cometd/../admin", true},
+		{"/cometd", "//cometd", true},
+		{"/app/cometd", "/;a/app//%2fcometd//connect", true},
+		{"/cometd", "/a/../cometd", false},
 		{"/cometd", "/cometdx", false},
 		{"/cometd", "/cometdx;/cometd", false},
 		{"/cometd", "/cometd%78", false},
@@ -52,4 +60,20 @@ func TestWithoutParameters(t *testing.T) {
 			t.Errorf("%s: %q, want %q", path, got, want)
 		}
 	}
+}
+
+// Whatever a server that resolves paths takes for the endpoint, the balancer does too, and a comet nothing else.
+func FuzzReadersAgree(f *testing.F) {
+	for _, path := range []string{"cometd", "/cometd", "a/../cometd", "a/%2e%2E;x/cometd/b", "./cometd", "cometd/..", "cometd%2f..%2fa", "cometd/..;/a"} {
+		f.Add(path)
+	}
+	f.Fuzz(func(t *testing.T, rest string) {
+		path := []byte("/" + rest)
+		var uri fasthttp.URI
+		uri.SetPathBytes(WithoutParameters(path))
+		resolved := strings.HasPrefix(string(uri.Path())+"/", "/cometd/")
+		if resolved && !MayReach("/cometd", path) || !resolved && Has("/cometd", path) && !Climbs(path) {
+			t.Errorf("%q resolves to %q", path, uri.Path())
+		}
+	})
 }
