@@ -8,6 +8,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/scanner"
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/web/endpoint"
 	"github.com/halleycomet/halley/internal/web/origins"
 	"github.com/valyala/fasthttp"
 )
@@ -130,8 +131,8 @@ func (b *Balancer) retryInterval() time.Duration {
 }
 
 // answer answers a request on the comet's behalf. Each message gets a Bayeux reply, with HTTP status 200
-// because CometD's client ignores the body otherwise. A request without messages gets a plain 429, 502,
-// 503 or 504.
+// because CometD's client ignores the body otherwise. A request without messages, or a backend's publish, gets
+// 429, 502, 503 or 504.
 func (b *Balancer) answer(ctx *fasthttp.RequestCtx, rq *request, o *outcome) {
 	if o.parked {
 		leaveParked(ctx)
@@ -160,6 +161,9 @@ func (b *Balancer) answer(ctx *fasthttp.RequestCtx, rq *request, o *outcome) {
 		}
 		return
 	}
+	if endpoint.IsBackendPublish(&ctx.Request.Header, rq.messages, b.fleet.HasAPI()) {
+		b.answerPlain(ctx, o) // for the status
+	}
 	h := &ctx.Response.Header
 	h.Set(fasthttp.HeaderCacheControl, "no-store")
 	b.allowOrigin(ctx, origins.Apply)
@@ -171,7 +175,6 @@ func (b *Balancer) answer(ctx *fasthttp.RequestCtx, rq *request, o *outcome) {
 		h.Set(fasthttp.HeaderXContentTypeOptions, "nosniff")
 		body = bayeux.AppendJSONP(nil, rq.callback, body)
 	}
-	ctx.SetStatusCode(fasthttp.StatusOK)
 	ctx.SetBody(body)
 }
 

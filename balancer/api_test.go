@@ -203,3 +203,21 @@ func TestAPIRequestIsResentOnlyIfThatIsSafe(t *testing.T) {
 		}
 	}
 }
+
+func TestBackendPublishWithoutAComet(t *testing.T) {
+	t.Parallel()
+	a := newFakeComet(t, "a", ok)
+	b := listing(t, quick(), a)
+	a.kill()
+	if got := b.call(http.MethodPost, "/cometd", apiMessage); got.status != http.StatusServiceUnavailable || !strings.Contains(got.body, "503::no_comet") {
+		t.Errorf("%d %s", got.status, got.body)
+	}
+}
+
+func TestContinueInJavasSpelling(t *testing.T) {
+	t.Parallel()
+	b := listing(t, quick(), newFakeComet(t, "a", ok))
+	if got := b.raw("POST /p HTTP/1.1\r\nHost: h\r\nExpect: 100-Continue\r\nConnection: close\r\nContent-Length: 2\r\n\r\n[]"); !strings.HasPrefix(got, "HTTP/1.1 100 ") {
+		t.Errorf("%q", got)
+	}
+}

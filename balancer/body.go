@@ -153,6 +153,7 @@ const tooMuch = "\x00"
 // is over the limit, it prevents both by removing the body from the request, which guard then refuses.
 func (b *Balancer) headReceived(h *fasthttp.RequestHeader) fasthttp.RequestConfig {
 	framing.EndIfLast(h)
+	framing.NormalizeExpect(h)
 	conf := b.inForce()
 	if h.ContentLength() > conf.Limits.MaxBody && underPath(h, conf.Path) {
 		h.SetContentLength(0)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet/internal/park"
+	"github.com/halleycomet/halley/internal/web/endpoint"
 )
 
 // poll serves one request of long-polling or, with a callback, callback-polling.
@@ -72,6 +73,10 @@ func (s *Server) poll(ctx *fasthttp.RequestCtx, t transport, callback string, ma
 	}
 	a.addMessages(x.withHandshake)
 	s.respond(ctx, x.session, &a)
+	if x.session == nil && endpoint.IsBackendPublish(&ctx.Request.Header, messages, s.intercept != nil) { // the API has not taken it
+		ctx.SetStatusCode(fasthttp.StatusUnauthorized)
+		ctx.Response.Header.Set(fasthttp.HeaderWWWAuthenticate, `Bearer realm="HALLEY_API_TOKEN"`)
+	}
 }
 
 func notConnect(m bayeux.Message) bool { return m.Channel != bayeux.MetaConnect }

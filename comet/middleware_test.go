@@ -359,7 +359,7 @@ func TestMountOfTheAPIOpensNoSession(t *testing.T) {
 	t.Parallel()
 	for _, endpoint := range []string{"/cometd", "/"} {
 		cfg := DefaultConfig()
-		cfg.Path = endpoint
+		cfg.Name, cfg.Path = "a", endpoint
 		s, err := New(cfg)
 		if err != nil {
 			t.Fatal(err)

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/valyala/fasthttp"
+
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet"
 )
@@ -61,7 +63,10 @@ func FuzzRequest(f *testing.F) {
 		}
 		answer, failed := a.serve(r)
 		if path == "" {
-			if answer, failed = a.serveSessionless(r, "application/x-www-form-urlencoded"); answer == nil && failed == nil {
+			var form fasthttp.RequestHeader
+			form.SetMethod("POST")
+			form.SetContentType("application/x-www-form-urlencoded")
+			if answer, failed = a.serveSessionless(r, &form); answer == nil && failed == nil {
 				return
 			}
 		}

@@ -12,7 +12,7 @@ import (
 )
 
 // Install serves the API on the server's own port, and tells balancers of it in the answers to their checks. It also
-// lets a backend publish as with Faye: by posting one Bayeux message without a session, with the token. If the server is
+// lets a backend publish as with Faye: by posting Bayeux messages without a session, with the token. If the server is
 // mounted in net/http, mount it at [Prefix] too. Call Install before the server serves.
 func (a *API) Install() { a.server.Intercept(a.intercept) }
 
@@ -21,7 +21,7 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, f := a.serve(&request{
 		method: r.Method, path: r.URL.EscapedPath(), query: r.URL.RawQuery, remote: address(r.RemoteAddr),
 		authorization: r.Header.Get("Authorization"), keys: r.Header.Values(endpoint.IdempotencyKey),
-		fromBrowser: r.Header.Get("Origin") != "" || r.Header.Get(fetchSite) != "",
+		fromBrowser: r.Header.Get("Origin") != "" || r.Header.Get(endpoint.FetchSite) != "",
 		body: func(limit int) ([]byte, *failure) {
 			body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, int64(limit)))
 			if _, large := errors.AsType[*http.MaxBytesError](err); large {
@@ -36,9 +36,6 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(status)
 	_, _ = w.Write(body) // nobody is left to tell
 }
-
-// fetchSite is a header that browsers send even without Origin. Node's fetch sends Sec-Fetch-Mode, but not this one.
-const fetchSite = "Sec-Fetch-Site"
 
 type address string
 
@@ -62,7 +59,7 @@ func (a *API) intercept(ctx *fasthttp.RequestCtx) (answered bool) {
 	case !h.IsPost() || len(h.Peek("Authorization")) == 0 || !endpoint.Has(a.server.Path(), path) || endpoint.Climbs(path):
 		return false
 	default:
-		if body, f = a.serveSessionless(requestOf(ctx), string(h.ContentType())); body == nil && f == nil {
+		if body, f = a.serveSessionless(requestOf(ctx), h); body == nil && f == nil {
 			return false
 		}
 	}
@@ -76,7 +73,7 @@ func requestOf(ctx *fasthttp.RequestCtx) *request {
 	h, uri := &ctx.Request.Header, ctx.URI()
 	r := &request{
 		method: string(h.Method()), path: string(uri.PathOriginal()), query: string(uri.QueryString()), remote: ctx.RemoteAddr(),
-		authorization: string(h.Peek("Authorization")), fromBrowser: len(h.Peek("Origin"))+len(h.Peek(fetchSite)) > 0,
+		authorization: string(h.Peek("Authorization")), fromBrowser: endpoint.IsFromBrowser(h),
 		body: func(limit int) ([]byte, *failure) {
 			if len(ctx.PostBody()) > limit {
 				return nil, tooLarge(limit)

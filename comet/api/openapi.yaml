@@ -173,8 +173,7 @@ components:
           description: Not a pattern, not below /meta, /oort or /seti, and none that tells presence. Below /service only with `user`.
         data: {description: "Any JSON value, nested at most 120 levels deep."}
         user:
-          type: string
-          minLength: 1
+          oneOf: [{type: string, minLength: 1}, {type: integer}]
           description: Deliver only to this user's sessions, subscribed or not, at most once. Not on a durable channel.
     Result:
       type: object

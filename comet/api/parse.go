@@ -2,9 +2,12 @@ package api
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet"
@@ -29,10 +32,12 @@ func parsePublish(body []byte) (all []publication, list bool, f *failure) {
 	switch {
 	case errors.Is(err, bayeux.ErrNotMessages):
 		return nil, false, badRequest(`the body must be {"channel":…,"data":…} or a list of such`)
+	case errors.Is(err, bayeux.ErrSyntax):
+		return nil, false, badRequest("the body: %v%s", err, locateMistake(body))
 	case err != nil:
 		return nil, false, badRequest("the body: %v", err)
 	case len(messages) > maxBatch:
-		return nil, false, fail(http.StatusRequestEntityTooLarge, "too_large", "a list may have at most %d messages", maxBatch)
+		return nil, false, tooMany()
 	}
 	list = bytes.TrimSpace(body)[0] == '['
 	all = make([]publication, len(messages))
@@ -48,6 +53,33 @@ func parsePublish(body []byte) (all []publication, list bool, f *failure) {
 	return all, list, nil
 }
 
+func tooMany() *failure {
+	return fail(http.StatusRequestEntityTooLarge, "too_large", "a list may have at most %d messages", maxBatch)
+}
+
+// locateMistake says where a body stops being UTF-8, or else JSON. Bytes count from 1.
+func locateMistake(body []byte) string {
+	for at := 0; at < len(body); {
+		r, n := utf8.DecodeRune(body[at:])
+		if r == utf8.RuneError && n == 1 {
+			return fmt.Sprintf(": byte %d is in another encoding", at+1)
+		}
+		at += n
+	}
+	if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(body, new(json.RawMessage))); ok {
+		return fmt.Sprintf(": at byte %d, %v", syntax.Offset, syntax)
+	}
+	return ""
+}
+
+// userOf reads a user's name. As in a token, it may be an integer. It is empty for any other value.
+func userOf(value bayeux.RawJSON) string {
+	if strings.Trim(string(value), "-0123456789") == "" {
+		return string(value)
+	}
+	return value.Text()
+}
+
 // readUser also refuses unknown fields and an empty user: either would send a private message to all subscribers.
 func (p *publication) readUser() (f *failure) {
 	if len(p.Raw) == len(`{"channel":"","data":}`)+len(p.Channel)+len(p.Data) && p.Channel != "" && p.Data != "" {
@@ -58,10 +90,10 @@ func (p *publication) readUser() (f *failure) {
 		case name == "channel", name == "data":
 		case name != "user":
 			f = badRequest("unknown field %.64q; there are channel, data and user", name)
-		case p.user != "" || value.Text() == "":
-			f = badRequest("user must be one string that is not empty")
+		case p.user != "" || userOf(value) == "":
+			f = badRequest("user must be one string that is not empty, or an integer")
 		default:
-			p.user = value.Text()
+			p.user = userOf(value)
 		}
 	})
 	return f

@@ -7,7 +7,10 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/valyala/fasthttp"
+
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/web/endpoint"
 )
 
 // result is what the caller learns of a message that was published.
@@ -105,7 +108,7 @@ func publishFailure(err error) *failure {
 
 // serveSessionless publishes as Faye's server does. It returns neither a body nor a failure if the request is not of
 // that kind, and is left to the comet. Only channel and data are passed on: Faye's backends put their secrets into ext.
-func (a *API) serveSessionless(r *request, contentType string) ([]byte, *failure) {
+func (a *API) serveSessionless(r *request, h *fasthttp.RequestHeader) ([]byte, *failure) {
 	if r.fromBrowser || !a.authorized(r.authorization) {
 		return nil, nil
 	}
@@ -113,27 +116,36 @@ func (a *API) serveSessionless(r *request, contentType string) ([]byte, *failure
 	if f != nil {
 		return nil, f
 	}
-	messages, err := bayeux.ParseAll(bayeux.Texts(contentType, body))
-	if err != nil || len(messages) != 1 || messages[0].ClientID != "" || bayeux.KindOf(messages[0].Channel) == bayeux.Meta {
+	messages, err := bayeux.ParseAll(bayeux.Texts(string(h.ContentType()), body))
+	if err != nil || !endpoint.IsBackendPublish(h, messages, true) {
 		return nil, nil // the comet says what is wrong
 	}
 	if !a.enter() {
 		return nil, elsewhere()
 	}
 	defer a.serving.Done()
-	m := &messages[0]
-	if m.Raw.Field("user") != "" {
-		return nil, badRequest("a message to a user goes to %spublish", Prefix)
+	if len(messages) > maxBatch {
+		return nil, tooMany()
 	}
-	reply, p := bayeux.ReplyTo(m), publication{Message: &bayeux.Message{Raw: "{}"}}
-	p.Set("channel", bayeux.String(m.Channel))
-	p.Set("data", m.Data)
-	if f = p.check(); f == nil {
-		_, _, f = a.publish([]publication{p}, r.keys)
+	all, list := make([]publication, len(messages)), len(messages) > 1
+	var replies []byte
+	for i := range messages {
+		m, p := &messages[i], publication{Message: &bayeux.Message{Raw: "{}"}}
+		if m.Raw.Field("user") != "" {
+			return nil, badRequest("a message to a user goes to %spublish", Prefix).at(list, i, nil)
+		}
+		p.Set("channel", bayeux.String(m.Channel))
+		p.Set("data", m.Data)
+		if f := p.check(); f != nil {
+			return nil, f.at(list, i, nil)
+		}
+		reply := bayeux.ReplyTo(m)
+		reply.Successful = true
+		all[i], replies = p, reply.AppendJSON(append(replies, ','))
 	}
-	if f != nil {
-		return nil, f
+	if results, index, f := a.publish(all, r.keys); f != nil {
+		return nil, f.at(list && index >= 0, index, results)
 	}
-	reply.Successful = true
-	return append(reply.AppendJSON([]byte{'['}), ']'), nil
+	replies[0] = '['
+	return append(replies, ']'), nil
 }

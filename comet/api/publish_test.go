@@ -49,7 +49,7 @@ func TestBadMessageStopsTheWholeList(t *testing.T) {
 		message("/a", `1,"users":["ann"]`):                        "bad_request",
 		message("/a", `1,"user":""`):                              "bad_request",
 		message("/a", `1,"user":null`):                            "bad_request",
-		message("/a", `1,"user":17`):                              "bad_request",
+		message("/a", `1,"user":1.5`):                             "bad_request",
 		message("/a", `1,"user":"ann","user":"bob"`):              "bad_request",
 		message("/a", `1,"user":"`+strings.Repeat("x", 1025)+`"`): "bad_request",
 		message("/kept/a", `1,"user":"ann"`):                      "durable_user",
@@ -175,4 +175,44 @@ func TestPublishAsWithFaye(t *testing.T) {
 		t.Errorf("%v", got)
 	}
 	f.received(id)
+}
+
+func TestListAsWithFaye(t *testing.T) {
+	t.Parallel()
+	f := start(t)
+	id := f.session("", "/**")
+	one, two := message("/a", "1"), message("/b", "2")
+	for _, path := range []string{"/cometd", "//cometd/halley/v1/publish"} {
+		if got := f.send("POST", path, list(one, two), bearer); got.status != 200 || strings.Count(got.body, "true") != 2 {
+			t.Errorf("%v", got)
+		}
+		f.received(id, one, two)
+	}
+	f.want(f.send("POST", "/cometd", list(one, message("/meta/connect", "1")), bearer), 400, `{"error":"bad_channel","index":1,"results":[]}`)
+	f.want(f.send("POST", "/cometd", list(slices.Repeat([]string{one}, maxBatch+1)...), bearer), 413, `{"error":"too_large"}`)
+	for header, status := range map[string]int{bearer + "x": 401, "X: no token": 401, "Sec-Fetch-Site: same-origin": 200} {
+		if got := f.send("POST", "/cometd", list(one, two), header); got.status != status {
+			t.Errorf("%s: %v", header, got)
+		}
+	}
+	f.received(id)
+}
+
+func TestUserAsANumber(t *testing.T) {
+	t.Parallel()
+	f := start(t)
+	const user = "9007199254740993" // a float64 would round it
+	id := f.session(user)
+	f.want(f.call("POST", "publish", message("/a", `1,"user":`+user)), 200, `{}`)
+	f.received(id, message("/a", "1"))
+}
+
+func TestBadJSONIsRefusedWithItsPlace(t *testing.T) {
+	t.Parallel()
+	f := start(t)
+	for body, place := range map[string]string{`{'channel':1}`: "at byte 2,", `{"data":1,}`: "at byte 11,", "\"caf\xe9\"": "byte 5 is in another encoding"} {
+		if got := f.call("POST", "publish", body); got.status != 400 || !strings.Contains(got.body, place) {
+			t.Errorf("%q: %v", body, got)
+		}
+	}
 }

@@ -40,6 +40,7 @@ func NewServer(maxHead int) *fasthttp.Server {
 		SecureErrorLogMessage: true,
 		HeaderReceived: func(h *fasthttp.RequestHeader) fasthttp.RequestConfig {
 			EndIfLast(h)
+			NormalizeExpect(h)
 			return fasthttp.RequestConfig{}
 		},
 	}
@@ -50,6 +51,14 @@ func NewServer(maxHead int) *fasthttp.Server {
 func EndIfLast(h *fasthttp.RequestHeader) {
 	if Closes(h) || Read(h.RawHeaders()).Odd != "" {
 		h.SetConnectionClose()
+	}
+}
+
+// NormalizeExpect has fasthttp answer 100-continue in any spelling (RFC 9110, 10.1.1). Java's client writes 100-Continue.
+func NormalizeExpect(h *fasthttp.RequestHeader) {
+	const expectation = "100-continue"
+	if value := h.Peek(fasthttp.HeaderExpect); len(value) == len(expectation) && bytes.EqualFold(value, []byte(expectation)) {
+		h.Set(fasthttp.HeaderExpect, expectation)
 	}
 }
 
