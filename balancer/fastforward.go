@@ -160,6 +160,7 @@ func (c *fastConn) Answered(a upstream.Answer, answer []byte) {
 	} else if watched && l.b.drains.rebalancer.census.Load() != nil {
 		sent, _ := l.parse(&l.rq, c.peer, c.over, c.request)
 		l.rq.messages, _ = bayeux.Parse(sent) // without them, the poll is not counted
+		r.answer = answer[len(answer)-body:]
 		l.b.pollAnswered(&l.rq, &r)
 	}
 	l.b.fleet.Answered(c.comet)

@@ -244,6 +244,7 @@ func (b *Balancer) serveBayeux(ctx *fasthttp.RequestCtx, rq *request, body *clie
 // passAnswer passes the answer to a request on, with the cookie that was decided.
 func (b *Balancer) passAnswer(ctx *fasthttp.RequestCtx, rq *request) pass {
 	return func(w *upstream.Conn, d fleet.Decision, end func()) *upstream.Failure {
+		rq.rec.answer, rq.rec.keepsAnswer = nil, rq.rec.kind == recordPoll && b.drains.rebalancer.census.Load() != nil
 		if rq.migration != nil || rq.called || d.Reason == ReasonDraining {
 			return b.passWhole(rq, w, d, end) // an existing session, so no cookie is set
 		}

@@ -132,12 +132,17 @@ func TestRebalanceCountsNoMadeUpSessions(t *testing.T) {
 			http.Error(w, "not allowed", http.StatusForbidden)
 			return
 		}
+		if r.Header.Get("Refuse") != "" {
+			fmt.Fprint(w, `[{"channel":"/meta/connect","subscription":{"successful":true},"successful":false,"error":"405::invalid"}]`)
+			return
+		}
 		s.ServeHTTP(w, r)
 	})
 	b := lopsidedFleet(t, a, newFakeComet(t, "c", newServer(0).ServeHTTP))
 	b.rebalance()
 	for i, pace := 0, time.Tick(drainLook); !b.rebalanced(); <-pace {
-		i += 3
+		i += 4
+		b.post(connect("1", fmt.Sprint(i+3)), b.browserOn(a, i+3), "Refuse: with another error")
 		b.post(connect("1", fmt.Sprint(i)), b.browserOn(a, i), "Origin: http://other.example")
 		b.post(connect(strings.Repeat("1", maxUnknown), fmt.Sprint(i+1)), b.browserOn(a, i+1))
 		b.post(strings.Replace(connect("1", fmt.Sprint(i+2)), "[", "["+strings.Repeat(`{"channel":"/a"},`, 30), 1), b.browserOn(a, i+2))

@@ -9,6 +9,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/scanner"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
+	"github.com/halleycomet/halley/bayeux"
 	"github.com/valyala/fasthttp"
 )
 
@@ -17,8 +18,8 @@ const (
 	countTime = 2500 * time.Millisecond
 	// maxCounted limits each table of a census, to some tens of megabytes. Further clients count only while they are held.
 	maxCounted = 1 << 20
-	// maxEchoed limits what a reply repeats of a poll that is counted.
-	maxEchoed = 64
+	// maxEchoed is the longest poll whose refusal is certain to fit into wholeAnswer.
+	maxEchoed = 4 << 10
 )
 
 // census counts the clients that each comet has through this balancer, while a rebalancing runs. Held polls and tunnels
@@ -66,6 +67,7 @@ func (b *Balancer) pollArrived(rq *request, d fleet.Decision) (*round, *source) 
 	if n == nil {
 		return nil, nil
 	}
+	rq.from.Uncompressed = true // for showsSession
 	var s *source
 	ro := b.drains.rebalancer.round.Load()
 	if ro != nil {
@@ -86,16 +88,25 @@ func (b *Balancer) pollArrived(rq *request, d fleet.Decision) (*round, *source) 
 	return ro, s
 }
 
-// showsSession reports whether an answer in which no 402 was seen shows that the comet knows the poll's session. With a
-// long id or a batch, anybody could make a 402 too long for isUnknown, and so make up clients that drive the real ones away.
-func showsSession(rq *request, status int) bool {
-	return status == fasthttp.StatusOK && len(rq.messages) == 1 && len(rq.messages[0].ID)+len(rq.messages[0].Subscription) <= maxEchoed
+// showsSession reports whether the answer to a poll accepts its connect. Otherwise anybody could make up clients that
+// drive the real ones away. An answer that is too long to be kept has deliveries, unless the poll was long enough to
+// be refused at such length.
+func showsSession(rq *request, r *record) bool {
+	if r.status != fasthttp.StatusOK || len(rq.messages) != 1 {
+		return false
+	}
+	if r.out > wholeAnswer {
+		return len(rq.messages[0].Raw) <= maxEchoed
+	}
+	replies, _ := bayeux.Parse(unwrapJSONP(rq.callback, r.answer))
+	reply, _ := connectReply(replies)
+	return reply != nil && reply.Successful
 }
 
 // pollAnswered counts the client of a poll that was not told that its session is lost.
 func (b *Balancer) pollAnswered(rq *request, r *record) {
 	n, c, why := b.drains.rebalancer.census.Load(), r.comet, r.reason
-	if n == nil || !showsSession(rq, r.status) || rq.migration != nil && rq.migration.next != nil {
+	if n == nil || !showsSession(rq, r) || rq.migration != nil && rq.migration.next != nil {
 		return
 	}
 	n.mu.Lock()

@@ -27,6 +27,9 @@ type record struct {
 	out    int64 // bytes of the answer's body; of a tunnel, what the client was sent
 	// sniffer inspects the answer to a handshake; nil for other requests.
 	sniffer *sniffer
+	// answer is the body of the answer to a poll, or its beginning, if keepsAnswer is set.
+	answer      []byte
+	keepsAnswer bool
 	// lost: the comet told a poll that it does not know the session.
 	lost bool
 	// cut: the answer broke off within its body.
@@ -179,4 +182,12 @@ func isUnknown(answer []byte) bool {
 // words counts as well.
 func (r *record) saw(answer []byte) {
 	r.lost = r.kind == recordPoll && isUnknown(answer)
+}
+
+// inspect passes the next part of an answer to those who read it.
+func (r *record) inspect(part []byte) {
+	r.sniffer.see(part)
+	if r.keepsAnswer && len(r.answer) < wholeAnswer {
+		r.answer = append(r.answer, part...)
+	}
 }

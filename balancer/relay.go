@@ -106,7 +106,7 @@ func relayRest(ctx *fasthttp.RequestCtx, w *upstream.Conn, br *bufio.Reader, ans
 			return &upstream.Failure{Stage: upstream.Aside, Err: errDenied}
 		}
 		rec.saw(ctx.Response.Body())
-		rec.sniffer.see(ctx.Response.Body())
+		rec.inspect(ctx.Response.Body())
 		rec.sniffer.end(answer.Status, string(ctx.Response.Header.ContentEncoding()))
 		rec.out = int64(len(ctx.Response.Body()))
 		release(true)
@@ -182,7 +182,7 @@ func (b *answerBody) Read(p []byte) (int, error) {
 		b.rec.saw(p[:n])
 	}
 	b.rec.out += int64(n)
-	b.rec.sniffer.see(p[:n])
+	b.rec.inspect(p[:n])
 	if errors.Is(err, io.EOF) && b.chunked && b.w.Ended {
 		err = io.ErrUnexpectedEOF // fasthttp mistakes EOF between two chunks for the end of the body
 	}
