@@ -150,6 +150,7 @@ func (s *settings) check() error {
 		s.checkContents(r)
 	}
 	s.CheckKey(r, s.Open("gossip", "gossip-advertise"))
+	r.Lint("path", startup.LintPath)
 	return r.Err()
 }
 

@@ -49,6 +49,7 @@ func (s *settings) check() error {
 	}
 	s.checkDurable(r)
 	s.checkKeys(r)
+	lintSettings(r)
 	return r.Err()
 }
 

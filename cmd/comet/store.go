@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"strings"
 
 	"go.uber.org/zap"
 
@@ -75,14 +76,24 @@ func declareStoreNode(s *cli.Settings) *storeNode {
 }
 
 // storeSecrets returns the secrets of a store and its comets, for a value of HALLEY_OORT_SECRET.
-func storeSecrets(list string) []string {
+func storeSecrets(list string, source *cli.Settings) []string {
 	first, others := oort.ParseSecrets(cmp.Or(list, perimeter.LoopbackSecret))
-	return append(others, first)
+	return append(append(others, first), markedSecret(source.Untrimmed("oort-secret"))...)
+}
+
+// markedSecret returns the first secret of a variable that begins with a byte order mark, as earlier releases read it:
+// with the mark. For any other variable it returns none.
+func markedSecret(variable string) []string {
+	if !strings.HasPrefix(variable, "\ufeff") {
+		return nil
+	}
+	first, _ := oort.ParseSecrets(strings.TrimSpace(variable))
+	return []string{first}
 }
 
 func (n *storeNode) config() engine.Config {
 	cfg := n.cfg
-	cfg.Secrets = storeSecrets(n.secret)
+	cfg.Secrets = storeSecrets(n.secret, n.source)
 	return cfg
 }
 

@@ -28,7 +28,7 @@
 // No message contains a secret.
 //
 // A duration is written as in Go (1m30s) or as a number of milliseconds, a size as a number of
-// bytes, KiB, MiB or GiB. The entries of a list are separated by commas; a flag can be repeated,
+// bytes, KiB, MB and so on. The entries of a list are separated by commas; a flag can be repeated,
 // and the file can have a YAML sequence.
 //
 // All mistakes in all sources are reported at once, even those in values that another source

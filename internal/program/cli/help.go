@@ -122,7 +122,7 @@ type form struct {
 var allForms = []form{
 	{"DURATION is like 1m30s or 500ms, or a number of milliseconds.", "DURATION is like 1m30s or 500ms, or a number of milliseconds.",
 		func(set *Setting) bool { return set.unit == "DURATION" }},
-	{"BYTES is a number, optionally with KiB, MiB or GiB.", "BYTES is a number, optionally with KiB, MiB or GiB.",
+	{"BYTES is a number, optionally with a unit like KiB or GB.", "BYTES is a number, optionally with a unit like KiB or GB.",
 		func(set *Setting) bool { return set.unit == "BYTES" }},
 	{"Separate the entries of a list with commas, or repeat the flag.", "Lists are [A, B], or one line with a dash per entry.",
 		func(set *Setting) bool { return set.many }},

@@ -82,9 +82,6 @@ func (s *Settings) load(src source) (rest []string, err error) {
 	}
 	err = errors.Join(err, s.borrow(src, env, file), s.checkFiles())
 	s.excuseMisspelt()
-	for _, warning := range s.Warnings() {
-		src.warnf("%s", warning)
-	}
 	return rest, err
 }
 
@@ -295,13 +292,15 @@ func (set *Setting) readVariable(name string, lookup func(string) (string, bool)
 	return given{at: position{label: name + "_FILE"}, texts: []string{text}}, nil
 }
 
-// trim removes the line break that echo leaves at the end of a variable. A secret loses all white space around it, as
-// it does in a file. A value of nothing else stays as it is: without it, a token would no longer be required.
+// trim removes the byte order mark and the last line break of a variable that was filled from a file. A secret loses all
+// white space around it, as it does in a file. A value of nothing else stays as it is: without it, a token would no longer
+// be required.
 func (set *Setting) trim(text string) string {
+	unmarked := strings.TrimPrefix(text, "\ufeff")
 	if set.secret {
-		return cmp.Or(strings.TrimSpace(text), text)
+		return cmp.Or(strings.TrimSpace(unmarked), text)
 	}
-	return cmp.Or(strings.TrimRight(text, "\r\n"), text)
+	return cmp.Or(strings.TrimRight(unmarked, "\r\n"), text)
 }
 
 func askedForHelp(args []string) bool {

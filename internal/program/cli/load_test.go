@@ -118,7 +118,7 @@ func TestAllMistakesAtOnce(t *testing.T) {
 		"HALLEY_CLUSTER_KEY":      "c2hvcnQ=,###",
 		"HALLEY_OORT_SECRET_FILE": "/nowhere/secret",
 		"HALLEY_REUSE":            "maybe",
-	}, "--max-message-size=64kb", "--most=-1", "--bogus", "value", "--lisen=hunter2", "-x", "--oort-secret=hunter2", "--timeout")
+	}, "--max-message-size=64k", "--most=-1", "--bogus", "value", "--lisen=hunter2", "-x", "--oort-secret=hunter2", "--timeout")
 	if status != ExitUsage || f.ran != "" {
 		t.Errorf("status %d, ran %q", status, f.ran)
 	}
@@ -134,7 +134,7 @@ func TestAllMistakesAtOnce(t *testing.T) {
 		"HALLEY_CLUSTER_KEY: key 2 is not base64",
 		"HALLEY_OORT_SECRET_FILE: open /nowhere/secret",
 		`HALLEY_REUSE: "maybe" is not true or false`,
-		`--max-message-size: "64kb" is not a size`,
+		`--max-message-size: "64k" is not a size`,
 		"--most: is negative",
 		"--bogus: unknown flag",
 		"--lisen: unknown flag; did you mean --listen?",

@@ -164,6 +164,9 @@ func (c Command) load(src source) (action Action, rest []string, err error) {
 	if action.Check != nil && !settings.lost {
 		err = errors.Join(err, action.Check())
 	}
+	for _, warning := range settings.Warnings() {
+		src.warnf("%s", warning)
+	}
 	if err != nil {
 		err = &mistakes{command: c.Name, err: err}
 	}

@@ -51,6 +51,25 @@ func (r *Report) add(bad *invalid.Error) {
 	r.errs = append(r.errs, &mistake{at, bad})
 }
 
+// Lint checks the value of a setting, or each entry of a list, for mistakes that a program only warns of, but config
+// --check fails on. It skips a setting that has been reported, so call it last.
+func (r *Report) Lint(setting string, check func(value string) error) {
+	set := r.settings.named(setting)
+	if set.unread || r.told[setting] {
+		return
+	}
+	values := []string{set.get()}
+	if set.many {
+		values = splitList(set.get())
+	}
+	for i, value := range values {
+		if err := check(value); err != nil {
+			r.errs = append(r.errs, r.settings.tolerate(wrong(set.at(i+1), setting, err)))
+			r.told[setting] = true
+		}
+	}
+}
+
 // Needed reports a setting that has no value, with what it is needed for.
 func (r *Report) Needed(setting, what string) {
 	if !r.settings.unread(setting) {

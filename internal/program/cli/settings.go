@@ -269,7 +269,7 @@ func (s *Settings) Source(name string) string {
 	return name
 }
 
-// Untrimmed returns the variable of a setting with the white space that was removed from it, or "" if there was none.
+// Untrimmed returns the variable of a setting with the white space or mark that was removed from it, or "" if none was.
 // Earlier releases take that for the secret, so a node needs it as a second secret to work with them.
 func (s *Settings) Untrimmed(name string) string { return s.named(name).untrimmed }
 
@@ -312,7 +312,11 @@ func declare[T any](s *Settings, p *T, name, unit, usage string, parse func(stri
 	return s.add(&Setting{
 		name: name, unit: unit, usage: usage, preset: format(*p), get: func() string { return format(*p) },
 		set: func(texts []string) error {
-			v, err := parse(texts[len(texts)-1])
+			text := texts[len(texts)-1]
+			if _, verbatim := any(p).(*string); !verbatim {
+				text = strings.TrimSpace(text) // as YAML does
+			}
+			v, err := parse(text)
 			if err == nil {
 				*p = v
 			}

@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -20,7 +21,7 @@ func (s *Settings) Warnings() (all []string) {
 		all = append(all, err.Error())
 	}
 	for _, set := range s.list {
-		if n, err := strconv.ParseInt(set.written, 10, 64); err == nil && looksLikeSeconds(n, set.usual) {
+		if n, err := strconv.ParseInt(strings.TrimSpace(set.written), 10, 64); err == nil && looksLikeSeconds(n, set.usual) {
 			all = append(all, fmt.Sprintf("%s: %d without a unit is milliseconds; write %[2]ds for seconds, or %[2]dms", set.from.label, n))
 		}
 	}

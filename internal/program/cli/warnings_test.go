@@ -70,3 +70,18 @@ func TestUntrimmed(t *testing.T) {
 		}
 	}
 }
+
+func TestFileAndVariableAreReadAlike(t *testing.T) {
+	t.Parallel()
+	const secret = "\ufeffword\r\n"
+	for _, env := range []map[string]string{
+		{"HALLEY_OORT_SECRET": secret, "HALLEY_MOST": "\ufeff3 \r\n"},
+		{"HALLEY_OORT_SECRET_FILE": write(t, "secret", secret), "HALLEY_CONFIG": write(t, "halley.yaml", "most: |\n  3\n")},
+	} {
+		var f fixture
+		status, _, said := f.run(t.Context(), env)
+		if status != ExitDone || f.secret != "word" || f.most != 3 {
+			t.Errorf("%q: status %d, secret %q, most %d: %s", env, status, f.secret, f.most, said)
+		}
+	}
+}

@@ -142,7 +142,7 @@ func scalar(n ast.Node) (string, error) {
 	case *ast.StringNode:
 		return n.Value, nil
 	case *ast.LiteralNode:
-		return n.Value.Value, nil
+		return cmp.Or(strings.TrimRight(n.Value.Value, "\r\n"), n.Value.Value), nil // as for a variable
 	case *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode:
 		return n.GetToken().Value, nil
 	case *ast.NullNode:

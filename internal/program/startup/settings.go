@@ -244,3 +244,11 @@ func (s *Settings) Homes() (found cli.Homes) {
 	}
 	return found
 }
+
+// LintPath is for [cli.Report.Lint]. It finds a path that is written like a servlet's mapping.
+func LintPath(path string) error {
+	if strings.Contains(path, "*") {
+		return fmt.Errorf("%q is taken literally; a path like /cometd already covers all below it", path)
+	}
+	return nil
+}
