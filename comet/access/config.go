@@ -28,7 +28,7 @@ type Config struct {
 	JWKSFile string
 
 	// SecretFile [jwt-secret-file] is a file with a secret for HMAC, at least 32 bytes long. A line
-	// break at the end is not part of it.
+	// break at the end is not part of it, but blanks are.
 	SecretFile string
 
 	// Algorithms [jwt-algorithms] are the accepted signature algorithms; [Algorithms] returns the
@@ -132,9 +132,15 @@ func (c *Config) Validate() error {
 	return errs.Err()
 }
 
-// Warnings reports the [Rules.Warnings] of the rules file, which do not keep a policy from working. A policy logs them.
+// Warnings reports the [Rules.Warnings] of the rules file and blanks around a secret, which do not keep a policy from
+// working. A policy logs them.
 func (c *Config) Warnings() error {
 	var errs invalid.Errors
+	for _, f := range c.keyFiles() {
+		if v, err := loadKeys(c, f); err == nil {
+			errs.Add(f.setting, inFile(f.path, v.warnings()))
+		}
+	}
 	if rules, err := c.loadRules(); err == nil {
 		errs.Add("rules-file", inFile(c.RulesFile, errors.Join(rules.warnings...)))
 	}

@@ -39,3 +39,37 @@ func TestKeyFileIsReadWholeOrRefused(t *testing.T) {
 		t.Errorf("a key that is cut short: %v", err)
 	}
 }
+
+func TestKeySetIsReadAlikeFromFileAndURL(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		keys, token := keyPair(t, "1")
+		utf16 := strings.Join(strings.Split(keys, ""), "\x00") + "\x00"
+		for _, text := range []string{"\ufeff" + keys, utf16, "\xff\xfe" + utf16} {
+			guard(t, func(c *Config) { c.JWKSFile = file(t, "keys.json", []byte(text)) }).answers(token, "in")
+			g, _ := guardByURL(t, text)
+			g.answers(token, "in")
+		}
+	})
+}
+
+func TestBadKeySetIsRefusedWithItsPlace(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		"": "line 1, column 1", "{\"keys\": [\r\n  {\"é\": 1,}\n]}": "line 2, column 11", "[]": `a list "keys"`, `{"kty":"EC"}`: `a list "keys"`,
+	} {
+		if _, err := readJWKS([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: %v, want %s", text, err, want)
+		}
+	}
+}
+
+func TestBlanksAroundASecretAreReported(t *testing.T) {
+	t.Parallel()
+	word := strings.Repeat("s", 32)
+	for text, doubtful := range map[string]bool{word + " \r\n": true, "\t" + word: true, word + "\r\n": false, word + "\xff ": false} {
+		cfg := Config{SecretFile: file(t, "secret", []byte(text))}
+		if err := cfg.Warnings(); (err != nil) != doubtful || cfg.Validate() != nil {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"unicode/utf8"
 
 	"github.com/MicahParks/jwkset"
 
@@ -24,7 +25,8 @@ type key struct {
 	algorithms []string
 	material   any // what the library wants: a public key, or the bytes of a secret
 
-	unfit error // why it was skipped: it has no algorithms then
+	unfit   error // why it was skipped: it has no algorithms then
+	warning error // why it may not be the key that was meant
 }
 
 // maxKeys bounds a key file: a token that names no key is tried with all.
@@ -88,6 +90,9 @@ func readSecret(data []byte) ([]key, error) {
 		return nil, errors.New("is a PEM file; everyone with the public key would know the secret")
 	}
 	k, err := newKey("", secret)
+	if utf8.Valid(secret) && len(bytes.TrimSpace(secret)) < len(secret) { // random bytes may end in anything
+		k.warning = errors.New("the blanks before or after the secret count as part of it, so tokens signed without them are refused; remove them")
+	}
 	return []key{k}, err
 }
 
@@ -148,14 +153,31 @@ func readPublishedJWKS(data []byte) ([]key, error) {
 	})
 }
 
-func readKeySet(data []byte, read func(jwkset.JWKMarshal) (key, error)) (keys []key, err error) {
+// splitKeySet returns the keys of a set, not yet decoded.
+func splitKeySet(data []byte) ([]json.RawMessage, error) {
+	const not = "is not a JSON Web Key Set: "
 	var set struct{ Keys []json.RawMessage }
-	if err := json.Unmarshal(data, &set); err != nil {
-		return nil, fmt.Errorf("is not a JSON Web Key Set: %w", err)
+	err := json.Unmarshal(data, &set)
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		before := data[:max(syntax.Offset-1, 0)]
+		line := bytes.Count(before, []byte("\n")) + 1
+		column := utf8.RuneCount(before[bytes.LastIndexByte(before, '\n')+1:]) + 1
+		return nil, fmt.Errorf(not+"line %d, column %d: %w", line, column, err)
+	}
+	if err != nil || set.Keys == nil {
+		return nil, errors.New(not + `it must be an object with a list "keys"`)
+	}
+	return set.Keys, nil
+}
+
+func readKeySet(data []byte, read func(jwkset.JWKMarshal) (key, error)) (keys []key, err error) {
+	entries, err := splitKeySet(data)
+	if err != nil {
+		return nil, err
 	}
 	usable := false
 	var unfit error // the first
-	for i, raw := range set.Keys {
+	for i, raw := range entries {
 		var m jwkset.JWKMarshal
 		err := json.Unmarshal(raw, &m)
 		if err == nil && !verifies(m) {

@@ -6,6 +6,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/comet"
+	"github.com/halleycomet/halley/internal/loglimit"
 )
 
 // maxLogged is how many bytes of a user's or channel's name are logged.
@@ -23,9 +24,30 @@ func (p *Policy) logRefusedOperation(s *comet.Session, op Operation, channel str
 	if why == AskBackend {
 		text = "the backend refuses an operation"
 	}
+	hint := zap.Skip()
+	if cause := p.rules.Load().explainRefusal(op, channel, ClaimsOf(s)); cause != "" && why == NoClaim {
+		hint = zap.String("hint", cause)
+	}
 	p.denials.Log(p.log, zap.WarnLevel, text+"; others in the same second are only counted",
 		zap.String("operation", string(op)), zap.String("channel", truncate(channel)), zap.String("reason", string(why)),
-		p.userField(ClaimsOf(s)), zap.Stringer("client", s.ClientAddr()), zap.Stringer("remote", s.RemoteAddr()))
+		p.userField(ClaimsOf(s)), zap.Stringer("client", s.ClientAddr()), zap.Stringer("remote", s.RemoteAddr()), hint)
+}
+
+// logUnfitClaim warns when a session begins, because a subscribe to an invalid name never reaches the policy.
+func (p *Policy) logUnfitClaim(s *comet.Session, limit *loglimit.Limiter) {
+	rules, claims := p.rules.Load(), ClaimsOf(s)
+	if rules == nil || claims == nil {
+		return
+	}
+	if hint := rules.explainUnfit(claims); hint != "" {
+		limit.Log(p.log, zap.WarnLevel, "a user has no channel, because a claim cannot be a segment", p.userField(claims), zap.String("hint", hint))
+	}
+}
+
+func (p *Policy) logKeyWarnings(v *verifier, f keyFile) {
+	if err := v.warnings(); err != nil {
+		p.log.Warn("the key is used, but may have a mistake", zap.Error(inFile(f.path, err)))
+	}
 }
 
 func (p *Policy) userField(claims Claims) zap.Field {

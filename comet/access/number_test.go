@@ -83,7 +83,7 @@ func TestNumbersInTemplates(t *testing.T) {
 	} {
 		for _, claims := range []Claims{claimsWith(t, n), claimsWith(t, "["+n+"]")} {
 			for _, segment := range []string{want, n, "7", "9007199254740992"} {
-				if got := claims.names("n", segment); got != (segment == want && want != "") {
+				if got := parsePlaceholder("n").matches(claims, segment); got != (segment == want && want != "") {
 					t.Errorf("%v names %q: %v", claims["n"], segment, got)
 				}
 			}

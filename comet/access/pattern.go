@@ -12,6 +12,7 @@ import (
 type segment struct {
 	text  string
 	claim string // instead of text
+	hex   bool   // the claim is encoded; see hexSuffix
 }
 
 // segmentText matches a segment with its slash. A claim's name may have slashes: Auth0 wants URLs as names.
@@ -23,7 +24,7 @@ func split(pattern string) []segment {
 	for _, text := range segmentText.FindAllString("/"+strings.TrimPrefix(bayeux.CleanChannel(pattern), "/"), -1) {
 		text = text[1:]
 		if name, ok := template(text); ok {
-			segments = append(segments, segment{claim: name})
+			segments = append(segments, parsePlaceholder(name))
 			continue
 		}
 		segments = append(segments, segment{text: text})
@@ -79,7 +80,7 @@ func covers(pattern []segment, channel string, claims Claims) (covered, missing 
 		case last == more: // one of them ends here, the other does not
 			return false, false
 		case s.claim != "":
-			missing = missing || text != texts[slices.Index(pattern, s)] || !claims.names(s.claim, text)
+			missing = missing || !s.matches(claims, text) || !repeatsItem(pattern[:i+1], texts)
 			if text == "*" || text == "**" {
 				return false, false // a wildcard matches more than the claim's value
 			}
@@ -93,20 +94,12 @@ func covers(pattern []segment, channel string, claims Claims) (covered, missing 
 	return true, missing
 }
 
-// names reports whether a claim, or an item of it, is this segment of a channel. Only integers and strings without *
-// can be. The work is linear in the size of the token.
-func (c Claims) names(claim, segment string) bool {
-	if segment == "" || strings.Contains(segment, "*") {
-		return false
+// repeatsItem reports whether the last placeholder of a pattern stands for the same value as the first with its claim.
+func repeatsItem(pattern []segment, texts []string) bool {
+	last := len(pattern) - 1
+	first := slices.IndexFunc(pattern, func(s segment) bool { return s.claim == pattern[last].claim })
+	if pattern[first].hex == pattern[last].hex {
+		return texts[first] == texts[last]
 	}
-	is := func(value any) bool {
-		text, ok := textOf(value)
-		return ok && text == segment
-	}
-	value, _ := c.find(claim)
-	// Providers add audiences of their own to every token, and a list is no valid sub or iss.
-	if list, ok := value.([]any); ok && claim != "aud" && claim != "sub" && claim != "iss" {
-		return slices.ContainsFunc(list, is)
-	}
-	return is(value)
+	return pattern[last].expand(texts[first]) == pattern[first].expand(texts[last]) // encodes the one that is plain
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +17,7 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 	"go.uber.org/zap"
 
+	"github.com/halleycomet/halley/internal/files/charset"
 	"github.com/halleycomet/halley/internal/loglimit"
 )
 
@@ -173,14 +173,15 @@ func (r *provider) download(ctx context.Context) ([]byte, error) {
 		return nil, fmt.Errorf("the answer has status %d instead of 200", answer.StatusCode)
 	}
 	data, err := io.ReadAll(io.LimitReader(answer.Body, maxKeySet+1))
-	var set struct{ Keys []json.RawMessage }
 	switch {
 	case err != nil:
 		return nil, err
 	case len(data) > maxKeySet:
 		return nil, fmt.Errorf("the answer has more than %d bytes", maxKeySet)
-	case json.Unmarshal(data, &set) != nil || set.Keys == nil:
-		return nil, errors.New("the answer is not a JSON Web Key Set; use the URL that the provider calls jwks_uri")
+	}
+	data = charset.Decode(data) // as for a file
+	if _, err := splitKeySet(data); err != nil {
+		return nil, fmt.Errorf("the answer %w; use the URL that the provider calls jwks_uri", err)
 	}
 	return data, nil
 }

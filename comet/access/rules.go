@@ -38,6 +38,7 @@ const (
 type Rule struct {
 	// Channel is a channel or pattern. A segment {name} stands for the claim of that
 	// name: "/user/{sub}/**". If the claim is a list, it stands for any one of its items, except for sub, iss and aud.
+	// {name|hex} stands for the claim's UTF-8 in lower-case hexadecimal, so the claim may have any characters.
 	Channel string
 	// Allow lists the operations.
 	Allow []Operation
@@ -92,10 +93,10 @@ type Rules struct {
 	rules   []Rule
 	creates bool // a rule mentions Create
 
-	warnings []error // about the file
+	warnings []error
 }
 
-// Warnings returns what [ParseRules] found in the file that probably does not do what its author meant.
+// Warnings returns what [NewRules] or [ParseRules] found that probably does not do what its author meant.
 func (r *Rules) Warnings() []error { return slices.Clone(r.warnings) }
 
 // NewRules creates a set of rules, or reports everything that is wrong with them.
@@ -108,6 +109,7 @@ func NewRules(rules []Rule) (*Rules, error) {
 		rule.segments = split(rule.Channel)
 		r.creates = r.creates || slices.Contains(rule.Allow, Create)
 	}
+	r.warnings = lintRules(r.rules)
 	return r, m.err()
 }
 

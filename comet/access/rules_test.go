@@ -216,3 +216,27 @@ func TestRulesOfTheDocumentation(t *testing.T) {
 		}
 	}
 }
+
+func TestOperationsWithoutBrackets(t *testing.T) {
+	t.Parallel()
+	rules, err := ParseRules([]byte(`
+rules:
+  - {channel: /a, who: anyone, allow: &read [subscribe], ask: &write publish}
+  - {channel: /b, who: anyone, allow: *read, ask: *write}
+  - channel: /c
+    who: anyone
+    allow: subscribe, Publish
+    ask:
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for channel, want := range map[string]Reason{"/a": AskBackend, "/b": AskBackend, "/c": Granted} {
+		if got := rules.Decide(Publish, channel, nil); got != want || rules.Decide(Subscribe, channel, nil) != Granted {
+			t.Errorf("%s: %s, want %s", channel, got, want)
+		}
+	}
+	if _, err := ParseRules([]byte("rules: [{channel: /a, who: anyone, allow: !not publish}]")); err == nil {
+		t.Error("!not publish is taken")
+	}
+}

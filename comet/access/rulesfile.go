@@ -21,10 +21,10 @@ type (
 		Rules []ruleEntry `yaml:"rules"`
 	}
 	ruleEntry struct {
-		Channel string      `yaml:"channel"`
-		Allow   []Operation `yaml:"allow"`
-		Ask     []Operation `yaml:"ask"`
-		Who     Who         `yaml:"who"`
+		Channel string        `yaml:"channel"`
+		Allow   operationList `yaml:"allow"`
+		Ask     operationList `yaml:"ask"`
+		Who     Who           `yaml:"who"`
 		Claims  []struct {
 			Name     string          `yaml:"name"`
 			Equals   yamlfile.Scalar `yaml:"equals"`
@@ -32,6 +32,22 @@ type (
 		} `yaml:"claims"`
 	}
 )
+
+// operationList is a YAML sequence or, as with the lists among the settings, a text with commas.
+type operationList []Operation
+
+// UnmarshalYAML implements [yaml.InterfaceUnmarshaler].
+func (l *operationList) UnmarshalYAML(decode func(any) error) error {
+	err := decode((*[]Operation)(l))
+	var text string
+	if err == nil || decode(&text) != nil {
+		return err
+	}
+	for word := range strings.SplitSeq(text, ",") {
+		*l = append(*l, Operation(strings.TrimSpace(word)))
+	}
+	return nil
+}
 
 // ParseRules reads a rules file:
 //
@@ -71,7 +87,7 @@ func ParseRules(data []byte) (*Rules, error) {
 		return nil, errors.Join(errors.New("has no rules; it must contain rules: and a list"), warnings.err())
 	}
 	r, err := NewRules(rules)
-	r.warnings = warnings
+	r.warnings = append(r.warnings, warnings...)
 	return r, err
 }
 

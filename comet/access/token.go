@@ -70,6 +70,14 @@ func newVerifier(cfg *Config, keys []key) (*verifier, error) {
 	return v, nil
 }
 
+// warnings returns what is doubtful about the keys in use.
+func (v *verifier) warnings() (err error) {
+	for _, k := range v.keys {
+		err = errors.Join(err, k.warning)
+	}
+	return err
+}
+
 // verify returns the token's claims and its expiry including the leeway (zero: never), or the reason
 // for rejecting it. Of a rejected token with a good signature it returns the claims too, for the log.
 func (v *verifier) verify(token string) (claims Claims, ends time.Time, why Denial) {
