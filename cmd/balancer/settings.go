@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/halleycomet/halley/balancer"
@@ -150,7 +151,7 @@ func (s *settings) check() error {
 		s.checkContents(r)
 	}
 	s.CheckKey(r, s.Open("gossip", "gossip-advertise"))
-	r.Lint("path", startup.LintPath)
+	r.Lint("path", func(path string) error { return startup.LintPath(strings.TrimSuffix(path, "/*")) }) // the balancer takes that
 	return r.Err()
 }
 

@@ -67,8 +67,8 @@ func readData(arg string, stdin io.Reader) (bayeux.RawJSON, error) {
 	if !utf8.Valid(data) { // encoding/json does not check this
 		return "", cli.Usagef("%s is not UTF-8", from)
 	}
-	if !json.Valid(data) {
-		return "", cli.Usagef("%s is not a single JSON value; a string needs its own quotes, as in '\"hello\"'", from)
+	if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(data, new(json.RawMessage))); ok {
+		return "", cli.Usagef("%s is not a single JSON value; a string needs its own quotes, as in '\"hello\"' (at byte %d, %v)", from, syntax.Offset, syntax)
 	}
 	return bayeux.RawJSON(data), nil
 }

@@ -134,7 +134,7 @@ paths:
     delete:
       operationId: disconnectUser
       summary: End a user's sessions on all comets.
-      description: This does not revoke the user's tokens.
+      description: This does not revoke the user's tokens. A request with a body is refused.
       parameters:
         - name: reconnect
           in: query

@@ -28,6 +28,7 @@ type publication struct {
 
 // parsePublish reads the body of a publish: one message, or a list.
 func parsePublish(body []byte) (all []publication, list bool, f *failure) {
+	body = bytes.TrimPrefix(body, []byte("\ufeff")) // .NET and PowerShell write a byte order mark
 	messages, err := bayeux.Parse(body)
 	switch {
 	case errors.Is(err, bayeux.ErrNotMessages):

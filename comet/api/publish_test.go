@@ -207,6 +207,12 @@ func TestUserAsANumber(t *testing.T) {
 	f.received(id, message("/a", "1"))
 }
 
+func TestBodyWithAByteOrderMark(t *testing.T) {
+	t.Parallel()
+	f := start(t)
+	f.want(f.call("POST", "publish", "\ufeff"+list(message("/a", "1"))), 200, `{"results":[{}]}`)
+}
+
 func TestBadJSONIsRefusedWithItsPlace(t *testing.T) {
 	t.Parallel()
 	f := start(t)
