@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"context"
 	"net/http"
 	"net/url"
@@ -29,6 +30,9 @@ func (a *API) serveUser(r *request, segment string) (report seti.Report, f *fail
 	if f != nil {
 		return report, f
 	}
+	if r.method == http.MethodDelete && hasContent(r) {
+		return report, badRequest("a DELETE takes no body, and nothing was done; for a logout, put ?reconnect=true into the URL")
+	}
 	reconnect := query.Get("reconnect")
 	if query.Has("reconnect") && reconnect != "true" && reconnect != "false" {
 		return report, badRequest("reconnect is neither true nor false")
@@ -49,4 +53,14 @@ func (a *API) serveUser(r *request, segment string) (report seti.Report, f *fail
 		return report, internalError(err)
 	}
 	return report, nil
+}
+
+// hasContent reports whether a request has a body that says anything. Some HTTP libraries send {} or null for none.
+func hasContent(r *request) bool {
+	body, f := r.body(1 << 10)
+	switch string(bytes.Join(bytes.Fields(body), nil)) {
+	case "", "{}", "[]", "null":
+		return f != nil
+	}
+	return true
 }

@@ -67,3 +67,20 @@ func TestDisconnectAUser(t *testing.T) {
 		}
 	}
 }
+
+func TestDeleteWithABodyDoesNothing(t *testing.T) {
+	t.Parallel()
+	f := start(t)
+	for _, f.via = range []http.Handler{f.API, f.server} {
+		f.session("ann")
+		for _, body := range []string{`{"reconnect":true}`, "reconnect=true", strings.Repeat("x", 2000)} {
+			f.want(f.call("DELETE", "users/ann", body), 400, `{"error":"bad_request"}`)
+		}
+		if got := f.call("DELETE", "users/ann", ""); gjson.Get(got.body, "count").Int() != 1 {
+			t.Errorf("without a body: %s", got.body)
+		}
+	}
+	if hasContent(&request{body: func(int) ([]byte, *failure) { return []byte("{ }\n"), nil }}) {
+		t.Error("an empty object counts as a body")
+	}
+}
