@@ -41,6 +41,7 @@ type webSocket struct {
 	b       *Balancer
 	upgrade string                // the head of the request, as the client sent it
 	terms   unique.Handle[string] // what the client and its first comet negotiated
+	opened  int64                 // when the client sent it, in Unix milliseconds
 	from    net.Addr
 	over    *clientTLS
 
@@ -65,13 +66,14 @@ type moveState struct {
 	lost    []fleet.Incarnation // former comets; late messages for sessions there do not lead back to them
 	origin  *fleet.Decision     // the comet that it has left for the comet of its session, until that accepts it
 	moves   recentMoves
+	browser key  // by the cookie that the client has; it gets none from a repeated upgrade
 	returns bool // it was not accepted, and goes back to origin
 }
 
 // prepareMove makes sure that s.moving is set.
 func (s *webSocket) prepareMove() {
 	if s.moving == nil {
-		s.moving = new(moveState)
+		s.moving = &moveState{browser: s.owner.browser}
 	}
 }
 
@@ -113,7 +115,7 @@ func (b *Balancer) joins(rq *request, o *tunnelOwner, head []byte) *webSocket {
 	s := rq.waits.socket
 	if s == nil {
 		c := clientOf(rq.ctx.Conn())
-		s = &webSocket{b: b, upgrade: string(upgradeOf(&rq.ctx.Request.Header)), terms: termsOf(head), from: c.from}
+		s = &webSocket{b: b, upgrade: string(upgradeOf(&rq.ctx.Request.Header)), terms: termsOf(head), opened: time.Now().Add(-rq.rec.waited).UnixMilli(), from: c.from}
 		if c.over != nil {
 			s.over = c.over.clientTLS
 		}
@@ -125,7 +127,7 @@ func (b *Balancer) joins(rq *request, o *tunnelOwner, head []byte) *webSocket {
 	return s
 }
 
-// upgradeOf is the head of an upgrade as the client sent it.
+// upgradeOf is the head of an upgrade as the client sent it, without the empty line at its end.
 func upgradeOf(h *fasthttp.RequestHeader) []byte {
 	raw := h.RawHeaders()
 	head := make([]byte, 0, len(h.Method())+len(h.RequestURI())+len(raw)+len("  HTTP/1.1\r\n\r\n"))
@@ -134,7 +136,7 @@ func upgradeOf(h *fasthttp.RequestHeader) []byte {
 	for name, value, rest := headers.Next(raw); len(name) > 0; name, value, rest = headers.Next(rest) {
 		head = headers.AppendLine(head, string(name), value)
 	}
-	return append(head, "\r\n"...)
+	return head
 }
 
 // FromClient implements tunnel.Mover.

@@ -3,6 +3,7 @@ package balancer
 import (
 	"net"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/dialogue"
@@ -13,6 +14,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/net/contain"
 	"github.com/halleycomet/halley/internal/net/wsframe"
+	"github.com/halleycomet/halley/internal/web/endpoint"
 	"github.com/valyala/fasthttp"
 )
 
@@ -21,6 +23,9 @@ import (
 // TryMove implements tunnel.Mover.
 func (s *webSocket) TryMove(why tunnel.End, code wsframe.Code) (last []byte, ok bool) {
 	s.prepareMove()
+	if code == wsframe.PolicyViolation && s.keepsHandshake() && len(s.moving.lost) > 0 {
+		s.renewTicket()
+	}
 	now := time.Now()
 	// A comet that is going down may still accept the upgrade of a client that it has just lost. That is no second move.
 	repeats := s.keepsHandshake() && code != wsframe.Normal
@@ -56,6 +61,20 @@ func (s *webSocket) TryMove(why tunnel.End, code wsframe.Code) (last []byte, ok 
 		s.b.countMove(movedEnded)
 	}
 	return last, true
+}
+
+// renewTicket is for a client that was moved, and whose next comet wants the handshake on a new connection. During a
+// rebalancing, its cookie would lead that back to the comet that it has left.
+func (s *webSocket) renewTicket() {
+	ro := s.b.drains.rebalancer.round.Load()
+	if ro == nil || s.moving.browser == 0 {
+		return
+	}
+	ro.mu.Lock()
+	defer ro.mu.Unlock()
+	if len(ro.tickets) < maxTickets {
+		ro.tickets = append(ro.tickets, ticket{to: s.owner.comet.Current(), browser: s.moving.browser, issued: time.Now()})
+	}
 }
 
 // Reasons for which a WebSocket goes on with another comet, beside those of tunnel.End.
@@ -160,9 +179,14 @@ func (s *webSocket) answer(messages []bayeux.Message) []byte {
 	return repliesTo(messages, lostOnSocket)
 }
 
-// handoff repeats the upgrade request, followed by the first frames for the next comet.
+// handoff repeats the upgrade request, followed by the first frames for the next comet. That is told how old the request
+// is, since the browser may no longer have its cookies.
 func (s *webSocket) handoff(unread []byte) *handoff {
-	front := slices.Concat([]byte(s.upgrade), s.first, unread)
+	age := endpoint.UpgradeUsed
+	if !s.used {
+		age = strconv.FormatInt(time.Now().UnixMilli()-s.opened, 10)
+	}
+	front := slices.Concat([]byte(s.upgrade+endpoint.UpgradeAge+": "+age+"\r\n\r\n"), s.first, unread)
 	s.first = nil
 	return &handoff{front: front, waited: &parked{waiting: waiting{arrived: time.Now(), socket: s}}}
 }

@@ -1,10 +1,12 @@
 package comet
 
 import (
+	"strings"
 	"sync"
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/halleycomet/halley/internal/web/cookies"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -57,7 +59,16 @@ func (b *browsers) remove(id browser) {
 
 // cookieOf is the value of the request's browser cookie, empty without one.
 func (s *Server) cookieOf(ctx *fasthttp.RequestCtx) string {
-	return string(ctx.Request.Header.Cookie(s.cfg.Cookie.Name))
+	return string(cookies.First(s.cfg.Cookie.Name, cookieHeaders(ctx)...))
+}
+
+// cookieHeaders returns the Cookie headers as they were sent. A request that was copied from net/http lacks the cookies
+// that fasthttp finds invalid, such as JSON.
+func cookieHeaders(ctx *fasthttp.RequestCtx) [][]byte {
+	if c := httpConnOf(ctx); c != nil {
+		return [][]byte{[]byte(strings.Join(c.request.Header.Values(fasthttp.HeaderCookie), "; "))}
+	}
+	return ctx.Request.Header.PeekAll(fasthttp.HeaderCookie)
 }
 
 // browserOf returns the part of a cookie value that identifies the browser. That part stays the same

@@ -129,7 +129,7 @@
 //	            nested deeper than bayeux.MaxDepth
 //	400, 1008   a handshake together with other messages
 //	1008        a handshake denied for good on a WebSocket that has served a session, whose
-//	            upgrade may hold an expired token
+//	            upgrade may hold an expired token; or denied with [Decision.NewConnection]
 //	413, 1009   larger than MaxMessageSize (16 MiB for another comet over WebSocket)
 //	431         request headers that are too large
 //	1002        not frames of a WebSocket client

@@ -54,12 +54,15 @@ func (x *exchange) handshake(in *bayeux.Message, reply bayeux.Reply) bayeux.Repl
 		if session.local = x.local; x.local != nil {
 			x.local.attach(session)
 		}
+		if x.sock != nil {
+			x.sock.dateHandshake(m)
+		}
 		var ok bool
 		if reply, ok = s.incoming(m, session, reply); !ok {
 			return reply
 		}
 		if s.policy != nil {
-			if reply, ok = s.admits(m, session, reply); !ok {
+			if reply, ok = x.admits(m, session, reply); !ok {
 				return reply
 			}
 		}

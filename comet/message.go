@@ -1,6 +1,7 @@
 package comet
 
 import (
+	"bytes"
 	"context"
 	"maps"
 	"net"
@@ -11,6 +12,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/web/cookies"
 )
 
 // Message is a message on its way through the comet, as callbacks see it. A callback may keep it, but may change it
@@ -45,7 +47,7 @@ type Message struct {
 
 // Header returns a header of the HTTP request that carried the message, or of the upgrade of its
 // WebSocket. The header must be in [Config.RequestHeaders]. The name is case-insensitive, and
-// several headers with the same name are joined with commas. The result is empty if there is none.
+// several headers with the same name are joined with commas, or for Cookie semicolons. The result is empty if there is none.
 func (m *Message) Header(name string) string { return m.request.get(name) }
 
 // Cookie returns the value of a cookie in the request from which [Message.Header] reads. [Config.RequestHeaders] must
@@ -148,9 +150,10 @@ func (s *Server) requestInfoOf(ctx *fasthttp.RequestCtx) *requestInfo {
 	jsonp := ctx.IsGet() && !(isUpgrade(&ctx.Request.Header) && s.cfg.allows(webSocket))
 	r.originChecked = !jsonp && s.origins.AllowsCookies(&ctx.Request.Header, secure)
 	for _, name := range s.cfg.RequestHeaders {
-		if r.http != nil && strings.EqualFold(name, fasthttp.HeaderCookie) {
-			// The copy lacks cookies that fasthttp finds invalid, such as JSON.
-			r.headers = append(r.headers, header{name, strings.Join(r.http.Header.Values(name), "; ")})
+		if strings.EqualFold(name, fasthttp.HeaderCookie) {
+			if all := cookieHeaders(ctx); len(all) > 0 {
+				r.headers = append(r.headers, header{name, string(bytes.Join(all, []byte("; ")))})
+			}
 		} else if all := ctx.Request.Header.PeekAll(name); len(all) > 0 {
 			values := make([]string, len(all))
 			for i, value := range all {
@@ -175,11 +178,5 @@ func (r *requestInfo) get(name string) string {
 }
 
 func (r *requestInfo) cookie(name string) string {
-	for pair := range strings.SplitSeq(r.get(fasthttp.HeaderCookie), ";") {
-		key, value, _ := strings.Cut(strings.TrimSpace(pair), "=")
-		if key == name {
-			return strings.Trim(value, `"`)
-		}
-	}
-	return ""
+	return string(cookies.First(name, []byte(r.get(fasthttp.HeaderCookie))))
 }

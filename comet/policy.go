@@ -47,6 +47,10 @@ type Decision struct {
 	// Advice is sent with the denial of a handshake. Nil means reconnect none, so that the client
 	// does not try again, as in CometD.
 	Advice *bayeux.Advice
+
+	// NewConnection turns the denial of a handshake into a request to repeat it at once, with the client's current
+	// headers and cookies; see [Message.HeadersSent]. A WebSocket is closed for that. It does not count as a refusal.
+	NewConnection bool
 }
 
 // Allow returns a decision that allows the operation.
@@ -75,13 +79,17 @@ func (DefaultPolicy) CanPublish(*Session, string, *Message) Decision { return Al
 func (s *Server) SetPolicy(p SecurityPolicy) { s.policy = p }
 
 // admits asks the policy about a handshake.
-func (s *Server) admits(m *Message, session *session, reply bayeux.Reply) (bayeux.Reply, bool) {
+func (x *exchange) admits(m *Message, session *session, reply bayeux.Reply) (bayeux.Reply, bool) {
+	s := x.srv
 	decision, ok := s.decide(func() Decision { return s.policy.CanHandshake(session.handle(), m) })
 	if decision.Ext != "" {
 		decision.Ext.Members(reply.SetExt)
 	}
 	if decision.Allowed {
 		return reply, true
+	}
+	if decision.NewConnection {
+		return x.repeatHandshake(m, reply), false
 	}
 	s.refused(RefusedPolicy, zap.String("text", decision.Reason))
 	switch {
@@ -96,6 +104,20 @@ func (s *Server) admits(m *Message, session *session, reply bayeux.Reply) (bayeu
 		reply.Advice = denied()
 	}
 	return reply, false
+}
+
+// repeatHandshake has the client send its handshake again, in a new request or on a new WebSocket.
+func (x *exchange) repeatHandshake(m *Message, reply bayeux.Reply) bayeux.Reply {
+	if x.sock != nil {
+		x.sock.askForNewConnection()
+		return reply // which is not sent any more
+	}
+	reply = reply.Fail(bayeux.ErrorHandshakeDenied)
+	reply.Advice = x.srv.rehandshake()
+	if bayeux.IsFaye(m.Message) {
+		reply.Advice.Reconnect = bayeux.ReconnectRetry // or it would lose its first subscription
+	}
+	return reply
 }
 
 // decide asks for a decision; ok is false when that panicked.
@@ -154,7 +176,11 @@ func (x *exchange) authorize(in *bayeux.Message, o operation, creation bayeux.Op
 			return bad
 		}
 	}
-	return s.permits(x.session, m, o)
+	bad := s.permits(x.session, m, o)
+	if bad == "" && (x.session.handle().State() == StateExpired || x.session.endedByServer()) {
+		return bayeux.ErrorSessionUnknown // as by a logout, while the policy took its time
+	}
+	return bad
 }
 
 // callSafely runs a callback and returns false if it panicked. The panic is only logged; the caller

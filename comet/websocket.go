@@ -29,7 +29,7 @@ func (s *Server) ownsConn(ctx *fasthttp.RequestCtx) bool {
 
 // serveSocket serves an upgraded connection as a socket. It returns at once if ownsConn is set, and
 // otherwise blocks until the socket has closed.
-func (s *Server) serveSocket(conn net.Conn, deflate, mayBePeer, ownsConn bool, from *requestInfo, forwarded *forwardedAddr) {
+func (s *Server) serveSocket(conn net.Conn, deflate, mayBePeer, ownsConn bool, from *requestInfo, forwarded *forwardedAddr, upgraded time.Time) {
 	first := buffered(conn, conn.SetReadDeadline)
 	for {
 		wrapped, ok := conn.(interface{ UnsafeConn() net.Conn })
@@ -39,7 +39,7 @@ func (s *Server) serveSocket(conn net.Conn, deflate, mayBePeer, ownsConn bool, f
 		conn = wrapped.UnsafeConn()
 	}
 	k := newSocket(s, conn, deflate, mayBePeer)
-	k.request, k.forwarded = from, forwarded
+	k.request, k.forwarded, k.upgraded = from, forwarded, upgraded
 	if !s.sessions.addSocket(k) {
 		conn.SetWriteDeadline(time.Now().Add(closeGrace))
 		_, _ = conn.Write(wsframe.CloseReason(wsframe.GoingAway, "leaving"))
@@ -100,7 +100,7 @@ func (s *Server) frame(messages []bayeux.Message, k *socket, mayBePeer bool) {
 	x.handle(messages)
 	if k.used && len(x.replies) == 1 && refusesForGood(&x.replies[0]) {
 		// The token of the upgrade may have expired. On a new socket the client sends a fresh one, or is refused for good.
-		k.close(wsframe.PolicyViolation, "handshake on a new connection")
+		k.askForNewConnection()
 		return
 	}
 	// A client that is told to try again stays on its socket, too, for as long as it takes.

@@ -5,14 +5,22 @@ import (
 	"errors"
 	"math/rand/v2"
 	"time"
+	"unicode/utf8"
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/backend"
 )
 
-// maxCookie is what browsers keep at most, in bytes.
-const maxCookie = 4096
+const (
+	// maxCookie is what browsers keep at most, in bytes. maxLogin is for all parts of one that is split.
+	maxCookie, maxLogin = 4096, 8 * 4096
+	// A login ends early by up to 1/lifetimeSpread of its lifetime, so that those that began together do not end together.
+	lifetimeSpread = 5
+)
+
+// deniedOutdated is no refusal: the cookie is that of an old upgrade, and the client is asked for its current one.
+const deniedOutdated Denial = "outdated"
 
 // Names of session attributes, whose value is true.
 const (
@@ -22,14 +30,18 @@ const (
 
 // identifyByCookie asks the backend about the cookie of a handshake.
 func (p *Policy) identifyByCookie(m *comet.Message) (identity, Denial) {
-	name := p.cfg.Backend.Cookie()
-	switch cookie := m.Cookie(name); {
-	case name == "" || cookie == "":
+	sent, current := m.HeadersSent()
+	switch login := p.cfg.Backend.LoginOf(m); {
+	case login.Header == "":
 		return identity{}, DeniedMissing
 	case !m.OriginChecked():
 		return identity{}, DeniedOrigin
-	case len(cookie) > maxCookie:
+	case !current:
+		return identity{}, deniedOutdated
+	case len(login.Cookie) > maxCookie || len(login.Header) > maxLogin:
 		return identity{}, DeniedTooLong
+	case !utf8.ValidString(login.Header): // JSON would make another cookie of it
+		return identity{}, DeniedMalformed
 	}
 	who, err := p.cfg.Backend.Identify(m)
 	switch {
@@ -45,7 +57,7 @@ func (p *Policy) identifyByCookie(m *comet.Message) (identity, Denial) {
 		return identity{}, DeniedMalformed
 	}
 	claims["sub"], claims[p.userClaim()] = who.User, who.User
-	return identity{claims, time.Now().Add(who.Lifetime)}, ""
+	return identity{claims: claims, ends: sent.Add(who.Lifetime - rand.N(who.Lifetime/lifetimeSpread)), byCookie: true}, ""
 }
 
 func (p *Policy) userClaim() string { return cmp.Or(p.cfg.UserClaim, "sub") }

@@ -52,3 +52,42 @@ func (e *expiries) due(now time.Time) (over []*comet.Session) {
 	}
 	return over
 }
+
+// timers has at most one timer for each live session.
+type timers struct {
+	mu sync.Mutex
+	// guarded by mu
+	bySession map[*comet.Session]*time.Timer
+	closed    bool
+}
+
+// start calls f after d. The session's previous timer must have fired.
+func (t *timers) start(s *comet.Session, d time.Duration, f func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if state := s.State(); t.closed || state != comet.StateHandshaken && state != comet.StateConnected {
+		return
+	}
+	if t.bySession == nil {
+		t.bySession = make(map[*comet.Session]*time.Timer)
+	}
+	t.bySession[s] = time.AfterFunc(d, f)
+}
+
+func (t *timers) stop(s *comet.Session) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if timer := t.bySession[s]; timer != nil {
+		timer.Stop()
+		delete(t.bySession, s)
+	}
+}
+
+func (t *timers) close() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, timer := range t.bySession {
+		timer.Stop()
+	}
+	t.bySession, t.closed = nil, true
+}

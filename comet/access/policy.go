@@ -30,7 +30,8 @@ type Policy struct {
 	provider *provider        // nil without keys from a URL
 	ruleFile *filewatch.Files // nil without rules
 	stats    *stats
-	expiries expiries
+	expiries expiries         // of tokens
+	logins   timers           // end the logins by cookie
 	refusals loglimit.Limiter // limits the lines about refused handshakes
 	denials  loglimit.Limiter // and those about denied operations
 
@@ -99,13 +100,18 @@ func (p *Policy) Install(s *comet.Server) {
 	s.SetPolicy(p)
 	s.AddSessionListener(comet.SessionListener{
 		Added: func(s *comet.Session, _ *comet.Message) {
-			if who := identityOf(s); who != nil && !who.ends.IsZero() && p.cfg.EndExpired {
+			switch who := identityOf(s); {
+			case who == nil:
+			case who.byCookie:
+				p.logins.start(s, time.Until(who.ends), func() { p.expire(s) })
+			case !who.ends.IsZero() && p.cfg.EndExpired:
 				p.expiries.add(s, who.ends)
 			}
 		},
 		Removed: func(s *comet.Session, _ comet.Cause) {
 			if who := identityOf(s); who != nil {
 				p.expiries.remove(s, who.ends)
+				p.logins.stop(s)
 			}
 		},
 	})
@@ -124,6 +130,7 @@ func (p *Policy) Run(ctx context.Context) error {
 		files.Go(func() { p.fetchKeys(ctx) })
 	}
 	p.endExpired(ctx)
+	p.logins.close()
 	files.Wait()
 	return nil
 }
@@ -138,17 +145,22 @@ func (p *Policy) endExpired(ctx context.Context) {
 			return
 		case now := <-tick.C:
 			for _, s := range p.expiries.due(now) {
-				s.Expire()
-				p.stats.expired.Inc()
+				p.expire(s)
 			}
 		}
 	}
 }
 
+func (p *Policy) expire(s *comet.Session) {
+	s.Expire()
+	p.stats.expired.Inc()
+}
+
 // identity is what is kept with a session that brought a good token or cookie.
 type identity struct {
-	claims Claims
-	ends   time.Time // zero: never
+	claims   Claims
+	ends     time.Time // zero: never
+	byCookie bool
 }
 
 // attribute is the name of the session attribute that holds the identity.
@@ -182,6 +194,8 @@ func (p *Policy) CanHandshake(s *comet.Session, m *comet.Message) comet.Decision
 	case why == "":
 		s.SetAttribute(attribute, &who)
 		return comet.Allow()
+	case why == deniedOutdated:
+		return comet.Decision{NewConnection: true}
 	case p.cfg.Anonymous && (why == DeniedMissing || why == DeniedOrigin):
 		return comet.Allow()
 	}

@@ -112,7 +112,7 @@ func (c *Client) Identify(m *comet.Message) (Identity, error) {
 	if network, err := addr.Prefix(64); err == nil { // one IPv6 client has all of these
 		party = network.String()
 	}
-	return ask(c.life, c, question{c.handshakes, party, "handshake", map[string]string{"cookie": m.Cookie(c.cfg.Cookie)}, false}, readIdentity)
+	return ask(c.life, c, question{c.handshakes, party, "handshake", c.LoginOf(m), false}, readIdentity)
 }
 
 // MaySubscribe asks whether the sender of m may subscribe to a channel or pattern; nil means yes. An empty user is none.

@@ -16,7 +16,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/fasthttp/websocket"
 	"github.com/valyala/fasthttp"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
@@ -92,7 +91,7 @@ func (a *application) wasAsked(want ...string) {
 
 const (
 	isAnn      = `{"user":"ann","expires_in":60,"claims":{"role":"staff","sub":"bob"},"allow":true,"data":"done"}`
-	aboutLogin = `handshake {"cookie":"hunter2"}`
+	aboutLogin = `handshake {"cookie":"hunter2","cookie_header":"login=hunter2"}`
 	hello      = `{"channel":"/meta/handshake"}`
 	fayeHello  = `{"channel":"/meta/handshake","supportedConnectionTypes":["in-process"]}`
 )
@@ -202,7 +201,7 @@ func (v visit) publish(channel string) string {
 }
 
 func TestCookieGivesAUserUntilItExpires(t *testing.T) {
-	withApplication(t, func(c *node.Config) { c.UserClaim = "mail" }, func(a *application) {
+	withApplication(t, func(c *node.Config) { c.UserClaim, c.Access.EndExpired = "mail", false }, func(a *application) {
 		start := time.Now()
 		ann := a.login(hello)
 		a.post(ann.subscribe("/user/ann"), succeeded)
@@ -213,7 +212,7 @@ func TestCookieGivesAUserUntilItExpires(t *testing.T) {
 		}
 		for time.Since(start) < time.Hour && strings.Contains(a.post(ann.connect()), succeeded) {
 		}
-		if lived := time.Since(start); lived < time.Minute || lived > 63*time.Second {
+		if lived := time.Since(start); lived < 48*time.Second || lived > time.Minute+20*time.Millisecond {
 			a.t.Errorf("the session has lived for %v", lived)
 		}
 		a.answers(401, "", 0)
@@ -264,33 +263,6 @@ func TestVisitorsAreAnonymous(t *testing.T) {
 		a.post(a.login(hello).subscribe("/staff"), "403:")
 		a.answers(500, "", 0)
 		a.post(hello, "backend_unavailable") // a user must not become a visitor unnoticed
-	})
-}
-
-// The cookie may have changed since the upgrade, so the client must not be refused for good on that socket.
-func TestOldUpgradeIsNotTheLastWord(t *testing.T) {
-	withApplication(t, nil, func(a *application) {
-		for first, want := range map[int]string{200: succeeded, 503: "backend_unavailable"} {
-			socket, answer, err := (&websocket.Dialer{NetDialContext: a.browser.DialContext}).Dial("ws://"+a.host+"/cometd", a.header("http://"+a.host))
-			if err != nil {
-				a.t.Fatal(err)
-			}
-			answer.Body.Close()
-			shake := func(status int) (reply []byte, err error) {
-				a.answers(status, isAnn, 0)
-				if err = socket.WriteMessage(websocket.TextMessage, []byte(hello)); err == nil {
-					_, reply, err = socket.ReadMessage()
-				}
-				return reply, err
-			}
-			if reply, err := shake(first); !strings.Contains(string(reply), want) {
-				a.t.Errorf("%s, %v", reply, err)
-			}
-			if reply, err := shake(401); !websocket.IsCloseError(err, websocket.ClosePolicyViolation) {
-				a.t.Errorf("after %d: %s, %v", first, reply, err)
-			}
-			socket.Close()
-		}
 	})
 }
 

@@ -50,8 +50,9 @@ type Config struct {
 	CAFile              string
 
 	// UserClaim is the claim of a token that names the user of its session, such as "sub"; see [Node.Seti]. It must be a
-	// string or an integer. Dots select nested claims. Default: "sub" with a cookie in Backend, or if tokens are
-	// verified and there is an APIToken or presence. Otherwise none, so only the program gives sessions their users.
+	// string or an integer. Dots select nested claims. Default: that of Access; or else "sub" with a cookie in Backend,
+	// or if tokens are verified and there is an APIToken or presence. Otherwise none, so only the program gives sessions
+	// their users.
 	UserClaim string
 
 	// PresenceChannels are the channels and patterns on which clients can ask who is there; see [Node.Presence].
@@ -95,6 +96,7 @@ func (c Config) withDefaults() Config {
 	}
 	c.Name = cmp.Or(c.Name, c.Server.Name, strings.NewReplacer("[", "", "]", "").Replace(own.Host))
 	c.Join, c.Secret = slices.Concat(c.Join, c.Cluster.Join), cmp.Or(c.Secret, c.Links.Secret)
+	c.UserClaim = cmp.Or(c.UserClaim, c.Access.UserClaim)
 	if c.Backend.Cookie != "" || (c.APIToken != "" || len(c.PresenceChannels) > 0) && c.Access.Enabled() {
 		c.UserClaim = cmp.Or(c.UserClaim, "sub")
 	}

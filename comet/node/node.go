@@ -122,6 +122,7 @@ func (n *Node) addAccess() error {
 		return err
 	}
 	policy.Install(n.server)
+	n.server.SetPolicy(userPolicy{policy, n})
 	n.AddTask("access", policy.Run)
 	n.collectors = append(n.collectors, policy.Collector())
 	return nil

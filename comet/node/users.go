@@ -31,14 +31,32 @@ func (n *Node) addSeti() (err error) {
 
 func (n *Node) associateByClaim() func(*comet.Session, *comet.Message) {
 	var warnings loglimit.Limiter
-	return func(session *comet.Session, _ *comet.Message) {
+	return func(session *comet.Session, handshake *comet.Message) {
 		claims := access.ClaimsOf(session)
 		if claims == nil {
 			return // anonymous
 		}
-		if err := n.seti.Associate(claims.Text(n.cfg.UserClaim), session); err != nil {
+		user := claims.Text(n.cfg.UserClaim)
+		if err := n.seti.Associate(user, session); err != nil {
 			warnings.Log(n.cfg.Log, zap.WarnLevel, "a session has no user: its token lacks the claim, or that is no usable name",
 				zap.String("claim", n.cfg.UserClaim), zap.Stringer("client", session.ClientAddr()))
 		}
+		if n.seti.DisconnectedDuring(user, handshake) { // since userPolicy has looked
+			session.Expire()
+		}
 	}
+}
+
+// userPolicy has a handshake repeated if its user has logged out while it was under way.
+type userPolicy struct {
+	*access.Policy
+	node *Node
+}
+
+func (p userPolicy) CanHandshake(s *comet.Session, m *comet.Message) comet.Decision {
+	d := p.Policy.CanHandshake(s, m)
+	if d.Allowed && p.node.seti.DisconnectedDuring(access.ClaimsOf(s).Text(p.node.cfg.UserClaim), m) {
+		return comet.Decision{NewConnection: true}
+	}
+	return d
 }

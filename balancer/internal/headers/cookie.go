@@ -3,6 +3,7 @@ package headers
 import (
 	"bytes"
 
+	"github.com/halleycomet/halley/internal/web/cookies"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -13,32 +14,25 @@ import (
 func ReadCookie(headers [][]byte, name string) (value string, several bool) {
 	found := false
 	tagged := false
-	for _, h := range headers {
-		for len(h) > 0 {
-			var pair []byte
-			pair, h, _ = bytes.Cut(h, []byte{';'})
-			v, ok := cookieNamed(pair, name)
-			if !ok {
-				continue
-			}
-			several = found
-			isTagged := isTaggedCookie(string(v))
-			if !found || isTagged && !tagged {
-				value, tagged = string(v), isTagged
-			}
-			found = true
+	for n, v := range cookies.All(headers...) {
+		if string(n) != name {
+			continue
 		}
+		v = cookies.Unquote(v)
+		isTagged := isTaggedCookie(string(v))
+		if !found || isTagged && !tagged {
+			value, tagged = string(v), isTagged
+		}
+		found, several = true, found
 	}
 	return value, several
 }
 
 // HasOtherCookie reports whether the Cookie headers have a cookie that is not called name.
 func HasOtherCookie(headers [][]byte, name string) bool {
-	for _, h := range headers {
-		for pair := range bytes.SplitSeq(h, []byte{';'}) {
-			if _, named := cookieNamed(pair, name); !named && len(bytes.TrimSpace(pair)) > 0 {
-				return true
-			}
+	for n := range cookies.All(headers...) {
+		if string(n) != name {
+			return true
 		}
 	}
 	return false
@@ -64,7 +58,7 @@ func rewriteCookie(dst []byte, headers [][]byte, name, value string) []byte {
 		for len(h) > 0 {
 			var pair []byte
 			pair, h, _ = bytes.Cut(h, []byte{';'})
-			if _, ok := cookieNamed(pair, name); !ok {
+			if n, _ := cookies.Split(pair); string(n) != name {
 				put(pair)
 				continue
 			}
@@ -78,20 +72,6 @@ func rewriteCookie(dst []byte, headers [][]byte, name, value string) []byte {
 		put(own)
 	}
 	return dst
-}
-
-// cookieNamed returns the value of a name=value pair with that name. Names of cookies are case-sensitive; quotes around
-// a value are not part of it.
-func cookieNamed(pair []byte, name string) ([]byte, bool) {
-	n, v, ok := bytes.Cut(pair, []byte{'='})
-	if !ok || string(bytes.TrimSpace(n)) != name {
-		return nil, false
-	}
-	v = bytes.TrimSpace(v)
-	if len(v) >= 2 && v[0] == '"' && v[len(v)-1] == '"' {
-		v = v[1 : len(v)-1]
-	}
-	return v, true
 }
 
 func isTaggedCookie(value string) bool {

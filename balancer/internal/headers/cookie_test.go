@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/halleycomet/halley/internal/web/cookies"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -110,8 +111,8 @@ func FuzzReadCookie(f *testing.F) {
 		var all []string
 		for _, h := range headers {
 			for _, pair := range strings.Split(string(h), ";") {
-				if v, ok := cookieNamed([]byte(pair), "BB"); ok {
-					all = append(all, string(v))
+				if n, v := cookies.Split([]byte(pair)); string(n) == "BB" {
+					all = append(all, string(cookies.Unquote(v)))
 				}
 			}
 		}

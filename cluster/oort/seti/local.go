@@ -92,16 +92,25 @@ func (s *Seti) reassigned(session *comet.Session) {
 // watchSessions waits for the first user, since a server with listeners does more work for each request.
 func (s *Seti) watchSessions() {
 	s.server.AddSessionListener(comet.SessionListener{
-		Added: func(session *comet.Session, _ *comet.Message) {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			state := session.State()
-			if user, ok := session.Attribute(attribute).(string); ok && (state == comet.StateHandshaken || state == comet.StateConnected) {
-				s.associate(user, session)
+		Added: func(session *comet.Session, handshake *comet.Message) {
+			user := s.associateAccepted(session)
+			if s.DisconnectedDuring(user, handshake) {
+				session.Expire()
 			}
 		},
 		Removed: func(session *comet.Session, _ comet.Cause) { s.Disassociate(session) },
 	})
+}
+
+// associateAccepted gives a session the user that was named during its handshake, if any, and returns that.
+func (s *Seti) associateAccepted(session *comet.Session) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	user, ok := session.Attribute(attribute).(string)
+	if state := session.State(); ok && (state == comet.StateHandshaken || state == comet.StateConnected) {
+		s.associate(user, session)
+	}
+	return user
 }
 
 // localChange notes that a user has come to this comet or gone. The lock is held.

@@ -71,7 +71,7 @@ func (s *Seti) Lookup(ctx context.Context, user string) (Report, error) {
 
 // Disconnect ends the user's sessions on all comets, and reports them as [Seti.Lookup] does. With comeBack their clients
 // are advised to handshake again ([comet.Session.Expire]), and otherwise not to ([comet.Session.Disconnect]). Neither
-// keeps a client with valid credentials out.
+// keeps a client with valid credentials out. A client whose handshake is under way has to repeat it.
 func (s *Seti) Disconnect(ctx context.Context, user string, comeBack bool) (Report, error) {
 	if comeBack {
 		return s.askAll(ctx, askExpire, user)
@@ -112,6 +112,9 @@ func (s *Seti) askAll(ctx context.Context, ask, user string) (Report, error) {
 
 // execute does on this comet what was asked.
 func (s *Seti) execute(ask, user string) answer {
+	if ask == askDisconnect || ask == askExpire {
+		s.disconnects.note(user) // first, so that a handshake either sees this or is among the sessions
+	}
 	sessions := s.Sessions(user)
 	a := answer{Count: len(sessions)}
 	for _, session := range sessions[max(0, len(sessions)-MaxSessions):] {

@@ -59,6 +59,8 @@ type Seti struct {
 	remoteLimit int           // of remoteBytes
 	onAssociate []func(*comet.Session)
 
+	disconnects disconnects
+
 	mu          sync.RWMutex
 	sessions    map[string][]*comet.Session // by user
 	users       map[*comet.Session]association

@@ -1,0 +1,143 @@
+package node_test
+
+import (
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/fasthttp/websocket"
+
+	"github.com/halleycomet/halley/comet/access"
+	"github.com/halleycomet/halley/comet/node"
+	"github.com/halleycomet/halley/internal/web/endpoint"
+)
+
+const newConnection = "close 1008"
+
+// socket is a WebSocket of the application's own page.
+type socket struct {
+	*websocket.Conn
+	t *testing.T
+}
+
+// dial takes pairs of a name and a value, which replace the page's headers.
+func (a *application) dial(headers ...string) socket {
+	a.t.Helper()
+	header := a.header("http://" + a.host)
+	for i := 0; i < len(headers); i += 2 {
+		header.Set(headers[i], headers[i+1])
+	}
+	conn, answer, err := (&websocket.Dialer{NetDialContext: a.browser.DialContext}).Dial("ws://"+a.host+"/cometd", header)
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	answer.Body.Close()
+	a.t.Cleanup(func() { conn.Close() })
+	return socket{conn, a.t}
+}
+
+// say sends messages, and checks the next frame or error.
+func (s socket) say(messages, want string) {
+	s.t.Helper()
+	_ = s.WriteMessage(websocket.TextMessage, []byte("["+messages+"]")) // the read tells why
+	_, got, err := s.ReadMessage()
+	if err != nil {
+		got = []byte(err.Error())
+	}
+	if !strings.Contains(string(got), want) {
+		s.t.Errorf("%.200s: %s, want %s", messages, got, want)
+	}
+}
+
+func (a *application) logOut(user string) {
+	if _, err := a.node.Seti().Disconnect(a.t.Context(), user, true); err != nil {
+		a.t.Error(err)
+	}
+}
+
+// meanwhile runs second 100 ms after first has begun, and waits for both.
+func meanwhile(first, second func()) {
+	var both sync.WaitGroup
+	both.Go(first)
+	time.Sleep(100 * time.Millisecond)
+	second()
+	both.Wait()
+}
+
+func TestCookieOfAnUpgradeCountsOnceAndSoon(t *testing.T) {
+	withApplication(t, func(c *node.Config) { c.Access.Anonymous = true }, func(a *application) {
+		for status, want := range map[int]string{200: succeeded, 503: "backend_unavailable"} {
+			a.answers(status, isAnn, 0)
+			s := a.dial()
+			s.say(hello, want)
+			s.say(hello, newConnection)
+			a.wasAsked(aboutLogin)
+		}
+		a.answers(200, isAnn, 0)
+		idle, resumed := a.dial(), a.dial()
+		resumed.say(a.login(hello).subscribe("/staff"), succeeded)
+		resumed.say(hello, newConnection)
+		time.Sleep(10 * time.Second)
+		idle.say(hello, newConnection)
+		for age, want := range map[string]string{"50": succeeded, "10000": newConnection, "-1": newConnection, endpoint.UpgradeUsed: newConnection} {
+			a.dial(endpoint.UpgradeAge, age).say(hello, want)
+		}
+		visitor := a.dial(endpoint.UpgradeAge, endpoint.UpgradeUsed, "Cookie", "other=1")
+		visitor.say(hello, succeeded)
+		visitor.say(hello, succeeded)
+	})
+}
+
+func TestLogoutCountsWhileTheBackendIsAsked(t *testing.T) {
+	withApplication(t, nil, func(a *application) {
+		ann, early := a.login(hello), a.dial()
+		a.answers(200, isAnn, time.Second)
+		for _, ask := range []func(){
+			func() { a.post(ann.publish("/rooms/1"), "402::") },
+			func() { a.post(hello, "handshake_denied", `"reconnect":"handshake"`) },
+			func() { a.post(fayeHello, "handshake_denied", `"reconnect":"retry"`) },
+			func() { a.dial().say(hello, newConnection) },
+		} {
+			meanwhile(ask, func() { a.logOut("ann") })
+		}
+		early.say(hello, newConnection)
+		if n := a.node.Server().Sessions(); n != 0 {
+			a.t.Errorf("%d sessions are left", n)
+		}
+		meanwhile(func() { a.post(hello, succeeded) }, func() { a.logOut("bob") })
+	})
+}
+
+func TestLoginsEndApartAndInTime(t *testing.T) {
+	withApplication(t, nil, func(a *application) {
+		a.answers(200, `{"user":"ann","expires_in":5}`, 0)
+		var all sync.WaitGroup
+		for range 100 {
+			all.Go(func() { a.post(hello, succeeded) })
+		}
+		all.Wait()
+		time.Sleep(4500 * time.Millisecond)
+		halfway := a.node.Server().Sessions()
+		time.Sleep(500 * time.Millisecond)
+		if left := a.node.Server().Sessions(); halfway < 10 || halfway > 90 || left != 0 {
+			a.t.Errorf("%d sessions after 4.5 s, %d after 5 s", halfway, left)
+		}
+	})
+}
+
+func TestUserClaimOfAccessIsKept(t *testing.T) {
+	withApplication(t, func(c *node.Config) { c.Access.UserClaim = "mail" }, func(a *application) {
+		if claims := access.ClaimsOf(a.node.Server().Session(string(a.login(hello)))); claims.Text("mail") != "ann" {
+			a.t.Errorf("the claims are %v", claims)
+		}
+	})
+}
+
+func TestLoginAmongSeveralCookieHeaders(t *testing.T) {
+	withApplication(t, nil, func(a *application) {
+		a.send(http.MethodPost, "", hello, http.Header{"Origin": {"http://" + a.host}, "Cookie": {"a=1", "login=hunter2", "b=2"}})
+		a.wasAsked(aboutLogin)
+	})
+}
