@@ -47,6 +47,7 @@ func (x *exchange) handshake(in *bayeux.Message, reply bayeux.Reply) bayeux.Repl
 	}
 	session := s.newSession(sticky.NewClientID(s.cfg.Tag), peer)
 	session.remote = x.remote
+	session.faye = bayeux.IsFaye(in)
 	var m *Message // nil when nobody wants to see it
 	if !peer && (s.hasCallbacks() || x.local != nil) {
 		m = x.messageFor(in)

@@ -33,6 +33,8 @@ type session struct {
 	peer bool
 	// misses is guarded by mu, and here for the same reason; see maxMisses.
 	misses uint8
+	// faye is set for Faye's client, before anybody else sees the session.
+	faye bool
 
 	mu sync.Mutex
 	// guarded by mu
