@@ -20,7 +20,8 @@ type channels struct {
 	limits  channelLimits
 	sources []func(channel string) string // see Server.Derive
 
-	interest interest // has a lock of its own
+	interest interest         // has a lock of its own
+	changing changingSessions // likewise
 
 	mu sync.RWMutex
 	// guarded by mu

@@ -35,6 +35,7 @@ const (
 //
 // A session with the ack extension is drained only after it has acknowledged everything. Messages that a client sent
 // before it was drained are still accepted, and Drain waits for the store to keep those on durable channels.
+// A session first gets the results of its remote calls. If it keeps calling for 2 s, further calls are refused.
 //
 // The rate is [Config.DrainRate], or higher if ctx's deadline requires it. Other comets stay linked, so they still get
 // what the remaining clients publish. After Drain, call [Server.Leave], stop the cloud if there is one, and then end
@@ -42,7 +43,11 @@ const (
 func (s *Server) Drain(ctx context.Context) (left int) {
 	s.draining.Store(true)
 	defer s.durable.awaitAppends(ctx) // comets that do not read the store need the links for them
-	return s.drainAll(ctx, s.sessions.ordinary())
+	left = s.drainAll(ctx, s.sessions.ordinary())
+	for s.calls.busy() && ctx.Err() == nil { // those of clients that have gone
+		pause(ctx, drainPause)
+	}
+	return left
 }
 
 // drainAll drains sessions at a limited rate, and returns how many were not done when ctx ended.
@@ -159,7 +164,7 @@ func (s *session) beginDrain() (sock *socket, done bool) {
 	defer s.mu.Unlock()
 	s.drain = max(s.drain, drainDue)
 	switch {
-	case s.drain == drainDone || s.held == nil && s.sock == nil || s.joiningLocked():
+	case s.drain == drainDone || s.held == nil && s.sock == nil || s.joiningLocked() || s.hasCalls():
 		return nil, false
 	case !s.losesNothingLocked():
 		// Use this connect to deliver queued or unacknowledged messages, and the next one to tell the
@@ -197,9 +202,9 @@ func (s *session) drainByReplyLocked() bool {
 
 // losesNothingLocked reports whether the client can be told to move without losing messages: none
 // await acknowledgement, and any queued ones will be sent before the answer or close frame. Messages
-// that need a connect reply are not sent before a close frame.
+// that need a connect reply are not sent before a close frame. The result of a running call counts as a message.
 func (s *session) losesNothingLocked() bool {
-	return !s.acknowledgedLocked() && (s.sock == nil || !s.connectOnly) || s.waitingLocked() == 0
+	return !s.hasCalls() && (!s.acknowledgedLocked() && (s.sock == nil || !s.connectOnly) || s.waitingLocked() == 0)
 }
 
 // drained reports whether Drain can stop waiting for the session. A client is not expected back if its

@@ -40,16 +40,19 @@ type exchange struct {
 	session       *session // chosen by the first message, as in CometD; nil: unknown
 	replies       []bayeux.Reply
 	connects      []connect
-	awaited       []*awaitedReply // publishes on durable channels
-	appending     *pendingAppend  // set by the current message, if it is one of those
-	carries       bool            // the HTTP answer takes the queued messages along
-	handshaken    bool            // a handshake succeeded
-	newCookie     string          // the cookie to set if the client sent none
-	withHandshake []*outgoing     // what goes with the reply to a handshake
-	afterReply    []func()        // to be done when the replies are under way
-	message       *Message        // the current message, once a callback has seen it
-	arrived       time.Time       // when a callback first saw a message
-	intact        time.Time       // when the connection was last found not to be reset
+	awaited       []*awaitedReply  // publishes on durable channels
+	appending     *pendingAppend   // set by the current message, if it is one of those
+	carries       bool             // the HTTP answer takes the queued messages along
+	handshaken    bool             // a handshake succeeded
+	newCookie     string           // the cookie to set if the client sent none
+	withHandshake []*outgoing      // what goes with the reply to a handshake
+	afterReply    []func()         // to be done when the replies are under way
+	message       *Message         // the current message, once a callback has seen it
+	arrived       time.Time        // when a callback first saw a message
+	changes       *changes         // nil unless a later request could overtake its subscribes and unsubscribes
+	unprepared    []bayeux.Message // from the current run of subscribes on, until the policy has seen that
+	prepared      any              // what the policy has made of it
+	intact        time.Time        // when the connection was last found not to be reset
 }
 
 // connect is a /meta/connect that was accepted. Its reply comes last.
@@ -62,8 +65,15 @@ type connect struct {
 
 // handle takes all messages of a request.
 func (x *exchange) handle(messages []bayeux.Message) {
+	if x.session != nil && !x.session.peer && x.srv.hasRules() {
+		x.beginChanges(messages)
+		defer x.endChanges()
+	}
 	for i := range messages {
 		in := &messages[i]
+		if i == 0 || messages[i-1].Channel != bayeux.MetaSubscribe {
+			x.unprepared, x.prepared = messages[i:], nil
+		}
 		x.message, x.appending = nil, nil
 		reply, held := x.take(in)
 		if bayeux.KindOf(in.Channel) == bayeux.Meta && in.Channel != bayeux.MetaConnect && reply.Ext == "" && x.session != nil && x.session.acknowledged() {

@@ -40,7 +40,7 @@ func (s *session) holdConnect(h *heldConnect, d time.Duration) bool {
 	if h.replaced = h.number != 0 && h.number != s.connects; h.replaced {
 		return false
 	}
-	if s.drain != drainNone && h.sock == nil || s.deliverableLocked() {
+	if s.drain != drainNone && h.sock == nil && !s.hasCalls() || s.deliverableLocked() {
 		return false
 	}
 	s.completeLocked(outcomeReplaced)

@@ -43,6 +43,8 @@ type Message struct {
 	arrived time.Time
 	params  map[string]string
 	values  map[any]any
+
+	prepared any
 }
 
 // Header returns a header of the HTTP request that carried the message, or of the upgrade of its

@@ -1,6 +1,7 @@
 package comet
 
 import (
+	"sync"
 	"time"
 
 	"github.com/halleycomet/halley/comet/internal/mailbox"
@@ -11,14 +12,29 @@ import (
 // Its client will not use the session again. So the close is answered only after all queued messages, and the session
 // ends as in a drain of the comet's own.
 
+// moveGrace is how long that waits for the results of remote calls. The balancer waits for 5 s.
+const moveGrace = 4 * time.Second
+
 // moveOut handles such a close frame. It returns false if the socket has no client's session to end.
 func (k *socket) moveOut() bool {
 	session := k.attached()
-	if session == nil || session.peer {
+	if session == nil || session.peer || k.moving {
 		return false
 	}
-	k.srv.forget(session)
-	return session.sendLast(k)
+	move := sync.OnceFunc(func() {
+		session.failCalls()
+		k.srv.forget(session)
+		if !session.sendLast(k) {
+			k.close(wsframe.GoingAway, "")
+		}
+	})
+	k.moving = true
+	late := time.AfterFunc(moveGrace, move)
+	session.afterCalls(func() {
+		late.Stop()
+		move()
+	})
+	return true
 }
 
 // sendLast sends all that is queued over k, whatever it would otherwise wait for, and then closes k.

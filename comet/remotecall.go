@@ -1,6 +1,7 @@
 package comet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,7 +28,7 @@ import (
 //
 // The context ends after [Config.CallTimeout], when the caller's session ends, and when the comet
 // stops. After the timeout, the caller gets an answer of class "timeout" at once. A call that
-// ignores its context keeps counting towards [Config.MaxCalls] and MaxSessionCalls.
+// ignores its context keeps counting towards [Config.MaxCalls] and MaxSessionCalls. [Server.Drain] waits for calls.
 type Call func(ctx context.Context, m *Message) (result any, err error)
 
 // Failure is an error of a [Call] with data of its own for the answer.
@@ -40,22 +41,23 @@ func (f *Failure) Error() string { return fmt.Sprint("the call failed: ", f.Data
 // which makes them fail at the client. f is not called for messages whose From is nil, such as those that the program
 // publishes without a session. The error for an invalid target wraps [bayeux.ErrChannel].
 func (s *Server) HandleCall(target string, f Call) (remove func(), err error) {
+	return s.AdmitCalls(target, func(*Message) Call { return f })
+}
+
+// AdmitCalls is [Server.HandleCall] for calls with limits of their own. admit runs before the caller gets its reply, and
+// must not block. The call that it returns is always run. If it returns nil, the caller gets 503::too_many_calls.
+func (s *Server) AdmitCalls(target string, admit func(*Message) Call) (remove func(), err error) {
 	return s.handle("call", "/service/"+strings.TrimPrefix(target, "/"), func(m *Message) bayeux.Error {
 		if m.From == nil {
 			return ""
 		}
-		return s.call(m, f)
+		return s.call(m, admit)
 	})
 }
 
 // call starts a call, or says why not.
-func (s *Server) call(m *Message, f Call) bayeux.Error {
-	ctx, cancel := context.WithTimeoutCause(s.life, s.cfg.CallTimeout, errCallTimeout)
-	session := (*session)(m.From)
-	running := &session.extra().calls
-	done, ok := running.begin(cancel, s.cfg.MaxSessionCalls)
-	if !ok {
-		cancel()
+func (s *Server) call(m *Message, admit func(*Message) Call) bayeux.Error {
+	if !s.calls.enter() {
 		return bayeux.ErrorTooManyCalls
 	}
 	in := *m.Message // copy it: the original goes on to the extensions
@@ -64,21 +66,31 @@ func (s *Server) call(m *Message, f Call) bayeux.Error {
 	answer := func(result any, err error) {
 		once.Do(func() { s.answerCall(m, result, err) })
 	}
+	ctx, cancel := context.WithTimeoutCause(s.life, s.cfg.CallTimeout, errCallTimeout)
+	session, running := (*session)(m.From), &runningCall{cancel, answer}
+	end := func() {
+		cancel()
+		session.extra().calls.end(running)
+		s.calls.exit()
+	}
+	var f Call
+	bad := session.beginCall(running)
+	if bad == "" {
+		s.callSafely("a remote call", func() { f = admit(m) })
+	}
+	if f == nil {
+		end()
+		return cmp.Or(bad, bayeux.ErrorTooManyCalls)
+	}
 	late := context.AfterFunc(ctx, func() { answer(nil, context.Cause(ctx)) })
-	if !s.calls.start(func() {
-		defer done()
-		defer cancel()
+	go func() {
+		defer end()
 		var result any
 		err := errPanic
 		s.callSafely("a remote call", func() { result, err = f(ctx, m) })
 		late()
 		answer(result, err)
-	}) {
-		late()
-		done()
-		cancel()
-		return bayeux.ErrorTooManyCalls
-	}
+	}()
 	return ""
 }
 
@@ -129,40 +141,4 @@ func (s *Server) deliverAnswer(m *Message, successful bool, data any) error {
 	}
 	out.Set("successful", bayeux.RawJSON(fmt.Sprint(successful)))
 	return m.From.deliver(&Message{Message: out})
-}
-
-// calls tracks a session's running remote calls.
-type calls struct {
-	mu      sync.Mutex
-	ended   bool
-	running map[*context.CancelFunc]struct{}
-}
-
-// begin counts a call; ok is false when there are too many, or the session has ended.
-func (c *calls) begin(cancel context.CancelFunc, limit int) (done func(), ok bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.ended || len(c.running) >= limit {
-		return nil, false
-	}
-	if c.running == nil {
-		c.running = make(map[*context.CancelFunc]struct{})
-	}
-	key := &cancel
-	c.running[key] = struct{}{}
-	return func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		delete(c.running, key)
-	}, true
-}
-
-// cancel cancels all running calls, whose results are no longer wanted.
-func (c *calls) cancel() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.ended = true
-	for cancel := range c.running {
-		(*cancel)()
-	}
 }

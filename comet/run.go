@@ -62,6 +62,9 @@ func (s *Server) refuses(session *session) bool {
 // sayGoodbye answers all held connects, closes all sockets, and waits for them to finish.
 func (s *Server) sayGoodbye() {
 	s.Leave()
+	for _, session := range s.sessions.all() {
+		session.failCalls()
+	}
 	s.stopped.Store(true)
 	s.endLife()
 	sockets := s.sessions.close()

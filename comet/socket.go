@@ -53,6 +53,7 @@ type socket struct {
 	intact     time.Time // when the connection was last found not to be reset
 	upgraded   time.Time // see upgradeTime
 	used       bool      // it has served a session, so what its upgrade says may be out of date
+	moving     bool      // see moveOut
 	handshakes int       // how many have come, up to freeHandshakes
 
 	mu sync.Mutex

@@ -34,6 +34,7 @@ func (x *exchange) subscribe(m *bayeux.Message, reply bayeux.Reply) bayeux.Reply
 	if bad != "" {
 		return reply.Fail(bad)
 	}
+	x.prepareSubscribes(m)
 	p := x.positionsOf(m)
 	for _, name := range names {
 		if bad := x.subscribeOne(m, name, p); bad != "" {
@@ -70,7 +71,8 @@ func (x *exchange) subscribeOne(m *bayeux.Message, name string, p *positions) ba
 	if bad != "" {
 		return bad
 	}
-	added, bad := s.channels.subscribeWith(x.session, peer, name, addCursor)
+	added := false
+	x.changes.apply(bayeux.MetaSubscribe, name, func() { added, bad = s.channels.subscribeWith(x.session, peer, name, addCursor) })
 	if bad != "" {
 		return bad
 	}
@@ -101,9 +103,10 @@ func (x *exchange) unsubscribe(m *bayeux.Message, reply bayeux.Reply) bayeux.Rep
 			return reply.Fail(bayeux.ErrorUnsubscribeFailed)
 		case kind == bayeux.Service:
 		default:
-			left, exists := x.srv.channels.unsubscribe(x.session, name)
+			left, exists := false, true
+			x.changes.apply(bayeux.MetaUnsubscribe, name, func() { left, exists = x.srv.channels.unsubscribe(x.session, name) })
 			switch {
-			case !exists && !x.srv.registered.knows(name):
+			case !exists && !x.srv.registered.knows(name) && !x.changes.overtakes(name):
 				return reply.Fail(bayeux.ErrorChannelMissing)
 			case left && !x.session.peer && x.srv.hasSubscriptionListeners(name):
 				x.srv.unsubscribed(x.session, name, x.messageFor(m))

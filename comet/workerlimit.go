@@ -51,6 +51,12 @@ func (c *workerLimit) exit() {
 	}
 }
 
+func (c *workerLimit) busy() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.working > 0
+}
+
 // end prevents new goroutines, and returns a channel that is closed when the running ones have
 // returned.
 func (c *workerLimit) end() <-chan struct{} {

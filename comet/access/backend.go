@@ -17,16 +17,15 @@ const (
 	maxCookie, maxLogin = 4096, 8 * 4096
 	// A login ends early by up to 1/lifetimeSpread of its lifetime, so that those that began together do not end together.
 	lifetimeSpread = 5
+	// blockedPause is added to the pause after deniedBlocked, which may be meant for good.
+	blockedPause = 7 * time.Second
 )
 
 // deniedOutdated is no refusal: the cookie is that of an old upgrade, and the client is asked for its current one.
 const deniedOutdated Denial = "outdated"
 
-// Names of session attributes, whose value is true.
-const (
-	attributeFaye   = "halley.access.faye"   // the client is Faye's
-	attributeEnding = "halley.access.ending" // a subscribe has found the backend unavailable
-)
+// deniedBlocked is counted as DeniedUnavailable: a page has come in the backend's place.
+const deniedBlocked Denial = "blocked"
 
 // identifyByCookie asks the backend about the cookie of a handshake.
 func (p *Policy) identifyByCookie(m *comet.Message) (identity, Denial) {
@@ -47,6 +46,8 @@ func (p *Policy) identifyByCookie(m *comet.Message) (identity, Denial) {
 	switch {
 	case errors.Is(err, backend.ErrRefused):
 		return identity{}, DeniedCookie
+	case errors.Is(err, backend.ErrBlocked):
+		return identity{}, deniedBlocked
 	case err != nil:
 		return identity{}, DeniedUnavailable
 	case who.User == "":
@@ -68,42 +69,12 @@ func (p *Policy) askBackend(op Operation, s *comet.Session, channel string, m *c
 	if op == Publish {
 		return p.cfg.Backend.MayPublish(m, user, channel)
 	}
-	if s.Attribute(attributeEnding) == nil {
-		err := p.cfg.Backend.MaySubscribe(m, user, channel)
-		if err == nil || errors.Is(err, backend.ErrRefused) {
-			return err
-		}
-		endSoon(s)
-	}
-	m.SetValue(postponed{}, true)
-	return errPostponed
-}
-
-var errPostponed = errors.New("the subscribe has to wait for the next session")
-
-// postponed is the key that marks such a subscribe.
-type postponed struct{}
-
-// endSoon ends a session after a pause. No client repeats a refused subscribe, but all subscribe again in a new session.
-// The pause paces them, and lets the subscribes that are on their way still find this one.
-func endSoon(s *comet.Session) {
-	s.SetAttribute(attributeEnding, true)
-	time.AfterFunc(retryPause(), s.Expire)
-	if s.Attribute(attributeFaye) == nil {
-		return
-	}
-	// Faye's client would forget the channel, so it is told that it has subscribed.
-	s.AddExtension(comet.Extension{Reply: func(m *comet.Message) bool {
-		if m.Value(postponed{}) != nil {
-			m.Reply.Successful, m.Reply.Error = true, ""
-		}
-		return true
-	}})
+	return p.askSubscribe(s, user, channel, m)
 }
 
 // comeAgain tells a client to repeat its handshake after a pause.
-func comeAgain(handshake *comet.Message, why Denial) comet.Decision {
-	advice := &bayeux.Advice{Reconnect: bayeux.ReconnectHandshake, Interval: retryPause(), Timeout: -1}
+func comeAgain(handshake *comet.Message, why Denial, pause time.Duration) comet.Decision {
+	advice := &bayeux.Advice{Reconnect: bayeux.ReconnectHandshake, Interval: pause, Timeout: -1}
 	if bayeux.IsFaye(handshake.Message) {
 		// It tries again by itself. The advice to handshake would make it lose its first subscription.
 		advice.Reconnect = bayeux.ReconnectRetry

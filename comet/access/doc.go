@@ -41,14 +41,15 @@
 //
 // With [Config.Backend], a handshake without a token may have a cookie instead, if [comet.Message.OriginChecked]. The user
 // that the backend names becomes the claims sub and [Config.UserClaim]. A cookie that it refuses is like an invalid token;
-// one from another page, or with the user null, is like none. Over WebSocket, the cookie is that of the upgrade, and the
-// backend judges it anew at each handshake.
+// one from another page, or with the user null, is like none. Over WebSocket, the cookie is that of the upgrade, and counts
+// only while it is current ([comet.Message.HeadersSent]). Its session ends in time whatever [Config.EndExpired] says.
 //
 // A rule with ask leaves the decision to the backend, unless another rule allows the operation. It is never asked about
 // create. Without a clear answer, the reason in the error is backend_unavailable, and
 //
-//	a handshake   is advised to come again in 2 to 5 s
-//	a subscribe   ends its session 2 to 5 s later, with advice handshake; Faye's client is told that it has succeeded
+//	a handshake   is advised to come again in 2 to 5 s, after [backend.ErrBlocked] in 9 to 12 s
+//	a subscribe   is asked about until there is one, which ends its session with advice handshake; Faye's client is
+//	              told that it has succeeded. After [backend.ErrNotFound] it only fails
 //	a publish     only fails
 //
 // # Files

@@ -32,8 +32,11 @@ type Policy struct {
 	stats    *stats
 	expiries expiries         // of tokens
 	logins   timers           // end the logins by cookie
+	retries  timers           // ask again about postponed subscribes
 	refusals loglimit.Limiter // limits the lines about refused handshakes
 	denials  loglimit.Limiter // and those about denied operations
+
+	postponing sync.Mutex // guards the attribute attributePostponed of all sessions
 
 	verifier atomic.Pointer[verifier] // nil without keys
 	rules    atomic.Pointer[Rules]    // nil without rules
@@ -113,6 +116,7 @@ func (p *Policy) Install(s *comet.Server) {
 				p.expiries.remove(s, who.ends)
 				p.logins.stop(s)
 			}
+			p.retries.stop(s)
 		},
 	})
 }
@@ -131,6 +135,7 @@ func (p *Policy) Run(ctx context.Context) error {
 	}
 	p.endExpired(ctx)
 	p.logins.close()
+	p.retries.close()
 	files.Wait()
 	return nil
 }
@@ -199,10 +204,14 @@ func (p *Policy) CanHandshake(s *comet.Session, m *comet.Message) comet.Decision
 	case p.cfg.Anonymous && (why == DeniedMissing || why == DeniedOrigin):
 		return comet.Allow()
 	}
+	pause := retryPause()
+	if why == deniedBlocked {
+		why, pause = DeniedUnavailable, pause+blockedPause
+	}
 	p.stats.denied.WithLabelValues(string(why)).Inc()
 	p.logRefusedHandshake(s, m, who.claims, why)
 	if why == DeniedKeysPending || why == DeniedUnavailable {
-		return comeAgain(m, why)
+		return comeAgain(m, why, pause)
 	}
 	return comet.Deny("")
 }

@@ -47,7 +47,7 @@ func readIdentity(status int, body []byte) (Identity, error) {
 	if digits := string(answer["user"]); strings.Trim(digits, "0123456789") == "" {
 		who.User = digits
 	}
-	if claims := answer["claims"]; claims != "null" {
+	if claims := answer["claims"]; claims != "null" && !isEmptyList(claims) {
 		who.Claims = claims
 	}
 	seconds, _ := strconv.ParseFloat(string(answer["expires_in"]), 64)
@@ -66,8 +66,10 @@ func readIdentity(status int, body []byte) (Identity, error) {
 func readPermission(status int, body []byte) (struct{}, error) {
 	answer, err := readSuccess(status, body)
 	switch {
-	case status == http.StatusForbidden, status == http.StatusOK && answer["allow"] == "false":
+	case status == http.StatusForbidden, isSuccess(status) && answer["allow"] == "false":
 		err = ErrRefused
+	case status == http.StatusNotFound, status == http.StatusGone:
+		err = fmt.Errorf("%w: %w", err, ErrNotFound)
 	case err == nil && answer["allow"] != "true":
 		err = errors.New("the answer has no allow: true or false")
 	}
@@ -78,7 +80,7 @@ func readPermission(status int, body []byte) (struct{}, error) {
 // signature, URL or load rather than the call, and the operator must hear of that.
 func readResult(status int, body []byte) (bayeux.RawJSON, error) {
 	answer, err := readSuccess(status, body)
-	mayRefuse := status == http.StatusOK || status/100 == 4 && status != http.StatusTooManyRequests
+	mayRefuse := isSuccess(status) || status/100 == 4 && status != http.StatusTooManyRequests
 	switch text := answer["error"].Text(); {
 	case status == http.StatusForbidden, mayRefuse && text != "":
 		return "", refusal(cmp.Or(text, ErrRefused.Error()))
@@ -90,11 +92,19 @@ func readResult(status int, body []byte) (bayeux.RawJSON, error) {
 	return answer["data"], nil
 }
 
-// readSuccess returns the members of an answer, and an error unless it has status 200 and no member error.
+// isSuccess includes 201, with which some frameworks answer every POST.
+func isSuccess(status int) bool { return status == http.StatusOK || status == http.StatusCreated }
+
+// isEmptyList recognizes how PHP writes an empty map.
+func isEmptyList(value bayeux.RawJSON) bool {
+	return strings.HasPrefix(string(value), "[") && strings.TrimSpace(string(value[1:])) == "]"
+}
+
+// readSuccess returns the members of an answer, and an error unless it has status 200 or 201 and no member error.
 func readSuccess(status int, body []byte) (map[string]bayeux.RawJSON, error) {
 	answer, err := readObject(body)
 	switch {
-	case status != http.StatusOK:
+	case !isSuccess(status):
 		return answer, fmt.Errorf("the answer has status %d", status)
 	case answer["error"] != "" && answer["error"] != "null":
 		return answer, errors.New("the answer has a member error")

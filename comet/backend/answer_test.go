@@ -39,7 +39,11 @@ var answers = []struct {
 	{400, "<html>", "- - -"},
 	{400, `{"error":"sold out"}`, "- - no"},
 	{429, `{"error":"slow down"}`, "- - -"},
-	{201, yesToAll, "- - -"},
+	{201, yesToAll, "yes yes yes"},
+	{201, `{"allow":false}`, "- no -"},
+	{201, "", "- - -"},
+	{202, yesToAll, "- - -"},
+	{204, "", "- - -"},
 	{302, yesToAll, "- - -"},
 	{500, `{"error":"password is hunter2"}`, "- - -"},
 	{200, "", "- - -"},
@@ -57,7 +61,8 @@ var answers = []struct {
 	{200, `{"user":"ann"}`, "- - -"},
 	{200, `{"user":"ann","expires_in":0}`, "- - -"},
 	{200, `{"user":"ann","expires_in":"600"}`, "- - -"},
-	{200, `{"user":"ann","expires_in":600,"claims":[]}`, "- - -"},
+	{200, `{"user":"ann","expires_in":600,"claims":[ ]}`, "yes - -"},
+	{200, `{"user":"ann","expires_in":600,"claims":[[]]}`, "- - -"},
 	{200, `{"user":"` + strings.Repeat("a", maxUser+1) + `","expires_in":600}`, "- - -"},
 	{200, "{\"user\":\"\xff\",\"expires_in\":600,\"data\":1}", "- - -"},
 }
@@ -92,7 +97,7 @@ func FuzzAnswers(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, status int, body []byte) {
 		var members map[string]json.RawMessage
-		sound := json.Unmarshal(body, &members) == nil && status == http.StatusOK
+		sound := json.Unmarshal(body, &members) == nil && (status == http.StatusOK || status == http.StatusCreated)
 		if _, err := readPermission(status, body); err == nil && (!sound || string(members["allow"]) != "true") {
 			t.Error("it is allowed")
 		}

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -33,14 +34,23 @@ const (
 	maxResult   = 256 << 10
 )
 
-// attributeBegun marks a session for which the backend has decided on a subscribe.
-const attributeBegun = "halley.backend.begun"
+// Names of session attributes.
+const (
+	attributeBegun = "halley.backend.begun" // true once a subscribe has had its turn
+	attributeBusy  = "halley.backend.busy"  // when one was last turned away before that
+)
 
 // Unavailable is what clients are told if the backend has not said yes or no.
 const Unavailable = "backend_unavailable"
 
 // ErrRefused is the backend's clear no. After any other error, it may be asked again later.
 var ErrRefused = errors.New("refused")
+
+// ErrNotFound is status 404 or 410 for a permission, as frameworks give it for a deleted record.
+var ErrNotFound = errors.New("not found")
+
+// ErrBlocked is an HTML page with status 403 for a handshake.
+var ErrBlocked = errors.New("an HTML page with status 403, as from a firewall or a CSRF check; to refuse a cookie, answer 401")
 
 // Client asks one backend. Its methods may be called from any goroutine.
 type Client struct {
@@ -107,12 +117,7 @@ func (c *Client) Cookie() string {
 
 // Identify asks whose cookie the handshake m has. The caller must have seen to [comet.Message.OriginChecked].
 func (c *Client) Identify(m *comet.Message) (Identity, error) {
-	addr := m.From.ClientAddr()
-	party := addr.String()
-	if network, err := addr.Prefix(64); err == nil { // one IPv6 client has all of these
-		party = network.String()
-	}
-	return ask(c.life, c, question{c.handshakes, party, "handshake", c.LoginOf(m), false}, readIdentity)
+	return ask(c.life, c, question{c.handshakes, addressParty(m.From), "handshake", c.LoginOf(m), false}, readIdentity)
 }
 
 // MaySubscribe asks whether the sender of m may subscribe to a channel or pattern; nil means yes. An empty user is none.
@@ -120,10 +125,51 @@ func (c *Client) MaySubscribe(m *comet.Message, user, channel string) error {
 	// A subscribe without an answer costs a session all that it has. So those that have begun go first: in a herd that
 	// took turns, hardly any would get all its answers, and the rest would begin again without end.
 	begun := m.From.Attribute(attributeBegun) != nil
+	if busy, ok := m.From.Attribute(attributeBusy).(time.Time); ok && time.Since(busy) < maxWait {
+		return errBusy // it has to begin again anyway
+	}
 	err := c.permit(m, "subscribe", operation{User: userName(user), Channel: channel}, begun)
-	if !begun && (err == nil || errors.Is(err, ErrRefused)) {
+	switch {
+	case begun:
+	case errors.Is(err, errBusy):
+		m.From.SetAttribute(attributeBusy, time.Now())
+	default:
 		m.From.SetAttribute(attributeBegun, true)
 	}
+	return err
+}
+
+// MaySubscribeAll is [Client.MaySubscribe] for several channels at a time. It returns the answer for each.
+func (c *Client) MaySubscribeAll(m *comet.Message, user string, channels []string) map[string]error {
+	answers, next := make([]error, len(channels)), make(chan int, len(channels))
+	for i, channel := range channels {
+		if i == 0 && m.From.Attribute(attributeBegun) == nil {
+			answers[i] = c.MaySubscribe(m, user, channel) // alone, so that the others belong to a session that has begun
+		} else {
+			next <- i
+		}
+	}
+	close(next)
+	var workers sync.WaitGroup
+	for range min(len(next), maxPartyRunning) {
+		workers.Go(func() {
+			for i := range next {
+				answers[i] = c.MaySubscribe(m, user, channels[i])
+			}
+		})
+	}
+	workers.Wait()
+	byChannel := make(map[string]error, len(channels))
+	for i, channel := range channels {
+		byChannel[channel] = answers[i]
+	}
+	return byChannel
+}
+
+// RetrySubscribe repeats the question of [Client.MaySubscribe] when no client waits for the answer.
+func (c *Client) RetrySubscribe(s *comet.Session, user, channel string) error {
+	o := operation{User: userName(user), Channel: channel}
+	_, err := ask(c.life, c, question{c.permits, o.party(s), "subscribe", o, false}, readPermission)
 	return err
 }
 
@@ -141,24 +187,47 @@ func (c *Client) permit(m *comet.Message, kind string, o operation, urgent bool)
 
 // Install has the backend answer the messages on [Config.Channels]. userOf returns the user of a session, or "".
 func (c *Client) Install(s *comet.Server, userOf func(*comet.Session) string) error {
-	call := func(ctx context.Context, m *comet.Message) (any, error) {
-		o := operation{userName(userOf(m.From)), bayeux.CleanChannel(m.Channel), m.Data}
-		result, err := ask(ctx, c, question{c.calls, o.party(m.From), "call", o, false}, readResult)
-		if err == nil {
-			return result, nil
-		}
-		text := Unavailable // the cause is for the operator
-		if r, ok := errors.AsType[refusal](err); ok {
-			text = string(r)
-		}
-		return nil, &comet.Failure{Data: map[string]string{"error": text}}
-	}
+	admit := func(m *comet.Message) comet.Call { return c.admitCall(m, userOf(m.From)) }
 	for _, name := range widest(c.cfg.Channels) {
-		if _, err := s.HandleCall(strings.TrimPrefix(name, "/service/"), call); err != nil {
+		if _, err := s.AdmitCalls(strings.TrimPrefix(name, "/service/"), admit); err != nil {
 			return fmt.Errorf("backend: backend-channels: %w", err)
 		}
 	}
 	return nil
+}
+
+// admitCall returns nil if there is no room for a call. Any other is confirmed to its client, so it waits for its turn
+// until the server's timeout, also if its session ends.
+func (c *Client) admitCall(m *comet.Message, user string) comet.Call {
+	o := operation{userName(user), bayeux.CleanChannel(m.Channel), m.Data}
+	q := question{c.calls, o.party(m.From), "call", o, true}
+	own, err := q.lane.join(q.party)
+	if err != nil {
+		c.record(q, response{}, err)
+		if errors.Is(err, errBusy) {
+			return nil
+		}
+		return func(context.Context, *comet.Message) (any, error) { return nil, failureOf(err) }
+	}
+	return func(session context.Context, _ *comet.Message) (any, error) {
+		deadline, _ := session.Deadline()
+		ctx, cancel := context.WithDeadline(c.life, deadline)
+		defer cancel()
+		result, err := askJoined(ctx, c, q, own, readResult)
+		if err != nil {
+			return nil, failureOf(err)
+		}
+		return result, nil
+	}
+}
+
+// failureOf is what the caller learns of an error. Its cause is for the operator.
+func failureOf(err error) error {
+	text := Unavailable
+	if r, ok := errors.AsType[refusal](err); ok {
+		text = string(r)
+	}
+	return &comet.Failure{Data: map[string]string{"error": text}}
 }
 
 // widest leaves out the channels that another covers, so that no message is sent twice.
@@ -179,12 +248,21 @@ type operation struct {
 	Data    bayeux.RawJSON `json:"data,omitempty"`
 }
 
-// party returns whose share the request takes: more sessions do not give a user more.
+// party returns whose share the request takes: more sessions do not give a user or a visitor more.
 func (o operation) party(s *comet.Session) string {
 	if o.User != "" {
 		return "user " + string(o.User)
 	}
-	return s.ID()
+	return addressParty(s)
+}
+
+// addressParty is the party of a client without a user.
+func addressParty(s *comet.Session) string {
+	addr := s.ClientAddr()
+	if network, err := addr.Prefix(64); err == nil { // one IPv6 client has all of these
+		return network.String()
+	}
+	return addr.String()
 }
 
 // userName is null in JSON if it is empty, so that no backend takes it for a name.

@@ -6,13 +6,13 @@
 //
 // Each request is a POST of {"type":…,"timestamp":…,"data":{…}}, signed with HMAC-SHA256 as Standard Webhooks has it.
 //
-//	type       data                  yes, with status 200                       no
-//	handshake  cookie                {"user":…,"expires_in":…,"claims":{…}}     401, 403
+//	type       data                  yes, with status 200 or 201                no
+//	handshake  cookie, cookie_header {"user":…,"expires_in":…,"claims":{…}}     401, 403
 //	subscribe  user, channel         {"allow":true}                             {"allow":false}, 403
 //	publish    user, channel, data   the same                                   the same
 //	call       user, channel, data   {"data":…}                                 {"error":"text"}, 403
 //
-// The error of a call may come with status 200, or any 4xx but 429.
+// The error of a call may come with status 200, 201, or any 4xx but 429. Empty claims may be []. See also [ErrBlocked].
 // Anything else is a failure: another status, a redirect, a member twice, a yes with a member error. The backend sees
 // only the data of a message, not its ext. A call is sent at most once. Other requests are sent again, with the same
 // webhook-id, if a kept connection closes without an answer. Calls of one client may overtake each other.
@@ -20,8 +20,10 @@
 // # Limits
 //
 // Handshakes, permissions and calls each have a lane with 32 requests at a time. A party has 8 of them at most: that is a
-// user, a session without one, or for handshakes a client's address. Up to 2,048 requests are in a lane, 128 of them of
-// one party, and each waits for 2 s at most. The further subscribes of a session pass the other permissions.
+// user, or else a client's address. Up to 2,048 requests are in a lane, 128 of them of
+// one party, and each waits for 2 s at most. The further subscribes of a session pass the other permissions, and wait
+// until 9 s after their request. A call is confirmed only if there is room in its lane, and then waits until the server's
+// CallTimeout. A request that was sent keeps its place until its answer or its own timeout, whatever its client does.
 //
 // A party whose request gets no answer, or status 502, 503 or 504, is a suspect for 30 s, or until it gets one. All
 // suspects together count as one party. After five such failures with no answer in between, the lane is down: it sends
@@ -29,5 +31,6 @@
 //
 // # Goroutines and locks
 //
-// A request runs in the goroutine of its caller; net/http has some for each connection. The lock of a lane is a leaf.
+// A request waits in the goroutine of its caller, and runs in one of its own; net/http has some for each connection.
+// The lock of a lane is a leaf.
 package backend

@@ -28,7 +28,7 @@ const allSuspects = ""
 var (
 	errBusy      = errors.New("too many requests wait for the backend")
 	errDown      = errors.New("the backend is down")
-	errAbandoned = errors.New("the client's session has ended, or its request has used up its time")
+	errAbandoned = errors.New("the client's request has used up its time, or the comet stops")
 )
 
 // lane bounds one kind of request, so that slow calls keep nobody from logging in, and strangers' handshakes keep no user
@@ -65,19 +65,22 @@ func newLane(timeout time.Duration, maxAnswer int) *lane {
 	}
 }
 
-// enter waits until a request may be sent. Without an error, leave must be called when it is over.
-func (l *lane) enter(ctx context.Context, party string, urgent bool) (leave func(), err error) {
-	own, err := l.join(party)
-	if err != nil {
-		return nil, err
+// enter waits until a request that has joined a share may be sent. Without an error, leave must be called when it is
+// over. An urgent request passes the others, and waits for as long as ctx lets it.
+func (l *lane) enter(ctx context.Context, own *share, party string, urgent bool) (leave func(), err error) {
+	if ctx.Err() != nil {
+		l.quit(own)
+		return nil, errAbandoned
 	}
-	timer := time.NewTimer(maxWait)
-	defer timer.Stop()
+	var timeout <-chan time.Time
+	if !urgent {
+		timeout = time.After(maxWait)
+	}
 	take := func(places chan struct{}) bool {
 		select {
 		case places <- struct{}{}:
 			return true
-		case <-timer.C:
+		case <-timeout:
 			err = errBusy
 		case <-ctx.Done():
 			err = errAbandoned
@@ -111,6 +114,7 @@ func (l *lane) enter(ctx context.Context, party string, urgent bool) (leave func
 	return leave, nil
 }
 
+// join counts a request, if there is room for it to wait. Without an error, enter must follow.
 func (l *lane) join(party string) (*share, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -2,6 +2,7 @@ package backend
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
@@ -28,8 +29,9 @@ func (c *Client) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{c.requests, c.durations}
 }
 
-// record counts the outcome of a question, and logs why it has no clear answer.
-func (c *Client) record(kind string, err error) {
+// record counts the outcome of a question, and logs why it has no clear answer. It leaves out the body, which may
+// repeat a cookie.
+func (c *Client) record(q question, r response, err error) {
 	result := "failed"
 	switch {
 	case err == nil:
@@ -43,9 +45,18 @@ func (c *Client) record(kind string, err error) {
 	case errors.Is(err, errAbandoned):
 		result = "abandoned"
 	}
-	c.requests.WithLabelValues(kind, result).Inc()
-	if result == "failed" || result == "busy" {
-		c.warnings.Log(c.log, zap.WarnLevel, "no clear answer from the backend; others in the same second are only counted",
-			zap.String("type", kind), zap.Error(err))
+	c.requests.WithLabelValues(q.kind, result).Inc()
+	if result == "yes" || result == "no" || result == "down" {
+		return
 	}
+	fields := []zap.Field{zap.String("type", q.kind), zap.Error(err)}
+	if o, ok := q.data.(operation); ok {
+		fields = append(fields, shortField("user", string(o.User)), shortField("channel", o.Channel))
+	}
+	if r.status != 0 {
+		fields = append(fields, zap.Int("status", r.status), shortField("content_type", r.mediaType), zap.Int("bytes", len(r.body)))
+	}
+	c.warnings.Log(c.log, zap.WarnLevel, "no clear answer from the backend; others in the same second are only counted", fields...)
 }
+
+func shortField(name, text string) zap.Field { return zap.String(name, fmt.Sprintf("%.200s", text)) }

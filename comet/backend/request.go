@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"mime"
 	"net/http"
 	"strconv"
 	"strings"
@@ -25,35 +26,86 @@ type question struct {
 	party string
 	kind  string // the type in the body
 	data  any
-	// urgent lets it pass the others that wait.
+	// urgent is for one whose failure costs much; see lane.enter.
 	urgent bool
+}
+
+// response is what has come for a question, if anything.
+type response struct {
+	status    int
+	mediaType string
+	body      []byte
+	err       error
+}
+
+// isPage reports whether the body is HTML. Many frameworks give that type to an empty body, or to JSON.
+func (r *response) isPage() bool {
+	return r.mediaType == "text/html" && bytes.Contains(r.body, []byte("<")) && !json.Valid(r.body) ||
+		strings.HasPrefix(http.DetectContentType(r.body), "text/html")
 }
 
 // ask sends a question when its lane lets it, and has read interpret the answer.
 func ask[T any](ctx context.Context, c *Client, q question, read func(status int, body []byte) (T, error)) (result T, err error) {
-	defer func() { c.record(q.kind, err) }()
-	leave, err := q.lane.enter(ctx, q.party, q.urgent)
+	own, err := q.lane.join(q.party)
 	if err != nil {
+		c.record(q, response{}, err)
 		return result, err
 	}
-	defer leave()
+	return askJoined(ctx, c, q, own, read)
+}
+
+// askJoined is ask for a question that has joined its lane.
+func askJoined[T any](ctx context.Context, c *Client, q question, own *share, read func(int, []byte) (T, error)) (result T, err error) {
+	r := c.await(ctx, q, own)
+	switch {
+	case r.err != nil:
+		err = r.err
+	case q.lane == c.handshakes && r.status == http.StatusForbidden && r.isPage():
+		err = ErrBlocked
+	default:
+		result, err = read(r.status, r.body)
+	}
+	c.record(q, r, err)
+	return result, err
+}
+
+// await returns when ctx ends. A request that was sent keeps its place even then, since the backend goes on working.
+func (c *Client) await(ctx context.Context, q question, own *share) response {
+	leave, err := q.lane.enter(ctx, own, q.party, q.urgent)
+	if err != nil {
+		return response{err: err}
+	}
+	done := make(chan response, 1)
+	go func() {
+		r := c.send(q)
+		leave()
+		done <- r
+	}()
+	select {
+	case r := <-done:
+		return r
+	case <-ctx.Done():
+		return response{err: errAbandoned}
+	}
+}
+
+// send posts a question, and tells its lane how that went.
+func (c *Client) send(q question) response {
 	start := time.Now()
-	status, body, err := c.post(ctx, q)
-	if err != nil && ctx.Err() != nil {
-		return result, errAbandoned // which says nothing about the backend
+	r := c.post(q)
+	if r.err != nil && c.life.Err() != nil {
+		return response{err: errAbandoned} // which says nothing about the backend
 	}
 	c.durations.WithLabelValues(q.kind).Observe(time.Since(start).Seconds())
-	switch down, changed := q.lane.observe(q.party, answered(status, err)); {
+	down, changed := q.lane.observe(q.party, answered(r.status, r.err))
+	switch {
 	case changed && down:
 		c.outages.Log(c.log, zap.WarnLevel, "the backend seems down; until it answers, clients that it has failed get one such request a second between them",
 			zap.String("type", q.kind))
 	case changed:
 		c.recoveries.Log(c.log, zap.InfoLevel, "the backend answers again", zap.String("type", q.kind))
 	}
-	if err != nil {
-		return result, err
-	}
-	return read(status, body)
+	return r
 }
 
 // answered reports whether the backend itself has answered, if only with an error.
@@ -68,26 +120,28 @@ func answered(status int, err error) bool {
 var errTooLarge = errors.New("the answer is too large")
 
 // post uses the transport directly, which follows no redirects, and whose errors do not quote the URL.
-func (c *Client) post(ctx context.Context, q question) (status int, answer []byte, err error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, q.lane.timeout, fmt.Errorf("no answer within %v", q.lane.timeout))
+func (c *Client) post(q question) response {
+	ctx, cancel := context.WithTimeoutCause(c.life, q.lane.timeout, fmt.Errorf("no answer within %v", q.lane.timeout))
 	defer cancel()
 	request, err := c.newRequest(ctx, q, time.Now())
 	if err != nil {
-		return 0, nil, err
+		return response{err: err}
 	}
-	response, err := c.cfg.Transport.RoundTrip(request)
+	answer, err := c.cfg.Transport.RoundTrip(request)
 	if err != nil {
-		return 0, nil, err
+		return response{err: err}
 	}
-	defer response.Body.Close()
-	answer, err = io.ReadAll(io.LimitReader(response.Body, int64(q.lane.maxAnswer)+1))
+	defer answer.Body.Close()
+	r := response{status: answer.StatusCode}
+	r.mediaType, _, _ = mime.ParseMediaType(answer.Header.Get("Content-Type"))
+	r.body, r.err = io.ReadAll(io.LimitReader(answer.Body, int64(q.lane.maxAnswer)+1))
 	switch {
-	case response.StatusCode != http.StatusOK:
-		err = nil // the status says enough, however long the page that comes with it
-	case len(answer) > q.lane.maxAnswer:
-		err = fmt.Errorf("%w: more than %d bytes", errTooLarge, q.lane.maxAnswer)
+	case !isSuccess(r.status):
+		r.err = nil // the status says enough, however long the page that comes with it
+	case len(r.body) > q.lane.maxAnswer:
+		r.err = fmt.Errorf("%w: more than %d bytes", errTooLarge, q.lane.maxAnswer)
 	}
-	return response.StatusCode, answer, err
+	return r
 }
 
 func (c *Client) newRequest(ctx context.Context, q question, now time.Time) (*http.Request, error) {

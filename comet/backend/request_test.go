@@ -202,6 +202,9 @@ func withFake(t *testing.T, status int, delay time.Duration, test func(*testing.
 		f.delay.Store(int64(delay))
 		c := newClient(t, Config{URL: "https://app.example", Transport: f})
 		test(t, c, f)
+		time.Sleep(callTimeout) // for the requests that nobody waits for
+		c.permits.mu.Lock()
+		defer c.permits.mu.Unlock()
 		if l := c.permits; l.entered != 0 || len(l.shares) != 0 || len(l.running)+len(l.gate) != 0 {
 			t.Errorf("%d requests of %d parties are left, %d running", l.entered, len(l.shares), len(l.running))
 		}
@@ -292,12 +295,12 @@ func TestCrowdSparesABackendThatIsDown(t *testing.T) {
 	})
 }
 
-func TestAbandonedRequestsAreNoFailures(t *testing.T) {
-	withFake(t, 200, time.Hour, func(t *testing.T, c *Client, _ *fake) {
+func TestAbandonedRequestsKeepTheirPlaces(t *testing.T) {
+	withFake(t, 200, 2*time.Second, func(t *testing.T, c *Client, _ *fake) {
 		impatient, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := c.try(impatient, c.permits, "ann"); !errors.Is(err, errAbandoned) || c.permits.failures > 0 {
-			t.Errorf("%v, and %d failures", err, c.permits.failures)
+		if err := c.try(impatient, c.permits, "ann"); !errors.Is(err, errAbandoned) || len(c.permits.running) != 1 {
+			t.Errorf("%v, and %d are running", err, len(c.permits.running))
 		}
 	})
 }

@@ -47,6 +47,7 @@ type application struct {
 
 	mu     sync.Mutex
 	status int
+	broken int // the status for /rooms/broken, if it differs
 	body   string
 	delay  time.Duration
 	asked  []string
@@ -63,6 +64,9 @@ func (a *application) RoundTrip(r *http.Request) (*http.Response, error) {
 	a.mu.Lock()
 	a.asked = append(a.asked, question.Type+" "+string(question.Data))
 	answer, delay := &http.Response{StatusCode: a.status, Body: io.NopCloser(strings.NewReader(a.body))}, a.delay
+	if status := a.broken; status != 0 && strings.Contains(string(question.Data), "/broken") {
+		answer.StatusCode = status
+	}
 	a.mu.Unlock()
 	select {
 	case <-time.After(delay):
@@ -320,7 +324,7 @@ func TestUnavailableBackendSendsClientsRound(t *testing.T) {
 			a.answers(200, isAnn, time.Hour)
 			a.post(ann.subscribe("/rooms/1"), want[0])
 			start := time.Now()
-			a.post(ann.subscribe("/rooms/2"), want[0])
+			a.answers(200, isAnn, 0)
 			a.post(ann.subscribe("/user/bob"), `"successful":false`)
 			if got := a.node.Server().Session(string(ann)).Subscriptions(); len(got) > 0 {
 				a.t.Errorf("it has subscribed to %v", got)
@@ -329,10 +333,12 @@ func TestUnavailableBackendSendsClientsRound(t *testing.T) {
 			if pause := time.Since(start); pause < 1900*time.Millisecond || pause > 5100*time.Millisecond {
 				a.t.Errorf("the pause was %v", pause)
 			}
+			a.answers(200, isAnn, time.Hour)
 			if answer := a.post(handshake, "403:backend_unavailable:handshake_denied", want[1]); strings.Contains(answer, `"interval":0`) {
 				a.t.Errorf("no pause: %s", answer)
 			}
-			a.wasAsked(`subscribe {"user":"ann","channel":"/rooms/1"}`, aboutLogin)
+			const aboutRoom = `subscribe {"user":"ann","channel":"/rooms/1"}`
+			a.wasAsked(aboutRoom, aboutRoom, aboutLogin)
 		}
 	})
 }
@@ -342,7 +348,7 @@ func TestSlowBatchEndsBeforeTheClientGivesUp(t *testing.T) {
 		ann := a.login(hello)
 		a.answers(200, isAnn, 2*time.Second)
 		start := time.Now()
-		a.post(strings.Repeat(ann.subscribe("/rooms/1")+",", 20)+ann.subscribe("/rooms/2"), succeeded, "backend_unavailable")
+		a.post(ann.subscribeRooms(100), succeeded, "backend_unavailable")
 		if took := time.Since(start); took >= 10*time.Second {
 			a.t.Errorf("it took %v", took)
 		}
@@ -354,13 +360,12 @@ func TestHerdFinishesTheSessionsThatItBegins(t *testing.T) {
 	withApplication(t, func(c *node.Config) { c.Access.Anonymous = true }, func(a *application) {
 		a.answers(200, isAnn, 900*time.Millisecond)
 		var all sync.WaitGroup
-		for range 200 {
+		for i := range 200 {
 			time.Sleep(30 * time.Millisecond)
 			all.Go(func() {
-				replies, _ := bayeux.Parse([]byte(a.send(http.MethodPost, "", hello, a.header(""))))
-				v := visit(replies[0].ClientID)
+				v := a.visitFrom(i)
 				if strings.Contains(a.post(v.subscribe("/rooms/1")), succeeded) {
-					if answer := a.post(strings.Repeat(v.subscribe("/rooms/2")+",", 3) + v.subscribe("/rooms/3")); strings.Count(answer, succeeded) != 4 {
+					if answer := a.post(v.subscribeRooms(4)); strings.Count(answer, succeeded) != 4 {
 						a.t.Errorf("after the first subscribe: %s", answer)
 					}
 				}

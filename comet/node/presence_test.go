@@ -28,7 +28,11 @@ func TestTheBackendSaysWhoMayWatch(t *testing.T) {
 				a.answers(answer, isAnn, 0)
 				got := a.post(watcher.subscribe("/presence/rooms/1"))
 				a.wasAsked(`subscribe {"user":"ann","channel":"/rooms/1"}`)
+				a.answers(200, isAnn, 0)
 				got += a.post(watcher.connect())
+				if answer == 500 {
+					a.wasAsked(`subscribe {"user":"ann","channel":"/rooms/1"}`)
+				}
 				if strings.Contains(got, `"users":`) != (answer == 200) || strings.Contains(got, `"reconnect":"handshake"`) != (answer == 500) {
 					a.t.Errorf("%s, after the status %d: %s", handshake, answer, got)
 				}

@@ -1,0 +1,109 @@
+package node_test
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/bayeux"
+)
+
+// visitFrom begins an anonymous session from the i-th address.
+func (a *application) visitFrom(i int) visit {
+	replies, _ := bayeux.Parse([]byte(a.send(http.MethodPost, "", hello, http.Header{"X-Forwarded-For": {fmt.Sprint("192.0.2.", i)}})))
+	return visit(replies[0].ClientID)
+}
+
+func (v visit) subscribeRooms(n int) string {
+	all := make([]string, n)
+	for i := range all {
+		all[i] = v.subscribe(fmt.Sprint("/rooms/", i))
+	}
+	return strings.Join(all, ",")
+}
+
+func (v visit) unsubscribe(channel string) string {
+	return strings.Replace(v.subscribe(channel), "subscribe", "unsubscribe", 1)
+}
+
+func (a *application) hasSubscriptions(v visit, want string) {
+	a.t.Helper()
+	if got := strings.Join(a.node.Server().Session(string(v)).Subscriptions(), " "); got != want {
+		a.t.Errorf("the subscriptions are %q, want %q", got, want)
+	}
+}
+
+func (a *application) breakRoom(status int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.broken = status
+}
+
+func TestLaterRequestDecidesOnASubscription(t *testing.T) {
+	withApplication(t, nil, func(a *application) {
+		ann := a.login(hello)
+		a.answers(200, isAnn, time.Second)
+		meanwhile(func() { a.post(ann.subscribeRooms(3)) }, func() { a.post(ann.unsubscribe("/rooms/0")+","+ann.unsubscribe("/rooms/2"), succeeded) })
+		a.hasSubscriptions(ann, "/rooms/1")
+		meanwhile(func() { a.post(ann.subscribe("/rooms/2") + "," + ann.unsubscribe("/staff")) }, func() { a.post(ann.subscribe("/staff")) })
+		a.hasSubscriptions(ann, "/rooms/1 /rooms/2 /staff")
+	})
+}
+
+func TestOneBrokenChannelLeavesTheOthersAlone(t *testing.T) {
+	for status, whenMended := range map[int]string{404: succeeded, 400: "402::", 500: "402::", 502: "402::"} {
+		t.Run(fmt.Sprint(status), func(t *testing.T) {
+			withApplication(t, nil, func(a *application) {
+				a.answers(200, `{"user":"ann","expires_in":3600,"allow":true}`, 0)
+				a.breakRoom(status)
+				ann := a.login(hello)
+				a.post(ann.subscribe("/rooms/broken"), "backend_unavailable")
+				a.post(ann.subscribe("/rooms/1"), succeeded)
+				for range 4 {
+					a.post(ann.connect(), succeeded)
+				}
+				line := a.logged.FilterMessageSnippet("no clear answer").All()[0].ContextMap()
+				if line["user"] != "ann" || line["channel"] != "/rooms/broken" || line["status"] != int64(status) {
+					a.t.Errorf("the log has %v", line)
+				}
+				a.breakRoom(0)
+				a.post(ann.connect(), whenMended)
+			})
+		})
+	}
+}
+
+func TestPageOfAFirewallRefusesNoLoginForGood(t *testing.T) {
+	withApplication(t, nil, func(a *application) {
+		ann := a.login(hello)
+		a.answers(403, "<html>hunter2 is blocked", 0)
+		a.post(ann.subscribe("/rooms/1"), "denied_by_not_granting")
+		replies, _ := bayeux.Parse([]byte(a.post(hello, "backend_unavailable", `"reconnect":"handshake"`)))
+		if advice, _ := bayeux.ParseAdvice(replies[0].Advice); advice.Interval < 9*time.Second || !strings.Contains(fmt.Sprint(a.logged.All()), "HTML") {
+			a.t.Errorf("the advice is %+v, and the log has %v", advice, a.logged.All())
+		}
+		for body, status := range map[string]int{"": 403, `{"error":"<b>"}`: 403, "<html>": 401} {
+			a.answers(status, body, 0)
+			a.post(hello, `"reconnect":"none"`)
+		}
+	})
+}
+
+func TestLongBatchesSucceed(t *testing.T) {
+	withApplication(t, nil, func(a *application) {
+		tabs := []visit{a.login(hello), a.login(hello), a.login(hello)}
+		a.answers(200, isAnn, 100*time.Millisecond)
+		var all sync.WaitGroup
+		for _, tab := range tabs {
+			all.Go(func() {
+				if n := strings.Count(a.post(tab.subscribeRooms(100)), succeeded); n != 100 {
+					a.t.Errorf("%d have succeeded", n)
+				}
+			})
+		}
+		all.Wait()
+	})
+}
