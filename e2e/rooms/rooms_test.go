@@ -1,6 +1,6 @@
 //go:build e2e && unix
 
-// Package rooms starts examples/rooms as its README says, and uses it in Chromium.
+// Package rooms starts examples/rooms as its README says, and uses it in Chromium. It does the same with a Flask backend.
 package rooms
 
 import (

@@ -35,6 +35,7 @@ var projects = map[string]*project{
 	"reference":   ofNode(),
 	"browser":     ofNode(),
 	"resume":      ofNode(),
+	"flask":       ofPython(),
 	"java-oort":   ofJava("OortNode", "Application"),
 	"java-client": ofJava("Client"),
 	"java-server": ofJava("Server"),
@@ -43,6 +44,12 @@ var projects = map[string]*project{
 func ofNode() *project {
 	return &project{need: "node", sums: []string{"package-lock.json"}, out: "node_modules", steps: [][]string{
 		{"npm", "ci", "--no-audit", "--no-fund", "--loglevel=error"},
+	}}
+}
+
+func ofPython() *project {
+	return &project{need: "python", sums: []string{"requirements.txt"}, out: "target", steps: [][]string{
+		{"sh", "-c", "python3 -m venv --clear target && target/bin/pip install --quiet --no-deps -r requirements.txt"},
 	}}
 }
 

@@ -29,6 +29,7 @@ var probes = map[string]func() error{
 	"nginx":   sync.OnceValue(func() error { return errOf(System("nginx")) }),
 
 	"curl":         func() error { return inPath("curl") },
+	"python":       func() error { return inPath("python3") },
 	"openssl":      func() error { return inPath("openssl") },
 	"slowhttptest": func() error { return inPath("slowhttptest") },
 	"helm":         func() error { return inPath("helm") },
@@ -39,8 +40,8 @@ var probes = map[string]func() error{
 // Need skips the test by name when the machine lacks what it names: "node"
 // (Node and npm), "java" (a JDK and Maven), "docker" (a daemon that answers, and
 // compose), "browser" (Chromium), "netns" (network namespaces that this user can
-// make and enter), "haproxy", "nginx", "openssl", "curl", "slowhttptest", "helm", "prometheus" (with promtool)
-// or "systemd". When HALLEY_REQUIRE lists it, the test fails instead.
+// make and enter), "haproxy", "nginx", "openssl", "curl", "slowhttptest", "helm", "prometheus" (with promtool),
+// "python" or "systemd". When HALLEY_REQUIRE lists it, the test fails instead.
 func Need(tb testing.TB, what string) {
 	tb.Helper()
 	probe, known := probes[what]
