@@ -1,6 +1,9 @@
 package bayeux
 
-import "bytes"
+import (
+	"bytes"
+	"strings"
+)
 
 // MaxCallbackLen is the maximum length of a JSONP callback name, in characters (CometD's
 // callbackParameterMaxLength).
@@ -29,7 +32,7 @@ var (
 
 // AppendJSONP appends an answer for callback-polling. As in Faye, the answer begins with a comment, so that the client
 // cannot choose its first bytes. The two line terminators that are valid in JSON strings but not in older JavaScript
-// are escaped.
+// are escaped, and a member "__proto__" gets a third underscore at its end.
 func AppendJSONP(dst []byte, callback string, answer []byte) []byte {
 	dst = append(dst, "/**/"...)
 	dst = append(dst, callback...)
@@ -38,6 +41,28 @@ func AppendJSONP(dst []byte, callback string, answer []byte) []byte {
 		answer = bytes.ReplaceAll(answer, lineSeparator, []byte(`\u2028`))
 		answer = bytes.ReplaceAll(answer, paragraphSeparator, []byte(`\u2029`))
 	}
-	dst = append(dst, answer...)
+	dst = appendWithoutPrototypes(dst, answer)
 	return append(dst, ");"...)
+}
+
+// prototypeKey is an ordinary name in JSON. In a script it sets the object's prototype, and twice it is a syntax error.
+const prototypeKey = "__proto__"
+
+// appendWithoutPrototypes renames such members. The result is still JSON, which balancers read.
+func appendWithoutPrototypes(dst, answer []byte) []byte {
+	if !bytes.Contains(answer, []byte(prototypeKey)) && !bytes.Contains(answer, []byte(`\u00`)) {
+		return append(dst, answer...)
+	}
+	for rest := string(answer); ; {
+		begin := strings.IndexByte(rest, '"')
+		if begin < 0 {
+			return append(dst, rest...)
+		}
+		end := stringEnd(rest, begin)
+		dst = append(dst, rest[:end]...)
+		if strings.HasPrefix(strings.TrimLeft(rest[end:], " \t\r\n"), ":") && text(rest[begin:end]) == prototypeKey {
+			dst = append(dst[:len(dst)-1], `_"`...)
+		}
+		rest = rest[end:]
+	}
 }

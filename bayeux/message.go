@@ -207,33 +207,6 @@ func (m *Message) set(f field, v string) {
 	}
 }
 
-// broadcastDrops are the fields removed from a published message before subscribers get it. clientId
-// would give away the publisher's session, and id belongs to the publisher's reply (CometD drops these
-// two). advice, successful and error belong to replies. Clients obey advice in any message, so a
-// publisher could otherwise stop every subscriber of a channel.
-const broadcastDrops = fieldClientID | fieldID | fieldAdvice | fieldSuccessful | fieldError
-
-// AppendBroadcast appends the message in the form that subscribers get: all fields as they were
-// published, except those that concern only the publisher.
-func (m *Message) AppendBroadcast(dst []byte) []byte {
-	// Not by the size of Raw: the result may wait in queues, and what is dropped can be large.
-	dst = slices.Grow(dst, len(`{"channel":"","data":,"ext":}`)+len(m.Channel)+len(m.Data)+len(m.Ext))
-	dst = append(dst, '{')
-	empty := len(dst)
-	eachMember(string(m.Raw), nextToken(string(m.Raw), 0), func(key, value string) {
-		if fieldOf(text(key))&broadcastDrops != 0 {
-			return
-		}
-		if len(dst) > empty {
-			dst = append(dst, ',')
-		}
-		dst = append(dst, key...)
-		dst = append(dst, ':')
-		dst = append(dst, value...)
-	})
-	return append(dst, '}')
-}
-
 // ExtField returns the value of a key in the message's ext object, or an empty one if it is
 // missing.
 func (m *Message) ExtField(key string) RawJSON {

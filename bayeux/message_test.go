@@ -141,7 +141,7 @@ func FuzzParse(f *testing.F) {
 			if err != nil || len(again) != 1 {
 				t.Fatalf("the broadcast of %q is not a message: %q: %v", m.Raw, out, err)
 			}
-			if b := again[0]; b.Channel != m.Channel || b.Data != m.Data || b.Ext != m.Ext || b.ClientID != "" || b.HasID || b.Advice != "" {
+			if b := again[0]; b.Channel != CleanChannel(m.Channel) || b.Data != m.Data || objectOrNull(string(m.Ext)) && b.Ext != m.Ext || b.ClientID != "" || b.HasID || b.Advice != "" {
 				t.Fatalf("the broadcast of %q is %q", m.Raw, out)
 			}
 			r := ReplyTo(m).Fail(ErrorSessionUnknown)

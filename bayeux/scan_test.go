@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"maps"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"unicode/utf8"
 )
@@ -53,9 +55,13 @@ func readsAs(m Message, raw json.RawMessage) bool {
 	var channel, clientID string // stay empty for other types
 	json.Unmarshal(members["channel"], &channel)
 	json.Unmarshal(members["clientId"], &clientID)
-	for _, name := range []string{"clientId", "id", "advice", "successful", "error"} {
-		delete(members, name)
+	if m.Raw != RawJSON(raw) || m.Channel != channel || m.ClientID != clientID || m.Data != RawJSON(members["data"]) || m.Ext != RawJSON(members["ext"]) {
+		return false
 	}
-	return m.Raw == RawJSON(raw) && m.Channel == channel && m.ClientID == clientID &&
-		m.Data == RawJSON(members["data"]) && m.Ext == RawJSON(members["ext"]) && reflect.DeepEqual(passedOn, members)
+	for _, f := range broadcastFields { // FuzzBroadcast looks at these
+		known := func(name string, _ json.RawMessage) bool { return strings.EqualFold(name, f.name) }
+		maps.DeleteFunc(members, known)
+		maps.DeleteFunc(passedOn, known)
+	}
+	return reflect.DeepEqual(passedOn, members)
 }

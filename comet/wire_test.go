@@ -68,7 +68,7 @@ func TestWire(t *testing.T) {
 			name:    "a trailing slash publishes to the channel",
 			before:  `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/b"}]`,
 			request: `[{"channel":"/b/","clientId":"%","data":1}]`,
-			answer:  `[{"channel":"/b/","data":1},{"channel":"/b/","successful":true}]`,
+			answer:  `[{"channel":"/b","data":1},{"channel":"/b/","successful":true}]`,
 		}, {
 			name:    "unsubscribed",
 			before:  `[{"channel":"/meta/subscribe","clientId":"%","subscription":["/b","/c"]}]`,

@@ -72,3 +72,9 @@ func (c *Client) Resumes() bool {
 	receipt, acks := c.counters()
 	return receipt != nil || acks.complete()
 }
+
+// Counts reports whether the server has granted [bayeux.ExtReceived] to the present session, as only Halley's comets do.
+func (c *Client) Counts() bool {
+	receipt, _ := c.counters()
+	return receipt != nil
+}

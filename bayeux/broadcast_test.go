@@ -1,0 +1,65 @@
+package bayeux
+
+import (
+	"encoding/json"
+	"testing"
+)
+
+// A client built on encoding/json reads what the comet has judged.
+func FuzzBroadcast(f *testing.F) {
+	for _, more := range []string{
+		`"Channel":"/orders"`, `"D\u0041TA":2`, `"Advice":{}`, `"ſuccessful":false`, `"clientID":"a"`, `"EXT":{}`,
+		`"ext":1`, `"subscription":[]`, `"timestamp":1`, `"version":{}`, `"supportedConnectionTypes":1`, `"__proto__":{}`,
+	} {
+		m := Message{Raw: RawJSON(`{"channel":"/c\u002f","data":1,` + more + `}`)}
+		if got := string(m.AppendBroadcast(nil)); got != `{"channel":"/c","data":1}` {
+			f.Errorf("with %s: %s", more, got)
+		}
+		f.Add([]byte(m.Raw))
+	}
+	f.Fuzz(func(t *testing.T, body []byte) {
+		all, err := Parse(body)
+		if err != nil || len(all) == 0 || !ValidChannel(all[0].Channel) {
+			return
+		}
+		var got struct {
+			Channel, Subscription, Timestamp, Version     string
+			Data, ID, ClientID, Advice, Successful, Error json.RawMessage
+			Ext                                           map[string]json.RawMessage
+		}
+		err = json.Unmarshal(all[0].AppendBroadcast(nil), &got)
+		if err != nil || got.Channel != CleanChannel(all[0].Channel) || RawJSON(got.Data) != all[0].Data ||
+			len(got.ID)+len(got.ClientID)+len(got.Advice)+len(got.Successful)+len(got.Error) > 0 {
+			t.Errorf("%s is read as %s: %v", body, got, err)
+		}
+	})
+}
+
+func FuzzJSONPSetsNoPrototype(f *testing.F) {
+	for in, want := range map[string]string{
+		`{"__proto__" :"__proto__","a\"__proto__":1}`: `{"__proto___" :"__proto__","a\"__proto__":1}`,
+		`["\\",{"\u005f_proto__":1}]`:                 `["\\",{"\u005f_proto___":1}]`,
+	} {
+		if got := string(AppendJSONP(nil, "f", []byte(in))); got != "/**/f("+want+");" {
+			f.Errorf("%s gives %s", in, got)
+		}
+		f.Add([]byte(in))
+	}
+	f.Fuzz(func(t *testing.T, in []byte) {
+		out := appendWithoutPrototypes(nil, in)
+		if json.Valid(in) && (!json.Valid(out) || RawJSON(out).Field(prototypeKey) != "") {
+			t.Errorf("%s gives %s", in, out)
+		}
+	})
+}
+
+func TestNamesThatCometDTakes(t *testing.T) {
+	for name, want := range map[string]bool{
+		"/a.b": true, "/a / b": true, "/{x}/a": true, "/a{x}/*": true, "/{}/**": true,
+		"/a ": false, "/a/* ": false, "/  /a": false, "/{x}/a/*": false,
+	} {
+		if CometDTakes(name) != want {
+			t.Errorf("%q: want %t", name, want)
+		}
+	}
+}
