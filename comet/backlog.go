@@ -96,6 +96,9 @@ func (s *session) queueLimits() (messages, bytes int) {
 // acknowledged takes room: a client that never acknowledges, or names an old number
 // again and again, fills it (CVE-2025-53114).
 func (s *session) roomLocked(o *outgoing) (Drop, bool) {
+	if !s.canReadLocked(o) {
+		return DropUnreadable, false
+	}
 	if !s.acceptsLocked(o) {
 		return DropTooLarge, false
 	}

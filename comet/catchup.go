@@ -114,6 +114,9 @@ func (s *session) fill(t journal.Turn, page journal.Page) {
 		case o == nil:
 			return journal.Skipped
 		case s.follower.paused:
+		case !s.canReadLocked(o):
+			s.srv.dropUnreadable(s, o)
+			return journal.Skipped
 		case !s.acceptsLocked(o):
 			s.srv.tooLarge(s, o.largeOrSize())
 			if t.Cursor.Replay {

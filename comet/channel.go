@@ -149,7 +149,7 @@ type Payload interface {
 // newMessage makes a message as a client would send it.
 func newMessage(channel string, data any) (*bayeux.Message, error) {
 	m := &bayeux.Message{Raw: "{}"}
-	m.Set("channel", bayeux.String(channel))
+	m.Set("channel", bayeux.String(bayeux.CleanChannel(channel)))
 	if p, ok := data.(Payload); ok {
 		data, ext := p.Payload()
 		m.Set("data", data)

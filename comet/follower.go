@@ -94,7 +94,7 @@ func sharedForm(e *journal.Entry, c *journal.Cursor) *outgoing {
 	if c.Replay {
 		key = replayExt
 	}
-	o, _ := e.Form(key, func() any { return withPosition(bayeux.RawJSON(e.Message), e, c) }).(*outgoing)
+	o, _ := e.Form(key, func() any { return withPosition(bayeux.RawJSON(broadcastOf(&e.Record)), e, c) }).(*outgoing)
 	return o
 }
 

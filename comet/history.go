@@ -57,6 +57,9 @@ func (d *durable) oldest(ctx context.Context, name string, limit int) (History, 
 
 func (d *durable) historyOf(page store.Page, span store.Span) History {
 	page.Records = slices.DeleteFunc(page.Records, func(r store.Record) bool { return !d.keeps(r.Channel) })
+	for i := range page.Records {
+		page.Records[i].Message = broadcastOf(&page.Records[i])
+	}
 	return History{Page: page, More: page.Through < span.End}
 }
 
@@ -78,4 +81,10 @@ func (d *durable) history(ctx context.Context, name string, after uint64, limit 
 		return History{}, journal.ErrAway // a node answered that is behind
 	}
 	return d.historyOf(page, span), nil
+}
+
+// broadcastOf returns a record's message as subscribers get it. Comets of earlier releases store more than that.
+func broadcastOf(r *store.Record) []byte {
+	m := bayeux.Message{Raw: bayeux.RawJSON(r.Message)}
+	return m.AppendBroadcast(make([]byte, 0, len(r.Message)))
 }

@@ -21,6 +21,9 @@ type outgoing struct {
 	joined int32         // how many messages follow the first; only a socket's writer has such frames
 	large  *largeMessage // nil for small messages
 
+	// Libraries that cannot take its channel; see unreadable.go.
+	badNameForFaye, badNameForCometD bool
+
 	uncompressed encoding
 	deflated     encoding
 }

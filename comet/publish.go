@@ -11,15 +11,15 @@ import (
 // publish handles a message on a broadcast or service channel.
 func (x *exchange) publish(m *bayeux.Message, reply bayeux.Reply) bayeux.Reply {
 	s, peer := x.srv, x.session.peer
-	kind, name := bayeux.KindOf(m.Channel), bayeux.CleanChannel(m.Channel)
+	name := bayeux.CleanChannel(m.Channel)
 	switch {
-	case kind == bayeux.Meta:
+	case bayeux.KindOf(m.Channel) == bayeux.Meta:
 		return reply.Fail(bayeux.Denied(bayeux.OperationChannelCreate, bayeux.ReasonPolicy))
 	case bayeux.IsWild(name):
 		return reply.Fail(bayeux.ErrorChannelInvalid)
 	case protected(name) && !peer, s.channels.derived(name):
 		return reply.Fail(bayeux.Denied(bayeux.OperationPublish, bayeux.ReasonNotGranting))
-	case kind == bayeux.Broadcast && m.Data == "":
+	case bayeux.KindOf(name) == bayeux.Broadcast && m.Data == "":
 		// Without data it would look like a reply to its subscribers. A service
 		// call needs none.
 		return reply.Fail(bayeux.ErrorDataMissing)
@@ -122,7 +122,7 @@ func (s *Server) notify(name string, m *Message) bayeux.Error {
 // Outgoing extensions.
 func (s *Server) broadcast(name string, m *bayeux.Message, f flags, to audience) {
 	copies, full, extended := s.channels.fanOut(name, to, func() *outgoing {
-		return newOutgoing(name, m.AppendBroadcast(nil), f.wait(s.cfg.MaxLazyTimeout))
+		return newOutgoing(bayeux.CleanChannel(m.Channel), m.AppendBroadcast(nil), f.wait(s.cfg.MaxLazyTimeout))
 	})
 	for _, session := range extended {
 		own := *m
@@ -130,7 +130,7 @@ func (s *Server) broadcast(name string, m *bayeux.Message, f flags, to audience)
 		if !s.outgoingMessage(session.extensions(), session.handle(), seen) {
 			continue
 		}
-		o := newOutgoing(name, own.AppendBroadcast(nil), flags{lazy: seen.Lazy, lazyTimeout: f.lazyTimeout}.wait(s.cfg.MaxLazyTimeout))
+		o := newOutgoing(bayeux.CleanChannel(own.Channel), own.AppendBroadcast(nil), flags{lazy: seen.Lazy, lazyTimeout: f.lazyTimeout}.wait(s.cfg.MaxLazyTimeout))
 		if why, ok := session.enqueue(o); !ok {
 			full = append(full, overflow{session, why, o})
 			continue

@@ -48,8 +48,8 @@ const (
 	// DropTooLarge: the message was larger than its receiver accepts. Another comet announces its limit in its
 	// handshake. A client reveals it by closing its WebSocket with 1009. The session continues.
 	DropTooLarge Drop = "too_large"
-	// DropUnreadable: the message has a member "class" or "x-class" of a kind that the JSON parser of a CometD server
-	// has failed on. The link continues.
+	// DropUnreadable: Faye's client or a CometD server cannot take the message's channel, or that server's JSON parser
+	// fails on it. The session continues.
 	DropUnreadable Drop = "unreadable"
 	// DropForgotten: the connection to another comet broke, and more messages were on their way than the comet
 	// keeps for resending.

@@ -36,8 +36,12 @@ func (s *Server) peerGone(session *session, disconnected bool) {
 
 // overflow handles a message that did not fit in a session's queue. It drops the message or cuts the
 // session, according to FullQueue. The ack extension promises delivery, so with it a message is
-// dropped only if it is too large for the client.
+// dropped only if it is too large for the client, or unreadable.
 func (s *Server) overflow(session *session, why Drop, o *outgoing) (cut bool) {
+	if why == DropUnreadable {
+		s.dropUnreadable(session, o)
+		return false
+	}
 	if why == DropTooLarge {
 		s.tooLarge(session, o.largeOrSize())
 		return false

@@ -2,11 +2,8 @@ package comet
 
 import (
 	"errors"
-	"fmt"
 	"net"
 	"time"
-
-	"github.com/halleycomet/halley/bayeux"
 )
 
 // Session is a client of the server, remote or local ([LocalSession]). A session keeps the same *Session for its whole
@@ -103,40 +100,16 @@ var ErrFull = errors.New("the queue of the session is full")
 var ErrTooLarge = errors.New("the message is larger than the client accepts")
 
 // Deliver queues a message for the session, whether or not it has subscribed to the channel. The
-// data is the same as for [Channel.Publish]. Extensions see the message.
+// data is the same as for [Channel.Publish]. Extensions see the message. For many sessions, use a [DirectMessage].
 func (h *Session) Deliver(channel string, data any) error {
-	in, err := newMessage(channel, data)
+	d, err := NewDirectMessage(channel, data)
 	if err != nil {
-		return fmt.Errorf("comet: deliver: %w", err)
+		return err
 	}
-	if !bayeux.ValidChannel(channel) || bayeux.IsWild(channel) {
-		return fmt.Errorf("comet: deliver to %q: %w", channel, bayeux.ErrChannel)
-	}
-	return h.deliver(&Message{Message: in})
+	return d.DeliverTo(h)
 }
 
-func (h *Session) deliver(m *Message) error {
-	s := (*session)(h)
-	if !h.State().live() {
-		return fmt.Errorf("comet: deliver: %w", ErrEnded)
-	}
-	if !h.srv.outgoingMessage(&h.srv.extensions, h, m) || !h.srv.outgoingMessage(s.extensions(), h, m) {
-		return fmt.Errorf("comet: deliver: %w", ErrDeleted)
-	}
-	lazy := flags{lazy: m.Lazy}.wait(h.srv.cfg.MaxLazyTimeout)
-	o := newOutgoing(m.Channel, []byte(m.Raw), lazy)
-	if why, ok := s.enqueue(o); !ok {
-		if h.srv.overflow(s, why, o) {
-			return fmt.Errorf("comet: deliver: %w", ErrEnded)
-		}
-		if why == DropTooLarge {
-			return fmt.Errorf("comet: deliver: %w: %w", ErrFull, ErrTooLarge)
-		}
-		return fmt.Errorf("comet: deliver: %w", ErrFull)
-	}
-	h.srv.stats.deliveries.Inc()
-	return nil
-}
+func (h *Session) deliver(m *Message) error { return (&DirectMessage{message: m}).DeliverTo(h) }
 
 // Disconnect ends the session for good. Its client gets a /meta/disconnect without an id, and its
 // connect is answered with advice none, so that it does not return (CometD's

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet"
 )
 
@@ -130,13 +129,17 @@ func (p *Presence) tell(a *audience) {
 }
 
 func (p *Presence) deliver(a *audience, to []*comet.Session, m message) {
-	data, _ := bayeux.JSON(m) // strings and a number
+	direct, err := comet.NewDirectMessage(a.channel, m)
+	if err != nil {
+		return // nobody can have subscribed to such a channel
+	}
 	for _, session := range to {
 		if !session.Subscribed(a.channel) {
 			continue
 		}
 		// Later batches would not fit what it knows. A list that is too large for it stays so until the room changes.
-		if err := session.Deliver(a.channel, data); errors.Is(err, comet.ErrFull) {
+		err := direct.DeliverTo(session)
+		if errors.Is(err, comet.ErrFull) {
 			p.watch(session, a.channel, a.room, m.Joined != nil || !errors.Is(err, comet.ErrTooLarge))
 		}
 	}

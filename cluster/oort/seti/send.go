@@ -39,7 +39,7 @@ func (s *Seti) Send(channel string, data any, users ...string) error {
 	}
 	for _, user := range users {
 		here = append(here, s.sessions[user]...)
-		s.forward(user, channel, text)
+		s.forward(user, bayeux.CleanChannel(channel), text)
 	}
 	s.mu.RUnlock()
 	s.deliver(here, channel, text)
@@ -48,7 +48,7 @@ func (s *Seti) Send(channel string, data any, users ...string) error {
 
 func validChannel(channel string) bool {
 	reserved := func(prefix string) bool { return strings.HasPrefix(channel+"/", prefix) }
-	return bayeux.ValidChannel(channel) && !bayeux.IsWild(channel) &&
+	return bayeux.ValidChannel(channel) && !bayeux.IsWild(bayeux.CleanChannel(channel)) &&
 		!slices.ContainsFunc([]string{"/meta/", "/oort/", "/seti/", "/service/oort/"}, reserved)
 }
 
@@ -90,7 +90,14 @@ func (s *Seti) receiveMessage(from string, message bayeux.RawJSON) {
 
 // deliver runs extensions and may end sessions, so the lock is not held.
 func (s *Seti) deliver(sessions []*comet.Session, channel string, data bayeux.RawJSON) {
+	if len(sessions) == 0 {
+		return
+	}
+	message, err := comet.NewDirectMessage(channel, data)
+	if err != nil {
+		return // the callers have checked both
+	}
 	for _, session := range sessions {
-		_ = session.Deliver(channel, data) // it has just ended, or the comet counts and logs what its queue did not take
+		_ = message.DeliverTo(session) // it has just ended, or the comet counts and logs what its queue did not take
 	}
 }
