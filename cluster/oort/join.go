@@ -40,7 +40,7 @@ func (l *link) work(ctx context.Context, cl *client.Client) bool {
 		}
 		var last bool
 		for batch := range batches(t.requests) {
-			replies, err := cl.Batch(ctx, batch)
+			replies, err := sendBatch(ctx, cl, batch)
 			if err != nil {
 				l.cloud.retryChanges(l, t)
 				return false

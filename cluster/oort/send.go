@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"go.uber.org/zap"
 
@@ -133,7 +134,7 @@ func (l *link) flush(ctx context.Context, cl *client.Client) {
 	left := len(waiting.requests)
 	var failed error
 	for batch := range batches(waiting.requests) {
-		replies, err := cl.Batch(ctx, batch)
+		replies, err := sendBatch(ctx, cl, batch)
 		if err != nil {
 			failed = err
 			break
@@ -149,6 +150,32 @@ func (l *link) flush(ctx context.Context, cl *client.Client) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.unsent(l, left, failed)
+}
+
+// sendBatch sends requests over a link. Those with a name that CometD cannot take go only to Halley's comets, and are
+// refused here in the name of any other, which would fail on the whole batch or act on another channel.
+func sendBatch(ctx context.Context, cl *client.Client, batch []client.Request) (replies []client.Reply, err error) {
+	if cl.Counts() {
+		return cl.Batch(ctx, batch)
+	}
+	if rest := slices.DeleteFunc(slices.Clone(batch), badNameForCometD); len(rest) > 0 {
+		replies, err = cl.Batch(ctx, rest)
+		if err != nil {
+			return nil, err
+		}
+	}
+	for i, r := range batch {
+		if badNameForCometD(r) {
+			var refusal client.Reply
+			refusal.Channel, refusal.Error = r.Channel, "405::CometD cannot take this name, so it was not sent"
+			replies = slices.Insert(replies, i, refusal)
+		}
+	}
+	return replies, nil
+}
+
+func badNameForCometD(r client.Request) bool {
+	return !bayeux.CometDTakes(r.Channel) || len(r.Subscription) > 0 && !bayeux.CometDTakes(r.Subscription[0])
 }
 
 // unsent counts and logs messages of components that may not have reached their comet. The lock is held.
