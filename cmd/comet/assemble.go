@@ -94,7 +94,7 @@ func untrimmedSecrets(variable string) []string {
 	for _, other := range others {
 		secrets = append(secrets, before+other+after)
 	}
-	return secrets
+	return append(secrets, markedSecret(variable)...)
 }
 
 // ownURLs returns the URL at which other comets reach the bound address, and then its aliases.

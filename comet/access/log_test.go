@@ -85,3 +85,32 @@ func TestRefusalsNameTheUserClaim(t *testing.T) {
 		}
 	})
 }
+
+func TestClaimsWithoutAChannelAreLogged(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := guard(t, func(c *Config) {
+			c.KeyFile = file(t, "ec.pem", ecPublic)
+			c.RulesFile = file(t, "rules.yaml", []byte(`rules: [{channel: "/user/{sub}", allow: subscribe}, {channel: "/projects/{id}", allow: publish}]`))
+		})
+		id := g.handshake(token(t, nil)).ClientID
+		for range 3 {
+			g.handshake(token(t, jwt.MapClaims{"sub": "auth0|5f7c"}))
+		}
+		g.post(`{"channel":"/projects/7","clientId":"` + id + `","data":1}`)
+		lines := g.logged.FilterFieldKey("hint").All()
+		if text := fmt.Sprint(lines); len(lines) != 2 || !strings.Contains(text, "use {sub|hex}") || !strings.Contains(text, `"id" is missing`) {
+			t.Errorf("logged %s", text)
+		}
+	})
+}
+
+func TestBlankAfterASecretIsLoggedAndKept(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		secret := []byte(strings.Repeat("s", 32) + " ")
+		g := guard(t, func(c *Config) { c.SecretFile = file(t, "secret", secret) })
+		g.answers(sign(t, jwt.SigningMethodHS256, secret, withClaims(nil), nil), "in")
+		if g.logged.FilterMessageSnippet("may have a mistake").Len() != 1 {
+			t.Errorf("logged %v", g.logged.All())
+		}
+	})
+}

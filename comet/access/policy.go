@@ -35,6 +35,7 @@ type Policy struct {
 	retries  timers           // ask again about postponed subscribes
 	refusals loglimit.Limiter // limits the lines about refused handshakes
 	denials  loglimit.Limiter // and those about denied operations
+	unfit    loglimit.Limiter // and those about claims that cannot be segments
 
 	postponing sync.Mutex // guards the attribute attributePostponed of all sessions
 
@@ -63,6 +64,7 @@ func New(cfg Config) (*Policy, error) {
 			if err == nil {
 				p.verifier.Store(v)
 				p.logSkipped(v.skipped)
+				p.logKeyWarnings(v, files[0])
 			}
 			return err
 		}, files[0].path)
@@ -103,6 +105,7 @@ func (p *Policy) Install(s *comet.Server) {
 	s.SetPolicy(p)
 	s.AddSessionListener(comet.SessionListener{
 		Added: func(s *comet.Session, _ *comet.Message) {
+			p.logUnfitClaim(s, &p.unfit)
 			switch who := identityOf(s); {
 			case who == nil:
 			case who.byCookie:
