@@ -8,6 +8,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/halleycomet/halley/internal/web/cookies"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -15,7 +16,7 @@ import (
 // so all browsers on one machine would share one comet.
 func (s *Show) seat(ctx *fasthttp.RequestCtx) {
 	comets := s.withoutOwn(s.fleet.Comets())
-	if tag, _, ok := sticky.SplitCookie(string(ctx.Request.Header.Cookie(s.cookie.Name))); ok &&
+	if tag, _, ok := sticky.SplitCookie(string(cookies.First(s.cookie.Name, ctx.Request.Header.PeekAll(fasthttp.HeaderCookie)...))); ok &&
 		slices.ContainsFunc(comets, func(c Comet) bool { return sticky.NameTag(c.Name) == tag }) {
 		return
 	}
