@@ -155,6 +155,7 @@
 //   - A broadcast message without data is refused (400::data_missing), since subscribers would take it for a reply.
 //     Publishing to a pattern is refused, too (405::channel_invalid).
 //   - Subscribers never see the fields advice, successful and error of a published message, because clients obey them.
+//     Nor do they see what libraries read in different ways: see [bayeux.Message.AppendBroadcast].
 //   - A session is identified by its clientId alone (TrustClientSession is on by default), even with another cookie, and
 //     may switch between all transports. Clients without a cookie jar would fail otherwise. On a WebSocket, a frame for
 //     another session moves the socket to that session; while a connect is held there, only another connect does.
