@@ -49,7 +49,9 @@ func TestRebalanceMovesWebSockets(t *testing.T) {
 				told <- conn
 			}
 		}()
-		b.dial("/other", b.browserOn(a, i)) // is no client
+		b.dial("/other", b.browserOn(a, i)) // is no client, nor are the next two
+		b.dial("/cometd", b.browserOn(a, i))
+		askSocket(t, b.dial("/cometd", b.browserOn(a, i)), "1", "/meta/connect", "madeup")
 	}
 	b.rebalance()
 	for range 3 {
@@ -69,12 +71,12 @@ func TestRebalanceLeavesWebSocketsThatAnAddressPlaces(t *testing.T) {
 	a, c := newBayeuxComet(t, "a"), newBayeuxComet(t, "c")
 	b := lopsidedFleet(t, a, c)
 	for range 2 {
-		askSocket(t, b.dial("/cometd", "User-Agent: "), "1", "/meta/handshake", "") // gets no cookie
+		id := askSocket(t, b.dial("/cometd", "User-Agent: "), "1", "/meta/handshake", "").ClientID // gets no cookie
 		faye := b.dial("/cometd", "User-Agent: browser")
-		if err := faye.WriteMessage(websocket.TextMessage, []byte(`[{"channel":"/meta/connect","clientId":"x","id":"3"}]`)); err != nil {
+		if err := faye.WriteMessage(websocket.TextMessage, []byte(`[{"channel":"/meta/connect","clientId":"`+id+`","id":"3"}]`)); err != nil {
 			t.Fatal(err)
 		}
-		hearReply(t, faye)
+		askSocket(t, faye, "4", "/chat", id)
 	}
 	b.rebalance()
 	b.until("it has ended", b.rebalanced)

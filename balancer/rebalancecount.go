@@ -144,7 +144,7 @@ func (p *pollers) movable(f *fleet.Fleet, rq *request, why Reason) bool {
 // clients returns how many clients c has, and how many of them are known to be unmovable.
 func (n *census) clients(c *fleet.Comet) (all, fixed int) {
 	for _, t := range backendOf(c).tunnels.All() {
-		if o := ownerOfTunnel(t); o.bayeux && t.Asked() == tunnel.None {
+		if o := ownerOfTunnel(t); o.hasClient() && t.Asked() == tunnel.None {
 			if all++; o.fixed.Load() {
 				fixed++
 			}

@@ -155,7 +155,7 @@ func (ro *round) askTunnels(s *source, n *census) {
 	for ; len(s.tunnels) > 0; s.tunnels = s.tunnels[1:] {
 		t := s.tunnels[0]
 		o := ownerOfTunnel(t)
-		if !o.bayeux || o.fixed.Load() || t.Asked() != tunnel.None || !s.drain.canTell(t) || !backendOf(c).tunnels.Has(t) {
+		if !o.hasClient() || o.fixed.Load() || t.Asked() != tunnel.None || !s.drain.canTell(t) || !backendOf(c).tunnels.Has(t) {
 			continue
 		}
 		if !s.drain.hasRoom() || !s.drain.turn() {

@@ -85,9 +85,10 @@ type tunnelOwner struct {
 	client arrival.Client
 
 	// for a rebalancing
-	browser key
-	fixed   atomic.Bool // its client cannot be sent to a comet of the balancer's choice
-	bayeux  bool
+	browser   key
+	fixed     atomic.Bool // its client cannot be sent to a comet of the balancer's choice
+	inSession atomic.Bool // as far as talk shows
+	bayeux    bool
 
 	// for the record at the end
 	reason Reason
@@ -108,9 +109,12 @@ func (b *Balancer) ownerOf(rq *request, d fleet.Decision, client *clientConn, en
 	return o
 }
 
+// hasClient reports whether the tunnel carries a Bayeux session. Anybody can open one that does not.
+func (o *tunnelOwner) hasClient() bool { return o.bayeux && (o.talk == nil || o.inSession.Load()) }
+
 // noteDeparture tells a drain that the tunnel is about to be closed, if a handshake is to follow.
 func (o *tunnelOwner) noteDeparture(dr *drain) {
-	if o.bayeux && !o.b.sharesSessions(o.comet) {
+	if o.hasClient() && !o.b.sharesSessions(o.comet) {
 		dr.noteDeparture(o.client)
 	}
 }

@@ -242,6 +242,7 @@ func (s *webSocket) FromComet(p []byte, mayLeave bool) tunnel.Verdict {
 		return tunnel.Verdict{Leaves: true}
 	}
 	news := s.talk.Heard(p)
+	s.noteSession()
 	if news.Refused {
 		s.b.noteHandshake(s.owner.client, s.owner.comet, arrival.Denied)
 	}
@@ -272,6 +273,7 @@ func (s *webSocket) noteConnect() {
 		return
 	}
 	s.used = true
+	s.noteSession()
 	s.owner.mayPoll.Store(false)
 	switch {
 	case s.owner.comet.Gossips:
@@ -279,5 +281,12 @@ func (s *webSocket) noteConnect() {
 		s.b.stickTable.Claim(id, s.owner.comet.NameTag)
 	default:
 		s.b.stickTable.Renew(id, s.owner.comet.NameTag)
+	}
+}
+
+// noteSession tells a rebalancing whether the WebSocket has a session.
+func (s *webSocket) noteSession() {
+	if has := s.talk.HasSession(); has != s.owner.inSession.Load() {
+		s.owner.inSession.Store(has)
 	}
 }

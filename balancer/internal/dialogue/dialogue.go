@@ -60,6 +60,8 @@ type Dialogue struct {
 	acks      bool    // it uses the ack extension
 	delivered bool    // since its last connect, the comet has sent something that may be a delivery
 	left      bool    // the client has said goodbye
+	accepted  bool    // the last reply to a handshake or connect that was seen is successful
+	rejected  bool    // it is not
 }
 
 // New returns a Dialogue for a WebSocket with the negotiated options n. ok is false if the client's
@@ -102,6 +104,12 @@ func (d *Dialogue) AwaitsConnect() bool {
 		return false
 	}
 	return (d.connects || d.acks) && d.connect == "" || d.acks && d.delivered
+}
+
+// HasSession reports whether the comet has accepted the client's session, or seems to hold its connect. Where replies
+// cannot be read, a rejection may have been followed by a new session.
+func (d *Dialogue) HasSession() bool {
+	return d.accepted || d.connect != "" && (!d.rejected || d.opaque)
 }
 
 // Handshaking reports whether the client waits for the reply to a handshake that it sent by itself, and for no other,
@@ -250,6 +258,7 @@ func (d *Dialogue) replied(text []byte, news *News) {
 		case !o.Reply:
 			d.delivered = true
 		case string(o.Channel) == bayeux.MetaConnect:
+			d.accepted, d.rejected = o.Successful, !o.Successful
 			if string(o.ID) == d.connect {
 				d.connect = ""
 			}
@@ -264,7 +273,7 @@ func (d *Dialogue) replied(text []byte, news *News) {
 
 // handshaken notes the reply to a handshake.
 func (d *Dialogue) handshaken(reply *scanner.Outline, news *News) {
-	d.unseen = false
+	d.unseen, d.accepted, d.rejected = false, reply.Successful, !reply.Successful
 	if reply.Successful { // Faye's server copies the clientId of a handshake into its refusal, too
 		news.Began = string(reply.ClientID)
 		return
