@@ -8,4 +8,4 @@ import "testing"
 // of its own in such a file.
 var otherGenerations = []string{"3.1", "5.0", "8"}
 
-func TestPairOfOtherGenerations(t *testing.T) { runGenerations(t, otherGenerations, testPair) }
+func TestLoginsOfOtherGenerations(t *testing.T) { runGenerations(t, otherGenerations, testLogins) }

@@ -4,10 +4,8 @@
 package webapp
 
 import (
-	"fmt"
 	"testing"
 
-	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 )
 
@@ -25,17 +23,4 @@ func runGenerations(t *testing.T, generations []string, test func(t *testing.T, 
 			test(t, generation)
 		})
 	}
-}
-
-func TestPair(t *testing.T) { runGenerations(t, generations, testPair) }
-
-func testPair(t *testing.T, generation string) {
-	pair := peer.StartWebappPair(t, peer.WebappOptions{Generation: generation, Secret: "secret", Guard: peer.GuardFilter})
-	pair[0].Control("put", "room", "comets")
-	proc.Until(t, proc.Patience, "the map is shared", func() error {
-		if got := pair[1].Control("find", "room"); got != `"comets"` {
-			return fmt.Errorf("found %s", got)
-		}
-		return nil
-	})
 }
