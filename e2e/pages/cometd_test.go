@@ -137,20 +137,19 @@ func TestFromCometD(t *testing.T) {
 		page: open(t, "from-cometd.md", "66"), cloud: cloud.New(t),
 		java: map[string]*peer.Java{}, running: map[string]*proc.Process{},
 	}
+	// These servers have no context path and no logins.
+	m.text = strings.NewReplacer(peer.WebappPath, cloud.Path, "    backend-", "    #backend-").Replace(m.text)
 	m.cometd("java-1")
 	m.cometd("java-2")
 	m.java["java-1"].Joined(proc.Patience, m.java["java-2"].URL)
 
-	front := m.blocks("### Step 1:")
-	m.do(front[:2]...)
+	m.do(m.blocks("### Step 1:")...)
 	for _, transport := range []string{peer.WebSocket, peer.LongPolling, peer.LongPolling} {
 		c := peer.Start(t, peer.Options{Project: "node8", URL: "http://" + m.here("10.0.0.5:8080") + cloud.Path, Transport: transport})
 		c.Subscribe(room)
 		m.clients = append(m.clients, c)
 	}
 	m.talk("in front of Java")
-	m.do(front[2:]...)
-	m.talk("with new sessions")
 
 	add := m.blocks("### Step 2:")
 	m.do(add...)
@@ -160,9 +159,9 @@ func TestFromCometD(t *testing.T) {
 	m.do(add...)
 
 	replace := m.blocks("### Step 3:")
-	m.do(replace[0])
+	m.do(replace[:2]...)
 	m.stopCometD("java-1")
-	m.do(replace[1:]...)
+	m.do(replace[2:]...)
 	m.talk("with one Java server")
 	m.takeBack("go-2")
 	m.cometd("java-1")
@@ -172,14 +171,14 @@ func TestFromCometD(t *testing.T) {
 		strings.NewReplacer(),
 		strings.NewReplacer("java-1", "java-2", "go-2", "go-3", "10.0.0.1:", "10.0.0.2:"),
 	} {
-		m.do(next.Replace(replace[0]))
+		m.do(next.Replace(replace[1]))
 		m.stopCometD(next.Replace("java-1"))
-		m.do(next.Replace(replace[1]), next.Replace(replace[2]))
+		m.do(next.Replace(replace[2]), next.Replace(replace[3]))
 	}
 	m.talk("without Java")
 
-	m.cut("balancer.yaml", "comets:")
-	m.cut("comet.yaml", "oort:")
+	m.replaceList("balancer.yaml", "comets:", "")
+	m.replaceList("comet.yaml", "oort:", "")
 	m.do("balancer config --check balancer.yaml")
 	m.takeBack("go-1")
 	m.do(add[1])
@@ -199,8 +198,8 @@ func TestOptionsOfCometD(t *testing.T) {
 	}
 }
 
-// cut removes a list, the last thing in a file.
-func (m *move) cut(file, list string) {
+// replaceList replaces a list, the last thing in a file.
+func (m *move) replaceList(file, list, with string) {
 	m.tb.Helper()
 	path := filepath.Join(m.dir, file)
 	text, err := os.ReadFile(path)
@@ -211,7 +210,7 @@ func (m *move) cut(file, list string) {
 	if !ok {
 		m.tb.Fatalf("no %s in %s", list, file)
 	}
-	if err := os.WriteFile(path, []byte(rest), 0o600); err != nil {
+	if err := os.WriteFile(path, []byte(rest+with), 0o600); err != nil {
 		m.tb.Fatal(err)
 	}
 }

@@ -23,20 +23,10 @@ import (
 // without, and stays with its comet.
 func TestFromHAProxy(t *testing.T) {
 	p := open(t, "from-haproxy.md", "67")
+	p.text = strings.ReplaceAll(p.text, peer.WebappPath, cloud.Path)
 	authority := tlstest.New(t)
-	cert, key := authority.Pair(t, p.dir, time.Now().Add(time.Hour))
+	certificates := p.writeCertificates(authority)
 	p.moved["10.0.0.5:443"] = testenv.Addr(t) // the certificate is for this host
-	var pem []byte
-	for _, file := range []string{cert, key} {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		pem = append(pem, text...)
-	}
-	if err := os.WriteFile(filepath.Join(p.dir, "site.pem"), pem, 0o600); err != nil {
-		t.Fatal(err)
-	}
 	c := cloud.New(t)
 	c.Linked(c.Comet("a", "--listen", p.here("10.0.0.1:8080")), c.Comet("b", "--listen", p.here("10.0.0.2:8080")))
 
@@ -56,21 +46,14 @@ func TestFromHAProxy(t *testing.T) {
 				}
 				of.command = fmt.Sprintf(of.command, path)
 			}
-			if _, ok := p.file(p.blocks(of.heading)[0], "/etc/ssl/site.pem", filepath.Join(p.dir, "site.pem"),
-				"/etc/ssl/site.crt", cert, "/etc/ssl/site.key", key); !ok {
+			if _, ok := p.file(p.blocks(of.heading)[0], certificates...); !ok {
 				t.Fatal("the block names no file")
 			}
 			// What a package of nginx has around the files of its sites.
 			p.file("# main.conf\ndaemon off; pid nginx.pid; error_log stderr; events {}\nhttp { access_log off; client_body_temp_path 1; " +
 				"proxy_temp_path 2; fastcgi_temp_path 3; uwsgi_temp_path 4; scgi_temp_path 5; include nginx.conf; }\n")
 			front := p.run(of.command)
-			proc.Until(t, proc.Patience, "it listens", func() error {
-				c, err := net.Dial("tcp", p.here("10.0.0.5:443"))
-				if err == nil {
-					c.Close()
-				}
-				return err
-			})
+			p.awaitListener("10.0.0.5:443")
 			for transport, url := range map[string]string{
 				peer.LongPolling: "http://" + p.here("10.0.0.5:80"),
 				peer.WebSocket:   "https://" + p.here("10.0.0.5:443"),
@@ -89,6 +72,36 @@ func TestFromHAProxy(t *testing.T) {
 			front.Stop(proc.Patience)
 		})
 	}
+}
+
+// writeCertificates returns pairs of a file that the page names and the one that stands for it.
+func (p *page) writeCertificates(authority *tlstest.Authority) []string {
+	p.tb.Helper()
+	cert, key := authority.Pair(p.tb, p.dir, time.Now().Add(time.Hour))
+	var pem []byte
+	for _, file := range []string{cert, key} {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			p.tb.Fatal(err)
+		}
+		pem = append(pem, text...)
+	}
+	both := filepath.Join(p.dir, "site.pem")
+	if err := os.WriteFile(both, pem, 0o600); err != nil {
+		p.tb.Fatal(err)
+	}
+	return []string{"/etc/ssl/site.pem", both, "/etc/ssl/site.crt", cert, "/etc/ssl/site.key", key}
+}
+
+func (p *page) awaitListener(address string) {
+	p.tb.Helper()
+	proc.Until(p.tb, proc.Patience, address+" listens", func() error {
+		c, err := net.Dial("tcp", p.here(address))
+		if err == nil {
+			c.Close()
+		}
+		return err
+	})
 }
 
 // What the table says that Halley calls something is a setting.
