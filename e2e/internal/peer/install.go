@@ -31,6 +31,7 @@ var projects = map[string]*project{
 	"node7":       ofNode(),
 	"node5":       ofNode(),
 	"faye":        ofNode(),
+	"faye-redis":  ofNode(),
 	"fleet":       ofNode(),
 	"reference":   ofNode(),
 	"browser":     ofNode(),

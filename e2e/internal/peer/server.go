@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"slices"
 	"strconv"
 	"testing"
 
@@ -21,6 +22,13 @@ func StartFayeServer(tb testing.TB, timeout int) *Plain {
 	return startPlain(tb, "faye", "node", "faye", "server.js", "--timeout", strconv.Itoa(timeout))
 }
 
+// StartFayeWithRedis starts Faye's server at an address, with its sessions in the Redis at another. It holds a connect for
+// so many seconds.
+func StartFayeWithRedis(tb testing.TB, listen, redis string, timeout int) *Plain {
+	tb.Helper()
+	return startPlain(tb, "faye", "node", "faye-redis", "server.js", "--listen", listen, "--redis", redis, "--timeout", strconv.Itoa(timeout))
+}
+
 // StartJavaServer starts CometD's Java server without Oort, which holds a connect for so
 // many seconds.
 func StartJavaServer(tb testing.TB, timeout int) *Plain {
@@ -31,7 +39,9 @@ func StartJavaServer(tb testing.TB, timeout int) *Plain {
 func startPlain(tb testing.TB, name, program, project string, args ...string) *Plain {
 	tb.Helper()
 	var e events
-	args = append(args, "--listen", testenv.Addr(tb))
+	if !slices.Contains(args, "--listen") {
+		args = append(args, "--listen", testenv.Addr(tb))
+	}
 	p := proc.Start(tb, proc.Spec{Name: name, Path: program, Dir: dir(tb, project), Args: args, OnLine: e.line})
 	e.strict(tb, name)
 	return &Plain{Process: p, URL: e.await(tb, proc.Patience, 0, name+" listens", func(e Event) bool { return e.Event == "ready" }).URL}

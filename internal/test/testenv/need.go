@@ -34,6 +34,7 @@ var probes = map[string]func() error{
 	"slowhttptest": func() error { return inPath("slowhttptest") },
 	"helm":         func() error { return inPath("helm") },
 	"prometheus":   func() error { return inPath("prometheus", "promtool") },
+	"redis":        func() error { return inPath("redis-server") },
 	"systemd":      func() error { return inPath("systemd-analyze") },
 }
 
@@ -41,7 +42,7 @@ var probes = map[string]func() error{
 // (Node and npm), "java" (a JDK and Maven), "docker" (a daemon that answers, and
 // compose), "browser" (Chromium), "netns" (network namespaces that this user can
 // make and enter), "haproxy", "nginx", "openssl", "curl", "slowhttptest", "helm", "prometheus" (with promtool),
-// "python" or "systemd". When HALLEY_REQUIRE lists it, the test fails instead.
+// "python", "redis" or "systemd". When HALLEY_REQUIRE lists it, the test fails instead.
 func Need(tb testing.TB, what string) {
 	tb.Helper()
 	probe, known := probes[what]
