@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/internal/test/testenv"
+	"github.com/halleycomet/halley/internal/web/endpoint"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 )
@@ -46,6 +47,23 @@ func TestChecksBehindAFilter(t *testing.T) {
 			}
 			b.stop()
 		}
+	}
+}
+
+// Behind a filter that redirects, the servers need a check for a page, which a comet beside them does not have.
+func TestCheckForAPageAtACometWithoutPages(t *testing.T) {
+	t.Parallel()
+	cfg := quick()
+	cfg.Check = CheckHTTP
+	b, _ := inFrontOf(t, cfg, func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(endpoint.PagesHeader, endpoint.NoPages)
+		if r.Method == http.MethodGet {
+			w.WriteHeader(http.StatusNotFound)
+		}
+		ok(w, r)
+	})
+	if c := b.Comets()[0]; c.State != "healthy" {
+		t.Errorf("%+v", c)
 	}
 }
 

@@ -34,7 +34,8 @@ const (
 	// policies, listeners and counters of the server see. A handshake that is denied is
 	// an answer.
 	Bayeux Kind = "bayeux"
-	// HTTP sends a GET request for Settings.Page. A status from 200 to 399 is a success.
+	// HTTP sends a GET request for Settings.Page. A status from 200 to 399 is a success. A comet without pages
+	// gets Connect then.
 	HTTP Kind = "http"
 )
 
@@ -98,9 +99,12 @@ func Ask(ctx context.Context, to Target, s Settings, dial Dial) (Result, Facts, 
 	v := newVisit(ctx, to, s.Path, dial)
 	defer v.client.CloseIdleConnections()
 	var err error
+	if s.By == HTTP {
+		err = v.get(s.Page)
+	}
 	switch {
-	case s.By == HTTP:
-		if err = v.get(s.Page); err == nil && to.Gossips && v.API == "" {
+	case s.By == HTTP && (err == nil || !v.NoPages): // else the page is meant for the servers beside this comet
+		if err == nil && to.Gossips && v.API == "" {
 			_, _ = v.post(AskOurs) // only for the facts: the page may be the embedding program's
 		}
 		if err == nil && !to.Gossips && s.FindEndpoint {
