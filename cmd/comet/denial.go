@@ -15,15 +15,19 @@ import (
 // explainError adds the likely cure to the error of a tool that a server has turned away.
 func (e *entry) explainError(address string, err error) error {
 	err = cmp.Or(redirected(address, err), err)
+	var origin string
+	if e.header.Get("Origin") == "" {
+		origin = "; a comet takes a cookie only with --header 'Origin: SITE'"
+	}
 	switch {
 	case !isDenial(err):
 		return err
 	case len(e.login) > 0:
-		return fmt.Errorf("%w; check the user and password of --login, and that a balancer keeps users on the server of their login", err)
+		return fmt.Errorf("%w; check the user and password of --login, and that a balancer keeps users on the server of their login%s", err, origin)
 	case e.header.Get("Cookie") != "" && e.takesLogin:
-		return fmt.Errorf("%w; the cookie may have expired, or be another server's: --login gets a new one", err)
+		return fmt.Errorf("%w; the cookie may have expired, or be another server's: --login gets a new one%s", err, origin)
 	case e.header.Get("Cookie") != "":
-		return fmt.Errorf("%w; the cookie may have expired, or be another server's", err)
+		return fmt.Errorf("%w; the cookie may have expired, or be another server's%s", err, origin)
 	case e.hasCredentials(address):
 		return err
 	}

@@ -69,11 +69,15 @@ func checkCloud(ctx context.Context, urls []string, channel string, by *entry, s
 		steps.Go(func() { c.subscribeProbe(p, &clients) })
 	}
 	steps.Wait()
-	for _, p := range c.liveProbes() {
-		steps.Go(func() { c.publishMark(p) })
-	}
-	steps.Wait()
+	var published time.Time
 	for end := time.Now().Add(healthTimeout); len(c.findGaps()) > 0 && time.Now().Before(end); {
+		if time.Since(published) >= time.Second { // a subscription may reach the other servers after its reply
+			for _, p := range c.liveProbes() {
+				steps.Go(func() { c.publishMark(p) })
+			}
+			steps.Wait()
+			published = time.Now()
+		}
 		_ = crowd.Sleep(ctx, 10*time.Millisecond) // an interrupted check has no live probes, and so no gaps
 	}
 	if ctx.Err() != nil {
