@@ -73,7 +73,18 @@ func (s *Server) poll(ctx *fasthttp.RequestCtx, t transport, callback string, ma
 	}
 	a.addMessages(x.withHandshake)
 	s.respond(ctx, x.session, &a)
-	if x.session == nil && endpoint.IsBackendPublish(&ctx.Request.Header, messages, s.intercept != nil) { // the API has not taken it
+	if x.session == nil {
+		s.failBackendPublish(ctx, messages)
+	}
+}
+
+// failBackendPublish gives an error status to a backend whose messages have no session, and were not taken by the API.
+func (s *Server) failBackendPublish(ctx *fasthttp.RequestCtx, messages []bayeux.Message) {
+	publishes := func(m bayeux.Message) bool { return bayeux.KindOf(m.Channel) != bayeux.Meta }
+	switch {
+	case ctx.UserValue(endpoint.HasAPIToken{}) != nil && slices.ContainsFunc(messages, publishes):
+		ctx.SetStatusCode(fasthttp.StatusBadRequest)
+	case endpoint.IsBackendPublish(&ctx.Request.Header, messages, s.intercept != nil):
 		ctx.SetStatusCode(fasthttp.StatusUnauthorized)
 		ctx.Response.Header.Set(fasthttp.HeaderWWWAuthenticate, `Bearer realm="HALLEY_API_TOKEN"`)
 	}

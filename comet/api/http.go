@@ -60,6 +60,9 @@ func (a *API) intercept(ctx *fasthttp.RequestCtx) (answered bool) {
 		return false
 	default:
 		if body, f = a.serveSessionless(requestOf(ctx), h); body == nil && f == nil {
+			if a.authorized(string(h.Peek("Authorization"))) {
+				ctx.SetUserValue(endpoint.HasAPIToken{}, true)
+			}
 			return false
 		}
 	}

@@ -165,14 +165,16 @@ func TestPublishAsWithFaye(t *testing.T) {
 		f.send("POST", "/cometd", body, bearer, "Sec-Fetch-Site: same-origin"),
 		f.send("POST", "/cometd", message("/a", `1,"clientId":"gone"`), bearer),
 	} {
-		if !strings.Contains(got.body, string(bayeux.ErrorSessionUnknown)) {
+		if got.status == 200 || !strings.Contains(got.body, string(bayeux.ErrorSessionUnknown)) {
 			t.Errorf("%v", got)
 		}
 	}
 	f.want(f.send("POST", "/cometd", message("/oort/cloud", "1"), bearer), 400, `{"error":"bad_channel"}`)
 	f.want(f.send("POST", "/cometd", message("/a", `1,"user":"ann"`), bearer), 400, `{"error":"bad_request"}`)
-	if got := f.send("POST", "/elsewhere", body, bearer); got.status != 404 {
-		t.Errorf("%v", got)
+	for _, path := range []string{"/elsewhere", "/cometd/%2e%2e/elsewhere"} {
+		if got := f.send("POST", path, body, bearer); got.status != 404 {
+			t.Errorf("%v", got)
+		}
 	}
 	f.received(id)
 }
@@ -209,8 +211,9 @@ func TestUserAsANumber(t *testing.T) {
 
 func TestBodyWithAByteOrderMark(t *testing.T) {
 	t.Parallel()
-	f := start(t)
-	f.want(f.call("POST", "publish", "\ufeff"+list(message("/a", "1"))), 200, `{"results":[{}]}`)
+	if all, isList, f := parsePublish([]byte("\ufeff" + list(message("/a", "1")))); f != nil || !isList || len(all) != 1 {
+		t.Errorf("%v, %v, %v", all, isList, f)
+	}
 }
 
 func TestBadJSONIsRefusedWithItsPlace(t *testing.T) {

@@ -10,6 +10,10 @@ import (
 // FetchSite is a header that browsers send even without Origin. Node's fetch sends Sec-Fetch-Mode, but not this one.
 const FetchSite = "Sec-Fetch-Site"
 
+// HasAPIToken is the key of a user value with which the API marks a request that has its token, and that it leaves to the
+// comet. That is a backend's, even with a clientId or an Origin.
+type HasAPIToken struct{}
+
 // IsFromBrowser reports whether a web page has made a request.
 func IsFromBrowser(h *fasthttp.RequestHeader) bool {
 	return len(h.Peek(fasthttp.HeaderOrigin))+len(h.Peek(FetchSite)) > 0
