@@ -3,6 +3,7 @@ package balancer
 import (
 	"net/http"
 	"testing"
+	"time"
 
 	"github.com/fasthttp/websocket"
 )
@@ -28,6 +29,7 @@ func TestRebalancingStopsWhenWebSocketsAreDenied(t *testing.T) {
 				conn := b.dial("/cometd", b.pinOf(a))
 				tellSocket(t, conn, "2", "/meta/connect", askSocket(t, conn, "1", "/meta/handshake", "").ClientID)
 				go func() {
+					conn.SetReadDeadline(time.Time{})
 					if _, _, err := conn.ReadMessage(); err == nil {
 						conn.WriteMessage(websocket.TextMessage, []byte(handshake))
 					}
@@ -64,4 +66,19 @@ func TestDenialOnANewWebSocketIsRead(t *testing.T) {
 	askSocket(t, conn, "3", "/meta/connect", "old")
 	conn.WriteMessage(websocket.TextMessage, []byte(denyHandshake)) // its echo is the denial
 	b.until("the denial is counted", func() bool { return b.progress(a).Denied == 1 })
+}
+
+// Nobody arrives, so each second only a few more go than in the one before.
+func TestDrainPacesWebSockets(t *testing.T) {
+	a := newBayeuxComet(t, "a")
+	b := lopsidedFleet(t, a, newBayeuxComet(t, "c"))
+	for range 60 {
+		conn := b.dial("/cometd", b.pinOf(a))
+		tellSocket(t, conn, "2", "/meta/connect", askSocket(t, conn, "1", "/meta/handshake", "").ClientID)
+	}
+	b.drain(a)
+	b.until("all have moved", func() bool { return b.progress(a).Tunnels == 60 })
+	if took := time.Since(b.progress(a).Began); took < 2*time.Second {
+		t.Errorf("all went within %v", took)
+	}
 }

@@ -102,7 +102,7 @@ func TestRebalanceMovesPolls(t *testing.T) {
 			if len(id) == 1 {
 				s.queue(id, "hello")
 			}
-			got := b.post(connect("1", id), cookies[i])
+			got := b.post(connect("1", id), cookies[i]+"; sid=1")
 			if len(id) == 1 && !strings.Contains(got.body, "hello") {
 				t.Fatalf("%s got %s", id, got.body)
 			}
@@ -112,6 +112,9 @@ func TestRebalanceMovesPolls(t *testing.T) {
 			set, err := http.ParseSetCookie(got.header.Get("Set-Cookie"))
 			if err != nil || "Cookie: BAYEUX_BROWSER="+set.Value != b.browserOn(c, browsers[i]) || browsers[i] == 0 {
 				t.Fatalf("%s was moved with the cookie %v, %v", id, set, err)
+			}
+			if !strings.HasPrefix(cookieIn(got.header, "HALLEY_SERVER"), string(b.comet(a).NameTag)) {
+				t.Errorf("nothing leads to the login any more: %v", got.header)
 			}
 			ids[i] = b.post(handshake, cookies[i]).one(t).ClientID // with the old cookie, as from a client that is slow to store it
 			cookies[i] = b.browserOn(c, browsers[i])

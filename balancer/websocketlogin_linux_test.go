@@ -23,11 +23,12 @@ func TestRepeatedUpgradeTellsItsAge(t *testing.T) {
 		})
 	}
 	s.passes(handshake)
+	time.Sleep(20 * time.Millisecond) // gives the upgrade an age
 	s.comet.Close()
 	s.nextComet()
 	s.hears(s.comet, clientFrame(handshake))
-	if _, err := strconv.ParseUint(<-ages, 10, 20); err != nil {
-		t.Errorf("before any session: %v", err)
+	if ms, err := strconv.ParseUint(<-ages, 10, 20); err != nil || ms < 20 {
+		t.Errorf("before any session: %d ms, %v", ms, err)
 	}
 	s.comet.Write(wsframe.TextFrame(false, []byte(`[{"id":"1","channel":"/meta/handshake","successful":true,"clientId":"x"}]`)))
 	s.gets("1")

@@ -126,7 +126,7 @@ func TestWriteTimeoutIsThatOfWriting(t *testing.T) {
 	}
 	pause()
 	body := strings.ReplaceAll(`[{"channel":"/meta/subscribe","clientId":"%","subscription":"/c"}]`, "%", id)
-	fmt.Fprintf(conn, "POST /cometd HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: %d\r\n\r\n", len(body))
+	fmt.Fprintf(conn, "POST /cometd HTTP/1.1\r\nHost: x\r\nExpect: 100-Continue\r\nContent-Length: %d\r\n\r\n", len(body))
 	if line, err := r.ReadString('\n'); err != nil || !strings.Contains(line, "100") {
 		t.Fatalf("continue? %q %v", line, err)
 	}

@@ -63,7 +63,7 @@ func (a *application) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	a.mu.Lock()
 	a.asked = append(a.asked, question.Type+" "+string(question.Data))
-	answer, delay := &http.Response{StatusCode: a.status, Body: io.NopCloser(strings.NewReader(a.body))}, a.delay
+	answer, delay := &http.Response{StatusCode: a.status, Header: http.Header{"Content-Type": {"text/html"}}, Body: io.NopCloser(strings.NewReader(a.body))}, a.delay
 	if status := a.broken; status != 0 && strings.Contains(string(question.Data), "/broken") {
 		answer.StatusCode = status
 	}

@@ -124,6 +124,13 @@ func TestLoginsEndApartAndInTime(t *testing.T) {
 		if left := a.node.Server().Sessions(); halfway < 10 || halfway > 90 || left != 0 {
 			a.t.Errorf("%d sessions after 4.5 s, %d after 5 s", halfway, left)
 		}
+		socket := a.dial()
+		time.Sleep(3 * time.Second)
+		socket.say(hello, succeeded)
+		time.Sleep(2100 * time.Millisecond)
+		if a.node.Server().Sessions() != 0 {
+			a.t.Error("the time does not count from the upgrade")
+		}
 	})
 }
 

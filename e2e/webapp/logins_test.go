@@ -102,10 +102,13 @@ func (s *site) testDrain(t *testing.T, guard peer.Guard) {
 	}
 
 	check = users.At("java-2").Watch(anyDisturbance...)
-	report, _ := runDrain(t, b, "--wait", s.servers[0].Options.Listen)
-	if want := fmt.Sprint(", denied: ", len(kept)); !strings.Contains(report, want) {
-		t.Errorf("the drain does not say %q:\n%s", want, report)
-	}
+	proc.Until(t, proc.Patience, "the drain reports all denials", func() error { // a slow browser may come after its end
+		report, _ := runDrain(t, b, "--wait", s.servers[0].Options.Listen)
+		if !strings.Contains(report, fmt.Sprint(", denied: ", len(kept))) {
+			return fmt.Errorf("it says %s", report)
+		}
+		return nil
+	})
 	check()
 }
 

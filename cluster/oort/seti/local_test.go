@@ -1,10 +1,12 @@
 package seti_test
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/cluster/oort/seti"
@@ -67,6 +69,10 @@ func (p namingPolicy) CanHandshake(s *comet.Session, m *comet.Message) comet.Dec
 	if user := m.ExtField("user").Text(); p.users.Associate(user, s) != nil || user == "eve" {
 		return comet.Deny("")
 	}
+	if m.ExtField("user").Text() == "cy" { // logs out meanwhile
+		time.Sleep(time.Millisecond)
+		p.users.Disconnect(context.Background(), "cy", true)
+	}
 	return comet.Allow()
 }
 
@@ -75,6 +81,7 @@ func TestAssociateDuringTheHandshake(t *testing.T) {
 	server, s := newAlone(t)
 	server.SetPolicy(namingPolicy{users: s})
 	must(t, server.NewLocalSession().Handshake(`{"user":"ann"}`))
+	_ = server.NewLocalSession().Handshake(`{"user":"cy"}`)
 	if server.NewLocalSession().Handshake(`{"user":"eve"}`) == nil || !slices.Equal(s.Users(), []string{"ann"}) {
 		t.Errorf("users: %v", s.Users())
 	}
