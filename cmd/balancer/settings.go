@@ -51,7 +51,7 @@ func declareServe(s *cli.Settings) *settings {
 	b := &set.balancer
 
 	declareDiscovery(s, b)
-	cli.Enum(s, &b.Place, "place", []balancer.Place{balancer.PlaceAuto, balancer.PlaceLoad, balancer.PlaceIP}, "How to choose the comet of a new session. auto: handshakes over HTTP go to the less loaded of two random comets, except Faye's, which go by client address. WebSockets without a cookie go by load only if all comets gossip or --learn-sessions is set. load: like auto, without the exception for Faye. ip: always by client address.")
+	cli.Enum(s, &b.Place, "place", []balancer.Place{balancer.PlaceAuto, balancer.PlaceLoad, balancer.PlaceIP}, "How to choose the comet of a new session or a browser's first page, unless a login decides. auto: handshakes over HTTP go to the less loaded of two random comets, except Faye's, which go by client address. WebSockets without a cookie go by load only if all comets gossip or --learn-sessions is set. load: like auto, but also by load for Faye, and for handshakes with only the application's cookies. ip: always by client address.")
 	s.Words(&set.keys, "keys", "KEY", []string{keyClientID, keyCookie, keyIP}, "What ties a client to its comet, any of client-id, cookie, ip.")
 
 	s.List(&b.TrustedProxies, "trusted-proxies", "CIDR", "Networks of proxies whose X-Forwarded-*, Forwarded and PROXY protocol headers are trusted.")
