@@ -1,6 +1,7 @@
 package balancer
 
 import (
+	"strconv"
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
@@ -45,6 +46,7 @@ func (a *attempt) run() (verdict, *upstream.Failure) {
 			}
 		}
 		a.b.fleet.Observe(a.Comet, faultOf(fail.Stage, a.rq.Kind, fail.Reused), &a.rq.RoutingKeys)
+		a.rq.waits.late = true
 		v := a.judge(fail, began)
 		if v != again {
 			end()
@@ -107,8 +109,20 @@ func (a *attempt) prepare(kept *upstream.Conn) {
 	} else {
 		a.b.takeTurn(a.rq, a.Decision)
 	}
+	a.writeHead()
+}
+
+func (a *attempt) writeHead() {
 	out := &a.rq.out
 	out.Head = a.rq.from.AppendTo(out.Head[:0], a.Comet.Addr, a.rq.conf.Cookie.Name, a.RequestCookie)
+}
+
+// addAge tells the comet how old the cookies of a late handshake or upgrade are: their user may have logged out since.
+func (a *attempt) addAge() {
+	if rq := a.rq; rq.waits.late && rq.Kind == fleet.KindBayeux && (rq.Handshake || rq.Upgrade) {
+		rq.from.Age = strconv.AppendInt(nil, time.Since(rq.waits.arrived).Milliseconds(), 10)
+		a.writeHead()
+	}
 }
 
 // send sends the request once and waits for the answer to begin. If an event loop has already sent it,
@@ -126,6 +140,7 @@ func (a *attempt) send(fresh bool) (began time.Time, w *upstream.Conn, fail *ups
 	if out.Held && a.b.isStopping() && rq.onlyConnects() {
 		return began, nil, &upstream.Failure{Stage: upstream.Released, Err: upstream.ErrWoken}
 	}
+	a.addAge()
 	waited := a.b.beginWait(a.Comet, out.Held)
 	w, fail = backendOf(a.Comet).up.RoundTrip(out, fresh, rq.conf.Limits.DialTimeout, a.pointless)
 	waited()

@@ -72,6 +72,7 @@ func (b *Balancer) enter(rq *request, d fleet.Decision) (permit, *upstream.Failu
 	if !ok {
 		return ended(queueFull, upstream.QueueFull, errAtLimit)
 	}
+	rq.waits.late = true
 	s, how := b.wait(rq, c, t)
 	to.counts.queued.Observe(time.Since(t.since).Seconds())
 	switch how {

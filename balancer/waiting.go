@@ -40,6 +40,7 @@ type waiting struct {
 	inTurn   bool // it is waiting for its turn under that limit
 	counted  bool // already counted for requests-per-ip
 	delayed  bool // already delayed for polling a lost session again
+	late     bool // it has waited, or was sent before
 	over     bool // it is to wait no longer: the balancer stops, or needs the connection
 }
 
@@ -130,6 +131,7 @@ func (b *Balancer) await(rq *request, until time.Time, seen *fleet.Snapshot) wok
 	if left <= 0 || rq.waits.over || b.isStopping() {
 		return wokenDue
 	}
+	rq.waits.late = true
 	if rq.park(until, seen) {
 		rq.woken = wokenParked
 		return wokenParked

@@ -115,7 +115,7 @@ func (b *Balancer) joins(rq *request, o *tunnelOwner, head []byte) *webSocket {
 	s := rq.waits.socket
 	if s == nil {
 		c := clientOf(rq.ctx.Conn())
-		s = &webSocket{b: b, upgrade: string(upgradeOf(&rq.ctx.Request.Header)), terms: termsOf(head), opened: time.Now().Add(-rq.rec.waited).UnixMilli(), from: c.from}
+		s = &webSocket{b: b, upgrade: string(upgradeOf(&rq.ctx.Request.Header)), terms: termsOf(head), opened: rq.waits.arrived.UnixMilli(), from: c.from}
 		if c.over != nil {
 			s.over = c.over.clientTLS
 		}

@@ -3,6 +3,7 @@ package balancer
 import (
 	"net/http"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -17,7 +18,7 @@ func TestRepeatedUpgradeTellsItsAge(t *testing.T) {
 	for _, c := range []*fakeComet{s.first, s.second} {
 		c.serve(func(w http.ResponseWriter, r *http.Request) {
 			if r.Header.Get("Upgrade") != "" {
-				ages <- r.Header.Get(endpoint.UpgradeAge)
+				ages <- r.Header.Get(endpoint.RequestAge)
 			}
 			rawSocket(s.upgrades)(w, r)
 		})
@@ -34,7 +35,7 @@ func TestRepeatedUpgradeTellsItsAge(t *testing.T) {
 	s.gets("1")
 	s.losesComet()
 	s.moves()
-	if age := <-ages; age != endpoint.UpgradeUsed {
+	if age := <-ages; !strings.HasSuffix(age, ", "+endpoint.UpgradeUsed) {
 		t.Errorf("after a session: %q", age)
 	}
 }

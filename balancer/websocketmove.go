@@ -182,11 +182,11 @@ func (s *webSocket) answer(messages []bayeux.Message) []byte {
 // handoff repeats the upgrade request, followed by the first frames for the next comet. That is told how old the request
 // is, since the browser may no longer have its cookies.
 func (s *webSocket) handoff(unread []byte) *handoff {
-	age := endpoint.UpgradeUsed
-	if !s.used {
-		age = strconv.FormatInt(time.Now().UnixMilli()-s.opened, 10)
+	age := strconv.FormatInt(time.Now().UnixMilli()-s.opened, 10)
+	if s.used {
+		age += ", " + endpoint.UpgradeUsed
 	}
-	front := slices.Concat([]byte(s.upgrade+endpoint.UpgradeAge+": "+age+"\r\n\r\n"), s.first, unread)
+	front := slices.Concat([]byte(s.upgrade+endpoint.RequestAge+": "+age+"\r\n\r\n"), s.first, unread)
 	s.first = nil
 	return &handoff{front: front, waited: &parked{waiting: waiting{arrived: time.Now(), socket: s}}}
 }

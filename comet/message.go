@@ -131,6 +131,7 @@ type requestInfo struct {
 	remote  net.Addr
 	headers []header
 	http    *http.Request // nil with fasthttp
+	age     requestAge
 
 	originChecked bool
 }
@@ -142,7 +143,7 @@ func (s *Server) requestInfoOf(ctx *fasthttp.RequestCtx) *requestInfo {
 	if !s.hasCallbacks() {
 		return nil
 	}
-	r := &requestInfo{remote: ctx.RemoteAddr()}
+	r := &requestInfo{remote: ctx.RemoteAddr(), age: readAge(&ctx.Request.Header)}
 	secure := ctx.IsTLS()
 	if c := httpConnOf(ctx); c != nil {
 		r.http = c.request.WithContext(context.WithoutCancel(c.request.Context()))

@@ -41,12 +41,12 @@ func (f *Failure) Error() string { return fmt.Sprint("the call failed: ", f.Data
 // which makes them fail at the client. f is not called for messages whose From is nil, such as those that the program
 // publishes without a session. The error for an invalid target wraps [bayeux.ErrChannel].
 func (s *Server) HandleCall(target string, f Call) (remove func(), err error) {
-	return s.AdmitCalls(target, func(*Message) Call { return f })
+	return s.AdmitCalls(target, func(*Message) (Call, bayeux.Error) { return f, "" })
 }
 
 // AdmitCalls is [Server.HandleCall] for calls with limits of their own. admit runs before the caller gets its reply, and
-// must not block. The call that it returns is always run. If it returns nil, the caller gets 503::too_many_calls.
-func (s *Server) AdmitCalls(target string, admit func(*Message) Call) (remove func(), err error) {
+// must not block. The call that it returns is always run. If that is nil, the caller gets the error.
+func (s *Server) AdmitCalls(target string, admit func(*Message) (Call, bayeux.Error)) (remove func(), err error) {
 	return s.handle("call", "/service/"+strings.TrimPrefix(target, "/"), func(m *Message) bayeux.Error {
 		if m.From == nil {
 			return ""
@@ -56,7 +56,7 @@ func (s *Server) AdmitCalls(target string, admit func(*Message) Call) (remove fu
 }
 
 // call starts a call, or says why not.
-func (s *Server) call(m *Message, admit func(*Message) Call) bayeux.Error {
+func (s *Server) call(m *Message, admit func(*Message) (Call, bayeux.Error)) bayeux.Error {
 	if !s.calls.enter() {
 		return bayeux.ErrorTooManyCalls
 	}
@@ -76,7 +76,7 @@ func (s *Server) call(m *Message, admit func(*Message) Call) bayeux.Error {
 	var f Call
 	bad := session.beginCall(running)
 	if bad == "" {
-		s.callSafely("a remote call", func() { f = admit(m) })
+		s.callSafely("a remote call", func() { f, bad = admit(m) })
 	}
 	if f == nil {
 		end()

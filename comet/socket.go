@@ -51,7 +51,6 @@ type socket struct {
 	// owned by the reader, which is one goroutine at a time
 	in         wsframe.Decoder
 	intact     time.Time // when the connection was last found not to be reset
-	upgraded   time.Time // see upgradeTime
 	used       bool      // it has served a session, so what its upgrade says may be out of date
 	moving     bool      // see moveOut
 	handshakes int       // how many have come, up to freeHandshakes

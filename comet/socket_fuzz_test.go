@@ -71,7 +71,7 @@ func FuzzSocket(f *testing.F) {
 				all, _ := io.ReadAll(client)
 				heard <- all
 			}()
-			s.serveSocket(conn, true, false, true, nil, nil, time.Now())
+			s.serveSocket(conn, true, false, true, nil, nil)
 			deflate, piece := shape&1 != 0, 1+int(shape>>1)*int(shape>>1)
 			send := func(p []byte) {
 				for part := range slices.Chunk(p, piece) {

@@ -34,9 +34,9 @@ func (x *exchange) subscribe(m *bayeux.Message, reply bayeux.Reply) bayeux.Reply
 	if bad != "" {
 		return reply.Fail(bad)
 	}
-	x.prepareSubscribes(m)
 	p := x.positionsOf(m)
-	for _, name := range names {
+	for i, name := range names {
+		x.prepareSubscribe(m, names, i)
 		if bad := x.subscribeOne(m, name, p); bad != "" {
 			return reply.Fail(bad)
 		}

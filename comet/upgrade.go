@@ -50,9 +50,9 @@ func (s *Server) upgrade(ctx *fasthttp.RequestCtx, mayBePeer bool) {
 	if protocol != "" {
 		to.Set(wsframe.HeaderProtocol, protocol)
 	}
-	request, forwarded, ownsConn, sent := s.requestInfoOf(ctx), s.forwardedOf(ctx), s.ownsConn(ctx), upgradeTime(from)
+	request, forwarded, ownsConn := s.requestInfoOf(ctx), s.forwardedOf(ctx), s.ownsConn(ctx)
 	serve := func(conn net.Conn) {
-		s.serveSocket(conn, extension != "", mayBePeer, ownsConn, request, forwarded, sent)
+		s.serveSocket(conn, extension != "", mayBePeer, ownsConn, request, forwarded)
 	}
 	if c := httpConnOf(ctx); c != nil {
 		c.upgraded = serve

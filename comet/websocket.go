@@ -29,7 +29,7 @@ func (s *Server) ownsConn(ctx *fasthttp.RequestCtx) bool {
 
 // serveSocket serves an upgraded connection as a socket. It returns at once if ownsConn is set, and
 // otherwise blocks until the socket has closed.
-func (s *Server) serveSocket(conn net.Conn, deflate, mayBePeer, ownsConn bool, from *requestInfo, forwarded *forwardedAddr, upgraded time.Time) {
+func (s *Server) serveSocket(conn net.Conn, deflate, mayBePeer, ownsConn bool, from *requestInfo, forwarded *forwardedAddr) {
 	first := buffered(conn, conn.SetReadDeadline)
 	for {
 		wrapped, ok := conn.(interface{ UnsafeConn() net.Conn })
@@ -39,7 +39,7 @@ func (s *Server) serveSocket(conn net.Conn, deflate, mayBePeer, ownsConn bool, f
 		conn = wrapped.UnsafeConn()
 	}
 	k := newSocket(s, conn, deflate, mayBePeer)
-	k.request, k.forwarded, k.upgraded = from, forwarded, upgraded
+	k.request, k.forwarded = from, forwarded
 	if !s.sessions.addSocket(k) {
 		conn.SetWriteDeadline(time.Now().Add(closeGrace))
 		_, _ = conn.Write(wsframe.CloseReason(wsframe.GoingAway, "leaving"))

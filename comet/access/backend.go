@@ -30,7 +30,8 @@ const deniedBlocked Denial = "blocked"
 // identifyByCookie asks the backend about the cookie of a handshake.
 func (p *Policy) identifyByCookie(m *comet.Message) (identity, Denial) {
 	sent, current := m.HeadersSent()
-	switch login := p.cfg.Backend.LoginOf(m); {
+	login := p.cfg.Backend.LoginOf(m)
+	switch {
 	case login.Header == "":
 		return identity{}, DeniedMissing
 	case !m.OriginChecked():
@@ -44,6 +45,8 @@ func (p *Policy) identifyByCookie(m *comet.Message) (identity, Denial) {
 	}
 	who, err := p.cfg.Backend.Identify(m)
 	switch {
+	case errors.Is(err, backend.ErrRefused) && login.Cookie == "": // the backend may read nothing else
+		return identity{}, DeniedMissing
 	case errors.Is(err, backend.ErrRefused):
 		return identity{}, DeniedCookie
 	case errors.Is(err, backend.ErrBlocked):
@@ -58,7 +61,12 @@ func (p *Policy) identifyByCookie(m *comet.Message) (identity, Denial) {
 		return identity{}, DeniedMalformed
 	}
 	claims["sub"], claims[p.userClaim()] = who.User, who.User
-	return identity{claims: claims, ends: sent.Add(who.Lifetime - rand.N(who.Lifetime/lifetimeSpread)), byCookie: true}, ""
+	ends := sent.Add(who.Lifetime - rand.N(who.Lifetime/lifetimeSpread))
+	if !ends.After(time.Now()) {
+		p.logEndedLogin(claims, who.Lifetime, time.Since(sent))
+		return identity{}, DeniedUnavailable
+	}
+	return identity{claims: claims, ends: ends, byCookie: true}, ""
 }
 
 func (p *Policy) userClaim() string { return cmp.Or(p.cfg.UserClaim, "sub") }

@@ -48,8 +48,8 @@
 // create. Without a clear answer, the reason in the error is backend_unavailable, and
 //
 //	a handshake   is advised to come again in 2 to 5 s, after [backend.ErrBlocked] in 9 to 12 s
-//	a subscribe   is asked about until there is one, which ends its session with advice handshake; Faye's client is
-//	              told that it has succeeded. After [backend.ErrNotFound] it only fails
+//	a subscribe   is asked about until there is one; a yes ends its session with advice handshake; Faye's client is
+//	              told that it has succeeded. [backend.ErrNotFound] is final after five minutes
 //	a publish     only fails
 //
 // # Files

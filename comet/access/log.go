@@ -2,6 +2,7 @@ package access
 
 import (
 	"strings"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -16,6 +17,12 @@ const maxLogged = 200
 func (p *Policy) logRefusedHandshake(s *comet.Session, m *comet.Message, claims Claims, why Denial) {
 	p.refusals.Log(p.log, zap.WarnLevel, "a handshake is refused; others in the same second are only counted",
 		zap.String("reason", string(why)), p.userField(claims), zap.Stringer("client", s.ClientAddr()), zap.Stringer("remote", m.RemoteAddr()))
+}
+
+// logEndedLogin takes the place of the line about the refused handshake, whose limit it shares.
+func (p *Policy) logEndedLogin(claims Claims, lifetime, age time.Duration) {
+	p.refusals.Log(p.log, zap.WarnLevel, "a login is over when the backend's answer comes; give a longer expires_in",
+		p.userField(claims), zap.Duration("expires_in", lifetime), zap.Duration("age", age))
 }
 
 // logRefusedOperation has a limit of its own, so that strangers' handshakes do not hide what users are refused.

@@ -1,22 +1,24 @@
 package access
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/backend"
 )
 
 // No client repeats a subscribe that has failed, but all subscribe again in a new session. So a subscribe without a
-// clear answer is postponed: its session ends as soon as the backend has one.
+// clear answer is postponed: its session ends as soon as the backend allows it.
 
 // Names of session attributes.
 const (
 	attributeFaye      = "halley.access.faye"      // true if the client is Faye's
-	attributePostponed = "halley.access.postponed" // the channels of its postponed subscribes, a []string
+	attributePostponed = "halley.access.postponed" // its *postponements
 )
 
 const (
@@ -24,10 +26,25 @@ const (
 	maxPostponed = 16
 	// longPause is the pause between such questions beyond which it no longer doubles.
 	longPause = 8 * time.Second
+	// notFoundTime is how long "not found" may come from a deployment rather than a deleted record.
+	notFoundTime = 5 * time.Minute
 )
 
 // postponed is the key that marks such a subscribe.
 type postponed struct{}
+
+// postponements are the postponed subscribes of a session. They are guarded by Policy.postponing.
+type postponements struct {
+	waiting  []postponement // the next to be asked about comes first
+	overflow bool           // there were more, which only a new session brings back
+	retrying bool           // a timer or a question is under way
+}
+
+type postponement struct {
+	channel string // what the backend is asked about
+	name    string // what the client would unsubscribe from
+	since   time.Time
+}
 
 // PrepareSubscribes implements [comet.BatchPolicy]: it asks the backend about several channels at a time.
 func (p *Policy) PrepareSubscribes(s *comet.Session, channels []string, m *comet.Message) any {
@@ -45,54 +62,105 @@ func (p *Policy) askSubscribe(s *comet.Session, user, channel string, m *comet.M
 	if !asked {
 		err = p.cfg.Backend.MaySubscribe(m, user, channel)
 	}
-	if !isFinal(err) {
+	if err != nil && !errors.Is(err, backend.ErrRefused) {
 		m.SetValue(postponed{}, true)
-		p.postpone(s, channel)
+		name := bayeux.CleanChannel(cmp.Or(m.Subscription.Text(), channel)) // differs for a derived channel
+		p.postpone(s, postponement{strings.Clone(channel), strings.Clone(name), time.Now()})
 	}
 	return err
 }
 
-// isFinal reports whether asking again would be of no use.
-func isFinal(answer error) bool {
-	return answer == nil || errors.Is(answer, backend.ErrRefused) || errors.Is(answer, backend.ErrNotFound)
-}
-
-func (p *Policy) postpone(s *comet.Session, channel string) {
+func (p *Policy) postpone(s *comet.Session, one postponement) {
 	p.postponing.Lock()
 	defer p.postponing.Unlock()
-	channels, _ := s.Attribute(attributePostponed).([]string)
-	if len(channels) < maxPostponed && !slices.Contains(channels, channel) {
-		s.SetAttribute(attributePostponed, append(channels, strings.Clone(channel)))
+	all, _ := s.Attribute(attributePostponed).(*postponements)
+	if all == nil {
+		all = new(postponements)
+		s.SetAttribute(attributePostponed, all)
+		p.watchReplies(s, all)
 	}
-	if len(channels) > 0 {
-		return
+	switch {
+	case slices.ContainsFunc(all.waiting, func(other postponement) bool { return other.name == one.name }):
+	case len(all.waiting) < maxPostponed:
+		all.waiting = append(all.waiting, one)
+	default:
+		all.overflow = true
 	}
-	p.retrySubscribes(s, 0, retryPause())
-	if s.Attribute(attributeFaye) == nil {
-		return
+	if !all.retrying {
+		all.retrying = true
+		p.retrySubscribes(s, all, retryPause())
 	}
-	// Faye's client would forget the channel, so it is told that it has subscribed.
+}
+
+// watchReplies forgets what a client unsubscribes from. Faye's client would forget a postponed channel by itself, so it is
+// told that it has subscribed.
+func (p *Policy) watchReplies(s *comet.Session, all *postponements) {
+	faye := s.Attribute(attributeFaye) != nil
 	s.AddExtension(comet.Extension{Reply: func(m *comet.Message) bool {
-		if m.Value(postponed{}) != nil {
+		switch {
+		case m.Channel == bayeux.MetaUnsubscribe:
+			names, _ := m.Subscription.Strings()
+			for _, name := range names {
+				p.forgetSubscribe(all, bayeux.CleanChannel(name))
+			}
+		case faye && m.Value(postponed{}) != nil:
 			m.Reply.Successful, m.Reply.Error = true, ""
 		}
 		return true
 	}})
 }
 
-// retrySubscribes asks about the postponed channels in turn, and ends the session at the first final answer. Until
-// then its other channels go on, and so do the messages to its user.
-func (p *Policy) retrySubscribes(s *comet.Session, turn int, pause time.Duration) {
+// forgetSubscribe reports whether the subscribe was still postponed.
+func (p *Policy) forgetSubscribe(all *postponements, name string) bool {
+	p.postponing.Lock()
+	defer p.postponing.Unlock()
+	before := len(all.waiting)
+	all.waiting = slices.DeleteFunc(all.waiting, func(one postponement) bool { return one.name == name })
+	return len(all.waiting) < before
+}
+
+// takeTurn returns the subscribe to ask about next. If it returns nil, the retries are over.
+func (p *Policy) takeTurn(all *postponements) (next *postponement, overflow bool) {
+	p.postponing.Lock()
+	defer p.postponing.Unlock()
+	all.retrying = len(all.waiting) > 0
+	if all.retrying {
+		next = new(all.waiting[0])
+		all.waiting = append(all.waiting[1:], *next)
+	}
+	return next, all.overflow
+}
+
+// retrySubscribes asks about the postponed channels in turn, until a new session is of use. Meanwhile the session's other
+// channels go on, and so do the messages to its user.
+func (p *Policy) retrySubscribes(s *comet.Session, all *postponements, pause time.Duration) {
 	p.retries.start(s, pause, func() {
-		channels, _ := s.Attribute(attributePostponed).([]string)
-		answer := p.cfg.Backend.RetrySubscribe(s, ClaimsOf(s).Text(p.userClaim()), channels[turn%len(channels)])
+		next, renew := p.takeTurn(all)
+		if next != nil {
+			renew = p.retrySubscribe(s, all, next)
+		}
 		switch {
-		case isFinal(answer):
+		case renew:
 			s.Expire()
+		case next == nil:
 		case pause < longPause:
-			p.retrySubscribes(s, turn+1, 2*pause)
+			p.retrySubscribes(s, all, 2*pause)
 		default:
-			p.retrySubscribes(s, turn+1, pause)
+			p.retrySubscribes(s, all, pause)
 		}
 	})
+}
+
+// retrySubscribe reports whether the client needs a new session: to subscribe, or for Faye's to learn of a refusal.
+func (p *Policy) retrySubscribe(s *comet.Session, all *postponements, one *postponement) bool {
+	answer := p.cfg.Backend.RetrySubscribe(s, ClaimsOf(s).Text(p.userClaim()), one.channel)
+	switch {
+	case answer == nil:
+		return p.forgetSubscribe(all, one.name)
+	case errors.Is(answer, backend.ErrRefused):
+		return p.forgetSubscribe(all, one.name) && s.Attribute(attributeFaye) != nil
+	case errors.Is(answer, backend.ErrNotFound) && time.Since(one.since) > notFoundTime:
+		p.forgetSubscribe(all, one.name)
+	}
+	return false
 }

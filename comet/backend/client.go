@@ -46,7 +46,7 @@ const Unavailable = "backend_unavailable"
 // ErrRefused is the backend's clear no. After any other error, it may be asked again later.
 var ErrRefused = errors.New("refused")
 
-// ErrNotFound is status 404 or 410 for a permission, as frameworks give it for a deleted record.
+// ErrNotFound is status 404 or 410 for a permission, as frameworks give it for a deleted record, and proxies during a deployment.
 var ErrNotFound = errors.New("not found")
 
 // ErrBlocked is an HTML page with status 403 for a handshake.
@@ -117,7 +117,7 @@ func (c *Client) Cookie() string {
 
 // Identify asks whose cookie the handshake m has. The caller must have seen to [comet.Message.OriginChecked].
 func (c *Client) Identify(m *comet.Message) (Identity, error) {
-	return ask(c.life, c, question{c.handshakes, addressParty(m.From), "handshake", c.LoginOf(m), false}, readIdentity)
+	return ask(c.life, c, question{c.handshakes, sender{party: addressParty(m.From)}, "handshake", c.LoginOf(m), false}, readIdentity)
 }
 
 // MaySubscribe asks whether the sender of m may subscribe to a channel or pattern; nil means yes. An empty user is none.
@@ -169,7 +169,7 @@ func (c *Client) MaySubscribeAll(m *comet.Message, user string, channels []strin
 // RetrySubscribe repeats the question of [Client.MaySubscribe] when no client waits for the answer.
 func (c *Client) RetrySubscribe(s *comet.Session, user, channel string) error {
 	o := operation{User: userName(user), Channel: channel}
-	_, err := ask(c.life, c, question{c.permits, o.party(s), "subscribe", o, false}, readPermission)
+	_, err := ask(c.life, c, question{c.permits, o.senderOf(s), "subscribe", o, false}, readPermission)
 	return err
 }
 
@@ -181,13 +181,13 @@ func (c *Client) MayPublish(m *comet.Message, user, channel string) error {
 func (c *Client) permit(m *comet.Message, kind string, o operation, urgent bool) error {
 	ctx, cancel := context.WithDeadline(c.life, m.Arrived().Add(requestBudget))
 	defer cancel()
-	_, err := ask(ctx, c, question{c.permits, o.party(m.From), kind, o, urgent}, readPermission)
+	_, err := ask(ctx, c, question{c.permits, o.senderOf(m.From), kind, o, urgent}, readPermission)
 	return err
 }
 
 // Install has the backend answer the messages on [Config.Channels]. userOf returns the user of a session, or "".
 func (c *Client) Install(s *comet.Server, userOf func(*comet.Session) string) error {
-	admit := func(m *comet.Message) comet.Call { return c.admitCall(m, userOf(m.From)) }
+	admit := func(m *comet.Message) (comet.Call, bayeux.Error) { return c.admitCall(m, userOf(m.From)) }
 	for _, name := range widest(c.cfg.Channels) {
 		if _, err := s.AdmitCalls(strings.TrimPrefix(name, "/service/"), admit); err != nil {
 			return fmt.Errorf("backend: backend-channels: %w", err)
@@ -196,29 +196,26 @@ func (c *Client) Install(s *comet.Server, userOf func(*comet.Session) string) er
 	return nil
 }
 
-// admitCall returns nil if there is no room for a call. Any other is confirmed to its client, so it waits for its turn
-// until the server's timeout, also if its session ends.
-func (c *Client) admitCall(m *comet.Message, user string) comet.Call {
+// admitCall refuses a call that cannot be sent. Any other is confirmed to its client, so it waits for its turn for as
+// long as the comet runs, also after its session or the server's timeout.
+func (c *Client) admitCall(m *comet.Message, user string) (comet.Call, bayeux.Error) {
 	o := operation{userName(user), bayeux.CleanChannel(m.Channel), m.Data}
-	q := question{c.calls, o.party(m.From), "call", o, true}
-	own, err := q.lane.join(q.party)
+	q := question{c.calls, o.senderOf(m.From), "call", o, true}
+	own, err := q.lane.reserve(q.from)
 	if err != nil {
 		c.record(q, response{}, err)
 		if errors.Is(err, errBusy) {
-			return nil
+			return nil, bayeux.ErrorTooManyCalls
 		}
-		return func(context.Context, *comet.Message) (any, error) { return nil, failureOf(err) }
+		return nil, bayeux.Denied(bayeux.OperationPublish, Unavailable)
 	}
-	return func(session context.Context, _ *comet.Message) (any, error) {
-		deadline, _ := session.Deadline()
-		ctx, cancel := context.WithDeadline(c.life, deadline)
-		defer cancel()
-		result, err := askJoined(ctx, c, q, own, readResult)
+	return func(context.Context, *comet.Message) (any, error) {
+		result, err := askJoined(c.life, c, q, own, readResult)
 		if err != nil {
 			return nil, failureOf(err)
 		}
 		return result, nil
-	}
+	}, ""
 }
 
 // failureOf is what the caller learns of an error. Its cause is for the operator.
@@ -248,12 +245,12 @@ type operation struct {
 	Data    bayeux.RawJSON `json:"data,omitempty"`
 }
 
-// party returns whose share the request takes: more sessions do not give a user or a visitor more.
-func (o operation) party(s *comet.Session) string {
+// senderOf returns whose share the request takes: more sessions do not give a user or a visitor more.
+func (o operation) senderOf(s *comet.Session) sender {
 	if o.User != "" {
-		return "user " + string(o.User)
+		return sender{party: "user " + string(o.User), session: s.ID()}
 	}
-	return addressParty(s)
+	return sender{party: addressParty(s), crowd: true, session: s.ID()}
 }
 
 // addressParty is the party of a client without a user.

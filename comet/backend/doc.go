@@ -20,14 +20,15 @@
 // # Limits
 //
 // Handshakes, permissions and calls each have a lane with 32 requests at a time. A party has 8 of them at most: that is a
-// user, or else a client's address. Up to 2,048 requests are in a lane, 128 of them of
-// one party, and each waits for 2 s at most. The further subscribes of a session pass the other permissions, and wait
-// until 9 s after their request. A call is confirmed only if there is room in its lane, and then waits until the server's
-// CallTimeout. A request that was sent keeps its place until its answer or its own timeout, whatever its client does.
+// user, or for a handshake an address. The visitors at one address are a party with 24. Up to 2,048 requests are in a lane, 16 for
+// each place of a party, and each waits for 2 s at most. The further subscribes of a session pass the other permissions, and wait
+// until 9 s after their request. A call is confirmed only if there is room in its lane, and is then sent however long it
+// waits. A request that was sent keeps its place until its answer or its own timeout, whatever its client does.
 //
 // A party whose request gets no answer, or status 502, 503 or 504, is a suspect for 30 s, or until it gets one. All
 // suspects together count as one party. After five such failures with no answer in between, the lane is down: it sends
-// one request a second for the suspects, until any request is answered. Others are held back only if 100 parties have failed.
+// one request a second for the sessions that have failed, until any request is answered. The subscribes of one session count
+// as one failure. Others are held back only if 100 parties have failed, or 100 sessions of their own party.
 //
 // # Goroutines and locks
 //

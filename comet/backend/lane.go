@@ -13,7 +13,8 @@ const (
 	maxRunning      = 32
 	maxEntered      = 2048 // running or waiting
 	maxPartyRunning = 8
-	maxPartyEntered = 128
+	maxCrowdRunning = 24
+	enteredPerPlace = 16 // of a share
 	maxWait         = 2 * time.Second
 
 	failuresUntilDown = 5
@@ -34,8 +35,8 @@ var (
 // lane bounds one kind of request, so that slow calls keep nobody from logging in, and strangers' handshakes keep no user
 // from subscribing. A request waits for a place in its party's share, and then for one in the lane, each in order of arrival.
 //
-// What a client sends may make the backend hang or fail. So a failure makes its party a suspect, and only suspects are held
-// back, until there are too many of them to blame.
+// What a client sends may make the backend hang or fail. So a failure makes its party a suspect, and only the sessions
+// that have failed are held back, until there are too many of them to blame.
 type lane struct {
 	// fixed after construction
 	timeout   time.Duration
@@ -46,10 +47,22 @@ type lane struct {
 	mu sync.Mutex
 	// guarded by mu
 	entered   int
-	shares    map[string]*share    // by party, while it has requests
-	suspects  map[string]time.Time // when the last request of each has failed
-	failures  int                  // since the last answer
-	nextProbe time.Time            // while down
+	shares    map[string]*share  // by party, while it has requests
+	suspects  map[string]suspect // by party
+	failures  int                // since the last answer
+	nextProbe time.Time          // while down
+}
+
+// sender is who has caused a request.
+type sender struct {
+	party   string // whose share it takes
+	crowd   bool   // the party is all visitors at an address
+	session string // empty for a handshake
+}
+
+type suspect struct {
+	failed   time.Time       // when its last request has
+	sessions map[string]bool // those with a failure, at most maxSuspects
 }
 
 type share struct {
@@ -61,13 +74,13 @@ type share struct {
 func newLane(timeout time.Duration, maxAnswer int) *lane {
 	return &lane{
 		timeout: timeout, maxAnswer: maxAnswer, running: make(chan struct{}, maxRunning), gate: make(chan struct{}, 1),
-		shares: make(map[string]*share), suspects: make(map[string]time.Time),
+		shares: make(map[string]*share), suspects: make(map[string]suspect),
 	}
 }
 
 // enter waits until a request that has joined a share may be sent. Without an error, leave must be called when it is
 // over. An urgent request passes the others, and waits for as long as ctx lets it.
-func (l *lane) enter(ctx context.Context, own *share, party string, urgent bool) (leave func(), err error) {
+func (l *lane) enter(ctx context.Context, own *share, urgent bool) (leave func(), err error) {
 	if ctx.Err() != nil {
 		l.quit(own)
 		return nil, errAbandoned
@@ -102,35 +115,33 @@ func (l *lane) enter(ctx context.Context, own *share, party string, urgent bool)
 		l.quit(own)
 		return nil, err
 	}
-	leave = func() {
+	return func() {
 		<-l.running
 		<-own.running
 		l.quit(own)
-	}
-	if !l.maySend(party) {
-		leave()
-		return nil, errDown
-	}
-	return leave, nil
+	}, nil
 }
 
-// join counts a request, if there is room for it to wait. Without an error, enter must follow.
-func (l *lane) join(party string) (*share, error) {
+// join counts a request, if there is room for it to wait. Without an error, enter or quit must follow.
+func (l *lane) join(from sender) (*share, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	maps.DeleteFunc(l.suspects, func(_ string, failed time.Time) bool { return time.Since(failed) > suspicion })
-	if l.pausesLocked(party) {
+	maps.DeleteFunc(l.suspects, func(_ string, s suspect) bool { return time.Since(s.failed) > suspicion })
+	if l.pausesLocked(from) {
 		return nil, errDown
 	}
+	party, places := from.party, maxPartyRunning
 	if _, is := l.suspects[party]; is {
 		party = allSuspects
+	} else if from.crowd {
+		places = maxCrowdRunning
 	}
 	own := l.shares[party]
 	switch {
-	case l.entered >= maxEntered, own != nil && own.entered >= maxPartyEntered:
+	case l.entered >= maxEntered, own != nil && own.entered >= enteredPerPlace*cap(own.running):
 		return nil, errBusy
 	case own == nil:
-		own = &share{party: party, running: make(chan struct{}, maxPartyRunning)}
+		own = &share{party: party, running: make(chan struct{}, places)}
 		l.shares[party] = own
 	}
 	l.entered++
@@ -147,11 +158,21 @@ func (l *lane) quit(own *share) {
 	}
 }
 
+// reserve is join for a request that will be sent even if the backend goes down while it waits.
+func (l *lane) reserve(from sender) (*share, error) {
+	own, err := l.join(from)
+	if err == nil && !l.maySend(from) {
+		l.quit(own)
+		return nil, errDown
+	}
+	return own, err
+}
+
 // maySend lets one request in each probePause through, of those that are held back.
-func (l *lane) maySend(party string) bool {
+func (l *lane) maySend(from sender) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.pausesLocked(party) {
+	if l.pausesLocked(from) {
 		return false
 	}
 	l.nextProbe = time.Now().Add(probePause)
@@ -160,25 +181,41 @@ func (l *lane) maySend(party string) bool {
 
 func (l *lane) downLocked() bool { return l.failures >= failuresUntilDown }
 
-func (l *lane) pausesLocked(party string) bool {
-	_, suspect := l.suspects[party]
-	tooMany := min(l.failures, len(l.suspects)) >= maxSuspects
-	return l.downLocked() && (suspect || tooMany) && time.Now().Before(l.nextProbe)
+func (l *lane) pausesLocked(from sender) bool {
+	failed := l.suspects[from.party].sessions
+	tooMany := min(l.failures, max(len(l.suspects), len(failed))) >= maxSuspects
+	return l.downLocked() && (failed[from.session] || tooMany) && time.Now().Before(l.nextProbe)
 }
 
 // observe notes the outcome of a request, and reports whether the backend now counts as down, and whether that is new.
-func (l *lane) observe(party string, answered bool) (down, changed bool) {
+func (l *lane) observe(q question, answered bool) (down, changed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	was := l.downLocked()
 	if answered {
 		l.failures = 0
-		delete(l.suspects, party)
+		delete(l.suspects, q.from.party)
 	} else {
-		l.failures++
-		if len(l.suspects) < maxSuspects {
-			l.suspects[party] = time.Now()
-		}
+		l.noteFailureLocked(q)
 	}
 	return l.downLocked(), l.downLocked() != was
+}
+
+// noteFailureLocked counts a session's subscribes once. It repeats them in the same order in each new session, so a few
+// broken channels would always keep it from the others.
+func (l *lane) noteFailureLocked(q question) {
+	sessions := l.suspects[q.from.party].sessions
+	if q.kind != "subscribe" || !sessions[q.from.session] {
+		l.failures++
+	}
+	if sessions == nil {
+		if len(l.suspects) >= maxSuspects {
+			return
+		}
+		sessions = make(map[string]bool)
+	}
+	if len(sessions) < maxSuspects {
+		sessions[q.from.session] = true
+	}
+	l.suspects[q.from.party] = suspect{time.Now(), sessions}
 }

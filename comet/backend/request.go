@@ -22,10 +22,10 @@ import (
 
 // question is one request to the backend.
 type question struct {
-	lane  *lane
-	party string
-	kind  string // the type in the body
-	data  any
+	lane *lane
+	from sender
+	kind string // the type in the body
+	data any
 	// urgent is for one whose failure costs much; see lane.enter.
 	urgent bool
 }
@@ -46,7 +46,7 @@ func (r *response) isPage() bool {
 
 // ask sends a question when its lane lets it, and has read interpret the answer.
 func ask[T any](ctx context.Context, c *Client, q question, read func(status int, body []byte) (T, error)) (result T, err error) {
-	own, err := q.lane.join(q.party)
+	own, err := q.lane.join(q.from)
 	if err != nil {
 		c.record(q, response{}, err)
 		return result, err
@@ -71,9 +71,13 @@ func askJoined[T any](ctx context.Context, c *Client, q question, own *share, re
 
 // await returns when ctx ends. A request that was sent keeps its place even then, since the backend goes on working.
 func (c *Client) await(ctx context.Context, q question, own *share) response {
-	leave, err := q.lane.enter(ctx, own, q.party, q.urgent)
+	leave, err := q.lane.enter(ctx, own, q.urgent)
 	if err != nil {
 		return response{err: err}
+	}
+	if q.lane != c.calls && !q.lane.maySend(q.from) { // calls have reserved their turn
+		leave()
+		return response{err: errDown}
 	}
 	done := make(chan response, 1)
 	go func() {
@@ -97,7 +101,7 @@ func (c *Client) send(q question) response {
 		return response{err: errAbandoned} // which says nothing about the backend
 	}
 	c.durations.WithLabelValues(q.kind).Observe(time.Since(start).Seconds())
-	down, changed := q.lane.observe(q.party, answered(r.status, r.err))
+	down, changed := q.lane.observe(q, answered(r.status, r.err))
 	switch {
 	case changed && down:
 		c.outages.Log(c.log, zap.WarnLevel, "the backend seems down; until it answers, clients that it has failed get one such request a second between them",

@@ -39,7 +39,7 @@ func newClient(t *testing.T, cfg Config) *Client {
 }
 
 func (c *Client) try(ctx context.Context, l *lane, party string) error {
-	_, err := ask(ctx, c, question{l, party, "subscribe", "hunter2", false}, readPermission)
+	_, err := ask(ctx, c, question{l, sender{party: party}, "publish", "hunter2", false}, readPermission)
 	return err
 }
 
@@ -330,7 +330,7 @@ func TestPoisonOfAFewHarmsNoOther(t *testing.T) {
 				for i := range 48 {
 					all.Go(func() {
 						for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
-							_, _ = ask(ctx, c, question{c.permits, fmt.Sprint(i % 6), "publish", "poison", false}, readPermission)
+							_, _ = ask(ctx, c, question{c.permits, sender{party: fmt.Sprint(i % 6)}, "publish", "poison", false}, readPermission)
 						}
 					})
 				}
@@ -362,6 +362,18 @@ func TestOfficeBehindOneAddressGetsIn(t *testing.T) {
 		all.Wait()
 		if took := time.Since(start); took > 20*time.Second {
 			t.Errorf("it took %v", took)
+		}
+	})
+}
+
+func TestSessionsOfOneAddressHoldBackNoOther(t *testing.T) {
+	withFake(t, 503, 0, func(t *testing.T, c *Client, f *fake) {
+		for i := range 2 * maxSuspects {
+			_, _ = ask(t.Context(), c, question{c.permits, sender{"office", true, fmt.Sprint(i)}, "subscribe", "", false}, readPermission)
+		}
+		f.status.Store(200)
+		if err := c.try(t.Context(), c.permits, "ann"); err != nil || f.requests.Load() != maxSuspects+1 {
+			t.Errorf("after %d requests: %v", f.requests.Load(), err)
 		}
 	})
 }

@@ -98,8 +98,32 @@ func TestVisitorHasOneShareForAllSessions(t *testing.T) {
 		a.post(other.connect()+","+other.call(1), succeeded)
 		start := time.Now()
 		a.post(other.connect(), result)
-		if took := time.Since(start); confirmed != 128 || took > 1100*time.Millisecond {
+		if took := time.Since(start); confirmed != 384 || took > 1100*time.Millisecond {
 			a.t.Errorf("%d calls were confirmed, and another visitor's took %v", confirmed, took)
 		}
+	})
+}
+
+func TestConfirmedCallsAreSentToASlowFailingBackend(t *testing.T) {
+	withApplication(t, nil, func(a *application) {
+		tabs := []visit{a.login(hello), a.login(hello), a.login(hello), a.login(hello)}
+		a.answers(503, "", 3*time.Second)
+		for _, tab := range tabs {
+			a.post(tab.call(32), succeeded)
+		}
+		time.Sleep(time.Minute)
+		a.wasAsked(slices.Repeat([]string{aboutCall}, 128)...)
+	})
+}
+
+func TestOnlyTheFailingVisitorIsRefused(t *testing.T) {
+	withApplication(t, func(c *node.Config) { c.Access.Anonymous, c.Access.RulesFile = true, "" }, func(a *application) {
+		failing, neighbour := a.visitFrom(1), a.visitFrom(1)
+		a.answers(503, "", 0)
+		a.post(failing.call(5), succeeded)
+		a.answers(200, isAnn, time.Second)
+		a.post(failing.call(1), "403:backend_unavailable:publish_denied")
+		a.post(neighbour.connect() + "," + neighbour.call(1))
+		a.post(neighbour.connect(), result)
 	})
 }

@@ -2,12 +2,15 @@ package node_test
 
 import (
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/fasthttp/websocket"
+	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/halleycomet/halley/comet/access"
 	"github.com/halleycomet/halley/comet/node"
@@ -82,9 +85,9 @@ func TestCookieOfAnUpgradeCountsOnceAndSoon(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		idle.say(hello, newConnection)
 		for age, want := range map[string]string{"50": succeeded, "10000": newConnection, "-1": newConnection, endpoint.UpgradeUsed: newConnection} {
-			a.dial(endpoint.UpgradeAge, age).say(hello, want)
+			a.dial(endpoint.RequestAge, age).say(hello, want)
 		}
-		visitor := a.dial(endpoint.UpgradeAge, endpoint.UpgradeUsed, "Cookie", "other=1")
+		visitor := a.dial(endpoint.RequestAge, endpoint.UpgradeUsed, "Cookie", "other=1")
 		visitor.say(hello, succeeded)
 		visitor.say(hello, succeeded)
 	})
@@ -146,5 +149,71 @@ func TestLoginAmongSeveralCookieHeaders(t *testing.T) {
 	withApplication(t, nil, func(a *application) {
 		a.send(http.MethodPost, "", hello, http.Header{"Origin": {"http://" + a.host}, "Cookie": {"a=1", "login=hunter2", "b=2"}})
 		a.wasAsked(aboutLogin)
+	})
+}
+
+// helloWith sends a handshake with one header replaced, and checks the answer.
+func (a *application) helloWith(name, value, want string) {
+	a.t.Helper()
+	header := a.header("http://" + a.host)
+	header.Set(name, value)
+	if got := a.send(http.MethodPost, "", hello, header); !strings.Contains(got, want) {
+		a.t.Errorf("with %s: %s, want %s", value, got, want)
+	}
+}
+
+func TestLogoutCountsForARepeatedHandshake(t *testing.T) {
+	withApplication(t, nil, func(a *application) {
+		a.logOut("ann")
+		time.Sleep(9 * time.Second)
+		a.helloWith(endpoint.RequestAge, "0", `"reconnect":"handshake"`)
+		a.dial(endpoint.RequestAge, "0").say(hello, newConnection)
+		a.post(hello, succeeded)
+		time.Sleep(9 * time.Second)
+		a.helloWith(endpoint.RequestAge, "5000", succeeded)
+		a.helloWith(endpoint.RequestAge, "5000, 5000", `"reconnect":"handshake"`)
+	})
+}
+
+func TestTokenOfAnUpgradeCountsUntilALogout(t *testing.T) {
+	secret, file := []byte(strings.Repeat("k", 32)), filepath.Join(t.TempDir(), "key")
+	if err := os.WriteFile(file, secret, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	withApplication(t, func(c *node.Config) { c.Access.SecretFile = file }, func(a *application) {
+		token, _ := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"sub": "ann", "exp": time.Now().Add(time.Hour).Unix()}).SignedString(secret)
+		moved := func(age string) socket {
+			return a.dial("Authorization", "Bearer "+token, endpoint.RequestAge, age+", used")
+		}
+		inHeader, inExt := a.dial("Authorization", "Bearer "+token), a.dial()
+		helloWithToken := `{"channel":"/meta/handshake","ext":{"token":"` + token + `"}}`
+		inHeader.say(hello, succeeded)
+		inHeader.say(hello, succeeded)
+		inExt.say(helloWithToken, succeeded)
+		a.logOut("ann")
+		inHeader.say(hello, newConnection)
+		inExt.say(helloWithToken, succeeded)
+		time.Sleep(time.Minute)
+		moved("70000").say(hello, newConnection)
+		moved("30000").say(hello, succeeded)
+	})
+}
+
+func TestRefusedEmptyCookieIsMissing(t *testing.T) {
+	withApplication(t, func(c *node.Config) { c.Access.Anonymous = true }, func(a *application) {
+		a.answers(401, "", 0)
+		a.helloWith("Cookie", "login_0=x", succeeded)
+		a.helloWith("Cookie", "login=; login=x", succeeded)
+		a.helloWith("Cookie", "login=x", `"reconnect":"none"`)
+	})
+}
+
+func TestLoginThatIsOverGivesNoSession(t *testing.T) {
+	withApplication(t, nil, func(a *application) {
+		a.answers(200, `{"user":"ann","expires_in":1}`, time.Second)
+		a.post(hello, "backend_unavailable", `"reconnect":"handshake"`)
+		if a.logged.FilterMessageSnippet("expires_in").Len() != 1 {
+			a.t.Errorf("the log has %v", a.logged.All())
+		}
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/comet/node"
 )
 
 // visitFrom begins an anonymous session from the i-th address.
@@ -54,7 +55,7 @@ func TestLaterRequestDecidesOnASubscription(t *testing.T) {
 }
 
 func TestOneBrokenChannelLeavesTheOthersAlone(t *testing.T) {
-	for status, whenMended := range map[int]string{404: succeeded, 400: "402::", 500: "402::", 502: "402::"} {
+	for _, status := range []int{400, 404, 500, 502} {
 		t.Run(fmt.Sprint(status), func(t *testing.T) {
 			withApplication(t, nil, func(a *application) {
 				a.answers(200, `{"user":"ann","expires_in":3600,"allow":true}`, 0)
@@ -70,7 +71,7 @@ func TestOneBrokenChannelLeavesTheOthersAlone(t *testing.T) {
 					a.t.Errorf("the log has %v", line)
 				}
 				a.breakRoom(0)
-				a.post(ann.connect(), whenMended)
+				a.post(ann.connect(), "402::")
 			})
 		})
 	}
@@ -105,5 +106,83 @@ func TestLongBatchesSucceed(t *testing.T) {
 			})
 		}
 		all.Wait()
+	})
+}
+
+func TestPostponedSubscribeIsGivenUp(t *testing.T) {
+	for name, then := range map[string]func(*application, visit){
+		"unsubscribed": func(a *application, v visit) { a.post(v.unsubscribe("/rooms/broken")) },
+		"refused":      func(a *application, v visit) { a.breakRoom(403); a.post(v.connect(), succeeded) },
+		"deleted": func(a *application, v visit) {
+			a.breakRoom(404)
+			for start := time.Now(); time.Since(start) < 6*time.Minute && !a.t.Failed(); {
+				a.post(v.connect(), succeeded)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withApplication(t, nil, func(a *application) {
+				a.answers(200, `{"user":"ann","expires_in":3600,"allow":true}`, 0)
+				ann := a.login(hello)
+				a.breakRoom(500)
+				a.post(ann.subscribe("/rooms/broken"), "backend_unavailable")
+				then(a, ann)
+				a.breakRoom(0)
+				a.post(ann.connect(), succeeded)
+
+				a.breakRoom(500)
+				a.post(ann.subscribe("/rooms/broken"), "backend_unavailable")
+				a.breakRoom(0)
+				a.post(ann.connect(), "402::")
+			})
+		})
+	}
+}
+
+func TestFayeLearnsOfALateRefusal(t *testing.T) {
+	withApplication(t, nil, func(a *application) {
+		ann := a.login(fayeHello)
+		a.breakRoom(500)
+		a.post(ann.subscribe("/rooms/broken"), succeeded)
+		a.breakRoom(403)
+		a.post(ann.connect(), "402::")
+	})
+}
+
+func TestManyBrokenChannelsLeaveTheNextAlone(t *testing.T) {
+	withApplication(t, nil, func(a *application) {
+		ann := a.login(hello)
+		a.breakRoom(503)
+		for i := range 10 {
+			a.post(ann.subscribe(fmt.Sprint("/rooms/broken", i)), "backend_unavailable")
+		}
+		a.post(ann.subscribe("/rooms/1"), succeeded)
+	})
+}
+
+func TestVisitorsBehindOneAddressSubscribe(t *testing.T) {
+	withApplication(t, func(c *node.Config) { c.Access.Anonymous = true }, func(a *application) {
+		a.answers(200, isAnn, 200*time.Millisecond)
+		var all sync.WaitGroup
+		for range 200 {
+			all.Go(func() { a.post(a.visitFrom(1).subscribe("/rooms/1"), succeeded) })
+		}
+		all.Wait()
+	})
+}
+
+func TestArrayIsAskedAboutUntilARefusal(t *testing.T) {
+	withApplication(t, nil, func(a *application) {
+		ann, names := a.login(hello), []string{`"/rooms/broken"`}
+		for i := range 200 {
+			names = append(names, fmt.Sprintf(`"/rooms/%d"`, i))
+		}
+		array := strings.Replace(ann.subscribe("?"), `"?"`, "["+strings.Join(names, ",")+"]", 1)
+		a.answers(200, isAnn, 100*time.Millisecond)
+		a.breakRoom(403)
+		a.post(array, "denied_by_not_granting")
+		a.wasAsked(`subscribe {"user":"ann","channel":"/rooms/broken"}`)
+		a.breakRoom(0)
+		a.post(array, succeeded)
 	})
 }

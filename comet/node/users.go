@@ -47,7 +47,8 @@ func (n *Node) associateByClaim() func(*comet.Session, *comet.Message) {
 	}
 }
 
-// userPolicy has a handshake repeated if its user has logged out while it was under way.
+// userPolicy has a handshake repeated if its user has logged out while it was under way, or since the upgrade of
+// a WebSocket with an Authorization header, which a proxy may have made of a cookie.
 type userPolicy struct {
 	*access.Policy
 	node *Node
@@ -55,7 +56,11 @@ type userPolicy struct {
 
 func (p userPolicy) CanHandshake(s *comet.Session, m *comet.Message) comet.Decision {
 	d := p.Policy.CanHandshake(s, m)
-	if d.Allowed && p.node.seti.DisconnectedDuring(access.ClaimsOf(s).Text(p.node.cfg.UserClaim), m) {
+	if !d.Allowed {
+		return d
+	}
+	users, user := p.node.seti, access.ClaimsOf(s).Text(p.node.cfg.UserClaim)
+	if users.DisconnectedDuring(user, m) || m.Header("Authorization") != "" && users.DisconnectedSince(user, m.HeadersNotBefore()) {
 		return comet.Decision{NewConnection: true}
 	}
 	return d

@@ -32,6 +32,7 @@ import (
 	"strconv"
 
 	"github.com/halleycomet/halley/internal/net/wsframe"
+	"github.com/halleycomet/halley/internal/web/endpoint"
 	"github.com/halleycomet/halley/internal/web/framing"
 	"github.com/valyala/fasthttp"
 )
@@ -54,6 +55,7 @@ type Request struct {
 	Target       []byte                  // replaces path and query; nil keeps them
 	Uncompressed bool                    // the balancer reads the answer itself
 	Subject      string                  // of the client's certificate
+	Age          []byte                  // for endpoint.RequestAge, or nil
 	ID           RequestID
 	Body         int64 // its length, or Chunked or NoBody
 
@@ -187,6 +189,9 @@ func (r *Request) AppendTo(dst []byte, addr, cookieName, cookie string) []byte {
 		dst = append(dst, "X-SSL-Client-S-DN: "...)
 		dst = append(dst, r.Subject...)
 		dst = append(dst, "\r\n"...)
+	}
+	if r.Age != nil {
+		dst = AppendLine(dst, endpoint.RequestAge, r.Age)
 	}
 	if r.IDHeader != "" {
 		dst = AppendLine(dst, r.IDHeader, r.ID.Bytes())

@@ -29,7 +29,14 @@ func (d *disconnects) note(user string) {
 // DisconnectedDuring reports whether [Seti.Disconnect], on any comet, has named the user since the credentials of a
 // handshake were sent. They may have been revoked, so the client has to show them again. Rarely, it is true without cause.
 func (s *Seti) DisconnectedDuring(user string, handshake *comet.Message) bool {
-	sent, _ := handshake.HeadersSent()
+	if _, current := handshake.HeadersSent(); !current {
+		return s.DisconnectedSince(user, handshake.Arrived()) // or no handshake on its WebSocket would ever succeed
+	}
+	return s.DisconnectedSince(user, handshake.HeadersNotBefore())
+}
+
+// DisconnectedSince is [Seti.DisconnectedDuring] for credentials that were sent at a given time.
+func (s *Seti) DisconnectedSince(user string, sent time.Time) bool {
 	s.disconnects.mu.Lock()
 	defer s.disconnects.mu.Unlock()
 	return user != "" && s.disconnects.last[hashUser(user)].After(sent)
