@@ -85,7 +85,8 @@
 // headers, trailers of requests and interim answers (1xx) are removed. The balancer adds X-Forwarded-For, -Proto and
 // -Host (keeping values from trusted proxies and dropping all others), the ID of the request, a traceparent if
 // Config.Trace asks for one, and the browser cookie if it creates one. An answer that gets the server cookie may
-// be made private for that (login.go). Unless it is configured to, it adds nothing
+// be made private for that (login.go). A handshake or upgrade that is delayed or repeated gets Halley-Request-Age.
+// Unless it is configured to, it adds nothing
 // else, not even Date, Server or Content-Type. An upgraded WebSocket is a tunnel that passes the 101 and all frames as
 // they were written, except for the cookie in the 101. If the client offers permessage-deflate, the balancer adds
 // client_no_context_takeover to the offer, so that it can read the client's messages.

@@ -9,7 +9,9 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"net/url"
+	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -37,6 +39,7 @@ func asBrowser(t *testing.T, target, user string) string {
 func TestClientsOutlastTheBackend(t *testing.T) {
 	var failing atomic.Value // the type of request
 	failing.Store("handshake")
+	var failedFor sync.Map // by user; only a subscribe names one
 	backend := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var q struct {
 			Type string
@@ -44,6 +47,7 @@ func TestClientsOutlastTheBackend(t *testing.T) {
 		}
 		if json.NewDecoder(r.Body).Decode(&q) != nil || q.Type == failing.Load() {
 			w.WriteHeader(http.StatusServiceUnavailable)
+			failedFor.Store(q.Data.User, true)
 		}
 		json.NewEncoder(w).Encode(map[string]any{"user": q.Data.Cookie, "expires_in": 3600, "allow": true, "data": q.Data.User})
 	}))
@@ -68,14 +72,14 @@ func TestClientsOutlastTheBackend(t *testing.T) {
 			all = append(all, p)
 		}
 	}
-	// paced waits until each client has had two handshakes with this outcome. least is the shortest pause of any, in ms.
-	paced := func(ok bool, least int64) {
+	// paced waits until each client has had two handshakes refused. least is the shortest pause of any, in ms.
+	paced := func(least int64) {
 		for _, p := range all {
 			var times []int64
 			proc.Until(t, 3*proc.Patience, p.Name+" tries again", func() error {
 				times = nil
 				for _, e := range p.All() {
-					if e.Event == "handshake" && e.OK == ok {
+					if e.Event == "handshake" && strings.Contains(e.Error, "backend_unavailable") {
 						times = append(times, e.At)
 					}
 				}
@@ -106,9 +110,17 @@ func TestClientsOutlastTheBackend(t *testing.T) {
 			}
 		}
 	}
-	paced(false, 400) // Faye's client has its own pause, which these tests set to half a second
+	paced(400) // Faye's client has its own pause, which these tests set to half a second
 	failing.Store("subscribe")
-	paced(true, 1000)
+	for i, p := range all {
+		proc.Until(t, 3*proc.Patience, p.Name+" subscribes in vain", func() error {
+			failed := func(e peer.Event) bool { return e.Event == "subscribed" && !e.OK } // Faye's client is not told
+			if _, asked := failedFor.Load(fmt.Sprint("user-", i)); !asked && !slices.ContainsFunc(p.All(), failed) {
+				return errors.New(events(p, 0))
+			}
+			return nil
+		})
+	}
 	failing.Store("")
 	served(first)
 
