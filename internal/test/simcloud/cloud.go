@@ -18,6 +18,7 @@ import (
 
 	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/memstore"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // The ports of every balancer and comet. Links between comets use BayeuxPort.
@@ -58,7 +59,7 @@ func Test(t *testing.T, test func(*Cloud)) {
 	}
 	t.Logf("HALLEY_SEED=%d", seed)
 	startDateClock()
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		c := &Cloud{T: t, Rand: rand.New(rand.NewPCG(seed, 0)), Store: memstore.New(), began: time.Now()}
 		c.Network = memnet.New(c.Between(50*time.Microsecond, 2*time.Millisecond))
 		c.log, c.Logs = observer.New(zapcore.InfoLevel)

@@ -1,0 +1,27 @@
+package testenv
+
+import (
+	"runtime"
+	"sync"
+	"testing"
+	"time"
+)
+
+// With synctest.Test, this crashes the race detector.
+func TestBubbleWithManyDueTimers(t *testing.T) {
+	before := runtime.GOMAXPROCS(0)
+	Bubble(t, func(*testing.T) {
+		var readers sync.WaitGroup
+		for range 8 {
+			readers.Go(func() {
+				for range 20_000 {
+					<-time.After(0)
+				}
+			})
+		}
+		readers.Wait()
+	})
+	if after := runtime.GOMAXPROCS(0); after != before {
+		t.Errorf("%d processors after the bubble, %d before", after, before)
+	}
+}
