@@ -85,6 +85,9 @@ func (s *Server) newDurable() *durable {
 	})
 	s.stats.optional = append(s.stats.optional, d.appends, d.gaps, d.caughtUp, up)
 	s.stats.optional = append(s.stats.optional, s.mismatchGauges()...)
+	if collector, ok := s.cfg.Store.(prometheus.Collector); ok {
+		s.stats.optional = append(s.stats.optional, collector)
+	}
 	return d
 }
 

@@ -35,20 +35,25 @@ func newNode(set *settings, listeners startup.Listeners, log *zap.Logger, level 
 			zap.String("url", n.URL()), zap.String("tag", string(n.Server().Tag())), zap.Bool("cloud", n.Cloud() != nil))
 	})
 	if listeners.Admin != nil {
-		metrics := prometheus.NewRegistry()
-		metrics.MustRegister(n.Collectors()...)
-		metrics.MustRegister(admin.BuildInfo(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 		var warning func() error
 		if n.Cloud() != nil {
 			warning = n.Cloud().Isolated
 		}
 		a := admin.New(admin.Config{
 			Token: set.AdminToken, MetricsToken: set.MetricsToken, Alone: func() bool { return n.Cluster() != nil && n.Cluster().Alone() },
-			Ready: n.Ready, Warning: warning, Metrics: metrics, Queries: queries(n.Server()), LogLevel: &level,
+			Ready: n.Ready, Warning: warning, Metrics: newRegistry(n.Collectors()...), Queries: queries(n.Server()), LogLevel: &level,
 		})
 		n.AddTask("admin", func(ctx context.Context) error { return a.Serve(ctx, listeners.Admin) })
 	}
 	return n, nil
+}
+
+// newRegistry returns a registry with these metrics and those of the process.
+func newRegistry(own ...prometheus.Collector) *prometheus.Registry {
+	metrics := prometheus.NewRegistry()
+	metrics.MustRegister(own...)
+	metrics.MustRegister(admin.BuildInfo(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	return metrics
 }
 
 // nodeConfig translates the settings, and fills in this machine's addresses where they leave them open.

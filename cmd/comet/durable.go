@@ -28,7 +28,7 @@ func declareDurable(s *cli.Settings, set *settings) {
 	s.List(&set.comet.DurableChannels, "durable-channels", "CHANNEL", "Channels and patterns whose messages are kept, so that clients miss nothing in a failover. Needs --store or --store-dir.")
 	s.List(&st.cfg.URLs, "store", "URL", "The nodes of the store that the comets of a cloud share: nats://HOST:PORT of \"comet store\", or of a NATS of your own.")
 	s.String(&st.dir, "store-dir", "DIR", "Directory for a store inside this comet. Only for a comet that serves alone.")
-	s.Duration(&st.cfg.MaxAge, "store-max-age", "How long the store keeps a message.")
+	s.Duration(&st.cfg.MaxAge, "store-max-age", "How long the store keeps a message. It can stay on the disk for longer.")
 	s.Bytes(&st.maxBytes, "store-max-bytes", "How much the store keeps. The oldest messages make room.")
 	s.Path(&st.cfg.CredentialsFile, "store-credentials", "Credentials file for a NATS of your own.")
 	s.Path(&st.ca, "store-ca", "PEM file with the CAs that sign the certificate of a NATS of your own. Empty uses the system's.")

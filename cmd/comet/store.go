@@ -8,11 +8,14 @@ import (
 	"strings"
 
 	"go.uber.org/zap"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/halleycomet/halley/cluster/oort"
 	"github.com/halleycomet/halley/comet/store/engine"
 	"github.com/halleycomet/halley/internal/net/perimeter"
+	"github.com/halleycomet/halley/internal/program/admin"
 	"github.com/halleycomet/halley/internal/program/cli"
+	"github.com/halleycomet/halley/internal/program/startup"
 )
 
 func storeCommand() cli.Command {
@@ -25,15 +28,21 @@ func storeCommand() cli.Command {
 			s.String(&n.cfg.Dir, "store-dir", "DIR", "Directory for the messages. It is created if need be.")
 			s.List(&n.cfg.Nodes, "store-nodes", "NAME=HOST:PORT", "All three nodes of the store, with the addresses at which they reach each other. These need another port than --listen. Names can never change. Empty: the store has one node.")
 			s.String(&n.cfg.Name, "name", "NAME", "Which of --store-nodes this one is. Defaults to the host name.").Local("store-1")
+			n.admin.DeclareAdmin("/healthz, /readyz, /metrics, /log-level and /debug/pprof/")
 			level, format := s.Log(), s.LogFormat()
 			return cli.Action{
 				Check: func() error {
 					r := n.check()
+					if n.admin.Admin != "" {
+						listeners := n.admin
+						listeners.Listen = n.cfg.Listen
+						listeners.CheckListeners(r)
+					}
 					r.All(n.config().Validate(), map[string]string{"Listen": "listen", "Dir": "store-dir", "Nodes": "store-nodes", "Name": "name"})
 					return r.Err()
 				},
 				Run: func(ctx context.Context, call cli.Call) error {
-					n.cfg.Log, _ = cli.NewLoggerAt(call.Stderr, *level, *format)
+					n.cfg.Log, n.level = cli.NewLoggerAt(call.Stderr, *level, *format)
 					defer n.cfg.Log.Sync()
 					defer ignoreHangups(n.cfg.Log)()
 					return n.run(ctx)
@@ -66,10 +75,12 @@ type storeNode struct {
 	source *cli.Settings
 	cfg    engine.Config
 	secret string
+	admin  startup.Settings // of which only the admin listener is used
+	level  zap.AtomicLevel
 }
 
 func declareStoreNode(s *cli.Settings) *storeNode {
-	n := &storeNode{source: s, cfg: engine.Config{Listen: "127.0.0.1:4222"}}
+	n := &storeNode{source: s, admin: startup.Settings{Source: s}, cfg: engine.Config{Listen: "127.0.0.1:4222"}}
 	s.String(&n.cfg.Listen, "listen", "ADDR", "The node's address for comets.")
 	s.Secret(&n.secret, "oort-secret", "Secret of the cloud, which comets and other nodes have to know. To change it, give several with commas between them. Each is accepted.")
 	return n
@@ -121,14 +132,26 @@ func (n *storeNode) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	ended := make(chan error, 1)
-	go func() { ended <- e.Run(ctx) }()
-	select {
-	case err := <-ended:
+	listeners, err := n.admin.Bind()
+	if err != nil {
 		return err
+	}
+	defer listeners.Close()
+	tasks, ctx := errgroup.WithContext(ctx)
+	tasks.Go(func() error { return e.Run(ctx) })
+	adminAddr := ""
+	if listeners.Admin != nil { // it also answers while the engine checks its files, or waits for the other nodes
+		adminAddr = listeners.Admin.Addr().String()
+		a := admin.New(admin.Config{
+			Token: n.admin.AdminToken, MetricsToken: n.admin.MetricsToken, Ready: e.CheckHealth, Metrics: newRegistry(e), LogLevel: &n.level,
+		})
+		tasks.Go(func() error { return a.Serve(ctx, listeners.Admin) })
+	}
+	select {
+	case <-ctx.Done():
 	case <-e.Ready():
 		n.cfg.Log.Info("listening", zap.String("listen", n.cfg.Listen), zap.String("dir", n.cfg.Dir),
-			zap.Strings("nodes", n.cfg.Nodes), zap.String("version", cli.Version()))
-		return <-ended
+			zap.Strings("nodes", n.cfg.Nodes), zap.String("version", cli.Version()), zap.String("admin", adminAddr))
 	}
+	return tasks.Wait()
 }

@@ -2,7 +2,12 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -49,13 +54,57 @@ func TestStoreRunsAndAnswersChecks(t *testing.T) {
 func TestStoreReportsMistakes(t *testing.T) {
 	t.Parallel()
 	for args, want := range map[string]string{
-		"":                    "store-dir: a directory is needed",
-		"--listen 0.0.0.0:42": "HALLEY_OORT_SECRET",
+		"":                       "store-dir: a directory is needed",
+		"--admin 0.0.0.0:42":     "HALLEY_ADMIN_TOKEN",
+		"--admin 127.0.0.1:4222": "already the address of listen",
+		"--listen 0.0.0.0:42":    "HALLEY_OORT_SECRET",
 		"--store-nodes a=127.0.0.1:1,b=127.0.0.1:2": "--store-nodes: 2 listed, but a store has one node or three",
 	} {
 		var said strings.Builder
 		if status := runStore(t.Context(), "", &said, strings.Fields("store "+args)...); status != cli.ExitUsage || !strings.Contains(said.String(), want) {
 			t.Errorf("%s: status %d, %s; want %q", args, status, &said, want)
 		}
+	}
+}
+
+func TestStoreHasAnAdminListener(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ nodes, status, ready string }{
+		"alone":             {"", "200", "1"},
+		"without its peers": {"a=" + testenv.Addr(t) + ",b=" + testenv.Addr(t) + ",c=" + testenv.Addr(t), "503", "0"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			listen, admin, dir := testenv.Addr(t), testenv.Addr(t), t.TempDir()
+			ended := make(chan int, 1)
+			go func() {
+				ended <- runStore(t.Context(), "", io.Discard, "store", "--listen", listen, "--admin", admin, "--store-dir", dir,
+					"--name", "a", "--store-nodes", c.nodes)
+			}()
+			t.Cleanup(func() {
+				if status := <-ended; status != cli.ExitDone {
+					t.Errorf("status %d", status)
+				}
+			})
+			await := func(path, pattern string) {
+				t.Helper()
+				testenv.Until(t, time.Minute, pattern+" at "+path, func() bool {
+					answer, err := http.Get("http://" + admin + path)
+					if err != nil {
+						return false
+					}
+					defer answer.Body.Close()
+					body, _ := io.ReadAll(answer.Body)
+					return regexp.MustCompile(pattern).MatchString(fmt.Sprintf("%d %s", answer.StatusCode, body))
+				})
+			}
+			await("/healthz", "^200")
+			await("/readyz", "^"+c.status+" (ok|ready|JetStream)")
+			await("/metrics", `(?s)\nhalley_store_damaged 0.*\nhalley_store_disk_free_bytes [1-9].*\nhalley_store_ready `+c.ready)
+			if err := os.MkdirAll(filepath.Join(dir, "damaged", "earlier"), 0o700); err != nil {
+				t.Fatal(err)
+			}
+			await("/metrics", `\nhalley_store_damaged 1`)
+		})
 	}
 }

@@ -21,7 +21,7 @@ paths:
         - name: Idempotency-Key
           in: header
           description: >-
-            Only for durable channels. If the same request is repeated within a few minutes, byte for byte, each message is
+            Only for durable channels. If the same request is repeated within two minutes, byte for byte, each message is
             kept once and gets the same position.
           schema: {type: string, minLength: 1, maxLength: 255}
       requestBody:

@@ -118,6 +118,46 @@ groups:
         annotations:
           summary: "Other comets disagree with {{ $labels.instance }} about durable channels: {{ $labels.reason }}."
 
+      - alert: HalleyStoreHistoryShort
+        # Set the hour to the longest absence that your clients should get over without a gap.
+        expr: |
+          max by (job) (
+            halley_comet_store_age_seconds < 3600
+            and halley_comet_store_age_seconds < halley_comet_store_max_age_seconds / 2
+            and halley_comet_store_bytes > 0.9 * halley_comet_store_max_bytes
+          )
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The log is full, and reaches back only {{ $value | humanizeDuration }}."
+
+      - alert: HalleyStoreNodeMissing
+        expr: max by (job) (halley_comet_store_nodes_missing) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The store lacks a node. If another fails, durable publishes stop."
+
+      - alert: HalleyStoreNodeUnready
+        expr: halley_store_ready == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The store's node {{ $labels.instance }} cannot write, or has not caught up."
+
+      - alert: HalleyStoreDamaged
+        expr: halley_store_damaged == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has found damage in the store's files."
+
+      - alert: HalleyStoreDiskLow
+        expr: halley_store_disk_free_bytes < 0.1 * halley_store_disk_bytes
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The store's disk at {{ $labels.instance }} is over 90 % full."
+
       - alert: HalleyReloadFailed
         expr: halley_config_last_reload_success == 0
         for: 1m

@@ -301,3 +301,76 @@ tests:
           - exp_labels: {job: halley, instance: b, severity: warning}
             exp_annotations: {summary: "b has met a bug in Halley. Its log has the stack."}
       - {alertname: HalleyPanicked, eval_time: 45m}
+
+  - interval: 1m
+    input_series:
+      - series: halley_comet_store_age_seconds{job="halley",instance="a"}
+        values: 120x29 7200x30
+      - series: halley_comet_store_max_age_seconds{job="halley",instance="a"}
+        values: 86400x60
+      - series: halley_comet_store_bytes{job="halley",instance="a"}
+        values: 10x9 99x50
+      - series: halley_comet_store_max_bytes{job="halley",instance="a"}
+        values: 100x60
+    alert_rule_test:
+      - {alertname: HalleyStoreHistoryShort, eval_time: 9m}
+      - alertname: HalleyStoreHistoryShort
+        eval_time: 27m
+        exp_alerts:
+          - exp_labels: {job: halley, severity: warning}
+            exp_annotations: {summary: "The log is full, and reaches back only 2m 0s."}
+      - {alertname: HalleyStoreHistoryShort, eval_time: 45m}
+
+  - interval: 1m
+    input_series:
+      - series: halley_comet_store_nodes_missing{job="halley",instance="a"}
+        values: 0x9 1x19 0x30
+    alert_rule_test:
+      - {alertname: HalleyStoreNodeMissing, eval_time: 9m}
+      - alertname: HalleyStoreNodeMissing
+        eval_time: 27m
+        exp_alerts:
+          - exp_labels: {job: halley, severity: warning}
+            exp_annotations: {summary: "The store lacks a node. If another fails, durable publishes stop."}
+      - {alertname: HalleyStoreNodeMissing, eval_time: 45m}
+
+  - interval: 1m
+    input_series:
+      - series: halley_store_ready{job="halley",instance="a"}
+        values: 1x9 0x19 1x30
+    alert_rule_test:
+      - {alertname: HalleyStoreNodeUnready, eval_time: 9m}
+      - alertname: HalleyStoreNodeUnready
+        eval_time: 27m
+        exp_alerts:
+          - exp_labels: {job: halley, instance: a, severity: warning}
+            exp_annotations: {summary: "The store's node a cannot write, or has not caught up."}
+      - {alertname: HalleyStoreNodeUnready, eval_time: 45m}
+
+  - interval: 1m
+    input_series:
+      - series: halley_store_damaged{job="halley",instance="a"}
+        values: 0x9 1x19 0x30
+    alert_rule_test:
+      - {alertname: HalleyStoreDamaged, eval_time: 9m}
+      - alertname: HalleyStoreDamaged
+        eval_time: 27m
+        exp_alerts:
+          - exp_labels: {job: halley, instance: a, severity: critical}
+            exp_annotations: {summary: "a has found damage in the store's files."}
+      - {alertname: HalleyStoreDamaged, eval_time: 45m}
+
+  - interval: 1m
+    input_series:
+      - series: halley_store_disk_free_bytes{job="halley",instance="a"}
+        values: 11x9 9x19 50x30
+      - series: halley_store_disk_bytes{job="halley",instance="a"}
+        values: 100x60
+    alert_rule_test:
+      - {alertname: HalleyStoreDiskLow, eval_time: 9m}
+      - alertname: HalleyStoreDiskLow
+        eval_time: 27m
+        exp_alerts:
+          - exp_labels: {job: halley, instance: a, severity: warning}
+            exp_annotations: {summary: "The store's disk at a is over 90 % full."}
+      - {alertname: HalleyStoreDiskLow, eval_time: 45m}

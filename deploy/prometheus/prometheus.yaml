@@ -1,4 +1,4 @@
-# One job for each cloud, with "halley" in its name, and the admin listeners of all its balancers and comets.
+# One job for each cloud, with "halley" in its name, and the admin listeners of all its balancers, comets and store nodes.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

@@ -56,13 +56,18 @@ func Declare(s *cli.Settings, listen, name string, usage Usage) *Settings {
 	s.String(&set.Gossip, "gossip", "ADDR", "Address for gossip, on TCP and UDP. Empty disables gossip.")
 	s.String(&set.Advertise, "gossip-advertise", "ADDR", "Gossip address that other nodes should use. Defaults to --gossip. If that listens on all interfaces, this node's own address is used as the host.")
 	s.List(&set.Cluster.Join, "join", "ADDR", "Gossip addresses of other nodes. It is enough if one of them is running. Names are resolved again on each attempt.")
-	s.String(&set.Admin, "admin", "ADDR", "Address of the admin listener, with "+usage.Admin+". Empty disables it.")
+	set.DeclareAdmin(usage.Admin)
 	s.String(&set.PortFile, "port-file", "FILE", "Write the bound addresses to this file, one SETTING=ADDR per line, such as listen=127.0.0.1:8080.").Made()
 	set.LogLevel, set.LogFormat = s.Log(), s.LogFormat()
 	s.Keys(&set.Cluster.Keys, "cluster-key", "Keys that encrypt gossip, in base64, 16, 24 or 32 bytes each. The first key is used to encrypt; any of them may decrypt.")
-	s.Secret(&set.AdminToken, "admin-token", "Bearer token that the admin listener requires.")
-	s.Secret(&set.MetricsToken, "metrics-token", "Bearer token that can read /metrics and nothing else. It needs HALLEY_ADMIN_TOKEN, too.")
 	return set
+}
+
+// DeclareAdmin binds the settings of an admin listener with these routes. [Declare] includes them.
+func (s *Settings) DeclareAdmin(routes string) {
+	s.Source.String(&s.Admin, "admin", "ADDR", "Address of the admin listener, with "+routes+". Empty disables it.")
+	s.Source.Secret(&s.AdminToken, "admin-token", "Bearer token that the admin listener requires.")
+	s.Source.Secret(&s.MetricsToken, "metrics-token", "Bearer token that can read /metrics and nothing else. It needs HALLEY_ADMIN_TOKEN, too.")
 }
 
 // Clients points to what both programs can set for their clients.
@@ -98,9 +103,8 @@ func declareCookie(s *cli.Settings, c *bayeux.Cookie) {
 // Gossips reports whether this node takes part in gossip.
 func (s *Settings) Gossips() bool { return s.Gossip != "" }
 
-// Check reports what is wrong with these settings for a node with this role and URL. It binds
-// nothing and looks up no names.
-func (s *Settings) Check(r *cli.Report, role cluster.Role, url string) {
+// CheckListeners reports what is wrong with the addresses and the admin listener's tokens.
+func (s *Settings) CheckListeners(r *cli.Report) {
 	for _, a := range []struct{ setting, addr string }{
 		{"listen", s.Listen}, {"tls-listen", s.TLSListen}, {"admin", s.Admin}, {"gossip", s.Gossip}, {"gossip-advertise", s.Advertise},
 	} {
@@ -118,6 +122,12 @@ func (s *Settings) Check(r *cli.Report, role cluster.Role, url string) {
 	if s.Admin != "" && s.MetricsToken != "" && (s.AdminToken == "" || s.AdminToken == s.MetricsToken) {
 		r.Add("metrics-token", errors.New("restricts nothing unless HALLEY_ADMIN_TOKEN is set to another token"))
 	}
+}
+
+// Check reports what is wrong with these settings for a node with this role and URL. It binds
+// nothing and looks up no names.
+func (s *Settings) Check(r *cli.Report, role cluster.Role, url string) {
+	s.CheckListeners(r)
 	if s.Gossips() {
 		cfg := s.member(role, "check", url)
 		// Use valid placeholders for the addresses that Member resolves later.
