@@ -1,6 +1,8 @@
 package comet
 
 import (
+	"cmp"
+
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/resume"
 	"github.com/halleycomet/halley/comet/internal/journal"
@@ -91,7 +93,7 @@ func (s *session) feedFromStore(t journal.Turn, limit int) {
 	case err != nil:
 		s.endTurn(func(*journal.Cursors) { s.stallLocked(t) })
 	case gap != "":
-		s.skip(t, j.Now(t.Cursor.Name), gap)
+		s.skip(t, cmp.Or(page.Through, j.Now(t.Cursor.Name)), gap)
 	default:
 		s.fill(t, page)
 	}

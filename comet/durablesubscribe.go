@@ -61,11 +61,16 @@ func (x *exchange) follow(p *positions, name string) (add func(), bad bayeux.Err
 	p.done[name] = true
 	s, j := x.srv, x.srv.durable.journal
 	start, given := p.wish(name)
-	durable := s.durable.keepsAnyOf(name)
+	durable, lost := s.durable.keepsAnyOf(name), j.LastLost(name)
 	var gap resume.Reason
 	switch {
 	case given && !durable:
 		gap = resume.NotDurable
+	// Salesforce's wire tells a gap only here, so its subscriptions must not begin before a hole in the log.
+	case p.replay && given && start.Position < lost:
+		gap = resume.Expired
+	case p.replay && !start.Since.IsZero() && lost > 0:
+		start = journal.Start{Mark: resume.Mark{Position: lost}}
 	case given:
 		gap, _ = j.Check(s.life, name, start.Position)
 	case start.Since.IsZero():

@@ -20,7 +20,7 @@ type History struct {
 	store.Page
 	// More is false if the page reaches to the last message that was kept before the call.
 	More bool
-	// Gap, if set, says why there is no page.
+	// Gap, if set, says why there is no page. If the store has lost messages by damage, Through is where it goes on.
 	Gap resume.Reason
 }
 
@@ -72,6 +72,9 @@ func (d *durable) history(ctx context.Context, name string, after uint64, limit 
 		return History{Page: store.Page{Through: after}}, err
 	}
 	page, err := d.store.Read(ctx, store.Query{After: after, Channel: name, MaxRecords: limit, MaxBytes: historyBytes})
+	if hole, ok := errors.AsType[*store.LostError](err); ok {
+		return History{Page: store.Page{Through: hole.Through}, Gap: resume.Expired}, nil
+	}
 	switch {
 	case errors.Is(err, store.ErrExpired):
 		return History{Gap: resume.Expired}, nil

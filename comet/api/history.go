@@ -51,6 +51,10 @@ func (a *API) history(r *request) (*historyPage, *failure) {
 		return nil, fail(http.StatusServiceUnavailable, "store_away", "the store does not answer")
 	case h.Gap == resume.NotDurable:
 		return nil, fail(http.StatusBadRequest, "not_durable", "%q is not durable, or was not at that position", channel)
+	case h.Gap == resume.Expired && h.Through > 0:
+		lost := fail(http.StatusGone, "expired", "the store has lost messages after %d; it goes on after %d", after, h.Through)
+		lost.Next = h.Through
+		return nil, lost
 	case h.Gap == resume.Expired:
 		return nil, fail(http.StatusGone, "expired", "messages after %d are no longer kept; leave out after to get what is", after)
 	case h.Gap != "":

@@ -264,6 +264,7 @@ components:
             not_found, method_not_allowed, expired, too_large, message_deleted, too_many_requests, internal_error, no_users,
             comet_lost, comet_timeout, elsewhere, no_comet, not_kept, store_away, store_timeout]
         message: {type: string, description: For people.}
+        next: {type: integer, format: int64, description: "With expired, if the store has lost messages by damage: the position after which the history goes on."}
         index: {type: integer, description: "In a list, the message that has failed, from 0. Those after it were not tried."}
         results:
           type: array

@@ -32,6 +32,8 @@ type failure struct {
 	// For a list of messages: the one that has failed, and the results of those that were published before it.
 	Index   *int     `json:"index,omitempty"`
 	Results []result `json:"results,omitzero"`
+	// For a history with a hole: the position after which it goes on.
+	Next uint64 `json:"next,omitempty"`
 }
 
 func fail(status int, code, format string, args ...any) *failure {

@@ -5,6 +5,7 @@ package store
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 )
 
@@ -50,12 +51,25 @@ type Page struct {
 	// Records are in the order of their positions.
 	Records []Record
 	// Through is the position to continue from: no record between Query.After and Through is missing. A page without
-	// records has reached the end of the log, as far as the node that answered knows it.
+	// records has reached the end of the log, as far as the node that answered knows it, unless the search has
+	// used half of the time that its context allows.
 	Through uint64
 }
 
 // ErrExpired means that the records after a position are no longer all there.
 var ErrExpired = errors.New("the position is older than what the store keeps")
+
+// LostError means that records within the log are lost, as by damage to a file. It counts as [ErrExpired].
+type LostError struct {
+	// Through is the position after which the log goes on.
+	Through uint64
+}
+
+func (e *LostError) Error() string {
+	return fmt.Sprintf("the store has lost records up to the position %d", e.Through)
+}
+
+func (e *LostError) Unwrap() error { return ErrExpired }
 
 // ErrRefused means that the store has certainly not kept a message, and that trying again would not help: the message
 // is too large, say. After any other error of Append, the message may or may not have been kept.
@@ -73,7 +87,8 @@ type Store interface {
 	// the log was cut past its position, or replaced.
 	Follow(ctx context.Context, after uint64, deliver func(Record)) error
 
-	// Read returns a page of the past, or ErrExpired.
+	// Read returns a page of the past, or ErrExpired. A page ends before lost records, and the next call returns a
+	// [LostError].
 	Read(ctx context.Context, q Query) (Page, error)
 
 	// Span is never out of date: End is at least the position of each append that has returned. It is cheap enough to

@@ -49,6 +49,7 @@ type Journal struct {
 	ring     ring
 	coverage store.Coverage
 	span     store.Span
+	lost     uint64             // the end of the newest hole that a read has met
 	asked    int                // how many questions for the span have begun
 	away     error              // the result of the last one
 	restart  context.CancelFunc // makes the reader begin again

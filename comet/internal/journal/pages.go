@@ -58,6 +58,7 @@ func (j *Journal) Recent(name string, after uint64, limit int) (page Page, ok bo
 }
 
 // Fetch returns the next page, or why there is a gap. It may wait for the store. After an error, try again later.
+// If the gap is a hole within the log, the page is empty and reaches to the end of the hole.
 func (j *Journal) Fetch(ctx context.Context, name string, after uint64, limit int) (Page, resume.Reason, error) {
 	if gap, err := j.Check(ctx, name, after); gap != "" || err != nil {
 		return Page{}, gap, err
@@ -71,6 +72,12 @@ func (j *Journal) Fetch(ctx context.Context, name string, after uint64, limit in
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	read, err := j.cfg.Store.Read(ctx, store.Query{After: after, Channel: name, MaxRecords: limit, MaxBytes: fetchBytes})
+	if hole, ok := errors.AsType[*store.LostError](err); ok {
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		j.lost = max(j.lost, hole.Through)
+		return Page{Through: hole.Through}, resume.Expired, nil
+	}
 	switch {
 	case errors.Is(err, store.ErrExpired):
 		return Page{}, resume.Expired, nil
@@ -88,6 +95,16 @@ func (j *Journal) Fetch(ctx context.Context, name string, after uint64, limit in
 	return page, "", nil
 }
 
+// LastLost returns the end of the newest hole that reads have met in what is kept for a subscription, or 0.
+func (j *Journal) LastLost(name string) uint64 {
+	j.mu.RLock()
+	defer j.mu.RUnlock()
+	if gap, sure := j.checkLocked(name, j.lost); gap != "" || !sure {
+		return 0
+	}
+	return j.lost
+}
+
 // FetchSince returns the first page of what is kept since a time, and the position that it follows. A full store drops
 // its oldest records faster than they can be asked for, so each further attempt leaves out more of them.
 func (j *Journal) FetchSince(ctx context.Context, name string, since time.Time, limit int) (after uint64, page Page, err error) {
@@ -100,6 +117,8 @@ func (j *Journal) FetchSince(ctx context.Context, name string, since time.Time, 
 		switch {
 		case gap == "":
 			return after, page, err
+		case page.Through > 0:
+			return after, Page{Through: after}, nil // the next Fetch tells of the hole
 		case after >= head:
 			return 0, Page{}, ErrAway // the store has been replaced, and the reader has yet to notice
 		}

@@ -35,8 +35,11 @@
 // # Reading
 //
 // There are no consumers, which stall for 10 s when their node goes. Follow listens to the republished messages, fills
-// holes with direct gets, and asks for the end of the stream when nothing comes. Its buffer is bounded; what overflows
-// is one more hole. Any replica answers direct gets, and may lag, so only the leader is believed about the end.
+// holes by reading, and asks for the end of the stream when nothing comes. Its buffer is bounded; what overflows is one
+// more hole. Only the leader is believed about the end, and about lost records.
+//
+// In Halley's own store, the leader reads its files for us. It checks each record, has an index, and does not hold up
+// appends. Any other NATS is read with direct gets, which any replica answers, and which have none of these properties.
 //
 // # Goroutines and locks
 //

@@ -77,26 +77,28 @@ func (f *follower) keepUp(ctx context.Context, live *nats.Subscription) error {
 
 // catchUp delivers the records up to the present end of the log.
 func (f *follower) catchUp(ctx context.Context, conn *nats.Conn) error {
-	span, err := f.store.span(ctx, conn)
+	info, err := f.store.info(ctx, conn)
 	if err != nil {
 		return err
 	}
+	span := spanOf(info)
 	if f.at < span.Start || f.at > span.End || f.log != "" && f.log != span.Log {
 		return store.ErrExpired
 	}
 	f.log = span.Log
 	for f.at < span.End {
-		records, err := f.store.fetchAll(ctx, conn, f.at)
+		q := store.Query{After: f.at, Channel: allChannels, MaxRecords: batchRecords, MaxBytes: batchBytes}
+		page, err := f.store.readPage(ctx, conn, info, q, f.store.log+">")
 		if err != nil {
 			return err
 		}
-		for _, r := range records {
+		for _, r := range page.Records {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			f.at++
 			f.deliver(r)
 		}
+		f.at = page.Through
 	}
 	return nil
 }

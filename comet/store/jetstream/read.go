@@ -2,10 +2,8 @@ package jetstream
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"strconv"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -13,158 +11,88 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet/store"
+	"github.com/halleycomet/halley/comet/store/internal/readwire"
+	"github.com/halleycomet/halley/comet/store/internal/storetls"
 )
 
-const (
-	// batchRecords and batchBytes limit the answer to a direct get.
-	batchRecords = 1024
-	batchBytes   = 4 << 20
-	// clockSlack is how far the clocks of a store's nodes may differ.
-	clockSlack = time.Minute
-)
+const allChannels = "/**"
 
 var errLagging = errors.New("the replica that answered lags behind")
 
-// get asks for the records from a position or time on.
-type get struct {
-	From     uint64     `json:"seq,omitempty"`
-	Since    *time.Time `json:"start_time,omitempty"`
-	Filter   string     `json:"next_by_subj,omitempty"`
-	Batch    int        `json:"batch,omitempty"`
-	MaxBytes int        `json:"max_bytes,omitempty"`
-}
-
-// fetch asks any replica for records. It returns its whole answer, or an error.
-func (s *Store) fetch(ctx context.Context, conn *nats.Conn, g get) ([]store.Record, error) {
-	body, err := json.Marshal(g)
-	if err != nil {
-		return nil, err
-	}
-	inbox, err := conn.SubscribeSync(conn.NewInbox())
-	if err != nil {
-		return nil, err
-	}
-	defer listen(ctx, inbox)()
-	if err := conn.PublishRequest(js.DefaultAPIPrefix+"DIRECT.GET."+s.stream, inbox.Subject, body); err != nil {
-		return nil, err
-	}
-	var records []store.Record
-	for previous := uint64(0); len(records) <= g.Batch; {
-		m, err := inbox.NextMsg(answerTimeout)
-		if err != nil {
-			return nil, err
-		}
-		// Messages between nodes can be lost, so each part of an answer names the one before it.
-		switch status := m.Header.Get("Status"); {
-		case status == "404" && previous == 0:
-			return nil, nil
-		case status != "" && status != "204":
-			return nil, fmt.Errorf("direct get: %.3s %.80q", status, m.Header.Get("Description"))
-		case m.Header.Get(js.LastSequenceHeader) != strconv.FormatUint(previous, 10):
-			return nil, errors.New("direct get: a part of the answer is missing")
-		case status == "204":
-			return records, nil
-		}
-		r, err := s.decode(m)
-		if err != nil {
-			return nil, err
-		}
-		records, previous = append(records, r), r.Position
-	}
-	return nil, errors.New("direct get: more records than were asked for")
-}
-
-// listen ends a subscription with ctx, or when the result is called.
-func listen(ctx context.Context, sub *nats.Subscription) (end func()) {
-	unsubscribe := func() { _ = sub.Unsubscribe() } // fails only if it has ended already
-	stop := context.AfterFunc(ctx, unsubscribe)
-	return func() { stop(); unsubscribe() }
-}
-
-// fetchAll returns the next records of all channels, of which the leader has said that there are some. It stops before
-// a hole.
-func (s *Store) fetchAll(ctx context.Context, conn *nats.Conn, after uint64) ([]store.Record, error) {
-	records, err := s.fetch(ctx, conn, get{From: after + 1, Batch: batchRecords, MaxBytes: batchBytes})
-	switch {
-	case err != nil:
-		return nil, err
-	case len(records) == 0:
-		return nil, errLagging
-	case records[0].Position != after+1:
-		return nil, store.ErrExpired
-	}
-	for i, r := range records {
-		if r.Position != after+1+uint64(i) {
-			return records[:i], nil
-		}
-	}
-	return records, nil
-}
-
-// Read implements [store.Store]. A page without records reaches at least the end that the log had before the call.
+// Read implements [store.Store].
 func (s *Store) Read(ctx context.Context, q store.Query) (store.Page, error) {
 	filter, err := s.subject(q.Channel)
 	if err != nil {
 		return store.Page{}, err
 	}
 	q.MaxRecords, q.MaxBytes = min(max(q.MaxRecords, 1), batchRecords), min(max(q.MaxBytes, 1), batchBytes)
+	began := time.Now()
+	deadline, limited := ctx.Deadline()
 	return retry(ctx, s, func(conn *nats.Conn) (store.Page, error) {
 		info, err := s.info(ctx, conn)
 		if err != nil {
 			return store.Page{}, err
 		}
 		span := spanOf(info)
-		switch {
-		case q.After < span.Start:
+		if q.After < span.Start {
 			return store.Page{}, store.ErrExpired
-		case q.After >= span.End:
-			return store.Page{Through: q.After}, nil
 		}
-		// Each replica drops old records by its own clock, and a filtered answer does not show that. So those that are
-		// about to go are read without a filter.
-		young := span.Start
-		if age := info.Config.MaxAge; info.Config.Replicas > 1 && age > 0 {
-			if young, err = s.seek(ctx, conn, info, info.TimeStamp.Add(clockSlack-age)); err != nil {
-				return store.Page{}, err
-			}
-		}
-		for q.After < young {
-			records, err := s.fetchAll(ctx, conn, q.After)
-			if err != nil {
-				return store.Page{}, err
-			}
-			page := pageOf(q, records)
-			if len(page.Records) > 0 {
-				return page, nil
+		for q.After < span.End {
+			page, err := s.readPage(ctx, conn, info, q, filter)
+			// A long search hands in its progress while there is time, or the next call would begin it again.
+			late := limited && time.Since(began) > time.Until(deadline)
+			if err != nil || len(page.Records) > 0 || late {
+				return page, err
 			}
 			q.After = page.Through
 		}
-		return s.readFiltered(ctx, conn, q, filter, span.End)
+		return store.Page{Through: q.After}, nil
 	})
 }
 
-// readFiltered lets the store pick the records. end is a position that the leader had reached before.
-func (s *Store) readFiltered(ctx context.Context, conn *nats.Conn, q store.Query, filter string, end uint64) (store.Page, error) {
-	records, err := s.fetch(ctx, conn, get{From: q.After + 1, Filter: filter, Batch: q.MaxRecords, MaxBytes: q.MaxBytes})
-	if err != nil {
+// readPage takes one step towards the end that info names. The page may be empty, and never reaches across a hole.
+// It asks the leader, which has just answered: a follower may lag, or have gone silent.
+func (s *Store) readPage(ctx context.Context, conn *nats.Conn, info *js.StreamInfo, q store.Query, filter string) (store.Page, error) {
+	leader := conn.ConnectedServerName()
+	if info.Config.Replicas > 1 {
+		leader = info.Cluster.Leader
+	}
+	if !strings.HasPrefix(leader, storetls.ServerPrefix) {
+		return s.readDirect(ctx, conn, info, q, filter)
+	}
+	b, err := s.fetchBatch(ctx, conn, readwire.Subject(leader), readwire.Request{
+		Stream: s.stream, Filter: filter, After: q.After, UpTo: info.State.LastSeq, MaxRecords: q.MaxRecords, MaxBytes: q.MaxBytes,
+	})
+	switch {
+	case errors.Is(err, nats.ErrNoResponders): // a node of an earlier release
+		return s.readDirect(ctx, conn, info, q, filter)
+	case err != nil:
 		return store.Page{}, err
+	case b.through <= q.After:
+		return store.Page{}, errLagging
+	case b.status == readwire.StatusLost:
+		return store.Page{}, s.explainHole(ctx, conn, q.After, b.through)
+	case b.status == readwire.StatusTooLarge:
+		q.After = b.through - 1
+		return s.readUnfiltered(ctx, conn, q, info.State.LastSeq)
 	}
-	page := pageOf(q, records)
-	if len(records) == 0 {
-		// The replica does not say how far it has looked.
-		err := s.call(ctx, conn, "MSG.GET", get{From: q.After + 1, Filter: filter}, &struct{}{})
-		if err == nil {
-			return store.Page{}, errLagging
-		} else if !hasCode(err, js.JSErrCodeMessageNotFound) {
-			return store.Page{}, err
-		}
-		page.Through = max(q.After, end)
+	page := pageOf(q, b.records)
+	if n := len(b.records); n == 0 || page.Through == b.records[n-1].Position {
+		page.Through = b.through
 	}
+	return page, nil
+}
+
+// explainHole returns the error for records that the leader lacks. They may have expired during the read.
+func (s *Store) explainHole(ctx context.Context, conn *nats.Conn, after, through uint64) error {
 	span, err := s.span(ctx, conn)
-	if err == nil && q.After < span.Start { // cut in the meantime
-		err = store.ErrExpired
+	switch {
+	case err != nil:
+		return err
+	case after < span.Start:
+		return store.ErrExpired
 	}
-	return page, err
+	return &store.LostError{Through: through}
 }
 
 // pageOf takes as many of the records as a query wants.
@@ -201,11 +129,18 @@ func (s *Store) seek(ctx context.Context, conn *nats.Conn, info *js.StreamInfo, 
 	case !since.After(info.State.FirstTime):
 		return span.Start, nil
 	}
-	records, err := s.fetch(ctx, conn, get{Since: &since, Batch: 1})
+	first, err := s.findRecord(ctx, conn, get{Since: &since, Filter: ">"})
 	if err != nil {
 		return 0, err
-	} else if len(records) == 0 {
-		return 0, errLagging
+	} else if first == 0 {
+		first = info.State.LastSeq + 1
 	}
-	return records[0].Position - 1, nil
+	if info.State.NumDeleted > 0 {
+		// Nobody knows the times of lost records. If a hole comes just before, the reader begins in it, and is told.
+		before, err := s.findRecord(ctx, conn, get{From: first - 1})
+		if before == 0 {
+			return first - 2, err
+		}
+	}
+	return first - 1, nil
 }

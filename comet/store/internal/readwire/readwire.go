@@ -1,0 +1,36 @@
+// Package readwire is how a comet asks a node of Halley's own store for records.
+//
+// The request is a [Request] as JSON, sent to the node's [Subject]. The answer has the form of NATS's answer to a direct
+// get: a message for each record, and a last one with a status. Each names the sequence number of the record before it.
+package readwire
+
+// Subject returns where the node of this name takes requests.
+func Subject(node string) string { return "halley-read." + node }
+
+// Request asks for the records that match a filter.
+type Request struct {
+	Stream string `json:"stream"`
+	// Filter is a subject, whose last token may be * or >.
+	Filter string `json:"filter"`
+	// The records have sequence numbers above After, and not above UpTo.
+	After uint64 `json:"after"`
+	UpTo  uint64 `json:"up_to"`
+	// The answer ends with the record that reaches one of these limits.
+	MaxRecords int `json:"max_records"`
+	MaxBytes   int `json:"max_bytes"`
+}
+
+// ThroughHeader is a sequence number in the last message of an answer.
+const ThroughHeader = "Halley-Through"
+
+// The statuses that end an answer.
+const (
+	// StatusDone means that the answer has all matching records up to ThroughHeader.
+	StatusDone = "204"
+	// StatusLost means that the records after Request.After, up to ThroughHeader, are lost for good.
+	StatusLost = "410"
+	// StatusTooLarge means that the next record, at ThroughHeader, does not fit a message. A direct get can bring it.
+	StatusTooLarge = "413"
+	// StatusFailed means that the node cannot answer now. The header Description says why.
+	StatusFailed = "500"
+)
