@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"go.uber.org/zap"
@@ -136,6 +137,8 @@ func (c Config) options() (*server.Options, error) {
 			opts.ServerName = storetls.ServerPrefix + name
 			opts.Cluster = server.ClusterOpts{
 				Name: "halley", Host: opts.Host, Port: port, Advertise: addr, NoAdvertise: true, TLSConfig: opts.TLSConfig.Clone(),
+				// Comets of earlier releases read from any node, also from a silent one until its route is given up.
+				PingInterval: time.Second, MaxPingsOut: 4,
 			}
 		}
 	}

@@ -1,16 +1,112 @@
 package engine
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/comet/store/internal/logfiles"
 )
 
-// damagedDir holds a folder for each time that damage was found, with a report and the files as they were.
-const damagedDir = "damaged"
+const (
+	// damagedDir holds a folder for each time that damage was found, with a report and the files as they were.
+	damagedDir = "damaged"
+	reportFile = "report.txt"
+	// mendFile is made by an operator whose three nodes are all damaged. It has this one mend its files as a lone one does.
+	mendFile = "mend"
+)
 
 // Damaged reports whether the node has found damage in its files. That lasts, also across restarts, until the operator
 // removes the folder "damaged" from the directory.
 func (e *Engine) Damaged() bool {
 	found, _ := os.ReadDir(filepath.Join(e.cfg.Dir, damagedDir))
-	return len(found) > 0
+	return len(found) > 0 || e.repairing.Load()
+}
+
+// openLogs reads all records before NATS sees them, and returns when the directory has no damage left. NATS would cut a
+// file at the first bad record, and serve the rest of the log as if it were whole.
+func (e *Engine) openLogs(ctx context.Context) (*logSet, error) {
+	logs := newLogSet(e.cfg)
+	all, err := logs.list()
+	if err != nil {
+		return nil, err
+	}
+	findings, err := e.checkRaftLogs()
+	var damaged []*logfiles.Log
+	for _, log := range all {
+		flaws, unreadable := log.CheckStopped()
+		err = errors.Join(err, unreadable)
+		if len(flaws) > 0 {
+			findings, damaged = append(findings, flaws...), append(damaged, log)
+		}
+	}
+	e.repairing.Store(err != nil || len(findings) > 0)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("the log cannot be read: %w", err)
+	case len(findings) > 0:
+		if err := e.repair(ctx, findings, damaged); err != nil {
+			return nil, fmt.Errorf("%s: %w", findings[0], err)
+		}
+		e.repairing.Store(false)
+	case e.Damaged():
+		e.cfg.Log.Warn("store has had damaged files; remove this folder when you have read its reports",
+			zap.String("folder", filepath.Join(e.cfg.Dir, damagedDir)))
+	}
+	if logs.replica {
+		// After a crash, NATS cuts a replica back and writes it again from the Raft log.
+		all, err = logs.list()
+		for _, log := range all {
+			err = errors.Join(err, log.ForgetExtent())
+		}
+	}
+	return logs, err
+}
+
+// checkRaftLogs looks for damaged bytes, at which NATS would forget what this node has confirmed.
+func (e *Engine) checkRaftLogs() (findings []logfiles.Flaw, err error) {
+	dir := filepath.Join(e.cfg.Dir, raftDir)
+	groups, _ := os.ReadDir(dir) // a lone node has none
+	for _, group := range groups {
+		flaws, unreadable := logfiles.Open(filepath.Join(dir, group.Name()), true).Check()
+		findings, err = append(findings, flaws...), errors.Join(err, unreadable)
+	}
+	return slices.DeleteFunc(findings, func(f logfiles.Flaw) bool { return !f.InBytes() }), err
+}
+
+// repair reports damage, and then mends the logs or makes room for the peers' copy.
+func (e *Engine) repair(ctx context.Context, findings []logfiles.Flaw, damaged []*logfiles.Log) error {
+	var lines []string
+	for _, f := range findings {
+		lines = append(lines, f.String())
+	}
+	folder := filepath.Join(e.cfg.Dir, damagedDir, time.Now().UTC().Format("20060102-150405.000"))
+	e.cfg.Log.Error("store has damaged files", zap.Strings("findings", lines[:min(len(lines), 10)]), zap.String("folder", folder))
+	copies := len(e.cfg.Nodes) > 0 && os.Remove(filepath.Join(e.cfg.Dir, mendFile)) != nil
+	if copies {
+		if err := e.awaitPeers(ctx); err != nil {
+			return err
+		}
+	}
+	if err := logfiles.WriteFile(filepath.Join(folder, reportFile), []byte(strings.Join(lines, "\n")+"\n")); err != nil {
+		return err
+	}
+	if copies {
+		e.cfg.Log.Warn("store sets its damaged files aside, and copies the log from the other nodes", zap.String("folder", folder))
+		return os.Rename(filepath.Join(e.cfg.Dir, natsDir), filepath.Join(folder, natsDir))
+	}
+	for _, log := range damaged {
+		if err := log.Mend(folder); err != nil {
+			return err
+		}
+	}
+	e.cfg.Log.Warn("store goes on with the records that are whole; clients are told of gaps", zap.String("folder", folder))
+	return nil
 }

@@ -11,6 +11,13 @@
 //
 // After a failed write, as on a full disk, NATS writes nothing more. Run then starts it again, until that works.
 //
+// # Reads and damage
+//
+// NATS writes the logs, but the engine reads their files for the comets. It checks all records before each start of the
+// server, each record that it reads, each file that changes, and one further file every ten seconds. If it finds damage,
+// it stops the server. A lone node then keeps the whole records, and leaves holes that readers are told of. A node of
+// three waits until both others are healthy, and copies from them. The damaged files go to the folder damaged.
+//
 // Run owns all goroutines.
 package engine
 
@@ -26,11 +33,12 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 	"go.uber.org/zap"
 )
 
 const (
-	// checkPeriod is how often to look whether the server still writes.
+	// checkPeriod is how often to look whether the server still writes, and at its files.
 	checkPeriod = time.Second
 	// restartPause is the time before a server is started again.
 	restartPause = 2 * time.Second
@@ -43,6 +51,8 @@ type Engine struct {
 	cfg     Config
 	ready   chan struct{}
 	serving atomic.Pointer[server.Server] // nil while there is no server that clients may use
+
+	repairing atomic.Bool // the files are damaged, and have yet to be mended or set aside
 }
 
 // New returns an engine that has not touched its directory yet.
@@ -54,7 +64,8 @@ func New(cfg Config) (*Engine, error) {
 	return &Engine{cfg: cfg, ready: make(chan struct{})}, nil
 }
 
-// Ready is closed when the engine first takes connections. A node of three may then still wait for the others.
+// Ready is closed when the engine first takes connections. A node of three may then still wait for the others. One that
+// is damaged waits for them before.
 func (e *Engine) Ready() <-chan struct{} { return e.ready }
 
 // InProcessConn connects a client in this process. It needs no secret.
@@ -86,6 +97,10 @@ func (e *Engine) Run(ctx context.Context) error {
 		} else if !started {
 			return err
 		}
+		if errors.Is(err, errSuspect) {
+			e.cfg.Log.Error("store stops to check its files", zap.Error(err))
+			continue
+		}
 		e.cfg.Log.Error("store cannot write; starting it again", zap.String("dir", e.cfg.Dir), zap.Error(err))
 		select {
 		case <-ctx.Done():
@@ -97,37 +112,29 @@ func (e *Engine) Run(ctx context.Context) error {
 
 // serve runs one server until it is of no more use, or ctx ends.
 func (e *Engine) serve(ctx context.Context, started func()) error {
-	opts, err := e.cfg.options()
-	if err != nil {
-		return err
-	}
-	if opts.TLSConfig != nil {
-		e.gate(opts.TLSConfig)
-	}
-	s, err := server.NewServer(opts)
+	logs, err := e.openLogs(ctx)
 	if err != nil {
 		return err
 	}
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	s.SetLoggerV2(newLogger(e.cfg.Log, fail), false, false, false)
-	defer s.WaitForShutdown()
-	defer s.Shutdown()
-	s.Start()
-	for ctx.Err() == nil && !s.ReadyForConnections(50*time.Millisecond) {
-	}
-	if err := context.Cause(ctx); err != nil {
+	n, err := e.startServer(ctx, fail, true)
+	if err != nil {
 		return err
 	}
-	if fault := faultOf(s); !s.JetStreamIsClustered() && fault != "" {
-		return fmt.Errorf("%s: %s; the log above has the cause", e.cfg.Dir, fault)
-	}
-	if e.cfg.Listen != "" {
-		conn, err := answerChecks(s)
-		if err != nil {
-			return err
+	s, watch := n.server, watcher{logs: logs}
+	defer func() {
+		n.stop()
+		_ = watch.findFlaws(true) // the next start finds them again
+	}()
+	if !logs.replica {
+		if fault := faultOf(s); fault != "" {
+			return fmt.Errorf("%s: %s; the log above has the cause", e.cfg.Dir, fault)
 		}
-		defer conn.Close()
+		err = noteEnds(n.conn, logs)
+	}
+	if err := errors.Join(err, answerChecks(n.conn, s), answerReads(n.conn, s.Name(), logs), n.conn.Flush()); err != nil {
+		return err
 	}
 	e.serving.Store(s)
 	defer e.serving.Store(nil)
@@ -138,10 +145,57 @@ func (e *Engine) serve(ctx context.Context, started func()) error {
 			return context.Cause(ctx)
 		case <-time.After(checkPeriod):
 		}
-		if fault := faultOf(s); !s.JetStreamEnabled() || strings.Contains(fault, "write error") {
+		fault := faultOf(s)
+		if !s.JetStreamEnabled() || strings.Contains(fault, "write error") {
 			return errors.New(fault)
 		}
+		if err := watch.checkLogs(s, fault == ""); err != nil {
+			return err
+		}
 	}
+}
+
+// instance is a running server, and the engine's own connection to it.
+type instance struct {
+	server *server.Server
+	conn   *nats.Conn
+}
+
+// startServer returns when a server takes connections. The server calls fail if it cannot go on, which must end ctx.
+func (e *Engine) startServer(ctx context.Context, fail func(error), jetStream bool) (n instance, err error) {
+	opts, err := e.cfg.options()
+	if err != nil {
+		return n, err
+	}
+	opts.JetStream = jetStream
+	if opts.TLSConfig != nil {
+		e.gate(opts.TLSConfig)
+	}
+	n.server, err = server.NewServer(opts)
+	if err != nil {
+		return n, err
+	}
+	n.server.SetLoggerV2(newLogger(e.cfg.Log, fail), false, false, false)
+	n.server.Start()
+	for ctx.Err() == nil && !n.server.ReadyForConnections(50*time.Millisecond) {
+	}
+	err = context.Cause(ctx)
+	if err == nil {
+		n.conn, err = nats.Connect("", nats.InProcessServer(n.server), nats.Timeout(time.Minute), nats.NoReconnect(),
+			nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}),
+			nats.ClosedHandler(func(*nats.Conn) { fail(errors.New("the server has closed the engine's own connection")) }))
+	}
+	if err != nil {
+		n.stop()
+	}
+	return n, err
+}
+
+// stop closes the connection last. Comets would take a server without it for an earlier release, and read unchecked.
+func (n instance) stop() {
+	n.server.Shutdown()
+	n.server.WaitForShutdown()
+	n.conn.Close()
 }
 
 // gate keeps clients out until the server has been checked. They would take a stream that could not be opened for a

@@ -15,19 +15,11 @@ import (
 // healthPrefix and the name of a node are the subject on which it says what is wrong with it. An empty answer is good.
 const healthPrefix = "halley-health."
 
-func answerChecks(s *server.Server) (*nats.Conn, error) {
-	conn, err := nats.Connect("", nats.InProcessServer(s), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
-	if err != nil {
-		return nil, err
-	}
-	_, err = conn.Subscribe(healthPrefix+s.Name(), func(m *nats.Msg) {
+func answerChecks(conn *nats.Conn, s *server.Server) error {
+	_, err := conn.Subscribe(healthPrefix+s.Name(), func(m *nats.Msg) {
 		_ = m.Respond([]byte(faultOf(s))) // without an answer the check fails
 	})
-	if err = errors.Join(err, conn.Flush()); err != nil {
-		conn.Close()
-		return nil, err
-	}
-	return conn, nil
+	return err
 }
 
 // checkable is what faultOf needs of a server.
@@ -55,7 +47,11 @@ func Check(ctx context.Context, addr string, secrets []string) error {
 		return err
 	}
 	defer conn.Close()
-	answer, err := conn.RequestWithContext(ctx, healthPrefix+conn.ConnectedServerName(), nil)
+	return askHealth(ctx, conn, conn.ConnectedServerName())
+}
+
+func askHealth(ctx context.Context, conn *nats.Conn, node string) error {
+	answer, err := conn.RequestWithContext(ctx, healthPrefix+node, nil)
 	if err == nil && len(answer.Data) > 0 {
 		err = errors.New(string(answer.Data))
 	}

@@ -1,0 +1,69 @@
+package engine
+
+import (
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+
+	"github.com/halleycomet/halley/comet/store/internal/logfiles"
+)
+
+// NATS's folders within the directory.
+const (
+	natsDir    = "jetstream"
+	streamsDir = natsDir + "/$G/streams"
+	raftDir    = natsDir + "/$SYS/_js_"
+)
+
+// streamPrefix begins the name of each stream that package jetstream makes.
+const streamPrefix = "halley-"
+
+// logSet has the files of a node's logs, for one run of its server.
+type logSet struct {
+	dir     string
+	replica bool
+
+	mu       sync.Mutex
+	byStream map[string]*logfiles.Log // guarded by mu
+}
+
+func newLogSet(cfg Config) *logSet {
+	return &logSet{dir: filepath.Join(cfg.Dir, streamsDir), replica: len(cfg.Nodes) > 0}
+}
+
+// list returns the logs that the directory has now.
+func (ls *logSet) list() (map[string]*logfiles.Log, error) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	entries, err := os.ReadDir(ls.dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	found := map[string]*logfiles.Log{}
+	for _, entry := range entries {
+		name := entry.Name()
+		if log := ls.byStream[name]; log != nil {
+			found[name] = log
+		} else if strings.HasPrefix(name, streamPrefix) {
+			found[name] = logfiles.Open(filepath.Join(ls.dir, name), ls.replica)
+		}
+	}
+	ls.byStream = found
+	return maps.Clone(found), nil
+}
+
+// find returns the log of a stream, or nil.
+func (ls *logSet) find(stream string) *logfiles.Log {
+	ls.mu.Lock()
+	log := ls.byStream[stream]
+	ls.mu.Unlock()
+	if log != nil {
+		return log
+	}
+	all, _ := ls.list() // the next check reports an error
+	return all[stream]
+}

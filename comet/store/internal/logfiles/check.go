@@ -1,0 +1,104 @@
+package logfiles
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// maxRecord is more than any record's size. The limit on bytes leaves less room than that when it drops one.
+const maxRecord = 9 << 20
+
+// Flaw is damage to a log.
+type Flaw struct {
+	kind  flawKind
+	path  string
+	after uint64 // the sequence number before it, as far as that is known
+}
+
+type flawKind string
+
+const (
+	damagedBytes   flawKind = "has damaged bytes"
+	missingBetween flawKind = "follows a file that is cut or missing"
+	missingStart   flawKind = "lacks its oldest records"
+	missingEnd     flawKind = "lacks its newest records"
+)
+
+// InBytes reports whether a file has bytes that are no record.
+func (f Flaw) InBytes() bool { return f.kind == damagedBytes }
+
+func (f Flaw) String() string {
+	if f.after == 0 {
+		return fmt.Sprintf("%s %s", f.path, f.kind)
+	}
+	return fmt.Sprintf("%s %s, after the record %d", f.path, f.kind, f.after)
+}
+
+// Check reads what has changed in the files, and returns their flaws. While NATS removes or rewrites blocks, it may see
+// a flaw that the next call does not.
+func (l *Log) Check() ([]Flaw, error) { return l.checkAgainst(l.extent.get()) }
+
+// CheckStopped is Check for a log that NATS has yet to open. Its result is certain.
+func (l *Log) CheckStopped() ([]Flaw, error) {
+	noted := l.knownExtent()
+	flaws, err := l.checkAgainst(noted)
+	if l.replica && noted.End > 0 {
+		// A power failure may leave anything in what was not synced. NATS writes that part again.
+		flaws = slices.DeleteFunc(flaws, func(f Flaw) bool { return f.after >= noted.End })
+	}
+	return flaws, err
+}
+
+// knownExtent also has an end for the directory of a release that noted none.
+func (l *Log) knownExtent() extent {
+	noted := l.extent.get()
+	if noted.End == 0 && !l.replica {
+		noted.End = l.readIndexedEnd()
+	}
+	return noted
+}
+
+func (l *Log) checkAgainst(noted extent) (flaws []Flaw, err error) {
+	all, err := l.scan(noBlock)
+	if err != nil {
+		return nil, err
+	}
+	if l.lacksStart(all, noted) {
+		flaws = append(flaws, Flaw{missingStart, l.dir, 0})
+	}
+	var end uint64
+	for i, b := range all {
+		switch {
+		case b.jumpsFrom(end) && !b.garbled:
+			flaws = append(flaws, Flaw{missingBetween, l.blockPath(b.number), end})
+		case b.jumpsFrom(end):
+			flaws = append(flaws, Flaw{damagedBytes, l.blockPath(b.number), end})
+		case b.garbled:
+			flaws = append(flaws, Flaw{damagedBytes, l.blockPath(b.number), max(end, b.garbledAfter)})
+		case b.parsed < b.size && i < len(all)-1: // the last block may end in a write that was never confirmed
+			flaws = append(flaws, Flaw{damagedBytes, l.blockPath(b.number), max(end, b.last)})
+		}
+		end = max(end, b.last)
+	}
+	if end < noted.End {
+		flaws = append(flaws, Flaw{missingEnd, l.dir, end})
+	}
+	return flaws, nil
+}
+
+// jumpsFrom reports whether sequence numbers are unaccounted for between the end of the earlier blocks and this one.
+func (b *block) jumpsFrom(end uint64) bool { return end > 0 && b.first > end+1 && !b.afterHole }
+
+// lacksStart reports whether the block that was the oldest is gone, although neither limit can have dropped it.
+func (l *Log) lacksStart(all blocks, noted extent) bool {
+	if b := all.oldest(); b == nil || noted.OldestEnd == 0 || b.first <= noted.OldestEnd {
+		return false
+	}
+	size := int64(maxRecord)
+	for _, b := range all {
+		size += int64(b.size)
+	}
+	limits := l.readLimits()
+	return limits == noted.Limits && size < limits.MaxBytes && time.Since(time.Unix(0, noted.OldestTime)) < limits.MaxAge
+}

@@ -1,0 +1,105 @@
+package logfiles
+
+import (
+	"errors"
+	"fmt"
+	"os"
+)
+
+// readBudget is how many bytes one call of Read looks at, so that no reader holds up the others.
+const readBudget = 4 << 20
+
+// Progress is how far a read has come.
+type Progress struct {
+	// Through is the sequence number to continue after.
+	Through uint64
+	// Lost means that the read began at a hole, which ends with Through.
+	Lost bool
+}
+
+// Read calls visit with the records that match a filter, above after and not above upTo, until it returns false. The
+// record's bytes are valid during that call. Read stops before a hole, and may stop earlier. Damage that has not been
+// mended is an error, since another node may have the records.
+func (l *Log) Read(filter string, after, upTo uint64, visit func(Record) bool) (Progress, error) {
+	all := *l.scanned.Load()
+	if all.end() < upTo {
+		var err error
+		if all, err = l.scan(noBlock); err != nil {
+			return Progress{}, err
+		}
+	}
+	r := reader{log: l, filter: filter, at: after, upTo: min(upTo, all.end()), visit: visit}
+	holeEnd, err := r.readBlocks(all)
+	if err != nil || r.at > after || holeEnd <= after {
+		return Progress{Through: r.at}, err
+	}
+	if flaws, err := l.Check(); err != nil {
+		return Progress{}, err
+	} else if len(flaws) > 0 {
+		return Progress{}, errors.New(flaws[0].String())
+	}
+	return Progress{Through: holeEnd, Lost: true}, nil
+}
+
+// reader is one call of Read.
+type reader struct {
+	log      *Log
+	filter   string
+	at, upTo uint64
+	visit    func(Record) bool
+	buffer   []byte
+}
+
+// readBlocks advances the reader. If a hole stops it, the result is where that ends.
+func (r *reader) readBlocks(all blocks) (holeEnd uint64, err error) {
+	key, budget := keyOf(r.filter), readBudget
+	for _, b := range all {
+		for i := 0; i < len(b.chunks) && r.at < b.last; i++ {
+			switch c := &b.chunks[i]; {
+			case c.last <= r.at:
+			case r.at >= r.upTo || budget <= 0:
+				return 0, nil
+			case c.first > r.at+1:
+				return min(c.first-1, r.upTo), nil
+			case !c.subjects.mayHave(key):
+				r.at = min(c.last, r.upTo)
+			default:
+				budget -= c.size
+				if err := r.readChunk(b, c); err != nil {
+					// The block is damaged, or NATS has rewritten it. A scan tells which.
+					_, scanErr := r.log.scan(b.number)
+					return 0, errors.Join(err, scanErr)
+				}
+			}
+		}
+	}
+	return r.upTo, nil
+}
+
+func (r *reader) readChunk(b *block, c *chunk) error {
+	f, err := os.Open(r.log.blockPath(b.number))
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	data, err := readPart(f, c.offset, c.size, &r.buffer)
+	if err != nil {
+		return err
+	}
+	checksum := blockChecksum(r.log.stream, b.number)
+	for sequence := c.first; sequence <= min(c.last, r.upTo); sequence++ {
+		record, ok := parseRecord(data, checksum)
+		if !ok || record.placeholder || record.Sequence != sequence {
+			return fmt.Errorf("%s has changed at the record %d", f.Name(), sequence)
+		}
+		data = data[len(record.raw):]
+		if sequence <= r.at {
+			continue
+		}
+		r.at = sequence
+		if matches(r.filter, record.Subject) && !r.visit(record) {
+			r.upTo = sequence
+		}
+	}
+	return nil
+}
