@@ -68,6 +68,11 @@ func TestKills(t *testing.T) {
 	leader.Kill()
 	back("it is started again", leader)
 	tr.audit(t)
+	for _, n := range nodes {
+		if _, err := os.Stat(n.dir + "/damaged"); err == nil {
+			t.Errorf("%s takes a kill for damage", n.name)
+		}
+	}
 }
 
 func TestSecretChangesByRollingRestarts(t *testing.T) {

@@ -1,6 +1,6 @@
 //go:build e2e && full
 
-// Package store tests `comet store` as real processes: through kills, full disks and a change of the secret.
+// Package store tests `comet store` as real processes: through kills, damaged files, full disks and a change of the secret.
 package store
 
 import (

@@ -1,0 +1,146 @@
+//go:build e2e && full
+
+package store
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/halleycomet/halley/comet/store"
+	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/internal/test/storetest"
+	"github.com/halleycomet/halley/internal/test/testenv"
+)
+
+const (
+	logBlocks  = "jetstream/$G/streams/*/msgs/*.blk"
+	raftBlocks = "jetstream/$SYS/_js_/S-*/msgs/*.blk"
+)
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// startWithOrders starts three nodes that all have the orders 0 to 8.
+func startWithOrders(t *testing.T) (nodes []*node, s store.Store, orders []store.Record) {
+	nodes = startNodes(t, t.TempDir(), t.TempDir(), t.TempDir())
+	s = connect(t, nodes, "old")
+	for i := range 9 {
+		orders = append(orders, storetest.Append(t, s, "/orders", fmt.Sprint("order-", i)))
+	}
+	for _, n := range nodes {
+		n.findText(t, logBlocks, "order-8")
+	}
+	healthy(t, nodes...)
+	return nodes, s, orders
+}
+
+// findText waits until one of the node's files has a text.
+func (n *node) findText(t *testing.T, files, text string) (path string, offset int64) {
+	t.Helper()
+	testenv.Until(t, storetest.Patience, text+" at "+n.name, func() bool {
+		paths, _ := filepath.Glob(filepath.Join(n.dir, files))
+		for _, path = range paths {
+			data, _ := os.ReadFile(path)
+			offset = int64(bytes.Index(data, []byte(text)))
+			if offset >= 0 {
+				return true
+			}
+		}
+		return false
+	})
+	return path, offset
+}
+
+func (n *node) awaitLog(t *testing.T, text string) {
+	t.Helper()
+	testenv.Until(t, storetest.Patience, n.name+" to log "+text, func() bool { return strings.Contains(n.Log(), text) })
+}
+
+func flipBit(path string, offset int64) error {
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteAt([]byte("O"), offset)
+	return errors.Join(err, f.Close())
+}
+
+func TestDamagedNodeCopiesFromItsPeers(t *testing.T) {
+	t.Parallel()
+	stop := func(p *proc.Process) { p.Stop(proc.Patience) }
+	for name, c := range map[string]struct {
+		end   func(*proc.Process)
+		files string
+		harm  func(path string, offset int64) error
+	}{
+		"a bit, while it leads": {nil, logBlocks, flipBit},
+		"a cut file":            {stop, logBlocks, os.Truncate},
+		"a missing file":        {stop, logBlocks, func(path string, _ int64) error { return os.Remove(path) }},
+		"a bit of the Raft log": {(*proc.Process).Kill, raftBlocks, flipBit},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			nodes, s, orders := startWithOrders(t)
+			n, _ := roles(t, nodes)
+			if c.end != nil {
+				c.end(n.Process)
+			}
+			must(t, c.harm(n.findText(t, c.files, "order-4")))
+			if c.end != nil {
+				n.start(t)
+			}
+			storetest.Same(t, "Read", storetest.ReadAll(t, s, orders[0].Position-1, "/orders"), orders)
+			n.awaitLog(t, "copies the log from the other nodes")
+			n.findText(t, "damaged/*/jetstream/$G/streams/*/meta.inf", "halley")
+			n.findText(t, logBlocks, "order-4")
+			healthy(t, nodes...)
+		})
+	}
+}
+
+func TestThreeDamagedNodesWaitForTheOperator(t *testing.T) {
+	t.Parallel()
+	nodes, s, orders := startWithOrders(t)
+	for _, n := range nodes {
+		n.Stop(proc.Patience)
+		must(t, flipBit(n.findText(t, logBlocks, "order-4")))
+	}
+	for _, n := range nodes {
+		n.start(t)
+	}
+	for _, n := range nodes {
+		n.awaitLog(t, "does not serve until it can copy")
+		n.findText(t, logBlocks, "Order-4")
+		if n.check(t) == nil {
+			t.Errorf("%s is healthy", n.name)
+		}
+	}
+
+	for _, n := range nodes {
+		n.Stop(proc.Patience)
+	}
+	must(t, os.WriteFile(filepath.Join(nodes[0].dir, "mend"), nil, 0o600))
+	nodes[1].dir, nodes[2].dir = t.TempDir(), t.TempDir()
+	for _, n := range nodes {
+		n.start(t)
+	}
+	for _, n := range nodes {
+		n.findText(t, logBlocks, "order-8")
+	}
+	healthy(t, nodes...)
+	storetest.Same(t, "Read", storetest.ReadAll(t, s, orders[4].Position, "/orders"), orders[5:])
+	// The Raft log may still have had the record.
+	page, err := s.Read(t.Context(), store.Query{After: orders[3].Position, Channel: "/orders"})
+	if !errors.Is(err, store.ErrExpired) {
+		storetest.Same(t, "Read without a gap", page.Records, orders[4:5])
+	}
+}
