@@ -14,7 +14,7 @@ func TestVersionAndStoreInMeta(t *testing.T) {
 	if got, err := decodeMeta(appendField(encodeMeta(n), fieldVersion, []byte("\x1b[2J"))); err != nil || got.Version != "" {
 		t.Errorf("a version with control characters: %+v, %v", got, err)
 	}
-	// They never take the room of the standing, by which comets decide.
+	// Version and store never displace the standing, which comets need in order to step back.
 	n.Version, n.Store = "", ""
 	n.URL += strings.Repeat("x", metaMax-len(encodeMeta(n))-1)
 	n.Version = "v1"

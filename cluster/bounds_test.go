@@ -22,12 +22,12 @@ func TestACrashIsNoticedBound(t *testing.T) {
 	allSee(a, b, c)
 	began := time.Now()
 	b.stop(ErrVanish)
-	a.seesState(b, Failed)
-	c.seesState(b, Failed)
+	a.awaitState(b, Failed)
+	c.awaitState(b, Failed)
 	took := time.Since(began)
 	t.Logf("noticed by all after %v", took)
 	if bound := testenv.Bound(noticeTime); took > bound {
 		t.Errorf("the crash was noticed after %v, the bound is %v", took, bound)
 	}
-	a.seesState(c, Up)
+	a.awaitState(c, Up)
 }

@@ -20,19 +20,19 @@ import (
 // before, during and after Run.
 type Cluster struct {
 	// Fixed after construction.
-	cfg     Config
-	local   *localNode
-	inbox   *inbox
-	hub     *hub
-	table   *table // owned by the updater during Run
-	count   *counters
-	logs    *logs
-	started chan struct{}
-	synced  chan struct{}
+	cfg      Config
+	local    *localNode
+	inbox    *inbox
+	hub      *viewHub
+	table    *table // owned by the updater during Run
+	counters *counters
+	logs     *gossipLog
+	started  chan struct{}
+	synced   chan struct{}
 
-	ran  atomic.Bool
-	addr atomic.Pointer[string] // set before started is closed
-	list atomic.Pointer[gossip] // likewise
+	runCalled atomic.Bool
+	addr      atomic.Pointer[string] // set before started is closed
+	list      atomic.Pointer[gossip] // likewise
 }
 
 // New creates a membership, or reports all errors in cfg. It opens nothing; see [Cluster.Run].
@@ -54,8 +54,8 @@ func New(cfg Config) (*Cluster, error) {
 		table.addFormer(cfg.Former, &node)
 	}
 	return &Cluster{
-		cfg: cfg, local: newLocalNode(node), inbox: newInbox(), hub: newHub(table.view()), table: table,
-		count: count, logs: newLogs(cfg.Log.Named("gossip"), count),
+		cfg: cfg, local: newLocalNode(node), inbox: newInbox(), hub: newViewHub(table.buildView()), table: table,
+		counters: count, logs: newGossipLog(cfg.Log.Named("gossip"), count),
 		started: make(chan struct{}), synced: make(chan struct{}),
 	}, nil
 }
@@ -71,7 +71,7 @@ var errRanBefore = errors.New("cluster: Run can be called only once")
 // returns nil when everything is closed. If it cannot bind the address, it returns an error and Started is never
 // closed. It can be called only once.
 func (c *Cluster) Run(ctx context.Context) error {
-	if c.ran.Swap(true) {
+	if c.runCalled.Swap(true) {
 		return errRanBefore
 	}
 	defer c.logs.closed.Store(true)
@@ -80,7 +80,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	addr := g.addr()
+	addr := g.advertisedAddr()
 	c.addr.Store(&addr)
 	c.list.Store(g)
 
@@ -90,7 +90,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 		table: c.table,
 	}
 	r := &rejoiner{
-		cfg: &c.cfg, bound: g.bound, advertised: addr, view: c.View, lookup: lookup, dial: g.join,
+		cfg: &c.cfg, bound: g.bound, advertised: addr, view: c.View, lookup: lookupHost, dial: g.join,
 		synced: func() { notify(u.markSynced) }, logs: c.logs,
 	}
 	var work, keep sync.WaitGroup
@@ -99,7 +99,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	keep.Go(func() { u.run(keepCtx) })
 	close(c.started)
 	work.Go(func() {
-		c.local.announce(ctx, c.cfg.LoadInterval, func() { g.announce(0) })
+		c.local.announceChanges(ctx, c.cfg.LoadInterval, func() { g.broadcastMeta(0) })
 	})
 	work.Go(func() { r.run(ctx) })
 	giveUp := time.AfterFunc(c.cfg.SyncedTimeout, func() { notify(u.markSynced) })
@@ -109,7 +109,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	g.transport.stopDials()
 	work.Wait()
 	if !errors.Is(context.Cause(ctx), ErrVanish) {
-		c.goodbye(g, u)
+		c.leaveGracefully(g, u)
 	}
 	err = g.stop()
 	stopKeeping()
@@ -117,37 +117,37 @@ func (c *Cluster) Run(ctx context.Context) error {
 	return err
 }
 
-// settleShare limits the wait for open inbound streams to LeaveTimeout/settleShare.
-const settleShare = 4
+// inboundWaitDivisor limits the wait for open inbound streams to LeaveTimeout/inboundWaitDivisor.
+const inboundWaitDivisor = 4
 
-// goodbye leaves the cluster. It announces Leaving first, so that other nodes see a departure rather
+// leaveGracefully leaves the cluster. It announces Leaving first, so that other nodes see a departure rather
 // than a failure.
-func (c *Cluster) goodbye(g *gossip, u *updater) {
+func (c *Cluster) leaveGracefully(g *gossip, u *updater) {
 	deadline := time.Now().Add(c.cfg.LeaveTimeout)
 	c.logs.leaving.Store(true)
 	c.SetState(Leaving)
 	// From now on, state exchanges report this node as leaving. A node that is already mid-exchange
 	// may have heard that it is up, and is unknown here until the exchange ends. Wait for that, or the
 	// node would get no goodbye.
-	g.announce(0)
-	g.transport.settle(c.cfg.LeaveTimeout / settleShare)
+	g.broadcastMeta(0)
+	g.transport.waitForInbound(c.cfg.LeaveTimeout / inboundWaitDivisor)
 	u.flush()
 	others := c.View().liveAddrs()
-	delete(others, g.addr())
+	delete(others, g.advertisedAddr())
 	g.sendGoodbyes(c.local.node.memberName(), slices.Collect(maps.Keys(others)))
 	// Announce again and wait, because the leave message replaces any update not yet sent.
-	g.announce(time.Until(deadline))
+	g.broadcastMeta(time.Until(deadline))
 	if err := g.leave(time.Until(deadline)); err != nil {
 		level := zapcore.WarnLevel
-		if !c.stayed() {
-			level = zapcore.DebugLevel // nobody is left who would have to hear it
+		if !c.anyOtherNodeUp() {
+			level = zapcore.DebugLevel // no other node needs the goodbye
 		}
-		c.logs.line(lineWarn, level, fmt.Sprintf("could not tell all nodes that this one is leaving: %v", err))
+		c.logs.logLimited(lineWarn, level, fmt.Sprintf("could not tell all nodes that this one is leaving: %v", err))
 	}
 }
 
-// stayed reports whether any other node is still Up.
-func (c *Cluster) stayed() bool {
+// anyOtherNodeUp reports whether any other node is still Up.
+func (c *Cluster) anyOtherNodeUp() bool {
 	return slices.ContainsFunc(c.View().Nodes, func(n Node) bool { return n.Addr != c.Addr() && n.State == Up })
 }
 
@@ -171,31 +171,31 @@ func (c *Cluster) Addr() string {
 func (c *Cluster) Synced() <-chan struct{} { return c.synced }
 
 // View returns the latest view. Before Started it contains only [Config.Former].
-func (c *Cluster) View() *View { return c.hub.current() }
+func (c *Cluster) View() *View { return c.hub.currentView() }
 
 // Watch returns a channel with the current view, followed by each new one. A slow reader misses
 // views in between and gets the latest; the gossip never waits for it. The channel is closed when
 // ctx or Run ends.
-func (c *Cluster) Watch(ctx context.Context) <-chan *View { return c.hub.watch(ctx) }
+func (c *Cluster) Watch(ctx context.Context) <-chan *View { return c.hub.addWatcher(ctx) }
 
 // SetLoad sets the number of sessions of this node. Changes are announced to the others at most once per
 // [Config.LoadInterval].
 func (c *Cluster) SetLoad(sessions int) {
-	c.local.set(func(s *status) { s.load = max(sessions, 0) })
+	c.local.updateStatus(func(s *status) { s.load = max(sessions, 0) })
 }
 
 // SetState announces at once that this node is [Leaving], or [Up] again. Other states are ignored.
 // Run sets Leaving by itself before it leaves.
 func (c *Cluster) SetState(state State) {
 	if state.Live() {
-		c.local.set(func(s *status) { s.state = state })
+		c.local.updateStatus(func(s *status) { s.state = state })
 	}
 }
 
 // SetStanding announces a comet's standing, and the numbers of its two-way links and of those that only lead to it, at
 // once if they have changed.
 func (c *Cluster) SetStanding(standing Standing, links, inbound int) {
-	c.local.setRank(rank{standing, max(links, 0), max(inbound, 0)})
+	c.local.setLinkStatus(linkStatus{standing, max(links, 0), max(inbound, 0)})
 }
 
 // SetStore announces how a comet sees its store, at once if that has changed.
@@ -206,16 +206,16 @@ func (c *Cluster) SetStore(state StoreState) { c.local.setStore(state) }
 func (c *Cluster) Kill(tag string) error {
 	for _, n := range c.View().Nodes {
 		if g := c.list.Load(); g != nil && n.Tag == tag && n.State.Live() {
-			return g.kill(n.memberName())
+			return g.sendKill(n.memberName())
 		}
 	}
 	return fmt.Errorf("cluster: no live node has the tag %q", tag)
 }
 
 // Stats returns the counters.
-func (c *Cluster) Stats() Stats { return c.count.snapshot() }
+func (c *Cluster) Stats() Stats { return c.counters.snapshot() }
 
-func lookup(ctx context.Context, host string) ([]netip.Addr, error) {
+func lookupHost(ctx context.Context, host string) ([]netip.Addr, error) {
 	return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 }
 

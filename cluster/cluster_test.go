@@ -39,21 +39,21 @@ func TestNodesFindEachOtherAndKnowWhatEachSays(t *testing.T) {
 		}
 
 		a.SetLoad(42)
-		b.sees("the load of a", func(v *View) error {
+		b.awaitView("the load of a", func(v *View) error {
 			if n, _ := find(v, "a", "t1"); n.Load != 42 {
 				return fmt.Errorf("it is %d", n.Load)
 			}
 			return nil
 		})
 		a.SetState(Leaving)
-		b.seesState(a, Leaving)
-		a.SetState(Failed) // not its own to say
+		b.awaitState(a, Leaving)
+		a.SetState(Failed) // ignored: a node cannot announce this state
 		a.SetState(Up)
-		c.seesState(a, Up)
+		c.awaitState(a, Up)
 	})
 }
 
-func TestWhoLeavesInOrderHasLeft(t *testing.T) {
+func TestGracefulLeaveEndsAsLeft(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		a := start(t, net, testConfig("a", "t1"))
 		cfg := testConfig("b", "t2")
@@ -61,11 +61,11 @@ func TestWhoLeavesInOrderHasLeft(t *testing.T) {
 		b := start(t, net, cfg)
 		allSee(a, b)
 		b.end()
-		a.seesState(b, Left)
+		a.awaitState(b, Left)
 		if n := a.logs.FilterMessage("node left").Len(); n != 1 {
 			t.Errorf("%d log lines of a node that left", n)
 		}
-		if lost := a.View().lost(); len(lost) != 0 {
+		if lost := a.View().lostAddrs(); len(lost) != 0 {
 			t.Errorf("a looks for %v, which left in order", lost)
 		}
 	})
@@ -86,7 +86,7 @@ func TestAllSeeThatANodeLeftInOrder(t *testing.T) {
 			all = all[:len(all)-1]
 			leaver.end()
 			for _, n := range all {
-				n.seesState(leaver, Left)
+				n.awaitState(leaver, Left)
 			}
 		}
 	})
@@ -104,15 +104,15 @@ func TestGoodbyeNeedsNoGossip(t *testing.T) {
 		b := still("b", a.Addr())
 		allSee(a, b)
 		b.end()
-		a.seesState(b, Leaving)
+		a.awaitState(b, Leaving)
 		if b.logs.FilterMessageSnippet("could not tell all nodes that this one is leaving").Len() != 1 {
 			t.Error("b does not say that its departure was not sent")
 		}
 		c := still("c")
 		c.SetState(Leaving)
-		c.seesState(c, Leaving) // no gossip would tell d later
+		c.awaitState(c, Leaving) // no gossip would tell d later
 		d := still("d", c.Addr())
-		d.seesState(c, Leaving)
+		d.awaitState(c, Leaving)
 		d.end()
 		for _, line := range d.logs.FilterMessageSnippet("could not tell all nodes that this one is leaving").All() {
 			if line.Level != zapcore.DebugLevel {
@@ -138,12 +138,12 @@ func TestASilentNodeIsNoticed(t *testing.T) {
 		allSee(a, b, c)
 		net.put(-1, b.Addr())
 		began := time.Now()
-		a.seesState(b, Failed)
-		c.seesState(b, Failed)
+		a.awaitState(b, Failed)
+		c.awaitState(b, Failed)
 		if took := time.Since(began); took > noticeTime {
 			t.Errorf("noticed by all after %v", took)
 		}
-		a.seesState(c, Up)
+		a.awaitState(c, Up)
 	})
 }
 
@@ -163,22 +163,22 @@ func TestComesBackUnderItsNameAtANewAddress(t *testing.T) {
 		if back.Addr() == old.Addr() {
 			t.Fatal("the test needs a new address")
 		}
-		n := a.seesState(back, Up)
+		n := a.awaitState(back, Up)
 		if n.Addr != back.Addr() {
 			t.Errorf("a sees it at %s, it is at %s", n.Addr, back.Addr())
 		}
-		a.seesState(old, Failed)
-		v := a.seesNewest("b", "new")
-		if len(v.lost()) != 0 {
-			t.Errorf("a looks for %v, though b is back", v.lost())
+		a.awaitState(old, Failed)
+		v := a.awaitNewest("b", "new")
+		if len(v.lostAddrs()) != 0 {
+			t.Errorf("a looks for %v, though b is back", v.lostAddrs())
 		}
 	})
 }
 
-// seesNewest waits until the newest incarnation of name has the given tag.
-func (n *node) seesNewest(name, tag string) *View {
+// awaitNewest waits until the newest incarnation of name has the given tag.
+func (n *node) awaitNewest(name, tag string) *View {
 	n.tb.Helper()
-	return n.sees(name+"/"+tag+" as the newest", func(v *View) error {
+	return n.awaitView(name+"/"+tag+" as the newest", func(v *View) error {
 		newest := Node{}
 		for _, node := range v.Nodes {
 			if node.Name == name {
@@ -200,16 +200,16 @@ func TestASeedThatComesBackAloneIsFound(t *testing.T) {
 		a := start(t, net, cfg)
 		allSee(seed, a)
 		addr := seed.Addr()
-		seed.end() // in order: so it is no lost member, only the join list names it
-		a.seesState(seed, Left)
+		seed.end() // gracefully, so only the join list can lead back to it
+		a.awaitState(seed, Left)
 		time.Sleep(2 * cfg.DeadGossip) // until the gossip has forgotten it
 
 		cfg = testConfig("seed", "new")
 		cfg.Bind = addr
 		back := start(t, net, cfg)
-		a.seesState(back, Up)
-		back.seesState(a, Up)
-		a.seesNewest("seed", "new")
+		a.awaitState(back, Up)
+		back.awaitState(a, Up)
+		a.awaitNewest("seed", "new")
 	})
 }
 
@@ -227,16 +227,16 @@ func TestHalvesOfASplitFindEachOther(t *testing.T) {
 		// The seed goes for good, so no join list can bring the halves together.
 		seed.end()
 		for _, n := range all {
-			n.seesState(seed, Left)
+			n.awaitState(seed, Left)
 		}
 		net.put(1, c.Addr(), d.Addr())
 		for _, n := range []*node{a, b} {
-			n.seesState(c, Failed)
-			n.seesState(d, Failed)
+			n.awaitState(c, Failed)
+			n.awaitState(d, Failed)
 		}
 		for _, n := range []*node{c, d} {
-			n.seesState(a, Failed)
-			n.seesState(b, Failed)
+			n.awaitState(a, Failed)
+			n.awaitState(b, Failed)
 		}
 		time.Sleep(2 * a.cfg.DeadGossip) // until the gossip has forgotten the other half
 		net.put(0, c.Addr(), d.Addr())
@@ -256,10 +256,10 @@ func TestTwoLiveNodesOfOneNameAreLoggedOnce(t *testing.T) {
 		const text = "two live nodes have one name: give each its own"
 		eventually(t, "the log line", func() bool { return a.logs.FilterMessage(text).Len() > 0 })
 		// Both are really there, so both are shown.
-		a.seesState(twins[0], Up)
-		a.seesState(twins[1], Up)
+		a.awaitState(twins[0], Up)
+		a.awaitState(twins[1], Up)
 		twins[0].SetLoad(7)
-		a.sees("an update after the line", func(v *View) error {
+		a.awaitView("an update after the line", func(v *View) error {
 			if n, _ := find(v, "twin", "one"); n.Load != 7 {
 				return errors.New("not yet")
 			}

@@ -13,18 +13,18 @@ func init() { seam.RegisterCheck((*Cluster).consistencyCheck) }
 // consistencyCheck reports contradictions in the membership state. Tests call it only before or after
 // Run, because the updater owns the table during Run.
 func (c *Cluster) consistencyCheck() error {
-	errs := []error{c.table.check(), c.hub.check()}
-	if want := c.table.view(); !slices.Equal(c.View().Nodes, want.Nodes) {
+	errs := []error{c.table.checkConsistency(), c.hub.checkConsistency()}
+	if want := c.table.buildView(); !slices.Equal(c.View().Nodes, want.Nodes) {
 		errs = append(errs, fmt.Errorf("the view has %v, and the table %v", c.View().Nodes, want.Nodes))
 	}
 	if g := c.list.Load(); g != nil {
-		errs = append(errs, g.transport.check())
+		errs = append(errs, g.transport.checkConsistency())
 	}
 	return errors.Join(errs...)
 }
 
-// check looks at the incarnations that live, and at those that are gone.
-func (t *table) check() error {
+// checkConsistency checks the live and the departed incarnations against each other.
+func (t *table) checkConsistency() error {
 	var errs []error
 	wrong := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 
@@ -54,7 +54,7 @@ func (t *table) check() error {
 	return errors.Join(errs...)
 }
 
-func (h *hub) check() error {
+func (h *viewHub) checkConsistency() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if n := len(h.watchers); h.closed && n > 0 {
@@ -63,7 +63,7 @@ func (h *hub) check() error {
 	return nil
 }
 
-func (t *transport) check() error {
+func (t *transport) checkConsistency() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	inbound := 0

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// The check that the other tests rely on finds what is broken on purpose.
+// The consistency check, which the other tests rely on, detects corrupted state.
 func TestConsistencyCheck(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		n := start(t, net, testConfig("a", "1"))

@@ -7,7 +7,7 @@ import (
 	"github.com/halleycomet/halley/cluster"
 )
 
-// A comet and a balancer find each other; the comet leaves in order.
+// A comet and a balancer find each other; the comet leaves gracefully.
 func Example() {
 	cfg := cluster.DefaultConfig()
 	cfg.Name, cfg.Tag, cfg.Role = "comet-1", "x7Kq02Ab", cluster.RoleComet

@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 )
 
-func TestWhoIsJustJoiningHearsTheGoodbye(t *testing.T) {
+func TestJoiningNodeGetsTheGoodbye(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		cfg := testConfig("a", "t1")
 		cfg.StreamTimeout, cfg.LeaveTimeout = time.Hour, time.Hour
@@ -29,7 +29,7 @@ func TestWhoIsJustJoiningHearsTheGoodbye(t *testing.T) {
 		time.Sleep(time.Second)
 
 		a.stop(nil)
-		b.seesState(a, Leaving)
+		b.awaitState(a, Leaving)
 		select {
 		case err := <-a.done:
 			a.done <- err
@@ -37,12 +37,12 @@ func TestWhoIsJustJoiningHearsTheGoodbye(t *testing.T) {
 		case <-time.After(time.Second): // several times what the departure takes
 		}
 		line.Heal()
-		c.seesState(a, Left)
-		b.seesState(a, Left)
+		c.awaitState(a, Left)
+		b.awaitState(a, Left)
 	})
 }
 
-func TestWhoHoldsAStreamOpenDoesNotHoldUpTheGoodbye(t *testing.T) {
+func TestOpenStreamDoesNotBlockTheGoodbye(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		cfg := testConfig("a", "t1")
 		cfg.StreamTimeout = time.Hour
@@ -58,14 +58,14 @@ func TestWhoHoldsAStreamOpenDoesNotHoldUpTheGoodbye(t *testing.T) {
 		if took := time.Since(began); took > a.cfg.LeaveTimeout {
 			t.Errorf("the goodbye took %v", took)
 		}
-		b.seesState(a, Left)
+		b.awaitState(a, Left)
 	})
 }
 
 func TestFlushIsAfterTheEventsBefore(t *testing.T) {
 	t.Parallel()
 	k := &updater{
-		inbox: newInbox(), hub: newHub(&View{}), logs: &logs{log: zap.NewNop(), count: &counters{}},
+		inbox: newInbox(), hub: newViewHub(&View{}), logs: &gossipLog{log: zap.NewNop(), counters: &counters{}},
 		table: newTable(1), flushes: make(chan chan struct{}),
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -75,9 +75,9 @@ func TestFlushIsAfterTheEventsBefore(t *testing.T) {
 	defer cancel()
 	for i := range 500 {
 		n := tableNode(fmt.Sprint("n", i), "1", 1)
-		k.inbox.put(evOf(n, false))
+		k.inbox.put(eventFor(n, false))
 		k.flush()
-		if _, ok := find(k.hub.current(), n.Name, n.Tag); !ok {
+		if _, ok := find(k.hub.currentView(), n.Name, n.Tag); !ok {
 			t.Fatalf("after flush %d the view has not what was put before", i)
 		}
 	}

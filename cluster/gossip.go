@@ -17,14 +17,14 @@ import (
 // gossip wraps a running memberlist in the few operations that this package needs.
 type gossip struct {
 	// Fixed after construction.
-	list      *memberlist.Memberlist
-	transport *transport
-	bound     netip.AddrPort
-	began     time.Time
-	slowest   time.Duration // how long a probe can take
-	patience  time.Duration // how long a probe waits before it asks others
+	list         *memberlist.Memberlist
+	transport    *transport
+	bound        netip.AddrPort
+	began        time.Time
+	maxProbeTime time.Duration // how long a probe can take
+	probeTimeout time.Duration // how long a probe waits before it asks others
 
-	failing atomic.Int64 // when a probe last got no direct answer, nanoseconds after began; 0: never
+	lastProbeFailure atomic.Int64 // when a probe last got no direct answer, nanoseconds after began; 0: never
 }
 
 // delegate implements memberlist's callbacks. It is called under memberlist's lock.
@@ -39,7 +39,7 @@ var (
 	_ memberlist.EventDelegate = delegate{}
 )
 
-func (d delegate) NodeMeta(int) []byte            { return d.local.meta() }
+func (d delegate) NodeMeta(int) []byte            { return d.local.takeMeta() }
 func (delegate) GetBroadcasts(int, int) [][]byte  { return nil }
 func (delegate) LocalState(bool) []byte           { return nil }
 func (delegate) MergeRemoteState([]byte, bool)    {}
@@ -65,38 +65,38 @@ func eventOf(n *memberlist.Node, gone bool) event {
 }
 
 // startGossip binds, and begins to listen and to gossip.
-func startGossip(ctx context.Context, cfg *Config, d delegate, out *logs) (*gossip, error) {
+func startGossip(ctx context.Context, cfg *Config, d delegate, out *gossipLog) (*gossip, error) {
 	host, port, _ := splitAddr(cfg.Bind, 0)
 	ip, err := resolveOne(ctx, host)
 	if err != nil {
 		return nil, fmt.Errorf("cluster: bind %q: %w", cfg.Bind, err)
 	}
 	logger := log.New(out, "", 0)
-	inner, err := bind(ctx, ip, port, logger)
+	inner, err := bindSockets(ctx, ip, port, logger)
 	if err != nil {
 		return nil, fmt.Errorf("cluster: bind %q: %w", cfg.Bind, err)
 	}
 	bound := netip.AddrPortFrom(ip, uint16(inner.GetAutoBindPort()))
-	advertise, err := advertised(ctx, cfg.Advertise, bound)
+	advertise, err := advertiseAddr(ctx, cfg.Advertise, bound)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("cluster: advertise %q: %w", cfg.Advertise, err), inner.Shutdown())
 	}
 	t := &transport{
-		net: inner, advertise: advertise, maxStreams: cfg.MaxStreams, count: out.count,
+		net: inner, advertise: advertise, maxStreams: cfg.MaxStreams, counters: out.counters,
 	}
-	t.start()
+	t.startAccepting()
 	g := &gossip{
 		transport: t, bound: bound, began: time.Now(),
-		slowest: cfg.ProbeInterval * time.Duration(cfg.MaxSlowdown), patience: cfg.ProbeTimeout,
+		maxProbeTime: cfg.ProbeInterval * time.Duration(cfg.MaxSlowdown), probeTimeout: cfg.ProbeTimeout,
 	}
-	if g.list, err = memberlist.Create(g.settings(cfg, d, logger)); err != nil {
+	if g.list, err = memberlist.Create(g.memberlistConfig(cfg, d, logger)); err != nil {
 		return nil, errors.Join(fmt.Errorf("cluster: start gossip: %w", err), t.Shutdown())
 	}
 	return g, nil
 }
 
-// settings translates cfg into a memberlist configuration.
-func (g *gossip) settings(cfg *Config, d delegate, logger *log.Logger) *memberlist.Config {
+// memberlistConfig translates cfg into a memberlist configuration.
+func (g *gossip) memberlistConfig(cfg *Config, d delegate, logger *log.Logger) *memberlist.Config {
 	m := memberlist.DefaultLANConfig()
 	m.Name = memberName(cfg.Name, cfg.Tag)
 	m.Transport = g.transport
@@ -116,14 +116,14 @@ func (g *gossip) settings(cfg *Config, d delegate, logger *log.Logger) *memberli
 	}
 	// memberlist calls this when a probe gets no direct answer. Record the time for stop.
 	m.DisableTcpPingsForNode = func(string) bool {
-		g.failing.Store(int64(time.Since(g.began)))
+		g.lastProbeFailure.Store(int64(time.Since(g.began)))
 		return false
 	}
 	return m
 }
 
-// addr is the address that others use.
-func (g *gossip) addr() string { return g.transport.advertise.String() }
+// advertisedAddr is the address that others use.
+func (g *gossip) advertisedAddr() string { return g.transport.advertise.String() }
 
 // join dials one address, "ip:port", and exchanges the full state. When it returns
 // without an error, every node that the other knows has gone through the inbox.
@@ -136,8 +136,8 @@ func (g *gossip) join(addr string) error {
 	return nil
 }
 
-// announce broadcasts this node's current metadata, and waits up to wait for it to be sent.
-func (g *gossip) announce(wait time.Duration) {
+// broadcastMeta broadcasts this node's current metadata, and waits up to wait for it to be sent.
+func (g *gossip) broadcastMeta(wait time.Duration) {
 	_ = g.list.UpdateNode(max(wait, time.Millisecond)) // an error only means that the wait timed out
 }
 
@@ -147,8 +147,8 @@ const (
 	messageKill    = 2
 )
 
-// kill sends the kill message to the node with this member name.
-func (g *gossip) kill(member string) error {
+// sendKill sends the kill message to the node with this member name.
+func (g *gossip) sendKill(member string) error {
 	for _, n := range g.list.Members() {
 		if n.Name == member {
 			return g.list.SendReliable(n, append([]byte{messageKill}, member...))
@@ -177,18 +177,18 @@ func (g *gossip) leave(wait time.Duration) error {
 // sleeps until the probe must have timed out.
 func (g *gossip) stop() error {
 	err := g.list.Shutdown()
-	g.transport.drain(time.Second)
+	g.transport.waitForAllClosed(time.Second)
 	// A probe may have begun just now. It needs a moment after its timeout to report that it is failing.
-	timer := time.NewTimer(g.patience + g.patience/8)
+	timer := time.NewTimer(g.probeTimeout + g.probeTimeout/8)
 	<-timer.C
-	if failed := g.failing.Load(); failed != 0 {
-		timer.Reset(time.Until(g.began.Add(time.Duration(failed) + g.slowest)))
+	if failed := g.lastProbeFailure.Load(); failed != 0 {
+		timer.Reset(time.Until(g.began.Add(time.Duration(failed) + g.maxProbeTime)))
 		<-timer.C
 	}
 	return err
 }
 
-// resolveOne finds the address of a host, an IPv4 one if there is.
+// resolveOne returns one address of a host, preferring IPv4.
 func resolveOne(ctx context.Context, host string) (netip.Addr, error) {
 	if host == "" {
 		return netip.IPv4Unspecified(), nil
@@ -208,8 +208,8 @@ func resolveOne(ctx context.Context, host string) (netip.Addr, error) {
 	return ips[0], nil
 }
 
-// advertised is the address that others are told: the one set, or the one bound.
-func advertised(ctx context.Context, set string, bound netip.AddrPort) (netip.AddrPort, error) {
+// advertiseAddr returns the address to advertise: the configured one, or else the bound one.
+func advertiseAddr(ctx context.Context, set string, bound netip.AddrPort) (netip.AddrPort, error) {
 	if set == "" {
 		return bound, nil
 	}

@@ -132,7 +132,7 @@ func start(tb testing.TB, net *network, cfg Config) *node {
 	return n
 }
 
-// end stops the node in order and waits for it.
+// end stops the node gracefully and waits for it.
 func (n *node) end() {
 	n.endWith(nil)
 }
@@ -152,8 +152,8 @@ func (n *node) endWith(cause error) {
 // crash ends the node as kill -9 would: nobody hears a word of it.
 func (n *node) crash() { n.endWith(ErrVanish) }
 
-// sees waits until the view of n satisfies cond, which returns what is missing.
-func (n *node) sees(what string, cond func(*View) error) *View {
+// awaitView waits until the view of n satisfies cond, which returns what is missing.
+func (n *node) awaitView(what string, cond func(*View) error) *View {
 	n.tb.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
@@ -167,11 +167,11 @@ func (n *node) sees(what string, cond func(*View) error) *View {
 	return nil
 }
 
-// seesState waits until n sees the incarnation in the given state.
-func (n *node) seesState(other *node, state State) Node {
+// awaitState waits until n sees the incarnation in the given state.
+func (n *node) awaitState(other *node, state State) Node {
 	n.tb.Helper()
 	var found Node
-	n.sees(fmt.Sprintf("%s/%s %v", other.cfg.Name, other.cfg.Tag, state), func(v *View) error {
+	n.awaitView(fmt.Sprintf("%s/%s %v", other.cfg.Name, other.cfg.Tag, state), func(v *View) error {
 		got, ok := find(v, other.cfg.Name, other.cfg.Tag)
 		if !ok {
 			return errors.New("not there")
@@ -198,7 +198,7 @@ func allSee(nodes ...*node) {
 	for _, n := range nodes {
 		n.tb.Helper()
 		for _, other := range nodes {
-			n.seesState(other, Up)
+			n.awaitState(other, Up)
 		}
 	}
 }

@@ -50,8 +50,8 @@ func (b *inbox) put(ev event) {
 	}
 }
 
-// take returns what is pending and forgets it.
-func (b *inbox) take() map[string]event {
+// takeAll returns what is pending and forgets it.
+func (b *inbox) takeAll() map[string]event {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.pending) == 0 {

@@ -83,9 +83,9 @@ func TestKeysAreRotated(t *testing.T) {
 		allSee(a, b)
 		// Each hears the other's gossip too, which is encrypted with different keys.
 		a.SetState(Leaving)
-		b.seesState(a, Leaving)
+		b.awaitState(a, Leaving)
 		b.SetState(Leaving)
-		a.seesState(b, Leaving)
+		a.awaitState(b, Leaving)
 		if n := a.Stats().RefusedKey + b.Stats().RefusedKey; n != 0 {
 			t.Errorf("%d refused", n)
 		}

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// A node that lets itself be killed is, by who names its tag. Others stay.
+// Kill ends the node with the given tag, and only if it has an OnKill.
 func TestKill(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		killed := make(chan string, 4)
@@ -21,11 +21,11 @@ func TestKill(t *testing.T) {
 		cfg.Join = []string{a.Addr(), b.Addr()}
 		c := start(t, net, cfg)
 		for _, n := range []*node{a, b} {
-			c.seesState(n, Up)
+			c.awaitState(n, Up)
 		}
-		a.seesState(c, Up)
+		a.awaitState(c, Up)
 
-		if err := a.Kill("c1"); err != nil { // which does not let itself be killed
+		if err := a.Kill("c1"); err != nil { // it has no OnKill
 			t.Error(err)
 		}
 		if err := c.Kill("none"); err == nil || !strings.Contains(err.Error(), `no live node has the tag "none"`) {
@@ -49,8 +49,8 @@ func TestKill(t *testing.T) {
 	})
 }
 
-// A message that is broken, or names another incarnation at the same address, ends nobody; nor does any one without OnKill.
-func TestKillIsForWhoIsNamed(t *testing.T) {
+// A kill message is ignored if it is malformed, names another incarnation, or the node has no OnKill.
+func TestKillAffectsOnlyTheNamedIncarnation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := New(testConfig("a", "a2"))
 		if err != nil {

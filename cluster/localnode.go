@@ -12,8 +12,8 @@ type status struct {
 	load  int
 }
 
-// rank is what a comet says about its links.
-type rank struct {
+// linkStatus is what a comet says about its links.
+type linkStatus struct {
 	standing Standing
 	links    int
 	inbound  int
@@ -25,12 +25,12 @@ type localNode struct {
 	node    Node
 	changed chan struct{} // holds one token while current may differ from announced
 
-	mu        sync.Mutex
-	current   status     // guarded by mu
-	announced status     // guarded by mu; what the gossip was last given
-	rank      rank       // guarded by mu
-	store     StoreState // guarded by mu
-	reranked  bool       // guarded by mu; rank or store has changed since it was announced
+	mu                  sync.Mutex
+	current             status     // guarded by mu
+	announced           status     // guarded by mu; what the gossip was last given
+	links               linkStatus // guarded by mu
+	store               StoreState // guarded by mu
+	linksOrStoreChanged bool       // guarded by mu; since the last announcement
 }
 
 func newLocalNode(n Node) *localNode {
@@ -40,7 +40,7 @@ func newLocalNode(n Node) *localNode {
 	return l
 }
 
-func (l *localNode) set(f func(*status)) {
+func (l *localNode) updateStatus(f func(*status)) {
 	l.mu.Lock()
 	f(&l.current)
 	l.mu.Unlock()
@@ -50,41 +50,41 @@ func (l *localNode) set(f func(*status)) {
 	}
 }
 
-func (l *localNode) setRank(r rank) {
+func (l *localNode) setLinkStatus(r linkStatus) {
 	l.mu.Lock()
-	l.rank, l.reranked = r, l.reranked || r != l.rank
+	l.links, l.linksOrStoreChanged = r, l.linksOrStoreChanged || r != l.links
 	l.mu.Unlock()
 	notify(l.changed)
 }
 
 func (l *localNode) setStore(s StoreState) {
 	l.mu.Lock()
-	l.store, l.reranked = s, l.reranked || s != l.store
+	l.store, l.linksOrStoreChanged = s, l.linksOrStoreChanged || s != l.store
 	l.mu.Unlock()
 	notify(l.changed)
 }
 
-// meta returns the encoded metadata for the gossip, and marks it as announced.
-func (l *localNode) meta() []byte {
+// takeMeta returns the encoded metadata for the gossip, and marks it as announced.
+func (l *localNode) takeMeta() []byte {
 	l.mu.Lock()
-	l.announced, l.reranked = l.current, false
+	l.announced, l.linksOrStoreChanged = l.current, false
 	n := l.node
 	n.State, n.Load, n.Store = l.current.state, l.current.load, l.store
-	n.Standing, n.Links, n.Inbound = l.rank.standing, l.rank.links, l.rank.inbound
+	n.Standing, n.Links, n.Inbound = l.links.standing, l.links.links, l.links.inbound
 	l.mu.Unlock()
 	return encodeMeta(n)
 }
 
-// changes reports whether the state (or rank) and the load have changed since they were announced.
-func (l *localNode) changes() (state, load bool) {
+// pendingChanges reports what is not announced yet: the state (with links and store), and the load.
+func (l *localNode) pendingChanges() (state, load bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.current.state != l.announced.state || l.reranked, l.current.load != l.announced.load
+	return l.current.state != l.announced.state || l.linksOrStoreChanged, l.current.load != l.announced.load
 }
 
-// announce publishes changes until ctx ends: state changes at once, load changes at most once per
-// interval. publish must call meta and queue the result for the gossip.
-func (l *localNode) announce(ctx context.Context, interval time.Duration, publish func()) {
+// announceChanges publishes changes until ctx ends: state changes at once, load changes at most once per interval. publish
+// must call takeMeta and queue the result for the gossip.
+func (l *localNode) announceChanges(ctx context.Context, interval time.Duration, publish func()) {
 	var next <-chan time.Time // set while a load waits
 	var last time.Time
 	for {
@@ -95,7 +95,7 @@ func (l *localNode) announce(ctx context.Context, interval time.Duration, publis
 		case <-next:
 			next = nil
 		}
-		state, load := l.changes()
+		state, load := l.pendingChanges()
 		if !state && !load {
 			continue
 		}

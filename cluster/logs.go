@@ -13,20 +13,19 @@ import (
 	"github.com/halleycomet/halley/internal/loglimit"
 )
 
-// logs is where everything that the gossip says goes: to zap, at a bounded rate,
-// and into the counters.
-type logs struct {
+// gossipLog writes the gossip's log lines to zap at a limited rate, and counts them.
+type gossipLog struct {
 	// Fixed after construction.
-	log   *zap.Logger
-	count *counters
+	log      *zap.Logger
+	counters *counters
 
 	limits  [lineClasses]loglimit.Limiter
 	leaving atomic.Bool // other nodes are no longer expected to answer
 	closed  atomic.Bool // set after Run, when memberlist's timers may still log
 }
 
-func newLogs(log *zap.Logger, count *counters) *logs {
-	l := &logs{log: log, count: count}
+func newGossipLog(log *zap.Logger, count *counters) *gossipLog {
+	l := &gossipLog{log: log, counters: count}
 	for i := range l.limits {
 		l.limits[i].Burst, l.limits[i].Every = lineBurst, lineEvery
 	}
@@ -36,7 +35,7 @@ func newLogs(log *zap.Logger, count *counters) *logs {
 // Write handles one line from memberlist's logger: "[LEVEL] memberlist: text". memberlist reports
 // refused packets only in its log, so they are counted here by matching the text. A test pins these
 // texts.
-func (l *logs) Write(line []byte) (int, error) {
+func (l *gossipLog) Write(line []byte) (int, error) {
 	size := len(line)
 	if l.closed.Load() {
 		return size, nil
@@ -51,22 +50,22 @@ func (l *logs) Write(line []byte) (int, error) {
 	if l.leaving.Load() && strings.HasPrefix(text, "Suspect ") {
 		level = zapcore.DebugLevel
 	}
-	l.line(classify(level, text), level, text)
+	l.logLimited(classifyLine(level, text), level, text)
 	return size, nil
 }
 
-// line logs one line if the limit of its class allows.
-func (l *logs) line(class lineClass, level zapcore.Level, text string, fields ...zap.Field) {
+// logLimited logs one line if the limit of its class allows.
+func (l *gossipLog) logLimited(class lineClass, level zapcore.Level, text string, fields ...zap.Field) {
 	switch class {
 	case lineRefusedKey:
-		l.count.refusedKey.Add(1)
+		l.counters.refusedKey.Add(1)
 	case lineRefusedLabel:
-		l.count.refusedLabel.Add(1)
+		l.counters.refusedLabel.Add(1)
 	case lineMalformed:
-		l.count.malformed.Add(1)
+		l.counters.malformed.Add(1)
 	}
 	if !l.limits[class].Log(l.log, level, text, fields...) {
-		l.count.unlogged.Add(1)
+		l.counters.unlogged.Add(1)
 	}
 }
 
@@ -98,8 +97,8 @@ func levelOf(name string) zapcore.Level {
 	return zapcore.InfoLevel
 }
 
-// classify finds the limit for a line of memberlist's, and what it counts as.
-func classify(level zapcore.Level, text string) lineClass {
+// classifyLine returns the class of a memberlist log line, which selects its rate limit and counter.
+func classifyLine(level zapcore.Level, text string) lineClass {
 	switch {
 	case strings.HasPrefix(text, "Decrypt packet failed"):
 		return lineRefusedKey

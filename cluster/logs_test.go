@@ -27,7 +27,7 @@ func TestLinesKeepTheirLevels(t *testing.T) {
 		"":                            {zapcore.InfoLevel, "", lineInfo},
 	} {
 		level, text := splitLine([]byte(line))
-		if class := classify(level, text); level != want.level || text != want.text || class != want.class {
+		if class := classifyLine(level, text); level != want.level || text != want.text || class != want.class {
 			t.Errorf("%q: %v %q class %d", line, level, text, class)
 		}
 	}
@@ -37,21 +37,21 @@ func TestLinesKeepTheirLevels(t *testing.T) {
 func TestLogLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		core, seen := observer.New(zapcore.InfoLevel)
-		l := newLogs(zap.New(core), &counters{})
+		l := newGossipLog(zap.New(core), &counters{})
 		for range 100 {
-			l.line(lineError, zapcore.ErrorLevel, "flood")
+			l.logLimited(lineError, zapcore.ErrorLevel, "flood")
 		}
-		l.line(lineWarn, zapcore.WarnLevel, "other")
-		if seen.Len() != lineBurst+1 || l.count.unlogged.Load() != 100-lineBurst {
-			t.Errorf("%d logged, %d counted as left out", seen.Len(), l.count.unlogged.Load())
+		l.logLimited(lineWarn, zapcore.WarnLevel, "other")
+		if seen.Len() != lineBurst+1 || l.counters.unlogged.Load() != 100-lineBurst {
+			t.Errorf("%d logged, %d counted as left out", seen.Len(), l.counters.unlogged.Load())
 		}
 	})
 }
 
-// What was under way when the node left is no error of anybody's.
-func TestWhatTheEndCutsOffIsNoError(t *testing.T) {
+// Operations that the node's own shutdown interrupts are not logged as errors.
+func TestInterruptionByShutdownIsNoError(t *testing.T) {
 	core, seen := observer.New(zapcore.InfoLevel)
-	l := &logs{log: zap.New(core), count: &counters{}}
+	l := &gossipLog{log: zap.New(core), counters: &counters{}}
 	for _, line := range []string{
 		"[ERR] memberlist: Push/Pull with a/1 failed: dial tcp 127.0.0.1:7946: operation was canceled\n",
 		"[ERR] memberlist: Failed to accept: use of closed network connection\n",
@@ -66,10 +66,10 @@ func TestWhatTheEndCutsOffIsNoError(t *testing.T) {
 	}
 }
 
-// Who leaves is not answered any more, and calls nobody suspect for it.
-func TestWhoLeavesSuspectsNobody(t *testing.T) {
+// A leaving node gets no more answers, and does not log the others as suspect for that.
+func TestLeavingNodeLogsNoSuspects(t *testing.T) {
 	core, seen := observer.New(zapcore.InfoLevel)
-	l := &logs{log: zap.New(core), count: &counters{}}
+	l := &gossipLog{log: zap.New(core), counters: &counters{}}
 	line := []byte("[INFO] memberlist: Suspect a/1 has failed, no acks received\n")
 	for range 2 {
 		if _, err := l.Write(line); err != nil {
@@ -82,10 +82,10 @@ func TestWhoLeavesSuspectsNobody(t *testing.T) {
 	}
 }
 
-// A node that stands still for a moment is no error of those that ask it how it is.
+// An unanswered ping is not logged as an error: the other node may only have paused.
 func TestPingWithoutAnswerIsNoError(t *testing.T) {
 	core, seen := observer.New(zapcore.InfoLevel)
-	l := &logs{log: zap.New(core), count: &counters{}}
+	l := &gossipLog{log: zap.New(core), counters: &counters{}}
 	for _, line := range []string{
 		"[ERR] memberlist: Failed fallback TCP ping: timeout 1s: read tcp 127.0.0.1:1->127.0.0.1:2: i/o timeout\n",
 		"[ERR] memberlist: Failed fallback TCP ping: EOF\n",
@@ -102,7 +102,7 @@ func TestPingWithoutAnswerIsNoError(t *testing.T) {
 
 func TestNothingIsLoggedAfterTheEnd(t *testing.T) {
 	core, seen := observer.New(zapcore.DebugLevel)
-	l := &logs{log: zap.New(core), count: &counters{}}
+	l := &gossipLog{log: zap.New(core), counters: &counters{}}
 	if _, err := l.Write([]byte("[INFO] memberlist: early\n")); err != nil {
 		t.Fatal(err)
 	}

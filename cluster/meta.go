@@ -59,15 +59,15 @@ func encodeMeta(n Node) []byte {
 
 // appendWord appends a field that is only shown to operators, if it is a word and there is room.
 func appendWord(b []byte, id byte, value string) []byte {
-	if word(value) == "" || len(b)+2+len(value) > metaMax {
+	if printableWord(value) == "" || len(b)+2+len(value) > metaMax {
 		return b
 	}
 	return appendField(b, id, []byte(value))
 }
 
-// word returns s if it is short and can be printed anywhere, and otherwise "".
-func word(s string) string {
-	if len(s) > 64 || !made(s, "._+-") {
+// printableWord returns s if it is short and can be printed anywhere, and otherwise "".
+func printableWord(s string) string {
+	if len(s) > 64 || !isAlnumOr(s, "._+-") {
 		return ""
 	}
 	return s
@@ -97,7 +97,7 @@ func decodeMeta(b []byte) (Node, error) {
 			return n, fmt.Errorf("metadata: %w", err)
 		}
 	}
-	return n, n.check()
+	return n, n.validateMeta()
 }
 
 func (n *Node) setField(id byte, value []byte) error {
@@ -111,9 +111,9 @@ func (n *Node) setField(id byte, value []byte) error {
 	case fieldURL:
 		n.URL = string(value)
 	case fieldVersion:
-		n.Version = word(string(value))
+		n.Version = printableWord(string(value))
 	case fieldStore:
-		n.Store = StoreState(word(string(value)))
+		n.Store = StoreState(printableWord(string(value)))
 	case fieldState, fieldLoad, fieldStarted, fieldStanding, fieldLinks, fieldInbound:
 		v, used := binary.Uvarint(value)
 		if used != len(value) || used == 0 {
@@ -147,8 +147,8 @@ func (n *Node) setNumber(id byte, v uint64) {
 	}
 }
 
-// check reports all errors in a node's metadata.
-func (n *Node) check() error {
+// validateMeta reports all errors in a node's metadata.
+func (n *Node) validateMeta() error {
 	var errs []error
 	if err := checkName(n.Name); err != nil {
 		errs = append(errs, fmt.Errorf("name %w", err))
@@ -156,7 +156,7 @@ func (n *Node) check() error {
 	if err := checkTag(n.Tag); err != nil {
 		errs = append(errs, fmt.Errorf("tag %w", err))
 	}
-	if n.Role == "" || len(n.Role) > 32 || !made(string(n.Role), "_-") {
+	if n.Role == "" || len(n.Role) > 32 || !isAlnumOr(string(n.Role), "_-") {
 		errs = append(errs, fmt.Errorf("unknown role %q", n.Role))
 	}
 	if n.URL != "" || n.Role == RoleComet {
@@ -168,14 +168,14 @@ func (n *Node) check() error {
 }
 
 func checkName(s string) error {
-	if s == "" || len(s) > 128 || !made(s, "._-:") {
+	if s == "" || len(s) > 128 || !isAlnumOr(s, "._-:") {
 		return fmt.Errorf("%q is not 1 to 128 letters, digits and the characters . : _ -", s)
 	}
 	return nil
 }
 
 func checkTag(s string) error {
-	if s == "" || len(s) > 64 || !made(s, "_-") {
+	if s == "" || len(s) > 64 || !isAlnumOr(s, "_-") {
 		return fmt.Errorf("%q is not 1 to 64 letters, digits and the characters _ -", s)
 	}
 	return nil
@@ -189,8 +189,8 @@ func checkURL(s string) error {
 	return nil
 }
 
-// made reports whether s is made of ASCII letters, digits and the bytes in extra.
-func made(s, extra string) bool {
+// isAlnumOr reports whether s is made of ASCII letters, digits and the bytes in extra.
+func isAlnumOr(s, extra string) bool {
 next:
 	for i := range len(s) {
 		c := s[i]

@@ -44,9 +44,9 @@ func (c *counters) snapshot() Stats {
 }
 
 // Collector returns a collector for the metrics.
-func (c *Cluster) Collector() prometheus.Collector { return membership{c} }
+func (c *Cluster) Collector() prometheus.Collector { return collector{c} }
 
-type membership struct{ members *Cluster }
+type collector struct{ members *Cluster }
 
 var (
 	nodesDesc = prometheus.NewDesc("halley_cluster_nodes",
@@ -57,26 +57,26 @@ var (
 		"Gossip packets and connections that were refused, by reason.", []string{"reason"}, nil)
 )
 
-func (m membership) Describe(ch chan<- *prometheus.Desc) {
+func (c collector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- nodesDesc
 	ch <- aloneDesc
 	ch <- refusedDesc
 }
 
-func (m membership) Collect(ch chan<- prometheus.Metric) {
+func (c collector) Collect(ch chan<- prometheus.Metric) {
 	nodes := map[State]int{Up: 0, Leaving: 0, Left: 0, Failed: 0}
-	for _, n := range m.members.View().Nodes {
+	for _, n := range c.members.View().Nodes {
 		nodes[n.State]++
 	}
 	for state, n := range nodes {
 		ch <- prometheus.MustNewConstMetric(nodesDesc, prometheus.GaugeValue, float64(n), state.String())
 	}
 	alone := 0.0
-	if m.members.Alone() {
+	if c.members.Alone() {
 		alone = 1
 	}
 	ch <- prometheus.MustNewConstMetric(aloneDesc, prometheus.GaugeValue, alone)
-	stats := m.members.Stats()
+	stats := c.members.Stats()
 	for reason, n := range map[string]uint64{"key": stats.RefusedKey, "label": stats.RefusedLabel, "streams": stats.RefusedStreams, "malformed": stats.Malformed} {
 		ch <- prometheus.MustNewConstMetric(refusedDesc, prometheus.CounterValue, float64(n), reason)
 	}

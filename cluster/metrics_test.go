@@ -19,8 +19,8 @@ func TestMetricsCountNodesByState(t *testing.T) {
 		allSee(a, stays, leaves, crashes)
 		leaves.end()
 		crashes.crash()
-		a.seesState(leaves, Left)
-		a.seesState(crashes, Failed)
+		a.awaitState(leaves, Left)
+		a.awaitState(crashes, Failed)
 		const want = `# HELP halley_cluster_nodes Known nodes, by state. A restarted node counts as a new one, and nodes that are gone are remembered for a while.
 # TYPE halley_cluster_nodes gauge
 halley_cluster_nodes{state="failed"} 1
@@ -52,7 +52,7 @@ func TestAlone(t *testing.T) {
 		allSee(a, b)
 		want(b, "0")
 		a.crash()
-		b.seesState(a, Failed)
+		b.awaitState(a, Failed)
 		want(b, "1")
 	})
 }

@@ -51,8 +51,8 @@ func (s State) String() string {
 // Live reports whether a node in this state is currently a member of the cluster.
 func (s State) Live() bool { return s == Up || s == Leaving }
 
-// gone returns the state that follows s when the node disappears.
-func (s State) gone() State {
+// afterDeparture returns the state that follows s when the node disappears.
+func (s State) afterDeparture() State {
 	if s == Leaving || s == Left {
 		return Left
 	}

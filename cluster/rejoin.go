@@ -26,8 +26,7 @@ const (
 // begins like this. If it lasts, the list, the keys or the network are wrong, or all other nodes are gone.
 func (c *Cluster) Alone() bool { return len(c.cfg.Join) > 0 && len(c.View().liveAddrs()) <= 1 }
 
-// rejoiner looks for nodes without end: for those of the join list, and for members
-// that were lost. It belongs to one goroutine.
+// rejoiner keeps dialling the join list and the lost members. It belongs to one goroutine.
 type rejoiner struct {
 	// Fixed after construction.
 	cfg        *Config
@@ -37,7 +36,7 @@ type rejoiner struct {
 	lookup     func(ctx context.Context, host string) ([]netip.Addr, error)
 	dial       func(addr string) error
 	synced     func() // called after each round that found somebody, or found nobody to look for
-	logs       *logs
+	logs       *gossipLog
 
 	// Owned by the goroutine of run.
 	reached    []string             // dialled with success in the round before
@@ -51,7 +50,7 @@ type rejoiner struct {
 func (r *rejoiner) run(ctx context.Context) {
 	r.nonMembers = make(map[string]time.Time)
 	for pause := firstRetry; ; {
-		if r.round(ctx) {
+		if r.dialMissing(ctx) {
 			pause = r.cfg.RejoinInterval
 		}
 		timer := time.NewTimer(pause/2 + rand.N(pause))
@@ -65,21 +64,21 @@ func (r *rejoiner) run(ctx context.Context) {
 	}
 }
 
-// round dials each missing node once. It reports whether this node now knows another, or has none to
+// dialMissing dials each missing node once. It reports whether this node now knows another, or has none to
 // look for.
-func (r *rejoiner) round(ctx context.Context) bool {
-	seeds, resolved := r.resolve(ctx)
+func (r *rejoiner) dialMissing(ctx context.Context) bool {
+	seeds, resolved := r.resolveJoinList(ctx)
 	view := r.view()
-	live, lost := view.liveAddrs(), view.lost()
+	live, lost := view.liveAddrs(), view.lostAddrs()
 	live[r.advertised] = true
 	r.noteNonMembers(live, lost)
-	chosen := targets(r.withoutNonMembers(seeds), lost, live)
+	chosen := chooseTargets(r.withoutNonMembers(seeds), lost, live)
 	maps.DeleteFunc(r.logged, func(addr string, _ bool) bool {
 		return live[addr] || !slices.Contains(seeds, addr) && !slices.Contains(lost, addr)
 	})
 	onlySelf := len(r.cfg.Join) > 0 && resolved && len(seeds) == 0 && len(live) == 1
 	if onlySelf && !r.onlySelf { // no dial will fail and say so
-		r.logs.line(lineJoin, zapcore.WarnLevel, "alone: the join list leads only to this node; waiting for others")
+		r.logs.logLimited(lineJoin, zapcore.WarnLevel, "alone: the join list leads only to this node; waiting for others")
 	}
 	r.onlySelf = onlySelf
 	r.reached = r.dialAll(ctx, chosen, len(live) == 1)
@@ -113,8 +112,8 @@ func (r *rejoiner) withoutNonMembers(seeds []string) []string {
 	return slices.DeleteFunc(seeds, func(addr string) bool { return now.Before(r.nonMembers[addr]) })
 }
 
-// targets chooses the addresses to dial: first seeds, then lost members, skipping live ones.
-func targets(seeds, lost []string, live map[string]bool) []string {
+// chooseTargets chooses the addresses to dial: first seeds, then lost members, skipping live ones.
+func chooseTargets(seeds, lost []string, live map[string]bool) []string {
 	var chosen []string
 	for _, from := range [][]string{seeds, lost} {
 		var missing []string
@@ -151,10 +150,10 @@ func (r *rejoiner) dialAll(ctx context.Context, addrs []string, alone bool) []st
 	for i, addr := range addrs {
 		switch {
 		case errs[i] == nil:
-			r.logs.count.joins.Add(1)
+			r.logs.counters.joins.Add(1)
 			joined = append(joined, addr)
 		case ctx.Err() == nil:
-			r.logs.count.joinFailures.Add(1)
+			r.logs.counters.joinFailures.Add(1)
 			r.logMissing(addr, errs[i], alone)
 		}
 	}
@@ -165,7 +164,7 @@ func (r *rejoiner) dialAll(ctx context.Context, addrs []string, alone bool) []st
 // debug level until addr has come back.
 func (r *rejoiner) logMissing(addr string, err error, alone bool) {
 	if alone {
-		r.logs.line(lineJoin, zapcore.WarnLevel, "could not join yet, trying again: "+err.Error())
+		r.logs.logLimited(lineJoin, zapcore.WarnLevel, "could not join yet, trying again: "+err.Error())
 		return
 	}
 	level := zapcore.InfoLevel
@@ -176,24 +175,24 @@ func (r *rejoiner) logMissing(addr string, err error, alone bool) {
 		r.logged = make(map[string]bool)
 	}
 	r.logged[addr] = true
-	r.logs.line(lineJoin, level, "a missing node does not answer; still trying: "+err.Error())
+	r.logs.logLimited(lineJoin, level, "a missing node does not answer; still trying: "+err.Error())
 }
 
-// resolve turns the join list into addresses other than this node's own, and
+// resolveJoinList turns the join list into addresses other than this node's own, and
 // reports whether every name was resolved.
-func (r *rejoiner) resolve(ctx context.Context) (addrs []string, ok bool) {
+func (r *rejoiner) resolveJoinList(ctx context.Context) (addrs []string, ok bool) {
 	ok = true
-	mine := r.ownAddrs()
+	mine := r.ownAddrMatcher()
 	for _, entry := range r.cfg.Join {
 		host, port, err := splitAddr(entry, 1)
 		if err != nil {
 			continue // Validate has refused it
 		}
-		ips, err := r.addresses(ctx, host)
+		ips, err := r.resolveHost(ctx, host)
 		if err != nil {
 			if ctx.Err() == nil {
-				r.logs.count.joinFailures.Add(1)
-				r.logs.line(lineJoin, zapcore.WarnLevel, "could not join yet, trying again: "+err.Error())
+				r.logs.counters.joinFailures.Add(1)
+				r.logs.logLimited(lineJoin, zapcore.WarnLevel, "could not join yet, trying again: "+err.Error())
 			}
 			ok = false
 			continue
@@ -208,7 +207,7 @@ func (r *rejoiner) resolve(ctx context.Context) (addrs []string, ok bool) {
 	return addrs, ok
 }
 
-func (r *rejoiner) addresses(ctx context.Context, host string) ([]netip.Addr, error) {
+func (r *rejoiner) resolveHost(ctx context.Context, host string) ([]netip.Addr, error) {
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return []netip.Addr{ip}, nil
 	}
@@ -217,8 +216,8 @@ func (r *rejoiner) addresses(ctx context.Context, host string) ([]netip.Addr, er
 	return r.lookup(ctx, host)
 }
 
-// ownAddrs returns a test for addresses at which this node itself listens.
-func (r *rejoiner) ownAddrs() func(netip.AddrPort) bool {
+// ownAddrMatcher returns a test for addresses at which this node itself listens.
+func (r *rejoiner) ownAddrMatcher() func(netip.AddrPort) bool {
 	if !r.bound.Addr().IsUnspecified() {
 		return func(at netip.AddrPort) bool { return at == r.bound }
 	}

@@ -16,8 +16,8 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 )
 
-// searcher is a rejoiner whose network is made up.
-type searcher struct {
+// fakeRejoiner is a rejoiner with fake lookups and dials.
+type fakeRejoiner struct {
 	*rejoiner
 	mu     sync.Mutex
 	names  map[string][]string // guarded by mu
@@ -27,15 +27,15 @@ type searcher struct {
 	synced int                 // guarded by mu
 }
 
-func newSearcher(join ...string) *searcher {
+func newFakeRejoiner(join ...string) *fakeRejoiner {
 	cfg := testConfig("a", "1")
 	cfg.Join, cfg.RejoinInterval = join, 4*time.Second
-	s := &searcher{
+	s := &fakeRejoiner{
 		names: map[string][]string{}, up: map[string]bool{}, dials: map[string]int{}, seen: &View{},
 	}
 	s.rejoiner = &rejoiner{
 		cfg: &cfg, bound: netip.MustParseAddrPort("10.0.0.1:7946"), advertised: "10.0.0.1:7946",
-		logs: newLogs(zap.NewNop(), &counters{}),
+		logs: newGossipLog(zap.NewNop(), &counters{}),
 	}
 	s.view = func() *View {
 		s.mu.Lock()
@@ -70,14 +70,14 @@ func newSearcher(join ...string) *searcher {
 	return s
 }
 
-func (s *searcher) set(f func()) {
+func (s *fakeRejoiner) set(f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f()
 }
 
 // dialled returns the addresses dialled since the last call.
-func (s *searcher) dialled() map[string]int {
+func (s *fakeRejoiner) dialled() map[string]int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	d := s.dials
@@ -88,7 +88,7 @@ func (s *searcher) dialled() map[string]int {
 func TestRejoinerNeverGivesUpAndResolvesAnew(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newSearcher("seed.example:7946", "10.0.0.9:1000", "10.0.0.1:7946")
+		s := newFakeRejoiner("seed.example:7946", "10.0.0.9:1000", "10.0.0.1:7946")
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() { s.run(ctx); close(done) }()
@@ -124,21 +124,20 @@ func TestRejoinerNeverGivesUpAndResolvesAnew(t *testing.T) {
 }
 
 func TestRejoinerDialsWhoIsMissingOnly(t *testing.T) {
-	s := newSearcher("10.0.0.2:1", "10.0.0.3:1")
+	s := newFakeRejoiner("10.0.0.2:1", "10.0.0.3:1")
 	s.nonMembers = map[string]time.Time{}
 	live, lost := tableNode("b", "1", 1), tableNode("c", "1", 2)
 	live.Addr, lost.Addr, lost.State = "10.0.0.2:1", "10.0.0.4:1", Failed
 	s.seen = newView([]Node{live, lost})
-	s.round(context.Background())
+	s.dialMissing(context.Background())
 	if d := s.dialled(); len(d) != 2 || d["10.0.0.3:1"] != 1 || d["10.0.0.4:1"] != 1 {
 		t.Errorf("dialled %v", d)
 	}
 }
 
-// Why a node is alone is told again and again; that one is away while others are there
-// only once, until it has been back.
-func TestRejoinerTellsOnceWhoIsAway(t *testing.T) {
-	s := newSearcher("10.0.0.3:1")
+// A node that is alone logs every failed dial. Otherwise a missing node is logged once for each absence.
+func TestRejoinerLogsAMissingNodeOnce(t *testing.T) {
+	s := newFakeRejoiner("10.0.0.3:1")
 	s.nonMembers = map[string]time.Time{}
 	core, seen := observer.New(zapcore.InfoLevel)
 	s.logs.log = zap.New(core)
@@ -153,7 +152,7 @@ func TestRejoinerTellsOnceWhoIsAway(t *testing.T) {
 	self.Addr, there.Addr, gone.Addr, gone.State = s.advertised, "10.0.0.2:1", "10.0.0.3:1", Failed
 	round := func(nodes ...Node) []string {
 		s.set(func() { s.seen = newView(nodes) })
-		s.round(context.Background())
+		s.dialMissing(context.Background())
 		return told()
 	}
 	const alone, away = "warn could not join yet, trying again", "info a missing node does not answer; still trying"
@@ -179,25 +178,25 @@ func TestRejoinerTellsOnceWhoIsAway(t *testing.T) {
 func TestRejoinerLeavesStrangersAloneForAWhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		// A seed behind address translation: it answers, and is a member elsewhere.
-		s := newSearcher("192.0.2.1:1")
+		s := newFakeRejoiner("192.0.2.1:1")
 		s.nonMembers = map[string]time.Time{}
 		s.up["192.0.2.1:1"] = true
 		seed := tableNode("seed", "1", 1)
 		s.seen = newView([]Node{seed})
 		for range 10 {
-			s.round(t.Context())
+			s.dialMissing(t.Context())
 		}
 		if d := s.dialled(); d["192.0.2.1:1"] != 1 {
 			t.Errorf("dialled %v in ten rounds", d)
 		}
 		time.Sleep(s.cfg.SyncInterval + time.Second)
-		s.round(t.Context())
+		s.dialMissing(t.Context())
 		if d := s.dialled(); d["192.0.2.1:1"] != 1 {
 			t.Errorf("dialled %v after the pause", d)
 		}
 		seed.State = Failed
 		s.seen = newView([]Node{seed})
-		s.round(t.Context())
+		s.dialMissing(t.Context())
 		if d := s.dialled(); d["192.0.2.1:1"] != 1 {
 			t.Errorf("dialled %v when a member was lost", d)
 		}
@@ -213,7 +212,7 @@ func TestTargetsAreBoundedAndEachHasItsTurn(t *testing.T) {
 	}
 	seen := map[string]bool{}
 	for range 1000 {
-		got := targets(seeds, lost, map[string]bool{seeds[0]: true})
+		got := chooseTargets(seeds, lost, map[string]bool{seeds[0]: true})
 		if len(got) != 2*maxTargets || !slices.Contains(seeds, got[0]) || slices.Contains(got, seeds[0]) {
 			t.Fatalf("chose %v", got)
 		}
@@ -224,13 +223,12 @@ func TestTargetsAreBoundedAndEachHasItsTurn(t *testing.T) {
 	if len(seen) != 199 {
 		t.Errorf("only %d of 199 had their turn", len(seen))
 	}
-	if got := targets([]string{"a", "a"}, []string{"a", "b"}, nil); !slices.Equal(got, []string{"a", "b"}) {
+	if got := chooseTargets([]string{"a", "a"}, []string{"a", "b"}, nil); !slices.Equal(got, []string{"a", "b"}) {
 		t.Errorf("chose %v", got)
 	}
 }
 
-// An incarnation that begins where another ended finds those who live of whom that knew, without
-// a join list.
+// A new incarnation finds the live nodes that the previous one knew, without a join list.
 func TestFormerNodesAreFound(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		b := start(t, net, testConfig("b", "1"))
@@ -245,7 +243,7 @@ func TestFormerNodesAreFound(t *testing.T) {
 	})
 }
 
-// They are in its view before it runs: nobody who asks early takes them for gone.
+// The former nodes are in the view even before Run, so an early caller does not miss them.
 func TestFormerNodesAreKnownAtOnce(t *testing.T) {
 	cfg := testConfig("a", "2")
 	cfg.Former = &View{Nodes: []Node{{Name: "b", Tag: "1", Role: RoleComet, Addr: "10.0.0.2:1", State: Up}}}

@@ -35,8 +35,8 @@ type kernelSockets struct {
 // bindTries limits the attempts to find a port that is free for both TCP and UDP.
 const bindTries = 20
 
-// bind opens the sockets. Port 0 means any port.
-func bind(ctx context.Context, ip netip.Addr, port int, logger *log.Logger) (sockets, error) {
+// bindSockets opens the sockets. Port 0 means any port.
+func bindSockets(ctx context.Context, ip netip.Addr, port int, logger *log.Logger) (sockets, error) {
 	if host := seam.HostOf(ctx); host != nil {
 		return bindSimulated(host, netip.AddrPortFrom(ip, uint16(port)))
 	}

@@ -12,14 +12,14 @@ func TestStandingIsAnnouncedAsAChangeOfState(t *testing.T) {
 	c := &Cluster{local: newLocalNode(want)}
 	want.Standing, want.Links, want.Inbound = CutOff, 300, 2
 	c.SetStanding(want.Standing, want.Links, want.Inbound)
-	if state, _ := c.local.changes(); !state {
+	if state, _ := c.local.pendingChanges(); !state {
 		t.Error("it would wait like a load")
 	}
-	if got, err := decodeMeta(c.local.meta()); err != nil || got != want {
+	if got, err := decodeMeta(c.local.takeMeta()); err != nil || got != want {
 		t.Errorf("got %+v, %v", got, err)
 	}
 	c.SetStanding(want.Standing, want.Links, want.Inbound)
-	if state, load := c.local.changes(); state || load {
+	if state, load := c.local.pendingChanges(); state || load {
 		t.Error("the same standing would be announced again")
 	}
 }

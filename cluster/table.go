@@ -35,9 +35,9 @@ func newTable(limit int) *table {
 	return &table{live: make(map[string]Node), limit: limit, duplicates: make(map[duplicate]time.Time)}
 }
 
-// apply applies one event. If the metadata is invalid, it returns an error and changes nothing, except
+// applyEvent applies one event. If the metadata is invalid, it returns an error and changes nothing, except
 // that a known node's departure is applied anyway.
-func (t *table) apply(ev event, now time.Time) (Node, change, error) {
+func (t *table) applyEvent(ev event, now time.Time) (Node, change, error) {
 	if ev.addr == "" {
 		return t.applyGoodbye(ev.member)
 	}
@@ -57,8 +57,8 @@ func (t *table) apply(ev event, now time.Time) (Node, change, error) {
 		n.State = Leaving
 	}
 	if ev.gone {
-		n.State = n.State.gone()
-		t.remove(ev.member)
+		n.State = n.State.afterDeparture()
+		t.removeLive(ev.member)
 		t.addGone(n)
 		return n, changeGone, nil
 	}
@@ -85,7 +85,7 @@ func (t *table) applyGoodbye(member string) (Node, change, error) {
 	return n, changeUpdated, nil
 }
 
-func (t *table) remove(member string) {
+func (t *table) removeLive(member string) {
 	delete(t.live, member)
 	maps.DeleteFunc(t.duplicates, func(o duplicate, _ time.Time) bool { return o.a == member || o.b == member })
 }
@@ -151,8 +151,8 @@ func (t *table) addFormer(former *View, self *Node) {
 	}
 }
 
-// view makes a snapshot.
-func (t *table) view() *View {
+// buildView makes a snapshot.
+func (t *table) buildView() *View {
 	nodes := make([]Node, 0, len(t.live)+len(t.gone))
 	nodes = slices.AppendSeq(nodes, maps.Values(t.live))
 	return newView(append(nodes, t.gone...))

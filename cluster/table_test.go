@@ -21,12 +21,12 @@ func tableNode(name, tag string, sec int64) Node {
 	}
 }
 
-func evOf(n Node, gone bool) event {
+func eventFor(n Node, gone bool) event {
 	return event{member: n.memberName(), addr: n.Addr, meta: encodeMeta(n), gone: gone}
 }
 
-// said adds a goodbye to an event.
-func said(ev event) event {
+// withGoodbye adds a goodbye to an event.
+func withGoodbye(ev event) event {
 	ev.goodbye = true
 	return ev
 }
@@ -34,8 +34,8 @@ func said(ev event) event {
 // must applies an event that the table has to understand.
 func (t *table) must(tb testing.TB, ev event) change {
 	tb.Helper()
-	_, what, err := t.apply(ev, time.Unix(0, 0))
-	if err := errors.Join(err, t.check()); err != nil {
+	_, what, err := t.applyEvent(ev, time.Unix(0, 0))
+	if err := errors.Join(err, t.checkConsistency()); err != nil {
 		tb.Fatal(err)
 	}
 	return what
@@ -64,23 +64,23 @@ func TestTable(t *testing.T) {
 		want   string
 		last   change
 	}{
-		{"joins", []event{evOf(b, false), evOf(a1, false)}, "a/1:up b/1:up", changeJoined},
-		{"updates", []event{evOf(a1, false), evOf(leaving, false)}, "a/1:leaving", changeUpdated},
-		{"the same again", []event{evOf(loaded, false), evOf(loaded, false)}, "a/1:up", changeNone},
-		{"fails", []event{evOf(a1, false), evOf(a1, true)}, "a/1:failed", changeGone},
-		{"leaves", []event{evOf(a1, false), evOf(leaving, true)}, "a/1:left", changeGone},
-		{"says goodbye", []event{evOf(a1, false), {member: a1.memberName(), goodbye: true}}, "a/1:leaving", changeUpdated},
-		{"says goodbye and goes", []event{evOf(a1, false), {member: a1.memberName(), goodbye: true}, evOf(a1, true)}, "a/1:left", changeGone},
-		{"both at once", []event{evOf(a1, false), said(evOf(a1, true))}, "a/1:left", changeGone},
+		{"joins", []event{eventFor(b, false), eventFor(a1, false)}, "a/1:up b/1:up", changeJoined},
+		{"updates", []event{eventFor(a1, false), eventFor(leaving, false)}, "a/1:leaving", changeUpdated},
+		{"the same again", []event{eventFor(loaded, false), eventFor(loaded, false)}, "a/1:up", changeNone},
+		{"fails", []event{eventFor(a1, false), eventFor(a1, true)}, "a/1:failed", changeGone},
+		{"leaves", []event{eventFor(a1, false), eventFor(leaving, true)}, "a/1:left", changeGone},
+		{"says goodbye", []event{eventFor(a1, false), {member: a1.memberName(), goodbye: true}}, "a/1:leaving", changeUpdated},
+		{"says goodbye and goes", []event{eventFor(a1, false), {member: a1.memberName(), goodbye: true}, eventFor(a1, true)}, "a/1:left", changeGone},
+		{"both at once", []event{eventFor(a1, false), withGoodbye(eventFor(a1, true))}, "a/1:left", changeGone},
 		{"an unknown says goodbye", []event{{member: "x/1", goodbye: true}}, "", changeNone},
-		{"heard of only when gone", []event{evOf(a1, true)}, "a/1:failed", changeGone},
-		{"comes back to life", []event{evOf(a1, false), evOf(a1, true), evOf(a1, false)}, "a/1:up", changeJoined},
-		{"fails twice", []event{evOf(a1, true), evOf(a1, true)}, "a/1:failed", changeGone},
-		{"a new incarnation", []event{evOf(a1, false), evOf(a1, true), evOf(a2, false)}, "a/1:failed a/2:up", changeJoined},
-		{"new before the old is noticed", []event{evOf(a2, false), evOf(a1, false)}, "a/1:up a/2:up", changeJoined},
-		{"new in the place of the old", []event{evOf(a1, false), evOf(samePlace, false)}, "a/1:failed a/2:up", changeJoined},
-		{"new at the URL of the old", []event{evOf(leaving, false), evOf(sameURL, false)}, "a/1:left a/2:up", changeJoined},
-		{"the gone before the live", []event{evOf(a1, false), evOf(a2, true)}, "a/2:failed a/1:up", changeGone},
+		{"heard of only when gone", []event{eventFor(a1, true)}, "a/1:failed", changeGone},
+		{"comes back to life", []event{eventFor(a1, false), eventFor(a1, true), eventFor(a1, false)}, "a/1:up", changeJoined},
+		{"fails twice", []event{eventFor(a1, true), eventFor(a1, true)}, "a/1:failed", changeGone},
+		{"a new incarnation", []event{eventFor(a1, false), eventFor(a1, true), eventFor(a2, false)}, "a/1:failed a/2:up", changeJoined},
+		{"new before the old is noticed", []event{eventFor(a2, false), eventFor(a1, false)}, "a/1:up a/2:up", changeJoined},
+		{"new in the place of the old", []event{eventFor(a1, false), eventFor(samePlace, false)}, "a/1:failed a/2:up", changeJoined},
+		{"new at the URL of the old", []event{eventFor(leaving, false), eventFor(sameURL, false)}, "a/1:left a/2:up", changeJoined},
+		{"the gone before the live", []event{eventFor(a1, false), eventFor(a2, true)}, "a/2:failed a/1:up", changeGone},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			table := newTable(10)
@@ -88,7 +88,7 @@ func TestTable(t *testing.T) {
 			for _, ev := range c.events {
 				last = table.must(t, ev)
 			}
-			if got := states(table.view()); got != c.want {
+			if got := states(table.buildView()); got != c.want {
 				t.Errorf("view %q, want %q", got, c.want)
 			}
 			if last != c.last {
@@ -101,13 +101,13 @@ func TestTable(t *testing.T) {
 func TestTheGoneAreBounded(t *testing.T) {
 	table := newTable(3)
 	live := tableNode("z", "1", 1)
-	table.must(t, evOf(live, false))
+	table.must(t, eventFor(live, false))
 	for i := range int64(10) {
 		n := tableNode("a", fmt.Sprint(i), i)
-		table.must(t, evOf(n, false))
-		table.must(t, evOf(n, true))
+		table.must(t, eventFor(n, false))
+		table.must(t, eventFor(n, true))
 	}
-	if got := states(table.view()); got != "a/7:failed a/8:failed a/9:failed z/1:up" {
+	if got := states(table.buildView()); got != "a/7:failed a/8:failed a/9:failed z/1:up" {
 		t.Errorf("view %q", got)
 	}
 	if table.dropped != 7 {
@@ -118,87 +118,87 @@ func TestTheGoneAreBounded(t *testing.T) {
 func TestMalformedEventsChangeNothing(t *testing.T) {
 	table := newTable(10)
 	a := tableNode("a", "1", 1)
-	table.must(t, evOf(a, false))
+	table.must(t, eventFor(a, false))
 	for name, ev := range map[string]event{
 		"garbage of a new node":   {member: "x/1", addr: "1.2.3.4:5", meta: []byte("junk")},
 		"garbage of a known node": {member: a.memberName(), addr: a.Addr, meta: []byte{}},
 		"another's metadata":      {member: "x/1", addr: "1.2.3.4:5", meta: encodeMeta(a)},
 		"garbage, gone, unknown":  {member: "x/1", addr: "1.2.3.4:5", gone: true},
 	} {
-		if _, what, err := table.apply(ev, time.Now()); err == nil || what != changeNone {
+		if _, what, err := table.applyEvent(ev, time.Now()); err == nil || what != changeNone {
 			t.Errorf("%s: change %d, %v", name, what, err)
 		}
 	}
-	if got := states(table.view()); got != "a/1:up" {
+	if got := states(table.buildView()); got != "a/1:up" {
 		t.Errorf("view %q", got)
 	}
-	// But gone is gone.
+	// A departure is applied even with malformed metadata.
 	table.must(t, event{member: a.memberName(), addr: a.Addr, meta: []byte("junk"), gone: true})
-	if got := states(table.view()); got != "a/1:failed" {
+	if got := states(table.buildView()); got != "a/1:failed" {
 		t.Errorf("view %q", got)
 	}
 }
 
-func TestTheKeeperCountsAndLogsTheMalformed(t *testing.T) {
+func TestUpdaterCountsAndLogsMalformedEvents(t *testing.T) {
 	core, seen := observer.New(zapcore.InfoLevel)
 	count := &counters{}
 	k := &updater{
-		inbox: newInbox(), hub: newHub(&View{}), table: newTable(10),
-		logs: newLogs(zap.New(core), count),
+		inbox: newInbox(), hub: newViewHub(&View{}), table: newTable(10),
+		logs: newGossipLog(zap.New(core), count),
 	}
 	for i := range 100 {
 		k.inbox.put(event{member: "bad/" + fmt.Sprint(i), addr: "1.2.3.4:5", meta: []byte("junk")})
 	}
-	k.inbox.put(evOf(tableNode("a", "1", 1), false))
-	k.take()
+	k.inbox.put(eventFor(tableNode("a", "1", 1), false))
+	k.applyPending()
 	if got := count.snapshot().Malformed; got != 100 {
 		t.Errorf("%d counted", got)
 	}
 	if n := seen.FilterMessageSnippet("node ignored").Len(); n != lineBurst {
 		t.Errorf("%d log lines, want %d", n, lineBurst)
 	}
-	if got := states(k.hub.current()); got != "a/1:up" {
+	if got := states(k.hub.currentView()); got != "a/1:up" {
 		t.Errorf("view %q", got)
 	}
 }
 
-func TestInboxKeepsTheLastWord(t *testing.T) {
+func TestInboxKeepsTheLatestEvent(t *testing.T) {
 	b := newInbox()
 	n := tableNode("a", "1", 1)
 	for range 1000 {
-		b.put(evOf(n, false))
+		b.put(eventFor(n, false))
 	}
-	b.put(evOf(n, true))
-	got := b.take()
+	b.put(eventFor(n, true))
+	got := b.takeAll()
 	if len(got) != 1 || !got[n.memberName()].gone {
 		t.Errorf("took %v", got)
 	}
-	if len(b.wake) != 1 || len(b.take()) != 0 {
+	if len(b.wake) != 1 || len(b.takeAll()) != 0 {
 		t.Error("not one token, or not empty")
 	}
 	bye := event{member: n.memberName(), goodbye: true}
 	b.put(bye)
-	b.put(evOf(n, true))
+	b.put(eventFor(n, true))
 	b.put(bye)
-	if got := b.take()[n.memberName()]; !got.gone || !got.goodbye || got.addr != n.Addr {
+	if got := b.takeAll()[n.memberName()]; !got.gone || !got.goodbye || got.addr != n.Addr {
 		t.Errorf("a goodbye and a departure became %+v", got)
 	}
 	for i := range 2 * maxGoodbyes {
 		b.put(event{member: fmt.Sprint("x/", i), goodbye: true})
 	}
-	if got := len(b.take()); got != maxGoodbyes {
+	if got := len(b.takeAll()); got != maxGoodbyes {
 		t.Errorf("%d goodbyes were kept", got)
 	}
 }
 
-func TestDoubles(t *testing.T) {
+func TestDuplicateNames(t *testing.T) {
 	table := newTable(10)
 	at := func(sec int64) time.Time { return time.Unix(sec, 0) }
-	apply := func(ev event, sec int64) { _, _, _ = table.apply(ev, at(sec)) }
+	apply := func(ev event, sec int64) { _, _, _ = table.applyEvent(ev, at(sec)) }
 	one, two, other := tableNode("a", "1", 1), tableNode("a", "2", 2), tableNode("b", "1", 1)
-	apply(evOf(one, false), 0)
-	apply(evOf(other, false), 0)
-	apply(evOf(two, false), 10)
+	apply(eventFor(one, false), 0)
+	apply(eventFor(other, false), 0)
+	apply(eventFor(two, false), 10)
 	if due, wait := table.dueDuplicates(at(12), 5*time.Second); len(due) != 0 || wait != 3*time.Second {
 		t.Errorf("too early: %v, wait %v", due, wait)
 	}
@@ -212,29 +212,29 @@ func TestDoubles(t *testing.T) {
 	// A balancer may have the name of a comet.
 	balancer := tableNode("b", "2", 3)
 	balancer.Role, balancer.URL = RoleBalancer, ""
-	apply(evOf(balancer, false), 20)
+	apply(eventFor(balancer, false), 20)
 	if due, wait := table.dueDuplicates(at(99), 5*time.Second); len(due) != 0 || wait != 0 {
 		t.Errorf("a comet and a balancer: %v, wait %v", due, wait)
 	}
 	// The usual case: the old one is found dead in time.
-	apply(evOf(two, true), 100)
-	apply(evOf(tableNode("a", "3", 3), false), 100)
-	apply(evOf(one, true), 101)
+	apply(eventFor(two, true), 100)
+	apply(eventFor(tableNode("a", "3", 3), false), 100)
+	apply(eventFor(one, true), 101)
 	if due, wait := table.dueDuplicates(at(200), 5*time.Second); len(due) != 0 || wait != 0 {
 		t.Errorf("after a restart: %v, wait %v", due, wait)
 	}
 }
 
-func TestLost(t *testing.T) {
+func TestLostAddrs(t *testing.T) {
 	table := newTable(10)
 	gone, back, left := tableNode("gone", "1", 1), tableNode("back", "1", 2), tableNode("left", "1", 3)
 	left.State = Leaving
 	older := tableNode("gone", "0", 0)
 	for _, n := range []Node{older, gone, back, left} {
-		table.must(t, evOf(n, true))
+		table.must(t, eventFor(n, true))
 	}
-	table.must(t, evOf(tableNode("back", "2", 4), false))
-	if got := table.view().lost(); !slices.Equal(got, []string{gone.Addr}) {
+	table.must(t, eventFor(tableNode("back", "2", 4), false))
+	if got := table.buildView().lostAddrs(); !slices.Equal(got, []string{gone.Addr}) {
 		t.Errorf("lost %v, want only %s", got, gone.Addr)
 	}
 }
@@ -256,15 +256,14 @@ func TestLostBesideANamesake(t *testing.T) {
 		{"the comet is back", []Node{node(RoleComet, 1, Failed), node(RoleBalancer, 2, Up), node(RoleComet, 3, Up)}, nil},
 		{"both are back", []Node{node(RoleComet, 1, Failed), node(RoleBalancer, 2, Failed), node(RoleComet, 3, Up), node(RoleBalancer, 4, Up)}, nil},
 	} {
-		if got := newView(c.nodes).lost(); !slices.Equal(got, c.lost) {
+		if got := newView(c.nodes).lostAddrs(); !slices.Equal(got, c.lost) {
 			t.Errorf("%s: lost %v, want %v", c.name, got, c.lost)
 		}
 	}
 }
 
-// What an earlier incarnation knew stays in the views, however much that is, and all but itself
-// is looked for.
-func TestRecall(t *testing.T) {
+// All nodes of the former view are kept, even beyond the limit, and all but this node itself are redialled.
+func TestAddFormer(t *testing.T) {
 	self := Node{Name: "a", Tag: "2", Role: RoleComet}
 	for limit, nodes := range map[int]int{1: 2, 10: 4} {
 		known := newTable(limit)
@@ -274,8 +273,8 @@ func TestRecall(t *testing.T) {
 			{Name: "b", Tag: "1", Role: RoleComet, Addr: "10.0.0.2:1", State: Leaving},
 			{Name: "c", Tag: "1", Role: RoleComet, Addr: "10.0.0.3:1", State: Left},
 		}}, &self)
-		v := known.view()
-		if lost := v.lost(); !slices.Equal(lost, []string{"10.0.0.1:2", "10.0.0.2:1"}) {
+		v := known.buildView()
+		if lost := v.lostAddrs(); !slices.Equal(lost, []string{"10.0.0.1:2", "10.0.0.2:1"}) {
 			t.Errorf("with room for %d it looks for %v", limit, lost)
 		}
 		if len(v.Nodes) != nodes {

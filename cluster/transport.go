@@ -19,12 +19,12 @@ type transport struct {
 	net        sockets
 	advertise  netip.AddrPort
 	maxStreams int
-	count      *counters
+	counters   *counters
 	ctx        context.Context // cancelled by stopDials
 	stopDials  context.CancelFunc
 	done       chan struct{} // closed by Shutdown
 	accepted   chan net.Conn
-	drained    chan struct{} // closed when the last connection was let go after Shutdown
+	drained    chan struct{} // closed after Shutdown, once memberlist has closed its last connection
 	acceptor   sync.WaitGroup
 
 	mu       sync.Mutex
@@ -39,26 +39,26 @@ var (
 	errShutdown = errors.New("cluster: transport is shut down")
 )
 
-// start begins to pass accepted streams on.
-func (t *transport) start() {
+// startAccepting begins to pass accepted streams on.
+func (t *transport) startAccepting() {
 	t.ctx, t.stopDials = context.WithCancel(context.Background())
 	t.done = make(chan struct{})
 	t.drained = make(chan struct{})
 	t.accepted = make(chan net.Conn)
 	t.conns = make(map[*trackedConn]struct{})
-	t.acceptor.Go(t.accept)
+	t.acceptor.Go(t.acceptStreams)
 }
 
-func (t *transport) accept() {
+func (t *transport) acceptStreams() {
 	for {
 		select {
 		case <-t.done:
 			return
 		case raw := <-t.net.StreamCh():
-			conn, err := t.track(raw, true)
+			conn, err := t.trackConn(raw, true)
 			if err != nil {
 				if errors.Is(err, errTooManyStreams) {
-					t.count.refusedStreams.Add(1)
+					t.counters.refusedStreams.Add(1)
 				}
 				_ = raw.Close()
 				continue
@@ -75,8 +75,8 @@ func (t *transport) accept() {
 
 var errTooManyStreams = errors.New("cluster: too many streams")
 
-// track keeps hold of a connection until its user closes it.
-func (t *transport) track(raw net.Conn, inbound bool) (net.Conn, error) {
+// trackConn registers a connection until it is closed.
+func (t *transport) trackConn(raw net.Conn, inbound bool) (net.Conn, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.shutdown {
@@ -93,7 +93,7 @@ func (t *transport) track(raw net.Conn, inbound bool) (net.Conn, error) {
 	return conn, nil
 }
 
-func (t *transport) forget(conn *trackedConn) {
+func (t *transport) untrackConn(conn *trackedConn) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.conns, conn)
@@ -117,7 +117,7 @@ type trackedConn struct {
 func (c *trackedConn) Close() error {
 	err := c.Conn.Close()
 	c.once.Do(func() {
-		c.owner.forget(c)
+		c.owner.untrackConn(c)
 		close(c.closed)
 	})
 	return err
@@ -151,7 +151,7 @@ func (t *transport) DialAddressTimeout(a memberlist.Address, timeout time.Durati
 	if err != nil {
 		return nil, err
 	}
-	conn, err := t.track(raw, false)
+	conn, err := t.trackConn(raw, false)
 	if err != nil {
 		_ = raw.Close()
 		return nil, err
@@ -159,8 +159,8 @@ func (t *transport) DialAddressTimeout(a memberlist.Address, timeout time.Durati
 	return conn, nil
 }
 
-// Shutdown is called by memberlist and closes everything. That ends memberlist's goroutines that hold
-// connections; drain waits for them.
+// Shutdown is called by memberlist and closes everything. That ends memberlist's goroutines that hold connections; see
+// waitForAllClosed.
 func (t *transport) Shutdown() error {
 	t.mu.Lock()
 	if t.shutdown {
@@ -183,9 +183,8 @@ func (t *transport) Shutdown() error {
 	return err
 }
 
-// settle waits until memberlist has let go of the accepted streams that it has now,
-// at most for limit. Streams that come later are not waited for.
-func (t *transport) settle(limit time.Duration) {
+// waitForInbound waits up to limit for memberlist to close the accepted streams that are open now.
+func (t *transport) waitForInbound(limit time.Duration) {
 	t.mu.Lock()
 	var open []*trackedConn
 	for conn := range t.conns {
@@ -205,8 +204,8 @@ func (t *transport) settle(limit time.Duration) {
 	}
 }
 
-// drain waits until memberlist has let go of every connection, at most for limit.
-func (t *transport) drain(limit time.Duration) {
+// waitForAllClosed waits up to limit for memberlist to close every connection.
+func (t *transport) waitForAllClosed(limit time.Duration) {
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
 	select {

@@ -12,8 +12,8 @@ import (
 type updater struct {
 	// Fixed after construction.
 	inbox       *inbox
-	hub         *hub
-	logs        *logs
+	hub         *viewHub
+	logs        *gossipLog
 	doubleAfter time.Duration
 	markSynced  chan struct{} // a token: close synced once what was pending is published
 	synced      chan struct{}
@@ -24,7 +24,7 @@ type updater struct {
 	isSynced bool
 }
 
-// run works until ctx ends, and then takes in what is left.
+// run applies events until ctx ends, and then those still pending.
 func (u *updater) run(ctx context.Context) {
 	var duplicates <-chan time.Time // set while two nodes of one name are watched
 	for {
@@ -39,7 +39,7 @@ func (u *updater) run(ctx context.Context) {
 			sync = true
 		case flushed = <-u.flushes:
 		}
-		u.take()
+		u.applyPending()
 		if flushed != nil {
 			close(flushed)
 		}
@@ -54,34 +54,33 @@ func (u *updater) run(ctx context.Context) {
 	}
 }
 
-// flush returns when all that was put into the inbox before is in the view. It may
-// be called by any goroutine while run runs.
+// flush waits until the view includes all earlier events. Any goroutine may call it during run.
 func (u *updater) flush() {
 	done := make(chan struct{})
 	u.flushes <- done
 	<-done
 }
 
-// take applies what is pending and publishes a view if anything changed.
-func (u *updater) take() {
+// applyPending applies what is pending and publishes a view if anything changed.
+func (u *updater) applyPending() {
 	changed := false
-	for member, ev := range u.inbox.take() {
-		n, what, err := u.table.apply(ev, time.Now())
+	for member, ev := range u.inbox.takeAll() {
+		n, what, err := u.table.applyEvent(ev, time.Now())
 		if err != nil {
-			u.logs.line(lineMalformed, zapcore.WarnLevel, "node ignored: "+err.Error(),
+			u.logs.logLimited(lineMalformed, zapcore.WarnLevel, "node ignored: "+err.Error(),
 				zap.String("node", member), zap.String("addr", ev.addr))
 			continue
 		}
 		changed = changed || what != changeNone
-		u.report(n, what)
+		u.logChange(n, what)
 	}
 	if changed {
-		u.logs.count.forgotten.Store(u.table.dropped)
-		u.hub.publish(u.table.view())
+		u.logs.counters.forgotten.Store(u.table.dropped)
+		u.hub.publishView(u.table.buildView())
 	}
 }
 
-func (u *updater) report(n Node, what change) {
+func (u *updater) logChange(n Node, what change) {
 	var text string
 	level := zapcore.InfoLevel
 	switch {

@@ -53,12 +53,12 @@ func (c *Config) validateAddresses(errs *invalid.Errors) {
 	switch {
 	case err != nil:
 		errs.Add("Bind", err)
-	case unspecified(host) && c.Advertise == "":
+	case isUnspecifiedHost(host) && c.Advertise == "":
 		errs.Addf("Advertise", "required, because other nodes cannot connect to the address in Bind, %q", c.Bind)
 	}
 	if c.Advertise != "" {
 		host, _, err := splitAddr(c.Advertise, 0)
-		if err == nil && unspecified(host) {
+		if err == nil && isUnspecifiedHost(host) {
 			err = fmt.Errorf("other nodes cannot connect to %q", c.Advertise)
 		}
 		errs.Add("Advertise", err)
@@ -117,7 +117,7 @@ func splitAddr(addr string, minPort int) (host string, port int, err error) {
 	return host, port, nil
 }
 
-func unspecified(host string) bool {
+func isUnspecifiedHost(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	return host == "" || err == nil && ip.IsUnspecified()
 }

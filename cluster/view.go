@@ -19,10 +19,10 @@ type View struct {
 	Nodes []Node
 }
 
-// newView orders nodes, which it takes over, into a view.
+// newView sorts nodes in place and returns them as a view.
 func newView(nodes []Node) *View {
 	slices.SortFunc(nodes, compareNodes)
-	supersede(nodes)
+	markSuperseded(nodes)
 	// An incarnation that was superseded has moved from the live to the gone.
 	slices.SortFunc(nodes, compareNodes)
 	return &View{Nodes: nodes}
@@ -47,10 +47,10 @@ func compareNodes(a, b Node) int {
 // sameNode tells whether two incarnations are of one node.
 func (n *Node) sameNode(other *Node) bool { return n.Name == other.Name && n.Role == other.Role }
 
-// supersede marks a live incarnation as gone if a newer one of the same node has its gossip address or
+// markSuperseded marks a live incarnation as gone if a newer one of the same node has its gossip address or
 // URL. Two processes cannot share these, so the older one is dead even if the gossip has not noticed
 // yet.
-func supersede(sorted []Node) {
+func markSuperseded(sorted []Node) {
 	for i := range sorted {
 		old := &sorted[i]
 		if !old.State.Live() {
@@ -61,16 +61,16 @@ func supersede(sorted []Node) {
 				break
 			}
 			if later.Addr == old.Addr || later.URL != "" && later.URL == old.URL {
-				old.State = old.State.gone()
+				old.State = old.State.afterDeparture()
 				break
 			}
 		}
 	}
 }
 
-// lost returns the gossip addresses of the nodes whose newest incarnation has failed, and which may
+// lostAddrs returns the gossip addresses of the nodes whose newest incarnation has failed, and which may
 // come back.
-func (v *View) lost() []string {
+func (v *View) lostAddrs() []string {
 	var addrs []string
 	for i, n := range v.Nodes {
 		newest := i+1 == len(v.Nodes) || !v.Nodes[i+1].sameNode(&n)

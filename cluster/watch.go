@@ -5,38 +5,38 @@ import (
 	"sync"
 )
 
-// hub holds the current view and hands each new one to those who watch.
-type hub struct {
+// viewHub holds the current view and hands each new one to those who watch.
+type viewHub struct {
 	mu       sync.Mutex
 	view     *View                      // guarded by mu
 	watchers map[chan *View]func() bool // guarded by mu; the value stops the context.AfterFunc
 	closed   bool                       // guarded by mu
 }
 
-func newHub(first *View) *hub {
-	return &hub{view: first, watchers: make(map[chan *View]func() bool)}
+func newViewHub(first *View) *viewHub {
+	return &viewHub{view: first, watchers: make(map[chan *View]func() bool)}
 }
 
-func (h *hub) current() *View {
+func (h *viewHub) currentView() *View {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.view
 }
 
-// publish never blocks: a watcher that has not fetched the last view gets this one
+// publishView never blocks: a watcher that has not fetched the last view gets this one
 // in its place.
-func (h *hub) publish(v *View) {
+func (h *viewHub) publishView(v *View) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.view = v
 	for ch := range h.watchers {
-		offer(ch, v)
+		replaceBuffered(ch, v)
 	}
 }
 
-// offer replaces the contents of ch, which has a buffer of one, with v. Only the holder of the hub's
+// replaceBuffered replaces the contents of ch, which has a buffer of one, with v. Only the holder of the hub's
 // lock sends, so the send cannot block.
-func offer(ch chan *View, v *View) {
+func replaceBuffered(ch chan *View, v *View) {
 	select {
 	case <-ch:
 	default:
@@ -44,9 +44,9 @@ func offer(ch chan *View, v *View) {
 	ch <- v
 }
 
-// watch returns a channel with the current view in it. It is closed when ctx ends
+// addWatcher returns a channel with the current view in it. It is closed when ctx ends
 // or the hub is closed.
-func (h *hub) watch(ctx context.Context) <-chan *View {
+func (h *viewHub) addWatcher(ctx context.Context) <-chan *View {
 	ch := make(chan *View, 1)
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -55,11 +55,11 @@ func (h *hub) watch(ctx context.Context) <-chan *View {
 		close(ch)
 		return ch
 	}
-	h.watchers[ch] = context.AfterFunc(ctx, func() { h.forget(ch) })
+	h.watchers[ch] = context.AfterFunc(ctx, func() { h.removeWatcher(ch) })
 	return ch
 }
 
-func (h *hub) forget(ch chan *View) {
+func (h *viewHub) removeWatcher(ch chan *View) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if _, ok := h.watchers[ch]; ok {
@@ -68,7 +68,7 @@ func (h *hub) forget(ch chan *View) {
 	}
 }
 
-func (h *hub) close() {
+func (h *viewHub) close() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.closed = true

@@ -8,16 +8,16 @@ import (
 )
 
 func TestWatchHasTheLatest(t *testing.T) {
-	h := newHub(&View{})
+	h := newViewHub(&View{})
 	ctx, cancel := context.WithCancel(context.Background())
-	slow := h.watch(ctx)
+	slow := h.addWatcher(ctx)
 	if v := <-slow; len(v.Nodes) != 0 {
 		t.Errorf("before anything: %v", v)
 	}
 	var last *View
 	for range 1000 { // never blocks, though nobody reads
 		last = &View{}
-		h.publish(last)
+		h.publishView(last)
 	}
 	if v := <-slow; v != last {
 		t.Error("not the latest")
@@ -27,23 +27,23 @@ func TestWatchHasTheLatest(t *testing.T) {
 		t.Errorf("and one more: %v", v)
 	default:
 	}
-	if late := <-h.watch(ctx); late != last {
+	if late := <-h.addWatcher(ctx); late != last {
 		t.Error("a new watcher does not begin with the current view")
 	}
 	cancel()
 	for range slow { // closed by ctx
 	}
-	h.publish(&View{})
+	h.publishView(&View{})
 	h.close()
 }
 
 func TestHubCloseEndsTheWatchers(t *testing.T) {
-	h := newHub(&View{})
+	h := newViewHub(&View{})
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	ch := h.watch(ctx)
+	ch := h.addWatcher(ctx)
 	last := &View{}
-	h.publish(last)
+	h.publishView(last)
 	h.close()
 	if v, ok := <-ch; !ok || v != last {
 		t.Error("the last view was lost")
@@ -66,21 +66,21 @@ func TestAnnounce(t *testing.T) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			s.announce(ctx, time.Second, func() {
-				n, err := decodeMeta(s.meta())
+			s.announceChanges(ctx, time.Second, func() {
+				n, err := decodeMeta(s.takeMeta())
 				if err != nil {
 					t.Error(err)
 				}
 				all = append(all, told{time.Since(began), status{n.State, n.Load}})
 			})
 		}()
-		load := func(n int) { s.set(func(s *status) { s.load = n }) }
+		load := func(n int) { s.updateStatus(func(s *status) { s.load = n }) }
 		for i := range 40 { // 2 seconds of steady change
 			load(i + 1)
 			time.Sleep(50 * time.Millisecond)
 		}
 		time.Sleep(100 * time.Millisecond)
-		s.set(func(s *status) { s.state = Leaving })
+		s.updateStatus(func(s *status) { s.state = Leaving })
 		synctest.Wait()
 		load(40) // no change
 		load(41)

@@ -10,7 +10,7 @@ import (
 // ordinary subscribers to /**.
 var clusterPrefixes = []string{"/oort/", "/seti/"}
 
-func clusterChannel(channel string) bool {
+func isClusterChannel(channel string) bool {
 	for _, p := range clusterPrefixes {
 		if strings.HasPrefix(channel, p) {
 			return true
@@ -19,10 +19,10 @@ func clusterChannel(channel string) bool {
 	return false
 }
 
-// observable decides whether a channel, or a pattern, may be observed on other
+// isObservable decides whether a channel, or a pattern, may be observed on other
 // comets: CometD's Oort.observeChannel takes broadcast channels alone.
-func observable(channel string) bool {
-	return bayeux.KindOf(channel) == bayeux.Broadcast && !clusterChannel(channel)
+func isObservable(channel string) bool {
+	return bayeux.KindOf(channel) == bayeux.Broadcast && !isClusterChannel(channel)
 }
 
 // Drop is the reason for not delivering a message that came over a link, and a metric label.
@@ -45,16 +45,16 @@ const (
 	DropUnsent Drop = "unsent"
 )
 
-var drops = []Drop{DropNotBroadcast, DropCluster, DropChannel, DropNoData, DropStale, DropUnsent}
+var allDrops = []Drop{DropNotBroadcast, DropCluster, DropChannel, DropNoData, DropStale, DropUnsent}
 
-// accept decides whether a message from a peer is for the local subscribers; empty means yes.
-func accept(m *bayeux.Message) Drop {
+// dropReason returns why a peer's message must not reach local subscribers, or "" if it may.
+func dropReason(m *bayeux.Message) Drop {
 	switch {
 	case !bayeux.ValidChannel(m.Channel) || bayeux.IsWild(m.Channel):
 		return DropChannel
 	case bayeux.KindOf(m.Channel) != bayeux.Broadcast:
 		return DropNotBroadcast
-	case clusterChannel(m.Channel):
+	case isClusterChannel(m.Channel):
 		return DropCluster
 	case m.Data == "":
 		return DropNoData

@@ -40,7 +40,7 @@ type Members interface {
 type Cloud struct {
 	// Fixed after construction.
 	cfg     Config
-	me      identity
+	self    identity
 	members Members
 	comet   Comet
 	log     *zap.Logger
@@ -49,21 +49,21 @@ type Cloud struct {
 
 	components *components // has a lock of its own
 
-	counts counters               // atomics
-	report atomic.Pointer[report] // the latest of keepStanding; never nil
+	counts counters                   // atomics
+	report atomic.Pointer[linkReport] // the latest of maintainStanding; never nil
 
 	// mu guards what follows, and the fields of links and peers that say so. It is
 	// never held while the comet, the cluster or a client is called.
-	mu           sync.Mutex
-	links        map[string]*link             // by the URL that is dialled
-	peers        map[string]*peer             // those linked to us, by oortId
-	sessions     map[string]*peer             // the same, by session
-	interests    map[string]*interest         // what is observed, by channel
-	confirmWaits map[string]*confirmWait      // pending Confirmed calls, by channel
-	drops        []string                     // sessions for Run to drop
-	warnings     map[string]*loglimit.Limiter // by kind of line
-	running      bool                         // Run was called
-	closing      bool                         // Run is about to return
+	mu             sync.Mutex
+	links          map[string]*link             // by the URL that is dialled
+	peers          map[string]*peer             // those linked to us, by oortId
+	sessions       map[string]*peer             // the same, by session
+	interests      map[string]*interest         // what is observed, by channel
+	confirmWaits   map[string]*confirmWait      // pending Confirmed calls, by channel
+	sessionsToDrop []string                     // sessions for Run to drop
+	warnings       map[string]*loglimit.Limiter // by kind of line
+	running        bool                         // Run was called
+	closing        bool                         // Run is about to return
 }
 
 // New creates a cloud for comet. It starts nothing; see [Cloud.Run]. If members is nil, the cloud consists of
@@ -77,7 +77,7 @@ func New(cfg Config, members Members, comet Comet) (*Cloud, error) {
 	}
 	c := &Cloud{
 		cfg:          cfg,
-		me:           newIdentity(&cfg),
+		self:         newIdentity(&cfg),
 		members:      members,
 		comet:        comet,
 		log:          cfg.Log,
@@ -92,16 +92,16 @@ func New(cfg Config, members Members, comet Comet) (*Cloud, error) {
 		warnings:     make(map[string]*loglimit.Limiter),
 	}
 	c.counts.init()
-	c.report.Store(&report{})
+	c.report.Store(&linkReport{})
 	for _, ch := range cfg.Channels {
 		c.interests[bayeux.CleanChannel(ch)] = &interest{static: true}
 	}
 	now := time.Now()
 	for _, u := range cfg.Static {
-		if c.me.has(u) {
+		if c.self.isOwnURL(u) {
 			continue
 		}
-		if l := c.ensure(u, "", now); l != nil {
+		if l := c.ensureLink(u, "", now); l != nil {
 			l.static = true
 		}
 	}
@@ -109,10 +109,10 @@ func New(cfg Config, members Members, comet Comet) (*Cloud, error) {
 }
 
 // URL returns Config.URL, which identifies this comet in the cloud.
-func (c *Cloud) URL() string { return c.me.url }
+func (c *Cloud) URL() string { return c.self.url }
 
 // ID returns the oortId of this incarnation.
-func (c *Cloud) ID() string { return c.me.id }
+func (c *Cloud) ID() string { return c.self.id }
 
 // Run maintains the links until ctx ends. It then says goodbye on all of them, for at most
 // [Config.LeaveTimeout], and returns nil when everything has ended. It can be called only once.
@@ -131,12 +131,12 @@ func (c *Cloud) Run(ctx context.Context) error {
 	}
 	var links, standing sync.WaitGroup
 	defer standing.Wait()
-	standing.Go(func() { c.keepStanding(ctx) })
-	standing.Go(func() { c.tellMembers(ctx) })
-	standing.Go(func() { c.keepIntroducing(ctx) })
-	start, known := synced(c.members), false
+	standing.Go(func() { c.maintainStanding(ctx) })
+	standing.Go(func() { c.notifyMembership(ctx) })
+	standing.Go(func() { c.announcePeersPeriodically(ctx) })
+	start, known := syncedChan(c.members), false
 	for {
-		wait := c.reconcile(func(l *link) {
+		wait := c.reconcileLinks(func(l *link) {
 			lctx, cancel := context.WithCancel(ctx)
 			l.cancel = cancel
 			links.Go(func() { l.run(lctx) })
@@ -151,7 +151,7 @@ func (c *Cloud) Run(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			c.close()
+			c.beginShutdown()
 			links.Wait()
 			c.dropSessions()
 			return nil
@@ -176,8 +176,8 @@ func (c *Cloud) Run(ctx context.Context) error {
 	}
 }
 
-// signal wakes Run.
-func (c *Cloud) signal() {
+// wakeRun wakes Run.
+func (c *Cloud) wakeRun() {
 	select {
 	case c.wake <- struct{}{}:
 	default:
@@ -188,21 +188,21 @@ func (c *Cloud) signal() {
 // the point where a replacement is detected.
 func (c *Cloud) dropSessions() {
 	c.mu.Lock()
-	ids := c.drops
-	c.drops = nil
+	ids := c.sessionsToDrop
+	c.sessionsToDrop = nil
 	c.mu.Unlock()
 	for _, id := range ids {
 		c.comet.DropSession(id)
 	}
 }
 
-// close stops all links, refuses new peers, and releases all waiters.
-func (c *Cloud) close() {
+// beginShutdown stops all links, refuses new peers, and releases all waiters.
+func (c *Cloud) beginShutdown() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closing = true
 	c.setReady()
 	for _, l := range c.links {
-		c.transition(l, evStop)
+		c.applyLinkEvent(l, evStop)
 	}
 }

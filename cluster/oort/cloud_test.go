@@ -16,8 +16,7 @@ import (
 	"github.com/halleycomet/halley/cluster/oort"
 )
 
-// Nobody sleeps between the reply to a subscribe and a publish elsewhere: fifty
-// channels, each used once.
+// A publish on another comet right after the subscribe reply is delivered. Each of fifty channels is used once.
 func TestChatCrossesBothWays(t *testing.T) {
 	t.Parallel()
 	n := trio(t, nil)
@@ -63,7 +62,7 @@ func TestUnsubscribeEndsInterest(t *testing.T) {
 	b.publish("/chat", "1")
 	second.gets("/chat 1") // the other one still listens
 	second.unsubscribe("/chat")
-	// The links speak in order, so what comes after has come after the unsubscribe.
+	// Links keep their order, so the unsubscribe is handled before what follows.
 	second.subscribe("/after")
 	before := n[0].metric("halley_oort_received_total", "")
 	b.publish("/chat", "2")
@@ -127,7 +126,7 @@ func TestCloudGrowsFromOneURL(t *testing.T) {
 		b.publish("/chat", "1")
 		a.gets("/chat 1")
 
-		// Who says goodbye, and was only announced, is not dialled on.
+		// A comet known only from an announcement is not redialled after its goodbye.
 		third.stop()
 		for _, n := range []*node{first, second} {
 			eventually(t, func() bool { return len(n.cloud.Peers()) == 1 }, func() string {
@@ -158,8 +157,7 @@ func TestWrongSecretIsRefused(t *testing.T) {
 	})
 }
 
-// An ordinary client has no business with the cloud's channels, and what it
-// announces is not believed.
+// An ordinary client cannot use the cloud's channels, and its announcements are ignored.
 func TestOrdinaryClientCannotUseClusterChannels(t *testing.T) {
 	t.Parallel()
 	n := trio(t, nil)
@@ -217,7 +215,7 @@ func TestOrdinaryClientCannotUseClusterChannels(t *testing.T) {
 	if err := f.Run(ctx); err != nil || !errors.Is(refusal, client.Refused(bayeux.ErrorHandshakeDenied)) {
 		t.Errorf("the forged handshake: %v, %v", err, refusal)
 	}
-	// Under /** nothing of the cloud's is seen, also while another comet joins.
+	// A subscriber to /** gets none of the cloud's own messages, even while another comet joins.
 	u.subscribe("/**")
 	late := start(t, plan{change: func(c *oort.Config) { c.Static = []string{n[0].url} }})
 	mesh(t, late, n[0])
@@ -261,7 +259,7 @@ func TestPeerRestartedAtTheSameURL(t *testing.T) {
 	})
 }
 
-// Nothing is lost that is published at a comet from its first answer on.
+// A restarted comet forwards even the very first publish that it accepts.
 func TestFirstPublishAtAReturnedComet(t *testing.T) {
 	t.Parallel()
 	a := start(t, plan{})
@@ -276,14 +274,14 @@ func TestFirstPublishAtAReturnedComet(t *testing.T) {
 		v := b.user(t)
 		v.publish("/chat", fmt.Sprint(i))
 		u.gets(fmt.Sprintf("/chat %d", i))
-		// Nor what is published elsewhere for its first subscriber.
+		// Its first subscriber also gets everything published elsewhere.
 		v.subscribe("/news")
 		u.publish("/news", fmt.Sprint(i))
 		v.gets(fmt.Sprintf("/news %d", i))
 	}
 }
 
-// A peer that dies without a goodbye and comes back at its URL as another.
+// A peer crashes, and a new incarnation starts at its URL.
 func TestPeerCrashedAndCameBack(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		know := func(c *oort.Config) { c.Static = []string{"http://a:8080/cometd", "http://b:8080/cometd"} }
@@ -313,7 +311,7 @@ func TestCutLinkHeals(t *testing.T) {
 		u.subscribe("/old")
 		u.subscribe("/kept")
 
-		// What is subscribed while the link is down does not wait for it.
+		// A subscribe does not wait for a link that is down.
 		heal := a.cutFrom(b)
 		eventually(t, func() bool { return !a.joined(b) }, func() string { return "the cut is not noticed" })
 		began := time.Now()
@@ -336,7 +334,7 @@ func TestCutLinkHeals(t *testing.T) {
 	})
 }
 
-func TestDialIsTheirs(t *testing.T) {
+func TestLinksUseConfiguredDial(t *testing.T) {
 	t.Parallel()
 	dialled := make(chan string, 1000)
 	b := start(t, plan{})
@@ -353,7 +351,7 @@ func TestDialIsTheirs(t *testing.T) {
 	}
 }
 
-// A comet that the cluster no longer names is not dialled on.
+// A comet that is gone from the cluster's view is not redialled.
 func TestGoneByTheCluster(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := newMembers()
@@ -367,7 +365,7 @@ func TestGoneByTheCluster(t *testing.T) {
 	})
 }
 
-// Two names of one comet in the list: one link carries, nothing comes twice.
+// If a comet is listed under two URLs, only one link delivers, so no message comes twice.
 func TestTwoNamesOfOneComet(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		alias := aliasOf(t, "b")

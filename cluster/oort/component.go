@@ -52,18 +52,18 @@ type components struct {
 	mu        sync.Mutex
 	all       []*Component
 	byChannel map[string]*Component
-	members   map[string]Member // those whose join has been told, by ID
+	members   map[string]Member // those for which OnJoin was called, by ID
 }
 
 func newComponents() *components {
 	return &components{wake: make(chan struct{}, 1), byChannel: map[string]*Component{}, members: map[string]Member{}}
 }
 
-// reserved reports whether a component may have this channel.
-func reserved(channel string) bool {
+// isComponentChannel reports whether a component may have this channel.
+func isComponentChannel(channel string) bool {
 	return bayeux.ValidChannel(channel) && !bayeux.IsWild(channel) && channel == bayeux.CleanChannel(channel) &&
 		channel != channelCloud && channel != bayeux.ChannelStore &&
-		(clusterChannel(channel) || strings.HasPrefix(channel, channelJoin+"/"))
+		(isClusterChannel(channel) || strings.HasPrefix(channel, channelJoin+"/"))
 }
 
 // Register adds a component, before Run or later, and calls its OnJoin for the comets that have joined already. Those
@@ -75,7 +75,7 @@ func (c *Cloud) Register(component Component) (unregister func(), err error) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	for _, channel := range k.Channels {
-		if !reserved(channel) {
+		if !isComponentChannel(channel) {
 			return nil, fmt.Errorf("oort: register %q: %w", channel, ErrNotReserved)
 		}
 		if cs.byChannel[channel] != nil {
@@ -86,56 +86,56 @@ func (c *Cloud) Register(component Component) (unregister func(), err error) {
 	for _, channel := range k.Channels {
 		cs.byChannel[channel] = k
 	}
-	c.observe(k.Channels, true)
+	c.setObserved(k.Channels, true)
 	for _, member := range cs.members {
-		tell(k.OnJoin, member)
+		callIfSet(k.OnJoin, member)
 	}
 	return sync.OnceFunc(func() {
 		cs.mu.Lock()
 		defer cs.mu.Unlock()
 		cs.all = slices.DeleteFunc(cs.all, func(other *Component) bool { return other == k })
 		maps.DeleteFunc(cs.byChannel, func(_ string, other *Component) bool { return other == k })
-		c.observe(k.Channels, false)
+		c.setObserved(k.Channels, false)
 	}), nil
 }
 
-func tell(callback func(Member), member Member) {
+func callIfSet(callback func(Member), member Member) {
 	if callback != nil {
 		callback(member)
 	}
 }
 
-// observe begins or ends the observation of a component's broadcast channels.
-func (c *Cloud) observe(channels []string, wanted bool) {
+// setObserved begins or ends the observation of a component's broadcast channels.
+func (c *Cloud) setObserved(channels []string, wanted bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, channel := range channels {
-		if !clusterChannel(channel) {
+		if !isClusterChannel(channel) {
 			continue
 		}
 		if c.interests[channel] = (&interest{static: true}); !wanted {
 			delete(c.interests, channel)
 		}
 		for _, l := range c.links {
-			l.note(channel, wanted)
+			l.markDirty(channel, wanted)
 			if wanted {
-				l.repeatJoin() // the component has missed what came for the first
+				l.repeatJoin() // the component has missed the state sent after the first join
 			}
 		}
 	}
 }
 
-// signal has tellMembers look at the peers.
-func (cs *components) signal() {
+// wakeNotifier wakes notifyMembership.
+func (cs *components) wakeNotifier() {
 	select {
 	case cs.wake <- struct{}{}:
 	default:
 	}
 }
 
-// tellMembers tells joins and leaves until ctx ends. Where they are detected, the comet may hold locks, or a component
-// may be sending.
-func (c *Cloud) tellMembers(ctx context.Context) {
+// notifyMembership calls OnJoin and OnLeave until ctx ends. It has its own goroutine because joins and leaves are detected
+// where the comet may hold locks, or a component may be sending.
+func (c *Cloud) notifyMembership(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -157,8 +157,8 @@ func (c *Cloud) WaitMembers(ctx context.Context) {
 	c.updateMembers("")
 }
 
-// updateMembers tells who has left and then who has joined. The peer with the ID heard counts as joined: what it has
-// sent may be ahead of its join, which takes the other link. The components' lock is held.
+// updateMembers calls OnLeave and then OnJoin for the peers that have changed. The peer whose ID is heard counts as joined,
+// since its messages may overtake its join, which takes the other link. The components' lock is held.
 func (c *Cloud) updateMembers(heard string) {
 	cs := c.components
 	var left, joined []Member
@@ -177,32 +177,32 @@ func (c *Cloud) updateMembers(heard string) {
 	for _, member := range left {
 		delete(cs.members, member.ID)
 		for _, k := range cs.all {
-			tell(k.OnLeave, member)
+			callIfSet(k.OnLeave, member)
 		}
 	}
 	for _, member := range joined {
 		cs.members[member.ID] = member
 		for _, k := range cs.all {
-			tell(k.OnJoin, member)
+			callIfSet(k.OnJoin, member)
 		}
 	}
 }
 
-// tellObserving calls OnObserve for the comet with that ID, if it is a member.
-func (c *Cloud) tellObserving(id string) {
+// notifyObserve calls OnObserve for the comet with that ID, if it is a member.
+func (c *Cloud) notifyObserve(id string) {
 	cs := c.components
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	if member, told := cs.members[id]; told {
 		for _, k := range cs.all {
-			tell(k.OnObserve, member)
+			callIfSet(k.OnObserve, member)
 		}
 	}
 }
 
-// toComponent calls f with the component that has the channel, on behalf of the comet with that ID. It returns why it
-// has not, or nothing.
-func (c *Cloud) toComponent(id, channel string, f func(*Component, Member)) Drop {
+// withComponent calls f with the channel's component and the member with that ID. If either is unknown, it returns the
+// reason to drop the message.
+func (c *Cloud) withComponent(id, channel string, f func(*Component, Member)) Drop {
 	cs := c.components
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -221,9 +221,9 @@ func (c *Cloud) toComponent(id, channel string, f func(*Component, Member)) Drop
 	return ""
 }
 
-// componentMessage passes on a message from the comet with that ID, or counts it.
-func (c *Cloud) componentMessage(id string, m *bayeux.Message) {
-	why := c.toComponent(id, m.Channel, func(k *Component, from Member) {
+// deliverToComponent passes on a message from the comet with that ID, or counts it.
+func (c *Cloud) deliverToComponent(id string, m *bayeux.Message) {
+	why := c.withComponent(id, m.Channel, func(k *Component, from Member) {
 		if k.OnMessage != nil {
 			k.OnMessage(from, m)
 		}
@@ -236,7 +236,7 @@ func (c *Cloud) componentMessage(id string, m *bayeux.Message) {
 // PeerSubscribed reports that an accepted peer has subscribed to one of the cloud's own channels. The caller must hold
 // no lock that a component's callback may need.
 func (c *Cloud) PeerSubscribed(sessionID, channel string) {
-	c.toComponent(c.peerID(sessionID), channel, func(k *Component, from Member) {
+	c.withComponent(c.peerID(sessionID), channel, func(k *Component, from Member) {
 		if k.OnSubscribe != nil {
 			k.OnSubscribe(from, channel)
 		}

@@ -130,7 +130,7 @@ func (c *Config) Validate() error {
 		switch {
 		case !bayeux.ValidChannel(entry):
 			return fmt.Errorf("%q is not a channel name", entry)
-		case !observable(entry):
+		case !isObservable(entry):
 			return fmt.Errorf("%q cannot be observed: not a broadcast channel, or reserved for the cloud", entry)
 		}
 		return nil

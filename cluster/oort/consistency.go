@@ -32,7 +32,7 @@ func (c *Cloud) consistencyCheck() error {
 		}
 	}
 	for channel, w := range c.confirmWaits {
-		if w.waiting <= 0 || c.confirmed(channel) {
+		if w.waiting <= 0 || c.isConfirmed(channel) {
 			wrong("%d wait for %s, which is confirmed", w.waiting, channel)
 		}
 	}
@@ -40,18 +40,18 @@ func (c *Cloud) consistencyCheck() error {
 		if l.url != url || l.cloud != c {
 			wrong("the link to %s is that to %s", url, l.url)
 		}
-		for _, err := range l.check() {
+		for _, err := range l.checkConsistency() {
 			wrong("the link to %s, %v: %w", url, l.state, err)
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// check looks at one link. The lock is held.
-func (l *link) check() (errs []error) {
+// checkConsistency looks at one link. The lock is held.
+func (l *link) checkConsistency() (errs []error) {
 	wrong := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
-	if l.mute.Load() != (l.state == Duplicate || l.state == Closed) {
-		wrong("mute is %t", l.mute.Load())
+	if l.muted.Load() != (l.state == Duplicate || l.state == Closed) {
+		wrong("mute is %t", l.muted.Load())
 	}
 	if l.duplicateOf != nil && l.state != Closed && (l.state != Duplicate || l.cloud.links[l.duplicateOf.url] != l.duplicateOf) {
 		wrong("it is a duplicate of one that is not there")

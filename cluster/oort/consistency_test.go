@@ -5,12 +5,12 @@ import (
 	"testing"
 )
 
-// The check that the other tests rely on finds what is broken on purpose.
+// The consistency check, which the other tests rely on, detects corrupted state.
 func TestConsistencyCheck(t *testing.T) {
 	c, _ := newTestCloud(t, nil)
 	const channel = "/a"
 	c.Interest(channel, true)
-	c.shake(t, "session", extOf(urlB, "b"))
+	c.handshakeFrom(t, "session", extOf(urlB, "b"))
 	l := c.joinedLink(urlB, "b")
 	l.subscriptions[channel] = subscriptionConfirmed
 	for _, d := range []struct {
@@ -35,8 +35,8 @@ func TestConsistencyCheck(t *testing.T) {
 			return func() { clear(c.confirmWaits) }
 		}},
 		{"mute is true", func() func() {
-			l.mute.Store(true)
-			return func() { l.mute.Store(false) }
+			l.muted.Store(true)
+			return func() { l.muted.Store(false) }
 		}},
 		{"a duplicate of one that is not there", func() func() {
 			l.duplicateOf = &link{}

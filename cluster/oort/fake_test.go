@@ -51,7 +51,7 @@ func (c *Cloud) mustBeConsistent(t testing.TB) {
 	}
 }
 
-// MustBeConsistent is for the tests from outside.
+// MustBeConsistent exports the check to package oort_test.
 func MustBeConsistent(t testing.TB, c *Cloud) {
 	t.Helper()
 	c.mustBeConsistent(t)
@@ -62,13 +62,13 @@ func extOf(url, id string) handshakeExt {
 	return handshakeExt{URL: url, ID: id, Secret: encodeSecret("s"), CometURL: urlA}
 }
 
-func (c *Cloud) shake(t *testing.T, session string, ext handshakeExt) {
+func (c *Cloud) handshakeFrom(t *testing.T, session string, ext handshakeExt) {
 	t.Helper()
 	reply, ok := c.PeerHandshake(session, mustJSON(ext))
 	if !ok {
 		t.Fatalf("handshake of %s refused", ext.URL)
 	}
-	if reply != c.me.reply() {
+	if reply != c.self.replyExt() {
 		t.Fatalf("reply ext is %s", reply)
 	}
 }
@@ -88,11 +88,11 @@ func (c *Cloud) linkURLs() []string {
 func (c *Cloud) joinedLink(url, id string) *link {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	l := c.ensure(url, "", time.Now())
-	c.transition(l, evAccepted)
+	l := c.ensureLink(url, "", time.Now())
+	c.applyLinkEvent(l, evAccepted)
 	l.peerID, l.peerURL = id, url
-	c.transition(l, evPeer)
-	c.transition(l, evJoined)
+	c.applyLinkEvent(l, evPeer)
+	c.applyLinkEvent(l, evJoined)
 	return l
 }
 

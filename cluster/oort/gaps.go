@@ -10,68 +10,68 @@ import (
 	"github.com/halleycomet/halley/cluster"
 )
 
-// gap is a comet that is up in the gossip, but not linked with this one in both directions.
-type gap struct {
+// missingLink is a comet that is up in the gossip, but not linked with this one in both directions.
+type missingLink struct {
 	comet, url string
-	reason     gapReason
+	reason     missingReason
 	err        error // the details, for the log
 }
 
-// gapReason is why a link is missing, and a metric label.
-type gapReason string
+// missingReason is why a link is missing, and a metric label.
+type missingReason string
 
 const (
-	gapRefused     gapReason = "refused"
-	gapCertificate gapReason = "certificate"
-	gapOneWay      gapReason = "one_way"
-	gapConnection  gapReason = "no_connection"
+	missingRefused     missingReason = "refused"
+	missingCertificate missingReason = "certificate"
+	missingOneWay      missingReason = "one_way"
+	missingConnection  missingReason = "no_connection"
 )
 
-// gapTexts go to whoever checks this comet. So they contain no address, and nothing that a peer has sent.
-var gapTexts = map[gapReason]string{
-	gapRefused:     "it refuses the handshake; is the Oort secret the same?",
-	gapCertificate: "its certificate is not trusted",
-	gapOneWay:      "it does not link back; its log says why",
-	gapConnection:  "no connection",
+// missingTexts go to whoever checks this comet. So they contain no address, and nothing that a peer has sent.
+var missingTexts = map[missingReason]string{
+	missingRefused:     "it refuses the handshake; is the Oort secret the same?",
+	missingCertificate: "its certificate is not trusted",
+	missingOneWay:      "it does not link back; its log says why",
+	missingConnection:  "no connection",
 }
 
-// report is what the last look at the links has found. Immutable.
-type report struct {
+// linkReport is the result of the last check of the links. Immutable.
+type linkReport struct {
 	cutOff  bool
-	noStore bool  // other comets reach the store, and this one does not
-	gaps    []gap // by name
+	noStore bool          // other comets reach the store, and this one does not
+	missing []missingLink // by name
 }
 
 // maxNamed bounds the comets that a report's text names.
 const maxNamed = 5
 
 // String explains why the comet has stepped back.
-func (r *report) String() string {
+func (r *linkReport) String() string {
 	if r.noStore {
 		return "cut off from the store of durable channels, which other comets reach"
 	}
-	if len(r.gaps) == 0 {
+	if len(r.missing) == 0 {
 		return "was cut off from the cloud, and is about to return"
 	}
 	var named []string
-	for _, g := range r.gaps[:min(len(r.gaps), maxNamed)] {
-		named = append(named, fmt.Sprintf("%s (%s)", g.comet, gapTexts[g.reason]))
+	for _, g := range r.missing[:min(len(r.missing), maxNamed)] {
+		named = append(named, fmt.Sprintf("%s (%s)", g.comet, missingTexts[g.reason]))
 	}
-	if more := len(r.gaps) - len(named); more > 0 {
+	if more := len(r.missing) - len(named); more > 0 {
 		named = append(named, fmt.Sprintf("and %d more", more))
 	}
 	return "cut off from the cloud: cannot reach " + strings.Join(named, ", ")
 }
 
-// survey compares the links with a view. It returns this comet with its present numbers of links
+// surveyLinks compares the links with a view. It returns this comet with its present numbers of links
 // (zero if the view lacks it), and the comets that are up without a two-way link.
-func (c *Cloud) survey(v *cluster.View) (self cluster.Node, unlinked []cluster.Node, gaps []gap) {
+func (c *Cloud) surveyLinks(v *cluster.View) (self cluster.Node, unlinked []cluster.Node, gaps []missingLink) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, n := range v.Nodes {
 		switch {
 		case n.Role != cluster.RoleComet || !n.State.Live():
-		case c.me.has(n.URL):
+		case c.self.isOwnURL(n.URL):
 			if !n.Started.Before(self.Started) {
 				self = n
 			}
@@ -80,8 +80,8 @@ func (c *Cloud) survey(v *cluster.View) (self cluster.Node, unlinked []cluster.N
 			if l != nil && l.duplicateOf != nil {
 				l = l.duplicateOf
 			}
-			if l == nil || !l.twoWay() {
-				unlinked, gaps = append(unlinked, n), append(gaps, gapTo(&n, l))
+			if l == nil || !l.isTwoWay() {
+				unlinked, gaps = append(unlinked, n), append(gaps, explainMissingLink(&n, l))
 			}
 		}
 	}
@@ -92,36 +92,36 @@ func (c *Cloud) survey(v *cluster.View) (self cluster.Node, unlinked []cluster.N
 		}
 	}
 	for _, l := range c.links {
-		if l.twoWay() {
+		if l.isTwoWay() {
 			self.Links++
 		}
 	}
 	// Two incarnations may share a name, but a metric has each label once.
-	return self, unlinked, slices.CompactFunc(gaps, func(a, b gap) bool { return a.comet == b.comet })
+	return self, unlinked, slices.CompactFunc(gaps, func(a, b missingLink) bool { return a.comet == b.comet })
 }
 
-// twoWay reports whether both comets have joined each other. The lock is held.
-func (l *link) twoWay() bool {
+// isTwoWay reports whether both comets have joined each other. The lock is held.
+func (l *link) isTwoWay() bool {
 	p := l.cloud.peers[l.peerID]
 	return l.state == Joined && p != nil && p.joined
 }
 
-// gapTo says why l, which may be nil, is no two-way link to n. The lock is held.
-func gapTo(n *cluster.Node, l *link) gap {
-	g := gap{comet: n.Name, url: n.URL, reason: gapConnection, err: errors.New("it is not dialled")}
+// explainMissingLink says why l, which may be nil, is no two-way link to n. The lock is held.
+func explainMissingLink(n *cluster.Node, l *link) missingLink {
+	g := missingLink{comet: n.Name, url: n.URL, reason: missingConnection, err: errors.New("it is not dialled")}
 	if l == nil {
 		return g
 	}
 	var refusal *client.ReplyError
 	switch g.err = l.whyUnjoined(); {
 	case l.state == Joined:
-		g.reason, g.err = gapOneWay, errors.New("it has not joined this comet")
-	case l.state.connected():
-		g.reason = gapOneWay
-	case client.IsCertificateError(l.failed):
-		g.reason = gapCertificate
-	case l.state == Refused && errors.As(l.failed, &refusal):
-		g.reason = gapRefused
+		g.reason, g.err = missingOneWay, errors.New("it has not joined this comet")
+	case l.state.isConnected():
+		g.reason = missingOneWay
+	case client.IsCertificateError(l.lastErr):
+		g.reason = missingCertificate
+	case l.state == Refused && errors.As(l.lastErr, &refusal):
+		g.reason = missingRefused
 	}
 	return g
 }

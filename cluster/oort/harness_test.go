@@ -26,7 +26,7 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// confirmTimeout is so long that whoever runs into it has failed.
+// confirmTimeout is so long that reaching it means that the test has failed.
 const confirmTimeout = 10 * time.Second
 
 // latency is that of the networks in memory.
@@ -96,7 +96,7 @@ type node struct {
 	trust  *tls.Config // as its links have it
 	comet  *comet.Server
 	cloud  *oort.Cloud
-	stop   func() // in order: goodbye, then the comet
+	stop   func() // gracefully: first the goodbye, then the comet
 }
 
 // plan says how a node differs from the others.
@@ -221,7 +221,7 @@ func mesh(t *testing.T, nodes ...*node) {
 	}
 }
 
-// eventually waits until what other goroutines do has come about.
+// eventually waits for a condition.
 func eventually(t *testing.T, ok func() bool, otherwise func() string) {
 	t.Helper()
 	testenv.Until(t, 20*time.Second, "a condition", ok, otherwise)
@@ -252,7 +252,7 @@ func (n *node) metric(name, label string) float64 {
 	return 0
 }
 
-// members is a cluster that the test makes up.
+// members is a fake cluster.
 type members struct {
 	mu    sync.Mutex
 	view  *cluster.View

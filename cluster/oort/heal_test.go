@@ -10,8 +10,7 @@ import (
 	"github.com/halleycomet/halley/cluster/oort"
 )
 
-// A comet that was out of reach for so long that the other has ended its session is
-// joined again as soon as it is reached, not after one more pause.
+// After a partition that outlasts the links' sessions, the comets rejoin at once, without another backoff.
 func TestLongCutHealsAtOnce(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := newMembers()

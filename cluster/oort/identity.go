@@ -24,26 +24,26 @@ const (
 
 // identity is who this comet is in the cloud. Immutable.
 type identity struct {
-	url     string
-	aliases []string
-	id      string   // a random UUID, new with every start
-	secret  string   // encoded
-	others  []string // Config.OtherSecrets, encoded
-	old     []string // all of them, encoded as before CometD 4.0.5
+	url          string
+	aliases      []string
+	id           string   // a random UUID, new with every start
+	secret       string   // encoded
+	otherSecrets []string // Config.OtherSecrets, encoded
+	sha1Secrets  []string // all of them, encoded as before CometD 4.0.5
 }
 
 func newIdentity(cfg *Config) identity {
 	me := identity{url: cfg.URL, aliases: cfg.Aliases, id: newUUID(), secret: encodeSecret(cfg.Secret)}
-	me.old = []string{encodeOldSecret(cfg.Secret)}
+	me.sha1Secrets = []string{encodeOldSecret(cfg.Secret)}
 	for _, other := range cfg.OtherSecrets {
-		me.others = append(me.others, encodeSecret(other))
-		me.old = append(me.old, encodeOldSecret(other))
+		me.otherSecrets = append(me.otherSecrets, encodeSecret(other))
+		me.sha1Secrets = append(me.sha1Secrets, encodeOldSecret(other))
 	}
 	return me
 }
 
-// has tells whether a URL is this comet's: its own, or an alias.
-func (me *identity) has(u string) bool { return u == me.url || slices.Contains(me.aliases, u) }
+// isOwnURL tells whether a URL is this comet's: its own, or an alias.
+func (i *identity) isOwnURL(u string) bool { return u == i.url || slices.Contains(i.aliases, u) }
 
 // encodeSecret returns the secret's wire form: its SHA-512 in padded base64 (as in CometD's
 // Oort.encodeSecret, although the documentation says SHA-1).
@@ -76,22 +76,22 @@ type handshakeExt struct {
 	AliasURL string `json:"oortAliasURL,omitempty"`
 }
 
-// request is the whole ext of a handshake to target. alias is the URL under which
-// the other side had contacted us, when we connect back to it.
-func (me *identity) request(target, alias string) bayeux.RawJSON {
+// requestExt returns the whole ext of a handshake to target. When connecting back, alias is the URL under which the other
+// side contacted us.
+func (i *identity) requestExt(target, alias string) bayeux.RawJSON {
 	return mustJSON(map[string]handshakeExt{ExtKey: {
-		URL: me.url, ID: me.id, Secret: me.secret, CometURL: target, AliasURL: alias,
+		URL: i.url, ID: i.id, Secret: i.secret, CometURL: target, AliasURL: alias,
 	}})
 }
 
-// reply is Oort's part of a handshake reply: no secret in it.
-func (me *identity) reply() bayeux.RawJSON {
-	return mustJSON(handshakeExt{URL: me.url, ID: me.id})
+// replyExt is Oort's part of a handshake reply: no secret in it.
+func (i *identity) replyExt() bayeux.RawJSON {
+	return mustJSON(handshakeExt{URL: i.url, ID: i.id})
 }
 
-// join is the data of a join message.
-func (me *identity) join() bayeux.RawJSON {
-	return mustJSON(joinData{ID: me.id, URL: me.url})
+// joinPayload is the data of a join message.
+func (i *identity) joinPayload() bayeux.RawJSON {
+	return mustJSON(joinData{ID: i.id, URL: i.url})
 }
 
 type joinData struct {
@@ -145,24 +145,24 @@ const (
 	RefusedLeaving Refusal = "leaving"
 )
 
-var refusals = []Refusal{
+var allRefusals = []Refusal{
 	RefusedMalformed, RefusedSecret, RefusedCometURL, RefusedURL, RefusedSelf, RefusedFull, RefusedLeaving,
 }
 
 // maxIDLen is the longest oortId accepted, in bytes. CometD's are UUIDs.
 const maxIDLen = 128
 
-// check validates a handshake; an empty result means accepted. The secret is checked first, in
+// checkHandshake validates a handshake; an empty result means accepted. The secret is checked first, in
 // constant time, so that a caller without it learns nothing from the answer.
-func (me *identity) check(ext *handshakeExt) Refusal {
+func (i *identity) checkHandshake(ext *handshakeExt) Refusal {
 	switch {
-	case !me.accepts(ext.Secret):
+	case !i.acceptsSecret(ext.Secret):
 		return RefusedSecret
 	case ext.ID == "" || len(ext.ID) > maxIDLen:
 		return RefusedMalformed
-	case ext.ID == me.id || ext.URL == me.url:
+	case ext.ID == i.id || ext.URL == i.url:
 		return RefusedSelf
-	case !me.has(ext.CometURL):
+	case !i.isOwnURL(ext.CometURL):
 		return RefusedCometURL
 	case checkURL(ext.URL) != nil:
 		return RefusedURL

@@ -20,16 +20,16 @@ const encodedOortSecret = "RDbwKAgWlB4R3AHw7+NdeV9Mf2q+TCHvPIz6hb5/dC4UqerOhBWVq
 
 func TestIdentityOnTheWire(t *testing.T) {
 	me := identity{url: urlA, id: "id-a", secret: "c2VjcmV0"}
-	if got, want := string(me.request(urlB, "")), `{"org.cometd.oort":{"oortURL":"`+urlA+`","oortId":"id-a","oortSecret":"c2VjcmV0","cometURL":"`+urlB+`"}}`; got != want {
+	if got, want := string(me.requestExt(urlB, "")), `{"org.cometd.oort":{"oortURL":"`+urlA+`","oortId":"id-a","oortSecret":"c2VjcmV0","cometURL":"`+urlB+`"}}`; got != want {
 		t.Errorf("request %s\nwant    %s", got, want)
 	}
-	if got := string(me.request(urlB, urlC)); !strings.Contains(got, `"oortAliasURL":"`+urlC+`"`) {
+	if got := string(me.requestExt(urlB, urlC)); !strings.Contains(got, `"oortAliasURL":"`+urlC+`"`) {
 		t.Errorf("no alias in %s", got)
 	}
-	if got, want := string(me.reply()), `{"oortURL":"`+urlA+`","oortId":"id-a"}`; got != want {
+	if got, want := string(me.replyExt()), `{"oortURL":"`+urlA+`","oortId":"id-a"}`; got != want {
 		t.Errorf("reply %s\nwant  %s", got, want)
 	}
-	if got, want := string(me.join()), `{"oortId":"id-a","oortURL":"`+urlA+`"}`; got != want {
+	if got, want := string(me.joinPayload()), `{"oortId":"id-a","oortURL":"`+urlA+`"}`; got != want {
 		t.Errorf("join %s\nwant %s", got, want)
 	}
 	uuid := regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`)
@@ -44,7 +44,7 @@ func TestEncodeSecret(t *testing.T) {
 	}
 }
 
-func TestJudge(t *testing.T) {
+func TestCheckHandshake(t *testing.T) {
 	me := identity{url: urlA, aliases: []string{"http://a.example/cometd"}, id: "id-a", secret: encodeSecret("s")}
 	good := handshakeExt{URL: urlB, ID: "id-b", Secret: encodeSecret("s"), CometURL: urlA}
 	tests := []struct {
@@ -74,7 +74,7 @@ func TestJudge(t *testing.T) {
 	for _, tt := range tests {
 		ext := good
 		tt.change(&ext)
-		if got := me.check(&ext); got != tt.want {
+		if got := me.checkHandshake(&ext); got != tt.want {
 			t.Errorf("%s: %q, want %q", tt.name, got, tt.want)
 		}
 	}
@@ -95,7 +95,7 @@ func TestParseExt(t *testing.T) {
 	var back struct {
 		Oort handshakeExt `json:"org.cometd.oort"`
 	}
-	if err := json.Unmarshal([]byte(me.request(urlB, urlC)), &back); err != nil {
+	if err := json.Unmarshal([]byte(me.requestExt(urlB, urlC)), &back); err != nil {
 		t.Fatal(err)
 	}
 	if got, want := back.Oort, (handshakeExt{URL: me.url, ID: "i", Secret: "s", CometURL: urlB, AliasURL: urlC}); got != want {

@@ -38,7 +38,7 @@ type confirmWait struct {
 // observed are ignored.
 func (c *Cloud) Interest(channel string, wanted bool) {
 	channel = bayeux.CleanChannel(channel)
-	if !observable(channel) {
+	if !isObservable(channel) {
 		return
 	}
 	c.mu.Lock()
@@ -59,16 +59,16 @@ func (c *Cloud) Interest(channel string, wanted bool) {
 	}
 	if !after {
 		delete(c.interests, channel)
-		c.confirm(channel)
+		c.releaseWaiters(channel)
 	}
 	for _, l := range c.links {
-		l.note(channel, after)
+		l.markDirty(channel, after)
 	}
 }
 
-// note marks a channel whose interest has changed as dirty on the link. This is not needed before the
+// markDirty marks a channel whose interest has changed as dirty on the link. This is not needed before the
 // join, which subscribes to everything wanted at that time. The lock is held.
-func (l *link) note(channel string, wanted bool) {
+func (l *link) markDirty(channel string, wanted bool) {
 	if l.state != Joining && l.state != Joined {
 		return
 	}
@@ -77,7 +77,7 @@ func (l *link) note(channel string, wanted bool) {
 		return
 	}
 	l.dirty[channel] = struct{}{}
-	l.signal()
+	l.wakeRun()
 }
 
 // Confirmed waits until all linked comets, including those about to join, have confirmed that they forward messages on
@@ -87,7 +87,7 @@ func (l *link) note(channel string, wanted bool) {
 func (c *Cloud) Confirmed(ctx context.Context, channel string) {
 	channel = bayeux.CleanChannel(channel)
 	c.mu.Lock()
-	if c.confirmed(channel) {
+	if c.isConfirmed(channel) {
 		c.mu.Unlock()
 		return
 	}
@@ -119,46 +119,46 @@ func (c *Cloud) Confirmed(ctx context.Context, channel string) {
 		return
 	}
 	for _, l := range c.links {
-		if l.holds(channel) {
+		if l.delaysSubscribe(channel) {
 			l.late = true
 			c.counts.late.Add(1)
-			c.warn("late", "a comet is late to confirm; clients do not wait for it until it answers", zap.String("url", l.url))
+			c.warnLimited("late", "a comet is late to confirm; clients do not wait for it until it answers", zap.String("url", l.url))
 		}
 	}
-	c.confirmAll()
+	c.releaseAllWaiters()
 }
 
-// holds reports whether subscribers to channel must wait for this link's confirmation. The lock is
+// delaysSubscribe reports whether subscribers to channel must wait for this link's confirmation. The lock is
 // held.
-func (l *link) holds(channel string) bool {
+func (l *link) delaysSubscribe(channel string) bool {
 	m := l.subscriptions[channel]
-	return l.state.connected() && l.peerID != "" && !l.late && m != subscriptionConfirmed && m != subscriptionDenied
+	return l.state.isConnected() && l.peerID != "" && !l.late && m != subscriptionConfirmed && m != subscriptionDenied
 }
 
-// confirmed reports whether nobody need wait for channel. The lock is held.
-func (c *Cloud) confirmed(channel string) bool {
+// isConfirmed reports whether nobody need wait for channel. The lock is held.
+func (c *Cloud) isConfirmed(channel string) bool {
 	if c.interests[channel] == nil || c.closing {
 		return true
 	}
 	for _, l := range c.links {
-		if l.holds(channel) {
+		if l.delaysSubscribe(channel) {
 			return false
 		}
 	}
 	return true
 }
 
-// confirm releases the waiters for channel, if it is confirmed. The lock is held.
-func (c *Cloud) confirm(channel string) {
-	if g := c.confirmWaits[channel]; g != nil && c.confirmed(channel) {
+// releaseWaiters releases the waiters for channel, if it is confirmed. The lock is held.
+func (c *Cloud) releaseWaiters(channel string) {
+	if g := c.confirmWaits[channel]; g != nil && c.isConfirmed(channel) {
 		close(g.done)
 		delete(c.confirmWaits, channel)
 	}
 }
 
-// confirmAll does so for all channels, after a link has gone down. The lock is held.
-func (c *Cloud) confirmAll() {
+// releaseAllWaiters calls releaseWaiters for every channel, as after a link has gone down. The lock is held.
+func (c *Cloud) releaseAllWaiters() {
 	for channel := range c.confirmWaits {
-		c.confirm(channel)
+		c.releaseWaiters(channel)
 	}
 }

@@ -25,17 +25,16 @@ func reply(t *testing.T, text string) client.Reply {
 	return client.Reply{Message: *message(t, text)}
 }
 
-// shakesBack is the reply of a comet to our handshake.
-func shakesBack(t *testing.T, url, id string) client.Reply {
+// handshakeReply is the reply of a comet to our handshake.
+func handshakeReply(t *testing.T, url, id string) client.Reply {
 	t.Helper()
 	return reply(t, `{"channel":"/meta/handshake","successful":true,"clientId":"x","ext":{"`+ExtKey+`":{"oortURL":"`+url+`","oortId":"`+id+`"}}}`)
 }
 
-// answer lets the peer take what the link sends next, except what it denies; it
-// returns what that was.
+// answer acknowledges the link's next requests, except the denied ones, and returns the requests.
 func answer(t *testing.T, l *link, denied ...string) []string {
 	t.Helper()
-	tk := l.cloud.task(l)
+	tk := l.cloud.nextTask(l)
 	var said []string
 	var replies []client.Reply
 	for _, r := range tk.requests {
@@ -56,7 +55,7 @@ func answer(t *testing.T, l *link, denied ...string) []string {
 	if len(replies) > 0 {
 		last := l.cloud.applyReplies(l, tk.session, tk.requests, replies)
 		if tk.join {
-			l.cloud.joinAnswered(l, tk.session, last)
+			l.cloud.finishJoin(l, tk.session, last)
 		}
 	}
 	return said
@@ -90,8 +89,7 @@ func TestChangesFollowInterest(t *testing.T) {
 	}
 }
 
-// A link that is down notes nothing, however many channels come and go, and the
-// next join takes all.
+// A link that is down tracks no changes. Its next join subscribes to all channels that are wanted then.
 func TestJoinTakesWhatIsWanted(t *testing.T) {
 	c, _ := newTestCloud(t, func(cfg *Config) { cfg.Channels = []string{"/static"} })
 	l := c.joinedLink(urlB, "id-b")
@@ -104,8 +102,8 @@ func TestJoinTakesWhatIsWanted(t *testing.T) {
 	if len(l.dirty) != 0 || len(l.subscriptions) != 0 {
 		t.Errorf("remembered: %v, %v", l.subscriptions, l.dirty)
 	}
-	c.shake(t, "s1", extOf(urlB, "id-b2"))
-	l.onHandshake(shakesBack(t, urlB, "id-b2"))
+	c.handshakeFrom(t, "s1", extOf(urlB, "id-b2"))
+	l.onHandshake(handshakeReply(t, urlB, "id-b2"))
 	equal(t, "the join", answer(t, l), []string{
 		"subscribe /oort/cloud", "subscribe /a", "subscribe /b", "subscribe /static",
 		`/oort/cloud ["` + urlB + `"]`,
@@ -116,11 +114,10 @@ func TestJoinTakesWhatIsWanted(t *testing.T) {
 	}
 }
 
-// After a cut that the session survived, the join is sent again, and what is not
-// wanted any more is taken back.
+// When a session resumes, the join is repeated, and channels that are no longer wanted are unsubscribed.
 func TestResumedSession(t *testing.T) {
 	c, _ := newTestCloud(t, nil)
-	c.shake(t, "s1", extOf(urlB, "id-b"))
+	c.handshakeFrom(t, "s1", extOf(urlB, "id-b"))
 	l := c.joinedLink(urlB, "id-b")
 	c.Interest("/old", true)
 	answer(t, l)
@@ -139,25 +136,25 @@ func TestResumedSession(t *testing.T) {
 
 func TestRefusedJoinIsRepeated(t *testing.T) {
 	c, _ := newTestCloud(t, nil)
-	c.shake(t, "s1", extOf(urlB, "id-b"))
+	c.handshakeFrom(t, "s1", extOf(urlB, "id-b"))
 	l := c.joinedLink(urlB, "id-b")
 	l.connectionChanged(evCut)
 	l.connectionChanged(evResumed)
-	tk := c.task(l)
-	if !tk.join || c.joinAnswered(l, tk.session, false) || l.state != Joining {
+	tk := c.nextTask(l)
+	if !tk.join || c.finishJoin(l, tk.session, false) || l.state != Joining {
 		t.Fatalf("join %v, link is %v", tk.join, l.state)
 	}
-	if again := c.task(l); !again.join || len(again.requests) != len(tk.requests) {
+	if again := c.nextTask(l); !again.join || len(again.requests) != len(tk.requests) {
 		t.Error("not repeated")
 	}
 }
 
-// What was answered in one session says nothing about the next.
+// Replies from an earlier session are ignored.
 func TestLateRepliesAreNotLearnt(t *testing.T) {
 	c, _ := newTestCloud(t, nil)
 	l := c.joinedLink(urlB, "id-b")
 	c.Interest("/chat", true)
-	tk := c.task(l)
+	tk := c.nextTask(l)
 	l.connectionChanged(evEnded)
 	c.applyReplies(l, tk.session, tk.requests, []client.Reply{reply(t, `{"successful":true}`)})
 	c.retryChanges(l, tk)
@@ -170,19 +167,19 @@ func TestUnansweredChangesAreRepeated(t *testing.T) {
 	c, _ := newTestCloud(t, nil)
 	l := c.joinedLink(urlB, "id-b")
 	c.Interest("/chat", true)
-	c.retryChanges(l, c.task(l))
+	c.retryChanges(l, c.nextTask(l))
 	equal(t, "said", answer(t, l), []string{"subscribe /chat"})
 	c.Interest("/chat", false)
-	c.retryChanges(l, c.task(l))
+	c.retryChanges(l, c.nextTask(l))
 	c.Interest("/chat", true)
 	equal(t, "said", answer(t, l), []string{"subscribe /chat"})
 	c.Interest("/chat", false)
-	c.retryChanges(l, c.task(l))
+	c.retryChanges(l, c.nextTask(l))
 	equal(t, "said", answer(t, l), []string{"unsubscribe /chat"})
 }
 
-// asks runs Confirmed in the bubble and tells when it has returned.
-func asks(ctx context.Context, c *Cloud, channel string) (returned func() bool) {
+// startConfirmed runs Confirmed in the bubble and tells when it has returned.
+func startConfirmed(ctx context.Context, c *Cloud, channel string) (returned func() bool) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -203,9 +200,9 @@ func TestConfirmedWaitsForAllJoinedLinks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := newTestCloud(t, nil)
 		b, d := c.joinedLink(urlB, "id-b"), c.joinedLink(urlC, "id-c")
-		c.ensure("http://down/cometd", "", time.Now())
+		c.ensureLink("http://down/cometd", "", time.Now())
 		c.Interest("/chat", true)
-		first, second := asks(t.Context(), c, "/chat"), asks(t.Context(), c, "/chat")
+		first, second := startConfirmed(t.Context(), c, "/chat"), startConfirmed(t.Context(), c, "/chat")
 		if first() {
 			t.Fatal("did not wait")
 		}
@@ -217,7 +214,7 @@ func TestConfirmedWaitsForAllJoinedLinks(t *testing.T) {
 		if !first() || !second() {
 			t.Fatal("still waiting")
 		}
-		if !asks(t.Context(), c, "/chat")() {
+		if !startConfirmed(t.Context(), c, "/chat")() {
 			t.Error("waits for what is confirmed")
 		}
 		if len(c.confirmWaits) != 0 {
@@ -231,13 +228,13 @@ func TestConfirmedWaitsForJoin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := newTestCloud(t, nil)
 		c.Interest("/chat", true)
-		l := c.ensure(urlB, "", time.Now())
-		l.onHandshake(shakesBack(t, urlB, "id-b"))
-		returned := asks(t.Context(), c, "/chat")
+		l := c.ensureLink(urlB, "", time.Now())
+		l.onHandshake(handshakeReply(t, urlB, "id-b"))
+		returned := startConfirmed(t.Context(), c, "/chat")
 		if returned() {
 			t.Fatal("did not wait for a link that waits for its peer")
 		}
-		c.shake(t, "s1", extOf(urlB, "id-b"))
+		c.handshakeFrom(t, "s1", extOf(urlB, "id-b"))
 		if returned() || l.state != Joining {
 			t.Fatalf("did not wait for the join; link is %v", l.state)
 		}
@@ -246,23 +243,23 @@ func TestConfirmedWaitsForJoin(t *testing.T) {
 			t.Error("still waiting")
 		}
 		// A server that is no comet of a cloud is never waited for.
-		c.ensure(urlC, "", time.Now()).onHandshake(reply(t, `{"successful":true,"clientId":"x"}`))
-		if !asks(t.Context(), c, "/chat")() {
+		c.ensureLink(urlC, "", time.Now()).onHandshake(reply(t, `{"successful":true,"clientId":"x"}`))
+		if !startConfirmed(t.Context(), c, "/chat")() {
 			t.Error("waits for a server without Oort")
 		}
 	})
 }
 
-// A new session begins with nothing, also when the end of the old one was not told.
+// A new session starts without subscriptions, even if the end of the old one was not reported.
 func TestNewSessionForgets(t *testing.T) {
 	c, _ := newTestCloud(t, nil)
-	c.shake(t, "s1", extOf(urlB, "id-b"))
+	c.handshakeFrom(t, "s1", extOf(urlB, "id-b"))
 	l := c.joinedLink(urlB, "id-b")
 	c.Interest("/gone", true)
 	answer(t, l)
 	c.Interest("/gone", false)
 	c.Interest("/chat", true)
-	l.onHandshake(shakesBack(t, urlB, "id-b"))
+	l.onHandshake(handshakeReply(t, urlB, "id-b"))
 	if said := answer(t, l); len(said) != 4 || said[1] != "subscribe /chat" {
 		t.Errorf("the join: %q", said)
 	}
@@ -276,7 +273,7 @@ func TestConfirmedDoesNotWaitInVain(t *testing.T) {
 		"goodbye":  func(c *Cloud, _ *link) { c.PeerGone("s1", true) },
 		"unwanted": func(c *Cloud, _ *link) { c.Interest("/chat", false) },
 		"denied":   func(_ *Cloud, l *link) { answer(t, l, "/chat") },
-		"closing":  func(c *Cloud, _ *link) { c.close() },
+		"closing":  func(c *Cloud, _ *link) { c.beginShutdown() },
 		"taken for dead": func(c *Cloud, l *link) {
 			l.gossip = gossipUp
 			c.applyView(&cluster.View{})
@@ -285,10 +282,10 @@ func TestConfirmedDoesNotWaitInVain(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c, _ := newTestCloud(t, nil)
-				c.shake(t, "s1", extOf(urlB, "id-b"))
+				c.handshakeFrom(t, "s1", extOf(urlB, "id-b"))
 				l := c.joinedLink(urlB, "id-b")
 				c.Interest("/chat", true)
-				returned := asks(t.Context(), c, "/chat")
+				returned := startConfirmed(t.Context(), c, "/chat")
 				if returned() {
 					t.Fatal("did not wait at all")
 				}
@@ -319,14 +316,14 @@ func TestConfirmedIsBounded(t *testing.T) {
 		if d := time.Since(began); d != c.cfg.ConfirmTimeout {
 			t.Errorf("returned after %v, bound is %v", d, c.cfg.ConfirmTimeout)
 		}
-		// Once too late, the peer keeps nobody until it answers.
+		// After one timeout, nobody waits for the peer until it answers.
 		c.Interest("/other", true)
-		if !asks(t.Context(), c, "/other")() {
+		if !startConfirmed(t.Context(), c, "/other")() {
 			t.Error("waited again for a silent peer")
 		}
 		answer(t, l)
 		c.Interest("/third", true)
-		if asks(t.Context(), c, "/third")() {
+		if startConfirmed(t.Context(), c, "/third")() {
 			t.Error("not waited for although it answers again")
 		}
 		answer(t, l)
@@ -342,7 +339,7 @@ func TestConfirmedOfWhatIsNotObserved(t *testing.T) {
 		c.joinedLink(urlB, "id-b")
 		c.Interest("/service/x", true)
 		for _, ch := range []string{"/service/x", "/oort/cloud", "/nobody"} {
-			if !asks(t.Context(), c, ch)() {
+			if !startConfirmed(t.Context(), c, ch)() {
 				t.Errorf("waits for %s", ch)
 			}
 		}

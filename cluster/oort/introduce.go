@@ -7,12 +7,12 @@ import (
 	"github.com/halleycomet/halley/bayeux/client"
 )
 
-// introductions is how often comets are introduced within Config.ForgetAfter.
+// introductions is how many times the peers are announced within Config.ForgetAfter.
 const introductions = 10
 
-// keepIntroducing repeats the list of comets that a join has, until ctx ends. Two comets that have forgotten each other
-// during a long cut would otherwise stay apart, unless gossip or their configuration names one to the other.
-func (c *Cloud) keepIntroducing(ctx context.Context) {
+// announcePeersPeriodically sends the list of joined comets to each of them, until ctx ends. Without gossip, two comets that
+// have forgotten each other during a long partition would otherwise stay apart.
+func (c *Cloud) announcePeersPeriodically(ctx context.Context) {
 	if c.members != nil {
 		return
 	}
@@ -26,7 +26,7 @@ func (c *Cloud) keepIntroducing(ctx context.Context) {
 		var urls []string
 		c.mu.Lock()
 		for _, l := range c.links {
-			if l.state == Joined && l.goodbye.IsZero() { // no others, since CometD never forgets
+			if l.state == Joined && l.goodbyeAt.IsZero() { // no others, since CometD never forgets
 				urls = append(urls, l.peerURL)
 			}
 		}
@@ -34,7 +34,7 @@ func (c *Cloud) keepIntroducing(ctx context.Context) {
 		for list := range splitURLs(urls, maxBatchBytes/2) {
 			request := client.PublishRequest(channelCloud, mustJSON(list))
 			for _, url := range urls {
-				_ = c.queue(url, request) // it is repeated
+				_ = c.queueRequest(url, request) // it is repeated
 			}
 		}
 	}

@@ -36,7 +36,7 @@ func TestGoodbyeOfAServerThatStays(t *testing.T) {
 						cfg.Static = nil
 					}
 				})
-				cloud.shake(t, "inbound", extOf(p.url(), "java-1"))
+				cloud.handshakeFrom(t, "inbound", extOf(p.url(), "java-1"))
 				cloud.PeerMessage("inbound", &bayeux.Message{Channel: channelJoin, Data: mustJSON(joinData{c.joinID, p.url()})})
 				eventually(t, func() bool { return cloud.stateOf(p.url()) == Joined })
 				cloud.PeerGone("inbound", true)
@@ -44,7 +44,7 @@ func TestGoodbyeOfAServerThatStays(t *testing.T) {
 					t.Errorf("%d sessions before the server had time to return", got)
 				}
 				if c.returns {
-					cloud.shake(t, "again", extOf(p.url(), "java-1"))
+					cloud.handshakeFrom(t, "again", extOf(p.url(), "java-1"))
 				}
 				if got := p.countSessions(goodbyeGrace); got != c.sessions {
 					t.Errorf("%d sessions, want %d", got, c.sessions)
@@ -72,9 +72,9 @@ func TestHalleysCometsNeedNoInvitation(t *testing.T) {
 	var reply client.Reply
 	reply.Ext = `{"halley.received":0,"org.cometd.oort":{"oortId":"id-b","oortURL":"` + urlB + `"}}`
 	c.links[urlB].onHandshake(reply)
-	c.shake(t, "s1", extOf(urlB, "id-b"))
+	c.handshakeFrom(t, "s1", extOf(urlB, "id-b"))
 	c.PeerGone("s1", true)
-	if due := c.links[urlB].invitationDue(); !due.IsZero() {
+	if due := c.links[urlB].promptDue(); !due.IsZero() {
 		t.Errorf("the link would be ended at %v", due)
 	}
 }

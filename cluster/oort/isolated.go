@@ -22,10 +22,10 @@ func (c *Cloud) Isolated() error {
 			continue
 		}
 		l = cmp.Or(l.duplicateOf, l)
-		if l.twoWay() || time.Since(l.unjoinedSince) < unjoinedPatience || time.Since(l.goodbye) < unjoinedPatience {
+		if l.isTwoWay() || time.Since(l.unjoinedSince) < unjoinedGrace || time.Since(l.goodbyeAt) < unjoinedGrace {
 			return nil
 		}
-		reasons = append(reasons, gapTexts[gapTo(&cluster.Node{}, l).reason])
+		reasons = append(reasons, missingTexts[explainMissingLink(&cluster.Node{}, l).reason])
 	}
 	if len(reasons) == 0 {
 		return nil

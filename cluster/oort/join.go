@@ -27,19 +27,19 @@ type task struct {
 	renewals []client.Request // go first if the peer does not resend what a broken connection has lost
 }
 
-// work sends the link's pending requests. It returns false if some failed and must be retried later.
-func (l *link) work(ctx context.Context, cl *client.Client) bool {
+// sendPending sends the link's pending requests. It returns false if some failed and must be retried later.
+func (l *link) sendPending(ctx context.Context, cl *client.Client) bool {
 	for {
-		t := l.cloud.task(l)
+		t := l.cloud.nextTask(l)
 		if len(t.requests) == 0 {
 			return true
 		}
 		if t.join && (len(t.renewals) == 0 || !cl.Resumes()) {
-			l.cloud.tellObserving(t.peerID)
+			l.cloud.notifyObserve(t.peerID)
 			t.requests = append(t.renewals, t.requests...)
 		}
 		var last bool
-		for batch := range batches(t.requests) {
+		for batch := range splitBatches(t.requests) {
 			replies, err := sendBatch(ctx, cl, batch)
 			if err != nil {
 				l.cloud.retryChanges(l, t)
@@ -47,31 +47,31 @@ func (l *link) work(ctx context.Context, cl *client.Client) bool {
 			}
 			last = l.cloud.applyReplies(l, t.session, batch, replies)
 		}
-		if t.join && !l.cloud.joinAnswered(l, t.session, last) {
+		if t.join && !l.cloud.finishJoin(l, t.session, last) {
 			return false
 		}
 	}
 }
 
-// task returns the link's next task, which is empty if there is nothing to send.
-func (c *Cloud) task(l *link) task {
+// nextTask returns the link's next task, which is empty if there is nothing to send.
+func (c *Cloud) nextTask(l *link) task {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch l.state {
 	case Joining:
-		renewals := l.renewals() // before joinBatch adds to the subscriptions
+		renewals := l.renewalRequests() // before joinBatch adds to the subscriptions
 		return task{session: l.session, peerID: l.peerID, requests: c.joinBatch(l), join: true, renewals: renewals}
 	case Joined:
-		return task{session: l.session, requests: append(c.changes(l), l.takeRejoin()...)}
+		return task{session: l.session, requests: append(c.takeSubscriptionChanges(l), l.takeRejoin()...)}
 	}
 	return task{}
 }
 
-// renewals end and begin again the subscriptions of components that the link's session has already. Their counterparts
-// send their state for a new subscription, but not for a repeated one. The lock is held.
-func (l *link) renewals() (reqs []client.Request) {
+// renewalRequests unsubscribes from the components' channels and subscribes again, because the peer's components send their
+// state only for a new subscription. The lock is held.
+func (l *link) renewalRequests() (reqs []client.Request) {
 	for ch := range l.subscriptions {
-		if clusterChannel(ch) && l.cloud.interests[ch] != nil {
+		if isClusterChannel(ch) && l.cloud.interests[ch] != nil {
 			reqs = append(reqs, client.UnsubscribeRequest(ch), client.SubscribeRequest(ch))
 		}
 	}
@@ -92,14 +92,14 @@ func (c *Cloud) joinBatch(l *link) []client.Request {
 	for _, ch := range channels {
 		reqs = append(reqs, client.SubscribeRequest(ch))
 	}
-	for list := range splitURLs(c.known(), maxBatchBytes/2) {
+	for list := range splitURLs(c.linkedURLs(), maxBatchBytes/2) {
 		reqs = append(reqs, client.PublishRequest(channelCloud, mustJSON(list)))
 	}
-	return append(reqs, client.PublishRequest(channelJoin, c.me.join()))
+	return append(reqs, client.PublishRequest(channelJoin, c.self.joinPayload()))
 }
 
-// known lists the URLs of the comets to which we have an established link. The lock is held.
-func (c *Cloud) known() []string {
+// linkedURLs lists the URLs of the comets to which we have an established link. The lock is held.
+func (c *Cloud) linkedURLs() []string {
 	var urls []string
 	for _, l := range c.links {
 		if l.peerURL != "" && l.state != Duplicate {
@@ -110,8 +110,8 @@ func (c *Cloud) known() []string {
 	return slices.Compact(urls)
 }
 
-// changes returns the requests that bring our subscriptions at the peer up to date. The lock is held.
-func (c *Cloud) changes(l *link) []client.Request {
+// takeSubscriptionChanges returns the requests that bring our subscriptions at the peer up to date. The lock is held.
+func (c *Cloud) takeSubscriptionChanges(l *link) []client.Request {
 	const most = maxBatchBytes / requestBytes
 	reqs := make([]client.Request, 0, min(len(l.dirty), most))
 	for ch := range l.dirty {
@@ -160,10 +160,10 @@ func (c *Cloud) applyReplies(l *link, session uint64, batch []client.Request, re
 		default:
 			l.subscriptions[ch] = subscriptionDenied
 			c.counts.denied.Add(1)
-			c.warn("denied", "a comet does not let us observe a channel",
+			c.warnLimited("denied", "a comet does not let us observe a channel",
 				zap.String("url", l.url), zap.String("channel", ch), zap.String("error", replies[i].Error))
 		}
-		c.confirm(ch)
+		c.releaseWaiters(ch)
 	}
 	return replies[len(replies)-1].Successful
 }
@@ -187,25 +187,25 @@ func (c *Cloud) retryChanges(l *link, t task) {
 	}
 }
 
-// joinAnswered ends a join: joined if its last reply was successful. It is false when the
+// finishJoin ends a join: joined if its last reply was successful. It is false when the
 // join must be sent again.
-func (c *Cloud) joinAnswered(l *link, session uint64, successful bool) bool {
+func (c *Cloud) finishJoin(l *link, session uint64, successful bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if l.session != session {
 		return true // a newer session has started, and sends its own join
 	}
 	if !successful {
-		c.warn("join-refused", "a comet does not take our join; sent again", zap.String("url", l.url))
+		c.warnLimited("join-refused", "a comet does not take our join; sent again", zap.String("url", l.url))
 		return false
 	}
-	c.transition(l, evJoined)
+	c.applyLinkEvent(l, evJoined)
 	return true
 }
 
-// batches cuts requests into pieces of at most maxBatchBytes, in order.
-func batches(reqs []client.Request) func(yield func([]client.Request) bool) {
-	return pieces(reqs, maxBatchBytes, func(r client.Request) int {
+// splitBatches cuts requests into pieces of at most maxBatchBytes, in order.
+func splitBatches(reqs []client.Request) func(yield func([]client.Request) bool) {
+	return splitBySize(reqs, maxBatchBytes, func(r client.Request) int {
 		n := requestBytes + len(r.Channel) + len(r.Data)
 		for _, s := range r.Subscription {
 			n += len(s)
@@ -220,10 +220,10 @@ func splitURLs(urls []string, limit int) func(yield func([]string) bool) {
 	if len(urls) == 0 {
 		return func(yield func([]string) bool) { yield([]string{}) }
 	}
-	return pieces(urls, limit, func(u string) int { return len(u) + len(`"",`) })
+	return splitBySize(urls, limit, func(u string) int { return len(u) + len(`"",`) })
 }
 
-func pieces[T any](list []T, limit int, size func(T) int) func(yield func([]T) bool) {
+func splitBySize[T any](list []T, limit int, size func(T) int) func(yield func([]T) bool) {
 	return func(yield func([]T) bool) {
 		for begin := 0; begin < len(list); {
 			end, n := begin+1, size(list[begin])

@@ -18,7 +18,7 @@ func TestBatchesAreCutInOrder(t *testing.T) {
 	reqs = append(reqs, client.PublishRequest(channelJoin, "{}"))
 	var back []string
 	n := 0
-	for b := range batches(reqs) {
+	for b := range splitBatches(reqs) {
 		n++
 		size := 0
 		for _, r := range b {
@@ -39,7 +39,7 @@ func TestBatchesAreCutInOrder(t *testing.T) {
 	if n < 6 || n > 12 {
 		t.Errorf("%d batches", n)
 	}
-	for b := range batches(reqs) {
+	for b := range splitBatches(reqs) {
 		if len(b) == 0 {
 			t.Error("an empty batch")
 		}
@@ -47,7 +47,7 @@ func TestBatchesAreCutInOrder(t *testing.T) {
 	}
 }
 
-func TestCut(t *testing.T) {
+func TestSplitURLs(t *testing.T) {
 	var got [][]string
 	for p := range splitURLs([]string{"aaaa", "bbbb", "cccc"}, 14) {
 		got = append(got, p)

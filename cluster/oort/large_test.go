@@ -47,8 +47,7 @@ func TestLargeMessagesCross(t *testing.T) {
 	})
 }
 
-// A comet that takes less says so: what is too large for it is dropped with a word, and
-// the link stands.
+// A message over the peer's announced limit is dropped and logged, and the link stays up.
 func TestTooLargeForTheOtherComet(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		m := newMembers()

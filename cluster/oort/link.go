@@ -22,26 +22,26 @@ type link struct {
 	alias string        // the URL by which the peer contacted us, if it did
 	wake  chan struct{} // holds one token when the goroutine has something to look at
 
-	// mute is set while another link delivers the same messages.
-	mute atomic.Bool
+	// muted is set while another link delivers the same messages.
+	muted atomic.Bool
 
 	// Guarded by the cloud's mu.
 	state         State
-	since         time.Time // when state began
-	down          time.Time // when it was last connected, or was made
-	unjoinedSince time.Time // when it was last joined, or was made
-	failed        error     // what ended the last attempt
-	warned        warning   // the last "not joined" warning
-	static        bool      // the configuration wants it
-	gossip        gossip
+	since         time.Time   // when state began
+	downSince     time.Time   // when it was last connected, or was made
+	unjoinedSince time.Time   // when it was last joined, or was made
+	lastErr       error       // what ended the last attempt
+	warned        lastWarning // the last "not joined" warning
+	static        bool        // the configuration wants it
+	gossip        gossipState
 	tag           string    // the incarnation that gossip named last
-	goodbye       time.Time // when the peer said goodbye; zero: it did not
+	goodbyeAt     time.Time // when the peer said goodbye; zero: it did not
 	oldJoin       bool      // the peer's last join had no id, as before CometD 3.0.9
 	rejoinDue     bool      // our join is to be sent again; see RepeatJoin
-	rejoined      time.Time // when that was last decided
+	rejoinedAt    time.Time // when that was last decided
 	peerID        string    // who answered the last handshake
 	peerURL       string    // and what it calls itself
-	halley        bool      // and whether it is one of Halley's comets
+	isHalley      bool      // and whether it is one of Halley's comets
 	formerID      string    // peerID of the last session that has ended
 	duplicateOf   *link     // in Duplicate: the link that carries everything
 	session       uint64    // incremented for each session or resumption, to discard stale results
@@ -52,24 +52,24 @@ type link struct {
 	reported      bayeux.RawJSON      // what it was told of the store after the handshake
 	late          bool                // nobody waits for it until it answers
 	handshakeSent time.Time           // when the pending handshake was sent; zero if there is none
-	secret        int                 // which secret the next handshake offers; see identity.offering
+	secretIndex   int                 // which secret the next handshake offers; see identity.withSecret
 	refusals      int                 // handshakes that were refused since the last sign that one may succeed
 	dialNow       bool                // dial at once, no pause
 	cancel        context.CancelFunc  // ends the goroutine; nil: not started
-	abort         context.CancelFunc  // ends the client; nil: there is none
+	cancelClient  context.CancelFunc  // ends the client; nil: there is none
 }
 
 func newLink(c *Cloud, url, alias string, now time.Time) *link {
 	return &link{
 		cloud: c, url: url, alias: alias,
 		wake:  make(chan struct{}, 1),
-		state: Dialing, since: now, down: now, unjoinedSince: now,
+		state: Dialing, since: now, downSince: now, unjoinedSince: now,
 		subscriptions: make(map[string]subscription), dirty: make(map[string]struct{}),
 	}
 }
 
-// signal wakes the link's goroutine.
-func (l *link) signal() {
+// wakeRun wakes the link's goroutine.
+func (l *link) wakeRun() {
 	select {
 	case l.wake <- struct{}{}:
 	default:
@@ -92,7 +92,7 @@ func (l *link) run(ctx context.Context) {
 		if l.runClient(ctx); time.Since(began) > l.cloud.cfg.MaxBackoff {
 			pause = l.cloud.cfg.MinBackoff
 		}
-		if !l.wait(ctx, pause/2+rand.N(pause/2+1)) {
+		if !l.waitToRedial(ctx, pause/2+rand.N(pause/2+1)) {
 			return
 		}
 		pause = min(2*pause, l.cloud.cfg.MaxBackoff)
@@ -105,9 +105,9 @@ func (l *link) isDuplicate() bool {
 	return l.state == Duplicate
 }
 
-// wait pauses before the next client, unless there is a reason to dial at once. It
+// waitToRedial pauses before the next client, unless there is a reason to dial at once. It
 // is false when ctx has ended.
-func (l *link) wait(ctx context.Context, d time.Duration) bool {
+func (l *link) waitToRedial(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	for {
@@ -128,7 +128,7 @@ func (l *link) wait(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// runClient is one client from beginning to end.
+// runClient creates a client and runs it until it ends.
 func (l *link) runClient(parent context.Context) {
 	c := l.cloud
 	ctx, cancel := context.WithCancel(parent)
@@ -140,7 +140,7 @@ func (l *link) runClient(parent context.Context) {
 		return
 	}
 	c.mu.Lock()
-	l.abort, l.handshakeSent, l.dialNow = cancel, time.Time{}, false
+	l.cancelClient, l.handshakeSent, l.dialNow = cancel, time.Time{}, false
 	c.mu.Unlock()
 
 	done := make(chan error, 1)
@@ -152,10 +152,10 @@ func (l *link) runClient(parent context.Context) {
 	for ended := false; !ended; {
 		l.reportStore(ctx, cl)
 		var retry <-chan time.Time
-		if !l.work(ctx, cl) {
+		if !l.sendPending(ctx, cl) {
 			retry = time.After(c.cfg.JoinRetry)
 		}
-		l.flush(ctx, cl)
+		l.flushOutbox(ctx, cl)
 		select {
 		case err = <-done:
 			ended = true
@@ -167,19 +167,19 @@ func (l *link) runClient(parent context.Context) {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	l.abort = nil
+	l.cancelClient = nil
 	if err != nil {
-		l.failed = err
+		l.lastErr = err
 	}
-	if !l.refused(err) && l.state != Duplicate && l.state != Refused {
-		c.transition(l, evEnded)
+	if !l.handleRefusal(err) && l.state != Duplicate && l.state != Refused {
+		c.applyLinkEvent(l, evEnded)
 	}
 }
 
-// refused reports whether err means that the peer refused our handshake, and if so moves the link to
+// handleRefusal reports whether err means that the peer refused our handshake, and if so moves the link to
 // Refused, unless there is another secret to try. The client continues or stops as the peer advised; the
 // link retries either way. The lock is held.
-func (l *link) refused(err error) bool {
+func (l *link) handleRefusal(err error) bool {
 	var refusal *client.ReplyError
 	if !errors.As(err, &refusal) || refusal.Channel != bayeux.MetaHandshake {
 		return false
@@ -198,7 +198,7 @@ func (l *link) refused(err error) bool {
 		l.cloud.log.Warn(text,
 			zap.String("url", l.url), zap.String("error", refusal.Text))
 	}
-	l.cloud.transition(l, evRefused)
+	l.cloud.applyLinkEvent(l, evRefused)
 	return true
 }
 
@@ -216,7 +216,7 @@ func (l *link) clientConfig() client.Config {
 		l.cloud.mu.Lock()
 		defer l.cloud.mu.Unlock()
 		l.handshakeSent = time.Now()
-		ext := l.cloud.me.offering(l.secret).request(l.url, l.alias)
+		ext := l.cloud.self.withSecret(l.secretIndex).requestExt(l.url, l.alias)
 		if report != "" {
 			ext = ext.With(bayeux.ExtStore, report)
 		}

@@ -20,14 +20,14 @@ func (l *link) onHandshake(r client.Reply) {
 		return
 	}
 	l.peerID, l.peerURL = ext.ID, ext.URL
-	l.halley = r.ExtField(bayeux.ExtReceived) != ""
-	l.goodbye, l.handshakeSent, l.dialNow = time.Time{}, time.Time{}, false
+	l.isHalley = r.ExtField(bayeux.ExtReceived) != ""
+	l.goodbyeAt, l.handshakeSent, l.dialNow = time.Time{}, time.Time{}, false
 	l.refusals = 0
 	l.wantsReport, l.reported = r.ExtField(bayeux.ExtStore) == "true", ""
 	l.session++
 	clear(l.subscriptions)
 	clear(l.dirty)
-	c.transition(l, evAccepted)
+	c.applyLinkEvent(l, evAccepted)
 	if ext.ID == "" {
 		c.log.Warn("a Bayeux server that is no Oort comet: it is not joined", zap.String("url", l.url))
 		return
@@ -39,12 +39,12 @@ func (l *link) onHandshake(r client.Reply) {
 			c.log.Info("two links lead to one comet; the newer stays", zap.String("url", ext.URL),
 				zap.String("older", other.url), zap.String("newer", l.url))
 			other.duplicateOf = l
-			c.transition(other, evDuplicate)
-			c.restart(other)
+			c.applyLinkEvent(other, evDuplicate)
+			c.restartLink(other)
 		}
 	}
 	if c.peers[ext.ID] != nil {
-		c.transition(l, evPeer)
+		c.applyLinkEvent(l, evPeer)
 	}
 }
 
@@ -57,7 +57,7 @@ func (l *link) connectionChanged(e event) {
 		return
 	}
 	before := l.state
-	c.transition(l, e)
+	c.applyLinkEvent(l, e)
 	if e != evResumed || before != Broken || l.state != Handshaken {
 		return
 	}
@@ -70,21 +70,21 @@ func (l *link) connectionChanged(e event) {
 		}
 	}
 	if c.peers[l.peerID] != nil {
-		c.transition(l, evPeer)
+		c.applyLinkEvent(l, evPeer)
 	}
 }
 
 // onMessage takes a message of the peer to the local clients, or to a component.
 func (l *link) onMessage(m *bayeux.Message) {
-	why := accept(m)
-	if why == DropCluster && !l.mute.Load() {
+	why := dropReason(m)
+	if why == DropCluster && !l.muted.Load() {
 		l.cloud.mu.Lock()
 		from := l.peerID
 		l.cloud.mu.Unlock()
-		l.cloud.componentMessage(from, m)
+		l.cloud.deliverToComponent(from, m)
 		return
 	}
-	if why == "" && l.mute.Load() {
+	if why == "" && l.muted.Load() {
 		why = DropStale
 	}
 	if why != "" {
@@ -95,33 +95,33 @@ func (l *link) onMessage(m *bayeux.Message) {
 	l.cloud.comet.Deliver(m)
 }
 
-// transition applies an event to a link and performs the actions of the new state. The lock is held.
-func (c *Cloud) transition(l *link, e event) {
+// applyLinkEvent applies an event to a link and performs the actions of the new state. The lock is held.
+func (c *Cloud) applyLinkEvent(l *link, e event) {
 	old := l.state
-	l.state = next(old, e)
+	l.state = nextState(old, e)
 	if l.state == old && e != evAccepted {
 		return
 	}
 	now := time.Now()
 	l.since = now
-	if old.connected() {
-		l.down = now
+	if old.isConnected() {
+		l.downSince = now
 	}
-	if old.reached() {
+	if old.isJoinedOrDuplicate() {
 		l.unjoinedSince = now
 	}
-	if l.state.reached() {
-		l.failed, l.warned = nil, warning{}
+	if l.state.isJoinedOrDuplicate() {
+		l.lastErr, l.warned = nil, lastWarning{}
 	}
-	l.mute.Store(l.state == Duplicate || l.state == Closed)
+	l.muted.Store(l.state == Duplicate || l.state == Closed)
 	level := zap.DebugLevel
 	if (old == Joined) != (l.state == Joined) {
 		level = zap.InfoLevel
 	}
 	c.log.Log(level, "link", zap.String("url", l.url), zap.Stringer("from", old), zap.Stringer("to", l.state))
-	if l.state == Joined || old.connected() != l.state.connected() {
+	if l.state == Joined || old.isConnected() != l.state.isConnected() {
 		l.late = false
-		c.confirmAll()
+		c.releaseAllWaiters()
 	}
 	switch l.state {
 	case Dialing, Refused, Closed:
@@ -130,17 +130,17 @@ func (c *Cloud) transition(l *link, e event) {
 		l.peerID, l.peerURL = "", ""
 		clear(l.subscriptions)
 		clear(l.dirty)
-		c.unsent(l, len(l.outbox.requests), ErrUnreachable)
+		c.recordUnsent(l, len(l.outbox.requests), ErrUnreachable)
 		l.outbox = outbox{}
 		for _, other := range c.links {
 			if other.duplicateOf == l {
 				other.duplicateOf = nil
-				c.transition(other, evEnded)
+				c.applyLinkEvent(other, evEnded)
 			}
 		}
 	}
-	l.signal()
-	c.signal()
+	l.wakeRun()
+	c.wakeRun()
 }
 
 // dialSoon redials a link that is down, after a sign that the comet is back. A reconnect or handshake
@@ -149,21 +149,21 @@ func (c *Cloud) transition(l *link, e event) {
 func (c *Cloud) dialSoon(l *link) {
 	moment := 8 * c.cfg.MinBackoff
 	switch {
-	case l.state.connected(), l.state == Duplicate, l.state == Closed:
+	case l.state.isConnected(), l.state == Duplicate, l.state == Closed:
 	case l.state == Broken && time.Since(l.since) <= moment:
 	case !l.handshakeSent.IsZero() && time.Since(l.handshakeSent) <= moment:
 		l.dialNow = true
 	default:
-		c.restart(l)
+		c.restartLink(l)
 	}
 }
 
-// restart ends the link's client, if any, and has the next one begin at once. The
+// restartLink ends the link's client, if any, and has the next one begin at once. The
 // lock is held.
-func (c *Cloud) restart(l *link) {
+func (c *Cloud) restartLink(l *link) {
 	l.dialNow = true
-	if l.abort != nil {
-		l.abort()
+	if l.cancelClient != nil {
+		l.cancelClient()
 	}
-	l.signal()
+	l.wakeRun()
 }

@@ -7,26 +7,26 @@ import (
 	"go.uber.org/zap"
 )
 
-// gossip is what the cluster says about the comet at the end of a link.
-type gossip uint8
+// gossipState is what the cluster says about the comet at the end of a link.
+type gossipState uint8
 
 const (
-	gossipNone   gossip = iota // nothing, or outdated: the comet has contacted us since
-	gossipUp                   // it is there
-	gossipFailed               // it was there and no longer answers
-	gossipLeft                 // it has left gracefully
+	gossipNone   gossipState = iota // nothing, or outdated: the comet has contacted us since
+	gossipUp                        // it is there
+	gossipFailed                    // it was there and no longer answers
+	gossipLeft                      // it has left gracefully
 )
 
 // goodbyeGrace is how long a link may stay connected after its comet has said goodbye. It allows for
 // messages in flight, and for a peer that is only redialling.
 const goodbyeGrace = 5 * time.Second
 
-// wanted decides whether a link is kept, and for how long that holds without
+// shouldKeep decides whether a link is kept, and for how long that holds without
 // anything else happening (0: for ever).
 //
 // A connected link is kept even if gossip reports its comet as failed. An overloaded node can mistake
 // live nodes for dead ones, and recreating a link loses the messages in flight.
-func (l *link) wanted(now time.Time, forgetAfter time.Duration) (keep bool, until time.Duration) {
+func (l *link) shouldKeep(now time.Time, forgetAfter time.Duration) (keep bool, until time.Duration) {
 	if l.state == Closed {
 		return false, 0
 	}
@@ -36,9 +36,9 @@ func (l *link) wanted(now time.Time, forgetAfter time.Duration) (keep bool, unti
 	if l.gossip == gossipLeft {
 		return false, 0
 	}
-	connected := l.state.connected()
-	if !l.goodbye.IsZero() {
-		left := goodbyeGrace - now.Sub(l.goodbye)
+	connected := l.state.isConnected()
+	if !l.goodbyeAt.IsZero() {
+		left := goodbyeGrace - now.Sub(l.goodbyeAt)
 		return connected && left > 0, max(0, left)
 	}
 	if connected {
@@ -47,35 +47,34 @@ func (l *link) wanted(now time.Time, forgetAfter time.Duration) (keep bool, unti
 	if l.gossip == gossipFailed {
 		return false, 0
 	}
-	left := forgetAfter - now.Sub(l.down)
+	left := forgetAfter - now.Sub(l.downSince)
 	return left > 0, max(0, left)
 }
 
-// connected reports whether the link has both a session at the peer and a connection to it.
-func (s State) connected() bool { return s == Handshaken || s == Joining || s == Joined }
+// isConnected reports whether the link has both a session at the peer and a connection to it.
+func (s State) isConnected() bool { return s == Handshaken || s == Joining || s == Joined }
 
-// reconcile starts the links that are new, stops those that are not wanted, and
-// tells after what time to look again (0: when signalled). start is called with the
-// lock held and must only start a goroutine.
-func (c *Cloud) reconcile(start func(*link)) time.Duration {
+// reconcileLinks starts new links, stops unwanted ones, and returns when to check again (0: when woken). start is called
+// with the lock held and must only start a goroutine.
+func (c *Cloud) reconcileLinks(start func(*link)) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
 	var next time.Duration
 	for u, l := range c.links {
-		keep, until := l.wanted(now, c.cfg.ForgetAfter)
+		keep, until := l.shouldKeep(now, c.cfg.ForgetAfter)
 		if keep {
 			if l.cancel == nil {
 				start(l)
 			}
-			for _, d := range []time.Duration{until, c.inviteBack(l, now), c.warnUnjoined(l, now)} {
+			for _, d := range []time.Duration{until, c.promptLinkBack(l, now), c.warnUnjoined(l, now)} {
 				if d > 0 && (next == 0 || d < next) {
 					next = d
 				}
 			}
 			continue
 		}
-		c.transition(l, evStop)
+		c.applyLinkEvent(l, evStop)
 		delete(c.links, u)
 		if l.cancel != nil {
 			l.cancel()
@@ -84,20 +83,20 @@ func (c *Cloud) reconcile(start func(*link)) time.Duration {
 	return next
 }
 
-// ensure returns the link that dials u, a new one if there was none; nil when there
+// ensureLink returns the link that dials u, a new one if there was none; nil when there
 // are MaxLinks already. The lock is held, or the cloud not yet in use.
-func (c *Cloud) ensure(u, alias string, now time.Time) *link {
+func (c *Cloud) ensureLink(u, alias string, now time.Time) *link {
 	if l := c.links[u]; l != nil {
 		return l
 	}
 	if len(c.links) >= c.cfg.MaxLinks {
-		c.warn("links-full", "a comet is not linked: there are too many",
+		c.warnLimited("links-full", "a comet is not linked: there are too many",
 			zap.String("url", u), zap.Int("max-links", c.cfg.MaxLinks))
 		return nil
 	}
 	l := newLink(c, u, alias, now)
 	c.links[u] = l
-	c.signal()
+	c.wakeRun()
 	return l
 }
 
@@ -120,7 +119,7 @@ func (c *Cloud) applyView(v *cluster.View) {
 	live := make(map[string]cluster.Node)
 	left := make(map[string]bool) // tags of the nodes that left gracefully
 	for _, n := range v.Nodes {
-		if n.Role != cluster.RoleComet || n.URL == c.me.url {
+		if n.Role != cluster.RoleComet || n.URL == c.self.url {
 			continue
 		}
 		switch {
@@ -138,12 +137,12 @@ func (c *Cloud) applyView(v *cluster.View) {
 	now := time.Now()
 	for u, n := range live {
 		if err := checkURL(u); err != nil {
-			c.warn("view-url", "a comet of the cluster has an unusable URL", zap.String("name", n.Name), zap.Error(err))
+			c.warnLimited("view-url", "a comet of the cluster has an unusable URL", zap.String("name", n.Name), zap.Error(err))
 			continue
 		}
 		l := c.links[u]
 		if l == nil && n.State == cluster.Up {
-			l = c.ensure(u, "", now)
+			l = c.ensureLink(u, "", now)
 		}
 		if l == nil {
 			continue
@@ -152,7 +151,7 @@ func (c *Cloud) applyView(v *cluster.View) {
 		if l.tag != "" && l.tag != n.Tag {
 			// Another process listens there now, which does not know our session.
 			if l.state == Broken {
-				c.restart(l)
+				c.restartLink(l)
 			} else {
 				c.dialSoon(l)
 			}
@@ -169,8 +168,8 @@ func (c *Cloud) applyView(v *cluster.View) {
 		}
 		if !l.late {
 			l.late = true
-			c.confirmAll()
+			c.releaseAllWaiters()
 		}
 	}
-	c.signal()
+	c.wakeRun()
 }

@@ -79,11 +79,11 @@ const (
 	evStop
 )
 
-var events = []event{evAccepted, evPeer, evJoined, evCut, evResumed, evRefused, evEnded, evDuplicate, evStop}
+var allEvents = []event{evAccepted, evPeer, evJoined, evCut, evResumed, evRefused, evEnded, evDuplicate, evStop}
 
-// next is the link's state machine: it returns the state after e. An event that does not apply in s
+// nextState is the link's state machine: it returns the state after e. An event that does not apply in s
 // changes nothing.
-func next(s State, e event) State {
+func nextState(s State, e event) State {
 	if s == Closed {
 		return Closed
 	}

@@ -3,7 +3,7 @@ package oort
 import "testing"
 
 // The whole matrix: for each state, what each event leads to.
-func TestNext(t *testing.T) {
+func TestNextState(t *testing.T) {
 	matrix := map[State]map[event]State{
 		Dialing:    {evAccepted: Handshaken, evRefused: Refused, evDuplicate: Duplicate, evStop: Closed},
 		Refused:    {evAccepted: Handshaken, evEnded: Dialing, evDuplicate: Duplicate, evStop: Closed},
@@ -18,12 +18,12 @@ func TestNext(t *testing.T) {
 		t.Fatalf("%d states in the matrix, %d in all", len(matrix), len(States))
 	}
 	for _, s := range States {
-		for _, e := range events {
+		for _, e := range allEvents {
 			want, ok := matrix[s][e]
 			if !ok {
 				want = s
 			}
-			if got := next(s, e); got != want {
+			if got := nextState(s, e); got != want {
 				t.Errorf("next(%v, event %d) = %v, want %v", s, e, got, want)
 			}
 		}

@@ -21,14 +21,14 @@ type counters struct {
 	late     atomic.Uint64
 }
 
-func (n *counters) init() {
-	n.refused = make(map[Refusal]*atomic.Uint64)
-	for _, r := range refusals {
-		n.refused[r] = new(atomic.Uint64)
+func (c *counters) init() {
+	c.refused = make(map[Refusal]*atomic.Uint64)
+	for _, r := range allRefusals {
+		c.refused[r] = new(atomic.Uint64)
 	}
-	n.dropped = make(map[Drop]*atomic.Uint64)
-	for _, d := range drops {
-		n.dropped[d] = new(atomic.Uint64)
+	c.dropped = make(map[Drop]*atomic.Uint64)
+	for _, d := range allDrops {
+		c.dropped[d] = new(atomic.Uint64)
 	}
 }
 
@@ -100,13 +100,13 @@ func (c *Cloud) Collector() prometheus.Collector { return collector{c} }
 
 type collector struct{ c *Cloud }
 
-func (x collector) Describe(ch chan<- *prometheus.Desc) {
-	prometheus.DescribeByCollect(x, ch)
+func (col collector) Describe(ch chan<- *prometheus.Desc) {
+	prometheus.DescribeByCollect(col, ch)
 	ch <- descUnreachable // which has no values while all is well
 }
 
-func (x collector) Collect(ch chan<- prometheus.Metric) {
-	c := x.c
+func (col collector) Collect(ch chan<- prometheus.Metric) {
+	c := col.c
 	states := make(map[State]int)
 	c.mu.Lock()
 	for _, l := range c.links {
@@ -136,7 +136,7 @@ func (x collector) Collect(ch chan<- prometheus.Metric) {
 		isolated = 1
 	}
 	gauge(descIsolated, isolated)
-	for _, g := range report.gaps {
+	for _, g := range report.missing {
 		gauge(descUnreachable, 1, g.comet, string(g.reason))
 	}
 	for r, n := range c.counts.refused {
@@ -150,8 +150,8 @@ func (x collector) Collect(ch chan<- prometheus.Metric) {
 	count(descLate, &c.counts.late)
 }
 
-// warn logs a line, at most one of its kind in a second. The lock is held.
-func (c *Cloud) warn(kind, text string, fields ...zap.Field) {
+// warnLimited logs a line, at most one of its kind in a second. The lock is held.
+func (c *Cloud) warnLimited(kind, text string, fields ...zap.Field) {
 	if c.warnings[kind] == nil {
 		c.warnings[kind] = new(loglimit.Limiter)
 	}

@@ -22,24 +22,24 @@ type peer struct {
 func (c *Cloud) PeerHandshake(sessionID string, raw bayeux.RawJSON) (bayeux.RawJSON, bool) {
 	ext, ok := parseExt(raw)
 	if !ok {
-		c.refused(RefusedMalformed, &ext)
+		c.recordRefusal(RefusedMalformed, &ext)
 		return "", false
 	}
-	why := c.me.check(&ext)
+	why := c.self.checkHandshake(&ext)
 	if why == "" {
-		why = c.admit(sessionID, &ext)
+		why = c.admitPeer(sessionID, &ext)
 	}
 	if why != "" {
-		c.refused(why, &ext)
+		c.recordRefusal(why, &ext)
 	}
-	if why == RefusedSelf && ext.ID == c.me.id {
+	if why == RefusedSelf && ext.ID == c.self.id {
 		c.closeLinkToSelf(ext.CometURL)
 	}
-	return c.me.reply(), why == ""
+	return c.self.replyExt(), why == ""
 }
 
-// admit registers an authenticated comet as a peer and connects back to it.
-func (c *Cloud) admit(sessionID string, ext *handshakeExt) Refusal {
+// admitPeer registers an authenticated comet as a peer and connects back to it.
+func (c *Cloud) admitPeer(sessionID string, ext *handshakeExt) Refusal {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closing {
@@ -49,12 +49,12 @@ func (c *Cloud) admit(sessionID string, ext *handshakeExt) Refusal {
 	if old := c.peers[ext.ID]; old != nil {
 		// The same incarnation again: use the newer session, and keep the join state.
 		p.joined = old.joined
-		c.forget(old)
+		c.removePeer(old)
 	} else {
 		for _, old := range c.peers {
 			if old.url == ext.URL {
 				c.log.Info("a comet has been restarted", zap.String("url", ext.URL))
-				c.forget(old)
+				c.removePeer(old)
 			}
 		}
 		if len(c.peers) >= c.cfg.MaxLinks {
@@ -69,34 +69,34 @@ func (c *Cloud) admit(sessionID string, ext *handshakeExt) Refusal {
 		l = c.links[ext.AliasURL]
 	}
 	if l == nil {
-		if l = c.ensure(ext.URL, ext.CometURL, time.Now()); l == nil {
-			return "" // the peer gets our messages, but not the reverse; ensure has logged it
+		if l = c.ensureLink(ext.URL, ext.CometURL, time.Now()); l == nil {
+			return "" // the peer gets our messages, but not the reverse; ensureLink has logged it
 		}
 	}
-	l.goodbye, l.refusals = time.Time{}, 0
+	l.goodbyeAt, l.refusals = time.Time{}, 0
 	if l.gossip != gossipUp {
 		l.gossip = gossipNone // the peer is alive, whatever gossip said
 	}
 	switch {
 	case l.peerID != "" && l.peerID != ext.ID:
-		c.restart(l) // our session, connected or not, was with an incarnation that is gone
-	case !l.state.connected():
+		c.restartLink(l) // our session, connected or not, was with an incarnation that is gone
+	case !l.state.isConnected():
 		c.dialSoon(l) // the peer is back
 	case l.peerID == ext.ID:
-		c.transition(l, evPeer)
+		c.applyLinkEvent(l, evPeer)
 	}
 	return ""
 }
 
-// forget takes a peer out and has its session ended. The lock is held.
-func (c *Cloud) forget(p *peer) {
+// removePeer removes a peer and leaves its session for Run to drop. The lock is held.
+func (c *Cloud) removePeer(p *peer) {
 	delete(c.sessions, p.session)
 	if c.peers[p.id] == p {
 		delete(c.peers, p.id)
 	}
-	c.drops = append(c.drops, p.session)
-	c.components.signal()
-	c.signal()
+	c.sessionsToDrop = append(c.sessionsToDrop, p.session)
+	c.components.wakeNotifier()
+	c.wakeRun()
 }
 
 // closeLinkToSelf stops the link that led to this very comet under another name.
@@ -106,7 +106,7 @@ func (c *Cloud) closeLinkToSelf(dialled string) {
 	if l := c.links[dialled]; l != nil && l.state != Closed {
 		c.log.Warn("a link leads to this comet itself and is closed", zap.String("url", dialled))
 		l.static, l.gossip = false, gossipLeft
-		c.signal()
+		c.wakeRun()
 	}
 }
 
@@ -115,16 +115,16 @@ func (c *Cloud) closeLinkToSelf(dialled string) {
 func (c *Cloud) PeerMessage(sessionID string, m *bayeux.Message) {
 	switch m.Channel {
 	case channelJoin:
-		c.peerJoin(sessionID, m.Data)
+		c.handlePeerJoin(sessionID, m.Data)
 	case channelCloud:
-		c.peerCloud(sessionID, m.Data)
+		c.handlePeerList(sessionID, m.Data)
 	default:
-		c.componentMessage(c.peerID(sessionID), m)
+		c.deliverToComponent(c.peerID(sessionID), m)
 	}
 }
 
-// peerJoin takes the join of a peer. (CometD: JoinListener.) Before CometD 3.0.9, only the handshake has the id.
-func (c *Cloud) peerJoin(sessionID string, data bayeux.RawJSON) {
+// handlePeerJoin takes the join of a peer. (CometD: JoinListener.) Before CometD 3.0.9, only the handshake has the id.
+func (c *Cloud) handlePeerJoin(sessionID string, data bayeux.RawJSON) {
 	id, u := data.Field("oortId").Text(), data.Field("oortURL").Text()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -133,8 +133,8 @@ func (c *Cloud) peerJoin(sessionID string, data bayeux.RawJSON) {
 		return
 	}
 	if id != "" && id != p.id || u != p.url {
-		c.warn("join", "a comet joins as another than it shook hands as", zap.String("url", p.url), zap.String("joins-as", truncate(u)),
-			zap.String("id", p.id), zap.String("joins-as-id", truncate(id)))
+		c.warnLimited("join", "a comet joins as another than it shook hands as", zap.String("url", p.url), zap.String("joins-as", truncateForLog(u)),
+			zap.String("id", p.id), zap.String("joins-as-id", truncateForLog(id)))
 		return
 	}
 	if l := c.linkTo(p.url); l != nil {
@@ -142,15 +142,15 @@ func (c *Cloud) peerJoin(sessionID string, data bayeux.RawJSON) {
 	}
 	if !p.joined {
 		p.joined = true
-		c.components.signal()
-		c.signal()
+		c.components.wakeNotifier()
+		c.wakeRun()
 		c.log.Info("comet has joined", zap.String("url", p.url), zap.String("id", p.id))
 	}
 }
 
-// peerCloud handles a peer's list of known comets, and links to those that are new to us. (CometD:
+// handlePeerList handles a peer's list of known comets, and links to those that are new to us. (CometD:
 // CloudListener.) Lists from sessions that are not peers are ignored.
-func (c *Cloud) peerCloud(sessionID string, data bayeux.RawJSON) {
+func (c *Cloud) handlePeerList(sessionID string, data bayeux.RawJSON) {
 	urls, ok := data.Strings()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -159,19 +159,19 @@ func (c *Cloud) peerCloud(sessionID string, data bayeux.RawJSON) {
 		return
 	}
 	if !ok || strings.HasPrefix(string(data), `"`) {
-		c.warn("cloud-list", "a comet announced something that is no list", zap.String("url", p.url))
+		c.warnLimited("cloud-list", "a comet announced something that is no list", zap.String("url", p.url))
 		return
 	}
 	now := time.Now()
 	for _, u := range urls {
-		if c.me.has(u) || c.linkTo(u) != nil {
+		if c.self.isOwnURL(u) || c.linkTo(u) != nil {
 			continue
 		}
 		if err := checkURL(u); err != nil {
-			c.warn("cloud-url", "a comet announced an unusable URL", zap.String("url", p.url), zap.Error(err))
+			c.warnLimited("cloud-url", "a comet announced an unusable URL", zap.String("url", p.url), zap.Error(err))
 			continue
 		}
-		if c.ensure(u, "", now) == nil {
+		if c.ensureLink(u, "", now) == nil {
 			return
 		}
 	}
@@ -180,37 +180,37 @@ func (c *Cloud) peerCloud(sessionID string, data bayeux.RawJSON) {
 // PeerGone reports that the session of a peer has ended, by its goodbye or because it was silent
 // for too long. As in CometD, the link to a comet that has said goodbye is closed, unless the
 // configuration or the cluster names that comet. The link to a silent one is kept, since it may
-// return. See also inviteBack.
+// return. See also promptLinkBack.
 func (c *Cloud) PeerGone(sessionID string, disconnected bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.sessions[sessionID]
 	if p == nil {
-		return // replaced, or never taken in
+		return // replaced, or never admitted
 	}
 	delete(c.sessions, sessionID)
 	delete(c.peers, p.id)
-	c.components.signal()
+	c.components.wakeNotifier()
 	c.log.Info("comet has left", zap.String("url", p.url), zap.Bool("goodbye", disconnected))
 	if l := c.linkTo(p.url); l != nil && disconnected {
-		l.goodbye = time.Now()
+		l.goodbyeAt = time.Now()
 		l.late = true // not to be waited for any more
-		c.confirmAll()
-		c.signal()
+		c.releaseAllWaiters()
+		c.wakeRun()
 	}
 }
 
-// refused counts and logs a refused handshake.
-func (c *Cloud) refused(why Refusal, ext *handshakeExt) {
+// recordRefusal counts and logs a refused handshake.
+func (c *Cloud) recordRefusal(why Refusal, ext *handshakeExt) {
 	c.counts.refused[why].Add(1)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.warn("refused-"+string(why), "a comet's handshake is refused", zap.String("reason", string(why)),
-		zap.String("its-url", truncate(ext.URL)), zap.String("contacts", truncate(ext.CometURL)))
+	c.warnLimited("refused-"+string(why), "a comet's handshake is refused", zap.String("reason", string(why)),
+		zap.String("its-url", truncateForLog(ext.URL)), zap.String("contacts", truncateForLog(ext.CometURL)))
 }
 
-// truncate keeps what a stranger sent from filling the log.
-func truncate(s string) string {
+// truncateForLog keeps what a stranger sent from filling the log.
+func truncateForLog(s string) string {
 	if len(s) > maxURLLen {
 		return s[:maxURLLen]
 	}

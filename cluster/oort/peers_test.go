@@ -16,13 +16,13 @@ func TestPeerIsConnectedBackTo(t *testing.T) {
 	c, _ := newTestCloud(t, func(cfg *Config) { cfg.Aliases = []string{"http://a.example/cometd"} })
 	ext := extOf(urlB, "id-b")
 	ext.CometURL = "http://a.example/cometd"
-	c.shake(t, "s1", ext)
+	c.handshakeFrom(t, "s1", ext)
 	equal(t, "links", c.linkURLs(), []string{urlB})
 	if got := c.links[urlB].alias; got != ext.CometURL {
 		t.Errorf("connecting back, the alias is %q", got)
 	}
 	// Handshaking again makes no second link.
-	c.shake(t, "s2", ext)
+	c.handshakeFrom(t, "s2", ext)
 	equal(t, "links", c.linkURLs(), []string{urlB})
 }
 
@@ -31,7 +31,7 @@ func TestConnectingBackUnderAnAliasMakesNoSecondLink(t *testing.T) {
 	c, _ := newTestCloud(t, func(cfg *Config) { cfg.Static = []string{alias} })
 	ext := extOf(urlB, "id-b")
 	ext.AliasURL = alias
-	c.shake(t, "s1", ext)
+	c.handshakeFrom(t, "s1", ext)
 	equal(t, "links", c.linkURLs(), []string{alias})
 }
 
@@ -40,13 +40,13 @@ func TestRefusedHandshake(t *testing.T) {
 	bad := extOf(urlB, "id-b")
 	bad.Secret = encodeSecret("wrong")
 	reply, ok := c.PeerHandshake("s1", mustJSON(bad))
-	if ok || reply != c.me.reply() {
+	if ok || reply != c.self.replyExt() {
 		t.Errorf("wrong secret: %v, %s", ok, reply)
 	}
 	if reply, ok := c.PeerHandshake("s1", `"no object"`); ok || reply != "" {
 		t.Errorf("no object: %v, %s", ok, reply)
 	}
-	// A publish by the refused is nobody's.
+	// Messages from a refused session are ignored.
 	c.PeerMessage("s1", &bayeux.Message{Channel: channelCloud, Data: bayeux.RawJSON(`["` + urlC + `"]`)})
 	c.PeerGone("s1", true)
 	equal(t, "links", c.linkURLs(), nil)
@@ -60,27 +60,27 @@ func TestRefusedHandshake(t *testing.T) {
 
 func TestNewerSessionOfOneIncarnationStands(t *testing.T) {
 	c, f := newTestCloud(t, nil)
-	c.shake(t, "s1", extOf(urlB, "id-b"))
+	c.handshakeFrom(t, "s1", extOf(urlB, "id-b"))
 	c.PeerMessage("s1", &bayeux.Message{Channel: channelJoin, Data: mustJSON(joinData{"id-b", urlB})})
-	c.shake(t, "s2", extOf(urlB, "id-b"))
+	c.handshakeFrom(t, "s2", extOf(urlB, "id-b"))
 	c.dropSessions()
 	equal(t, "dropped", f.dropped, []string{"s1"})
 	if p := c.peers["id-b"]; p.session != "s2" || !p.joined {
 		t.Errorf("peer is %+v", *p)
 	}
-	c.PeerGone("s1", true) // of the one that was dropped: means nothing
-	if c.peers["id-b"] == nil || !c.links[urlB].goodbye.IsZero() {
+	c.PeerGone("s1", true) // ignored: that session was replaced
+	if c.peers["id-b"] == nil || !c.links[urlB].goodbyeAt.IsZero() {
 		t.Error("the end of the older session was taken for the end of the newer")
 	}
 }
 
 func TestRestartedPeerReplacesTheOld(t *testing.T) {
 	c, f := newTestCloud(t, nil)
-	c.shake(t, "s1", extOf(urlB, "old"))
+	c.handshakeFrom(t, "s1", extOf(urlB, "old"))
 	l := c.joinedLink(urlB, "old")
 	aborted := false
-	l.abort = func() { aborted = true }
-	c.shake(t, "s2", extOf(urlB, "new"))
+	l.cancelClient = func() { aborted = true }
+	c.handshakeFrom(t, "s2", extOf(urlB, "new"))
 	c.dropSessions()
 	equal(t, "dropped", f.dropped, []string{"s1"})
 	if c.peers["old"] != nil || c.peers["new"] == nil {
@@ -91,8 +91,7 @@ func TestRestartedPeerReplacesTheOld(t *testing.T) {
 	}
 }
 
-// A comet that was restarted within a moment does not wait for the pauses of a link
-// that is still busy with its end.
+// A comet that restarts quickly is dialled at once, without waiting for the old link's backoff.
 func TestReturnedPeerIsDialledAtOnce(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
@@ -101,41 +100,41 @@ func TestReturnedPeerIsDialledAtOnce(t *testing.T) {
 	}{
 		{"the connection to the old incarnation was lost", func(c *Cloud, l *link) {
 			l.connectionChanged(evCut)
-			c.shake(t, "s2", extOf(urlB, "new"))
+			c.handshakeFrom(t, "s2", extOf(urlB, "new"))
 		}, true},
 		{"the same, told by the cluster", func(c *Cloud, l *link) {
 			l.connectionChanged(evCut)
-			c.applyView(&cluster.View{Nodes: []cluster.Node{comet(urlB, "2", cluster.Up, 2)}})
+			c.applyView(&cluster.View{Nodes: []cluster.Node{cometNode(urlB, "2", cluster.Up, 2)}})
 		}, true},
 		{"the session was ended, and the next attempt pauses", func(c *Cloud, l *link) {
 			l.connectionChanged(evEnded)
 			l.onRetry(errors.New("connection refused"))
-			c.shake(t, "s2", extOf(urlB, "new"))
+			c.handshakeFrom(t, "s2", extOf(urlB, "new"))
 		}, true},
 		{"a handshake is on its way", func(c *Cloud, l *link) {
 			l.connectionChanged(evEnded)
 			l.clientConfig().HandshakeExt()
-			c.shake(t, "s2", extOf(urlB, "new"))
+			c.handshakeFrom(t, "s2", extOf(urlB, "new"))
 		}, false},
 		{"a handshake was on its way to the old incarnation", func(c *Cloud, l *link) {
 			l.connectionChanged(evEnded)
 			l.clientConfig().HandshakeExt()
-			c.shake(t, "s2", extOf(urlB, "new"))
+			c.handshakeFrom(t, "s2", extOf(urlB, "new"))
 			l.onRetry(errors.New("connection reset"))
 		}, true},
 		{"it was not restarted: the session may be taken up again", func(c *Cloud, l *link) {
 			l.connectionChanged(evCut)
-			c.shake(t, "s2", extOf(urlB, "old"))
+			c.handshakeFrom(t, "s2", extOf(urlB, "old"))
 		}, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { // no time passes
 				c, _ := newTestCloud(t, nil)
-				c.applyView(&cluster.View{Nodes: []cluster.Node{comet(urlB, "1", cluster.Up, 1)}})
-				c.shake(t, "s1", extOf(urlB, "old"))
+				c.applyView(&cluster.View{Nodes: []cluster.Node{cometNode(urlB, "1", cluster.Up, 1)}})
+				c.handshakeFrom(t, "s1", extOf(urlB, "old"))
 				l := c.joinedLink(urlB, "old")
 				aborted := false
-				l.abort = func() { aborted = true }
+				l.cancelClient = func() { aborted = true }
 				tt.happens(c, l)
 				if aborted != tt.aborted {
 					t.Errorf("dialled anew at once: %v, want %v", aborted, tt.aborted)
@@ -147,15 +146,15 @@ func TestReturnedPeerIsDialledAtOnce(t *testing.T) {
 
 func TestPeerHandshakeLetsAWaitingLinkJoin(t *testing.T) {
 	c, _ := newTestCloud(t, nil)
-	l := c.ensure(urlB, "", time.Now())
+	l := c.ensureLink(urlB, "", time.Now())
 	c.mu.Lock()
-	c.transition(l, evAccepted)
+	c.applyLinkEvent(l, evAccepted)
 	l.peerID, l.peerURL = "id-b", urlB
 	c.mu.Unlock()
-	if tk := c.task(l); len(tk.requests) != 0 {
+	if tk := c.nextTask(l); len(tk.requests) != 0 {
 		t.Fatal("joins before the peer has shaken hands")
 	}
-	c.shake(t, "s1", extOf(urlB, "id-b"))
+	c.handshakeFrom(t, "s1", extOf(urlB, "id-b"))
 	if got := c.stateOf(urlB); got != Joining {
 		t.Errorf("link is %v", got)
 	}
@@ -163,7 +162,7 @@ func TestPeerHandshakeLetsAWaitingLinkJoin(t *testing.T) {
 
 func TestAnnouncedComets(t *testing.T) {
 	c, _ := newTestCloud(t, func(cfg *Config) { cfg.MaxLinks = 4 })
-	c.shake(t, "s1", extOf(urlB, "id-b"))
+	c.handshakeFrom(t, "s1", extOf(urlB, "id-b"))
 	say := func(session string, data bayeux.RawJSON) {
 		c.PeerMessage(session, &bayeux.Message{Channel: channelCloud, Data: data})
 	}
@@ -183,7 +182,7 @@ func TestAnnouncedComets(t *testing.T) {
 	if n := len(c.linkURLs()); n != 4 {
 		t.Errorf("%d links, at most 4 are allowed", n)
 	}
-	// A comet that we cannot link any more may still link to us, as many as links.
+	// At MaxLinks, a comet that we cannot dial may still link to us: peers are limited separately.
 	for i := range 4 {
 		ext := extOf(fmt.Sprintf("http://10.0.1.%d/cometd", i), fmt.Sprint("id-", i))
 		if _, ok := c.PeerHandshake(fmt.Sprint("t", i), mustJSON(ext)); ok != (i < 3) {
@@ -197,7 +196,7 @@ func TestAnnouncedComets(t *testing.T) {
 
 func TestJoinOfAnotherIsNotTaken(t *testing.T) {
 	c, _ := newTestCloud(t, nil)
-	c.shake(t, "s1", extOf(urlB, "id-b"))
+	c.handshakeFrom(t, "s1", extOf(urlB, "id-b"))
 	for _, data := range []joinData{{"id-c", urlB}, {"id-b", urlC}, {}} {
 		c.PeerMessage("s1", &bayeux.Message{Channel: channelJoin, Data: mustJSON(data)})
 	}
@@ -215,21 +214,21 @@ func TestSilentPeerIsDialledOnAndOneThatSaidGoodbyeIsNot(t *testing.T) {
 	c, _ := newTestCloud(t, nil)
 	now := time.Now()
 	keep := func(l *link) bool {
-		k, _ := l.wanted(now, time.Minute)
+		k, _ := l.shouldKeep(now, time.Minute)
 		return k
 	}
-	c.shake(t, "s1", extOf(urlB, "id-b"))
+	c.handshakeFrom(t, "s1", extOf(urlB, "id-b"))
 	c.PeerGone("s1", false)
 	l := c.links[urlB]
 	if !keep(l) {
 		t.Error("a comet that fell silent is not dialled on")
 	}
-	c.shake(t, "s2", extOf(urlB, "id-b"))
+	c.handshakeFrom(t, "s2", extOf(urlB, "id-b"))
 	c.PeerGone("s2", true)
 	if keep(l) {
 		t.Error("a comet that said goodbye is dialled on")
 	}
-	c.shake(t, "s3", extOf(urlB, "id-b"))
+	c.handshakeFrom(t, "s3", extOf(urlB, "id-b"))
 	if !keep(l) {
 		t.Error("a comet that came back is not dialled")
 	}
@@ -247,13 +246,13 @@ func TestLinkToItselfIsClosed(t *testing.T) {
 	if _, ok := c.PeerHandshake("s1", mustJSON(ext)); ok {
 		t.Fatal("accepted itself")
 	}
-	c.reconcile(func(l *link) { l.cancel = func() {} })
+	c.reconcileLinks(func(l *link) { l.cancel = func() {} })
 	equal(t, "links", c.linkURLs(), []string{urlB})
 }
 
 func TestNobodyIsTakenInWhileLeaving(t *testing.T) {
 	c, _ := newTestCloud(t, nil)
-	c.close()
+	c.beginShutdown()
 	if _, ok := c.PeerHandshake("s1", mustJSON(extOf(urlB, "id-b"))); ok {
 		t.Error("accepted")
 	}
@@ -268,7 +267,7 @@ func TestJoinMayLackItsID(t *testing.T) {
 		`{}`:                                            false,
 	} {
 		c, _ := newTestCloud(t, nil)
-		c.shake(t, "s1", extOf(urlB, "id-b"))
+		c.handshakeFrom(t, "s1", extOf(urlB, "id-b"))
 		c.PeerMessage("s1", &bayeux.Message{Channel: channelJoin, Data: data})
 		if got := c.Peers()[0].Member; got != want {
 			t.Errorf("%s: joined is %v", data, got)
@@ -278,7 +277,7 @@ func TestJoinMayLackItsID(t *testing.T) {
 
 func TestWhichRefusalsLeadToSHA1(t *testing.T) {
 	for _, c := range []struct {
-		gossip     gossip
+		gossip     gossipState
 		text, want string
 	}{
 		{gossipNone, "403::Handshake denied", encodeOldSecret("s")},
@@ -289,7 +288,7 @@ func TestWhichRefusalsLeadToSHA1(t *testing.T) {
 		l := cloud.links[urlB]
 		l.gossip = c.gossip
 		l.onRetry(&client.ReplyError{Channel: bayeux.MetaHandshake, Text: c.text})
-		if got := cloud.me.offering(l.secret).secret; got != c.want {
+		if got := cloud.self.withSecret(l.secretIndex).secret; got != c.want {
 			t.Errorf("%+v: offers %s", c, got)
 		}
 	}

@@ -30,7 +30,7 @@ func (c *Cloud) WaitReady(ctx context.Context) {
 	if !c.setReady() {
 		return
 	}
-	if missing := c.missing(); len(missing) > 0 {
+	if missing := c.startingLinkURLs(); len(missing) > 0 {
 		c.log.Warn("accepting clients although not all comets are linked yet", zap.Strings("missing", missing))
 	} else {
 		c.log.Warn("accepting clients although the other comets are not known yet")
@@ -54,7 +54,7 @@ func (c *Cloud) setReady() bool {
 func (c *Cloud) checkReady() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.missing()) == 0 {
+	if len(c.startingLinkURLs()) == 0 {
 		c.setReady()
 	}
 }
@@ -62,23 +62,23 @@ func (c *Cloud) checkReady() {
 // maxMissing bounds the comets that are named in a log line.
 const maxMissing = 10
 
-// missing lists up to maxMissing comets whose links are still starting. The lock is held.
-func (c *Cloud) missing() []string {
+// startingLinkURLs lists up to maxMissing comets whose links are still starting. The lock is held.
+func (c *Cloud) startingLinkURLs() []string {
 	var urls []string
 	for u, l := range c.links {
-		if len(urls) < maxMissing && c.starting(l) {
+		if len(urls) < maxMissing && c.isLinkStarting(l) {
 			urls = append(urls, u)
 		}
 	}
 	return urls
 }
 
-// starting reports whether a link is on its way to being joined in both directions.
+// isLinkStarting reports whether a link is on its way to being joined in both directions.
 // One that has failed once is not. The lock is held.
-func (c *Cloud) starting(l *link) bool {
+func (c *Cloud) isLinkStarting(l *link) bool {
 	switch l.state {
 	case Dialing:
-		return l.failed == nil
+		return l.lastErr == nil
 	case Handshaken, Joining:
 		return l.peerID != ""
 	case Joined:
@@ -88,9 +88,9 @@ func (c *Cloud) starting(l *link) bool {
 	return false
 }
 
-// synced returns a channel that is closed when the initial view is complete. *cluster.Cluster provides
+// syncedChan returns a channel that is closed when the initial view is complete. *cluster.Cluster provides
 // one; for Members without Synced, the current view counts as complete.
-func synced(m Members) <-chan struct{} {
+func syncedChan(m Members) <-chan struct{} {
 	if s, ok := m.(interface{ Synced() <-chan struct{} }); ok {
 		return s.Synced()
 	}

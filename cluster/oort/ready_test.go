@@ -15,8 +15,8 @@ import (
 	"github.com/halleycomet/halley/cluster"
 )
 
-// starts runs WaitReady in the bubble and tells whether it has returned.
-func starts(ctx context.Context, c *Cloud) (returned func() bool) {
+// startWaitReady runs WaitReady in the bubble and tells whether it has returned.
+func startWaitReady(ctx context.Context, c *Cloud) (returned func() bool) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -35,28 +35,28 @@ func starts(ctx context.Context, c *Cloud) (returned func() bool) {
 }
 
 func joins(c *Cloud, session, id, url string) {
-	c.peerJoin(session, mustJSON(joinData{id, url}))
+	c.handlePeerJoin(session, mustJSON(joinData{id, url}))
 }
 
 func TestReadyWhenLinkedInBothDirections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := newTestCloud(t, func(cfg *Config) { cfg.Static = []string{urlB} })
-		ready := starts(t.Context(), c)
+		ready := startWaitReady(t.Context(), c)
 		if ready() {
 			t.Fatal("did not wait for a comet that is being dialled")
 		}
 		l := c.links[urlB]
-		l.onHandshake(shakesBack(t, urlB, "id-b"))
+		l.onHandshake(handshakeReply(t, urlB, "id-b"))
 		if ready() {
 			t.Fatal("did not wait for the handshake of the comet")
 		}
-		c.shake(t, "s1", extOf(urlB, "id-b"))
+		c.handshakeFrom(t, "s1", extOf(urlB, "id-b"))
 		answer(t, l)
 		if ready() || l.state != Joined {
 			t.Fatalf("did not wait for the join of the comet; link is %v", l.state)
 		}
-		// Whom it announces is waited for, too.
-		c.peerCloud("s1", mustJSON([]string{urlA, urlB, urlC}))
+		// The comets that it announces are waited for, too.
+		c.handlePeerList("s1", mustJSON([]string{urlA, urlB, urlC}))
 		joins(c, "s1", "id-b", urlB)
 		if ready() {
 			t.Fatal("did not wait for a comet that was announced")
@@ -65,8 +65,8 @@ func TestReadyWhenLinkedInBothDirections(t *testing.T) {
 		if !ready() {
 			t.Error("waits for a comet that cannot be reached")
 		}
-		c.ensure("http://later.example/cometd", "", time.Now())
-		if !starts(t.Context(), c)() {
+		c.ensureLink("http://later.example/cometd", "", time.Now())
+		if !startWaitReady(t.Context(), c)() {
 			t.Error("waits after the start")
 		}
 	})
@@ -74,13 +74,13 @@ func TestReadyWhenLinkedInBothDirections(t *testing.T) {
 
 func TestReadyDoesNotWaitInVain(t *testing.T) {
 	for name, happens := range map[string]func(c *Cloud, l *link){
-		"refused":  func(c *Cloud, l *link) { c.mu.Lock(); defer c.mu.Unlock(); c.transition(l, evRefused) },
+		"refused":  func(c *Cloud, l *link) { c.mu.Lock(); defer c.mu.Unlock(); c.applyLinkEvent(l, evRefused) },
 		"not Oort": func(_ *Cloud, l *link) { l.onHandshake(reply(t, `{"successful":true,"clientId":"x"}`)) },
-		"closing":  func(c *Cloud, _ *link) { c.close() },
-		"cut":      func(_ *Cloud, l *link) { l.onHandshake(shakesBack(t, urlB, "id-b")); l.connectionChanged(evCut) },
+		"closing":  func(c *Cloud, _ *link) { c.beginShutdown() },
+		"cut":      func(_ *Cloud, l *link) { l.onHandshake(handshakeReply(t, urlB, "id-b")); l.connectionChanged(evCut) },
 		"gone": func(c *Cloud, l *link) {
-			c.shake(t, "s1", extOf(urlB, "id-b"))
-			l.onHandshake(shakesBack(t, urlB, "id-b"))
+			c.handshakeFrom(t, "s1", extOf(urlB, "id-b"))
+			l.onHandshake(handshakeReply(t, urlB, "id-b"))
 			answer(t, l)
 			c.PeerGone("s1", false)
 		},
@@ -88,7 +88,7 @@ func TestReadyDoesNotWaitInVain(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c, _ := newTestCloud(t, func(cfg *Config) { cfg.Static = []string{urlB} })
-				ready := starts(t.Context(), c)
+				ready := startWaitReady(t.Context(), c)
 				if ready() {
 					t.Fatal("did not wait at all")
 				}
@@ -119,7 +119,7 @@ func TestReadyIsBounded(t *testing.T) {
 	})
 }
 
-// Who looks for what held up the start is told whether comets are missing, or not known yet.
+// After a timeout, the log says whether comets are unlinked or not known yet.
 func TestReadySaysWhatIsMissing(t *testing.T) {
 	for said, static := range map[string][]string{"not all comets are linked yet": {urlB}, "the other comets are not known yet": nil} {
 		synctest.Test(t, func(t *testing.T) {
@@ -172,7 +172,7 @@ func TestReadyWaitsForTheCluster(t *testing.T) {
 		if isReady() {
 			t.Error("ready before it is known who is there")
 		}
-		m.views <- &cluster.View{Nodes: []cluster.Node{comet(urlB, "1", cluster.Up, 1)}}
+		m.views <- &cluster.View{Nodes: []cluster.Node{cometNode(urlB, "1", cluster.Up, 1)}}
 		close(m.synced)
 		if isReady() {
 			t.Error("ready before the comet of the view is linked")

@@ -12,7 +12,7 @@ import (
 func (c *Cloud) RepeatJoin(url string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if l := c.linkTo(url); l != nil && time.Since(l.rejoined) >= c.cfg.JoinRetry {
+	if l := c.linkTo(url); l != nil && time.Since(l.rejoinedAt) >= c.cfg.JoinRetry {
 		l.repeatJoin()
 	}
 }
@@ -20,17 +20,17 @@ func (c *Cloud) RepeatJoin(url string) {
 // repeatJoin has the link send its join again, if the peer is that old. The lock is held.
 func (l *link) repeatJoin() {
 	if l.oldJoin && (l.state == Joining || l.state == Joined) {
-		l.rejoinDue, l.rejoined = true, time.Now()
-		l.signal()
+		l.rejoinDue, l.rejoinedAt = true, time.Now()
+		l.wakeRun()
 	}
 }
 
-// takeRejoin returns the join that is due, if any. It follows all subscriptions, so that no change falls between the
-// state that it brings and them. The lock is held.
+// takeRejoin returns the join that is due, if any. It waits for all pending subscriptions, so that no change after the state
+// that the peer sends in response is missed. The lock is held.
 func (l *link) takeRejoin() []client.Request {
 	if !l.rejoinDue || len(l.dirty) > 0 {
 		return nil
 	}
 	l.rejoinDue = false
-	return []client.Request{client.PublishRequest(channelJoin, l.cloud.me.join())}
+	return []client.Request{client.PublishRequest(channelJoin, l.cloud.self.joinPayload())}
 }

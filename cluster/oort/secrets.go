@@ -22,22 +22,24 @@ func ParseSecrets(list string) (secret string, others []string) {
 	return all[0], all[1:]
 }
 
-// digests returns the encoded secrets in the order in which they are offered.
-func (me *identity) digests() []string { return slices.Concat([]string{me.secret}, me.others, me.old) }
+// secretDigests returns the encoded secrets in the order in which they are offered.
+func (i *identity) secretDigests() []string {
+	return slices.Concat([]string{i.secret}, i.otherSecrets, i.sha1Secrets)
+}
 
-// accepts reports whether an encoded secret is one of this comet's, in constant time.
-func (me *identity) accepts(secret string) bool {
+// acceptsSecret reports whether an encoded secret is one of this comet's, in constant time.
+func (i *identity) acceptsSecret(secret string) bool {
 	match := 0
-	for _, digest := range me.digests() {
+	for _, digest := range i.secretDigests() {
 		match |= subtle.ConstantTimeCompare([]byte(secret), []byte(digest))
 	}
 	return match == 1
 }
 
-// offering returns the identity that shakes hands with the i-th of its digests.
-func (me *identity) offering(i int) *identity {
-	with := *me
-	with.secret = me.digests()[i]
+// withSecret returns a copy of the identity that offers the digest with this index.
+func (i *identity) withSecret(index int) *identity {
+	with := *i
+	with.secret = i.secretDigests()[index]
 	return &with
 }
 
@@ -45,15 +47,15 @@ func (me *identity) offering(i int) *identity {
 // seen, it dials at once and returns true: messages are missed during a pause, and the refusal is no
 // failure yet. The lock is held.
 func (l *link) offerNextSecret() bool {
-	secrets := 1 + len(l.cloud.me.others)
+	secrets := 1 + len(l.cloud.self.otherSecrets)
 	if l.gossip == gossipNone { // a comet that gossips is Halley's, and needs no SHA-1
-		secrets += len(l.cloud.me.old)
+		secrets += len(l.cloud.self.sha1Secrets)
 	}
-	l.secret = (l.secret + 1) % secrets
+	l.secretIndex = (l.secretIndex + 1) % secrets
 	if l.refusals++; l.refusals >= secrets {
 		return false
 	}
-	l.failed = nil
-	l.cloud.restart(l)
+	l.lastErr = nil
+	l.cloud.restartLink(l)
 	return true
 }

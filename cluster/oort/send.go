@@ -34,7 +34,7 @@ func (c *Cloud) Broadcast(channel string, data bayeux.RawJSON) error {
 	if err := checkMessage(channel, data); err != nil {
 		return err
 	}
-	if !clusterChannel(channel) {
+	if !isClusterChannel(channel) {
 		return fmt.Errorf("oort: broadcast on %q: a service channel leads to one comet", channel)
 	}
 	_, err := c.sendToPeers(channel, data, "")
@@ -50,8 +50,8 @@ func (c *Cloud) Send(url, channel string, data bayeux.RawJSON) error {
 	if err := checkMessage(channel, data); err != nil {
 		return err
 	}
-	if !clusterChannel(channel) {
-		return c.queue(url, client.PublishRequest(channel, data))
+	if !isClusterChannel(channel) {
+		return c.queueRequest(url, client.PublishRequest(channel, data))
 	}
 	if session := c.sessionOf(url); session != "" {
 		if copies, err := c.sendToPeers(channel, data, session); copies > 0 || err != nil {
@@ -69,7 +69,7 @@ func (c *Cloud) HasRoom(url string, bytes int) bool {
 }
 
 func checkMessage(channel string, data bayeux.RawJSON) error {
-	if !reserved(channel) {
+	if !isComponentChannel(channel) {
 		return fmt.Errorf("oort: send on %q: %w", channel, ErrNotReserved)
 	}
 	if _, err := bayeux.JSON(data); err != nil || data == "" { // it would end the link
@@ -107,7 +107,7 @@ type outbox struct {
 	bytes    int
 }
 
-func (c *Cloud) queue(url string, r client.Request) error {
+func (c *Cloud) queueRequest(url string, r client.Request) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	l, size := c.linkTo(url), requestBytes+len(r.Channel)+len(r.Data)
@@ -118,12 +118,12 @@ func (c *Cloud) queue(url string, r client.Request) error {
 		return ErrFull
 	}
 	l.outbox = outbox{append(l.outbox.requests, r), l.outbox.bytes + size}
-	l.signal()
+	l.wakeRun()
 	return nil
 }
 
-// flush publishes what waits for the link, if it has joined.
-func (l *link) flush(ctx context.Context, cl *client.Client) {
+// flushOutbox publishes what waits for the link, if it has joined.
+func (l *link) flushOutbox(ctx context.Context, cl *client.Client) {
 	c := l.cloud
 	c.mu.Lock()
 	var waiting outbox
@@ -133,7 +133,7 @@ func (l *link) flush(ctx context.Context, cl *client.Client) {
 	c.mu.Unlock()
 	left := len(waiting.requests)
 	var failed error
-	for batch := range batches(waiting.requests) {
+	for batch := range splitBatches(waiting.requests) {
 		replies, err := sendBatch(ctx, cl, batch)
 		if err != nil {
 			failed = err
@@ -149,11 +149,11 @@ func (l *link) flush(ctx context.Context, cl *client.Client) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.unsent(l, left, failed)
+	c.recordUnsent(l, left, failed)
 }
 
-// sendBatch sends requests over a link. Those with a name that CometD cannot take go only to Halley's comets, and are
-// refused here in the name of any other, which would fail on the whole batch or act on another channel.
+// sendBatch sends requests over a link. Unless the peer is a Halley comet, requests with a channel name that CometD cannot
+// handle get a local refusal instead: CometD would fail the whole batch, or act on another channel.
 func sendBatch(ctx context.Context, cl *client.Client, batch []client.Request) (replies []client.Reply, err error) {
 	if cl.Counts() {
 		return cl.Batch(ctx, batch)
@@ -178,11 +178,11 @@ func badNameForCometD(r client.Request) bool {
 	return !bayeux.CometDTakes(r.Channel) || len(r.Subscription) > 0 && !bayeux.CometDTakes(r.Subscription[0])
 }
 
-// unsent counts and logs messages of components that may not have reached their comet. The lock is held.
-func (c *Cloud) unsent(l *link, messages int, why error) {
+// recordUnsent counts and logs messages of components that may not have reached their comet. The lock is held.
+func (c *Cloud) recordUnsent(l *link, messages int, why error) {
 	if messages > 0 {
 		c.counts.dropped[DropUnsent].Add(uint64(messages))
-		c.warn("unsent", "messages of a component were not confirmed by their comet",
+		c.warnLimited("unsent", "messages of a component were not confirmed by their comet",
 			zap.String("url", l.url), zap.Int("messages", messages), zap.Error(why))
 	}
 }

@@ -8,59 +8,59 @@ import (
 	"github.com/halleycomet/halley/cluster"
 )
 
-// This file is the rule of "Stepping back" in the package overview. It knows no clock and no link.
+// This file has the rule of "Stepping back" in the package overview, as pure functions.
 
 const (
 	defaultStepBackAfter = 10 * time.Second
-	// returnShare: a comet returns after StepBackAfter/returnShare. The wait bridges the moments in which
+	// returnDivisor: a comet returns after StepBackAfter/returnDivisor. The wait bridges the moments in which
 	// gossip takes a live comet for dead, and lets comets that return together see each other.
-	returnShare = 5
+	returnDivisor = 5
 )
 
 // verdict is a comet's standing, and how long the reasons for another one have lasted.
 type verdict struct {
-	standing cluster.Standing
-	behind   map[incarnation]time.Duration // for each comet that it has to give way to, since when
-	clear    time.Duration                 // since when it is Returning
+	standing     cluster.Standing
+	yieldingFor  map[incarnation]time.Duration // how long it has had to give way to each comet
+	returningFor time.Duration                 // how long it has been Returning
 }
 
 type incarnation struct{ name, tag string }
 
-// decide returns the verdict that follows v when elapsed has passed. self is this comet, with its number
+// decideStanding returns the verdict that follows v when elapsed has passed. self is this comet, with its number
 // of links, and unlinked are the comets with which it has no two-way link. It gives way to those that outrank it, and
 // to rivals whatever their rank.
 //
 // A comet that is Yielding holds nobody back. So when several links fail at once, the comets agree on who
 // stays before the first one steps back, and none moves its clients for one that leaves as well.
-func decide(v verdict, self cluster.Node, unlinked []cluster.Node, elapsed, patience time.Duration, rivals ...cluster.Node) verdict {
+func decideStanding(v verdict, self cluster.Node, unlinked []cluster.Node, elapsed, patience time.Duration, rivals ...cluster.Node) verdict {
 	self.Standing = v.standing
-	next := verdict{behind: make(map[incarnation]time.Duration)}
+	next := verdict{yieldingFor: make(map[incarnation]time.Duration)}
 	overdue := false
 	for i, n := range slices.Concat(unlinked, rivals) {
 		stays := n.Standing == cluster.Serving || n.Standing == cluster.Returning
 		if n.State != cluster.Up || !stays || i < len(unlinked) && !outranks(&n, &self) {
 			continue
 		}
-		// Each has a time of its own, so that the short gaps of a rolling restart do not add up.
+		// Each comet is timed separately, so that the short outages of a rolling restart do not add up.
 		who := incarnation{n.Name, n.Tag}
-		since, known := v.behind[who]
+		since, known := v.yieldingFor[who]
 		if known {
 			since += elapsed
 		}
-		next.behind[who] = since
+		next.yieldingFor[who] = since
 		// Only for one that serves already, so that somebody is always left.
 		overdue = overdue || since >= patience && n.Standing == cluster.Serving
 	}
 	out := steppedBack(v.standing)
 	switch {
-	case overdue, out && len(next.behind) > 0:
+	case overdue, out && len(next.yieldingFor) > 0:
 		next.standing = cluster.CutOff
-	case len(next.behind) > 0:
+	case len(next.yieldingFor) > 0:
 		next.standing = cluster.Yielding
 	case v.standing == cluster.CutOff:
 		next.standing = cluster.Returning
-	case out && v.clear+elapsed < patience/returnShare:
-		next.standing, next.clear = cluster.Returning, v.clear+elapsed
+	case out && v.returningFor+elapsed < patience/returnDivisor:
+		next.standing, next.returningFor = cluster.Returning, v.returningFor+elapsed
 	default:
 		next.standing = cluster.Serving
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/halleycomet/halley/cluster"
 )
 
-const look = defaultStepBackAfter / looks
+const look = defaultStepBackAfter / standingChecks
 
 func TestDecide(t *testing.T) {
 	t.Parallel()
@@ -58,7 +58,7 @@ func TestDecide(t *testing.T) {
 		}
 		v := verdict{standing: c.from}
 		for range 1 + c.lasts/look {
-			v = decide(v, self, []cluster.Node{other}, look, defaultStepBackAfter)
+			v = decideStanding(v, self, []cluster.Node{other}, look, defaultStepBackAfter)
 		}
 		if v.standing != c.want {
 			t.Errorf("%s: standing %d, want %d", c.name, v.standing, c.want)
@@ -71,7 +71,7 @@ func TestGapsOfARollingRestartDoNotAddUp(t *testing.T) {
 	var v verdict
 	for i := range 100 {
 		restarted := cluster.Node{Name: "a", Tag: fmt.Sprint(i / 10), State: cluster.Up, Standing: cluster.Serving, Links: 2}
-		if v = decide(v, cluster.Node{Name: "m"}, []cluster.Node{restarted}, look, defaultStepBackAfter); v.standing != cluster.Yielding {
+		if v = decideStanding(v, cluster.Node{Name: "m"}, []cluster.Node{restarted}, look, defaultStepBackAfter); v.standing != cluster.Yielding {
 			t.Fatalf("standing %d at look %d", v.standing, i)
 		}
 	}
@@ -131,7 +131,7 @@ func (m *model) run(d time.Duration) (changes int, err error) {
 					unlinked = append(unlinked, [][]cluster.Node{stale, m.nodes}[m.random.IntN(2)][j])
 				}
 			}
-			m.verdicts[i] = decide(m.verdicts[i], *self, unlinked, look, defaultStepBackAfter)
+			m.verdicts[i] = decideStanding(m.verdicts[i], *self, unlinked, look, defaultStepBackAfter)
 			if steppedBack(m.verdicts[i].standing) != steppedBack(self.Standing) {
 				each[i]++
 			}

@@ -23,8 +23,8 @@ type standingComet interface {
 	StepBack(ctx context.Context, why func() string)
 }
 
-// looks is how often the standing is decided within Config.StepBackAfter.
-const looks = 20
+// standingChecks is how often the standing is decided within Config.StepBackAfter.
+const standingChecks = 20
 
 // CutOff returns nil while the comet serves. When it has stepped back, the error says what it
 // cannot reach: which comets and why, or the store.
@@ -35,20 +35,20 @@ func (c *Cloud) CutOff() error {
 	return nil
 }
 
-// keepStanding applies the rule to the links and the gossip until ctx ends, and carries out its verdicts.
-func (c *Cloud) keepStanding(ctx context.Context) {
+// maintainStanding applies the rule to the links and the gossip until ctx ends, and carries out its verdicts.
+func (c *Cloud) maintainStanding(ctx context.Context) {
 	members, gossips := c.members.(standingMembers)
 	comet, able := c.comet.(standingComet)
 	if !gossips || !able {
 		return
 	}
 	patience := cmp.Or(c.cfg.StepBackAfter, defaultStepBackAfter)
-	period := max(patience/looks, time.Millisecond)
+	period := max(patience/standingChecks, time.Millisecond)
 	tick := time.NewTicker(period)
 	defer tick.Stop()
 	var (
 		v        verdict
-		lasted   map[string]int // for how many looks each gap has lasted
+		lasted   map[string]int // for how many checks each link has been missing
 		comeBack = func() {}
 	)
 	defer func() { comeBack() }()
@@ -59,20 +59,20 @@ func (c *Cloud) keepStanding(ctx context.Context) {
 		case <-tick.C:
 		}
 		view := members.View()
-		self, unlinked, gaps := c.survey(view)
+		self, unlinked, gaps := c.surveyLinks(view)
 		if self.State != cluster.Up {
 			continue // it is not in the gossip yet, or moves its clients anyway
 		}
 		// Time is counted in ticks, so that a comet that was frozen gets its time to link again.
 		was := steppedBack(v.standing)
-		rivals := c.storeRivals(view, unlinked)
-		v = decide(v, self, unlinked, period, patience, rivals...)
+		rivals := c.cometsReachingStore(view, unlinked)
+		v = decideStanding(v, self, unlinked, period, patience, rivals...)
 		if was && !steppedBack(v.standing) {
 			comeBack() // before anybody is told that it takes clients
 		}
 		members.SetStanding(v.standing, self.Links, self.Inbound)
-		lasted = c.warnGaps(gaps, lasted)
-		r := &report{cutOff: steppedBack(v.standing), noStore: len(rivals) > 0, gaps: gaps}
+		lasted = c.warnMissingLinks(gaps, lasted)
+		r := &linkReport{cutOff: steppedBack(v.standing), noStore: len(rivals) > 0, missing: gaps}
 		c.report.Store(r)
 		switch {
 		case r.cutOff && !was:
@@ -95,12 +95,12 @@ func (c *Cloud) stepBack(ctx context.Context, comet standingComet) (comeBack fun
 	}
 }
 
-// warnGaps logs each gap once, when it has lasted for Config.StepBackAfter. Comets that go on serving log
-// theirs too, since the other end may be one that never steps back.
-func (c *Cloud) warnGaps(gaps []gap, before map[string]int) (lasted map[string]int) {
+// warnMissingLinks logs each link once it has been missing for Config.StepBackAfter. Comets that go on serving log theirs
+// too, since the other end may be one that never steps back.
+func (c *Cloud) warnMissingLinks(gaps []missingLink, before map[string]int) (lasted map[string]int) {
 	lasted = make(map[string]int, len(gaps))
 	for _, g := range gaps {
-		if lasted[g.comet] = min(before[g.comet], looks) + 1; lasted[g.comet] == looks {
+		if lasted[g.comet] = min(before[g.comet], standingChecks) + 1; lasted[g.comet] == standingChecks {
 			c.log.Warn("a comet is alive, but not linked with this one", zap.String("name", g.comet),
 				zap.String("url", g.url), zap.String("reason", string(g.reason)), zap.Error(g.err))
 		}

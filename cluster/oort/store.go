@@ -33,13 +33,13 @@ func (l *link) reportStore(ctx context.Context, cl *client.Client) {
 	c := l.cloud
 	report := c.storeReport()
 	c.mu.Lock()
-	session, due := l.session, report != "" && l.wantsReport && l.state.connected() && l.reported != report
+	session, due := l.session, report != "" && l.wantsReport && l.state.isConnected() && l.reported != report
 	c.mu.Unlock()
 	if !due {
 		return
 	}
 	if cl.Publish(ctx, bayeux.ChannelStore, report) != nil {
-		report = "" // the peer may have either
+		report = "" // unknown whether the peer got it
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -48,9 +48,9 @@ func (l *link) reportStore(ctx context.Context, cl *client.Client) {
 	}
 }
 
-// storeRivals returns the comets that reach the store while this one does not. What an unlinked comet has said last may be
+// cometsReachingStore returns the comets that reach the store while this one does not. What an unlinked comet has said last may be
 // out of date.
-func (c *Cloud) storeRivals(v *cluster.View, unlinked []cluster.Node) (rivals []cluster.Node) {
+func (c *Cloud) cometsReachingStore(v *cluster.View, unlinked []cluster.Node) (rivals []cluster.Node) {
 	comet, ok := c.comet.(storeComet)
 	if !ok {
 		return nil

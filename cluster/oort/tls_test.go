@@ -41,8 +41,7 @@ func TestLinksOverTLS(t *testing.T) {
 	sub.gets(`/news "hello"`)
 }
 
-// A comet whose certificate comes from elsewhere gets no link, and the log says why,
-// once, though gossip and not the configuration named it.
+// A comet with an untrusted certificate gets no link. That is logged once, even for a comet known only by gossip.
 func TestUntrustedComet(t *testing.T) {
 	t.Parallel()
 	ours, theirs, m := tlstest.New(t), tlstest.New(t), newMembers()

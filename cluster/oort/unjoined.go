@@ -14,54 +14,51 @@ import (
 // A configured comet that has not joined is logged, because its URL may be misspelt and only the
 // operator can tell.
 const (
-	// unjoinedPatience is how long such a comet may take to start or restart before the first warning.
+	// unjoinedGrace is how long such a comet may take to start or restart before the first warning.
 	// It is also the minimum time between warnings.
-	unjoinedPatience = 5 * time.Second
+	unjoinedGrace = 5 * time.Second
 	// unjoinedEvery is how often the same warning is repeated.
 	unjoinedEvery = time.Minute
 )
 
-// warning records the last warning logged for a link.
-type warning struct {
+// lastWarning records the last warning logged for a link.
+type lastWarning struct {
 	at   time.Time // zero: nothing
 	kind string
 }
 
-// reached reports whether nothing is missing: the comet is joined, by this link or
-// by another.
-func (s State) reached() bool { return s == Joined || s == Duplicate }
+// isJoinedOrDuplicate reports whether the comet is joined, by this link or by another.
+func (s State) isJoinedOrDuplicate() bool { return s == Joined || s == Duplicate }
 
-// due decides whether to say now that a comet is not joined, for a reason of this
-// kind, and after what time to look again.
-func (w warning) due(now, unjoined time.Time, kind string) (say bool, again time.Duration) {
-	if d := unjoinedPatience - now.Sub(unjoined); d > 0 {
+// isDue reports whether to warn now about an error of this kind, and when to check again.
+func (w lastWarning) isDue(now, unjoined time.Time, kind string) (say bool, again time.Duration) {
+	if d := unjoinedGrace - now.Sub(unjoined); d > 0 {
 		return false, d
 	}
 	if w.at.IsZero() {
-		return true, unjoinedPatience
+		return true, unjoinedGrace
 	}
 	wait := unjoinedEvery
 	if kind != w.kind {
-		wait = unjoinedPatience
+		wait = unjoinedGrace
 	}
 	if d := wait - now.Sub(w.at); d > 0 {
 		// The reason may change before that.
-		return false, min(d, unjoinedPatience)
+		return false, min(d, unjoinedGrace)
 	}
-	return true, unjoinedPatience
+	return true, unjoinedGrace
 }
 
-// warnUnjoined logs a configured comet that is not joined, and tells after what time to
-// look again (0: never). The lock is held.
+// warnUnjoined logs a configured comet that is not joined, and returns when to check again (0: never). The lock is held.
 func (c *Cloud) warnUnjoined(l *link, now time.Time) time.Duration {
-	if !l.static || l.state == Closed || l.state.reached() {
+	if !l.static || l.state == Closed || l.state.isJoinedOrDuplicate() {
 		return 0
 	}
 	why := l.whyUnjoined()
-	kind := kindOf(why)
-	say, again := l.warned.due(now, l.unjoinedSince, kind)
+	kind := errorKind(why)
+	say, again := l.warned.isDue(now, l.unjoinedSince, kind)
 	if say {
-		l.warned = warning{at: now, kind: kind}
+		l.warned = lastWarning{at: now, kind: kind}
 		c.log.Warn("a configured comet is not joined; tried on", zap.String("url", l.url),
 			zap.Duration("since", now.Sub(l.unjoinedSince).Round(time.Second)), zap.Error(why))
 	}
@@ -74,18 +71,18 @@ func (l *link) whyUnjoined() error {
 	case l.state == Handshaken && l.peerID == "":
 		return errors.New("a Bayeux server that does not speak Oort")
 	case l.state == Handshaken:
-		return fmt.Errorf("it has not linked back to %s", l.cloud.me.url)
+		return fmt.Errorf("it has not linked back to %s", l.cloud.self.url)
 	case l.state == Joining:
 		return errors.New("it has not accepted the join")
-	case l.failed != nil:
-		return l.failed
+	case l.lastErr != nil:
+		return l.lastErr
 	}
 	return errors.New("no answer yet")
 }
 
-// kindOf returns an error's text without the connection's addresses, whose ports change with each
+// errorKind returns an error's text without the connection's addresses, whose ports change with each
 // attempt.
-func kindOf(err error) string {
+func errorKind(err error) string {
 	var op *net.OpError
 	if errors.As(err, &op) {
 		return op.Op + ": " + op.Err.Error()
@@ -99,15 +96,15 @@ func kindOf(err error) string {
 func (l *link) onRetry(err error) {
 	l.cloud.mu.Lock()
 	defer l.cloud.mu.Unlock()
-	before := client.IsCertificateError(l.failed)
+	before := client.IsCertificateError(l.lastErr)
 	if client.IsCertificateError(err) && !before {
 		l.cloud.log.Warn("the certificate of a comet is not trusted, so there is no link to it; tried on",
 			zap.String("url", l.url), zap.Error(err))
 	}
-	l.failed, l.handshakeSent = err, time.Time{}
-	l.refused(err)
+	l.lastErr, l.handshakeSent = err, time.Time{}
+	l.handleRefusal(err)
 	if l.dialNow {
-		l.cloud.restart(l)
+		l.cloud.restartLink(l)
 	}
-	l.cloud.signal()
+	l.cloud.wakeRun()
 }

@@ -13,33 +13,33 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 )
 
-func TestWhenAnApartCometIsTold(t *testing.T) {
+func TestUnjoinedWarningIsDue(t *testing.T) {
 	now := time.Unix(1000, 0)
 	ago := func(d time.Duration) time.Time { return now.Add(-d) }
 	for _, c := range []struct {
 		name  string
-		told  warning
+		told  lastWarning
 		apart time.Time
 		say   bool
 		again time.Duration
 	}{
-		{"just begun", warning{}, ago(time.Second), false, 4 * time.Second},
-		{"for too long", warning{}, ago(unjoinedPatience), true, unjoinedPatience},
-		{"told already", warning{ago(10 * time.Second), "refused"}, ago(time.Hour), false, unjoinedPatience},
-		{"told nearly a minute ago", warning{ago(58 * time.Second), "refused"}, ago(time.Hour), false, 2 * time.Second},
-		{"told a minute ago", warning{ago(time.Minute), "refused"}, ago(time.Hour), true, unjoinedPatience},
-		{"told another reason", warning{ago(5 * time.Second), "timeout"}, ago(time.Hour), true, unjoinedPatience},
-		{"told another reason just now", warning{ago(time.Second), "timeout"}, ago(time.Hour), false, 4 * time.Second},
+		{"just begun", lastWarning{}, ago(time.Second), false, 4 * time.Second},
+		{"for too long", lastWarning{}, ago(unjoinedGrace), true, unjoinedGrace},
+		{"told already", lastWarning{ago(10 * time.Second), "refused"}, ago(time.Hour), false, unjoinedGrace},
+		{"told nearly a minute ago", lastWarning{ago(58 * time.Second), "refused"}, ago(time.Hour), false, 2 * time.Second},
+		{"told a minute ago", lastWarning{ago(time.Minute), "refused"}, ago(time.Hour), true, unjoinedGrace},
+		{"told another reason", lastWarning{ago(5 * time.Second), "timeout"}, ago(time.Hour), true, unjoinedGrace},
+		{"told another reason just now", lastWarning{ago(time.Second), "timeout"}, ago(time.Hour), false, 4 * time.Second},
 	} {
-		if say, again := c.told.due(now, c.apart, "refused"); say != c.say || again != c.again {
+		if say, again := c.told.isDue(now, c.apart, "refused"); say != c.say || again != c.again {
 			t.Errorf("%s: %v, %v; want %v, %v", c.name, say, again, c.say, c.again)
 		}
 	}
 }
 
-// A configured comet that cannot be reached is told of after a few seconds, with the
-// reason, and not at each attempt; one that gossip alone knows of is gossip's matter.
-func TestConfiguredCometThatIsApartIsTold(t *testing.T) {
+// An unreachable configured comet is logged with the reason after a few seconds, not at each attempt. A comet known only by
+// gossip is not logged here.
+func TestUnjoinedStaticCometIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		core, logs := observer.New(zap.WarnLevel)
 		port := 40000
@@ -62,7 +62,7 @@ func TestConfiguredCometThatIsApartIsTold(t *testing.T) {
 			logs.TakeAll()
 			return got
 		}
-		if got := lines(unjoinedPatience - time.Millisecond); len(got) != 0 {
+		if got := lines(unjoinedGrace - time.Millisecond); len(got) != 0 {
 			t.Errorf("told early: %v", got)
 		}
 		got := lines(time.Second)
@@ -82,7 +82,7 @@ func TestConfiguredCometThatIsApartIsTold(t *testing.T) {
 	})
 }
 
-func TestApartAfterAJoin(t *testing.T) {
+func TestUnjoinedAfterAJoin(t *testing.T) {
 	c, _ := newTestCloud(t, func(cfg *Config) { cfg.Static = []string{urlB} })
 	l := c.joinedLink(urlB, "id-b")
 	now := time.Now()
@@ -95,14 +95,14 @@ func TestApartAfterAJoin(t *testing.T) {
 	move := func(e event) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.transition(l, e)
+		c.applyLinkEvent(l, e)
 	}
 	if again := tell(later); again != 0 || !l.warned.at.IsZero() {
 		t.Errorf("a joined comet: %+v, again after %v", l.warned, again)
 	}
 	l.onRetry(errors.New("gone"))
 	move(evCut)
-	if again := tell(now.Add(time.Second)); again <= 0 || again > unjoinedPatience || !l.warned.at.IsZero() {
+	if again := tell(now.Add(time.Second)); again <= 0 || again > unjoinedGrace || !l.warned.at.IsZero() {
 		t.Errorf("just lost: %+v, again after %v", l.warned, again)
 	}
 	if tell(later); l.warned.kind != "gone" {
@@ -114,12 +114,12 @@ func TestApartAfterAJoin(t *testing.T) {
 	}
 	move(evPeer)
 	move(evJoined)
-	if !l.warned.at.IsZero() || l.failed != nil {
-		t.Errorf("joined again: %+v, %v", l.warned, l.failed)
+	if !l.warned.at.IsZero() || l.lastErr != nil {
+		t.Errorf("joined again: %+v, %v", l.warned, l.lastErr)
 	}
 	other := c.joinedLink(urlC, "id-c") // by gossip
 	c.mu.Lock()
-	c.transition(other, evEnded)
+	c.applyLinkEvent(other, evEnded)
 	if again := c.warnUnjoined(other, later); again != 0 {
 		t.Errorf("a comet that nobody configured: again after %v", again)
 	}

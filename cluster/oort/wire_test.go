@@ -19,8 +19,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 )
 
-// javaPeer is a comet written down: long-polling alone, it answers as CometD does
-// and keeps what it was sent.
+// javaPeer is a fake CometD server with long-polling only. It records what it receives.
 type javaPeer struct {
 	t    *testing.T
 	host *memnet.Host
@@ -173,7 +172,7 @@ func (p *javaPeer) shakes(c *Cloud) {
 	eventually(p.t, func() bool { return c.stateOf(p.url()) == Handshaken })
 	ext := extOf(p.url(), "java-1")
 	ext.AliasURL = p.url()
-	c.shake(p.t, "inbound", ext)
+	c.handshakeFrom(p.t, "inbound", ext)
 }
 
 func TestHandshakeAndJoinOnTheWire(t *testing.T) {
@@ -240,7 +239,7 @@ func TestGoodbyeOnTheWire(t *testing.T) {
 	})
 }
 
-// A peer that no longer answers does not keep us.
+// A peer that no longer answers does not block the shutdown.
 func TestGoodbyeIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newJavaPeer(t)
@@ -340,7 +339,7 @@ func testRefusedLink(t *testing.T, advice string) {
 	}
 }
 
-// eventually waits until what another goroutine does has come about.
+// eventually waits for a condition.
 func eventually(t *testing.T, ok func() bool) {
 	t.Helper()
 	testenv.Until(t, 15*time.Second, "a condition", ok)

@@ -17,45 +17,45 @@ import (
 	"github.com/halleycomet/halley/internal/program/cli"
 )
 
-// askPatience is the timeout of a request to a balancer's admin listener.
-const askPatience = 5 * time.Second
+// adminTimeout is the timeout of a request to a balancer's admin listener.
+const adminTimeout = 5 * time.Second
 
-// adminOf is the admin listener of a running balancer.
-type adminOf struct{ addr, token string }
+// adminClient calls the admin listener of a running balancer.
+type adminClient struct{ addr, token string }
 
-func declareAdmin(s *cli.Settings) *adminOf {
-	a := &adminOf{}
+func declareAdmin(s *cli.Settings) *adminClient {
+	a := &adminClient{}
 	s.String(&a.addr, "admin", "ADDR", "Admin address of the balancer, as in its --admin.")
 	s.Secret(&a.token, "admin-token", "Admin token of the balancer, if it has one.")
 	return a
 }
 
-func (a *adminOf) check(s *cli.Settings) error {
+func (a *adminClient) checkSettings(s *cli.Settings) error {
 	r := cli.NewReport(s)
 	if a.addr == "" {
-		r.Needed("admin", "use the --admin address of the balancer")
+		r.Required("admin", "use the --admin address of the balancer")
 	} else {
 		r.Addr("admin", a.addr)
 	}
 	return r.Err()
 }
 
-func (a *adminOf) comets(ctx context.Context) (comets []balancer.CometStatus, err error) {
-	return comets, a.ask(ctx, http.MethodGet, "/comets", &comets)
+func (a *adminClient) fetchComets(ctx context.Context) (comets []balancer.CometStatus, err error) {
+	return comets, a.requestJSON(ctx, http.MethodGet, "/comets", &comets)
 }
 
-// drain starts or ends the drain of a comet and returns its new status.
-func (a *adminOf) drain(ctx context.Context, name, what string, options url.Values) (comets []balancer.CometStatus, err error) {
+// postDrainAction starts or ends the drain of a comet and returns its new status.
+func (a *adminClient) postDrainAction(ctx context.Context, name, what string, options url.Values) (comets []balancer.CometStatus, err error) {
 	path := "/comets/" + url.PathEscape(name) + "/" + what
 	if len(options) > 0 {
 		path += "?" + options.Encode()
 	}
-	return comets, a.ask(ctx, http.MethodPost, path, &comets)
+	return comets, a.requestJSON(ctx, http.MethodPost, path, &comets)
 }
 
-// reached returns the address for a client on this machine, since HALLEY_ADMIN sets both the
+// dialAddr returns the address for a client on this machine, since HALLEY_ADMIN sets both the
 // address to listen on and the one to connect to.
-func reached(addr string) string {
+func dialAddr(addr string) string {
 	host, port, err := net.SplitHostPort(addr)
 	if ip, _ := netip.ParseAddr(host); err == nil && (host == "" || ip.IsUnspecified()) {
 		return net.JoinHostPort("127.0.0.1", port)
@@ -63,11 +63,11 @@ func reached(addr string) string {
 	return addr
 }
 
-// ask sends a request and decodes the answer.
-func (a *adminOf) ask(ctx context.Context, method, path string, into any) error {
-	ctx, cancel := context.WithTimeout(ctx, askPatience)
+// requestJSON sends a request and decodes the answer.
+func (a *adminClient) requestJSON(ctx context.Context, method, path string, into any) error {
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+reached(a.addr)+path, nil)
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+dialAddr(a.addr)+path, nil)
 	if err != nil {
 		return err
 	}

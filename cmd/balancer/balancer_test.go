@@ -80,7 +80,7 @@ func (c *command) wait(t *testing.T) int {
 	}
 }
 
-// fakeComet is where a fakeServer is.
+// fakeComet starts a fakeServer and returns its URL.
 func fakeComet(t *testing.T) string { return fakeServer(t).URL }
 
 // fakeServer answers every POST as a Bayeux server that knows no session.
@@ -158,7 +158,7 @@ java-1       healthy   0s ago     answers             1234      0      0        
 	}
 }
 
-// Every mistake is told at once, under the name and the source of its setting.
+// All mistakes are reported at once, each with the name and source of its setting.
 func TestMistakes(t *testing.T) {
 	c := start(t, map[string]string{"HALLEY_KEYS": "cookie,nose", "HALLEY_CLUSTER_KEY": "c2hvcnQ="},
 		"--listen", "nowhere", "--place", "moon", "--gossip", "10.0.0.1:7946", "--join", "x", "--admin", "0.0.0.0:9", "--nonsense", "--fall", "0", "--browser-cookie-same-site", "None")
@@ -208,7 +208,7 @@ func TestTakenPort(t *testing.T) {
 	}
 }
 
-// Port 8080 is taken on many machines: a first look must not end there.
+// Port 8080 is taken on many machines, so the error must say what to do.
 func TestTheDemoNamesAWayOutOfATakenPort(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

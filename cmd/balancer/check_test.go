@@ -12,8 +12,8 @@ import (
 	"github.com/halleycomet/halley/internal/program/cli"
 )
 
-// Every mistake in a file is told with its line: what cannot be read, what is unknown,
-// what contradicts, what is not there; those of an entry of a list with the entry's.
+// Every mistake in a file is reported with its line: invalid values, unknown keys, contradictions and missing files. A list
+// entry is reported at its own line.
 func TestCheckTellsAllWithLines(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "halley.yaml")
 	text := `comets:

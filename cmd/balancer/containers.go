@@ -12,9 +12,9 @@ import (
 	"github.com/halleycomet/halley/balancer"
 )
 
-// containers knows the names of containers. A comet in a container is named after the container's
+// containerNames knows the names of containers. A comet in a container is named after the container's
 // ID, and Docker's DNS server knows the name that `docker ps` shows.
-type containers struct {
+type containerNames struct {
 	mu     sync.Mutex
 	labels map[string]label // guarded by mu: by the name of a comet
 }
@@ -38,8 +38,8 @@ func inContainer(s *balancer.CometStatus) bool {
 	return len(s.Name) == 12 && strings.Trim(s.Name, "0123456789abcdef") == ""
 }
 
-// called returns the display name of a comet.
-func (c *containers) called(s *balancer.CometStatus) string {
+// displayName returns the display name of a comet.
+func (c *containerNames) displayName(s *balancer.CometStatus) string {
 	if !inContainer(s) {
 		return s.Called()
 	}

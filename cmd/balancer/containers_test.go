@@ -31,17 +31,17 @@ func resolveBy(t *testing.T, names *dnstest.Server) {
 	}}
 }
 
-// A comet in a container is called as Docker's name server has it, which is asked once. Others have names of their own.
-func TestWhatCometsAreCalled(t *testing.T) {
+// A comet in a container is shown under the name from Docker's DNS, which is looked up once. Others keep their names.
+func TestDisplayName(t *testing.T) {
 	names := dnstest.NewServer(t)
 	names.Has(t, "7.2.0.192.in-addr.arpa. 60 IN PTR halley-comet-1.halley_cloud.")
 	resolveBy(t, names)
 	const url = "http://192.0.2.7:8080/cometd" // is asked for, and not called
 	container := balancer.CometStatus{Name: "0123456789ab", URL: url}
-	var c *containers
+	var c *containerNames
 	await(t, "the container has its name", func() bool { // a busy machine may give up the first time
-		c = &containers{}
-		return c.called(&container) == "comet-1"
+		c = &containerNames{}
+		return c.displayName(&container) == "comet-1"
 	})
 	names.Fails()
 	for _, s := range []struct {
@@ -54,14 +54,14 @@ func TestWhatCometsAreCalled(t *testing.T) {
 		{balancer.CometStatus{Name: url, Label: "java-1", URL: url}, "java-1"},
 		{balancer.CometStatus{Name: "ba9876543210", URL: "http://192.0.2.8/cometd"}, "ba9876543210"},
 	} {
-		if got := c.called(&s.comet); got != s.want {
+		if got := c.displayName(&s.comet); got != s.want {
 			t.Errorf("%+v: %s, want %s", s.comet, got, s.want)
 		}
 	}
 	for i := range maxLabels {
 		c.labels[strconv.Itoa(i)] = label{}
 	}
-	c.called(&balancer.CometStatus{Name: "ba9876543219", URL: "http://192.0.2.9/cometd"})
+	c.displayName(&balancer.CometStatus{Name: "ba9876543219", URL: "http://192.0.2.9/cometd"})
 	if n := len(c.labels); n > maxLabels {
 		t.Errorf("%d names are remembered", n)
 	}
@@ -72,12 +72,12 @@ func TestContainersThatChangeTheirAddresses(t *testing.T) {
 	names := dnstest.NewServer(t)
 	names.Has(t, "1.2.0.192.in-addr.arpa. 60 IN PTR halley-comet-1.halley_cloud.", "2.2.0.192.in-addr.arpa. 60 IN PTR halley-comet-2.halley_cloud.")
 	resolveBy(t, names)
-	var c *containers
+	var c *containerNames
 	one := balancer.CometStatus{Name: "111111111111", Tag: "a", URL: "http://192.0.2.1:8080/cometd"}
 	two := balancer.CometStatus{Name: "222222222222", Tag: "b", URL: "http://192.0.2.2:8080/cometd"}
-	named := func() bool { return c.called(&one) == "comet-1" && c.called(&two) == "comet-2" }
+	named := func() bool { return c.displayName(&one) == "comet-1" && c.displayName(&two) == "comet-2" }
 	await(t, "both have their names", func() bool { // a busy machine may give up the first time
-		c = &containers{}
+		c = &containerNames{}
 		return named()
 	})
 
@@ -93,13 +93,13 @@ func TestContainersThatChangeTheirAddresses(t *testing.T) {
 	}
 }
 
-// The variable HALLEY_ADMIN is for the balancer and for the tools beside it.
-func TestWhereAnAdminIsReached(t *testing.T) {
+// HALLEY_ADMIN is both the balancer's listen address and the address that its commands dial.
+func TestDialAddr(t *testing.T) {
 	for addr, want := range map[string]string{
 		"0.0.0.0:9090": "127.0.0.1:9090", "[::]:9090": "127.0.0.1:9090", ":9090": "127.0.0.1:9090",
 		"10.0.0.1:9090": "10.0.0.1:9090", "balancer:9090": "balancer:9090",
 	} {
-		if got := reached(addr); got != want {
+		if got := dialAddr(addr); got != want {
 			t.Errorf("%s: %s, want %s", addr, got, want)
 		}
 	}

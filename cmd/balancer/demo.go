@@ -36,15 +36,15 @@ func demoCommand() cli.Command {
 					}
 					cfg.Log = cli.NewLogger(call.Stderr, level)
 					defer cfg.Log.Sync()
-					return wayOut(demo.Run(ctx, cfg), cfg.Listen)
+					return addPortHint(demo.Run(ctx, cfg), cfg.Listen)
 				},
 			}
 		},
 	}
 }
 
-// wayOut adds a hint to the error for a port in use, so that a first-time user is not stuck.
-func wayOut(err error, listen string) error {
+// addPortHint adds a hint to the error for a port in use, so that a first-time user is not stuck.
+func addPortHint(err error, listen string) error {
 	if !errors.Is(err, syscall.EADDRINUSE) {
 		return err
 	}

@@ -12,43 +12,43 @@ import (
 	"github.com/halleycomet/halley/cmd/balancer/internal/show"
 )
 
-// cloud gives the demo page access to the comets.
-type cloud struct {
+// demoFleet gives the demo page access to the comets.
+type demoFleet struct {
 	balancer   *balancer.Balancer
-	containers *containers
+	containers *containerNames
 	kill       func(tag string) error // nil without gossip
 }
 
 // addDemoPage adds the page to the balancer. The page's own clients connect like all others.
-func (n *process) addDemoPage() (err error) {
-	c := &cloud{balancer: n.balancer, containers: &n.containers}
-	if n.members != nil {
-		c.kill = func(tag string) error { return n.members.now.Load().Kill(tag) }
+func (p *process) addDemoPage() (err error) {
+	c := &demoFleet{balancer: p.balancer, containers: &p.containers}
+	if p.members != nil {
+		c.kill = func(tag string) error { return p.members.current.Load().Kill(tag) }
 	}
-	scheme, at := "http", n.listeners.Listen
-	if at == nil || n.set.listenTLS() {
+	scheme, at := "http", p.listeners.Listen
+	if at == nil || p.set.listenTLS() {
 		scheme = "https"
 	}
 	if at == nil {
-		at = n.listeners.TLS
+		at = p.listeners.TLS
 	}
-	b := &n.set.balancer
-	n.demoPage, err = show.New(context.Background(), show.Config{
-		Fleet: c, Origins: b.Origins, Cookie: b.Cookie, URL: show.OwnURL(scheme, at.Addr(), b.Path), Log: n.log,
-		Rebalancing: func() bool { return n.balancer.Rebalancing().UnderWay() },
+	b := &p.set.balancer
+	p.demoPage, err = show.New(context.Background(), show.Config{
+		Fleet: c, Origins: b.Origins, Cookie: b.Cookie, URL: show.OwnURL(scheme, at.Addr(), b.Path), Log: p.log,
+		Rebalancing: func() bool { return p.balancer.Rebalancing().UnderWay() },
 	})
 	if err != nil {
 		return fmt.Errorf("demo-page: %w", err)
 	}
-	n.balancer.ServePages(n.demoPage.Serve)
+	p.balancer.ServePages(p.demoPage.Serve)
 	return nil
 }
 
 // Comets returns one comet per name. A comet that restarts is known twice for a moment.
-func (c *cloud) Comets() []show.Comet {
+func (f *demoFleet) Comets() []show.Comet {
 	var all []show.Comet
-	for _, s := range c.balancer.Comets() {
-		comet := shown(&s, c.containers.called(&s))
+	for _, s := range f.balancer.Comets() {
+		comet := pageComet(&s, f.containers.displayName(&s))
 		at := slices.IndexFunc(all, func(other show.Comet) bool { return other.Name == comet.Name })
 		switch {
 		case at < 0:
@@ -63,24 +63,24 @@ func (c *cloud) Comets() []show.Comet {
 	return all
 }
 
-// soon is the time in which Docker restarts containers by itself, as configured in
+// dockerRestartTime is the time in which Docker restarts containers by itself, as configured in
 // docker-compose.yml. A comet that is down for longer waits for someone to start it.
-const soon = 30 * time.Second
+const dockerRestartTime = 30 * time.Second
 
-// shown returns a comet as the page displays it. One that is down has no sessions, even if its
+// pageComet returns a comet as the page displays it. One that is down has no sessions, even if its
 // clients have not noticed yet.
-func shown(s *balancer.CometStatus, label string) show.Comet {
+func pageComet(s *balancer.CometStatus, label string) show.Comet {
 	comet := show.Comet{Name: s.Name, Label: label, URL: s.URL, State: s.State, Drains: len(s.Drains) > 0}
 	if s.State != balancer.Down.String() {
 		comet.Running, comet.Tag, comet.Sessions = true, s.Tag, int(s.Load)
 	} else {
-		comet.Returns = inContainer(s) && time.Since(s.Since) < soon
+		comet.Returns = inContainer(s) && time.Since(s.Since) < dockerRestartTime
 	}
 	return comet
 }
 
-func (c *cloud) find(name string) (show.Comet, error) {
-	all := c.Comets()
+func (f *demoFleet) findComet(name string) (show.Comet, error) {
+	all := f.Comets()
 	at := slices.IndexFunc(all, func(c show.Comet) bool { return c.Name == name })
 	if at < 0 {
 		return show.Comet{}, show.ErrNoComet
@@ -88,28 +88,28 @@ func (c *cloud) find(name string) (show.Comet, error) {
 	return all[at], nil
 }
 
-// patienceKill is how long a killed comet may take to disappear.
-const patienceKill = 3 * time.Second
+// killTimeout is how long a killed comet may take to disappear.
+const killTimeout = 3 * time.Second
 
 // Kill makes a comet exit at once. Whatever runs it has to restart it.
-func (c *cloud) Kill(name string) error {
-	comet, err := c.find(name)
+func (f *demoFleet) Kill(name string) error {
+	comet, err := f.findComet(name)
 	switch {
 	case err != nil:
 		return err
 	case !comet.Running:
 		return fmt.Errorf("%w: it is not running", show.ErrNotNow)
-	case comet.Tag == "" || c.kill == nil:
+	case comet.Tag == "" || f.kill == nil:
 		return fmt.Errorf("%w: only a comet that gossips can be killed from here", show.ErrNotNow)
 	}
-	if err := c.kill(comet.Tag); err != nil {
+	if err := f.kill(comet.Tag); err != nil {
 		return fmt.Errorf("%w: %w", show.ErrNotNow, err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patienceKill)
+	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 	defer cancel()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	for c.lives(comet.Tag) {
+	for f.isAlive(comet.Tag) {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -119,29 +119,29 @@ func (c *cloud) Kill(name string) error {
 	return nil
 }
 
-func (c *cloud) lives(tag string) bool {
-	return slices.ContainsFunc(c.balancer.Comets(), func(s balancer.CometStatus) bool {
+func (f *demoFleet) isAlive(tag string) bool {
+	return slices.ContainsFunc(f.balancer.Comets(), func(s balancer.CometStatus) bool {
 		return s.Tag == tag && s.State != balancer.Down.String()
 	})
 }
 
 // Drain moves a comet's clients to others.
-func (c *cloud) Drain(name string) error { return refused(c.balancer.Drain(name, false)) }
+func (f *demoFleet) Drain(name string) error { return pageError(f.balancer.Drain(name, false)) }
 
 // Start ends a drain. It cannot start comets that were killed.
-func (c *cloud) Start(name string) error {
-	comet, err := c.find(name)
+func (f *demoFleet) Start(name string) error {
+	comet, err := f.findComet(name)
 	switch {
 	case err != nil:
 		return err
 	case comet.Drains:
-		return refused(c.balancer.Undrain(name))
+		return pageError(f.balancer.Undrain(name))
 	}
 	return fmt.Errorf("%w: the comet can only be started by whatever runs it, such as Docker", show.ErrNotNow)
 }
 
-// refused marks errors that only mean that something is impossible now.
-func refused(err error) error {
+// pageError translates the balancer's errors into those of package show.
+func pageError(err error) error {
 	switch {
 	case errors.Is(err, balancer.ErrNoSuchComet):
 		return show.ErrNoComet

@@ -20,7 +20,7 @@ import (
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
 
-// A demonstration begins without a token, too: its admin is then for this machine alone. Others refuse to start.
+// With --demo-page, a missing token confines the admin listener to loopback. Without it, the balancer refuses to start.
 func TestDemoPageWithoutAToken(t *testing.T) {
 	t.Parallel()
 	empty := map[string]string{"HALLEY_ADMIN_TOKEN": ""} // as compose passes on what .env does not have
@@ -55,7 +55,7 @@ func TestDemoPageWithoutAToken(t *testing.T) {
 	}
 }
 
-// Who has a token has the admin where it was set. Without --demo-page nothing is changed.
+// The admin address stays as configured if there is a token, or no --demo-page.
 func TestWhereTheAdminOfADemonstrationIs(t *testing.T) {
 	for _, c := range []struct {
 		demoPage    bool
@@ -63,13 +63,13 @@ func TestWhereTheAdminOfADemonstrationIs(t *testing.T) {
 	}{{true, "", "127.0.0.1:9090"}, {true, "secret", "0.0.0.0:9090"}, {false, "", "0.0.0.0:9090"}} {
 		set := declareServe(&cli.Settings{})
 		set.demoPage, set.AdminToken, set.Admin = c.demoPage, c.token, "0.0.0.0:9090"
-		if _ = set.check(); set.Admin != c.want { // that there are no comets is not what is asked
+		if _ = set.check(); set.Admin != c.want { // the error about missing comets does not matter here
 			t.Errorf("%+v: the admin is at %s", c, set.Admin)
 		}
 	}
 }
 
-// Without --demo-page its paths are those of the comets.
+// Without --demo-page, the page's paths are forwarded to the comets.
 func TestNoDemoPageUnlessAskedFor(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "ports")
@@ -80,7 +80,7 @@ func TestNoDemoPageUnlessAskedFor(t *testing.T) {
 	}
 }
 
-// The page's own clients come in where all do, over TLS too, and the page knows the balancer's origins and cookie.
+// The page's own clients use the regular listener, also with TLS. The page uses the balancer's origins and cookie.
 func TestDemoPageHasTheSettingsOfTheBalancer(t *testing.T) {
 	t.Parallel()
 	cert, key := tlstest.New(t).Pair(t, t.TempDir(), time.Now().Add(time.Hour))
@@ -140,26 +140,26 @@ func TestDemoPageHasTheSettingsOfTheBalancer(t *testing.T) {
 	}
 }
 
-// muteServer hangs up on whoever asks it something.
+// muteServer closes each connection without an answer.
 func muteServer(t *testing.T) string {
 	s := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
 	t.Cleanup(s.Close)
 	return s.URL
 }
 
-// told is a gossip that says one thing.
-type told struct{ view *cluster.View }
+// fixedMembers is a cluster whose view never changes.
+type fixedMembers struct{ view *cluster.View }
 
-func (g told) View() *cluster.View                        { return g.view }
-func (g told) Watch(context.Context) <-chan *cluster.View { return nil }
-func (g told) Synced() <-chan struct{} {
+func (g fixedMembers) View() *cluster.View                        { return g.view }
+func (g fixedMembers) Watch(context.Context) <-chan *cluster.View { return nil }
+func (g fixedMembers) Synced() <-chan struct{} {
 	known := make(chan struct{})
 	close(known)
 	return known
 }
 
-// cloudOf is what the page knows of comets that gossip, and of one that does not, at an address of its own.
-func cloudOf(t *testing.T, listed string, nodes ...cluster.Node) *cloud {
+// newDemoFleet is what the page knows of comets that gossip, and of one that does not, at an address of its own.
+func newDemoFleet(t *testing.T, listed string, nodes ...cluster.Node) *demoFleet {
 	t.Helper()
 	cfg := balancer.DefaultConfig()
 	cfg.CheckInterval, cfg.RecheckInterval = 100*time.Millisecond, 100*time.Millisecond
@@ -169,7 +169,7 @@ func cloudOf(t *testing.T, listed string, nodes ...cluster.Node) *cloud {
 	for i := range nodes {
 		nodes[i].Role, nodes[i].State, nodes[i].Started = cluster.RoleComet, cluster.Up, time.Unix(int64(1+i), 0)
 	}
-	b, err := balancer.New(cfg, told{&cluster.View{Nodes: nodes}})
+	b, err := balancer.New(cfg, fixedMembers{&cluster.View{Nodes: nodes}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,15 +182,15 @@ func cloudOf(t *testing.T, listed string, nodes ...cluster.Node) *cloud {
 			t.Error(err)
 		}
 	})
-	return &cloud{balancer: b, containers: &containers{}}
+	return &demoFleet{balancer: b, containers: &containerNames{}}
 }
 
-// are waits until all comets are in their states, in the order of their names and ages.
-func (c *cloud) are(t *testing.T, want ...string) {
+// awaitStates waits until all comets are in their states, in the order of their names and ages.
+func (f *demoFleet) awaitStates(t *testing.T, want ...string) {
 	t.Helper()
 	await(t, strings.Join(want, ", "), func() bool {
 		var states []string
-		for _, s := range c.balancer.Comets() {
+		for _, s := range f.balancer.Comets() {
 			states = append(states, s.State)
 		}
 		return slices.Equal(states, want)
@@ -205,12 +205,12 @@ func refuses(t *testing.T, what string, err, kind error, why string) {
 	}
 }
 
-// A comet is killed by its tag, and the page has its answer when it is down. Where it cannot be, or goes on, the page says why.
+// Kill uses the comet's tag and returns once it is down. If the comet cannot be killed or survives, the error says why.
 func TestKillFromThePage(t *testing.T) {
-	t.Parallel() // it takes patienceKill
+	t.Parallel() // it takes killTimeout
 	willing, listed := fakeServer(t), fakeComet(t)
-	c := cloudOf(t, listed, cluster.Node{Name: "firm", Tag: "firm0000", URL: fakeComet(t) + "/cometd"}, cluster.Node{Name: "willing", Tag: "willing0", URL: willing.URL + "/cometd"})
-	c.are(t, "healthy", "healthy", "healthy")
+	c := newDemoFleet(t, listed, cluster.Node{Name: "firm", Tag: "firm0000", URL: fakeComet(t) + "/cometd"}, cluster.Node{Name: "willing", Tag: "willing0", URL: willing.URL + "/cometd"})
+	c.awaitStates(t, "healthy", "healthy", "healthy")
 	refuses(t, "without gossip", c.Kill("firm"), show.ErrNotNow, "only a comet that gossips")
 	var asked []string
 	broken := errors.New("the gossip is broken")
@@ -220,7 +220,7 @@ func TestKillFromThePage(t *testing.T) {
 			return broken
 		case tag == "willing0":
 			willing.Close()
-			c.are(t, "healthy", "healthy", "down")
+			c.awaitStates(t, "healthy", "healthy", "down")
 		}
 		return nil
 	}
@@ -239,8 +239,8 @@ func TestKillFromThePage(t *testing.T) {
 
 // The last comet is not drained, and what was killed is not started from the page.
 func TestDrainFromThePage(t *testing.T) {
-	c := cloudOf(t, "", cluster.Node{Name: "a", Tag: "a0000000", URL: fakeComet(t) + "/cometd"}, cluster.Node{Name: "b", Tag: "b0000000", URL: fakeComet(t) + "/cometd"})
-	c.are(t, "healthy", "healthy")
+	c := newDemoFleet(t, "", cluster.Node{Name: "a", Tag: "a0000000", URL: fakeComet(t) + "/cometd"}, cluster.Node{Name: "b", Tag: "b0000000", URL: fakeComet(t) + "/cometd"})
+	c.awaitStates(t, "healthy", "healthy")
 	if err := c.Drain("a"); err != nil {
 		t.Error(err)
 	}
@@ -256,12 +256,12 @@ func TestDrainFromThePage(t *testing.T) {
 	refuses(t, "start of nobody", c.Start("none"), show.ErrNoComet, "")
 }
 
-// A comet that comes back is there twice for a moment, and on the page once: as the one that runs. They stand by their numbers.
+// A restarted comet is briefly known twice; the page shows only the running one. Comets are sorted by number.
 func TestCometsOfThePage(t *testing.T) {
 	at := func() string { return fakeComet(t) + "/cometd" }
-	c := cloudOf(t, "", cluster.Node{Name: "comet-10", Tag: "ten00000", URL: at(), Load: 7}, cluster.Node{Name: "comet-8", Tag: "eight000", URL: at()}, cluster.Node{Name: "comet-8", Tag: "eight111", URL: muteServer(t)},
+	c := newDemoFleet(t, "", cluster.Node{Name: "comet-10", Tag: "ten00000", URL: at(), Load: 7}, cluster.Node{Name: "comet-8", Tag: "eight000", URL: at()}, cluster.Node{Name: "comet-8", Tag: "eight111", URL: muteServer(t)},
 		cluster.Node{Name: "comet-9", Tag: "nine0000", URL: at()}, cluster.Node{Name: "comet-9", Tag: "nine1111", URL: at()}, cluster.Node{Name: "cafe", Tag: "cafe0000", URL: at()})
-	c.are(t, "healthy", "healthy", "draining", "down", "draining", "healthy")
+	c.awaitStates(t, "healthy", "healthy", "draining", "down", "draining", "healthy")
 	var got []string
 	for _, comet := range c.Comets() {
 		got = append(got, fmt.Sprint(comet.Label, " ", comet.Tag, " ", comet.Sessions))
@@ -271,7 +271,7 @@ func TestCometsOfThePage(t *testing.T) {
 	}
 }
 
-// Its own clients would be refused where every connection has to begin with a header of the PROXY protocol.
+// The page's own clients send no PROXY header, so they cannot work where one is required.
 func TestDemoPageBehindAProxy(t *testing.T) {
 	c := start(t, nil, "--demo-page", "--comets", "http://127.0.0.1:1", "--proxy-protocol", "required", "--trusted-proxies", "127.0.0.0/8")
 	if c.wait(t) != 2 || !strings.Contains(c.stderr.String(), "demo-page: does not work with --proxy-protocol required") {
@@ -285,18 +285,18 @@ func TestDemoPageBehindAProxy(t *testing.T) {
 }
 
 // A comet that is down has no clients on the page: they are without a comet, though the balancer still holds their polls.
-func TestWhatIsDownHasNoClients(t *testing.T) {
+func TestDownCometShowsNoClients(t *testing.T) {
 	s := balancer.CometStatus{Name: "a", Tag: "aaaa", State: balancer.Healthy.String(), Load: 7}
-	if c := shown(&s, "comet a"); c.Tag != "aaaa" || !c.Running || c.Sessions != 7 || c.Label != "comet a" {
+	if c := pageComet(&s, "comet a"); c.Tag != "aaaa" || !c.Running || c.Sessions != 7 || c.Label != "comet a" {
 		t.Errorf("healthy: %+v", c)
 	}
 	s.State = balancer.Down.String()
-	if c := shown(&s, "comet a"); c.Tag != "" || c.Running || c.Sessions != 0 {
+	if c := pageComet(&s, "comet a"); c.Tag != "" || c.Running || c.Sessions != 0 {
 		t.Errorf("down: %+v", c)
 	}
 }
 
-// Docker starts a comet again at once. Nobody is promised that of other comets, or of one that has been down for long.
+// Only a comet in a container that has just gone down is expected to return by itself.
 func TestWhatDockerStartsAgain(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -310,7 +310,7 @@ func TestWhatDockerStartsAgain(t *testing.T) {
 		{"comet-1", balancer.Down, time.Second, false},
 	} {
 		s := balancer.CometStatus{Name: c.name, State: c.state.String(), Since: time.Now().Add(-c.since)}
-		if got := shown(&s, "").Returns; got != c.want {
+		if got := pageComet(&s, "").Returns; got != c.want {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}

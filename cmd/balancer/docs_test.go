@@ -152,7 +152,7 @@ func TestEverySettingIsDeclared(t *testing.T) {
 	if len(restart) == 0 || len(restart) == len(all) {
 		t.Errorf("%d of %d settings need a restart", len(restart), len(all))
 	}
-	// What Validate says of a setting is told with the place where it was set.
+	// Errors from Validate are reported with the source of their setting.
 	cfg := balancer.Config{}
 	for line := range strings.Lines(cfg.Validate().Error()) {
 		name, _, _ := strings.Cut(line, ": ")

@@ -14,8 +14,8 @@ import (
 	"github.com/halleycomet/halley/internal/program/cli"
 )
 
-// drainLook is the interval at which the progress of a drain is polled.
-const drainLook = 500 * time.Millisecond
+// progressInterval is the interval at which the progress of a drain is polled.
+const progressInterval = 500 * time.Millisecond
 
 func drainCommand() cli.Command {
 	return cli.Command{
@@ -31,7 +31,7 @@ func drainCommand() cli.Command {
 			s.Bool(&keep, "keep", "Move nobody: the comet gets no new users, and keeps those that it has, with their logins.").NoEnv()
 			s.Bool(&wait, "wait", "Print the progress, and return when no client or upload is left.")
 			return cli.Action{
-				Check: func() error { return admin.check(s) },
+				Check: func() error { return admin.checkSettings(s) },
 				Run: func(ctx context.Context, call cli.Call) error {
 					options := url.Values{}
 					if force {
@@ -40,7 +40,7 @@ func drainCommand() cli.Command {
 					if keep {
 						options.Set("keep", "true")
 					}
-					comets, err := admin.drain(ctx, call.Args[0], "drain", options)
+					comets, err := admin.postDrainAction(ctx, call.Args[0], "drain", options)
 					if err != nil {
 						return err
 					}
@@ -65,9 +65,9 @@ func undrainCommand() cli.Command {
 		Declare: func(s *cli.Settings) cli.Action {
 			admin := declareAdmin(s)
 			return cli.Action{
-				Check: func() error { return admin.check(s) },
+				Check: func() error { return admin.checkSettings(s) },
 				Run: func(ctx context.Context, call cli.Call) error {
-					_, err := admin.drain(ctx, call.Args[0], "undrain", nil)
+					_, err := admin.postDrainAction(ctx, call.Args[0], "undrain", nil)
 					return err
 				},
 			}
@@ -77,15 +77,15 @@ func undrainCommand() cli.Command {
 
 // awaitDrain prints the progress of a drain until the comets have no clients left. Several comets may have
 // the same name.
-func awaitDrain(ctx context.Context, admin *adminOf, w io.Writer, comets []balancer.CometStatus) error {
+func awaitDrain(ctx context.Context, admin *adminClient, w io.Writer, comets []balancer.CometStatus) error {
 	if len(comets) == 0 {
 		return errors.New("the comet is gone")
 	}
 	name, called, said := comets[0].Name, comets[0].Called(), ""
-	tick := time.NewTicker(drainLook)
+	tick := time.NewTicker(progressInterval)
 	defer tick.Stop()
 	for {
-		left, line, undrained := drainLeft(comets, name)
+		left, line, undrained := drainProgress(comets, name)
 		if line != said {
 			fmt.Fprintln(w, line)
 			said = line
@@ -102,15 +102,15 @@ func awaitDrain(ctx context.Context, admin *adminOf, w io.Writer, comets []balan
 			return ctx.Err()
 		}
 		var err error
-		if comets, err = admin.comets(ctx); err != nil {
+		if comets, err = admin.fetchComets(ctx); err != nil {
 			return err
 		}
 	}
 }
 
-// drainLeft reports whether the comets with a name have clients left, and returns the progress as a
+// drainProgress reports whether the comets with a name have clients left, and returns the progress as a
 // line.
-func drainLeft(comets []balancer.CometStatus, name string) (left bool, line string, undrained bool) {
+func drainProgress(comets []balancer.CometStatus, name string) (left bool, line string, undrained bool) {
 	var polls, tunnels, moved, forced, denied, uploads int64
 	for _, c := range comets {
 		if c.Name != name {
@@ -158,7 +158,7 @@ func drainActions(b *balancer.Balancer) map[string]admin.Action {
 		"/comets/{name}/drain": func(r *http.Request) (any, error) {
 			name, parameters := r.PathValue("name"), r.URL.Query()
 			force := parameters.Get("force") == "true"
-			if err := admin.Known(parameters, "force", "keep"); err != nil {
+			if err := admin.CheckParams(parameters, "force", "keep"); err != nil {
 				return nil, &admin.Failure{Status: http.StatusBadRequest, Err: err}
 			}
 			if parameters.Get("keep") == "true" {
@@ -168,7 +168,7 @@ func drainActions(b *balancer.Balancer) map[string]admin.Action {
 		},
 		"/comets/{name}/undrain": func(r *http.Request) (any, error) {
 			name, parameters := r.PathValue("name"), r.URL.Query()
-			if err := admin.Known(parameters); err != nil {
+			if err := admin.CheckParams(parameters); err != nil {
 				return nil, &admin.Failure{Status: http.StatusBadRequest, Err: err}
 			}
 			return after(name, b.Undrain(name))

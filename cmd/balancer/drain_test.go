@@ -59,7 +59,7 @@ func TestDrainAndUndrain(t *testing.T) {
 	if _, out, _ := call("status"); strings.Contains(out, "draining") {
 		t.Errorf("undrained:\n%s", out)
 	}
-	// That a comet is to be left is seen also while it is down.
+	// A drain is also shown while its comet is down.
 	if got, _, said := call("drain", one); got != 0 {
 		t.Errorf("drain: status %d, said %q", got, said)
 	}

@@ -22,7 +22,7 @@ func runProgram(env map[string]string, args ...string) (status int, stdout, stde
 	return status, out.String(), errs.String()
 }
 
-// The example is a configuration that is right as it is, and with every key in force.
+// The example file is valid, both as it is and with every key uncommented.
 func TestExampleIsRight(t *testing.T) {
 	_, example, _ := runProgram(nil, "config", "--example")
 	for _, text := range []string{example, regexp.MustCompile(`(?m)^#([a-z])`).ReplaceAllString(example, "$1")} {
@@ -39,7 +39,7 @@ func TestExampleIsRight(t *testing.T) {
 	}
 }
 
-// It is one with which a balancer starts, too, whatever is on the machine.
+// A balancer starts with the example file on any machine.
 func TestExampleStarts(t *testing.T) {
 	_, example, _ := runProgram(nil, "config", "--example")
 	dir := t.TempDir()

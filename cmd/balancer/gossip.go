@@ -20,82 +20,82 @@ import (
 // stays valid, and the balancer's health checks notice changes.
 type gossip struct {
 	// Fixed after construction.
-	first *cluster.Cluster
-	again func(former *cluster.View) (*cluster.Cluster, error) // creates an incarnation, given the previous one's view
-	homes func() cli.Homes                                     // returns the addresses that the node detects itself
-	log   *zap.Logger
-	views chan *cluster.View // buffer 1: the newest view that was not fetched
-	asks  chan chan error    // asks run to leave or to rejoin
-	knows chan struct{}      // closed once last holds the result of the first sync
-	anews chan struct{}      // holds a token once a new incarnation has its address
+	first          *cluster.Cluster
+	newMember      func(former *cluster.View) (*cluster.Cluster, error) // creates an incarnation, given the previous one's view
+	newAddrWatcher func() cli.Watcher                                   // for the addresses that the node detects itself
+	log            *zap.Logger
+	views          chan *cluster.View // buffer 1: the newest view that was not fetched
+	toggles        chan chan error    // asks run to leave or to rejoin
+	synced         chan struct{}      // closed once lastView holds the result of the first sync
+	restarted      chan struct{}      // holds a token once a new incarnation has its address
 
-	known bool // knows is closed; owned by run
+	isSynced bool // synced is closed; owned by run
 
 	// Safe for any goroutine.
-	now  atomic.Pointer[cluster.Cluster]
-	last atomic.Pointer[cluster.View]
+	current  atomic.Pointer[cluster.Cluster]
+	lastView atomic.Pointer[cluster.View]
 }
 
-func newGossip(again func(former *cluster.View) (*cluster.Cluster, error), homes func() cli.Homes, log *zap.Logger) (*gossip, error) {
-	first, err := again(nil)
+func newGossip(newMember func(former *cluster.View) (*cluster.Cluster, error), newAddrWatcher func() cli.Watcher, log *zap.Logger) (*gossip, error) {
+	first, err := newMember(nil)
 	if err != nil {
 		return nil, err
 	}
 	g := &gossip{
-		first: first, again: again, homes: homes, log: log, views: make(chan *cluster.View, 1),
-		asks: make(chan chan error), knows: make(chan struct{}), anews: make(chan struct{}, 1),
+		first: first, newMember: newMember, newAddrWatcher: newAddrWatcher, log: log, views: make(chan *cluster.View, 1),
+		toggles: make(chan chan error), synced: make(chan struct{}), restarted: make(chan struct{}, 1),
 	}
-	g.now.Store(first)
-	g.last.Store(first.View())
+	g.current.Store(first)
+	g.lastView.Store(first.View())
 	return g, nil
 }
 
 // View, Watch and Synced implement balancer.Members. Watch has only one consumer.
-func (g *gossip) View() *cluster.View                        { return g.last.Load() }
+func (g *gossip) View() *cluster.View                        { return g.lastView.Load() }
 func (g *gossip) Watch(context.Context) <-chan *cluster.View { return g.views }
-func (g *gossip) Synced() <-chan struct{}                    { return g.knows }
+func (g *gossip) Synced() <-chan struct{}                    { return g.synced }
 
-// errMoved ends a membership whose address is gone.
-var errMoved = errors.New("this node's address has changed")
+// errAddrChanged ends a membership whose address is gone.
+var errAddrChanged = errors.New("this node's address has changed")
 
 // run takes part in gossip until ctx ends. It returns an error, which stops the balancer, only if
 // the first membership fails. Later there are clients, who can be served without gossip.
 func (g *gossip) run(ctx context.Context) error {
 	for c := g.first; c != nil; {
-		left, err := g.be(ctx, c)
+		left, err := g.runMembership(ctx, c)
 		switch {
 		case left != nil:
 			left <- err
 			select {
 			case <-ctx.Done():
 				return nil
-			case back := <-g.asks:
-				c, err = g.again(g.View())
+			case back := <-g.toggles:
+				c, err = g.newMember(g.View())
 				back <- err
 			}
 			if err == nil {
-				g.now.Store(c)
+				g.current.Store(c)
 				continue
 			}
 		case err == nil:
 			return nil
-		case c == g.first && !errors.Is(err, errMoved):
+		case c == g.first && !errors.Is(err, errAddrChanged):
 			return err
 		}
 		g.log.Warn("restarting gossip", zap.Error(err))
-		c = g.anew(ctx)
+		c = g.restartMembership(ctx)
 	}
 	return nil
 }
 
-// anewPeriod is the pause before each attempt to rejoin. A new address may not be ready yet, or
+// restartPause is the pause before each attempt to rejoin. A new address may not be ready yet, or
 // disappear again.
-const anewPeriod = time.Second
+const restartPause = time.Second
 
-// anew starts another membership as soon as there is an address for it. It returns nil if ctx ends
+// restartMembership starts another membership as soon as there is an address for it. It returns nil if ctx ends
 // first.
-func (g *gossip) anew(ctx context.Context) *cluster.Cluster {
-	tick := time.NewTicker(anewPeriod)
+func (g *gossip) restartMembership(ctx context.Context) *cluster.Cluster {
+	tick := time.NewTicker(restartPause)
 	defer tick.Stop()
 	for told := ""; ; {
 		select {
@@ -103,7 +103,7 @@ func (g *gossip) anew(ctx context.Context) *cluster.Cluster {
 			return nil
 		case <-tick.C:
 		}
-		c, err := g.again(g.View())
+		c, err := g.newMember(g.View())
 		if err != nil {
 			if err.Error() != told { // avoid logging every second while the network is down
 				told = err.Error()
@@ -111,22 +111,22 @@ func (g *gossip) anew(ctx context.Context) *cluster.Cluster {
 			}
 			continue
 		}
-		g.now.Store(c)
+		g.current.Store(c)
 		return c
 	}
 }
 
-// be runs a membership until ctx ends, its address is gone, or someone asks to leave. In the last case it
+// runMembership runs a membership until ctx ends, its address is gone, or someone asks to leave. In the last case it
 // returns the channel of that request.
-func (g *gossip) be(ctx context.Context, c *cluster.Cluster) (left chan error, err error) {
+func (g *gossip) runMembership(ctx context.Context, c *cluster.Cluster) (left chan error, err error) {
 	var watch sync.WaitGroup
 	defer watch.Wait()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	moved, homes := make(chan error, 1), g.homes()
+	moved, addrs := make(chan error, 1), g.newAddrWatcher()
 	watch.Go(func() {
-		if from, to := homes.Moved(ctx); to.IsValid() {
-			moved <- fmt.Errorf("%w: from %v to %v", errMoved, from, to)
+		if from, to := addrs.WaitForChange(ctx); to.IsValid() {
+			moved <- fmt.Errorf("%w: from %v to %v", errAddrChanged, from, to)
 		}
 	})
 	ended := make(chan error, 1)
@@ -140,7 +140,7 @@ func (g *gossip) be(ctx context.Context, c *cluster.Cluster) (left chan error, e
 		case <-started:
 			started = nil
 			select {
-			case g.anews <- struct{}{}:
+			case g.restarted <- struct{}{}:
 			default:
 			}
 		case err := <-ended:
@@ -150,33 +150,33 @@ func (g *gossip) be(ctx context.Context, c *cluster.Cluster) (left chan error, e
 			if c != g.first {
 				views = c.Watch(ctx) // views before the sync are incomplete
 			}
-			if g.known {
+			if g.isSynced {
 				break
 			}
-			// Publish before closing knows, because waiters then read View. With a stale view, a balancer
-			// could take an empty list of comets to be complete.
-			g.publish(c.View())
-			g.known = true
-			close(g.knows)
+			// Publish before closing synced, because waiters then read View. With a stale view, a balancer could take an empty list of
+			// comets to be complete.
+			g.publishView(c.View())
+			g.isSynced = true
+			close(g.synced)
 		case v, ok := <-views:
 			if !ok {
 				views = nil
 				break
 			}
-			g.publish(v)
+			g.publishView(v)
 		case err := <-moved:
 			cancel(cluster.ErrVanish) // nobody hears a goodbye from the old address
 			return nil, errors.Join(err, <-ended)
-		case left := <-g.asks:
+		case left := <-g.toggles:
 			cancel(nil)
 			return left, <-ended
 		}
 	}
 }
 
-// publish makes v the next view to fetch, replacing one that was not fetched.
-func (g *gossip) publish(v *cluster.View) {
-	g.last.Store(v)
+// publishView makes v the next view to fetch, replacing one that was not fetched.
+func (g *gossip) publishView(v *cluster.View) {
+	g.lastView.Store(v)
 	select {
 	case <-g.views:
 	default:
@@ -184,14 +184,14 @@ func (g *gossip) publish(v *cluster.View) {
 	g.views <- v
 }
 
-// leave and come leave the cluster and join it again. Both wait until that is done or ctx ends.
-func (g *gossip) leave(ctx context.Context) error { return g.ask(ctx) }
-func (g *gossip) come(ctx context.Context) error  { return g.ask(ctx) }
+// leave and rejoin must alternate. Both wait until they are done or ctx ends.
+func (g *gossip) leave(ctx context.Context) error  { return g.toggleMembership(ctx) }
+func (g *gossip) rejoin(ctx context.Context) error { return g.toggleMembership(ctx) }
 
-func (g *gossip) ask(ctx context.Context) error {
+func (g *gossip) toggleMembership(ctx context.Context) error {
 	done := make(chan error, 1)
 	select {
-	case g.asks <- done:
+	case g.toggles <- done:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -205,4 +205,4 @@ func (g *gossip) ask(ctx context.Context) error {
 
 // Describe and Collect implement prometheus.Collector for the current membership.
 func (g *gossip) Describe(ch chan<- *prometheus.Desc) { g.first.Collector().Describe(ch) }
-func (g *gossip) Collect(ch chan<- prometheus.Metric) { g.now.Load().Collector().Collect(ch) }
+func (g *gossip) Collect(ch chan<- prometheus.Metric) { g.current.Load().Collector().Collect(ch) }

@@ -46,10 +46,9 @@ func running(t *testing.T, run func(context.Context) error) {
 	})
 }
 
-func noHomes() cli.Homes { return cli.Homes{} }
+func noAddrWatcher() cli.Watcher { return cli.Watcher{} }
 
-// Whoever is told that the gossip is known finds the others in View: a balancer that
-// took an empty one for the whole would be ready without comets.
+// Once Synced is closed, View has the other nodes. Otherwise a balancer would become ready without comets.
 func TestViewIsThereWhenSynced(t *testing.T) {
 	t.Parallel()
 	a := member(t, "a", cluster.RoleComet, func(*cluster.Config) {})
@@ -58,7 +57,7 @@ func TestViewIsThereWhenSynced(t *testing.T) {
 	for range 5 {
 		g, err := newGossip(func(*cluster.View) (*cluster.Cluster, error) {
 			return member(t, "b", cluster.RoleBalancer, func(cfg *cluster.Config) { cfg.Join = []string{a.Addr()} }), nil
-		}, noHomes, zap.NewNop())
+		}, noAddrWatcher, zap.NewNop())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -74,9 +73,8 @@ func TestViewIsThereWhenSynced(t *testing.T) {
 	}
 }
 
-// A balancer that cannot be a member for the moment serves its clients, and is one as soon as it
-// can. It finds those again that it knew, with nobody on its join list, and never forgets them.
-func TestGossipBeginsAnew(t *testing.T) {
+// While gossip cannot restart, the balancer keeps its last view. Afterwards it finds those nodes without a join list.
+func TestGossipRestarts(t *testing.T) {
 	t.Parallel()
 	a := member(t, "a", cluster.RoleComet, func(*cluster.Config) {})
 	running(t, a.Run)
@@ -99,7 +97,7 @@ func TestGossipBeginsAnew(t *testing.T) {
 			return nil, errors.New("no address")
 		}
 		return c, nil
-	}, noHomes, zap.NewNop())
+	}, noAddrWatcher, zap.NewNop())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +109,7 @@ func TestGossipBeginsAnew(t *testing.T) {
 	if err := g.leave(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := g.come(t.Context()); err == nil {
+	if err := g.rejoin(t.Context()); err == nil {
 		t.Fatal("it is back without an address")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
@@ -121,7 +119,7 @@ func TestGossipBeginsAnew(t *testing.T) {
 			t.Fatalf("the balancer has forgotten the comet: %v", g.View().Nodes)
 		}
 		if slices.ContainsFunc(v.Nodes, func(n cluster.Node) bool { return n.State == cluster.Up && n.Addr == last.Load().Addr() }) && tries.Load() >= 4 {
-			if g.now.Load() != last.Load() {
+			if g.current.Load() != last.Load() {
 				t.Error("its address and its metrics are those of an incarnation that has ended")
 			}
 			return
@@ -145,7 +143,7 @@ func TestGossipComesBack(t *testing.T) {
 			}
 		})
 		return now, nil
-	}, noHomes, zap.NewNop())
+	}, noAddrWatcher, zap.NewNop())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -153,15 +151,15 @@ func TestGossipComesBack(t *testing.T) {
 	<-g.Synced()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	if err := errors.Join(g.leave(ctx), g.come(ctx)); err != nil {
+	if err := errors.Join(g.leave(ctx), g.rejoin(ctx)); err != nil {
 		t.Fatal(err)
 	}
 	select {
-	case <-g.anews: // its address is told then
+	case <-g.restarted: // its address is told then
 	case <-ctx.Done():
 		t.Fatal("nobody is told that it is back")
 	}
-	if g.now.Load() != now {
+	if g.current.Load() != now {
 		t.Error("its address and its metrics are those of the incarnation that has ended")
 	}
 	sees := func(views <-chan *cluster.View, addr string) {
@@ -184,13 +182,13 @@ func TestGossipComesBack(t *testing.T) {
 	sees(g.Watch(ctx), late.Addr()) // it learns of new comets as before
 }
 
-// A balancer that cannot have the address of its gossip when it starts ends, and says so.
+// If the gossip address cannot be bound at startup, the balancer exits with an error.
 func TestFirstGossipFails(t *testing.T) {
 	g, err := newGossip(func(*cluster.View) (*cluster.Cluster, error) {
 		return member(t, "b", cluster.RoleBalancer, func(cfg *cluster.Config) {
 			cfg.Bind = "192.0.2.1:0" // for documentation: no machine has it
 		}), nil
-	}, noHomes, zap.NewNop())
+	}, noAddrWatcher, zap.NewNop())
 	if err != nil {
 		t.Fatal(err)
 	}

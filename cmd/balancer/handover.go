@@ -18,7 +18,7 @@ import (
 
 // declareHandover binds the setting for taking over listening sockets.
 func declareHandover(s *cli.Settings, set *settings) {
-	s.String(&set.HandoverSocket, "handover-socket", "FILE", "Unix socket for restarts without refused connections: a new balancer takes over the listening sockets of the running one, which then stops. Empty disables it.").Made()
+	s.String(&set.HandoverSocket, "handover-socket", "FILE", "Unix socket for restarts without refused connections: a new balancer takes over the listening sockets of the running one, which then stops. Empty disables it.").Created()
 }
 
 // maxSocketPath is the maximum length of a Unix socket's path, less what is appended to it.
@@ -34,13 +34,13 @@ func (s *settings) checkHandover(r *cli.Report) {
 	}
 }
 
-// sockets are the address settings whose sockets can be passed on.
-var sockets = []string{"listen", "tls-listen", "admin"}
+// socketSettings are the address settings whose sockets can be passed on.
+var socketSettings = []string{"listen", "tls-listen", "admin"}
 
-// bind gets the listening sockets from a supervisor, from the balancer that has them now, or by
+// bindListeners gets the listening sockets from a supervisor, from the balancer that has them now, or by
 // binding the addresses.
-func (n *process) bind() (err error) {
-	given, err := handover.Activated(sockets...)
+func (p *process) bindListeners() (err error) {
+	given, err := handover.Activated(socketSettings...)
 	if err != nil {
 		return err
 	}
@@ -52,15 +52,15 @@ func (n *process) bind() (err error) {
 			return ln, nil
 		})
 	}
-	if path := n.set.HandoverSocket; path != "" {
-		if n.predecessor, err = handover.Ask(path); err != nil {
+	if path := p.set.HandoverSocket; path != "" {
+		if p.predecessor, err = handover.Request(path); err != nil {
 			return err
 		}
 	}
-	if n.predecessor != nil {
-		from = append(from, n.predecessor.Take)
+	if p.predecessor != nil {
+		from = append(from, p.predecessor.Take)
 	}
-	n.listeners, err = n.set.Bind(from...)
+	p.listeners, err = p.set.Bind(from...)
 	for setting, ln := range given {
 		ln.Close()
 		err = errors.Join(err, fmt.Errorf("socket activation: there is a socket for %s, which is not set", setting))
@@ -68,44 +68,44 @@ func (n *process) bind() (err error) {
 	return err
 }
 
-// close closes the sockets. It leaves the port file to a successor, or to a predecessor that keeps running.
-func (n *process) close() {
-	if n.left.Load() || n.predecessor != nil && !n.tookOver.Load() {
-		n.listeners.Leave()
+// closeListeners closes the sockets. It leaves the port file to a successor, or to a predecessor that keeps running.
+func (p *process) closeListeners() {
+	if p.handedOver.Load() || p.predecessor != nil && !p.tookOver.Load() {
+		p.listeners.KeepPortFile()
 	}
-	n.listeners.Close()
-	if n.predecessor != nil {
-		n.predecessor.Close()
+	p.listeners.Close()
+	if p.predecessor != nil {
+		p.predecessor.Close()
 	}
 }
 
 // joinGossip takes part in gossip, after the predecessor has left if both use the same address.
-func (n *process) joinGossip(ctx context.Context) error {
-	if p := n.predecessor; p != nil && p.Gossip() != "" && p.Gossip() == n.set.Gossip {
-		if err := p.Yield(); err != nil {
-			n.log.Warn("the balancer before this one does not leave the gossip", zap.Error(err))
+func (p *process) joinGossip(ctx context.Context) error {
+	if old := p.predecessor; old != nil && old.Gossip() != "" && old.Gossip() == p.set.Gossip {
+		if err := old.AskToLeaveGossip(); err != nil {
+			p.log.Warn("the balancer before this one does not leave the gossip", zap.Error(err))
 		}
 	}
-	return n.members.run(ctx)
+	return p.members.run(ctx)
 }
 
-// enter begins to serve. A successor first waits until it knows the comets, so that no request has
+// beginServing begins to serve. A successor first waits until it knows the comets, so that no request has
 // to.
-func (n *process) enter(ctx context.Context) error {
-	if n.predecessor != nil {
-		if err := n.predecessor.Await(ctx, n.balancer.Ready); err != nil {
+func (p *process) beginServing(ctx context.Context) error {
+	if p.predecessor != nil {
+		if err := p.predecessor.Await(ctx, p.balancer.Ready); err != nil {
 			return err
 		}
-		n.tookOver.Store(true)
-		n.predecessor.Close()
-		n.log.Info("took over from the balancer before this one")
+		p.tookOver.Store(true)
+		p.predecessor.Close()
+		p.log.Info("took over from the balancer before this one")
 	}
-	close(n.serving)
+	close(p.serving)
 	return nil
 }
 
-// after returns a function that starts run once event is closed.
-func after(event <-chan struct{}, run func(context.Context) error) func(context.Context) error {
+// runAfter returns a function that starts run once event is closed.
+func runAfter(event <-chan struct{}, run func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		select {
 		case <-event:
@@ -116,23 +116,23 @@ func after(event <-chan struct{}, run func(context.Context) error) func(context.
 	}
 }
 
-// offer passes the sockets to the next process.
-func (n *process) offer(ctx context.Context) error {
-	o := handover.Offer{Path: n.set.HandoverSocket, TicketKeys: n.balancer.TicketKeys, Listening: func() { close(n.offering) }, Log: n.log}
+// offerSockets passes the sockets to the next process.
+func (p *process) offerSockets(ctx context.Context) error {
+	o := handover.Offer{Path: p.set.HandoverSocket, TicketKeys: p.balancer.TicketKeys, Listening: func() { close(p.offering) }, Log: p.log}
 	for _, s := range []struct {
 		setting, addr string
 		ln            net.Listener
-	}{{"listen", n.set.Listen, n.listeners.Listen}, {"tls-listen", n.set.TLSListen, n.listeners.TLS}, {"admin", n.set.Admin, n.listeners.Admin}} {
+	}{{"listen", p.set.Listen, p.listeners.Listen}, {"tls-listen", p.set.TLSListen, p.listeners.TLS}, {"admin", p.set.Admin, p.listeners.Admin}} {
 		if s.ln != nil {
 			o.Sockets = append(o.Sockets, handover.Socket{Name: s.setting, Addr: s.addr, Listener: s.ln})
 		}
 	}
-	if n.members != nil && !strings.HasSuffix(n.set.Gossip, ":0") {
-		o.Gossip, o.Yield, o.Resume = n.set.Gossip, n.members.leave, n.members.come
+	if p.members != nil && !strings.HasSuffix(p.set.Gossip, ":0") {
+		o.Gossip, o.LeaveGossip, o.RejoinGossip = p.set.Gossip, p.members.leave, p.members.rejoin
 	}
 	err := o.Run(ctx)
 	if errors.Is(err, handover.ErrTaken) {
-		n.left.Store(true)
+		p.handedOver.Store(true)
 		return balancer.ErrHandedOver
 	}
 	return err

@@ -18,8 +18,8 @@ import (
 //go:embed page
 var pageFiles embed.FS
 
-// page returns the files of the admin page.
-func page() fs.FS {
+// adminPage returns the files of the admin page.
+func adminPage() fs.FS {
 	files, err := fs.Sub(pageFiles, "page")
 	if err != nil {
 		panic(err) // the directory is embedded
@@ -51,27 +51,27 @@ const (
 // observer collects the history for the overview.
 type observer struct {
 	balancer   *balancer.Balancer
-	containers *containers
+	containers *containerNames
 	metrics    prometheus.Gatherer
 	events     *recent.Lines
 	history    *history.History
 
 	// owned by run
-	before map[string]answered
+	before map[string]cometTotals
 	at     time.Time
 }
 
-// answered counts a comet's answers so far.
-type answered struct{ requests, messages, timed, seconds float64 }
+// cometTotals counts a comet's answers so far.
+type cometTotals struct{ requests, messages, timed, seconds float64 }
 
-func newObserver(b *balancer.Balancer, c *containers, metrics prometheus.Gatherer, events *recent.Lines) *observer {
+func newObserver(b *balancer.Balancer, c *containerNames, metrics prometheus.Gatherer, events *recent.Lines) *observer {
 	return &observer{balancer: b, containers: c, metrics: metrics, events: events, history: history.New(overviewPoints, overviewNames)}
 }
 
-func (o *observer) overview() any {
+func (o *observer) buildOverview() any {
 	comets := o.balancer.Comets()
 	for i := range comets {
-		if called := o.containers.called(&comets[i]); called != comets[i].Called() {
+		if called := o.containers.displayName(&comets[i]); called != comets[i].Called() {
 			comets[i].Label = called
 		}
 	}
@@ -87,7 +87,7 @@ func (o *observer) run(ctx context.Context) error {
 	defer tick.Stop()
 	for {
 		if families, err := o.metrics.Gather(); err == nil {
-			o.sample(families, o.sessions(), time.Now())
+			o.addSample(families, o.countSessions(), time.Now())
 		}
 		select {
 		case <-tick.C:
@@ -97,8 +97,8 @@ func (o *observer) run(ctx context.Context) error {
 	}
 }
 
-// sessions returns the number of sessions of all comets, as far as known.
-func (o *observer) sessions() (n float64) {
+// countSessions returns the number of sessions of all comets, as far as known.
+func (o *observer) countSessions() (n float64) {
 	for _, c := range o.balancer.Comets() {
 		if c.State != balancer.Down.String() {
 			n += float64(c.Load)
@@ -107,9 +107,9 @@ func (o *observer) sessions() (n float64) {
 	return n
 }
 
-// sample adds the changes since the last sample. The first one has nothing to compare with.
-func (o *observer) sample(families []*dto.MetricFamily, sessions float64, now time.Time) {
-	totals, clients := read(families)
+// addSample adds the changes since the last sample. The first one has nothing to compare with.
+func (o *observer) addSample(families []*dto.MetricFamily, sessions float64, now time.Time) {
+	totals, clients := readTotals(families)
 	before, seconds := o.before, now.Sub(o.at).Seconds()
 	o.before, o.at = totals, now
 	if before == nil || seconds <= 0 {
@@ -133,9 +133,9 @@ func (o *observer) sample(families []*dto.MetricFamily, sessions float64, now ti
 	o.history.Add(sample)
 }
 
-// read returns what each comet has answered, and the number of client connections.
-func read(families []*dto.MetricFamily) (totals map[string]answered, clients float64) {
-	totals = map[string]answered{}
+// readTotals returns what each comet has answered, and the number of client connections.
+func readTotals(families []*dto.MetricFamily) (totals map[string]cometTotals, clients float64) {
+	totals = map[string]cometTotals{}
 	for _, f := range families {
 		for _, m := range f.GetMetric() {
 			comet, kind := "", ""

@@ -11,7 +11,7 @@ func TestPageHasOnlyRelativeURLs(t *testing.T) {
 	t.Parallel()
 	absolute := regexp.MustCompile("(src|href)=\"/.*|fetch\\(([^`]|`[^.]).*")
 	for _, name := range []string{"index.html", "page.js"} {
-		text, err := fs.ReadFile(page(), name)
+		text, err := fs.ReadFile(adminPage(), name)
 		if err != nil {
 			t.Fatal(err)
 		}

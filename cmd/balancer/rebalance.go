@@ -22,10 +22,10 @@ func rebalanceCommand() cli.Command {
 			admin := declareAdmin(s)
 			s.Bool(&wait, "wait", "Print the progress, return at the end, and fail if the load is still uneven.")
 			return cli.Action{
-				Check: func() error { return admin.check(s) },
+				Check: func() error { return admin.checkSettings(s) },
 				Run: func(ctx context.Context, call cli.Call) error {
 					var status *balancer.RebalanceStatus
-					if err := admin.ask(ctx, http.MethodPost, "/rebalance", &status); err != nil {
+					if err := admin.requestJSON(ctx, http.MethodPost, "/rebalance", &status); err != nil {
 						return err
 					}
 					if !wait {
@@ -40,8 +40,8 @@ func rebalanceCommand() cli.Command {
 }
 
 // awaitRebalance prints the progress of a rebalancing until it ends.
-func awaitRebalance(ctx context.Context, admin *adminOf, w io.Writer, status *balancer.RebalanceStatus) error {
-	tick := time.NewTicker(drainLook)
+func awaitRebalance(ctx context.Context, admin *adminClient, w io.Writer, status *balancer.RebalanceStatus) error {
+	tick := time.NewTicker(progressInterval)
 	defer tick.Stop()
 	for said := ""; status != nil; {
 		if !status.UnderWay() {
@@ -57,7 +57,7 @@ func awaitRebalance(ctx context.Context, admin *adminOf, w io.Writer, status *ba
 			return ctx.Err()
 		}
 		status = nil
-		if err := admin.ask(ctx, http.MethodGet, "/rebalancing", &status); err != nil {
+		if err := admin.requestJSON(ctx, http.MethodGet, "/rebalancing", &status); err != nil {
 			return err
 		}
 	}
@@ -84,7 +84,7 @@ func rebalanceResult(w io.Writer, status *balancer.RebalanceStatus) error {
 // rebalanceAction is the admin action behind rebalance. It returns the status.
 func rebalanceAction(b *balancer.Balancer) admin.Action {
 	return func(r *http.Request) (any, error) {
-		if err := admin.Known(r.URL.Query()); err != nil {
+		if err := admin.CheckParams(r.URL.Query()); err != nil {
 			return nil, &admin.Failure{Status: http.StatusBadRequest, Err: err}
 		}
 		if err := b.Rebalance(); err != nil {

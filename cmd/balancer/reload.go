@@ -19,8 +19,8 @@ import (
 // second check, since the file may be incomplete at the first.
 const watchPeriod = time.Second
 
-// logLevel is the only setting outside balancer.Config that can be reloaded.
-const logLevel = "log-level"
+// logLevelSetting is the only setting outside balancer.Config that can be reloaded.
+const logLevelSetting = "log-level"
 
 // reloader reads the settings again from all sources, at SIGHUP and when the file has changed, and applies
 // those that need no restart. It works in the goroutine that calls run.
@@ -31,25 +31,25 @@ type reloader struct {
 	balancer interface {
 		Reload(balancer.Config) (applied, needRestart []string, err error)
 	}
-	again func() (*settings, error)
-	start *settings        // the settings at startup
-	hangs chan os.Signal   // SIGHUP
-	file  *filewatch.Files // nil: not watched
-	total *prometheus.CounterVec
-	good  prometheus.Gauge
-	last  prometheus.Gauge
+	readSettings func() (*settings, error)
+	initial      *settings        // the settings at startup
+	sighup       chan os.Signal   // SIGHUP
+	file         *filewatch.Files // nil: not watched
+	total        *prometheus.CounterVec
+	lastOK       prometheus.Gauge
+	lastOKTime   prometheus.Gauge
 
 	mu sync.Mutex
 	// Guarded by mu.
-	logged  cli.LogLevel // the configured level, ignoring changes through the admin listener
-	running bool         // startup is complete
+	configuredLevel cli.LogLevel // the configured level, ignoring changes through the admin listener
+	running         bool         // startup is complete
 }
 
-func newReloader(n *process, call cli.Call, hangs chan os.Signal) *reloader {
+func newReloader(p *process, call cli.Call, sighup chan os.Signal) *reloader {
 	r := &reloader{
-		log: n.log, level: n.level, balancer: n.balancer, start: n.set, hangs: hangs, logged: *n.set.LogLevel,
-		again: func() (set *settings, err error) {
-			err = call.Again(func(s *cli.Settings) cli.Action {
+		log: p.log, level: p.level, balancer: p.balancer, initial: p.set, sighup: sighup, configuredLevel: *p.set.LogLevel,
+		readSettings: func() (set *settings, err error) {
+			err = call.ReloadSettings(func(s *cli.Settings) cli.Action {
 				set = declareServe(s)
 				return cli.Action{Check: set.check}
 			})
@@ -59,23 +59,23 @@ func newReloader(n *process, call cli.Call, hangs chan os.Signal) *reloader {
 			Namespace: "halley", Name: "config_reloads_total",
 			Help: "Reloads of the settings, by result: applied (even if some need a restart), unchanged, failed.",
 		}, []string{"result"}),
-		good: prometheus.NewGauge(prometheus.GaugeOpts{
+		lastOK: prometheus.NewGauge(prometheus.GaugeOpts{
 			Namespace: "halley", Name: "config_last_reload_success", Help: "1 if the last reload succeeded, else 0.",
 		}),
-		last: prometheus.NewGauge(prometheus.GaugeOpts{
+		lastOKTime: prometheus.NewGauge(prometheus.GaugeOpts{
 			Namespace: "halley", Name: "config_last_reload_success_timestamp_seconds", Help: "Time of the last successful reload, in Unix time.",
 		}),
 	}
 	for _, result := range []string{"applied", "unchanged", "failed"} {
 		r.total.WithLabelValues(result)
 	}
-	r.good.Set(1)
-	r.last.SetToCurrentTime()
-	if path := n.set.Source.File(); path != "" && n.set.watch {
+	r.lastOK.Set(1)
+	r.lastOKTime.SetToCurrentTime()
+	if path := p.set.Source.File(); path != "" && p.set.watch {
 		r.file = filewatch.New(func([][]byte) error { return r.reload() }, path)
 		r.file.OnChange(func(err error) {
 			if err != nil {
-				r.failed(err)
+				r.reportFailure(err)
 			}
 		})
 		// Record the file's current contents. If it has changed since startup and now has a mistake, the
@@ -86,7 +86,7 @@ func newReloader(n *process, call cli.Call, hangs chan os.Signal) *reloader {
 }
 
 func (r *reloader) collectors() []prometheus.Collector {
-	return []prometheus.Collector{r.total, r.good, r.last}
+	return []prometheus.Collector{r.total, r.lastOK, r.lastOKTime}
 }
 
 // run reloads the settings when needed, until ctx ends.
@@ -103,9 +103,9 @@ func (r *reloader) run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-r.hangs:
+		case <-r.sighup:
 			if err := r.reload(); err != nil {
-				r.failed(err)
+				r.reportFailure(err)
 			}
 		}
 	}
@@ -115,7 +115,7 @@ func (r *reloader) run(ctx context.Context) error {
 func (r *reloader) reload() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	next, err := r.again()
+	next, err := r.readSettings()
 	if err != nil {
 		return err
 	}
@@ -123,14 +123,14 @@ func (r *reloader) reload() error {
 	if err != nil {
 		return err
 	}
-	if level := *next.LogLevel; level != r.logged {
+	if level := *next.LogLevel; level != r.configuredLevel {
 		r.level.SetLevel(level.Zap())
-		r.logged = level
-		applied = append(applied, logLevel)
+		r.configuredLevel = level
+		applied = append(applied, logLevelSetting)
 	}
 	own, _ := balancer.SettingNames()
-	for _, name := range r.start.Source.Changed(next.Source) {
-		if name != logLevel && !slices.Contains(own, name) {
+	for _, name := range r.initial.Source.Changed(next.Source) {
+		if name != logLevelSetting && !slices.Contains(own, name) {
 			restart = append(restart, name)
 		}
 	}
@@ -144,8 +144,8 @@ func (r *reloader) reload() error {
 		r.log.Warn("the settings are used, but may not do what was meant", zap.String("warning", warning))
 	}
 	r.total.WithLabelValues(result).Inc()
-	r.good.Set(1)
-	r.last.SetToCurrentTime()
+	r.lastOK.Set(1)
+	r.lastOKTime.SetToCurrentTime()
 	log := r.log.Info
 	if len(restart) > 0 {
 		log = r.log.Warn
@@ -154,9 +154,9 @@ func (r *reloader) reload() error {
 	return nil
 }
 
-// failed reports a reload with mistakes.
-func (r *reloader) failed(err error) {
+// reportFailure reports a reload with mistakes.
+func (r *reloader) reportFailure(err error) {
 	r.total.WithLabelValues("failed").Inc()
-	r.good.Set(0)
+	r.lastOK.Set(0)
 	r.log.Error("the settings have mistakes: those of before stay in force", zap.Strings("mistakes", cli.Mistakes(err)))
 }

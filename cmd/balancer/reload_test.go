@@ -112,8 +112,8 @@ func (s *served) states() string {
 	return strings.Join(states, " ")
 }
 
-// A changed file, and SIGHUP, have the settings read again. What can be is put in
-// force, what needs a restart is named, and a file with mistakes changes nothing.
+// A changed file or SIGHUP reloads the settings. Reloadable ones are applied, those that need a restart are logged, and a
+// file with mistakes changes nothing.
 func TestReload(t *testing.T) {
 	comet, other := fakeComet(t), fakeComet(t)
 	s := serve(t, "comets: ["+comet+"]\nlog-level: warn\n")
@@ -161,7 +161,7 @@ func TestReload(t *testing.T) {
 		t.Error("the last reload counts as failed")
 	}
 	s.hangUp()
-	s.reloads("applied", "3") // what needs a restart is told again
+	s.reloads("applied", "3") // the settings that need a restart are logged again
 }
 
 func TestHangUpWithoutAFile(t *testing.T) {
@@ -176,7 +176,7 @@ func TestHangUpWithoutAFile(t *testing.T) {
 	}
 }
 
-// The file is looked at only where there is one, and where that is wanted.
+// The file is watched only with both --config and --watch-config.
 func TestWhenTheFileIsWatched(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "halley.yaml")
 	if err := os.WriteFile(file, []byte("comets: [http://127.0.0.1:1]\n"), 0o600); err != nil {

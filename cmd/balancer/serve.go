@@ -39,14 +39,14 @@ func serveCommand() cli.Command {
 				defer log.Sync()
 				events := recent.New(overviewEvents)
 				log = log.WithOptions(zap.WrapCore(func(c zapcore.Core) zapcore.Core { return zapcore.NewTee(c, events.Core()) }))
-				hangs := make(chan os.Signal, 1)
-				signal.Notify(hangs, syscall.SIGHUP)
-				defer signal.Stop(hangs)
-				n, err := assemble(set, log, level, events, call, hangs)
+				sighup := make(chan os.Signal, 1)
+				signal.Notify(sighup, syscall.SIGHUP)
+				defer signal.Stop(sighup)
+				p, err := newProcess(set, log, level, events, call, sighup)
 				if err != nil {
 					return err
 				}
-				return n.run(ctx)
+				return p.run(ctx)
 			}}
 		},
 	}
@@ -75,98 +75,98 @@ type process struct {
 	serving     chan struct{}         // closed when this process accepts connections
 	offering    chan struct{}         // closed when a successor can reach the handover socket
 	tookOver    atomic.Bool           // the predecessor has stopped accepting connections
-	left        atomic.Bool           // a successor has taken over the listeners
+	handedOver  atomic.Bool           // a successor has taken over the listeners
 	stopping    atomic.Bool           // a signal has come
 	members     *gossip               // nil without gossip
 	balancer    *balancer.Balancer
-	containers  containers
+	containers  containerNames
 	demoPage    *show.Show // nil without --demo-page
 	reloader    *reloader
 	observer    *observer    // nil without an admin address
 	admin       *admin.Admin // nil without an admin address
 }
 
-// assemble builds the parts. Apart from listening, nothing runs yet.
-func assemble(set *settings, log *zap.Logger, level zap.AtomicLevel, events *recent.Lines, call cli.Call, hangs chan os.Signal) (*process, error) {
-	n := &process{set: set, log: log, level: level, serving: make(chan struct{}), offering: make(chan struct{})}
-	if err := n.makeParts(events, call, hangs); err != nil {
-		n.close()
+// newProcess builds the parts. Apart from listening, nothing runs yet.
+func newProcess(set *settings, log *zap.Logger, level zap.AtomicLevel, events *recent.Lines, call cli.Call, sighup chan os.Signal) (*process, error) {
+	p := &process{set: set, log: log, level: level, serving: make(chan struct{}), offering: make(chan struct{})}
+	if err := p.makeParts(events, call, sighup); err != nil {
+		p.closeListeners()
 		return nil, err
 	}
-	return n, nil
+	return p, nil
 }
 
-func (n *process) makeParts(events *recent.Lines, call cli.Call, hangs chan os.Signal) (err error) {
-	if err = n.bind(); err != nil {
+func (p *process) makeParts(events *recent.Lines, call cli.Call, sighup chan os.Signal) (err error) {
+	if err = p.bindListeners(); err != nil {
 		return err
 	}
-	if n.set.Gossips() {
-		n.members, err = newGossip(func(former *cluster.View) (*cluster.Cluster, error) {
-			set := *n.set.Settings
+	if p.set.Gossips() {
+		p.members, err = newGossip(func(former *cluster.View) (*cluster.Cluster, error) {
+			set := *p.set.Settings
 			set.Cluster.Former = former
-			return set.Member(cluster.RoleBalancer, string(sticky.NewTag()), "", n.log)
-		}, n.set.Homes, n.log)
+			return set.Member(cluster.RoleBalancer, string(sticky.NewTag()), "", p.log)
+		}, p.set.GossipAddrWatcher, p.log)
 		if err != nil {
 			return err
 		}
 	}
-	cfg := n.set.balancer
-	cfg.Log = n.log
+	cfg := p.set.balancer
+	cfg.Log = p.log
 	var members balancer.Members
-	if n.members != nil {
-		members = n.members
+	if p.members != nil {
+		members = p.members
 	}
-	if n.balancer, err = balancer.New(cfg, members); err != nil {
+	if p.balancer, err = balancer.New(cfg, members); err != nil {
 		return err
 	}
-	if n.predecessor != nil {
-		n.balancer.InheritTicketKeys(n.predecessor.TicketKeys())
+	if p.predecessor != nil {
+		p.balancer.InheritTicketKeys(p.predecessor.TicketKeys())
 	}
-	if n.set.demoPage {
-		if err = n.addDemoPage(); err != nil {
+	if p.set.demoPage {
+		if err = p.addDemoPage(); err != nil {
 			return err
 		}
 	}
-	n.reloader = newReloader(n, call, hangs)
-	if n.listeners.Admin != nil {
-		metrics := n.metrics()
-		n.observer = newObserver(n.balancer, &n.containers, metrics, events)
-		n.admin = admin.New(admin.Config{
-			Token: n.set.AdminToken, MetricsToken: n.set.MetricsToken, Ready: n.ready, Metrics: metrics, LogLevel: &n.level, Page: page(),
+	p.reloader = newReloader(p, call, sighup)
+	if p.listeners.Admin != nil {
+		metrics := p.newRegistry()
+		p.observer = newObserver(p.balancer, &p.containers, metrics, events)
+		p.admin = admin.New(admin.Config{
+			Token: p.set.AdminToken, MetricsToken: p.set.MetricsToken, Ready: p.checkReady, Metrics: metrics, LogLevel: &p.level, Page: adminPage(),
 			JSON: map[string]func() any{
-				"/comets": func() any { return n.balancer.Comets() }, "/overview": n.observer.overview,
-				"/rebalancing": func() any { return n.balancer.Rebalancing() },
+				"/comets": func() any { return p.balancer.Comets() }, "/overview": p.observer.buildOverview,
+				"/rebalancing": func() any { return p.balancer.Rebalancing() },
 			},
-			Actions: drainActions(n.balancer),
+			Actions: drainActions(p.balancer),
 		})
 	}
 	return nil
 }
 
-func (n *process) metrics() prometheus.Gatherer {
+func (p *process) newRegistry() prometheus.Gatherer {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(admin.BuildInfo(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	registry.MustRegister(n.balancer.Collectors()...)
-	registry.MustRegister(n.reloader.collectors()...)
-	if n.members != nil {
-		registry.MustRegister(n.members)
+	registry.MustRegister(p.balancer.Collectors()...)
+	registry.MustRegister(p.reloader.collectors()...)
+	if p.members != nil {
+		registry.MustRegister(p.members)
 	}
 	return registry
 }
 
-func (n *process) ready() error {
-	if n.stopping.Load() {
+func (p *process) checkReady() error {
+	if p.stopping.Load() {
 		return errors.New("leaving")
 	}
-	if !n.balancer.Ready() {
+	if !p.balancer.Ready() {
 		return errors.New("the comets are not known yet")
 	}
 	return nil
 }
 
 // run runs the parts until ctx ends or one of them fails.
-func (n *process) run(ctx context.Context) error {
-	defer n.close()
+func (p *process) run(ctx context.Context) error {
+	defer p.closeListeners()
 	var g run.Group
 	add := func(name string, run func(context.Context) error) {
 		execute, interrupt := cli.Actor(run)
@@ -180,60 +180,60 @@ func (n *process) run(ctx context.Context) error {
 	add("signal", func(stopped context.Context) error {
 		select {
 		case <-ctx.Done():
-			n.log.Info("leaving", zap.NamedError("cause", context.Cause(ctx)))
-			n.delayStop(stopped)
+			p.log.Info("leaving", zap.NamedError("cause", context.Cause(ctx)))
+			p.delayStop(stopped)
 		case <-stopped.Done():
 		}
 		return nil
 	})
-	if n.members != nil {
-		add("gossip", n.joinGossip)
+	if p.members != nil {
+		add("gossip", p.joinGossip)
 	}
-	add("comets", n.balancer.Run)
-	add("reload", n.reloader.run)
+	add("comets", p.balancer.Run)
+	add("reload", p.reloader.run)
 	add("listen", func(ctx context.Context) error {
-		if err := n.enter(ctx); err != nil {
+		if err := p.beginServing(ctx); err != nil {
 			return err
 		}
-		return n.balancer.ServeListeners(ctx, nil, n.entrances()...)
+		return p.balancer.ServeListeners(ctx, nil, p.clientListeners()...)
 	})
-	if n.demoPage != nil {
-		add("demo-page", after(n.serving, n.demoPage.Run))
+	if p.demoPage != nil {
+		add("demo-page", runAfter(p.serving, p.demoPage.Run))
 	}
-	if n.admin != nil {
-		add("observer", n.observer.run)
-		add("admin", after(n.serving, func(ctx context.Context) error { return n.admin.Serve(ctx, n.listeners.Admin) }))
+	if p.admin != nil {
+		add("observer", p.observer.run)
+		add("admin", runAfter(p.serving, func(ctx context.Context) error { return p.admin.Serve(ctx, p.listeners.Admin) }))
 	}
-	started := n.serving
-	if n.set.HandoverSocket != "" {
-		add("handover", after(n.serving, n.offer))
-		started = n.offering // whoever reads the port file may start a successor at once
+	started := p.serving
+	if p.set.HandoverSocket != "" {
+		add("handover", runAfter(p.serving, p.offerSockets))
+		started = p.offering // whoever reads the port file may start a successor at once
 	}
-	add("announce", after(started, n.announce))
+	add("announce", runAfter(started, p.announceAddrs))
 	if err := g.Run(); !errors.Is(err, balancer.ErrHandedOver) {
 		return err
 	}
 	return nil
 }
 
-// entrances returns the listeners for clients.
-func (n *process) entrances() (all []balancer.Listener) {
-	if n.listeners.Listen != nil {
-		all = append(all, balancer.Listener{Listener: n.listeners.Listen, TLS: n.set.listenTLS()})
+// clientListeners returns the listeners for clients.
+func (p *process) clientListeners() (all []balancer.Listener) {
+	if p.listeners.Listen != nil {
+		all = append(all, balancer.Listener{Listener: p.listeners.Listen, TLS: p.set.listenTLS()})
 	}
-	if n.listeners.TLS != nil {
-		all = append(all, balancer.Listener{Listener: n.listeners.TLS, TLS: true})
+	if p.listeners.TLS != nil {
+		all = append(all, balancer.Listener{Listener: p.listeners.TLS, TLS: true})
 	}
 	return all
 }
 
-// announce announces the addresses, and again after gossip has restarted, until ctx ends.
-func (n *process) announce(ctx context.Context) error {
-	var anew chan struct{}
-	if n.members != nil {
-		anew = n.members.anews
+// announceAddrs announces the addresses, and again after gossip has restarted, until ctx ends.
+func (p *process) announceAddrs(ctx context.Context) error {
+	var restarted chan struct{}
+	if p.members != nil {
+		restarted = p.members.restarted
 	}
-	b := &n.set.balancer
+	b := &p.set.balancer
 	more := []zap.Field{zap.String("path", b.Path)}
 	if len(b.Comets) > 0 {
 		more = append(more, zap.Strings("comets", b.Comets))
@@ -243,16 +243,16 @@ func (n *process) announce(ctx context.Context) error {
 	}
 	for {
 		var members *cluster.Cluster
-		if n.members != nil {
-			members = n.members.now.Load()
+		if p.members != nil {
+			members = p.members.current.Load()
 		}
-		if err := n.set.Announce(ctx, n.listeners, members, n.log, more...); err != nil {
+		if err := p.set.Announce(ctx, p.listeners, members, p.log, more...); err != nil {
 			return err
 		}
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-anew:
+		case <-restarted:
 		}
 	}
 }

@@ -58,9 +58,9 @@ func declareServe(s *cli.Settings) *settings {
 	s.Duration(&b.DrainTime, "drain-time", "Time in which the clients of a draining comet are moved to others. Keep it above the time for which comets hold a poll (their timeout setting).")
 	s.Int(&b.DrainRate, "drain-rate", "PER SECOND", "How many clients per second to move off a draining comet; fewer while their new sessions are slow to begin, more if --drain-time requires it. 0 uses the value of --handshake-rate.")
 	s.Duration(&b.RebalanceAfter, "rebalance-after", "Rebalance once the load has been uneven for this long, with no comet draining, coming or going. 0 never does: a client that moves misses messages on channels that are not durable.")
-	s.String(&b.AccessLog, "access-log", "FILE", "Log every finished request to this file, or to stdout or stderr. Empty disables the access log.").Made()
+	s.String(&b.AccessLog, "access-log", "FILE", "Log every finished request to this file, or to stdout or stderr. Empty disables the access log.").Created()
 	cli.Enum(s, &b.AccessLogFormat, "access-log-format", []balancer.AccessLogFormat{balancer.AccessLogJSON, balancer.AccessLogCombined}, "Format of the access log: json, or combined as in Apache and nginx.")
-	s.Duration(&set.stopDelay, "stop-delay", "How long to go on serving after SIGTERM while /readyz answers 503, so that whatever is in front can stop sending clients. --stop-time begins after it.").Usually(5 * time.Second)
+	s.Duration(&set.stopDelay, "stop-delay", "How long to go on serving after SIGTERM while /readyz answers 503, so that whatever is in front can stop sending clients. --stop-time begins after it.").Typical(5 * time.Second)
 	s.Duration(&b.StopTime, "stop-time", "How long requests in progress may take to finish when the balancer stops. WebSockets are closed one by one over this time.")
 	s.Bool(&set.demoPage, "demo-page", "Serve the page of `balancer demo` at / and /demo/. Anyone who opens it can drain comets, and kill those that run with --demo-kill. For demonstrations only.")
 	declareHandover(s, set)
@@ -86,12 +86,12 @@ func declareServe(s *cli.Settings) *settings {
 
 // declareReloads marks the settings that can be reloaded.
 func declareReloads(s *cli.Settings) {
-	s.Reloads(logLevel)
+	s.MarkReloadable(logLevelSetting)
 	all, restart := balancer.SettingNames()
 	declared := s.Names()
 	for _, name := range all {
 		if slices.Contains(declared, name) && !slices.Contains(restart, name) {
-			s.Reloads(name)
+			s.MarkReloadable(name)
 		}
 	}
 }
@@ -150,7 +150,7 @@ func (s *settings) check() error {
 	if r.Strict() {
 		s.checkContents(r)
 	}
-	s.CheckKey(r, s.Open("gossip", "gossip-advertise"))
+	s.CheckKey(r, s.ExposedAddrs("gossip", "gossip-advertise"))
 	r.Lint("path", func(path string) error { return startup.LintPath(strings.TrimSuffix(path, "/*")) }) // the balancer takes that
 	return r.Err()
 }

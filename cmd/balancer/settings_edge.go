@@ -13,10 +13,10 @@ func declareTLS(s *cli.Settings, t *balancer.TLS) {
 	s.Path(&t.ClientCAFile, "tls-client-ca", "PEM file with the CAs that sign client certificates. Empty: clients are not asked for a certificate.")
 	cli.Enum(s, &t.ClientCert, "tls-client-cert", []balancer.ClientCert{balancer.ClientCertRequest, balancer.ClientCertRequire}, "With --tls-client-ca, whether clients may (request) or must (require) present a certificate.")
 	s.String(&t.MinVersion, "tls-min-version", "1.2|1.3", "Minimum TLS version for clients.")
-	s.String(&t.TicketKeysFile, "tls-ticket-keys", "FILE", "File with the keys of TLS session tickets, so that clients resume their sessions after a restart and at other balancers that share the file. If the file does not exist, the balancer creates it and adds a new key every day. Empty: the keys are lost at a restart, unless it is a handover.").Made()
+	s.String(&t.TicketKeysFile, "tls-ticket-keys", "FILE", "File with the keys of TLS session tickets, so that clients resume their sessions after a restart and at other balancers that share the file. If the file does not exist, the balancer creates it and adds a new key every day. Empty: the keys are lost at a restart, unless it is a handover.").Created()
 	s.Duration(&t.HandshakeTimeout, "tls-handshake-timeout", "Timeout for a client's TLS handshake.")
 	s.Int(&t.RedirectPort, "redirect-https", "PORT", "Redirect plain HTTP requests to https on this port, with status 308. This is the port that clients see, usually 443. 0 disables it.")
-	s.Duration(&t.HSTS, "hsts", "How long browsers should use https only, sent as Strict-Transport-Security. 0 disables it.").Usually(365 * 24 * time.Hour)
+	s.Duration(&t.HSTS, "hsts", "How long browsers should use https only, sent as Strict-Transport-Security. 0 disables it.").Typical(365 * 24 * time.Hour)
 }
 
 // declareCometTLS binds TLS for comets.

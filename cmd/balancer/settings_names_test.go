@@ -12,8 +12,7 @@ import (
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
 
-// What one setting is called must not depend on the program: a new one comes in by the
-// lists in which those of both programs stand side by side.
+// Every setting is in package startup's lists, which keep the names of both programs consistent.
 func TestNamesStandBesideThoseOfTheOtherProgram(t *testing.T) {
 	read, listed := program().Variables(), startup.Balancer.Variables()
 	for _, name := range read {
@@ -28,8 +27,7 @@ func TestNamesStandBesideThoseOfTheOtherProgram(t *testing.T) {
 	}
 }
 
-// A reload knows a setting by each of its names: another name for the same value changes
-// nothing, and another value is told of by the setting's own name.
+// A reload recognizes aliases: the same value under another name is no change, and a change is logged under the main name.
 func TestReloadByOtherNames(t *testing.T) {
 	t.Parallel()
 	authority, comets := tlstest.New(t), "comets: ["+fakeComet(t)+"]\n"
@@ -49,8 +47,7 @@ func TestReloadByOtherNames(t *testing.T) {
 	}
 }
 
-// What an environment for both programs has for comets, files that are not here included,
-// changes nothing for a balancer that ran without.
+// The comets' variables in a shared environment do not affect a balancer, even if they name missing files.
 func TestVariablesOfComets(t *testing.T) {
 	authority := tlstest.New(t)
 	cert, key := authority.Pair(t, t.TempDir(), time.Now().Add(time.Hour))

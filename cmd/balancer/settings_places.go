@@ -17,7 +17,7 @@ func declareDiscovery(s *cli.Settings, b *balancer.Config) {
 func declareRouting(s *cli.Settings, r *balancer.Routing) {
 	s.Int(&r.IPPrefix4, "ip-prefix4", "BITS", "How many leading bits of an IPv4 address identify a client for routing.")
 	s.Int(&r.IPPrefix6, "ip-prefix6", "BITS", "How many leading bits of an IPv6 address identify a client for routing.")
-	s.Duration(&r.SlowStart, "slow-start", "How long it takes until a comet that has just become healthy gets its full share of new sessions. 0 disables it.").Usually(30 * time.Second)
+	s.Duration(&r.SlowStart, "slow-start", "How long it takes until a comet that has just become healthy gets its full share of new sessions. 0 disables it.").Typical(30 * time.Second)
 	s.String(&r.RouteCookie, "route-cookie", "NAME", "Cookie by which your former proxy kept users with their servers, so that they stay logged in. Its value is a server's name= in --comets, or ends in .NAME, as in a JSESSIONID with a route.")
 	s.Bool(&r.SharedSessions, "shared-sessions", "The listed servers keep their sessions in a common store, as Faye does with Redis. When one dies or drains, its clients keep their sessions and go on at another.")
 	s.Int(&r.LearnSessions, "learn-sessions", "SESSIONS", "How many clientIds of other Bayeux servers to remember, so that clients without cookies stay on their comet. 0 disables it.")

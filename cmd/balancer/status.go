@@ -21,22 +21,22 @@ func statusCommand() cli.Command {
 		Name:  "status",
 		Brief: "Show the comets of a running balancer.",
 		Declare: func(s *cli.Settings) cli.Action {
-			asJSON, again := false, false
+			asJSON, watch := false, false
 			admin := declareAdmin(s)
 			s.Bool(&asJSON, "json", "Print JSON instead of a table.")
-			s.Bool(&again, "watch", "Refresh every 2 s and show recent events, until Ctrl-C.").NoEnv()
+			s.Bool(&watch, "watch", "Refresh every 2 s and show recent events, until Ctrl-C.").NoEnv()
 			return cli.Action{
 				Check: func() error {
-					if asJSON && again {
-						return errors.Join(errors.New("--json and --watch cannot be combined"), admin.check(s))
+					if asJSON && watch {
+						return errors.Join(errors.New("--json and --watch cannot be combined"), admin.checkSettings(s))
 					}
-					return admin.check(s)
+					return admin.checkSettings(s)
 				},
 				Run: func(ctx context.Context, call cli.Call) error {
-					if again {
-						return watch(ctx, admin, call.Stdout)
+					if watch {
+						return watchOverview(ctx, admin, call.Stdout)
 					}
-					comets, err := admin.comets(ctx)
+					comets, err := admin.fetchComets(ctx)
 					if err != nil {
 						return err
 					}
@@ -57,8 +57,8 @@ func printStatus(w io.Writer, comets []balancer.CometStatus, now time.Time) erro
 	fmt.Fprintln(table, "COMET\tSTATE\tSINCE\tREASON\tSESSIONS\tPOLLS\tWEBSOCKETS\tCONNS\tQUEUED\tLOST\tDRAIN\tURL")
 	for _, c := range comets {
 		fmt.Fprintf(table, "%s\t%s\t%s ago\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%s\t%s\n",
-			c.Called(), c.State, now.Sub(c.Since).Round(time.Second), c.Reason, sessions(&c),
-			c.Held, c.Tunnels, c.Connections, c.Queue, c.Unknown, progress(&c), c.URL)
+			c.Called(), c.State, now.Sub(c.Since).Round(time.Second), c.Reason, formatSessions(&c),
+			c.Held, c.Tunnels, c.Connections, c.Queue, c.Unknown, formatDrain(&c), c.URL)
 	}
 	if len(comets) == 0 {
 		fmt.Fprintln(table, "no comets")
@@ -73,38 +73,38 @@ func printStatus(w io.Writer, comets []balancer.CometStatus, now time.Time) erro
 		for _, text := range c.Warnings {
 			fmt.Fprintf(w, "Warning about comet %q: %s\n", c.Called(), escape.Text(text))
 		}
-		if c.Reason == superseded {
+		if c.Reason == reasonSuperseded {
 			fmt.Fprintf(w, "%s has been replaced by a newer comet with the same name. To run both, give each its own --name.\n", c.URL)
 		}
-		if pending(&c) {
+		if hasPendingDrain(&c) {
 			fmt.Fprintf(w, "When %s is back, it will get no new sessions: %s\n", c.Called(), strings.Join(c.Drains, ", "))
 		}
 	}
 	return nil
 }
 
-// superseded is the status reason of a comet whose name another comet has taken.
-const superseded = "superseded"
+// reasonSuperseded is the status reason of a comet whose name another comet has taken.
+const reasonSuperseded = "superseded"
 
-// sessions returns the approximate number of a comet's sessions, or - if it is down: the last
+// formatSessions returns the approximate number of a comet's sessions, or - if it is down: the last
 // number is probably outdated.
-func sessions(c *balancer.CometStatus) string {
+func formatSessions(c *balancer.CometStatus) string {
 	if c.State == balancer.Down.String() {
 		return "-"
 	}
 	return strconv.FormatInt(c.Load, 10)
 }
 
-// pending reports whether a comet that is down will continue to drain when it is back.
-func pending(c *balancer.CometStatus) bool {
+// hasPendingDrain reports whether a comet that is down will continue to drain when it is back.
+func hasPendingDrain(c *balancer.CometStatus) bool {
 	return c.State == balancer.Down.String() && len(c.Drains) > 0
 }
 
-// progress returns the progress of a drain in a word or two.
-func progress(c *balancer.CometStatus) string {
+// formatDrain returns the progress of a drain in a word or two.
+func formatDrain(c *balancer.CometStatus) string {
 	d := c.Drain
 	switch {
-	case pending(c):
+	case hasPendingDrain(c):
 		return "pending"
 	case d == nil:
 		return "-"

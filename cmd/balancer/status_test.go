@@ -10,7 +10,7 @@ import (
 	"github.com/halleycomet/halley/balancer"
 )
 
-// What is wrong with a comet now stands below the table.
+// A comet's current check error is printed below the table.
 func TestStatusTellsFailedChecks(t *testing.T) {
 	var out strings.Builder
 	err := printStatus(&out, []balancer.CometStatus{{Name: "a"}, {Name: "b", CheckError: "HTTP status 501"}}, time.Now())
@@ -58,8 +58,8 @@ func TestStatusSays(t *testing.T) {
 func TestDrainsShowDenialsAndUploads(t *testing.T) {
 	t.Parallel()
 	c := balancer.CometStatus{Name: "a", State: "draining", Drain: &balancer.DrainStatus{Polls: 3, Denied: 2, Uploads: 1}}
-	if _, line, _ := drainLeft([]balancer.CometStatus{c}, "a"); !strings.Contains(line, "uploads left: 1, denied: 2") || progress(&c) != "3 moved, 2 denied" {
-		t.Errorf("%q, %q", line, progress(&c))
+	if _, line, _ := drainProgress([]balancer.CometStatus{c}, "a"); !strings.Contains(line, "uploads left: 1, denied: 2") || formatDrain(&c) != "3 moved, 2 denied" {
+		t.Errorf("%q, %q", line, formatDrain(&c))
 	}
 }
 

@@ -7,10 +7,10 @@ import (
 
 // delayStop makes the balancer not ready, and waits for --stop-delay or until ctx ends. An orchestrator sends SIGTERM
 // while it is still taking the balancer out of its routes, so clients go on arriving for some seconds.
-func (n *process) delayStop(ctx context.Context) {
-	n.stopping.Store(true)
+func (p *process) delayStop(ctx context.Context) {
+	p.stopping.Store(true)
 	select {
-	case <-time.After(n.set.stopDelay):
+	case <-time.After(p.set.stopDelay):
 	case <-ctx.Done():
 	}
 }

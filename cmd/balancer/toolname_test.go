@@ -15,7 +15,7 @@ func TestCometTool(t *testing.T) {
 	cached := "/root/.cache/go-build/c5/" + strings.Repeat("c5", 32) + "-d/balancer"
 	for _, c := range []struct {
 		called, executable, path, version string
-		there                             []string
+		exists                            []string
 		want                              string
 	}{
 		{"balancer", "/usr/local/bin/balancer", path, "v1.2.3", []string{"./cmd/comet"}, "comet"},
@@ -31,9 +31,9 @@ func TestCometTool(t *testing.T) {
 		{building, building, "command-line-arguments", "", nil, "comet"},
 	} {
 		info := &debug.BuildInfo{Path: c.path, Main: debug.Module{Version: c.version}}
-		got := cometToolOf(c.called, c.executable, info, func(path string) bool { return slices.Contains(c.there, path) })
+		got := cometToolOf(c.called, c.executable, info, func(path string) bool { return slices.Contains(c.exists, path) })
 		if got != c.want {
-			t.Errorf("%s at %s with %q: %q, want %q", c.called, c.executable, c.there, got, c.want)
+			t.Errorf("%s at %s with %q: %q, want %q", c.called, c.executable, c.exists, got, c.want)
 		}
 	}
 }

@@ -21,9 +21,9 @@ const watchPause = 2 * time.Second
 // watchEvents is how many recent events to show.
 const watchEvents = 10
 
-// watch prints the overview repeatedly until ctx ends. On a terminal it replaces the previous one.
+// watchOverview prints the overview repeatedly until ctx ends. On a terminal it replaces the previous one.
 // Once the balancer has answered, watch waits for it if it is away.
-func watch(ctx context.Context, admin *adminOf, w io.Writer) error {
+func watchOverview(ctx context.Context, admin *adminClient, w io.Writer) error {
 	clear := ""
 	if cli.IsTerminal(w) {
 		clear = "\x1b[H\x1b[J"
@@ -32,7 +32,7 @@ func watch(ctx context.Context, admin *adminOf, w io.Writer) error {
 	defer tick.Stop()
 	for known := false; ; known = true {
 		var o overview
-		err := admin.ask(ctx, http.MethodGet, "/overview", &o)
+		err := admin.requestJSON(ctx, http.MethodGet, "/overview", &o)
 		switch {
 		case ctx.Err() != nil:
 			return nil

@@ -60,8 +60,8 @@ func TestObserver(t *testing.T) {
 	}
 	o := &observer{history: history.New(5, 7)}
 	begin := time.Now()
-	o.sample(metrics(100, 10, 1), 3, begin)
-	o.sample(metrics(150, 30, 1.1), 4, begin.Add(5*time.Second))
+	o.addSample(metrics(100, 10, 1), 3, begin)
+	o.addSample(metrics(150, 30, 1.1), 4, begin.Add(5*time.Second))
 	text, err := json.Marshal(o.history.Series())
 	want := `[{"what":"answer","of":"a","values":[5.000000000000004]},{"what":"clients","values":[7]},` +
 		`{"what":"messages","values":[30]},{"what":"messages","of":"a","values":[30]},` +
@@ -71,7 +71,7 @@ func TestObserver(t *testing.T) {
 	}
 }
 
-// The rates of all comets are summed up. One whose counters begin anew has answered nothing yet, and no less than that.
+// The rates of all comets are summed. A comet whose counters were reset has the rate 0, not a negative one.
 func TestObserverOfSeveralComets(t *testing.T) {
 	counted := func(values map[string]float64) (all []*dto.MetricFamily) {
 		for _, name := range []string{"halley_balancer_requests_total", "halley_balancer_tunnel_messages_total"} {
@@ -86,7 +86,7 @@ func TestObserverOfSeveralComets(t *testing.T) {
 	o := &observer{history: history.New(5, 20)}
 	begin := time.Now()
 	sample := func(after time.Duration, values map[string]float64) map[string]float64 {
-		o.sample(counted(values), 0, begin.Add(after))
+		o.addSample(counted(values), 0, begin.Add(after))
 		last := map[string]float64{}
 		for _, s := range o.history.Series() {
 			last[s.What+" "+s.Of] = s.Values[len(s.Values)-1]
@@ -109,12 +109,12 @@ func TestObserverOfSeveralComets(t *testing.T) {
 	}
 }
 
-// Sessions of a comet that is down are nobody's any more.
+// The sessions of a comet that is down are not counted.
 func TestObserverCountsSessionsThatLive(t *testing.T) {
 	mute := muteServer(t)
-	c := cloudOf(t, "", cluster.Node{Name: "a", Tag: "a0000000", URL: fakeComet(t), Load: 5}, cluster.Node{Name: "b", Tag: "b0000000", URL: mute, Load: 70})
-	c.are(t, "healthy", "down")
-	if n := newObserver(c.balancer, &containers{}, nil, nil).sessions(); n != 5 {
+	c := newDemoFleet(t, "", cluster.Node{Name: "a", Tag: "a0000000", URL: fakeComet(t), Load: 5}, cluster.Node{Name: "b", Tag: "b0000000", URL: mute, Load: 70})
+	c.awaitStates(t, "healthy", "down")
+	if n := newObserver(c.balancer, &containerNames{}, nil, nil).countSessions(); n != 5 {
 		t.Errorf("%v sessions", n)
 	}
 }

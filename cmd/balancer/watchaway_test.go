@@ -12,7 +12,7 @@ import (
 	"github.com/halleycomet/halley/internal/test/memnet"
 )
 
-// Who watches sees the balancer go and come back. The test is not parallel, since it replaces http.DefaultClient.
+// status --watch survives a restart of the balancer. Not parallel, since it replaces http.DefaultClient.
 func TestWatchWaitsForTheBalancer(t *testing.T) {
 	defer func(c *http.Client) { http.DefaultClient = c }(http.DefaultClient)
 	synctest.Test(t, func(t *testing.T) {
@@ -38,13 +38,13 @@ func TestWatchWaitsForTheBalancer(t *testing.T) {
 			}
 		})}
 		go admin.Serve(ln)
-		a := &adminOf{addr: "balancer:80"}
+		a := &adminClient{addr: "balancer:80"}
 		var out strings.Builder
-		if err := watch(ctx, a, &out); err != nil || strings.Count(out.String(), "no comets") != 2 || strings.Count(out.String(), "HTTP status 502") != 1 {
+		if err := watchOverview(ctx, a, &out); err != nil || strings.Count(out.String(), "no comets") != 2 || strings.Count(out.String(), "HTTP status 502") != 1 {
 			t.Errorf("%v\n%s", err, out.String())
 		}
 		admin.Close()
-		if err := watch(t.Context(), a, &out); err == nil {
+		if err := watchOverview(t.Context(), a, &out); err == nil {
 			t.Error("a balancer that was never there is waited for")
 		}
 	})

@@ -85,7 +85,7 @@ func (c *chaosSettings) declare(s *cli.Settings) {
 
 	s.List(&c.expect, "expect", "EXPECTATION", "Conditions for the whole run, such as 'back.p99<500ms, missed<0.1%, doubled=0'. If one fails, the exit status is 1. Available values: "+
 		strings.Join(chaos.Expectable(), ", ")+".").NoEnv()
-	s.String(&c.report, "report", "FILE", "Also write the report to this file, as an HTML page.").NoEnv().Made()
+	s.String(&c.report, "report", "FILE", "Also write the report to this file, as an HTML page.").NoEnv().Created()
 	s.Bool(&c.asJSON, "json", "Print the report as JSON.").NoEnv()
 	c.entry.declare(s)
 	c.entry.declareLogin(s)

@@ -55,7 +55,7 @@ func (s *settings) check() error {
 
 // checkKeys reports missing keys. A node that others can reach needs them.
 func (s *settings) checkKeys(r *cli.Report) {
-	open := s.Open("listen", "gossip", "gossip-advertise")
+	open := s.ExposedAddrs("listen", "gossip", "gossip-advertise")
 	for _, u := range s.urls {
 		if !perimeter.IsLoopback(u) {
 			open = append(open, s.Source.Source("url")+" "+u)
@@ -68,7 +68,7 @@ func (s *settings) checkKeys(r *cli.Report) {
 		}
 	}
 	if s.clouded() && len(open) > 0 && s.oort.Secret == "" {
-		r.Missing("HALLEY_OORT_SECRET", open)
+		r.MissingSecret("HALLEY_OORT_SECRET", open)
 	}
 }
 

@@ -21,7 +21,7 @@ type extensions struct {
 func declareExtensions(s *cli.Settings, e *extensions) {
 	s.Bool(&e.timesync, "timesync-extension", "Offer the timesync extension, which tells clients by how much their clock is off.")
 	s.Bool(&e.timestamp, "timestamp-extension", "Add the time to every message and reply.")
-	s.Duration(&e.maxInactivity, "max-inactivity", "Disconnect clients that have sent nothing but /meta/connect for this long. 0 disables it.").Usually(10 * time.Minute)
+	s.Duration(&e.maxInactivity, "max-inactivity", "Disconnect clients that have sent nothing but /meta/connect for this long. 0 disables it.").Typical(10 * time.Minute)
 }
 
 func (e *extensions) install(server *comet.Server) {

@@ -13,7 +13,7 @@ func queries(server *comet.Server) map[string]func(url.Values) (any, error) {
 	return map[string]func(url.Values) (any, error){
 		"/sessions": query(server.InspectSessions),
 		"/channels": query(server.InspectChannels),
-		"/store":    func(parameters url.Values) (any, error) { return server.InspectStore(), admin.Known(parameters) },
+		"/store":    func(parameters url.Values) (any, error) { return server.InspectStore(), admin.CheckParams(parameters) },
 	}
 }
 
@@ -28,13 +28,13 @@ func query[T any](inspect func(comet.Query) comet.Page[T]) func(url.Values) (any
 }
 
 func readQuery(parameters url.Values) (q comet.Query, err error) {
-	if err = admin.Known(parameters, "prefix", "offset", "limit"); err != nil {
+	if err = admin.CheckParams(parameters, "prefix", "offset", "limit"); err != nil {
 		return q, err
 	}
 	q.Prefix = parameters.Get("prefix")
-	if q.Offset, err = admin.Number(parameters, "offset", math.MaxInt32); err != nil {
+	if q.Offset, err = admin.IntParam(parameters, "offset", math.MaxInt32); err != nil {
 		return q, err
 	}
-	q.Limit, err = admin.Number(parameters, "limit", comet.MaxPage)
+	q.Limit, err = admin.IntParam(parameters, "limit", comet.MaxPage)
 	return q, err
 }

@@ -19,23 +19,23 @@ var errMoved = errors.New("the comet has another address")
 
 // homes returns the addresses that the comet has found for itself, and without which nobody reaches
 // it.
-func homes(set *settings) cli.Homes {
-	found := set.Homes()
-	found.Bound(set.Listen)
+func homes(set *settings) cli.Watcher {
+	found := set.GossipAddrWatcher()
+	found.AddBound(set.Listen)
 	switch {
 	case !set.clouded():
 		// It has no URL to announce.
 	case set.url() != "":
-		found.ToldURL(set.url())
+		found.AddAdvertisedURL(set.url())
 	default:
-		found.Told(set.Listen)
+		found.AddAdvertised(set.Listen)
 	}
 	return found
 }
 
 // watchAddress returns errMoved when the comet's address has changed, and nil when ctx ends.
-func watchAddress(ctx context.Context, found cli.Homes, log *zap.Logger) error {
-	from, to := found.Moved(ctx)
+func watchAddress(ctx context.Context, found cli.Watcher, log *zap.Logger) error {
+	from, to := found.WaitForChange(ctx)
 	if !to.IsValid() {
 		return nil
 	}

@@ -27,7 +27,7 @@ func storeCommand() cli.Command {
 			n.cfg.Name, _ = os.Hostname() // if this fails, Check asks for a name
 			s.String(&n.cfg.Dir, "store-dir", "DIR", "Directory for the messages. It is created if need be.")
 			s.List(&n.cfg.Nodes, "store-nodes", "NAME=HOST:PORT", "All three nodes of the store, with the addresses at which they reach each other. These need another port than --listen. Names can never change. Empty: the store has one node.")
-			s.String(&n.cfg.Name, "name", "NAME", "Which of --store-nodes this one is. Defaults to the host name.").Local("store-1")
+			s.String(&n.cfg.Name, "name", "NAME", "Which of --store-nodes this one is. Defaults to the host name.").HideDefault("store-1")
 			n.admin.DeclareAdmin("/healthz, /readyz, /metrics, /log-level and /debug/pprof/")
 			level, format := s.Log(), s.LogFormat()
 			return cli.Action{
@@ -110,15 +110,15 @@ func (n *storeNode) config() engine.Config {
 
 func (n *storeNode) check() *cli.Report {
 	r := cli.NewReport(n.source)
-	r.Add("listen", cli.CheckNodeAddr(n.cfg.Listen))
+	r.Add("listen", cli.CheckFormat(n.cfg.Listen))
 	if n.secret == "" && !perimeter.IsLoopback(n.cfg.Listen) {
-		r.Missing("HALLEY_OORT_SECRET", []string{n.source.Source("listen") + " " + n.cfg.Listen})
+		r.MissingSecret("HALLEY_OORT_SECRET", []string{n.source.Source("listen") + " " + n.cfg.Listen})
 	}
 	return r
 }
 
 func (n *storeNode) findAddress() (err error) {
-	if n.cfg.Listen, err = cli.NodeAddr(n.cfg.Listen); err != nil {
+	if n.cfg.Listen, err = cli.Resolve(n.cfg.Listen); err != nil {
 		return fmt.Errorf("%s: %w", n.source.Source("listen"), err)
 	}
 	return nil

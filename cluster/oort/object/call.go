@@ -32,9 +32,9 @@ func (c *call) finish(data bayeux.RawJSON, err error) {
 	}
 }
 
-// excuse notes why a comet has no answer. If nobody has one, the call fails with the reason that promises least: a
-// comet that has left may have done the work, and a busy one may be the owner.
-func (c *call) excuse(url string, why error) {
+// markUnanswered records why a comet gives no result. If none does, the call fails with the most cautious reason: a comet
+// that has left may have done the work, and a busy one may be the owner.
+func (c *call) markUnanswered(url string, why error) {
 	if !c.awaited[url] {
 		return
 	}
@@ -50,17 +50,17 @@ func (c *call) excuse(url string, why error) {
 // it has no deadline. It fails at once with [oort.ErrUnreachable] if that comet is no member, and with [ErrLeft] when it
 // leaves. The error of a handler comes as a [*Failure], and so does an ignored call from CometD.
 func (s *Service[P, R]) Call(ctx context.Context, url string, parameter P) (R, error) {
-	return s.call(ctx, url, false, parameter)
+	return s.callAndWait(ctx, url, false, parameter)
 }
 
 // CallOwner calls all comets, also this one, when it is unknown which owns what the call is about. The others return
 // [ErrIgnored], and the first result or [*Failure] counts. If all ignore the call, it fails with ErrIgnored. But CometD's
 // servers ignore it in silence, so with one of them in the cloud it waits for as long as [Service.Call] does.
 func (s *Service[P, R]) CallOwner(ctx context.Context, parameter P) (R, error) {
-	return s.call(ctx, "", true, parameter)
+	return s.callAndWait(ctx, "", true, parameter)
 }
 
-func (s *Service[P, R]) call(ctx context.Context, url string, everybody bool, parameter P) (result R, err error) {
+func (s *Service[P, R]) callAndWait(ctx context.Context, url string, everybody bool, parameter P) (result R, err error) {
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, callTimeout)
@@ -69,26 +69,26 @@ func (s *Service[P, R]) call(ctx context.Context, url string, everybody bool, pa
 	if err := s.awaitCloud(ctx); err != nil {
 		return result, err
 	}
-	text, err := s.encode(parameter)
+	text, err := s.encodeWithinLimit(parameter)
 	if err != nil {
 		return result, fmt.Errorf("the parameter: %w", err)
 	}
-	c, err := s.begin(url, everybody)
+	c, err := s.registerCall(url, everybody)
 	if err != nil {
 		return result, err
 	}
-	defer s.forget(c)
+	defer s.removeCall(c)
 
 	deadline, _ := ctx.Deadline()
 	timeout := jsonInt(time.Until(deadline).Milliseconds() + 1)
-	request := s.envelope(c.id).With(fieldTimeout, timeout).With(fieldParameter, text)
+	request := s.newEnvelope(c.id).With(fieldTimeout, timeout).With(fieldParameter, text)
 	if !everybody {
-		err = s.send(url, s.requests, request)
+		err = s.sendTo(url, s.requests, request)
 	} else if s.cloud != nil {
 		err = s.cloud.Broadcast(s.broadcast, request)
 	}
 	if everybody && err == nil {
-		err = s.send(s.self, s.broadcast, request)
+		err = s.sendTo(s.self, s.broadcast, request)
 	}
 	if err != nil {
 		return result, err
@@ -117,7 +117,7 @@ func (s *Service[P, R]) awaitCloud(ctx context.Context) error {
 	return ctx.Err()
 }
 
-func (s *Service[P, R]) begin(url string, everybody bool) (*call, error) {
+func (s *Service[P, R]) registerCall(url string, everybody bool) (*call, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -137,14 +137,14 @@ func (s *Service[P, R]) begin(url string, everybody bool) (*call, error) {
 	return c, nil
 }
 
-func (s *Service[P, R]) forget(c *call) {
+func (s *Service[P, R]) removeCall(c *call) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.calls, c.id)
 }
 
-// settle takes a result, if that comet was asked and has not answered yet. Late ones are normal.
-func (s *Service[P, R]) settle(from string, id int64, result bayeux.RawJSON) {
+// handleResult applies a result from a comet that is still awaited. Late results are normal, and ignored.
+func (s *Service[P, R]) handleResult(from string, id int64, result bayeux.RawJSON) {
 	data := cmp.Or(result.Field(fieldData), "null")
 	succeeded, declined := result.Field(fieldSucceeded) == "true", declines[result.Field(fieldDeclined).Text()]
 	s.mu.Lock()
@@ -154,7 +154,7 @@ func (s *Service[P, R]) settle(from string, id int64, result bayeux.RawJSON) {
 	case succeeded:
 		c.finish(data, nil)
 	case declined != nil:
-		c.excuse(from, declined)
+		c.markUnanswered(from, declined)
 	default:
 		c.finish("", &Failure{Comet: from, Data: data})
 	}

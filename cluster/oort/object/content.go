@@ -14,20 +14,20 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// content is a part, as JSON. To compare parts and to tell of changes, each kind is seen as values under keys. Its
-// texts are copies, so that none keeps a whole message in memory.
+// content is a part, as JSON. For comparisons and change events, every kind is treated as values under keys. Its strings are
+// copies, so that none keeps a whole message in memory.
 type content interface {
-	json() bayeux.RawJSON
+	toJSON() bayeux.RawJSON
 	// size returns the length of json or one more, and the number of items.
 	size() (bytes, items int)
 	get(key string) bayeux.RawJSON
 	all() iter.Seq2[string, bayeux.RawJSON]
-	// apply performs an item update, wholly or not at all.
-	apply(action string, item bayeux.RawJSON, limit int, tell tellFunc) error
+	// applyItem performs an item update, wholly or not at all.
+	applyItem(action string, item bayeux.RawJSON, limit int, tell changeFunc) error
 }
 
-// tellFunc hears that the value under a key has changed. An empty value is none.
-type tellFunc func(key string, before, after bayeux.RawJSON)
+// changeFunc is called when the value under a key has changed. An empty value means that there is none.
+type changeFunc func(key string, before, after bayeux.RawJSON)
 
 // kind is what tells an object, a map and a list apart.
 type kind struct {
@@ -57,28 +57,28 @@ func cloneJSON(text bayeux.RawJSON) bayeux.RawJSON {
 	return bayeux.RawJSON(strings.Clone(string(text)))
 }
 
-// single is the part of an Object: one value under the empty key.
-type single bayeux.RawJSON
+// singleValue is the part of an Object: one value under the empty key.
+type singleValue bayeux.RawJSON
 
 func parseSingle(part bayeux.RawJSON, limit int) (content, error) {
 	if part == "" {
 		return nil, errShape
 	}
-	return single(cloneJSON(part)), checkSize(len(part), 1, limit)
+	return singleValue(cloneJSON(part)), checkSize(len(part), 1, limit)
 }
 
-func (v single) json() bayeux.RawJSON      { return bayeux.RawJSON(v) }
-func (v single) size() (bytes, items int)  { return len(v), 1 }
-func (v single) get(string) bayeux.RawJSON { return v.json() }
+func (s singleValue) toJSON() bayeux.RawJSON    { return bayeux.RawJSON(s) }
+func (s singleValue) size() (bytes, items int)  { return len(s), 1 }
+func (s singleValue) get(string) bayeux.RawJSON { return s.toJSON() }
 
-func (v single) all() iter.Seq2[string, bayeux.RawJSON] {
-	return func(yield func(string, bayeux.RawJSON) bool) { yield("", v.json()) }
+func (s singleValue) all() iter.Seq2[string, bayeux.RawJSON] {
+	return func(yield func(string, bayeux.RawJSON) bool) { yield("", s.toJSON()) }
 }
 
-func (single) apply(string, bayeux.RawJSON, int, tellFunc) error { return errShape }
+func (singleValue) applyItem(string, bayeux.RawJSON, int, changeFunc) error { return errShape }
 
-// entries is the part of a Map. A key that is a number is kept as its digits.
-type entries struct {
+// mapEntries is the part of a Map. A key that is a number is kept as its digits.
+type mapEntries struct {
 	values map[string]bayeux.RawJSON
 	bytes  int
 }
@@ -87,7 +87,7 @@ func parseEntries(part bayeux.RawJSON, limit int) (content, error) {
 	if !strings.HasPrefix(string(part), "{") {
 		return nil, errShape
 	}
-	e := &entries{values: map[string]bayeux.RawJSON{}, bytes: len("{}")}
+	e := &mapEntries{values: map[string]bayeux.RawJSON{}, bytes: len("{}")}
 	var err error
 	gjson.Parse(string(part)).ForEach(func(key, value gjson.Result) bool {
 		err = e.set(key.Str, bayeux.RawJSON(value.Raw), limit)
@@ -97,7 +97,7 @@ func parseEntries(part bayeux.RawJSON, limit int) (content, error) {
 }
 
 // set puts a value under a key, or with an empty one deletes it.
-func (e *entries) set(key string, value bayeux.RawJSON, limit int) error {
+func (e *mapEntries) set(key string, value bayeux.RawJSON, limit int) error {
 	bytes, items, keyBytes := e.bytes, len(e.values), len(bayeux.String(key))+len(":,")
 	if old := e.values[key]; old != "" {
 		bytes, items = bytes-keyBytes-len(old), items-1
@@ -115,7 +115,7 @@ func (e *entries) set(key string, value bayeux.RawJSON, limit int) error {
 	return nil
 }
 
-func (e *entries) apply(action string, item bayeux.RawJSON, limit int, tell tellFunc) error {
+func (e *mapEntries) applyItem(action string, item bayeux.RawJSON, limit int, notify changeFunc) error {
 	var rawKey, value bayeux.RawJSON
 	item.Members(func(name string, v bayeux.RawJSON) {
 		if name == fieldKey {
@@ -138,11 +138,11 @@ func (e *entries) apply(action string, item bayeux.RawJSON, limit int, tell tell
 	if err := e.set(key, value, limit); err != nil {
 		return err
 	}
-	tell(strings.Clone(key), before, e.values[key])
+	notify(strings.Clone(key), before, e.values[key])
 	return nil
 }
 
-func (e *entries) json() bayeux.RawJSON {
+func (e *mapEntries) toJSON() bayeux.RawJSON {
 	text := append(make([]byte, 0, e.bytes), '{')
 	for key, value := range e.values {
 		if len(text) > 1 {
@@ -153,20 +153,20 @@ func (e *entries) json() bayeux.RawJSON {
 	return bayeux.RawJSON(append(text, '}'))
 }
 
-func (e *entries) size() (bytes, items int)               { return e.bytes, len(e.values) }
-func (e *entries) get(key string) bayeux.RawJSON          { return e.values[key] }
-func (e *entries) all() iter.Seq2[string, bayeux.RawJSON] { return maps.All(e.values) }
+func (e *mapEntries) size() (bytes, items int)               { return e.bytes, len(e.values) }
+func (e *mapEntries) get(key string) bayeux.RawJSON          { return e.values[key] }
+func (e *mapEntries) all() iter.Seq2[string, bayeux.RawJSON] { return maps.All(e.values) }
 
-// elements is the part of a List. Its keys are the elements in canonical form, and a key's value is how often it occurs.
-type elements struct {
+// listElements is the part of a List. Its keys are the elements in canonical form, and a key's value is how often it occurs.
+type listElements struct {
 	order  list.List // of strings
 	places map[string][]*list.Element
 	bytes  int
 }
 
 func parseElements(part bayeux.RawJSON, limit int) (content, error) {
-	e := &elements{places: map[string][]*list.Element{}, bytes: len("[]")}
-	return e, e.apply(actionAdd, part, limit, func(string, bayeux.RawJSON, bayeux.RawJSON) {})
+	e := &listElements{places: map[string][]*list.Element{}, bytes: len("[]")}
+	return e, e.applyItem(actionAdd, part, limit, func(string, bayeux.RawJSON, bayeux.RawJSON) {})
 }
 
 // canonicalJSON returns the same text for equal values, in whatever order and with whatever escapes they were written.
@@ -182,7 +182,7 @@ func canonicalJSON(text string) string {
 	return strings.Clone(text)
 }
 
-func (e *elements) apply(action string, item bayeux.RawJSON, limit int, tell tellFunc) (err error) {
+func (e *listElements) applyItem(action string, item bayeux.RawJSON, limit int, notify changeFunc) (err error) {
 	if !strings.HasPrefix(string(item), "[") || action != actionAdd && action != actionRemove {
 		return errShape
 	}
@@ -191,7 +191,7 @@ func (e *elements) apply(action string, item bayeux.RawJSON, limit int, tell tel
 	gjson.Parse(string(item)).ForEach(func(_, element gjson.Result) bool {
 		key := canonicalJSON(element.Raw)
 		if action == actionRemove {
-			tell(key, e.get(key), "")
+			notify(key, e.get(key), "")
 			e.remove(key)
 			return true
 		}
@@ -206,12 +206,12 @@ func (e *elements) apply(action string, item bayeux.RawJSON, limit int, tell tel
 		before := e.get(key)
 		e.places[key] = append(e.places[key], e.order.PushBack(key))
 		e.bytes += len(key) + len(",")
-		tell(key, before, e.get(key))
+		notify(key, before, e.get(key))
 	}
 	return nil
 }
 
-func (e *elements) remove(key string) {
+func (e *listElements) remove(key string) {
 	for _, place := range e.places[key] {
 		e.order.Remove(place)
 		e.bytes -= len(key) + len(",")
@@ -220,7 +220,7 @@ func (e *elements) remove(key string) {
 }
 
 // inOrder returns the elements.
-func (e *elements) inOrder() []string {
+func (e *listElements) inOrder() []string {
 	all := make([]string, 0, e.order.Len())
 	for place := e.order.Front(); place != nil; place = place.Next() {
 		all = append(all, place.Value.(string))
@@ -228,17 +228,17 @@ func (e *elements) inOrder() []string {
 	return all
 }
 
-func (e *elements) json() bayeux.RawJSON     { return jsonArray(e.inOrder()) }
-func (e *elements) size() (bytes, items int) { return e.bytes, e.order.Len() }
+func (e *listElements) toJSON() bayeux.RawJSON   { return jsonArray(e.inOrder()) }
+func (e *listElements) size() (bytes, items int) { return e.bytes, e.order.Len() }
 
-func (e *elements) get(key string) bayeux.RawJSON {
+func (e *listElements) get(key string) bayeux.RawJSON {
 	if n := len(e.places[key]); n > 0 {
 		return jsonInt(int64(n))
 	}
 	return ""
 }
 
-func (e *elements) all() iter.Seq2[string, bayeux.RawJSON] {
+func (e *listElements) all() iter.Seq2[string, bayeux.RawJSON] {
 	return func(yield func(string, bayeux.RawJSON) bool) {
 		for place := e.order.Front(); place != nil; place = place.Next() {
 			if key := place.Value.(string); e.places[key][0] == place && !yield(key, e.get(key)) {

@@ -42,8 +42,8 @@ func readRequest(from string, id int64, data bayeux.RawJSON, broadcast bool) req
 	return r
 }
 
-// accept starts a handler, if there is room. It does not block.
-func (s *Service[P, R]) accept(r request) {
+// startHandler starts a handler, if there is room. It does not block.
+func (s *Service[P, R]) startHandler(r request) {
 	s.mu.Lock()
 	caller, member := s.comets[r.from]
 	open := member && !s.closed
@@ -51,19 +51,19 @@ func (s *Service[P, R]) accept(r request) {
 	if open && room {
 		s.running++
 		s.bytes += len(r.parameter)
-		s.handlers.Go(func() { s.handle(caller, r) })
+		s.handlers.Go(func() { s.handleRequest(caller, r) })
 	}
 	s.mu.Unlock()
 	if open && !room {
 		s.busy.Log(s.log, zap.WarnLevel, "a call is declined, since too many handlers are running", zap.String("url", r.from))
-		s.decline(r, "busy")
+		s.declineRequest(r, "busy")
 	}
 }
 
-func (s *Service[P, R]) handle(caller presence, r request) {
+func (s *Service[P, R]) handleRequest(caller memberLifetime, r request) {
 	ctx, cancel := context.WithTimeout(caller.ctx, r.timeout)
 	defer cancel()
-	data, err := s.run(ctx, r)
+	data, err := s.callHandler(ctx, r)
 
 	s.mu.Lock()
 	s.running--
@@ -74,16 +74,16 @@ func (s *Service[P, R]) handle(caller presence, r request) {
 	case !stayed: // the next run of a CometD server uses the same ids again
 	case errors.Is(err, context.DeadlineExceeded) && ctx.Err() != nil: // the caller has its own error for that
 	case errors.Is(err, ErrIgnored):
-		s.decline(r, "ignored")
+		s.declineRequest(r, "ignored")
 	case err != nil:
-		s.answer(r, s.failure(r, err))
+		s.sendResult(r, s.failureResult(r, err))
 	default:
-		s.answer(r, s.envelope(r.id).With(fieldSucceeded, "true").With(fieldData, data))
+		s.sendResult(r, s.newEnvelope(r.id).With(fieldSucceeded, "true").With(fieldData, data))
 	}
 }
 
-// run calls the handler. As in CometD, a comet that breaks down over a call to all leaves it to the others.
-func (s *Service[P, R]) run(ctx context.Context, r request) (data bayeux.RawJSON, err error) {
+// callHandler calls the handler. As in CometD, a broadcast call that panics or cannot be decoded counts as ignored.
+func (s *Service[P, R]) callHandler(ctx context.Context, r request) (data bayeux.RawJSON, err error) {
 	if s.handler == nil {
 		return "", ErrIgnored
 	}
@@ -107,30 +107,30 @@ func (s *Service[P, R]) run(ctx context.Context, r request) (data bayeux.RawJSON
 	if err != nil {
 		return "", err
 	}
-	if data, err = s.encode(result); err != nil {
+	if data, err = s.encodeWithinLimit(result); err != nil {
 		return "", fmt.Errorf("the result: %w", err)
 	}
 	return data, nil
 }
 
-func (s *Service[P, R]) failure(r request, err error) bayeux.RawJSON {
+func (s *Service[P, R]) failureResult(r request, err error) bayeux.RawJSON {
 	data := bayeux.String(fmt.Sprintf("%.2000s", err))
 	if f, ok := errors.AsType[*Failure](err); ok && f != nil {
-		if chosen, err := s.encode(f.Data); err == nil {
+		if chosen, err := s.encodeWithinLimit(f.Data); err == nil {
 			data = chosen
 		}
 	}
-	return s.envelope(r.id).With(fieldSucceeded, "false").With(fieldData, data)
+	return s.newEnvelope(r.id).With(fieldSucceeded, "false").With(fieldData, data)
 }
 
-func (s *Service[P, R]) decline(r request, why string) {
+func (s *Service[P, R]) declineRequest(r request, why string) {
 	if !r.firstWins {
-		s.answer(r, s.failure(r, errors.New(why)).With(fieldDeclined, bayeux.String(why)))
+		s.sendResult(r, s.failureResult(r, errors.New(why)).With(fieldDeclined, bayeux.String(why)))
 	}
 }
 
-func (s *Service[P, R]) answer(r request, result bayeux.RawJSON) {
-	if err := s.send(r.from, s.result, result); err != nil {
+func (s *Service[P, R]) sendResult(r request, result bayeux.RawJSON) {
+	if err := s.sendTo(r.from, s.result, result); err != nil {
 		s.unanswered.Log(s.log, zap.WarnLevel, "the result of a call cannot be sent", zap.String("url", r.from), zap.Error(err))
 	}
 }

@@ -43,8 +43,8 @@ func succeeds(t testing.TB, errs ...error) {
 	}
 }
 
-// prints compares a value as fmt prints it, which sorts maps.
-func prints(t testing.TB, got any, want string) {
+// assertPrints compares a value as fmt prints it, which sorts maps.
+func assertPrints(t testing.TB, got any, want string) {
 	t.Helper()
 	if text := fmt.Sprint(got); text != want {
 		t.Errorf("got  %.300s\nwant %.300s", text, want)
@@ -98,8 +98,8 @@ func newScores(t testing.TB, cloud *oort.Cloud, options ...object.Option) *score
 	return s
 }
 
-// agree waits until all maps and their listeners have the own parts of all and nothing else. It returns how long that took.
-func agree(c *simcloud.Cloud, all ...*scores) time.Duration {
+// awaitAgreement waits until all maps and their listeners have the own parts of all and nothing else. It returns how long that took.
+func awaitAgreement(c *simcloud.Cloud, all ...*scores) time.Duration {
 	c.Helper()
 	want := map[scoreKey]int{}
 	for _, s := range all {
@@ -124,7 +124,7 @@ func agree(c *simcloud.Cloud, all ...*scores) time.Duration {
 	})
 }
 
-// scripted is a comet on which the test itself speaks for an object, in CometD's words.
+// scripted is a comet on which the test sends an object's messages itself, in CometD's format.
 type scripted struct {
 	record
 	c          *simcloud.Cloud

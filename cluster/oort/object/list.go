@@ -29,12 +29,12 @@ func NewList[T any](cloud *oort.Cloud, name string, options ...Option) (*List[T]
 	return &List[T]{s}, nil
 }
 
-func (l *List[T]) encode(values ...T) ([]string, error) {
+func (l *List[T]) encodeElements(values ...T) ([]string, error) {
 	texts := make([]string, len(values))
 	for i, value := range values {
 		text, err := encodeValue(value)
 		if err != nil {
-			return nil, l.wrap(err)
+			return nil, l.wrapError(err)
 		}
 		texts[i] = canonicalJSON(string(text))
 	}
@@ -43,21 +43,21 @@ func (l *List[T]) encode(values ...T) ([]string, error) {
 
 // Add appends elements to this comet's part, all or none.
 func (l *List[T]) Add(values ...T) error {
-	texts, err := l.encode(values...)
+	texts, err := l.encodeElements(values...)
 	if len(texts) > 0 {
-		_, err = l.update(func(content) (string, bayeux.RawJSON) { return actionAdd, jsonArray(texts) })
+		_, err = l.updateOwnPart(func(content) (string, bayeux.RawJSON) { return actionAdd, jsonArray(texts) })
 	}
 	return err
 }
 
 // Remove removes all elements from this comet's part that equal one of these.
 func (l *List[T]) Remove(values ...T) error {
-	texts, err := l.encode(values...)
+	texts, err := l.encodeElements(values...)
 	if err != nil {
 		return err
 	}
 	slices.Sort(texts)
-	_, err = l.update(func(own content) (string, bayeux.RawJSON) {
+	_, err = l.updateOwnPart(func(own content) (string, bayeux.RawJSON) {
 		// Only what is there, and once, so that the message is no larger than the part.
 		texts = slices.DeleteFunc(slices.Compact(texts), func(text string) bool { return own.get(text) == "" })
 		if len(texts) == 0 {
@@ -70,24 +70,24 @@ func (l *List[T]) Remove(values ...T) error {
 
 // Set replaces this comet's whole part.
 func (l *List[T]) Set(part []T) error {
-	texts, err := l.encode(part...)
+	texts, err := l.encodeElements(part...)
 	if err != nil {
 		return err
 	}
-	return l.replace(jsonArray(texts))
+	return l.replaceOwnPart(jsonArray(texts))
 }
 
 // Contains reports whether any comet's part has an element.
 func (l *List[T]) Contains(value T) bool {
-	texts, err := l.encode(value)
-	return err == nil && slices.ContainsFunc(l.Owners(), func(owner string) bool { return l.lookup(owner, texts[0]) != "" })
+	texts, err := l.encodeElements(value)
+	return err == nil && slices.ContainsFunc(l.Owners(), func(owner string) bool { return l.lookupValue(owner, texts[0]) != "" })
 }
 
 // Part yields the elements of the comet with this Oort URL, as they were at one moment, in their order.
 func (l *List[T]) Part(owner string) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		var part []string
-		l.read(owner, func(c content) { part = c.(*elements).inOrder() })
+		l.readPart(owner, func(c content) { part = c.(*listElements).inOrder() })
 		for _, text := range part {
 			if value, ok := decodeValue[T](l.shared, owner, bayeux.RawJSON(text)); ok && !yield(value) {
 				return
@@ -110,7 +110,7 @@ func (l *List[T]) All() iter.Seq2[string, T] {
 }
 
 // Len returns the number of elements in all parts, also of those that are of another type.
-func (l *List[T]) Len() int { return l.count() }
+func (l *List[T]) Len() int { return l.countItems() }
 
 // Listen calls f with every element, and then whenever one comes or goes. See "Listeners" in the package overview.
 func (l *List[T]) Listen(f func(ListChange[T])) (stop func()) {
@@ -124,5 +124,5 @@ func (l *List[T]) Listen(f func(ListChange[T])) (stop func()) {
 			}
 		}
 	}
-	return l.listen(each)
+	return l.addListener(each)
 }

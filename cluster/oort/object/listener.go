@@ -7,8 +7,8 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// maxBehind is how many bytes of changes wait for a listener one by one. Further ones are merged.
-const maxBehind = 4 << 20
+// maxListenerBacklog is how many bytes of changes wait for a listener one by one. Further ones are merged.
+const maxListenerBacklog = 4 << 20
 
 // slot is a key in an owner's part.
 type slot struct{ owner, key string }
@@ -19,7 +19,7 @@ type rawChange struct {
 	before, after bayeux.RawJSON
 }
 
-func (c rawChange) bytes() int { return 64 + len(c.key) + len(c.before) + len(c.after) }
+func (c rawChange) sizeInBytes() int { return 64 + len(c.key) + len(c.before) + len(c.after) }
 
 // listener calls a function with the changes, on a goroutine that runs while there are any.
 type listener struct {
@@ -33,17 +33,17 @@ type listener struct {
 	stopped bool
 }
 
-// listen has l called with all that there is, and then with each change.
-func (s *shared) listen(l *listener) (stop func()) {
+// addListener registers l, which gets the current contents and then each change.
+func (s *shared) addListener(l *listener) (stop func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return func() {}
 	}
 	s.listeners = append(s.listeners, l)
-	for owner, part := range s.parts() {
+	for owner, part := range s.partsByOwner() {
 		for key, value := range part.all() {
-			l.add(rawChange{slot{owner, key}, "", value})
+			l.enqueueChange(rawChange{slot{owner, key}, "", value})
 		}
 	}
 	return func() {
@@ -54,24 +54,24 @@ func (s *shared) listen(l *listener) (stop func()) {
 	}
 }
 
-// teller returns a function that tells the listeners of changes in an owner's part, while the lock is held.
-func (s *shared) teller(owner string) tellFunc {
+// changeNotifier returns a function that tells the listeners of changes in an owner's part, while the lock is held.
+func (s *shared) changeNotifier(owner string) changeFunc {
 	return func(key string, before, after bayeux.RawJSON) {
 		if before == after {
 			return
 		}
 		for _, l := range s.listeners {
-			l.add(rawChange{slot{owner, key}, before, after})
+			l.enqueueChange(rawChange{slot{owner, key}, before, after})
 		}
 	}
 }
 
-// tellDifference tells of a part's replacement, item by item. Either part may be nil. The lock is held.
-func (s *shared) tellDifference(owner string, before, after content) {
+// notifyDifference reports a part's replacement item by item. Either part may be nil. The lock is held.
+func (s *shared) notifyDifference(owner string, before, after content) {
 	if len(s.listeners) == 0 {
 		return
 	}
-	tell := s.teller(owner)
+	notify := s.changeNotifier(owner)
 	get := func(c content, key string) bayeux.RawJSON {
 		if c == nil {
 			return ""
@@ -81,25 +81,25 @@ func (s *shared) tellDifference(owner string, before, after content) {
 	if before != nil {
 		for key, value := range before.all() {
 			if get(after, key) == "" {
-				tell(key, value, "")
+				notify(key, value, "")
 			}
 		}
 	}
 	if after != nil {
 		for key, value := range after.all() {
-			tell(key, get(before, key), value)
+			notify(key, get(before, key), value)
 		}
 	}
 }
 
-func (l *listener) add(c rawChange) {
+func (l *listener) enqueueChange(c rawChange) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
 	case l.stopped:
 		return
-	case l.merged == nil && l.bytes < maxBehind:
-		l.queue, l.bytes = append(l.queue, c), l.bytes+c.bytes()
+	case l.merged == nil && l.bytes < maxListenerBacklog:
+		l.queue, l.bytes = append(l.queue, c), l.bytes+c.sizeInBytes()
 	case l.merged == nil:
 		l.merged = map[slot]rawChange{c.slot: c}
 	default:
@@ -113,20 +113,20 @@ func (l *listener) add(c rawChange) {
 	if !l.running {
 		l.running = true
 		go func() {
-			for c, ok := l.next(); ok; c, ok = l.next() {
+			for c, ok := l.nextChange(); ok; c, ok = l.nextChange() {
 				l.call(c)
 			}
 		}()
 	}
 }
 
-// next returns the next change. If there is none, the goroutine must end.
-func (l *listener) next() (c rawChange, ok bool) {
+// nextChange returns the next change. If there is none, the goroutine must end.
+func (l *listener) nextChange() (c rawChange, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.queue) == 0 {
 		for _, c := range l.merged {
-			l.queue, l.bytes = append(l.queue, c), l.bytes+c.bytes()
+			l.queue, l.bytes = append(l.queue, c), l.bytes+c.sizeInBytes()
 		}
 		l.merged = nil
 	}
@@ -135,7 +135,7 @@ func (l *listener) next() (c rawChange, ok bool) {
 		return c, false
 	}
 	c, l.queue[0] = l.queue[0], rawChange{}
-	l.queue, l.bytes = l.queue[1:], l.bytes-c.bytes()
+	l.queue, l.bytes = l.queue[1:], l.bytes-c.sizeInBytes()
 	return c, true
 }
 

@@ -69,19 +69,19 @@ func (m *Map[K, V]) parseKey(owner, text string) (key K, ok bool) {
 	}
 	n, _ := strconv.ParseInt(text, 10, 64)
 	if v.SetInt(n); keyText(key) != text {
-		m.warn("a key of another type is left out", owner, errors.New("want a whole number"))
+		m.warnLimited("a key of another type is left out", owner, errors.New("want a whole number"))
 		return key, false
 	}
 	return key, true
 }
 
-func (m *Map[K, V]) encode(key K, value V) (bayeux.RawJSON, error) {
+func (m *Map[K, V]) encodeEntry(key K, value V) (bayeux.RawJSON, error) {
 	if !utf8.ValidString(keyText(key)) {
-		return "", m.wrap(errKey)
+		return "", m.wrapError(errKey)
 	}
 	text, err := encodeValue(value)
 	if err != nil {
-		return "", m.wrap(err)
+		return "", m.wrapError(err)
 	}
 	return text, nil
 }
@@ -96,11 +96,11 @@ func (m *Map[K, V]) Put(key K, value V) error {
 func (m *Map[K, V]) PutIfAbsent(key K, value V) (bool, error) { return m.put(key, value, false) }
 
 func (m *Map[K, V]) put(key K, value V, overwrite bool) (bool, error) {
-	text, err := m.encode(key, value)
+	text, err := m.encodeEntry(key, value)
 	if err != nil {
 		return false, err
 	}
-	return m.update(func(own content) (string, bayeux.RawJSON) {
+	return m.updateOwnPart(func(own content) (string, bayeux.RawJSON) {
 		if !overwrite && own.get(keyText(key)) != "" {
 			return "", ""
 		}
@@ -110,7 +110,7 @@ func (m *Map[K, V]) put(key K, value V, overwrite bool) (bool, error) {
 
 // Delete removes an entry from this comet's part, if it is there.
 func (m *Map[K, V]) Delete(key K) error {
-	_, err := m.update(func(own content) (string, bayeux.RawJSON) {
+	_, err := m.updateOwnPart(func(own content) (string, bayeux.RawJSON) {
 		if own.get(keyText(key)) == "" {
 			return "", ""
 		}
@@ -121,20 +121,20 @@ func (m *Map[K, V]) Delete(key K) error {
 
 // Set replaces this comet's whole part.
 func (m *Map[K, V]) Set(part map[K]V) error {
-	all := entries{values: make(map[string]bayeux.RawJSON, len(part))}
+	all := mapEntries{values: make(map[string]bayeux.RawJSON, len(part))}
 	for key, value := range part {
-		text, err := m.encode(key, value)
+		text, err := m.encodeEntry(key, value)
 		if err != nil {
 			return err
 		}
 		all.values[keyText(key)] = text
 	}
-	return m.replace(all.json())
+	return m.replaceOwnPart(all.toJSON())
 }
 
 // Get returns the value of a key in this comet's part.
 func (m *Map[K, V]) Get(key K) (V, bool) {
-	return decodeValue[V](m.shared, m.url, m.lookup(m.url, keyText(key)))
+	return decodeValue[V](m.shared, m.url, m.lookupValue(m.url, keyText(key)))
 }
 
 // Find returns the first of FindAll, which is the same on every comet.
@@ -154,7 +154,7 @@ func (m *Map[K, V]) FindAll(key K) iter.Seq2[string, V] {
 func (m *Map[K, V]) Part(owner string) iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
 		var part map[string]bayeux.RawJSON
-		m.read(owner, func(c content) { part = maps.Clone(c.(*entries).values) })
+		m.readPart(owner, func(c content) { part = maps.Clone(c.(*mapEntries).values) })
 		for name, text := range part {
 			key, isKey := m.parseKey(owner, name)
 			if value, ok := decodeValue[V](m.shared, owner, text); isKey && ok && !yield(key, value) {
@@ -178,11 +178,11 @@ func (m *Map[K, V]) All() iter.Seq[Entry[K, V]] {
 }
 
 // Len returns the number of entries in all parts, also of those that are of another type.
-func (m *Map[K, V]) Len() int { return m.count() }
+func (m *Map[K, V]) Len() int { return m.countItems() }
 
 // Listen calls f with every entry, and then whenever one comes, changes or goes. See "Listeners" in the package overview.
 func (m *Map[K, V]) Listen(f func(MapChange[K, V])) (stop func()) {
-	return m.listen(&listener{call: func(raw rawChange) {
+	return m.addListener(&listener{call: func(raw rawChange) {
 		key, isKey := m.parseKey(raw.owner, raw.key)
 		if c, ok := decodeChange[V](m.shared, raw); isKey && ok {
 			f(MapChange[K, V]{key, c})

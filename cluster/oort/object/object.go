@@ -46,9 +46,9 @@ func NewObject[T any](cloud *oort.Cloud, name string, initial T, options ...Opti
 func (o *Object[T]) Set(value T) error {
 	text, err := encodeValue(value)
 	if err != nil {
-		return o.wrap(err)
+		return o.wrapError(err)
 	}
-	return o.replace(text)
+	return o.replaceOwnPart(text)
 }
 
 // Get returns this comet's part.
@@ -59,7 +59,7 @@ func (o *Object[T]) Get() T {
 
 // Part returns the part of the comet with this Oort URL, if it is known.
 func (o *Object[T]) Part(owner string) (T, bool) {
-	return decodeValue[T](o.shared, owner, o.lookup(owner, ""))
+	return decodeValue[T](o.shared, owner, o.lookupValue(owner, ""))
 }
 
 // All yields the owners and their parts, in the order of Owners.
@@ -69,7 +69,7 @@ func (o *Object[T]) All() iter.Seq2[string, T] { return valuesUnder[T](o.shared,
 func valuesUnder[T any](s *shared, key string) iter.Seq2[string, T] {
 	return func(yield func(string, T) bool) {
 		for _, owner := range s.Owners() {
-			if value, ok := decodeValue[T](s, owner, s.lookup(owner, key)); ok && !yield(owner, value) {
+			if value, ok := decodeValue[T](s, owner, s.lookupValue(owner, key)); ok && !yield(owner, value) {
 				return
 			}
 		}
@@ -78,7 +78,7 @@ func valuesUnder[T any](s *shared, key string) iter.Seq2[string, T] {
 
 // Listen calls f with every part, and then whenever one comes, changes or goes. See "Listeners" in the package overview.
 func (o *Object[T]) Listen(f func(Change[T])) (stop func()) {
-	return o.listen(&listener{call: func(raw rawChange) {
+	return o.addListener(&listener{call: func(raw rawChange) {
 		if c, ok := decodeChange[T](o.shared, raw); ok {
 			f(c)
 		}
@@ -123,8 +123,8 @@ func (l *Long) CompareAndSwap(old, value int64) (bool, error) {
 }
 
 func (l *Long) modify(f func(int64) int64) (old int64, err error) {
-	_, err = l.update(func(own content) (string, bayeux.RawJSON) {
-		old, _ = decodeValue[int64](l.shared, l.url, own.json())
+	_, err = l.updateOwnPart(func(own content) (string, bayeux.RawJSON) {
+		old, _ = decodeValue[int64](l.shared, l.url, own.toJSON())
 		if n := f(old); n != old {
 			return "", jsonInt(n)
 		}

@@ -24,21 +24,21 @@ func TestMapAlone(t *testing.T) {
 		var heard record
 		stop := m.Listen(func(c object.MapChange[int64, []int]) { heard.add(fmt.Sprint(c.Key, c.Old, c.New)) })
 		succeeds(t, m.Put(-2, []int{2}), m.Put(1, []int{3}), m.Put(1, []int{3}), m.Delete(-2), m.Delete(9))
-		prints(t, fmt.Sprint(m.PutIfAbsent(1, []int{4})), "false <nil>")
-		prints(t, fmt.Sprint(m.PutIfAbsent(5, []int{5})), "true <nil>")
+		assertPrints(t, fmt.Sprint(m.PutIfAbsent(1, []int{4})), "false <nil>")
+		assertPrints(t, fmt.Sprint(m.PutIfAbsent(5, []int{5})), "true <nil>")
 		succeeds(t, m.Set(map[int64][]int{1: {3}, 6: {6}}))
-		prints(t, heard.take(), "[1 [] [1] -2 [] [2] 1 [1] [3] -2 [2] [] 5 [] [5] 5 [5] [] 6 [] [6]]")
+		assertPrints(t, heard.take(), "[1 [] [1] -2 [] [2] 1 [1] [3] -2 [2] [] 5 [] [5] 5 [5] [] 6 [] [6]]")
 
 		value, _ := m.Get(6)
 		value[0] = 7 // of a copy
-		prints(t, maps.Collect(m.Part(m.Self())), "map[1:[3] 6:[6]]")
-		prints(t, fmt.Sprint(m.Find(6)), "[6]true")
-		prints(t, fmt.Sprint(m.Find(7)), "[]false")
+		assertPrints(t, maps.Collect(m.Part(m.Self())), "map[1:[3] 6:[6]]")
+		assertPrints(t, fmt.Sprint(m.Find(6)), "[6]true")
+		assertPrints(t, fmt.Sprint(m.Find(7)), "[]false")
 		stop()
 		for e := range m.All() { // no lock is held
 			succeeds(t, m.Delete(e.Key))
 		}
-		prints(t, fmt.Sprint(m.Len(), heard.take()), "0 []")
+		assertPrints(t, fmt.Sprint(m.Len(), heard.take()), "0 []")
 	})
 }
 
@@ -48,11 +48,11 @@ func TestListAlone(t *testing.T) {
 		var heard record
 		l.Listen(func(c object.ListChange[string]) { heard.add(fmt.Sprint(c.Element, ":", c.Added)) })
 		succeeds(t, l.Add("b", "a", "b"), l.Add(), l.Add("<c>"))
-		prints(t, slices.Collect(l.Part("")), "[b a b <c>]")
+		assertPrints(t, slices.Collect(l.Part("")), "[b a b <c>]")
 		succeeds(t, l.Remove("b", "x", "b"))
-		prints(t, fmt.Sprint(l.Contains("<c>"), l.Contains("b"), l.Len()), "true false 2")
+		assertPrints(t, fmt.Sprint(l.Contains("<c>"), l.Contains("b"), l.Len()), "true false 2")
 		succeeds(t, l.Set([]string{"a", "d", "a"}))
-		prints(t, heard.take(), "[b:true a:true b:true <c>:true b:false b:false <c>:false a:true d:true]")
+		assertPrints(t, heard.take(), "[b:true a:true b:true <c>:true b:false b:false <c>:false a:true d:true]")
 	})
 }
 
@@ -64,11 +64,11 @@ func TestLongAlone(t *testing.T) {
 		adders.Go(func() { l.Add(2) })
 	}
 	adders.Wait()
-	prints(t, fmt.Sprint(l.Add(-1)), "199 <nil>")
-	prints(t, fmt.Sprint(l.CompareAndSwap(1, 2)), "false <nil>")
-	prints(t, fmt.Sprint(l.CompareAndSwap(199, math.MaxInt64)), "true <nil>")
-	prints(t, fmt.Sprint(l.Swap(3)), "9223372036854775807 <nil>")
-	prints(t, l.Sum(), "3")
+	assertPrints(t, fmt.Sprint(l.Add(-1)), "199 <nil>")
+	assertPrints(t, fmt.Sprint(l.CompareAndSwap(1, 2)), "false <nil>")
+	assertPrints(t, fmt.Sprint(l.CompareAndSwap(199, math.MaxInt64)), "true <nil>")
+	assertPrints(t, fmt.Sprint(l.Swap(3)), "9223372036854775807 <nil>")
+	assertPrints(t, l.Sum(), "3")
 }
 
 func TestRefusedChangesChangeNothing(t *testing.T) {
@@ -95,8 +95,8 @@ func TestRefusedChangesChangeNothing(t *testing.T) {
 			t.Errorf("%d: got %v, want %v", i, test.got, test.want)
 		}
 	}
-	prints(t, m.Put("\xff", 1), `object "m": the key is not UTF-8`)
-	prints(t, fmt.Sprint(maps.Collect(m.Part("")), slices.Collect(l.Part("")), o.Get()), "map[a:1234567890] [1]small")
+	assertPrints(t, m.Put("\xff", 1), `object "m": the key is not UTF-8`)
+	assertPrints(t, fmt.Sprint(maps.Collect(m.Part("")), slices.Collect(l.Part("")), o.Get()), "map[a:1234567890] [1]small")
 	succeeds(t, m.Put("a", "12345678901"), m.Delete("a"), m.Put("b", 1))
 }
 
@@ -114,7 +114,7 @@ func TestBadNamesAndOptions(t *testing.T) {
 	}
 }
 
-// What waits for a listener is bounded, and still leads to the present state.
+// A slow listener's backlog is bounded, and still adds up to the current state.
 func TestSlowListener(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := opened(object.NewMap[string, int](nil, "m"))(t)
@@ -134,7 +134,7 @@ func TestSlowListener(t *testing.T) {
 		}
 		close(goOn)
 		synctest.Wait()
-		if prints(t, heard, "map[last:300]"); calls > 200 {
+		if assertPrints(t, heard, "map[last:300]"); calls > 200 {
 			t.Errorf("%d changes have waited", calls)
 		}
 	})
@@ -169,6 +169,6 @@ func TestStoppedListenerHearsNoFurtherCopies(t *testing.T) {
 			heard.add(c.Element)
 			l.Close()
 		})
-		prints(t, heard.take(), "[a]")
+		assertPrints(t, heard.take(), "[a]")
 	})
 }

@@ -17,19 +17,19 @@ const (
 
 // peer is another comet, whether it has the object or not. The lock guards it.
 type peer struct {
-	url     string
-	halley  bool    // it tells its version from time to time
-	part    content // nil: none is known
-	version int64
+	url      string
+	isHalley bool    // it tells its version from time to time
+	part     content // nil: none is known
+	version  int64
 
 	early      map[int64]earlyItem // by version
 	earlyBytes int
 
-	pull     *time.Timer // runs while the part is in doubt
-	pulledAt int64       // the version at the last pull that is unanswered, or -1
-	push     *time.Timer // runs while the next push must wait
-	owed     bool        // a push waits
-	absences int         // checks in a row at which it did not observe the object, with no message from it
+	pullTimer     *time.Timer // runs while the part is in doubt
+	pulledVersion int64       // the version at the last pull that is unanswered, or -1
+	pushTimer     *time.Timer // runs while the next push must wait
+	pushPending   bool        // a push waits
+	absences      int         // checks in a row at which it did not observe the object, with no message from it
 }
 
 type earlyItem struct {
@@ -43,9 +43,9 @@ func (s *shared) onJoin(m oort.Member) {
 	if s.closed {
 		return
 	}
-	s.peers[m.URL] = &peer{url: m.URL, pulledAt: -1}
-	if s.checks == nil {
-		s.after(&s.checks, checkPeriod, s.check)
+	s.peers[m.URL] = &peer{url: m.URL, pulledVersion: -1}
+	if s.checkTimer == nil {
+		s.startTimer(&s.checkTimer, checkPeriod, s.checkPeers)
 	}
 }
 
@@ -58,20 +58,20 @@ func (s *shared) withPeer(m oort.Member, f func(*peer)) {
 	}
 }
 
-func (s *shared) onLeave(m oort.Member) { s.withPeer(m, s.forget) }
+func (s *shared) onLeave(m oort.Member) { s.withPeer(m, s.removePeer) }
 
 func (s *shared) onSubscribe(m oort.Member, _ string) {
 	s.withPeer(m, func(p *peer) {
-		stopTimer(&p.push) // it cannot have got the last one
+		stopTimer(&p.pushTimer) // it cannot have got the last one
 		s.pushSoon(p)
-		if p.part == nil || !p.halley { // a CometD server that has made the object again says nothing else of it
+		if p.part == nil || !p.isHalley { // this is the only sign that a CometD server has recreated the object
 			s.pullSoon(p)
 		}
 	})
 }
 
 func (s *shared) onMessage(from oort.Member, m *bayeux.Message) {
-	in := parseInfo(m.Data)
+	in := parseMessage(m.Data)
 	var part content
 	var err error
 	switch {
@@ -84,11 +84,11 @@ func (s *shared) onMessage(from oort.Member, m *bayeux.Message) {
 		part, err = s.kind.parse(in.object, MaxPartSize) // may take long, so without the lock
 	}
 	if err != nil {
-		s.warn("a message of another comet is ignored", from.URL, err)
+		s.warnLimited("a message of another comet is ignored", from.URL, err)
 		return
 	}
 	s.withPeer(from, func(p *peer) {
-		p.absences, p.halley = 0, p.halley || in.current >= 0
+		p.absences, p.isHalley = 0, p.isHalley || in.current >= 0
 		if in.action == actionPull || in.action == actionPush && in.peer != s.url {
 			s.pushSoon(p)
 		}
@@ -106,18 +106,18 @@ func (s *shared) onMessage(from oort.Member, m *bayeux.Message) {
 	})
 }
 
-// receivePart takes a whole part. It also takes one of the known version: CometD's may not match the version that they
-// name, and an object that was made again may have come to the same.
+// receivePart applies a whole part, even one with the known version: CometD's parts may not match their version, and a
+// recreated object may have reached the same one.
 func (s *shared) receivePart(p *peer, part content, version int64) {
 	// An older part was overtaken by items, or CometD has begun to count again. Asking tells which.
 	older := p.part != nil && version < p.version
-	if older && p.pulledAt != p.version {
+	if older && p.pulledVersion != p.version {
 		s.pullSoon(p)
 		return
 	}
-	s.tellDifference(p.url, p.part, part)
-	p.part, p.version, p.pulledAt = part, version, -1
-	stopTimer(&p.pull)
+	s.notifyDifference(p.url, p.part, part)
+	p.part, p.version, p.pulledVersion = part, version, -1
+	stopTimer(&p.pullTimer)
 	if older { // it may have been the answer to an earlier question
 		s.pullSoon(p)
 	} else {
@@ -131,7 +131,7 @@ func (s *shared) receivePart(p *peer, part content, version int64) {
 	p.early, p.earlyBytes = nil, 0
 }
 
-func (s *shared) receiveItem(p *peer, in info) {
+func (s *shared) receiveItem(p *peer, in objectMessage) {
 	switch {
 	case p.part != nil && in.version <= p.version:
 	case p.part != nil && in.version == p.version+1:
@@ -152,8 +152,8 @@ func (s *shared) receiveItem(p *peer, in info) {
 // applyItem applies the item of the next version. One that cannot be applied is skipped, so that the rest go on.
 func (s *shared) applyItem(p *peer, action string, item bayeux.RawJSON) {
 	p.version++
-	if err := p.part.apply(action, item, MaxPartSize, s.teller(p.url)); err != nil {
-		s.warn("an item of another comet is ignored", p.url, err)
+	if err := p.part.applyItem(action, item, MaxPartSize, s.changeNotifier(p.url)); err != nil {
+		s.warnLimited("an item of another comet is ignored", p.url, err)
 	}
 }
 
@@ -170,15 +170,15 @@ func (s *shared) applyEarly(p *peer) {
 }
 
 func (s *shared) dropPart(p *peer) {
-	s.tellDifference(p.url, p.part, nil)
-	p.part, p.early, p.earlyBytes, p.pulledAt = nil, nil, 0, -1
-	stopTimer(&p.pull)
+	s.notifyDifference(p.url, p.part, nil)
+	p.part, p.early, p.earlyBytes, p.pulledVersion = nil, nil, 0, -1
+	stopTimer(&p.pullTimer)
 }
 
-func (s *shared) forget(p *peer) {
+func (s *shared) removePeer(p *peer) {
 	s.dropPart(p)
-	stopTimer(&p.push)
+	stopTimer(&p.pushTimer)
 	if delete(s.peers, p.url); len(s.peers) == 0 {
-		stopTimer(&s.checks)
+		stopTimer(&s.checkTimer)
 	}
 }

@@ -13,8 +13,8 @@ type idleComet struct{}
 func (idleComet) Deliver(*bayeux.Message) {}
 func (idleComet) DropSession(string)      {}
 
-// fed returns an object with one peer, and a function that passes it the members of a message from there.
-func fed(t *testing.T, k kind, empty bayeux.RawJSON) (*shared, func(members bayeux.RawJSON)) {
+// newWithPeer returns an object with one peer, and a function that passes it the members of a message from there.
+func newWithPeer(t *testing.T, k kind, empty bayeux.RawJSON) (*shared, func(members bayeux.RawJSON)) {
 	cfg := oort.DefaultConfig()
 	cfg.URL, cfg.Secret = "http://127.0.0.1/cometd", "secret"
 	cloud, err := oort.New(cfg, nil, idleComet{}) // never run
@@ -47,17 +47,17 @@ func TestWhatPeersSendIsLimited(t *testing.T) {
 			`,"oort.info.object":{"oort.map.key":` + jsonInt(version) + `,"oort.map.value":"` + bayeux.RawJSON(strings.Repeat("x", size)) + `"}`
 	}
 	for items, size := range map[int64]int{maxEarlyItems + 1: 0, 3: maxEarlyBytes / 2} {
-		_, receive := fed(t, kindMap, "{}") // its consistency check knows the limits
+		_, receive := newWithPeer(t, kindMap, "{}") // its consistency check knows the limits
 		for version := range items {
 			receive(put(version, size))
 		}
 	}
 
-	s, receive := fed(t, kindMap, "{}")
+	s, receive := newWithPeer(t, kindMap, "{}")
 	receive(`"oort.info.version":0,"oort.info.object":{}`)
 	receive(put(1, MaxPartSize))
 	receive(put(2, 1))
-	if s.lookup("peer", "1") != "" || s.lookup("peer", "2") == "" {
+	if s.lookupValue("peer", "1") != "" || s.lookupValue("peer", "2") == "" {
 		t.Error("want only the small entry")
 	}
 	if checkSize(0, MaxItems+1, MaxPartSize) == nil {
@@ -79,14 +79,14 @@ func FuzzMessages(f *testing.F) {
 "oort.info.version":1,"oort.info.object":false,"halley.closed":true`)
 	f.Fuzz(func(t *testing.T, lines string) {
 		for empty, k := range map[bayeux.RawJSON]kind{"0": kindValue, "{}": kindMap, "[]": kindList} {
-			s, receive := fed(t, k, empty)
+			s, receive := newWithPeer(t, k, empty)
 			l := &listener{running: true} // so that the changes stay in its queue
 			s.listeners = append(s.listeners, l)
 			for line := range strings.Lines(lines) {
 				receive(bayeux.RawJSON(line))
 			}
 			heard := map[string]bayeux.RawJSON{}
-			for c, ok := l.next(); ok; c, ok = l.next() {
+			for c, ok := l.nextChange(); ok; c, ok = l.nextChange() {
 				if heard[c.key] != c.before {
 					t.Fatalf("heard %+v after %s", c, heard[c.key])
 				}
@@ -95,9 +95,9 @@ func FuzzMessages(f *testing.F) {
 				}
 			}
 			s.listeners = nil
-			s.read("peer", func(part content) {
-				if _, err := bayeux.JSON(part.json()); err != nil {
-					t.Errorf("the part %s: %v", part.json(), err)
+			s.readPart("peer", func(part content) {
+				if _, err := bayeux.JSON(part.toJSON()); err != nil {
+					t.Errorf("the part %s: %v", part.toJSON(), err)
 				}
 				for key, value := range part.all() {
 					if heard[key] != value {

@@ -55,7 +55,7 @@ func TestPrimaryLong(t *testing.T) {
 		next := open(2, true, 100)
 		expect(first, 98, nil)
 
-		// Of two primaries, all take the same.
+		// If there are two primaries, all comets choose the same.
 		k[1].Start()
 		c.Settle()
 		lower := open(1, true, 200)

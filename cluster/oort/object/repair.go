@@ -14,8 +14,8 @@ const (
 	checkPeriod = 10 * time.Second
 )
 
-// after sets a timer that calls f under the lock, unless stopTimer comes first. All functions here need the lock.
-func (s *shared) after(timer **time.Timer, d time.Duration, f func()) {
+// startTimer sets a timer that calls f under the lock, unless stopTimer comes first. All functions here need the lock.
+func (s *shared) startTimer(timer **time.Timer, d time.Duration, f func()) {
 	var t *time.Timer
 	t = time.AfterFunc(d, func() {
 		s.mu.Lock()
@@ -37,14 +37,14 @@ func stopTimer(timer **time.Timer) {
 
 // pullSoon asks a peer for its part, with growing pauses, until one has come.
 func (s *shared) pullSoon(p *peer) {
-	if p.pull == nil {
+	if p.pullTimer == nil {
 		s.pullAfter(p, pullDelay)
 	}
 }
 
 func (s *shared) pullAfter(p *peer, pause time.Duration) {
-	s.after(&p.pull, pause, func() {
-		p.pulledAt = p.version
+	s.startTimer(&p.pullTimer, pause, func() {
+		p.pulledVersion = p.version
 		_ = s.cloud.Send(p.url, servicePrefix+s.channel, s.pullMessage()) // it is repeated
 		s.cloud.RepeatJoin(p.url)
 		s.pullAfter(p, min(max(2*pause, 2*pushPause), checkPeriod))
@@ -54,25 +54,25 @@ func (s *shared) pullAfter(p *peer, pause time.Duration) {
 // pushSoon sends a peer the own part, at once unless it has just got it or has no room. It takes the broadcast channel,
 // where it keeps its place among the items, and where the comet knows what is too large for the peer.
 func (s *shared) pushSoon(p *peer) {
-	if p.owed = p.push != nil; p.owed {
+	if p.pushPending = p.pushTimer != nil; p.pushPending {
 		return
 	}
-	p.owed = !s.push(p, p.url)
-	s.after(&p.push, pushPause, func() {
-		if p.owed {
+	p.pushPending = !s.pushPart(p, p.url)
+	s.startTimer(&p.pushTimer, pushPause, func() {
+		if p.pushPending {
 			s.pushSoon(p)
 		}
 	})
 }
 
-// pushing keeps objects from counting on the same room. It comes after an object's lock.
-var pushing sync.Mutex
+// pushMu keeps two objects from claiming the same room in a peer's queue. It is taken after an object's lock.
+var pushMu sync.Mutex
 
-// push sends a peer the own part, and reports whether there was room. At a join the parts of all objects are due at once.
+// pushPart sends a peer the own part, and reports whether there was room. At a join the parts of all objects are due at once.
 // If they ended the peer's session, they would do so again at its next join.
-func (s *shared) push(p *peer, answerTo string) bool {
-	pushing.Lock()
-	defer pushing.Unlock()
+func (s *shared) pushPart(p *peer, answerTo string) bool {
+	pushMu.Lock()
+	defer pushMu.Unlock()
 	bytes, _ := s.own.size()
 	room := s.cloud.HasRoom(p.url, bytes)
 	if room {
@@ -81,8 +81,8 @@ func (s *shared) push(p *peer, answerTo string) bool {
 	return room
 }
 
-// check repairs what no later message would show: the loss of the last change, or of the news that an object is closed.
-func (s *shared) check() {
+// checkPeers repairs what no later message would show: the loss of the last change, or of the news that an object is closed.
+func (s *shared) checkPeers() {
 	version := s.versionMessage()
 	for _, p := range s.peers {
 		if s.cloud.Send(p.url, s.channel, version) != nil {
@@ -91,9 +91,9 @@ func (s *shared) check() {
 			}
 			continue
 		}
-		if p.absences = 0; !p.halley { // CometD cannot compare versions, but it answers a part with its own
-			s.push(p, "")
+		if p.absences = 0; !p.isHalley { // CometD cannot compare versions, but it answers a part with its own
+			s.pushPart(p, "")
 		}
 	}
-	s.after(&s.checks, checkPeriod, s.check)
+	s.startTimer(&s.checkTimer, checkPeriod, s.checkPeers)
 }

@@ -19,7 +19,7 @@ const soon = 3 * time.Second
 
 func agreeWithin(c *simcloud.Cloud, limit time.Duration, all ...*scores) {
 	c.Helper()
-	if took := agree(c, all...); took > limit {
+	if took := awaitAgreement(c, all...); took > limit {
 		c.Errorf("the views were equal after %v, want %v at most", took, limit)
 	}
 }
@@ -43,19 +43,19 @@ func TestAllKindsCross(t *testing.T) {
 		time.Sleep(soon)
 		var heard record
 		objects[0].Listen(func(ch object.Change[string]) { heard.add(ch.Old + ">" + ch.New) })
-		prints(c, slices.Sorted(slices.Values(heard.take())), "[>comet-1 >comet-2 >comet-3]")
+		assertPrints(c, slices.Sorted(slices.Values(heard.take())), "[>comet-1 >comet-2 >comet-3]")
 		for i := range k {
 			var elements []int
 			for _, element := range lists[i].All() {
 				elements = append(elements, element)
 			}
-			prints(c, fmt.Sprint(elements, longs[i].Sum()), "[0 5 1 5 2 5] 6")
+			assertPrints(c, fmt.Sprint(elements, longs[i].Sum()), "[0 5 1 5 2 5] 6")
 		}
 		succeeds(c, objects[1].Set("new"))
 		time.Sleep(time.Second)
 		k[2].Stop()
 		time.Sleep(time.Second)
-		prints(c, fmt.Sprint(heard.take(), longs[0].Sum(), lists[0].Contains(1), lists[0].Contains(2)), "[comet-2>new comet-3>] 3 true false")
+		assertPrints(c, fmt.Sprint(heard.take(), longs[0].Sum(), lists[0].Contains(1), lists[0].Contains(2)), "[comet-2>new comet-3>] 3 true false")
 	})
 }
 
@@ -102,7 +102,7 @@ func TestMadeLateClosedAndMadeAgain(t *testing.T) {
 		agreeWithin(c, soon, a, b)
 
 		time.Sleep(time.Minute)
-		prints(c, c.Logs.FilterMessageSnippet("component").All(), "[]")
+		assertPrints(c, c.Logs.FilterMessageSnippet("component").All(), "[]")
 	})
 }
 
@@ -131,7 +131,7 @@ func TestViewsConvergeAfterFaults(t *testing.T) {
 			simcloud.Test(t, func(c *simcloud.Cloud) {
 				k := c.AddComets(3)
 				all := []*scores{newScores(c, k[0].Links), newScores(c, k[1].Links), newScores(c, k[2].Links)}
-				agree(c, all...)
+				awaitAgreement(c, all...)
 				fault(c, k[0], k[1], func(d time.Duration) {
 					for range 20 {
 						s := all[c.Rand.IntN(len(all))]
@@ -140,7 +140,7 @@ func TestViewsConvergeAfterFaults(t *testing.T) {
 					}
 				})
 				c.Network.Heal()
-				agree(c, all...)
+				awaitAgreement(c, all...)
 			})
 		})
 	}
@@ -151,7 +151,7 @@ func TestRestartUnderTheSameURL(t *testing.T) {
 		k := c.AddComets(2)
 		a, b := newScores(c, k[0].Links), newScores(c, k[1].Links)
 		succeeds(c, a.Put("a", 1), b.Put("old", 1))
-		agree(c, a, b)
+		awaitAgreement(c, a, b)
 		k[1].Kill()
 		k[1].Start()
 		b = newScores(c, k[1].Links)
@@ -168,13 +168,13 @@ func TestBurstOverflowsTheLinksQueue(t *testing.T) {
 				cfg.Server.MaxQueue, cfg.Server.PeerQueueFactor, cfg.Server.FullQueue = 20, 1, rule
 			})
 			a, b := newScores(c, k[0].Links), newScores(c, k[1].Links)
-			agree(c, a, b)
+			awaitAgreement(c, a, b)
 			k[0].With(k[1].Host).Swallow()
 			for i := range 3000 {
 				succeeds(c, a.Put(strconv.Itoa(i%100), i))
 			}
 			c.Network.Heal()
-			agree(c, a, b)
+			awaitAgreement(c, a, b)
 			if c.Logs.FilterMessageSnippet("queue is full").Len() == 0 {
 				c.Error("nothing was lost")
 			}
@@ -182,7 +182,7 @@ func TestBurstOverflowsTheLinksQueue(t *testing.T) {
 	}
 }
 
-// The largest part reaches a comet that takes what CometD does. One that its owner has allowed to be larger breaks no link.
+// A part of the default maximum size fits CometD's message limit. A larger one, allowed by PartSize, breaks no link.
 func TestLargestParts(t *testing.T) {
 	simcloud.Test(t, func(c *simcloud.Cloud) {
 		k := append(c.AddComets(2), c.AddComets(1, func(cfg *simcloud.CometConfig) { cfg.Links.MaxMessageSize = 64 << 10 })...)
@@ -194,8 +194,8 @@ func TestLargestParts(t *testing.T) {
 		b := opened(object.NewObject(k[1].Links, name, strings.Repeat("x", 1<<20), object.PartSize(2<<20)))(c)
 		small := opened(object.NewObject(k[2].Links, name, ""))(c)
 		time.Sleep(15 * time.Second)
-		prints(c, fmt.Sprint(len(a.Owners()), small.Owners()), fmt.Sprint(3, []string{a.Self(), small.Self()}))
-		prints(c, c.Logs.FilterMessageSnippet("connection broke").Len(), "0")
+		assertPrints(c, fmt.Sprint(len(a.Owners()), small.Owners()), fmt.Sprint(3, []string{a.Self(), small.Self()}))
+		assertPrints(c, c.Logs.FilterMessageSnippet("connection broke").Len(), "0")
 		if c.Logs.FilterMessageSnippet("larger than its receiver accepts").Len() == 0 {
 			c.Error("the owner has logged nothing")
 		}
@@ -221,6 +221,6 @@ func TestPartsThatTogetherExceedTheLinksQueue(t *testing.T) {
 		c.Until("all parts have come", func() bool {
 			return !slices.ContainsFunc(views, func(o *object.Object[string]) bool { return len(o.Owners()) < 2 })
 		})
-		prints(c, c.Logs.FilterMessageSnippet("queue is full").Len(), "0")
+		assertPrints(c, c.Logs.FilterMessageSnippet("queue is full").Len(), "0")
 	})
 }

@@ -79,14 +79,14 @@ type Service[P, R any] struct {
 	// mu is taken after the components' lock. No other is taken while it is held.
 	mu             sync.Mutex
 	closed         bool
-	comets         map[string]presence // by URL, with this one
+	comets         map[string]memberLifetime // by URL, with this one
 	calls          map[int64]*call
 	lastID         int64
 	running, bytes int // handlers, and their parameters
 }
 
-// presence lasts as long as one run of a comet is a member. The handlers of its calls end with it.
-type presence struct {
+// memberLifetime lasts as long as one run of a comet is a member. The handlers of its calls end with it.
+type memberLifetime struct {
 	ctx context.Context
 	end context.CancelFunc
 }
@@ -101,21 +101,21 @@ func NewService[P, R any](cloud *oort.Cloud, name string, handler Handler[P, R],
 	s := &Service[P, R]{
 		cloud: cloud, handler: handler, limit: like.limit, log: zap.NewNop(), unregister: func() {},
 		requests: "/service/oort/service/" + name, broadcast: "/oort/service/" + name, result: "/service/oort/service/" + name + "/result",
-		comets: map[string]presence{}, calls: map[int64]*call{},
+		comets: map[string]memberLifetime{}, calls: map[int64]*call{},
 		// A late result for an earlier run at this URL must not fit a call of this one.
 		lastID: rand.Int64N(1 << 52),
 	}
 	if cloud == nil {
-		s.join(oort.Member{})
+		s.onJoin(oort.Member{})
 		return s, nil
 	}
 	s.self, s.log = cloud.URL(), cloud.Log().Named("object").With(zap.String("service", name))
-	s.join(oort.Member{URL: s.self})
+	s.onJoin(oort.Member{URL: s.self})
 	s.unregister, err = cloud.Register(oort.Component{
-		Channels: []string{s.requests, s.broadcast, s.result}, OnJoin: s.join, OnLeave: s.leave, OnMessage: s.receive,
+		Channels: []string{s.requests, s.broadcast, s.result}, OnJoin: s.onJoin, OnLeave: s.onLeave, OnMessage: s.onMessage,
 	})
 	if err != nil {
-		return nil, like.wrap(err)
+		return nil, like.wrapError(err)
 	}
 	return s, nil
 }
@@ -136,15 +136,15 @@ func (s *Service[P, R]) Close() {
 	s.handlers.Wait()
 }
 
-func (s *Service[P, R]) join(m oort.Member) {
+func (s *Service[P, R]) onJoin(m oort.Member) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var p presence
+	var p memberLifetime
 	p.ctx, p.end = context.WithCancel(context.Background())
 	s.comets[m.URL] = p
 }
 
-func (s *Service[P, R]) leave(m oort.Member) {
+func (s *Service[P, R]) onLeave(m oort.Member) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p, ok := s.comets[m.URL]; ok {
@@ -152,12 +152,12 @@ func (s *Service[P, R]) leave(m oort.Member) {
 		delete(s.comets, m.URL)
 	}
 	for _, c := range s.calls {
-		c.excuse(m.URL, fmt.Errorf("%s: %w", m.URL, ErrLeft))
+		c.markUnanswered(m.URL, fmt.Errorf("%s: %w", m.URL, ErrLeft))
 	}
 }
 
-// receive takes the sender from the link, not from what the message claims.
-func (s *Service[P, R]) receive(from oort.Member, m *bayeux.Message) {
+// onMessage takes the sender from the link, not from what the message claims.
+func (s *Service[P, R]) onMessage(from oort.Member, m *bayeux.Message) {
 	var id *int64
 	succeeded := m.Data.Field(fieldSucceeded)
 	switch {
@@ -165,23 +165,23 @@ func (s *Service[P, R]) receive(from oort.Member, m *bayeux.Message) {
 		m.Channel == s.result && succeeded != "true" && succeeded != "false":
 		s.malformed.Log(s.log, zap.WarnLevel, "a comet has sent a malformed call or result", zap.String("url", from.URL))
 	case m.Channel == s.result:
-		s.settle(from.URL, *id, m.Data)
+		s.handleResult(from.URL, *id, m.Data)
 	default:
-		s.accept(readRequest(from.URL, *id, m.Data, m.Channel == s.broadcast))
+		s.startHandler(readRequest(from.URL, *id, m.Data, m.Channel == s.broadcast))
 	}
 }
 
-// send sends to another comet, or to this one.
-func (s *Service[P, R]) send(url, channel string, data bayeux.RawJSON) error {
+// sendTo sends to another comet, or to this one.
+func (s *Service[P, R]) sendTo(url, channel string, data bayeux.RawJSON) error {
 	if url != s.self {
 		return s.cloud.Send(url, channel, data)
 	}
-	s.receive(oort.Member{URL: url}, &bayeux.Message{Channel: channel, Data: data})
+	s.onMessage(oort.Member{URL: url}, &bayeux.Message{Channel: channel, Data: data})
 	return nil
 }
 
-// encode returns a value as JSON that neither breaks a link nor is refused there.
-func (s *Service[P, R]) encode(value any) (bayeux.RawJSON, error) {
+// encodeWithinLimit returns a value as JSON that neither breaks a link nor is refused there.
+func (s *Service[P, R]) encodeWithinLimit(value any) (bayeux.RawJSON, error) {
 	text, err := encodeValue(value)
 	if errors.Is(err, ErrNull) {
 		return "null", nil
@@ -189,8 +189,8 @@ func (s *Service[P, R]) encode(value any) (bayeux.RawJSON, error) {
 	return text, cmp.Or(err, checkSize(len(text), 1, s.limit))
 }
 
-// envelope has the fields that requests and results share.
-func (s *Service[P, R]) envelope(id int64) bayeux.RawJSON {
+// newEnvelope has the fields that requests and results share.
+func (s *Service[P, R]) newEnvelope(id int64) bayeux.RawJSON {
 	return bayeux.RawJSON(fmt.Sprintf(`{%q:%d,%q:%s}`, fieldCallID, id, fieldSender, bayeux.String(s.self)))
 }
 

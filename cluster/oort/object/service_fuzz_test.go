@@ -31,11 +31,11 @@ func FuzzServiceMessage(f *testing.F) {
 			t.Fatal(err)
 		}
 		s.lastID = 0
-		s.join(oort.Member{URL: "other"})
-		_, _ = s.begin("", false)
-		foreign, _ := s.begin("other", false)
+		s.onJoin(oort.Member{URL: "other"})
+		_, _ = s.registerCall("", false)
+		foreign, _ := s.registerCall("other", false)
 		for _, channel := range []string{s.result, s.requests, s.broadcast} {
-			s.receive(oort.Member{}, &bayeux.Message{Channel: channel, Data: bayeux.RawJSON(data)})
+			s.onMessage(oort.Member{}, &bayeux.Message{Channel: channel, Data: bayeux.RawJSON(data)})
 		}
 		s.handlers.Wait()
 		s.Close()

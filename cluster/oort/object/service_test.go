@@ -65,8 +65,8 @@ func openDesks(c *simcloud.Cloud, n int) (comets []*simcloud.Comet, desks []*des
 	return comets, desks, waiting
 }
 
-// told sums up the outcome of a call.
-func told(result string, err error) string {
+// describeOutcome sums up the outcome of a call.
+func describeOutcome(result string, err error) string {
 	if f, ok := errors.AsType[*object.Failure](err); ok {
 		return fmt.Sprint(f.Comet, " says ", f.Data)
 	} else if err != nil {
@@ -89,13 +89,13 @@ func TestServiceOutcomes(t *testing.T) {
 				"ramble": {says + `"the result: ` + object.ErrTooLarge.Error() + `: over 61440 bytes (see PartSize)"`},
 				"wait":   {context.DeadlineExceeded.Error()},
 			} {
-				if got := told(desks[0].Call(c.Context(), owner.URL(), owner.Name()+" "+what)); got != want[0] {
+				if got := describeOutcome(desks[0].Call(c.Context(), owner.URL(), owner.Name()+" "+what)); got != want[0] {
 					c.Errorf("Call(%s, %q): %s, want %s", owner.Name(), what, got, want[0])
 				}
 				if want[1] == "" {
 					want[1] = want[0]
 				}
-				if got := told(desks[0].CallOwner(c.Context(), owner.Name()+" "+what)); got != want[1] {
+				if got := describeOutcome(desks[0].CallOwner(c.Context(), owner.Name()+" "+what)); got != want[1] {
 					c.Errorf("CallOwner(%s, %q): %s, want %s", owner.Name(), what, got, want[1])
 				}
 			}
@@ -103,7 +103,7 @@ func TestServiceOutcomes(t *testing.T) {
 				c.Errorf("an ignored call: %v", err)
 			}
 		}
-		if got := told(desks[0].CallOwner(c.Context(), "others panic")); got != "calm" {
+		if got := describeOutcome(desks[0].CallOwner(c.Context(), "others panic")); got != "calm" {
 			c.Errorf("the owner was not waited for: %s", got)
 		}
 		if c.Logs.FilterMessageSnippet("has panicked").Len() == 0 {
@@ -120,8 +120,8 @@ func TestServiceOutcomes(t *testing.T) {
 	})
 }
 
-// later makes a call in the background, with an hour's time.
-func later(c *simcloud.Cloud, s *desk, url, parameter string) <-chan error {
+// callInBackground makes a call in the background, with an hour's time.
+func callInBackground(c *simcloud.Cloud, s *desk, url, parameter string) <-chan error {
 	outcome := make(chan error, 1)
 	go func() {
 		ctx, cancel := context.WithTimeout(c.Context(), time.Hour)
@@ -149,8 +149,8 @@ func TestCallsAndHandlersEndWhenACometLeaves(t *testing.T) {
 				third := c.AddComets(1)[0]
 				openDesk(c, third, &atThird)
 				time.Sleep(time.Second)
-				calls := []<-chan error{later(c, desks[0], k[1].URL(), "comet-2 wait"), later(c, desks[0], "", "comet-2 wait")}
-				later(c, desks[1], third.URL(), "comet-3 wait")
+				calls := []<-chan error{callInBackground(c, desks[0], k[1].URL(), "comet-2 wait"), callInBackground(c, desks[0], "", "comet-2 wait")}
+				callInBackground(c, desks[1], third.URL(), "comet-3 wait")
 				time.Sleep(2 * time.Minute)
 				if atLeaver.Load() != 2 || atThird.Load() != 1 {
 					c.Fatal("the handlers do not have their callers' time")
@@ -181,14 +181,14 @@ func TestBlockedHandlersAreBoundedAndHoldUpNothing(t *testing.T) {
 		if _, err := desks[0].Call(c.Context(), k[1].URL(), "comet-2 hello"); err != nil {
 			c.Errorf("beside blocked handlers: %v", err)
 		}
-		last := later(c, desks[0], k[1].URL(), "comet-2 wait")
+		last := callInBackground(c, desks[0], k[1].URL(), "comet-2 wait")
 		c.Until("all wait", func() bool { return waiting.Load() == 4096 })
 		for _, url := range []string{k[1].URL(), ""} {
-			if err := <-later(c, desks[0], url, "comet-2 hello"); !errors.Is(err, object.ErrBusy) {
+			if err := <-callInBackground(c, desks[0], url, "comet-2 hello"); !errors.Is(err, object.ErrBusy) {
 				c.Errorf("one call too many to %q: %v", url, err)
 			}
 		}
-		if got := told(desks[1].CallOwner(c.Context(), "comet-1 hello")); got != "hello for "+k[1].URL() {
+		if got := describeOutcome(desks[1].CallOwner(c.Context(), "comet-1 hello")); got != "hello for "+k[1].URL() {
 			c.Errorf("a busy comet is in the owner's way: %s", got)
 		}
 		calls.Wait()
@@ -197,13 +197,13 @@ func TestBlockedHandlersAreBoundedAndHoldUpNothing(t *testing.T) {
 			c.Errorf("after the callers' deadline: %v", err)
 		}
 
-		own := later(c, desks[1], k[0].URL(), "comet-1 wait")
+		own := callInBackground(c, desks[1], k[0].URL(), "comet-1 wait")
 		time.Sleep(time.Second)
 		desks[1].Close()
 		if _, failed := errors.AsType[*object.Failure](<-last); !failed || waiting.Load() != 1 {
 			c.Errorf("Close has left %d handlers, or has not told their callers", waiting.Load())
 		}
-		for _, outcome := range []<-chan error{own, later(c, desks[1], k[0].URL(), "comet-1 hello")} {
+		for _, outcome := range []<-chan error{own, callInBackground(c, desks[1], k[0].URL(), "comet-1 hello")} {
 			if err := <-outcome; !errors.Is(err, object.ErrClosed) {
 				c.Errorf("a call of a closed service: %v", err)
 			}
@@ -241,7 +241,7 @@ func TestOnlyTheCalledCometMayAnswer(t *testing.T) {
 				time.Sleep(time.Second)
 			}
 		}()
-		if got := told(s.Call(c.Context(), k[1].URL(), "x")); got != "real" {
+		if got := describeOutcome(s.Call(c.Context(), k[1].URL(), "x")); got != "real" {
 			c.Errorf("the result is %s", got)
 		}
 		time.Sleep(time.Second)
@@ -299,10 +299,10 @@ func TestResultForAClosedServiceFitsNoCallOfTheNext(t *testing.T) {
 	t.Parallel()
 	simcloud.Test(t, func(c *simcloud.Cloud) {
 		k, desks, _ := openDesks(c, 2)
-		later(c, desks[0], k[1].URL(), "comet-2 linger")
+		callInBackground(c, desks[0], k[1].URL(), "comet-2 linger")
 		time.Sleep(time.Second)
 		desks[0].Close()
-		next := later(c, openDesk(c, k[0], nil), k[1].URL(), "comet-2 wait")
+		next := callInBackground(c, openDesk(c, k[0], nil), k[1].URL(), "comet-2 wait")
 		time.Sleep(time.Minute)
 		if len(next) > 0 {
 			c.Errorf("the call has ended with %v", <-next)

@@ -45,28 +45,28 @@ func PartSize(bytes int) Option { return Option{bytes} }
 // shared is an object of any kind and type: this comet's part, and what it knows of the others'.
 type shared struct {
 	// Fixed after construction.
-	cloud      *oort.Cloud // nil for a comet that serves alone
-	kind       kind
-	name, url  string
-	channel    string
-	limit      int            // of the own part's size
-	blank      bayeux.RawJSON // what CometD servers keep as this comet's part after Close; empty: the last one
-	log        *zap.Logger
-	warnings   loglimit.Limiter
-	unregister func()
+	cloud          *oort.Cloud // nil for a comet that serves alone
+	kind           kind
+	name, url      string
+	channel        string
+	limit          int            // of the own part's size
+	partAfterClose bayeux.RawJSON // what CometD servers keep as this comet's part after Close; empty: the last one
+	log            *zap.Logger
+	warnings       loglimit.Limiter
+	unregister     func()
 
-	mu        sync.RWMutex
-	own       content
-	version   int64
-	peers     map[string]*peer // by URL
-	listeners []*listener
-	checks    *time.Timer // runs while there are peers
-	closed    bool
+	mu         sync.RWMutex
+	own        content
+	version    int64
+	peers      map[string]*peer // by URL
+	listeners  []*listener
+	checkTimer *time.Timer // runs while there are peers
+	closed     bool
 }
 
 func newShared(cloud *oort.Cloud, name string, k kind, initial, blank bayeux.RawJSON, options []Option) (*shared, error) {
 	s := &shared{
-		cloud: cloud, kind: k, name: name, channel: channelPrefix + name, limit: DefaultPartSize, blank: blank,
+		cloud: cloud, kind: k, name: name, channel: channelPrefix + name, limit: DefaultPartSize, partAfterClose: blank,
 		log: zap.NewNop(), warnings: loglimit.Limiter{Every: time.Minute, Burst: 3}, unregister: func() {},
 		version: firstVersion(), peers: map[string]*peer{},
 	}
@@ -74,14 +74,14 @@ func newShared(cloud *oort.Cloud, name string, k kind, initial, blank bayeux.Raw
 		s.limit = option.partSize
 	}
 	if len(name) > maxName || !bayeux.ValidChannel(s.channel) || bayeux.IsWild(s.channel) || s.channel != bayeux.CleanChannel(s.channel) {
-		return nil, s.wrap(fmt.Errorf("the name must be fit to end a channel, and have at most %d bytes", maxName))
+		return nil, s.wrapError(fmt.Errorf("the name must be fit to end a channel, and have at most %d bytes", maxName))
 	}
 	if s.limit < 1 || s.limit > MaxPartSize {
-		return nil, s.wrap(fmt.Errorf("PartSize %d is not from 1 to %d", s.limit, MaxPartSize))
+		return nil, s.wrapError(fmt.Errorf("PartSize %d is not from 1 to %d", s.limit, MaxPartSize))
 	}
 	var err error
 	if s.own, err = k.parse(initial, s.limit); err != nil {
-		return nil, s.wrap(err)
+		return nil, s.wrapError(err)
 	}
 	if cloud == nil {
 		return s, nil
@@ -92,7 +92,7 @@ func newShared(cloud *oort.Cloud, name string, k kind, initial, blank bayeux.Raw
 		OnJoin:   s.onJoin, OnLeave: s.onLeave, OnSubscribe: s.onSubscribe, OnMessage: s.onMessage,
 	})
 	if err != nil {
-		return nil, s.wrap(err)
+		return nil, s.wrapError(err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -108,8 +108,8 @@ var versions struct {
 	highest int64
 }
 
-// firstVersion is above the versions of an earlier object of the same name, since CometD servers ignore what is not.
-// It leaves a gap, so that nobody applies an item to the earlier part.
+// firstVersion returns a version above those of any earlier object of the same name, since CometD ignores lower ones. It
+// leaves a gap, so that nobody applies an item to the earlier part.
 func firstVersion() int64 {
 	versions.Lock()
 	defer versions.Unlock()
@@ -123,7 +123,7 @@ func (s *shared) Self() string { return s.url }
 func (s *shared) Owners() []string {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return slices.Sorted(maps.Keys(s.parts()))
+	return slices.Sorted(maps.Keys(s.partsByOwner()))
 }
 
 // Close takes this comet's part out of the cloud, forgets the others and stops the listeners. The name can be used again.
@@ -132,9 +132,9 @@ func (s *shared) Close() {
 	if !s.closed {
 		s.closed = true
 		s.version++
-		last := s.blank
+		last := s.partAfterClose
 		if last == "" {
-			last = s.own.json()
+			last = s.own.toJSON()
 		}
 		s.broadcast(s.wholeMessage(last, "").With(fieldClosed, "true"))
 		for _, l := range s.listeners {
@@ -142,7 +142,7 @@ func (s *shared) Close() {
 		}
 		s.listeners = nil
 		for _, p := range s.peers {
-			s.forget(p)
+			s.removePeer(p)
 		}
 		versions.Lock()
 		versions.highest = max(versions.highest, s.version)
@@ -152,8 +152,8 @@ func (s *shared) Close() {
 	s.unregister()
 }
 
-// parts returns the known parts by owner. The lock is held.
-func (s *shared) parts() map[string]content {
+// partsByOwner returns the known parts by owner. The lock is held.
+func (s *shared) partsByOwner() map[string]content {
 	all := map[string]content{s.url: s.own}
 	for url, p := range s.peers {
 		if p.part != nil {
@@ -163,8 +163,8 @@ func (s *shared) parts() map[string]content {
 	return all
 }
 
-// read calls f with the part of an owner, if it is known.
-func (s *shared) read(owner string, f func(content)) {
+// readPart calls f with the part of an owner, if it is known.
+func (s *shared) readPart(owner string, f func(content)) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if owner == s.url {
@@ -174,30 +174,30 @@ func (s *shared) read(owner string, f func(content)) {
 	}
 }
 
-// lookup returns what the part of an owner has under a key.
-func (s *shared) lookup(owner, key string) (value bayeux.RawJSON) {
-	s.read(owner, func(c content) { value = c.get(key) })
+// lookupValue returns what the part of an owner has under a key.
+func (s *shared) lookupValue(owner, key string) (value bayeux.RawJSON) {
+	s.readPart(owner, func(c content) { value = c.get(key) })
 	return value
 }
 
-// count returns the number of items in all parts.
-func (s *shared) count() (items int) {
+// countItems returns the number of items in all parts.
+func (s *shared) countItems() (items int) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	for _, c := range s.parts() {
+	for _, c := range s.partsByOwner() {
 		_, n := c.size()
 		items += n
 	}
 	return items
 }
 
-// update changes the own part as decide says, and tells the cloud. Without an action, the object is the whole new part.
+// updateOwnPart changes the own part as decide says, and tells the cloud. Without an action, the object is the whole new part.
 // Without an object, nothing changes.
-func (s *shared) update(decide func(own content) (action string, object bayeux.RawJSON)) (changed bool, err error) {
+func (s *shared) updateOwnPart(decide func(own content) (action string, object bayeux.RawJSON)) (changed bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
-		return false, s.wrap(ErrClosed)
+		return false, s.wrapError(ErrClosed)
 	}
 	action, object := decide(s.own)
 	switch {
@@ -206,15 +206,15 @@ func (s *shared) update(decide func(own content) (action string, object bayeux.R
 	case action == "":
 		part, err := s.kind.parse(object, s.limit)
 		if err != nil {
-			return false, s.wrap(err)
+			return false, s.wrapError(err)
 		}
-		s.tellDifference(s.url, s.own, part)
+		s.notifyDifference(s.url, s.own, part)
 		s.own = part
 		s.version++
-		s.broadcast(s.wholeMessage(part.json(), ""))
+		s.broadcast(s.wholeMessage(part.toJSON(), ""))
 	default:
-		if err := s.own.apply(action, object, s.limit, s.teller(s.url)); err != nil {
-			return false, s.wrap(err)
+		if err := s.own.applyItem(action, object, s.limit, s.changeNotifier(s.url)); err != nil {
+			return false, s.wrapError(err)
 		}
 		s.version++
 		s.broadcast(s.itemMessage(action, object))
@@ -222,9 +222,9 @@ func (s *shared) update(decide func(own content) (action string, object bayeux.R
 	return true, nil
 }
 
-// replace makes object the own part.
-func (s *shared) replace(object bayeux.RawJSON) error {
-	_, err := s.update(func(content) (string, bayeux.RawJSON) { return "", object })
+// replaceOwnPart makes object the own part.
+func (s *shared) replaceOwnPart(object bayeux.RawJSON) error {
+	_, err := s.updateOwnPart(func(content) (string, bayeux.RawJSON) { return "", object })
 	return err
 }
 
@@ -234,12 +234,12 @@ func (s *shared) broadcast(data bayeux.RawJSON) {
 		return
 	}
 	if err := s.cloud.Broadcast(s.channel, data); err != nil {
-		s.warn("a change was not sent", s.url, err)
+		s.warnLimited("a change was not sent", s.url, err)
 	}
 }
 
-func (s *shared) wrap(err error) error { return fmt.Errorf("object %q: %w", s.name, err) }
+func (s *shared) wrapError(err error) error { return fmt.Errorf("object %q: %w", s.name, err) }
 
-func (s *shared) warn(text, owner string, err error) {
+func (s *shared) warnLimited(text, owner string, err error) {
 	s.warnings.Log(s.log, zap.WarnLevel, text, zap.String("owner", owner), zap.String("error", fmt.Sprintf("%.200s", err)))
 }

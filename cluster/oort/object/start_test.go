@@ -21,7 +21,7 @@ func TestCallJustAfterTheStart(t *testing.T) {
 			k[2].Start()
 			if round%2 == 0 {
 				d := openDesk(c, k[2], new(atomic.Int64))
-				prints(c, told(d.CallOwner(c.Context(), "comet-2 hello")), "hello for "+k[2].URL())
+				assertPrints(c, describeOutcome(d.CallOwner(c.Context(), "comet-2 hello")), "hello for "+k[2].URL())
 				continue
 			}
 			mine, err := object.NewPrimaryLong(k[2].Links, "tickets", false, 0)

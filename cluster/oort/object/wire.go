@@ -33,8 +33,8 @@ const (
 	actionRemove    = "oort.list.remove"
 )
 
-// info is the data of a message about an object.
-type info struct {
+// objectMessage is the data of a message about an object.
+type objectMessage struct {
 	url, itemType, action, peer string
 	object                      bayeux.RawJSON
 	version                     int64 // negative if there is none
@@ -42,8 +42,8 @@ type info struct {
 	closed                      bool
 }
 
-func parseInfo(data bayeux.RawJSON) info {
-	in := info{version: -1, current: -1}
+func parseMessage(data bayeux.RawJSON) objectMessage {
+	in := objectMessage{version: -1, current: -1}
 	data.Members(func(key string, value bayeux.RawJSON) {
 		switch key {
 		case fieldURL:
@@ -80,14 +80,14 @@ func jsonInt(n int64) bayeux.RawJSON { return bayeux.RawJSON(strconv.FormatInt(n
 // jsonMember returns a member of a JSON object that is not the first.
 func jsonMember(key, value bayeux.RawJSON) bayeux.RawJSON { return `,"` + key + `":` + value }
 
-func (s *shared) message(members bayeux.RawJSON) bayeux.RawJSON {
+func (s *shared) newMessage(members bayeux.RawJSON) bayeux.RawJSON {
 	return `{"` + fieldURL + `":` + bayeux.String(s.url) + jsonMember(fieldName, bayeux.String(s.name)) + members + "}"
 }
 
 // wholeMessage has the whole own part. This and the following need the lock.
 func (s *shared) wholeMessage(part, more bayeux.RawJSON) bayeux.RawJSON {
 	version := jsonInt(s.version)
-	return s.message(jsonMember(fieldVersion, version) + jsonMember(fieldCurrent, version) + more + jsonMember(fieldObject, part))
+	return s.newMessage(jsonMember(fieldVersion, version) + jsonMember(fieldCurrent, version) + more + jsonMember(fieldObject, part))
 }
 
 // pushMessage has the whole own part. Its receiver answers with its own, unless it is named as the peer.
@@ -96,22 +96,22 @@ func (s *shared) pushMessage(peer string) bayeux.RawJSON {
 	if peer != "" {
 		more += jsonMember(fieldPeer, bayeux.String(peer))
 	}
-	return s.wholeMessage(s.own.json(), more)
+	return s.wholeMessage(s.own.toJSON(), more)
 }
 
 func (s *shared) pullMessage() bayeux.RawJSON {
-	return s.message(jsonMember(fieldAction, bayeux.String(actionPull)))
+	return s.newMessage(jsonMember(fieldAction, bayeux.String(actionPull)))
 }
 
 func (s *shared) itemMessage(action string, item bayeux.RawJSON) bayeux.RawJSON {
-	return s.message(jsonMember(fieldVersion, jsonInt(s.version)) + jsonMember(fieldType, bayeux.String(s.kind.itemType)) +
+	return s.newMessage(jsonMember(fieldVersion, jsonInt(s.version)) + jsonMember(fieldType, bayeux.String(s.kind.itemType)) +
 		jsonMember(fieldAction, bayeux.String(action)) + jsonMember(fieldObject, item))
 }
 
 // versionMessage has only the version. CometD takes it for an outdated part; without a version of its own kind, it would
 // fail and never again read what this comet sends about the object.
 func (s *shared) versionMessage() bayeux.RawJSON {
-	return s.message(jsonMember(fieldVersion, "-1") + jsonMember(fieldCurrent, jsonInt(s.version)))
+	return s.newMessage(jsonMember(fieldVersion, "-1") + jsonMember(fieldCurrent, jsonInt(s.version)))
 }
 
 // encodeValue returns a value as JSON that every comet takes within a part.
@@ -137,7 +137,7 @@ func decodeValue[T any](s *shared, owner string, text bayeux.RawJSON) (T, bool) 
 		return zero, false
 	}
 	if err := json.Unmarshal([]byte(text), &value); err != nil {
-		s.warn("a value of another type is left out", owner, fmt.Errorf("want %T: %w", zero, err))
+		s.warnLimited("a value of another type is left out", owner, fmt.Errorf("want %T: %w", zero, err))
 		return zero, false
 	}
 	return value, true

@@ -17,41 +17,41 @@ const (
 	listPause = time.Second
 	// pieceBytes ends a piece of a list. With one more name, it is far below CometD's limit of 64 KiB.
 	pieceBytes = 24 << 10
-	// listPace is how many pieces of a list go with each batch. A whole list could overflow the link's queue, which would
+	// piecesPerBatch is how many pieces of a list go with each batch. A whole list could overflow the link's queue, which would
 	// end the link's session and call for another list.
-	listPace = 16
+	piecesPerBatch = 16
 
 	fieldMore = "halley.more"
 )
 
-// debt is what a peer is to get instead of the next batch.
-type debt int
+// resync says whether and how a peer must be sent the whole list of users.
+type resync int
 
 const (
-	nothing debt = iota
-	// names is for a peer that has missed no change, but may have forgotten everything. CometD gets it without
+	resyncNone resync = iota
+	// resyncAdd is for a peer that has missed no change, but may have forgotten everything. CometD gets it without
 	// "replace", which would make all users beyond the first piece go and return.
-	names
-	// wholeList is for a peer that may have missed changes.
-	wholeList
+	resyncAdd
+	// resyncReplace is for a peer that may have missed changes.
+	resyncReplace
 )
 
-// owe is called with the lock held.
-func (s *Seti) owe(p *peer, d debt) {
-	p.owed = max(p.owed, d)
-	signal(s.wakeSender)
+// scheduleResync marks the peer as needing the list of users. The lock is held.
+func (s *Seti) scheduleResync(p *peer, d resync) {
+	p.resync = max(p.resync, d)
+	wakeUp(s.wakeAnnouncer)
 }
 
-func (s *Seti) tellPeers(ctx context.Context) {
+func (s *Seti) runAnnouncer(ctx context.Context) {
 	var later <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.wakeSender:
+		case <-s.wakeAnnouncer:
 		case <-later:
 		}
-		if later = nil; s.announce() {
+		if later = nil; s.announceToPeers() {
 			later = time.After(batchPause)
 		}
 		select {
@@ -68,8 +68,8 @@ type announcement struct {
 	replace, ask  bool // of the list
 }
 
-// announce sends each peer the changes or the list. It reports whether a list has to wait.
-func (s *Seti) announce() (waits bool) {
+// announceToPeers sends each peer the changes or the list. It reports whether a list has to wait.
+func (s *Seti) announceToPeers() (waits bool) {
 	var round []announcement
 	var all []string
 	now := time.Now()
@@ -77,24 +77,24 @@ func (s *Seti) announce() (waits bool) {
 	unsent := s.unsent
 	s.unsent = nil
 	for _, p := range s.peers {
-		a := announcement{to: p, changes: p.observes && p.owed != wholeList}
-		if p.owed == wholeList {
+		a := announcement{to: p, changes: p.observes && p.resync != resyncReplace}
+		if p.resync == resyncReplace {
 			p.unsent = nil
 		}
-		if p.owed != nothing && len(p.unsent) == 0 && !now.Before(p.nextList) {
-			a.list, a.replace, a.ask = true, p.owed == wholeList || p.halley, !p.listed && !p.listing
-			p.owed, p.nextList = nothing, now.Add(listPause)
+		if p.resync != resyncNone && len(p.unsent) == 0 && !now.Before(p.nextList) {
+			a.list, a.replace, a.ask = true, p.resync == resyncReplace || p.isHalley, !p.listed && !p.listing
+			p.resync, p.nextList = resyncNone, now.Add(listPause)
 			if all == nil {
 				all = slices.AppendSeq(make([]string, 0, len(s.sessions)), maps.Keys(s.sessions))
 			}
 		}
-		waits = waits || p.owed != nothing
+		waits = waits || p.resync != resyncNone
 		round = append(round, a)
 	}
 	s.mu.Unlock()
 
 	come, gone := unsent.split()
-	arrivals, departures, list := pieces(come), pieces(gone), pieces(all)
+	arrivals, departures, list := splitUsers(come), splitUsers(gone), splitUsers(all)
 	if len(list) == 0 {
 		list = []bayeux.RawJSON{"[]"}
 	}
@@ -106,7 +106,7 @@ func (s *Seti) announce() (waits bool) {
 		if a.list {
 			s.queuePieces(a.to, list, true, a)
 		}
-		ok := s.sendQueued(a.to, len(arrivals)+len(departures)+listPace)
+		ok := s.sendQueued(a.to, len(arrivals)+len(departures)+piecesPerBatch)
 		if waits = waits || len(a.to.unsent) > 0; ok && !a.list {
 			continue
 		}
@@ -114,7 +114,7 @@ func (s *Seti) announce() (waits bool) {
 		if ok {
 			a.to.observes = true
 		} else if a.to.observes { // its queue is full, or it is between two sessions
-			s.owe(a.to, wholeList)
+			s.scheduleResync(a.to, resyncReplace)
 		}
 		s.mu.Unlock()
 	}
@@ -131,7 +131,7 @@ func (s *Seti) queuePieces(to *peer, pieces []bayeux.RawJSON, present bool, a an
 		if last && a.ask {
 			extra += `,"alive":true`
 		}
-		to.unsent = append(to.unsent, s.presence(users, present, a.replace && i == 0, extra))
+		to.unsent = append(to.unsent, s.encodePresence(users, present, a.replace && i == 0, extra))
 	}
 }
 
@@ -151,14 +151,14 @@ func (s *Seti) sendQueued(to *peer, n int) bool {
 	return true
 }
 
-// presence returns the data of a presence. extra has further fields, each after a comma.
-func (s *Seti) presence(users bayeux.RawJSON, present, replace bool, extra bayeux.RawJSON) bayeux.RawJSON {
+// encodePresence returns the data of a presence. extra has further fields, each after a comma.
+func (s *Seti) encodePresence(users bayeux.RawJSON, present, replace bool, extra bayeux.RawJSON) bayeux.RawJSON {
 	flags := bayeux.RawJSON(`{"presence":` + strconv.FormatBool(present) + `,"replace":` + strconv.FormatBool(replace))
 	return flags + extra + `,"oortURL":` + bayeux.String(s.url) + `,"userIds":` + users + `}`
 }
 
-// pieces returns the users as JSON arrays of little more than pieceBytes.
-func pieces(users []string) (all []bayeux.RawJSON) {
+// splitUsers returns the users as JSON arrays of little more than pieceBytes.
+func splitUsers(users []string) (all []bayeux.RawJSON) {
 	var piece []byte
 	for i, user := range users {
 		piece = append(append(piece, ','), bayeux.String(user)...)

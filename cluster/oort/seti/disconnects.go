@@ -17,7 +17,7 @@ type disconnects struct {
 
 func hashUser(user string) uint16 { return uint16(crc32.ChecksumIEEE([]byte(user))) }
 
-func (d *disconnects) note(user string) {
+func (d *disconnects) record(user string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.last == nil {

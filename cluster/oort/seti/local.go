@@ -8,8 +8,8 @@ import (
 	"github.com/halleycomet/halley/comet"
 )
 
-// attribute holds the user of a session whose handshake has not been accepted yet.
-const attribute = "halley.seti"
+// pendingUserAttribute holds the user of a session whose handshake has not been accepted yet.
+const pendingUserAttribute = "halley.seti"
 
 // association is where a session is among those of its user. One user may have all the sessions of a comet, so nothing
 // searches or copies them when one ends.
@@ -25,44 +25,44 @@ func (s *Seti) Associate(user string, session *comet.Session) error {
 	if !validUser(user) {
 		return fmt.Errorf("seti: associate: %w", ErrUser)
 	}
-	s.watch()
+	s.watchSessionsOnce()
 	user = strings.Clone(user) // it may be part of a whole request
-	defer s.reassigned(session)
+	defer s.notifyAssociate(session)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch session.State() {
 	case comet.StateNew:
-		session.SetAttribute(attribute, user)
+		session.SetAttribute(pendingUserAttribute, user)
 	case comet.StateHandshaken, comet.StateConnected:
-		s.associate(user, session)
+		s.associateLocked(user, session)
 	}
 	return nil
 }
 
-// associate is called with the lock held, for a live session. If that ends now, its listener waits for the lock.
-func (s *Seti) associate(user string, session *comet.Session) {
+// associateLocked is called with the lock held, for a live session. If that ends now, its listener waits for the lock.
+func (s *Seti) associateLocked(user string, session *comet.Session) {
 	if s.users[session].user == user {
 		return
 	}
-	s.disassociate(session)
+	s.disassociateLocked(session)
 	s.users[session] = association{user, len(s.sessions[user])}
 	s.sessions[user] = append(s.sessions[user], session)
 	if len(s.sessions[user]) == 1 {
-		s.localChange(user, true)
+		s.recordLocalChange(user, true)
 	}
 }
 
 // Disassociate takes a session from its user, if it has one. The session goes on.
 func (s *Seti) Disassociate(session *comet.Session) {
-	defer s.reassigned(session)
+	defer s.notifyAssociate(session)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.disassociate(session)
+	s.disassociateLocked(session)
 }
 
-func (s *Seti) disassociate(session *comet.Session) {
-	if session.Attribute(attribute) != nil {
-		session.SetAttribute(attribute, nil)
+func (s *Seti) disassociateLocked(session *comet.Session) {
+	if session.Attribute(pendingUserAttribute) != nil {
+		session.SetAttribute(pendingUserAttribute, nil)
 	}
 	at, ok := s.users[session]
 	if !ok {
@@ -75,7 +75,7 @@ func (s *Seti) disassociate(session *comet.Session) {
 	delete(s.users, session)
 	if last == 0 {
 		delete(s.sessions, at.user)
-		s.localChange(at.user, false)
+		s.recordLocalChange(at.user, false)
 	}
 }
 
@@ -83,13 +83,13 @@ func (s *Seti) disassociate(session *comet.Session) {
 // [Seti.User] for the result. Call OnAssociate before the first request.
 func (s *Seti) OnAssociate(f func(*comet.Session)) { s.onAssociate = append(s.onAssociate, f) }
 
-func (s *Seti) reassigned(session *comet.Session) {
+func (s *Seti) notifyAssociate(session *comet.Session) {
 	for _, f := range s.onAssociate {
 		f(session)
 	}
 }
 
-// watchSessions waits for the first user, since a server with listeners does more work for each request.
+// watchSessions is not called before the first user, since listeners cost the server work for each request.
 func (s *Seti) watchSessions() {
 	s.server.AddSessionListener(comet.SessionListener{
 		Added: func(session *comet.Session, handshake *comet.Message) {
@@ -106,19 +106,19 @@ func (s *Seti) watchSessions() {
 func (s *Seti) associateAccepted(session *comet.Session) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	user, ok := session.Attribute(attribute).(string)
+	user, ok := session.Attribute(pendingUserAttribute).(string)
 	if state := session.State(); ok && (state == comet.StateHandshaken || state == comet.StateConnected) {
-		s.associate(user, session)
+		s.associateLocked(user, session)
 	}
 	return user
 }
 
-// localChange notes that a user has come to this comet or gone. The lock is held.
-func (s *Seti) localChange(user string, present bool) {
-	s.tell(user, s.url, present)
+// recordLocalChange notes that a user has come to this comet or gone. The lock is held.
+func (s *Seti) recordLocalChange(user string, present bool) {
+	s.queuePresenceEvent(user, s.url, present)
 	if len(s.peers) > 0 {
-		s.unsent.note(user, present)
-		signal(s.wakeSender)
+		s.unsent.record(user, present)
+		wakeUp(s.wakeAnnouncer)
 	}
 }
 

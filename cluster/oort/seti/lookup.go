@@ -90,8 +90,8 @@ func (s *Seti) askAll(ctx context.Context, ask, user string) (Report, error) {
 	}
 	r := s.askPeers(ask, user)
 	s.mu.Unlock()
-	own := s.execute(ask, user)
-	s.await(ctx, r)
+	own := s.executeLocally(ask, user)
+	s.awaitAnswers(ctx, r)
 
 	report := Report{Sessions: []SessionInfo{}, Missing: []Missing{}}
 	r.answers[s.url] = &own
@@ -110,15 +110,15 @@ func (s *Seti) askAll(ctx context.Context, ask, user string) (Report, error) {
 	return report, nil
 }
 
-// execute does on this comet what was asked.
-func (s *Seti) execute(ask, user string) answer {
+// executeLocally does on this comet what was asked.
+func (s *Seti) executeLocally(ask, user string) answer {
 	if ask == askDisconnect || ask == askExpire {
-		s.disconnects.note(user) // first, so that a handshake either sees this or is among the sessions
+		s.disconnects.record(user) // first, so that a handshake either sees this or is among the sessions
 	}
 	sessions := s.Sessions(user)
 	a := answer{Count: len(sessions)}
 	for _, session := range sessions[max(0, len(sessions)-MaxSessions):] {
-		a.Sessions = append(a.Sessions, describe(session))
+		a.Sessions = append(a.Sessions, describeSession(session))
 	}
 	for _, session := range sessions {
 		switch ask {
@@ -131,7 +131,7 @@ func (s *Seti) execute(ask, user string) answer {
 	return a
 }
 
-func describe(session *comet.Session) SessionInfo {
+func describeSession(session *comet.Session) SessionInfo {
 	info := SessionInfo{SessionInfo: session.Inspect()}
 	if addr := session.ClientAddr(); addr.IsValid() {
 		info.Address = addr.String()

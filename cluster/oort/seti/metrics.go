@@ -7,31 +7,31 @@ import (
 	"github.com/halleycomet/halley/internal/loglimit"
 )
 
-// drop is the reason why a message or a name was dropped, and a metric label.
-type drop string
+// dropReason is the reason why a message or a name was dropped, and a metric label.
+type dropReason string
 
 const (
-	dropMalformed   drop = "malformed"
-	dropFull        drop = "full"
-	dropUnreachable drop = "unreachable"
+	dropMalformed   dropReason = "malformed"
+	dropFull        dropReason = "full"
+	dropUnreachable dropReason = "unreachable"
 )
 
-var dropTexts = map[drop]string{
+var dropTexts = map[dropReason]string{
 	dropMalformed:   "a comet has sent a malformed message, or an invalid name of a user",
 	dropFull:        "the users of the other comets are too many to keep; this one gets all messages to users",
 	dropUnreachable: "a message to a user, or an answer, could not be sent to a comet",
 }
 
-// drops counts and logs what is dropped.
-type drops struct {
+// dropCounter counts and logs what is dropped.
+type dropCounter struct {
 	log    *zap.Logger
 	total  *prometheus.CounterVec
-	lines  map[drop]*loglimit.Limiter
+	lines  map[dropReason]*loglimit.Limiter
 	panics loglimit.Limiter
 }
 
-func newDrops(log *zap.Logger) *drops {
-	d := &drops{log: log, lines: map[drop]*loglimit.Limiter{}, total: prometheus.NewCounterVec(prometheus.CounterOpts{
+func newDropCounter(log *zap.Logger) *dropCounter {
+	d := &dropCounter{log: log, lines: map[dropReason]*loglimit.Limiter{}, total: prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "halley_seti_dropped_total", Help: "Messages to users and names of users that were dropped, by reason.",
 	}, []string{"reason"})}
 	for why := range dropTexts {
@@ -41,7 +41,7 @@ func newDrops(log *zap.Logger) *drops {
 	return d
 }
 
-func (d *drops) count(why drop, url string) {
+func (d *dropCounter) count(why dropReason, url string) {
 	d.total.WithLabelValues(string(why)).Inc()
 	d.lines[why].Log(d.log, zap.WarnLevel, dropTexts[why], zap.String("url", url))
 }
@@ -50,9 +50,9 @@ var descUsers = prometheus.NewDesc("halley_seti_users",
 	"Users on this comet (local), and the sum of those on each other comet (remote).", []string{"where"}, nil)
 
 // Collector returns a collector for the metrics.
-func (s *Seti) Collector() prometheus.Collector { return prometheus.CollectorFunc(s.collect) }
+func (s *Seti) Collector() prometheus.Collector { return prometheus.CollectorFunc(s.collectMetrics) }
 
-func (s *Seti) collect(ch chan<- prometheus.Metric) {
+func (s *Seti) collectMetrics(ch chan<- prometheus.Metric) {
 	s.mu.RLock()
 	local, remote := len(s.sessions), 0
 	for _, p := range s.peers {

@@ -14,54 +14,54 @@ import (
 const (
 	// entryBytes is about what a remote user takes besides the name.
 	entryBytes = 64
-	// maxGone ends the wait for the list that answers a subscription, once another has come. A Seti that starts after the
-	// subscription sends none.
+	// maxGone limits peer.gone once any list has arrived. The list that answers a subscription may never come: a Seti that
+	// starts later sends none.
 	maxGone = 10_000
 )
 
 // peer is one run of another comet. Seti.mu guards what follows lastMessage.
 type peer struct {
 	id, url, channel string
-	unsent           []bayeux.RawJSON // the rest of a list, and the changes since; only announce uses it
+	unsent           []bayeux.RawJSON // the rest of a list, and the changes since; only announceToPeers uses it
 	lastMessage      atomic.Int64     // when it was last sent a message to a user, in Unix milliseconds
 
 	observes bool // it has a Seti
-	halley   bool // that is this package's
+	isHalley bool // its Seti is Halley's, not CometD's
 
 	// What is known of its users.
-	users   map[string]uint32 // with the number of the last list, at the time when the user was last named
-	list    uint32
-	most    int  // the largest number of users since the map was made
-	listing bool // the pieces of a list are arriving
-	listed  bool // a list has arrived
-	full    bool // names were left out since its last list began
+	users      map[string]uint32 // the value is listNumber at the time when the user was last named
+	listNumber uint32
+	peakUsers  int  // the largest number of users since the map was made
+	listing    bool // the pieces of a list are arriving
+	listed     bool // a list has arrived
+	truncated  bool // names were left out since its last list began
 	// gone has those who went while the list that answers a subscription is awaited, since that list may be older.
 	// Otherwise it is nil.
 	gone map[string]struct{}
 
-	// What it gets.
-	owed     debt
+	// What it must be sent.
+	resync   resync
 	nextList time.Time // not before
 }
 
-func (p *peer) has(user string) bool {
+func (p *peer) hasUser(user string) bool {
 	_, ok := p.users[user]
 	return ok
 }
 
-func (p *peer) went(user string) bool {
+func (p *peer) userHasLeft(user string) bool {
 	_, ok := p.gone[user]
 	return ok
 }
 
-// known reports whether the peer has no other users than those in its table.
-func (p *peer) known() bool { return p.listed && !p.listing && !p.full }
+// hasCompleteList reports whether the peer has no other users than those in its table.
+func (p *peer) hasCompleteList() bool { return p.listed && !p.listing && !p.truncated }
 
 func (s *Seti) onJoin(m oort.Member) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if old := s.peers[m.URL]; old != nil { // it has moved to another URL without a restart
-		s.forget(old)
+		s.removePeer(old)
 	}
 	s.peers[m.URL] = &peer{id: m.ID, url: m.URL, channel: channelOf(m.URL), users: map[string]uint32{}, gone: map[string]struct{}{}}
 }
@@ -70,7 +70,7 @@ func (s *Seti) onLeave(m oort.Member) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p := s.peerOf(m); p != nil {
-		s.forget(p)
+		s.removePeer(p)
 	}
 }
 
@@ -82,15 +82,15 @@ func (s *Seti) peerOf(m oort.Member) *peer {
 	return nil
 }
 
-func (s *Seti) forget(p *peer) {
+func (s *Seti) removePeer(p *peer) {
 	delete(s.peers, p.url)
 	for user := range p.users {
 		s.remoteBytes -= entryBytes + len(user)
-		s.tell(user, p.url, false)
+		s.queuePresenceEvent(user, p.url, false)
 	}
 	s.forgetGone(p)
 	for _, r := range s.requests {
-		r.settle(p.url, nil)
+		r.recordAnswer(p.url, nil)
 	}
 }
 
@@ -99,7 +99,7 @@ func (s *Seti) onSubscribe(from oort.Member, channel string) {
 	defer s.mu.Unlock()
 	if p := s.peerOf(from); p != nil && channel == channelAll {
 		p.observes = true
-		s.owe(p, wholeList)
+		s.scheduleResync(p, resyncReplace)
 	}
 }
 
@@ -107,9 +107,9 @@ func (s *Seti) onSubscribe(from oort.Member, channel string) {
 func (s *Seti) onObserve(at oort.Member) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if p := s.peerOf(at); p != nil && !p.halley {
+	if p := s.peerOf(at); p != nil && !p.isHalley {
 		s.forgetGone(p)
-		p.list++
+		p.listNumber++
 		p.gone = map[string]struct{}{}
 	}
 }
@@ -137,50 +137,50 @@ func (s *Seti) receivePresence(from oort.Member, data bayeux.RawJSON, inOrder bo
 	if p == nil {
 		return
 	}
-	p.halley = p.halley || fields[fieldMore] != ""
+	p.isHalley = p.isHalley || fields[fieldMore] != ""
 	if fields["alive"] == "true" {
-		s.owe(p, names)
+		s.scheduleResync(p, resyncAdd)
 	}
 	if !inOrder {
-		s.settleCometD(p)
+		s.confirmLeaveByCometD(p)
 	}
 	switch {
 	case replace && !inOrder:
-		s.takeInterimList(p, users)
+		s.applyInterimList(p, users)
 		return
-	case replace && fields["alive"] == "true" && !p.halley && p.gone != nil && !p.full:
-		p.listing = true // those who have come since the subscription bear its number already
-		users = slices.DeleteFunc(users, p.went)
+	case replace && fields["alive"] == "true" && !p.isHalley && p.gone != nil && !p.truncated:
+		p.listing = true // users who arrived since the subscription already have this list's number
+		users = slices.DeleteFunc(users, p.userHasLeft)
 	case replace:
-		p.list++
-		p.listing, p.full = true, false
+		p.listNumber++
+		p.listing, p.truncated = true, false
 		s.forgetGone(p)
 	}
 	for _, user := range users {
 		if !present {
 			s.removeRemote(p, user)
-		} else if inOrder || !p.went(user) {
-			s.addRemote(p, user, p.list)
+		} else if inOrder || !p.userHasLeft(user) {
+			s.addRemote(p, user, p.listNumber)
 		}
 	}
 	if p.listing && inOrder && fields[fieldMore] != "true" {
 		s.endList(p)
 	}
-	if len(p.users) < p.most/4 { // a map keeps the memory of its largest size
-		p.users, p.most = maps.Collect(maps.All(p.users)), len(p.users)
+	if len(p.users) < p.peakUsers/4 { // a map keeps the memory of its largest size
+		p.users, p.peakUsers = maps.Collect(maps.All(p.users)), len(p.users)
 	}
 }
 
-// takeInterimList fills the table until a list comes in order, which has to confirm these users. Once there is a list, it
+// applyInterimList fills the table until a list comes in order, which has to confirm these users. Once there is a list, it
 // says nothing that the other link does not.
-func (s *Seti) takeInterimList(p *peer, users []string) {
+func (s *Seti) applyInterimList(p *peer, users []string) {
 	if p.listed {
 		return
 	}
 	p.listed = true
 	for _, user := range users {
-		if !p.has(user) && !p.went(user) {
-			s.addRemote(p, user, p.list-1)
+		if !p.hasUser(user) && !p.userHasLeft(user) {
+			s.addRemote(p, user, p.listNumber-1)
 		}
 	}
 }
@@ -191,44 +191,44 @@ func (s *Seti) endList(p *peer) {
 	p.listing, p.listed = false, true
 	s.forgetGone(p)
 	for user, list := range p.users {
-		if list != p.list {
+		if list != p.listNumber {
 			s.removeRemote(p, user)
 		}
 	}
 }
 
 func (s *Seti) addRemote(p *peer, user string, list uint32) {
-	if p.has(user) {
+	if p.hasUser(user) {
 		p.users[strings.Clone(user)] = list // the assignment replaces the key, too
-	} else if s.reserve(p, user) {
+	} else if s.reserveName(p, user) {
 		user = strings.Clone(user) // or it would keep the whole message in memory
 		p.users[user] = list
-		p.most = max(p.most, len(p.users))
-		s.tell(user, p.url, true)
+		p.peakUsers = max(p.peakUsers, len(p.users))
+		s.queuePresenceEvent(user, p.url, true)
 	}
 }
 
 func (s *Seti) removeRemote(p *peer, user string) {
-	if p.has(user) {
+	if p.hasUser(user) {
 		delete(p.users, user)
 		s.remoteBytes -= entryBytes + len(user)
-		s.tell(strings.Clone(user), p.url, false)
+		s.queuePresenceEvent(strings.Clone(user), p.url, false)
 	}
 	if p.listed && len(p.gone) >= maxGone {
 		s.forgetGone(p)
 	}
-	if p.gone != nil && !p.went(user) && s.reserve(p, user) {
+	if p.gone != nil && !p.userHasLeft(user) && s.reserveName(p, user) {
 		p.gone[strings.Clone(user)] = struct{}{}
 	}
 }
 
-// reserve accounts for a name, or reports that it is not to be kept.
-func (s *Seti) reserve(p *peer, user string) bool {
+// reserveName accounts for a name, or reports that it is not to be kept.
+func (s *Seti) reserveName(p *peer, user string) bool {
 	switch {
 	case !validUser(user):
 		s.drops.count(dropMalformed, p.url)
 	case s.remoteBytes+entryBytes+len(user) > s.remoteLimit:
-		p.full = true
+		p.truncated = true
 		s.drops.count(dropFull, p.url)
 	default:
 		s.remoteBytes += entryBytes + len(user)

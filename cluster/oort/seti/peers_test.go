@@ -44,12 +44,12 @@ func newJoined(tb testing.TB) *Seti {
 	return s
 }
 
-// hear takes a presence in short: "+ann,bob", "-ann", a list "=ann", its first piece "=ann…", a later one "+ann…", a
+// applyShorthand takes a presence in short: "+ann,bob", "-ann", a list "=ann", its first piece "=ann…", a later one "+ann…", a
 // list that has taken the other link, "~ann", or the one with which CometD answers a subscription, "!ann". A "?" is no
 // presence, but that subscription.
-func (s *Seti) hear(step string) {
+func (s *Seti) applyShorthand(step string) {
 	if step == "?" {
-		s.component().OnObserve(other)
+		s.asComponent().OnObserve(other)
 		return
 	}
 	names, more := strings.CutSuffix(step[1:], "…")
@@ -106,14 +106,14 @@ func TestPresences(t *testing.T) {
 	} {
 		s := newJoined(t)
 		for step := range strings.FieldsSeq(c.steps) {
-			s.hear(step)
+			s.applyShorthand(step)
 			s.mustBeConsistent(t)
 		}
-		if got := strings.Join(s.Users(), ","); got != c.want || s.peers[other.URL].known() != c.known {
+		if got := strings.Join(s.Users(), ","); got != c.want || s.peers[other.URL].hasCompleteList() != c.known {
 			t.Errorf("%s: users %q, want %q; all known: want %v", c.name, got, c.want, c.known)
 		}
-		if s.onLeave(other); s.remoteBytes != 0 || len(s.untold) != 0 {
-			t.Errorf("%s: %d bytes and the events %v are left", c.name, s.remoteBytes, s.untold)
+		if s.onLeave(other); s.remoteBytes != 0 || len(s.pendingEvents) != 0 {
+			t.Errorf("%s: %d bytes and the events %v are left", c.name, s.remoteBytes, s.pendingEvents)
 		}
 	}
 }
@@ -122,20 +122,20 @@ func TestNamesOfPeersAreLimited(t *testing.T) {
 	t.Parallel()
 	s := newJoined(t)
 	s.remoteLimit = 2 * (entryBytes + 1)
-	s.hear("-v,w,x") // also what is remembered until the first list
+	s.applyShorthand("-v,w,x") // also what is remembered until the first list
 	s.mustBeConsistent(t)
-	s.hear("=a,b,c," + strings.Repeat("x", MaxUser+1))
+	s.applyShorthand("=a,b,c," + strings.Repeat("x", MaxUser+1))
 	full, malformed := testutil.ToFloat64(s.drops.total.WithLabelValues("full")), testutil.ToFloat64(s.drops.total.WithLabelValues("malformed"))
-	if p := s.peers[other.URL]; len(p.users) != 2 || p.known() || full != 2 || malformed != 1 {
-		t.Errorf("users %v, known %v, dropped %v and %v", p.users, p.known(), full, malformed)
+	if p := s.peers[other.URL]; len(p.users) != 2 || p.hasCompleteList() || full != 2 || malformed != 1 {
+		t.Errorf("users %v, known %v, dropped %v and %v", p.users, p.hasCompleteList(), full, malformed)
 	}
-	if s.hear("=a"); !s.peers[other.URL].known() {
+	if s.applyShorthand("=a"); !s.peers[other.URL].hasCompleteList() {
 		t.Error("a list that fits is not taken for whole")
 	}
 	for step := range strings.FieldsSeq("=a,b,c ? !a") {
-		s.hear(step)
+		s.applyShorthand(step)
 	}
-	if !s.peers[other.URL].known() {
+	if !s.peers[other.URL].hasCompleteList() {
 		t.Error("the answer to a subscription fits, and is not taken for whole")
 	}
 }
@@ -144,12 +144,12 @@ func TestAwaitedListIsGivenUpOnceThereIsAnother(t *testing.T) {
 	t.Parallel()
 	s := newJoined(t)
 	for i := range maxGone + 1 {
-		s.hear(fmt.Sprint("-", i))
+		s.applyShorthand(fmt.Sprint("-", i))
 	}
-	if s.hear("~0"); len(s.Users()) != 0 {
+	if s.applyShorthand("~0"); len(s.Users()) != 0 {
 		t.Error("the first list has brought back a user who has gone")
 	}
-	s.hear("-ann")
+	s.applyShorthand("-ann")
 	if s.mustBeConsistent(t); s.remoteBytes != 0 {
 		t.Errorf("users who have gone take %d bytes", s.remoteBytes)
 	}
@@ -160,8 +160,8 @@ func TestPeerSpeaksOnlyForItself(t *testing.T) {
 	s := newJoined(t)
 	s.onMessage(other, &bayeux.Message{Channel: channelAll, Data: `{"userIds":["ann"],"oortURL":"http://third/cometd","presence":true}`})
 	s.onJoin(oort.Member{URL: other.URL, ID: "2"})
-	s.hear("?")
-	s.hear("+bob")
+	s.applyShorthand("?")
+	s.applyShorthand("+bob")
 	if s.onLeave(other); len(s.Users()) != 0 || len(s.peers) != 1 {
 		t.Errorf("users %v of %d comets", s.Users(), len(s.peers))
 	}
@@ -173,7 +173,7 @@ func TestPiecesFitCometD(t *testing.T) {
 	for i := range 3000 {
 		users = append(users, fmt.Sprint(i, strings.Repeat("\x01", i%(MaxUser-4)))) // six times as long in JSON
 	}
-	for _, piece := range pieces(users) {
+	for _, piece := range splitUsers(users) {
 		var names []string
 		if err := json.Unmarshal([]byte(piece), &names); err != nil || len(piece) > 32<<10 {
 			t.Fatalf("a piece of %d bytes: %v", len(piece), err)
@@ -204,7 +204,7 @@ func FuzzMessages(f *testing.F) {
 		m := &bayeux.Message{Channel: []string{channelAll, channelOf(ownURL), channelRequests}[channel%3], Data: bayeux.RawJSON(data)}
 		for _, step := range []string{"+a", "~b", "?", "=a,c…", "+d"} {
 			s.onMessage(other, m)
-			s.hear(step)
+			s.applyShorthand(step)
 			s.mustBeConsistent(t)
 		}
 	})
@@ -216,7 +216,7 @@ func TestListsForOneCometHaveAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for i, waits := range []bool{false, true, false} {
 			s.onMessage(other, &bayeux.Message{Channel: channelAll, Data: `{"userIds":[],"oortURL":"http://other/cometd","presence":true,"alive":true}`})
-			if s.announce() != waits {
+			if s.announceToPeers() != waits {
 				t.Errorf("request %d: want waits = %v", i, waits)
 			}
 			time.Sleep(600 * time.Millisecond)

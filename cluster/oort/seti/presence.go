@@ -17,13 +17,13 @@ type Presence struct {
 	Present bool
 }
 
-type place struct{ user, comet string }
+type userAtComet struct{ user, comet string }
 
 // changes holds who has come (true) or gone. A change cancels its opposite, so there are never more of them than users
 // before and after, however long they wait.
 type changes[K comparable] map[K]bool
 
-func (c *changes[K]) note(key K, present bool) {
+func (c *changes[K]) record(key K, present bool) {
 	switch _, opposite := (*c)[key]; {
 	case opposite:
 		delete(*c, key)
@@ -58,32 +58,32 @@ func (s *Seti) OnPresence(f func(Presence)) (remove func()) {
 		defer s.mu.Unlock()
 		s.listeners = slices.DeleteFunc(s.listeners, func(other *func(Presence)) bool { return other == &f })
 		if len(s.listeners) == 0 {
-			s.untold = nil
+			s.pendingEvents = nil
 		}
 	}
 }
 
-// tell notes a change for the listeners. The lock is held.
-func (s *Seti) tell(user, comet string, present bool) {
+// queuePresenceEvent notes a change for the listeners. The lock is held.
+func (s *Seti) queuePresenceEvent(user, comet string, present bool) {
 	if len(s.listeners) > 0 {
-		s.untold.note(place{user, comet}, present)
-		signal(s.wakeTeller)
+		s.pendingEvents.record(userAtComet{user, comet}, present)
+		wakeUp(s.wakeNotifier)
 	}
 }
 
-func (s *Seti) tellListeners(ctx context.Context) {
+func (s *Seti) runNotifier(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.wakeTeller:
+		case <-s.wakeNotifier:
 		}
 		s.mu.Lock()
-		untold, listeners := s.untold, slices.Clone(s.listeners)
-		s.untold = nil
+		untold, listeners := s.pendingEvents, slices.Clone(s.listeners)
+		s.pendingEvents = nil
 		s.mu.Unlock()
 		come, gone := untold.split()
-		for i, at := range append(come, gone...) { // in this order, a user who has moved is never nowhere
+		for i, at := range append(come, gone...) { // arrivals first, so that a user who has moved never seems offline
 			for _, f := range listeners {
 				s.callSafely(*f, Presence{User: at.user, Comet: at.comet, Local: at.comet == s.url, Present: i < len(come)})
 			}
@@ -108,7 +108,7 @@ func (s *Seti) Comets(user string) (urls []string) {
 		urls = append(urls, s.url)
 	}
 	for _, p := range s.peers {
-		if p.has(user) {
+		if p.hasUser(user) {
 			urls = append(urls, p.url)
 		}
 	}

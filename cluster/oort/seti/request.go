@@ -20,8 +20,8 @@ const (
 
 	// answerTimeout is the longest wait for other comets.
 	answerTimeout = 2 * time.Second
-	// inTransit is how long Leave takes a message to a user to be possibly on its way.
-	inTransit = 10 * time.Second
+	// maxTransitTime is how long Leave assumes that a message to a user may still be in transit.
+	maxTransitTime = 10 * time.Second
 )
 
 // answer is what a comet says of its own sessions.
@@ -31,7 +31,7 @@ type answer struct {
 	Sessions []SessionInfo `json:"sessions,omitempty"`
 }
 
-// request is a question to other comets. Seti.mu guards it until await returns. The maps are by URL.
+// request is a question to other comets. Seti.mu guards it until awaitAnswers returns. The maps are by URL.
 type request struct {
 	id      uint64
 	ask     string
@@ -41,7 +41,7 @@ type request struct {
 	done    chan struct{} // closed when the last one that was awaited is settled
 }
 
-// newRequest is called with the lock held, and must be followed by await.
+// newRequest is called with the lock held, and must be followed by awaitAnswers.
 func (s *Seti) newRequest(ask string) *request {
 	s.lastRequest++
 	r := &request{
@@ -52,12 +52,12 @@ func (s *Seti) newRequest(ask string) *request {
 	return r
 }
 
-func (r *request) json(user string) bayeux.RawJSON {
+func (r *request) toJSON(user string) bayeux.RawJSON {
 	return bayeux.RawJSON(fmt.Sprintf(`{"id":%d,"ask":"%s","userId":%s}`, r.id, r.ask, bayeux.String(user)))
 }
 
-// settle takes a comet's answer, or nil if there will be none.
-func (r *request) settle(url string, a *answer) {
+// recordAnswer takes a comet's answer, or nil if there will be none.
+func (r *request) recordAnswer(url string, a *answer) {
 	if !r.awaited[url] {
 		return
 	}
@@ -83,13 +83,13 @@ func (s *Seti) askPeers(ask, user string) *request {
 			r.missing[link.URL] = Missing{Comet: link.URL, Reason: Unreachable}
 		}
 	}
-	question := r.json(user)
+	question := r.toJSON(user)
 	for url, p := range s.peers {
-		m := Missing{Comet: url, Reason: Unreachable, Present: p.has(user)}
+		m := Missing{Comet: url, Reason: Unreachable, Present: p.hasUser(user)}
 		switch asked := s.cloud.Send(url, channelRequests, question) == nil; {
 		case asked && hears[url]:
 			m.Reason, r.awaited[url] = Silent, true
-		case !asked && hears[url] && !p.halley:
+		case !asked && hears[url] && !p.isHalley:
 			m.Reason = Unsupported
 		}
 		r.missing[url] = m
@@ -97,7 +97,7 @@ func (s *Seti) askPeers(ask, user string) *request {
 	return r
 }
 
-func (s *Seti) await(ctx context.Context, r *request) {
+func (s *Seti) awaitAnswers(ctx context.Context, r *request) {
 	s.mu.RLock()
 	waiting := len(r.awaited) > 0
 	s.mu.RUnlock()
@@ -122,7 +122,7 @@ func (s *Seti) receiveRequest(from string, data bayeux.RawJSON) {
 	}
 	switch ask := data.Field("ask").Text(); ask {
 	case askLookup, askDisconnect, askExpire, askPing:
-		a := s.execute(ask, data.Field("userId").Text())
+		a := s.executeLocally(ask, data.Field("userId").Text())
 		a.ID = id
 		if text, err := bayeux.JSON(a); err != nil || s.cloud.Send(from, channelRequests, text) != nil {
 			s.drops.count(dropUnreachable, from)
@@ -153,7 +153,7 @@ func (s *Seti) receiveAnswer(from string, id uint64, data bayeux.RawJSON) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if r := s.requests[id]; r != nil {
-		r.settle(from, a)
+		r.recordAnswer(from, a)
 	}
 }
 
@@ -165,27 +165,27 @@ func (s *Seti) Leave(ctx context.Context) {
 	s.left = true
 	r := s.newRequest(askPing)
 	for url, p := range s.peers {
-		if time.Since(time.UnixMilli(p.lastMessage.Load())) > inTransit {
+		if time.Since(time.UnixMilli(p.lastMessage.Load())) > maxTransitTime {
 			continue
 		}
-		// All that CometD answers is the request for its list.
-		if s.cloud.Send(url, channelRequests, r.json("")) == nil ||
-			s.cloud.Send(url, channelAll, s.presence("[]", true, false, `,"alive":true`)) == nil {
+		// CometD knows no ping, but it answers a request for its list.
+		if s.cloud.Send(url, channelRequests, r.toJSON("")) == nil ||
+			s.cloud.Send(url, channelAll, s.encodePresence("[]", true, false, `,"alive":true`)) == nil {
 			r.awaited[url] = true
 		}
 	}
 	s.mu.Unlock()
-	s.await(ctx, r)
+	s.awaitAnswers(ctx, r)
 	for url := range r.awaited {
 		s.log.Warn("leaving, although a comet has not confirmed the last messages to users", zap.String("url", url))
 	}
 }
 
-// settleCometD takes a presence on this comet's own channel for the answer to Leave. The lock is held.
-func (s *Seti) settleCometD(p *peer) {
+// confirmLeaveByCometD treats a presence on this comet's own channel as the answer to Leave. The lock is held.
+func (s *Seti) confirmLeaveByCometD(p *peer) {
 	for _, r := range s.requests {
 		if r.ask == askPing {
-			r.settle(p.url, nil)
+			r.recordAnswer(p.url, nil)
 		}
 	}
 }

@@ -39,10 +39,10 @@ func (s *Seti) Send(channel string, data any, users ...string) error {
 	}
 	for _, user := range users {
 		here = append(here, s.sessions[user]...)
-		s.forward(user, bayeux.CleanChannel(channel), text)
+		s.forwardToPeers(user, bayeux.CleanChannel(channel), text)
 	}
 	s.mu.RUnlock()
-	s.deliver(here, channel, text)
+	s.deliverLocally(here, channel, text)
 	return nil
 }
 
@@ -52,18 +52,18 @@ func validChannel(channel string) bool {
 		!slices.ContainsFunc([]string{"/meta/", "/oort/", "/seti/", "/service/oort/"}, reserved)
 }
 
-// forward sends a message to the comets that have the user, or may have. The lock is held for reading.
-func (s *Seti) forward(user, channel string, data bayeux.RawJSON) {
+// forwardToPeers sends a message to the comets that have the user, or may have. The lock is held for reading.
+func (s *Seti) forwardToPeers(user, channel string, data bayeux.RawJSON) {
 	found := s.sessions[user] != nil
 	for _, p := range s.peers {
-		found = found || p.has(user)
+		found = found || p.hasUser(user)
 	}
 	var message bayeux.RawJSON
 	for _, p := range s.peers {
-		has, on := p.has(user), channelAll
+		has, on := p.hasUser(user), channelAll
 		if has {
 			on = p.channel
-		} else if !p.observes || found && p.known() {
+		} else if !p.observes || found && p.hasCompleteList() {
 			continue
 		}
 		if message == "" {
@@ -85,11 +85,11 @@ func (s *Seti) receiveMessage(from string, message bayeux.RawJSON) {
 		s.drops.count(dropMalformed, from)
 		return
 	}
-	s.deliver(s.Sessions(user), channel, cmp.Or(message.Field("data"), "null"))
+	s.deliverLocally(s.Sessions(user), channel, cmp.Or(message.Field("data"), "null"))
 }
 
-// deliver runs extensions and may end sessions, so the lock is not held.
-func (s *Seti) deliver(sessions []*comet.Session, channel string, data bayeux.RawJSON) {
+// deliverLocally runs extensions and may end sessions, so the lock is not held.
+func (s *Seti) deliverLocally(sessions []*comet.Session, channel string, data bayeux.RawJSON) {
 	if len(sessions) == 0 {
 		return
 	}

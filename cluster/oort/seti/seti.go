@@ -48,30 +48,30 @@ type Config struct {
 // Seti is a comet's knowledge of the users in its cloud. Its methods may be called from any goroutine.
 type Seti struct {
 	// Fixed after construction.
-	server      *comet.Server
-	cloud       *oort.Cloud // nil for a comet that serves alone
-	url, id     string
-	log         *zap.Logger
-	drops       *drops
-	watch       func()        // begins to listen to the server's sessions, once
-	wakeSender  chan struct{} // holds one token when there may be presences to send
-	wakeTeller  chan struct{} // the same, for the listeners
-	remoteLimit int           // of remoteBytes
-	onAssociate []func(*comet.Session)
+	server            *comet.Server
+	cloud             *oort.Cloud // nil for a comet that serves alone
+	url, id           string
+	log               *zap.Logger
+	drops             *dropCounter
+	watchSessionsOnce func()        // begins to listen to the server's sessions, once
+	wakeAnnouncer     chan struct{} // holds one token when there may be presences to send
+	wakeNotifier      chan struct{} // the same, for the listeners
+	remoteLimit       int           // of remoteBytes
+	onAssociate       []func(*comet.Session)
 
 	disconnects disconnects
 
-	mu          sync.RWMutex
-	sessions    map[string][]*comet.Session // by user
-	users       map[*comet.Session]association
-	peers       map[string]*peer // by URL
-	remoteBytes int              // what the names of all peers take
-	unsent      changes[string]  // what the peers have not heard of the local users
-	untold      changes[place]   // what the listeners have not heard
-	listeners   []*func(Presence)
-	requests    map[uint64]*request
-	lastRequest uint64
-	left        bool
+	mu            sync.RWMutex
+	sessions      map[string][]*comet.Session // by user
+	users         map[*comet.Session]association
+	peers         map[string]*peer     // by URL
+	remoteBytes   int                  // what the names of all peers take
+	unsent        changes[string]      // what the peers have not heard of the local users
+	pendingEvents changes[userAtComet] // what the listeners have not heard
+	listeners     []*func(Presence)
+	requests      map[uint64]*request
+	lastRequest   uint64
+	left          bool
 }
 
 // New creates a Seti and registers it with the cloud. It starts nothing; see [Seti.Run].
@@ -81,27 +81,27 @@ func New(cfg Config) (*Seti, error) {
 	}
 	s := &Seti{
 		server: cfg.Server, cloud: cfg.Cloud, url: cfg.URL, log: cmp.Or(cfg.Log, zap.NewNop()).Named("seti"),
-		wakeSender: make(chan struct{}, 1), wakeTeller: make(chan struct{}, 1), remoteLimit: 256 << 20,
+		wakeAnnouncer: make(chan struct{}, 1), wakeNotifier: make(chan struct{}, 1), remoteLimit: 256 << 20,
 		sessions: map[string][]*comet.Session{}, users: map[*comet.Session]association{},
 		peers: map[string]*peer{}, requests: map[uint64]*request{},
 	}
-	s.drops, s.watch = newDrops(s.log), sync.OnceFunc(s.watchSessions)
+	s.drops, s.watchSessionsOnce = newDropCounter(s.log), sync.OnceFunc(s.watchSessions)
 	if s.cloud == nil {
 		return s, nil
 	}
 	s.url, s.id = s.cloud.URL(), idOf(s.cloud.URL())
-	if _, err := s.cloud.Register(s.component()); err != nil {
+	if _, err := s.cloud.Register(s.asComponent()); err != nil {
 		return nil, fmt.Errorf("seti: %w", err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range s.peers { // the cloud runs already, so they may have subscribed unnoticed
-		s.owe(p, wholeList)
+		s.scheduleResync(p, resyncReplace)
 	}
 	return s, nil
 }
 
-func (s *Seti) component() oort.Component {
+func (s *Seti) asComponent() oort.Component {
 	return oort.Component{
 		Channels: []string{channelAll, channelRequests, channelOf(s.url)},
 		OnJoin:   s.onJoin, OnLeave: s.onLeave, OnSubscribe: s.onSubscribe, OnObserve: s.onObserve, OnMessage: s.onMessage,
@@ -111,8 +111,8 @@ func (s *Seti) component() oort.Component {
 // Run tells the other comets and the listeners who comes and goes, until ctx ends. It returns nil.
 func (s *Seti) Run(ctx context.Context) error {
 	var teller sync.WaitGroup
-	teller.Go(func() { s.tellListeners(ctx) })
-	s.tellPeers(ctx)
+	teller.Go(func() { s.runNotifier(ctx) })
+	s.runAnnouncer(ctx)
 	teller.Wait()
 	return nil
 }
@@ -126,7 +126,7 @@ func channelOf(url string) string { return "/seti/" + idOf(url) }
 
 func validUser(user string) bool { return user != "" && len(user) <= MaxUser && utf8.ValidString(user) }
 
-func signal(wake chan<- struct{}) {
+func wakeUp(wake chan<- struct{}) {
 	select {
 	case wake <- struct{}{}:
 	default:

@@ -17,8 +17,8 @@ type Failure struct {
 func (f *Failure) Error() string { return f.Err.Error() }
 func (f *Failure) Unwrap() error { return f.Err }
 
-func (do Action) serve(w http.ResponseWriter, r *http.Request) {
-	value, err := do(r)
+func (a Action) serve(w http.ResponseWriter, r *http.Request) {
+	value, err := a(r)
 	if err == nil {
 		writeJSON(w, value)
 		return

@@ -104,15 +104,15 @@ var (
 // New returns an admin listener. It starts nothing.
 func New(cfg Config) *Admin {
 	a := &Admin{cfg: cfg, mux: http.NewServeMux(), origins: http.NewCrossOriginProtection()}
-	a.public("/healthz", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") })
-	a.public("/readyz", a.ready)
-	a.public("OPTIONS /{$}", a.ready)
-	a.get("/metrics", promhttp.HandlerFor(cfg.Metrics, promhttp.HandlerOpts{}).ServeHTTP)
+	a.addPublicRoute("/healthz", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") })
+	a.addPublicRoute("/readyz", a.serveReady)
+	a.addPublicRoute("OPTIONS /{$}", a.serveReady)
+	a.addReadRoute("/metrics", promhttp.HandlerFor(cfg.Metrics, promhttp.HandlerOpts{}).ServeHTTP)
 	for path, value := range cfg.JSON {
-		a.get(path, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, value()) })
+		a.addReadRoute(path, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, value()) })
 	}
 	for path, query := range cfg.Queries {
-		a.get(path, func(w http.ResponseWriter, r *http.Request) { answer(w, r, query) })
+		a.addReadRoute(path, func(w http.ResponseWriter, r *http.Request) { serveQuery(w, r, query) })
 	}
 	for path, action := range cfg.Actions {
 		a.mux.Handle(path, route{HandlerFunc: action.serve, methods: []string{http.MethodPost}})
@@ -120,26 +120,26 @@ func New(cfg Config) *Admin {
 	a.addPage(cfg.Page)
 	a.addProfiles()
 	if cfg.LogLevel != nil {
-		a.mux.Handle("/log-level", route{HandlerFunc: a.logLevel, methods: []string{http.MethodGet, http.MethodHead, http.MethodPut}})
+		a.mux.Handle("/log-level", route{HandlerFunc: a.serveLogLevel, methods: []string{http.MethodGet, http.MethodHead, http.MethodPut}})
 	}
 	return a
 }
 
-// public adds a route that needs no token.
-func (a *Admin) public(pattern string, h http.HandlerFunc) {
+// addPublicRoute adds a route that needs no token.
+func (a *Admin) addPublicRoute(pattern string, h http.HandlerFunc) {
 	a.mux.Handle(pattern, route{HandlerFunc: h, methods: publicMethods, public: true})
 }
 
-// get adds a route that only reads, and needs the token.
-func (a *Admin) get(pattern string, h http.HandlerFunc) {
+// addReadRoute adds a route that only reads, and needs the token.
+func (a *Admin) addReadRoute(pattern string, h http.HandlerFunc) {
 	a.mux.Handle(pattern, route{HandlerFunc: h, methods: readMethods})
 }
 
 const (
-	// shutdownPatience is how long shutdown waits for answers that are being written.
-	shutdownPatience = time.Second
-	// writePatience is how long an answer may take, in addition to the duration of a profile.
-	writePatience = 10 * time.Second
+	// shutdownTimeout is how long shutdown waits for answers that are being written.
+	shutdownTimeout = time.Second
+	// writeTimeout is how long an answer may take, in addition to the duration of a profile.
+	writeTimeout = 10 * time.Second
 )
 
 // Serve serves requests on ln until ctx ends.
@@ -159,7 +159,7 @@ func (a *Admin) Serve(ctx context.Context, ln net.Listener) error {
 		return err
 	case <-ctx.Done():
 	}
-	last, cancel := context.WithTimeout(context.Background(), shutdownPatience)
+	last, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer cancel()
 	err := srv.Shutdown(last)
 	if errors.Is(err, context.DeadlineExceeded) {
@@ -179,7 +179,7 @@ func (a *Admin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		// Content-Length and chunked encoding. net/http does not expose that case.
 		w.Header().Set("Connection", "close")
 	}
-	setWriteTimeout(w, writePatience)
+	setWriteTimeout(w, writeTimeout)
 	handler, _ := a.mux.Handler(r)
 	to, known := handler.(route) // a path that the mux would redirect is unknown
 	if !known {
@@ -199,7 +199,7 @@ func (a *Admin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		to.ServeHTTP(bodiless{w}, r)
 	case to.public:
 		to.ServeHTTP(w, r)
-	case !a.authorized(r):
+	case !a.isAuthorized(r):
 		w.Header()["WWW-Authenticate"] = []string{"Bearer"} // Set would write Www-Authenticate
 		http.Error(w, "missing or wrong admin token; send it as Authorization: Bearer TOKEN", http.StatusUnauthorized)
 	case a.origins.Check(r) != nil:
@@ -214,7 +214,7 @@ type bodiless struct{ http.ResponseWriter }
 
 func (bodiless) Write(p []byte) (int, error) { return len(p), nil }
 
-func (a *Admin) ready(w http.ResponseWriter, _ *http.Request) {
+func (a *Admin) serveReady(w http.ResponseWriter, _ *http.Request) {
 	if err := a.cfg.Ready(); err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
@@ -236,17 +236,17 @@ func setWriteTimeout(w http.ResponseWriter, d time.Duration) {
 	http.NewResponseController(w).SetWriteDeadline(time.Now().Add(d))
 }
 
-func (a *Admin) logLevel(w http.ResponseWriter, r *http.Request) {
+func (a *Admin) serveLogLevel(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json") // zap does not set it
 	a.cfg.LogLevel.ServeHTTP(w, r)
 }
 
-func (a *Admin) authorized(r *http.Request) bool {
-	return a.cfg.Token == "" || bears(r, a.cfg.Token) || r.URL.Path == "/metrics" && bears(r, a.cfg.MetricsToken)
+func (a *Admin) isAuthorized(r *http.Request) bool {
+	return a.cfg.Token == "" || hasBearerToken(r, a.cfg.Token) || r.URL.Path == "/metrics" && hasBearerToken(r, a.cfg.MetricsToken)
 }
 
-// bears reports whether a request has this bearer token. None has an empty one.
-func bears(r *http.Request, token string) bool {
+// hasBearerToken reports whether a request has this bearer token. None has an empty one.
+func hasBearerToken(r *http.Request, token string) bool {
 	// The scheme may be in any case, and several spaces may follow it (RFC 9110, 11.1 and 11.4).
 	scheme, given, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	given, want := strings.TrimLeft(given, " "), strings.TrimLeft(token, " ")

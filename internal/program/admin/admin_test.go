@@ -62,7 +62,7 @@ func TestAdmin(t *testing.T) {
 	}
 }
 
-// The checks of proxies come in old HTTP, name no host, and may want no body.
+// Health checks of proxies may use HTTP/1.0, omit the host, and expect no body.
 func TestChecksOfProxies(t *testing.T) {
 	unready := errors.New("not yet")
 	for _, c := range []struct {
@@ -124,7 +124,7 @@ func serve(t *testing.T, a *Admin) (addr string) {
 	return ln.Addr().String()
 }
 
-// What stands behind a body whose end is a matter of opinion is not answered.
+// A request that follows a body of ambiguous length is not answered.
 func TestOneRequestIsOne(t *testing.T) {
 	level := zap.NewAtomicLevel()
 	addr := serve(t, New(Config{Metrics: prometheus.NewRegistry(), Ready: func() error { return nil }, LogLevel: &level}))

@@ -16,7 +16,7 @@ func writeJSON(w http.ResponseWriter, value any) {
 	json.NewEncoder(w).Encode(value)
 }
 
-func answer(w http.ResponseWriter, r *http.Request, query func(url.Values) (any, error)) {
+func serveQuery(w http.ResponseWriter, r *http.Request, query func(url.Values) (any, error)) {
 	value, err := query(r.URL.Query())
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
@@ -25,8 +25,8 @@ func answer(w http.ResponseWriter, r *http.Request, query func(url.Values) (any,
 	writeJSON(w, value)
 }
 
-// Number returns a parameter that must be an integer from 0 to most, or 0 if it is missing.
-func Number(parameters url.Values, name string, most int) (int, error) {
+// IntParam returns a parameter that must be an integer from 0 to most, or 0 if it is missing.
+func IntParam(parameters url.Values, name string, most int) (int, error) {
 	text := parameters.Get(name)
 	if text == "" {
 		return 0, nil
@@ -38,8 +38,8 @@ func Number(parameters url.Values, name string, most int) (int, error) {
 	return n, nil
 }
 
-// Known returns an error for parameters with other names, which may be misspelt.
-func Known(parameters url.Values, names ...string) error {
+// CheckParams returns an error for parameters with other names, which may be misspelt.
+func CheckParams(parameters url.Values, names ...string) error {
 	for name := range parameters {
 		if !strings.Contains(" "+strings.Join(names, " ")+" ", " "+name+" ") {
 			if len(names) == 0 {
@@ -59,21 +59,21 @@ const (
 
 // addProfiles adds the profiles of net/http/pprof under their usual paths.
 func (a *Admin) addProfiles() {
-	a.get(profilePath+"{$}", pprof.Index)
-	a.get(profilePath+"cmdline", pprof.Cmdline)
-	a.get(profilePath+"symbol", pprof.Symbol)
-	a.get(profilePath+"profile", timed(pprof.Profile))
-	a.get(profilePath+"trace", timed(pprof.Trace))
+	a.addReadRoute(profilePath+"{$}", pprof.Index)
+	a.addReadRoute(profilePath+"cmdline", pprof.Cmdline)
+	a.addReadRoute(profilePath+"symbol", pprof.Symbol)
+	a.addReadRoute(profilePath+"profile", withProfileDeadline(pprof.Profile))
+	a.addReadRoute(profilePath+"trace", withProfileDeadline(pprof.Trace))
 	for _, name := range []string{"allocs", "block", "goroutine", "heap", "mutex", "threadcreate"} {
-		a.get(profilePath+name, timed(pprof.Handler(name).ServeHTTP))
+		a.addReadRoute(profilePath+name, withProfileDeadline(pprof.Handler(name).ServeHTTP))
 	}
 }
 
-// timed extends the deadline by the seconds that the request asks for, or by 30 s, the default of
+// withProfileDeadline extends the deadline by the seconds that the request asks for, or by 30 s, the default of
 // net/http/pprof.
-func timed(profile http.HandlerFunc) http.HandlerFunc {
+func withProfileDeadline(profile http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		seconds, err := Number(r.URL.Query(), "seconds", int(maxProfile/time.Second))
+		seconds, err := IntParam(r.URL.Query(), "seconds", int(maxProfile/time.Second))
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
@@ -81,7 +81,7 @@ func timed(profile http.HandlerFunc) http.HandlerFunc {
 		if seconds == 0 {
 			seconds = 30
 		}
-		setWriteTimeout(w, time.Duration(seconds)*time.Second+writePatience)
+		setWriteTimeout(w, time.Duration(seconds)*time.Second+writeTimeout)
 		profile(w, r)
 	}
 }

@@ -65,10 +65,10 @@ func TestProfilesAndQueries(t *testing.T) {
 	level := zap.NewAtomicLevel()
 	a := New(Config{Token: "t", Metrics: prometheus.NewRegistry(), Ready: func() error { return nil }, LogLevel: &level,
 		Queries: map[string]func(url.Values) (any, error){"/things": func(v url.Values) (any, error) {
-			if err := Known(v, "limit"); err != nil {
+			if err := CheckParams(v, "limit"); err != nil {
 				return nil, err
 			}
-			n, err := Number(v, "limit", 10)
+			n, err := IntParam(v, "limit", 10)
 			return []int{n}, err
 		}},
 	})
@@ -108,7 +108,7 @@ func TestProfilesAndQueries(t *testing.T) {
 	if w := ask(a, http.MethodPut, "/log-level", "level=debug", ""); w.Code != 401 || level.Level() != zap.InfoLevel {
 		t.Errorf("changed without the token: %d, %s", w.Code, level)
 	}
-	// Without a token nobody comes under another name than loopback's.
+	// Without a token, only loopback host names are accepted.
 	open := New(Config{Metrics: prometheus.NewRegistry(), Ready: func() error { return nil }, LogLevel: &level})
 	for _, path := range []string{"/healthz", "/metrics", "/log-level", "/debug/pprof/", "/debug/pprof/heap", "/unknown"} {
 		w := httptest.NewRecorder()

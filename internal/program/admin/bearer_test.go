@@ -15,7 +15,7 @@ func TestSpellingsOfBearer(t *testing.T) {
 	} {
 		r := httptest.NewRequest(http.MethodGet, "/metrics", nil)
 		r.Header.Set("Authorization", value)
-		if got := a.authorized(r); got != want {
+		if got := a.isAuthorized(r); got != want {
 			t.Errorf("%q: authorized is %v", value, got)
 		}
 	}

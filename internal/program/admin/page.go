@@ -26,6 +26,6 @@ func (a *Admin) addPage(files fs.FS) {
 		if name == "index.html" {
 			path = "/{$}"
 		}
-		a.public(path, serve(name))
+		a.addPublicRoute(path, serve(name))
 	}
 }

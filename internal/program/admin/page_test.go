@@ -43,8 +43,7 @@ func TestPage(t *testing.T) {
 	}
 }
 
-// A browser uses nothing for the page but what is beside it, runs nothing that stands in its text, shows it in no
-// other page, and asks whether a newer program has a newer one.
+// The page's headers forbid foreign resources, inline scripts and framing, and make browsers revalidate it.
 func TestPageHeaders(t *testing.T) {
 	a := New(Config{
 		Metrics: prometheus.NewRegistry(), Ready: func() error { return nil },

@@ -9,20 +9,20 @@ import (
 	"github.com/halleycomet/halley/internal/net/perimeter"
 )
 
-// NodeAddr completes an address of this node whose host is missing, or is one of the node's
+// Resolve completes an address of this node whose host is missing, or is one of the node's
 // networks or interfaces (see ownaddr.go). Other addresses stay unchanged. If several addresses fit, or
 // none, the error lists those of the node.
-func NodeAddr(addr string) (string, error) {
-	return nodeAddr(addr, false, ownAddrs)
+func Resolve(addr string) (string, error) {
+	return resolveAddr(addr, false, ownAddrs)
 }
 
-// ReachableAddr is NodeAddr for an address that other nodes will dial. It also replaces 0.0.0.0 and
+// ResolveReachable is Resolve for an address that other nodes will dial. It also replaces 0.0.0.0 and
 // [::], which nobody can dial.
-func ReachableAddr(addr string) (string, error) {
-	return nodeAddr(addr, true, ownAddrs)
+func ResolveReachable(addr string) (string, error) {
+	return resolveAddr(addr, true, ownAddrs)
 }
 
-func nodeAddr(addr string, dialled bool, interfaces func() ([]ownAddr, error)) (string, error) {
+func resolveAddr(addr string, dialled bool, interfaces func() ([]ownAddr, error)) (string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return "", fmt.Errorf("%q is not HOST:PORT or :PORT", addr)
@@ -30,7 +30,7 @@ func nodeAddr(addr string, dialled bool, interfaces func() ([]ownAddr, error)) (
 	if dialled && perimeter.Unspecified(addr) {
 		host = ""
 	}
-	own, err := ownHost(host, interfaces)
+	own, err := resolveHost(host, interfaces)
 	if err != nil {
 		return "", fmt.Errorf("%q: %w", addr, err)
 	}
@@ -39,7 +39,7 @@ func nodeAddr(addr string, dialled bool, interfaces func() ([]ownAddr, error)) (
 
 // Listen listens on the address of a setting.
 func Listen(setting, addr string) (net.Listener, error) {
-	addr, err := NodeAddr(addr)
+	addr, err := Resolve(addr)
 	if err != nil {
 		return nil, fmt.Errorf("--%s: %w; use 0.0.0.0:PORT to listen on all of them", setting, err)
 	}

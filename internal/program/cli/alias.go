@@ -12,22 +12,22 @@ import (
 // Alias adds a name that another program had for the setting. If the variables of both names are set, the
 // setting's own name wins.
 func (s *Settings) Alias(name, other string) {
-	set := s.named(name)
-	s.claim(set, other)
+	set := s.mustFind(name)
+	s.claimName(set, other)
 	set.names = append(set.names, other)
 }
 
-// Formerly adds a name that this program had for the setting. If the variables of both names are set, the
+// FormerName adds a name that this program had for the setting. If the variables of both names are set, the
 // former name wins: in an environment shared by several programs, the other variable may be meant for
 // another program.
-func (s *Settings) Formerly(name, former string) {
-	set := s.named(name)
-	s.claim(set, former)
+func (s *Settings) FormerName(name, former string) {
+	set := s.mustFind(name)
+	s.claimName(set, former)
 	set.names = append([]string{former}, set.names...)
 }
 
-// named returns a setting that must exist.
-func (s *Settings) named(name string) *Setting {
+// mustFind returns a setting that must exist.
+func (s *Settings) mustFind(name string) *Setting {
 	set := s.find(name)
 	if set == nil {
 		panic("cli: setting " + name + " is not declared")
@@ -35,8 +35,8 @@ func (s *Settings) named(name string) *Setting {
 	return set
 }
 
-// claim panics if another setting has the name, or reads the variable that belongs to it.
-func (s *Settings) claim(set *Setting, name string) {
+// claimName panics if another setting has the name, or reads the variable that belongs to it.
+func (s *Settings) claimName(set *Setting, name string) {
 	const file = "-file" // the variable of a secret's file
 	for _, other := range s.list {
 		for _, taken := range other.names {
@@ -47,17 +47,17 @@ func (s *Settings) claim(set *Setting, name string) {
 	}
 }
 
-// same reports whether two names of a setting were given the same value.
-func (set *Setting) same(a, b given) bool {
-	if set.many {
+// sameValue reports whether two names of a setting were given the same value.
+func (set *Setting) sameValue(a, b rawValue) bool {
+	if set.isList {
 		return slices.Equal(splitList(a.texts...), splitList(b.texts...))
 	}
 	return a.texts[len(a.texts)-1] == b.texts[len(b.texts)-1]
 }
 
-// join merges the values given by all names of a setting. It is a mistake if they differ.
-func (s *Settings) join(byName map[string]given) (map[string]given, error) {
-	found := make(map[string]given)
+// mergeAliases merges the values given by all names of a setting. It is a mistake if they differ.
+func (s *Settings) mergeAliases(byName map[string]rawValue) (map[string]rawValue, error) {
+	found := make(map[string]rawValue)
 	var errs []error
 	for _, set := range s.list {
 		for _, name := range set.names {
@@ -69,24 +69,24 @@ func (s *Settings) join(byName map[string]given) (map[string]given, error) {
 			switch {
 			case !twice || g.err != nil: // reported with the setting
 				found[set.name] = g
-			case first.err == nil && !set.same(first, g):
+			case first.err == nil && !set.sameValue(first, g):
 				both := position{first.at.label + ", " + g.at.label, first.at.line}
-				errs = append(errs, wrong(both, set.name, errors.New("are the same setting but have different values")))
+				errs = append(errs, mistakeAt(both, set.name, errors.New("are the same setting but have different values")))
 			}
 		}
 	}
 	return found, errors.Join(errs...)
 }
 
-// near returns the setting whose name is most like a word, or nil.
-func (s *Settings) near(word string) *Setting {
+// closestSetting returns the setting whose name is most like a word, or nil.
+func (s *Settings) closestSetting(word string) *Setting {
 	var names []string
 	for _, set := range s.list {
 		if !set.secret {
 			names = append(names, set.names...)
 		}
 	}
-	return s.find(closest(word, names))
+	return s.find(closestName(word, names))
 }
 
 // Variable returns the environment variable for the name of a setting.

@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// twoNamed is a program with a setting that a sister called otherwise, one that it once
-// called otherwise itself, and a secret with two names.
+// twoNamed is a program with an aliased setting, a setting with a former name, and a secret with two names.
 type twoNamed struct {
 	certs []string
 	ca    string
@@ -20,9 +19,9 @@ func (r *twoNamed) declare(s *Settings) Action {
 	s.String(&r.ca, "ca", "NAME", "The authority.")
 	s.Secret(&r.token, "token", "A token.")
 	s.Alias("cert", "cert-file")
-	s.Formerly("ca", "old-ca")
+	s.FormerName("ca", "old-ca")
 	s.Alias("token", "ticket")
-	s.Reloads("cert-file")
+	s.MarkReloadable("cert-file")
 	return Action{Run: func(context.Context, Call) error { return nil }}
 }
 
@@ -116,7 +115,7 @@ func TestOtherNamesAreNotShown(t *testing.T) {
 func TestNamesThatAreTaken(t *testing.T) {
 	for name, declare := range map[string]func(*Settings, *string){
 		"of a setting":     func(s *Settings, p *string) { s.Alias("a", "b") },
-		"of another alias": func(s *Settings, p *string) { s.Alias("a", "c"); s.Formerly("b", "c") },
+		"of another alias": func(s *Settings, p *string) { s.Alias("a", "c"); s.FormerName("b", "c") },
 		"by a setting":     func(s *Settings, p *string) { s.Alias("a", "c"); s.String(p, "c", "X", "") },
 		"of a secret's file": func(s *Settings, p *string) {
 			s.Secret(p, "c", "")

@@ -19,13 +19,13 @@ type borrowing struct {
 // If it returns false, a warning lists the ignored variables with the refusal.
 func (s *Settings) Borrow(names []string, allowed func(variable func(name string) string) bool, refusal string) {
 	for _, name := range names {
-		s.named(name).borrows = true
+		s.mustFind(name).borrows = true
 	}
 	s.borrowings = append(s.borrowings, borrowing{names, allowed, refusal})
 }
 
-// borrow applies the other program's variables where they are allowed.
-func (s *Settings) borrow(src source, env, file map[string]given) error {
+// applyBorrowed applies the other program's variables where they are allowed.
+func (s *Settings) applyBorrowed(src source, env, file map[string]rawValue) error {
 	variable := func(name string) string {
 		value, _ := src.env(name)
 		return value
@@ -35,15 +35,15 @@ func (s *Settings) borrow(src source, env, file map[string]given) error {
 		allowed := b.allowed(variable)
 		var left []string
 		for _, name := range b.names {
-			set, theirs := s.named(name), env[name]
+			set, theirs := s.mustFind(name), env[name]
 			switch {
 			case !theirs.borrowed:
-			case set.from.label != "" || set.unread:
-				if f := file[name]; f.at.label != "" && f.at == set.from && !set.same(f, theirs) {
+			case set.from.label != "" || set.unreadable:
+				if f := file[name]; f.at.label != "" && f.at == set.from && !set.sameValue(f, theirs) {
 					src.warnf("%s and %s are the same setting but differ; using %[1]s", f.at.label, theirs.at.label)
 				}
 			case allowed:
-				errs = append(errs, set.apply(theirs))
+				errs = append(errs, set.applySources(theirs))
 			default:
 				left = append(left, theirs.at.label)
 			}

@@ -45,7 +45,7 @@ func TestBorrowedVariables(t *testing.T) {
 				s.String(&cert, "cert", "NAME", "The certificate.")
 				s.String(&ca, "ca", "NAME", "The authority.")
 				s.Alias("cert", "cert-file")
-				s.Formerly("ca", "old-ca")
+				s.FormerName("ca", "old-ca")
 				s.Borrow([]string{"cert", "ca"}, func(variable func(string) string) bool { return variable("HALLEY_THEIRS") == "" }, "not ours")
 				return Action{Run: func(context.Context, Call) error { return nil }}
 			}

@@ -29,10 +29,10 @@ func (c *checked) program() *Program {
 			s.Paths(&c.certs, "certs", "Certificates.")
 			s.Path(&c.key, "key", "A key.")
 			s.Int(&c.least, "least", "COUNT", "The least.")
-			s.String(&c.log, "log", "FILE", "A log.").Made()
+			s.String(&c.log, "log", "FILE", "A log.").Created()
 			var secret string
 			s.Secret(&secret, "token", "A token.")
-			s.Reloads("join", "least")
+			s.MarkReloadable("join", "least")
 			return Action{
 				Check: func() error {
 					r := NewReport(s)
@@ -64,8 +64,7 @@ func (c *checked) check(t *testing.T, env map[string]string, file string) (statu
 	return status, errs.String()
 }
 
-// Each mistake in a list is told with the line of its entry, of entries that are the
-// same each with its own.
+// A mistake in a list is reported at the line of its entry, even if entries are equal.
 func TestLinesOfEntries(t *testing.T) {
 	file := write(t, "p.yaml", "join:\n  - a:1\n  - nowhere\n  - b:2\n  - a:1\n  - nowhere\n  - {x: 1}\n  - c:3, lost\nleast: 2\n")
 	var c checked
@@ -114,7 +113,7 @@ func TestReportOfValidate(t *testing.T) {
 	}
 }
 
-// Files that are named and cannot be read are mistakes of their lines.
+// An unreadable file is reported at the line that names it.
 func TestFilesThatAreNamed(t *testing.T) {
 	dir := t.TempDir()
 	good, empty := filepath.Join(dir, "good"), filepath.Join(dir, "empty")
@@ -143,7 +142,7 @@ func TestFilesThatAreNamed(t *testing.T) {
 	}
 }
 
-// So are files that are to be made in a folder that is not there.
+// A file to be created in a missing directory is reported at the line that names it.
 func TestFilesThatAreMade(t *testing.T) {
 	dir := t.TempDir()
 	file := write(t, "p.yaml", "least: 2\nlog: here.log\n")
@@ -160,9 +159,8 @@ func TestFilesThatAreMade(t *testing.T) {
 	}
 }
 
-// Flags, environment and the file as it is now are read again; what is then in force
-// can be compared with what was.
-func TestAgain(t *testing.T) {
+// A reload reads the flags, the environment and the current file, and Changed lists the differences.
+func TestReloadSettings(t *testing.T) {
 	file := write(t, "p.yaml", "least: 2\njoin: [a:1]\n")
 	token := write(t, "token", "one")
 	var c checked
@@ -182,7 +180,7 @@ func TestAgain(t *testing.T) {
 				next = s
 				return n.program().Commands[0].Declare(s)
 			}
-			if err := call.Again(read); err != nil {
+			if err := call.ReloadSettings(read); err != nil {
 				t.Fatal(err)
 			}
 			if n.least != 7 || strings.Join(n.join, " ") != "b:2 c:3" || c.least != 7 || strings.Join(c.join, " ") != "a:1" {
@@ -192,7 +190,7 @@ func TestAgain(t *testing.T) {
 				t.Errorf("changed: %s", got)
 			}
 			rewrite(t, file, "join: [nowhere]\nnonsense: 1\n")
-			if err := call.Again(read); len(Mistakes(err)) != 2 || !strings.HasPrefix(Mistakes(err)[0], file+":1: join: ") {
+			if err := call.ReloadSettings(read); len(Mistakes(err)) != 2 || !strings.HasPrefix(Mistakes(err)[0], file+":1: join: ") {
 				t.Errorf("%q", Mistakes(err))
 			}
 			return nil
@@ -217,7 +215,7 @@ func rewrite(t *testing.T, path, text string) {
 	}
 }
 
-// The help and the example tell what needs a restart, once anything does not.
+// Once any setting is reloadable, the help and the example mark those that need a restart.
 func TestWhatNeedsARestart(t *testing.T) {
 	var c checked
 	for _, args := range [][]string{{"serve", "--help"}, {"config", "--example"}} {
@@ -240,7 +238,7 @@ func TestMisspeltFlagIsOneMistake(t *testing.T) {
 			return Action{Check: func() error {
 				r := NewReport(s)
 				if admin == "" {
-					r.Needed("admin", "whom to ask")
+					r.Required("admin", "whom to ask")
 				} else {
 					r.Addr("admin", admin)
 				}

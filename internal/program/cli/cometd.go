@@ -6,11 +6,11 @@ import "strings"
 // such keys, which have a dot or a capital letter, to max-interval and ws-idle-timeout. As in CometD, a
 // bare number is a duration in milliseconds.
 
-// renamed maps CometD's options, in the spelling of settings, to settings with another name.
-var renamed = map[string]string{"oort-url": "url", "oort-cloud": "oort"}
+// cometdNames maps CometD's options, in the spelling of settings, to settings with another name.
+var cometdNames = map[string]string{"oort-url": "url", "oort-cloud": "oort"}
 
-// spelled returns the name of the setting for a key of the file.
-func spelled(key string) string {
+// settingName returns the name of the setting for a key of the file.
+func settingName(key string) string {
 	var name strings.Builder
 	for i, r := range key {
 		switch {
@@ -25,20 +25,20 @@ func spelled(key string) string {
 			name.WriteRune(r)
 		}
 	}
-	if other, ok := renamed[name.String()]; ok && strings.Contains(key, ".") {
+	if other, ok := cometdNames[name.String()]; ok && strings.Contains(key, ".") {
 		return other
 	}
 	return name.String()
 }
 
-// foreign returns a hint for an unknown key in CometD's spelling, or "".
-func (s *Settings) foreign(key string) string {
-	if spelled(key) == key {
+// cometdHint returns a hint for an unknown key in CometD's spelling, or "".
+func (s *Settings) cometdHint(key string) string {
+	if settingName(key) == key {
 		return ""
 	}
 	// CometD has options for one transport alone: long-polling.json.interval.
 	if dot := strings.LastIndexByte(key, '.'); dot >= 0 {
-		if general := spelled(key[dot+1:]); s.find(general) != nil {
+		if general := settingName(key[dot+1:]); s.find(general) != nil {
 			return "; did you mean " + general + ", which applies to all transports?"
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestSpelled(t *testing.T) {
+func TestSettingName(t *testing.T) {
 	for key, want := range map[string]string{
 		"timeout": "timeout", "max-interval": "max-interval", "maxInterval": "max-interval", "ws.idleTimeout": "ws-idle-timeout",
 		"ws.enableExtension.permessage-deflate": "ws-enable-extension-permessage-deflate",
@@ -22,7 +22,7 @@ func TestSpelled(t *testing.T) {
 		"oort-url":                              "oort-url",
 		"":                                      "",
 	} {
-		if got := spelled(key); got != want {
+		if got := settingName(key); got != want {
 			t.Errorf("%q: %q, want %q", key, got, want)
 		}
 	}

@@ -30,19 +30,19 @@ func (p *Program) configCommand(of Command) Command {
 			s.Bool(&example, "example", "Print a file with every setting, its unit, default and purpose, and whether a change needs a restart.").NoEnv()
 			return Action{
 				Check: func() error {
-					if !s.unread("check") && (check == "") == !example {
+					if !s.isUnreadable("check") && (check == "") == !example {
 						return errors.New("give either --check FILE or --example")
 					}
 					return nil
 				},
 				Run: func(_ context.Context, call Call) error {
 					if example {
-						p.example(call.Stdout, of)
+						p.writeExample(call.Stdout, of)
 						return nil
 					}
-					if err := of.check(check, call, p.warner(configCommandName, call)); err != nil {
+					if err := of.checkFile(check, call, p.warningPrinter(configCommandName, call)); err != nil {
 						// The command line itself is valid, so the status is ExitFailed.
-						return errors.New(about(check, err))
+						return errors.New(prefixWithFile(check, err))
 					}
 					fmt.Fprintf(call.Stdout, "%s: no mistakes\n", check)
 					return nil
@@ -52,29 +52,29 @@ func (p *Program) configCommand(of Command) Command {
 	}
 }
 
-// check reads the file as the command would, without running it.
-func (c Command) check(path string, call Call, warn func(string)) error {
-	_, _, err := c.load(source{args: []string{"--" + configName + "=" + path}, env: call.LookupEnv, file: true, warn: warn, strict: true})
+// checkFile reads the file as the command would, without running it.
+func (c Command) checkFile(path string, call Call, warn func(string)) error {
+	_, _, err := c.loadSettings(source{args: []string{"--" + configName + "=" + path}, env: call.LookupEnv, file: true, warn: warn, strict: true})
 	return err
 }
 
-// about puts the name of a file before the mistakes in it, unless a single one names it already.
-func about(path string, err error) string {
+// prefixWithFile puts the name of a file before the mistakes in it, unless a single one names it already.
+func prefixWithFile(path string, err error) string {
 	if m, ok := errors.AsType[*mistakes](err); ok && m.inFile() {
 		return err.Error()
 	}
 	return path + ": " + err.Error()
 }
 
-// example writes a YAML file with every setting. Most are commented out and show their default.
-func (p *Program) example(w io.Writer, cmd Command) {
+// writeExample writes a YAML file with every setting. Most are commented out and show their default.
+func (p *Program) writeExample(w io.Writer, cmd Command) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "# Settings of %s %s. Flags and environment variables override this file.\n", p.Name, cmd.Name)
-	s := cmd.settings()
-	for _, form := range s.fileForms() {
-		wrap(&b, "# ", form)
+	s := cmd.declaredSettings()
+	for _, form := range s.fileFormats() {
+		writeWrapped(&b, "# ", form)
 	}
-	groups, secrets := cmd.Guide.groups(s)
+	groups, secrets := cmd.Guide.groupSettings(s)
 	if len(secrets) > 0 { // a cloud needs them as much as the common settings
 		groups = slices.Insert(groups, min(1, len(groups)), group{"Secrets", secrets})
 	}
@@ -91,27 +91,27 @@ func (p *Program) example(w io.Writer, cmd Command) {
 
 func (set *Setting) writeExample(b *strings.Builder, reload bool) {
 	b.WriteString("\n")
-	wrap(b, "# ", set.usage)
-	if note := set.note(reload); note != "" {
+	writeWrapped(b, "# ", set.usage)
+	if note := set.exampleNote(reload); note != "" {
 		fmt.Fprintf(b, "# %s\n", note)
 	}
 	switch {
 	case set.secret:
-		fmt.Fprintf(b, "# A secret: set %s or %[1]s_FILE.\n", set.env())
+		fmt.Fprintf(b, "# A secret: set %s or %[1]s_FILE.\n", set.envName())
 	case set.active:
-		fmt.Fprintf(b, "%s: %s\n", set.name, set.yaml())
+		fmt.Fprintf(b, "%s: %s\n", set.name, set.yamlExample())
 	default:
-		fmt.Fprintf(b, "#%s: %s\n", set.name, set.yaml())
+		fmt.Fprintf(b, "#%s: %s\n", set.name, set.yamlExample())
 	}
 }
 
-// note returns the unit of a setting, and whether a change needs a restart.
-func (set *Setting) note(reload bool) string {
+// exampleNote returns the unit of a setting, and whether a change needs a restart.
+func (set *Setting) exampleNote(reload bool) string {
 	var notes []string
 	switch {
 	case set.isBool:
 		notes = append(notes, "Value: true or false.")
-	case set.many:
+	case set.isList:
 		notes = append(notes, "Value: a list of "+strings.TrimSuffix(set.unit, ",...")+".")
 	case set.unit != "":
 		notes = append(notes, "Value: "+set.unit+".")
@@ -130,24 +130,24 @@ func (s *Settings) canReload() bool {
 	return slices.ContainsFunc(s.list, func(set *Setting) bool { return set.reloads })
 }
 
-// yaml returns the example or the default as a YAML value.
-func (set *Setting) yaml() string {
-	value := cmp.Or(set.sample, set.preset)
-	if set.many {
+// yamlExample returns the example or the default as a YAML value.
+func (set *Setting) yamlExample() string {
+	value := cmp.Or(set.sample, set.defaultText)
+	if set.isList {
 		items := splitList(value)
 		for i, item := range items {
-			items[i] = quote(item)
+			items[i] = quoteYAML(item)
 		}
 		return "[" + strings.Join(items, ", ") + "]"
 	}
 	if set.isBool {
 		return value
 	}
-	return quote(value)
+	return quoteYAML(value)
 }
 
-// quote returns a YAML scalar, in double quotes unless it is a plain word or an integer.
-func quote(text string) string {
+// quoteYAML returns a YAML scalar, in double quotes unless it is a plain word or an integer.
+func quoteYAML(text string) string {
 	plain := text != "" && text != "true" && text != "false" && text != "null"
 	for _, c := range text {
 		plain = plain && (c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '-' || c == '_')

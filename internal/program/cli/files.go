@@ -14,36 +14,36 @@ import (
 func (s *Settings) checkFiles() error {
 	var errs []error
 	for _, set := range s.list {
-		if set.unread || set.from.label == "" {
+		if set.unreadable || set.from.label == "" {
 			continue
 		}
-		if path := set.get(); set.made && path != "" {
-			if err := folder(filepath.Dir(path)); err != nil {
-				errs = append(errs, wrong(set.at(0), set.name, err))
+		if path := set.get(); set.creates && path != "" {
+			if err := checkDir(filepath.Dir(path)); err != nil {
+				errs = append(errs, mistakeAt(set.positionOf(0), set.name, err))
 			}
 		}
 		if !set.file {
 			continue
 		}
 		paths := []string{set.get()}
-		if set.many {
+		if set.isList {
 			paths = splitList(set.get())
 		}
 		for i, path := range paths {
 			if path == "" {
 				continue
 			}
-			if err := readable(path); err != nil {
-				errs = append(errs, wrong(set.at(i+1), set.name, invalid.Entry(i+1, err)))
-				set.unread = true // suppress follow-up errors
+			if err := checkReadable(path); err != nil {
+				errs = append(errs, mistakeAt(set.positionOf(i+1), set.name, invalid.Entry(i+1, err)))
+				set.unreadable = true // suppress follow-up errors
 			}
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// folder reports why no file can be created in a directory, as far as os.Stat can tell.
-func folder(path string) error {
+// checkDir reports why no file can be created in a directory, as far as os.Stat can tell.
+func checkDir(path string) error {
 	info, err := os.Stat(path)
 	if err == nil && !info.IsDir() {
 		err = fmt.Errorf("%s is not a directory", path)
@@ -51,9 +51,9 @@ func folder(path string) error {
 	return err
 }
 
-// readable reports why a file cannot be read. It reads one byte, since a file that can be opened is
+// checkReadable reports why a file cannot be read. It reads one byte, since a file that can be opened is
 // not always readable.
-func readable(path string) error {
+func checkReadable(path string) error {
 	info, err := os.Stat(path)
 	if err != nil {
 		return err

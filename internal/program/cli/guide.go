@@ -33,8 +33,8 @@ type group struct {
 	settings []*Setting
 }
 
-// groups returns each setting once: the common ones, then those of each topic, then any others.
-func (g Guide) groups(s *Settings) (groups []group, secrets []*Setting) {
+// groupSettings returns each setting once: the common ones, then those of each topic, then any others.
+func (g Guide) groupSettings(s *Settings) (groups []group, secrets []*Setting) {
 	var taken []*Setting
 	add := func(title string, names []string) {
 		next := group{title: title}

@@ -17,9 +17,9 @@ func TestGuideOrdersHelpAndExample(t *testing.T) {
 	}, Guide: Guide{Common: []Common{{"listen", "Where."}}, Topics: []Topic{{Title: "Network", Settings: "rare listen"}}}}
 	p := &Program{Name: "p", Default: "serve", Commands: []Command{cmd}}
 	var brief, full, example strings.Builder
-	p.help(&brief)
-	p.helpCommand(&full, cmd)
-	p.example(&example, cmd)
+	p.writeHelp(&brief)
+	p.writeCommandHelp(&full, cmd)
+	p.writeExample(&example, cmd)
 	landmarks := regexp.MustCompile(`Common|Network|Other|Secrets|listen|rare|stray`)
 	for text, want := range map[string]string{
 		brief.String():   "Common listen",

@@ -10,8 +10,8 @@ import (
 // helpWidth is the column at which help texts wrap.
 const helpWidth = 80
 
-// ending is the end of the help of every command.
-const ending = `
+// helpFooter is the end of the help of every command.
+const helpFooter = `
 Exit status: 0 success, 1 failure, 2 invalid arguments or settings.
 
 SIGTERM or SIGINT (Ctrl-C) stops a command gracefully, with status 0, or 1 if
@@ -21,60 +21,60 @@ it immediately, with status 1.
 
 func (p *Program) runHelp(call Call, args []string) int {
 	if len(args) == 0 || isHelp(args[0]) {
-		p.help(call.Stdout)
+		p.writeHelp(call.Stdout)
 		return ExitDone
 	}
-	cmd, ok := p.command(args[0])
+	cmd, ok := p.findCommand(args[0])
 	if !ok {
-		return p.fail(call, p.unknownCommand(args[0]))
+		return p.reportError(call, p.unknownCommand(args[0]))
 	}
-	p.helpCommand(call.Stdout, cmd)
+	p.writeCommandHelp(call.Stdout, cmd)
 	return ExitDone
 }
 
-// help fits on a screen: the example and the common settings of the default command, and all commands.
-func (p *Program) help(w io.Writer) {
+// writeHelp fits on a screen: the example and the common settings of the default command, and all commands.
+func (p *Program) writeHelp(w io.Writer) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: %s\n\nUsage: %s [COMMAND] [FLAGS] [ARGUMENTS]\n", p.Name, p.Brief, p.Name)
-	if cmd, _ := p.command(p.Default); len(cmd.Guide.Common) > 0 {
+	if cmd, _ := p.findCommand(p.Default); len(cmd.Guide.Common) > 0 {
 		fmt.Fprintf(&b, "\n%s\n\nCommon settings:\n", cmd.Guide.Example)
-		s := cmd.settings()
+		s := cmd.declaredSettings()
 		var rows [][2]string
 		for _, c := range cmd.Guide.Common {
-			rows = append(rows, [2]string{"--" + c.Name + " " + s.named(c.Name).unit, c.Brief})
+			rows = append(rows, [2]string{"--" + c.Name + " " + s.mustFind(c.Name).unit, c.Brief})
 		}
-		columns(&b, rows)
+		writeColumns(&b, rows)
 	}
 	b.WriteString("\nCommands:\n")
 	var rows [][2]string
-	for _, cmd := range p.all() {
+	for _, cmd := range p.allCommands() {
 		brief, _, _ := strings.Cut(strings.TrimSuffix(cmd.Brief, "."), ". ")
 		if cmd.Name == p.Default {
 			brief += ". This is the default command"
 		}
 		rows = append(rows, [2]string{cmd.Name, brief + "."})
 	}
-	columns(&b, rows)
+	writeColumns(&b, rows)
 	fmt.Fprintf(&b, "\nRun %s COMMAND --help for details; %[1]s %s --help has all settings.\n", p.Name, p.Default)
 	fmt.Fprint(w, b.String())
 }
 
-// columns writes names, and their texts beside them.
-func columns(b *strings.Builder, rows [][2]string) {
+// writeColumns writes names, and their texts beside them.
+func writeColumns(b *strings.Builder, rows [][2]string) {
 	width := 0
 	for _, row := range rows {
 		width = max(width, len(row[0]))
 	}
 	for _, row := range rows {
 		var text strings.Builder
-		wrap(&text, strings.Repeat(" ", width+4), row[1])
+		writeWrapped(&text, strings.Repeat(" ", width+4), row[1])
 		fmt.Fprintf(b, "  %-*s  %s", width, row[0], strings.TrimLeft(text.String(), " "))
 	}
 }
 
-// helpCommand shows a command with all its settings.
-func (p *Program) helpCommand(w io.Writer, cmd Command) {
-	s := cmd.settings()
+// writeCommandHelp shows a command with all its settings.
+func (p *Program) writeCommandHelp(w io.Writer, cmd Command) {
+	s := cmd.declaredSettings()
 	name := cmd.Name
 	if name == p.Default {
 		name = "[" + name + "]"
@@ -88,52 +88,52 @@ func (p *Program) helpCommand(w io.Writer, cmd Command) {
 	if s.canReload() {
 		b.WriteString("\nSIGHUP reloads the settings, and so does a change of the file. Settings that\nneed a restart say so below.\n")
 	}
-	b.WriteString(s.forms())
-	groups, secrets := cmd.Guide.groups(s)
+	b.WriteString(s.flagFormats())
+	groups, secrets := cmd.Guide.groupSettings(s)
 	for _, g := range groups {
 		fmt.Fprintf(&b, "\n%s:\n", g.title)
 		for _, set := range g.settings {
-			fmt.Fprintf(&b, "  --%s\n", set.heading())
-			text := set.describe()
+			fmt.Fprintf(&b, "  --%s\n", set.helpHeading())
+			text := set.helpText()
 			if s.canReload() && !set.reloads && set.name != configName {
 				text += " Needs a restart."
 			}
-			wrap(&b, "      ", text)
+			writeWrapped(&b, "      ", text)
 		}
 	}
 	if len(secrets) > 0 {
 		b.WriteString("\nSecrets, set by an environment variable. Append _FILE to its name to read the\nsecret from a file:\n")
 		for _, set := range secrets {
-			fmt.Fprintf(&b, "  %s\n", set.env())
-			wrap(&b, "      ", set.usage)
+			fmt.Fprintf(&b, "  %s\n", set.envName())
+			writeWrapped(&b, "      ", set.usage)
 		}
 	}
-	b.WriteString(ending)
+	b.WriteString(helpFooter)
 	fmt.Fprint(w, b.String())
 }
 
-// form explains a format of values.
-type form struct {
+// valueFormat explains a format of values.
+type valueFormat struct {
 	flag string // on the command line
 	file string // in the file
 	has  func(*Setting) bool
 }
 
-var allForms = []form{
+var valueFormats = []valueFormat{
 	{"DURATION is like 1m30s or 500ms, or a number of milliseconds.", "DURATION is like 1m30s or 500ms, or a number of milliseconds.",
 		func(set *Setting) bool { return set.unit == "DURATION" }},
 	{"BYTES is a number, optionally with a unit like KiB or GB.", "BYTES is a number, optionally with a unit like KiB or GB.",
 		func(set *Setting) bool { return set.unit == "BYTES" }},
 	{"Separate the entries of a list with commas, or repeat the flag.", "Lists are [A, B], or one line with a dash per entry.",
-		func(set *Setting) bool { return set.many }},
+		func(set *Setting) bool { return set.isList }},
 	{"Turn a switch off with --SWITCH=false.", "",
-		func(set *Setting) bool { return set.isBool && set.preset == "true" }},
+		func(set *Setting) bool { return set.isBool && set.defaultText == "true" }},
 }
 
-// forms returns the formats for the help.
-func (s *Settings) forms() string {
+// flagFormats returns the formats for the help.
+func (s *Settings) flagFormats() string {
 	var text []string
-	for _, f := range allForms {
+	for _, f := range valueFormats {
 		if slices.ContainsFunc(s.list, f.has) {
 			text = append(text, f.flag)
 		}
@@ -143,14 +143,14 @@ func (s *Settings) forms() string {
 	}
 	var b strings.Builder
 	b.WriteString("\n")
-	wrap(&b, "", strings.Join(text, " "))
+	writeWrapped(&b, "", strings.Join(text, " "))
 	return b.String()
 }
 
-// fileForms returns the formats for the example file.
-func (s *Settings) fileForms() []string {
+// fileFormats returns the formats for the example file.
+func (s *Settings) fileFormats() []string {
 	var text []string
-	for _, f := range allForms {
+	for _, f := range valueFormats {
 		if f.file != "" && slices.ContainsFunc(s.list, f.has) {
 			text = append(text, f.file)
 		}
@@ -158,8 +158,8 @@ func (s *Settings) fileForms() []string {
 	return text
 }
 
-// settings declares the command's settings again, for help only.
-func (c Command) settings() *Settings {
+// declaredSettings declares the command's settings again, for help only.
+func (c Command) declaredSettings() *Settings {
 	s := &Settings{}
 	c.Declare(s)
 	if c.ConfigFile {
@@ -169,25 +169,25 @@ func (c Command) settings() *Settings {
 	return s
 }
 
-func (set *Setting) heading() string {
+func (set *Setting) helpHeading() string {
 	h := strings.TrimSpace(set.name + " " + set.unit)
 	if !set.noEnv {
-		h += "   " + set.env()
+		h += "   " + set.envName()
 	}
 	return h
 }
 
-// describe returns the usage with the default. Other names are not shown.
-func (set *Setting) describe() string {
+// helpText returns the usage with the default. Other names are not shown.
+func (set *Setting) helpText() string {
 	text := set.usage
-	if set.preset != "" {
-		text += " Default: " + set.preset + "."
+	if set.defaultText != "" {
+		text += " Default: " + set.defaultText + "."
 	}
 	return text
 }
 
-// wrap writes text in lines that begin with indent.
-func wrap(b *strings.Builder, indent, text string) {
+// writeWrapped writes text in lines that begin with indent.
+func writeWrapped(b *strings.Builder, indent, text string) {
 	column := 0
 	for _, word := range strings.Fields(text) {
 		switch {

@@ -9,20 +9,19 @@ import (
 	"time"
 )
 
-// Homes are the addresses that this node has found for settings without a full address: its only
-// address, or the one of a network or interface (see ownaddr.go). Addresses that are configured in full
-// are not included. They may not be on any interface, for example behind NAT.
+// Watcher notices when an address that this package has resolved is replaced by another. It ignores addresses that are
+// configured in full, which may not be on any interface, for example behind NAT.
 //
 // A node can lose such an address and get another one. This happens to a container that is
 // disconnected from its network, if another container has taken its address by the time it returns.
-type Homes struct {
-	found      []home
+type Watcher struct {
+	found      []watchedAddr
 	interfaces interfaces // nil: this machine's interfaces
 }
 
 type interfaces = func() ([]ownAddr, error)
 
-type home struct {
+type watchedAddr struct {
 	find finder
 	at   ownAddr // the address that find returned
 }
@@ -30,39 +29,39 @@ type home struct {
 // finder returns the address for a setting, as HOST:PORT or as a URL.
 type finder func(interfaces) (string, error)
 
-// Bound adds the address that NodeAddr finds for addr, if it has to look for one.
-func (h *Homes) Bound(addr string) {
-	h.add(func(i interfaces) (string, error) { return nodeAddr(addr, false, i) })
+// AddBound adds the address that Resolve finds for addr, if it has to look for one.
+func (w *Watcher) AddBound(addr string) {
+	w.add(func(i interfaces) (string, error) { return resolveAddr(addr, false, i) })
 }
 
-// Told does the same with ReachableAddr.
-func (h *Homes) Told(addr string) {
-	h.add(func(i interfaces) (string, error) { return nodeAddr(addr, true, i) })
+// AddAdvertised does the same with ResolveReachable.
+func (w *Watcher) AddAdvertised(addr string) {
+	w.add(func(i interfaces) (string, error) { return resolveAddr(addr, true, i) })
 }
 
-// ToldURL does the same with NodeURL.
-func (h *Homes) ToldURL(raw string) {
-	h.add(func(i interfaces) (string, error) { return nodeURL(raw, i) })
+// AddAdvertisedURL does the same with ResolveURL.
+func (w *Watcher) AddAdvertisedURL(raw string) {
+	w.add(func(i interfaces) (string, error) { return resolveURL(raw, i) })
 }
 
-func (h *Homes) add(find finder) {
-	if h.interfaces == nil {
-		h.interfaces = ownAddrs
+func (w *Watcher) add(find finder) {
+	if w.interfaces == nil {
+		w.interfaces = ownAddrs
 	}
-	if find.among(nil).IsValid() {
+	if find.findAmong(nil).IsValid() {
 		return // it was written in full
 	}
-	all, err := h.interfaces()
+	all, err := w.interfaces()
 	if err != nil {
 		return // reported by whoever needs the address now
 	}
-	if at, ok := holder(find.among(all), all); ok {
-		h.found = append(h.found, home{find, at})
+	if at, ok := findEntry(find.findAmong(all), all); ok {
+		w.found = append(w.found, watchedAddr{find, at})
 	}
 }
 
-// among returns the address found among those given, if any.
-func (find finder) among(all []ownAddr) netip.Addr {
+// findAmong returns the address found among those given, if any.
+func (find finder) findAmong(all []ownAddr) netip.Addr {
 	found, err := find(func() ([]ownAddr, error) { return all, nil })
 	if err != nil {
 		return netip.Addr{}
@@ -78,8 +77,8 @@ func (find finder) among(all []ownAddr) netip.Addr {
 	return addr
 }
 
-// holder returns the entry of an address.
-func holder(addr netip.Addr, all []ownAddr) (ownAddr, bool) {
+// findEntry returns the entry of an address.
+func findEntry(addr netip.Addr, all []ownAddr) (ownAddr, bool) {
 	i := slices.IndexFunc(all, func(a ownAddr) bool { return a.Addr() == addr })
 	if i < 0 {
 		return ownAddr{}, false
@@ -87,23 +86,23 @@ func holder(addr netip.Addr, all []ownAddr) (ownAddr, bool) {
 	return all[i], true
 }
 
-// lookPeriod is how often Moved checks the addresses.
-const lookPeriod = time.Second
+// checkPeriod is how often Moved checks the addresses.
+const checkPeriod = time.Second
 
-// Moved waits until an address has gone and another one has taken its place, and returns both. They
+// WaitForChange waits until an address has gone and another one has taken its place, and returns both. They
 // are invalid if ctx ends first.
-func (h *Homes) Moved(ctx context.Context) (from, to netip.Addr) {
-	if len(h.found) == 0 {
+func (w *Watcher) WaitForChange(ctx context.Context) (from, to netip.Addr) {
+	if len(w.found) == 0 {
 		<-ctx.Done()
 		return from, to
 	}
-	return settled(ctx, func() (from, to netip.Addr) { return h.moved(presentAddrs()) })
+	return waitUntilStable(ctx, func() (from, to netip.Addr) { return w.detectChange(presentAddrs()) })
 }
 
-// settled waits until two checks in a row agree, since interfaces that are reconfigured lose and
+// waitUntilStable waits until two checks in a row agree, since interfaces that are reconfigured lose and
 // get their addresses one by one.
-func settled(ctx context.Context, look func() (from, to netip.Addr)) (from, to netip.Addr) {
-	tick := time.NewTicker(lookPeriod)
+func waitUntilStable(ctx context.Context, look func() (from, to netip.Addr)) (from, to netip.Addr) {
+	tick := time.NewTicker(checkPeriod)
 	defer tick.Stop()
 	for {
 		select {
@@ -133,19 +132,19 @@ func presentAddrs() (present []netip.Addr) {
 	return present
 }
 
-// moved reports whether each missing address has a successor. Without one, the node may only be off
+// detectChange reports whether each missing address has a successor. Without one, the node may only be off
 // its network for a moment.
-func (h *Homes) moved(present []netip.Addr) (from, to netip.Addr) {
-	missing := slices.DeleteFunc(slices.Clone(h.found), func(f home) bool { return slices.Contains(present, f.at.Addr()) })
+func (w *Watcher) detectChange(present []netip.Addr) (from, to netip.Addr) {
+	missing := slices.DeleteFunc(slices.Clone(w.found), func(f watchedAddr) bool { return slices.Contains(present, f.at.Addr()) })
 	if len(present) == 0 || len(missing) == 0 {
 		return from, to
 	}
-	now, err := h.interfaces()
+	now, err := w.interfaces()
 	if err != nil {
 		return from, to
 	}
 	for _, f := range missing {
-		next, ok := f.successor(now)
+		next, ok := f.findReplacement(now)
 		if !ok {
 			return netip.Addr{}, netip.Addr{}
 		}
@@ -154,12 +153,12 @@ func (h *Homes) moved(present []netip.Addr) (from, to netip.Addr) {
 	return from, to
 }
 
-// successor returns the address that the setting stands for now, if it is of the same kind as the
+// findReplacement returns the address that the setting stands for now, if it is of the same kind as the
 // lost one and on the same interface or network. Any other address, of a VPN or of local
 // containers, is only what remains while the network is away, and the node would be stuck with it.
-func (f home) successor(now []ownAddr) (netip.Addr, bool) {
-	next, ok := holder(f.find.among(now), now)
-	if !ok || kindOf(next.Addr()) != kindOf(f.at.Addr()) || next.on != f.at.on && !next.Contains(f.at.Addr()) {
+func (a watchedAddr) findReplacement(now []ownAddr) (netip.Addr, bool) {
+	next, ok := findEntry(a.find.findAmong(now), now)
+	if !ok || kindOf(next.Addr()) != kindOf(a.at.Addr()) || next.iface != a.at.iface && !next.Contains(a.at.Addr()) {
 		return netip.Addr{}, false
 	}
 	return next.Addr(), true

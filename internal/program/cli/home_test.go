@@ -9,14 +9,14 @@ import (
 	"time"
 )
 
-func TestMoved(t *testing.T) {
+func TestDetectChange(t *testing.T) {
 	const lo = "lo=127.0.0.1/8 lo=::1/128 "
-	bound := func(addr string) func(*Homes) { return func(h *Homes) { h.Bound(addr) } }
-	told := func(addr string) func(*Homes) { return func(h *Homes) { h.Told(addr) } }
-	url := func(raw string) func(*Homes) { return func(h *Homes) { h.ToldURL(raw) } }
+	bound := func(addr string) func(*Watcher) { return func(h *Watcher) { h.AddBound(addr) } }
+	told := func(addr string) func(*Watcher) { return func(h *Watcher) { h.AddAdvertised(addr) } }
+	url := func(raw string) func(*Watcher) { return func(h *Watcher) { h.AddAdvertisedURL(raw) } }
 	for _, c := range []struct {
 		name     string
-		setting  func(*Homes)
+		setting  func(*Watcher)
 		was, now string
 		want     string // "" for none
 	}{
@@ -43,52 +43,52 @@ func TestMoved(t *testing.T) {
 		{"off the network, containers are left", bound(":80"), lo + "eth0=10.1.2.3/16 docker0=172.17.0.1/16", lo + "docker0=172.17.0.1/16", ""},
 		{"off the network, a VPN is left", bound(":80"), lo + "eth0=10.1.2.3/16", lo + "tun0=10.8.0.9/24", ""},
 		{"several", bound(":80"), lo + "eth0=10.1.2.3/16", lo + "eth0=10.1.2.4/16 eth0=10.1.2.5/16", ""},
-		{"one of two", func(h *Homes) { h.Bound("eth0:80"); h.Bound("eth1:80") },
+		{"one of two", func(h *Watcher) { h.AddBound("eth0:80"); h.AddBound("eth1:80") },
 			lo + "eth0=10.1.2.3/16 eth1=10.2.0.1/16", lo + "eth0=10.1.2.4/16", ""},
-		{"both", func(h *Homes) { h.Bound("eth0:80"); h.Bound("eth1:80") },
+		{"both", func(h *Watcher) { h.AddBound("eth0:80"); h.AddBound("eth1:80") },
 			lo + "eth0=10.1.2.3/16 eth1=10.2.0.1/16", lo + "eth0=10.1.2.4/16 eth1=10.2.0.2/16", "10.2.0.2"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			h := Homes{interfaces: having(c.was)}
+			h := Watcher{interfaces: fakeInterfaces(c.was)}
 			c.setting(&h)
-			all, _ := having(c.now)()
+			all, _ := fakeInterfaces(c.now)()
 			var present []netip.Addr
 			for _, a := range all {
 				present = append(present, a.Addr())
 			}
 			h.interfaces = func() ([]ownAddr, error) { return all, nil }
-			from, to := h.moved(present)
+			from, to := h.detectChange(present)
 			if got := to.String(); to.IsValid() != (c.want != "") || to.IsValid() && got != c.want {
 				t.Errorf("from %v to %v, want %q", from, to, c.want)
 			}
 			h.interfaces = func() ([]ownAddr, error) { return nil, errors.New("no permission") }
-			if _, to := h.moved(present); to.IsValid() {
+			if _, to := h.detectChange(present); to.IsValid() {
 				t.Errorf("to %v, though the interfaces cannot be read", to)
 			}
-			if _, to := h.moved(nil); to.IsValid() {
+			if _, to := h.detectChange(nil); to.IsValid() {
 				t.Errorf("to %v, though the addresses cannot be read", to)
 			}
 		})
 	}
 }
 
-// An address counts when it was there at two looks in a row.
-func TestMovedIsSeenTwice(t *testing.T) {
+// A new address counts once two checks in a row have seen it.
+func TestChangeMustBeSeenTwice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b, c := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("10.0.0.3")
 		finds := []netip.Addr{{}, b, {}, b, c, c, b}
 		began, looks := time.Now(), 0
-		from, to := settled(t.Context(), func() (netip.Addr, netip.Addr) {
+		from, to := waitUntilStable(t.Context(), func() (netip.Addr, netip.Addr) {
 			looks++
 			return a, finds[looks-1]
 		})
-		if from != a || to != c || looks != 6 || time.Since(began) != 6*lookPeriod {
+		if from != a || to != c || looks != 6 || time.Since(began) != 6*checkPeriod {
 			t.Errorf("from %v to %v after %d looks and %v", from, to, looks, time.Since(began))
 		}
 
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
-		if _, to := settled(ctx, func() (from, to netip.Addr) { return from, to }); to.IsValid() {
+		if _, to := waitUntilStable(ctx, func() (from, to netip.Addr) { return from, to }); to.IsValid() {
 			t.Errorf("moved to %v", to)
 		}
 	})

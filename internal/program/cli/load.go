@@ -34,8 +34,8 @@ func (src source) warnf(format string, args ...any) {
 	}
 }
 
-// given is the value of one setting in one source.
-type given struct {
+// rawValue is the value of one setting in one source.
+type rawValue struct {
 	at      position
 	texts   []string   // one or more
 	err     error      // instead of texts: why there are none
@@ -60,13 +60,13 @@ func (s *Settings) load(src source) (rest []string, err error) {
 	env, envErr := s.readEnv(src)
 	err = errors.Join(err, envErr)
 
-	var file map[string]given
+	var file map[string]rawValue
 	if src.file {
-		err = errors.Join(err, s.find(configName).apply(env[configName], flags[configName]))
+		err = errors.Join(err, s.find(configName).applySources(env[configName], flags[configName]))
 		if configPath != "" {
 			var fileErr error
 			file, fileErr = s.readFile(configPath)
-			s.file, s.lost = configPath, s.lost || file == nil
+			s.file, s.sourceUnreadable = configPath, s.sourceUnreadable || file == nil
 			err = errors.Join(err, fileErr)
 		}
 	}
@@ -76,11 +76,11 @@ func (s *Settings) load(src source) (rest []string, err error) {
 		}
 		variable := env[set.name]
 		if variable.borrowed {
-			variable = given{}
+			variable = rawValue{}
 		}
-		err = errors.Join(err, set.apply(file[set.name], variable, flags[set.name]))
+		err = errors.Join(err, set.applySources(file[set.name], variable, flags[set.name]))
 	}
-	err = errors.Join(err, s.borrow(src, env, file), s.checkFiles())
+	err = errors.Join(err, s.applyBorrowed(src, env, file), s.checkFiles())
 	s.excuseMisspelt()
 	return rest, err
 }
@@ -90,15 +90,15 @@ func (s *Settings) load(src source) (rest []string, err error) {
 func (s *Settings) excuseMisspelt() {
 	for _, set := range s.list {
 		if set.misspelt && set.from.label == "" {
-			set.unread = true
-			s.lost = s.lost || set.name == configName
+			set.unreadable = true
+			s.sourceUnreadable = s.sourceUnreadable || set.name == configName
 		}
 	}
 }
 
-// apply sets the variable from each source that has the setting, the weakest first, so that
+// applySources sets the variable from each source that has the setting, the weakest first, so that
 // mistakes in overridden values are reported, too.
-func (set *Setting) apply(weakestFirst ...given) error {
+func (set *Setting) applySources(weakestFirst ...rawValue) error {
 	var errs []error
 	for _, g := range weakestFirst {
 		if g.at.label == "" {
@@ -109,8 +109,8 @@ func (set *Setting) apply(weakestFirst ...given) error {
 			err = set.set(g.texts)
 		}
 		set.entries = g.entries
-		if set.unread = err != nil; set.unread {
-			errs = append(errs, wrong(g.at, set.name, err))
+		if set.unreadable = err != nil; set.unreadable {
+			errs = append(errs, mistakeAt(g.at, set.name, err))
 			continue
 		}
 		set.from, set.written, set.untrimmed = g.at, g.texts[len(g.texts)-1], g.untrimmed
@@ -120,37 +120,37 @@ func (set *Setting) apply(weakestFirst ...given) error {
 
 // readFlags collects the values of the flags, without parsing them, and the mistakes of the command
 // line itself.
-func (s *Settings) readFlags(args []string) (found map[string]given, rest []string, err error) {
+func (s *Settings) readFlags(args []string) (found map[string]rawValue, rest []string, err error) {
 	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
 	fs.Usage = func() {}
 	// Unknown flags are returned with the arguments, where their dash identifies them.
 	// This way all of them are reported, not just the first.
 	fs.ParseErrorsAllowlist.UnknownFlagsHandling = pflag.PassUnknownFlagToArgs
-	found = make(map[string]given)
+	found = make(map[string]rawValue)
 	for _, set := range s.list {
 		if set.secret {
 			continue
 		}
 		for _, name := range set.names {
-			flag := fs.VarPF(collector{set, name, found}, name, "", set.usage)
+			flag := fs.VarPF(flagCollector{set, name, found}, name, "", set.usage)
 			if set.isBool {
 				flag.NoOptDefVal = "true"
 			}
 		}
 	}
 	var errs []error
-	switch err := fs.Parse(s.paired(args)); {
+	switch err := fs.Parse(s.joinPairs(args)); {
 	case errors.Is(err, pflag.ErrHelp) && askedForHelp(args):
 		return nil, nil, errHelp
 	case errors.Is(err, pflag.ErrHelp):
 		// pflag reads -path as -p -a -t -h, and stops there.
-		s.garbled, s.lost = true, true
+		s.argsAmbiguous, s.sourceUnreadable = true, true
 		return found, nil, errors.New("flags begin with two dashes")
 	case err != nil:
 		var valueless *pflag.ValueRequiredError
 		if errors.As(err, &valueless) {
 			name := valueless.GetFlag().Name
-			found[name] = given{at: position{label: "--" + name}, err: errors.New("needs a value")}
+			found[name] = rawValue{at: position{label: "--" + name}, err: errors.New("needs a value")}
 		} else {
 			errs = append(errs, err)
 		}
@@ -166,14 +166,14 @@ func (s *Settings) readFlags(args []string) (found map[string]given, rest []stri
 	if len(errs) > 0 {
 		// Which arguments were meant as values of those flags cannot be known, so
 		// nothing is said about arguments.
-		rest, s.garbled = nil, true
+		rest, s.argsAmbiguous = nil, true
 	}
-	found, err = s.join(found)
+	found, err = s.mergeAliases(found)
 	return found, rest, errors.Join(append(errs, err)...)
 }
 
-// paired joins the two arguments after a flag of Pairs.
-func (s *Settings) paired(args []string) []string {
+// joinPairs joins the two arguments that follow a flag declared with Pairs.
+func (s *Settings) joinPairs(args []string) []string {
 	var joined []string
 	for i := 0; i < len(args); i++ {
 		joined = append(joined, args[i])
@@ -190,7 +190,7 @@ func (s *Settings) paired(args []string) []string {
 			value = args[i]
 			joined = append(joined, value)
 		}
-		if i+1 < len(args) && !strings.ContainsRune(value, ' ') && isText(args[i+1]) {
+		if i+1 < len(args) && !strings.ContainsRune(value, ' ') && canEndPair(args[i+1]) {
 			i++
 			joined[len(joined)-1] += " " + args[i]
 		}
@@ -198,23 +198,23 @@ func (s *Settings) paired(args []string) []string {
 	return joined
 }
 
-// isText reports whether an argument can be the second of a pair.
-func isText(arg string) bool {
+// canEndPair reports whether an argument can be the second of a pair.
+func canEndPair(arg string) bool {
 	return !strings.HasPrefix(arg, "-") && (!strings.Contains(arg, "://") || strings.ContainsRune(arg, ' '))
 }
 
-// collector is the pflag.Value that keeps the values of a flag.
-type collector struct {
+// flagCollector is the pflag.Value that keeps the values of a flag.
+type flagCollector struct {
 	set   *Setting
 	name  string // the name used on the command line
-	found map[string]given
+	found map[string]rawValue
 }
 
-func (c collector) String() string { return c.set.preset }
-func (c collector) Type() string   { return c.set.unit }
-func (c collector) Set(text string) error {
+func (c flagCollector) String() string { return c.set.defaultText }
+func (c flagCollector) Type() string   { return c.set.unit }
+func (c flagCollector) Set(text string) error {
 	g := c.found[c.name]
-	c.found[c.name] = given{at: position{label: "--" + c.name}, texts: append(g.texts, text)}
+	c.found[c.name] = rawValue{at: position{label: "--" + c.name}, texts: append(g.texts, text)}
 	return nil
 }
 
@@ -223,24 +223,24 @@ func (s *Settings) unknownFlag(arg string) error {
 	arg, _, _ = strings.Cut(arg, "=")
 	name := strings.TrimLeft(arg, "-")
 	if set := s.find(name); set != nil && set.secret {
-		return fmt.Errorf("--%s: secrets cannot be flags; set %s or %[2]s_FILE", name, set.env())
+		return fmt.Errorf("--%s: secrets cannot be flags; set %s or %[2]s_FILE", name, set.envName())
 	}
-	if meant := s.near(name); meant != nil {
+	if meant := s.closestSetting(name); meant != nil {
 		meant.misspelt = true
 	}
-	return fmt.Errorf("%s: unknown flag%s", arg, s.hint(name, "--"))
+	return fmt.Errorf("%s: unknown flag%s", arg, s.spellingHint(name, "--"))
 }
 
-func (s *Settings) hint(name, prefix string) string {
-	if near := s.near(name); near != nil {
+func (s *Settings) spellingHint(name, prefix string) string {
+	if near := s.closestSetting(name); near != nil {
 		return "; did you mean " + prefix + near.name + "?"
 	}
 	return ""
 }
 
 // readEnv collects the variables of the settings.
-func (s *Settings) readEnv(src source) (found map[string]given, err error) {
-	found = make(map[string]given)
+func (s *Settings) readEnv(src source) (found map[string]rawValue, err error) {
+	found = make(map[string]rawValue)
 	for _, set := range s.list {
 		if set.noEnv {
 			continue
@@ -254,7 +254,7 @@ func (s *Settings) readEnv(src source) (found map[string]given, err error) {
 			case !twice:
 				g.borrowed = set.borrows && name != set.names[0]
 				found[set.name] = g
-			case !set.same(first, g):
+			case !set.sameValue(first, g):
 				// Only warn: an environment file shared by several programs may have one variable for each.
 				src.warnf("%s and %s are the same setting but differ; using %[1]s", first.at.label, g.at.label)
 			}
@@ -264,7 +264,7 @@ func (s *Settings) readEnv(src source) (found map[string]given, err error) {
 }
 
 // readVariable reads a variable of the setting. For a secret, another variable may name a file.
-func (set *Setting) readVariable(name string, lookup func(string) (string, bool)) (given, error) {
+func (set *Setting) readVariable(name string, lookup func(string) (string, bool)) (rawValue, error) {
 	text, _ := lookup(name)
 	path := ""
 	if set.secret {
@@ -272,30 +272,30 @@ func (set *Setting) readVariable(name string, lookup func(string) (string, bool)
 	}
 	switch {
 	case path == "" && text == "":
-		return given{}, nil
+		return rawValue{}, nil
 	case path == "":
-		g := given{at: position{label: name}, texts: []string{set.trim(text)}}
+		g := rawValue{at: position{label: name}, texts: []string{set.trimVariable(text)}}
 		if g.texts[0] != text {
 			g.untrimmed = text
 		}
 		return g, nil
 	case text != "":
-		return given{}, fmt.Errorf("%s, %[1]s_FILE: set only one of them", name)
+		return rawValue{}, fmt.Errorf("%s, %[1]s_FILE: set only one of them", name)
 	}
 	data, err := os.ReadFile(strings.TrimRight(path, "\r\n"))
 	if err != nil {
-		return given{}, fmt.Errorf("%s_FILE: %w", name, err)
+		return rawValue{}, fmt.Errorf("%s_FILE: %w", name, err)
 	}
 	if text = strings.TrimSpace(string(charset.Decode(data))); text == "" {
-		return given{}, fmt.Errorf("%s_FILE: %s is empty", name, path)
+		return rawValue{}, fmt.Errorf("%s_FILE: %s is empty", name, path)
 	}
-	return given{at: position{label: name + "_FILE"}, texts: []string{text}}, nil
+	return rawValue{at: position{label: name + "_FILE"}, texts: []string{text}}, nil
 }
 
-// trim removes the byte order mark and the last line break of a variable that was filled from a file. A secret loses all
+// trimVariable removes the byte order mark and the last line break of a variable that was filled from a file. A secret loses all
 // white space around it, as it does in a file. A value of nothing else stays as it is: without it, a token would no longer
 // be required.
-func (set *Setting) trim(text string) string {
+func (set *Setting) trimVariable(text string) string {
 	unmarked := strings.TrimPrefix(text, "\ufeff")
 	if set.secret {
 		return cmp.Or(strings.TrimSpace(unmarked), text)

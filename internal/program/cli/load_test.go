@@ -108,7 +108,7 @@ func TestEverySourceOfEveryKind(t *testing.T) {
 	}
 }
 
-// Everything that is wrong, in every source, comes out of one start.
+// One start reports all mistakes of all sources.
 func TestAllMistakesAtOnce(t *testing.T) {
 	var f fixture
 	file := write(t, "halley.yaml", "timeout: soon\nlisen: x\noort-secret: tell\nmost: {a: 1}\nplace:\nconfig: other.yaml\n")

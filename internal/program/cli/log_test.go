@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// Where nobody reads along, a line is JSON, unless it was asked for otherwise.
+// Off a terminal, the log is JSON by default.
 func TestLogFormats(t *testing.T) {
 	for format, isJSON := range map[LogFormat]bool{LogAuto: true, LogJSON: true, LogText: false} {
 		var b strings.Builder

@@ -26,8 +26,8 @@ type mistake struct {
 func (m *mistake) Error() string { return m.at.label + ": " + m.bad.Err.Error() }
 func (m *mistake) Unwrap() error { return m.bad }
 
-// wrong attaches a position and a setting to err. Joined errors that already have a position keep it.
-func wrong(at position, setting string, err error) error {
+// mistakeAt attaches a position and a setting to err. Joined errors that already have a position keep it.
+func mistakeAt(at position, setting string, err error) error {
 	var errs []error
 	for _, one := range invalid.Split(err) {
 		if _, known := errors.AsType[*mistake](one); known {
@@ -69,7 +69,7 @@ func (m *mistakes) lines() (lines []string) {
 	return lines
 }
 
-// inFile reports whether there is a single mistake, whose text names the file.
+// linePosition reports whether there is a single mistake, whose text names the file.
 func (m *mistakes) inFile() bool {
 	all := invalid.Split(m.err)
 	return len(all) == 1 && lineOf(all[0]) < math.MaxInt
@@ -96,30 +96,30 @@ func (m *mistakes) Unwrap() error { return m.err }
 
 // usageError ends a program with ExitUsage.
 type usageError struct {
-	said    string
+	text    string
 	command string // "" if the command name itself is wrong
 }
 
-func (e *usageError) Error() string { return e.said }
+func (e *usageError) Error() string { return e.text }
 
 // Usagef returns an error for invalid arguments. The program exits with status 2.
 func Usagef(format string, args ...any) error {
-	return &usageError{said: fmt.Sprintf(format, args...)}
+	return &usageError{text: fmt.Sprintf(format, args...)}
 }
 
-// closest returns the name that is most like word, or "" if none is close.
-func closest(word string, names []string) string {
+// closestName returns the name that is most like word, or "" if none is close.
+func closestName(word string, names []string) string {
 	best, limit := "", min(2, (len(word)+1)/2)
 	for _, name := range names {
-		if d := distance(word, name); d <= limit {
+		if d := editDistance(word, name); d <= limit {
 			best, limit = name, d-1
 		}
 	}
 	return best
 }
 
-// distance counts the letters to insert, remove or change to turn a into b.
-func distance(a, b string) int {
+// editDistance counts the letters to insert, remove or change to turn a into b.
+func editDistance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j

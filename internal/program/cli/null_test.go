@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// YAML's null is a word in a list, where nothing can be meant by no value: origins are called so.
+// In a list, YAML's null is kept as the word "null", which is a valid origin.
 func TestNullInAList(t *testing.T) {
 	var f fixture
 	status, _, errs := f.run(context.Background(), nil, "--config", write(t, "halley.yaml", "join:\n  - null\n  - \"null\"\n  - a\n"))

@@ -22,13 +22,13 @@ import (
 // ownAddr is an address of this node with its network and interface.
 type ownAddr struct {
 	netip.Prefix
-	on string
+	iface string
 }
 
-func (a ownAddr) String() string { return fmt.Sprintf("%s (%s)", a.Addr(), a.on) }
+func (a ownAddr) String() string { return fmt.Sprintf("%s (%s)", a.Addr(), a.iface) }
 
-// ownHost returns the address that a host stands for, or the host itself if it is complete.
-func ownHost(host string, interfaces func() ([]ownAddr, error)) (string, error) {
+// resolveHost returns the address that a host stands for, or the host itself if it is complete.
+func resolveHost(host string, interfaces func() ([]ownAddr, error)) (string, error) {
 	if _, err := netip.ParseAddr(host); err == nil {
 		return host, nil
 	}
@@ -46,13 +46,13 @@ func ownHost(host string, interfaces func() ([]ownAddr, error)) (string, error) 
 	among := all
 	if host != "" {
 		among = slices.DeleteFunc(slices.Clone(all), func(a ownAddr) bool {
-			return a.on != host && !network.Contains(a.Addr())
+			return a.iface != host && !network.Contains(a.Addr())
 		})
 		if len(among) == 0 && !network.IsValid() {
 			return host, nil // a name
 		}
 	}
-	own, several := chosen(among, host != "")
+	own, several := chooseAddr(among, host != "")
 	if own.IsValid() {
 		return own.String(), nil
 	}
@@ -63,11 +63,11 @@ func ownHost(host string, interfaces func() ([]ownAddr, error)) (string, error) 
 	case network.IsValid():
 		about = "no address in " + network.String()
 	}
-	return "", fmt.Errorf("this node has %s%s", about, listed(told))
+	return "", fmt.Errorf("this node has %s%s", about, addrHint(told))
 }
 
-// listed returns the available addresses and how to choose one.
-func listed(all []ownAddr) string {
+// addrHint returns the available addresses and how to choose one.
+func addrHint(all []ownAddr) string {
 	all = slices.DeleteFunc(slices.Clone(all), func(a ownAddr) bool { return kindOf(a.Addr()) == unusable })
 	if len(all) == 0 {
 		return ""
@@ -83,7 +83,7 @@ func listed(all []ownAddr) string {
 		network = "[" + network + "]"
 	}
 	return fmt.Sprintf("; its addresses are %s; use one of them, its network as in %s:PORT, or its interface as in %s:PORT",
-		strings.Join(names, ", "), network, of.on)
+		strings.Join(names, ", "), network, of.iface)
 }
 
 // parseNetwork parses a network. It returns the zero Prefix for any other host.
@@ -129,18 +129,18 @@ func kindOf(a netip.Addr) kind {
 	return unusable
 }
 
-// inward matches interfaces that lead to containers and virtual machines on this machine, as named
+// containerBridge matches interfaces that lead to containers and virtual machines on this machine, as named
 // by Docker, libvirt, Podman, CNI and LXD.
-var inward = regexp.MustCompile(`^(docker\d+|br-[0-9a-f]{12}|virbr\d+|podman\d+|cni\d+|lxcbr\d+|lxdbr\d+)$`)
+var containerBridge = regexp.MustCompile(`^(docker\d+|br-[0-9a-f]{12}|virbr\d+|podman\d+|cni\d+|lxcbr\d+|lxdbr\d+)$`)
 
-// chosen returns the only address of the best kind available. several is true if there is more than
+// chooseAddr returns the only address of the best kind available. several is true if there is more than
 // one. Interfaces to local containers are used only if requested, or if there is nothing else.
-func chosen(among []ownAddr, asked bool) (own netip.Addr, several bool) {
+func chooseAddr(among []ownAddr, asked bool) (own netip.Addr, several bool) {
 	best := localV4
 	if asked {
 		best = unusable
 	} else {
-		outward := slices.DeleteFunc(slices.Clone(among), func(a ownAddr) bool { return inward.MatchString(a.on) })
+		outward := slices.DeleteFunc(slices.Clone(among), func(a ownAddr) bool { return containerBridge.MatchString(a.iface) })
 		if slices.ContainsFunc(outward, func(a ownAddr) bool { return kindOf(a.Addr()) < localV4 }) {
 			among = outward
 		}
@@ -186,10 +186,10 @@ func ownAddrs() ([]ownAddr, error) {
 // networkURL matches a URL with a network instead of a host.
 var networkURL = regexp.MustCompile(`^([A-Za-z]+://)(?:([0-9.]+/[0-9]+)(:[0-9]+)|\[([0-9A-Fa-f:.]+/[0-9]+)\](:[0-9]+)?)((?:/.*)?)$`)
 
-// NodeURL replaces the host of a URL if it is a network or an interface of this node.
-func NodeURL(raw string) (string, error) { return nodeURL(raw, ownAddrs) }
+// ResolveURL replaces the host of a URL if it is a network or an interface of this node.
+func ResolveURL(raw string) (string, error) { return resolveURL(raw, ownAddrs) }
 
-func nodeURL(raw string, interfaces func() ([]ownAddr, error)) (string, error) {
+func resolveURL(raw string, interfaces func() ([]ownAddr, error)) (string, error) {
 	var scheme, host, port, path string
 	if m := networkURL.FindStringSubmatch(raw); m != nil {
 		scheme, host, port, path = m[1], cmp.Or(m[2], m[4]), cmp.Or(m[3], m[5]), m[6]
@@ -204,7 +204,7 @@ func nodeURL(raw string, interfaces func() ([]ownAddr, error)) (string, error) {
 		}
 		path = strings.TrimPrefix(raw[strings.Index(raw, "://")+len("://"):], u.Host)
 	}
-	own, err := ownHost(host, interfaces)
+	own, err := resolveHost(host, interfaces)
 	switch {
 	case err != nil:
 		return "", fmt.Errorf("%q: %w", raw, err)
@@ -216,10 +216,10 @@ func nodeURL(raw string, interfaces func() ([]ownAddr, error)) (string, error) {
 	return scheme + own + port + path, nil
 }
 
-// SampleURL is like NodeURL, but only good for checking the format: a network becomes some address
+// SampleURL is like ResolveURL, but only good for checking the format: a network becomes some address
 // in it.
 func SampleURL(raw string) string {
-	sample, err := nodeURL(raw, func() ([]ownAddr, error) { return nil, errors.New("not looked at") })
+	sample, err := resolveURL(raw, func() ([]ownAddr, error) { return nil, errors.New("not looked at") })
 	if m := networkURL.FindStringSubmatch(raw); err != nil && m != nil {
 		if network, err := parseNetwork(cmp.Or(m[2], m[4])); err == nil {
 			return m[1] + net.JoinHostPort(network.Addr().String(), strings.TrimPrefix(cmp.Or(m[3], m[5], ":80"), ":")) + m[6]
@@ -228,18 +228,18 @@ func SampleURL(raw string) string {
 	return cmp.Or(sample, raw)
 }
 
-// CheckNodeAddr checks the format of an address of this node, not whether the node has it.
-func CheckNodeAddr(addr string) error {
+// CheckFormat checks the format of an address of this node, not whether the node has it.
+func CheckFormat(addr string) error {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
-		return nil //nolint:nilerr // checkAddr reports it
+		return nil //nolint:nilerr // the caller checks for HOST:PORT
 	}
 	_, err = parseNetwork(host)
 	return err
 }
 
-// Chosen reports whether the host of an address still has to be found among those of this node.
-func Chosen(addr string) bool {
+// IsIncomplete reports whether the host of an address still has to be found among those of this node.
+func IsIncomplete(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	return err == nil && (host == "" || strings.Contains(host, "/"))
 }

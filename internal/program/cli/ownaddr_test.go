@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// having makes the interfaces of a node of a text like "lo=127.0.0.1/8 eth0=10.1.2.3/16".
-func having(text string) func() ([]ownAddr, error) {
+// fakeInterfaces parses a text like "lo=127.0.0.1/8 eth0=10.1.2.3/16".
+func fakeInterfaces(text string) func() ([]ownAddr, error) {
 	return func() (addrs []ownAddr, err error) {
 		for _, a := range strings.Fields(text) {
 			on, network, _ := strings.Cut(a, "=")
@@ -18,7 +18,7 @@ func having(text string) func() ([]ownAddr, error) {
 	}
 }
 
-func TestNodeAddr(t *testing.T) {
+func TestResolve(t *testing.T) {
 	const (
 		lo    = "lo=127.0.0.1/8 lo=::1/128 "
 		one   = lo + "eth0=10.1.2.3/16 eth0=fe80::1/64 eth0=fd00::1/64 eth1=8.8.8.8/24 tail0=100.64.0.9/10"
@@ -66,7 +66,7 @@ func TestNodeAddr(t *testing.T) {
 		{"by interface, several", "eth0:7946", multi, false, "", "several"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			got, err := nodeAddr(c.addr, c.dialled, having(c.has))
+			got, err := resolveAddr(c.addr, c.dialled, fakeInterfaces(c.has))
 			if got != c.want || (err == nil) != (c.says == "") {
 				t.Fatalf("%q, %v; want %q", got, err, c.want)
 			}
@@ -76,7 +76,7 @@ func TestNodeAddr(t *testing.T) {
 		})
 	}
 	// On the machine itself: whatever it has, a complete address stays.
-	if got, err := NodeAddr("0.0.0.0:1"); got != "0.0.0.0:1" || err != nil {
+	if got, err := Resolve("0.0.0.0:1"); got != "0.0.0.0:1" || err != nil {
 		t.Errorf("%q, %v", got, err)
 	}
 	if addrs, err := ownAddrs(); err != nil || len(addrs) == 0 {
@@ -84,19 +84,19 @@ func TestNodeAddr(t *testing.T) {
 	}
 }
 
-// Where the interfaces cannot be read, a name is still one.
-func TestNodeAddrWithoutInterfaces(t *testing.T) {
+// A host name is accepted even if the interfaces cannot be listed.
+func TestResolveWithoutInterfaces(t *testing.T) {
 	unreadable := func() ([]ownAddr, error) { return nil, errors.New("no permission") }
 	for addr, want := range map[string]string{"comet:7946": "comet:7946", "10.1.2.3:80": "10.1.2.3:80", ":80": "", "10.1.0.0/16:80": ""} {
-		got, err := nodeAddr(addr, false, unreadable)
+		got, err := resolveAddr(addr, false, unreadable)
 		if got != want || want == "" && (err == nil || !strings.Contains(err.Error(), "no permission")) {
 			t.Errorf("%s: %q, %v; want %q", addr, got, err, want)
 		}
 	}
 }
 
-// The form of an address is looked at before anybody looks at the interfaces.
-func TestFormOfNodeAddr(t *testing.T) {
+// The format of an address is checked without listing the interfaces.
+func TestCheckFormat(t *testing.T) {
 	for _, c := range []struct {
 		addr         string
 		well, chosen bool
@@ -109,16 +109,16 @@ func TestFormOfNodeAddr(t *testing.T) {
 		{"10.1.0.0/99:80", false, true},
 		{"10.1.2.3", true, false}, // others complain of it
 	} {
-		if err := CheckNodeAddr(c.addr); (err == nil) != c.well {
+		if err := CheckFormat(c.addr); (err == nil) != c.well {
 			t.Errorf("%s: %v", c.addr, err)
 		}
-		if Chosen(c.addr) != c.chosen {
+		if IsIncomplete(c.addr) != c.chosen {
 			t.Errorf("%s: to be chosen: %v", c.addr, !c.chosen)
 		}
 	}
 }
 
-func TestNodeURL(t *testing.T) {
+func TestResolveURL(t *testing.T) {
 	const has = "lo=127.0.0.1/8 eth0=10.1.2.3/16 eth1=fd00::9/64"
 	for _, c := range []struct{ raw, want, sample string }{
 		{"http://comet:8081/cometd", "http://comet:8081/cometd", ""},
@@ -132,7 +132,7 @@ func TestNodeURL(t *testing.T) {
 		{"http://u@eth0:8081/cometd", "http://u@eth0:8081/cometd", ""}, // which is refused elsewhere
 		{"://", "://", ""},
 	} {
-		got, err := nodeURL(c.raw, having(has))
+		got, err := resolveURL(c.raw, fakeInterfaces(has))
 		if got != c.want || (err == nil) != (c.want != "") {
 			t.Errorf("%s: %q, %v; want %q", c.raw, got, err, c.want)
 		}

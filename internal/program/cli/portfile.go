@@ -28,7 +28,7 @@ func (p Ports) WriteFile(path string) error {
 	if err != nil {
 		return portFileError(path, err)
 	}
-	_, err = f.Write(p.text())
+	_, err = f.Write(p.fileContent())
 	if chmodErr := f.Chmod(0o644); err == nil {
 		err = chmodErr
 	}
@@ -95,7 +95,7 @@ func RemovePorts(path string) error {
 	return nil
 }
 
-func (p Ports) text() []byte {
+func (p Ports) fileContent() []byte {
 	var b bytes.Buffer
 	for _, line := range []struct{ name, addr string }{{"listen", p.Listen}, {"tls-listen", p.TLSListen}, {"admin", p.Admin}, {"gossip", p.Gossip}} {
 		if line.addr != "" {

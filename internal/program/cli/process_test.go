@@ -22,7 +22,7 @@ import (
 
 const childVar = "CLI_TEST_CHILD"
 
-// TestMain makes of the test binary the process that the signal tests need.
+// TestMain lets the test binary act as the child process of the signal tests.
 func TestMain(m *testing.M) {
 	switch os.Getenv(childVar) {
 	case "":
@@ -65,7 +65,7 @@ func TestSignals(t *testing.T) {
 	}{
 		{"obedient", []os.Signal{syscall.SIGTERM}, []string{"ready", "signal: terminated"}, ExitDone},
 		{"obedient", []os.Signal{os.Interrupt}, []string{"ready", "signal: interrupt"}, ExitDone},
-		{"slow", []os.Signal{syscall.SIGTERM, os.Interrupt}, []string{"ready", "signal: "}, ExitDone}, // one wish
+		{"slow", []os.Signal{syscall.SIGTERM, os.Interrupt}, []string{"ready", "signal: "}, ExitDone}, // both count as one signal
 		{"stubborn", []os.Signal{os.Interrupt}, []string{"ready", "signal: interrupt"}, ExitFailed},
 	} {
 		t.Run(fmt.Sprint(c.child, c.send), func(t *testing.T) {

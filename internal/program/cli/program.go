@@ -73,16 +73,16 @@ type Call struct {
 	// the passwords of URLs.
 	Stdout, Stderr io.Writer
 
-	again func(declare func(*Settings) Action) error // see Again
+	reload func(declare func(*Settings) Action) error // see ReloadSettings
 }
 
-// Again reads the command's settings again, from the same flags and environment and the current
+// ReloadSettings reads the command's settings again, from the same flags and environment and the current
 // file, into the variables that declare binds, and checks them. See [Mistakes] for the error.
-func (c Call) Again(declare func(*Settings) Action) error {
-	if c.again == nil {
+func (c Call) ReloadSettings(declare func(*Settings) Action) error {
+	if c.reload == nil {
 		return errors.New("settings: this command cannot reload them")
 	}
-	return c.again(declare)
+	return c.reload(declare)
 }
 
 // Main runs the program with the arguments, environment and streams of this process until it is
@@ -101,7 +101,7 @@ func (p *Program) Run(ctx context.Context, call Call) int {
 	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
 		name, args = args[0], args[1:]
 	} else if len(args) > 0 && isHelp(args[0]) {
-		p.help(call.Stdout)
+		p.writeHelp(call.Stdout)
 		return ExitDone
 	} else if len(args) > 0 && isVersion(args[0]) {
 		name, args = versionCommandName, args[1:]
@@ -109,19 +109,19 @@ func (p *Program) Run(ctx context.Context, call Call) int {
 	if name == "help" {
 		return p.runHelp(call, args)
 	}
-	cmd, ok := p.command(name)
+	cmd, ok := p.findCommand(name)
 	if !ok {
-		return p.fail(call, p.unknownCommand(name))
+		return p.reportError(call, p.unknownCommand(name))
 	}
 	call.Args = args
-	return p.fail(call, p.runCommand(ctx, cmd, call))
+	return p.reportError(call, p.runCommand(ctx, cmd, call))
 }
 
 func (p *Program) runCommand(ctx context.Context, cmd Command, call Call) error {
-	src := source{args: call.Args, env: call.LookupEnv, file: cmd.ConfigFile, warn: p.warner(cmd.Name, call)}
-	action, rest, err := cmd.load(src)
+	src := source{args: call.Args, env: call.LookupEnv, file: cmd.ConfigFile, warn: p.warningPrinter(cmd.Name, call)}
+	action, rest, err := cmd.loadSettings(src)
 	if errors.Is(err, errHelp) {
-		p.helpCommand(call.Stdout, cmd)
+		p.writeCommandHelp(call.Stdout, cmd)
 		return nil
 	}
 	p.warnUnread(cmd.Name, call)
@@ -130,10 +130,10 @@ func (p *Program) runCommand(ctx context.Context, cmd Command, call Call) error 
 	}
 	call.Args = rest
 	src.warn = nil // the environment does not change, so reloads need not warn again
-	call.again = func(declare func(*Settings) Action) error {
+	call.reload = func(declare func(*Settings) Action) error {
 		next := cmd
 		next.Declare = declare
-		_, _, err := next.load(src)
+		_, _, err := next.loadSettings(src)
 		return err
 	}
 	err = action.Run(ctx, call)
@@ -147,21 +147,21 @@ func (p *Program) runCommand(ctx context.Context, cmd Command, call Call) error 
 	return err
 }
 
-// load reads and checks the command's settings and arguments. Its error is errHelp or a *mistakes.
-func (c Command) load(src source) (action Action, rest []string, err error) {
+// loadSettings reads and checks the command's settings and arguments. Its error is errHelp or a *mistakes.
+func (c Command) loadSettings(src source) (action Action, rest []string, err error) {
 	settings := &Settings{}
 	action = c.Declare(settings)
 	rest, err = settings.load(src)
 	if errors.Is(err, errHelp) {
 		return action, nil, err
 	}
-	if !settings.garbled {
+	if !settings.argsAmbiguous {
 		err = errors.Join(err, c.countArgs(rest))
 	}
 	// Check sees defaults for unreadable values and may report spurious mistakes, but withholding a real
 	// one would cost the user another start. Skip it only if a whole source was unreadable, when nearly all
 	// its findings would be spurious.
-	if action.Check != nil && !settings.lost {
+	if action.Check != nil && !settings.sourceUnreadable {
 		err = errors.Join(err, action.Check())
 	}
 	for _, warning := range settings.Warnings() {
@@ -183,9 +183,9 @@ func (c Command) countArgs(args []string) error {
 	return nil
 }
 
-// command finds a command by name.
-func (p *Program) command(name string) (Command, bool) {
-	for _, cmd := range p.all() {
+// findCommand finds a command by name.
+func (p *Program) findCommand(name string) (Command, bool) {
+	for _, cmd := range p.allCommands() {
 		if cmd.Name == name {
 			return cmd, true
 		}
@@ -193,7 +193,7 @@ func (p *Program) command(name string) (Command, bool) {
 	return Command{}, false
 }
 
-func (p *Program) all() []Command {
+func (p *Program) allCommands() []Command {
 	all := slices.Clone(p.Commands)
 	for _, cmd := range p.Commands {
 		if cmd.Name == p.Default && cmd.ConfigFile {
@@ -205,18 +205,18 @@ func (p *Program) all() []Command {
 
 func (p *Program) unknownCommand(name string) error {
 	var names []string
-	for _, cmd := range p.all() {
+	for _, cmd := range p.allCommands() {
 		names = append(names, cmd.Name)
 	}
 	hint := "commands: " + strings.Join(names, ", ")
-	if near := closest(name, names); near != "" {
+	if near := closestName(name, names); near != "" {
 		hint = "did you mean " + near + "?"
 	}
 	return Usagef("unknown command %q: %s", name, hint)
 }
 
-// fail prints err, if any, and returns the exit status for it.
-func (p *Program) fail(call Call, err error) int {
+// reportError prints err, if any, and returns the exit status for it.
+func (p *Program) reportError(call Call, err error) int {
 	var wrong *mistakes
 	var usage *usageError
 	switch {

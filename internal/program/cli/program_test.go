@@ -226,8 +226,7 @@ func TestConfigCheck(t *testing.T) {
 	}
 }
 
-// What a file's mistakes look like as a whole: in the order of its lines, none told
-// twice, none that only another mistake makes.
+// A file's mistakes are listed in line order, without duplicates or follow-up errors.
 func TestConfigCheckReads(t *testing.T) {
 	for _, c := range []struct{ name, file, want string }{
 		{"one mistake", "most: 1\nlisen: x\n", "FILE:2: lisen: unknown setting; did you mean listen?"},
@@ -305,14 +304,14 @@ func TestExampleValues(t *testing.T) {
 	s := &Settings{}
 	name, age := "box-17", -1
 	var comets []string
-	s.String(&name, "name", "NAME", "The name.").Local("node-1")
+	s.String(&name, "name", "NAME", "The name.").HideDefault("node-1")
 	s.Int(&age, "age", "SECONDS", "The age.")
 	s.List(&comets, "comets", "URL", "The comets.").Example("http://127.0.0.1:8081")
 	cmd := Command{Name: "serve", Declare: func(into *Settings) Action { *into = *s; return Action{} }}
 	var b strings.Builder
 	p := &Program{Name: "p"}
-	p.example(&b, cmd)
-	p.helpCommand(&b, cmd)
+	p.writeExample(&b, cmd)
+	p.writeCommandHelp(&b, cmd)
 	for _, line := range []string{"\n#name: node-1\n", "\n#age: -1\n", "\ncomets: [\"http://127.0.0.1:8081\"]\n"} {
 		if !strings.Contains(b.String(), line) {
 			t.Errorf("lacks %q", line)

@@ -16,12 +16,12 @@ import (
 type Report struct {
 	settings *Settings
 	errs     []error
-	told     map[string]bool // settings that an earlier check has reported
+	reported map[string]bool // settings that an earlier check has reported
 }
 
 // NewReport begins a report of these settings.
 func NewReport(s *Settings) *Report {
-	return &Report{settings: s, told: make(map[string]bool)}
+	return &Report{settings: s, reported: make(map[string]bool)}
 }
 
 // Strict reports whether the report is for config --check. That also lists the mistakes in other files of which the
@@ -36,17 +36,17 @@ func (r *Report) Err() error { return errors.Join(r.errs...) }
 func (r *Report) Add(setting string, err error) {
 	for _, bad := range invalid.Of(setting, err) {
 		r.add(bad)
-		r.told[setting] = true
+		r.reported[setting] = true
 	}
 }
 
 func (r *Report) add(bad *invalid.Error) {
 	at := position{label: bad.Setting}
 	if set := r.settings.find(bad.Setting); set != nil {
-		if set.unread {
+		if set.unreadable {
 			return
 		}
-		at = set.at(bad.Entry)
+		at = set.positionOf(bad.Entry)
 	}
 	r.errs = append(r.errs, &mistake{at, bad})
 }
@@ -54,26 +54,26 @@ func (r *Report) add(bad *invalid.Error) {
 // Lint checks the value of a setting, or each entry of a list, for mistakes that a program only warns of, but config
 // --check fails on. It skips a setting that has been reported, so call it last.
 func (r *Report) Lint(setting string, check func(value string) error) {
-	set := r.settings.named(setting)
-	if set.unread || r.told[setting] {
+	set := r.settings.mustFind(setting)
+	if set.unreadable || r.reported[setting] {
 		return
 	}
 	values := []string{set.get()}
-	if set.many {
+	if set.isList {
 		values = splitList(set.get())
 	}
 	for i, value := range values {
 		if err := check(value); err != nil {
-			r.errs = append(r.errs, r.settings.tolerate(wrong(set.at(i+1), setting, err)))
-			r.told[setting] = true
+			r.errs = append(r.errs, r.settings.warnUnlessStrict(mistakeAt(set.positionOf(i+1), setting, err)))
+			r.reported[setting] = true
 		}
 	}
 }
 
-// Needed reports a setting that has no value, with what it is needed for.
-func (r *Report) Needed(setting, what string) {
-	if !r.settings.unread(setting) {
-		r.told[setting] = true
+// Required reports a setting that has no value, with what it is needed for.
+func (r *Report) Required(setting, what string) {
+	if !r.settings.isUnreadable(setting) {
+		r.reported[setting] = true
 		r.errs = append(r.errs, fmt.Errorf("--%s is required: %s", setting, what))
 	}
 }
@@ -81,8 +81,8 @@ func (r *Report) Needed(setting, what string) {
 // Addr reports an address that is not HOST:PORT or :PORT.
 func (r *Report) Addr(setting, addr string) { r.Add(setting, checkAddr(addr)) }
 
-// Missing reports a secret that is not there, with what it is needed for.
-func (r *Report) Missing(variable string, needed []string) {
+// MissingSecret reports a secret that is not there, with what it is needed for.
+func (r *Report) MissingSecret(variable string, needed []string) {
 	r.errs = append(r.errs, fmt.Errorf("%s: missing, but required for addresses that are not loopback: %s", variable, strings.Join(needed, ", ")))
 }
 
@@ -97,13 +97,13 @@ func (r *Report) All(err error, names map[string]string) {
 			continue
 		}
 		setting := cmp.Or(names[bad.Setting], bad.Setting)
-		if !r.told[setting] {
+		if !r.reported[setting] {
 			r.add(&invalid.Error{Setting: setting, Entry: bad.Entry, Err: bad.Err})
 		}
 		found = append(found, setting)
 	}
 	for _, setting := range found {
-		r.told[setting] = true
+		r.reported[setting] = true
 	}
 }
 

@@ -18,34 +18,34 @@ type Settings struct {
 	borrowings []borrowing
 
 	// written by load
-	file      string  // the YAML file, "" for none
-	lost      bool    // the file, or the rest of the command line, could not be read at all
-	garbled   bool    // the flags could not be told from the arguments
-	strict    bool    // see source
-	tolerated []error // mistakes that only count if strict
+	file             string  // the YAML file, "" for none
+	sourceUnreadable bool    // the file, or the rest of the command line, could not be read at all
+	argsAmbiguous    bool    // the flags could not be told from the arguments
+	strict           bool    // see source
+	tolerated        []error // mistakes that only count if strict
 }
 
 // Setting is one declared setting.
 type Setting struct {
 	// fixed by the declaration
-	name   string
-	names  []string // all its names; if several variables are set, the first wins
-	usage  string
-	unit   string                     // what stands for the value in the help
-	preset string                     // the default as a user would write it
-	set    func(texts []string) error // parses and stores; leaves the variable alone on error
-	get    func() string              // what is stored, to be compared
-	many   bool                       // takes several texts: repeated flags, a YAML sequence
-	isBool bool                       // the flag alone means true
-	pair   bool                       // set by Pairs
-	secret bool                       // environment and _FILE only, never shown
-	noEnv  bool
-	file   bool // its values name files to read
-	made   bool // its value names a file that the program makes
+	name        string
+	names       []string // all its names; if several variables are set, the first wins
+	usage       string
+	unit        string                     // what stands for the value in the help
+	defaultText string                     // the default as a user would write it
+	set         func(texts []string) error // parses and stores; leaves the variable alone on error
+	get         func() string              // what is stored, to be compared
+	isList      bool                       // takes several texts: repeated flags, a YAML sequence
+	isBool      bool                       // the flag alone means true
+	pair        bool                       // set by Pairs
+	secret      bool                       // environment and _FILE only, never shown
+	noEnv       bool
+	file        bool // its values name files to read
+	creates     bool // its value names a file that the program makes
 
-	usual time.Duration // the order of magnitude of a duration; 0 if there is none
+	typical time.Duration // the order of magnitude of a duration; 0 if there is none
 
-	reloads bool // set by Reloads
+	reloads bool // set by MarkReloadable
 	borrows bool // set by Borrow: only the variable of the first name is this program's
 
 	// for the example file
@@ -53,10 +53,10 @@ type Setting struct {
 	active bool   // the line is not commented out
 
 	// written by load
-	from    position   // of the source that won, zero for the default
-	written string     // the value in that source
-	entries []position // of a list in the file, one for each entry
-	unread  bool       // the strongest source could not be read: the variable holds a weaker source's value
+	from       position   // of the source that won, zero for the default
+	written    string     // the value in that source
+	entries    []position // of a list in the file, one for each entry
+	unreadable bool       // the strongest source could not be read: the variable holds a weaker source's value
 
 	untrimmed string // see Settings.Untrimmed
 	misspelt  bool   // an unknown flag has nearly this name
@@ -75,17 +75,17 @@ func (set *Setting) Example(value string) *Setting {
 	return set
 }
 
-// Local hides a default that depends on this machine. The example file shows value instead.
-func (set *Setting) Local(value string) *Setting {
-	set.sample, set.preset = value, ""
+// HideDefault hides a default that depends on this machine. The example file shows value instead.
+func (set *Setting) HideDefault(value string) *Setting {
+	set.sample, set.defaultText = value, ""
 	return set
 }
 
-// Reloads marks settings that a running program can reload. Once there are any, help and example mark all
+// MarkReloadable marks settings that a running program can reload. Once there are any, help and example mark all
 // others as needing a restart.
-func (s *Settings) Reloads(names ...string) {
+func (s *Settings) MarkReloadable(names ...string) {
 	for _, name := range names {
-		s.named(name).reloads = true
+		s.mustFind(name).reloads = true
 	}
 }
 
@@ -118,39 +118,39 @@ func (s *Settings) File() string { return s.file }
 // envPrefix is the beginning of all variable names.
 const envPrefix = "HALLEY_"
 
-// env returns the name of the setting's variable.
-func (set *Setting) env() string { return Variable(set.name) }
+// envName returns the name of the setting's variable.
+func (set *Setting) envName() string { return Variable(set.name) }
 
 // String declares a string. The help shows unit in place of the value (ADDR, URL, NAME).
 func (s *Settings) String(p *string, name, unit, usage string) *Setting {
-	return declare(s, p, name, unit, usage, parseString, func(v string) string { return v })
+	return declareValue(s, p, name, unit, usage, parseString, func(v string) string { return v })
 }
 
 // Bool declares a switch.
 func (s *Settings) Bool(p *bool, name, usage string) *Setting {
-	set := declare(s, p, name, "", usage, parseBool, func(v bool) string { return fmt.Sprint(v) })
+	set := declareValue(s, p, name, "", usage, parseBool, func(v bool) string { return fmt.Sprint(v) })
 	set.isBool = true
 	return set
 }
 
 // Int declares an integer.
 func (s *Settings) Int(p *int, name, unit, usage string) *Setting {
-	return declare(s, p, name, unit, usage, parseInt, func(v int) string { return fmt.Sprint(v) })
+	return declareValue(s, p, name, unit, usage, parseInt, func(v int) string { return fmt.Sprint(v) })
 }
 
 // Float declares a number.
 func (s *Settings) Float(p *float64, name, unit, usage string) *Setting {
-	return declare(s, p, name, unit, usage, parseFloat, func(v float64) string { return fmt.Sprint(v) })
+	return declareValue(s, p, name, unit, usage, parseFloat, func(v float64) string { return fmt.Sprint(v) })
 }
 
 // Bytes declares a size in bytes.
 func (s *Settings) Bytes(p *int, name, usage string) *Setting {
-	return declare(s, p, name, "BYTES", usage, parseBytes, formatBytes)
+	return declareValue(s, p, name, "BYTES", usage, parseBytes, formatBytes)
 }
 
 // Duration declares a duration.
 func (s *Settings) Duration(p *time.Duration, name, usage string) *Setting {
-	return declare(s, p, name, "DURATION", usage, parseDuration, time.Duration.String).Usually(*p)
+	return declareValue(s, p, name, "DURATION", usage, parseDuration, time.Duration.String).Typical(*p)
 }
 
 // Enum declares a choice of words, which are not case-sensitive.
@@ -159,7 +159,7 @@ func Enum[T ~string](s *Settings, p *T, name string, choices []T, usage string) 
 	for i, c := range choices {
 		words[i] = string(c)
 	}
-	return declare(s, p, name, strings.Join(words, "|"), usage,
+	return declareValue(s, p, name, strings.Join(words, "|"), usage,
 		func(text string) (T, error) {
 			for _, c := range choices {
 				if strings.EqualFold(text, string(c)) {
@@ -173,8 +173,8 @@ func Enum[T ~string](s *Settings, p *T, name string, choices []T, usage string) 
 
 // List declares a list of strings.
 func (s *Settings) List(p *[]string, name, unit, usage string) *Setting {
-	return s.add(&Setting{
-		name: name, unit: unit + ",...", usage: usage, preset: strings.Join(*p, ","), many: true,
+	return s.addSetting(&Setting{
+		name: name, unit: unit + ",...", usage: usage, defaultText: strings.Join(*p, ","), isList: true,
 		set: func(texts []string) error { *p = splitList(texts...); return nil },
 		get: func() string { return strings.Join(*p, ",") },
 	})
@@ -191,7 +191,7 @@ func (s *Settings) Repeated(p *[]string, name, unit, usage string) *Setting {
 // now'. Both are stored as one string with a space between them. The second may be omitted; a flag
 // or a URL is not taken for it.
 func (s *Settings) Pairs(p *[]string, name, unit, usage string) *Setting {
-	return s.add(&Setting{
+	return s.addSetting(&Setting{
 		name: name, unit: unit, usage: usage, pair: true,
 		set: func(texts []string) error { *p = texts; return nil },
 		get: func() string { return strings.Join(*p, "\n") },
@@ -223,10 +223,10 @@ func (s *Settings) Path(p *string, name, usage string) *Setting {
 	return set
 }
 
-// Made marks the path of a file that the program creates. Whether its directory exists is checked
+// Created marks the path of a file that the program creates. Whether its directory exists is checked
 // with the other settings.
-func (set *Setting) Made() *Setting {
-	set.made = true
+func (set *Setting) Created() *Setting {
+	set.creates = true
 	return set
 }
 
@@ -254,7 +254,7 @@ func (s *Settings) Keys(p *[][]byte, name, usage string) *Setting {
 }
 
 func (s *Settings) addSecret(name, usage string, set func(string) error, get func() string) *Setting {
-	return s.add(&Setting{
+	return s.addSetting(&Setting{
 		name: name, usage: usage, secret: true, get: get,
 		set: func(texts []string) error { return set(texts[len(texts)-1]) },
 	})
@@ -264,18 +264,18 @@ func (s *Settings) addSecret(name, usage string, set func(string) error, get fun
 // "HALLEY_TIMEOUT", "halley.yaml:7: timeout", or "timeout" for the default.
 func (s *Settings) Source(name string) string {
 	if set := s.find(name); set != nil {
-		return set.at(0).label
+		return set.positionOf(0).label
 	}
 	return name
 }
 
 // Untrimmed returns the variable of a setting with the white space or mark that was removed from it, or "" if none was.
 // Earlier releases take that for the secret, so a node needs it as a second secret to work with them.
-func (s *Settings) Untrimmed(name string) string { return s.named(name).untrimmed }
+func (s *Settings) Untrimmed(name string) string { return s.mustFind(name).untrimmed }
 
-// at returns the position of the setting, or of one of its entries, counted from 1. Only lists in the file
+// positionOf returns the position of the setting, or of one of its entries, counted from 1. Only lists in the file
 // have a position per entry.
-func (set *Setting) at(entry int) position {
+func (set *Setting) positionOf(entry int) position {
 	switch {
 	case entry > 0 && entry <= len(set.entries):
 		return set.entries[entry-1]
@@ -285,9 +285,9 @@ func (set *Setting) at(entry int) position {
 	return set.from
 }
 
-func (s *Settings) unread(name string) bool {
+func (s *Settings) isUnreadable(name string) bool {
 	set := s.find(name)
-	return set != nil && set.unread
+	return set != nil && set.unreadable
 }
 
 // find returns the setting with this name, which may be any of its names, or nil.
@@ -300,17 +300,17 @@ func (s *Settings) find(name string) *Setting {
 	return nil
 }
 
-func (s *Settings) add(set *Setting) *Setting {
-	s.claim(set, set.name)
+func (s *Settings) addSetting(set *Setting) *Setting {
+	s.claimName(set, set.name)
 	set.names = []string{set.name}
 	s.list = append(s.list, set)
 	return set
 }
 
-// declare adds a setting with a single value. If it is given several times, the last value is used.
-func declare[T any](s *Settings, p *T, name, unit, usage string, parse func(string) (T, error), format func(T) string) *Setting {
-	return s.add(&Setting{
-		name: name, unit: unit, usage: usage, preset: format(*p), get: func() string { return format(*p) },
+// declareValue adds a setting with a single value. If it is given several times, the last value is used.
+func declareValue[T any](s *Settings, p *T, name, unit, usage string, parse func(string) (T, error), format func(T) string) *Setting {
+	return s.addSetting(&Setting{
+		name: name, unit: unit, usage: usage, defaultText: format(*p), get: func() string { return format(*p) },
 		set: func(texts []string) error {
 			text := texts[len(texts)-1]
 			if _, verbatim := any(p).(*string); !verbatim {

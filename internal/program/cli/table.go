@@ -26,8 +26,8 @@ func (s *Settings) Table(w io.Writer) {
 			continue
 		}
 		cells := []string{"`" + set.name + "`", cmp.Or(set.unit, "switch"), "none"}
-		if set.preset != "" {
-			cells[2] = "`" + set.preset + "`"
+		if set.defaultText != "" {
+			cells[2] = "`" + set.defaultText + "`"
 		}
 		if reload {
 			cells = append(cells, map[bool]string{true: "yes", false: "no"}[set.reloads])

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// terminal opens one: what is written to the screen can be read at the other end.
+// terminal opens a pseudo-terminal and returns both ends.
 func terminal(t *testing.T) (screen *os.File, shown *bufio.Reader) {
 	t.Helper()
 	other, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
@@ -33,7 +33,7 @@ func terminal(t *testing.T) (screen *os.File, shown *bufio.Reader) {
 	return screen, bufio.NewReader(other)
 }
 
-// Who starts a program by hand gets lines to read, and no colours.
+// On a terminal, the log is plain text without colours.
 func TestLogOnATerminal(t *testing.T) {
 	screen, shown := terminal(t)
 	for format, want := range map[LogFormat]string{LogAuto: " INFO  up\r\n", LogJSON: `"msg":"up"}` + "\r\n"} {

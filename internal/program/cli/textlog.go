@@ -41,7 +41,7 @@ func (e textEncoder) EncodeEntry(entry zapcore.Entry, fields []zapcore.Field) (*
 	}
 	pairs, err := textFields(line.Bytes())
 	line.Reset()
-	fmt.Fprintf(line, "%s %-5s %s", entry.Time.Format(textTime), entry.Level.CapitalString(), printable(entry.Message))
+	fmt.Fprintf(line, "%s %-5s %s", entry.Time.Format(textTime), entry.Level.CapitalString(), quoteUnprintable(entry.Message))
 	for i, pair := range pairs {
 		line.AppendString(map[bool]string{true: "  ", false: " "}[i == 0] + pair)
 	}
@@ -85,8 +85,8 @@ func quoteText(text string) string {
 	return text
 }
 
-// printable quotes text that could control the terminal.
-func printable(text string) string {
+// quoteUnprintable quotes text that could control the terminal.
+func quoteUnprintable(text string) string {
 	if strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return strconv.Quote(text)
 	}

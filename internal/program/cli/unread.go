@@ -14,13 +14,13 @@ type Sister struct {
 	Variables []string
 }
 
-// warner returns a function that prints warnings to stderr.
-func (p *Program) warner(command string, call Call) func(string) {
+// warningPrinter returns a function that prints warnings to stderr.
+func (p *Program) warningPrinter(command string, call Call) func(string) {
 	return func(text string) { fmt.Fprintf(call.Stderr, "%s %s: warning: %s\n", p.Name, command, text) }
 }
 
-// composed are variables that docker-compose.yml reads itself.
-var composed = []string{"HALLEY_PORT", "HALLEY_ADMIN_PORT", "HALLEY_IMAGE", "HALLEY_VERSION"}
+// composeVariables are variables that docker-compose.yml reads itself.
+var composeVariables = []string{"HALLEY_PORT", "HALLEY_ADMIN_PORT", "HALLEY_IMAGE", "HALLEY_VERSION"}
 
 // warnUnread warns about variables that look like settings but that the program does not read: those with
 // almost the name of a known one, and settings of its sister. These are not errors, since programs may
@@ -29,16 +29,16 @@ func (p *Program) warnUnread(command string, call Call) {
 	if len(call.Environ) == 0 {
 		return
 	}
-	warn, known := p.warner(command, call), p.Variables()
+	warn, known := p.warningPrinter(command, call), p.Variables()
 	var sisters []string
 	for _, v := range call.Environ {
 		name, value, _ := strings.Cut(v, "=")
 		switch {
-		case value == "" || !strings.HasPrefix(name, envPrefix) || slices.Contains(known, name) || slices.Contains(composed, name):
+		case value == "" || !strings.HasPrefix(name, envPrefix) || slices.Contains(known, name) || slices.Contains(composeVariables, name):
 		case slices.Contains(p.Sister.Variables, name):
 			sisters = append(sisters, name)
 		default:
-			if near := closest(name, known); near != "" {
+			if near := closestName(name, known); near != "" {
 				warn("unknown variable " + name + "; did you mean " + near + "?")
 			}
 		}
@@ -53,8 +53,8 @@ func (p *Program) warnUnread(command string, call Call) {
 // Variables lists all variables that the program reads.
 func (p *Program) Variables() []string {
 	var names []string
-	for _, cmd := range p.all() {
-		for _, name := range cmd.settings().variables() {
+	for _, cmd := range p.allCommands() {
+		for _, name := range cmd.declaredSettings().variableNames() {
 			if !slices.Contains(names, name) {
 				names = append(names, name)
 			}
@@ -63,7 +63,7 @@ func (p *Program) Variables() []string {
 	return names
 }
 
-func (s *Settings) variables() []string {
+func (s *Settings) variableNames() []string {
 	var names []string
 	for _, set := range s.list {
 		if set.noEnv {

@@ -33,8 +33,7 @@ func TestMisspeltVariables(t *testing.T) {
 	}
 }
 
-// What is for the sister alone is told of in one line, by the program and when its
-// settings are checked; its tools keep quiet.
+// The sister's variables get one warning from the default command and from config --check, and none from the others.
 func TestVariablesOfTheSister(t *testing.T) {
 	const all = "HALLEY_TOKENS=hunter2 HALLEY_LISTEN=a HALLEY_MOSS=1 HALLEY_WHATEVER=1 HALLEY_SPEED= HALLEY_LISTN=x"
 	const misspelt = "warning: unknown variable HALLEY_LISTN; did you mean HALLEY_LISTEN?\n"

@@ -58,8 +58,8 @@ var (
 	sizeText = regexp.MustCompile(`^` + decimal + `\s*([A-Za-z]*)$`)
 )
 
-// multiply takes a number that decimal has matched, and does not round.
-func multiply(number string, factor int64) *big.Rat {
+// multiplyDecimal takes a number that decimal has matched, and does not round.
+func multiplyDecimal(number string, factor int64) *big.Rat {
 	n, _ := new(big.Rat).SetString(number)
 	return n.Mul(n, big.NewRat(factor, 1))
 }
@@ -70,7 +70,7 @@ func daysToHours(text string) string {
 	if parts == nil {
 		return text
 	}
-	return multiply(parts[1], 24).FloatString(9) + "h" + parts[2]
+	return multiplyDecimal(parts[1], 24).FloatString(9) + "h" + parts[2]
 }
 
 // byteUnits lacks k, m and g, which are powers of 1024 to nginx and Java, and of 1000 to Kubernetes.
@@ -85,7 +85,7 @@ func parseBytes(text string) (int, error) {
 		unit := byteUnits[strings.ToLower(parts[2])]
 		_, fraction, _ := strings.Cut(parts[1], ".")
 		grouped := len(fraction) == 3 || fraction != "" && unit == 1 // 64.000 may mean thousands
-		n, err := strconv.Atoi(multiply(parts[1], unit).FloatString(0))
+		n, err := strconv.Atoi(multiplyDecimal(parts[1], unit).FloatString(0))
 		if err == nil && unit != 0 && !grouped {
 			return n, nil
 		}

@@ -42,7 +42,7 @@ func TestVersionOfABuild(t *testing.T) {
 	}
 }
 
-// The linker passes over a name that is not there, so an image would have no version.
+// The linker ignores -X for an unknown name, so a wrong one would leave the image without a version.
 func TestTheImageSetsTheVersion(t *testing.T) {
 	file, err := os.ReadFile("../../../Dockerfile")
 	if err != nil {

@@ -7,30 +7,30 @@ import (
 	"time"
 )
 
-// Usually gives the order of magnitude of a duration whose default does not show it, because it is 0. A bare number
+// Typical gives the order of magnitude of a duration whose default does not show it, because it is 0. A bare number
 // far below that causes a warning.
-func (set *Setting) Usually(d time.Duration) *Setting {
-	set.usual = d
+func (set *Setting) Typical(d time.Duration) *Setting {
+	set.typical = d
 	return set
 }
 
-// Warnings lists what the settings were read in spite of: mistakes that only config --check fails on, and bare numbers
-// that look like seconds. They are printed at startup; whoever reloads settings should log them.
+// Warnings lists the tolerated mistakes: those that only config --check fails on, and bare numbers that look like seconds.
+// They are printed at startup; whoever reloads settings should log them.
 func (s *Settings) Warnings() (all []string) {
 	for _, err := range s.tolerated {
 		all = append(all, err.Error())
 	}
 	for _, set := range s.list {
-		if n, err := strconv.ParseInt(strings.TrimSpace(set.written), 10, 64); err == nil && looksLikeSeconds(n, set.usual) {
+		if n, err := strconv.ParseInt(strings.TrimSpace(set.written), 10, 64); err == nil && looksLikeSeconds(n, set.typical) {
 			all = append(all, fmt.Sprintf("%s: %d without a unit is milliseconds; write %[2]ds for seconds, or %[2]dms", set.from.label, n))
 		}
 	}
 	return all
 }
 
-// tolerate returns err for config --check, and otherwise keeps it as a warning. This is for mistakes with which
+// warnUnlessStrict returns err for config --check, and otherwise keeps it as a warning. This is for mistakes with which
 // programs have always started.
-func (s *Settings) tolerate(err error) error {
+func (s *Settings) warnUnlessStrict(err error) error {
 	if s.strict {
 		return err
 	}

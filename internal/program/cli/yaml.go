@@ -20,22 +20,22 @@ import (
 
 // readFile reads a YAML file with one mapping of names to values or, for lists, sequences. Errors
 // begin with file:line. The map is nil if nothing could be read.
-func (s *Settings) readFile(path string) (map[string]given, error) {
+func (s *Settings) readFile(path string) (map[string]rawValue, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
-		return nil, wrong(position{"configuration", 1}, "", err)
+		return nil, mistakeAt(position{"configuration", 1}, "", err)
 	}
 	if data, err = charset.Text(data); err != nil {
 		if bad, ok := errors.AsType[*charset.Error](err); ok {
-			return nil, wrong(inFile(path, bad.Line), "", errors.New(bad.Why))
+			return nil, mistakeAt(linePosition(path, bad.Line), "", errors.New(bad.Why))
 		}
-		return nil, wrong(position{path, 1}, "", err)
+		return nil, mistakeAt(position{path, 1}, "", err)
 	}
 	file, err := parser.ParseBytes(data, 0, parser.AllowDuplicateMapKey())
 	if err != nil {
 		return nil, yamlSyntax(path, err)
 	}
-	found := make(map[string]given)
+	found := make(map[string]rawValue)
 	var errs []error
 	unread := yamlfile.Unread(data)
 	for i, doc := range file.Docs {
@@ -43,47 +43,47 @@ func (s *Settings) readFile(path string) (map[string]given, error) {
 			continue // comments only
 		}
 		if i > 0 {
-			errs = append(errs, wrong(at(path, doc.Body), "", errors.New("only one YAML document is read")))
+			errs = append(errs, mistakeAt(nodePosition(path, doc.Body), "", errors.New("only one YAML document is read")))
 			unread = 0
 			break
 		}
-		entries, ok := mapping(doc.Body)
+		entries, ok := mappingEntries(doc.Body)
 		if !ok {
-			return nil, wrong(at(path, doc.Body), "", errors.New("not a mapping of settings to values"))
+			return nil, mistakeAt(nodePosition(path, doc.Body), "", errors.New("not a mapping of settings to values"))
 		}
 		lines := make(map[string]int) // by the name that was written
 		for _, entry := range entries {
 			key := entry.Key.GetToken().Value
-			here := at(path, entry.Key).of(key)
-			name := spelled(key)
+			here := nodePosition(path, entry.Key).withKey(key)
+			name := settingName(key)
 			if first, twice := lines[name]; twice {
-				errs = append(errs, wrong(here, name, fmt.Errorf("was already set in line %d", first)))
+				errs = append(errs, mistakeAt(here, name, fmt.Errorf("was already set in line %d", first)))
 				continue
 			}
 			lines[name] = here.line
-			if err := s.misplaced(key); err != nil {
-				errs = append(errs, wrong(here, name, err))
+			if err := s.checkFileKey(key); err != nil {
+				errs = append(errs, mistakeAt(here, name, err))
 				continue
 			}
 			found[name] = yamlValue(entry.Value, path, here, key, s.find(name))
 		}
 	}
 	if unread > 0 {
-		errs = append(errs, s.tolerate(wrong(inFile(path, unread), "", yamlfile.ErrUnread)))
+		errs = append(errs, s.warnUnlessStrict(mistakeAt(linePosition(path, unread), "", yamlfile.ErrUnread)))
 	}
-	found, err = s.join(found)
+	found, err = s.mergeAliases(found)
 	return found, errors.Join(append(errs, err)...)
 }
 
-// misplaced reports why a key is not allowed in the file.
-func (s *Settings) misplaced(key string) error {
-	name := spelled(key)
+// checkFileKey reports why a key is not allowed in the file.
+func (s *Settings) checkFileKey(key string) error {
+	name := settingName(key)
 	set := s.find(name)
 	switch {
 	case set == nil:
-		return errors.New("unknown setting" + cmp.Or(s.hint(name, ""), s.foreign(key)))
+		return errors.New("unknown setting" + cmp.Or(s.spellingHint(name, ""), s.cometdHint(key)))
 	case set.secret:
-		return fmt.Errorf("secrets cannot be set in the file; set %s or %[1]s_FILE", set.env())
+		return fmt.Errorf("secrets cannot be set in the file; set %s or %[1]s_FILE", set.envName())
 	case name == configName:
 		return errors.New("cannot be set in the file")
 	}
@@ -91,28 +91,28 @@ func (s *Settings) misplaced(key string) error {
 }
 
 // yamlValue reads the value of a key, and where each entry of a list is.
-func yamlValue(value ast.Node, path string, here position, key string, set *Setting) given {
-	g := given{at: here}
+func yamlValue(value ast.Node, path string, here position, key string, set *Setting) rawValue {
+	g := rawValue{at: here}
 	list, ok := value.(*ast.SequenceNode)
 	if !ok {
 		var text string
-		text, g.err = scalar(value)
+		text, g.err = scalarText(value)
 		g.texts = []string{text}
 		return g
 	}
-	if !set.many {
+	if !set.isList {
 		g.err = errors.New("must be a single value, not a list")
 		return g
 	}
 	var errs []error
 	for _, entry := range list.Values {
-		there := at(path, entry).of(key)
-		text, err := scalar(entry)
+		there := nodePosition(path, entry).withKey(key)
+		text, err := scalarText(entry)
 		if t := entry.GetToken(); t.Type == token.NullType && t.Value == "null" {
 			text, err = t.Value, nil // keep a literal null as a word: it is a valid origin
 		}
 		if err != nil {
-			errs = append(errs, wrong(there, set.name, err))
+			errs = append(errs, mistakeAt(there, set.name, err))
 			continue
 		}
 		g.texts = append(g.texts, text)
@@ -127,17 +127,17 @@ func yamlValue(value ast.Node, path string, here position, key string, set *Sett
 	return g
 }
 
-// shown returns a key for a message, which must stay on one line.
-func shown(key string) string {
+// printableKey returns a key for a message, which must stay on one line.
+func printableKey(key string) string {
 	if strings.ContainsFunc(key, func(r rune) bool { return !unicode.IsGraphic(r) }) {
 		return strconv.Quote(key)
 	}
 	return key
 }
 
-// scalar returns a value as it is written, so that each kind of setting can parse it: 010 stays
+// scalarText returns a value as it is written, so that each kind of setting can parse it: 010 stays
 // 010.
-func scalar(n ast.Node) (string, error) {
+func scalarText(n ast.Node) (string, error) {
 	switch n := n.(type) {
 	case *ast.StringNode:
 		return n.Value, nil
@@ -151,7 +151,7 @@ func scalar(n ast.Node) (string, error) {
 	return "", errors.New("must be a single value")
 }
 
-func mapping(n ast.Node) ([]*ast.MappingValueNode, bool) {
+func mappingEntries(n ast.Node) ([]*ast.MappingValueNode, bool) {
 	switch n := n.(type) {
 	case *ast.MappingNode:
 		return n.Values, true
@@ -161,20 +161,26 @@ func mapping(n ast.Node) ([]*ast.MappingValueNode, bool) {
 	return nil, false
 }
 
-// at is where a node begins.
-func at(path string, n ast.Node) position { return inFile(path, n.GetToken().Position.Line) }
+// nodePosition is where a node begins.
+func nodePosition(path string, n ast.Node) position {
+	return linePosition(path, n.GetToken().Position.Line)
+}
 
-func inFile(path string, line int) position { return position{fmt.Sprintf("%s:%d", path, line), line} }
+func linePosition(path string, line int) position {
+	return position{fmt.Sprintf("%s:%d", path, line), line}
+}
 
-// of returns p labelled with key, for the key itself or a part of its value.
-func (p position) of(key string) position { return position{p.label + ": " + shown(key), p.line} }
+// withKey returns p labelled with key, for the key itself or a part of its value.
+func (p position) withKey(key string) position {
+	return position{p.label + ": " + printableKey(key), p.line}
+}
 
 // yamlSyntax keeps the line and the message of the parser, but not its excerpt of the file, which
 // may contain secrets.
 func yamlSyntax(path string, err error) error {
 	var syntax yaml.Error
 	if errors.As(err, &syntax) && syntax.GetToken() != nil {
-		return wrong(inFile(path, syntax.GetToken().Position.Line), "", errors.New(syntax.GetMessage()))
+		return mistakeAt(linePosition(path, syntax.GetToken().Position.Line), "", errors.New(syntax.GetMessage()))
 	}
-	return wrong(position{path, 1}, "", errors.New("not YAML"))
+	return mistakeAt(position{path, 1}, "", errors.New("not YAML"))
 }

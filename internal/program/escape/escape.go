@@ -24,14 +24,14 @@ func IsControl(r rune) bool {
 }
 
 // Text escapes all control characters in text, so that it also stays on its line.
-func Text(text string) string { return string(replace([]byte(text), IsControl)) }
+func Text(text string) string { return string(escapeRunes([]byte(text), IsControl)) }
 
 // Lines is like [Text], but keeps line feeds and tabs. If there is nothing to escape, it returns text itself.
 func Lines(text []byte) []byte {
-	return replace(text, func(r rune) bool { return r != '\n' && r != '\t' && IsControl(r) })
+	return escapeRunes(text, func(r rune) bool { return r != '\n' && r != '\t' && IsControl(r) })
 }
 
-func replace(text []byte, control func(rune) bool) []byte {
+func escapeRunes(text []byte, control func(rune) bool) []byte {
 	var out []byte
 	done := 0
 	for i := 0; i < len(text); {

@@ -85,29 +85,29 @@ func (n Names) DeclareTLS(s *cli.Settings, t TLS, listen string, speaksTLS func(
 	s.Path(t.CometCA, "comet-ca", "PEM file with the CAs that sign the certificates of comets with an https URL. Empty uses the system's.")
 	for _, r := range renamed {
 		if n.program == Comet.program {
-			s.Formerly(r.name, r.ofComets)
+			s.FormerName(r.name, r.ofComets)
 		} else {
 			s.Alias(r.name, r.ofComets)
 		}
 	}
-	n.borrow(s, speaksTLS)
+	n.borrowTLS(s, speaksTLS)
 }
 
 // Sister describes the program to the other one.
 func (n Names) Sister() cli.Sister {
-	return cli.Sister{Name: n.program, Variables: n.variables()}
+	return cli.Sister{Name: n.program, Variables: n.ownVariables()}
 }
 
 // Variables lists all variables that the program reads.
 func (n Names) Variables() []string {
-	all := slices.Concat(shared.variables(), n.variables())
+	all := slices.Concat(shared.ownVariables(), n.ownVariables())
 	for _, r := range renamed {
 		all = append(all, cli.Variable(r.ofComets))
 	}
 	return all
 }
 
-func (n Names) variables() (all []string) {
+func (n Names) ownVariables() (all []string) {
 	for _, name := range n.settings {
 		all = append(all, cli.Variable(name))
 	}

@@ -18,8 +18,7 @@ var apart = map[[2]string]string{
 	{"stop-time", "shutdown-timeout"}: "over which WebSockets are closed one by one; within which sockets take what is queued",
 }
 
-// meaning is what a name is about: its words without those that tell kind and measure,
-// with one word for each thing.
+// meaning normalizes a name: it drops the words for kind and unit, and maps synonyms to one word.
 func meaning(name string) string {
 	same := map[string]string{
 		"certificate": "cert", "authority": "ca", "authorities": "ca", "comets": "comet", "oort": "comet", "peer": "comet",

@@ -45,7 +45,7 @@ func (s *Settings) Bind(from ...Source) (l Listeners, err error) {
 		if a.addr == "" {
 			continue
 		}
-		if *a.ln, err = listen(a.setting, a.addr, from); err != nil {
+		if *a.ln, err = takeOrListen(a.setting, a.addr, from); err != nil {
 			*a.ln = nil
 			l.Close()
 			return Listeners{}, err
@@ -62,13 +62,13 @@ func (s *Settings) Bind(from ...Source) (l Listeners, err error) {
 // checkAdmin refuses an admin listener that other machines can reach, unless there is a token. Check has judged only
 // the setting: a socket from a source may be bound to any address, and a name may resolve to any.
 func (s *Settings) checkAdmin(ln net.Listener) error {
-	if ln == nil || s.AdminToken != "" || ln.Addr().Network() == "unix" || perimeter.IsLoopback(address(ln)) {
+	if ln == nil || s.AdminToken != "" || ln.Addr().Network() == "unix" || perimeter.IsLoopback(listenerAddr(ln)) {
 		return nil
 	}
 	return fmt.Errorf("HALLEY_ADMIN_TOKEN: missing, but required because the socket for admin listens on %s, which is not loopback", ln.Addr())
 }
 
-func listen(setting, addr string, from []Source) (net.Listener, error) {
+func takeOrListen(setting, addr string, from []Source) (net.Listener, error) {
 	for _, source := range from {
 		if ln, err := source(setting, addr); ln != nil || err != nil {
 			return ln, err
@@ -77,13 +77,13 @@ func listen(setting, addr string, from []Source) (net.Listener, error) {
 	return cli.Listen(setting, addr)
 }
 
-// Leave keeps the port file for a successor that uses the same addresses.
-func (l *Listeners) Leave() { l.portFile = "" }
+// KeepPortFile keeps the port file for a successor that uses the same addresses.
+func (l *Listeners) KeepPortFile() { l.portFile = "" }
 
 // Close closes the listeners and removes the port file, unless a successor has already replaced it.
 func (l Listeners) Close() {
 	if l.portFile != "" {
-		if ports, err := cli.ReadPorts(l.portFile); err == nil && ports.Listen == address(l.Listen) && ports.TLSListen == address(l.TLS) {
+		if ports, err := cli.ReadPorts(l.portFile); err == nil && ports.Listen == listenerAddr(l.Listen) && ports.TLSListen == listenerAddr(l.TLS) {
 			cli.RemovePorts(l.portFile) //nolint:errcheck // Close has nobody to tell, and the next start tries again
 		}
 	}
@@ -97,7 +97,7 @@ func (l Listeners) Close() {
 // Announce writes the bound addresses to the port file and to the log, with additional fields. It
 // returns early if ctx ends.
 func (s *Settings) Announce(ctx context.Context, l Listeners, members *cluster.Cluster, log *zap.Logger, more ...zap.Field) error {
-	ports := cli.Ports{Listen: address(l.Listen), TLSListen: address(l.TLS), Admin: address(l.Admin)}
+	ports := cli.Ports{Listen: listenerAddr(l.Listen), TLSListen: listenerAddr(l.TLS), Admin: listenerAddr(l.Admin)}
 	if members != nil {
 		select {
 		case <-members.Started():
@@ -120,8 +120,8 @@ func (s *Settings) Announce(ctx context.Context, l Listeners, members *cluster.C
 	return nil
 }
 
-// address returns the address of a listener, or "" without one.
-func address(ln net.Listener) string {
+// listenerAddr returns the address of a listener, or "" without one.
+func listenerAddr(ln net.Listener) string {
 	if ln == nil {
 		return ""
 	}

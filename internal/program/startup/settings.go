@@ -52,12 +52,12 @@ func Declare(s *cli.Settings, listen, name string, usage Usage) *Settings {
 	if usage.TLSListen != "" {
 		s.String(&set.TLSListen, "tls-listen", "ADDR", usage.TLSListen)
 	}
-	s.String(&set.Name, "name", "NAME", usage.Name+" Defaults to the host name.").Local("node-1")
+	s.String(&set.Name, "name", "NAME", usage.Name+" Defaults to the host name.").HideDefault("node-1")
 	s.String(&set.Gossip, "gossip", "ADDR", "Address for gossip, on TCP and UDP. Empty disables gossip.")
 	s.String(&set.Advertise, "gossip-advertise", "ADDR", "Gossip address that other nodes should use. Defaults to --gossip. If that listens on all interfaces, this node's own address is used as the host.")
 	s.List(&set.Cluster.Join, "join", "ADDR", "Gossip addresses of other nodes. It is enough if one of them is running. Names are resolved again on each attempt.")
 	set.DeclareAdmin(usage.Admin)
-	s.String(&set.PortFile, "port-file", "FILE", "Write the bound addresses to this file, one SETTING=ADDR per line, such as listen=127.0.0.1:8080.").Made()
+	s.String(&set.PortFile, "port-file", "FILE", "Write the bound addresses to this file, one SETTING=ADDR per line, such as listen=127.0.0.1:8080.").Created()
 	set.LogLevel, set.LogFormat = s.Log(), s.LogFormat()
 	s.Keys(&set.Cluster.Keys, "cluster-key", "Keys that encrypt gossip, in base64, 16, 24 or 32 bytes each. The first key is used to encrypt; any of them may decrypt.")
 	return set
@@ -110,14 +110,14 @@ func (s *Settings) CheckListeners(r *cli.Report) {
 	} {
 		if a.addr != "" || a.setting == "listen" && s.TLSListen == "" {
 			r.Addr(a.setting, a.addr)
-			r.Add(a.setting, cli.CheckNodeAddr(a.addr))
+			r.Add(a.setting, cli.CheckFormat(a.addr))
 		}
 	}
-	for _, clash := range clashes(s.Listen, s.TLSListen, s.Admin, s.Gossip) {
+	for _, clash := range findClashes(s.Listen, s.TLSListen, s.Admin, s.Gossip) {
 		r.Add(clash.setting, fmt.Errorf("%s is already the address of %s", clash.addr, clash.other))
 	}
 	if s.Admin != "" && !perimeter.IsLoopback(s.Admin) && s.AdminToken == "" {
-		r.Missing("HALLEY_ADMIN_TOKEN", s.Open("admin"))
+		r.MissingSecret("HALLEY_ADMIN_TOKEN", s.ExposedAddrs("admin"))
 	}
 	if s.Admin != "" && s.MetricsToken != "" && (s.AdminToken == "" || s.AdminToken == s.MetricsToken) {
 		r.Add("metrics-token", errors.New("restricts nothing unless HALLEY_ADMIN_TOKEN is set to another token"))
@@ -129,10 +129,10 @@ func (s *Settings) CheckListeners(r *cli.Report) {
 func (s *Settings) Check(r *cli.Report, role cluster.Role, url string) {
 	s.CheckListeners(r)
 	if s.Gossips() {
-		cfg := s.member(role, "check", url)
+		cfg := s.clusterConfig(role, "check", url)
 		// Use valid placeholders for the addresses that Member resolves later.
 		for _, addr := range []*string{&cfg.Bind, &cfg.Advertise} {
-			if _, port, err := net.SplitHostPort(*addr); err == nil && cli.Chosen(*addr) {
+			if _, port, err := net.SplitHostPort(*addr); err == nil && cli.IsIncomplete(*addr) {
 				*addr = "127.0.0.1:" + port
 			}
 		}
@@ -157,9 +157,9 @@ func (s *Settings) Check(r *cli.Report, role cluster.Role, url string) {
 // clash is an address that another setting already uses.
 type clash struct{ setting, addr, other string }
 
-// clashes finds settings with the same address. Gossip binds TCP, too. Names are compared as text,
+// findClashes finds settings with the same address. Gossip binds TCP, too. Names are compared as text,
 // without looking them up.
-func clashes(listen, tlsListen, admin, gossip string) (found []clash) {
+func findClashes(listen, tlsListen, admin, gossip string) (found []clash) {
 	var taken []clash
 	for _, a := range []clash{{setting: "listen", addr: listen}, {setting: "tls-listen", addr: tlsListen}, {setting: "admin", addr: admin}, {setting: "gossip", addr: gossip}} {
 		for _, b := range taken {
@@ -185,8 +185,8 @@ func sameAddr(a, b string) bool {
 	return every || strings.EqualFold(hostA, hostB)
 }
 
-// Open lists those of the address settings that other machines can reach, each with its source.
-func (s *Settings) Open(settings ...string) []string {
+// ExposedAddrs lists those of the address settings that other machines can reach, each with its source.
+func (s *Settings) ExposedAddrs(settings ...string) []string {
 	addrs := map[string]string{"listen": s.Listen, "admin": s.Admin, "gossip": s.Gossip, "gossip-advertise": s.Advertise}
 	var open []string
 	for _, setting := range settings {
@@ -200,11 +200,11 @@ func (s *Settings) Open(settings ...string) []string {
 // CheckKey reports a missing gossip key if any addresses are open.
 func (s *Settings) CheckKey(r *cli.Report, open []string) {
 	if s.Gossips() && len(open) > 0 && len(s.Cluster.Keys) == 0 {
-		r.Missing("HALLEY_CLUSTER_KEY", open)
+		r.MissingSecret("HALLEY_CLUSTER_KEY", open)
 	}
 }
 
-func (s *Settings) member(role cluster.Role, tag, url string) cluster.Config {
+func (s *Settings) clusterConfig(role cluster.Role, tag, url string) cluster.Config {
 	cfg := s.Cluster
 	cfg.Name, cfg.Tag, cfg.Role, cfg.URL = s.Name, tag, role, url
 	cfg.Bind, cfg.Advertise = s.Gossip, s.Advertise
@@ -216,7 +216,7 @@ func (s *Settings) Member(role cluster.Role, tag, url string, log *zap.Logger) (
 	if !s.Gossips() {
 		return nil, nil
 	}
-	cfg := s.member(role, tag, url)
+	cfg := s.clusterConfig(role, tag, url)
 	cfg.Log = log
 	if err := s.ResolveGossip(&cfg); err != nil {
 		return nil, err
@@ -226,7 +226,7 @@ func (s *Settings) Member(role cluster.Role, tag, url string, log *zap.Logger) (
 
 // ResolveGossip sets Bind and Advertise of cfg, with this node's address where the settings leave it open.
 func (s *Settings) ResolveGossip(cfg *cluster.Config) (err error) {
-	if cfg.Bind, err = cli.NodeAddr(s.Gossip); err != nil {
+	if cfg.Bind, err = cli.Resolve(s.Gossip); err != nil {
 		return fmt.Errorf("gossip: %w", err)
 	}
 	told := s.Advertise
@@ -234,23 +234,23 @@ func (s *Settings) ResolveGossip(cfg *cluster.Config) (err error) {
 		told = cfg.Bind
 	}
 	if told != "" {
-		if cfg.Advertise, err = cli.ReachableAddr(told); err != nil {
+		if cfg.Advertise, err = cli.ResolveReachable(told); err != nil {
 			return fmt.Errorf("gossip-advertise: %w", err)
 		}
 	}
 	return nil
 }
 
-// Homes returns the addresses that this node finds for its gossip.
-func (s *Settings) Homes() (found cli.Homes) {
+// GossipAddrWatcher returns the addresses that this node finds for its gossip.
+func (s *Settings) GossipAddrWatcher() (found cli.Watcher) {
 	if !s.Gossips() {
 		return found
 	}
-	found.Bound(s.Gossip)
+	found.AddBound(s.Gossip)
 	if s.Advertise != "" {
-		found.Told(s.Advertise)
+		found.AddAdvertised(s.Advertise)
 	} else {
-		found.Told(s.Gossip)
+		found.AddAdvertised(s.Gossip)
 	}
 	return found
 }

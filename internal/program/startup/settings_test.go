@@ -46,7 +46,7 @@ func TestClashingAddresses(t *testing.T) {
 	}
 }
 
-// A script that finds the port file may believe it.
+// The port file exists only while its addresses are bound.
 func TestPortFileIsThereWhileTheAddressesAre(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "ports")
 	s := &Settings{Source: &cli.Settings{}, Listen: "127.0.0.1:0", PortFile: path}

@@ -25,9 +25,9 @@ type resetter interface {
 
 func newCutter() *cutter { return &cutter{conns: make(map[resetter]struct{})} }
 
-// cut ends the comet's connections. It first blocks all writes, so that no goodbye gets out, then calls
+// resetAll ends the comet's connections. It first blocks all writes, so that no goodbye gets out, then calls
 // end, closes the listener and resets every connection. Connections dialled later are reset too.
-func (c *cutter) cut(end func()) {
+func (c *cutter) resetAll(end func()) {
 	c.mu.Lock()
 	conns, listener := c.conns, c.listener
 	c.conns = nil
@@ -56,10 +56,10 @@ func (c *cutter) dial(ctx context.Context, network, addr string) (net.Conn, erro
 	if err != nil {
 		return nil, err
 	}
-	return c.track(conn)
+	return c.trackTCP(conn)
 }
 
-func (c *cutter) track(conn net.Conn) (net.Conn, error) {
+func (c *cutter) trackTCP(conn net.Conn) (net.Conn, error) {
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {
 		conn.Close()
@@ -92,8 +92,8 @@ func (c *cutter) remove(tracked resetter) {
 	delete(c.conns, tracked)
 }
 
-// listen wraps l so that the cutter can reset the connections it accepts.
-func (c *cutter) listen(l net.Listener) net.Listener {
+// wrapListener wraps l so that the cutter can reset the connections it accepts.
+func (c *cutter) wrapListener(l net.Listener) net.Listener {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.listener = l
@@ -111,7 +111,7 @@ func (l cutListener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		if tracked, err := l.cutter.track(conn); err == nil {
+		if tracked, err := l.cutter.trackTCP(conn); err == nil {
 			return tracked, nil
 		}
 	}

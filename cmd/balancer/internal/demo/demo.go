@@ -85,7 +85,7 @@ type demo struct {
 	engine   *engine.Engine // the store of all comets
 	nodes    []*node
 
-	lives context.Context // parent context of every comet; set when run begins
+	cometsCtx context.Context // parent context of every comet; set when run begins
 }
 
 // Run runs the demo until ctx ends. Everything is stopped when it returns.
@@ -107,21 +107,21 @@ func Run(ctx context.Context, cfg Config) error {
 		return fmt.Errorf("directory for the store: %w", err)
 	}
 	defer os.RemoveAll(dir)
-	d, err := build(ctx, cfg, listener, dir)
+	d, err := newDemo(ctx, cfg, listener, dir)
 	if err != nil {
 		return err
 	}
 	return d.run(ctx)
 }
 
-// build makes the parts, from the socket up:
+// newDemo makes the parts, from the socket up:
 //
 //	listener ─ balancer ─┬─ members (gossip)
 //	              ┊      └─ show (page, buttons)
 //	  node, node, node …   see node.go
 //	              ┊
 //	           engine      keeps durable channels in dir
-func build(ctx context.Context, cfg Config, listener net.Listener, dir string) (*demo, error) {
+func newDemo(ctx context.Context, cfg Config, listener net.Listener, dir string) (*demo, error) {
 	d := &demo{cfg: cfg, listener: listener, origins: pageOrigins(listener.Addr()), key: make([]byte, 32), secret: rand.Text()}
 	rand.Read(d.key) // never fails: crypto/rand ends the program instead
 	var err error
@@ -177,9 +177,9 @@ func pageOrigins(addr net.Addr) []string {
 }
 
 func (d *demo) run(ctx context.Context) error {
-	lives, endLives := context.WithCancel(ctx)
-	defer endLives()
-	d.lives = lives
+	cometsCtx, stopComets := context.WithCancel(ctx)
+	defer stopComets()
+	d.cometsCtx = cometsCtx
 
 	var g run.Group
 	add := func(run func(context.Context) error) {
@@ -195,11 +195,11 @@ func (d *demo) run(ctx context.Context) error {
 	add(d.show.Run)
 	add(func(ctx context.Context) error {
 		defer endStore()
-		defer d.endNodes(endLives)
+		defer d.stopNodes(stopComets)
 		if err := d.startNodes(ctx); err != nil {
 			return err
 		}
-		d.greet()
+		d.printGreeting()
 		<-ctx.Done()
 		return nil
 	})
@@ -223,9 +223,9 @@ func (d *demo) startNodes(ctx context.Context) error {
 	return nil
 }
 
-// endNodes stops all comets gracefully and concurrently.
-func (d *demo) endNodes(endLives func()) {
-	endLives()
+// stopNodes stops all comets gracefully and concurrently.
+func (d *demo) stopNodes(stopComets func()) {
+	stopComets()
 	var all sync.WaitGroup
 	for _, n := range d.nodes {
 		all.Go(n.wait)
@@ -233,7 +233,7 @@ func (d *demo) endNodes(endLives func()) {
 	all.Wait()
 }
 
-func (d *demo) greet() {
+func (d *demo) printGreeting() {
 	at := d.listener.Addr().String()
 	fmt.Fprintf(d.cfg.Out, `A balancer with %[2]d comets behind it is running at http://%[1]s
 

@@ -132,7 +132,7 @@ func TestStopAndStart(t *testing.T) {
 	}
 }
 
-// What the gossip hears of a stopped comet is nothing: it finds out by itself.
+// A killed comet sends no goodbye, so the gossip has to detect the failure.
 func TestStopSaysGoodbyeToNobody(t *testing.T) {
 	t.Parallel()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -142,7 +142,7 @@ func TestStopSaysGoodbyeToNobody(t *testing.T) {
 	defer listener.Close()
 	cfg := DefaultConfig()
 	cfg.Comets, cfg.Log = 2, zap.NewNop()
-	d, err := build(t.Context(), cfg, listener, t.TempDir())
+	d, err := newDemo(t.Context(), cfg, listener, t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,7 +169,7 @@ func TestStopSaysGoodbyeToNobody(t *testing.T) {
 			if tag == "" {
 				if l := d.nodes[0].current(); l != nil && state(v, string(l.Server().Tag())) == cluster.Up {
 					tag = string(l.Server().Tag())
-					go d.nodes[0].stop()
+					go d.nodes[0].kill()
 				}
 				continue
 			}
@@ -254,7 +254,7 @@ func TestThePageSpreadsNewBrowsers(t *testing.T) {
 	if again := given(first); again != "" {
 		t.Errorf("a browser that has a cookie got %q", again)
 	}
-	// That of another cloud on this machine, since browsers do not tell ports apart.
+	// The cookie of another cloud on this machine: browsers share cookies between ports.
 	if other := given(sticky.NewCookie(sticky.NameTag("elsewhere"))); other == "" {
 		t.Error("a browser whose cookie names no comet here got none")
 	}
@@ -297,7 +297,7 @@ func TestWhoMayCommand(t *testing.T) {
 	}
 }
 
-// Pages may come from any name of this machine where it alone can reach the demo, and elsewhere from the demo's own host.
+// On loopback, every name of this machine is an allowed origin. Elsewhere only the demo's own host is.
 func TestPageOrigins(t *testing.T) {
 	for at, want := range map[string]string{
 		"127.0.0.1:80": "http://localhost:80 http://127.0.0.1:80 http://[::1]:80",

@@ -12,7 +12,7 @@ import (
 	"github.com/halleycomet/halley/comet/store/engine"
 )
 
-// A kill need not meet a number, so comets are killed until one has. It is caught up on, or with the switch off missed.
+// Comets are killed until a number is published during a failover. It is caught up on, or missed if resuming is off.
 func TestKillWithAndWithoutResuming(t *testing.T) {
 	t.Parallel()
 	for _, position := range []string{"on", "off"} {
@@ -91,7 +91,7 @@ func TestCutEndsTheWayToTheStore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.cut(func() {})
+	c.resetAll(func() {})
 	brief, stop := context.WithTimeout(ctx, 300*time.Millisecond)
 	defer stop()
 	if _, err := dying.Append(brief, "after", record); err == nil {

@@ -29,7 +29,7 @@ func (d *demo) Comets() []show.Comet {
 	return out
 }
 
-func (d *demo) node(name string) (*node, error) {
+func (d *demo) findNode(name string) (*node, error) {
 	at := slices.IndexFunc(d.nodes, func(n *node) bool { return n.name == name })
 	if at < 0 {
 		return nil, show.ErrNoComet
@@ -39,24 +39,24 @@ func (d *demo) node(name string) (*node, error) {
 
 // Kill stops a comet, resetting all its connections at once.
 func (d *demo) Kill(name string) error {
-	n, err := d.node(name)
+	n, err := d.findNode(name)
 	if err != nil {
 		return err
 	}
-	return notNow(n.stop())
+	return wrapNotNow(n.kill())
 }
 
 // Drain has the balancer move a comet's clients.
 func (d *demo) Drain(name string) error {
-	if _, err := d.node(name); err != nil {
+	if _, err := d.findNode(name); err != nil {
 		return err
 	}
-	return notNow(d.balancer.Drain(name, false))
+	return wrapNotNow(d.balancer.Drain(name, false))
 }
 
 // Start starts a comet that was killed, and takes back a drain.
 func (d *demo) Start(name string) error {
-	n, err := d.node(name)
+	n, err := d.findNode(name)
 	if err != nil {
 		return err
 	}
@@ -65,13 +65,13 @@ func (d *demo) Start(name string) error {
 		err = d.balancer.Undrain(name)
 	}
 	if n.current() != nil && drained {
-		return notNow(err)
+		return wrapNotNow(err)
 	}
-	return notNow(n.start())
+	return wrapNotNow(n.start())
 }
 
-// notNow wraps errors that are due to the current state in show.ErrNotNow.
-func notNow(err error) error {
+// wrapNotNow wraps errors that are due to the current state in show.ErrNotNow.
+func wrapNotNow(err error) error {
 	for _, why := range []error{errRunning, errStopped, balancer.ErrLastComet, balancer.ErrStillDrains, balancer.ErrNoSuchComet} {
 		if errors.Is(err, why) {
 			return fmt.Errorf("%w: %w", show.ErrNotNow, why)

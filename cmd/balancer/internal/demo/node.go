@@ -18,7 +18,7 @@ import (
 	"github.com/halleycomet/halley/comet/store/jetstream"
 )
 
-// errVanish ends the life of a comet that is stopped as if it were killed.
+// errVanish is the cause with which a killed comet is cancelled.
 var errVanish = fmt.Errorf("stopped from the demo page: %w", cluster.ErrVanish)
 
 // node is one comet of the demo. It can be stopped and started again, under the
@@ -27,12 +27,12 @@ type node struct {
 	name string
 	demo *demo
 
-	mu   sync.Mutex
-	life *life // guarded by mu; nil while the comet is stopped
+	mu      sync.Mutex
+	running *incarnation // guarded by mu; nil while the comet is stopped
 }
 
-// life is one incarnation of a comet.
-type life struct {
+// incarnation is one run of a comet.
+type incarnation struct {
 	*cometnode.Node
 	cutter *cutter
 	store  *jetstream.Store
@@ -45,19 +45,19 @@ var (
 	errStopped = errors.New("it is already stopped")
 )
 
-// start begins a new life, which ends with the demo, or when stop is called.
+// start starts a new incarnation, which runs until the demo ends or kill is called.
 func (n *node) start() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.life != nil {
+	if n.running != nil {
 		return errRunning
 	}
-	l, err := n.newLife()
+	l, err := n.newIncarnation()
 	if err != nil {
 		return fmt.Errorf("start %s: %w", n.name, err)
 	}
-	ctx, cancel := context.WithCancelCause(n.demo.lives)
-	n.life, l.cancel = l, cancel
+	ctx, cancel := context.WithCancelCause(n.demo.cometsCtx)
+	n.running, l.cancel = l, cancel
 	go func() {
 		defer close(l.ended)
 		if err := l.run(ctx); err != nil {
@@ -65,44 +65,44 @@ func (n *node) start() error {
 		}
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		if n.life == l {
-			n.life = nil
+		if n.running == l {
+			n.running = nil
 		}
 	}()
 	return nil
 }
 
-// stop ends the life of the comet abruptly: nobody is told.
-func (n *node) stop() error {
+// kill ends the comet abruptly, without any goodbye.
+func (n *node) kill() error {
 	n.mu.Lock()
-	l := n.life
-	n.life = nil
+	l := n.running
+	n.running = nil
 	n.mu.Unlock()
 	if l == nil {
 		return errStopped
 	}
 	// Set the cause before closing the listener makes any part stop by itself.
-	l.cutter.cut(func() { l.cancel(errVanish) })
+	l.cutter.resetAll(func() { l.cancel(errVanish) })
 	<-l.ended
 	return nil
 }
 
-// wait returns when the life that is running, if any, has ended.
+// wait returns when the running incarnation, if any, has ended.
 func (n *node) wait() {
 	if l := n.current(); l != nil {
 		<-l.ended
 	}
 }
 
-func (n *node) current() *life {
+func (n *node) current() *incarnation {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.life
+	return n.running
 }
 
-// newLife makes a comet whose connections, accepted or dialled, all pass through a cutter.
-func (n *node) newLife() (*life, error) {
-	d, l := n.demo, &life{cutter: newCutter(), ended: make(chan struct{})}
+// newIncarnation makes a comet whose connections, accepted or dialled, all pass through a cutter.
+func (n *node) newIncarnation() (*incarnation, error) {
+	d, l := n.demo, &incarnation{cutter: newCutter(), ended: make(chan struct{})}
 	log := d.cfg.Log.With(zap.String("comet", n.name))
 	var err error
 	if l.store, err = newStore(d.engine, l.cutter, log); err != nil {
@@ -116,7 +116,7 @@ func (n *node) newLife() (*life, error) {
 	server.Path, server.Origins, links.Dial = Path, d.origins, l.cutter.dial
 	server.DurableChannels, server.Store = show.DurableChannels(), l.store
 	l.Node, err = cometnode.New(cometnode.Config{
-		Listener: l.cutter.listen(listener), Name: n.name, Gossip: "127.0.0.1:0", Join: []string{d.members.Addr()},
+		Listener: l.cutter.wrapListener(listener), Name: n.name, Gossip: "127.0.0.1:0", Join: []string{d.members.Addr()},
 		Secret: d.secret, ClusterKey: base64.StdEncoding.EncodeToString(d.key),
 		DrainTimeout: 10 * leaveTimeout, Log: log, Server: &server, Links: &links,
 	})

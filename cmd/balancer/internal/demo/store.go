@@ -34,16 +34,16 @@ func (e cutEngine) InProcessConn() (net.Conn, error) {
 }
 
 // run runs the comet, and its client of the store for as long as the comet may need it.
-func (l *life) run(ctx context.Context) error {
+func (inc *incarnation) run(ctx context.Context) error {
 	connected, disconnect := context.WithCancel(context.WithoutCancel(ctx))
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		_ = l.store.Run(connected) // outlasts all failures
+		_ = inc.store.Run(connected) // outlasts all failures
 	}()
 	defer func() {
 		disconnect()
 		<-ended
 	}()
-	return l.Run(ctx)
+	return inc.Run(ctx)
 }

@@ -139,15 +139,15 @@ func TestTheCloudAtWork(t *testing.T) {
 	r.sees("they are gone", func(s *seen) bool { return len(s.Clients) == 0 })
 }
 
-// What is refused because of how things are is no failure of the demo.
+// A command that the current state does not allow is refused, and is no server error.
 func TestWhatCannotBeDoneNow(t *testing.T) {
 	for _, why := range []error{errRunning, errStopped, balancer.ErrLastComet, balancer.ErrStillDrains, balancer.ErrNoSuchComet} {
-		if err := notNow(fmt.Errorf("drain: %w", why)); !errors.Is(err, show.ErrNotNow) || !errors.Is(err, why) {
+		if err := wrapNotNow(fmt.Errorf("drain: %w", why)); !errors.Is(err, show.ErrNotNow) || !errors.Is(err, why) {
 			t.Errorf("%v: %v", why, err)
 		}
 	}
 	for _, err := range []error{nil, net.ErrClosed} {
-		if got := notNow(err); !errors.Is(got, err) || errors.Is(got, show.ErrNotNow) {
+		if got := wrapNotNow(err); !errors.Is(got, err) || errors.Is(got, show.ErrNotNow) {
 			t.Errorf("%v: %v", err, got)
 		}
 	}

@@ -12,25 +12,25 @@ import (
 	"time"
 )
 
-// ErrEnough is returned by [Predecessor.Ready] if the old process has given up waiting and keeps running.
+// ErrNotReadyInTime is returned by [Predecessor.Ready] if the old process has given up waiting and keeps running.
 // The new process must exit.
-var ErrEnough = errors.New("handover: this process was not ready in time, so the old one keeps running")
+var ErrNotReadyInTime = errors.New("handover: this process was not ready in time, so the old one keeps running")
 
 // Predecessor is the process that gives its sockets away. Its methods are for one
 // goroutine at a time.
 type Predecessor struct {
-	line    line
-	sockets []socketLine // describes line.came, in the same order
+	line    lineConn
+	sockets []socketLine // describes line.files, in the same order
 	gossip  string
 	tickets [][]byte
 }
 
-// Ask requests the sockets of the process that offers them at path. It returns nil, nil if there is no such
+// Request requests the sockets of the process that offers them at path. It returns nil, nil if there is no such
 // process.
-func Ask(path string) (p *Predecessor, err error) {
+func Request(path string) (p *Predecessor, err error) {
 	// A process that hangs up has either died or refused us. Asking again tells which.
-	for range askAttempts {
-		p, err = askOnce(path)
+	for range requestAttempts {
+		p, err = requestOnce(path)
 		if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
 			break
 		}
@@ -38,38 +38,38 @@ func Ask(path string) (p *Predecessor, err error) {
 	return p, err
 }
 
-// askAttempts allows for a dying process that closes the connection before it closes its listening socket.
-const askAttempts = 3
+// requestAttempts allows for a dying process that closes the connection before it closes its listening socket.
+const requestAttempts = 3
 
-func askOnce(path string) (*Predecessor, error) {
-	conn, err := net.DialTimeout("unix", path, answerTime)
+func requestOnce(path string) (*Predecessor, error) {
+	conn, err := net.DialTimeout("unix", path, stepTimeout)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("handover: %w", err)
 	}
-	p := &Predecessor{line: line{conn: conn.(*net.UnixConn)}}
-	if err := p.greet(); err != nil {
+	p := &Predecessor{line: lineConn{conn: conn.(*net.UnixConn)}}
+	if err := p.exchangeHellos(); err != nil {
 		p.Close()
 		return nil, fmt.Errorf("handover: %s: %w", path, err)
 	}
 	return p, nil
 }
 
-func (p *Predecessor) greet() error {
-	if err := trusted(p.line.conn); err != nil {
+func (p *Predecessor) exchangeHellos() error {
+	if err := checkPeerUser(p.line.conn); err != nil {
 		return err
 	}
-	if err := p.line.sayHello(hello{Version: version}); err != nil {
+	if err := p.line.writeHello(hello{Version: version}); err != nil {
 		return err
 	}
-	h, err := p.line.hearHello()
+	h, err := p.line.readHello()
 	if err != nil {
 		return err
 	}
-	if len(h.Sockets) != len(p.line.came) {
-		return fmt.Errorf("received %[2]d of %[1]d announced sockets", len(h.Sockets), len(p.line.came))
+	if len(h.Sockets) != len(p.line.files) {
+		return fmt.Errorf("received %[2]d of %[1]d announced sockets", len(h.Sockets), len(p.line.files))
 	}
 	p.sockets, p.gossip, p.tickets = h.Sockets, h.Gossip, h.Tickets
 	return nil
@@ -79,12 +79,12 @@ func (p *Predecessor) greet() error {
 // nil when there is none.
 func (p *Predecessor) Take(name, addr string) (net.Listener, error) {
 	for i, s := range p.sockets {
-		if s.Name != name || s.Addr != addr || p.line.came[i] == nil {
+		if s.Name != name || s.Addr != addr || p.line.files[i] == nil {
 			continue
 		}
-		ln, err := net.FileListener(p.line.came[i]) // duplicates the descriptor
-		p.line.came[i].Close()
-		p.line.came[i] = nil
+		ln, err := net.FileListener(p.line.files[i]) // duplicates the descriptor
+		p.line.files[i].Close()
+		p.line.files[i] = nil
 		if err != nil {
 			return nil, fmt.Errorf("handover: %s: %w", name, err)
 		}
@@ -108,9 +108,9 @@ func (p *Predecessor) TicketKeys() [][32]byte {
 	return keys
 }
 
-// Yield has the old process leave the gossip, and waits until it has.
-func (p *Predecessor) Yield() error {
-	if err := p.exchange(lineYield, lineYielded); err != nil {
+// AskToLeaveGossip has the old process leave the gossip, and waits until it has.
+func (p *Predecessor) AskToLeaveGossip() error {
+	if err := p.sendAndExpect(lineYield, lineYielded); err != nil {
 		return fmt.Errorf("handover: gossip: %w", err)
 	}
 	return nil
@@ -119,19 +119,19 @@ func (p *Predecessor) Yield() error {
 // Ready announces that this process now accepts connections, and waits until the old one has stopped
 // accepting. It is not an error if the old process has already exited.
 func (p *Predecessor) Ready() error {
-	err := p.exchange(lineReady, lineTaken)
-	if errors.Is(err, ErrEnough) {
+	err := p.sendAndExpect(lineReady, lineTaken)
+	if errors.Is(err, ErrNotReadyInTime) {
 		return err
 	}
 	return nil
 }
 
-func (p *Predecessor) exchange(say, want string) error {
-	saying := p.line.say(say) // even if this fails, read what the peer sent before it left
-	got, err := p.line.hear(time.Now().Add(answerTime))
+func (p *Predecessor) sendAndExpect(say, want string) error {
+	saying := p.line.writeLine(say) // even if this fails, read what the peer sent before it left
+	got, err := p.line.readLine(time.Now().Add(stepTimeout))
 	switch {
 	case got == lineEnough:
-		return ErrEnough
+		return ErrNotReadyInTime
 	case err != nil:
 		return errors.Join(saying, err)
 	case got != want:
@@ -157,8 +157,8 @@ func (p *Predecessor) Await(ctx context.Context, ready func() bool) error {
 	return p.Ready()
 }
 
-// isSocket tells whether path may be replaced: nothing is there, or a socket.
-func isSocket(path string) error {
+// checkReplaceable returns an error if path exists and is not a socket.
+func checkReplaceable(path string) error {
 	info, err := os.Lstat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

@@ -43,10 +43,10 @@ func offering(t *testing.T, path string, patience time.Duration) *offered {
 	f := &offered{ln: ln, ended: make(chan error, 1)}
 	f.Offer = &Offer{
 		Path: path, Sockets: []Socket{{Name: "listen", Addr: "configured:1", Listener: ln}}, Gossip: "gossip:1", Log: zap.NewNop(),
-		Yield:      func(context.Context) error { f.yields.Add(1); return nil },
-		Resume:     func(context.Context) error { f.resumes.Add(1); return nil },
-		TicketKeys: func() [][32]byte { return [][32]byte{{1}, {2}} },
-		patience:   patience,
+		LeaveGossip:  func(context.Context) error { f.yields.Add(1); return nil },
+		RejoinGossip: func(context.Context) error { f.resumes.Add(1); return nil },
+		TicketKeys:   func() [][32]byte { return [][32]byte{{1}, {2}} },
+		readyTimeout: patience,
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	f.cancel = cancel
@@ -74,7 +74,7 @@ func until(t *testing.T, what string, cond func() bool) {
 
 func ask(t *testing.T, path string) *Predecessor {
 	t.Helper()
-	p, err := Ask(path)
+	p, err := Request(path)
 	if err != nil || p == nil {
 		t.Fatalf("%v, %v", p, err)
 	}
@@ -107,7 +107,7 @@ func TestSocketsArePassedOn(t *testing.T) {
 	if keys := p.TicketKeys(); !slices.Equal(keys, old.TicketKeys()) {
 		t.Errorf("%d keys of tickets", len(keys))
 	}
-	if err := p.Yield(); err != nil || old.yields.Load() != 1 {
+	if err := p.AskToLeaveGossip(); err != nil || old.yields.Load() != 1 {
 		t.Errorf("%v, %d yields", err, old.yields.Load())
 	}
 	waiting, err := net.Dial("tcp", old.ln.Addr().String())
@@ -138,7 +138,7 @@ func TestSocketsArePassedOn(t *testing.T) {
 	if old.resumes.Load() != 0 {
 		t.Error("the gossip was taken up again")
 	}
-	// The next one finds that of the second, and the first's file is not in its way.
+	// The third process finds the second one's socket; the first one's file does not interfere.
 	next := offering(t, path, 0)
 	if ask(t, path).Gossip() != next.Gossip {
 		t.Error("nobody offers")
@@ -150,13 +150,13 @@ func TestSuccessorFails(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	old := offering(t, path, 0)
 	p := ask(t, path)
-	if err := p.Yield(); err != nil {
+	if err := p.AskToLeaveGossip(); err != nil {
 		t.Fatal(err)
 	}
 	p.Close()
 	until(t, "the gossip is taken up again", func() bool { return old.resumes.Load() == 1 })
 	ask(t, path).Close()
-	if p := ask(t, path); p.Yield() != nil || p.Ready() != nil {
+	if p := ask(t, path); p.AskToLeaveGossip() != nil || p.Ready() != nil {
 		t.Error("the next one cannot take over")
 	}
 	if err := <-old.ended; !errors.Is(err, ErrTaken) {
@@ -173,20 +173,20 @@ func TestSuccessorIsLate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &Predecessor{line: line{conn: conn.(*net.UnixConn)}}
+	p := &Predecessor{line: lineConn{conn: conn.(*net.UnixConn)}}
 	defer p.Close()
-	// The request to yield comes with the greeting, and so before the patience begins to run out.
-	if err := p.line.say(fmt.Sprintf(`{"version":%d}`+"\n%s", version, lineYield)); err != nil {
+	// The request to yield is sent with the greeting, so it arrives before the timeout starts.
+	if err := p.line.writeLine(fmt.Sprintf(`{"version":%d}`+"\n%s", version, lineYield)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := p.line.hearHello(); err != nil {
+	if _, err := p.line.readHello(); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := p.line.hear(time.Now().Add(answerTime)); got != lineYielded {
+	if got, err := p.line.readLine(time.Now().Add(stepTimeout)); got != lineYielded {
 		t.Fatalf("%q, %v", got, err)
 	}
 	until(t, "it has waited for long enough", func() bool { return old.resumes.Load() == 1 })
-	if err := p.Ready(); !errors.Is(err, ErrEnough) {
+	if err := p.Ready(); !errors.Is(err, ErrNotReadyInTime) {
 		t.Errorf("Ready: %v", err)
 	}
 }
@@ -211,7 +211,7 @@ func TestPredecessorDies(t *testing.T) {
 
 func TestNobodyOffers(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
-	if p, err := Ask(path); p != nil || err != nil {
+	if p, err := Request(path); p != nil || err != nil {
 		t.Errorf("%v, %v", p, err)
 	}
 	ln, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
@@ -220,7 +220,7 @@ func TestNobodyOffers(t *testing.T) {
 	}
 	ln.SetUnlinkOnClose(false) // as a process that was killed leaves it
 	ln.Close()
-	if p, err := Ask(path); p != nil || err != nil {
+	if p, err := Request(path); p != nil || err != nil {
 		t.Errorf("%v, %v", p, err)
 	}
 	offering(t, path, 0)
@@ -234,7 +234,7 @@ func TestNobodyOffers(t *testing.T) {
 	}
 }
 
-// Who does not speak the protocol gets nothing, and does no harm.
+// A peer that does not speak the protocol gets no sockets, and does not end the offer.
 func TestStrangers(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	offering(t, path, 0)
@@ -340,7 +340,7 @@ func TestPredecessorDiesBeforeItAnswers(t *testing.T) {
 				conn.Close()
 			}
 		}()
-		if p, err := Ask(path); p != nil || (err == nil) != dies {
+		if p, err := Request(path); p != nil || (err == nil) != dies {
 			t.Errorf("dies %v: %v, %v", dies, p, err)
 		}
 		ln.Close()

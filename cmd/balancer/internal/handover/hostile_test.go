@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// What is no process that offers sockets is refused by the one that asks.
+// Request fails if the other side does not follow the protocol.
 func TestAskRefuses(t *testing.T) {
 	for says, want := range map[string]string{
 		`{"version":2}`: "version 2",
@@ -36,7 +36,7 @@ func TestAskRefuses(t *testing.T) {
 			_, _ = conn.Write([]byte(says + "\n")) // the other side may not read all of it
 			_, _ = conn.Read(make([]byte, 4096))
 		}()
-		if p, err := Ask(path); p != nil || err == nil || !strings.Contains(err.Error(), want) {
+		if p, err := Request(path); p != nil || err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.50q: %v, %v; want %q", says, p, err, want)
 		}
 		ln.Close()
@@ -49,30 +49,30 @@ func TestYieldOnce(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	old := offering(t, path, 0)
 	p := ask(t, path)
-	if err := p.Yield(); err != nil {
+	if err := p.AskToLeaveGossip(); err != nil {
 		t.Fatal(err)
 	}
-	if err := p.Yield(); err == nil || old.yields.Load() != 1 {
+	if err := p.AskToLeaveGossip(); err == nil || old.yields.Load() != 1 {
 		t.Errorf("again: %v, %d yields", err, old.yields.Load())
 	}
 	until(t, "the gossip is taken up again", func() bool { return old.resumes.Load() == 1 })
 
-	without := &Offer{Log: zap.NewNop(), patience: time.Minute}
+	without := &Offer{Log: zap.NewNop(), readyTimeout: time.Minute}
 	mine, theirs := unixPair(t)
 	ended := make(chan error, 1)
 	go func() {
-		_, err := without.serve(t.Context(), theirs)
+		_, err := without.serveSuccessor(t.Context(), theirs)
 		ended <- err
 	}()
-	l := &line{conn: mine}
+	l := &lineConn{conn: mine}
 	defer l.close()
-	if err := l.sayHello(hello{Version: version}); err != nil {
+	if err := l.writeHello(hello{Version: version}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := l.hearHello(); err != nil {
+	if _, err := l.readHello(); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.say(lineYield); err != nil {
+	if err := l.writeLine(lineYield); err != nil {
 		t.Fatal(err)
 	}
 	if err := <-ended; err == nil || !strings.Contains(err.Error(), lineYield) {

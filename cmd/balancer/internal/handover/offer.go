@@ -34,9 +34,8 @@ type Offer struct {
 	Sockets []Socket
 	// Gossip is the address of this process in the gossip, if the next one may want it.
 	Gossip string
-	// Yield leaves the gossip, Resume takes it up again when the next process has
-	// failed. Both may be nil where Gossip is empty.
-	Yield, Resume func(context.Context) error
+	// LeaveGossip frees that address. RejoinGossip is called if the next process then fails. Both may be nil if Gossip is empty.
+	LeaveGossip, RejoinGossip func(context.Context) error
 	// TicketKeys returns the keys of this process's TLS session tickets. Nil: there are none.
 	TicketKeys func() [][32]byte
 	// Listening, if set, is called once the next process can reach Path.
@@ -44,7 +43,7 @@ type Offer struct {
 	// Log records takeover attempts.
 	Log *zap.Logger
 
-	patience time.Duration // set by tests; 0 means Patience
+	readyTimeout time.Duration // set by tests; 0 means Patience
 }
 
 // Run offers until ctx ends, or until somebody has taken over: then it returns ErrTaken.
@@ -68,7 +67,7 @@ func (o *Offer) Run(ctx context.Context) error {
 		case err != nil:
 			return err
 		}
-		taken, err := o.serve(ctx, conn)
+		taken, err := o.serveSuccessor(ctx, conn)
 		switch {
 		case taken:
 			o.Log.Info("another process has taken over")
@@ -79,45 +78,45 @@ func (o *Offer) Run(ctx context.Context) error {
 	}
 }
 
-// serve runs the protocol with one new process.
-func (o *Offer) serve(ctx context.Context, conn *net.UnixConn) (taken bool, err error) {
-	l := &line{conn: conn}
+// serveSuccessor runs the protocol with one new process.
+func (o *Offer) serveSuccessor(ctx context.Context, conn *net.UnixConn) (taken bool, err error) {
+	l := &lineConn{conn: conn}
 	defer l.close()
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	defer stop()
-	if err := trusted(conn); err != nil {
+	if err := checkPeerUser(conn); err != nil {
 		return false, err
 	}
-	if _, err := l.hearHello(); err != nil {
+	if _, err := l.readHello(); err != nil {
 		return false, err
 	}
-	if err := o.give(l); err != nil {
+	if err := o.sendSockets(l); err != nil {
 		return false, err
 	}
 	o.Log.Info("another process has the listening sockets, and gets ready")
-	deadline := time.Now().Add(cmp.Or(o.patience, Patience))
+	deadline := time.Now().Add(cmp.Or(o.readyTimeout, ReadyTimeout))
 	yielded := false
 	defer func() {
 		if yielded && !taken && ctx.Err() == nil {
-			err = errors.Join(err, o.Resume(ctx))
+			err = errors.Join(err, o.RejoinGossip(ctx))
 		}
 	}()
 	for {
-		said, err := l.hear(deadline)
+		said, err := l.readLine(deadline)
 		switch {
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			return false, errors.Join(errors.New("it was not ready in time"), l.say(lineEnough))
+			return false, errors.Join(errors.New("it was not ready in time"), l.writeLine(lineEnough))
 		case err != nil:
 			return false, err
 		case said == lineReady:
-			_ = l.say(lineTaken) // the new process serves whether or not it gets this
+			_ = l.writeLine(lineTaken) // the new process serves whether or not it gets this
 			return true, nil
 		case said == lineYield && o.Gossip != "" && !yielded:
 			yielded = true
-			if err := o.Yield(ctx); err != nil {
+			if err := o.LeaveGossip(ctx); err != nil {
 				return false, err
 			}
-			if err := l.say(lineYielded); err != nil {
+			if err := l.writeLine(lineYielded); err != nil {
 				return false, err
 			}
 		default:
@@ -126,9 +125,9 @@ func (o *Offer) serve(ctx context.Context, conn *net.UnixConn) (taken bool, err 
 	}
 }
 
-// give sends the hello with the listeners' own descriptors. The nested Control calls keep them open until
+// sendSockets sends the hello with the listeners' own descriptors. The nested Control calls keep them open until
 // it has been sent.
-func (o *Offer) give(l *line) error {
+func (o *Offer) sendSockets(l *lineConn) error {
 	h := hello{Version: version, Gossip: o.Gossip}
 	if o.TicketKeys != nil {
 		for _, key := range o.TicketKeys() {
@@ -139,7 +138,7 @@ func (o *Offer) give(l *line) error {
 	var give func(left []Socket) error
 	give = func(left []Socket) error {
 		if len(left) == 0 {
-			return l.sayHello(h, fds...)
+			return l.writeHello(h, fds...)
 		}
 		s := left[0]
 		sys, ok := s.Listener.(syscall.Conn)
@@ -163,16 +162,16 @@ func (o *Offer) give(l *line) error {
 	return give(o.Sockets)
 }
 
-// place is the listening Unix socket and its file.
-type place struct {
+// socketFile is the listening Unix socket and its file.
+type socketFile struct {
 	*net.UnixListener
 	path string
 	file fs.FileInfo
 }
 
 // listen creates the socket, sets its mode, and then renames it over the previous process's socket.
-func (o *Offer) listen() (*place, error) {
-	if err := isSocket(o.Path); err != nil {
+func (o *Offer) listen() (*socketFile, error) {
+	if err := checkReplaceable(o.Path); err != nil {
 		return nil, err
 	}
 	path := o.Path + "." + strconv.Itoa(os.Getpid())
@@ -195,12 +194,12 @@ func (o *Offer) listen() (*place, error) {
 		os.Remove(path)
 		return nil, err
 	}
-	return &place{UnixListener: ln, path: o.Path, file: file}, nil
+	return &socketFile{UnixListener: ln, path: o.Path, file: file}, nil
 }
 
 // remove deletes the socket file unless another process has replaced it.
-func (p *place) remove() {
-	if now, err := os.Lstat(p.path); err == nil && os.SameFile(now, p.file) {
-		_ = os.Remove(p.path) // a leftover file without a listener is harmless
+func (f *socketFile) remove() {
+	if now, err := os.Lstat(f.path); err == nil && os.SameFile(now, f.file) {
+		_ = os.Remove(f.path) // a leftover file without a listener is harmless
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// trusted tells whether the other side is a process of this user, or of root.
-func trusted(conn *net.UnixConn) error {
+// checkPeerUser returns an error unless the other process belongs to this user or to root.
+func checkPeerUser(conn *net.UnixConn) error {
 	raw, err := conn.SyscallConn()
 	if err != nil {
 		return err

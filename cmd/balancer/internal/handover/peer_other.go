@@ -4,5 +4,5 @@ package handover
 
 import "net"
 
-// trusted relies on the mode of the socket file.
-func trusted(*net.UnixConn) error { return nil }
+// checkPeerUser relies on the mode of the socket file.
+func checkPeerUser(*net.UnixConn) error { return nil }

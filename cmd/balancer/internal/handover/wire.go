@@ -16,12 +16,12 @@ const (
 	// maxSockets is how many sockets are passed at once, and maxLine the longest line.
 	maxSockets = 16
 	maxLine    = 16 << 10
-	// answerTime is the timeout for steps that the peer should complete at once.
-	answerTime = 10 * time.Second
+	// stepTimeout is the timeout for steps that the peer should complete at once.
+	stepTimeout = 10 * time.Second
 )
 
-// Patience is how long a new process has until it is ready.
-const Patience = time.Minute
+// ReadyTimeout is how long a new process has until it is ready.
+const ReadyTimeout = time.Minute
 
 // The lines without content.
 const (
@@ -45,15 +45,15 @@ type socketLine struct {
 	Addr string `json:"addr"`
 }
 
-// line is a connection that carries lines of text.
-type line struct {
-	conn *net.UnixConn
-	rest []byte     // read, and not yet a whole line
-	came []*os.File // received descriptors, in order
+// lineConn is a connection that carries lines of text.
+type lineConn struct {
+	conn    *net.UnixConn
+	partial []byte     // read, and not yet a whole line
+	files   []*os.File // received descriptors, in order
 }
 
-func (l *line) say(text string, fds ...int) error {
-	l.conn.SetWriteDeadline(time.Now().Add(answerTime))
+func (l *lineConn) writeLine(text string, fds ...int) error {
+	l.conn.SetWriteDeadline(time.Now().Add(stepTimeout))
 	var rights []byte
 	if len(fds) > 0 {
 		rights = unixRights(fds)
@@ -66,23 +66,23 @@ func (l *line) say(text string, fds ...int) error {
 	return err
 }
 
-// hear waits for the next line until the deadline; zero is none.
-func (l *line) hear(deadline time.Time) (string, error) {
+// readLine waits for the next line until the deadline; zero is none.
+func (l *lineConn) readLine(deadline time.Time) (string, error) {
 	l.conn.SetReadDeadline(deadline)
 	buf, oob := make([]byte, 4096), make([]byte, rightsSpace(maxSockets))
 	for {
-		if i := bytes.IndexByte(l.rest, '\n'); i >= 0 {
-			text := string(l.rest[:i])
-			l.rest = l.rest[i+1:]
+		if i := bytes.IndexByte(l.partial, '\n'); i >= 0 {
+			text := string(l.partial[:i])
+			l.partial = l.partial[i+1:]
 			return text, nil
 		}
-		if len(l.rest) > maxLine {
+		if len(l.partial) > maxLine {
 			return "", errors.New("line too long")
 		}
 		n, oobn, _, _, err := l.conn.ReadMsgUnix(buf, oob)
 		if oobn > 0 {
 			files, rerr := readRights(oob[:oobn])
-			l.came = append(l.came, files...)
+			l.files = append(l.files, files...)
 			err = errors.Join(err, rerr)
 		}
 		if err != nil {
@@ -91,20 +91,20 @@ func (l *line) hear(deadline time.Time) (string, error) {
 		if n == 0 {
 			return "", io.EOF
 		}
-		l.rest = append(l.rest, buf[:n]...)
+		l.partial = append(l.partial, buf[:n]...)
 	}
 }
 
-func (l *line) sayHello(h hello, fds ...int) error {
+func (l *lineConn) writeHello(h hello, fds ...int) error {
 	text, err := json.Marshal(h)
 	if err != nil {
 		return err
 	}
-	return l.say(string(text), fds...)
+	return l.writeLine(string(text), fds...)
 }
 
-func (l *line) hearHello() (h hello, err error) {
-	text, err := l.hear(time.Now().Add(answerTime))
+func (l *lineConn) readHello() (h hello, err error) {
+	text, err := l.readLine(time.Now().Add(stepTimeout))
 	if err != nil {
 		return h, err
 	}
@@ -118,12 +118,12 @@ func (l *line) hearHello() (h hello, err error) {
 }
 
 // close closes the connection and any received descriptors that were not taken.
-func (l *line) close() {
-	for _, f := range l.came {
+func (l *lineConn) close() {
+	for _, f := range l.files {
 		if f != nil {
 			f.Close()
 		}
 	}
-	l.came = nil
+	l.files = nil
 	l.conn.Close()
 }

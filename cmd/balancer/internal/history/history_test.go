@@ -45,7 +45,7 @@ func TestNamesComeAndGo(t *testing.T) {
 	}
 }
 
-// Of those that are of something there are no more than there may be, in order.
+// The number of series with an Of is limited, and they are returned sorted.
 func TestNoMoreNamesThanThereMayBe(t *testing.T) {
 	h := New(1, 3)
 	sample := map[Name]float64{}

@@ -82,16 +82,16 @@ func (c *core) Write(e zapcore.Entry, fields []zapcore.Field) error {
 		}
 		f.AddTo(values)
 		if value, ok := values.Fields[f.Key]; ok {
-			values.Fields[f.Key] = shown(value)
+			values.Fields[f.Key] = displayValue(value)
 		}
 	}
 	reason, _ := values.Fields["reason"].(string)
-	c.lines.add(Line{Time: e.Time, Level: e.Level.String(), Message: e.Message, Fields: values.Fields, Why: why(reason, cause)})
+	c.lines.add(Line{Time: e.Time, Level: e.Level.String(), Message: e.Message, Fields: values.Fields, Why: explainEvent(reason, cause)})
 	return nil
 }
 
-// shown rounds durations, and hides the passwords of URLs as the log itself does.
-func shown(value any) any {
+// displayValue rounds durations, and hides the passwords of URLs as the log itself does.
+func displayValue(value any) any {
 	switch v := value.(type) {
 	case time.Duration:
 		return v.Round(time.Millisecond).String()
@@ -100,7 +100,7 @@ func shown(value any) any {
 	case []any:
 		all := make([]any, len(v))
 		for i := range v {
-			all[i] = shown(v[i])
+			all[i] = displayValue(v[i])
 		}
 		return all
 	}

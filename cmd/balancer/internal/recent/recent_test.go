@@ -48,7 +48,7 @@ func TestNoLines(t *testing.T) {
 	}
 }
 
-// Two loggers that came from one have their own fields each, and the moment of a line is that of its entry.
+// Derived loggers keep their own fields, and a line has the time of its entry.
 func TestLinesOfSeveralLoggers(t *testing.T) {
 	lines := New(2)
 	// Appended to one by one, a slice has room for one more, which the two must not share.

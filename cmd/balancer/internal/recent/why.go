@@ -13,14 +13,14 @@ import (
 	"github.com/halleycomet/halley/internal/program/redact"
 )
 
-// reasons are the reasons for which a comet changes its state.
-var reasons = map[string]string{
+// reasonTexts are the reasons for which a comet changes its state.
+var reasonTexts = map[string]string{
 	"answers":            "It answers its health checks.",
 	"on_probation":       "It answers again, but has failed too often to be trusted yet.",
 	"client_failures":    "Requests of several clients have failed.",
 	"check_failed":       "A health check has failed.",
 	"checks_failed":      "Its health checks fail.",
-	"connection_refused": refused,
+	"connection_refused": refusedText,
 	"unreachable":        "It cannot be reached.",
 	"given_up":           "The other nodes have lost it, and its health checks fail.",
 	"goodbye":            "It is shutting down.",
@@ -38,22 +38,22 @@ var reasons = map[string]string{
 	"forgotten":          "It crashed and has not returned.",
 }
 
-const refused = "Nothing listens at its address."
+const refusedText = "Nothing listens at its address."
 
-// why returns a reason and an error as sentences. Either may be missing.
-func why(reason string, err error) string {
-	said, known := reasons[reason]
+// explainEvent returns a reason and an error as sentences. Either may be missing.
+func explainEvent(reason string, err error) string {
+	said, known := reasonTexts[reason]
 	if !known {
-		said = sentence(strings.ReplaceAll(reason, "_", " "))
+		said = asSentence(strings.ReplaceAll(reason, "_", " "))
 	}
-	if err == nil || explain(err) == said {
+	if err == nil || explainError(err) == said {
 		return said
 	}
-	return strings.TrimSpace(said + " " + explain(err))
+	return strings.TrimSpace(said + " " + explainError(err))
 }
 
-// explain puts the errors of Go's network packages into an operator's words. The log has them in full.
-func explain(err error) string {
+// explainError puts the errors of Go's network packages into an operator's words. The log has them in full.
+func explainError(err error) string {
 	if lookup, ok := errors.AsType[*net.DNSError](err); ok {
 		if lookup.IsNotFound {
 			return "DNS does not know " + lookup.Name + "."
@@ -67,7 +67,7 @@ func explain(err error) string {
 	_, onNetwork := errors.AsType[*net.OpError](err)
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return refused
+		return refusedText
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
 		return "There is no route to its address."
 	case errors.Is(err, syscall.EMFILE):
@@ -77,11 +77,11 @@ func explain(err error) string {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), onNetwork && (errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)):
 		return "The connection was closed without an answer."
 	}
-	return sentence(redact.Text(strings.TrimPrefix(err.Error(), "check: ")))
+	return asSentence(redact.Text(strings.TrimPrefix(err.Error(), "check: ")))
 }
 
-// sentence adds a full stop, and a capital letter unless text begins with something like the name of a file.
-func sentence(text string) string {
+// asSentence adds a full stop, and a capital letter unless text begins with something like the name of a file.
+func asSentence(text string) string {
 	if text == "" {
 		return ""
 	}

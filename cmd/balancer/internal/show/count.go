@@ -13,25 +13,25 @@ import (
 	"github.com/halleycomet/halley/bayeux/client"
 )
 
-// A number is published every beat, as long as the page was viewed within glanced. A failover is much shorter than
-// a beat and would seldom meet a number, so they come every quickBeat until hurry after a fault.
+// A number is published every publishInterval, for publishAfterView after the page was last viewed. Failovers are much
+// shorter than that interval, so fastInterval is used for fastAfterFault after a fault.
 const (
-	beat      = 250 * time.Millisecond
-	glanced   = 30 * time.Second
-	quickBeat = 10 * time.Millisecond
-	hurry     = time.Second
+	publishInterval  = 250 * time.Millisecond
+	publishAfterView = 30 * time.Second
+	fastInterval     = 10 * time.Millisecond
+	fastAfterFault   = time.Second
 )
 
-// inRange is the size of each process's range of numbers. The range derives from the second in which the
+// rangeSize is the size of each process's range of numbers. The range derives from the second in which the
 // process started, so clients can tell its numbers from those of an earlier balancer, another balancer or
 // any other publisher. JavaScript can represent them until the year 2106.
-const inRange = 1 << 20
+const rangeSize = 1 << 20
 
-// ours reports whether n is in this process's range. It is called with mu held.
-func (s *Show) ours(n int64) bool { return n/inRange == s.number/inRange }
+// isOwnNumber reports whether n is in this process's range. It is called with mu held.
+func (s *Show) isOwnNumber(n int64) bool { return n/rangeSize == s.number/rangeSize }
 
-// count publishes one number after the other, until ctx ends.
-func (s *Show) count(ctx context.Context) {
+// publishNumbers publishes one number after the other, until ctx ends.
+func (s *Show) publishNumbers(ctx context.Context) {
 	cfg := client.DefaultConfig(s.url)
 	cfg.Transports, cfg.Proxy, cfg.TLS = []client.Transport{client.LongPolling}, nil, selfTLS()
 	cfg.BackoffMin = time.Second // as in CometD's clients
@@ -41,7 +41,7 @@ func (s *Show) count(ctx context.Context) {
 	cfg.OnHandshake = func(r client.Reply) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.speaker = r.ClientID
+		s.publisher = r.ClientID
 	}
 	c, err := client.New(cfg)
 	if err != nil {
@@ -60,13 +60,13 @@ func (s *Show) count(ctx context.Context) {
 	var last time.Time // when the last number was accepted; zero while nobody is watching
 	for {
 		select {
-		case <-time.After(s.pace()):
+		case <-time.After(s.nextInterval()):
 		case <-s.faulted:
 		case <-ctx.Done():
 			return
 		}
 		// A number that is not known to have been accepted is published again.
-		if !s.watched(glanced) {
+		if !s.viewedWithin(publishAfterView) {
 			last = time.Time{}
 			continue
 		}
@@ -78,25 +78,25 @@ func (s *Show) count(ctx context.Context) {
 		}
 		if taken = c.Publish(ctx, numbersChannel, bayeux.RawJSON(strconv.FormatInt(n, 10))) == nil; taken {
 			s.mu.Lock()
-			s.taken = n
+			s.confirmed = n
 			s.mu.Unlock()
 			now := time.Now()
 			if !last.IsZero() {
-				s.silence(now, now.Sub(last))
+				s.recordSilence(now, now.Sub(last))
 			}
 			last = now
 		}
 	}
 }
 
-// pace returns the time until the next number.
-func (s *Show) pace() time.Duration {
+// nextInterval returns the time until the next number.
+func (s *Show) nextInterval() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if time.Since(s.fault.last) < hurry {
-		return quickBeat
+	if time.Since(s.fault.last) < fastAfterFault {
+		return fastInterval
 	}
-	return beat
+	return publishInterval
 }
 
 // selfTLS returns a TLS configuration that skips verification, since the server is this process.

@@ -9,100 +9,100 @@ import (
 
 // fault is the latest disruption, to which the clients' losses are attributed.
 type fault struct {
-	number int    // 0: none has happened
-	what   string // empty: nobody pressed a button for it
-	deeds  []string
-	began  time.Time
-	last   time.Time     // when a button was pressed, or a client lost its comet
-	silent time.Duration // longest time in which no number could be published
+	number      int    // 0: none has happened
+	description string // empty: nobody pressed a button for it
+	actions     []string
+	began       time.Time
+	last        time.Time     // when a button was pressed, or a client lost its comet
+	silent      time.Duration // longest time in which no number could be published
 }
 
-// A fault has at most maxDeeds deeds. named is how many of them, from the first, its description lists.
+// A fault has at most maxActions button presses. Its description lists the first maxActionsNamed.
 const (
-	maxDeeds = 100
-	named    = 3
+	maxActions      = 100
+	maxActionsNamed = 3
 )
 
-// of sets the fault's deeds and description.
-func (f *fault) of(deeds []string) {
-	f.deeds, f.what = deeds, strings.Join(deeds[:min(named, len(deeds))], ", ")
-	if more := len(deeds) - named; more > 0 {
-		f.what += ", and " + strconv.Itoa(more) + " more"
+// setActions sets the fault's actions and description.
+func (f *fault) setActions(actions []string) {
+	f.actions, f.description = actions, strings.Join(actions[:min(maxActionsNamed, len(actions))], ", ")
+	if more := len(actions) - maxActionsNamed; more > 0 {
+		f.description += ", and " + strconv.Itoa(more) + " more"
 	}
 }
 
-// apart is the time after which a further loss counts as a new fault.
-const apart = 10 * time.Second
+// lossWindow is the time after which a further loss counts as a new fault.
+const lossWindow = 10 * time.Second
 
-// inARow is the time within which consecutive button presses count as one fault.
-const inARow = 2 * time.Second
+// actionWindow is the time within which consecutive button presses count as one fault.
+const actionWindow = 2 * time.Second
 
-// cause applies do to a comet. It records the fault first, so that losses during the call are attributed to
+// causeFault applies do to a comet. It records the fault first, so that losses during the call are attributed to
 // it.
-func (s *Show) cause(what, name string, do func(string) error) error {
+func (s *Show) causeFault(what, name string, do func(string) error) error {
 	s.mu.Lock()
 	before := s.fault
 	s.mu.Unlock()
-	pressed := s.begin(what)
+	pressed := s.recordAction(what)
 	err := do(name)
 	if err != nil {
-		s.undone(what, before)
+		s.removeAction(what, before)
 		return err
 	}
 	comets := s.fleet.Comets()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.see(comets, pressed) // count from the button press, since stopping a comet takes time
+	s.markStranded(comets, pressed) // count from the button press, since stopping a comet takes time
 	return nil
 }
 
-// see marks the clients whose comet is gone as having lost it at since. Long-polling clients notice late
+// markStranded marks the clients whose comet is gone as having lost it at since. Long-polling clients notice late
 // themselves, because the balancer holds their polls for a while if there is no comet at all. It is called
 // with mu held.
-func (s *Show) see(comets []Comet, since time.Time) {
+func (s *Show) markStranded(comets []Comet, since time.Time) {
 	for _, v := range s.visitors {
-		switch gone := v.here && v.session != "" && cometOf(comets, v.session) < 0; {
+		switch gone := v.connected && v.session != "" && cometOf(comets, v.session) < 0; {
 		case !gone:
-			v.alone = time.Time{}
-		case v.alone.IsZero(), v.alone.After(since):
-			v.alone = since
+			v.strandedAt = time.Time{}
+		case v.strandedAt.IsZero(), v.strandedAt.After(since):
+			v.strandedAt = since
 		}
 	}
 }
 
-// undone removes a failed deed from the fault. Other buttons may have been pressed meanwhile.
-func (s *Show) undone(what string, before fault) {
+// removeAction removes a failed action from the fault. Other buttons may have been pressed meanwhile.
+func (s *Show) removeAction(what string, before fault) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for i, deed := range slices.Backward(s.fault.deeds) {
-		if deed != what {
+	for i, action := range slices.Backward(s.fault.actions) {
+		if action != what {
 			continue
 		}
-		if len(s.fault.deeds) == 1 {
+		if len(s.fault.actions) == 1 {
 			s.fault = before
 		} else {
-			s.fault.of(slices.Concat(s.fault.deeds[:i], s.fault.deeds[i+1:]))
+			s.fault.setActions(slices.Concat(s.fault.actions[:i], s.fault.actions[i+1:]))
 		}
 		return
 	}
 }
 
-// begin notes that a comet's clients are about to lose it, and when. Several buttons pressed in a row are one fault.
-func (s *Show) begin(what string) time.Time {
+// recordAction notes that a comet's clients are about to lose it, and when. Several buttons pressed in a row are one fault.
+func (s *Show) recordAction(what string) time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
-	had := s.fault.deeds
-	if len(had) == 0 || len(had) == maxDeeds || now.Sub(s.fault.last) >= inARow {
+	had := s.fault.actions
+	if len(had) == 0 || len(had) == maxActions || now.Sub(s.fault.last) >= actionWindow {
 		s.fault, had = fault{number: s.fault.number + 1, began: now}, nil
 	}
-	s.fault.of(slices.Concat(had, []string{what}))
-	s.touch(now)
+	s.fault.setActions(slices.Concat(had, []string{what}))
+	s.extendFault(now)
 	return now
 }
 
-// touch notes that the fault goes on, and wakes the publisher. It is called with mu held.
-func (s *Show) touch(now time.Time) {
+// extendFault notes that the fault goes on, and wakes the publisher. It is called with mu held.
+func (s *Show) extendFault(now time.Time) {
 	s.fault.last = now
 	select {
 	case s.faulted <- struct{}{}:
@@ -110,39 +110,39 @@ func (s *Show) touch(now time.Time) {
 	}
 }
 
-// lost notes that a client has lost its comet, and returns the fault to which that belongs. It is called with mu held.
-func (s *Show) lost(now time.Time) int {
-	if s.fault.number == 0 || now.Sub(s.fault.last) > apart {
+// recordLoss notes that a client has lost its comet, and returns the fault to which that belongs. It is called with mu held.
+func (s *Show) recordLoss(now time.Time) int {
+	if s.fault.number == 0 || now.Sub(s.fault.last) > lossWindow {
 		s.fault = fault{number: s.fault.number + 1, began: now}
-		if s.evens != nil && s.evens() {
-			s.fault.what = "The balancer evened out the load"
+		if s.isRebalancing != nil && s.isRebalancing() {
+			s.fault.description = "The balancer evened out the load"
 		}
 	}
-	s.touch(now)
+	s.extendFault(now)
 	return s.fault.number
 }
 
-// silence records a period, ending now, in which no number was accepted. If a fault also cut off the
+// recordSilence records a period, ending now, in which no number was accepted. If a fault also cut off the
 // publisher, this explains why clients missed little despite a long absence.
-func (s *Show) silence(now time.Time, lasted time.Duration) {
+func (s *Show) recordSilence(now time.Time, lasted time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if lasted >= 4*beat && s.fault.number > 0 && now.Sub(s.fault.last) <= lasted+beat {
+	if lasted >= 4*publishInterval && s.fault.number > 0 && now.Sub(s.fault.last) <= lasted+publishInterval {
 		s.fault.silent = max(s.fault.silent, lasted)
 	}
 }
 
-// report is what the last fault did to the clients of this process.
-type report struct {
-	What   string  `json:"what"`
-	Ago    float64 `json:"ago_ms"`    // since it began; 0: there was none
-	Last   float64 `json:"last_ms"`   // since the last button, or loss of a comet, that belongs to it
-	Silent float64 `json:"silent_ms"` // longest time in which nothing could be published
-	Kinds  []moved `json:"kinds"`
+// faultReport is what the last fault did to the clients of this process.
+type faultReport struct {
+	What   string            `json:"what"`
+	Ago    float64           `json:"ago_ms"`    // since it began; 0: there was none
+	Last   float64           `json:"last_ms"`   // since the last button, or loss of a comet, that belongs to it
+	Silent float64           `json:"silent_ms"` // longest time in which nothing could be published
+	Kinds  []transportReport `json:"kinds"`
 }
 
-// moved summarises the clients of one transport.
-type moved struct {
+// transportReport summarises the clients of one transport.
+type transportReport struct {
 	Transport string  `json:"transport"`
 	Clients   int     `json:"clients"`   // if any were hit, excludes those added after the fault
 	Hit       int     `json:"hit"`       // they lost their comet
@@ -153,14 +153,14 @@ type moved struct {
 	Caught    int64   `json:"caught"` // published while a client was away, and received by it later
 }
 
-// report is called with mu held, after see.
-func (s *Show) report() report {
-	r := report{What: s.fault.what, Kinds: []moved{}}
+// reportFault sums up the last fault. It is called with mu held, after markStranded.
+func (s *Show) reportFault() faultReport {
+	r := faultReport{What: s.fault.description, Kinds: []transportReport{}}
 	if s.fault.number > 0 {
-		r.Ago, r.Last, r.Silent = millis(time.Since(s.fault.began)), millis(time.Since(s.fault.last)), millis(s.fault.silent)
+		r.Ago, r.Last, r.Silent = toMillis(time.Since(s.fault.began)), toMillis(time.Since(s.fault.last)), toMillis(s.fault.silent)
 	}
 	for _, t := range transports {
-		m, took, later := moved{Transport: string(t)}, []time.Duration(nil), 0
+		m, took, later := transportReport{Transport: string(t)}, []time.Duration(nil), 0
 		for _, v := range s.visitors {
 			if v.transport != t {
 				continue
@@ -171,13 +171,13 @@ func (s *Show) report() report {
 				m.Caught += v.caught
 			}
 			switch {
-			case !v.alone.IsZero(), !v.here && v.fault != 0: // whichever fault it was that took its comet
+			case !v.strandedAt.IsZero(), !v.connected && v.fault != 0: // whichever fault it was that took its comet
 				m.Hit++
 				m.Away++
-			case v.here && v.fault != 0 && v.fault == s.fault.number:
+			case v.connected && v.fault != 0 && v.fault == s.fault.number:
 				m.Hit++
-				took = append(took, v.took)
-			case v.after == s.fault.number:
+				took = append(took, v.recoveryTime)
+			case v.addedAfterFault == s.fault.number:
 				later++
 			}
 		}
@@ -185,7 +185,7 @@ func (s *Show) report() report {
 			m.Clients -= later
 		}
 		if slices.Sort(took); len(took) > 0 {
-			m.Median, m.Worst = millis(took[(len(took)-1)/2]), millis(took[len(took)-1])
+			m.Median, m.Worst = toMillis(took[(len(took)-1)/2]), toMillis(took[len(took)-1])
 		}
 		if m.Clients > 0 {
 			r.Kinds = append(r.Kinds, m)
@@ -194,4 +194,4 @@ func (s *Show) report() report {
 	return r
 }
 
-func millis(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
+func toMillis(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

@@ -13,29 +13,29 @@ import (
 // Many buttons in a row are one fault, whose sentence stays short.
 func TestManyButtonsAreOneFault(t *testing.T) {
 	s := newShow(t, &fleet{})
-	if ago := s.state().Fault.Ago; ago != 0 {
+	if ago := s.currentState().Fault.Ago; ago != 0 {
 		t.Errorf("a fault %v ms ago, and there was none", ago)
 	}
 	for range 9 {
-		s.begin(strings.Repeat("x", 40) + " was killed")
+		s.recordAction(strings.Repeat("x", 40) + " was killed")
 	}
-	if ago := s.state().Fault.Ago; ago <= 0 {
+	if ago := s.currentState().Fault.Ago; ago <= 0 {
 		t.Errorf("it began %v ms ago", ago)
 	}
-	if got := s.fault.what; s.fault.number != 1 || !strings.HasSuffix(got, " was killed, and 6 more") || strings.Count(got, "killed") != named {
+	if got := s.fault.description; s.fault.number != 1 || !strings.HasSuffix(got, " was killed, and 6 more") || strings.Count(got, "killed") != maxActionsNamed {
 		t.Errorf("fault %d: %s", s.fault.number, got)
 	}
 }
 
 func TestARebalancingIsNamed(t *testing.T) {
 	s, evens, now := newShow(t, &fleet{}), false, time.Now()
-	s.evens = func() bool { return evens }
-	if s.lost(now); s.fault.what != "" {
-		t.Errorf("a loss without a cause: %q", s.fault.what)
+	s.isRebalancing = func() bool { return evens }
+	if s.recordLoss(now); s.fault.description != "" {
+		t.Errorf("a loss without a cause: %q", s.fault.description)
 	}
 	evens = true
-	if s.lost(now.Add(2 * apart)); !strings.Contains(s.fault.what, "evened out") {
-		t.Errorf("a loss during a rebalancing: %q", s.fault.what)
+	if s.recordLoss(now.Add(2 * lossWindow)); !strings.Contains(s.fault.description, "evened out") {
+		t.Errorf("a loss during a rebalancing: %q", s.fault.description)
 	}
 }
 
@@ -50,39 +50,39 @@ func (f *slow) Kill(string) error {
 	return ErrNotNow
 }
 
-// What is refused late takes nothing back but itself.
+// A command that fails late removes only its own action from the fault.
 func TestARefusalLeavesWhatOthersDid(t *testing.T) {
 	f := &slow{}
 	s := newShow(t, &f.fleet)
 	s.fleet = f
-	f.meanwhile = func() { s.command("a", "drain") }
-	if s.command("a", "kill"); s.fault.what != "comet a was drained" {
+	f.meanwhile = func() { s.runCommand("a", "drain") }
+	if s.runCommand("a", "kill"); s.fault.description != "comet a was drained" {
 		t.Errorf("%+v", s.fault)
 	}
 }
 
 // kindOf is what the page tells of the clients over WebSocket.
-func kindOf(t *testing.T, s *Show) moved {
+func kindOf(t *testing.T, s *Show) transportReport {
 	t.Helper()
-	return s.state().Fault.Kinds[0]
+	return s.currentState().Fault.Kinds[0]
 }
 
-// A client without a comet is one, whichever fault took it, and even before it has noticed.
-func TestWhoHasNoComet(t *testing.T) {
+// A client counts as away whichever fault took its comet, even before it has noticed.
+func TestStrandedClients(t *testing.T) {
 	s := newShow(t, &fleet{})
 	v := s.newVisitor()
 	v.session = "aaaa1"
-	v.arrived()
-	v.left()
-	s.begin("another was killed")
+	v.markConnected()
+	v.markDisconnected()
+	s.recordAction("another was killed")
 	if k := kindOf(t, s); k.Hit != 1 || k.Away != 1 {
 		t.Errorf("it has had none since the fault before: %+v", k)
 	}
-	v.arrived()
+	v.markConnected()
 	if k := kindOf(t, s); k.Hit != 1 || k.Away != 0 {
 		t.Errorf("it is back: %+v", k)
 	}
-	s.begin("one more was killed")
+	s.recordAction("one more was killed")
 	if v.session = "gone1"; kindOf(t, s).Away != 1 {
 		t.Errorf("its comet is gone: %+v", kindOf(t, s))
 	}
@@ -115,16 +115,16 @@ func TestAClientThatNoticesLate(t *testing.T) {
 		s.fleet = f
 		v := s.newVisitor()
 		v.session = "aaaa1"
-		v.arrived()
-		s.command("a", "kill")
+		v.markConnected()
+		s.runCommand("a", "kill")
 		time.Sleep(2 * time.Second)
 		if k := kindOf(t, s); k.Hit != 1 || k.Away != 1 {
 			t.Errorf("its comet is gone: %+v", k)
 		}
-		v.left()
+		v.markDisconnected()
 		time.Sleep(500 * time.Millisecond)
 		f.dead = false
-		v.arrived()
+		v.markConnected()
 		if k := kindOf(t, s); k.Hit != 1 || k.Away != 0 || k.Worst != 3200 {
 			t.Errorf("it is back after 3.2 s: %+v", k)
 		}
@@ -138,21 +138,21 @@ func TestClientsThatCameLater(t *testing.T) {
 		v := s.newVisitor()
 		s.newVisitor() // over long-polling
 		v.session = "aaaa1"
-		v.arrived()
+		v.markConnected()
 		return v
 	}
 	old := come()
 	come()
-	s.begin("a was killed")
-	old.left()
-	old.arrived()
+	s.recordAction("a was killed")
+	old.markDisconnected()
+	old.markConnected()
 	come()
 	if k := kindOf(t, s); k.Clients != 2 || k.Hit != 1 {
 		t.Errorf("one of two had to move: %+v", k)
 	}
-	s.begin("b was drained") // which is the same fault
+	s.recordAction("b was drained") // which is the same fault
 	s.fault.last = s.fault.last.Add(-time.Minute)
-	s.begin("c was killed")
+	s.recordAction("c was killed")
 	if k := kindOf(t, s); k.Clients != 3 || k.Hit != 0 {
 		t.Errorf("none of three had to move: %+v", k)
 	}
@@ -162,34 +162,34 @@ func TestClientsThatCameLater(t *testing.T) {
 	}
 }
 
-// The publisher has lost its comet, too: who was away meanwhile has missed little.
+// If the publisher loses its comet too, the report shows its silence, which explains why clients missed little.
 func TestThePublisherWasCutOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShow(t, &fleet{})
 		silent := func(lasted time.Duration) float64 {
-			s.silence(time.Now(), lasted)
-			return s.state().Fault.Silent
+			s.recordSilence(time.Now(), lasted)
+			return s.currentState().Fault.Silent
 		}
 		if got := silent(5 * time.Second); got != 0 {
 			t.Errorf("nothing has happened: %v", got)
 		}
 		time.Sleep(time.Minute)
-		s.begin("a was killed")
+		s.recordAction("a was killed")
 		time.Sleep(4 * time.Second)
-		if got := silent(beat); got != 0 {
+		if got := silent(publishInterval); got != 0 {
 			t.Errorf("it was not cut off: %v", got)
 		}
 		if got := silent(4100 * time.Millisecond); got != 4100 {
 			t.Errorf("cut off for %v, want 4100", got)
 		}
-		if r := s.state().Fault; r.Last != 4000 || r.Ago != 4000 {
+		if r := s.currentState().Fault; r.Last != 4000 || r.Ago != 4000 {
 			t.Errorf("%+v", r)
 		}
 		time.Sleep(time.Minute)
 		if got := silent(5 * time.Second); got != 4100 {
 			t.Errorf("what has nothing to do with the fault counts: %v", got)
 		}
-		if s.begin("b was killed"); s.state().Fault.Silent != 0 {
+		if s.recordAction("b was killed"); s.currentState().Fault.Silent != 0 {
 			t.Errorf("another fault: %+v", s.fault)
 		}
 	})
@@ -200,9 +200,9 @@ func TestWhatIsMissedWithoutAMove(t *testing.T) {
 	s := newShow(t, &fleet{})
 	v := s.newVisitor()
 	v.session = "aaaa1"
-	v.arrived()
+	v.markConnected()
 	v.heard(1)
-	s.begin("another was killed")
+	s.recordAction("another was killed")
 	v.heard(4)
 	if k := kindOf(t, s); k.Hit != 0 || k.Missed != 2 {
 		t.Errorf("%+v", k)
@@ -214,10 +214,10 @@ func TestWhatIsCaughtUp(t *testing.T) {
 	s := newShow(t, &fleet{})
 	v := s.newVisitor()
 	v.session = "aaaa1"
-	v.arrived()
+	v.markConnected()
 	v.heard(1)
-	s.begin("a was killed")
-	v.behind = 5
+	s.recordAction("a was killed")
+	v.catchUpTo = 5
 	for _, n := range []int64{1, 2, 4, 4, 5, 6} {
 		v.heard(n)
 	}
@@ -225,21 +225,21 @@ func TestWhatIsCaughtUp(t *testing.T) {
 		t.Errorf("%+v", k)
 	}
 	s.fault.last = s.fault.last.Add(-time.Minute)
-	s.begin("b was killed")
+	s.recordAction("b was killed")
 	if v.heard(7); kindOf(t, s).Caught != 0 {
 		t.Errorf("another fault: %+v", kindOf(t, s))
 	}
 }
 
-// Who is sent away loses nothing.
+// Removing the clients is not recorded as a fault.
 func TestLeavingIsNoFault(t *testing.T) {
 	s := newShow(t, &fleet{})
 	v := s.newVisitor()
 	v.leave = func() {}
-	v.arrived()
-	s.begin("a was killed")
-	s.disperse()
-	if v.left(); s.fault.number != 1 || s.fault.what == "" {
+	v.markConnected()
+	s.recordAction("a was killed")
+	s.removeVisitors()
+	if v.markDisconnected(); s.fault.number != 1 || s.fault.description == "" {
 		t.Errorf("%+v", s.fault)
 	}
 }
@@ -247,17 +247,17 @@ func TestLeavingIsNoFault(t *testing.T) {
 // Numbers of another balancer, or of anybody else, count for nothing.
 func TestNumbersOfOthers(t *testing.T) {
 	s := newShow(t, &fleet{})
-	s.number = 7*inRange + 5
+	s.number = 7*rangeSize + 5
 	v := s.newVisitor()
-	v.arrived()
-	for _, n := range []int64{s.number, 1e15, 3, 8*inRange + 1, -1, s.number + 1} {
+	v.markConnected()
+	for _, n := range []int64{s.number, 1e15, 3, 8*rangeSize + 1, -1, s.number + 1} {
 		v.heard(n)
 	}
-	if v.got != 2 || v.missed != 0 {
-		t.Errorf("%d came, %d are missing", v.got, v.missed)
+	if v.received != 2 || v.missed != 0 {
+		t.Errorf("%d came, %d are missing", v.received, v.missed)
 	}
 }
 
 func (v *visitor) heard(n int64) {
-	v.hear(&bayeux.Message{Channel: numbersChannel, Data: bayeux.RawJSON(fmt.Sprint(n))})
+	v.countNumber(&bayeux.Message{Channel: numbersChannel, Data: bayeux.RawJSON(fmt.Sprint(n))})
 }

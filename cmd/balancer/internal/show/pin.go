@@ -12,25 +12,25 @@ import (
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
-// seat gives a new browser its cookie with the page. Without one its WebSocket would be routed by address,
+// pinNewBrowser gives a new browser its cookie with the page. Without one its WebSocket would be routed by address,
 // so all browsers on one machine would share one comet.
-func (s *Show) seat(ctx *fasthttp.RequestCtx) {
-	comets := s.withoutOwn(s.fleet.Comets())
+func (s *Show) pinNewBrowser(ctx *fasthttp.RequestCtx) {
+	comets := s.subtractOwnSessions(s.fleet.Comets())
 	if tag, _, ok := sticky.SplitCookie(string(cookies.First(s.cookie.Name, ctx.Request.Header.PeekAll(fasthttp.HeaderCookie)...))); ok &&
 		slices.ContainsFunc(comets, func(c Comet) bool { return sticky.NameTag(c.Name) == tag }) {
 		return
 	}
 	if len(comets) > 0 {
-		s.pin(ctx, emptiest(comets, int(s.seats.Add(1)-1)))
+		s.setPinCookie(ctx, emptiestComet(comets, int(s.pinned.Add(1)-1)))
 	}
 }
 
-// withoutOwn subtracts this process's clients from the session counts, so that two browser windows land on
+// subtractOwnSessions subtracts this process's clients from the session counts, so that two browser windows land on
 // different comets regardless of those clients.
-func (s *Show) withoutOwn(comets []Comet) []Comet {
+func (s *Show) subtractOwnSessions(comets []Comet) []Comet {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	own := []string{s.speaker}
+	own := []string{s.publisher}
 	for _, v := range s.visitors {
 		own = append(own, v.session)
 	}
@@ -47,19 +47,19 @@ func cometOf(comets []Comet, session string) int {
 	return slices.IndexFunc(comets, func(c Comet) bool { return c.Tag != "" && strings.HasPrefix(session, c.Tag) })
 }
 
-// emptiest returns the comet with the fewest sessions. Browsers that are still connecting are not counted
+// emptiestComet returns the comet with the fewest sessions. Browsers that are still connecting are not counted
 // yet, so ties are broken round-robin.
-func emptiest(comets []Comet, turn int) string {
+func emptiestComet(comets []Comet, turn int) string {
 	turn %= len(comets)
 	order := slices.Concat(comets[turn:], comets[:turn])
 	return slices.MinFunc(order, func(a, b Comet) int {
-		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Sessions, b.Sessions))
+		return cmp.Or(cmp.Compare(availabilityRank(a), availabilityRank(b)), cmp.Compare(a.Sessions, b.Sessions))
 	}).Name
 }
 
-// rank orders comets by how likely they are to accept clients, best first. Running comets come second,
+// availabilityRank orders comets by how likely they are to accept clients, best first. Running comets come second,
 // since none is known to be healthy right after startup.
-func rank(c Comet) int {
+func availabilityRank(c Comet) int {
 	switch {
 	case c.State == healthy:
 		return 0
@@ -71,21 +71,21 @@ func rank(c Comet) int {
 
 const healthy = "healthy"
 
-// move pins the browser to another comet: the next handshake goes where the
+// moveBrowser pins the browser to another comet: the next handshake goes where the
 // cookie says.
-func (s *Show) move(ctx *fasthttp.RequestCtx, from string) {
+func (s *Show) moveBrowser(ctx *fasthttp.RequestCtx, from string) {
 	others := slices.DeleteFunc(s.fleet.Comets(), func(c Comet) bool {
 		return c.Name == from || c.State != healthy
 	})
 	if len(others) == 0 {
-		fail(ctx, "no other comet is healthy", fasthttp.StatusConflict)
+		writeError(ctx, "no other comet is healthy", fasthttp.StatusConflict)
 		return
 	}
-	s.pin(ctx, others[rand.IntN(len(others))].Name)
+	s.setPinCookie(ctx, others[rand.IntN(len(others))].Name)
 	ctx.SetStatusCode(fasthttp.StatusNoContent)
 }
 
-func (s *Show) pin(ctx *fasthttp.RequestCtx, name string) {
+func (s *Show) setPinCookie(ctx *fasthttp.RequestCtx, name string) {
 	value := sticky.NewCookie(sticky.NameTag(name))
 	ctx.Response.Header.Add(fasthttp.HeaderSetCookie, s.cookie.SetCookie(value))
 }

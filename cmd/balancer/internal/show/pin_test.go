@@ -28,7 +28,7 @@ func TestEmptiest(t *testing.T) {
 	} {
 		var got []string
 		for turn := range 4 {
-			got = append(got, emptiest(c.comets, turn))
+			got = append(got, emptiestComet(c.comets, turn))
 		}
 		if strings.Join(got, " ") != c.want {
 			t.Errorf("%+v: %s, want %s", c.comets, got, c.want)
@@ -46,21 +46,21 @@ func (f several) Comets() []Comet { return slices.Clone(f.comets) }
 
 // Clients of this process are not counted when a browser gets its comet: two windows are to be on two comets. A comet that
 // does not run has no clients, and gets none.
-func TestWhoIsCounted(t *testing.T) {
+func TestOwnClientsDoNotCountForPinning(t *testing.T) {
 	f := several{comets: []Comet{
 		{Name: "stopped", State: "down"},
 		{Name: "b", Tag: "bbbb", State: healthy, Running: true, Sessions: 1},
 		{Name: "a", Tag: "aaaa", State: healthy, Running: true, Sessions: 3},
 	}}
 	s := newShow(t, nil)
-	s.fleet, s.speaker = f, "aaaa0"
+	s.fleet, s.publisher = f, "aaaa0"
 	for i := range 2 {
 		s.newVisitor().session = "aaaa" + strconv.Itoa(1+i)
 	}
 	cookie := func(had string) string {
 		var ctx fasthttp.RequestCtx
 		ctx.Request.Header.SetCookie(s.cookie.Name, had)
-		s.seat(&ctx)
+		s.pinNewBrowser(&ctx)
 		value, _, _ := strings.Cut(strings.TrimPrefix(string(ctx.Response.Header.Peek("Set-Cookie")), s.cookie.Name+"="), ";")
 		return value
 	}

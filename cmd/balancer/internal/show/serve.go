@@ -17,8 +17,8 @@ import (
 //go:embed page
 var files embed.FS
 
-// served are the files of the page, by path.
-var served = map[string]struct{ file, kind string }{
+// pageFiles are the files of the page, by path.
+var pageFiles = map[string]struct{ file, kind string }{
 	"/":                {"page/index.html", "text/html; charset=utf-8"},
 	"/demo/page.css":   {"page/page.css", "text/css; charset=utf-8"},
 	"/demo/words.js":   {"page/words.js", "text/javascript; charset=utf-8"},
@@ -39,9 +39,9 @@ const pagePolicy = "default-src 'self'; img-src 'self' data:; connect-src 'self'
 // Serve handles requests for the demo page, and reports whether it handled this one.
 func (s *Show) Serve(ctx *fasthttp.RequestCtx) bool {
 	path, query, _ := strings.Cut(string(ctx.Request.Header.RequestURI()), "?")
-	if f, ok := served[path]; ok && (ctx.IsGet() || ctx.IsHead()) {
+	if f, ok := pageFiles[path]; ok && (ctx.IsGet() || ctx.IsHead()) {
 		if path == "/" {
-			s.seat(ctx)
+			s.pinNewBrowser(ctx)
 		}
 		serveFile(ctx, f.file, f.kind)
 		return true
@@ -53,12 +53,12 @@ func (s *Show) Serve(ctx *fasthttp.RequestCtx) bool {
 	origin, host := string(ctx.Request.Header.Peek(fasthttp.HeaderOrigin)), string(ctx.Request.Header.Host())
 	switch may := s.mayCommand(origin, host); {
 	case !may && !ctx.IsGet():
-		fail(ctx, "pages from this origin may not control the demo; open the demo at its own address, such as http://127.0.0.1:8080", fasthttp.StatusForbidden)
+		writeError(ctx, "pages from this origin may not control the demo; open the demo at its own address, such as http://127.0.0.1:8080", fasthttp.StatusForbidden)
 		return true
 	case may && origin != "":
 		origins.Apply(&ctx.Response.Header, origin)
 	}
-	s.answer(ctx, rest, query)
+	s.serveAPI(ctx, rest, query)
 	return true
 }
 
@@ -66,12 +66,12 @@ func (s *Show) Serve(ctx *fasthttp.RequestCtx) bool {
 // command, so a request without one is not from a browser.
 func (s *Show) mayCommand(origin, host string) bool {
 	var own origins.Policy // pages of the same host
-	return origin == "" || near(host) && own.Allows(origin, host) || s.listed && s.origins.Allows(origin, host)
+	return origin == "" || isIPOrLocalhost(host) && own.Allows(origin, host) || s.hasOrigins && s.origins.Allows(origin, host)
 }
 
-// near reports whether host is an IP address or localhost, as opposed to a name that anyone could point
+// isIPOrLocalhost reports whether host is an IP address or localhost, as opposed to a name that anyone could point
 // here.
-func near(host string) bool {
+func isIPOrLocalhost(host string) bool {
 	name := host
 	if h, _, err := net.SplitHostPort(host); err == nil {
 		name = h
@@ -81,9 +81,9 @@ func near(host string) bool {
 	return err == nil || name == "localhost" || strings.HasSuffix(name, ".localhost")
 }
 
-// fail answers with an error. Unlike ctx.Error it keeps the headers that let a page
+// writeError answers with an error. Unlike ctx.Error it keeps the headers that let a page
 // read it.
-func fail(ctx *fasthttp.RequestCtx, why string, status int) {
+func writeError(ctx *fasthttp.RequestCtx, why string, status int) {
 	ctx.SetStatusCode(status)
 	ctx.SetContentType("text/plain; charset=utf-8")
 	ctx.SetBodyString(why)
@@ -92,7 +92,7 @@ func fail(ctx *fasthttp.RequestCtx, why string, status int) {
 func serveFile(ctx *fasthttp.RequestCtx, name, kind string) {
 	body, err := files.ReadFile(name)
 	if err != nil {
-		fail(ctx, err.Error(), fasthttp.StatusInternalServerError)
+		writeError(ctx, err.Error(), fasthttp.StatusInternalServerError)
 		return
 	}
 	ctx.Response.Header.Set(fasthttp.HeaderContentSecurityPolicy, pagePolicy)
@@ -105,7 +105,7 @@ func serveFile(ctx *fasthttp.RequestCtx, name, kind string) {
 func serveJSON(ctx *fasthttp.RequestCtx, v any) {
 	body, err := json.Marshal(v)
 	if err != nil {
-		fail(ctx, err.Error(), fasthttp.StatusInternalServerError)
+		writeError(ctx, err.Error(), fasthttp.StatusInternalServerError)
 		return
 	}
 	ctx.Response.Header.Set(fasthttp.HeaderCacheControl, "no-store")
@@ -113,8 +113,8 @@ func serveJSON(ctx *fasthttp.RequestCtx, v any) {
 	ctx.SetBody(body)
 }
 
-// answer handles the paths under /demo/.
-func (s *Show) answer(ctx *fasthttp.RequestCtx, rest, query string) {
+// serveAPI handles the paths under /demo/.
+func (s *Show) serveAPI(ctx *fasthttp.RequestCtx, rest, query string) {
 	var args fasthttp.Args
 	args.Parse(query)
 	word := strings.Split(rest, "/")
@@ -122,37 +122,37 @@ func (s *Show) answer(ctx *fasthttp.RequestCtx, rest, query string) {
 	case ctx.IsGet() && rest == "comets":
 		serveJSON(ctx, s.fleet.Comets())
 	case ctx.IsGet() && rest == "state":
-		serveJSON(ctx, s.state())
+		serveJSON(ctx, s.currentState())
 	case ctx.IsPost() && len(word) == 3 && word[0] == "comets":
-		switch err := s.command(word[1], word[2]); {
+		switch err := s.runCommand(word[1], word[2]); {
 		case err == nil:
 			ctx.SetStatusCode(fasthttp.StatusNoContent)
-		case errors.Is(err, ErrNoComet), errors.Is(err, ErrNoVerb):
-			fail(ctx, err.Error(), fasthttp.StatusNotFound)
+		case errors.Is(err, ErrNoComet), errors.Is(err, ErrUnknownCommand):
+			writeError(ctx, err.Error(), fasthttp.StatusNotFound)
 		case errors.Is(err, ErrNotNow):
-			fail(ctx, err.Error(), fasthttp.StatusConflict)
+			writeError(ctx, err.Error(), fasthttp.StatusConflict)
 		default:
-			fail(ctx, err.Error(), fasthttp.StatusInternalServerError)
+			writeError(ctx, err.Error(), fasthttp.StatusInternalServerError)
 		}
 	case ctx.IsPost() && rest == "clients":
 		more, err := strconv.Atoi(string(args.Peek("more")))
 		if err != nil || more < 0 || more > maxVisitors {
-			fail(ctx, "more must be a number from 0 to "+strconv.Itoa(maxVisitors), fasthttp.StatusBadRequest)
+			writeError(ctx, "more must be a number from 0 to "+strconv.Itoa(maxVisitors), fasthttp.StatusBadRequest)
 			return
 		}
 		select {
-		case s.wishes <- more:
+		case s.addClients <- more:
 			ctx.SetStatusCode(fasthttp.StatusNoContent)
 		case <-s.ended:
-			fail(ctx, "the demo is shutting down", fasthttp.StatusServiceUnavailable)
+			writeError(ctx, "the demo is shutting down", fasthttp.StatusServiceUnavailable)
 		}
 	case ctx.IsPost() && (rest == "resume/on" || rest == "resume/off"):
-		s.forget.Store(word[1] == "off")
+		s.resumeOff.Store(word[1] == "off")
 		ctx.SetStatusCode(fasthttp.StatusNoContent)
 	case ctx.IsPost() && rest == "move":
-		s.move(ctx, string(args.Peek("from")))
+		s.moveBrowser(ctx, string(args.Peek("from")))
 	default:
-		fail(ctx, "the demo has nothing at this path", fasthttp.StatusNotFound)
+		writeError(ctx, "the demo has nothing at this path", fasthttp.StatusNotFound)
 	}
 }
 

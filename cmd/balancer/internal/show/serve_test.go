@@ -57,7 +57,7 @@ func ask(s *Show, method, host, path, origin string) (int, *fasthttp.Response) {
 	return ctx.Response.StatusCode(), &ctx.Response
 }
 
-// A page may command where it came from an address or localhost. A name that leads here may be anybody's, unless it is listed.
+// Commands are accepted from pages on an IP address or localhost. Other host names must be listed.
 func TestWhoMayCommand(t *testing.T) {
 	for _, c := range []struct {
 		listed, host, origin string
@@ -89,7 +89,7 @@ func TestWhoMayCommand(t *testing.T) {
 		if got := string(answer.Header.Peek("Access-Control-Allow-Origin")); c.may && got != c.origin || !c.may && got != "" {
 			t.Errorf("%+v: Access-Control-Allow-Origin %q", c, got)
 		}
-		// Who may not command may not read either: the browser keeps from a page what does not name its origin.
+		// A page that may not send commands gets no CORS header, so it cannot read either.
 		status, answer = ask(newShow(t, f, strings.Fields(c.listed)...), "GET", c.host, "/demo/state", c.origin)
 		if got := string(answer.Header.Peek("Access-Control-Allow-Origin")); status != 200 || c.may && got != c.origin || !c.may && got != "" {
 			t.Errorf("%+v: the state: %d, Access-Control-Allow-Origin %q", c, status, got)
@@ -115,7 +115,7 @@ func TestNoCommandByGET(t *testing.T) {
 // No other site can show the page in a frame and have somebody click on it, and no text is taken for a script.
 func TestThePageIsGuarded(t *testing.T) {
 	s := newShow(t, &fleet{})
-	for path := range served {
+	for path := range pageFiles {
 		_, answer := ask(s, "GET", "127.0.0.1", path, "")
 		if policy := string(answer.Header.Peek("Content-Security-Policy")); !strings.Contains(policy, "default-src 'self';") || !strings.Contains(policy, "frame-ancestors 'none'") {
 			t.Errorf("%s: Content-Security-Policy %q", path, policy)
@@ -134,7 +134,7 @@ func TestThePageIsGuarded(t *testing.T) {
 	}
 }
 
-// What is not the page's is left to others, and what is refused has its status.
+// Other paths are left to the balancer, and each refusal has its own status.
 func TestPaths(t *testing.T) {
 	f := &fleet{}
 	s := newShow(t, f)
@@ -164,20 +164,20 @@ func TestPaths(t *testing.T) {
 // Buttons that are pressed in a row are one fault, and so is what ends by itself at nearly the same time.
 func TestFaults(t *testing.T) {
 	s := newShow(t, &fleet{})
-	s.command("a", "kill")
-	s.command("a", "drain")
-	if s.fault.number != 1 || s.fault.what != "comet a was killed, comet a was drained" {
+	s.runCommand("a", "kill")
+	s.runCommand("a", "drain")
+	if s.fault.number != 1 || s.fault.description != "comet a was killed, comet a was drained" {
 		t.Errorf("%+v", s.fault)
 	}
 	s.fleet.(*fleet).err = ErrNotNow
-	if s.command("a", "kill"); s.fault.what != "comet a was killed, comet a was drained" {
+	if s.runCommand("a", "kill"); s.fault.description != "comet a was killed, comet a was drained" {
 		t.Errorf("what was refused counts: %+v", s.fault)
 	}
-	if now := time.Now(); s.lost(now) != 1 || s.lost(now.Add(apart-1)) != 1 || s.lost(now.Add(2*apart-2)) != 1 || s.lost(now.Add(4*apart)) != 2 || s.fault.what != "" {
+	if now := time.Now(); s.recordLoss(now) != 1 || s.recordLoss(now.Add(lossWindow-1)) != 1 || s.recordLoss(now.Add(2*lossWindow-2)) != 1 || s.recordLoss(now.Add(4*lossWindow)) != 2 || s.fault.description != "" {
 		t.Errorf("%+v", s.fault)
 	}
 	s.fleet.(*fleet).err = nil
-	if s.command("b", "drain"); s.fault.number != 3 || s.fault.what != "b was drained" { // it has come just now
+	if s.runCommand("b", "drain"); s.fault.number != 3 || s.fault.description != "b was drained" { // it has come just now
 		t.Errorf("%+v", s.fault)
 	}
 }
@@ -188,43 +188,43 @@ func TestWhatAClientMissed(t *testing.T) {
 	v, other := s.newVisitor(), s.newVisitor()
 	hear := func(numbers ...int) {
 		for _, n := range numbers {
-			v.hear(&bayeux.Message{Channel: numbersChannel, Data: bayeux.RawJSON(fmt.Sprint(n))})
+			v.countNumber(&bayeux.Message{Channel: numbersChannel, Data: bayeux.RawJSON(fmt.Sprint(n))})
 		}
 	}
 	v.session = "aaaa1"
-	v.arrived()
-	other.arrived()
+	v.markConnected()
+	other.markConnected()
 	hear(7, 8, 8, 9)
-	v.hear(&bayeux.Message{Channel: "/chat/demo", Data: bayeux.RawJSON("1000")})
-	kind := func() moved { return s.state().Fault.Kinds[0] }
+	v.countNumber(&bayeux.Message{Channel: "/chat/demo", Data: bayeux.RawJSON("1000")})
+	kind := func() transportReport { return s.currentState().Fault.Kinds[0] }
 	if k := kind(); k.Hit != 0 {
 		t.Errorf("before anything has happened: %+v", k)
 	}
-	if v.left(); v.here {
+	if v.markDisconnected(); v.connected {
 		t.Error("it is there still")
 	}
 	if k := kind(); k.Transport != "websocket" || k.Clients != 1 || k.Hit != 1 || k.Away != 1 {
 		t.Errorf("away: %+v", k)
 	}
-	v.arrived()
+	v.markConnected()
 	hear(12, 11, 13)
 	if k := kind(); k.Away != 0 || k.Missed != 2 || k.Median <= 0 || k.Worst != k.Median {
 		t.Errorf("back: %+v", k)
 	}
-	if c := s.state().Clients[0]; c.Comet != "a" || c.Got != 7 {
+	if c := s.currentState().Clients[0]; c.Comet != "a" || c.Got != 7 {
 		t.Errorf("%+v", c)
 	}
-	v.left() // the same fault hits it again
-	v.arrived()
+	v.markDisconnected() // the same fault hits it again
+	v.markConnected()
 	hear(15)
 	if k := kind(); k.Hit != 1 || k.Missed != 3 {
 		t.Errorf("hit twice: %+v", k)
 	}
-	s.begin("another")
+	s.recordAction("another")
 	if k := kind(); k.Hit != 0 || k.Missed != 0 {
 		t.Errorf("after another fault: %+v", k)
 	}
-	if other := s.state().Fault.Kinds[1]; other.Transport != "long-polling" || other.Hit != 0 {
+	if other := s.currentState().Fault.Kinds[1]; other.Transport != "long-polling" || other.Hit != 0 {
 		t.Errorf("%+v", other)
 	}
 	for range 2 * maxVisitors {
@@ -235,44 +235,44 @@ func TestWhatAClientMissed(t *testing.T) {
 	}
 }
 
-// What was done within two seconds is one fault, and however many buttons are pressed, its name has an end.
+// Actions within two seconds are one fault, whose description has a bounded length.
 func TestWhenAFaultIsAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShow(t, &fleet{})
-		s.begin("one")
-		time.Sleep(inARow - 1)
-		s.begin("two")
-		if s.fault.number != 1 || s.fault.what != "one, two" {
+		s.recordAction("one")
+		time.Sleep(actionWindow - 1)
+		s.recordAction("two")
+		if s.fault.number != 1 || s.fault.description != "one, two" {
 			t.Errorf("in a row: %+v", s.fault)
 		}
-		time.Sleep(inARow)
-		s.begin("three")
-		if s.fault.number != 2 || s.fault.what != "three" {
+		time.Sleep(actionWindow)
+		s.recordAction("three")
+		if s.fault.number != 2 || s.fault.description != "three" {
 			t.Errorf("after a while: %+v", s.fault)
 		}
 		for range 1000 {
-			s.begin("one more")
-			if n := len(s.fault.what); n > 600 {
+			s.recordAction("one more")
+			if n := len(s.fault.description); n > 600 {
 				t.Fatalf("%d bytes", n)
 			}
 		}
 	})
 }
 
-// The page tells how long clients were without a comet: half of them, and the one that was away for longest.
+// The report has the median and the longest time that clients were without a comet.
 func TestHowLongClientsWereAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShow(t, &fleet{})
 		for range 6 { // every other one over long-polling
 			v := s.newVisitor()
 			v.session = "aaaa1"
-			v.arrived()
+			v.markConnected()
 		}
-		s.begin("a fault")
+		s.recordAction("a fault")
 		for _, v := range s.visitors {
-			v.left()
+			v.markDisconnected()
 		}
-		if c := s.state().Clients[0]; c.Comet != "" {
+		if c := s.currentState().Clients[0]; c.Comet != "" {
 			t.Errorf("a client that is away has a comet: %+v", c)
 		}
 		began := time.Now()
@@ -282,17 +282,17 @@ func TestHowLongClientsWereAway(t *testing.T) {
 		}{{4, time.Second}, {0, 2 * time.Second}, {2, 9 * time.Second}} {
 			time.Sleep(time.Until(began.Add(back.after)))
 			v := s.visitors[back.client]
-			v.left() // another try has failed
-			v.arrived()
+			v.markDisconnected() // another try has failed
+			v.markConnected()
 			time.Sleep(100 * time.Millisecond)
-			v.arrived() // another connect was answered
-			v.hear(&bayeux.Message{Channel: numbersChannel, Data: bayeux.RawJSON("70")})
+			v.markConnected() // another connect was answered
+			v.countNumber(&bayeux.Message{Channel: numbersChannel, Data: bayeux.RawJSON("70")})
 		}
-		want := []moved{
-			{Transport: "websocket", Clients: 3, Hit: 3, Median: 2000, Worst: 9000}, // who hears its first number has missed none
+		want := []transportReport{
+			{Transport: "websocket", Clients: 3, Hit: 3, Median: 2000, Worst: 9000}, // numbers before a client's first do not count as missed
 			{Transport: "long-polling", Clients: 3, Hit: 3, Away: 3},
 		}
-		if got := s.state().Fault.Kinds; !slices.Equal(got, want) {
+		if got := s.currentState().Fault.Kinds; !slices.Equal(got, want) {
 			t.Errorf("%+v, want %+v", got, want)
 		}
 	})
@@ -319,10 +319,10 @@ func TestClientsLeaveWhenNobodyLooks(t *testing.T) {
 		}
 		press("clients?more=2")
 		press("clients?more=1")
-		if n := len(s.state().Clients); n != 3 {
+		if n := len(s.currentState().Clients); n != 3 {
 			t.Errorf("%d clients have come", n)
 		}
-		time.Sleep(unwatched - time.Second)
+		time.Sleep(visitorIdleTimeout - time.Second)
 		if n := count(); n != 3 {
 			t.Errorf("%d clients while somebody may look still", n)
 		}

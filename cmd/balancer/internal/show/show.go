@@ -69,28 +69,28 @@ type Config struct {
 // Show serves the page and runs the clients shown on it.
 type Show struct {
 	// Fixed after construction.
-	fleet   Fleet
-	listed  bool // there are origins of other sites
-	origins origins.Policy
-	cookie  bayeux.Cookie
-	url     string
-	evens   func() bool // may be nil
-	dialer  *crowd.Dialer
-	log     *zap.Logger
-	wishes  chan int      // number of clients to add; 0 removes all
-	faulted chan struct{} // wakes the publisher
-	ended   chan struct{} // closed when Run returns
+	fleet         Fleet
+	hasOrigins    bool // there are origins of other sites
+	origins       origins.Policy
+	cookie        bayeux.Cookie
+	url           string
+	isRebalancing func() bool // may be nil
+	dialer        *crowd.Dialer
+	log           *zap.Logger
+	addClients    chan int      // number of clients to add; 0 removes all
+	faulted       chan struct{} // wakes the publisher
+	ended         chan struct{} // closed when Run returns
 
-	seats  atomic.Uint32 // how many browsers got their cookie with the page
-	looked atomic.Int64  // when the page was last viewed, in Unix nanoseconds
-	forget atomic.Bool   // the page's switch is off: clients begin each session without their positions
+	pinned     atomic.Uint32 // how many browsers got their cookie with the page
+	lastViewed atomic.Int64  // when the page was last viewed, in Unix nanoseconds
+	resumeOff  atomic.Bool   // the page's switch is off: clients begin each session without their positions
 
-	mu       sync.Mutex
-	number   int64      // guarded by mu, like all below: the latest number, published or in flight
-	taken    int64      // the latest that was confirmed
-	speaker  string     // the session that published it
-	visitors []*visitor // by their number
-	fault    fault
+	mu        sync.Mutex
+	number    int64      // guarded by mu, like all below: the latest number, published or in flight
+	confirmed int64      // the latest that was confirmed
+	publisher string     // the session that published it
+	visitors  []*visitor // by their number
+	fault     fault
 }
 
 // New returns a Show. Call Run to start it.
@@ -100,10 +100,10 @@ func New(ctx context.Context, cfg Config) (*Show, error) {
 		return nil, err
 	}
 	s := &Show{
-		fleet: cfg.Fleet, listed: len(cfg.Origins) > 0, origins: policy, cookie: cfg.Cookie, url: cfg.URL, evens: cfg.Rebalancing,
-		log: cmp.Or(cfg.Log, zap.NewNop()), wishes: make(chan int), faulted: make(chan struct{}, 1), ended: make(chan struct{}),
+		fleet: cfg.Fleet, hasOrigins: len(cfg.Origins) > 0, origins: policy, cookie: cfg.Cookie, url: cfg.URL, isRebalancing: cfg.Rebalancing,
+		log: cmp.Or(cfg.Log, zap.NewNop()), addClients: make(chan int), faulted: make(chan struct{}, 1), ended: make(chan struct{}),
 	}
-	if s.dialer, err = crowd.NewDialer(ctx, cfg.URL, selfTLS(), "", patience); err != nil {
+	if s.dialer, err = crowd.NewDialer(ctx, cfg.URL, selfTLS(), "", replyTimeout); err != nil {
 		return nil, err
 	}
 	return s, nil
@@ -111,19 +111,19 @@ func New(ctx context.Context, cfg Config) (*Show, error) {
 
 // Clients are added by a button, and removed when nobody has viewed the page for a long time.
 const (
-	maxVisitors = 120
-	unwatched   = 10 * time.Minute
+	maxVisitors        = 120
+	visitorIdleTimeout = 10 * time.Minute
 )
 
 // Run publishes the numbers and adds and removes clients until ctx ends.
 func (s *Show) Run(ctx context.Context) error {
 	defer close(s.ended)
 	s.mu.Lock()
-	s.number = time.Now().Unix() * inRange
+	s.number = time.Now().Unix() * rangeSize
 	s.mu.Unlock()
 	var all sync.WaitGroup
 	defer all.Wait()
-	all.Go(func() { s.count(ctx) })
+	all.Go(func() { s.publishNumbers(ctx) })
 	tick := time.NewTicker(time.Minute)
 	defer tick.Stop()
 	for {
@@ -131,14 +131,14 @@ func (s *Show) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case more = <-s.wishes:
+		case more = <-s.addClients:
 		case <-tick.C:
-			if s.watched(unwatched) {
+			if s.viewedWithin(visitorIdleTimeout) {
 				continue
 			}
 		}
 		if more == 0 {
-			s.disperse()
+			s.removeVisitors()
 			continue
 		}
 		for range more {
@@ -154,8 +154,8 @@ func (s *Show) Run(ctx context.Context) error {
 	}
 }
 
-// disperse has all clients leave.
-func (s *Show) disperse() {
+// removeVisitors has all clients leave.
+func (s *Show) removeVisitors() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, v := range s.visitors {
@@ -165,32 +165,32 @@ func (s *Show) disperse() {
 	s.visitors = nil
 }
 
-// watched says whether somebody has looked within that time.
-func (s *Show) watched(within time.Duration) bool {
-	return time.Since(time.Unix(0, s.looked.Load())) < within
+// viewedWithin reports whether the page was viewed that recently.
+func (s *Show) viewedWithin(within time.Duration) bool {
+	return time.Since(time.Unix(0, s.lastViewed.Load())) < within
 }
 
 // state is what GET /demo/state answers.
 type state struct {
-	Comets  []Comet `json:"comets"`
-	Number  int64   `json:"number"`  // the last that was published
-	Speaker string  `json:"speaker"` // the comet on which it was published
-	Resume  bool    `json:"resume"`  // clients continue durable channels after a move
-	Clients []guest `json:"clients"`
-	Fault   report  `json:"fault"`
+	Comets  []Comet        `json:"comets"`
+	Number  int64          `json:"number"`  // the last that was published
+	Speaker string         `json:"speaker"` // the comet on which it was published
+	Resume  bool           `json:"resume"`  // clients continue durable channels after a move
+	Clients []visitorState `json:"clients"`
+	Fault   faultReport    `json:"fault"`
 }
 
-// guest is a client that this process runs.
-type guest struct {
+// visitorState is a client that this process runs.
+type visitorState struct {
 	Number    int    `json:"number"`
 	Transport string `json:"transport"`
 	Comet     string `json:"comet"` // empty while it has none
 	Got       int64  `json:"got"`   // messages
 }
 
-func (s *Show) state() state {
-	s.looked.Store(time.Now().UnixNano())
-	now := state{Comets: s.fleet.Comets(), Resume: !s.forget.Load(), Clients: []guest{}}
+func (s *Show) currentState() state {
+	s.lastViewed.Store(time.Now().UnixNano())
+	now := state{Comets: s.fleet.Comets(), Resume: !s.resumeOff.Load(), Clients: []visitorState{}}
 	at := func(session string) string {
 		if i := cometOf(now.Comets, session); i >= 0 {
 			return now.Comets[i].Name
@@ -199,21 +199,21 @@ func (s *Show) state() state {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now.Number, now.Speaker = s.number, at(s.speaker)
+	now.Number, now.Speaker = s.number, at(s.publisher)
 	for _, v := range s.visitors {
-		c := guest{Number: v.number, Transport: string(v.transport), Got: v.got}
-		if v.here {
+		c := visitorState{Number: v.number, Transport: string(v.transport), Got: v.received}
+		if v.connected {
 			c.Comet = at(v.session)
 		}
 		now.Clients = append(now.Clients, c)
 	}
-	s.see(now.Comets, time.Now())
-	now.Fault = s.report()
+	s.markStranded(now.Comets, time.Now())
+	now.Fault = s.reportFault()
 	return now
 }
 
-// command does what a button says, and notes what was done to whom.
-func (s *Show) command(name, verb string) error {
+// runCommand applies a button's command to a comet, and records kills and drains as faults.
+func (s *Show) runCommand(name, verb string) error {
 	label := name
 	for _, c := range s.fleet.Comets() {
 		if c.Name == name {
@@ -222,14 +222,14 @@ func (s *Show) command(name, verb string) error {
 	}
 	switch verb {
 	case "kill", "stop":
-		return s.cause(label+" was killed", name, s.fleet.Kill)
+		return s.causeFault(label+" was killed", name, s.fleet.Kill)
 	case "drain":
-		return s.cause(label+" was drained", name, s.fleet.Drain)
+		return s.causeFault(label+" was drained", name, s.fleet.Drain)
 	case "start":
 		return s.fleet.Start(name)
 	}
-	return ErrNoVerb
+	return ErrUnknownCommand
 }
 
-// ErrNoVerb means that a command is not kill, drain or start.
-var ErrNoVerb = errors.New("unknown command; use kill, drain or start")
+// ErrUnknownCommand means that a command is not kill, drain or start.
+var ErrUnknownCommand = errors.New("unknown command; use kill, drain or start")
