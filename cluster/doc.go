@@ -48,7 +48,7 @@
 //
 // # Locks
 //
-// inbox, hub, localNode and transport have one mutex each, held for a few assignments and never
+// inbox, viewHub, localNode and transport have one mutex each, held for a few assignments and never
 // together with another one. memberlist calls this package under its own lock: the inbox copies the event,
 // wakes the updater and returns. memberlist is never called with a lock held.
 //

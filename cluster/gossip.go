@@ -89,7 +89,8 @@ func startGossip(ctx context.Context, cfg *Config, d delegate, out *gossipLog) (
 		transport: t, bound: bound, began: time.Now(),
 		maxProbeTime: cfg.ProbeInterval * time.Duration(cfg.MaxSlowdown), probeTimeout: cfg.ProbeTimeout,
 	}
-	if g.list, err = memberlist.Create(g.memberlistConfig(cfg, d, logger)); err != nil {
+	g.list, err = memberlist.Create(g.memberlistConfig(cfg, d, logger))
+	if err != nil {
 		return nil, errors.Join(fmt.Errorf("cluster: start gossip: %w", err), t.Shutdown())
 	}
 	return g, nil

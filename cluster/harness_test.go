@@ -176,7 +176,8 @@ func (n *node) awaitState(other *node, state State) Node {
 		if !ok {
 			return errors.New("not there")
 		}
-		if found = got; got.State != state {
+		found = got
+		if got.State != state {
 			return fmt.Errorf("it is %v", got.State)
 		}
 		return nil

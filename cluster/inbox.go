@@ -30,34 +30,31 @@ func newInbox() *inbox {
 	return &inbox{wake: make(chan struct{}, 1), pending: make(map[string]event)}
 }
 
-func (b *inbox) put(ev event) {
-	b.mu.Lock()
-	before, ok := b.pending[ev.member]
+func (in *inbox) put(ev event) {
+	in.mu.Lock()
+	before, ok := in.pending[ev.member]
 	switch {
 	case ok && ev.addr == "":
 		before.goodbye = true
-		b.pending[ev.member] = before
-	case ev.addr == "" && len(b.pending) >= maxGoodbyes:
+		in.pending[ev.member] = before
+	case ev.addr == "" && len(in.pending) >= maxGoodbyes:
 		// Dropped: the sender will be marked Failed instead of Left.
 	default:
 		ev.goodbye = ev.goodbye || before.goodbye
-		b.pending[ev.member] = ev
+		in.pending[ev.member] = ev
 	}
-	b.mu.Unlock()
-	select {
-	case b.wake <- struct{}{}:
-	default:
-	}
+	in.mu.Unlock()
+	notify(in.wake)
 }
 
 // takeAll returns what is pending and forgets it.
-func (b *inbox) takeAll() map[string]event {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if len(b.pending) == 0 {
+func (in *inbox) takeAll() map[string]event {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if len(in.pending) == 0 {
 		return nil
 	}
-	taken := b.pending
-	b.pending = make(map[string]event)
+	taken := in.pending
+	in.pending = make(map[string]event)
 	return taken
 }

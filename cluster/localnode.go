@@ -44,10 +44,7 @@ func (l *localNode) updateStatus(f func(*status)) {
 	l.mu.Lock()
 	f(&l.current)
 	l.mu.Unlock()
-	select {
-	case l.changed <- struct{}{}:
-	default:
-	}
+	notify(l.changed)
 }
 
 func (l *localNode) setLinkStatus(r linkStatus) {

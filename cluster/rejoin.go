@@ -141,7 +141,8 @@ func (r *rejoiner) dialAll(ctx context.Context, addrs []string, alone bool) []st
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			if errs[i] = ctx.Err(); errs[i] == nil {
+			errs[i] = ctx.Err()
+			if errs[i] == nil {
 				errs[i] = r.dial(addr)
 			}
 		})

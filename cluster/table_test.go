@@ -225,43 +225,6 @@ func TestDuplicateNames(t *testing.T) {
 	}
 }
 
-func TestLostAddrs(t *testing.T) {
-	table := newTable(10)
-	gone, back, left := tableNode("gone", "1", 1), tableNode("back", "1", 2), tableNode("left", "1", 3)
-	left.State = Leaving
-	older := tableNode("gone", "0", 0)
-	for _, n := range []Node{older, gone, back, left} {
-		table.must(t, eventFor(n, true))
-	}
-	table.must(t, eventFor(tableNode("back", "2", 4), false))
-	if got := table.buildView().lostAddrs(); !slices.Equal(got, []string{gone.Addr}) {
-		t.Errorf("lost %v, want only %s", got, gone.Addr)
-	}
-}
-
-// A balancer and a comet that share a name are lost, and come back, each for itself.
-func TestLostBesideANamesake(t *testing.T) {
-	node := func(role Role, started int64, state State) Node {
-		n := tableNode("vm", fmt.Sprint(started), started)
-		n.Role, n.State = role, state
-		return n
-	}
-	for _, c := range []struct {
-		name  string
-		nodes []Node
-		lost  []string
-	}{
-		{"the balancer has failed", []Node{node(RoleBalancer, 1, Failed), node(RoleComet, 2, Up)}, []string{"10.0.0.1:1001"}},
-		{"the comet has failed", []Node{node(RoleComet, 1, Failed), node(RoleBalancer, 2, Up)}, []string{"10.0.0.1:1001"}},
-		{"the comet is back", []Node{node(RoleComet, 1, Failed), node(RoleBalancer, 2, Up), node(RoleComet, 3, Up)}, nil},
-		{"both are back", []Node{node(RoleComet, 1, Failed), node(RoleBalancer, 2, Failed), node(RoleComet, 3, Up), node(RoleBalancer, 4, Up)}, nil},
-	} {
-		if got := newView(c.nodes).lostAddrs(); !slices.Equal(got, c.lost) {
-			t.Errorf("%s: lost %v, want %v", c.name, got, c.lost)
-		}
-	}
-}
-
 // All nodes of the former view are kept, even beyond the limit, and all but this node itself are redialled.
 func TestAddFormer(t *testing.T) {
 	self := Node{Name: "a", Tag: "2", Role: RoleComet}

@@ -8,10 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/internal/loglimit"
-	"go.uber.org/zap"
 )
 
 // Comet is the comet that a [Cloud] links to others. It is implemented by *comet.Server.
@@ -206,3 +207,6 @@ func (c *Cloud) beginShutdown() {
 		c.applyLinkEvent(l, evStop)
 	}
 }
+
+// Log returns Config.Log, for components.
+func (c *Cloud) Log() *zap.Logger { return c.log }

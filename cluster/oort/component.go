@@ -113,7 +113,8 @@ func (c *Cloud) setObserved(channels []string, wanted bool) {
 		if !isClusterChannel(channel) {
 			continue
 		}
-		if c.interests[channel] = (&interest{static: true}); !wanted {
+		c.interests[channel] = &interest{static: true}
+		if !wanted {
 			delete(c.interests, channel)
 		}
 		for _, l := range c.links {

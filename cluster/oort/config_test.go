@@ -6,12 +6,6 @@ import (
 	"time"
 )
 
-func testConfig() Config {
-	cfg := DefaultConfig()
-	cfg.URL, cfg.Secret = urlA, "s"
-	return cfg
-}
-
 func TestDefaultConfigNeedsURLAndSecret(t *testing.T) {
 	cfg := testConfig()
 	if err := cfg.Validate(); err != nil {

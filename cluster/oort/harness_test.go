@@ -117,7 +117,8 @@ func start(t *testing.T, p plan) *node {
 		n.scheme = "https"
 		ln = tls.NewListener(ln, p.tls)
 	}
-	if n.url = p.url; n.url == "" {
+	n.url = p.url
+	if n.url == "" {
 		n.url = n.scheme + "://" + n.addr + "/cometd"
 	}
 	ccfg := comet.DefaultConfig()
@@ -126,7 +127,8 @@ func start(t *testing.T, p plan) *node {
 		p.comet(&ccfg)
 	}
 	var err error
-	if n.comet, err = comet.New(ccfg); err != nil {
+	n.comet, err = comet.New(ccfg)
+	if err != nil {
 		t.Fatal(err)
 	}
 	cfg := oort.DefaultConfig()
@@ -143,7 +145,8 @@ func start(t *testing.T, p plan) *node {
 		p.change(&cfg)
 	}
 	n.trust = cfg.TLS
-	if n.cloud, err = oort.New(cfg, p.members, n.comet); err != nil {
+	n.cloud, err = oort.New(cfg, p.members, n.comet)
+	if err != nil {
 		t.Fatal(err)
 	}
 	n.comet.SetCloud(n.cloud)
@@ -305,7 +308,8 @@ func (n *node) user(t *testing.T) *user {
 	cfg.OnConnect = up
 	cfg.OnMessage = func(m *bayeux.Message) { u.got <- m.Channel + " " + string(m.Data) }
 	var err error
-	if u.c, err = client.New(cfg); err != nil {
+	u.c, err = client.New(cfg)
+	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))

@@ -112,7 +112,8 @@ func (c *Cloud) Confirmed(ctx context.Context, channel string) {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if g.waiting--; g.waiting == 0 && c.confirmWaits[channel] == g {
+	g.waiting--
+	if g.waiting == 0 && c.confirmWaits[channel] == g {
 		delete(c.confirmWaits, channel)
 	}
 	if !late {

@@ -6,60 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/cluster"
 )
-
-func message(t *testing.T, text string) *bayeux.Message {
-	t.Helper()
-	msgs, err := bayeux.Parse([]byte(text))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return &msgs[0]
-}
-
-func reply(t *testing.T, text string) client.Reply {
-	t.Helper()
-	return client.Reply{Message: *message(t, text)}
-}
-
-// handshakeReply is the reply of a comet to our handshake.
-func handshakeReply(t *testing.T, url, id string) client.Reply {
-	t.Helper()
-	return reply(t, `{"channel":"/meta/handshake","successful":true,"clientId":"x","ext":{"`+ExtKey+`":{"oortURL":"`+url+`","oortId":"`+id+`"}}}`)
-}
-
-// answer acknowledges the link's next requests, except the denied ones, and returns the requests.
-func answer(t *testing.T, l *link, denied ...string) []string {
-	t.Helper()
-	tk := l.cloud.nextTask(l)
-	var said []string
-	var replies []client.Reply
-	for _, r := range tk.requests {
-		text := `{"successful":true}`
-		switch {
-		case len(r.Subscription) > 0:
-			said = append(said, r.Channel[len("/meta/"):]+" "+r.Subscription[0])
-			for _, d := range denied {
-				if d == r.Subscription[0] {
-					text = `{"successful":false,"error":"403::denied"}`
-				}
-			}
-		default:
-			said = append(said, r.Channel+" "+string(r.Data))
-		}
-		replies = append(replies, reply(t, text))
-	}
-	if len(replies) > 0 {
-		last := l.cloud.applyReplies(l, tk.session, tk.requests, replies)
-		if tk.join {
-			l.cloud.finishJoin(l, tk.session, last)
-		}
-	}
-	return said
-}
 
 func TestChangesFollowInterest(t *testing.T) {
 	c, _ := newTestCloud(t, func(cfg *Config) { cfg.Channels = []string{"/static"} })

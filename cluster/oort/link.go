@@ -89,7 +89,8 @@ func (l *link) run(ctx context.Context) {
 			continue
 		}
 		began := time.Now()
-		if l.runClient(ctx); time.Since(began) > l.cloud.cfg.MaxBackoff {
+		l.runClient(ctx)
+		if time.Since(began) > l.cloud.cfg.MaxBackoff {
 			pause = l.cloud.cfg.MinBackoff
 		}
 		if !l.waitToRedial(ctx, pause/2+rand.N(pause/2+1)) {

@@ -1,10 +1,13 @@
 package oort
 
 import (
+	"context"
 	"time"
 
-	"github.com/halleycomet/halley/cluster"
 	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/bayeux/client"
+	"github.com/halleycomet/halley/cluster"
 )
 
 // gossipState is what the cluster says about the comet at the end of a link.
@@ -163,7 +166,8 @@ func (c *Cloud) applyView(v *cluster.View) {
 			continue
 		}
 		// Only the latest incarnation at this URL counts.
-		if l.gossip = gossipFailed; left[l.tag] {
+		l.gossip = gossipFailed
+		if left[l.tag] {
 			l.gossip = gossipLeft
 		}
 		if !l.late {
@@ -172,4 +176,67 @@ func (c *Cloud) applyView(v *cluster.View) {
 		}
 	}
 	c.wakeRun()
+}
+
+// introductions is how many times the peers are announced within Config.ForgetAfter.
+const introductions = 10
+
+// announcePeersPeriodically sends the list of joined comets to each of them, until ctx ends. Without gossip, two comets that
+// have forgotten each other during a long partition would otherwise stay apart.
+func (c *Cloud) announcePeersPeriodically(ctx context.Context) {
+	if c.members != nil {
+		return
+	}
+	tick := time.Tick(max(c.cfg.ForgetAfter/introductions, time.Millisecond))
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick:
+		}
+		var urls []string
+		c.mu.Lock()
+		for _, l := range c.links {
+			if l.state == Joined && l.goodbyeAt.IsZero() { // no others, since CometD never forgets
+				urls = append(urls, l.peerURL)
+			}
+		}
+		c.mu.Unlock()
+		for list := range splitURLs(urls, maxBatchBytes/2) {
+			request := client.PublishRequest(channelCloud, mustJSON(list))
+			for _, url := range urls {
+				_ = c.queueRequest(url, request) // it is repeated
+			}
+		}
+	}
+}
+
+// promptLinkBack repeats the handshake with a server that answers but has no link to this comet, since a handshake is what
+// makes CometD dial. It returns when to check again (0: never). The lock is held.
+func (c *Cloud) promptLinkBack(l *link, now time.Time) time.Duration {
+	due := l.promptDue()
+	if due.IsZero() {
+		return 0
+	}
+	if now.Before(due) {
+		return due.Sub(now)
+	}
+	c.log.Debug("a comet does not link back; shaking hands anew", zap.String("url", l.url))
+	l.goodbyeAt = time.Time{}
+	c.restartLink(l)
+	return 0
+}
+
+// promptDue returns when to repeat the handshake, or zero if there is no reason to. The lock is held.
+func (l *link) promptDue() time.Time {
+	switch {
+	case l.isHalley: // it dials by itself
+	case !l.state.isConnected(), l.peerID == "", l.cloud.peers[l.peerID] != nil:
+	case l.goodbyeAt.IsZero() && l.state == Handshaken:
+		return l.since.Add(l.cloud.cfg.MaxNetworkDelay)
+	case !l.goodbyeAt.IsZero() && (l.static || l.oldJoin): // the goodbye of any other server is final
+		// Not at once: CometD answers our goodbye with its own, and the two would never end.
+		return l.goodbyeAt.Add(l.cloud.cfg.JoinRetry)
+	}
+	return time.Time{}
 }

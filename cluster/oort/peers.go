@@ -69,7 +69,8 @@ func (c *Cloud) admitPeer(sessionID string, ext *handshakeExt) Refusal {
 		l = c.links[ext.AliasURL]
 	}
 	if l == nil {
-		if l = c.ensureLink(ext.URL, ext.CometURL, time.Now()); l == nil {
+		l = c.ensureLink(ext.URL, ext.CometURL, time.Now())
+		if l == nil {
 			return "" // the peer gets our messages, but not the reverse; ensureLink has logged it
 		}
 	}

@@ -91,7 +91,7 @@ func (c *Cloud) isLinkStarting(l *link) bool {
 // syncedChan returns a channel that is closed when the initial view is complete. *cluster.Cluster provides
 // one; for Members without Synced, the current view counts as complete.
 func syncedChan(m Members) <-chan struct{} {
-	if s, ok := m.(interface{ Synced() <-chan struct{} }); ok {
+	if s, ok := m.(syncedMembers); ok {
 		return s.Synced()
 	}
 	known := make(chan struct{})

@@ -12,17 +12,6 @@ import (
 	"github.com/halleycomet/halley/cluster"
 )
 
-// standingMembers is what stepping back needs of [Members]; *cluster.Cluster has it.
-type standingMembers interface {
-	View() *cluster.View
-	SetStanding(standing cluster.Standing, links, inbound int)
-}
-
-// standingComet is what stepping back needs of a [Comet]; *comet.Server has it.
-type standingComet interface {
-	StepBack(ctx context.Context, why func() string)
-}
-
 // standingChecks is how often the standing is decided within Config.StepBackAfter.
 const standingChecks = 20
 
@@ -100,7 +89,8 @@ func (c *Cloud) stepBack(ctx context.Context, comet standingComet) (comeBack fun
 func (c *Cloud) warnMissingLinks(gaps []missingLink, before map[string]int) (lasted map[string]int) {
 	lasted = make(map[string]int, len(gaps))
 	for _, g := range gaps {
-		if lasted[g.comet] = min(before[g.comet], standingChecks) + 1; lasted[g.comet] == standingChecks {
+		lasted[g.comet] = min(before[g.comet], standingChecks) + 1
+		if lasted[g.comet] == standingChecks {
 			c.log.Warn("a comet is alive, but not linked with this one", zap.String("name", g.comet),
 				zap.String("url", g.url), zap.String("reason", string(g.reason)), zap.Error(g.err))
 		}

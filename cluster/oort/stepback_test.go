@@ -28,7 +28,8 @@ func gossiping(t *testing.T, name string, p plan, join ...string) (*node, string
 	p.addr = testenv.Addr(t)
 	cfg := cluster.DefaultConfig()
 	cfg.Name, cfg.Tag, cfg.Role, cfg.Bind, cfg.Join = name, "tag", cluster.RoleComet, "127.0.0.1:0", join
-	if cfg.URL = "http://" + p.addr + "/cometd"; p.tls != nil {
+	cfg.URL = "http://" + p.addr + "/cometd"
+	if p.tls != nil {
 		cfg.URL = "https://" + p.addr + "/cometd"
 	}
 	gossip, err := cluster.New(cfg)

@@ -10,12 +10,6 @@ import (
 	"github.com/halleycomet/halley/cluster"
 )
 
-// storeComet is what durable channels need of a [Comet]; *comet.Server has it.
-type storeComet interface {
-	StoreReport() bayeux.RawJSON
-	StoreReachedOnlyBy() (urls []string)
-}
-
 // reportPeriod is how often a link looks whether its comet's report has changed.
 const reportPeriod = 250 * time.Millisecond
 
@@ -43,7 +37,8 @@ func (l *link) reportStore(ctx context.Context, cl *client.Client) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if l.reported = ""; l.session == session {
+	l.reported = ""
+	if l.session == session {
 		l.reported = report
 	}
 }

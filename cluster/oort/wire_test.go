@@ -2,138 +2,19 @@ package oort
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/halleycomet/halley/bayeux"
-	"github.com/halleycomet/halley/internal/test/memnet"
-	"github.com/halleycomet/halley/internal/test/testenv"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/halleycomet/halley/bayeux"
 )
-
-// javaPeer is a fake CometD server with long-polling only. It records what it receives.
-type javaPeer struct {
-	t    *testing.T
-	host *memnet.Host
-	ours *memnet.Host // where the cloud under test runs
-
-	// got has every message but connects; each batch ends with an empty one.
-	got chan bayeux.Message
-
-	mu      sync.Mutex
-	refuse  func(*bayeux.Message) string // the error of a reply, or nothing
-	advice  string                       // of an unsuccessful reply
-	session int
-	deliver chan string // messages for the next held connect
-}
-
-func newJavaPeer(t *testing.T) *javaPeer {
-	p := &javaPeer{t: t, got: make(chan bayeux.Message, 1000), deliver: make(chan string, 100), advice: `{"reconnect":"none","interval":0}`}
-	network := memnet.New(time.Millisecond)
-	p.host, p.ours = network.Host("java"), network.Host("ours")
-	p.listen(8080, p.serve)
-	return p
-}
-
-// listen serves HTTP on a port of the peer's host, and returns the Oort URL.
-func (p *javaPeer) listen(port uint16, handler http.HandlerFunc) string {
-	p.t.Helper()
-	ln, err := p.host.Listen(p.host.Addr(port))
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	server := &http.Server{Handler: handler}
-	go server.Serve(ln)
-	p.t.Cleanup(func() { server.Close() })
-	return "http://" + ln.Addr().String() + "/cometd"
-}
-
-func (p *javaPeer) url() string { return "http://" + p.host.Addr(8080) + "/cometd" }
-
-// known makes a cloud dial the peer.
-func (p *javaPeer) known(cfg *Config) { cfg.Static, cfg.Dial = []string{p.url()}, p.ours.DialContext }
-
-func (p *javaPeer) refuseIf(f func(*bayeux.Message) string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.refuse = f
-}
-
-func (p *javaPeer) serve(w http.ResponseWriter, r *http.Request) {
-	if r.Method != http.MethodPost {
-		http.Error(w, "no WebSocket here", http.StatusBadRequest)
-		return
-	}
-	body, _ := io.ReadAll(r.Body)
-	msgs, err := bayeux.Parse(body)
-	if err != nil {
-		p.t.Errorf("sent to the peer: %v: %s", err, body)
-	}
-	var out []string
-	for i := range msgs {
-		out = append(out, p.answer(r.Context(), &msgs[i])...)
-	}
-	if msgs[0].Channel != bayeux.MetaConnect {
-		p.got <- bayeux.Message{}
-	}
-	w.Header().Set("Content-Type", "application/json")
-	fmt.Fprintf(w, "[%s]", strings.Join(out, ","))
-}
-
-func (p *javaPeer) answer(ctx context.Context, m *bayeux.Message) []string {
-	if m.Channel == bayeux.MetaConnect {
-		select {
-		case text := <-p.deliver:
-			return []string{text, fmt.Sprintf(`{"channel":"/meta/connect","id":%q,"successful":true}`, m.ID)}
-		case <-ctx.Done():
-			return nil
-		}
-	}
-	p.got <- *m
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	ext := ""
-	if m.Channel == bayeux.MetaHandshake {
-		ext = `,"ext":{"ack":true,"org.cometd.oort":{"oortURL":"` + p.url() + `","oortId":"java-1"}}`
-	}
-	if p.refuse != nil {
-		if text := p.refuse(m); text != "" {
-			return []string{fmt.Sprintf(`{"channel":%q,"id":%q,"successful":false,"error":%q,"advice":%s%s}`, m.Channel, m.ID, text, p.advice, ext)}
-		}
-	}
-	reply := fmt.Sprintf(`{"channel":%q,"id":%q,"successful":true`, m.Channel, m.ID)
-	if m.Channel == bayeux.MetaHandshake {
-		p.session++
-		reply += fmt.Sprintf(`,"version":"1.0","minimumVersion":"1.0","clientId":"client%d","supportedConnectionTypes":["websocket","long-polling"],"advice":{"reconnect":"retry","interval":0,"timeout":20000}`, p.session) + ext
-	}
-	return []string{reply + "}"}
-}
-
-// batch is the next batch that the peer got.
-func (p *javaPeer) batch() []bayeux.Message {
-	p.t.Helper()
-	var out []bayeux.Message
-	deadline := time.After(2 * DefaultConfig().MaxBackoff)
-	for {
-		select {
-		case m := <-p.got:
-			if m.Channel == "" {
-				return out
-			}
-			out = append(out, m)
-		case <-deadline:
-			p.t.Fatal("the peer got nothing more")
-		}
-	}
-}
 
 func lines(msgs []bayeux.Message) []string {
 	var out []string
@@ -141,38 +22,6 @@ func lines(msgs []bayeux.Message) []string {
 		out = append(out, m.Channel+" "+m.Subscription.Text()+string(m.Data))
 	}
 	return out
-}
-
-// runCloud runs a cloud of A with the peer in its list until the test ends.
-func runCloud(t *testing.T, p *javaPeer, change func(*Config)) (*Cloud, *fakeComet) {
-	t.Helper()
-	c, f := newTestCloud(t, func(cfg *Config) {
-		p.known(cfg)
-		if change != nil {
-			change(cfg)
-		}
-	})
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		if err := c.Run(ctx); err != nil {
-			t.Errorf("Run: %v", err)
-		}
-	}()
-	stop := sync.OnceFunc(func() { cancel(); <-done })
-	t.Cleanup(stop)
-	return c, f
-}
-
-// shakes is the peer's own handshake with us, as our comet would pass it on. It comes after the reply
-// to ours: a link that has waited some time for that reply would take it as a reason to dial anew.
-func (p *javaPeer) shakes(c *Cloud) {
-	p.t.Helper()
-	eventually(p.t, func() bool { return c.stateOf(p.url()) == Handshaken })
-	ext := extOf(p.url(), "java-1")
-	ext.AliasURL = p.url()
-	c.handshakeFrom(p.t, "inbound", ext)
 }
 
 func TestHandshakeAndJoinOnTheWire(t *testing.T) {
@@ -337,12 +186,6 @@ func testRefusedLink(t *testing.T, advice string) {
 	if n := logs.FilterMessageSnippet("refuses our handshake").Len(); n != 1 {
 		t.Errorf("logged %d times", n)
 	}
-}
-
-// eventually waits for a condition.
-func eventually(t *testing.T, ok func() bool) {
-	t.Helper()
-	testenv.Until(t, 15*time.Second, "a condition", ok)
 }
 
 func TestSecretOfOlderCometD(t *testing.T) {

@@ -63,7 +63,8 @@ func TestWhereTheAdminOfADemonstrationIs(t *testing.T) {
 	}{{true, "", "127.0.0.1:9090"}, {true, "secret", "0.0.0.0:9090"}, {false, "", "0.0.0.0:9090"}} {
 		set := declareServe(&cli.Settings{})
 		set.demoPage, set.AdminToken, set.Admin = c.demoPage, c.token, "0.0.0.0:9090"
-		if _ = set.check(); set.Admin != c.want { // the error about missing comets does not matter here
+		_ = set.check()
+		if set.Admin != c.want { // the error about missing comets does not matter here
 			t.Errorf("%+v: the admin is at %s", c, set.Admin)
 		}
 	}

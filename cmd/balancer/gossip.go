@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/cluster"
-	"github.com/halleycomet/halley/internal/program/cli"
+	"github.com/halleycomet/halley/internal/net/hostaddr"
 )
 
 // gossip is the balancer's membership in the cluster, which can be left and joined again: to let a
@@ -22,7 +22,7 @@ type gossip struct {
 	// Fixed after construction.
 	first          *cluster.Cluster
 	newMember      func(former *cluster.View) (*cluster.Cluster, error) // creates an incarnation, given the previous one's view
-	newAddrWatcher func() cli.Watcher                                   // for the addresses that the node detects itself
+	newAddrWatcher func() hostaddr.Watcher                              // for the addresses that the node detects itself
 	log            *zap.Logger
 	views          chan *cluster.View // buffer 1: the newest view that was not fetched
 	toggles        chan chan error    // asks run to leave or to rejoin
@@ -36,7 +36,7 @@ type gossip struct {
 	lastView atomic.Pointer[cluster.View]
 }
 
-func newGossip(newMember func(former *cluster.View) (*cluster.Cluster, error), newAddrWatcher func() cli.Watcher, log *zap.Logger) (*gossip, error) {
+func newGossip(newMember func(former *cluster.View) (*cluster.Cluster, error), newAddrWatcher func() hostaddr.Watcher, log *zap.Logger) (*gossip, error) {
 	first, err := newMember(nil)
 	if err != nil {
 		return nil, err

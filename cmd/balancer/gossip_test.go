@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/cluster"
-	"github.com/halleycomet/halley/internal/program/cli"
+	"github.com/halleycomet/halley/internal/net/hostaddr"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
@@ -46,7 +46,7 @@ func running(t *testing.T, run func(context.Context) error) {
 	})
 }
 
-func noAddrWatcher() cli.Watcher { return cli.Watcher{} }
+func noAddrWatcher() hostaddr.Watcher { return hostaddr.Watcher{} }
 
 // Once Synced is closed, View has the other nodes. Otherwise a balancer would become ready without comets.
 func TestViewIsThereWhenSynced(t *testing.T) {
@@ -138,7 +138,8 @@ func TestGossipComesBack(t *testing.T) {
 	var now *cluster.Cluster
 	g, err := newGossip(func(former *cluster.View) (*cluster.Cluster, error) {
 		now = member(t, "b", cluster.RoleBalancer, func(cfg *cluster.Config) {
-			if cfg.Former = former; now == nil {
+			cfg.Former = former
+			if now == nil {
 				cfg.Join = []string{a.Addr()}
 			}
 		})

@@ -53,7 +53,8 @@ func (p *process) bindListeners() (err error) {
 		})
 	}
 	if path := p.set.HandoverSocket; path != "" {
-		if p.predecessor, err = handover.Request(path); err != nil {
+		p.predecessor, err = handover.Request(path)
+		if err != nil {
 			return err
 		}
 	}

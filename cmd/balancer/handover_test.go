@@ -39,7 +39,8 @@ func TestHandoverAgainAndAgain(t *testing.T) {
 		case status := <-next.ended:
 			t.Fatalf("the next one ended with %d: %s", status, next.stderr.String())
 		case status := <-c.ended:
-			if c.ended <- status; status != 0 {
+			c.ended <- status
+			if status != 0 {
 				t.Fatalf("status %d: %s", status, c.stderr.String())
 			}
 		case <-time.After(patience):

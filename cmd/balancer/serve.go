@@ -8,6 +8,7 @@ import (
 	"os/signal"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/oklog/run"
 	"github.com/prometheus/client_golang/prometheus"
@@ -116,7 +117,8 @@ func (p *process) makeParts(events *recent.Lines, call cli.Call, sighup chan os.
 	if p.members != nil {
 		members = p.members
 	}
-	if p.balancer, err = balancer.New(cfg, members); err != nil {
+	p.balancer, err = balancer.New(cfg, members)
+	if err != nil {
 		return err
 	}
 	if p.predecessor != nil {
@@ -254,5 +256,15 @@ func (p *process) announceAddrs(ctx context.Context) error {
 			return nil
 		case <-restarted:
 		}
+	}
+}
+
+// delayStop makes the balancer not ready, and waits for --stop-delay or until ctx ends. An orchestrator sends SIGTERM
+// while it is still taking the balancer out of its routes, so clients go on arriving for some seconds.
+func (p *process) delayStop(ctx context.Context) {
+	p.stopping.Store(true)
+	select {
+	case <-time.After(p.set.stopDelay):
+	case <-ctx.Done():
 	}
 }

@@ -1,13 +1,21 @@
 package main
 
 import (
+	"bytes"
+	"context"
+	"encoding/json"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/halleycomet/halley/balancer"
+	"github.com/halleycomet/halley/cmd/balancer/internal/history"
+	"github.com/halleycomet/halley/cmd/balancer/internal/recent"
+	"github.com/halleycomet/halley/internal/program/cli"
+	"github.com/halleycomet/halley/internal/test/memnet"
 )
 
 // A comet's current check error is printed below the table.
@@ -70,4 +78,95 @@ func TestStatusShowsWarnings(t *testing.T) {
 	if err != nil || !strings.Contains(out.String(), `Warning about comet "a": set --path`) || strings.Contains(out.String(), "\x1b") {
 		t.Errorf("%q, %v", &out, err)
 	}
+}
+
+func TestStatusOfNobody(t *testing.T) {
+	c := start(t, nil, "status", "--admin", "127.0.0.1:1")
+	if got := c.wait(t); got != cli.ExitFailed || c.stderr.String() == "" {
+		t.Errorf("status %d, %q", got, c.stderr.String())
+	}
+}
+
+func TestPrintStatus(t *testing.T) {
+	var out bytes.Buffer
+	now := time.Now()
+	err := printStatus(&out, []balancer.CometStatus{
+		{Name: "a", URL: "http://a.example:1/cometd", State: "down", Since: now.Add(-90 * time.Second), Reason: "connection_refused", Load: 7, Drains: []string{"drained_by_admin", "unlisted"}},
+		{Name: "b", URL: "http://b.example:1/cometd", State: "draining", Since: now, Reason: "drained_by_admin", Load: 9, Held: 1, Tunnels: 2, Connections: 3, Queue: 4, Unknown: 5,
+			Drain: &balancer.DrainStatus{Polls: 6, Tunnels: 1}},
+		{Name: "http://c.example:1", URL: "http://c.example:1", State: "down", Since: now, Reason: "checks_failed"},
+		{Name: "http://d.example:1", URL: "http://d.example:1", Label: "java-1", State: "healthy", Since: now, Reason: "answers", Load: 1234},
+	}, now)
+	want := `COMET        STATE     SINCE      REASON              SESSIONS  POLLS  WEBSOCKETS  CONNS  QUEUED  LOST  DRAIN    URL
+a            down      1m30s ago  connection_refused  -         0      0           0      0       0     pending  http://a.example:1/cometd
+b            draining  0s ago     drained_by_admin    9         1      2           3      4       5     7 moved  http://b.example:1/cometd
+c.example:1  down      0s ago     checks_failed       -         0      0           0      0       0     -        http://c.example:1
+java-1       healthy   0s ago     answers             1234      0      0           0      0       0     -        http://d.example:1
+` +
+		"When a is back, it will get no new sessions: drained_by_admin, unlisted\n"
+	if err != nil || out.String() != want {
+		t.Errorf("%v\n%s", err, out.String())
+	}
+}
+
+func TestOverviewForPeople(t *testing.T) {
+	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.Local)
+	var out strings.Builder
+	err := printOverview(&out, &overview{
+		Now:    now,
+		Comets: []balancer.CometStatus{{Name: "a", State: "healthy", Since: now.Add(-time.Minute), Gossips: true}},
+		History: []history.Series{
+			{Name: history.Name{What: "clients"}, Values: []float64{12}}, {Name: history.Name{What: "messages"}, Values: []float64{30}},
+			{Name: history.Name{What: "requests"}, Values: []float64{1, 139.6}}, {Name: history.Name{What: "requests", Of: "a"}, Values: []float64{7}},
+			{Name: history.Name{What: "sessions"}, Values: []float64{9}},
+		},
+		Events: []recent.Line{
+			{Time: now, Message: "comet down", Fields: map[string]any{"comet": "a", "reason": "connection_refused", "tag": "x"}},
+			{Time: now, Message: "comet healthy", Fields: map[string]any{"comet": "http://10.0.0.1", "name": "b"}},
+			{Time: now, Message: "settings read", Fields: map[string]any{"changed": []string{"log-level"}}},
+		},
+	})
+	text := out.String()
+	if err != nil || !strings.HasPrefix(text, "03:04:05  12 client connections  30 WebSocket messages per second  140 requests per second  9 sessions\n\nCOMET ") || !strings.Contains(text, "\na ") ||
+		!strings.HasSuffix(text, "\n\n03:04:05  a: down  reason=connection_refused\n03:04:05  b: healthy\n03:04:05  settings read  changed=[log-level]\n\n") {
+		t.Errorf("%v\n%s", err, text)
+	}
+}
+
+// status --watch survives a restart of the balancer. Not parallel, since it replaces http.DefaultClient.
+func TestWatchWaitsForTheBalancer(t *testing.T) {
+	defer func(c *http.Client) { http.DefaultClient = c }(http.DefaultClient)
+	synctest.Test(t, func(t *testing.T) {
+		network := memnet.New(time.Millisecond)
+		http.DefaultClient = &http.Client{Transport: &http.Transport{DialContext: network.Host("operator").DialContext}}
+		ln, err := network.Host("balancer").Listen(":80")
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		asked := 0
+		admin := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			switch asked++; asked {
+			case 1, 3:
+				if err := json.NewEncoder(w).Encode(overview{Now: time.Now()}); err != nil {
+					t.Error(err)
+				}
+			case 2:
+				w.WriteHeader(http.StatusBadGateway)
+			default:
+				cancel()
+			}
+		})}
+		go admin.Serve(ln)
+		a := &adminClient{addr: "balancer:80"}
+		var out strings.Builder
+		if err := watchOverview(ctx, a, &out); err != nil || strings.Count(out.String(), "no comets") != 2 || strings.Count(out.String(), "HTTP status 502") != 1 {
+			t.Errorf("%v\n%s", err, out.String())
+		}
+		admin.Close()
+		if err := watchOverview(t.Context(), a, &out); err == nil {
+			t.Error("a balancer that was never there is waited for")
+		}
+	})
 }

@@ -14,8 +14,8 @@ import (
 
 	"github.com/halleycomet/halley/cluster/oort"
 	"github.com/halleycomet/halley/comet/node"
+	"github.com/halleycomet/halley/internal/net/hostaddr"
 	"github.com/halleycomet/halley/internal/program/admin"
-	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/program/startup"
 )
 
@@ -105,7 +105,7 @@ func untrimmedSecrets(variable string) []string {
 // ownURLs returns the URL at which other comets reach the bound address, and then its aliases.
 func (s *settings) ownURLs(bound net.Addr) (urls []string, err error) {
 	if len(s.urls) == 0 {
-		addr, err := cli.ResolveReachable(bound.String())
+		addr, err := hostaddr.ResolveReachable(bound.String())
 		if err != nil {
 			return nil, fmt.Errorf("cannot be derived from listen: %w", err)
 		}
@@ -113,7 +113,7 @@ func (s *settings) ownURLs(bound net.Addr) (urls []string, err error) {
 	}
 	urls = slices.Clone(s.urls)
 	for i := range urls {
-		if urls[i], err = cli.ResolveURL(urls[i]); err != nil && (i == 0 || s.clouded()) { // only links use aliases
+		if urls[i], err = hostaddr.ResolveURL(urls[i]); err != nil && (i == 0 || s.clouded()) { // only links use aliases
 			return nil, err
 		}
 	}

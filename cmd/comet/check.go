@@ -10,6 +10,7 @@ import (
 	"github.com/halleycomet/halley/comet/presence"
 	"github.com/halleycomet/halley/internal/files/tlsfiles"
 	"github.com/halleycomet/halley/internal/invalid"
+	"github.com/halleycomet/halley/internal/net/hostaddr"
 	"github.com/halleycomet/halley/internal/net/perimeter"
 	"github.com/halleycomet/halley/internal/program/cli"
 )
@@ -21,7 +22,7 @@ func (s *settings) check() error {
 	links.URL, links.Secret = "http://127.0.0.1:1/", "checked by checkKeys"
 	own := links.URL
 	for i, u := range s.urls {
-		u = cli.SampleURL(u)
+		u = hostaddr.SampleURL(u)
 		r.Add("url", invalid.Entry(i+1, checkURL(u)))
 		links.Aliases = append(links.Aliases, u) // the first, too: entry i of Aliases is entry i of --url
 		if i == 0 {

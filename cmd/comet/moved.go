@@ -6,7 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/halleycomet/halley/internal/program/cli"
+	"github.com/halleycomet/halley/internal/net/hostaddr"
 )
 
 // errMoved restarts a comet whose address has been replaced by another one.
@@ -19,7 +19,7 @@ var errMoved = errors.New("the comet has another address")
 
 // homes returns the addresses that the comet has found for itself, and without which nobody reaches
 // it.
-func homes(set *settings) cli.Watcher {
+func homes(set *settings) hostaddr.Watcher {
 	found := set.GossipAddrWatcher()
 	found.AddBound(set.Listen)
 	switch {
@@ -34,7 +34,7 @@ func homes(set *settings) cli.Watcher {
 }
 
 // watchAddress returns errMoved when the comet's address has changed, and nil when ctx ends.
-func watchAddress(ctx context.Context, found cli.Watcher, log *zap.Logger) error {
+func watchAddress(ctx context.Context, found hostaddr.Watcher, log *zap.Logger) error {
 	from, to := found.WaitForChange(ctx)
 	if !to.IsValid() {
 		return nil

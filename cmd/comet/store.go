@@ -12,6 +12,7 @@ import (
 
 	"github.com/halleycomet/halley/cluster/oort"
 	"github.com/halleycomet/halley/comet/store/engine"
+	"github.com/halleycomet/halley/internal/net/hostaddr"
 	"github.com/halleycomet/halley/internal/net/perimeter"
 	"github.com/halleycomet/halley/internal/program/admin"
 	"github.com/halleycomet/halley/internal/program/cli"
@@ -110,7 +111,7 @@ func (n *storeNode) config() engine.Config {
 
 func (n *storeNode) check() *cli.Report {
 	r := cli.NewReport(n.source)
-	r.Add("listen", cli.CheckFormat(n.cfg.Listen))
+	r.Add("listen", hostaddr.CheckFormat(n.cfg.Listen))
 	if n.secret == "" && !perimeter.IsLoopback(n.cfg.Listen) {
 		r.MissingSecret("HALLEY_OORT_SECRET", []string{n.source.Source("listen") + " " + n.cfg.Listen})
 	}
@@ -118,7 +119,7 @@ func (n *storeNode) check() *cli.Report {
 }
 
 func (n *storeNode) findAddress() (err error) {
-	if n.cfg.Listen, err = cli.Resolve(n.cfg.Listen); err != nil {
+	if n.cfg.Listen, err = hostaddr.Resolve(n.cfg.Listen); err != nil {
 		return fmt.Errorf("%s: %w", n.source.Source("listen"), err)
 	}
 	return nil

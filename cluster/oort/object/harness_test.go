@@ -91,7 +91,8 @@ func newScores(t testing.TB, cloud *oort.Cloud, options ...object.Option) *score
 		if old, had := s.heard[at]; old != c.Old || had != c.HadOld {
 			t.Errorf("heard %+v after %d, %t", c, old, had)
 		}
-		if s.heard[at] = c.New; !c.HasNew {
+		s.heard[at] = c.New
+		if !c.HasNew {
 			delete(s.heard, at)
 		}
 	})

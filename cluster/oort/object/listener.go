@@ -106,7 +106,8 @@ func (l *listener) enqueueChange(c rawChange) {
 		if earlier, ok := l.merged[c.slot]; ok {
 			c.before = earlier.before
 		}
-		if l.merged[c.slot] = c; c.before == c.after {
+		l.merged[c.slot] = c
+		if c.before == c.after {
 			delete(l.merged, c.slot)
 		}
 	}

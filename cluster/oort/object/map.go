@@ -68,7 +68,8 @@ func (m *Map[K, V]) parseKey(owner, text string) (key K, ok bool) {
 		return key, true
 	}
 	n, _ := strconv.ParseInt(text, 10, 64)
-	if v.SetInt(n); keyText(key) != text {
+	v.SetInt(n)
+	if keyText(key) != text {
 		m.warnLimited("a key of another type is left out", owner, errors.New("want a whole number"))
 		return key, false
 	}

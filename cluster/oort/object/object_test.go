@@ -121,10 +121,12 @@ func TestSlowListener(t *testing.T) {
 		goOn, calls, heard := make(chan struct{}), 0, map[string]int{}
 		m.Listen(func(c object.MapChange[string, int]) {
 			<-goOn
-			if calls++; heard[c.Key] != c.Old {
+			calls++
+			if heard[c.Key] != c.Old {
 				t.Errorf("heard %+v after %d", c.Change, heard[c.Key])
 			}
-			if heard[c.Key] = c.New; !c.HasNew {
+			heard[c.Key] = c.New
+			if !c.HasNew {
 				delete(heard, c.Key)
 			}
 		})
@@ -134,7 +136,8 @@ func TestSlowListener(t *testing.T) {
 		}
 		close(goOn)
 		synctest.Wait()
-		if assertPrints(t, heard, "map[last:300]"); calls > 200 {
+		assertPrints(t, heard, "map[last:300]")
+		if calls > 200 {
 			t.Errorf("%d changes have waited", calls)
 		}
 	})

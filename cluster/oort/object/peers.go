@@ -178,7 +178,8 @@ func (s *shared) dropPart(p *peer) {
 func (s *shared) removePeer(p *peer) {
 	s.dropPart(p)
 	stopTimer(&p.pushTimer)
-	if delete(s.peers, p.url); len(s.peers) == 0 {
+	delete(s.peers, p.url)
+	if len(s.peers) == 0 {
 		stopTimer(&s.checkTimer)
 	}
 }

@@ -90,7 +90,8 @@ func FuzzMessages(f *testing.F) {
 				if heard[c.key] != c.before {
 					t.Fatalf("heard %+v after %s", c, heard[c.key])
 				}
-				if heard[c.key] = c.after; c.after == "" {
+				heard[c.key] = c.after
+				if c.after == "" {
 					delete(heard, c.key)
 				}
 			}

@@ -54,7 +54,8 @@ func (s *shared) pullAfter(p *peer, pause time.Duration) {
 // pushSoon sends a peer the own part, at once unless it has just got it or has no room. It takes the broadcast channel,
 // where it keeps its place among the items, and where the comet knows what is too large for the peer.
 func (s *shared) pushSoon(p *peer) {
-	if p.pushPending = p.pushTimer != nil; p.pushPending {
+	p.pushPending = p.pushTimer != nil
+	if p.pushPending {
 		return
 	}
 	p.pushPending = !s.pushPart(p, p.url)
@@ -86,12 +87,14 @@ func (s *shared) checkPeers() {
 	version := s.versionMessage()
 	for _, p := range s.peers {
 		if s.cloud.Send(p.url, s.channel, version) != nil {
-			if p.absences++; p.absences > 2 {
+			p.absences++
+			if p.absences > 2 {
 				s.dropPart(p)
 			}
 			continue
 		}
-		if p.absences = 0; !p.isHalley { // CometD cannot compare versions, but it answers a part with its own
+		p.absences = 0
+		if !p.isHalley { // CometD cannot compare versions, but it answers a part with its own
 			s.pushPart(p, "")
 		}
 	}

@@ -80,7 +80,8 @@ func newShared(cloud *oort.Cloud, name string, k kind, initial, blank bayeux.Raw
 		return nil, s.wrapError(fmt.Errorf("PartSize %d is not from 1 to %d", s.limit, MaxPartSize))
 	}
 	var err error
-	if s.own, err = k.parse(initial, s.limit); err != nil {
+	s.own, err = k.parse(initial, s.limit)
+	if err != nil {
 		return nil, s.wrapError(err)
 	}
 	if cloud == nil {

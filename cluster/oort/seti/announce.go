@@ -51,7 +51,8 @@ func (s *Seti) runAnnouncer(ctx context.Context) {
 		case <-s.wakeAnnouncer:
 		case <-later:
 		}
-		if later = nil; s.announceToPeers() {
+		later = nil
+		if s.announceToPeers() {
 			later = time.After(batchPause)
 		}
 		select {
@@ -107,7 +108,8 @@ func (s *Seti) announceToPeers() (waits bool) {
 			s.queuePieces(a.to, list, true, a)
 		}
 		ok := s.sendQueued(a.to, len(arrivals)+len(departures)+piecesPerBatch)
-		if waits = waits || len(a.to.unsent) > 0; ok && !a.list {
+		waits = waits || len(a.to.unsent) > 0
+		if ok && !a.list {
 			continue
 		}
 		s.mu.Lock()

@@ -109,7 +109,8 @@ func watch(tb testing.TB, k *simcloud.Comet) *view {
 		if v.places[at] == p.Present || p.Local != (p.Comet == k.URL()) {
 			tb.Errorf("%s is told %+v", k.Name(), p)
 		}
-		if v.places[at] = true; !p.Present {
+		v.places[at] = true
+		if !p.Present {
 			delete(v.places, at)
 		}
 	})
@@ -171,7 +172,8 @@ func converge(c *simcloud.Cloud, option func(*simcloud.CometConfig)) {
 			func() { a.With(b.Host).Port(simcloud.BayeuxPort).Refuse(); a.Cut() },
 		}[round%5]()
 		churn(c.Between(time.Second, []time.Duration{5 * time.Second, time.Minute}[round/5]))
-		if c.Network.Heal(); !a.Running() {
+		c.Network.Heal()
+		if !a.Running() {
 			a.Start()
 			started(a)
 		}
@@ -370,7 +372,8 @@ func TestMessageGoesOnlyToTheCometsOfItsUser(t *testing.T) {
 		login(c, k[1], "ann")
 		time.Sleep(3 * time.Second)
 		users := k[0].Seti()
-		if must(c, users.Send("/private", 1, "ann")); !users.HasSentTo(k[1].URL()) || users.HasSentTo(k[2].URL()) {
+		must(c, users.Send("/private", 1, "ann"))
+		if !users.HasSentTo(k[1].URL()) || users.HasSentTo(k[2].URL()) {
 			c.Error("the message has not gone to ann's comet alone")
 		}
 	})

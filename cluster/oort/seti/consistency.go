@@ -8,7 +8,8 @@ func (s *Seti) consistencyCheck() error {
 	defer s.mu.RUnlock()
 	sessions, bytes := 0, 0
 	for user, all := range s.sessions {
-		if sessions += len(all); len(all) == 0 {
+		sessions += len(all)
+		if len(all) == 0 {
 			return fmt.Errorf("%q is listed without a session", user)
 		}
 	}

@@ -1,6 +1,11 @@
 package seti
 
-import "github.com/halleycomet/halley/cluster/oort"
+import (
+	"testing"
+
+	"github.com/halleycomet/halley/cluster/oort"
+	"github.com/halleycomet/halley/internal/test/testenv"
+)
 
 func (s *Seti) ConsistencyCheck() error { return s.consistencyCheck() }
 
@@ -26,3 +31,5 @@ func (s *Seti) HasSentTo(url string) bool {
 	defer s.mu.RUnlock()
 	return s.peers[url].lastMessage.Load() != 0
 }
+
+func TestMain(m *testing.M) { testenv.Main(m) }

@@ -53,7 +53,8 @@ func TestSessionHasOneUserUntilItEnds(t *testing.T) {
 		{a.Disconnect, ""},
 		{func() { s.Associate("eve", a) }, ""},
 	} {
-		if step.do(); strings.Join(s.Users(), " ") != step.want {
+		step.do()
+		if strings.Join(s.Users(), " ") != step.want {
 			t.Errorf("step %d: %v, want %q", i, s.Users(), step.want)
 		}
 	}

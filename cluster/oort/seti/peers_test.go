@@ -112,7 +112,8 @@ func TestPresences(t *testing.T) {
 		if got := strings.Join(s.Users(), ","); got != c.want || s.peers[other.URL].hasCompleteList() != c.known {
 			t.Errorf("%s: users %q, want %q; all known: want %v", c.name, got, c.want, c.known)
 		}
-		if s.onLeave(other); s.remoteBytes != 0 || len(s.pendingEvents) != 0 {
+		s.onLeave(other)
+		if s.remoteBytes != 0 || len(s.pendingEvents) != 0 {
 			t.Errorf("%s: %d bytes and the events %v are left", c.name, s.remoteBytes, s.pendingEvents)
 		}
 	}
@@ -129,7 +130,8 @@ func TestNamesOfPeersAreLimited(t *testing.T) {
 	if p := s.peers[other.URL]; len(p.users) != 2 || p.hasCompleteList() || full != 2 || malformed != 1 {
 		t.Errorf("users %v, known %v, dropped %v and %v", p.users, p.hasCompleteList(), full, malformed)
 	}
-	if s.applyShorthand("=a"); !s.peers[other.URL].hasCompleteList() {
+	s.applyShorthand("=a")
+	if !s.peers[other.URL].hasCompleteList() {
 		t.Error("a list that fits is not taken for whole")
 	}
 	for step := range strings.FieldsSeq("=a,b,c ? !a") {
@@ -146,11 +148,13 @@ func TestAwaitedListIsGivenUpOnceThereIsAnother(t *testing.T) {
 	for i := range maxGone + 1 {
 		s.applyShorthand(fmt.Sprint("-", i))
 	}
-	if s.applyShorthand("~0"); len(s.Users()) != 0 {
+	s.applyShorthand("~0")
+	if len(s.Users()) != 0 {
 		t.Error("the first list has brought back a user who has gone")
 	}
 	s.applyShorthand("-ann")
-	if s.mustBeConsistent(t); s.remoteBytes != 0 {
+	s.mustBeConsistent(t)
+	if s.remoteBytes != 0 {
 		t.Errorf("users who have gone take %d bytes", s.remoteBytes)
 	}
 }
@@ -162,7 +166,8 @@ func TestPeerSpeaksOnlyForItself(t *testing.T) {
 	s.onJoin(oort.Member{URL: other.URL, ID: "2"})
 	s.applyShorthand("?")
 	s.applyShorthand("+bob")
-	if s.onLeave(other); len(s.Users()) != 0 || len(s.peers) != 1 {
+	s.onLeave(other)
+	if len(s.Users()) != 0 || len(s.peers) != 1 {
 		t.Errorf("users %v of %d comets", s.Users(), len(s.peers))
 	}
 }

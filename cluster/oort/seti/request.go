@@ -65,7 +65,8 @@ func (r *request) recordAnswer(url string, a *answer) {
 		r.answers[url] = a
 		delete(r.missing, url)
 	}
-	if delete(r.awaited, url); len(r.awaited) == 0 {
+	delete(r.awaited, url)
+	if len(r.awaited) == 0 {
 		close(r.done)
 	}
 }

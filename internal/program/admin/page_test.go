@@ -76,7 +76,8 @@ func TestPageHeaders(t *testing.T) {
 func TestNoPage(t *testing.T) {
 	a := New(Config{Metrics: prometheus.NewRegistry(), Ready: func() error { return nil }})
 	w := httptest.NewRecorder()
-	if a.ServeHTTP(w, httptest.NewRequest("GET", "http://127.0.0.1:9/", nil)); w.Code != http.StatusNotFound {
+	a.ServeHTTP(w, httptest.NewRequest("GET", "http://127.0.0.1:9/", nil))
+	if w.Code != http.StatusNotFound {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }

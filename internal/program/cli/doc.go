@@ -41,7 +41,7 @@
 // Those in the file come first, in the order of its lines. If nothing in the file can be read,
 // this is the only mistake reported for it, and settings are not checked against each other.
 //
-// A setting can have additional names (Settings.Alias, Settings.Formerly), which work in all
+// A setting can have additional names (Settings.Alias, Settings.FormerName), which work in all
 // sources. Flags and keys that set it to different values by different names are a mistake. For
 // variables, which programs may share, there is a warning instead. A variable that may be meant
 // for another program comes after the file, if it is used at all (Settings.Borrow).

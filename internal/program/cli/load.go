@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -109,7 +110,8 @@ func (set *Setting) applySources(weakestFirst ...rawValue) error {
 			err = set.set(g.texts)
 		}
 		set.entries = g.entries
-		if set.unreadable = err != nil; set.unreadable {
+		set.unreadable = err != nil
+		if set.unreadable {
 			errs = append(errs, mistakeAt(g.at, set.name, err))
 			continue
 		}
@@ -140,7 +142,7 @@ func (s *Settings) readFlags(args []string) (found map[string]rawValue, rest []s
 	}
 	var errs []error
 	switch err := fs.Parse(s.joinPairs(args)); {
-	case errors.Is(err, pflag.ErrHelp) && askedForHelp(args):
+	case errors.Is(err, pflag.ErrHelp) && slices.ContainsFunc(args, isHelp):
 		return nil, nil, errHelp
 	case errors.Is(err, pflag.ErrHelp):
 		// pflag reads -path as -p -a -t -h, and stops there.
@@ -286,7 +288,8 @@ func (set *Setting) readVariable(name string, lookup func(string) (string, bool)
 	if err != nil {
 		return rawValue{}, fmt.Errorf("%s_FILE: %w", name, err)
 	}
-	if text = strings.TrimSpace(string(charset.Decode(data))); text == "" {
+	text = strings.TrimSpace(string(charset.Decode(data)))
+	if text == "" {
 		return rawValue{}, fmt.Errorf("%s_FILE: %s is empty", name, path)
 	}
 	return rawValue{at: position{label: name + "_FILE"}, texts: []string{text}}, nil
@@ -301,15 +304,6 @@ func (set *Setting) trimVariable(text string) string {
 		return cmp.Or(strings.TrimSpace(unmarked), text)
 	}
 	return cmp.Or(strings.TrimRight(unmarked, "\r\n"), text)
-}
-
-func askedForHelp(args []string) bool {
-	for _, arg := range args {
-		if isHelp(arg) {
-			return true
-		}
-	}
-	return false
 }
 
 func isHelp(arg string) bool { return arg == "--help" || arg == "-h" }

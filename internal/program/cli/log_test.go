@@ -3,6 +3,8 @@ package cli
 import (
 	"encoding/json"
 	"errors"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -50,5 +52,49 @@ func TestTextLinesOfLoggersWithFields(t *testing.T) {
 	parent.Info("parent")
 	if lines := strings.Split(b.String(), "\n"); !strings.HasSuffix(lines[0], "child  a=1 b=2") || !strings.HasSuffix(lines[1], "parent  a=1") {
 		t.Errorf("wrote\n%s", b.String())
+	}
+}
+
+func TestLogger(t *testing.T) {
+	var b strings.Builder
+	log := NewLogger(&b, LogWarn)
+	log.Info("quiet")
+	for range 300 { // sampling would drop lines after the first hundred
+		log.Warn("loud", zap.String("comet", "a"))
+	}
+	lines := strings.Split(strings.TrimSpace(b.String()), "\n")
+	if len(lines) != 300 {
+		t.Fatalf("%d lines of 300", len(lines))
+	}
+	var line struct{ Level, Msg, Comet, Ts string }
+	if err := json.Unmarshal([]byte(lines[0]), &line); err != nil || line.Level != "warn" || line.Msg != "loud" || line.Comet != "a" || line.Ts == "" {
+		t.Errorf("%s: %+v, %v", lines[0], line, err)
+	}
+	for level, want := range map[LogLevel]bool{LogDebug: true, LogInfo: false, LogError: false} {
+		b.Reset()
+		NewLogger(&b, level).Debug("x")
+		if (b.Len() > 0) != want {
+			t.Errorf("level %s: a debug line logged: %v", level, b.Len() > 0)
+		}
+	}
+}
+
+// /dev/ptmx is a terminal's side and can be opened without one at hand.
+func TestLoggerOnATerminal(t *testing.T) {
+	tty, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
+	if err != nil {
+		t.Skipf("skipped: needs a pseudo terminal (%v)", err)
+	}
+	defer tty.Close()
+	if !IsTerminal(tty) {
+		t.Error("a terminal was not seen")
+	}
+	file, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	if IsTerminal(file) || IsTerminal(&strings.Builder{}) {
+		t.Error("a file was taken for a terminal")
 	}
 }

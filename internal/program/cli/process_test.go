@@ -3,21 +3,19 @@ package cli
 import (
 	"bufio"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"os/exec"
 	"os/signal"
-	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
-	"go.uber.org/zap"
+	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
 const childVar = "CLI_TEST_CHILD"
@@ -132,94 +130,6 @@ func TestStopWithoutSignal(t *testing.T) {
 	}
 }
 
-func TestPortFile(t *testing.T) {
-	dir := t.TempDir()
-	path := filepath.Join(dir, "ports")
-	if _, err := ReadPorts(path); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("before it is there: %v", err)
-	}
-	for _, c := range []struct {
-		ports Ports
-		text  string
-	}{
-		{Ports{"127.0.0.1:1", "127.0.0.1:9", "127.0.0.1:2", "[::1]:3"}, "listen=127.0.0.1:1\ntls-listen=127.0.0.1:9\nadmin=127.0.0.1:2\ngossip=[::1]:3\n"},
-		{Ports{Listen: "127.0.0.1:4"}, "listen=127.0.0.1:4\n"},
-	} {
-		if err := c.ports.WriteFile(path); err != nil {
-			t.Fatal(err)
-		}
-		text, err := os.ReadFile(path)
-		if err != nil || string(text) != c.text {
-			t.Errorf("holds %q, %v; want %q", text, err, c.text)
-		}
-		if got, err := ReadPorts(path); err != nil || got != c.ports {
-			t.Errorf("read back %+v, %v", got, err)
-		}
-	}
-	missing := filepath.Join(dir, "no", "ports")
-	if err := (Ports{Listen: "x"}).WriteFile(missing); err == nil || err.Error() != "port file "+missing+": no such file or directory" {
-		t.Errorf("no directory: %v", err)
-	}
-	// A directory cannot be replaced by the rename: the new file must not stay behind.
-	os.Mkdir(filepath.Join(dir, "taken"), 0o755)
-	if err := (Ports{Listen: "x"}).WriteFile(filepath.Join(dir, "taken")); err == nil {
-		t.Error("renamed over a directory")
-	}
-	if left, _ := os.ReadDir(dir); len(left) != 2 {
-		t.Errorf("left behind: %v", left)
-	}
-	if err := os.WriteFile(path, []byte("lisen=1\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := ReadPorts(path); err == nil {
-		t.Error("an unknown line went through")
-	}
-}
-
-func TestLogger(t *testing.T) {
-	var b strings.Builder
-	log := NewLogger(&b, LogWarn)
-	log.Info("quiet")
-	for range 300 { // sampling would drop lines after the first hundred
-		log.Warn("loud", zap.String("comet", "a"))
-	}
-	lines := strings.Split(strings.TrimSpace(b.String()), "\n")
-	if len(lines) != 300 {
-		t.Fatalf("%d lines of 300", len(lines))
-	}
-	var line struct{ Level, Msg, Comet, Ts string }
-	if err := json.Unmarshal([]byte(lines[0]), &line); err != nil || line.Level != "warn" || line.Msg != "loud" || line.Comet != "a" || line.Ts == "" {
-		t.Errorf("%s: %+v, %v", lines[0], line, err)
-	}
-	for level, want := range map[LogLevel]bool{LogDebug: true, LogInfo: false, LogError: false} {
-		b.Reset()
-		NewLogger(&b, level).Debug("x")
-		if (b.Len() > 0) != want {
-			t.Errorf("level %s: a debug line logged: %v", level, b.Len() > 0)
-		}
-	}
-}
-
-// /dev/ptmx is a terminal's side and can be opened without one at hand.
-func TestLoggerOnATerminal(t *testing.T) {
-	tty, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
-	if err != nil {
-		t.Skipf("skipped: needs a pseudo terminal (%v)", err)
-	}
-	defer tty.Close()
-	if !IsTerminal(tty) {
-		t.Error("a terminal was not seen")
-	}
-	file, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer file.Close()
-	if IsTerminal(file) || IsTerminal(&strings.Builder{}) {
-		t.Error("a file was taken for a terminal")
-	}
-}
-
 func TestActor(t *testing.T) {
 	execute, interrupt := Actor(func(ctx context.Context) error { <-ctx.Done(); return context.Cause(ctx) })
 	why := errors.New("the other ended")
@@ -228,5 +138,28 @@ func TestActor(t *testing.T) {
 	interrupt(why)
 	if err := <-done; !errors.Is(err, why) {
 		t.Errorf("ended with %v", err)
+	}
+}
+
+// printMemoryLimit is a program in a container of 1000 MiB.
+func printMemoryLimit() int {
+	containerMemory = memlimit.Limit(1000 << 20)
+	p := Program{Name: "child", Default: "print", Commands: []Command{{Name: "print", Declare: func(*Settings) Action {
+		return Action{Run: func(_ context.Context, call Call) error {
+			_, err := fmt.Fprint(call.Stdout, debug.SetMemoryLimit(-1)>>20)
+			return err
+		}}
+	}}}}
+	return p.Main()
+}
+
+func TestMemoryLimitOfContainer(t *testing.T) {
+	t.Parallel()
+	for variable, want := range map[string]string{"": "900", "300MiB": "300"} {
+		cmd := exec.CommandContext(t.Context(), os.Args[0])
+		cmd.Env = append(os.Environ(), childVar+"=confined", "GOMEMLIMIT="+variable)
+		if got, err := cmd.Output(); err != nil || string(got) != want {
+			t.Errorf("GOMEMLIMIT=%s: %s MiB, %v", variable, got, err)
+		}
 	}
 }

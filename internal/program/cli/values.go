@@ -107,7 +107,8 @@ func splitList(texts ...string) []string {
 	var items []string
 	for _, text := range texts {
 		for item := range strings.SplitSeq(text, ",") {
-			if item = strings.TrimSpace(item); item != "" {
+			item = strings.TrimSpace(item)
+			if item != "" {
 				items = append(items, item)
 			}
 		}

@@ -22,7 +22,8 @@ func Version() string {
 }
 
 func versionOf(set string, info *debug.BuildInfo) string {
-	if set = strings.TrimSpace(set); set != "" {
+	set = strings.TrimSpace(set)
+	if set != "" {
 		return set
 	}
 	if info == nil || info.Main.Version == "" || info.Main.Version == "(devel)" {

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -47,4 +48,77 @@ func looksLikeSeconds(n int64, usual time.Duration) bool {
 		return false // whole seconds, as CometD's options have them
 	}
 	return n <= 60 || n <= usual.Milliseconds()/100
+}
+
+// Sister is another program that often runs in the same environment.
+type Sister struct {
+	// Name is the name of the program.
+	Name string
+	// Variables are the variables that only the sister reads.
+	Variables []string
+}
+
+// warningPrinter returns a function that prints warnings to stderr.
+func (p *Program) warningPrinter(command string, call Call) func(string) {
+	return func(text string) { fmt.Fprintf(call.Stderr, "%s %s: warning: %s\n", p.Name, command, text) }
+}
+
+// composeVariables are variables that docker-compose.yml reads itself.
+var composeVariables = []string{"HALLEY_PORT", "HALLEY_ADMIN_PORT", "HALLEY_IMAGE", "HALLEY_VERSION"}
+
+// warnUnread warns about variables that look like settings but that the program does not read: those with
+// almost the name of a known one, and settings of its sister. These are not errors, since programs may
+// share the environment.
+func (p *Program) warnUnread(command string, call Call) {
+	if len(call.Environ) == 0 {
+		return
+	}
+	warn, known := p.warningPrinter(command, call), p.Variables()
+	var sisters []string
+	for _, v := range call.Environ {
+		name, value, _ := strings.Cut(v, "=")
+		switch {
+		case value == "" || !strings.HasPrefix(name, envPrefix) || slices.Contains(known, name) || slices.Contains(composeVariables, name):
+		case slices.Contains(p.Sister.Variables, name):
+			sisters = append(sisters, name)
+		default:
+			if near := closestName(name, known); near != "" {
+				warn("unknown variable " + name + "; did you mean " + near + "?")
+			}
+		}
+	}
+	// The other commands are tools, which should not repeat this warning on every call.
+	if len(sisters) > 0 && (command == p.Default || command == configCommandName) {
+		slices.Sort(sisters)
+		warn(fmt.Sprintf("%s ignores these settings of %s: %s", p.Name, p.Sister.Name, strings.Join(sisters, ", ")))
+	}
+}
+
+// Variables lists all variables that the program reads.
+func (p *Program) Variables() []string {
+	var names []string
+	for _, cmd := range p.allCommands() {
+		for _, name := range cmd.declaredSettings().variableNames() {
+			if !slices.Contains(names, name) {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
+}
+
+func (s *Settings) variableNames() []string {
+	var names []string
+	for _, set := range s.list {
+		if set.noEnv {
+			continue
+		}
+		for _, name := range set.names {
+			names = append(names, Variable(name))
+			if set.secret {
+				names = append(names, Variable(name)+"_FILE")
+			}
+		}
+	}
+	return names
 }

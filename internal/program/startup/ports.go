@@ -45,7 +45,8 @@ func (s *Settings) Bind(from ...Source) (l Listeners, err error) {
 		if a.addr == "" {
 			continue
 		}
-		if *a.ln, err = takeOrListen(a.setting, a.addr, from); err != nil {
+		*a.ln, err = takeOrListen(a.setting, a.addr, from)
+		if err != nil {
 			*a.ln = nil
 			l.Close()
 			return Listeners{}, err

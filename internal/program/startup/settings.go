@@ -7,7 +7,9 @@ package startup
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net"
+	"runtime"
 	"strings"
 	"time"
 
@@ -15,6 +17,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/cluster"
+	"github.com/halleycomet/halley/internal/net/hostaddr"
 	"github.com/halleycomet/halley/internal/net/perimeter"
 	"github.com/halleycomet/halley/internal/program/cli"
 )
@@ -110,7 +113,7 @@ func (s *Settings) CheckListeners(r *cli.Report) {
 	} {
 		if a.addr != "" || a.setting == "listen" && s.TLSListen == "" {
 			r.Addr(a.setting, a.addr)
-			r.Add(a.setting, cli.CheckFormat(a.addr))
+			r.Add(a.setting, hostaddr.CheckFormat(a.addr))
 		}
 	}
 	for _, clash := range findClashes(s.Listen, s.TLSListen, s.Admin, s.Gossip) {
@@ -132,7 +135,7 @@ func (s *Settings) Check(r *cli.Report, role cluster.Role, url string) {
 		cfg := s.clusterConfig(role, "check", url)
 		// Use valid placeholders for the addresses that Member resolves later.
 		for _, addr := range []*string{&cfg.Bind, &cfg.Advertise} {
-			if _, port, err := net.SplitHostPort(*addr); err == nil && cli.IsIncomplete(*addr) {
+			if _, port, err := net.SplitHostPort(*addr); err == nil && hostaddr.IsIncomplete(*addr) {
 				*addr = "127.0.0.1:" + port
 			}
 		}
@@ -226,7 +229,8 @@ func (s *Settings) Member(role cluster.Role, tag, url string, log *zap.Logger) (
 
 // ResolveGossip sets Bind and Advertise of cfg, with this node's address where the settings leave it open.
 func (s *Settings) ResolveGossip(cfg *cluster.Config) (err error) {
-	if cfg.Bind, err = cli.Resolve(s.Gossip); err != nil {
+	cfg.Bind, err = hostaddr.Resolve(s.Gossip)
+	if err != nil {
 		return fmt.Errorf("gossip: %w", err)
 	}
 	told := s.Advertise
@@ -234,7 +238,8 @@ func (s *Settings) ResolveGossip(cfg *cluster.Config) (err error) {
 		told = cfg.Bind
 	}
 	if told != "" {
-		if cfg.Advertise, err = cli.ResolveReachable(told); err != nil {
+		cfg.Advertise, err = hostaddr.ResolveReachable(told)
+		if err != nil {
 			return fmt.Errorf("gossip-advertise: %w", err)
 		}
 	}
@@ -242,7 +247,7 @@ func (s *Settings) ResolveGossip(cfg *cluster.Config) (err error) {
 }
 
 // GossipAddrWatcher returns the addresses that this node finds for its gossip.
-func (s *Settings) GossipAddrWatcher() (found cli.Watcher) {
+func (s *Settings) GossipAddrWatcher() (found hostaddr.Watcher) {
 	if !s.Gossips() {
 		return found
 	}
@@ -261,4 +266,11 @@ func LintPath(path string) error {
 		return fmt.Errorf("%q is taken literally; a path like /cometd already covers all below it", path)
 	}
 	return nil
+}
+
+// Log returns the log of a program, and writes a first line that identifies the build.
+func (s *Settings) Log(w io.Writer, program string) (*zap.Logger, zap.AtomicLevel) {
+	log, level := cli.NewLoggerAt(w, *s.LogLevel, *s.LogFormat)
+	log.Info("starting", zap.String("program", program), zap.String("version", cli.Version()), zap.String("goversion", runtime.Version()))
+	return log, level
 }

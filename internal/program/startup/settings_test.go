@@ -1,15 +1,8 @@
 package startup
 
 import (
-	"context"
-	"errors"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
-
-	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/internal/program/cli"
@@ -43,55 +36,5 @@ func TestClashingAddresses(t *testing.T) {
 		if c.want == "" && strings.Contains(said, "already") || !strings.Contains(said, c.want) || strings.Count(said, "already") > 1 {
 			t.Errorf("%+v: said %q", c, said)
 		}
-	}
-}
-
-// The port file exists only while its addresses are bound.
-func TestPortFileIsThereWhileTheAddressesAre(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "ports")
-	s := &Settings{Source: &cli.Settings{}, Listen: "127.0.0.1:0", PortFile: path}
-	there := func() bool {
-		_, err := os.Stat(path)
-		return !errors.Is(err, fs.ErrNotExist)
-	}
-	if err := (cli.Ports{Listen: "127.0.0.1:1"}).WriteFile(path); err != nil {
-		t.Fatal(err)
-	}
-	l, err := s.Bind()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if there() {
-		t.Error("the file of the process before is there still")
-	}
-	if err := s.Announce(context.Background(), l, nil, zap.NewNop()); err != nil || !there() {
-		t.Fatalf("not written: %v", err)
-	}
-	l.Close()
-	if there() {
-		t.Error("stays behind")
-	}
-
-	if l, err = s.Bind(); err != nil {
-		t.Fatal(err)
-	}
-	if err := (cli.Ports{Listen: "127.0.0.1:1"}).WriteFile(path); err != nil {
-		t.Fatal(err)
-	}
-	l.Close()
-	if !there() {
-		t.Error("the file of the successor was removed")
-	}
-
-	s.PortFile = t.TempDir()
-	if _, err := s.Bind(); err == nil || !strings.Contains(err.Error(), s.PortFile) {
-		t.Errorf("a directory: %v", err)
-	}
-	if _, err := os.Stat(s.PortFile); err != nil {
-		t.Errorf("the directory: %v", err)
-	}
-	s.PortFile, s.Listen = path, "256.0.0.1:0"
-	if _, err := s.Bind(); err == nil || there() {
-		t.Errorf("%v; the file is there: %v", err, there())
 	}
 }

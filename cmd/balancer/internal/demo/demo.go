@@ -130,14 +130,16 @@ func newDemo(ctx context.Context, cfg Config, listener net.Listener, dir string)
 	members.Name, members.Tag, members.Role = "balancer", string(sticky.NewTag()), cluster.RoleBalancer
 	members.Bind, members.Keys, members.Log = "127.0.0.1:0", [][]byte{d.key}, cfg.Log
 	members.LeaveTimeout = leaveTimeout
-	if d.members, err = cluster.New(members); err != nil {
+	d.members, err = cluster.New(members)
+	if err != nil {
 		return nil, err
 	}
 
 	front := balancer.DefaultConfig()
 	front.Path, front.Origins, front.Log = Path, d.origins, cfg.Log
 	front.RebalanceAfter = cfg.RebalanceAfter
-	if d.balancer, err = balancer.New(front, d.members); err != nil {
+	d.balancer, err = balancer.New(front, d.members)
+	if err != nil {
 		return nil, err
 	}
 	d.show, err = show.New(ctx, show.Config{
@@ -149,7 +151,8 @@ func newDemo(ctx context.Context, cfg Config, listener net.Listener, dir string)
 	}
 	d.balancer.ServePages(d.show.Serve)
 
-	if d.engine, err = engine.New(engine.Config{Dir: dir, Log: cfg.Log}); err != nil {
+	d.engine, err = engine.New(engine.Config{Dir: dir, Log: cfg.Log})
+	if err != nil {
 		return nil, err
 	}
 	for i := range cfg.Comets {

@@ -350,3 +350,8 @@ func TestTakenPort(t *testing.T) {
 		t.Errorf("a taken port: %v", err)
 	}
 }
+
+func TestMain(m *testing.M) {
+	testenv.SideBySide()
+	m.Run()
+}

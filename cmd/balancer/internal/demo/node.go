@@ -105,7 +105,8 @@ func (n *node) newIncarnation() (*incarnation, error) {
 	d, l := n.demo, &incarnation{cutter: newCutter(), ended: make(chan struct{})}
 	log := d.cfg.Log.With(zap.String("comet", n.name))
 	var err error
-	if l.store, err = newStore(d.engine, l.cutter, log); err != nil {
+	l.store, err = newStore(d.engine, l.cutter, log)
+	if err != nil {
 		return nil, err
 	}
 	listener, err := net.Listen("tcp", "127.0.0.1:0")

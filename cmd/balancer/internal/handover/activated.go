@@ -3,6 +3,7 @@ package handover
 import (
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 
 	"github.com/coreos/go-systemd/v22/activation"
@@ -25,7 +26,7 @@ func Activated(names ...string) (map[string]net.Listener, error) {
 			if ln == nil {
 				return nil, fmt.Errorf("socket activation: %s is not a listening socket", name)
 			}
-			if !listed(name, names) || found[name] != nil {
+			if !slices.Contains(names, name) || found[name] != nil {
 				unknown = append(unknown, name)
 			}
 			found[name] = ln
@@ -39,13 +40,4 @@ func Activated(names ...string) (map[string]net.Listener, error) {
 	}
 	return nil, fmt.Errorf("socket activation: name the sockets %s, each at most once (FileDescriptorName=), not %s",
 		strings.Join(names, ", "), strings.Join(unknown, ", "))
-}
-
-func listed(name string, names []string) bool {
-	for _, n := range names {
-		if n == name {
-			return true
-		}
-	}
-	return false
 }

@@ -8,7 +8,7 @@
 //   - [Activated]: a supervisor that holds them has started the process (LISTEN_PID,
 //     LISTEN_FDS and LISTEN_FDNAMES, as systemd.socket(5) and sd_listen_fds(3)
 //     describe them).
-//   - [Ask]: the process that has them now gives them away, over a Unix socket at which
+//   - [Request]: the process that has them now gives them away, over a Unix socket at which
 //     it offers them ([Offer]).
 //
 // # The protocol
@@ -25,7 +25,7 @@
 //	O  taken      O has stopped accepting, and exits when it is done
 //
 // Only the first two messages are required. O serves as usual until "ready". If N disappears before that, O
-// rejoins the gossip. If O disappears, N continues alone. If N is not ready within [Patience], O sends
+// rejoins the gossip. If O disappears, N continues alone. If N is not ready within [ReadyTimeout], O sends
 // "enough" and keeps running, and N must exit.
 //
 // Each side accepts only a peer that runs as the same user or as root: the socket file has mode 0600, and

@@ -43,7 +43,7 @@ type Offer struct {
 	// Log records takeover attempts.
 	Log *zap.Logger
 
-	readyTimeout time.Duration // set by tests; 0 means Patience
+	readyTimeout time.Duration // set by tests; 0 means ReadyTimeout
 }
 
 // Run offers until ctx ends, or until somebody has taken over: then it returns ErrTaken.

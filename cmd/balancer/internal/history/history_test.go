@@ -60,7 +60,8 @@ func TestNoMoreNamesThanThereMayBe(t *testing.T) {
 		t.Errorf("%v", all)
 	}
 	sample[Name{What: "requests"}] = 1
-	if h.Add(sample); len(h.Series()) != 4 {
+	h.Add(sample)
+	if len(h.Series()) != 4 {
 		t.Errorf("%v, want that of all, too", h.Series())
 	}
 }

@@ -2,6 +2,8 @@ package recent
 
 import (
 	"encoding/json"
+	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -66,5 +68,15 @@ func TestLinesOfSeveralLoggers(t *testing.T) {
 		if line.Time.Before(before) || line.Time.After(time.Now()) {
 			t.Errorf("at %v, want %v or a little later", line.Time, before)
 		}
+	}
+}
+
+func TestLinesHaveNoPasswords(t *testing.T) {
+	t.Parallel()
+	const url = "http://kim:sesame@a"
+	lines := New(1)
+	zap.New(lines.Core()).Error("wrong", zap.Error(errors.New(url)), zap.Strings("mistakes", []string{url}))
+	if got := fmt.Sprint(lines.List()[0].Fields); strings.Count(got, "http://kim:xxxxx@a") != 2 {
+		t.Error(got)
 	}
 }

@@ -184,7 +184,8 @@ func (s *Show) reportFault() faultReport {
 		if m.Hit > 0 {
 			m.Clients -= later
 		}
-		if slices.Sort(took); len(took) > 0 {
+		slices.Sort(took)
+		if len(took) > 0 {
 			m.Median, m.Worst = toMillis(took[(len(took)-1)/2]), toMillis(took[len(took)-1])
 		}
 		if m.Clients > 0 {

@@ -30,11 +30,13 @@ func TestManyButtonsAreOneFault(t *testing.T) {
 func TestARebalancingIsNamed(t *testing.T) {
 	s, evens, now := newShow(t, &fleet{}), false, time.Now()
 	s.isRebalancing = func() bool { return evens }
-	if s.recordLoss(now); s.fault.description != "" {
+	s.recordLoss(now)
+	if s.fault.description != "" {
 		t.Errorf("a loss without a cause: %q", s.fault.description)
 	}
 	evens = true
-	if s.recordLoss(now.Add(2 * lossWindow)); !strings.Contains(s.fault.description, "evened out") {
+	s.recordLoss(now.Add(2 * lossWindow))
+	if !strings.Contains(s.fault.description, "evened out") {
 		t.Errorf("a loss during a rebalancing: %q", s.fault.description)
 	}
 }
@@ -56,7 +58,8 @@ func TestARefusalLeavesWhatOthersDid(t *testing.T) {
 	s := newShow(t, &f.fleet)
 	s.fleet = f
 	f.meanwhile = func() { s.runCommand("a", "drain") }
-	if s.runCommand("a", "kill"); s.fault.description != "comet a was drained" {
+	s.runCommand("a", "kill")
+	if s.fault.description != "comet a was drained" {
 		t.Errorf("%+v", s.fault)
 	}
 }
@@ -83,7 +86,8 @@ func TestStrandedClients(t *testing.T) {
 		t.Errorf("it is back: %+v", k)
 	}
 	s.recordAction("one more was killed")
-	if v.session = "gone1"; kindOf(t, s).Away != 1 {
+	v.session = "gone1"
+	if kindOf(t, s).Away != 1 {
 		t.Errorf("its comet is gone: %+v", kindOf(t, s))
 	}
 }
@@ -189,7 +193,8 @@ func TestThePublisherWasCutOff(t *testing.T) {
 		if got := silent(5 * time.Second); got != 4100 {
 			t.Errorf("what has nothing to do with the fault counts: %v", got)
 		}
-		if s.recordAction("b was killed"); s.currentState().Fault.Silent != 0 {
+		s.recordAction("b was killed")
+		if s.currentState().Fault.Silent != 0 {
 			t.Errorf("another fault: %+v", s.fault)
 		}
 	})
@@ -226,7 +231,8 @@ func TestWhatIsCaughtUp(t *testing.T) {
 	}
 	s.fault.last = s.fault.last.Add(-time.Minute)
 	s.recordAction("b was killed")
-	if v.heard(7); kindOf(t, s).Caught != 0 {
+	v.heard(7)
+	if kindOf(t, s).Caught != 0 {
 		t.Errorf("another fault: %+v", kindOf(t, s))
 	}
 }
@@ -239,7 +245,8 @@ func TestLeavingIsNoFault(t *testing.T) {
 	v.markConnected()
 	s.recordAction("a was killed")
 	s.removeVisitors()
-	if v.markDisconnected(); s.fault.number != 1 || s.fault.description == "" {
+	v.markDisconnected()
+	if s.fault.number != 1 || s.fault.description == "" {
 		t.Errorf("%+v", s.fault)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -170,14 +171,16 @@ func TestFaults(t *testing.T) {
 		t.Errorf("%+v", s.fault)
 	}
 	s.fleet.(*fleet).err = ErrNotNow
-	if s.runCommand("a", "kill"); s.fault.description != "comet a was killed, comet a was drained" {
+	s.runCommand("a", "kill")
+	if s.fault.description != "comet a was killed, comet a was drained" {
 		t.Errorf("what was refused counts: %+v", s.fault)
 	}
 	if now := time.Now(); s.recordLoss(now) != 1 || s.recordLoss(now.Add(lossWindow-1)) != 1 || s.recordLoss(now.Add(2*lossWindow-2)) != 1 || s.recordLoss(now.Add(4*lossWindow)) != 2 || s.fault.description != "" {
 		t.Errorf("%+v", s.fault)
 	}
 	s.fleet.(*fleet).err = nil
-	if s.runCommand("b", "drain"); s.fault.number != 3 || s.fault.description != "b was drained" { // it has come just now
+	s.runCommand("b", "drain")
+	if s.fault.number != 3 || s.fault.description != "b was drained" { // it has come just now
 		t.Errorf("%+v", s.fault)
 	}
 }
@@ -200,7 +203,8 @@ func TestWhatAClientMissed(t *testing.T) {
 	if k := kind(); k.Hit != 0 {
 		t.Errorf("before anything has happened: %+v", k)
 	}
-	if v.markDisconnected(); v.connected {
+	v.markDisconnected()
+	if v.connected {
 		t.Error("it is there still")
 	}
 	if k := kind(); k.Transport != "websocket" || k.Clients != 1 || k.Hit != 1 || k.Away != 1 {
@@ -331,7 +335,8 @@ func TestClientsLeaveWhenNobodyLooks(t *testing.T) {
 			t.Errorf("%d clients when nobody looks", n)
 		}
 		press("clients?more=1")
-		if press("clients?more=0"); count() != 0 {
+		press("clients?more=0")
+		if count() != 0 {
 			t.Error("one stays when all are to leave")
 		}
 		cancel()
@@ -353,3 +358,15 @@ type addr string
 
 func (addr) Network() string  { return "tcp" }
 func (a addr) String() string { return string(a) }
+
+// A proxy may serve the page under a prefix, so its files must be named relative to it.
+func TestPageNamesItsFilesRelatively(t *testing.T) {
+	t.Parallel()
+	page, err := files.ReadFile("page/index.html")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if found := regexp.MustCompile(`(src|href)="/.*`).Find(page); found != nil {
+		t.Errorf("%s", found)
+	}
+}

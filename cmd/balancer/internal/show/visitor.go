@@ -81,7 +81,8 @@ func (v *visitor) run(ctx context.Context) {
 		if refused, ok := errors.AsType[*crowd.RefusedError](err); !ok {
 			v.HangUp()
 		} else if refused.Reconnect != bayeux.ReconnectRetry {
-			if v.ID = ""; connected {
+			v.ID = ""
+			if connected {
 				pause = v.Advice.Interval // as in CometD's clients, a lost session is replaced at once
 			}
 		}
@@ -110,7 +111,8 @@ func (v *visitor) connectAndListen(ctx context.Context, cookies *crowd.Jar) (con
 			return false, err
 		}
 		v.show.mu.Lock()
-		if v.session, v.catchUpTo = v.ID, 0; resumes && v.Durable() {
+		v.session, v.catchUpTo = v.ID, 0
+		if resumes && v.Durable() {
 			v.catchUpTo = v.show.confirmed
 		}
 		v.show.mu.Unlock()

@@ -1,0 +1,64 @@
+package cluster
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestAnnounce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newLocalNode(tableNode("a", "1", 1))
+		ctx, cancel := context.WithCancel(t.Context())
+		type told struct {
+			at time.Duration
+			status
+		}
+		var all []told
+		began := time.Now()
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			s.announceChanges(ctx, time.Second, func() {
+				n, err := decodeMeta(s.takeMeta())
+				if err != nil {
+					t.Error(err)
+				}
+				all = append(all, told{time.Since(began), status{n.State, n.Load}})
+			})
+		}()
+		load := func(n int) { s.updateStatus(func(s *status) { s.load = n }) }
+		for i := range 40 { // 2 seconds of steady change
+			load(i + 1)
+			time.Sleep(50 * time.Millisecond)
+		}
+		time.Sleep(100 * time.Millisecond)
+		s.updateStatus(func(s *status) { s.state = Leaving })
+		synctest.Wait()
+		load(40) // no change
+		load(41)
+		synctest.Wait()
+		load(40) // taken back while it waited for its turn
+		time.Sleep(5 * time.Second)
+		cancel()
+		<-done
+
+		want := []told{
+			{0, status{Up, 1}},
+			{time.Second, status{Up, 20}},
+			{2 * time.Second, status{Up, 40}},
+			{2100 * time.Millisecond, status{Leaving, 40}},
+		}
+		if len(all) != len(want) {
+			t.Fatalf("told %v\nwant %v", all, want)
+		}
+		for i, w := range want {
+			got := all[i]
+			// The change and the timer of one instant come in any order.
+			if got.at != w.at || got.state != w.state || got.load < w.load || got.load > w.load+1 {
+				t.Errorf("told %v, want %v", got, w)
+			}
+		}
+	})
+}

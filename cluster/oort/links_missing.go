@@ -1,0 +1,254 @@
+package oort
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/bayeux/client"
+	"github.com/halleycomet/halley/cluster"
+)
+
+// missingLink is a comet that is up in the gossip, but not linked with this one in both directions.
+type missingLink struct {
+	comet, url string
+	reason     missingReason
+	err        error // the details, for the log
+}
+
+// missingReason is why a link is missing, and a metric label.
+type missingReason string
+
+const (
+	missingRefused     missingReason = "refused"
+	missingCertificate missingReason = "certificate"
+	missingOneWay      missingReason = "one_way"
+	missingConnection  missingReason = "no_connection"
+)
+
+// missingTexts go to whoever checks this comet. So they contain no address, and nothing that a peer has sent.
+var missingTexts = map[missingReason]string{
+	missingRefused:     "it refuses the handshake; is the Oort secret the same?",
+	missingCertificate: "its certificate is not trusted",
+	missingOneWay:      "it does not link back; its log says why",
+	missingConnection:  "no connection",
+}
+
+// linkReport is the result of the last check of the links. Immutable.
+type linkReport struct {
+	cutOff  bool
+	noStore bool          // other comets reach the store, and this one does not
+	missing []missingLink // by name
+}
+
+// maxNamed bounds the comets that a report's text names.
+const maxNamed = 5
+
+// String explains why the comet has stepped back.
+func (r *linkReport) String() string {
+	if r.noStore {
+		return "cut off from the store of durable channels, which other comets reach"
+	}
+	if len(r.missing) == 0 {
+		return "was cut off from the cloud, and is about to return"
+	}
+	var named []string
+	for _, g := range r.missing[:min(len(r.missing), maxNamed)] {
+		named = append(named, fmt.Sprintf("%s (%s)", g.comet, missingTexts[g.reason]))
+	}
+	if more := len(r.missing) - len(named); more > 0 {
+		named = append(named, fmt.Sprintf("and %d more", more))
+	}
+	return "cut off from the cloud: cannot reach " + strings.Join(named, ", ")
+}
+
+// surveyLinks compares the links with a view. It returns this comet with its present numbers of links
+// (zero if the view lacks it), and the comets that are up without a two-way link.
+func (c *Cloud) surveyLinks(v *cluster.View) (self cluster.Node, unlinked []cluster.Node, gaps []missingLink) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, n := range v.Nodes {
+		switch {
+		case n.Role != cluster.RoleComet || !n.State.Live():
+		case c.self.isOwnURL(n.URL):
+			if !n.Started.Before(self.Started) {
+				self = n
+			}
+		case n.State == cluster.Up:
+			l := c.linkTo(n.URL)
+			if l != nil && l.duplicateOf != nil {
+				l = l.duplicateOf
+			}
+			if l == nil || !l.isTwoWay() {
+				unlinked, gaps = append(unlinked, n), append(gaps, explainMissingLink(&n, l))
+			}
+		}
+	}
+	self.Links, self.Inbound = 0, 0
+	for _, p := range c.peers {
+		if slices.ContainsFunc(unlinked, func(n cluster.Node) bool { return n.URL == p.url }) {
+			self.Inbound++
+		}
+	}
+	for _, l := range c.links {
+		if l.isTwoWay() {
+			self.Links++
+		}
+	}
+	// Two incarnations may share a name, but a metric has each label once.
+	return self, unlinked, slices.CompactFunc(gaps, func(a, b missingLink) bool { return a.comet == b.comet })
+}
+
+// isTwoWay reports whether both comets have joined each other. The lock is held.
+func (l *link) isTwoWay() bool {
+	p := l.cloud.peers[l.peerID]
+	return l.state == Joined && p != nil && p.joined
+}
+
+// explainMissingLink says why l, which may be nil, is no two-way link to n. The lock is held.
+func explainMissingLink(n *cluster.Node, l *link) missingLink {
+	g := missingLink{comet: n.Name, url: n.URL, reason: missingConnection, err: errors.New("it is not dialled")}
+	if l == nil {
+		return g
+	}
+	var refusal *client.ReplyError
+	switch g.err = l.whyUnjoined(); {
+	case l.state == Joined:
+		g.reason, g.err = missingOneWay, errors.New("it has not joined this comet")
+	case l.state.isConnected():
+		g.reason = missingOneWay
+	case client.IsCertificateError(l.lastErr):
+		g.reason = missingCertificate
+	case l.state == Refused && errors.As(l.lastErr, &refusal):
+		g.reason = missingRefused
+	}
+	return g
+}
+
+// Isolated returns an error while [Config.Static] names other comets, and none is linked with this one in both
+// directions. A link that is new, or has just broken, gets five seconds. The text is one line with no address and
+// nothing that a peer has sent, so anybody may see it.
+func (c *Cloud) Isolated() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var reasons []string
+	for _, l := range c.links {
+		if !l.static || l.state == Closed {
+			continue
+		}
+		l = cmp.Or(l.duplicateOf, l)
+		if l.isTwoWay() || time.Since(l.unjoinedSince) < unjoinedGrace || time.Since(l.goodbyeAt) < unjoinedGrace {
+			return nil
+		}
+		reasons = append(reasons, missingTexts[explainMissingLink(&cluster.Node{}, l).reason])
+	}
+	if len(reasons) == 0 {
+		return nil
+	}
+	slices.Sort(reasons)
+	return fmt.Errorf("linked with none of its oort servers (%s)", strings.Join(slices.Compact(reasons), " / "))
+}
+
+// A configured comet that has not joined is logged, because its URL may be misspelt and only the
+// operator can tell.
+const (
+	// unjoinedGrace is how long such a comet may take to start or restart before the first warning.
+	// It is also the minimum time between warnings.
+	unjoinedGrace = 5 * time.Second
+	// unjoinedEvery is how often the same warning is repeated.
+	unjoinedEvery = time.Minute
+)
+
+// lastWarning records the last warning logged for a link.
+type lastWarning struct {
+	at   time.Time // zero: nothing
+	kind string
+}
+
+// isJoinedOrDuplicate reports whether the comet is joined, by this link or by another.
+func (s State) isJoinedOrDuplicate() bool { return s == Joined || s == Duplicate }
+
+// isDue reports whether to warn now about an error of this kind, and when to check again.
+func (w lastWarning) isDue(now, unjoined time.Time, kind string) (say bool, again time.Duration) {
+	if d := unjoinedGrace - now.Sub(unjoined); d > 0 {
+		return false, d
+	}
+	if w.at.IsZero() {
+		return true, unjoinedGrace
+	}
+	wait := unjoinedEvery
+	if kind != w.kind {
+		wait = unjoinedGrace
+	}
+	if d := wait - now.Sub(w.at); d > 0 {
+		// The reason may change before that.
+		return false, min(d, unjoinedGrace)
+	}
+	return true, unjoinedGrace
+}
+
+// warnUnjoined logs a configured comet that is not joined, and returns when to check again (0: never). The lock is held.
+func (c *Cloud) warnUnjoined(l *link, now time.Time) time.Duration {
+	if !l.static || l.state == Closed || l.state.isJoinedOrDuplicate() {
+		return 0
+	}
+	why := l.whyUnjoined()
+	kind := errorKind(why)
+	say, again := l.warned.isDue(now, l.unjoinedSince, kind)
+	if say {
+		l.warned = lastWarning{at: now, kind: kind}
+		c.log.Warn("a configured comet is not joined; tried on", zap.String("url", l.url),
+			zap.Duration("since", now.Sub(l.unjoinedSince).Round(time.Second)), zap.Error(why))
+	}
+	return again
+}
+
+// whyUnjoined is what keeps the link from being joined. The lock is held.
+func (l *link) whyUnjoined() error {
+	switch {
+	case l.state == Handshaken && l.peerID == "":
+		return errors.New("a Bayeux server that does not speak Oort")
+	case l.state == Handshaken:
+		return fmt.Errorf("it has not linked back to %s", l.cloud.self.url)
+	case l.state == Joining:
+		return errors.New("it has not accepted the join")
+	case l.lastErr != nil:
+		return l.lastErr
+	}
+	return errors.New("no answer yet")
+}
+
+// errorKind returns an error's text without the connection's addresses, whose ports change with each
+// attempt.
+func errorKind(err error) string {
+	var op *net.OpError
+	if errors.As(err, &op) {
+		return op.Op + ": " + op.Err.Error()
+	}
+	return err.Error()
+}
+
+// onRetry records why an attempt failed. An untrusted certificate will not fix itself, so it is logged
+// for every link, configured or not, once per run of such failures. If the comet has shown signs of
+// life meanwhile, the next attempt starts at once.
+func (l *link) onRetry(err error) {
+	l.cloud.mu.Lock()
+	defer l.cloud.mu.Unlock()
+	before := client.IsCertificateError(l.lastErr)
+	if client.IsCertificateError(err) && !before {
+		l.cloud.log.Warn("the certificate of a comet is not trusted, so there is no link to it; tried on",
+			zap.String("url", l.url), zap.Error(err))
+	}
+	l.lastErr, l.handshakeSent = err, time.Time{}
+	l.handleRefusal(err)
+	if l.dialNow {
+		l.cloud.restartLink(l)
+	}
+	l.cloud.wakeRun()
+}

@@ -1,9 +1,0 @@
-package seti
-
-import (
-	"testing"
-
-	"github.com/halleycomet/halley/internal/test/testenv"
-)
-
-func TestMain(m *testing.M) { testenv.Main(m) }

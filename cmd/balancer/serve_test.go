@@ -1,0 +1,101 @@
+package main
+
+import (
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/internal/program/cli"
+	"github.com/halleycomet/halley/internal/test/testenv"
+)
+
+var patience = testenv.Bound(10 * time.Second)
+
+func TestServeAndStatus(t *testing.T) {
+	t.Parallel()
+	comet := fakeComet(t)
+	file := filepath.Join(t.TempDir(), "ports")
+	c := start(t, map[string]string{"HALLEY_ADMIN": "127.0.0.1:0"}, "--listen", "127.0.0.1:0", "--comets", comet, "--port-file", file)
+	ports := awaitPorts(t, c, file)
+
+	await(t, "it is ready", func() bool { return status("http://"+ports.Admin+"/readyz") == http.StatusOK })
+	resp, err := http.Get("http://" + ports.Listen + "/elsewhere")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if page, _ := io.ReadAll(resp.Body); string(page) != "a page" {
+		t.Errorf("the page is %q", page)
+	}
+	if got := get("http://" + ports.Admin + "/metrics"); !strings.Contains(got, "\nhalley_build_info{") {
+		t.Errorf("the metrics do not tell the version:\n%s", got)
+	}
+	if first, _, _ := strings.Cut(c.stderr.String(), "\n"); !strings.Contains(first, `"version":"`+cli.Version()+`"`) {
+		t.Errorf("the log begins with %s", first)
+	}
+
+	table := start(t, nil, "status", "--admin", ports.Admin)
+	if got := table.wait(t); got != cli.ExitDone {
+		t.Fatalf("status ends with %d: %s", got, table.stderr.String())
+	}
+	if out := table.stdout.String(); !strings.Contains(out, "COMET") || !strings.Contains(out, comet) || !strings.Contains(out, "healthy") {
+		t.Errorf("the table is\n%s", out)
+	}
+	if got := c.end(t); got != cli.ExitDone {
+		t.Errorf("it ends with %d: %s", got, c.stderr.String())
+	}
+}
+
+func TestTakenPort(t *testing.T) {
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
+	for _, args := range [][]string{
+		{"--listen", taken.Addr().String(), "--comets", "http://127.0.0.1:1"},
+		{"--listen", "127.0.0.1:0", "--admin", taken.Addr().String(), "--comets", "http://127.0.0.1:1"},
+		{"--listen", "127.0.0.1:0", "--gossip", taken.Addr().String()},
+		{"demo", "--listen", taken.Addr().String()},
+	} {
+		c := start(t, nil, args...)
+		if got := c.wait(t); got != cli.ExitFailed || !strings.Contains(c.stderr.String(), "address already in use") {
+			t.Errorf("%q: status %d\n%s", args, got, c.stderr.String())
+		}
+		if i := slices.Index(args, taken.Addr().String()); !strings.Contains(c.stderr.String(), strings.TrimPrefix(args[i-1], "--")) {
+			t.Errorf("%q: the setting is not named:\n%s", args, c.stderr.String())
+		}
+	}
+}
+
+// The delay is longer than any test. A successor ends it.
+func TestServesButIsNotReadyDuringStopDelay(t *testing.T) {
+	t.Parallel()
+	dir, err := os.MkdirTemp("", "h") //nolint:usetesting // t.TempDir is too long for a socket
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	args := []string{"--listen", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--comets", fakeComet(t),
+		"--port-file", filepath.Join(dir, "ports"), "--handover-socket", filepath.Join(dir, "s")}
+	c := start(t, map[string]string{"HALLEY_STOP_DELAY": "1h"}, args...)
+	ports := awaitPorts(t, c, filepath.Join(dir, "ports"))
+	readyz := "http://" + ports.Admin + "/readyz"
+	await(t, "it is ready", func() bool { return status(readyz) == http.StatusOK })
+
+	c.cancel()
+	await(t, "it is not ready", func() bool { return status(readyz) == http.StatusServiceUnavailable })
+	if page := get("http://" + ports.Listen + "/"); page != "a page" {
+		t.Errorf("the page is %q", page)
+	}
+	start(t, nil, args...)
+	if got := c.wait(t); got != cli.ExitDone {
+		t.Errorf("it ends with %d: %s", got, c.stderr.String())
+	}
+}

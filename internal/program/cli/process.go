@@ -1,0 +1,90 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/KimMachineGun/automemlimit/memlimit"
+	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/internal/net/hostaddr"
+)
+
+// signalDebounce is the time in which several signals count as one. Some tools (timeout, many supervisors)
+// signal the process and then its whole group.
+const signalDebounce = 500 * time.Millisecond
+
+// SignalContext returns a context that ends with the first SIGINT or SIGTERM. After a second one,
+// more than signalDebounce later, the process logs a line and exits at once with status ExitFailed. stop
+// restores the default handling of signals.
+func SignalContext(parent context.Context) (ctx context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(parent)
+	signals := make(chan os.Signal, 2)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	quit, gone := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(gone)
+		select {
+		case <-quit:
+			return
+		case s := <-signals:
+			cancel(fmt.Errorf("signal: %s", s))
+		}
+		for first := time.Now(); ; {
+			select {
+			case <-quit:
+				return
+			case s := <-signals:
+				if time.Since(first) <= signalDebounce {
+					continue
+				}
+				NewLogger(os.Stderr, LogWarn).Warn("told twice to end: stopped at once", zap.Stringer("signal", s))
+				os.Exit(ExitFailed)
+			}
+		}
+	}()
+	return ctx, func() {
+		signal.Stop(signals)
+		close(quit)
+		<-gone
+		cancel(nil)
+	}
+}
+
+// Actor turns a blocking Run(ctx) into the pair of functions that oklog/run needs. Its context does
+// not end with the signal: the group decides who stops when.
+func Actor(run func(context.Context) error) (execute func() error, interrupt func(error)) {
+	ctx, cancel := context.WithCancelCause(context.Background())
+	return func() error { return run(ctx) }, func(err error) { cancel(err) }
+}
+
+// containerMemory returns the memory limit of this process's cgroup. Tests replace it.
+var containerMemory memlimit.Provider = memlimit.FromCgroup
+
+// limitMemory makes the garbage collector aim at 90 % of a container's memory, unless GOMEMLIMIT is set. Otherwise it
+// lets the heap grow to twice what is in use, and the kernel kills a process that would have fitted.
+func limitMemory() {
+	memlimit.Set(memlimit.WithProvider(containerMemory)) //nolint:errcheck // without cgroups there is no limit to respect
+}
+
+// Listen listens on the address of a setting.
+func Listen(setting, addr string) (net.Listener, error) {
+	addr, err := hostaddr.Resolve(addr)
+	if err != nil {
+		return nil, fmt.Errorf("--%s: %w; use 0.0.0.0:PORT to listen on all of them", setting, err)
+	}
+	ln, err := net.Listen("tcp", addr)
+	switch {
+	case errors.Is(err, syscall.EADDRINUSE):
+		return nil, fmt.Errorf("--%s: %w: another program uses this port; choose another, or 0 for a free one", setting, err)
+	case err != nil:
+		return nil, fmt.Errorf("--%s: %w", setting, err)
+	}
+	return ln, nil
+}

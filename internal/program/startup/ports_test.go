@@ -1,0 +1,104 @@
+package startup
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/internal/program/cli"
+)
+
+// givenSocket is a listener from a supervisor or a predecessor.
+type givenSocket struct {
+	net.Listener
+	addr   net.Addr
+	closed bool
+}
+
+func (s *givenSocket) Addr() net.Addr { return s.addr }
+func (s *givenSocket) Close() error   { s.closed = true; return nil }
+
+func TestAdminSocketNeedsATokenWhateverTheSettingSays(t *testing.T) {
+	t.Parallel()
+	tcp := func(ip string) net.Addr { return &net.TCPAddr{IP: net.ParseIP(ip), Port: 9090} }
+	for _, c := range []struct {
+		addr    net.Addr
+		token   string
+		refused bool
+	}{
+		{addr: tcp("0.0.0.0"), refused: true},
+		{addr: tcp("::"), refused: true},
+		{addr: tcp("192.0.2.1"), refused: true},
+		{addr: tcp("::"), token: "t"},
+		{addr: tcp("127.0.0.2")},
+		{addr: tcp("::1")},
+		{addr: &net.UnixAddr{Net: "unix", Name: "admin.sock"}},
+	} {
+		socket := &givenSocket{addr: c.addr}
+		s := Settings{Admin: "127.0.0.1:9090", AdminToken: c.token}
+		_, err := s.Bind(func(_, _ string) (net.Listener, error) { return socket, nil })
+		if (err != nil) != c.refused || socket.closed != c.refused {
+			t.Errorf("%s with token %q: %v, closed: %v", c.addr, c.token, err, socket.closed)
+		}
+		if err != nil && (!strings.Contains(err.Error(), "HALLEY_ADMIN_TOKEN") || !strings.Contains(err.Error(), c.addr.String())) {
+			t.Errorf("%s: the error does not name the cause: %v", c.addr, err)
+		}
+	}
+}
+
+// The port file exists only while its addresses are bound.
+func TestPortFileIsThereWhileTheAddressesAre(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "ports")
+	s := &Settings{Source: &cli.Settings{}, Listen: "127.0.0.1:0", PortFile: path}
+	there := func() bool {
+		_, err := os.Stat(path)
+		return !errors.Is(err, fs.ErrNotExist)
+	}
+	if err := (cli.Ports{Listen: "127.0.0.1:1"}).WriteFile(path); err != nil {
+		t.Fatal(err)
+	}
+	l, err := s.Bind()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if there() {
+		t.Error("the file of the process before is there still")
+	}
+	if err := s.Announce(context.Background(), l, nil, zap.NewNop()); err != nil || !there() {
+		t.Fatalf("not written: %v", err)
+	}
+	l.Close()
+	if there() {
+		t.Error("stays behind")
+	}
+
+	if l, err = s.Bind(); err != nil {
+		t.Fatal(err)
+	}
+	if err := (cli.Ports{Listen: "127.0.0.1:1"}).WriteFile(path); err != nil {
+		t.Fatal(err)
+	}
+	l.Close()
+	if !there() {
+		t.Error("the file of the successor was removed")
+	}
+
+	s.PortFile = t.TempDir()
+	if _, err := s.Bind(); err == nil || !strings.Contains(err.Error(), s.PortFile) {
+		t.Errorf("a directory: %v", err)
+	}
+	if _, err := os.Stat(s.PortFile); err != nil {
+		t.Errorf("the directory: %v", err)
+	}
+	s.PortFile, s.Listen = path, "256.0.0.1:0"
+	if _, err := s.Bind(); err == nil || there() {
+		t.Errorf("%v; the file is there: %v", err, there())
+	}
+}
