@@ -2,6 +2,8 @@ package comet
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"strconv"
 	"sync"
@@ -41,6 +43,16 @@ func (s *Server) newAppend(name string, m *bayeux.Message, not *session) *pendin
 // origin marks the records that the session has published and does not want back. Its id is a credential, and stays here.
 func (s *session) origin() string {
 	return string(s.srv.cfg.Tag) + strconv.FormatUint(xxhash.Sum64String(s.id), 36)
+}
+
+// repeatKey returns the key of a publish that the client may send again by itself, or "". Faye's does so until it has a
+// reply. Other clients may use an id twice in a session, as CometD's does after a reload.
+func (s *session) repeatKey(m *bayeux.Message) string {
+	if !s.faye || m.ID == "" {
+		return ""
+	}
+	sum := sha256.Sum256([]byte(s.id + string(m.Raw)))
+	return string(s.srv.cfg.Tag) + hex.EncodeToString(sum[:16])
 }
 
 // published reports whether the session has published r and does not want it back.

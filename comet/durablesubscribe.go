@@ -15,6 +15,7 @@ type positions struct {
 	replay bool                      // it has Salesforce's extension instead of ours
 	asked  map[string]bayeux.RawJSON // by subscription
 	done   map[string]bool           // an array may repeat a name thousands of times, and each may cost a question to the store
+	serial uint64
 	marks  resume.Marks
 }
 
@@ -23,10 +24,10 @@ func (x *exchange) positionsOf(m *bayeux.Message) *positions {
 	if x.srv.durable == nil || m.Ext == "" || x.session.peer || x.local != nil {
 		return nil
 	}
-	p := &positions{asked: map[string]bayeux.RawJSON{}, done: map[string]bool{}}
+	p := &positions{asked: map[string]bayeux.RawJSON{}, done: map[string]bool{}, serial: resume.SerialOf(m)}
 	ext := m.ExtField(resume.Ext)
 	if ext == "" {
-		ext, p.replay = m.ExtField(replayExt), true
+		ext, p.replay, p.serial = m.ExtField(replayExt), true, 0
 	}
 	if ext == "" || ext[0] != '{' {
 		return nil
@@ -88,6 +89,7 @@ func (x *exchange) follow(p *positions, name string) (add func(), bad bayeux.Err
 	if !durable {
 		return nil, ""
 	}
+	start.Serial = p.serial
 	return func() {
 		if mark := x.session.addCursor(name, p.replay, start); !p.replay {
 			p.marks.Add(name, mark)

@@ -29,7 +29,7 @@ type follower struct {
 	stale   bool      // the mailbox may hold messages that would come after a hole
 }
 
-// addCursor gives the session a cursor, unless it has one of that name, and returns what the reply says of it.
+// addCursor gives the session a cursor, unless it has one of that name and serial, and returns what the reply says of it.
 func (s *session) addCursor(name string, replay bool, start journal.Start) resume.Mark {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -64,8 +64,9 @@ func (s *session) offer(e *journal.Entry) bool {
 	matched := f.cursors.Offer(e, func(c *journal.Cursor) bool {
 		// Extensions run without locks, so a session that has one gets its entries in pages.
 		// So does a publisher that does not want its own message.
-		queued = !f.paused && !f.stale && !s.rewrites() && !s.published(&e.Record) && s.putLocked(sharedForm(e, c), s.srv.cfg.MaxQueue/2)
-		return queued
+		put := !f.paused && !f.stale && !s.rewrites() && !s.published(&e.Record) && s.putLocked(sharedForm(e, c), s.srv.cfg.MaxQueue/2)
+		queued = queued || put
+		return put
 	})
 	s.accountLocked()
 	if queued {
@@ -90,7 +91,7 @@ func (s *session) putLocked(o *outgoing, limit int) bool {
 
 // sharedForm returns an entry as all cursors like c send it.
 func sharedForm(e *journal.Entry, c *journal.Cursor) *outgoing {
-	key := c.Name
+	key := c.Form
 	if c.Replay {
 		key = replayExt
 	}
@@ -110,6 +111,7 @@ func withPosition(message bayeux.RawJSON, e *journal.Entry, c *journal.Cursor) *
 
 func withMark(message bayeux.RawJSON, channel string, c *journal.Cursor, mark resume.Mark) *outgoing {
 	var marks resume.Marks
+	mark.Serial = c.Serial
 	marks.Add(c.Name, mark)
 	o := newOutgoing(channel, []byte(message.With("ext", message.Field("ext").With(resume.Ext, marks.JSON()))), 0)
 	o.marked = true

@@ -43,6 +43,9 @@ func (x *exchange) publish(m *bayeux.Message, reply bayeux.Reply) bayeux.Reply {
 		if x.appending, bad = s.publish(name, m, x.messageFor, x.session, audience{ordinary: true, peers: !peer}); bad != "" {
 			return reply.Fail(bad)
 		}
+		if x.appending != nil {
+			x.appending.key = x.session.repeatKey(m)
+		}
 		if x.appending == nil && !peer {
 			s.stats.plainLatency.Observe(time.Since(start).Seconds())
 		}

@@ -3,7 +3,7 @@
 //
 // # On the wire
 //
-// The extension has one key in ext, "halley.resume". Its value is always an object that maps subscriptions, which are
+// The extension has the key "halley.resume" in ext. Its value is always an object that maps subscriptions, which are
 // channels or patterns, to a [Mark]. Nothing is sent with the handshake.
 //
 //	subscribe       {"/a":{"position":17}}   continue after 17
@@ -19,7 +19,19 @@
 // subscriptions for which no mark has come since an answered connect named them. If they are too many, they take turns.
 // A comet ends the session of a poller that keeps getting messages for a subscription and never names it.
 //
-// # What a client does
+// # Serials
+//
+// A session gets a message once, whichever of its subscriptions match it, and a second subscribe changes nothing. A client
+// with a position for each callback, such as halley.js, needs more. It adds "halley.serial":N, from 1, to a subscribe's ext:
+//
+//   - The subscription gets its own copy of each message, and never waits for one that overlaps it.
+//   - All its marks have "serial":N, also those in a connect. Both sides ignore a mark with another serial.
+//   - A subscribe with a higher serial makes the subscription begin anew, wherever it asks.
+//   - The comet never pretends that the subscribe has succeeded, as it may for Faye: the client repeats it if it fails.
+//
+// Comets of version 0.3 ignore the key, and their marks have no serial.
+//
+// # What a client without serials does
 //
 // For each subscription it keeps a position, and the start: the first position that it knew.
 //

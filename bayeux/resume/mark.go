@@ -9,6 +9,8 @@ import (
 const (
 	// Ext is the extension's key in ext.
 	Ext = "halley.resume"
+	// SerialExt is the key in a subscribe's ext that numbers its cursor.
+	SerialExt = "halley.serial"
 	// GapChannel is the channel of the messages that carry nothing but a gap.
 	GapChannel = "/service/resume"
 )
@@ -33,15 +35,25 @@ type Mark struct {
 	After uint64
 	// Seconds, in a subscribe, asks for the messages of so many seconds instead of those after a position.
 	Seconds uint64
+	// Serial is that of the subscribe that the mark belongs to, if it had one.
+	Serial uint64
+}
+
+// SerialOf returns the serial of a subscribe, or 0.
+func SerialOf(subscribe *bayeux.Message) uint64 { return parseNumber(subscribe.ExtField(SerialExt)) }
+
+func parseNumber(text bayeux.RawJSON) uint64 {
+	n, err := strconv.ParseUint(string(text), 10, 53)
+	if err != nil {
+		return 0
+	}
+	return n
 }
 
 // ParseMark reads a mark. A number that is not a whole one below 2^53 is read as 0, which no store issues.
 func ParseMark(text bayeux.RawJSON) (m Mark) {
 	text.Members(func(key string, value bayeux.RawJSON) {
-		n, err := strconv.ParseUint(string(value), 10, 53)
-		if err != nil {
-			n = 0
-		}
+		n := parseNumber(value)
 		switch key {
 		case "position":
 			m.Position = n
@@ -49,6 +61,8 @@ func ParseMark(text bayeux.RawJSON) (m Mark) {
 			m.After = n
 		case "seconds":
 			m.Seconds = n
+		case "serial":
+			m.Serial = n
 		case "gap":
 			m.Gap = Reason(value.Text())
 		}
@@ -70,6 +84,9 @@ func (ms *Marks) Add(subscription string, m Mark) {
 		b = strconv.AppendUint(append(b, `:{"seconds":`...), m.Seconds, 10)
 	} else {
 		b = strconv.AppendUint(append(b, `:{"position":`...), m.Position, 10)
+	}
+	if m.Serial > 0 {
+		b = strconv.AppendUint(append(b, `,"serial":`...), m.Serial, 10)
 	}
 	if m.Gap != "" {
 		b = append(append(b, `,"gap":`...), bayeux.String(string(m.Gap))...)

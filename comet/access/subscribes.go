@@ -8,11 +8,12 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/bayeux/resume"
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/backend"
 )
 
-// No client repeats a subscribe that has failed, but all subscribe again in a new session. So a subscribe without a
+// No library repeats a subscribe that has failed, but all subscribe again in a new session. So a subscribe without a
 // clear answer is postponed: its session ends as soon as the backend allows it.
 
 // Names of session attributes.
@@ -93,7 +94,7 @@ func (p *Policy) postpone(s *comet.Session, one postponement) {
 }
 
 // watchReplies forgets what a client unsubscribes from. Faye's client would forget a postponed channel by itself, so it is
-// told that it has subscribed.
+// told that it has subscribed, unless a serial shows that halley.js looks after that.
 func (p *Policy) watchReplies(s *comet.Session, all *postponements) {
 	faye := s.Attribute(attributeFaye) != nil
 	s.AddExtension(comet.Extension{Reply: func(m *comet.Message) bool {
@@ -103,11 +104,22 @@ func (p *Policy) watchReplies(s *comet.Session, all *postponements) {
 			for _, name := range names {
 				p.forgetSubscribe(all, bayeux.CleanChannel(name))
 			}
-		case faye && m.Value(postponed{}) != nil:
-			m.Reply.Successful, m.Reply.Error = true, ""
+		case faye && m.Value(postponed{}) != nil && resume.SerialOf(m.Message) == 0:
+			pretendSubscribed(m)
 		}
 		return true
 	}})
+}
+
+// pretendSubscribed also returns the subscribe's position, or the client would take the channel for one that is not durable.
+func pretendSubscribed(m *comet.Message) {
+	m.Reply.Successful, m.Reply.Error = true, ""
+	name := bayeux.CleanChannel(m.Subscription.Text())
+	if position := resume.ParseMark(m.ExtField(resume.Ext).Field(name)).Position; position > 0 {
+		var marks resume.Marks
+		marks.Add(name, resume.Mark{Position: position})
+		m.Reply.SetExt(resume.Ext, marks.JSON())
+	}
 }
 
 // forgetSubscribe reports whether the subscribe was still postponed.

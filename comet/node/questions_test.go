@@ -149,6 +149,16 @@ func TestFayeLearnsOfALateRefusal(t *testing.T) {
 	})
 }
 
+func TestPostponedSubscribeOfFayeKeepsItsPosition(t *testing.T) {
+	withApplication(t, nil, func(a *application) {
+		const marks = `"halley.resume":{"/rooms/broken":{"position":17}}`
+		rest := a.login(fayeHello).subscribe("/rooms/broken")[1:]
+		a.breakRoom(500)
+		a.post(`{"ext":{`+marks+`},`+rest, succeeded, marks)
+		a.post(`{"ext":{"halley.serial":1,`+marks+`},`+rest, "backend_unavailable")
+	})
+}
+
 func TestManyBrokenChannelsLeaveTheNextAlone(t *testing.T) {
 	withApplication(t, nil, func(a *application) {
 		ann := a.login(hello)

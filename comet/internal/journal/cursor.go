@@ -11,6 +11,10 @@ type Cursor struct {
 	// Name is the channel or pattern. Replay says that the client has Salesforce's extension instead of ours.
 	Name   string
 	Replay bool
+	// Serial is the client's number for it, or 0. With a serial, it brings each of its entries, whatever other cursors do.
+	Serial uint64
+	// Form is the same for all cursors that send an entry with the same mark.
+	Form string
 
 	// It has had its entries after from, up to position. While it is live, also those up to Journal.Delivered.
 	from, position uint64
@@ -53,11 +57,16 @@ func (c *Cursor) moveTo(m resume.Mark) {
 
 // Mark is what the reply to a subscribe says.
 func (c *Cursor) Mark() resume.Mark {
-	if c.gap.Gap != "" {
-		return c.gap
+	mark := c.gap
+	if mark.Gap == "" {
+		mark.Position = c.confirmed
 	}
-	return resume.Mark{Position: c.confirmed}
+	mark.Serial = c.Serial
+	return mark
 }
+
+// shares reports whether the cursor leaves out the entries that other such cursors have brought.
+func (c *Cursor) shares() bool { return c.Serial == 0 }
 
 // Advanced reports whether the cursor has come further than where it began.
 func (c *Cursor) Advanced() bool { return c.position > c.from }
@@ -66,7 +75,11 @@ func (c *Cursor) Advanced() bool { return c.position > c.from }
 func (c *Cursor) has(position uint64) bool { return c.from < position && position <= c.position }
 
 // confirm notes the position that the client names.
-func (c *Cursor) confirm(position uint64) {
+func (c *Cursor) confirm(mark resume.Mark) {
+	if !c.shares() && mark.Serial != 0 && mark.Serial != c.Serial {
+		return
+	}
+	position := mark.Position
 	c.unnamed = 0
 	if c.gap.Gap != "" {
 		if position < c.gap.Position || position == c.gap.After {

@@ -2,14 +2,14 @@ package journal
 
 import (
 	"slices"
-	"strings"
+	"strconv"
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/resume"
 )
 
-// Cursors are those of one session. An entry that matches several of them is put into its mailbox once. The zero value
-// is empty.
+// Cursors are those of one session. An entry that matches several of them is put into its mailbox once, and once more for
+// each that has a serial. The zero value is empty.
 type Cursors struct {
 	byName map[string]*Cursor
 	behind []*Cursor // in the order of their turns
@@ -17,15 +17,18 @@ type Cursors struct {
 	doubt bool
 }
 
-// Add adds a cursor, which is behind. If there is one of that name, it is left as it is and returned.
+// Add adds a cursor, which is behind. If there is one of that name, it is left as it is and returned, unless the start
+// has a higher serial.
 func (cs *Cursors) Add(name string, replay bool, start Start) *Cursor {
-	if c := cs.byName[name]; c != nil {
+	if c := cs.byName[name]; c != nil && start.Serial <= c.Serial {
 		return c
 	}
+	cs.Remove(name)
 	if cs.byName == nil {
 		cs.byName = map[string]*Cursor{}
 	}
-	c := &Cursor{Name: strings.Clone(name), Replay: replay}
+	form := strconv.FormatUint(start.Serial, 36) + name
+	c := &Cursor{Name: form[len(form)-len(name):], Replay: replay, Serial: start.Serial, Form: form}
 	c.moveTo(start.Mark)
 	c.since = start.Since
 	cs.byName[c.Name] = c
@@ -39,7 +42,7 @@ func (cs *Cursors) Remove(name string) {
 		cs.set(c, stalled)
 		c.version++
 		delete(cs.byName, name)
-		cs.doubt = cs.doubt || c.queued > c.confirmed
+		cs.doubt = cs.doubt || c.shares() && c.queued > c.confirmed
 	}
 }
 
@@ -59,7 +62,12 @@ func (cs *Cursors) Offer(e *Entry, put func(*Cursor) bool) (matched bool) {
 	var room [4]*Cursor
 	wanting, had, lowest := room[:0], false, e.Position
 	for _, name := range e.names {
-		if c := cs.byName[name]; c != nil {
+		switch c := cs.byName[name]; {
+		case c == nil:
+		case !c.shares():
+			matched = true
+			cs.offerCopy(e, c, put)
+		default:
 			matched, had = true, had || c.has(e.Position)
 			if c.state != live {
 				lowest = min(lowest, c.position)
@@ -80,6 +88,17 @@ func (cs *Cursors) Offer(e *Entry, put func(*Cursor) bool) (matched bool) {
 		}
 	}
 	return matched
+}
+
+func (cs *Cursors) offerCopy(e *Entry, c *Cursor, put func(*Cursor) bool) {
+	switch {
+	case c.state != live || c.position >= e.Position:
+	case put(c):
+		c.position, c.queued = e.Position, e.Position
+	default:
+		c.position = e.Position - 1
+		cs.set(c, behind)
+	}
 }
 
 // Lapse makes the live cursors fall behind, at the position up to which they were offered everything.
@@ -125,9 +144,12 @@ func (cs *Cursors) Next() Turn {
 // awaited returns a cursor that shares channels with c, and has yet to bring what lies before the beginning of c. Until
 // it has, c must send nothing, or the client would get a channel's newer messages before its older ones.
 func (cs *Cursors) awaited(c *Cursor) (lowest *Cursor) {
+	if !c.shares() {
+		return nil
+	}
 	below := c.from
 	for _, o := range cs.byName {
-		if o.state != live && o.position < below && (bayeux.Covers(o.Name, c.Name) || bayeux.Covers(c.Name, o.Name)) {
+		if o.shares() && o.state != live && o.position < below && (bayeux.Covers(o.Name, c.Name) || bayeux.Covers(c.Name, o.Name)) {
 			lowest, below = o, o.position
 		}
 	}
@@ -160,7 +182,7 @@ func (cs *Cursors) Fill(t Turn, page Page, head uint64, put func(i int) Outcome)
 		}
 	}
 	for i, e := range page.Entries {
-		if !cs.had(e) {
+		if !c.shares() || !cs.had(e) {
 			switch put(i) {
 			case NoRoom:
 				return false
@@ -180,7 +202,7 @@ func (cs *Cursors) Fill(t Turn, page Page, head uint64, put func(i int) Outcome)
 func (cs *Cursors) had(e *Entry) bool {
 	return len(cs.byName) > 1 && slices.ContainsFunc(e.names, func(name string) bool {
 		c := cs.byName[name]
-		return c != nil && c.has(e.Position)
+		return c != nil && c.shares() && c.has(e.Position)
 	})
 }
 
@@ -229,7 +251,7 @@ func (cs *Cursors) Marks(delivered uint64) (marks resume.Marks) {
 			c.position = max(c.position, delivered)
 		}
 		if begun := c.state == live || c.Advanced(); begun && !c.Replay && !c.gapDue && c.position > c.named {
-			marks.Add(c.Name, resume.Mark{Position: c.position})
+			marks.Add(c.Name, resume.Mark{Position: c.position, Serial: c.Serial})
 		}
 	}
 	return marks
@@ -247,7 +269,7 @@ func (cs *Cursors) Confirm(marks bayeux.RawJSON) (arrived bool) {
 	arrived = !cs.doubt
 	marks.Members(func(name string, mark bayeux.RawJSON) {
 		if c := cs.byName[name]; c != nil && c.since.IsZero() {
-			c.confirm(resume.ParseMark(mark).Position)
+			c.confirm(resume.ParseMark(mark))
 		}
 	})
 	for _, c := range cs.byName {
