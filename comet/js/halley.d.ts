@@ -1,6 +1,6 @@
 export as namespace Halley;
 
-/** Messages of a subscription may be missing. The subscription goes on. */
+/** Messages of a subscription may be missing. Unless it is refused, the subscription goes on. */
 export interface Gap {
     /** The channel or pattern. */
     subscription: string;
@@ -9,10 +9,10 @@ export interface Gap {
      * - unknown: the store never issued the position.
      * - not_durable: the channel was not durable all the time, or is not on this server.
      * - too_large: a message is larger than the client accepts.
-     * - unheard: messages came while the session had the subscription and the application had no callback for it, as
-     *   after CometD's clearSubscriptions, or when a page with its reload extension subscribes late.
+     * - refused: the server refuses a subscribe that would continue the position. No messages come until it accepts one.
+     * - unheard: messages came while the application had no callback for them, and the comet (0.3) cannot send them again.
      */
-    reason: 'expired' | 'unknown' | 'not_durable' | 'too_large' | 'unheard';
+    reason: 'expired' | 'unknown' | 'not_durable' | 'too_large' | 'refused' | 'unheard';
 }
 
 export interface Options {
@@ -41,8 +41,8 @@ export interface FayeClient {
 }
 
 /**
- * Makes a client continue its subscriptions to durable channels where it left off, after a new handshake or a lost
- * answer. Call it before the handshake, and after adding any extension of Faye that delays messages. An unsubscribe
- * forgets the position of its subscription.
+ * Gives each callback the messages of durable channels once and in order, across handshakes, lost answers and failed
+ * subscribes. Call it before the handshake and before adding listeners, but after adding any extension of Faye that delays
+ * messages. An unsubscribe forgets the position, unless it is undone at once or made without a connection.
  */
 export function resume(client: CometDClient | FayeClient, options?: Options): void;

@@ -169,7 +169,7 @@ func (l *ledger) audit(all []subscriber, wantGaps ...string) {
 			if sorted := slices.Sorted(slices.Values(got)); !slices.Equal(sorted, want) {
 				l.t.Errorf("%s on %s, with %d callbacks, missed %.200s and has in excess %.200s", s.Name, channel, copies,
 					fmt.Sprint(without(want, got)), fmt.Sprint(without(got, want)))
-			} else if got = slices.Compact(got); order == nil {
+			} else if got = firstOfEach(got); order == nil {
 				order = got
 			} else if copies > 0 && !slices.Equal(got, order) {
 				l.t.Errorf("%s has another order on %s:\n%v\n%v", s.Name, channel, got, order)
@@ -182,6 +182,16 @@ func (l *ledger) audit(all []subscriber, wantGaps ...string) {
 		}
 	}
 	l.t.Logf("%d messages, %d clients", l.last, len(all))
+}
+
+// firstOfEach leaves out repeats. The callbacks of overlapping subscriptions each catch up at their own pace.
+func firstOfEach(numbers []int) (first []int) {
+	for _, n := range numbers {
+		if !slices.Contains(first, n) {
+			first = append(first, n)
+		}
+	}
+	return first
 }
 
 // without returns what is left of all when each of some is taken out once.

@@ -38,6 +38,10 @@ var kinds = []peer.Options{
 	{Project: "node9", Transport: peer.LongPolling},
 	{Project: "faye", Transport: peer.WebSocket},
 	{Project: "faye", Transport: peer.LongPolling},
+	// Browsers have cached the last release's halley.js.
+	{Project: "node9", Transport: peer.WebSocket, Released: true},
+	{Project: "node7", Transport: peer.LongPolling, Released: true},
+	{Project: "faye", Transport: peer.WebSocket, Released: true},
 }
 
 func needLibraries(t *testing.T) {

@@ -127,7 +127,8 @@ func (h *Host) Open(tb testing.TB, o Options) *Client {
 		}
 	})
 	c.tell(map[string]any{"cmd": "open", "library": o.Project, "url": o.URL, "transport": o.Transport,
-		"ack": o.Ack, "page": o.Page, "jar": o.Jar, "reload": o.Reload, "defaults": o.Defaults, "resume": o.Resume})
+		"ack": o.Ack, "page": o.Page, "jar": o.Jar, "reload": o.Reload, "defaults": o.Defaults, "resume": o.Resume,
+		"released": o.Released})
 	return c
 }
 

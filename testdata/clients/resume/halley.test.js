@@ -1,125 +1,15 @@
 // @ts-check
 'use strict';
 
-// Tests halley.js inside the real libraries, with this file as their server. e2e/resume runs it.
+// Tests halley.js inside the real libraries, with a server that knows no serials, as a comet of version 0.3. e2e/resume runs it.
 
 const assert = require('node:assert/strict');
 const {readFileSync} = require('node:fs');
 const {test} = require('node:test');
-const {setTimeout: settle} = require('node:timers/promises');
 const {runInNewContext} = require('node:vm');
 const {resume} = require('../../../comet/js');
-
-/** @import {Options} from '../../../comet/js' */
-
-const EXT = 'halley.resume';
-const libraries = require('./libraries.js')();
-
-/** @param {string} name @param {number} position @param {object} [more] */
-const mark = (name, position, more) => ({[EXT]: {[name]: {position, ...more}}});
-
-function newStorage() {
-    const items = new Map();
-    return {
-        getItem: (/** @type {string} */ key) => items.get(key) ?? null,
-        setItem: (/** @type {string} */ key, /** @type {string} */ value) => items.set(key, value),
-        removeItem: (/** @type {string} */ key) => items.delete(key),
-    };
-}
-
-/**
- * A page with a client whose messages the test takes and answers.
- * @param {string} project @param {Options & {reload?: boolean}} [options]
- */
-async function open(project, options) {
-    const library = (await libraries)[project];
-    /** @type {any[]} */
-    const sent = [];
-    /** @type {unknown[]} What the application got: data, and gaps as text. */
-    const got = [];
-    /** @type {any} */
-    let client;
-    if (project === 'faye') {
-        client = new library.Client('http://halley.invalid/cometd');
-        client._dispatcher.selectTransport = () => {};
-        client._dispatcher.sendMessage = (/** @type {object} */ message) => sent.push(message);
-    } else {
-        client = new library.CometD();
-        client.unregisterTransports();
-        const send = (/** @type {any} */ envelope) => sent.push(...envelope.messages);
-        client.registerTransport('long-polling', Object.assign(new library.Transport(), {accept: () => true, send}));
-        client.configure({url: 'http://halley.invalid/cometd', logLevel: 'warn'});
-        if (options?.reload) {
-            client.registerExtension('reload', new library.ReloadExtension());
-        }
-    }
-    resume(client, {onGap: (gap) => got.push(`${gap.subscription} ${gap.reason}`), ...options});
-    const page = {
-        client,
-        got,
-        /** @param {object} message */
-        receive: (message) => (project === 'faye' ? client._receiveMessage(message) : client.receive(message)),
-        /** Waits for the client's next message on a meta channel. @param {string} what */
-        async take(what) {
-            for (const end = Date.now() + 30_000; Date.now() < end; await settle()) {
-                const i = sent.findIndex((message) => message.channel === `/meta/${what}`);
-                if (i >= 0) {
-                    return sent.splice(i, 1)[0];
-                }
-            }
-            assert.fail(`the client sends no ${what}`);
-        },
-        /** Answers it, and returns its positions. @param {string} what @param {object} [reply] */
-        async answer(what, reply) {
-            const {id, channel, subscription, ext} = await page.take(what);
-            page.receive({id, channel, subscription, successful: true, ...reply});
-            return ext?.[EXT];
-        },
-        welcome: () =>
-            page.answer('handshake', {
-                clientId: 'c',
-                version: '1.0',
-                supportedConnectionTypes: ['long-polling'],
-                advice: {reconnect: 'retry', interval: 0},
-            }),
-        lose: () => page.answer('connect', {successful: false, advice: {reconnect: 'handshake', interval: 0}}),
-        /** @param {string} name */
-        subscribe: (name) => client.subscribe(name, (/** @type {any} */ m) => got.push(project === 'faye' ? m : m.data)),
-        /** @param {string} name @param {number} position */
-        async follow(name, position) {
-            const subscription = page.subscribe(name);
-            await page.answer('subscribe', {ext: mark(name, position)});
-            return {subscription}; // Faye's would be taken for a promise
-        },
-        /** @param {string} channel @param {number} position */
-        message: (channel, position) => page.receive({channel, data: position, ext: mark(channel, position)}),
-    };
-    if (project === 'faye') {
-        client.connect();
-    } else {
-        client.handshake();
-    }
-    return page;
-}
-
-/** @param {string} project @param {Options & {reload?: boolean}} [options] */
-async function connected(project, options) {
-    const page = await open(project, options);
-    await page.welcome();
-    await page.answer('connect');
-    return page;
-}
-
-const cometds = ['node5', 'node7', 'node8', 'node9'];
-
-/** @param {string[]} projects @param {string} name @param {(project: string, t: test.TestContext) => Promise<void>} run */
-function each(projects, name, run) {
-    for (const project of projects) {
-        test(`${project}: ${name}`, (t) => run(project, t));
-    }
-}
-
-const all = [...cometds, 'faye'];
+const {settle} = require('./clock.js');
+const {EXT, all, cometds, connected, each, mark, newStorage, open} = require('./page.js');
 
 each(all, 'a handshake keeps a position, an unsubscribe forgets it', async (project) => {
     const page = await connected(project);
@@ -134,7 +24,8 @@ each(all, 'a handshake keeps a position, an unsubscribe forgets it', async (proj
     page.message('/a', 11);
     page.message('/a', 12);
     assert.deepEqual(page.got, [11, 12]);
-    project === 'faye' ? subscription.cancel() : page.client.unsubscribe(subscription);
+    page.unsubscribe(subscription);
+    await page.answer('unsubscribe');
     page.subscribe('/a');
     assert.deepEqual(await page.answer('subscribe'), {});
 });
@@ -160,7 +51,7 @@ each(all, 'what was on its way during an unsubscribe comes once, also on the nex
     const page = await connected(project, {storage});
     await page.follow('/a/*', 10);
     const {subscription} = await page.follow('/a/b', 11);
-    project === 'faye' ? subscription.cancel() : page.client.unsubscribe(subscription);
+    page.unsubscribe(subscription);
     page.message('/a/b', 12);
     await settle();
     const next = await connected(project, {storage});
@@ -267,6 +158,8 @@ each(cometds, 'a late message, and tidying up after a handshake, lose nothing', 
     page.client.unsubscribe(b.subscription);
     page.subscribe('/a');
     assert.deepEqual(await page.answer('subscribe', {ext: mark('/a', 10)}), {'/a': {position: 10}});
+    await page.answer('unsubscribe');
+    await page.answer('unsubscribe');
     page.subscribe('/b');
     assert.deepEqual(await page.answer('subscribe'), {});
 });
@@ -276,14 +169,10 @@ each(cometds, 'messages for no callback are a gap, or come again in the next ses
     await page.follow('/a', 10);
     await page.follow('/b', 10);
     page.client.clearSubscriptions();
-    page.subscribe('/c');
     page.message('/a', 11);
     page.message('/b', 12);
-    await page.answer('subscribe', {successful: false, ext: mark('/c', 12)});
-    page.message('/c', 13);
     await page.follow('/a', 11);
-    await page.follow('/c', 13);
-    assert.deepEqual(page.got, ['/a unheard', '/c unheard']);
+    assert.deepEqual(page.got, ['/a unheard']);
     await page.lose();
     await page.welcome();
     page.subscribe('/b');
@@ -320,7 +209,7 @@ each(['node9'], "the application's ext is kept, and not changed", async (project
     const page = await connected(project);
     const ext = Object.freeze({token: 't'});
     page.client.subscribe('/a', () => {}, {ext});
-    assert.deepEqual((await page.take('subscribe')).ext, {token: 't', [EXT]: {}});
+    assert.deepEqual((await page.take('subscribe')).ext, {token: 't', [EXT]: {}, 'halley.serial': 1});
 });
 
 test('mistakes are refused', async () => {

@@ -1,0 +1,44 @@
+// @ts-check
+/** @import {Stretch} from './reader.mjs' */
+/** @import {Subscription} from './subscription.mjs' */
+import {Reader} from './reader.mjs';
+import {asPosition, clean, namesCovering} from './wire.mjs';
+
+/**
+ * An entry for each reader. Version 0.3 wrote no "ahead": there, each entry counts for all that overlap it, and one that is
+ * "past" does nothing else.
+ * @typedef {[string, {start: number, position: number, known: boolean, ahead?: Stretch[], past?: boolean}][]} Saved
+ */
+
+/** @param {Iterable<Subscription>} subscriptions */
+export function encodeReaders(subscriptions) {
+    /** @type {Saved} */
+    const saved = [];
+    for (const {name, readers} of subscriptions) {
+        for (const {state, position, durable, ahead, start} of readers) {
+            if (state !== 'leaving' && (position || durable) && !start?.seconds) {
+                saved.push([name, {start: position, position, known: durable, ahead}]);
+            }
+        }
+    }
+    return JSON.stringify(saved);
+}
+
+/** Throws if the text is not what was saved. @param {string} text */
+export function decodeReaders(text) {
+    /** @param {Stretch} stretch */
+    const check = ({name, start, position}) => ({name: clean(name), start: asPosition(start), position: asPosition(position)});
+    /** @type {Saved} */
+    const saved = JSON.parse(text);
+    const stretches = saved.map(([name, entry]) => check({...entry, name}));
+    return saved.flatMap(([, {known, ahead, past}], i) => {
+        const {name, position} = stretches[i];
+        const reader = new Reader(position, !!known);
+        const covering = namesCovering(name);
+        /** @param {Stretch} other */
+        const overlaps = (other) =>
+            covering.includes(other.name) || (name.endsWith('*') && namesCovering(other.name).includes(name));
+        reader.ahead = ahead?.map(check) ?? stretches.filter((other) => other.position > position && overlaps(other)).map(check);
+        return past ? [] : [{name, reader}];
+    });
+}
