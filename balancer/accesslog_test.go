@@ -14,19 +14,18 @@ import (
 	"go.uber.org/zap"
 )
 
-// Each request makes one line when it is finished, a WebSocket at its end; by whatever
-// way it went.
+// Each request is logged once when it finishes, and a WebSocket when it closes, with or without the fast path.
 func TestAccessLog(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "access.log")
-	cfg := quick()
+	cfg := quickConfig()
 	cfg.AccessLog = file
-	s := newServer(time.Minute, "s")
+	s := newBayeuxServer(time.Minute, "s")
 	a := newFakeComet(t, "a", s.ServeHTTP)
-	b := listing(t, cfg, a)
-	b.post(handshake, "User-Agent: tester", "Referer: http://page.example/\"x\"")
-	b.post(publish("1", "s"))
-	b.post(connect("2", "nobody"))
+	b := startWithComets(t, cfg, a)
+	b.post(handshakeBody, "User-Agent: tester", "Referer: http://page.example/\"x\"")
+	b.post(publishBody("1", "s"))
+	b.post(connectBody("2", "nobody"))
 	b.get("/page?q=%0d&r=" + strings.Repeat("x", 3000))
 	b.do("TRACE", "/", "")
 	conn := b.dial("/cometd")
@@ -88,10 +87,10 @@ func TestAccessLog(t *testing.T) {
 	}
 }
 
-// An access log that cannot be opened is told before anything listens, and before a
-// predecessor gives its sockets away.
+// New fails if the access log cannot be opened: before anything listens, and before a predecessor hands over its
+// sockets.
 func TestNewOpensTheAccessLog(t *testing.T) {
-	cfg := quick()
+	cfg := quickConfig()
 	cfg.Comets = []string{"http://127.0.0.1:1"}
 	cfg.AccessLog = t.TempDir() // no file
 	if _, err := New(cfg, nil); err == nil || !strings.Contains(err.Error(), "access-log: open "+cfg.AccessLog) {
@@ -102,22 +101,22 @@ func TestNewOpensTheAccessLog(t *testing.T) {
 func BenchmarkFinishWithAccessLog(bench *testing.B) {
 	for _, format := range []AccessLogFormat{AccessLogJSON, AccessLogCombined} {
 		bench.Run(string(format), func(bench *testing.B) {
-			b := &Balancer{metrics: newMetrics(), access: accesslog.NewMetrics()}
-			l, err := accesslog.Open(os.DevNull, format, zap.NewNop(), b.access)
+			b := &Balancer{metrics: newMetrics(), accessMetrics: accesslog.NewMetrics()}
+			l, err := accesslog.Open(os.DevNull, format, zap.NewNop(), b.accessMetrics)
 			if err != nil {
 				bench.Fatal(err)
 			}
 			defer l.Start()()
 			b.accessLog = l
-			c := &fleet.Comet{Backend: &backend{counts: b.metrics.of("a")}}
-			of := &endedRequest{accesslog.Request{
+			c := &fleet.Comet{Backend: &backend{counts: b.metrics.forComet("a")}}
+			of := &savedRequest{accesslog.Request{
 				Client: netip.MustParseAddr("10.0.0.7"), Method: []byte("GET"), Target: []byte("/a\"\n\xff\x7f"), Proto: []byte("HTTP/1.1"),
 				Host: []byte("h"), Agent: []byte(`\a`), TLS: 0x304,
 			}}
 			bench.ReportAllocs()
 			for bench.Loop() {
-				r := record{began: time.Now(), comet: c, reason: ReasonClientID, kind: recordMessage, status: 200}
-				b.finish(&r, of)
+				r := requestRecord{began: time.Now(), comet: c, reason: ReasonClientID, kind: recordMessage, status: 200}
+				b.recordRequest(&r, of)
 			}
 		})
 	}
@@ -127,12 +126,12 @@ func TestAccessLogHasNoSecrets(t *testing.T) {
 	t.Parallel()
 	const secret = "sesame0123456789sesame"
 	for _, format := range []AccessLogFormat{AccessLogJSON, AccessLogCombined} {
-		cfg := quick()
+		cfg := quickConfig()
 		cfg.AccessLog, cfg.AccessLogFormat = filepath.Join(t.TempDir(), "log"), format
-		b := listing(t, cfg, newFakeComet(t, "a", ok))
+		b := startWithComets(t, cfg, newFakeComet(t, "a", answerOK))
 		b.get("/cometd?jsonp=f&message=" + secret)
 		b.get("/cometd/"+secret, "Accept: text/event-stream")
-		b.post(connect("1", secret), "Referer: http://h/app;jsessionid="+secret)
+		b.post(connectBody("1", secret), "Referer: http://h/app;jsessionid="+secret)
 		b.stop()
 		if text, err := os.ReadFile(cfg.AccessLog); err != nil || strings.Count(string(text), "xxxxx") != 3 || strings.Contains(string(text), "sesame") {
 			t.Errorf("%s, %v", text, err)

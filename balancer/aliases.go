@@ -6,6 +6,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/balancer/internal/upstream"
 )
 
 // AccessLogFormat is the format of the access log.
@@ -169,4 +170,16 @@ const (
 	ReasonPageNoKey    = fleet.ReasonPageNoKey
 	ReasonPageNoComet  = fleet.ReasonPageNoComet
 	ReasonPageNotReady = fleet.ReasonPageNotReady
+)
+
+// ProxyVersion is the version of the PROXY protocol header that begins connections to comets.
+type ProxyVersion = upstream.ProxyVersion
+
+const (
+	// ProxyOff sends no header.
+	ProxyOff = upstream.ProxyOff
+	// ProxyV1 sends the header of version 1, a line of text.
+	ProxyV1 = upstream.ProxyV1
+	// ProxyV2 sends the header of version 2, which is binary.
+	ProxyV2 = upstream.ProxyV2
 )

@@ -2,7 +2,6 @@ package balancer
 
 import (
 	"bytes"
-	"errors"
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/bayeux"
@@ -10,51 +9,43 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// forAPI reports whether a request is for the comets' HTTP API. While no comet is known to have it, the path is left to
+// isAPIRequest reports whether a request is for the comets' HTTP API. While no comet is known to have it, the path is left to
 // the application behind the balancer.
-func (b *Balancer) forAPI(rq *request) bool {
-	return underPath(&rq.ctx.Request.Header, endpoint.APIPath) && b.hasAPI(rq)
+func (b *Balancer) isAPIRequest(rq *request) bool {
+	return isUnderPath(&rq.ctx.Request.Header, endpoint.APIPath) && b.awaitHasAPI(rq)
 }
 
-// hasAPI waits for the first checks, within the time that the request may wait for a comet.
-func (b *Balancer) hasAPI(rq *request) bool {
-	for seen := b.fleet.Snapshot(); !seen.Ready && b.await(rq, rq.heldUntil(fleet.Decision{}), seen) == wokenNews; {
+// awaitHasAPI waits for the first checks, within the time that the request may wait for a comet.
+func (b *Balancer) awaitHasAPI(rq *request) bool {
+	for seen := b.fleet.Snapshot(); !seen.Ready && b.waitOrPark(rq, rq.routeDeadline(fleet.Decision{}), seen) == waitFleetChanged; {
 		seen = b.fleet.Snapshot()
 	}
 	return b.fleet.HasAPI()
 }
 
-// sessionless reports whether Bayeux messages may be a publish in Faye's way: without a session, with the API's token.
-func (rq *request) sessionless(h *fasthttp.RequestHeader) bool {
+// isSessionlessPublish reports whether Bayeux messages may be a publish in Faye's way: without a session, with the
+// API's token.
+func (rq *request) isSessionlessPublish(h *fasthttp.RequestHeader) bool {
 	return rq.ClientID == "" && rq.idempotency == notIdempotent && h.IsPost() && len(h.Peek(fasthttp.HeaderAuthorization)) > 0
 }
 
 // serveAPI buffers the body, because a comet that is leaving hands the request back.
 func (b *Balancer) serveAPI(ctx *fasthttp.RequestCtx, rq *request, body *clientBody) {
 	h := &ctx.Request.Header
-	if body != nil {
-		whole, err := readAll(body, int64(h.ContentLength()), rq.conf.Limits.MaxBody)
-		switch {
-		case errors.Is(err, errTooLarge):
-			b.refuseTooLarge(ctx, body.read)
-			return
-		case err != nil:
-			b.refuseBody(ctx, body, err)
-			return
-		}
-		rq.out.Body, rq.from.Body = whole, int64(len(whole))
+	if !b.bufferBody(ctx, rq, body) {
+		return
 	}
 	rq.API = true
 	if h.IsGet() || h.IsPost() && len(h.Peek(endpoint.IdempotencyKey)) > 0 {
 		rq.idempotency = idempotent
 	}
-	if o := b.deliver(rq, b.passAnswer(ctx, rq)); o != nil {
-		b.answer(ctx, rq, o)
+	if o := b.forwardRequest(rq, b.answerRelay(ctx, rq)); o != nil {
+		b.writeOwnAnswer(ctx, rq, o)
 	}
 }
 
-// handedBack reports whether the comet has refused an API request untouched, for another one to take.
-func (b *Balancer) handedBack(rq *request, c *fleet.Comet) bool {
+// checkAPIDenial reports whether the comet has refused an API request untouched, for another one to take.
+func (b *Balancer) checkAPIDenial(rq *request, c *fleet.Comet) bool {
 	answer := &rq.ctx.Response
 	if answer.StatusCode() != fasthttp.StatusServiceUnavailable || string(answer.Header.Peek(endpoint.APIHeader)) != endpoint.APIElsewhere {
 		return false
@@ -63,8 +54,8 @@ func (b *Balancer) handedBack(rq *request, c *fleet.Comet) bool {
 	return true
 }
 
-// asAPIError puts the balancer's own answer into the form of the API's errors.
-func asAPIError(answer *fasthttp.Response) {
+// convertToAPIError puts the balancer's own answer into the form of the API's errors.
+func convertToAPIError(answer *fasthttp.Response) {
 	code := "no_comet"
 	switch answer.StatusCode() {
 	case fasthttp.StatusBadGateway:

@@ -59,12 +59,12 @@ func (c *apiComet) leave(w http.ResponseWriter) bool {
 
 // apiConfig lets a test name the client's address, and has the checks tell it nothing after the first.
 func apiConfig() Config {
-	cfg := quick()
+	cfg := quickConfig()
 	cfg.TrustedProxies, cfg.CheckInterval, cfg.CheckTimeout = []string{"127.0.0.0/8"}, time.Hour, time.Minute
 	return cfg
 }
 
-func (r *running) call(method, path, body string, headers ...string) *answer {
+func (r *testBalancer) call(method, path, body string, headers ...string) *httpResult {
 	r.t.Helper()
 	a, err := r.do(method, path, body, append(headers, apiBearer)...)
 	if err != nil {
@@ -86,7 +86,7 @@ func TestAPIGoesOnlyToCometsThatOfferIt(t *testing.T) {
 			cfg := apiConfig()
 			cfg.Comets = []string{listed.url(), foreign.url()}
 			change(&cfg)
-			b := run(t, cfg, gossipOf(&gossiping.fakeComet, &older.fakeComet))
+			b := runBalancer(t, cfg, gossipOf(&gossiping.fakeComet, &older.fakeComet))
 			for i := range 40 {
 				from := "X-Forwarded-For: " + fmt.Sprintf("10.%d.0.1", i)
 				first := b.call("POST", apiPublish, apiMessage, from).body
@@ -107,11 +107,11 @@ func TestAPIPathStaysTheApplications(t *testing.T) {
 	t.Parallel()
 	app, cfg := newAPIComet(t, "app", ""), apiConfig()
 	cfg.Limits.MaxBody = 100
-	b := listing(t, cfg, &app.fakeComet)
+	b := startWithComets(t, cfg, &app.fakeComet)
 	if got := b.call("POST", apiPublish, strings.Repeat("x", 20000)); got.body != "app 20000" {
 		t.Errorf("%d %s", got.status, got.body)
 	}
-	app.instead.Store(func(w http.ResponseWriter) bool { conn, _ := hijack(w); reset(conn); return true })
+	app.instead.Store(func(w http.ResponseWriter) bool { conn, _ := hijack(w); resetConn(conn); return true })
 	if got := b.call("POST", apiPublish, apiMessage, "Idempotency-Key: k"); got.status != 502 || app.got.Load() != 2 {
 		t.Errorf("%d %s after %d requests", got.status, got.body, app.got.Load())
 	}
@@ -121,21 +121,21 @@ func TestAPIRequestWaitsForTheFirstChecks(t *testing.T) {
 	t.Parallel()
 	ours, foreign, cfg := newAPIComet(t, "ours", endpoint.APIOffered), newAPIComet(t, "foreign", ""), apiConfig()
 	cfg.Comets, cfg.Limits.Hold = []string{foreign.url()}, time.Minute
-	members := &fixed{views: make(chan *cluster.View, 8), done: make(chan struct{})}
+	members := &fakeGossip{views: make(chan *cluster.View, 8), done: make(chan struct{})}
 	members.set()
 	starting, err := New(cfg, members)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, answers := start(t, starting), make(chan string)
-	b.loopsRun()
+	b, answers := startBalancer(t, starting), make(chan string)
+	b.syncLoops()
 	for i := range 8 {
 		go func() {
 			got, err := b.do("POST", []string{apiPublish, "/cometd"}[i%2], apiMessage, apiBearer, fmt.Sprintf("X-Forwarded-For: 10.%d.0.1", i))
 			answers <- fmt.Sprint(got, err)
 		}()
 	}
-	b.until("the requests wait", func() bool { return b.waiting() == 8 })
+	b.until("the requests wait", func() bool { return b.numWaiting() == 8 })
 	members.set(&ours.fakeComet)
 	close(members.done)
 	for range 8 {
@@ -146,9 +146,9 @@ func TestAPIRequestWaitsForTheFirstChecks(t *testing.T) {
 }
 
 // firstAndSecond returns a balancer, the comet to which it sends the test's requests, and the other one with the API.
-func firstAndSecond(t *testing.T) (b *running, first, second *apiComet) {
+func firstAndSecond(t *testing.T) (b *testBalancer, first, second *apiComet) {
 	first, second = newAPIComet(t, "a", endpoint.APIOffered), newAPIComet(t, "b", endpoint.APIOffered)
-	b = listing(t, apiConfig(), &first.fakeComet, &second.fakeComet, &newAPIComet(t, "foreign", "").fakeComet)
+	b = startWithComets(t, apiConfig(), &first.fakeComet, &second.fakeComet, &newAPIComet(t, "foreign", "").fakeComet)
 	if b.call("POST", apiPublish, "").body == "b 0" {
 		first, second = second, first
 	}
@@ -161,7 +161,7 @@ func TestAPIRequestLeavesACometThatLeaves(t *testing.T) {
 	for _, path := range []string{apiPublish, "/cometd"} {
 		b, first, second := firstAndSecond(t)
 		first.instead.Store(first.leave)
-		long := apiMessage + strings.Repeat(" ", 2*wholeBody)
+		long := apiMessage + strings.Repeat(" ", 2*maxBufferedBody)
 		for range 2 {
 			got := b.call("POST", path, long)
 			if got.body != fmt.Sprint(second.name, " ", len(long)) || got.header.Get(endpoint.APIHeader) != "" || first.got.Load() != 1 {
@@ -184,7 +184,7 @@ func TestAPIRequestIsResentOnlyIfThatIsSafe(t *testing.T) {
 			return false
 		}
 		conn, _ := hijack(w)
-		reset(conn)
+		resetConn(conn)
 		return true
 	})
 	for _, c := range []struct {
@@ -206,8 +206,8 @@ func TestAPIRequestIsResentOnlyIfThatIsSafe(t *testing.T) {
 
 func TestBackendPublishWithoutAComet(t *testing.T) {
 	t.Parallel()
-	a := newFakeComet(t, "a", ok)
-	b := listing(t, quick(), a)
+	a := newFakeComet(t, "a", answerOK)
+	b := startWithComets(t, quickConfig(), a)
 	a.kill()
 	if got := b.call(http.MethodPost, "/cometd", apiMessage); got.status != http.StatusServiceUnavailable || !strings.Contains(got.body, "503::no_comet") {
 		t.Errorf("%d %s", got.status, got.body)
@@ -216,7 +216,7 @@ func TestBackendPublishWithoutAComet(t *testing.T) {
 
 func TestContinueInJavasSpelling(t *testing.T) {
 	t.Parallel()
-	b := listing(t, quick(), newFakeComet(t, "a", ok))
+	b := startWithComets(t, quickConfig(), newFakeComet(t, "a", answerOK))
 	if got := b.raw("POST /p HTTP/1.1\r\nHost: h\r\nExpect: 100-Continue\r\nConnection: close\r\nContent-Length: 2\r\n\r\n[]"); !strings.HasPrefix(got, "HTTP/1.1 100 ") {
 		t.Errorf("%q", got)
 	}

@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// A client whose comet is lost has aloneTime to handshake, and no longer.
+// A client whose comet is lost has detachedTimeout to handshake, and no longer.
 func TestWebSocketNeverHandshakesBound(t *testing.T) {
-	s := scriptSocket(t, quick(), "")
+	s := scriptSocket(t, quickConfig(), "")
 	began := time.Now()
-	s.losesComet()
-	s.client.SetReadDeadline(began.Add(2 * aloneTime))
-	if _, err := s.received.Peek(1); err != nil || time.Since(began) < aloneTime-time.Second {
+	s.killComet()
+	s.client.SetReadDeadline(began.Add(2 * detachedTimeout))
+	if _, err := s.received.Peek(1); err != nil || time.Since(began) < detachedTimeout-time.Second {
 		t.Fatalf("the wait ended after %v: %v", time.Since(began), err)
 	}
-	s.gets("close 1012")
+	s.expectFrame("close 1012")
 }

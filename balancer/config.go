@@ -5,15 +5,15 @@ import (
 	"strings"
 	"time"
 
-	"go.uber.org/zap"
-
 	"github.com/halleycomet/halley/balancer/internal/headers"
+	"github.com/halleycomet/halley/balancer/internal/proxyheader"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/invalid"
 	"github.com/halleycomet/halley/internal/net/discovery"
 	"github.com/halleycomet/halley/internal/web/clientip"
 	"github.com/halleycomet/halley/internal/web/origins"
+	"go.uber.org/zap"
 )
 
 // Config is the configuration of a [Balancer], for [New] and [Balancer.Reload]. Fields that need a restart say so. The
@@ -226,8 +226,8 @@ func withoutWildcard(path string) string {
 	return strings.TrimSuffix(path, "/*")
 }
 
-// lists reports whether any comets are configured, including those of a file.
-func (c *Config) lists() bool { return len(c.Comets) > 0 || c.Discovery.CometsFile != "" }
+// listsComets reports whether any comets are configured, including those of a file.
+func (c *Config) listsComets() bool { return len(c.Comets) > 0 || c.Discovery.CometsFile != "" }
 
 // Validate reports all bad settings at once, each by name.
 func (c *Config) Validate() error {
@@ -282,7 +282,7 @@ func (c *Config) Validate() error {
 		if len(c.TrustedProxies) == 0 {
 			errs.Addf("proxy-protocol", "needs trusted-proxies")
 		}
-		if !canPeek {
+		if !proxyheader.Supported {
 			errs.Addf("proxy-protocol", "is not supported on this system")
 		}
 	default:

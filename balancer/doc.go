@@ -13,7 +13,7 @@
 //
 // Package fleet (balancer/internal/fleet) decides which comet gets a request, with a pure function of the request and
 // an immutable snapshot of the comets. The request is then sent in a loop. After a failure, one function
-// (failed.verdict) decides whether to retry. It goes by the failure's stage, that is, how far the request got.
+// (failedAttempt.verdict) decides whether to retry. It goes by the failure's stage, that is, how far the request got.
 //
 //   - A refused dial proves that the process is gone, so the comet is down at once.
 //   - A dial that hangs and a connection that breaks prove nothing. The balancer keeps dialling for Limits.Redial, and
@@ -43,7 +43,7 @@
 //     Limits.Hold.
 //   - If the comet is lost while it processes a publish, each message of that request gets 502::comet_lost. A publish
 //     that the comet may have read is never sent again.
-//   - If no comet is healthy, requests wait for one (waiting.go) and then get 503::no_comet, a handshake with the
+//   - If no comet is healthy, requests wait for one (forward_wait.go) and then get 503::no_comet, a handshake with the
 //     advice to handshake. Handshakes, and the polls and subscribes of sessions that may be alive, wait up to 8 s,
 //     other messages for Limits.Hold. A subscribe that has waited in vain gets 402 instead, which forces a new session.
 //   - An upgrade waits up to 4 s for a comet. If none comes, the balancer accepts the WebSocket, answers its first
@@ -53,7 +53,7 @@
 //     to handshake.
 //   - If the comet of a WebSocket is lost, the balancer answers the messages that await a reply; a connect gets 402
 //     with the advice to handshake. The WebSocket then continues with the comet that takes the handshake
-//     (websocketmove.go). If that is not possible, it is closed with 1012, or without a close frame if a frame is
+//     (websocket_move.go). If that is not possible, it is closed with 1012, or without a close frame if a frame is
 //     incomplete.
 //   - If the comet of a WebSocket drains, the same happens at some point within the drain time. No message is lost: the
 //     comet first gets a close frame, as if from the client, and its last messages are passed on.
@@ -64,8 +64,8 @@
 //   - If a client or its comet stops reading, the WebSocket is closed after Limits.WriteTimeout. If it was the comet,
 //     the code is 1012.
 //   - When the balancer stops, it closes WebSockets with 1001, spread over Config.StopTime and without losing messages.
-//     What their clients send meanwhile gets 503::no_comet (lastwords.go). Held polls are answered within half a
-//     second, successfully and with the waiting messages, and their sessions live on (stoppoll.go).
+//     What their clients send meanwhile gets 503::no_comet (reply.RefuseLate). Held polls are answered within half a
+//     second, successfully and with the waiting messages, and their sessions live on (shutdown.go).
 //   - If the comet is at a limit, a request waits up to Limits.QueueTime and then gets 503::no_comet. A handshake goes
 //     to another comet instead.
 //   - A comet's answer is passed on whatever its status. The exception is a handshake that one of Halley's comets
@@ -85,7 +85,7 @@
 // headers, trailers of requests and interim answers (1xx) are removed. The balancer adds X-Forwarded-For, -Proto and
 // -Host (keeping values from trusted proxies and dropping all others), the ID of the request, a traceparent if
 // Config.Trace asks for one, and the browser cookie if it creates one. An answer that gets the server cookie may
-// be made private for that (login.go). A handshake or upgrade that is delayed or repeated gets Halley-Request-Age.
+// be made private for that (cookies.go). A handshake or upgrade that is delayed or repeated gets Halley-Request-Age.
 // Unless it is configured to, it adds nothing
 // else, not even Date, Server or Content-Type. An upgraded WebSocket is a tunnel that passes the 101 and all frames as
 // they were written, except for the cookie in the 101. If the client offers permessage-deflate, the balancer adds
@@ -131,7 +131,7 @@
 // [Balancer.ServeHandler] and a handler of your own, it is not used.
 //
 // A request that cannot be served yet, such as a handshake while there is no comet, returns to the fast path once the
-// handler has found that out, and waits there (fastparked.go).
+// handler has found that out, and waits there (fast_handoff.go).
 //
 // A poll on the fast path takes two sockets, about half a kilobyte, and a copy of its request in case it has to be
 // repeated. The fast path keeps the order of an answer's headers. In answers through the handler, the headers that fasthttp
@@ -160,20 +160,20 @@
 //
 // Whatever is on the fast path belongs to the goroutine of its event loop, and needs no lock for a request. The locks are
 //
-//	concurrencyLimiter.mu         the queue for a comet; entering and leaving do not take it
+//	permit.Limiter.mu             the queue for a comet; not taken while the queue is empty
 //	upstream.Pool.mu              the connections to one comet
 //	upload.mu                     the deadlines of one upload
 //	sticktable.Table.mu           the learned sessions
 //	metrics.mu, cometCounts.mu    counters
 //	admission.mu, connLimiter.mu  limits
 //	tunnel.Set                    one lock for each set of tunnels
-//	census.mu, round.mu           the counts and the moves of a rebalancing; rebalancer.mu its status
+//	census.mu, rebalanceRound.mu  the counts and the moves of a rebalancing; rebalancer.mu its status
 //	arrival.Tracker.mu            the clients that were moved
 //	warnings.mu                   the suspected mistakes about one comet
-//	clients.mu                    the connections of clients
-//	live.mu                       held during a reload
+//	connSet.mu                    the connections of clients
+//	liveConfig.mu                 held during a reload
 //
-// None is held while taking another one, except live.mu and the lock of the fleet (package fleet), under which
+// None is held while taking another one, except liveConfig.mu and the lock of the fleet (package fleet), under which
 // upstream.Pool.mu and the locks of counters may be taken. What the fleet triggers, such as releasing waiting requests and
 // closing tunnels, happens after its lock is released.
 package balancer

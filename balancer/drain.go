@@ -2,6 +2,8 @@ package balancer
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -21,38 +23,38 @@ const (
 	drainShare = 0.75
 	// drainGrace is how long to wait for clients that are between polls before a drain counts as done.
 	drainGrace = 2 * time.Second
-	// drainLook is the interval between checks of a drain's progress.
-	drainLook = 50 * time.Millisecond
-	// drainForce is how long before the deadline the polls that are still held are
+	// drainTick is the interval between checks of a drain's progress.
+	drainTick = 50 * time.Millisecond
+	// drainForceMargin is how long before the deadline the polls that are still held are
 	// broken off.
-	drainForce = 2 * time.Second
+	drainForceMargin = 2 * time.Second
 )
 
-// drain moves the clients of one comet to others, at their pace (drainpace.go) and within a deadline. Meanwhile the
-// fleet gives the comet no new sessions. Polls take turns as they arrive (drainpoll.go), and tunnels are
+// drain moves the clients of one comet to others, at their pace (drain_pace.go) and within a deadline. Meanwhile the
+// fleet gives the comet no new sessions. Polls take turns as they arrive (drain_poll.go), and tunnels are
 // closed one by one.
 //
 // A comet that has said goodbye, or denies handshakes because it is leaving, gets no drain. It moves its
 // own clients, since it knows which messages are queued for them.
 type drain struct {
 	// Fixed after construction.
-	comet       *fleet.Comet
-	began       time.Time
-	deadline    time.Time
-	limit       *rate.Limiter // the highest rate; see turn
-	floor       *rate.Limiter // the lowest; see updateFloor
-	arrivals    *arrival.Move
-	keeps       bool                // nobody is moved: the drain only waits for the clients to go
-	optional    bool                // it is part of a rebalancing
-	disconnects deferredDisconnects // has a lock of its own
+	comet        *fleet.Comet
+	began        time.Time
+	deadline     time.Time
+	maxRate      *rate.Limiter // see takeTurn
+	minRate      *rate.Limiter // see updateMinRate
+	arrivals     *arrival.Move
+	keepsClients bool                // nobody is moved: the drain only waits for the clients to go
+	forRebalance bool                // it is part of a rebalancing
+	disconnects  deferredDisconnects // has a lock of its own
 
 	// Safe for any goroutine.
-	unused  atomic.Int64 // turns that were given back
-	polled  atomic.Int64 // when one of its polls was last seen, in Unix nanoseconds
-	polls   atomic.Int64 // clients moved by their poll
-	tunnels atomic.Int64 // tunnels closed
-	forced  atomic.Int64 // the subset of polls that may miss queued messages
-	done    atomic.Bool  // no active client is left, and none is under way
+	returnedTurns atomic.Int64 // turns that were given back
+	lastPoll      atomic.Int64 // when one of its polls was last seen, in Unix nanoseconds
+	polls         atomic.Int64 // clients moved by their poll
+	tunnels       atomic.Int64 // tunnels closed
+	forced        atomic.Int64 // the subset of polls that may miss queued messages
+	done          atomic.Bool  // no active client is left, and none is under way
 }
 
 // newDrain creates a drain for c. sessions is an estimate of its session count.
@@ -61,52 +63,54 @@ func newDrain(c *fleet.Comet, cfg *Config, sessions int64, arrivals *arrival.Mov
 	perSecond := drainRate(cfg, sessions)
 	return &drain{
 		comet: c, began: now, deadline: now.Add(cfg.DrainTime),
-		limit: rate.NewLimiter(rate.Limit(perSecond), 1+int(perSecond/20)), floor: rate.NewLimiter(0, 0), arrivals: arrivals,
+		maxRate: rate.NewLimiter(rate.Limit(perSecond), 1+int(perSecond/20)), minRate: rate.NewLimiter(0, 0), arrivals: arrivals,
 	}
 }
 
-// applies reports whether the comet still drains in this way.
-func (dr *drain) applies() bool {
-	return dr.comet.Is(lifecycle.Draining) && dr.comet.Keeps() == dr.keeps
+// stillApplies reports whether the comet still drains in this way.
+func (dr *drain) stillApplies() bool {
+	return dr.comet.Is(lifecycle.Draining) && dr.comet.KeepsClients() == dr.keepsClients
 }
 
-// late reports whether the deadline is near or past, so that clients must be moved without waiting.
-func (dr *drain) late(now time.Time) bool { return !now.Before(dr.deadline.Add(-dr.force())) }
-
-// force is how long before the deadline polls are broken off.
-func (dr *drain) force() time.Duration {
-	return min(drainForce, dr.deadline.Sub(dr.began)/4)
+// mustForce reports whether the deadline is near or past, so that clients must be moved without waiting.
+func (dr *drain) mustForce(now time.Time) bool {
+	return !now.Before(dr.deadline.Add(-dr.forceMargin()))
 }
 
-// window returns the time over which to close n tunnels: at the drain's rate, but within its deadline.
+// forceMargin is how long before the deadline polls are broken off.
+func (dr *drain) forceMargin() time.Duration {
+	return min(drainForceMargin, dr.deadline.Sub(dr.began)/4)
+}
+
+// closeWindow returns the time over which to close n tunnels: at the drain's rate, but within its deadline.
 // Tunnels that open after the deadline get a short window.
-func (dr *drain) window(n int, now time.Time) time.Duration {
-	window := time.Duration(float64(n) / float64(dr.limit.Limit()) * float64(time.Second))
-	return max(min(window, dr.deadline.Sub(now)), 2*drainLook)
+func (dr *drain) closeWindow(n int, now time.Time) time.Duration {
+	window := time.Duration(float64(n) / float64(dr.maxRate.Limit()) * float64(time.Second))
+	return max(min(window, dr.deadline.Sub(now)), 2*drainTick)
 }
 
-// left counts the polls and tunnels that the comet has through this balancer.
-func (dr *drain) left() (polls, tunnels int64) {
+// clientsLeft counts the polls and tunnels that the comet has through this balancer.
+func (dr *drain) clientsLeft() (polls, tunnels int64) {
 	return dr.comet.Load.Held.Load(), int64(backendOf(dr.comet).tunnels.Len())
 }
 
-// notePoll records that c has answered a poll. If c drains, the drain waits for that client's next poll. A shared session
-// has moved with this answer, since that poll goes to another server.
-func (b *Balancer) notePoll(c *fleet.Comet) {
+// notePollForDrain records that c has answered a poll. If c drains, the drain waits for that client's next poll. A
+// shared session has moved with this answer, since that poll goes to another server.
+func (b *Balancer) notePollForDrain(c *fleet.Comet) {
 	dr := backendOf(c.Current()).drain.Load()
 	if dr == nil {
 		return
 	}
-	dr.polled.Store(time.Now().UnixNano())
-	if !dr.keeps && b.sharesSessions(c) && b.fleet.Snapshot().Takers() > 0 {
-		b.moved(dr, false)
+	dr.lastPoll.Store(time.Now().UnixNano())
+	if !dr.keepsClients && b.sharesSessions(c) && b.fleet.Snapshot().NumAccepting() > 0 {
+		b.countMovedPoll(dr, false)
 	}
 }
 
-// quiet reports whether no poll or tunnel is left and no poll has been seen for drainGrace.
-func (dr *drain) quiet(now time.Time) bool {
-	polls, tunnels := dr.left()
-	return polls == 0 && tunnels == 0 && now.Sub(time.Unix(0, dr.polled.Load())) > drainGrace && now.Sub(dr.began) > drainGrace
+// isQuiet reports whether no poll or tunnel is left and no poll has been seen for drainGrace.
+func (dr *drain) isQuiet(now time.Time) bool {
+	polls, tunnels := dr.clientsLeft()
+	return polls == 0 && tunnels == 0 && now.Sub(time.Unix(0, dr.lastPoll.Load())) > drainGrace && now.Sub(dr.began) > drainGrace
 }
 
 // DrainStatus is the progress of draining a comet, as far as this balancer moves its clients.
@@ -136,48 +140,49 @@ func (dr *drain) status() *DrainStatus {
 	uploads := dr.comet.Load.Uploads.Load()
 	return &DrainStatus{
 		Began: dr.began, Deadline: dr.deadline, Polls: dr.polls.Load(), Tunnels: dr.tunnels.Load(),
-		Forced: dr.forced.Load(), Denied: dr.arrivals.Progress().Denied, Uploads: uploads, Keep: dr.keeps,
-		Done: dr.done.Load() && uploads == 0 && dr.keeps == dr.comet.Keeps(),
+		Forced: dr.forced.Load(), Denied: dr.arrivals.Progress().Denied, Uploads: uploads, Keep: dr.keepsClients,
+		Done: dr.done.Load() && uploads == 0 && dr.keepsClients == dr.comet.KeepsClients(),
 	}
 }
 
-// drains is the state of all that moves clients. It queues comets that have begun to drain, for Balancer.runDrains.
-type drains struct {
+// drainManager holds the state shared by drains and rebalancing. It queues comets that have begun to drain, for
+// Balancer.runDrains.
+type drainManager struct {
 	wake   chan struct{} // buffer 1
 	active atomic.Int64  // comets that are being emptied
-	// watched counts those and a rebalancing. While it is 0, the fast path need not look at either.
-	watched    atomic.Int64
-	rebalancer rebalancer
-	arrivals   arrival.Tracker
+	// movesRunning counts those and a rebalancing. While it is 0, the fast path need not look at either.
+	movesRunning atomic.Int64
+	rebalancer   rebalancer
+	arrivals     arrival.Tracker
 
 	mu sync.Mutex
 	// Guarded by mu.
-	due []*fleet.Comet
+	queued []*fleet.Comet
 }
 
-func newDrains() *drains {
-	return &drains{wake: make(chan struct{}, 1), rebalancer: rebalancer{asked: make(chan struct{}, 1)}}
+func newDrainManager() *drainManager {
+	return &drainManager{wake: make(chan struct{}, 1), rebalancer: rebalancer{requested: make(chan struct{}, 1)}}
 }
 
-// begin is called when a comet begins to drain.
-func (ds *drains) begin(c *fleet.Comet, why lifecycle.Cause) {
+// enqueueComet is called when a comet begins to drain.
+func (m *drainManager) enqueueComet(c *fleet.Comet, why lifecycle.Cause) {
 	if why == lifecycle.CauseGoodbye || why == lifecycle.CauseSuperseded || why == lifecycle.CauseDenied {
 		return // it moves its clients itself
 	}
-	ds.mu.Lock()
-	ds.due = append(ds.due, c)
-	ds.mu.Unlock()
+	m.mu.Lock()
+	m.queued = append(m.queued, c)
+	m.mu.Unlock()
 	select {
-	case ds.wake <- struct{}{}:
+	case m.wake <- struct{}{}:
 	default:
 	}
 }
 
-func (ds *drains) take() []*fleet.Comet {
-	ds.mu.Lock()
-	defer ds.mu.Unlock()
-	due := ds.due
-	ds.due = nil
+func (m *drainManager) takeQueued() []*fleet.Comet {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	due := m.queued
+	m.queued = nil
 	return due
 }
 
@@ -187,7 +192,7 @@ func (b *Balancer) runDrains(ctx context.Context) {
 	defer running.Wait()
 	running.Go(func() { b.runRebalancer(ctx) })
 	for {
-		for _, c := range b.drains.take() {
+		for _, c := range b.drains.takeQueued() {
 			running.Go(func() { b.runDrain(ctx, c) })
 		}
 		select {
@@ -203,7 +208,7 @@ func (b *Balancer) runDrains(ctx context.Context) {
 func (b *Balancer) runDrain(ctx context.Context, c *fleet.Comet) {
 	for c.Is(lifecycle.Draining) && ctx.Err() == nil {
 		dr := newDrain(c, b.conf(), c.Load.Known(), b.drains.arrivals.NewMove())
-		dr.keeps = c.Keeps()
+		dr.keepsClients = c.KeepsClients()
 		if !backendOf(c).drain.CompareAndSwap(nil, dr) {
 			return // it drains already
 		}
@@ -216,52 +221,52 @@ func (b *Balancer) emptyComet(ctx context.Context, dr *drain) {
 	ctx, cancel := context.WithCancel(ctx)
 	c := dr.comet
 	b.drains.active.Add(1)
-	b.drains.watched.Add(1)
+	b.drains.movesRunning.Add(1)
 	var closing sync.WaitGroup
 	defer func() {
 		c.NoteEmptied(false)
 		backendOf(c).drain.Store(nil)
 		b.drains.active.Add(-1)
-		b.drains.watched.Add(-1)
+		b.drains.movesRunning.Add(-1)
 		dr.arrivals.Close()
 		cancel()
 		closing.Wait()
 	}()
-	polls, tunnels := dr.left()
+	polls, tunnels := dr.clientsLeft()
 	b.log.Info("draining", zap.String("comet", c.Name), zap.Int64("polls", polls), zap.Int64("tunnels", tunnels),
-		zap.Int("per_second", int(dr.limit.Limit())), zap.Duration("within", dr.deadline.Sub(dr.began)), zap.Bool("keep", dr.keeps))
-	if !dr.keeps {
+		zap.Int("per_second", int(dr.maxRate.Limit())), zap.Duration("within", dr.deadline.Sub(dr.began)), zap.Bool("keep", dr.keepsClients))
+	if !dr.keepsClients {
 		closing.Go(func() { b.closeTunnels(ctx, dr) })
 		closing.Go(func() { b.disconnectMoved(ctx, dr) })
 	}
-	for broken, warned := false, false; pause(ctx); {
-		if !dr.applies() {
-			b.drainEnds(dr, "draining ended")
+	for forced, warned := false, false; waitDrainTick(ctx); {
+		if !dr.stillApplies() {
+			b.logDrainEnd(dr, "draining ended")
 			return
 		}
 		now, moved := time.Now(), dr.arrivals.Advance()
-		dr.updateFloor(now)
+		dr.updateMinRate(now)
 		if !warned && moved.Denied > 0 {
 			warned = true
 			b.log.Warn("moved clients are denied a new session; if only this comet has their logins, use drain --keep", zap.String("comet", c.Name))
 		}
-		if !broken && !dr.keeps && dr.late(now) && b.fleet.Snapshot().Takers() > 0 {
-			broken = true
-			backendOf(c).up.LetGo()
-			b.fast.letGo(backendOf(c).up)
+		if !forced && !dr.keepsClients && dr.mustForce(now) && b.fleet.Snapshot().NumAccepting() > 0 {
+			forced = true
+			backendOf(c).pool.InterruptPolls()
+			b.fast.interruptPolls(backendOf(c).pool)
 		}
-		done := dr.quiet(now) && moved.UnderWay == 0
-		if !dr.keeps && (done || broken) {
+		done := dr.isQuiet(now) && moved.UnderWay == 0
+		if !dr.keepsClients && (done || forced) {
 			c.NoteEmptied(true)
 		}
 		if was := dr.done.Swap(done); done && !was {
-			b.drainEnds(dr, "drained")
+			b.logDrainEnd(dr, "drained")
 		}
 	}
 }
 
-func (b *Balancer) drainEnds(dr *drain, what string) {
-	polls, tunnels := dr.left()
+func (b *Balancer) logDrainEnd(dr *drain, what string) {
+	polls, tunnels := dr.clientsLeft()
 	s := dr.status()
 	b.log.Info(what, zap.String("comet", dr.comet.Name), zap.Int64("polls", s.Polls), zap.Int64("tunnels", s.Tunnels),
 		zap.Int64("forced", s.Forced), zap.Int("denied", s.Denied),
@@ -273,34 +278,109 @@ func (b *Balancer) drainEnds(dr *drain, what string) {
 // take their clients. Until drainShare of the time is over, it waits for clients that read slowly or cannot be told yet.
 func (b *Balancer) closeTunnels(ctx context.Context, dr *drain) {
 	set := backendOf(dr.comet).tunnels
-	for sleep(ctx, drainLook/2) {
-		if set.Len() == 0 || b.fleet.Snapshot().Takers() == 0 {
+	for sleep(ctx, drainTick/2) {
+		if set.Len() == 0 || b.fleet.Snapshot().NumAccepting() == 0 {
 			continue
 		}
-		unasked := slices.DeleteFunc(set.All(), func(t tunnel.Ending) bool { return t.Asked() != tunnel.None })
-		if now := time.Now(); !now.Before(dr.lastTurn()) {
+		unasked := slices.DeleteFunc(set.All(), func(t tunnel.Closer) bool { return t.GracefulReason() != tunnel.None })
+		if now := time.Now(); !now.Before(dr.lastTurnTime()) {
 			for _, t := range unasked {
 				ownerOfTunnel(t).noteDeparture(dr)
 			}
-			set.CloseOver(ctx, tunnel.Draining, dr.window(set.Len(), now), 0) // its clients subscribe in new sessions
+			set.CloseGradually(ctx, tunnel.Draining, dr.closeWindow(set.Len(), now), 0) // its clients subscribe in new sessions
 			continue
 		}
 		for _, t := range unasked {
-			if !dr.canTell(t) {
+			if !dr.canAdviseHandshake(t) {
 				continue
 			}
-			if !dr.hasRoom() || !dr.turn() {
+			if !dr.mayMoveAnother() || !dr.takeTurn() {
 				break
 			}
 			ownerOfTunnel(t).noteDeparture(dr)
-			t.Ask(tunnel.Draining)
+			t.CloseGracefully(tunnel.Draining)
 		}
 	}
 }
 
-// canTell reports whether a tunnel's client can be told to handshake. That takes a /meta/connect on the WebSocket, and
-// Faye's client sends the first one of a session over HTTP. If it were moved while that poll is held, it could not
-// publish until the poll returns.
-func (dr *drain) canTell(e tunnel.Ending) bool {
+// canAdviseHandshake reports whether a tunnel's client can be told to handshake. That takes a /meta/connect on the
+// WebSocket, and Faye's client sends the first one of a session over HTTP. If it were moved while that poll is held, it
+// could not publish until the poll returns.
+func (dr *drain) canAdviseHandshake(e tunnel.Closer) bool {
 	return dr.comet.Load.Held.Load() == 0 || !ownerOfTunnel(e).mayPoll.Load()
+}
+
+// Errors returned by [Balancer.Drain] and [Balancer.Undrain].
+var (
+	// ErrNoSuchComet means that no comet has this name.
+	ErrNoSuchComet = errors.New("no comet has that name")
+	// ErrLastComet means that no other comet accepts new sessions.
+	ErrLastComet = errors.New("no other comet accepts new sessions")
+	// ErrSeveralComets means that the name matches several comets.
+	ErrSeveralComets = errors.New("the name matches several comets")
+	// ErrStillDrains means that the comet still drains for another reason.
+	ErrStillDrains = errors.New("the comet is still draining")
+)
+
+// Drain takes a comet out of use. It gets no new sessions, and its clients are moved to others at [Config.DrainRate]
+// and within [Config.DrainTime], without losing queued messages. The drain applies only to this balancer. It lasts
+// until the balancer stops or [Balancer.Undrain] is called, even if the comet restarts.
+//
+// The name is that of [CometStatus], or anything else that identifies one comet: its Label, URL, host:port, host, port
+// or tag. Drain fails with [ErrLastComet] if no other comet accepts new sessions. With force it succeeds, but moves no
+// clients until another comet accepts new sessions.
+func (b *Balancer) Drain(name string, force bool) error {
+	return b.beginDrain(name, force, fleet.MoveClients)
+}
+
+// DrainKeepingClients is like [Balancer.Drain], but moves nobody: the comet gets no new users, and keeps the pages and
+// sessions of those that it has. A later call of either method replaces the earlier.
+func (b *Balancer) DrainKeepingClients(name string, force bool) error {
+	return b.beginDrain(name, force, fleet.KeepClients)
+}
+
+func (b *Balancer) beginDrain(name string, force bool, mode fleet.DrainMode) error {
+	input := name
+	name, err := b.cometName(input)
+	if err != nil {
+		return fmt.Errorf("drain %q: %w", input, err)
+	}
+	known, others := false, false
+	for _, c := range b.fleet.Snapshot().Comets {
+		if c.Name == name {
+			known = true
+		} else if c.AcceptsSessions() {
+			others = true
+		}
+	}
+	switch {
+	case !known:
+		return fmt.Errorf("drain %q: %w", input, noSuchComet(b.Comets()))
+	case !others && !force:
+		return fmt.Errorf("drain %q: %w", name, ErrLastComet)
+	}
+	if err := b.fleet.Drain(name, mode); err != nil {
+		return fmt.Errorf("drain %q: %w", input, noSuchComet(b.Comets())) // the comet has just been removed
+	}
+	return nil
+}
+
+// Undrain reverts [Balancer.Drain]. Clients that were moved stay where they are. It returns
+// [ErrStillDrains] if the comet drains for another reason: it is shutting down, or no longer
+// listed.
+func (b *Balancer) Undrain(name string) error {
+	input := name
+	name, err := b.cometName(input)
+	if err != nil {
+		return fmt.Errorf("undrain %q: %w", input, err)
+	}
+	if err = b.fleet.Undrain(name); err == nil {
+		return nil
+	}
+	for _, c := range b.fleet.Snapshot().Comets {
+		if c.Name == name {
+			return fmt.Errorf("%w: %w", ErrStillDrains, err)
+		}
+	}
+	return fmt.Errorf("undrain %q: %w", input, noSuchComet(b.Comets()))
 }

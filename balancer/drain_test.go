@@ -1,9 +1,11 @@
 package balancer
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"slices"
@@ -12,69 +14,14 @@ import (
 	"time"
 
 	"github.com/fasthttp/websocket"
+	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/balancer/internal/tunnel"
+	"golang.org/x/time/rate"
 )
 
-// fleetOfTwo is a balancer in front of a server a, to be drained, and another, b.
-// Requests with the cookie go to a.
-func fleetOfTwo(t *testing.T, cfg Config, a *server) (r *running, left, other *fakeComet, cookie string) {
-	t.Helper()
-	left, other = newFakeComet(t, "a", a.ServeHTTP), newFakeComet(t, "b", newServer(time.Minute).ServeHTTP)
-	r = fastOr(t, true, cfg, left, other)
-	return r, left, other, r.cookieOf(left)
-}
-
-// fastOr is listing, with the fast path or by the handler alone, once all comets take clients.
-func fastOr(t *testing.T, fast bool, cfg Config, comets ...*fakeComet) *running {
-	t.Helper()
-	var r *running
-	if fast {
-		r = listing(t, cfg, comets...)
-	} else {
-		for _, c := range comets {
-			cfg.Comets = append(cfg.Comets, c.url())
-		}
-		b, err := New(cfg, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		b.fast = nil
-		r = start(t, b)
-	}
-	r.until("all comets take clients", func() bool { return r.fleet.Snapshot().Takers() == len(comets) })
-	return r
-}
-
-// cookieOf leads to a comet.
-func (r *running) cookieOf(c *fakeComet) string {
-	return "Cookie: BAYEUX_BROWSER=" + string(r.comet(c).NameTag) + "0123456789ABCDEFGH"
-}
-
-func (r *running) drain(c *fakeComet) {
-	r.t.Helper()
-	if err := r.Drain("http://"+c.addr, false); err != nil {
-		r.t.Fatal(err)
-	}
-	r.until("it drains", func() bool { return backendOf(r.comet(c)).drain.Load() != nil && r.drains.active.Load() > 0 })
-}
-
-func (r *running) progress(c *fakeComet) *DrainStatus {
-	r.t.Helper()
-	for _, s := range r.Comets() {
-		if s.URL == "http://"+c.addr {
-			return s.Drain
-		}
-	}
-	r.t.Fatalf("%s is not known", c.addr)
-	return nil
-}
-
-func movedReply(r reply) bool {
-	return r.failed() && r.Error == "402::session_unknown" && r.Advice != nil && r.Advice.Reconnect == "handshake" && r.Advice.Timeout != nil
-}
-
-// A poll of a comet that drains is answered at once, with what waits, and with a
-// connect reply that moves its client; in each of the forms in which clients poll.
+// A poll to a draining comet is answered at once, with the queued messages and a connect reply that moves the client,
+// in every encoding.
 func TestDrainMovesPolls(t *testing.T) {
 	const connectMsg = `{"id":"7","channel":"/meta/connect","clientId":"s","connectionType":"long-polling"}`
 	for _, c := range []struct {
@@ -96,8 +43,8 @@ func TestDrainMovesPolls(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel() // each waits for the end of its session
-			s := newServer(time.Minute, "s")
-			b, left, _, cookie := fleetOfTwo(t, quick(), s)
+			s := newBayeuxServer(time.Minute, "s")
+			b, left, _, cookie := fleetOfTwo(t, quickConfig(), s)
 			b.drain(left)
 			if c.waits != "" {
 				s.queue("s", c.waits)
@@ -117,11 +64,12 @@ func TestDrainMovesPolls(t *testing.T) {
 			if method == http.MethodGet {
 				var wrapped bool
 				body, wrapped = strings.CutPrefix(body, "/**/cb(")
-				if body = strings.TrimSuffix(body, ");"); !wrapped {
+				body = strings.TrimSuffix(body, ");")
+				if !wrapped {
 					t.Fatalf("%s", got.body)
 				}
 			}
-			var replies []reply
+			var replies []parsedReply
 			if err := json.Unmarshal([]byte(body), &replies); err != nil || len(replies) != c.replies {
 				t.Fatalf("%v: %s", err, body)
 			}
@@ -148,8 +96,8 @@ func TestDrainMovesPolls(t *testing.T) {
 			if st := b.progress(left); st == nil || st.Polls != 1 || st.Forced != 0 {
 				t.Errorf("progress %+v", st)
 			}
-			// Until a little later the session lives: what was on its way is taken.
-			if r := b.post(publish("8", "s"), cookie).one(t); r.failed() {
+			// The session lives a little longer, so that messages in flight are accepted.
+			if r := b.post(publishBody("8", "s"), cookie).one(t); r.failed() {
 				t.Errorf("a publish that was on its way: %+v", r)
 			}
 			b.until("the session is ended", func() bool { return len(s.parted()) == 1 })
@@ -157,8 +105,8 @@ func TestDrainMovesPolls(t *testing.T) {
 	}
 }
 
-// A poll that is held when the drain begins returns by itself, and the next one moves
-// its client. At the end of the time those that are held are asked for what waits.
+// A poll that is held when the drain begins returns by itself, and the next one moves its client. Near the deadline,
+// held polls are resent to fetch the queued messages.
 func TestDrainAndHeldPolls(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -167,22 +115,22 @@ func TestDrainAndHeldPolls(t *testing.T) {
 		forced  int64
 		alone   bool // by the handler, without the fast path
 	}{
-		{"returns by itself", true, connect("1", "s"), 0, false},
-		{"is asked at the end", false, connect("1", "s"), 0, false},
-		{"is asked at the end, without the fast path", false, connect("1", "s"), 0, true},
-		{"is pushed out", false, `[` + strings.Trim(publish("0", "s"), "[]") + `,` + strings.Trim(connect("1", "s"), "[]") + `]`, 1, false},
+		{"returns by itself", true, connectBody("1", "s"), 0, false},
+		{"is asked at the end", false, connectBody("1", "s"), 0, false},
+		{"is asked at the end, without the fast path", false, connectBody("1", "s"), 0, true},
+		{"is pushed out", false, `[` + strings.Trim(publishBody("0", "s"), "[]") + `,` + strings.Trim(connectBody("1", "s"), "[]") + `]`, 1, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			cfg := quick()
+			cfg := quickConfig()
 			if !c.returns {
 				cfg.DrainTime = time.Second
 			}
-			s := newServer(time.Minute, "s")
+			s := newBayeuxServer(time.Minute, "s")
 			left := newFakeComet(t, "a", s.ServeHTTP)
-			b := fastOr(t, !c.alone, cfg, left, newFakeComet(t, "b", newServer(time.Minute).ServeHTTP))
+			b := startWithFastPathIf(t, !c.alone, cfg, left, newFakeComet(t, "b", newBayeuxServer(time.Minute).ServeHTTP))
 			cookie := b.cookieOf(left)
-			answers := make(chan *answer, 1)
+			answers := make(chan *httpResult, 1)
 			go func() { answers <- b.post(c.body, cookie) }()
 			b.until("it is held", func() bool { return b.comet(left).Load.Held.Load() == 1 })
 			b.drain(left)
@@ -208,7 +156,7 @@ func TestDrainAndHeldPolls(t *testing.T) {
 				return
 			}
 			s.note(func() { s.queues["late"] = nil })
-			go func() { _, _ = b.do(http.MethodPost, "/cometd", connect("1", "late"), cookie) }()
+			go func() { _, _ = b.do(http.MethodPost, "/cometd", connectBody("1", "late"), cookie) }()
 			b.until("it is not done with one who is late", func() bool { return !b.progress(left).Done })
 		})
 	}
@@ -217,16 +165,16 @@ func TestDrainAndHeldPolls(t *testing.T) {
 // No more clients have their turn in a second than drain-rate; the others are held for
 // a little while.
 func TestDrainRate(t *testing.T) {
-	cfg := quick()
+	cfg := quickConfig()
 	cfg.DrainRate = 1
-	s := newServer(time.Minute, "s", "r")
+	s := newBayeuxServer(time.Minute, "s", "r")
 	b, left, _, cookie := fleetOfTwo(t, cfg, s)
 	b.drain(left)
-	if r := b.post(connect("1", "s"), cookie).one(t); !movedReply(r) {
+	if r := b.post(connectBody("1", "s"), cookie).one(t); !movedReply(r) {
 		t.Errorf("the first: %+v", r)
 	}
 	s.queue("r", "hello")
-	if got := b.post(connect("1", "r"), cookie); strings.Contains(got.body, "402") {
+	if got := b.post(connectBody("1", "r"), cookie); strings.Contains(got.body, "402") {
 		t.Errorf("the second: %s", got.body)
 	}
 	s.note(func() {
@@ -238,7 +186,7 @@ func TestDrainRate(t *testing.T) {
 
 func TestDrainClosesTunnels(t *testing.T) {
 	t.Parallel()
-	b, left, _, cookie := fleetOfTwo(t, quick(), newServer(time.Minute))
+	b, left, _, cookie := fleetOfTwo(t, quickConfig(), newBayeuxServer(time.Minute))
 	conn := b.dial("/cometd", cookie)
 	if err := echoes(conn, "hello"); err != nil {
 		t.Fatal(err)
@@ -258,21 +206,20 @@ func TestDrainClosesTunnels(t *testing.T) {
 	}
 }
 
-// A session that only its client's address leads to stays with its comet until it is
-// moved, and then goes where the others go.
+// A session routed by address stays on its draining comet until it is moved.
 func TestDrainByAddress(t *testing.T) {
-	cfg := quick()
+	cfg := quickConfig()
 	cfg.Keys = Keys{IP: true}
-	servers := map[string]*server{}
+	servers := map[string]*bayeuxServer{}
 	var comets []*fakeComet
 	for range 2 {
-		s := newServer(time.Minute)
+		s := newBayeuxServer(time.Minute)
 		c := newFakeComet(t, "x", s.ServeHTTP)
 		servers[c.addr] = s
 		comets = append(comets, c)
 	}
-	b := listing(t, cfg, comets...)
-	id := b.post(handshake).one(t).ClientID
+	b := startWithComets(t, cfg, comets...)
+	id := b.post(handshakeBody).one(t).ClientID
 	home := comets[0]
 	servers[home.addr].mu.Lock()
 	_, here := servers[home.addr].queues[id]
@@ -282,14 +229,14 @@ func TestDrainByAddress(t *testing.T) {
 	}
 	servers[home.addr].note(func() { servers[home.addr].queues["another"] = nil })
 	b.drain(home)
-	if r := b.post(publish("1", id)).one(t); r.failed() {
+	if r := b.post(publishBody("1", id)).one(t); r.failed() {
 		t.Fatalf("a publish while it drains: %+v", r)
 	}
-	if r := b.post(connect("2", id)).one(t); !movedReply(r) {
+	if r := b.post(connectBody("2", id)).one(t); !movedReply(r) {
 		t.Fatalf("%+v", r)
 	}
-	moved := b.post(handshake).one(t).ClientID
-	if r := b.post(publish("3", moved)).one(t); r.failed() {
+	moved := b.post(handshakeBody).one(t).ClientID
+	if r := b.post(publishBody("3", moved)).one(t); r.failed() {
 		t.Errorf("a publish after the move: %+v", r)
 	}
 	// So does a poll, as its client sent it: it is held there.
@@ -297,8 +244,8 @@ func TestDrainByAddress(t *testing.T) {
 	if away == home {
 		away = comets[1]
 	}
-	answers := make(chan *answer, 1)
-	go func() { answers <- b.post(connect("4", moved)) }()
+	answers := make(chan *httpResult, 1)
+	go func() { answers <- b.post(connectBody("4", moved)) }()
 	b.until("it is held", func() bool { return b.comet(away).Load.Held.Load() == 1 })
 	servers[away.addr].queue(moved, "hello")
 	if got := <-answers; len(got.replies) != 2 || got.replies[1].failed() {
@@ -322,31 +269,31 @@ func TestDrainByAddress(t *testing.T) {
 // The replies of a draining comet decide whether a request that came by address goes on to another comet. Neither
 // their number does, nor what a delivered message says.
 func TestDrainByAddressReadsTheReplies(t *testing.T) {
-	cfg := quick()
+	cfg := quickConfig()
 	cfg.Keys = Keys{IP: true}
-	servers := []*server{newServer(time.Minute), newServer(time.Minute)}
+	servers := []*bayeuxServer{newBayeuxServer(time.Minute), newBayeuxServer(time.Minute)}
 	comets := []*fakeComet{newFakeComet(t, "a", servers[0].ServeHTTP), newFakeComet(t, "b", servers[1].ServeHTTP)}
-	b := listing(t, cfg, comets...)
-	id := b.post(handshake).one(t).ClientID
+	b := startWithComets(t, cfg, comets...)
+	id := b.post(handshakeBody).one(t).ClientID
 	home := 0
 	if comets[home].requests() == 0 {
 		home = 1
 	}
 	// A held poll keeps the drain from being done.
 	servers[home].note(func() { servers[home].queues["held"] = nil })
-	held := make(chan *answer, 1)
-	go func() { held <- b.post(connect("1", "held")) }()
+	held := make(chan *httpResult, 1)
+	go func() { held <- b.post(connectBody("1", "held")) }()
 	b.until("it is held", func() bool { return b.comet(comets[home]).Load.Held.Load() == 1 })
 	defer func() { servers[home].queue("held", "bye"); <-held }()
 	b.drain(comets[home])
 
 	servers[home].queue(id, "402::session_unknown")
-	if got := b.post(connect("2", id)); len(got.replies) != 2 || !movedReply(got.replies[1]) {
+	if got := b.post(connectBody("2", id)); len(got.replies) != 2 || !movedReply(got.replies[1]) {
 		t.Errorf("want the message and the advice to handshake, got %s", got.body)
 	}
 	// CometD's clients send in one batch what was published during their handshake.
-	moved := b.post(handshake).one(t).ClientID
-	batch := slices.Repeat([]string{strings.Trim(publish("3", moved), "[]")}, 50)
+	moved := b.post(handshakeBody).one(t).ClientID
+	batch := slices.Repeat([]string{strings.Trim(publishBody("3", moved), "[]")}, 50)
 	got := b.post("[" + strings.Join(batch, ",") + "]")
 	if len(got.replies) != len(batch) || got.replies[0].failed() {
 		t.Errorf("a batch after the move is answered %.200s", got.body)
@@ -355,15 +302,15 @@ func TestDrainByAddressReadsTheReplies(t *testing.T) {
 
 // Undrained, a comet serves as before.
 func TestUndrain(t *testing.T) {
-	s := newServer(50*time.Millisecond, "s")
-	b, left, other, cookie := fleetOfTwo(t, quick(), s)
+	s := newBayeuxServer(50*time.Millisecond, "s")
+	b, left, other, cookie := fleetOfTwo(t, quickConfig(), s)
 	b.drain(left)
 	name := "http://" + left.addr
 	if err := b.Undrain(strings.Replace(name, "http", "HTTP", 1)); err != nil {
 		t.Fatal(err)
 	}
 	b.until("the drain has ended", func() bool { return backendOf(b.comet(left)).drain.Load() == nil })
-	if r := b.post(connect("1", "s"), cookie).one(t); r.failed() || !b.comet(left).Is(lifecycle.Healthy) {
+	if r := b.post(connectBody("1", "s"), cookie).one(t); r.failed() || !b.comet(left).Is(lifecycle.Healthy) {
 		t.Errorf("%+v, %v", r, b.comet(left).State())
 	}
 	s.note(func() {
@@ -393,7 +340,185 @@ func TestUndrain(t *testing.T) {
 	b.until("both drain", func() bool {
 		return backendOf(b.comet(other)).drain.Load() != nil && backendOf(b.comet(left)).drain.Load() != nil
 	})
-	if r := b.post(connect("2", "s"), cookie).one(t); r.failed() {
+	if r := b.post(connectBody("2", "s"), cookie).one(t); r.failed() {
 		t.Errorf("moved to nowhere: %+v", r)
+	}
+}
+
+// While no other comet accepts clients, a drain moves none, even after its deadline. Once one does, they move at once.
+func TestDrainWaitsForSomewhereToGo(t *testing.T) {
+	t.Parallel()
+	for _, fast := range []bool{true, false} {
+		cfg := quickConfig()
+		cfg.DrainTime = 400 * time.Millisecond
+		s := newBayeuxServer(time.Minute, "s")
+		left, other := newFakeComet(t, "a", s.ServeHTTP), newFakeComet(t, "b", newBayeuxServer(time.Minute).ServeHTTP)
+		b := startWithFastPathIf(t, fast, cfg, left, other)
+		cookie := b.cookieOf(left)
+		conn := b.dial("/cometd", cookie)
+		if err := echoes(conn, "hello"); err != nil {
+			t.Fatal(err)
+		}
+		got := make(chan *httpResult, 1)
+		go func() { got <- b.post(connectBody("1", "s"), cookie) }()
+		b.until("it is held", func() bool { return b.comet(left).Load.Held.Load() == 1 })
+		for _, c := range []*fakeComet{other, left} {
+			if err := b.Drain("http://"+c.addr, true); err != nil {
+				t.Fatal(err)
+			}
+		}
+		b.until("the time is over, for several looks", func() bool {
+			dr := backendOf(b.comet(left)).drain.Load()
+			return dr != nil && dr.mustForce(time.Now().Add(-5*drainTick))
+		})
+		if err := echoes(conn, "still"); err != nil {
+			t.Errorf("the WebSocket: %v", err)
+		}
+		s.note(func() {
+			if len(s.timeouts) != 1 {
+				t.Errorf("the comet was asked %d times", len(s.timeouts))
+			}
+		})
+		if err := b.Undrain("http://" + other.addr); err != nil {
+			t.Fatal(err)
+		}
+		select {
+		case a := <-got:
+			if !movedReply(a.one(t)) {
+				t.Errorf("%s", a.body)
+			}
+		case <-time.After(20 * time.Second):
+			t.Fatal("the poll is held on though there is a comet for its client")
+		}
+		if _, _, err := conn.ReadMessage(); !websocket.IsCloseError(err, 1012) {
+			t.Errorf("the WebSocket was closed with %v", err)
+		}
+	}
+}
+
+// A poll that moves its client is limited by upstream-timeout, not by connect-timeout.
+func TestDrainOfASilentComet(t *testing.T) {
+	cfg := quickConfig()
+	cfg.Limits.UpstreamTimeout, cfg.Limits.ConnectTimeout = 300*time.Millisecond, time.Hour
+	left := newFakeComet(t, "a", nil)
+	left.serve(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		select {
+		case <-r.Context().Done():
+		case <-left.dead:
+		}
+	})
+	b := startWithFastPathIf(t, true, cfg, left, newFakeComet(t, "b", answerOK))
+	b.drain(left)
+	if r := b.post(connectBody("1", "s"), b.cookieOf(left)).one(t); !r.failed() {
+		t.Errorf("%+v", r)
+	}
+	if n := metricValue(t, b.metrics.answered.WithLabelValues(string(ReasonTimeout))); n != 1 {
+		t.Errorf("%v were answered because the time was over", n)
+	}
+}
+
+// Draining a comet twice runs only one drain.
+func TestDrainBegunTwice(t *testing.T) {
+	b, left, _, _ := fleetOfTwo(t, quickConfig(), newBayeuxServer(time.Minute))
+	if err := b.Drain("http://"+left.addr, false); err != nil {
+		t.Fatal(err)
+	}
+	to := backendOf(b.comet(left))
+	b.until("it drains", func() bool { return to.drain.Load() != nil && b.drains.active.Load() == 1 })
+	first := to.drain.Load()
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	b.runDrain(ctx, b.comet(left))
+	if ctx.Err() != nil {
+		t.Error("it was begun once more")
+	}
+	if to.drain.Load() != first || b.drains.active.Load() != 1 {
+		t.Errorf("%d drain, as before: %v", b.drains.active.Load(), to.drain.Load() == first)
+	}
+	if err := b.Undrain("http://" + left.addr); err != nil {
+		t.Fatal(err)
+	}
+	b.until("nobody drains any more", func() bool { return to.drain.Load() == nil && b.drains.active.Load() == 0 })
+}
+
+// The drain rate follows the comet's gossiped session count, or the balancer's own count if that is higher.
+func TestDrainRateOfManySessions(t *testing.T) {
+	cfg := quickConfig()
+	cfg.DrainTime, cfg.DrainRate = 10*time.Second, 1
+	says, has := newFakeComet(t, "a", answerOK), newFakeComet(t, "b", answerOK)
+	gossip := gossipOf(has, newFakeComet(t, "c", answerOK))
+	v := *gossip.View()
+	full := says.node()
+	full.Load = 9000
+	v.Nodes = append(v.Nodes, full)
+	gossip.view.Store(&v)
+	<-gossip.views // the first view, which lacks that comet
+	gossip.views <- &v
+	b := runBalancer(t, cfg, gossip)
+	b.comet(has).Load.Busy.Add(4500)
+	for c, want := range map[*fakeComet]float64{says: 1200, has: 600} {
+		if err := b.Drain(c.name, false); err != nil {
+			t.Fatal(err)
+		}
+		b.until("it drains", func() bool { return backendOf(b.comet(c)).drain.Load() != nil })
+		if got := float64(backendOf(b.comet(c)).drain.Load().maxRate.Limit()); got != want {
+			t.Errorf("%s: %v a second, want %v", c.name, got, want)
+		}
+	}
+}
+
+// Polls are interrupted shortly before the deadline, and a drain is done when no client has been seen for a while.
+func TestDrainTimes(t *testing.T) {
+	c := &fleet.Comet{Load: &fleet.Load{}, Backend: &backend{tunnels: tunnel.NewSet()}}
+	began := time.Unix(1000, 0)
+	dr := &drain{comet: c, began: began, deadline: began.Add(time.Minute), maxRate: rate.NewLimiter(1, 1)}
+	for at, late := range map[time.Duration]bool{57 * time.Second: false, 58 * time.Second: true, time.Hour: true} {
+		if dr.mustForce(began.Add(at)) != late {
+			t.Errorf("late after %v: %v", at, !late)
+		}
+	}
+	short := &drain{comet: c, began: began, deadline: began.Add(4 * time.Second)}
+	if short.mustForce(began.Add(2900*time.Millisecond)) || !short.mustForce(began.Add(3*time.Second)) {
+		t.Error("a quarter of a short drain is for the rest")
+	}
+	for _, q := range []struct {
+		at, polled time.Duration // after the beginning
+		held       int64
+		quiet      bool
+	}{
+		{time.Second, -time.Hour, 0, false}, // clients may be between polls
+		{3 * time.Second, -time.Hour, 0, true},
+		{3 * time.Second, 2 * time.Second, 0, false},
+		{5 * time.Second, 2 * time.Second, 0, true},
+		{5 * time.Second, 2 * time.Second, 1, false},
+	} {
+		c.Load.Held.Store(q.held)
+		dr.lastPoll.Store(began.Add(q.polled).UnixNano())
+		if got := dr.isQuiet(began.Add(q.at)); got != q.quiet {
+			t.Errorf("%+v: %v", q, got)
+		}
+	}
+	c.Load.Held.Store(0)
+	backendOf(c).tunnels.Add(new(tunnel.Tunnel))
+	if dr.isQuiet(began.Add(time.Hour)) {
+		t.Error("quiet with a WebSocket")
+	}
+	// 20 tunnels, one a second.
+	for at, want := range map[time.Duration]time.Duration{0: 20 * time.Second, 50 * time.Second: 10 * time.Second, time.Hour: 2 * drainTick} {
+		if got := dr.closeWindow(20, began.Add(at)); got != want {
+			t.Errorf("after %v they are closed over %v, not %v", at, got, want)
+		}
+	}
+}
+
+// The balancer runs a drain for every cause, except for comets that move their own clients.
+func TestDrainsThatAreBegun(t *testing.T) {
+	for why, want := range map[lifecycle.Cause]int{lifecycle.CauseGoodbye: 0, lifecycle.CauseSuperseded: 0, lifecycle.CauseAdmin: 1, lifecycle.CauseUnlisted: 1, lifecycle.CauseDenied: 0} {
+		ds := newDrainManager()
+		ds.enqueueComet(&fleet.Comet{}, why)
+		if got := len(ds.takeQueued()); got != want {
+			t.Errorf("%q: %d", why, got)
+		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
+	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/valyala/fasthttp"
@@ -15,98 +16,105 @@ import (
 // the goroutine of its handler.
 type request struct {
 	fleet.RoutingKeys
-	ctx         *fasthttp.RequestCtx // until its answer is written
-	rec         record
-	migration   *migration // moves its client to another comet; nil as a rule
-	original    *original
-	stranger    bool             // the draining comet does not know the session
-	called      bool             // the balancer is stopping and asks the comet for queued messages
-	kept        *upstream.Conn   // the connection on which the comet still holds the original poll, or nil
-	conf        *inForce         // the configuration, fixed for the whole request
-	messages    []bayeux.Message // nil when there are none to be answered one by one
-	callback    string           // the JSONP callback; empty for JSON
-	preflight   bool             // a CORS preflight of the Bayeux path
-	idempotency idempotency
-	from        headers.Request
-	out         upstream.Request
-	body        *clientBody   // nil unless the body is streamed
-	prior       *priorAttempt // the result of sending it on the fast path, or nil
-	hold        time.Duration // how long it may wait for a comet
-	waits       waiting
-	woken       woken // why the last wait ended; the handler returns on wokenGone and wokenParked
+	ctx               *fasthttp.RequestCtx // until its answer is written
+	rec               requestRecord
+	migration         *migration // moves its client to another comet; usually nil
+	original          *originalPoll
+	notOnDraining     bool             // the draining comet does not know the session
+	resentForShutdown bool             // the balancer is stopping and asks the comet for queued messages
+	originalConn      *upstream.Conn   // the connection on which the comet still holds the original poll, or nil
+	conf              *configSnapshot  // the configuration, fixed for the whole request
+	messages          []bayeux.Message // nil when there are none to be answered one by one
+	callback          string           // the JSONP callback; empty for JSON
+	preflight         bool             // a CORS preflight of the Bayeux path
+	idempotency       idempotency
+	head              headers.Request
+	out               upstream.Request
+	body              *clientBody   // nil unless the body is streamed
+	prior             *priorAttempt // the result of sending it on the fast path, or nil
+	hold              time.Duration // how long it may wait for a comet
+	wait              waitState
+	interrupted       waitResult // waitClientGone or waitParked once a wait has ended that way; see mustUnwind
 }
 
 // outcome describes the end of a request that no comet answered.
 type outcome struct {
 	why   Reason
-	reply replier
-	// hangUp: the client is gone, or its upload broke off: broke tells how.
-	hangUp bool
-	broke  error
-	// gone: the client hung up while waiting and cannot be answered.
-	gone bool
+	reply reply.Func
+	// hangUp: the client is gone, or its upload failed with uploadErr.
+	hangUp    bool
+	uploadErr error
+	// clientGone: the client hung up while waiting and cannot be answered.
+	clientGone bool
 	// parked: the request waits in its event loop and is not answered yet.
 	parked bool
-	// later: the request is refused for now and can safely be retried.
-	later bool
-	// lost: the client is told that its session is lost.
-	lost bool
-	// back is how long the client should wait before retrying, if known.
-	back time.Duration
+	// retryable: the request is refused for now and can safely be retried.
+	retryable bool
+	// sessionLost: the client is told that its session is lost.
+	sessionLost bool
+	// retryAfter is how long the client should wait before retrying, if known.
+	retryAfter time.Duration
 }
 
-// pass relays the answer that has begun on w to the client, releases w, and calls end when it is done. If
+// relayFunc relays the answer that has begun on w to the client, releases w, and calls end when it is done. If
 // it fails before relaying anything, it closes w and does not call end.
-type pass func(w *upstream.Conn, d fleet.Decision, end func()) *upstream.Failure
+type relayFunc func(w *upstream.Conn, d fleet.Decision, end func()) *upstream.Failure
 
-// maxMoves bounds how many comets one request is sent to.
-const maxMoves = 4
+// maxCometsTried bounds how many comets one request is sent to.
+const maxCometsTried = 4
 
-// deliver sends a request to its comet and relays the answer with pass. It returns nil on success.
-func (b *Balancer) deliver(rq *request, pass pass) *outcome {
+// forwardRequest sends a request to its comet and relays the answer. It returns nil on success. The steps are:
+//
+//  1. throttleRequest waits for the rate limit of the client's address.
+//  2. routeOrWait waits for a new session's turn, and for a comet.
+//  3. attempt.run queues at that comet if it is at a limit, sends the request and relays the answer.
+//  4. delayRefusal holds back a refusal, and starts over if the fleet changes meanwhile.
+//
+// Steps 1, 2 and 4 may park the request, after which the handler runs again from its start (see waitOrPark).
+func (b *Balancer) forwardRequest(rq *request, relay relayFunc) *outcome {
 	defer rq.out.Watcher.End()
-	defer rq.letKeptGo()
+	defer rq.closeOriginalPoll()
 	for {
 		seen := b.fleet.Snapshot()
-		o := b.ask(rq, pass)
-		if o != nil && rq.woken == wokenDue && b.putOff(rq, o, seen) {
+		o := b.tryComets(rq, relay)
+		if o != nil && !rq.mustUnwind() && b.delayRefusal(rq, o, seen) {
 			continue
 		}
 		switch {
 		case o == nil:
 			return nil
-		case rq.woken == wokenParked:
+		case rq.interrupted == waitParked:
 			return &outcome{parked: true}
-		case rq.woken == wokenGone, rq.out.Watcher.Left():
-			return &outcome{hangUp: true, gone: true}
+		case rq.interrupted == waitClientGone, rq.out.Watcher.ClientGone():
+			return &outcome{hangUp: true, clientGone: true}
 		}
-		return b.endUnsubscribedSession(rq, o)
+		return b.endSessionIfSubscribeRefused(rq, o)
 	}
 }
 
-// ask sends a request to one comet after the other, until one answers it.
-func (b *Balancer) ask(rq *request, pass pass) *outcome {
+// tryComets sends a request to one comet after the other, until one answers it.
+func (b *Balancer) tryComets(rq *request, relay relayFunc) *outcome {
 	var d fleet.Decision
 	if rq.prior != nil {
 		d = rq.prior.Decision
 	} else {
-		if o := b.comesTooSoon(rq); o != nil {
+		if o := b.throttleRequest(rq); o != nil {
 			return o
 		}
-		d = b.place(rq)
+		d = b.routeOrWait(rq)
 	}
-	for move := 0; d.Comet != nil && move < maxMoves; move++ {
-		a := attempt{b: b, rq: rq, pass: pass, Decision: d}
+	for tried := 0; d.Comet != nil && tried < maxCometsTried; tried++ {
+		a := attempt{b: b, rq: rq, relay: relay, Decision: d}
 		v, fail := a.run()
-		if fail == nil {
+		if v == delivered {
 			return nil
 		}
 		b.log.Debug("request failed", zap.String("comet", d.Comet.Name), zap.Error(fail))
 		switch v {
-		case aside:
-			d = a.instead
-		case elsewhere:
-			d = b.place(rq)
+		case tryOtherComet:
+			d = a.otherComet
+		case reroute:
+			d = b.routeOrWait(rq)
 		default:
 			return b.outcomeOf(rq, v, fail, d.Comet)
 		}
@@ -114,36 +122,111 @@ func (b *Balancer) ask(rq *request, pass pass) *outcome {
 	}
 	switch {
 	case d.Owner != nil:
-		return &outcome{why: d.Reason, reply: sessionLost, lost: true}
+		return &outcome{why: d.Reason, reply: reply.SessionLost, sessionLost: true}
 	case d.Comet != nil: // one comet after the other has failed
-		return &outcome{why: ReasonNoComet, reply: refusal(bayeux.ErrorNoComet), later: true}
+		return &outcome{why: ReasonNoComet, reply: reply.Refusal(bayeux.ErrorNoComet), retryable: true}
 	case d.Reason == ReasonHandshakeRate, d.Reason == ReasonHandshakePrefix:
-		return &outcome{why: d.Reason, reply: refusal(bayeux.ErrorTooMany)}
+		return &outcome{why: d.Reason, reply: reply.Refusal(bayeux.ErrorTooMany)}
 	}
-	return &outcome{why: d.Reason, reply: refusal(bayeux.ErrorNoComet)}
+	return &outcome{why: d.Reason, reply: reply.Refusal(bayeux.ErrorNoComet)}
+}
+
+// routeOrWait routes a request, waiting as long as allowed if there is no comet. When all comets restart
+// together, or the balancer has just started, clients thus see a short delay instead of an error.
+//
+// A poll whose comet is down also waits while no comet is healthy, because none could take the handshake
+// that follows. The client's other messages are already lost, and are answered at once.
+func (b *Balancer) routeOrWait(rq *request) fleet.Decision {
+	if s := rq.wait.socket; s != nil && s.moving.returning && s.moving.origin.Comet.IsAlive() {
+		return *s.moving.origin
+	}
+	for !rq.mustUnwind() {
+		seen := b.fleet.Snapshot()
+		reserved := rq.wait.reserved
+		rq.wait.reserved = nil
+		if reserved != nil && reserved.Comet.AcceptsSessions() && !seen.HasBetter(reserved.Comet) {
+			return *reserved
+		}
+		why, admitted := b.admitNewSession(rq)
+		if !admitted {
+			return fleet.Decision{Reason: why}
+		}
+		d := b.routeByTicket(rq, b.fleet.Route(&rq.RoutingKeys))
+		if old, ok := b.routeToDraining(rq, d); ok {
+			return old
+		}
+		if d.Comet != nil && rq.wait.socket != nil && rq.Rehandshake && (reserved == nil || reserved.Comet != d.Comet) {
+			switch again, admitted := b.admitMovedSocket(rq, d, seen); {
+			case again:
+				continue
+			case !admitted:
+				return fleet.Decision{Reason: ReasonHandshakeRate}
+			}
+		}
+		if d.Comet != nil || d.Owner != nil && (!rq.out.Held || seen.NumAccepting() > 0) {
+			return d
+		}
+		if b.waitOrPark(rq, rq.routeDeadline(d), seen) == waitElapsed {
+			return d
+		}
+	}
+	return fleet.Decision{}
+}
+
+// delayRefusal delays a temporary refusal until the client may retry. It returns true if the fleet has changed
+// since seen, so that the request should be tried again.
+func (b *Balancer) delayRefusal(rq *request, o *outcome, seen *fleet.Snapshot) (again bool) {
+	if !o.retryable || !rq.shouldWait() {
+		return false
+	}
+	rq.wait.refusal = o
+	again = b.waitOrPark(rq, rq.refusalDeadline(0), seen) == waitFleetChanged
+	rq.wait.refusal = nil
+	return again
 }
 
 // outcomeOf returns the outcome of a request that failed at c and will not be tried on another comet.
 func (b *Balancer) outcomeOf(rq *request, v verdict, fail *upstream.Failure, c *fleet.Comet) *outcome {
 	switch v {
-	case hangUp:
-		return &outcome{hangUp: true, gone: fail.Stage == upstream.ClientGone, broke: fail.Err}
-	case later:
-		return &outcome{why: laterReason(fail.Stage), reply: refusal(bayeux.ErrorNoComet), later: true}
-	case denied:
-		return &outcome{why: ReasonDenied, reply: refusal(bayeux.ErrorHandshakeDenied), later: true}
-	case moved:
+	case dropClient:
+		return &outcome{hangUp: true, clientGone: fail.Stage == upstream.ClientGone, uploadErr: fail.Err}
+	case replyRetryLater:
+		return &outcome{why: retryLaterReason(fail.Stage), reply: reply.Refusal(bayeux.ErrorNoComet), retryable: true}
+	case replyDenied:
+		return &outcome{why: ReasonDenied, reply: reply.Refusal(bayeux.ErrorHandshakeDenied), retryable: true}
+	case replySessionMoved:
 		return b.forceMove(rq, c)
-	case moveOn:
-		return &outcome{why: ReasonStopping, reply: goOn}
+	case replyReconnect:
+		return &outcome{why: ReasonStopping, reply: reply.Reconnect}
 	default:
-		return &outcome{why: unsureReason(fail.Stage), reply: refusal(bayeux.ErrorCometLost), later: rq.idempotency == idempotent}
+		return &outcome{why: unknownOutcomeReason(fail.Stage), reply: reply.Refusal(bayeux.ErrorCometLost), retryable: rq.idempotency == idempotent}
 	}
 }
 
-func unsureReason(s upstream.Stage) Reason {
+func unknownOutcomeReason(s upstream.Stage) Reason {
 	if s == upstream.Timeout {
 		return ReasonTimeout
 	}
 	return ReasonCometLost
+}
+
+// retryLaterReason returns the reason for the verdict replyRetryLater.
+func retryLaterReason(s upstream.Stage) Reason {
+	switch s {
+	case upstream.DialTimeout, upstream.Unreachable, upstream.TLSTimeout:
+		return ReasonUnreachable
+	case upstream.QueueFull:
+		return ReasonQueueFull
+	case upstream.QueueTimeout:
+		return ReasonQueueTimeout
+	}
+	return ReasonFull
+}
+
+// connSlot returns the slot of the client's connection, or nil.
+func (rq *request) connSlot() *connSlot {
+	if c := clientConnOf(rq.ctx.Conn()); c != nil {
+		return c.slot
+	}
+	return nil
 }

@@ -1,9 +1,13 @@
 package balancer
 
 import (
+	"errors"
 	"sync"
 
+	"github.com/halleycomet/halley/internal/loglimit"
+	"github.com/halleycomet/halley/internal/net/contain"
 	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
 )
 
 // metrics are the counters of a balancer.
@@ -11,23 +15,22 @@ type metrics struct {
 	// requests counts what comets answered, by comet, reason of route and class of the
 	// status.
 	requests *prometheus.CounterVec
-	// times, polls and lives are how long requests took, polls were held and tunnels
-	// lived, by comet.
-	times, polls, lives *prometheus.HistogramVec
+	// The durations of requests, polls and tunnels, by comet.
+	requestSeconds, pollSeconds, tunnelSeconds *prometheus.HistogramVec
 	// messages counts messages that passed through tunnels, by comet.
 	messages *prometheus.CounterVec
 	// unknown counts polls whose session their comet did not know, by comet.
 	unknown *prometheus.CounterVec
-	// cut counts answers that broke off, by comet.
-	cut *prometheus.CounterVec
+	// truncated counts answers that broke off, by comet.
+	truncated *prometheus.CounterVec
 	// answered counts what the balancer answered itself, by reason.
 	answered *prometheus.CounterVec
 	// reroutes counts requests that were sent again or elsewhere, by reason.
 	reroutes *prometheus.CounterVec
 	// refused counts requests that were refused as malformed or over a limit, by reason.
 	refused *prometheus.CounterVec
-	// closed counts tunnels that the balancer ended, by reason.
-	closed *prometheus.CounterVec
+	// closedTunnels counts tunnels that the balancer ended, by reason.
+	closedTunnels *prometheus.CounterVec
 	// movedSockets counts WebSockets that stayed open when their comet was lost or left, by reason.
 	movedSockets *prometheus.CounterVec
 	// tunnels is the number of open tunnels, held the number of requests awaiting a comet's answer, and
@@ -35,10 +38,10 @@ type metrics struct {
 	tunnels, held, waiting prometheus.Gauge
 	// hangups counts clients that went away while their request waited.
 	hangups prometheus.Counter
-	// queues counts requests that found their comet at a limit, by comet and how that
-	// ended; queued is the time for which they waited, by comet.
-	queues *prometheus.CounterVec
-	queued *prometheus.HistogramVec
+	// queueResults counts requests that found their comet at a limit, by comet and how that
+	// ended; queueSeconds is the time for which they waited, by comet.
+	queueResults *prometheus.CounterVec
+	queueSeconds *prometheus.HistogramVec
 	// transitions counts state changes, by comet, new state and reason. faults counts failures seen by
 	// requests, by comet and kind. spared counts ejections suppressed because too many comets failed, by
 	// comet and reason.
@@ -60,10 +63,10 @@ type metrics struct {
 
 // Histogram buckets in seconds, for ordinary requests, held polls, queue waits and tunnel lifetimes.
 var (
-	quickly   = []float64{0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10}
-	heldFor   = []float64{0.01, 0.1, 1, 5, 10, 20, 31, 61, 121}
-	queuedFor = []float64{0.001, 0.01, 0.1, 0.5, 1, 2.5, 5, 10}
-	livesOf   = []float64{1, 10, 60, 600, 3600, 6 * 3600, 24 * 3600}
+	requestBuckets = []float64{0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10}
+	pollBuckets    = []float64{0.01, 0.1, 1, 5, 10, 20, 31, 61, 121}
+	queueBuckets   = []float64{0.001, 0.01, 0.1, 0.5, 1, 2.5, 5, 10}
+	tunnelBuckets  = []float64{1, 10, 60, 600, 3600, 6 * 3600, 24 * 3600}
 )
 
 func newMetrics() *metrics {
@@ -83,29 +86,29 @@ func newMetrics() *metrics {
 		}, labels)
 	}
 	return &metrics{
-		requests:     counters("requests_total", "Requests answered by a comet, by the reason for choosing it and the class of the status.", "comet", "reason", "status"),
-		times:        histograms("request_seconds", "Time until the comet began its answer, by kind of request. Polls are not included.", quickly, "comet", "kind"),
-		polls:        histograms("poll_seconds", "Duration of requests with a /meta/connect, which comets hold.", heldFor, "comet"),
-		lives:        histograms("tunnel_seconds", "Lifetime of closed WebSockets.", livesOf, "comet"),
-		messages:     counters("tunnel_messages_total", "WebSocket messages in both directions.", "comet"),
-		unknown:      counters("unknown_sessions_total", "Polls that a comet answered with 402 because it does not know the session. Compressed answers are not inspected.", "comet"),
-		cut:          counters("cut_answers_total", "Answers that ended before their body was complete.", "comet"),
-		answered:     counters("answered_total", "Requests that the balancer answered itself, by reason.", "reason"),
-		reroutes:     counters("reroutes_total", "Requests sent again, to the same or another comet, by reason.", "reason"),
-		refused:      counters("refused_total", "Requests refused as malformed or over a limit, by reason.", "reason"),
-		closed:       counters("tunnels_closed_total", "WebSockets closed by the balancer, by reason.", "reason"),
-		queues:       counters("queue_ends_total", "Requests whose comet had reached a limit, by what became of them.", "comet", "result"),
-		queued:       histograms("queue_seconds", "Time that requests spent queued for a comet that had reached a limit.", queuedFor, "comet"),
-		transitions:  counters("comet_transitions_total", "Changes of a comet's state, by new state and reason.", "comet", "state", "reason"),
-		faults:       counters("faults_total", "Failures of a comet seen by requests, by kind.", "comet", "fault"),
-		spared:       counters("spared_total", "Ejections suppressed by max-ejected.", "comet", "reason"),
-		checks:       counters("checks_total", "Health checks, by result.", "comet", "result"),
-		learnt:       counters("learnt_total", "Changes to the sessions remembered by learn-sessions, by kind.", "event"),
-		tunnels:      gauge("tunnels", "Open WebSockets."),
-		held:         gauge("held", "Requests waiting for a comet's answer."),
-		waiting:      gauge("waiting", "Requests waiting in the balancer for a comet or for their turn."),
-		moved:        counters("moved_total", "Clients moved off a draining comet, by how they left.", "comet", "how"),
-		movedSockets: counters("tunnels_moved_total", "WebSockets that stayed open and went on with another comet, by the reason for leaving theirs.", "reason"),
+		requests:       counters("requests_total", "Requests answered by a comet, by the reason for choosing it and the class of the status.", "comet", "reason", "status"),
+		requestSeconds: histograms("request_seconds", "Time until the comet began its answer, by kind of request. Polls are not included.", requestBuckets, "comet", "kind"),
+		pollSeconds:    histograms("poll_seconds", "Duration of requests with a /meta/connect, which comets hold.", pollBuckets, "comet"),
+		tunnelSeconds:  histograms("tunnel_seconds", "Lifetime of closed WebSockets.", tunnelBuckets, "comet"),
+		messages:       counters("tunnel_messages_total", "WebSocket messages in both directions.", "comet"),
+		unknown:        counters("unknown_sessions_total", "Polls that a comet answered with 402 because it does not know the session. Compressed answers are not inspected.", "comet"),
+		truncated:      counters("cut_answers_total", "Answers that ended before their body was complete.", "comet"),
+		answered:       counters("answered_total", "Requests that the balancer answered itself, by reason.", "reason"),
+		reroutes:       counters("reroutes_total", "Requests sent again, to the same or another comet, by reason.", "reason"),
+		refused:        counters("refused_total", "Requests refused as malformed or over a limit, by reason.", "reason"),
+		closedTunnels:  counters("tunnels_closed_total", "WebSockets closed by the balancer, by reason.", "reason"),
+		queueResults:   counters("queue_ends_total", "Requests whose comet had reached a limit, by what became of them.", "comet", "result"),
+		queueSeconds:   histograms("queue_seconds", "Time that requests spent queued for a comet that had reached a limit.", queueBuckets, "comet"),
+		transitions:    counters("comet_transitions_total", "Changes of a comet's state, by new state and reason.", "comet", "state", "reason"),
+		faults:         counters("faults_total", "Failures of a comet seen by requests, by kind.", "comet", "fault"),
+		spared:         counters("spared_total", "Ejections suppressed by max-ejected.", "comet", "reason"),
+		checks:         counters("checks_total", "Health checks, by result.", "comet", "result"),
+		learnt:         counters("learnt_total", "Changes to the sessions remembered by learn-sessions, by kind.", "event"),
+		tunnels:        gauge("tunnels", "Open WebSockets."),
+		held:           gauge("held", "Requests waiting for a comet's answer."),
+		waiting:        gauge("waiting", "Requests waiting in the balancer for a comet or for their turn."),
+		moved:          counters("moved_total", "Clients moved off a draining comet, by how they left.", "comet", "how"),
+		movedSockets:   counters("tunnels_moved_total", "WebSockets that stayed open and went on with another comet, by the reason for leaving theirs.", "reason"),
 		leftToExpire: prometheus.NewCounter(prometheus.CounterOpts{
 			Namespace: "halley", Subsystem: "balancer", Name: "moved_left_total",
 			Help: "Moved clients whose old session could not be ended. It expires on the old comet.",
@@ -120,16 +123,16 @@ func newMetrics() *metrics {
 
 func (m *metrics) collectors() []prometheus.Collector {
 	return []prometheus.Collector{
-		m.requests, m.times, m.polls, m.lives, m.messages, m.unknown, m.cut,
-		m.answered, m.reroutes, m.refused, m.closed, m.movedSockets,
-		m.tunnels, m.held, m.waiting, m.hangups, m.checks, m.queues, m.queued,
+		m.requests, m.requestSeconds, m.pollSeconds, m.tunnelSeconds, m.messages, m.unknown, m.truncated,
+		m.answered, m.reroutes, m.refused, m.closedTunnels, m.movedSockets,
+		m.tunnels, m.held, m.waiting, m.hangups, m.checks, m.queueResults, m.queueSeconds,
 		m.transitions, m.faults, m.spared, m.learnt,
 		m.moved, m.leftToExpire,
 	}
 }
 
-// of returns the counters for a comet name, creating them if needed.
-func (m *metrics) of(comet string) *cometCounts {
+// forComet returns the counters for a comet name, creating them if needed.
+func (m *metrics) forComet(comet string) *cometCounts {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c := m.byName[comet]
@@ -140,8 +143,8 @@ func (m *metrics) of(comet string) *cometCounts {
 	return c
 }
 
-// forget drops what was counted for a comet that is gone, so that names do not pile up.
-func (m *metrics) forget(comet string) {
+// forgetComet drops what was counted for a comet that is gone, so that names do not pile up.
+func (m *metrics) forgetComet(comet string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if c := m.byName[comet]; c != nil {
@@ -149,34 +152,34 @@ func (m *metrics) forget(comet string) {
 		delete(m.byName, comet)
 	}
 	for _, v := range []interface{ DeletePartialMatch(prometheus.Labels) int }{
-		m.requests, m.times, m.polls, m.lives, m.messages, m.unknown, m.cut, m.checks, m.queues, m.queued, m.transitions, m.faults, m.spared,
+		m.requests, m.requestSeconds, m.pollSeconds, m.tunnelSeconds, m.messages, m.unknown, m.truncated, m.checks, m.queueResults, m.queueSeconds, m.transitions, m.faults, m.spared,
 		m.moved,
 	} {
 		v.DeletePartialMatch(prometheus.Labels{"comet": comet})
 	}
 }
 
-// entryMetrics counts the steps that precede a connection's first request.
-type entryMetrics struct {
+// acceptMetrics counts the steps that precede a connection's first request.
+type acceptMetrics struct {
 	// handshakes counts handshakes of clients that speak TLS, by their result.
 	handshakes *prometheus.CounterVec
 	// proxied counts connections by what became of their PROXY header.
 	proxied *prometheus.CounterVec
 }
 
-func newEntryMetrics() *entryMetrics {
+func newAcceptMetrics() *acceptMetrics {
 	counters := func(name, help string) *prometheus.CounterVec {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: "halley", Subsystem: "balancer", Name: name, Help: help,
 		}, []string{"result"})
 	}
-	return &entryMetrics{
+	return &acceptMetrics{
 		handshakes: counters("tls_handshakes_total", "TLS handshakes of clients, by result."),
 		proxied:    counters("proxy_headers_total", "Connections, by the PROXY protocol header at their start."),
 	}
 }
 
-func (m *entryMetrics) collectors() []prometheus.Collector {
+func (m *acceptMetrics) collectors() []prometheus.Collector {
 	return []prometheus.Collector{m.handshakes, m.proxied}
 }
 
@@ -184,9 +187,9 @@ func (m *entryMetrics) collectors() []prometheus.Collector {
 type fastMetrics struct {
 	// answers counts requests that were answered on the fast path.
 	answers prometheus.Counter
-	// left counts requests that left the fast path, by reason. exits caches its counters.
-	left  *prometheus.CounterVec
-	exits [exits]prometheus.Counter
+	// exitsByReason counts requests that left the fast path, by reason. exits caches its counters.
+	exitsByReason *prometheus.CounterVec
+	exits         [numExitReasons]prometheus.Counter
 }
 
 func newFastMetrics() *fastMetrics {
@@ -195,20 +198,46 @@ func newFastMetrics() *fastMetrics {
 			Namespace: "halley", Subsystem: "balancer", Name: "lane_answers_total",
 			Help: "Requests served entirely in an event loop, without a goroutine.",
 		}),
-		left: prometheus.NewCounterVec(prometheus.CounterOpts{
+		exitsByReason: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: "halley", Subsystem: "balancer", Name: "lane_exits_total",
 			Help: "Requests that an event loop handed to a goroutine, by reason.",
 		}, []string{"reason"}),
 	}
-	for e := exitOther; int(e) < exits; e++ {
-		m.exits[e] = m.left.WithLabelValues(e.String())
+	for e := exitOther; int(e) < numExitReasons; e++ {
+		m.exits[e] = m.exitsByReason.WithLabelValues(e.String())
 	}
 	return m
 }
 
-func (ls *fastPath) collectors() []prometheus.Collector {
-	if ls == nil {
+func (fp *fastPath) collectors() []prometheus.Collector {
+	if fp == nil {
 		return nil
 	}
-	return []prometheus.Collector{ls.metrics.answers, ls.metrics.left}
+	return []prometheus.Collector{fp.metrics.answers, fp.metrics.exitsByReason}
+}
+
+// panicReporter counts and logs the panics of parsers, each of which has ended one connection.
+type panicReporter struct {
+	log   *zap.Logger
+	count prometheus.Counter
+	limit loglimit.Limiter // a client that can cause one can cause many
+}
+
+func newPanicReporter(log *zap.Logger) *panicReporter {
+	return &panicReporter{log: log, count: prometheus.NewCounter(prometheus.CounterOpts{
+		Namespace: "halley", Subsystem: "balancer", Name: "panics_total",
+		Help: "Connections that were closed because their parser panicked. Each is a bug in Halley.",
+	})}
+}
+
+func (r *panicReporter) report(p *contain.Panic) {
+	r.count.Inc()
+	r.limit.Log(r.log, zap.ErrorLevel, "panic in a parser; its connection is closed", zap.Any("panic", p.Value), zap.ByteString("stack", p.Stack))
+}
+
+// reportIfPanic reports err if it is a panic.
+func (r *panicReporter) reportIfPanic(err error) {
+	if p, ok := errors.AsType[*contain.Panic](err); ok {
+		r.report(p)
+	}
 }

@@ -9,13 +9,15 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/spread"
+	"go.uber.org/zap"
 )
 
-// This file decides when to rebalance. rebalancerun.go plans the moves, rebalancecount.go counts the clients for that,
-// and rebalancemove.go moves them.
+// This file decides when to rebalance, and plans the moves. rebalance_count.go counts the clients for that, and
+// rebalance_move.go moves them.
 
 // ErrFewComets is returned by [Balancer.Rebalance] if there are no two comets to share the load.
 var ErrFewComets = errors.New("fewer than two comets accept new sessions")
@@ -48,7 +50,7 @@ func (s *RebalanceStatus) UnderWay() bool { return s != nil && s.Ended.IsZero() 
 // less, unless all are within a tenth of it. Clients move as in a drain, but none by force. If a rebalancing is under
 // way, that one goes on. [Balancer.Rebalancing] tells the progress.
 func (b *Balancer) Rebalance() error {
-	if len(b.fleet.Snapshot().Sharers()) < 2 {
+	if len(b.fleet.Snapshot().LoadSharingComets()) < 2 {
 		return ErrFewComets
 	}
 	rb := &b.drains.rebalancer
@@ -57,7 +59,7 @@ func (b *Balancer) Rebalance() error {
 	if !rb.status.UnderWay() {
 		rb.status = &RebalanceStatus{Began: time.Now()}
 		select {
-		case rb.asked <- struct{}{}:
+		case rb.requested <- struct{}{}:
 		default:
 		}
 	}
@@ -77,30 +79,31 @@ func (b *Balancer) Rebalancing() *RebalanceStatus {
 
 // rebalancer is the balancer's state for rebalancing. One runs at a time, in the goroutine of runRebalancer.
 type rebalancer struct {
-	asked chan struct{} // buffer 1: status is that of a rebalancing that is yet to run
+	requested chan struct{} // buffer 1: status is that of a rebalancing that is yet to run
 
-	// Safe for any goroutine. Both are nil as a rule.
+	// Safe for any goroutine. Both are usually nil.
 	census atomic.Pointer[census]
-	round  atomic.Pointer[round]
+	round  atomic.Pointer[rebalanceRound]
 
 	mu sync.Mutex
 	// Guarded by mu.
 	status *RebalanceStatus
 }
 
-// report publishes the status of a rebalancing. An automatic one that has just begun gives way to one that was asked for.
-func (rb *rebalancer) report(status RebalanceStatus) (ok bool) {
+// publishStatus publishes the status of a rebalancing. An automatic one that has just begun gives way to one that was
+// asked for.
+func (rb *rebalancer) publishStatus(status RebalanceStatus) (ok bool) {
 	rb.mu.Lock()
 	defer rb.mu.Unlock()
-	if len(rb.asked) > 0 {
+	if len(rb.requested) > 0 {
 		return false
 	}
 	rb.status = &status
 	return true
 }
 
-// standing is what must stay the same about a comet for the load to be worth evening out.
-type standing struct {
+// cometCondition holds the properties of a comet that must be stable for a rebalancing.
+type cometCondition struct {
 	comet  *fleet.Comet
 	state  lifecycle.State
 	weight int
@@ -108,69 +111,69 @@ type standing struct {
 	downAt int64
 }
 
-// standings returns those of all comets, and whether clients are leaving a comet that drains.
-func (b *Balancer) standings() (all []standing, draining bool) {
+// cometConditions returns the conditions of all comets, and whether clients are leaving a comet that drains.
+func (b *Balancer) cometConditions() (all []cometCondition, draining bool) {
 	for _, c := range b.fleet.Snapshot().Comets {
 		state := c.State()
 		if state == lifecycle.Full {
 			state = lifecycle.Healthy // a comet at its limit goes back and forth between the two
 		}
-		all = append(all, standing{c, state, c.Weight(), c.Backup(), c.DownAt()})
-		draining = draining || state == lifecycle.Draining && !c.Keeps() && (backendOf(c).emptying() || roughClients(c) > 0)
+		all = append(all, cometCondition{c, state, c.Weight(), c.Backup(), c.DownAt()})
+		draining = draining || state == lifecycle.Draining && !c.KeepsClients() && (backendOf(c).isBeingEmptied() || estimateClients(c) > 0)
 	}
 	return all, draining
 }
 
-// roughClients leaves out the clients that are between two polls, which only a census finds.
-func roughClients(c *fleet.Comet) int { return int(c.Load.Held.Load()) + backendOf(c).tunnels.Len() }
+// estimateClients leaves out the clients that are between two polls, which only a census finds.
+func estimateClients(c *fleet.Comet) int { return int(c.Load.Held.Load()) + backendOf(c).tunnels.Len() }
 
 const (
-	// watchEvery is the interval at which the load is sampled for Config.RebalanceAfter.
-	watchEvery = time.Second
-	// fewestMoves is the least that an automatic rebalancing moves, or a few clients that come and go would never rest.
-	fewestMoves = 2
+	// loadSampleInterval is the interval at which the load is sampled for Config.RebalanceAfter.
+	loadSampleInterval = time.Second
+	// minAutomaticMoves keeps a few clients that come and go from causing one rebalancing after another.
+	minAutomaticMoves = 2
 	// maxBackoff is how often the wait doubles while rebalancing does not make the load even.
 	maxBackoff = 4
-	// fullTime is how long an automatic rebalancing sends nobody to a comet that was full. The fleet takes it for healthy
-	// again after seconds, since only a handshake can tell, and clients would be moved in vain again and again.
-	fullTime = time.Hour
+	// avoidFullTime is how long an automatic rebalancing sends nobody to a comet that was full. The fleet takes it for
+	// healthy again after seconds, since only a handshake can tell, and clients would be moved in vain again and again.
+	avoidFullTime = time.Hour
 )
 
-// loadOf returns the load of one of the sharers, without its clients.
+// loadOf returns the load of a comet, with Clients left at 0.
 func loadOf(c *fleet.Comet, automatic bool) spread.Load {
 	return spread.Load{
 		Weight: max(c.Weight(), 1), // a reload may just have made it 0
-		Closed: c.Is(lifecycle.Full) || automatic && c.FullWithin(fullTime),
+		Closed: c.Is(lifecycle.Full) || automatic && c.FullWithin(avoidFullTime),
 	}
 }
 
 // loadWatch averages the load over a period in which the comets stay as they are.
 type loadWatch struct {
-	standings []standing
-	began     time.Time
-	stretch   float64 // makes the period longer at random, so that balancers do not act in step
-	backoff   int
-	samples   int
-	sums      map[*fleet.Comet]int
+	conditions []cometCondition
+	began      time.Time
+	jitter     float64 // makes the period longer at random, so that balancers do not act in step
+	backoff    int
+	samples    int
+	sums       map[*fleet.Comet]int
 }
 
 func (w *loadWatch) restart(now time.Time) {
-	w.began, w.stretch, w.samples, w.sums = now, 1+rand.Float64()/4, 0, map[*fleet.Comet]int{}
+	w.began, w.jitter, w.samples, w.sums = now, 1+rand.Float64()/4, 0, map[*fleet.Comet]int{}
 }
 
-// uneven takes a sample. It reports whether a period has ended in which the load was uneven on average.
-func (w *loadWatch) uneven(b *Balancer, now time.Time, after time.Duration) bool {
-	if standings, draining := b.standings(); draining || w.sums == nil || !slices.Equal(standings, w.standings) {
-		w.standings, w.backoff = standings, 0
+// sampleAndCheck takes a sample. It reports whether a period has ended in which the load was uneven on average.
+func (w *loadWatch) sampleAndCheck(b *Balancer, now time.Time, after time.Duration) bool {
+	if standings, draining := b.cometConditions(); draining || w.sums == nil || !slices.Equal(standings, w.conditions) {
+		w.conditions, w.backoff = standings, 0
 		w.restart(now)
 		return false
 	}
-	sharers := b.fleet.Snapshot().Sharers()
+	sharers := b.fleet.Snapshot().LoadSharingComets()
 	w.samples++
 	for _, c := range sharers {
-		w.sums[c] += roughClients(c)
+		w.sums[c] += estimateClients(c)
 	}
-	if now.Sub(w.began).Seconds() < after.Seconds()*w.stretch*float64(int(1)<<w.backoff) {
+	if now.Sub(w.began).Seconds() < after.Seconds()*w.jitter*float64(int(1)<<w.backoff) {
 		return false
 	}
 	loads := make([]spread.Load, len(sharers))
@@ -180,33 +183,192 @@ func (w *loadWatch) uneven(b *Balancer, now time.Time, after time.Duration) bool
 	}
 	w.restart(now)
 	plan := spread.Even(loads)
-	return plan.Worthwhile(loads) && plan.Moves() >= fewestMoves
+	return plan.Worthwhile(loads) && plan.Moves() >= minAutomaticMoves
 }
 
 // runRebalancer rebalances when it is asked to, or the load has been uneven for Config.RebalanceAfter, until ctx ends.
 func (b *Balancer) runRebalancer(ctx context.Context) {
-	tick := time.NewTicker(watchEvery)
+	tick := time.NewTicker(loadSampleInterval)
 	defer tick.Stop()
 	var watch loadWatch
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-b.drains.rebalancer.asked:
-			b.rebalance(ctx, *b.Rebalancing())
+		case <-b.drains.rebalancer.requested:
+			b.runRebalancing(ctx, *b.Rebalancing())
 			watch = loadWatch{}
 		case <-tick.C: // its time may be from before a rebalancing
 			switch now, after, last := time.Now(), b.conf().RebalanceAfter, b.Rebalancing(); {
 			case after == 0, last != nil && last.Stopped:
 				watch = loadWatch{}
-			case watch.uneven(b, now, after):
-				// Clients that come back, or cannot be moved, are not to be troubled again and again.
+			case watch.sampleAndCheck(b, now, after):
+				// Back off, in case the moved clients return or cannot be moved.
 				watch.backoff = min(watch.backoff+1, maxBackoff)
-				if b.rebalance(ctx, RebalanceStatus{Began: now, Automatic: true}) {
+				if b.runRebalancing(ctx, RebalanceStatus{Began: now, Automatic: true}) {
 					watch.backoff = 0
 				}
 				watch.restart(time.Now())
 			}
 		}
+	}
+}
+
+// maxRounds bounds a rebalancing during which the comets or their clients keep changing.
+const maxRounds = 5
+
+// rebalancing is one run. It goes in rounds: count the clients, plan, move, let them arrive. A second round makes up for
+// clients that turned out to be unmovable or went astray, or for a change among the comets.
+type rebalancing struct {
+	b             *Balancer
+	census        *census
+	arrivals      *arrival.Move
+	status        RebalanceStatus
+	published     bool             // the status is visible; for an automatic run, only once it has work
+	conditions    []cometCondition // at the latest count
+	budget        int              // moves left: a fifth more than the first plan for these comets has
+	disconnecting sync.WaitGroup
+}
+
+// runRebalancing runs a rebalancing to its end, and reports whether the load is even then.
+func (b *Balancer) runRebalancing(ctx context.Context, status RebalanceStatus) (even bool) {
+	rb := &b.drains.rebalancer
+	r := &rebalancing{b: b, census: newCensus(), arrivals: b.drains.arrivals.NewMove(), status: status, published: !status.Automatic}
+	rb.census.Store(r.census)
+	b.drains.movesRunning.Add(1)
+	ctx, cancel := context.WithCancel(ctx)
+	r.run(ctx)
+	r.arrivals.Close()
+	b.drains.movesRunning.Add(-1)
+	rb.census.Store(nil)
+	cancel()
+	r.disconnecting.Wait()
+	if s := &r.status; r.published {
+		s.Ended, s.Left = time.Now(), 0
+		rb.publishStatus(*s)
+		what := "rebalanced"
+		if !s.Even {
+			what = "the load is still uneven"
+		}
+		if s.Stopped {
+			b.log.Warn("rebalancing stopped: most moved clients are denied a new session; does only one comet have each login?")
+		}
+		b.log.Info(what, zap.Int("moved", s.Moved), zap.Int("denied", s.Denied), zap.Int("unmovable", s.Unmovable), zap.Duration("after", s.Ended.Sub(s.Began).Round(time.Second)))
+	}
+	return r.status.Even
+}
+
+func (r *rebalancing) run(ctx context.Context) {
+	b := r.b
+	for rounds := 0; ; rounds++ {
+		before := r.conditions
+		if !r.waitUntilStable(ctx) {
+			return
+		}
+		comets := b.fleet.Snapshot().LoadSharingComets()
+		loads := r.countLoads(comets)
+		plan := spread.Even(loads)
+		if !slices.Equal(before, r.conditions) {
+			r.budget = plan.Moves() + plan.Moves()/5
+		}
+		r.checkArrivals()
+		if r.status.Even || r.status.Stopped || r.status.Automatic && !r.published && r.status.Left < minAutomaticMoves {
+			return
+		}
+		r.published = b.drains.rebalancer.publishStatus(r.status)
+		if !r.published || rounds == maxRounds || r.budget == 0 || !plan.Worthwhile(loads) {
+			return
+		}
+		b.log.Info("rebalancing", zap.Int("clients", min(plan.Moves(), r.budget)), zap.Bool("automatic", r.status.Automatic))
+		r.runRound(ctx, b.newRound(comets, loads, plan, r.budget, r.arrivals))
+	}
+}
+
+// waitUntilStable waits until the comets have stayed as they are for as long as a count takes, with no drain going on.
+// It gives up after the drain time, or at the first change if the rebalancing is automatic.
+func (r *rebalancing) waitUntilStable(ctx context.Context) (ok bool) {
+	calm := time.Now()
+	deadline := calm.Add(r.b.conf().DrainTime + 2*maxPollGap)
+	for waitDrainTick(ctx) && time.Now().Before(deadline) {
+		standings, draining := r.b.cometConditions()
+		if draining || r.conditions != nil && !slices.Equal(standings, r.conditions) {
+			calm = time.Now()
+			if r.status.Automatic {
+				sleep(ctx, disconnectAfter) // for the sessions that were left behind
+				return false
+			}
+		}
+		r.conditions = standings
+		if time.Since(calm) >= maxPollGap {
+			return true
+		}
+	}
+	return false
+}
+
+// countLoads returns the loads of the comets, and notes in the status how far they are from even.
+func (r *rebalancing) countLoads(comets []*fleet.Comet) []spread.Load {
+	loads, ideal := make([]spread.Load, len(comets)), make([]spread.Load, len(comets))
+	for i, c := range comets {
+		ideal[i] = loadOf(c, r.status.Automatic)
+		loads[i] = ideal[i]
+		loads[i].Clients, loads[i].Fixed = r.census.countClients(c)
+		ideal[i].Clients = loads[i].Clients
+	}
+	plan := spread.Even(ideal)
+	r.status.Even, r.status.Left, r.status.Unmovable = !plan.Worthwhile(ideal), plan.Moves(), 0
+	for i, change := range plan {
+		if change < 0 && !r.status.Even {
+			r.status.Unmovable += min(loads[i].Fixed, loads[i].Clients)
+		}
+	}
+	return loads
+}
+
+// runRound carries out a round, and waits for its clients to arrive. It breaks off when the comets change.
+func (r *rebalancing) runRound(ctx context.Context, ro *rebalanceRound) {
+	b, rb := r.b, &r.b.drains.rebalancer
+	rb.round.Store(ro)
+	defer rb.round.Store(nil)
+	for _, s := range ro.sources {
+		r.disconnecting.Go(func() { b.disconnectMoved(ctx, s.drain) })
+	}
+	deadline, before := time.Now().Add(b.conf().DrainTime), r.status.Moved
+	for over := false; !over; {
+		standings, draining := b.cometConditions()
+		underWay := r.checkArrivals()
+		if draining || r.status.Stopped || !slices.Equal(standings, r.conditions) || time.Now().After(deadline) {
+			ro.stop()
+		}
+		for _, s := range ro.sources {
+			ro.moveTunnels(s, r.census)
+		}
+		moved, left, travelling := ro.progress()
+		r.status.Moved, r.status.Left = before+moved, left
+		rb.publishStatus(r.status)
+		over = left+travelling+underWay == 0 || !waitDrainTick(ctx)
+	}
+	r.budget -= r.status.Moved - before
+	if time.Now().After(deadline) {
+		r.budget = 0 // another round would wait for the same clients
+	}
+}
+
+// checkArrivals notes in the status what has become of the moved clients, and returns how many are still under way.
+func (r *rebalancing) checkArrivals() (underWay int) {
+	p := r.arrivals.Advance()
+	r.status.Denied, r.status.Stopped = p.Denied, r.status.Stopped || p.MostlyDenied()
+	return p.UnderWay
+}
+
+// waitDrainTick waits until it is time to look again. It returns false if ctx has ended.
+func waitDrainTick(ctx context.Context) bool { return sleep(ctx, drainTick) }
+
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
 	}
 }

@@ -8,30 +8,14 @@ import (
 	"time"
 
 	"github.com/fasthttp/websocket"
+	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
-// lopsidedFleet lists two comets, of which the test fills the first.
-func lopsidedFleet(t *testing.T, a, c *fakeComet) *running {
-	t.Helper()
-	t.Parallel()
-	needsFastPath(t)
-	cfg := quick()
-	cfg.Routing.SlowStart = 0
-	return fastOr(t, true, cfg, a, c)
-}
-
-func (r *running) rebalance() {
-	r.t.Helper()
-	if err := r.Rebalance(); err != nil {
-		r.t.Fatal(err)
-	}
-}
-
-func (r *running) rebalanced() bool { return !r.Rebalancing().Ended.IsZero() }
+func (r *testBalancer) rebalanced() bool { return !r.Rebalancing().Ended.IsZero() }
 
 // browserOn is the cookie of the i-th browser of a comet.
-func (r *running) browserOn(c *fakeComet, i int) string {
+func (r *testBalancer) browserOn(c *fakeComet, i int) string {
 	return fmt.Sprintf("Cookie: BAYEUX_BROWSER=%s%018d", r.comet(c).NameTag, i)
 }
 
@@ -42,10 +26,10 @@ func TestRebalanceMovesWebSockets(t *testing.T) {
 	told := make(chan *websocket.Conn, 6)
 	for i := range 6 {
 		conn := b.dial("/cometd", b.browserOn(a, i))
-		tellSocket(t, conn, "2", "/meta/connect", askSocket(t, conn, "1", "/meta/handshake", "").ClientID)
+		writeSocket(t, conn, "2", "/meta/connect", askSocket(t, conn, "1", "/meta/handshake", "").ClientID)
 		go func() {
 			conn.SetReadDeadline(time.Time{})
-			if _, text, _ := conn.ReadMessage(); isUnknown(text) {
+			if _, text, _ := conn.ReadMessage(); reply.MentionsSessionUnknown(text) {
 				told <- conn
 			}
 		}()
@@ -88,8 +72,8 @@ func TestRebalanceLeavesWebSocketsThatAnAddressPlaces(t *testing.T) {
 // A poll on the fast path is counted there, and leaves it only to be moved. The answer that moves it has what was queued
 // and a cookie for the next comet. Sessions that share their cookie stay.
 func TestRebalanceMovesPolls(t *testing.T) {
-	s := newServer(20*time.Millisecond, "0", "1", "2", "3")
-	a, c := newFakeComet(t, "a", s.ServeHTTP), newFakeComet(t, "c", newServer(20*time.Millisecond).ServeHTTP)
+	s := newBayeuxServer(20*time.Millisecond, "0", "1", "2", "3")
+	a, c := newFakeComet(t, "a", s.ServeHTTP), newFakeComet(t, "c", newBayeuxServer(20*time.Millisecond).ServeHTTP)
 	b := lopsidedFleet(t, a, c)
 	ids, browsers := []string{"0", "1", "2", "3"}, []int{0, 0, 2, 3}
 	cookies := make([]string, len(ids))
@@ -97,12 +81,12 @@ func TestRebalanceMovesPolls(t *testing.T) {
 		cookies[i] = b.browserOn(a, browsers[i])
 	}
 	b.rebalance()
-	for pace := time.Tick(drainLook); !b.rebalanced(); <-pace {
+	for pace := time.Tick(drainTick); !b.rebalanced(); <-pace {
 		for i, id := range ids {
 			if len(id) == 1 {
 				s.queue(id, "hello")
 			}
-			got := b.post(connect("1", id), cookies[i]+"; sid=1")
+			got := b.post(connectBody("1", id), cookies[i]+"; sid=1")
 			if len(id) == 1 && !strings.Contains(got.body, "hello") {
 				t.Fatalf("%s got %s", id, got.body)
 			}
@@ -116,7 +100,7 @@ func TestRebalanceMovesPolls(t *testing.T) {
 			if !strings.HasPrefix(cookieIn(got.header, "HALLEY_SERVER"), string(b.comet(a).NameTag)) {
 				t.Errorf("nothing leads to the login any more: %v", got.header)
 			}
-			ids[i] = b.post(handshake, cookies[i]).one(t).ClientID // with the old cookie, as from a client that is slow to store it
+			ids[i] = b.post(handshakeBody, cookies[i]).one(t).ClientID // with the old cookie, as from a client that is slow to store it
 			cookies[i] = b.browserOn(c, browsers[i])
 		}
 	}
@@ -124,14 +108,14 @@ func TestRebalanceMovesPolls(t *testing.T) {
 		t.Errorf("%+v; sessions ended: %v", st, s.parted())
 	}
 	exits := b.scrape("lane_exits_total", "reason=drain")
-	if exits != 2 || b.drains.watched.Load() != 0 {
-		t.Errorf("%v polls left the fast path, which is still watched: %v", exits, b.drains.watched.Load() != 0)
+	if exits != 2 || b.drains.movesRunning.Load() != 0 {
+		t.Errorf("%v polls left the fast path, which is still watched: %v", exits, b.drains.movesRunning.Load() != 0)
 	}
 }
 
 // Anybody can poll for made-up sessions, also so that the answer is an HTTP error, or too long to be searched for a 402.
 func TestRebalanceCountsNoMadeUpSessions(t *testing.T) {
-	s := newServer(0)
+	s := newBayeuxServer(0)
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Origin") != "" {
 			http.Error(w, "not allowed", http.StatusForbidden)
@@ -143,14 +127,14 @@ func TestRebalanceCountsNoMadeUpSessions(t *testing.T) {
 		}
 		s.ServeHTTP(w, r)
 	})
-	b := lopsidedFleet(t, a, newFakeComet(t, "c", newServer(0).ServeHTTP))
+	b := lopsidedFleet(t, a, newFakeComet(t, "c", newBayeuxServer(0).ServeHTTP))
 	b.rebalance()
-	for i, pace := 0, time.Tick(drainLook); !b.rebalanced(); <-pace {
+	for i, pace := 0, time.Tick(drainTick); !b.rebalanced(); <-pace {
 		i += 4
-		b.post(connect("1", fmt.Sprint(i+3)), b.browserOn(a, i+3), "Refuse: with another error")
-		b.post(connect("1", fmt.Sprint(i)), b.browserOn(a, i), "Origin: http://other.example")
-		b.post(connect(strings.Repeat("1", maxUnknown), fmt.Sprint(i+1)), b.browserOn(a, i+1))
-		b.post(strings.Replace(connect("1", fmt.Sprint(i+2)), "[", "["+strings.Repeat(`{"channel":"/a"},`, 30), 1), b.browserOn(a, i+2))
+		b.post(connectBody("1", fmt.Sprint(i+3)), b.browserOn(a, i+3), "Refuse: with another error")
+		b.post(connectBody("1", fmt.Sprint(i)), b.browserOn(a, i), "Origin: http://other.example")
+		b.post(connectBody(strings.Repeat("1", reply.MaxSessionUnknown), fmt.Sprint(i+1)), b.browserOn(a, i+1))
+		b.post(strings.Replace(connectBody("1", fmt.Sprint(i+2)), "[", "["+strings.Repeat(`{"channel":"/a"},`, 30), 1), b.browserOn(a, i+2))
 		if s := b.Rebalancing(); s.Left > 0 {
 			t.Fatalf("%+v", s)
 		}
@@ -160,7 +144,7 @@ func TestRebalanceCountsNoMadeUpSessions(t *testing.T) {
 // A client that is told to move may begin its next session through another balancer, or never.
 func TestRoundGivesUpOldTickets(t *testing.T) {
 	t.Parallel()
-	ro := &round{tickets: []ticket{{issued: time.Now().Add(-2 * ticketTime)}, {issued: time.Now().Add(time.Hour)}}}
+	ro := &rebalanceRound{tickets: []moveTicket{{issued: time.Now().Add(-2 * ticketLifetime)}, {issued: time.Now().Add(time.Hour)}}}
 	if _, _, travelling := ro.progress(); travelling != 1 {
 		t.Errorf("it waits for %d clients", travelling)
 	}

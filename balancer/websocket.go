@@ -10,6 +10,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/dialogue"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
+	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/balancer/internal/scanner"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
@@ -21,53 +22,53 @@ import (
 const (
 	// maxUpgrade is the longest upgrade request that is kept for the next comet, in bytes.
 	maxUpgrade = 4 << 10
-	// maxFirst is how much of a client's first message is held back until it is clear which comet gets it.
-	maxFirst = 8 << 10
+	// maxFirstMessage is how much of a client's first message is held back until it is clear which comet gets it.
+	maxFirstMessage = 8 << 10
 	// maxSocketMoves is how often a WebSocket survives the loss of its comet within movesWindow.
 	maxSocketMoves = 3
 	movesWindow    = time.Minute
-	// maxSearches is how often in a row a WebSocket may be redirected, to the comet of its session or with a
+	// maxRedirects is how often in a row a WebSocket may be redirected, to the comet of its session or with a
 	// handshake that was denied or not answered.
-	maxSearches = 3
+	maxRedirects = 3
 )
 
 // webSocket is a client's WebSocket that stays open when its comet is lost, drains, or does not have the client's
 // session. The client is told that its session is lost, and handshakes again. Its upgrade request is then routed and
-// sent once more like any other request (see handoff), and the next tunnel begins with the handshake.
+// sent once more like any other request (see repeatUpgrade), and the next tunnel begins with the handshake.
 //
 // The client's first message is held back, because it may show that the WebSocket belongs to another comet.
 type webSocket struct {
 	// Fixed after construction.
-	b       *Balancer
-	upgrade string                // the head of the request, as the client sent it
-	terms   unique.Handle[string] // what the client and its first comet negotiated
-	opened  int64                 // when the client sent it, in Unix milliseconds
-	from    net.Addr
-	over    *clientTLS
+	b           *Balancer
+	upgrade     string                // the head of the request, as the client sent it
+	negotiated  unique.Handle[string] // what the client and its first comet negotiated
+	opened      int64                 // when the client sent it, in Unix milliseconds
+	proxiedAddr net.Addr
+	tls         *clientTLS
 
 	// Owned in turn by the loop of its tunnel, the loop in which it waits, and the request that repeats its upgrade.
-	talk    dialogue.Dialogue
-	owner   *tunnelOwner // of the current tunnel
-	first   []byte       // the client's first bytes, until it is settled which comet gets them; then see keepHandshake
-	to      string       // the clientId of the session to continue with; empty for a new session
-	moving  *moveState   // nil until it first leaves a comet
-	settled bool         // the current comet gets the client's messages
-	orphan  bool         // the first message is for a session whose comet is down, or that the balancer has ended
-	used    bool         // it has carried a session, so what its upgrade says may be out of date
-	resumes bool         // the session that it had on its last comet goes on at any other
-	stale   bool         // a handshake was refused after that: the WebSocket is to be closed
-	told    uint8        // how often the client was advised to handshake since it lost its comet
-	sought  uint8        // redirects in a row
+	dialogue         dialogue.Dialogue
+	owner            *tunnelOwner // of the current tunnel
+	heldFrames       []byte       // the client's first bytes, until it is settled which comet gets them; then see keepHandshake
+	targetSession    string       // the clientId of the session to continue with; empty for a new session
+	moving           *moveState   // nil until it first leaves a comet
+	settled          bool         // the current comet gets the client's messages
+	sessionLost      bool         // the first message is for a session whose comet is down, or that the balancer has ended
+	hadSession       bool         // it has carried a session, so what its upgrade says may be out of date
+	resumes          bool         // the session that it had on its last comet goes on at any other
+	stale            bool         // a handshake was refused after that: the WebSocket is to be closed
+	handshakeAdvices uint8        // how often the client was advised to handshake since it lost its comet
+	redirects        uint8        // redirects in a row
 }
 
 // moveState is what a WebSocket needs only once it leaves a comet, which most never do.
 type moveState struct {
-	last    []byte              // frames for the client if the comet that closed with 1000 turns out to have stopped
-	lost    []fleet.Incarnation // former comets; late messages for sessions there do not lead back to them
-	origin  *fleet.Decision     // the comet that it has left for the comet of its session, until that accepts it
-	moves   recentMoves
-	browser key  // by the cookie that the client has; it gets none from a repeated upgrade
-	returns bool // it was not accepted, and goes back to origin
+	pendingFrames []byte              // frames for the client if the comet that closed with 1000 turns out to have stopped
+	formerComets  []fleet.Incarnation // former comets; late messages for sessions there do not lead back to them
+	origin        *fleet.Decision     // the comet that it has left for the comet of its session, until that accepts it
+	moves         recentMoves
+	browser       clientKey // by the cookie that the client has; it gets none from a repeated upgrade
+	returning     bool      // it was not accepted, and goes back to origin
 }
 
 // prepareMove makes sure that s.moving is set.
@@ -90,45 +91,45 @@ func (m *recentMoves) allow(now time.Time) bool {
 	return true
 }
 
-// movable reports whether the WebSocket of an upgrade can go on with another comet.
-func (b *Balancer) movable(ctx *fasthttp.RequestCtx) bool {
+// isMovableUpgrade reports whether the WebSocket of an upgrade can go on with another comet.
+func (b *Balancer) isMovableUpgrade(ctx *fasthttp.RequestCtx) bool {
 	h := &ctx.Request.Header
-	return b.fast != nil && b.loops != nil && clientOf(ctx.Conn()) != nil && len(h.RequestURI())+len(h.RawHeaders()) < maxUpgrade
+	return b.fast != nil && b.loops != nil && clientConnOf(ctx.Conn()) != nil && len(h.RequestURI())+len(h.RawHeaders()) < maxUpgrade
 }
 
-// termsOf is what the answer to an upgrade says about the frames that follow.
-func termsOf(head []byte) unique.Handle[string] {
+// negotiatedOptions returns the subprotocol and the extensions in the answer to an upgrade.
+func negotiatedOptions(head []byte) unique.Handle[string] {
 	return unique.Make(upstream.Header(head, "Sec-WebSocket-Protocol") + "\n" + upstream.Header(head, "Sec-WebSocket-Extensions"))
 }
 
-// joins attaches a request's WebSocket to its next tunnel. It returns nil if the WebSocket cannot outlive the tunnel,
-// because the client's messages cannot be read.
-func (b *Balancer) joins(rq *request, o *tunnelOwner, head []byte) *webSocket {
+// attachWebSocket attaches a request's WebSocket to its next tunnel. It returns nil if the WebSocket cannot outlive the
+// tunnel, because the client's messages cannot be read.
+func (b *Balancer) attachWebSocket(rq *request, o *tunnelOwner, head []byte) *webSocket {
 	if !rq.Movable {
 		return nil
 	}
 	negotiated, known := wsframe.ReadNegotiated(upstream.Header(head, "Sec-WebSocket-Extensions"))
-	talk, ok := dialogue.New(negotiated)
+	dlg, ok := dialogue.New(negotiated)
 	if !known || !ok {
 		return nil
 	}
-	s := rq.waits.socket
+	s := rq.wait.socket
 	if s == nil {
-		c := clientOf(rq.ctx.Conn())
-		s = &webSocket{b: b, upgrade: string(upgradeOf(&rq.ctx.Request.Header)), terms: termsOf(head), opened: rq.waits.arrived.UnixMilli(), from: c.from}
-		if c.over != nil {
-			s.over = c.over.clientTLS
+		c := clientConnOf(rq.ctx.Conn())
+		s = &webSocket{b: b, upgrade: string(rawUpgradeHead(&rq.ctx.Request.Header)), negotiated: negotiatedOptions(head), opened: rq.wait.arrived.UnixMilli(), proxiedAddr: c.proxiedAddr}
+		if c.tls != nil {
+			s.tls = c.tls.clientTLS
 		}
 	} else {
-		s.moving.lost = slices.DeleteFunc(s.moving.lost, func(i fleet.Incarnation) bool { return i == o.comet.Incarnation() })
-		s.moving.origin, s.moving.returns = nil, false
+		s.moving.formerComets = slices.DeleteFunc(s.moving.formerComets, func(i fleet.Incarnation) bool { return i == o.comet.Incarnation() })
+		s.moving.origin, s.moving.returning = nil, false
 	}
-	s.talk, s.owner, s.settled, s.first, s.told = talk, o, false, nil, 0
+	s.dialogue, s.owner, s.settled, s.heldFrames, s.handshakeAdvices = dlg, o, false, nil, 0
 	return s
 }
 
-// upgradeOf is the head of an upgrade as the client sent it, without the empty line at its end.
-func upgradeOf(h *fasthttp.RequestHeader) []byte {
+// rawUpgradeHead is the head of an upgrade as the client sent it, without the empty line at its end.
+func rawUpgradeHead(h *fasthttp.RequestHeader) []byte {
 	raw := h.RawHeaders()
 	head := make([]byte, 0, len(h.Method())+len(h.RequestURI())+len(raw)+len("  HTTP/1.1\r\n\r\n"))
 	head = append(append(head, h.Method()...), ' ')
@@ -144,38 +145,39 @@ func (s *webSocket) FromClient(p []byte, now time.Time, mayLeave bool) (v tunnel
 	if len(p) == 0 {
 		return v
 	}
-	idle := s.talk.Idle()
-	said := s.talk.Said(p, now, !s.settled)
-	v.Pass, v.Later, v.Work = p[:said.Read], p[said.Read:], said.Work
+	idle := s.dialogue.Idle()
+	sent := s.dialogue.FromClient(p, now, !s.settled)
+	v.Pass, v.Later, v.Work = p[:sent.Read], p[sent.Read:], sent.Work
 	if s.settled {
-		s.keepHandshake(v.Pass, idle && said.Ended == 1)
+		s.keepHandshake(v.Pass, idle && sent.Completed == 1)
 		s.noteConnect()
 		return v
 	}
-	if s.to = ""; said.First != nil {
-		s.to = s.belongs(said.First)
-		s.owner.mayPoll.Store(!has(said.First, bayeux.MetaHandshake))
-		if s.owner.mayPoll.Load() && len(said.First) > 0 && scanner.SeemsFayes(&said.First[0]) {
-			s.owner.fixed.Store(true) // it handshakes over HTTP, and is placed by address
+	s.targetSession = ""
+	if sent.First != nil {
+		s.targetSession = s.findSessionElsewhere(sent.First)
+		s.owner.mayPoll.Store(!reply.HasChannel(sent.First, bayeux.MetaHandshake))
+		if s.owner.mayPoll.Load() && len(sent.First) > 0 && scanner.LooksLikeFaye(&sent.First[0]) {
+			s.owner.unmovable.Store(true) // it handshakes over HTTP, and is placed by address
 		}
 	}
-	v.Leaves = (s.to != "" || s.orphan) && mayLeave && s.sought < maxSearches
-	undecided := said.Ended == 0 && s.talk.Readable()
-	if v.Leaves || undecided && !s.talk.Between() && len(s.first)+len(v.Pass) < maxFirst {
+	v.Leaves = (s.targetSession != "" || s.sessionLost) && mayLeave && s.redirects < maxRedirects
+	undecided := sent.Completed == 0 && s.dialogue.Readable()
+	if v.Leaves || undecided && !s.dialogue.BetweenMessages() && len(s.heldFrames)+len(v.Pass) < maxFirstMessage {
 		if v.Leaves {
-			s.sought++
+			s.redirects++
 		}
-		s.first, v.Pass = append(s.first, v.Pass...), nil
+		s.heldFrames, v.Pass = append(s.heldFrames, v.Pass...), nil
 		return v
 	}
-	if s.first != nil {
-		v.Pass, s.first = append(s.first, v.Pass...), nil
+	if s.heldFrames != nil {
+		v.Pass, s.heldFrames = append(s.heldFrames, v.Pass...), nil
 	}
-	if undecided && s.talk.Between() { // only pings and pongs
+	if undecided && s.dialogue.BetweenMessages() { // only pings and pongs
 		return v
 	}
-	s.settled, s.orphan, s.to = true, false, ""
-	s.keepHandshake(v.Pass, said.Ended == 1)
+	s.settled, s.sessionLost, s.targetSession = true, false, ""
+	s.keepHandshake(v.Pass, sent.Completed == 1)
 	s.noteConnect()
 	return v
 }
@@ -183,52 +185,53 @@ func (s *webSocket) FromClient(p []byte, now time.Time, mayLeave bool) (v tunnel
 // keepHandshake keeps the frames that the client has just sent, if they are a single message, a handshake. As over
 // HTTP, it can then be repeated at another comet. Its reply, or anything else from the client, ends that.
 func (s *webSocket) keepHandshake(frames []byte, single bool) {
-	if single && len(frames) <= maxFirst && s.sought < maxSearches && s.talk.Handshaking() {
-		s.first = slices.Clone(frames)
+	if single && len(frames) <= maxFirstMessage && s.redirects < maxRedirects && s.dialogue.Handshaking() {
+		s.heldFrames = slices.Clone(frames)
 	} else {
-		s.first, s.sought = nil, 0
+		s.heldFrames, s.redirects = nil, 0
 	}
 }
 
-func (s *webSocket) keepsHandshake() bool { return s.settled && s.first != nil }
+func (s *webSocket) keepsHandshake() bool { return s.settled && s.heldFrames != nil }
 
-// deniedHere reports whether p denies the kept handshake, and another comet should get it. A comet does that when it is
+// checkDenial reports whether p denies the kept handshake, and another comet should get it. A comet does that when it is
 // leaving or full, and the client would only try again on the same WebSocket.
-func (s *webSocket) deniedHere(p []byte) bool {
+func (s *webSocket) checkDenial(p []byte) bool {
 	if s.b.isStopping() {
 		return false
 	}
-	d := wsframe.Decoder{Limit: maxDenial, Server: true} // denials are too short to be compressed
+	d := wsframe.Decoder{Limit: reply.MaxDenial, Server: true} // denials are too short to be compressed
 	m, rest, err := d.Next(p)
 	c := s.owner.comet.Current()
-	why := readDenial(m.Payload, c.Gossips)
-	if err != nil || why == notDenied {
+	why := reply.ReadDenial(m.Payload, c.Gossips)
+	if err != nil || why == reply.NotDenied {
 		return false
 	}
-	s.b.fleet.Denied(c, why == deniedLeaving)
-	if len(rest) > 0 || why == deniedFull && !s.b.fleet.Snapshot().HasBetter(c) {
+	s.b.fleet.ReportDenied(c, why == reply.DeniedLeaving)
+	if len(rest) > 0 || why == reply.DeniedFull && !s.b.fleet.Snapshot().HasBetter(c) {
 		return false
 	}
-	s.sought++
-	s.b.countMove(movedDenied)
+	s.redirects++
+	s.b.countMovedSocket(movedDenied)
 	return true
 }
 
-// belongs returns the clientId of messages for a living comet that is not the present one. It notes if their session is lost.
-func (s *webSocket) belongs(messages []bayeux.Message) (clientID string) {
-	s.orphan = false
+// findSessionElsewhere returns the clientId of messages for a living comet that is not the present one. It notes if
+// their session is lost.
+func (s *webSocket) findSessionElsewhere(messages []bayeux.Message) (clientID string) {
+	s.sessionLost = false
 	facts := scanner.FactsOf(messages)
 	if facts.Handshake || facts.ClientID == "" {
 		return ""
 	}
 	switch c := s.b.fleet.Owner(facts.ClientID); {
-	case s.b.ended.has(facts.ClientID):
-		s.orphan = true
+	case s.b.endedSessions.Has(facts.ClientID):
+		s.sessionLost = true
 		return ""
-	case c == nil, s.moving != nil && slices.ContainsFunc(s.moving.lost, func(i fleet.Incarnation) bool { return i.Has(c, facts.ClientID) }):
+	case c == nil, s.moving != nil && slices.ContainsFunc(s.moving.formerComets, func(i fleet.Incarnation) bool { return i.Has(c, facts.ClientID) }):
 		return ""
-	case !c.Lives():
-		s.orphan = true
+	case !c.IsAlive():
+		s.sessionLost = true
 		return ""
 	case s.owner != nil && c.Current() == s.owner.comet.Current():
 		return ""
@@ -238,41 +241,41 @@ func (s *webSocket) belongs(messages []bayeux.Message) (clientID string) {
 
 // FromComet implements tunnel.Mover.
 func (s *webSocket) FromComet(p []byte, mayLeave bool) tunnel.Verdict {
-	if s.keepsHandshake() && mayLeave && s.deniedHere(p) {
+	if s.keepsHandshake() && mayLeave && s.checkDenial(p) {
 		return tunnel.Verdict{Leaves: true}
 	}
-	news := s.talk.Heard(p)
+	result := s.dialogue.FromComet(p)
 	s.noteSession()
-	if news.Refused {
+	if result.Refused {
 		s.b.noteHandshake(s.owner.client, s.owner.comet, arrival.Denied)
 	}
-	if news.Refused && s.used && mayLeave {
+	if result.Refused && s.hadSession && mayLeave {
 		// The token of the upgrade may have expired. On a new WebSocket the client sends a fresh one, or is refused for good.
 		s.stale = true
 		return tunnel.Verdict{Leaves: true}
 	}
-	if news.Began != "" {
-		s.used = true
+	if result.NewSession != "" {
+		s.hadSession = true
 		s.b.noteHandshake(s.owner.client, s.owner.comet, arrival.Accepted)
-		s.owner.comet.Began(news.Began)
+		s.owner.comet.NoteSession(result.NewSession)
 		if !s.owner.comet.Gossips {
-			s.b.stickTable.Learn(news.Began, s.owner.comet.NameTag)
+			s.b.stickTable.Learn(result.NewSession, s.owner.comet.NameTag)
 		}
 	}
-	if s.keepsHandshake() && !s.talk.Handshaking() {
-		s.first, s.sought = nil, 0
+	if s.keepsHandshake() && !s.dialogue.Handshaking() {
+		s.heldFrames, s.redirects = nil, 0
 	}
-	return tunnel.Verdict{Work: news.Work}
+	return tunnel.Verdict{Work: result.Work}
 }
 
 // noteConnect notes that the client has sent a /meta/connect, if it has. Like a poll, that keeps its session in the stick
 // table, so that its next WebSocket finds it.
 func (s *webSocket) noteConnect() {
-	id, unseen := s.talk.Connected()
+	id, unseen := s.dialogue.TakeConnectedSession()
 	if id == "" {
 		return
 	}
-	s.used = true
+	s.hadSession = true
 	s.noteSession()
 	s.owner.mayPoll.Store(false)
 	switch {
@@ -286,7 +289,7 @@ func (s *webSocket) noteConnect() {
 
 // noteSession tells a rebalancing whether the WebSocket has a session.
 func (s *webSocket) noteSession() {
-	if has := s.talk.HasSession(); has != s.owner.inSession.Load() {
+	if has := s.dialogue.HasSession(); has != s.owner.inSession.Load() {
 		s.owner.inSession.Store(has)
 	}
 }

@@ -3,96 +3,29 @@ package balancer
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
+	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"os"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/fasthttp/websocket"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/internal/net/contain"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/net/wsframe/wsframetest"
+	"github.com/halleycomet/halley/internal/test/tlstest"
 	"github.com/halleycomet/halley/internal/web/sticky"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 )
-
-// bayeuxSocket is a comet that has sessions over WebSockets: it holds each connect, and knows its own clientIds only.
-func bayeuxSocket(tag func() sticky.Tag) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		conn, err := upgrader.Upgrade(w, r, nil)
-		if err != nil {
-			return
-		}
-		defer conn.Close()
-		for {
-			_, text, err := conn.ReadMessage()
-			if err != nil {
-				return
-			}
-			var messages []struct{ ID, Channel, ClientID string }
-			if json.Unmarshal(text, &messages) != nil {
-				return
-			}
-			for _, m := range messages {
-				reply := `{"id":%q,"channel":%q,"successful":true}`
-				switch got, _ := sticky.ClientIDTag(m.ClientID); {
-				case m.Channel == "/meta/handshake":
-					reply = `{"id":%q,"channel":%q,"successful":true,"clientId":"` + sticky.NewClientID(tag()) + `"}`
-				case got != tag():
-					reply = `{"id":%q,"channel":%q,"successful":false,"error":"402::session_unknown","advice":{"reconnect":"handshake"}}`
-				case m.Channel == "/meta/connect":
-					continue
-				}
-				if conn.WriteMessage(websocket.TextMessage, fmt.Appendf(nil, "["+reply+"]", m.ID, m.Channel)) != nil {
-					return
-				}
-			}
-		}
-	}
-}
-
-type socketReply struct {
-	ID, Channel, ClientID, Error string
-	Successful                   bool
-	Advice                       struct{ Reconnect string }
-}
-
-// askSocket sends a message, and returns the next reply.
-func askSocket(t *testing.T, conn *websocket.Conn, id, channel, clientID string) socketReply {
-	t.Helper()
-	tellSocket(t, conn, id, channel, clientID)
-	return hearReply(t, conn)
-}
-
-func tellSocket(t *testing.T, conn *websocket.Conn, id, channel, clientID string) {
-	t.Helper()
-	if err := conn.WriteMessage(websocket.TextMessage, fmt.Appendf(nil, `[{"id":%q,"channel":%q,"clientId":%q}]`, id, channel, clientID)); err != nil {
-		t.Fatal(err)
-	}
-}
-
-func hearReply(t *testing.T, conn *websocket.Conn) socketReply {
-	t.Helper()
-	conn.SetReadDeadline(time.Now().Add(10 * time.Second))
-	var all []socketReply
-	if err := conn.ReadJSON(&all); err != nil {
-		t.Fatal(err)
-	}
-	if len(all) != 1 {
-		t.Fatalf("%d replies: %+v", len(all), all)
-	}
-	return all[0]
-}
-
-// newBayeuxComet is a comet that gossips and speaks Bayeux over WebSockets.
-func newBayeuxComet(t *testing.T, name string) *fakeComet {
-	c := newFakeComet(t, name, ok)
-	c.serve(bayeuxSocket(func() sticky.Tag { return c.tag }))
-	return c
-}
 
 // A WebSocket outlives its comet: its client is told to handshake, and has its next session on another comet.
 func TestWebSocketOutlivesItsComet(t *testing.T) {
@@ -101,7 +34,7 @@ func TestWebSocketOutlivesItsComet(t *testing.T) {
 	comets := map[sticky.Tag]*fakeComet{}
 	a, c := newBayeuxComet(t, "a"), newBayeuxComet(t, "c")
 	comets[a.tag], comets[c.tag] = a, c
-	b := run(t, quick(), gossipOf(a, c))
+	b := runBalancer(t, quickConfig(), gossipOf(a, c))
 	conn := b.dial("/cometd")
 	session := askSocket(t, conn, "1", "/meta/handshake", "").ClientID
 	tag, _ := sticky.ClientIDTag(session)
@@ -109,12 +42,12 @@ func TestWebSocketOutlivesItsComet(t *testing.T) {
 	if mine == nil {
 		t.Fatalf("no session: %q", session)
 	}
-	tellSocket(t, conn, "2", "/meta/connect", session)
+	writeSocket(t, conn, "2", "/meta/connect", session)
 	if r := askSocket(t, conn, "3", "/meta/subscribe", session); !r.Successful {
 		t.Fatalf("%+v", r)
 	}
 	mine.kill()
-	if r := hearReply(t, conn); r.ID != "2" || r.Error != "402::session_unknown" || r.Advice.Reconnect != "handshake" {
+	if r := readReply(t, conn); r.ID != "2" || r.Error != "402::session_unknown" || r.Advice.Reconnect != "handshake" {
 		t.Errorf("the connect was answered with %+v", r)
 	}
 	for i := range 100 { // as many as may have been on their way
@@ -142,7 +75,7 @@ func TestWebSocketFindsItsSession(t *testing.T) {
 	t.Parallel()
 	needsFastPath(t)
 	a, c := newBayeuxComet(t, "a"), newBayeuxComet(t, "c")
-	b := run(t, quick(), gossipOf(a, c))
+	b := runBalancer(t, quickConfig(), gossipOf(a, c))
 	for i := range 20 {
 		owner := []*fakeComet{a, c}[i%2]
 		conn := b.dial("/cometd")
@@ -157,7 +90,7 @@ func TestWebSocketsArePlacedByLoad(t *testing.T) {
 	t.Parallel()
 	needsFastPath(t)
 	all := []*fakeComet{newBayeuxComet(t, "a"), newBayeuxComet(t, "c"), newBayeuxComet(t, "d")}
-	b := run(t, quick(), gossipOf(all...))
+	b := runBalancer(t, quickConfig(), gossipOf(all...))
 	var cookies []string
 	for range 30 {
 		conn, resp, err := websocket.DefaultDialer.Dial("ws://"+b.addr+"/cometd", nil)
@@ -196,7 +129,7 @@ func TestWhichWebSocketsGoOn(t *testing.T) {
 	message := wsframetest.Frame(1, true, []byte(`[{"channel":"/a","data":1}]`), false)
 	for _, tc := range []socketEnd{
 		{name: "end of stream", ends: func(_ *fakeComet, c net.Conn) { c.Close() }},
-		{name: "reset", ends: func(_ *fakeComet, c net.Conn) { reset(c) }},
+		{name: "reset", ends: func(_ *fakeComet, c net.Conn) { resetConn(c) }},
 		{name: "killed", ends: func(a *fakeComet, _ net.Conn) { a.kill() }},
 		{name: "after half a message", ends: func(_ *fakeComet, c net.Conn) { c.Write(message[:9]); c.Close() }, plain: true},
 		{name: "between fragments", ends: func(_ *fakeComet, c net.Conn) { c.Write(wsframetest.Frame(1, false, []byte("["), false)); c.Close() }, code: wsframe.Restart},
@@ -213,7 +146,7 @@ func TestWhichWebSocketsGoOn(t *testing.T) {
 			t.Parallel()
 			comets := make(chan net.Conn, 1)
 			a := newFakeComet(t, "a", rawSocket(comets))
-			b := listing(t, quick(), a)
+			b := startWithComets(t, quickConfig(), a)
 			client, br, _ := b.rawUpgrade("/cometd", "", "")
 			comet := <-comets
 			defer comet.Close()
@@ -253,15 +186,15 @@ func TestWhichWebSocketsGoOn(t *testing.T) {
 	}
 }
 
-// What a client still says to the session that it has left goes to no comet, also while that drains and knows it yet.
+// Late messages for the old session reach no comet, even while the draining comet still has that session.
 func TestWebSocketLeavesADrainingComet(t *testing.T) {
 	t.Parallel()
 	needsFastPath(t)
 	a, c := newBayeuxComet(t, "a"), newBayeuxComet(t, "c")
-	b := run(t, quick(), gossipOf(a, c))
+	b := runBalancer(t, quickConfig(), gossipOf(a, c))
 	conn := b.dial("/cometd")
 	old := askSocket(t, conn, "1", "/meta/handshake", "").ClientID
-	tellSocket(t, conn, "2", "/meta/connect", old)
+	writeSocket(t, conn, "2", "/meta/connect", old)
 	from, to := a, c
 	if tag, _ := sticky.ClientIDTag(old); tag == c.tag {
 		from, to = c, a
@@ -270,19 +203,19 @@ func TestWebSocketLeavesADrainingComet(t *testing.T) {
 	if err := b.Drain(from.name, false); err != nil {
 		t.Fatal(err)
 	}
-	if r := hearReply(t, conn); r.ID != "2" || r.Error != "402::session_unknown" {
+	if r := readReply(t, conn); r.ID != "2" || r.Error != "402::session_unknown" {
 		t.Errorf("%+v", r)
 	}
 	if r := askSocket(t, conn, "3", "/chat", old); r.Error != "402::session_unknown" {
 		t.Errorf("without a comet: %+v", r)
 	}
-	tellSocket(t, conn, "4", "/meta/handshake", "")
-	tellSocket(t, conn, "5", "/chat", old)
-	next := hearReply(t, conn)
+	writeSocket(t, conn, "4", "/meta/handshake", "")
+	writeSocket(t, conn, "5", "/chat", old)
+	next := readReply(t, conn)
 	if tag, _ := sticky.ClientIDTag(next.ClientID); tag != to.tag {
 		t.Errorf("the next session is %+v", next)
 	}
-	if r := hearReply(t, conn); r.ID != "5" || r.Error != "402::session_unknown" {
+	if r := readReply(t, conn); r.ID != "5" || r.Error != "402::session_unknown" {
 		t.Errorf("after the next handshake: %+v", r)
 	}
 	if n := b.scrape("tunnels_moved_total"); n != 1 {
@@ -290,19 +223,19 @@ func TestWebSocketLeavesADrainingComet(t *testing.T) {
 	}
 }
 
-// A client that resets its connection while it has no comet leaves nothing behind, and takes nobody along.
+// A reset from a client without a comet leaks nothing and affects no other connection.
 func TestWebSocketResetWithoutAComet(t *testing.T) {
 	t.Parallel()
 	needsFastPath(t)
 	comets := make(chan net.Conn, 1)
 	a := newFakeComet(t, "a", rawSocket(comets))
-	b := listing(t, quick(), a)
+	b := startWithComets(t, quickConfig(), a)
 	var idle []net.Conn
 	for range 4 { // other connections of each loop
-		idle = append(idle, b.direct())
+		idle = append(idle, b.dialDirect())
 	}
 	for range 20 {
-		client := b.direct()
+		client := b.dialDirect()
 		b.upgradeOver(client, "/cometd", "", "")
 		(<-comets).Close()
 		b.until("it has no comet", func() bool { return b.tunnels.Len() == 0 })
@@ -312,11 +245,11 @@ func TestWebSocketResetWithoutAComet(t *testing.T) {
 		if over, ok := client.(interface{ NetConn() net.Conn }); ok {
 			client = over.NetConn()
 		}
-		reset(client)
+		resetConn(client)
 	}
 	b.until("only the others are left", func() bool {
-		listed := make(chan int, len(b.fast.all))
-		b.fast.each(func(l *fastLoop) {
+		listed := make(chan int, len(b.fast.loops))
+		b.fast.postToLoops(func(l *fastLoop) {
 			n := 0
 			for c := l.first; c != nil; c = c.next {
 				n++
@@ -324,20 +257,20 @@ func TestWebSocketResetWithoutAComet(t *testing.T) {
 			listed <- n
 		})
 		n := 0
-		for range b.fast.all {
+		for range b.fast.loops {
 			n += <-listed
 		}
 		return n == len(idle) && b.fast.len() == n
 	})
 }
 
-// Faye's client has its session by HTTP. If the comet has died when it comes with its WebSocket, its subscribe is not refused:
-// it would never subscribe again.
+// Faye's client has its session by HTTP. If the comet has died when it comes with its WebSocket, its subscribe is not
+// refused: it would never subscribe again.
 func TestWebSocketOfALostSession(t *testing.T) {
 	t.Parallel()
 	needsFastPath(t)
 	a, c := newBayeuxComet(t, "a"), newBayeuxComet(t, "c")
-	b := run(t, quick(), gossipOf(a, c))
+	b := runBalancer(t, quickConfig(), gossipOf(a, c))
 	session := a.clientID()
 	a.kill()
 	b.untilState(a, lifecycle.Down)
@@ -346,7 +279,7 @@ func TestWebSocketOfALostSession(t *testing.T) {
 	if err := conn.WriteMessage(websocket.TextMessage, frame); err != nil {
 		t.Fatal(err)
 	}
-	if r := hearReply(t, conn); r.ID != "b" || !r.Successful {
+	if r := readReply(t, conn); r.ID != "b" || !r.Successful {
 		t.Errorf("the subscribe is answered with %+v", r)
 	}
 	if r := askSocket(t, conn, "c", "/meta/connect", session); r.Error != "402::session_unknown" || r.Advice.Reconnect != "handshake" {
@@ -355,5 +288,209 @@ func TestWebSocketOfALostSession(t *testing.T) {
 	next := askSocket(t, conn, "d", "/meta/handshake", "").ClientID
 	if tag, _ := sticky.ClientIDTag(next); tag != c.tag {
 		t.Errorf("the next session is %q", next)
+	}
+}
+
+// secureComets returns a configuration that trusts comets with TLS, and a function that starts such comets.
+func secureComets(t *testing.T) (Config, func(name string, handler http.HandlerFunc) *fakeComet) {
+	authority, cfg := tlstest.New(t), quickConfig()
+	cfg.CometTLS.CAFile = authority.File
+	return cfg, func(name string, handler http.HandlerFunc) *fakeComet {
+		return newSecureComet(t, name, serverTLS(t, authority), handler)
+	}
+}
+
+// A WebSocket outlives a comet that speaks TLS, and goes on with another such comet.
+func TestWebSocketOutlivesItsSecureComet(t *testing.T) {
+	t.Parallel()
+	needsFastPath(t)
+	cfg, newComet := secureComets(t)
+	a, c := newComet("a", answerOK), newComet("c", answerOK)
+	comets := map[sticky.Tag]*fakeComet{a.tag: a, c.tag: c}
+	for tag, comet := range comets {
+		comet.serve(bayeuxSocket(func() sticky.Tag { return tag }))
+	}
+	b := runBalancer(t, cfg, gossipOf(a, c))
+	conn := b.dial("/cometd")
+	session := askSocket(t, conn, "1", "/meta/handshake", "").ClientID
+	first, _ := sticky.ClientIDTag(session)
+	writeSocket(t, conn, "2", "/meta/connect", session)
+	if r := askSocket(t, conn, "3", "/meta/subscribe", session); !r.Successful {
+		t.Fatalf("%+v", r)
+	}
+	comets[first].kill()
+	if r := readReply(t, conn); r.ID != "2" || r.Error != "402::session_unknown" || r.Advice.Reconnect != "handshake" {
+		t.Errorf("the connect was answered with %+v", r)
+	}
+	next := askSocket(t, conn, "4", "/meta/handshake", "")
+	if tag, _ := sticky.ClientIDTag(next.ClientID); comets[tag] == nil || tag == first {
+		t.Fatalf("the next session is %+v", next)
+	}
+	if r := askSocket(t, conn, "5", "/meta/subscribe", next.ClientID); !r.Successful {
+		t.Errorf("%+v", r)
+	}
+	if moved, closed := b.scrape("tunnels_moved_total"), b.scrape("tunnels_closed_total"); moved != 1 || closed != 0 {
+		t.Errorf("%v WebSockets were moved, and %v closed", moved, closed)
+	}
+}
+
+// The first message on a WebSocket leads it to the comet of its session, also if the comets speak TLS.
+func TestWebSocketFindsItsSessionOnASecureComet(t *testing.T) {
+	t.Parallel()
+	needsFastPath(t)
+	cfg, newComet := secureComets(t)
+	a, c := newComet("a", answerOK), newComet("c", answerOK)
+	b := runBalancer(t, cfg, gossipOf(a, c))
+	for _, comet := range []*fakeComet{a, c} {
+		comet.serve(bayeuxSocket(func() sticky.Tag { return comet.tag }))
+	}
+	for _, owner := range []*fakeComet{a, a, c, c, a, c} {
+		if r := askSocket(t, b.dial("/cometd"), "1", "/meta/subscribe", sticky.NewClientID(owner.tag)); !r.Successful {
+			t.Errorf("a session on %s: %+v", owner.name, r)
+		}
+	}
+}
+
+// A comet with TLS is read while writes to it are blocked. Otherwise one that writes before it reads would deadlock.
+func TestTunnelReadsASecureCometThatIsBehind(t *testing.T) {
+	t.Parallel()
+	comets := make(chan net.Conn, 1)
+	cfg, newComet := secureComets(t)
+	cfg.Limits.WriteTimeout = time.Minute
+	client, answers, _ := runBalancer(t, cfg, gossipOf(newComet("a", rawSocket(comets)))).rawDial("")
+	comet := <-comets
+	defer comet.Close()
+	defer client.Close()
+	for much := wsframetest.Frame(2, true, make([]byte, 64<<10), true); ; { // until the buffers on the way are full
+		client.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
+		if _, err := client.Write(much); errors.Is(err, os.ErrDeadlineExceeded) {
+			break
+		} else if err != nil {
+			t.Fatal(err)
+		}
+	}
+	sent := wsframetest.Frame(1, true, []byte("meanwhile"), false)
+	comet.Write(sent)
+	got := make([]byte, len(sent))
+	client.SetReadDeadline(time.Now().Add(20 * time.Second))
+	if _, err := io.ReadFull(answers, got); err != nil || !bytes.Equal(got, sent) {
+		t.Errorf("the client got %q, %v", got, err)
+	}
+}
+
+// compressingSocket is a scriptedSocket whose messages may be compressed, each by itself.
+func compressingSocket(t *testing.T) *scriptedSocket {
+	t.Helper()
+	needsFastPath(t)
+	const terms = "Sec-WebSocket-Extensions: permessage-deflate; client_no_context_takeover; server_no_context_takeover\r\n"
+	s := &scriptedSocket{upgrades: make(chan net.Conn, 1)}
+	accept := upgradeWith(strings.TrimSpace(terms), s.upgrades)
+	s.first, s.second = newFakeComet(t, "first", accept), newFakeComet(t, "second", accept)
+	s.testBalancer = runBalancer(t, quickConfig(), gossipOf(s.first, s.second))
+	s.open("Cookie: BAYEUX_BROWSER=" + sticky.NewCookie(s.testBalancer.comet(s.first).NameTag) + "\r\n" + terms)
+	return s
+}
+
+// compressedPublishes are frames of a few hundred bytes, each of which is about a turn's work.
+func compressedPublishes(n int) (frames []byte) {
+	for i := range n {
+		frame := wsframe.TextFrame(true, fmt.Appendf(nil, `[{"id":"%d","channel":"/a","data":%q}]`, i, strings.Repeat("x", 60_000)))
+		h, size := wsframe.ParseHeader(frame)
+		frames = wsframe.AppendMasked(frames, h.First, 1, frame[size:])
+	}
+	return frames
+}
+
+// What takes many turns is neither lost nor reordered: in a tunnel, without a comet, and on the way to the next one.
+func TestWebSocketInputOfManyTurns(t *testing.T) {
+	s := compressingSocket(t)
+	frames := compressedPublishes(12)
+	s.client.Write(frames)
+	s.expectBytes(s.comet, frames)
+	s.comet.Close()
+	var lost []string
+	for i := range 12 {
+		lost = append(lost, fmt.Sprint(i, " 502::comet_lost"))
+	}
+	s.expectFrame(lost...)
+
+	s.client.Write(slices.Concat(frames, clientFrame(handshakeBody), frames))
+	for i := range 12 {
+		s.expectFrame(fmt.Sprint(i, " 402::session_unknown"))
+	}
+	s.nextComet()
+	io.CopyN(io.Discard, s.comet, int64(len(clientFrame(handshakeBody)))) // masked anew
+	s.expectBytes(s.comet, frames)
+}
+
+func TestWebSocketAnnouncesTheGreatestFrame(t *testing.T) {
+	s := scriptSocket(t, quickConfig(), "")
+	frame := append([]byte("\x81\xff\x7f\xff\xff\xff\xff\xff\xff\xffmask"), bytes.Repeat([]byte("x"), maxFirstMessage)...)
+	s.client.Write(frame)
+	s.expectBytes(s.comet, frame) // whose limit it is
+}
+
+func TestPanicInATLSHandshakeEndsItsConnection(t *testing.T) {
+	core, logs := observer.New(zap.ErrorLevel)
+	cfg := quickConfig()
+	cfg.Log = zap.New(core)
+	s := startOverTLS(t, cfg, newFakeComet(t, "a", answerOK))
+	faulty := s.certs.server.Clone()
+	faulty.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { panic(contain.Drill) }
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	go func() {
+		if conn, err := tls.Dial("tcp", ln.Addr().String(), s.client); err == nil {
+			conn.Close()
+		}
+	}()
+	conn, err := ln.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := s.admitConn(conn).(*clientConn)
+	defer c.Close()
+	if _, err := s.handshakeTLS(c, faulty); err == nil || sumOf(t, "panics_total", s.Collectors()) != 1 || logs.FilterMessageSnippet("panic").Len() != 1 {
+		t.Errorf("%v; %v panics are counted, and the log has %v", err, metricValue(t, s.panics.count), logs.All())
+	}
+	s.open()
+}
+
+// Faye's client keeps its WebSocket, handshakes over HTTP, and subscribes on the WebSocket. Its comet has restarted,
+// and the gossip never tells.
+func TestSessionOfARestartedCometIsNotLost(t *testing.T) {
+	t.Parallel()
+	needsFastPath(t)
+	var tag atomic.Value
+	now := func() sticky.Tag { return tag.Load().(sticky.Tag) }
+	c := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			bayeuxSocket(now)(w, r)
+			return
+		}
+		fmt.Fprintf(w, `[{"channel":"/meta/handshake","successful":true,"clientId":%q}]`, sticky.NewClientID(now()))
+	})
+	tag.Store(c.tag)
+	b := runBalancer(t, quickConfig(), gossipOf(c))
+	conn := b.dial("/cometd")
+	old := askSocket(t, conn, "1", "/meta/handshake", "").ClientID
+	writeSocket(t, conn, "2", "/meta/connect", old)
+	askSocket(t, conn, "3", "/meta/subscribe", old)
+
+	tag.Store(sticky.NewTag())
+	c.mu.Lock()
+	for conn := range c.conns {
+		conn.Close()
+	}
+	c.mu.Unlock()
+	if r := readReply(t, conn); r.Successful {
+		t.Fatalf("the old session goes on: %+v", r)
+	}
+	session := b.post(`[{"channel":"/meta/handshake","version":"1.0"}]`).replies[0].ClientID
+	if r := askSocket(t, conn, "4", "/meta/subscribe", session); !r.Successful {
+		t.Errorf("the subscribe of the new session: %+v", r)
 	}
 }

@@ -36,10 +36,10 @@ type Log struct {
 	lines   chan *line
 
 	// Owned by run.
-	file    *os.File
-	out     *bufio.Writer
-	held    int  // lines in out
-	failing bool // the last write failed
+	file     *os.File
+	out      *bufio.Writer
+	buffered int  // lines in out
+	failing  bool // the last write failed
 }
 
 // line is a pooled buffer with one line.
@@ -135,15 +135,15 @@ func (l *Log) run(ctx context.Context) {
 	for {
 		select {
 		case next := <-l.lines:
-			l.write(next)
+			l.writeLine(next)
 		case <-tick.C:
 			l.flush()
-			l.reopen()
+			l.reopenIfRotated()
 		case <-ctx.Done():
 			for {
 				select {
 				case next := <-l.lines:
-					l.write(next)
+					l.writeLine(next)
 					continue
 				default:
 				}
@@ -156,39 +156,39 @@ func (l *Log) run(ctx context.Context) {
 	}
 }
 
-func (l *Log) write(next *line) {
+func (l *Log) writeLine(next *line) {
 	_, err := l.out.Write(next.text)
-	l.held++
+	l.buffered++
 	lines.Put(next)
 	if err != nil {
-		l.fail(err)
+		l.dropBuffered(err)
 	} else if l.out.Buffered() == 0 {
-		l.succeed()
+		l.countWritten()
 	}
 }
 
 func (l *Log) flush() {
 	if err := l.out.Flush(); err != nil {
-		l.fail(err)
+		l.dropBuffered(err)
 		return
 	}
-	l.succeed()
+	l.countWritten()
 }
 
-// succeed counts the lines that have been written.
-func (l *Log) succeed() {
-	l.metrics.written.Add(float64(l.held))
-	if l.failing && l.held > 0 {
+// countWritten counts the lines that have been written.
+func (l *Log) countWritten() {
+	l.metrics.written.Add(float64(l.buffered))
+	if l.failing && l.buffered > 0 {
 		l.failing = false
 		l.log.Info("access log is written again", zap.String("file", l.path))
 	}
-	l.held = 0
+	l.buffered = 0
 }
 
-// fail gives up the lines that could not be written.
-func (l *Log) fail(err error) {
-	l.metrics.failed.Add(float64(l.held))
-	l.held = 0
+// dropBuffered gives up the lines that could not be written.
+func (l *Log) dropBuffered(err error) {
+	l.metrics.failed.Add(float64(l.buffered))
+	l.buffered = 0
 	l.out.Reset(l.file)
 	if !l.failing {
 		l.failing = true
@@ -196,8 +196,8 @@ func (l *Log) fail(err error) {
 	}
 }
 
-// reopen reopens the log after rotation, that is, when its path is missing or names a different file.
-func (l *Log) reopen() {
+// reopenIfRotated reopens the log after rotation, that is, when its path is missing or names a different file.
+func (l *Log) reopenIfRotated() {
 	if l.file == os.Stdout || l.file == os.Stderr {
 		return
 	}
@@ -208,7 +208,7 @@ func (l *Log) reopen() {
 	old := l.file
 	if err := l.open(); err != nil {
 		l.file = old
-		l.fail(err)
+		l.dropBuffered(err)
 		return
 	}
 	old.Close()

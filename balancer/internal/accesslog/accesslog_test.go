@@ -12,10 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"go.uber.org/zap"
-
-	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func testEntry() *Entry {
@@ -42,8 +41,7 @@ func TestAccessLines(t *testing.T) {
 	}
 }
 
-// A file that was moved away is opened anew; a disk that is full costs lines, which are
-// counted, and nothing else.
+// A rotated file is reopened. A full disk only drops lines, which are counted.
 func TestAccessLogAndItsFile(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "access.log")
@@ -91,8 +89,8 @@ func TestAccessLogAndItsFile(t *testing.T) {
 	}
 }
 
-// When the log ends, the lines that wait are written; what is larger than the buffer
-// counts at once; and after a failure it goes on.
+// Queued lines are written at the end, a line larger than the buffer is counted at once, and writing resumes after a
+// failure.
 func TestAccessLogWritesAll(t *testing.T) {
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -104,18 +102,18 @@ func TestAccessLogWritesAll(t *testing.T) {
 	l := &Log{path: "pipe", log: zap.NewNop(), metrics: NewMetrics(), lines: make(chan *line, maxLines), file: w}
 	l.out = bufio.NewWriterSize(w, bufferSize)
 	long := func(n int) *line { return &line{text: append(bytes.Repeat([]byte("x"), n-1), '\n')} }
-	l.write(long(2 * bufferSize))
+	l.writeLine(long(2 * bufferSize))
 	if n := testutil.ToFloat64(l.metrics.written); n != 1 {
 		t.Errorf("%v written", n)
 	}
 	w.SetWriteDeadline(time.Unix(1, 0))
-	l.write(long(10))
+	l.writeLine(long(10))
 	l.flush()
 	if n := testutil.ToFloat64(l.metrics.failed); n != 1 || !l.failing {
 		t.Errorf("%v failed", n)
 	}
 	w.SetWriteDeadline(time.Time{})
-	l.write(long(10))
+	l.writeLine(long(10))
 	l.flush()
 	if n := testutil.ToFloat64(l.metrics.written); n != 2 || l.failing {
 		t.Errorf("%v written, failing %v", n, l.failing)
@@ -135,4 +133,11 @@ func TestAccessLogWritesAll(t *testing.T) {
 func waitFor(t *testing.T, what string, cond func() bool) {
 	t.Helper()
 	testenv.Until(t, 20*time.Second, what, cond)
+}
+
+func TestJSONHasNoControlCharacters(t *testing.T) {
+	t.Parallel()
+	if got, want := string(appendText(nil, []byte("é\u009b2J\u202e"))), `"é\u009b2J\u202e"`; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
 }

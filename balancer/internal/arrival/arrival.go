@@ -49,8 +49,8 @@ type Client [3]uint32
 type Event uint8
 
 const (
-	// Asked means that it, or the upgrade before it, has reached the balancer.
-	Asked Event = iota
+	// Sent means that it, or the upgrade before it, has reached the balancer.
+	Sent Event = iota
 	// Accepted means that it has made a session.
 	Accepted
 	// Denied means that it was refused, without the advice to try again.
@@ -61,17 +61,17 @@ const (
 type state uint8
 
 const (
-	waiting state = iota // for the reply to its handshake
-	away                 // it was told to move
-	doubted              // it was denied a moment ago
-	missing              // it has not shown up, or got no reply, in time
+	waiting        state = iota // for the reply to its handshake
+	departed                    // it was told to move
+	recentlyDenied              // it was denied a moment ago
+	missing                     // it has not shown up, or got no reply, in time
 	arrived
 	denied
 
-	states = int(denied) + 1
+	numStates = int(denied) + 1
 )
 
-// trip is the way of one client.
+// trip is the progress of one moved client.
 type trip struct {
 	move        *Move
 	from        sticky.Tag // the comet that it has left
@@ -92,8 +92,8 @@ type Tracker struct {
 // queues has the trips of one key that have not ended, by state, oldest first.
 type queues [arrived][]*trip
 
-// add files a trip under its state. One that has ended is forgotten. The caller holds mu.
-func (t *Tracker) add(q *queues, tr *trip) {
+// enqueueTrip files a trip under its state. One that has ended is forgotten. The caller holds mu.
+func (t *Tracker) enqueueTrip(q *queues, tr *trip) {
 	if tr.state < arrived {
 		q[tr.state] = append(q[tr.state], tr)
 	} else {
@@ -106,12 +106,12 @@ type Move struct {
 	tracker *Tracker
 
 	// Guarded by tracker.mu.
-	counts  [states]int
-	through []time.Time // when clients got through within paceTime, oldest first
-	closed  bool
+	counts         [numStates]int
+	recentArrivals []time.Time // when clients got through within paceTime, oldest first
+	closed         bool
 }
 
-// Progress counts the clients of a move, but for those that were lost sight of.
+// Progress counts the clients of a move, except those that never showed up.
 type Progress struct{ UnderWay, Arrived, Denied int }
 
 // MostlyDenied reports whether several clients were denied, and more than arrived or still may.
@@ -124,25 +124,25 @@ func (t *Tracker) NewMove() *Move { return &Move{tracker: t} }
 func (m *Move) HasRoom() bool {
 	m.tracker.mu.Lock()
 	defer m.tracker.mu.Unlock()
-	return m.progress().UnderWay < headStart+len(m.through)
+	return m.progressLocked().UnderWay < headStart+len(m.recentArrivals)
 }
 
 // SeemsDenied reports whether the move will be [Progress.MostlyDenied] unless that changes.
 func (m *Move) SeemsDenied() bool {
 	m.tracker.mu.Lock()
 	defer m.tracker.mu.Unlock()
-	return m.counts[doubted]+m.counts[denied] > max(1, m.counts[arrived])
+	return m.counts[recentlyDenied]+m.counts[denied] > max(1, m.counts[arrived])
 }
 
 // Progress returns the counts.
 func (m *Move) Progress() Progress {
 	m.tracker.mu.Lock()
 	defer m.tracker.mu.Unlock()
-	return m.progress()
+	return m.progressLocked()
 }
 
-func (m *Move) progress() Progress {
-	return Progress{m.counts[waiting] + m.counts[away] + m.counts[doubted], m.counts[arrived], m.counts[denied]}
+func (m *Move) progressLocked() Progress {
+	return Progress{m.counts[waiting] + m.counts[departed] + m.counts[recentlyDenied], m.counts[arrived], m.counts[denied]}
 }
 
 // Depart records that a client is told to leave a comet.
@@ -160,20 +160,20 @@ func (m *Move) Depart(c Client, from sticky.Tag) {
 	if t.trips[c[best]] == nil {
 		t.trips[c[best]] = new(queues)
 	}
-	t.add(t.trips[c[best]], &trip{move: m, from: from, left: now, since: now, state: away, anonymous: best == len(c)-1})
+	t.enqueueTrip(t.trips[c[best]], &trip{move: m, from: from, left: now, since: now, state: departed, anonymous: best == len(c)-1})
 	t.size.Add(1)
-	m.counts[away]++
+	m.counts[departed]++
 }
 
-// rules say to which state an event leads, and from which. Of several clients with one key, it is taken to be about the
+// transitions say to which state an event leads, and from which. Of several clients with one key, it is taken to be about the
 // first one in the first of those states.
-var rules = [...]struct {
+var transitions = [...]struct {
 	to   state
 	from []state
 }{
-	Asked:    {waiting, []state{away, missing}},
-	Accepted: {arrived, []state{waiting, away, doubted, missing}},
-	Denied:   {doubted, []state{waiting, away, missing}},
+	Sent:     {waiting, []state{departed, missing}},
+	Accepted: {arrived, []state{waiting, departed, recentlyDenied, missing}},
+	Denied:   {recentlyDenied, []state{waiting, departed, missing}},
 }
 
 // Note records what has happened to the handshake of any client at a comet, and reports whether that is taken for a
@@ -188,36 +188,36 @@ func (t *Tracker) Note(c Client, at sticky.Tag, e Event) (moved bool) {
 	if q == nil {
 		return false
 	}
-	for _, s := range rules[e].from {
+	for _, s := range transitions[e].from {
 		if i := slices.IndexFunc(q[s][:min(len(q[s]), maxSearch)], func(tr *trip) bool { return tr.from != at }); i >= 0 {
 			tr := q[s][i]
 			q[s][i] = q[s][0]
 			q[s] = q[s][1:]
-			tr.enter(rules[e].to, time.Now())
-			t.add(q, tr)
+			tr.setState(transitions[e].to, time.Now())
+			t.enqueueTrip(q, tr)
 			return true
 		}
 	}
 	return false
 }
 
-func (tr *trip) enter(s state, now time.Time) {
+func (tr *trip) setState(s state, now time.Time) {
 	m := tr.move
-	if s == arrived || s == missing && tr.state == away {
-		m.through = append(m.through, now)
+	if s == arrived || s == missing && tr.state == departed {
+		m.recentArrivals = append(m.recentArrivals, now)
 	}
 	m.counts[tr.state]--
 	m.counts[s]++
 	tr.state, tr.since = s, now
 }
 
-// expire applies the time limits, and reports whether the trip can be forgotten.
-func (tr *trip) expire(now time.Time) bool {
+// applyTimeouts applies the time limits, and reports whether the trip can be forgotten.
+func (tr *trip) applyTimeouts(now time.Time) bool {
 	switch age := now.Sub(tr.since); {
-	case tr.state == away && age >= paceTime, tr.state == waiting && age >= replyTime:
-		tr.enter(missing, now)
-	case tr.state == doubted && (age >= anonymousDenialTime || age >= denialTime && !tr.anonymous):
-		tr.enter(denied, now)
+	case tr.state == departed && age >= paceTime, tr.state == waiting && age >= replyTime:
+		tr.setState(missing, now)
+	case tr.state == recentlyDenied && (age >= anonymousDenialTime || age >= denialTime && !tr.anonymous):
+		tr.setState(denied, now)
 	}
 	return tr.state == missing && now.Sub(tr.left) >= memoryTime
 }
@@ -227,9 +227,9 @@ func (m *Move) Advance() Progress {
 	now := time.Now()
 	m.tracker.mu.Lock()
 	defer m.tracker.mu.Unlock()
-	m.tracker.forget(func(tr *trip) bool { return tr.move == m && tr.expire(now) })
-	m.through = slices.DeleteFunc(m.through, func(at time.Time) bool { return now.Sub(at) >= paceTime })
-	return m.progress()
+	m.tracker.sweepTrips(func(tr *trip) bool { return tr.move == m && tr.applyTimeouts(now) })
+	m.recentArrivals = slices.DeleteFunc(m.recentArrivals, func(at time.Time) bool { return now.Sub(at) >= paceTime })
+	return m.progressLocked()
 }
 
 // Close forgets the clients of the move.
@@ -237,12 +237,12 @@ func (m *Move) Close() {
 	m.tracker.mu.Lock()
 	defer m.tracker.mu.Unlock()
 	m.closed = true
-	m.tracker.forget(func(tr *trip) bool { return tr.move == m })
+	m.tracker.sweepTrips(func(tr *trip) bool { return tr.move == m })
 }
 
-// forget removes the trips that are over, and files the others under the state in which that function leaves them. The
+// sweepTrips removes the trips that are over, and files the others under the state in which that function leaves them. The
 // caller holds mu.
-func (t *Tracker) forget(over func(*trip) bool) {
+func (t *Tracker) sweepTrips(over func(*trip) bool) {
 	for key, q := range t.trips {
 		for s, all := range *q {
 			q[s] = q[s][len(all):] // leaves those that have just come from other states
@@ -250,7 +250,7 @@ func (t *Tracker) forget(over func(*trip) bool) {
 				if over(tr) {
 					t.size.Add(-1)
 				} else {
-					t.add(q, tr)
+					t.enqueueTrip(q, tr)
 				}
 			}
 		}

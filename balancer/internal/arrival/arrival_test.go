@@ -47,8 +47,8 @@ func TestPace(t *testing.T) {
 				}
 			}
 		}
-		step("at first", 8, Asked, Accepted)
-		step("after arrivals", 16, Asked)
+		step("at first", 8, Sent, Accepted)
+		step("after arrivals", 16, Sent)
 		after(m, 9*time.Second)
 		step("while handshakes wait", 0)
 		after(m, time.Second)
@@ -80,7 +80,7 @@ func TestWhichDenialsCount(t *testing.T) {
 		inMove(t, func(t *testing.T, tracker *Tracker, m *Move) {
 			m.Depart(c.moved, "a")
 			for range 5 {
-				tracker.Note(c.denied, "b", Asked)
+				tracker.Note(c.denied, "b", Sent)
 				tracker.Note(c.denied, "b", Denied)
 			}
 			if c.then != nil {

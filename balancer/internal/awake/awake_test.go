@@ -28,7 +28,8 @@ func TestAwakeTimeout(t *testing.T) {
 		if ctx.Value(key{}) != "value" {
 			t.Error("the values of its parent are missing")
 		}
-		if ctx, cancel = WithTimeout(t.Context(), time.Second); ctx.Err() != nil {
+		ctx, cancel = WithTimeout(t.Context(), time.Second)
+		if ctx.Err() != nil {
 			t.Errorf("it begins with %v", ctx.Err())
 		}
 		cancel()

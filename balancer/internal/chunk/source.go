@@ -12,10 +12,10 @@ type Source struct {
 	raw  syscall.RawConn
 
 	// The results of try.
-	got  *Chunk
-	err  error
-	over bool
-	try  func(fd uintptr) bool // created once, to avoid allocating a closure per read
+	got   *Chunk
+	err   error
+	atEOF bool
+	try   func(fd uintptr) bool // created once, to avoid allocating a closure per read
 }
 
 // NewSource is a source that reads a connection.
@@ -33,8 +33,8 @@ func NewSource(conn net.Conn) *Source {
 // Raw is the socket that is read; nil when the connection is no plain socket.
 func (s *Source) Raw() syscall.RawConn { return s.raw }
 
-// Over reports whether the stream ended with the last bytes read.
-func (s *Source) Over() bool { return s.over }
+// AtEOF reports whether the stream ended with the last bytes read.
+func (s *Source) AtEOF() bool { return s.atEOF }
 
 // Next waits for bytes. The caller owns the chunk and must free it. The connection's deadlines apply; the
 // end of the stream is io.EOF.
@@ -46,7 +46,7 @@ func (s *Source) Next() (*Chunk, error) {
 			c.Free()
 			return nil, err
 		}
-		c.n, s.over = n, err != nil
+		c.n, s.atEOF = n, err != nil
 		return c, nil
 	}
 	err := s.raw.Read(s.try)

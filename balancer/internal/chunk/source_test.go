@@ -7,6 +7,8 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // wants reads just this.
@@ -19,24 +21,9 @@ func wants(t *testing.T, s *Source, want string) {
 	c.Free()
 }
 
-// A socket is read as its deadlines want, and to its end.
+// A socket is read until EOF, and its deadlines apply.
 func TestSourceOfASocket(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	conn, err := net.Dial("tcp", ln.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	other, err := ln.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer other.Close()
-
+	conn, other := testenv.TCPPair(t)
 	s := NewSource(conn)
 	if s.Raw() == nil {
 		t.Error("it is no socket")
@@ -63,17 +50,18 @@ type atOnce struct{ net.Conn }
 
 func (atOnce) Read(p []byte) (int, error) { return copy(p, "last"), io.EOF }
 
-// What is no socket is read in the usual way.
+// Other connections use plain reads.
 func TestSourceOfAPipe(t *testing.T) {
 	a, b := net.Pipe()
 	go func() { io.WriteString(b, "hello"); b.Close() }()
 	s := NewSource(a)
 	wants(t, s, "hello")
-	if _, err := s.Next(); !errors.Is(err, io.EOF) || s.Raw() != nil || s.Over() {
+	if _, err := s.Next(); !errors.Is(err, io.EOF) || s.Raw() != nil || s.AtEOF() {
 		t.Errorf("end of a pipe: %v", err)
 	}
 	s = NewSource(atOnce{})
-	if wants(t, s, "last"); !s.Over() {
+	wants(t, s, "last")
+	if !s.AtEOF() {
 		t.Error("its end was not noticed")
 	}
 }

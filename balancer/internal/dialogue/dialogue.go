@@ -36,8 +36,8 @@ const (
 	maxMessage = 64 << 10
 	// maxReply is the longest message of a comet that is searched for replies.
 	maxReply = 16 << 10
-	// maxHearing is how much of a comet's messages is inflated in one call.
-	maxHearing = 2 * eventloop.Turn
+	// maxInflatePerCall is how much of a comet's messages is inflated in one call.
+	maxInflatePerCall = 2 * eventloop.Turn
 	// replyTimeout is how long a client waits for a reply.
 	replyTimeout = 10 * time.Second
 )
@@ -46,22 +46,22 @@ const (
 type Dialogue struct {
 	client, comet wsframe.Decoder
 
-	open      pending
-	connect   string  // the id of the client's last /meta/connect, if it is held
-	doubt     int64   // until when the client may wait for a reply that nobody can give, in Unix nanoseconds
-	ping      *string // the payload of the client's last ping, until the comet answers it
-	session   string  // see Connected
-	unseen    bool    // the reply to the last handshake was not seen
-	opaque    bool    // compressed messages of the comet cannot be read
-	spoke     bool    // the comet has sent a compressed message
-	broken    bool    // what the client sends cannot be read
-	batch     bool    // the last WebSocket message of the client held several Bayeux messages
-	connects  bool    // the client has sent a /meta/connect
-	acks      bool    // it uses the ack extension
-	delivered bool    // since its last connect, the comet has sent something that may be a delivery
-	left      bool    // the client has said goodbye
-	accepted  bool    // the last reply to a handshake or connect that was seen is successful
-	rejected  bool    // it is not
+	pending         pending
+	connectID       string  // the id of the client's last /meta/connect, if it is held
+	untrackedUntil  int64   // until when the client may await a reply that is not tracked, in Unix nanoseconds
+	ping            *string // the payload of the client's last ping, until the comet answers it
+	session         string  // see TakeConnectedSession
+	handshakeUnseen bool    // the reply to the last handshake was not seen
+	opaque          bool    // compressed messages of the comet cannot be read
+	cometCompressed bool    // the comet has sent a compressed message
+	broken          bool    // what the client sends cannot be read
+	batch           bool    // the last WebSocket message of the client held several Bayeux messages
+	connects        bool    // the client has sent a /meta/connect
+	acks            bool    // it uses the ack extension
+	delivered       bool    // since its last connect, the comet has sent something that may be a delivery
+	clientLeft      bool    // the client has said goodbye
+	accepted        bool    // the last reply to a handshake or connect that was seen is successful
+	rejected        bool    // it is not
 }
 
 // New returns a Dialogue for a WebSocket with the negotiated options n. ok is false if the client's
@@ -74,8 +74,8 @@ func New(n wsframe.Negotiated) (d Dialogue, ok bool) {
 	}, !n.ClientContext
 }
 
-// Again resets d to the state of a new WebSocket with the same negotiated options, and returns it.
-func (d *Dialogue) Again() *Dialogue {
+// Reset resets d to the state of a new WebSocket with the same negotiated options, and returns it.
+func (d *Dialogue) Reset() *Dialogue {
 	*d = Dialogue{client: d.client, comet: d.comet, opaque: d.opaque}
 	d.client.Reset()
 	d.comet.Reset()
@@ -84,109 +84,111 @@ func (d *Dialogue) Again() *Dialogue {
 
 // TakeConnect returns the id of the held /meta/connect, if there is one, for a caller that replies to it.
 func (d *Dialogue) TakeConnect() (id string) {
-	id, d.connect = d.connect, ""
+	id, d.connectID = d.connectID, ""
 	return id
 }
 
 // Readable reports whether what the client sends can be read.
 func (d *Dialogue) Readable() bool { return !d.broken }
 
-// Between reports whether the client has finished every message and frame that it has begun.
-func (d *Dialogue) Between() bool { return d.client.Between() }
+// BetweenMessages reports whether the client has finished every message and frame that it has begun.
+func (d *Dialogue) BetweenMessages() bool { return d.client.Between() }
 
 // Idle reports whether the client waits for no reply and is between messages.
-func (d *Dialogue) Idle() bool { return d.connect == "" && d.open.empty() && d.Between() }
+func (d *Dialogue) Idle() bool {
+	return d.connectID == "" && d.pending.isEmpty() && d.BetweenMessages()
+}
 
 // AwaitsConnect reports whether the comet may have messages that it sends only after the client's next /meta/connect.
 // With the ack extension that is so from the first message of a batch on.
 func (d *Dialogue) AwaitsConnect() bool {
-	if d.left || d.broken {
+	if d.clientLeft || d.broken {
 		return false
 	}
-	return (d.connects || d.acks) && d.connect == "" || d.acks && d.delivered
+	return (d.connects || d.acks) && d.connectID == "" || d.acks && d.delivered
 }
 
 // HasSession reports whether the comet has accepted the client's session, or seems to hold its connect. Where replies
 // cannot be read, a rejection may have been followed by a new session.
 func (d *Dialogue) HasSession() bool {
-	return d.accepted || d.connect != "" && (!d.rejected || d.opaque)
+	return d.accepted || d.connectID != "" && (!d.rejected || d.opaque)
 }
 
 // Handshaking reports whether the client waits for the reply to a handshake that it sent by itself, and for no other,
 // and is between messages.
 func (d *Dialogue) Handshaking() bool {
-	r := d.open.first
+	r := d.pending.first
 	return r != nil && r.next == nil && string(r.channel) == bayeux.MetaHandshake && !r.missed &&
-		!d.batch && d.connect == "" && d.Between()
+		!d.batch && d.connectID == "" && d.BetweenMessages()
 }
 
-// Speech is the result of [Dialogue.Said].
-type Speech struct {
+// ClientResult is the result of [Dialogue.FromClient].
+type ClientResult struct {
 	Progress
-	Ended int              // messages and close frames that were completed
-	First []bayeux.Message // those of the first readable frame, if they were asked for
+	Completed int              // messages and close frames that were completed
+	First     []bayeux.Message // those of the first readable frame, if they were asked for
 }
 
-// Said processes bytes from the client to its comet.
-func (d *Dialogue) Said(p []byte, now time.Time, parseFirst bool) (s Speech) {
+// FromClient processes bytes from the client to its comet.
+func (d *Dialogue) FromClient(p []byte, now time.Time, parseFirst bool) (s ClientResult) {
 	defer contain.Mark()
-	d.each(p, &s.Progress, func(m wsframe.Message) bool {
+	d.eachClientMessage(p, &s.Progress, func(m wsframe.Message) bool {
 		if m.Op <= wsframe.OpClose {
-			s.Ended++
+			s.Completed++
 		}
 		ok := readText(m, &s.Progress, func(text []byte) bool {
 			if parseFirst && s.First == nil {
-				s.First, _ = bayeux.Parse(text) // outline notices an error, too
+				s.First, _ = bayeux.Parse(text) // outlineMessages notices an error, too
 			}
 			var few [2]scanner.Outline
-			all, ok := outline(few[:0], text)
+			all, ok := outlineMessages(few[:0], text)
 			d.batch = len(all) > 1
 			for i := range all {
-				d.asks(&all[i], now)
+				d.noteRequest(&all[i], now)
 			}
 			return ok
 		})
 		switch {
 		case m.Op == wsframe.OpClose:
-			d.left = true
+			d.clientLeft = true
 		case m.Op == wsframe.OpPing:
 			d.ping = new(string(m.Payload))
 		case m.Op < wsframe.OpClose && !ok:
-			d.doubt = now.Add(replyTimeout).UnixNano()
+			d.untrackedUntil = now.Add(replyTimeout).UnixNano()
 		}
 		return true
 	})
 	return s
 }
 
-// asks records that o awaits a reply.
-func (d *Dialogue) asks(o *scanner.Outline, now time.Time) {
+// noteRequest records that o awaits a reply.
+func (d *Dialogue) noteRequest(o *scanner.Outline, now time.Time) {
 	switch string(o.Channel) {
 	case bayeux.MetaDisconnect:
-		d.left = true
+		d.clientLeft = true
 		return
 	case bayeux.MetaHandshake:
-		d.unseen, d.session = d.opaque, ""
+		d.handshakeUnseen, d.session = d.opaque, ""
 		d.connects, d.acks = false, bytes.Contains(o.Ext, ackField)
 	case bayeux.MetaConnect:
 		d.session = string(o.ClientID)
 		d.connects, d.acks, d.delivered = true, bytes.Contains(o.Ext, ackField), false
 		if len(o.ID) <= maxID {
-			d.connect = string(o.ID)
+			d.connectID = string(o.ID)
 			return
 		}
 	}
-	if len(o.ID) > 0 && (d.opaque || !d.open.add(o, now)) {
-		d.doubt = now.Add(replyTimeout).UnixNano()
+	if len(o.ID) > 0 && (d.opaque || !d.pending.add(o, now)) {
+		d.untrackedUntil = now.Add(replyTimeout).UnixNano()
 	}
 }
 
-// Connected returns the clientId of the last /meta/connect since the previous call, or "" if there was none. If unseen
-// is true, that connect was the first after a handshake whose reply could not be read.
-func (d *Dialogue) Connected() (clientID string, unseen bool) {
+// TakeConnectedSession returns the clientId of the last /meta/connect since the previous call, or "" if there was none.
+// If unseen is true, that connect was the first after a handshake whose reply could not be read.
+func (d *Dialogue) TakeConnectedSession() (clientID string, unseen bool) {
 	if d.session != "" {
-		clientID, unseen = d.session, d.unseen
-		d.session, d.unseen = "", false
+		clientID, unseen = d.session, d.handshakeUnseen
+		d.session, d.handshakeUnseen = "", false
 	}
 	return clientID, unseen
 }
@@ -194,91 +196,91 @@ func (d *Dialogue) Connected() (clientID string, unseen bool) {
 // ackField is the key of the ack extension.
 var ackField = []byte(`"ack"`)
 
-// successful is the end of the field name that marks a reply. A search is fastest if its first byte is rare.
-var successful = []byte(`ful"`)
+// replyMarker is the end of the field name that marks a reply. A search is fastest if its first byte is rare.
+var replyMarker = []byte(`ful"`)
 
-// News is the result of [Dialogue.Heard].
-type News struct {
-	Began   string // the clientId of a session that has begun
-	Refused bool   // a handshake was refused, and the client is not advised to try again
-	Work    int    // as in Progress
+// CometResult is the result of [Dialogue.FromComet].
+type CometResult struct {
+	NewSession string // the clientId of a session that has begun
+	Refused    bool   // a handshake was refused, and the client is not advised to try again
+	Work       int    // as in Progress
 }
 
-// Heard processes bytes from the comet to its client. It always gets through them: what it has no time to inflate
+// FromComet processes bytes from the comet to its client. It always gets through them: what it has no time to inflate
 // stays unread, like a message that is too long.
-func (d *Dialogue) Heard(p []byte) (news News) {
+func (d *Dialogue) FromComet(p []byte) (result CometResult) {
 	defer contain.Mark()
 	var done Progress
 	for len(p) > 0 && !d.broken {
 		var m wsframe.Message
-		m, p = d.next(&d.comet, p)
+		m, p = d.decodeNext(&d.comet, p)
 		if m.Op == wsframe.OpPong && d.ping != nil && *d.ping == string(m.Payload) {
 			d.ping = nil
 		}
 		if m.Op != wsframe.OpText {
 			continue
 		}
-		if !d.looksAt(m) {
+		if !d.mayHoldReply(m) {
 			d.delivered = true
 			continue
 		}
-		tooLate := m.Deflated && done.Work >= maxHearing
-		if tooLate || !readText(m, &done, func(text []byte) bool { d.replied(text, &news); return true }) {
-			d.open.miss()
+		tooLate := m.Deflated && done.Work >= maxInflatePerCall
+		if tooLate || !readText(m, &done, func(text []byte) bool { d.noteReplies(text, &result); return true }) {
+			d.pending.markMissed()
 			d.delivered = true
 		}
 	}
-	news.Work = done.Work
-	return news
+	result.Work = done.Work
+	return result
 }
 
-// looksAt reports whether a message of the comet may hold a reply that is awaited.
-func (d *Dialogue) looksAt(m wsframe.Message) bool {
+// mayHoldReply reports whether a message of the comet may hold a reply that is awaited.
+func (d *Dialogue) mayHoldReply(m wsframe.Message) bool {
 	switch {
 	case !m.Deflated:
-		return d.connect != "" || !d.open.empty() || d.opaque
+		return d.connectID != "" || !d.pending.isEmpty() || d.opaque
 	case d.opaque: // only the first message refers to no earlier one
-		first := !d.spoke
-		d.spoke = true
+		first := !d.cometCompressed
+		d.cometCompressed = true
 		return first
 	}
-	return !d.open.empty() // Halley compresses long messages only, and a reply to a connect is short
+	return !d.pending.isEmpty() // Halley compresses long messages only, and a reply to a connect is short
 }
 
-// replied notes the replies among messages of the comet.
-func (d *Dialogue) replied(text []byte, news *News) {
-	if !bytes.Contains(text, successful) {
+// noteReplies notes the replies among messages of the comet.
+func (d *Dialogue) noteReplies(text []byte, result *CometResult) {
+	if !bytes.Contains(text, replyMarker) {
 		d.delivered = true
 		return
 	}
 	var few [2]scanner.Outline
-	all, _ := outline(few[:0], text)
+	all, _ := outlineMessages(few[:0], text)
 	for i := range all {
 		switch o := &all[i]; {
 		case !o.Reply:
 			d.delivered = true
 		case string(o.Channel) == bayeux.MetaConnect:
 			d.accepted, d.rejected = o.Successful, !o.Successful
-			if string(o.ID) == d.connect {
-				d.connect = ""
+			if string(o.ID) == d.connectID {
+				d.connectID = ""
 			}
 		default:
 			if string(o.Channel) == bayeux.MetaHandshake {
-				d.handshaken(o, news)
+				d.noteHandshakeReply(o, result)
 			}
-			d.open.replied(o.ID)
+			d.pending.removeID(o.ID)
 		}
 	}
 }
 
-// handshaken notes the reply to a handshake.
-func (d *Dialogue) handshaken(reply *scanner.Outline, news *News) {
-	d.unseen, d.accepted, d.rejected = false, reply.Successful, !reply.Successful
+// noteHandshakeReply notes the reply to a handshake.
+func (d *Dialogue) noteHandshakeReply(reply *scanner.Outline, result *CometResult) {
+	d.handshakeUnseen, d.accepted, d.rejected = false, reply.Successful, !reply.Successful
 	if reply.Successful { // Faye's server copies the clientId of a handshake into its refusal, too
-		news.Began = string(reply.ClientID)
+		result.NewSession = string(reply.ClientID)
 		return
 	}
-	news.Refused = IsFinal(bayeux.RawJSON(reply.Advice))
+	result.Refused = IsFinal(bayeux.RawJSON(reply.Advice))
 }
 
 // IsFinal reports whether the advice of a refused handshake leaves its client no further try.
@@ -289,7 +291,7 @@ func IsFinal(advice bayeux.RawJSON) bool {
 
 // Subscribing reports whether the client waits for the reply to a subscribe or an unsubscribe.
 func (d *Dialogue) Subscribing() bool {
-	for r := d.open.first; r != nil; r = r.next {
+	for r := d.pending.first; r != nil; r = r.next {
 		if c := string(r.channel); c == bayeux.MetaSubscribe || c == bayeux.MetaUnsubscribe {
 			return true
 		}
@@ -306,19 +308,19 @@ func (d *Dialogue) Pong() (frame []byte) {
 	return frame
 }
 
-// Lost returns a frame with replies to all messages that the comet left unanswered, or nil if there are
+// ReplyToPending returns a frame with replies to all messages that the comet left unanswered, or nil if there are
 // none. ok is false if the client is leaving, may be waiting for a reply that cannot be given, or may have
 // had one of the replies already.
 //
 // The reply to a subscribe of Faye's client is a successful one: it would forget a channel that was refused, and subscribes
 // anew in its next session.
-func (d *Dialogue) Lost(now time.Time, reply func(*bayeux.Message) bayeux.Reply) (frame []byte, ok bool) {
-	d.open.expire(now)
-	if d.broken || d.left || now.UnixNano() < d.doubt || d.open.unsure() {
+func (d *Dialogue) ReplyToPending(now time.Time, reply func(*bayeux.Message) bayeux.Reply) (frame []byte, ok bool) {
+	d.pending.expireMissed(now)
+	if d.broken || d.clientLeft || now.UnixNano() < d.untrackedUntil || d.pending.anyMissed() {
 		return nil, false
 	}
 	var text []byte
-	d.open.remove(func(r *request) bool {
+	d.pending.removeFunc(func(r *request) bool {
 		m := r.message()
 		answer := reply(m)
 		if r.faye {
@@ -328,9 +330,9 @@ func (d *Dialogue) Lost(now time.Time, reply func(*bayeux.Message) bayeux.Reply)
 		text = answer.AppendJSON(append(text, ','))
 		return true
 	})
-	if d.connect != "" {
-		answer := reply(&bayeux.Message{Channel: bayeux.MetaConnect, ID: d.connect, HasID: true})
-		text, d.connect = answer.AppendJSON(append(text, ',')), ""
+	if d.connectID != "" {
+		answer := reply(&bayeux.Message{Channel: bayeux.MetaConnect, ID: d.connectID, HasID: true})
+		text, d.connectID = answer.AppendJSON(append(text, ',')), ""
 	}
 	if text == nil {
 		return nil, true

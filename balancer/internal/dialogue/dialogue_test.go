@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/dialogue"
+	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 )
@@ -94,9 +95,9 @@ func TestLost(t *testing.T) {
 					rest = rest[len(part):]
 					before := bytes.Clone(part)
 					if heard {
-						d.Heard(part)
+						d.FromComet(part)
 					} else {
-						d.Said(part, start, false)
+						d.FromClient(part, start, false)
 					}
 					if !bytes.Equal(part, before) {
 						t.Fatalf("%s: the bytes were changed", tc.name)
@@ -104,14 +105,14 @@ func TestLost(t *testing.T) {
 				}
 				heard = frame == nil
 			}
-			frame, ok := d.Lost(start.Add(tc.after), lost)
+			frame, ok := d.ReplyToPending(start.Add(tc.after), lost)
 			if ok == tc.not {
 				t.Errorf("%s, in steps of %d: goes on: %v", tc.name, step, ok)
 			}
 			if got := ids(t, frame); got != tc.open {
 				t.Errorf("%s, in steps of %d: replies to %q, want %q", tc.name, step, got, tc.open)
 			}
-			if frame, ok := d.Lost(start.Add(tc.after), lost); ok && frame != nil {
+			if frame, ok := d.ReplyToPending(start.Add(tc.after), lost); ok && frame != nil {
 				t.Errorf("%s: replied to twice", tc.name)
 			}
 		}
@@ -147,9 +148,9 @@ func idList(t *testing.T, frames []byte) (all []string) {
 // A client of Faye's is not told that its subscribe has failed: it would never subscribe again.
 func TestLostSubscribeOfFaye(t *testing.T) {
 	d, _ := dialogue.New(wsframe.Negotiated{})
-	d.Said(says(`[{"channel":"/meta/subscribe","clientId":"c","subscription":"/a","id":"b"}]`), start, false)
-	d.Said(says(subscribe), start, false)
-	frame, _ := d.Lost(start, lost)
+	d.FromClient(says(`[{"channel":"/meta/subscribe","clientId":"c","subscription":"/a","id":"b"}]`), start, false)
+	d.FromClient(says(subscribe), start, false)
+	frame, _ := d.ReplyToPending(start, lost)
 	want := `[{"id":"b","channel":"/meta/subscribe","successful":true,"subscription":"/a"},` +
 		`{"id":"3","channel":"/meta/subscribe","successful":false,"error":"402::session_unknown","subscription":"/a"}]`
 	if !bytes.Equal(frame, hears(want)) {
@@ -162,14 +163,14 @@ func TestSessionBegins(t *testing.T) {
 	const answer = `[{"id":"1","channel":"/meta/handshake","successful":true,"clientId":"new"}]`
 	for _, terms := range []wsframe.Negotiated{{}, {Deflate: true}, {Deflate: true, ServerContext: true}} {
 		d, _ := dialogue.New(terms)
-		d.Said(says(`[{"id":"1","channel":"/meta/handshake"}]`), start, false)
-		if began := d.Heard(wsframe.TextFrame(terms.Deflate, []byte(answer))).Began; began != "new" {
+		d.FromClient(says(`[{"id":"1","channel":"/meta/handshake"}]`), start, false)
+		if began := d.FromComet(wsframe.TextFrame(terms.Deflate, []byte(answer))).NewSession; began != "new" {
 			t.Errorf("%+v: began %q", terms, began)
 		}
 	}
 	d, _ := dialogue.New(wsframe.Negotiated{})
-	d.Said(says(`[{"id":"1","channel":"/meta/handshake","clientId":"mine"}]`), start, false)
-	if began := d.Heard(hears(`[{"id":"1","channel":"/meta/handshake","successful":false,"clientId":"mine"}]`)).Began; began != "" {
+	d.FromClient(says(`[{"id":"1","channel":"/meta/handshake","clientId":"mine"}]`), start, false)
+	if began := d.FromComet(hears(`[{"id":"1","channel":"/meta/handshake","successful":false,"clientId":"mine"}]`)).NewSession; began != "" {
 		t.Errorf("a refused handshake began %q", began)
 	}
 	if _, ok := dialogue.New(wsframe.Negotiated{Deflate: true, ClientContext: true}); ok {
@@ -177,8 +178,8 @@ func TestSessionBegins(t *testing.T) {
 	}
 }
 
-// What a client says without a comet is answered, up to the message that is for the next one.
-func TestAlone(t *testing.T) {
+// Without a comet, messages are answered up to the first one that needs a comet.
+func TestAnswerWithoutComet(t *testing.T) {
 	const handshake = `[{"id":"7","channel":"/meta/handshake"}]`
 	answer := func(messages []bayeux.Message) []byte {
 		if messages[0].Channel == bayeux.MetaHandshake {
@@ -189,30 +190,29 @@ func TestAlone(t *testing.T) {
 	for _, frame := range [][]byte{says(handshake), deflated(handshake)} {
 		d, _ := dialogue.New(wsframe.Negotiated{Deflate: true})
 		half := says(publish)
-		d.Said(half[:20], start, false) // the comet was lost within it
+		d.FromClient(half[:20], start, false) // the comet was lost within it
 		more := append(append(bytes.Clone(half[20:]), says(subscribe)...), frame...)
-		a := d.Alone(append(more, says(connect)...), answer)
+		a := d.AnswerWithoutComet(append(more, says(connect)...), answer)
 		if got := ids(t, a.Frames); got != "4 3" || a.Ended != dialogue.NotEnded || a.Read != len(more) {
 			t.Errorf("answered %q, ended %v, read %d bytes and not %d", got, a.Ended, a.Read, len(more))
 		}
 		again, _ := dialogue.New(wsframe.Negotiated{Deflate: true})
-		if got := again.Said(a.ForComet, start, true).First; len(got) != 1 || got[0].ID != "7" {
+		if got := again.FromClient(a.ForComet, start, true).First; len(got) != 1 || got[0].ID != "7" {
 			t.Errorf("the next comet gets %v", got)
 		}
 	}
 	d, _ := dialogue.New(wsframe.Negotiated{})
 	ping := wsframe.AppendMasked(nil, wsframe.Fin|wsframe.OpPing, 1, []byte("x"))
-	a := d.Alone(append(ping, wsframe.MaskedClose(wsframe.GoingAway)...), answer)
+	a := d.AnswerWithoutComet(append(ping, wsframe.MaskedClose(wsframe.GoingAway)...), answer)
 	if want := append(wsframe.AppendFrame(nil, wsframe.Fin|wsframe.OpPong, []byte("x")), wsframe.Close(wsframe.GoingAway)...); !bytes.Equal(a.Frames, want) || a.Ended != dialogue.ClientClosed {
 		t.Errorf("% x, ended %v", a.Frames, a.Ended)
 	}
-	if ended := d.Alone(says("hello"), answer).Ended; ended != dialogue.Unreadable {
+	if ended := d.AnswerWithoutComet(says("hello"), answer).Ended; ended != dialogue.Unreadable {
 		t.Errorf("no message: ended %v", ended)
 	}
 }
 
-// Whatever both sides send, in whatever pieces, nothing that passes is changed, and what is replied to is a message that
-// the client has sent.
+// For any input in any pieces, the bytes are unchanged, and every reply belongs to a message of the client.
 func FuzzDialogue(f *testing.F) {
 	f.Add(says(connect), hears(reply("2", "/meta/connect")), uint8(3), false)
 	f.Add(append(deflated(publish), says(connect)...), wsframe.TextFrame(true, []byte(reply("4", "/a"))), uint8(1), true)
@@ -222,19 +222,19 @@ func FuzzDialogue(f *testing.F) {
 		asked := map[string]bool{}
 		was, heard := bytes.Clone(client), bytes.Clone(comet)
 		for rest := client; len(rest) > 0; {
-			rest = rest[d.Said(rest[:min(int(step)+1, len(rest))], start, false).Read:]
+			rest = rest[d.FromClient(rest[:min(int(step)+1, len(rest))], start, false).Read:]
 		}
 		slow, _ := dialogue.New(wsframe.Negotiated{Deflate: deflate})
 		for i := range client {
-			for _, m := range slow.Said(client[i:i+1], start, true).First {
+			for _, m := range slow.FromClient(client[i:i+1], start, true).First {
 				asked[m.ID] = true
 			}
 		}
-		d.Heard(comet)
+		d.FromComet(comet)
 		if !bytes.Equal(was, client) || !bytes.Equal(heard, comet) {
 			t.Fatal("the bytes were changed")
 		}
-		frame, ok := d.Lost(start, lost)
+		frame, ok := d.ReplyToPending(start, lost)
 		if !ok {
 			return
 		}
@@ -243,7 +243,7 @@ func FuzzDialogue(f *testing.F) {
 				t.Fatalf("%q was replied to, and not asked: %v", id, asked)
 			}
 		}
-		d.Alone(client, func([]bayeux.Message) []byte { return []byte("[]") })
+		d.AnswerWithoutComet(client, func([]bayeux.Message) []byte { return []byte("[]") })
 	})
 }
 
@@ -252,17 +252,141 @@ func BenchmarkSaid(b *testing.B) {
 	frame, answer := says(`[{"id":"4","channel":"/chat/demo","clientId":"AwAG0K1ZWVmgM6ot2plHErDHLVRAwT","data":{"user":"me","text":"hello, how are you?"}}]`), hears(reply("4", "/chat/demo"))
 	b.ReportAllocs()
 	for b.Loop() {
-		d.Said(frame, start, false)
-		d.Heard(answer)
+		d.FromClient(frame, start, false)
+		d.FromComet(answer)
 	}
 }
 
 func BenchmarkHeard(b *testing.B) {
 	d, _ := dialogue.New(wsframe.Negotiated{})
-	d.Said(says(connect), start, false)
+	d.FromClient(says(connect), start, false)
 	frame := hears(`[{"channel":"/chat/demo","data":{"user":"me","text":"hello, how are you? I am fine, and this message is of a usual length."}}]`)
 	b.ReportAllocs()
 	for b.Loop() {
-		d.Heard(frame)
+		d.FromComet(frame)
+	}
+}
+
+// What a Dialogue tells about its client, after each step of a session.
+func TestStateFollowsTheSession(t *testing.T) {
+	t.Parallel()
+	const (
+		handshake = `[{"id":"1","channel":"/meta/handshake"}]`
+		withAck   = `[{"id":"6","channel":"/meta/connect","clientId":"c","ext":{"ack":1}}]`
+	)
+	type state struct{ idle, between, handshaking, awaitsConnect bool }
+	d, _ := dialogue.New(wsframe.Negotiated{})
+	for _, step := range []struct {
+		name          string
+		client, comet []byte
+		want          state
+	}{
+		{name: "nothing yet", want: state{idle: true, between: true}},
+		{name: "half a handshake", client: says(handshake)[:9]},
+		{name: "its rest", client: says(handshake)[9:], want: state{between: true, handshaking: true}},
+		{name: "its reply", comet: hears(reply("1", "/meta/handshake")), want: state{idle: true, between: true}},
+		{name: "a connect", client: says(connect), want: state{between: true}},
+		{name: "a delivery", comet: hears(`[{"channel":"/a","data":1}]`), want: state{between: true}},
+		{name: "the reply to the connect", comet: hears(reply("2", "/meta/connect")), want: state{idle: true, between: true, awaitsConnect: true}},
+		{name: "a connect with ack", client: says(withAck), want: state{between: true}},
+		{name: "a batch begins", comet: hears(`[{"channel":"/a","data":2}]`), want: state{between: true, awaitsConnect: true}},
+		{name: "a disconnect", client: says(goodbye), want: state{between: true}},
+	} {
+		d.FromClient(step.client, start, false)
+		d.FromComet(step.comet)
+		if got := (state{d.Idle(), d.BetweenMessages(), d.Handshaking(), d.AwaitsConnect()}); got != step.want {
+			t.Errorf("after %s: %+v, want %+v", step.name, got, step.want)
+		}
+	}
+}
+
+func TestConnectIsReportedOnce(t *testing.T) {
+	t.Parallel()
+	d, _ := dialogue.New(wsframe.Negotiated{})
+	d.FromClient(says(connect), start, false)
+	for _, want := range [][2]string{{"c", "2"}, {}} {
+		session, unseen := d.TakeConnectedSession()
+		if got := [2]string{session, d.TakeConnect()}; got != want || unseen {
+			t.Errorf("session and id are %q, want %q; unseen: %v", got, want, unseen)
+		}
+	}
+}
+
+func TestAgainForgetsAllButTheTerms(t *testing.T) {
+	t.Parallel()
+	d, _ := dialogue.New(wsframe.Negotiated{Deflate: true})
+	d.FromClient(says(connect), start, false)
+	d.FromClient([]byte("GET / HTTP/1.1\r\n"), start, false)
+	if d.Readable() {
+		t.Fatal("what is no frame was read")
+	}
+	if !d.Reset().Readable() || !d.Idle() {
+		t.Error("something is left of the WebSocket before")
+	}
+	if first := d.FromClient(deflated(publish), start, true).First; len(first) != 1 || first[0].Channel != "/a" {
+		t.Errorf("a compressed message is read as %+v", first)
+	}
+}
+
+// batch is an array of n times the message.
+func batch(n int, message string) string {
+	return "[" + strings.Repeat(message+",", n-1) + message + "]"
+}
+
+// A batch is read once, however many subscribes it has. Parsing it again for each would allocate each time.
+func TestBatchOfSubscribesIsReadOnce(t *testing.T) {
+	frame := says(batch(600, `{"id":"3","channel":"/meta/subscribe","clientId":"c","subscription":"/a"}`))
+	if n := testing.AllocsPerRun(3, func() {
+		d, _ := dialogue.New(wsframe.Negotiated{})
+		d.FromClient(frame, start, false)
+	}); n > 200 {
+		t.Errorf("%v allocations", n)
+	}
+}
+
+// Each call does about one turn of work, and the calls together get through everything.
+func TestWorkOfACallIsBounded(t *testing.T) {
+	const messages, size = 100, 60_000
+	text := fmt.Sprintf(`[{"id":"4","channel":"/a","data":%q}]`, strings.Repeat("x", size))
+	sent := bytes.Repeat(deflated(text), messages)
+	for name, call := range map[string]func(d *dialogue.Dialogue, p []byte) (done dialogue.Progress, messages int){
+		"Said": func(d *dialogue.Dialogue, p []byte) (dialogue.Progress, int) {
+			s := d.FromClient(p, start, false)
+			return s.Progress, s.Completed
+		},
+		"Alone": func(d *dialogue.Dialogue, p []byte) (done dialogue.Progress, n int) {
+			done = d.AnswerWithoutComet(p, func([]bayeux.Message) []byte { n++; return []byte("[]") }).Progress
+			return done, n
+		},
+	} {
+		d, _ := dialogue.New(wsframe.Negotiated{Deflate: true})
+		all := 0
+		for rest := sent; len(rest) > 0; {
+			done, n := call(&d, rest)
+			if n*size > 2*eventloop.Turn || done.Work < n*size {
+				t.Fatalf("%s: %d messages in one call, counted as %d", name, n, done.Work)
+			}
+			all, rest = all+n, rest[done.Read:]
+		}
+		if all != messages {
+			t.Errorf("%s: %d messages of %d", name, all, messages)
+		}
+	}
+
+	d, _ := dialogue.New(wsframe.Negotiated{Deflate: true})
+	d.FromClient(says(subscribe), start, false)
+	if work := d.FromComet(bytes.Repeat(wsframe.TextFrame(true, []byte(text)), messages)).Work; work < size || work > 3*eventloop.Turn {
+		t.Errorf("Heard: work of %d", work)
+	}
+}
+
+func TestRepliesWithoutACometAreBounded(t *testing.T) {
+	d, _ := dialogue.New(wsframe.Negotiated{})
+	long := func([]bayeux.Message) []byte { return make([]byte, 1000) }
+	if a := d.AnswerWithoutComet(bytes.Repeat(says("[{}]"), 1000), long); len(a.Frames) > eventloop.Turn+1010 {
+		t.Errorf("%d bytes of replies in one call", len(a.Frames))
+	}
+	if a := d.AnswerWithoutComet(says(batch(20_000, "{}")), long); a.Ended != dialogue.Unreadable || a.Frames != nil {
+		t.Errorf("a batch of 20,000: ended %v, %d bytes of replies", a.Ended, len(a.Frames))
 	}
 }

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// maxOpen is how many messages may wait for their reply, and maxID how long their ids may be.
-	maxOpen, maxID = 16, 32
+	// maxPending is how many messages may wait for their reply, and maxID how long their ids may be.
+	maxPending, maxID = 16, 32
 	// maxText bounds what else is kept of a message for its reply: its channel and subscription.
 	maxText = 256
 )
@@ -31,41 +31,41 @@ type request struct {
 
 var requests = sync.Pool{New: func() any { return new(request) }}
 
-func (p *pending) empty() bool { return p.first == nil }
+func (p *pending) isEmpty() bool { return p.first == nil }
 
 // add appends a message, unless that would exceed a limit.
 func (p *pending) add(o *scanner.Outline, now time.Time) (ok bool) {
-	p.expire(now)
+	p.expireMissed(now)
 	n, end := 0, &p.first
 	for ; *end != nil; end = &(*end).next {
 		n++
 	}
-	if n == maxOpen || len(o.ID) > maxID || len(o.Channel)+len(o.Subscription) > maxText {
+	if n == maxPending || len(o.ID) > maxID || len(o.Channel)+len(o.Subscription) > maxText {
 		return false
 	}
 	r := requests.Get().(*request)
 	r.id = append(r.id[:0], o.ID...)
 	r.channel = append(r.channel[:0], o.Channel...)
 	r.subscription = append(r.subscription[:0], o.Subscription...)
-	r.sent, r.faye, r.missed = now, o.SeemsFayes && string(o.Channel) == bayeux.MetaSubscribe, false
+	r.sent, r.faye, r.missed = now, o.LooksLikeFaye && string(o.Channel) == bayeux.MetaSubscribe, false
 	*end = r
 	return true
 }
 
-// replied removes the message with this id.
-func (p *pending) replied(id []byte) {
-	p.remove(func(r *request) bool { return bytes.Equal(r.id, id) })
+// removeID removes the message with this id.
+func (p *pending) removeID(id []byte) {
+	p.removeFunc(func(r *request) bool { return bytes.Equal(r.id, id) })
 }
 
-// miss notes that any of the replies may have passed unseen.
-func (p *pending) miss() {
+// markMissed notes that any of the replies may have passed unseen.
+func (p *pending) markMissed() {
 	for r := p.first; r != nil; r = r.next {
 		r.missed = true
 	}
 }
 
-// unsure reports whether one of the replies may have passed unseen.
-func (p *pending) unsure() bool {
+// anyMissed reports whether one of the replies may have passed unseen.
+func (p *pending) anyMissed() bool {
 	for r := p.first; r != nil; r = r.next {
 		if r.missed {
 			return true
@@ -74,13 +74,13 @@ func (p *pending) unsure() bool {
 	return false
 }
 
-// expire removes messages whose reply may have passed unseen, once the client no longer waits for it.
-func (p *pending) expire(now time.Time) {
-	p.remove(func(r *request) bool { return r.missed && now.Sub(r.sent) >= replyTimeout })
+// expireMissed removes messages whose reply may have passed unseen, once the client no longer waits for it.
+func (p *pending) expireMissed(now time.Time) {
+	p.removeFunc(func(r *request) bool { return r.missed && now.Sub(r.sent) >= replyTimeout })
 }
 
-// remove removes the messages for which f returns true.
-func (p *pending) remove(f func(*request) bool) {
+// removeFunc removes the messages for which f returns true.
+func (p *pending) removeFunc(f func(*request) bool) {
 	for at := &p.first; *at != nil; {
 		if r := *at; f(r) {
 			*at, r.next = r.next, nil

@@ -19,16 +19,17 @@ type Progress struct {
 	Work int // bytes that were inflated, and bytes of replies
 }
 
-// each calls f for each message from the client, until f returns false or a turn's work is done. It decodes a copy of
-// p, because decoding modifies its input.
-func (d *Dialogue) each(p []byte, done *Progress, f func(wsframe.Message) bool) {
+// eachClientMessage calls f for each message from the client, until f returns false or a turn's work is done. It
+// decodes a copy of p, because decoding modifies its input.
+func (d *Dialogue) eachClientMessage(p []byte, done *Progress, f func(wsframe.Message) bool) {
 	c := chunk.Get()
 	defer c.Free()
 	for done.Read < len(p) && !d.broken {
 		for part := c.Buf[:copy(c.Buf[:], p[done.Read:])]; len(part) > 0 && !d.broken; {
-			m, rest := d.next(&d.client, part)
+			m, rest := d.decodeNext(&d.client, part)
 			done.Read += len(part) - len(rest)
-			if part = rest; m.Op != 0 && (!f(m) || done.Work >= eventloop.Turn) {
+			part = rest
+			if m.Op != 0 && (!f(m) || done.Work >= eventloop.Turn) {
 				return
 			}
 		}
@@ -36,8 +37,8 @@ func (d *Dialogue) each(p []byte, done *Progress, f func(wsframe.Message) bool) 
 	done.Read = len(p) // also what cannot be decoded
 }
 
-// next decodes p up to the end of a message. Invalid frames break the dialogue.
-func (d *Dialogue) next(from *wsframe.Decoder, p []byte) (m wsframe.Message, rest []byte) {
+// decodeNext decodes p up to the end of a message. Invalid frames break the dialogue.
+func (d *Dialogue) decodeNext(from *wsframe.Decoder, p []byte) (m wsframe.Message, rest []byte) {
 	defer contain.Mark()
 	m, rest, err := from.Next(p)
 	d.broken = err != nil
@@ -61,8 +62,8 @@ func readText(m wsframe.Message, done *Progress, read func([]byte) (ok bool)) (o
 	return err == nil && ok
 }
 
-// outline returns the outlines of the messages in text, in buf if they fit. It is not ok if text is no Bayeux.
-func outline(buf []scanner.Outline, text []byte) (all []scanner.Outline, ok bool) {
+// outlineMessages returns the outlines of the messages in text, in buf if they fit. It is not ok if text is no Bayeux.
+func outlineMessages(buf []scanner.Outline, text []byte) (all []scanner.Outline, ok bool) {
 	all = buf
 	if scanner.Each(text, func(o scanner.Outline) bool { all = append(all, o); return true }) {
 		return all, true

@@ -27,7 +27,7 @@ func (l *Loop) ConsistencyCheck() error {
 			}
 		case s.loop != l || s.slot != slot || s.fd < 0 || s.handler == nil:
 			wrong("the socket in slot %d is closed, or not in this slot", slot)
-		case s.in != nil:
+		case s.timeouts != nil:
 			deadlines++
 		}
 	}
@@ -36,7 +36,7 @@ func (l *Loop) ConsistencyCheck() error {
 		var last *Socket
 		for s := t.first; s != nil && deadlines >= 0; last, s = s, s.next {
 			deadlines--
-			if s.loop != l || s.in != t || s.prev != last {
+			if s.loop != l || s.timeouts != t || s.prev != last {
 				wrong("a socket with a deadline of %v is closed, or not in the list", t.after)
 			}
 			if last != nil && s.due < last.due {

@@ -29,8 +29,8 @@ func testConsistencyCheck(t *testing.T, adopted adopter) {
 		}},
 		{"lack 1 deadlines", func(l *Loop, all []*Socket) func() {
 			in := l.Timeouts(time.Hour)
-			all[3].in = in
-			return func() { all[3].in = nil }
+			all[3].timeouts = in
+			return func() { all[3].timeouts = nil }
 		}},
 		{"the later one comes first", func(_ *Loop, all []*Socket) func() {
 			all[1].due += time.Hour
@@ -47,7 +47,7 @@ func testConsistencyCheck(t *testing.T, adopted adopter) {
 		}},
 	} {
 		t.Run(c.want, func(t *testing.T) {
-			l, _ := looping(t)
+			l, _ := startLoop(t)
 			var all []*Socket
 			for range 4 {
 				_, s := adopted(t, l, handlerFunc(func(*Socket, Events) {}))

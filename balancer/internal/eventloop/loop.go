@@ -59,8 +59,8 @@ func (ls *Loops) Next() *Loop { return ls.loops[int(ls.next.Add(1))%len(ls.loops
 // All returns the loops. The caller must not modify the slice.
 func (ls *Loops) All() []*Loop { return ls.loops }
 
-// posts are the calls that other goroutines have left for a loop.
-type posts struct {
+// postQueue are the calls that other goroutines have left for a loop.
+type postQueue struct {
 	mu sync.Mutex
 	// guarded by mu
 	calls []func()
@@ -68,18 +68,18 @@ type posts struct {
 	open  bool // the loop runs
 
 	// safe for any goroutine
-	some atomic.Bool // there are calls, and the loop was woken for them
+	nonEmpty atomic.Bool // there are calls, and the loop was woken for them
 }
 
 // run makes the calls.
-func (p *posts) run() {
-	if !p.some.Load() {
+func (p *postQueue) run() {
+	if !p.nonEmpty.Load() {
 		return
 	}
 	p.mu.Lock()
 	calls := p.calls
 	p.calls, p.spare = p.spare[:0], nil
-	p.some.Store(false)
+	p.nonEmpty.Store(false)
 	p.mu.Unlock()
 	for _, call := range calls {
 		call()
@@ -107,7 +107,7 @@ func (l *Loop) Post(call func()) bool {
 		return false
 	}
 	p.calls = append(p.calls, call)
-	if !p.some.Swap(true) {
+	if !p.nonEmpty.Swap(true) {
 		l.wake()
 	}
 	return true

@@ -17,7 +17,7 @@ import (
 // Except for Post, a loop and its sockets may be used only in the loop's goroutine: in a Handler or a
 // posted call.
 type Loop struct {
-	posts posts
+	posts postQueue
 
 	// owned by run
 	file       *os.File  // the epoll set
@@ -35,7 +35,7 @@ type Loop struct {
 	alarmAt  time.Duration // when run wakes by itself; 0: no alarm
 	overdue  int           // events dispatched while a due alarm is put off; 0: none is put off
 
-	reserve reserve
+	reserve fdReserve
 }
 
 const scratchSize = 64 << 10
@@ -43,17 +43,18 @@ const scratchSize = 64 << 10
 // wakerSlot is the slot of the waker in events.
 const wakerSlot = -1
 
-// batch is how many events are fetched at a time. maxBusy is how long a busy loop runs before it yields
+// maxEvents is how many events are fetched at a time. maxBusy is how long a busy loop runs before it yields
 // to other goroutines.
 const (
-	batch   = 256
-	maxBusy = time.Millisecond
+	maxEvents = 256
+	maxBusy   = time.Millisecond
 )
 
 func newLoop() *Loop { return &Loop{waker: -1} }
 
 func (l *Loop) open() (err error) {
-	if l.file, err = newEpoll(); err != nil {
+	l.file, err = newEpoll()
+	if err != nil {
 		return err
 	}
 	raw, err := l.file.SyscallConn()
@@ -63,10 +64,11 @@ func (l *Loop) open() (err error) {
 	if err != nil {
 		return err
 	}
-	if l.waker, err = unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK); err != nil {
+	l.waker, err = unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK)
+	if err != nil {
 		return fmt.Errorf("eventfd: %w", err)
 	}
-	ev := unix.EpollEvent{Events: unix.EPOLLIN | edge, Fd: wakerSlot}
+	ev := unix.EpollEvent{Events: unix.EPOLLIN | edgeTriggered, Fd: wakerSlot}
 	if err := unix.EpollCtl(l.epoll, unix.EPOLL_CTL_ADD, l.waker, &ev); err != nil {
 		return fmt.Errorf("epoll: %w", err)
 	}
@@ -78,7 +80,7 @@ func (l *Loop) open() (err error) {
 }
 
 func (l *Loop) run(ctx context.Context, started func()) error {
-	defer l.end()
+	defer l.shutDown()
 	if err := l.open(); err != nil {
 		started()
 		return fmt.Errorf("eventloop: %w", err)
@@ -94,7 +96,7 @@ func (l *Loop) run(ctx context.Context, started func()) error {
 		return fmt.Errorf("eventloop: %w", err)
 	}
 
-	events := make([]unix.EpollEvent, batch)
+	events := make([]unix.EpollEvent, maxEvents)
 	n, yield := 0, false
 	var failed error
 	since := l.now // when other goroutines last had a chance to run
@@ -134,10 +136,10 @@ func (l *Loop) run(ctx context.Context, started func()) error {
 			l.dispatch(e)
 		}
 		l.posts.run()
-		if l.alarmAt > 0 && l.now.Sub(l.began) >= l.alarmAt && !l.moreToCome(n) {
+		if l.alarmAt > 0 && l.now.Sub(l.began) >= l.alarmAt && !l.hasEarlierEvents(n) {
 			l.alarmAt = 0
-			if next, some := l.expire(); some {
-				l.wakeAt(next)
+			if next, some := l.expireTimeouts(); some {
+				l.setAlarm(next)
 			}
 		}
 		if late && (l.alarmAt == 0 || l.overdue > 0) {
@@ -147,13 +149,13 @@ func (l *Loop) run(ctx context.Context, started func()) error {
 	return nil
 }
 
-// moreToCome is called when a deadline has passed and n events were dispatched. It reports whether
+// hasEarlierEvents is called when a deadline has passed and n events were dispatched. It reports whether
 // earlier events may still be queued. A loop that was paused sees an answer and its deadline at the
 // same moment, and the answer must win. The kernel reports events in order, so after one event per
 // socket no earlier ones remain.
-func (l *Loop) moreToCome(n int) bool {
+func (l *Loop) hasEarlierEvents(n int) bool {
 	l.overdue += n
-	if n < batch || l.overdue > len(l.slots) {
+	if n < maxEvents || l.overdue > len(l.slots) {
 		l.overdue = 0
 	}
 	return l.overdue > 0
@@ -187,22 +189,24 @@ func (l *Loop) dispatch(e unix.EpollEvent) {
 			return
 		}
 		s.dialing = false
-		if s.failure = socketError(s.fd); s.failure != 0 {
+		s.failure = socketError(s.fd)
+		if s.failure != 0 {
 			s.handler.Ready(s, Hangup)
 			return
 		}
 	}
-	told := happened(e.Events)
+	told := eventsOf(e.Events)
 	if s.tls != nil {
-		if told = s.tls.below.told(told); told == 0 {
+		told = s.tls.transport.translateEvents(told)
+		if told == 0 {
 			return
 		}
 	}
 	s.handler.Ready(s, told)
 }
 
-// wakeAt sets the alarm to l.began + at, unless an earlier alarm is set.
-func (l *Loop) wakeAt(at time.Duration) {
+// setAlarm sets the alarm to l.began + at, unless an earlier alarm is set.
+func (l *Loop) setAlarm(at time.Duration) {
 	if l.alarmAt > 0 && l.alarmAt <= at {
 		return
 	}
@@ -213,8 +217,8 @@ func (l *Loop) wakeAt(at time.Duration) {
 // wake is called by run, or with posts.mu held while posts.open is true.
 func (l *Loop) wake() { rawWake(l.waker) }
 
-// end notifies the remaining handlers and closes everything.
-func (l *Loop) end() {
+// shutDown notifies the remaining handlers and closes everything.
+func (l *Loop) shutDown() {
 	l.posts.run()
 	for slot, s := range l.slots {
 		if s == nil {
@@ -223,7 +227,7 @@ func (l *Loop) end() {
 		s.handler.Ready(s, Hangup|Ended)
 		s.Close()
 		if last := l.slots[slot]; last != nil { // a closed TLS socket that is still flushing
-			last.close()
+			last.closeTCP()
 		}
 	}
 	for {
@@ -256,7 +260,7 @@ func (l *Loop) register(s *Socket) error {
 	l.generation++
 	s.generation = l.generation
 	ev := unix.EpollEvent{
-		Events: unix.EPOLLIN | unix.EPOLLOUT | unix.EPOLLRDHUP | edge,
+		Events: unix.EPOLLIN | unix.EPOLLOUT | unix.EPOLLRDHUP | edgeTriggered,
 		Fd:     s.slot, Pad: s.generation,
 	}
 	if err := unix.EpollCtl(l.epoll, unix.EPOLL_CTL_ADD, s.fd, &ev); err != nil {
@@ -267,7 +271,7 @@ func (l *Loop) register(s *Socket) error {
 	return nil
 }
 
-const edge = unix.EPOLLET & 0xffffffff
+const edgeTriggered = unix.EPOLLET & 0xffffffff
 
 // socketError returns the errno of a failed connection, or 0 if it is established.
 func socketError(fd int) int32 {
@@ -290,7 +294,7 @@ func newEpoll() (*os.File, error) {
 	return os.NewFile(uintptr(fd), "epoll"), nil
 }
 
-func happened(bits uint32) (e Events) {
+func eventsOf(bits uint32) (e Events) {
 	if bits&unix.EPOLLIN != 0 {
 		e |= Readable
 	}

@@ -14,37 +14,18 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/test/testenv"
+	"golang.org/x/sys/unix"
 )
 
 func TestMain(m *testing.M) { testenv.Main(m) }
-
-// pair is the two ends of a TCP connection.
-func pair(t testing.TB) (client, server *net.TCPConn) {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	c, err := net.Dial("tcp", ln.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, err := ln.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { c.Close(); s.Close() })
-	return c.(*net.TCPConn), s.(*net.TCPConn)
-}
 
 // handlerFunc is a Handler.
 type handlerFunc func(s *Socket, e Events)
 
 func (f handlerFunc) Ready(s *Socket, e Events) { f(s, e) }
 
-// looping is a loop that runs until the test ends, or until stop has returned.
-func looping(t testing.TB) (l *Loop, stop func()) {
+// startLoop is a loop that runs until the test ends, or until stop has returned.
+func startLoop(t testing.TB) (l *Loop, stop func()) {
 	t.Helper()
 	ls := New(1)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -67,7 +48,7 @@ func looping(t testing.TB) (l *Loop, stop func()) {
 	return l, stop
 }
 
-// do has something done in the loop, waits for it, and checks what it has left behind.
+// do runs a function in the loop, waits for it, and checks the invariants.
 func do(t testing.TB, l *Loop, what func()) {
 	t.Helper()
 	done := make(chan struct{})
@@ -91,7 +72,7 @@ func receive[T any](t testing.TB, c <-chan T, what string) T {
 // adopted is a socket in the loop, and its other side.
 func adopted(t testing.TB, l *Loop, h Handler) (client *net.TCPConn, s *Socket) {
 	t.Helper()
-	client, server := pair(t)
+	client, server := testenv.TCPPair(t)
 	s = new(Socket)
 	do(t, l, func() {
 		if err := l.Adopt(s, server, h); err != nil {
@@ -115,7 +96,7 @@ func carried(sec *TLS, conn net.Conn) net.Conn {
 	if sec == nil {
 		return conn
 	}
-	sec.Over(conn)
+	sec.SetConn(conn)
 	return sec
 }
 
@@ -123,7 +104,7 @@ func carried(sec *TLS, conn net.Conn) net.Conn {
 func rejoin(l *Loop, s *Socket, sec *TLS, conn net.Conn, h Handler) error {
 	err := l.Adopt(s, conn.(*net.TCPConn), h)
 	if err == nil && sec != nil {
-		s.Secure(sec)
+		s.UseTLS(sec)
 	}
 	return err
 }
@@ -134,7 +115,7 @@ func everyKind(t *testing.T, test func(t *testing.T, adopted adopter)) {
 		test(t, func(t testing.TB, l *Loop, h Handler) (peer, *Socket) { return adopted(t, l, h) })
 	})
 	t.Run("TLS", func(t *testing.T) {
-		test(t, func(t testing.TB, l *Loop, h Handler) (peer, *Socket) { return secured(t, l, h) })
+		test(t, func(t testing.TB, l *Loop, h Handler) (peer, *Socket) { return adoptedTLS(t, l, h) })
 	})
 }
 
@@ -171,7 +152,7 @@ func (h *echo) Ready(s *Socket, e Events) {
 func TestLoopEchoes(t *testing.T) { everyKind(t, testEchoes) }
 
 func testEchoes(t *testing.T, adopted adopter) {
-	l, _ := looping(t)
+	l, _ := startLoop(t)
 	client, s := adopted(t, l, &echo{})
 	sent := bytes.Repeat([]byte("0123456789abcdef"), 1<<17)
 	go client.Write(sent)
@@ -186,7 +167,7 @@ func testEchoes(t *testing.T, adopted adopter) {
 }
 
 func TestLoopDials(t *testing.T) {
-	l, _ := looping(t)
+	l, _ := startLoop(t)
 	ln := testenv.Listen(t)
 	addr := ln.Addr().(*net.TCPAddr).AddrPort()
 	told := make(chan Events, 10)
@@ -223,11 +204,11 @@ func TestLoopDials(t *testing.T) {
 	}
 }
 
-// A connection that was given back is one of the Go runtime, and can come again.
+// A released socket is an ordinary net.Conn, and can be adopted again.
 func TestLoopGivesBack(t *testing.T) { everyKind(t, testGivesBack) }
 
 func testGivesBack(t *testing.T, adopted adopter) {
-	l, _ := looping(t)
+	l, _ := startLoop(t)
 	told := make(chan Events, 10)
 	client, s := adopted(t, l, handlerFunc(func(_ *Socket, e Events) { told <- e }))
 	sec := s.tls
@@ -266,12 +247,11 @@ func testGivesBack(t *testing.T, adopted adopter) {
 	}
 }
 
-// A hang-up is told, also that of the sending half alone, and a closed socket hears
-// nothing of what comes to another that has its place.
+// Closes and half-closes are reported. A closed socket gets no events of the next socket in its slot.
 func TestLoopTellsOfHangups(t *testing.T) { everyKind(t, testHangups) }
 
 func testHangups(t *testing.T, adopted adopter) {
-	l, _ := looping(t)
+	l, _ := startLoop(t)
 	told := make(chan Events, 10)
 	client, s := adopted(t, l, handlerFunc(func(_ *Socket, e Events) { told <- e }))
 	under := client
@@ -302,7 +282,7 @@ func testHangups(t *testing.T, adopted adopter) {
 
 // A connection is quiet while it is open and nothing comes.
 func TestLoopKnowsWhoIsQuiet(t *testing.T) {
-	l, _ := looping(t)
+	l, _ := startLoop(t)
 	told := make(chan Events, 10)
 	client, s := adopted(t, l, handlerFunc(func(_ *Socket, e Events) { told <- e }))
 	var quiet bool
@@ -318,79 +298,18 @@ func TestLoopKnowsWhoIsQuiet(t *testing.T) {
 	if quiet {
 		t.Fatal("quiet after the end")
 	}
-	_, s = secured(t, l, &echo{})
-	if do(t, l, func() { quiet = s.Quiet() }); quiet {
+	_, s = adoptedTLS(t, l, &echo{})
+	do(t, l, func() { quiet = s.Quiet() })
+	if quiet {
 		t.Fatal("quiet over TLS, which may have buffered data")
 	}
 }
 
-// Deadlines pass in the order in which they were set; one that is taken back, or that of
-// a closed socket, does not.
-func TestLoopTimeouts(t *testing.T) { everyKind(t, testTimeouts) }
-
-func testTimeouts(t *testing.T, adopted adopter) {
-	l, _ := looping(t)
-	expired := make(chan *Socket, 10)
-	h := handlerFunc(func(s *Socket, e Events) {
-		if e&Expired != 0 {
-			expired <- s
-		}
-	})
-	var all []*Socket
-	for range 5 {
-		_, s := adopted(t, l, h)
-		all = append(all, s)
-	}
-	do(t, l, func() {
-		short, long := l.Timeouts(20*time.Millisecond), l.Timeouts(time.Hour)
-		for _, s := range all {
-			short.Set(s)
-		}
-		short.Set(all[0]) // again: the last
-		long.Set(all[1])
-		all[2].ClearTimeout()
-		all[3].Close()
-	})
-	if s := receive(t, expired, "the first"); s != all[4] {
-		t.Fatal("the first to expire is another")
-	}
-	if s := receive(t, expired, "the second"); s != all[0] {
-		t.Fatal("the second to expire is another")
-	}
-	do(t, l, func() { l.Timeouts(time.Millisecond).Set(all[2]) }) // an earlier alarm than that set
-	if s := receive(t, expired, "the third"); s != all[2] || len(expired) > 0 {
-		t.Fatal("the third to expire is another")
-	}
-}
-
-// A closed socket is not told of a deadline that somebody sets, who has not heard of that.
-func TestLoopTimeoutOfAClosedSocket(t *testing.T) { everyKind(t, testTimeoutOfAClosedSocket) }
-
-func testTimeoutOfAClosedSocket(t *testing.T, adopted adopter) {
-	l, _ := looping(t)
-	expired := make(chan *Socket, 2)
-	h := handlerFunc(func(s *Socket, e Events) {
-		if e&Expired != 0 {
-			expired <- s
-		}
-	})
-	_, closed := adopted(t, l, h)
-	_, open := adopted(t, l, h)
-	do(t, l, func() {
-		closed.Close()
-		l.Timeouts(time.Millisecond).Set(closed)
-		l.Timeouts(time.Millisecond).Set(open)
-	})
-	if s := receive(t, expired, "the deadline of the open socket"); s != open {
-		t.Error("the handler of a closed socket is called")
-	}
-}
-
-// At the end every handler is told, every socket closed, and nothing is taken any more.
+// When the loop ends, it notifies every handler, closes every socket and refuses new work.
 func TestLoopEnds(t *testing.T) { everyKind(t, testEnds) }
 
 func testEnds(t *testing.T, adopted adopter) {
-	l, stop := looping(t)
+	l, stop := startLoop(t)
 	var ended atomic.Int32
 	var clients []peer
 	for range 3 {
@@ -415,12 +334,11 @@ func testEnds(t *testing.T, adopted adopter) {
 	}
 }
 
-// A loop that always has something to do leaves others their turn, and calls from many
-// goroutines are all made, in the order of each.
+// A busy loop yields to other goroutines, and runs each goroutine's posted calls in order.
 func TestLoopPosts(t *testing.T) { everyKind(t, testPosts) }
 
 func testPosts(t *testing.T, adopted adopter) {
-	l, _ := looping(t)
+	l, _ := startLoop(t)
 	client, _ := adopted(t, l, &echo{})
 	go func() { // never idle
 		for b := make([]byte, 1024); ; {
@@ -441,7 +359,8 @@ func testPosts(t *testing.T, adopted adopter) {
 			for i := range each {
 				l.Post(func() {
 					ok = ok && next == i
-					if next++; next == each {
+					next++
+					if next == each {
 						close(last)
 					}
 				})
@@ -460,7 +379,7 @@ func testPosts(t *testing.T, adopted adopter) {
 
 func TestLoopRefusesBeforeRun(t *testing.T) {
 	l := New(1).Next()
-	_, server := pair(t)
+	_, server := testenv.TCPPair(t)
 	if err := l.Adopt(new(Socket), server, &echo{}); !errors.Is(err, ErrNoLoop) {
 		t.Fatalf("Adopt: %v", err)
 	}
@@ -476,7 +395,7 @@ func TestLoopRefusesBeforeRun(t *testing.T) {
 func TestLoopAllocatesNothing(t *testing.T) { everyKind(t, testAllocatesNothing) }
 
 func testAllocatesNothing(t *testing.T, adopted adopter) {
-	l, _ := looping(t)
+	l, _ := startLoop(t)
 	client, s := adopted(t, l, &echo{})
 	do(t, l, func() { l.Timeouts(time.Minute) })
 	b, over := make([]byte, 16), make(chan struct{}, 1)
@@ -497,7 +416,7 @@ func testAllocatesNothing(t *testing.T, adopted adopter) {
 
 // A request and its answer, with a deadline for each, as a client sees them.
 func BenchmarkEcho(b *testing.B) {
-	l, _ := looping(b)
+	l, _ := startLoop(b)
 	h := &echo{}
 	client, _ := adopted(b, l, handlerFunc(func(s *Socket, e Events) {
 		h.Ready(s, e)
@@ -511,3 +430,94 @@ func BenchmarkEcho(b *testing.B) {
 		}
 	}
 }
+
+// An accepted call runs, even if it is posted as the loop ends.
+func TestLoopPostsAtItsEnd(t *testing.T) { everyKind(t, testPostsAtItsEnd) }
+
+func testPostsAtItsEnd(t *testing.T, adopted adopter) {
+	l, stop := startLoop(t)
+	depth, made := 0, 0
+	var again func()
+	again = func() {
+		made++
+		if depth < 3 && l.Post(again) {
+			depth++
+		}
+	}
+	taken := false
+	adopted(t, l, handlerFunc(func(_ *Socket, e Events) {
+		if e&Ended != 0 {
+			taken = l.Post(again)
+		}
+	}))
+	stop()
+	if !taken || made != depth+1 || depth != 3 {
+		t.Errorf("taken %v and %d, made %d", taken, depth, made)
+	}
+}
+
+// Dialled sockets have the same options as those of package net, and Abort sends a reset.
+func TestLoopDialsAsNet(t *testing.T) {
+	l, _ := startLoop(t)
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	stands := make(chan struct{}, 10)
+	s := new(Socket)
+	do(t, l, func() {
+		if err := l.Dial(s, ln.Addr().(*net.TCPAddr).AddrPort(), handlerFunc(func(*Socket, Events) { stands <- struct{}{} })); err != nil {
+			t.Error(err)
+		}
+	})
+	receive(t, stands, "the connection")
+	other, err := ln.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer other.Close()
+	for _, o := range []struct {
+		what          string
+		level, option int
+		want          int
+	}{
+		{"TCP_NODELAY", unix.IPPROTO_TCP, unix.TCP_NODELAY, 1},
+		{"SO_KEEPALIVE", unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1},
+		{"TCP_KEEPIDLE", unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, keepIdle},
+		{"TCP_KEEPINTVL", unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, keepIdle},
+	} {
+		got := -1
+		do(t, l, func() {
+			_ = s.Control(func(fd uintptr) { got, err = unix.GetsockoptInt(int(fd), o.level, o.option) })
+		})
+		if err != nil || got != o.want {
+			t.Errorf("%s is %d, %v; want %d", o.what, got, err, o.want)
+		}
+	}
+	do(t, l, s.Abort)
+	other.SetReadDeadline(time.Now().Add(20 * time.Second))
+	if _, err := io.ReadAll(other); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("aborted: %v", err)
+	}
+}
+
+func TestLoopsAcceptCallsOnceStarted(t *testing.T) {
+	loops := New(4)
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error)
+	go func() { ended <- loops.Run(ctx) }()
+	loops.WaitStarted()
+	for i, l := range loops.All() {
+		if !l.Post(func() {}) {
+			t.Errorf("loop %d refused a call", i)
+		}
+	}
+	cancel()
+	if err := <-ended; err != nil {
+		t.Error(err)
+	}
+}
+
+// A handler can see which later sockets in the batch are readable.
+func TestLoopPending(t *testing.T) { everyKind(t, testPending) }

@@ -12,7 +12,7 @@ import (
 
 // Loop takes no sockets on this system.
 type Loop struct {
-	posts    posts
+	posts    postQueue
 	scratch  []byte
 	began    time.Time
 	now      time.Time
@@ -29,7 +29,7 @@ func (l *Loop) run(ctx context.Context, started func()) error {
 
 func (l *Loop) wake() {}
 
-func (l *Loop) wakeAt(time.Duration) {}
+func (l *Loop) setAlarm(time.Duration) {}
 
 // ConsistencyCheck finds nothing.
 func (l *Loop) ConsistencyCheck() error { return nil }
@@ -43,7 +43,7 @@ func (l *Loop) Dial(*Socket, netip.AddrPort, Handler) error { return ErrNoLoop }
 // Socket is never open on this system.
 type Socket struct {
 	handler    Handler
-	in         *Timeouts
+	timeouts   *Timeouts
 	prev, next *Socket
 	due        time.Duration
 }
@@ -72,11 +72,11 @@ func (s *Socket) TakeBack() []byte { return nil }
 // Write fails.
 func (s *Socket) Write([]byte) (int, error) { return 0, net.ErrClosed }
 
-// Moved is false.
-func (s *Socket) Moved() bool { return false }
+// MadeProgress is false.
+func (s *Socket) MadeProgress() bool { return false }
 
-// Secure does nothing.
-func (s *Socket) Secure(*TLS) {}
+// UseTLS does nothing.
+func (s *Socket) UseTLS(*TLS) {}
 
 // Quiet is false.
 func (s *Socket) Quiet() bool { return false }
@@ -108,5 +108,5 @@ func Server(conn net.Conn, config *tls.Config) *TLS { return &TLS{tls.Server(con
 // Client speaks TLS over conn, as its client.
 func Client(conn net.Conn, config *tls.Config) *TLS { return &TLS{tls.Client(conn, config)} }
 
-// Over does nothing: no loop ever has the connection.
-func (*TLS) Over(net.Conn) {}
+// SetConn does nothing: no loop ever has the connection.
+func (*TLS) SetConn(net.Conn) {}

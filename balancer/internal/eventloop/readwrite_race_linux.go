@@ -10,11 +10,11 @@ import (
 // The race detector treats a write to a connection as happening before another goroutine's read from
 // it, but only if both go through syscall.Write and syscall.Read.
 
-func rawRead(fd int, p []byte) (int, syscall.Errno) { return detected(syscall.Read, fd, p) }
+func rawRead(fd int, p []byte) (int, syscall.Errno) { return retryOnEINTR(syscall.Read, fd, p) }
 
-func rawSend(fd int, p []byte) (int, syscall.Errno) { return detected(syscall.Write, fd, p) }
+func rawSend(fd int, p []byte) (int, syscall.Errno) { return retryOnEINTR(syscall.Write, fd, p) }
 
-func detected(call func(int, []byte) (int, error), fd int, p []byte) (int, syscall.Errno) {
+func retryOnEINTR(call func(int, []byte) (int, error), fd int, p []byte) (int, syscall.Errno) {
 	for {
 		n, err := call(fd, p)
 		var errno syscall.Errno

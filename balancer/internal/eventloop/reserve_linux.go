@@ -7,16 +7,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// reserve holds placeholder descriptors. A socket briefly needs a second descriptor when it enters or
+// fdReserve holds placeholder descriptors. A socket briefly needs a second descriptor when it enters or
 // leaves a loop. At the limit of open files, a placeholder is closed to make room, and is reopened as
 // soon as the socket's old descriptor is closed. There are several in case another goroutine takes the
 // freed descriptor first.
-type reserve struct{ files []int }
+type fdReserve struct{ files []int }
 
 const reserveSize = 4
 
 // fill opens as many of the missing placeholders as it can.
-func (r *reserve) fill() {
+func (r *fdReserve) fill() {
 	for len(r.files) < reserveSize {
 		fd, err := unix.Eventfd(0, unix.EFD_CLOEXEC)
 		if err != nil {
@@ -27,7 +27,7 @@ func (r *reserve) fill() {
 }
 
 // release closes one placeholder. It returns false if none is left.
-func (r *reserve) release() bool {
+func (r *fdReserve) release() bool {
 	n := len(r.files)
 	if n == 0 {
 		return false
@@ -38,12 +38,12 @@ func (r *reserve) release() bool {
 }
 
 // close closes all placeholders.
-func (r *reserve) close() {
+func (r *fdReserve) close() {
 	for r.release() {
 	}
 }
 
-// tooMany tells whether a call failed because too many descriptors are open.
-func tooMany(err error) bool {
+// isOutOfFiles tells whether a call failed because too many descriptors are open.
+func isOutOfFiles(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }

@@ -7,13 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/halleycomet/halley/internal/test/testenv"
+	"golang.org/x/sys/unix"
 )
 
-// A socket comes and goes where no descriptor is left, as often as it likes; and where
-// there is not even one in reserve, it does not.
+// At the limit of open files, sockets can enter and leave the loop as long as a reserved descriptor is left.
 func TestLoopWithoutFiles(t *testing.T) {
 	everyKind(t, func(t *testing.T, adopted adopter) {
 		testenv.Alone(t, func(t *testing.T) { testWithoutFiles(t, adopted) })
@@ -21,12 +19,13 @@ func TestLoopWithoutFiles(t *testing.T) {
 }
 
 func testWithoutFiles(t *testing.T, adopted adopter) {
-	l, _ := looping(t)
+	l, _ := startLoop(t)
 	client, s := adopted(t, l, new(echo))
 	sec := s.tls
 	var conn net.Conn
 	var err error
-	if do(t, l, func() { conn, err = s.Release() }); err != nil {
+	do(t, l, func() { conn, err = s.Release() })
+	if err != nil {
 		t.Fatal(err)
 	}
 	back := testenv.TakeFiles(t)
@@ -55,7 +54,7 @@ func testWithoutFiles(t *testing.T, adopted adopter) {
 			t.Errorf("%d are in reserve", n)
 		}
 		kept := l.reserve
-		l.reserve = reserve{}
+		l.reserve = fdReserve{}
 		if err := rejoin(l, s, sec, conn, new(echo)); err == nil {
 			t.Error("a descriptor was left")
 		}
@@ -63,7 +62,7 @@ func testWithoutFiles(t *testing.T, adopted adopter) {
 		if err := rejoin(l, s, sec, conn, new(echo)); err != nil {
 			t.Error(err)
 		}
-		kept, l.reserve = l.reserve, reserve{}
+		kept, l.reserve = l.reserve, fdReserve{}
 		if _, err := s.Release(); err == nil || s.Open() {
 			t.Errorf("released: %v, open %v", err, s.Open())
 		}
@@ -83,12 +82,8 @@ func testWithoutFiles(t *testing.T, adopted adopter) {
 	})
 }
 
-// Who is told first in a turn knows of those that are still to be told that there is
-// something to read.
-func TestLoopPending(t *testing.T) { everyKind(t, testPending) }
-
 func testPending(t *testing.T, adopted adopter) {
-	l, _ := looping(t)
+	l, _ := startLoop(t)
 	var first, second *Socket
 	written := false // owned by the loop
 	told := make(chan [2]bool, 10)

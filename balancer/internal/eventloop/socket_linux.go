@@ -28,7 +28,7 @@ type Socket struct {
 	turn       turn
 
 	// the deadline
-	in         *Timeouts // nil: none
+	timeouts   *Timeouts // nil: none
 	prev, next *Socket
 	due        time.Duration
 }
@@ -47,7 +47,8 @@ func (l *Loop) Adopt(s *Socket, conn *net.TCPConn, h Handler) error {
 	fd := -1
 	if err := raw.Control(func(own uintptr) {
 		for {
-			if fd, failed = unix.FcntlInt(own, unix.F_DUPFD_CLOEXEC, 0); !tooMany(failed) || !l.reserve.release() {
+			fd, failed = unix.FcntlInt(own, unix.F_DUPFD_CLOEXEC, 0)
+			if !isOutOfFiles(failed) || !l.reserve.release() {
 				return
 			}
 		}
@@ -130,17 +131,17 @@ func (s *Socket) Read(p []byte) (int, error) {
 	switch {
 	case s.loop == nil:
 		return 0, net.ErrClosed
-	case s.yields():
+	case s.yieldIfTurnOver():
 		return 0, ErrYield
 	case s.turn.unread != nil:
 		return s.readPushedBack(p), nil
 	case s.tls != nil:
 		return s.readTLS(p)
 	}
-	return s.read(p)
+	return s.readTCP(p)
 }
 
-func (s *Socket) read(p []byte) (int, error) {
+func (s *Socket) readTCP(p []byte) (int, error) {
 	n, errno := rawRead(s.fd, p)
 	switch {
 	case errno == syscall.EAGAIN:
@@ -164,10 +165,10 @@ func (s *Socket) Write(p []byte) (int, error) {
 	case s.tls != nil:
 		return s.writeTLS(p)
 	}
-	return s.write(p)
+	return s.writeTCP(p)
 }
 
-func (s *Socket) write(p []byte) (int, error) {
+func (s *Socket) writeTCP(p []byte) (int, error) {
 	written := 0
 	for written < len(p) {
 		n, errno := rawSend(s.fd, p[written:])
@@ -182,13 +183,13 @@ func (s *Socket) write(p []byte) (int, error) {
 	return written, nil
 }
 
-// Moved reports whether any TLS bytes buffered by Write have been flushed since the last call to Moved.
-func (s *Socket) Moved() bool {
+// MadeProgress reports whether any TLS bytes buffered by Write have been flushed since the last call to MadeProgress.
+func (s *Socket) MadeProgress() bool {
 	if s.tls == nil {
 		return false
 	}
-	moved := s.tls.below.moved
-	s.tls.below.moved = false
+	moved := s.tls.transport.progressed
+	s.tls.transport.progressed = false
 	return moved
 }
 
@@ -223,10 +224,10 @@ func (s *Socket) CloseWrite() error {
 	case s.tls != nil:
 		return s.closeWriteTLS()
 	}
-	return s.shutdown()
+	return s.closeWriteTCP()
 }
 
-func (s *Socket) shutdown() error {
+func (s *Socket) closeWriteTCP() error {
 	return os.NewSyscallError("shutdown", unix.Shutdown(s.fd, unix.SHUT_WR))
 }
 
@@ -237,11 +238,11 @@ func (s *Socket) Close() {
 	case s.tls != nil:
 		s.closeTLS()
 	default:
-		s.close()
+		s.closeTCP()
 	}
 }
 
-func (s *Socket) close() {
+func (s *Socket) closeTCP() {
 	s.unregister()
 	unix.Close(s.fd) // also removes the socket from the epoll set, since this is its only descriptor
 	s.fd = -1
@@ -253,11 +254,11 @@ func (s *Socket) Abort() {
 		return
 	}
 	_ = unix.SetsockoptLinger(s.fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
-	s.close()
+	s.closeTCP()
 }
 
 // Release hands the socket to the Go runtime as an ordinary connection. The Socket is closed; on
-// failure, so is the connection. If the socket used TLS, pass the connection to [TLS.Over] to continue.
+// failure, so is the connection. If the socket used TLS, pass the connection to [TLS.SetConn] to continue.
 func (s *Socket) Release() (net.Conn, error) {
 	if s.loop == nil {
 		return nil, net.ErrClosed
@@ -268,7 +269,7 @@ func (s *Socket) Release() (net.Conn, error) {
 	file := os.NewFile(uintptr(s.fd), "")
 	s.fd = -1
 	conn, err := net.FileConn(file) // duplicates the descriptor
-	for tooMany(err) && l.reserve.release() {
+	for isOutOfFiles(err) && l.reserve.release() {
 		conn, err = net.FileConn(file)
 	}
 	file.Close()
@@ -285,7 +286,7 @@ func (s *Socket) unregister() {
 	l.slots[s.slot] = nil
 	l.free = append(l.free, s.slot)
 	if s.tls != nil {
-		s.tls.below.sock, s.tls = nil, nil
+		s.tls.transport.sock, s.tls = nil, nil
 	}
 	s.loop = nil
 }

@@ -13,7 +13,7 @@ import (
 // nothing is where an empty slice points.
 var nothing byte
 
-func start(p []byte) unsafe.Pointer {
+func bufferPointer(p []byte) unsafe.Pointer {
 	if len(p) == 0 {
 		return unsafe.Pointer(&nothing)
 	}
@@ -24,7 +24,7 @@ func start(p []byte) unsafe.Pointer {
 func rawPeek(fd int) syscall.Errno {
 	var one [1]byte
 	for {
-		_, _, errno := syscall.RawSyscall6(unix.SYS_RECVFROM, uintptr(fd), uintptr(start(one[:])), 1,
+		_, _, errno := syscall.RawSyscall6(unix.SYS_RECVFROM, uintptr(fd), uintptr(bufferPointer(one[:])), 1,
 			syscall.MSG_PEEK|syscall.MSG_DONTWAIT, 0, 0)
 		if errno != syscall.EINTR {
 			return errno
@@ -36,7 +36,7 @@ func rawPeek(fd int) syscall.Errno {
 func rawWake(fd int) {
 	one := [8]byte{1}
 	// The write fails only after 2^64 calls without a read.
-	_, _, _ = syscall.RawSyscall(syscall.SYS_WRITE, uintptr(fd), uintptr(start(one[:])), uintptr(len(one)))
+	_, _, _ = syscall.RawSyscall(syscall.SYS_WRITE, uintptr(fd), uintptr(bufferPointer(one[:])), uintptr(len(one)))
 }
 
 // epollNow fetches the ready events without blocking.

@@ -34,19 +34,19 @@ func (t *Timeouts) Set(s *Socket) {
 	}
 	s.ClearTimeout()
 	at := t.loop.now.Add(t.after).Sub(t.loop.began)
-	s.due, s.in, s.prev, s.next = at, t, t.last, nil
+	s.due, s.timeouts, s.prev, s.next = at, t, t.last, nil
 	if t.last != nil {
 		t.last.next = s
 	} else {
 		t.first = s
 	}
 	t.last = s
-	t.loop.wakeAt(at)
+	t.loop.setAlarm(at)
 }
 
 // ClearTimeout takes the socket's deadline away.
 func (s *Socket) ClearTimeout() {
-	t := s.in
+	t := s.timeouts
 	if t == nil {
 		return
 	}
@@ -60,11 +60,11 @@ func (s *Socket) ClearTimeout() {
 	} else {
 		t.last = s.prev
 	}
-	s.in, s.prev, s.next = nil, nil, nil
+	s.timeouts, s.prev, s.next = nil, nil, nil
 }
 
-// expire sends Expired to the sockets whose deadline has passed, and returns the next deadline, if any.
-func (l *Loop) expire() (next time.Duration, some bool) {
+// expireTimeouts sends Expired to the sockets whose deadline has passed, and returns the next deadline, if any.
+func (l *Loop) expireTimeouts() (next time.Duration, some bool) {
 	now := l.now.Sub(l.began)
 	for _, t := range l.timeouts {
 		for t.first != nil && t.first.due <= now {

@@ -25,12 +25,12 @@ func (s *Socket) Spend(work int) {
 	s.turn.spent = min(s.turn.spent+int32(min(work, Turn)), Turn)
 }
 
-// yields reports whether the socket's turn is over. If so, its handler gets Readable in the next round.
-func (s *Socket) yields() bool {
+// yieldIfTurnOver reports whether the socket's turn is over. If so, its handler gets Readable in the next round.
+func (s *Socket) yieldIfTurnOver() bool {
 	if s.turn.spent < Turn || s.turn.round != s.loop.round {
 		return false
 	}
-	s.tellAgain()
+	s.postReadable()
 	return true
 }
 
@@ -40,7 +40,7 @@ func (s *Socket) PushBack(p []byte) {
 	if len(p) > 0 && s.loop != nil {
 		unread := slices.Concat(p, s.TakeBack())
 		s.turn.unread = &unread
-		s.tellAgain()
+		s.postReadable()
 	}
 }
 
@@ -56,16 +56,17 @@ func (s *Socket) TakeBack() (p []byte) {
 func (s *Socket) readPushedBack(p []byte) int {
 	unread := s.turn.unread
 	n := copy(p, *unread)
-	if *unread = (*unread)[n:]; len(*unread) == 0 {
+	*unread = (*unread)[n:]
+	if len(*unread) == 0 {
 		s.turn.unread = nil
 	}
 	s.Spend(readCost + n)
-	s.tellAgain() // this short read says nothing about the kernel's buffer
+	s.postReadable() // this short read says nothing about the kernel's buffer
 	return n
 }
 
-// tellAgain schedules a Readable event for the handler, unless one is scheduled already.
-func (s *Socket) tellAgain() {
+// postReadable schedules a Readable event for the handler, unless one is scheduled already.
+func (s *Socket) postReadable() {
 	if s.turn.due {
 		return
 	}

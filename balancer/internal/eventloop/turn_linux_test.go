@@ -29,7 +29,8 @@ func (g *greedy) Ready(s *Socket, _ Events) {
 		s.Spend(g.cost)
 		g.now += n + g.cost
 		g.most = max(g.most, g.now)
-		if g.got = append(g.got, p[:n]...); len(g.got) == g.want {
+		g.got = append(g.got, p[:n]...)
+		if len(g.got) == g.want {
 			close(g.all)
 		}
 	}
@@ -39,7 +40,7 @@ func (g *greedy) Ready(s *Socket, _ Events) {
 func TestSocketGetsOneTurnInARound(t *testing.T) {
 	everyKind(t, func(t *testing.T, adopted adopter) {
 		for _, cost := range []int{0, Turn / 2} {
-			l, _ := looping(t)
+			l, _ := startLoop(t)
 			sent := bytes.Repeat([]byte("0123456789"), Turn)
 			g := &greedy{cost: cost, want: len(sent), all: make(chan struct{})}
 			client, _ := adopted(t, l, g)
@@ -57,7 +58,7 @@ func TestSocketGetsOneTurnInARound(t *testing.T) {
 
 func TestPushedBackBytesComeFirst(t *testing.T) {
 	everyKind(t, func(t *testing.T, adopted adopter) {
-		l, _ := looping(t)
+		l, _ := startLoop(t)
 		h := newCollector()
 		client, s := adopted(t, l, h)
 		do(t, l, func() {
@@ -78,7 +79,7 @@ func TestPushedBackBytesComeFirst(t *testing.T) {
 
 // Records that bring no data count against the turn, too. Package tls takes 16 of them in a row.
 func TestTLSRecordsWithoutDataUseUpTheTurn(t *testing.T) {
-	l, _ := looping(t)
+	l, _ := startLoop(t)
 	w, _, s := writing(t, l, handlerFunc(func(*Socket, Events) {}))
 	const data = 130 // 56 KB of records, which the kernel takes at once
 	var records []byte

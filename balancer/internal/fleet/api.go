@@ -34,10 +34,11 @@ func (f *Fleet) HasAPI() bool {
 // overtake each other. Comets that take no new sessions are the last resort.
 func routeAPI(r *RoutingKeys, s *Snapshot, o *routeOptions) Decision {
 	to := chooseByHashAmong(s.Comets, o.prefixes.Key(r.IP), func(c *Comet) (rank int, weight uint64) {
-		if !c.offersAPI.Load() || !c.Lives() || c.Is(lifecycle.Unknown) {
+		if !c.offersAPI.Load() || !c.IsAlive() || c.Is(lifecycle.Unknown) {
 			return worstRank, 0
 		}
-		if rank, weight = c.opening(); weight == 0 {
+		rank, weight = c.sessionRank()
+		if weight == 0 {
 			return worstRank, 1
 		}
 		return rank, weight

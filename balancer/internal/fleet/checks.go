@@ -11,17 +11,17 @@ import (
 	"go.uber.org/zap"
 )
 
-// watch checks a comet until ctx ends: at once, then at intervals, or when woken.
-func (f *Fleet) watch(ctx context.Context, c *Comet) {
+// runChecks checks a comet until ctx ends: at once, then at intervals, or when woken.
+func (f *Fleet) runChecks(ctx context.Context, c *Comet) {
 	for {
 		began := time.Now()
 		result, tag, err := f.cfg.Check(ctx, c)
 		if ctx.Err() != nil {
 			return
 		}
-		c.counts.Checked(result)
-		c.Load.age()
-		pause := f.checkEnded(c, began, result, tag, err)
+		c.counts.CountCheck(result)
+		c.Load.decayPlaced()
+		pause := f.applyCheck(c, began, result, tag, err)
 		timer := time.NewTimer(jitter(pause))
 		select {
 		case <-timer.C:
@@ -34,14 +34,14 @@ func (f *Fleet) watch(ctx context.Context, c *Comet) {
 	}
 }
 
-// checkEnded applies the result of a check and returns the pause before the next one.
-func (f *Fleet) checkEnded(c *Comet, began time.Time, result healthcheck.Result, tag sticky.Tag, err error) (pause time.Duration) {
+// applyCheck applies the result of a check and returns the pause before the next one.
+func (f *Fleet) applyCheck(c *Comet, began time.Time, result healthcheck.Result, tag sticky.Tag, err error) (pause time.Duration) {
 	s := f.cfg.Settings()
 	pause = s.CheckInterval
-	c.saw(tag)
+	c.noteTag(tag)
 	f.update(func() {
 		if !c.Gossips {
-			f.asked(c, began, result, s.Check)
+			f.trackLeaving(c, began, result, s.Check)
 			if tag != "" && tag != c.checkedTag {
 				c.checkedTag, f.dirty = tag, true
 			}
@@ -49,12 +49,12 @@ func (f *Fleet) checkEnded(c *Comet, began time.Time, result healthcheck.Result,
 		if result == healthcheck.Leaving {
 			result = healthcheck.OK
 		}
-		c.health.Explain(result, err)
+		c.health.SetFailure(result, err)
 		if result == healthcheck.OK {
-			c.Backend.Reached(began)
+			c.Backend.NoteReached(began)
 		}
 		// Doing this only once per check limits how fast a comet can flap between full and open.
-		f.forgive(c)
+		f.reopenIfRecovered(c)
 		if !c.checked {
 			c.checked, f.dirty = true, true
 		}
@@ -68,12 +68,12 @@ func (f *Fleet) checkEnded(c *Comet, began time.Time, result healthcheck.Result,
 			e, happens = f.guardEjection(c, e, why)
 		}
 		if happens {
-			f.transition(c, e, why, zap.Error(err))
+			f.applyEvent(c, e, why, zap.Error(err))
 		}
 		if result == healthcheck.OK && c.cond.Base == lifecycle.Healthy {
 			c.spared.Store(false)
 		}
-		f.retire(c)
+		f.removeIfUnlisted(c)
 		f.forgetCrashed(c)
 		// There is no hurry to recheck a comet that gossip has given up: it can only return as a new
 		// incarnation, which gossip will announce.

@@ -28,7 +28,7 @@ func TestSilentComet(t *testing.T) {
 			t.Errorf("noticed after %v", took)
 		}
 		b.want("b:80", lifecycle.Healthy)
-		if b.comet("a:80").why != lifecycle.CauseSilent {
+		if b.comet("a:80").why != lifecycle.CauseChecksFailed {
 			t.Errorf("reason %q", b.comet("a:80").why)
 		}
 		b.answers("a:80")
@@ -40,8 +40,7 @@ func TestSilentComet(t *testing.T) {
 	})
 }
 
-// While one check that fails among others that succeed is in question, new sessions go
-// elsewhere, and nobody who is there notices anything.
+// After a single failed check, new sessions go elsewhere and existing ones are unaffected.
 func TestHiccup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil, "http://a", "http://b")
@@ -76,8 +75,7 @@ func TestHiccup(t *testing.T) {
 	})
 }
 
-// A refused dial needs no second opinion: down at once, its connections closed, who
-// waits is woken; and a comet that listens again is back within a short pause.
+// A refused dial marks a comet down at once and wakes its waiters. It is healthy again soon after it listens.
 func TestRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil, "http://a", "http://b")
@@ -86,7 +84,7 @@ func TestRefused(t *testing.T) {
 		a.Load.Busy.Add(2000)
 		b.refuses("a:80")
 		changed := b.fleet.Changed()
-		b.fleet.Refused(a)
+		b.fleet.ReportRefused(a)
 		select {
 		case <-changed:
 		default:
@@ -98,8 +96,8 @@ func TestRefused(t *testing.T) {
 		if len(b.downs) != 1 || b.downs[0] != a {
 			t.Errorf("closed the tunnels of %v", b.downs)
 		}
-		b.fleet.Refused(a)
-		b.fleet.Unreachable(a, errors.New("late"))
+		b.fleet.ReportRefused(a)
+		b.fleet.ReportUnreachable(a, errors.New("late"))
 		if len(b.downs) != 1 {
 			t.Error("down twice")
 		}
@@ -122,7 +120,7 @@ func TestUnreachable(t *testing.T) {
 		b.run()
 		a := b.comet("a:80")
 		b.silent("a:80")
-		b.fleet.Unreachable(a, errors.New("i/o timeout"))
+		b.fleet.ReportUnreachable(a, errors.New("i/o timeout"))
 		if !a.Is(lifecycle.Down) || a.why != lifecycle.CauseUnreachable || len(b.downs) != 1 {
 			t.Errorf("%s, %q", a.State(), a.why)
 		}
@@ -135,14 +133,14 @@ func TestLateSuccess(t *testing.T) {
 	var a *Comet
 	list, _ := b.fleet.finder.List()
 	b.fleet.update(func() { a = b.fleet.applyList(list)[0] })
-	b.fleet.checkEnded(a, time.Now(), healthcheck.OK, "", nil)
+	b.fleet.applyCheck(a, time.Now(), healthcheck.OK, "", nil)
 	began := time.Now()
-	b.fleet.Refused(a)
-	b.fleet.checkEnded(a, began.Add(-time.Millisecond), healthcheck.OK, "", nil)
+	b.fleet.ReportRefused(a)
+	b.fleet.applyCheck(a, began.Add(-time.Millisecond), healthcheck.OK, "", nil)
 	if !a.Is(lifecycle.Down) {
 		t.Error(a.State())
 	}
-	b.fleet.checkEnded(a, time.Now().Add(time.Millisecond), healthcheck.OK, "", nil)
+	b.fleet.applyCheck(a, time.Now().Add(time.Millisecond), healthcheck.OK, "", nil)
 	if !a.Is(lifecycle.Healthy) {
 		t.Error(a.State())
 	}
@@ -163,7 +161,7 @@ func TestStatusSaysWhatCheckFailed(t *testing.T) {
 		{healthcheck.Failed, errors.New("check: HTTP status 501"), "HTTP status 501"},
 		{healthcheck.OK, nil, ""},
 	} {
-		b.fleet.checkEnded(a, time.Now(), c.result, "", c.err)
+		b.fleet.applyCheck(a, time.Now(), c.result, "", c.err)
 		if got := b.fleet.Status()[0].CheckError; got != c.want {
 			t.Errorf("after %v the status says %q, not %q", c.err, got, c.want)
 		}
@@ -178,12 +176,12 @@ func TestAnsweredWhileDown(t *testing.T) {
 		b.run()
 		a := b.comet("a:80")
 		b.refuses("a:80")
-		b.fleet.Refused(a)
+		b.fleet.ReportRefused(a)
 		b.after(time.Minute)
 		b.answers("a:80")
 		b.after(time.Minute)
 		b.want("a:80", lifecycle.Down)
-		b.fleet.Answered(a)
+		b.fleet.ReportAnswer(a)
 		b.after(time.Millisecond)
 		b.want("a:80", lifecycle.Healthy)
 	})
@@ -201,24 +199,25 @@ func TestJitter(t *testing.T) {
 	}
 }
 
-// A comet that comes back by way of suspicion starts slowly, one that was under
-// suspicion alone does not.
+// Slow start applies to a comet that was down, but not to one that was only suspect.
 func TestSlowStartAfterSuspicion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil, "http://a", "http://b")
 		b.run()
 		c := b.comet("a:80")
-		c.fresh.Store(0)
+		c.slowStartAt.Store(0)
 		happens := func(e lifecycle.Event) {
-			b.fleet.update(func() { b.fleet.transition(c, e, lifecycle.CauseCheck) })
+			b.fleet.update(func() { b.fleet.applyEvent(c, e, lifecycle.CauseCheck) })
 		}
 		happens(lifecycle.EventDoubt)
-		if happens(lifecycle.EventAnswers); c.fresh.Load() != 0 {
+		happens(lifecycle.EventAnswers)
+		if c.slowStartAt.Load() != 0 {
 			t.Error("after a doubt it starts slowly")
 		}
 		happens(lifecycle.EventFails)
-		happens(lifecycle.EventWavers)
-		if happens(lifecycle.EventAnswers); c.fresh.Load() == 0 {
+		happens(lifecycle.EventProbation)
+		happens(lifecycle.EventAnswers)
+		if c.slowStartAt.Load() == 0 {
 			t.Error("after it was down it does not start slowly")
 		}
 	})
@@ -232,8 +231,8 @@ func TestTagOfAListedComet(t *testing.T) {
 		first, second := b.comet("a:80"), b.comet("b:80")
 		starts := func() (clientID string) {
 			tag := sticky.NewTag()
-			b.fleet.checkEnded(first, time.Now(), healthcheck.OK, tag, nil)
-			b.fleet.checkEnded(second, time.Now(), healthcheck.OK, tag, nil)
+			b.fleet.applyCheck(first, time.Now(), healthcheck.OK, tag, nil)
+			b.fleet.applyCheck(second, time.Now(), healthcheck.OK, tag, nil)
 			return sticky.NewClientID(tag)
 		}
 		want := func(when, clientID string, c *Comet) {
@@ -252,7 +251,7 @@ func TestTagOfAListedComet(t *testing.T) {
 		}
 		want("one address drains", id, second)
 		b.refuses("b:80")
-		b.fleet.Refused(second)
+		b.fleet.ReportRefused(second)
 		want("the other is down", id, first)
 	})
 }

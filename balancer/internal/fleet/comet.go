@@ -31,28 +31,28 @@ type Comet struct {
 	counts  Counts     // under its name
 
 	// Safe for any goroutine.
-	state     atomic.Uint32
-	downAt    atomic.Int64               // when it went down, in Unix nanoseconds; 0 never
-	fullAt    atomic.Int64               // when it was last found at a limit, likewise
-	share     atomic.Uint32              // its weight
-	tier      atomic.Uint32              // it is a backup of the comets of lower tiers
-	fresh     atomic.Int64               // when it last became healthy while others were at work, in Unix nanoseconds; 0 never
-	successor atomic.Pointer[Comet]      // the comet at the same address that took over its connections
-	seenTag   atomic.Pointer[sticky.Tag] // in its latest answer to a handshake or check; see incarnation.go
-	wake      chan struct{}              // buffer 1: check now
-	isFull    atomic.Bool                // mirrors cond.Full
-	offersAPI atomic.Bool                // it takes requests for the HTTP API
-	pageless  atomic.Bool                // it has said that it serves no pages
-	keeps     atomic.Bool                // it drains, but nobody is to be moved
-	emptied   atomic.Bool                // see NoteEmptied
-	spared    atomic.Bool                // it would be ejected, but too many comets already are
-	faults    faultReports               // recent failures seen by clients
+	state        atomic.Uint32
+	downAt       atomic.Int64               // when it went down, in Unix nanoseconds; 0 never
+	fullAt       atomic.Int64               // when it was last found at a limit, likewise
+	weight       atomic.Uint32              // its weight
+	tier         atomic.Uint32              // it is a backup of the comets of lower tiers
+	slowStartAt  atomic.Int64               // when it last became healthy while others were at work, in Unix nanoseconds; 0 never
+	successor    atomic.Pointer[Comet]      // the comet at the same address that took over its connections
+	seenTag      atomic.Pointer[sticky.Tag] // in its latest answer to a handshake or check; see incarnation.go
+	wake         chan struct{}              // buffer 1: check now
+	isFull       atomic.Bool                // mirrors cond.Full
+	offersAPI    atomic.Bool                // it takes requests for the HTTP API
+	pageless     atomic.Bool                // it has said that it serves no pages
+	keepsClients atomic.Bool                // it drains, but nobody is to be moved
+	emptied      atomic.Bool                // see NoteEmptied
+	spared       atomic.Bool                // it would be ejected, but too many comets already are
+	faults       faultReports               // recent failures seen by clients
 
 	// Guarded by Fleet.mu.
 	cond       lifecycle.Condition
 	deniedAt   time.Time // when it denied a handshake last
 	recovering bool      // it has been down since it was healthy last
-	certain    bool      // it is down, and its process is gone without a doubt
+	provenDead bool      // it is down, and its process is gone without a doubt
 	health     healthcheck.Record
 	drains     []lifecycle.Cause // reasons for draining it; empty if there are none
 	unlisted   unlisted          // set once it is removed from the list
@@ -60,31 +60,31 @@ type Comet struct {
 	why        lifecycle.Cause   // why it entered its state
 	label      string            // its display name in the list, if any
 	checkedTag sticky.Tag        // takes the place of Tag if it does not gossip; changes when it restarts
-	forget     context.CancelFunc
+	stopChecks context.CancelFunc
 	checked    bool // at least one check has ended
 }
 
 // Backend is what the fleet's owner keeps with a comet, the connections to it above all. The fleet uses it by these
 // methods only.
 type Backend interface {
-	// Reached is called when the comet has answered a check that started at began.
-	Reached(began time.Time)
-	// Roomy reports whether the comet is well below the limits of its use.
-	Roomy() bool
+	// NoteReached is called when the comet has answered a check that started at began.
+	NoteReached(began time.Time)
+	// HasHeadroom reports whether the comet is well below the limits of its use.
+	HasHeadroom() bool
 	// AdmitWaiting admits as many queued requests as the current limits allow.
 	AdmitWaiting()
 }
 
 // Counts counts what happens to the comets of one name.
 type Counts interface {
-	// Transition counts a change of state.
-	Transition(to lifecycle.State, why lifecycle.Cause)
-	// Checked counts a check.
-	Checked(healthcheck.Result)
-	// Fault counts a failure that a request met with.
-	Fault(Fault)
-	// Spared counts a failure that did not eject a comet because too many were already ejected.
-	Spared(why lifecycle.Cause)
+	// CountTransition counts a change of state.
+	CountTransition(to lifecycle.State, why lifecycle.Cause)
+	// CountCheck counts a check.
+	CountCheck(healthcheck.Result)
+	// CountFault counts a failure that a request met with.
+	CountFault(Fault)
+	// CountSpared counts a failure that did not eject a comet because too many were already ejected.
+	CountSpared(why lifecycle.Cause)
 }
 
 // newComet makes a comet in state Unknown, without connections. An empty tag means
@@ -101,12 +101,12 @@ func newComet(at discovery.Endpoint, name string, tag sticky.Tag, started time.T
 		started:  started,
 		wake:     make(chan struct{}, 1),
 	}
-	c.share.Store(1)
+	c.weight.Store(1)
 	return c
 }
 
-// called is the comet's name in the list, for the log. The caller holds Fleet.mu.
-func (c *Comet) called() zap.Field {
+// labelField is the comet's name in the list, for the log. The caller holds Fleet.mu.
+func (c *Comet) labelField() zap.Field {
 	if c.label == "" {
 		return zap.Skip()
 	}
@@ -124,8 +124,8 @@ func (c *Comet) Is(s lifecycle.State) bool { return lifecycle.State(c.state.Load
 // State returns the comet's state now.
 func (c *Comet) State() lifecycle.State { return lifecycle.State(c.state.Load()) }
 
-// Lives reports whether requests of the comet's sessions may be sent to it.
-func (c *Comet) Lives() bool { return c.State().Lives() }
+// IsAlive reports whether requests of the comet's sessions may be sent to it.
+func (c *Comet) IsAlive() bool { return c.State().Lives() }
 
 // worstRank is the rank of a comet that takes no new sessions.
 const worstRank = 1 << 20
@@ -139,25 +139,26 @@ func (c *Comet) rank() int {
 	return (lifecycle.MostOpen-open)<<16 | int(c.tier.Load())
 }
 
-// Open reports whether the comet may get new sessions, if only while no better one does.
-func (c *Comet) Open() bool {
-	_, weight := c.opening()
+// AcceptsSessions reports whether the comet may get new sessions, if only while no better one does.
+func (c *Comet) AcceptsSessions() bool {
+	_, weight := c.sessionRank()
 	return weight > 0
 }
 
 // Weight is how many new clients the comet gets in proportion to others.
-func (c *Comet) Weight() int { return int(c.share.Load()) }
+func (c *Comet) Weight() int { return int(c.weight.Load()) }
 
 // Backup reports whether the comet gets new sessions only while no primary comet takes any.
 func (c *Comet) Backup() bool { return c.tier.Load() > 0 }
 
-// opening returns the comet's rank and weight for new sessions. Among comets with a nonzero weight, those
+// sessionRank returns the comet's rank and weight for new sessions. Among comets with a nonzero weight, those
 // of the lowest rank share new sessions in proportion to their weights.
-func (c *Comet) opening() (rank int, weight uint64) {
-	if rank = c.rank(); rank == worstRank {
+func (c *Comet) sessionRank() (rank int, weight uint64) {
+	rank = c.rank()
+	if rank == worstRank {
 		return rank, 0
 	}
-	return rank, uint64(c.share.Load())
+	return rank, uint64(c.weight.Load())
 }
 
 // Current returns c's latest successor, or c itself if it has none. A comet may get a successor at its

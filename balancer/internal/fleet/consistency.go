@@ -44,7 +44,7 @@ func (f *Fleet) ConsistencyCheck() error {
 		if !c.Is(lifecycle.Gone) {
 			wrong(c, "has a tombstone, and is not gone")
 		}
-		if !f.leads(c) {
+		if !f.hasValidSuccessors(c) {
 			wrong(c, "its successors lead to nobody")
 		}
 	}
@@ -71,7 +71,7 @@ func (f *Fleet) checkComet(c *Comet, wrong func(c *Comet, format string, args ..
 	if c.unlisted.since.IsZero() == slices.Contains(c.drains, lifecycle.CauseUnlisted) {
 		wrong(c, "off the list since %v, but is to be left for %q", c.unlisted.since, c.drains)
 	}
-	if c.certain && c.cond.Base != lifecycle.Down {
+	if c.provenDead && c.cond.Base != lifecycle.Down {
 		wrong(c, "is down for certain, and is not down")
 	}
 	if c.Backend == nil || c.Load == nil || c.counts == nil {
@@ -79,9 +79,9 @@ func (f *Fleet) checkComet(c *Comet, wrong func(c *Comet, format string, args ..
 	}
 }
 
-// leads reports whether a gone comet's chain of successors ends at a comet that is in the fleet or is
+// hasValidSuccessors reports whether a gone comet's chain of successors ends at a comet that is in the fleet or is
 // also gone. The caller holds mu.
-func (f *Fleet) leads(c *Comet) bool {
+func (f *Fleet) hasValidSuccessors(c *Comet) bool {
 	seen := make(map[*Comet]bool)
 	for next := c.successor.Load(); next != nil; next = c.successor.Load() {
 		if seen[c] || !c.Is(lifecycle.Gone) {
@@ -96,12 +96,12 @@ func (f *Fleet) leads(c *Comet) bool {
 // checkSnapshot compares the routing snapshot with the fleet's state. The caller holds mu.
 func (f *Fleet) checkSnapshot(wrong func(c *Comet, format string, args ...any)) {
 	s := f.Snapshot()
-	comets := f.sorted()
+	comets := f.sortedComets()
 	for _, c := range comets {
 		if !slices.Contains(s.Comets, c) {
 			wrong(c, "is not in the snapshot")
 		}
-		if known := s.byTag[c.Tag]; c.Tag != "" && (known == nil || !known.Lives() && c.Lives()) {
+		if known := s.byTag[c.Tag]; c.Tag != "" && (known == nil || !known.IsAlive() && c.IsAlive()) {
 			wrong(c, "is not found by its tag")
 		}
 		if known := s.byNameTag[c.NameTag]; known == nil || known.started.Before(c.started) {

@@ -16,7 +16,7 @@ import (
 func TestConsistencyCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := synced(t, at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up), at("old", "c", 3, cluster.Up))
-		g.says(at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up))
+		g.setView(at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up))
 		f, a, other := b.fleet, b.comet("a:80"), b.comet("b:80")
 		gone := f.tombstones[0]
 		for _, c := range []struct {
@@ -60,8 +60,8 @@ func TestConsistencyCheck(t *testing.T) {
 				return func() { a.unlisted = unlisted{} }
 			}},
 			{"for certain, and is not down", func() func() {
-				a.certain = true
-				return func() { a.certain = false }
+				a.provenDead = true
+				return func() { a.provenDead = false }
 			}},
 			{"lacks its backend", func() func() {
 				was := a.Backend
@@ -124,7 +124,7 @@ func TestConsistencyCheck(t *testing.T) {
 				t.Errorf("%s: found %v", c.want, err)
 			}
 			change(repair)
-			b.consistent()
+			b.mustBeConsistent()
 		}
 	})
 }
@@ -149,15 +149,15 @@ func TestConsistentWhateverHappens(t *testing.T) {
 				switch what := rng.IntN(12); {
 				case what < 2: // somebody comes, perhaps in the place of another
 					nodes = append(nodes, at("comet-"+hosts[rng.IntN(len(hosts))], host, step, cluster.Up))
-					g.says(slices.Clone(nodes)...)
+					g.setView(slices.Clone(nodes)...)
 				case what < 5 && len(nodes) > 0:
 					nodes[rng.IntN(len(nodes))].State = []cluster.State{cluster.Up, cluster.Leaving, cluster.Failed, cluster.Left}[rng.IntN(4)]
-					g.says(slices.Clone(nodes)...)
+					g.setView(slices.Clone(nodes)...)
 				case what == 5 && len(nodes) > 3: // the gossip forgets the oldest
 					nodes = nodes[1:]
-					g.says(slices.Clone(nodes)...)
+					g.setView(slices.Clone(nodes)...)
 				case what == 6:
-					b.lists("http://" + host)
+					b.setList("http://" + host)
 				case what == 7:
 					b.fails(host+":80", []error{nil, errRefused, errSilent, errLeaving}[rng.IntN(4)])
 				case one == nil:
@@ -166,9 +166,9 @@ func TestConsistentWhateverHappens(t *testing.T) {
 				case what == 9:
 					_ = b.fleet.Undrain(one.Name) // it may drain still
 				case what == 10:
-					b.fleet.Refused(one)
+					b.fleet.ReportRefused(one)
 				case what == 11:
-					b.fleet.Denied(one, rng.IntN(2) == 0)
+					b.fleet.ReportDenied(one, rng.IntN(2) == 0)
 				}
 				b.after(time.Duration(rng.IntN(3000)) * time.Millisecond)
 				if t.Failed() {

@@ -27,7 +27,7 @@ func (f *Fleet) Run(ctx context.Context) error {
 		var found []*Comet
 		list, complete := f.finder.List()
 		f.update(func() {
-			found = append(f.apply(v), f.applyList(list)...)
+			found = append(f.applyGossip(v), f.applyList(list)...)
 			if complete && !f.listed {
 				f.listed, f.dirty = true, true
 			}
@@ -36,8 +36,8 @@ func (f *Fleet) Run(ctx context.Context) error {
 			}
 			for _, c := range found {
 				var each context.Context
-				each, c.forget = context.WithCancel(ctx)
-				checks.Go(func() { f.watch(each, c) })
+				each, c.stopChecks = context.WithCancel(ctx)
+				checks.Go(func() { f.runChecks(each, c) })
 			}
 		})
 	}
@@ -59,7 +59,7 @@ func (f *Fleet) Run(ctx context.Context) error {
 				continue
 			}
 			apply(v, false)
-		case <-f.again:
+		case <-f.listChanges:
 			apply(last, false)
 		case <-synced:
 			synced = nil
@@ -68,31 +68,31 @@ func (f *Fleet) Run(ctx context.Context) error {
 	}
 }
 
-// apply brings the comets in line with a view of the gossip, and returns those that
+// applyGossip brings the comets in line with a view of the gossip, and returns those that
 // are new. The caller holds mu.
-func (f *Fleet) apply(v *cluster.View) (found []*Comet) {
-	nodes := f.gossiped(v)
+func (f *Fleet) applyGossip(v *cluster.View) (found []*Comet) {
+	nodes := f.gossipNodes(v)
 	known := make(map[string]bool, len(nodes))
 	for _, n := range nodes {
 		known[n.key()] = true
-		if n.dead() {
+		if n.isDead() {
 			continue
 		}
 		c := f.comets[n.key()]
-		if c == nil && n.State == cluster.Failed && (!n.newest || f.forgotten(n)) {
-			f.remember(n, lifecycle.CauseSuperseded)
+		if c == nil && n.State == cluster.Failed && (!n.newest || f.wasForgotten(n)) {
+			f.addTombstone(n, lifecycle.CauseSuperseded)
 			continue
 		}
 		if c == nil {
-			c = f.discover(n.at, n.Name, sticky.Tag(n.Tag), n.Started)
+			c = f.addComet(n.at, n.Name, sticky.Tag(n.Tag), n.Started)
 			found = append(found, c)
 		}
-		f.heard(c, n)
+		f.applyNode(c, n)
 	}
 	// Handle dead comets second, so that a new comet at the same address can first take over their
 	// connections.
 	for _, n := range nodes {
-		if !n.dead() {
+		if !n.isDead() {
 			continue
 		}
 		why := lifecycle.CauseLeft
@@ -100,14 +100,14 @@ func (f *Fleet) apply(v *cluster.View) (found []*Comet) {
 			why = lifecycle.CauseReplaced
 		}
 		if c := f.comets[n.key()]; c != nil {
-			f.transition(c, lifecycle.EventGone, why)
+			f.applyEvent(c, lifecycle.EventGone, why)
 		} else {
-			f.remember(n, why)
+			f.addTombstone(n, why)
 		}
 	}
 	for _, c := range f.comets {
 		if c.Gossips && !known[c.key()] {
-			f.transition(c, lifecycle.EventGone, lifecycle.CauseUnlisted)
+			f.applyEvent(c, lifecycle.EventGone, lifecycle.CauseUnlisted)
 		}
 	}
 	return found
@@ -125,54 +125,54 @@ func (f *Fleet) applyList(list []discovery.Comet) (found []*Comet) {
 		l, listed := at[c.Addr]
 		switch {
 		case listed:
-			f.weigh(c, l)
+			f.applyListEntry(c, l)
 		case c.Gossips:
-			f.weigh(c, discovery.Comet{Weight: 1})
+			f.applyListEntry(c, discovery.Comet{Weight: 1})
 		} // otherwise keep the weight, so that clients routed by address find the comet until they are moved
 		delete(at, c.Addr)
 		if !c.Gossips {
-			f.delist(c, listed)
+			f.setListed(c, listed)
 		}
 	}
 	for _, l := range list {
 		if _, missing := at[l.Addr]; missing {
-			c := f.discover(l.Endpoint, l.Origin, "", time.Time{})
-			f.weigh(c, l)
+			c := f.addComet(l.Endpoint, l.Origin, "", time.Time{})
+			f.applyListEntry(c, l)
 			found = append(found, c)
 		}
 	}
 	return found
 }
 
-// weigh gives a comet the weight and the name that the list has for it. The caller holds mu.
-func (f *Fleet) weigh(c *Comet, l discovery.Comet) {
+// applyListEntry gives a comet the weight and the name that the list has for it. The caller holds mu.
+func (f *Fleet) applyListEntry(c *Comet, l discovery.Comet) {
 	if !c.Gossips && c.label != l.Name { // a comet that gossips has its own name
 		c.label, f.dirty = l.Name, true
 	}
-	share, tier := c.share.Swap(l.Weight), c.tier.Swap(l.Tier)
+	share, tier := c.weight.Swap(l.Weight), c.tier.Swap(l.Tier)
 	if share != l.Weight || tier != l.Tier {
 		f.dirty = true // requests may be waiting for a comet
 	}
 }
 
-// node is a comet as the gossip has it.
-type node struct {
+// gossipNode is a comet as the gossip has it.
+type gossipNode struct {
 	cluster.Node
 	at       discovery.Endpoint
 	newest   bool // the newest incarnation of its name
 	replaced bool // a newer live one has its address: its process cannot be there any more
 }
 
-func (n *node) key() string { return cometKey(n.Name, sticky.Tag(n.Tag)) }
+func (n *gossipNode) key() string { return cometKey(n.Name, sticky.Tag(n.Tag)) }
 
-// dead reports whether the process is certainly gone. Being given up by gossip is not proof; a check
+// isDead reports whether the process is certainly gone. Being given up by gossip is not proof; a check
 // decides that case.
-func (n *node) dead() bool { return n.replaced || n.State == cluster.Left }
+func (n *gossipNode) isDead() bool { return n.replaced || n.State == cluster.Left }
 
-// gossiped lists the comets in a view, skipping any with an invalid URL or tag.
-func (f *Fleet) gossiped(v *cluster.View) []*node {
-	var nodes []*node
-	holder := make(map[string]*node) // the newest live node at each address
+// gossipNodes lists the comets in a view, skipping any with an invalid URL or tag.
+func (f *Fleet) gossipNodes(v *cluster.View) []*gossipNode {
+	var nodes []*gossipNode
+	holder := make(map[string]*gossipNode) // the newest live node at each address
 	for i, n := range v.Nodes {
 		if n.Role != cluster.RoleComet {
 			continue
@@ -184,7 +184,7 @@ func (f *Fleet) gossiped(v *cluster.View) []*node {
 			continue
 		}
 		last := i+1 == len(v.Nodes) || v.Nodes[i+1].Name != n.Name || v.Nodes[i+1].Role != n.Role
-		at := &node{Node: n, at: u, newest: last}
+		at := &gossipNode{Node: n, at: u, newest: last}
 		nodes = append(nodes, at)
 		if h := holder[u.Addr]; n.State.Live() && (h == nil || h.Started.Before(n.Started)) {
 			holder[u.Addr] = at
@@ -197,8 +197,8 @@ func (f *Fleet) gossiped(v *cluster.View) []*node {
 	return nodes
 }
 
-// discover makes a comet, to be checked. The caller holds mu.
-func (f *Fleet) discover(at discovery.Endpoint, name string, tag sticky.Tag, started time.Time) *Comet {
+// addComet makes a comet, to be checked. The caller holds mu.
+func (f *Fleet) addComet(at discovery.Endpoint, name string, tag sticky.Tag, started time.Time) *Comet {
 	c := newComet(at, name, tag, started)
 	c.since, c.why = time.Now(), lifecycle.CauseFound
 	c.counts = f.cfg.Counts(c.Name)
@@ -206,28 +206,29 @@ func (f *Fleet) discover(at discovery.Endpoint, name string, tag sticky.Tag, sta
 		c.drains = append(c.drains, lifecycle.CauseAdmin)
 		c.cond.Draining, c.why = true, lifecycle.CauseAdmin
 	}
-	old := f.predecessor(c)
+	old := f.findPredecessor(c)
 	f.comets[c.key()] = c
 	f.dirty = true
 	// The gossip knows better than the list whether it is TLS.
-	c.Backend = f.cfg.Connect(c, old)
+	c.Backend = f.cfg.NewBackend(c, old)
 	if old != nil {
-		f.inherit(c, old)
+		f.inheritState(c, old)
 	} else {
 		c.Load = &Load{}
 	}
 	f.updateKeeps(c)
-	if c.state.Store(uint32(c.cond.State())); c.Is(lifecycle.Draining) {
-		f.drains = append(f.drains, departing{c, c.drains[0]})
+	c.state.Store(uint32(c.cond.State()))
+	if c.Is(lifecycle.Draining) {
+		f.drains = append(f.drains, drainEvent{c, c.drains[0]})
 	}
 	f.cfg.Log.Info("comet found", zap.String("comet", c.Name), zap.String("addr", c.Addr), zap.String("tag", string(tag)))
 	return c
 }
 
-// predecessor returns the comet at c's address whose connections actually lead to c. That is either a
+// findPredecessor returns the comet at c's address whose connections actually lead to c. That is either a
 // list entry for the same process, which turns out to gossip, or an earlier incarnation that c
 // replaced before gossip noticed: it has been down, or has answered with c's tag. The caller holds mu.
-func (f *Fleet) predecessor(c *Comet) *Comet {
+func (f *Fleet) findPredecessor(c *Comet) *Comet {
 	for _, old := range f.comets {
 		if old.Addr == c.Addr && old.key() != c.key() && (!old.Gossips || old.downAt.Load() != 0 || old.latestTag() == c.Tag) {
 			return old
@@ -236,12 +237,12 @@ func (f *Fleet) predecessor(c *Comet) *Comet {
 	return nil
 }
 
-// inherit transfers old's state to c, which already has its connections, and removes old without
+// inheritState transfers old's state to c, which already has its connections, and removes old without
 // disturbing its clients. The caller holds mu.
-func (f *Fleet) inherit(c, old *Comet) {
+func (f *Fleet) inheritState(c, old *Comet) {
 	c.Load = old.Load
 	c.pageless.Store(old.pageless.Load())
-	c.fresh.Store(old.fresh.Load())
+	c.slowStartAt.Store(old.slowStartAt.Load())
 	if !old.Gossips || old.cond.Base == lifecycle.Healthy {
 		c.cond.Base, c.cond.Full = old.cond.Base, old.cond.Full
 		c.isFull.Store(c.cond.Full)
@@ -266,14 +267,14 @@ func (f *Fleet) inherit(c, old *Comet) {
 	old.cond = old.cond.Next(lifecycle.EventGone)
 	old.state.Store(uint32(lifecycle.Gone))
 	old.since, old.why = time.Now(), lifecycle.CauseInherited
-	f.tombstone(old)
+	f.moveToTombstones(old)
 	f.cfg.Log.Info("comet gone", zap.String("comet", old.Name), zap.String("addr", old.Addr),
 		zap.String("tag", string(old.Tag)), zap.String("reason", string(lifecycle.CauseInherited)), zap.String("by", c.Name))
 }
 
-// remember keeps the tags of a comet that was gone before this balancer knew it. The
+// addTombstone keeps the tags of a comet that was gone before this balancer knew it. The
 // caller holds mu.
-func (f *Fleet) remember(n *node, why lifecycle.Cause) {
+func (f *Fleet) addTombstone(n *gossipNode, why lifecycle.Cause) {
 	for _, g := range f.tombstones {
 		if g.Tag == sticky.Tag(n.Tag) {
 			return
@@ -284,13 +285,13 @@ func (f *Fleet) remember(n *node, why lifecycle.Cause) {
 	c.since, c.why = time.Now(), why
 	c.cond = c.cond.Next(lifecycle.EventGone)
 	c.state.Store(uint32(lifecycle.Gone))
-	f.tombstone(c)
+	f.moveToTombstones(c)
 	f.dirty = true
 }
 
-// heard applies gossip about a comet that is in the fleet. The caller holds mu.
-func (f *Fleet) heard(c *Comet, n *node) {
-	c.Load.heard(int64(n.Load))
+// applyNode applies gossip about a comet that is in the fleet. The caller holds mu.
+func (f *Fleet) applyNode(c *Comet, n *gossipNode) {
+	c.Load.setGossiped(int64(n.Load))
 	f.setDraining(c, lifecycle.CauseSuperseded, !n.newest)
 	f.setDraining(c, lifecycle.CauseGoodbye, n.State == cluster.Leaving)
 	if givenUp := n.State == cluster.Failed; givenUp != c.health.GivenUp {
@@ -298,6 +299,18 @@ func (f *Fleet) heard(c *Comet, n *node) {
 		c.checkNow()
 	}
 	if c.health.GivenUp && !n.newest && c.Is(lifecycle.Down) {
-		f.transition(c, lifecycle.EventGone, lifecycle.CauseSuperseded)
+		f.applyEvent(c, lifecycle.EventGone, lifecycle.CauseSuperseded)
 	}
+}
+
+// Members is the balancer's view of the gossip. *cluster.Cluster implements it.
+type Members interface {
+	// View is the membership now. Nobody changes a view.
+	View() *cluster.View
+	// Watch gives the view now and each later one, until ctx ends; those that come
+	// faster than they are fetched may be skipped.
+	Watch(ctx context.Context) <-chan *cluster.View
+	// Synced is closed once the membership has been learnt from others, or there is
+	// nobody to learn it from.
+	Synced() <-chan struct{}
 }

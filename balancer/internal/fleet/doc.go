@@ -2,8 +2,8 @@
 //
 //	gossip (Members) ──┐                            ┌─▶ Snapshot ──▶ Route: Decision
 //	list, file, names ─┼─▶ Comets and their states ─┤
-//	checks ────────────┤                            └─▶ Down, Drains, News: what follows
-//	requests ──────────┘ Refused, Unreachable, Answered, Observe, Full, Denied
+//	checks ────────────┤                            └─▶ OnDown, OnDrain, OnChange
+//	requests ──────────┘ ReportRefused, ReportFault and the other Report methods
 //
 // Membership comes from gossip and from a list; a comet found in both counts once. Health is learnt from
 // checks and requests, and is one of the states of package lifecycle. Inconclusive failures eject at most
@@ -35,7 +35,7 @@
 //
 // # Locks
 //
-// Fleet.mu guards the comets and their states. [Config.Connect], [Config.Counts], [Config.Forget] and the
+// Fleet.mu guards the comets and their states. [Config.NewBackend], [Config.Counts], [Config.Forget] and the
 // methods of [Backend] and [Counts] may be called with it held, and must not call the fleet. All other
 // callbacks run after it is released. faultReports.mu guards one comet's fault reports. Routing takes no
 // lock.

@@ -18,12 +18,12 @@ const (
 	KeepClients
 )
 
-// Keeps reports whether the comet drains with [KeepClients], and for no other reason.
-func (c *Comet) Keeps() bool { return c.keeps.Load() }
+// KeepsClients reports whether the comet drains with [KeepClients], and for no other reason.
+func (c *Comet) KeepsClients() bool { return c.keepsClients.Load() }
 
 // updateKeeps is called when the reasons for draining c have changed. The caller holds mu.
 func (f *Fleet) updateKeeps(c *Comet) {
-	c.keeps.Store(len(c.drains) == 1 && f.drained[c.Name] == KeepClients)
+	c.keepsClients.Store(len(c.drains) == 1 && f.drained[c.Name] == KeepClients)
 }
 
 // Drain keeps new clients away from all comets of a name, also when they restart, until [Fleet.Undrain]. The latest mode
@@ -81,15 +81,16 @@ func (f *Fleet) setDraining(c *Comet, why lifecycle.Cause, is bool) {
 	if is {
 		c.drains = append(c.drains, why)
 		f.updateKeeps(c)
-		f.transition(c, lifecycle.EventDrain, why)
+		f.applyEvent(c, lifecycle.EventDrain, why)
 		return
 	}
-	if c.drains = slices.Delete(c.drains, i, i+1); len(c.drains) == 0 {
+	c.drains = slices.Delete(c.drains, i, i+1)
+	if len(c.drains) == 0 {
 		back := lifecycle.CauseUndrained
 		if why == lifecycle.CauseGoodbye {
-			back = lifecycle.CauseBack
+			back = lifecycle.CauseGoodbyeWithdrawn
 		}
-		f.transition(c, lifecycle.EventUndrain, back)
+		f.applyEvent(c, lifecycle.EventUndrain, back)
 	}
 	f.updateKeeps(c)
 }

@@ -12,8 +12,7 @@ import (
 	"github.com/halleycomet/halley/cluster"
 )
 
-// The admin has a comet left: no new sessions, its own stay; also when it restarts,
-// and until the admin takes it back.
+// A comet that the admin drains keeps its sessions and gets no new ones, across restarts and until it is undrained.
 func TestDrainByAdmin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := synced(t, at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up))
@@ -22,7 +21,7 @@ func TestDrainByAdmin(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.want("a:80", lifecycle.Draining)
-		if len(b.drains) != 1 || b.drains[0] != (departing{a, lifecycle.CauseAdmin}) || len(b.downs) != 0 {
+		if len(b.drains) != 1 || b.drains[0] != (drainEvent{a, lifecycle.CauseAdmin}) || len(b.downs) != 0 {
 			t.Errorf("told of %+v, closed %v", b.drains, b.downs)
 		}
 		for n := range 50 {
@@ -39,7 +38,7 @@ func TestDrainByAdmin(t *testing.T) {
 
 		// It goes down and comes back: it drains still, and so does its next incarnation.
 		b.refuses("a:80")
-		b.fleet.Refused(a)
+		b.fleet.ReportRefused(a)
 		b.want("a:80", lifecycle.Down)
 		for i, want := range [][]lifecycle.Cause{{lifecycle.CauseAdmin}, nil} {
 			if got := b.fleet.Status()[i].Drains; !slices.Equal(got, want) {
@@ -52,7 +51,7 @@ func TestDrainByAdmin(t *testing.T) {
 		if len(b.drains) != 2 {
 			t.Errorf("told %d times", len(b.drains))
 		}
-		g.says(at("a", "a2", 3, cluster.Up), at("b", "b", 2, cluster.Up))
+		g.setView(at("a", "a2", 3, cluster.Up), at("b", "b", 2, cluster.Up))
 		b.want("a2:80", lifecycle.Draining)
 
 		if err := b.fleet.Undrain("a"); err != nil {
@@ -65,34 +64,34 @@ func TestDrainByAdmin(t *testing.T) {
 		if why := b.comet("a2:80").why; why != lifecycle.CauseUndrained {
 			t.Errorf("reason %q", why)
 		}
-		g.says(at("a", "a3", 4, cluster.Up), at("b", "b", 2, cluster.Up))
+		g.setView(at("a", "a3", 4, cluster.Up), at("b", "b", 2, cluster.Up))
 		b.want("a3:80", lifecycle.Healthy)
 	})
 }
 
-// Each reason to leave a comet stands for itself.
+// The reasons for draining are independent.
 func TestDrainForTwoReasons(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := synced(t, at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up))
 		if err := b.fleet.Drain("a", MoveClients); err != nil {
 			t.Fatal(err)
 		}
-		g.says(at("a", "a", 1, cluster.Leaving), at("b", "b", 2, cluster.Up))
+		g.setView(at("a", "a", 1, cluster.Leaving), at("b", "b", 2, cluster.Up))
 		err := b.fleet.Undrain("a")
 		if err == nil || !strings.Contains(err.Error(), string(lifecycle.CauseGoodbye)) {
 			t.Errorf("the comet leaves all the same: %v", err)
 		}
 		b.want("a:80", lifecycle.Draining)
-		g.says(at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up))
+		g.setView(at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up))
 		b.want("a:80", lifecycle.Healthy)
-		if why := b.comet("a:80").why; why != lifecycle.CauseBack {
+		if why := b.comet("a:80").why; why != lifecycle.CauseGoodbyeWithdrawn {
 			t.Errorf("reason %q", why)
 		}
 		// What was drained and is gone can be undrained, once.
 		if err := b.fleet.Drain("a", MoveClients); err != nil {
 			t.Fatal(err)
 		}
-		g.says(at("b", "b", 2, cluster.Up))
+		g.setView(at("b", "b", 2, cluster.Up))
 		if err := b.fleet.Undrain("a"); err != nil {
 			t.Errorf("one that is gone: %v", err)
 		}
@@ -114,13 +113,13 @@ func TestDrainInherited(t *testing.T) {
 		g := newGossip()
 		b := newBench(t, g, "http://a", "http://b")
 		b.run()
-		g.says()
+		g.setView()
 		close(g.synced)
 		synctest.Wait()
 		if err := b.fleet.Drain("http://a:80", MoveClients); err != nil {
 			t.Fatal(err)
 		}
-		g.says(at("comet-a", "a", 1, cluster.Up))
+		g.setView(at("comet-a", "a", 1, cluster.Up))
 		b.want("a:80", lifecycle.Draining)
 		if err := b.fleet.Undrain("comet-a"); err != nil {
 			t.Fatal(err)
@@ -135,14 +134,14 @@ func TestDrainInheritedByAll(t *testing.T) {
 		g := newGossip()
 		b := newBench(t, g, "http://a", "http://b")
 		b.run()
-		g.says(at("comet-a", "old", 1, cluster.Up))
+		g.setView(at("comet-a", "old", 1, cluster.Up))
 		close(g.synced)
 		synctest.Wait()
 		if err := b.fleet.Drain("http://a:80", MoveClients); err != nil {
 			t.Fatal(err)
 		}
-		g.says(at("comet-a", "old", 1, cluster.Up), at("comet-a", "a", 2, cluster.Up))
-		g.says(at("comet-a", "old", 1, cluster.Up), at("comet-a", "a", 2, cluster.Left))
+		g.setView(at("comet-a", "old", 1, cluster.Up), at("comet-a", "a", 2, cluster.Up))
+		g.setView(at("comet-a", "old", 1, cluster.Up), at("comet-a", "a", 2, cluster.Left))
 		b.want("old:80", lifecycle.Draining)
 		if err := b.fleet.Undrain("comet-a"); err != nil {
 			t.Fatal(err)
@@ -151,8 +150,7 @@ func TestDrainInheritedByAll(t *testing.T) {
 	})
 }
 
-// New sessions go to those under suspicion while nobody is healthy, and to those at
-// their limits when there is nobody else.
+// New sessions go to suspect comets if none is healthy, and to full ones as the last resort.
 func TestOpenness(t *testing.T) {
 	cs := gossiping(4)
 	set := func(states ...lifecycle.State) {
@@ -172,13 +170,13 @@ func TestOpenness(t *testing.T) {
 	} {
 		set(c.states...)
 		s := &Snapshot{Comets: cs}
-		if n := s.Takers(); n != len(c.want) {
+		if n := s.NumAccepting(); n != len(c.want) {
 			t.Errorf("%v: %d takers", c.states, n)
 		}
 		byHash, byLoad := map[*Comet]bool{}, map[*Comet]bool{}
 		for n := range 200 {
 			byHash[chooseByHash(cs, rendezvous.Hash(string(rune(n))))] = true
-			byLoad[lessLoaded(cs, &routeOptions{choose: func(most int) int { return n % most }})] = true
+			byLoad[lessLoaded(cs, &routeOptions{randIntN: func(most int) int { return n % most }})] = true
 		}
 		for _, got := range []map[*Comet]bool{byHash, byLoad} {
 			delete(got, nil)

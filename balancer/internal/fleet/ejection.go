@@ -5,16 +5,16 @@ import (
 	"go.uber.org/zap"
 )
 
-// mostEjected is how many of n comets may be left out at a time.
-func (s *Settings) mostEjected(n int) int { return max(1, (n*s.MaxEjected+99)/100) }
+// maxEjectedOf returns how many of n comets may be ejected at a time.
+func (s *Settings) maxEjectedOf(n int) int { return max(1, (n*s.MaxEjected+99)/100) }
 
-// standing counts all comets but one, and how many of them are ejected on inconclusive evidence. It
+// ejectionCounts counts all comets but one, and how many of them are ejected on inconclusive evidence. It
 // excludes comets that are draining, were never healthy, or are certainly dead.
-type standing struct {
+type ejectionCounts struct {
 	comets, down, doubted int
 }
 
-func (f *Fleet) standing(but *Comet) (s standing) {
+func (f *Fleet) countEjected(but *Comet) (s ejectionCounts) {
 	for _, c := range f.comets {
 		if c == but || c.cond.Draining {
 			continue
@@ -24,7 +24,7 @@ func (f *Fleet) standing(but *Comet) (s standing) {
 		case lifecycle.Suspect:
 			s.doubted++
 		case lifecycle.Down:
-			if c.certain {
+			if c.provenDead {
 				continue
 			}
 			s.down++
@@ -42,25 +42,25 @@ func (f *Fleet) standing(but *Comet) (s standing) {
 // suspect, and one that failed requests would make suspect stays healthy. The caller holds mu.
 func (f *Fleet) guardEjection(c *Comet, e lifecycle.Event, why lifecycle.Cause) (tempered lifecycle.Event, happens bool) {
 	wasWell := c.cond.Base == lifecycle.Healthy || c.cond.Base == lifecycle.Suspect
-	if !wasWell || c.cond.Draining || why.Proves() {
+	if !wasWell || c.cond.Draining || why.ProvesDeath() {
 		return e, true
 	}
-	s := f.standing(c)
-	most := f.cfg.Settings().mostEjected(s.comets + 1)
+	s := f.countEjected(c)
+	most := f.cfg.Settings().maxEjectedOf(s.comets + 1)
 	switch {
 	case e == lifecycle.EventFails && s.down >= most:
-		f.spare(c, why, s.down)
+		f.noteSpared(c, why, s.down)
 		return lifecycle.EventDoubt, true
 	case e == lifecycle.EventDoubt && why == lifecycle.CausePassive && c.cond.Base == lifecycle.Healthy && s.doubted >= most:
-		f.spare(c, why, s.doubted)
+		f.noteSpared(c, why, s.doubted)
 		return e, false
 	}
 	return e, true
 }
 
-// spare counts a suppressed ejection, and logs the first of a series.
-func (f *Fleet) spare(c *Comet, why lifecycle.Cause, out int) {
-	c.counts.Spared(why)
+// noteSpared counts a suppressed ejection, and logs the first of a series.
+func (f *Fleet) noteSpared(c *Comet, why lifecycle.Cause, out int) {
+	c.counts.CountSpared(why)
 	if c.spared.Swap(true) {
 		return
 	}

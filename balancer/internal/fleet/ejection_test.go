@@ -15,7 +15,7 @@ func TestMostOut(t *testing.T) {
 		{50, 1, 1}, {50, 2, 1}, {50, 3, 2}, {50, 4, 2}, {50, 5, 3}, {0, 10, 1}, {10, 30, 3}, {100, 7, 7},
 	} {
 		s := Settings{MaxEjected: c.percent}
-		if got := s.mostEjected(c.comets); got != c.want {
+		if got := s.maxEjectedOf(c.comets); got != c.want {
 			t.Errorf("%d %% of %d: %d, want %d", c.percent, c.comets, got, c.want)
 		}
 	}
@@ -28,7 +28,7 @@ func hosts(n int) (urls []string) {
 	return urls
 }
 
-func (b *bench) inState(s lifecycle.State) (n int) {
+func (b *testFleet) inState(s lifecycle.State) (n int) {
 	for _, c := range b.fleet.Snapshot().Comets {
 		if c.Is(s) {
 			n++
@@ -64,7 +64,7 @@ func TestFleetIsNotEmptied(t *testing.T) {
 			}
 		}
 		for _, c := range b.fleet.Snapshot().Comets {
-			if spared := b.fleet.Unreachable(c, errors.New("i/o timeout")); spared != c.Is(lifecycle.Suspect) {
+			if spared := b.fleet.ReportUnreachable(c, errors.New("i/o timeout")); spared != c.Is(lifecycle.Suspect) {
 				t.Errorf("%s is %v, and spared %v", c.Name, c.State(), spared)
 			}
 		}
@@ -72,7 +72,7 @@ func TestFleetIsNotEmptied(t *testing.T) {
 		for _, c := range b.fleet.Snapshot().Comets {
 			if c.Is(lifecycle.Suspect) {
 				b.refuses(c.Addr)
-				b.fleet.Refused(c)
+				b.fleet.ReportRefused(c)
 			}
 		}
 		if n := b.inState(lifecycle.Down); n != 4 {
@@ -91,8 +91,7 @@ func TestFleetIsNotEmptied(t *testing.T) {
 	})
 }
 
-// Those whose process is gone, or that drain, or were never there, are no part of the
-// fleet of which a part may be left out: of the two others one stays.
+// Dead, draining and never healthy comets do not count for max-ejected, so one of the other two is spared.
 func TestOutliersOfWhatIsLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil, hosts(6)...)
@@ -103,7 +102,7 @@ func TestOutliersOfWhatIsLeft(t *testing.T) {
 		for i := range 2 {
 			addr := fmt.Sprintf("c%d:80", i)
 			b.refuses(addr)
-			b.fleet.Refused(b.comet(addr))
+			b.fleet.ReportRefused(b.comet(addr))
 		}
 		if err := b.fleet.Drain("http://c2:80", MoveClients); err != nil {
 			t.Fatal(err)
@@ -116,12 +115,11 @@ func TestOutliersOfWhatIsLeft(t *testing.T) {
 		}
 		b.silent("c2:80")
 		b.after(time.Minute)
-		b.want("c2:80", lifecycle.Down) // who is to be left is not spared
+		b.want("c2:80", lifecycle.Down) // a draining comet is not spared
 	})
 }
 
-// A comet that comes and goes has to answer for longer and longer before it gets new
-// sessions; its own are served meanwhile. When it was well for long it is trusted again.
+// A flapping comet has an ever longer probation, during which it keeps its sessions. A long healthy period resets that.
 func TestFlapping(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil, "http://a", "http://b")
@@ -130,12 +128,12 @@ func TestFlapping(t *testing.T) {
 		back := func() time.Duration {
 			t.Helper()
 			b.refuses("a:80")
-			b.fleet.Refused(a)
+			b.fleet.ReportRefused(a)
 			b.want("a:80", lifecycle.Down)
 			b.answers("a:80")
 			began := time.Now()
 			b.after(300 * time.Millisecond)
-			if !a.Lives() {
+			if !a.IsAlive() {
 				t.Fatal("its sessions are not served")
 			}
 			b.until("a:80", lifecycle.Healthy)
@@ -146,7 +144,7 @@ func TestFlapping(t *testing.T) {
 			if got := back(); got < want || got > want+time.Second {
 				t.Errorf("failure %d: well again after %v, want %v", i+1, got, want)
 			}
-			if fresh := time.Since(time.Unix(0, a.fresh.Load())); fresh > 500*time.Millisecond {
+			if fresh := time.Since(time.Unix(0, a.slowStartAt.Load())); fresh > 500*time.Millisecond {
 				t.Errorf("failure %d: it starts slowly since %v", i+1, fresh)
 			}
 		}
@@ -157,8 +155,7 @@ func TestFlapping(t *testing.T) {
 	})
 }
 
-// What clients met with brings no more comets under suspicion than may be left out;
-// those that drain are no part of the fleet.
+// Passive failures respect max-ejected, for which draining comets do not count.
 func TestOutliersByClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil, hosts(4)...)
@@ -167,8 +164,9 @@ func TestOutliersByClients(t *testing.T) {
 		doubted := func(i int) (happens bool) {
 			c := b.comet(fmt.Sprintf("c%d:80", i))
 			f.update(func() {
-				if _, happens = f.guardEjection(c, lifecycle.EventDoubt, lifecycle.CausePassive); happens {
-					f.transition(c, lifecycle.EventDoubt, lifecycle.CausePassive)
+				_, happens = f.guardEjection(c, lifecycle.EventDoubt, lifecycle.CausePassive)
+				if happens {
+					f.applyEvent(c, lifecycle.EventDoubt, lifecycle.CausePassive)
 				}
 			})
 			return happens
@@ -189,7 +187,7 @@ func TestOutliersByClients(t *testing.T) {
 	})
 }
 
-// A comet that was spared for what clients met with, and answers, is no longer one of too many.
+// A successful check clears the spared mark.
 func TestSparedUntilItAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil, hosts(4)...)
@@ -201,7 +199,7 @@ func TestSparedUntilItAnswers(t *testing.T) {
 		b.until("c1:80", lifecycle.Down)
 		synctest.Wait()
 		b.freezes("c2:80") // the check that follows the failure must not answer yet
-		b.fleet.Observe(b.comet("c2:80"), FaultReset, &RoutingKeys{IP: testIP(1)})
+		b.fleet.ReportFault(b.comet("c2:80"), FaultReset, &RoutingKeys{IP: testIP(1)})
 		if n := gathered(t, collector{b.fleet})[""]; n != 1 {
 			t.Errorf("%v comets are spared", n)
 		}

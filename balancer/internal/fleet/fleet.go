@@ -35,24 +35,24 @@ type Config struct {
 
 	// Check asks a comet whether it is well. It also returns the tag in its clientIds, if the comet reveals it.
 	Check func(context.Context, *Comet) (healthcheck.Result, sticky.Tag, error)
-	// Learnt returns the name tag of the comet that has a session with an untagged clientId.
-	Learnt func(clientID string) (sticky.Tag, bool)
+	// FindLearnt returns the name tag of the comet that has a session with an untagged clientId.
+	FindLearnt func(clientID string) (sticky.Tag, bool)
 
-	// Connect returns the backend of a new comet. predecessor is the comet at the same address whose
-	// connections now lead to c, or nil. Connect is called under the fleet's lock.
-	Connect func(c, predecessor *Comet) Backend
+	// NewBackend returns the backend of a new comet. predecessor is the comet at the same address whose
+	// connections now lead to c, or nil. NewBackend is called under the fleet's lock.
+	NewBackend func(c, predecessor *Comet) Backend
 	// Counts returns the counts of a comet's name. They are needed until Forget is called, when no comet has the
 	// name any more. Both are called under the fleet's lock.
 	Counts func(name string) Counts
 	Forget func(name string)
 
-	// Down is called when a comet goes down, and again when it is gone for good: the connections to it are then
+	// OnDown is called when a comet goes down, and again when it is gone for good: the connections to it are then
 	// worth nothing.
-	Down func(*Comet)
-	// Drains is called when a comet begins to drain, and when one that drains is back from being down.
-	Drains func(c *Comet, why lifecycle.Cause)
-	// News is called after each new snapshot.
-	News func()
+	OnDown func(*Comet)
+	// OnDrain is called when a comet begins to drain, and when one that drains is back from being down.
+	OnDrain func(c *Comet, why lifecycle.Cause)
+	// OnChange is called after each new snapshot.
+	OnChange func()
 }
 
 // Fleet knows the comets, how well each one is, and where a request goes. Build it with [New], then let [Fleet.Run]
@@ -60,13 +60,13 @@ type Config struct {
 type Fleet struct {
 	// Fixed after construction.
 	cfg     Config
-	options routeOptions // only the random sources and the clock; routing adds the settings
+	options routeOptions // only the random sources and the clock; currentOptions adds the settings
 	finder  *discovery.Finder
 
 	// Safe for any goroutine.
-	snap    atomic.Pointer[Snapshot]
-	apiSeen atomic.Pointer[time.Time] // when a comet last showed that it has the HTTP API
-	again   chan struct{}             // buffer 1: the list has changed
+	snap        atomic.Pointer[Snapshot]
+	apiSeen     atomic.Pointer[time.Time] // when a comet last showed that it has the HTTP API
+	listChanges chan struct{}             // buffer 1: the list has changed
 
 	// Guarded by mu.
 	mu         sync.Mutex
@@ -77,24 +77,25 @@ type Fleet struct {
 	ready      bool
 	change     chan struct{}        // closed, and replaced, when anything changes
 	dirty      bool                 // something has changed since the last publish
-	downs      []*Comet             // for Down, once mu is free
-	drains     []departing          // for Drains, likewise
+	downs      []*Comet             // for OnDown, once mu is free
+	drains     []drainEvent         // for OnDrain, likewise
 	drained    map[string]DrainMode // names of those that the admin drains, also before they are known
 }
 
-// New builds a fleet that knows nobody yet. It fails when the file of comets cannot be read.
+// New builds an empty fleet. It fails when the file of comets cannot be read.
 func New(cfg Config) (*Fleet, error) {
 	f := &Fleet{
-		cfg:     cfg,
-		options: routeOptions{choose: rand.IntN, mint: sticky.NewCookie, now: time.Now},
-		comets:  make(map[string]*Comet),
-		drained: make(map[string]DrainMode),
-		synced:  cfg.Members == nil,
-		change:  make(chan struct{}),
-		again:   make(chan struct{}, 1),
+		cfg:         cfg,
+		options:     routeOptions{randIntN: rand.IntN, newCookie: sticky.NewCookie, now: time.Now},
+		comets:      make(map[string]*Comet),
+		drained:     make(map[string]DrainMode),
+		synced:      cfg.Members == nil,
+		change:      make(chan struct{}),
+		listChanges: make(chan struct{}, 1),
 	}
 	var err error
-	if f.finder, err = discovery.New(f.finderConfig()); err != nil {
+	f.finder, err = discovery.New(f.finderConfig())
+	if err != nil {
 		return nil, fmt.Errorf("comets-file: %w", err)
 	}
 	f.snap.Store(&Snapshot{})
@@ -116,7 +117,7 @@ func (f *Fleet) finderConfig() discovery.Config {
 // listChanged is called when the list of comets may have changed.
 func (f *Fleet) listChanged() {
 	select {
-	case f.again <- struct{}{}:
+	case f.listChanges <- struct{}{}:
 	default:
 	}
 }
@@ -141,20 +142,20 @@ func (f *Fleet) Changed() <-chan struct{} {
 	return f.change
 }
 
-// routing returns the current options for route.
-func (f *Fleet) routing() routeOptions {
+// currentOptions returns the current options for route.
+func (f *Fleet) currentOptions() routeOptions {
 	o, s := f.options, f.cfg.Settings()
 	o.place, o.keys, o.slowStart, o.prefixes = s.Place, s.Keys, s.SlowStart, s.Prefixes
 	o.shared = s.SharedSessions
 	if s.Learnt && !s.SharedSessions {
-		o.learnt = f.cfg.Learnt
+		o.learnt = f.cfg.FindLearnt
 	}
 	return o
 }
 
 // Owner returns the comet that has a session, or had it before it went down, if the clientId tells that.
 func (f *Fleet) Owner(clientID string) *Comet {
-	o := f.routing()
+	o := f.currentOptions()
 	c, _ := ownerOf(clientID, f.Snapshot(), &o)
 	return c
 }
@@ -162,7 +163,7 @@ func (f *Fleet) Owner(clientID string) *Comet {
 // Route decides where a request goes. One that could not be delivered may be routed again, once the fleet was told
 // why.
 func (f *Fleet) Route(r *RoutingKeys) Decision {
-	d := route(r, f.Snapshot(), f.routing())
+	d := route(r, f.Snapshot(), f.currentOptions())
 	if d.Comet != nil && (r.beginsSession() || r.Browser && d.Reason == ReasonPageNoKey) {
 		d.Comet.Load.placed.Add(1)
 	}

@@ -40,13 +40,13 @@ func TestReadyAfterSync(t *testing.T) {
 		g := newGossip()
 		b := newBench(t, g, "http://a")
 		b.run()
-		g.says()
+		g.setView()
 		b.after(time.Minute)
 		b.want("a:80", lifecycle.Healthy)
 		if d := b.owner(1); b.fleet.Snapshot().Ready || d.Reason != ReasonNotReady {
 			t.Errorf("not synced: %+v", d)
 		}
-		g.says(at("c", "c", 1, cluster.Up))
+		g.setView(at("c", "c", 1, cluster.Up))
 		close(g.synced)
 		synctest.Wait()
 		if !b.fleet.Snapshot().Ready {
@@ -92,11 +92,11 @@ func TestLoadFromGossip(t *testing.T) {
 			t.Errorf("load %d", n)
 		}
 		node.Load = 9
-		g.says(node)
+		g.setView(node)
 		if n := b.fleet.Status()[0].Load.Sessions(); n != 9 {
 			t.Errorf("load %d", n)
 		}
-		// Without a word of the comet's, placements are forgotten by and by.
+		// Without gossip, the count of placements decays.
 		b.comet("a:80").Load.placed.Add(100)
 		b.after(20 * time.Second)
 		if n := b.fleet.Status()[0].Load.Sessions(); n != 9 {
@@ -138,9 +138,9 @@ func TestFleetConcurrently(t *testing.T) {
 					if d.Comet != nil {
 						end := d.Comet.Load.Begin()
 						if n%50 == i {
-							b.fleet.Refused(d.Comet)
+							b.fleet.ReportRefused(d.Comet)
 						}
-						b.fleet.Answered(d.Comet)
+						b.fleet.ReportAnswer(d.Comet)
 						end()
 					}
 					b.fleet.Status()
@@ -155,7 +155,7 @@ func TestFleetConcurrently(t *testing.T) {
 			}
 		})
 		wg.Wait()
-		g.says(up...)
+		g.setView(up...)
 		b.after(10 * time.Second)
 		for _, addr := range []string{"a:80", "b:80", "c:80"} {
 			b.want(addr, lifecycle.Healthy)
@@ -166,11 +166,11 @@ func TestFleetConcurrently(t *testing.T) {
 	})
 }
 
-// What was counted for a comet goes with it, unless its name lives on.
+// A removed comet's metrics are deleted, unless another incarnation has its name.
 func TestMetricsForget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := synced(t, at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up))
-		g.says(at("a", "a", 1, cluster.Left), at("a", "a2", 3, cluster.Up), at("b", "b", 2, cluster.Left))
+		g.setView(at("a", "a", 1, cluster.Left), at("a", "a2", 3, cluster.Up), at("b", "b", 2, cluster.Left))
 		if b.counts["a"] == nil || len(b.counts) != 1 {
 			t.Errorf("%v", b.counts)
 		}

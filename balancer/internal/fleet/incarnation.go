@@ -9,14 +9,14 @@ import (
 // A comet that restarts at its address answers requests before gossip or a check has told its new tag. The sessions
 // that it makes meanwhile must lead to it, so each Comet remembers the tag that was last seen at its address.
 
-// Began reports that c has made a session. Call it before the client gets the clientId. It takes no lock.
-func (c *Comet) Began(clientID string) {
+// NoteSession reports that c has made a session. Call it before the client gets the clientId. It takes no lock.
+func (c *Comet) NoteSession(clientID string) {
 	if tag, ok := sticky.ClientIDTag(clientID); ok {
-		c.Current().saw(tag)
+		c.Current().noteTag(tag)
 	}
 }
 
-func (c *Comet) saw(tag sticky.Tag) {
+func (c *Comet) noteTag(tag sticky.Tag) {
 	if tag != "" && tag != c.latestTag() {
 		seen := sticky.Tag(strings.Clone(string(tag))) // do not retain the whole answer
 		c.seenTag.Store(&seen)
@@ -31,14 +31,14 @@ func (c *Comet) latestTag() sticky.Tag {
 	return c.Tag
 }
 
-// tagged returns the comet that makes or made the clientIds with a tag, or nil.
-func (s *Snapshot) tagged(tag sticky.Tag) *Comet {
+// findByTag returns the comet that makes or made the clientIds with a tag, or nil.
+func (s *Snapshot) findByTag(tag sticky.Tag) *Comet {
 	found := s.byTag[tag]
 	if found != nil {
 		return found
 	}
 	for _, c := range s.Comets {
-		if c.latestTag() == tag && (found == nil || c.betterAddress(found)) {
+		if c.latestTag() == tag && (found == nil || c.isBetterAddress(found)) {
 			found = c
 		}
 	}

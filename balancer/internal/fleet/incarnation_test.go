@@ -16,8 +16,8 @@ func TestSessionsOfARestartedCometLeadToIt(t *testing.T) {
 	t.Parallel()
 	session := sticky.NewClientID(testTag(3))
 	for name, reveal := range map[string]func(*Fleet, *Comet){
-		"handshake": func(_ *Fleet, c *Comet) { c.Began(session) },
-		"check":     func(f *Fleet, c *Comet) { f.checkEnded(c, time.Now(), healthcheck.OK, testTag(3), nil) },
+		"handshake": func(_ *Fleet, c *Comet) { c.NoteSession(session) },
+		"check":     func(f *Fleet, c *Comet) { f.applyCheck(c, time.Now(), healthcheck.OK, testTag(3), nil) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -26,14 +26,14 @@ func TestSessionsOfARestartedCometLeadToIt(t *testing.T) {
 				close(g.synced)
 				b.run()
 				other := at("b", "b:80", 2, cluster.Up)
-				g.says(at("a", "a:80", 1, cluster.Up), other)
+				g.setView(at("a", "a:80", 1, cluster.Up), other)
 				old := b.comet("a:80")
 				reveal(b.fleet, old)
 				if d := b.owner(3); d.Comet != old || d.Reason != ReasonClientID {
 					t.Errorf("before the gossip: %+v", d)
 				}
 
-				g.says(at("a", "a:80", 1, cluster.Failed), at("a", "a:80", 3, cluster.Up), other)
+				g.setView(at("a", "a:80", 1, cluster.Failed), at("a", "a:80", 3, cluster.Up), other)
 				now := b.comet("a:80")
 				b.want("a:80", lifecycle.Healthy)
 				if d := b.owner(3); d.Comet != now || now.Tag != testTag(3) {
@@ -56,10 +56,10 @@ func TestListedCometRestartsBetweenTwoChecks(t *testing.T) {
 		b := newBench(t, nil, "http://a:80", "http://b:80")
 		b.run()
 		c := b.comet("b:80")
-		b.fleet.checkEnded(c, time.Now(), healthcheck.OK, testTag(1), nil)
+		b.fleet.applyCheck(c, time.Now(), healthcheck.OK, testTag(1), nil)
 		first := c.Incarnation()
 		before, after := sticky.NewClientID(testTag(1)), sticky.NewClientID(testTag(2))
-		c.Began(after)
+		c.NoteSession(after)
 		if b.fleet.Owner(after) != c {
 			t.Error("the new session does not lead to its comet")
 		}

@@ -49,12 +49,12 @@ func findHome(r *RoutingKeys, s *Snapshot, o *routeOptions) home {
 	case s.servesPages(last):
 		h.server = last
 	case hasPin, last != nil && last.hasPages():
-		h.server = chooseByHashAmong(s.Comets, rendezvous.Hash(cmp.Or(pinRandom, random)), (*Comet).pageOpening)
+		h.server = chooseByHashAmong(s.Comets, rendezvous.Hash(cmp.Or(pinRandom, random)), (*Comet).pageRank)
 		h.reason, h.standIn = ReasonPageRehomed, true
 	case r.HasCookies && o.keys.IP:
 		key := o.prefixes.Key(r.IP)
-		h.server, h.reason = chooseByHashAmong(s.Comets, key, (*Comet).loginOpening), ReasonPageIP
-		h.standIn = h.standIn || h.server != chooseByHashAmong(s.Comets, key, (*Comet).listedOpening)
+		h.server, h.reason = chooseByHashAmong(s.Comets, key, (*Comet).loginRank), ReasonPageIP
+		h.standIn = h.standIn || h.server != chooseByHashAmong(s.Comets, key, (*Comet).listedRank)
 	}
 	return h
 }
@@ -78,11 +78,11 @@ func routePage(r *RoutingKeys, s *Snapshot, o *routeOptions) Decision {
 	switch {
 	case h.server != nil:
 	case !o.keys.IP, r.Browser && o.keys.Cookie && o.place != PlaceIP:
-		h.server, h.reason = lessLoadedAmong(s.Comets, o, (*Comet).pageOpening), ReasonPageNoKey
+		h.server, h.reason = lessLoadedAmong(s.Comets, o, (*Comet).pageRank), ReasonPageNoKey
 	default:
-		h.server, h.reason = chooseByHashAmong(s.Comets, o.prefixes.Key(r.IP), (*Comet).pageOpening), ReasonPageIP
+		h.server, h.reason = chooseByHashAmong(s.Comets, o.prefixes.Key(r.IP), (*Comet).pageRank), ReasonPageIP
 	}
-	if h.server == nil || h.reason != ReasonPageCookie && s.Takers() == 0 { // a fleet that is closed takes no new users
+	if h.server == nil || h.reason != ReasonPageCookie && s.NumAccepting() == 0 { // a fleet that is closed takes no new users
 		return Decision{Reason: ReasonPageNoComet}
 	}
 	return h.addPin(r, Decision{Comet: h.server, Reason: h.reason}, o)
@@ -97,31 +97,31 @@ func keepWithLogin(r *RoutingKeys, d Decision, s *Snapshot, o *routeOptions) Dec
 	case h.server == nil:
 		return d
 	case !r.beginsSession() && h.reason == ReasonPageIP:
-		return Decision{Comet: h.server, Reason: pick(r, ReasonIP, ReasonPageIP)}
+		return Decision{Comet: h.server, Reason: reasonByKind(r, ReasonIP, ReasonPageIP)}
 	case !r.beginsSession() && !o.handsOver(h.server):
-		return Decision{Comet: h.server, Reason: pick(r, ReasonLogin, ReasonPageCookie)}
+		return Decision{Comet: h.server, Reason: reasonByKind(r, ReasonLogin, ReasonPageCookie)}
 	case !r.beginsSession():
 		return d
 	case d.Comet != nil && !d.Comet.hasPages(), d.Comet == h.server:
 	case h.server.keepsUsers():
-		d = r.redirect(d, h.server, o)
+		d = r.redirectForLogin(d, h.server, o)
 	default:
-		if c := lessLoadedAmong(s.Comets, o, (*Comet).pagelessOpening); c != nil {
-			d = r.redirect(d, c, o)
+		if c := lessLoadedAmong(s.Comets, o, (*Comet).pagelessRank); c != nil {
+			d = r.redirectForLogin(d, c, o)
 		}
 	}
 	return h.addPin(r, d, o)
 }
 
-// redirect sends a new session to c for the sake of its login, and the browser cookie with it.
-func (r *RoutingKeys) redirect(d Decision, c *Comet, o *routeOptions) Decision {
+// redirectForLogin sends a new session to c for the sake of its login, and the browser cookie with it.
+func (r *RoutingKeys) redirectForLogin(d Decision, c *Comet, o *routeOptions) Decision {
 	switch _, _, tagged := sticky.SplitCookie(r.Cookie); {
 	case tagged:
 		d.SetCookie = r.Cookie
-	case d.Comet == nil && mints(r, c, o.keys):
-		d.SetCookie = o.mint(c.NameTag)
+	case d.Comet == nil && needsNewCookie(r, c, o.keys):
+		d.SetCookie = o.newCookie(c.NameTag)
 	}
-	d = d.moved(c)
+	d = d.withComet(c)
 	d.Reason = ReasonLogin
 	return d
 }
@@ -140,7 +140,7 @@ func (h home) pinValue(r *RoutingKeys, o *routeOptions) string {
 	if h.pinned {
 		return r.Pin
 	}
-	pin := o.mint(h.server.NameTag)
+	pin := o.newCookie(h.server.NameTag)
 	if h.routed != nil {
 		pin = sticky.Repin(h.server.NameTag, string(h.routed.NameTag)+pin[2*sticky.TagLen:])
 	}
@@ -149,7 +149,7 @@ func (h home) pinValue(r *RoutingKeys, o *routeOptions) string {
 
 // MissingPin returns the server cookie that a browser needs before its browser cookie changes, or "".
 func (f *Fleet) MissingPin(r *RoutingKeys) string {
-	o := f.routing()
+	o := f.currentOptions()
 	if h := findSessionHome(r, f.Snapshot(), &o); h.server != nil {
 		return h.addPin(r, Decision{}, &o).Pin
 	}
@@ -173,7 +173,7 @@ func (s *Snapshot) findByRoute(value string) *Comet {
 // may never have been asked.
 func (s *Snapshot) hasPages() bool {
 	for _, c := range s.Comets {
-		if c.hasPages() && (!c.Gossips || c.Lives() && !c.Is(lifecycle.Unknown)) {
+		if c.hasPages() && (!c.Gossips || c.IsAlive() && !c.Is(lifecycle.Unknown)) {
 			return true
 		}
 	}
@@ -196,17 +196,19 @@ func (c *Comet) hasPages() bool { return !c.pageless.Load() }
 
 // servesPages reports whether c, which may be nil, still gets the pages of its users.
 func (s *Snapshot) servesPages(c *Comet) bool {
-	return c != nil && c.hasPages() && c.Lives() && (c.keepsUsers() || !c.emptied.Load() || s.Takers() == 0)
+	return c != nil && c.hasPages() && c.IsAlive() && (c.keepsUsers() || !c.emptied.Load() || s.NumAccepting() == 0)
 }
 
 // keepsUsers reports whether c lives, and nobody is being moved from it.
-func (c *Comet) keepsUsers() bool { return c.Lives() && (!c.Is(lifecycle.Draining) || c.Keeps()) }
+func (c *Comet) keepsUsers() bool {
+	return c.IsAlive() && (!c.Is(lifecycle.Draining) || c.KeepsClients())
+}
 
-// pageOpening is opening for pages. Servers with a weight of 0, and then those that drain, are the last resort.
-func (c *Comet) pageOpening() (rank int, weight uint64) {
-	rank, weight = c.opening()
+// pageRank is sessionRank for pages. Servers with a weight of 0, and then those that drain, are the last resort.
+func (c *Comet) pageRank() (rank int, weight uint64) {
+	rank, weight = c.sessionRank()
 	switch {
-	case !c.hasPages(), !c.Lives(), c.Is(lifecycle.Unknown):
+	case !c.hasPages(), !c.IsAlive(), c.Is(lifecycle.Unknown):
 		return worstRank, 0
 	case weight == 0:
 		return max(rank, worstRank-1), 1
@@ -214,28 +216,28 @@ func (c *Comet) pageOpening() (rank int, weight uint64) {
 	return rank, weight
 }
 
-// loginOpening is pageOpening for a browser that may be logged in: its address leads to the same server while that is
+// loginRank is pageRank for a browser that may be logged in: its address leads to the same server while that is
 // suspect or full.
-func (c *Comet) loginOpening() (rank int, weight uint64) {
-	rank, weight = c.pageOpening()
-	if c.Open() {
+func (c *Comet) loginRank() (rank int, weight uint64) {
+	rank, weight = c.pageRank()
+	if c.AcceptsSessions() {
 		rank = int(c.tier.Load())
 	}
 	return rank, weight
 }
 
-// listedOpening is pageOpening as if no server were away.
-func (c *Comet) listedOpening() (rank int, weight uint64) {
+// listedRank is pageRank as if no server were away.
+func (c *Comet) listedRank() (rank int, weight uint64) {
 	if !c.hasPages() {
 		return worstRank, 0
 	}
-	return int(c.tier.Load()), uint64(c.share.Load())
+	return int(c.tier.Load()), uint64(c.weight.Load())
 }
 
-// pagelessOpening is opening among the comets without pages.
-func (c *Comet) pagelessOpening() (rank int, weight uint64) {
+// pagelessRank is sessionRank among the comets without pages.
+func (c *Comet) pagelessRank() (rank int, weight uint64) {
 	if c.hasPages() {
 		return worstRank, 0
 	}
-	return c.opening()
+	return c.sessionRank()
 }

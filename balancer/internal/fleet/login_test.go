@@ -24,7 +24,7 @@ var requestsOfAUser = map[string]RoutingKeys{
 	"script's request":       {Kind: KindPage},
 	"handshake":              {Handshake: true},
 	"upgrade":                {Upgrade: true, Movable: true},
-	"WebSocket that moves":   {Upgrade: true, Movable: true, Anew: true},
+	"WebSocket that moves":   {Upgrade: true, Movable: true, Rehandshake: true},
 	"poll of an old session": {ClientID: "old", Cookie: untagged},
 }
 
@@ -46,8 +46,8 @@ func TestLoginHolds(t *testing.T) {
 		"suspect":     func(c *Comet) { c.state.Store(uint32(lifecycle.Suspect)) },
 		"full":        func(c *Comet) { c.state.Store(uint32(lifecycle.Full)) },
 		"backup":      func(c *Comet) { c.tier.Store(1) },
-		"weight 0":    func(c *Comet) { c.share.Store(0) },
-		"kept":        func(c *Comet) { c.state.Store(uint32(lifecycle.Draining)); c.keeps.Store(true) },
+		"weight 0":    func(c *Comet) { c.weight.Store(0) },
+		"kept":        func(c *Comet) { c.state.Store(uint32(lifecycle.Draining)); c.keepsClients.Store(true) },
 	} {
 		cs := listedOnly(4)
 		cs[0].label, cs[1].label = "eu.java-1", "java-1"
@@ -112,7 +112,7 @@ func TestCometsWithoutPages(t *testing.T) {
 	want("sessions in a drain", handshake, comet)
 	want("pages in a drain", page, home)
 	home.NoteEmptied(true)
-	other.share.Store(0)
+	other.weight.Store(0)
 	want("pages after a drain", page, other)
 	other.state.Store(uint32(lifecycle.Down))
 	want("pages after the last server's drain", page, home)
@@ -147,7 +147,7 @@ func TestStandIn(t *testing.T) {
 	}
 }
 
-// Whatever led to a server that is away, only a new login leaves it for good.
+// A browser whose server is away is pinned to another only by a new login.
 func TestOnlyALoginPinsToAStandIn(t *testing.T) {
 	cs := listedOnly(3)
 	away := chooseByHash(cs, testKey(1))

@@ -22,12 +22,12 @@ func (collector) Describe(ch chan<- *prometheus.Desc) {
 }
 
 // Collect implements prometheus.Collector. For each name it reports the state of the newest incarnation.
-func (g collector) Collect(ch chan<- prometheus.Metric) {
+func (col collector) Collect(ch chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, n int, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(n), labels...)
 	}
-	comets := g.fleet.Snapshot().Comets // by name, the newest of each last
-	var states [lifecycle.States]int
+	comets := col.fleet.Snapshot().Comets // by name, the newest of each last
+	var states [lifecycle.NumStates]int
 	spared := 0
 	for i, c := range comets {
 		state := c.State()

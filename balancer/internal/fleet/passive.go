@@ -56,14 +56,14 @@ type faultReport struct {
 
 // add records a reporter and reports whether there are now enough, in which case the list is reset. One
 // address supplies at most half of those needed, since a single client can claim many sessions.
-func (e *faultReports) add(w reporter, now time.Time, need int, window time.Duration) (enough bool) {
+func (f *faultReports) add(w reporter, now time.Time, need int, window time.Duration) (enough bool) {
 	if need <= 0 {
 		return false
 	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	kept, same := e.seen[:0], 0
-	for _, s := range e.seen {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	kept, same := f.seen[:0], 0
+	for _, s := range f.seen {
 		if now.Sub(s.at) > window || s.reporter == w {
 			continue
 		}
@@ -72,34 +72,34 @@ func (e *faultReports) add(w reporter, now time.Time, need int, window time.Dura
 		}
 		kept = append(kept, s)
 	}
-	e.seen = kept
+	f.seen = kept
 	if same >= max(1, need/2) {
 		return false
 	}
-	e.seen = append(e.seen, faultReport{w, now})
-	if len(e.seen) < need {
+	f.seen = append(f.seen, faultReport{w, now})
+	if len(f.seen) < need {
 		return false
 	}
-	e.seen = nil
+	f.seen = nil
 	return true
 }
 
-// Observe records a fault that a request saw at c, and ignores an empty one. Once enough clients have
+// ReportFault records a fault that a request saw at c, and ignores an empty one. Once enough clients have
 // seen a fault, c becomes suspect and is checked at once.
-func (f *Fleet) Observe(c *Comet, what Fault, r *RoutingKeys) {
+func (f *Fleet) ReportFault(c *Comet, what Fault, r *RoutingKeys) {
 	if what == "" {
 		return
 	}
 	c = c.Current()
-	c.counts.Fault(what)
+	c.counts.CountFault(what)
 	s := f.cfg.Settings()
-	if !c.Lives() || !c.faults.add(r.reporter(), time.Now(), s.PassiveFailures, s.PassiveWindow) {
+	if !c.IsAlive() || !c.faults.add(r.reporter(), time.Now(), s.PassiveFailures, s.PassiveWindow) {
 		return
 	}
 	f.update(func() {
 		// This affects only a healthy comet; for the others, the checks decide.
 		if e, happens := f.guardEjection(c, lifecycle.EventDoubt, lifecycle.CausePassive); happens {
-			f.transition(c, e, lifecycle.CausePassive, zap.String("last", string(what)))
+			f.applyEvent(c, e, lifecycle.CausePassive, zap.String("last", string(what)))
 		}
 	})
 	c.checkNow()

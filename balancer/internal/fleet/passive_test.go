@@ -46,26 +46,26 @@ func TestEvidence(t *testing.T) {
 	}
 }
 
-// What is found out late about a comet that is gone does not bring its name back.
+// A late fault does not recreate the metrics of a removed comet.
 func TestFaultOfTheGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := synced(t, at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up))
 		a := b.comet("a:80")
-		b.fleet.Observe(a, FaultReset, &RoutingKeys{})
+		b.fleet.ReportFault(a, FaultReset, &RoutingKeys{})
 		if n := b.counted("fault reset"); n != 1 {
 			t.Errorf("%d faults", n)
 		}
-		g.says(at("b", "b", 2, cluster.Up))
-		b.fleet.Observe(a, FaultReset, &RoutingKeys{})
+		g.setView(at("b", "b", 2, cluster.Up))
+		b.fleet.ReportFault(a, FaultReset, &RoutingKeys{})
 		if n := b.counted("fault reset"); n != 0 || b.counts["a"] != nil {
 			t.Errorf("%d faults, and %+v", n, b.counts["a"])
 		}
 	})
 }
 
-// What clients met with while a comet was down does not count when it is back, and nobody
-// needs to be many: a session behind an address that others have, too, is one.
-func TestWitnesses(t *testing.T) {
+// Faults seen while a comet was down do not count after it returns. Sessions at one address count as separate
+// reporters.
+func TestFaultReporters(t *testing.T) {
 	of := func(session string) reporter { return (&RoutingKeys{IP: testIP(1), ClientID: session}).reporter() }
 	if a := of("a"); a == of("b") || a != of("a") || a == of("") || of("").session != 0 {
 		t.Error("sessions are not told apart")
@@ -74,14 +74,14 @@ func TestWitnesses(t *testing.T) {
 		b, _ := synced(t, at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up))
 		a := b.comet("a:80")
 		b.refuses("a:80")
-		b.fleet.Refused(a)
+		b.fleet.ReportRefused(a)
 		need := b.settings.Load().PassiveFailures
 		for i := range need - 1 {
-			b.fleet.Observe(a, FaultReset, &RoutingKeys{IP: testIP(i)})
+			b.fleet.ReportFault(a, FaultReset, &RoutingKeys{IP: testIP(i)})
 		}
 		b.answers("a:80")
 		b.until("a:80", lifecycle.Healthy)
-		b.fleet.Observe(a, FaultReset, &RoutingKeys{IP: testIP(need)})
+		b.fleet.ReportFault(a, FaultReset, &RoutingKeys{IP: testIP(need)})
 		b.want("a:80", lifecycle.Healthy)
 		if n := len(a.faults.seen); n != 1 {
 			t.Errorf("%d witnesses", n)

@@ -6,22 +6,22 @@ import (
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
-// place chooses a comet for a request that no session key has routed, because its session is new or
+// placeSession chooses a comet for a request that no session key has routed, because its session is new or
 // unknown.
 //
 // A new session that can be pinned is placed by load, as is a WebSocket that can be led back to its
 // session by clientId. The rest are placed by IP: any other WebSocket without a cookie, since the
 // client's next one may also lack it, and a handshake from Faye's client, which has already opened such a
 // socket and will use it afterwards.
-func place(r *RoutingKeys, s *Snapshot, o routeOptions) Decision {
-	found := r.Kind == KindBayeux && r.Upgrade && r.Movable && findable(s, &o)
+func placeSession(r *RoutingKeys, s *Snapshot, o routeOptions) Decision {
+	found := r.Kind == KindBayeux && r.Upgrade && r.Movable && canFindSession(s, &o)
 	byLoad := !o.keys.IP || found
 	if r.Kind == KindBayeux && r.Handshake && !r.Upgrade {
 		switch o.place {
 		case PlaceAuto:
-			byLoad = byLoad || !r.Faye && pinnable(s, &o)
+			byLoad = byLoad || !r.Faye && canPinSession(s, &o)
 		case PlaceLoad:
-			byLoad = byLoad || pinnable(s, &o)
+			byLoad = byLoad || canPinSession(s, &o)
 		}
 	}
 	d := Decision{Reason: placeReason(r, byLoad)}
@@ -31,23 +31,25 @@ func place(r *RoutingKeys, s *Snapshot, o routeOptions) Decision {
 		d.Comet = chooseByHash(s.Comets, o.prefixes.Key(r.IP))
 	}
 	if d.Comet == nil {
-		d.Reason = pick(r, ReasonNoComet, ReasonPageNoComet)
+		d.Reason = reasonByKind(r, ReasonNoComet, ReasonPageNoComet)
 		return d
 	}
-	if !found && mints(r, d.Comet, o.keys) {
-		d.SetCookie = o.mint(d.Comet.NameTag)
+	if !found && needsNewCookie(r, d.Comet, o.keys) {
+		d.SetCookie = o.newCookie(d.Comet.NameTag)
 		d.RequestCookie = d.SetCookie
 	}
 	return d
 }
 
-// pinnable reports whether later requests can find a new session without the client's address: by cookie,
+// canPinSession reports whether later requests can find a new session without the client's address: by cookie,
 // or by clientId if all comets tag their clientIds or clientIds are learnt.
-func pinnable(s *Snapshot, o *routeOptions) bool { return o.keys.Cookie || knowsOwners(s, o) }
+func canPinSession(s *Snapshot, o *routeOptions) bool { return o.keys.Cookie || knowsOwners(s, o) }
 
-// findable reports whether a WebSocket can be led to its session by clientId, and so may be placed by
+// canFindSession reports whether a WebSocket can be led to its session by clientId, and so may be placed by
 // load.
-func findable(s *Snapshot, o *routeOptions) bool { return o.place != PlaceIP && knowsOwners(s, o) }
+func canFindSession(s *Snapshot, o *routeOptions) bool {
+	return o.place != PlaceIP && knowsOwners(s, o)
+}
 
 // knowsOwners reports whether the clientId of a session placed now tells its comet.
 func knowsOwners(s *Snapshot, o *routeOptions) bool {
@@ -58,20 +60,20 @@ func knowsOwners(s *Snapshot, o *routeOptions) bool {
 		return true
 	}
 	for _, c := range s.Comets {
-		if c.Open() && !c.Gossips {
+		if c.AcceptsSessions() && !c.Gossips {
 			return false
 		}
 	}
 	return true
 }
 
-// mints reports whether a request without a usable cookie gets a new one. Handshakes and upgrades do:
+// needsNewCookie reports whether a request without a usable cookie gets a new one. Handshakes and upgrades do:
 // routed by address alone, a WebSocket would lose its session when a comet is added. However, an upgrade
 // keeps a cookie set by a third-party comet, which identifies HTTP sessions by its value.
 //
 // Faye's client upgrades and handshakes at the same time, so the upgrade's cookie could replace the handshake's. In
 // Node it is recognized by its missing User-Agent, and gets only the handshake's.
-func mints(r *RoutingKeys, c *Comet, k Keys) bool {
+func needsNewCookie(r *RoutingKeys, c *Comet, k Keys) bool {
 	if !k.Cookie || r.Kind != KindBayeux {
 		return false
 	}
@@ -99,22 +101,22 @@ func placeReason(r *RoutingKeys, byLoad bool) Reason {
 // client to one that has just joined. During slow start, the comet that became healthy later gets only
 // some of the draws it wins.
 func lessLoaded(comets []*Comet, o *routeOptions) *Comet {
-	return lessLoadedAmong(comets, o, (*Comet).opening)
+	return lessLoadedAmong(comets, o, (*Comet).sessionRank)
 }
 
-// lessLoadedAmong is the same, with another measure of how open comets are.
-func lessLoadedAmong(comets []*Comet, o *routeOptions, opening func(*Comet) (rank int, weight uint64)) *Comet {
-	open := make([]offer, 0, 16)
+// lessLoadedAmong is the same with another ranking function.
+func lessLoadedAmong(comets []*Comet, o *routeOptions, rankOf func(*Comet) (rank int, weight uint64)) *Comet {
+	open := make([]candidate, 0, 16)
 	lowest, total := worstRank, 0
 	for _, c := range comets {
-		rank, weight := opening(c)
+		rank, weight := rankOf(c)
 		if weight == 0 || rank > lowest {
 			continue
 		}
 		if rank < lowest {
 			lowest, total, open = rank, 0, open[:0]
 		}
-		open = append(open, offer{c, int64(weight)})
+		open = append(open, candidate{c, int64(weight)})
 		total += int(weight)
 	}
 	switch len(open) {
@@ -123,23 +125,23 @@ func lessLoadedAmong(comets []*Comet, o *routeOptions, opening func(*Comet) (ran
 	case 1:
 		return open[0].comet
 	}
-	i := drawn(open, -1, o.choose(total))
-	j := drawn(open, i, o.choose(total-int(open[i].weight)))
+	i := indexByWeight(open, -1, o.randIntN(total))
+	j := indexByWeight(open, i, o.randIntN(total-int(open[i].weight)))
 	first, second := open[i], open[j]
-	if second.lighter(first) {
+	if second.isLessLoaded(first) {
 		first, second = second, first
 	}
-	if mine, theirs := first.comet.ramp(o), second.comet.ramp(o); mine < theirs && o.choose(theirs) >= mine {
+	if mine, theirs := first.comet.slowStartShare(o), second.comet.slowStartShare(o); mine < theirs && o.randIntN(theirs) >= mine {
 		return second.comet
 	}
 	return first.comet
 }
 
-// Another chooses another comet for a handshake that the comet of d has not taken; the cookie names the new one. It is
+// PickOther chooses another comet for a handshake that the comet of d has not taken; the cookie names the new one. It is
 // not ok when no other takes new sessions, or none that can know the user's login.
-func (f *Fleet) Another(r *RoutingKeys, d Decision) (again Decision, ok bool) {
+func (f *Fleet) PickOther(r *RoutingKeys, d Decision) (again Decision, ok bool) {
 	var others []*Comet
-	s, o := f.Snapshot(), f.routing()
+	s, o := f.Snapshot(), f.currentOptions()
 	home := findSessionHome(r, s, &o).server
 	bound := home != nil && home.keepsUsers() && (r.Pin != "" || r.Route != "") // a guess is not worth a failure
 	for _, c := range s.Comets {
@@ -156,32 +158,33 @@ func (f *Fleet) Another(r *RoutingKeys, d Decision) (again Decision, ok bool) {
 			d.SetCookie = r.Cookie
 		}
 	}
-	d = d.moved(to)
+	d = d.withComet(to)
 	d.Reason = ReasonRepinned
 	return d, true
 }
 
-// offer is a comet that may get a new session.
-type offer struct {
+// candidate is a comet that may get a new session.
+type candidate struct {
 	comet  *Comet
 	weight int64
 }
 
-// lighter reports whether a has fewer sessions in proportion to its weight than b,
+// isLessLoaded reports whether a has fewer sessions in proportion to its weight than b,
 // the new one included.
-func (a offer) lighter(b offer) bool {
-	return (a.comet.Load.Sessions()+1)*b.weight < (b.comet.Load.Sessions()+1)*a.weight
+func (c candidate) isLessLoaded(b candidate) bool {
+	return (c.comet.Load.Sessions()+1)*b.weight < (b.comet.Load.Sessions()+1)*c.weight
 }
 
-// drawn maps n, a number below the sum of the weights, to the index of an offer, ignoring the offer at
+// indexByWeight maps n, a number below the sum of the weights, to the index of an offer, ignoring the offer at
 // skip.
-func drawn(open []offer, skip, n int) int {
+func indexByWeight(open []candidate, skip, n int) int {
 	at := 0
 	for i := range open {
 		if i == skip {
 			continue
 		}
-		if at = i; n < int(open[i].weight) {
+		at = i
+		if n < int(open[i].weight) {
 			break
 		}
 		n -= int(open[i].weight)
@@ -189,16 +192,16 @@ func drawn(open []offer, skip, n int) int {
 	return at
 }
 
-// fullRamp is the value of ramp that means 100 %.
+// fullRamp is the value of slowStartShare that means 100 %.
 const fullRamp = 1000
 
-// ramp returns the share of its new sessions that a comet accepts: 0 when it becomes healthy, rising to
+// slowStartShare returns the share of its new sessions that a comet accepts: 0 when it becomes healthy, rising to
 // fullRamp after Settings.SlowStart.
 //
 // It applies only to placement by load. Rendezvous hashing must give the same result at all times and on
 // every balancer, and a rising ramp would keep moving clients.
-func (c *Comet) ramp(o *routeOptions) int {
-	began := c.fresh.Load()
+func (c *Comet) slowStartShare(o *routeOptions) int {
+	began := c.slowStartAt.Load()
 	if began == 0 || o.slowStart <= 0 {
 		return fullRamp
 	}

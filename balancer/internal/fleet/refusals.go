@@ -8,36 +8,36 @@ import (
 	"go.uber.org/zap"
 )
 
-// deniedFor is how long a denial stays in effect unless gossip confirms it.
-const deniedFor = 5 * time.Second
+// denialTime is how long a denial stays in effect unless gossip confirms it.
+const denialTime = 5 * time.Second
 
-// Denied records that c denied a handshake, because it is leaving or else at its session limit. It gets
+// ReportDenied records that c denied a handshake, because it is leaving or else at its session limit. It gets
 // no new sessions for a while.
-func (f *Fleet) Denied(c *Comet, leaves bool) {
+func (f *Fleet) ReportDenied(c *Comet, leaves bool) {
 	c = c.Current()
 	f.update(func() {
 		c.deniedAt = time.Now()
 		if leaves {
 			f.setDraining(c, lifecycle.CauseDenied, true)
 		} else {
-			f.transition(c, lifecycle.EventFull, lifecycle.CauseSessions, zap.Int64("sessions", c.Load.Sessions()))
+			f.applyEvent(c, lifecycle.EventFull, lifecycle.CauseSessions, zap.Int64("sessions", c.Load.Sessions()))
 		}
 	})
 }
 
-// Full reports that a request found c at a limit. connections is how many c has, for the log.
-func (f *Fleet) Full(c *Comet, connections int64) {
+// ReportFull reports that a request found c at a limit. connections is how many c has, for the log.
+func (f *Fleet) ReportFull(c *Comet, connections int64) {
 	if c.isFull.Load() {
 		return
 	}
 	f.update(func() {
-		f.transition(c, lifecycle.EventFull, lifecycle.CauseLimit, zap.Int64("connections", connections))
+		f.applyEvent(c, lifecycle.EventFull, lifecycle.CauseLimit, zap.Int64("connections", connections))
 	})
 }
 
-// asked uses a check's result to track whether a comet that does not gossip is leaving. Such a comet
+// trackLeaving uses a check's result to track whether a comet that does not gossip is leaving. Such a comet
 // keeps its identity across a restart, so the restart must end its drain at once. The caller holds mu.
-func (f *Fleet) asked(c *Comet, began time.Time, result healthcheck.Result, by healthcheck.Kind) {
+func (f *Fleet) trackLeaving(c *Comet, began time.Time, result healthcheck.Result, by healthcheck.Kind) {
 	switch {
 	case result == healthcheck.Leaving:
 		c.deniedAt = time.Now()
@@ -47,14 +47,14 @@ func (f *Fleet) asked(c *Comet, began time.Time, result healthcheck.Result, by h
 	}
 }
 
-// forgive reopens a comet to new sessions once its denial has expired or, if it was full, once it has
+// reopenIfRecovered reopens a comet to new sessions once its denial has expired or, if it was full, once it has
 // room. The caller holds mu.
-func (f *Fleet) forgive(c *Comet) {
-	if time.Since(c.deniedAt) < deniedFor {
+func (f *Fleet) reopenIfRecovered(c *Comet) {
+	if time.Since(c.deniedAt) < denialTime {
 		return
 	}
 	f.setDraining(c, lifecycle.CauseDenied, false)
-	if c.cond.Full && c.Backend.Roomy() {
-		f.transition(c, lifecycle.EventRoom, lifecycle.CauseRoom)
+	if c.cond.Full && c.Backend.HasHeadroom() {
+		f.applyEvent(c, lifecycle.EventRoom, lifecycle.CauseRoom)
 	}
 }

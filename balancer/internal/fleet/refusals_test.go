@@ -10,13 +10,13 @@ import (
 	"github.com/halleycomet/halley/cluster"
 )
 
-// What the gossip does not confirm is forgotten after a while; what it does is not.
+// A denial expires unless gossip confirms it.
 func TestDenialIsForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, g := synced(t, at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up))
 		a, other := b.comet("a:80"), b.comet("b:80")
-		b.fleet.Denied(a, true)
-		b.fleet.Denied(other, false)
+		b.fleet.ReportDenied(a, true)
+		b.fleet.ReportDenied(other, false)
 		b.want("a:80", lifecycle.Draining)
 		b.want("b:80", lifecycle.Full)
 		b.after(3 * time.Second)
@@ -26,15 +26,14 @@ func TestDenialIsForgotten(t *testing.T) {
 		b.want("a:80", lifecycle.Healthy)
 		b.want("b:80", lifecycle.Healthy)
 
-		b.fleet.Denied(a, true)
-		g.says(at("a", "a", 1, cluster.Leaving), at("b", "b", 2, cluster.Up))
+		b.fleet.ReportDenied(a, true)
+		g.setView(at("a", "a", 1, cluster.Leaving), at("b", "b", 2, cluster.Up))
 		b.after(time.Minute)
 		b.want("a:80", lifecycle.Draining)
 	})
 }
 
-// Checks find out that a listed comet leaves, so WebSockets go elsewhere, too. Its goodbye is over when nothing listens there any
-// more, and when it says no more that it leaves: another process has its address.
+// Checks notice that a listed comet is leaving. Its drain ends when it refuses connections, or a new process answers.
 func TestListedCometLeavesAndComesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil, "http://a:80", "http://b:80")
@@ -60,32 +59,32 @@ func TestListedCometLeavesAndComesBack(t *testing.T) {
 	})
 }
 
-// What a client was told after a check had been sent is newer than the answer to that check.
+// A denial outweighs a check that began before it.
 func TestDenialAfterTheCheckBegan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil, "http://a:80", "http://b:80")
 		b.run()
 		a, began := b.comet("a:80"), time.Now()
-		<-time.After(time.Millisecond)
-		b.fleet.Denied(a, true)
-		b.fleet.checkEnded(a, began, healthcheck.OK, "", nil)
+		time.Sleep(time.Millisecond)
+		b.fleet.ReportDenied(a, true)
+		b.fleet.applyCheck(a, began, healthcheck.OK, "", nil)
 		b.want("a:80", lifecycle.Draining)
 	})
 }
 
-// A full comet of the list that turns out to gossip is full still, and nobody has to find that out anew.
+// A full listed comet stays full when it turns out to gossip.
 func TestFullUnderAnotherName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGossip()
 		b := newBench(t, g, "http://a", "http://b")
 		b.run()
-		g.says()
+		g.setView()
 		close(g.synced)
 		synctest.Wait()
 		b.comet("a:80").Backend.(*testBackend).full.Store(true)
-		b.fleet.Full(b.comet("a:80"), 1)
+		b.fleet.ReportFull(b.comet("a:80"), 1)
 		b.silent("a:80") // no check ends meanwhile
-		g.says(at("comet-a", "a", 1, cluster.Up))
+		g.setView(at("comet-a", "a", 1, cluster.Up))
 		b.want("a:80", lifecycle.Full)
 		if n := b.counted("full at_limit"); n != 0 || !b.comet("a:80").isFull.Load() {
 			t.Errorf("%d times found out under the new name", n)

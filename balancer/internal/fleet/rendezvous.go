@@ -11,16 +11,16 @@ import (
 // whatever the order of their comets. Adding a comet or raising its weight only moves keys to it;
 // removing it or lowering its weight only moves keys away from it. No key moves between two other comets.
 func chooseByHash(comets []*Comet, key uint64) *Comet {
-	return chooseByHashAmong(comets, key, (*Comet).opening)
+	return chooseByHashAmong(comets, key, (*Comet).sessionRank)
 }
 
-// chooseByHashAmong is the same, with another measure of how open comets are.
-func chooseByHashAmong(comets []*Comet, key uint64, opening func(*Comet) (rank int, weight uint64)) *Comet {
+// chooseByHashAmong is the same with another ranking function.
+func chooseByHashAmong(comets []*Comet, key uint64, rankOf func(*Comet) (rank int, weight uint64)) *Comet {
 	var best *Comet
 	var highest rendezvous.Bid
 	lowest := worstRank
 	for _, c := range comets {
-		rank, weight := opening(c)
+		rank, weight := rankOf(c)
 		if weight == 0 || rank > lowest {
 			continue
 		}
@@ -32,12 +32,12 @@ func chooseByHashAmong(comets []*Comet, key uint64, opening func(*Comet) (rank i
 	return best
 }
 
-// Formerly returns the comet that ip would be routed to if the comets being emptied were not draining.
-func (f *Fleet) Formerly(ip netip.Addr, emptying func(*Comet) bool) *Comet {
+// CometBeforeDrain returns the comet that ip would be routed to if the comets being emptied were not draining.
+func (f *Fleet) CometBeforeDrain(ip netip.Addr, emptying func(*Comet) bool) *Comet {
 	return chooseByHashAmong(f.Snapshot().Comets, f.cfg.Settings().Prefixes.Key(ip), func(c *Comet) (rank int, weight uint64) {
 		if emptying(c) {
-			return int(c.tier.Load()), uint64(c.share.Load())
+			return int(c.tier.Load()), uint64(c.weight.Load())
 		}
-		return c.opening()
+		return c.sessionRank()
 	})
 }

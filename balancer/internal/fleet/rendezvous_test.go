@@ -1,8 +1,11 @@
 package fleet
 
 import (
+	"fmt"
+	"math"
 	"math/rand/v2"
 	"testing"
+	"testing/synctest"
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 )
@@ -123,9 +126,182 @@ func BenchmarkRendezvous(b *testing.B) {
 func BenchmarkRendezvousWeighted(b *testing.B) {
 	cs := gossiping(16)
 	for i, c := range cs {
-		c.share.Store(uint32(i + 1))
+		c.weight.Store(uint32(i + 1))
 	}
 	for b.Loop() {
 		chooseByHash(cs, testKey(1))
 	}
+}
+
+func weigh(cs []*Comet, weights ...uint32) {
+	for i, w := range weights {
+		cs[i].weight.Store(w)
+	}
+}
+
+// Each comet has clients in proportion to its weight, and one of weight 0 has none.
+func TestRendezvousWeights(t *testing.T) {
+	cs := gossiping(5)
+	weigh(cs, 1, 2, 3, 0, 10)
+	count := map[string]int{}
+	for _, name := range owners(cs) {
+		count[name]++
+	}
+	for i, w := range []int{1, 2, 3, 0, 10} {
+		even := float64(testClients) * float64(w) / 16
+		if n := float64(count[cs[i].Name]); math.Abs(n-even) > 5*math.Sqrt(even) {
+			t.Errorf("%s of weight %d has %.0f clients, its share is %.0f", cs[i].Name, w, n, even)
+		}
+	}
+	weigh(cs, 0, 0, 0, 0, 0)
+	if c := chooseByHash(cs, 1); c != nil {
+		t.Errorf("%s takes no new clients", c.Name)
+	}
+}
+
+// The choice with weights is part of the contract between balancers too.
+func TestRendezvousWeightsStay(t *testing.T) {
+	cs := gossiping(5)
+	weigh(cs, 1, 2, 3, 4, 5)
+	got := ""
+	for i := range 24 {
+		got += chooseByHash(cs, testKey(i)).Name[len("comet-"):]
+	}
+	if want := "214244333322412442443324"; got != want {
+		t.Errorf("%s, want %s", got, want)
+	}
+}
+
+// Changing one comet moves clients only to or from that comet, in proportion to its share.
+func TestChangesMoveOnlyWhoMust(t *testing.T) {
+	weights := []uint32{1, 2, 3, 4}
+	total := func(ws []uint32) (sum float64) {
+		for _, w := range ws {
+			sum += float64(w)
+		}
+		return sum
+	}
+	for _, c := range []struct {
+		name  string
+		at    int    // the comet that changes
+		after uint32 // its weight then
+	}{
+		{"goes", 2, 0}, {"weighs more", 1, 5}, {"weighs less", 3, 1}, {"much more", 0, 1000}, {"comes", 4, 6},
+	} {
+		before := append(append([]uint32(nil), weights...), 0)
+		after := append([]uint32(nil), before...)
+		after[c.at] = c.after
+		cs := gossiping(5)
+		weigh(cs, before...)
+		was := owners(cs)
+		weigh(cs, after...)
+		moved, wins := 0, after[c.at] > before[c.at]
+		for i, now := range owners(cs) {
+			if now == was[i] {
+				continue
+			}
+			moved++
+			if wins && now != cs[c.at].Name || !wins && was[i] != cs[c.at].Name {
+				t.Fatalf("%s: client %d moved from %s to %s", c.name, i, was[i], now)
+			}
+		}
+		share := math.Abs(float64(after[c.at])/total(after) - float64(before[c.at])/total(before))
+		must := share * testClients
+		if math.Abs(float64(moved)-must) > 5*math.Sqrt(must) {
+			t.Errorf("%s: %d of %d moved, %.0f must", c.name, moved, testClients, must)
+		}
+	}
+}
+
+// Two balancers with the same list in another order agree on every key, whatever the
+// weights, tiers and states.
+func FuzzRendezvousAgrees(f *testing.F) {
+	f.Add(uint64(1), uint64(2), []byte{1, 2, 3, 4, 0, 200})
+	f.Add(uint64(7), uint64(7), []byte{1, 1, 1, 1})
+	f.Fuzz(func(t *testing.T, key, order uint64, shape []byte) {
+		var here []*Comet
+		for i, b := range shape[:min(len(shape), 40)] {
+			c := testComet(fmt.Sprintf("c%d", i%37), "", lifecycle.Healthy) // a name may stand there twice
+			c.weight.Store(uint32(b&31) * uint32(b&31) * 60)
+			c.tier.Store(uint32(b >> 7))
+			if b&0x60 == 0x60 {
+				c.state.Store(uint32(lifecycle.Down))
+			}
+			here = append(here, c)
+		}
+		there := append([]*Comet(nil), here...)
+		rand.New(rand.NewPCG(order, 0)).Shuffle(len(there), func(i, j int) { there[i], there[j] = there[j], there[i] })
+		a, b := chooseByHash(here, key), chooseByHash(there, key)
+		if a != b && (a == nil || b == nil || a.Name != b.Name) {
+			t.Errorf("%v and %v", a, b)
+		}
+		for _, c := range here {
+			if _, w := c.sessionRank(); w > 0 && a == nil {
+				t.Errorf("nobody, but %s is open", c.Name)
+			}
+		}
+	})
+}
+
+// The backups get new sessions only while no comet of a lower tier takes any.
+func TestTiers(t *testing.T) {
+	cs, o := gossiping(4), testOptions(1)
+	cs[2].tier.Store(1)
+	cs[3].tier.Store(1)
+	takes := func(want ...int) {
+		t.Helper()
+		got := map[*Comet]bool{}
+		for i := range 200 {
+			got[chooseByHash(cs, testKey(i))] = true
+			got[lessLoaded(cs, &o)] = true
+		}
+		if len(got) != len(want) {
+			t.Errorf("%d comets take sessions, want %v", len(got), want)
+		}
+		for _, i := range want {
+			if !got[cs[i]] {
+				t.Errorf("comet %d takes none", i)
+			}
+		}
+	}
+	takes(0, 1)
+	cs[0].state.Store(uint32(lifecycle.Down))
+	takes(1)
+	cs[1].weight.Store(0)
+	takes(2, 3)
+	cs[0].state.Store(uint32(lifecycle.Healthy))
+	takes(0)
+}
+
+// A backup never outbids a primary comet.
+func TestBackupsAreOutbid(t *testing.T) {
+	for _, backup := range []int{0, 1} {
+		cs := gossiping(2)
+		cs[backup].tier.Store(1)
+		for i := range 1000 {
+			if c := chooseByHash(cs, testKey(i)); c != cs[1-backup] {
+				t.Fatal("a backup has clients beside a healthy comet")
+			}
+		}
+	}
+}
+
+// An unlisted comet keeps its weight and tier, by which its clients are found. A gossiping comet loses both with its
+// list entry.
+func TestUnlistedKeepsItsWeight(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t, nil, "http://a weight=9 backup", "http://b")
+		b.run()
+		if a := b.comet("a:80"); a.weight.Load() != 9 || a.tier.Load() == 0 {
+			t.Errorf("at first: weight %d, tier %d", a.weight.Load(), a.tier.Load())
+		}
+		b.setList("http://b weight=3")
+		b.want("a:80", lifecycle.Draining)
+		if a := b.comet("a:80"); a.weight.Load() != 9 || a.tier.Load() == 0 {
+			t.Errorf("weight %d, tier %d", a.weight.Load(), a.tier.Load())
+		}
+		if n := b.comet("b:80").weight.Load(); n != 3 {
+			t.Errorf("the one that is listed has weight %d", n)
+		}
+	})
 }

@@ -17,42 +17,42 @@ const forgetTime = 15 * time.Minute
 
 // unlisted is the state of a comet that was removed from the list.
 type unlisted struct {
-	since time.Time // zero while it is listed
-	quiet time.Time // idle since; zero while it is busy
+	since     time.Time // zero while it is listed
+	idleSince time.Time // idle since; zero while it is busy
 }
 
-// over reports whether the comet has been idle for quietTime or unlisted for leaveTime.
-func (u *unlisted) over(now time.Time, busy bool, leaveTime time.Duration) bool {
+// hasExpired reports whether the comet has been idle for quietTime or unlisted for leaveTime.
+func (u *unlisted) hasExpired(now time.Time, busy bool, leaveTime time.Duration) bool {
 	switch {
 	case u.since.IsZero():
 		return false
 	case busy:
-		u.quiet = time.Time{}
-	case u.quiet.IsZero():
-		u.quiet = now
+		u.idleSince = time.Time{}
+	case u.idleSince.IsZero():
+		u.idleSince = now
 	}
-	return now.Sub(u.since) >= leaveTime || !u.quiet.IsZero() && now.Sub(u.quiet) >= quietTime
+	return now.Sub(u.since) >= leaveTime || !u.idleSince.IsZero() && now.Sub(u.idleSince) >= quietTime
 }
 
-// delist begins or ends the draining of a comet that is known by the list alone. The
+// setListed begins or ends the draining of a comet that is known by the list alone. The
 // caller holds mu.
-func (f *Fleet) delist(c *Comet, listed bool) {
+func (f *Fleet) setListed(c *Comet, listed bool) {
 	f.setDraining(c, lifecycle.CauseUnlisted, !listed)
 	if listed {
 		c.unlisted = unlisted{}
 	} else if c.unlisted.since.IsZero() {
 		c.unlisted.since = time.Now()
 	}
-	f.retire(c)
+	f.removeIfUnlisted(c)
 }
 
-// retire removes an unlisted comet once it is down or drained. The caller holds mu.
-func (f *Fleet) retire(c *Comet) {
+// removeIfUnlisted removes an unlisted comet once it is down or drained. The caller holds mu.
+func (f *Fleet) removeIfUnlisted(c *Comet) {
 	if !slices.Contains(c.drains, lifecycle.CauseUnlisted) {
 		return
 	}
-	if c.Is(lifecycle.Down) || c.unlisted.over(time.Now(), c.Load.Busy.Load() > 0, f.cfg.Settings().LeaveTime) {
-		f.transition(c, lifecycle.EventGone, lifecycle.CauseUnlisted)
+	if c.Is(lifecycle.Down) || c.unlisted.hasExpired(time.Now(), c.Load.Busy.Load() > 0, f.cfg.Settings().LeaveTime) {
+		f.applyEvent(c, lifecycle.EventGone, lifecycle.CauseUnlisted)
 	}
 }
 
@@ -61,14 +61,11 @@ func (f *Fleet) forgetCrashed(c *Comet) {
 	if !c.health.GivenUp || !c.Is(lifecycle.Down) || time.Since(c.since) < forgetTime {
 		return
 	}
-	f.transition(c, lifecycle.EventGone, lifecycle.CauseForgotten)
-	select {
-	case f.again <- struct{}{}: // the list may have its address, too
-	default:
-	}
+	f.applyEvent(c, lifecycle.EventGone, lifecycle.CauseForgotten)
+	f.listChanged() // the list may have its address, too
 }
 
-// forgotten reports whether forgetCrashed has removed this incarnation. The caller holds mu.
-func (f *Fleet) forgotten(n *node) bool {
+// wasForgotten reports whether forgetCrashed has removed this incarnation. The caller holds mu.
+func (f *Fleet) wasForgotten(n *gossipNode) bool {
 	return slices.ContainsFunc(f.tombstones, func(c *Comet) bool { return c.why == lifecycle.CauseForgotten && c.key() == n.key() })
 }

@@ -18,22 +18,22 @@ func TestCrashedCometIsForgotten(t *testing.T) {
 		b.fails("a:80", errors.New("reset"))
 		b.fails("c:80", errors.New("reset"))
 		view := []cluster.Node{at("a", "a", 1, cluster.Failed), at("b", "b", 2, cluster.Failed), at("c", "c", 3, cluster.Up)}
-		g.says(view...)
+		g.setView(view...)
 		b.after(forgetTime - time.Minute)
 		b.want("a:80", lifecycle.Down)
 		b.after(2 * time.Minute)
-		g.says(view...) // gossip goes on listing it
+		g.setView(view...) // gossip goes on listing it
 		if s := b.fleet.Status(); len(s) != 2 || !s[0].Is(lifecycle.Healthy) || !s[1].Is(lifecycle.Down) {
 			t.Fatalf("%+v", s)
 		}
-		if d := b.owner(1); d.Owner == nil || d.Owner.Lives() {
+		if d := b.owner(1); d.Owner == nil || d.Owner.IsAlive() {
 			t.Errorf("its sessions are not known to be lost: %+v", d)
 		}
 
 		// It was only a long split of the network.
 		b.answers("a:80")
 		view[0].State = cluster.Up
-		g.says(view...)
+		g.setView(view...)
 		b.want("a:80", lifecycle.Healthy)
 		if d := b.owner(1); d.Comet != b.comet("a:80") {
 			t.Errorf("%+v", d)
@@ -46,9 +46,9 @@ func TestListedCometIsNotForgotten(t *testing.T) {
 		g := newGossip()
 		b := newBench(t, g, "http://a")
 		b.run()
-		g.says(at("a", "a", 1, cluster.Up))
+		g.setView(at("a", "a", 1, cluster.Up))
 		b.fails("a:80", errors.New("reset"))
-		g.says(at("a", "a", 1, cluster.Failed))
+		g.setView(at("a", "a", 1, cluster.Failed))
 		b.after(forgetTime + time.Minute)
 		b.want("a:80", lifecycle.Down)
 		b.answers("a:80")

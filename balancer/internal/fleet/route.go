@@ -27,7 +27,7 @@ type RoutingKeys struct {
 	API            bool       // only a comet that offers the HTTP API can serve it
 	Upgrade        bool       // to WebSocket
 	Movable        bool       // the WebSocket can switch comets once its client names its session
-	Anew           bool       // the WebSocket has lost its comet, and its client is about to handshake
+	Rehandshake    bool       // the WebSocket has lost its comet, and its client is about to handshake
 	Handshake      bool       // holds a /meta/handshake
 	Faye           bool       // the handshake is from Faye's client
 	NoUserAgent    bool       // the upgrade has no User-Agent header
@@ -65,9 +65,9 @@ type Decision struct {
 	PinOnLogin bool
 }
 
-// moved returns d redirected to c. A cookie being set now names c, and keeps its random part. The request
+// withComet returns d redirected to c. A cookie being set now names c, and keeps its random part. The request
 // to c must use the result's RequestCookie.
-func (d Decision) moved(c *Comet) Decision {
+func (d Decision) withComet(c *Comet) Decision {
 	if d.SetCookie != "" {
 		_, random, _ := sticky.SplitCookie(d.SetCookie)
 		d.SetCookie = sticky.Repin(c.NameTag, random)
@@ -90,12 +90,12 @@ type routeOptions struct {
 	prefixes rendezvous.Prefixes
 	// slowStart is the ramp-up time of a newly healthy comet.
 	slowStart time.Duration
-	// choose draws a number below n.
-	choose func(n int) int
+	// randIntN draws a number below n.
+	randIntN func(n int) int
 	// now is the time.
 	now func() time.Time
-	// mint makes the cookie value of a new browser.
-	mint func(sticky.Tag) string
+	// newCookie makes the cookie value of a new browser.
+	newCookie func(sticky.Tag) string
 }
 
 // route decides which comet gets a request. It is pure: the same request, comets and
@@ -111,25 +111,25 @@ type routeOptions struct {
 func route(r *RoutingKeys, s *Snapshot, o routeOptions) Decision {
 	switch {
 	case !s.Ready:
-		return Decision{Reason: pick(r, ReasonNotReady, ReasonPageNotReady)}
+		return Decision{Reason: reasonByKind(r, ReasonNotReady, ReasonPageNotReady)}
 	case r.API:
 		return routeAPI(r, s, &o)
 	case r.Kind == KindPage && !r.Endpoint && s.hasPages():
-		return r.canonical(o, routePage(r, s, &o))
+		return r.withSingleCookie(o, routePage(r, s, &o))
 	}
 	if r.Kind == KindBayeux && !r.Handshake {
 		if c, why := ownerOf(r.ClientID, s, &o); c != nil {
-			return r.canonical(o, r.owned(c, why))
+			return r.withSingleCookie(o, r.routeToOwner(c, why))
 		}
 	}
 	d, byCookie := routeByCookie(r, s, &o)
 	if !byCookie {
-		d = place(r, s, o)
+		d = placeSession(r, s, o)
 	}
 	if !byCookie || r.beginsSession() {
 		d = keepWithLogin(r, d, s, &o)
 	}
-	return r.canonical(o, d)
+	return r.withSingleCookie(o, d)
 }
 
 // beginsSession reports whether the request may begin a session.
@@ -144,7 +144,7 @@ func ownerOf(clientID string, s *Snapshot, o *routeOptions) (*Comet, Reason) {
 		return nil, ""
 	}
 	if tag, ok := sticky.ClientIDTag(clientID); ok {
-		if c := s.tagged(tag); c != nil {
+		if c := s.findByTag(tag); c != nil {
 			return c, ReasonClientID
 		}
 	}
@@ -159,15 +159,15 @@ func ownerOf(clientID string, s *Snapshot, o *routeOptions) (*Comet, Reason) {
 // routeByCookie routes a request by its browser cookie. It is not ok when the cookie says nothing.
 func routeByCookie(r *RoutingKeys, s *Snapshot, o *routeOptions) (Decision, bool) {
 	tag, random, tagged := sticky.SplitCookie(r.Cookie)
-	if !tagged || !o.keys.Cookie || r.Anew && findable(s, o) {
+	if !tagged || !o.keys.Cookie || r.Rehandshake && canFindSession(s, o) {
 		return Decision{}, false
 	}
 	c, fresh := s.byNameTag[tag], r.beginsSession()
 	switch {
-	case c != nil && o.handsOver(c) && (!c.Lives() || s.Takers() > 0):
-	case c != nil && fresh && r.mayBegin(c, s),
-		c != nil && !fresh && c.Lives():
-		return Decision{Comet: c, Reason: pick(r, ReasonCookie, ReasonPageCookie)}, true
+	case c != nil && o.handsOver(c) && (!c.IsAlive() || s.NumAccepting() > 0):
+	case c != nil && fresh && r.mayBeginOn(c, s),
+		c != nil && !fresh && c.IsAlive():
+		return Decision{Comet: c, Reason: reasonByKind(r, ReasonCookie, ReasonPageCookie)}, true
 	case c != nil && !fresh && r.Kind == KindBayeux:
 		return Decision{Owner: c, Reason: ReasonOwnerDown}, true
 	case c == nil && !fresh:
@@ -177,9 +177,9 @@ func routeByCookie(r *RoutingKeys, s *Snapshot, o *routeOptions) (Decision, bool
 	// of a browser, through all balancers, move to the same one.
 	to := chooseByHash(s.Comets, rendezvous.Hash(random))
 	if to == nil {
-		return Decision{Reason: pick(r, ReasonNoComet, ReasonPageNoComet)}, true
+		return Decision{Reason: reasonByKind(r, ReasonNoComet, ReasonPageNoComet)}, true
 	}
-	d := Decision{Comet: to, Reason: pick(r, ReasonRehomed, ReasonPageRehomed)}
+	d := Decision{Comet: to, Reason: reasonByKind(r, ReasonRehomed, ReasonPageRehomed)}
 	if r.Handshake {
 		d.Reason = ReasonRepinned
 	}
@@ -190,32 +190,32 @@ func routeByCookie(r *RoutingKeys, s *Snapshot, o *routeOptions) (Decision, bool
 	return d, true
 }
 
-// mayBegin reports whether a handshake or upgrade whose cookie names c stays on c. A suspect, full or
+// mayBeginOn reports whether a handshake or upgrade whose cookie names c stays on c. A suspect, full or
 // backup comet keeps upgrades, which may belong to its sessions, but loses handshakes to a better-ranked
 // comet. A weight of 0, or a drain that keeps its clients, keeps away new clients, but not returning ones.
-func (r *RoutingKeys) mayBegin(c *Comet, s *Snapshot) bool {
+func (r *RoutingKeys) mayBeginOn(c *Comet, s *Snapshot) bool {
 	switch c.State() {
 	case lifecycle.Unknown:
 		return true
 	case lifecycle.Draining:
-		return c.Keeps()
+		return c.KeepsClients()
 	case lifecycle.Healthy, lifecycle.Suspect, lifecycle.Full:
-		return !r.Handshake && !r.Anew || c.rank() == 0 || !s.HasBetter(c)
+		return !r.Handshake && !r.Rehandshake || c.rank() == 0 || !s.HasBetter(c)
 	}
 	return false
 }
 
-// owned is the decision for a request of a session that c has, or had.
-func (r *RoutingKeys) owned(c *Comet, why Reason) Decision {
-	if c.Lives() {
+// routeToOwner is the decision for a request of a session that c has, or had.
+func (r *RoutingKeys) routeToOwner(c *Comet, why Reason) Decision {
+	if c.IsAlive() {
 		return Decision{Comet: c, Reason: why}
 	}
 	return Decision{Owner: c, Reason: ReasonOwnerDown}
 }
 
-// canonical ensures that the comet sees only the cookie used for routing when several have its name,
+// withSingleCookie ensures that the comet sees only the cookie used for routing when several have its name,
 // because CometD's server reads the first.
-func (r *RoutingKeys) canonical(o routeOptions, d Decision) Decision {
+func (r *RoutingKeys) withSingleCookie(o routeOptions, d Decision) Decision {
 	if o.keys.Cookie && r.SeveralCookies && d.Comet != nil && d.RequestCookie == "" {
 		if _, _, tagged := sticky.SplitCookie(r.Cookie); tagged {
 			d.RequestCookie = r.Cookie
@@ -224,8 +224,8 @@ func (r *RoutingKeys) canonical(o routeOptions, d Decision) Decision {
 	return d
 }
 
-// pick chooses the reason by the kind of request.
-func pick(r *RoutingKeys, bayeux, page Reason) Reason {
+// reasonByKind chooses the reason by the kind of request.
+func reasonByKind(r *RoutingKeys, bayeux, page Reason) Reason {
 	if r.Kind == KindPage {
 		return page
 	}

@@ -144,9 +144,9 @@ func TestRoute(t *testing.T) {
 			options: func(o *routeOptions) { o.keys.ClientID = false }, want: want{to: byIP, reason: ReasonPlacedIP, set: true}},
 		{name: "upgrade of a session", request: RoutingKeys{Upgrade: true, Movable: true, ClientID: id}, state: lifecycle.Healthy,
 			want: want{to: first, reason: ReasonClientID}},
-		{name: "upgrade anew, pinned, comet down", request: RoutingKeys{Upgrade: true, Movable: true, Anew: true}, pinned: true, state: lifecycle.Down, by: any,
+		{name: "upgrade anew, pinned, comet down", request: RoutingKeys{Upgrade: true, Movable: true, Rehandshake: true}, pinned: true, state: lifecycle.Down, by: any,
 			want: want{to: someone, reason: ReasonPlacedLoad}},
-		{name: "upgrade anew, pinned, comet down, listed", request: RoutingKeys{Upgrade: true, Movable: true, Anew: true}, pinned: true, listed: true, state: lifecycle.Down,
+		{name: "upgrade anew, pinned, comet down, listed", request: RoutingKeys{Upgrade: true, Movable: true, Rehandshake: true}, pinned: true, listed: true, state: lifecycle.Down,
 			want: want{to: byRandom, reason: ReasonRehomed, set: true, sameRandom: true}},
 
 		{name: "socket of a page, pinned, comet down", request: RoutingKeys{Kind: KindPage, Upgrade: true}, pinned: true, state: lifecycle.Down,
@@ -219,7 +219,7 @@ func checkCookies(t *testing.T, d Decision, set, sameRandom bool) {
 	}
 }
 
-// Nobody is healthy: nobody gets it, but who is known to be down is still told so.
+// With no healthy comet nothing is routed, but sessions on a dead comet are still reported lost.
 func TestRouteNoComet(t *testing.T) {
 	cs := gossiping(2)
 	cs[0].state.Store(uint32(lifecycle.Down))
@@ -248,7 +248,7 @@ func TestRouteNoComet(t *testing.T) {
 	}
 }
 
-// Before it knows its comets the balancer sends nobody anywhere and calls nobody dead.
+// Before it is ready, the fleet routes nothing and reports no session lost.
 func TestRouteNotReady(t *testing.T) {
 	cs := gossiping(2)
 	cs[0].state.Store(uint32(lifecycle.Down))
@@ -321,19 +321,19 @@ func TestRepinAgrees(t *testing.T) {
 }
 
 // When another comet answered than the one chosen, the cookie names that one.
-func TestMoved(t *testing.T) {
+func TestDecisionWithComet(t *testing.T) {
 	cs := gossiping(3)
 	s := testSnapshot(cs...)
 	d := route(&RoutingKeys{Handshake: true}, s, testOptions(1))
 	_, random, _ := sticky.SplitCookie(d.SetCookie)
 	for _, c := range cs {
-		m := d.moved(c)
+		m := d.withComet(c)
 		if want := sticky.Repin(c.NameTag, random); m.Comet != c || m.SetCookie != want || m.RequestCookie != want {
 			t.Errorf("to %s: %+v", c.Name, m)
 		}
 	}
 	d = route(&RoutingKeys{ClientID: sticky.NewClientID(cs[0].Tag)}, s, testOptions(1))
-	if m := d.moved(cs[1]); m.Comet != cs[1] || m.SetCookie != "" || m.RequestCookie != "" {
+	if m := d.withComet(cs[1]); m.Comet != cs[1] || m.SetCookie != "" || m.RequestCookie != "" {
 		t.Errorf("without a cookie: %+v", m)
 	}
 }

@@ -28,11 +28,11 @@ type Snapshot struct {
 	byLabel map[string]*Comet
 }
 
-// Takers counts the comets that get new sessions: those of the lowest rank.
-func (s *Snapshot) Takers() int {
+// NumAccepting counts the comets that get new sessions: those of the lowest rank.
+func (s *Snapshot) NumAccepting() int {
 	n, lowest := 0, worstRank
 	for _, c := range s.Comets {
-		switch rank, weight := c.opening(); {
+		switch rank, weight := c.sessionRank(); {
 		case weight == 0 || rank > lowest:
 		case rank < lowest:
 			n, lowest = 1, rank
@@ -47,18 +47,18 @@ func (s *Snapshot) Takers() int {
 func (s *Snapshot) HasBetter(c *Comet) bool {
 	mine := c.rank()
 	for _, other := range s.Comets {
-		if rank, weight := other.opening(); weight > 0 && rank < mine {
+		if rank, weight := other.sessionRank(); weight > 0 && rank < mine {
 			return true
 		}
 	}
 	return false
 }
 
-// publish swaps the snapshot and wakes those who wait for a change. The caller holds
+// publishSnapshot swaps the snapshot and wakes those who wait for a change. The caller holds
 // mu.
-func (f *Fleet) publish() {
+func (f *Fleet) publishSnapshot() {
 	s := &Snapshot{
-		Comets:    f.sorted(),
+		Comets:    f.sortedComets(),
 		byTag:     make(map[sticky.Tag]*Comet),
 		byLabel:   make(map[string]*Comet),
 		byNameTag: make(map[sticky.Tag]*Comet),
@@ -80,7 +80,7 @@ func (f *Fleet) publish() {
 	}
 	for _, c := range s.Comets {
 		s.byLabel[cmp.Or(c.label, c.Name)] = c
-		if known := s.byTag[c.checkedTag]; c.checkedTag != "" && (known == nil || c.betterAddress(known)) {
+		if known := s.byTag[c.checkedTag]; c.checkedTag != "" && (known == nil || c.isBetterAddress(known)) {
 			s.byTag[c.checkedTag] = c
 		}
 	}
@@ -89,15 +89,15 @@ func (f *Fleet) publish() {
 	f.change = make(chan struct{})
 }
 
-// betterAddress reports whether a comet that is known under two addresses is better reached as c. If its sessions went to
+// isBetterAddress reports whether a comet that is known under two addresses is better reached as c. If its sessions went to
 // an address that drains, they would be told to move for ever.
-func (c *Comet) betterAddress(other *Comet) bool {
-	return c.Lives() && (!other.Lives() || !other.Gossips && c.rank() < other.rank())
+func (c *Comet) isBetterAddress(other *Comet) bool {
+	return c.IsAlive() && (!other.IsAlive() || !other.Gossips && c.rank() < other.rank())
 }
 
-// sorted lists the comets that are not gone by name, the older incarnation first.
+// sortedComets lists the comets that are not gone by name, the older incarnation first.
 // The caller holds mu.
-func (f *Fleet) sorted() []*Comet {
+func (f *Fleet) sortedComets() []*Comet {
 	comets := make([]*Comet, 0, len(f.comets))
 	for _, c := range f.comets {
 		comets = append(comets, c)

@@ -21,8 +21,8 @@ type Status struct {
 	Drains []lifecycle.Cause
 	// CheckError is what was wrong with the last check; empty: nothing.
 	CheckError string
-	// Said is what it has last said in the gossip; zero if it does not gossip.
-	Said cluster.Node
+	// Gossip is what it has last said in the gossip; zero if it does not gossip.
+	Gossip cluster.Node
 }
 
 // Status lists the comets that are not gone, by name.
@@ -36,10 +36,10 @@ func (f *Fleet) Status() []Status {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	all := make([]Status, 0, len(f.comets))
-	for _, c := range f.sorted() {
+	for _, c := range f.sortedComets() {
 		all = append(all, Status{
 			Comet: c, Label: c.label, Since: c.since, Reason: c.why, Drains: slices.Clone(c.drains), CheckError: c.health.Failure,
-			Said: said[c.key()],
+			Gossip: said[c.key()],
 		})
 	}
 	return all

@@ -14,7 +14,7 @@ func TestStatusHasWhatEachIncarnationSaid(t *testing.T) {
 		b, _ := synced(t, before, after)
 		versions := map[string]string{}
 		for _, s := range b.fleet.Status() {
-			versions[s.Addr] = s.Said.Version
+			versions[s.Addr] = s.Gossip.Version
 		}
 		if versions["x:80"] != "v1" || versions["y:80"] != "v2" {
 			t.Error(versions)

@@ -7,9 +7,9 @@ import (
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
-// Sharers returns the comets among which the load should be even: the healthy ones that get new sessions, and those
+// LoadSharingComets returns the comets among which the load should be even: the healthy ones that get new sessions, and those
 // that would if they were not full.
-func (s *Snapshot) Sharers() (sharers []*Comet) {
+func (s *Snapshot) LoadSharingComets() (sharers []*Comet) {
 	lowest := ^uint32(0)
 	for _, c := range s.Comets {
 		switch tier := c.tier.Load(); {
@@ -23,7 +23,7 @@ func (s *Snapshot) Sharers() (sharers []*Comet) {
 	return sharers
 }
 
-// DownAt tells one time that the comet went down from another. It is 0 if the comet never has.
+// DownAt returns when the comet last went down, in Unix nanoseconds, or 0 if it never has.
 func (c *Comet) DownAt() int64 { return c.downAt.Load() }
 
 // FullWithin reports whether the comet was found at a limit within the last d, and has not gone down since.
@@ -32,15 +32,15 @@ func (c *Comet) FullWithin(d time.Duration) bool {
 	return at > c.DownAt() && time.Since(time.Unix(0, at)) < d
 }
 
-// Ramped returns how many of n clients c may have taken by now, given its slow start.
-func (f *Fleet) Ramped(c *Comet, n int) int {
-	o := f.routing()
-	return n * c.ramp(&o) / fullRamp
+// SlowStartQuota returns how many of n clients c may have taken by now, given its slow start.
+func (f *Fleet) SlowStartQuota(c *Comet, n int) int {
+	o := f.currentOptions()
+	return n * c.slowStartShare(&o) / fullRamp
 }
 
-// Browser returns the part of a cookie that identifies its browser on any comet. It is empty if requests are not routed
+// BrowserID returns the part of a cookie that identifies its browser on any comet. It is empty if requests are not routed
 // by that cookie.
-func (f *Fleet) Browser(cookie string) string {
+func (f *Fleet) BrowserID(cookie string) string {
 	if _, random, ok := sticky.SplitCookie(cookie); ok && f.cfg.Settings().Keys.Cookie {
 		return random
 	}
@@ -49,8 +49,8 @@ func (f *Fleet) Browser(cookie string) string {
 
 // PlacesByLoad reports whether a client without a cookie may begin a session on any comet, and find it again.
 func (f *Fleet) PlacesByLoad() bool {
-	o := f.routing()
-	return findable(f.Snapshot(), &o)
+	o := f.currentOptions()
+	return canFindSession(f.Snapshot(), &o)
 }
 
 // Steer redirects the decision of [Fleet.Route] for a new session to another comet, and the cookie with it.
@@ -60,10 +60,11 @@ func (f *Fleet) Steer(r *RoutingKeys, d Decision, to *Comet) Decision {
 	}
 	d.Comet.Load.placed.Add(-1)
 	to.Load.placed.Add(1)
-	if d.SetCookie == "" && f.Browser(r.Cookie) != "" {
+	if d.SetCookie == "" && f.BrowserID(r.Cookie) != "" {
 		d.SetCookie = r.Cookie
 	}
-	if d = d.moved(to); d.Reason != ReasonPlacedLoad {
+	d = d.withComet(to)
+	if d.Reason != ReasonPlacedLoad {
 		d.Reason = ReasonRehomed
 		if r.Handshake {
 			d.Reason = ReasonRepinned

@@ -8,37 +8,39 @@ import (
 	"go.uber.org/zap"
 )
 
-// Refused reports that c refused a connection: its process is gone, and its sessions with it.
-func (f *Fleet) Refused(c *Comet) { _ = f.fails(c, lifecycle.CauseRefused, nil) }
+// ReportRefused reports that c refused a connection: its process is gone, and its sessions with it.
+func (f *Fleet) ReportRefused(c *Comet) { _ = f.reportFailure(c, lifecycle.CauseRefused, nil) }
 
-// Unreachable reports that no connection to c could be made for as long as is worth trying. c is spared, and keeps its
+// ReportUnreachable reports that no connection to c could be made for as long as is worth trying. c is spared, and keeps its
 // sessions, when too many comets are out of reach.
-func (f *Fleet) Unreachable(c *Comet, err error) (spared bool) {
-	return f.fails(c, lifecycle.CauseUnreachable, err)
+func (f *Fleet) ReportUnreachable(c *Comet, err error) (spared bool) {
+	return f.reportFailure(c, lifecycle.CauseUnreachable, err)
 }
 
-func (f *Fleet) fails(c *Comet, why lifecycle.Cause, err error) (spared bool) {
-	if c = c.Current(); !c.Lives() {
+func (f *Fleet) reportFailure(c *Comet, why lifecycle.Cause, err error) (spared bool) {
+	c = c.Current()
+	if !c.IsAlive() {
 		return false
 	}
 	f.update(func() {
 		e, _ := f.guardEjection(c, lifecycle.EventFails, why)
-		f.transition(c, e, why, zap.Error(err))
+		f.applyEvent(c, e, why, zap.Error(err))
 		spared = e != lifecycle.EventFails
 	})
 	return spared
 }
 
-// Answered reports that c answered a request. It does not prove that c is well
+// ReportAnswer reports that c answered a request. It does not prove that c is well
 // again (the answer may have been on the way when c died), but it is worth a check.
-func (f *Fleet) Answered(c *Comet) {
-	if c = c.Current(); c.Is(lifecycle.Down) {
+func (f *Fleet) ReportAnswer(c *Comet) {
+	c = c.Current()
+	if c.Is(lifecycle.Down) {
 		c.checkNow()
 	}
 }
 
-// departing is a comet that begins to drain, and why.
-type departing struct {
+// drainEvent is a comet that begins to drain, and why.
+type drainEvent struct {
 	comet *Comet
 	why   lifecycle.Cause
 }
@@ -50,34 +52,34 @@ func (f *Fleet) update(do func()) {
 	news := f.dirty
 	if news {
 		f.dirty = false
-		f.publish()
+		f.publishSnapshot()
 	}
 	downs, drains := f.downs, f.drains
 	f.downs, f.drains = nil, nil
 	f.mu.Unlock()
 	if news {
-		f.cfg.News()
+		f.cfg.OnChange()
 	}
 	for _, c := range downs {
-		f.cfg.Down(c)
+		f.cfg.OnDown(c)
 	}
 	for _, d := range drains {
-		f.cfg.Drains(d.comet, d.why)
+		f.cfg.OnDrain(d.comet, d.why)
 	}
 }
 
-// transition applies an event to a comet's state and queues the resulting callbacks. The caller holds mu.
-func (f *Fleet) transition(c *Comet, e lifecycle.Event, why lifecycle.Cause, more ...zap.Field) {
+// applyEvent applies an event to a comet's state and queues the resulting callbacks. The caller holds mu.
+func (f *Fleet) applyEvent(c *Comet, e lifecycle.Event, why lifecycle.Cause, more ...zap.Field) {
 	now, before := time.Now(), c.cond
 	c.cond = before.Next(e)
 	if before.Base != c.cond.Base {
-		c.health.Entered(before.Base, c.cond.Base, now)
-		c.certain = false
+		c.health.NoteTransition(before.Base, c.cond.Base, now)
+		c.provenDead = false
 		if c.cond.Base != lifecycle.Suspect {
 			c.spared.Store(false)
 		}
 	}
-	c.certain = c.certain || e == lifecycle.EventFails && why.Proves()
+	c.provenDead = c.provenDead || e == lifecycle.EventFails && why.ProvesDeath()
 	c.isFull.Store(c.cond.Full)
 	if e == lifecycle.EventFull {
 		c.fullAt.Store(now.UnixNano())
@@ -88,7 +90,7 @@ func (f *Fleet) transition(c *Comet, e lifecycle.Event, why lifecycle.Cause, mor
 	}
 	c.recovering = before.Base == lifecycle.Down || c.recovering && before.Base == lifecycle.Suspect
 	if to == lifecycle.Healthy && (from == lifecycle.Unknown || from == lifecycle.Draining || c.recovering) && f.ready {
-		c.fresh.Store(now.UnixNano())
+		c.slowStartAt.Store(now.UnixNano())
 	}
 	if to == lifecycle.Down || to == lifecycle.Gone {
 		if from != lifecycle.Down {
@@ -97,11 +99,11 @@ func (f *Fleet) transition(c *Comet, e lifecycle.Event, why lifecycle.Cause, mor
 		f.downs = append(f.downs, c)
 	}
 	if to == lifecycle.Draining {
-		f.drains = append(f.drains, departing{c, c.drains[0]})
+		f.drains = append(f.drains, drainEvent{c, c.drains[0]})
 	}
 	c.state.Store(uint32(to))
 	c.since, c.why = now, why
-	c.counts.Transition(to, why)
+	c.counts.CountTransition(to, why)
 	f.dirty = true
 	level := zap.InfoLevel
 	if to == lifecycle.Down {
@@ -109,18 +111,18 @@ func (f *Fleet) transition(c *Comet, e lifecycle.Event, why lifecycle.Cause, mor
 		c.checkNow()
 	}
 	f.cfg.Log.Log(level, "comet "+to.String(), append(more,
-		zap.String("comet", c.Name), c.called(), zap.String("addr", c.Addr), zap.String("tag", string(c.Tag)),
+		zap.String("comet", c.Name), c.labelField(), zap.String("addr", c.Addr), zap.String("tag", string(c.Tag)),
 		zap.Stringer("from", from), zap.String("reason", string(why)))...)
 	if to == lifecycle.Gone {
-		f.tombstone(c)
+		f.moveToTombstones(c)
 	}
 }
 
-// tombstone takes a comet that is gone out of service and remembers its tags. The caller
+// moveToTombstones takes a comet that is gone out of service and remembers its tags. The caller
 // holds mu.
-func (f *Fleet) tombstone(c *Comet) {
-	if c.forget != nil {
-		c.forget()
+func (f *Fleet) moveToTombstones(c *Comet) {
+	if c.stopChecks != nil {
+		c.stopChecks()
 	}
 	delete(f.comets, c.key())
 	f.tombstones = append(f.tombstones, c)

@@ -75,7 +75,8 @@ func TestRewriteCookie(t *testing.T) {
 func others(header, name string) (out []string) {
 	for pair := range strings.SplitSeq(header, ";") {
 		n, _, ok := strings.Cut(pair, "=")
-		if pair = strings.Trim(pair, " "); pair != "" && !(ok && string(bytes.TrimSpace([]byte(n))) == name) {
+		pair = strings.Trim(pair, " ")
+		if pair != "" && !(ok && string(bytes.TrimSpace([]byte(n))) == name) {
 			out = append(out, pair)
 		}
 	}
@@ -100,8 +101,7 @@ func FuzzRewriteCookie(f *testing.F) {
 	})
 }
 
-// FuzzReadCookie: what is read stands in the headers under that name, the first that is
-// tagged goes before others, and what the comet is shown instead is read back.
+// The cookie that is read is in the headers, the first tagged one wins, and a rewritten one reads back.
 func FuzzReadCookie(f *testing.F) {
 	f.Add("BB=old; BB=aaaaaaaa000000000000000000", "x=1")
 	f.Add(`BB="a"; B=2`, "BB = c ;BB")

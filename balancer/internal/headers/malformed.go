@@ -97,5 +97,7 @@ func WatchTrailers(h *fasthttp.RequestHeader) Trailers {
 	return Trailers{headers: h.Len()}
 }
 
-// Came reports whether trailers have come since.
-func (t Trailers) Came(h *fasthttp.RequestHeader) bool { return t.headers > 0 && h.Len() > t.headers }
+// Arrived reports whether trailers have come since.
+func (t Trailers) Arrived(h *fasthttp.RequestHeader) bool {
+	return t.headers > 0 && h.Len() > t.headers
+}

@@ -83,8 +83,8 @@ func NewRequest(rules Rules, h *fasthttp.RequestHeader, peer netip.Addr, trusted
 	return r
 }
 
-// replaces reports whether the balancer writes one of the headers about the client itself.
-func (r *Request) replaces(name []byte) bool {
+// replacesHeader reports whether the balancer writes one of the headers about the client itself.
+func (r *Request) replacesHeader(name []byte) bool {
 	switch string(name) {
 	case "X-Forwarded-For":
 		return r.Forward&xForwardedFor != 0
@@ -154,7 +154,7 @@ func (r *Request) AppendTo(dst []byte, addr, cookieName, cookie string) []byte {
 				continue
 			}
 		case "Forwarded", "X-Forwarded-For", "X-Forwarded-Proto", "X-Forwarded-Host", "X-Forwarded-Port":
-			if !r.trusted || r.replaces(name) {
+			if !r.trusted || r.replacesHeader(name) {
 				continue
 			}
 		case "Sec-Websocket-Extensions":
@@ -169,7 +169,7 @@ func (r *Request) AppendTo(dst []byte, addr, cookieName, cookie string) []byte {
 				continue
 			}
 		default:
-			if framing.IsHopByHop(name) || !framing.IsToken(name) || containsToken(nominated, name) || !r.trusted && describesClient(name) || r.drops(name) {
+			if framing.IsHopByHop(name) || !framing.IsToken(name) || containsToken(nominated, name) || !r.trusted && describesClient(name) || r.dropsHeader(name) {
 				continue
 			}
 		}

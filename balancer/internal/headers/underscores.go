@@ -22,10 +22,10 @@ var cgiSensitive = []string{
 	"Accept-Encoding", "X-Real-Ip",
 }
 
-// drops reports whether a header is dropped because of its name: it is the request ID header, or servers
+// dropsHeader reports whether a header is dropped because of its name: it is the request ID header, or servers
 // may confuse it with one that the balancer sets or removes. This also applies to trusted proxies: they
 // write hyphens, so any other spelling came from their client.
-func (r *Request) drops(name []byte) bool {
+func (r *Request) dropsHeader(name []byte) bool {
 	if r.IDHeader != "" && (len(name) == len(r.IDHeader) && strings.EqualFold(string(name), r.IDHeader) || r.Underscores != UnderscoresPass && sameCGIName(name, r.IDHeader)) {
 		return true
 	}

@@ -50,13 +50,13 @@ const (
 )
 
 const (
-	// AskOurs and AskOthers are the bodies of a Connect check, for comets that gossip and for all others.
-	AskOurs   = `[]`
-	AskOthers = `[{"id":"1","channel":"/meta/connect","clientId":"` + sticky.CheckClientID + `","connectionType":"long-polling","advice":{"timeout":0}}]`
+	// EmptyBody and ConnectBody are the bodies of a Connect check, for comets that gossip and for all others.
+	EmptyBody   = `[]`
+	ConnectBody = `[{"id":"1","channel":"/meta/connect","clientId":"` + sticky.CheckClientID + `","connectionType":"long-polling","advice":{"timeout":0}}]`
 
-	askHandshake  = `[{"id":"1","channel":"/meta/handshake","version":"1.0","minimumVersion":"1.0","supportedConnectionTypes":["long-polling"],"advice":{"timeout":0,"interval":0}}]`
-	askPoll       = `[{"id":"2","channel":"/meta/connect","clientId":%q,"connectionType":"long-polling","advice":{"timeout":0}}]`
-	askDisconnect = `[{"id":"3","channel":"/meta/disconnect","clientId":%q}]`
+	handshakeBody  = `[{"id":"1","channel":"/meta/handshake","version":"1.0","minimumVersion":"1.0","supportedConnectionTypes":["long-polling"],"advice":{"timeout":0,"interval":0}}]`
+	pollBody       = `[{"id":"2","channel":"/meta/connect","clientId":%q,"connectionType":"long-polling","advice":{"timeout":0}}]`
+	disconnectBody = `[{"id":"3","channel":"/meta/disconnect","clientId":%q}]`
 )
 
 // maxAnswer is how much of the answer to a check is read, in bytes.
@@ -70,7 +70,7 @@ type Target struct {
 
 // Settings say what a check asks for.
 type Settings struct {
-	By      Kind
+	Kind    Kind
 	Path    string // of the Bayeux endpoint, where the target has none of its own
 	Page    string // for HTTP
 	Timeout time.Duration
@@ -91,50 +91,50 @@ type Facts struct {
 // Dial connects to addr. If certName is not empty, it uses TLS and expects that name in the certificate.
 type Dial func(ctx context.Context, addr, certName string) (net.Conn, error)
 
-// Ask asks a comet over HTTP whether it is well, on a new connection each time: that
+// Run asks a comet over HTTP whether it is well, on a new connection each time: that
 // the comet accepts one is part of the question.
-func Ask(ctx context.Context, to Target, s Settings, dial Dial) (Result, Facts, error) {
+func Run(ctx context.Context, to Target, s Settings, dial Dial) (Result, Facts, error) {
 	ctx, cancel := awake.WithTimeout(ctx, s.Timeout)
 	defer cancel()
-	v := newVisit(ctx, to, s.Path, dial)
-	defer v.client.CloseIdleConnections()
+	c := newChecker(ctx, to, s.Path, dial)
+	defer c.client.CloseIdleConnections()
 	var err error
-	if s.By == HTTP {
-		err = v.get(s.Page)
+	if s.Kind == HTTP {
+		err = c.get(s.Page)
 	}
 	switch {
-	case s.By == HTTP && (err == nil || !v.NoPages): // else the page is meant for the servers beside this comet
-		if err == nil && to.Gossips && v.API == "" {
-			_, _ = v.post(AskOurs) // only for the facts: the page may be the embedding program's
+	case s.Kind == HTTP && (err == nil || !c.NoPages): // else the page is meant for the servers beside this comet
+		if err == nil && to.Gossips && c.API == "" {
+			_, _ = c.post(EmptyBody) // only for the facts: the page may be the embedding program's
 		}
 		if err == nil && !to.Gossips && s.FindEndpoint {
-			probe := *v // the other facts must not differ from check to check
-			status, _, _ := probe.do(http.MethodPost, v.path, AskOthers)
-			v.NoEndpoint = lacksEndpoint(status)
+			probe := *c // the other facts must not differ from check to check
+			status, _, _ := probe.roundTrip(http.MethodPost, c.path, ConnectBody)
+			c.NoEndpoint = lacksEndpoint(status)
 		}
-	case s.By == Bayeux:
-		err = v.converse()
+	case s.Kind == Bayeux:
+		err = c.runSession()
 	case to.Gossips:
-		_, err = v.post(AskOurs)
+		_, err = c.post(EmptyBody)
 	default:
 		var replies []bayeux.Message
-		if replies, err = v.post(AskOthers); err == nil && len(replies) == 0 {
+		if replies, err = c.post(ConnectBody); err == nil && len(replies) == 0 {
 			err = errNoReplies
 		}
 	}
 	switch {
-	case err == nil && v.leaving:
-		return Leaving, v.Facts, nil
+	case err == nil && c.leaving:
+		return Leaving, c.Facts, nil
 	case err == nil, errors.Is(err, errNeedsLogin):
-		return OK, v.Facts, nil
+		return OK, c.Facts, nil
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return Refused, Facts{}, fmt.Errorf("check: %w", err)
 	}
 	return Failed, Facts{}, fmt.Errorf("check: %w", err)
 }
 
-// visit is one check: a connection, and what a client would remember.
-type visit struct {
+// checker is one check: a connection, and what a client would remember.
+type checker struct {
 	ctx      context.Context
 	client   *http.Client
 	origin   string // scheme and host
@@ -145,13 +145,13 @@ type visit struct {
 	Facts
 }
 
-func newVisit(ctx context.Context, to Target, path string, dial Dial) *visit {
-	v := &visit{ctx: ctx, origin: "http://" + to.Addr, path: cmp.Or(to.Path, path)}
+func newChecker(ctx context.Context, to Target, path string, dial Dial) *checker {
+	c := &checker{ctx: ctx, origin: "http://" + to.Addr, path: cmp.Or(to.Path, path)}
 	if to.Secure {
-		v.origin = "https://" + to.Addr
+		c.origin = "https://" + to.Addr
 	}
 	open := func(ctx context.Context, _, addr string) (net.Conn, error) { return dial(ctx, addr, to.CertName()) }
-	v.client = &http.Client{
+	c.client = &http.Client{
 		Transport: &http.Transport{
 			DialContext:            open,
 			DialTLSContext:         open,
@@ -160,12 +160,12 @@ func newVisit(ctx context.Context, to Target, path string, dial Dial) *visit {
 		},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
-	return v
+	return c
 }
 
 // get asks for a path.
-func (v *visit) get(path string) error {
-	status, _, err := v.do(http.MethodGet, path, "")
+func (c *checker) get(path string) error {
+	status, _, err := c.roundTrip(http.MethodGet, path, "")
 	if err == nil && (status < 200 || status > 399) {
 		err = fmt.Errorf("GET %s: HTTP status %d", path, status)
 	}
@@ -176,13 +176,13 @@ func (v *visit) get(path string) error {
 }
 
 // post sends messages and reads the replies.
-func (v *visit) post(messages string) ([]bayeux.Message, error) {
-	status, body, err := v.do(http.MethodPost, v.path, messages)
+func (c *checker) post(messages string) ([]bayeux.Message, error) {
+	status, body, err := c.roundTrip(http.MethodPost, c.path, messages)
 	if err != nil {
 		return nil, err
 	}
 	if status != http.StatusOK {
-		return nil, v.statusError(status, body)
+		return nil, c.statusError(status, body)
 	}
 	if !bytes.HasPrefix(bytes.TrimSpace(body), []byte("[")) {
 		return nil, errNoReplies
@@ -192,16 +192,16 @@ func (v *visit) post(messages string) ([]bayeux.Message, error) {
 		return nil, errNoReplies
 	}
 	for i := range replies {
-		v.leaving = v.leaving || replies[i].ExtField(bayeux.ExtElsewhere).Text() == bayeux.ElsewhereLeaving
+		c.leaving = c.leaving || replies[i].ExtField(bayeux.ExtElsewhere).Text() == bayeux.ElsewhereLeaving
 		if tag := sticky.Tag(replies[i].ExtField(sticky.ExtTag).Text()); tag.Valid() {
-			v.Tag = tag
+			c.Tag = tag
 		}
 	}
 	return replies, nil
 }
 
-func (v *visit) do(method, path, body string) (status int, answer []byte, err error) {
-	req, err := http.NewRequestWithContext(v.ctx, method, v.origin+path, strings.NewReader(body))
+func (c *checker) roundTrip(method, path, body string) (status int, answer []byte, err error) {
+	req, err := http.NewRequestWithContext(c.ctx, method, c.origin+path, strings.NewReader(body))
 	if err != nil {
 		return 0, nil, err
 	}
@@ -209,34 +209,34 @@ func (v *visit) do(method, path, body string) (status int, answer []byte, err er
 		req.Header.Set("Content-Type", "application/json;charset=UTF-8")
 	}
 	req.Header.Set("User-Agent", endpoint.CheckAgent)
-	for _, cookie := range v.cookies {
+	for _, cookie := range c.cookies {
 		req.AddCookie(cookie)
 	}
-	resp, err := v.client.Do(req)
+	resp, err := c.client.Do(req)
 	if err != nil {
 		return 0, nil, err
 	}
 	defer resp.Body.Close()
-	v.API = resp.Header.Get(endpoint.APIHeader)
-	v.location = resp.Header.Get("Location")
-	v.Warning = readExplanation(resp.Header.Get(endpoint.WarningHeader))
-	v.NoPages = resp.Header.Get(endpoint.PagesHeader) == endpoint.NoPages
-	v.cookies = append(v.cookies, resp.Cookies()...)
+	c.API = resp.Header.Get(endpoint.APIHeader)
+	c.location = resp.Header.Get("Location")
+	c.Warning = readExplanation(resp.Header.Get(endpoint.WarningHeader))
+	c.NoPages = resp.Header.Get(endpoint.PagesHeader) == endpoint.NoPages
+	c.cookies = append(c.cookies, resp.Cookies()...)
 	answer, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
 	return resp.StatusCode, answer, err
 }
 
-// converse makes a session, lets it connect, and ends it.
-func (v *visit) converse() error {
-	r, err := v.say(askHandshake, bayeux.MetaHandshake)
+// runSession makes a session, lets it connect, and ends it.
+func (c *checker) runSession() error {
+	r, err := c.sendMessage(handshakeBody, bayeux.MetaHandshake)
 	if err != nil || !r.Successful {
 		return err
 	}
-	v.Tag, _ = sticky.ClientIDTag(r.ClientID)
+	c.Tag, _ = sticky.ClientIDTag(r.ClientID)
 	for _, step := range []struct{ message, channel string }{
-		{askPoll, bayeux.MetaConnect}, {askDisconnect, bayeux.MetaDisconnect},
+		{pollBody, bayeux.MetaConnect}, {disconnectBody, bayeux.MetaDisconnect},
 	} {
-		done, err := v.say(fmt.Sprintf(step.message, r.ClientID), step.channel)
+		done, err := c.sendMessage(fmt.Sprintf(step.message, r.ClientID), step.channel)
 		if err == nil && !done.Successful {
 			err = fmt.Errorf("%s refused for a new session: %s", step.channel, done.Error)
 		}
@@ -247,9 +247,9 @@ func (v *visit) converse() error {
 	return nil
 }
 
-// say sends one message and finds the reply to it.
-func (v *visit) say(message, channel string) (bayeux.Message, error) {
-	replies, err := v.post(message)
+// sendMessage sends one message and finds the reply to it.
+func (c *checker) sendMessage(message, channel string) (bayeux.Message, error) {
+	replies, err := c.post(message)
 	if err != nil {
 		return bayeux.Message{}, fmt.Errorf("%s: %w", channel, err)
 	}

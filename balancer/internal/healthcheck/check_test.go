@@ -20,7 +20,7 @@ import (
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
-// What a server must answer to be taken for a comet that is well.
+// Which answers count as healthy.
 func TestCheck(t *testing.T) {
 	const unknown = `[{"id":"1","channel":"/meta/connect","successful":false,"error":"402::session_unknown","advice":{"reconnect":"handshake","interval":0}}]`
 	for _, c := range []struct {
@@ -54,28 +54,28 @@ func TestCheck(t *testing.T) {
 				io.WriteString(w, c.body)
 			}))
 			defer s.Close()
-			if got, err := askedBy(t, Settings{By: Connect}, s.URL); got != c.want || (err != nil) != (c.want != OK) {
+			if got, err := runCheck(t, Settings{Kind: Connect}, s.URL); got != c.want || (err != nil) != (c.want != OK) {
 				t.Errorf("%s, %v; want %s", got, err, c.want)
 			}
 		})
 	}
 }
 
-// plainly connects to a server without TLS.
-func plainly(ctx context.Context, addr, _ string) (net.Conn, error) {
+// dialPlain connects to a server without TLS.
+func dialPlain(ctx context.Context, addr, _ string) (net.Conn, error) {
 	var d net.Dialer
 	return d.DialContext(ctx, "tcp", addr)
 }
 
-// askedBy is the result of a check with some settings, of a server at a URL.
-func askedBy(t *testing.T, s Settings, url string) (Result, error) {
+// runCheck is the result of a check with some settings, of a server at a URL.
+func runCheck(t *testing.T, s Settings, url string) (Result, error) {
 	t.Helper()
 	u, err := discovery.ParseURL(url)
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.Path, s.Timeout = "/cometd", cmp.Or(s.Timeout, time.Minute)
-	result, _, err := Ask(context.Background(), Target{Endpoint: u}, s, plainly)
+	result, _, err := Run(context.Background(), Target{Endpoint: u}, s, dialPlain)
 	return result, err
 }
 
@@ -84,17 +84,17 @@ func askedBy(t *testing.T, s Settings, url string) (Result, error) {
 func TestCheckRefusedAndSilent(t *testing.T) {
 	done := make(chan struct{})
 	s := testenv.Serve(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-done }))
-	if got, err := askedBy(t, Settings{By: Connect, Timeout: 50 * time.Millisecond}, s.URL); got != Failed {
+	if got, err := runCheck(t, Settings{Kind: Connect, Timeout: 50 * time.Millisecond}, s.URL); got != Failed {
 		t.Errorf("silent: %s, %v", got, err)
 	}
 	close(done)
 	s.Close()
-	if got, err := askedBy(t, Settings{By: Connect}, s.URL); got != Refused {
+	if got, err := runCheck(t, Settings{Kind: Connect}, s.URL); got != Refused {
 		t.Errorf("gone: %s, %v", got, err)
 	}
 }
 
-// A comet of ours is asked with no messages, of which it counts none.
+// A gossiping comet is checked with an empty array, which it does not count.
 func TestCheckOfOurs(t *testing.T) {
 	for answer, want := range map[string]Result{`[]`: OK, `<html>`: Failed, ``: Failed} {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -107,8 +107,8 @@ func TestCheckOfOurs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		by := Settings{By: Connect, Path: "/cometd", Timeout: time.Minute}
-		if got, _, err := Ask(context.Background(), Target{Endpoint: u, Gossips: true}, by, plainly); got != want {
+		by := Settings{Kind: Connect, Path: "/cometd", Timeout: time.Minute}
+		if got, _, err := Run(context.Background(), Target{Endpoint: u, Gossips: true}, by, dialPlain); got != want {
 			t.Errorf("%q: %s, %v; want %s", answer, got, err, want)
 		}
 		s.Close()
@@ -164,7 +164,7 @@ func TestCheckBySession(t *testing.T) {
 			s := httptest.NewServer(h)
 			defer s.Close()
 			for range 2 {
-				if got, err := askedBy(t, Settings{By: Bayeux}, s.URL); got != c.want || (err != nil) != (c.want != OK) {
+				if got, err := runCheck(t, Settings{Kind: Bayeux}, s.URL); got != c.want || (err != nil) != (c.want != OK) {
 					t.Errorf("%s, %v", got, err)
 				}
 			}
@@ -175,7 +175,7 @@ func TestCheckBySession(t *testing.T) {
 	}
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, `[]`) }))
 	defer s.Close()
-	if got, err := askedBy(t, Settings{By: Bayeux}, s.URL); got != Failed {
+	if got, err := runCheck(t, Settings{Kind: Bayeux}, s.URL); got != Failed {
 		t.Errorf("who does not reply: %s, %v", got, err)
 	}
 }
@@ -190,7 +190,7 @@ func TestCheckByPath(t *testing.T) {
 			w.Header().Set("Location", "/elsewhere")
 			w.WriteHeader(status)
 		}))
-		if got, err := askedBy(t, Settings{By: HTTP, Page: "/up?deep=1"}, s.URL); got != want {
+		if got, err := runCheck(t, Settings{Kind: HTTP, Page: "/up?deep=1"}, s.URL); got != want {
 			t.Errorf("%d: %s, %v", status, got, err)
 		}
 		s.Close()

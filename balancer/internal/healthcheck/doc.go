@@ -1,6 +1,6 @@
 // Package healthcheck asks comets whether they are well, and says what follows from the answers.
 //
-// [Ask] runs one check over HTTP: a small Bayeux request, a whole session, or a page. A [Record]
+// [Run] runs one check over HTTP: a small Bayeux request, a whole session, or a page. A [Record]
 // remembers recent results and decides which lifecycle event, if any, a new result causes.
 //
 // The package has no goroutines or locks. The caller schedules the checks and acts on the events.

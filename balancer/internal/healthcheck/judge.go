@@ -15,15 +15,15 @@ type Record struct {
 	Failure    string // the error of the last check; empty if it succeeded
 	GivenUp    bool   // gossip considers the comet dead
 
-	// Flap damping. relapses counts consecutive failures soon after a recovery, well is when the comet
-	// last became healthy, and wait is the earliest time it may do so again.
-	relapses   int
-	well, wait time.Time
+	// Flap damping. relapses counts consecutive failures soon after a recovery, healthySince is when the comet
+	// last became healthy, and probationEnd is the earliest time it may do so again.
+	relapses                   int
+	healthySince, probationEnd time.Time
 }
 
 const (
-	// steady is how long a comet must stay healthy for its next failure not to count as a relapse.
-	steady = time.Minute
+	// relapseWindow is how long a comet must stay healthy for its next failure not to count as a relapse.
+	relapseWindow = time.Minute
 	// maxWait limits the probation of a comet that keeps failing.
 	maxWait = time.Minute
 )
@@ -34,71 +34,71 @@ const (
 // sessions.
 const fallGivenUp = 2
 
-// waitAfter returns how long after a failure a comet may be healthy again at the earliest: 0 at first, then 2 s, 4 s,
+// probationAfter returns how long after a failure a comet may be healthy again at the earliest: 0 at first, then 2 s, 4 s,
 // 8 s and so on.
-func waitAfter(relapses int) time.Duration {
+func probationAfter(relapses int) time.Duration {
 	if relapses < 2 {
 		return 0
 	}
 	return min(maxWait, time.Second<<min(relapses-1, 10))
 }
 
-// Entered records a change of the comet's base state and resets the check counts. Failures carry over
+// NoteTransition records a change of the comet's base state and resets the check counts. Failures carry over
 // into Suspect: the check that made a comet suspect also counts towards bringing it down.
-func (h *Record) Entered(from, to lifecycle.State, now time.Time) {
+func (rec *Record) NoteTransition(from, to lifecycle.State, now time.Time) {
 	if from == to {
 		return
 	}
 	switch {
 	case to == lifecycle.Healthy:
-		h.well = now
-	case from == lifecycle.Healthy && now.Sub(h.well) < steady:
-		h.relapses++
-		h.wait = now.Add(waitAfter(h.relapses))
+		rec.healthySince = now
+	case from == lifecycle.Healthy && now.Sub(rec.healthySince) < relapseWindow:
+		rec.relapses++
+		rec.probationEnd = now.Add(probationAfter(rec.relapses))
 	case from == lifecycle.Healthy:
-		h.relapses = 0
+		rec.relapses = 0
 	}
-	h.oks = 0
+	rec.oks = 0
 	if to != lifecycle.Suspect {
-		h.fails = 0
+		rec.fails = 0
 	}
 }
 
 // Judge records the result of a check of a comet in base state s. If happens is true, e is the resulting
 // event.
-func (h *Record) Judge(s lifecycle.State, r Result, fall, rise int, now time.Time) (e lifecycle.Event, why lifecycle.Cause, happens bool) {
+func (rec *Record) Judge(s lifecycle.State, r Result, fall, rise int, now time.Time) (e lifecycle.Event, why lifecycle.Cause, happens bool) {
 	if r == OK {
-		h.fails = 0
-		h.oks++
-		if (s == lifecycle.Down || s == lifecycle.Suspect) && h.oks < rise {
+		rec.fails = 0
+		rec.oks++
+		if (s == lifecycle.Down || s == lifecycle.Suspect) && rec.oks < rise {
 			return 0, "", false
 		}
-		if (s == lifecycle.Down || s == lifecycle.Suspect) && now.Before(h.wait) {
-			return lifecycle.EventWavers, lifecycle.CauseWavers, true
+		if (s == lifecycle.Down || s == lifecycle.Suspect) && now.Before(rec.probationEnd) {
+			return lifecycle.EventProbation, lifecycle.CauseProbation, true
 		}
 		return lifecycle.EventAnswers, lifecycle.CauseAnswers, true
 	}
-	h.oks = 0
-	h.fails++
+	rec.oks = 0
+	rec.fails++
 	switch {
 	case r == Refused:
 		return lifecycle.EventFails, lifecycle.CauseRefused, true
-	case h.GivenUp && h.fails >= min(fall, fallGivenUp):
+	case rec.GivenUp && rec.fails >= min(fall, fallGivenUp):
 		return lifecycle.EventFails, lifecycle.CauseGivenUp, true
-	case s == lifecycle.Unknown, h.fails >= fall:
-		return lifecycle.EventFails, lifecycle.CauseSilent, true
+	case s == lifecycle.Unknown, rec.fails >= fall:
+		return lifecycle.EventFails, lifecycle.CauseChecksFailed, true
 	}
 	return lifecycle.EventDoubt, lifecycle.CauseCheck, true
 }
 
-// Explain stores a short form of the last check's error in Failure, or clears it.
-func (h *Record) Explain(r Result, err error) {
+// SetFailure stores a short form of the last check's error in Failure, or clears it.
+func (rec *Record) SetFailure(r Result, err error) {
 	if r == OK || err == nil {
-		h.Failure = ""
+		rec.Failure = ""
 		return
 	}
 	if at := (*url.Error)(nil); errors.As(err, &at) {
 		err = at.Err // the address is known
 	}
-	h.Failure = strings.TrimPrefix(err.Error(), "check: ")
+	rec.Failure = strings.TrimPrefix(err.Error(), "check: ")
 }

@@ -19,9 +19,9 @@ func TestJudge(t *testing.T) {
 		after   Record
 	}{
 		{"first success", Record{}, lifecycle.Unknown, OK, lifecycle.EventAnswers, lifecycle.CauseAnswers, true, Record{oks: 1}},
-		{"first failure", Record{}, lifecycle.Unknown, Failed, lifecycle.EventFails, lifecycle.CauseSilent, true, Record{fails: 1}},
+		{"first failure", Record{}, lifecycle.Unknown, Failed, lifecycle.EventFails, lifecycle.CauseChecksFailed, true, Record{fails: 1}},
 		{"one failure", Record{oks: 9}, lifecycle.Healthy, Failed, lifecycle.EventDoubt, lifecycle.CauseCheck, true, Record{fails: 1}},
-		{"two failures", Record{fails: 1}, lifecycle.Healthy, Failed, lifecycle.EventFails, lifecycle.CauseSilent, true, Record{fails: 2}},
+		{"two failures", Record{fails: 1}, lifecycle.Healthy, Failed, lifecycle.EventFails, lifecycle.CauseChecksFailed, true, Record{fails: 2}},
 		{"a success between", Record{fails: 1}, lifecycle.Healthy, OK, lifecycle.EventAnswers, lifecycle.CauseAnswers, true, Record{oks: 1}},
 		{"refused", Record{}, lifecycle.Healthy, Refused, lifecycle.EventFails, lifecycle.CauseRefused, true, Record{fails: 1}},
 		{"given up, one failure", Record{GivenUp: true}, lifecycle.Healthy, Failed, lifecycle.EventDoubt, lifecycle.CauseCheck, true, Record{fails: 1, GivenUp: true}},
@@ -32,11 +32,11 @@ func TestJudge(t *testing.T) {
 		{"down, three successes", Record{oks: 2}, lifecycle.Down, OK, lifecycle.EventAnswers, lifecycle.CauseAnswers, true, Record{oks: 3}},
 		{"suspect, one success of three", Record{fails: 1}, lifecycle.Suspect, OK, 0, "", false, Record{oks: 1}},
 		{"suspect, three successes", Record{oks: 2}, lifecycle.Suspect, OK, lifecycle.EventAnswers, lifecycle.CauseAnswers, true, Record{oks: 3}},
-		{"suspect, too soon", Record{oks: 2, wait: time.Unix(101, 0)}, lifecycle.Suspect, OK, lifecycle.EventWavers, lifecycle.CauseWavers, true, Record{oks: 3, wait: time.Unix(101, 0)}},
-		{"down, too soon", Record{oks: 2, wait: time.Unix(101, 0)}, lifecycle.Down, OK, lifecycle.EventWavers, lifecycle.CauseWavers, true, Record{oks: 3, wait: time.Unix(101, 0)}},
-		{"down, not too soon", Record{oks: 2, wait: time.Unix(99, 0)}, lifecycle.Down, OK, lifecycle.EventAnswers, lifecycle.CauseAnswers, true, Record{oks: 3, wait: time.Unix(99, 0)}},
+		{"suspect, too soon", Record{oks: 2, probationEnd: time.Unix(101, 0)}, lifecycle.Suspect, OK, lifecycle.EventProbation, lifecycle.CauseProbation, true, Record{oks: 3, probationEnd: time.Unix(101, 0)}},
+		{"down, too soon", Record{oks: 2, probationEnd: time.Unix(101, 0)}, lifecycle.Down, OK, lifecycle.EventProbation, lifecycle.CauseProbation, true, Record{oks: 3, probationEnd: time.Unix(101, 0)}},
+		{"down, not too soon", Record{oks: 2, probationEnd: time.Unix(99, 0)}, lifecycle.Down, OK, lifecycle.EventAnswers, lifecycle.CauseAnswers, true, Record{oks: 3, probationEnd: time.Unix(99, 0)}},
 		{"suspect, a failure between", Record{oks: 2}, lifecycle.Suspect, Failed, lifecycle.EventDoubt, lifecycle.CauseCheck, true, Record{fails: 1}},
-		{"suspect, the second failure", Record{fails: 1}, lifecycle.Suspect, Failed, lifecycle.EventFails, lifecycle.CauseSilent, true, Record{fails: 2}},
+		{"suspect, the second failure", Record{fails: 1}, lifecycle.Suspect, Failed, lifecycle.EventFails, lifecycle.CauseChecksFailed, true, Record{fails: 2}},
 	} {
 		h := c.before
 		e, why, happens := h.Judge(c.state, c.result, 2, 3, time.Unix(100, 0))
@@ -46,9 +46,9 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// What counted in one state does not in the next, but for the failure that brought a
-// comet under suspicion; a comet that was well for long has its first relapse anew.
-func TestHealthEntered(t *testing.T) {
+// A change of state resets the counts, except for the failure that made the comet suspect. A long healthy period resets
+// the relapses.
+func TestNoteTransition(t *testing.T) {
 	now := time.Unix(1000, 0)
 	for _, c := range []struct {
 		from, to lifecycle.State
@@ -58,13 +58,14 @@ func TestHealthEntered(t *testing.T) {
 		{lifecycle.Healthy, lifecycle.Suspect, Record{fails: 1, oks: 3}, Record{fails: 1}},
 		{lifecycle.Suspect, lifecycle.Down, Record{fails: 2, oks: 3}, Record{}},
 		{lifecycle.Down, lifecycle.Suspect, Record{oks: 3}, Record{}},
-		{lifecycle.Suspect, lifecycle.Healthy, Record{fails: 1, oks: 3}, Record{well: now}},
+		{lifecycle.Suspect, lifecycle.Healthy, Record{fails: 1, oks: 3}, Record{healthySince: now}},
 		{lifecycle.Healthy, lifecycle.Healthy, Record{fails: 1, oks: 3}, Record{fails: 1, oks: 3}},
-		{lifecycle.Healthy, lifecycle.Down, Record{relapses: 3, well: now.Add(-steady)}, Record{well: now.Add(-steady)}},
-		{lifecycle.Healthy, lifecycle.Down, Record{relapses: 1, well: now.Add(-time.Second)}, Record{relapses: 2, well: now.Add(-time.Second), wait: now.Add(2 * time.Second)}},
+		{lifecycle.Healthy, lifecycle.Down, Record{relapses: 3, healthySince: now.Add(-relapseWindow)}, Record{healthySince: now.Add(-relapseWindow)}},
+		{lifecycle.Healthy, lifecycle.Down, Record{relapses: 1, healthySince: now.Add(-time.Second)}, Record{relapses: 2, healthySince: now.Add(-time.Second), probationEnd: now.Add(2 * time.Second)}},
 	} {
 		h := c.before
-		if h.Entered(c.from, c.to, now); h != c.after {
+		h.NoteTransition(c.from, c.to, now)
+		if h != c.after {
 			t.Errorf("%v to %v: %+v, want %+v", c.from, c.to, h, c.after)
 		}
 	}

@@ -12,12 +12,12 @@ const maxExplanation = 1024
 
 // The cures for answers that come from something other than a Bayeux endpoint.
 const (
-	cureOfPath   = "set --path to the Bayeux endpoint, with the application's context path"
-	cureOfFilter = "if a login filter answers, use --check http with a --check-path that needs no login; otherwise " + cureOfPath
+	pathHint   = "set --path to the Bayeux endpoint, with the application's context path"
+	filterHint = "if a login filter answers, use --check http with a --check-path that needs no login; otherwise " + pathHint
 )
 
 var (
-	errNoReplies = errors.New("the answer is not an array of messages; " + cureOfFilter)
+	errNoReplies = errors.New("the answer is not an array of messages; " + filterHint)
 	// errNeedsLogin ends a check with success: like a denied handshake, it shows that the application runs.
 	errNeedsLogin = errors.New("the endpoint needs a login")
 )
@@ -33,15 +33,15 @@ func lacksEndpoint(status int) bool {
 
 // statusError is the error for an answer with the wrong status. A comet that is cut off from its cloud
 // explains its 503 in one line, which the operator should see.
-func (v *visit) statusError(status int, body []byte) error {
+func (c *checker) statusError(status int, body []byte) error {
 	switch {
 	case needsLogin(status):
 		return errNeedsLogin
 	case lacksEndpoint(status):
-		return fmt.Errorf("HTTP status %d at %s; unless the application is starting or stopping, %s", status, v.path, cureOfPath)
+		return fmt.Errorf("HTTP status %d at %s; unless the application is starting or stopping, %s", status, c.path, pathHint)
 	case status/100 == 3:
-		to := v.location[:strings.IndexAny(v.location+"?", ";?")] // what follows may be a session's id
-		return fmt.Errorf("HTTP status %d at %s, to %+.200q; %s", status, v.path, to, cureOfFilter)
+		to := c.location[:strings.IndexAny(c.location+"?", ";?")] // what follows may be a session's id
+		return fmt.Errorf("HTTP status %d at %s, to %+.200q; %s", status, c.path, to, filterHint)
 	}
 	line := readExplanation(string(body))
 	if status != http.StatusServiceUnavailable || line == "" {

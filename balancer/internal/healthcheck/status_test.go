@@ -31,7 +31,7 @@ func TestCheckRepeatsOnlyAPlainExplanation(t *testing.T) {
 			io.WriteString(w, body)
 		}))
 		to := Target{Endpoint: discovery.Endpoint{Addr: server.Listener.Addr().String()}}
-		result, _, err := Ask(t.Context(), to, Settings{By: Connect, Path: "/cometd", Timeout: time.Minute}, dial)
+		result, _, err := Run(t.Context(), to, Settings{Kind: Connect, Path: "/cometd", Timeout: time.Minute}, dial)
 		server.Close()
 		if result != Failed || err.Error() != "check: HTTP status 503"+want {
 			t.Errorf("%q: %s, %v", body, result, err)

@@ -25,8 +25,8 @@ const (
 	// Gone: it left, is no longer known, or its address belongs to another. Final.
 	Gone
 
-	// States is how many there are.
-	States = int(Gone) + 1
+	// NumStates is how many there are.
+	NumStates = int(Gone) + 1
 )
 
 // String is the metric label and the field of the log.
@@ -97,8 +97,8 @@ type Event uint8
 const (
 	// EventAnswers: as many checks as needed were answered.
 	EventAnswers Event = iota
-	// EventWavers: like EventAnswers, for a comet that has failed too often lately.
-	EventWavers
+	// EventProbation: like EventAnswers, for a comet that has failed too often lately.
+	EventProbation
 	// EventDoubt: a check failed, or clients met with failures.
 	EventDoubt
 	// EventFails: it refuses connections, or too many checks have failed.
@@ -114,7 +114,7 @@ const (
 	// EventGone: it left, is no longer known, or its address has another owner.
 	EventGone
 
-	events = int(EventGone) + 1
+	numEvents = int(EventGone) + 1
 )
 
 // Next is the condition after an event.
@@ -125,7 +125,7 @@ func (c Condition) Next(e Event) Condition {
 	switch e {
 	case EventAnswers:
 		c.Base = Healthy
-	case EventWavers:
+	case EventProbation:
 		if c.Base == Down {
 			c.Base = Suspect
 		}
@@ -154,31 +154,31 @@ func (c Condition) Next(e Event) Condition {
 type Cause string
 
 const (
-	CauseFound       Cause = "found"              // it was listed or gossiped
-	CauseAnswers     Cause = "answers"            // as many checks as Config.Rise succeeded
-	CauseWavers      Cause = "on_probation"       // likewise, after failing too often: it stays suspect for a while
-	CausePassive     Cause = "client_failures"    // Outliers.PassiveFailures clients saw it fail
-	CauseCheck       Cause = "check_failed"       // one, so far
-	CauseRefused     Cause = "connection_refused" // to a request or a check
-	CauseUnreachable Cause = "unreachable"        // no connection within the time for dialling again
-	CauseSilent      Cause = "checks_failed"      // as many checks as Config.Fall
-	CauseGivenUp     Cause = "given_up"           // by gossip, and two checks failed
-	CauseGoodbye     Cause = "goodbye"            // said by gossip
-	CauseBack        Cause = "goodbye_withdrawn"  // likewise
-	CauseAdmin       Cause = "drained_by_admin"
-	CauseUndrained   Cause = "undrained"         // by the admin, or the reason for draining has ended
-	CauseLimit       Cause = "at_limit"          // a request found no room
-	CauseDenied      Cause = "denies_handshakes" // because it leaves
-	CauseSessions    Cause = "session_limit"     // it denied a handshake at its session limit
-	CauseRoom        Cause = "room_again"        // it is a tenth below its limits
-	CauseSuperseded  Cause = "superseded"        // another incarnation has its name
-	CauseReplaced    Cause = "replaced"          // another comet has its address
-	CauseLeft        Cause = "left"              // gossip reported an orderly exit
-	CauseUnlisted    Cause = "unlisted"          // nobody knows it any more
-	CauseForgotten   Cause = "forgotten"         // gossip has given it up, and it has been down for long
-	CauseInherited   Cause = "inherited"         // what is at its address is now known under another name or tag
+	CauseFound            Cause = "found"              // it was listed or gossiped
+	CauseAnswers          Cause = "answers"            // as many checks as Config.Rise succeeded
+	CauseProbation        Cause = "on_probation"       // likewise, after failing too often: it stays suspect for a while
+	CausePassive          Cause = "client_failures"    // Outliers.PassiveFailures clients saw it fail
+	CauseCheck            Cause = "check_failed"       // one, so far
+	CauseRefused          Cause = "connection_refused" // to a request or a check
+	CauseUnreachable      Cause = "unreachable"        // no connection within the time for dialling again
+	CauseChecksFailed     Cause = "checks_failed"      // as many checks as Config.Fall
+	CauseGivenUp          Cause = "given_up"           // by gossip, and two checks failed
+	CauseGoodbye          Cause = "goodbye"            // said by gossip
+	CauseGoodbyeWithdrawn Cause = "goodbye_withdrawn"  // likewise
+	CauseAdmin            Cause = "drained_by_admin"
+	CauseUndrained        Cause = "undrained"         // by the admin, or the reason for draining has ended
+	CauseLimit            Cause = "at_limit"          // a request found no room
+	CauseDenied           Cause = "denies_handshakes" // because it leaves
+	CauseSessions         Cause = "session_limit"     // it denied a handshake at its session limit
+	CauseRoom             Cause = "room_again"        // it is a tenth below its limits
+	CauseSuperseded       Cause = "superseded"        // another incarnation has its name
+	CauseReplaced         Cause = "replaced"          // another comet has its address
+	CauseLeft             Cause = "left"              // gossip reported an orderly exit
+	CauseUnlisted         Cause = "unlisted"          // nobody knows it any more
+	CauseForgotten        Cause = "forgotten"         // gossip has given it up, and it has been down for long
+	CauseInherited        Cause = "inherited"         // what is at its address is now known under another name or tag
 )
 
-// Proves reports whether what brought a comet down leaves no doubt that its process is
+// ProvesDeath reports whether what brought a comet down leaves no doubt that its process is
 // gone. All other causes may be the fault of this balancer's network.
-func (w Cause) Proves() bool { return w == CauseRefused }
+func (c Cause) ProvesDeath() bool { return c == CauseRefused }

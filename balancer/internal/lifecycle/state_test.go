@@ -17,23 +17,23 @@ func TestNext(t *testing.T) {
 		from  Condition
 		state State
 		// answers, wavers, doubt, fails, full, room, drain, undrain, gone
-		to [events]Condition
+		to [numEvents]Condition
 	}{
-		{u, Unknown, [events]c{h, u, u, d, uf, u, ud, u, g}},
-		{ud, Draining, [events]c{hd, ud, ud, dd, udf, ud, ud, u, g}},
-		{uf, Unknown, [events]c{hf, uf, uf, d, uf, u, udf, uf, g}},
-		{udf, Draining, [events]c{hdf, udf, udf, dd, udf, ud, udf, uf, g}},
-		{h, Healthy, [events]c{h, h, s, d, hf, h, hd, h, g}},
-		{hd, Draining, [events]c{hd, hd, sd, dd, hdf, hd, hd, h, g}},
-		{hf, Full, [events]c{hf, hf, sf, d, hf, h, hdf, hf, g}},
-		{hdf, Draining, [events]c{hdf, hdf, sdf, dd, hdf, hd, hdf, hf, g}},
-		{s, Suspect, [events]c{h, s, s, d, sf, s, sd, s, g}},
-		{sd, Draining, [events]c{hd, sd, sd, dd, sdf, sd, sd, s, g}},
-		{sf, Suspect, [events]c{hf, sf, sf, d, sf, s, sdf, sf, g}},
-		{sdf, Draining, [events]c{hdf, sdf, sdf, dd, sdf, sd, sdf, sf, g}},
-		{d, Down, [events]c{h, s, d, d, d, d, dd, d, g}},
-		{dd, Down, [events]c{hd, sd, dd, dd, dd, dd, dd, d, g}},
-		{g, Gone, [events]c{g, g, g, g, g, g, g, g, g}},
+		{u, Unknown, [numEvents]c{h, u, u, d, uf, u, ud, u, g}},
+		{ud, Draining, [numEvents]c{hd, ud, ud, dd, udf, ud, ud, u, g}},
+		{uf, Unknown, [numEvents]c{hf, uf, uf, d, uf, u, udf, uf, g}},
+		{udf, Draining, [numEvents]c{hdf, udf, udf, dd, udf, ud, udf, uf, g}},
+		{h, Healthy, [numEvents]c{h, h, s, d, hf, h, hd, h, g}},
+		{hd, Draining, [numEvents]c{hd, hd, sd, dd, hdf, hd, hd, h, g}},
+		{hf, Full, [numEvents]c{hf, hf, sf, d, hf, h, hdf, hf, g}},
+		{hdf, Draining, [numEvents]c{hdf, hdf, sdf, dd, hdf, hd, hdf, hf, g}},
+		{s, Suspect, [numEvents]c{h, s, s, d, sf, s, sd, s, g}},
+		{sd, Draining, [numEvents]c{hd, sd, sd, dd, sdf, sd, sd, s, g}},
+		{sf, Suspect, [numEvents]c{hf, sf, sf, d, sf, s, sdf, sf, g}},
+		{sdf, Draining, [numEvents]c{hdf, sdf, sdf, dd, sdf, sd, sdf, sf, g}},
+		{d, Down, [numEvents]c{h, s, d, d, d, d, dd, d, g}},
+		{dd, Down, [numEvents]c{hd, sd, dd, dd, dd, dd, dd, d, g}},
+		{g, Gone, [numEvents]c{g, g, g, g, g, g, g, g, g}},
 	} {
 		if got := row.from.State(); got != row.state {
 			t.Errorf("%+v is %v, want %v", row.from, got, row.state)
@@ -47,7 +47,7 @@ func TestNext(t *testing.T) {
 }
 
 func TestPredicates(t *testing.T) {
-	for s, want := range [States]struct {
+	for s, want := range [NumStates]struct {
 		name     string
 		lives    bool
 		openness int

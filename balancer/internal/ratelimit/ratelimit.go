@@ -30,7 +30,8 @@ func (l *Limiter) Take(now int64, interval, burst, patience time.Duration) (afte
 		return after, true
 	}
 	back := max(l.retry, l.next)
-	if after = time.Duration(back - now); after > maxRetry {
+	after = time.Duration(back - now)
+	if after > maxRetry {
 		// Too many to keep them in order: they are spread at random.
 		return maxRetry/2 + rand.N(maxRetry/2), false
 	}
@@ -41,15 +42,16 @@ func (l *Limiter) Take(now int64, interval, burst, patience time.Duration) (afte
 // Reserve is like Take, but sets no time aside for a rejected event to come back.
 func (l *Limiter) Reserve(now int64, interval, burst, patience time.Duration) (after time.Duration, ok bool) {
 	due := max(l.next, now-int64(burst))
-	if after = time.Duration(due - now); after > max(0, patience) {
+	after = time.Duration(due - now)
+	if after > max(0, patience) {
 		return 0, false
 	}
 	l.next = due + int64(interval)
 	return max(after, 0), true
 }
 
-// idle reports whether l has no backlog, and so behaves like a new limiter.
-func (l *Limiter) idle(now int64) bool { return max(l.next, l.retry) <= now }
+// isIdle reports whether l has no backlog, and so behaves like a new limiter.
+func (l *Limiter) isIdle(now int64) bool { return max(l.next, l.retry) <= now }
 
 // Keyed has a limiter for each key. It remembers a bounded number of them, those used last; a forgotten key
 // starts afresh, which gains it one burst.
@@ -95,7 +97,7 @@ func (k *Keyed[K]) get(key K, now int64) Limiter {
 // forgetOlder forgets the half that was not used lately.
 func (k *Keyed[K]) forgetOlder(now int64) {
 	for key, l := range k.older {
-		if _, again := k.young[key]; !again && !l.idle(now) {
+		if _, again := k.young[key]; !again && !l.isIdle(now) {
 			k.forgotten++
 		}
 	}

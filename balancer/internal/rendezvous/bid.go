@@ -2,24 +2,24 @@ package rendezvous
 
 import "math/bits"
 
-// depth returns how far a hash lies below the top of its range: -log2((x+1)/2^64), in units of 2^-32. The
+// hashDepth returns how far a hash lies below the top of its range: -log2((x+1)/2^64), in units of 2^-32. The
 // server with the lowest depth per weight wins a key. Among weights w1, w2, ..., the first wins with
 // probability w1/(w1+w2+...): for uniform u, -ln(u)/w is exponentially distributed with rate w, and that
 // is the probability that the first such variable is the smallest.
 //
 // It is computed bit by bit in integers rather than with math.Log, so that the result is identical on all
 // processors. It is monotonic in x, so servers of equal weight are ordered by their hashes.
-func depth(x uint64) uint64 {
+func hashDepth(x uint64) uint64 {
 	x++
 	if x == 0 {
 		return 0
 	}
 	zeros := bits.LeadingZeros64(x)
-	return uint64(zeros+1)<<32 - digits(x<<zeros)
+	return uint64(zeros+1)<<32 - log2Fraction(x<<zeros)
 }
 
-// digits returns log2(y/2^63) in units of 2^-32, for y/2^63 in [1, 2).
-func digits(y uint64) uint64 {
+// log2Fraction returns log2(y/2^63) in units of 2^-32, for y/2^63 in [1, 2).
+func log2Fraction(y uint64) uint64 {
 	found := uint64(0)
 	for range 32 { // squaring y yields the next bit
 		hi, lo := bits.Mul64(y, y)
@@ -34,24 +34,24 @@ func digits(y uint64) uint64 {
 	return found
 }
 
-// steps tabulates digits at 256 evenly spaced points and at the upper end, for quick estimates.
-var steps = func() (s [257]uint64) {
+// log2Table tabulates log2Fraction at 256 evenly spaced points and at the upper end, for quick estimates.
+var log2Table = func() (s [257]uint64) {
 	for i := range uint64(256) {
-		s[i] = digits(1<<63 | i<<55)
+		s[i] = log2Fraction(1<<63 | i<<55)
 	}
 	s[256] = 1 << 32
 	return s
 }()
 
-// about returns lower and upper bounds for depth(x).
-func about(x uint64) (least, most uint64) {
+// depthBounds returns lower and upper bounds for hashDepth(x).
+func depthBounds(x uint64) (least, most uint64) {
 	x++
 	if x == 0 {
 		return 0, 0
 	}
 	zeros := bits.LeadingZeros64(x)
 	step, whole := x<<zeros<<1>>56, uint64(zeros+1)<<32
-	return whole - steps[step+1], whole - steps[step]
+	return whole - log2Table[step+1], whole - log2Table[step]
 }
 
 // Bid is what a server offers for a key.
@@ -69,14 +69,14 @@ func (b *Bid) Beats(o *Bid) bool {
 	if b.Weight == o.Weight && b.Hash != o.Hash { // the common case, small enough to be inlined
 		return b.Hash > o.Hash
 	}
-	return b.outweighs(o)
+	return b.beatsByWeight(o)
 }
 
-// outweighs is the full comparison.
-func (b *Bid) outweighs(o *Bid) bool {
+// beatsByWeight is the full comparison.
+func (b *Bid) beatsByWeight(o *Bid) bool {
 	if b.Weight != o.Weight {
-		b.look()
-		o.look()
+		b.estimateDepth()
+		o.estimateDepth()
 		// weight/depth, the greater wins; 16 and 39 bits at most
 		switch {
 		case b.Weight*o.least > o.Weight*b.most:
@@ -84,8 +84,8 @@ func (b *Bid) outweighs(o *Bid) bool {
 		case b.Weight*o.most < o.Weight*b.least:
 			return false
 		}
-		b.exact()
-		o.exact()
+		b.computeDepth()
+		o.computeDepth()
 		if mine, theirs := b.Weight*o.most, o.Weight*b.most; mine != theirs {
 			return mine > theirs
 		}
@@ -106,16 +106,16 @@ func Mix(name, key uint64) uint64 {
 	return x ^ x>>31
 }
 
-func (b *Bid) look() {
+func (b *Bid) estimateDepth() {
 	if b.most == 0 {
-		b.least, b.most = about(b.Hash)
+		b.least, b.most = depthBounds(b.Hash)
 	}
 }
 
-// exact sets both bounds to the exact depth.
-func (b *Bid) exact() {
+// computeDepth sets both bounds to the exact depth.
+func (b *Bid) computeDepth() {
 	if b.least != b.most {
-		b.most = depth(b.Hash)
+		b.most = hashDepth(b.Hash)
 		b.least = b.most
 	}
 }

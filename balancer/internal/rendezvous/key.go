@@ -20,7 +20,8 @@ func (p Prefixes) Key(a netip.Addr) uint64 {
 	if err != nil {
 		return xxhash.Sum64(nil) // no address at all
 	}
-	if a = net.Addr(); a.Is4() {
+	a = net.Addr()
+	if a.Is4() {
 		b := a.As4()
 		return xxhash.Sum64(b[:])
 	}

@@ -33,7 +33,8 @@ func FactsOf(messages []bayeux.Message) (f Facts) {
 		if m.ClientID == "" || tagged {
 			continue
 		}
-		if _, tagged = sticky.ClientIDTag(m.ClientID); tagged || f.ClientID == "" {
+		_, tagged = sticky.ClientIDTag(m.ClientID)
+		if tagged || f.ClientID == "" {
 			f.ClientID = m.ClientID
 		}
 	}
@@ -46,13 +47,13 @@ func IsFaye(handshake *bayeux.Message) bool {
 	return slices.Contains(types, "in-process") || slices.Contains(types, "eventsource")
 }
 
-// SeemsFayes guesses from the field order whether a message comes from Faye's client: channel is first
+// LooksLikeFaye guesses from the field order whether a message comes from Faye's client: channel is first
 // and id last, ignoring ext. That client resends unanswered messages but not refused ones, and forgets a
 // channel whose subscribe is refused.
-func SeemsFayes(m *bayeux.Message) bool {
+func LooksLikeFaye(m *bayeux.Message) bool {
 	var order fieldOrder
 	m.Raw.Members(func(key string, _ bayeux.RawJSON) { order.add(fieldOf([]byte(key))) })
-	return order.seemsFayes()
+	return order.looksLikeFaye()
 }
 
 // fieldOrder holds the first and the last field of a message, ignoring ext.
@@ -71,4 +72,4 @@ func (o *fieldOrder) add(f field) {
 	o.last = f
 }
 
-func (o *fieldOrder) seemsFayes() bool { return o.first == channelField && o.last == idField }
+func (o *fieldOrder) looksLikeFaye() bool { return o.first == channelField && o.last == idField }

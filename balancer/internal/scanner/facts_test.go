@@ -87,7 +87,7 @@ func checkFacts(t *testing.T, body []byte, r Facts) {
 			if strings.Count(string(body), `"`+key) > len(batch) || strings.Contains(string(body), "\\u") {
 				return
 			}
-			_ = json.Unmarshal(m[key], at) // what is no text is nothing
+			_ = json.Unmarshal(m[key], at) // values other than strings count as empty
 		}
 		if channel == bayeux.MetaHandshake {
 			want.Handshake = true

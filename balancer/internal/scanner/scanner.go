@@ -24,7 +24,8 @@ func Scan(body []byte) (f Facts, ok bool) {
 		f.Connect = f.Connect || string(m.Channel) == bayeux.MetaConnect
 		if len(m.ClientID) > 0 && !tagged {
 			id := string(m.ClientID)
-			if _, tagged = sticky.ClientIDTag(id); tagged || f.ClientID == "" {
+			_, tagged = sticky.ClientIDTag(id)
+			if tagged || f.ClientID == "" {
 				f.ClientID = id
 			}
 		}
@@ -42,14 +43,14 @@ type Outline struct {
 	Subscription, Advice, Ext []byte // as JSON
 	Reply                     bool   // it has the field successful
 	Successful                bool   // and that is true
-	SeemsFayes                bool   // see the function
+	LooksLikeFaye             bool   // see the function
 }
 
 // OutlineOf outlines a message that was parsed.
 func OutlineOf(m *bayeux.Message) Outline {
 	return Outline{
 		Channel: []byte(m.Channel), ID: []byte(m.ID), ClientID: []byte(m.ClientID), Subscription: []byte(m.Subscription), Reply: m.HasSuccessful,
-		Advice: []byte(m.Advice), Ext: []byte(m.Ext), Successful: m.Successful, SeemsFayes: SeemsFayes(m),
+		Advice: []byte(m.Advice), Ext: []byte(m.Ext), Successful: m.Successful, LooksLikeFaye: LooksLikeFaye(m),
 	}
 }
 
@@ -63,7 +64,7 @@ func Each(body []byte, f func(Outline) bool) (ok bool) {
 	}
 	for {
 		s.skipSpace()
-		if !s.message() || !f(s.found) {
+		if !s.scanMessage() || !f(s.found) {
 			return false
 		}
 		s.skipSpace()
@@ -145,8 +146,8 @@ func fieldOf(name []byte) field {
 	return 0
 }
 
-// message reads one message.
-func (s *scanner) message() (ok bool) {
+// scanMessage reads one message.
+func (s *scanner) scanMessage() (ok bool) {
 	s.found = Outline{}
 	if !s.consume('{') {
 		return false
@@ -176,7 +177,8 @@ func (s *scanner) message() (ok bool) {
 		case clientIDField:
 			s.found.ClientID, ok = s.plainString()
 		case idField:
-			if s.found.ID, ok = s.plainString(); !ok {
+			s.found.ID, ok = s.plainString()
+			if !ok {
 				s.rest = value
 				ok = len(value) > 0 && value[0] != '"' && s.skipNumber()
 				s.found.ID = value[:len(value)-len(s.rest)]
@@ -187,7 +189,8 @@ func (s *scanner) message() (ok bool) {
 		if !ok {
 			return false
 		}
-		switch value = value[:len(value)-len(s.rest)]; field {
+		value = value[:len(value)-len(s.rest)]
+		switch field {
 		case subscriptionField:
 			s.found.Subscription = value
 		case adviceField:
@@ -199,7 +202,7 @@ func (s *scanner) message() (ok bool) {
 		}
 		s.skipSpace()
 		if !s.consume(',') {
-			s.found.SeemsFayes = order.seemsFayes()
+			s.found.LooksLikeFaye = order.looksLikeFaye()
 			return s.consume('}')
 		}
 	}

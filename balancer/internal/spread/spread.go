@@ -53,7 +53,7 @@ func Even(loads []Load) Plan {
 			bound = above
 		}
 		if len(bound) == 0 {
-			plan.divide(loads, free, clients, weights)
+			plan.divideByWeight(loads, free, clients, weights)
 			break
 		}
 		for _, i := range bound {
@@ -67,8 +67,8 @@ func Even(loads []Load) Plan {
 	return plan
 }
 
-// divide shares clients out among some comets. Shares are rounded up first where that saves a move.
-func (p Plan) divide(loads []Load, among []int, clients, weights int) {
+// divideByWeight shares clients out among some comets. Shares are rounded up first where that saves a move.
+func (p Plan) divideByWeight(loads []Load, among []int, clients, weights int) {
 	left := clients
 	for _, i := range among {
 		share := clients * loads[i].Weight / weights

@@ -46,7 +46,8 @@ func TestEvenAtRandom(t *testing.T) {
 		plan, after, sum := Even(loads), slices.Clone(loads), 0
 		for i, change := range plan {
 			sum += change
-			if after[i].Clients += change; after[i].Clients < loads[i].Fixed || loads[i].Closed && change > 0 {
+			after[i].Clients += change
+			if after[i].Clients < loads[i].Fixed || loads[i].Closed && change > 0 {
 				t.Fatalf("%v: %v breaks a bound", loads, plan)
 			}
 		}

@@ -31,8 +31,8 @@ type Table struct {
 
 	mu sync.Mutex
 	// Guarded by mu.
-	table *simplelru.LRU[string, *entry] // nil before the first entry
-	room  int                            // capacity of table
+	table    *simplelru.LRU[string, *entry] // nil before the first entry
+	capacity int                            // capacity of table
 }
 
 // entry is the comet of a session, by the tag of its name: the comet may come and
@@ -78,11 +78,11 @@ func (t *Table) Find(clientID string) (tag sticky.Tag, ok bool) {
 }
 
 // Learn enters a session that a comet has begun, by the tag of the comet's name.
-func (t *Table) Learn(clientID string, comet sticky.Tag) { t.enter(clientID, comet, true) }
+func (t *Table) Learn(clientID string, comet sticky.Tag) { t.insert(clientID, comet, true) }
 
 // Claim enters a session on the client's word, for comets whose replies cannot be read. It does nothing if the session
 // is known or the table is full.
-func (t *Table) Claim(clientID string, comet sticky.Tag) { t.enter(clientID, comet, false) }
+func (t *Table) Claim(clientID string, comet sticky.Tag) { t.insert(clientID, comet, false) }
 
 // Renew keeps a session from expiring, if it is known to be on this comet.
 func (t *Table) Renew(clientID string, comet sticky.Tag) {
@@ -97,7 +97,7 @@ func (t *Table) Renew(clientID string, comet sticky.Tag) {
 	}
 }
 
-func (t *Table) enter(clientID string, comet sticky.Tag, certain bool) {
+func (t *Table) insert(clientID string, comet sticky.Tag, certain bool) {
 	sessions, life := t.bounds()
 	switch {
 	case sessions == 0:
@@ -112,11 +112,11 @@ func (t *Table) enter(clientID string, comet sticky.Tag, certain bool) {
 	if t.table == nil {
 		// The error is for a size that is not above zero.
 		t.table, _ = simplelru.NewLRU[string, *entry](sessions, nil)
-		t.room = sessions
+		t.capacity = sessions
 	}
-	if t.room != sessions {
+	if t.capacity != sessions {
 		t.evictions.Add(float64(t.table.Resize(sessions)))
-		t.room = sessions
+		t.capacity = sessions
 	}
 	for range 2 { // remove up to two expired entries per insert, so that they do not pile up
 		_, oldest, ok := t.table.GetOldest()

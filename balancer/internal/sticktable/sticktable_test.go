@@ -54,9 +54,9 @@ func TestLearntTable(t *testing.T) {
 		l.Learn("d", a) // the comet says so
 		has("d", a)
 
-		<-time.After(4 * time.Minute)
+		time.Sleep(4 * time.Minute)
 		has("a", a)
-		<-time.After(4 * time.Minute)
+		time.Sleep(4 * time.Minute)
 		has("a", a) // each use gives it the whole time anew
 		has("c", none)
 		l.Learn("e", a)
@@ -68,7 +68,8 @@ func TestLearntTable(t *testing.T) {
 		}
 		room = 1
 		l.Learn("i", b)
-		if has("i", b); l.Len() != 1 {
+		has("i", b)
+		if l.Len() != 1 {
 			t.Errorf("%d entries of 1", l.Len())
 		}
 		l.Learn(strings.Repeat("x", maxID+1), a)
@@ -85,7 +86,7 @@ func TestLearntTable(t *testing.T) {
 	})
 }
 
-// The dead go sooner than the living come.
+// Expired entries are removed faster than new ones are added.
 func TestLearntDead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := tableOf(100)
@@ -93,13 +94,15 @@ func TestLearntDead(t *testing.T) {
 		for _, id := range strings.Fields("a b c d e f g h") {
 			l.Learn(id, c)
 		}
-		<-time.After(5*time.Minute + time.Second)
+		time.Sleep(5*time.Minute + time.Second)
 		for i, id := range strings.Fields("s t u v") {
-			if l.Learn(id, c); l.Len() != 7-i {
+			l.Learn(id, c)
+			if l.Len() != 7-i {
 				t.Errorf("%d entries", l.Len())
 			}
 		}
-		if l.Learn("w", c); l.Len() != 5 {
+		l.Learn("w", c)
+		if l.Len() != 5 {
 			t.Errorf("%d entries, of which all live", l.Len())
 		}
 	})

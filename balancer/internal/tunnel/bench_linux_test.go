@@ -7,17 +7,18 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // startPlain starts a tunnel over TCP, and returns the ends of its client and its comet.
 func startPlain(b *testing.B, loops *eventloop.Loops) (client, comet peer) {
-	ours, client := tcpPair(b)
-	theirs, comet := tcpPair(b)
-	o := &owner{ended: make(chan End, 1)}
+	ours, client := testenv.TCPPair(b)
+	theirs, comet := testenv.TCPPair(b)
+	o := &owner{ended: make(chan CloseReason, 1)}
 	Open(Sides{
 		Client: ours, Comet: theirs, ClientSocket: ours, CometSocket: theirs,
-		Release: func() {}, Taken: func() func() { return func() {} },
-	}, time.Minute, o).Start(loops, Begun{})
+		Release: func() {}, OnAdopted: func() func() { return func() {} },
+	}, time.Minute, o).Start(loops, Preamble{})
 	b.Cleanup(func() { client.Close(); comet.Close(); <-o.ended })
 	return client, comet
 }

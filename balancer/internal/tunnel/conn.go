@@ -2,15 +2,15 @@ package tunnel
 
 import "net"
 
-// Drop resets a connection that is no longer needed, so that the kernel discards unsent data instead of
+// ResetConn resets a connection that is no longer needed, so that the kernel discards unsent data instead of
 // keeping it.
-func Drop(c net.Conn) {
+func ResetConn(c net.Conn) {
 	if s, ok := c.(interface{ Abort() }); ok {
 		s.Abort()
 		return
 	}
 	if over, ok := c.(interface{ NetConn() net.Conn }); ok { // a TLS connection
-		Drop(over.NetConn())
+		ResetConn(over.NetConn())
 		return
 	}
 	if l, ok := c.(interface{ SetLinger(sec int) error }); ok {

@@ -15,10 +15,10 @@ import (
 	"github.com/halleycomet/halley/internal/net/tcpinfo"
 )
 
-// goroutinePair drives a relay over blocking connections, where no event loop can. Each side has a goroutine that
+// goroutineDriver drives a relay over blocking connections, where no event loop can. Each side has a goroutine that
 // reads it, and that writes to the other side what the relay forwards. Any other call that may block gets a goroutine
 // for as long as it takes.
-type goroutinePair struct {
+type goroutineDriver struct {
 	mu sync.Mutex // guards the relay and the sides, and is never held during I/O
 	relay
 	sides   [2]blockingSide
@@ -26,7 +26,7 @@ type goroutinePair struct {
 	running sync.WaitGroup
 }
 
-// blockingSide is one connection of a goroutinePair.
+// blockingSide is one connection of a goroutineDriver.
 type blockingSide struct {
 	conn   net.Conn
 	closed bool
@@ -61,8 +61,8 @@ var probeTime = [...]time.Duration{clientSide: 5 * time.Millisecond, cometSide: 
 // past is a deadline that has passed.
 var past = time.Unix(1, 0)
 
-func startGoroutines(t *Tunnel, client, comet net.Conn, begun Begun) {
-	g := &goroutinePair{relay: relay{Tunnel: t}}
+func startGoroutines(t *Tunnel, client, comet net.Conn, begun Preamble) {
+	g := &goroutineDriver{relay: relay{Tunnel: t}}
 	g.taken.L = &g.mu
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -71,14 +71,14 @@ func startGoroutines(t *Tunnel, client, comet net.Conn, begun Begun) {
 		_ = conn.SetWriteDeadline(g.writeDeadline(conn)) // if it is closed, a write says so
 		g.running.Go(func() { g.readLoop(side(s)) })
 	}
-	t.driveBy(g)
+	t.setDriver(g)
 	g.start(begun)
 	g.limitClosing()
 }
 
 // readLoop gives the relay what a side sends, until that ends.
-func (g *goroutinePair) readLoop(from side) {
-	defer contain.RecoverMarked(func(p *contain.Panic) { g.locked(func() { g.handlePanic(p) }) })
+func (g *goroutineDriver) readLoop(from side) {
+	defer contain.RecoverMarked(func(p *contain.Panic) { g.withLock(func() { g.handlePanic(p) }) })
 	s, source := &g.sides[from], chunk.NewSource(g.sides[from].conn)
 	for open := true; open; {
 		c, err := source.Next()
@@ -86,16 +86,16 @@ func (g *goroutinePair) readLoop(from side) {
 		if (s.probe == probeWanted || s.probe == probeRunning) && errors.Is(err, os.ErrDeadlineExceeded) {
 			g.advanceProbe(from, source)
 		} else {
-			g.deliver(from, c, err)
+			g.deliverRead(from, c, err)
 		}
 		open = s.readErr == nil && !s.closed
 		g.mu.Unlock()
 	}
 }
 
-// deliver passes the result of one read to the relay. What the relay forwards is written here, which saves waking
+// deliverRead passes the result of one read to the relay. What the relay forwards is written here, which saves waking
 // another goroutine.
-func (g *goroutinePair) deliver(from side, c *chunk.Chunk, err error) {
+func (g *goroutineDriver) deliverRead(from side, c *chunk.Chunk, err error) {
 	s, to := &g.sides[from], &g.sides[from.other()]
 	s.in, s.readErr = c, err
 	if from == cometSide && s.probe != probeNone {
@@ -104,20 +104,21 @@ func (g *goroutinePair) deliver(from side, c *chunk.Chunk, err error) {
 	}
 	writes := !to.writing
 	to.writing = true
-	g.report(from, eventloop.Readable)
+	g.reportEvents(from, eventloop.Readable)
 	if writes {
 		g.writeLoop(from.other())
 	}
 	for s.in != nil && !s.closed {
 		g.taken.Wait()
 	}
-	if s.in = nil; c != nil {
+	s.in = nil
+	if c != nil {
 		c.Free()
 	}
 }
 
 // writeLoop writes what the relay has for a side, until it has nothing more. It unlocks meanwhile.
-func (g *goroutinePair) writeLoop(to side) {
+func (g *goroutineDriver) writeLoop(to side) {
 	s, from := &g.sides[to], &g.sides[to.other()]
 	for s.out != nil {
 		g.mu.Unlock()
@@ -125,19 +126,20 @@ func (g *goroutinePair) writeLoop(to side) {
 		g.mu.Lock()
 		s.out.Free()
 		s.out, s.writeErr = nil, err
-		g.report(to, eventloop.Writable)
+		g.reportEvents(to, eventloop.Writable)
 		if from.in != nil || from.readErr != nil { // its reader raises no further event
-			g.report(to.other(), eventloop.Readable)
+			g.reportEvents(to.other(), eventloop.Readable)
 		}
 	}
 	s.writing = false
 }
 
 // writeAll writes p, and notes partial progress at each write deadline. Only the relay decides that a side is stuck.
-func (g *goroutinePair) writeAll(s *blockingSide, p []byte) error {
+func (g *goroutineDriver) writeAll(s *blockingSide, p []byte) error {
 	for {
 		n, err := s.conn.Write(p)
-		if p = p[n:]; n > 0 {
+		p = p[n:]
+		if n > 0 {
 			s.progress.Store(true)
 		}
 		if err == nil || !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -151,7 +153,7 @@ func (g *goroutinePair) writeAll(s *blockingSide, p []byte) error {
 }
 
 // writeDeadline returns when to interrupt a write: never with TLS, which cannot resume a partly written record.
-func (g *goroutinePair) writeDeadline(conn net.Conn) time.Time {
+func (g *goroutineDriver) writeDeadline(conn net.Conn) time.Time {
 	if _, isTLS := conn.(interface{ ConnectionState() tls.ConnectionState }); isTLS {
 		return time.Time{}
 	}
@@ -159,7 +161,7 @@ func (g *goroutinePair) writeDeadline(conn net.Conn) time.Time {
 }
 
 // advanceProbe is called when a read deadline has woken the reader.
-func (g *goroutinePair) advanceProbe(from side, source *chunk.Source) {
+func (g *goroutineDriver) advanceProbe(from side, source *chunk.Source) {
 	s := &g.sides[from]
 	// On a busy machine, the deadline can pass before the socket is read.
 	if s.probe == probeWanted || source.Raw() != nil && tcpinfo.Unread(source.Raw()) {
@@ -174,43 +176,43 @@ func (g *goroutinePair) advanceProbe(from side, source *chunk.Source) {
 
 // limitClosing ends the wait for a graceful close whose close frame has not reached the comet after answerTime. The
 // relay's own deadline cannot: it pauses during each write that blocks, and here all writes do.
-func (g *goroutinePair) limitClosing() {
+func (g *goroutineDriver) limitClosing() {
 	if !g.closing {
 		return
 	}
 	time.AfterFunc(answerTime, func() {
-		g.locked(func() {
-			g.overdue = g.overdue || g.last == nil || g.up.kept != nil
+		g.withLock(func() {
+			g.overdue = g.overdue || g.late == nil || g.up.backlog != nil
 			g.checkRequests()
 		})
 	})
 }
 
-// expire is called by a side's timer, also after its deadline was removed.
-func (g *goroutinePair) expire(which side) {
+// handleTimer is called by a side's timer, also after its deadline was removed.
+func (g *goroutineDriver) handleTimer(which side) {
 	s := &g.sides[which]
 	if late := time.Since(s.due); !s.due.IsZero() && late >= 0 {
 		if late > g.retryTime() {
 			s.progress.Store(true) // this process was paused, which is not the peer's fault
 		}
 		s.due = time.Time{}
-		g.report(which, eventloop.Expired)
+		g.reportEvents(which, eventloop.Expired)
 	}
 }
 
-func (g *goroutinePair) report(s side, e eventloop.Events) {
+func (g *goroutineDriver) reportEvents(s side, e eventloop.Events) {
 	if !g.sides[s].closed {
-		g.handle(s, e)
+		g.handleEvents(s, e)
 	}
 }
 
-func (g *goroutinePair) locked(f func()) {
+func (g *goroutineDriver) withLock(f func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	f()
 }
 
-func (g *goroutinePair) read(from side) (p []byte, err error) {
+func (g *goroutineDriver) read(from side) (p []byte, err error) {
 	switch s := &g.sides[from]; {
 	case s.in != nil:
 		p, s.in = s.in.Bytes(), nil // the reader frees it once it has the lock
@@ -222,7 +224,7 @@ func (g *goroutinePair) read(from side) (p []byte, err error) {
 	return nil, eventloop.ErrAgain
 }
 
-func (g *goroutinePair) drained(from side) bool {
+func (g *goroutineDriver) isDrained(from side) bool {
 	s := &g.sides[from]
 	if s.probe == probeNone {
 		s.probe = probeWanted
@@ -231,7 +233,7 @@ func (g *goroutinePair) drained(from side) bool {
 	return s.probe == probeDrained || s.readErr != nil
 }
 
-func (g *goroutinePair) write(to side, p []byte) (n int, progress bool, err error) {
+func (g *goroutineDriver) write(to side, p []byte) (n int, progress bool, err error) {
 	s := &g.sides[to]
 	progress = s.progress.Swap(false)
 	switch {
@@ -249,7 +251,7 @@ func (g *goroutinePair) write(to side, p []byte) (n int, progress bool, err erro
 	return s.outLen, true, eventloop.ErrAgain
 }
 
-func (g *goroutinePair) setTimeout(which side, after time.Duration) {
+func (g *goroutineDriver) setTimeout(which side, after time.Duration) {
 	s := &g.sides[which]
 	if after == 0 || s.closed {
 		s.due = time.Time{}
@@ -257,34 +259,35 @@ func (g *goroutinePair) setTimeout(which side, after time.Duration) {
 	}
 	s.due = time.Now().Add(after)
 	if s.timer == nil {
-		s.timer = time.AfterFunc(after, func() { g.locked(func() { g.expire(which) }) })
+		s.timer = time.AfterFunc(after, func() { g.withLock(func() { g.handleTimer(which) }) })
 	} else {
 		s.timer.Reset(after)
 	}
 }
 
-func (g *goroutinePair) closeWrite(which side) {
+func (g *goroutineDriver) closeWrite(which side) {
 	if s := &g.sides[which]; !s.closed {
 		g.running.Go(func() { CloseWrite(s.conn) })
 	}
 }
 
-func (g *goroutinePair) close(which side, reset bool) {
+func (g *goroutineDriver) close(which side, reset bool) {
 	s := &g.sides[which]
 	if s.closed {
 		return
 	}
-	if s.closed = true; s.timer != nil {
+	s.closed = true
+	if s.timer != nil {
 		s.timer.Stop()
 	}
 	g.taken.Broadcast()
 	if reset {
-		g.running.Go(func() { Drop(s.conn) })
+		g.running.Go(func() { ResetConn(s.conn) })
 	} else {
 		g.running.Go(func() { s.conn.Close() })
 	}
 }
 
-func (g *goroutinePair) now() time.Time { return time.Now() }
-func (g *goroutinePair) wake()          { g.locked(func() { g.checkRequests(); g.limitClosing() }) }
-func (g *goroutinePair) stop()          { go func() { g.running.Wait(); g.reportEnd() }() }
+func (g *goroutineDriver) now() time.Time { return time.Now() }
+func (g *goroutineDriver) wake()          { g.withLock(func() { g.checkRequests(); g.limitClosing() }) }
+func (g *goroutineDriver) stop()          { go func() { g.running.Wait(); g.reportEnd() }() }

@@ -15,71 +15,71 @@ import (
 	"github.com/halleycomet/halley/internal/net/wsframe/wsframetest"
 )
 
-// halves is a connection without a network and without buffers. Each half can be closed.
-type halves struct {
+// pipeConn is a connection without a network and without buffers. Each half can be closed.
+type pipeConn struct {
 	net.Conn              // what is read
 	out      net.Conn     // what is written
 	reset    *atomic.Bool // the end is to be a reset
 }
 
-func (h halves) Write(p []byte) (int, error)         { return h.out.Write(p) }
-func (h halves) SetLinger(int) error                 { h.reset.Store(true); return nil }
-func (h halves) CloseWrite() error                   { return h.out.Close() }
-func (h halves) SetWriteDeadline(at time.Time) error { return h.out.SetWriteDeadline(at) }
+func (h pipeConn) Write(p []byte) (int, error)         { return h.out.Write(p) }
+func (h pipeConn) SetLinger(int) error                 { h.reset.Store(true); return nil }
+func (h pipeConn) CloseWrite() error                   { return h.out.Close() }
+func (h pipeConn) SetWriteDeadline(at time.Time) error { return h.out.SetWriteDeadline(at) }
 
-func (h halves) SetDeadline(at time.Time) error {
+func (h pipeConn) SetDeadline(at time.Time) error {
 	return errors.Join(h.Conn.SetDeadline(at), h.out.SetDeadline(at))
 }
 
-func (h halves) Close() error { return errors.Join(h.Conn.Close(), h.out.Close()) }
+func (h pipeConn) Close() error { return errors.Join(h.Conn.Close(), h.out.Close()) }
 
 // line is both ends of one.
-func line() (a, b halves) {
+func line() (a, b pipeConn) {
 	toB, fromA := net.Pipe()
 	toA, fromB := net.Pipe()
-	return halves{fromB, toB, new(atomic.Bool)}, halves{fromA, toA, new(atomic.Bool)}
+	return pipeConn{fromB, toB, new(atomic.Bool)}, pipeConn{fromA, toA, new(atomic.Bool)}
 }
 
-// paired is a tunnel that two goroutines carry, in a bubble: its time is the test's.
-type paired struct {
-	*goroutinePair
+// goroutineTunnel is a tunnel that two goroutines carry, in a bubble: its time is the test's.
+type goroutineTunnel struct {
+	*goroutineDriver
 	client, comet peer // their own ends
-	ended         chan End
+	ended         chan CloseReason
 	began         time.Time
 }
 
-// startPair has one begin, with nothing to be passed on.
-func (k kind) startPair(t *testing.T, limit time.Duration) *paired {
-	return k.startPairWith(t, limit, Begun{})
+// startPair starts a tunnel without buffered bytes.
+func (k kind) startPair(t *testing.T, limit time.Duration) *goroutineTunnel {
+	return k.startPairWith(t, limit, Preamble{})
 }
 
-// startPairWith has one begin with what was read before.
-func (k kind) startPairWith(t *testing.T, limit time.Duration, begun Begun) *paired {
-	p := &paired{ended: make(chan End, 1), began: time.Now()}
+// startPairWith starts a tunnel with bytes that were read before.
+func (k kind) startPairWith(t *testing.T, limit time.Duration, begun Preamble) *goroutineTunnel {
+	p := &goroutineTunnel{ended: make(chan CloseReason, 1), began: time.Now()}
 	var client, comet peer
 	inner, outer := line()
 	p.client, client = k.connect(t, outer, inner)
 	comet, p.comet = line()
-	tunnel := &Tunnel{limit: limit, release: func() {}, owner: &owner{ended: p.ended}}
+	tunnel := &Tunnel{writeTimeout: limit, release: func() {}, owner: &owner{ended: p.ended}}
 	begun.Answer = []byte("answer")
 	startGoroutines(tunnel, client, comet, begun)
-	p.goroutinePair = tunnel.driver.(*goroutinePair)
+	p.goroutineDriver = tunnel.driver.(*goroutineDriver)
 	if n, err := io.ReadFull(p.client, make([]byte, 6)); err != nil {
 		panic(n)
 	}
 	return p
 }
 
-// after checks how long it is since the tunnel began, to the nanosecond.
-func (p *paired) after(t *testing.T, want time.Duration, what string) {
+// expectElapsed checks how long it is since the tunnel began, to the nanosecond.
+func (p *goroutineTunnel) expectElapsed(t *testing.T, want time.Duration, what string) {
 	t.Helper()
 	if took := time.Since(p.began); took != want {
 		t.Errorf("%s after %v, not after %v", what, took, want)
 	}
 }
 
-// hears reads just this on one side.
-func (p *paired) hears(t *testing.T, from io.Reader, want ...[]byte) {
+// expectBytes reads exactly these bytes from one side.
+func (p *goroutineTunnel) expectBytes(t *testing.T, from io.Reader, want ...[]byte) {
 	t.Helper()
 	all := slices.Concat(want...)
 	got := make([]byte, len(all))
@@ -88,24 +88,23 @@ func (p *paired) hears(t *testing.T, from io.Reader, want ...[]byte) {
 	}
 }
 
-// hearsEnd reads the end on one side.
-func (p *paired) hearsEnd(t *testing.T, from io.Reader) {
+// expectEOF reads EOF from one side.
+func (p *goroutineTunnel) expectEOF(t *testing.T, from io.Reader) {
 	t.Helper()
 	if rest, err := io.ReadAll(from); err != nil || len(rest) > 0 {
 		t.Fatalf("instead of the end: % .20x %v", rest, err)
 	}
 }
 
-// A side that takes a little now and then is not stuck, however long it needs for one
-// piece; one that takes nothing is, and no sooner than after the limit.
-// This holds only without TLS, which cannot resume a write that has timed out.
-func TestPairIsPatient(t *testing.T) {
+// A side is stuck only after a whole write timeout without progress. This holds only without TLS, which cannot resume a
+// write that has timed out.
+func TestGoroutineDriverIsPatient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit = time.Second
 		p := plain.startPair(t, limit)
 		go p.comet.Write(wsframetest.Frame(2, true, make([]byte, 10_000), false))
 		for range 30 {
-			<-time.After(limit / 2)
+			time.Sleep(limit / 2)
 			if n, err := p.client.Read(make([]byte, 1)); n != 1 || err != nil {
 				t.Fatalf("cut after %v: %v", time.Since(p.began), err)
 			}
@@ -122,69 +121,68 @@ func TestPairIsPatient(t *testing.T) {
 	})
 }
 
-// A comet that is down is let go at once, by a reset, and its client has its time to end.
-func TestPairLetsADeadCometGo(t *testing.T) { everyKind(t, testPairLetsADeadCometGo) }
+// A dead comet is reset at once, and its client gets time to close.
+func TestGoroutineDriverLetsADeadCometGo(t *testing.T) { everyKind(t, testPairLetsADeadCometGo) }
 
 func testPairLetsADeadCometGo(t *testing.T, k kind) {
 	synctest.Test(t, func(t *testing.T) {
 		p := k.startPair(t, time.Minute)
-		p.Shut(CometDown)
-		p.hears(t, p.client, wsframe.Close(wsframe.Restart))
-		p.hearsEnd(t, p.client)
-		p.hearsEnd(t, p.comet)
-		p.after(t, 0, "both are told")
+		p.CloseNow(CometDown)
+		p.expectBytes(t, p.client, wsframe.Close(wsframe.Restart))
+		p.expectEOF(t, p.client)
+		p.expectEOF(t, p.comet)
+		p.expectElapsed(t, 0, "both are told")
 		if why := <-p.ended; why != CometDown {
 			t.Errorf("ended by %v", why)
 		}
-		p.after(t, Linger, "it ends")
-		if !p.sides[cometSide].conn.(halves).reset.Load() {
+		p.expectElapsed(t, Linger, "it ends")
+		if !p.sides[cometSide].conn.(pipeConn).reset.Load() {
 			t.Error("the comet may yet act on what the client has said")
 		}
 	})
 }
 
-// A comet that is well gets what the client has said before it knew, and may end in its
-// time; what it says is dropped.
-func TestPairEndsGently(t *testing.T) { everyKind(t, testPairEndsGently) }
+// A healthy comet gets the client's data in flight, and time to close. Its own further data is dropped.
+func TestGoroutineDriverEndsGently(t *testing.T) { everyKind(t, testPairEndsGently) }
 
 func testPairEndsGently(t *testing.T, k kind) {
 	for _, tc := range []struct {
 		name string
-		ends func(t *testing.T, p *paired)
+		ends func(t *testing.T, p *goroutineTunnel)
 		took time.Duration
 	}{
-		{"both end", func(t *testing.T, p *paired) {
+		{"both end", func(t *testing.T, p *goroutineTunnel) {
 			p.client.Close()
-			p.hearsEnd(t, p.comet)
+			p.expectEOF(t, p.comet)
 			p.comet.Close()
 		}, 0},
-		{"the comet takes its time", func(t *testing.T, p *paired) {
+		{"the comet takes its time", func(t *testing.T, p *goroutineTunnel) {
 			p.client.Close()
-			p.hearsEnd(t, p.comet)
-			<-time.After(Linger / 2)
+			p.expectEOF(t, p.comet)
+			time.Sleep(Linger / 2)
 			if _, err := p.comet.Write([]byte("dropped")); err != nil {
 				t.Error(err)
 			}
 			p.comet.Close()
 		}, Linger / 2},
-		{"the comet does not end", func(t *testing.T, p *paired) {
+		{"the comet does not end", func(t *testing.T, p *goroutineTunnel) {
 			p.client.Close()
-			p.hearsEnd(t, p.comet)
+			p.expectEOF(t, p.comet)
 		}, Linger},
-		{"neither ends", func(t *testing.T, p *paired) {
-			p.hearsEnd(t, p.comet)
-			p.after(t, Linger, "the comet is told the end")
+		{"neither ends", func(t *testing.T, p *goroutineTunnel) {
+			p.expectEOF(t, p.comet)
+			p.expectElapsed(t, Linger, "the comet is told the end")
 		}, 2 * Linger},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := k.startPair(t, time.Minute)
-				p.Shut(Stopping)
-				p.hears(t, p.client, wsframe.Close(wsframe.GoingAway))
-				p.hearsEnd(t, p.client)
+				p.CloseNow(Stopping)
+				p.expectBytes(t, p.client, wsframe.Close(wsframe.GoingAway))
+				p.expectEOF(t, p.client)
 				more := wsframetest.Frame(1, true, []byte("more"), true)
 				p.client.Write(more)
-				p.hears(t, p.comet, more)
+				p.expectBytes(t, p.comet, more)
 				for range 3 {
 					if _, err := p.comet.Write([]byte("dropped")); err != nil {
 						t.Fatal(err)
@@ -194,7 +192,7 @@ func testPairEndsGently(t *testing.T, k kind) {
 				if why := <-p.ended; why != Stopping {
 					t.Errorf("ended by %v", why)
 				}
-				p.after(t, tc.took, "it ends")
+				p.expectElapsed(t, tc.took, "it ends")
 				if p.in != int64(len(more)) || p.out != int64(len("answer")+len(wsframe.Close(wsframe.GoingAway))) {
 					t.Errorf("%d bytes in, %d out", p.in, p.out)
 				}
@@ -203,22 +201,22 @@ func testPairEndsGently(t *testing.T, k kind) {
 	}
 }
 
-// What the balancer says to the comet is not counted as the client's. Messages are counted from the first, which came before
-// the tunnel began, to the last, which the comet sends after it was told the end.
-func TestPairCounts(t *testing.T) { everyKind(t, testPairCounts) }
+// The balancer's close frame does not count as the client's bytes. All messages are counted, including those before the
+// start and those during the close.
+func TestGoroutineDriverCounts(t *testing.T) { everyKind(t, testPairCounts) }
 
 func testPairCounts(t *testing.T, k kind) {
 	synctest.Test(t, func(t *testing.T) {
 		said, heard, bye := wsframetest.Frame(1, true, []byte("said"), true), wsframetest.Frame(2, true, []byte("heard"), false), wsframetest.Frame(8, true, []byte{3, 233}, false)
-		p := k.startPairWith(t, time.Minute, Begun{Frames: slices.Concat(heard, heard), Early: said})
-		p.hears(t, p.client, heard, heard)
-		p.hears(t, p.comet, said)
-		p.Ask(Draining)
-		hearsBye(t, p.comet, Draining)
+		p := k.startPairWith(t, time.Minute, Preamble{Frames: slices.Concat(heard, heard), Early: said})
+		p.expectBytes(t, p.client, heard, heard)
+		p.expectBytes(t, p.comet, said)
+		p.CloseGracefully(Draining)
+		expectCloseFrame(t, p.comet, Draining)
 		go p.comet.Write(slices.Concat(heard, bye))
-		p.hears(t, p.client, heard, wsframe.Close(wsframe.Restart))
-		p.hearsEnd(t, p.client)
-		p.after(t, probeTime[clientSide], "all is said")
+		p.expectBytes(t, p.client, heard, wsframe.Close(wsframe.Restart))
+		p.expectEOF(t, p.client)
+		p.expectElapsed(t, probeTime[clientSide], "all is said")
 		p.client.Close()
 		p.comet.Close()
 		if why := <-p.ended; why != Draining || p.in != int64(len(said)) || p.owner.(*owner).messages.Load() != 4 {
@@ -228,18 +226,18 @@ func testPairCounts(t *testing.T, k kind) {
 }
 
 // A side is not stuck because the process itself stood still for longer than the limit.
-func TestPairAfterAStandstill(t *testing.T) {
+func TestGoroutineDriverAfterAStandstill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := plain.startPair(t, time.Second)
 		p.comet.Write(cometSays)
 		synctest.Wait()
-		p.locked(func() { // what a timer finds that fires a minute late
+		p.withLock(func() { // what a timer finds that fires a minute late
 			p.sides[clientSide].due = time.Now().Add(-time.Minute)
 			p.sides[clientSide].progress.Store(false)
-			p.down.kept.took = p.sides[clientSide].due
-			p.expire(clientSide)
+			p.down.backlog.lastProgress = p.sides[clientSide].due
+			p.handleTimer(clientSide)
 		})
-		p.hears(t, p.client, cometSays)
+		p.expectBytes(t, p.client, cometSays)
 		p.client.Close()
 		p.comet.Close()
 		if why := <-p.ended; why != None {
@@ -251,25 +249,25 @@ func TestPairAfterAStandstill(t *testing.T) {
 // trickle writes a frame that never ends, until that fails.
 func trickle(client peer) {
 	for _, err := client.Write(wsframetest.Frame(2, true, make([]byte, 1000), true)[:10]); err == nil; _, err = client.Write([]byte{0}) {
-		<-time.After(Linger / 7)
+		time.Sleep(Linger / 7)
 	}
 }
 
 // A client cannot put off the end by sending more.
-func TestPairIsNotPutOff(t *testing.T) {
-	for name, test := range map[string]func(*testing.T, *paired){
-		"within a message": func(t *testing.T, p *paired) {
-			p.Ask(Stopping)
-			p.hears(t, p.client, wsframe.Close(wsframe.GoingAway))
-			p.after(t, answerTime+probeTime[cometSide], "the client is told")
+func TestGoroutineDriverIsNotPutOff(t *testing.T) {
+	for name, test := range map[string]func(*testing.T, *goroutineTunnel){
+		"within a message": func(t *testing.T, p *goroutineTunnel) {
+			p.CloseGracefully(Stopping)
+			p.expectBytes(t, p.client, wsframe.Close(wsframe.GoingAway))
+			p.expectElapsed(t, answerTime+probeTime[cometSide], "the client is told")
 			<-p.ended
 		},
-		"while it takes nothing": func(t *testing.T, p *paired) {
+		"while it takes nothing": func(t *testing.T, p *goroutineTunnel) {
 			p.comet.Write(cometSays)
 			synctest.Wait()
-			p.Shut(Stopping)
+			p.CloseNow(Stopping)
 			<-p.ended
-			p.after(t, Linger, "it ends")
+			p.expectElapsed(t, Linger, "it ends")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -286,37 +284,55 @@ func TestPairIsNotPutOff(t *testing.T) {
 	}
 }
 
-// A comet that does not even take its close frame has the time of an answer, and no more.
-func TestPairDoesNotWaitForADeafComet(t *testing.T) {
+// A comet that does not read its close frame still has only answerTime.
+func TestGoroutineDriverDoesNotWaitForADeafComet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := plain.startPair(t, time.Minute)
 		p.client.Write(text("never read"))
-		p.Ask(Stopping)
-		p.hears(t, p.client, wsframe.Close(wsframe.GoingAway))
-		p.after(t, answerTime+probeTime[cometSide], "the client is told")
+		p.CloseGracefully(Stopping)
+		p.expectBytes(t, p.client, wsframe.Close(wsframe.GoingAway))
+		p.expectElapsed(t, answerTime+probeTime[cometSide], "the client is told")
 		<-p.ended
 	})
 }
 
 // All that a late comet has sent reaches a client that is slow to take it.
-func TestPairForwardsAllOfALateComet(t *testing.T) {
+func TestGoroutineDriverForwardsAllOfALateComet(t *testing.T) {
 	everyKind(t, func(t *testing.T, k kind) {
 		synctest.Test(t, func(t *testing.T) {
 			p := k.startPair(t, time.Minute)
-			p.Ask(Stopping)
-			hearsBye(t, p.comet, Stopping)
+			p.CloseGracefully(Stopping)
+			expectCloseFrame(t, p.comet, Stopping)
 			go func() {
 				for range 3 {
 					p.comet.Write(cometSays)
 				}
 			}()
 			for range 3 {
-				<-time.After(2 * answerTime)
-				p.hears(t, p.client, cometSays)
+				time.Sleep(2 * answerTime)
+				p.expectBytes(t, p.client, cometSays)
 			}
-			p.hears(t, p.client, wsframe.Close(wsframe.GoingAway))
-			p.hearsEnd(t, p.client)
+			p.expectBytes(t, p.client, wsframe.Close(wsframe.GoingAway))
+			p.expectEOF(t, p.client)
 			<-p.ended
 		})
+	})
+}
+
+// A tunnel that goroutines carry has no Mover, and its client is owed the queued messages all the same.
+func TestGoroutineDriverTellsADrainingCometThatItsClientMoves(t *testing.T) {
+	everyKind(t, func(t *testing.T, k kind) {
+		for _, why := range []CloseReason{Draining, Stopping} {
+			synctest.Test(t, func(t *testing.T) {
+				p := k.startPair(t, time.Minute)
+				p.CloseGracefully(why)
+				expectCloseFrame(t, p.comet, why)
+				p.comet.Close()
+				p.expectBytes(t, p.client, wsframe.Close(why.closeCode()))
+				p.expectEOF(t, p.client)
+				p.client.Close()
+				<-p.ended
+			})
+		}
 	})
 }

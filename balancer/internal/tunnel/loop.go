@@ -7,42 +7,42 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
 )
 
-// looped drives a relay whose two connections are sockets of one event loop. It has no goroutine, and reads into the
+// loopDriver drives a relay whose two connections are sockets of one event loop. It has no goroutine, and reads into the
 // loop's scratch buffer. All methods except wake run in the loop's goroutine.
-type looped struct {
+type loopDriver struct {
 	relay
 	loop          *eventloop.Loop
 	client, comet eventloop.Socket
 }
 
 // Ready implements eventloop.Handler.
-func (l *looped) Ready(s *eventloop.Socket, e eventloop.Events) {
+func (l *loopDriver) Ready(s *eventloop.Socket, e eventloop.Events) {
 	if s == &l.comet {
-		l.handle(cometSide, e)
+		l.handleEvents(cometSide, e)
 	} else {
-		l.handle(clientSide, e)
+		l.handleEvents(clientSide, e)
 	}
 }
 
-func (l *looped) socket(s side) *eventloop.Socket {
+func (l *loopDriver) socket(s side) *eventloop.Socket {
 	if s == cometSide {
 		return &l.comet
 	}
 	return &l.client
 }
 
-func (l *looped) read(from side) ([]byte, error) {
+func (l *loopDriver) read(from side) ([]byte, error) {
 	buf := l.loop.Scratch()[:chunk.Size]
 	n, err := l.socket(from).Read(buf)
 	return buf[:n], err
 }
 
-func (l *looped) write(to side, p []byte) (n int, progress bool, err error) {
+func (l *loopDriver) write(to side, p []byte) (n int, progress bool, err error) {
 	n, err = l.socket(to).Write(p)
-	return n, l.socket(to).Moved() || n > 0, err
+	return n, l.socket(to).MadeProgress() || n > 0, err
 }
 
-func (l *looped) setTimeout(s side, after time.Duration) {
+func (l *loopDriver) setTimeout(s side, after time.Duration) {
 	if after == 0 {
 		l.socket(s).ClearTimeout()
 	} else {
@@ -50,7 +50,7 @@ func (l *looped) setTimeout(s side, after time.Duration) {
 	}
 }
 
-func (l *looped) close(s side, reset bool) {
+func (l *loopDriver) close(s side, reset bool) {
 	if reset {
 		l.socket(s).Abort()
 	} else {
@@ -58,8 +58,8 @@ func (l *looped) close(s side, reset bool) {
 	}
 }
 
-func (l *looped) closeWrite(s side) { _ = l.socket(s).CloseWrite() } // fails if the connection has already ended
-func (l *looped) drained(side) bool { return true }
-func (l *looped) now() time.Time    { return l.loop.Now() }
-func (l *looped) wake()             { l.loop.Post(l.checkRequests) }
-func (l *looped) stop()             { l.reportEnd() }
+func (l *loopDriver) closeWrite(s side)   { _ = l.socket(s).CloseWrite() } // fails if the connection has already ended
+func (l *loopDriver) isDrained(side) bool { return true }
+func (l *loopDriver) now() time.Time      { return l.loop.Now() }
+func (l *loopDriver) wake()               { l.loop.Post(l.checkRequests) }
+func (l *loopDriver) stop()               { l.reportEnd() }

@@ -22,7 +22,7 @@ type Mover interface {
 	// TryMove reports whether the client can continue after the tunnel ends, and returns the frames to
 	// send to the client first. why is None if the comet ended the tunnel. code is the comet's close code,
 	// or 0 if there was no close frame. Once TryMove has returned true, it is not called again.
-	TryMove(why End, code wsframe.Code) (last []byte, ok bool)
+	TryMove(why CloseReason, code wsframe.Code) (last []byte, ok bool)
 	// Pong returns the frame that a client that leaves is owed for a ping, if any.
 	Pong() []byte
 	// TakeClient takes over the connection of a client that continues, and the bytes that were read from it and not given
@@ -30,7 +30,7 @@ type Mover interface {
 	TakeClient(client net.Conn, unread []byte)
 }
 
-// Verdict is what a Mover makes of some bytes.
+// Verdict is a Mover's decision about some bytes.
 type Verdict struct {
 	Leaves bool // the client leaves this tunnel, which is possible only if mayLeave
 	Work   int  // counts against the turn of the socket that the bytes came from
@@ -54,95 +54,98 @@ func closeCode(p []byte) (code wsframe.Code, ok bool) {
 	return wsframe.CodeOf(p[header:withCode]), true
 }
 
-// looped returns the driver of a relay that has a mover.
-func (t *relay) looped() *looped { return t.driver.(*looped) }
+// asLoopDriver returns the driver of a relay that has a mover.
+func (r *relay) asLoopDriver() *loopDriver { return r.driver.(*loopDriver) }
 
 // handleCometClose handles the comet's own close frame at the start of p.
-func (t *relay) handleCometClose(p []byte) bool {
+func (r *relay) handleCometClose(p []byte) bool {
 	code, ok := closeCode(p)
 	switch {
 	case !ok:
-		t.closeLen = uint8(copy(t.closeStart[:], p))
+		r.closeLen = uint8(copy(r.closeStart[:], p))
 		return true
-	case t.tryMove(code):
-		return !t.finished
+	case r.tryMove(code):
+		return !r.finished
 	}
-	t.frames.Feed(p)
-	return t.write(&t.down, p) && (t.Asked() == None || t.checkEnd())
+	r.cometFrames.Feed(p)
+	return r.write(&r.down, p) && (r.GracefulReason() == None || r.checkEnd())
 }
 
 // handsOver reports whether the client is asked to leave its session behind, and can be told so on its WebSocket.
-func (t *relay) handsOver() bool { return t.mover != nil && t.Asked() == Draining }
+func (r *relay) handsOver() bool { return r.mover != nil && r.GracefulReason() == Draining }
 
 // holdsClient reports whether the client's bytes are left unread, because its draining comet has been sent a close frame.
 // They wait in the socket, and are answered after the comet's last message.
-func (t *relay) holdsClient() bool {
-	return t.last != nil && !t.stays && t.handsOver()
+func (r *relay) holdsClient() bool {
+	return r.late != nil && !r.cannotMove && r.handsOver()
 }
 
 // forwardFromClient forwards bytes from the client, through the mover if there is one.
-func (t *relay) forwardFromClient(p []byte) bool {
-	if t.mover != nil {
-		v := t.mover.FromClient(p, t.driver.now(), t.mayLeave())
-		client := &t.looped().client
+func (r *relay) forwardFromClient(p []byte) bool {
+	if r.mover != nil {
+		v := r.mover.FromClient(p, r.driver.now(), r.mayLeave())
+		client := &r.asLoopDriver().client
 		client.Spend(v.Work)
 		client.PushBack(v.Later)
-		if p = v.Pass; v.Leaves {
-			return t.redirect()
+		p = v.Pass
+		if v.Leaves {
+			return r.redirectClient()
 		}
 	}
-	return len(p) == 0 || t.forward(&t.up, p)
+	return len(p) == 0 || r.forward(&r.up, p)
 }
 
 // mayLeave reports whether another comet could take over the stream to the client now.
-func (t *relay) mayLeave() bool { return !t.stays && !t.up.over && t.frames.BetweenMessages() }
+func (r *relay) mayLeave() bool {
+	return !r.cannotMove && !r.up.atEOF && r.cometFrames.BetweenMessages()
+}
 
-// redirect takes the client from a comet at which it has no session.
-func (t *relay) redirect() bool {
-	if t.last == nil {
-		_, _, _ = t.driver.write(cometSide, wsframe.MaskedClose(wsframe.GoingAway)) // no need to wait for the comet's answer
+// redirectClient takes the client from a comet at which it has no session.
+func (r *relay) redirectClient() bool {
+	if r.late == nil {
+		_, _, _ = r.driver.write(cometSide, wsframe.MaskedClose(wsframe.GoingAway)) // no need to wait for the comet's answer
 	}
-	return t.startMove(nil)
+	return r.startMove(nil)
 }
 
 // tryMove lets the client continue without this comet, and reports whether that was possible.
-func (t *relay) tryMove(code wsframe.Code) bool {
-	if t.mover == nil || t.finalSent || t.said.Closed() || !t.mayLeave() {
+func (r *relay) tryMove(code wsframe.Code) bool {
+	if r.mover == nil || r.finalSent || r.clientFrames.Closed() || !r.mayLeave() {
 		return false
 	}
-	why := t.shutReason()
+	why := r.closeReason()
 	if why == None {
-		why = t.Asked()
+		why = r.GracefulReason()
 	}
-	last, ok := t.mover.TryMove(why, code)
+	last, ok := r.mover.TryMove(why, code)
 	if ok {
-		t.startMove(last)
+		r.startMove(last)
 	}
 	return ok
 }
 
 // startMove closes the comet's side, and releases the client once all its data is written.
-func (t *relay) startMove(last []byte) bool {
-	t.finalSent, t.moves = true, true
-	t.closeComet()
-	if !t.write(&t.down, append(t.mover.Pong(), last...)) {
+func (r *relay) startMove(last []byte) bool {
+	r.finalSent, r.moving = true, true
+	r.closeComet()
+	if !r.write(&r.down, append(r.mover.Pong(), last...)) {
 		return false
 	}
-	if t.down.kept != nil {
-		t.setLingerTimeout(clientSide)
+	if r.down.backlog != nil {
+		r.setLingerTimeout(clientSide)
 		return true
 	}
-	return t.releaseClient()
+	return r.releaseClient()
 }
 
 // releaseClient hands the client to the mover, after all its data is written.
-func (t *relay) releaseClient() bool {
-	socket := &t.looped().client
+func (r *relay) releaseClient() bool {
+	socket := &r.asLoopDriver().client
 	unread := socket.TakeBack()
 	client, err := socket.Release()
 	if err == nil {
-		t.mover.TakeClient(client, unread)
+		r.mover.TakeClient(client, unread)
 	}
-	t.closeBoth()
+	r.closeBoth()
 	return false
 }

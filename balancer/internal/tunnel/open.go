@@ -22,13 +22,13 @@ type Sides struct {
 
 	// Release gives up Comet. It is called at the end.
 	Release func()
-	// Taken is called when a loop has taken over both sockets; Client and Comet must no longer be used.
+	// OnAdopted is called when a loop has taken over both sockets; Client and Comet must no longer be used.
 	// The function it returns replaces Release.
-	Taken func() (release func())
+	OnAdopted func() (release func())
 }
 
-// Opening is a tunnel whose upgrade has been answered but which has not forwarded any bytes yet. Shut
-// and Ask may already be called.
+// Opening is a tunnel whose upgrade has been answered but which has not forwarded any bytes yet. CloseNow
+// and CloseGracefully may already be called.
 type Opening struct {
 	*Tunnel
 	sides Sides
@@ -36,7 +36,7 @@ type Opening struct {
 
 // Open opens a tunnel. limit is how long a write to either side may make no progress.
 func Open(sides Sides, limit time.Duration, owner Owner) *Opening {
-	return &Opening{Tunnel: &Tunnel{opened: time.Now(), limit: limit, owner: owner, release: sides.Release}, sides: sides}
+	return &Opening{Tunnel: &Tunnel{opened: time.Now(), writeTimeout: limit, owner: owner, release: sides.Release}, sides: sides}
 }
 
 // Abandon ends a tunnel that was never started.
@@ -46,13 +46,13 @@ func (o *Opening) Abandon() {
 	o.reportEnd()
 }
 
-// Begun is what was read before the tunnel began, and is to be passed on first: the
+// Preamble is what was read before the tunnel began, and is to be passed on first: the
 // comet's answer to the upgrade, frames that followed it, and what the client sent early.
-type Begun struct{ Answer, Frames, Early []byte }
+type Preamble struct{ Answer, Frames, Early []byte }
 
 // Start runs the tunnel in one of the loops, or in goroutines if loops is nil or cannot take the
 // tunnel.
-func (o *Opening) Start(loops *eventloop.Loops, begun Begun) {
+func (o *Opening) Start(loops *eventloop.Loops, begun Preamble) {
 	if loops != nil && o.sides.ClientSocket != nil && o.sides.CometSocket != nil {
 		if l := loops.Next(); l.Post(func() { o.startIn(l, begun) }) {
 			return
@@ -63,8 +63,8 @@ func (o *Opening) Start(loops *eventloop.Loops, begun Begun) {
 
 // startIn moves the tunnel into l, and runs in l's goroutine. If the system lacks the resources for
 // that, it falls back to goroutines.
-func (o *Opening) startIn(l *eventloop.Loop, begun Begun) {
-	t := &looped{relay: relay{Tunnel: o.Tunnel, mover: o.sides.Mover}, loop: l}
+func (o *Opening) startIn(l *eventloop.Loop, begun Preamble) {
+	t := &loopDriver{relay: relay{Tunnel: o.Tunnel, mover: o.sides.Mover}, loop: l}
 	if l.Adopt(&t.comet, o.sides.CometSocket, t) != nil {
 		startGoroutines(o.Tunnel, o.sides.Client, o.sides.Comet, begun)
 		return
@@ -76,20 +76,20 @@ func (o *Opening) startIn(l *eventloop.Loop, begun Begun) {
 			return
 		}
 		if o.sides.CometTLS != nil {
-			o.sides.CometTLS.Over(conn)
+			o.sides.CometTLS.SetConn(conn)
 			conn = o.sides.CometTLS
 		}
 		startGoroutines(o.Tunnel, o.sides.Client, conn, begun)
 		return
 	}
 	if o.sides.ClientTLS != nil {
-		t.client.Secure(o.sides.ClientTLS)
+		t.client.UseTLS(o.sides.ClientTLS)
 	}
 	if o.sides.CometTLS != nil {
-		t.comet.Secure(o.sides.CometTLS)
+		t.comet.UseTLS(o.sides.CometTLS)
 	}
-	// From here on, the tunnel holds only two descriptors and the fields of looped.
-	t.release = o.sides.Taken()
-	t.driveBy(t)
+	// From here on, the tunnel holds only two descriptors and the fields of loopDriver.
+	t.release = o.sides.OnAdopted()
+	t.setDriver(t)
 	t.start(begun)
 }

@@ -6,12 +6,12 @@ import (
 	"github.com/halleycomet/halley/internal/net/wsframe"
 )
 
-// End is why the balancer ended a tunnel.
-type End uint8
+// CloseReason is why the balancer ended a tunnel.
+type CloseReason uint8
 
 const (
 	// None: the balancer did not end the tunnel; the client and the comet closed it themselves.
-	None End = iota
+	None CloseReason = iota
 	// Stopping: the balancer stops.
 	Stopping
 	// Draining: the comet drains, or was taken off the list.
@@ -23,12 +23,12 @@ const (
 	// CometStuck: the comet accepted no data within the write timeout.
 	CometStuck
 
-	ends = int(CometStuck) + 1
+	numCloseReasons = int(CometStuck) + 1
 )
 
 // String is the metric label.
-func (e End) String() string {
-	switch e {
+func (r CloseReason) String() string {
+	switch r {
 	case None:
 		return "none"
 	case Stopping:
@@ -42,30 +42,30 @@ func (e End) String() string {
 	case CometStuck:
 		return "comet_stuck"
 	}
-	return "End(" + strconv.Itoa(int(e)) + ")"
+	return "End(" + strconv.Itoa(int(r)) + ")"
 }
 
-// code returns the close code for the client, if a close frame can be sent. A comet that left without a
+// closeCode returns the close code for the client, if a close frame can be sent. A comet that left without a
 // close frame is treated as down.
-func (e End) code() wsframe.Code {
-	if e == Stopping {
+func (r CloseReason) closeCode() wsframe.Code {
+	if r == Stopping {
 		return wsframe.GoingAway
 	}
 	return wsframe.Restart
 }
 
-// closeForComet returns the close frame for the comet. The client of a draining comet does not come back to its session, even if
-// its WebSocket is closed, so the comet is asked for what is queued.
-func (e End) closeForComet() []byte {
-	if e == Draining {
+// closeForComet returns the close frame for the comet. The client of a draining comet does not come back to its
+// session, even if its WebSocket is closed, so the comet is asked for what is queued.
+func (r CloseReason) closeForComet() []byte {
+	if r == Draining {
 		return wsframe.MaskedMoved()
 	}
 	return wsframe.MaskedClose(wsframe.GoingAway)
 }
 
-// lost reports whether the comet is presumed dead. Its connection is then reset to withdraw unread
+// isCometLost reports whether the comet is presumed dead. Its connection is then reset to withdraw unread
 // data: the comet may only be paused, while its clients are told that it is gone.
-func (e End) lost() bool { return e == CometDown || e == CometStuck }
+func (r CloseReason) isCometLost() bool { return r == CometDown || r == CometStuck }
 
-// gentle reports whether the comet is healthy, and so should still get the client's data.
-func (e End) gentle() bool { return e == Stopping || e == Draining }
+// isCometHealthy reports whether the comet is healthy, and so should still get the client's data.
+func (r CloseReason) isCometHealthy() bool { return r == Stopping || r == Draining }

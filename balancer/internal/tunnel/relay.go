@@ -22,15 +22,15 @@ const (
 
 func (s side) other() side { return s ^ 1 }
 
-// driver does the I/O of a relay, and reports events to [relay.handle] as an event loop does: edge-triggered, and one
+// driver does the I/O of a relay, and reports events to [relay.handleEvents] as an event loop does: edge-triggered, and one
 // at a time. No method blocks, and none but wake calls the relay.
 type driver interface {
 	// read returns up to chunk.Size bytes, which are valid until the next read. Its errors are those of
 	// [eventloop.Socket.Read].
 	read(from side) ([]byte, error)
-	// drained reports whether an empty read means that the peer has sent nothing more. If that is not known yet, the
+	// isDrained reports whether an empty read means that the peer has sent nothing more. If that is not known yet, the
 	// driver finds out and then calls [relay.checkRequests].
-	drained(from side) bool
+	isDrained(from side) bool
 	// write is like [eventloop.Socket.Write] with TLS. progress is set if the peer has taken anything since the last call.
 	write(to side, p []byte) (n int, progress bool, err error)
 	// setTimeout replaces the side's only deadline, or removes it if after is 0.
@@ -53,257 +53,258 @@ type relay struct {
 	mover Mover // nil: the client cannot move to another comet
 
 	// Owned by the driver.
-	down, up     stream           // from comet to client, and back
-	frames, said wsframe.Follower // track the frames read from down and up, respectively
-	deaf         bool             // the comet accepts no more data, so the client's is dropped
-	closing      bool             // the graceful close requested by Ask has begun
-	overdue      bool             // the comet did not answer in time
-	finalSent    bool             // the client's final frames are written or buffered
-	gentle       bool             // the reason for closing is one that leaves the comet healthy
-	moves        bool             // the client goes to the mover once its buffer is flushed
-	stays        bool             // the client will not continue without the comet
-	closeStart   [3]byte          // the start of the comet's close frame, until its code has arrived
-	closeLen     uint8            // bytes in closeStart
-	finished     bool
-	last         *lastWords // nil until the comet is sent a close frame
+	down, up                  stream           // from comet to client, and back
+	cometFrames, clientFrames wsframe.Follower // track the frames read from down and up, respectively
+	cometUnwritable           bool             // the comet accepts no more data, so the client's is dropped
+	closing                   bool             // the graceful close requested by CloseGracefully has begun
+	overdue                   bool             // the comet did not answer in time
+	finalSent                 bool             // the client's final frames are written or buffered
+	cometHealthy              bool             // the reason for closing is one that leaves the comet healthy
+	moving                    bool             // the client goes to the mover once its buffer is flushed
+	cannotMove                bool             // the client will not continue without the comet
+	closeStart                [3]byte          // the start of the comet's close frame, until its code has arrived
+	closeLen                  uint8            // bytes in closeStart
+	finished                  bool
+	late                      *lateMessages // nil until the comet is sent a close frame
 }
 
 // stream is one direction.
 type stream struct {
-	kept *kept // what could not be written yet
-	more bool  // there may be data to read; the driver reports that only once
-	hung bool  // the source has hung up, so read until EOF
-	over bool  // the end of the stream was read
+	backlog *backlog // what could not be written yet
+	mayRead bool     // there may be data to read; the driver reports that only once
+	hungUp  bool     // the source has hung up, so read until EOF
+	atEOF   bool     // the end of the stream was read
 }
 
-// kept buffers the bytes that one side has not accepted yet.
-type kept struct {
-	buf   []byte
-	off   int       // bytes of buf already written
-	took  time.Time // when a write last made progress
-	hurry bool      // the tunnel is shut, and the time to accept buf is running
+// backlog buffers the bytes that one side has not accepted yet.
+type backlog struct {
+	buf          []byte
+	off          int       // bytes of buf already written
+	lastProgress time.Time // when a write last made progress
+	lingering    bool      // the tunnel is shut, and the time to accept buf is running
 }
 
-var keeps = sync.Pool{New: func() any { return &kept{buf: make([]byte, 0, chunk.Size)} }}
+var backlogPool = sync.Pool{New: func() any { return &backlog{buf: make([]byte, 0, chunk.Size)} }}
 
-func keep(p []byte, now time.Time) *kept {
-	k := keeps.Get().(*kept)
-	*k = kept{buf: append(k.buf[:0], p...), took: now}
+func newBacklog(p []byte, now time.Time) *backlog {
+	k := backlogPool.Get().(*backlog)
+	*k = backlog{buf: append(k.buf[:0], p...), lastProgress: now}
 	return k
 }
 
-func (d *stream) drop() {
-	if d.kept != nil && cap(d.kept.buf) == chunk.Size {
-		keeps.Put(d.kept)
+func (s *stream) dropBacklog() {
+	if s.backlog != nil && cap(s.backlog.buf) == chunk.Size {
+		backlogPool.Put(s.backlog)
 	}
-	d.kept = nil
+	s.backlog = nil
 }
 
 // start forwards the bytes read before the tunnel began. All later work is triggered by an event, or
-// by Shut or Ask.
-func (t *relay) start(begun Begun) {
-	defer contain.RecoverMarked(t.handlePanic)
-	if t.mover != nil {
+// by CloseNow or CloseGracefully.
+func (r *relay) start(begun Preamble) {
+	defer contain.RecoverMarked(r.handlePanic)
+	if r.mover != nil {
 		// The comet's first frame may be a close frame, which the client is to survive.
-		if t.write(&t.down, begun.Answer) && t.forwardFromClient(begun.Early) && t.forward(&t.down, begun.Frames) {
-			t.checkEnd()
+		if r.write(&r.down, begun.Answer) && r.forwardFromClient(begun.Early) && r.forward(&r.down, begun.Frames) {
+			r.checkEnd()
 		}
 		return
 	}
-	t.countMessages(t.frames.Feed(begun.Frames))
-	t.countMessages(t.said.Feed(begun.Early))
-	if t.write(&t.down, begun.Answer) && t.write(&t.down, begun.Frames) && t.write(&t.up, begun.Early) {
-		t.checkEnd()
+	r.countMessages(r.cometFrames.Feed(begun.Frames))
+	r.countMessages(r.clientFrames.Feed(begun.Early))
+	if r.write(&r.down, begun.Answer) && r.write(&r.down, begun.Frames) && r.write(&r.up, begun.Early) {
+		r.checkEnd()
 	}
 }
 
-// checkRequests acts on Shut and Ask.
-func (t *relay) checkRequests() {
-	defer contain.RecoverMarked(t.handlePanic)
-	t.checkEnd()
+// checkRequests acts on CloseNow and CloseGracefully.
+func (r *relay) checkRequests() {
+	defer contain.RecoverMarked(r.handlePanic)
+	r.checkEnd()
 }
 
 // handlePanic ends the tunnel after a panic in one of its parsers.
-func (t *relay) handlePanic(p *contain.Panic) {
-	t.owner.Panicked(p)
-	t.closeBoth()
+func (r *relay) handlePanic(p *contain.Panic) {
+	r.owner.OnPanic(p)
+	r.closeBoth()
 }
 
-// handle acts on the events of a side that is not closed.
-func (t *relay) handle(s side, e eventloop.Events) {
-	defer contain.RecoverMarked(t.handlePanic)
+// handleEvents acts on the events of a side that is not closed.
+func (r *relay) handleEvents(s side, e eventloop.Events) {
+	defer contain.RecoverMarked(r.handlePanic)
 	if e&eventloop.Ended != 0 {
-		t.closeBoth()
+		r.closeBoth()
 		return
 	}
-	in, out := &t.up, &t.down
+	in, out := &r.up, &r.down
 	if s == cometSide {
 		in, out = out, in
 	}
 	if e&(eventloop.Readable|eventloop.Hangup) != 0 {
-		in.more, in.hung = true, in.hung || e&eventloop.Hangup != 0
+		in.mayRead, in.hungUp = true, in.hungUp || e&eventloop.Hangup != 0
 	}
-	if e&eventloop.Writable != 0 && out.kept != nil && !t.flush(out) {
+	if e&eventloop.Writable != 0 && out.backlog != nil && !r.flush(out) {
 		return
 	}
-	if e&eventloop.Expired != 0 && !t.handleTimeout(out) {
+	if e&eventloop.Expired != 0 && !r.handleTimeout(out) {
 		return
 	}
-	t.pump(in)
+	r.pump(in)
 }
 
 // destination returns the side to which d leads.
-func (t *relay) destination(d *stream) side {
-	if d == &t.down {
+func (r *relay) destination(d *stream) side {
+	if d == &r.down {
 		return clientSide
 	}
 	return cometSide
 }
 
 // pump forwards the available data, until its source's turn is over. It reports whether the tunnel is still open.
-func (t *relay) pump(d *stream) bool {
-	from := t.destination(d).other()
-	for d.more && d.kept == nil && !d.over && !t.finished && !t.moves {
-		if d == &t.up && t.holdsClient() {
+func (r *relay) pump(d *stream) bool {
+	from := r.destination(d).other()
+	for d.mayRead && d.backlog == nil && !d.atEOF && !r.finished && !r.moving {
+		if d == &r.up && r.holdsClient() {
 			return true
 		}
-		p, err := t.driver.read(from)
+		p, err := r.driver.read(from)
 		switch {
 		case err == nil:
-			d.more = len(p) == chunk.Size || d.hung // later data raises a new event
+			d.mayRead = len(p) == chunk.Size || d.hungUp // later data raises a new event
 		case errors.Is(err, eventloop.ErrYield):
 			return true
 		case errors.Is(err, eventloop.ErrAgain):
-			d.more = false
-			return d == &t.up || !t.overdue || t.checkEnd()
+			d.mayRead = false
+			return d == &r.up || !r.overdue || r.checkEnd()
 		default:
-			d.over, d.more = true, d.hung
-			return t.sourceEnded(d)
+			d.atEOF, d.mayRead = true, d.hungUp
+			return r.handleEOF(d)
 		}
-		if d == &t.up {
-			if !t.forwardFromClient(p) {
+		if d == &r.up {
+			if !r.forwardFromClient(p) {
 				return false
 			}
-		} else if !t.forward(d, p) {
+		} else if !r.forward(d, p) {
 			return false
 		}
 	}
-	return !t.finished
+	return !r.finished
 }
 
 // forward forwards p, or drops it if the destination should get nothing more.
-func (t *relay) forward(d *stream, p []byte) bool {
+func (r *relay) forward(d *stream, p []byte) bool {
 	switch {
-	case d == &t.up && t.last != nil:
-		return t.finalSent || t.refuseLastWords(p)
-	case d == &t.up:
-		return t.deaf || t.forwardToComet(p)
-	case t.finalSent:
+	case d == &r.up && r.late != nil:
+		return r.finalSent || r.refuseLateMessages(p)
+	case d == &r.up:
+		return r.cometUnwritable || r.forwardToComet(p)
+	case r.finalSent:
 		return true
-	case t.last != nil || t.mover != nil:
-		return t.forwardUntilClose(p)
+	case r.late != nil || r.mover != nil:
+		return r.forwardUntilClose(p)
 	}
-	t.countMessages(t.frames.Feed(p))
-	return t.write(d, p) && (t.Asked() == None || t.checkEnd())
+	r.countMessages(r.cometFrames.Feed(p))
+	return r.write(d, p) && (r.GracefulReason() == None || r.checkEnd())
 }
 
 // forwardUntilClose forwards the comet's bytes up to its close frame. At that frame, either a graceful close
 // completes, or the client moves to another comet, or the frame is forwarded too.
-func (t *relay) forwardUntilClose(p []byte) bool {
-	if t.closeLen > 0 {
-		p, t.closeLen = slices.Concat(t.closeStart[:t.closeLen], p), 0
+func (r *relay) forwardUntilClose(p []byte) bool {
+	if r.closeLen > 0 {
+		p, r.closeLen = slices.Concat(r.closeStart[:r.closeLen], p), 0
 	}
-	mayLeave := t.mayLeave()
-	n, messages, found := t.frames.BeforeClose(p)
-	if t.mover != nil {
-		v := t.mover.FromComet(p[:n], mayLeave)
-		if t.looped().comet.Spend(v.Work); v.Leaves {
-			return t.redirect()
+	mayLeave := r.mayLeave()
+	n, messages, found := r.cometFrames.BeforeClose(p)
+	if r.mover != nil {
+		v := r.mover.FromComet(p[:n], mayLeave)
+		r.asLoopDriver().comet.Spend(v.Work)
+		if v.Leaves {
+			return r.redirectClient()
 		}
 	}
-	t.countMessages(messages)
+	r.countMessages(messages)
 	switch {
-	case !t.write(&t.down, p[:n]):
+	case !r.write(&r.down, p[:n]):
 		return false
-	case found && t.last != nil:
-		return t.cometAnswered()
+	case found && r.late != nil:
+		return r.handleCloseReply()
 	case found:
-		return t.handleCometClose(p[n:])
-	case t.last != nil:
-		return !t.overdue || t.checkEnd()
+		return r.handleCometClose(p[n:])
+	case r.late != nil:
+		return !r.overdue || r.checkEnd()
 	}
-	return t.Asked() == None || t.checkEnd()
+	return r.GracefulReason() == None || r.checkEnd()
 }
 
 // forwardToComet forwards the client's bytes, one frame at a time if a graceful close is pending. Once the
 // tunnel is closing, more data from the client does not extend the client's deadline.
-func (t *relay) forwardToComet(p []byte) bool {
-	if t.Asked() == None || t.shutReason() != None || t.finalSent {
-		t.countMessages(t.said.Feed(p))
-		return t.write(&t.up, p)
+func (r *relay) forwardToComet(p []byte) bool {
+	if r.GracefulReason() == None || r.closeReason() != None || r.finalSent {
+		r.countMessages(r.clientFrames.Feed(p))
+		return r.write(&r.up, p)
 	}
-	if t.mover != nil && !t.closing { // p may hold the connect that the close has waited for
-		t.countMessages(t.said.Feed(p))
-		return t.write(&t.up, p) && t.checkEnd()
+	if r.mover != nil && !r.closing { // p may hold the connect that the close has waited for
+		r.countMessages(r.clientFrames.Feed(p))
+		return r.write(&r.up, p) && r.checkEnd()
 	}
-	n := t.said.Next(p)
-	if !t.write(&t.up, p[:n]) {
+	n := r.clientFrames.Next(p)
+	if !r.write(&r.up, p[:n]) {
 		return false
 	}
-	t.sendCloseToComet()
-	return n == len(p) || t.forward(&t.up, p[n:])
+	r.sendCloseToComet()
+	return n == len(p) || r.forward(&r.up, p[n:])
 }
 
 // write writes p and buffers any unwritten part.
-func (t *relay) write(d *stream, p []byte) bool {
-	to := t.destination(d)
-	if d == &t.up {
-		t.in += int64(len(p))
+func (r *relay) write(d *stream, p []byte) bool {
+	to := r.destination(d)
+	if d == &r.up {
+		r.in += int64(len(p))
 	} else {
-		t.out += int64(len(p))
+		r.out += int64(len(p))
 	}
-	if d.kept != nil {
-		d.kept.buf = append(d.kept.buf, p...)
+	if d.backlog != nil {
+		d.backlog.buf = append(d.backlog.buf, p...)
 		return true
 	}
 	if len(p) == 0 {
 		return true
 	}
-	switch n, _, err := t.driver.write(to, p); {
+	switch n, _, err := r.driver.write(to, p); {
 	case err == nil:
 		return true
 	case errors.Is(err, eventloop.ErrAgain):
-		d.kept = keep(p[n:], t.driver.now())
-		t.setWriteTimeout(to)
+		d.backlog = newBacklog(p[n:], r.driver.now())
+		r.setWriteTimeout(to)
 		return true
 	}
-	return t.writeFailed(d)
+	return r.handleWriteError(d)
 }
 
 // flush writes as much of the buffer as the destination accepts.
-func (t *relay) flush(d *stream) bool {
-	to := t.destination(d)
-	n, progress, err := t.driver.write(to, d.kept.buf[d.kept.off:])
+func (r *relay) flush(d *stream) bool {
+	to := r.destination(d)
+	n, progress, err := r.driver.write(to, d.backlog.buf[d.backlog.off:])
 	if progress {
-		d.kept.off += n
-		d.kept.took = t.driver.now()
+		d.backlog.off += n
+		d.backlog.lastProgress = r.driver.now()
 	}
 	switch {
 	case errors.Is(err, eventloop.ErrAgain):
 		return true
 	case err != nil:
-		return t.writeFailed(d)
+		return r.handleWriteError(d)
 	}
-	d.drop()
-	t.driver.setTimeout(to, 0)
-	if d == &t.up && t.closing && !t.overdue {
-		t.setAnswerTimeout()
+	d.dropBacklog()
+	r.driver.setTimeout(to, 0)
+	if d == &r.up && r.closing && !r.overdue {
+		r.setAnswerTimeout()
 	}
 	switch {
-	case d == &t.down && t.moves:
-		return t.releaseClient()
-	case d == &t.down && t.finalSent:
-		return t.halfCloseClient()
+	case d == &r.down && r.moving:
+		return r.releaseClient()
+	case d == &r.down && r.finalSent:
+		return r.halfCloseClient()
 	}
-	return t.checkEnd() && t.pump(d)
+	return r.checkEnd() && r.pump(d)
 }

@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// Ending has the methods needed to end a tunnel. None of them blocks.
-type Ending interface {
-	// Shut ends the tunnel now, with a close frame unless the stream is in the middle of a frame.
-	Shut(why End)
-	// Ask closes the tunnel gracefully.
-	Ask(why End)
-	// Asked tells whether Ask was called, and why.
-	Asked() End
+// Closer has the methods needed to end a tunnel. None of them blocks.
+type Closer interface {
+	// CloseNow ends the tunnel now, with a close frame unless the stream is in the middle of a frame.
+	CloseNow(why CloseReason)
+	// CloseGracefully closes the tunnel gracefully.
+	CloseGracefully(why CloseReason)
+	// GracefulReason tells whether CloseGracefully was called, and why.
+	GracefulReason() CloseReason
 	// Opened returns when the tunnel was opened.
 	Opened() time.Time
 }
@@ -22,48 +22,48 @@ type Ending interface {
 type Set struct {
 	mu sync.Mutex
 	// Guarded by mu.
-	set map[Ending]struct{}
+	set map[Closer]struct{}
 }
 
 // NewSet returns an empty set.
-func NewSet() *Set { return &Set{set: make(map[Ending]struct{})} }
+func NewSet() *Set { return &Set{set: make(map[Closer]struct{})} }
 
 // Add registers a tunnel until Remove is called.
-func (s *Set) Add(t Ending) {
+func (s *Set) Add(t Closer) {
 	s.mu.Lock()
 	s.set[t] = struct{}{}
 	s.mu.Unlock()
 }
 
 // Remove is called when a tunnel has ended.
-func (s *Set) Remove(t Ending) {
+func (s *Set) Remove(t Closer) {
 	s.mu.Lock()
 	delete(s.set, t)
 	s.mu.Unlock()
 }
 
 // CloseAll shuts every tunnel at once.
-func (s *Set) CloseAll(why End) {
+func (s *Set) CloseAll(why CloseReason) {
 	for _, t := range s.All() {
-		t.Shut(why)
+		t.CloseNow(why)
 	}
 }
 
-// closeStep is the interval at which CloseOver checks the tunnels.
+// closeStep is the interval at which CloseGradually checks the tunnels.
 const closeStep = 20 * time.Millisecond
 
-// closeGrace is how long CloseOver waits for slow tunnels after its window: time for the comet to
+// closeGrace is how long CloseGradually waits for slow tunnels after its window: time for the comet to
 // answer, and for the client to read the answer.
 const closeGrace = 2 * answerTime
 
-// CloseOver closes all tunnels gracefully, spread evenly over nine tenths of window, including tunnels
+// CloseGradually closes all tunnels gracefully, spread evenly over nine tenths of window, including tunnels
 // added meanwhile. A tunnel is not asked to close until it has been open for age. Tunnels still open
 // after window + age + closeGrace are shut.
 //
-// CloseOver waits for the tunnels to end. If ctx ends first, it leaves the remaining ones alone.
+// CloseGradually waits for the tunnels to end. If ctx ends first, it leaves the remaining ones alone.
 // Spreading the closes keeps the reconnect rate bearable: about the number of tunnels divided by
 // window.
-func (s *Set) CloseOver(ctx context.Context, why End, window, age time.Duration) {
+func (s *Set) CloseGradually(ctx context.Context, why CloseReason, window, age time.Duration) {
 	began := time.Now()
 	end := began.Add(window + age + closeGrace)
 	tick := time.NewTicker(closeStep)
@@ -71,11 +71,11 @@ func (s *Set) CloseOver(ctx context.Context, why End, window, age time.Duration)
 	due := 0.0 // tunnels whose turn has come
 	for last := began; ; {
 		now := time.Now()
-		left := s.filter(func(t Ending) bool { return t.Asked() == None && now.Sub(t.Opened()) >= age })
-		due += share(len(left), now.Sub(last), began.Add(window-window/10).Sub(last))
+		left := s.filter(func(t Closer) bool { return t.GracefulReason() == None && now.Sub(t.Opened()) >= age })
+		due += numDue(len(left), now.Sub(last), began.Add(window-window/10).Sub(last))
 		last = now
 		for ; due >= 1 && len(left) > 0; due-- {
-			left[0].Ask(why)
+			left[0].CloseGracefully(why)
 			left = left[1:]
 		}
 		if s.Len() == 0 {
@@ -93,19 +93,19 @@ func (s *Set) CloseOver(ctx context.Context, why End, window, age time.Duration)
 	}
 }
 
-// share returns how many of n tunnels are due after the duration passed, if all n are spread over the
-// duration there.
-func share(n int, passed, there time.Duration) float64 {
-	if there <= passed {
+// numDue returns how many of n tunnels are due after the duration passed, if all n are spread over the
+// duration total.
+func numDue(n int, passed, total time.Duration) float64 {
+	if total <= passed {
 		return float64(n)
 	}
-	return float64(n) * float64(passed) / float64(there)
+	return float64(n) * float64(passed) / float64(total)
 }
 
-func (s *Set) filter(which func(Ending) bool) []Ending {
+func (s *Set) filter(which func(Closer) bool) []Closer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	some := make([]Ending, 0, len(s.set))
+	some := make([]Closer, 0, len(s.set))
 	for t := range s.set {
 		if which(t) {
 			some = append(some, t)
@@ -115,10 +115,10 @@ func (s *Set) filter(which func(Ending) bool) []Ending {
 }
 
 // All returns the tunnels, in no order.
-func (s *Set) All() []Ending { return s.filter(func(Ending) bool { return true }) }
+func (s *Set) All() []Closer { return s.filter(func(Closer) bool { return true }) }
 
 // Has reports whether t is still in the set.
-func (s *Set) Has(t Ending) bool {
+func (s *Set) Has(t Closer) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_, ok := s.set[t]

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// counted is a tunnel that notes how it was ended.
-type counted struct {
+// fakeTunnel is a tunnel that notes how it was ended.
+type fakeTunnel struct {
 	set      *Set
 	opened   time.Time
 	midFrame bool
@@ -19,10 +19,10 @@ type counted struct {
 	wish   atomic.Uint32
 	askAt  time.Time
 	shutAt time.Time
-	why    End
+	why    CloseReason
 }
 
-func (c *counted) Ask(why End) {
+func (c *fakeTunnel) CloseGracefully(why CloseReason) {
 	c.wish.Store(uint32(why))
 	c.askAt, c.why = time.Now(), why
 	if !c.midFrame {
@@ -30,33 +30,33 @@ func (c *counted) Ask(why End) {
 	}
 }
 
-func (c *counted) Shut(why End) {
+func (c *fakeTunnel) CloseNow(why CloseReason) {
 	c.shutAt, c.why = time.Now(), why
 	c.set.Remove(c)
 }
 
-func (c *counted) Asked() End { return End(c.wish.Load()) }
+func (c *fakeTunnel) GracefulReason() CloseReason { return CloseReason(c.wish.Load()) }
 
-func (c *counted) Opened() time.Time { return c.opened }
+func (c *fakeTunnel) Opened() time.Time { return c.opened }
 
-func fill(s *Set, n int) []*counted {
-	all := make([]*counted, n)
+func fill(s *Set, n int) []*fakeTunnel {
+	all := make([]*fakeTunnel, n)
 	for i := range all {
-		all[i] = &counted{set: s, opened: time.Now()}
+		all[i] = &fakeTunnel{set: s, opened: time.Now()}
 		s.Add(all[i])
 	}
 	return all
 }
 
 // The ends of many tunnels are spread evenly over the window, whatever their number.
-func TestCloseOverIsEven(t *testing.T) {
+func TestCloseGraduallyIsEven(t *testing.T) {
 	for _, n := range []int{1, 3, 100, 9000} {
 		synctest.Test(t, func(t *testing.T) {
 			const window = 10 * time.Second
 			s := NewSet()
 			all := fill(s, n)
 			began := time.Now()
-			s.CloseOver(t.Context(), Draining, window, 0)
+			s.CloseGradually(t.Context(), Draining, window, 0)
 			if took := time.Since(began); took > window || n >= 100 && took < window*8/10 {
 				t.Errorf("%d tunnels took %v", n, took)
 			}
@@ -86,22 +86,21 @@ func TestCloseOverIsEven(t *testing.T) {
 	}
 }
 
-// Those that come meanwhile have their turn too, and those that take their time have
-// some more than the window.
-func TestCloseOverLatecomersAndFrames(t *testing.T) {
+// Tunnels added meanwhile are closed too, and slow ones get a grace after the window.
+func TestCloseGraduallyLatecomersAndFrames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const window = 10 * time.Second
 		s := NewSet()
 		all := fill(s, 20)
 		all[7].midFrame = true
 		began := time.Now()
-		var late *counted
+		var late *fakeTunnel
 		var wg sync.WaitGroup
 		wg.Go(func() {
-			<-time.After(5 * time.Second)
+			time.Sleep(5 * time.Second)
 			late = fill(s, 1)[0]
 		})
-		s.CloseOver(t.Context(), Stopping, window, 0)
+		s.CloseGradually(t.Context(), Stopping, window, 0)
 		wg.Wait()
 		if took := time.Since(began); took != window+closeGrace {
 			t.Errorf("took %v", took)
@@ -118,21 +117,21 @@ func TestCloseOverLatecomersAndFrames(t *testing.T) {
 	})
 }
 
-// Whoever has just come is not asked to go before he is of age, also when there is little to spread.
-func TestCloseOverWaitsForTheYoung(t *testing.T) {
+// A tunnel is not closed before its minimum age, however short the window.
+func TestCloseGraduallyWaitsForTheYoung(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const age = time.Second
 		s := NewSet()
 		old := fill(s, 1)[0]
-		<-time.After(age)
+		time.Sleep(age)
 		began := time.Now()
 		young := fill(s, 3)
 		var wg sync.WaitGroup
 		wg.Go(func() {
-			<-time.After(age / 2)
+			time.Sleep(age / 2)
 			young = append(young, fill(s, 1)...)
 		})
-		s.CloseOver(t.Context(), Stopping, 100*time.Millisecond, age)
+		s.CloseGradually(t.Context(), Stopping, 100*time.Millisecond, age)
 		wg.Wait()
 		if took := old.askAt.Sub(began); took > 100*time.Millisecond {
 			t.Errorf("the old one was asked after %v", took)
@@ -146,20 +145,20 @@ func TestCloseOverWaitsForTheYoung(t *testing.T) {
 }
 
 // Without a window all end at once; when ctx ends the rest goes on.
-func TestCloseOverBounds(t *testing.T) {
+func TestCloseGraduallyBounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := NewSet()
 		fill(s, 100)
 		began := time.Now()
-		s.CloseOver(t.Context(), Stopping, 0, 0)
+		s.CloseGradually(t.Context(), Stopping, 0, 0)
 		if s.Len() != 0 || time.Since(began) != 0 {
 			t.Errorf("%d are left after %v", s.Len(), time.Since(began))
 		}
 		fill(s, 100)
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
-		wg.Go(func() { s.CloseOver(ctx, Stopping, 10*time.Second, 0) })
-		<-time.After(5 * time.Second)
+		wg.Go(func() { s.CloseGradually(ctx, Stopping, 10*time.Second, 0) })
+		time.Sleep(5 * time.Second)
 		cancel()
 		wg.Wait()
 		if n := s.Len(); n < 40 || n > 60 {

@@ -28,66 +28,66 @@ const handOverTime = 5 * time.Second
 // Tunnel forwards the bytes of one WebSocket unchanged, in both directions.
 type Tunnel struct {
 	// Fixed before the tunnel is shared.
-	opened  time.Time
-	limit   time.Duration // how long a write to either side may make no progress
-	owner   Owner
-	release func() // releases the comet connection; called before Owner.Ended
+	opened       time.Time
+	writeTimeout time.Duration // how long a write to either side may make no progress
+	owner        Owner
+	release      func() // releases the comet connection; called before Owner.OnEnd
 
 	driver  driver // fixed once started is set
 	in, out int64  // bytes from and to the client; owned by the driver
 
 	// Safe for any goroutine.
-	why     atomic.Uint32 // the End passed to Shut; None until then
-	wish    atomic.Uint32 // the End passed to Ask
-	started atomic.Bool
+	reason   atomic.Uint32 // the CloseReason passed to CloseNow; None until then
+	graceful atomic.Uint32 // the CloseReason passed to CloseGracefully
+	started  atomic.Bool
 }
 
 // Owner receives the events of a tunnel that it opened. The driver calls its methods, which must not
 // block.
 type Owner interface {
-	// Count records messages forwarded in either direction.
-	Count(messages int)
+	// CountMessages records messages forwarded in either direction.
+	CountMessages(messages int)
 	// Refuse returns the answer to a client's text message that no comet will get, because the tunnel is
 	// closing. Nil means no answer other than the close. Refuse must not retain message, nor take a lock.
 	Refuse(message []byte) (answer []byte)
-	// Panicked is called when a parser of the tunnel has panicked, or Refuse. The tunnel then ends.
-	Panicked(p *contain.Panic)
-	// Ended is called once, when both directions have ended. why is the reason the tunnel was shut, or
+	// OnPanic is called when a parser of the tunnel has panicked, or Refuse. The tunnel then ends.
+	OnPanic(p *contain.Panic)
+	// OnEnd is called once, when both directions have ended. why is the reason the tunnel was shut, or
 	// None if the client and the comet closed it themselves.
-	Ended(t *Tunnel, why End)
+	OnEnd(t *Tunnel, why CloseReason)
 }
 
-// driveBy sets the driver, which must check t.why and t.wish afterwards.
-func (t *Tunnel) driveBy(d driver) {
+// setDriver sets the driver, which must check t.reason and t.graceful afterwards.
+func (t *Tunnel) setDriver(d driver) {
 	t.driver = d
 	t.started.Store(true)
 }
 
-// Shut ends the tunnel, with a close frame if the stream is at a frame boundary. It does not block.
-func (t *Tunnel) Shut(why End) {
-	if t.why.CompareAndSwap(uint32(None), uint32(why)) && t.started.Load() {
+// CloseNow ends the tunnel, with a close frame if the stream is at a frame boundary. It does not block.
+func (t *Tunnel) CloseNow(why CloseReason) {
+	if t.reason.CompareAndSwap(uint32(None), uint32(why)) && t.started.Load() {
 		t.driver.wake()
 	}
 }
 
-// shutReason tells whether Shut was called, and why.
-func (t *Tunnel) shutReason() End { return End(t.why.Load()) }
+// closeReason tells whether CloseNow was called, and why.
+func (t *Tunnel) closeReason() CloseReason { return CloseReason(t.reason.Load()) }
 
-// Ask closes the tunnel gracefully, losing nothing that the comet has sent. It does not block.
+// CloseGracefully closes the tunnel gracefully, losing nothing that the comet has sent. It does not block.
 //
 // Between two client messages, the comet is sent a close frame on the client's behalf, and nothing
 // after that. The comet's frames are forwarded until its own close frame arrives, which the client gets
 // with the code for why. If the comet does not answer within answerTime, the tunnel ends between two of
 // the comet's frames, as soon as nothing is left to forward. Messages that the client sends meanwhile
-// are refused (see lastWords).
-func (t *Tunnel) Ask(why End) {
-	if t.wish.CompareAndSwap(uint32(None), uint32(why)) && t.shutReason() == None && t.started.Load() {
+// are refused (see lateMessages).
+func (t *Tunnel) CloseGracefully(why CloseReason) {
+	if t.graceful.CompareAndSwap(uint32(None), uint32(why)) && t.closeReason() == None && t.started.Load() {
 		t.driver.wake()
 	}
 }
 
-// Asked tells whether Ask was called, and why.
-func (t *Tunnel) Asked() End { return End(t.wish.Load()) }
+// GracefulReason tells whether CloseGracefully was called, and why.
+func (t *Tunnel) GracefulReason() CloseReason { return CloseReason(t.graceful.Load()) }
 
 // Opened is when the tunnel was opened.
 func (t *Tunnel) Opened() time.Time { return t.opened }
@@ -98,15 +98,15 @@ func (t *Tunnel) Owner() Owner { return t.owner }
 // countMessages reports forwarded messages to the owner.
 func (t *Tunnel) countMessages(messages int) {
 	if messages > 0 {
-		t.owner.Count(messages)
+		t.owner.CountMessages(messages)
 	}
 }
 
-// Passed returns the number of bytes from and to the client. Call it only after the tunnel has ended.
-func (t *Tunnel) Passed() (in, out int64) { return t.in, t.out }
+// BytesForwarded returns the number of bytes from and to the client. Call it only after the tunnel has ended.
+func (t *Tunnel) BytesForwarded() (in, out int64) { return t.in, t.out }
 
 // reportEnd is called by the driver when both directions have ended.
 func (t *Tunnel) reportEnd() {
 	t.release()
-	t.owner.Ended(t, t.shutReason())
+	t.owner.OnEnd(t, t.closeReason())
 }

@@ -8,25 +8,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A reset of which the write was told leaves an end to be read, and perhaps no acknowledgement of what
-// the comet has read.
+// If the write sees a reset, the read sees only EOF, and bytes that the comet has read may be unacknowledged.
 func TestResetWithinARequest(t *testing.T) {
 	p := NewPool(t, nil)
 	w, other := p.Take(true)
-	if fail := w.send(testRequest); fail != nil {
+	if fail := w.sendRequest(testRequest); fail != nil {
 		t.Fatal(fail)
 	}
 	answerOn(t, other)
-	if fail := w.await(&Request{Wait: time.Second}, goAhead); fail != nil {
+	if fail := w.awaitAnswer(&Request{Wait: time.Second}, goAhead); fail != nil {
 		t.Fatal(fail)
 	}
-	w.Rest()
+	w.TakeBuffered()
 	raw, err := other.(*net.TCPConn).SyscallConn()
 	if err != nil {
 		t.Fatal(err)
 	}
 	_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_QUICKACK, 0) })
-	if fail := w.send(testRequest); fail != nil {
+	if fail := w.sendRequest(testRequest); fail != nil {
 		t.Fatal(fail)
 	}
 	other.Read(make([]byte, 1))
@@ -34,14 +33,14 @@ func TestResetWithinARequest(t *testing.T) {
 	for err = nil; err == nil; { // until the write is told
 		_, err = w.Conn.Write([]byte("x")) // as if it were the rest of the request
 	}
-	w.cut = true
-	if fail := w.await(&Request{Wait: time.Second}, goAhead); fail == nil || fail.Stage != Sent {
+	w.spoiled = true
+	if fail := w.awaitAnswer(&Request{Wait: time.Second}, goAhead); fail == nil || fail.Stage != Sent {
 		t.Error(fail)
 	}
 	w.Close()
 }
 
-// A system that does not count what was acknowledged says 0, also of a connection that stands.
+// A system that does not count acknowledged bytes reports 0, even for an open connection.
 func TestAcksThatAreNotCounted(t *testing.T) {
 	for acked, want := range map[uint64]bool{0: false, 1: true, 100: true} {
 		if n, known := ackedOf(&unix.TCPInfo{Bytes_acked: acked}, nil); n != acked || known != want {

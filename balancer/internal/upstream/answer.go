@@ -14,24 +14,24 @@ import (
 
 // Answer is what the head of an answer says about the answer.
 type Answer struct {
-	Status int
-	Head   int  // the length of the head
-	Body   int  // the length of the body, or headers.Chunked or UntilClose
-	Close  bool // no other request may follow on the connection
-	Edit   bool // it has hop-by-hop headers to remove
+	Status      int
+	Head        int  // the length of the head
+	Body        int  // the length of the body, or headers.Chunked or UntilClose
+	Close       bool // no other request may follow on the connection
+	HasHopByHop bool // it has hop-by-hop headers to remove
 	// Plain answers are short and unambiguous. They can be relayed verbatim, except for hop-by-hop
 	// headers. Other answers are rewritten.
 	Plain bool
 
-	odd             bool  // not plain
-	keeps           bool  // Connection says keep-alive
-	names           bool  // Connection names further hop-by-hop headers
+	unusual         bool  // not plain
+	keepAlive       bool  // Connection says keep-alive
+	nominates       bool  // Connection names further hop-by-hop headers
 	length, chunked bool  // which header says where the body ends
-	seen            uint8 // one bit for each of singles
+	seen            uint8 // one bit for each of singleHeaders
 }
 
-// singles are the headers that fasthttp may drop or reorder if they are repeated or empty.
-var singles = [...]string{"Content-Type", "Content-Encoding", "Server", "Date"}
+// singleHeaders are the headers that fasthttp may drop or reorder if they are repeated or empty.
+var singleHeaders = [...]string{"Content-Type", "Content-Encoding", "Server", "Date"}
 
 const (
 	// UntilClose is the length of a body that ends with its connection.
@@ -61,70 +61,70 @@ var (
 // closed afterwards (RFC 9112, 6.3).
 func ReadAnswer(data []byte) (Answer, error) {
 	var a Answer
-	l := lines{rest: data}
-	status, err := l.status()
+	l := headParser{rest: data}
+	status, err := l.readStatus()
 	if err != nil {
 		return Answer{}, err
 	}
 	a.Status = 100*int(status[0]-'0') + 10*int(status[1]-'0') + int(status[2]-'0')
 	for {
-		name, value, err := l.header()
+		name, value, err := l.nextHeader()
 		if err != nil {
 			return Answer{}, err
 		}
 		if len(name) == 0 {
 			break
 		}
-		if err := a.header(name, value, l.old); err != nil {
+		if err := a.noteHeader(name, value, l.notHTTP11); err != nil {
 			return Answer{}, err
 		}
 	}
 	a.Head = len(data) - len(l.rest)
-	a.Close = a.Close || l.old && !a.keeps
+	a.Close = a.Close || l.notHTTP11 && !a.keepAlive
 	if a.chunked && a.length {
 		a.length, a.Close = false, true
 	}
 	switch {
 	case a.Status < 200, a.Status == 204:
-		a.Body, a.length, a.chunked, a.odd = 0, false, false, true
+		a.Body, a.length, a.chunked, a.unusual = 0, false, false, true
 	case a.Status == 304: // the headers describe a body that is not sent
-		a.Body, a.odd = 0, true
+		a.Body, a.unusual = 0, true
 	case a.chunked:
-		a.Body, a.odd = headers.Chunked, true
+		a.Body, a.unusual = headers.Chunked, true
 	case !a.length:
-		a.Body, a.Close, a.odd = UntilClose, true, true
+		a.Body, a.Close, a.unusual = UntilClose, true, true
 	}
-	a.Plain = !a.odd && !l.odd && a.Body <= MaxLoopAnswer-a.Head
+	a.Plain = !a.unusual && !l.unusual && a.Body <= MaxLoopAnswer-a.Head
 	return a, nil
 }
 
-// header records one header. old means that the answer is not HTTP/1.1.
-func (a *Answer) header(name, value []byte, old bool) error {
+// noteHeader records one header. old means that the answer is not HTTP/1.1.
+func (a *Answer) noteHeader(name, value []byte, old bool) error {
 	switch {
-	case is(name, "Content-Length"):
+	case equalFold(name, "Content-Length"):
 		if a.length || !a.readLength(value) {
 			return errLength
 		}
 		a.length = true
-	case is(name, "Transfer-Encoding"):
+	case equalFold(name, "Transfer-Encoding"):
 		switch {
 		case old: // HTTP/1.0 has no chunks
 			a.Close = true
-		case a.chunked || !is(value, "chunked"):
+		case a.chunked || !equalFold(value, "chunked"):
 			return errFraming
 		default:
 			a.chunked = true
 		}
-	case is(name, "Connection"):
-		a.Edit = true
-		a.connection(value)
-	case is(name, "Trailer"):
-		a.odd = true
+	case equalFold(name, "Connection"):
+		a.HasHopByHop = true
+		a.readConnection(value)
+	case equalFold(name, "Trailer"):
+		a.unusual = true
 	default:
-		a.Edit = a.Edit || framing.IsHopByHop(name)
-		for i, single := range singles {
-			if is(name, single) {
-				a.odd = a.odd || a.seen&(1<<i) != 0 || len(value) == 0
+		a.HasHopByHop = a.HasHopByHop || framing.IsHopByHop(name)
+		for i, single := range singleHeaders {
+			if equalFold(name, single) {
+				a.unusual = a.unusual || a.seen&(1<<i) != 0 || len(value) == 0
 				a.seen |= 1 << i
 			}
 		}
@@ -132,16 +132,17 @@ func (a *Answer) header(name, value []byte, old bool) error {
 	return nil
 }
 
-// connection reads the options of a header Connection.
-func (a *Answer) connection(value []byte) {
+// readConnection reads the options of a header Connection.
+func (a *Answer) readConnection(value []byte) {
 	for option := range bytes.SplitSeq(value, []byte{','}) {
-		switch option = trim(option); {
-		case is(option, "close"):
+		option = trimSpace(option)
+		switch {
+		case equalFold(option, "close"):
 			a.Close = true
-		case is(option, "keep-alive"):
-			a.keeps = true
+		case equalFold(option, "keep-alive"):
+			a.keepAlive = true
 		case len(option) > 0:
-			a.names, a.odd = true, true
+			a.nominates, a.unusual = true, true
 		}
 	}
 }
@@ -149,7 +150,7 @@ func (a *Answer) connection(value []byte) {
 // readLength reads a Content-Length.
 func (a *Answer) readLength(value []byte) bool {
 	a.Body = 0
-	a.odd = a.odd || len(value) > 1 && value[0] == '0'
+	a.unusual = a.unusual || len(value) > 1 && value[0] == '0'
 	for _, c := range value {
 		if c < '0' || c > '9' || a.Body > (math.MaxInt-9)/10 {
 			return false
@@ -167,7 +168,7 @@ func (a *Answer) AppendTo(dst, data []byte, idName string, id []byte) []byte {
 		line := head[:n]
 		head = head[n:]
 		name, _, _ := bytes.Cut(line, []byte{':'})
-		if len(dst) > 0 && (framing.IsHopByHop(name) || is(name, idName)) {
+		if len(dst) > 0 && (framing.IsHopByHop(name) || equalFold(name, idName)) {
 			continue
 		}
 		dst = append(dst, line...)
@@ -180,19 +181,19 @@ func (a *Answer) AppendTo(dst, data []byte, idName string, id []byte) []byte {
 
 // AppendHead appends the head of any answer in normalized form, without its hop-by-hop headers.
 func (a *Answer) AppendHead(dst, head []byte) []byte {
-	l := lines{rest: head}
-	status, _ := l.status() // it was read before, without an error
+	l := headParser{rest: head}
+	status, _ := l.readStatus() // it was read before, without an error
 	dst = append(dst, "HTTP/1.1 "...)
 	dst = append(append(dst, status...), "\r\n"...)
 	var named, codings [][]byte
-	if a.names {
-		named = namedIn(l)
+	if a.nominates {
+		named = nominatedHeaders(l)
 	}
-	for name, value, _ := l.header(); len(name) > 0; name, value, _ = l.header() {
+	for name, value, _ := l.nextHeader(); len(name) > 0; name, value, _ = l.nextHeader() {
 		switch {
-		case framing.IsHopByHop(name), isAny(name, named),
-			!a.length && is(name, "Content-Length"), !a.chunked && is(name, "Transfer-Encoding"):
-		case is(name, "Content-Encoding"):
+		case framing.IsHopByHop(name), containsFold(name, named),
+			!a.length && equalFold(name, "Content-Length"), !a.chunked && equalFold(name, "Transfer-Encoding"):
+		case equalFold(name, "Content-Encoding"):
 			codings = append(codings, value)
 		default:
 			dst = appendHeader(dst, name, value)
@@ -210,19 +211,20 @@ func appendHeader(dst, name, value []byte) []byte {
 	for len(value) > 0 {
 		var line []byte
 		line, value, _ = bytes.Cut(value, []byte{'\n'})
-		dst = append(append(dst, ' '), trim(line)...)
+		dst = append(append(dst, ' '), trimSpace(line)...)
 	}
 	return append(dst, "\r\n"...)
 }
 
-// namedIn returns the headers that Connection names, except Content-Length and Transfer-Encoding.
-func namedIn(l lines) (named [][]byte) {
-	for name, value, _ := l.header(); len(name) > 0; name, value, _ = l.header() {
-		if !is(name, "Connection") {
+// nominatedHeaders returns the headers that Connection names, except Content-Length and Transfer-Encoding.
+func nominatedHeaders(l headParser) (named [][]byte) {
+	for name, value, _ := l.nextHeader(); len(name) > 0; name, value, _ = l.nextHeader() {
+		if !equalFold(name, "Connection") {
 			continue
 		}
 		for option := range bytes.SplitSeq(value, []byte{','}) {
-			if option = trim(option); !is(option, "Content-Length") && !is(option, "Transfer-Encoding") {
+			option = trimSpace(option)
+			if !equalFold(option, "Content-Length") && !equalFold(option, "Transfer-Encoding") {
 				named = append(named, option)
 			}
 		}
@@ -233,10 +235,10 @@ func namedIn(l lines) (named [][]byte) {
 // Header returns the values of a header in a head that was read, as one list.
 func Header(head []byte, name string) string {
 	var values [][]byte
-	l := lines{rest: head}
-	_, _ = l.status() // it was read before, without an error
-	for written, value, _ := l.header(); len(written) > 0; written, value, _ = l.header() {
-		if is(written, name) {
+	l := headParser{rest: head}
+	_, _ = l.readStatus() // it was read before, without an error
+	for written, value, _ := l.nextHeader(); len(written) > 0; written, value, _ = l.nextHeader() {
+		if equalFold(written, name) {
 			values = append(values, value)
 		}
 	}

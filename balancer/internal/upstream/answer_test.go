@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// What a head says about its answer, and how it is passed on. Plain ones event loops pass on as they came.
+// How answer heads are parsed and rewritten. Event loops relay plain ones unchanged.
 func TestReadAnswer(t *testing.T) {
 	const ok = "HTTP/1.1 200 OK\r\n"
 	huge := fmt.Sprint(math.MaxInt - 17)
@@ -105,8 +105,8 @@ func TestReadAnswer(t *testing.T) {
 		if c.passed != "" {
 			want = c.passed + "\r\n"
 		}
-		if a.Plain && a.Edit != (c.passed != "") || a.Head != len(whole) {
-			t.Errorf("%q: headers end here %v, %d bytes", c.head, a.Edit, a.Head)
+		if a.Plain && a.HasHopByHop != (c.passed != "") || a.Head != len(whole) {
+			t.Errorf("%q: headers end here %v, %d bytes", c.head, a.HasHopByHop, a.Head)
 		}
 		if got := string(a.AppendHead(nil, []byte(whole))); !strings.EqualFold(got, want) {
 			t.Errorf("%q is passed on as %q", c.head, got)
@@ -117,8 +117,8 @@ func TestReadAnswer(t *testing.T) {
 	}
 }
 
-// A server that is told that nobody waits for its answer may have one all the same, in whatever form.
-func TestIsFarewell(t *testing.T) {
+// A server may answer a released poll in any form.
+func TestIsEmptyPollEnd(t *testing.T) {
 	for answer, want := range map[string]bool{
 		"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n":                                true,
 		"HTTP/1.1 408 Request Timeout\r\nContent-Length: 2\r\n\r\n[]":                 true,
@@ -130,7 +130,7 @@ func TestIsFarewell(t *testing.T) {
 		"HTTP/1.0 200 OK\r\n\r\n[]":                                                   false,
 		"HTTP/1.1 102 Processing\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n": false,
 	} {
-		if got := isFarewell(ReadAnswer([]byte(answer))); got != want {
+		if got := isEmptyPollEnd(ReadAnswer([]byte(answer))); got != want {
 			t.Errorf("%q: %v", answer, got)
 		}
 	}

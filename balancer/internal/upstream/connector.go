@@ -32,19 +32,21 @@ type Opened struct {
 
 // Open dials addr, sends the PROXY header if one is configured, and runs the TLS handshake if certName is
 // set. ctx bounds the whole operation.
-func (k *Connector) Open(ctx context.Context, addr, certName string, from Origin) (o Opened, err error) {
-	conn, err := k.dial(ctx, addr)
+func (c *Connector) Open(ctx context.Context, addr, certName string, from Origin) (o Opened, err error) {
+	conn, err := c.dial(ctx, addr)
 	if err != nil {
 		return o, err
 	}
 	o.Conn = conn
 	if sys, ok := conn.(syscall.Conn); ok {
-		if o.sock, err = sys.SyscallConn(); err == nil {
+		o.sock, err = sys.SyscallConn()
+		if err == nil {
 			o.acked, _ = Acked(o.sock)
 		}
 	}
-	if k.Proxy != ProxyOff {
-		if o.sent, err = tellOrigin(conn, k.Proxy, from); err != nil {
+	if c.Proxy != ProxyOff {
+		o.sent, err = writeProxyHeader(conn, c.Proxy, from)
+		if err != nil {
 			conn.Close()
 			return o, fmt.Errorf("PROXY header to %s: %w", addr, err)
 		}
@@ -54,31 +56,31 @@ func (k *Connector) Open(ctx context.Context, addr, certName string, from Origin
 	}
 	o.counter = &countingConn{Conn: conn}
 	o.counter.written.Store(o.sent)
-	over := eventloop.Client(o.counter, k.TLS.Config(certName))
+	over := eventloop.Client(o.counter, c.TLS.Config(certName))
 	if err := over.HandshakeContext(ctx); err != nil {
 		conn.Close()
-		return o, &shakeError{addr, err}
+		return o, &tlsHandshakeError{addr, err}
 	}
 	o.Conn = over
 	return o, nil
 }
 
-func (k *Connector) dial(ctx context.Context, addr string) (net.Conn, error) {
-	if host := k.Host.Load(); host != nil {
+func (c *Connector) dial(ctx context.Context, addr string) (net.Conn, error) {
+	if host := c.Host.Load(); host != nil {
 		return (*host).DialContext(ctx, "tcp", addr)
 	}
 	var d net.Dialer
 	return d.DialContext(ctx, "tcp", addr)
 }
 
-// shakeError means that the TCP connection succeeded but the TLS handshake failed.
-type shakeError struct {
+// tlsHandshakeError means that the TCP connection succeeded but the TLS handshake failed.
+type tlsHandshakeError struct {
 	addr string
 	err  error
 }
 
-func (e *shakeError) Error() string { return "TLS with " + e.addr + ": " + e.err.Error() }
-func (e *shakeError) Unwrap() error { return e.err }
+func (e *tlsHandshakeError) Error() string { return "TLS with " + e.addr + ": " + e.err.Error() }
+func (e *tlsHandshakeError) Unwrap() error { return e.err }
 
 // countingConn is the transport under a TLS connection to a comet. It counts the bytes given to the kernel,
 // because TCP acknowledges those rather than the plaintext. A comet that did not get a request's whole

@@ -32,8 +32,8 @@ type Pool struct {
 	CertName string
 
 	// Safe for any goroutine.
-	Seen atomic.Pointer[Seen] // the address that addr stands for; nil: not known
-	Kept atomic.Int32         // idle connections of the event loops
+	Resolved    atomic.Pointer[ResolvedAddr] // the address that addr stands for; nil: not known
+	IdleInLoops atomic.Int32                 // idle connections of the event loops
 
 	mu sync.Mutex
 	// Guarded by mu.
@@ -56,23 +56,23 @@ type Limits struct {
 
 // New returns a pool without dialling. It calls limits whenever it needs them, so they may change.
 func New(addr string, connector *Connector, limits func() *Limits) *Pool {
-	u := &Pool{addr: addr, limits: limits, proxy: connector.Proxy, waiting: make(map[*Conn]*Request)}
-	u.Dial = func(from Origin, timeout time.Duration) (Opened, error) {
+	p := &Pool{addr: addr, limits: limits, proxy: connector.Proxy, waiting: make(map[*Conn]*Request)}
+	p.Dial = func(from Origin, timeout time.Duration) (Opened, error) {
 		ctx, cancel := awake.WithTimeout(context.Background(), timeout)
 		defer cancel()
-		return connector.Open(ctx, u.addr, u.CertName, from)
+		return connector.Open(ctx, p.addr, p.CertName, from)
 	}
 	if to, err := netip.ParseAddrPort(addr); err == nil {
-		u.Seen.Store(&Seen{Addr: to})
+		p.Resolved.Store(&ResolvedAddr{Addr: to})
 	}
-	return u
+	return p
 }
 
 // Get returns the newest usable idle connection for the origin from, or else dials a new one. If fresh is
 // set, it always dials. A failure has one of the stages that dialStage returns.
-func (u *Pool) Get(from Origin, fresh bool, timeout time.Duration) (*Conn, *Failure) {
+func (p *Pool) Get(from Origin, fresh bool, timeout time.Duration) (*Conn, *Failure) {
 	for !fresh {
-		w := u.takeIdle(from)
+		w := p.takeIdle(from)
 		if w == nil {
 			break
 		}
@@ -81,44 +81,44 @@ func (u *Pool) Get(from Origin, fresh bool, timeout time.Duration) (*Conn, *Fail
 		}
 		w.Close()
 	}
-	most := u.limits().MaxConns
-	u.mu.Lock()
-	u.open++
+	most := p.limits().MaxConns
+	p.mu.Lock()
+	p.open++
 	var spare *Conn
-	if most > 0 && u.open > most && len(u.idle) > 0 {
-		spare = u.idle[0]
-		u.idle = slices.Delete(u.idle, 0, 1)
+	if most > 0 && p.open > most && len(p.idle) > 0 {
+		spare = p.idle[0]
+		p.idle = slices.Delete(p.idle, 0, 1)
 	}
-	u.mu.Unlock()
+	p.mu.Unlock()
 	if spare != nil {
 		spare.Close() // the concurrency limiter counts only connections in use, so idle ones must make room
 	}
 
-	o, err := u.Dial(from, timeout)
+	o, err := p.Dial(from, timeout)
 	if err != nil {
-		u.mu.Lock()
-		u.open--
-		u.mu.Unlock()
+		p.mu.Lock()
+		p.open--
+		p.mu.Unlock()
 		return nil, &Failure{Stage: dialStage(err), Err: err}
 	}
-	u.Reach(time.Now())
-	if s := u.Seen.Load(); s == nil || !s.At.IsZero() {
+	p.NoteReached(time.Now())
+	if s := p.Resolved.Load(); s == nil || !s.At.IsZero() {
 		if a, ok := o.Conn.RemoteAddr().(*net.TCPAddr); ok {
-			u.Seen.Store(&Seen{a.AddrPort(), time.Now()})
+			p.Resolved.Store(&ResolvedAddr{a.AddrPort(), time.Now()})
 		}
 	}
 	return &Conn{
-		Pool: u, receipt: receipt{atOpen: o.acked}, sent: o.sent,
+		Pool: p, ackCounts: ackCounts{atOpen: o.acked}, sent: o.sent,
 		blocking: &blocking{from: from, Conn: o.Conn, Source: chunk.NewSource(o.Conn), socket: o.sock, counter: o.counter},
 	}, nil
 }
 
-func (u *Pool) takeIdle(from Origin) *Conn {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	for i := len(u.idle) - 1; i >= 0; i-- {
-		if w := u.idle[i]; w.from == from {
-			u.idle = slices.Delete(u.idle, i, i+1)
+func (p *Pool) takeIdle(from Origin) *Conn {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i := len(p.idle) - 1; i >= 0; i-- {
+		if w := p.idle[i]; w.from == from {
+			p.idle = slices.Delete(p.idle, i, i+1)
 			return w
 		}
 	}
@@ -126,25 +126,25 @@ func (u *Pool) takeIdle(from Origin) *Conn {
 }
 
 // Put gives back a connection whose answer was read to its end.
-func (u *Pool) Put(w *Conn) {
-	if !w.canServe() {
+func (p *Pool) Put(w *Conn) {
+	if !w.isReusable() {
 		w.Close()
 		return
 	}
-	u.mu.Lock()
-	keep := !u.closed && !w.gone && len(u.idle)+int(u.Kept.Load()) < u.limits().MaxIdle
+	p.mu.Lock()
+	keep := !p.closed && !w.closed && len(p.idle)+int(p.IdleInLoops.Load()) < p.limits().MaxIdle
 	var old *Conn
-	if !keep && !u.closed && !w.gone && w.from != (Origin{}) && len(u.idle) > 0 {
+	if !keep && !p.closed && !w.closed && w.from != (Origin{}) && len(p.idle) > 0 {
 		// A connection tied to one client may never be reused. Keep the newest, which has the best
 		// chance.
-		old, keep = u.idle[0], true
-		u.idle = slices.Delete(u.idle, 0, 1)
+		old, keep = p.idle[0], true
+		p.idle = slices.Delete(p.idle, 0, 1)
 	}
 	if keep {
 		w.IdleSince, w.reused = time.Now(), true
-		u.idle = append(u.idle, w)
+		p.idle = append(p.idle, w)
 	}
-	u.mu.Unlock()
+	p.mu.Unlock()
 	if !keep {
 		w.Close()
 	}
@@ -153,105 +153,105 @@ func (u *Pool) Put(w *Conn) {
 	}
 }
 
-// keep counts another idle connection of an event loop, if there may be one.
-func (u *Pool) keep(most int) bool {
-	if int(u.Kept.Add(1)) > most {
-		u.Kept.Add(-1)
+// reserveIdle counts another idle connection of an event loop, if there may be one.
+func (p *Pool) reserveIdle(most int) bool {
+	if int(p.IdleInLoops.Add(1)) > most {
+		p.IdleInLoops.Add(-1)
 		return false
 	}
 	return true
 }
 
-// Entered counts a connection of an event loop. crowded means that idle ones have to
+// AddLoopConn counts a connection of an event loop. crowded means that idle ones have to
 // make room for it.
-func (u *Pool) Entered() (crowded bool) {
-	most := u.limits().MaxConns
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.open++
-	return most > 0 && u.open > most
+func (p *Pool) AddLoopConn() (crowded bool) {
+	most := p.limits().MaxConns
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.open++
+	return most > 0 && p.open > most
 }
 
-// Left is called when a connection owned by an event loop or a tunnel has closed.
-func (u *Pool) Left() {
-	u.mu.Lock()
-	u.open--
-	u.mu.Unlock()
+// RemoveLoopConn is called when a connection owned by an event loop or a tunnel has closed.
+func (p *Pool) RemoveLoopConn() {
+	p.mu.Lock()
+	p.open--
+	p.mu.Unlock()
 }
 
 // beginWait registers a connection that waits for its answer; endWait takes it off and
 // tells whether it was woken meanwhile, and why.
-func (u *Pool) beginWait(w *Conn, out *Request) {
-	u.mu.Lock()
-	w.woken = false
-	u.waiting[w] = out
-	u.mu.Unlock()
+func (p *Pool) beginWait(w *Conn, out *Request) {
+	p.mu.Lock()
+	w.interrupted = false
+	p.waiting[w] = out
+	p.mu.Unlock()
 }
 
-func (u *Pool) endWait(w *Conn) (woken bool, why Stage) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	delete(u.waiting, w)
-	return w.woken, w.why
+func (p *Pool) endWait(w *Conn) (woken bool, why Stage) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.waiting, w)
+	return w.interrupted, w.why
 }
 
-// wakeOne wakes a connection if it waits for the answer to out, and not to a later request.
-func (u *Pool) wakeOne(w *Conn, out *Request, why Stage) bool {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	waits := u.waiting[w] == out
-	if waits && !w.woken {
-		w.wake(why)
+// interruptOne wakes a connection if it waits for the answer to out, and not to a later request.
+func (p *Pool) interruptOne(w *Conn, out *Request, why Stage) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	waits := p.waiting[w] == out
+	if waits && !w.interrupted {
+		w.interrupt(why)
 	}
 	return waits
 }
 
-// waitUntil bounds the waiting of a connection that waits for the answer to out.
-func (u *Pool) waitUntil(w *Conn, out *Request, t time.Time) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.waiting[w] == out && !w.woken {
+// setWaitDeadline bounds the waiting of a connection that waits for the answer to out.
+func (p *Pool) setWaitDeadline(w *Conn, out *Request, t time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.waiting[w] == out && !w.interrupted {
 		w.Conn.SetReadDeadline(t)
 	}
 }
 
-// Past is a deadline that has passed.
-var Past = time.Unix(1, 0)
+// PastDeadline is a deadline that has passed.
+var PastDeadline = time.Unix(1, 0)
 
 // Interrupt is called when the comet went down: what waits for its answer stops
 // waiting (a comet that fell silent breaks no connection), and idle connections are
 // closed. An answer that has begun to arrive goes on.
-func (u *Pool) Interrupt() {
-	u.mu.Lock()
-	for w := range u.waiting {
-		w.wake(Down)
+func (p *Pool) Interrupt() {
+	p.mu.Lock()
+	for w := range p.waiting {
+		w.interrupt(Down)
 	}
-	u.mu.Unlock()
-	u.CloseIdle()
+	p.mu.Unlock()
+	p.CloseIdle()
 }
 
-// LetGo interrupts held polls, so that they are resent and answered at once. It spares hurried ones, whose
+// InterruptPolls interrupts held polls, so that they are resent and answered at once. It spares hurried ones, whose
 // answers may be on their way with messages that the comet would not send again.
-func (u *Pool) LetGo() {
-	u.mu.Lock()
-	for w := range u.waiting {
+func (p *Pool) InterruptPolls() {
+	p.mu.Lock()
+	for w := range p.waiting {
 		if w.held && !w.hurried {
-			w.wake(Drained)
+			w.interrupt(Drained)
 		}
 	}
-	u.mu.Unlock()
+	p.mu.Unlock()
 }
 
 // ReleasePolls releases up to most held polls and returns how many it released.
-func (u *Pool) ReleasePolls(most int) (n int) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	for w := range u.waiting {
+func (p *Pool) ReleasePolls(most int) (n int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for w := range p.waiting {
 		if n == most {
 			break
 		}
-		if w.held && !w.woken {
-			w.wake(Released)
+		if w.held && !w.interrupted {
+			w.interrupt(Released)
 			n++
 		}
 	}
@@ -260,65 +260,65 @@ func (u *Pool) ReleasePolls(most int) (n int) {
 
 // Close makes the pool keep no connection any more: those in use are closed when
 // they are done.
-func (u *Pool) Close() {
-	u.mu.Lock()
-	u.closed = true
-	u.mu.Unlock()
-	u.CloseIdle()
+func (p *Pool) Close() {
+	p.mu.Lock()
+	p.closed = true
+	p.mu.Unlock()
+	p.CloseIdle()
 }
 
 // CloseIdle closes the idle connections.
-func (u *Pool) CloseIdle() {
-	u.mu.Lock()
-	idle := u.idle
-	u.idle = nil
-	u.mu.Unlock()
+func (p *Pool) CloseIdle() {
+	p.mu.Lock()
+	idle := p.idle
+	p.idle = nil
+	p.mu.Unlock()
 	for _, w := range idle {
 		w.Close()
 	}
 }
 
 // Sweep closes what has been idle for too long.
-func (u *Pool) Sweep(now time.Time) {
-	u.mu.Lock()
+func (p *Pool) Sweep(now time.Time) {
+	p.mu.Lock()
 	n := 0
-	for n < len(u.idle) && now.Sub(u.idle[n].IdleSince) > u.limits().MaxIdleTime {
+	for n < len(p.idle) && now.Sub(p.idle[n].IdleSince) > p.limits().MaxIdleTime {
 		n++
 	}
-	old := append([]*Conn(nil), u.idle[:n]...)
-	u.idle = append(u.idle[:0], u.idle[n:]...)
-	clear(u.idle[len(u.idle) : len(u.idle)+n])
-	u.mu.Unlock()
+	old := append([]*Conn(nil), p.idle[:n]...)
+	p.idle = append(p.idle[:0], p.idle[n:]...)
+	clear(p.idle[len(p.idle) : len(p.idle)+n])
+	p.mu.Unlock()
 	for _, w := range old {
 		w.Close()
 	}
 }
 
-// Resting is how many of its connections are idle.
-func (u *Pool) Resting() int {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return len(u.idle)
+// NumIdle is how many of its connections are idle.
+func (p *Pool) NumIdle() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.idle)
 }
 
-// Awaited is how many answers are waited for.
-func (u *Pool) Awaited() int {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return len(u.waiting)
+// NumWaiting is how many answers are waited for.
+func (p *Pool) NumWaiting() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.waiting)
 }
 
-// Conns is how many connections there are, tunnels included.
-func (u *Pool) Conns() int {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return u.open
+// NumConns is how many connections there are, tunnels included.
+func (p *Pool) NumConns() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.open
 }
 
-// dialStage tells what a failed dial says of the comet.
+// dialStage classifies the error of a dial.
 func dialStage(err error) Stage {
 	var timeout net.Error
-	var shake *shakeError
+	var shake *tlsHandshakeError
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return Refused
@@ -332,4 +332,47 @@ func dialStage(err error) Stage {
 	default:
 		return Unreachable
 	}
+}
+
+// UsableInLoop tells whether the comet is reached by event loops: over plain TCP, at an address
+// that needs no name to be looked up.
+func (p *Pool) UsableInLoop() bool {
+	_, ok := p.AddrPort()
+	return ok && p.CertName == "" && p.proxy == ProxyOff
+}
+
+// ResolveTTL is how long a resolved address is cached.
+const ResolveTTL = 30 * time.Second
+
+// ResolvedAddr is the address that a name resolved to.
+type ResolvedAddr struct {
+	Addr netip.AddrPort
+	At   time.Time
+}
+
+// AddrPort returns the comet's IP address and port, if they were given literally or the name was dialled
+// recently.
+func (p *Pool) AddrPort() (addr netip.AddrPort, ok bool) {
+	s := p.Resolved.Load()
+	if s == nil {
+		return addr, false
+	}
+	return s.Addr, s.At.IsZero() || time.Since(s.At) <= ResolveTTL
+}
+
+// NoteReached notes that a connection was made, at that time or later.
+func (p *Pool) NoteReached(now time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if now.After(p.reached) {
+		p.reached = now
+	}
+}
+
+// ReachedSince reports whether any connection succeeded after t. If so, other failed dials mean that the
+// comet is overloaded rather than gone.
+func (p *Pool) ReachedSince(t time.Time) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.reached.After(t)
 }

@@ -93,14 +93,14 @@ func TestPoolUsesTheNewestFirst(t *testing.T) {
 	if w, _ := p.Take(false); w.reused {
 		t.Error("an empty pool has a connection")
 	}
-	if n := p.Conns(); n != 4 {
+	if n := p.NumConns(); n != 4 {
 		t.Errorf("%d connections counted", n)
 	}
 	for _, w := range ws {
 		w.Close()
 		w.Close() // counts once
 	}
-	if n := p.Conns(); n != 1 {
+	if n := p.NumConns(); n != 1 {
 		t.Errorf("%d connections counted", n)
 	}
 }
@@ -115,7 +115,7 @@ func TestPoolIsBounded(t *testing.T) {
 	for _, w := range ws {
 		p.Put(w)
 	}
-	if n := p.Conns(); n != 2 {
+	if n := p.NumConns(); n != 2 {
 		t.Errorf("%d connections are kept", n)
 	}
 	ws = ws[:0]
@@ -123,24 +123,24 @@ func TestPoolIsBounded(t *testing.T) {
 		w, _ := p.Take(true)
 		ws = append(ws, w)
 	}
-	if n := p.Conns(); n != 3 {
+	if n := p.NumConns(); n != 3 {
 		t.Errorf("%d connections, of 3 that may be", n)
 	}
 	for _, w := range ws {
 		p.Put(w)
 	}
 	p.Sweep(time.Now().Add(59 * time.Second))
-	if n := p.Conns(); n != 2 {
+	if n := p.NumConns(); n != 2 {
 		t.Errorf("%d connections after an early sweep", n)
 	}
 	p.Sweep(time.Now().Add(61 * time.Second))
-	if n := p.Conns(); n != 0 {
+	if n := p.NumConns(); n != 0 {
 		t.Errorf("%d connections after a sweep", n)
 	}
 	w, _ := p.Take(false)
 	p.Close()
 	p.Put(w)
-	if n := p.Conns(); n != 0 {
+	if n := p.NumConns(); n != 0 {
 		t.Errorf("a closed pool keeps %d", n)
 	}
 }
@@ -163,7 +163,7 @@ func TestPoolLooksBeforeUse(t *testing.T) {
 		if again, _ := p.Take(false); again == w {
 			t.Errorf("%s: used again", name)
 		}
-		if n := p.Conns(); n != 1 {
+		if n := p.NumConns(); n != 1 {
 			t.Errorf("%s: %d connections counted", name, n)
 		}
 	}
@@ -184,7 +184,7 @@ func answerOn(t *testing.T, other net.Conn) {
 	io.WriteString(other, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
 }
 
-// What a request can have done is told by how its connection ended.
+// The way a connection ends decides the stage of the failure.
 func TestStageOfBrokenConnection(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("without TCP_INFO nothing is certain")
@@ -206,24 +206,24 @@ func TestStageOfBrokenConnection(t *testing.T) {
 			p := NewPool(t, nil)
 			w, other := p.Take(true)
 			if used {
-				if fail := w.send(testRequest); fail != nil {
+				if fail := w.sendRequest(testRequest); fail != nil {
 					t.Fatal(fail)
 				}
 				answerOn(t, other)
-				if fail := w.await(&Request{Wait: time.Second}, goAhead); fail != nil {
+				if fail := w.awaitAnswer(&Request{Wait: time.Second}, goAhead); fail != nil {
 					t.Fatal(fail)
 				}
-				w.Rest()
+				w.TakeBuffered()
 			}
 			if tc.before != nil {
 				tc.before(other)
 			}
-			fail := w.send(testRequest)
+			fail := w.sendRequest(testRequest)
 			if tc.after != nil {
 				tc.after(other)
 			}
 			if fail == nil {
-				fail = w.await(&Request{Wait: time.Second}, goAhead)
+				fail = w.awaitAnswer(&Request{Wait: time.Second}, goAhead)
 			}
 			if fail == nil || fail.Stage != tc.want {
 				t.Errorf("used %v, %s: %v, want %v", used, name, fail, tc.want)
@@ -243,27 +243,27 @@ func TestWaitingIsBrokenOff(t *testing.T) {
 	}{
 		{"down", false, p.Interrupt, Down},
 		{"down, held", true, p.Interrupt, Down},
-		{"released", true, func() { p.ReleasePolls(2) }, Kept}, // the comet says nothing
+		{"released", true, func() { p.ReleasePolls(2) }, StillHeld}, // the comet says nothing
 		{"not held", false, func() { p.ReleasePolls(2); p.Interrupt() }, Down},
 	} {
 		w, _ := p.Take(true)
 		w.held = tc.held
-		if fail := w.send(testRequest); fail != nil {
+		if fail := w.sendRequest(testRequest); fail != nil {
 			t.Fatal(fail)
 		}
-		// may is called when the connection can be woken.
-		fail := w.await(&Request{Wait: time.Minute}, func() *Failure { tc.wake(); return nil })
+		// abortReason is called once the wait can be interrupted.
+		fail := w.awaitAnswer(&Request{Wait: time.Minute}, func() *Failure { tc.wake(); return nil })
 		if fail == nil || fail.Stage != tc.want {
 			t.Errorf("%s: %v", tc.name, fail)
 		}
 		w.Close()
 	}
 	w, _ := p.Take(true)
-	gone := &Failure{Stage: Down, Err: ErrWoken}
-	if fail := w.await(&Request{Wait: time.Minute}, func() *Failure { return gone }); fail != gone {
+	gone := &Failure{Stage: Down, Err: ErrInterrupted}
+	if fail := w.awaitAnswer(&Request{Wait: time.Minute}, func() *Failure { return gone }); fail != gone {
 		t.Errorf("nobody there to wait for: %v", fail)
 	}
-	if fail := w.await(&Request{Wait: 10 * time.Millisecond}, goAhead); fail == nil || fail.Stage != Timeout {
+	if fail := w.awaitAnswer(&Request{Wait: 10 * time.Millisecond}, goAhead); fail == nil || fail.Stage != Timeout {
 		t.Errorf("silence: %v", fail)
 	}
 	w.Close()
@@ -286,8 +286,8 @@ func TestDialStages(t *testing.T) {
 			t.Errorf("%v: %v", err, fail)
 		}
 	}
-	if u.Conns() != 0 {
-		t.Errorf("%d connections counted", u.Conns())
+	if u.NumConns() != 0 {
+		t.Errorf("%d connections counted", u.NumConns())
 	}
 }
 
@@ -297,13 +297,13 @@ func TestReleasedAfterItWasSent(t *testing.T) {
 	p := NewPool(t, nil)
 	w, other := p.Take(true)
 	w.held = true
-	if fail := w.send(testRequest); fail != nil {
+	if fail := w.sendRequest(testRequest); fail != nil {
 		t.Fatal(fail)
 	}
 	out := &Request{Wait: time.Minute, Held: true}
-	fail := w.await(out, func() *Failure {
+	fail := w.awaitAnswer(out, func() *Failure {
 		answerOn(t, other)
-		return &Failure{Stage: Released, Err: ErrWoken}
+		return &Failure{Stage: Released, Err: ErrInterrupted}
 	})
 	if fail == nil || fail.Stage != Released {
 		t.Errorf("an empty answer: %v", fail)
@@ -311,23 +311,23 @@ func TestReleasedAfterItWasSent(t *testing.T) {
 	w.Close()
 	w, other = p.Take(true)
 	w.held = true
-	if fail := w.send(testRequest); fail != nil {
+	if fail := w.sendRequest(testRequest); fail != nil {
 		t.Fatal(fail)
 	}
-	fail = w.await(out, func() *Failure {
+	fail = w.awaitAnswer(out, func() *Failure {
 		fmt.Fprintf(other, "HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", len(message), message)
-		return &Failure{Stage: Released, Err: ErrWoken}
+		return &Failure{Stage: Released, Err: ErrInterrupted}
 	})
 	if fail != nil {
 		t.Fatal(fail)
 	}
-	if got := string(w.Rest()); !strings.HasSuffix(got, message) {
+	if got := string(w.TakeBuffered()); !strings.HasSuffix(got, message) {
 		t.Errorf("%q", got)
 	}
 	w.Close()
 }
 
-// A system that counts says so of a connection on which nothing was sent.
+// A system that counts acknowledged bytes shows that on a new connection.
 func TestAcksOfANewConnection(t *testing.T) {
 	w, _ := NewPool(t, nil).Take(true)
 	defer w.Close()
@@ -359,21 +359,20 @@ func TestIdleOfManyOrigins(t *testing.T) {
 			w.Close()
 		}
 	}
-	if n := p.Conns(); n != 0 {
+	if n := p.NumConns(); n != 0 {
 		t.Errorf("%d connections are left", n)
 	}
 }
 
-// An answer that is there counts, although its time has passed: for the balancer both
-// happen at once when it goes on after a standstill.
+// An answer that has arrived wins over an expired deadline. After a pause, the process sees both at once.
 func TestAnswerBeforeItsDeadlineIsSeen(t *testing.T) {
 	p := NewPool(t, nil)
 	w, other := p.Take(true)
 	defer w.Close()
-	if fail := w.send(testRequest); fail != nil {
+	if fail := w.sendRequest(testRequest); fail != nil {
 		t.Fatal(fail)
 	}
-	fail := w.await(&Request{Wait: 1}, func() *Failure { answerOn(t, other); return nil })
+	fail := w.awaitAnswer(&Request{Wait: 1}, func() *Failure { answerOn(t, other); return nil })
 	if fail != nil {
 		t.Fatal(fail)
 	}
@@ -393,21 +392,21 @@ func TestNothingIsCertainWithoutAcks(t *testing.T) {
 		w, other := p.Take(true)
 		w.atOpen = 0
 		if used {
-			if fail := w.send(testRequest); fail != nil {
+			if fail := w.sendRequest(testRequest); fail != nil {
 				t.Fatal(fail)
 			}
 			answerOn(t, other)
-			if fail := w.await(&Request{Wait: time.Second}, goAhead); fail != nil {
+			if fail := w.awaitAnswer(&Request{Wait: time.Second}, goAhead); fail != nil {
 				t.Fatal(fail)
 			}
-			w.Rest()
+			w.TakeBuffered()
 		}
-		if fail := w.send(testRequest); fail != nil {
+		if fail := w.sendRequest(testRequest); fail != nil {
 			t.Fatal(fail)
 		}
 		io.ReadAtLeast(other, make([]byte, 1000), len(testRequest.Head)+len(testRequest.Body))
 		other.Close()
-		if fail := w.await(&Request{Wait: time.Second}, goAhead); fail == nil || fail.Stage != Sent {
+		if fail := w.awaitAnswer(&Request{Wait: time.Second}, goAhead); fail == nil || fail.Stage != Sent {
 			t.Errorf("used %v: %v", used, fail)
 		}
 		w.Close()

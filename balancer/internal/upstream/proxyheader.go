@@ -31,15 +31,15 @@ func OriginOf(version ProxyVersion, client netip.Addr, peer, at net.Addr) Origin
 		return Origin{}
 	}
 	o := Origin{Client: netip.AddrPortFrom(client, 0)}
-	if p := plainPort(peer); p.Addr() == client {
+	if p := normalizedAddrPort(peer); p.Addr() == client {
 		o.Client = p
 	}
-	o.At = plainPort(at)
+	o.At = normalizedAddrPort(at)
 	return o
 }
 
-// plainPort returns a TCP address with IPv4 unmapped, or the zero value for any other kind of address.
-func plainPort(a net.Addr) netip.AddrPort {
+// normalizedAddrPort returns a TCP address with IPv4 unmapped, or the zero value for any other kind of address.
+func normalizedAddrPort(a net.Addr) netip.AddrPort {
 	tcp, ok := a.(*net.TCPAddr)
 	if !ok {
 		return netip.AddrPort{}
@@ -65,8 +65,8 @@ func (o Origin) Header(version ProxyVersion) ([]byte, error) {
 	return h.Format()
 }
 
-// tellOrigin writes the PROXY header and returns its length.
-func tellOrigin(conn net.Conn, version ProxyVersion, from Origin) (uint64, error) {
+// writeProxyHeader writes the PROXY header and returns its length.
+func writeProxyHeader(conn net.Conn, version ProxyVersion, from Origin) (uint64, error) {
 	header, err := from.Header(version)
 	if err != nil {
 		return 0, err

@@ -3,7 +3,7 @@ package upstream
 import "fmt"
 
 // Stage is how far a request to a comet came before it failed. What may be done
-// next depends on it (see failed.verdict).
+// next depends on it (see failedAttempt.verdict).
 type Stage uint8
 
 const (
@@ -17,9 +17,9 @@ const (
 	TLSTimeout
 	// Full: no connection is to be had, by our own limits or the system's.
 	Full
-	// Aside: the comet is at a limit, or denied a handshake because it leaves, and
+	// Diverted: the comet is at a limit, or denied a handshake because it leaves, and
 	// another takes the handshake.
-	Aside
+	Diverted
 	// QueueFull: the comet is at a limit, and its queue is full.
 	QueueFull
 	// QueueTimeout: the request timed out in the comet's queue.
@@ -41,8 +41,8 @@ const (
 	Down
 	// Released: the balancer is stopping, and released a held poll or did not send it.
 	Released
-	// Kept: the balancer released a poll, but the comet still holds it.
-	Kept
+	// StillHeld: the balancer released a poll, but the comet still holds it.
+	StillHeld
 	// ClientBroke: the client broke off within its own request.
 	ClientBroke
 	// ClientGone: the client hung up while its answer was awaited.
@@ -53,62 +53,47 @@ const (
 	// not know its session.
 	UnknownSession
 
-	Stages = int(UnknownSession) + 1
+	NumStages = int(UnknownSession) + 1
 )
 
+// stageNames are the metric labels.
+var stageNames = [NumStages]string{
+	Refused:        "refused",
+	DialTimeout:    "dial_timeout",
+	Unreachable:    "unreachable",
+	TLSTimeout:     "tls_timeout",
+	Full:           "full",
+	Diverted:       "aside",
+	QueueFull:      "queue_full",
+	QueueTimeout:   "queue_timeout",
+	QueueDown:      "queue_down",
+	Unsent:         "unsent",
+	Sent:           "sent",
+	Answering:      "answering",
+	Timeout:        "timeout",
+	Down:           "down",
+	Released:       "released",
+	StillHeld:      "kept",
+	ClientBroke:    "client",
+	ClientGone:     "gone",
+	Drained:        "turn",
+	UnknownSession: "stranger",
+}
+
 func (s Stage) String() string {
-	switch s {
-	case Refused:
-		return "refused"
-	case DialTimeout:
-		return "dial_timeout"
-	case Unreachable:
-		return "unreachable"
-	case TLSTimeout:
-		return "tls_timeout"
-	case Full:
-		return "full"
-	case Aside:
-		return "aside"
-	case QueueFull:
-		return "queue_full"
-	case QueueTimeout:
-		return "queue_timeout"
-	case QueueDown:
-		return "queue_down"
-	case Unsent:
-		return "unsent"
-	case Sent:
-		return "sent"
-	case Answering:
-		return "answering"
-	case Timeout:
-		return "timeout"
-	case Down:
-		return "down"
-	case Released:
-		return "released"
-	case Kept:
-		return "kept"
-	case ClientBroke:
-		return "client"
-	case ClientGone:
-		return "gone"
-	case Drained:
-		return "turn"
-	case UnknownSession:
-		return "stranger"
+	if int(s) < NumStages {
+		return stageNames[s]
 	}
 	return fmt.Sprintf("stage(%d)", uint8(s))
 }
 
-// givesUp reports whether the client is told that its request is lost although the comet may only be
+// needsReset reports whether the client is told that its request is lost although the comet may only be
 // stalled and still have it. The request is then withdrawn with a reset, so that a Halley comet no longer
 // publishes it.
-func (s Stage) givesUp() bool { return s == Down || s == Timeout }
+func (s Stage) needsReset() bool { return s == Down || s == Timeout }
 
-// OfDial reports whether the dial failed in a way that is worth retrying.
-func (s Stage) OfDial() bool {
+// IsRetryableDial reports whether the dial failed in a way that is worth retrying.
+func (s Stage) IsRetryableDial() bool {
 	return s == DialTimeout || s == Unreachable || s == TLSTimeout
 }
 
@@ -117,8 +102,8 @@ type Failure struct {
 	Stage  Stage
 	Err    error
 	Reused bool // the connection had served before
-	// Kept is the connection on which the comet still holds the poll, if Stage is Kept.
-	Kept *Conn
+	// HeldConn is the connection on which the comet still holds the poll, if Stage is StillHeld.
+	HeldConn *Conn
 }
 
 func (f *Failure) Error() string { return f.Stage.String() + ": " + f.Err.Error() }

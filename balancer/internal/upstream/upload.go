@@ -12,13 +12,13 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/chunk"
 )
 
-// settle is how long an upload has to finish after the answer begins, before the exchange counts as full
+// uploadGrace is how long an upload has to finish after the answer begins, before the exchange counts as full
 // duplex. Comets usually answer after reading the whole body, so the goroutine only needs time to notice.
-const settle = 10 * time.Millisecond
+const uploadGrace = 10 * time.Millisecond
 
-// impatient is how long to wait for an answer once the comet stops accepting the request. By then the
+// earlyAnswerTimeout is how long to wait for an answer once the comet stops accepting the request. By then the
 // answer has been sent, or never will be.
-const impatient = time.Second
+const earlyAnswerTimeout = time.Second
 
 // upload streams a request body to a comet in its own goroutine, while the answer is awaited and relayed.
 // Otherwise a server that answers while still reading could fill the buffers and deadlock.
@@ -44,9 +44,9 @@ type upload struct {
 	stopped   bool // nothing is to be waited for any more
 
 	// Owned by the goroutine until done is closed.
-	sent     uint64
-	complete bool  // the comet was sent all of it
-	broke    error // the client broke off
+	sent      uint64
+	complete  bool  // the comet was sent all of it
+	clientErr error // the client broke off
 }
 
 // startUpload begins to pass the body on. The connection must be waiting for its answer.
@@ -58,23 +58,22 @@ func startUpload(w *Conn, out *Request) *upload {
 
 func (u *upload) run() {
 	defer close(u.done)
-	cut := u.pass()
+	cut := u.copyBody()
 	switch {
-	case u.broke != nil:
-		if !u.w.Pool.wakeOne(u.w, u.out, ClientBroke) {
+	case u.clientErr != nil:
+		if !u.w.Pool.interruptOne(u.w, u.out, ClientBroke) {
 			u.w.Conn.Close() // half a request gets no whole answer
 		}
 	case u.complete:
-		u.w.Pool.waitUntil(u.w, u.out, time.Now().Add(u.out.Wait))
+		u.w.Pool.setWaitDeadline(u.w, u.out, time.Now().Add(u.out.Wait))
 	case cut:
-		// A comet may answer and close before it has read all (413, say), so this is
-		// not the last word.
-		u.w.Pool.waitUntil(u.w, u.out, time.Now().Add(impatient))
+		// A comet may answer and close before it has read all (413, say), so an answer may still come.
+		u.w.Pool.setWaitDeadline(u.w, u.out, time.Now().Add(earlyAnswerTimeout))
 	}
 }
 
-// pass copies the body. It returns true if the comet stopped accepting it.
-func (u *upload) pass() (cut bool) {
+// copyBody copies the body. It returns true if the comet stopped accepting it.
+func (u *upload) copyBody() (cut bool) {
 	c := chunk.Get()
 	defer c.Free()
 	const frame = 10 // room for the size of a chunk in front, and its end behind
@@ -83,15 +82,15 @@ func (u *upload) pass() (cut bool) {
 		if left > 0 && int64(len(room)) > left {
 			room = room[:left]
 		}
-		if !u.allow(u.client.SetReadDeadline, u.limits.BodyTime) {
+		if !u.setDeadline(u.client.SetReadDeadline, u.limits.BodyTime) {
 			return false
 		}
-		u.out.Spent = true
+		u.out.BodyConsumed = true
 		n, err := u.out.Stream.Read(room)
 		if n > 0 {
 			p := room[:n]
 			if u.out.Length < 0 {
-				p = chunked(c, frame, n)
+				p = frameChunk(c, frame, n)
 			} else {
 				left -= int64(n)
 			}
@@ -101,7 +100,7 @@ func (u *upload) pass() (cut bool) {
 		}
 		switch {
 		case errors.Is(err, io.EOF) && left > 0:
-			u.broke = io.ErrUnexpectedEOF
+			u.clientErr = io.ErrUnexpectedEOF
 			return false
 		case errors.Is(err, io.EOF) && u.out.Length < 0:
 			// Trailers of a request are left out: nothing may depend on them, and
@@ -110,7 +109,7 @@ func (u *upload) pass() (cut bool) {
 			return !u.complete
 		case err != nil && !errors.Is(err, io.EOF):
 			if !u.isStopped() {
-				u.broke = fmt.Errorf("read request body: %w", err)
+				u.clientErr = fmt.Errorf("read request body: %w", err)
 			}
 			return false
 		}
@@ -120,18 +119,18 @@ func (u *upload) pass() (cut bool) {
 }
 
 func (u *upload) write(p []byte) bool {
-	if !u.allow(u.w.Conn.SetWriteDeadline, u.out.Wait) {
+	if !u.setDeadline(u.w.Conn.SetWriteDeadline, u.out.Wait) {
 		return false
 	}
 	n, err := u.w.Conn.Write(p)
 	u.sent += uint64(n)
-	u.Moved()
+	u.ExtendDeadlines()
 	return err == nil
 }
 
-// allow sets the deadline for one read or write, using Limits.Silence once the answer has begun. It
+// setDeadline sets the deadline for one read or write, using Limits.Silence once the answer has begun. It
 // returns false if the upload was stopped.
-func (u *upload) allow(set func(time.Time) error, before time.Duration) bool {
+func (u *upload) setDeadline(set func(time.Time) error, before time.Duration) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.stopped {
@@ -144,8 +143,8 @@ func (u *upload) allow(set func(time.Time) error, before time.Duration) bool {
 	return true
 }
 
-// Moved extends the deadlines in both directions, once the answer has begun.
-func (u *upload) Moved() {
+// ExtendDeadlines extends the deadlines in both directions, once the answer has begun.
+func (u *upload) ExtendDeadlines() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if !u.answering || u.stopped {
@@ -156,17 +155,17 @@ func (u *upload) Moved() {
 	u.w.Conn.SetDeadline(t)
 }
 
-// answered is called when the answer has begun.
-func (u *upload) answered() {
+// noteAnswerBegun is called when the answer has begun.
+func (u *upload) noteAnswerBegun() {
 	u.mu.Lock()
 	u.answering = true
 	u.mu.Unlock()
-	u.Moved()
+	u.ExtendDeadlines()
 }
 
-// Over waits a moment for the end of the upload and tells whether it came.
-func (u *upload) Over() bool {
-	timer := time.NewTimer(settle)
+// EndsSoon waits a moment for the end of the upload and tells whether it came.
+func (u *upload) EndsSoon() bool {
+	timer := time.NewTimer(uploadGrace)
 	defer timer.Stop()
 	select {
 	case <-u.done:
@@ -185,8 +184,8 @@ func (u *upload) stop() bool {
 	}
 	u.mu.Lock()
 	u.stopped = true
-	u.client.SetReadDeadline(Past)
-	u.w.Conn.SetWriteDeadline(Past)
+	u.client.SetReadDeadline(PastDeadline)
+	u.w.Conn.SetWriteDeadline(PastDeadline)
 	u.mu.Unlock()
 	<-u.done
 	return u.complete
@@ -200,21 +199,21 @@ func (u *upload) isStopped() bool {
 
 // EndUpload ends the upload of the present request, if it has one, and tells whether
 // the request was sent whole.
-func (w *Conn) EndUpload() bool {
-	u := w.Upload
+func (c *Conn) EndUpload() bool {
+	u := c.Upload
 	if u == nil {
-		return !w.cut
+		return !c.spoiled
 	}
-	w.Upload = nil
+	c.Upload = nil
 	complete := u.stop()
-	w.sent += u.sent
-	w.cut = w.cut || !complete
-	w.Broke = u.broke
+	c.sent += u.sent
+	c.spoiled = c.spoiled || !complete
+	c.ClientErr = u.clientErr
 	return complete
 }
 
-// chunked frames the n bytes at c.Buf[at:] as one chunk.
-func chunked(c *chunk.Chunk, at, n int) []byte {
+// frameChunk frames the n bytes at c.Buf[at:] as one chunk.
+func frameChunk(c *chunk.Chunk, at, n int) []byte {
 	var size [8]byte
 	s := append(strconv.AppendUint(size[:0], uint64(n), 16), '\r', '\n')
 	start := at - len(s)

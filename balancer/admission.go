@@ -1,0 +1,237 @@
+package balancer
+
+import (
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/ratelimit"
+	"github.com/halleycomet/halley/balancer/internal/reply"
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// Reasons for refusing a request because of a rate limit.
+const (
+	// ReasonHandshakeRate: all clients together exceed [Config.HandshakeRate].
+	ReasonHandshakeRate Reason = "handshake_rate"
+	// ReasonHandshakePrefix: the client's network exceeds [Admission.HandshakeRatePrefix].
+	ReasonHandshakePrefix Reason = "handshake_rate_prefix"
+	// ReasonRequestsPerIP: the client's address exceeds [Admission.RequestsPerIP].
+	ReasonRequestsPerIP Reason = "requests_per_ip"
+)
+
+const (
+	// maxRateLimitKeys is how many networks, and how many addresses, are remembered. Each takes
+	// about 100 bytes.
+	maxRateLimitKeys = 100_000
+	// requestsBurst is the burst of requests-per-ip, as a duration: a page load sends several requests at
+	// once.
+	requestsBurst = 2 * time.Second
+)
+
+// admission rate-limits new sessions, and requests per address.
+type admission struct {
+	// Fixed after construction.
+	clock func() time.Time
+	epoch time.Time
+
+	// Safe for any goroutine.
+	waiting atomic.Int64 // requests waiting for their turn
+
+	mu sync.Mutex
+	// Guarded by mu.
+	handshakes ratelimit.Limiter
+	networks   ratelimit.Keyed[netip.Prefix]
+	ips        ratelimit.Keyed[netip.Addr]
+}
+
+func newAdmission(clock func() time.Time) *admission {
+	return &admission{
+		clock: clock, epoch: clock().Add(-time.Hour), // in the past, so that the full burst is available at once
+		networks: ratelimit.NewKeyed[netip.Prefix](maxRateLimitKeys), ips: ratelimit.NewKeyed[netip.Addr](maxRateLimitKeys),
+	}
+}
+
+// now reads the monotonic clock.
+func (a *admission) now() int64 { return int64(a.clock().Sub(a.epoch)) }
+
+// reserveHandshake reserves a turn for a handshake and returns how long to wait for it. If the wait would exceed
+// maxDelay, it returns the reason for refusing instead. accepting is the number of comets that accept new
+// sessions.
+func (a *admission) reserveHandshake(conf *Config, ip netip.Addr, accepting int, maxDelay time.Duration) (after time.Duration, why Reason) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	now := a.now()
+	var wait time.Duration
+	if rate := conf.HandshakeRatePrefix; rate > 0 {
+		after, ok := a.networks.Reserve(conf.networkKey(ip), now, time.Second/time.Duration(rate), time.Second, maxDelay)
+		if !ok {
+			return 0, ReasonHandshakePrefix
+		}
+		wait = after
+	}
+	rate := time.Duration(conf.HandshakeRate * max(1, accepting))
+	after, ok := a.handshakes.Reserve(now, time.Second/rate, conf.HandshakeBurst, maxDelay)
+	if !ok {
+		return 0, ReasonHandshakeRate
+	}
+	return max(after, wait), ""
+}
+
+// reserveMove is like reserveHandshake, for the rate of a single comet.
+func (a *admission) reserveMove(conf *Config, to *backend, maxDelay time.Duration) (after time.Duration, ok bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return to.moveLimiter.Reserve(a.now(), time.Second/time.Duration(conf.HandshakeRate), conf.HandshakeBurst, maxDelay)
+}
+
+// reserveRequest returns how long a request from ip must wait. If that exceeds maxDelay, ok is false and after
+// says when the client may send another.
+func (a *admission) reserveRequest(conf *Config, ip netip.Addr, maxDelay time.Duration) (after time.Duration, ok bool) {
+	rate := conf.RequestsPerIP
+	if rate <= 0 {
+		return 0, true
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.ips.Take(conf.addressKey(ip), a.now(), time.Second/time.Duration(rate), requestsBurst, max(0, maxDelay))
+}
+
+// allowRequest is like reserveRequest, but allows no wait. It is for callers that leave the refusal to the
+// handler, which checks again.
+func (a *admission) allowRequest(conf *Config, ip netip.Addr) bool {
+	rate := conf.RequestsPerIP
+	if rate <= 0 {
+		return true
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	_, ok := a.ips.Reserve(conf.addressKey(ip), a.now(), time.Second/time.Duration(rate), requestsBurst, 0)
+	return ok
+}
+
+var (
+	admittingDesc        = prometheus.NewDesc("halley_balancer_admitting", "Handshakes and upgrades waiting for their turn.", nil, nil)
+	pacedClientsDesc     = prometheus.NewDesc("halley_balancer_paced_clients", "Client networks and addresses whose request rate is being tracked.", []string{"by"}, nil)
+	forgottenClientsDesc = prometheus.NewDesc("halley_balancer_paced_forgotten_total", "Client networks and addresses dropped from tracking for lack of room while they were over their limit.", []string{"by"}, nil)
+)
+
+// Describe implements prometheus.Collector.
+func (a *admission) Describe(ch chan<- *prometheus.Desc) {
+	ch <- admittingDesc
+	ch <- pacedClientsDesc
+	ch <- forgottenClientsDesc
+}
+
+// Collect implements prometheus.Collector.
+func (a *admission) Collect(ch chan<- prometheus.Metric) {
+	a.mu.Lock()
+	networks, ips, lostNetworks, lostIPs := a.networks.Len(), a.ips.Len(), a.networks.Forgotten(), a.ips.Forgotten()
+	a.mu.Unlock()
+	ch <- prometheus.MustNewConstMetric(admittingDesc, prometheus.GaugeValue, float64(a.waiting.Load()))
+	for _, m := range []struct {
+		by      string
+		n, lost int
+	}{{"network", networks, lostNetworks}, {"ip", ips, lostIPs}} {
+		ch <- prometheus.MustNewConstMetric(pacedClientsDesc, prometheus.GaugeValue, float64(m.n), m.by)
+		ch <- prometheus.MustNewConstMetric(forgottenClientsDesc, prometheus.CounterValue, float64(m.lost), m.by)
+	}
+}
+
+// networkKey returns the prefix under which a client's handshakes are counted.
+func (c *Config) networkKey(ip netip.Addr) netip.Prefix {
+	bits := c.Routing.IPPrefix6
+	if ip.Is4() {
+		bits = c.Routing.IPPrefix4
+	}
+	net, _ := ip.Prefix(bits) // the zero address gives the zero prefix
+	return net
+}
+
+// addressKey returns the key for per-address limits: the address itself for IPv4, and for IPv6 the network
+// from which a single host draws its addresses.
+func (c *Config) addressKey(ip netip.Addr) netip.Addr {
+	if net, err := ip.Prefix(c.Routing.IPPrefix6); err == nil && ip.Is6() {
+		return net.Addr()
+	}
+	return ip
+}
+
+// admitNewSession makes a request that begins a session wait for its turn. The request is not admitted if its turn
+// does not come in time or the wait is interrupted.
+func (b *Balancer) admitNewSession(rq *request) (why Reason, admitted bool) {
+	if rq.wait.admitted || rq.Kind != fleet.KindBayeux || !rq.Handshake && !rq.Upgrade {
+		return "", true
+	}
+	rq.wait.awaitsTurn = true
+	defer func() { rq.wait.awaitsTurn = false }()
+	last := rq.refusalDeadline(rq.conf.HandshakeWait)
+	for {
+		seen := b.fleet.Snapshot()
+		accepting := seen.NumAccepting()
+		if accepting == 0 {
+			return "", true // admitNewSession is called again once there is a comet
+		}
+		after, why := b.admission.reserveHandshake(&rq.conf.Config, rq.IP, accepting, time.Until(last))
+		if why == "" {
+			rq.wait.admitted = true
+			b.waitOrPark(rq, time.Now().Add(after), nil)
+			return "", !rq.mustUnwind()
+		}
+		if b.waitOrPark(rq, last, seen) != waitFleetChanged { // retry if the fleet changes: more comets allow a higher rate
+			return why, b.isStopping() && !rq.mustUnwind() // if refused, it would join the herd at the next balancer
+		}
+	}
+}
+
+// admitMovedSocket makes a WebSocket that has lost its comet wait for its turn at the next one. The limit of
+// admitNewSession is not enough: WebSockets move before the fleet knows that their comet is dead, and its share would
+// go to the others. It returns again if the fleet may have changed since seen.
+func (b *Balancer) admitMovedSocket(rq *request, d fleet.Decision, seen *fleet.Snapshot) (again, admitted bool) {
+	rq.wait.awaitsTurn = true
+	defer func() { rq.wait.awaitsTurn = false }()
+	last := rq.refusalDeadline(rq.conf.HandshakeWait)
+	after, ok := b.admission.reserveMove(&rq.conf.Config, backendOf(d.Comet), time.Until(last))
+	if !ok {
+		again = b.waitOrPark(rq, last, seen) == waitFleetChanged
+		return again, b.isStopping() && !rq.mustUnwind() // as in admitNewSession
+	}
+	if after > 0 {
+		rq.wait.reserved = &d
+		b.waitOrPark(rq, time.Now().Add(after), nil)
+	}
+	return after > 0, true
+}
+
+// throttleRequest delays a request whose address is over its rate limit, or whose client keeps polling a
+// session that it was told is lost. It returns a refusal if the wait would be too long.
+func (b *Balancer) throttleRequest(rq *request) *outcome {
+	if o := rq.wait.refusal; o != nil { // it has already waited in its event loop
+		rq.wait.refusal = nil
+		return &outcome{why: o.why, reply: o.reply, retryAfter: o.retryAfter}
+	}
+	if rq.out.Held && b.endedSessions.Take(rq.ClientID) {
+		return &outcome{why: ReasonEnded, reply: reply.SessionLost, sessionLost: true}
+	}
+	if rq.out.Held && !rq.wait.tarpitted {
+		rq.wait.tarpitted = true
+		b.waitOrPark(rq, time.Now().Add(rq.connSlot().tarpitDelay(rq.ClientID)), nil)
+	}
+	if rq.wait.counted || rq.mustUnwind() {
+		return nil
+	}
+	var maxDelay time.Duration
+	if rq.shouldWait() {
+		maxDelay = time.Until(rq.refusalDeadline(0))
+	}
+	after, ok := b.admission.reserveRequest(&rq.conf.Config, rq.IP, maxDelay)
+	if !ok {
+		return &outcome{why: ReasonRequestsPerIP, reply: reply.Refusal(bayeux.ErrorTooMany), retryAfter: after, retryable: true}
+	}
+	rq.wait.counted = true
+	b.waitOrPark(rq, time.Now().Add(after), nil)
+	return nil
+}

@@ -1,0 +1,159 @@
+package balancer
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/healthcheck"
+	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/balancer/internal/permit"
+	"github.com/halleycomet/halley/balancer/internal/ratelimit"
+	"github.com/halleycomet/halley/balancer/internal/tunnel"
+	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/internal/web/sticky"
+)
+
+// backend is the balancer's state for one comet: connections, queue and counters. The fleet stores it
+// with the comet but treats it as opaque.
+type backend struct {
+	pool    *upstream.Pool
+	tunnels *tunnel.Set     // the tunnels to it
+	permits *permit.Limiter // counts and limits the connections in use
+	counts  *cometCounts    // the metrics under the comet's name
+
+	drain atomic.Pointer[drain] // nil unless its clients are being moved
+
+	warnings warnings // has a lock of its own
+
+	moveLimiter ratelimit.Limiter // paces the WebSockets that move here; guarded by admission.mu
+
+	mu sync.Mutex
+	// Guarded by mu.
+	dialled time.Time // when refusesConnections last dialled
+	refused bool
+}
+
+// refusalCacheTime is how long the result of refusesConnections is cached.
+const refusalCacheTime = 100 * time.Millisecond
+
+// refusesConnections reports whether the comet refuses connections. Concurrent callers share one dial.
+func (be *backend) refusesConnections() bool {
+	be.mu.Lock()
+	defer be.mu.Unlock()
+	if time.Since(be.dialled) > refusalCacheTime {
+		o, err := be.pool.Dial(upstream.Origin{}, time.Second)
+		if err == nil {
+			o.Conn.Close()
+		}
+		be.dialled, be.refused = time.Now(), errors.Is(err, syscall.ECONNREFUSED)
+	}
+	return be.refused
+}
+
+// backendOf returns the backend of a comet in the fleet.
+func backendOf(c *fleet.Comet) *backend { return c.Backend.(*backend) }
+
+// sharesSessions reports whether other servers can go on with the sessions of c. Halley's comets cannot.
+func (b *Balancer) sharesSessions(c *fleet.Comet) bool {
+	return b.conf().Routing.SharedSessions && !c.Gossips
+}
+
+// newBackend creates a comet's backend, without dialling. It inherits the connections of old, the
+// predecessor at the same address, but closes the idle ones if only one of the two uses TLS or their
+// certificate names differ.
+func (b *Balancer) newBackend(c, old *fleet.Comet) fleet.Backend {
+	to := &backend{counts: b.metrics.forComet(c.Name)}
+	if old == nil {
+		to.tunnels = tunnel.NewSet()
+		to.permits = permit.NewLimiter(func() *permit.Limits { return (*permit.Limits)(&b.conf().Limits.Comet) })
+	} else {
+		was := backendOf(old)
+		to.pool, to.tunnels, to.permits = was.pool, was.tunnels, was.permits
+		if old.CertName() == c.CertName() {
+			return to
+		}
+		was.pool.Close()
+	}
+	to.pool = b.live.newPool(c.Addr)
+	to.pool.CertName = c.CertName()
+	return to
+}
+
+// NoteReached records that the comet answered a health check that started at began.
+func (be *backend) NoteReached(began time.Time) { be.pool.NoteReached(began) }
+
+// HasHeadroom reports whether the comet is well below its limits.
+func (be *backend) HasHeadroom() bool { return be.permits.HasHeadroom() }
+
+// AdmitWaiting admits as many queued requests as the current limits allow.
+func (be *backend) AdmitWaiting() {
+	if be.permits.Waiters() > 0 {
+		be.permits.GrantWaiters()
+	}
+}
+
+// checkComet runs one health check, and tells the fleet whether the comet has pages and the API.
+func (b *Balancer) checkComet(ctx context.Context, c *fleet.Comet) (healthcheck.Result, sticky.Tag, error) {
+	result, facts, err := b.live.checkComet(ctx, c)
+	if err == nil {
+		b.warnAfterCheck(c, facts)
+		c.NotePages(!facts.NoPages)
+		b.fleet.NoteAPI(c, facts.API)
+	}
+	return result, facts.Tag, err
+}
+
+// checkComet runs one health check with the current configuration.
+func (l *liveConfig) checkComet(ctx context.Context, c *fleet.Comet) (healthcheck.Result, healthcheck.Facts, error) {
+	dial := func(ctx context.Context, addr, certName string) (net.Conn, error) {
+		o, err := l.connector.Open(ctx, addr, certName, upstream.Origin{})
+		return o.Conn, err
+	}
+	cfg := l.conf()
+	by := healthcheck.Settings{Kind: cfg.Check, Path: cfg.Path, Page: cfg.CheckPath, Timeout: cfg.CheckTimeout}
+	by.FindEndpoint = c.Is(Unknown) || c.Is(Down) || backendOf(c).warnings.list() != nil
+	// After a failure another process may answer, of which gossip knows nothing yet. The check for listed comets tells
+	// its tag, so that sessions made through other balancers lead to it.
+	known := c.Gossips && !c.Is(Down) && !c.Is(Suspect)
+	return healthcheck.Run(ctx, healthcheck.Target{Endpoint: c.Endpoint, Gossips: known}, by, dial)
+}
+
+// handleCometDown is called when a comet is down or gone. It releases the requests waiting for the comet and
+// closes its tunnels, so that their clients go elsewhere.
+func (b *Balancer) handleCometDown(c *fleet.Comet) {
+	to := backendOf(c)
+	to.permits.CancelWaiters()
+	to.pool.Interrupt()
+	b.fast.interruptRequests(to.pool, c.Is(lifecycle.Gone))
+	to.tunnels.CloseAll(tunnel.CometDown)
+	if c.Is(lifecycle.Gone) {
+		to.pool.Close()
+	}
+}
+
+// sweepIdleConns closes connections to comets that have been idle for too long.
+func (b *Balancer) sweepIdleConns(ctx context.Context) {
+	// Tick often enough to notice when a reload shortens the limit.
+	every := func() time.Duration {
+		return min(max(b.conf().Limits.MaxIdleTime/4, 10*time.Millisecond), time.Second)
+	}
+	tick := time.NewTicker(every())
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case now := <-tick.C:
+			for _, c := range b.fleet.Snapshot().Comets {
+				backendOf(c).pool.Sweep(now)
+			}
+			tick.Reset(every())
+		}
+	}
+}

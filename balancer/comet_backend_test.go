@@ -1,0 +1,165 @@
+package balancer
+
+import (
+	"bufio"
+	"crypto/tls"
+	"crypto/x509/pkix"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/internal/test/dnstest"
+	"github.com/halleycomet/halley/internal/test/tlstest"
+	"github.com/halleycomet/halley/internal/web/sticky"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+)
+
+// Sessions may begin through other balancers, so the check that finds a comet healthy again must tell its new tag.
+func TestCheckTellsTheTagBeforeGossipDoes(t *testing.T) {
+	t.Parallel()
+	c := newFakeComet(t, "a", answerOK)
+	b := runBalancer(t, quickConfig(), gossipOf(c))
+	c.kill()
+	b.untilState(c, Down)
+
+	tag := sticky.NewTag()
+	ln, err := net.Listen("tcp", c.addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	restarted := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if body, _ := io.ReadAll(r.Body); !strings.Contains(string(body), sticky.CheckClientID) {
+			io.WriteString(w, "[]")
+			return
+		}
+		fmt.Fprintf(w, `[{"channel":"/meta/connect","successful":false,"ext":{%q:%q}}]`, sticky.ExtTag, tag)
+	})}
+	go restarted.Serve(ln)
+	defer restarted.Close()
+	b.untilState(c, Healthy)
+	if b.fleet.Owner(sticky.NewClientID(tag)) != b.comet(c) {
+		t.Error("the comet is healthy, but its sessions do not lead to it")
+	}
+}
+
+// With a name server, requests reach the comets behind a name with their original Host, and none fails when the records
+// change.
+func TestNameServerAndRequests(t *testing.T) {
+	t.Parallel()
+	n := dnstest.NewServer(t)
+	hosts := make(chan string, 1000)
+	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+		hosts <- r.Host
+		answerOK(w, r)
+	})
+	_, port, _ := net.SplitHostPort(a.addr)
+	other := newFakeCometAt(t, "b", "127.0.0.2:"+port, answerOK)
+	n.Has(t, "comets.example. 0 A 127.0.0.1")
+	cfg := quickConfig()
+	cfg.Comets = []string{"dns://comets.example:" + port}
+	cfg.Discovery = Discovery{DNSServer: n.Addr, DNSInterval: 20 * time.Millisecond}
+	b := runBalancer(t, cfg, nil)
+	b.until("a is healthy", func() bool { return b.has(a) && b.comet(a).Is(lifecycle.Healthy) })
+	if got := b.post(handshakeBody, "Host: www.example").one(t); got.failed() {
+		t.Errorf("%+v", got)
+	}
+	if h := <-hosts; h != "www.example" {
+		t.Errorf("the comet saw the host %q", h)
+	}
+	n.Has(t, "comets.example. 0 A 127.0.0.1", "comets.example. 0 A 127.0.0.2")
+	b.until("b is healthy", func() bool { return b.has(other) && b.comet(other).Is(lifecycle.Healthy) })
+	n.Has(t, "comets.example. 0 A 127.0.0.2")
+	for i := 0; !b.comet(a).Is(lifecycle.Draining); i++ {
+		if got := b.post(handshakeBody); got.status != 200 || got.one(t).failed() {
+			t.Fatalf("%d %s", got.status, got.body)
+		}
+	}
+	b.untilState(a, lifecycle.Draining) // also waits for the fleet to publish the change
+	before := other.requests()
+	for i := range 20 {
+		if got := b.post(fmt.Sprintf(`[{"id":"%d","channel":"/meta/handshake"}]`, i)); got.one(t).failed() {
+			t.Errorf("%s", got.body)
+		}
+	}
+	if n := other.requests() - before; n != 20 {
+		t.Errorf("%d of 20 handshakes came to the comet that is left", n)
+	}
+}
+
+// The certificate of a comet that was found by its name is to be for that name.
+func TestNamesOverTLS(t *testing.T) {
+	t.Parallel()
+	n := dnstest.NewServer(t)
+	n.Has(t, "comets.example. 0 A 127.0.0.1", "others.example. 0 A 127.0.0.1")
+	authority := tlstest.New(t)
+	cert, key := authority.Named(t, t.TempDir(), "comet", pkix.Name{CommonName: "comets.example"}, time.Now().Add(time.Hour), "comets.example")
+	pair, err := tls.LoadX509KeyPair(cert, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	a := newSecureComet(t, "a", &tls.Config{Certificates: []tls.Certificate{pair}}, answerOK)
+	_, port, _ := net.SplitHostPort(a.addr)
+	for name, want := range map[string]lifecycle.State{"comets.example": lifecycle.Healthy, "others.example": lifecycle.Down} {
+		cfg := quickConfig()
+		cfg.CometTLS.CAFile = authority.File
+		cfg.Comets, cfg.Discovery.DNSServer = []string{"dns+https://" + name + ":" + port}, n.Addr
+		b := runBalancer(t, cfg, nil)
+		b.untilState(a, want)
+		if got := b.post(handshakeBody).one(t); got.failed() != (want == lifecycle.Down) {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
+
+// The file is read at the start, and again when it changes; a broken one changes
+// nothing.
+func TestCometsFileIsFollowed(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, v virtualNet) {
+		path := filepath.Join(t.TempDir(), "comets")
+		write := func(text string) {
+			t.Helper()
+			if err := os.WriteFile(path+".new", []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if err := os.Rename(path+".new", path); err != nil {
+				t.Fatal(err)
+			}
+		}
+		write("nowhere\n")
+		cfg := DefaultConfig()
+		cfg.Discovery.CometsFile = path
+		if _, err := New(cfg, nil); err == nil || !strings.Contains(err.Error(), "comets-file: "+path) || !strings.Contains(err.Error(), "line 1") {
+			t.Errorf("a broken file at the start: %v", err)
+		}
+		a, z := v.comet("a", answerOK), v.comet("z", answerOK)
+		write("http://" + a.addr + "\n")
+		core, logs := observer.New(zap.InfoLevel)
+		cfg.Log = zap.New(core)
+		b, conn := v.run(cfg, nil)
+		io.WriteString(conn, rawRequest(handshakeBody))
+		httpAnswer(t, bufio.NewReader(conn))
+		if a.requests() != 1 {
+			t.Error("not sent to the comet of the file")
+		}
+		write("- url: http://" + z.addr + "\n  weight: 2\n")
+		b.until("z is there", func() bool { return b.has(z) && b.comet(z).Is(lifecycle.Healthy) && b.comet(a).Is(lifecycle.Draining) })
+		if w := b.comet(z).Weight(); w != 2 {
+			t.Errorf("weight %d", w)
+		}
+		write("nowhere\n")
+		b.until("the mistake is logged", func() bool { return logs.FilterMessageSnippet("cannot be used").Len() == 1 })
+		if failed := b.scrape("list_reloads_total", "result=failed"); failed != 1 || !b.comet(z).Is(lifecycle.Healthy) {
+			t.Errorf("%v failures, z is %s", failed, b.comet(z).State())
+		}
+		write("http://" + a.addr + "\nhttp://" + z.addr + "\n")
+		b.until("a is back", func() bool { return b.comet(a).Is(lifecycle.Healthy) && b.comet(z).Weight() == 1 })
+	})
+}

@@ -1,0 +1,100 @@
+package balancer
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/arrival"
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/headers"
+	"github.com/halleycomet/halley/balancer/internal/healthcheck"
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/web/endpoint"
+	"go.uber.org/zap"
+)
+
+// This file notices settings that look wrong although a comet passes its checks. It only warns, in the status and the log.
+
+// strayTime is how long a handshake outside the Bayeux path is warned of.
+const strayTime = 10 * time.Minute
+
+// warnings are the suspected mistakes that concern one comet.
+type warnings struct {
+	mu sync.Mutex
+	// Guarded by mu.
+	checked string // by its latest successful check
+	stray   string // of a handshake that passed as a page
+	strayAt time.Time
+}
+
+func (w *warnings) list() (all []string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.checked != "" {
+		all = append(all, w.checked)
+	}
+	if time.Since(w.strayAt) < strayTime {
+		all = append(all, w.stray)
+	}
+	return all
+}
+
+// setChecked reports whether the warning is new. Empty text ends it.
+func (w *warnings) setChecked(text string) (isNew bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	isNew = text != "" && text != w.checked
+	w.checked = text
+	return isNew
+}
+
+// setStray reports whether the warning is new. Clients choose its text, so it is at most once in strayTime.
+func (w *warnings) setStray(text string) (isNew bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	isNew = time.Since(w.strayAt) >= strayTime
+	if isNew {
+		w.stray, w.strayAt = text, time.Now()
+	}
+	return isNew
+}
+
+func (b *Balancer) logWarning(c *fleet.Comet, text string) {
+	b.log.Warn("a setting looks wrong", zap.String("comet", c.Name), zap.Error(errors.New(text)))
+}
+
+// warnAfterCheck warns if a comet that has passed a check does not serve the balancer's path, or has a warning of its own.
+func (b *Balancer) warnAfterCheck(c *fleet.Comet, facts healthcheck.Facts) {
+	text := facts.Warning
+	switch path := b.conf().Path; {
+	case c.Path != "" && !endpoint.Has(strings.TrimSuffix(c.Path, "/"), []byte(path)) && !endpoint.Has(path, []byte(c.Path)):
+		text = fmt.Sprintf("it serves Bayeux at %q, but the balancer's path is %q; give both the same --path", c.Path, path)
+	case facts.NoEndpoint:
+		text = fmt.Sprintf("it has no Bayeux endpoint at %q; set --path to the endpoint, with the application's context path", path)
+	}
+	if backendOf(c).warnings.setChecked(text) {
+		b.logWarning(c, text)
+	}
+}
+
+// sniffStrayHandshake returns a sniffer for a page that looks like a handshake, or nil. It warns only if the comet does
+// make a session, since anybody can send such a request.
+func (b *Balancer) sniffStrayHandshake(rq *request, c *fleet.Comet) *sniffer {
+	h := &rq.ctx.Request.Header
+	if rq.Kind != fleet.KindPage || rq.API || !bytes.Contains(rq.out.Body, []byte(bayeux.MetaHandshake)) || isUnderPath(h, rq.conf.Path) {
+		return nil
+	}
+	target, _ := headers.Target(h)
+	target, _, _ = bytes.Cut(target, []byte{'?'})
+	text := fmt.Sprintf("clients handshake at %.100q, which is outside the balancer's path %q, so they get no failover and their polls may time out; set --path",
+		bytes.TrimSuffix(endpoint.WithoutParameters(target), []byte("/handshake")), rq.conf.Path)
+	return &sniffer{lossBackoff: b.lossBackoff, ip: rq.conf.addressKey(rq.IP), comet: c, notify: func(e arrival.Event) {
+		if e == arrival.Accepted && backendOf(c.Current()).warnings.setStray(text) {
+			b.logWarning(c, text)
+		}
+	}}
+}

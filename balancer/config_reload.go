@@ -1,0 +1,263 @@
+package balancer
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"unicode"
+
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/headers"
+	"github.com/halleycomet/halley/balancer/internal/rendezvous"
+	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/files/tlsfiles"
+	"github.com/halleycomet/halley/internal/net/discovery"
+	"github.com/halleycomet/halley/internal/web/clientip"
+	"github.com/halleycomet/halley/internal/web/origins"
+	"go.uber.org/zap"
+)
+
+// liveConfig holds the current configuration, which all parts of a balancer share and Reload replaces as a
+// whole. To read several settings consistently, take one snapshot; each request does so once
+// (request.conf).
+type liveConfig struct {
+	// Safe for any goroutine.
+	current atomic.Pointer[configSnapshot]
+
+	// Fixed after construction.
+	connector *upstream.Connector
+
+	mu sync.Mutex // held during a reload: one at a time
+}
+
+// configSnapshot is an immutable configuration together with the values derived from it.
+type configSnapshot struct {
+	Config
+	origins     origins.Policy
+	proxies     clientip.Proxies
+	headerRules headers.Rules // of requests to comets
+	upstream    upstream.Limits
+	fleet       fleet.Settings
+
+	serverCookie bayeux.Cookie
+}
+
+func newLiveConfig(cfg Config) (*liveConfig, error) {
+	if cfg.Log == nil {
+		cfg.Log = zap.NewNop()
+	}
+	cfg.Path = withoutWildcard(cfg.Path)
+	first, err := newConfigSnapshot(cfg)
+	if err != nil {
+		return nil, err
+	}
+	dialer, err := tlsfiles.LoadDialer(cfg.CometTLS.files())
+	if err != nil {
+		return nil, err
+	}
+	l := &liveConfig{connector: &upstream.Connector{TLS: dialer, Proxy: cfg.CometProxyProtocol}}
+	l.current.Store(first)
+	return l, nil
+}
+
+// newPool creates the connection pool for a comet.
+func (l *liveConfig) newPool(addr string) *upstream.Pool {
+	return upstream.New(addr, l.connector, func() *upstream.Limits { return &l.current.Load().upstream })
+}
+
+// conf is the configuration as it is now.
+func (l *liveConfig) conf() *Config { return &l.current.Load().Config }
+
+func newConfigSnapshot(cfg Config) (*configSnapshot, error) {
+	if err := cfg.Validate(); err != nil {
+		return nil, err
+	}
+	// Copy the slices, in case the caller modifies them later.
+	cfg.Comets = slices.Clone(cfg.Comets)
+	cfg.TrustedProxies = slices.Clone(cfg.TrustedProxies)
+	cfg.Origins = slices.Clone(cfg.Origins)
+	cfg.CORSHeaders = slices.Clone(cfg.CORSHeaders)
+	cfg.ForwardHeaders = slices.Clone(cfg.ForwardHeaders)
+	in := &configSnapshot{Config: cfg, upstream: upstream.Limits{
+		MaxConns: cfg.Limits.Comet.MaxConns, MaxIdle: cfg.Limits.MaxIdle, MaxIdleTime: cfg.Limits.MaxIdleTime,
+		AnswerTime: cfg.Limits.UpstreamTimeout, Silence: cfg.Limits.ConnectTimeout, BodyTime: cfg.Limits.ReadTimeout, StopTime: cfg.StopTime,
+	}}
+	var err error
+	in.origins, err = origins.Parse(cfg.Origins)
+	if err != nil {
+		return nil, err
+	}
+	in.headerRules = headers.Rules{
+		IDHeader: cfg.RequestIDHeader, Trace: cfg.Trace, Underscores: cfg.HeadersWithUnderscores, ClientCerts: cfg.TLS.ClientCAFile != "",
+	}
+	in.headerRules.Forward, err = headers.ParseForward(cfg.ForwardHeaders)
+	if err != nil {
+		return nil, err
+	}
+	in.proxies, err = clientip.ParseProxies(cfg.TrustedProxies)
+	if err != nil {
+		return nil, err
+	}
+	listed, err := discovery.Parse(cfg.Comets)
+	if err != nil {
+		return nil, err
+	}
+	in.serverCookie = serverCookieOf(cfg.Cookie)
+	in.fleet = newFleetSettings(&cfg, listed)
+	return in, nil
+}
+
+// newFleetSettings derives the fleet's settings from cfg and its parsed list of comets.
+func newFleetSettings(cfg *Config, listed []discovery.Entry) fleet.Settings {
+	return fleet.Settings{
+		Listed: listed, DNSInterval: cfg.Discovery.DNSInterval, LeaveTime: cfg.DrainTime + drainGrace,
+		Check: cfg.Check, CheckInterval: cfg.CheckInterval, RecheckInterval: cfg.RecheckInterval, Fall: cfg.Fall, Rise: cfg.Rise,
+		PassiveFailures: cfg.Outliers.PassiveFailures, PassiveWindow: cfg.Outliers.PassiveWindow, MaxEjected: cfg.Outliers.MaxEjected,
+		Place: cfg.Place, Keys: cfg.Keys, SlowStart: cfg.Routing.SlowStart, Learnt: cfg.Routing.LearnSessions > 0,
+		Prefixes: rendezvous.Prefixes{V4: cfg.Routing.IPPrefix4, V6: cfg.Routing.IPPrefix6}, SharedSessions: cfg.Routing.SharedSessions,
+	}
+}
+
+// errNoCometSource: there would be no comets.
+var errNoCometSource = errors.New("comets: none are listed, and there is no gossip to find them")
+
+// conf is the configuration as it is now; see liveConfig.
+func (b *Balancer) conf() *Config { return b.live.conf() }
+
+// snapshot returns the current configuration with its derived values.
+func (b *Balancer) snapshot() *configSnapshot { return b.live.current.Load() }
+
+// Reload applies another configuration while the balancer runs. It closes no connection, and requests in progress keep
+// their settings. It returns two lists of changed settings: those that it applied, and those that need a restart and
+// keep their old value. If the configuration has an error, nothing changes. Comets that are no longer listed are
+// drained. Reload ignores everything in cfg that is not a setting, such as the log.
+func (b *Balancer) Reload(cfg Config) (applied, needRestart []string, err error) {
+	l := b.live
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	old := l.current.Load()
+	cfg.Path = withoutWildcard(cfg.Path)
+	copyNonSettings(&cfg, &old.Config)
+	if _, err := newConfigSnapshot(cfg); err != nil {
+		return nil, nil, fmt.Errorf("balancer: reload: %w", err)
+	}
+	for _, s := range changedSettings(&old.Config, &cfg) {
+		if s.restart {
+			needRestart = append(needRestart, s.name)
+			s.copyValue(&cfg, &old.Config)
+		} else {
+			applied = append(applied, s.name)
+		}
+	}
+	if len(applied) == 0 {
+		return nil, needRestart, nil
+	}
+	// Validate again: the settings that were kept must be compatible with the new ones.
+	next, err := newConfigSnapshot(cfg)
+	if err == nil && b.members == nil && !cfg.listsComets() {
+		err = errNoCometSource
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("balancer: reload: %w", err)
+	}
+	l.current.Store(next)
+	b.fleet.Reloaded()
+	return applied, needRestart, nil
+}
+
+// setting is one field of [Config] with the name that flags, variables and the file
+// have for it. The name follows from that of the field (MaxConnsPerIP is
+// max-conns-per-ip). Tags say what else there is to know:
+//
+//	setting:"keys"             another name; of a struct, that it is one setting
+//	prefix:"browser-cookie-"   of a struct: what the names of its fields begin with
+//	reload:"restart"           read at the start only
+type setting struct {
+	name    string
+	restart bool
+	index   []int
+}
+
+var allSettings, nonSettings = settingsOf(reflect.TypeFor[Config](), "", nil)
+
+// SettingNames returns the names of all settings in a [Config], and of those that need a restart.
+func SettingNames() (all, restart []string) {
+	for _, s := range allSettings {
+		all = append(all, s.name)
+		if s.restart {
+			restart = append(restart, s.name)
+		}
+	}
+	return all, restart
+}
+
+// settingsOf lists the settings of a struct, and the fields that are not settings but passed in by
+// a program.
+func settingsOf(t reflect.Type, prefix string, index []int) (all []setting, handed [][]int) {
+	for i := range t.NumField() {
+		f := t.Field(i)
+		at := append(index[:len(index):len(index)], i)
+		name := f.Tag.Get("setting")
+		switch f.Type.Kind() {
+		case reflect.Pointer, reflect.Func, reflect.Interface, reflect.Chan:
+			handed = append(handed, at)
+			continue
+		case reflect.Struct:
+			if name == "" {
+				inner, more := settingsOf(f.Type, prefix+f.Tag.Get("prefix"), at)
+				all, handed = append(all, inner...), append(handed, more...)
+				continue
+			}
+		}
+		if name == "" {
+			name = prefix + kebabCase(f.Name)
+		}
+		all = append(all, setting{name: name, restart: f.Tag.Get("reload") == "restart", index: at})
+	}
+	return all, handed
+}
+
+// copyNonSettings copies the fields that are not settings.
+func copyNonSettings(to, from *Config) {
+	t, f := reflect.ValueOf(to).Elem(), reflect.ValueOf(from).Elem()
+	for _, index := range nonSettings {
+		t.FieldByIndex(index).Set(f.FieldByIndex(index))
+	}
+}
+
+// kebabCase returns the name of the setting for a field: HTTPOnly becomes http-only.
+func kebabCase(field string) string {
+	var b strings.Builder
+	letters := []rune(field)
+	for i, r := range letters {
+		if i > 0 && unicode.IsUpper(r) &&
+			(!unicode.IsUpper(letters[i-1]) || i+1 < len(letters) && unicode.IsLower(letters[i+1])) {
+			b.WriteByte('-')
+		}
+		b.WriteRune(unicode.ToLower(r))
+	}
+	return b.String()
+}
+
+// changedSettings lists the settings that differ between two configurations.
+func changedSettings(was, is *Config) (all []setting) {
+	for _, s := range allSettings {
+		a, b := s.valueIn(was), s.valueIn(is)
+		empty := a.Kind() == reflect.Slice && a.Len() == 0 && b.Len() == 0
+		if !empty && !reflect.DeepEqual(a.Interface(), b.Interface()) {
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+func (s setting) valueIn(c *Config) reflect.Value {
+	return reflect.ValueOf(c).Elem().FieldByIndex(s.index)
+}
+
+func (s setting) copyValue(to, from *Config) { s.valueIn(to).Set(s.valueIn(from)) }

@@ -1,0 +1,332 @@
+package balancer
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/tunnel"
+	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/internal/net/tcpinfo"
+	"github.com/halleycomet/halley/internal/web/clientip"
+	"github.com/valyala/fasthttp"
+)
+
+// connSet tracks client connections, including those hijacked for a WebSocket, which fasthttp forgets and
+// does not close in Shutdown.
+type connSet struct {
+	mu sync.Mutex
+	// Guarded by mu.
+	set map[net.Conn]struct{}
+}
+
+func newConnSet() *connSet { return &connSet{set: make(map[net.Conn]struct{})} }
+
+// onConnState is the server's ConnState hook.
+func (s *connSet) onConnState(conn net.Conn, state fasthttp.ConnState) {
+	if cc := clientConnOf(conn); cc != nil {
+		conn = cc
+	}
+	switch state {
+	case fasthttp.StateNew:
+		s.add(conn)
+	case fasthttp.StateActive, fasthttp.StateIdle:
+		if cc, ok := conn.(*clientConn); ok {
+			cc.setIdle(state == fasthttp.StateIdle)
+		}
+	case fasthttp.StateHijacked:
+		if cc, ok := conn.(*clientConn); ok {
+			cc.idleSince.Store(0)
+		} else {
+			s.remove(conn) // it would not report its end; its tunnel is still tracked
+		}
+	case fasthttp.StateClosed:
+		s.remove(conn) // needed only if conn is not a clientConn
+	}
+}
+
+func (s *connSet) add(conn net.Conn) {
+	s.mu.Lock()
+	s.set[conn] = struct{}{}
+	s.mu.Unlock()
+}
+
+func (s *connSet) remove(conn net.Conn) {
+	s.mu.Lock()
+	delete(s.set, conn)
+	s.mu.Unlock()
+	if cc, ok := conn.(*clientConn); ok && !cc.slotReleased.Swap(true) {
+		cc.slot.release()
+	}
+}
+
+func (s *connSet) len() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.set)
+}
+
+// closeMatching closes the connections that match the predicate.
+func (s *connSet) closeMatching(which func(net.Conn) bool) {
+	s.mu.Lock()
+	var some []net.Conn
+	for conn := range s.set {
+		if which(conn) {
+			some = append(some, conn)
+		}
+	}
+	s.mu.Unlock()
+	for _, conn := range some {
+		if cc, ok := conn.(*clientConn); ok {
+			cc.forceClose()
+			continue
+		}
+		conn.Close()
+	}
+}
+
+// Values of clientConn.idleState.
+const (
+	connActive uint32 = iota
+	connIdle
+	connIdleClosing // idle, and the balancer is stopping
+)
+
+// closeIdle closes idle connections and waits until they are gone or ctx ends. It expires their read
+// deadlines, so that each reader checks once more for a request (see extendIfRequestArrived). The server would close
+// them without checking, and a client with a request in flight could not know whether it was read.
+func (s *connSet) closeIdle(ctx context.Context) {
+	tick := time.NewTicker(time.Millisecond)
+	defer tick.Stop()
+	for {
+		idle := false
+		s.mu.Lock()
+		for conn := range s.set {
+			cc, ok := conn.(*clientConn)
+			if !ok || cc.idleState.Load() == connActive {
+				continue
+			}
+			idle = true
+			if cc.idleState.CompareAndSwap(connIdle, connIdleClosing) {
+				cc.TCPConn.SetReadDeadline(upstream.PastDeadline)
+			}
+		}
+		s.mu.Unlock()
+		if !idle {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+	}
+}
+
+func anyConn(net.Conn) bool { return true }
+
+// hasSentNothing reports whether conn has sent nothing yet. Browsers open such connections in advance, and
+// fasthttp treats them as busy until they are 5 s old.
+func hasSentNothing(conn net.Conn) bool {
+	c, ok := conn.(*clientConn)
+	return ok && !c.sentData.Load() && !c.readyDuringShutdown.Load()
+}
+
+// wrapConn wraps an accepted TCP connection in a clientConn. Other connections are returned unchanged.
+func (s *connSet) wrapConn(conn net.Conn) net.Conn {
+	if tcp, ok := conn.(*net.TCPConn); ok {
+		return &clientConn{TCPConn: tcp, clients: s}
+	}
+	return conn
+}
+
+// clientConn is a connection that stays in clients until it is closed, no matter by whom. It also records
+// EOF: fasthttp mistakes EOF between two chunks for the end of the body, so a partial upload would be
+// forwarded as complete.
+type clientConn struct {
+	*net.TCPConn
+	clients             *connSet
+	proxiedAddr         net.Addr    // client address reported by a proxy; nil means the peer's
+	sentData            atomic.Bool // the client has sent data
+	readyDuringShutdown atomic.Bool // the handshake finished during shutdown, so a request is on its way
+	sawEOF              atomic.Bool
+	readTimedOut        atomic.Bool   // the last read timed out
+	unreadInput         atomic.Bool   // the client may still be sending what nobody will read
+	forceClosed         atomic.Bool   // it was closed because the balancer stops, or to make room
+	idleState           atomic.Uint32 // whether it is between two requests
+	tls                 *tlsConn      // the TLS layer, set before the server gets the connection; nil without TLS
+
+	slot         *connSlot    // its share of the connection limit
+	slotReleased atomic.Bool  // slot has been released
+	idleSince    atomic.Int64 // idle since, in Unix nanoseconds; 0 during a request
+	waiter       atomic.Pointer[waitHandle]
+	// answerSource is the comet connection from which an answer is being streamed, if any.
+	answerSource atomic.Pointer[net.Conn]
+
+	handoff         *handoff    // nil: it was never on the fast path
+	returningToLoop atomic.Bool // the server was given EOF, and the connection returns to the fast path
+}
+
+// RemoteAddr returns the client address from the PROXY header, or else the peer's address.
+func (c *clientConn) RemoteAddr() net.Addr {
+	if c.proxiedAddr != nil {
+		return c.proxiedAddr
+	}
+	return c.TCPConn.RemoteAddr()
+}
+
+// setAnswerSource records the comet connection from which an answer is being streamed. Pass nil when the answer
+// ends.
+func (c *clientConn) setAnswerSource(comet net.Conn) {
+	if comet == nil {
+		c.answerSource.Store(nil)
+		return
+	}
+	c.answerSource.Store(&comet)
+	if c.forceClosed.Load() {
+		comet.Close()
+	}
+}
+
+// forceClose closes the connection together with its answerSource: a goroutine reading from a silent comet would not
+// notice that the client is gone.
+func (c *clientConn) forceClose() {
+	c.forceClosed.Store(true)
+	if comet := c.answerSource.Load(); comet != nil {
+		(*comet).Close()
+	}
+	c.clients.remove(c)
+	c.TCPConn.Close()
+}
+
+// Close closes the connection without losing an answer that was just written. Closing with unread data
+// sends a reset, which can discard what was sent before it.
+func (c *clientConn) Close() error {
+	if c.returningToLoop.Swap(false) {
+		return c.returnToLoop()
+	}
+	if c.unreadInput.Swap(false) && c.TCPConn.CloseWrite() == nil {
+		c.TCPConn.SetReadDeadline(time.Now().Add(tunnel.Linger))
+		_, _ = io.Copy(io.Discard, c.TCPConn) // bounded by the deadline
+	}
+	c.clients.remove(c)
+	return c.TCPConn.Close()
+}
+
+// setUnreadInput records whether part of a request will never be read.
+func setUnreadInput(conn net.Conn, left bool) {
+	if c := clientConnOf(conn); c != nil {
+		c.unreadInput.Store(left)
+	}
+}
+
+// SetWriteDeadline never fails; on a closed connection the write fails instead. Otherwise fasthttp would
+// release the request's reader while an upload still uses it, because only closing the answer stops the
+// upload.
+func (c *clientConn) SetWriteDeadline(t time.Time) error {
+	_ = c.TCPConn.SetWriteDeadline(t)
+	return nil
+}
+
+// setIdle is called when the connection becomes active or idle.
+func (c *clientConn) setIdle(idle bool) {
+	if idle {
+		c.idleState.Store(connIdle)
+		c.idleSince.Store(time.Now().UnixNano())
+	} else {
+		c.idleState.Store(connActive)
+	}
+	if c.handoff != nil {
+		c.handoff.idle = idle
+		if idle {
+			c.handoff.rawRequest = nil // its request is answered
+		}
+	}
+}
+
+// SetReadDeadline substitutes a deadline in the past if the time already ran out on the fast path, or by closeIdle.
+func (c *clientConn) SetReadDeadline(t time.Time) error {
+	err := c.TCPConn.SetReadDeadline(t) // first, so that it cannot undo a concurrent closeIdle
+	if c.handoff != nil && c.handoff.timedOut || c.idleState.Load() == connIdleClosing {
+		return c.TCPConn.SetReadDeadline(upstream.PastDeadline)
+	}
+	return err
+}
+
+// isParked reports whether the request is parked in its event loop, in which case the server's answer
+// must be discarded.
+func (c *clientConn) isParked() bool { return c.handoff != nil && c.handoff.parked != nil }
+
+// Write discards the server's answer to a parked request.
+func (c *clientConn) Write(p []byte) (int, error) {
+	if c.tls == nil && c.isParked() {
+		return len(p), nil
+	}
+	return c.TCPConn.Write(p)
+}
+
+func (c *clientConn) Read(p []byte) (int, error) {
+	if c.tls == nil {
+		if n, ok, err := c.handoff.readBuffered(c, p); ok {
+			return n, err
+		}
+	}
+	n, err := c.TCPConn.Read(p)
+	if errors.Is(err, os.ErrDeadlineExceeded) && c.extendIfRequestArrived() {
+		n, err = c.TCPConn.Read(p)
+	} else if c.tls == nil {
+		c.halfCloseAtShutdown(err, c)
+	}
+	switch {
+	case errors.Is(err, io.EOF):
+		c.sawEOF.Store(true)
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		c.readTimedOut.Store(true)
+	case n > 0 && !c.sentData.Load():
+		c.sentData.Store(true)
+	}
+	return n, err
+}
+
+// extendIfRequestArrived reports whether a request has arrived just as an idle connection timed out, and if so extends
+// the deadline.
+func (c *clientConn) extendIfRequestArrived() bool {
+	if c.idleState.Load() == connActive {
+		return false
+	}
+	raw, err := c.SyscallConn()
+	return err == nil && tcpinfo.Unread(raw) && c.TCPConn.SetReadDeadline(time.Now().Add(firstByteGrace)) == nil
+}
+
+// halfCloseAtShutdown half-closes an idle connection as soon as its read times out during shutdown. Closing thousands
+// of connections takes time, during which each client could send a request that is never read.
+func (c *clientConn) halfCloseAtShutdown(err error, conn interface{ CloseWrite() error }) {
+	if err != nil && c.idleState.Load() == connIdleClosing && errors.Is(err, os.ErrDeadlineExceeded) {
+		_ = conn.CloseWrite() // fails when the client has gone
+	}
+}
+
+// clientConnOf returns the clientConn underlying conn, or nil.
+func clientConnOf(conn net.Conn) *clientConn {
+	switch c := conn.(type) {
+	case *clientConn:
+		return c
+	case *tlsConn:
+		return c.raw
+	}
+	return nil
+}
+
+// ipOf returns the normalized IP of a TCP address, or 0.0.0.0 for any other address.
+func ipOf(addr net.Addr) netip.Addr {
+	if a, ok := addr.(*net.TCPAddr); ok {
+		return clientip.Normalize(a.AddrPort().Addr())
+	}
+	return netip.IPv4Unspecified()
+}

@@ -1,0 +1,100 @@
+package balancer
+
+import (
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/headers"
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/web/sticky"
+	"github.com/valyala/fasthttp"
+)
+
+// This file sets the two sticky cookies, by which package fleet routes. The browser cookie leads to the comet that has
+// the session, and the server cookie pins a browser to the server that has its login.
+
+// setCookies adds the cookies that routing has decided on to the answer in rq.ctx.
+func (b *Balancer) setCookies(rq *request, d fleet.Decision) {
+	if d.SetCookie != "" {
+		rq.ctx.Response.Header.Add(fasthttp.HeaderSetCookie, rq.conf.Cookie.SetCookie(d.SetCookie))
+	}
+	b.setPin(rq, d)
+}
+
+// appendCookies is setCookies for the raw answer to an upgrade.
+func (rq *request) appendCookies(answer []byte, d fleet.Decision) []byte {
+	if d.SetCookie != "" {
+		answer = headers.AppendLine(answer, fasthttp.HeaderSetCookie, []byte(rq.conf.Cookie.SetCookie(d.SetCookie)))
+	}
+	if rq.needsPin(d, false) {
+		answer = headers.AppendLine(answer, fasthttp.HeaderSetCookie, []byte(rq.conf.serverCookie.SetCookie(d.Pin)))
+	}
+	return answer
+}
+
+// serverCookieOf derives the server cookie from the browser cookie. It is for all paths. Balancers that share a host and
+// keep their browser cookies apart by name or path keep these apart, too.
+func serverCookieOf(browser bayeux.Cookie) bayeux.Cookie {
+	server := browser
+	server.Name, server.Path = "HALLEY_SERVER", "/"
+	if usual := bayeux.DefaultCookie(); browser.Name != usual.Name || browser.Path != usual.Path {
+		server.Name += "_" + string(sticky.NameTag(browser.Name+browser.Path))
+	}
+	return server
+}
+
+// readLogin reads the cookies that lead to the user's login.
+func (rq *request) readLogin(h *fasthttp.RequestHeader) {
+	cookies := h.PeekAll(fasthttp.HeaderCookie)
+	rq.HasCookies = headers.HasOtherCookie(cookies, rq.conf.Cookie.Name)
+	if !rq.HasCookies {
+		return
+	}
+	rq.Pin, _ = headers.ReadCookie(cookies, rq.conf.serverCookie.Name)
+	if name := rq.conf.Routing.RouteCookie; name != "" {
+		rq.Route, _ = headers.ReadCookie(cookies, name)
+	}
+}
+
+// needsPin reports whether the answer in rq.ctx should pin its browser. One that sets a cookie may be a login, and does.
+// Any other must not replace a pin that is still of use: one to a server that may return, or one that the browser has
+// withheld.
+func (rq *request) needsPin(d fleet.Decision, setsCookie bool) bool {
+	switch h := &rq.ctx.Request.Header; {
+	case d.Pin == "":
+		return false
+	case setsCookie:
+		return true
+	case d.PinOnLogin, headers.IsCrossSite(h), rq.Kind == fleet.KindPage && rq.ctx.Response.StatusCode() >= fasthttp.StatusBadRequest:
+		return false
+	}
+	return rq.HasCookies || rq.Browser
+}
+
+// setPin adds the server cookie to the answer in rq.ctx, if it is needed and no shared cache will hand it to others. For
+// that, a dynamic answer is made private. A static file is left alone.
+func (b *Balancer) setPin(rq *request, d fleet.Decision) {
+	if d.Pin == "" {
+		return
+	}
+	h := &rq.ctx.Response.Header
+	setsCookie := headers.SetsCookie(h, rq.conf.Cookie.Name)
+	if !rq.needsPin(d, setsCookie) {
+		return
+	}
+	if (rq.ctx.IsGet() || rq.ctx.IsHead()) && !headers.IsPrivate(h) {
+		dynamic := !headers.InvitesCaching(h) && (setsCookie || rq.Browser || rq.Kind == fleet.KindBayeux)
+		if !dynamic && !(setsCookie && rq.Browser) {
+			return
+		}
+		headers.MakePrivate(h)
+	}
+	// Until a browser has a login, the browser cookie is enough, and cannot replace the pin that another tab has just got.
+	// Balancers of earlier releases follow it, too. But it would keep all sessions from the comets without pages.
+	byBrowserCookie := !rq.HasCookies && (rq.Cookie == "" || d.Reason == ReasonPageCookie) && rq.conf.Cookie.Path == "/" &&
+		b.fleet.Snapshot().AllHavePages()
+	if byBrowserCookie && rq.Cookie == "" {
+		h.Add(fasthttp.HeaderSetCookie, rq.conf.Cookie.SetCookie(d.Pin))
+	}
+	if setsCookie || !byBrowserCookie {
+		h.Add(fasthttp.HeaderSetCookie, rq.conf.serverCookie.SetCookie(d.Pin))
+	}
+}

@@ -1,0 +1,68 @@
+package balancer
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/valyala/fasthttp"
+)
+
+// The old sessions of moved clients are disconnected when due, and the queue of disconnects is bounded.
+func TestDeferredDisconnects(t *testing.T) {
+	var p deferredDisconnects
+	now := time.Unix(1000, 0)
+	for i := range maxDisconnects {
+		if !p.add(deferredDisconnect{due: now.Add(time.Duration(i) * time.Second)}) {
+			t.Fatalf("the %dth is too many", i)
+		}
+	}
+	if p.add(deferredDisconnect{}) {
+		t.Error("there is no bound")
+	}
+	if _, ok := p.popDue(now.Add(-time.Nanosecond)); ok {
+		t.Error("before its time")
+	}
+	if _, ok := p.popDue(now); !ok {
+		t.Error("not at its time")
+	}
+	if _, ok := p.popDue(now); ok {
+		t.Error("the next one before its time")
+	}
+}
+
+// After a request of the balancer's own, the connection is reused only if the answer ended cleanly.
+func TestSendOwnRequest(t *testing.T) {
+	for _, c := range []struct {
+		name, answer string
+		fails        error
+		keeps        bool
+	}{
+		{"well", "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n[]", nil, true},
+		{"the comet closes", "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 2\r\n\r\n[]", nil, false},
+		{"more than an answer", "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n[]x", nil, false},
+		{"too long", fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n", maxDisconnectAnswer+1), fasthttp.ErrBodyTooLarge, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			p, others := poolOf(t)
+			stays := make(chan net.Conn, 1)
+			go func() {
+				conn := <-others
+				_, _ = conn.Read(make([]byte, 100))
+				io.WriteString(conn, c.answer)
+				stays <- conn
+			}()
+			out := upstream.Request{Head: []byte("POST / HTTP/1.1\r\nContent-Length: 0\r\n\r\n"), Wait: 20 * time.Second}
+			err := sendOwnRequest(&fleet.Comet{Backend: &backend{pool: p}}, &out, 20*time.Second)
+			defer (<-stays).Close()
+			if keeps := p.NumIdle() == 1; !errors.Is(err, c.fails) || keeps != c.keeps || p.NumConns() != p.NumIdle() {
+				t.Errorf("%v; kept: %v; %d connections", err, keeps, p.NumConns())
+			}
+		})
+	}
+}

@@ -1,0 +1,84 @@
+package balancer
+
+import (
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/fasthttp/websocket"
+)
+
+// The denials come by a reply or by the status of the repeated upgrade. Until they are certain, nobody else is moved.
+func TestRebalancingStopsWhenWebSocketsAreDenied(t *testing.T) {
+	t.Parallel()
+	for name, deny := range map[string]http.HandlerFunc{
+		"filter": func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) },
+		"policy": func(w http.ResponseWriter, r *http.Request) {
+			if conn, err := upgrader.Upgrade(w, r, nil); err == nil {
+				defer conn.Close()
+				conn.ReadMessage()
+				conn.WriteMessage(websocket.TextMessage, []byte(denyHandshake))
+				conn.ReadMessage()
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a := newBayeuxComet(t, "a")
+			b := lopsidedFleet(t, a, newFakeComet(t, "c", deny))
+			for range 80 {
+				conn := b.dial("/cometd", b.pinOf(a))
+				writeSocket(t, conn, "2", "/meta/connect", askSocket(t, conn, "1", "/meta/handshake", "").ClientID)
+				go func() {
+					conn.SetReadDeadline(time.Time{})
+					if _, _, err := conn.ReadMessage(); err == nil {
+						conn.WriteMessage(websocket.TextMessage, []byte(handshakeBody))
+					}
+				}()
+			}
+			b.rebalance()
+			b.until("it has stopped", func() bool { return b.Rebalancing().Stopped })
+			if s := b.Rebalancing(); s.Moved >= 40 {
+				t.Errorf("%+v", s)
+			}
+		})
+	}
+}
+
+// CometD's client first asks for its old session, so the denial is not the first message, and must not be compressed.
+func TestDenialOnANewWebSocketIsRead(t *testing.T) {
+	a := newBayeuxComet(t, "a")
+	b := lopsidedFleet(t, a, newFakeComet(t, "c", func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Sec-WebSocket-Extensions") != "" {
+			t.Error("compression is offered")
+		}
+		echoSocket(w, r)
+	}))
+	pin := b.pinOf(a)
+	old := b.dial("/cometd", pin)
+	writeSocket(t, old, "2", "/meta/connect", askSocket(t, old, "1", "/meta/handshake", "").ClientID)
+	b.drain(a)
+	readReply(t, old)
+	conn, _, err := (&websocket.Dialer{EnableCompression: true}).Dial("ws://"+b.addr+"/cometd", http.Header{"Cookie": {pin[len("Cookie: "):]}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	askSocket(t, conn, "3", "/meta/connect", "old")
+	conn.WriteMessage(websocket.TextMessage, []byte(denyHandshake)) // its echo is the denial
+	b.until("the denial is counted", func() bool { return b.progress(a).Denied == 1 })
+}
+
+// Nobody arrives, so each second only a few more go than in the one before.
+func TestDrainPacesWebSockets(t *testing.T) {
+	a := newBayeuxComet(t, "a")
+	b := lopsidedFleet(t, a, newBayeuxComet(t, "c"))
+	for range 60 {
+		conn := b.dial("/cometd", b.pinOf(a))
+		writeSocket(t, conn, "2", "/meta/connect", askSocket(t, conn, "1", "/meta/handshake", "").ClientID)
+	}
+	b.drain(a)
+	b.until("all have moved", func() bool { return b.progress(a).Tunnels == 60 })
+	if took := time.Since(b.progress(a).Began); took < 2*time.Second {
+		t.Errorf("all went within %v", took)
+	}
+}

@@ -1,0 +1,328 @@
+package balancer
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/headers"
+	"github.com/halleycomet/halley/balancer/internal/reply"
+	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/valyala/fasthttp"
+)
+
+// This file rewrites polls that must not be held, because the comet is draining or has too many clients, or the
+// balancer is stopping.
+
+// A poll that gets no turn is held for a time in this range, so that its client polls again soon.
+const minHoldWithoutTurn, maxHoldWithoutTurn = time.Second, 3 * time.Second
+
+// preparePollForMove decides whether a poll about to be sent to d.Comet moves its client, and if so rewrites it. A
+// poll that gets no turn has its timeout shortened instead.
+func (b *Balancer) preparePollForMove(rq *request, d fleet.Decision) {
+	if d.Reason == ReasonDraining {
+		rq.head.Uncompressed = true // the answer tells whether the comet knows the session
+	}
+	if rq.rec.kind != recordPoll || rq.migration != nil {
+		return
+	}
+	dr := backendOf(d.Comet.Current()).drain.Load()
+	var m migration
+	if dr == nil && rq.prior == nil { // else the fast path has sent it as it came
+		m.round, m.source = b.countPollSent(rq, d)
+		if m.source != nil {
+			dr = m.source.drain
+		}
+	}
+	if dr == nil {
+		return
+	}
+	now := time.Now()
+	if d.Reason != ReasonDraining { // otherwise the session may not belong to this comet
+		dr.lastPoll.Store(now.UnixNano())
+	}
+	if dr.keepsClients || b.fleet.Snapshot().NumAccepting() == 0 {
+		return // it stays, or there is nowhere to go
+	}
+	connect := rq.connectMessage()
+	late := m.round == nil && dr.mustForce(now) // a rebalancing forces nobody
+	if m.round.isBlocked() || !late && (!dr.mayMoveAnother() || !dr.takeTurn()) {
+		rq.limitHoldTime(connect, minHoldWithoutTurn+rand.N(maxHoldWithoutTurn-minHoldWithoutTurn))
+		return
+	}
+	m.drain, m.usesAck, m.forced = dr, connect.ExtField("ack") != "", late
+	rq.migration = new(m)
+	rq.limitHoldTime(connect, 0)
+	rq.out.Immediate, rq.out.Wait = true, min(rq.out.Wait, rq.conf.Limits.UpstreamTimeout)
+	rq.head.Uncompressed = true
+}
+
+// connectMessage is the /meta/connect of a poll.
+func (rq *request) connectMessage() *bayeux.Message {
+	for i := range rq.messages {
+		if rq.messages[i].Channel == bayeux.MetaConnect {
+			return &rq.messages[i]
+		}
+	}
+	return nil
+}
+
+// limitHoldTime bounds how long the comet may hold the connect.
+func (rq *request) limitHoldTime(connect *bayeux.Message, most time.Duration) {
+	if a, ok := bayeux.ParseAdvice(connect.Advice); ok && a.Timeout >= 0 && a.Timeout <= most {
+		return
+	}
+	if rq.original == nil {
+		rq.original = &originalPoll{connect: *connect, body: rq.out.Body, length: rq.head.Body, target: rq.head.Target, wait: rq.out.Wait}
+	}
+	connect.Set("advice", connect.Advice.With("timeout", bayeux.RawJSON(strconv.FormatInt(most.Milliseconds(), 10))))
+	rq.encodeMessages(rq.messages, &rq.out, &rq.head)
+}
+
+// originalPoll is a request as its client sent it, before its connect was hurried.
+type originalPoll struct {
+	connect bayeux.Message
+	body    []byte
+	length  int64
+	target  []byte
+	wait    time.Duration
+}
+
+// undoRewrite undoes the changes made to move a client that turned out not to belong to the draining comet.
+func (rq *request) undoRewrite() {
+	if t := rq.migration; t != nil {
+		t.drain.returnTurn()
+	}
+	rq.migration, rq.out.Immediate = nil, false
+	if o := rq.original; o != nil {
+		rq.original = nil
+		*rq.connectMessage() = o.connect
+		rq.out.Body, rq.head.Body, rq.head.Target, rq.out.Wait = o.body, o.length, o.target, o.wait
+	}
+	rq.head.Uncompressed = false
+}
+
+// hasOnlyConnects reports whether every message in the request is a /meta/connect.
+func (rq *request) hasOnlyConnects() bool {
+	for i := range rq.messages {
+		if rq.messages[i].Channel != bayeux.MetaConnect {
+			return false
+		}
+	}
+	return true
+}
+
+// migration is the state of a request that moves its client. The /meta/connect is rewritten so that the
+// comet answers at once with all queued messages. That answer is relayed with its connect reply changed
+// to "session unknown" and advice to handshake. The session is disconnected a little later, so that
+// messages in flight are still accepted.
+//
+// A client with the ack extension is moved only by an answer that contains nothing but replies, because
+// its connect has then acknowledged all earlier messages.
+type migration struct {
+	drain   *drain
+	usesAck bool // the connect acknowledges: the ack extension is in use
+	forced  bool // time is up: move the client whatever the answer contains
+
+	// In a rebalancing only.
+	round  *rebalanceRound
+	source *moveSource
+	next   *fleet.Comet // set once the answer moves the client
+}
+
+// relayBuffered relays an answer that must be inspected in full: one that moves its client, or one from a
+// comet that may not know the session.
+func (b *Balancer) relayBuffered(rq *request, w *upstream.Conn, d fleet.Decision, end func()) *upstream.Failure {
+	response := &rq.ctx.Response
+	if fail := relayAnswer(rq.ctx, w, getReader(w), &rq.conf.Limits, &rq.rec, func() {}, nil); fail != nil {
+		return fail
+	}
+	if rq.ctx.Hijacked() { // the answer is streamed to an HTTP/1.0 client
+		end()
+		b.recordCometAnswer(rq, d)
+		return nil
+	}
+	if response.IsBodyStream() {
+		whole, err := io.ReadAll(response.BodyStream())
+		if closeErr := response.CloseBodyStream(); err != nil || closeErr != nil {
+			return &upstream.Failure{Stage: upstream.Answering, Err: io.ErrUnexpectedEOF}
+		}
+		response.ImmediateHeaderFlush = false
+		response.SetBodyRaw(whole)
+	}
+	if d.Reason == ReasonDraining && reply.IsSessionUnknown(reply.UnwrapJSONP(rq.callback, response.Body())) {
+		rq.notOnDraining = true
+		rq.undoRewrite()
+		response.Reset()
+		return &upstream.Failure{Stage: upstream.UnknownSession, Err: errNotOnDrainingComet}
+	}
+	if rq.rec.kind == recordPoll && d.Reason == ReasonDraining {
+		b.notePollForDrain(d.Comet)
+	}
+	switch {
+	case rq.migration != nil:
+		b.moveClientByAnswer(rq, d)
+	case rq.resentForShutdown:
+		rq.prependOriginalPollMessages()
+	}
+	end()
+	b.recordCometAnswer(rq, d)
+	return nil
+}
+
+// moveClientByAnswer rewrites the comet's answer so that it moves the client, if possible.
+func (b *Balancer) moveClientByAnswer(rq *request, d fleet.Decision) {
+	m, response := rq.migration, &rq.ctx.Response
+	replies, err := bayeux.Parse(reply.UnwrapJSONP(rq.callback, response.Body()))
+	if err != nil || response.StatusCode() != fasthttp.StatusOK {
+		return // superseded by another poll, say
+	}
+	connectReply, bare := reply.FindConnect(replies)
+	switch {
+	case connectReply == nil:
+		return
+	case b.sharesSessions(d.Comet):
+		if m.round != nil && b.assignNextComet(rq, connectReply, d.Reason) { // a drain needs no new cookie
+			b.countMovedPoll(m.drain, false)
+		}
+		return
+	case !connectReply.Successful:
+		if a, ok := bayeux.ParseAdvice(connectReply.Advice); ok && a.Reconnect == bayeux.ReconnectHandshake {
+			b.countMovedPoll(m.drain, false) // by the comet itself
+		}
+		return
+	case m.usesAck && !bare && !m.forced:
+		return // wait for the next connect to acknowledge these messages
+	case !m.forced && !m.drain.mayMoveAnother():
+		return // others have gone since it got its turn
+	case m.round != nil && !b.assignNextComet(rq, connectReply, d.Reason):
+		return
+	}
+	m.drain.noteDeparture(b.identifyClient(rq))
+	connect := rq.connectMessage()
+	b.disconnectLater(rq, d, connect.ClientID)
+	lost := reply.SessionLost(connect)
+	connectReply.Raw = bayeux.RawJSON(lost.AppendJSON(nil))
+	rq.rewriteAnswer(replies)
+	b.countMovedPoll(m.drain, m.usesAck && !bare)
+}
+
+// rewriteAnswer replaces the answer's body with messages.
+func (rq *request) rewriteAnswer(messages []bayeux.Message) {
+	body := reply.AppendMessages(nil, messages)
+	if rq.callback != "" {
+		body = bayeux.AppendJSONP(nil, rq.callback, body)
+	}
+	rq.ctx.Response.SetBodyRaw(body)
+	rq.ctx.Response.Header.Del(fasthttp.HeaderETag)
+	rq.rec.bytesOut = int64(len(body))
+}
+
+// countMovedPoll counts a client that was moved by its poll.
+func (b *Balancer) countMovedPoll(dr *drain, forced bool) {
+	dr.polls.Add(1)
+	counts := backendOf(dr.comet.Current()).counts
+	counts.moved[movedByPoll].Inc()
+	if forced {
+		dr.forced.Add(1)
+		counts.moved[movedByForce].Inc()
+	}
+}
+
+// forceMove answers a poll that is broken off at the end of a drain and cannot be sent
+// again, because of what else is in its batch.
+func (b *Balancer) forceMove(rq *request, c *fleet.Comet) *outcome {
+	if b.sharesSessions(c) {
+		return &outcome{why: ReasonDrained, reply: reply.Reconnect}
+	}
+	if dr := backendOf(c.Current()).drain.Load(); dr != nil {
+		dr.noteDeparture(b.identifyClient(rq))
+		b.countMovedPoll(dr, true)
+	}
+	unsure := reply.Refusal(bayeux.ErrorCometLost)
+	return &outcome{why: ReasonDrained, reply: func(m *bayeux.Message) bayeux.Reply {
+		if m.Channel == bayeux.MetaConnect {
+			return reply.SessionLost(m)
+		}
+		return unsure(m)
+	}}
+}
+
+// encodeMessages replaces the request's messages, keeping the encoding that the client used: JSON or a form in the
+// body of a POST, or the query of a GET for JSONP.
+func (rq *request) encodeMessages(messages []bayeux.Message, out *upstream.Request, from *headers.Request) {
+	text := reply.AppendMessages(nil, messages)
+	if rq.ctx.IsGet() {
+		path, _ := headers.Target(from.Header)
+		from.Target = replaceMessages(path, text)
+		return
+	}
+	if mime := rq.ctx.Request.Header.ContentType(); isForm(mime, rq.out.Body) {
+		text = append([]byte("message="), url.QueryEscape(string(text))...)
+	}
+	out.Body, from.Body = text, int64(len(text))
+}
+
+// isForm reports whether bayeux.Texts treats the body as a form.
+func isForm(mime, body []byte) bool {
+	texts := bayeux.Texts(string(mime), body)
+	return len(texts) != 1 || !bytes.Equal(texts[0], body)
+}
+
+// replaceMessages replaces all message parameters in a query with one that holds text. Other parameters
+// are unchanged.
+func replaceMessages(path, text []byte) []byte {
+	path, query, _ := bytes.Cut(path, []byte{'?'})
+	out := append(append([]byte(nil), path...), '?')
+	for pair := range bytes.SplitSeq(query, []byte{'&'}) {
+		name, _, _ := bytes.Cut(pair, []byte{'='})
+		if plain, err := url.QueryUnescape(string(name)); err != nil || plain == "message" || len(pair) == 0 {
+			continue
+		}
+		out = append(append(out, pair...), '&')
+	}
+	return append(append(out, "message="...), url.QueryEscape(string(text))...)
+}
+
+var errNotOnDrainingComet = errors.New("the session does not belong to the draining comet")
+
+// routeToDraining routes a request that has only its address as a key to the comet it used before that comet
+// began to drain. Otherwise the request would go elsewhere at once and leave its session behind. If the
+// client has already moved, the draining comet does not know the session, and the request is then routed
+// normally.
+func (b *Balancer) routeToDraining(rq *request, d fleet.Decision) (fleet.Decision, bool) {
+	if d.Reason != ReasonIP || rq.notOnDraining || b.drains.active.Load() == 0 {
+		return d, false
+	}
+	emptying := func(c *fleet.Comet) bool { return backendOf(c).isBeingEmptied() && !b.sharesSessions(c) }
+	c := b.fleet.CometBeforeDrain(rq.IP, emptying)
+	if c == nil || !emptying(c) {
+		return d, false
+	}
+	return fleet.Decision{Comet: c, Reason: ReasonDraining}, true
+}
+
+// needsHandlerForMove reports whether a request must leave the fast path, because its client may be moved or may have
+// been. It also counts a poll for a rebalancing.
+func (b *Balancer) needsHandlerForMove(rq *request, d fleet.Decision) bool {
+	if b.drains.active.Load() > 0 && (d.Reason == ReasonIP || rq.out.Held && backendOf(d.Comet.Current()).drain.Load() != nil && !d.Comet.KeepsClients()) {
+		return true
+	}
+	if !rq.out.Held {
+		return false
+	}
+	ro, _ := b.countPollSent(rq, d)
+	return ro != nil
+}
+
+// isBeingEmptied tells whether the comet drains, and still has clients.
+func (be *backend) isBeingEmptied() bool {
+	dr := be.drain.Load()
+	return dr != nil && !dr.done.Load()
+}

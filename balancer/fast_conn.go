@@ -1,0 +1,249 @@
+package balancer
+
+import (
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/eventloop"
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/headers"
+	"github.com/halleycomet/halley/balancer/internal/permit"
+	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/internal/net/contain"
+)
+
+// clientState is the state of a connection on the fast path.
+type clientState uint8
+
+const (
+	// clientIdle: idle, waiting for a request.
+	clientIdle clientState = iota
+	// clientReading: part of a request has arrived.
+	clientReading
+	// clientForwarded: waiting for a comet's answer.
+	clientForwarded
+	// clientWriting: part of the answer is still to be written.
+	clientWriting
+	// clientParked: waiting until the request can be served.
+	clientParked
+	// clientDetached: a WebSocket that has lost its comet.
+	clientDetached
+	// clientLeft: no longer on the fast path.
+	clientLeft
+)
+
+// fastConn is the connection of a client on the fast path.
+type fastConn struct {
+	sock        eventloop.Socket
+	loop        *fastLoop
+	prev, next  *fastConn
+	slot        *connSlot
+	proxiedAddr net.Addr   // as in clientSocket
+	tls         *clientTLS // likewise
+	peer        netip.Addr
+
+	state           clientState
+	sentData        bool // the client has sent data at some point
+	mayRead         bool // there may be unread data or an EOF
+	hungUp          bool // the client has closed or half-closed the connection
+	hangupHandled   bool // the hang-up was noticed while waiting for the comet
+	closeAfterWrite bool // close the connection after this answer
+	writeBlocked    bool // in the state clientDetached: the last write is incomplete, even if TLS has taken all its bytes
+
+	// request holds the request bytes read so far. The whole request is kept until the comet answers.
+	request []byte
+	// answer is what could not be written yet.
+	answer   []byte
+	parked   *parkedRequest // set in the state clientParked
+	detached *webSocket     // set in the state clientDetached
+
+	// Set in the state clientForwarded.
+	cometConn *upstream.Conn
+	comet     *fleet.Comet
+	permit    permit.Permit
+	reason    Reason
+	cookie    string // the cookie sent to the comet (fleet.Decision.RequestCookie)
+	idName    string // as in headers.Rules
+	id        headers.RequestID
+	bodyLen   int // length of the request body
+	kind      recordKind
+	began     time.Time // start of the request, or of the idle period
+}
+
+// Ready is called by the loop.
+func (c *fastConn) Ready(_ *eventloop.Socket, e eventloop.Events) {
+	c.hungUp = c.hungUp || e&eventloop.Hangup != 0
+	switch {
+	case e&eventloop.Ended != 0:
+		c.Abort()
+	case e&eventloop.Expired != 0:
+		c.handleTimeout()
+	case c.state == clientForwarded:
+		c.mayRead = true
+		if c.hungUp {
+			c.handleHangup()
+		}
+	case c.state == clientParked:
+		c.mayRead = true
+		if c.hungUp {
+			c.abandonRequest()
+		}
+	case c.state == clientWriting:
+		c.mayRead = true
+		c.writeAnswer()
+	case c.state == clientDetached:
+		c.serveDetached()
+	case e&(eventloop.Readable|eventloop.Hangup) != 0:
+		c.readRequest()
+	}
+}
+
+// handleTimeout is called when the deadline for the current state has passed.
+func (c *fastConn) handleTimeout() {
+	switch c.state {
+	case clientIdle, clientReading:
+		if c.state == clientIdle && c.sentData {
+			c.closeIfStillIdle() // like the server's idle timeout
+			return
+		}
+		c.handToServer(exitLate, &handoff{unread: c.request, timedOut: true})
+	case clientForwarded:
+		c.abandonRequest()
+	case clientParked:
+		c.resumeIfDue()
+	case clientWriting:
+		c.close()
+	case clientDetached:
+		c.handleDetachedTimeout()
+	}
+}
+
+// closeIfStillIdle closes an idle connection, unless a request has just arrived: the client could not tell
+// whether that request had been read.
+func (c *fastConn) closeIfStillIdle() {
+	c.readRequest()
+	if c.state == clientIdle {
+		c.close()
+	}
+}
+
+// readRequest reads the available bytes of a request.
+func (c *fastConn) readRequest() {
+	defer contain.RecoverMarked(c.handlePanic)
+	p := c.loop.events.Scratch()
+	before := copy(p, c.request)
+	n, err := c.sock.Read(p[before:])
+	switch {
+	case errors.Is(err, eventloop.ErrAgain):
+	case errors.Is(err, io.EOF) && before > 0:
+		c.handToServer(exitOther, &handoff{unread: c.request})
+	case err != nil:
+		c.close()
+	default:
+		c.sentData, c.mayRead = true, false
+		c.handleRequest(p[:before+n])
+		if c.hungUp && c.state == clientReading {
+			c.readRequest() // read the EOF, which no further event will report
+		}
+	}
+}
+
+// writeAnswer continues writing an answer.
+func (c *fastConn) writeAnswer() {
+	n, err := c.sock.Write(c.answer)
+	c.answer = c.answer[n:]
+	switch {
+	case err == nil:
+		c.answer = nil
+		c.becomeIdle()
+	case !errors.Is(err, eventloop.ErrAgain):
+		c.close()
+	case n > 0, c.sock.MadeProgress(): // any progress restarts the timeout
+		c.loop.events.Timeouts(c.loop.b.conf().Limits.WriteTimeout).Set(&c.sock)
+	}
+}
+
+// becomeIdle waits for the next request.
+func (c *fastConn) becomeIdle() {
+	if c.closeAfterWrite {
+		c.close()
+		return
+	}
+	c.state = clientIdle
+	c.request = resetBuffer(c.request)
+	c.comet, c.cookie, c.began = nil, "", c.loop.events.Now()
+	c.loop.events.Timeouts(c.loop.b.conf().Limits.IdleTimeout).Set(&c.sock)
+	if c.mayRead || c.hungUp {
+		c.readRequest()
+	}
+}
+
+// handToServer hands the connection to the server, with the request and its state in h. The server takes
+// ownership of everything in h.
+func (c *fastConn) handToServer(why exitReason, h *handoff) {
+	l := c.loop
+	l.path.metrics.exits[why].Inc()
+	conn, err := c.sock.Release()
+	tcp, ok := conn.(*net.TCPConn)
+	c.request = nil
+	c.unlink()
+	if err != nil || !ok {
+		h.releasePrior()
+		c.slot.release()
+		l.path.clients.Add(-1)
+		return
+	}
+	l.submitToServer(clientSocket{TCPConn: tcp, slot: c.slot, proxiedAddr: c.proxiedAddr, tls: c.tls}, h)
+	l.path.clients.Add(-1) // only after the server has counted the connection
+}
+
+// close ends the connection, if it is still on the fast path.
+func (c *fastConn) close() {
+	if c.state == clientLeft {
+		return
+	}
+	c.sock.Close()
+	c.unlink()
+	c.slot.release()
+	c.loop.path.clients.Add(-1)
+}
+
+// Abort closes the connection and abandons its parked or forwarded request.
+func (c *fastConn) Abort() {
+	if c.state == clientLeft {
+		return
+	}
+	c.unpark()
+	if w := c.cometConn; w != nil {
+		c.cometConn, w.Client = nil, nil
+		c.addInFlight(-1)
+		c.permit.Release()
+		w.Close()
+	}
+	c.close()
+}
+
+// handlePanic ends the connection after a panic in one of its parsers.
+func (c *fastConn) handlePanic(p *contain.Panic) {
+	c.loop.b.panics.report(p)
+	c.Abort()
+}
+
+// unlink takes the connection off the fast path's list.
+func (c *fastConn) unlink() {
+	l := c.loop
+	if c.prev != nil {
+		c.prev.next = c.next
+	} else {
+		l.first = c.next
+	}
+	if c.next != nil {
+		c.next.prev = c.prev
+	} else {
+		l.last = c.prev
+	}
+	c.prev, c.next, c.state = nil, nil, clientLeft
+}

@@ -1,0 +1,231 @@
+package balancer
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+
+	"github.com/halleycomet/halley/balancer/internal/accesslog"
+	"github.com/halleycomet/halley/balancer/internal/eventloop"
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/headers"
+	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/valyala/fasthttp"
+)
+
+// handleRequest is called with all bytes of the request read so far.
+func (c *fastConn) handleRequest(data []byte) {
+	l := c.loop
+	rq := &l.rq
+	body, exit := l.parseRequest(rq, c.peer, c.tls, data)
+	switch exit {
+	case exitNone:
+	case exitUnfinished:
+		if c.state == clientIdle {
+			c.state = clientReading
+			l.events.Timeouts(rq.conf.Limits.ReadTimeout).Set(&c.sock)
+		}
+		c.request = append(make([]byte, 0, len(data)), data...)
+		return
+	default:
+		c.handToServer(exit, &handoff{unread: cloneExact(data)})
+		return
+	}
+	if rq.out.Held && (c.slot.tarpitDelay(rq.ClientID) > 0 || l.b.endedSessions.Has(rq.ClientID) || l.b.lossBackoff.MayDelay(rq.ClientID)) {
+		c.handToServer(exitTarpit, &handoff{unread: cloneExact(data)})
+		return
+	}
+	d, exit := l.routeRequest(rq)
+	if exit != exitNone {
+		c.handToServer(exit, &handoff{unread: cloneExact(data)})
+		return
+	}
+	granted, ok := backendOf(d.Comet.Current()).permits.TryAcquire(rq.connUse())
+	if !ok {
+		c.handToServer(exitLimit, &handoff{unread: cloneExact(data)})
+		return
+	}
+	// Check this last, because the handler counts any request that leaves the fast path unsent.
+	if !l.b.admission.allowRequest(&rq.conf.Config, rq.IP) {
+		granted.Release()
+		c.handToServer(exitLimit, &handoff{unread: cloneExact(data)})
+		return
+	}
+	c.permit = granted
+	c.sock.ClearTimeout()
+	c.state, c.hangupHandled = clientForwarded, false
+	c.request = append(c.request[:0], data...)
+	c.comet, c.reason, c.cookie, c.bodyLen = d.Comet, d.Reason, d.RequestCookie, len(body)
+	c.kind, c.began = rq.rec.kind, l.events.Now()
+	c.idName, c.id = rq.head.IDHeader, rq.head.ID
+	l.out = rq.head.AppendTo(l.out[:0], d.Comet.Addr, rq.conf.Cookie.Name, d.RequestCookie)
+	l.out = append(l.out, body...)
+	c.addInFlight(1)
+	c.sendToComet(rq)
+	if c.hungUp && c.state == clientForwarded {
+		c.mayRead = true
+		c.handleHangup()
+	}
+}
+
+func cloneExact(p []byte) []byte { return append(make([]byte, 0, len(p)), p...) }
+
+// addInFlight adds n to the counts of requests waiting for a comet's answer.
+func (c *fastConn) addInFlight(n int64) {
+	c.comet.Load.Busy.Add(n)
+	c.loop.b.metrics.held.Add(float64(n))
+	if c.kind == recordPoll {
+		c.comet.Load.Held.Add(n)
+	}
+}
+
+// handleHangup is called when a waiting client closes or half-closes its connection. Like [upstream.HangupWatcher],
+// it leaves time for an immediate answer to arrive.
+func (c *fastConn) handleHangup() {
+	if c.hangupHandled {
+		return
+	}
+	c.hangupHandled = true
+	if c.loop.since(c.began) >= upstream.WatchDelay {
+		c.abandonRequest()
+		return
+	}
+	c.loop.events.Timeouts(upstream.WatchDelay).Set(&c.sock)
+}
+
+// abandonRequest records and abandons a request whose client has gone.
+func (c *fastConn) abandonRequest() {
+	b := c.loop.b
+	r := requestRecord{began: c.began, ended: c.loop.events.Now(), comet: c.comet, reason: c.reason, kind: c.kind, answeredBy: byNobody, bytesIn: int64(c.bodyLen)}
+	b.recordRequest(&r, c)
+	c.Abort()
+}
+
+// sendToComet sends the request that is in the loop's buffer.
+func (c *fastConn) sendToComet(rq *request) {
+	l := c.loop
+	c.cometConn = l.poolFor(backendOf(c.comet).pool).Conn()
+	c.cometConn.SendAsync(c, l.out, c.kind == recordPoll, rq.out.Wait, rq.conf.Limits.DialTimeout)
+}
+
+// OnFailure is called when the comet gives no answer. The handler decides what to do next.
+func (c *fastConn) OnFailure(fail *upstream.Failure) {
+	c.cometConn = nil
+	c.handToServer(exitFailed, c.handoffAfterSend(fail, nil))
+}
+
+// handoffAfterSend returns the state that the handler needs to take over a request already sent.
+func (c *fastConn) handoffAfterSend(fail *upstream.Failure, w *upstream.Conn) *handoff {
+	c.addInFlight(-1)
+	return &handoff{
+		unread: c.request,
+		prior: &priorAttempt{
+			id:       c.id,
+			Decision: fleet.Decision{Comet: c.comet, Reason: c.reason, RequestCookie: c.cookie},
+			permit:   c.permit, began: c.began, waited: c.loop.since(c.began), fail: fail, cometConn: w,
+		},
+	}
+}
+
+// OnAnswerBegun passes an answer that the fast path cannot relay to the handler.
+func (c *fastConn) OnAnswerBegun(w *upstream.Conn) {
+	c.cometConn = nil
+	c.handToServer(exitAnswer, c.handoffAfterSend(nil, w))
+}
+
+// OnAnswer is called with the whole answer of the comet.
+func (c *fastConn) OnAnswer(a upstream.Answer, answer []byte) {
+	l, status, body := c.loop, a.Status, a.Body
+	if a.HasHopByHop || c.idName != "" {
+		l.out = a.AppendTo(l.out[:0], answer, c.idName, c.id.Bytes())
+		answer = l.out
+	}
+	watched := c.kind == recordPoll && l.b.drains.movesRunning.Load() > 0
+	if watched {
+		l.b.notePollForDrain(c.comet)
+	}
+	c.addInFlight(-1)
+	c.permit.Release()
+	c.cometConn = nil
+	now := l.events.Now()
+	r := requestRecord{
+		began: c.began, ended: now, waited: now.Sub(c.began), comet: c.comet, reason: c.reason, kind: c.kind,
+		answeredBy: byComet, status: status, bytesIn: int64(c.bodyLen), bytesOut: int64(body),
+	}
+	r.noteSessionUnknown(answer[len(answer)-body:])
+	if r.sessionUnknown {
+		l.parseRequest(&l.rq, c.peer, c.tls, c.request)
+		c.slot.noteSessionLost(l.rq.ClientID)
+		l.b.lossBackoff.NoteLoss(l.rq.conf.addressKey(l.rq.IP), l.rq.ClientID, now) // a first loss; later ones leave the fast path
+	} else if watched && l.b.drains.rebalancer.census.Load() != nil {
+		sent, _ := l.parseRequest(&l.rq, c.peer, c.tls, c.request)
+		l.rq.messages, _ = bayeux.Parse(sent) // without them, the poll is not counted
+		r.answer = answer[len(answer)-body:]
+		l.b.countPollAnswered(&l.rq, &r)
+	}
+	l.b.fleet.ReportAnswer(c.comet)
+	if what := faultOfStatus(status, fleet.KindBayeux, c.kind == recordPoll); what != "" {
+		l.parseRequest(&l.rq, c.peer, c.tls, c.request) // the routing keys identify the reporting client
+		l.b.fleet.ReportFault(c.comet, what, &l.rq.RoutingKeys)
+	}
+	l.b.recordRequest(&r, c)
+	l.path.metrics.answers.Inc()
+	if hsts := l.b.conf().TLS.strictTransport(); hsts != "" && c.tls != nil && !hasHeader(answer[:len(answer)-body], fasthttp.HeaderStrictTransportSecurity) {
+		answer = withHeader(answer, body, fasthttp.HeaderStrictTransportSecurity, hsts)
+	}
+	c.closeAfterWrite = l.stopping
+	if c.closeAfterWrite {
+		answer = withHeader(answer, body, fasthttp.HeaderConnection, "close")
+	}
+	n, err := c.sock.Write(answer)
+	switch {
+	case err == nil:
+		c.becomeIdle()
+	case errors.Is(err, eventloop.ErrAgain):
+		c.state = clientWriting
+		c.answer = cloneExact(answer[n:])
+		l.events.Timeouts(l.b.conf().Limits.WriteTimeout).Set(&c.sock)
+	default:
+		c.close()
+	}
+}
+
+// withHeader returns a copy of answer with one more header.
+func withHeader(answer []byte, body int, name, value string) []byte {
+	head := len(answer) - body - len("\r\n")
+	out := append(make([]byte, 0, len(answer)+len(name)+len(value)+len(": \r\n")), answer[:head]...)
+	out = headers.AppendLine(out, name, []byte(value))
+	return append(out, answer[head:]...)
+}
+
+// hasHeader tells whether the head of an answer has a header.
+func hasHeader(head []byte, name string) bool {
+	for line := range bytes.Lines(head) {
+		if len(line) > len(name) && line[len(name)] == ':' && strings.EqualFold(string(line[:len(name)]), name) {
+			return true
+		}
+	}
+	return false
+}
+
+// describe fills in the request's access log fields. They are rarely needed, so it parses the request
+// again.
+func (c *fastConn) describe(f *accesslog.Request) {
+	l := c.loop
+	h := &fasthttp.RequestHeader{}
+	l.input.Reset(c.request)
+	l.br.Reset(&l.input)
+	if h.Read(l.br) != nil {
+		return // not expected: the request was parsed before
+	}
+	f.Client = l.b.snapshot().proxies.Client(c.peer, h.PeekAll(fasthttp.HeaderXForwardedFor))
+	f.Method, f.Target, f.Proto, f.Host = h.Method(), h.RequestURI(), h.Protocol(), h.Host()
+	f.Agent, f.Referer = h.UserAgent(), h.Referer()
+	if c.idName != "" {
+		f.ID = c.id.Bytes()
+	}
+	if c.tls != nil {
+		f.TLS = c.tls.version
+	}
+}

@@ -1,0 +1,261 @@
+package balancer
+
+import (
+	"io"
+	"net"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/headers"
+	"github.com/halleycomet/halley/balancer/internal/permit"
+	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/internal/net/workerpool"
+	"github.com/valyala/fasthttp"
+)
+
+// handoff is the state passed with a connection from the fast path to the server, so that the handler
+// can serve one request. It belongs to the goroutine that serves the connection.
+type handoff struct {
+	// Fixed after construction.
+	loop *fastLoop
+
+	unread     []byte             // bytes read by the fast path that the server has not consumed yet
+	rawRequest []byte             // all bytes read by the fast path; nil once the server reads more
+	timedOut   bool               // the deadline for reading the rest has passed
+	prior      *priorAttempt      // set if the request was already sent; cleared by takePriorAttempt
+	resumed    *parkedRequest     // set if the request was parked; cleared by takeWaitState
+	parked     *parkedRequest     // set if the request is to be parked on the fast path
+	worker     *workerpool.Worker // the worker that serves the connection
+	idle       bool               // the connection is between requests
+}
+
+// priorAttempt is what became of a request on the fast path.
+type priorAttempt struct {
+	fleet.Decision
+	permit permit.Permit
+	id     headers.RequestID
+	began  time.Time
+	waited time.Duration
+	// Either the request failed, or its answer has begun.
+	fail      *upstream.Failure
+	cometConn *upstream.Conn
+}
+
+// readBuffered gives the server the bytes that the fast path has read. If ok is false, the caller must read
+// from the connection itself. Between requests, read returns io.EOF so that the server lets go of the
+// connection.
+func (h *handoff) readBuffered(c *clientConn, p []byte) (n int, ok bool, err error) {
+	switch {
+	case h == nil:
+		return 0, false, nil
+	case len(h.unread) > 0:
+		n = copy(p, h.unread)
+		h.unread = h.unread[n:]
+		if len(h.unread) == 0 {
+			h.unread = nil
+		}
+		return n, true, nil
+	case h.idle:
+		c.returningToLoop.Store(true)
+		return 0, true, io.EOF
+	}
+	h.rawRequest = nil
+	h.worker.Blocking()
+	return 0, false, nil
+}
+
+// releasePrior releases the resources of a prior attempt that the handler never took over.
+func (h *handoff) releasePrior() {
+	if prior := h.prior; prior != nil {
+		prior.permit.Release()
+		if prior.cometConn != nil {
+			prior.cometConn.Close()
+		}
+		if prior.fail != nil && prior.fail.HeldConn != nil {
+			prior.fail.HeldConn.Close()
+		}
+	}
+	h.prior = nil
+}
+
+// Run has the server serve c until c is closed or returns to the fast path.
+func (c *clientConn) Run(w *workerpool.Worker) {
+	h := c.handoff
+	h.worker = w
+	var conn net.Conn = c
+	if c.tls != nil {
+		conn = c.tls
+	}
+	_ = h.loop.b.server.ServeConn(conn) // the error only says how the connection ended
+	h.releasePrior()
+}
+
+// returnToLoop takes the connection back to its event loop.
+func (c *clientConn) returnToLoop() error {
+	s := c.toClientSocket()
+	s.slot = c.slot.retain()
+	if c.handoff.loop.adoptConn(s, true, c.handoff.parked) {
+		c.clients.remove(c)
+		return nil
+	}
+	c.slot.release()
+	c.clients.remove(c)
+	return c.TCPConn.Close()
+}
+
+// takePriorAttempt returns and clears the request's attempt on the fast path, or nil if there was none.
+func takePriorAttempt(conn net.Conn) *priorAttempt {
+	c := clientConnOf(conn)
+	if c == nil || c.handoff == nil {
+		return nil
+	}
+	prior := c.handoff.prior
+	c.handoff.prior = nil
+	return prior
+}
+
+// releaseWorker is called when a connection goes on in a goroutine of its own.
+func releaseWorker(conn net.Conn) {
+	if c := clientConnOf(conn); c != nil && c.handoff != nil {
+		c.handoff.worker.Blocking()
+		c.handoff.worker = nil
+	}
+}
+
+// workerOf returns the worker that serves conn. The worker must be notified before the request blocks.
+func workerOf(conn net.Conn) *workerpool.Worker {
+	if c := clientConnOf(conn); c != nil && c.handoff != nil {
+		return c.handoff.worker
+	}
+	return nil
+}
+
+// parkedRequest holds the bytes and state of a request whose connection waits on the fast path (see
+// forward_wait.go).
+type parkedRequest struct {
+	waitState
+	request      []byte
+	until        time.Time
+	seen         *fleet.Snapshot // resume early if the fleet changes from this snapshot; nil: wait the full time
+	fleetChanged bool            // the fleet has changed
+}
+
+// tryPark arranges for the request to wait in its event loop. It returns false if the request did not come
+// from a loop or cannot be read again.
+func (rq *request) tryPark(until time.Time, seen *fleet.Snapshot) bool {
+	c := clientConnOf(rq.ctx.Conn())
+	if c == nil || c.handoff == nil || c.handoff.rawRequest == nil || c.handoff.timedOut {
+		return false
+	}
+	rq.undoRewrite() // give back the turn in a drain, and undo any changes made for it
+	c.handoff.parked = &parkedRequest{waitState: rq.wait, request: c.handoff.rawRequest, until: until, seen: seen}
+	return true
+}
+
+// returnParkedToLoop ends the handler for a parked request. No answer is sent, and the connection returns to
+// its event loop.
+func returnParkedToLoop(ctx *fasthttp.RequestCtx) {
+	ctx.Response.Reset()
+	ctx.SetConnectionClose()
+	clientConnOf(ctx.Conn()).returningToLoop.Store(true)
+}
+
+// takeWaitState returns the waiting state saved when the request was parked, or a new state if it was
+// not parked.
+func takeWaitState(ctx *fasthttp.RequestCtx) waitState {
+	c := clientConnOf(ctx.Conn())
+	if c == nil || c.handoff == nil || c.handoff.resumed == nil {
+		return waitState{arrived: ctx.Time()}
+	}
+	p := c.handoff.resumed
+	c.handoff.resumed = nil
+	p.awaitsTurn = false
+	if p.fleetChanged {
+		p.refusal = nil
+	}
+	return p.waitState
+}
+
+// toHandoff returns the handoff that takes the request back to the handler. A nil p gives an empty
+// handoff, for a connection without a request.
+func (p *parkedRequest) toHandoff() *handoff {
+	if p == nil {
+		return &handoff{}
+	}
+	return &handoff{unread: p.request, resumed: p}
+}
+
+// park has the connection wait with its request.
+func (c *fastConn) park(p *parkedRequest) {
+	l := c.loop
+	c.state, c.parked, c.request, c.began = clientParked, p, p.request, p.arrived
+	l.b.countWaiting(&p.waitState, 1)
+	l.path.parked.Add(1)
+	switch {
+	case l.stopping:
+		c.resumeParked()
+	case p.seen != nil && l.b.fleet.Snapshot() != p.seen:
+		p.fleetChanged = true
+		c.resumeParked()
+	default:
+		c.resumeIfDue()
+	}
+}
+
+// parkedSteps are the intervals at which a parked request's deadline is checked. There are only a few,
+// because a loop keeps one timeout list for each duration.
+var parkedSteps = [...]time.Duration{time.Second, 100 * time.Millisecond, 10 * time.Millisecond}
+
+// resumeIfDue resumes the request if its deadline has passed, and otherwise schedules the next check.
+func (c *fastConn) resumeIfDue() {
+	left := time.Until(c.parked.until)
+	if left <= 0 {
+		c.resumeParked()
+		return
+	}
+	step := parkedSteps[len(parkedSteps)-1]
+	for _, s := range parkedSteps {
+		if s <= left {
+			step = s
+			break
+		}
+	}
+	c.loop.events.Timeouts(step).Set(&c.sock)
+}
+
+// resumeParked gives the request back to the handler.
+func (c *fastConn) resumeParked() {
+	p := c.parked
+	c.unpark()
+	c.handToServer(exitWaited, p.toHandoff())
+}
+
+// unpark clears the parked request, if any, and updates the counts.
+func (c *fastConn) unpark() {
+	if p := c.parked; p != nil {
+		c.parked = nil
+		c.loop.b.countWaiting(&p.waitState, -1)
+		c.loop.path.parked.Add(-1)
+	}
+}
+
+// resumeParked resumes the parked requests that wait for a change in the fleet, or every parked request if all
+// is set.
+func (l *fastLoop) resumeParked(all bool) {
+	for c := l.first; c != nil; {
+		next := c.next
+		if c.state == clientParked && (all || c.parked.seen != nil) {
+			c.parked.fleetChanged, c.parked.cancelled = !all, all
+			c.resumeParked()
+		}
+		c = next
+	}
+}
+
+// evictParked has a parked request answered at once and its connection closed. The slot is freed
+// immediately, because another connection needs it.
+func (c *fastConn) evictParked() {
+	c.parked.cancelled = true
+	c.slot.forceRelease()
+	c.resumeParked()
+}

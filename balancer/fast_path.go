@@ -1,0 +1,392 @@
+package balancer
+
+import (
+	"bufio"
+	"bytes"
+	"net"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/eventloop"
+	"github.com/halleycomet/halley/balancer/internal/tunnel"
+	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/internal/net/workerpool"
+	"github.com/halleycomet/halley/internal/net/wsframe"
+	"github.com/halleycomet/halley/internal/web/framing"
+	"github.com/valyala/fasthttp"
+)
+
+// fastPath serves the common case: one complete Bayeux request, over plain TCP or TLS, whose comet is
+// certain and whose answer is short. The request is read, routed and written in an event loop, without
+// a goroutine; a poll also waits there. Anything unusual goes to the handler, along with the bytes read
+// and the progress made so far. The handler makes all decisions and works without the fast path. So the
+// fast path never refuses a request, answers one itself, or sends one twice.
+//
+// A connection that has left comes back when its request is answered.
+type fastPath struct {
+	// Fixed after construction.
+	b       *Balancer
+	metrics *fastMetrics
+	loops   []*fastLoop     // one for each loop
+	workers workerpool.Pool // serve connections that have left the fast path
+
+	// Safe for any goroutine.
+	next    atomic.Uint32
+	clients atomic.Int64 // connections on the fast path
+	parked  atomic.Int64 // connections waiting until their request can be served
+}
+
+func newFastPath(b *Balancer) *fastPath {
+	fp := &fastPath{b: b, metrics: newFastMetrics()}
+	for _, loop := range b.loops.All() {
+		l := &fastLoop{path: fp, b: b, events: loop, pools: make(map[*upstream.Pool]*upstream.LoopPool)}
+		l.br = bufio.NewReaderSize(&l.input, framing.MaxHead)
+		fp.loops = append(fp.loops, l)
+	}
+	return fp
+}
+
+// waitForWorkers waits for the workers to finish. Call it after the loops have ended.
+func (fp *fastPath) waitForWorkers() {
+	if fp != nil {
+		fp.workers.Close()
+	}
+}
+
+// adoptConn takes over an accepted connection. If it returns false, the server must serve the connection.
+func (fp *fastPath) adoptConn(accepted net.Conn) bool {
+	c := clientConnOf(accepted)
+	if fp == nil || c == nil || c.readyDuringShutdown.Load() {
+		return false
+	}
+	return fp.nextLoop().adoptConn(c.toClientSocket(), false, nil)
+}
+
+// clientSocket is the connection of a client on its way between the server and an event loop.
+type clientSocket struct {
+	*net.TCPConn
+	slot        *connSlot
+	proxiedAddr net.Addr   // client address reported by a proxy; nil: use the peer's address
+	tls         *clientTLS // nil: plain TCP
+
+	detached         *webSocket // set if this is a WebSocket that has lost its comet
+	frames           []byte     // frames to send first on that WebSocket
+	closeAfterFrames bool       // close the WebSocket after those frames
+	unread           []byte     // frames that were read from that WebSocket and not handled yet
+}
+
+func (c *clientConn) toClientSocket() clientSocket {
+	s := clientSocket{TCPConn: c.TCPConn, slot: c.slot, proxiedAddr: c.proxiedAddr}
+	if c.tls != nil {
+		s.tls = c.tls.clientTLS
+	}
+	return s
+}
+
+// resumeParked resumes the parked requests that wait for a change in the fleet.
+func (fp *fastPath) resumeParked() {
+	if fp != nil && fp.parked.Load() > 0 {
+		fp.postToLoops(func(l *fastLoop) { l.resumeParked(false) })
+	}
+}
+
+// nextLoop returns the loop for the next connection, round-robin.
+func (fp *fastPath) nextLoop() *fastLoop { return fp.loops[int(fp.next.Add(1))%len(fp.loops)] }
+
+// postToLoops posts call to every event loop.
+func (fp *fastPath) postToLoops(call func(*fastLoop)) {
+	if fp == nil {
+		return
+	}
+	for _, l := range fp.loops {
+		l.events.Post(func() { call(l) })
+	}
+}
+
+// len is how many connections of clients are on the fast path.
+func (fp *fastPath) len() int {
+	if fp == nil {
+		return 0
+	}
+	return int(fp.clients.Load())
+}
+
+// interruptRequests is the fast path's counterpart of [upstream.Pool.Interrupt] and, if gone is set, of
+// [upstream.Pool.Close].
+func (fp *fastPath) interruptRequests(u *upstream.Pool, gone bool) {
+	fp.postToLoops(func(l *fastLoop) {
+		if p := l.pools[u]; p != nil {
+			p.CloseIdle()
+			p.Fail(upstream.Down, false)
+			if gone {
+				p.Closed = true
+				delete(l.pools, u)
+			}
+		}
+	})
+}
+
+// interruptPolls is the fast path's counterpart of [upstream.Pool.InterruptPolls].
+func (fp *fastPath) interruptPolls(u *upstream.Pool) {
+	fp.postToLoops(func(l *fastLoop) {
+		if p := l.pools[u]; p != nil {
+			p.Fail(upstream.Drained, true)
+		}
+	})
+}
+
+// closeIdleCometConn has each event loop close an idle connection to a comet.
+func (fp *fastPath) closeIdleCometConn(u *upstream.Pool) {
+	fp.postToLoops(func(l *fastLoop) {
+		if p := l.pools[u]; p != nil && len(p.Idle) > 0 {
+			p.Idle[0].Discard()
+		}
+	})
+}
+
+// closeAfterNextAnswer begins a gradual shutdown: each connection, including new ones, is closed after its next
+// answer.
+func (fp *fastPath) closeAfterNextAnswer() {
+	fp.postToLoops(func(l *fastLoop) {
+		l.stopping, l.keepsIdleConns = true, true
+		l.resumeParked(true)
+		for c := l.first; c != nil; {
+			next := c.next
+			if c.state == clientDetached {
+				c.closeDetached(wsframe.GoingAway, tunnel.Stopping.String())
+			}
+			c = next
+		}
+	})
+}
+
+// releasePolls is the fast path's counterpart of [upstream.Pool.ReleasePolls].
+func (fp *fastPath) releasePolls(most int) (n int) {
+	if fp == nil {
+		return 0
+	}
+	released := make(chan int, 1)
+	for _, l := range fp.loops {
+		if n < most && l.events.Post(func() { released <- l.releasePolls(most - n) }) {
+			n += <-released
+		}
+	}
+	return n
+}
+
+func (l *fastLoop) releasePolls(most int) (n int) {
+	for _, p := range l.pools {
+		n += p.ReleasePolls(most - n)
+	}
+	return n
+}
+
+// beginShutdown begins the shutdown. Connections between requests are closed now, and the others after their
+// answer.
+func (fp *fastPath) beginShutdown() { fp.postToLoops((*fastLoop).beginShutdown) }
+
+func (l *fastLoop) beginShutdown() {
+	l.stopping, l.keepsIdleConns = true, false
+	l.resumeParked(true)
+	for c := l.first; c != nil; {
+		next := c.next
+		switch {
+		case c.state == clientIdle && c.sentData:
+			c.closeIfStillIdle()
+		case c.state == clientDetached:
+			c.closeDetached(wsframe.GoingAway, tunnel.Stopping.String())
+		}
+		c = next
+	}
+}
+
+// evict ends up to n connections of the given kind, oldest first within each event loop, and returns
+// how many it ended.
+func (fp *fastPath) evict(kind evictionClass, n int) (ended int) {
+	if fp == nil || fp.clients.Load() == 0 || kind == evictWaiting && fp.parked.Load() == 0 {
+		return 0
+	}
+	done := make(chan int, 1)
+	for i, l := range fp.loops {
+		left := len(fp.loops) - i
+		if share := (n - ended + left - 1) / left; share > 0 && l.events.Post(func() { done <- l.evict(kind, share) }) {
+			ended += <-done
+		}
+	}
+	return ended
+}
+
+func (l *fastLoop) evict(kind evictionClass, n int) int {
+	var some []*fastConn
+	for c := l.first; c != nil; c = c.next {
+		if c.isEvictable(kind) {
+			some = append(some, c)
+		}
+	}
+	slices.SortFunc(some, func(a, b *fastConn) int { return a.began.Compare(b.began) })
+	some = some[:min(n, len(some))]
+	for _, c := range some {
+		if kind == evictWaiting {
+			c.evictParked()
+		} else {
+			c.close()
+		}
+	}
+	return len(some)
+}
+
+// isEvictable reports whether c is of the kind being evicted.
+func (c *fastConn) isEvictable(kind evictionClass) bool {
+	switch c.state {
+	case clientParked:
+		return kind == evictWaiting && c.loop.since(c.began) >= evictionAge
+	case clientIdle, clientReading:
+		return kind != evictWaiting && (kind == evictNew) == (c.loop.since(c.began) < evictionAge)
+	default:
+		return false
+	}
+}
+
+// closeSilent closes the connections whose client has never sent anything.
+func (fp *fastPath) closeSilent() {
+	fp.postToLoops(func(l *fastLoop) { l.closeMatching(func(c *fastConn) bool { return !c.sentData }) })
+}
+
+// closeAll closes all connections.
+func (fp *fastPath) closeAll() {
+	fp.postToLoops(func(l *fastLoop) { l.closeMatching(func(*fastConn) bool { return true }) })
+}
+
+// fastLoop is the part of the fast path that is in one event loop. Everything in it belongs to the
+// loop's goroutine.
+type fastLoop struct {
+	// Fixed after construction.
+	path   *fastPath
+	b      *Balancer
+	events *eventloop.Loop
+
+	first, last    *fastConn
+	pools          map[*upstream.Pool]*upstream.LoopPool
+	stopping       bool
+	keepsIdleConns bool // stopping, but idle connections stay open and new ones are served
+
+	// Scratch space for the request being read.
+	br     *bufio.Reader
+	input  bytes.Reader
+	header fasthttp.RequestHeader
+	rq     request
+	out    []byte
+}
+
+// poolFor returns this loop's pool of connections to a comet.
+func (l *fastLoop) poolFor(u *upstream.Pool) *upstream.LoopPool {
+	p := l.pools[u]
+	if p == nil {
+		p = &upstream.LoopPool{Loop: l.events, Pool: u, OnCrowded: func() { l.path.closeIdleCometConn(u) }}
+		l.pools[u] = p
+	}
+	return p
+}
+
+// adoptConn takes over a connection, or returns false and leaves it unchanged. sentData says whether the
+// connection has already carried a request. p, if not nil, is a request to park.
+func (l *fastLoop) adoptConn(s clientSocket, sentData bool, p *parkedRequest) bool {
+	l.path.clients.Add(1)
+	ok := l.events.Post(func() { l.registerConn(s, sentData, p) })
+	if !ok {
+		l.path.clients.Add(-1)
+	}
+	return ok
+}
+
+func (l *fastLoop) registerConn(s clientSocket, sentData bool, p *parkedRequest) {
+	c := &fastConn{loop: l, slot: s.slot, proxiedAddr: s.proxiedAddr, tls: s.tls, sentData: sentData, peer: s.clientAddr(), began: l.events.Now()}
+	if l.stopping && !l.keepsIdleConns && p == nil && s.detached == nil {
+		s.Close()
+		s.slot.release()
+		l.path.clients.Add(-1)
+		return
+	}
+	if err := l.events.Adopt(&c.sock, s.TCPConn, c); err != nil && s.detached != nil {
+		s.Close() // the HTTP server cannot handle WebSocket frames
+		s.slot.release()
+		l.path.clients.Add(-1)
+		return
+	} else if err != nil {
+		l.submitToServer(s, p.toHandoff())
+		l.path.clients.Add(-1)
+		return
+	}
+	if s.tls != nil {
+		c.sock.UseTLS(s.tls.TLS)
+	}
+	if l.last != nil {
+		c.prev, l.last.next = l.last, c
+	} else {
+		l.first = c
+	}
+	l.last = c
+	limits := &l.b.conf().Limits
+	if p != nil {
+		c.park(p)
+	} else if s.detached != nil {
+		c.sock.PushBack(s.unread)
+		c.becomeDetached(s.detached, s.frames, s.closeAfterFrames)
+	} else if sentData {
+		l.events.Timeouts(limits.IdleTimeout).Set(&c.sock)
+	} else {
+		l.events.Timeouts(limits.ReadTimeout).Set(&c.sock)
+	}
+}
+
+func (l *fastLoop) closeMatching(which func(*fastConn) bool) {
+	for c := l.first; c != nil; {
+		next := c.next
+		if which(c) {
+			c.Abort()
+		}
+		c = next
+	}
+}
+
+// clientAddr returns the client address reported by a proxy, or else the socket's remote address.
+func (s clientSocket) clientAddr() netip.Addr {
+	if s.proxiedAddr != nil {
+		return ipOf(s.proxiedAddr)
+	}
+	return ipOf(s.RemoteAddr())
+}
+
+// submitToServer gives a connection to the server, for the request that has begun on it.
+func (l *fastLoop) submitToServer(s clientSocket, h *handoff) {
+	h.loop, h.rawRequest = l, h.unread
+	c := &clientConn{TCPConn: s.TCPConn, clients: l.b.clients, proxiedAddr: s.proxiedAddr, slot: s.slot, handoff: h}
+	if s.tls != nil {
+		c.tls = &tlsConn{clientTLS: s.tls, raw: c}
+		s.tls.SetConn(c)
+	}
+	c.sentData.Store(len(h.unread) > 0)
+	c.idleSince.Store(time.Now().UnixNano()) // until there is a whole request
+	l.b.clients.add(c)
+	if !l.path.workers.Submit(c) {
+		h.releasePrior()
+		c.Close()
+	}
+}
+
+// resetBuffer empties a buffer, and drops it if it is large, because most connections spend most of their time
+// waiting.
+func resetBuffer(b []byte) []byte {
+	if cap(b) > maxKeptBuffer {
+		return nil
+	}
+	return b[:0]
+}
+
+// maxKeptBuffer is the largest buffer that a connection keeps for its next request.
+const maxKeptBuffer = 1 << 10
+
+// since returns the time elapsed since t, by the loop's clock.
+func (l *fastLoop) since(t time.Time) time.Duration { return l.events.Now().Sub(t) }

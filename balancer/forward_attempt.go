@@ -1,0 +1,225 @@
+package balancer
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/permit"
+	"github.com/halleycomet/halley/balancer/internal/upstream"
+)
+
+// attempt is the delivery of a request to one comet, from taking a permit to the answer or the verdict on
+// a failure. The request may be sent to that comet several times.
+type attempt struct {
+	// Fixed after construction.
+	b     *Balancer
+	rq    *request
+	relay relayFunc
+	fleet.Decision
+
+	permit           permit.Permit
+	resent           int            // times the comet accepted the request and then broke the connection
+	dialFailingSince time.Time      // when dials began to fail in the current way; zero if the last one succeeded
+	failsInTLS       bool           // the dials time out in the TLS handshake
+	otherComet       fleet.Decision // leads to the comet that takes the handshake in place of this one
+}
+
+// run sends the request until it is delivered, or fails in a way that resending to this comet cannot help.
+func (a *attempt) run() (verdict, *upstream.Failure) {
+	a.b.noteHandshakeSent(a.rq, a.Comet)
+	if fail := a.acquirePermit(); fail != nil {
+		return a.judgeFailure(fail, time.Time{}), fail
+	}
+	end := a.beginLoad()
+	a.prepareRequest(nil)
+	for fresh := a.rq.out.NeedsNewConn; ; fresh = true {
+		began, w, fail := a.send(fresh)
+		if fail == nil {
+			if a.rq.rec.kind == recordPoll && a.Reason != ReasonDraining { // else the answer tells whose client it is
+				a.b.notePollForDrain(a.Comet)
+			}
+			a.b.fleet.ReportAnswer(a.Comet)
+			fail = a.relay(w, a.Decision, end)
+			if fail == nil {
+				a.b.fleet.ReportFault(a.Comet, faultOfStatus(a.rq.ctx.Response.StatusCode(), a.rq.Kind, a.rq.out.Held), &a.rq.RoutingKeys)
+				return delivered, nil
+			}
+		}
+		a.b.fleet.ReportFault(a.Comet, faultOf(fail.Stage, a.rq.Kind, fail.Reused), &a.rq.RoutingKeys)
+		a.rq.wait.aged = true
+		v := a.judgeFailure(fail, began)
+		if v != retrySameComet {
+			end()
+			if fail.HeldConn != nil {
+				fail.HeldConn.Close()
+			}
+			return v, fail
+		}
+		a.b.metrics.reroutes.WithLabelValues(fail.Stage.String()).Inc()
+		switch {
+		case fail.Stage == upstream.Drained, fail.Stage == upstream.StillHeld:
+			a.prepareRequest(fail.HeldConn)
+		case fail.Stage.IsRetryableDial():
+			a.rq.out.Watcher.Begin()
+			time.Sleep(redialPause) // dialling an unreachable host can fail immediately
+		default:
+			a.resent++
+		}
+	}
+}
+
+// redialPause is the pause between failed dials to a comet.
+const redialPause = 20 * time.Millisecond
+
+// acquirePermit takes a permit for the comet, waiting if necessary. A request sent by an event loop already has
+// one.
+func (a *attempt) acquirePermit() (fail *upstream.Failure) {
+	if a.rq.prior != nil {
+		a.permit = a.rq.prior.permit
+		return nil
+	}
+	a.permit, fail = a.b.acquirePermit(a.rq, a.Decision)
+	return fail
+}
+
+// beginLoad counts the request in its comet's load, and returns a function that ends this and releases the permit. A tunnel
+// keeps the function until it closes, so the function must not reference the request.
+func (a *attempt) beginLoad() (end func()) {
+	load, granted := a.Comet.Load, a.permit
+	upload := a.rq.Kind == fleet.KindPage && (a.rq.body != nil || len(a.rq.out.Body) > 0)
+	load.Begin()
+	if upload {
+		load.Uploads.Add(1)
+	}
+	return func() {
+		if upload {
+			load.Uploads.Add(-1)
+		}
+		load.Done()
+		granted.Release()
+	}
+}
+
+// prepareRequest builds the request for this comet. This is the only place where a poll is rewritten so that it
+// is not held, either because its client is being moved off a draining comet, or because the balancer is
+// stopping while the comet still holds the original poll on the connection kept.
+func (a *attempt) prepareRequest(kept *upstream.Conn) {
+	if kept != nil {
+		a.rq.rewriteForShutdown(kept)
+	} else {
+		a.b.preparePollForMove(a.rq, a.Decision)
+	}
+	a.writeHead()
+}
+
+func (a *attempt) writeHead() {
+	out := &a.rq.out
+	out.Head = a.rq.head.AppendTo(out.Head[:0], a.Comet.Addr, a.rq.conf.Cookie.Name, a.RequestCookie)
+}
+
+// addAgeHeader tells the comet how old the cookies of a late handshake or upgrade are: their user may have logged out since.
+func (a *attempt) addAgeHeader() {
+	if rq := a.rq; rq.wait.aged && rq.Kind == fleet.KindBayeux && (rq.Handshake || rq.Upgrade) {
+		rq.head.Age = strconv.AppendInt(nil, time.Since(rq.wait.arrived).Milliseconds(), 10)
+		a.writeHead()
+	}
+}
+
+// send sends the request once and waits for the answer to begin. If an event loop has already sent it,
+// send returns that result instead.
+func (a *attempt) send(fresh bool) (began time.Time, w *upstream.Conn, fail *upstream.Failure) {
+	rq, out := a.rq, &a.rq.out
+	if before := rq.prior; before != nil {
+		rq.prior, rq.rec.waited = nil, before.waited
+		return before.began, before.cometConn, before.fail
+	}
+	began = time.Now()
+	if out.Held && out.Watcher.ClientGone() { // requests other than polls are sent anyway
+		return began, nil, &upstream.Failure{Stage: upstream.ClientGone, Err: upstream.ErrInterrupted}
+	}
+	if out.Held && a.b.isStopping() && rq.hasOnlyConnects() {
+		return began, nil, &upstream.Failure{Stage: upstream.Released, Err: upstream.ErrInterrupted}
+	}
+	a.addAgeHeader()
+	waited := a.b.countInFlight(a.Comet, out.Held)
+	w, fail = backendOf(a.Comet).pool.RoundTrip(out, fresh, rq.conf.Limits.DialTimeout, a.abortReason)
+	waited()
+	rq.rec.waited = time.Since(began)
+	return began, w, fail
+}
+
+// abortReason returns the reason to stop waiting for the answer, or nil to keep waiting.
+func (a *attempt) abortReason() *upstream.Failure {
+	switch out := &a.rq.out; {
+	case out.Watcher.ClientGone():
+		return &upstream.Failure{Stage: upstream.ClientGone, Err: upstream.ErrInterrupted}
+	case !a.Comet.Current().IsAlive():
+		return &upstream.Failure{Stage: upstream.Down, Err: upstream.ErrInterrupted}
+	case out.Held && a.b.isStopping():
+		return &upstream.Failure{Stage: upstream.Released, Err: upstream.ErrInterrupted}
+	}
+	return nil
+}
+
+// judgeFailure returns the verdict on a failed send that started at began.
+func (a *attempt) judgeFailure(fail *upstream.Failure, began time.Time) verdict {
+	f := failedAttempt{
+		idempotency: a.rq.idempotency, bodyConsumed: a.rq.out.BodyConsumed, resentForShutdown: a.rq.resentForShutdown,
+		api: a.rq.API, resent: a.resent, redial: a.rq.conf.Limits.Redial,
+		keepsSessions: func() bool { return a.reportUnreachable(fail) }, hasOtherComet: a.findOtherComet,
+	}
+	switch {
+	case fail.Stage == upstream.Refused:
+		a.b.fleet.ReportRefused(a.Comet)
+	case fail.Stage == upstream.TLSTimeout:
+		f.redial = a.redialWindow(fail)
+	}
+	if !fail.Stage.IsRetryableDial() {
+		a.dialFailingSince = time.Time{}
+	} else {
+		if inTLS := fail.Stage == upstream.TLSTimeout; a.dialFailingSince.IsZero() || a.failsInTLS != inTLS {
+			a.dialFailingSince, a.failsInTLS = began, inTLS
+		}
+		f.dialing = began.Sub(a.dialFailingSince) // measured to the start of the latest failed dial
+	}
+	f.stage = fail.Stage
+	return f.verdict()
+}
+
+// redialWindow returns how long to keep redialling a comet that accepts connections but does not finish
+// the TLS handshake in time. Without TLS, the request would have been sent and would wait until the
+// health checks declared the comet down. It waits just as long here, unless it can go to another comet or
+// the balancer is stopping.
+func (a *attempt) redialWindow(fail *upstream.Failure) time.Duration {
+	if !a.Comet.Current().IsAlive() {
+		fail.Stage = upstream.QueueDown
+	}
+	if a.findOtherComet() || a.b.isStopping() {
+		return a.rq.conf.Limits.Redial
+	}
+	return a.rq.out.Wait
+}
+
+// reportUnreachable is called when redialling has been given up. It reports whether the comet keeps its
+// sessions anyway, because it was reached in the meantime or because too many comets are unreachable.
+// Otherwise the fleet marks it down.
+func (a *attempt) reportUnreachable(fail *upstream.Failure) bool {
+	return backendOf(a.Comet).pool.ReachedSince(a.dialFailingSince) || a.b.fleet.ReportUnreachable(a.Comet, fail)
+}
+
+// findOtherComet finds a comet that takes a handshake in place of this one: any will do, and the cookie
+// names the one that answers.
+func (a *attempt) findOtherComet() (found bool) {
+	a.otherComet, found = a.b.pickOtherComet(a.rq, a.Decision)
+	return found
+}
+
+// pickOtherComet picks a different comet, if there is one, for a handshake that failed at d.Comet, or an upgrade that
+// was placed there by load.
+func (b *Balancer) pickOtherComet(rq *request, d fleet.Decision) (fleet.Decision, bool) {
+	if !rq.Handshake && d.Reason != ReasonPlacedLoad || rq.idempotency != idempotent {
+		return d, false
+	}
+	return b.fleet.PickOther(&rq.RoutingKeys, d)
+}

@@ -1,0 +1,96 @@
+package balancer
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httputil"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/test/memnet"
+	"github.com/halleycomet/halley/internal/web/sticky"
+	"github.com/valyala/fasthttp"
+)
+
+// Balancers with their default times in front of comets that a test writes, in virtual time. There is no fast path.
+
+// virtualNet is the network of a test in virtual time.
+type virtualNet struct {
+	t       *testing.T
+	network *memnet.Network
+}
+
+func (v virtualNet) listen(host string) net.Listener {
+	v.t.Helper()
+	h := v.network.Host(host)
+	ln, err := h.Listen(h.Addr(80))
+	if err != nil {
+		v.t.Fatal(err)
+	}
+	return ln
+}
+
+// comet is newFakeComet, except that it cannot be killed or started again.
+func (v virtualNet) comet(name string, handler http.HandlerFunc) *fakeComet {
+	v.t.Helper()
+	ln := v.listen(name)
+	c := &fakeComet{t: v.t, name: name, tag: sticky.NewTag(), addr: ln.Addr().String()}
+	c.serve(handler)
+	server := &http.Server{Handler: http.HandlerFunc(c.handle)}
+	go server.Serve(ln)
+	v.t.Cleanup(func() { server.Close() })
+	return c
+}
+
+// run starts a balancer, waits until it is ready, and connects a client to it.
+func (v virtualNet) run(cfg Config, members Members) (*testBalancer, net.Conn) {
+	v.t.Helper()
+	b, err := New(cfg, members)
+	if err != nil {
+		v.t.Fatal(err)
+	}
+	ln := v.listen("balancer")
+	ctx, cancel := context.WithCancel(seam.WithHost(context.Background(), v.network.Host("balancer")))
+	var wg sync.WaitGroup
+	wg.Go(func() { b.Run(ctx) })
+	wg.Go(func() { b.Serve(ctx, ln) })
+	r := &testBalancer{Balancer: b, t: v.t}
+	v.t.Cleanup(func() {
+		r.mustBeConsistent()
+		cancel()
+		wg.Wait()
+		r.mustBeEmpty()
+		time.Sleep(time.Minute) // fasthttp's cleaner of workers sleeps on
+	})
+	r.until("ready", b.Ready)
+	conn, err := v.network.Host("client").DialContext(ctx, "tcp", ln.Addr().String())
+	if err != nil {
+		v.t.Fatal(err)
+	}
+	v.t.Cleanup(func() { conn.Close() })
+	conn.SetDeadline(time.Now().Add(time.Hour))
+	return r, conn
+}
+
+// talk sends the head of a chunked POST through a new balancer to a comet with that handler.
+func (v virtualNet) talk(handler http.HandlerFunc) *duplexConn {
+	v.t.Helper()
+	cfg := DefaultConfig()
+	cfg.Comets = []string{v.comet("a", handler).url()}
+	_, conn := v.run(cfg, nil)
+	io.WriteString(conn, "POST /talk HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n")
+	chunked := httputil.NewChunkedWriter(conn)
+	return &duplexConn{Conn: conn, t: v.t, body: chunked, end: func() { chunked.Close(); io.WriteString(conn, "\r\n") }}
+}
+
+func inVirtualTime(t *testing.T, test func(*testing.T, virtualNet)) {
+	t.Helper()
+	t.Parallel()
+	new(fasthttp.ResponseHeader).Header() // starts the clock of the Date header, which never ends, outside the bubble
+	synctest.Test(t, func(t *testing.T) { test(t, virtualNet{t, memnet.New(time.Millisecond)}) })
+}

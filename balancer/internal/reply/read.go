@@ -1,0 +1,119 @@
+package reply
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+
+	"github.com/halleycomet/halley/bayeux"
+)
+
+// HasChannel reports whether any of the messages is for the channel.
+func HasChannel(messages []bayeux.Message, channel string) bool {
+	return slices.ContainsFunc(messages, func(m bayeux.Message) bool { return m.Channel == channel })
+}
+
+// FindConnect finds the reply to the connect. The answer is bare when it brings
+// nothing but replies.
+func FindConnect(replies []bayeux.Message) (connectReply *bayeux.Message, bare bool) {
+	bare = true
+	for i := range replies {
+		switch m := &replies[i]; {
+		case !m.HasSuccessful:
+			bare = false
+		case m.Channel == bayeux.MetaConnect:
+			connectReply = m
+		}
+	}
+	return connectReply, bare
+}
+
+// UnwrapJSONP strips the callback wrapper from an answer.
+func UnwrapJSONP(callback string, answer []byte) []byte {
+	if callback == "" {
+		return answer
+	}
+	_, rest, found := bytes.Cut(answer, []byte(callback+"("))
+	end := bytes.LastIndexByte(rest, ')')
+	if !found || end < 0 {
+		return answer
+	}
+	return rest[:end]
+}
+
+// IsSessionUnknown reports whether an answer says that the comet does not know the session, and neither accepts nor
+// delivers anything. Only then can the answer be dropped and the request sent to another comet.
+func IsSessionUnknown(answer []byte) (unknown bool) {
+	if !bytes.Contains(answer, []byte(`"402::`)) {
+		return false // spares most answers the parsing
+	}
+	replies, err := bayeux.Parse(answer)
+	if err != nil {
+		return false
+	}
+	for i := range replies {
+		m := &replies[i]
+		if m.Successful || !m.HasSuccessful {
+			return false
+		}
+		unknown = unknown || strings.HasPrefix(m.Error, "402::")
+	}
+	return unknown
+}
+
+// MaxSessionUnknown bounds the length of an answer that is looked at for a 402: such an
+// answer is an error and an advice, with nothing delivered.
+const MaxSessionUnknown = 1 << 10
+
+// MentionsSessionUnknown is a cheap guess at IsSessionUnknown: a delivered message with the same text counts too.
+func MentionsSessionUnknown(answer []byte) bool {
+	return len(answer) <= MaxSessionUnknown && bytes.Contains(answer, []byte(`"402::`))
+}
+
+// Denial is the reason why a Halley comet denied a handshake that another comet may accept.
+type Denial uint8
+
+const (
+	// NotDenied: the handshake was not denied, or the denial is meant for the client.
+	NotDenied Denial = iota
+	// DeniedLeaving: the comet is leaving. Gossip reports this too, but may lag.
+	DeniedLeaving
+	// DeniedFull: the comet has reached its session limit.
+	DeniedFull
+)
+
+// MaxDenial is the longest answer that is looked at.
+const MaxDenial = 4 << 10
+
+// ReadDenial classifies the answer to a handshake, in JSON or JSONP. A leaving comet advises an immediate
+// handshake, a full one a handshake after an interval, and one whose policy rejects the client advises
+// not to reconnect. If the comet does not gossip, the answer must show that it is from Halley: a denial
+// by another server may be meant for the client, whatever the advice.
+func ReadDenial(answer []byte, gossips bool) Denial {
+	if len(answer) > MaxDenial || !bytes.Contains(answer, []byte(bayeux.ErrorHandshakeDenied)) {
+		return NotDenied
+	}
+	from, to := bytes.IndexByte(answer, '['), bytes.LastIndexByte(answer, ']')
+	if from < 0 || to < from {
+		return NotDenied
+	}
+	replies, err := bayeux.Parse(answer[from : to+1])
+	if err != nil {
+		return NotDenied
+	}
+	for i := range replies {
+		r := &replies[i]
+		if r.Channel != bayeux.MetaHandshake || r.Successful || r.Error != string(bayeux.ErrorHandshakeDenied) {
+			continue
+		}
+		advice, ok := bayeux.ParseAdvice(r.Advice)
+		switch {
+		case !ok || advice.Reconnect != bayeux.ReconnectHandshake || !gossips && r.ExtField(bayeux.ExtElsewhere) == "":
+		case advice.Interval > 0:
+			return DeniedFull
+		default:
+			return DeniedLeaving
+		}
+	}
+	return NotDenied
+}

@@ -1,0 +1,88 @@
+package upstream
+
+import (
+	"errors"
+	"io"
+	"net"
+	"syscall"
+
+	"github.com/halleycomet/halley/balancer/internal/chunk"
+	"github.com/halleycomet/halley/balancer/internal/tunnel"
+)
+
+// blocking is the state of a connection that is served by a goroutine.
+type blocking struct {
+	from    Origin // the client that it was opened for
+	Conn    net.Conn
+	Source  *chunk.Source
+	socket  syscall.RawConn
+	counter *countingConn // counts the encrypted bytes, in place of sent; nil without TLS
+
+	ClientErr error        // the client broke off within the request
+	Upload    *upload      // passes the body of the present request on; nil when there is none, or it ended
+	ahead     []byte       // unconsumed answer bytes read by an event loop
+	first     *chunk.Chunk // the beginning of an answer, and how much of it was taken
+	taken     int
+
+	// Guarded by Pool.mu.
+	interrupted bool // its wait was interrupted, for the reason in why
+	why         Stage
+	closed      bool // closed, and no longer counted
+}
+
+// close closes the connection and stops its upload.
+func (b *blocking) close(w *Conn, reset bool) {
+	if reset {
+		tunnel.ResetConn(b.Conn)
+	}
+	w.EndUpload()
+	w.Pool.mu.Lock()
+	if !b.closed {
+		b.closed = true
+		w.Pool.open--
+	}
+	w.Pool.mu.Unlock()
+	b.Conn.Close()
+	if b.first != nil {
+		b.first.Free()
+		b.first = nil
+	}
+}
+
+// interrupt ends the waiting of a connection. The caller holds Pool.mu.
+func (b *blocking) interrupt(why Stage) {
+	b.interrupted, b.why = true, why
+	b.Conn.SetReadDeadline(PastDeadline)
+}
+
+// Read reads the answer, beginning with what awaitAnswer has read already.
+func (c *Conn) Read(p []byte) (int, error) {
+	if len(c.ahead) > 0 {
+		n := copy(p, c.ahead)
+		c.ahead = c.ahead[n:]
+		return n, nil
+	}
+	if c.first == nil {
+		n, err := c.Conn.Read(p)
+		c.PeerClosed = errors.Is(err, io.EOF)
+		return n, err
+	}
+	n := copy(p, c.first.Bytes()[c.taken:])
+	c.taken += n
+	if c.taken == len(c.first.Bytes()) {
+		c.first.Free()
+		c.first, c.taken = nil, 0
+	}
+	return n, nil
+}
+
+// TakeBuffered takes what awaitAnswer has read and nobody has taken yet.
+func (c *Conn) TakeBuffered() []byte {
+	if c.first == nil {
+		return nil
+	}
+	p := append([]byte(nil), c.first.Bytes()[c.taken:]...)
+	c.first.Free()
+	c.first, c.taken = nil, 0
+	return p
+}

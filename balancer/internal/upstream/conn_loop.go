@@ -1,0 +1,320 @@
+package upstream
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/chunk"
+	"github.com/halleycomet/halley/balancer/internal/eventloop"
+)
+
+// connState is the state of a comet connection in an event loop.
+type connState uint8
+
+const (
+	// ConnIdle: it is in the pool.
+	ConnIdle connState = iota
+	// connDialing: it is being dialled.
+	connDialing
+	// ConnSending: part of a request remains to be written.
+	ConnSending
+	// ConnWaiting: for the answer.
+	ConnWaiting
+	// ConnReceiving: a part of the answer has come.
+	ConnReceiving
+)
+
+// looped is the state of a connection that is served by an event loop. It belongs to the loop's
+// goroutine.
+type looped struct {
+	Sock       eventloop.Socket
+	loopPool   *LoopPool
+	Client     AnswerHandler // nil: idle
+	prev, Next *Conn         // in the pool
+
+	Wait time.Duration // for the answer
+	// buf is what is left of the request to be written, or what has come of the answer.
+	buf      []byte
+	State    connState
+	released bool // half-closed by releasePoll; an answer may still be in flight
+}
+
+// AnswerHandler waits for the answer to a request that was sent by an event loop. One of its methods is called, once.
+type AnswerHandler interface {
+	// OnAnswer is called with a whole answer, as it came.
+	OnAnswer(a Answer, data []byte)
+	// OnAnswerBegun is called when an answer begins that an event loop cannot handle. The answer must be read
+	// from w.
+	OnAnswerBegun(w *Conn)
+	// OnFailure is called when there is no answer.
+	OnFailure(fail *Failure)
+	// Abort is called when the loop has ended.
+	Abort()
+}
+
+// SendAsync sends a request on an idle or new connection. held says that the comet may hold it, and wait limits
+// the time until the answer.
+func (c *Conn) SendAsync(h AnswerHandler, request []byte, held bool, wait, dialTimeout time.Duration) {
+	c.Client, c.held, c.Wait = h, held, wait
+	if c.State == ConnIdle {
+		c.beginRequest()
+		c.writeRequest(request)
+		return
+	}
+	p := c.loopPool
+	addr, _ := p.Pool.AddrPort() // it was known just now
+	if err := p.Loop.Dial(&c.Sock, addr, c); err != nil {
+		c.Client = nil
+		h.OnFailure(&Failure{Stage: dialStage(err), Err: err})
+		return
+	}
+	if p.Pool.AddLoopConn() {
+		p.OnCrowded()
+	}
+	if p.First != nil {
+		p.First.prev, c.Next = c, p.First
+	}
+	p.First = c
+	c.buf = bytes.Clone(request)
+	p.Loop.Timeouts(dialTimeout).Set(&c.Sock)
+}
+
+// releasePoll half-closes a held poll, and limits the wait for its end.
+func (c *Conn) releasePoll() {
+	if !c.released {
+		c.released = true
+		c.halfClose()
+		c.loopPool.Loop.Timeouts(c.Pool.releaseTime()).Set(&c.Sock)
+	}
+}
+
+// close closes the connection and removes it from its pool. It must already be off the idle list.
+func (l *looped) close(w *Conn, reset bool) {
+	switch {
+	case !l.Sock.Open():
+		return
+	case reset:
+		l.Sock.Abort()
+	default:
+		l.Sock.Close()
+	}
+	w.unlink()
+	w.Pool.RemoveLoopConn()
+}
+
+func (c *Conn) unlink() {
+	if c.prev != nil {
+		c.prev.Next = c.Next
+	} else if c.loopPool.First == c {
+		c.loopPool.First = c.Next
+	}
+	if c.Next != nil {
+		c.Next.prev = c.prev
+	}
+	c.prev, c.Next = nil, nil
+	c.buf = nil
+}
+
+// Ready is called by the loop.
+func (c *Conn) Ready(_ *eventloop.Socket, e eventloop.Events) {
+	c.PeerClosed = c.PeerClosed || e&eventloop.Hangup != 0
+	switch {
+	case e&eventloop.Ended != 0:
+		if h := c.Client; h != nil {
+			h.Abort()
+		}
+		c.Close()
+	case e&eventloop.Expired != 0:
+		c.handleTimeout()
+	case c.State == ConnIdle:
+		if e&(eventloop.Readable|eventloop.Hangup) != 0 { // unsolicited data, or a hangup
+			c.Discard()
+		}
+	case c.State == connDialing:
+		c.finishDial(e)
+	default:
+		if c.State == ConnSending && e&eventloop.Writable != 0 {
+			c.writeRequest(c.buf)
+		}
+		if c.Client != nil && e&(eventloop.Readable|eventloop.Hangup) != 0 {
+			c.readAnswer()
+		}
+	}
+}
+
+// Discard closes an idle connection.
+func (c *Conn) Discard() {
+	p := c.loopPool
+	if i := slices.Index(p.Idle, c); i >= 0 {
+		p.removeIdle(i)
+	}
+	c.Close()
+}
+
+func (c *Conn) handleTimeout() {
+	switch {
+	case c.State == ConnIdle:
+		c.Discard()
+	case c.State == connDialing:
+		c.failRequest(DialTimeout, errDialTimeout)
+	case c.released && c.State == ConnWaiting:
+		c.reportStillHeld()
+	case c.State == ConnReceiving:
+		c.reportFailure(c.FailAnswer(errSlowAnswer))
+	default:
+		c.failUnlessAnswered(Timeout, fmt.Errorf("no answer within %v", c.Wait))
+	}
+}
+
+// failUnlessAnswered fails the request, unless its answer has arrived, as it may have while this process was paused.
+func (c *Conn) failUnlessAnswered(why Stage, err error) {
+	if c.State != ConnWaiting || c.Sock.Quiet() {
+		c.failRequest(why, err)
+		return
+	}
+	c.loopPool.Loop.Timeouts(c.Pool.limits().AnswerTime).Set(&c.Sock)
+	c.readAnswer()
+}
+
+var (
+	errDialTimeout = errors.New("dial: no answer in time")
+	errSlowAnswer  = fmt.Errorf("the answer did not come in time: %w", os.ErrDeadlineExceeded)
+)
+
+func (c *Conn) finishDial(e eventloop.Events) {
+	if err := c.Sock.Err(); err != nil {
+		c.failRequest(dialStage(err), fmt.Errorf("dial %s: %w", c.Pool.addr, err))
+		return
+	}
+	if e&(eventloop.Writable|eventloop.Hangup) == 0 {
+		return
+	}
+	c.Pool.NoteReached(c.loopPool.Loop.Now())
+	c.atOpen, _ = ackedInLoop(&c.Sock)
+	c.writeRequest(c.buf)
+}
+
+// writeRequest writes the request, or the rest of it.
+func (c *Conn) writeRequest(p []byte) {
+	n, err := c.Sock.Write(p)
+	full := errors.Is(err, eventloop.ErrAgain)
+	if full {
+		err = nil
+	}
+	c.loopPool.Loop.Timeouts(c.Wait).Set(&c.Sock)
+	if fail := c.noteWrite(n, err); fail != nil {
+		c.reportFailure(c.closeWithFailure(fail))
+		return
+	}
+	switch {
+	case err != nil:
+		c.buf, c.State = nil, ConnWaiting
+		c.readAnswer()
+	case !full:
+		c.buf, c.State = nil, ConnWaiting
+	case c.State == ConnSending:
+		c.buf = c.buf[n:]
+	default:
+		c.buf, c.State = bytes.Clone(p[n:]), ConnSending
+	}
+}
+
+// readAnswer reads the answer.
+func (c *Conn) readAnswer() {
+	p := c.loopPool.Loop.Scratch()
+	before := 0
+	if c.State == ConnReceiving {
+		before = copy(p, c.buf)
+	}
+	n, err := c.Sock.Read(p[before:])
+	switch {
+	case errors.Is(err, eventloop.ErrAgain):
+		return
+	case err != nil && before == 0 && c.released:
+		c.failRequest(Released, ErrInterrupted)
+		return
+	case err != nil && before > 0:
+		c.reportFailure(c.FailAnswer(fmt.Errorf("read answer: %w", err)))
+		return
+	case err != nil:
+		c.reportFailure(c.closeWithFailure(c.noAnswerFailure(err, c.spoiled)))
+		return
+	}
+	data := p[:before+n]
+	a, err := ReadAnswer(data)
+	switch {
+	case errors.Is(err, ErrPartial) && len(data) < MaxHead, a.Plain && len(data) < a.Head+a.Body:
+		if c.State != ConnReceiving {
+			c.spoiled = c.spoiled || c.State == ConnSending
+			c.State = ConnReceiving
+			c.loopPool.Loop.Timeouts(c.Pool.limits().AnswerTime).Set(&c.Sock)
+		}
+		c.buf = append(make([]byte, 0, max(len(data), a.Head+a.Body)), data...)
+		if c.PeerClosed {
+			c.readAnswer() // read the EOF now: no further event will report it
+		}
+		return
+	case c.released && isEmptyPollEnd(a, err):
+		c.failRequest(Released, ErrInterrupted)
+		return
+	case !a.Plain, c.State == ConnSending:
+		c.spoiled = c.spoiled || c.State == ConnSending
+		if h := c.Client; c.leaveLoop(data) {
+			h.OnAnswerBegun(c)
+		}
+		return
+	}
+	h := c.Client
+	whole := len(data) == a.Head+a.Body
+	data = data[:a.Head+a.Body]
+	c.buf = nil
+	c.Sock.ClearTimeout()
+	if !whole || a.Close {
+		c.Client = nil
+		c.Close()
+	} else {
+		c.loopPool.Put(c)
+	}
+	h.OnAnswer(a, data)
+}
+
+// failRequest ends the request without an answer.
+func (c *Conn) failRequest(why Stage, err error) {
+	c.reportFailure(c.closeWithFailure(&Failure{Stage: why, Err: err}))
+}
+
+// reportFailure reports a failure to the AnswerHandler.
+func (c *Conn) reportFailure(fail *Failure) {
+	h := c.Client
+	c.Client = nil
+	h.OnFailure(fail)
+}
+
+// reportStillHeld is called when the comet goes on holding a released poll.
+func (c *Conn) reportStillHeld() {
+	if h := c.Client; c.leaveLoop(nil) {
+		h.OnFailure(c.closeWithFailure(&Failure{Stage: StillHeld, Err: ErrInterrupted}))
+	}
+}
+
+// leaveLoop hands the connection to a goroutine, along with ahead, the part of the answer already read. On
+// failure it notifies the AnswerHandler and returns false.
+func (c *Conn) leaveLoop(ahead []byte) bool {
+	conn, err := c.Sock.Release()
+	c.unlink()
+	if err != nil {
+		c.Pool.RemoveLoopConn()
+		c.reportFailure(&Failure{Stage: Answering, Err: err, Reused: c.reused})
+		return false
+	}
+	c.Client = nil
+	c.spoiled, c.PeerClosed = c.spoiled || c.PeerClosed, false       // the end is still to be read
+	conn.SetReadDeadline(time.Now().Add(c.Pool.limits().AnswerTime)) // for the rest
+	src := chunk.NewSource(conn)
+	c.blocking = &blocking{Conn: conn, Source: src, socket: src.Raw(), ahead: bytes.Clone(ahead)}
+	return true
+}

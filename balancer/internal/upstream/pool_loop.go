@@ -1,0 +1,132 @@
+package upstream
+
+import (
+	"slices"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/eventloop"
+)
+
+// LoopPool is the connections of one event loop to one comet. Idle ones are used newest
+// first, like those of [Pool].
+type LoopPool struct {
+	Loop      *eventloop.Loop
+	Pool      *Pool
+	OnCrowded func()    // called when idle connections have to make room for a new one
+	Idle      []*Conn   // the longest idle first
+	Known     int       // how many at the front of Idle were idle before this turn of the loop
+	Turn      time.Time // the turn for which Known was counted
+	First     *Conn     // head of the list of all connections
+	Closed    bool      // nothing is kept any more
+}
+
+// Conn is a connection for a request: an idle one, or one that is yet to be made.
+func (p *LoopPool) Conn() *Conn {
+	if w := p.Take(); w != nil {
+		return w
+	}
+	return &Conn{Pool: p.Pool, looped: looped{loopPool: p, State: connDialing}}
+}
+
+// Take is the newest idle connection that is still good; nil when there is none.
+//
+// Unsolicited data from a comet must not be mistaken for the next answer. If it directly follows an
+// answer, the connection is closed. If it arrives while the connection is idle, it raises an event, but
+// the loop polls for events only once per turn. Take therefore prefers connections that were already idle
+// at the last poll and have no pending event, and checks any other with a system call. (Data that arrives
+// between that check and the request cannot be told from the answer.)
+//
+// A connection that has been idle for a while is always checked, because comets close such connections.
+func (p *LoopPool) Take() *Conn {
+	p.UpdateKnown()
+	for len(p.Idle) > 0 {
+		known := p.Known > 0
+		i := len(p.Idle) - 1
+		if known {
+			i = p.Known - 1
+		}
+		w := p.Idle[i]
+		p.removeIdle(i)
+		if known && p.Loop.Now().Sub(w.IdleSince) < WatchDelay && !w.Sock.Pending() || w.Sock.Quiet() {
+			return w
+		}
+		w.Close()
+	}
+	return nil
+}
+
+// UpdateKnown updates Known if a new turn of the loop has begun.
+func (p *LoopPool) UpdateKnown() {
+	if now := p.Loop.Now(); !now.Equal(p.Turn) {
+		p.Turn, p.Known = now, len(p.Idle)
+	}
+}
+
+func (p *LoopPool) removeIdle(i int) {
+	p.Idle = slices.Delete(p.Idle, i, i+1)
+	if i < p.Known {
+		p.Known--
+	}
+	p.Pool.IdleInLoops.Add(-1)
+}
+
+// Put gives back a connection whose answer has come.
+func (p *LoopPool) Put(w *Conn) {
+	limits := p.Pool.limits()
+	w.Client, w.State = nil, ConnIdle
+	if !w.isReusable() || p.Closed || !p.Pool.reserveIdle(limits.MaxIdle) {
+		w.Close()
+		return
+	}
+	p.UpdateKnown()
+	w.IdleSince, w.reused = p.Loop.Now(), true
+	p.Idle = append(p.Idle, w)
+	p.Loop.Timeouts(limits.MaxIdleTime).Set(&w.Sock)
+}
+
+// CloseIdle closes the idle ones.
+func (p *LoopPool) CloseIdle() {
+	for _, w := range p.Idle {
+		p.Pool.IdleInLoops.Add(-1)
+		w.Close()
+	}
+	clear(p.Idle)
+	p.Idle, p.Known = p.Idle[:0], 0
+}
+
+// Fail fails the requests whose answers have not begun. If held is set, it fails only polls.
+func (p *LoopPool) Fail(why Stage, held bool) {
+	var waiting []*Conn // an answer that is read after all may change the list
+	for w := p.First; w != nil; w = w.Next {
+		if w.Client != nil && w.State != ConnReceiving && (w.held || !held) {
+			waiting = append(waiting, w)
+		}
+	}
+	for _, w := range waiting {
+		switch {
+		case w.Client == nil: // its request ended while an earlier one was handled
+		case why == Drained:
+			w.failUnlessAnswered(why, ErrInterrupted)
+		default:
+			w.failRequest(why, ErrInterrupted)
+		}
+	}
+}
+
+// ReleasePolls releases up to most held polls and returns how many it released.
+func (p *LoopPool) ReleasePolls(most int) (n int) {
+	for w := p.First; w != nil && n < most; {
+		next := w.Next
+		switch c := w.Client; {
+		case c == nil, !w.held, w.State == ConnReceiving, w.released:
+		case w.State == ConnWaiting:
+			w.releasePoll()
+			n++
+		default:
+			w.failRequest(Released, ErrInterrupted)
+			n++
+		}
+		w = next
+	}
+	return n
+}

@@ -1,0 +1,227 @@
+package balancer
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/arrival"
+	"github.com/halleycomet/halley/balancer/internal/dialogue"
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/balancer/internal/spread"
+	"github.com/halleycomet/halley/balancer/internal/tunnel"
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/web/sticky"
+	"github.com/valyala/fasthttp"
+)
+
+const (
+	// ticketLifetime is how long a client that was told to move has to begin its next session. It may do so through another
+	// balancer.
+	ticketLifetime = 10 * time.Second
+	// maxTickets limits the clients that are on their way. No more are told to move meanwhile.
+	maxTickets = 4096
+)
+
+// rebalanceRound carries out one plan. Clients leave their comets as in a drain. But those comets go on taking new
+// sessions, so each client gets a ticket that names its next comet, whatever its cookie says.
+type rebalanceRound struct {
+	// Fixed after construction.
+	fleet   *fleet.Fleet
+	sources []*moveSource
+
+	mu sync.Mutex
+	// Guarded by mu.
+	targets []*moveTarget
+	tickets []moveTicket // oldest first
+	moved   int
+	budget  int // moves left
+}
+
+// moveSource is a comet that gives clients away.
+type moveSource struct {
+	drain   *drain          // paces the moves and ends the old sessions; the comet's backend does not know of it
+	tunnels []tunnel.Closer // those yet to be considered; owned by the rebalancer's goroutine
+	left    int             // guarded by rebalanceRound.mu
+}
+
+// moveTarget is a comet that takes clients.
+type moveTarget struct {
+	comet       *fleet.Comet
+	load        spread.Load // before the round
+	quota, took int
+}
+
+// moveTicket names the next comet of a client that was told to move. The client is recognized by its WebSocket if that stays
+// open, or by its cookie. If it has neither, any session that would be placed by load does as well.
+type moveTicket struct {
+	to       *fleet.Comet
+	dialogue *dialogue.Dialogue
+	browser  clientKey
+	issued   time.Time
+}
+
+func (b *Balancer) newRound(comets []*fleet.Comet, loads []spread.Load, plan spread.Plan, budget int, arrivals *arrival.Move) *rebalanceRound {
+	ro := &rebalanceRound{fleet: b.fleet, budget: budget}
+	for i, c := range comets {
+		switch n := plan[i]; {
+		case n < 0:
+			dr := newDrain(c, b.conf(), int64(-n), arrivals)
+			dr.forRebalance = true
+			ro.sources = append(ro.sources, &moveSource{drain: dr, tunnels: backendOf(c).tunnels.All(), left: -n})
+		case n > 0:
+			ro.targets = append(ro.targets, &moveTarget{comet: c, load: loads[i], quota: n})
+		}
+	}
+	return ro
+}
+
+// sourceOf returns nil unless c has clients left to give away.
+func (ro *rebalanceRound) sourceOf(c *fleet.Comet) *moveSource {
+	ro.mu.Lock()
+	defer ro.mu.Unlock()
+	for _, s := range ro.sources {
+		if s.drain.comet == c.Current() && s.left > 0 && ro.budget > 0 {
+			return s
+		}
+	}
+	return nil
+}
+
+// emptiestTarget returns the emptiest comet that can take a client now, or nil. The caller holds mu.
+func (ro *rebalanceRound) emptiestTarget() (best *moveTarget) {
+	if ro.budget == 0 || len(ro.tickets) == maxTickets {
+		return nil
+	}
+	for _, to := range ro.targets {
+		if to.comet.Is(lifecycle.Healthy) && to.took < ro.fleet.SlowStartQuota(to.comet, to.quota) &&
+			(best == nil || (to.load.Clients+to.took)*best.load.Weight < (best.load.Clients+best.took)*to.load.Weight) {
+			best = to
+		}
+	}
+	return best
+}
+
+// isBlocked reports whether no comet can take a client now, as during a slow start. A nil round is never blocked.
+func (ro *rebalanceRound) isBlocked() bool {
+	if ro == nil {
+		return false
+	}
+	ro.mu.Lock()
+	defer ro.mu.Unlock()
+	return ro.emptiestTarget() == nil
+}
+
+// issueTicket gives a client of s a ticket, and returns the comet that it names. It returns nil if the client stays.
+func (ro *rebalanceRound) issueTicket(s *moveSource, t moveTicket) *fleet.Comet {
+	ro.mu.Lock()
+	defer ro.mu.Unlock()
+	best := ro.emptiestTarget()
+	if best == nil || s.left == 0 {
+		return nil
+	}
+	s.left, best.took, ro.moved, ro.budget = s.left-1, best.took+1, ro.moved+1, ro.budget-1
+	t.to, t.issued = best.comet, time.Now()
+	ro.tickets = append(ro.tickets, t)
+	return t.to
+}
+
+// stop ends the moves. The tickets stay valid.
+func (ro *rebalanceRound) stop() {
+	ro.mu.Lock()
+	defer ro.mu.Unlock()
+	ro.budget = 0
+}
+
+// progress counts the clients that were told to move, those that are yet to be, and those on their way.
+func (ro *rebalanceRound) progress() (moved, left, travelling int) {
+	ro.mu.Lock()
+	defer ro.mu.Unlock()
+	ro.tickets = slices.DeleteFunc(ro.tickets, func(t moveTicket) bool { return time.Since(t.issued) > ticketLifetime })
+	for _, s := range ro.sources {
+		left += s.left
+	}
+	return ro.moved, min(left, ro.budget), len(ro.tickets)
+}
+
+// moveTunnels moves the WebSockets of s whose turn has come. It gives s up when no client is left there that could move.
+func (ro *rebalanceRound) moveTunnels(s *moveSource, n *census) {
+	c := s.drain.comet
+	if ro.sourceOf(c) == nil {
+		return
+	}
+	for ; len(s.tunnels) > 0; s.tunnels = s.tunnels[1:] {
+		t := s.tunnels[0]
+		o := ownerOfTunnel(t)
+		if !o.hasClient() || o.unmovable.Load() || t.GracefulReason() != tunnel.None || !s.drain.canAdviseHandshake(t) || !backendOf(c).tunnels.Has(t) {
+			continue
+		}
+		if !s.drain.mayMoveAnother() || !s.drain.takeTurn() {
+			return
+		}
+		if ro.issueTicket(s, moveTicket{dialogue: o.dialogue, browser: o.browser}) == nil {
+			s.drain.returnTurn()
+			return
+		}
+		o.noteDeparture(s.drain)
+		t.CloseGracefully(tunnel.Draining)
+	}
+	if all, fixed := n.countPollers(c); all == fixed {
+		ro.mu.Lock()
+		s.left = 0
+		ro.mu.Unlock()
+	}
+}
+
+// noteMovable records what a rebalancing has to know of a new tunnel. Without a cookie, a client can only be told from
+// others by a WebSocket that stays open, and finds its session again only if that is not placed by address.
+func (o *tunnelOwner) noteMovable(rq *request, d fleet.Decision) {
+	f := o.b.fleet
+	o.bayeux, o.browser = rq.Kind == fleet.KindBayeux, clientKeyOf(f.BrowserID(cmp.Or(d.SetCookie, rq.Cookie)))
+	o.unmovable.Store(o.browser == 0 && (o.dialogue == nil || !f.PlacesByLoad()))
+}
+
+// assignNextComet names the next comet of a poll's client, which the answer is about to move. It names it in the cookie
+// as well, for a handshake that goes through another balancer. It returns false if the client stays after all.
+func (b *Balancer) assignNextComet(rq *request, connectReply *bayeux.Message, why Reason) bool {
+	m, browser := rq.migration, b.fleet.BrowserID(rq.Cookie)
+	if a, _ := bayeux.ParseAdvice(connectReply.Advice); a.MultipleClients && why != ReasonClientID {
+		return false // the census has not seen the browser's other tab, whose poll is still held
+	}
+	m.next = m.round.issueTicket(m.source, moveTicket{browser: clientKeyOf(browser)})
+	if m.next != nil && browser != "" {
+		rq.ctx.Response.Header.Add(fasthttp.HeaderSetCookie, rq.conf.Cookie.SetCookie(sticky.Repin(m.next.NameTag, browser)))
+		if pin := b.fleet.MissingPin(&rq.RoutingKeys); pin != "" {
+			rq.ctx.Response.Header.Add(fasthttp.HeaderSetCookie, rq.conf.serverCookie.SetCookie(pin))
+		}
+	}
+	return m.next != nil
+}
+
+// routeByTicket redirects a request that begins a session, if its client has a ticket.
+func (b *Balancer) routeByTicket(rq *request, d fleet.Decision) fleet.Decision {
+	ro, s := b.drains.rebalancer.round.Load(), rq.wait.socket
+	if ro == nil || d.Comet == nil || rq.Kind != fleet.KindBayeux || !rq.Handshake && !rq.Upgrade || s != nil && !rq.Rehandshake && !s.resumes {
+		return d
+	}
+	browser := clientKeyOf(b.fleet.BrowserID(rq.Cookie))
+	ro.mu.Lock()
+	defer ro.mu.Unlock()
+	i := slices.IndexFunc(ro.tickets, func(t moveTicket) bool {
+		if s != nil {
+			return t.dialogue == &s.dialogue
+		}
+		return t.browser == browser && (browser != 0 || d.Reason == ReasonPlacedLoad)
+	})
+	if i < 0 {
+		return d
+	}
+	to := ro.tickets[i].to
+	ro.tickets = slices.Delete(ro.tickets, i, i+1)
+	if !to.Is(lifecycle.Healthy) {
+		return d
+	}
+	return b.fleet.Steer(&rq.RoutingKeys, d, to)
+}

@@ -1,0 +1,266 @@
+package balancer
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/reply"
+	"github.com/halleycomet/halley/balancer/internal/tunnel"
+	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/valyala/fasthttp"
+	"go.uber.org/zap"
+)
+
+// ErrHandedOver tells Serve that another process already accepts connections on the same sockets. Cancel Serve's
+// context with it as the cause (see context.WithCancelCause). Clients should then notice nothing. Each open connection
+// serves one more request, which is answered with Connection: close. Held polls are answered successfully and
+// WebSockets closed with 1001, spread over [Config.StopTime]. Connections without a request in that time are closed.
+var ErrHandedOver = errors.New("balancer: another process has taken over")
+
+const (
+	// firstByteGrace is how long a stopping balancer waits for a connection's first bytes.
+	firstByteGrace = 100 * time.Millisecond
+	// cleanupTimeout is how long to wait for closed connections to be cleaned up.
+	cleanupTimeout = 2 * time.Second
+)
+
+// shutDown shuts down everything that Serve started and waits for it to end. within is the time that requests
+// in progress have to finish.
+func (b *Balancer) shutDown(within time.Duration) {
+	b.stopOnce.Do(func() { close(b.stopping) })
+	b.fast.beginShutdown()
+	ctx, cancel := context.WithTimeout(context.Background(), within)
+	defer cancel()
+	var closing sync.WaitGroup
+	closing.Go(func() {
+		b.tunnels.CloseGradually(ctx, tunnel.Stopping, stopWindow(b.tunnels.Len(), within), minTunnelAge(within))
+	})
+	silent := time.AfterFunc(firstByteGrace, func() {
+		b.handshaking.closeMatching(hasSentNothing)
+		b.clients.closeMatching(hasSentNothing)
+		b.fast.closeSilent()
+	})
+	defer silent.Stop()
+	brief, done := context.WithTimeout(ctx, cleanupTimeout)
+	b.clients.closeIdle(brief)
+	done()
+	if err := b.server.ShutdownWithContext(ctx); err != nil {
+		b.log.Warn("some requests did not end in time", zap.Int("connections", b.clients.len()+b.fast.len()))
+	}
+	closing.Wait()
+	b.tunnels.CloseGradually(ctx, tunnel.Stopping, 0, minTunnelAge(within)) // upgrades that were still in progress
+	b.tunnels.CloseAll(tunnel.Stopping)
+	b.waitForClients(ctx)
+	b.handshaking.closeAll()
+	b.clients.closeMatching(anyConn)
+	b.fast.closeAll()
+	for _, c := range b.fleet.Snapshot().Comets {
+		backendOf(c).pool.Interrupt()
+	}
+	ctx, cancel = context.WithTimeout(context.Background(), cleanupTimeout)
+	defer cancel()
+	b.waitForClients(ctx)
+}
+
+// handOverTick is the interval between checks for remaining clients.
+const handOverTick = 50 * time.Millisecond
+
+// handOver phases clients out without closing a connection on which a request may be under
+// way; it returns when all have gone, or StopTime has passed.
+func (b *Balancer) handOver(acceptors []*acceptor) {
+	within := b.conf().StopTime
+	ctx, cancel := context.WithTimeout(context.Background(), within)
+	defer cancel()
+	var closing sync.WaitGroup
+	closing.Go(func() {
+		b.tunnels.CloseGradually(ctx, tunnel.Stopping, stopWindow(b.tunnels.Len(), within), minTunnelAge(within))
+	})
+	defer closing.Wait()
+	b.stopAcceptingAndWait(ctx, acceptors)
+}
+
+// stopAcceptingAndWait stops accepting connections and answers held polls. Open connections are served until their next
+// request is answered. It returns when all have closed or ctx ends.
+func (b *Balancer) stopAcceptingAndWait(ctx context.Context, acceptors []*acceptor) {
+	b.stopOnce.Do(func() { close(b.stopping) })
+	for _, a := range acceptors {
+		a.stopAccepting()
+	}
+	tick := time.NewTicker(handOverTick)
+	defer tick.Stop()
+	b.fast.closeAfterNextAnswer()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		if b.clients.len()+b.fast.len()+b.tunnels.Len()+b.handshaking.len() == 0 {
+			return
+		}
+	}
+}
+
+// stopPause is the longest average pause between closing two tunnels. Going slower gains nothing: 100
+// clients a second are no burden.
+const stopPause = 10 * time.Millisecond
+
+// stopWindow is the time over which n tunnels are closed when the balancer stops. The
+// last ones have the rest of the stop time to end in order.
+func stopWindow(n int, stopTime time.Duration) time.Duration {
+	return min(time.Duration(n)*stopPause, max(stopTime-tunnel.Linger, stopTime/2))
+}
+
+// minTunnelAge returns the age that a WebSocket must reach before a stopping balancer closes it, so that
+// its client has time to subscribe. The session outlives the WebSocket, and CometD's clients subscribe
+// only once per session, even if that fails, so closing earlier would lose subscriptions.
+func minTunnelAge(stopTime time.Duration) time.Duration { return min(time.Second, stopTime/4) }
+
+// waitForClients waits until no connection of a client is left, or ctx ends.
+func (b *Balancer) waitForClients(ctx context.Context) {
+	tick := time.NewTicker(5 * time.Millisecond)
+	defer tick.Stop()
+	for b.clients.len() > 0 || b.fast.len() > 0 || b.tunnels.Len() > 0 {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+	}
+}
+
+func (b *Balancer) isStopping() bool {
+	select {
+	case <-b.stopping:
+		return true
+	default:
+		return false
+	}
+}
+
+// A stopping balancer must not drop a comet's answer to a poll: without the ack extension, a comet
+// forgets messages once it has written them.
+//
+//   - A new poll is not forwarded, so queued messages stay in the session. The client is told to
+//     continue on another connection.
+//   - A held poll is released: the balancer half-closes the connection and keeps reading. A Halley
+//     comet then ends the poll, unless it is about to answer it.
+//   - If the comet ignores the half-close, as CometD's does, the poll is resent with a timeout of 0.
+//     That ends the held poll and fetches the queued messages. Any messages written to the held poll
+//     in the meantime are added to the answer.
+
+// Released clients return at once, and each costs a TLS handshake and a lookup. Polls are therefore
+// released gradually, since advice cannot be used to spread the herd (see reply.Reconnect).
+
+const (
+	// releasePause is the pause between two batches of released polls.
+	releasePause = 10 * time.Millisecond
+	// maxReleaseTime is the longest time over which the releases are spread.
+	maxReleaseTime = 500 * time.Millisecond
+)
+
+// releaseSteps returns the number of batches in which to release the polls. They take at most a quarter
+// of the stop time: a comet that ignores the half-close needs two thirds of it, and the last poll needs
+// some too.
+func releaseSteps(polls int64, stopTime time.Duration) int {
+	return max(1, int(min(polls, int64(min(maxReleaseTime, stopTime/4)/releasePause))))
+}
+
+// releasePolls waits for the balancer to stop, then releases all held polls and any later ones, until ctx
+// ends.
+func (b *Balancer) releasePolls(ctx context.Context) {
+	select {
+	case <-b.stopping:
+	case <-ctx.Done():
+		return
+	}
+	var held int64
+	for _, c := range b.fleet.Snapshot().Comets {
+		held += c.Load.Held.Load()
+	}
+	steps := releaseSteps(held, b.conf().StopTime)
+	each := (int(held) + steps - 1) / steps
+	tick := time.NewTicker(releasePause)
+	defer tick.Stop()
+	for {
+		most := each
+		steps--
+		if steps < 0 {
+			most = math.MaxInt
+		}
+		n := b.fast.releasePolls(most)
+		for _, c := range b.fleet.Snapshot().Comets {
+			n += backendOf(c).pool.ReleasePolls(most - n)
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// originalPollTimeout is how long to wait for the original poll to end once its replacement is answered. A comet
+// does both at the same time.
+const originalPollTimeout = 100 * time.Millisecond
+
+func (rq *request) closeOriginalPoll() {
+	if rq.originalConn != nil {
+		rq.originalConn.Close()
+	}
+}
+
+// prependOriginalPollMessages prepends the messages in the answer to the original poll to the answer to its replacement.
+func (rq *request) prependOriginalPollMessages() {
+	if rq.connectMessage().ExtField("ack") != "" {
+		return // the comet has resent unacknowledged messages
+	}
+	messages := rq.originalPollMessages()
+	if len(messages) == 0 {
+		return
+	}
+	if replies, err := bayeux.Parse(reply.UnwrapJSONP(rq.callback, rq.ctx.Response.Body())); err == nil {
+		rq.rewriteAnswer(append(messages, replies...))
+	}
+}
+
+// originalPollMessages returns the messages, other than replies, in the answer to the original poll.
+func (rq *request) originalPollMessages() []bayeux.Message {
+	_ = rq.originalConn.Conn.SetReadDeadline(time.Now().Add(originalPollTimeout)) // fails only if the connection is closed
+	br, answer := getReader(rq.originalConn), fasthttp.AcquireResponse()
+	defer putReader(br)
+	defer fasthttp.ReleaseResponse(answer)
+	if a, err := readAnswer(br, answer, 0); err != nil || a.Status != fasthttp.StatusOK {
+		return nil
+	}
+	body, err := answer.BodyUncompressed()
+	if err != nil {
+		return nil
+	}
+	all, err := bayeux.Parse(reply.UnwrapJSONP(rq.callback, bytes.Clone(body)))
+	if err != nil {
+		return nil
+	}
+	messages := all[:0]
+	for _, m := range all {
+		if !m.HasSuccessful {
+			messages = append(messages, m)
+		}
+	}
+	return messages
+}
+
+// rewriteForShutdown rewrites the poll so that the comet answers at once with the queued messages. kept is the
+// connection on which the comet still holds the original.
+func (rq *request) rewriteForShutdown(kept *upstream.Conn) {
+	rq.resentForShutdown, rq.originalConn = true, kept
+	rq.limitHoldTime(rq.connectMessage(), 0)
+	rq.out.Held = false
+	rq.out.Wait = min(rq.out.Wait, rq.conf.Limits.UpstreamTimeout, rq.conf.StopTime/3)
+	rq.head.Uncompressed = true
+}

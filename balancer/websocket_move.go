@@ -1,0 +1,380 @@
+package balancer
+
+import (
+	"errors"
+	"net"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/dialogue"
+	"github.com/halleycomet/halley/balancer/internal/eventloop"
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/headers"
+	"github.com/halleycomet/halley/balancer/internal/reply"
+	"github.com/halleycomet/halley/balancer/internal/scanner"
+	"github.com/halleycomet/halley/balancer/internal/tunnel"
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/net/contain"
+	"github.com/halleycomet/halley/internal/net/wsframe"
+	"github.com/halleycomet/halley/internal/web/endpoint"
+	"github.com/valyala/fasthttp"
+)
+
+// This file takes a WebSocket from one comet to the next.
+
+// TryMove implements tunnel.Mover.
+func (s *webSocket) TryMove(why tunnel.CloseReason, code wsframe.Code) (last []byte, ok bool) {
+	s.prepareMove()
+	if code == wsframe.PolicyViolation && s.keepsHandshake() && len(s.moving.formerComets) > 0 {
+		s.renewTicket()
+	}
+	now := time.Now()
+	// A comet that is going down may still accept the upgrade of a client that it has just lost. That is no second move.
+	repeats := s.keepsHandshake() && code != wsframe.Normal
+	if s.b.isStopping() || !s.isCometLoss(why, code) || !repeats && !s.moving.moves.allow(now) {
+		return nil, false
+	}
+	replyTo := reply.LostUnanswered
+	s.resumes = s.b.sharesSessions(s.owner.comet)
+	if s.resumes {
+		if s.dialogue.Subscribing() { // the outcome is unknown, and Faye's client repeats it on its next WebSocket
+			return nil, false
+		}
+		replyTo = reply.ReconnectElsewhere
+	}
+	if last, ok = s.dialogue.ReplyToPending(now, replyTo); !ok {
+		return nil, false
+	}
+	if repeats {
+		s.redirects++
+		last = nil // the next comet answers the handshake
+	} else {
+		s.heldFrames = nil // dialogue still has any incomplete message
+	}
+	s.moving.formerComets = append(s.moving.formerComets, s.owner.comet.Incarnation())
+	if len(s.moving.formerComets) > maxSocketMoves {
+		s.moving.formerComets = s.moving.formerComets[1:]
+	}
+	switch {
+	case why != tunnel.None:
+		s.b.countMovedSocket(why.String())
+	case code == wsframe.Normal && s.owner.comet.Current().AcceptsSessions():
+		s.moving.pendingFrames, last = append([]byte{}, last...), nil // see TakeClient
+	default:
+		s.b.countMovedSocket(movedEnded)
+	}
+	return last, true
+}
+
+// renewTicket is for a client that was moved, and whose next comet wants the handshake on a new connection. During a
+// rebalancing, its cookie would lead that back to the comet that it has left.
+func (s *webSocket) renewTicket() {
+	ro := s.b.drains.rebalancer.round.Load()
+	if ro == nil || s.moving.browser == 0 {
+		return
+	}
+	ro.mu.Lock()
+	defer ro.mu.Unlock()
+	if len(ro.tickets) < maxTickets {
+		ro.tickets = append(ro.tickets, moveTicket{to: s.owner.comet.Current(), browser: s.moving.browser, issued: time.Now()})
+	}
+}
+
+// Reasons for which a WebSocket goes on with another comet, beside those of tunnel.CloseReason.
+const (
+	movedEnded   = "comet_ended" // the comet has ended its connection
+	movedSession = "session"     // the client's session is on another comet
+	movedDenied  = "denied"      // the comet has denied the handshake, because it is leaving or full
+)
+
+func (b *Balancer) countMovedSocket(why string) { b.metrics.movedSockets.WithLabelValues(why).Inc() }
+
+// isCometLoss reports whether a tunnel ends because its comet is lost or leaving, so that the client may move.
+func (s *webSocket) isCometLoss(why tunnel.CloseReason, code wsframe.Code) bool {
+	switch why {
+	case tunnel.CometDown, tunnel.CometStuck, tunnel.Draining:
+		return true
+	case tunnel.Stopping, tunnel.ClientStuck:
+		return false
+	}
+	switch code {
+	case 0, wsframe.GoingAway, wsframe.Restart:
+		return true
+	case wsframe.Normal: // some servers say so when they stop
+		c := s.owner.comet.Current()
+		return !c.Gossips || !c.AcceptsSessions()
+	}
+	return false
+}
+
+// AwaitsConnect implements tunnel.Mover.
+func (s *webSocket) AwaitsConnect() bool { return s.dialogue.AwaitsConnect() }
+
+// Pong implements tunnel.Mover.
+func (s *webSocket) Pong() []byte { return s.dialogue.Pong() }
+
+// TakeClient implements tunnel.Mover.
+func (s *webSocket) TakeClient(client net.Conn, unread []byte) {
+	s.prepareMove()
+	s.owner.clientMoved = true
+	tcp, ok := client.(*net.TCPConn)
+	if !ok {
+		client.Close()
+		return
+	}
+	at := clientSocket{TCPConn: tcp, slot: s.owner.slot.retain(), proxiedAddr: s.proxiedAddr, tls: s.tls, detached: s, unread: unread}
+	comet, reason := s.owner.comet, s.owner.reason
+	s.owner = nil
+	switch {
+	case s.stale:
+		s.b.metrics.closedTunnels.WithLabelValues(closedRefused).Inc()
+		at.frames, at.closeAfterFrames = wsframe.Close(wsframe.Restart), true
+		s.b.fast.adoptDetached(at)
+	case s.sessionLost: // its present comet would refuse a subscribe of Faye's, too
+		s.b.countMovedSocket(movedSession)
+		s.dialogue.Reset()
+		s.heldFrames, at.unread = nil, slices.Concat(s.heldFrames, unread)
+		s.b.fast.adoptDetached(at)
+	case s.targetSession != "":
+		s.b.countMovedSocket(movedSession)
+		s.moving.origin = &fleet.Decision{Comet: comet, Reason: reason}
+		s.b.fast.nextLoop().submitToServer(at, s.repeatUpgrade(unread))
+	case s.moving.pendingFrames != nil:
+		at.frames, s.moving.pendingFrames = s.moving.pendingFrames, nil
+		c := &clientConn{TCPConn: tcp, clients: s.b.clients, slot: at.slot.retain()}
+		s.b.clients.add(c) // so that a stopping balancer waits for it
+		go func() {
+			if backendOf(comet).refusesConnections() {
+				s.b.countMovedSocket(movedEnded)
+			} else {
+				at.frames, at.closeAfterFrames = wsframe.Close(wsframe.Normal), true
+			}
+			s.b.fast.adoptDetached(at)
+			s.b.clients.remove(c)
+		}()
+	default:
+		s.b.fast.adoptDetached(at)
+	}
+}
+
+// adoptDetached parks a WebSocket without a comet in an event loop.
+func (fp *fastPath) adoptDetached(s clientSocket) {
+	if !fp.nextLoop().adoptConn(s, true, nil) {
+		s.slot.release()
+		s.Close()
+	}
+}
+
+// replyWithoutComet replies to the messages that the client sends while it has no comet. It returns nil for messages
+// that a comet must get.
+func (s *webSocket) replyWithoutComet(messages []bayeux.Message) []byte {
+	facts := scanner.FactsOf(messages)
+	s.targetSession = s.findSessionElsewhere(messages)
+	if s.resumes && !facts.Handshake && !s.sessionLost {
+		s.targetSession = facts.ClientID
+	}
+	if s.targetSession != "" || facts.Handshake {
+		return nil
+	}
+	if reply.HasChannel(messages, bayeux.MetaConnect) {
+		s.handshakeAdvices = min(s.handshakeAdvices+1, maxHandshakeAdvices+1)
+		s.b.endedSessions.Take(facts.ClientID)
+	}
+	return reply.ToAll(messages, reply.LostUnread)
+}
+
+// repeatUpgrade repeats the upgrade request, followed by the first frames for the next comet. That is told how old the
+// request is, since the browser may no longer have its cookies.
+func (s *webSocket) repeatUpgrade(unread []byte) *handoff {
+	age := strconv.FormatInt(time.Now().UnixMilli()-s.opened, 10)
+	if s.hadSession {
+		age += ", " + endpoint.UpgradeUsed
+	}
+	front := slices.Concat([]byte(s.upgrade+endpoint.RequestAge+": "+age+"\r\n\r\n"), s.heldFrames, unread)
+	s.heldFrames = nil
+	return &handoff{unread: front, resumed: &parkedRequest{waitState: waitState{arrived: time.Now(), socket: s}}}
+}
+
+// replyAndPark answers the messages of a WebSocket for which no comet was found, and parks it until its client sends more.
+func (b *Balancer) replyAndPark(ctx *fasthttp.RequestCtx, s *webSocket, replyTo reply.Func) {
+	s.moving.origin, s.moving.returning = nil, false
+	b.parkSocket(ctx, s, func(early []byte) dialogue.Answers {
+		return s.dialogue.Reset().AnswerWithoutComet(early, func(messages []bayeux.Message) []byte { return b.refuseOnSocket(messages, replyTo) })
+	})
+}
+
+// returnToFirstComet returns a WebSocket to its first comet, which then gets the client's message and answers it.
+func (b *Balancer) returnToFirstComet(ctx *fasthttp.RequestCtx, s *webSocket) {
+	s.moving.returning, s.redirects = true, maxRedirects
+	b.parkSocket(ctx, s, func(early []byte) dialogue.Answers {
+		s.heldFrames = early
+		return dialogue.Answers{Progress: dialogue.Progress{Read: len(early)}}
+	})
+}
+
+// parkSocket ends a repeated upgrade by returning its WebSocket to an event loop. take gets the frames that no comet has
+// read; the loop goes on with those that it leaves.
+func (b *Balancer) parkSocket(ctx *fasthttp.RequestCtx, s *webSocket, take func(early []byte) dialogue.Answers) {
+	headers.ResetResponse(ctx)
+	ctx.HijackSetNoResponse(true)
+	ctx.Hijack(func(conn net.Conn) {
+		c := clientConnOf(unwrapHijacked(conn))
+		defer contain.RecoverMarked(func(p *contain.Panic) { b.panics.report(p); c.Close() })
+		early := readBuffered(conn)
+		a := take(early)
+		at := c.toClientSocket()
+		at.slot, at.detached, at.frames, at.unread = c.slot.retain(), s, a.Frames, early[a.Read:]
+		if a.Ended == dialogue.Unreadable || c.slot != nil && c.slot.released.Load() { // it was evicted
+			at.frames, at.closeAfterFrames = append(at.frames, wsframe.Close(wsframe.Restart)...), true
+		}
+		at.closeAfterFrames = at.closeAfterFrames || a.Ended == dialogue.ClientClosed
+		if !c.handoff.loop.adoptConn(at, true, nil) {
+			c.slot.release()
+			c.Close()
+			return
+		}
+		b.clients.remove(c)
+	})
+}
+
+// handleFailedMove runs after a repeated upgrade, and acts if no tunnel came of it. A client that was on its way to an
+// existing session learns that the session is lost, from its first comet if possible. Any other WebSocket is closed, so
+// that the client opens a new one.
+func (b *Balancer) handleFailedMove(ctx *fasthttp.RequestCtx, s *webSocket) {
+	switch {
+	case ctx.Hijacked(), clientConnOf(ctx.Conn()).returningToLoop.Load():
+		return
+	case s.moving.origin != nil && !s.moving.returning:
+		b.returnToFirstComet(ctx, s)
+		return
+	case s.targetSession != "":
+		b.replyAndPark(ctx, s, reply.SessionLost)
+		return
+	}
+	headers.ResetResponse(ctx)
+	ctx.HijackSetNoResponse(true)
+	ctx.Hijack(func(conn net.Conn) {
+		b.metrics.closedTunnels.WithLabelValues(closedRefused).Inc()
+		raw := unwrapHijacked(conn)
+		raw.SetDeadline(time.Now().Add(tunnel.Linger))
+		_, _ = raw.Write(wsframe.Close(wsframe.Restart)) // fails only if the client has gone
+		setUnreadInput(raw, true)
+		raw.Close()
+	})
+}
+
+// closedRefused is a reason in halley_balancer_tunnels_closed_total, beside those of tunnel.CloseReason.
+const closedRefused = "refused"
+
+// A WebSocket that has lost its comet waits in its event loop until the client sends a message for
+// another comet: a handshake, or a message for a session on a live comet. All other messages are
+// answered here.
+
+const (
+	// detachedTimeout is how long the client has to handshake: it may pause between two connects.
+	detachedTimeout = 30 * time.Second
+	// maxHandshakeAdvices limits how many times the client is advised to handshake.
+	maxHandshakeAdvices = 16
+
+	// closedSilent is a reason label of halley_balancer_tunnels_closed_total, in addition to the
+	// tunnel.CloseReason values.
+	closedSilent = "silent"
+)
+
+// becomeDetached puts the connection in the state clientDetached and sends the frames in last. If ends is set,
+// nothing is sent after them.
+func (c *fastConn) becomeDetached(s *webSocket, last []byte, ends bool) {
+	c.state, c.detached, c.closeAfterWrite = clientDetached, s, ends
+	c.loop.events.Timeouts(detachedTimeout).Set(&c.sock)
+	c.writeFrames(last)
+	if c.loop.stopping {
+		c.closeDetached(wsframe.GoingAway, tunnel.Stopping.String())
+	}
+}
+
+// serveDetached is called when the socket is readable or writable.
+func (c *fastConn) serveDetached() {
+	defer contain.RecoverMarked(c.handlePanic)
+	for c.state == clientDetached && c.writeFrames(nil) {
+		if s := c.detached; len(s.heldFrames) > 0 && !c.closeAfterWrite { // the replies to earlier messages are flushed
+			c.detached = nil
+			c.handToServer(exitMoved, s.repeatUpgrade(c.sock.TakeBack()))
+			return
+		}
+		p := c.loop.events.Scratch()
+		n, err := c.sock.Read(p)
+		switch {
+		case errors.Is(err, eventloop.ErrAgain):
+			return
+		case err != nil:
+			c.close()
+			return
+		case !c.closeAfterWrite:
+			c.handleFrames(p[:n])
+		}
+	}
+}
+
+// handleFrames answers the client's messages, or saves them to be sent to a comet.
+func (c *fastConn) handleFrames(p []byte) {
+	s := c.detached
+	a := s.dialogue.AnswerWithoutComet(p, s.replyWithoutComet)
+	c.sock.Spend(a.Work)
+	switch {
+	case a.Ended == dialogue.ClientClosed:
+		c.closeAfterWrite = true
+		c.writeFrames(a.Frames)
+	case a.Ended == dialogue.Unreadable, s.handshakeAdvices > maxHandshakeAdvices:
+		c.writeFrames(a.Frames)
+		c.closeDetached(wsframe.Restart, closedRefused)
+	default:
+		s.heldFrames = a.ForComet
+		c.sock.PushBack(p[a.Read:])
+		c.writeFrames(a.Frames)
+	}
+}
+
+// writeFrames sends frames after any buffered output. It reports whether everything was written.
+func (c *fastConn) writeFrames(frames []byte) bool {
+	c.answer = append(c.answer, frames...)
+	if len(c.answer) == 0 && !c.writeBlocked {
+		return true
+	}
+	n, err := c.sock.Write(c.answer)
+	c.answer, c.writeBlocked = c.answer[n:], errors.Is(err, eventloop.ErrAgain)
+	switch {
+	case c.writeBlocked:
+		return false // detachedTimeout limits the wait
+	case err != nil:
+		c.answer = nil
+		c.close()
+		return false
+	}
+	c.answer = nil
+	if c.closeAfterWrite {
+		_ = c.sock.CloseWrite() // fails when the client has gone
+		c.loop.events.Timeouts(tunnel.Linger).Set(&c.sock)
+	}
+	return true
+}
+
+// closeDetached closes the WebSocket.
+func (c *fastConn) closeDetached(code wsframe.Code, why string) {
+	if c.closeAfterWrite || c.state != clientDetached {
+		return
+	}
+	c.closeAfterWrite = true
+	c.loop.b.metrics.closedTunnels.WithLabelValues(why).Inc()
+	c.loop.events.Timeouts(tunnel.Linger).Set(&c.sock)
+	c.writeFrames(wsframe.Close(code))
+}
+
+// handleDetachedTimeout is called when the client has been silent for too long, or is not reading.
+func (c *fastConn) handleDetachedTimeout() {
+	if c.closeAfterWrite || c.writeBlocked {
+		c.close()
+		return
+	}
+	c.closeDetached(wsframe.Restart, closedSilent)
+}

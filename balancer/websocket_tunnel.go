@@ -1,0 +1,271 @@
+package balancer
+
+import (
+	"bytes"
+	"fmt"
+	"net"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/arrival"
+	"github.com/halleycomet/halley/balancer/internal/dialogue"
+	"github.com/halleycomet/halley/balancer/internal/eventloop"
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/headers"
+	"github.com/halleycomet/halley/balancer/internal/reply"
+	"github.com/halleycomet/halley/balancer/internal/tunnel"
+	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/internal/net/contain"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/valyala/fasthttp"
+)
+
+// serveUpgrade serves an upgrade to WebSocket, of the Bayeux path or another.
+func (b *Balancer) serveUpgrade(ctx *fasthttp.RequestCtx, rq *request, bayeuxPath bool) {
+	rq.Upgrade, rq.NoUserAgent = true, len(ctx.Request.Header.UserAgent()) == 0
+	if bayeuxPath {
+		rq.Kind = fleet.KindBayeux
+	}
+	rq.rec.kind = recordUpgrade
+	rq.idempotency = idempotent // no message has been sent yet
+	rq.head.Upgrade = true
+	rq.out.NeedsNewConn = true
+	rq.Movable = bayeuxPath && b.isMovableUpgrade(ctx)
+	rq.head.Readable = rq.Movable
+	if s := rq.wait.socket; s != nil {
+		rq.ClientID, rq.Rehandshake = s.targetSession, s.targetSession == ""
+		rq.head.Uncompressed = strings.HasSuffix(s.negotiated.Value(), "\n") // it has no extensions, and can get none now
+		rq.wait.admitted = rq.wait.admitted || !rq.Rehandshake               // no session begins
+	}
+	switch o := b.forwardRequest(rq, b.upgradeRelay(ctx, rq)); {
+	case o == nil:
+	case o.hangUp || !bayeuxPath:
+		b.writeOwnAnswer(ctx, rq, o)
+	default:
+		b.answerUpgrade(ctx, rq, o)
+	}
+}
+
+// upgradeRelay relays the answer to an upgrade. A 101 opens a tunnel and is relayed as written, plus the
+// cookie and the request ID. Other answers are relayed normally.
+func (b *Balancer) upgradeRelay(ctx *fasthttp.RequestCtx, rq *request) relayFunc {
+	return func(w *upstream.Conn, d fleet.Decision, end func()) *upstream.Failure {
+		br := getReader(w)
+		a, head, err := upstream.NextUpgrade(br)
+		if err != nil {
+			putReader(br)
+			w.Close()
+			return &upstream.Failure{Stage: upstream.Answering, Err: fmt.Errorf("read answer to upgrade: %w", err)}
+		}
+		if a.Status != fasthttp.StatusSwitchingProtocols {
+			if rq.Kind == fleet.KindBayeux && asksForLogin(a.Status) {
+				b.noteHandshake(b.identifyClient(rq), d.Comet, arrival.Denied)
+			}
+			fail := relayAfterHead(ctx, w, br, a, head, &rq.conf.Limits, &rq.rec, b.onRelayDone(rq, d, end), nil)
+			if fail == nil {
+				rq.head.SetResponseID(ctx)
+			}
+			return fail
+		}
+		if s := rq.wait.socket; s != nil && s.negotiated != negotiatedOptions(head) {
+			putReader(br)
+			w.Close()
+			end()
+			ctx.Response.SetStatusCode(fasthttp.StatusSwitchingProtocols)
+			b.recordCometAnswer(rq, d)
+			return nil // see handleFailedMove
+		}
+		last := bytes.TrimSuffix(bytes.TrimSuffix(head, []byte("\n")), []byte("\r")) // lines may end in either way
+		answer := append([]byte(nil), last...)
+		answer = rq.appendCookies(answer, d)
+		if rq.head.IDHeader != "" {
+			answer = headers.AppendLine(answer, rq.head.IDHeader, rq.head.ID.Bytes())
+		}
+		answer = append(answer, "\r\n"...)
+		rest, _ := br.Peek(br.Buffered())
+		frames := append(append([]byte(nil), rest...), w.TakeBuffered()...)
+		putReader(br)
+		ctx.Response.SetStatusCode(fasthttp.StatusSwitchingProtocols) // which is not sent, but recorded
+		b.recordCometAnswer(rq, d)
+		b.openTunnel(ctx, rq, w, d, answer, frames, end)
+		return nil
+	}
+}
+
+// tunnelStartTimeout is how soon after an upgrade the tunnel must start. It is needed because fasthttp never hands
+// over a connection that breaks at that moment.
+const tunnelStartTimeout = 10 * time.Second
+
+// openTunnel takes over the client's connection. The tunnel is registered before it starts, so it is
+// shut even if the comet goes down in between.
+func (b *Balancer) openTunnel(ctx *fasthttp.RequestCtx, rq *request, w *upstream.Conn, d fleet.Decision, answer, frames []byte, end func()) {
+	w.Conn.SetDeadline(time.Time{})
+	owner := b.newTunnelOwner(rq, d, clientConnOf(ctx.Conn()), end)
+	sides := b.tunnelSides(ctx.Conn(), w)
+	if s := b.attachWebSocket(rq, owner, answer); s != nil {
+		sides.Mover, owner.dialogue = s, &s.dialogue
+	}
+	owner.noteMovable(rq, d)
+	if rq.wait.socket != nil {
+		answer = nil // the client already got an upgrade answer from its first comet
+	}
+	t := tunnel.Open(sides, b.conf().Limits.WriteTimeout, owner)
+	set := backendOf(d.Comet).tunnels
+	b.tunnels.Add(t.Tunnel)
+	set.Add(t.Tunnel)
+	b.metrics.tunnels.Inc()
+	if !d.Comet.Current().IsAlive() {
+		t.CloseNow(tunnel.CometDown)
+	}
+	abandon := time.AfterFunc(tunnelStartTimeout, t.Abandon)
+	ctx.HijackSetNoResponse(true)
+	ctx.Hijack(func(conn net.Conn) {
+		if abandon.Stop() {
+			t.Start(b.loops, tunnel.Preamble{Answer: answer, Frames: frames, Early: readBuffered(conn)})
+		}
+	})
+}
+
+// tunnelSides are the two connections of a tunnel that begins on w.
+func (b *Balancer) tunnelSides(client net.Conn, w *upstream.Conn) tunnel.Sides {
+	s := tunnel.Sides{Client: client, Comet: w.Conn, Release: w.Close}
+	if w.Upload == nil {
+		s.ClientSocket, s.CometSocket = plainTCP(client), underlyingTCP(w.Conn)
+		s.CometTLS, _ = w.Conn.(*eventloop.TLS)
+	}
+	c := clientConnOf(client)
+	if c != nil && c.tls != nil && w.Upload == nil {
+		s.ClientSocket, s.ClientTLS = c.TCPConn, c.tls.TLS
+	}
+	s.OnAdopted = func() func() {
+		if c != nil {
+			b.clients.remove(c)
+		}
+		return w.Pool.RemoveLoopConn
+	}
+	return s
+}
+
+// tunnelOwner implements tunnel.Owner. It keeps only the request details needed for the final record.
+type tunnelOwner struct {
+	b           *Balancer
+	comet       *fleet.Comet
+	messages    prometheus.Counter
+	slot        *connSlot // the client connection's slot
+	endLoad     func()
+	dialogue    *dialogue.Dialogue // nil if the WebSocket is not read
+	clientMoved bool               // the WebSocket continues without the comet
+	// mayPoll is set while the client uses a session without having sent a handshake or a connect in this tunnel.
+	mayPoll atomic.Bool
+
+	client arrival.Client
+
+	// for a rebalancing
+	browser   clientKey
+	unmovable atomic.Bool // its client cannot be sent to a comet of the balancer's choice
+	inSession atomic.Bool // as far as dialogue shows
+	bayeux    bool
+
+	// for the record at the end
+	reason  Reason
+	began   time.Time
+	waited  time.Duration
+	request describer
+}
+
+// newTunnelOwner returns the owner for a new tunnel.
+func (b *Balancer) newTunnelOwner(rq *request, d fleet.Decision, client *clientConn, end func()) *tunnelOwner {
+	o := &tunnelOwner{
+		b: b, comet: d.Comet, messages: backendOf(d.Comet.Current()).counts.tunnelMessages, endLoad: end, client: b.identifyClient(rq),
+		reason: d.Reason, began: rq.rec.began, waited: rq.rec.waited, request: b.saveDescription(rq),
+	}
+	if client != nil {
+		o.slot = client.slot.retain()
+	}
+	return o
+}
+
+// hasClient reports whether the tunnel carries a Bayeux session. Anybody can open one that does not.
+func (o *tunnelOwner) hasClient() bool { return o.bayeux && (o.dialogue == nil || o.inSession.Load()) }
+
+// noteDeparture tells a drain that the tunnel is about to be closed, if a handshake is to follow.
+func (o *tunnelOwner) noteDeparture(dr *drain) {
+	if o.hasClient() && !o.b.sharesSessions(o.comet) {
+		dr.noteDeparture(o.client)
+	}
+}
+
+// CountMessages counts messages.
+func (o *tunnelOwner) CountMessages(messages int) { o.messages.Add(float64(messages)) }
+
+// Refuse answers a message that the client sends after its comet was sent a close frame.
+func (o *tunnelOwner) Refuse(message []byte) []byte { return reply.RefuseLate(message, o.dialogue) }
+
+// OnPanic reports a panic in a parser.
+func (o *tunnelOwner) OnPanic(p *contain.Panic) { o.b.panics.report(p) }
+
+// OnEnd records the tunnel.
+func (o *tunnelOwner) OnEnd(t *tunnel.Tunnel, why tunnel.CloseReason) {
+	in, out := t.BytesForwarded()
+	o.b.recordRequest(&requestRecord{
+		began: o.began, comet: o.comet, reason: o.reason, kind: recordTunnel, status: fasthttp.StatusSwitchingProtocols,
+		waited: o.waited, bytesIn: in, bytesOut: out, closeReason: why,
+	}, o.request)
+	if why != tunnel.None && !o.clientMoved {
+		o.b.metrics.closedTunnels.WithLabelValues(why.String()).Inc()
+	}
+	o.b.metrics.tunnels.Dec()
+	o.endLoad()
+	o.slot.release()
+	// Remove last: shutdown waits for the sets to empty, and everything must be counted by then.
+	backendOf(o.comet).tunnels.Remove(t)
+	o.b.tunnels.Remove(t)
+}
+
+// plainTCP returns the socket of conn, or nil if conn adds a layer such as TLS.
+func plainTCP(conn net.Conn) *net.TCPConn {
+	switch c := conn.(type) {
+	case *net.TCPConn:
+		return c
+	case *clientConn:
+		return c.TCPConn
+	}
+	return nil
+}
+
+// underlyingTCP returns the socket of a connection to a comet, with or without TLS, or nil if it has none.
+func underlyingTCP(conn net.Conn) *net.TCPConn {
+	if layer, ok := conn.(interface{ NetConn() net.Conn }); ok {
+		return underlyingTCP(layer.NetConn())
+	}
+	return plainTCP(conn)
+}
+
+// unwrapHijacked returns the connection underlying a hijacked one. fasthttp's wrapper holds the request reader,
+// whose buffer would otherwise live as long as the tunnel.
+func unwrapHijacked(conn net.Conn) net.Conn {
+	if h, ok := conn.(interface{ UnsafeConn() net.Conn }); ok {
+		return h.UnsafeConn()
+	}
+	return conn
+}
+
+// readBuffered returns the bytes that the wrapper of a hijacked connection has read beyond the request. A
+// deadline in the past prevents new reads from the socket.
+func readBuffered(conn net.Conn) []byte {
+	raw := unwrapHijacked(conn)
+	if raw == conn || raw.SetReadDeadline(upstream.PastDeadline) != nil {
+		return nil
+	}
+	defer raw.SetReadDeadline(time.Time{})
+	var all []byte
+	buf := make([]byte, 512)
+	for {
+		n, err := conn.Read(buf)
+		all = append(all, buf[:n]...)
+		if err != nil {
+			return all
+		}
+	}
+}
