@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"reflect"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 	"strings"
@@ -23,6 +24,7 @@ func TestVersion(t *testing.T) {
 }
 
 func TestVersionOfABuild(t *testing.T) {
+	const devel = "v" + Release + "-devel"
 	built := func(v string) *debug.BuildInfo { return &debug.BuildInfo{Main: debug.Module{Version: v}} }
 	for _, c := range []struct {
 		set  string
@@ -30,10 +32,11 @@ func TestVersionOfABuild(t *testing.T) {
 		want string
 	}{
 		{"", built("v0.4.0"), "v0.4.0"},
-		{"", built("v0.0.0-20261217101112-3152780e9e2d+dirty"), "v0.0.0-20261217101112-3152780e9e2d+dirty"},
-		{"", built("(devel)"), "devel"},
-		{"", built(""), "devel"},
-		{"", nil, "devel"},
+		{"", built("v0.0.0-20261217101112-3152780e9e2d+dirty"), devel + "+3152780e9e2d.dirty"},
+		{"", built("v0.3.1-0.20261217101112-3152780e9e2d"), devel + "+3152780e9e2d"},
+		{"", built("(devel)"), devel},
+		{"", built(""), devel},
+		{"", nil, devel},
 		{"v1.2.3", built("v0.4.0"), "v1.2.3"},
 	} {
 		if got := versionOf(c.set, c.info); got != c.want {
@@ -51,5 +54,22 @@ func TestTheImageSetsTheVersion(t *testing.T) {
 	variable := reflect.TypeFor[Program]().PkgPath() + ".version"
 	if !strings.Contains(string(file), "-X="+variable+"=${VERSION}") {
 		t.Errorf("the Dockerfile does not set %s", variable)
+	}
+}
+
+func TestEverythingHasOneVersion(t *testing.T) {
+	for _, c := range []struct{ file, pattern string }{
+		{"CHANGELOG.md", `(?m)^## (\S+)`},
+		{"deploy/helm/halley/Chart.yaml", `(?m)^version: (.*)`},
+		{"deploy/helm/halley/Chart.yaml", `(?m)^appVersion: (.*)`},
+		{"comet/js/package.json", `"version": "(.*)"`},
+	} {
+		text, err := os.ReadFile("../../../" + c.file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if found := regexp.MustCompile(c.pattern).FindSubmatch(text); found == nil || string(found[1]) != Release {
+			t.Errorf("%s has %q, want %s", c.file, found, Release)
+		}
 	}
 }
