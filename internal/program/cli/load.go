@@ -265,7 +265,7 @@ func (s *Settings) readEnv(src source) (found map[string]rawValue, err error) {
 	return found, err
 }
 
-// readVariable reads a variable of the setting. For a secret, another variable may name a file.
+// readVariable reads a variable of the setting. For a secret, other variables may name a file.
 func (set *Setting) readVariable(name string, lookup func(string) (string, bool)) (rawValue, error) {
 	text, _ := lookup(name)
 	path := ""
@@ -273,6 +273,8 @@ func (set *Setting) readVariable(name string, lookup func(string) (string, bool)
 		path, _ = lookup(name + "_FILE")
 	}
 	switch {
+	case path == "" && text == "" && set.secret:
+		return readAutoFile(name+"_AUTO_FILE", lookup)
 	case path == "" && text == "":
 		return rawValue{}, nil
 	case path == "":
@@ -284,15 +286,20 @@ func (set *Setting) readVariable(name string, lookup func(string) (string, bool)
 	case text != "":
 		return rawValue{}, fmt.Errorf("%s, %[1]s_FILE: set only one of them", name)
 	}
+	return readSecretFile(name+"_FILE", path)
+}
+
+// readSecretFile reads a secret from the file that a variable names.
+func readSecretFile(variable, path string) (rawValue, error) {
 	data, err := os.ReadFile(strings.TrimRight(path, "\r\n"))
 	if err != nil {
-		return rawValue{}, fmt.Errorf("%s_FILE: %w", name, err)
+		return rawValue{}, fmt.Errorf("%s: %w", variable, err)
 	}
-	text = strings.TrimSpace(string(charset.Decode(data)))
+	text := strings.TrimSpace(string(charset.Decode(data)))
 	if text == "" {
-		return rawValue{}, fmt.Errorf("%s_FILE: %s is empty", name, path)
+		return rawValue{}, fmt.Errorf("%s: %s is empty", variable, path)
 	}
-	return rawValue{at: position{label: name + "_FILE"}, texts: []string{text}}, nil
+	return rawValue{at: position{label: variable}, texts: []string{text}}, nil
 }
 
 // trimVariable removes the byte order mark and the last line break of a variable that was filled from a file. A secret loses all

@@ -116,7 +116,7 @@ func (s *Settings) variableNames() []string {
 		for _, name := range set.names {
 			names = append(names, Variable(name))
 			if set.secret {
-				names = append(names, Variable(name)+"_FILE")
+				names = append(names, Variable(name)+"_FILE", Variable(name)+"_AUTO_FILE")
 			}
 		}
 	}

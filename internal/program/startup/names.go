@@ -112,7 +112,7 @@ func (n Names) ownVariables() (all []string) {
 		all = append(all, cli.Variable(name))
 	}
 	for _, name := range n.secrets {
-		all = append(all, cli.Variable(name), cli.Variable(name)+"_FILE")
+		all = append(all, cli.Variable(name), cli.Variable(name)+"_FILE", cli.Variable(name)+"_AUTO_FILE")
 	}
 	return all
 }
