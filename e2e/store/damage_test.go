@@ -78,14 +78,15 @@ func TestDamagedNodeCopiesFromItsPeers(t *testing.T) {
 	t.Parallel()
 	stop := func(p *proc.Process) { p.Stop(proc.Patience) }
 	for name, c := range map[string]struct {
-		end   func(*proc.Process)
-		files string
-		harm  func(path string, offset int64) error
+		end         func(*proc.Process)
+		files, text string
+		harm        func(path string, offset int64) error
 	}{
-		"a bit, while it leads": {nil, logBlocks, flipBit},
-		"a cut file":            {stop, logBlocks, os.Truncate},
-		"a missing file":        {stop, logBlocks, func(path string, _ int64) error { return os.Remove(path) }},
-		"a bit of the Raft log": {(*proc.Process).Kill, raftBlocks, flipBit},
+		"a bit, while it leads": {nil, logBlocks, "order-4", flipBit},
+		"a cut file":            {stop, logBlocks, "order-4", os.Truncate},
+		"a missing file":        {stop, logBlocks, "order-4", func(path string, _ int64) error { return os.Remove(path) }},
+		"a bit of the Raft log": {(*proc.Process).Kill, raftBlocks, "order-4", flipBit},
+		"a cut snapshot":        {stop, "jetstream/$SYS/_js_/_meta_/snapshots/*", "", os.Truncate},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -94,7 +95,7 @@ func TestDamagedNodeCopiesFromItsPeers(t *testing.T) {
 			if c.end != nil {
 				c.end(n.Process)
 			}
-			must(t, c.harm(n.findText(t, c.files, "order-4")))
+			must(t, c.harm(n.findText(t, c.files, c.text)))
 			if c.end != nil {
 				n.start(t)
 			}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -38,7 +37,7 @@ func (e *Engine) openLogs(ctx context.Context) (*logSet, error) {
 	if err != nil {
 		return nil, err
 	}
-	findings, err := e.checkRaftLogs()
+	findings, err := e.checkRaftGroups()
 	var damaged []*logfiles.Log
 	for _, log := range all {
 		flaws, unreadable := log.CheckStopped()
@@ -70,15 +69,17 @@ func (e *Engine) openLogs(ctx context.Context) (*logSet, error) {
 	return logs, err
 }
 
-// checkRaftLogs looks for damaged bytes, at which NATS would forget what this node has confirmed.
-func (e *Engine) checkRaftLogs() (findings []logfiles.Flaw, err error) {
+func (e *Engine) checkRaftGroups() (findings []logfiles.Flaw, err error) {
 	dir := filepath.Join(e.cfg.Dir, raftDir)
 	groups, _ := os.ReadDir(dir) // a lone node has none
 	for _, group := range groups {
-		flaws, unreadable := logfiles.Open(filepath.Join(dir, group.Name()), true).Check()
+		if !group.IsDir() {
+			continue
+		}
+		flaws, unreadable := logfiles.CheckRaftGroup(filepath.Join(dir, group.Name()))
 		findings, err = append(findings, flaws...), errors.Join(err, unreadable)
 	}
-	return slices.DeleteFunc(findings, func(f logfiles.Flaw) bool { return !f.InBytes() }), err
+	return findings, err
 }
 
 // repair reports damage, and then mends the logs or makes room for the peers' copy.

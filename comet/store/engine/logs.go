@@ -48,7 +48,7 @@ func (ls *logSet) list() (map[string]*logfiles.Log, error) {
 		name := entry.Name()
 		if log := ls.byStream[name]; log != nil {
 			found[name] = log
-		} else if strings.HasPrefix(name, streamPrefix) {
+		} else if entry.IsDir() && strings.HasPrefix(name, streamPrefix) {
 			found[name] = logfiles.Open(filepath.Join(ls.dir, name), ls.replica)
 		}
 	}

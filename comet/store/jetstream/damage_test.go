@@ -163,6 +163,7 @@ func TestLoneNodeServesWhatIsWhole(t *testing.T) {
 		"no first file":               {order: 0, harm: removeFile, want: "_345678"},
 		"no middle file":              {order: 3, harm: removeFile, want: "012_678"},
 		"no last file, after a crash": {order: 6, harm: removeFile, want: "012345_", without: crashed},
+		"no file at all":              {order: 0, harm: removeFile, want: "_", without: "msgs"},
 		"a bit, while it runs":        {order: 4, harm: flipBit(500), want: "0123_5678", running: true},
 		"no last file, while it runs": {order: 6, harm: removeFile, want: "012345_", running: true},
 	} {
@@ -175,7 +176,7 @@ func TestLoneNodeServesWhatIsWhole(t *testing.T) {
 				left = harmOrder(t, stream, c.order, c.harm)
 			}
 			if c.without != "" {
-				check(t, os.Remove(filepath.Join(stream, c.without)))
+				check(t, os.RemoveAll(filepath.Join(stream, c.without)))
 			}
 			s, e, stop := openDir(t, dir)
 			if c.running {
@@ -216,6 +217,23 @@ func TestUnconfirmedWriteIsNoDamage(t *testing.T) {
 	storetest.Append(t, s, "/orders", "order-9")
 	if got := readOrders(t, s, start); got != "0123456789" || e.Damaged() {
 		t.Errorf("read %s; damaged: %t", got, e.Damaged())
+	}
+}
+
+func TestLogWithoutItsDescriptionIsLeftAlone(t *testing.T) {
+	t.Parallel()
+	whole, _ := makeOrders(t)
+	for _, name := range []string{"meta.inf", "meta.sum"} {
+		dir := copyDir(t, whole)
+		check(t, os.Remove(filepath.Join(dir, streamDir, name)))
+		e, err := engine.New(engine.Config{Dir: dir})
+		check(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), storetest.Patience)
+		err = e.Run(ctx)
+		cancel()
+		if path, _, _ := findOrder(dir, 4); err == nil || path == "" {
+			t.Errorf("without %s: %v; the orders are in %q", name, err, path)
+		}
 	}
 }
 

@@ -25,9 +25,6 @@ const (
 	missingEnd     flawKind = "lacks its newest records"
 )
 
-// InBytes reports whether a file has bytes that are no record.
-func (f Flaw) InBytes() bool { return f.kind == damagedBytes }
-
 func (f Flaw) String() string {
 	if f.after == 0 {
 		return fmt.Sprintf("%s %s", f.path, f.kind)

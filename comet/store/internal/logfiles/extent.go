@@ -135,17 +135,8 @@ func (l *Log) ForgetExtent() error {
 // every few minutes.
 func (l *Log) readIndexedEnd() (end uint64) {
 	data, _ := os.ReadFile(l.indexPath())
-	size := len(data) - checksumSize
-	if size < 2 {
-		return 0
-	}
-	checksum := newChecksum(l.stream)
-	checksum.Write(data[:size])
-	if checksum.Sum64() != le.Uint64(data[size:]) {
-		return 0
-	}
-	data = data[2:size]
-	for range 5 { // messages, bytes, first sequence, first time, last sequence
+	data = cutChecksum(data, l.stream)
+	for range 7 { // magic number, version, messages, bytes, first sequence, first time, last sequence
 		var n int
 		end, n = binary.Uvarint(data)
 		if n <= 0 {

@@ -46,6 +46,20 @@ func blockChecksum(stream string, number int) hash.Hash64 {
 	return newChecksum(fmt.Sprintf("%s-%d", stream, number))
 }
 
+// cutChecksum returns the content of a file that ends in its checksum, or nil if that is wrong.
+func cutChecksum(data []byte, key string) []byte {
+	size := len(data) - checksumSize
+	if size < 0 {
+		return nil
+	}
+	checksum := newChecksum(key)
+	checksum.Write(data[:size])
+	if checksum.Sum64() != le.Uint64(data[size:]) {
+		return nil
+	}
+	return data[:size]
+}
+
 // parseRecord returns the record with which data begins, if that is whole.
 func parseRecord(data []byte, checksum hash.Hash64) (r Record, ok bool) {
 	if len(data) < minRecord {
