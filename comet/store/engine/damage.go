@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,6 +56,7 @@ func (e *Engine) openLogs(ctx context.Context) (*logSet, error) {
 			return nil, fmt.Errorf("%s: %w", findings[0], err)
 		}
 		e.repairing.Store(false)
+		e.repairName = ""
 	case e.Damaged():
 		e.cfg.Log.Warn("store has had damaged files; remove this folder when you have read its reports",
 			zap.String("folder", filepath.Join(e.cfg.Dir, damagedDir)))
@@ -88,7 +90,8 @@ func (e *Engine) repair(ctx context.Context, findings []logfiles.Flaw, damaged [
 	for _, f := range findings {
 		lines = append(lines, f.String())
 	}
-	folder := filepath.Join(e.cfg.Dir, damagedDir, time.Now().UTC().Format("20060102-150405.000"))
+	e.repairName = cmp.Or(e.repairName, time.Now().UTC().Format("20060102-150405.000"))
+	folder := filepath.Join(e.cfg.Dir, damagedDir, e.repairName)
 	e.cfg.Log.Error("store has damaged files", zap.Strings("findings", lines[:min(len(lines), 10)]), zap.String("folder", folder))
 	copies := len(e.cfg.Nodes) > 0 && os.Remove(filepath.Join(e.cfg.Dir, mendFile)) != nil
 	if copies {

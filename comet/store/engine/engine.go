@@ -52,7 +52,8 @@ type Engine struct {
 	ready   chan struct{}
 	serving atomic.Pointer[server.Server] // nil while there is no server that clients may use
 
-	repairing atomic.Bool // the files are damaged, and have yet to be mended or set aside
+	repairing  atomic.Bool // the files are damaged, and have yet to be mended or set aside
+	repairName string      // the folder of that repair, which a further attempt uses too; only Run uses it
 }
 
 // New returns an engine that has not touched its directory yet.
