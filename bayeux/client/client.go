@@ -44,11 +44,12 @@ type Client struct {
 
 // session is what a successful handshake made.
 type session struct {
-	id      string
-	conn    connection    // nil while the connection is down; guarded by Client.mu
-	handled chan struct{} // closed when OnHandshake has returned
-	receipt *receipt      // nil if the server does not use receipts
-	acks    *acks         // nil if it does not use the ack extension
+	id       string
+	conn     connection    // nil while the connection is down; guarded by Client.mu
+	handled  chan struct{} // closed when OnHandshake has returned
+	receipt  *receipt      // nil if the server does not use receipts
+	acks     *acks         // nil if it does not use the ack extension
+	requests *requests     // nil without Config.Durable
 }
 
 // connection is one connection to the server: a WebSocket, or the connections of
@@ -90,7 +91,7 @@ func New(cfg Config) (*Client, error) {
 		jar:      jar,
 	}
 	if cfg.Durable {
-		c.positions = &positions{handed: map[string]uint64{}}
+		c.positions = newPositions()
 	}
 	c.url, _ = endpoint(cfg.URL)
 	c.site, _ = url.Parse(c.url)
@@ -143,7 +144,8 @@ func (c *Client) ClientID() string {
 
 // Batch sends all requests in one frame or HTTP request and returns the replies in the same order.
 // Unsuccessful replies are not an error of Batch; see [Reply.Err]. Batches from one goroutine are
-// sent in the order of the calls.
+// sent in the order of the calls. If the positions of [Config.Durable] enlarge a batch to more than 4 KiB, it is sent in
+// parts, one after the other.
 //
 // After an error other than [ErrNoSession] and [ErrBusy], it is unknown what the server has done.
 // Nothing is ever sent twice.
@@ -151,32 +153,44 @@ func (c *Client) Batch(ctx context.Context, reqs []Request) ([]Reply, error) {
 	if len(reqs) == 0 {
 		return nil, nil
 	}
+	c.mu.Lock()
+	var s session
+	if c.session != nil {
+		s = *c.session
+	}
+	c.mu.Unlock()
+	if err := c.positions.takeOrigins(reqs); err != nil {
+		return nil, err
+	}
+	replies, err := c.sendBatch(ctx, &s, reqs)
+	c.positions.noteOutcome(s.requests, reqs, replies, err)
+	return replies, err
+}
+
+func (c *Client) sendBatch(ctx context.Context, s *session, reqs []Request) ([]Reply, error) {
 	select {
 	case c.inFlight <- struct{}{}:
 		defer func() { <-c.inFlight }()
 	default:
 		return nil, ErrBusy
 	}
-	c.mu.Lock()
-	var l connection
-	var id string
-	if c.session != nil {
-		l, id = c.session.conn, c.session.id
-	}
-	c.mu.Unlock()
-	if l == nil {
+	if s.conn == nil {
 		return nil, ErrNoSession
 	}
-	msgs := make([]wireMessage, len(reqs))
+	msgs, added := make([]wireMessage, len(reqs)), 0
 	for i := range reqs {
-		msgs[i] = reqs[i].encode(c.nextID(), id)
+		msgs[i] = reqs[i].encode(c.nextID(), s.id)
 		c.positions.mark(&msgs[i], reqs[i].Subscription)
+		added += len(msgs[i].Ext) - len(reqs[i].Ext)
 	}
 	out, err := encode(msgs...)
 	if err != nil {
 		return nil, fmt.Errorf("bayeux client: %w", err)
 	}
-	return l.exchange(ctx, out, c.cfg.MaxNetworkDelay)
+	if limit := max(len(out.body)-added, minPart); len(out.body) > limit {
+		return c.sendParts(ctx, s.conn, msgs, limit)
+	}
+	return s.conn.exchange(ctx, out, c.cfg.MaxNetworkDelay)
 }
 
 // one sends a batch of one and makes an unsuccessful reply an error.

@@ -87,8 +87,8 @@ type Config struct {
 
 	// Durable makes subscriptions to durable channels continue where they left off, across broken connections and new
 	// sessions: OnMessage gets each message once and in its channel's order, or OnGap is called. Subscribe in
-	// OnHandshake as always; a successful unsubscribe forgets the position. Other channels and other servers work as
-	// without it. Default off.
+	// OnHandshake as always; if a subscribe is lost, the client begins a new session. Messages of other channels and
+	// other servers come as without it. The package's overview has the details. Default off.
 	Durable bool
 
 	// MaxQueue is how many bytes of received messages may wait for OnMessage. If the queue is

@@ -41,14 +41,23 @@
 // [Config.Resume] or the channel is durable. With the ack extension, the server resends a whole batch; unlike CometD's
 // clients, this one skips the part that it has already.
 //
-// With [Config.Durable], a subscription to a durable channel misses nothing and repeats nothing, also across sessions and
-// servers, or [Config.OnGap] is called. To continue in another process, save [Client.Position] and pass it to
-// [Client.ResumeAfter]. [Client.ResumeSince] begins in the past.
-//
 // Everything is bounded: batches in flight ([ErrBusy]), received messages not yet consumed (the client first stops
 // reading, then fails with [ErrOverflow]), the size of frames and responses ([ErrTooLarge]), and every dial, write
 // and wait. If a callback waits for a reply while the queue of received messages is full, the client gives up the
 // connection after MaxNetworkDelay.
+//
+// # Durable channels
+//
+// With [Config.Durable], a subscription to a durable channel misses nothing and repeats nothing, also across sessions and
+// servers, or [Config.OnGap] is called. A message that matches several subscriptions comes once.
+//
+//   - To continue in another process, save [Client.Places] and pass them to [Client.ResumeFrom].
+//   - [Client.ResumeAfter] and [Client.ResumeSince] begin in the past. So does a [resume.Mark] in [Request.Ext]; if the
+//     next subscribe repeats that mark, the subscription goes on from where it has come.
+//   - A subscribe that is lost returns its error. Unless the application has repeated it by the next connect reply, the
+//     client begins a new session ([ErrSubscribeLost]). A refusal is the application's to handle.
+//   - A successful unsubscribe forgets the position, with two exceptions: a subscribe has followed before its reply, as
+//     in one batch; or it was made while disconnected, from OnBreak or OnDisconnect until OnConnect or OnHandshake.
 //
 // # Wire format
 //

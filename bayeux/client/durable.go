@@ -1,6 +1,7 @@
 package client
 
 import (
+	"maps"
 	"sync"
 	"time"
 
@@ -16,7 +17,26 @@ import (
 type positions struct {
 	mu     sync.Mutex
 	queued resume.Tracker
-	handed map[string]uint64
+	handed map[string]resume.Place
+
+	deferred map[string]origin      // until the next subscribe
+	given    map[string]resume.Mark // the last in a request's ext
+	leaving  map[string]string      // the id of the unsubscribe whose success forgets the position
+	down     bool                   // as the callbacks have been told
+	requests *requests              // of the newest session
+}
+
+// origin is where the application wants a subscription to begin: at a place, or else at a time.
+type origin struct {
+	place resume.Place
+	since time.Time
+}
+
+func newPositions() *positions {
+	return &positions{
+		handed: map[string]resume.Place{}, deferred: map[string]origin{}, given: map[string]resume.Mark{},
+		leaving: map[string]string{}, requests: newRequests(),
+	}
 }
 
 // progress is what a message or reply has changed. It takes effect when its event leaves the inbox.
@@ -28,31 +48,69 @@ type progress struct {
 
 type position struct {
 	subscription string
-	at           uint64
+	at           resume.Place
 }
 
-// ResumeAfter makes a subscription begin after a position that [Client.Position] has returned, perhaps in an earlier
-// process. Call it before the subscribe. Without [Config.Durable], or with position 0, it does nothing.
+// ResumeAfter makes a subscription begin after a position, such as one from the HTTP API, or one that [Client.Position]
+// has returned in an earlier process. It applies to the next subscribe. Without [Config.Durable], or with position 0, it
+// does nothing.
 func (c *Client) ResumeAfter(subscription string, position uint64) {
-	if p := c.positions; c.cfg.Durable && position > 0 {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		subscription = bayeux.CleanChannel(subscription)
-		p.queued.SetPosition(subscription, position)
-		p.handed[subscription] = position
+	c.ResumeFrom(map[string]resume.Place{subscription: {Start: position, Position: position}})
+}
+
+// ResumeFrom is ResumeAfter for all that [Client.Places] has returned.
+func (c *Client) ResumeFrom(places map[string]resume.Place) {
+	for subscription, place := range places {
+		if place.Position > 0 {
+			c.setOrigin(subscription, origin{place: place})
+		}
 	}
 }
 
 // ResumeSince makes a subscription begin at a time in the past, as far as its messages are kept, and up to a second
-// earlier. Call it before the subscribe. Without [Config.Durable] it does nothing.
+// earlier. It applies to the next subscribe. Without [Config.Durable] it does nothing.
 func (c *Client) ResumeSince(subscription string, since time.Time) {
-	if p := c.positions; c.cfg.Durable {
+	c.setOrigin(subscription, origin{since: since})
+}
+
+func (c *Client) setOrigin(subscription string, o origin) {
+	if p := c.positions; p != nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		subscription = bayeux.CleanChannel(subscription)
-		p.queued.SetSince(subscription, since)
-		delete(p.handed, subscription)
+		p.setOriginLocked(bayeux.CleanChannel(subscription), o)
 	}
+}
+
+// setOriginLocked defers the origin of a subscription that the session has: its next message would move the position on.
+func (p *positions) setOriginLocked(name string, o origin) {
+	if p.requests.accepted[name] {
+		p.deferred[name] = o
+		return
+	}
+	p.applyOriginLocked(name, o)
+}
+
+func (p *positions) applyOriginLocked(name string, o origin) {
+	delete(p.deferred, name)
+	if o.place.Position > 0 {
+		p.queued.SetPlace(name, o.place)
+		p.handed[name] = o.place
+	} else {
+		p.queued.SetSince(name, o.since)
+		delete(p.handed, name)
+	}
+}
+
+// Places is [Client.Position] for all subscriptions, together with where each began. Save these if subscriptions
+// overlap: from positions alone, the next process may get the last messages that they share a second time.
+func (c *Client) Places() map[string]resume.Place {
+	p := c.positions
+	if p == nil {
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return maps.Clone(p.handed)
 }
 
 // Position returns how far a subscription has come, or 0 if it has no position. All its messages up to there have been
@@ -65,10 +123,10 @@ func (c *Client) Position(subscription string) uint64 {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.handed[bayeux.CleanChannel(subscription)]
+	return p.handed[bayeux.CleanChannel(subscription)].Position
 }
 
-// mark adds the extension to a subscribe or connect.
+// mark adds the extension to a subscribe or connect, and notes an unsubscribe.
 func (p *positions) mark(m *wireMessage, subscriptions []string) {
 	if p == nil {
 		return
@@ -76,9 +134,18 @@ func (p *positions) mark(m *wireMessage, subscriptions []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var marks bayeux.RawJSON
-	switch m.Channel {
+	switch names := clean(subscriptions); m.Channel {
 	case bayeux.MetaSubscribe:
-		marks = p.queued.Subscribe(clean(subscriptions)...)
+		marks = p.queued.Subscribe(names...)
+		for _, name := range names {
+			delete(p.leaving, name)
+		}
+	case bayeux.MetaUnsubscribe:
+		for _, name := range names {
+			if !p.down {
+				p.leaving[name] = m.ID
+			}
+		}
 	case bayeux.MetaConnect:
 		marks = p.queued.Connect()
 	}
@@ -133,7 +200,11 @@ func (p *positions) receiveLocked(m *bayeux.Message, awaited bool, g *progress) 
 	if m.Channel == bayeux.MetaUnsubscribe {
 		// Not before the reply: if the request is refused or lost, the server goes on asking for the position.
 		for _, name := range names {
-			p.queued.Unsubscribe(name)
+			if p.leaving[name] == m.ID {
+				p.queued.Unsubscribe(name)
+				delete(p.leaving, name)
+				delete(p.given, name)
+			}
 		}
 	} else if awaited {
 		p.queued.Subscribe(names...) // an unsubscribe may have been answered since this was sent
@@ -141,7 +212,7 @@ func (p *positions) receiveLocked(m *bayeux.Message, awaited bool, g *progress) 
 	pass, g.gaps = p.queued.Receive(m)
 	m.ExtField(resume.Ext).Members(func(name string, _ bayeux.RawJSON) { names = append(names, name) })
 	for _, name := range names {
-		g.positions = append(g.positions, position{name, p.queued.Position(name)})
+		g.positions = append(g.positions, position{name, p.queued.Place(name)})
 	}
 	return pass
 }
@@ -159,7 +230,7 @@ func (c *Client) advance(g *progress) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, to := range g.positions {
-		if to.at == 0 {
+		if to.at.Position == 0 {
 			delete(p.handed, to.subscription)
 		} else {
 			p.handed[to.subscription] = to.at

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -117,10 +118,15 @@ type reader struct {
 	gate chan struct{} // if set, OnMessage waits for it
 	stop func()
 	ctx  context.Context
+	// The connection breaks in place of the next write, or the next read.
+	loseRequest, loseReply atomic.Bool
 }
 
 func (s *stage) reader(subscription string, change ...func(*client.Config)) *reader {
-	r := &reader{}
+	return s.setUp(new(reader), subscription, change...)
+}
+
+func (s *stage) setUp(r *reader, subscription string, change ...func(*client.Config)) *reader {
 	cfg := client.DefaultConfig("http://comet/cometd")
 	cfg.Durable, cfg.Proxy, cfg.Transports = true, nil, []client.Transport{s.transport}
 	cfg.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -129,6 +135,7 @@ func (s *stage) reader(subscription string, change ...func(*client.Config)) *rea
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			s.conns = append(s.conns, c)
+			c = tappedConn{c, r}
 		}
 		return c, err
 	}

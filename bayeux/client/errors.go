@@ -36,6 +36,12 @@ var (
 	ErrAdvisedNone = errors.New("server advised not to reconnect")
 	// ErrNoTransport: the server supports none of [Config.Transports]. Run returns this error.
 	ErrNoTransport = errors.New("no common transport")
+	// ErrSubscribeLost: with [Config.Durable], the client has ended a session that may lack a subscription, because
+	// the server has neither accepted nor refused it. OnDisconnect gets this error, and OnHandshake follows.
+	ErrSubscribeLost = errors.New("a subscribe may have been lost")
+	// ErrSubscribed: a position was given for a subscription that the session has already, and that the server would
+	// leave where it is. Nothing was sent.
+	ErrSubscribed = errors.New("unsubscribe before subscribing at another position")
 	// ErrClosed: the connection was closed by this client.
 	ErrClosed = errors.New("connection closed")
 )

@@ -118,7 +118,7 @@ func (c *Client) countLost(msgs []bayeux.Message) (n int) {
 // establish makes the session that a handshake reply tells of, and queues
 // OnHandshake.
 func (c *Client) establish(l connection, reply Reply) {
-	s := &session{id: reply.ClientID, conn: l, handled: make(chan struct{})}
+	s := &session{id: reply.ClientID, conn: l, handled: make(chan struct{}), requests: c.positions.beginSession()}
 	switch {
 	case !c.cfg.Resume:
 	case reply.ExtField(bayeux.ExtReceived) != "":
@@ -130,6 +130,7 @@ func (c *Client) establish(l connection, reply Reply) {
 	c.session = s
 	c.mu.Unlock()
 	c.handshakes.Add(1)
+	c.queueDown(false)
 	c.change(func() {
 		if c.cfg.OnHandshake != nil {
 			c.cfg.OnHandshake(reply)

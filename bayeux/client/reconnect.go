@@ -24,15 +24,16 @@ const (
 type Reason string
 
 const (
-	ReasonAnswered     Reason = "answered"      // a successful reply
-	ReasonAdvised      Reason = "advised"       // by the advice of an unsuccessful reply
-	ReasonUnknown      Reason = "unknown"       // the server does not know the session
-	ReasonRefused      Reason = "refused"       // an unsuccessful reply without advice
-	ReasonBroken       Reason = "broken"        // the connection broke, or gave no answer in time
-	ReasonUnreachable  Reason = "unreachable"   // the connection could not be established
-	ReasonDisconnected Reason = "disconnected"  // the server ended the session
-	ReasonNoTransport  Reason = "no_transport"  // client and server have no transport in common
-	ReasonBadHandshake Reason = "bad_handshake" // successful, but without a clientId
+	ReasonAnswered      Reason = "answered"       // a successful reply
+	ReasonAdvised       Reason = "advised"        // by the advice of an unsuccessful reply
+	ReasonUnknown       Reason = "unknown"        // the server does not know the session
+	ReasonRefused       Reason = "refused"        // an unsuccessful reply without advice
+	ReasonBroken        Reason = "broken"         // the connection broke, or gave no answer in time
+	ReasonUnreachable   Reason = "unreachable"    // the connection could not be established
+	ReasonDisconnected  Reason = "disconnected"   // the server ended the session
+	ReasonNoTransport   Reason = "no_transport"   // client and server have no transport in common
+	ReasonBadHandshake  Reason = "bad_handshake"  // successful, but without a clientId
+	ReasonSubscribeLost Reason = "subscribe_lost" // see ErrSubscribeLost
 )
 
 // decision is the next step, after a pause. Err says what went wrong, nil when

@@ -169,11 +169,16 @@ func (r *runner) connect(ctx context.Context) decision {
 	if reply != nil && reply.Advice != "" {
 		r.advice = adviceOf(reply)
 	}
+	if next.err == nil && r.c.positions.lacksSubscription(s.requests) {
+		r.closeSession()
+		return decision{stepHandshake, r.backoff.pause(r.failures.refused), ReasonSubscribeLost, ErrSubscribeLost}
+	}
 	switch {
 	case next.err == nil:
 		r.failures = failures{}
 		if !r.up {
 			r.up = true
+			r.c.queueDown(false)
 			if tell := r.c.cfg.OnConnect; tell != nil {
 				r.c.change(tell)
 			}
@@ -255,6 +260,7 @@ func (r *runner) connectionLost(err error) {
 		return
 	}
 	r.up = false
+	r.c.queueDown(true)
 	r.c.breaks.Add(1)
 	r.log.Info("bayeux client: connection broke", zap.Error(err))
 	if tell := r.c.cfg.OnBreak; tell != nil {
@@ -272,6 +278,7 @@ func (r *runner) sessionLost(err error) {
 	if s == nil {
 		return
 	}
+	r.c.queueDown(true)
 	r.log.Info("bayeux client: session is over", zap.String("session", shortID(s.id)), zap.Error(err))
 	if tell := r.c.cfg.OnDisconnect; tell != nil {
 		r.c.change(func() { tell(err) })
@@ -281,7 +288,16 @@ func (r *runner) sessionLost(err error) {
 // goodbye ends the session and closes the connection. If the application stopped the client, it first
 // sends a /meta/disconnect.
 func (r *runner) goodbye(err error) {
-	if s := r.session(); err == nil && s != nil && r.conn != nil && !isClosed(r.conn.broken()) {
+	if err == nil {
+		r.closeSession()
+	}
+	r.closeConn("Disconnect")
+	r.sessionLost(err)
+}
+
+// closeSession sends a /meta/disconnect if it can, and closes the connection.
+func (r *runner) closeSession() {
+	if s := r.session(); s != nil && r.conn != nil && !isClosed(r.conn.broken()) {
 		m := wireMessage{ID: r.c.nextID(), Channel: bayeux.MetaDisconnect, ClientID: s.id}
 		ctx, cancel := context.WithTimeout(context.Background(), r.c.cfg.DisconnectTimeout)
 		defer cancel()
@@ -290,7 +306,6 @@ func (r *runner) goodbye(err error) {
 		}
 	}
 	r.closeConn("Disconnect")
-	r.sessionLost(err)
 }
 
 // pause waits for d, or for the end of ctx.

@@ -52,7 +52,16 @@ func (t *Tracker) put(subscription string, p *place) {
 
 // SetPosition makes the next subscribe continue after a position, such as one that the application has saved.
 func (t *Tracker) SetPosition(subscription string, position uint64) {
-	t.put(subscription, &place{stretch: stretch{start: position, position: position}, known: true})
+	t.SetPlace(subscription, Place{position, position})
+}
+
+// Place says that a subscription has had its messages after Start, up to Position.
+type Place struct{ Start, Position uint64 }
+
+// SetPlace is SetPosition for a place that [Tracker.Place] has returned. Overlapping subscriptions do not bring again
+// what this one has had.
+func (t *Tracker) SetPlace(subscription string, p Place) {
+	t.put(subscription, &place{stretch: stretch{start: p.Start, position: p.Position}, known: true})
 }
 
 // SetSince makes the next subscribe begin at a time in the past.
@@ -61,11 +70,14 @@ func (t *Tracker) SetSince(subscription string, since time.Time) {
 }
 
 // Position returns how far a subscription has come, or 0.
-func (t *Tracker) Position(subscription string) uint64 {
+func (t *Tracker) Position(subscription string) uint64 { return t.Place(subscription).Position }
+
+// Place returns what a subscription has had. It is zero if the subscription has no position.
+func (t *Tracker) Place(subscription string) Place {
 	if p := t.places[subscription]; p != nil {
-		return p.position
+		return Place{p.start, p.position}
 	}
-	return 0
+	return Place{}
 }
 
 // Subscribe returns the extension's value for a subscribe.

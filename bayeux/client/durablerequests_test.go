@@ -1,0 +1,200 @@
+package client_test
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"testing"
+	"testing/synctest"
+
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/bayeux/client"
+	"github.com/halleycomet/halley/bayeux/resume"
+)
+
+type tappedConn struct {
+	net.Conn
+	r *reader
+}
+
+func (c tappedConn) Write(b []byte) (int, error) {
+	if c.r.loseRequest.Swap(false) {
+		return len(b), c.Close()
+	}
+	return c.Conn.Write(b)
+}
+
+func (c tappedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if n > 0 && c.r.loseReply.Swap(false) {
+		c.Close()
+		return 0, net.ErrClosed
+	}
+	return n, err
+}
+
+// application is a reader that does its own subscribing.
+func (s *stage) application(onHandshake func(*reader), change ...func(*reader, *client.Config)) *reader {
+	r := new(reader)
+	return s.setUp(r, "", func(c *client.Config) {
+		c.OnHandshake = func(client.Reply) { onHandshake(r) }
+		c.OnMessage = func(m *bayeux.Message) { r.told = append(r.told, string(m.Data)) }
+		for _, f := range change {
+			f(r, c)
+		}
+	})
+}
+
+func TestDurableLostSubscribeLeavesNobodyDeaf(t *testing.T) {
+	onStage(t, func(s *stage) {
+		r := s.run(s.application(func(r *reader) {
+			r.loseRequest.Store(r.Stats().Handshakes == 2)
+			r.loseReply.Store(r.Stats().Handshakes == 3)
+			r.Subscribe(r.ctx, "/d/x")
+		}))
+		s.replaceComet()
+		want := s.publish("/d/x", 2)
+		s.settle()
+		s.equal("messages and sessions", []any{r.told, r.Stats().Handshakes}, []any{want, 4})
+	})
+}
+
+func TestDurableRefusalKeepsTheSession(t *testing.T) {
+	onStage(t, func(s *stage) {
+		var err error
+		r := s.run(s.application(func(r *reader) { err = r.Subscribe(r.ctx, "/meta/connect") }))
+		s.equal("refused, and sessions", []any{err != nil, r.Stats().Handshakes}, []any{true, 1})
+	})
+}
+
+func TestDurableLostUnsubscribeCannotUndoASubscribe(t *testing.T) {
+	onStage(t, func(s *stage) {
+		r := s.run(s.reader("/d/x"))
+		r.loseRequest.Store(true)
+		r.Unsubscribe(r.ctx, "/d/x")
+		s.settle()
+		s.equal("sessions", r.Stats().Handshakes, 1)
+		s.must(r.Subscribe(r.ctx, "/d/x"))
+		want := s.publish("/d/x", 2)
+		s.settle()
+		s.equal("messages and sessions", []any{r.told, r.Stats().Handshakes}, []any{want, 2})
+	})
+}
+
+func TestDurablePublishIsNotRepeated(t *testing.T) {
+	onStage(t, func(s *stage) {
+		r, publisher := s.run(s.reader("/d/x")), s.run(s.reader("/d/other"))
+		publisher.loseReply.Store(true)
+		err := publisher.Publish(r.ctx, "/d/x", "7")
+		s.settle()
+		s.equal("failed, and messages", []any{err != nil, r.told}, "[true [7]]")
+	})
+}
+
+func TestDurablePositionsDoNotOverfillABatch(t *testing.T) {
+	var names []string
+	var each []client.Request
+	for i := range 300 {
+		names = append(names, fmt.Sprintf("/d/%0100d", i))
+		each = append(each, client.SubscribeRequest(names[i]))
+	}
+	for name, batch := range map[string][]client.Request{"many messages": each[:270], "one": {client.SubscribeRequest(names...)}} {
+		t.Run(name, func(t *testing.T) {
+			onStage(t, func(s *stage) {
+				var replies []client.Reply
+				r := s.run(s.application(func(r *reader) { replies, _ = r.Batch(r.ctx, batch) }))
+				s.replaceComet()
+				want := slices.Concat(s.publish(names[0], 1), s.publish(names[269], 1))
+				s.settle()
+				slices.Sort(r.told)
+				s.equal("messages and replies", []any{r.told, len(replies)}, []any{want, len(batch)})
+				for i, reply := range replies {
+					got, _ := reply.Subscription.Strings()
+					s.equal("subscriptions", got, batch[i].Subscription)
+					s.equal("has a mark", reply.ExtField(resume.Ext).Field(got[0]) != "", true)
+				}
+			})
+		})
+	}
+}
+
+func TestDurablePositionInARequest(t *testing.T) {
+	onStage(t, func(s *stage) {
+		request := client.SubscribeRequest("/d/x")
+		request.Ext = bayeux.RawJSON(fmt.Sprintf(`{"halley.resume":{"/d/x":{"position":%d}}}`, s.run(s.reader("/d/x")).Position("/d/x")))
+		want := s.publish("/d/x", 2)
+		r := s.run(s.application(func(r *reader) { r.Batch(r.ctx, []client.Request{request}) }))
+		s.replaceComet()
+		want = append(want, s.publish("/d/x", 1)...)
+		s.settle()
+		s.equal("messages", r.told, want)
+	})
+}
+
+func TestDurablePositionForARunningSubscription(t *testing.T) {
+	onStage(t, func(s *stage) {
+		r := s.run(s.reader("/d/x"))
+		start := r.Position("/d/x")
+		s.publish("/d/x", 1)
+		r.ResumeAfter("/d/x", start)
+		s.publish("/d/x", 1)
+		s.equal("refused", errors.Is(r.Subscribe(r.ctx, "/d/x"), client.ErrSubscribed), true)
+		s.must(r.Unsubscribe(r.ctx, "/d/x"))
+		s.must(r.Subscribe(r.ctx, "/d/x"))
+		s.settle()
+		s.equal("messages", r.told, "[1 2 1 2]")
+	})
+}
+
+func TestDurableUnsubscribeUndoneAtOnce(t *testing.T) {
+	onStage(t, func(s *stage) {
+		r := s.run(s.reader("/d/x"))
+		s.publish("/d/x", 2)
+		before := r.Places()
+		_, err := r.Batch(r.ctx, []client.Request{client.UnsubscribeRequest("/d/x"), client.SubscribeRequest("/d/x")})
+		s.must(err)
+		s.settle()
+		s.equal("places", r.Places(), before)
+	})
+}
+
+func TestDurableUnsubscribeWhileDisconnected(t *testing.T) {
+	onStage(t, func(s *stage) {
+		proceed := make(chan struct{})
+		r := s.run(s.application(func(*reader) {}, func(r *reader, c *client.Config) {
+			c.OnConnect = func() { r.Subscribe(r.ctx, "/d/x") }
+			c.OnBreak = func(error) {
+				<-proceed
+				r.Unsubscribe(r.ctx, "/d/x")
+				<-proceed
+			}
+		}))
+		s.cut()
+		s.settle() // the connection is back, so the unsubscribe succeeds
+		proceed <- struct{}{}
+		synctest.Wait()
+		want := s.publish("/d/x", 2)
+		close(proceed)
+		s.settle()
+		s.equal("messages", r.told, want)
+	})
+}
+
+func TestDurableOverlapInAnotherProcess(t *testing.T) {
+	onStage(t, func(s *stage) {
+		first := s.run(s.application(func(r *reader) { r.Subscribe(r.ctx, "/d/x", "/d/*") }))
+		s.publish("/d/x", 3)
+		first.stop()
+		s.settle()
+		want := s.publish("/d/x", 2)
+		for _, names := range [][]string{{"/d/*", "/d/x"}, {"/d/x", "/d/*"}} {
+			second := s.application(func(r *reader) { r.Subscribe(r.ctx, names[0]) })
+			second.ResumeFrom(first.Places())
+			s.run(second)
+			s.must(second.Subscribe(second.ctx, names[1]))
+			s.settle()
+			s.equal("messages", second.told, want)
+		}
+	})
+}
