@@ -20,6 +20,9 @@ type Proxy struct {
 	pairs    map[*pair]bool // guarded by mu
 	up, down direction      // guarded by mu
 	last     *direction     // guarded by mu
+	closed   bool           // guarded by mu
+	outage   Outage         // guarded by mu
+	restored sync.Cond      // on mu: a connection is no longer stalled
 }
 
 // direction is what happens to the bytes that go one way.
@@ -33,6 +36,7 @@ type pair struct {
 	client, comet net.Conn
 	ended         int  // pumps; guarded by the proxy's lock
 	abandoned     bool // the comet is not to learn that the client is gone; likewise
+	stalled       bool // likewise
 }
 
 // New starts a proxy before an address, on a free port.
@@ -40,6 +44,7 @@ func New(tb testing.TB, target string) *Proxy {
 	tb.Helper()
 	ln := testenv.Listen(tb)
 	p := &Proxy{ln: ln, target: target, pairs: map[*pair]bool{}}
+	p.restored.L = &p.mu
 	p.wg.Go(p.accept)
 	tb.Cleanup(p.Close)
 	return p
@@ -48,7 +53,11 @@ func New(tb testing.TB, target string) *Proxy {
 // Close breaks every connection, and has new ones refused. What ends with the test may end before it.
 func (p *Proxy) Close() {
 	p.ln.Close()
+	p.mu.Lock()
+	p.closed = true
+	p.mu.Unlock()
 	p.end(func(c *pair) { c.client.Close(); c.comet.Close() })
+	p.Restore()
 	p.wg.Wait()
 }
 
@@ -134,8 +143,12 @@ func (p *Proxy) accept() {
 		}
 		p.mu.Lock()
 		p.accepted++
-		target := p.target
+		target, down := p.target, p.outage == Down
 		p.mu.Unlock()
+		if down {
+			client.Close()
+			continue
+		}
 		comet, err := net.Dial("tcp", target)
 		if err != nil {
 			client.Close()
@@ -143,7 +156,10 @@ func (p *Proxy) accept() {
 		}
 		c := &pair{client: client, comet: comet}
 		p.mu.Lock()
-		p.pairs[c] = true
+		p.pairs[c], c.stalled = true, p.outage == Silent
+		if p.closed { // during the dial
+			client.Close()
+		}
 		p.mu.Unlock()
 		p.wg.Go(func() { p.pump(c, &p.up, client, comet) })
 		p.wg.Go(func() { p.pump(c, &p.down, comet, client) })
@@ -155,6 +171,7 @@ func (p *Proxy) pump(c *pair, d *direction, from, to net.Conn) {
 	buf := make([]byte, 64<<10)
 	for {
 		n, err := from.Read(buf)
+		p.waitWhileStalled(c)
 		p.pass(d, to, buf[:n])
 		if err != nil {
 			p.ended(c, from)

@@ -23,6 +23,9 @@ var programs = map[string]func() error{
 // started, by tests that look at a release.
 var Source string
 
+// Prebuilt is a folder with programs to start instead of building them. It is set like Source.
+var Prebuilt string
+
 // directory is where this test binary's programs are; Main removes it. It lies in one that all test binaries share.
 var directory = sync.OnceValues(func() (string, error) {
 	root, err := Root()
@@ -54,6 +57,9 @@ func Main(m *testing.M) {
 // compared), built once for all tests, with the race detector when they have it.
 func Program(tb testing.TB, name string) string {
 	tb.Helper()
+	if Prebuilt != "" {
+		return filepath.Join(Prebuilt, name)
+	}
 	if err := programs[name](); err != nil {
 		tb.Fatal(err)
 	}

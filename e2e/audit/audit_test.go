@@ -1,0 +1,89 @@
+//go:build e2e
+
+// Package audit holds durable channels to their promise. Real clients use a balancer, three comets, a backend and a store
+// of three nodes, while all of these are killed, frozen and cut off, several at a time. Then e2e/internal/judge compares
+// what each callback got with the log. The store keeps everything, so only a position from before the log causes a gap.
+//
+// A seed fixes the clients and the plan of faults, but not the timing. A slow machine is one more fault.
+//
+// Another kind of client is a [device], with its line in [newDevices]. A library in JavaScript needs only a driver in
+// testdata/clients/audit/page.js. Another kind of publisher is a [publisher], with its line in [audit].
+package audit
+
+import (
+	"flag"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/e2e/internal/judge"
+	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/internal/test/testenv"
+)
+
+var (
+	firstSeed  = flag.Uint64("seed", 1, "the seed, or the first of twenty")
+	scriptFile = flag.String("script", "", "a halley.js to use instead of the comets' own")
+	traceDir   = flag.String("traces", "", "a folder for the faults, and all that the clients send and get")
+	patience   = flag.Duration("patience", 2*time.Minute, "how long the cloud and the clients may take to recover")
+)
+
+func TestMain(m *testing.M) {
+	flag.StringVar(&proc.Prebuilt, "programs", "", "a folder with the balancer and comet to audit, such as a release's")
+	testenv.SideBySide()
+	proc.Main(m)
+}
+
+func audit(t *testing.T, seed uint64, length time.Duration) {
+	needClients(t)
+	random := rand.New(rand.NewPCG(seed, 0))
+	s, l := newSite(t), newLedger(t, seed)
+	devices := newDevices(s, l, random)
+	publishers := []publisher{newAPIPublisher(s, l, "api1"), newAPIPublisher(s, l, "api2")}
+	for _, d := range devices {
+		d.start()
+		publishers = append(publishers, newClientPublisher(d))
+	}
+	proc.Until(t, *patience, "all clients have subscribed", l.checkSubscribed) // so they are owed the whole log
+
+	stop := startPublishers(t, l, publishers)
+	p := newPlan(s, l, devices, random, length)
+	p.play()
+	stop()
+
+	// Clients have to catch up without a new message to prompt them, and then to hear new ones.
+	witness := s.startWitness()
+	run, findings := awaitVerdict(s, l, witness)
+	if len(findings) == 0 {
+		for _, channel := range channels {
+			proc.Until(t, *patience, "a last message on "+channel, func() error {
+				return postMessage(t.Context(), s, l, witness, channel, l.beginPublish("last"))
+			})
+		}
+		run, findings = awaitVerdict(s, l, witness)
+	}
+	for _, f := range findings {
+		t.Error(f)
+	}
+	events := 0
+	for _, c := range run.Callbacks {
+		events += len(c.Events)
+	}
+	t.Logf("seed %d: %d faults, %d sessions, %d messages in the log, %d calls of %d callbacks",
+		seed, p.faults, l.sessions.Load(), len(run.Log), events, len(run.Callbacks))
+}
+
+// awaitVerdict returns when there are no findings, or patience is over. Until then, what is missing may be on its way.
+func awaitVerdict(s *site, l *ledger, witness string) (judge.Run, []judge.Finding) {
+	pace := time.Tick(500 * time.Millisecond)
+	for end := time.Now().Add(*patience); ; <-pace {
+		run := l.snapshot()
+		proc.Until(s.t, *patience, "the log is read", func() (err error) {
+			run.Log, err = s.readLog(witness)
+			return err
+		})
+		if findings := judge.Check(run); len(findings) == 0 || time.Now().After(end) {
+			return run, findings
+		}
+	}
+}

@@ -1,0 +1,23 @@
+//go:build e2e && full
+
+package audit
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+func TestShortAudit(t *testing.T) { audit(t, *firstSeed, 18*time.Second) }
+
+func TestTwentySeeds(t *testing.T) {
+	running := make(chan struct{}, 3)
+	for seed := *firstSeed; seed < *firstSeed+20; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			running <- struct{}{}
+			t.Cleanup(func() { <-running })
+			audit(t, seed, 45*time.Second)
+		})
+	}
+}
