@@ -35,8 +35,13 @@ type Config struct {
 
 	// MaxAge is how long records are kept.
 	MaxAge time.Duration
-	// MaxBytes limits the size of the log. The oldest records make room. Both limits replace those of an existing log.
+	// MaxBytes limits the size of the log. The oldest records make room.
+	//
+	// A log has the highest limits among those who use it, so a lower one applies only when all have had it for ten
+	// minutes. With an Engine, both apply at once.
 	MaxBytes int64
+	// Passive leaves the limits of an existing log to others. It is for a comet without durable channels.
+	Passive bool
 
 	// Log is told when the store comes and goes. Nil logs nothing.
 	Log *zap.Logger

@@ -25,9 +25,14 @@
 //	halley.layout     the version; a stream with another one is neither read nor written
 //	halley.log        a random text, which tells this log from all others
 //	halley.coverage   the [store.Coverage], as a JSON object
+//	halley.wishes     the limits that comets want: a JSON list of age (in nanoseconds), bytes, since and seen. The stream
+//	                  has the highest of them. Releases up to 0.3.0 ignore the list
 //
-// A new stream has no coverage until the next Declare. NATS cannot change metadata conditionally: of two Declares at the
-// same moment, one may be lost.
+// A new stream has no coverage. NATS cannot change metadata conditionally: of two changes at the same moment, one may be
+// lost.
+//
+// [MarkRestored] makes the version 2, which differs in one key: halley.jumps is a JSON list of sequence and position.
+// The records after that sequence number have the positions after that position.
 //
 // A user of somebody else's NATS has to publish to halley.NAME.log.> and to $JS.API.STREAM.{INFO,CREATE,UPDATE,MSG.GET}
 // and $JS.API.DIRECT.GET of the stream, and to subscribe to halley.NAME.live.> and _INBOX.>.

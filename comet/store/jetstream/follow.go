@@ -13,9 +13,8 @@ import (
 // quietTime is how long a follower waits for a message before it asks whether it has missed the last ones.
 const quietTime = 500 * time.Millisecond
 
-// Follow implements [store.Store]. It also returns [store.ErrExpired] for a position beyond the end of the log, as after
-// the restore of a backup.
-func (s *Store) Follow(ctx context.Context, after uint64, deliver func(store.Record)) error {
+// followSequences is Follow in sequence numbers.
+func (s *Store) followSequences(ctx context.Context, after uint64, deliver func(store.Record)) error {
 	f := follower{store: s, at: after, deliver: deliver}
 	for ctx.Err() == nil {
 		if conn, err := s.connection(); err == nil {

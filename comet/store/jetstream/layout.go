@@ -20,10 +20,14 @@ import (
 
 const (
 	layoutVersion = "1"
+	// restoredVersion has jumps in its positions, which readers of version 1 would not see.
+	restoredVersion = "2"
 
 	layoutKey   = "halley.layout"
 	logKey      = "halley.log"
 	coverageKey = "halley.coverage"
+	wishesKey   = "halley.wishes"
+	jumpsKey    = "halley.jumps"
 
 	originHeader = "Halley-Origin"
 	maxOrigin    = 64
@@ -60,13 +64,13 @@ func (l layout) newStream(first uint64) js.StreamConfig {
 
 func (l layout) check(cfg js.StreamConfig) error {
 	switch version := cfg.Metadata[layoutKey]; version {
-	case layoutVersion:
+	case layoutVersion, restoredVersion:
 		return nil
 	case "":
 		return fmt.Errorf("%w: the stream %s is not Halley's; name another log in the path of the store's URL", ErrLayout, l.stream)
 	default:
-		return fmt.Errorf("%w: the stream %s has version %.20q, and this release knows only %s; run the release that made it",
-			ErrLayout, l.stream, version, layoutVersion)
+		return fmt.Errorf("%w: the stream %s has version %.20q, and this release knows none above %s; run the release that made it",
+			ErrLayout, l.stream, version, restoredVersion)
 	}
 }
 

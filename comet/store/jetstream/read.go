@@ -19,8 +19,8 @@ const allChannels = "/**"
 
 var errLagging = errors.New("the replica that answered lags behind")
 
-// Read implements [store.Store].
-func (s *Store) Read(ctx context.Context, q store.Query) (store.Page, error) {
+// readSequences is Read in sequence numbers.
+func (s *Store) readSequences(ctx context.Context, q store.Query) (store.Page, error) {
 	filter, err := s.subject(q.Channel)
 	if err != nil {
 		return store.Page{}, err
@@ -111,8 +111,8 @@ func pageOf(q store.Query, records []store.Record) store.Page {
 	return page
 }
 
-// Seek implements [store.Store].
-func (s *Store) Seek(ctx context.Context, since time.Time) (uint64, error) {
+// seekSequence is Seek in sequence numbers.
+func (s *Store) seekSequence(ctx context.Context, since time.Time) (uint64, error) {
 	return retry(ctx, s, func(conn *nats.Conn) (uint64, error) {
 		info, err := s.info(ctx, conn)
 		if err != nil {

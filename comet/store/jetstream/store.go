@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -38,10 +39,12 @@ type Store struct {
 	cfg Config
 	layout
 	logger *zap.Logger
+	limits limitState
+	jumps  atomic.Pointer[jumps]
 
 	// Only Run uses these.
 	limited string // the log that has been given the limits
-	highest uint64 // the highest position seen
+	highest uint64 // its end, when last seen
 
 	mu    sync.Mutex
 	conn  *nats.Conn // nil unless the stream's layout has been checked over it
@@ -124,6 +127,7 @@ func (s *Store) tend(ctx context.Context, conn *nats.Conn, health *healthLog) er
 	ctx, closed := context.WithCancel(ctx)
 	defer closed()
 	conn.SetClosedHandler(func(*nats.Conn) { closed() })
+	s.announceUse(conn)
 	for answered, checked := time.Now(), false; !conn.IsClosed(); {
 		err := s.prepare(ctx, conn)
 		switch {

@@ -130,7 +130,7 @@ func TestNewLimitsAreApplied(t *testing.T) {
 
 func TestUnknownLayoutsAreLeftAlone(t *testing.T) {
 	t.Parallel()
-	for version, want := range map[string]string{"2": `has version "2"`, "": "is not Halley's"} {
+	for version, want := range map[string]string{"3": `has version "3"`, "": "is not Halley's"} {
 		cfg := embedded(t)
 		stream := alter(t, open(t, cfg), func(c *js.StreamConfig) { c.Metadata[layoutKey] = version })
 		cfg.MaxAge = time.Hour

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -71,6 +70,11 @@ func (s *Store) info(ctx context.Context, conn *nats.Conn) (*js.StreamInfo, erro
 	if info.Config.Replicas > 1 && !fromLeader(info.Cluster) {
 		return nil, errNoLeader
 	}
+	all, err := parseJumps(info.Config)
+	if err != nil {
+		return nil, err
+	}
+	s.jumps.Store(&all)
 	return &info, nil
 }
 
@@ -100,8 +104,7 @@ func spanOf(info *js.StreamInfo) store.Span {
 	return span
 }
 
-// prepare creates the stream if it is missing, and applies the limits. It does that once for each log, so that comets
-// with different limits do not undo each other's for ever.
+// prepare creates the stream if it is missing, and looks after its limits.
 func (s *Store) prepare(ctx context.Context, conn *nats.Conn) error {
 	info, err := s.info(ctx, conn)
 	if hasCode(err, js.JSErrCodeStreamNotFound) {
@@ -112,13 +115,16 @@ func (s *Store) prepare(ctx context.Context, conn *nats.Conn) error {
 	if err != nil {
 		return err
 	}
-	span := spanOf(info)
-	s.highest = max(s.highest, span.End)
-	if old := info.Config; s.limited != span.Log && (old.MaxAge != s.cfg.MaxAge || old.MaxBytes != s.cfg.MaxBytes) {
-		if err := s.call(ctx, conn, "UPDATE", s.withLimits(old), &struct{}{}); err != nil {
-			return fmt.Errorf("changing the limits of the stream %s: %w", s.stream, err)
+	span := positionsOf(info)
+	if span.Log == s.limited && span.End < s.highest {
+		s.logger.Warn("store has gone back, and will issue positions twice; a restored backup needs comet store-restore",
+			zap.Uint64("end", span.End), zap.Uint64("formerEnd", s.highest))
+	}
+	s.highest = span.End
+	if !s.cfg.Passive {
+		if err := s.tendLimits(ctx, conn, info); err != nil {
+			return err
 		}
-		s.logger.Info("store has new limits", zap.Duration("maxAge", s.cfg.MaxAge), zap.Int64("maxBytes", s.cfg.MaxBytes))
 	}
 	s.limited = span.Log
 	return nil
@@ -126,7 +132,8 @@ func (s *Store) prepare(ctx context.Context, conn *nats.Conn) error {
 
 func (s *Store) create(ctx context.Context, conn *nats.Conn) error {
 	// The clock of an earlier creator may have been ahead of this one.
-	cfg := s.withLimits(s.newStream(max(uint64(time.Now().UnixMicro()), s.highest+1_000_000)))
+	cfg := s.newStream(max(uint64(time.Now().UnixMicro()), s.highest+1_000_000))
+	setWishes(&cfg, wishes{{limits: s.cfg.limits()}})
 	err := s.call(ctx, conn, "CREATE", cfg, &struct{}{})
 	if hasCode(err, codeNotClustered) {
 		cfg.Replicas = 1
@@ -144,46 +151,24 @@ func (s *Store) create(ctx context.Context, conn *nats.Conn) error {
 	return nil
 }
 
-func (s *Store) withLimits(cfg js.StreamConfig) js.StreamConfig {
-	cfg.MaxAge, cfg.MaxBytes, cfg.Duplicates = s.cfg.MaxAge, s.cfg.MaxBytes, min(duplicateWindow, s.cfg.MaxAge)
-	return cfg
-}
-
 // Span implements [store.Store].
 func (s *Store) Span(ctx context.Context) (store.Span, error) {
-	return retry(ctx, s, func(conn *nats.Conn) (store.Span, error) { return s.span(ctx, conn) })
+	return retry(ctx, s, func(conn *nats.Conn) (store.Span, error) {
+		info, err := s.info(ctx, conn)
+		if err != nil {
+			return store.Span{}, err
+		}
+		return positionsOf(info), nil
+	})
 }
 
+// span is in sequence numbers.
 func (s *Store) span(ctx context.Context, conn *nats.Conn) (store.Span, error) {
 	info, err := s.info(ctx, conn)
 	if err != nil {
 		return store.Span{}, err
 	}
 	return spanOf(info), nil
-}
-
-// Declare implements [store.Store].
-func (s *Store) Declare(ctx context.Context, patterns []string) (store.Coverage, error) {
-	return retry(ctx, s, func(conn *nats.Conn) (store.Coverage, error) {
-		info, err := s.info(ctx, conn)
-		if err != nil {
-			return nil, err
-		}
-		var old store.Coverage
-		if err := json.Unmarshal([]byte(info.Config.Metadata[coverageKey]), &old); err != nil {
-			return nil, fmt.Errorf("%w: %s of the stream %s: %v", ErrLayout, coverageKey, s.stream, err)
-		}
-		next := old.With(patterns, info.State.LastSeq)
-		if maps.Equal(old, next) {
-			return next, nil
-		}
-		text, err := json.Marshal(next)
-		if err != nil {
-			return nil, err
-		}
-		info.Config.Metadata[coverageKey] = string(text)
-		return next, s.call(ctx, conn, "UPDATE", info.Config, &struct{}{})
-	})
 }
 
 // Append implements [store.Store]. It refuses a message that would fill more than half of the log.
@@ -206,7 +191,7 @@ func (s *Store) Append(ctx context.Context, key string, r store.Record) (uint64,
 			err = errors.New("the answer is no confirmation from the stream")
 		}
 		sent = true
-		return ack.Sequence, err
+		return s.knownJumps().position(ack.Sequence), err
 	})
 	if !sent && errors.Is(err, ErrLayout) {
 		err = fmt.Errorf("%w: %w", store.ErrRefused, err)

@@ -1,0 +1,126 @@
+package jetstream
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	js "github.com/nats-io/nats.go/jetstream"
+	"go.uber.org/zap"
+)
+
+// loweringWarnPeriod is how often a comet warns of what its limits will delete.
+const loweringWarnPeriod = time.Minute
+
+// limitState is what a [Store] remembers about the limits.
+type limitState struct {
+	held atomic.Bool
+	// Only Run uses these.
+	warned    time.Time // of a lowering
+	overruled bool      // at the last look, the limits were below the wishes
+	retryAt   time.Time // after a wish could not be noted
+}
+
+// limitsOf returns a stream's limits. An operator may have turned them off.
+func limitsOf(cfg js.StreamConfig) limits {
+	l := limits{cfg.MaxAge, cfg.MaxBytes}
+	if l.Age <= 0 {
+		l.Age = math.MaxInt64
+	}
+	if l.Bytes <= 0 {
+		l.Bytes = math.MaxInt64
+	}
+	return l
+}
+
+// setWishes notes the wishes in a stream's configuration, and gives it their highest limits.
+func setWishes(cfg *js.StreamConfig, ws wishes) {
+	text, _ := json.Marshal(ws) // numbers, and times that came from JSON
+	l := ws.highest()
+	cfg.Metadata[wishesKey] = string(text)
+	cfg.MaxAge, cfg.MaxBytes, cfg.Duplicates = l.Age, l.Bytes, min(duplicateWindow, l.Age)
+	if l.Age == math.MaxInt64 {
+		cfg.MaxAge = 0
+	}
+	if l.Bytes == math.MaxInt64 {
+		cfg.MaxBytes = -1
+	}
+}
+
+func (c Config) limits() limits { return limits{c.MaxAge, c.MaxBytes} }
+
+func (l limits) fields(more ...zap.Field) []zap.Field {
+	return append([]zap.Field{zap.Duration("maxAge", l.Age), zap.Int64("maxBytes", l.Bytes)}, more...)
+}
+
+// HoldLimits implements [store.Shared].
+func (s *Store) HoldLimits(hold bool) { s.limits.held.Store(hold) }
+
+// nextWishes returns what a stream's wishes should be, and whether that takes a change.
+func (s *Store) nextWishes(info *js.StreamInfo) (next wishes, changed bool) {
+	own, present, noted := s.cfg.limits(), limitsOf(info.Config), parseWishes(info.Config.Metadata[wishesKey])
+	if s.cfg.Engine != nil { // no other comet has a say
+		return wishes{{limits: own}}, s.limited != spanOf(info).Log && own != present
+	}
+	if s.limits.held.Load() {
+		own = own.atLeast(present)
+	}
+	next = noted.renew(own, present, info.TimeStamp)
+	return next, next.highest() != present || !slices.Equal(next, noted)
+}
+
+// tendLimits notes this comet's wish, and gives the stream the limits that follow. It fails only if the stream keeps less
+// than this comet was told to.
+func (s *Store) tendLimits(ctx context.Context, conn *nats.Conn, info *js.StreamInfo) error {
+	own, present := s.cfg.limits(), limitsOf(info.Config)
+	next, changed := s.nextWishes(info)
+	if s.cfg.Engine == nil && !own.covers(next.highest()) && time.Since(s.limits.warned) >= loweringWarnPeriod {
+		s.warnOfLowering(ctx, conn, info, next.lowering(own))
+	}
+	overruled := s.cfg.Engine == nil && !present.covers(parseWishes(info.Config.Metadata[wishesKey]).highest())
+	if overruled && !s.limits.overruled {
+		s.logger.Warn("store's limits were lowered without agreement, and are put back; what they deleted is lost. "+
+			"Give comets of earlier releases the same store-max-age and store-max-bytes",
+			next.highest().fields(zap.Duration("loweredMaxAge", present.Age), zap.Int64("loweredMaxBytes", present.Bytes))...)
+	}
+	s.limits.overruled = overruled
+	if !changed || present.covers(own) && time.Now().Before(s.limits.retryAt) {
+		return nil
+	}
+	err := s.update(ctx, conn, func(info *js.StreamInfo) (bool, error) {
+		next, changed = s.nextWishes(info)
+		setWishes(&info.Config, next)
+		return changed, nil
+	})
+	switch {
+	case err != nil && !present.covers(own):
+		return fmt.Errorf("changing the limits of the stream %s: %w", s.stream, err)
+	case err != nil:
+		s.limits.retryAt = time.Now().Add(renewPeriod / 2)
+		s.logger.Warn("store has not noted this comet's limits; trying again", zap.Error(err))
+	case next.highest() != present:
+		s.logger.Info("store has new limits", next.highest().fields()...)
+	}
+	return nil
+}
+
+// warnOfLowering says what this comet's limits would delete now. at is zero while the limits are held.
+func (s *Store) warnOfLowering(ctx context.Context, conn *nats.Conn, info *js.StreamInfo, at time.Time) {
+	s.limits.warned = time.Now()
+	own, state := s.cfg.limits(), info.State
+	fields := own.fields(zap.Duration("storeMaxAge", info.Config.MaxAge), zap.Int64("storeMaxBytes", info.Config.MaxBytes),
+		zap.Uint64("messages", state.Msgs), zap.Int64("bytesTooMany", max(0, int64(state.Bytes)-own.Bytes)))
+	if last, err := s.seek(ctx, conn, info, info.TimeStamp.Add(-own.Age)); err == nil {
+		fields = append(fields, zap.Uint64("messagesTooOld", last-min(last, spanOf(info).Start)))
+	}
+	if !at.IsZero() {
+		fields = append(fields, zap.Time("notBefore", at))
+	}
+	s.logger.Warn("this comet has a lower store-max-age or store-max-bytes than the store; "+
+		"when all comets have had that for ten minutes, the oldest messages will be deleted", fields...)
+}

@@ -1,0 +1,81 @@
+package jetstream
+
+import (
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	js "github.com/nats-io/nats.go/jetstream"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/halleycomet/halley/internal/test/storetest"
+	"github.com/halleycomet/halley/internal/test/testenv"
+)
+
+func presentLimits(t *testing.T, s *Store) limits {
+	t.Helper()
+	_, api := operator(t, s)
+	return limitsOf(must(api.Stream(t.Context(), s.stream)).CachedInfo().Config)
+}
+
+func TestVisitorWithLowerLimitsOnlyWarns(t *testing.T) {
+	t.Parallel()
+	cfg := remote("nats://" + ownNATS(t, &server.Options{}))
+	usual := open(t, cfg)
+	storetest.Append(t, usual, "/a", string(make([]byte, 100<<10)))
+	core, logs := observer.New(zap.WarnLevel)
+	cfg.MaxAge, cfg.MaxBytes, cfg.Log = time.Second, 64<<10, zap.New(core)
+	if got := presentLimits(t, open(t, cfg)); got != usual.cfg.limits() {
+		t.Errorf("the limits are %v", got)
+	}
+	warnings := logs.FilterMessageSnippet("will be deleted").All()
+	if len(warnings) == 0 || warnings[0].ContextMap()["bytesTooMany"] == int64(0) {
+		t.Errorf("warnings: %v", logs.All())
+	}
+	cfg.MaxBytes, cfg.Passive = 1<<31, true
+	if got := presentLimits(t, open(t, cfg)); got != usual.cfg.limits() {
+		t.Errorf("with a passive comet, the limits are %v", got)
+	}
+}
+
+func TestLimitsThatAReleaseLowersArePutBack(t *testing.T) {
+	t.Parallel()
+	core, logs := observer.New(zap.WarnLevel)
+	cfg := remote("nats://" + ownNATS(t, &server.Options{}))
+	cfg.Log = zap.New(core)
+	s := open(t, cfg)
+	alter(t, s, func(c *js.StreamConfig) { c.MaxAge = time.Hour })
+	testenv.Until(t, storetest.Patience, "a warning", func() bool { return logs.FilterMessageSnippet("are put back").Len() > 0 })
+	if got := presentLimits(t, s); got != cfg.limits() {
+		t.Errorf("the limits are %v", got)
+	}
+}
+
+func TestLimitsAreHeldForACometThatCannotWish(t *testing.T) {
+	t.Parallel()
+	s := must(New(remote("nats://store")))
+	info := &js.StreamInfo{Config: s.newStream(1), TimeStamp: time.Unix(0, 0).UTC()} // without limits
+	pass := func(d time.Duration) (writes int) {
+		for range d / time.Second {
+			info.TimeStamp = info.TimeStamp.Add(time.Second)
+			if next, changed := s.nextWishes(info); changed {
+				setWishes(&info.Config, next)
+				writes++
+			}
+		}
+		return writes
+	}
+	s.HoldLimits(true)
+	pass(time.Hour)
+	s.HoldLimits(false)
+	if pass(9 * time.Minute); info.Config.MaxAge != 0 || info.Config.MaxBytes != -1 {
+		t.Errorf("lowered early, to %v", limitsOf(info.Config))
+	}
+	if pass(2 * time.Minute); limitsOf(info.Config) != s.cfg.limits() {
+		t.Errorf("the limits are %v", limitsOf(info.Config))
+	}
+	if writes := pass(time.Hour); writes > 0 {
+		t.Errorf("%d writes although all agree", writes)
+	}
+}

@@ -1,0 +1,51 @@
+package jetstream
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+
+	"github.com/nats-io/nats.go"
+	js "github.com/nats-io/nats.go/jetstream"
+
+	"github.com/halleycomet/halley/comet/store"
+)
+
+var _ store.Shared = (*Store)(nil)
+
+// update reads the stream's configuration, and writes it back if change says that it has changed it. Another comet may
+// overwrite that, so comets keep checking what they have written.
+func (s *Store) update(ctx context.Context, conn *nats.Conn, change func(*js.StreamInfo) (bool, error)) error {
+	info, err := s.info(ctx, conn)
+	if err != nil {
+		return err
+	}
+	changed, err := change(info)
+	if err != nil || !changed {
+		return err
+	}
+	return s.call(ctx, conn, "UPDATE", info.Config, &struct{}{})
+}
+
+// Declare implements [store.Store].
+func (s *Store) Declare(ctx context.Context, patterns []string) (store.Coverage, error) {
+	return s.AmendCoverage(ctx, func(old store.Coverage, span store.Span) store.Coverage { return old.With(patterns, span.End) })
+}
+
+// AmendCoverage implements [store.Shared].
+func (s *Store) AmendCoverage(ctx context.Context, amend func(store.Coverage, store.Span) store.Coverage) (store.Coverage, error) {
+	return retry(ctx, s, func(conn *nats.Conn) (next store.Coverage, err error) {
+		err = s.update(ctx, conn, func(info *js.StreamInfo) (bool, error) {
+			var old store.Coverage
+			if err := json.Unmarshal([]byte(info.Config.Metadata[coverageKey]), &old); err != nil {
+				return false, fmt.Errorf("%w: %s of the stream %s: %v", ErrLayout, coverageKey, s.stream, err)
+			}
+			next = amend(maps.Clone(old), positionsOf(info))
+			text, err := json.Marshal(next)
+			info.Config.Metadata[coverageKey] = string(text)
+			return !maps.Equal(old, next), err
+		})
+		return next, err
+	})
+}

@@ -1,0 +1,147 @@
+package jetstream
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	js "github.com/nats-io/nats.go/jetstream"
+
+	"github.com/halleycomet/halley/comet/store"
+)
+
+// The rest of this package counts in the stream's sequence numbers. They are the positions, until a backup is restored.
+
+// jump says that the records after a sequence number have the positions after Position.
+type jump struct {
+	Sequence uint64 `json:"sequence"`
+	Position uint64 `json:"position"`
+}
+
+// jumps are in the order of the restores.
+type jumps []jump
+
+func parseJumps(cfg js.StreamConfig) (all jumps, err error) {
+	if cfg.Metadata[layoutKey] != restoredVersion {
+		return nil, nil
+	}
+	err = json.Unmarshal([]byte(cfg.Metadata[jumpsKey]), &all)
+	var last jump
+	for _, j := range all {
+		if max(j.Sequence, j.Position) > store.MaxPosition || j.Sequence < last.Sequence || j.Position <= (jumps{last}).after(j.Sequence) {
+			err = errors.New("the positions do not rise")
+		}
+		last = j
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %s of the stream %s: %v", ErrLayout, jumpsKey, cfg.Name, err)
+	}
+	return all, nil
+}
+
+// after returns the highest position that lies before all records after a sequence number.
+func (all jumps) after(sequence uint64) uint64 {
+	for _, j := range slices.Backward(all) {
+		if sequence >= j.Sequence {
+			return j.Position + sequence - j.Sequence
+		}
+	}
+	return sequence
+}
+
+// position returns the position of a record.
+func (all jumps) position(sequence uint64) uint64 { return all.after(sequence-1) + 1 }
+
+// sequence returns where to continue after a position, or store.ErrExpired for one that was jumped over.
+func (all jumps) sequence(position uint64) (uint64, error) {
+	sequence := position
+	for _, j := range all {
+		if position >= j.Position {
+			sequence = j.Sequence + position - j.Position
+		} else if sequence > j.Sequence {
+			return 0, store.ErrExpired
+		}
+	}
+	return sequence, nil
+}
+
+// positionsOf is spanOf in positions.
+func positionsOf(info *js.StreamInfo) store.Span {
+	all, _ := parseJumps(info.Config) // Store.info has checked them
+	span := spanOf(info)
+	span.Start, span.End = all.after(span.Start), all.after(span.End)
+	return span
+}
+
+// knownJumps returns those of the last answer about the stream. Each connection begins with one.
+func (s *Store) knownJumps() jumps { return *s.jumps.Load() }
+
+// locate waits for a connection, and returns the sequence number for a position, with the jumps that it rests on.
+func (s *Store) locate(ctx context.Context, position uint64) (uint64, jumps, error) {
+	all, err := retry(ctx, s, func(*nats.Conn) (jumps, error) { return s.knownJumps(), nil })
+	if err != nil {
+		return 0, nil, err
+	}
+	sequence, err := all.sequence(position)
+	return sequence, all, err
+}
+
+// Read implements [store.Store].
+func (s *Store) Read(ctx context.Context, q store.Query) (store.Page, error) {
+	after, all, err := s.locate(ctx, q.After)
+	if err != nil {
+		return store.Page{}, err
+	}
+	q.After = after
+	page, err := s.readSequences(ctx, q)
+	if !slices.Equal(all, s.knownJumps()) { // restored meanwhile
+		return store.Page{}, store.ErrExpired
+	} else if hole, ok := errors.AsType[*store.LostError](err); ok {
+		return store.Page{}, &store.LostError{Through: all.after(hole.Through)}
+	} else if err != nil {
+		return store.Page{}, err
+	}
+	for i, r := range page.Records {
+		page.Records[i].Position = all.position(r.Position)
+	}
+	page.Through = all.after(page.Through)
+	return page, nil
+}
+
+// Follow implements [store.Store]. It also returns [store.ErrExpired] for a position beyond the end of the log, or from
+// before the restore of a backup.
+func (s *Store) Follow(ctx context.Context, after uint64, deliver func(store.Record)) error {
+	sequence, all, err := s.locate(ctx, after)
+	if err != nil {
+		return err
+	} else if len(all) > 0 && after < all[len(all)-1].Position {
+		return store.ErrExpired
+	}
+	following, stop := context.WithCancel(ctx)
+	defer stop()
+	err = s.followSequences(following, sequence, func(r store.Record) {
+		if !slices.Equal(all, s.knownJumps()) {
+			stop()
+			return
+		}
+		r.Position = all.position(r.Position)
+		deliver(r)
+	})
+	if ctx.Err() == nil && following.Err() != nil {
+		return store.ErrExpired
+	}
+	return err
+}
+
+// Seek implements [store.Store].
+func (s *Store) Seek(ctx context.Context, since time.Time) (uint64, error) {
+	sequence, err := s.seekSequence(ctx, since)
+	if err != nil {
+		return 0, err
+	}
+	return s.knownJumps().after(sequence), nil
+}
