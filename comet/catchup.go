@@ -72,7 +72,7 @@ func (s *session) feed() {
 				s.stallLocked(t)
 			}
 		})
-	} else if page, ok := d.journal.Recent(t.Cursor.Name, t.Position, limit); ok && t.Since.IsZero() {
+	} else if page, ok := d.journal.Recent(t.Cursor.Name, t.Position, limit); ok && t.Since.IsZero() && !s.srv.passesUnkept(t) {
 		s.fill(t, page)
 	} else {
 		d.fromStore.Do(func() { s.feedFromStore(t, limit) })
@@ -88,12 +88,15 @@ func (s *session) feedFromStore(t journal.Turn, limit int) {
 		page, gap, err = j.Fetch(ctx, t.Cursor.Name, t.Position, limit)
 	} else {
 		t.Position, page, err = j.FetchSince(ctx, t.Cursor.Name, t.Since, limit)
+		t.Cursor.Excused = s.srv.coverage.Since(t.Cursor.Name)
 	}
 	switch {
 	case err != nil:
 		s.endTurn(func(*journal.Cursors) { s.stallLocked(t) })
 	case gap != "":
 		s.skip(t, cmp.Or(page.Through, j.Now(t.Cursor.Name)), gap)
+	case s.srv.passesUnkept(t):
+		s.skip(t, j.Now(t.Cursor.Name), resume.NotDurable)
 	default:
 		s.fill(t, page)
 	}

@@ -206,7 +206,8 @@ type interestChange struct {
 // interest serializes the calls to Cloud.Interest and keeps them in order. They hold no lock that the
 // cloud would need to call the comet back. The lock order is interest, then channels.
 type interest struct {
-	mu sync.Mutex // held while the cloud is told
+	always []string   // wanted with or without subscribers; fixed after construction
+	mu     sync.Mutex // held while the cloud is told
 }
 
 // announce returns once every change made before the call has been reported to the cloud.
@@ -218,7 +219,7 @@ func (c *channels) announce(cloud Cloud) {
 	c.interest.mu.Lock()
 	defer c.interest.mu.Unlock()
 	for _, change := range c.takeChanges() {
-		if !c.derived(change.channel) {
+		if !c.derived(change.channel) && !slices.Contains(c.interest.always, change.channel) {
 			cloud.Interest(change.channel, change.wanted)
 		}
 	}

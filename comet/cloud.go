@@ -33,7 +33,7 @@ type Cloud interface {
 
 	// Interest reports that a channel or pattern has its first local subscriber, or no longer has any.
 	// Peers do not count. It is called in the order of the events, one call at a time, and must not
-	// block.
+	// block. Durable channels are wanted from the start, so that the comet hears of messages that are not kept.
 	Interest(channel string, wanted bool)
 
 	// Confirmed returns when the other comets have confirmed that they forward channel, when ctx ends,
@@ -44,4 +44,11 @@ type Cloud interface {
 
 // SetCloud makes the comet part of a cloud, such as an *oort.Cloud. Call it before Run and before
 // the first request.
-func (s *Server) SetCloud(c Cloud) { s.cloud = c }
+func (s *Server) SetCloud(c Cloud) {
+	s.cloud = c
+	for _, pattern := range s.channels.interest.always {
+		if c != nil {
+			c.Interest(pattern, true)
+		}
+	}
+}

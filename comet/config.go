@@ -61,7 +61,7 @@ type Config struct {
 	DurableChannels []string
 
 	// Store keeps the messages of DurableChannels. All comets of a cloud share one. The server does not start
-	// or stop it.
+	// or stop it. Without DurableChannels, it only notes there that channels which were durable have had messages.
 	Store store.Store
 
 	// HandshakeReconnect [handshake-reconnect] adds maxInterval to the advice, so that clients that

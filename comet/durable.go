@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
@@ -29,6 +30,7 @@ const storeReaders = 4
 type durable struct {
 	// fixed after construction
 	channels []string
+	started  time.Time
 	derived  func(channel string) bool
 	store    store.Store
 	journal  *journal.Journal
@@ -59,7 +61,7 @@ func (c *Config) validateDurable(errs *invalid.Errors) {
 }
 
 func (s *Server) newDurable() *durable {
-	d := &durable{derived: s.channels.derived}
+	d := &durable{derived: s.channels.derived, started: time.Now()}
 	d.appending, d.giveUp = context.WithCancel(context.Background())
 	d.peers.bySession = map[*session]storePeer{}
 	for _, name := range s.cfg.DurableChannels {
@@ -151,6 +153,8 @@ func (s *Server) storeChecked(err error) {
 	}
 	d.away = err != nil
 	s.warnMismatches()
+	s.noteUnwatchedPeers()
+	s.holdStoreLimits()
 	if !d.away && d.stalled.Swap(false) {
 		for _, session := range s.sessions.all() {
 			session.withCursors((*journal.Cursors).Retry)

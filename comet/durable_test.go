@@ -104,7 +104,7 @@ func TestDurableGapsAreTold(t *testing.T) {
 		{"invented", func(w *world, u *user) *reader { u.tracker.SetPosition("/d/x", 1<<52); return w.comet() }, resume.Unknown},
 		{"no position yet", func(w *world, u *user) *reader { u.tracker.SetPosition("/d/x", 0); return w.comet() }, resume.Unknown},
 		{"not durable for a while", func(w *world, _ *user) *reader {
-			w.comet(func(c *comet.Config) { c.DurableChannels = []string{"/e"} })
+			w.comet(func(c *comet.Config) { c.DurableChannels = []string{"/e"} }).publish("/d/x", 1)
 			return w.comet()
 		}, resume.NotDurable},
 		{"not durable here", func(w *world, _ *user) *reader {

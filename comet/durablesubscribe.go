@@ -73,7 +73,7 @@ func (x *exchange) follow(p *positions, name string) (add func(), bad bayeux.Err
 	case p.replay && !start.Since.IsZero() && lost > 0:
 		start = journal.Start{Mark: resume.Mark{Position: lost}}
 	case given:
-		gap, _ = j.Check(s.life, name, start.Position)
+		gap, _ = s.checkPosition(s.life, name, start.Position)
 	case start.Since.IsZero():
 		if start.Position = j.Now(name); start.Position == 0 {
 			start.Since = time.Now()

@@ -15,6 +15,10 @@ import (
 // historyBytes limits a page of history.
 const historyBytes = 256 << 10
 
+// fromOldest is added to Through where a time lies ahead in which messages were not kept. That is a gap for one who
+// continues from a position, but not for one who reads whatever is kept. Positions stay below it until the year 2112.
+const fromOldest = 1 << 52
+
 // History is a page of what is kept of a durable channel.
 type History struct {
 	store.Page
@@ -26,16 +30,31 @@ type History struct {
 
 // History returns at most limit messages after a position, of a durable channel or of those that match a pattern. After
 // 0, it begins with the oldest. Its pages have all that any comet has confirmed to a publisher. An error
-// means that the store did not answer.
+// means that the store did not answer. While More is set, Through is only good for the next call.
 func (s *Server) History(ctx context.Context, channel string, after uint64, limit int) (History, error) {
 	name, limit := bayeux.CleanChannel(channel), max(limit, 1)
 	if !bayeux.ValidChannel(channel) || !s.durable.keepsAnyOf(name) {
 		return History{Gap: resume.NotDurable}, nil
 	}
-	if after > 0 {
-		return s.durable.history(ctx, name, after, limit)
+	var h History
+	whatever := after == 0 || after >= fromOldest
+	var err error
+	switch {
+	case after == 0:
+		h, err = s.durable.oldest(ctx, name, limit)
+	case after >= fromOldest:
+		after -= fromOldest
+		h.Gap, err = s.durable.journal.Check(ctx, after)
+	default:
+		h.Gap, err = s.checkPosition(ctx, name, after)
 	}
-	return s.durable.oldest(ctx, name, limit)
+	if after > 0 && h.Gap == "" && err == nil {
+		h, err = s.durable.history(ctx, name, after, limit)
+	}
+	if whatever && h.More && s.coverage.Lacks(name, h.Through) {
+		h.Through += fromOldest
+	}
+	return h, err
 }
 
 // oldest returns the first page. It may come from memory, and so lag behind the store; More makes up for that.
@@ -64,9 +83,6 @@ func (d *durable) historyOf(page store.Page, span store.Span) History {
 }
 
 func (d *durable) history(ctx context.Context, name string, after uint64, limit int) (History, error) {
-	if gap, err := d.journal.Check(ctx, name, after); gap != "" || err != nil {
-		return History{Gap: gap}, err
-	}
 	span, err := d.store.Span(ctx)
 	if err != nil || after >= span.End {
 		return History{Page: store.Page{Through: after}}, err

@@ -102,6 +102,7 @@ func (s *Server) publish(name string, in *bayeux.Message, see func(*bayeux.Messa
 	if to.peers && s.durable.keeps(name) {
 		return s.newAppend(name, in, to.not), ""
 	}
+	s.noteUnkept(name, !to.peers)
 	flags.lazy = flags.lazy || lazy
 	s.broadcast(name, in, flags, to)
 	return nil, ""

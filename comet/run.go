@@ -36,6 +36,9 @@ func (s *Server) Run(ctx context.Context) error {
 		}
 	})
 	watching.Go(func() { s.durable.run(watch) })
+	if s.coverage != nil {
+		watching.Go(func() { s.coverage.Run(watch) })
+	}
 	s.sweepUntil(ctx)
 	if s.durable != nil {
 		defer time.AfterFunc(s.cfg.ShutdownTimeout/2, s.durable.giveUp).Stop()

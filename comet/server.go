@@ -9,7 +9,9 @@ import (
 	"github.com/valyala/fasthttp"
 	"go.uber.org/zap"
 
+	"github.com/halleycomet/halley/comet/internal/journal"
 	"github.com/halleycomet/halley/comet/internal/park"
+	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/internal/loglimit"
 	"github.com/halleycomet/halley/internal/net/netpoll"
 	"github.com/halleycomet/halley/internal/web/clientip"
@@ -26,8 +28,9 @@ type Server struct {
 	origins  origins.Policy
 	proxies  clientip.Proxies
 	nameTag  sticky.Tag
-	cloud    Cloud    // by SetCloud
-	durable  *durable // nil without durable channels
+	cloud    Cloud             // by SetCloud
+	coverage *journal.Coverage // nil without a store
+	durable  *durable          // nil without durable channels
 	stats    *stats
 	sessions *registry
 	poller   *netpoll.Poller
@@ -117,6 +120,9 @@ func New(cfg Config) (*Server, error) {
 			return nil, errors.New("comet: durable-channels: there is no store to keep them")
 		}
 		s.durable = s.newDurable()
+		s.coverage, s.channels.interest.always = s.durable.journal.Coverage(), s.durable.channels
+	} else if _, ok := cfg.Store.(store.Shared); ok {
+		s.coverage = journal.NewCoverage(cfg.Store, nil)
 	}
 	s.channels.limits = channelLimits{perSession: cfg.MaxSubscriptions, channels: cfg.MaxChannels}
 	s.life, s.endLife = context.WithCancel(context.Background())

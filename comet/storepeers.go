@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
@@ -21,6 +22,10 @@ type storeReport struct {
 	Channels []string `json:"channels"`
 	Log      string   `json:"log,omitempty"` // empty until the store has answered once
 	Up       bool     `json:"up"`
+	// Notes: it notes in the store which limits it wants, and what it does not keep. Releases up to 0.3.0 do not.
+	Notes bool `json:"notes,omitempty"`
+	// Watches: it has met a comet that does not note what it does not keep, and does so in its place.
+	Watches bool `json:"watches,omitempty"`
 }
 
 // maxStoreReport limits a report, in bytes. A longer one counts as none.
@@ -49,7 +54,7 @@ func (r *storeReport) coversAll(names []string) bool {
 }
 
 // Mismatch is why a linked comet breaks the promise of durable channels, and a metric label. Messages still reach the live
-// subscribers of both comets, but a client that moves or reconnects may miss some without being told.
+// subscribers of both comets, but a client that moves or reconnects may miss some, and is then told of a gap.
 type Mismatch string
 
 const (
@@ -92,6 +97,7 @@ type storePeers struct {
 	bySession map[*session]storePeer // ended sessions stay until the next call of linked
 
 	seen, logged map[string]Mismatch // by URL; owned by the journal's checker
+	watching     atomic.Bool         // for storeReport.Watches
 }
 
 // noteStoreReport takes the report of a peer. The url comes with its handshake only.
@@ -134,7 +140,7 @@ func (ps *storePeers) linked(sessions *registry) (live []storePeer) {
 
 func (d *durable) report() storeReport {
 	span, err := d.journal.Status()
-	return storeReport{Channels: d.channels, Log: span.Log, Up: err == nil}
+	return storeReport{Channels: d.channels, Log: span.Log, Up: err == nil, Notes: true, Watches: d.peers.watching.Load()}
 }
 
 // StoreReport returns what this comet tells others under [bayeux.ExtStore], or nothing without durable channels. An

@@ -82,7 +82,7 @@ paths:
                 properties:
                   messages: {type: array, items: {$ref: "#/components/schemas/KeptMessage"}}
                   next: {$ref: "#/components/schemas/Position"}
-                  more: {type: boolean, description: "Ask again, after `next`, even if this page is empty."}
+                  more: {type: boolean, description: "Ask again, after `next`, even if this page is empty. While it is true, `next` is good only for that."}
         "400": {$ref: "#/components/responses/Error"}
         "401": {$ref: "#/components/responses/Error"}
         "403": {$ref: "#/components/responses/Error"}

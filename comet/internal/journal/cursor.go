@@ -11,6 +11,9 @@ type Cursor struct {
 	// Name is the channel or pattern. Replay says that the client has Salesforce's extension instead of ours.
 	Name   string
 	Replay bool
+	// Excused is the coverage at the time when it asked for whatever is kept. What was not kept by then is no gap.
+	// Only the one who has the turn uses it.
+	Excused uint64
 	// Serial is the client's number for it, or 0. With a serial, it brings each of its entries, whatever other cursors do.
 	Serial uint64
 	// Form is the same for all cursors that send an entry with the same mark.

@@ -12,5 +12,6 @@
 // # Goroutines and locks
 //
 // [Journal.Run] has two goroutines: one follows the store, one checks it every second. A [Lane] has a few while it has
-// tasks. All locks are leaves. [Cursors] have none; their session guards them.
+// tasks. [Coverage.Run] works on its caller's. All locks are leaves, except that the journal's precedes the coverage's.
+// [Cursors] have none; their session guards them.
 package journal

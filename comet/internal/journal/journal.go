@@ -40,25 +40,28 @@ type Config struct {
 // Journal reads a store.
 type Journal struct {
 	cfg       Config
+	coverage  *Coverage
 	asking    chan struct{} // holds a token while the store is asked for its span
 	head      atomic.Uint64 // that of the ring
 	delivered atomic.Uint64
 
 	mu sync.RWMutex
 	// guarded by mu
-	ring     ring
-	coverage store.Coverage
-	span     store.Span
-	lost     uint64             // the end of the newest hole that a read has met
-	asked    int                // how many questions for the span have begun
-	away     error              // the result of the last one
-	restart  context.CancelFunc // makes the reader begin again
+	ring    ring
+	span    store.Span
+	lost    uint64             // the end of the newest hole that a read has met
+	asked   int                // how many questions for the span have begun
+	away    error              // the result of the last one
+	restart context.CancelFunc // makes the reader begin again
 }
 
 // New returns a journal that has not reached its store yet.
 func New(cfg Config) *Journal {
-	return &Journal{cfg: cfg, asking: make(chan struct{}, 1), away: ErrAway, restart: func() {}}
+	return &Journal{cfg: cfg, coverage: NewCoverage(cfg.Store, cfg.Channels), asking: make(chan struct{}, 1), away: ErrAway, restart: func() {}}
 }
+
+// Coverage says from which positions the log is complete. The journal reads without regard to that. The caller runs it.
+func (j *Journal) Coverage() *Coverage { return j.coverage }
 
 // Head is the position of the newest entry that has been read, or 0 until the store has been reached.
 func (j *Journal) Head() uint64 { return j.head.Load() }
@@ -66,9 +69,10 @@ func (j *Journal) Head() uint64 { return j.head.Load() }
 // Now is where a subscription begins that wants nothing of the past, or 0 until the store has been reached. After a late
 // start, the head may lie before the time when its channels became durable.
 func (j *Journal) Now(name string) uint64 {
-	j.mu.RLock()
-	defer j.mu.RUnlock()
-	return max(j.ring.head, j.coverage.Since(name))
+	if j.Head() == 0 {
+		return 0
+	}
+	return max(j.Head(), j.coverage.Since(name))
 }
 
 // Delivered is the position up to which Deliver has returned.
@@ -132,8 +136,7 @@ func (j *Journal) read(ctx context.Context, began time.Time, late bool) {
 	defer restart()
 	declaring, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	coverage, err := j.cfg.Store.Declare(declaring, j.cfg.Channels)
-	if err != nil {
+	if err := j.coverage.sync(declaring); err != nil {
 		return // the checks say why
 	}
 	span, err := j.ask(ctx)
@@ -151,7 +154,7 @@ func (j *Journal) read(ctx context.Context, began time.Time, late bool) {
 		from = min(from, position)
 	}
 	j.mu.Lock()
-	j.ring, j.coverage, j.restart = newRing(from), coverage, restart
+	j.ring, j.restart = newRing(from), restart
 	lapsed := j.head.Swap(from) != 0
 	if j.span.Log != span.Log {
 		restart()

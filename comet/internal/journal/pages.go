@@ -15,9 +15,9 @@ const fetchBytes = 256 << 10
 
 // Check says why a subscription cannot be continued after a position, or nothing if it can. It asks the store only about
 // a position beyond the known end: a client may come from a comet that has read further. An error leaves that open.
-func (j *Journal) Check(ctx context.Context, name string, position uint64) (resume.Reason, error) {
+func (j *Journal) Check(ctx context.Context, position uint64) (resume.Reason, error) {
 	j.mu.RLock()
-	gap, sure := j.checkLocked(name, position)
+	gap, sure := j.checkLocked(position)
 	away := j.away != nil || j.ring.head == 0
 	j.mu.RUnlock()
 	if sure {
@@ -33,7 +33,7 @@ func (j *Journal) Check(ctx context.Context, name string, position uint64) (resu
 	return resume.Unknown, nil
 }
 
-func (j *Journal) checkLocked(name string, position uint64) (gap resume.Reason, sure bool) {
+func (j *Journal) checkLocked(position uint64) (gap resume.Reason, sure bool) {
 	switch {
 	case j.ring.head == 0, position > max(j.span.End, j.ring.head):
 		return "", false
@@ -41,8 +41,6 @@ func (j *Journal) checkLocked(name string, position uint64) (gap resume.Reason, 
 		return resume.Unknown, true
 	case position < min(j.span.Start, j.ring.floor):
 		return resume.Expired, true
-	case position < j.coverage.Since(name):
-		return resume.NotDurable, true
 	}
 	return "", true
 }
@@ -51,7 +49,7 @@ func (j *Journal) checkLocked(name string, position uint64) (gap resume.Reason, 
 func (j *Journal) Recent(name string, after uint64, limit int) (page Page, ok bool) {
 	j.mu.RLock()
 	defer j.mu.RUnlock()
-	if gap, sure := j.checkLocked(name, after); gap != "" || !sure || after < j.ring.floor {
+	if gap, sure := j.checkLocked(after); gap != "" || !sure || after < j.ring.floor {
 		return Page{}, false
 	}
 	return j.ring.page(name, after, limit), true
@@ -60,7 +58,7 @@ func (j *Journal) Recent(name string, after uint64, limit int) (page Page, ok bo
 // Fetch returns the next page, or why there is a gap. It may wait for the store. After an error, try again later.
 // If the gap is a hole within the log, the page is empty and reaches to the end of the hole.
 func (j *Journal) Fetch(ctx context.Context, name string, after uint64, limit int) (Page, resume.Reason, error) {
-	if gap, err := j.Check(ctx, name, after); gap != "" || err != nil {
+	if gap, err := j.Check(ctx, after); gap != "" || err != nil {
 		return Page{}, gap, err
 	}
 	if page, ok := j.Recent(name, after, limit); ok {
@@ -99,16 +97,16 @@ func (j *Journal) Fetch(ctx context.Context, name string, after uint64, limit in
 func (j *Journal) LastLost(name string) uint64 {
 	j.mu.RLock()
 	defer j.mu.RUnlock()
-	if gap, sure := j.checkLocked(name, j.lost); gap != "" || !sure {
+	if gap, sure := j.checkLocked(j.lost); gap != "" || !sure {
 		return 0
 	}
-	return j.lost
+	return max(j.lost, j.coverage.Since(name))
 }
 
 // FetchSince returns the first page of what is kept since a time, and the position that it follows. A full store drops
 // its oldest records faster than they can be asked for, so each further attempt leaves out more of them.
 func (j *Journal) FetchSince(ctx context.Context, name string, since time.Time, limit int) (after uint64, page Page, err error) {
-	if after, err = j.seek(ctx, name, since); err != nil {
+	if after, err = j.seek(ctx, since); err != nil {
 		return 0, Page{}, err
 	}
 	for step := uint64(1); ; step *= 4 {
@@ -127,14 +125,11 @@ func (j *Journal) FetchSince(ctx context.Context, name string, since time.Time, 
 }
 
 // seek returns the position from which a subscription gets what is kept since a time.
-func (j *Journal) seek(ctx context.Context, name string, since time.Time) (uint64, error) {
+func (j *Journal) seek(ctx context.Context, since time.Time) (uint64, error) {
 	if _, err := j.Status(); err != nil || j.Head() == 0 {
 		return 0, ErrAway
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	position, err := j.cfg.Store.Seek(ctx, since)
-	j.mu.RLock()
-	defer j.mu.RUnlock()
-	return max(position, j.coverage.Since(name)), err
+	return j.cfg.Store.Seek(ctx, since)
 }
