@@ -30,11 +30,15 @@ func declareDurable(s *cli.Settings, set *settings) {
 	s.String(&st.dir, "store-dir", "DIR", "Directory for a store inside this comet. Only for a comet that serves alone.")
 	s.Duration(&st.cfg.MaxAge, "store-max-age", "How long the store keeps a message. It can stay on the disk for longer.")
 	s.Bytes(&st.maxBytes, "store-max-bytes", "How much the store keeps. The oldest messages make room.")
-	s.Path(&st.cfg.CredentialsFile, "store-credentials", "Credentials file for a NATS of your own.")
-	s.Path(&st.ca, "store-ca", "PEM file with the CAs that sign the certificate of a NATS of your own. Empty uses the system's.")
+	declareOwnNATS(s, &st.cfg, &st.ca)
 }
 
-// checkDurable reports what is wrong with the store's settings, which have no effect without durable channels.
+func declareOwnNATS(s *cli.Settings, cfg *jetstream.Config, ca *string) {
+	s.Path(&cfg.CredentialsFile, "store-credentials", "Credentials file for a NATS of your own.")
+	s.Path(ca, "store-ca", "PEM file with the CAs that sign the certificate of a NATS of your own. Empty uses the system's.")
+}
+
+// checkDurable reports what is wrong with the store's settings. A comet without durable channels starts with any.
 func (s *settings) checkDurable(r *cli.Report) {
 	st := &s.store
 	switch {
@@ -57,7 +61,7 @@ func (s *settings) checkDurable(r *cli.Report) {
 // storeConfig also returns the embedded engine, if there is to be one.
 func (s *settings) storeConfig(log *zap.Logger) (cfg jetstream.Config, e *engine.Engine, err error) {
 	cfg = s.store.cfg
-	cfg.MaxBytes, cfg.Log = int64(s.store.maxBytes), log
+	cfg.MaxBytes, cfg.Log, cfg.Passive = int64(s.store.maxBytes), log, len(s.comet.DurableChannels) == 0
 	if s.store.dir != "" {
 		e, err = engine.New(engine.Config{Dir: s.store.dir, Log: log})
 		cfg.Engine = e
@@ -73,9 +77,23 @@ func (s *settings) storeConfig(log *zap.Logger) (cfg jetstream.Config, e *engine
 // openStore gives the comet's configuration its store. That runs until closeStore is called, and so outlasts the appends
 // of a comet that is leaving. An embedded engine has started when openStore returns.
 func (s *settings) openStore(log *zap.Logger) (closeStore func(), err error) {
-	if len(s.comet.DurableChannels) == 0 {
+	if len(s.comet.DurableChannels) > 0 {
+		return s.runStore(log)
+	}
+	// Without durable channels, the store only has to learn that messages are not kept.
+	if len(s.store.cfg.URLs) > 0 {
+		s.store.dir = ""
+	} else if s.store.dir == "" || s.Gossips() || len(s.oort.Static) > 0 || len(storedLogs(s.store.dir)) == 0 {
 		return func() {}, nil
 	}
+	if closeStore, err = s.runStore(log); err == nil {
+		return closeStore, nil
+	}
+	log.Warn("the store cannot be told that durable channels are off; empty it before you turn them on again", zap.Error(err))
+	return func() {}, nil
+}
+
+func (s *settings) runStore(log *zap.Logger) (closeStore func(), err error) {
 	cfg, e, err := s.storeConfig(log)
 	if err != nil {
 		return nil, err
@@ -84,23 +102,33 @@ func (s *settings) openStore(log *zap.Logger) (closeStore func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, stop := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	closeStore = func() {
-		stop()
-		running.Wait()
-	}
+	stopEngine := func() {}
 	if e != nil {
-		failed := make(chan error, 1)
-		running.Go(func() { failed <- e.Run(ctx) })
-		select {
-		case <-e.Ready():
-		case err := <-failed:
-			closeStore()
+		if stopEngine, err = startEngine(e); err != nil {
 			return nil, fmt.Errorf("store-dir: %w", err)
 		}
 	}
+	ctx, stop := context.WithCancel(context.Background())
+	var running sync.WaitGroup
 	running.Go(func() { _ = store.Run(ctx) }) // it outlasts all failures
 	s.comet.Store = store
-	return closeStore, nil
+	return func() {
+		stop()
+		running.Wait()
+		stopEngine()
+	}, nil
+}
+
+// startEngine returns when the engine takes connections.
+func startEngine(e *engine.Engine) (stop func(), err error) {
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan error, 1)
+	go func() { ended <- e.Run(ctx) }()
+	select {
+	case <-e.Ready():
+		return func() { cancel(); <-ended }, nil
+	case err := <-ended:
+		cancel()
+		return nil, err
+	}
 }

@@ -10,6 +10,7 @@
 //	comet health URL...                check that a session can be opened, and that servers hear each other
 //	comet store --store-dir DIR        run a node of the store for durable channels
 //	comet store-health                 check such a node
+//	comet store-restore DIR|URL        prepare a restored backup for clients
 //	comet config --check FILE          report all mistakes in a configuration
 //	comet config --example             print a configuration with every setting
 //	comet version                      print the version
@@ -80,6 +81,7 @@ func program(stdin io.Reader) *cli.Program {
 			healthCommand(),
 			storeCommand(),
 			storeHealthCommand(),
+			storeRestoreCommand(),
 		},
 		Sister: startup.Balancer.Sister(),
 	}

@@ -1,0 +1,54 @@
+//go:build e2e && full
+
+package store
+
+import (
+	"os"
+	"os/exec"
+	"testing"
+
+	"github.com/halleycomet/halley/comet/store"
+	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/internal/test/storetest"
+)
+
+// The steps are those of docs/durable.md.
+func TestRestoreOfThreeNodes(t *testing.T) {
+	nodes := startNodes(t, t.TempDir(), t.TempDir(), t.TempDir())
+	backup := t.TempDir()
+	appendOne := func(data string) (r store.Record) {
+		t.Run("a comet appends "+data, func(t *testing.T) { r = storetest.Append(t, connect(t, nodes, "old"), "/a", data) })
+		healthy(t, nodes...)
+		return r
+	}
+	restart := func(dirs ...string) {
+		for _, n := range nodes {
+			n.Kill()
+		}
+		for i, n := range nodes {
+			n.dir = dirs[i]
+			n.start(t)
+		}
+		healthy(t, nodes...)
+	}
+	kept := appendOne("kept")
+	nodes[0].Kill()
+	if err := os.CopyFS(backup, os.DirFS(nodes[0].dir)); err != nil {
+		t.Fatal(err)
+	}
+	nodes[0].start(t)
+	lost := appendOne("lost")
+
+	restart(backup, t.TempDir(), t.TempDir())
+	restore := exec.CommandContext(t.Context(), proc.Program(t, "comet"), "store-restore", "nats://"+nodes[1].addr)
+	restore.Env = []string{"HALLEY_OORT_SECRET=old"}
+	if out, err := restore.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	restart(nodes[0].dir, nodes[1].dir, nodes[2].dir)
+	added := appendOne("added")
+	if added.Position <= lost.Position {
+		t.Errorf("the position %d follows %d", added.Position, lost.Position)
+	}
+	storetest.Same(t, "the log", storetest.ReadAll(t, connect(t, nodes, "old"), kept.Position-1, "/a"), []store.Record{kept, added})
+}
