@@ -68,15 +68,15 @@ func ParseAdvice(r RawJSON) (a Advice, ok bool) {
 	}
 	return Advice{
 		Reconnect:       Reconnect(r.Field("reconnect").Text()),
-		Interval:        millis(r.Field("interval")),
-		Timeout:         millis(r.Field("timeout")),
-		MaxInterval:     max(0, millis(r.Field("maxInterval"))),
+		Interval:        parseMillis(r.Field("interval")),
+		Timeout:         parseMillis(r.Field("timeout")),
+		MaxInterval:     max(0, parseMillis(r.Field("maxInterval"))),
 		MultipleClients: r.Field("multiple-clients") == "true",
 	}, true
 }
 
-// millis reads a number of milliseconds; absent, malformed or negative is -1.
-func millis(r RawJSON) time.Duration {
+// parseMillis reads a number of milliseconds; absent, malformed or negative is -1.
+func parseMillis(r RawJSON) time.Duration {
 	v := gjson.Parse(string(r))
 	if v.Type != gjson.Number || v.Num < 0 {
 		return -1

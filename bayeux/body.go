@@ -59,7 +59,7 @@ func ParseAll(texts [][]byte) ([]Message, error) {
 		if err != nil {
 			return nil, err
 		}
-		if all = append(all, messages...); len(all) > mostMessages(size) {
+		if all = append(all, messages...); len(all) > maxMessagesIn(size) {
 			return nil, errTooMany
 		}
 	}

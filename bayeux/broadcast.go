@@ -37,9 +37,9 @@ func noValue(string) bool            { return false }
 func objectOrNull(value string) bool { return strings.HasPrefix(value, "{") || value == "null" }
 func stringOrNull(value string) bool { return strings.HasPrefix(value, `"`) || value == "null" }
 
-// passesOn reports whether subscribers get a member of a published message. Go's encoding/json, among others, ignores
+// isBroadcastField reports whether subscribers get a member of a published message. Go's encoding/json, among others, ignores
 // the case of names, and would take "Channel" for the channel although no rule has seen it.
-func passesOn(name, value string) bool {
+func isBroadcastField(name, value string) bool {
 	for _, f := range broadcastFields {
 		if name == f.name || len(name) >= len(f.name) && strings.EqualFold(name, f.name) {
 			return name == f.name && f.allows(value)
@@ -52,17 +52,17 @@ func passesOn(name, value string) bool {
 // trailing slash. Fields that concern only the publisher or replies are left out, and so are the protocol's fields in
 // another case or of a wrong type. All others stay as they were published.
 func (m *Message) AppendBroadcast(dst []byte) []byte {
-	// Not by the size of Raw: the result may wait in queues, and what is dropped can be large.
+	// Do not size it by Raw: the dropped fields can be large, and the result may wait in queues.
 	dst = slices.Grow(dst, len(`{"channel":"","data":,"ext":}`)+len(m.Channel)+len(m.Data)+len(m.Ext))
 	dst = append(dst, '{')
 	empty := len(dst)
 	eachMember(string(m.Raw), nextToken(string(m.Raw), 0), func(key, value string) {
-		name := text(key)
-		if !passesOn(name, value) {
+		name := unquoteJSON(key)
+		if !isBroadcastField(name, value) {
 			return
 		}
-		if name == "channel" && strings.HasSuffix(text(value), "/") {
-			value = string(String(CleanChannel(text(value))))
+		if name == "channel" && strings.HasSuffix(unquoteJSON(value), "/") {
+			value = string(String(CleanChannel(unquoteJSON(value))))
 		}
 		if len(dst) > empty {
 			dst = append(dst, ',')

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A client built on encoding/json reads what the comet has judged.
+// A client built on encoding/json sees the same fields as the comet that checked the message.
 func FuzzBroadcast(f *testing.F) {
 	for _, more := range []string{
 		`"Channel":"/orders"`, `"D\u0041TA":2`, `"Advice":{}`, `"ſuccessful":false`, `"clientID":"a"`, `"EXT":{}`,

@@ -22,7 +22,6 @@ func TestSetCookie(t *testing.T) {
 	}
 }
 
-// others lists the cookies that are not called name, less the blanks around them.
 
 func TestMistakesInACookie(t *testing.T) {
 	c := Cookie{Name: "a b", Domain: "a;b", Path: "x", SameSite: "none", Partitioned: true}

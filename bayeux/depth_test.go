@@ -28,7 +28,7 @@ func TestDepth(t *testing.T) {
 	}
 }
 
-// Whatever is taken must also be taken by its next receiver, to whom it goes in an array.
+// A message that is accepted alone is also accepted in the array in which it is passed on.
 func TestWhatIsTakenCanBePassedOn(t *testing.T) {
 	for depth, want := range map[int]error{MaxDepth - 2: nil, MaxDepth - 1: ErrTooDeep} {
 		data := strings.Repeat("[", depth) + strings.Repeat("]", depth)

@@ -42,9 +42,9 @@ func (r RawJSON) With(key string, value RawJSON) RawJSON {
 // value removes it. The value must be valid JSON.
 func (m *Message) Set(name string, value RawJSON) {
 	m.Raw = m.Raw.With(name, value)
-	m.clear(fieldOf(name))
+	m.clearField(fieldOf(name))
 	if v := strings.TrimSpace(string(value)); v != "" {
-		m.set(fieldOf(name), v)
+		m.setField(fieldOf(name), v)
 	}
 }
 
@@ -65,7 +65,7 @@ func (r *Reply) SetExt(key string, value RawJSON) {
 	}
 }
 
-func (m *Message) clear(f field) {
+func (m *Message) clearField(f field) {
 	switch f {
 	case fieldChannel:
 		m.Channel = ""

@@ -26,7 +26,7 @@ func TestWith(t *testing.T) {
 }
 
 func TestSet(t *testing.T) {
-	m := one(t, `{"channel":"/a","id":7,"data":{"x":1},"ext":{"a":1,"b":2},"own":true}`)
+	m := parseOne(t, `{"channel":"/a","id":7,"data":{"x":1},"ext":{"a":1,"b":2},"own":true}`)
 	m.Set("data", `"new"`)
 	m.SetExt("a", "")
 	m.Set("id", "")
@@ -48,7 +48,7 @@ func TestSet(t *testing.T) {
 		m := Message{Raw: "{}"}
 		for _, value := range []RawJSON{`"1"`, "true", "{}"} {
 			m.Set(name, value)
-			parsed := one(t, string(m.Raw))
+			parsed := parseOne(t, string(m.Raw))
 			if m != parsed {
 				t.Errorf("%s = %s: %+v, parsed %+v", name, value, m, parsed)
 			}
@@ -91,7 +91,7 @@ func TestJSON(t *testing.T) {
 	}
 }
 
-func one(t *testing.T, text string) Message {
+func parseOne(t *testing.T, text string) Message {
 	t.Helper()
 	all, err := Parse([]byte(text))
 	if err != nil || len(all) != 1 {

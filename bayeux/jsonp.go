@@ -60,7 +60,7 @@ func appendWithoutPrototypes(dst, answer []byte) []byte {
 		}
 		end := stringEnd(rest, begin)
 		dst = append(dst, rest[:end]...)
-		if strings.HasPrefix(strings.TrimLeft(rest[end:], " \t\r\n"), ":") && text(rest[begin:end]) == prototypeKey {
+		if strings.HasPrefix(strings.TrimLeft(rest[end:], " \t\r\n"), ":") && unquoteJSON(rest[begin:end]) == prototypeKey {
 			dst = append(dst[:len(dst)-1], `_"`...)
 		}
 		rest = rest[end:]

@@ -65,12 +65,12 @@ var (
 // are often recursive.
 const MaxDepth = 128
 
-// errTooMany is for more objects than [mostMessages].
+// errTooMany is for more objects than [maxMessagesIn].
 var errTooMany = fmt.Errorf("%w: too many objects for their size", ErrNotMessages)
 
-// mostMessages is how many messages are taken from size bytes. There is room for all that have a channel,
-// but not for a run of empty objects, which would need sixty times its size in memory.
-func mostMessages(size int) int { return max(4096, size/len(`{"channel":"/a"}`)) }
+// maxMessagesIn limits the number of messages in size bytes. Messages with a channel always fit, but a run of empty objects,
+// which would need sixty times its size in memory, does not.
+func maxMessagesIn(size int) int { return max(4096, size/len(`{"channel":"/a"}`)) }
 
 // Parse parses the messages of a request, a response or a WebSocket frame. An empty array gives no
 // messages and no error. The result does not alias body.
@@ -98,7 +98,7 @@ func Parse(body []byte) ([]Message, error) {
 		if s[i] != '{' {
 			return nil, ErrNotMessages
 		}
-		if len(msgs) == mostMessages(len(s)) {
+		if len(msgs) == maxMessagesIn(len(s)) {
 			return nil, errTooMany
 		}
 		if len(msgs) == 1 { // the others are likely to be of the first one's size
@@ -106,7 +106,7 @@ func Parse(body []byte) ([]Message, error) {
 		}
 		msgs = append(msgs, Message{})
 		m := &msgs[len(msgs)-1]
-		if err := m.parse(s[i:]); err != nil {
+		if err := m.parseObject(s[i:]); err != nil {
 			return nil, err
 		}
 		i = nextToken(s, i+len(m.Raw))
@@ -114,16 +114,16 @@ func Parse(body []byte) ([]Message, error) {
 	return msgs, nil
 }
 
-// parse reads the valid object with which s begins.
-func (m *Message) parse(s string) (err error) {
+// parseObject reads the valid object with which s begins.
+func (m *Message) parseObject(s string) (err error) {
 	var seen field
 	end := eachMember(s, 0, func(key, value string) {
-		f := fieldOf(text(key))
+		f := fieldOf(unquoteJSON(key))
 		if seen&f != 0 && err == nil {
-			err = fmt.Errorf("%w %q", ErrDuplicateField, text(key))
+			err = fmt.Errorf("%w %q", ErrDuplicateField, unquoteJSON(key))
 		}
 		seen |= f
-		m.set(f, value)
+		m.setField(f, value)
 	})
 	m.Raw = RawJSON(s[:end])
 	return err
@@ -175,23 +175,23 @@ func fieldOf(name string) field {
 	return 0
 }
 
-// set gives a field the JSON value v.
-func (m *Message) set(f field, v string) {
+// setField gives a field the JSON value v.
+func (m *Message) setField(f field, v string) {
 	switch f {
 	case fieldChannel:
-		m.Channel = text(v)
+		m.Channel = unquoteJSON(v)
 	case fieldID:
 		if v[0] == '"' {
-			m.ID, m.HasID = text(v), true
+			m.ID, m.HasID = unquoteJSON(v), true
 		} else if v != "null" {
 			m.ID, m.HasID = v, true
 		}
 	case fieldClientID:
-		m.ClientID = text(v)
+		m.ClientID = unquoteJSON(v)
 	case fieldConnectionType:
-		m.ConnectionType = text(v)
+		m.ConnectionType = unquoteJSON(v)
 	case fieldError:
-		m.Error = text(v)
+		m.Error = unquoteJSON(v)
 	case fieldSuccessful:
 		m.Successful, m.HasSuccessful = v == "true", v == "true" || v == "false"
 	case fieldData:

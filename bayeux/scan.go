@@ -75,8 +75,8 @@ func eachMember(s string, i int, f func(key, value string)) int {
 	return min(i+1, len(s))
 }
 
-// text returns the string that a JSON value represents, and "" if it is no string.
-func text(value string) string {
+// unquoteJSON returns the string that a JSON value represents, and "" if it is no string.
+func unquoteJSON(value string) string {
 	switch {
 	case len(value) < 2 || value[0] != '"':
 		return ""

@@ -61,7 +61,7 @@ func (c *chaosSettings) declare(s *cli.Settings) {
 		"and comes back after --outage. This happens after 10 s (or halfway through a run shorter than 20 s) and then every 20 s. To choose the times, use --at or --every without a command.").NoEnv()
 	traffic{clients: &r.Clients, rooms: &r.Rooms, publishers: &r.Publishers, size: &r.Size, rate: &r.Rate}.declare(s)
 	deeds := make([]string, 0, 4)
-	for _, d := range chaos.AllDeeds() {
+	for _, d := range chaos.AllActions() {
 		deeds = append(deeds, string(d))
 	}
 	c.deeds = slices.Clone(deeds)
@@ -123,10 +123,10 @@ func (c *chaosSettings) plan() error {
 	if c.compose != "" {
 		service = &chaos.Compose{Service: c.compose, Outage: c.outage}
 		for _, d := range c.deeds {
-			if !slices.Contains(chaos.AllDeeds(), chaos.Deed(d)) {
-				errs = append(errs, fmt.Errorf("--deeds: %q is not one of %v", d, chaos.AllDeeds()))
+			if !slices.Contains(chaos.AllActions(), chaos.ContainerAction(d)) {
+				errs = append(errs, fmt.Errorf("--deeds: %q is not one of %v", d, chaos.AllActions()))
 			}
-			service.Deeds = append(service.Deeds, chaos.Deed(d))
+			service.Actions = append(service.Actions, chaos.ContainerAction(d))
 		}
 		if c.seed == 0 {
 			c.seed = rand.IntN(1_000_000) + 1

@@ -29,25 +29,25 @@ import (
 type chat struct {
 	users   *seti.Seti
 	joining sync.Mutex                 // held from looking for a name until it is taken
-	rooms   map[string]map[string]bool // the names in each room; only moved uses it
+	rooms   map[string]map[string]bool // the names in each room; only sendMemberList uses it
 }
 
 const maxName = 32 // characters
 
 func newChat(server *comet.Server, users *seti.Seti) (*chat, error) {
 	c := &chat{users: users, rooms: make(map[string]map[string]bool)}
-	users.OnPresence(c.moved)
-	if _, err := server.HandleService("/service/members", c.join); err != nil {
+	users.OnPresence(c.sendMemberList)
+	if _, err := server.HandleService("/service/members", c.handleJoin); err != nil {
 		return nil, err
 	}
-	if _, err := server.HandleService("/service/privatechat", c.whisper); err != nil {
+	if _, err := server.HandleService("/service/privatechat", c.handlePrivateChat); err != nil {
 		return nil, err
 	}
 	said, err := server.Channel("/chat/*")
 	if err != nil {
 		return nil, err
 	}
-	said.AddListener(c.say)
+	said.AddListener(c.addSender)
 	lists, err := server.Channel("/members/*")
 	if err != nil {
 		return nil, err
@@ -61,9 +61,9 @@ type refusal struct {
 	Error string `json:"error"`
 }
 
-func (c *chat) join(m *comet.Message) (any, error) {
+func (c *chat) handleJoin(m *comet.Message) (any, error) {
 	var in struct{ Room, User string }
-	if !parsed(m, &in) || in.Room == "" || strings.Contains(in.Room, "/") || !bayeux.ValidChannel("/members/"+in.Room) {
+	if !parseData(m, &in) || in.Room == "" || strings.Contains(in.Room, "/") || !bayeux.ValidChannel("/members/"+in.Room) {
 		return refusal{"no such room"}, nil
 	}
 	if in.User == "" || utf8.RuneCountInString(in.User) > maxName {
@@ -73,21 +73,21 @@ func (c *chat) join(m *comet.Message) (any, error) {
 	user := in.Room + "/" + in.User
 	c.joining.Lock()
 	defer c.joining.Unlock()
-	if c.users.User(m.From) != user && c.online(user) {
+	if c.users.User(m.From) != user && c.isOnline(user) {
 		return refusal{"the name is taken"}, nil
 	}
 	return nil, c.users.Associate(user, m.From) // until the session ends
 }
 
-func (c *chat) online(user string) bool { return len(c.users.Comets(user)) > 0 }
+func (c *chat) isOnline(user string) bool { return len(c.users.Comets(user)) > 0 }
 
-// moved tells a room's members on this comet who is there. The other comets tell theirs.
-func (c *chat) moved(p seti.Presence) {
+// sendMemberList tells a room's members on this comet who is there. The other comets tell theirs.
+func (c *chat) sendMemberList(p seti.Presence) {
 	room, name, _ := strings.Cut(p.User, "/")
 	if c.rooms[room] == nil {
 		c.rooms[room] = make(map[string]bool)
 	}
-	if c.rooms[room][name] = true; !p.Present && !c.online(p.User) {
+	if c.rooms[room][name] = true; !p.Present && !c.isOnline(p.User) {
 		delete(c.rooms[room], name)
 	}
 	members := slices.Sorted(maps.Keys(c.rooms[room]))
@@ -110,14 +110,14 @@ type line struct {
 	Scope string `json:"scope,omitempty"`
 }
 
-// say puts the speaker's name into what is said, and deletes what a stranger says.
-func (c *chat) say(m *comet.Message) bool {
+// addSender puts the sender's name into a chat message. It rejects messages from outside the room.
+func (c *chat) addSender(m *comet.Message) bool {
 	if m.Forwarded {
-		return true // the speaker's comet has seen to it
+		return true // the sender's comet has done so
 	}
 	var in struct{ Chat string }
-	user, ok := c.name(strings.TrimPrefix(m.Channel, "/chat/"), m.From)
-	if !ok || !parsed(m, &in) {
+	user, ok := c.nameInRoom(strings.TrimPrefix(m.Channel, "/chat/"), m.From)
+	if !ok || !parseData(m, &in) {
 		return false
 	}
 	data, err := bayeux.JSON(line{User: user, Chat: in.Chat})
@@ -127,27 +127,27 @@ func (c *chat) say(m *comet.Message) bool {
 	return err == nil
 }
 
-func (c *chat) name(room string, s *comet.Session) (string, bool) {
+func (c *chat) nameInRoom(room string, s *comet.Session) (string, bool) {
 	in, name, ok := strings.Cut(c.users.User(s), "/")
 	return name, ok && in == room
 }
 
-// whisper delivers a line to one member on any comet, and to the one who says it.
-func (c *chat) whisper(m *comet.Message) (any, error) {
+// handlePrivateChat delivers a line to one member on any comet, and to the one who says it.
+func (c *chat) handlePrivateChat(m *comet.Message) (any, error) {
 	var in struct{ Room, Peer, Chat string }
 	user, ok := "", false
-	if parsed(m, &in) {
-		user, ok = c.name(in.Room, m.From)
+	if parseData(m, &in) {
+		user, ok = c.nameInRoom(in.Room, m.From)
 	}
 	if !ok {
 		return refusal{"join first"}, nil
 	}
 	peer := in.Room + "/" + in.Peer
-	if !c.online(peer) {
+	if !c.isOnline(peer) {
 		return refusal{"nobody here has that name"}, nil
 	}
 	return nil, c.users.Send("/chat/"+in.Room, line{user, in.Chat, "private"}, peer, in.Room+"/"+user)
 }
 
-// parsed reads the data of a message.
-func parsed(m *comet.Message, into any) bool { return json.Unmarshal([]byte(m.Data), into) == nil }
+// parseData reads the data of a message.
+func parseData(m *comet.Message, into any) bool { return json.Unmarshal([]byte(m.Data), into) == nil }

@@ -278,7 +278,7 @@ func TestDoesNotStart(t *testing.T) {
 	}
 }
 
-// What a proxy in front may take for the body of a request for the page is not answered as another request.
+// Bytes that a proxy may take for the body of a page request are not answered as a second request.
 func TestPageIsOneRequest(t *testing.T) {
 	conn, err := net.Dial("tcp4", start(t))
 	if err != nil {

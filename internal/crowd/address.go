@@ -10,18 +10,18 @@ import (
 // MaxClients bounds how many clients there can be, by the addresses of 127.0.0.0/8 that are used.
 const MaxClients = 1 << 20
 
-// Source returns a client's own address. It is nil if the server is on another machine, or the system has only one
+// SourceAddr returns a client's own address. It is nil if the server is on another machine, or the system has only one
 // loopback address.
-func (d *Dialer) Source(client int) net.Addr {
-	if !d.spread {
+func (d *Dialer) SourceAddr(client int) net.Addr {
+	if !d.spreadSources {
 		return nil
 	}
 	return net.TCPAddrFromAddrPort(netip.AddrPortFrom(localAddress(client), 0))
 }
 
-// loopbackHost says whether clients of a host may have addresses of their own: the host resolves to IPv4
+// canSpreadSources says whether clients of a host may have addresses of their own: the host resolves to IPv4
 // loopback, and the system has all of 127.0.0.0/8, as Linux does.
-func loopbackHost(ctx context.Context, u *url.URL) bool {
+func canSpreadSources(ctx context.Context, u *url.URL) bool {
 	addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip4", u.Hostname())
 	if err != nil {
 		return false

@@ -21,8 +21,8 @@ type Jar struct {
 	pairs []string // name=value; guarded by mu
 }
 
-// keep keeps the cookie of a Set-Cookie line, or deletes it if the line says so.
-func (j *Jar) keep(line string) {
+// storeCookie keeps the cookie of a Set-Cookie line, or deletes it if the line says so.
+func (j *Jar) storeCookie(line string) {
 	pair, _, _ := strings.Cut(line, ";")
 	if j == nil || len(pair) > maxCookieSize {
 		return
@@ -39,10 +39,10 @@ func (j *Jar) keep(line string) {
 	}
 }
 
-// keepAll keeps the cookies of an answer.
-func (j *Jar) keepAll(answer *http.Response) {
+// storeCookies keeps the cookies of an answer.
+func (j *Jar) storeCookies(answer *http.Response) {
 	for _, line := range answer.Header.Values("Set-Cookie") {
-		j.keep(line)
+		j.storeCookie(line)
 	}
 }
 
@@ -56,8 +56,8 @@ func isExpired(line string) bool {
 	return err == nil && (c.MaxAge < 0 || c.MaxAge == 0 && !c.Expires.IsZero() && c.Expires.Before(time.Now()))
 }
 
-// merge returns the value of a Cookie line: the jar's cookies, and those of given that have other names.
-func (j *Jar) merge(given string) string {
+// cookieHeader returns the value of a Cookie line: the jar's cookies, and those of given that have other names.
+func (j *Jar) cookieHeader(given string) string {
 	if j == nil {
 		return given
 	}
@@ -75,7 +75,7 @@ func (j *Jar) merge(given string) string {
 
 // AddTo adds the jar's cookies to a header, where they replace those of the same name.
 func (j *Jar) AddTo(header http.Header) {
-	if pairs := j.merge(header.Get("Cookie")); pairs != "" {
+	if pairs := j.cookieHeader(header.Get("Cookie")); pairs != "" {
 		header.Set("Cookie", pairs)
 	}
 }

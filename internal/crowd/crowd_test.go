@@ -41,7 +41,7 @@ func TestMarks(t *testing.T) {
 
 // The smallest message holds the longest mark.
 func TestMarkFits(t *testing.T) {
-	k := NewMarks(NewRun(), MinSize)
+	k := NewMarks(NewRunName(), MinSize)
 	if n := len(k.Append(nil, Mark{MaxClients - 1, 1e12, 365 * 24 * time.Hour})); n != MinSize {
 		t.Errorf("%d bytes", n)
 	}
@@ -120,7 +120,7 @@ func TestReasonsAreCountedTogether(t *testing.T) {
 		"1->2":             "2",
 		"closed with 1006": "closed with 1006",
 	} {
-		if got := Reason(errors.New(text)); got != want {
+		if got := ErrorText(errors.New(text)); got != want {
 			t.Errorf("%q: %q", text, got)
 		}
 	}

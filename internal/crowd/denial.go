@@ -23,7 +23,7 @@ func (e RedirectError) Error() string {
 	return fmt.Sprintf("%s redirects to %s; use that URL", e.From, e.To)
 }
 
-// leadsToLogin tells a filter from an endpoint that has moved, which redirects for good or keeps its name.
+// leadsToLogin tells a login redirect from a moved endpoint, whose redirect is permanent or keeps the last segment.
 func (e RedirectError) leadsToLogin() bool {
 	permanent := e.Status == http.StatusMovedPermanently || e.Status == http.StatusPermanentRedirect
 	return !permanent && path.Base(cutParameters(e.From)) != path.Base(cutParameters(e.To))

@@ -31,12 +31,12 @@ var ErrURL = errors.New("not a URL like http://host:port/cometd")
 
 // Dialer opens the connections of clients to one server.
 type Dialer struct {
-	target  *url.URL
-	trust   *tls.Config
-	header  http.Header // of all requests
-	head    string      // the start of a POST, up to the lines that differ between clients
-	timeout time.Duration
-	spread  bool // clients have addresses of their own
+	target        *url.URL
+	tlsConfig     *tls.Config
+	header        http.Header // of all requests
+	head          string      // the start of a POST, up to the lines that differ between clients
+	timeout       time.Duration
+	spreadSources bool // clients have addresses of their own
 
 	// Frozen is the number of the first client that reads nothing. It and all later clients get a small
 	// receive buffer. 0 means that all clients read.
@@ -67,7 +67,7 @@ func NewDialer(ctx context.Context, target string, trust *tls.Config, token stri
 		trust = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
 	trust.ServerName = u.Hostname()
-	return &Dialer{target: u, trust: trust, header: header, head: postHead(u, header), timeout: timeout, spread: loopbackHost(ctx, u)}, nil
+	return &Dialer{target: u, tlsConfig: trust, header: header, head: postHead(u, header), timeout: timeout, spreadSources: canSpreadSources(ctx, u)}, nil
 }
 
 func postHead(target *url.URL, header http.Header) string {
@@ -82,7 +82,7 @@ func postHead(target *url.URL, header http.Header) string {
 // headerOf returns a new header for a request of a client, without the cookies of its jar.
 func (d *Dialer) headerOf(client int) http.Header {
 	header := d.header.Clone()
-	if origin := d.origin(client); origin != "" {
+	if origin := d.forwardedFor(client); origin != "" {
 		header.Set("X-Forwarded-For", origin)
 	}
 	return header
@@ -91,13 +91,13 @@ func (d *Dialer) headerOf(client int) http.Header {
 // Open opens a link for a client; its cookies are kept in the jar, if there is one.
 func (d *Dialer) Open(ctx context.Context, t Transport, client int, cookies *Jar) (Link, error) {
 	if t == WebSocket {
-		return d.socket(ctx, client, cookies)
+		return d.openSocket(ctx, client, cookies)
 	}
-	return &poll{d: d, ctx: ctx, client: client, cookies: cookies}, nil
+	return &pollLink{d: d, ctx: ctx, client: client, cookies: cookies}, nil
 }
 
-// redirected is the error of an answer that redirects, or nil.
-func (d *Dialer) redirected(status int, location string) error {
+// redirectError is the error of an answer that redirects, or nil.
+func (d *Dialer) redirectError(status int, location string) error {
 	if status/100 != 3 || location == "" {
 		return nil
 	}
@@ -108,12 +108,12 @@ func (d *Dialer) redirected(status int, location string) error {
 	return RedirectError{d.target.String(), to.Redacted(), status}
 }
 
-// from dials for a client.
-func (d *Dialer) from(ctx context.Context, client int) (net.Conn, error) {
-	nd := net.Dialer{Timeout: d.timeout, LocalAddr: d.Source(client)}
+// dialAs opens a connection from a client's source address.
+func (d *Dialer) dialAs(ctx context.Context, client int) (net.Conn, error) {
+	nd := net.Dialer{Timeout: d.timeout, LocalAddr: d.SourceAddr(client)}
 	port := d.target.Port()
 	if port == "" {
-		port = map[bool]string{true: "443", false: "80"}[d.secure()]
+		port = map[bool]string{true: "443", false: "80"}[d.usesTLS()]
 	}
 	conn, err := nd.DialContext(ctx, "tcp", net.JoinHostPort(d.target.Hostname(), port))
 	if err != nil {
@@ -125,10 +125,10 @@ func (d *Dialer) from(ctx context.Context, client int) (net.Conn, error) {
 			return nil, err
 		}
 	}
-	if !d.secure() {
+	if !d.usesTLS() {
 		return conn, nil
 	}
-	c := tls.Client(conn, d.trust)
+	c := tls.Client(conn, d.tlsConfig)
 	hctx, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
 	if err := c.HandshakeContext(hctx); err != nil {
@@ -138,14 +138,14 @@ func (d *Dialer) from(ctx context.Context, client int) (net.Conn, error) {
 	return c, nil
 }
 
-// origin returns the client's address for X-Forwarded-For, or "" if clients share an address or it is given.
+// forwardedFor returns the client's address for X-Forwarded-For, or "" if clients share an address or it is given.
 // The header is needed for a container's published port, which is local but makes all clients appear to come from
 // one address.
-func (d *Dialer) origin(client int) string {
-	if !d.spread || d.header["X-Forwarded-For"] != nil {
+func (d *Dialer) forwardedFor(client int) string {
+	if !d.spreadSources || d.header["X-Forwarded-For"] != nil {
 		return ""
 	}
 	return localAddress(client).String()
 }
 
-func (d *Dialer) secure() bool { return d.target.Scheme == "https" || d.target.Scheme == "wss" }
+func (d *Dialer) usesTLS() bool { return d.target.Scheme == "https" || d.target.Scheme == "wss" }

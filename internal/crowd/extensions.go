@@ -13,8 +13,8 @@ type extensions struct {
 	resumer      *resumer // nil without Options.Resume
 }
 
-// outgoing appends the field ext, if any, to a handshake, subscribe or connect.
-func (e *extensions) outgoing(message []byte, channel string) []byte {
+// appendExt appends the field ext, if any, to a handshake, subscribe or connect.
+func (e *extensions) appendExt(message []byte, channel string) []byte {
 	var ext bayeux.RawJSON
 	switch {
 	case channel == bayeux.MetaHandshake && e.wantAck:
@@ -23,7 +23,7 @@ func (e *extensions) outgoing(message []byte, channel string) []byte {
 		ext = bayeux.RawJSON(`{"ack":` + strconv.FormatInt(e.batch, 10) + "}")
 	}
 	if e.resumer != nil {
-		ext = e.resumer.outgoing(ext, channel)
+		ext = e.resumer.addPositions(ext, channel)
 	}
 	if ext == "" {
 		return message
@@ -31,8 +31,8 @@ func (e *extensions) outgoing(message []byte, channel string) []byte {
 	return append(append(message, `,"ext":`...), ext...)
 }
 
-// replied takes the successful reply to one of these.
-func (e *extensions) replied(m *bayeux.Message) {
+// handleReply applies the successful reply to a handshake, subscribe or connect.
+func (e *extensions) handleReply(m *bayeux.Message) {
 	switch ack := m.ExtField("ack"); {
 	case m.Channel == bayeux.MetaHandshake:
 		e.batch, e.ack = 0, e.wantAck && (ack == "true" || ack.Field("enabled") == "true")

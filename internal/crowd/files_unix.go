@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// OpenFiles tells how many more files this process may open. Go raises the soft limit to the hard limit at
+// FreeDescriptors tells how many more files this process may open. Go raises the soft limit to the hard limit at
 // startup.
-func OpenFiles() (int, bool) {
+func FreeDescriptors() (int, bool) {
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil || limit.Cur > 1<<30 {
 		return 0, false

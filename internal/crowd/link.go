@@ -12,42 +12,42 @@ import (
 type Link interface {
 	// Send writes a request.
 	Send(request []byte) error
-	// Receive waits for the next answer or frame. The caller gives it back to Release.
+	// Receive waits for the next answer or frame. The caller passes it to ReleaseBuffer.
 	Receive() (*[]byte, error)
-	// Deadline sets the time at which Receive fails.
-	Deadline(time.Time)
+	// SetDeadline sets the time at which Receive fails.
+	SetDeadline(time.Time)
 	// Duplex says whether Send may be called by others while Receive waits, and
 	// whether frames come without having been asked for.
 	Duplex() bool
-	// Beside returns a link for the same client that can send requests while this one waits for an answer.
+	// ForSending returns a link for the same client that can send requests while this one waits for an answer.
 	// A duplex link returns itself.
-	Beside(ctx context.Context) Link
+	ForSending(ctx context.Context) Link
 	Close()
 }
 
-// texts holds buffers for what is read and written: a client has one only while it has data in transit.
-var texts = sync.Pool{New: func() any { b := make([]byte, 0, 4096); return &b }}
+// buffers holds buffers for what is read and written: a client has one only while it has data in transit.
+var buffers = sync.Pool{New: func() any { b := make([]byte, 0, 4096); return &b }}
 
-// Text is an empty buffer for a request. It goes back to Release.
-func Text() *[]byte {
-	text := texts.Get().(*[]byte)
+// NewBuffer returns an empty buffer, to be passed to ReleaseBuffer.
+func NewBuffer() *[]byte {
+	text := buffers.Get().(*[]byte)
 	*text = (*text)[:0]
 	return text
 }
 
-// Release takes a buffer back.
-func Release(text *[]byte) {
+// ReleaseBuffer takes a buffer back.
+func ReleaseBuffer(text *[]byte) {
 	if cap(*text) <= 1<<20 {
-		texts.Put(text)
+		buffers.Put(text)
 	}
 }
 
 // maxAnswer bounds one answer or frame.
 const maxAnswer = 64 << 20
 
-// Reason is the text of an error without the client's own address, which differs
+// ErrorText is the text of an error without the client's own address, which differs
 // from client to client.
-func Reason(err error) string {
+func ErrorText(err error) string {
 	text := err.Error()
 	at := strings.Index(text, "->")
 	if at < 0 {

@@ -79,7 +79,7 @@ func say(t *testing.T, l Link, text string) {
 	if string(*answer) != text {
 		t.Errorf("%q, want %q", *answer, text)
 	}
-	Release(answer)
+	ReleaseBuffer(answer)
 }
 
 // A client shows its cookies with each request, whichever connection and transport they came over, and its token.
@@ -107,16 +107,16 @@ func TestCookiesAndToken(t *testing.T) {
 					t.Errorf("%s: %s %v, want cookie %q", c.transport, r.RequestURI, r.Header, c.want)
 				}
 			}
-			jar.keep("H=3; Secure")
-			if got := jar.merge(""); got != "Home=1; H=3" {
+			jar.storeCookie("H=3; Secure")
+			if got := jar.cookieHeader(""); got != "Home=1; H=3" {
 				t.Errorf("after another value: %q", got)
 			}
-			// Beside a link that waits there is another of the same client.
+			// ForSending returns a second link of the same client.
 			l, err := d.Open(t.Context(), LongPolling, 0, jar)
 			if err != nil {
 				t.Fatal(err)
 			}
-			other := l.Beside(t.Context())
+			other := l.ForSending(t.Context())
 			defer other.Close()
 			say(t, other, "[]")
 			if r, _ := e.last(); r.Header.Get("Cookie") != "Home=1; H=3" {
@@ -130,12 +130,12 @@ func TestCookiesAndToken(t *testing.T) {
 func TestWhenPollsConnectAnew(t *testing.T) {
 	for name, c := range map[string]struct {
 		header  http.Header
-		between func(*poll)
+		between func(*pollLink)
 		want    int // connections of three requests
 	}{
-		"one after the other":        {nil, func(*poll) {}, 1},
-		"with pauses between":        {nil, func(p *poll) { p.rested = p.rested.Add(-2 * trusted) }, 3},
-		"the server closes each one": {http.Header{"Connection": {"close"}}, func(*poll) {}, 3},
+		"one after the other":        {nil, func(*pollLink) {}, 1},
+		"with pauses between":        {nil, func(p *pollLink) { p.idleSince = p.idleSince.Add(-2 * maxIdleTime) }, 3},
+		"the server closes each one": {http.Header{"Connection": {"close"}}, func(*pollLink) {}, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := httptest.NewUnstartedServer(&echo{status: http.StatusOK, header: c.header})
@@ -154,7 +154,7 @@ func TestWhenPollsConnectAnew(t *testing.T) {
 			defer l.Close()
 			for range 3 {
 				say(t, l, "[]")
-				c.between(l.(*poll))
+				c.between(l.(*pollLink))
 			}
 			if got := int(accepted.Load()); got != c.want {
 				t.Errorf("%d connections, want %d", got, c.want)
@@ -180,24 +180,24 @@ func TestPollsNoticeAClosedConnection(t *testing.T) {
 			}
 			defer l.Close()
 			say(t, l, "[]")
-			p := l.(*poll)
-			if !open(p.current()) {
+			p := l.(*pollLink)
+			if !isStillOpen(p.currentConn()) {
 				t.Error("an open connection is taken for closed")
 			}
 			s.CloseClientConnections()
-			for end := time.Now().Add(10 * time.Second); open(p.current()); {
+			for end := time.Now().Add(10 * time.Second); isStillOpen(p.currentConn()); {
 				if time.Now().After(end) {
 					t.Fatal("it is not noticed")
 				}
 			}
-			p.rested = time.Now() // however long that took
+			p.idleSince = time.Now() // however long that took
 			say(t, l, "[]")
 		})
 	}
 }
 
-// What is no Bayeux answer is an error that says why, the same for all clients.
-func TestAnswersThatAreNone(t *testing.T) {
+// A response that is not Bayeux gives an error whose text is the same for all clients.
+func TestNonBayeuxAnswers(t *testing.T) {
 	for _, c := range []struct {
 		status       int
 		location     string
@@ -236,7 +236,7 @@ func TestAnswersThatAreNone(t *testing.T) {
 	}
 }
 
-// A close frame's words may differ from client to client; its number does not.
+// The error has the close code but not the reason, which may differ between clients.
 func TestASocketIsClosed(t *testing.T) {
 	s := httptest.NewServer(&echo{status: http.StatusOK})
 	defer s.Close()
@@ -251,7 +251,7 @@ func TestASocketIsClosed(t *testing.T) {
 	}
 }
 
-// A server that takes nothing any more does not hold a client for ever.
+// A write to a server that has stopped reading times out.
 func TestASocketThatTakesNothing(t *testing.T) {
 	end := make(chan struct{})
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -270,7 +270,7 @@ func TestASocketThatTakesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	l.(*socket).timeout = 100 * time.Millisecond
+	l.(*socketLink).timeout = 100 * time.Millisecond
 	for err == nil {
 		err = l.Send(make([]byte, 1<<20))
 	}
@@ -321,7 +321,7 @@ func TestDeadlineBeforeTheFirstRequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	l.Deadline(time.Unix(1, 0))
+	l.SetDeadline(time.Unix(1, 0))
 	if err := l.Send([]byte("[]")); err != nil {
 		t.Fatal(err)
 	}
@@ -330,7 +330,7 @@ func TestDeadlineBeforeTheFirstRequest(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoURL(t *testing.T) {
+func TestInvalidURL(t *testing.T) {
 	for _, url := range []string{"", "127.0.0.1:8080/cometd", "ftp://127.0.0.1/", "http://", "http:///cometd", "%"} {
 		if _, err := NewDialer(t.Context(), url, nil, "", time.Second); !errors.Is(err, ErrURL) {
 			t.Errorf("%q: %v", url, err)

@@ -97,7 +97,7 @@ func (b Browser) sendRequest(ctx context.Context, address, body string) (status 
 		return 0, nil, err
 	}
 	defer answer.Body.Close()
-	b.Cookies.keepAll(answer)
+	b.Cookies.storeCookies(answer)
 	location, _ = answer.Location() // nil without one
 	_, err = io.Copy(io.Discard, io.LimitReader(answer.Body, maxLoginPage))
 	return answer.StatusCode, location, err
@@ -107,7 +107,7 @@ func (b Browser) sendRequest(ctx context.Context, address, body string) (status 
 func (d *Dialer) LogIn(ctx context.Context, login Login, user, client int, cookies *Jar) error {
 	ctx, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
-	dial := func(context.Context, string, string) (net.Conn, error) { return d.from(ctx, client) }
+	dial := func(context.Context, string, string) (net.Conn, error) { return d.dialAs(ctx, client) }
 	transport := &http.Transport{DialContext: dial, DialTLSContext: dial}
 	return Browser{Server: d.target, Transport: transport, Header: d.headerOf(client), Cookies: cookies}.LogIn(ctx, login, user)
 }

@@ -51,9 +51,9 @@ func TestLogin(t *testing.T) {
 
 func TestJarHasLimits(t *testing.T) {
 	var jar Jar
-	jar.keep("large=" + strings.Repeat("x", maxCookieSize))
+	jar.storeCookie("large=" + strings.Repeat("x", maxCookieSize))
 	for i := range 2 * maxCookies {
-		jar.keep(fmt.Sprint("c", i, "=1"))
+		jar.storeCookie(fmt.Sprint("c", i, "=1"))
 	}
 	if len(jar.pairs) != maxCookies || jar.pairs[0] != "c0=1" {
 		t.Errorf("%d cookies, the first is %.20s", len(jar.pairs), jar.pairs[0])

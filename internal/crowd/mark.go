@@ -29,20 +29,20 @@ func NewMarks(run string, size int) *Marks {
 	return &Marks{prefix: []byte(`"h` + run + "-"), size: size}
 }
 
-// NewRun draws the name of a run: eight letters and digits.
-func NewRun() string { return strings.ToLower(rand.Text()[:8]) }
+// NewRunName draws the name of a run: eight letters and digits.
+func NewRunName() string { return strings.ToLower(rand.Text()[:8]) }
 
 // Append appends the data of a message as JSON.
-func (k *Marks) Append(dst []byte, m Mark) []byte {
+func (ms *Marks) Append(dst []byte, m Mark) []byte {
 	start := len(dst)
-	dst = append(dst, k.prefix...)
+	dst = append(dst, ms.prefix...)
 	dst = strconv.AppendInt(dst, int64(m.Room), 10)
 	dst = append(dst, '-')
 	dst = strconv.AppendInt(dst, m.Seq, 10)
 	dst = append(dst, '-')
 	dst = strconv.AppendInt(dst, int64(m.Sent), 10)
 	dst = append(dst, '-')
-	for len(dst)-start < k.size-1 {
+	for len(dst)-start < ms.size-1 {
 		dst = append(dst, 'x')
 	}
 	return append(dst, '"')
@@ -51,24 +51,24 @@ func (k *Marks) Append(dst []byte, m Mark) []byte {
 // Next finds the next mark in the text of a frame or answer, and what follows it.
 // The string is found wherever it stands, so that no JSON has to be parsed for each
 // delivery: nothing else on a channel of this run holds the prefix.
-func (k *Marks) Next(text []byte) (m Mark, rest []byte, found bool) {
+func (ms *Marks) Next(text []byte) (m Mark, rest []byte, found bool) {
 	for {
-		at := bytes.Index(text, k.prefix)
+		at := bytes.Index(text, ms.prefix)
 		if at < 0 {
 			return Mark{}, nil, false
 		}
-		text = text[at+len(k.prefix):]
-		room, after, ok1 := number(text)
-		seq, after, ok2 := number(after)
-		sent, after, ok3 := number(after)
+		text = text[at+len(ms.prefix):]
+		room, after, ok1 := cutNumber(text)
+		seq, after, ok2 := cutNumber(after)
+		sent, after, ok3 := cutNumber(after)
 		if ok1 && ok2 && ok3 && room < MaxClients {
 			return Mark{Room: int(room), Seq: seq, Sent: time.Duration(sent)}, after, true
 		}
 	}
 }
 
-// number reads decimal digits up to a hyphen.
-func number(text []byte) (n int64, rest []byte, ok bool) {
+// cutNumber reads decimal digits up to a hyphen.
+func cutNumber(text []byte) (n int64, rest []byte, ok bool) {
 	for i, c := range text {
 		switch {
 		case c == '-' && i > 0:

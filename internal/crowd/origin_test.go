@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A client with an address of its own tells it, for a proxy that hides it.
+// A client with its own source address also sends it as X-Forwarded-For.
 func TestClientsTellTheirAddress(t *testing.T) {
 	type seen struct{ peer, told string }
 	requests := make(chan seen, 1)
@@ -35,10 +35,10 @@ func TestClientsTellTheirAddress(t *testing.T) {
 			}
 			got := <-requests
 			want := ""
-			if d.spread {
+			if d.spreadSources {
 				want = localAddress(client).String()
 			}
-			if got.told != want || d.spread && got.peer != want {
+			if got.told != want || d.spreadSources && got.peer != want {
 				t.Errorf("client %d over %s comes from %s and tells %q, want %q", client, transport, got.peer, got.told, want)
 			}
 		}

@@ -12,9 +12,9 @@ import (
 // Process reads what /proc tells of a process.
 type Process struct{ dir string }
 
-// tick is the unit of times in /proc/PID/stat: USER_HZ, which is 100 on every
+// clockTick is the unit of times in /proc/PID/stat: USER_HZ, which is 100 on every
 // architecture that Go runs on.
-const tick = 10 * time.Millisecond
+const clockTick = 10 * time.Millisecond
 
 // Self is this process's id.
 func Self() int { return os.Getpid() }
@@ -67,5 +67,5 @@ func (p *Process) CPU() (time.Duration, error) {
 		}
 		ticks += n
 	}
-	return time.Duration(ticks) * tick, nil
+	return time.Duration(ticks) * clockTick, nil
 }

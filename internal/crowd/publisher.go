@@ -30,8 +30,8 @@ type Publisher struct {
 
 // Publish sends a message to a room. [PublishedAs] finds both in the reply.
 func (p Publisher) Publish(to *Room, seq int64, sent time.Duration) error {
-	text := Text()
-	defer Release(text)
+	text := NewBuffer()
+	defer ReleaseBuffer(text)
 	b := append(*text, `[{"channel":"`...)
 	b = append(b, to.Channel...)
 	b = append(b, `","clientId":"`...)
@@ -46,7 +46,7 @@ func (p Publisher) Publish(to *Room, seq int64, sent time.Duration) error {
 // Send sends any request.
 func (p Publisher) Send(request []byte) error {
 	if !p.Link.Duplex() {
-		p.Link.Deadline(time.Now().Add(p.Timeout))
+		p.Link.SetDeadline(time.Now().Add(p.Timeout))
 	}
 	return p.Link.Send(request)
 }
@@ -60,7 +60,7 @@ func (p Publisher) Replies() ([]bayeux.Message, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer Release(text)
+	defer ReleaseBuffer(text)
 	return parseReplies(*text)
 }
 

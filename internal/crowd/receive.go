@@ -40,7 +40,7 @@ type frame struct {
 	err  error
 }
 
-func (s *Session) receive() (f frame) {
+func (s *Session) receiveFrame() (f frame) {
 	if s.pending == nil {
 		f.text, f.err = s.Link.Receive()
 		return f
@@ -62,7 +62,7 @@ func (s *Session) Handle(text *[]byte, err error) (connected bool, _ error) {
 // findReply dispatches a frame and returns its successful reply on a channel. If both results are nil, the caller must
 // read on.
 func (s *Session) findReply(f frame, channel string) (reply *bayeux.Message, _ error) {
-	replies, err := s.dispatch(f)
+	replies, err := s.dispatchFrame(f)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +74,7 @@ func (s *Session) findReply(f frame, channel string) (reply *bayeux.Message, _ e
 			return reply, ErrDisconnected
 		case m.Channel == channel && m.Successful:
 			reply = m
-			s.ext.replied(m)
+			s.ext.handleReply(m)
 		case m.Channel == channel || reconnect == bayeux.ReconnectHandshake && bayeux.KindOf(m.Channel) == bayeux.Meta:
 			return reply, &RefusedError{m.Error, reconnect}
 		}
@@ -85,15 +85,15 @@ func (s *Session) findReply(f frame, channel string) (reply *bayeux.Message, _ e
 	return reply, nil
 }
 
-// dispatch gives a frame to the client, applies its advice, and returns its replies. All that a session receives
+// dispatchFrame gives a frame to the client, applies its advice, and returns its replies. All that a session receives
 // passes here.
-func (s *Session) dispatch(f frame) ([]bayeux.Message, error) {
+func (s *Session) dispatchFrame(f frame) ([]bayeux.Message, error) {
 	if f.err != nil {
 		return nil, f.err
 	}
-	defer Release(f.text)
+	defer ReleaseBuffer(f.text)
 	if r := s.ext.resumer; r != nil {
-		if err := r.filter(f.text); err != nil {
+		if err := r.dropDuplicates(f.text); err != nil {
 			return nil, err
 		}
 	}
@@ -135,7 +135,7 @@ func (s *Session) Pause(ctx context.Context, d time.Duration) error {
 		select {
 		case f := <-s.pending:
 			s.pending = nil
-			if _, err := s.dispatch(f); err != nil {
+			if _, err := s.dispatchFrame(f); err != nil {
 				s.HangUp()
 			}
 		case <-time.After(time.Until(over)):
@@ -155,8 +155,10 @@ func (s *Session) Interrupt() {
 	s.setDeadline(time.Time{})
 }
 
-// expect bounds the wait for the next answer, which the server may hold for some time.
-func (s *Session) expect(held time.Duration) { s.setDeadline(time.Now().Add(s.client.Patience(held))) }
+// setReplyDeadline bounds the wait for the next answer, which the server may hold for some time.
+func (s *Session) setReplyDeadline(held time.Duration) {
+	s.setDeadline(time.Now().Add(s.client.ReplyTimeout(held)))
+}
 
 func (s *Session) setDeadline(t time.Time) {
 	s.mu.Lock()
@@ -165,6 +167,6 @@ func (s *Session) setDeadline(t time.Time) {
 		t = time.Unix(1, 0)
 	}
 	if s.Link != nil {
-		s.Link.Deadline(t)
+		s.Link.SetDeadline(t)
 	}
 }

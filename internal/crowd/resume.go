@@ -16,8 +16,8 @@ type resumer struct {
 // Durable reports whether the server has given positions to the last subscribe. That needs [Options.Resume].
 func (s *Session) Durable() bool { return s.ext.resumer != nil && s.ext.resumer.durable }
 
-// outgoing adds the positions to the ext of a subscribe or connect.
-func (r *resumer) outgoing(ext bayeux.RawJSON, channel string) bayeux.RawJSON {
+// addPositions adds the positions to the ext of a subscribe or connect.
+func (r *resumer) addPositions(ext bayeux.RawJSON, channel string) bayeux.RawJSON {
 	var marks bayeux.RawJSON
 	switch channel {
 	case bayeux.MetaSubscribe:
@@ -31,8 +31,8 @@ func (r *resumer) outgoing(ext bayeux.RawJSON, channel string) bayeux.RawJSON {
 	return ext.With(resume.Ext, marks)
 }
 
-// filter tells the gaps of a frame, and rewrites it without the messages that the client has had.
-func (r *resumer) filter(text *[]byte) error {
+// dropDuplicates removes from a frame the messages that the client already has, and reports the frame's gaps.
+func (r *resumer) dropDuplicates(text *[]byte) error {
 	all, err := bayeux.Parse(*text) // which copies
 	if err != nil {
 		return err

@@ -33,7 +33,7 @@ func (s *Seen) Add(seq int64) Arrival {
 		s.Top = seq + 1
 		return InOrder
 	}
-	i, missing := s.find(seq)
+	i, missing := s.findGap(seq)
 	if !missing {
 		return Doubled
 	}
@@ -52,8 +52,8 @@ func (s *Seen) Add(seq int64) Arrival {
 	return Overtaken
 }
 
-// find finds the gap that a number below Top is in.
-func (s *Seen) find(seq int64) (int, bool) {
+// findGap finds the gap that a number below Top is in.
+func (s *Seen) findGap(seq int64) (int, bool) {
 	return slices.BinarySearchFunc(s.gaps, seq, func(g Gap, seq int64) int {
 		switch {
 		case g.To <= seq:
@@ -70,7 +70,7 @@ func (s *Seen) Has(seq int64) bool {
 	if seq >= s.Top {
 		return false
 	}
-	_, missing := s.find(seq)
+	_, missing := s.findGap(seq)
 	return !missing
 }
 

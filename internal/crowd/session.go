@@ -14,10 +14,10 @@ import (
 	"github.com/halleycomet/halley/bayeux/resume"
 )
 
-// Client is who a [Session] works for.
+// Client is the owner of a [Session], which calls it back.
 type Client interface {
-	// Patience returns how long to wait for an answer that the server may hold for some time.
-	Patience(held time.Duration) time.Duration
+	// ReplyTimeout returns how long to wait for an answer that the server may hold for some time.
+	ReplyTimeout(held time.Duration) time.Duration
 	// Received gets each frame or answer unparsed, and must not keep it.
 	Received(text []byte)
 	// Replied gets each reply to a publish.
@@ -83,7 +83,7 @@ func (s *Session) setLink(l Link) {
 // Handshake begins a new session.
 func (s *Session) Handshake() error {
 	s.ID = ""
-	reply, err := s.ask(bayeux.MetaHandshake,
+	reply, err := s.roundTrip(bayeux.MetaHandshake,
 		`"version":"1.0","minimumVersion":"1.0","supportedConnectionTypes":["%s"],"id":"1"`, s.transport())
 	if err != nil {
 		return err
@@ -104,23 +104,23 @@ func (s *Session) Subscribe(channels ...string) error {
 	if r := s.ext.resumer; r != nil {
 		r.subscribing = slices.Clone(channels) // so that the callers' slices need not be on the heap
 	}
-	_, err := s.ask(bayeux.MetaSubscribe, `"clientId":"%s","subscription":%s,"id":"2"`, s.ID, subscription)
+	_, err := s.roundTrip(bayeux.MetaSubscribe, `"clientId":"%s","subscription":%s,"id":"2"`, s.ID, subscription)
 	return err
 }
 
 // Connect makes the first connect of a session or link. It asks for an answer at once, and waits for it.
 func (s *Session) Connect() error {
-	_, err := s.ask(bayeux.MetaConnect, `"clientId":"%s","connectionType":"%s","id":"3","advice":{"timeout":0}`, s.ID, s.transport())
+	_, err := s.roundTrip(bayeux.MetaConnect, `"clientId":"%s","connectionType":"%s","id":"3","advice":{"timeout":0}`, s.ID, s.transport())
 	return err
 }
 
-// Hold sends, after an interval, the connect that the server holds. The caller then passes what the link receives to
+// SendHeldConnect sends, after an interval, the connect that the server holds. The caller then passes what the link receives to
 // [Session.Handle].
-func (s *Session) Hold(ctx context.Context, interval time.Duration) error {
-	l, request := s.Link, s.request(bayeux.MetaConnect, `"clientId":"%s","connectionType":"%s","id":"4"`, s.ID, s.transport())
+func (s *Session) SendHeldConnect(ctx context.Context, interval time.Duration) error {
+	l, request := s.Link, s.encodeRequest(bayeux.MetaConnect, `"clientId":"%s","connectionType":"%s","id":"4"`, s.ID, s.transport())
 	if interval > 0 && l.Duplex() {
 		// Frames are read during the interval. If the connect cannot be sent, closing the socket ends the read too.
-		s.expect(interval + s.Advice.Timeout)
+		s.setReplyDeadline(interval + s.Advice.Timeout)
 		s.timer = time.AfterFunc(interval, func() {
 			s.held.Store(true)
 			if l.Send(request) != nil {
@@ -132,20 +132,20 @@ func (s *Session) Hold(ctx context.Context, interval time.Duration) error {
 	if err := Sleep(ctx, interval); err != nil {
 		return err
 	}
-	s.expect(s.Advice.Timeout)
+	s.setReplyDeadline(s.Advice.Timeout)
 	s.held.Store(true)
 	return l.Send(request)
 }
 
-// Held reports whether a connect of Hold waits for its answer. Any goroutine may call it.
+// Held reports whether the connect of SendHeldConnect waits for its answer. Any goroutine may call it.
 func (s *Session) Held() bool { return s.held.Load() }
 
-// Listen receives, and connects again and again, until something fails. Hold has been called.
+// Listen receives and reconnects until something fails. Call SendHeldConnect first.
 func (s *Session) Listen(ctx context.Context) error {
 	for {
 		connected, err := s.Handle(s.Link.Receive())
 		if connected && err == nil {
-			err = s.Hold(ctx, s.Advice.Interval)
+			err = s.SendHeldConnect(ctx, s.Advice.Interval)
 		}
 		if err != nil {
 			return err
@@ -160,7 +160,7 @@ func (s *Session) Disconnect(ctx context.Context, timeout time.Duration) (confir
 		return false
 	}
 	request := fmt.Appendf(nil, `[{"channel":"/meta/disconnect","clientId":"%s","id":"5"}]`, s.ID)
-	p := Publisher{Link: s.Link.Beside(ctx), Timeout: timeout}
+	p := Publisher{Link: s.Link.ForSending(ctx), Timeout: timeout}
 	if !p.Link.Duplex() {
 		defer context.AfterFunc(ctx, p.Link.Close)()
 		defer p.Link.Close()
@@ -200,19 +200,19 @@ func (s *Session) transport() Transport {
 	return LongPolling
 }
 
-// request returns a message with fields. The ids only need to differ within a session.
-func (s *Session) request(channel, fields string, args ...any) []byte {
+// encodeRequest returns a message with fields. The ids only need to differ within a session.
+func (s *Session) encodeRequest(channel, fields string, args ...any) []byte {
 	b := append(make([]byte, 0, 192), `[{"channel":"`...)
 	b = append(append(b, channel...), `",`...)
-	return append(s.ext.outgoing(fmt.Appendf(b, fields, args...), channel), "}]"...)
+	return append(s.ext.appendExt(fmt.Appendf(b, fields, args...), channel), "}]"...)
 }
 
-// ask sends a request and waits for its successful reply.
-func (s *Session) ask(channel, fields string, args ...any) (reply *bayeux.Message, err error) {
-	s.expect(0)
-	err = s.Link.Send(s.request(channel, fields, args...))
+// roundTrip sends a request and waits for its successful reply.
+func (s *Session) roundTrip(channel, fields string, args ...any) (reply *bayeux.Message, err error) {
+	s.setReplyDeadline(0)
+	err = s.Link.Send(s.encodeRequest(channel, fields, args...))
 	for err == nil {
-		f := s.receive()
+		f := s.receiveFrame()
 		if reply, err = s.findReply(f, channel); reply != nil {
 			return reply, nil
 		}

@@ -40,9 +40,9 @@ func TestPublishedAs(t *testing.T) {
 // recorder is a client that notes the ids of the replies to its publishes.
 type recorder struct{ ids []string }
 
-func (r *recorder) Patience(time.Duration) time.Duration { return time.Second }
-func (r *recorder) Received([]byte)                      {}
-func (r *recorder) Replied(m *bayeux.Message)            { r.ids = append(r.ids, m.ID) }
+func (r *recorder) ReplyTimeout(time.Duration) time.Duration { return time.Second }
+func (r *recorder) Received([]byte)                          {}
+func (r *recorder) Replied(m *bayeux.Message)                { r.ids = append(r.ids, m.ID) }
 
 // Replies to publishes count wherever they stand in a frame, and whatever it means for the session.
 func TestHandle(t *testing.T) {
@@ -53,13 +53,13 @@ func TestHandle(t *testing.T) {
 		connected bool
 		err       string
 	}{
-		{&socket{}, connect, true, ""},
-		{&socket{}, `{"channel":"/a","data":1}`, false, ""},
-		{&poll{}, `{"channel":"/a","data":1}`, false, "the answer contains no reply"},
-		{&socket{}, connect + `,{"channel":"/meta/disconnect","successful":true}`, true, "the server has disconnected the session"},
-		{&socket{}, `{"channel":"/meta/connect","successful":false,"error":"500::x"}`, false, `refused: "500::x"`},
-		{&socket{}, `{"channel":"/meta/subscribe","successful":false,"error":"403::x"}`, false, ""},
-		{&socket{}, `{"channel":"/meta/subscribe","successful":false,"error":"402::x","advice":{"reconnect":"handshake"}}`, false, `refused: "402::x"`},
+		{&socketLink{}, connect, true, ""},
+		{&socketLink{}, `{"channel":"/a","data":1}`, false, ""},
+		{&pollLink{}, `{"channel":"/a","data":1}`, false, "the answer contains no reply"},
+		{&socketLink{}, connect + `,{"channel":"/meta/disconnect","successful":true}`, true, "the server has disconnected the session"},
+		{&socketLink{}, `{"channel":"/meta/connect","successful":false,"error":"500::x"}`, false, `refused: "500::x"`},
+		{&socketLink{}, `{"channel":"/meta/subscribe","successful":false,"error":"403::x"}`, false, ""},
+		{&socketLink{}, `{"channel":"/meta/subscribe","successful":false,"error":"402::x","advice":{"reconnect":"handshake"}}`, false, `refused: "402::x"`},
 	} {
 		var client recorder
 		s := Session{Link: c.link}

@@ -10,8 +10,8 @@ import (
 	"github.com/halleycomet/halley/internal/net/wsframe"
 )
 
-// socket is a WebSocket.
-type socket struct {
+// socketLink is a WebSocket.
+type socketLink struct {
 	conn    *wsconn.Conn
 	timeout time.Duration
 }
@@ -27,7 +27,7 @@ func (e UpgradeError) Error() string { return "the server does not accept WebSoc
 // readBuffer fits the common small frames. Larger reads bypass the buffer.
 const readBuffer = 256
 
-func (d *Dialer) socket(ctx context.Context, client int, cookies *Jar) (Link, error) {
+func (d *Dialer) openSocket(ctx context.Context, client int, cookies *Jar) (Link, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
 	header := d.headerOf(client)
@@ -37,17 +37,17 @@ func (d *Dialer) socket(ctx context.Context, client int, cookies *Jar) (Link, er
 		return nil, err
 	}
 	request.Host = cmp.Or(header.Get("Host"), request.Host)
-	nc, err := d.from(ctx, client)
+	nc, err := d.dialAs(ctx, client)
 	if err != nil {
 		return nil, err
 	}
 	limits := wsconn.Limits{ReadBuffer: readBuffer, MaxMessage: maxAnswer}
 	conn, answer, err := wsconn.Upgrade(nc, request, limits) //nolint:bodyclose // it ends with the connection
 	if answer != nil {
-		cookies.keepAll(answer)
+		cookies.storeCookies(answer)
 	}
 	if errors.Is(err, wsconn.ErrHandshake) {
-		if moved := d.redirected(answer.StatusCode, answer.Header.Get("Location")); moved != nil {
+		if moved := d.redirectError(answer.StatusCode, answer.Header.Get("Location")); moved != nil {
 			return nil, moved
 		}
 		return nil, UpgradeError{Code: answer.StatusCode, Status: answer.Status}
@@ -55,22 +55,22 @@ func (d *Dialer) socket(ctx context.Context, client int, cookies *Jar) (Link, er
 	if err != nil {
 		return nil, err
 	}
-	return &socket{conn: conn, timeout: d.timeout}, nil
+	return &socketLink{conn: conn, timeout: d.timeout}, nil
 }
 
-func (s *socket) Send(request []byte) error {
+func (s *socketLink) Send(request []byte) error {
 	return s.conn.Write(wsframe.OpText, request, time.Now().Add(s.timeout))
 }
 
-func (s *socket) Receive() (text *[]byte, err error) {
+func (s *socketLink) Receive() (text *[]byte, err error) {
 	err = s.conn.Read(func(_ byte, payload []byte) {
-		text = Text()
+		text = NewBuffer()
 		*text = append(*text, payload...)
 	})
 	return text, err
 }
 
-func (s *socket) Deadline(t time.Time)        { _ = s.conn.SetReadDeadline(t) } // the next read reports a closed connection
-func (s *socket) Duplex() bool                { return true }
-func (s *socket) Beside(context.Context) Link { return s }
-func (s *socket) Close()                      { s.conn.Close() }
+func (s *socketLink) SetDeadline(t time.Time)         { _ = s.conn.SetReadDeadline(t) } // the next read reports a closed connection
+func (s *socketLink) Duplex() bool                    { return true }
+func (s *socketLink) ForSending(context.Context) Link { return s }
+func (s *socketLink) Close()                          { s.conn.Close() }

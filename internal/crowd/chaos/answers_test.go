@@ -15,7 +15,7 @@ import (
 
 // socket is a duplex link on which one frame comes.
 type socket struct {
-	polled
+	pollLink
 	text   *[]byte
 	closed chan struct{}
 }
@@ -31,8 +31,7 @@ func (s *socket) Receive() (text *[]byte, err error) {
 	return nil, errors.New("closed")
 }
 
-// Over a socket the replies to publishes come among all else, also while the client pauses. One to a message that was never
-// published says nothing.
+// Replies to publishes are counted on a WebSocket even during a pause. Replies to unknown messages are ignored.
 func TestRepliesToPublishes(t *testing.T) {
 	reply := func(id, why string) string {
 		return fmt.Sprintf(`{"channel":"/x","id":%q,"successful":%v,"error":%q},`, id, why == "", why)
@@ -51,10 +50,10 @@ func TestRepliesToPublishes(t *testing.T) {
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			c := alone(t, Kind{Transport: crowd.WebSocket, Like: LikeJavaScript}, nil)
+			c := newLoneClient(t, Kind{Transport: crowd.WebSocket, Like: LikeJavaScript}, nil)
 			c.room.Published.Store(4)
-			c.room.note(3, seen)
-			text := crowd.Text()
+			c.room.addFate(3, fateReceived)
+			text := crowd.NewBuffer()
 			*text = append(*text, frame...)
 			if err := take(c, text); err != nil {
 				t.Errorf("%s: %v", name, err)
@@ -62,7 +61,7 @@ func TestRepliesToPublishes(t *testing.T) {
 			c.run.stray.Add(5)
 			c.run.recordLag(time.Millisecond)
 			var r Report
-			c.run.conclude(&r, time.Second)
+			c.run.finishReport(&r, time.Second)
 			if o := r.Total; o.Published != 4 || o.Refused != 1 || o.Unknown != 1 || r.Contradicted != 1 || r.Refused["403::denied"] != 2 || len(r.Refused) != 1 {
 				t.Errorf("%s: %+v, %d contradicted, %v", name, o, r.Contradicted, r.Refused)
 			}
@@ -73,25 +72,25 @@ func TestRepliesToPublishes(t *testing.T) {
 	}
 }
 
-// The clients are spread over the time in which they come in, and each room has as many of each kind.
+// Clients start evenly over the ramp, and each room has the same number of each kind.
 func TestClientsAreSpread(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := alone(t, Kind{}, nil).run
+		r := newLoneClient(t, Kind{}, nil).run
 		r.tally = newTally(make([]Kind, 2), time.Second, time.Second)
 		r.clients, r.rooms, r.cfg = nil, []*room{{}, {Room: crowd.Room{Index: 1}}}, Config{Clients: 8, Ramp: 16 * time.Second}
-		r.entry.clients = 8
+		r.connecting.clients = 8
 		nobody, cancel := context.WithCancel(t.Context())
 		cancel()
 		var all sync.WaitGroup
-		if err := r.enter(t.Context(), nobody, &all); err != nil {
+		if err := r.connectClients(t.Context(), nobody, &all); err != nil {
 			t.Fatal(err)
 		}
 		all.Wait()
 		seen := map[[2]int]int{} // by room and kind
 		for i, c := range r.clients {
 			seen[[2]int{c.room.Index, c.kind}]++
-			if want := time.Duration(2*i) * time.Second; c.after != want || c.number != i {
-				t.Errorf("client %d comes in after %v, want %d after %v", c.number, c.after, i, want)
+			if want := time.Duration(2*i) * time.Second; c.startDelay != want || c.number != i {
+				t.Errorf("client %d comes in after %v, want %d after %v", c.number, c.startDelay, i, want)
 			}
 		}
 		for at, n := range seen {
@@ -104,7 +103,7 @@ func TestClientsAreSpread(t *testing.T) {
 
 // The messages of all rooms are due one after the other, as far apart as the rate says.
 func TestMessagesAreSpread(t *testing.T) {
-	r := alone(t, Kind{}, nil).run
+	r := newLoneClient(t, Kind{}, nil).run
 	r.cfg.Rate, r.cfg.Duration = 10, time.Second
 	r.rooms = nil
 	for range 2 {
@@ -112,11 +111,11 @@ func TestMessagesAreSpread(t *testing.T) {
 		r.publishers, r.rooms = append(r.publishers, p), append(r.rooms, p.rooms...)
 	}
 	const begin = time.Minute
-	r.schedule(begin)
+	r.scheduleMessages(begin)
 	due := map[time.Duration]bool{}
 	for _, to := range r.rooms {
 		for seq := range int64(2) {
-			due[to.due(seq)] = true
+			due[to.dueAt(seq)] = true
 		}
 	}
 	for i := range 8 {

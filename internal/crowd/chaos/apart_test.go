@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// What a command has started ends with it when it is killed.
+// Killing a command also kills its children.
 func TestAKilledCommandLeavesNothing(t *testing.T) {
 	pipe := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
@@ -21,7 +21,7 @@ func TestAKilledCommandLeavesNothing(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- Command("sleep 600 >"+pipe+"; true").run(ctx, func(string) {}, time.Millisecond) }()
-	f, err := os.Open(pipe) // when the program is there that the shell has started
+	f, err := os.Open(pipe) // once the shell has started the child
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func TestAKilledCommandLeavesNothing(t *testing.T) {
 	if err := <-ended; err == nil {
 		t.Error("it was not killed")
 	}
-	if _, err := io.ReadAll(f); err != nil { // to the end, which is the program's
+	if _, err := io.ReadAll(f); err != nil { // EOF means that the child has ended
 		t.Error(err)
 	}
 }

@@ -4,9 +4,9 @@ package chaos
 
 import "syscall"
 
-// apart puts a command in its own process group, so that it does not get the terminal's Ctrl-C. An
+// ownProcessGroup puts a command in its own process group, so that it does not get the terminal's Ctrl-C. An
 // interrupted run must still undo its faults, which may require the command to finish.
-func apart() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
+func ownProcessGroup() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
-// killGroup kills the process group of a command that was started with apart.
+// killGroup kills the process group of a command that was started with ownProcessGroup.
 func killGroup(leader int) { _ = syscall.Kill(-leader, syscall.SIGKILL) } // there may be nothing left

@@ -12,7 +12,7 @@ import (
 // between is the timeCheck for a quiet machine.
 func between(t *testing.T, what string, ms float64, least, slack time.Duration) {
 	t.Helper()
-	if most := least + testenv.Bound(slack); ms < millis(least) || ms > millis(most) {
+	if most := least + testenv.Bound(slack); ms < toMillis(least) || ms > toMillis(most) {
 		t.Errorf("%s: %.1f ms, want %v to %v", what, ms, least, most)
 	}
 }

@@ -11,60 +11,60 @@ import (
 // client is a simulated client that reconnects. Unless noted otherwise, its fields belong to its goroutine.
 type client struct {
 	// fixed
-	run     *run
-	ctx     context.Context // ends when the client should disconnect
-	after   time.Duration   // delay before the first connection
-	number  int
-	kind    int
-	room    *room      // nil for a publisher
-	speaker *publisher // nil for a subscriber
-	cookies *crowd.Jar // nil if the client keeps no cookies
+	run        *run
+	ctx        context.Context // ends when the client should disconnect
+	startDelay time.Duration   // delay before the first connection
+	number     int
+	kind       int
+	room       *room      // nil for a publisher
+	publisher  *publisher // nil for a subscriber
+	cookies    *crowd.Jar // nil if the client keeps no cookies
 
 	crowd.Session
-	pauses  pauses
-	trouble *trouble // why it is not connected; nil at first
+	retry   retryState
+	failure *failure // why it is not connected; nil at first
 
-	got   crowd.Seen
-	from  time.Duration // when it asked to subscribe while first connecting
-	audit *clientAudit  // nil unless it resumes
+	got          crowd.Seen
+	subscribedAt time.Duration // when it asked to subscribe while first connecting
+	audit        *clientAudit  // nil unless it resumes
 
-	login      loginState
-	denied     bool // it was turned away before it had been connected
-	subscribed bool // in this session
-	entered    bool // it has been connected once
+	login         loginState
+	denied        bool // it was turned away before it had been connected
+	subscribed    bool // in this session
+	everConnected bool // it has been connected once
 	// While it is away:
-	away   bool
-	since  time.Duration
-	hitIn  *window       // the last window in which it was hit
-	former string        // its previous session
-	asked  time.Duration // when it sent a connect with timeout 0 that is still unanswered
+	away          bool
+	awaySince     time.Duration
+	hitIn         *window       // the last window in which it was hit
+	formerSession string        // its previous session
+	connectSentAt time.Duration // when it sent a connect with timeout 0 that is still unanswered
 }
 
-func (c *client) is() Kind { return c.run.tally.kinds[c.kind] }
+func (c *client) behaviour() Kind { return c.run.tally.kinds[c.kind] }
 
-func (k Kind) options() crowd.Options {
+func (k Kind) sessionOptions() crowd.Options {
 	return crowd.Options{Ack: k.Ack, KeepAdvice: k.Like == LikeFaye}
 }
 
-// loop is the client's goroutine. It spends nearly all its time in Receive, which is called directly from
+// receiveLoop is the client's goroutine. It spends nearly all its time in Receive, which is called directly from
 // here because a shallow stack needs half the memory.
-func (c *client) loop(all *sync.WaitGroup) {
-	for c.connect() {
-		for c.handle(c.Link.Receive()) {
+func (c *client) receiveLoop(all *sync.WaitGroup) {
+	for c.connectWithRetries() {
+		for c.handleReceived(c.Link.Receive()) {
 		}
 	}
 	c.HangUp()
 	all.Done()
 }
 
-// connect connects or reconnects the client, retrying until the server holds its connect. It returns false
+// connectWithRetries connects or reconnects the client, retrying until the server holds its connect. It returns false
 // if the run is over or the client gives up for good.
-func (c *client) connect() bool {
-	next, wait := handshake, c.after
+func (c *client) connectWithRetries() bool {
+	next, wait := stepHandshake, c.startDelay
 	for {
-		if c.trouble != nil && c.ctx.Err() == nil {
-			if next, wait = c.decide(); next == never {
-				c.run.countGone(c, c.trouble)
+		if c.failure != nil && c.ctx.Err() == nil {
+			if next, wait = c.planRetry(); next == stepGiveUp {
+				c.run.countGone(c, c.failure)
 				return false
 			}
 		}
@@ -72,78 +72,78 @@ func (c *client) connect() bool {
 			c.disconnect()
 			return false
 		}
-		if c.trouble = c.tryLimited(next); c.trouble != nil {
+		if c.failure = c.tryConnectLimited(next); c.failure != nil {
 			continue
 		}
 		c.markConnected(c.run.now())
-		if c.trouble = c.reconnect(); c.trouble == nil {
+		if c.failure = c.sendNextConnect(); c.failure == nil {
 			return true
 		}
 	}
 }
 
-// tryLimited calls try, limiting how many clients make their first attempt at the same time.
-func (c *client) tryLimited(next step) *trouble {
-	if c.entered || c.trouble != nil {
-		return c.try(next)
+// tryConnectLimited calls tryConnect, limiting how many clients make their first attempt at the same time.
+func (c *client) tryConnectLimited(next step) *failure {
+	if c.everConnected || c.failure != nil {
+		return c.tryConnect(next)
 	}
 	select {
-	case c.run.door <- struct{}{}:
-		defer func() { <-c.run.door }()
-		return c.try(next)
+	case c.run.connectSlots <- struct{}{}:
+		defer func() { <-c.run.connectSlots }()
+		return c.tryConnect(next)
 	case <-c.ctx.Done():
-		return &trouble{why: "the run is over"}
+		return &failure{why: "the run is over"}
 	}
 }
 
-// decide notes the trouble, and says what the client does about it, and when.
-func (c *client) decide() (step, time.Duration) {
+// planRetry records the failure, and returns the client's next step and the pause before it.
+func (c *client) planRetry() (step, time.Duration) {
 	now := c.run.now()
 	c.markAway(now)
-	if !c.trouble.told {
-		c.asked = 0
+	if !c.failure.refused {
+		c.connectSentAt = 0
 		c.HangUp()
 	}
-	if !c.entered {
-		c.run.countEntry(c, c.trouble)
+	if !c.everConnected {
+		c.run.countFirstConnect(c, c.failure)
 	}
 	if c.hasLostLogin() {
-		return handshake, c.forgetLogin()
+		return stepHandshake, c.forgetLogin()
 	}
-	next, wait := c.is().Like.next(&c.pauses, c.trouble, c.Advice, now)
+	next, wait := c.behaviour().Like.nextStep(&c.retry, c.failure, c.Advice, now)
 	return next, wait + c.Advice.Interval
 }
 
-// handle handles the result of Receive. It returns false if the client has to reconnect.
-func (c *client) handle(text *[]byte, err error) bool {
+// handleReceived handles the result of Receive. It returns false if the client has to reconnect.
+func (c *client) handleReceived(text *[]byte, err error) bool {
 	if connected, err := c.Handle(text, err); connected {
-		c.trouble = c.reconnect()
+		c.failure = c.sendNextConnect()
 	} else {
-		c.trouble = c.troubleOf(connect, err)
+		c.failure = c.failureOf(stepConnect, err)
 	}
-	return c.trouble == nil
+	return c.failure == nil
 }
 
 // markAway notes that the client is away, and since when.
 func (c *client) markAway(now time.Duration) {
 	// A long-polling publisher publishes over a second connection, which may still be open or can be
 	// reopened at once. Replies on that connection also show whether the session still exists.
-	if c.speaker != nil && (c.trouble.told || c.is().Transport == crowd.WebSocket) {
-		c.speaker.clearSession(c.ID)
+	if c.publisher != nil && (c.failure.refused || c.behaviour().Transport == crowd.WebSocket) {
+		c.publisher.clearSession(c.ID)
 	}
-	if c.away || !c.entered {
+	if c.away || !c.everConnected {
 		return
 	}
-	c.away, c.since, c.former = true, now, c.ID
-	c.run.trouble(c.trouble.why)
-	if c.speaker != nil {
+	c.away, c.awaySince, c.formerSession = true, now, c.ID
+	c.run.countFailure(c.failure.why)
+	if c.publisher != nil {
 		return
 	}
-	c.run.tally.connected(-1, now)
-	w := c.run.tally.in(now)
+	c.run.tally.addConnected(-1, now)
+	w := c.run.tally.windowAt(now)
 	if sent, ok := c.room.firstMissed(c.got.Top, now); ok {
-		c.since = max(sent, w.at)
-		c.run.tally.cut(c.since, now)
+		c.awaySince = max(sent, w.at)
+		c.run.tally.countCutOff(c.awaySince, now)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -155,22 +155,22 @@ func (c *client) markAway(now time.Duration) {
 
 // markConnected notes that the client is connected, again or for the first time.
 func (c *client) markConnected(now time.Duration) {
-	if c.speaker != nil {
-		c.speaker.setSession(c.ID, c.Link)
+	if c.publisher != nil {
+		c.publisher.setSession(c.ID, c.Link)
 	} else {
-		c.run.tally.connected(1, now)
+		c.run.tally.addConnected(1, now)
 	}
 	if w := c.hitIn; c.away && w != nil {
 		w.mu.Lock()
 		g := &w.groups[c.kind]
-		g.back.add(now - c.since)
-		if c.ID == c.former {
+		g.back.add(now - c.awaySince)
+		if c.ID == c.formerSession {
 			g.resumed++
 		}
 		w.mu.Unlock()
 	}
-	if !c.entered {
-		c.run.countEntry(c, nil)
+	if !c.everConnected {
+		c.run.countFirstConnect(c, nil)
 	}
-	c.away, c.entered, c.login = false, true, loginProven
+	c.away, c.everConnected, c.login = false, true, loginProven
 }

@@ -18,56 +18,55 @@ import (
 type Compose struct {
 	// Service is the service's name, or PROJECT/SERVICE.
 	Service string
-	// Deeds are the faults to choose from. Default: AllDeeds.
-	Deeds []Deed
+	// Actions are the faults to choose from. Default: AllActions.
+	Actions []ContainerAction
 	// Outage is how long a container stays away.
 	Outage time.Duration
 
 	// Docker runs a docker command and returns its output. If nil, the docker executable is used.
 	Docker func(ctx context.Context, args ...string) (string, error)
 
-	mu   sync.Mutex
-	rng  *rand.Rand // guarded by mu, like all below
-	of   string     // PROJECT/SERVICE, pinned once found, since another project may start later
-	deck []Deed     // deeds left to draw before any repeats
-	last string     // the container that was drawn last
-	busy []string   // containers with a fault in progress
+	mu            sync.Mutex
+	rng           *rand.Rand        // guarded by mu, like all below
+	pinnedService string            // PROJECT/SERVICE, pinned once found, since another project may start later
+	deck          []ContainerAction // actions left to draw before any repeats
+	last          string            // the container that was drawn last
+	busy          []string          // containers with a fault in progress
 }
 
-// Deed is what can be done to a container.
-type Deed string
+// ContainerAction is a fault of a container: a value of --deeds.
+type ContainerAction string
 
-// The deeds.
+// The actions.
 const (
-	Kill       Deed = "kill"       // killed without warning
-	Stop       Deed = "stop"       // asked to stop, and given time to do so
-	Pause      Deed = "pause"      // frozen
-	Disconnect Deed = "disconnect" // removed from its networks
+	Kill       ContainerAction = "kill"       // killed without warning
+	Stop       ContainerAction = "stop"       // asked to stop, and given time to do so
+	Pause      ContainerAction = "pause"      // frozen
+	Disconnect ContainerAction = "disconnect" // removed from its networks
 )
 
-// AllDeeds returns every Deed.
-func AllDeeds() []Deed { return []Deed{Kill, Stop, Pause, Disconnect} }
+// AllActions returns every ContainerAction.
+func AllActions() []ContainerAction { return []ContainerAction{Kill, Stop, Pause, Disconnect} }
 
 // Seed seeds the random choices, which also depend on the container names. Call it before the first Do.
 func (c *Compose) Seed(seed uint64) { c.rng = rand.New(rand.NewPCG(seed, 0)) }
 
 func (c *Compose) String() string { return "a fault of the service " + c.Service }
 
-// Do applies one deed to one container and then restores the container. Concurrent calls use different
-// containers.
+// Do applies one action to one container and then restores the container. Concurrent calls use different containers.
 func (c *Compose) Do(ctx context.Context, begun func(string)) error {
-	all, err := c.containers(ctx)
+	all, err := c.runningContainers(ctx)
 	if err != nil {
 		return err
 	}
-	name, deed, err := c.draw(all)
+	name, action, err := c.drawFault(all)
 	if err != nil {
 		return err
 	}
-	defer c.leave(name)
+	defer c.releaseContainer(name)
 	// Always undo a fault once it has begun, even if the run ends meanwhile.
 	whole := context.WithoutCancel(ctx)
-	undo, err := c.deed(whole, name, deed, begun)
+	undo, err := c.applyAction(whole, name, action, begun)
 	if err == nil {
 		_ = crowd.Sleep(ctx, c.Outage) // the end of the run only shortens the outage
 	}
@@ -81,9 +80,9 @@ func (c *Compose) Do(ctx context.Context, begun func(string)) error {
 	}
 }
 
-// draw chooses a container and a deed. Every deed is used once before any repeats. It avoids choosing a
-// container twice in a row, since that container's clients have moved to the others.
-func (c *Compose) draw(all []string) (name string, deed Deed, err error) {
+// drawFault chooses a container and an action. Every action is used once before any repeats. It avoids choosing a container
+// twice in a row, since that container's clients have moved to the others.
+func (c *Compose) drawFault(all []string) (name string, action ContainerAction, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all = slices.DeleteFunc(all, func(name string) bool { return slices.Contains(c.busy, name) })
@@ -94,45 +93,45 @@ func (c *Compose) draw(all []string) (name string, deed Deed, err error) {
 		all = slices.Delete(all, i, i+1)
 	}
 	if len(c.deck) == 0 {
-		if c.deck = slices.Clone(c.Deeds); len(c.deck) == 0 {
-			c.deck = AllDeeds()
+		if c.deck = slices.Clone(c.Actions); len(c.deck) == 0 {
+			c.deck = AllActions()
 		}
 		c.rng.Shuffle(len(c.deck), func(i, j int) { c.deck[i], c.deck[j] = c.deck[j], c.deck[i] })
 	}
-	name, deed = all[c.rng.IntN(len(all))], c.deck[0]
+	name, action = all[c.rng.IntN(len(all))], c.deck[0]
 	c.last, c.deck, c.busy = name, c.deck[1:], append(c.busy, name)
-	return name, deed, nil
+	return name, action, nil
 }
 
-func (c *Compose) leave(name string) {
+func (c *Compose) releaseContainer(name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.busy = slices.DeleteFunc(c.busy, func(other string) bool { return other == name })
 }
 
-// deed applies a deed to a container and returns a function that undoes it.
-func (c *Compose) deed(ctx context.Context, name string, deed Deed, begun func(string)) (undo func() error, err error) {
-	if deed == Disconnect {
-		return c.disconnect(ctx, name, begun)
+// applyAction applies an action to a container and returns a function that undoes it.
+func (c *Compose) applyAction(ctx context.Context, name string, action ContainerAction, begun func(string)) (undo func() error, err error) {
+	if action == Disconnect {
+		return c.disconnectNetworks(ctx, name, begun)
 	}
 	back := "start" // harmless if Docker has already restarted the container
-	if deed == Pause {
+	if action == Pause {
 		back = "unpause"
 	}
-	begun(string(deed) + " " + name)
-	_, err = c.docker(ctx, string(deed), name)
-	return func() error { _, err := c.docker(ctx, back, name); return err }, err
+	begun(string(action) + " " + name)
+	_, err = c.runDocker(ctx, string(action), name)
+	return func() error { _, err := c.runDocker(ctx, back, name); return err }, err
 }
 
-// place is a container's configuration in a network.
-type place struct {
+// networkConfig is a container's configuration in a network.
+type networkConfig struct {
 	Aliases, Links []string
 	IPAMConfig     struct{ IPv4Address, IPv6Address string } // static addresses, if requested
 }
 
-// connect returns the docker arguments that reattach a container to a network as before, including the
+// connectArgs returns the docker arguments that reattach a container to a network as before, including the
 // aliases by which other containers find it.
-func (p place) connect(network, name string) []string {
+func (n networkConfig) connectArgs(network, name string) []string {
 	args := []string{"network", "connect"}
 	add := func(flag string, values ...string) {
 		for _, v := range values {
@@ -141,39 +140,39 @@ func (p place) connect(network, name string) []string {
 			}
 		}
 	}
-	add("--alias", p.Aliases...)
-	add("--link", p.Links...)
-	add("--ip", p.IPAMConfig.IPv4Address)
-	add("--ip6", p.IPAMConfig.IPv6Address)
+	add("--alias", n.Aliases...)
+	add("--link", n.Links...)
+	add("--ip", n.IPAMConfig.IPv4Address)
+	add("--ip6", n.IPAMConfig.IPv6Address)
 	return append(args, network, name)
 }
 
-// disconnect takes a container off its networks.
-func (c *Compose) disconnect(ctx context.Context, name string, begun func(string)) (undo func() error, err error) {
+// disconnectNetworks takes a container off its networks.
+func (c *Compose) disconnectNetworks(ctx context.Context, name string, begun func(string)) (undo func() error, err error) {
 	var back [][]string
 	undo = func() error {
 		var first error
 		for _, args := range back {
-			if _, err := c.docker(ctx, args...); first == nil {
+			if _, err := c.runDocker(ctx, args...); first == nil {
 				first = err
 			}
 		}
 		return first
 	}
-	text, err := c.docker(ctx, "inspect", "--format", "{{json .NetworkSettings.Networks}}", name)
+	text, err := c.runDocker(ctx, "inspect", "--format", "{{json .NetworkSettings.Networks}}", name)
 	if err != nil {
 		return undo, err
 	}
-	var networks map[string]place
+	var networks map[string]networkConfig
 	if err := json.Unmarshal([]byte(text), &networks); err != nil {
 		return undo, fmt.Errorf("the networks of %s: %w", name, err)
 	}
 	begun("disconnect " + name)
 	for _, network := range slices.Sorted(maps.Keys(networks)) {
-		if _, err := c.docker(ctx, "network", "disconnect", network, name); err != nil {
+		if _, err := c.runDocker(ctx, "network", "disconnect", network, name); err != nil {
 			return undo, err
 		}
-		back = append(back, networks[network].connect(network, name))
+		back = append(back, networks[network].connectArgs(network, name))
 	}
 	return undo, nil
 }

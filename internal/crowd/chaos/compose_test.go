@@ -39,7 +39,7 @@ func (d *docker) run(_ context.Context, args ...string) (string, error) {
 }
 
 func TestCompose(t *testing.T) {
-	for deed, want := range map[Deed][]string{
+	for action, want := range map[ContainerAction][]string{
 		Kill:  {"kill a-comet-1", "start a-comet-1"},
 		Stop:  {"stop a-comet-1", "start a-comet-1"},
 		Pause: {"pause a-comet-1", "unpause a-comet-1"},
@@ -47,20 +47,20 @@ func TestCompose(t *testing.T) {
 			"network connect --alias comet --alias c1 a_cloud a-comet-1", "network connect --ip 10.1.1.1 a_out a-comet-1"},
 	} {
 		d := &docker{running: map[string]string{"a-comet-1": "a/comet"}}
-		c := &Compose{Service: "comet", Deeds: []Deed{deed}, Docker: d.run}
+		c := &Compose{Service: "comet", Actions: []ContainerAction{action}, Docker: d.run}
 		c.Seed(1)
 		begun := ""
-		if err := c.Do(t.Context(), func(what string) { begun = what }); err != nil || !slices.Equal(d.said, want) || begun != string(deed)+" a-comet-1" {
-			t.Errorf("%s: %q, %q, %v", deed, begun, d.said, err)
+		if err := c.Do(t.Context(), func(what string) { begun = what }); err != nil || !slices.Equal(d.said, want) || begun != string(action)+" a-comet-1" {
+			t.Errorf("%s: %q, %q, %v", action, begun, d.said, err)
 		}
 	}
 }
 
-// When the run ends, what was taken away is brought back at once.
+// When the run ends, a fault in progress is undone at once.
 func TestComposeBringsBackAtTheEnd(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	d := &docker{running: map[string]string{"a-comet-1": "a/comet"}}
-	c := &Compose{Service: "comet", Deeds: []Deed{Kill}, Docker: d.run, Outage: time.Hour}
+	c := &Compose{Service: "comet", Actions: []ContainerAction{Kill}, Docker: d.run, Outage: time.Hour}
 	c.Seed(1)
 	if err := c.Do(ctx, func(string) { cancel() }); err != nil || !slices.Equal(d.said, []string{"kill a-comet-1", "start a-comet-1"}) {
 		t.Errorf("%q, %v", d.said, err)
@@ -88,9 +88,9 @@ func TestComposeDrawsBySeed(t *testing.T) {
 	}
 	before, deeds := "", map[string]int{}
 	for i, what := range first {
-		deed, name, _ := strings.Cut(what, " ")
-		if deeds[deed]++; deeds[deed] != i/4+1 {
-			t.Errorf("%q: %s comes again before all others", first[:i+1], deed)
+		action, name, _ := strings.Cut(what, " ")
+		if deeds[action]++; deeds[action] != i/4+1 {
+			t.Errorf("%q: %s comes again before all others", first[:i+1], action)
 		}
 		if name == before {
 			t.Errorf("%q: %s twice in a row", first[:i+1], name)
@@ -104,7 +104,7 @@ func TestComposeLeavesAloneWhatIsAway(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	d := &docker{running: map[string]string{"a-comet-1": "a/comet", "a-comet-2": "a/comet"}}
-	c := &Compose{Service: "comet", Deeds: []Deed{Disconnect}, Docker: d.run, Outage: time.Hour}
+	c := &Compose{Service: "comet", Actions: []ContainerAction{Disconnect}, Docker: d.run, Outage: time.Hour}
 	c.Seed(1)
 	first, second := "", ""
 	err := c.Do(ctx, func(what string) {
@@ -143,7 +143,7 @@ func TestComposeSaysWhatIsWrong(t *testing.T) {
 		"it does not come back": {docker{fails: []string{"start"}, running: one}, "comet", "a-comet-1 may still be down: it does not work"},
 		"neither":               {docker{fails: []string{"kill", "start"}, running: one}, "comet", "it does not work; a-comet-1 may still be down: it does not work"},
 	} {
-		compose := &Compose{Service: c.service, Deeds: []Deed{Kill}, Docker: c.docker.run}
+		compose := &Compose{Service: c.service, Actions: []ContainerAction{Kill}, Docker: c.docker.run}
 		compose.Seed(1)
 		if got := fmt.Sprint(compose.Do(t.Context(), func(string) {})); got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
@@ -151,10 +151,10 @@ func TestComposeSaysWhatIsWrong(t *testing.T) {
 	}
 }
 
-// A second project that begins during a run is none of its business.
+// A second project that starts during a run is left alone.
 func TestComposeStaysWithItsProject(t *testing.T) {
 	d := &docker{running: map[string]string{"b-comet-1": "b/comet"}}
-	c := &Compose{Service: "comet", Deeds: []Deed{Kill}, Docker: d.run}
+	c := &Compose{Service: "comet", Actions: []ContainerAction{Kill}, Docker: d.run}
 	c.Seed(1)
 	if err := c.Ready(t.Context()); err != nil {
 		t.Fatal(err)
@@ -165,10 +165,10 @@ func TestComposeStaysWithItsProject(t *testing.T) {
 	}
 }
 
-// Nobody waits for a run to hear that there is no such service.
+// An unknown service is reported before the run starts.
 func TestComposeIsAskedFirst(t *testing.T) {
 	f := crowdtest.New(t)
-	cfg := quick(f.URL)
+	cfg := quickConfig(f.URL)
 	cfg.Plan = []Planned{{Act: &Compose{Service: "comet", Docker: (&docker{}).run}}}
 	if _, err := Run(t.Context(), cfg); !errors.Is(err, ErrNoContainer) {
 		t.Error(err)

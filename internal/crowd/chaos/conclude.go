@@ -11,22 +11,22 @@ import (
 func (r *run) newReport() *Report {
 	report := &Report{
 		URL: redact.URL(r.cfg.URL), Clients: r.cfg.Clients, Rooms: len(r.rooms), Publishers: len(r.publishers),
-		Rate: r.cfg.Rate, Size: r.cfg.Size, LateMillis: millis(r.cfg.Late), Started: time.Now(),
+		Rate: r.cfg.Rate, Size: r.cfg.Size, LateMillis: toMillis(r.cfg.Late), Started: time.Now(),
 		Resume: r.cfg.Resume, Faults: []Fault{}, Interval: r.tally.interval.Seconds(),
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	report.Connected = r.entry.clients
+	report.Connected = r.connecting.clients
 	return report
 }
 
-func millis(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
+func toMillis(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// conclude sums everything up. All clients have ended.
-func (r *run) conclude(report *Report, end time.Duration) {
-	report.Seconds = r.tally.since(end).Seconds()
-	r.missing()
-	r.disorder()
+// finishReport sums everything up. All clients have ended.
+func (r *run) finishReport(report *Report, end time.Duration) {
+	report.Seconds = r.tally.sinceStart(end).Seconds()
+	r.countMissed()
+	r.countDisordered()
 	windows := *r.tally.windows.Load()
 	var total window
 	total.groups = make([]group, len(r.tally.kinds))
@@ -38,28 +38,28 @@ func (r *run) conclude(report *Report, end time.Duration) {
 			hit[c.kind]++
 		}
 	}
-	publishes := r.publishes(windows)
+	publishes := r.countPublishes(windows)
 	last := r.now()
-	shaken := last + slot // include the slot in which the run ended
+	runEnd := last + handshakeSlot // include the slot in which the run ended
 	for i, w := range windows {
-		until := shaken
+		until := runEnd
 		if i+1 < len(windows) {
 			until = windows[i+1].at
 		}
-		o := r.outcome(w, sizes, publishes[i])
-		o.Handshakes, o.HandshakePeak = r.tally.handshakes(w.at, until)
+		o := r.outcomeOf(w, sizes, publishes[i])
+		o.Handshakes, o.HandshakePeak = r.tally.handshakesBetween(w.at, until)
 		total.merge(w)
 		if i == 0 {
 			report.Before = o
 			continue
 		}
-		f := Fault{At: r.tally.since(w.at).Seconds(), What: redact.Text(w.what), Error: redact.Text(w.err), Outcome: o}
+		f := Fault{At: r.tally.sinceStart(w.at).Seconds(), What: redact.Text(w.what), Error: redact.Text(w.err), Outcome: o}
 		if w.until > 0 {
-			f.Until = r.tally.since(w.until).Seconds()
+			f.Until = r.tally.sinceStart(w.until).Seconds()
 		}
 		report.Faults = append(report.Faults, f)
 	}
-	var all fates
+	var all publishCounts
 	for _, p := range publishes {
 		all.published += p.published
 		all.refused += p.refused
@@ -70,21 +70,21 @@ func (r *run) conclude(report *Report, end time.Duration) {
 	for i := range total.groups {
 		total.groups[i].hit = hit[i]
 	}
-	report.Total = r.outcome(&total, sizes, all)
-	report.Total.Handshakes, report.Total.HandshakePeak = r.tally.handshakes(0, shaken)
+	report.Total = r.outcomeOf(&total, sizes, all)
+	report.Total.Handshakes, report.Total.HandshakePeak = r.tally.handshakesBetween(0, runEnd)
 	report.Stray = r.stray.Load()
-	report.Points = r.tally.report(last)
+	report.Points = r.tally.reportPoints(last)
 	r.mu.Lock()
-	report.Troubles, report.Refused, report.Gaps = r.troubles, r.refused, r.gaps
-	report.Tool.Lag = r.lags.times()
+	report.Troubles, report.Refused, report.Gaps = r.failures, r.refused, r.gaps
+	report.Tool.Lag = r.lags.percentiles()
 	r.mu.Unlock()
-	report.Tool.judge()
+	report.Tool.detectBottleneck()
 }
 
-// missing counts the messages that clients missed and the clients that are still away.
-func (r *run) missing() {
+// countMissed counts the messages that clients missed and the clients that are still away.
+func (r *run) countMissed() {
 	for _, c := range r.clients {
-		if !c.entered {
+		if !c.everConnected {
 			continue
 		}
 		if c.away && c.hitIn != nil {
@@ -92,33 +92,33 @@ func (r *run) missing() {
 		}
 		c.got.Missing(c.room.Published.Load(), func(g crowd.Gap) {
 			for seq := g.From; seq < g.To; seq++ {
-				if c.room.due(seq) >= c.from && c.room.isTaken(seq) {
-					r.tally.count(c.kind, c.room.sent(seq), func(d *Deliveries) { d.Missed++ })
+				if c.room.dueAt(seq) >= c.subscribedAt && c.room.isTaken(seq) {
+					r.tally.updateCounts(c.kind, c.room.sentAt(seq), func(d *Deliveries) { d.Missed++ })
 				}
 			}
 		})
 	}
 }
 
-// fates counts messages by outcome.
-type fates struct{ published, refused, unknown, contradicted int }
+// publishCounts counts messages by outcome.
+type publishCounts struct{ published, refused, unknown, contradicted int }
 
-// publishes returns the fates of the messages published in each window.
-func (r *run) publishes(windows []*window) []fates {
-	all := make([]fates, len(windows))
+// countPublishes returns the fates of the messages published in each window.
+func (r *run) countPublishes(windows []*window) []publishCounts {
+	all := make([]publishCounts, len(windows))
 	for _, to := range r.rooms {
 		w := 0
 		for seq := range to.Published.Load() {
-			for w+1 < len(windows) && windows[w+1].at <= to.sent(seq)+ahead {
+			for w+1 < len(windows) && windows[w+1].at <= to.sentAt(seq)+transitMargin {
 				w++
 			}
 			all[w].published++
 			switch fate := to.fates[seq].Load(); {
-			case fate&refused != 0 && fate&(taken|seen) != 0:
+			case fate&fateRefused != 0 && fate&(fateConfirmed|fateReceived) != 0:
 				all[w].contradicted++
-			case fate&refused != 0:
+			case fate&fateRefused != 0:
 				all[w].refused++
-			case fate&(taken|refused|seen) == 0:
+			case fate&(fateConfirmed|fateRefused|fateReceived) == 0:
 				all[w].unknown++
 			}
 		}
@@ -151,26 +151,26 @@ func (d *Deliveries) add(other Deliveries) {
 	d.Disordered += other.Disordered
 }
 
-func (r *run) outcome(w *window, sizes []int, p fates) Outcome {
-	o := Outcome{Published: p.published, Refused: p.refused, Unknown: p.unknown, Latency: w.latency.times(), Groups: []Group{}}
+func (r *run) outcomeOf(w *window, sizes []int, p publishCounts) Outcome {
+	o := Outcome{Published: p.published, Refused: p.refused, Unknown: p.unknown, Latency: w.latency.percentiles(), Groups: []Group{}}
 	var all group
 	for i := range w.groups {
 		g := &w.groups[i]
 		all.merge(g)
 		if sizes[i] > 0 {
 			o.Groups = append(o.Groups, Group{
-				Kind: r.tally.kinds[i], Clients: sizes[i], Hit: g.hit, Away: g.away, Back: g.back.times(), Deliveries: g.Deliveries,
+				Kind: r.tally.kinds[i], Clients: sizes[i], Hit: g.hit, Away: g.away, Back: g.back.percentiles(), Deliveries: g.Deliveries,
 			})
 		}
 	}
-	o.Hit, o.Resumed, o.Away, o.Back, o.Deliveries = all.hit, all.resumed, all.away, all.back.times(), all.Deliveries
+	o.Hit, o.Resumed, o.Away, o.Back, o.Deliveries = all.hit, all.resumed, all.away, all.back.percentiles(), all.Deliveries
 	return o
 }
 
-// report returns the points of the time axis up to until.
-func (t *tally) report(until time.Duration) []Point {
+// reportPoints returns the points of the time axis up to until.
+func (t *tally) reportPoints(until time.Duration) []Point {
 	seconds := t.interval.Seconds()
-	n := min(int(t.since(until)/t.interval)+1, len(t.points))
+	n := min(int(t.sinceStart(until)/t.interval)+1, len(t.points))
 	all := make([]Point, n)
 	up := int64(0)
 	for i := range all {
@@ -179,10 +179,10 @@ func (t *tally) report(until time.Duration) []Point {
 			up = changed - 1
 		}
 		from := time.Duration(t.origin.Load()) + time.Duration(i)*t.interval
-		hands, _ := t.handshakes(from, from+t.interval)
+		hands, _ := t.handshakesBetween(from, from+t.interval)
 		all[i] = Point{
 			At: float64(i) * seconds, Connected: int(up - p.cut.Load()), Published: float64(p.published.Load()) / seconds,
-			Delivered: float64(p.delivered.Load()) / seconds, Handshakes: float64(hands) / seconds, Latency: p.latency.times(),
+			Delivered: float64(p.delivered.Load()) / seconds, Handshakes: float64(hands) / seconds, Latency: p.latency.percentiles(),
 		}
 	}
 	return all
@@ -191,15 +191,15 @@ func (t *tally) report(until time.Duration) []Point {
 // Thresholds above which this process counts as the bottleneck: its share of all CPUs in any one second,
 // and the 99th percentile of its publishing lag in milliseconds.
 const (
-	busy    = 0.8
-	lagging = 50
+	maxCPUShare  = 0.8
+	maxLagMillis = 50
 )
 
-func (t *Tool) judge() {
+func (t *Tool) detectBottleneck() {
 	switch {
-	case t.CPUShare > busy:
+	case t.CPUShare > maxCPUShare:
 		t.Bottleneck = fmt.Sprintf("this tool alone used %.0f%% of this machine's CPU time in its busiest second", t.CPUShare*100)
-	case t.Lag.P99 > lagging:
-		t.Bottleneck = fmt.Sprintf("this tool itself was often late, by up to %s", long(t.Lag.Max))
+	case t.Lag.P99 > maxLagMillis:
+		t.Bottleneck = fmt.Sprintf("this tool itself was often late, by up to %s", formatMillis(t.Lag.Max))
 	}
 }

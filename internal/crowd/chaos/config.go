@@ -212,8 +212,8 @@ func (c *Config) kinds() []Kind {
 	}
 	var all []Kind
 	for _, like := range likes {
-		for _, cookies := range c.Cookies.each() {
-			for _, ack := range c.Ack.each() {
+		for _, cookies := range c.Cookies.flagValues() {
+			for _, ack := range c.Ack.flagValues() {
 				for _, t := range transports {
 					all = append(all, Kind{Transport: t, Ack: ack, Cookies: cookies, Like: like})
 				}
@@ -223,7 +223,7 @@ func (c *Config) kinds() []Kind {
 	return all
 }
 
-func (s Share) each() []bool {
+func (s Share) flagValues() []bool {
 	switch s {
 	case Half:
 		return []bool{true, false}

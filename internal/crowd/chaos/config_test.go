@@ -54,9 +54,9 @@ func TestKinds(t *testing.T) {
 // Each room has one publisher, and no publisher is without a room, nor a room without clients.
 func TestEachRoomHasAPublisher(t *testing.T) {
 	for _, c := range []struct{ clients, rooms, publishers, wantRooms, wantPublishers int }{{100, 10, 3, 10, 3}, {100, 4, 10, 4, 4}, {2, 10, 10, 2, 2}} {
-		cfg := quick("http://127.0.0.1/")
+		cfg := quickConfig("http://127.0.0.1/")
 		cfg.Clients, cfg.Rooms, cfg.Publishers = c.clients, c.rooms, c.publishers
-		r, err := prepare(t.Context(), t.Context(), cfg)
+		r, err := newRun(t.Context(), t.Context(), cfg)
 		if err != nil {
 			t.Fatal(err)
 		}

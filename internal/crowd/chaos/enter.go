@@ -10,39 +10,39 @@ import (
 	"github.com/halleycomet/halley/internal/crowd"
 )
 
-// entry tracks the progress of the initial connections.
-type entry struct {
+// connectProgress tracks the progress of the initial connections.
+type connectProgress struct {
 	publishers, clients int
 	gone                int           // clients that connected and later gave up for good
 	denied              int           // clients and publishers that were turned away at first
-	moved               time.Duration // when the latest client connected
+	lastConnect         time.Duration // when the latest client connected
 	why                 string        // reason for the latest failure to connect
-	wrong               bool          // that failure shows that the URL is wrong
+	wrongURL            bool          // that failure shows that the URL is wrong
 }
 
-// enter starts all clients and waits until they have connected or progress stops.
-func (r *run) enter(ctx, staying context.Context, all *sync.WaitGroup) error {
-	r.logf("connecting %s over %s", plural(r.cfg.Clients, "client"), map[crowd.Transport]string{
+// connectClients starts all clients and waits until they have connected or progress stops.
+func (r *run) connectClients(ctx, staying context.Context, all *sync.WaitGroup) error {
+	r.logf("connecting %s over %s", countNoun(r.cfg.Clients, "client"), map[crowd.Transport]string{
 		crowd.WebSocket: "WebSocket", crowd.LongPolling: "long-polling", MixedTransports: "WebSocket and long-polling",
 	}[r.cfg.Transport])
 	for i, p := range r.publishers {
-		c := &client{number: r.cfg.Clients + i, kind: i % len(r.tally.kinds), speaker: p}
-		r.speakers = append(r.speakers, c)
-		r.start(staying, all, c)
+		c := &client{number: r.cfg.Clients + i, kind: i % len(r.tally.kinds), publisher: p}
+		r.publisherClients = append(r.publisherClients, c)
+		r.startClient(staying, all, c)
 	}
 	for i := range r.cfg.Clients {
 		in, row := i%len(r.rooms), i/len(r.rooms)
 		// Each room has clients of all kinds, and each kind is in all rooms.
-		c := &client{number: i, kind: (in + row) % len(r.tally.kinds), room: r.rooms[in], after: r.cfg.Ramp * time.Duration(i) / time.Duration(r.cfg.Clients)}
+		c := &client{number: i, kind: (in + row) % len(r.tally.kinds), room: r.rooms[in], startDelay: r.cfg.Ramp * time.Duration(i) / time.Duration(r.cfg.Clients)}
 		r.clients = append(r.clients, c)
-		r.start(staying, all, c)
+		r.startClient(staying, all, c)
 	}
 	for {
 		if err := crowd.Sleep(ctx, 20*time.Millisecond); err != nil {
 			return err
 		}
 		r.mu.Lock()
-		now := r.entry
+		now := r.connecting
 		r.mu.Unlock()
 		now.why = cmp.Or(now.why, fmt.Sprintf("no answer within %v", networkDelay))
 		switch {
@@ -50,13 +50,13 @@ func (r *run) enter(ctx, staying context.Context, all *sync.WaitGroup) error {
 			return errNotDurable
 		case now.publishers == len(r.publishers) && now.clients == len(r.clients):
 			return nil
-		case now.publishers+now.clients == 0 && now.denied > 0 && (now.wrong || now.denied == len(r.publishers)+len(r.clients)):
-			return fmt.Errorf("%w: %w: %s", errNobody, ErrDenied, now.why)
-		case now.wrong && now.publishers+now.clients == 0:
-			return fmt.Errorf("%w: %s", errNobody, now.why)
-		case r.now() < max(now.moved, r.cfg.Ramp)+networkDelay:
+		case now.publishers+now.clients == 0 && now.denied > 0 && (now.wrongURL || now.denied == len(r.publishers)+len(r.clients)):
+			return fmt.Errorf("%w: %w: %s", errNoneConnected, ErrDenied, now.why)
+		case now.wrongURL && now.publishers+now.clients == 0:
+			return fmt.Errorf("%w: %s", errNoneConnected, now.why)
+		case r.now() < max(now.lastConnect, r.cfg.Ramp)+networkDelay:
 		case now.clients == 0:
-			return fmt.Errorf("%w: %s", errNobody, now.why)
+			return fmt.Errorf("%w: %s", errNoneConnected, now.why)
 		case now.publishers < len(r.publishers) && now.denied > 0:
 			return fmt.Errorf("a publisher could not connect: %w: %s", ErrDenied, now.why)
 		case now.publishers < len(r.publishers):
@@ -68,49 +68,49 @@ func (r *run) enter(ctx, staying context.Context, all *sync.WaitGroup) error {
 	}
 }
 
-// start initializes a client and starts its goroutine.
-func (r *run) start(ctx context.Context, all *sync.WaitGroup, c *client) {
+// startClient initializes a client and starts its goroutine.
+func (r *run) startClient(ctx context.Context, all *sync.WaitGroup, c *client) {
 	c.run, c.ctx = r, ctx
-	o := c.is().options()
+	o := c.behaviour().sessionOptions()
 	if r.cfg.Resume && c.room != nil {
 		o.Resume, c.audit = r.countGap, &clientAudit{}
 	}
 	c.Init(c, o)
-	if c.is().Cookies {
+	if c.behaviour().Cookies {
 		c.cookies = &crowd.Jar{}
 	}
 	all.Add(1)
-	go c.loop(all)
+	go c.receiveLoop(all)
 }
 
 // countGone notes that a client stays away for good.
-func (r *run) countGone(c *client, why *trouble) {
-	r.trouble("gave up: " + why.why)
+func (r *run) countGone(c *client, why *failure) {
+	r.countFailure("gave up: " + why.why)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if c.entered && c.speaker == nil {
-		r.entry.gone++
+	if c.everConnected && c.publisher == nil {
+		r.connecting.gone++
 	}
 }
 
-// countEntry records the result of a client's attempt to connect for the first time.
-func (r *run) countEntry(c *client, err *trouble) {
+// countFirstConnect records the result of a client's attempt to connect for the first time.
+func (r *run) countFirstConnect(c *client, err *failure) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err != nil && !c.denied && crowd.IsDenial(err.cause) {
 		c.denied = true
-		r.entry.denied++
+		r.connecting.denied++
 	}
-	switch e := &r.entry; {
-	case err != nil && e.wrong:
+	switch e := &r.connecting; {
+	case err != nil && e.wrongURL:
 		return
 	case err != nil:
-		e.why, e.wrong = err.why, err.wrong
+		e.why, e.wrongURL = err.why, err.wrongURL
 		return
-	case c.speaker != nil:
+	case c.publisher != nil:
 		e.publishers++
 	default:
 		e.clients++
 	}
-	r.entry.moved = r.now()
+	r.connecting.lastConnect = r.now()
 }

@@ -18,35 +18,34 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// It is waited for those who have not come in as long as others still do, and a while longer. A run without any client or
-// without a publisher is none.
-func TestWhoComesIn(t *testing.T) {
+// The run waits while clients keep connecting, and a while longer. It fails without any client, or without a publisher.
+func TestConnectClients(t *testing.T) {
 	const s = time.Second
 	for name, c := range map[string]struct {
-		come entry // of three clients and one publisher
+		come connectProgress // of three clients and one publisher
 		ramp time.Duration
 		took time.Duration
 		want string // the error, or the last line of the log
 	}{
-		"all":                     {entry{publishers: 1, clients: 3}, 0, 0, "connecting 3 clients over WebSocket"},
-		"no client":               {entry{publishers: 1, why: "refused"}, 0, 10 * s, "no client could connect: refused"},
-		"no answer":               {entry{}, 0, 10 * s, "no client could connect: no answer within 10s"},
-		"nothing at the URL":      {entry{why: "HTTP status 404", wrong: true}, 20 * s, 0, "no client could connect: HTTP status 404"},
-		"no publisher":            {entry{clients: 3, why: "refused"}, 0, 10 * s, "a publisher could not connect: refused"},
-		"not all":                 {entry{publishers: 1, clients: 2, why: "refused"}, 0, 10 * s, "1 of 3 clients have not connected: refused"},
-		"not all, the last late":  {entry{publishers: 1, clients: 2, moved: 5 * s, why: "refused"}, 0, 15 * s, "1 of 3 clients have not connected: refused"},
-		"not all, one misled":     {entry{publishers: 1, clients: 2, why: "HTTP status 404", wrong: true}, 0, 10 * s, "1 of 3 clients have not connected: HTTP status 404"},
-		"not all, over some time": {entry{publishers: 1, clients: 2, why: "refused"}, 20 * s, 30 * s, "1 of 3 clients have not connected: refused"},
+		"all":                     {connectProgress{publishers: 1, clients: 3}, 0, 0, "connecting 3 clients over WebSocket"},
+		"no client":               {connectProgress{publishers: 1, why: "refused"}, 0, 10 * s, "no client could connect: refused"},
+		"no answer":               {connectProgress{}, 0, 10 * s, "no client could connect: no answer within 10s"},
+		"nothing at the URL":      {connectProgress{why: "HTTP status 404", wrongURL: true}, 20 * s, 0, "no client could connect: HTTP status 404"},
+		"no publisher":            {connectProgress{clients: 3, why: "refused"}, 0, 10 * s, "a publisher could not connect: refused"},
+		"not all":                 {connectProgress{publishers: 1, clients: 2, why: "refused"}, 0, 10 * s, "1 of 3 clients have not connected: refused"},
+		"not all, the last late":  {connectProgress{publishers: 1, clients: 2, lastConnect: 5 * s, why: "refused"}, 0, 15 * s, "1 of 3 clients have not connected: refused"},
+		"not all, one misled":     {connectProgress{publishers: 1, clients: 2, why: "HTTP status 404", wrongURL: true}, 0, 10 * s, "1 of 3 clients have not connected: HTTP status 404"},
+		"not all, over some time": {connectProgress{publishers: 1, clients: 2, why: "refused"}, 20 * s, 30 * s, "1 of 3 clients have not connected: refused"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r, got := alone(t, Kind{}, nil).run, ""
-				r.clients, r.publishers, r.entry = nil, []*publisher{{run: r}}, c.come
+				r, got := newLoneClient(t, Kind{}, nil).run, ""
+				r.clients, r.publishers, r.connecting = nil, []*publisher{{run: r}}, c.come
 				r.cfg = Config{Clients: 3, Transport: crowd.WebSocket, Ramp: c.ramp, Log: func(line string) { got = line }}
 				nobody, cancel := context.WithCancel(t.Context())
-				cancel() // what is told of the clients is what the test says
+				cancel() // the test sets the clients' progress itself
 				var all sync.WaitGroup
-				err := r.enter(t.Context(), nobody, &all)
+				err := r.connectClients(t.Context(), nobody, &all)
 				all.Wait()
 				if err != nil {
 					got = err.Error()
@@ -54,7 +53,7 @@ func TestWhoComesIn(t *testing.T) {
 				if took := r.now(); got != c.want || took < c.took || took > c.took+100*time.Millisecond {
 					t.Errorf("after %v: %s; want after %v: %s", took, got, c.took, c.want)
 				}
-				if c.come.clients == 0 && !errors.Is(err, errNobody) {
+				if c.come.clients == 0 && !errors.Is(err, errNoneConnected) {
 					t.Error(err)
 				}
 			})
@@ -62,31 +61,30 @@ func TestWhoComesIn(t *testing.T) {
 	}
 }
 
-// That the URL is wrong says more than what others meet with there.
-func TestWhyNobodyComesIn(t *testing.T) {
-	r := alone(t, Kind{}, nil).run
-	for _, why := range []*trouble{{why: "refused"}, {why: "HTTP status 404", wrong: true}, {why: "no answer in time"}, nil} {
-		r.countEntry(&client{run: r}, why)
+// A wrong URL is reported in preference to other failures.
+func TestWrongURLIsThePreferredReason(t *testing.T) {
+	r := newLoneClient(t, Kind{}, nil).run
+	for _, why := range []*failure{{why: "refused"}, {why: "HTTP status 404", wrongURL: true}, {why: "no answer in time"}, nil} {
+		r.countFirstConnect(&client{run: r}, why)
 	}
-	if e := r.entry; e.why != "HTTP status 404" || !e.wrong || e.clients != 1 {
+	if e := r.connecting; e.why != "HTTP status 404" || !e.wrongURL || e.clients != 1 {
 		t.Errorf("%+v", e)
 	}
 }
 
-// At the end nobody waits for clients that came in and stay away for good. A publisher is none of them, and who never came in
-// was not counted.
-func TestWhoIsWaitedFor(t *testing.T) {
-	r := alone(t, Kind{}, nil).run
-	r.entry.clients = 3
-	for _, c := range []*client{{entered: true}, {entered: true, speaker: &publisher{}}, {}} {
-		r.countGone(c, &trouble{why: "the server has ended the session"})
+// At the end, the run waits neither for clients that gave up or never connected, nor for publishers.
+func TestRemainingClients(t *testing.T) {
+	r := newLoneClient(t, Kind{}, nil).run
+	r.connecting.clients = 3
+	for _, c := range []*client{{everConnected: true}, {everConnected: true, publisher: &publisher{}}, {}} {
+		r.countGone(c, &failure{why: "the server has ended the session"})
 	}
-	if n := r.alive(); n != 2 || r.troubles["gave up: the server has ended the session"] != 3 {
-		t.Errorf("%d are waited for; %v", n, r.troubles)
+	if n := r.remainingClients(); n != 2 || r.failures["gave up: the server has ended the session"] != 3 {
+		t.Errorf("%d are waited for; %v", n, r.failures)
 	}
 }
 
-// A URL that is none of a Bayeux server is told at once, over each transport: by a redirect, a page, or that there is nothing.
+// A redirect, a page or a 404 at the URL is reported at once, over each transport.
 func TestNothingOfBayeuxAtTheURL(t *testing.T) {
 	testenv.Heavy(t)
 	for _, c := range []struct {
@@ -102,19 +100,19 @@ func TestNothingOfBayeuxAtTheURL(t *testing.T) {
 		s := httptest.NewServer(c.answer)
 		defer s.Close()
 		for transport, want := range map[crowd.Transport]string{MixedTransports: c.polls, crowd.LongPolling: c.polls, crowd.WebSocket: c.socket} {
-			cfg := quick(s.URL)
+			cfg := quickConfig(s.URL)
 			cfg.Transport = transport
 			begun := time.Now()
 			_, err := Run(t.Context(), cfg)
-			if took := time.Since(begun); !errors.Is(err, errNobody) || !strings.HasSuffix(err.Error(), want) || took > networkDelay/2 {
+			if took := time.Since(begun); !errors.Is(err, errNoneConnected) || !strings.HasSuffix(err.Error(), want) || took > networkDelay/2 {
 				t.Errorf("%s: after %v: %v, want %s", transport, took, err, want)
 			}
 		}
 	}
 }
 
-// A server that has a moment of trouble, or no WebSocket for those who could come without, is not taken for a wrong URL.
-func TestWhatMayPass(t *testing.T) {
+// A temporary failure is not taken for a wrong URL, nor is a refused upgrade if some clients use long-polling.
+func TestTemporaryFailureIsNoWrongURL(t *testing.T) {
 	for _, c := range []struct {
 		transport crowd.Transport
 		err       error
@@ -127,22 +125,21 @@ func TestWhatMayPass(t *testing.T) {
 		{crowd.LongPolling, crowd.StatusError(http.StatusNotFound), true},
 		{crowd.WebSocket, errors.New("refused"), false},
 	} {
-		client := alone(t, Kind{}, nil)
+		client := newLoneClient(t, Kind{}, nil)
 		client.run.cfg.Transport = c.transport
-		if got := client.troubleOf(handshake, fmt.Errorf("connect: %w", c.err)); got.wrong != c.misled {
-			t.Errorf("%s, %v: %v", c.transport, c.err, got.wrong)
+		if got := client.failureOf(stepHandshake, fmt.Errorf("connect: %w", c.err)); got.wrongURL != c.misled {
+			t.Errorf("%s, %v: %v", c.transport, c.err, got.wrongURL)
 		}
 	}
-	text := crowd.Text()
+	text := crowd.NewBuffer()
 	*text = append(*text, "[]"...)
-	// Who has shaken hands has found a Bayeux server.
-	if c := alone(t, Kind{}, nil); c.handle(text, nil) || c.trouble.wrong || c.trouble.why != "the answer contains no reply on /meta/connect" {
-		t.Errorf("an answer without a reply to the connect: %+v", c.trouble)
+	// After a successful handshake, the URL cannot be wrong.
+	if c := newLoneClient(t, Kind{}, nil); c.handleReceived(text, nil) || c.failure.wrongURL || c.failure.why != "the answer contains no reply on /meta/connect" {
+		t.Errorf("an answer without a reply to the connect: %+v", c.failure)
 	}
 }
 
-// Who interrupts a run before anything was published gets no report, and need not wait: neither for a server that says
-// nothing, nor until nothing moves any more.
+// A run that is interrupted before publishing returns at once and without a report, even if the server is silent.
 func TestInterruptedBeforeTheBegin(t *testing.T) {
 	testenv.Heavy(t)
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
@@ -151,7 +148,7 @@ func TestInterruptedBeforeTheBegin(t *testing.T) {
 	}
 	defer silent.Close()
 	for _, url := range []string{"http://" + silent.Addr().String(), crowdtest.New(t).URL} {
-		cfg := quick(url)
+		cfg := quickConfig(url)
 		cfg.Settle = time.Hour
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 		defer cancel()
@@ -163,7 +160,7 @@ func TestInterruptedBeforeTheBegin(t *testing.T) {
 	}
 }
 
-// Who interrupts a run in which all is well has the report at once: what was not due yet is not published any more.
+// An interrupted run without faults reports at once, and publishes nothing more.
 func TestInterruptedWhilePublishing(t *testing.T) {
 	testenv.Heavy(t)
 	f := crowdtest.New(t)
@@ -173,7 +170,7 @@ func TestInterruptedWhilePublishing(t *testing.T) {
 		cancel()
 		return []string{m}
 	}
-	cfg := quick(f.URL)
+	cfg := quickConfig(f.URL)
 	cfg.Duration, cfg.Grace = time.Hour, time.Hour
 	begun := time.Now()
 	r, err := Run(ctx, cfg)
@@ -182,7 +179,7 @@ func TestInterruptedWhilePublishing(t *testing.T) {
 	}
 }
 
-// Those who keep cookies show them, the others do not, and all come from as many addresses as they should.
+// Only clients that keep cookies send them, and the configured number of source addresses is used.
 func TestCookiesAndAddresses(t *testing.T) {
 	testenv.Heavy(t)
 	for _, addresses := range []int{0, 5} {
@@ -197,9 +194,9 @@ func TestCookiesAndAddresses(t *testing.T) {
 				defer mu.Unlock()
 				hosts[host] = hosts[host] || r.Header.Get("Cookie") == "Home=1"
 			}
-			cfg := quick(f.URL)
+			cfg := quickConfig(f.URL)
 			cfg.Transport, cfg.Cookies, cfg.Addresses, cfg.Duration, cfg.Settle = crowd.LongPolling, Half, addresses, 100*time.Millisecond, 0
-			r := do(t, cfg)
+			r := mustRun(t, cfg)
 			if g := r.Total.Groups; len(g) != 2 || !g[0].Cookies || g[1].Cookies {
 				t.Errorf("%+v", g)
 			}
@@ -221,39 +218,39 @@ func TestCookiesAndAddresses(t *testing.T) {
 	}
 }
 
-// What was not for a client is no delivery, also when it is a message of this run.
+// A message that a client did not subscribe to is no delivery, even if it belongs to this run.
 func TestWhatIsNotForAClient(t *testing.T) {
-	c := alone(t, Kind{}, nil)
+	c := newLoneClient(t, Kind{}, nil)
 	c.room.Published.Store(2)
 	var text []byte
 	for _, m := range []crowd.Mark{{Room: 0, Seq: 1}, {Room: 1, Seq: 0}, {Room: 0, Seq: 2}, {Room: 0, Seq: 0}, {Room: 0, Seq: 0}} {
 		text = c.run.marks.Append(text, m)
 	}
 	c.run.countDeliveries(c, text)
-	if d := c.run.tally.in(0).groups[0].Deliveries; d != (Deliveries{Delivered: 2, Overtaken: 1, Doubled: 1}) || c.run.stray.Load() != 2 {
+	if d := c.run.tally.windowAt(0).groups[0].Deliveries; d != (Deliveries{Delivered: 2, Overtaken: 1, Doubled: 1}) || c.run.stray.Load() != 2 {
 		t.Errorf("%+v, %d stray", d, c.run.stray.Load())
 	}
 }
 
 // A server that has a new reason each time does not fill the memory. The sum stays right.
 func TestReasonsAreBounded(t *testing.T) {
-	r := alone(t, Kind{}, nil).run
+	r := newLoneClient(t, Kind{}, nil).run
 	for i := range 3 * maxReasons {
-		r.trouble(strings.Repeat("x", i))
-		r.trouble("")
+		r.countFailure(strings.Repeat("x", i))
+		r.countFailure("")
 	}
-	if len(r.troubles) != maxReasons+1 || r.troubles[""] != 3*maxReasons+1 || r.troubles["other"] != 2*maxReasons {
-		t.Errorf("%d reasons, %d, %d others", len(r.troubles), r.troubles[""], r.troubles["other"])
+	if len(r.failures) != maxReasons+1 || r.failures[""] != 3*maxReasons+1 || r.failures["other"] != 2*maxReasons {
+		t.Errorf("%d reasons, %d, %d others", len(r.failures), r.failures[""], r.failures["other"])
 	}
 }
 
 // The live line has rates of the last second.
 func TestProgress(t *testing.T) {
-	r := alone(t, Kind{}, nil).run
+	r := newLoneClient(t, Kind{}, nil).run
 	r.cfg.Duration = time.Minute
-	r.tally.start(time.Second)
-	r.tally.connected(7, time.Second)
-	got := r.progress(sight{published: 10, delivered: 100, handshakes: 5}, sight{at: 3 * time.Second, published: 30, delivered: 500, handshakes: 6}, 2)
+	r.tally.markStart(time.Second)
+	r.tally.addConnected(7, time.Second)
+	got := r.progressBetween(snapshot{published: 10, delivered: 100, handshakes: 5}, snapshot{at: 3 * time.Second, published: 30, delivered: 500, handshakes: 6}, 2)
 	if want := (Progress{At: 2 * time.Second, Of: time.Minute, Connected: 7, Clients: 1, Published: 10, Delivered: 200, Handshakes: 1}); got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}

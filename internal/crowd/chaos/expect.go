@@ -12,20 +12,20 @@ import (
 
 // Expectation is a condition on the results of the whole run: `back.p99<500ms`, `doubled=0`, `missed<0.1%`.
 type Expectation struct {
-	text string
-	name string
-	op   string
-	most float64 // in the unit of the value: a count, milliseconds or percent
-	part bool    // most is a percentage of all deliveries
+	text      string
+	name      string
+	op        string
+	limit     float64 // in the unit of the value: a count, milliseconds or percent
+	isPercent bool    // most is a percentage of all deliveries
 }
 
 // unit is what a value is measured in.
 type unit int
 
 const (
-	counted unit = iota
-	timed
-	delivered // a count, or a percentage of all deliveries
+	unitCount unit = iota
+	unitTime
+	unitDeliveries // a count, or a percentage of all deliveries
 )
 
 // value is a figure in a report that an expectation can test.
@@ -37,26 +37,26 @@ type value struct {
 // values holds every testable value by name.
 var values = func() map[string]value {
 	all := map[string]value{
-		"hit":             {counted, func(r *Report) float64 { return float64(r.Total.Hit) }},
-		"away":            {counted, func(r *Report) float64 { return float64(r.Total.Away) }},
-		"absent":          {counted, func(r *Report) float64 { return float64(r.Clients - r.Connected) }},
-		"missed":          {delivered, func(r *Report) float64 { return float64(r.Total.Missed) }},
-		"doubled":         {delivered, func(r *Report) float64 { return float64(r.Total.Doubled) }},
-		"late":            {delivered, func(r *Report) float64 { return float64(r.Total.Late) }},
-		"overtaken":       {delivered, func(r *Report) float64 { return float64(r.Total.Overtaken) }},
-		"refused":         {counted, func(r *Report) float64 { return float64(r.Total.Refused) }},
-		"unknown":         {counted, func(r *Report) float64 { return float64(r.Total.Unknown) }},
-		"stray":           {counted, func(r *Report) float64 { return float64(r.Stray) }},
-		"handshakes.peak": {counted, func(r *Report) float64 { return float64(r.Total.HandshakePeak) }},
+		"hit":             {unitCount, func(r *Report) float64 { return float64(r.Total.Hit) }},
+		"away":            {unitCount, func(r *Report) float64 { return float64(r.Total.Away) }},
+		"absent":          {unitCount, func(r *Report) float64 { return float64(r.Clients - r.Connected) }},
+		"missed":          {unitDeliveries, func(r *Report) float64 { return float64(r.Total.Missed) }},
+		"doubled":         {unitDeliveries, func(r *Report) float64 { return float64(r.Total.Doubled) }},
+		"late":            {unitDeliveries, func(r *Report) float64 { return float64(r.Total.Late) }},
+		"overtaken":       {unitDeliveries, func(r *Report) float64 { return float64(r.Total.Overtaken) }},
+		"refused":         {unitCount, func(r *Report) float64 { return float64(r.Total.Refused) }},
+		"unknown":         {unitCount, func(r *Report) float64 { return float64(r.Total.Unknown) }},
+		"stray":           {unitCount, func(r *Report) float64 { return float64(r.Stray) }},
+		"handshakes.peak": {unitCount, func(r *Report) float64 { return float64(r.Total.HandshakePeak) }},
 	}
 	for name, of := range map[string]func(*Report) *Times{
 		"back":    func(r *Report) *Times { return &r.Total.Back },
 		"latency": func(r *Report) *Times { return &r.Total.Latency },
 	} {
-		all[name+".p50"] = value{timed, func(r *Report) float64 { return of(r).P50 }}
-		all[name+".p90"] = value{timed, func(r *Report) float64 { return of(r).P90 }}
-		all[name+".p99"] = value{timed, func(r *Report) float64 { return of(r).P99 }}
-		all[name+".max"] = value{timed, func(r *Report) float64 { return of(r).Max }}
+		all[name+".p50"] = value{unitTime, func(r *Report) float64 { return of(r).P50 }}
+		all[name+".p90"] = value{unitTime, func(r *Report) float64 { return of(r).P90 }}
+		all[name+".p99"] = value{unitTime, func(r *Report) float64 { return of(r).P99 }}
+		all[name+".max"] = value{unitTime, func(r *Report) float64 { return of(r).Max }}
 	}
 	return all
 }()
@@ -82,17 +82,17 @@ func ParseExpectation(text string) (Expectation, error) {
 	}
 	var err error
 	switch number := strings.TrimSpace(e.text[end:]); {
-	case v.unit == timed:
+	case v.unit == unitTime:
 		var d time.Duration
 		if d, err = time.ParseDuration(strings.ReplaceAll(number, " ", "")); err != nil {
 			return e, fmt.Errorf("%q: %q is not a time like 500ms", text, number)
 		}
-		e.most = millis(d)
-	case v.unit == delivered && strings.HasSuffix(number, "%"):
-		e.part = true
-		e.most, err = strconv.ParseFloat(strings.TrimSpace(strings.TrimSuffix(number, "%")), 64)
+		e.limit = toMillis(d)
+	case v.unit == unitDeliveries && strings.HasSuffix(number, "%"):
+		e.isPercent = true
+		e.limit, err = strconv.ParseFloat(strings.TrimSpace(strings.TrimSuffix(number, "%")), 64)
 	default:
-		e.most, err = strconv.ParseFloat(number, 64)
+		e.limit, err = strconv.ParseFloat(number, 64)
 	}
 	if err != nil {
 		return e, fmt.Errorf("%q has no number after the %s", text, e.op)
@@ -110,15 +110,15 @@ func (r *Report) Check(all []Expectation) error {
 		got := v.of(r)
 		var shown string
 		switch {
-		case e.part:
-			got = 100 * got / max(1, float64(r.Total.expected()))
+		case e.isPercent:
+			got = 100 * got / max(1, float64(r.Total.expectedCount()))
 			shown = strconv.FormatFloat(got, 'g', 3, 64) + " %"
-		case v.unit == timed:
-			shown = long(got)
+		case v.unit == unitTime:
+			shown = formatMillis(got)
 		default:
 			shown = strconv.FormatFloat(got, 'f', -1, 64)
 		}
-		if !e.holds(got) {
+		if !e.isMetBy(got) {
 			errs = append(errs, fmt.Errorf("expected %s, but %s is %s", e.text, e.name, shown))
 		}
 	}
@@ -137,19 +137,19 @@ func (r *Report) Failed() error {
 	if failed == 0 {
 		return nil
 	}
-	return fmt.Errorf("%d of %s failed; see the report", failed, plural(len(r.Faults), "fault"))
+	return fmt.Errorf("%d of %s failed; see the report", failed, countNoun(len(r.Faults), "fault"))
 }
 
-func (e Expectation) holds(got float64) bool {
+func (e Expectation) isMetBy(got float64) bool {
 	switch e.op {
 	case "<":
-		return got < e.most
+		return got < e.limit
 	case "<=":
-		return got <= e.most
+		return got <= e.limit
 	case ">":
-		return got > e.most
+		return got > e.limit
 	case ">=":
-		return got >= e.most
+		return got >= e.limit
 	}
-	return got == e.most
+	return got == e.limit
 }

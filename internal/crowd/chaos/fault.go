@@ -26,9 +26,9 @@ type Act interface {
 	String() string
 }
 
-// ready reports an act that cannot work before the run starts, to save the user the wait. Acts that can
+// checkPlan reports an act that cannot work before the run starts, to save the user the wait. Acts that can
 // check this have a Ready method.
-func ready(ctx context.Context, plan []Planned) error {
+func checkPlan(ctx context.Context, plan []Planned) error {
 	for _, p := range plan {
 		if act, ok := p.Act.(interface{ Ready(context.Context) error }); ok {
 			if err := act.Ready(ctx); err != nil {
@@ -44,12 +44,12 @@ type Command string
 
 func (c Command) String() string { return string(c) }
 
-// patienceCommand is how long a command may go on after the publishing has ended.
-const patienceCommand = 10 * time.Second
+// commandGrace is how long a command may go on after the publishing has ended.
+const commandGrace = 10 * time.Second
 
 // Do runs the command.
 func (c Command) Do(ctx context.Context, begun func(string)) error {
-	return c.run(ctx, begun, patienceCommand)
+	return c.run(ctx, begun, commandGrace)
 }
 
 func (c Command) run(ctx context.Context, begun func(string), patience time.Duration) error {
@@ -57,16 +57,16 @@ func (c Command) run(ctx context.Context, begun func(string), patience time.Dura
 	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	cmd := exec.CommandContext(running, "sh", "-c", string(c))
-	cmd.SysProcAttr = apart()
+	cmd.SysProcAttr = ownProcessGroup()
 	cmd.Cancel = func() error { return nil }
 	cmd.WaitDelay = patience
-	output, said, err := outputs()
+	output, stderr, err := createOutputFiles()
 	if err != nil {
 		return err
 	}
 	defer output.Close()
-	defer said.Close()
-	cmd.Stdout, cmd.Stderr = output, said
+	defer stderr.Close()
+	cmd.Stdout, cmd.Stderr = output, stderr
 	begun(string(c))
 	if err := cmd.Start(); err != nil {
 		return err
@@ -80,27 +80,27 @@ func (c Command) run(ctx context.Context, begun func(string), patience time.Dura
 		killGroup(cmd.Process.Pid)
 		return fmt.Errorf("it was still running %v after the end of publishing and was killed; what it would have restored may still be down", patience)
 	}
-	text := end(said)
-	if text.said() == "" {
-		text = end(output)
+	text := readTail(stderr)
+	if text.errorSuffix() == "" {
+		text = readTail(output)
 	}
-	return fmt.Errorf("%w%s", err, text.said())
+	return fmt.Errorf("%w%s", err, text.errorSuffix())
 }
 
-// outputs creates files for a command's stdout and stderr. Pipes would not do: a program that the command
+// createOutputFiles creates files for a command's stdout and stderr. Pipes would not do: a program that the command
 // leaves running, such as a restarted server, keeps them open and would die once nobody reads them.
-func outputs() (output, said *os.File, err error) {
-	for _, f := range []**os.File{&output, &said} {
+func createOutputFiles() (output, stderr *os.File, err error) {
+	for _, f := range []**os.File{&output, &stderr} {
 		if *f, err = os.CreateTemp("", "comet-chaos-"); err != nil {
 			return nil, nil, fmt.Errorf("a file for the output: %w", err)
 		}
 		os.Remove((*f).Name()) // the file remains usable while open
 	}
-	return output, said, nil
+	return output, stderr, nil
 }
 
-// end reads the end of a file.
-func end(f *os.File) (t tail) {
+// readTail reads the end of a file.
+func readTail(f *os.File) (t tail) {
 	if size, err := f.Seek(0, io.SeekEnd); err == nil {
 		_, _ = io.Copy(&t, io.NewSectionReader(f, max(0, size-tailSize), tailSize)) // unreadable output is left out
 	}
@@ -120,9 +120,9 @@ func (t *tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// said returns the last two lines as a suffix for an error. The last line alone often just points to the
+// errorSuffix returns the last two lines as a suffix for an error. The last line alone often just points to the
 // help.
-func (t *tail) said() string {
+func (t *tail) errorSuffix() string {
 	var lines []string
 	for line := range strings.Lines(string(t.text)) {
 		if line = strings.TrimSpace(line); line != "" {

@@ -72,24 +72,24 @@ func TestCtrlCIsNotForCommands(t *testing.T) {
 	}
 }
 
-// lasting is an act that goes on until the publishing ends.
-type lasting struct{}
+// lastingAct is an act that goes on until the publishing ends.
+type lastingAct struct{}
 
-func (lasting) String() string { return "lasting" }
-func (lasting) Do(ctx context.Context, begun func(string)) error {
+func (lastingAct) String() string { return "lasting" }
+func (lastingAct) Do(ctx context.Context, begun func(string)) error {
 	begun("lasting")
 	<-ctx.Done()
 	return nil
 }
 
-// What a fault has kept back comes some time after it is over, and is no loss.
+// Messages that a fault has delayed are waited for, and do not count as missed.
 func TestWhatComesLongAfterAFault(t *testing.T) {
 	testenv.Heavy(t)
 	f := crowdtest.New(t)
 	f.Delay = 900 * time.Millisecond
-	cfg := quick(f.URL) // it settles when nothing has come for 300 ms
-	cfg.Plan = []Planned{{Act: lasting{}}}
-	if r := do(t, cfg); r.Total.Missed != 0 || r.Total.Delivered != 500 {
+	cfg := quickConfig(f.URL) // it settles when nothing has come for 300 ms
+	cfg.Plan = []Planned{{Act: lastingAct{}}}
+	if r := mustRun(t, cfg); r.Total.Missed != 0 || r.Total.Delivered != 500 {
 		t.Errorf("%+v", r.Total.Deliveries)
 	}
 }
@@ -105,14 +105,14 @@ func (late) Do(ctx context.Context, _ func(string)) error {
 
 func TestNoFaultBeginsAfterTheRun(t *testing.T) {
 	testenv.Heavy(t)
-	cfg := quick(crowdtest.New(t).URL)
+	cfg := quickConfig(crowdtest.New(t).URL)
 	cfg.Plan = []Planned{{Act: late{}}}
-	if r := do(t, cfg); len(r.Faults) != 0 {
+	if r := mustRun(t, cfg); len(r.Faults) != 0 {
 		t.Errorf("%+v", r.Faults)
 	}
 }
 
-// What a command leaves running does not keep it from ending.
+// A command ends even if it leaves a child running.
 func TestACommandLeavesSomethingRunning(t *testing.T) {
 	begun := time.Now()
 	if err := Command("sleep 20 & echo $! >&2").Do(t.Context(), func(string) {}); err != nil || time.Since(begun) > 15*time.Second {

@@ -10,14 +10,14 @@ import (
 	"github.com/halleycomet/halley/internal/crowd"
 )
 
-// What the charts show is where it belongs: along the axis, up the side, and with a gap where there was nothing.
+// Values are drawn at the right coordinates, with a gap where there is no value.
 func TestCharts(t *testing.T) {
 	r := &Report{Interval: 0.5, Points: make([]Point, 4)}
 	for i, p := range []struct{ delivered, p50, p99, most float64 }{{0, 1, 10, 20}, {50, 0, 0, 0}, {100, 1, 20, 100}, {150, 10, 100, 100}} {
 		r.Points[i] = Point{Delivered: p.delivered, Connected: i, Handshakes: float64(4 - i), Latency: Times{P50: p.p50, P99: p.p99, Max: p.most}}
 	}
 	var got []string
-	for _, c := range r.charts() {
+	for _, c := range r.buildCharts() {
 		got = append(got, fmt.Sprintf("%s %v %v", c.Title, c.Marks, c.Ticks))
 		for _, l := range c.Lines {
 			got = append(got, fmt.Sprintf("%s %s", l.Name, l.Path))
@@ -40,7 +40,7 @@ func TestCharts(t *testing.T) {
 		t.Errorf("%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 	r.Faults = []Fault{{At: 0.5}, {At: 2.5}}
-	if s := r.stories(); s[0].Left != 25 || s[1].Left != 100 {
+	if s := r.faultViews(); s[0].Left != 25 || s[1].Left != 100 {
 		t.Errorf("faults at %v %% and %v %%", s[0].Left, s[1].Left)
 	}
 }
@@ -49,7 +49,7 @@ func TestCharts(t *testing.T) {
 func TestLabels(t *testing.T) {
 	for seconds, want := range map[int]string{1: "0 s, 0.5 s", 60: "0 s, 10 s, 20 s, 30 s, 40 s, 50 s", 86400: "0:00:00, 4:00:00, 8:00:00, 12:00:00, 16:00:00, 20:00:00"} {
 		var got []string
-		for _, tick := range (&Report{Interval: float64(seconds)}).ticks() {
+		for _, tick := range (&Report{Interval: float64(seconds)}).axisTicks() {
 			got = append(got, tick.Label)
 		}
 		if text := strings.Join(got, ", "); text != want {
@@ -57,13 +57,13 @@ func TestLabels(t *testing.T) {
 		}
 	}
 	for e, want := range map[float64]string{-2: "10 µs", -1: "100 µs", 0: "1 ms", 2: "100 ms", 3: "1 s", 4: "10 s"} {
-		if got := power(e); got != want {
+		if got := formatPowerOfTen(e); got != want {
 			t.Errorf("10 to the %v ms: %s, want %s", e, got, want)
 		}
 	}
 }
 
-// Each name that can be expected is that value of the report, and each comparison what it says.
+// Each name in an expectation selects the right figure, and each operator compares correctly.
 func TestEachExpectation(t *testing.T) {
 	r := &Report{Clients: 100, Connected: 98, Stray: 3, Total: Outcome{
 		Hit: 4, Away: 5, Refused: 6, Unknown: 7, HandshakePeak: 8, Deliveries: Deliveries{Delivered: 90, Missed: 10, Doubled: 11, Late: 12, Overtaken: 13},
@@ -87,7 +87,7 @@ func TestEachExpectation(t *testing.T) {
 			}
 		}
 	}
-	// A part is one of all that should have come.
+	// A percentage refers to all expected deliveries.
 	e, err := ParseExpectation("missed=10%")
 	if err == nil {
 		err = r.Check([]Expectation{e})
@@ -113,17 +113,17 @@ func TestSentences(t *testing.T) {
 		"1 publish was refused by the server.",
 		"2 published messages got no reply and reached no client (counted as unknown, not as missed).",
 	}
-	if got := r.sentences(&all); !slices.Equal(got, want) {
+	if got := r.describeOutcome(&all); !slices.Equal(got, want) {
 		t.Errorf("%q\nwant %q", got, want)
 	}
 	for _, o := range []Outcome{{Hit: 1}, {Refused: 1}, {Unknown: 1}, {Deliveries: Deliveries{Missed: 1}}, {Deliveries: Deliveries{Doubled: 1}}, {Deliveries: Deliveries{Late: 1}}, {Deliveries: Deliveries{Overtaken: 1}}} {
-		if got := r.sentences(&o); len(got) < 2 {
+		if got := r.describeOutcome(&o); len(got) < 2 {
 			t.Errorf("%+v: %q", o, got)
 		}
 	}
 }
 
-// A run in which not all came in, or that was ended early, says so. What tells the clients apart is in their names.
+// The summary mentions clients that never connected, and an interruption. Groups are named by how they differ.
 func TestSummaryOfAnOddRun(t *testing.T) {
 	r := &Report{URL: "http://x/", Clients: 3, Connected: 2, Rooms: 1, Seconds: 1, Interrupted: true, Troubles: map[string]int{"a": 1, "b": 12}}
 	for _, ack := range []bool{true, false} {

@@ -13,16 +13,16 @@ import (
 var pageText string
 
 var page = template.Must(template.New("report").Funcs(template.FuncMap{
-	"long":     long,
-	"duration": func(seconds float64) string { return long(seconds * 1000) },
-	"number":   func(n any) string { return number(toInt(n)) },
-	"plural":   func(n any, what string) string { return plural(toInt(n), what) },
+	"long":     formatMillis,
+	"duration": func(seconds float64) string { return formatMillis(seconds * 1000) },
+	"number":   func(n any) string { return formatNumber(toInt(n)) },
+	"plural":   func(n any, what string) string { return countNoun(toInt(n), what) },
 	"noun": func(n any, what string) string {
-		_, noun, _ := strings.Cut(plural(toInt(n), what), " ")
+		_, noun, _ := strings.Cut(countNoun(toInt(n), what), " ")
 		return noun
 	},
 	"inc":       func(i int) int { return i + 1 },
-	"explained": explained,
+	"explained": explainReason,
 	"segments":  func(s string) []string { return strings.SplitAfter(s, "/") }, // where a URL may wrap
 }).Parse(pageText))
 
@@ -38,16 +38,16 @@ func toInt(n any) int64 {
 
 // WriteHTML writes the report as a self-contained page.
 func (r *Report) WriteHTML(w io.Writer) error {
-	summary := r.sentences(&r.Total)
-	if s := r.unpublished(); s != "" {
+	summary := r.describeOutcome(&r.Total)
+	if s := r.describeUnpublished(); s != "" {
 		summary = append(summary, s)
 	}
-	if s := r.verdict(); s != "" {
+	if s := r.auditSentence(); s != "" {
 		summary = append(summary, s)
 	}
 	var calm []string
-	if len(r.Faults) > 0 && !r.Before.fine() {
-		calm = r.sentences(&r.Before)
+	if len(r.Faults) > 0 && !r.Before.isUnaffected() {
+		calm = r.describeOutcome(&r.Before)
 	}
 	return page.Execute(w, struct {
 		*Report
@@ -56,13 +56,13 @@ func (r *Report) WriteHTML(w io.Writer) error {
 		Unit     string
 		Hint     string
 		Calm     []string // before the first fault
-		Stories  []story
+		Stories  []faultView
 		Charts   []chart
-	}{r, r.headline(), summary, aDelivery, strings.Join(r.unnoticed(), " "), calm, r.stories(), r.charts()})
+	}{r, r.headline(), summary, deliveryDefinition, strings.Join(r.unnoticedFaultHint(), " "), calm, r.faultViews(), r.buildCharts()})
 }
 
-// story is one fault on the page.
-type story struct {
+// faultView is one fault on the page.
+type faultView struct {
 	Fault
 	When      string
 	Left      float64 // percent of the time axis
@@ -70,11 +70,11 @@ type story struct {
 	Sentences []string
 }
 
-func (r *Report) stories() []story {
-	var all []story
+func (r *Report) faultViews() []faultView {
+	var all []faultView
 	free := 0.0 // from here on there is room for a number
 	for _, f := range r.Faults {
-		s := story{Fault: f, When: r.when(&f), Left: r.left(f.At), Sentences: r.aftermath(&f)}
+		s := faultView{Fault: f, When: r.formatFaultTime(&f), Left: r.axisPercent(f.At), Sentences: r.describeFault(&f)}
 		if s.Flag = s.Left >= free; s.Flag {
 			free = s.Left + flagWidth
 		}
@@ -83,11 +83,11 @@ func (r *Report) stories() []story {
 	return all
 }
 
-// when says when a fault began and, unless that was at once, when it was over.
-func (r *Report) when(f *Fault) string {
-	text := "at " + clock(f.At, r.span())
+// formatFaultTime says when a fault began and, unless that was at once, when it was over.
+func (r *Report) formatFaultTime(f *Fault) string {
+	text := "at " + formatClock(f.At, r.axisSeconds())
 	if f.Until-f.At >= 1 {
-		text += ", over at " + clock(f.Until, r.span())
+		text += ", over at " + formatClock(f.Until, r.axisSeconds())
 	}
 	return text
 }
@@ -95,13 +95,13 @@ func (r *Report) when(f *Fault) string {
 // flagWidth is the width of a fault's number on a phone screen, in percent of the time axis.
 const flagWidth = 4
 
-// left is where a moment stands on the time axis, in percent.
-func (r *Report) left(seconds float64) float64 {
-	return math.Round(1e4*min(1, seconds/r.span())) / 100
+// axisPercent is where a moment stands on the time axis, in percent.
+func (r *Report) axisPercent(seconds float64) float64 {
+	return math.Round(1e4*min(1, seconds/r.axisSeconds())) / 100
 }
 
-// span is the length of the time axis in seconds.
-func (r *Report) span() float64 {
+// axisSeconds is the length of the time axis in seconds.
+func (r *Report) axisSeconds() float64 {
 	return max(r.Interval, float64(len(r.Points))*r.Interval)
 }
 
@@ -126,19 +126,19 @@ type mark struct {
 	Label string
 }
 
-func (r *Report) charts() []chart {
-	ticks := r.ticks()
+func (r *Report) buildCharts() []chart {
+	ticks := r.axisTicks()
 	rate := func(name string, color int, of func(*Point) float64) series { return series{name, color, of} }
 	return []chart{
-		r.linear("Messages", "delivered per second, to all clients together", ticks,
+		r.linearChart("Messages", "delivered per second, to all clients together", ticks,
 			rate("delivered", 1, func(p *Point) float64 { return p.Delivered })),
-		r.logarithmic("Latency", "from the time when a message was due until a client got it", ticks,
+		r.logChart("Latency", "from the time when a message was due until a client got it", ticks,
 			rate("slowest", 3, func(p *Point) float64 { return p.Latency.Max }),
 			rate("99th percentile", 2, func(p *Point) float64 { return p.Latency.P99 }),
 			rate("median", 1, func(p *Point) float64 { return p.Latency.P50 })),
-		r.linear("Clients", "connected", ticks,
+		r.linearChart("Clients", "connected", ticks,
 			rate("connected", 1, func(p *Point) float64 { return float64(p.Connected) })),
-		r.linear("Handshakes", "per second", ticks,
+		r.linearChart("Handshakes", "per second", ticks,
 			rate("handshakes", 2, func(p *Point) float64 { return p.Handshakes })),
 	}
 }
@@ -150,23 +150,23 @@ type series struct {
 	of    func(*Point) float64
 }
 
-func (r *Report) linear(title, unit string, ticks []mark, all ...series) chart {
+func (r *Report) linearChart(title, unit string, ticks []mark, all ...series) chart {
 	top := 0.0
 	for i := range r.Points {
 		for _, s := range all {
 			top = max(top, s.of(&r.Points[i]))
 		}
 	}
-	top = nice(top)
-	c := chart{Title: title, Unit: unit, Ticks: ticks, Marks: []mark{{0, "0"}, {50, amount(top / 2)}, {100, amount(top)}}}
+	top = roundUp(top)
+	c := chart{Title: title, Unit: unit, Ticks: ticks, Marks: []mark{{0, "0"}, {50, formatAmount(top / 2)}, {100, formatAmount(top)}}}
 	for _, s := range all {
-		c.Lines = append(c.Lines, r.line(s, func(v float64) float64 { return v / top }))
+		c.Lines = append(c.Lines, r.drawLine(s, func(v float64) float64 { return v / top }))
 	}
 	return c
 }
 
-// logarithmic returns a log-scale chart. It suits latencies, which may differ by a factor of 10,000.
-func (r *Report) logarithmic(title, unit string, ticks []mark, all ...series) chart {
+// logChart returns a log-scale chart. It suits latencies, which may differ by a factor of 10,000.
+func (r *Report) logChart(title, unit string, ticks []mark, all ...series) chart {
 	least, most := math.Inf(1), 0.0
 	for i := range r.Points {
 		for _, s := range all {
@@ -184,16 +184,16 @@ func (r *Report) logarithmic(title, unit string, ticks []mark, all ...series) ch
 	}
 	c := chart{Title: title, Unit: unit, Ticks: ticks}
 	for e := from; e <= to; e++ {
-		c.Marks = append(c.Marks, mark{(e - from) / (to - from) * 100, power(e)})
+		c.Marks = append(c.Marks, mark{(e - from) / (to - from) * 100, formatPowerOfTen(e)})
 	}
 	for _, s := range all {
-		c.Lines = append(c.Lines, r.line(s, func(v float64) float64 { return (math.Log10(v) - from) / (to - from) }))
+		c.Lines = append(c.Lines, r.drawLine(s, func(v float64) float64 { return (math.Log10(v) - from) / (to - from) }))
 	}
 	return c
 }
 
-// power formats 10^e milliseconds as a label.
-func power(e float64) string {
+// formatPowerOfTen formats 10^e milliseconds as a label.
+func formatPowerOfTen(e float64) string {
 	switch {
 	case e >= 3:
 		return fmt.Sprintf("%g s", math.Pow(10, e-3))
@@ -203,8 +203,8 @@ func power(e float64) string {
 	return fmt.Sprintf("%g ms", math.Pow(10, e))
 }
 
-// line draws a series; where it has no value there is a gap. height is from 0 to 1.
-func (r *Report) line(s series, height func(float64) float64) line {
+// drawLine draws a series; where it has no value there is a gap. height is from 0 to 1.
+func (r *Report) drawLine(s series, height func(float64) float64) line {
 	var b strings.Builder
 	drawing := false
 	for i := range r.Points {
@@ -214,7 +214,7 @@ func (r *Report) line(s series, height func(float64) float64) line {
 			drawing = false
 			continue
 		}
-		x := (float64(i) + 0.5) * r.Interval / r.span() * 1000
+		x := (float64(i) + 0.5) * r.Interval / r.axisSeconds() * 1000
 		y := 100 - 100*min(1, max(0, h))
 		fmt.Fprintf(&b, "%s%.1f %.1f", map[bool]string{true: "L", false: "M"}[drawing], x, y)
 		if !drawing {
@@ -225,8 +225,8 @@ func (r *Report) line(s series, height func(float64) float64) line {
 	return line{Name: s.name, Color: s.color, Path: template.HTMLAttr(`d="` + b.String() + `"`)} //nolint:gosec // only numbers formatted above
 }
 
-// nice rounds v up to a round number.
-func nice(v float64) float64 {
+// roundUp rounds v up to a round number.
+func roundUp(v float64) float64 {
 	if v <= 0 {
 		return 1
 	}
@@ -239,16 +239,16 @@ func nice(v float64) float64 {
 	return 10 * unit
 }
 
-func amount(v float64) string {
+func formatAmount(v float64) string {
 	if v != math.Trunc(v) {
 		return fmt.Sprintf("%g", v)
 	}
-	return number(int64(v))
+	return formatNumber(int64(v))
 }
 
-// ticks returns marks at round times along the time axis.
-func (r *Report) ticks() []mark {
-	span := r.span()
+// axisTicks returns marks at round times along the time axis.
+func (r *Report) axisTicks() []mark {
+	span := r.axisSeconds()
 	step := 0.1
 	for _, s := range []float64{0.1, 0.5, 1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1800, 3600, 7200, 14400} {
 		if step = s; span/s <= 6 {
@@ -257,13 +257,13 @@ func (r *Report) ticks() []mark {
 	}
 	var all []mark
 	for at := 0.0; at <= span*0.97; at += step {
-		all = append(all, mark{at / span * 100, clock(at, span)})
+		all = append(all, mark{at / span * 100, formatClock(at, span)})
 	}
 	return all
 }
 
-// clock formats a moment on a time axis that is span seconds long. All moments on one axis have the same format.
-func clock(seconds, span float64) string {
+// formatClock formats a moment on a time axis that is span seconds long. All moments on one axis have the same format.
+func formatClock(seconds, span float64) string {
 	if span <= 180 {
 		return fmt.Sprintf("%.3g s", seconds)
 	}

@@ -99,7 +99,7 @@ func TestFlagsHaveRoom(t *testing.T) {
 	}
 }
 
-// Among many faults those stand out that somebody noticed, or that failed.
+// Of many faults, only those that affected a client or failed are listed.
 func TestSummaryOfManyFaults(t *testing.T) {
 	r := sample()
 	for range manyFaults {
@@ -125,13 +125,13 @@ func TestSentencesOfWhoWasAway(t *testing.T) {
 		"Half of them were back after 1.0 ms, 99% after 2.0 ms, the last after 3.0 ms.": {
 			Hit: 10, Back: Times{Count: 100, P50: 1, P99: 2, Max: 3}},
 	} {
-		if got := strings.Join(sample().sentences(&o), " "); !strings.Contains(got, want) {
+		if got := strings.Join(sample().describeOutcome(&o), " "); !strings.Contains(got, want) {
 			t.Errorf("%s\nwant %s", got, want)
 		}
 	}
 }
 
-// A server that is gone for good makes nobody miss what could not even be published.
+// Messages that could not be published do not count as missed.
 func TestWhatWasNeverPublished(t *testing.T) {
 	r := sample()
 	r.Rate, r.Publishers = 1, 10 // for a minute, and 30 were published
@@ -143,22 +143,22 @@ func TestWhatWasNeverPublished(t *testing.T) {
 	if !strings.Contains(b.String(), "\n"+want+"\n") || !strings.Contains(html(t, r), want) {
 		t.Errorf("no word of it: %s", b.String())
 	}
-	if r.Publishers = 30; r.unpublished() != "" { // the last one of each may be due just then
-		t.Error(r.unpublished())
+	if r.Publishers = 30; r.describeUnpublished() != "" { // the last one of each may be due just then
+		t.Error(r.describeUnpublished())
 	}
-	if r.Publishers, r.Interrupted = 10, true; r.unpublished() != "" {
-		t.Errorf("of an interrupted run: %s", r.unpublished())
+	if r.Publishers, r.Interrupted = 10, true; r.describeUnpublished() != "" {
+		t.Errorf("of an interrupted run: %s", r.describeUnpublished())
 	}
 }
 
-// A fault that failed may have hit clients all the same. Where nobody noticed it, that says nothing of the server. One alone
-// that failed does not stand for the whole run.
+// A failed fault may still have hit clients. If it hit none, the report claims no success for it. A single failed fault does
+// not replace the total.
 func TestFaultsThatFailed(t *testing.T) {
 	r := sample()
 	if err := r.Failed(); err == nil || err.Error() != "1 of 2 faults failed; see the report" {
 		t.Error(err)
 	}
-	if got := r.aftermath(&r.Faults[1]); len(got) != 0 {
+	if got := r.describeFault(&r.Faults[1]); len(got) != 0 {
 		t.Errorf("nobody noticed it: %q", got)
 	}
 	if strings.Contains(html(t, r), "No client was affected") {
@@ -169,7 +169,7 @@ func TestFaultsThatFailed(t *testing.T) {
 		t.Error(err)
 	}
 	r.Faults[0].Error = "exit status 1"
-	if got := r.aftermath(&r.Faults[0]); len(got) != 3 {
+	if got := r.describeFault(&r.Faults[0]); len(got) != 3 {
 		t.Errorf("clients were hit: %q", got)
 	}
 	var b strings.Builder
@@ -180,7 +180,7 @@ func TestFaultsThatFailed(t *testing.T) {
 
 func TestAxes(t *testing.T) {
 	for v, want := range map[float64]float64{0: 1, 0.3: 1, 1: 1, 3: 4, 99: 100, 101: 200, 1500: 2000, 70_001: 80_000} {
-		if got := nice(v); got != want {
+		if got := roundUp(v); got != want {
 			t.Errorf("%v: %v, want %v", v, got, want)
 		}
 	}
@@ -192,7 +192,7 @@ func TestAxes(t *testing.T) {
 		4000: "0:00:00, 0:30:00, 1:00:00",
 	} {
 		var labels []string
-		for _, tick := range (&Report{Interval: span}).ticks() {
+		for _, tick := range (&Report{Interval: span}).axisTicks() {
 			labels = append(labels, tick.Label)
 		}
 		if got := strings.Join(labels, ", "); got != want {
@@ -283,7 +283,7 @@ func TestReasonsAreExplained(t *testing.T) {
 		"closed with 1012":              "closed with 1012 (the server wants the client to reconnect)",
 		"connection refused":            "connection refused",
 	} {
-		if got := explained(reason); got != want {
+		if got := explainReason(reason); got != want {
 			t.Errorf("%q: %q, want %q", reason, got, want)
 		}
 	}

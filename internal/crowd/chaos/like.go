@@ -21,30 +21,30 @@ const (
 type step int
 
 const (
-	handshake step = iota // make a new session
-	connect               // continue the existing session
-	never                 // it stays away for good
+	stepHandshake step = iota // make a new session
+	stepConnect               // continue the existing session
+	stepGiveUp                // it stays away for good
 )
 
 func (s step) String() string { return [...]string{"handshake", "connect", "never"}[s] }
 
-// trouble is why a client cannot go on.
-type trouble struct {
+// failure is why a client cannot go on.
+type failure struct {
 	step step // the step that failed: handshake or connect
-	// told says that the server answered, and refused. Otherwise there was no answer.
-	told bool
+	// refused says that the server answered, and refused. Otherwise there was no answer.
+	refused bool
 	// reconnect is the advice of that answer, if it had one.
 	reconnect bayeux.Reconnect
 	why       string
 	cause     error // nil if there is no more to it than why
-	// wrong says that no Bayeux server is at the URL: another try will not find one.
-	wrong bool
+	// wrongURL says that no Bayeux server is at the URL: another try will not find one.
+	wrongURL bool
 }
 
-func (t *trouble) Error() string { return t.why }
+func (f *failure) Error() string { return f.why }
 
-// pauses is a client's memory of what went wrong.
-type pauses struct {
+// retryState is a client's backoff after consecutive failures.
+type retryState struct {
 	backoff time.Duration
 	since   time.Duration // when the first connect failed; 0: none has
 }
@@ -64,77 +64,76 @@ const retryFaye = 5 * time.Second
 // networkDelay is how long CometD's clients wait for an answer, beyond the time for which the server holds it.
 const networkDelay = 10 * time.Second
 
-// patience returns how long to wait for an answer that the server may hold for up to held. timeout comes
+// replyTimeout returns how long to wait for an answer that the server may hold for up to held. timeout comes
 // from the last advice.
-func (l Like) patience(held, timeout time.Duration) time.Duration {
+func (l Like) replyTimeout(held, timeout time.Duration) time.Duration {
 	if l == LikeFaye {
 		return timeout * 6 / 5
 	}
 	return held + networkDelay
 }
 
-// next decides what a client does after trouble, and after which pause beyond the interval that
-// the server advises.
-func (l Like) next(p *pauses, t *trouble, a crowd.Advice, now time.Duration) (step, time.Duration) {
-	if t.told && t.action(a) == bayeux.ReconnectNone {
-		return never, 0
+// nextStep returns what a client does after a failure, and how long it waits beyond the server's advised interval.
+func (l Like) nextStep(p *retryState, t *failure, a crowd.Advice, now time.Duration) (step, time.Duration) {
+	if t.refused && t.advisedAction(a) == bayeux.ReconnectNone {
+		return stepGiveUp, 0
 	}
 	if l == LikeFaye {
 		return nextFaye(t)
 	}
-	if t.step == handshake {
+	if t.step == stepHandshake {
 		return l.nextHandshake(p, t, a)
 	}
 	if p.since == 0 {
 		p.since = now
 	}
-	if !t.told || t.action(a) != bayeux.ReconnectHandshake {
-		l.grow(p)
+	if !t.refused || t.advisedAction(a) != bayeux.ReconnectHandshake {
+		l.increaseBackoff(p)
 		// After so long the server has forgotten the session.
 		if a.MaxInterval <= 0 || now-p.since+p.backoff <= a.Timeout+a.Interval+a.MaxInterval {
-			return connect, p.backoff
+			return stepConnect, p.backoff
 		}
 	}
 	p.backoff = 0
-	return handshake, 0
+	return stepHandshake, 0
 }
 
 // nextHandshake is for CometD's clients, which retry the first refused handshake without a pause.
-func (l Like) nextHandshake(p *pauses, t *trouble, a crowd.Advice) (step, time.Duration) {
+func (l Like) nextHandshake(p *retryState, t *failure, a crowd.Advice) (step, time.Duration) {
 	wait := p.backoff
-	l.grow(p)
-	if !t.told || t.action(a) != bayeux.ReconnectRetry {
-		return handshake, wait
+	l.increaseBackoff(p)
+	if !t.refused || t.advisedAction(a) != bayeux.ReconnectRetry {
+		return stepHandshake, wait
 	}
 	// There is no session with which a connect could be tried again. The Java client then schedules nothing;
 	// the one in JavaScript connects without one, and is told to handshake.
 	if l == LikeJava {
-		return never, 0
+		return stepGiveUp, 0
 	}
-	return connect, wait
+	return stepConnect, wait
 }
 
-func nextFaye(t *trouble) (step, time.Duration) {
+func nextFaye(t *failure) (step, time.Duration) {
 	switch {
-	case !t.told:
+	case !t.refused:
 		return t.step, retryFaye
 	case t.reconnect == bayeux.ReconnectHandshake:
-		return handshake, 0
-	case t.step == handshake:
-		return handshake, retryFaye
+		return stepHandshake, 0
+	case t.step == stepHandshake:
+		return stepHandshake, retryFaye
 	}
-	return connect, 0
+	return stepConnect, 0
 }
 
-// action is what the server wants: the advice of this answer, or else the last one.
-func (t *trouble) action(a crowd.Advice) bayeux.Reconnect {
-	if t.reconnect != "" {
-		return t.reconnect
+// advisedAction is what the server wants: the advice of this answer, or else the last one.
+func (f *failure) advisedAction(a crowd.Advice) bayeux.Reconnect {
+	if f.reconnect != "" {
+		return f.reconnect
 	}
 	return a.Reconnect
 }
 
-func (l Like) grow(p *pauses) {
+func (l Like) increaseBackoff(p *retryState) {
 	most := maxBackoffJavaScript
 	if l == LikeJava {
 		most = maxBackoffJava

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// The last value that is allowed is allowed, and the next one is named.
+// Each limit is allowed itself, and the next value is reported.
 func TestLimits(t *testing.T) {
 	at := func(c *Config, d time.Duration) { c.Plan = []Planned{{At: d, Act: Command("x")}} }
 	for name, c := range map[string]struct {
@@ -31,9 +31,9 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-// Of a hundred times the percentiles are known, to two digits. What took less than nothing, or for ever, counts as well.
+// Percentiles are accurate to two digits. Negative and huge durations are counted, too.
 func TestPercentiles(t *testing.T) {
-	var odd, even, all spread
+	var odd, even, all histogram
 	for ms := range 100 {
 		half := &odd
 		if ms%2 == 1 { // 2, 4, 6 ...
@@ -43,8 +43,8 @@ func TestPercentiles(t *testing.T) {
 	}
 	all.merge(odd)
 	all.merge(even)
-	all.merge(spread{})
-	got := all.times()
+	all.merge(histogram{})
+	got := all.percentiles()
 	for _, c := range []struct{ got, want float64 }{{got.P50, 50}, {got.P90, 90}, {got.P99, 99}, {got.Max, 100}} {
 		if c.got < c.want*0.99 || c.got > c.want*1.01 {
 			t.Errorf("%+v: %v, want %v", got, c.got, c.want)
@@ -52,10 +52,10 @@ func TestPercentiles(t *testing.T) {
 	}
 	all.add(-time.Second)
 	all.add(48 * time.Hour)
-	if got := all.times(); got.Count != 102 || int(got.Max/3600_000*100+0.5) != 100 {
+	if got := all.percentiles(); got.Count != 102 || int(got.Max/3600_000*100+0.5) != 100 {
 		t.Errorf("%+v", got)
 	}
-	if got := (&spread{}).times(); got != (Times{}) {
+	if got := (&histogram{}).percentiles(); got != (Times{}) {
 		t.Errorf("of nothing: %+v", got)
 	}
 }

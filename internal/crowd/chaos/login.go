@@ -25,7 +25,7 @@ func (c *client) logIn() error {
 	if c.login != loginDue || len(c.run.cfg.Login) == 0 {
 		return nil
 	}
-	err := c.run.dialer.LogIn(c.ctx, c.run.cfg.Login, c.number+1, c.run.address(c.number), c.cookies)
+	err := c.run.dialer.LogIn(c.ctx, c.run.cfg.Login, c.number+1, c.run.addressIndex(c.number), c.cookies)
 	if err == nil {
 		c.login = loginFresh
 	}
@@ -35,9 +35,9 @@ func (c *client) logIn() error {
 // hasLostLogin reports whether the client's trouble calls for another login. One that has never worked is not repeated:
 // that would hide a balancer that sends users away from their login.
 func (c *client) hasLostLogin() bool {
-	err := c.trouble.cause
-	gotPage := errors.Is(err, crowd.ErrNoReply) && c.trouble.step == handshake || crowd.StatusOf(err) == http.StatusOK
-	return len(c.run.cfg.Login) > 0 && c.entered && (crowd.IsDenial(err) || gotPage)
+	err := c.failure.cause
+	gotPage := errors.Is(err, crowd.ErrNoReply) && c.failure.step == stepHandshake || crowd.StatusOf(err) == http.StatusOK
+	return len(c.run.cfg.Login) > 0 && c.everConnected && (crowd.IsDenial(err) || gotPage)
 }
 
 // forgetLogin makes the client begin anew, as a reloaded page does, and returns the pause before that.
@@ -45,7 +45,7 @@ func (c *client) forgetLogin() time.Duration {
 	wait := backoffStep
 	if c.login == loginProven {
 		wait = 0
-		c.run.trouble("lost its login")
+		c.run.countFailure("lost its login")
 	}
 	c.HangUp() // a WebSocket keeps the login of its upgrade
 	c.login, c.Advice.Reconnect = loginDue, ""

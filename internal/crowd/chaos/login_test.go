@@ -66,7 +66,7 @@ func TestClientsLogInAgain(t *testing.T) {
 				}
 			}))
 			defer front.Close()
-			cfg := quick(front.URL + "/cometd")
+			cfg := quickConfig(front.URL + "/cometd")
 			cfg.Login, cfg.Duration = crowd.Login{"/login?user={n}"}, 2*time.Second
 			cfg.Plan = []Planned{{Act: act(func() {
 				for n := range cfg.Clients {
@@ -74,7 +74,7 @@ func TestClientsLogInAgain(t *testing.T) {
 				}
 				server.Forget(func(subscription string, _ int) bool { return subscription != "" })
 			})}}
-			r := do(t, cfg)
+			r := mustRun(t, cfg)
 			if r.Troubles["lost its login"] != cfg.Clients || r.Total.Away != 0 {
 				t.Errorf("%d are away; %v", r.Total.Away, r.Troubles)
 			}
@@ -89,7 +89,7 @@ func TestLoginThatNeverWorksEndsTheRun(t *testing.T) {
 		}
 	}))
 	defer s.Close()
-	cfg := quick(s.URL)
+	cfg := quickConfig(s.URL)
 	cfg.Login = crowd.Login{"/login"}
 	if _, err := Run(t.Context(), cfg); !errors.Is(err, ErrDenied) {
 		t.Error(err)

@@ -4,7 +4,7 @@ import "testing"
 
 func TestReportHidesThePassword(t *testing.T) {
 	t.Parallel()
-	r := alone(t, Kind{}, nil).run
+	r := newLoneClient(t, Kind{}, nil).run
 	r.cfg.URL = "http://kim:sesame@a/cometd"
 	if got := r.newReport().URL; got != "http://kim:xxxxx@a/cometd" {
 		t.Error(got)

@@ -29,9 +29,9 @@ func TestSocketEndsDuringAPause(t *testing.T) {
 		return ""
 	}
 	f.Last = func(answer string) bool { return strings.Contains(answer, why) }
-	cfg := quick(f.URL)
+	cfg := quickConfig(f.URL)
 	cfg.Transport, cfg.Duration = crowd.WebSocket, 2*time.Second
-	r := do(t, cfg)
+	r := mustRun(t, cfg)
 	if len(r.Troubles) != 1 || r.Troubles["refused: "+why] != cfg.Clients+cfg.Publishers {
 		t.Errorf("%v", r.Troubles)
 	}
@@ -58,16 +58,16 @@ func testFramesComeDuringAPause(t *testing.T, check timeCheck) {
 		}
 		return ""
 	}
-	cfg := quick(f.URL)
+	cfg := quickConfig(f.URL)
 	cfg.Transport, cfg.Duration, cfg.Settle = crowd.WebSocket, time.Second, 300*time.Millisecond // the pause is longer
-	r := do(t, cfg)
+	r := mustRun(t, cfg)
 	if o := r.Total; o.Hit != cfg.Clients || o.Delivered != int64(o.Published*cfg.Clients/cfg.Rooms) {
 		t.Errorf("%+v", o)
 	}
 	check(t, "most messages", r.Total.Latency.P90, 0, 100*time.Millisecond)
 }
 
-// The connect of who comes back is held, as by Faye's server. The session is there, and so is the client.
+// A returning client counts as back even if the server holds its first connect, as Faye's does.
 func TestWhoIsBackIsHeld(t *testing.T) {
 	testenv.Heavy(t)
 	testWhoIsBackIsHeld(t, atLeast)
@@ -95,9 +95,9 @@ func testWhoIsBackIsHeld(t *testing.T, check timeCheck) {
 			panic(http.ErrAbortHandler)
 		}
 	}
-	cfg := quick(f.URL)
+	cfg := quickConfig(f.URL)
 	cfg.Transport, cfg.Clients, cfg.Rooms, cfg.Publishers, cfg.Grace = crowd.LongPolling, 4, 1, 1, 3*time.Second
-	r := do(t, cfg)
+	r := mustRun(t, cfg)
 	if o := r.Total; o.Hit != 4 || o.Away != 0 || o.Resumed != 4 {
 		t.Errorf("%+v", o)
 	}

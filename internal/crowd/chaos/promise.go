@@ -29,19 +29,19 @@ type overtaken struct{ seq, top int64 }
 
 func (r *run) countGap(gap resume.Gap) { r.countReason(r.gaps, fmt.Sprintf("%.40s", gap.Reason)) }
 
-// audited notes a message that is new to a client.
-func (r *run) audited(c *client, seq int64) {
+// auditDelivery notes a message that is new to a client.
+func (r *run) auditDelivery(c *client, seq int64) {
 	if seq+1 < c.got.Top {
 		c.audit.overtaken = append(c.audit.overtaken, overtaken{seq, c.got.Top})
 	}
-	if sent := c.room.sent(seq); sent < c.audit.returned {
-		r.tally.count(c.kind, sent, func(d *Deliveries) { d.CaughtUp++ })
+	if sent := c.room.sentAt(seq); sent < c.audit.returned {
+		r.tally.updateCounts(c.kind, sent, func(d *Deliveries) { d.CaughtUp++ })
 	}
 }
 
-// owed reports whether a client that resumes still lacks a message. Silence does not show that it will not come: its
-// comet or the store may be standing still.
-func (r *run) owed() bool {
+// hasUndelivered reports whether a client that resumes still lacks a message. It may yet come even after a silence, since
+// its comet or the store may be frozen.
+func (r *run) hasUndelivered() bool {
 	if !r.cfg.Resume {
 		return false
 	}
@@ -60,8 +60,8 @@ func (r *run) owed() bool {
 	return r.tally.delivered.Load() < due
 }
 
-// order yields the client's messages in the order in which they came.
-func (c *client) order() iter.Seq[int64] {
+// arrivalOrder yields the client's messages in the order in which they came.
+func (c *client) arrivalOrder() iter.Seq[int64] {
 	return func(yield func(int64) bool) {
 		late, isLate := c.audit.overtaken, map[int64]bool{}
 		for _, o := range late {
@@ -80,9 +80,9 @@ func (c *client) order() iter.Seq[int64] {
 	}
 }
 
-// disorder counts the messages that a client got in another order than the client of its room that got the most. The
+// countDisordered counts the messages that a client got in another order than the client of its room that got the most. The
 // publisher's order is not the measure: a comet that stood still may append an unconfirmed message after later ones.
-func (r *run) disorder() {
+func (r *run) countDisordered() {
 	if !r.cfg.Resume {
 		return
 	}
@@ -96,15 +96,15 @@ func (r *run) disorder() {
 		}
 		most := slices.MaxFunc(clients, func(a, b *client) int { return int(a.got.Count() - b.got.Count()) })
 		ranks, n := make([]int32, len(in.fates)), int32(0)
-		for seq := range most.order() {
+		for seq := range most.arrivalOrder() {
 			n++
 			ranks[seq] = n
 		}
 		for _, c := range clients {
 			highest := int32(0)
-			for seq := range c.order() {
+			for seq := range c.arrivalOrder() {
 				if 0 < ranks[seq] && ranks[seq] < highest {
-					r.tally.count(c.kind, in.sent(seq), func(d *Deliveries) { d.Disordered++ })
+					r.tally.updateCounts(c.kind, in.sentAt(seq), func(d *Deliveries) { d.Disordered++ })
 				}
 				highest = max(highest, ranks[seq])
 			}
@@ -120,14 +120,14 @@ func (r *Report) Broken() error {
 	var all []string
 	add := func(n int64, how string) {
 		if n > 0 {
-			all = append(all, were(n, "delivery")+" "+how)
+			all = append(all, countWithVerb(n, "delivery")+" "+how)
 		}
 	}
 	add(r.Total.Missed, "missed")
 	add(r.Total.Doubled, "doubled")
 	add(r.Total.Disordered, "in another order than at other clients")
 	for _, reason := range slices.Sorted(maps.Keys(r.Gaps)) {
-		all = append(all, fmt.Sprintf("%s told (%s)", were(int64(r.Gaps[reason]), "gap"), escape.Text(reason)))
+		all = append(all, fmt.Sprintf("%s told (%s)", countWithVerb(int64(r.Gaps[reason]), "gap"), escape.Text(reason)))
 	}
 	if len(all) == 0 && r.Total.Delivered == 0 {
 		all = append(all, "no message was delivered")
@@ -138,8 +138,8 @@ func (r *Report) Broken() error {
 	return errors.New("the audit of durable channels failed: " + strings.Join(all, ", "))
 }
 
-// verdict returns the result of the audit as a sentence, or "" if there was none.
-func (r *Report) verdict() string {
+// auditSentence returns the result of the audit as a sentence, or "" if there was none.
+func (r *Report) auditSentence() string {
 	if !r.Resume {
 		return ""
 	}
@@ -147,5 +147,5 @@ func (r *Report) verdict() string {
 		return "T" + err.Error()[1:] + "."
 	}
 	return fmt.Sprintf("The audit of durable channels passed: each client got every confirmed message once and in the same order, and %s caught up.",
-		were(r.Total.CaughtUp, "delivery"))
+		countWithVerb(r.Total.CaughtUp, "delivery"))
 }

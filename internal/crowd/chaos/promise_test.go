@@ -19,8 +19,8 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// keeping starts a comet with durable channels, and returns a run against it.
-func keeping(t *testing.T, pattern string) (*comet.Server, *memstore.Log, Config) {
+// startDurableComet starts a comet with durable channels, and returns a run against it.
+func startDurableComet(t *testing.T, pattern string) (*comet.Server, *memstore.Log, Config) {
 	t.Helper()
 	log, cfg := memstore.New(), comet.DefaultConfig()
 	cfg.Name, cfg.DurableChannels, cfg.Store = "keeping", []string{pattern}, log.Conn()
@@ -36,14 +36,14 @@ func keeping(t *testing.T, pattern string) (*comet.Server, *memstore.Log, Config
 	serving.Go(func() { server.Serve(t.Context(), ln) })
 	t.Cleanup(serving.Wait)
 	testenv.Until(t, time.Minute, "the store", func() bool { span, err := server.StoreStatus(); return err == nil && span.End > 0 })
-	run := quick("http://" + ln.Addr().String() + "/cometd")
+	run := quickConfig("http://" + ln.Addr().String() + "/cometd")
 	run.Resume, run.Ack, run.Grace = true, Half, time.Minute
 	return server, log, run
 }
 
 func TestResumeCatchesUp(t *testing.T) {
 	t.Parallel()
-	server, log, cfg := keeping(t, "/chaos/**")
+	server, log, cfg := startDurableComet(t, "/chaos/**")
 	// The subscribers lose their sessions before the first message, and get none until the last has been kept.
 	var first sync.Once
 	server.AddExtension(comet.Extension{Incoming: func(m *comet.Message) bool {
@@ -59,7 +59,7 @@ func TestResumeCatchesUp(t *testing.T) {
 		kept := len(log.Records())
 		return m.Channel != bayeux.MetaHandshake || kept == 0 || kept == 100
 	}})
-	r := do(t, cfg)
+	r := mustRun(t, cfg)
 	if o := r.Total; r.Broken() != nil || o.Hit != cfg.Clients || o.Delivered != 500 || o.CaughtUp == 0 {
 		t.Errorf("%v: %+v", r.Broken(), o)
 	}
@@ -79,7 +79,7 @@ func says(t *testing.T, r *Report, want string) {
 
 func TestResumeNeedsDurableChannels(t *testing.T) {
 	t.Parallel()
-	_, _, cfg := keeping(t, "/orders/**")
+	_, _, cfg := startDurableComet(t, "/orders/**")
 	if _, err := Run(t.Context(), cfg); !errors.Is(err, errNotDurable) {
 		t.Error(err)
 	}
@@ -132,9 +132,9 @@ func TestAuditDetects(t *testing.T) {
 				}
 				return []string{m}
 			}
-			cfg := quick(f.URL)
+			cfg := quickConfig(f.URL)
 			cfg.Resume, cfg.Clients, cfg.Rooms, cfg.Rate, cfg.Grace = true, 4, 1, 20, testenv.Bound(time.Second)
-			r := do(t, cfg)
+			r := mustRun(t, cfg)
 			if err := r.Broken(); c.want == "" && err == nil {
 				says(t, r, "audit of durable channels passed")
 			} else if err == nil || c.want == "" || !strings.HasSuffix(err.Error(), c.want) || strings.Contains(err.Error(), ",") {
@@ -153,22 +153,22 @@ func TestAuditOfNothingFails(t *testing.T) {
 }
 
 func TestStoreTimeoutIsNoRefusal(t *testing.T) {
-	c := alone(t, Kind{}, nil)
+	c := newLoneClient(t, Kind{}, nil)
 	c.room.markSent(0, 0)
 	c.run.countReply(&bayeux.Message{ID: "p0x0", Error: string(bayeux.ErrorStoreTimeout)})
-	if got := c.run.publishes(*c.run.tally.windows.Load())[0]; got != (fates{published: 1, unknown: 1}) {
+	if got := c.run.countPublishes(*c.run.tally.windows.Load())[0]; got != (publishCounts{published: 1, unknown: 1}) {
 		t.Errorf("%+v", got)
 	}
 }
 
 func TestOrderOfArrival(t *testing.T) {
-	c, want := alone(t, Kind{}, nil), []int64{0, 4, 2, 1, 5, 9, 7, 3}
+	c, want := newLoneClient(t, Kind{}, nil), []int64{0, 4, 2, 1, 5, 9, 7, 3}
 	c.audit = &clientAudit{}
 	for _, seq := range want {
 		c.got.Add(seq)
-		c.run.audited(c, seq)
+		c.run.auditDelivery(c, seq)
 	}
-	if got := slices.Collect(c.order()); !slices.Equal(got, want) {
+	if got := slices.Collect(c.arrivalOrder()); !slices.Equal(got, want) {
 		t.Errorf("%v", got)
 	}
 }

@@ -20,25 +20,25 @@ type Progress struct {
 	Handshakes int
 }
 
-// publish publishes for the configured duration while the faults happen, then waits for disconnected
+// publishWithFaults publishes for the configured duration while the faults happen, then waits for disconnected
 // clients and messages in transit. It returns the time at which publishing ended.
-func (r *run) publish(ctx context.Context, report *Report) time.Duration {
+func (r *run) publishWithFaults(ctx context.Context, report *Report) time.Duration {
 	zero := r.now()
-	r.tally.start(zero)
+	r.tally.markStart(zero)
 	planned := zero + r.cfg.Duration
 	publishing, stop := context.WithCancel(ctx)
 	defer stop()
-	watching, unwatch := context.WithCancel(r.living)
+	watching, unwatch := context.WithCancel(r.ctx)
 	var watch, faults, loops sync.WaitGroup
-	watch.Go(func() { r.watch(watching, report) })
+	watch.Go(func() { r.sampleProgress(watching, report) })
 	defer watch.Wait()
 	defer unwatch()
 
-	r.schedule(zero)
-	sending, give := context.WithCancel(r.living) // outlives publishing, to send overdue messages
-	defer give()
+	r.scheduleMessages(zero)
+	sending, stopSending := context.WithCancel(r.ctx) // outlives publishing, to send overdue messages
+	defer stopSending()
 	for _, p := range r.publishers {
-		loops.Go(func() { p.publish(sending, planned) })
+		loops.Go(func() { p.publishOnSchedule(sending, planned) })
 	}
 	for _, p := range r.cfg.Plan {
 		faults.Go(func() { r.runFault(publishing, zero, p) })
@@ -49,7 +49,7 @@ func (r *run) publish(ctx context.Context, report *Report) time.Duration {
 	if crowd.Sleep(ctx, planned-r.now()) != nil {
 		end, grace = r.now(), min(grace, graceInterrupted)
 		report.Interrupted = true
-		give()
+		stopSending()
 	}
 	stop() // undoes the faults in progress
 	r.logf("waiting for disconnected clients and for messages in transit")
@@ -59,12 +59,12 @@ func (r *run) publish(ctx context.Context, report *Report) time.Duration {
 		loops.Wait()
 		close(done)
 	}()
-	r.settle(grace, give, done)
+	r.awaitQuiet(grace, stopSending, done)
 	return end
 }
 
-// schedule says when each message is due.
-func (r *run) schedule(zero time.Duration) {
+// scheduleMessages says when each message is due.
+func (r *run) scheduleMessages(zero time.Duration) {
 	apart := time.Duration(float64(time.Second) / r.cfg.Rate) // all rooms together
 	step := time.Duration(float64(len(r.publishers)) * float64(time.Second) / r.cfg.Rate)
 	for i, p := range r.publishers {
@@ -80,12 +80,12 @@ func (r *run) schedule(zero time.Duration) {
 func (r *run) runFault(ctx context.Context, zero time.Duration, p Planned) {
 	for at := zero + p.At; crowd.Sleep(ctx, at-r.now()) == nil; at = max(at+p.Every, r.now()) {
 		var w *window
-		err := p.Act.Do(ctx, func(what string) { w = r.fault(what) })
+		err := p.Act.Do(ctx, func(what string) { w = r.recordFault(what) })
 		if w == nil && ctx.Err() != nil {
 			return // the run ended first
 		}
 		if w == nil { // it could not even begin
-			w = r.fault(p.Act.String())
+			w = r.recordFault(p.Act.String())
 		}
 		w.mu.Lock()
 		w.until = r.now()
@@ -102,12 +102,12 @@ func (r *run) runFault(ctx context.Context, zero time.Duration, p Planned) {
 	}
 }
 
-// fault records the start of a fault.
-func (r *run) fault(what string) *window {
-	r.logf("after %s: %s", long(millis(r.tally.since(r.now()))), what)
+// recordFault records the start of a fault.
+func (r *run) recordFault(what string) *window {
+	r.logf("after %s: %s", formatMillis(toMillis(r.tally.sinceStart(r.now()))), what)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.tally.begin(what, r.now())
+	return r.tally.beginWindow(what, r.now())
 }
 
 // graceInterrupted limits the grace period of an interrupted run. The user does not want to wait, but the
@@ -126,18 +126,17 @@ func (r *run) delayedUntil() time.Duration {
 	return last
 }
 
-// settle waits up to most until all clients are back and nothing more arrives. done is closed once the
-// faults and publishers have ended. If time runs out first, settle stops the publishers by calling give,
-// and allows a moment for their last messages to arrive.
-func (r *run) settle(most time.Duration, give func(), done <-chan struct{}) {
-	grace, cancel := context.WithTimeout(r.living, most)
+// awaitQuiet waits up to most until all clients are back and nothing more arrives. done is closed once the faults and
+// publishers have ended. If time runs out first, it calls stopSending, and allows a moment for the last messages.
+func (r *run) awaitQuiet(most time.Duration, stopSending func(), done <-chan struct{}) {
+	grace, cancel := context.WithTimeout(r.ctx, most)
 	defer cancel()
 	select {
 	case <-done:
 	case <-grace.Done():
-		give()
+		stopSending()
 		<-done
-		moment, over := context.WithTimeout(r.living, r.cfg.Settle)
+		moment, over := context.WithTimeout(r.ctx, r.cfg.Settle)
 		defer over()
 		grace = moment
 	}
@@ -146,7 +145,7 @@ func (r *run) settle(most time.Duration, give func(), done <-chan struct{}) {
 		if n := r.tally.delivered.Load(); n != last {
 			last, since = n, r.now()
 		}
-		if r.now()-since > r.cfg.Settle && r.now() > r.delayedUntil() && int(r.tally.up.Load()) >= r.alive() && !r.owed() {
+		if r.now()-since > r.cfg.Settle && r.now() > r.delayedUntil() && int(r.tally.up.Load()) >= r.remainingClients() && !r.hasUndelivered() {
 			return
 		}
 		if crowd.Sleep(grace, 20*time.Millisecond) != nil {
@@ -155,44 +154,44 @@ func (r *run) settle(most time.Duration, give func(), done <-chan struct{}) {
 	}
 }
 
-// alive is how many clients came in and are not gone for good.
-func (r *run) alive() int {
+// remainingClients returns how many clients have connected and not given up.
+func (r *run) remainingClients() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.entry.clients - r.entry.gone
+	return r.connecting.clients - r.connecting.gone
 }
 
-// watch samples the run's progress and this process's CPU use every second.
-func (r *run) watch(ctx context.Context, report *Report) {
+// sampleProgress samples the run's progress and this process's CPU use every second.
+func (r *run) sampleProgress(ctx context.Context, report *Report) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	seen := r.look()
+	seen := r.takeSnapshot()
 	first := seen
 	for {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			report.Tool.CPUSeconds = (r.look().cpu - first.cpu).Seconds()
+			report.Tool.CPUSeconds = (r.takeSnapshot().cpu - first.cpu).Seconds()
 			return
 		}
-		now := r.look()
+		now := r.takeSnapshot()
 		took := (now.at - seen.at).Seconds()
 		report.Tool.CPUShare = max(report.Tool.CPUShare, (now.cpu-seen.cpu).Seconds()/took/float64(runtime.NumCPU()))
 		if r.cfg.Progress != nil {
-			r.cfg.Progress(r.progress(seen, now, took))
+			r.cfg.Progress(r.progressBetween(seen, now, took))
 		}
 		seen = now
 	}
 }
 
-// sight is a snapshot of the counters.
-type sight struct {
+// snapshot is a snapshot of the counters.
+type snapshot struct {
 	at, cpu                          time.Duration
 	published, delivered, handshakes int64
 }
 
-func (r *run) look() sight {
-	s := sight{at: r.now(), delivered: r.tally.delivered.Load(), handshakes: r.tally.shaken.Load()}
+func (r *run) takeSnapshot() snapshot {
+	s := snapshot{at: r.now(), delivered: r.tally.delivered.Load(), handshakes: r.tally.handshakes.Load()}
 	for _, to := range r.rooms {
 		s.published += to.Published.Load()
 	}
@@ -202,10 +201,10 @@ func (r *run) look() sight {
 	return s
 }
 
-func (r *run) progress(before, now sight, seconds float64) Progress {
+func (r *run) progressBetween(before, now snapshot, seconds float64) Progress {
 	rate := func(a, b int64) int { return int(float64(b-a)/seconds + 0.5) }
 	return Progress{
-		At: r.tally.since(now.at), Of: r.cfg.Duration, Clients: len(r.clients), Connected: int(r.tally.up.Load()),
+		At: r.tally.sinceStart(now.at), Of: r.cfg.Duration, Clients: len(r.clients), Connected: int(r.tally.up.Load()),
 		Published: rate(before.published, now.published), Delivered: rate(before.delivered, now.delivered),
 		Handshakes: rate(before.handshakes, now.handshakes),
 	}

@@ -18,10 +18,10 @@ type publisher struct {
 	first time.Duration // when its first message is due
 	step  time.Duration // how far apart its messages are
 
-	mu   sync.Mutex
-	id   string        // guarded by mu, like all below; "" while there is no session
-	out  crowd.Link    // the link to publish on
-	back chan struct{} // closed when there is a session
+	mu         sync.Mutex
+	id         string        // guarded by mu, like all below; "" while there is no session
+	out        crowd.Link    // the link to publish on
+	hasSession chan struct{} // closed when there is a session
 }
 
 // setSession sets the session and link to publish with. Long-polling uses a second link, which lasts as long as
@@ -30,11 +30,11 @@ func (p *publisher) setSession(id string, l crowd.Link) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.id == "" {
-		close(p.back)
+		close(p.hasSession)
 	}
 	p.id = id
 	if l.Duplex() || p.out == nil {
-		p.out = l.Beside(p.run.living)
+		p.out = l.ForSending(p.run.ctx)
 	}
 }
 
@@ -43,7 +43,7 @@ func (p *publisher) clearSession(id string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.id != "" && p.id == id {
-		p.id, p.back = "", make(chan struct{})
+		p.id, p.hasSession = "", make(chan struct{})
 	}
 }
 
@@ -60,7 +60,7 @@ func (p *publisher) closeLink() {
 func (p *publisher) awaitSession(ctx context.Context) (id string, out crowd.Link, ok bool) {
 	for {
 		p.mu.Lock()
-		id, out, back := p.id, p.out, p.back
+		id, out, back := p.id, p.out, p.hasSession
 		p.mu.Unlock()
 		if id != "" {
 			return id, out, true
@@ -73,9 +73,9 @@ func (p *publisher) awaitSession(ctx context.Context) (id string, out crowd.Link
 	}
 }
 
-// publish sends, on schedule, the messages that are due before end. Those that cannot be sent on time are
+// publishOnSchedule sends, on schedule, the messages that are due before end. Those that cannot be sent on time are
 // sent as soon as there is a session, until ctx ends.
-func (p *publisher) publish(ctx context.Context, end time.Duration) {
+func (p *publisher) publishOnSchedule(ctx context.Context, end time.Duration) {
 	defer p.closeLink()
 	for n := int64(0); ; n++ {
 		due := p.first + time.Duration(n)*p.step
@@ -93,30 +93,30 @@ func (p *publisher) publish(ctx context.Context, end time.Duration) {
 			if !ok || ctx.Err() != nil {
 				return
 			}
-			sent = p.send(id, out, p.rooms[n%int64(len(p.rooms))], n/int64(len(p.rooms)))
-			if !sent && crowd.Sleep(ctx, again) != nil {
+			sent = p.sendMessage(id, out, p.rooms[n%int64(len(p.rooms))], n/int64(len(p.rooms)))
+			if !sent && crowd.Sleep(ctx, resendPause) != nil {
 				return
 			}
 		}
 	}
 }
 
-// again is the pause before retrying a failed send. By then the session may have ended, or the server may
+// resendPause is the pause before retrying a failed send. By then the session may have ended, or the server may
 // be back.
-const again = 100 * time.Millisecond
+const resendPause = 100 * time.Millisecond
 
-// send publishes one message, and over long-polling waits for the reply. It returns false if the message
+// sendMessage publishes one message, and over long-polling waits for the reply. It returns false if the message
 // must be sent again, because the write failed or the session is gone. Resending is safe, since no server
 // accepts an incomplete request.
-func (p *publisher) send(id string, l crowd.Link, to *room, seq int64) bool {
+func (p *publisher) sendMessage(id string, l crowd.Link, to *room, seq int64) bool {
 	out := crowd.Publisher{Link: l, Session: id, Marks: p.run.marks, Timeout: networkDelay}
 	now := p.run.now()
 	to.markSent(seq, now)
-	if out.Publish(&to.Room, seq, to.due(seq)) != nil || !p.awaitReply(out, to, seq) {
+	if out.Publish(&to.Room, seq, to.dueAt(seq)) != nil || !p.awaitReply(out, to, seq) {
 		to.Published.Store(seq)
 		return false
 	}
-	p.run.tally.at(now).published.Add(1)
+	p.run.tally.pointAt(now).published.Add(1)
 	return true
 }
 
@@ -125,7 +125,7 @@ func (p *publisher) send(id string, l crowd.Link, to *room, seq int64) bool {
 func (p *publisher) awaitReply(out crowd.Publisher, to *room, seq int64) bool {
 	replies, err := out.Replies()
 	if status, ok := errors.AsType[crowd.StatusError](err); ok && (status/100 == 4 || status == 503) {
-		p.run.refuse(to, seq, status.Error())
+		p.run.countRefusal(to, seq, status.Error())
 	}
 	for i := range replies {
 		m := &replies[i]

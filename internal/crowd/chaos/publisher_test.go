@@ -20,34 +20,34 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// mouth is a link on which is published: it takes nothing until a moment, and then has an answer to each request.
-type mouth struct {
+// publishLink is a link that refuses writes until a given time, and then answers each request.
+type publishLink struct {
 	crowd.Link
 	opens  time.Time
 	answer func(id string) string
 	last   string // the id of the last message
 }
 
-func (m *mouth) Duplex() bool                      { return false }
-func (m *mouth) Deadline(time.Time)                {}
-func (m *mouth) Close()                            {}
-func (m *mouth) Beside(context.Context) crowd.Link { return m }
+func (l *publishLink) Duplex() bool                          { return false }
+func (l *publishLink) SetDeadline(time.Time)                 {}
+func (l *publishLink) Close()                                {}
+func (l *publishLink) ForSending(context.Context) crowd.Link { return l }
 
-func (m *mouth) Send(request []byte) error {
-	if time.Now().Before(m.opens) {
+func (l *publishLink) Send(request []byte) error {
+	if time.Now().Before(l.opens) {
 		return errors.New("connection refused")
 	}
 	all, err := bayeux.Parse(request)
 	if err != nil {
 		return err
 	}
-	m.last = all[0].ID
+	l.last = all[0].ID
 	return nil
 }
 
-func (m *mouth) Receive() (*[]byte, error) {
-	text := crowd.Text()
-	*text = append(*text, m.answer(m.last)...)
+func (l *publishLink) Receive() (*[]byte, error) {
+	text := crowd.NewBuffer()
+	*text = append(*text, l.answer(l.last)...)
 	return text, nil
 }
 
@@ -62,29 +62,29 @@ func TestWhatBecomesOfAMessage(t *testing.T) {
 	for name, c := range map[string]struct {
 		opens  time.Duration
 		answer func(string) string
-		want   fates
+		want   publishCounts
 	}{
-		"taken":                             {0, answer(true, ""), fates{published: 10}},
-		"refused":                           {0, answer(false, "403::denied"), fates{published: 10, refused: 10}},
-		"the server was lost on the way":    {0, answer(false, "502::comet_lost"), fates{published: 10, unknown: 10}},
-		"kept while there is no session":    {0, answer(false, "402::Unknown client"), fates{}},
-		"kept while nobody takes it":        {550 * time.Millisecond, answer(true, ""), fates{published: 10}},
-		"not published if nobody ever does": {time.Hour, answer(true, ""), fates{}},
+		"taken":                             {0, answer(true, ""), publishCounts{published: 10}},
+		"refused":                           {0, answer(false, "403::denied"), publishCounts{published: 10, refused: 10}},
+		"the server was lost on the way":    {0, answer(false, "502::comet_lost"), publishCounts{published: 10, unknown: 10}},
+		"kept while there is no session":    {0, answer(false, "402::Unknown client"), publishCounts{}},
+		"kept while nobody takes it":        {550 * time.Millisecond, answer(true, ""), publishCounts{published: 10}},
+		"not published if nobody ever does": {time.Hour, answer(true, ""), publishCounts{}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				to := &room{Room: crowd.Room{Channel: "/x"}, step: 100 * time.Millisecond, fates: make([]atomic.Uint32, 10)}
 				r := &run{
-					begin: time.Now(), living: t.Context(), rooms: []*room{to}, marks: crowd.NewMarks(crowd.NewRun(), 100),
+					begin: time.Now(), ctx: t.Context(), rooms: []*room{to}, marks: crowd.NewMarks(crowd.NewRunName(), 100),
 					tally: newTally([]Kind{{}}, time.Second, time.Minute), refused: map[string]int{},
 				}
-				r.tally.start(0)
-				p := &publisher{run: r, rooms: r.rooms, step: to.step, back: make(chan struct{})}
-				p.setSession("s", &mouth{opens: r.begin.Add(c.opens), answer: c.answer})
+				r.tally.markStart(0)
+				p := &publisher{run: r, rooms: r.rooms, step: to.step, hasSession: make(chan struct{})}
+				p.setSession("s", &publishLink{opens: r.begin.Add(c.opens), answer: c.answer})
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
-				p.publish(ctx, time.Second)
-				if got := r.publishes(*r.tally.windows.Load())[0]; got != c.want {
+				p.publishOnSchedule(ctx, time.Second)
+				if got := r.countPublishes(*r.tally.windows.Load())[0]; got != c.want {
 					t.Errorf("%+v, want %+v", got, c.want)
 				}
 			})
@@ -92,7 +92,7 @@ func TestWhatBecomesOfAMessage(t *testing.T) {
 	}
 }
 
-// From some time on every connect breaks off of those who publish. They have their sessions all the same, and other connections.
+// A long-polling publisher whose connects fail keeps its session, and goes on publishing over its second connection.
 func TestWhoPollsPublishesWhileItsConnectIsBroken(t *testing.T) {
 	testenv.Heavy(t)
 	f := crowdtest.New(t)
@@ -116,9 +116,9 @@ func TestWhoPollsPublishesWhileItsConnectIsBroken(t *testing.T) {
 			}
 		}
 	}
-	cfg := quick(f.URL)
+	cfg := quickConfig(f.URL)
 	cfg.Transport, cfg.Duration = crowd.LongPolling, time.Second
-	r := do(t, cfg)
+	r := mustRun(t, cfg)
 	if o := r.Total; len(r.Troubles) == 0 || o.Published != 200 || o.Delivered != 1000 || o.Hit != 0 || o.Handshakes != 0 {
 		t.Errorf("%v, %+v", r.Troubles, o)
 	}

@@ -17,32 +17,32 @@ import (
 // run is one run. Its methods are spread over the files by phase.
 type run struct {
 	// fixed
-	cfg        Config
-	dialer     *crowd.Dialer
-	marks      *crowd.Marks
-	begin      time.Time // zero of the run's clock
-	living     context.Context
-	door       chan struct{} // semaphore for clients that are connecting or leaving
-	rooms      []*room
-	publishers []*publisher
-	clients    []*client // the subscribers
-	speakers   []*client // the publishers' clients
-	self       *crowd.Process
-	tally      *tally
+	cfg              Config
+	dialer           *crowd.Dialer
+	marks            *crowd.Marks
+	begin            time.Time // zero of the run's clock
+	ctx              context.Context
+	connectSlots     chan struct{} // semaphore for clients that are connecting or leaving
+	rooms            []*room
+	publishers       []*publisher
+	clients          []*client // the subscribers
+	publisherClients []*client // the publishers' clients
+	self             *crowd.Process
+	tally            *tally
 
 	stray      atomic.Int64
 	notDurable atomic.Bool // a first subscribe got no position
 
-	mu       sync.Mutex
-	lags     spread // guarded by mu, like all below: how far this process was behind schedule
-	troubles map[string]int
-	refused  map[string]int
-	gaps     map[string]int
-	entry    entry
+	mu         sync.Mutex
+	lags       histogram // guarded by mu, like all below: how far this process was behind schedule
+	failures   map[string]int
+	refused    map[string]int
+	gaps       map[string]int
+	connecting connectProgress
 }
 
-// atOnce is how many clients come in or leave at the same time.
-const atOnce = 50
+// maxConnecting is how many clients connect or disconnect at the same time.
+const maxConnecting = 50
 
 // ErrEarly means that the run's context ended before anything was published.
 var ErrEarly = errors.New("interrupted before anything was published: there is nothing to report")
@@ -53,21 +53,21 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	report, err := audit(ctx, cfg)
+	report, err := executeRun(ctx, cfg)
 	if err != nil && ctx.Err() != nil {
 		return nil, ErrEarly
 	}
 	return report, err
 }
 
-// audit performs the run. cfg has been validated.
-func audit(ctx context.Context, cfg Config) (*Report, error) {
-	if err := ready(ctx, cfg.Plan); err != nil {
+// executeRun performs the run. cfg has been validated.
+func executeRun(ctx context.Context, cfg Config) (*Report, error) {
+	if err := checkPlan(ctx, cfg.Plan); err != nil {
 		return nil, err
 	}
 	living, die := context.WithCancel(context.WithoutCancel(ctx))
 	defer die()
-	r, err := prepare(ctx, living, cfg)
+	r, err := newRun(ctx, living, cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -75,44 +75,44 @@ func audit(ctx context.Context, cfg Config) (*Report, error) {
 	var all sync.WaitGroup
 	leave := sync.OnceFunc(func() {
 		quit()
-		for _, c := range slices.Concat(r.clients, r.speakers) {
+		for _, c := range slices.Concat(r.clients, r.publisherClients) {
 			c.Interrupt()
 		}
 		all.Wait()
 	})
 	defer leave()
-	before := r.memory()
-	if err := r.enter(ctx, staying, &all); err != nil {
+	before := r.residentMemory()
+	if err := r.connectClients(ctx, staying, &all); err != nil {
 		return nil, err
 	}
 	report := r.newReport()
-	report.Tool.MemoryPerClient = max(0, r.memory()-before) / int64(len(r.clients)+len(r.publishers))
+	report.Tool.MemoryPerClient = max(0, r.residentMemory()-before) / int64(len(r.clients)+len(r.publishers))
 	if err := crowd.Sleep(ctx, cfg.Settle); err != nil {
 		return nil, err
 	}
-	end := r.publish(ctx, report)
+	end := r.publishWithFaults(ctx, report)
 	r.logf("disconnecting the clients")
 	leave()
-	r.conclude(report, end)
+	r.finishReport(report, end)
 	return report, nil
 }
 
-func prepare(ctx, living context.Context, cfg Config) (*run, error) {
+func newRun(ctx, living context.Context, cfg Config) (*run, error) {
 	dialer, err := crowd.NewDialer(ctx, cfg.URL, cfg.TLS, cfg.Token, networkDelay, cfg.Header)
 	if err != nil {
 		return nil, err
 	}
-	if free, known := crowd.OpenFiles(); known {
+	if free, known := crowd.FreeDescriptors(); known {
 		// A publisher over long-polling has two connections, and so has a client that says goodbye.
-		if need := cfg.Clients + 2*cfg.Publishers + atOnce + 32; need > free {
+		if need := cfg.Clients + 2*cfg.Publishers + maxConnecting + 32; need > free {
 			return nil, fmt.Errorf("%d clients need %d open files, but this process may open only %d more; raise ulimit -n or use fewer clients", cfg.Clients, need, free)
 		}
 	}
-	name := crowd.NewRun()
+	name := crowd.NewRunName()
 	r := &run{
-		cfg: cfg, dialer: dialer, marks: crowd.NewMarks(name, cfg.Size), begin: time.Now(), living: living,
-		door: make(chan struct{}, atOnce), tally: newTally(cfg.kinds(), cfg.Late, cfg.Duration+cfg.Grace),
-		troubles: map[string]int{}, refused: map[string]int{}, gaps: map[string]int{},
+		cfg: cfg, dialer: dialer, marks: crowd.NewMarks(name, cfg.Size), begin: time.Now(), ctx: living,
+		connectSlots: make(chan struct{}, maxConnecting), tally: newTally(cfg.kinds(), cfg.Late, cfg.Duration+cfg.Grace),
+		failures: map[string]int{}, refused: map[string]int{}, gaps: map[string]int{},
 	}
 	if self, err := crowd.OpenProcess(crowd.Self()); err == nil {
 		r.self = self
@@ -122,7 +122,7 @@ func prepare(ctx, living context.Context, cfg Config) (*run, error) {
 		r.rooms = append(r.rooms, &room{Room: crowd.Room{Index: i, Channel: fmt.Sprintf("/chaos/%s/%d", name, i)}})
 	}
 	for i := range min(cfg.Publishers, rooms) {
-		p := &publisher{run: r, back: make(chan struct{})}
+		p := &publisher{run: r, hasSession: make(chan struct{})}
 		for j := i; j < rooms; j += min(cfg.Publishers, rooms) {
 			p.rooms = append(p.rooms, r.rooms[j])
 		}
@@ -134,8 +134,8 @@ func prepare(ctx, living context.Context, cfg Config) (*run, error) {
 // now is the run's clock.
 func (r *run) now() time.Duration { return time.Since(r.begin) }
 
-// address returns the index of a client's source address.
-func (r *run) address(client int) int {
+// addressIndex returns the index of a client's source address.
+func (r *run) addressIndex(client int) int {
 	if r.cfg.Addresses > 0 {
 		return client % r.cfg.Addresses
 	}
@@ -148,8 +148,8 @@ func (r *run) logf(format string, args ...any) {
 	}
 }
 
-// memory returns this process's resident memory after releasing garbage.
-func (r *run) memory() int64 {
+// residentMemory returns this process's resident memory after releasing garbage.
+func (r *run) residentMemory() int64 {
 	if r.self == nil {
 		return 0
 	}
@@ -174,11 +174,11 @@ func (r *run) countReason(in map[string]int, reason string) {
 	in[reason]++
 }
 
-func (r *run) trouble(why string) { r.countReason(r.troubles, why) }
+func (r *run) countFailure(why string) { r.countReason(r.failures, why) }
 
-// refuse notes that the server did not take a message.
-func (r *run) refuse(to *room, seq int64, why string) {
-	to.note(seq, refused)
+// countRefusal notes that the server did not take a message.
+func (r *run) countRefusal(to *room, seq int64, why string) {
+	to.addFate(seq, fateRefused)
 	r.countReason(r.refused, why)
 }
 
@@ -188,9 +188,9 @@ func (r *run) countReply(m *bayeux.Message) {
 	switch room, seq, ok := crowd.PublishedAs(m, r.rooms); {
 	case !ok || m.Error == string(bayeux.ErrorCometLost) || m.Error == string(bayeux.ErrorStoreTimeout):
 	case m.Successful:
-		room.note(seq, taken)
+		room.addFate(seq, fateConfirmed)
 	default:
-		r.refuse(room, seq, m.Error)
+		r.countRefusal(room, seq, m.Error)
 	}
 }
 
@@ -205,18 +205,18 @@ func (r *run) countDeliveries(c *client, text []byte) {
 			r.stray.Add(1)
 			continue
 		}
-		c.room.note(m.Seq, seen)
+		c.room.addFate(m.Seq, fateReceived)
 		arrival := c.got.Add(m.Seq)
 		if c.audit != nil && arrival != crowd.Doubled {
-			r.audited(c, m.Seq)
+			r.auditDelivery(c, m.Seq)
 		}
 		switch arrival {
 		case crowd.Doubled:
-			r.tally.count(c.kind, m.Sent, func(d *Deliveries) { d.Doubled++ })
+			r.tally.updateCounts(c.kind, m.Sent, func(d *Deliveries) { d.Doubled++ })
 		case crowd.Overtaken:
-			r.tally.delivery(c.kind, m.Sent, now, func(d *Deliveries) { d.Delivered++; d.Overtaken++ })
+			r.tally.countDelivery(c.kind, m.Sent, now, func(d *Deliveries) { d.Delivered++; d.Overtaken++ })
 		case crowd.InOrder:
-			r.tally.delivery(c.kind, m.Sent, now, func(d *Deliveries) { d.Delivered++ })
+			r.tally.countDelivery(c.kind, m.Sent, now, func(d *Deliveries) { d.Delivered++ })
 		}
 	}
 }
@@ -228,5 +228,5 @@ func (r *run) recordLag(by time.Duration) {
 	r.lags.add(by)
 }
 
-// errNobody is wrapped by the error of a run in which no client could connect.
-var errNobody = errors.New("no client could connect")
+// errNoneConnected is wrapped by the error of a run in which no client could connect.
+var errNoneConnected = errors.New("no client could connect")

@@ -12,8 +12,8 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// quick is a run that takes no longer than a test may.
-func quick(url string) Config {
+// quickConfig is a run that takes no longer than a test may.
+func quickConfig(url string) Config {
 	c := DefaultConfig()
 	c.URL, c.Clients, c.Rooms, c.Publishers, c.Rate = url, 20, 4, 2, 200
 	c.Late = 10 * time.Second // a busy machine is not what is tested
@@ -21,7 +21,7 @@ func quick(url string) Config {
 	return c
 }
 
-func do(t *testing.T, cfg Config) *Report {
+func mustRun(t *testing.T, cfg Config) *Report {
 	t.Helper()
 	cfg.Log = func(line string) { t.Log(line) }
 	r, err := Run(t.Context(), cfg)
@@ -44,8 +44,8 @@ func (a act) Do(_ context.Context, begun func(string)) error {
 func TestNothingHappens(t *testing.T) {
 	testenv.Heavy(t)
 	f := crowdtest.New(t)
-	cfg := quick(f.URL)
-	r := do(t, cfg)
+	cfg := quickConfig(f.URL)
+	r := mustRun(t, cfg)
 	if r.Connected != cfg.Clients || r.Total.Published != 100 || r.Total.Delivered != 500 {
 		t.Errorf("%d clients, %d published, %d delivered", r.Connected, r.Total.Published, r.Total.Delivered)
 	}
@@ -62,8 +62,8 @@ func TestNothingHappens(t *testing.T) {
 	}
 }
 
-// What a server does wrong with single messages is told to the message.
-func TestToTheMessage(t *testing.T) {
+// Each single message that the server mishandles is counted.
+func TestCountsAreExact(t *testing.T) {
 	testenv.Heavy(t)
 	held := ""
 	for name, c := range map[string]struct {
@@ -116,7 +116,7 @@ func TestToTheMessage(t *testing.T) {
 				}
 				return c.deliver(s == first, n, m)
 			}
-			r := do(t, quick(f.URL))
+			r := mustRun(t, quickConfig(f.URL))
 			if r.Total.Deliveries != c.want || r.Stray != c.stray {
 				t.Errorf("%+v and %d stray, want %+v and %d", r.Total.Deliveries, r.Stray, c.want, c.stray)
 			}
@@ -130,7 +130,7 @@ type timeCheck func(t *testing.T, what string, ms float64, least, slack time.Dur
 // atLeast is the timeCheck that holds on a busy machine, too.
 func atLeast(t *testing.T, what string, ms float64, least, _ time.Duration) {
 	t.Helper()
-	if ms < millis(least) {
+	if ms < toMillis(least) {
 		t.Errorf("%s: %.1f ms, want at least %v", what, ms, least)
 	}
 }
@@ -144,9 +144,9 @@ func testDelays(t *testing.T, check timeCheck) {
 	const delay = 200 * time.Millisecond
 	f := crowdtest.New(t)
 	f.Delay = delay
-	cfg := quick(f.URL)
+	cfg := quickConfig(f.URL)
 	cfg.Late = delay / 2
-	r := do(t, cfg)
+	r := mustRun(t, cfg)
 	if r.Total.Late != 500 || r.Total.Missed != 0 {
 		t.Errorf("%+v", r.Total)
 	}
@@ -170,11 +170,11 @@ func testWhatWaitsForAStalledServerIsLate(t *testing.T, check timeCheck) {
 				}
 				return ""
 			}
-			cfg := quick(f.URL)
+			cfg := quickConfig(f.URL)
 			cfg.Transport, cfg.Clients, cfg.Rooms, cfg.Publishers, cfg.Rate = transport, 1, 1, 1, 100
 			cfg.Duration, cfg.Late = 800*time.Millisecond, stall/2
-			r := do(t, cfg)
-			// Forty were due while it stood still; half of them waited for longer than the half of that.
+			r := mustRun(t, cfg)
+			// Forty were due during the stall; half of them waited for more than half of it.
 			if r.Total.Delivered != 80 || r.Total.Late < 18 {
 				t.Errorf("%+v", r.Total)
 			}
@@ -183,7 +183,7 @@ func testWhatWaitsForAStalledServerIsLate(t *testing.T, check timeCheck) {
 	}
 }
 
-// Who is sent away at a known moment is counted, with how long it was away and what it missed.
+// A client whose session is ended is counted, with how long it was away and what it missed.
 func TestWhoIsSentAway(t *testing.T) {
 	testenv.Heavy(t)
 	testWhoIsSentAway(t, atLeast)
@@ -191,13 +191,13 @@ func TestWhoIsSentAway(t *testing.T) {
 
 func testWhoIsSentAway(t *testing.T, check timeCheck) {
 	f := crowdtest.New(t)
-	cfg := quick(f.URL)
+	cfg := quickConfig(f.URL)
 	cfg.Duration = 2 * time.Second
 	var gone int
 	cfg.Plan = []Planned{{At: 500 * time.Millisecond, Act: act(func() {
 		gone = f.Forget(func(subscription string, n int) bool { return subscription != "" && n%2 == 0 })
 	})}}
-	r := do(t, cfg)
+	r := mustRun(t, cfg)
 	if len(r.Faults) != 1 || gone == 0 {
 		t.Fatalf("%d gone, %+v", gone, r.Faults)
 	}
@@ -210,7 +210,7 @@ func testWhoIsSentAway(t *testing.T, check timeCheck) {
 	}
 	check(t, "the fault", r.Faults[0].At*1000, 500*time.Millisecond, 50*time.Millisecond)
 	for _, g := range o.Groups {
-		// CometD's client connects again a second after its socket has closed. Who polls is told, and handshakes at once.
+		// CometD's client reconnects a second after its socket has closed. A polling client gets 402, and handshakes at once.
 		least := time.Second
 		if g.Transport == crowd.LongPolling {
 			least = 0
@@ -232,12 +232,12 @@ func TestAPublisherIsSentAway(t *testing.T) {
 
 func testAPublisherIsSentAway(t *testing.T, check timeCheck) {
 	f := crowdtest.New(t)
-	cfg := quick(f.URL)
+	cfg := quickConfig(f.URL)
 	cfg.Transport, cfg.Duration, cfg.Late = crowd.WebSocket, time.Second, 500*time.Millisecond
 	cfg.Plan = []Planned{{At: 300 * time.Millisecond, Act: act(func() {
 		f.Forget(func(subscription string, _ int) bool { return subscription == "" })
 	})}}
-	r := do(t, cfg)
+	r := mustRun(t, cfg)
 	o := r.Total
 	if o.Published != 200 || o.Hit != 0 || o.Missed != 0 || o.Late < 400 || o.Refused != 0 || o.Delivered != int64(5*(200-o.Unknown)) {
 		t.Errorf("%+v", o)

@@ -11,88 +11,88 @@ import (
 	"github.com/halleycomet/halley/internal/crowd"
 )
 
-// Patience, Received and Replied implement [crowd.Client].
-func (c *client) Patience(held time.Duration) time.Duration {
-	return c.is().Like.patience(held, c.Advice.Timeout)
+// ReplyTimeout, Received and Replied implement [crowd.Client].
+func (c *client) ReplyTimeout(held time.Duration) time.Duration {
+	return c.behaviour().Like.replyTimeout(held, c.Advice.Timeout)
 }
 
 func (c *client) Received(text []byte) {
-	c.asked = 0
+	c.connectSentAt = 0
 	c.run.countDeliveries(c, text)
 }
 
 func (c *client) Replied(m *bayeux.Message) { c.run.countReply(m) }
 
-// try starts a session or resumes the current one, and sends a connect that asks for an immediate reply.
-func (c *client) try(next step) *trouble {
+// tryConnect starts a session or resumes the current one, and sends a connect that asks for an immediate reply.
+func (c *client) tryConnect(next step) *failure {
 	if err := c.logIn(); err != nil {
-		return c.troubleOf(handshake, err)
+		return c.failureOf(stepHandshake, err)
 	}
-	if err := c.Dial(c.ctx, c.run.dialer, c.is().Transport, c.run.address(c.number), c.cookies); err != nil {
-		return c.troubleOf(next, err)
+	if err := c.Dial(c.ctx, c.run.dialer, c.behaviour().Transport, c.run.addressIndex(c.number), c.cookies); err != nil {
+		return c.failureOf(next, err)
 	}
 	if c.away && c.audit != nil {
 		c.audit.returned = c.run.now()
 	}
-	if next == handshake {
-		c.run.tally.handshake(c.run.now())
+	if next == stepHandshake {
+		c.run.tally.countHandshake(c.run.now())
 		c.subscribed = false
 		if err := c.Handshake(); err != nil {
-			return c.troubleOf(handshake, err)
+			return c.failureOf(stepHandshake, err)
 		}
 		if t := c.subscribe(); t != nil {
 			return t
 		}
 	}
-	c.asked = c.run.now()
-	return c.troubleOf(connect, c.Connect())
+	c.connectSentAt = c.run.now()
+	return c.failureOf(stepConnect, c.Connect())
 }
 
 // subscribe subscribes the session unless it already is. A refusal is trouble only for a client that has
 // never connected; others carry on and retry with their next connect.
-func (c *client) subscribe() *trouble {
+func (c *client) subscribe() *failure {
 	if c.room == nil || c.subscribed {
 		return nil
 	}
-	if !c.entered {
-		c.from = c.run.now() // even if refused: the client may still connect, and subscribe a little later
+	if !c.everConnected {
+		c.subscribedAt = c.run.now() // even if refused: the client may still connect, and subscribe a little later
 	}
-	switch t := c.troubleOf(connect, c.Subscribe(c.room.Channel)); {
+	switch t := c.failureOf(stepConnect, c.Subscribe(c.room.Channel)); {
 	case t == nil:
 		c.subscribed = true
-		if c.audit != nil && !c.entered && !c.Durable() {
+		if c.audit != nil && !c.everConnected && !c.Durable() {
 			c.run.notDurable.Store(true)
 		}
-	case !t.told || !c.entered || t.reconnect == bayeux.ReconnectHandshake:
+	case !t.refused || !c.everConnected || t.reconnect == bayeux.ReconnectHandshake:
 		return t
 	default:
-		c.run.trouble("not subscribed: " + t.why)
+		c.run.countFailure("not subscribed: " + t.why)
 	}
 	return nil
 }
 
-// reconnect follows a successful connect with the next, which the server holds.
-func (c *client) reconnect() *trouble {
-	c.pauses = pauses{}
+// sendNextConnect follows a successful connect with the next, which the server holds.
+func (c *client) sendNextConnect() *failure {
+	c.retry = retryState{}
 	if t := c.subscribe(); t != nil {
 		return t
 	}
-	return c.troubleOf(connect, c.Hold(c.ctx, c.Advice.Interval))
+	return c.failureOf(stepConnect, c.SendHeldConnect(c.ctx, c.Advice.Interval))
 }
 
-// disconnect ends the session. If the server confirms that, a client whose connect it still holds was back.
+// disconnect ends the session. If that succeeds, a client whose connect was still held counts as having come back.
 func (c *client) disconnect() {
-	if c.is().Transport == crowd.LongPolling {
-		c.run.door <- struct{}{}
-		defer func() { <-c.run.door }()
+	if c.behaviour().Transport == crowd.LongPolling {
+		c.run.connectSlots <- struct{}{}
+		defer func() { <-c.run.connectSlots }()
 	}
-	if c.Disconnect(c.run.living, networkDelay) && c.away && c.asked > 0 {
-		c.markConnected(c.asked)
+	if c.Disconnect(c.run.ctx, networkDelay) && c.away && c.connectSentAt > 0 {
+		c.markConnected(c.connectSentAt)
 	}
 }
 
-// troubleOf returns the trouble that an error of the session is, or nil.
-func (c *client) troubleOf(at step, err error) *trouble {
+// failureOf converts an error of the session into a failure, or returns nil.
+func (c *client) failureOf(at step, err error) *failure {
 	if err == nil {
 		return nil
 	}
@@ -101,24 +101,24 @@ func (c *client) troubleOf(at step, err error) *trouble {
 	return t
 }
 
-func (c *client) describeError(at step, err error) *trouble {
+func (c *client) describeError(at step, err error) *failure {
 	channel := bayeux.MetaConnect
 	if failed, ok := errors.AsType[*crowd.RequestError](err); ok {
 		channel, err = failed.Channel, failed.Err
 	}
 	if no, ok := errors.AsType[*crowd.RefusedError](err); ok {
-		return &trouble{step: at, told: true, reconnect: no.Reconnect, why: fmt.Sprintf("refused: %.200s", no.Reason)}
+		return &failure{step: at, refused: true, reconnect: no.Reconnect, why: fmt.Sprintf("refused: %.200s", no.Reason)}
 	}
 	var late net.Error
 	switch {
 	case errors.Is(err, crowd.ErrDisconnected):
-		return &trouble{step: at, told: true, reconnect: bayeux.ReconnectNone, why: "the server has ended the session"}
+		return &failure{step: at, refused: true, reconnect: bayeux.ReconnectNone, why: "the server has ended the session"}
 	case errors.Is(err, crowd.ErrNoReply):
-		return &trouble{step: at, why: fmt.Sprintf("%v on %s", err, channel), wrong: at == handshake}
+		return &failure{step: at, why: fmt.Sprintf("%v on %s", err, channel), wrongURL: at == stepHandshake}
 	case errors.As(err, &late) && late.Timeout():
-		return &trouble{step: at, why: "no answer in time"}
+		return &failure{step: at, why: "no answer in time"}
 	}
-	return &trouble{step: at, why: crowd.Reason(err), wrong: c.isWrongURL(err)}
+	return &failure{step: at, why: crowd.ErrorText(err), wrongURL: c.isWrongURL(err)}
 }
 
 // isWrongURL reports whether err shows that there is no Bayeux server at the URL. A refused upgrade counts only

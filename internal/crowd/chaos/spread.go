@@ -6,38 +6,38 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// spread is a histogram of durations in microseconds, with two significant digits, capped at one hour. It
+// histogram is a histogram of durations in microseconds, with two significant digits, capped at one hour. It
 // is allocated on first use.
-type spread struct{ h *hdrhistogram.Histogram }
+type histogram struct{ hdr *hdrhistogram.Histogram }
 
 const (
-	longest = int64(time.Hour / time.Microsecond)
-	digits  = 2
+	maxMicros = int64(time.Hour / time.Microsecond)
+	digits    = 2
 )
 
-func (s *spread) add(d time.Duration) {
-	s.make()
+func (h *histogram) add(d time.Duration) {
+	h.allocate()
 	// Within the bounds of the histogram nothing can fail.
-	_ = s.h.RecordValue(min(max(int64(d/time.Microsecond), 1), longest))
+	_ = h.hdr.RecordValue(min(max(int64(d/time.Microsecond), 1), maxMicros))
 }
 
-func (s *spread) make() {
-	if s.h == nil {
-		s.h = hdrhistogram.New(1, longest, digits)
+func (h *histogram) allocate() {
+	if h.hdr == nil {
+		h.hdr = hdrhistogram.New(1, maxMicros, digits)
 	}
 }
 
-func (s *spread) merge(other spread) {
-	if other.h != nil {
-		s.make()
-		s.h.Merge(other.h)
+func (h *histogram) merge(other histogram) {
+	if other.hdr != nil {
+		h.allocate()
+		h.hdr.Merge(other.hdr)
 	}
 }
 
-func (s *spread) times() Times {
-	if s.h == nil {
+func (h *histogram) percentiles() Times {
+	if h.hdr == nil {
 		return Times{}
 	}
-	at := func(percent float64) float64 { return float64(s.h.ValueAtPercentile(percent)) / 1000 }
-	return Times{Count: s.h.TotalCount(), P50: at(50), P90: at(90), P99: at(99), Max: float64(s.h.Max()) / 1000}
+	at := func(percent float64) float64 { return float64(h.hdr.ValueAtPercentile(percent)) / 1000 }
+	return Times{Count: h.hdr.TotalCount(), P50: at(50), P90: at(90), P99: at(99), Max: float64(h.hdr.Max()) / 1000}
 }

@@ -10,15 +10,15 @@ import (
 func TestWhoNoticesLateWasAway(t *testing.T) {
 	at := func(n float64) time.Duration { return time.Hour + time.Duration(n*float64(100*time.Millisecond)) }
 	c := newTally(make([]Kind, 1), time.Second, time.Second) // with an interval of 100 ms
-	c.connected(3, time.Minute)
-	c.start(at(0))
-	c.connected(-1, at(4.5))
-	c.cut(at(2.5), at(4.5))
-	c.connected(1, at(6.5))
-	c.connected(-1, at(7.5))
-	c.cut(at(-9), at(0.5)) // within one interval
+	c.addConnected(3, time.Minute)
+	c.markStart(at(0))
+	c.addConnected(-1, at(4.5))
+	c.countCutOff(at(2.5), at(4.5))
+	c.addConnected(1, at(6.5))
+	c.addConnected(-1, at(7.5))
+	c.countCutOff(at(-9), at(0.5)) // within one interval
 	var got []int
-	for _, p := range c.report(at(7.9)) {
+	for _, p := range c.reportPoints(at(7.9)) {
 		got = append(got, p.Connected)
 	}
 	if want := []int{3, 3, 2, 2, 2, 2, 3, 2}; !slices.Equal(got, want) {

@@ -14,41 +14,41 @@ import (
 // Write writes the report for people.
 func (r *Report) Write(w io.Writer) error {
 	var b strings.Builder
-	r.heading(&b)
-	if len(r.Faults) > 0 && !r.Before.fine() {
-		section(&b, "Before the first fault", r.sentences(&r.Before))
+	r.writeHeading(&b)
+	if len(r.Faults) > 0 && !r.Before.isUnaffected() {
+		writeSection(&b, "Before the first fault", r.describeOutcome(&r.Before))
 	}
 	quiet := 0
 	for i := range r.Faults {
 		f := &r.Faults[i]
-		if len(r.Faults) > manyFaults && f.fine() && f.Error == "" {
+		if len(r.Faults) > manyFaults && f.isUnaffected() && f.Error == "" {
 			quiet++
 			continue
 		}
-		lines := r.aftermath(f)
+		lines := r.describeFault(f)
 		if f.Error != "" {
 			lines = append(lines, "This fault failed: "+f.Error+".")
 		}
-		section(&b, f.title(), lines)
+		writeSection(&b, f.title(), lines)
 	}
 	if quiet > 0 {
-		fmt.Fprintf(&b, "\n%s affected no client.\n", plural(quiet, "other fault"))
+		fmt.Fprintf(&b, "\n%s affected no client.\n", countNoun(quiet, "other fault"))
 	}
-	if len(r.Faults) != 1 || !r.Before.fine() || r.Faults[0].Error != "" {
-		section(&b, "In total", r.sentences(&r.Total))
+	if len(r.Faults) != 1 || !r.Before.isUnaffected() || r.Faults[0].Error != "" {
+		writeSection(&b, "In total", r.describeOutcome(&r.Total))
 	}
-	if s := r.unpublished(); s != "" {
+	if s := r.describeUnpublished(); s != "" {
 		fmt.Fprintf(&b, "\n%s\n", s)
 	}
-	if hint := r.unnoticed(); hint != nil {
+	if hint := r.unnoticedFaultHint(); hint != nil {
 		fmt.Fprintf(&b, "\n%s\n", strings.Join(hint, "\n"))
 	}
-	r.table(&b)
-	if s := r.Total.unit(); s != "" {
+	r.writeTable(&b)
+	if s := r.Total.deliveryNote(); s != "" {
 		fmt.Fprintf(&b, "\n%s\n", s)
 	}
-	r.reasons(&b)
-	if s := r.verdict(); s != "" {
+	r.writeReasons(&b)
+	if s := r.auditSentence(); s != "" {
 		fmt.Fprintf(&b, "\n%s\n", s)
 	}
 	if r.Tool.Bottleneck != "" {
@@ -61,19 +61,19 @@ func (r *Report) Write(w io.Writer) error {
 // manyFaults is the number of faults above which those that affected no client are not listed.
 const manyFaults = 20
 
-func (r *Report) heading(b *strings.Builder) {
-	fmt.Fprintf(b, "%s: %s in %s, %s in %s", r.URL, plural(r.Connected, "client"), plural(r.Rooms, "room"),
-		plural(r.Total.Published, "message"), long(r.Seconds*1000))
+func (r *Report) writeHeading(b *strings.Builder) {
+	fmt.Fprintf(b, "%s: %s in %s, %s in %s", r.URL, countNoun(r.Connected, "client"), countNoun(r.Rooms, "room"),
+		countNoun(r.Total.Published, "message"), formatMillis(r.Seconds*1000))
 	if r.Interrupted {
 		b.WriteString(" (interrupted)")
 	}
 	b.WriteString("\n")
 	if r.Connected < r.Clients {
-		fmt.Fprintf(b, "%s could not connect at all.\n", plural(r.Clients-r.Connected, "client"))
+		fmt.Fprintf(b, "%s could not connect at all.\n", countNoun(r.Clients-r.Connected, "client"))
 	}
 }
 
-func section(b *strings.Builder, title string, lines []string) {
+func writeSection(b *strings.Builder, title string, lines []string) {
 	fmt.Fprintf(b, "\n%s\n", title)
 	for _, line := range lines {
 		fmt.Fprintf(b, "  %s\n", line)
@@ -82,15 +82,15 @@ func section(b *strings.Builder, title string, lines []string) {
 
 // title says when a fault began, what it was, and when it was over, if that was not at once.
 func (f *Fault) title() string {
-	text := fmt.Sprintf("At %s: %s", long(f.At*1000), f.What)
+	text := fmt.Sprintf("At %s: %s", formatMillis(f.At*1000), f.What)
 	if f.Until-f.At >= 1 {
-		text += fmt.Sprintf(" (over at %s)", long(f.Until*1000))
+		text += fmt.Sprintf(" (over at %s)", formatMillis(f.Until*1000))
 	}
 	return text
 }
 
-// table writes the results by kind of client.
-func (r *Report) table(b *strings.Builder) {
+// writeTable writes the results by kind of client.
+func (r *Report) writeTable(b *strings.Builder) {
 	b.WriteString("\n")
 	t := tabwriter.NewWriter(b, 0, 0, 2, ' ', tabwriter.AlignRight)
 	widest := 0 // names are left-aligned, everything else right-aligned
@@ -101,7 +101,7 @@ func (r *Report) table(b *strings.Builder) {
 	for _, g := range r.Total.Groups {
 		back := []string{"-", "-", "-"}
 		if g.Back.Count > 0 {
-			back = []string{long(g.Back.P50), long(g.Back.P99), long(g.Back.Max)}
+			back = []string{formatMillis(g.Back.P50), formatMillis(g.Back.P99), formatMillis(g.Back.Max)}
 		}
 		fmt.Fprintf(t, "%-*s\t%d\t%d\t%s\t%d\t%d\t%d\t\n", widest, r.Name(g.Kind), g.Clients, g.Hit, strings.Join(back, "\t"), g.Missed, g.Doubled, g.Late)
 	}
@@ -131,7 +131,7 @@ func (r *Report) Name(k Kind) string {
 	return strings.Join(parts, ", ")
 }
 
-func (r *Report) reasons(b *strings.Builder) {
+func (r *Report) writeReasons(b *strings.Builder) {
 	list := func(title string, counts map[string]int) {
 		if len(counts) == 0 {
 			return
@@ -144,15 +144,15 @@ func (r *Report) reasons(b *strings.Builder) {
 			return strings.Compare(a, b)
 		})
 		for _, reason := range keys {
-			fmt.Fprintf(b, "  %6d  %s\n", counts[reason], escape.Text(explained(reason)))
+			fmt.Fprintf(b, "  %6d  %s\n", counts[reason], escape.Text(explainReason(reason)))
 		}
 	}
 	list("Why clients and publishers were disconnected", r.Troubles)
 	list("Why publishes were refused", r.Refused)
 	if r.Contradicted > 0 {
-		fmt.Fprintf(b, "\n%s delivered although the publisher got an error.\n", were(int64(r.Contradicted), "message"))
+		fmt.Fprintf(b, "\n%s delivered although the publisher got an error.\n", countWithVerb(int64(r.Contradicted), "message"))
 	}
 	if r.Stray > 0 {
-		fmt.Fprintf(b, "\n%s delivered to clients that had not subscribed.\n", were(r.Stray, "message"))
+		fmt.Fprintf(b, "\n%s delivered to clients that had not subscribed.\n", countWithVerb(r.Stray, "message"))
 	}
 }

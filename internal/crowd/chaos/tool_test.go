@@ -12,7 +12,7 @@ func TestBottleneck(t *testing.T) {
 		"behind its clock":  {Tool{Lag: Times{P99: 80, Max: 300}}, "this tool itself was often late, by up to 300 ms"},
 		"nothing was known": {Tool{}, ""},
 	} {
-		if c.tool.judge(); c.tool.Bottleneck != c.want {
+		if c.tool.detectBottleneck(); c.tool.Bottleneck != c.want {
 			t.Errorf("%s: %q", name, c.tool.Bottleneck)
 		}
 	}

@@ -7,36 +7,36 @@ import (
 	"strings"
 )
 
-// aftermath tells what clients went through after a fault. It returns nil for a failed fault that affected
+// describeFault tells what clients went through after a fault. It returns nil for a failed fault that affected
 // no client.
-func (r *Report) aftermath(f *Fault) []string {
-	if f.Error != "" && f.fine() {
+func (r *Report) describeFault(f *Fault) []string {
+	if f.Error != "" && f.isUnaffected() {
 		return nil
 	}
-	return r.sentencesAbout(&f.Outcome, " after this fault")
+	return r.describePart(&f.Outcome, " after this fault")
 }
 
-// fine says that no client noticed anything.
-func (o *Outcome) fine() bool {
+// isUnaffected says that no client noticed anything.
+func (o *Outcome) isUnaffected() bool {
 	return o.Hit == 0 && o.Missed == 0 && o.Doubled == 0 && o.Late == 0 && o.Overtaken+o.Disordered == 0 && o.Refused == 0 && o.Unknown == 0
 }
 
-// unit returns the definition of a delivery if the summary mentions deliveries.
-func (o *Outcome) unit() string {
+// deliveryNote returns the definition of a delivery if the summary mentions deliveries.
+func (o *Outcome) deliveryNote() string {
 	if o.Missed+o.Doubled+o.Late+o.Overtaken+o.CaughtUp == 0 {
 		return ""
 	}
-	return aDelivery
+	return deliveryDefinition
 }
 
-const aDelivery = "A delivery is one message to one client."
+const deliveryDefinition = "A delivery is one message to one client."
 
-// sentences say what happened, the worst first.
-func (r *Report) sentences(o *Outcome) []string { return r.sentencesAbout(o, "") }
+// describeOutcome returns sentences about what happened, the worst first.
+func (r *Report) describeOutcome(o *Outcome) []string { return r.describePart(o, "") }
 
-// sentencesAbout is sentences for a part of the run. when says which, because its deliveries are not all of them.
-func (r *Report) sentencesAbout(o *Outcome, when string) []string {
-	if o.fine() {
+// describePart is describeOutcome for a part of the run, which the phrase when names.
+func (r *Report) describePart(o *Outcome, when string) []string {
+	if o.isUnaffected() {
 		return []string{"No client was affected: every message arrived once and on time."}
 	}
 	var all []string
@@ -44,55 +44,55 @@ func (r *Report) sentencesAbout(o *Outcome, when string) []string {
 	if o.Hit == 0 {
 		say("No client lost its connection or its session.")
 	} else {
-		say("%s of %s lost the connection or the session, and %s.", number(o.Hit), plural(r.Connected, "client"), o.returned())
+		say("%s of %s lost the connection or the session, and %s.", formatNumber(o.Hit), countNoun(r.Connected, "client"), o.describeReturns())
 	}
 	switch {
 	case o.Back.Count == 0:
 	case o.Back.Count == 1:
-		say("%s was back after %s.", map[bool]string{true: "It", false: "One"}[o.Hit == 1], long(o.Back.Max))
+		say("%s was back after %s.", map[bool]string{true: "It", false: "One"}[o.Hit == 1], formatMillis(o.Back.Max))
 	case o.Back.Count < 100: // the 99th percentile equals the maximum
-		say("Half of them were back after %s, the last after %s.", long(o.Back.P50), long(o.Back.Max))
+		say("Half of them were back after %s, the last after %s.", formatMillis(o.Back.P50), formatMillis(o.Back.Max))
 	default:
-		say("Half of them were back after %s, 99%% after %s, the last after %s.", long(o.Back.P50), long(o.Back.P99), long(o.Back.Max))
+		say("Half of them were back after %s, 99%% after %s, the last after %s.", formatMillis(o.Back.P50), formatMillis(o.Back.P99), formatMillis(o.Back.Max))
 	}
 	if o.Missed == 0 {
 		say("No message was missed.")
 	} else {
-		say("%s (%s).", o.missed(when), percent(o.Missed, o.expected()))
+		say("%s (%s).", o.describeMissed(when), formatPercent(o.Missed, o.expectedCount()))
 	}
 	if o.CaughtUp > 0 {
-		say("%s caught up.", were(o.CaughtUp, "delivery"))
+		say("%s caught up.", countWithVerb(o.CaughtUp, "delivery"))
 	}
 	if o.Doubled > 0 {
-		say("%s doubled: a client got the same message again.", were(o.Doubled, "delivery"))
+		say("%s doubled: a client got the same message again.", countWithVerb(o.Doubled, "delivery"))
 	}
 	if o.Late > 0 {
-		say("%s more than %s late; the slowest took %s.", were(o.Late, "delivery"), long(r.LateMillis), long(o.Latency.Max))
+		say("%s more than %s late; the slowest took %s.", countWithVerb(o.Late, "delivery"), formatMillis(r.LateMillis), formatMillis(o.Latency.Max))
 	}
 	if o.Overtaken > 0 {
-		say("%s out of order.", were(o.Overtaken, "delivery"))
+		say("%s out of order.", countWithVerb(o.Overtaken, "delivery"))
 	}
 	if o.Disordered > 0 {
-		say("%s in another order than at other clients.", were(o.Disordered, "delivery"))
+		say("%s in another order than at other clients.", countWithVerb(o.Disordered, "delivery"))
 	}
 	if o.Refused > 0 {
-		say("%s refused by the server.", were(int64(o.Refused), "publish"))
+		say("%s refused by the server.", countWithVerb(int64(o.Refused), "publish"))
 	}
 	if o.Unknown > 0 {
-		say("%s got no reply and reached no client (counted as unknown, not as missed).", plural(o.Unknown, "published message"))
+		say("%s got no reply and reached no client (counted as unknown, not as missed).", countNoun(o.Unknown, "published message"))
 	}
 	return all
 }
 
-// expected is the number of deliveries that should have been made.
-func (d *Deliveries) expected() int64 { return d.Delivered + d.Missed }
+// expectedCount is the number of deliveries that should have been made.
+func (d *Deliveries) expectedCount() int64 { return d.Delivered + d.Missed }
 
-// missed says how many deliveries were missed, and out of how many.
-func (d *Deliveries) missed(when string) string {
-	all := plural(d.expected(), "delivery") + when
+// describeMissed says how many deliveries were missed, and out of how many.
+func (d *Deliveries) describeMissed(when string) string {
+	all := countNoun(d.expectedCount(), "delivery") + when
 	switch {
 	case d.Missed > 1:
-		return number(d.Missed) + " of " + all + " were missed"
+		return formatNumber(d.Missed) + " of " + all + " were missed"
 	case d.Missed == 1:
 		return "1 of " + all + " was missed"
 	case d.Delivered > 1:
@@ -103,20 +103,20 @@ func (d *Deliveries) missed(when string) string {
 
 // headline sums up the run in one line.
 func (r *Report) headline() string {
-	text := r.Total.missed("")
+	text := r.Total.describeMissed("")
 	if r.Total.Away > 0 {
-		text = fmt.Sprintf("%s of %s did not come back, %s", number(r.Total.Away), plural(r.Connected, "client"), text)
+		text = fmt.Sprintf("%s of %s did not come back, %s", formatNumber(r.Total.Away), countNoun(r.Connected, "client"), text)
 	}
 	if len(r.Faults) > 0 {
-		return plural(len(r.Faults), "fault") + ": " + text
+		return countNoun(len(r.Faults), "fault") + ": " + text
 	}
 	return strings.ToUpper(text[:1]) + text[1:]
 }
 
-// unnoticed returns a hint if a fault affected no client. That looks like a perfect failover, but may mean
+// unnoticedFaultHint returns a hint if a fault affected no client. That looks like a perfect failover, but may mean
 // that nothing was tested.
-func (r *Report) unnoticed() []string {
-	if !slices.ContainsFunc(r.Faults, func(f Fault) bool { return f.Error == "" && f.fine() }) {
+func (r *Report) unnoticedFaultHint() []string {
+	if !slices.ContainsFunc(r.Faults, func(f Fault) bool { return f.Error == "" && f.isUnaffected() }) {
 		return nil
 	}
 	return []string{
@@ -125,8 +125,8 @@ func (r *Report) unnoticed() []string {
 	}
 }
 
-// returned says how many of those who were hit came back.
-func (o *Outcome) returned() string {
+// describeReturns says how many of those who were hit came back.
+func (o *Outcome) describeReturns() string {
 	switch {
 	case o.Hit == 1 && o.Away == 0:
 		return "came back"
@@ -137,17 +137,17 @@ func (o *Outcome) returned() string {
 	case o.Away == o.Hit:
 		return "none came back"
 	}
-	return number(o.Away) + " did not come back"
+	return formatNumber(o.Away) + " did not come back"
 }
 
-// unpublished describes the messages that could not be published. They do not count as missed, even if the
+// describeUnpublished describes the messages that could not be published. They do not count as missed, even if the
 // server is gone for good.
-func (r *Report) unpublished() string {
+func (r *Report) describeUnpublished() string {
 	n := int64(r.Rate*r.Seconds) - int64(r.Total.Published)
 	if r.Interrupted || n <= int64(r.Publishers) { // each publisher's last message may fall just before or after the end
 		return ""
 	}
-	return plural(n, "message") + " could not be published by the end."
+	return countNoun(n, "message") + " could not be published by the end."
 }
 
 // meanings explains reasons to readers who do not know the protocols.
@@ -160,8 +160,8 @@ var meanings = []struct{ part, meaning string }{
 	{"402:", "the server no longer knows the session"},
 }
 
-// explained appends the meaning, if known, to a reason.
-func explained(reason string) string {
+// explainReason appends the meaning, if known, to a reason.
+func explainReason(reason string) string {
 	if answer, is := strings.CutPrefix(reason, "refused: "); is {
 		reason = "got " + answer // elsewhere in the report, only publishes are "refused"
 	}
@@ -173,8 +173,8 @@ func explained(reason string) string {
 	return reason
 }
 
-// long formats milliseconds for people, with about three digits.
-func long(ms float64) string {
+// formatMillis formats milliseconds for people, with about three digits.
+func formatMillis(ms float64) string {
 	switch {
 	case ms < 10:
 		return fmt.Sprintf("%.1f ms", ms)
@@ -188,7 +188,7 @@ func long(ms float64) string {
 	return fmt.Sprintf("%.1f min", ms/60_000)
 }
 
-func percent(part, whole int64) string {
+func formatPercent(part, whole int64) string {
 	if whole == 0 {
 		return "0%"
 	}
@@ -199,8 +199,8 @@ func percent(part, whole int64) string {
 	return strconv.FormatFloat(p, 'g', 3, 64) + "%"
 }
 
-// number formats n with thousands separators.
-func number[T int | int64](n T) string {
+// formatNumber formats n with thousands separators.
+func formatNumber[T int | int64](n T) string {
 	s := strconv.FormatInt(int64(n), 10)
 	for i := len(s) - 3; i > 0; i -= 3 {
 		s = s[:i] + "," + s[i:]
@@ -208,7 +208,7 @@ func number[T int | int64](n T) string {
 	return s
 }
 
-func plural[T int | int64](n T, what string) string {
+func countNoun[T int | int64](n T, what string) string {
 	if n == 1 {
 		return "1 " + what
 	}
@@ -218,12 +218,12 @@ func plural[T int | int64](n T, what string) string {
 	case strings.HasSuffix(what, "ry"):
 		what = strings.TrimSuffix(what, "y") + "ie"
 	}
-	return number(n) + " " + what + "s"
+	return formatNumber(n) + " " + what + "s"
 }
 
-func were(n int64, what string) string {
+func countWithVerb(n int64, what string) string {
 	if n == 1 {
 		return "1 " + what + " was"
 	}
-	return plural(n, what) + " were"
+	return countNoun(n, what) + " were"
 }

@@ -44,7 +44,7 @@ type Server struct {
 
 	mu        sync.Mutex
 	sessions  map[string]*session // guarded by mu, like all below
-	made      int
+	created   int
 	ended     int                 // sessions that said goodbye
 	published map[string][]string // messages, by channel
 	clients   map[string]*client  // by address
@@ -57,7 +57,7 @@ type session struct {
 	delivered    int
 	messages     map[string]int // by channel
 	queue        []string
-	come         chan struct{}
+	wakeup       chan struct{}
 	socket       *websocket.Conn // nil over HTTP
 	gone         bool
 }
@@ -85,44 +85,44 @@ func New(t *testing.T) *Server {
 	return f
 }
 
-func (f *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	f.Request(r)
+func (srv *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	srv.Request(r)
 	host, _, _ := net.SplitHostPort(r.RemoteAddr)
 	if websocket.IsWebSocketUpgrade(r) {
-		f.serveSocket(w, r, host)
+		srv.serveSocket(w, r, host)
 		return
 	}
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		return
 	}
-	answer, held := f.take(body, host, nil)
+	answer, held := srv.handleMessages(body, host, nil)
 	if held != nil {
 		select {
-		case <-held.come:
+		case <-held.wakeup:
 		case <-time.After(200 * time.Millisecond):
 		case <-r.Context().Done():
 			return
 		}
-		f.mu.Lock()
+		srv.mu.Lock()
 		if held.gone {
-			answer = []string{unknown(&bayeux.Message{Channel: bayeux.MetaConnect, ID: "4"})}
+			answer = []string{unknownSessionReply(&bayeux.Message{Channel: bayeux.MetaConnect, ID: "4"})}
 		}
 		for _, m := range held.queue {
-			f.gotLocked(held, m)
+			srv.recordDeliveryLocked(held, m)
 		}
 		answer = append(append([]string{}, held.queue...), answer...)
 		held.queue = nil
-		f.mu.Unlock()
+		srv.mu.Unlock()
 	}
-	f.Header(w.Header())
+	srv.Header(w.Header())
 	fmt.Fprintf(w, "[%s]", strings.Join(answer, ","))
 }
 
-func (f *Server) serveSocket(w http.ResponseWriter, r *http.Request, host string) {
+func (srv *Server) serveSocket(w http.ResponseWriter, r *http.Request, host string) {
 	up := websocket.Upgrader{}
-	f.sockets.Add(1)
-	defer f.sockets.Done()
+	srv.sockets.Add(1)
+	defer srv.sockets.Done()
 	conn, err := up.Upgrade(w, r, nil)
 	if err != nil {
 		return
@@ -134,24 +134,24 @@ func (f *Server) serveSocket(w http.ResponseWriter, r *http.Request, host string
 			return
 		}
 		// A socket's held connect is never answered: no test waits that long.
-		answer, held := f.take(body, host, conn)
+		answer, held := srv.handleMessages(body, host, conn)
 		last := false
-		f.mu.Lock()
+		srv.mu.Lock()
 		for _, m := range answer {
 			if held == nil {
 				err = conn.WriteMessage(websocket.TextMessage, []byte("["+m+"]"))
-				last = last || f.Last(m)
+				last = last || srv.Last(m)
 			}
 		}
-		f.mu.Unlock()
+		srv.mu.Unlock()
 		if err != nil || last {
 			return
 		}
 	}
 }
 
-// unknown returns the reply for an unknown session.
-func unknown(m *bayeux.Message) string {
+// unknownSessionReply returns the reply for an unknown session.
+func unknownSessionReply(m *bayeux.Message) string {
 	advice := ""
 	if m.Channel == bayeux.MetaConnect {
 		advice = `,"advice":{"reconnect":"handshake","interval":0}`
@@ -159,29 +159,29 @@ func unknown(m *bayeux.Message) string {
 	return fmt.Sprintf(`{"channel":%q,"id":%q,"successful":false,"error":"402::session_unknown"%s}`, m.Channel, m.ID, advice)
 }
 
-// take answers the messages of a request. held is the session whose connect must be held, if any.
-func (f *Server) take(body []byte, host string, conn *websocket.Conn) (answer []string, held *session) {
+// handleMessages answers the messages of a request. held is the session whose connect must be held, if any.
+func (srv *Server) handleMessages(body []byte, host string, conn *websocket.Conn) (answer []string, held *session) {
 	messages, err := bayeux.Parse(body)
 	if err != nil {
 		return nil, nil
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	srv.mu.Lock()
+	defer srv.mu.Unlock()
 	for i := range messages {
 		m := &messages[i]
-		s := f.sessions[m.ClientID]
+		s := srv.sessions[m.ClientID]
 		if m.Channel == bayeux.MetaHandshake {
-			s = &session{id: fmt.Sprintf("s%d", f.made), client: host, messages: map[string]int{}, come: make(chan struct{}, 1), socket: conn}
-			f.made++
-			f.sessions[s.id] = s
+			s = &session{id: fmt.Sprintf("s%d", srv.created), client: host, messages: map[string]int{}, wakeup: make(chan struct{}, 1), socket: conn}
+			srv.created++
+			srv.sessions[s.id] = s
 		}
 		if s == nil {
-			answer = append(answer, unknown(m))
+			answer = append(answer, unknownSessionReply(m))
 			continue
 		}
 		n := s.messages[m.Channel]
 		s.messages[m.Channel]++
-		if why := f.Refuse(s.id, n, m); why != "" {
+		if why := srv.Refuse(s.id, n, m); why != "" {
 			answer = append(answer, fmt.Sprintf(`{"channel":%q,"id":%q,"successful":false,"error":%q}`, m.Channel, m.ID, why))
 			continue
 		}
@@ -193,19 +193,19 @@ func (f *Server) take(body []byte, host string, conn *websocket.Conn) (answer []
 			}
 			fallthrough
 		case bayeux.MetaHandshake:
-			more = `,"advice":` + f.Advice
+			more = `,"advice":` + srv.Advice
 		case bayeux.MetaSubscribe:
 			s.subscription = m.Subscription.Text()
-			if f.Durable {
+			if srv.Durable {
 				more = fmt.Sprintf(`,"ext":{%q:{%s:{"position":1}}}`, resume.Ext, m.Subscription)
 			}
-			if f.clients[host] == nil {
-				f.clients[host] = &client{channel: s.subscription, from: len(f.published[s.subscription]), got: map[string]bool{}}
+			if srv.clients[host] == nil {
+				srv.clients[host] = &client{channel: s.subscription, from: len(srv.published[s.subscription]), got: map[string]bool{}}
 			}
 		case bayeux.MetaDisconnect:
-			f.ended++
+			srv.ended++
 		default:
-			f.publishLocked(m)
+			srv.publishLocked(m)
 		}
 		answer = append(answer, fmt.Sprintf(`{"channel":%q,"id":%q,"clientId":%q,"successful":true%s}`, m.Channel, m.ID, s.id, more))
 	}
@@ -217,67 +217,67 @@ func (f *Server) take(body []byte, host string, conn *websocket.Conn) (answer []
 
 func (s *session) wake() {
 	select {
-	case s.come <- struct{}{}:
+	case s.wakeup <- struct{}{}:
 	default:
 	}
 }
 
-func (f *Server) publishLocked(m *bayeux.Message) {
+func (srv *Server) publishLocked(m *bayeux.Message) {
 	text := fmt.Sprintf(`{"channel":%q,"data":%s}`, m.Channel, m.Data)
-	f.published[m.Channel] = append(f.published[m.Channel], text)
-	if f.Delay == 0 {
-		f.deliverLocked(m.Channel, text)
+	srv.published[m.Channel] = append(srv.published[m.Channel], text)
+	if srv.Delay == 0 {
+		srv.deliverLocked(m.Channel, text)
 		return
 	}
-	time.AfterFunc(f.Delay, func() {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		f.deliverLocked(m.Channel, text)
+	time.AfterFunc(srv.Delay, func() {
+		srv.mu.Lock()
+		defer srv.mu.Unlock()
+		srv.deliverLocked(m.Channel, text)
 	})
 }
 
-func (f *Server) deliverLocked(channel, text string) {
-	for _, s := range f.sessions {
+func (srv *Server) deliverLocked(channel, text string) {
+	for _, s := range srv.sessions {
 		if s.subscription != channel {
 			continue
 		}
 		n := s.delivered
 		s.delivered++
-		for _, out := range f.Deliver(s.id, n, text) {
+		for _, out := range srv.Deliver(s.id, n, text) {
 			if s.socket == nil {
 				s.queue = append(s.queue, out)
 				s.wake()
 			} else if s.socket.WriteMessage(websocket.TextMessage, []byte("["+out+"]")) != nil {
 				break
 			} else {
-				f.gotLocked(s, out)
+				srv.recordDeliveryLocked(s, out)
 			}
 		}
 	}
 }
 
-func (f *Server) gotLocked(s *session, message string) {
-	if c := f.clients[s.client]; c != nil {
+func (srv *Server) recordDeliveryLocked(s *session, message string) {
+	if c := srv.clients[s.client]; c != nil {
 		c.got[message] = true
 	}
 }
 
 // Cut breaks the connection of a session over a socket. It may be called by Deliver and Refuse.
-func (f *Server) Cut(session string) { f.sessions[session].socket.Close() }
+func (srv *Server) Cut(session string) { srv.sessions[session].socket.Close() }
 
 // Forget ends the sessions selected by which, as a server restart would: sockets are closed, and polling
 // clients are told that their session is unknown. It returns the number of sessions ended.
-func (f *Server) Forget(which func(subscription string, n int) bool) int {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+func (srv *Server) Forget(which func(subscription string, n int) bool) int {
+	srv.mu.Lock()
+	defer srv.mu.Unlock()
 	n, forgotten := 0, 0
-	for id, s := range f.sessions {
+	for id, s := range srv.sessions {
 		if n++; !which(s.subscription, n-1) {
 			continue
 		}
 		forgotten++
 		s.gone, s.queue = true, nil
-		delete(f.sessions, id)
+		delete(srv.sessions, id)
 		if s.socket != nil {
 			s.socket.Close()
 		}
@@ -287,12 +287,12 @@ func (f *Server) Forget(which func(subscription string, n int) bool) int {
 }
 
 // Missed is how many messages have not come to clients that had subscribed before.
-func (f *Server) Missed() int {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+func (srv *Server) Missed() int {
+	srv.mu.Lock()
+	defer srv.mu.Unlock()
 	missed := 0
-	for _, c := range f.clients {
-		for _, m := range f.published[c.channel][c.from:] {
+	for _, c := range srv.clients {
+		for _, m := range srv.published[c.channel][c.from:] {
 			if !c.got[m] {
 				missed++
 			}
@@ -303,9 +303,9 @@ func (f *Server) Missed() int {
 
 // Goodbyes returns how many sessions have disconnected. Call it after all clients have gone: it first waits
 // until their sockets have been read to the end.
-func (f *Server) Goodbyes() int {
-	f.sockets.Wait()
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.ended
+func (srv *Server) Goodbyes() int {
+	srv.sockets.Wait()
+	srv.mu.Lock()
+	defer srv.mu.Unlock()
+	return srv.ended
 }

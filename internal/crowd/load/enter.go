@@ -10,8 +10,8 @@ import (
 	"github.com/halleycomet/halley/internal/crowd"
 )
 
-// enter connects the publishers and then the clients, Config.AtOnce clients at a time.
-func (r *run) enter(ctx context.Context, end context.CancelCauseFunc) error {
+// connectClients connects the publishers and then the clients, Config.AtOnce clients at a time.
+func (r *run) connectClients(ctx context.Context, end context.CancelCauseFunc) error {
 	for i := range r.cfg.Publishers {
 		p, err := r.openPublisher(ctx, i)
 		if err != nil {
@@ -22,7 +22,7 @@ func (r *run) enter(ctx context.Context, end context.CancelCauseFunc) error {
 		r.readers.Go(func() {
 			defer p.client.Close()
 			defer context.AfterFunc(ctx, p.client.Link.Close)()
-			if err := p.client.Listen(ctx); ctx.Err() == nil && !r.goodbye.Load() {
+			if err := p.client.Listen(ctx); ctx.Err() == nil && !r.disconnecting.Load() {
 				end(fmt.Errorf("%w: %w", errPublisher, err))
 			}
 		})
@@ -35,7 +35,7 @@ func (r *run) enter(ctx context.Context, end context.CancelCauseFunc) error {
 	for range min(r.cfg.AtOnce, r.cfg.Clients) {
 		workers.Go(func() {
 			for i := int(next.Add(1)) - 1; i < r.cfg.Clients && ctx.Err() == nil; i = int(next.Add(1)) - 1 {
-				s, err := r.open(ctx, i, r.rooms[i%len(r.rooms)])
+				s, err := r.openClient(ctx, i, r.rooms[i%len(r.rooms)])
 				if err != nil {
 					told.Do(func() { first = err })
 					r.countGone(err)
@@ -48,7 +48,7 @@ func (r *run) enter(ctx context.Context, end context.CancelCauseFunc) error {
 				in.Add(1)
 				sessions[i] = s
 				s.room.members.Add(1)
-				r.readers.Go(func() { r.listen(ctx, s) })
+				r.readers.Go(func() { r.runClient(ctx, s) })
 			}
 		})
 	}
@@ -64,16 +64,16 @@ func (r *run) enter(ctx context.Context, end context.CancelCauseFunc) error {
 	if len(r.clients) == 0 {
 		return fmt.Errorf("no client could connect: %w", first)
 	}
-	return r.freeze(ctx)
+	return r.connectFrozenClients(ctx)
 }
 
-// listen runs a connected client until its session ends.
-func (r *run) listen(ctx context.Context, c *client) {
+// runClient runs a connected client until its session ends.
+func (r *run) runClient(ctx context.Context, c *client) {
 	defer context.AfterFunc(ctx, c.Link.Close)()
 	err := c.Listen(ctx)
 	c.Close()
-	c.room.leave(&c.seen)
-	if ctx.Err() == nil && !r.goodbye.Load() {
+	c.room.removeMember(&c.seen)
+	if ctx.Err() == nil && !r.disconnecting.Load() {
 		r.countGone(err)
 	}
 }
@@ -88,7 +88,7 @@ func (r *run) countReply(m *bayeux.Message) {
 	if m.Successful {
 		return
 	}
-	room.refuse(seq)
+	room.countRefusal(seq)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.refused[m.Error]++

@@ -82,10 +82,10 @@ func TestFaultsAreCounted(t *testing.T) {
 			t.Run(name+"/"+string(transport), func(t *testing.T) {
 				f := crowdtest.New(t)
 				f.Deliver = c.deliver
-				cfg := quick(f.URL, transport)
-				cfg.Timeout = testenv.Bound(2 * time.Second) // what is lost is waited for until nothing comes for a fifth of it
+				cfg := quickConfig(f.URL, transport)
+				cfg.Timeout = testenv.Bound(2 * time.Second) // the run waits a fifth of this for lost messages
 				publishing(t, f, &cfg, 10)
-				r := run1(t, cfg)
+				r := mustRun(t, cfg)
 				if got := (outcome{r.Lost, r.Doubled, r.Overtaken, r.Stray}); got != c.want {
 					t.Errorf("%+v, want %+v", got, c.want)
 				}
@@ -112,9 +112,9 @@ func TestAClosedLoopGoesOnWithoutTheGone(t *testing.T) {
 		}
 		return []string{m}
 	}
-	cfg := quick(f.URL, WebSocket)
+	cfg := quickConfig(f.URL, WebSocket)
 	cfg.Window, cfg.Timeout, cfg.Duration = 2, 5*time.Second, time.Second
-	if r := run1(t, cfg); len(r.Gone) != 1 || r.Published < 30 {
+	if r := mustRun(t, cfg); len(r.Gone) != 1 || r.Published < 30 {
 		t.Errorf("%d published, gone: %v", r.Published, r.Gone)
 	}
 }
@@ -130,11 +130,11 @@ func TestALossDoesNotStopTheLoop(t *testing.T) {
 		}
 		return []string{m}
 	}
-	cfg := quick(f.URL, WebSocket)
+	cfg := quickConfig(f.URL, WebSocket)
 	f.Advice = `{"reconnect":"retry","interval":0,"timeout":60000}`
 	cfg.Window, cfg.Timeout, cfg.Duration = 4, time.Second, 300*time.Millisecond
 	publishing(t, f, &cfg, 30)
-	r := run1(t, cfg)
+	r := mustRun(t, cfg)
 	if r.Lost != 1 || r.Published < 30 {
 		t.Errorf("%d lost of %d", r.Lost, r.Published)
 	}
@@ -151,10 +151,10 @@ func TestRefusedPublishesAreNotLost(t *testing.T) {
 				}
 				return ""
 			}
-			cfg := quick(f.URL, transport)
+			cfg := quickConfig(f.URL, transport)
 			cfg.Window = window
 			publishing(t, f, &cfg, 10)
-			r := run1(t, cfg)
+			r := mustRun(t, cfg)
 			if r.Refused["403::publish_denied"] != 2 || r.Lost != 0 || r.Clean() || r.Delivered != (r.Published-2)*int64(cfg.Clients) {
 				t.Errorf("%s, window %d: %+v", transport, window, r)
 			}
@@ -178,9 +178,9 @@ func TestClientsThatGoAreCountedByReason(t *testing.T) {
 		}
 		return ""
 	}
-	cfg := quick(f.URL, WebSocket)
+	cfg := quickConfig(f.URL, WebSocket)
 	publishing(t, f, &cfg, 10)
-	r := run1(t, cfg)
+	r := mustRun(t, cfg)
 	if r.Connected != 9 || r.Gone[`/meta/subscribe: refused: "403::subscribe_denied"`] != 1 || len(r.Gone) != 2 || r.Clean() {
 		t.Errorf("%+v", r)
 	}
@@ -208,7 +208,7 @@ func TestALostPublisherEndsTheRun(t *testing.T) {
 				return []string{m}
 			}
 		}
-		cfg := quick(f.URL, transport)
+		cfg := quickConfig(f.URL, transport)
 		cfg.Duration = time.Minute
 		if _, err := Run(t.Context(), cfg); !errors.Is(err, errPublisher) {
 			t.Errorf("%s: %v", transport, err)

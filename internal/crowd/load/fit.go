@@ -2,23 +2,23 @@ package load
 
 import "fmt"
 
-// reserve is the number of file descriptors set aside for uses other than clients.
-const reserve = 32
+// reservedDescriptors is the number of file descriptors set aside for uses other than clients.
+const reservedDescriptors = 32
 
-// files is how many connections the run has at most.
-func (c *Config) files() int {
+// descriptorsNeeded is how many connections the run has at most.
+func (c *Config) descriptorsNeeded() int {
 	publishers := c.Publishers
 	if c.Transport == LongPolling {
 		publishers *= 2
 		// Disconnects need their own connections, since the clients' connections hold polls.
 		publishers += c.AtOnce
 	}
-	return c.Clients + c.Frozen + publishers + reserve
+	return c.Clients + c.Frozen + publishers + reservedDescriptors
 }
 
-// fits returns an error if the run needs more file descriptors than are free.
-func (c *Config) fits(free int) error {
-	need := c.files()
+// checkDescriptors returns an error if the run needs more file descriptors than are free.
+func (c *Config) checkDescriptors(free int) error {
+	need := c.descriptorsNeeded()
 	if need <= free {
 		return nil
 	}

@@ -13,13 +13,13 @@ const (
 	fillSize     = 32 << 10
 )
 
-// freeze connects the frozen clients and fills their connection buffers.
-func (r *run) freeze(ctx context.Context) error {
+// connectFrozenClients connects the frozen clients and fills their connection buffers.
+func (r *run) connectFrozenClients(ctx context.Context) error {
 	if r.cfg.Frozen == 0 {
 		return nil
 	}
 	for i := range r.cfg.Frozen {
-		s, err := r.open(ctx, r.dialer.Frozen+i, r.rooms[i%len(r.rooms)])
+		s, err := r.openClient(ctx, r.dialer.Frozen+i, r.rooms[i%len(r.rooms)])
 		if err != nil {
 			return fmt.Errorf("frozen client: %w", err)
 		}
@@ -27,12 +27,12 @@ func (r *run) freeze(ctx context.Context) error {
 	}
 	p := r.publishers[0]
 	// The ID belongs to no room, so the reply is not counted.
-	message := fmt.Appendf(nil, `[{"channel":%q,"clientId":%q,"id":"f","data":%q}]`, r.freezer, p.client.ID, strings.Repeat("x", fillSize))
+	message := fmt.Appendf(nil, `[{"channel":%q,"clientId":%q,"id":"f","data":%q}]`, r.frozenChannel, p.client.ID, strings.Repeat("x", fillSize))
 	for range fillMessages {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if err := p.send(message); err != nil {
+		if err := p.sendRaw(message); err != nil {
 			return fmt.Errorf("%w: %w", errPublisher, err)
 		}
 	}

@@ -6,10 +6,10 @@ import (
 	"sync/atomic"
 )
 
-// leave ends all sessions, so that the run leaves nothing behind on a server that answers within the
+// disconnectClients ends all sessions, so that the run leaves nothing behind on a server that answers within the
 // timeout.
-func (r *run) leave(ctx context.Context, end context.CancelCauseFunc) {
-	r.goodbye.Store(true)
+func (r *run) disconnectClients(ctx context.Context, end context.CancelCauseFunc) {
+	r.disconnecting.Store(true)
 	bounded, cancel := context.WithTimeout(ctx, r.cfg.Timeout)
 	defer cancel()
 	all := r.allClients()

@@ -10,9 +10,9 @@ import (
 	"github.com/halleycomet/halley/internal/crowd"
 )
 
-// wave publishes one message to each room and waits until each client has it and
+// sendWave publishes one message to each room and waits until each client has it and
 // waits again, then reads the memory.
-func (r *run) wave(ctx context.Context, n int, report *Report) error {
+func (r *run) sendWave(ctx context.Context, n int, report *Report) error {
 	r.logf("wave %d", n)
 	begun := r.now()
 	for _, p := range r.publishers {
@@ -30,7 +30,7 @@ func (r *run) wave(ctx context.Context, n int, report *Report) error {
 	}
 	w.Seconds = (r.now() - begun).Seconds()
 	if r.server != nil {
-		if err := r.settle(ctx); err != nil {
+		if err := r.waitToSettle(ctx); err != nil {
 			return err
 		}
 		if err := r.readMemory(&w.Bytes); err != nil {
@@ -45,7 +45,7 @@ func (r *run) wave(ctx context.Context, n int, report *Report) error {
 func (r *run) allWaiting() bool {
 	busy := len(r.publishers) // sessions that do not wait
 	for _, to := range r.rooms {
-		if all, _ := to.delivered(to.Published.Load() - 1); !all {
+		if all, _ := to.isDelivered(to.Published.Load() - 1); !all {
 			return false
 		}
 		busy += int(to.members.Load())
@@ -67,17 +67,17 @@ func (r *run) allClients() []*client {
 	return all
 }
 
-// moment is a snapshot of the counters.
-type moment struct {
+// snapshot is a snapshot of the counters.
+type snapshot struct {
 	at                 time.Duration
 	deliveries         int64
 	published          int64
 	serverCPU, toolCPU time.Duration
 }
 
-func (r *run) moment() (m moment, err error) {
-	c := r.meter.total()
-	m = moment{at: r.now(), deliveries: c.first + c.doubled}
+func (r *run) takeSnapshot() (m snapshot, err error) {
+	c := r.meter.totalCounts()
+	m = snapshot{at: r.now(), deliveries: c.first + c.doubled}
 	for _, to := range r.rooms {
 		m.published += to.Published.Load()
 	}
@@ -94,13 +94,13 @@ func (r *run) moment() (m moment, err error) {
 	return m, nil
 }
 
-// measure publishes, first to warm up, then measured, and waits for what is on its way.
-func (r *run) measure(ctx context.Context, end context.CancelCauseFunc, report *Report) error {
+// publishAndMeasure publishes, first to warm up, then measured, and waits for what is on its way.
+func (r *run) publishAndMeasure(ctx context.Context, end context.CancelCauseFunc, report *Report) error {
 	publishing, stop := context.WithCancel(ctx)
 	var loops sync.WaitGroup
 	defer loops.Wait()
 	defer stop()
-	r.publish(publishing, &loops, end)
+	r.startPublishers(publishing, &loops, end)
 	if r.cfg.WarmUp > 0 {
 		r.logf("warm-up for %v", r.cfg.WarmUp)
 	}
@@ -109,15 +109,15 @@ func (r *run) measure(ctx context.Context, end context.CancelCauseFunc, report *
 	}
 	r.logf("measuring for %v", r.cfg.Duration)
 	r.worstLag.Store(0)
-	before, err := r.moment()
+	before, err := r.takeSnapshot()
 	if err != nil {
 		return err
 	}
-	r.meter.measure(before.at, before.at+r.cfg.Duration)
+	r.meter.setPeriod(before.at, before.at+r.cfg.Duration)
 	if err := crowd.Sleep(ctx, r.cfg.Duration); err != nil {
 		return err
 	}
-	after, err := r.moment()
+	after, err := r.takeSnapshot()
 	if err != nil {
 		return err
 	}
@@ -127,15 +127,15 @@ func (r *run) measure(ctx context.Context, end context.CancelCauseFunc, report *
 	lag := time.Duration(r.worstLag.Load())
 	stop()
 	loops.Wait()
-	if err := r.drain(ctx); err != nil {
+	if err := r.awaitInTransit(ctx); err != nil {
 		return err
 	}
-	report.Measured = r.between(before, after, lag)
+	report.Measured = r.measuredBetween(before, after, lag)
 	return nil
 }
 
-// publish starts the loops of the publishers. A failed one ends the run.
-func (r *run) publish(ctx context.Context, loops *sync.WaitGroup, end context.CancelCauseFunc) {
+// startPublishers starts the loops of the publishers. A failed one ends the run.
+func (r *run) startPublishers(ctx context.Context, loops *sync.WaitGroup, end context.CancelCauseFunc) {
 	loop := func(f func() error) {
 		loops.Go(func() {
 			if err := f(); err != nil && ctx.Err() == nil {
@@ -157,17 +157,17 @@ func (r *run) publish(ctx context.Context, loops *sync.WaitGroup, end context.Ca
 	}
 }
 
-// drain waits until everything has come, or nothing more comes for a fifth of the
+// awaitInTransit waits until everything has come, or nothing more comes for a fifth of the
 // timeout.
-func (r *run) drain(ctx context.Context) error {
+func (r *run) awaitInTransit(ctx context.Context) error {
 	r.logf("waiting for messages in transit")
 	last, since := int64(-1), r.now()
 	for {
-		n := r.meter.total().first
+		n := r.meter.totalCounts().first
 		if n != last {
 			last, since = n, r.now()
 		}
-		if n >= r.expected() || r.now()-since > r.cfg.Timeout/5 {
+		if n >= r.expectedDeliveries() || r.now()-since > r.cfg.Timeout/5 {
 			return nil
 		}
 		if err := crowd.Sleep(ctx, 10*time.Millisecond); err != nil {
@@ -176,8 +176,8 @@ func (r *run) drain(ctx context.Context) error {
 	}
 }
 
-// expected is how many deliveries there will be if no client is gone.
-func (r *run) expected() (n int64) {
+// expectedDeliveries is how many deliveries there will be if no client is gone.
+func (r *run) expectedDeliveries() (n int64) {
 	for i, to := range r.rooms {
 		to.mu.Lock()
 		taken := to.Published.Load() - int64(len(to.refused))

@@ -50,15 +50,15 @@ func newMeter() *meter {
 	return m
 }
 
-// measure sets the period in which a message must be sent for its latency to be recorded.
-func (m *meter) measure(from, until time.Duration) {
+// setPeriod sets the period in which a message must be sent for its latency to be recorded.
+func (m *meter) setPeriod(from, until time.Duration) {
 	m.until.Store(int64(until))
 	m.from.Store(int64(from))
 }
 
-// count counts the deliveries of one frame or answer, which were read at now.
+// countDeliveries counts the deliveries of one frame or answer, which were read at now.
 // The client's set belongs to the caller.
-func (m *meter) count(client int, r *room, s *crowd.Seen, k *crowd.Marks, text []byte, now time.Duration) {
+func (m *meter) countDeliveries(client int, r *room, s *crowd.Seen, k *crowd.Marks, text []byte, now time.Duration) {
 	mk, rest, found := k.Next(text)
 	if !found {
 		return
@@ -89,8 +89,8 @@ func (m *meter) count(client int, r *room, s *crowd.Seen, k *crowd.Marks, text [
 	}
 }
 
-// total sums the shards.
-func (m *meter) total() counts {
+// totalCounts sums the shards.
+func (m *meter) totalCounts() counts {
 	var all counts
 	for i := range m.shards {
 		sh := &m.shards[i]
@@ -104,8 +104,8 @@ func (m *meter) total() counts {
 	return all
 }
 
-// latencies merges the histograms.
-func (m *meter) latencies() *hdrhistogram.Histogram {
+// mergedLatencies merges the histograms.
+func (m *meter) mergedLatencies() *hdrhistogram.Histogram {
 	all := hdrhistogram.New(1, maxLatency, digits)
 	for i := range m.shards {
 		sh := &m.shards[i]

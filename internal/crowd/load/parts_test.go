@@ -12,11 +12,11 @@ func TestRoom(t *testing.T) {
 	r.members.Store(2)
 	ask := func(seq int64, want bool) {
 		t.Helper()
-		if all, _ := r.delivered(seq); all != want {
+		if all, _ := r.isDelivered(seq); all != want {
 			t.Errorf("%d settled: %v", seq, all)
 		}
 	}
-	a, b := r.begin(1), r.begin(2)
+	a, b := r.beginMessage(1), r.beginMessage(2)
 	r.countDelivery(a)
 	ask(a, false)
 	r.countDelivery(a)
@@ -28,45 +28,44 @@ func TestRoom(t *testing.T) {
 		t.Error("nobody is told")
 	}
 	r.countDelivery(a) // of no use to the next in its slot
-	c := r.begin(3)
+	c := r.beginMessage(3)
 	r.countDelivery(a)
 	r.countDelivery(c)
 	ask(c, false)
-	if _, sent := r.delivered(c); sent != 3 {
+	if _, sent := r.isDelivered(c); sent != 3 {
 		t.Errorf("sent at %v", sent)
 	}
-	r.refuse(c)
+	r.countRefusal(c)
 	ask(c, true)
-	r.refuse(b)
+	r.countRefusal(b)
 	var s crowd.Seen
-	if n := r.missing(&s); n != 1 {
+	if n := r.countMissing(&s); n != 1 {
 		t.Errorf("%d missing, want the one that was not refused", n)
 	}
 	s.Add(b) // delivered although it was refused
-	if n := r.missing(&s); n != 1 {
+	if n := r.countMissing(&s); n != 1 {
 		t.Errorf("%d missing", n)
 	}
 }
 
-// What a member has not got when it leaves is not waited for, and what it has got, or
-// what comes after it, is counted as ever.
+// Deliveries to a member that has left are not waited for. All other counts stay right.
 func TestALeavingMember(t *testing.T) {
 	r := newRoom("x", 0, 4)
 	r.members.Store(2)
 	var s crowd.Seen
-	got, without := r.begin(1), r.begin(2)
+	got, without := r.beginMessage(1), r.beginMessage(2)
 	s.Add(got)
 	r.countDelivery(got)
-	r.leave(&s)
-	after := r.begin(3)
+	r.removeMember(&s)
+	after := r.beginMessage(3)
 	for seq, want := range map[int64]bool{got: false, without: false, after: false} {
-		if all, _ := r.delivered(seq); all != want {
+		if all, _ := r.isDelivered(seq); all != want {
 			t.Errorf("%d settled: %v", seq, all)
 		}
 	}
 	for _, seq := range []int64{got, without, after} { // come to the one that is left
 		r.countDelivery(seq)
-		if all, _ := r.delivered(seq); !all {
+		if all, _ := r.isDelivered(seq); !all {
 			t.Errorf("%d is waited for", seq)
 		}
 	}
@@ -89,19 +88,19 @@ func TestValidateReportsAll(t *testing.T) {
 func TestFits(t *testing.T) {
 	c := DefaultConfig()
 	c.Clients, c.Publishers = 1000, 10
-	if err := c.fits(1010 + reserve); err != nil {
+	if err := c.checkDescriptors(1010 + reservedDescriptors); err != nil {
 		t.Error(err)
 	}
-	err := c.fits(1010 + reserve - 1)
+	err := c.checkDescriptors(1010 + reservedDescriptors - 1)
 	if err == nil || !strings.Contains(err.Error(), "use at most 999 clients") {
 		t.Error(err)
 	}
-	if err := c.fits(20); err == nil || strings.Contains(err.Error(), "at most") {
+	if err := c.checkDescriptors(20); err == nil || strings.Contains(err.Error(), "at most") {
 		t.Error(err)
 	}
 	c.Transport = LongPolling
-	if c.files() != 1000+2*10+50+reserve {
-		t.Errorf("%d files", c.files())
+	if c.descriptorsNeeded() != 1000+2*10+50+reservedDescriptors {
+		t.Errorf("%d files", c.descriptorsNeeded())
 	}
 }
 

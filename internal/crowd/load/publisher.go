@@ -20,11 +20,11 @@ type publisher struct {
 
 // openPublisher opens publisher n of the run.
 func (r *run) openPublisher(ctx context.Context, n int) (*publisher, error) {
-	c, err := r.open(ctx, r.cfg.Clients+n, nil)
+	c, err := r.openClient(ctx, r.cfg.Clients+n, nil)
 	if err != nil {
 		return nil, err
 	}
-	p := &publisher{client: c, out: crowd.Publisher{Link: c.Link.Beside(ctx), Session: c.ID, Marks: r.marks, Timeout: r.cfg.Timeout}}
+	p := &publisher{client: c, out: crowd.Publisher{Link: c.Link.ForSending(ctx), Session: c.ID, Marks: r.marks, Timeout: r.cfg.Timeout}}
 	for i := n; i < len(r.rooms); i += r.cfg.Publishers {
 		p.rooms = append(p.rooms, r.rooms[i])
 	}
@@ -36,14 +36,14 @@ func (p *publisher) publish(to *room) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := p.client.run.now()
-	if err := p.out.Publish(&to.Room, to.begin(now), now); err != nil {
+	if err := p.out.Publish(&to.Room, to.beginMessage(now), now); err != nil {
 		return err
 	}
 	return p.countReplies()
 }
 
-// send sends a message that belongs to no room.
-func (p *publisher) send(message []byte) error {
+// sendRaw sends a message that belongs to no room.
+func (p *publisher) sendRaw(message []byte) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err := p.out.Send(message); err != nil {
@@ -94,7 +94,7 @@ func (p *publisher) publishInWindow(ctx context.Context, to *room, window int) e
 // awaitDelivery waits until a message has reached all clients or timed out. It returns false if ctx ends.
 func (r *run) awaitDelivery(ctx context.Context, to *room, seq int64) bool {
 	for {
-		all, sent := to.delivered(seq)
+		all, sent := to.isDelivered(seq)
 		left := sent + r.cfg.Timeout - r.now()
 		if all || left <= 0 {
 			return true

@@ -110,8 +110,8 @@ func (r *run) newReport() *Report {
 	}
 }
 
-// between reports what was measured.
-func (r *run) between(a, b moment, lag time.Duration) *Measured {
+// measuredBetween reports what was measured.
+func (r *run) measuredBetween(a, b snapshot, lag time.Duration) *Measured {
 	m := &Measured{
 		Seconds:    (b.at - a.at).Seconds(),
 		Published:  b.published - a.published,
@@ -124,22 +124,22 @@ func (r *run) between(a, b moment, lag time.Duration) *Measured {
 	if m.Deliveries > 0 {
 		m.CPUPerMillion = m.ServerCPU / float64(m.Deliveries) * 1e6
 	}
-	h := r.meter.latencies()
+	h := r.meter.mergedLatencies()
 	at := func(percent float64) float64 { return float64(h.ValueAtPercentile(percent)) / 1000 }
 	m.Latency = Latency{Count: h.TotalCount(), P50: at(50), P90: at(90), P99: at(99), P999: at(99.9), Max: float64(h.Max()) / 1000}
 	return m
 }
 
-// conclude counts what was lost. All clients have ended.
-func (r *run) conclude(report *Report) {
-	all := r.meter.total()
+// finishReport counts what was lost. All clients have ended.
+func (r *run) finishReport(report *Report) {
+	all := r.meter.totalCounts()
 	report.Delivered, report.Doubled, report.Overtaken, report.Stray = all.first, all.doubled, all.overtaken, all.stray
 	for _, to := range r.rooms {
 		report.Published += to.Published.Load()
 	}
 	report.Unanswered = report.Published - r.replies.Load()
 	for _, s := range r.clients {
-		report.Lost += s.room.missing(&s.seen)
+		report.Lost += s.room.countMissing(&s.seen)
 	}
 	grown := func(bytes int64) int64 {
 		if r.server == nil {

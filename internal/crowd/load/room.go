@@ -39,8 +39,8 @@ func newRoom(run string, index, window int) *room {
 	}
 }
 
-// begin takes the next number for a message that is about to be sent.
-func (r *room) begin(now time.Duration) int64 {
+// beginMessage takes the next number for a message that is about to be sent.
+func (r *room) beginMessage(now time.Duration) int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	seq := r.Published.Load()
@@ -61,15 +61,15 @@ func (r *room) countDelivery(seq int64) {
 		}
 		if s.state.CompareAndSwap(state, state-1) {
 			if uint32(state) == 1 {
-				r.signal()
+				r.wakePublisher()
 			}
 			return
 		}
 	}
 }
 
-// leave removes a member and stops waiting for its outstanding deliveries.
-func (r *room) leave(s *crowd.Seen) {
+// removeMember removes a member and stops waiting for its outstanding deliveries.
+func (r *room) removeMember(s *crowd.Seen) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.members.Add(-1)
@@ -81,8 +81,8 @@ func (r *room) leave(s *crowd.Seen) {
 	}
 }
 
-// refuse counts a message that the server did not take: nobody will get it.
-func (r *room) refuse(seq int64) {
+// countRefusal counts a message that the server did not take: nobody will get it.
+func (r *room) countRefusal(seq int64) {
 	r.mu.Lock()
 	r.refused = append(r.refused, seq)
 	r.mu.Unlock()
@@ -93,26 +93,26 @@ func (r *room) refuse(seq int64) {
 			break
 		}
 	}
-	r.signal()
+	r.wakePublisher()
 }
 
-func (r *room) signal() {
+func (r *room) wakePublisher() {
 	select {
 	case r.arrived <- struct{}{}:
 	default:
 	}
 }
 
-// delivered reports whether a message has reached all clients, and when it was sent. Once its slot is reused,
+// isDelivered reports whether a message has reached all clients, and when it was sent. Once its slot is reused,
 // the message is forgotten and counts as delivered.
-func (r *room) delivered(seq int64) (all bool, sent time.Duration) {
+func (r *room) isDelivered(seq int64) (all bool, sent time.Duration) {
 	s := &r.slots[seq%int64(len(r.slots))]
 	state := s.state.Load()
 	return uint32(state>>32) != uint32(seq) || uint32(state) == 0, time.Duration(s.sent.Load())
 }
 
-// missing counts what a client should have got and has not.
-func (r *room) missing(s *crowd.Seen) int64 {
+// countMissing counts what a client should have got and has not.
+func (r *room) countMissing(s *crowd.Seen) int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	n := r.Published.Load() - s.Count()

@@ -20,21 +20,21 @@ type run struct {
 	marks  *crowd.Marks
 	begin  time.Time // zero of the run's clock
 	rooms  []*room
-	// freezer is the channel that only frozen clients are subscribed to.
-	freezer string
-	meter   *meter
-	server  *crowd.Process // nil when no process was named
-	self    *crowd.Process // nil where there is no /proc
+	// frozenChannel is the channel that only frozen clients are subscribed to.
+	frozenChannel string
+	meter         *meter
+	server        *crowd.Process // nil when no process was named
+	self          *crowd.Process // nil where there is no /proc
 
 	// owned by Run
 	publishers []*publisher
 	clients    []*client // those that came in
 
 	// updated by all goroutines
-	replies  atomic.Int64 // to publishes
-	worstLag atomic.Int64 // nanoseconds
-	goodbye  atomic.Bool  // clients are leaving, so sessions are expected to end
-	readers  sync.WaitGroup
+	replies       atomic.Int64 // to publishes
+	worstLag      atomic.Int64 // nanoseconds
+	disconnecting atomic.Bool  // clients are leaving, so sessions are expected to end
+	readers       sync.WaitGroup
 
 	mu      sync.Mutex
 	gone    map[string]int // clients that did not come in or did not stay, by reason; guarded by mu
@@ -48,7 +48,7 @@ var errPublisher = errors.New("a publisher failed")
 // Run performs a run and returns its report. Lost clients and messages appear in the report and are not
 // errors. Run fails if a publisher is lost or ctx ends.
 func Run(ctx context.Context, cfg Config) (*Report, error) {
-	r, err := prepare(ctx, cfg)
+	r, err := newRun(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -59,21 +59,21 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	living, end := context.WithCancelCause(ctx)
 	defer r.readers.Wait()
 	defer end(nil)
-	if err := r.phases(living, end, report); err != nil {
+	if err := r.runPhases(living, end, report); err != nil {
 		if cause := context.Cause(living); cause != nil {
 			err = cause
 		}
 		return nil, err
 	}
 	r.logf("disconnecting the clients")
-	r.leave(ctx, end)
+	r.disconnectClients(ctx, end)
 	r.readers.Wait()
-	r.conclude(report)
+	r.finishReport(report)
 	return report, nil
 }
 
-// prepare makes everything that needs no server.
-func prepare(ctx context.Context, cfg Config) (*run, error) {
+// newRun makes everything that needs no server.
+func newRun(ctx context.Context, cfg Config) (*run, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
@@ -82,12 +82,12 @@ func prepare(ctx context.Context, cfg Config) (*run, error) {
 		return nil, err
 	}
 	dialer.Frozen = cfg.Clients + cfg.Publishers
-	if free, known := crowd.OpenFiles(); known {
-		if err := cfg.fits(free); err != nil {
+	if free, known := crowd.FreeDescriptors(); known {
+		if err := cfg.checkDescriptors(free); err != nil {
 			return nil, err
 		}
 	}
-	name := crowd.NewRun()
+	name := crowd.NewRunName()
 	r := &run{
 		cfg:    cfg,
 		dialer: dialer,
@@ -96,7 +96,7 @@ func prepare(ctx context.Context, cfg Config) (*run, error) {
 		meter:  newMeter(),
 		gone:   map[string]int{}, refused: map[string]int{},
 	}
-	r.freezer = "/load/" + name + "/frozen"
+	r.frozenChannel = "/load/" + name + "/frozen"
 	for i := range cfg.Rooms {
 		r.rooms = append(r.rooms, newRoom(name, i, cfg.Window))
 	}
@@ -114,27 +114,27 @@ func prepare(ctx context.Context, cfg Config) (*run, error) {
 	return r, nil
 }
 
-func (r *run) phases(ctx context.Context, end context.CancelCauseFunc, report *Report) error {
+func (r *run) runPhases(ctx context.Context, end context.CancelCauseFunc, report *Report) error {
 	r.logf("connecting %d clients over %s", r.cfg.Clients, r.cfg.Transport)
 	begun := r.now()
-	if err := r.enter(ctx, end); err != nil {
+	if err := r.connectClients(ctx, end); err != nil {
 		return err
 	}
 	report.Connected, report.OpenSeconds = len(r.clients), (r.now() - begun).Seconds()
 	// Pause even if memory is not measured, to let subscriptions spread through a cloud.
-	if err := r.settle(ctx); err != nil {
+	if err := r.waitToSettle(ctx); err != nil {
 		return err
 	}
 	if err := r.readMemory(&report.Memory.IdleBytes); err != nil {
 		return err
 	}
 	for i := range r.cfg.Waves {
-		if err := r.wave(ctx, i+1, report); err != nil {
+		if err := r.sendWave(ctx, i+1, report); err != nil {
 			return err
 		}
 	}
 	if r.cfg.Duration > 0 {
-		return r.measure(ctx, end, report)
+		return r.publishAndMeasure(ctx, end, report)
 	}
 	return nil
 }
@@ -148,7 +148,7 @@ func (r *run) logf(format string, args ...any) {
 	}
 }
 
-func (r *run) settle(ctx context.Context) error { return crowd.Sleep(ctx, r.cfg.Settle) }
+func (r *run) waitToSettle(ctx context.Context) error { return crowd.Sleep(ctx, r.cfg.Settle) }
 
 func (r *run) readMemory(into *int64) (err error) {
 	if r.server != nil {
@@ -161,7 +161,7 @@ func (r *run) readMemory(into *int64) (err error) {
 
 // countGone counts a client that failed to connect or dropped out.
 func (r *run) countGone(err error) {
-	reason := crowd.Reason(err)
+	reason := crowd.ErrorText(err)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.gone[reason]++

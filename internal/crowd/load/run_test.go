@@ -26,15 +26,15 @@ import (
 
 func TestMain(m *testing.M) { testenv.Main(m) }
 
-// quick is a run that takes no longer than a test may.
-func quick(url string, t Transport) Config {
+// quickConfig is a run that takes no longer than a test may.
+func quickConfig(url string, t Transport) Config {
 	cfg := DefaultConfig()
 	cfg.URL, cfg.Transport, cfg.Clients = url, t, 10
 	cfg.Rate, cfg.Duration, cfg.WarmUp, cfg.Settle = 100, 300*time.Millisecond, 50*time.Millisecond, time.Millisecond
 	return cfg
 }
 
-func run1(t *testing.T, cfg Config) *Report {
+func mustRun(t *testing.T, cfg Config) *Report {
 	t.Helper()
 	report, err := Run(t.Context(), cfg)
 	if err != nil {
@@ -77,9 +77,9 @@ func TestACometIsClean(t *testing.T) {
 		} {
 			t.Run(string(transport)+"/"+name, func(t *testing.T) {
 				url, server := startComet(t)
-				cfg := quick(url, transport)
+				cfg := quickConfig(url, transport)
 				change(&cfg)
-				r := run1(t, cfg)
+				r := mustRun(t, cfg)
 				if !r.Clean() || r.Connected != cfg.Clients || r.Unanswered != 0 {
 					t.Errorf("%+v", r)
 				}
@@ -104,7 +104,7 @@ func TestACometIsClean(t *testing.T) {
 				if m.Deliveries < 10 || m.Latency.Count < 10 || m.Latency.P50 <= 0 || m.Latency.P50 > m.Latency.P99 || m.Latency.P99 > m.Latency.Max {
 					t.Errorf("%+v", m)
 				}
-				// A machine that stands still draws the measuring out, and what was late at its begin comes in a burst.
+				// A stalled machine lengthens the measurement, and messages overdue at its start come in a burst.
 				slack := testenv.Ratio(10)
 				least, most := 100*cfg.Duration.Seconds()-slack, 100*(m.Seconds+m.Lag/1000)+slack
 				if got := float64(m.Published); cfg.Window == 0 && (got < least || got > most) {
@@ -120,9 +120,9 @@ func TestTheProcessIsRead(t *testing.T) {
 		t.Skip("skipped: needs /proc")
 	}
 	url, _ := startComet(t)
-	cfg := quick(url, WebSocket)
+	cfg := quickConfig(url, WebSocket)
 	cfg.PID, cfg.Window, cfg.Waves = os.Getpid(), 16, 1 // server and tool in one
-	r := run1(t, cfg)
+	r := mustRun(t, cfg)
 	if r.Memory.BeforeBytes < 1<<20 || r.Memory.IdleBytes < 1<<20 || r.Memory.BusyBytes < 1<<20 || r.Memory.Waves[0].Bytes < 1<<20 {
 		t.Errorf("%+v", r.Memory)
 	}
@@ -135,7 +135,7 @@ func TestTheProcessIsRead(t *testing.T) {
 	}
 }
 
-// What a server may do, and does.
+// The run copes with the ways in which real servers differ.
 func TestServersDiffer(t *testing.T) {
 	testenv.Heavy(t)
 	for name, change := range map[string]func(t *testing.T, f *crowdtest.Server){
@@ -160,9 +160,9 @@ func TestServersDiffer(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := crowdtest.New(t)
 			change(t, f)
-			cfg := quick(f.URL, LongPolling)
+			cfg := quickConfig(f.URL, LongPolling)
 			cfg.Waves = 2
-			if r := run1(t, cfg); !r.Clean() || f.Goodbyes() != cfg.Clients+1 || !r.Memory.Waves[1].Answered {
+			if r := mustRun(t, cfg); !r.Clean() || f.Goodbyes() != cfg.Clients+1 || !r.Memory.Waves[1].Answered {
 				t.Errorf("%d goodbyes, %+v", f.Goodbyes(), r)
 			}
 		})
@@ -175,13 +175,13 @@ func TestTLS(t *testing.T) {
 	secure := httptest.NewTLSServer(f)
 	defer secure.Close()
 	for _, transport := range []Transport{WebSocket, LongPolling} {
-		cfg := quick(secure.URL, transport)
+		cfg := quickConfig(secure.URL, transport)
 		if _, err := Run(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "certificate") {
 			t.Errorf("%s: without the authority: %v", transport, err)
 		}
 		cfg.TLS = &tls.Config{RootCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS12}
 		cfg.TLS.RootCAs.AddCert(secure.Certificate())
-		if r := run1(t, cfg); !r.Clean() || r.Delivered == 0 {
+		if r := mustRun(t, cfg); !r.Clean() || r.Delivered == 0 {
 			t.Errorf("%s: %+v", transport, r)
 		}
 	}
@@ -201,7 +201,7 @@ func TestEachClientHasItsAddress(t *testing.T) {
 		defer mu.Unlock()
 		hosts[host]++
 	}
-	run1(t, quick(f.URL, LongPolling))
+	mustRun(t, quickConfig(f.URL, LongPolling))
 	mu.Lock() // the server may still be taking a poll that was given up
 	defer mu.Unlock()
 	if len(hosts) != 11 {
@@ -215,11 +215,11 @@ func TestEachClientHasItsAddress(t *testing.T) {
 func TestFrozenClients(t *testing.T) {
 	for _, transport := range []Transport{WebSocket, LongPolling} {
 		url, server := startComet(t)
-		cfg := quick(url, transport)
+		cfg := quickConfig(url, transport)
 		cfg.Frozen, cfg.Waves, cfg.Size, cfg.Window, cfg.WarmUp = 2, 1, 50_000, 4, 200*time.Millisecond
 		most := 0
 		cfg.Log = func(string) { most = max(most, server.Sessions()) }
-		r := run1(t, cfg)
+		r := mustRun(t, cfg)
 		if !r.Clean() || r.Frozen != 2 || !r.Memory.Waves[0].Answered {
 			t.Errorf("%s: %+v", transport, r)
 		}
@@ -259,10 +259,10 @@ func TestRunsThatCannotBe(t *testing.T) {
 		"too many files": {func(c *Config) { c.Clients = crowd.MaxClients }, "raise ulimit -n or use"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if _, known := crowd.OpenFiles(); !known && name == "too many files" {
+			if _, known := crowd.FreeDescriptors(); !known && name == "too many files" {
 				t.Skip("skipped: no limit of open files is known here")
 			}
-			cfg := quick(f.URL, WebSocket)
+			cfg := quickConfig(f.URL, WebSocket)
 			c.change(&cfg)
 			if _, err := Run(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), c.says) {
 				t.Errorf("%v, want %q", err, c.says)
@@ -282,7 +282,7 @@ func TestAnInterruptEndsTheRun(t *testing.T) {
 	url, _ := startComet(t)
 	for _, transport := range []Transport{WebSocket, LongPolling} {
 		ctx, stop := context.WithCancel(t.Context())
-		cfg := quick(url, transport)
+		cfg := quickConfig(url, transport)
 		cfg.Duration = time.Minute
 		var lines []string
 		cfg.Log = func(line string) {

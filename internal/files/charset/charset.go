@@ -15,8 +15,8 @@ import (
 	"golang.org/x/text/encoding/unicode/utf32"
 )
 
-// form is an encoding that is recognized by its byte order mark.
-type form struct {
+// markedEncoding is an encoding that is recognized by its byte order mark.
+type markedEncoding struct {
 	name string
 	mark string
 	encoding.Encoding
@@ -24,8 +24,8 @@ type form struct {
 
 const utf8Name = "UTF-8"
 
-// forms lists UTF-32 before UTF-16, because a UTF-32 mark begins with a UTF-16 mark.
-var forms = []form{
+// markedEncodings lists UTF-32 before UTF-16, because a UTF-32 mark begins with a UTF-16 mark.
+var markedEncodings = []markedEncoding{
 	{utf8Name, "\xef\xbb\xbf", utf.UTF8},
 	{"UTF-32", "\xff\xfe\x00\x00", utf32.UTF32(utf32.LittleEndian, utf32.IgnoreBOM)},
 	{"UTF-32", "\x00\x00\xfe\xff", utf32.UTF32(utf32.BigEndian, utf32.IgnoreBOM)},
@@ -43,7 +43,7 @@ var (
 // begin with a UTF-16 mark. UTF-16 and UTF-32 are therefore converted only if the text is mostly ASCII, as
 // all keys and tokens are.
 func Decode(data []byte) []byte {
-	text, name, ok := decode(data)
+	text, name, ok := toUTF8(data)
 	ascii := 0
 	for _, b := range text {
 		if b < utf8.RuneSelf {
@@ -56,10 +56,10 @@ func Decode(data []byte) []byte {
 	return text
 }
 
-// decode converts data and names its apparent encoding. If data is invalid in that encoding, it is returned
+// toUTF8 converts data and names its apparent encoding. If data is invalid in that encoding, it is returned
 // unchanged and ok is false.
-func decode(data []byte) (text []byte, name string, ok bool) {
-	f, mark := detect(data)
+func toUTF8(data []byte) (text []byte, name string, ok bool) {
+	f, mark := detectEncoding(data)
 	text, err := f.NewDecoder().Bytes(data[len(mark):])
 	if err != nil || bytes.ContainsRune(text, utf8.RuneError) {
 		return data, f.name, false
@@ -67,10 +67,10 @@ func decode(data []byte) (text []byte, name string, ok bool) {
 	return text, f.name, true
 }
 
-// detect finds the encoding by its mark. Unmarked text is UTF-16 if at least half of its characters have a
+// detectEncoding finds the encoding by its mark. Unmarked text is UTF-16 if at least half of its characters have a
 // zero high byte, and UTF-8 otherwise.
-func detect(data []byte) (f form, mark string) {
-	for _, f := range forms {
+func detectEncoding(data []byte) (f markedEncoding, mark string) {
+	for _, f := range markedEncodings {
 		if bytes.HasPrefix(data, []byte(f.mark)) {
 			return f, f.mark
 		}
@@ -84,11 +84,11 @@ func detect(data []byte) (f form, mark string) {
 	switch half := (len(data) + 3) / 4; {
 	case len(data) < 4:
 	case zeros[0] == 0 && zeros[1] >= half:
-		return form{name: "UTF-16", Encoding: utf16le}, ""
+		return markedEncoding{name: "UTF-16", Encoding: utf16le}, ""
 	case zeros[1] == 0 && zeros[0] >= half:
-		return form{name: "UTF-16", Encoding: utf16be}, ""
+		return markedEncoding{name: "UTF-16", Encoding: utf16be}, ""
 	}
-	return form{name: utf8Name, Encoding: utf.UTF8}, ""
+	return markedEncoding{name: utf8Name, Encoding: utf.UTF8}, ""
 }
 
 // Error is why a file cannot be read as text.
@@ -102,7 +102,7 @@ func (e *Error) Error() string { return fmt.Sprintf("line %d: %s", e.Line, e.Why
 // Text is [Decode] for data that must be valid text; its errors are of type [*Error]. Comments, which begin
 // with # at the beginning of a line or after a blank, may be in any encoding, since only people read them.
 func Text(data []byte) ([]byte, error) {
-	text, name, ok := decode(data)
+	text, name, ok := toUTF8(data)
 	if !ok && name != utf8Name {
 		return nil, &Error{1, fmt.Sprintf("the file begins in %s but is not valid %[1]s; save it as UTF-8", name)}
 	}
@@ -112,15 +112,15 @@ func Text(data []byte) ([]byte, error) {
 		if bytes.IndexByte(line, 0) >= 0 {
 			return nil, &Error{number, "contains a zero byte, so this is not a text file"}
 		}
-		if !utf8.Valid(line) && !utf8.Valid(uncommented(line)) {
+		if !utf8.Valid(line) && !utf8.Valid(stripComment(line)) {
 			return nil, &Error{number, "is not UTF-8, but perhaps Windows-1252 or another code page; save it as UTF-8"}
 		}
 	}
 	return bytes.TrimPrefix(text, []byte("\ufeff")), nil
 }
 
-// uncommented is the line up to its comment. A # within quotes does not start a comment.
-func uncommented(line []byte) []byte {
+// stripComment is the line up to its comment. A # within quotes does not start a comment.
+func stripComment(line []byte) []byte {
 	var quote byte
 	for i, b := range line {
 		switch {

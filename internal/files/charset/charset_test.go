@@ -69,7 +69,7 @@ func TestTextsThatAreRefused(t *testing.T) {
 	}
 }
 
-// What worked goes on working: nobody but people reads comments.
+// Comments may be in any encoding, since only people read them.
 func TestCommentsMayBeInAnyEncoding(t *testing.T) {
 	const text = "# Z\xfcrich\nname: 'a' # \xfc\n"
 	if got, err := Text([]byte(text)); err != nil || string(got) != text {
@@ -77,7 +77,7 @@ func TestCommentsMayBeInAnyEncoding(t *testing.T) {
 	}
 }
 
-// A secret of random bytes is nobody's text, however it begins.
+// A secret of random bytes is not converted, even if it begins with a byte order mark.
 func TestBytesStayAsTheyAre(t *testing.T) {
 	for _, begins := range []string{"", "\xff\xfe", "\xfe\xff", "\xef\xbb\xbf", "k\x00", "\x00k"} {
 		changed := 0

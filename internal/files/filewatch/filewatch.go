@@ -37,9 +37,9 @@ type Files struct {
 	onChange func(err error) // see OnChange
 
 	// owned by Load, then by Run
-	current [sha256.Size]byte // of what is in use
-	suspect string            // the mistake of the last look
-	logged  string            // the mistake that was logged
+	current     [sha256.Size]byte // of what is in use
+	lastError   string            // the error of the last check
+	loggedError string            // the mistake that was logged
 
 	reloads, failures atomic.Uint64
 }
@@ -56,14 +56,14 @@ func (f *Files) OnChange(changed func(err error)) { f.onChange = changed }
 
 // Load reads the files for the first time. Its error contains their names.
 func (f *Files) Load() error {
-	contents, err := f.read()
+	contents, err := f.readAll()
 	if err != nil {
 		return err
 	}
 	if err := f.use(contents); err != nil {
-		return f.named(err)
+		return f.withPaths(err)
 	}
-	f.current = digest(contents)
+	f.current = hashContents(contents)
 	return nil
 }
 
@@ -77,7 +77,7 @@ func (f *Files) Run(ctx context.Context, period time.Duration, log *zap.Logger) 
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			f.look(log)
+			f.reloadIfChanged(log)
 		}
 	}
 }
@@ -85,16 +85,16 @@ func (f *Files) Run(ctx context.Context, period time.Duration, log *zap.Logger) 
 // Counts returns how many changes have been used, and how many could not be.
 func (f *Files) Counts() (reloads, failures uint64) { return f.reloads.Load(), f.failures.Load() }
 
-func (f *Files) look(log *zap.Logger) {
-	contents, err := f.read()
+func (f *Files) reloadIfChanged(log *zap.Logger) {
+	contents, err := f.readAll()
 	if err == nil {
-		sum := digest(contents)
+		sum := hashContents(contents)
 		if sum == f.current {
-			f.suspect, f.logged = "", ""
+			f.lastError, f.loggedError = "", ""
 			return
 		}
 		if err = f.use(contents); err == nil {
-			f.current, f.suspect, f.logged = sum, "", ""
+			f.current, f.lastError, f.loggedError = sum, "", ""
 			f.reloads.Add(1)
 			if f.onChange != nil {
 				f.onChange(nil)
@@ -103,12 +103,12 @@ func (f *Files) look(log *zap.Logger) {
 			log.Info("changed files were read again", zap.Strings("files", f.paths))
 			return
 		}
-		err = f.named(err)
+		err = f.withPaths(err)
 	}
 	switch mistake := err.Error(); mistake {
-	case f.logged:
-	case f.suspect:
-		f.logged = mistake
+	case f.loggedError:
+	case f.lastError:
+		f.loggedError = mistake
 		f.failures.Add(1)
 		if f.onChange != nil {
 			f.onChange(err)
@@ -116,11 +116,11 @@ func (f *Files) look(log *zap.Logger) {
 		}
 		log.Error("changed files cannot be used: what they held before stays in force", zap.Error(err))
 	default:
-		f.suspect = mistake // perhaps they are being written
+		f.lastError = mistake // perhaps they are being written
 	}
 }
 
-func (f *Files) read() ([][]byte, error) {
+func (f *Files) readAll() ([][]byte, error) {
 	contents := make([][]byte, len(f.paths))
 	var errs []error
 	for i, path := range f.paths {
@@ -157,12 +157,12 @@ func Read(path string) ([]byte, error) {
 	return charset.Decode(data), nil
 }
 
-func (f *Files) named(err error) error {
+func (f *Files) withPaths(err error) error {
 	return fmt.Errorf("%s: %w", strings.Join(f.paths, ", "), err)
 }
 
-// digest also distinguishes contents that differ only in where one file ends and the next begins.
-func digest(contents [][]byte) (sum [sha256.Size]byte) {
+// hashContents also distinguishes contents that differ only in where one file ends and the next begins.
+func hashContents(contents [][]byte) (sum [sha256.Size]byte) {
 	h := sha256.New()
 	for _, data := range contents {
 		h.Write(binary.BigEndian.AppendUint64(nil, uint64(len(data))))

@@ -27,7 +27,7 @@ type desk struct {
 	taken []string
 }
 
-// newDesk takes contents of the form k and k, and nothing else.
+// newDesk accepts only two files with the same contents.
 func newDesk(t *testing.T, a, b string) *desk {
 	t.Helper()
 	core, said := observer.New(zap.InfoLevel)
@@ -70,38 +70,38 @@ func TestChangesAreTakenWhole(t *testing.T) {
 	if err := d.files.Load(); err != nil {
 		t.Fatal(err)
 	}
-	d.files.look(d.log)
+	d.files.reloadIfChanged(d.log)
 	d.check([]string{"1"}, 0, 0, 0)
 	d.write("a", "2")
-	d.files.look(d.log) // in the middle of being written: no mistake yet
+	d.files.reloadIfChanged(d.log) // in the middle of being written: no mistake yet
 	d.check([]string{"1"}, 0, 0, 0)
 	d.write("b", "2")
-	d.files.look(d.log)
+	d.files.reloadIfChanged(d.log)
 	d.check([]string{"1", "2"}, 1, 0, 1)
 	d.write("a", "3")
 	for range 4 {
-		d.files.look(d.log) // said once
+		d.files.reloadIfChanged(d.log) // said once
 	}
 	d.check([]string{"1", "2"}, 1, 1, 2)
 	d.write("a", "2")
-	d.files.look(d.log)
+	d.files.reloadIfChanged(d.log)
 	d.write("a", "3")
 	for range 4 {
-		d.files.look(d.log) // broken anew
+		d.files.reloadIfChanged(d.log) // broken anew
 	}
 	d.check([]string{"1", "2"}, 1, 2, 3)
 	if err := os.Remove(d.path("b")); err != nil {
 		t.Fatal(err)
 	}
 	for range 4 {
-		d.files.look(d.log)
+		d.files.reloadIfChanged(d.log)
 	}
 	d.check([]string{"1", "2"}, 1, 3, 4)
 	if last := d.said.All()[3].ContextMap()["error"].(string); !strings.Contains(last, d.path("b")) {
 		t.Errorf("says %q", last)
 	}
 	d.write("b", "3")
-	d.files.look(d.log)
+	d.files.reloadIfChanged(d.log)
 	d.check([]string{"1", "2", "3"}, 2, 3, 5)
 }
 
@@ -130,7 +130,7 @@ func TestSymbolicLinks(t *testing.T) {
 	must(d.files.Load())
 	must(os.Symlink("two", d.path("next")))
 	must(os.Rename(d.path("next"), d.path("data")))
-	d.files.look(d.log)
+	d.files.reloadIfChanged(d.log)
 	d.check([]string{"one", "two"}, 1, 0, 1)
 }
 

@@ -30,14 +30,14 @@ func (b Block) IsPrivateKey() bool { return strings.HasSuffix(b.Type, "PRIVATE K
 
 var (
 	marker = regexp.MustCompile(`-----(BEGIN|END) ([A-Z0-9][A-Z0-9 #.]{0,63})-----`)
-	// remains matches what is left of a block whose markers are damaged or gone. In base64, certificates begin with MI.
-	remains = regexp.MustCompile(`---(BEGIN|END)|\p{Pd} ?(BEGIN|END) [A-Z ]*(CERTIFICATE|KEY)|^MI[A-Za-z0-9+/]{58}`)
-	tidy    = strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n")
+	// brokenBlock matches what is left of a block whose markers are damaged or gone. In base64, certificates begin with MI.
+	brokenBlock = regexp.MustCompile(`---(BEGIN|END)|\p{Pd} ?(BEGIN|END) [A-Z ]*(CERTIFICATE|KEY)|^MI[A-Za-z0-9+/]{58}`)
+	normalizer  = strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n")
 )
 
 // Parse returns the blocks in data. A text without any is not an error.
 func Parse(data []byte) ([]Block, error) {
-	text := strings.TrimSuffix(tidy.Replace(string(data)), "\x00") // some programs write the end of a C string
+	text := strings.TrimSuffix(normalizer.Replace(string(data)), "\x00") // some programs write the end of a C string
 	var p parser
 	for line := range strings.Lines(text) {
 		p.line++
@@ -46,7 +46,7 @@ func Parse(data []byte) ([]Block, error) {
 		}
 	}
 	if p.open != nil {
-		return nil, p.damaged("is cut short: its END line is missing")
+		return nil, p.blockError("is cut short: its END line is missing")
 	}
 	if last := text[strings.LastIndexByte(text, '\n')+1:]; last != "" && strings.HasPrefix("-----BEGIN", last) {
 		return nil, fmt.Errorf("line %d: the file is cut short at the beginning of a PEM block", p.line)
@@ -77,7 +77,7 @@ func (p *parser) readLine(line string) error {
 		begins, kind := line[at[2]:at[3]] == "BEGIN", line[at[4]:at[5]]
 		switch {
 		case p.open != nil && (begins || kind != p.open.Type):
-			return p.damaged("is cut short: its END line is missing")
+			return p.blockError("is cut short: its END line is missing")
 		case begins && at[0] > 0:
 			return fmt.Errorf("line %d: there is other text in front of BEGIN %s", p.line, kind)
 		case begins:
@@ -85,7 +85,7 @@ func (p *parser) readLine(line string) error {
 		case p.open == nil:
 			return fmt.Errorf("line %d: END %s has no BEGIN line", p.line, kind)
 		default:
-			if err := p.finish(); err != nil {
+			if err := p.finishBlock(); err != nil {
 				return err
 			}
 		}
@@ -98,7 +98,7 @@ func (p *parser) readText(text string) error {
 	switch {
 	case p.open == nil && strings.ContainsRune(text, 0):
 		return errors.New("contains binary data, such as DER, PKCS #12 (PFX) or a part in UTF-16; convert it to PEM")
-	case p.open == nil && remains.MatchString(text):
+	case p.open == nil && brokenBlock.MatchString(text):
 		return fmt.Errorf("line %d: the BEGIN or END line of a PEM block is damaged or missing", p.line)
 	case p.open == nil:
 	case p.body.Len() == 0 && strings.Contains(text, ":"): // a header
@@ -111,15 +111,15 @@ func (p *parser) readText(text string) error {
 	return nil
 }
 
-// finish decodes the open block.
-func (p *parser) finish() (err error) {
+// finishBlock decodes the open block.
+func (p *parser) finishBlock() (err error) {
 	if p.open.Bytes, err = base64.StdEncoding.DecodeString(p.body.String()); err != nil {
-		return p.damaged("is damaged: it is not valid base64")
+		return p.blockError("is damaged: it is not valid base64")
 	}
 	if p.open.Type == "CERTIFICATE" {
 		// Without one of its lines a block is still valid base64, but shorter than its content says.
 		if rest, err := asn1.Unmarshal(p.open.Bytes, new(asn1.RawValue)); err != nil || len(rest) > 0 {
-			return p.damaged("is damaged: lines are missing or repeated")
+			return p.blockError("is damaged: lines are missing or repeated")
 		}
 	}
 	p.blocks, p.open = append(p.blocks, *p.open), nil
@@ -127,6 +127,6 @@ func (p *parser) finish() (err error) {
 	return nil
 }
 
-func (p *parser) damaged(how string) error {
+func (p *parser) blockError(how string) error {
 	return fmt.Errorf("line %d: the PEM block %s %s", p.open.Line, p.open.Type, how)
 }

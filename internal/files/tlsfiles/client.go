@@ -138,7 +138,7 @@ func (d *Dialer) Files() []*File {
 		files = append(files, d.authorities.File())
 	}
 	if d.pair != nil {
-		files = append(files, d.pair.file())
+		files = append(files, d.pair.watchedFile())
 	}
 	return files
 }

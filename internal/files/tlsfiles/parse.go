@@ -67,10 +67,10 @@ func parseKey(data []byte) ([]byte, error) {
 	case blocks[i].Type == "OPENSSH PRIVATE KEY":
 		return nil, errors.New("is in the format of OpenSSH; convert it to PKCS #8")
 	}
-	return encode(blocks[i]), nil
+	return encodePEM(blocks[i]), nil
 }
 
-func encode(blocks ...pemfile.Block) (text []byte) {
+func encodePEM(blocks ...pemfile.Block) (text []byte) {
 	for _, b := range blocks {
 		text = append(text, pem.EncodeToMemory(&pem.Block{Type: b.Type, Bytes: b.Bytes})...)
 	}
@@ -92,12 +92,12 @@ func parseChain(certData, keyData []byte) (*chain, error) {
 	if err != nil {
 		return nil, fmt.Errorf("key file: %w", err)
 	}
-	cert, err := tls.X509KeyPair(encode(b.blocks...), key)
+	cert, err := tls.X509KeyPair(encodePEM(b.blocks...), key)
 	if err == nil {
 		return &chain{cert, b}, nil
 	}
 	for _, block := range b.blocks[1:] {
-		if _, other := tls.X509KeyPair(encode(block), key); other == nil {
+		if _, other := tls.X509KeyPair(encodePEM(block), key); other == nil {
 			return nil, fmt.Errorf("the chain is in the wrong order: the key belongs to the certificate in line %d, which must come first", block.Line)
 		}
 	}

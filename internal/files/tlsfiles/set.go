@@ -53,14 +53,14 @@ func LoadSet(certFiles, keyFiles []string) (*Set, error) {
 
 func loadPair(certFile, keyFile string) (*pair, error) {
 	p := &pair{name: certFile}
-	p.files = filewatch.New(p.use, certFile, keyFile)
+	p.files = filewatch.New(p.installChain, certFile, keyFile)
 	if err := p.files.Load(); err != nil {
 		return nil, fmt.Errorf("certificate: %w", err)
 	}
 	return p, nil
 }
 
-func (p *pair) use(contents [][]byte) error {
+func (p *pair) installChain(contents [][]byte) error {
 	next, err := parseChain(contents[0], contents[1])
 	if err != nil {
 		return err
@@ -72,12 +72,12 @@ func (p *pair) use(contents [][]byte) error {
 	return nil
 }
 
-func (p *pair) expires() time.Time { return p.current.Load().Leaf.NotAfter }
+func (p *pair) expiresAt() time.Time { return p.current.Load().Leaf.NotAfter }
 
 func (p *pair) warnings(now time.Time) []error { return p.current.Load().warnings(now) }
 
-func (p *pair) file() *File {
-	return &File{name: p.name, files: p.files, expires: p.expires, warnings: p.warnings}
+func (p *pair) watchedFile() *File {
+	return &File{name: p.name, files: p.files, expires: p.expiresAt, warnings: p.warnings}
 }
 
 // Check checks two settings that list certificates and their keys. Both lists may be empty.
@@ -112,7 +112,7 @@ func (s *Set) Certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) 
 		now := time.Now()
 		for _, p := range s.pairs {
 			c := p.current.Load()
-			if rank := c.rank(hello.ServerName, now); rank > highest && hello.SupportsCertificate(&c.Certificate) == nil {
+			if rank := c.matchScore(hello.ServerName, now); rank > highest && hello.SupportsCertificate(&c.Certificate) == nil {
 				best, highest = c, rank
 			}
 		}
@@ -120,8 +120,8 @@ func (s *Set) Certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) 
 	return &best.Certificate, nil
 }
 
-// rank is positive, and higher for a better certificate among those that match the name.
-func (c *chain) rank(name string, now time.Time) int {
+// matchScore is positive, and higher for a better certificate among those that match the name.
+func (c *chain) matchScore(name string, now time.Time) int {
 	rank := 1
 	if slices.ContainsFunc(c.Leaf.DNSNames, func(own string) bool { return strings.EqualFold(own, name) }) {
 		rank++
@@ -139,7 +139,7 @@ func (s *Set) Collector() prometheus.Collector { return newCollector(s.Files(), 
 func (s *Set) Files() []*File {
 	var files []*File
 	for _, p := range s.pairs {
-		files = append(files, p.file())
+		files = append(files, p.watchedFile())
 	}
 	return files
 }

@@ -14,8 +14,7 @@ import (
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
 
-// Several certificates and authorities follow their files each for itself, and one
-// that is broken stays as it was.
+// Each certificate and CA file is reloaded on its own. If one is broken, its previous contents stay in use.
 func TestFilesAreReadAgain(t *testing.T) {
 	authority, other, dir := tlstest.New(t), tlstest.New(t), t.TempDir()
 	expires := time.Now().Add(time.Hour).Truncate(time.Second)
@@ -47,10 +46,10 @@ func TestFilesAreReadAgain(t *testing.T) {
 		time.Sleep(2*Period + time.Second)
 		synctest.Wait()
 	})
-	if got := set.pairs[0].expires(); !got.Equal(expires.Add(time.Hour)) {
+	if got := set.pairs[0].expiresAt(); !got.Equal(expires.Add(time.Hour)) {
 		t.Errorf("the first expires %v", got)
 	}
-	if got := set.pairs[1].expires(); !got.Equal(expires) {
+	if got := set.pairs[1].expiresAt(); !got.Equal(expires) {
 		t.Errorf("the broken one expires %v", got)
 	}
 	if authorities.Pool().Equal(before) {

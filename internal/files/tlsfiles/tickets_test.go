@@ -23,11 +23,11 @@ func TestTicketKeysInMemory(t *testing.T) {
 		t.Fatalf("%d keys, %v", len(server.keys), err)
 	}
 	first, now := server.keys[0], time.Now()
-	if err := keys.rotate(now.Add(ticketPeriod / 2)); err != nil || len(server.keys) != 1 {
+	if err := keys.rotateIfDue(now.Add(ticketPeriod / 2)); err != nil || len(server.keys) != 1 {
 		t.Errorf("after half a day there are %d keys, %v", len(server.keys), err)
 	}
 	for day := 1; day < 10; day++ {
-		if err := keys.rotate(now.Add(time.Duration(day)*ticketPeriod + time.Second)); err != nil {
+		if err := keys.rotateIfDue(now.Add(time.Duration(day)*ticketPeriod + time.Second)); err != nil {
 			t.Fatal(err)
 		}
 		if got := len(server.keys); got != min(day+1, maxTicketKeys) {
@@ -72,7 +72,7 @@ func TestTicketKeysInAFile(t *testing.T) {
 		t.Fatalf("they have different keys: %v", err)
 	}
 	before := one.keys[0]
-	if err := second.rotate(time.Now().Add(ticketPeriod + time.Minute)); err != nil {
+	if err := second.rotateIfDue(time.Now().Add(ticketPeriod + time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 	for _, k := range []*TicketKeys{first, second} {
@@ -83,12 +83,12 @@ func TestTicketKeysInAFile(t *testing.T) {
 	if len(one.keys) != 2 || one.keys[1] != before || !slices.Equal(one.keys, other.keys) {
 		t.Errorf("after a day one has %d keys, the other %d", len(one.keys), len(other.keys))
 	}
-	if err := first.rotate(time.Now()); err != nil || len(first.Keys()) != 2 {
+	if err := first.rotateIfDue(time.Now()); err != nil || len(first.Keys()) != 2 {
 		t.Errorf("the other replaces them again: %v", err)
 	}
 }
 
-// Whoever makes the file replaces its keys.
+// A key file that the operator wrote is never rotated.
 func TestTicketKeysOfSomebodyElseStay(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tickets")
 	text := base64.StdEncoding.EncodeToString(make([]byte, 32)) + "\r\n\r\n# older\r\n" + base64.StdEncoding.EncodeToString([]byte(strings.Repeat("x", 32)))
@@ -100,7 +100,7 @@ func TestTicketKeysOfSomebodyElseStay(t *testing.T) {
 	if err != nil || len(server.keys) != 2 {
 		t.Fatalf("%d keys, %v", len(server.keys), err)
 	}
-	if err := keys.rotate(time.Now().Add(100 * ticketPeriod)); err != nil {
+	if err := keys.rotateIfDue(time.Now().Add(100 * ticketPeriod)); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := os.ReadFile(path); err != nil || string(got) != text {

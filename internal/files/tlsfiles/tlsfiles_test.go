@@ -16,9 +16,9 @@ import (
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
 
-// shake lets a client and a server of two configurations shake hands, and returns
+// handshakeSerial lets a client and a server of two configurations shake hands, and returns
 // the serial number of the certificate that the client saw.
-func shake(t *testing.T, server, client *tls.Config) (serial string, err error) {
+func handshakeSerial(t *testing.T, server, client *tls.Config) (serial string, err error) {
 	t.Helper()
 	ln, err := tls.Listen("tcp", "127.0.0.1:0", server)
 	if err != nil {
@@ -57,7 +57,7 @@ func TestPairFollowsItsFiles(t *testing.T) {
 	}
 	client.Time = func() time.Time { return soon.Add(-time.Minute) } // the bubble below begins in 2000
 	server := pair.Server()
-	first, err := shake(t, server, client)
+	first, err := handshakeSerial(t, server, client)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,10 +69,10 @@ func TestPairFollowsItsFiles(t *testing.T) {
 		}
 		authority.Pair(t, dir, late)
 		wait()
-		if !pair.pairs[0].expires().Equal(late) {
-			t.Errorf("expires %v, want %v", pair.pairs[0].expires(), late)
+		if !pair.pairs[0].expiresAt().Equal(late) {
+			t.Errorf("expires %v, want %v", pair.pairs[0].expiresAt(), late)
 		}
-		second, err := shake(t, server, client)
+		second, err := handshakeSerial(t, server, client)
 		if err != nil || second == first {
 			t.Errorf("serial %s after %s, %v", second, first, err)
 		}
@@ -80,7 +80,7 @@ func TestPairFollowsItsFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 		wait()
-		if third, err := shake(t, server, client); err != nil || third != second {
+		if third, err := handshakeSerial(t, server, client); err != nil || third != second {
 			t.Errorf("with a broken key: serial %s, want %s, %v", third, second, err)
 		}
 		want := `
@@ -98,7 +98,7 @@ func TestPairFollowsItsFiles(t *testing.T) {
 	})
 }
 
-func TestWhomIsTrusted(t *testing.T) {
+func TestTrustedAuthorities(t *testing.T) {
 	authority := tlstest.New(t)
 	pair, err := Load(authority.Pair(t, t.TempDir(), time.Now().Add(time.Hour)))
 	if err != nil {
@@ -110,7 +110,7 @@ func TestWhomIsTrusted(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := shake(t, pair.Server(), client); !errors.As(err, &unknown) {
+		if _, err := handshakeSerial(t, pair.Server(), client); !errors.As(err, &unknown) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -119,7 +119,7 @@ func TestWhomIsTrusted(t *testing.T) {
 		t.Fatal(err)
 	}
 	client.MinVersion, client.MaxVersion = tls.VersionTLS11, tls.VersionTLS11
-	if _, err := shake(t, pair.Server(), client); err == nil || errors.Is(err, io.EOF) {
+	if _, err := handshakeSerial(t, pair.Server(), client); err == nil || errors.Is(err, io.EOF) {
 		t.Errorf("TLS 1.1: %v", err)
 	}
 }

@@ -17,7 +17,7 @@ func SetWarnings(certFiles, keyFiles []string) error {
 	var errs []error
 	for i := range min(len(certFiles), len(keyFiles)) {
 		if p, err := loadPair(certFiles[i], keyFiles[i]); err == nil {
-			for _, w := range p.file().namedWarnings() {
+			for _, w := range p.watchedFile().namedWarnings() {
 				errs = append(errs, invalid.Entry(i+1, w))
 			}
 		}

@@ -91,7 +91,7 @@ func (s *Scalar) UnmarshalYAML(node ast.Node) error {
 		return err
 	}
 	s.Line = node.GetToken().Position.Line
-	switch n := bare(node).(type) {
+	switch n := unwrapNode(node).(type) {
 	case *ast.IntegerNode, *ast.FloatNode:
 		if _, tagged := s.Value.(string); tagged {
 			s.Value = n.GetToken().Value // the library makes "8" of !!str 010
@@ -114,13 +114,13 @@ func (s Scalar) LeadingZero() bool {
 	return !text && leadingZero.MatchString(s.Text)
 }
 
-// bare returns a node without its anchor and tag.
-func bare(node ast.Node) ast.Node {
+// unwrapNode returns a node without its anchor and tag.
+func unwrapNode(node ast.Node) ast.Node {
 	switch n := node.(type) {
 	case *ast.AnchorNode:
-		return bare(n.Value)
+		return unwrapNode(n.Value)
 	case *ast.TagNode:
-		return bare(n.Value)
+		return unwrapNode(n.Value)
 	}
 	return node
 }
@@ -133,15 +133,15 @@ func (a anchors) Visit(node ast.Node) ast.Visitor {
 	switch n := node.(type) {
 	case *ast.SequenceNode:
 		for i, value := range n.Values {
-			n.Values[i] = untagged(value)
+			n.Values[i] = stripMapTag(value)
 		}
 	case *ast.AnchorNode:
-		n.Value = untagged(n.Value)
+		n.Value = stripMapTag(n.Value)
 		a[n.Name.GetToken().Value] = n.Value
 	case *ast.MappingValueNode:
 		if alias, ok := n.Value.(*ast.AliasNode); ok {
 			value := a[alias.Value.GetToken().Value]
-			if _, scalar := bare(value).(ast.ScalarNode); scalar {
+			if _, scalar := unwrapNode(value).(ast.ScalarNode); scalar {
 				n.Value = value
 			}
 		}
@@ -149,10 +149,10 @@ func (a anchors) Visit(node ast.Node) ast.Visitor {
 	return a
 }
 
-// untagged returns a mapping without its tag (!!map), with which the library decodes it only into an interface.
-func untagged(node ast.Node) ast.Node {
+// stripMapTag returns a mapping without its tag (!!map), with which the library decodes it only into an interface.
+func stripMapTag(node ast.Node) ast.Node {
 	if tag, ok := node.(*ast.TagNode); ok {
-		if _, mapping := bare(tag).(ast.MapNode); mapping {
+		if _, mapping := unwrapNode(tag).(ast.MapNode); mapping {
 			return tag.Value
 		}
 	}

@@ -22,15 +22,15 @@ const (
 type Listener struct {
 	net.Listener
 	// Fixed after construction.
-	failed func(error)
-	closed chan struct{}
-	close  func() error
+	onFailure func(error)
+	closed    chan struct{}
+	close     func() error
 }
 
 // WithRetry wraps ln in a Listener. failed is called for each temporary failure, before the pause. It
 // should free resources or log a rate-limited warning.
 func WithRetry(ln net.Listener, failed func(error)) *Listener {
-	l := &Listener{Listener: ln, failed: failed, closed: make(chan struct{})}
+	l := &Listener{Listener: ln, onFailure: failed, closed: make(chan struct{})}
 	l.close = sync.OnceValue(func() error {
 		close(l.closed)
 		return ln.Close()
@@ -42,10 +42,10 @@ func WithRetry(ln net.Listener, failed func(error)) *Listener {
 func (l *Listener) Accept() (net.Conn, error) {
 	for pause := minPause; ; pause = min(2*pause, maxPause) {
 		conn, err := l.Listener.Accept()
-		if err == nil || !temporary(err) {
+		if err == nil || !isTemporary(err) {
 			return conn, err
 		}
-		l.failed(err)
+		l.onFailure(err)
 		timer := time.NewTimer(pause)
 		select {
 		case <-timer.C:
@@ -59,8 +59,8 @@ func (l *Listener) Accept() (net.Conn, error) {
 // Close closes the listener, and ends a pause.
 func (l *Listener) Close() error { return l.close() }
 
-// temporary reports whether Accept may succeed when retried after err.
-func temporary(err error) bool {
+// isTemporary reports whether Accept may succeed when retried after err.
+func isTemporary(err error) bool {
 	for _, e := range []error{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.ECONNABORTED, syscall.EINTR} {
 		if errors.Is(err, e) {
 			return true

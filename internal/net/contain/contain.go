@@ -31,14 +31,14 @@ func (p *Panic) Error() string { return fmt.Sprint("panic in a parser: ", p.Valu
 // Recover turns a panic into a [*Panic] in *err. It must be deferred.
 func Recover(err *error) {
 	if value := recover(); value != nil {
-		*err = capture(value)
+		*err = capturePanic(value)
 	}
 }
 
 // Mark passes a panic on as a [*Panic], for [RecoverMarked]. It must be deferred.
 func Mark() {
 	if value := recover(); value != nil {
-		panic(capture(value))
+		panic(capturePanic(value))
 	}
 }
 
@@ -54,7 +54,7 @@ func RecoverMarked(end func(*Panic)) {
 	}
 }
 
-func capture(value any) *Panic {
+func capturePanic(value any) *Panic {
 	if p, ok := value.(*Panic); ok {
 		return p
 	}

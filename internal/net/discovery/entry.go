@@ -24,7 +24,7 @@ type Comet struct {
 
 // Entry is an entry of a list: one comet, or a name that stands for several.
 type Entry struct {
-	one    Comet  // for a DNS name, gives the weight and tier of the comets found
+	comet  Comet  // for a DNS name, gives the weight and tier of the comets found
 	lookup lookup // zero for one comet
 }
 
@@ -39,12 +39,12 @@ type lookup struct {
 
 func (l lookup) String() string {
 	if l.srv {
-		return l.prefix("srv") + l.name
+		return l.schemePrefix("srv") + l.name
 	}
-	return l.prefix("dns") + net.JoinHostPort(l.name, l.port)
+	return l.schemePrefix("dns") + net.JoinHostPort(l.name, l.port)
 }
 
-func (l lookup) prefix(kind string) string {
+func (l lookup) schemePrefix(kind string) string {
 	if l.scheme != "http" {
 		kind += "+" + l.scheme
 	}
@@ -54,7 +54,7 @@ func (l lookup) prefix(kind string) string {
 // key identifies what an entry stands for.
 func (e *Entry) key() string {
 	if e.lookup == (lookup{}) {
-		return e.one.Addr
+		return e.comet.Addr
 	}
 	return e.lookup.String() + " " + e.lookup.network
 }
@@ -77,7 +77,7 @@ func parseEntry(text string) (Entry, error) {
 			return Entry{}, fmt.Errorf("has %s twice", name)
 		}
 		seen[name] = true
-		if err := e.option(word, name, value); err != nil {
+		if err := e.applyOption(word, name, value); err != nil {
 			return Entry{}, err
 		}
 	}
@@ -87,7 +87,7 @@ func parseEntry(text string) (Entry, error) {
 	return e, nil
 }
 
-func (e *Entry) option(word, name, value string) error {
+func (e *Entry) applyOption(word, name, value string) error {
 	switch {
 	case name == "weight":
 		n, err := strconv.ParseUint(value, 10, 32)
@@ -97,9 +97,9 @@ func (e *Entry) option(word, name, value string) error {
 		if e.lookup.srv {
 			return errors.New("has a weight, but SRV records bring their own")
 		}
-		e.one.Weight = uint32(n)
+		e.comet.Weight = uint32(n)
 	case word == "backup":
-		e.one.Tier = backupTier
+		e.comet.Tier = backupTier
 	case name == "name":
 		if !isName(value) {
 			return fmt.Errorf("has name %q: use 1 to %d letters, digits and . _ -", value, maxName)
@@ -107,7 +107,7 @@ func (e *Entry) option(word, name, value string) error {
 		if e.lookup.name != "" {
 			return errors.New("has a name, but stands for several comets")
 		}
-		e.one.Name = value
+		e.comet.Name = value
 	case word == "ipv4" && e.lookup.name != "":
 		e.lookup.network = "ip4"
 	case word == "ipv6" && e.lookup.name != "":
@@ -136,9 +136,9 @@ func parseTarget(raw string) (Entry, error) {
 	kind, scheme, _ := strings.Cut(strings.ToLower(kind), "+")
 	if kind != "dns" && kind != "srv" {
 		u, err := parseListed(raw)
-		return Entry{one: Comet{Endpoint: u, Weight: 1}}, err
+		return Entry{comet: Comet{Endpoint: u, Weight: 1}}, err
 	}
-	e := Entry{one: Comet{Weight: 1}, lookup: lookup{srv: kind == "srv", network: "ip", scheme: scheme}}
+	e := Entry{comet: Comet{Weight: 1}, lookup: lookup{srv: kind == "srv", network: "ip", scheme: scheme}}
 	if scheme == "" {
 		e.lookup.scheme = "http"
 	}
@@ -181,23 +181,23 @@ type entryList struct {
 }
 
 // add appends an entry unless it is bad.
-func (g *entryList) add(text string) error {
+func (l *entryList) add(text string) error {
 	e, err := parseEntry(text)
-	name := "name " + strings.ToLower(e.one.Name)
+	name := "name " + strings.ToLower(e.comet.Name)
 	switch {
 	case err != nil:
-	case g.seen[e.key()]:
+	case l.seen[e.key()]:
 		err = errors.New("is listed twice")
-	case e.one.Name != "" && g.seen[name]:
+	case e.comet.Name != "" && l.seen[name]:
 		err = errors.New("has the name of another comet")
 	}
 	if err != nil {
 		return fmt.Errorf("%q: %w", text, err)
 	}
-	if g.seen == nil {
-		g.seen = make(map[string]bool)
+	if l.seen == nil {
+		l.seen = make(map[string]bool)
 	}
-	g.seen[e.key()], g.seen[name] = true, true
-	g.list = append(g.list, e)
+	l.seen[e.key()], l.seen[name] = true, true
+	l.list = append(l.list, e)
 	return nil
 }

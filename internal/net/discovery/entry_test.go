@@ -9,14 +9,14 @@ import (
 func TestParseEntry(t *testing.T) {
 	one := func(addr string, weight, tier uint32) Entry {
 		u := "http://" + addr
-		return Entry{one: Comet{Endpoint: Endpoint{Origin: u, Addr: addr, URL: u}, Weight: weight, Tier: tier}}
+		return Entry{comet: Comet{Endpoint: Endpoint{Origin: u, Addr: addr, URL: u}, Weight: weight, Tier: tier}}
 	}
 	named := func(e Entry, name string) Entry {
-		e.one.Name = name
+		e.comet.Name = name
 		return e
 	}
 	name := func(l lookup, weight, tier uint32) Entry {
-		return Entry{one: Comet{Weight: weight, Tier: tier}, lookup: l}
+		return Entry{comet: Comet{Weight: weight, Tier: tier}, lookup: l}
 	}
 	for text, want := range map[string]Entry{
 		"http://a":                               one("a:80", 1, 0),
@@ -98,7 +98,7 @@ func TestParseFile(t *testing.T) {
 		}
 		var got []string
 		for _, e := range list {
-			got = append(got, strings.Fields(e.key())[0]+" "+itoa(e.one.Weight))
+			got = append(got, strings.Fields(e.key())[0]+" "+itoa(e.comet.Weight))
 		}
 		if s := strings.Join(got, ", "); err != nil || s != c.want {
 			t.Errorf("%s: %s, %v; want %s", name, s, err, c.want)
@@ -133,7 +133,7 @@ func FuzzParseFile(f *testing.F) {
 		keys := map[string]bool{}
 		for _, e := range list {
 			isName := e.lookup != (lookup{})
-			if keys[e.key()] || isName == (e.one.Addr != "") || isName && e.lookup.name == "" || e.one.Weight > maxWeight {
+			if keys[e.key()] || isName == (e.comet.Addr != "") || isName && e.lookup.name == "" || e.comet.Weight > maxWeight {
 				t.Errorf("%+v", e)
 			}
 			keys[e.key()] = true

@@ -101,7 +101,7 @@ func parseSequence(data []byte) (list []Entry, warnings []error, err error) {
 		text, err := item.text, error(nil)
 		switch {
 		case item.fields != nil:
-			text, err = spelledOut(item.fields)
+			text, err = mappingToLine(item.fields)
 		case text == "":
 			err = errors.New("is neither a string nor a mapping with url")
 		}
@@ -136,8 +136,8 @@ func (it *item) UnmarshalYAML(decode func(any) error) error {
 	return nil
 }
 
-// spelledOut turns a mapping into a line.
-func spelledOut(m map[string]yamlfile.Scalar) (string, error) {
+// mappingToLine turns a mapping into a line.
+func mappingToLine(m map[string]yamlfile.Scalar) (string, error) {
 	target, ok := m["url"].Value.(string)
 	if !ok || len(strings.Fields(target)) != 1 {
 		return "", errors.New("has no url")

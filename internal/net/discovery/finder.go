@@ -12,8 +12,8 @@ import (
 	"github.com/halleycomet/halley/internal/files/filewatch"
 )
 
-// fileLook is the pause between two checks of the file.
-const fileLook = time.Second
+// fileCheckPeriod is the pause between two checks of the file.
+const fileCheckPeriod = time.Second
 
 // Config is the configuration of a [Finder].
 type Config struct {
@@ -49,20 +49,20 @@ type Finder struct {
 	mu sync.Mutex
 	// Guarded by mu.
 	fromFile []Entry
-	names    map[lookup]*followed
+	names    map[lookup]*watchedName
 }
 
-// followed is a name that is looked up repeatedly.
-type followed struct {
+// watchedName is a name that is looked up repeatedly.
+type watchedName struct {
 	answers
 	stop context.CancelFunc
 }
 
 // New reads the file once, and fails if it cannot be used. It starts nothing.
 func New(cfg Config) (*Finder, error) {
-	f := &Finder{cfg: cfg, lookups: newLookups(), wake: make(chan struct{}, 1), names: make(map[lookup]*followed)}
+	f := &Finder{cfg: cfg, lookups: newLookups(), wake: make(chan struct{}, 1), names: make(map[lookup]*watchedName)}
 	if cfg.File != "" {
-		f.file = filewatch.New(f.takeFile, cfg.File)
+		f.file = filewatch.New(f.loadFile, cfg.File)
 		if err := f.file.Load(); err != nil {
 			return nil, err
 		}
@@ -82,10 +82,10 @@ func (f *Finder) List() (all []Comet, complete bool) {
 	known := make(map[string]bool)
 	for _, entries := range [][]Entry{listed, f.fromFile} {
 		for _, e := range entries {
-			some := []Comet{e.one}
+			some := []Comet{e.comet}
 			if e.lookup != (lookup{}) {
 				some = nil
-				if at := f.names[e.lookup]; at != nil && at.asked {
+				if at := f.names[e.lookup]; at != nil && at.lookedUp {
 					some = at.list
 				} else {
 					complete = false
@@ -97,9 +97,9 @@ func (f *Finder) List() (all []Comet, complete bool) {
 				}
 				known[l.Addr] = true
 				if e.lookup != (lookup{}) {
-					l.Tier += e.one.Tier
+					l.Tier += e.comet.Tier
 					if !e.lookup.srv {
-						l.Weight = e.one.Weight
+						l.Weight = e.comet.Weight
 					}
 				}
 				all = append(all, l)
@@ -117,8 +117,8 @@ func (f *Finder) Refresh() {
 	}
 }
 
-// takeFile uses new contents of the file.
-func (f *Finder) takeFile(contents [][]byte) error {
+// loadFile uses new contents of the file.
+func (f *Finder) loadFile(contents [][]byte) error {
 	list, warnings, err := parseList(contents[0])
 	if err != nil {
 		return errors.Join(append(warnings, err)...)
@@ -139,7 +139,7 @@ func (f *Finder) Run(ctx context.Context) {
 	var all sync.WaitGroup
 	defer all.Wait()
 	if f.file != nil {
-		all.Go(func() { f.file.Run(ctx, fileLook, f.cfg.Log) })
+		all.Go(func() { f.file.Run(ctx, fileCheckPeriod, f.cfg.Log) })
 	}
 	for {
 		select {
@@ -149,7 +149,7 @@ func (f *Finder) Run(ctx context.Context) {
 		}
 		listed := f.cfg.Entries()
 		f.mu.Lock()
-		wanted := f.wanted(listed)
+		wanted := f.wantedLookups(listed)
 		for l, at := range f.names {
 			if !wanted[l] {
 				at.stop()
@@ -162,16 +162,16 @@ func (f *Finder) Run(ctx context.Context) {
 				continue
 			}
 			each, stop := context.WithCancel(ctx)
-			at := &followed{stop: stop}
+			at := &watchedName{stop: stop}
 			f.names[l] = at
-			all.Go(func() { f.follow(each, l, at) })
+			all.Go(func() { f.pollName(each, l, at) })
 		}
 		f.mu.Unlock()
 	}
 }
 
-// wanted returns the names in the file and in the listed entries. The caller holds mu.
-func (f *Finder) wanted(listed []Entry) map[lookup]bool {
+// wantedLookups returns the names in the file and in the listed entries. The caller holds mu.
+func (f *Finder) wantedLookups(listed []Entry) map[lookup]bool {
 	wanted := make(map[lookup]bool)
 	for _, entries := range [][]Entry{listed, f.fromFile} {
 		for _, e := range entries {
@@ -183,14 +183,14 @@ func (f *Finder) wanted(listed []Entry) map[lookup]bool {
 	return wanted
 }
 
-// follow looks up a name repeatedly until ctx ends.
-func (f *Finder) follow(ctx context.Context, l lookup, at *followed) {
+// pollName looks up a name repeatedly until ctx ends.
+func (f *Finder) pollName(ctx context.Context, l lookup, at *watchedName) {
 	for {
 		got, err := lookUp(ctx, f.cfg.Resolver, l)
 		if ctx.Err() != nil {
 			return
 		}
-		f.answered(l, at, got, err)
+		f.applyLookup(l, at, got, err)
 		pause := time.NewTimer(f.cfg.Pause())
 		select {
 		case <-pause.C:
@@ -201,9 +201,9 @@ func (f *Finder) follow(ctx context.Context, l lookup, at *followed) {
 	}
 }
 
-// answered uses the result of a lookup. After a failure or an empty answer, the known comets stay:
+// applyLookup uses the result of a lookup. After a failure or an empty answer, the known comets stay:
 // a broken name server must not drive all clients away.
-func (f *Finder) answered(l lookup, at *followed, got []Comet, err error) {
+func (f *Finder) applyLookup(l lookup, at *watchedName, got []Comet, err error) {
 	result := resultOf(err)
 	f.mu.Lock()
 	if f.names[l] != at {
@@ -211,14 +211,14 @@ func (f *Finder) answered(l lookup, at *followed, got []Comet, err error) {
 		return // the name has been removed
 	}
 	f.lookups.WithLabelValues(l.String(), string(result)).Inc()
-	changed := !at.asked
-	at.asked = true
-	if result == lookupOK && at.take(got) {
+	changed := !at.lookedUp
+	at.lookedUp = true
+	if result == lookupOK && at.mergeAnswer(got) {
 		changed = true
 	}
 	known := len(at.list)
-	was := at.trouble
-	at.trouble = result
+	was := at.lastResult
+	at.lastResult = result
 	f.mu.Unlock()
 	switch {
 	case result == lookupOK && (changed || was != lookupOK && was != ""):

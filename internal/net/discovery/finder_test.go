@@ -19,7 +19,7 @@ type finding struct {
 	*Finder
 	t      *testing.T
 	listed atomic.Pointer[[]Entry]
-	told   atomic.Int32 // how often the list was told to be another
+	told   atomic.Int32 // calls of Changed
 }
 
 // find runs one in a synctest bubble, and waits until it has nothing more to do.
@@ -63,8 +63,7 @@ func (f *finding) series() int {
 	return len(ch)
 }
 
-// What stands for a backup by its name in the list is one, be it a plain name or one of
-// those of a service, which have ranks of their own.
+// The option backup applies to every comet of a DNS name, on top of the priorities of SRV records.
 func TestNamesOfBackups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := dnstest.NewTable(
@@ -87,13 +86,12 @@ func TestNamesOfBackups(t *testing.T) {
 	})
 }
 
-// A name that is not listed any more leaves nothing behind in the metrics, also when its
-// last answer comes late; and that changes nothing.
+// A name that is no longer listed disappears from the metrics, and a late answer for it is ignored.
 func TestNameIsForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := find(t, dnstest.NewTable(map[string][]string{"a": {"10.0.0.1"}, "b": {"10.0.0.2"}}, nil), "dns://a", "dns://b")
 		var gone lookup
-		var was *followed
+		var was *watchedName
 		f.mu.Lock()
 		for l, at := range f.names {
 			if l.name == "a" {
@@ -108,7 +106,7 @@ func TestNameIsForgotten(t *testing.T) {
 		f.Refresh()
 		synctest.Wait()
 		told := f.told.Load()
-		f.answered(gone, was, []Comet{{Weight: 1}}, nil)
+		f.applyLookup(gone, was, []Comet{{Weight: 1}}, nil)
 		if f.series() != 1 || f.told.Load() != told {
 			t.Errorf("%d series for one name; told of a change: %d", f.series(), f.told.Load()-told)
 		}

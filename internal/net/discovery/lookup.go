@@ -36,8 +36,8 @@ func NewResolver(addr string) Resolver {
 }
 
 const (
-	// lookupTime bounds one lookup, including the lookups of SRV targets.
-	lookupTime = 5 * time.Second
+	// lookupTimeout bounds one lookup, including the lookups of SRV targets.
+	lookupTimeout = 5 * time.Second
 	// maxListed bounds the comets of one name or file.
 	maxListed = 4096
 )
@@ -48,7 +48,7 @@ var errNoRecords = errors.New("no records")
 // lookUp returns the comets for a name, in an order that does not depend on the order of the
 // answer. It returns either all of them or an error.
 func lookUp(ctx context.Context, dns Resolver, l lookup) ([]Comet, error) {
-	ctx, cancel := context.WithTimeout(ctx, lookupTime)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	var list []Comet
 	var err error
@@ -142,10 +142,10 @@ func lookUpService(ctx context.Context, dns Resolver, l lookup) ([]Comet, error)
 
 // answers is what a name has stood for so far.
 type answers struct {
-	list    []Comet
-	missing map[string]bool // addresses in list that the last answer did not have
-	trouble lookupResult    // result of the last lookup; empty before the first
-	asked   bool            // the first lookup has finished or timed out
+	list       []Comet
+	missing    map[string]bool // addresses in list that the last answer did not have
+	lastResult lookupResult    // result of the last lookup; empty before the first
+	lookedUp   bool            // the first lookup has finished or timed out
 }
 
 // lookupResult is the result of a lookup, and the metric label.
@@ -167,10 +167,10 @@ func resultOf(err error) lookupResult {
 	return lookupFailed
 }
 
-// take uses a complete answer and reports whether the list has changed. New comets are added at
+// mergeAnswer uses a complete answer and reports whether the list has changed. New comets are added at
 // once. Missing ones stay until the next answer lacks them, too, since the name servers of a zone
 // do not change at the same moment.
-func (a *answers) take(got []Comet) (changed bool) {
+func (a *answers) mergeAnswer(got []Comet) (changed bool) {
 	next := slices.Clone(got)
 	missing := make(map[string]bool)
 	for _, old := range a.list {

@@ -74,8 +74,7 @@ func spelled(list []Comet, err error) string {
 	return strings.Join(out, ", ")
 }
 
-// A service whose target cannot be resolved for the moment is not known in part; one
-// whose target is gone is.
+// An SRV lookup fails as a whole if a target cannot be resolved, but skips a target that does not exist.
 func TestLookUpNotInPart(t *testing.T) {
 	d := dnstest.NewTable(map[string][]string{"a.": {"10.0.0.1"}}, map[string][]*net.SRV{
 		"_s._tcp.x": {{Target: "a.", Port: 80, Weight: 1}, {Target: "b.", Port: 80, Weight: 1}},
@@ -90,7 +89,7 @@ func TestLookUpNotInPart(t *testing.T) {
 	}
 }
 
-func TestAnswersTake(t *testing.T) {
+func TestMergeAnswer(t *testing.T) {
 	of := func(text string) (list []Comet) {
 		for _, addr := range strings.Fields(text) {
 			list = append(list, Comet{Endpoint: Endpoint{Addr: addr}, Weight: 1})
@@ -112,7 +111,7 @@ func TestAnswersTake(t *testing.T) {
 		{"b", "b a c", true},
 		{"b", "b", true},
 	} {
-		changed := a.take(of(step.got))
+		changed := a.mergeAnswer(of(step.got))
 		var got []string
 		for _, l := range a.list {
 			got = append(got, l.Addr)
@@ -123,12 +122,12 @@ func TestAnswersTake(t *testing.T) {
 	}
 	heavy := of("b")
 	heavy[0].Weight = 2
-	if !a.take(heavy) || a.list[0].Weight != 2 {
+	if !a.mergeAnswer(heavy) || a.list[0].Weight != 2 {
 		t.Error("another weight is no change")
 	}
 }
 
-// A name server that does not answer costs the time that is meant for it.
+// A lookup times out if the name server does not answer.
 func TestLookUpTime(t *testing.T) {
 	silent, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {

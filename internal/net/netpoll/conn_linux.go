@@ -30,8 +30,8 @@ type Conn struct {
 // bytes). The caller must then wait in a goroutine.
 func (p *Poller) Conn(c net.Conn) (*Conn, bool) {
 	ready := &Conn{poller: p}
-	if over, ok := c.(*TLS); ok && over.below.shaken.Load() {
-		ready.tls, ready.raw = over, over.below.raw
+	if over, ok := c.(*TLS); ok && over.socket.handshakeDone.Load() {
+		ready.tls, ready.raw = over, over.socket.raw
 	} else {
 		ready.raw = rawOf(c)
 	}
@@ -103,15 +103,15 @@ func tryRead(raw syscall.RawConn, p []byte) (n int, err error) {
 	if len(p) == 0 {
 		return 0, nil
 	}
-	o := calls.Get().(*call)
-	defer o.done()
+	o := sysOps.Get().(*sysOp)
+	defer o.release()
 	o.buf = p
 	if err := raw.Control(o.read); err != nil {
 		return 0, err
 	}
 	switch {
 	case o.err != nil:
-		return 0, notNow(o.err)
+		return 0, mapEAGAIN(o.err)
 	case o.n == 0:
 		return 0, io.EOF
 	}
@@ -131,15 +131,15 @@ func tryWrite(raw syscall.RawConn, p []byte) (n int, err error) {
 	if len(p) == 0 {
 		return 0, nil
 	}
-	o := calls.Get().(*call)
-	defer o.done()
+	o := sysOps.Get().(*sysOp)
+	defer o.release()
 	o.buf = p
 	if err := raw.Control(o.write); err != nil {
 		return 0, err
 	}
 	switch {
 	case o.err != nil:
-		return 0, notNow(o.err)
+		return 0, mapEAGAIN(o.err)
 	case o.n < len(p):
 		return o.n, ErrAgain
 	}
@@ -149,8 +149,8 @@ func tryWrite(raw syscall.RawConn, p []byte) (n int, err error) {
 // PeerClosed reports whether the peer has closed or half-closed the connection and left no unread data.
 // Over TLS, unread data is ignored, since the closing alert always remains.
 func (c *Conn) PeerClosed() bool {
-	o := calls.Get().(*call)
-	defer o.done()
+	o := sysOps.Get().(*sysOp)
+	defer o.release()
 	if c.tls != nil {
 		o.ready[0].Events = unix.POLLRDHUP
 		return c.raw.Control(o.poll) != nil || o.ready[0].Revents != 0
@@ -167,22 +167,22 @@ func (c *Conn) PeerClosed() bool {
 
 // hasRoom reports whether the socket has ample room to write, or a pending error.
 func hasRoom(raw syscall.RawConn) bool {
-	o := calls.Get().(*call)
-	defer o.done()
+	o := sysOps.Get().(*sysOp)
+	defer o.release()
 	o.ready[0].Events = unix.POLLOUT
 	return raw.Control(o.poll) != nil || o.ready[0].Revents != 0
 }
 
-func notNow(err error) error {
+func mapEAGAIN(err error) error {
 	if errors.Is(err, syscall.EAGAIN) {
 		return ErrAgain
 	}
 	return err
 }
 
-// call is one system call, with the functions that make it, so that neither has to
+// sysOp is one system call, with the functions that make it, so that neither has to
 // be allocated, or kept in each Conn.
-type call struct {
+type sysOp struct {
 	// Fixed after construction.
 	enter, register, read, peek, poll, write func(fd uintptr)
 
@@ -196,8 +196,8 @@ type call struct {
 	err   error
 }
 
-var calls = sync.Pool{New: func() any {
-	o := new(call)
+var sysOps = sync.Pool{New: func() any {
+	o := new(sysOp)
 	o.enter = func(epoll uintptr) {
 		o.epoll = int(epoll)
 		if err := o.raw.Control(o.register); err != nil {
@@ -243,13 +243,13 @@ var calls = sync.Pool{New: func() any {
 	return o
 }}
 
-func (o *call) done() {
+func (o *sysOp) release() {
 	o.raw, o.buf, o.n, o.err = nil, nil, 0, nil
 	o.ready[0] = unix.PollFd{}
-	calls.Put(o)
+	sysOps.Put(o)
 }
 
-func wanted(e Events) uint32 {
+func toEpollBits(e Events) uint32 {
 	bits := uint32(unix.EPOLLRDHUP | unix.EPOLLONESHOT)
 	if e&Readable != 0 {
 		bits |= unix.EPOLLIN
@@ -260,7 +260,7 @@ func wanted(e Events) uint32 {
 	return bits
 }
 
-func happened(bits uint32) (e Events) {
+func fromEpollBits(bits uint32) (e Events) {
 	if bits&unix.EPOLLIN != 0 {
 		e |= Readable
 	}

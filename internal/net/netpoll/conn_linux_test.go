@@ -53,8 +53,7 @@ func conn(t *testing.T, s *Poller, server net.Conn) *Conn {
 	}
 }
 
-// An event of an arming that has been replaced, or taken back, finds nobody, also when
-// it was on its way by then.
+// An event of a replaced or cancelled arming is dropped, even if it was already in flight.
 func TestEventsOfFormerArmings(t *testing.T) {
 	s, p, _, _ := parked(t)
 	former, later := make(events, 1), make(events, 1)
@@ -265,8 +264,7 @@ func TestConnRefuses(t *testing.T) {
 	}
 }
 
-// Arming, disarming, what comes in and the end, all at once: whoever was armed and
-// not disarmed is told exactly once.
+// Under concurrent arming, disarming, input and shutdown, each arming that is not cancelled is called exactly once.
 func TestStress(t *testing.T) {
 	s := New()
 	ctx, cancel := context.WithCancel(context.Background())

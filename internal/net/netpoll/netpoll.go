@@ -72,14 +72,14 @@ type Handler interface{ Ready(e Events) }
 
 // ErrAgain is the error of TryRead when nothing is there, and of TryWrite when there
 // is no room for the rest.
-var ErrAgain error = again{}
+var ErrAgain error = againError{}
 
-// again is an error after which package tls can go on.
-type again struct{}
+// againError is an error after which package tls can go on.
+type againError struct{}
 
-func (again) Error() string   { return "netpoll: not now" }
-func (again) Timeout() bool   { return true }
-func (again) Temporary() bool { return true }
+func (againError) Error() string   { return "netpoll: not now" }
+func (againError) Timeout() bool   { return true }
+func (againError) Temporary() bool { return true }
 
 // NewTLSListener is like [tls.NewListener], but its connections can wait in a Poller if ln accepts TCP or
 // Unix sockets. config should disable dynamic record sizing, so that data written together is sent

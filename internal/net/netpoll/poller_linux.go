@@ -32,12 +32,12 @@ func New() *Poller { return &Poller{} }
 // Run wakes connections until ctx ends. It fails at once if it cannot create an epoll set. Call it only
 // once.
 func (p *Poller) Run(ctx context.Context) error {
-	defer p.end() // after the epoll set is closed
+	defer p.wakeAllAtEnd() // after the epoll set is closed
 	if seam.HostOf(ctx) != nil {
 		<-ctx.Done()
 		return nil
 	}
-	file, err := newSet()
+	file, err := newEpollSet()
 	if err != nil {
 		return fmt.Errorf("netpoll: %w", err)
 	}
@@ -46,7 +46,7 @@ func (p *Poller) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("netpoll: %w", err)
 	}
-	p.begin(raw)
+	p.registerArmed(raw)
 	stop := context.AfterFunc(ctx, func() { file.Close() })
 	defer stop()
 	events := make([]unix.EpollEvent, 128)
@@ -67,13 +67,13 @@ func (p *Poller) Run(ctx context.Context) error {
 		}
 		for _, e := range events[:n] {
 			if h := p.disarm(e.Fd, e.Pad); h != nil {
-				h.Ready(happened(e.Events))
+				h.Ready(fromEpollBits(e.Events))
 			}
 		}
 	}
 }
 
-func newSet() (*os.File, error) {
+func newEpollSet() (*os.File, error) {
 	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
 		return nil, fmt.Errorf("epoll: %w", err)
@@ -85,8 +85,8 @@ func newSet() (*os.File, error) {
 	return os.NewFile(uintptr(fd), "epoll"), nil
 }
 
-// begin puts what was armed before Run into the epoll set.
-func (p *Poller) begin(epoll syscall.RawConn) {
+// registerArmed puts what was armed before Run into the epoll set.
+func (p *Poller) registerArmed(epoll syscall.RawConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.epoll = epoll
@@ -103,18 +103,18 @@ func (p *Poller) registerLocked(c *Conn, slot int32) {
 	if p.epoll == nil {
 		return // until Run
 	}
-	o := calls.Get().(*call)
-	defer o.done()
+	o := sysOps.Get().(*sysOp)
+	defer o.release()
 	o.raw = c.raw
-	o.event = unix.EpollEvent{Events: wanted(c.events), Fd: slot, Pad: c.generation}
+	o.event = unix.EpollEvent{Events: toEpollBits(c.events), Fd: slot, Pad: c.generation}
 	if err := p.epoll.Control(o.enter); err != nil || o.err != nil {
 		h := p.disarmLocked(slot, c.generation)
 		go h.Ready(Hangup)
 	}
 }
 
-// end marks Run as ended and wakes all armed connections.
-func (p *Poller) end() {
+// wakeAllAtEnd marks Run as ended and wakes all armed connections.
+func (p *Poller) wakeAllAtEnd() {
 	p.mu.Lock()
 	p.epoll, p.ended = nil, true
 	var left []Handler

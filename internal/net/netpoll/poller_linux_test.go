@@ -94,7 +94,7 @@ func TestWatch(t *testing.T) {
 	}
 }
 
-// A connection that is let go is not called for, and can be watched again.
+// A cancelled watch is not called, and the connection can be watched again.
 func TestCancel(t *testing.T) {
 	w := New()
 	running(t, w)
@@ -114,7 +114,7 @@ func TestCancel(t *testing.T) {
 	await(t, "the hang-up, watched again", gone)
 }
 
-// The check that the other tests rely on finds what is broken on purpose.
+// The consistency check, which the other tests rely on, detects corrupted state.
 func TestConsistencyCheck(t *testing.T) {
 	p, c, _, _ := parked(t)
 	_, server := pair(t)
@@ -145,7 +145,7 @@ func TestConsistencyCheck(t *testing.T) {
 	}
 }
 
-// What is no socket, and what is watched when nobody runs, does no harm.
+// Watch is harmless on a connection without a socket, and on a poller that does not run.
 func TestUnwatched(t *testing.T) {
 	w := New()
 	a, b := net.Pipe()

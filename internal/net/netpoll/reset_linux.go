@@ -25,8 +25,8 @@ func Reset(conn net.Conn) bool {
 			if err != nil {
 				return false
 			}
-			o := calls.Get().(*call)
-			defer o.done()
+			o := sysOps.Get().(*sysOp)
+			defer o.release()
 			return raw.Control(o.poll) == nil && o.ready[0].Revents&unix.POLLHUP != 0
 		case seam.Conn:
 			return c.WasReset()

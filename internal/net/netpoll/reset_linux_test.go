@@ -13,7 +13,7 @@ type hijacked struct{ net.Conn }
 
 func (c hijacked) UnsafeConn() net.Conn { return c.Conn }
 
-// An end in order is no reset, also when all that was sent has yet to be read.
+// An orderly close is no reset, even with unread data.
 func TestReset(t *testing.T) {
 	for name, wrapped := range map[string]func(net.Conn) net.Conn{
 		"plain":     func(c net.Conn) net.Conn { return c },

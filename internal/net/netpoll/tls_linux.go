@@ -24,12 +24,12 @@ import (
 // The only locks held then are those of this connection in package tls, which releases them.
 type TLS struct {
 	*tls.Conn
-	below   below
+	socket  tlsSocket
 	onPanic func(net.Addr, *contain.Panic) // may be nil; fixed before the first read
 
-	fault  error // owned by the reader: the panic that ended reading
-	unread bool  // owned by the reader: package tls may hold unread data
-	owed   bool  // owned by the writer: the caller's next byte is already buffered
+	panicErr         error // owned by the reader: the panic that ended reading
+	unread           bool  // owned by the reader: package tls may hold unread data
+	nextByteBuffered bool  // owned by the writer: the caller's next byte is already buffered
 }
 
 // Server returns the server side of a TLS connection over conn. If conn is a TCP or Unix socket, the result
@@ -39,24 +39,24 @@ func Server(conn net.Conn, config *tls.Config) net.Conn {
 	if raw == nil {
 		return tls.Server(conn, config)
 	}
-	t := &TLS{below: below{Conn: conn, raw: raw}}
-	t.Conn = tls.Server(&t.below, config)
+	t := &TLS{socket: tlsSocket{Conn: conn, raw: raw}}
+	t.Conn = tls.Server(&t.socket, config)
 	return t
 }
 
 // NetConn is the connection over which TLS is spoken.
-func (t *TLS) NetConn() net.Conn { return t.below.Conn }
+func (t *TLS) NetConn() net.Conn { return t.socket.Conn }
 
 // Handshake shakes hands, in the goroutine of its caller, if that has not been done.
 func (t *TLS) Handshake() (err error) {
-	if t.fault != nil {
-		return t.fault
+	if t.panicErr != nil {
+		return t.panicErr
 	}
 	defer t.notePanic(&err)
 	defer contain.Recover(&err)
 	err = t.Conn.Handshake()
-	if err == nil && !t.below.shaken.Load() {
-		t.below.shaken.Store(true)
+	if err == nil && !t.socket.handshakeDone.Load() {
+		t.socket.handshakeDone.Store(true)
 	}
 	return err
 }
@@ -67,7 +67,7 @@ func (t *TLS) OnPanic(report func(net.Addr, *contain.Panic)) { t.onPanic = repor
 // notePanic makes *err final if it is a panic, since the state of TLS is then unknown.
 func (t *TLS) notePanic(err *error) {
 	if fault, ok := errors.AsType[*contain.Panic](*err); ok {
-		t.fault = fault
+		t.panicErr = fault
 		if t.onPanic != nil {
 			t.onPanic(t.RemoteAddr(), fault)
 		}
@@ -76,8 +76,8 @@ func (t *TLS) notePanic(err *error) {
 
 // decrypt is the Read of package tls, with a panic as an error.
 func (t *TLS) decrypt(p []byte) (n int, err error) {
-	if t.fault != nil {
-		return 0, t.fault
+	if t.panicErr != nil {
+		return 0, t.panicErr
 	}
 	defer t.notePanic(&err)
 	defer contain.Recover(&err)
@@ -97,14 +97,14 @@ func (t *TLS) tryRead(p []byte) (n int, err error) {
 	if len(p) == 0 {
 		return 0, nil
 	}
-	b := &t.below
-	b.trying, b.dry = true, false
+	b := &t.socket
+	b.nonblocking, b.emptied = true, false
 	for n < len(p) && err == nil {
 		var more int
 		more, err = t.decrypt(p[n:])
 		n += more
 	}
-	b.trying = false
+	b.nonblocking = false
 	t.unread = !errors.Is(err, ErrAgain)
 	if n > 0 {
 		return n, nil
@@ -117,19 +117,19 @@ const maxRecord = 16 << 10
 
 // Write blocks until all of p has been written to the socket.
 func (t *TLS) Write(p []byte) (n int, err error) {
-	if !t.below.shaken.Load() {
+	if !t.socket.handshakeDone.Load() {
 		return t.Conn.Write(p)
 	}
-	err = t.below.drain()
-	if err == nil && t.owed && len(p) > 0 {
-		t.owed, n = false, 1
+	err = t.socket.flushBlocking()
+	if err == nil && t.nextByteBuffered && len(p) > 0 {
+		t.nextByteBuffered, n = false, 1
 	}
 	for n < len(p) && err == nil {
 		var more int
 		more, err = t.Conn.Write(p[n:min(len(p), n+maxRecord)])
 		n += more
 		if err == nil {
-			err = t.below.drain()
+			err = t.socket.flushBlocking()
 		}
 	}
 	return n, err
@@ -139,14 +139,14 @@ func (t *TLS) Write(p []byte) (n int, err error) {
 // would count as written but be lost if the client is dropped. If part of a record is buffered anyway, the
 // caller must call again to flush it, so the last byte is reported as unwritten until then.
 func (t *TLS) tryWrite(p []byte) (n int, err error) {
-	if err := t.below.flush(); err != nil {
+	if err := t.socket.flush(); err != nil {
 		return 0, err
 	}
-	if t.owed {
-		t.owed, n = false, 1
+	if t.nextByteBuffered {
+		t.nextByteBuffered, n = false, 1
 	}
 	for n < len(p) {
-		if !hasRoom(t.below.raw) {
+		if !hasRoom(t.socket.raw) {
 			return n, ErrAgain
 		}
 		more, err := t.Conn.Write(p[n:min(len(p), n+maxRecord)])
@@ -154,9 +154,9 @@ func (t *TLS) tryWrite(p []byte) (n int, err error) {
 		if err != nil {
 			return n, err
 		}
-		if t.below.keeps() {
+		if t.socket.hasBuffered() {
 			if n == len(p) {
-				t.owed = true
+				t.nextByteBuffered = true
 				n--
 			}
 			return n, ErrAgain
@@ -165,91 +165,91 @@ func (t *TLS) tryWrite(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// below is the socket as package tls sees it. Until the handshake is over it behaves like an ordinary
+// tlsSocket is the socket as package tls sees it. Until the handshake is over it behaves like an ordinary
 // connection.
-type below struct {
+type tlsSocket struct {
 	net.Conn
-	raw    syscall.RawConn
-	shaken atomic.Bool // the handshake is over
+	raw           syscall.RawConn
+	handshakeDone atomic.Bool // the handshake is over
 
 	// owned by the reader
-	trying bool // reads must not block
-	dry    bool // this tryRead has emptied the socket
+	nonblocking bool // reads must not block
+	emptied     bool // this tryRead has emptied the socket
 
-	mu   sync.Mutex
-	kept []byte // guarded by mu: output that did not fit into the socket
+	mu       sync.Mutex
+	buffered []byte // guarded by mu: output that did not fit into the socket
 }
 
-func (b *below) Read(p []byte) (int, error) {
+func (s *tlsSocket) Read(p []byte) (int, error) {
 	switch {
-	case !b.trying:
-		return b.Conn.Read(p)
-	case b.dry:
+	case !s.nonblocking:
+		return s.Conn.Read(p)
+	case s.emptied:
 		return 0, ErrAgain
 	}
-	n, err := tryRead(b.raw, p)
-	b.dry = n < len(p)
+	n, err := tryRead(s.raw, p)
+	s.emptied = n < len(p)
 	return n, err
 }
 
-// maxKept limits the buffered output. A client reaches it by repeatedly provoking TLS replies without
+// maxBuffered limits the buffered output. A client reaches it by repeatedly provoking TLS replies without
 // reading them.
-const maxKept = 2 * maxRecord
+const maxBuffered = 2 * maxRecord
 
-var errTakesNothing = errors.New("netpoll: the client keeps sending without reading the answers")
+var errClientNotReading = errors.New("netpoll: the client keeps sending without reading the answers")
 
 // Write is called by the writer and, for TLS's own replies, by the reader.
-func (b *below) Write(p []byte) (n int, err error) {
-	if !b.shaken.Load() {
-		return b.Conn.Write(p)
+func (s *tlsSocket) Write(p []byte) (n int, err error) {
+	if !s.handshakeDone.Load() {
+		return s.Conn.Write(p)
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if err = b.flushLocked(); err == nil {
-		n, err = tryWrite(b.raw, p)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err = s.flushLocked(); err == nil {
+		n, err = tryWrite(s.raw, p)
 	}
 	if !errors.Is(err, ErrAgain) {
 		return n, err
 	}
-	if len(b.kept)+len(p)-n > maxKept {
-		return n, errTakesNothing
+	if len(s.buffered)+len(p)-n > maxBuffered {
+		return n, errClientNotReading
 	}
-	b.kept = append(b.kept, p[n:]...)
+	s.buffered = append(s.buffered, p[n:]...)
 	return len(p), nil
 }
 
 // flush writes the buffered output. It returns ErrAgain if some remains.
-func (b *below) flush() error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.flushLocked()
+func (s *tlsSocket) flush() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.flushLocked()
 }
 
-func (b *below) flushLocked() error {
-	if len(b.kept) == 0 {
+func (s *tlsSocket) flushLocked() error {
+	if len(s.buffered) == 0 {
 		return nil
 	}
-	n, err := tryWrite(b.raw, b.kept)
-	if b.kept = b.kept[n:]; len(b.kept) == 0 {
-		b.kept = nil
+	n, err := tryWrite(s.raw, s.buffered)
+	if s.buffered = s.buffered[n:]; len(s.buffered) == 0 {
+		s.buffered = nil
 	}
 	return err
 }
 
-func (b *below) keeps() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return len(b.kept) > 0
+func (s *tlsSocket) hasBuffered() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.buffered) > 0
 }
 
-// drain waits until nothing is kept, or the deadline for writing is over.
-func (b *below) drain() error {
-	err := b.flush()
+// flushBlocking waits until the buffered output is written, or the write deadline passes.
+func (s *tlsSocket) flushBlocking() error {
+	err := s.flush()
 	if !errors.Is(err, ErrAgain) {
 		return err
 	}
-	ended := b.raw.Write(func(uintptr) bool {
-		err = b.flush()
+	ended := s.raw.Write(func(uintptr) bool {
+		err = s.flush()
 		return !errors.Is(err, ErrAgain)
 	})
 	if ended != nil {

@@ -55,8 +55,8 @@ func unixPair(t *testing.T) (client, server *net.UnixConn) {
 	return c.(*net.UnixConn), s.(*net.UnixConn)
 }
 
-// What TLS has taken off the socket is told, although the system knows nothing of it.
-func TestTLSTellsOfWhatItHas(t *testing.T) {
+// Input that package tls has buffered is reported as readable, although epoll cannot see it.
+func TestTLSReportsBufferedInput(t *testing.T) {
 	a, b := pair(t)
 	p, client, server := secured(t, a, b)
 	w := make(events, 1)
@@ -92,8 +92,7 @@ func TestTLSTellsOfWhatItHas(t *testing.T) {
 	}
 }
 
-// What is written comes whole and once, however little room there is, and whether the writer
-// waits or not.
+// Data arrives whole and once, however small the socket's buffer, with both blocking and non-blocking writes.
 func TestTLSWritesOnceWhateverThereIsRoomFor(t *testing.T) {
 	a, b := unixPair(t)
 	if err := b.SetWriteBuffer(1); err != nil { // which then takes records in part
@@ -115,7 +114,7 @@ func TestTLSWritesOnceWhateverThereIsRoomFor(t *testing.T) {
 		if (n < len(piece)) != errors.Is(err, ErrAgain) || err != nil && !errors.Is(err, ErrAgain) {
 			t.Fatalf("%d of %d bytes: %v", n, len(piece), err)
 		}
-		if server.owed {
+		if server.nextByteBuffered {
 			kept++
 		}
 		rest = rest[n:]
@@ -141,13 +140,13 @@ func TestTLSWritesOnceWhateverThereIsRoomFor(t *testing.T) {
 	}
 }
 
-// A client that has TLS answer it, and takes nothing, is given up.
-func TestTLSKeepsLittle(t *testing.T) {
+// A client that provokes TLS replies and never reads them gets an error.
+func TestTLSOutputBufferIsBounded(t *testing.T) {
 	a, b := pair(t)
 	_, _, server := secured(t, a, b)
 	for {
-		_, err := server.below.Write(make([]byte, 1000))
-		if n := len(server.below.kept); n > maxKept {
+		_, err := server.socket.Write(make([]byte, 1000))
+		if n := len(server.socket.buffered); n > maxBuffered {
 			t.Fatalf("%d bytes are kept", n)
 		}
 		if err != nil {

@@ -19,7 +19,7 @@ func TestTLSReadsNothingAfterAPanic(t *testing.T) {
 	polled, client, server := secured(t, under, accepted)
 	reports := 0
 	server.OnPanic(func(net.Addr, *contain.Panic) { reports++ })
-	server.below.Conn = drillConn{server.below.Conn}
+	server.socket.Conn = drillConn{server.socket.Conn}
 	if _, err := client.Write([]byte("x")); err != nil {
 		t.Fatal(err)
 	}

@@ -35,15 +35,15 @@ type Pool struct {
 // Task is run by a worker, in its goroutine.
 type Task interface{ Run(w *Worker) }
 
-// patience is how long tasks wait for workers that neither finish nor block, before
+// overdueAfter is how long tasks wait for workers that neither finish nor block, before
 // others are started.
-const patience = time.Millisecond
+const overdueAfter = time.Millisecond
 
 // maxIdleQueue is the largest capacity, in tasks, that an empty queue retains.
 const maxIdleQueue = 16 << 10
 
-// size is how many workers run at a time, not counting those that are blocked.
-func size() int { return 2 * runtime.GOMAXPROCS(0) }
+// maxRunning is how many workers run at a time, not counting those that are blocked.
+func maxRunning() int { return 2 * runtime.GOMAXPROCS(0) }
 
 // Submit has a task run as soon as a worker is free. False means that the pool is closed.
 func (p *Pool) Submit(t Task) bool {
@@ -58,16 +58,16 @@ func (p *Pool) Submit(t Task) bool {
 		p.queue, p.head = p.queue[:n], 0
 	}
 	p.queue = append(p.queue, t)
-	if p.running < size() {
+	if p.running < maxRunning() {
 		p.startLocked()
 		return true
 	}
 	if !p.watching {
 		p.watching = true
 		if p.overdue == nil {
-			p.overdue = time.AfterFunc(patience, p.startMore)
+			p.overdue = time.AfterFunc(overdueAfter, p.startMore)
 		} else {
-			p.overdue.Reset(patience)
+			p.overdue.Reset(overdueAfter)
 		}
 	}
 	return true
@@ -87,7 +87,7 @@ func (p *Pool) Close() {
 func (p *Pool) startLocked() {
 	p.running++
 	p.workers++
-	go p.work()
+	go p.runWorker()
 }
 
 // startMore starts further workers when those that run take long.
@@ -95,16 +95,16 @@ func (p *Pool) startMore() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	waiting := len(p.queue) - p.head
-	for range min(size(), waiting) {
+	for range min(maxRunning(), waiting) {
 		p.startLocked()
 	}
 	if p.watching = waiting > 0; p.watching {
-		p.overdue.Reset(patience)
+		p.overdue.Reset(overdueAfter)
 	}
 }
 
-// next is the next task for a worker; nil ends the worker.
-func (p *Pool) next() Task {
+// nextTask is the next task for a worker; nil ends the worker.
+func (p *Pool) nextTask() Task {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.head == len(p.queue) {
@@ -120,18 +120,18 @@ func (p *Pool) next() Task {
 	return t
 }
 
-// blocked stops counting a worker as running, and starts another if needed.
-func (p *Pool) blocked() {
+// replaceBlocked stops counting a worker as running, and starts another if needed.
+func (p *Pool) replaceBlocked() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.running--
-	if p.head < len(p.queue) && p.running < size() {
+	if p.head < len(p.queue) && p.running < maxRunning() {
 		p.startLocked()
 	}
 }
 
-// exit is the end of a worker. The last one ends only when no task waits.
-func (p *Pool) exit() {
+// removeWorker is the end of a worker. The last one ends only when no task waits.
+func (p *Pool) removeWorker() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.workers--; p.workers == 0 && p.closed != nil {
@@ -146,11 +146,11 @@ type Worker struct {
 	blocked bool
 }
 
-func (p *Pool) work() {
-	defer p.exit()
+func (p *Pool) runWorker() {
+	defer p.removeWorker()
 	w := &Worker{pool: p}
 	for !w.blocked {
-		t := p.next()
+		t := p.nextTask()
 		if t == nil {
 			return
 		}
@@ -164,6 +164,6 @@ func (p *Pool) work() {
 func (w *Worker) Blocking() {
 	if w != nil && !w.blocked {
 		w.blocked = true
-		w.pool.blocked()
+		w.pool.replaceBlocked()
 	}
 }

@@ -29,8 +29,8 @@ type Limits struct {
 // Conn is one end of an open WebSocket.
 type Conn struct {
 	// Fixed after construction.
-	conn   net.Conn
-	client bool
+	conn     net.Conn
+	isClient bool
 
 	// Owned by the reading goroutine.
 	in      *bufio.Reader
@@ -49,11 +49,11 @@ func Server(conn net.Conn, limits Limits) *Conn { return newConn(conn, limits, f
 
 func newConn(conn net.Conn, limits Limits, client bool) *Conn {
 	return &Conn{
-		conn:    conn,
-		client:  client,
-		in:      bufio.NewReaderSize(conn, limits.ReadBuffer),
-		decoder: wsframe.Decoder{Limit: int(min(limits.MaxMessage, math.MaxInt)), Server: client},
-		writing: make(chan struct{}, 1),
+		conn:     conn,
+		isClient: client,
+		in:       bufio.NewReaderSize(conn, limits.ReadBuffer),
+		decoder:  wsframe.Decoder{Limit: int(min(limits.MaxMessage, math.MaxInt)), Server: client},
+		writing:  make(chan struct{}, 1),
 	}
 }
 
@@ -69,7 +69,7 @@ func (c *Conn) WriteClose(code wsframe.Code, reason string, deadline time.Time) 
 // the connection stays usable. After a failure of the write itself all later ones fail too, since part
 // of a frame may have been sent.
 func (c *Conn) Write(op byte, payload []byte, deadline time.Time) error {
-	if !c.lock(deadline) {
+	if !c.lockWriting(deadline) {
 		return os.ErrDeadlineExceeded
 	}
 	defer func() { <-c.writing }()
@@ -77,8 +77,8 @@ func (c *Conn) Write(op byte, payload []byte, deadline time.Time) error {
 		return c.writeErr
 	}
 	frame := buffers.Get().(*[]byte)
-	defer release(frame)
-	if c.client {
+	defer releaseBuffer(frame)
+	if c.isClient {
 		*frame = wsframe.AppendMasked(*frame, wsframe.Fin|op, rand.Uint32(), payload)
 	} else {
 		*frame = wsframe.AppendFrame(*frame, wsframe.Fin|op, payload)
@@ -93,8 +93,8 @@ func (c *Conn) Write(op byte, payload []byte, deadline time.Time) error {
 	return nil
 }
 
-// lock takes the write lock, and reports whether it did so in time.
-func (c *Conn) lock(deadline time.Time) bool {
+// lockWriting takes the write lock, and reports whether it did so in time.
+func (c *Conn) lockWriting(deadline time.Time) bool {
 	select {
 	case c.writing <- struct{}{}: // the usual case needs no timer
 		return true
@@ -111,7 +111,7 @@ func (c *Conn) lock(deadline time.Time) bool {
 // buffers holds empty buffers, which are borrowed while a frame is read or written.
 var buffers = sync.Pool{New: func() any { return new([]byte) }}
 
-func release(buffer *[]byte) {
+func releaseBuffer(buffer *[]byte) {
 	if cap(*buffer) <= 2*maxRead {
 		*buffer = (*buffer)[:0]
 		buffers.Put(buffer)

@@ -50,7 +50,7 @@ func Upgrade(conn net.Conn, req *http.Request, limits Limits) (*Conn, *http.Resp
 	c := newConn(conn, limits, true)
 	resp, err := c.roundTrip(req)
 	if err == nil {
-		err = verify(resp)
+		err = checkUpgrade(resp)
 	}
 	if !stop() && (err == nil || errors.Is(ctx.Err(), context.Canceled)) {
 		err = ctx.Err()
@@ -77,8 +77,8 @@ func (c *Conn) roundTrip(req *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-// verify checks the response. An extension does no harm until it is used, and then the decoder refuses the frame.
-func verify(resp *http.Response) error {
+// checkUpgrade checks the response. An extension does no harm until it is used, and then the decoder refuses the frame.
+func checkUpgrade(resp *http.Response) error {
 	h := resp.Header
 	switch {
 	case resp.StatusCode != http.StatusSwitchingProtocols:

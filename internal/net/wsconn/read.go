@@ -36,7 +36,7 @@ func (c *Conn) Read(use func(op byte, payload []byte)) error {
 		// An idle connection waits here, with a shallow stack and nothing borrowed.
 		_, err := c.in.Peek(1)
 		if err == nil {
-			delivered, err = c.decode(use)
+			delivered, err = c.decodeNext(use)
 		}
 		if err != nil {
 			c.failRead(err)
@@ -45,13 +45,13 @@ func (c *Conn) Read(use func(op byte, payload []byte)) error {
 	return c.readErr
 }
 
-// decode consumes input, at most to the end of the next message or control frame.
-func (c *Conn) decode(use func(byte, []byte)) (delivered bool, err error) {
+// decodeNext consumes input, at most to the end of the next message or control frame.
+func (c *Conn) decodeNext(use func(byte, []byte)) (delivered bool, err error) {
 	var m wsframe.Message
 	buffered, _ := c.in.Peek(c.in.Buffered()) // neither this nor Discard fails for what is buffered
-	if n := c.expected(buffered); n > len(buffered) {
+	if n := c.knownFrameBytes(buffered); n > len(buffered) {
 		frame := buffers.Get().(*[]byte)
-		defer release(frame)
+		defer releaseBuffer(frame)
 		*frame = slices.Grow(*frame, n)[:n]
 		if _, err = io.ReadFull(c.in, *frame); err == nil {
 			m, _, err = c.decoder.Next(*frame)
@@ -64,13 +64,13 @@ func (c *Conn) decode(use func(byte, []byte)) (delivered bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	return c.handle(m, use)
+	return c.handleMessage(m, use)
 }
 
-// expected returns how many of the next bytes are known to belong to one frame, up to maxRead. Reading them
+// knownFrameBytes returns how many of the next bytes are known to belong to one frame, up to maxRead. Reading them
 // at once saves system calls, and the decoder allocates nothing for a frame that it gets whole.
-func (c *Conn) expected(buffered []byte) int {
-	if !c.client {
+func (c *Conn) knownFrameBytes(buffered []byte) int {
+	if !c.isClient {
 		return 0 // a server spends no memory on what a stranger has merely announced
 	}
 	if !c.decoder.Between() {
@@ -83,9 +83,9 @@ func (c *Conn) expected(buffered []byte) int {
 	return size + int(min(h.Size, uint64(maxRead-size)))
 }
 
-// handle delivers a message or answers a control frame. If an answer cannot be written, reading goes on:
+// handleMessage delivers a message or answers a control frame. If an answer cannot be written, reading goes on:
 // what has arrived is still valid.
-func (c *Conn) handle(m wsframe.Message, use func(byte, []byte)) (delivered bool, err error) {
+func (c *Conn) handleMessage(m wsframe.Message, use func(byte, []byte)) (delivered bool, err error) {
 	switch m.Op {
 	case wsframe.OpText, wsframe.OpBinary:
 		use(m.Op, m.Payload)

@@ -15,16 +15,16 @@ type Decoder struct {
 	Server  bool // decode a server's frames, which are unmasked; fixed as well
 	Skip    bool // a message over the limit is skipped instead of being an error; fixed as well
 
-	part *part // the incomplete frame or message, or nil
+	part *partialInput // the incomplete frame or message, or nil
 }
 
-// part is a decoder's state for an incomplete frame or message.
-type part struct {
-	header [maxHeader]byte
-	have   int // bytes of the header
+// partialInput is a decoder's state for an incomplete frame or message.
+type partialInput struct {
+	header    [maxHeader]byte
+	headerLen int // bytes of the header
 
-	frame     Header // while in is true
-	in        bool   // the header is complete, but the payload is not
+	frame     Header // while inPayload is true
+	inPayload bool   // the header is complete, but the payload is not
 	remaining uint64 // bytes of the payload that have not come
 
 	control []byte // payload of a control frame
@@ -73,12 +73,12 @@ var (
 // of p. It modifies p. After an error nothing more can be read.
 func (d *Decoder) Next(p []byte) (got Message, rest []byte, err error) {
 	for len(p) > 0 {
-		f, n, err := d.frame(p)
+		f, n, err := d.readFrame(p)
 		p = p[n:]
 		if err != nil || !f.whole { // if it is not whole, p is used up
 			return Message{}, p, err
 		}
-		if got, whole, err := d.take(f); whole || err != nil {
+		if got, whole, err := d.addFrame(f); whole || err != nil {
 			return got, p, err
 		}
 	}
@@ -100,13 +100,13 @@ func (d *Decoder) Missing() int {
 	return int(min(d.part.remaining, math.MaxInt))
 }
 
-// frame reads a frame, or as much of it as p holds, and returns the number of bytes consumed. If the
+// readFrame reads a frame, or as much of it as p holds, and returns the number of bytes consumed. If the
 // payload arrived in one piece, f.payload points into p. Otherwise a control frame's payload is returned
 // from a buffer, and a data frame's payload is appended to part.payload.
-func (d *Decoder) frame(p []byte) (f frame, n int, err error) {
+func (d *Decoder) readFrame(p []byte) (f frame, n int, err error) {
 	pt := d.part
-	if pt == nil || !pt.in {
-		h, size, err := d.header(p)
+	if pt == nil || !pt.inPayload {
+		h, size, err := d.readHeader(p)
 		if size == 0 || err != nil {
 			return frame{}, len(p), err
 		}
@@ -115,8 +115,8 @@ func (d *Decoder) frame(p []byte) (f frame, n int, err error) {
 			applyMask(payload, h.Mask, 0)
 			return frame{h, payload, true}, n + len(payload), nil
 		}
-		pt = d.hold()
-		pt.frame, pt.in, pt.remaining = h, true, h.Size
+		pt = d.ensurePart()
+		pt.frame, pt.inPayload, pt.remaining = h, true, h.Size
 	}
 	chunk := p[n:][:min(uint64(len(p)-n), pt.remaining)]
 	applyMask(chunk, pt.frame.Mask, int((pt.frame.Size-pt.remaining)%4))
@@ -130,62 +130,62 @@ func (d *Decoder) frame(p []byte) (f frame, n int, err error) {
 	if pt.remaining > 0 {
 		return frame{}, n, nil
 	}
-	pt.in = false
+	pt.inPayload = false
 	f = frame{pt.frame, pt.control, true}
 	pt.control = nil
 	return f, n, nil
 }
 
-// header reads a frame header, which may have begun in an earlier call. n is the number of header bytes in
+// readHeader reads a frame header, which may have begun in an earlier call. n is the number of header bytes in
 // p, or 0 if the header is still incomplete.
-func (d *Decoder) header(p []byte) (h Header, n int, err error) {
+func (d *Decoder) readHeader(p []byte) (h Header, n int, err error) {
 	head, before := p, 0
-	if d.part != nil && d.part.have > 0 {
-		before = d.part.have
+	if d.part != nil && d.part.headerLen > 0 {
+		before = d.part.headerLen
 		d.part.keepHeader(p)
-		head = d.part.header[:d.part.have]
+		head = d.part.header[:d.part.headerLen]
 	}
 	if len(head) >= 2 {
-		if err := d.check(head[0], head[1]); err != nil {
+		if err := d.checkFrameStart(head[0], head[1]); err != nil {
 			return Header{}, 0, err
 		}
 	}
 	h, size := ParseHeader(head)
 	if size == 0 {
 		if before == 0 {
-			d.hold().keepHeader(p)
+			d.ensurePart().keepHeader(p)
 		}
 		return Header{}, 0, nil
 	}
 	have := 0
 	if d.part != nil {
-		d.part.have, have = 0, len(d.part.payload)
+		d.part.headerLen, have = 0, len(d.part.payload)
 	}
 	if h.Op() < OpClose && h.Size > uint64(max(d.Limit-have, 0)) {
 		if !d.Skip || h.Size > math.MaxInt64 {
 			return Header{}, 0, ErrTooLarge
 		}
-		pt := d.hold()
+		pt := d.ensurePart()
 		pt.skipped, pt.payload = true, nil
 	}
 	return h, size - before, nil
 }
 
-// hold returns d.part, allocating it if needed.
-func (d *Decoder) hold() *part {
+// ensurePart returns d.part, allocating it if needed.
+func (d *Decoder) ensurePart() *partialInput {
 	if d.part == nil {
-		d.part = new(part)
+		d.part = new(partialInput)
 	}
 	return d.part
 }
 
 // keepHeader keeps as much of p as may belong to a header.
-func (pt *part) keepHeader(p []byte) {
-	pt.have += copy(pt.header[pt.have:], p)
+func (pt *partialInput) keepHeader(p []byte) {
+	pt.headerLen += copy(pt.header[pt.headerLen:], p)
 }
 
-// check validates the first two bytes of a frame as soon as they have arrived.
-func (d *Decoder) check(first, second byte) error {
+// checkFrameStart validates the first two bytes of a frame as soon as they have arrived.
+func (d *Decoder) checkFrameStart(first, second byte) error {
 	begun := d.part != nil && d.part.begun
 	fin, compressed, size := first&Fin != 0, first&Compressed != 0, second&^maskBit
 	bad := first&rsvBits&^Compressed != 0 || (second&maskBit == 0) != d.Server
@@ -205,8 +205,8 @@ func (d *Decoder) check(first, second byte) error {
 	return nil
 }
 
-// take adds a complete frame to its message.
-func (d *Decoder) take(f frame) (got Message, whole bool, err error) {
+// addFrame adds a complete frame to its message.
+func (d *Decoder) addFrame(f frame) (got Message, whole bool, err error) {
 	op, compressed, fin := f.Op(), f.First&Compressed != 0, f.First&Fin != 0
 	if op >= OpClose {
 		if d.part != nil && !d.part.begun {
@@ -221,7 +221,7 @@ func (d *Decoder) take(f frame) (got Message, whole bool, err error) {
 	if pt == nil && fin { // the whole message is in the input slice
 		return Message{Op: op, Deflated: compressed, Payload: f.payload}, true, nil
 	}
-	pt = d.hold()
+	pt = d.ensurePart()
 	if !pt.skipped {
 		pt.payload = append(pt.payload, f.payload...)
 	}

@@ -144,7 +144,7 @@ func FuzzDecoder(f *testing.F) {
 		case whole.open && whole.end == nil && errors.Is(library.end, ErrTooLarge):
 			library.end = nil // it looks at lengths with the top bit before the mask has come
 		case errors.Is(whole.end, errCorrupt):
-			// The library calls that many names.
+			// The library has many different errors for this.
 			library.end = errCorrupt
 		}
 		if !same(whole, library) {
@@ -153,8 +153,7 @@ func FuzzDecoder(f *testing.F) {
 	})
 }
 
-// FuzzBetweenMessages has a decoder and a follower of headers tell where another message may
-// be put: they agree, as long as the stream is one of frames.
+// FuzzBetweenMessages checks that Decoder and Follower agree on the message boundaries of any valid stream.
 func FuzzBetweenMessages(f *testing.F) {
 	for _, seed := range decoderSeeds() {
 		f.Add(seed, byte(3))

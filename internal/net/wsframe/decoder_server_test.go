@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// What a server sends is read in whatever pieces it comes, and a message over the limit costs no room and no
-// message behind it.
+// A server's frames are decoded however they are split. An oversized message is skipped unbuffered, and the next is read.
 func TestDecoderOfAServer(t *testing.T) {
 	var stream []byte
 	for _, text := range []string{"one", strings.Repeat("x", 200), "two"} {

@@ -41,7 +41,7 @@ func acceptDeflateOffer(offer string) (answer string, ok bool) {
 		var parameter string
 		parameter, parameters, more = strings.Cut(parameters, ";")
 		name, value, valued := strings.Cut(parameter, "=")
-		name, value = strings.TrimSpace(name), unquoted(strings.TrimSpace(value))
+		name, value = strings.TrimSpace(name), trimQuotes(strings.TrimSpace(value))
 		if slices.Contains(seen, name) {
 			return "", false
 		}
@@ -74,8 +74,8 @@ func isWindowBits(value string) bool {
 	return err == nil && n >= 8 && n <= maxWindowBits && strconv.Itoa(n) == value
 }
 
-// unquoted takes the quotes off a value: both forms mean the same (RFC 6455, 9.1).
-func unquoted(value string) string {
+// trimQuotes takes the quotes off a value: both forms mean the same (RFC 6455, 9.1).
+func trimQuotes(value string) string {
 	if len(value) >= 2 && value[0] == '"' && value[len(value)-1] == '"' {
 		return value[1 : len(value)-1]
 	}
@@ -104,7 +104,7 @@ const keepInflated = 64 << 10
 // message of more than limit bytes is given as one of limit+1 bytes.
 func Inflate(compressed []byte, limit int, use func([]byte)) error {
 	z := inflaters.Get().(*inflater)
-	defer z.rest()
+	defer z.release()
 	z.from.Reset(compressed)
 	z.tail.Reset(inflateTail)
 	in := io.MultiReader(&z.from, &z.tail)
@@ -121,11 +121,11 @@ func Inflate(compressed []byte, limit int, use func([]byte)) error {
 	return nil
 }
 
-// rest drops the current message's input and any oversized buffer, and returns z to the pool.
-func (z *inflater) rest() {
-	z.from.Reset(nil)
-	if z.out.Cap() > keepInflated {
-		z.out = bytes.Buffer{}
+// release drops the current message's input and any oversized buffer, and returns z to the pool.
+func (inf *inflater) release() {
+	inf.from.Reset(nil)
+	if inf.out.Cap() > keepInflated {
+		inf.out = bytes.Buffer{}
 	}
-	inflaters.Put(z)
+	inflaters.Put(inf)
 }

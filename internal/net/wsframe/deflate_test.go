@@ -43,8 +43,7 @@ func TestAcceptDeflate(t *testing.T) {
 	}
 }
 
-// A message that would grow beyond all bounds is decompressed as far as it takes to know
-// that it is too large, and a broken one leaves nothing behind for the next.
+// A compression bomb is inflated only to just past the limit, and a corrupt message does not affect the next.
 func TestInflateStopsAtTheLimit(t *testing.T) {
 	const limit = 1000
 	frame := TextFrame(true, make([]byte, 16<<20))

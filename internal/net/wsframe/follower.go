@@ -11,22 +11,22 @@ import (
 // understood, so extensions like permessage-deflate do not matter. Each tunnel has two
 // followers for its life, so they are small.
 type Follower struct {
-	kept  [maxHeader]byte // the part of a header that has come, or the number that left returns
-	have  uint8           // bytes of that header; 0: none
-	state followed
+	kept      [maxHeader]byte // the part of a header that has come, or the number that payloadLeft returns
+	headerLen uint8           // bytes of that header; 0: none
+	state     streamState
 }
 
-// followed is what is known of the frames that went by.
-type followed uint8
+// streamState is what is known of the frames that went by.
+type streamState uint8
 
 const (
-	closed  followed = 1 << iota // a close frame was seen: nothing may follow it
-	partial                      // a message has begun, and its last frame has not
+	sawClose  streamState = 1 << iota // a close frame was seen: nothing may follow it
+	inMessage                         // a message has begun, and its last frame has not
 )
 
-// left is how many bytes of the present payload are still to come.
-func (f *Follower) left() uint64 {
-	if f.have > 0 {
+// payloadLeft is how many bytes of the present payload are still to come.
+func (f *Follower) payloadLeft() uint64 {
+	if f.headerLen > 0 {
 		return 0
 	}
 	return binary.LittleEndian.Uint64(f.kept[:])
@@ -36,7 +36,7 @@ func (f *Follower) left() uint64 {
 func (f *Follower) Feed(p []byte) (messages int) {
 	defer contain.Mark()
 	for len(p) > 0 {
-		n, begins := f.next(p)
+		n, begins := f.consumeFrame(p)
 		if begins {
 			messages++
 		}
@@ -49,42 +49,42 @@ func (f *Follower) Feed(p []byte) (messages int) {
 // returns how many.
 func (f *Follower) Next(p []byte) (n int) {
 	defer contain.Mark()
-	n, _ = f.next(p)
+	n, _ = f.consumeFrame(p)
 	return n
 }
 
-// next is Next, and tells whether a message begins with the first byte.
-func (f *Follower) next(p []byte) (n int, begins bool) {
-	left := f.left()
+// consumeFrame is Next, and tells whether a message begins with the first byte.
+func (f *Follower) consumeFrame(p []byte) (n int, begins bool) {
+	left := f.payloadLeft()
 	if left == 0 {
-		head, before := p, int(f.have)
+		head, before := p, int(f.headerLen)
 		if before > 0 {
 			head = append(f.kept[:before], p[:min(len(p), maxHeader-before)]...)
 		}
-		size, payload := sizes(head)
+		size, payload := frameSizes(head)
 		begins = before == 0 && len(p) > 0 && (p[0]&opcodeBits == OpText || p[0]&opcodeBits == OpBinary)
 		if size == 0 {
-			f.have = uint8(copy(f.kept[:], head))
+			f.headerLen = uint8(copy(f.kept[:], head))
 			return len(p), begins
 		}
-		n, f.have, left = size-before, 0, payload
-		f.note(head[0])
+		n, f.headerLen, left = size-before, 0, payload
+		f.updateState(head[0])
 	}
 	payload := min(left, uint64(len(p)-n))
 	binary.LittleEndian.PutUint64(f.kept[:], left-payload)
 	return n + int(payload), begins
 }
 
-// note takes the first byte of a frame.
-func (f *Follower) note(first byte) {
+// updateState applies the first byte of a frame.
+func (f *Follower) updateState(first byte) {
 	switch op := first & opcodeBits; {
 	case op == OpClose:
-		f.state |= closed
+		f.state |= sawClose
 	case op > OpClose:
 	case first&Fin == 0:
-		f.state |= partial
+		f.state |= inMessage
 	default:
-		f.state &^= partial
+		f.state &^= inMessage
 	}
 }
 
@@ -96,7 +96,7 @@ func (f *Follower) BeforeClose(p []byte) (n, messages int, found bool) {
 		if f.Between() && p[n]&opcodeBits == OpClose {
 			return n, messages, true
 		}
-		size, begins := f.next(p[n:])
+		size, begins := f.consumeFrame(p[n:])
 		if begins {
 			messages++
 		}
@@ -107,10 +107,10 @@ func (f *Follower) BeforeClose(p []byte) (n, messages int, found bool) {
 
 // Between reports whether the stream is at a frame boundary, where a control frame may be inserted, even
 // within a fragmented message.
-func (f *Follower) Between() bool { return f.have == 0 && f.left() == 0 && !f.Closed() }
+func (f *Follower) Between() bool { return f.headerLen == 0 && f.payloadLeft() == 0 && !f.Closed() }
 
 // BetweenMessages reports whether the stream is at a message boundary, where a message may be inserted.
-func (f *Follower) BetweenMessages() bool { return f.Between() && f.state&partial == 0 }
+func (f *Follower) BetweenMessages() bool { return f.Between() && f.state&inMessage == 0 }
 
 // Closed tells whether a close frame went by.
-func (f *Follower) Closed() bool { return f.state&closed != 0 }
+func (f *Follower) Closed() bool { return f.state&sawClose != 0 }

@@ -150,8 +150,7 @@ func boundaries(stream []byte) map[int]bool {
 	return at
 }
 
-// However a stream is cut into pieces, and whatever is in it, a place for a close
-// frame is found where one is, and nowhere else.
+// For any stream and any split, the follower reports exactly the places where a close frame may be inserted.
 func FuzzFrames(f *testing.F) {
 	for _, payload := range [][]byte{nil, []byte("short"), bytes.Repeat([]byte{0x88}, 300)} {
 		for _, form := range lengthForms(0x81, payload) {

@@ -52,7 +52,7 @@ func (h Header) Op() byte { return h.First & opcodeBits }
 // ParseHeader reads the header that p begins with and returns its size, which is 0 when p
 // holds only a part of it.
 func ParseHeader(p []byte) (h Header, size int) {
-	size, payload := sizes(p)
+	size, payload := frameSizes(p)
 	if size == 0 {
 		return Header{}, 0
 	}
@@ -63,9 +63,9 @@ func ParseHeader(p []byte) (h Header, size int) {
 	return h, size
 }
 
-// sizes returns the header and payload sizes of the frame at the start of p, or zeros if the header is
+// frameSizes returns the header and payload sizes of the frame at the start of p, or zeros if the header is
 // incomplete.
-func sizes(p []byte) (header int, payload uint64) {
+func frameSizes(p []byte) (header int, payload uint64) {
 	if len(p) < 2 {
 		return 0, 0
 	}

@@ -33,7 +33,7 @@ func NewServer(t testing.TB) *Server {
 		t.Fatal(err)
 	}
 	for _, s := range []*dns.Server{{PacketConn: conn}, {Listener: ln}} {
-		s.Handler = dns.HandlerFunc(n.answer)
+		s.Handler = dns.HandlerFunc(n.answerQuery)
 		started, ended := make(chan struct{}), make(chan struct{})
 		s.NotifyStartedFunc = func() { close(started) }
 		go func() {
@@ -54,7 +54,7 @@ func NewServer(t testing.TB) *Server {
 }
 
 // Has replaces the zone with the given records.
-func (n *Server) Has(t testing.TB, records ...string) {
+func (s *Server) Has(t testing.TB, records ...string) {
 	t.Helper()
 	var zone []dns.RR
 	for _, r := range records {
@@ -64,33 +64,33 @@ func (n *Server) Has(t testing.TB, records ...string) {
 		}
 		zone = append(zone, rr)
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.zone = zone
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.zone = zone
 }
 
 // Fails has every question answered with SERVFAIL from now on.
-func (n *Server) Fails() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.rcode = dns.RcodeServerFailure
+func (s *Server) Fails() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.rcode = dns.RcodeServerFailure
 }
 
-func (n *Server) answer(w dns.ResponseWriter, q *dns.Msg) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
+func (s *Server) answerQuery(w dns.ResponseWriter, q *dns.Msg) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	m := new(dns.Msg).SetReply(q)
-	m.Rcode, m.Authoritative = n.rcode, true
+	m.Rcode, m.Authoritative = s.rcode, true
 	known := false
-	for _, rr := range n.zone {
-		if n.rcode == 0 && strings.EqualFold(rr.Header().Name, q.Question[0].Name) {
+	for _, rr := range s.zone {
+		if s.rcode == 0 && strings.EqualFold(rr.Header().Name, q.Question[0].Name) {
 			known = true
 			if rr.Header().Rrtype == q.Question[0].Qtype {
 				m.Answer = append(m.Answer, rr)
 			}
 		}
 	}
-	if !known && n.rcode == 0 {
+	if !known && s.rcode == 0 {
 		m.Rcode = dns.RcodeNameError
 	}
 	if w.LocalAddr().Network() == "udp" {

@@ -26,14 +26,14 @@ func NewTable(hosts map[string][]string, srv map[string][]*net.SRV) *Table {
 }
 
 // LookupNetIP is like the net.Resolver method, but ignores the network.
-func (d *Table) LookupNetIP(_ context.Context, _, host string) (addrs []netip.Addr, err error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.asked[host]++
-	if d.err != nil {
-		return nil, d.err
+func (t *Table) LookupNetIP(_ context.Context, _, host string) (addrs []netip.Addr, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.asked[host]++
+	if t.err != nil {
+		return nil, t.err
 	}
-	for _, a := range d.hosts[host] {
+	for _, a := range t.hosts[host] {
 		addrs = append(addrs, netip.MustParseAddr(a))
 	}
 	if addrs == nil {
@@ -43,39 +43,39 @@ func (d *Table) LookupNetIP(_ context.Context, _, host string) (addrs []netip.Ad
 }
 
 // LookupSRV is like the net.Resolver method, but takes only full names.
-func (d *Table) LookupSRV(_ context.Context, _, _, name string) (string, []*net.SRV, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.err != nil {
-		return "", nil, d.err
+func (t *Table) LookupSRV(_ context.Context, _, _, name string) (string, []*net.SRV, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.err != nil {
+		return "", nil, t.err
 	}
-	return "", slices.Clone(d.srv[name]), nil
+	return "", slices.Clone(t.srv[name]), nil
 }
 
 // Set sets a host's addresses. A host without addresses does not exist.
-func (d *Table) Set(host string, addrs ...string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.hosts[host] = addrs
+func (t *Table) Set(host string, addrs ...string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.hosts[host] = addrs
 }
 
 // SetService gives a service its records.
-func (d *Table) SetService(name string, records ...*net.SRV) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.srv[name] = records
+func (t *Table) SetService(name string, records ...*net.SRV) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.srv[name] = records
 }
 
 // Fails makes every lookup fail with err. A nil err restores normal answers.
-func (d *Table) Fails(err error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.err = err
+func (t *Table) Fails(err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.err = err
 }
 
 // Asks is how often a host was asked for.
-func (d *Table) Asks(host string) int {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.asked[host]
+func (t *Table) Asks(host string) int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.asked[host]
 }

@@ -1,4 +1,4 @@
-// Package docstest holds the generated parts of the pages in docs/ to the code.
+// Package docstest checks that the generated parts of the pages in docs/ match the code.
 package docstest
 
 import (

@@ -79,7 +79,7 @@ func (c *Conn) Read(p []byte) (int, error) {
 			return 0, c.opError("read", net.ErrClosed)
 		case len(p) == 0:
 			return 0, nil
-		case passed(c.readDeadline):
+		case isExpired(c.readDeadline):
 			return 0, c.opError("read", os.ErrDeadlineExceeded)
 		case c.received.Len() > 0:
 			c.peer.changed.Broadcast()
@@ -102,7 +102,7 @@ func (c *Conn) Write(p []byte) (n int, err error) {
 		switch {
 		case c.closed:
 			return n, c.opError("write", net.ErrClosed)
-		case passed(c.writeDeadline):
+		case isExpired(c.writeDeadline):
 			return n, c.opError("write", os.ErrDeadlineExceeded)
 		case c.sentEOF || c.gotReset && c.gotEOF:
 			return n, c.opError("write", syscall.EPIPE)

@@ -49,4 +49,4 @@ func (d *deadlines) waitLocked(until time.Time) {
 	d.changed.Wait()
 }
 
-func passed(deadline time.Time) bool { return !deadline.IsZero() && !time.Now().Before(deadline) }
+func isExpired(deadline time.Time) bool { return !deadline.IsZero() && !time.Now().Before(deadline) }

@@ -53,16 +53,16 @@ const (
 )
 
 // Refuse makes dials fail with ECONNREFUSED and loses packets, until Heal. Open connections go on; see [Scope.Cut].
-func (s Scope) Refuse() { s.add(refused) }
+func (s Scope) Refuse() { s.addFault(refused) }
 
 // Swallow lets nothing through and tells nobody, until Heal: a cable is pulled, or a machine has lost its power.
-func (s Scope) Swallow() { s.add(swallowed) }
+func (s Scope) Swallow() { s.addFault(swallowed) }
 
 // Freeze holds everything back until Heal, as when the host's process is stopped: its kernel still accepts connections
 // and queues packets.
-func (s Scope) Freeze() { s.add(frozen) }
+func (s Scope) Freeze() { s.addFault(frozen) }
 
-func (s Scope) add(f fault) {
+func (s Scope) addFault(f fault) {
 	s.network.mu.Lock()
 	defer s.network.mu.Unlock()
 	s.network.faults[s] |= f

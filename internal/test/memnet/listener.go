@@ -85,7 +85,7 @@ func (h *Host) DialContext(ctx context.Context, network, address string) (net.Co
 	case <-ctx.Done():
 	}
 	for {
-		c, retry, err := h.connect(ctx, from, to)
+		c, retry, err := h.tryConnect(ctx, from, to)
 		if err != nil {
 			return nil, &net.OpError{Op: "dial", Net: network, Addr: net.TCPAddrFromAddrPort(to), Err: err}
 		}
@@ -99,8 +99,8 @@ func (h *Host) DialContext(ctx context.Context, network, address string) (net.Co
 	}
 }
 
-// connect returns a connection, an error, or a channel that tells when to try again.
-func (h *Host) connect(ctx context.Context, from, to netip.AddrPort) (*Conn, <-chan struct{}, error) {
+// tryConnect returns a connection, an error, or a channel that tells when to try again.
+func (h *Host) tryConnect(ctx context.Context, from, to netip.AddrPort) (*Conn, <-chan struct{}, error) {
 	n := h.network
 	n.mu.Lock()
 	defer n.mu.Unlock()

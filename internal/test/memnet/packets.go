@@ -56,7 +56,7 @@ func (p *packetConn) WriteTo(b []byte, addr net.Addr) (int, error) {
 	switch {
 	case p.closed:
 		return 0, p.opError("write", net.ErrClosed)
-	case passed(p.writeDeadline):
+	case isExpired(p.writeDeadline):
 		return 0, p.opError("write", os.ErrDeadlineExceeded)
 	case err != nil:
 		return 0, p.opError("write", err)
@@ -92,7 +92,7 @@ func (p *packetConn) ReadFrom(b []byte) (int, net.Addr, error) {
 		switch {
 		case p.closed:
 			return 0, nil, p.opError("read", net.ErrClosed)
-		case passed(p.readDeadline):
+		case isExpired(p.readDeadline):
 			return 0, nil, p.opError("read", os.ErrDeadlineExceeded)
 		}
 		if i := slices.IndexFunc(p.queue, func(k packet) bool { return n.faultsLocked(k.from, p.addr)&frozen == 0 }); i >= 0 {

@@ -17,7 +17,7 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-func empty(ctx context.Context, t *testing.T, l Log) {
+func testEmpty(ctx context.Context, t *testing.T, l Log) {
 	span := Span(t, l.A)
 	if span.Log == "" || span.Start == 0 || span.Start != span.End || span.End > store.MaxPosition || span != Span(t, l.B) {
 		t.Fatalf("spans %+v and %+v", span, Span(t, l.B))
@@ -29,7 +29,7 @@ func empty(ctx context.Context, t *testing.T, l Log) {
 	Same(t, "Read beyond the end", ReadAll(t, l.A, span.End+10, "/**"), nil)
 }
 
-func keys(_ context.Context, t *testing.T, l Log) {
+func testKeys(_ context.Context, t *testing.T, l Log) {
 	start := Span(t, l.A).Start
 	var want []store.Record
 	for _, key := range []string{"k", "k ", "K", "k\r\nNats-Rollup: all", strings.Repeat("k", 5000)} {
@@ -41,7 +41,7 @@ func keys(_ context.Context, t *testing.T, l Log) {
 	Same(t, "Read", ReadAll(t, l.B, start, "/a"), want)
 }
 
-func oddNames(_ context.Context, t *testing.T, l Log) {
+func testOddNames(_ context.Context, t *testing.T, l Log) {
 	start := Span(t, l.A).Start
 	f := Follow(t, l.B, start, nil)
 	var want []store.Record
@@ -57,7 +57,7 @@ func oddNames(_ context.Context, t *testing.T, l Log) {
 	Same(t, "Follow", f.Wait(t, len(want)), want)
 }
 
-func patterns(_ context.Context, t *testing.T, l Log) {
+func testPatterns(_ context.Context, t *testing.T, l Log) {
 	start := Span(t, l.A).Start
 	var all []store.Record
 	for _, name := range []string{"/a", "/a/b", "/a/b/c", "/a.b", "/a.b/c", "/ab/c", "/a/c"} {
@@ -69,7 +69,7 @@ func patterns(_ context.Context, t *testing.T, l Log) {
 	}
 }
 
-func pages(ctx context.Context, t *testing.T, l Log) {
+func testPages(ctx context.Context, t *testing.T, l Log) {
 	start := Span(t, l.A).Start
 	var want []store.Record
 	for i := range 5 {
@@ -94,7 +94,7 @@ func pages(ctx context.Context, t *testing.T, l Log) {
 	}
 }
 
-func seek(ctx context.Context, t *testing.T, l Log) {
+func testSeek(ctx context.Context, t *testing.T, l Log) {
 	start := Span(t, l.A).Start
 	for i := range 5 {
 		Append(t, l.A, "/a", fmt.Sprint(i))
@@ -113,7 +113,7 @@ func seek(ctx context.Context, t *testing.T, l Log) {
 	}
 }
 
-func declare(ctx context.Context, t *testing.T, l Log) {
+func testDeclare(ctx context.Context, t *testing.T, l Log) {
 	var want store.Coverage
 	for i, patterns := range [][]string{{"/a/*", "/b"}, {"/a/*", "/b"}, {"/a/**"}, nil, {"/b"}} {
 		want = want.With(patterns, Span(t, l.A).End)
@@ -125,8 +125,8 @@ func declare(ctx context.Context, t *testing.T, l Log) {
 	}
 }
 
-// oneOrder lets a follower join while two comets append.
-func oneOrder(ctx context.Context, t *testing.T, l Log) {
+// testOneOrder lets a follower join while two comets append.
+func testOneOrder(ctx context.Context, t *testing.T, l Log) {
 	const publishers, each = 4, 25
 	start := Span(t, l.A).Start
 	early := Follow(t, l.A, start, nil)
@@ -156,7 +156,7 @@ func oneOrder(ctx context.Context, t *testing.T, l Log) {
 	Same(t, "the late follower", late.Wait(t, len(want)-10), want[10:])
 }
 
-func slowFollower(_ context.Context, t *testing.T, l Log) {
+func testSlowFollower(_ context.Context, t *testing.T, l Log) {
 	gate := make(chan struct{})
 	f := Follow(t, l.A, Span(t, l.A).Start, gate)
 	want := []store.Record{Append(t, l.A, "/a", "first")}
@@ -168,9 +168,9 @@ func slowFollower(_ context.Context, t *testing.T, l Log) {
 	Same(t, "Follow", f.Wait(t, len(want)), want)
 }
 
-func cut(ctx context.Context, t *testing.T, l Log) {
+func testCut(ctx context.Context, t *testing.T, l Log) {
 	old := Span(t, l.A)
-	all := fill(t, l.A)
+	all := overfillLog(t, l.A)
 	span := Span(t, l.B)
 	if span.Log != old.Log || span.Start < all[0].Position || span.Start >= span.End {
 		t.Fatalf("the span was %+v, and is %+v", old, span)
@@ -189,7 +189,7 @@ func cut(ctx context.Context, t *testing.T, l Log) {
 	}
 }
 
-func wipe(ctx context.Context, t *testing.T, l Log) {
+func testWipe(ctx context.Context, t *testing.T, l Log) {
 	old := Span(t, l.A)
 	f := Follow(t, l.B, old.Start, nil)
 	last := Append(t, l.A, "/a", "old")
@@ -208,7 +208,7 @@ func wipe(ctx context.Context, t *testing.T, l Log) {
 	Same(t, "Read", ReadAll(t, l.B, span.Start, "/a"), []store.Record{first})
 }
 
-func tooLarge(ctx context.Context, t *testing.T, l Log) {
+func testTooLarge(ctx context.Context, t *testing.T, l Log) {
 	start := Span(t, l.A).Start
 	kept := Append(t, l.A, "/a", "small")
 	large := store.Record{Channel: "/a", Message: fmt.Appendf(nil, `{"data":%q}`, strings.Repeat("x", 2*MaxBytes))}
@@ -218,7 +218,7 @@ func tooLarge(ctx context.Context, t *testing.T, l Log) {
 	Same(t, "Read", ReadAll(t, l.A, start, "/a"), []store.Record{kept})
 }
 
-func contexts(ctx context.Context, t *testing.T, l Log) {
+func testContexts(ctx context.Context, t *testing.T, l Log) {
 	start := Span(t, l.A).Start
 	Append(t, l.A, "/a", "x")
 	ctx, cancel := context.WithCancel(ctx)

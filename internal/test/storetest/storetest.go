@@ -32,8 +32,8 @@ type Log struct {
 // Run runs the suite, in parallel subtests. Each calls open for a log of MaxBytes that lasts until it ends.
 func Run(t *testing.T, open func(t *testing.T) Log) {
 	for name, test := range map[string]func(context.Context, *testing.T, Log){
-		"Empty": empty, "Keys": keys, "OddNames": oddNames, "Patterns": patterns, "Pages": pages, "Seek": seek, "Declare": declare,
-		"OneOrder": oneOrder, "SlowFollower": slowFollower, "Cut": cut, "Wipe": wipe, "TooLarge": tooLarge, "Contexts": contexts,
+		"Empty": testEmpty, "Keys": testKeys, "OddNames": testOddNames, "Patterns": testPatterns, "Pages": testPages, "Seek": testSeek, "Declare": testDeclare,
+		"OneOrder": testOneOrder, "SlowFollower": testSlowFollower, "Cut": testCut, "Wipe": testWipe, "TooLarge": testTooLarge, "Contexts": testContexts,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -157,8 +157,8 @@ func (f *Follower) Expires(t testing.TB) {
 	}
 }
 
-// fill appends more than the log keeps.
-func fill(t testing.TB, s store.Store) (all []store.Record) {
+// overfillLog appends more than the log keeps.
+func overfillLog(t testing.TB, s store.Store) (all []store.Record) {
 	for i := range 24 {
 		all = append(all, Append(t, s, "/fill", fmt.Sprint(i, strings.Repeat("x", MaxBytes/16))))
 	}

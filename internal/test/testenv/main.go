@@ -11,9 +11,9 @@ import (
 	"go.uber.org/goleak"
 )
 
-// atOnce is how many parallel tests run at a time. They mostly wait, so go test's default of one for each
+// parallelTests is how many parallel tests run at a time. They mostly wait, so go test's default of one for each
 // processor leaves a small machine idle. Under the race detector they mostly compute, and would starve each other.
-func atOnce() int {
+func parallelTests() int {
 	if Race {
 		return max(6, runtime.GOMAXPROCS(0))
 	}
@@ -31,7 +31,7 @@ func SideBySide() {
 	given := false
 	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" || f.Name == "test.fuzz" }) // fuzzers compute
 	if !given {
-		_ = flag.Set("test.parallel", strconv.Itoa(atOnce())) // a number is accepted
+		_ = flag.Set("test.parallel", strconv.Itoa(parallelTests())) // a number is accepted
 	}
 }
 

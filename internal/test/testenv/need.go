@@ -50,23 +50,23 @@ func Need(tb testing.TB, what string) {
 		tb.Fatalf("testenv: unknown need %q", what)
 		return
 	}
-	need(tb, what, probe(), os.Getenv(RequireVar))
+	skipOrFail(tb, what, probe(), os.Getenv(RequireVar))
 }
 
 // Lacks is Need for what turns out to be missing later, such as packages that an installed tool cannot
 // fetch.
 func Lacks(tb testing.TB, what string, missing error) {
 	tb.Helper()
-	need(tb, what, missing, os.Getenv(RequireVar))
+	skipOrFail(tb, what, missing, os.Getenv(RequireVar))
 }
 
-// need skips or fails the test if a tool is missing. It does not inspect the machine.
-func need(tb testing.TB, what string, missing error, require string) {
+// skipOrFail skips or fails the test if a tool is missing. It does not inspect the machine.
+func skipOrFail(tb testing.TB, what string, missing error, require string) {
 	tb.Helper()
 	if missing == nil {
 		return
 	}
-	if slices.Contains(split(require), what) {
+	if slices.Contains(splitList(require), what) {
 		tb.Fatalf("needs %s, which %s requires: %v", what, RequireVar, missing)
 		return
 	}

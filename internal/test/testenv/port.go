@@ -40,7 +40,7 @@ func Port(tb testing.TB) string {
 	for range 1000 {
 		port := lowestPort + rand.IntN(portsEnd()-lowestPort)
 		var release func()
-		if release, err = hold(port); err == nil {
+		if release, err = reservePort(port); err == nil {
 			tb.Cleanup(release)
 			return strconv.Itoa(port)
 		}

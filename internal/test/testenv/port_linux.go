@@ -7,10 +7,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// hold keeps a port with a socket that is bound but never listens. It binds without SO_REUSEADDR, which
+// reservePort keeps a port with a socket that is bound but never listens. It binds without SO_REUSEADDR, which
 // fails if any process has the port. It sets the option afterwards, which admits a server that sets it too,
 // as those of Go, Java, Node, HAProxy, nginx and Docker do.
-func hold(port int) (release func(), err error) {
+func reservePort(port int) (release func(), err error) {
 	// A child forked now would keep the UDP socket bound until its exec.
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()

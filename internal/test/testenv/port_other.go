@@ -11,9 +11,9 @@ import (
 // held has the ports of this process's tests as its keys.
 var held sync.Map
 
-// hold keeps a port from the other tests of this process. Bound sockets share a port by other rules here
+// reservePort keeps a port from the other tests of this process. Bound sockets share a port by other rules here
 // than on Linux, so none is kept open: another test process may draw the same port, though rarely.
-func hold(port int) (release func(), err error) {
+func reservePort(port int) (release func(), err error) {
 	if _, taken := held.LoadOrStore(port, true); taken {
 		return nil, fmt.Errorf("port %d belongs to another test", port)
 	}

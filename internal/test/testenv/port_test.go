@@ -17,7 +17,7 @@ func TestPortOutlastsItsServers(t *testing.T) {
 		t.Errorf("port %d is not between %d and %d", port, lowestPort, portsEnd())
 	}
 	for range 3 {
-		if release, err := hold(port); err == nil {
+		if release, err := reservePort(port); err == nil {
 			release()
 			t.Fatal("the port was given out twice")
 		}
@@ -61,7 +61,7 @@ func TestPortInUseIsPassedOver(t *testing.T) {
 	}
 	defer udp.Close()
 	for _, addr := range []net.Addr{tcp.Addr(), udp.LocalAddr()} {
-		if release, err := hold(int(netip.MustParseAddrPort(addr.String()).Port())); err == nil {
+		if release, err := reservePort(int(netip.MustParseAddrPort(addr.String()).Port())); err == nil {
 			release()
 			t.Errorf("a port in use for %s was given out", addr.Network())
 		}

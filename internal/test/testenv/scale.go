@@ -17,7 +17,7 @@ const Slack = 4
 // Bound returns the time that a test may assert: d in the serial strict stage,
 // four times d otherwise.
 func Bound(d time.Duration) time.Duration {
-	if strict() {
+	if isStrict() {
 		return d
 	}
 	return Slack * d
@@ -34,7 +34,7 @@ func Within(tb testing.TB, what string, took, limit time.Duration) {
 // Ratio is Bound for anything that is not a time: bytes, counts, quotients whose
 // upper limit is asserted.
 func Ratio(f float64) float64 {
-	if strict() {
+	if isStrict() {
 		return f
 	}
 	return Slack * f
@@ -42,18 +42,18 @@ func Ratio(f float64) float64 {
 
 // Clients returns how many clients a test should run: n, or an eighth of it (at least two) under the race
 // detector, which makes each several times as expensive.
-func Clients(n int) int { return clients(n, Race) }
+func Clients(n int) int { return scaleClients(n, Race) }
 
-func clients(n int, race bool) int {
+func scaleClients(n int, race bool) int {
 	if race {
 		return max(2, n/8)
 	}
 	return n
 }
 
-func strict() bool { return os.Getenv(StrictVar) == "1" }
+func isStrict() bool { return os.Getenv(StrictVar) == "1" }
 
-func split(list string) []string {
+func splitList(list string) []string {
 	var names []string
 	for name := range strings.SplitSeq(list, ",") {
 		if name = strings.TrimSpace(name); name != "" {

@@ -34,7 +34,7 @@ func TestNeed(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			v := &verdict{TB: t}
-			need(v, "node", c.missing, c.require)
+			skipOrFail(v, "node", c.missing, c.require)
 			if !strings.HasPrefix(v.said, c.want) || (c.want == "") != (v.said == "") {
 				t.Errorf("got %q, want %q", v.said, c.want)
 			}
@@ -105,7 +105,7 @@ func TestScale(t *testing.T) {
 		race bool
 		want int
 	}{{100, false, 100}, {100, true, 12}, {9, true, 2}, {1, false, 1}} {
-		if got := clients(c.n, c.race); got != c.want {
+		if got := scaleClients(c.n, c.race); got != c.want {
 			t.Errorf("clients(%d, race %v) = %d, want %d", c.n, c.race, got, c.want)
 		}
 	}

@@ -33,11 +33,11 @@ var ErrTruncated = errors.New("the stream ended without close_notify")
 
 // Strict wraps the transport of a TLS connection, so that only close_notify reads as io.EOF. On its own,
 // package tls also accepts a stream that simply ends between two records.
-func Strict(conn net.Conn) net.Conn { return strict{conn} }
+func Strict(conn net.Conn) net.Conn { return strictConn{conn} }
 
-type strict struct{ net.Conn }
+type strictConn struct{ net.Conn }
 
-func (c strict) Read(p []byte) (int, error) {
+func (c strictConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if errors.Is(err, io.EOF) {
 		err = ErrTruncated

@@ -23,11 +23,10 @@ type stunnel struct {
 	conns map[net.Conn]struct{} // nil: it has ended
 }
 
-// lastWords is how long a client that is still sending is heard out when the server has gone.
-const lastWords = time.Second
+// lingerTime is how long a client's input is still read and discarded after the server has gone.
+const lingerTime = time.Second
 
-// Stunnel returns the address at which those are let in to a server who do not speak TLS. It
-// ends with the test.
+// Stunnel starts a proxy from plain TCP to a TLS server, and returns its address. It ends with the test.
 func Stunnel(t testing.TB, to string) string {
 	t.Helper()
 	s := &stunnel{to: to, config: &tls.Config{InsecureSkipVerify: true}, conns: make(map[net.Conn]struct{})}
@@ -52,8 +51,8 @@ func (s *stunnel) stop() {
 	s.all.Wait()
 }
 
-// keep has a connection closed at the end.
-func (s *stunnel) keep(conn net.Conn) {
+// trackConn registers a connection for stop to close.
+func (s *stunnel) trackConn(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.conns == nil {
@@ -63,7 +62,7 @@ func (s *stunnel) keep(conn net.Conn) {
 	s.conns[conn] = struct{}{}
 }
 
-func (s *stunnel) drop(conn net.Conn) {
+func (s *stunnel) untrackConn(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, conn)
@@ -75,37 +74,37 @@ func (s *stunnel) serve() {
 		if err != nil {
 			return
 		}
-		s.keep(client)
+		s.trackConn(client)
 		s.all.Go(func() {
-			defer s.drop(client)
-			s.pass(client.(*net.TCPConn))
+			defer s.untrackConn(client)
+			s.proxyConn(client.(*net.TCPConn))
 		})
 	}
 }
 
-// hearer remembers how what is read has ended.
-type hearer struct {
+// errorRecorder remembers the error of the last read.
+type errorRecorder struct {
 	io.Reader
 	err error
 }
 
-func (h *hearer) Read(p []byte) (int, error) {
-	n, err := h.Reader.Read(p)
-	h.err = err
+func (r *errorRecorder) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	r.err = err
 	return n, err
 }
 
-func (s *stunnel) pass(client *net.TCPConn) {
+func (s *stunnel) proxyConn(client *net.TCPConn) {
 	defer client.Close()
 	from := &net.TCPAddr{IP: client.RemoteAddr().(*net.TCPAddr).IP}
 	under, err := (&net.Dialer{LocalAddr: from}).Dial("tcp", s.to)
 	if err != nil {
-		reset(client)
+		resetConn(client)
 		return
 	}
 	defer under.Close()
-	s.keep(under)
-	defer s.drop(under)
+	s.trackConn(under)
+	defer s.untrackConn(under)
 	for _, conn := range []net.Conn{client, under} { // or much waits here when one side reads nothing
 		_ = conn.(*net.TCPConn).SetWriteBuffer(32 << 10)
 	}
@@ -115,15 +114,15 @@ func (s *stunnel) pass(client *net.TCPConn) {
 	}
 	var both sync.WaitGroup
 	both.Go(func() {
-		said := &hearer{Reader: client}
+		said := &errorRecorder{Reader: client}
 		if _, err := io.Copy(over, said); err != nil {
 			if errors.Is(said.err, syscall.ECONNRESET) {
-				reset(under)
+				resetConn(under)
 			}
-			client.SetReadDeadline(time.Now().Add(lastWords))
+			client.SetReadDeadline(time.Now().Add(lingerTime))
 			_, _ = io.Copy(io.Discard, client) // or the client is reset, and does not get its answer
 			// A client that does not read either would never learn that the server has gone.
-			client.SetWriteDeadline(time.Now().Add(5 * lastWords))
+			client.SetWriteDeadline(time.Now().Add(5 * lingerTime))
 			return
 		}
 		_ = over.CloseWrite()
@@ -131,8 +130,8 @@ func (s *stunnel) pass(client *net.TCPConn) {
 	})
 	both.Go(func() {
 		if _, err := io.Copy(client, over); err != nil {
-			reset(client)
-			reset(under)
+			resetConn(client)
+			resetConn(under)
 			return
 		}
 		_ = client.CloseWrite()
@@ -140,8 +139,8 @@ func (s *stunnel) pass(client *net.TCPConn) {
 	both.Wait()
 }
 
-// reset closes a connection so that the other side learns of no orderly end.
-func reset(conn net.Conn) {
+// resetConn closes a connection with a TCP reset.
+func resetConn(conn net.Conn) {
 	_ = conn.(*net.TCPConn).SetLinger(0)
 	_ = conn.Close()
 }

@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// Authority signs certificates, which those trust who know File.
+// Authority is a certificate authority. Clients trust it by loading File.
 type Authority struct {
 	// File holds the authority's own certificate, in PEM.
 	File string
@@ -29,7 +29,7 @@ type Authority struct {
 func New(t testing.TB) *Authority {
 	t.Helper()
 	a := &Authority{File: filepath.Join(t.TempDir(), "ca.pem"), key: newKey(t)}
-	template := template("authority of the test", time.Now().Add(time.Hour))
+	template := certTemplate("authority of the test", time.Now().Add(time.Hour))
 	template.IsCA, template.BasicConstraintsValid, template.KeyUsage = true, true, x509.KeyUsageCertSign
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &a.key.PublicKey, a.key)
 	if err != nil {
@@ -38,7 +38,7 @@ func New(t testing.TB) *Authority {
 	if a.cert, err = x509.ParseCertificate(der); err != nil {
 		t.Fatal(err)
 	}
-	write(t, a.File, "CERTIFICATE", der)
+	writePEM(t, a.File, "CERTIFICATE", der)
 	return a
 }
 
@@ -54,7 +54,7 @@ func (a *Authority) Pair(t testing.TB, dir string, expires time.Time) (certFile,
 func (a *Authority) Named(t testing.TB, dir, file string, subject pkix.Name, expires time.Time, hosts ...string) (certFile, keyFile string) {
 	t.Helper()
 	key := newKey(t)
-	template := template("", expires)
+	template := certTemplate("", expires)
 	template.Subject, template.DNSNames, template.IPAddresses = subject, hosts, []net.IP{net.IPv4(127, 0, 0, 1)}
 	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
 	der, err := x509.CreateCertificate(rand.Reader, template, a.cert, &key.PublicKey, a.key)
@@ -66,8 +66,8 @@ func (a *Authority) Named(t testing.TB, dir, file string, subject pkix.Name, exp
 		t.Fatal(err)
 	}
 	certFile, keyFile = filepath.Join(dir, file+".crt"), filepath.Join(dir, file+".key")
-	write(t, certFile, "CERTIFICATE", der)
-	write(t, keyFile, "PRIVATE KEY", private)
+	writePEM(t, certFile, "CERTIFICATE", der)
+	writePEM(t, keyFile, "PRIVATE KEY", private)
 	return certFile, keyFile
 }
 
@@ -80,7 +80,7 @@ func newKey(t testing.TB) *ecdsa.PrivateKey {
 	return key
 }
 
-func template(name string, expires time.Time) *x509.Certificate {
+func certTemplate(name string, expires time.Time) *x509.Certificate {
 	serial, err := rand.Int(rand.Reader, big.NewInt(1<<62))
 	if err != nil {
 		panic(err) // crypto/rand does not fail
@@ -91,8 +91,8 @@ func template(name string, expires time.Time) *x509.Certificate {
 	}
 }
 
-// write replaces a file at once, so that nobody reads half of it.
-func write(t testing.TB, path, kind string, der []byte) {
+// writePEM replaces a file at once, so that nobody reads half of it.
+func writePEM(t testing.TB, path, kind string, der []byte) {
 	t.Helper()
 	if err := os.WriteFile(path+".new", pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600); err != nil {
 		t.Fatal(err)

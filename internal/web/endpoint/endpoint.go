@@ -28,7 +28,7 @@ func Has(endpoint string, path []byte) bool {
 		if endpoint[i] == '/' && i > 0 {
 			path = skipParameters(path)
 		}
-		c, rest := next(path)
+		c, rest := nextChar(path)
 		if len(path) == 0 || c != endpoint[i] {
 			return false
 		}
@@ -38,29 +38,29 @@ func Has(endpoint string, path []byte) bool {
 		}
 	}
 	path = skipParameters(path)
-	c, _ := next(path)
+	c, _ := nextChar(path)
 	return len(path) == 0 || c == '/' || endpoint == "/"
 }
 
 // MayReach is like [Has], but also holds if a server that resolves dots would find the path at the endpoint.
 func MayReach(endpoint string, path []byte) bool {
-	return Has(endpoint, path) || mayHaveDots(path) && strings.HasPrefix(pathpkg.Clean(string(decode(path)))+"/", endpoint+"/")
+	return Has(endpoint, path) || mayHaveDots(path) && strings.HasPrefix(pathpkg.Clean(string(decodePath(path)))+"/", endpoint+"/")
 }
 
 // Climbs reports whether a path has the segment "..", in any spelling.
 func Climbs(path []byte) bool {
-	return mayHaveDots(path) && bytes.Contains(append(decode(path), '/'), []byte("/../"))
+	return mayHaveDots(path) && bytes.Contains(append(decodePath(path), '/'), []byte("/../"))
 }
 
 func mayHaveDots(path []byte) bool {
 	return bytes.Contains(path, []byte("/.")) || bytes.IndexByte(path, '%') >= 0
 }
 
-// decode returns a copy of a path without parameters and escapes.
-func decode(path []byte) (plain []byte) {
+// decodePath returns a copy of a path without parameters and escapes.
+func decodePath(path []byte) (plain []byte) {
 	for path = WithoutParameters(path); len(path) > 0; {
 		var c byte
-		c, path = next(path)
+		c, path = nextChar(path)
 		plain = append(plain, c)
 	}
 	return plain
@@ -69,7 +69,7 @@ func decode(path []byte) (plain []byte) {
 // skipEmptySegments cuts off the empty segments with which a path goes on after a slash.
 func skipEmptySegments(path []byte) []byte {
 	for {
-		c, rest := next(skipParameters(path))
+		c, rest := nextChar(skipParameters(path))
 		if c != '/' {
 			return path
 		}
@@ -102,21 +102,21 @@ func skipParameters(path []byte) []byte {
 	return nil
 }
 
-// next is the first character of a path, which may be escaped, and what follows it.
-func next(path []byte) (c byte, rest []byte) {
+// nextChar is the first character of a path, which may be escaped, and what follows it.
+func nextChar(path []byte) (c byte, rest []byte) {
 	if len(path) == 0 {
 		return 0, nil
 	}
 	if path[0] == '%' && len(path) >= 3 {
-		if high, low := digit(path[1]), digit(path[2]); high >= 0 && low >= 0 {
+		if high, low := hexValue(path[1]), hexValue(path[2]); high >= 0 && low >= 0 {
 			return byte(high<<4 | low), path[3:]
 		}
 	}
 	return path[0], path[1:]
 }
 
-// digit is the value of a hexadecimal digit, or -1.
-func digit(c byte) int {
+// hexValue is the value of a hexadecimal digit, or -1.
+func hexValue(c byte) int {
 	switch {
 	case c >= '0' && c <= '9':
 		return int(c - '0')

@@ -62,7 +62,7 @@ func TestWithoutParameters(t *testing.T) {
 	}
 }
 
-// Whatever a server that resolves paths takes for the endpoint, the balancer does too, and a comet nothing else.
+// The balancer recognizes every path that a resolving server maps to the endpoint, and a comet serves no other.
 func FuzzReadersAgree(f *testing.F) {
 	for _, path := range []string{"cometd", "/cometd", "a/../cometd", "a/%2e%2E;x/cometd/b", "./cometd", "cometd/..", "cometd%2f..%2fa", "cometd/..;/a"} {
 		f.Add(path)

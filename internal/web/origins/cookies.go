@@ -6,9 +6,9 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// AllowsCookies says whether the cookies of a request may be taken for its user's will. That needs an Origin, which a
-// page can neither forge nor leave out of a POST or an upgrade, and a policy that does not admit every page. secure
-// says that the request came over TLS.
+// AllowsCookies reports whether a request's cookies are safe from cross-site forgery. That needs an Origin, which a page can
+// neither forge nor leave out of a POST or an upgrade, and a policy that does not admit every page. secure says that the
+// request came over TLS.
 func (p Policy) AllowsCookies(h *fasthttp.RequestHeader, secure bool) bool {
 	origin := string(h.Peek(fasthttp.HeaderOrigin))
 	if origin == "" || p.any || p.null || !p.Allows(origin, string(h.Host())) {

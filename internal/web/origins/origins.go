@@ -29,7 +29,7 @@ func Parse(list []string) (Policy, error) {
 	var errs []error
 	for i, entry := range list {
 		p.listed = true
-		if err := p.add(strings.TrimSpace(entry)); err != nil {
+		if err := p.addEntry(strings.TrimSpace(entry)); err != nil {
 			errs = append(errs, invalid.Entry(i+1, fmt.Errorf("origin %q: %w", entry, err)))
 		}
 	}
@@ -39,7 +39,7 @@ func Parse(list []string) (Policy, error) {
 	return p, nil
 }
 
-func (p *Policy) add(entry string) error {
+func (p *Policy) addEntry(entry string) error {
 	switch entry {
 	case "":
 		return errors.New("is empty")
@@ -60,13 +60,13 @@ func (p *Policy) add(entry string) error {
 	if strings.ContainsAny(authority, "/?#@") {
 		return errors.New("must be just scheme://host[:port]")
 	}
-	o, ok := parse(scheme, strings.TrimPrefix(authority, "*."))
+	o, ok := parseOrigin(scheme, strings.TrimPrefix(authority, "*."))
 	switch {
 	case !ok:
 		return errors.New("is not scheme://host[:port]")
 	case strings.Contains(o.host, "*"):
 		return errors.New("may only have * as the first label of the host")
-	case !ascii(o.host):
+	case !isASCII(o.host):
 		return errors.New("has a host that is not ASCII: browsers send its xn-- form")
 	case strings.HasPrefix(authority, "*."):
 		o.host = "." + o.host
@@ -99,14 +99,14 @@ func (p Policy) Allows(origin, host string) bool {
 	if !found {
 		return false
 	}
-	o, ok := parse(scheme, authority)
+	o, ok := parseOrigin(scheme, authority)
 	if !ok {
 		return false
 	}
 	if !p.listed {
 		// The Host header has no scheme. Parsing it with the origin's scheme lets either side omit the
 		// default port.
-		own, ok := parse(scheme, host)
+		own, ok := parseOrigin(scheme, host)
 		return ok && own == o
 	}
 	if _, ok := p.exact[o]; ok {
@@ -120,9 +120,9 @@ func (p Policy) Allows(origin, host string) bool {
 	return false
 }
 
-// parse brings a scheme and a host[:port] into the compared form. It takes what a
+// parseOrigin brings a scheme and a host[:port] into the compared form. It takes what a
 // header may hold, so it is stricter than a URL parser: no user, no path.
-func parse(scheme, authority string) (origin, bool) {
+func parseOrigin(scheme, authority string) (origin, bool) {
 	o := origin{scheme: strings.ToLower(scheme), host: authority}
 	colon := strings.LastIndexByte(authority, ':')
 	if strings.HasPrefix(authority, "[") {
@@ -148,13 +148,13 @@ func parse(scheme, authority string) (origin, bool) {
 	if bare == o.host && strings.Contains(bare, ":") {
 		return origin{}, false
 	}
-	if o.port == usualPort(o.scheme) {
+	if o.port == defaultPort(o.scheme) {
 		o.port = ""
 	}
 	return o, true
 }
 
-func usualPort(scheme string) string {
+func defaultPort(scheme string) string {
 	switch scheme {
 	case "http", "ws":
 		return "80"
@@ -164,7 +164,7 @@ func usualPort(scheme string) string {
 	return ""
 }
 
-func ascii(s string) bool {
+func isASCII(s string) bool {
 	for i := range len(s) {
 		if s[i] >= 0x80 {
 			return false

@@ -52,23 +52,23 @@ const (
 type Tag string
 
 // NewTag draws the tag of a new incarnation.
-func NewTag() Tag { return Tag(random(TagLen)) }
+func NewTag() Tag { return Tag(randomBase62(TagLen)) }
 
 // NameTag derives the tag of a stable name.
 func NameTag(name string) Tag {
 	sum := sha256.Sum256([]byte("halley comet name\x00" + name))
-	return Tag(spell(sum[:], TagLen))
+	return Tag(toBase62(sum[:], TagLen))
 }
 
 // Valid tells whether t has the form of a tag.
-func (t Tag) Valid() bool { return len(t) == TagLen && alphanumeric(string(t)) }
+func (t Tag) Valid() bool { return len(t) == TagLen && isAlphanumeric(string(t)) }
 
 // NewClientID makes the clientId of a new session of the incarnation t.
-func NewClientID(t Tag) string { return string(t) + random(clientIDRandom) }
+func NewClientID(t Tag) string { return string(t) + randomBase62(clientIDRandom) }
 
 // ClientIDTag reads the incarnation tag of a clientId.
 func ClientIDTag(id string) (Tag, bool) {
-	if len(id) != ClientIDLen || !alphanumeric(id) {
+	if len(id) != ClientIDLen || !isAlphanumeric(id) {
 		return "", false
 	}
 	return Tag(id[:TagLen]), true
@@ -76,12 +76,12 @@ func ClientIDTag(id string) (Tag, bool) {
 
 // NewCookie makes the cookie value of a new browser that is pinned to the comet
 // whose name has the tag t.
-func NewCookie(t Tag) string { return string(t) + random(cookieRandom) }
+func NewCookie(t Tag) string { return string(t) + randomBase62(cookieRandom) }
 
 // SplitCookie reads a cookie value: the name tag, and the random part, which
 // stays with a browser for good.
 func SplitCookie(value string) (t Tag, random string, ok bool) {
-	if len(value) != CookieLen || !alphanumeric(value) {
+	if len(value) != CookieLen || !isAlphanumeric(value) {
 		return "", "", false
 	}
 	return Tag(value[:TagLen]), value[TagLen:], true
@@ -91,7 +91,7 @@ func SplitCookie(value string) (t Tag, random string, ok bool) {
 // part.
 func Repin(t Tag, random string) string { return string(t) + random }
 
-func alphanumeric(s string) bool {
+func isAlphanumeric(s string) bool {
 	for i := range len(s) {
 		switch c := s[i]; {
 		case '0' <= c && c <= '9', 'A' <= c && c <= 'Z', 'a' <= c && c <= 'z':
@@ -102,8 +102,8 @@ func alphanumeric(s string) bool {
 	return true
 }
 
-// random spells n characters, each drawn evenly from the alphabet.
-func random(n int) string {
+// randomBase62 spells n characters, each drawn evenly from the alphabet.
+func randomBase62(n int) string {
 	out := make([]byte, 0, n)
 	var buf [64]byte
 	for {
@@ -120,9 +120,9 @@ func random(n int) string {
 	}
 }
 
-// spell maps the first n bytes of a hash to characters. The slight unevenness
+// toBase62 maps the first n bytes of a hash to characters. The slight unevenness
 // of the modulus does not matter for a name.
-func spell(sum []byte, n int) string {
+func toBase62(sum []byte, n int) string {
 	out := make([]byte, n)
 	for i := range out {
 		out[i] = alphabet[sum[i]%62]

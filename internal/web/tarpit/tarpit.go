@@ -24,17 +24,17 @@ type Client struct {
 	state atomic.Uint64 // hash of the clientId, with the refusal count in the low byte
 }
 
-const numberBits = 0xff
+const countMask = 0xff
 
 var seed = maphash.MakeSeed()
 
-func hash(clientID string) uint64 { return maphash.String(seed, clientID) &^ numberBits }
+func hashSession(clientID string) uint64 { return maphash.String(seed, clientID) &^ countMask }
 
 // Refused notes that the client was told that a session is lost.
 func (c *Client) Refused(clientID string) {
-	session, before, n := hash(clientID), c.state.Load(), uint64(1)
-	if before&^numberBits == session {
-		n = min(before&numberBits+1, numberBits)
+	session, before, n := hashSession(clientID), c.state.Load(), uint64(1)
+	if before&^countMask == session {
+		n = min(before&countMask+1, countMask)
 	}
 	c.state.Store(session | n)
 }
@@ -42,10 +42,10 @@ func (c *Client) Refused(clientID string) {
 // Delay is how long the next poll of that session is to wait; as a rule 0.
 func (c *Client) Delay(clientID string) time.Duration {
 	state := c.state.Load()
-	if state == 0 || state&^numberBits != hash(clientID) {
+	if state == 0 || state&^countMask != hashSession(clientID) {
 		return 0
 	}
-	return min(Longest, First<<min(state&numberBits-1, 10))
+	return min(Longest, First<<min(state&countMask-1, 10))
 }
 
 // Table is for servers that have no per-connection state. It has a fixed number of slots. A slot shared by

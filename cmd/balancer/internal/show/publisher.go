@@ -36,7 +36,7 @@ func (s *Show) publishNumbers(ctx context.Context) {
 	cfg.Transports, cfg.Proxy, cfg.TLS = []client.Transport{client.LongPolling}, nil, selfTLS()
 	cfg.BackoffMin = time.Second // as in CometD's clients
 	cfg.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
-		return (&net.Dialer{LocalAddr: s.dialer.Source(maxVisitors)}).DialContext(ctx, network, address)
+		return (&net.Dialer{LocalAddr: s.dialer.SourceAddr(maxVisitors)}).DialContext(ctx, network, address)
 	}
 	cfg.OnHandshake = func(r client.Reply) {
 		s.mu.Lock()

@@ -125,15 +125,15 @@ func (v *visitor) connectAndListen(ctx context.Context, cookies *crowd.Jar) (con
 		return false, err
 	}
 	v.markConnected()
-	if err := v.Hold(ctx, v.Advice.Interval); err != nil {
+	if err := v.SendHeldConnect(ctx, v.Advice.Interval); err != nil {
 		return true, err
 	}
 	return true, v.Listen(ctx)
 }
 
-// Patience, Replied and Received implement [crowd.Client].
-func (v *visitor) Patience(held time.Duration) time.Duration { return held + replyTimeout }
-func (v *visitor) Replied(*bayeux.Message)                   {}
+// ReplyTimeout, Replied and Received implement [crowd.Client].
+func (v *visitor) ReplyTimeout(held time.Duration) time.Duration { return held + replyTimeout }
+func (v *visitor) Replied(*bayeux.Message)                       {}
 
 func (v *visitor) Received(text []byte) {
 	all, _ := bayeux.Parse(text) // what cannot be read shows as missed
