@@ -59,7 +59,8 @@ func ParseAll(texts [][]byte) ([]Message, error) {
 		if err != nil {
 			return nil, err
 		}
-		if all = append(all, messages...); len(all) > maxMessagesIn(size) {
+		all = append(all, messages...)
+		if len(all) > maxMessagesIn(size) {
 			return nil, errTooMany
 		}
 	}

@@ -34,32 +34,3 @@ func FuzzBroadcast(f *testing.F) {
 		}
 	})
 }
-
-func FuzzJSONPSetsNoPrototype(f *testing.F) {
-	for in, want := range map[string]string{
-		`{"__proto__" :"__proto__","a\"__proto__":1}`: `{"__proto___" :"__proto__","a\"__proto__":1}`,
-		`["\\",{"\u005f_proto__":1}]`:                 `["\\",{"\u005f_proto___":1}]`,
-	} {
-		if got := string(AppendJSONP(nil, "f", []byte(in))); got != "/**/f("+want+");" {
-			f.Errorf("%s gives %s", in, got)
-		}
-		f.Add([]byte(in))
-	}
-	f.Fuzz(func(t *testing.T, in []byte) {
-		out := appendWithoutPrototypes(nil, in)
-		if json.Valid(in) && (!json.Valid(out) || RawJSON(out).Field(prototypeKey) != "") {
-			t.Errorf("%s gives %s", in, out)
-		}
-	})
-}
-
-func TestNamesThatCometDTakes(t *testing.T) {
-	for name, want := range map[string]bool{
-		"/a.b": true, "/a / b": true, "/{x}/a": true, "/a{x}/*": true, "/{}/**": true,
-		"/a ": false, "/a/* ": false, "/  /a": false, "/{x}/a/*": false,
-	} {
-		if CometDTakes(name) != want {
-			t.Errorf("%q: want %t", name, want)
-		}
-	}
-}

@@ -2,6 +2,7 @@ package bayeux
 
 import (
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -86,4 +87,15 @@ func FuzzChannel(f *testing.F) {
 			seen[p] = true
 		}
 	})
+}
+
+func TestCoversAgreesWithCovering(t *testing.T) {
+	names := []string{"/**", "/*", "/a", "/ab", "/a/*", "/a/**", "/a/b", "/a/b*", "/ab/c", "/a/b/*", "/a/b/**", "/a/b/c"}
+	for _, pattern := range names {
+		for _, name := range names {
+			if got, want := Covers(pattern, name), slices.Contains(Covering(name), pattern); got != want {
+				t.Errorf("Covers(%s, %s) = %v", pattern, name, got)
+			}
+		}
+	}
 }

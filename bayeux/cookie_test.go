@@ -22,7 +22,6 @@ func TestSetCookie(t *testing.T) {
 	}
 }
 
-
 func TestMistakesInACookie(t *testing.T) {
 	c := Cookie{Name: "a b", Domain: "a;b", Path: "x", SameSite: "none", Partitioned: true}
 	err := c.Validate()
@@ -31,7 +30,8 @@ func TestMistakesInACookie(t *testing.T) {
 			t.Errorf("%v says nothing of %s", err, setting)
 		}
 	}
-	if c = DefaultCookie(); c.Validate() != nil {
+	c = DefaultCookie()
+	if c.Validate() != nil {
 		t.Errorf("the default: %v", c.Validate())
 	}
 }

@@ -98,7 +98,8 @@ func JSON(value any) (RawJSON, error) {
 	var text []byte
 	raw, _ := value.(RawJSON)
 	if raw != "" {
-		if text = []byte(raw); !json.Valid(text) {
+		text = []byte(raw)
+		if !json.Valid(text) {
 			return "", ErrSyntax
 		}
 	} else {

@@ -245,7 +245,8 @@ func (r RawJSON) Strings() ([]string, bool) {
 	var out []string
 	ok := true
 	v.ForEach(func(_, e gjson.Result) bool {
-		if ok = e.Type == gjson.String; ok {
+		ok = e.Type == gjson.String
+		if ok {
 			out = append(out, e.String())
 		}
 		return ok

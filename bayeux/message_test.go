@@ -1,8 +1,11 @@
 package bayeux
 
 import (
+	"encoding/json"
 	"errors"
+	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -158,4 +161,86 @@ func FuzzParse(f *testing.F) {
 			m.Subscription.Strings()
 		}
 	})
+}
+
+func TestNumberOfMessagesIsBoundedBySize(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		message string
+		n       int
+		want    error
+	}{
+		{"{}", 4096, nil},
+		{"{}", 4097, ErrNotMessages},
+		{`{"id":"1"}`, 5000, ErrNotMessages},
+		{`{"channel":"/a"}`, 5000, nil},
+	} {
+		array := "[" + strings.Repeat(c.message+",", c.n-1) + c.message + "]"
+		for form, texts := range map[string][][]byte{
+			"an array": {[]byte(array)},
+			"a form":   slices.Repeat([][]byte{[]byte(c.message)}, c.n),
+		} {
+			got, err := ParseAll(texts)
+			if !errors.Is(err, c.want) || err == nil && len(got) != c.n {
+				t.Errorf("%d times %s in %s: %d messages, error %v", c.n, c.message, form, len(got), err)
+			}
+		}
+	}
+}
+
+// MaxDepth is the depth up to which a body is taken; brackets in strings, escaped
+// quotes among them, do not count.
+func TestDepth(t *testing.T) {
+	nested := func(depth int) string { // with the message and the array around it
+		return `[{"data":` + strings.Repeat("[", depth-2) + strings.Repeat("]", depth-2) + `}]`
+	}
+	if _, err := Parse([]byte(nested(MaxDepth))); err != nil {
+		t.Errorf("%d levels: %v", MaxDepth, err)
+	}
+	if _, err := Parse([]byte(nested(MaxDepth + 1))); !errors.Is(err, ErrTooDeep) {
+		t.Errorf("%d levels: %v", MaxDepth+1, err)
+	}
+	flat := `[{"data":"\"` + strings.Repeat(`[{`, MaxDepth) + `\\","more":[` + strings.Repeat(`[],`, MaxDepth) + `1]}]`
+	if _, err := Parse([]byte(flat)); err != nil {
+		t.Errorf("brackets in a string, or one after the other: %v", err)
+	}
+	if _, err := Parse([]byte(strings.Repeat("[", 1<<20))); !errors.Is(err, ErrTooDeep) {
+		t.Errorf("a million brackets: %v", err)
+	}
+}
+
+// A message that is accepted alone is also accepted in the array in which it is passed on.
+func TestWhatIsTakenCanBePassedOn(t *testing.T) {
+	for depth, want := range map[int]error{MaxDepth - 2: nil, MaxDepth - 1: ErrTooDeep} {
+		data := strings.Repeat("[", depth) + strings.Repeat("]", depth)
+		_, alone := Parse([]byte(` {"data":` + data + `}`))
+		_, raw := JSON(RawJSON(data))
+		_, encoded := JSON(json.RawMessage(data))
+		if !errors.Is(alone, want) || !errors.Is(raw, want) || !errors.Is(encoded, want) {
+			t.Errorf("data of %d levels: %v, %v and %v, want %v", depth, alone, raw, encoded, want)
+		}
+	}
+	if _, err := JSON(RawJSON("\"\xff\"")); !errors.Is(err, ErrSyntax) {
+		t.Errorf("not UTF-8: %v", err)
+	}
+}
+
+// BenchmarkPassOn measures what a comet does with the JSON of a frame: it parses it, and encodes each message again.
+func BenchmarkPassOn(b *testing.B) {
+	message := `,{"id":"12345","channel":"/rooms/1","clientId":"IDtue26Zr2RyIDtue26Zr2RyIDtue2","data":{"number":12345,"text":"` + strings.Repeat("x", 70) + `"}}`
+	for _, n := range []int{1, 50} {
+		b.Run(fmt.Sprint(n), func(b *testing.B) {
+			body := []byte("[" + strings.Repeat(message, n)[1:] + "]")
+			b.ReportAllocs()
+			for b.Loop() {
+				messages, err := Parse(body)
+				if err != nil {
+					b.Fatal(err)
+				}
+				for i := range messages {
+					messages[i].AppendBroadcast(nil)
+				}
+			}
+		})
+	}
 }

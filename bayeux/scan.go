@@ -46,7 +46,8 @@ func valueEnd(s string, i int) (end, deepest int) {
 			depth++
 			deepest = max(deepest, depth)
 		case ']', '}':
-			if depth--; depth < 0 {
+			depth--
+			if depth < 0 {
 				return i, deepest
 			}
 		case ',', ' ', '\t', '\n', '\r':

@@ -398,7 +398,7 @@ func TestIsolated(t *testing.T) {
 		n := start(t, plan{change: func(c *oort.Config) { c.Static = []string{stranger.url, aliasOf(t, "late")} }})
 		check := func(n *node, after time.Duration, want string) {
 			t.Helper()
-			<-time.After(after)
+			time.Sleep(after) // virtual time
 			err, metric := n.cloud.Isolated(), n.metric("halley_oort_isolated", "")
 			if (err == nil) != (want == "") || (metric == 0) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
 				t.Errorf("%v with the metric at %v, want %q", err, metric, want)

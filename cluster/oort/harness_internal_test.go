@@ -134,7 +134,7 @@ func TestMain(m *testing.M) {
 
 // countSessions returns how many handshakes the peer has accepted when some virtual time has passed.
 func (p *javaPeer) countSessions(after time.Duration) int {
-	<-time.After(after)
+	time.Sleep(after) // virtual time
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.session

@@ -97,7 +97,7 @@ func TestOnlyOldServersGetTheJoinAgain(t *testing.T) {
 			c, _ := runCloud(t, p, nil)
 			checkJoins := func(when string, want int) {
 				t.Helper()
-				<-time.After(c.cfg.JoinRetry * 3 / 4)
+				time.Sleep(c.cfg.JoinRetry * 3 / 4) // virtual time
 				got := 0
 				for len(p.got) > 0 {
 					if m := <-p.got; m.Channel == channelJoin {

@@ -118,7 +118,8 @@ func explainMissingLink(n *cluster.Node, l *link) missingLink {
 		return g
 	}
 	var refusal *client.ReplyError
-	switch g.err = l.whyUnjoined(); {
+	g.err = l.whyUnjoined()
+	switch {
 	case l.state == Joined:
 		g.reason, g.err = missingOneWay, errors.New("it has not joined this comet")
 	case l.state.isConnected():

@@ -56,7 +56,7 @@ func TestUnjoinedStaticCometIsLogged(t *testing.T) {
 		done := make(chan error, 1)
 		go func() { done <- c.Run(ctx) }()
 		lines := func(after time.Duration) []observer.LoggedEntry {
-			<-time.After(after)
+			time.Sleep(after) // virtual time
 			synctest.Wait()
 			got := logs.FilterMessageSnippet("is not joined").All()
 			logs.TakeAll()

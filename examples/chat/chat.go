@@ -87,7 +87,8 @@ func (c *chat) sendMemberList(p seti.Presence) {
 	if c.rooms[room] == nil {
 		c.rooms[room] = make(map[string]bool)
 	}
-	if c.rooms[room][name] = true; !p.Present && !c.isOnline(p.User) {
+	c.rooms[room][name] = true
+	if !p.Present && !c.isOnline(p.User) {
 		delete(c.rooms[room], name)
 	}
 	members := slices.Sorted(maps.Keys(c.rooms[room]))

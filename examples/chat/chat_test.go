@@ -85,7 +85,8 @@ func arrive(t *testing.T, address string, transport client.Transport, name strin
 	shaken := make(chan struct{}, 1)
 	cfg.OnHandshake = func(client.Reply) { shaken <- struct{}{} }
 	var err error
-	if p.Client, err = client.New(cfg); err != nil {
+	p.Client, err = client.New(cfg)
+	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())

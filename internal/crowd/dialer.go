@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"maps"
 	"net"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
@@ -63,7 +65,8 @@ func NewDialer(ctx context.Context, target string, trust *tls.Config, token stri
 	if u.Path == "" {
 		u.Path = "/"
 	}
-	if trust = trust.Clone(); trust == nil {
+	trust = trust.Clone()
+	if trust == nil {
 		trust = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
 	trust.ServerName = u.Hostname()
@@ -149,3 +152,60 @@ func (d *Dialer) forwardedFor(client int) string {
 }
 
 func (d *Dialer) usesTLS() bool { return d.target.Scheme == "https" || d.target.Scheme == "wss" }
+
+// MaxClients bounds how many clients there can be, by the addresses of 127.0.0.0/8 that are used.
+const MaxClients = 1 << 20
+
+// SourceAddr returns a client's own address. It is nil if the server is on another machine, or the system has only one
+// loopback address.
+func (d *Dialer) SourceAddr(client int) net.Addr {
+	if !d.spreadSources {
+		return nil
+	}
+	return net.TCPAddrFromAddrPort(netip.AddrPortFrom(localAddress(client), 0))
+}
+
+// canSpreadSources says whether clients of a host may have addresses of their own: the host resolves to IPv4
+// loopback, and the system has all of 127.0.0.0/8, as Linux does.
+func canSpreadSources(ctx context.Context, u *url.URL) bool {
+	addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip4", u.Hostname())
+	if err != nil {
+		return false
+	}
+	for _, a := range addrs {
+		if !a.Unmap().IsLoopback() {
+			return false
+		}
+	}
+	probe, err := (&net.ListenConfig{}).Listen(ctx, "tcp", net.JoinHostPort(localAddress(MaxClients-1).String(), "0"))
+	if err != nil {
+		return false
+	}
+	probe.Close()
+	return len(addrs) > 0
+}
+
+// localAddress returns the source address of client n, for up to MaxClients clients. Addresses start at
+// 127.1.0.1 and never end in 0 or 255.
+func localAddress(n int) netip.Addr {
+	last, n := n%254+1, n/254
+	return netip.AddrFrom4([4]byte{127, byte(1 + n>>8), byte(n), byte(last)})
+}
+
+// Authorize returns a copy of header with the Authorization for the user of a URL or for a token, if there is one.
+func Authorize(header http.Header, user *url.Userinfo, token string) (http.Header, error) {
+	with := http.Header{}
+	maps.Copy(with, header)
+	switch {
+	case user != nil && token != "":
+		return nil, errors.New("the URL has a user name and there is a token, but only one of them can be sent")
+	case (user != nil || token != "") && header.Get("Authorization") != "":
+		return nil, errors.New("--header has Authorization and there is a token or a user name, but only one of them can be sent")
+	case user != nil:
+		password, _ := user.Password()
+		with.Set("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(user.Username()+":"+password)))
+	case token != "":
+		with.Set("Authorization", "Bearer "+token)
+	}
+	return with, nil
+}

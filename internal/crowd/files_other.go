@@ -2,5 +2,5 @@
 
 package crowd
 
-// OpenFiles knows of no limit here.
-func OpenFiles() (int, bool) { return 0, false }
+// FreeDescriptors knows of no limit here.
+func FreeDescriptors() (int, bool) { return 0, false }

@@ -330,10 +330,14 @@ func TestDeadlineBeforeTheFirstRequest(t *testing.T) {
 	}
 }
 
-func TestInvalidURL(t *testing.T) {
-	for _, url := range []string{"", "127.0.0.1:8080/cometd", "ftp://127.0.0.1/", "http://", "http:///cometd", "%"} {
-		if _, err := NewDialer(t.Context(), url, nil, "", time.Second); !errors.Is(err, ErrURL) {
-			t.Errorf("%q: %v", url, err)
+func TestReasonsAreCountedTogether(t *testing.T) {
+	for text, want := range map[string]string{
+		"connect: dial tcp 127.1.0.3:0->127.0.0.1:1: connect: refused": "connect: dial tcp 127.0.0.1:1: connect: refused",
+		"1->2":             "2",
+		"closed with 1006": "closed with 1006",
+	} {
+		if got := ErrorText(errors.New(text)); got != want {
+			t.Errorf("%q: %q", text, got)
 		}
 	}
 }

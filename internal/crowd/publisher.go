@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/sleep"
 )
 
 // Room is a channel of a run. It has one publisher, so its messages have one order.
@@ -22,7 +23,7 @@ func (r *Room) Has(m Mark) bool { return m.Room == r.Index && m.Seq < r.Publishe
 
 // Publisher sends messages for a session.
 type Publisher struct {
-	Link    Link // from [Link.Beside]
+	Link    Link // from [Link.ForSending]
 	Session string
 	Marks   *Marks
 	Timeout time.Duration // for an answer
@@ -78,13 +79,8 @@ func PublishedAs[R interface{ Has(Mark) bool }](reply *bayeux.Message, rooms []R
 
 // Sleep waits, or returns the cause if ctx ends first.
 func Sleep(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return context.Cause(ctx)
-	}
-	select {
-	case <-time.After(d):
+	if sleep.For(ctx, d) {
 		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
+	return context.Cause(ctx)
 }

@@ -77,7 +77,8 @@ func (s *Seen) Has(seq int64) bool {
 // Missing yields the gaps of all numbers below limit.
 func (s *Seen) Missing(limit int64, yield func(Gap)) {
 	for _, g := range s.gaps {
-		if g.To = min(g.To, limit); g.From < g.To {
+		g.To = min(g.To, limit)
+		if g.From < g.To {
 			yield(g)
 		}
 	}

@@ -1,6 +1,7 @@
 package crowd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -89,7 +90,8 @@ func (s *Session) Handshake() error {
 		return err
 	}
 	// The clone does not keep the whole reply in memory.
-	if s.ID = strings.Clone(reply.ClientID); s.ID == "" {
+	s.ID = strings.Clone(reply.ClientID)
+	if s.ID == "" {
 		return errors.New("the reply to the handshake has no clientId")
 	}
 	return nil
@@ -218,4 +220,32 @@ func (s *Session) roundTrip(channel, fields string, args ...any) (reply *bayeux.
 		}
 	}
 	return nil, &RequestError{channel, err}
+}
+
+// Advice is the latest advice that a session has received.
+type Advice struct {
+	Reconnect                      bayeux.Reconnect
+	Interval, Timeout, MaxInterval time.Duration
+}
+
+var defaultAdvice = Advice{Timeout: time.Minute}
+
+// update applies the advice of a reply, if it has one.
+func (a *Advice) update(text bayeux.RawJSON, keepOmitted bool) {
+	n, ok := bayeux.ParseAdvice(text)
+	if !ok {
+		return
+	}
+	if !keepOmitted {
+		*a = defaultAdvice
+	}
+	// The clone does not keep the whole reply in memory.
+	a.Reconnect = cmp.Or(bayeux.Reconnect(strings.Clone(string(n.Reconnect))), a.Reconnect)
+	a.MaxInterval = cmp.Or(n.MaxInterval, a.MaxInterval)
+	if n.Interval >= 0 {
+		a.Interval = n.Interval
+	}
+	if n.Timeout >= 0 {
+		a.Timeout = n.Timeout
+	}
 }

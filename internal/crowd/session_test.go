@@ -17,7 +17,8 @@ func TestAdvice(t *testing.T) {
 	} {
 		a := before
 		for _, text := range []bayeux.RawJSON{`{"interval":5}`, ``} {
-			if a.update(text, keep); a != want {
+			a.update(text, keep)
+			if a != want {
 				t.Errorf("keep %v, after %q: %+v", keep, text, a)
 			}
 		}

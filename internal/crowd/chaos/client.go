@@ -63,7 +63,8 @@ func (c *client) connectWithRetries() bool {
 	next, wait := stepHandshake, c.startDelay
 	for {
 		if c.failure != nil && c.ctx.Err() == nil {
-			if next, wait = c.planRetry(); next == stepGiveUp {
+			next, wait = c.planRetry()
+			if next == stepGiveUp {
 				c.run.countGone(c, c.failure)
 				return false
 			}
@@ -72,11 +73,13 @@ func (c *client) connectWithRetries() bool {
 			c.disconnect()
 			return false
 		}
-		if c.failure = c.tryConnectLimited(next); c.failure != nil {
+		c.failure = c.tryConnectLimited(next)
+		if c.failure != nil {
 			continue
 		}
 		c.markConnected(c.run.now())
-		if c.failure = c.sendNextConnect(); c.failure == nil {
+		c.failure = c.sendNextConnect()
+		if c.failure == nil {
 			return true
 		}
 	}

@@ -1,6 +1,8 @@
 package chaos
 
 import (
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -39,5 +41,39 @@ func TestExpectations(t *testing.T) {
 		if err == nil && want != "" || err != nil && (want == "" || !strings.HasPrefix(err.Error(), want)) {
 			t.Errorf("%s: %v\nwant %s", text, err, want)
 		}
+	}
+}
+
+// Each name in an expectation selects the right figure, and each operator compares correctly.
+func TestEachExpectation(t *testing.T) {
+	r := &Report{Clients: 100, Connected: 98, Stray: 3, Total: Outcome{
+		Hit: 4, Away: 5, Refused: 6, Unknown: 7, HandshakePeak: 8, Deliveries: Deliveries{Delivered: 90, Missed: 10, Doubled: 11, Late: 12, Overtaken: 13},
+		Back: Times{P50: 21, P90: 22, P99: 23, Max: 24}, Latency: Times{P50: 31, P90: 32, P99: 33, Max: 34},
+	}}
+	want := map[string]string{
+		"absent": "2", "stray": "3", "hit": "4", "away": "5", "refused": "6", "unknown": "7", "handshakes.peak": "8", "missed": "10", "doubled": "11", "late": "12", "overtaken": "13",
+		"back.p50": "21ms", "back.p90": "22ms", "back.p99": "23ms", "back.max": "24ms", "latency.p50": "31ms", "latency.p90": "32ms", "latency.p99": "33ms", "latency.max": "34ms",
+	}
+	if names := slices.Sorted(maps.Keys(want)); !slices.Equal(names, Expectable()) {
+		t.Fatalf("%q can be expected, want %q", Expectable(), names)
+	}
+	for name, value := range want {
+		for op, holds := range map[string]bool{"=": true, "<=": true, ">=": true, "<": false, ">": false} {
+			e, err := ParseExpectation(name + op + value)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := r.Check([]Expectation{e}); (err == nil) != holds {
+				t.Errorf("%s: %v", e, err)
+			}
+		}
+	}
+	// A percentage refers to all expected deliveries.
+	e, err := ParseExpectation("missed=10%")
+	if err == nil {
+		err = r.Check([]Expectation{e})
+	}
+	if err != nil {
+		t.Error(err)
 	}
 }

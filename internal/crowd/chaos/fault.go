@@ -91,7 +91,8 @@ func (c Command) run(ctx context.Context, begun func(string), patience time.Dura
 // leaves running, such as a restarted server, keeps them open and would die once nobody reads them.
 func createOutputFiles() (output, stderr *os.File, err error) {
 	for _, f := range []**os.File{&output, &stderr} {
-		if *f, err = os.CreateTemp("", "comet-chaos-"); err != nil {
+		*f, err = os.CreateTemp("", "comet-chaos-")
+		if err != nil {
 			return nil, nil, fmt.Errorf("a file for the output: %w", err)
 		}
 		os.Remove((*f).Name()) // the file remains usable while open
@@ -125,7 +126,8 @@ func (t *tail) Write(p []byte) (int, error) {
 func (t *tail) errorSuffix() string {
 	var lines []string
 	for line := range strings.Lines(string(t.text)) {
-		if line = strings.TrimSpace(line); line != "" {
+		line = strings.TrimSpace(line)
+		if line != "" {
 			lines = append(lines, line)
 		}
 	}

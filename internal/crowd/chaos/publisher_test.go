@@ -3,8 +3,6 @@ package chaos
 import (
 	"bytes"
 	"context"
-	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -19,43 +17,6 @@ import (
 	"github.com/halleycomet/halley/internal/crowd/crowdtest"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
-
-// publishLink is a link that refuses writes until a given time, and then answers each request.
-type publishLink struct {
-	crowd.Link
-	opens  time.Time
-	answer func(id string) string
-	last   string // the id of the last message
-}
-
-func (l *publishLink) Duplex() bool                          { return false }
-func (l *publishLink) SetDeadline(time.Time)                 {}
-func (l *publishLink) Close()                                {}
-func (l *publishLink) ForSending(context.Context) crowd.Link { return l }
-
-func (l *publishLink) Send(request []byte) error {
-	if time.Now().Before(l.opens) {
-		return errors.New("connection refused")
-	}
-	all, err := bayeux.Parse(request)
-	if err != nil {
-		return err
-	}
-	l.last = all[0].ID
-	return nil
-}
-
-func (l *publishLink) Receive() (*[]byte, error) {
-	text := crowd.NewBuffer()
-	*text = append(*text, l.answer(l.last)...)
-	return text, nil
-}
-
-func answer(successful bool, why string) func(string) string {
-	return func(id string) string {
-		return fmt.Sprintf(`[{"channel":"/x","id":%q,"successful":%v,"error":%q}]`, id, successful, why)
-	}
-}
 
 // What becomes of ten messages, one each 100 ms.
 func TestWhatBecomesOfAMessage(t *testing.T) {
@@ -111,7 +72,8 @@ func TestWhoPollsPublishesWhileItsConnectIsBroken(t *testing.T) {
 		case bytes.Contains(body, []byte(bayeux.MetaSubscribe)):
 			subscribed[from] = true
 		case bytes.Contains(body, []byte(bayeux.MetaConnect)) && !subscribed[from]:
-			if connects[from]++; connects[from] > 3 {
+			connects[from]++
+			if connects[from] > 3 {
 				panic(http.ErrAbortHandler)
 			}
 		}

@@ -1,7 +1,6 @@
 package chaos
 
 import (
-	"context"
 	"strings"
 	"testing"
 	"time"
@@ -11,35 +10,6 @@ import (
 	"github.com/halleycomet/halley/internal/crowd/crowdtest"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
-
-// quickConfig is a run that takes no longer than a test may.
-func quickConfig(url string) Config {
-	c := DefaultConfig()
-	c.URL, c.Clients, c.Rooms, c.Publishers, c.Rate = url, 20, 4, 2, 200
-	c.Late = 10 * time.Second // a busy machine is not what is tested
-	c.Duration, c.Settle, c.Grace = 500*time.Millisecond, testenv.Bound(250*time.Millisecond), testenv.Bound(5*time.Second)
-	return c
-}
-
-func mustRun(t *testing.T, cfg Config) *Report {
-	t.Helper()
-	cfg.Log = func(line string) { t.Log(line) }
-	r, err := Run(t.Context(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return r
-}
-
-// act is a fault that a test does itself.
-type act func()
-
-func (a act) String() string { return "a test" }
-func (a act) Do(_ context.Context, begun func(string)) error {
-	begun("a test")
-	a()
-	return nil
-}
 
 func TestNothingHappens(t *testing.T) {
 	testenv.Heavy(t)
@@ -124,17 +94,6 @@ func TestCountsAreExact(t *testing.T) {
 	}
 }
 
-// timeCheck judges a time in milliseconds, which is least at best, and up to slack more on a quiet machine.
-type timeCheck func(t *testing.T, what string, ms float64, least, slack time.Duration)
-
-// atLeast is the timeCheck that holds on a busy machine, too.
-func atLeast(t *testing.T, what string, ms float64, least, _ time.Duration) {
-	t.Helper()
-	if ms < toMillis(least) {
-		t.Errorf("%s: %.1f ms, want at least %v", what, ms, least)
-	}
-}
-
 func TestDelays(t *testing.T) {
 	testenv.Heavy(t)
 	testDelays(t, atLeast)
@@ -166,7 +125,7 @@ func testWhatWaitsForAStalledServerIsLate(t *testing.T, check timeCheck) {
 			f := crowdtest.New(t)
 			f.Refuse = func(_ string, n int, m *bayeux.Message) string {
 				if n == 10 && bayeux.KindOf(m.Channel) == bayeux.Broadcast {
-					<-time.After(stall)
+					time.Sleep(stall) // the fault under test
 				}
 				return ""
 			}

@@ -188,7 +188,8 @@ func (srv *Server) handleMessages(body []byte, host string, conn *websocket.Conn
 		more := ""
 		switch m.Channel {
 		case bayeux.MetaConnect:
-			if s.socket = conn; m.Advice == "" {
+			s.socket = conn
+			if m.Advice == "" {
 				held = s
 			}
 			fallthrough
@@ -272,7 +273,8 @@ func (srv *Server) Forget(which func(subscription string, n int) bool) int {
 	defer srv.mu.Unlock()
 	n, forgotten := 0, 0
 	for id, s := range srv.sessions {
-		if n++; !which(s.subscription, n-1) {
+		n++
+		if !which(s.subscription, n-1) {
 			continue
 		}
 		forgotten++

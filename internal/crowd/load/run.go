@@ -104,7 +104,8 @@ func newRun(ctx context.Context, cfg Config) (*run, error) {
 		if runtime.GOOS != "linux" {
 			return nil, fmt.Errorf("process %d: memory and CPU time are read from /proc, which only exists on Linux", cfg.PID)
 		}
-		if r.server, err = crowd.OpenProcess(cfg.PID); err != nil {
+		r.server, err = crowd.OpenProcess(cfg.PID)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -152,7 +153,8 @@ func (r *run) waitToSettle(ctx context.Context) error { return crowd.Sleep(ctx, 
 
 func (r *run) readMemory(into *int64) (err error) {
 	if r.server != nil {
-		if *into, err = r.server.Resident(); err != nil {
+		*into, err = r.server.Resident()
+		if err != nil {
 			return fmt.Errorf("the server's memory: %w", err)
 		}
 	}

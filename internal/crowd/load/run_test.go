@@ -286,7 +286,8 @@ func TestAnInterruptEndsTheRun(t *testing.T) {
 		cfg.Duration = time.Minute
 		var lines []string
 		cfg.Log = func(line string) {
-			if lines = append(lines, line); strings.HasPrefix(line, "measuring") {
+			lines = append(lines, line)
+			if strings.HasPrefix(line, "measuring") {
 				stop()
 			}
 		}

@@ -125,7 +125,8 @@ func (f *Files) readAll() ([][]byte, error) {
 	var errs []error
 	for i, path := range f.paths {
 		var err error
-		if contents[i], err = Read(path); err != nil {
+		contents[i], err = Read(path)
+		if err != nil {
 			errs = append(errs, err)
 		}
 	}

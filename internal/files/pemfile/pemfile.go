@@ -113,7 +113,8 @@ func (p *parser) readText(text string) error {
 
 // finishBlock decodes the open block.
 func (p *parser) finishBlock() (err error) {
-	if p.open.Bytes, err = base64.StdEncoding.DecodeString(p.body.String()); err != nil {
+	p.open.Bytes, err = base64.StdEncoding.DecodeString(p.body.String())
+	if err != nil {
 		return p.blockError("is damaged: it is not valid base64")
 	}
 	if p.open.Type == "CERTIFICATE" {

@@ -77,12 +77,14 @@ func LoadDialer(f DialerFiles) (*Dialer, error) {
 	d := &Dialer{serverName: f.ServerName, insecure: f.Insecure}
 	var err error
 	if f.CAFile != "" {
-		if d.authorities, err = LoadAuthorities(f.CAFile); err != nil {
+		d.authorities, err = LoadAuthorities(f.CAFile)
+		if err != nil {
 			return nil, err
 		}
 	}
 	if f.CertFile != "" || f.KeyFile != "" {
-		if d.pair, err = loadPair(f.CertFile, f.KeyFile); err != nil {
+		d.pair, err = loadPair(f.CertFile, f.KeyFile)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -125,7 +127,8 @@ func (d *Dialer) Config(host string) *tls.Config {
 		}
 	}
 	cfg := d.current.Clone()
-	if cfg.ServerName = d.serverName; cfg.ServerName == "" {
+	cfg.ServerName = d.serverName
+	if cfg.ServerName == "" {
 		cfg.ServerName = host
 	}
 	return cfg

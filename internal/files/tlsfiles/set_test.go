@@ -1,7 +1,9 @@
 package tlsfiles
 
 import (
+	"crypto/tls"
 	"crypto/x509/pkix"
+	"net"
 	"os"
 	"strings"
 	"testing"
@@ -70,5 +72,28 @@ func TestFilesAreReadAgain(t *testing.T) {
 	}
 	if got := testutil.CollectAndCount(FilesCollector(append(files, files[0])), "halley_tls_certificate_expiry_timestamp_seconds"); got != 2 {
 		t.Errorf("%d metrics of the expiry", got)
+	}
+}
+
+func TestServerNegotiatesHTTP1(t *testing.T) {
+	t.Parallel()
+	authority := tlstest.New(t)
+	set, err := Load(authority.Pair(t, t.TempDir(), time.Now().Add(time.Hour)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for offer, want := range map[string]string{"http/1.0": "http/1.0", "h2 http/1.0 http/1.1": "http/1.1"} {
+		cfg, err := Client(authority.File)
+		if err != nil {
+			t.Fatal(err)
+		}
+		cfg.ServerName, cfg.NextProtos = "localhost", strings.Fields(offer)
+		near, far := net.Pipe()
+		go tls.Server(far, set.Server()).Handshake()
+		conn := tls.Client(near, cfg)
+		if err := conn.Handshake(); err != nil || conn.ConnectionState().NegotiatedProtocol != want {
+			t.Errorf("offered %s: %q, %v", offer, conn.ConnectionState().NegotiatedProtocol, err)
+		}
+		near.Close()
 	}
 }

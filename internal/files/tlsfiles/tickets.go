@@ -100,7 +100,8 @@ func parseTicketKeys(data []byte) ([]TicketKey, error) {
 	number := 0
 	for line := range bytes.Lines(data) {
 		number++
-		if line = bytes.TrimSpace(line); len(line) == 0 || line[0] == '#' {
+		line = bytes.TrimSpace(line)
+		if len(line) == 0 || line[0] == '#' {
 			continue
 		}
 		key, err := base64.StdEncoding.DecodeString(string(line))

@@ -50,7 +50,8 @@ func (f *File) logWarnings(ctx context.Context, log *zap.Logger) {
 	for {
 		current := make(map[string]bool)
 		for _, w := range f.namedWarnings() {
-			if current[w.Error()] = true; !logged[w.Error()] {
+			current[w.Error()] = true
+			if !logged[w.Error()] {
 				log.Warn("a file of certificates is used, but has a mistake", zap.Error(w))
 			}
 		}

@@ -79,7 +79,8 @@ func parseLines(data []byte) (list []Entry, warnings []error, err error) {
 		if strings.Contains(strings.TrimSpace(comment), "\r") {
 			warnings = append(warnings, fmt.Errorf("line %d: a carriage return does not end the comment; end lines with LF or CRLF", n))
 		}
-		if line = strings.TrimSpace(line); line != "" {
+		line = strings.TrimSpace(line)
+		if line != "" {
 			if err := g.add(line); err != nil {
 				errs = append(errs, fmt.Errorf("line %d: %w", n, err))
 			}

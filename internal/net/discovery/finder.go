@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/internal/files/filewatch"
+	"github.com/halleycomet/halley/internal/sleep"
 )
 
 // fileCheckPeriod is the pause between two checks of the file.
@@ -191,11 +192,7 @@ func (f *Finder) pollName(ctx context.Context, l lookup, at *watchedName) {
 			return
 		}
 		f.applyLookup(l, at, got, err)
-		pause := time.NewTimer(f.cfg.Pause())
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
-			pause.Stop()
+		if !sleep.For(ctx, f.cfg.Pause()) {
 			return
 		}
 	}

@@ -213,14 +213,16 @@ var sysOps = sync.Pool{New: func() any {
 	}
 	o.read = func(fd uintptr) {
 		for {
-			if o.n, o.err = unix.Read(int(fd), o.buf); !errors.Is(o.err, syscall.EINTR) {
+			o.n, o.err = unix.Read(int(fd), o.buf)
+			if !errors.Is(o.err, syscall.EINTR) {
 				return
 			}
 		}
 	}
 	o.peek = func(fd uintptr) {
 		for {
-			if o.n, _, o.err = unix.Recvfrom(int(fd), o.one[:], unix.MSG_PEEK|unix.MSG_DONTWAIT); !errors.Is(o.err, syscall.EINTR) {
+			o.n, _, o.err = unix.Recvfrom(int(fd), o.one[:], unix.MSG_PEEK|unix.MSG_DONTWAIT)
+			if !errors.Is(o.err, syscall.EINTR) {
 				return
 			}
 		}
@@ -228,14 +230,16 @@ var sysOps = sync.Pool{New: func() any {
 	o.poll = func(fd uintptr) {
 		o.ready[0].Fd = int32(fd) //nolint:gosec // descriptors are small
 		for {
-			if o.n, o.err = unix.Poll(o.ready[:], 0); !errors.Is(o.err, syscall.EINTR) {
+			o.n, o.err = unix.Poll(o.ready[:], 0)
+			if !errors.Is(o.err, syscall.EINTR) {
 				return
 			}
 		}
 	}
 	o.write = func(fd uintptr) {
 		for {
-			if o.n, o.err = unix.Write(int(fd), o.buf); !errors.Is(o.err, syscall.EINTR) {
+			o.n, o.err = unix.Write(int(fd), o.buf)
+			if !errors.Is(o.err, syscall.EINTR) {
 				return
 			}
 		}

@@ -37,7 +37,7 @@ func parked(t *testing.T) (s *Poller, c *Conn, client, server *net.TCPConn) {
 	t.Helper()
 	s = New()
 	running(t, s)
-	client, server = pair(t)
+	client, server = testenv.TCPPair(t)
 	return s, conn(t, s, server), client, server
 }
 
@@ -227,7 +227,7 @@ func TestTryReadBesidesAReader(t *testing.T) {
 
 func TestEnd(t *testing.T) {
 	s := New()
-	_, server := pair(t)
+	_, server := testenv.TCPPair(t)
 	if _, ok := s.Conn(server); ok {
 		t.Error("given out before Run")
 	}
@@ -273,7 +273,7 @@ func TestStress(t *testing.T) {
 	// All connections come first: the fastest armer ends the poller, which then gives out no more.
 	clients := make(map[*Conn]*net.TCPConn)
 	for range 16 {
-		client, server := pair(t)
+		client, server := testenv.TCPPair(t)
 		clients[conn(t, s, server)] = client
 	}
 	var all, armers sync.WaitGroup

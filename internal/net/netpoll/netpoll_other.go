@@ -52,3 +52,6 @@ type TLS struct{ *tls.Conn }
 
 // Server speaks TLS over conn.
 func Server(conn net.Conn, config *tls.Config) net.Conn { return tls.Server(conn, config) }
+
+// Reset always returns false on this system.
+func Reset(net.Conn) bool { return false }

@@ -12,26 +12,6 @@ import (
 
 func TestMain(m *testing.M) { testenv.Main(m) }
 
-// pair is the two ends of a TCP connection.
-func pair(t *testing.T) (client, server *net.TCPConn) {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	c, err := net.Dial("tcp", ln.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, err := ln.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { c.Close(); s.Close() })
-	return c.(*net.TCPConn), s.(*net.TCPConn)
-}
-
 func running(t *testing.T, w *Poller) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -69,7 +49,7 @@ func TestWatch(t *testing.T) {
 		for _, when := range []string{"before Run", "before Watch", "after"} {
 			t.Run(name+" "+when, func(t *testing.T) {
 				w := New()
-				client, server := pair(t)
+				client, server := testenv.TCPPair(t)
 				gone := make(chan struct{})
 				switch when {
 				case "before Run":
@@ -98,8 +78,8 @@ func TestWatch(t *testing.T) {
 func TestCancel(t *testing.T) {
 	w := New()
 	running(t, w)
-	client, server := pair(t)
-	otherClient, other := pair(t)
+	client, server := testenv.TCPPair(t)
+	otherClient, other := testenv.TCPPair(t)
 	cancel := w.Watch(server, func() { t.Error("called after cancel") })
 	cancel()
 	cancel()
@@ -117,7 +97,7 @@ func TestCancel(t *testing.T) {
 // The consistency check, which the other tests rely on, detects corrupted state.
 func TestConsistencyCheck(t *testing.T) {
 	p, c, _, _ := parked(t)
-	_, server := pair(t)
+	_, server := testenv.TCPPair(t)
 	conn(t, p, server).Arm(Readable, make(events, 1))
 	c.Arm(Readable, make(events, 1))
 	first := c.slot
@@ -157,7 +137,7 @@ func TestUnwatched(t *testing.T) {
 	if err := w.Run(ctx); err != nil {
 		t.Error(err)
 	}
-	_, server := pair(t)
+	_, server := testenv.TCPPair(t)
 	w.Watch(server, nil)()
 }
 

@@ -6,6 +6,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // hijacked is a connection as fasthttp gives it away.
@@ -21,7 +23,7 @@ func TestReset(t *testing.T) {
 		"under TLS": func(c net.Conn) net.Conn { return tls.Server(c, &tls.Config{}) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			client, server := pair(t)
+			client, server := testenv.TCPPair(t)
 			c := wrapped(server)
 			if Reset(c) {
 				t.Error("it stands")
@@ -33,7 +35,7 @@ func TestReset(t *testing.T) {
 				t.Errorf("it ended in order, %v", err)
 			}
 
-			client, server = pair(t)
+			client, server = testenv.TCPPair(t)
 			c = wrapped(server)
 			io.WriteString(client, "said")
 			client.SetLinger(0)

@@ -230,7 +230,8 @@ func (s *tlsSocket) flushLocked() error {
 		return nil
 	}
 	n, err := tryWrite(s.raw, s.buffered)
-	if s.buffered = s.buffered[n:]; len(s.buffered) == 0 {
+	s.buffered = s.buffered[n:]
+	if len(s.buffered) == 0 {
 		s.buffered = nil
 	}
 	return err

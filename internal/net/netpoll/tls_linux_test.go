@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/internal/net/contain"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
 
@@ -57,7 +59,7 @@ func unixPair(t *testing.T) (client, server *net.UnixConn) {
 
 // Input that package tls has buffered is reported as readable, although epoll cannot see it.
 func TestTLSReportsBufferedInput(t *testing.T) {
-	a, b := pair(t)
+	a, b := testenv.TCPPair(t)
 	p, client, server := secured(t, a, b)
 	w := make(events, 1)
 	for _, first := range []func([]byte) (int, error){server.Read, p.TryRead} {
@@ -142,7 +144,7 @@ func TestTLSWritesOnceWhateverThereIsRoomFor(t *testing.T) {
 
 // A client that provokes TLS replies and never reads them gets an error.
 func TestTLSOutputBufferIsBounded(t *testing.T) {
-	a, b := pair(t)
+	a, b := testenv.TCPPair(t)
 	_, _, server := secured(t, a, b)
 	for {
 		_, err := server.socket.Write(make([]byte, 1000))
@@ -152,5 +154,31 @@ func TestTLSOutputBufferIsBounded(t *testing.T) {
 		if err != nil {
 			break
 		}
+	}
+}
+
+// drillConn panics when package tls asks it for a record.
+type drillConn struct{ net.Conn }
+
+func (drillConn) Read([]byte) (int, error) { panic(contain.Drill) }
+
+func TestTLSReadsNothingAfterAPanic(t *testing.T) {
+	t.Parallel()
+	under, accepted := unixPair(t)
+	polled, client, server := secured(t, under, accepted)
+	reports := 0
+	server.OnPanic(func(net.Addr, *contain.Panic) { reports++ })
+	server.socket.Conn = drillConn{server.socket.Conn}
+	if _, err := client.Write([]byte("x")); err != nil {
+		t.Fatal(err)
+	}
+	for _, read := range []func([]byte) (int, error){server.Read, polled.TryRead, server.Read} {
+		n, err := read(make([]byte, 1))
+		if _, ok := errors.AsType[*contain.Panic](err); !ok || n != 0 {
+			t.Errorf("read %d bytes, error %v", n, err)
+		}
+	}
+	if reports != 1 {
+		t.Errorf("%d reports", reports)
 	}
 }

@@ -50,7 +50,8 @@ func ParseKeys(text string) ([][]byte, error) {
 	var keys [][]byte
 	var errs []error
 	for item := range strings.SplitSeq(text, ",") {
-		if item = strings.TrimSpace(item); item == "" {
+		item = strings.TrimSpace(item)
+		if item == "" {
 			continue
 		}
 		key, ok := decodeKey(item)

@@ -6,6 +6,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestQuiet(t *testing.T) {
@@ -22,29 +24,15 @@ func TestQuiet(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			ln, err := net.Listen("tcp", "127.0.0.1:0")
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer ln.Close()
-			conn, err := net.Dial("tcp", ln.Addr().String())
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer conn.Close()
-			peer, err := ln.Accept()
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer peer.Close()
-			raw, err := conn.(*net.TCPConn).SyscallConn()
+			conn, peer := testenv.TCPPair(t)
+			raw, err := conn.SyscallConn()
 			if err != nil {
 				t.Fatal(err)
 			}
 			if !Quiet(raw) {
 				t.Fatal("not quiet at first")
 			}
-			if err := then(peer.(*net.TCPConn)); err != nil {
+			if err := then(peer); err != nil {
 				t.Fatal(err)
 			}
 			for end := time.Now().Add(5 * time.Second); Quiet(raw); {

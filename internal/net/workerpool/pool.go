@@ -98,7 +98,8 @@ func (p *Pool) startMore() {
 	for range min(maxRunning(), waiting) {
 		p.startLocked()
 	}
-	if p.watching = waiting > 0; p.watching {
+	p.watching = waiting > 0
+	if p.watching {
 		p.overdue.Reset(overdueAfter)
 	}
 }
@@ -109,7 +110,8 @@ func (p *Pool) nextTask() Task {
 	defer p.mu.Unlock()
 	if p.head == len(p.queue) {
 		p.running--
-		if p.queue, p.head = p.queue[:0], 0; cap(p.queue) > maxIdleQueue {
+		p.queue, p.head = p.queue[:0], 0
+		if cap(p.queue) > maxIdleQueue {
 			p.queue = nil
 		}
 		return nil
@@ -134,7 +136,8 @@ func (p *Pool) replaceBlocked() {
 func (p *Pool) removeWorker() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.workers--; p.workers == 0 && p.closed != nil {
+	p.workers--
+	if p.workers == 0 && p.closed != nil {
 		close(p.closed)
 	}
 }

@@ -84,7 +84,8 @@ func (c *Conn) Write(op byte, payload []byte, deadline time.Time) error {
 		*frame = wsframe.AppendFrame(*frame, wsframe.Fin|op, payload)
 	}
 	c.conn.SetWriteDeadline(deadline)
-	if _, c.writeErr = c.conn.Write(*frame); c.writeErr != nil {
+	_, c.writeErr = c.conn.Write(*frame)
+	if c.writeErr != nil {
 		return c.writeErr
 	}
 	if op == wsframe.OpClose {

@@ -110,7 +110,8 @@ func (d *Decoder) readFrame(p []byte) (f frame, n int, err error) {
 		if size == 0 || err != nil {
 			return frame{}, len(p), err
 		}
-		if n = size; h.Size <= uint64(len(p)-n) {
+		n = size
+		if h.Size <= uint64(len(p)-n) {
 			payload := p[n : n+int(h.Size)]
 			applyMask(payload, h.Mask, 0)
 			return frame{h, payload, true}, n + len(payload), nil
@@ -121,7 +122,8 @@ func (d *Decoder) readFrame(p []byte) (f frame, n int, err error) {
 	chunk := p[n:][:min(uint64(len(p)-n), pt.remaining)]
 	applyMask(chunk, pt.frame.Mask, int((pt.frame.Size-pt.remaining)%4))
 	pt.remaining -= uint64(len(chunk))
-	switch n += len(chunk); {
+	n += len(chunk)
+	switch {
 	case pt.frame.Op() >= OpClose:
 		pt.control = append(pt.control, chunk...)
 	case !pt.skipped:

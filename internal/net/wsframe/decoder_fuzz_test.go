@@ -40,7 +40,8 @@ func decodeAll(stream []byte, step, limit int, deflate bool) (h heard) {
 		h.at++
 		for len(piece) > 0 {
 			var got Message
-			if got, piece, h.end = d.Next(piece); h.end != nil {
+			got, piece, h.end = d.Next(piece)
+			if h.end != nil {
 				return h
 			}
 			h.inPieces = h.inPieces || d.part != nil && d.part.begun
@@ -94,7 +95,8 @@ func readAll(t *testing.T, stream []byte, limit int, deflate bool) (h heard) {
 			h.end = endOf(err)
 			return h
 		}
-		if h.add(byte(kind), body); len(body) > limit {
+		h.add(byte(kind), body)
+		if len(body) > limit {
 			h.end = ErrTooLarge
 			return h
 		}

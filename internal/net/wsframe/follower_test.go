@@ -104,7 +104,8 @@ func TestFramesOfEveryFormAtEverySplit(t *testing.T) {
 						if f.Between() != (j == 0 || j == len(form) && op != 0x88) {
 							t.Fatalf("% x at %d, then %d: between is %v", form, i, j, f.Between())
 						}
-						if messages += f.Feed(form[j:]); messages != begins {
+						messages += f.Feed(form[j:])
+						if messages != begins {
 							t.Fatalf("% x at %d, then %d: %d messages", form, i, j, messages)
 						}
 						if f.Closed() != (op == 0x88) || f.Between() == f.Closed() {
@@ -169,7 +170,8 @@ func FuzzFrames(f *testing.F) {
 			}
 			n = min(n, len(stream)-at)
 			cut.Feed(stream[at : at+n])
-			if at += n; cut.Between() != want[at] {
+			at += n
+			if cut.Between() != want[at] {
 				t.Fatalf("after %d of % x: between is %v", at, stream, cut.Between())
 			}
 		}
@@ -207,7 +209,8 @@ func TestCloseFrame(t *testing.T) {
 		t.Errorf("% x, want % x", got, want)
 	}
 	var f wsframe.Follower
-	if f.Feed(wsframe.Close(wsframe.GoingAway)); !f.Closed() {
+	f.Feed(wsframe.Close(wsframe.GoingAway))
+	if !f.Closed() {
 		t.Error("our own close frame is not one")
 	}
 }

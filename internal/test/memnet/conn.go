@@ -112,7 +112,8 @@ func (c *Conn) Write(p []byte) (n int, err error) {
 		if room := BufferSize - c.inFlight - c.peer.received.Len(); room > 0 && (mine || !c.writing) {
 			part := p[n:min(len(p), n+room)]
 			c.sendLocked(segment{data: bytes.Clone(part)})
-			if n += len(part); n == len(p) {
+			n += len(part)
+			if n == len(p) {
 				return n, nil
 			}
 			continue

@@ -149,7 +149,8 @@ func TestWritesWaitForRoomAndDoNotMix(t *testing.T) {
 		const size = 3 * memnet.BufferSize
 		p.client.SetWriteDeadline(time.Now().Add(time.Second))
 		n, err := p.client.Write(make([]byte, size))
-		if p.is("a write that nobody reads", err, os.ErrDeadlineExceeded); n != memnet.BufferSize {
+		p.is("a write that nobody reads", err, os.ErrDeadlineExceeded)
+		if n != memnet.BufferSize {
 			p.Errorf("wrote %d bytes", n)
 		}
 		p.client.SetWriteDeadline(time.Time{})
@@ -193,7 +194,8 @@ func TestEnds(t *testing.T) {
 			p.client.SetLinger(0)
 			p.client.Close()
 			p.reads(p.server, "last", syscall.ECONNRESET)
-			if p.is("a write", write(p.server, "x"), syscall.ECONNRESET); !p.server.WasReset() {
+			p.is("a write", write(p.server, "x"), syscall.ECONNRESET)
+			if !p.server.WasReset() {
 				p.Error("WasReset is false")
 			}
 		},
@@ -216,11 +218,13 @@ func TestEnds(t *testing.T) {
 			p.server.OnHangup(func() { calls <- "wanted" })
 			p.server.OnHangup(func() { calls <- "cancelled" })()
 			write(p.client, "x")
-			if time.Sleep(time.Second); len(calls) != 0 {
+			time.Sleep(time.Second)
+			if len(calls) != 0 {
 				p.Error("data counts as a hang-up")
 			}
 			p.client.CloseWrite()
-			if time.Sleep(time.Second); len(calls) != 1 || <-calls != "wanted" || p.server.WasReset() {
+			time.Sleep(time.Second)
+			if len(calls) != 1 || <-calls != "wanted" || p.server.WasReset() {
 				p.Error("not reported exactly once, or as a reset")
 			}
 		},

@@ -67,3 +67,10 @@ func TestPortInUseIsPassedOver(t *testing.T) {
 		}
 	}
 }
+
+func TestTCPPair(t *testing.T) {
+	client, server := TCPPair(t)
+	if client.LocalAddr().String() != server.RemoteAddr().String() {
+		t.Errorf("the client is at %v, but the server's peer at %v", client.LocalAddr(), server.RemoteAddr())
+	}
+}

@@ -56,7 +56,8 @@ func isStrict() bool { return os.Getenv(StrictVar) == "1" }
 func splitList(list string) []string {
 	var names []string
 	for name := range strings.SplitSeq(list, ",") {
-		if name = strings.TrimSpace(name); name != "" {
+		name = strings.TrimSpace(name)
+		if name != "" {
 			names = append(names, name)
 		}
 	}

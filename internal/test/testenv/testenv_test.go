@@ -96,7 +96,8 @@ func TestScale(t *testing.T) {
 	}
 	for took, want := range map[time.Duration]string{time.Second: "", 2 * time.Second: "error: it took 2s, beyond 1s"} {
 		v := &verdict{TB: t}
-		if Within(v, "it", took, time.Second); v.said != want {
+		Within(v, "it", took, time.Second)
+		if v.said != want {
 			t.Errorf("got %q, want %q", v.said, want)
 		}
 	}

@@ -29,7 +29,8 @@ func TestReceive(t *testing.T) {
 		if n := Receive(v, 2*time.Second, "a number", c); n != 7 || v.said != "" {
 			t.Errorf("%d, %q", n, v.said)
 		}
-		if Receive(v, 2*time.Second, "another", c); v.said != "fail: waited 2s in vain: another" {
+		Receive(v, 2*time.Second, "another", c)
+		if v.said != "fail: waited 2s in vain: another" {
 			t.Errorf("nothing comes: %q", v.said)
 		}
 	})

@@ -31,7 +31,8 @@ func Stunnel(t testing.TB, to string) string {
 	t.Helper()
 	s := &stunnel{to: to, config: &tls.Config{InsecureSkipVerify: true}, conns: make(map[net.Conn]struct{})}
 	var err error
-	if s.Listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+	s.Listener, err = net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
 		t.Fatal(err)
 	}
 	s.all.Go(s.serve)

@@ -84,7 +84,8 @@ func WithoutParameters(path []byte) []byte {
 	}
 	var plain []byte
 	for len(path) > 0 {
-		if path = skipParameters(path); len(path) > 0 {
+		path = skipParameters(path)
+		if len(path) > 0 {
 			plain, path = append(plain, path[0]), path[1:]
 		}
 	}

@@ -98,7 +98,8 @@ func Read(raw []byte) (head Head) {
 		if len(line) == 0 || line[len(line)-1] != '\r' {
 			return Head{Odd: "header lines must end in CR LF\n"}
 		}
-		if line = line[:len(line)-1]; len(line) == 0 {
+		line = line[:len(line)-1]
+		if len(line) == 0 {
 			break
 		}
 		if line[0] == ' ' || line[0] == '\t' {

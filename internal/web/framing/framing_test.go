@@ -66,7 +66,8 @@ func TestCloses(t *testing.T) {
 		if got := Closes(&h); got != want {
 			t.Errorf("%q: %v", options, got)
 		}
-		if EndIfLast(&h); h.ConnectionClose() != want {
+		EndIfLast(&h)
+		if h.ConnectionClose() != want {
 			t.Errorf("%q ends the connection: %v", options, !want)
 		}
 	}

@@ -113,7 +113,8 @@ func randomBase62(n int) string {
 			if b >= 248 {
 				continue
 			}
-			if out = append(out, alphabet[b%62]); len(out) == n {
+			out = append(out, alphabet[b%62])
+			if len(out) == n {
 				return string(out)
 			}
 		}

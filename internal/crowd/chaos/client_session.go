@@ -1,0 +1,183 @@
+package chaos
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/crowd"
+)
+
+// ReplyTimeout, Received and Replied implement [crowd.Client].
+func (c *client) ReplyTimeout(held time.Duration) time.Duration {
+	return c.behaviour().Like.replyTimeout(held, c.Advice.Timeout)
+}
+
+func (c *client) Received(text []byte) {
+	c.connectSentAt = 0
+	c.run.countDeliveries(c, text)
+}
+
+func (c *client) Replied(m *bayeux.Message) { c.run.countReply(m) }
+
+// tryConnect starts a session or resumes the current one, and sends a connect that asks for an immediate reply.
+func (c *client) tryConnect(next step) *failure {
+	if err := c.logIn(); err != nil {
+		return c.failureOf(stepHandshake, err)
+	}
+	if err := c.Dial(c.ctx, c.run.dialer, c.behaviour().Transport, c.run.addressIndex(c.number), c.cookies); err != nil {
+		return c.failureOf(next, err)
+	}
+	if c.away && c.audit != nil {
+		c.audit.returned = c.run.now()
+	}
+	if next == stepHandshake {
+		c.run.tally.countHandshake(c.run.now())
+		c.subscribed = false
+		if err := c.Handshake(); err != nil {
+			return c.failureOf(stepHandshake, err)
+		}
+		if t := c.subscribe(); t != nil {
+			return t
+		}
+	}
+	c.connectSentAt = c.run.now()
+	return c.failureOf(stepConnect, c.Connect())
+}
+
+// subscribe subscribes the session unless it already is. A refusal is a failure only for a client that has
+// never connected; others carry on and retry with their next connect.
+func (c *client) subscribe() *failure {
+	if c.room == nil || c.subscribed {
+		return nil
+	}
+	if !c.everConnected {
+		c.subscribedAt = c.run.now() // even if refused: the client may still connect, and subscribe a little later
+	}
+	switch t := c.failureOf(stepConnect, c.Subscribe(c.room.Channel)); {
+	case t == nil:
+		c.subscribed = true
+		if c.audit != nil && !c.everConnected && !c.Durable() {
+			c.run.notDurable.Store(true)
+		}
+	case !t.refused || !c.everConnected || t.reconnect == bayeux.ReconnectHandshake:
+		return t
+	default:
+		c.run.countFailure("not subscribed: " + t.why)
+	}
+	return nil
+}
+
+// sendNextConnect follows a successful connect with the next, which the server holds.
+func (c *client) sendNextConnect() *failure {
+	c.retry = retryState{}
+	if t := c.subscribe(); t != nil {
+		return t
+	}
+	return c.failureOf(stepConnect, c.SendHeldConnect(c.ctx, c.Advice.Interval))
+}
+
+// disconnect ends the session. If that succeeds, a client whose connect was still held counts as having come back.
+func (c *client) disconnect() {
+	if c.behaviour().Transport == crowd.LongPolling {
+		c.run.connectSlots <- struct{}{}
+		defer func() { <-c.run.connectSlots }()
+	}
+	if c.Disconnect(c.run.ctx, networkDelay) && c.away && c.connectSentAt > 0 {
+		c.markConnected(c.connectSentAt)
+	}
+}
+
+// failureOf converts an error of the session into a failure, or returns nil.
+func (c *client) failureOf(at step, err error) *failure {
+	if err == nil {
+		return nil
+	}
+	t := c.describeError(at, err)
+	t.cause = err
+	return t
+}
+
+func (c *client) describeError(at step, err error) *failure {
+	channel := bayeux.MetaConnect
+	if failed, ok := errors.AsType[*crowd.RequestError](err); ok {
+		channel, err = failed.Channel, failed.Err
+	}
+	if no, ok := errors.AsType[*crowd.RefusedError](err); ok {
+		return &failure{step: at, refused: true, reconnect: no.Reconnect, why: fmt.Sprintf("refused: %.200s", no.Reason)}
+	}
+	var late net.Error
+	switch {
+	case errors.Is(err, crowd.ErrDisconnected):
+		return &failure{step: at, refused: true, reconnect: bayeux.ReconnectNone, why: "the server has ended the session"}
+	case errors.Is(err, crowd.ErrNoReply):
+		return &failure{step: at, why: fmt.Sprintf("%v on %s", err, channel), wrongURL: at == stepHandshake}
+	case errors.As(err, &late) && late.Timeout():
+		return &failure{step: at, why: "no answer in time"}
+	}
+	return &failure{step: at, why: crowd.ErrorText(err), wrongURL: c.isWrongURL(err)}
+}
+
+// isWrongURL reports whether err shows that there is no Bayeux server at the URL. A refused upgrade counts only
+// if all clients use WebSocket.
+func (c *client) isWrongURL(err error) bool {
+	var moved crowd.RedirectError
+	var status crowd.StatusError
+	var refused crowd.UpgradeError
+	switch {
+	case errors.As(err, &moved):
+		return true
+	case errors.As(err, &status):
+		return status == http.StatusNotFound
+	case errors.As(err, &refused):
+		return c.run.cfg.Transport == crowd.WebSocket && (refused.Code == http.StatusNotFound || refused.Code == http.StatusOK)
+	}
+	return false
+}
+
+// ErrDenied is in the error of a run whose clients were turned away as if they had no login.
+var ErrDenied = errors.New("access denied")
+
+// loginState is how far a client is with Config.Login.
+type loginState uint8
+
+const (
+	loginDue    loginState = iota // it logs in before it connects
+	loginFresh                    // it has not been connected since it logged in
+	loginProven                   // it has been connected with this login
+)
+
+// logIn logs the client in, if that is due.
+func (c *client) logIn() error {
+	if c.login != loginDue || len(c.run.cfg.Login) == 0 {
+		return nil
+	}
+	err := c.run.dialer.LogIn(c.ctx, c.run.cfg.Login, c.number+1, c.run.addressIndex(c.number), c.cookies)
+	if err == nil {
+		c.login = loginFresh
+	}
+	return err
+}
+
+// hasLostLogin reports whether the client's failure calls for another login. One that has never worked is not repeated:
+// that would hide a balancer that sends users away from their login.
+func (c *client) hasLostLogin() bool {
+	err := c.failure.cause
+	gotPage := errors.Is(err, crowd.ErrNoReply) && c.failure.step == stepHandshake || crowd.StatusOf(err) == http.StatusOK
+	return len(c.run.cfg.Login) > 0 && c.everConnected && (crowd.IsDenial(err) || gotPage)
+}
+
+// forgetLogin makes the client begin anew, as a reloaded page does, and returns the pause before that.
+func (c *client) forgetLogin() time.Duration {
+	wait := backoffStep
+	if c.login == loginProven {
+		wait = 0
+		c.run.countFailure("lost its login")
+	}
+	c.HangUp() // a WebSocket keeps the login of its upgrade
+	c.login, c.Advice.Reconnect = loginDue, ""
+	return wait
+}

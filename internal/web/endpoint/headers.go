@@ -1,0 +1,41 @@
+package endpoint
+
+// APIPath is the path below which comets serve the HTTP API.
+const APIPath = "/halley/v1"
+
+// CheckAgent is the User-Agent of a balancer's health checks, in every release.
+const CheckAgent = "halley-balancer check"
+
+// PagesHeader has the value NoPages in the answers to health checks of a comet that serves only Bayeux and the API. Any
+// other server may have pages.
+const (
+	PagesHeader = "Halley-Pages"
+	NoPages     = "none"
+)
+
+// WarningHeader is in a comet's answers to health checks while it serves, but its operator should look at it.
+const WarningHeader = "Halley-Warning"
+
+// APIHeader is in a comet's answers to health checks if it has the API. The balancer learns from it where to send API
+// requests.
+const APIHeader = "Halley-Api"
+
+// The values of [APIHeader].
+const (
+	APIOffered = "v1"
+	// APIElsewhere means that the comet is leaving or cut off. In the answer to an API request, it promises that the
+	// request has had no effect.
+	APIElsewhere = "elsewhere"
+)
+
+// IdempotencyKey is the header that makes a publish safe to repeat. Comets refuse it on channels that are not durable,
+// so the balancer may resend any publish that has it.
+const IdempotencyKey = "Idempotency-Key"
+
+// RequestAge is a header in a handshake or upgrade that a balancer has delayed or repeats. Its values add up to the
+// milliseconds since the client sent it. One more is UpgradeUsed if the WebSocket has carried a session. A client that
+// sends it only makes its own cookies count for less.
+const (
+	RequestAge  = "Halley-Request-Age"
+	UpgradeUsed = "used"
+)
