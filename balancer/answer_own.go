@@ -91,7 +91,7 @@ func (b *Balancer) writeOwnAnswer(ctx *fasthttp.RequestCtx, rq *request, o *outc
 	}
 	h := &ctx.Response.Header
 	h.Set(fasthttp.HeaderCacheControl, "no-store")
-	b.allowOrigin(ctx, origins.Apply)
+	b.allowOrigin(ctx, origins.SetCORSHeaders)
 	body := reply.ToAll(rq.messages, o.reply)
 	if rq.callback == "" {
 		h.SetContentType("application/json;charset=UTF-8")
@@ -134,7 +134,7 @@ func (b *Balancer) answerPreflight(ctx *fasthttp.RequestCtx, rq *request) {
 	defer b.recordOwnAnswer(rq, ReasonPreflight, byBalancer)
 	headers.ResetResponse(ctx)
 	b.allowOrigin(ctx, func(h *fasthttp.ResponseHeader, origin string) {
-		origins.ApplyPreflight(h, origin, rq.conf.CORSHeaders, &ctx.Request.Header)
+		origins.SetPreflightHeaders(h, origin, rq.conf.CORSHeaders, &ctx.Request.Header)
 	})
 	ctx.SetStatusCode(fasthttp.StatusNoContent)
 }

@@ -62,7 +62,7 @@ func TestNameServerAndRequests(t *testing.T) {
 	})
 	_, port, _ := net.SplitHostPort(a.addr)
 	other := newFakeCometAt(t, "b", "127.0.0.2:"+port, answerOK)
-	n.Has(t, "comets.example. 0 A 127.0.0.1")
+	n.SetZone(t, "comets.example. 0 A 127.0.0.1")
 	cfg := quickConfig()
 	cfg.Comets = []string{"dns://comets.example:" + port}
 	cfg.Discovery = Discovery{DNSServer: n.Addr, DNSInterval: 20 * time.Millisecond}
@@ -74,9 +74,9 @@ func TestNameServerAndRequests(t *testing.T) {
 	if h := <-hosts; h != "www.example" {
 		t.Errorf("the comet saw the host %q", h)
 	}
-	n.Has(t, "comets.example. 0 A 127.0.0.1", "comets.example. 0 A 127.0.0.2")
+	n.SetZone(t, "comets.example. 0 A 127.0.0.1", "comets.example. 0 A 127.0.0.2")
 	b.until("b is healthy", func() bool { return b.has(other) && b.comet(other).Is(lifecycle.Healthy) })
-	n.Has(t, "comets.example. 0 A 127.0.0.2")
+	n.SetZone(t, "comets.example. 0 A 127.0.0.2")
 	for i := 0; !b.comet(a).Is(lifecycle.Draining); i++ {
 		if got := b.post(handshakeBody); got.status != 200 || got.one(t).failed() {
 			t.Fatalf("%d %s", got.status, got.body)
@@ -98,7 +98,7 @@ func TestNameServerAndRequests(t *testing.T) {
 func TestNamesOverTLS(t *testing.T) {
 	t.Parallel()
 	n := dnstest.NewServer(t)
-	n.Has(t, "comets.example. 0 A 127.0.0.1", "others.example. 0 A 127.0.0.1")
+	n.SetZone(t, "comets.example. 0 A 127.0.0.1", "others.example. 0 A 127.0.0.1")
 	authority := tlstest.New(t)
 	cert, key := authority.Named(t, t.TempDir(), "comet", pkix.Name{CommonName: "comets.example"}, time.Now().Add(time.Hour), "comets.example")
 	pair, err := tls.LoadX509KeyPair(cert, key)

@@ -71,7 +71,7 @@ func (b *Balancer) logWarning(c *fleet.Comet, text string) {
 func (b *Balancer) warnAfterCheck(c *fleet.Comet, facts healthcheck.Facts) {
 	text := facts.Warning
 	switch path := b.conf().Path; {
-	case c.Path != "" && !endpoint.Has(strings.TrimSuffix(c.Path, "/"), []byte(path)) && !endpoint.Has(path, []byte(c.Path)):
+	case c.Path != "" && !endpoint.Contains(strings.TrimSuffix(c.Path, "/"), []byte(path)) && !endpoint.Contains(path, []byte(c.Path)):
 		text = fmt.Sprintf("it serves Bayeux at %q, but the balancer's path is %q; give both the same --path", c.Path, path)
 	case facts.NoEndpoint:
 		text = fmt.Sprintf("it has no Bayeux endpoint at %q; set --path to the endpoint, with the application's context path", path)

@@ -301,7 +301,7 @@ func (c *clientConn) extendIfRequestArrived() bool {
 		return false
 	}
 	raw, err := c.SyscallConn()
-	return err == nil && tcpinfo.Unread(raw) && c.TCPConn.SetReadDeadline(time.Now().Add(firstByteGrace)) == nil
+	return err == nil && tcpinfo.HasUnread(raw) && c.TCPConn.SetReadDeadline(time.Now().Add(firstByteGrace)) == nil
 }
 
 // halfCloseAtShutdown half-closes an idle connection as soon as its read times out during shutdown. Closing thousands

@@ -94,7 +94,7 @@ func (l *connLimiter) acquireSlot(ip netip.Addr, most, perIP int) (*connSlot, Re
 // noteSessionLost records that the client has been answered that its session is lost.
 func (s *connSlot) noteSessionLost(clientID string) {
 	if s != nil {
-		s.tarpit.Refused(clientID)
+		s.tarpit.RecordRefusal(clientID)
 	}
 }
 
@@ -173,7 +173,7 @@ func (b *Balancer) admitConn(conn net.Conn) net.Conn {
 	conf := b.snapshot()
 	ip := ipOf(conn.RemoteAddr())
 	perIP := conf.MaxConnsPerIP
-	if conf.proxies.Contain(ip) {
+	if conf.proxies.IsTrusted(ip) {
 		perIP = 0
 	}
 	ip = conf.addressKey(ip)

@@ -51,7 +51,7 @@ func (b *Balancer) readProxyHeader(c *clientConn, mode ProxyProtocol) error {
 		}
 		return nil
 	}
-	if peer, ok := c.TCPConn.RemoteAddr().(*net.TCPAddr); !ok || !conf.proxies.Contain(clientip.Normalize(peer.AddrPort().Addr())) {
+	if peer, ok := c.TCPConn.RemoteAddr().(*net.TCPAddr); !ok || !conf.proxies.IsTrusted(clientip.Normalize(peer.AddrPort().Addr())) {
 		if mode == ProxyProtocolRequired {
 			return result(proxyUntrusted, fmt.Errorf("%v is not a trusted proxy", c.TCPConn.RemoteAddr()))
 		}
@@ -85,7 +85,7 @@ func (b *Balancer) readProxyHeader(c *clientConn, mode ProxyProtocol) error {
 	case !client.IsValid():
 		return result(proxyLocal, nil)
 	}
-	if !conf.proxies.Contain(client.Addr()) && !c.slot.setAddress(conf.addressKey(client.Addr()), conf.MaxConnsPerIP) {
+	if !conf.proxies.IsTrusted(client.Addr()) && !c.slot.setAddress(conf.addressKey(client.Addr()), conf.MaxConnsPerIP) {
 		b.connLimiter.closed.WithLabelValues(string(closedMaxConnsPerIP)).Inc()
 		return fmt.Errorf("%v has too many connections", client.Addr())
 	}

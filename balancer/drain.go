@@ -9,12 +9,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.uber.org/zap"
+	"golang.org/x/time/rate"
+
 	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
-	"go.uber.org/zap"
-	"golang.org/x/time/rate"
+	"github.com/halleycomet/halley/internal/sleep"
 )
 
 const (
@@ -278,7 +280,7 @@ func (b *Balancer) logDrainEnd(dr *drain, what string) {
 // take their clients. Until drainShare of the time is over, it waits for clients that read slowly or cannot be told yet.
 func (b *Balancer) closeTunnels(ctx context.Context, dr *drain) {
 	set := backendOf(dr.comet).tunnels
-	for sleep(ctx, drainTick/2) {
+	for sleep.For(ctx, drainTick/2) {
 		if set.Len() == 0 || b.fleet.Snapshot().NumAccepting() == 0 {
 			continue
 		}

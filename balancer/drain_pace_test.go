@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/sleep"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -37,7 +38,7 @@ func newPlannedMove(v virtualNet, users int, admit func(http.ResponseWriter) (ok
 			switch body, _ := io.ReadAll(r.Body); {
 			case string(body) != handshakeBody:
 				if !strings.Contains(string(body), `"timeout":0`) {
-					sleep(r.Context(), time.Second)
+					sleep.For(r.Context(), time.Second)
 				}
 				io.WriteString(w, `[{"id":"2","channel":"/meta/connect","successful":true}]`)
 			case admit == nil || admit(w):

@@ -219,7 +219,7 @@ func (c *fastConn) describe(f *accesslog.Request) {
 	if h.Read(l.br) != nil {
 		return // not expected: the request was parsed before
 	}
-	f.Client = l.b.snapshot().proxies.Client(c.peer, h.PeekAll(fasthttp.HeaderXForwardedFor))
+	f.Client = l.b.snapshot().proxies.ClientAddr(c.peer, h.PeekAll(fasthttp.HeaderXForwardedFor))
 	f.Method, f.Target, f.Proto, f.Host = h.Method(), h.RequestURI(), h.Protocol(), h.Host()
 	f.Agent, f.Referer = h.UserAgent(), h.Referer()
 	if c.idName != "" {

@@ -104,7 +104,7 @@ func (l *fastLoop) parseRequest(rq *request, peer netip.Addr, secure *clientTLS,
 	}
 	length := h.ContentLength()
 	switch {
-	case !h.IsPost(), !h.IsHTTP11(), framing.Closes(h), headers.Malformed(h) != "", length < 0,
+	case !h.IsPost(), !h.IsHTTP11(), framing.WantsClose(h), headers.Malformed(h) != "", length < 0,
 		len(h.Peek(fasthttp.HeaderExpect)) > 0, !isPlainHost(h.Host()), !isUnderPath(h, conf.Path), framing.IsForm(h):
 		return nil, exitOther
 	case length > maxFastBody, length > conf.Limits.MaxBody:

@@ -155,8 +155,8 @@ func (b *Balancer) newRequest(ctx *fasthttp.RequestCtx) *request {
 // initFromHeader fills in rq from the request header.
 func (rq *request) initFromHeader(h *fasthttp.RequestHeader, conf *configSnapshot, peer netip.Addr, https bool) {
 	rq.conf = conf
-	rq.RoutingKeys = fleet.RoutingKeys{Kind: fleet.KindPage, IP: conf.proxies.Client(peer, h.PeekAll(fasthttp.HeaderXForwardedFor))}
-	rq.head = headers.NewRequest(conf.headerRules, h, peer, conf.proxies.Contain(peer), https)
+	rq.RoutingKeys = fleet.RoutingKeys{Kind: fleet.KindPage, IP: conf.proxies.ClientAddr(peer, h.PeekAll(fasthttp.HeaderXForwardedFor))}
+	rq.head = headers.NewRequest(conf.headerRules, h, peer, conf.proxies.IsTrusted(peer), https)
 	rq.idempotency = notIdempotent
 	rq.out.Wait = conf.Limits.UpstreamTimeout
 	rq.hold = conf.Limits.Hold

@@ -17,7 +17,7 @@ func (b *Balancer) redirectToHTTPS(ctx *fasthttp.RequestCtx) bool {
 		return false
 	}
 	h := &ctx.Request.Header
-	if conf.proxies.Contain(ipOf(ctx.RemoteAddr())) && headers.ForwardedScheme(h) == "https" {
+	if conf.proxies.IsTrusted(ipOf(ctx.RemoteAddr())) && headers.ForwardedScheme(h) == "https" {
 		return false
 	}
 	path, host := headers.Target(h)

@@ -320,7 +320,7 @@ func checkForwarded(t *testing.T, raw []byte, request string) {
 	if len(addedHeader.FindAllString(head+"\r\n", -1)) != 1 {
 		t.Errorf("not written by the balancer: %q\nof %q", request, raw)
 	}
-	if odd := framing.Read([]byte(head[strings.Index(head, "\r\n")+2:] + "\r\n\r\n")).Odd; odd != "" {
+	if odd := framing.Inspect([]byte(head[strings.Index(head, "\r\n")+2:] + "\r\n\r\n")).Ambiguity; odd != "" {
 		t.Errorf("%q: %s\nof %q", request, odd, raw)
 	}
 	// The comet read it by net/http, to its end.

@@ -9,11 +9,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/spread"
-	"go.uber.org/zap"
+	"github.com/halleycomet/halley/internal/sleep"
 )
 
 // This file decides when to rebalance, and plans the moves. rebalance_count.go counts the clients for that, and
@@ -294,7 +296,7 @@ func (r *rebalancing) waitUntilStable(ctx context.Context) (ok bool) {
 		if draining || r.conditions != nil && !slices.Equal(standings, r.conditions) {
 			calm = time.Now()
 			if r.status.Automatic {
-				sleep(ctx, disconnectAfter) // for the sessions that were left behind
+				sleep.For(ctx, disconnectAfter) // for the sessions that were left behind
 				return false
 			}
 		}
@@ -362,13 +364,4 @@ func (r *rebalancing) checkArrivals() (underWay int) {
 }
 
 // waitDrainTick waits until it is time to look again. It returns false if ctx has ended.
-func waitDrainTick(ctx context.Context) bool { return sleep(ctx, drainTick) }
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}
+func waitDrainTick(ctx context.Context) bool { return sleep.For(ctx, drainTick) }

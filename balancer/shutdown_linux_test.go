@@ -114,7 +114,7 @@ func TestIdleConnectionIsReadOnceMore(t *testing.T) {
 		if sends {
 			io.WriteString(client, "POST /")
 			raw, _ := c.SyscallConn()
-			until(t, "it has come", func() bool { return tcpinfo.Unread(raw) })
+			until(t, "it has come", func() bool { return tcpinfo.HasUnread(raw) })
 		}
 		ended := make(chan struct{})
 		go func() { defer close(ended); all.closeIdle(t.Context()) }()
@@ -135,7 +135,7 @@ func TestIdleConnectionIsReadOnceMore(t *testing.T) {
 			c.setIdle(false)
 			io.WriteString(client, "x")
 			raw, _ := c.SyscallConn()
-			until(t, "more has come", func() bool { return tcpinfo.Unread(raw) })
+			until(t, "more has come", func() bool { return tcpinfo.HasUnread(raw) })
 			c.SetReadDeadline(upstream.PastDeadline)
 			if _, err := c.Read(p); !errors.Is(err, os.ErrDeadlineExceeded) {
 				t.Errorf("a request whose time is over is read on: %v", err)

@@ -218,8 +218,8 @@ func socketSeeds() (seeds [][2][]byte) {
 	add(said(welcome), shake, poll, masked(last, publishBody("3", "c")))
 	add(said(denialWith(leavingAdvice)), shake)
 	add(nil, masked(last, connectBody("2", "comet0010123456789012345678901")), packed(handshakeBody))
-	add(wsframe.Close(wsframe.Restart), masked(wsframe.OpText, handshakeBody[:9]), masked(wsframe.Fin|wsframe.OpPing, "?"), masked(wsframe.Fin, handshakeBody[9:]))
-	add(wsframe.Close(wsframe.Normal), poll, wsframe.MaskedClose(wsframe.Normal))
+	add(wsframe.CloseFrame(wsframe.Restart), masked(wsframe.OpText, handshakeBody[:9]), masked(wsframe.Fin|wsframe.OpPing, "?"), masked(wsframe.Fin, handshakeBody[9:]))
+	add(wsframe.CloseFrame(wsframe.Normal), poll, wsframe.MaskedClose(wsframe.Normal))
 	add(nil, bytes.Repeat(masked(last, publishBody("3", "c")), 17), masked(wsframe.Fin|wsframe.OpPing, strings.Repeat("?", wsframe.MaxControl)))
 	add(nil, packed("["+strings.Repeat("{},", 1023)+"{}]"), packed("["+strings.Repeat("{},", 1024)+"{}]"))
 	for _, n := range []int{125, 126, maxFirstMessage} {

@@ -124,7 +124,7 @@ func TestWhichWebSocketsGoOn(t *testing.T) {
 	needsFastPath(t)
 	const connect = `[{"id":"2","channel":"/meta/connect","clientId":"lost"}]`
 	closes := func(code wsframe.Code) func(*fakeComet, net.Conn) {
-		return func(_ *fakeComet, c net.Conn) { c.Write(wsframe.Close(code)) }
+		return func(_ *fakeComet, c net.Conn) { c.Write(wsframe.CloseFrame(code)) }
 	}
 	message := wsframetest.Frame(1, true, []byte(`[{"channel":"/a","data":1}]`), false)
 	for _, tc := range []socketEnd{
@@ -136,7 +136,7 @@ func TestWhichWebSocketsGoOn(t *testing.T) {
 		{name: "1001", ends: closes(wsframe.GoingAway)},
 		{name: "1012", ends: closes(wsframe.Restart)},
 		{name: "1000", ends: closes(wsframe.Normal), code: wsframe.Normal},
-		{name: "1000 of a server that has stopped", ends: func(a *fakeComet, c net.Conn) { a.server.Close(); c.Write(wsframe.Close(wsframe.Normal)) }},
+		{name: "1000 of a server that has stopped", ends: func(a *fakeComet, c net.Conn) { a.server.Close(); c.Write(wsframe.CloseFrame(wsframe.Normal)) }},
 		{name: "1008", ends: closes(wsframe.PolicyViolation), code: wsframe.PolicyViolation},
 		{name: "1011", ends: closes(wsframe.InternalError), code: wsframe.InternalError},
 		{name: "after a disconnect", said: `[{"id":"2","channel":"/meta/disconnect","clientId":"lost"}]`, ends: closes(wsframe.GoingAway), code: wsframe.GoingAway},
@@ -157,7 +157,7 @@ func TestWhichWebSocketsGoOn(t *testing.T) {
 			}
 			tc.ends(a, comet)
 			client.SetReadDeadline(time.Now().Add(10 * time.Second))
-			want := wsframe.Close(tc.code)
+			want := wsframe.CloseFrame(tc.code)
 			if tc.code == 0 {
 				want = wsframetest.Frame(1, true, []byte(`[{"id":"2","channel":"/meta/connect","successful":false,"error":"402::session_unknown",`+
 					`"advice":{"reconnect":"handshake","interval":0,"timeout":30000}}]`), false)

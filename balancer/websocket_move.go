@@ -129,7 +129,7 @@ func (s *webSocket) TakeClient(client net.Conn, unread []byte) {
 	switch {
 	case s.stale:
 		s.b.metrics.closedTunnels.WithLabelValues(closedRefused).Inc()
-		at.frames, at.closeAfterFrames = wsframe.Close(wsframe.Restart), true
+		at.frames, at.closeAfterFrames = wsframe.CloseFrame(wsframe.Restart), true
 		s.b.fast.adoptDetached(at)
 	case s.sessionLost: // its present comet would refuse a subscribe of Faye's, too
 		s.b.countMovedSocket(movedSession)
@@ -148,7 +148,7 @@ func (s *webSocket) TakeClient(client net.Conn, unread []byte) {
 			if backendOf(comet).refusesConnections() {
 				s.b.countMovedSocket(movedEnded)
 			} else {
-				at.frames, at.closeAfterFrames = wsframe.Close(wsframe.Normal), true
+				at.frames, at.closeAfterFrames = wsframe.CloseFrame(wsframe.Normal), true
 			}
 			s.b.fast.adoptDetached(at)
 			s.b.clients.remove(c)
@@ -226,7 +226,7 @@ func (b *Balancer) parkSocket(ctx *fasthttp.RequestCtx, s *webSocket, take func(
 		at := c.toClientSocket()
 		at.slot, at.detached, at.frames, at.unread = c.slot.retain(), s, a.Frames, early[a.Read:]
 		if a.Ended == dialogue.Unreadable || c.slot != nil && c.slot.released.Load() { // it was evicted
-			at.frames, at.closeAfterFrames = append(at.frames, wsframe.Close(wsframe.Restart)...), true
+			at.frames, at.closeAfterFrames = append(at.frames, wsframe.CloseFrame(wsframe.Restart)...), true
 		}
 		at.closeAfterFrames = at.closeAfterFrames || a.Ended == dialogue.ClientClosed
 		if !c.handoff.loop.adoptConn(at, true, nil) {
@@ -258,7 +258,7 @@ func (b *Balancer) handleFailedMove(ctx *fasthttp.RequestCtx, s *webSocket) {
 		b.metrics.closedTunnels.WithLabelValues(closedRefused).Inc()
 		raw := unwrapHijacked(conn)
 		raw.SetDeadline(time.Now().Add(tunnel.Linger))
-		_, _ = raw.Write(wsframe.Close(wsframe.Restart)) // fails only if the client has gone
+		_, _ = raw.Write(wsframe.CloseFrame(wsframe.Restart)) // fails only if the client has gone
 		setUnreadInput(raw, true)
 		raw.Close()
 	})
@@ -367,7 +367,7 @@ func (c *fastConn) closeDetached(code wsframe.Code, why string) {
 	c.closeAfterWrite = true
 	c.loop.b.metrics.closedTunnels.WithLabelValues(why).Inc()
 	c.loop.events.Timeouts(tunnel.Linger).Set(&c.sock)
-	c.writeFrames(wsframe.Close(code))
+	c.writeFrames(wsframe.CloseFrame(code))
 }
 
 // handleDetachedTimeout is called when the client has been silent for too long, or is not reading.

@@ -43,7 +43,7 @@ func TestWebSocketMessagesDuringADrain(t *testing.T) {
 	for i := range 40 {
 		s.client.Write(clientFrame(publishBody(fmt.Sprint("late", i), "lost")))
 	}
-	s.comet.Write(wsframe.Close(wsframe.InternalError))
+	s.comet.Write(wsframe.CloseFrame(wsframe.InternalError))
 	s.expectFrame("3 502::comet_lost", "2 402::session_unknown")
 	for i := range 40 {
 		s.expectFrame(fmt.Sprint("late", i, " 402::session_unknown"))
@@ -83,7 +83,7 @@ func TestDrainWaitsForASlowMessage(t *testing.T) {
 	time.Sleep(3 * answerTime) // the message is slow
 	s.comet.Write(frame[9:])
 	s.expectBytes(s.client, frame[9:])
-	s.comet.Write(wsframe.Close(wsframe.GoingAway))
+	s.comet.Write(wsframe.CloseFrame(wsframe.GoingAway))
 	s.expectFrame("2 402::session_unknown")
 }
 
@@ -253,9 +253,9 @@ func TestWebSocketCloseFrameInTwoParts(t *testing.T) {
 		for at := 1; at < 4; at++ {
 			s := scriptSocket(t, quickConfig(), "")
 			s.sendToComet(connectBody("2", "lost"))
-			s.comet.Write(append(wsframe.TextFrame(false, []byte(`[{"id":"0","channel":"/a"}]`)), wsframe.Close(code)[:at]...))
+			s.comet.Write(append(wsframe.TextFrame(false, []byte(`[{"id":"0","channel":"/a"}]`)), wsframe.CloseFrame(code)[:at]...))
 			s.expectFrame("0")
-			s.comet.Write(wsframe.Close(code)[at:])
+			s.comet.Write(wsframe.CloseFrame(code)[at:])
 			s.expectFrame(want)
 		}
 	}
@@ -379,7 +379,7 @@ func TestWebSocketIsClosedWithItsUpgrade(t *testing.T) {
 		}
 		conn, _ := hijack(w)
 		defer conn.Close()
-		io.WriteString(conn, "HTTP/1.1 101 OK\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\r\n"+string(wsframe.Close(wsframe.GoingAway)))
+		io.WriteString(conn, "HTTP/1.1 101 OK\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\r\n"+string(wsframe.CloseFrame(wsframe.GoingAway)))
 	}
 	s.first.serve(handler)
 	s.second.serve(handler)
@@ -529,7 +529,7 @@ func TestTicketOutlivesItsWebSocket(t *testing.T) {
 	s.drains.rebalancer.round.Store(ro)
 	s.killComet()
 	s.handshakeAtNext()
-	s.comet.Write(wsframe.Close(wsframe.PolicyViolation))
+	s.comet.Write(wsframe.CloseFrame(wsframe.PolicyViolation))
 	s.expectFrame("close 1008")
 	ro.mu.Lock()
 	defer ro.mu.Unlock()

@@ -141,7 +141,7 @@ func TestDrainWaitsForTheNextConnect(t *testing.T) {
 			s.sendToComet(fmt.Sprintf(acking, "4"))
 			s.expectClose()
 			s.sendFromComet(delivery)
-			s.comet.Write(wsframe.Close(wsframe.GoingAway))
+			s.comet.Write(wsframe.CloseFrame(wsframe.GoingAway))
 			s.expectFrame("")
 			s.expectFrame("4 402::session_unknown")
 		})

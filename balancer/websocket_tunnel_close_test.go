@@ -37,7 +37,7 @@ func testTunnelEndsInOrder(t *testing.T, way tunnelDriver) {
 			l.expectClose()
 			l.client.Write(said) // which is too late
 			l.comet.Write(slices.Concat(more, long, bye, more))
-			l.expectBytes(l.client, slices.Concat(more, long, wsframe.Close(closeCodes[l.why])))
+			l.expectBytes(l.client, slices.Concat(more, long, wsframe.CloseFrame(closeCodes[l.why])))
 		}},
 		{"the comet answers byte by byte", func(l *closingTunnel) {
 			l.closeGracefully()
@@ -49,7 +49,7 @@ func testTunnelEndsInOrder(t *testing.T, way tunnelDriver) {
 			for _, c := range bye {
 				l.comet.Write([]byte{c})
 			}
-			l.expectBytes(l.client, wsframe.Close(closeCodes[l.why]))
+			l.expectBytes(l.client, wsframe.CloseFrame(closeCodes[l.why]))
 		}},
 		{"the comet is within a frame", func(l *closingTunnel) {
 			l.comet.Write(long[:30_000])
@@ -57,7 +57,7 @@ func testTunnelEndsInOrder(t *testing.T, way tunnelDriver) {
 			l.closeGracefully()
 			l.expectClose()
 			l.comet.Write(append(long[30_000:len(long):len(long)], bye...))
-			l.expectBytes(l.client, append(long[30_000:len(long):len(long)], wsframe.Close(closeCodes[l.why])...))
+			l.expectBytes(l.client, append(long[30_000:len(long):len(long)], wsframe.CloseFrame(closeCodes[l.why])...))
 		}},
 		{"the client is within a frame", func(l *closingTunnel) {
 			masked := wsframetest.Frame(1, true, noise(60_000), true)
@@ -76,14 +76,14 @@ func testTunnelEndsInOrder(t *testing.T, way tunnelDriver) {
 			l.expectBytes(l.comet, masked[30_000:])
 			l.expectClose()
 			l.comet.Write(append(more[:len(more):len(more)], bye...))
-			l.expectBytes(l.client, slices.Concat(more, wsframe.Close(closeCodes[l.why])))
+			l.expectBytes(l.client, slices.Concat(more, wsframe.CloseFrame(closeCodes[l.why])))
 		}},
 		{"the comet does not answer", func(l *closingTunnel) {
 			began := time.Now()
 			l.closeGracefully()
 			l.expectClose()
 			l.comet.Write(more)
-			l.expectBytes(l.client, slices.Concat(more, wsframe.Close(closeCodes[l.why])))
+			l.expectBytes(l.client, slices.Concat(more, wsframe.CloseFrame(closeCodes[l.why])))
 			if took := time.Since(began); took < answerTime/2 {
 				l.t.Errorf("the comet had %v", took)
 			}
@@ -95,21 +95,21 @@ func testTunnelEndsInOrder(t *testing.T, way tunnelDriver) {
 			l.expectClose()
 			time.Sleep(answerTime + 200*time.Millisecond) // the close becomes overdue
 			l.comet.Write(long[30_000:])
-			l.expectBytes(l.client, append(long[30_000:len(long):len(long)], wsframe.Close(closeCodes[l.why])...))
+			l.expectBytes(l.client, append(long[30_000:len(long):len(long)], wsframe.CloseFrame(closeCodes[l.why])...))
 		}},
 		{"the client does not end its frame", func(l *closingTunnel) {
 			l.client.Write(said[:7])
 			l.expectBytes(l.comet, said[:7])
 			l.closeGracefully()
 			l.comet.Write(more)
-			l.expectBytes(l.client, slices.Concat(more, wsframe.Close(closeCodes[l.why])))
+			l.expectBytes(l.client, slices.Concat(more, wsframe.CloseFrame(closeCodes[l.why])))
 		}},
 		{"the comet ends without a word", func(l *closingTunnel) {
 			l.closeGracefully()
 			l.expectClose()
 			l.comet.Write(more)
 			l.comet.Close()
-			l.expectBytes(l.client, slices.Concat(more, wsframe.Close(closeCodes[l.why])))
+			l.expectBytes(l.client, slices.Concat(more, wsframe.CloseFrame(closeCodes[l.why])))
 		}},
 		{"much is on its way, to a slow client", func(l *closingTunnel) {
 			flood := bytes.Repeat(long, 100)
@@ -128,7 +128,7 @@ func testTunnelEndsInOrder(t *testing.T, way tunnelDriver) {
 				l.expectBytes(l.client, rest[:n])
 				rest = rest[n:]
 			}
-			l.expectBytes(l.client, slices.Concat(more, wsframe.Close(closeCodes[l.why])))
+			l.expectBytes(l.client, slices.Concat(more, wsframe.CloseFrame(closeCodes[l.why])))
 		}},
 	} {
 		for n, why := range []tunnel.CloseReason{tunnel.Draining, tunnel.Stopping} {
@@ -197,7 +197,7 @@ func testTunnelEndsByDeath(t *testing.T, way tunnelDriver) {
 	l.closeGracefully()
 	l.expectClose()
 	b.fleet.ReportUnreachable(b.comet(a), timeoutError{})
-	l.expectBytes(l.client, wsframe.Close(wsframe.Restart))
+	l.expectBytes(l.client, wsframe.CloseFrame(wsframe.Restart))
 	l.expectEOF(l.client)
 	l.client.Close()
 	b.until("the tunnel has ended", func() bool { return b.tunnels.Len() == 0 && b.clients.len() == 0 })
@@ -222,7 +222,7 @@ func testTunnelRefusesLateMessages(t *testing.T, way tunnelDriver) {
 		l.client.Write(wsframetest.Frame(1, true, []byte(`[{"id":"7","channel":"/a","data":{"x":1},"clientId":"c"}]`), true))
 		l.comet.Write(wsframetest.Frame(8, true, []byte{3, 233}, false))
 		const refusal = `[{"id":"7","channel":"/a","successful":false,"error":"503::no_comet"}]`
-		l.expectBytes(l.client, append(wsframetest.Frame(1, true, []byte(refusal), false), wsframe.Close(closeCodes[why])...))
+		l.expectBytes(l.client, append(wsframetest.Frame(1, true, []byte(refusal), false), wsframe.CloseFrame(closeCodes[why])...))
 		l.expectEOF(l.client)
 		l.client.Close()
 		l.comet.Close()

@@ -174,8 +174,8 @@ func checkTunnel(t *testing.T, round int, said, got []byte) {
 	var f wsframe.Follower
 	f.Feed(got[:n])
 	switch {
-	case len(rest) > 0 && (!bytes.Equal(rest, wsframe.Close(wsframe.Code(binary.BigEndian.Uint16(append(rest, 0, 0, 0, 0)[2:])))) || !f.Between()):
-		t.Errorf("%d: behind %d bytes of %d the client got %.20q, between frames: %v", round, n, len(said), rest, f.Between())
+	case len(rest) > 0 && (!bytes.Equal(rest, wsframe.CloseFrame(wsframe.Code(binary.BigEndian.Uint16(append(rest, 0, 0, 0, 0)[2:])))) || !f.AtFrameBoundary()):
+		t.Errorf("%d: behind %d bytes of %d the client got %.20q, between frames: %v", round, n, len(said), rest, f.AtFrameBoundary())
 	case (round == cometDone || round == cometCut) && n < len(said):
 		t.Errorf("%d: the client got %d bytes of %d", round, n, len(said))
 	}
@@ -355,7 +355,7 @@ func testCometKilledAtAnyPlace(t *testing.T, way tunnelDriver) {
 			want := bytes.Clone(d.wrote.Bytes())
 			d.mu.Unlock()
 			if tc.bye {
-				want = append(want, wsframe.Close(wsframe.Restart)...)
+				want = append(want, wsframe.CloseFrame(wsframe.Restart)...)
 			}
 			if !bytes.Equal(got, want) {
 				t.Errorf("the client got %d bytes, and was to get %d, the close frame included; the same up to %d", len(got), len(want), commonPrefixLen(got, want))

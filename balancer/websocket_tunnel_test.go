@@ -141,7 +141,7 @@ func testTunnelEnds(t *testing.T, way tunnelDriver) {
 	half := wsframetest.Frame(1, true, bytes.Repeat([]byte("x"), 60_000), false)[:30_000]
 	fragment := wsframetest.Frame(1, false, []byte("begun"), false)
 	bye := wsframetest.Frame(8, true, []byte{3, 233}, false)
-	end := func(code wsframe.Code) []byte { return wsframe.Close(code) }
+	end := func(code wsframe.Code) []byte { return wsframe.CloseFrame(code) }
 	for _, tc := range []struct {
 		name string
 		sent []byte
@@ -241,7 +241,7 @@ func testTunnelIsStuck(t *testing.T, way tunnelDriver) {
 				writeUntilBlocked(&wg, comet)
 			} else {
 				writeUntilBlocked(&wg, client)
-				if rest, err := io.ReadAll(br); err != nil || !bytes.Equal(rest, wsframe.Close(wsframe.Restart)) {
+				if rest, err := io.ReadAll(br); err != nil || !bytes.Equal(rest, wsframe.CloseFrame(wsframe.Restart)) {
 					t.Errorf("the client is told % x %v", rest, err)
 				}
 			}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"go.uber.org/zap/zapcore"
+
+	"github.com/halleycomet/halley/internal/sleep"
 )
 
 const (
@@ -53,14 +55,10 @@ func (r *rejoiner) run(ctx context.Context) {
 		if r.dialMissing(ctx) {
 			pause = r.cfg.RejoinInterval
 		}
-		timer := time.NewTimer(pause/2 + rand.N(pause))
-		pause = min(2*pause, r.cfg.RejoinInterval)
-		select {
-		case <-ctx.Done():
-			timer.Stop()
+		if !sleep.For(ctx, pause/2+rand.N(pause)) {
 			return
-		case <-timer.C:
 		}
+		pause = min(2*pause, r.cfg.RejoinInterval)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet/store"
+	"github.com/halleycomet/halley/internal/sleep"
 )
 
 // appendTimeout is how long a publisher waits for the store. It outlasts an election among the store's nodes, and ends
@@ -154,7 +155,7 @@ func (s *Server) appendAll(q *appendQueue) {
 // awaitAppends returns when no message of a client waits for the store, or ctx ends.
 func (d *durable) awaitAppends(ctx context.Context) {
 	for d != nil && d.waiting.Load() > 0 && ctx.Err() == nil {
-		pause(ctx, drainPause)
+		sleep.For(ctx, drainPause)
 	}
 }
 

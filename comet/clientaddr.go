@@ -33,7 +33,7 @@ func (s *Server) forwardedOf(ctx *fasthttp.RequestCtx) *forwardedAddr {
 		return nil
 	}
 	peer := ipOf(ctx.RemoteAddr())
-	if client := s.proxies.Client(peer, chain); client != peer {
+	if client := s.proxies.ClientAddr(peer, chain); client != peer {
 		return &forwardedAddr{ctx.RemoteAddr(), client}
 	}
 	return nil

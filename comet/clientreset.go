@@ -24,7 +24,7 @@ func (x *exchange) clientReset() bool {
 		return false
 	}
 	now := time.Now()
-	if netpoll.Reset(x.conn) {
+	if netpoll.WasReset(x.conn) {
 		return true
 	}
 	*intact = now

@@ -61,7 +61,7 @@ func TestPublishOfAResetConnection(t *testing.T) {
 			}
 			client.Close()
 			if tc.reset {
-				eventually(t, "the reset", func() bool { return netpoll.Reset(server) })
+				eventually(t, "the reset", func() bool { return netpoll.WasReset(server) })
 			}
 			close(goOn)
 
@@ -117,7 +117,7 @@ func TestResetBetweenTwoPublishes(t *testing.T) {
 			client.(*net.TCPConn).SetLinger(0)
 			client.Close()
 			server := <-a.accepted
-			eventually(t, "the reset", func() bool { return netpoll.Reset(server) })
+			eventually(t, "the reset", func() bool { return netpoll.WasReset(server) })
 			<-time.After(resetInterval)
 			close(thaw)
 
@@ -149,7 +149,7 @@ func TestResetWhileThePolicyDecides(t *testing.T) {
 	receive(t, "the question", asked)
 	client.(*net.TCPConn).SetLinger(0)
 	client.Close()
-	eventually(t, "the reset", func() bool { return netpoll.Reset(server) })
+	eventually(t, "the reset", func() bool { return netpoll.WasReset(server) })
 	<-time.After(resetInterval)
 	close(decided)
 

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/halleycomet/halley/internal/net/wsframe"
+	"github.com/halleycomet/halley/internal/sleep"
 )
 
 const (
@@ -45,7 +46,7 @@ func (s *Server) Drain(ctx context.Context) (left int) {
 	defer s.durable.awaitAppends(ctx) // comets that do not read the store need the links for them
 	left = s.drainAll(ctx, s.sessions.ordinary())
 	for s.calls.busy() && ctx.Err() == nil { // those of clients that have gone
-		pause(ctx, drainPause)
+		sleep.For(ctx, drainPause)
 	}
 	return left
 }
@@ -72,7 +73,7 @@ func (s *Server) drainAll(ctx context.Context, waiting []*session) (left int) {
 		if draining = s.stillDraining(draining); len(draining) == 0 || ctx.Err() != nil {
 			break
 		}
-		pause(ctx, drainPause)
+		sleep.For(ctx, drainPause)
 	}
 	left = len(waiting) + len(draining)
 	s.log.Info("drained", zap.Int("sessions", total-left), zap.Int("left", left), zap.Duration("after", time.Since(began)))
@@ -93,16 +94,6 @@ func drainRate(ctx context.Context, configured, sessions int) float64 {
 		perSecond = max(perSecond, float64(sessions)/seconds)
 	}
 	return perSecond
-}
-
-// pause waits for d, or for the end of ctx.
-func pause(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }
 
 // drainSession begins to drain a session, and ends it if its client can be told now.

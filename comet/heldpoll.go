@@ -13,6 +13,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet/internal/park"
 	"github.com/halleycomet/halley/internal/net/netpoll"
+	"github.com/halleycomet/halley/internal/sleep"
 	"github.com/halleycomet/halley/internal/web/origins"
 )
 
@@ -68,7 +69,7 @@ func (s *Server) await(ctx *fasthttp.RequestCtx, x *exchange, c *connect, callba
 			why = outcomeClientGone // before it was watched, or just now; leave the messages queued
 		}
 		if why == outcomeClientGone && !proxied(&ctx.Request.Header) {
-			pause(s.life, clientGonePause)
+			sleep.For(s.life, clientGonePause)
 		}
 		return why, ok
 	case p.held.crowded:
@@ -241,7 +242,7 @@ var scratches = sync.Pool{New: func() any { return new(scratch) }}
 // setHeaders rebuilds the headers that Handler sets for an ordinary request.
 func (p *heldPoll) setHeaders(h *fasthttp.ResponseHeader) {
 	h.Reset()
-	origins.Apply(h, p.origin)
+	origins.SetCORSHeaders(h, p.origin)
 	if p.callback != "" {
 		h.Set(fasthttp.HeaderCacheControl, "no-store")
 	}

@@ -37,26 +37,26 @@ func (s *Server) Handler(ctx *fasthttp.RequestCtx) {
 	}
 	origin := string(ctx.Request.Header.Peek(fasthttp.HeaderOrigin))
 	if !s.origins.Allows(origin, string(ctx.Host())) {
-		origins.Apply(&ctx.Response.Header, "")
+		origins.SetCORSHeaders(&ctx.Response.Header, "")
 		s.refuseOrigin(ctx, origin)
 		return
 	}
 	switch {
 	case ctx.IsOptions():
-		origins.ApplyPreflight(&ctx.Response.Header, origin, s.cfg.CORSHeaders, &ctx.Request.Header)
+		origins.SetPreflightHeaders(&ctx.Response.Header, origin, s.cfg.CORSHeaders, &ctx.Request.Header)
 	case ctx.IsPost() && s.cfg.allows(longPolling):
-		origins.Apply(&ctx.Response.Header, origin)
+		origins.SetCORSHeaders(&ctx.Response.Header, origin)
 		s.poll(ctx, longPolling, "", origin == "")
 	case ctx.IsPost():
-		origins.Apply(&ctx.Response.Header, origin)
+		origins.SetCORSHeaders(&ctx.Response.Header, origin)
 		s.refuse(ctx, RefusedTransport, fasthttp.StatusBadRequest, "long-polling is not allowed here")
 	case ctx.IsGet() && isUpgrade(&ctx.Request.Header) && s.cfg.allows(webSocket):
 		s.upgrade(ctx, origin == "")
 	case ctx.IsGet() && s.cfg.allows(callbackPolling):
-		origins.Apply(&ctx.Response.Header, origin)
+		origins.SetCORSHeaders(&ctx.Response.Header, origin)
 		s.jsonp(ctx)
 	case ctx.IsGet():
-		origins.Apply(&ctx.Response.Header, origin)
+		origins.SetCORSHeaders(&ctx.Response.Header, origin)
 		s.refuse(ctx, RefusedTransport, fasthttp.StatusBadRequest, "this transport is not allowed here")
 	default:
 		ctx.Response.Header.Set(fasthttp.HeaderAllow, "GET, POST, OPTIONS")
@@ -79,12 +79,12 @@ func (s *Server) under(uri *fasthttp.URI) bool {
 	if len(path) == 0 || path[0] != '/' {
 		path = append([]byte{'/'}, path...) // a router has stripped the slash with a prefix
 	}
-	return endpoint.Has(s.cfg.Path, path) && !endpoint.Climbs(path) && !s.belongsToAPI(path)
+	return endpoint.Contains(s.cfg.Path, path) && !endpoint.HasDotDot(path) && !s.belongsToAPI(path)
 }
 
 // belongsToAPI reports whether a path is the API's, unless Path was put there.
 func (s *Server) belongsToAPI(path []byte) bool {
-	return endpoint.Has(endpoint.APIPath, path) && !endpoint.Has(endpoint.APIPath, []byte(s.cfg.Path))
+	return endpoint.Contains(endpoint.APIPath, path) && !endpoint.Contains(endpoint.APIPath, []byte(s.cfg.Path))
 }
 
 // jsonp serves callback-polling. As in CometD there is no default callback.

@@ -142,7 +142,7 @@ func (s *Server) slowDown(ctx *fasthttp.RequestCtx, messages []bayeux.Message) b
 	}
 	client, id := s.tarpit.Of(ctx.RemoteAddr().String()), messages[0].ClientID
 	delay := client.Delay(id)
-	client.Refused(id)
+	client.RecordRefusal(id)
 	if delay == 0 {
 		return true
 	}

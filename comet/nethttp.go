@@ -108,7 +108,7 @@ func newHTTPConn(w http.ResponseWriter, r *http.Request) *httpConn {
 	return c
 }
 
-// NetConn is where netpoll.Reset finds the socket.
+// NetConn is where netpoll.WasReset finds the socket.
 func (c *httpConn) NetConn() net.Conn { return c.Conn }
 
 // RemoteAddr is the request's, which middleware may have replaced with the client's behind a proxy.

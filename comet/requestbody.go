@@ -16,10 +16,10 @@ import (
 // request.
 func (s *Server) takeWhole(ctx *fasthttp.RequestCtx) bool {
 	h := &ctx.Request.Header
-	head := framing.Read(h.RawHeaders())
-	if head.Odd != "" {
+	head := framing.Inspect(h.RawHeaders())
+	if head.Ambiguity != "" {
 		ctx.SetConnectionClose()
-		s.refuse(ctx, RefusedHTTP, fasthttp.StatusBadRequest, strings.TrimSuffix(head.Odd, "\n"))
+		s.refuse(ctx, RefusedHTTP, fasthttp.StatusBadRequest, strings.TrimSuffix(head.Ambiguity, "\n"))
 		return false
 	}
 	if err := s.takeBody(ctx); err != nil {

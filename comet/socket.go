@@ -191,7 +191,7 @@ func (k *socket) closeLocked(code wsframe.Code, reason string) {
 	if k.writeClosed || k.closeFrame != nil {
 		return
 	}
-	k.closeFrame = wsframe.CloseReason(code, reason)
+	k.closeFrame = wsframe.CloseFrameWithReason(code, reason)
 	k.wakeLocked()
 }
 

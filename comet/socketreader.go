@@ -11,6 +11,7 @@ import (
 	"github.com/halleycomet/halley/internal/net/contain"
 	"github.com/halleycomet/halley/internal/net/netpoll"
 	"github.com/halleycomet/halley/internal/net/wsframe"
+	"github.com/halleycomet/halley/internal/sleep"
 )
 
 const (
@@ -245,7 +246,7 @@ func (k *socket) paceHandshake() {
 		k.handshakes++
 		return
 	}
-	pause(k.srv.life, handshakePause)
+	sleep.For(k.srv.life, handshakePause)
 }
 
 // idle tells whether the client has sent nothing since then.

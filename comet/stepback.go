@@ -9,6 +9,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/sleep"
 	"github.com/halleycomet/halley/internal/web/endpoint"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
@@ -41,7 +42,7 @@ func (s *Server) StepBack(ctx context.Context, why func() string) {
 		s.drainAll(moving, slices.DeleteFunc(s.sessions.ordinary(), (*session).toldToMove))
 		cancel()
 		a.drained.Store(true)
-		pause(ctx, stepBackSweep)
+		sleep.For(ctx, stepBackSweep)
 	}
 }
 

@@ -42,7 +42,7 @@ func (s *Server) serveSocket(conn net.Conn, deflate, mayBePeer, ownsConn bool, f
 	k.request, k.forwarded = from, forwarded
 	if !s.sessions.addSocket(k) {
 		conn.SetWriteDeadline(time.Now().Add(closeGrace))
-		_, _ = conn.Write(wsframe.CloseReason(wsframe.GoingAway, "leaving"))
+		_, _ = conn.Write(wsframe.CloseFrameWithReason(wsframe.GoingAway, "leaving"))
 		conn.Close()
 		return
 	}

@@ -39,7 +39,7 @@ func TestNamesChangeUnderLoad(t *testing.T) {
 	c.Linked(one, two, three, four)
 
 	const name, srv, target, second = "comets.example.", "_cometd._tcp.example.", "three.example.", "two.example."
-	z.Has(t, address(name, one), service(srv, target, three), address(target, three))
+	z.SetZone(t, address(name, one), service(srv, target, three), address(target, three))
 	b := c.StaticBalancer("balancer", []string{"dns://comets.example:" + port, "srv://_cometd._tcp.example", listed(four)},
 		"--dns-server", z.Addr, "--dns-interval", "200ms", "--place", "ip", "--drain-time", "6s")
 	for _, m := range []*cloud.Comet{one, three, four} {
@@ -47,14 +47,14 @@ func TestNamesChangeUnderLoad(t *testing.T) {
 	}
 	crowd := visitedCrowd(t, b, "69", four, one, three)
 
-	z.Has(t, address(name, one), address(name, two), service(srv, target, three), address(target, three))
+	z.SetZone(t, address(name, one), address(name, two), service(srv, target, three), address(target, three))
 	b.Takes(listed(two))
 	gets(t, b, "69", two)
 	if n := crowd.moves(); n != 0 {
 		t.Errorf("%d clients lost their sessions to a comet that came", n)
 	}
 	// Now the service is at a comet that the name has already.
-	z.Has(t, address(name, two), service(srv, second, two), address(second, two))
+	z.SetZone(t, address(name, two), service(srv, second, two), address(second, two))
 	// Each name is looked up at its own time. Until both are, clients may move from one of these comets to the other.
 	for _, m := range []*cloud.Comet{one, three} {
 		proc.Until(t, proc.Patience, m.Name+", which no record names any more, drains", func() error {
@@ -71,7 +71,7 @@ func TestNamesChangeUnderLoad(t *testing.T) {
 	}
 	// No answer changes nothing.
 	failed := b.Counter("halley_balancer_lookups_total", `result="empty"`) + b.Counter("halley_balancer_lookups_total", `result="failed"`)
-	z.Has(t)
+	z.SetZone(t)
 	proc.Until(t, proc.Patience, "names without records are asked for", func() error {
 		if n := b.Counter("halley_balancer_lookups_total", `result="empty"`) + b.Counter("halley_balancer_lookups_total", `result="failed"`); n < failed+6 {
 			return fmt.Errorf("%v times", n-failed)

@@ -34,7 +34,7 @@ func resolveBy(t *testing.T, names *dnstest.Server) {
 // A comet in a container is shown under the name from Docker's DNS, which is looked up once. Others keep their names.
 func TestDisplayName(t *testing.T) {
 	names := dnstest.NewServer(t)
-	names.Has(t, "7.2.0.192.in-addr.arpa. 60 IN PTR halley-comet-1.halley_cloud.")
+	names.SetZone(t, "7.2.0.192.in-addr.arpa. 60 IN PTR halley-comet-1.halley_cloud.")
 	resolveBy(t, names)
 	const url = "http://192.0.2.7:8080/cometd" // is asked for, and not called
 	container := balancer.CometStatus{Name: "0123456789ab", URL: url}
@@ -43,7 +43,7 @@ func TestDisplayName(t *testing.T) {
 		c = &containerNames{}
 		return c.displayName(&container) == "comet-1"
 	})
-	names.Fails()
+	names.FailAll()
 	for _, s := range []struct {
 		comet balancer.CometStatus
 		want  string
@@ -70,7 +70,7 @@ func TestDisplayName(t *testing.T) {
 // A container that comes back may have the address that another one had. Each keeps its name, also while it is down.
 func TestContainersThatChangeTheirAddresses(t *testing.T) {
 	names := dnstest.NewServer(t)
-	names.Has(t, "1.2.0.192.in-addr.arpa. 60 IN PTR halley-comet-1.halley_cloud.", "2.2.0.192.in-addr.arpa. 60 IN PTR halley-comet-2.halley_cloud.")
+	names.SetZone(t, "1.2.0.192.in-addr.arpa. 60 IN PTR halley-comet-1.halley_cloud.", "2.2.0.192.in-addr.arpa. 60 IN PTR halley-comet-2.halley_cloud.")
 	resolveBy(t, names)
 	var c *containerNames
 	one := balancer.CometStatus{Name: "111111111111", Tag: "a", URL: "http://192.0.2.1:8080/cometd"}
@@ -81,7 +81,7 @@ func TestContainersThatChangeTheirAddresses(t *testing.T) {
 		return named()
 	})
 
-	names.Has(t, "1.2.0.192.in-addr.arpa. 60 IN PTR halley-comet-2.halley_cloud.", "2.2.0.192.in-addr.arpa. 60 IN PTR halley-comet-1.halley_cloud.")
+	names.SetZone(t, "1.2.0.192.in-addr.arpa. 60 IN PTR halley-comet-2.halley_cloud.", "2.2.0.192.in-addr.arpa. 60 IN PTR halley-comet-1.halley_cloud.")
 	one.State = balancer.Down.String()
 	two.Tag, two.URL = "d", "http://192.0.2.1:8080/cometd"
 	if !named() {

@@ -47,7 +47,7 @@ func (a *API) intercept(ctx *fasthttp.RequestCtx) (answered bool) {
 	var body []byte
 	var f *failure
 	switch path := ctx.URI().PathOriginal(); {
-	case endpoint.Has(endpoint.APIPath, path):
+	case endpoint.Contains(endpoint.APIPath, path):
 		body, f = a.serve(requestOf(ctx))
 	case string(h.UserAgent()) == endpoint.CheckAgent:
 		offer := endpoint.APIElsewhere
@@ -56,7 +56,7 @@ func (a *API) intercept(ctx *fasthttp.RequestCtx) (answered bool) {
 		}
 		ctx.Response.Header.Set(endpoint.APIHeader, offer)
 		return false
-	case !h.IsPost() || len(h.Peek("Authorization")) == 0 || !endpoint.Has(a.server.Path(), path) || endpoint.Climbs(path):
+	case !h.IsPost() || len(h.Peek("Authorization")) == 0 || !endpoint.Contains(a.server.Path(), path) || endpoint.HasDotDot(path):
 		return false
 	default:
 		if body, f = a.serveSessionless(requestOf(ctx), h); body == nil && f == nil {
@@ -81,7 +81,7 @@ func requestOf(ctx *fasthttp.RequestCtx) *request {
 			if len(ctx.PostBody()) > limit {
 				return nil, tooLarge(limit)
 			}
-			if netpoll.Reset(ctx.Conn()) {
+			if netpoll.WasReset(ctx.Conn()) {
 				// This process was frozen, and the balancer has given up. The messages would arrive after later ones.
 				return nil, badRequest("the request was withdrawn")
 			}

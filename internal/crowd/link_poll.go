@@ -93,7 +93,7 @@ func isStillOpen(conn net.Conn) bool {
 		return true
 	}
 	raw, err := sock.SyscallConn()
-	return err == nil && tcpinfo.Quiet(raw)
+	return err == nil && tcpinfo.IsOpenAndIdle(raw)
 }
 
 func (p *pollLink) currentConn() net.Conn {

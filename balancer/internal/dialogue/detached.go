@@ -37,7 +37,7 @@ func (d *Dialogue) AnswerWithoutComet(p []byte, answer func([]bayeux.Message) []
 		before := len(a.Frames)
 		switch m.Op {
 		case wsframe.OpClose:
-			a.Frames, a.Ended = append(a.Frames, wsframe.Close(closeReplyCode(m.Payload))...), ClientClosed
+			a.Frames, a.Ended = append(a.Frames, wsframe.CloseFrame(closeReplyCode(m.Payload))...), ClientClosed
 		case wsframe.OpPing:
 			a.Frames = wsframe.AppendFrame(a.Frames, wsframe.Fin|wsframe.OpPong, m.Payload)
 		case wsframe.OpPong:

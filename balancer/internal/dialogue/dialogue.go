@@ -92,7 +92,7 @@ func (d *Dialogue) TakeConnect() (id string) {
 func (d *Dialogue) Readable() bool { return !d.broken }
 
 // BetweenMessages reports whether the client has finished every message and frame that it has begun.
-func (d *Dialogue) BetweenMessages() bool { return d.client.Between() }
+func (d *Dialogue) BetweenMessages() bool { return d.client.AtMessageBoundary() }
 
 // Idle reports whether the client waits for no reply and is between messages.
 func (d *Dialogue) Idle() bool {

@@ -204,7 +204,7 @@ func TestAnswerWithoutComet(t *testing.T) {
 	d, _ := dialogue.New(wsframe.Negotiated{})
 	ping := wsframe.AppendMasked(nil, wsframe.Fin|wsframe.OpPing, 1, []byte("x"))
 	a := d.AnswerWithoutComet(append(ping, wsframe.MaskedClose(wsframe.GoingAway)...), answer)
-	if want := append(wsframe.AppendFrame(nil, wsframe.Fin|wsframe.OpPong, []byte("x")), wsframe.Close(wsframe.GoingAway)...); !bytes.Equal(a.Frames, want) || a.Ended != dialogue.ClientClosed {
+	if want := append(wsframe.AppendFrame(nil, wsframe.Fin|wsframe.OpPong, []byte("x")), wsframe.CloseFrame(wsframe.GoingAway)...); !bytes.Equal(a.Frames, want) || a.Ended != dialogue.ClientClosed {
 		t.Errorf("% x, ended %v", a.Frames, a.Ended)
 	}
 	if ended := d.AnswerWithoutComet(says("hello"), answer).Ended; ended != dialogue.Unreadable {

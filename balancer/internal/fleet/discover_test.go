@@ -351,7 +351,7 @@ func (b *testFleet) addrs() string {
 
 // lookups waits until the name comets was asked for n times more.
 func (b *testFleet) lookups(d *dnstest.Table, n int) {
-	for until := d.Asks("comets") + n; d.Asks("comets") < until; {
+	for until := d.LookupCount("comets") + n; d.LookupCount("comets") < until; {
 		b.after(100 * time.Millisecond)
 	}
 }
@@ -374,9 +374,9 @@ func TestNameIsFollowed(t *testing.T) {
 		if s := b.fleet.Status()[0]; s.weight.Load() != 3 || s.Name != "http://10.0.0.1:81" || !b.fleet.Snapshot().Ready {
 			t.Errorf("%+v", s)
 		}
-		n := d.Asks("comets")
+		n := d.LookupCount("comets")
 		b.after(50 * time.Second)
-		n = d.Asks("comets") - n
+		n = d.LookupCount("comets") - n
 		if n < 8 || n > 12 { // every 5 s, give or take a tenth
 			t.Errorf("asked %d times in 50 s", n)
 		}
@@ -439,7 +439,7 @@ func TestNameServerFailure(t *testing.T) {
 		b, logs := found(t, d, nil, "dns://comets", "http://10.0.0.9")
 		b.run()
 		for i := range 4 {
-			d.Fails([]error{errors.New("timeout"), nil}[i%2])
+			d.FailWith([]error{errors.New("timeout"), nil}[i%2])
 			d.Set("comets")
 			b.after(30 * time.Second)
 			b.wantAddrs("ill", "10.0.0.1:80, 10.0.0.9:80")
@@ -465,7 +465,7 @@ func TestNameServerFailure(t *testing.T) {
 func TestReadyAfterLookups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := dnstest.NewTable(nil, nil)
-		d.Fails(errors.New("timeout"))
+		d.FailWith(errors.New("timeout"))
 		b, _ := found(t, d, nil, "dns://comets")
 		if _, complete := b.fleet.finder.List(); complete {
 			t.Error("complete before it was asked")
@@ -532,10 +532,10 @@ func TestReloadOfNames(t *testing.T) {
 		b.setList("dns://b")
 		b.after(time.Second)
 		b.wantAddrs("one less", "10.0.0.1:80 draining, 10.0.0.2:80")
-		n, m := d.Asks("a"), d.Asks("b")
+		n, m := d.LookupCount("a"), d.LookupCount("b")
 		b.after(time.Minute)
-		if d.Asks("a") != n || d.Asks("b") < m+50 {
-			t.Errorf("asked %d times more for a, %d for b", d.Asks("a")-n, d.Asks("b")-m)
+		if d.LookupCount("a") != n || d.LookupCount("b") < m+50 {
+			t.Errorf("asked %d times more for a, %d for b", d.LookupCount("a")-n, d.LookupCount("b")-m)
 		}
 	})
 }

@@ -21,7 +21,7 @@ func Malformed(h *fasthttp.RequestHeader) string {
 	if odd := malformedTarget(h); odd != "" {
 		return odd
 	}
-	if odd := framing.Read(h.RawHeaders()).Odd; odd != "" {
+	if odd := framing.Inspect(h.RawHeaders()).Ambiguity; odd != "" {
 		return odd
 	}
 	return tooManyHeaders(h)

@@ -128,7 +128,7 @@ func testPairLetsADeadCometGo(t *testing.T, k kind) {
 	synctest.Test(t, func(t *testing.T) {
 		p := k.startPair(t, time.Minute)
 		p.CloseNow(CometDown)
-		p.expectBytes(t, p.client, wsframe.Close(wsframe.Restart))
+		p.expectBytes(t, p.client, wsframe.CloseFrame(wsframe.Restart))
 		p.expectEOF(t, p.client)
 		p.expectEOF(t, p.comet)
 		p.expectElapsed(t, 0, "both are told")
@@ -178,7 +178,7 @@ func testPairEndsGently(t *testing.T, k kind) {
 			synctest.Test(t, func(t *testing.T) {
 				p := k.startPair(t, time.Minute)
 				p.CloseNow(Stopping)
-				p.expectBytes(t, p.client, wsframe.Close(wsframe.GoingAway))
+				p.expectBytes(t, p.client, wsframe.CloseFrame(wsframe.GoingAway))
 				p.expectEOF(t, p.client)
 				more := wsframetest.Frame(1, true, []byte("more"), true)
 				p.client.Write(more)
@@ -193,7 +193,7 @@ func testPairEndsGently(t *testing.T, k kind) {
 					t.Errorf("ended by %v", why)
 				}
 				p.expectElapsed(t, tc.took, "it ends")
-				if p.in != int64(len(more)) || p.out != int64(len("answer")+len(wsframe.Close(wsframe.GoingAway))) {
+				if p.in != int64(len(more)) || p.out != int64(len("answer")+len(wsframe.CloseFrame(wsframe.GoingAway))) {
 					t.Errorf("%d bytes in, %d out", p.in, p.out)
 				}
 			})
@@ -214,7 +214,7 @@ func testPairCounts(t *testing.T, k kind) {
 		p.CloseGracefully(Draining)
 		expectCloseFrame(t, p.comet, Draining)
 		go p.comet.Write(slices.Concat(heard, bye))
-		p.expectBytes(t, p.client, heard, wsframe.Close(wsframe.Restart))
+		p.expectBytes(t, p.client, heard, wsframe.CloseFrame(wsframe.Restart))
 		p.expectEOF(t, p.client)
 		p.expectElapsed(t, probeTime[clientSide], "all is said")
 		p.client.Close()
@@ -258,7 +258,7 @@ func TestGoroutineDriverIsNotPutOff(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, *goroutineTunnel){
 		"within a message": func(t *testing.T, p *goroutineTunnel) {
 			p.CloseGracefully(Stopping)
-			p.expectBytes(t, p.client, wsframe.Close(wsframe.GoingAway))
+			p.expectBytes(t, p.client, wsframe.CloseFrame(wsframe.GoingAway))
 			p.expectElapsed(t, answerTime+probeTime[cometSide], "the client is told")
 			<-p.ended
 		},
@@ -290,7 +290,7 @@ func TestGoroutineDriverDoesNotWaitForADeafComet(t *testing.T) {
 		p := plain.startPair(t, time.Minute)
 		p.client.Write(text("never read"))
 		p.CloseGracefully(Stopping)
-		p.expectBytes(t, p.client, wsframe.Close(wsframe.GoingAway))
+		p.expectBytes(t, p.client, wsframe.CloseFrame(wsframe.GoingAway))
 		p.expectElapsed(t, answerTime+probeTime[cometSide], "the client is told")
 		<-p.ended
 	})
@@ -312,7 +312,7 @@ func TestGoroutineDriverForwardsAllOfALateComet(t *testing.T) {
 				time.Sleep(2 * answerTime)
 				p.expectBytes(t, p.client, cometSays)
 			}
-			p.expectBytes(t, p.client, wsframe.Close(wsframe.GoingAway))
+			p.expectBytes(t, p.client, wsframe.CloseFrame(wsframe.GoingAway))
 			p.expectEOF(t, p.client)
 			<-p.ended
 		})
@@ -328,7 +328,7 @@ func TestGoroutineDriverTellsADrainingCometThatItsClientMoves(t *testing.T) {
 				p.CloseGracefully(why)
 				expectCloseFrame(t, p.comet, why)
 				p.comet.Close()
-				p.expectBytes(t, p.client, wsframe.Close(why.closeCode()))
+				p.expectBytes(t, p.client, wsframe.CloseFrame(why.closeCode()))
 				p.expectEOF(t, p.client)
 				p.client.Close()
 				<-p.ended

@@ -74,16 +74,16 @@ func (l *lateMessages) refuseMessage(message []byte) {
 func (l *lateMessages) discardRest() { l.discarding, l.in = true, wsframe.Decoder{} }
 
 // betweenMessages reports whether the input is at a message boundary.
-func (l *lateMessages) betweenMessages() bool { return l.in.Between() }
+func (l *lateMessages) betweenMessages() bool { return l.in.AtMessageBoundary() }
 
 // finalFrames returns the final frames for the client: the answers to its late messages, if the comet's stream
 // is at a message boundary, and a close frame, if the stream is at a frame boundary.
 func (t *Tunnel) finalFrames(said *wsframe.Follower, last *lateMessages) (frames []byte) {
-	if !said.Between() {
+	if !said.AtFrameBoundary() {
 		return nil
 	}
-	if last != nil && said.BetweenMessages() {
+	if last != nil && said.AtMessageBoundary() {
 		frames = last.answers
 	}
-	return append(frames, wsframe.Close(t.closeReason().closeCode())...)
+	return append(frames, wsframe.CloseFrame(t.closeReason().closeCode())...)
 }

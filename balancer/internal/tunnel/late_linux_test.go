@@ -49,7 +49,7 @@ func testTunnelRefusesLateMessages(t *testing.T, k kind) {
 			t.Parallel()
 			h := k.asked(t, Stopping)
 			h.tells(tc.said, slices.Concat(cometSays, cometGoes))
-			h.expectBytes(h.client, cometSays, tc.heard, wsframe.Close(wsframe.GoingAway))
+			h.expectBytes(h.client, cometSays, tc.heard, wsframe.CloseFrame(wsframe.GoingAway))
 			h.over(Stopping)
 			if h.l.in != 0 {
 				t.Errorf("%d bytes in", h.l.in)
@@ -77,20 +77,20 @@ func testTunnelHearsAMessageOut(t *testing.T, k kind) {
 	t.Run("its rest comes", func(t *testing.T) {
 		h := waits(t)
 		h.client.Write(slices.Concat(wsframetest.Frame(0, true, []byte(" a message"), true), text("more")))
-		h.expectBytes(h.client, answer("whole"), answer("half a message"), answer("more"), wsframe.Close(wsframe.Restart))
+		h.expectBytes(h.client, answer("whole"), answer("half a message"), answer("more"), wsframe.CloseFrame(wsframe.Restart))
 		h.over(Draining)
 	})
 	t.Run("it does not", func(t *testing.T) {
 		h := waits(t)
 		h.deliverTimeout(&h.l.comet)
-		h.expectBytes(h.client, answer("whole"), wsframe.Close(wsframe.Restart))
+		h.expectBytes(h.client, answer("whole"), wsframe.CloseFrame(wsframe.Restart))
 		h.over(Draining)
 	})
 	t.Run("the client ends", func(t *testing.T) {
 		h := waits(t)
 		h.client.CloseWrite()
 		h.deliverTimeout(&h.l.comet)
-		h.expectBytes(h.client, answer("whole"), wsframe.Close(wsframe.Restart))
+		h.expectBytes(h.client, answer("whole"), wsframe.CloseFrame(wsframe.Restart))
 		h.over(Draining)
 	})
 }
@@ -115,13 +115,13 @@ func testTunnelPassesAMessageWhole(t *testing.T, k kind) {
 		h.expectBytes(h.comet, rest, toldTheComet)
 		io.CopyN(io.Discard, h.comet, 6)
 		h.comet.Write(cometGoes)
-		h.expectBytes(h.client, answer("late"), wsframe.Close(wsframe.GoingAway))
+		h.expectBytes(h.client, answer("late"), wsframe.CloseFrame(wsframe.GoingAway))
 		h.over(Stopping)
 	})
 	t.Run("too late", func(t *testing.T) {
 		h := begun(t)
 		h.deliverTimeout(&h.l.comet)
-		h.expectBytes(h.client, wsframe.Close(wsframe.GoingAway))
+		h.expectBytes(h.client, wsframe.CloseFrame(wsframe.GoingAway))
 		h.client.Write(rest)
 		h.expectBytes(h.comet, rest)
 		h.over(Stopping)
@@ -140,6 +140,6 @@ func testTunnelRefusesNothingWithinAMessage(t *testing.T, k kind) {
 	half := wsframetest.Frame(1, false, []byte("half"), false)
 	h.tells(text("late"), half)
 	h.deliverTimeout(&h.l.comet)
-	h.expectBytes(h.client, half, wsframe.Close(wsframe.GoingAway))
+	h.expectBytes(h.client, half, wsframe.CloseFrame(wsframe.GoingAway))
 	h.over(Stopping)
 }

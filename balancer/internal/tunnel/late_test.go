@@ -81,7 +81,7 @@ func testPairRefusesLateMessages(t *testing.T, k kind) {
 				}
 				synctest.Wait()
 				go p.comet.Write(slices.Concat(cometSays, cometGoes))
-				p.expectBytes(t, p.client, cometSays, tc.heard, wsframe.Close(wsframe.GoingAway))
+				p.expectBytes(t, p.client, cometSays, tc.heard, wsframe.CloseFrame(wsframe.GoingAway))
 				p.expectEOF(t, p.client)
 				p.expectElapsed(t, probeTime[clientSide], "the client is told")
 				p.client.Close()
@@ -117,7 +117,7 @@ func testPairHearsAMessageOut(t *testing.T, k kind) {
 					time.AfterFunc(tc.after, func() { p.client.Write(wsframetest.Frame(0, true, []byte(" a message"), true)) })
 					heard = answer("half a message")
 				}
-				p.expectBytes(t, p.client, answer("whole"), heard, wsframe.Close(wsframe.Restart))
+				p.expectBytes(t, p.client, answer("whole"), heard, wsframe.CloseFrame(wsframe.Restart))
 				p.expectElapsed(t, tc.after, "the client is told")
 				p.client.Close()
 				p.comet.Close()
@@ -142,7 +142,7 @@ func testPairPassesAMessageWhole(t *testing.T, k kind) {
 		p.expectBytes(t, p.comet, rest, toldTheComet)
 		io.CopyN(io.Discard, p.comet, 6)
 		go p.comet.Write(cometGoes)
-		p.expectBytes(t, p.client, answer("late"), wsframe.Close(wsframe.GoingAway))
+		p.expectBytes(t, p.client, answer("late"), wsframe.CloseFrame(wsframe.GoingAway))
 		p.client.Close()
 		p.comet.Close()
 		<-p.ended
@@ -168,7 +168,7 @@ func FuzzLateMessages(f *testing.F) {
 		}
 		var frames wsframe.Follower
 		frames.Feed(whole.answers)
-		if !frames.BetweenMessages() || len(whole.answers) > maxLateBytes+10 {
+		if !frames.AtMessageBoundary() || len(whole.answers) > maxLateBytes+10 {
 			t.Fatalf("% x", whole.answers)
 		}
 	})

@@ -97,7 +97,7 @@ func (r *relay) forwardFromClient(p []byte) bool {
 
 // mayLeave reports whether another comet could take over the stream to the client now.
 func (r *relay) mayLeave() bool {
-	return !r.cannotMove && !r.up.atEOF && r.cometFrames.BetweenMessages()
+	return !r.cannotMove && !r.up.atEOF && r.cometFrames.AtMessageBoundary()
 }
 
 // redirectClient takes the client from a comet at which it has no session.

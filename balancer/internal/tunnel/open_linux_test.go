@@ -72,7 +72,7 @@ func testTunnelWithoutLoop(t *testing.T, k kind) {
 		frame := wsframetest.Frame(1, true, []byte("frame"), false)
 		o.comet.Write(frame)
 		o.comet.Close()
-		o.expectBytes(t, []byte("answer"), frame, wsframe.Close(wsframe.Restart))
+		o.expectBytes(t, []byte("answer"), frame, wsframe.CloseFrame(wsframe.Restart))
 		o.client.Close()
 		o.expectEnd(t, None)
 	}
@@ -93,7 +93,7 @@ func testTunnelOfWhichALoopTakesHalf(t *testing.T, k kind) {
 		o.sides.ClientSocket = closed
 		end(o.Tunnel)
 		o.Start(loops, Preamble{Answer: []byte("answer")})
-		o.expectBytes(t, []byte("answer"), wsframe.Close(wsframe.GoingAway))
+		o.expectBytes(t, []byte("answer"), wsframe.CloseFrame(wsframe.GoingAway))
 		o.client.Close()
 		o.comet.Close()
 		o.expectEnd(t, Stopping)
@@ -115,7 +115,7 @@ func TestTunnelKeepsTheTLSOfItsComet(t *testing.T) {
 	o.Start(startLoops(t), Preamble{})
 	comet.Write(cometSays)
 	comet.Close()
-	o.expectBytes(t, cometSays, wsframe.Close(wsframe.Restart))
+	o.expectBytes(t, cometSays, wsframe.CloseFrame(wsframe.Restart))
 	o.client.Close()
 	o.expectEnd(t, None)
 }

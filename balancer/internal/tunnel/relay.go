@@ -214,7 +214,7 @@ func (r *relay) forwardUntilClose(p []byte) bool {
 		p, r.closeLen = slices.Concat(r.closeStart[:r.closeLen], p), 0
 	}
 	mayLeave := r.mayLeave()
-	n, messages, found := r.cometFrames.BeforeClose(p)
+	n, messages, found := r.cometFrames.FeedUntilClose(p)
 	if r.mover != nil {
 		v := r.mover.FromComet(p[:n], mayLeave)
 		r.asLoopDriver().comet.Spend(v.Work)

@@ -32,7 +32,7 @@ func (r *relay) advanceClose() {
 	}
 	r.sendCloseToComet()
 	// Always forward what the comet has sent so far.
-	if r.overdue && !r.down.mayRead && r.down.backlog == nil && r.cometFrames.Between() && r.driver.isDrained(cometSide) {
+	if r.overdue && !r.down.mayRead && r.down.backlog == nil && r.cometFrames.AtFrameBoundary() && r.driver.isDrained(cometSide) {
 		r.completeGracefulClose()
 	}
 }
@@ -44,7 +44,7 @@ func (r *relay) sendCloseToComet() {
 		r.closing = true
 		r.setAnswerTimeout()
 	}
-	if r.late != nil || r.cometUnwritable || r.up.atEOF || !r.clientFrames.BetweenMessages() || r.cometFrames.Closed() {
+	if r.late != nil || r.cometUnwritable || r.up.atEOF || !r.clientFrames.AtMessageBoundary() || r.cometFrames.Closed() {
 		return
 	}
 	words := newLateMessages(r.owner)

@@ -56,7 +56,7 @@ func testTunnelKeepsTheEnd(t *testing.T, k kind) {
 	if h.finished() {
 		t.Fatal("it has ended without what was kept")
 	}
-	h.expectBytes(h.client, muchMore, wsframe.Close(wsframe.Restart))
+	h.expectBytes(h.client, muchMore, wsframe.CloseFrame(wsframe.Restart))
 	h.expectEOF(h.client)
 	h.expectEnd(None)
 }
@@ -155,7 +155,7 @@ func testTunnelWaitsForTheAnswer(t *testing.T, k kind) {
 	expectCloseFrame(t, h.comet, Draining)
 	h.client.Write(wsframetest.Frame(1, true, []byte("too late"), true))
 	h.deliverTimeout(&h.l.comet)
-	h.expectBytes(h.client, wsframetest.Frame(1, true, []byte("no too late"), false), wsframe.Close(wsframe.Restart))
+	h.expectBytes(h.client, wsframetest.Frame(1, true, []byte("no too late"), false), wsframe.CloseFrame(wsframe.Restart))
 	h.expectEOF(h.client)
 	h.client.Close()
 	h.expectEOF(h.comet)

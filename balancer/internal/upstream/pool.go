@@ -76,7 +76,7 @@ func (p *Pool) Get(from Origin, fresh bool, timeout time.Duration) (*Conn, *Fail
 		if w == nil {
 			break
 		}
-		if w.socket == nil || tcpinfo.Quiet(w.socket) {
+		if w.socket == nil || tcpinfo.IsOpenAndIdle(w.socket) {
 			return w, nil
 		}
 		w.Close()

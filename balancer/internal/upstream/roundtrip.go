@@ -117,7 +117,7 @@ func (c *Conn) awaitAnswer(out *Request, abortReason func() *Failure) *Failure {
 	woken, why := c.Pool.endWait(c)
 	if (!woken || why == Drained) && errors.Is(err, os.ErrDeadlineExceeded) {
 		c.Conn.SetReadDeadline(time.Now().Add(c.Pool.limits().AnswerTime))
-		if c.Source.Raw() != nil && !tcpinfo.Quiet(c.Source.Raw()) { // the answer has just arrived, or did while we were paused
+		if c.Source.Raw() != nil && !tcpinfo.IsOpenAndIdle(c.Source.Raw()) { // the answer has just arrived, or did while we were paused
 			c.first, err = c.Source.Next()
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/sleep"
 )
 
 const (
@@ -55,10 +56,7 @@ func (s *Seti) runAnnouncer(ctx context.Context) {
 		if s.announceToPeers() {
 			later = time.After(batchPause)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(batchPause):
-		}
+		sleep.For(ctx, batchPause)
 	}
 }
 

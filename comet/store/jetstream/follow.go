@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/halleycomet/halley/comet/store"
+	"github.com/halleycomet/halley/internal/sleep"
 )
 
 // quietTime is how long a follower waits for a message before it asks whether it has missed the last ones.
@@ -22,7 +23,7 @@ func (s *Store) followSequences(ctx context.Context, after uint64, deliver func(
 				return err
 			}
 		}
-		pause(ctx, retryPause)
+		sleep.For(ctx, retryPause)
 	}
 	return ctx.Err()
 }

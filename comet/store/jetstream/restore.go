@@ -14,6 +14,7 @@ import (
 
 	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/comet/store/internal/storetls"
+	"github.com/halleycomet/halley/internal/sleep"
 )
 
 var (
@@ -42,7 +43,7 @@ func MarkRestored(ctx context.Context, cfg Config) (records uint64, err error) {
 		case cause == nil || ctx.Err() == nil:
 			cause = err
 		}
-		pause(ctx, redialPause)
+		sleep.For(ctx, redialPause)
 	}
 	return 0, errors.Join(cause, ctx.Err())
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/comet/store/internal/storetls"
+	"github.com/halleycomet/halley/internal/sleep"
 )
 
 const (
@@ -78,7 +79,7 @@ func (s *Store) Run(ctx context.Context) error {
 		if ctx.Err() == nil {
 			s.set(nil, err)
 			health.failed(err)
-			pause(ctx, redialPause)
+			sleep.For(ctx, redialPause)
 		}
 	}
 	return nil
@@ -135,7 +136,7 @@ func (s *Store) tend(ctx context.Context, conn *nats.Conn, health *healthLog) er
 			answered, checked = time.Now(), true
 			s.set(conn, nil)
 			health.reached(conn.ConnectedServerName())
-			pause(ctx, checkPeriod)
+			sleep.For(ctx, checkPeriod)
 			continue
 		case ctx.Err() != nil:
 			return lost(conn)
@@ -144,7 +145,7 @@ func (s *Store) tend(ctx context.Context, conn *nats.Conn, health *healthLog) er
 		case !checked:
 			s.set(nil, err)
 		}
-		pause(ctx, 2*retryPause)
+		sleep.For(ctx, 2*retryPause)
 	}
 	return lost(conn)
 }
@@ -183,19 +184,12 @@ func retry[T any](ctx context.Context, s *Store, attempt func(*nats.Conn) (T, er
 		if cause == nil || ctx.Err() == nil {
 			cause = err
 		}
-		pause(ctx, retryPause)
+		sleep.For(ctx, retryPause)
 	}
 	if cause == nil {
 		return none, ctx.Err()
 	}
 	return none, fmt.Errorf("%w: %v", ctx.Err(), cause)
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 // healthLog logs when the store is reached, and its failures at a limited rate.

@@ -49,7 +49,7 @@ func Frames(n int) Filter {
 	return func(p []byte) (pass int) {
 		for n > 0 && pass < len(p) {
 			pass += frames.Next(p[pass:])
-			if frames.Between() {
+			if frames.AtFrameBoundary() {
 				n--
 			}
 		}

@@ -20,7 +20,7 @@ func TestLookUp(t *testing.T) {
 	for i := range 99 {
 		many = append(many, fmt.Sprintf("many.example. 0 A 10.9.0.%d", i+1))
 	}
-	n.Has(t, append(many,
+	n.SetZone(t, append(many,
 		"a.example. 0 A 10.0.0.2", "a.example. 0 A 10.0.0.1", "a.example. 0 AAAA fd00::1",
 		"text.example. 0 TXT hello",
 		"_cometd._tcp.example. 0 SRV 20 0 8080 b.example.", "_cometd._tcp.example. 0 SRV 10 60 8080 a.example.",
@@ -53,7 +53,7 @@ func TestLookUp(t *testing.T) {
 	if list, err := lookUp(t.Context(), r, lookup{network: "ip4", scheme: "http", name: "many.example", port: "80"}); len(list) != 100 {
 		t.Errorf("an answer over TCP: %d comets, %v", len(list), err)
 	}
-	n.Fails()
+	n.FailAll()
 	if _, err := lookUp(t.Context(), r, lookup{network: "ip", scheme: "http", name: "a.example", port: "80"}); resultOf(err) != lookupFailed {
 		t.Errorf("a name server that fails: %v", err)
 	}
@@ -83,7 +83,7 @@ func TestLookUpNotInPart(t *testing.T) {
 	if list, err := lookUp(t.Context(), d, l); len(list) != 1 || err != nil {
 		t.Errorf("%v, %v", list, err)
 	}
-	d.Fails(errors.New("timeout"))
+	d.FailWith(errors.New("timeout"))
 	if list, err := lookUp(t.Context(), d, l); list != nil || resultOf(err) != lookupFailed {
 		t.Errorf("%v, %v", list, err)
 	}

@@ -53,5 +53,5 @@ type TLS struct{ *tls.Conn }
 // Server speaks TLS over conn.
 func Server(conn net.Conn, config *tls.Config) net.Conn { return tls.Server(conn, config) }
 
-// Reset always returns false on this system.
-func Reset(net.Conn) bool { return false }
+// WasReset always returns false on this system.
+func WasReset(net.Conn) bool { return false }

@@ -9,11 +9,11 @@ import (
 	"github.com/halleycomet/halley/internal/net/seam"
 )
 
-// Reset reports whether the peer has reset a connection that this side has not shut down. A late reader can
+// WasReset reports whether the peer has reset a connection that this side has not shut down. A late reader can
 // still read data sent before the reset, but the peer has abandoned that data.
 //
 // The socket error cannot be used for this, since only the first read or write reports it.
-func Reset(conn net.Conn) bool {
+func WasReset(conn net.Conn) bool {
 	for {
 		switch c := conn.(type) {
 		case interface{ UnsafeConn() net.Conn }: // one that can be parked, or was hijacked

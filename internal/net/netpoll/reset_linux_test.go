@@ -25,13 +25,13 @@ func TestReset(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			client, server := testenv.TCPPair(t)
 			c := wrapped(server)
-			if Reset(c) {
+			if WasReset(c) {
 				t.Error("it stands")
 			}
 			io.WriteString(client, "said")
 			client.Close()
 			server.SetReadDeadline(time.Now().Add(20 * time.Second))
-			if _, err := io.ReadAll(server); err != nil || Reset(c) {
+			if _, err := io.ReadAll(server); err != nil || WasReset(c) {
 				t.Errorf("it ended in order, %v", err)
 			}
 
@@ -40,13 +40,13 @@ func TestReset(t *testing.T) {
 			io.WriteString(client, "said")
 			client.SetLinger(0)
 			client.Close()
-			for end := time.Now().Add(20 * time.Second); !Reset(c); {
+			for end := time.Now().Add(20 * time.Second); !WasReset(c); {
 				if time.Now().After(end) {
 					t.Fatal("it was reset")
 				}
 			}
 			// The error is told once, here to the writer.
-			if _, err := io.WriteString(server, "x"); err == nil || !Reset(c) {
+			if _, err := io.WriteString(server, "x"); err == nil || !WasReset(c) {
 				t.Errorf("it was reset, and a write says %v", err)
 			}
 			if said, _ := io.ReadAll(server); string(said) != "said" {
@@ -54,7 +54,7 @@ func TestReset(t *testing.T) {
 			}
 		})
 	}
-	if a, _ := net.Pipe(); Reset(a) {
+	if a, _ := net.Pipe(); WasReset(a) {
 		t.Error("a pipe is reset")
 	}
 }

@@ -29,13 +29,13 @@ func TestQuiet(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if !Quiet(raw) {
+			if !IsOpenAndIdle(raw) {
 				t.Fatal("not quiet at first")
 			}
 			if err := then(peer); err != nil {
 				t.Fatal(err)
 			}
-			for end := time.Now().Add(5 * time.Second); Quiet(raw); {
+			for end := time.Now().Add(5 * time.Second); IsOpenAndIdle(raw); {
 				if time.Now().After(end) {
 					t.Fatal("still quiet")
 				}

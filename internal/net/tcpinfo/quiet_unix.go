@@ -9,15 +9,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Quiet tells whether an idle connection is open and has nothing to read. Unexpected bytes are as bad as a
+// IsOpenAndIdle tells whether an idle connection is open and has nothing to read. Unexpected bytes are as bad as a
 // close: they would be taken for the answer to the next request.
-func Quiet(raw syscall.RawConn) bool {
+func IsOpenAndIdle(raw syscall.RawConn) bool {
 	_, err := peek(raw)
 	return errors.Is(err, unix.EAGAIN)
 }
 
-// Unread tells whether bytes have come on a connection that nobody has read yet.
-func Unread(raw syscall.RawConn) bool {
+// HasUnread tells whether bytes have come on a connection that nobody has read yet.
+func HasUnread(raw syscall.RawConn) bool {
 	n, err := peek(raw)
 	return err == nil && n > 0
 }

@@ -73,7 +73,7 @@ func (c *Conn) knownFrameBytes(buffered []byte) int {
 	if !c.isClient {
 		return 0 // a server spends no memory on what a stranger has merely announced
 	}
-	if !c.decoder.Between() {
+	if !c.decoder.AtMessageBoundary() {
 		return min(c.decoder.Missing(), maxRead)
 	}
 	h, size := wsframe.ParseHeader(buffered)

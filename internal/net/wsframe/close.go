@@ -48,11 +48,11 @@ func validClose(payload []byte) bool {
 	return false
 }
 
-// Close is a close frame as a server sends it.
-func Close(code Code) []byte { return CloseReason(code, "") }
+// CloseFrame is a close frame as a server sends it.
+func CloseFrame(code Code) []byte { return CloseFrameWithReason(code, "") }
 
-// CloseReason is Close with a reason in words, of at most 123 bytes.
-func CloseReason(code Code, reason string) []byte {
+// CloseFrameWithReason is CloseFrame with a reason in words, of at most 123 bytes.
+func CloseFrameWithReason(code Code, reason string) []byte {
 	return AppendFrame(nil, Fin|OpClose, ClosePayload(code, reason))
 }
 

@@ -88,8 +88,8 @@ func (d *Decoder) Next(p []byte) (got Message, rest []byte, err error) {
 // Reset discards any partial message.
 func (d *Decoder) Reset() { d.part = nil }
 
-// Between reports whether no frame or message is partially received.
-func (d *Decoder) Between() bool { return d.part == nil }
+// AtMessageBoundary reports whether no frame or message is partially received.
+func (d *Decoder) AtMessageBoundary() bool { return d.part == nil }
 
 // Missing returns how many bytes the payload of a partially received frame still lacks. It is 0 until the
 // frame's header is complete.

@@ -35,7 +35,7 @@ func (h *heard) add(op byte, payload []byte) {
 // decodeAll reads a stream in pieces of step bytes with the decoder.
 func decodeAll(stream []byte, step, limit int, deflate bool) (h heard) {
 	d := Decoder{Limit: limit, Deflate: deflate}
-	defer func() { h.open = !d.Between() }()
+	defer func() { h.open = !d.AtMessageBoundary() }()
 	for piece := range slices.Chunk(slices.Clone(stream), step) {
 		h.at++
 		for len(piece) > 0 {
@@ -173,8 +173,8 @@ func FuzzBetweenMessages(f *testing.F) {
 					return
 				}
 			}
-			if follower.BetweenMessages() != d.Between() {
-				t.Fatalf("% x: %v by the headers, %v by the messages", stream, follower.BetweenMessages(), d.Between())
+			if follower.AtMessageBoundary() != d.AtMessageBoundary() {
+				t.Fatalf("% x: %v by the headers, %v by the messages", stream, follower.AtMessageBoundary(), d.AtMessageBoundary())
 			}
 		}
 	})

@@ -40,8 +40,8 @@ func TestDecoderOfAServer(t *testing.T) {
 				}
 			}
 		}
-		if all := strings.Join(got, " "); all != "one skipped two skipped three" || !d.Between() {
-			t.Fatalf("in steps of %d: %q, between frames: %v", step, all, d.Between())
+		if all := strings.Join(got, " "); all != "one skipped two skipped three" || !d.AtMessageBoundary() {
+			t.Fatalf("in steps of %d: %q, between frames: %v", step, all, d.AtMessageBoundary())
 		}
 	}
 	d := Decoder{Limit: 100, Server: true}
@@ -74,7 +74,7 @@ func TestGreatestFrameSizes(t *testing.T) {
 		}
 		var f Follower
 		f.Feed(append(announce(size), "some"...))
-		if f.Between() {
+		if f.AtFrameBoundary() {
 			t.Errorf("%d: the follower is at the end of the frame", size)
 		}
 	}

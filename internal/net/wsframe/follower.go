@@ -88,12 +88,12 @@ func (f *Follower) updateState(first byte) {
 	}
 }
 
-// BeforeClose consumes p up to a close frame. It returns the number of bytes consumed, how many messages
+// FeedUntilClose consumes p up to a close frame. It returns the number of bytes consumed, how many messages
 // begin in them, and whether it found a close frame.
-func (f *Follower) BeforeClose(p []byte) (n, messages int, found bool) {
+func (f *Follower) FeedUntilClose(p []byte) (n, messages int, found bool) {
 	defer contain.Mark()
 	for n < len(p) {
-		if f.Between() && p[n]&opcodeBits == OpClose {
+		if f.AtFrameBoundary() && p[n]&opcodeBits == OpClose {
 			return n, messages, true
 		}
 		size, begins := f.consumeFrame(p[n:])
@@ -105,12 +105,14 @@ func (f *Follower) BeforeClose(p []byte) (n, messages int, found bool) {
 	return n, messages, false
 }
 
-// Between reports whether the stream is at a frame boundary, where a control frame may be inserted, even
+// AtFrameBoundary reports whether the stream is at a frame boundary, where a control frame may be inserted, even
 // within a fragmented message.
-func (f *Follower) Between() bool { return f.headerLen == 0 && f.payloadLeft() == 0 && !f.Closed() }
+func (f *Follower) AtFrameBoundary() bool {
+	return f.headerLen == 0 && f.payloadLeft() == 0 && !f.Closed()
+}
 
-// BetweenMessages reports whether the stream is at a message boundary, where a message may be inserted.
-func (f *Follower) BetweenMessages() bool { return f.Between() && f.state&inMessage == 0 }
+// AtMessageBoundary reports whether the stream is at a message boundary, where a message may be inserted.
+func (f *Follower) AtMessageBoundary() bool { return f.AtFrameBoundary() && f.state&inMessage == 0 }
 
 // Closed tells whether a close frame went by.
 func (f *Follower) Closed() bool { return f.state&sawClose != 0 }

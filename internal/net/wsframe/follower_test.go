@@ -36,12 +36,12 @@ func TestFramesAtEverySplit(t *testing.T) {
 	}
 	var one wsframe.Follower
 	for i := range stream {
-		if one.Between() != (boundary[i] && (closedAt < 0 || i < closedAt)) {
-			t.Fatalf("byte by byte: at %d between is %v", i, one.Between())
+		if one.AtFrameBoundary() != (boundary[i] && (closedAt < 0 || i < closedAt)) {
+			t.Fatalf("byte by byte: at %d between is %v", i, one.AtFrameBoundary())
 		}
 		one.Feed(stream[i : i+1])
 	}
-	if one.Between() || !one.Closed() {
+	if one.AtFrameBoundary() || !one.Closed() {
 		t.Error("something may stand after a close frame")
 	}
 	rng := rand.New(rand.NewPCG(1, 2))
@@ -52,8 +52,8 @@ func TestFramesAtEverySplit(t *testing.T) {
 			n := min(1+rng.IntN(1+rng.IntN(9000)), len(stream)-at)
 			messages += f.Feed(stream[at : at+n])
 			at += n
-			if f.Between() != (boundary[at] && at < closedAt) {
-				t.Fatalf("in pieces: at %d between is %v", at, f.Between())
+			if f.AtFrameBoundary() != (boundary[at] && at < closedAt) {
+				t.Fatalf("in pieces: at %d between is %v", at, f.AtFrameBoundary())
 			}
 		}
 		if messages != 7 { // a fragment that goes on is none, nor are control frames
@@ -101,15 +101,15 @@ func TestFramesOfEveryFormAtEverySplit(t *testing.T) {
 					for j := i; j <= len(form); j++ {
 						var f wsframe.Follower
 						messages := f.Feed(form[:i]) + f.Feed(form[i:j])
-						if f.Between() != (j == 0 || j == len(form) && op != 0x88) {
-							t.Fatalf("% x at %d, then %d: between is %v", form, i, j, f.Between())
+						if f.AtFrameBoundary() != (j == 0 || j == len(form) && op != 0x88) {
+							t.Fatalf("% x at %d, then %d: between is %v", form, i, j, f.AtFrameBoundary())
 						}
 						messages += f.Feed(form[j:])
 						if messages != begins {
 							t.Fatalf("% x at %d, then %d: %d messages", form, i, j, messages)
 						}
-						if f.Closed() != (op == 0x88) || f.Between() == f.Closed() {
-							t.Fatalf("% x: closed is %v, between is %v", form, f.Closed(), f.Between())
+						if f.Closed() != (op == 0x88) || f.AtFrameBoundary() == f.Closed() {
+							t.Fatalf("% x: closed is %v, between is %v", form, f.Closed(), f.AtFrameBoundary())
 						}
 					}
 				}
@@ -155,7 +155,7 @@ func boundaries(stream []byte) map[int]bool {
 func FuzzFrames(f *testing.F) {
 	for _, payload := range [][]byte{nil, []byte("short"), bytes.Repeat([]byte{0x88}, 300)} {
 		for _, form := range lengthForms(0x81, payload) {
-			f.Add(append(form, wsframe.Close(wsframe.Restart)...), []byte{1, 2, 3, 1, 7})
+			f.Add(append(form, wsframe.CloseFrame(wsframe.Restart)...), []byte{1, 2, 3, 1, 7})
 		}
 	}
 	f.Add(wsframetest.Frame(2, true, bytes.Repeat([]byte{0x88, 1, 2}, 25_000), true), []byte{200, 3})
@@ -171,26 +171,26 @@ func FuzzFrames(f *testing.F) {
 			n = min(n, len(stream)-at)
 			cut.Feed(stream[at : at+n])
 			at += n
-			if cut.Between() != want[at] {
-				t.Fatalf("after %d of % x: between is %v", at, stream, cut.Between())
+			if cut.AtFrameBoundary() != want[at] {
+				t.Fatalf("after %d of % x: between is %v", at, stream, cut.AtFrameBoundary())
 			}
 		}
 	})
 }
 
-// BeforeClose finds a close frame where there is one, however the stream is cut.
+// FeedUntilClose finds a close frame where there is one, however the stream is cut.
 func TestFramesBeforeClose(t *testing.T) {
 	front := slices.Concat(wsframetest.Frame(1, true, []byte{0x88, 0x88}, false), wsframetest.Frame(9, true, nil, false), wsframetest.Frame(2, true, bytes.Repeat([]byte{0x88}, 300), false))
 	stream := append(slices.Clone(front), wsframetest.Frame(8, true, []byte{3, 233}, false)...)
 	for i := range stream {
 		var f wsframe.Follower
-		n, messages, found := f.BeforeClose(stream[:i])
+		n, messages, found := f.FeedUntilClose(stream[:i])
 		if !found {
 			var more, others int
-			more, others, found = f.BeforeClose(stream[i:])
+			more, others, found = f.FeedUntilClose(stream[i:])
 			n, messages = n+more, messages+others
 		}
-		if !found || n != len(front) || messages != 2 || !f.Between() {
+		if !found || n != len(front) || messages != 2 || !f.AtFrameBoundary() {
 			t.Fatalf("cut at %d: found %v after %d of %d bytes and %d messages", i, found, n, len(front), messages)
 		}
 	}
@@ -205,11 +205,11 @@ func BenchmarkFrames(b *testing.B) {
 }
 
 func TestCloseFrame(t *testing.T) {
-	if got, want := wsframe.Close(wsframe.Restart), []byte{0x88, 2, 0x03, 0xf4}; !bytes.Equal(got, want) {
+	if got, want := wsframe.CloseFrame(wsframe.Restart), []byte{0x88, 2, 0x03, 0xf4}; !bytes.Equal(got, want) {
 		t.Errorf("% x, want % x", got, want)
 	}
 	var f wsframe.Follower
-	f.Feed(wsframe.Close(wsframe.GoingAway))
+	f.Feed(wsframe.CloseFrame(wsframe.GoingAway))
 	if !f.Closed() {
 		t.Error("our own close frame is not one")
 	}

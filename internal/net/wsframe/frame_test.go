@@ -37,7 +37,7 @@ func TestCloseFrames(t *testing.T) {
 	}{
 		"a code":          {wsframe.MaskedClose(wsframe.GoingAway), 1001, ""},
 		"no code":         {wsframe.MaskedClose(wsframe.NoStatus), wsframe.NoStatus, ""},
-		"a code and text": {wsframe.AppendMasked(nil, wsframe.Fin|wsframe.OpClose, 7, wsframe.CloseReason(wsframe.Restart, "bye")[2:]), 1012, "bye"},
+		"a code and text": {wsframe.AppendMasked(nil, wsframe.Fin|wsframe.OpClose, 7, wsframe.CloseFrameWithReason(wsframe.Restart, "bye")[2:]), 1012, "bye"},
 	} {
 		var d wsframe.Decoder
 		got, _, err := d.Next(c.frame)

@@ -53,8 +53,8 @@ func NewServer(t testing.TB) *Server {
 	return n
 }
 
-// Has replaces the zone with the given records.
-func (s *Server) Has(t testing.TB, records ...string) {
+// SetZone replaces the zone with the given records.
+func (s *Server) SetZone(t testing.TB, records ...string) {
 	t.Helper()
 	var zone []dns.RR
 	for _, r := range records {
@@ -69,8 +69,8 @@ func (s *Server) Has(t testing.TB, records ...string) {
 	s.zone = zone
 }
 
-// Fails has every question answered with SERVFAIL from now on.
-func (s *Server) Fails() {
+// FailAll has every question answered with SERVFAIL from now on.
+func (s *Server) FailAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.rcode = dns.RcodeServerFailure

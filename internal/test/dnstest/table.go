@@ -66,15 +66,15 @@ func (t *Table) SetService(name string, records ...*net.SRV) {
 	t.srv[name] = records
 }
 
-// Fails makes every lookup fail with err. A nil err restores normal answers.
-func (t *Table) Fails(err error) {
+// FailWith makes every lookup fail with err. A nil err restores normal answers.
+func (t *Table) FailWith(err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.err = err
 }
 
-// Asks is how often a host was asked for.
-func (t *Table) Asks(host string) int {
+// LookupCount is how often a host was asked for.
+func (t *Table) LookupCount(host string) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.asked[host]

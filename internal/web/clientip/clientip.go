@@ -34,8 +34,8 @@ func ParseProxies(list []string) (Proxies, error) {
 	return p, errors.Join(errs...)
 }
 
-// Contain reports whether an address belongs to a trusted proxy.
-func (p Proxies) Contain(a netip.Addr) bool {
+// IsTrusted reports whether an address belongs to a trusted proxy.
+func (p Proxies) IsTrusted(a netip.Addr) bool {
 	for _, net := range p.trusted {
 		if net.Contains(a) {
 			return true
@@ -44,18 +44,18 @@ func (p Proxies) Contain(a netip.Addr) bool {
 	return false
 }
 
-// Client returns the address of the client whose request came from remote with these X-Forwarded-For headers:
+// ClientAddr returns the address of the client whose request came from remote with these X-Forwarded-For headers:
 // reading them from the right, the first address that is not a trusted proxy's. Each proxy appends the address
 // that it was called from, so anything further left may be forged. An element that is no address ends the
 // search at the proxy that wrote it.
-func (p Proxies) Client(remote netip.Addr, forwarded [][]byte) netip.Addr {
+func (p Proxies) ClientAddr(remote netip.Addr, forwarded [][]byte) netip.Addr {
 	at := Normalize(remote)
 	if len(p.trusted) == 0 {
 		return at
 	}
 	for i := len(forwarded) - 1; i >= 0; i-- {
 		for h := forwarded[i]; ; {
-			if !p.Contain(at) {
+			if !p.IsTrusted(at) {
 				return at
 			}
 			comma := bytes.LastIndexByte(h, ',')

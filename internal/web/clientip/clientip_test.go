@@ -33,7 +33,7 @@ func TestClientIP(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := p.Client(netip.MustParseAddr(c.remote), headers(c.forwarded...)); got != netip.MustParseAddr(c.want) {
+		if got := p.ClientAddr(netip.MustParseAddr(c.remote), headers(c.forwarded...)); got != netip.MustParseAddr(c.want) {
 			t.Errorf("%s: %s, want %s", c.name, got, c.want)
 		}
 	}
@@ -51,17 +51,17 @@ func FuzzForwardedFor(f *testing.F) {
 	}
 	proxy, stranger := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("192.0.2.1")
 	f.Fuzz(func(t *testing.T, header string) {
-		got := p.Client(proxy, headers(header))
+		got := p.ClientAddr(proxy, headers(header))
 		if !got.IsValid() || got.Zone() != "" || got.Is4In6() {
 			t.Errorf("%q: %v", header, got)
 		}
-		if got := p.Client(stranger, headers(header)); got != stranger {
+		if got := p.ClientAddr(stranger, headers(header)); got != stranger {
 			t.Errorf("%q of a stranger: %v", header, got)
 		}
-		if got := p.Client(proxy, headers(header+", 198.51.100.7, 10.0.0.2")); got.String() != "198.51.100.7" {
+		if got := p.ClientAddr(proxy, headers(header+", 198.51.100.7, 10.0.0.2")); got.String() != "198.51.100.7" {
 			t.Errorf("%q before what proxies wrote: %v", header, got)
 		}
-		if several := p.Client(proxy, headers(strings.Split(header, ",")...)); several != got {
+		if several := p.ClientAddr(proxy, headers(strings.Split(header, ",")...)); several != got {
 			t.Errorf("%q: %v in one header, %v in several", header, got, several)
 		}
 	})

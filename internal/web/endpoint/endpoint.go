@@ -6,8 +6,8 @@
 // the session into links, /cometd;jsessionid=node01, until they know that cookies work. Empty segments
 // are ignored, since clients that join URLs make them.
 //
-// Routers disagree about dots, so these never lead into an endpoint ([Has]), and a comet serves no path
-// that they might lead out of it ([Climbs]). The balancer must also reckon with servers that resolve them
+// Routers disagree about dots, so these never lead into an endpoint ([Contains]), and a comet serves no path
+// that they might lead out of it ([HasDotDot]). The balancer must also reckon with servers that resolve them
 // ([MayReach]).
 //
 // It owns no goroutine and no lock.
@@ -19,8 +19,8 @@ import (
 	"strings"
 )
 
-// Has reports whether a raw request path, without its query, is the endpoint or below it.
-func Has(endpoint string, path []byte) bool {
+// Contains reports whether a raw request path, without its query, is the endpoint or below it.
+func Contains(endpoint string, path []byte) bool {
 	if rest, ok := bytes.CutPrefix(path, []byte(endpoint)); ok && (len(rest) == 0 || rest[0] == '/' || endpoint == "/") {
 		return true // the common case
 	}
@@ -42,13 +42,13 @@ func Has(endpoint string, path []byte) bool {
 	return len(path) == 0 || c == '/' || endpoint == "/"
 }
 
-// MayReach is like [Has], but also holds if a server that resolves dots would find the path at the endpoint.
+// MayReach is like [Contains], but also holds if a server that resolves dots would find the path at the endpoint.
 func MayReach(endpoint string, path []byte) bool {
-	return Has(endpoint, path) || mayHaveDots(path) && strings.HasPrefix(pathpkg.Clean(string(decodePath(path)))+"/", endpoint+"/")
+	return Contains(endpoint, path) || mayHaveDots(path) && strings.HasPrefix(pathpkg.Clean(string(decodePath(path)))+"/", endpoint+"/")
 }
 
-// Climbs reports whether a path has the segment "..", in any spelling.
-func Climbs(path []byte) bool {
+// HasDotDot reports whether a path has the segment "..", in any spelling.
+func HasDotDot(path []byte) bool {
 	return mayHaveDots(path) && bytes.Contains(append(decodePath(path), '/'), []byte("/../"))
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-func TestHas(t *testing.T) {
+func TestContains(t *testing.T) {
 	for _, c := range []struct {
 		endpoint, path string
 		has            bool
@@ -46,7 +46,7 @@ func TestHas(t *testing.T) {
 		{"/", "/any%20thing;a", true},
 		{"/", "*", false},
 	} {
-		if Has(c.endpoint, []byte(c.path)) != c.has {
+		if Contains(c.endpoint, []byte(c.path)) != c.has {
 			t.Errorf("%s: %s: %v", c.endpoint, c.path, !c.has)
 		}
 	}
@@ -72,7 +72,7 @@ func FuzzReadersAgree(f *testing.F) {
 		var uri fasthttp.URI
 		uri.SetPathBytes(WithoutParameters(path))
 		resolved := strings.HasPrefix(string(uri.Path())+"/", "/cometd/")
-		if resolved && !MayReach("/cometd", path) || !resolved && Has("/cometd", path) && !Climbs(path) {
+		if resolved && !MayReach("/cometd", path) || !resolved && Contains("/cometd", path) && !HasDotDot(path) {
 			t.Errorf("%q resolves to %q", path, uri.Path())
 		}
 	})

@@ -4,7 +4,7 @@
 // A proxy sends the requests of many clients over one connection. If the server behind it disagrees about
 // where a request ends, the answer to the leftover bytes goes to the next client. So both sides are built
 // on the same options ([NewServer]), and refuse the same requests: those that parsers are known to read in
-// several ways ([Read]).
+// several ways ([Inspect]).
 //
 // It owns no goroutine and no lock.
 package framing
@@ -39,17 +39,17 @@ func NewServer(maxHead int) *fasthttp.Server {
 		NoDefaultServerHeader: true,
 		SecureErrorLogMessage: true,
 		HeaderReceived: func(h *fasthttp.RequestHeader) fasthttp.RequestConfig {
-			EndIfLast(h)
+			CloseIfLast(h)
 			NormalizeExpect(h)
 			return fasthttp.RequestConfig{}
 		},
 	}
 }
 
-// EndIfLast marks a request as the last on its connection if its framing is ambiguous or it asks to close.
+// CloseIfLast marks a request as the last on its connection if its framing is ambiguous or it asks to close.
 // This applies whichever handler answers it.
-func EndIfLast(h *fasthttp.RequestHeader) {
-	if Closes(h) || Read(h.RawHeaders()).Odd != "" {
+func CloseIfLast(h *fasthttp.RequestHeader) {
+	if WantsClose(h) || Inspect(h.RawHeaders()).Ambiguity != "" {
 		h.SetConnectionClose()
 	}
 }
@@ -62,9 +62,9 @@ func NormalizeExpect(h *fasthttp.RequestHeader) {
 	}
 }
 
-// Closes tells whether a request is to be the last one on its connection. fasthttp recognises only the
+// WantsClose tells whether a request is to be the last one on its connection. fasthttp recognises only the
 // exact value "close", but the option is case-insensitive and may appear in a list (RFC 9110, 7.6.1).
-func Closes(h *fasthttp.RequestHeader) bool {
+func WantsClose(h *fasthttp.RequestHeader) bool {
 	if h.ConnectionClose() {
 		return true
 	}
@@ -80,34 +80,34 @@ func Closes(h *fasthttp.RequestHeader) bool {
 
 // Head is what the header lines of a request say of its framing.
 type Head struct {
-	// Odd is a one-line message for the client about what other parsers may read differently. It is empty
+	// Ambiguity is a one-line message for the client about what other parsers may read differently. It is empty
 	// if the framing is unambiguous.
-	Odd string
+	Ambiguity string
 	// Chunked: the body comes in chunks.
 	Chunked bool
 }
 
-// Read inspects raw header lines. It sets Odd for line endings other than CR LF, folded lines (RFC 9112,
+// Inspect inspects raw header lines. It sets Ambiguity for line endings other than CR LF, folded lines (RFC 9112,
 // 5.2, lets a server refuse them), names that are not tokens, multiple framing headers, and any framing
 // other than a length or chunks (RFC 9112, 6.1).
-func Read(raw []byte) (head Head) {
+func Inspect(raw []byte) (head Head) {
 	framings := 0
 	for len(raw) > 0 {
 		line, rest, _ := bytes.Cut(raw, []byte{'\n'})
 		raw = rest
 		if len(line) == 0 || line[len(line)-1] != '\r' {
-			return Head{Odd: "header lines must end in CR LF\n"}
+			return Head{Ambiguity: "header lines must end in CR LF\n"}
 		}
 		line = line[:len(line)-1]
 		if len(line) == 0 {
 			break
 		}
 		if line[0] == ' ' || line[0] == '\t' {
-			return Head{Odd: "folded headers are not supported\n"}
+			return Head{Ambiguity: "folded headers are not supported\n"}
 		}
 		name, value, found := bytes.Cut(line, []byte{':'})
 		if !found || !IsToken(name) {
-			return Head{Odd: "invalid header name\n"}
+			return Head{Ambiguity: "invalid header name\n"}
 		}
 		switch len(name) { // the length rules out most names
 		case len(fasthttp.HeaderContentLength):
@@ -121,12 +121,12 @@ func Read(raw []byte) (head Head) {
 			framings++
 			head.Chunked = true
 			if !bytes.EqualFold(bytes.Trim(value, " \t"), []byte("chunked")) {
-				return Head{Odd: "the only supported Transfer-Encoding is chunked\n"}
+				return Head{Ambiguity: "the only supported Transfer-Encoding is chunked\n"}
 			}
 		}
 	}
 	if framings > 1 {
-		return Head{Odd: "the request must have only one Content-Length or Transfer-Encoding\n"}
+		return Head{Ambiguity: "the request must have only one Content-Length or Transfer-Encoding\n"}
 	}
 	return head
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-func TestRead(t *testing.T) {
+func TestInspect(t *testing.T) {
 	for _, tc := range []struct {
 		raw     string
 		chunked bool
@@ -27,8 +27,8 @@ func TestRead(t *testing.T) {
 		{"Content-Length : 4\r\n\r\n", false, "invalid header name"},
 		{"A\r\n\r\n", false, "invalid header name"},
 	} {
-		head := Read([]byte(tc.raw))
-		if head.Chunked != tc.chunked || (head.Odd == "") != (tc.odd == "") || !strings.HasPrefix(head.Odd, tc.odd) {
+		head := Inspect([]byte(tc.raw))
+		if head.Chunked != tc.chunked || (head.Ambiguity == "") != (tc.odd == "") || !strings.HasPrefix(head.Ambiguity, tc.odd) {
 			t.Errorf("%q: %+v", tc.raw, head)
 		}
 	}
@@ -54,7 +54,7 @@ func TestHasTrailers(t *testing.T) {
 	}
 }
 
-func TestCloses(t *testing.T) {
+func TestWantsClose(t *testing.T) {
 	for options, want := range map[string]bool{
 		"close": true, "Close": true, "CLOSE": true, "keep-alive, close": true, "foo,\tClose ": true,
 		"keep-alive": false, "closed": false, "Upgrade": false, "": false,
@@ -63,10 +63,10 @@ func TestCloses(t *testing.T) {
 		if err := h.Read(bufio.NewReader(strings.NewReader("GET / HTTP/1.1\r\nHost: a\r\nConnection: " + options + "\r\n\r\n"))); err != nil {
 			t.Fatal(err)
 		}
-		if got := Closes(&h); got != want {
+		if got := WantsClose(&h); got != want {
 			t.Errorf("%q: %v", options, got)
 		}
-		EndIfLast(&h)
+		CloseIfLast(&h)
 		if h.ConnectionClose() != want {
 			t.Errorf("%q ends the connection: %v", options, !want)
 		}

@@ -40,10 +40,10 @@ func isToken(name string) bool { return name != "" && strings.Trim(name, tokenCh
 // tokenChars are the characters allowed in header names (RFC 9110, 5.6.2).
 const tokenChars = "!#$%&'*+-.^_`|~0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
-// Apply writes the headers that let a script of an allowed origin read this
+// SetCORSHeaders writes the headers that let a script of an allowed origin read this
 // answer. Without an origin only Vary is written. It neither checks the origin nor
 // keeps it.
-func Apply(h *fasthttp.ResponseHeader, origin string) {
+func SetCORSHeaders(h *fasthttp.ResponseHeader, origin string) {
 	h.Add(fasthttp.HeaderVary, fasthttp.HeaderOrigin)
 	if origin == "" {
 		return
@@ -52,11 +52,11 @@ func Apply(h *fasthttp.ResponseHeader, origin string) {
 	h.Set(fasthttp.HeaderAccessControlAllowCredentials, "true")
 }
 
-// ApplyPreflight writes the answer to an OPTIONS request from an allowed origin. more lists additional
+// SetPreflightHeaders writes the answer to an OPTIONS request from an allowed origin. more lists additional
 // headers that scripts may set. If it contains "*", the answer echoes the requested names, since "*" is not
 // a wildcard for requests with credentials.
-func ApplyPreflight(h *fasthttp.ResponseHeader, origin string, more []string, request *fasthttp.RequestHeader) {
-	Apply(h, origin)
+func SetPreflightHeaders(h *fasthttp.ResponseHeader, origin string, more []string, request *fasthttp.RequestHeader) {
+	SetCORSHeaders(h, origin)
 	if origin == "" {
 		return
 	}

@@ -105,7 +105,7 @@ func TestParseReportsEveryBadEntry(t *testing.T) {
 func TestApply(t *testing.T) {
 	var h fasthttp.ResponseHeader
 	h.Set("Vary", "Accept-Encoding")
-	Apply(&h, "https://a.example")
+	SetCORSHeaders(&h, "https://a.example")
 	for name, want := range map[string]string{
 		"Access-Control-Allow-Origin":      "https://a.example",
 		"Access-Control-Allow-Credentials": "true",
@@ -122,7 +122,7 @@ func TestApply(t *testing.T) {
 
 func TestApplyPreflight(t *testing.T) {
 	var h fasthttp.ResponseHeader
-	ApplyPreflight(&h, "https://a.example", []string{"traceparent", "baggage"}, &fasthttp.RequestHeader{})
+	SetPreflightHeaders(&h, "https://a.example", []string{"traceparent", "baggage"}, &fasthttp.RequestHeader{})
 	for name, want := range map[string]string{
 		"Access-Control-Allow-Origin":      "https://a.example",
 		"Access-Control-Allow-Credentials": "true",
@@ -147,7 +147,7 @@ func TestHeadersOfAPreflight(t *testing.T) {
 		{[]string{"authorization", "x-a"}, []string{"x-a"}},
 		{[]string{"*"}, []string{"baggage", "sentry-trace"}},
 	} {
-		ApplyPreflight(&h, "https://a.example", c.list, &asks)
+		SetPreflightHeaders(&h, "https://a.example", c.list, &asks)
 		got := strings.Split(string(h.Peek("Access-Control-Allow-Headers")), ", ")
 		if want := append([]string{"Content-Type", "Accept", "Authorization", "X-Requested-With"}, c.more...); !slices.Equal(got, want) {
 			t.Errorf("%q, want %q", got, want)
@@ -165,7 +165,7 @@ func TestHeadersOfAPreflight(t *testing.T) {
 // A request without an origin gets nothing that names one.
 func TestApplyWithoutOrigin(t *testing.T) {
 	var h fasthttp.ResponseHeader
-	ApplyPreflight(&h, "", []string{"traceparent"}, &fasthttp.RequestHeader{})
+	SetPreflightHeaders(&h, "", []string{"traceparent"}, &fasthttp.RequestHeader{})
 	if s := h.String(); strings.Contains(s, "Access-Control") || !strings.Contains(s, "Vary: Origin") {
 		t.Errorf("headers:\n%s", s)
 	}

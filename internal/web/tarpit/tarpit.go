@@ -30,8 +30,8 @@ var seed = maphash.MakeSeed()
 
 func hashSession(clientID string) uint64 { return maphash.String(seed, clientID) &^ countMask }
 
-// Refused notes that the client was told that a session is lost.
-func (c *Client) Refused(clientID string) {
+// RecordRefusal notes that the client was told that a session is lost.
+func (c *Client) RecordRefusal(clientID string) {
 	session, before, n := hashSession(clientID), c.state.Load(), uint64(1)
 	if before&^countMask == session {
 		n = min(before&countMask+1, countMask)

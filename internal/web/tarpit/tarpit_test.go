@@ -11,13 +11,13 @@ func TestClient(t *testing.T) {
 		t.Errorf("nobody was refused: %v", d)
 	}
 	for want := First; want < Longest; want *= 2 {
-		c.Refused("lost")
+		c.RecordRefusal("lost")
 		if d := c.Delay("lost"); d != want {
 			t.Errorf("%v, want %v", d, want)
 		}
 	}
 	for range 1000 {
-		c.Refused("lost")
+		c.RecordRefusal("lost")
 	}
 	if d := c.Delay("lost"); d != Longest {
 		t.Errorf("at last %v", d)
@@ -25,7 +25,7 @@ func TestClient(t *testing.T) {
 	if d := c.Delay("new"); d != 0 {
 		t.Errorf("another session waits %v", d)
 	}
-	c.Refused("new")
+	c.RecordRefusal("new")
 	if d, old := c.Delay("new"), c.Delay("lost"); d != First || old != 0 {
 		t.Errorf("after another: %v, and that of before %v", d, old)
 	}
@@ -33,7 +33,7 @@ func TestClient(t *testing.T) {
 
 func TestTable(t *testing.T) {
 	var table Table
-	table.Of("127.0.0.1:1").Refused("lost")
+	table.Of("127.0.0.1:1").RecordRefusal("lost")
 	if d := table.Of("127.0.0.1:1").Delay("lost"); d != First {
 		t.Errorf("the connection waits %v", d)
 	}

@@ -56,7 +56,7 @@ func (s *Show) Serve(ctx *fasthttp.RequestCtx) bool {
 		writeError(ctx, "pages from this origin may not control the demo; open the demo at its own address, such as http://127.0.0.1:8080", fasthttp.StatusForbidden)
 		return true
 	case may && origin != "":
-		origins.Apply(&ctx.Response.Header, origin)
+		origins.SetCORSHeaders(&ctx.Response.Header, origin)
 	}
 	s.serveAPI(ctx, rest, query)
 	return true
