@@ -49,7 +49,7 @@
 //
 //	a handshake   is advised to come again in 2 to 5 s, after [backend.ErrBlocked] in 9 to 12 s
 //	a subscribe   is asked about until there is one; a yes ends its session with advice handshake; Faye's client is
-//	              told that it has succeeded. [backend.ErrNotFound] is final after five minutes
+//	              told that it has succeeded, unless halley.js keeps it waiting. [backend.ErrNotFound] is final after five minutes
 //	a publish     only fails
 //
 // # Files
