@@ -62,7 +62,7 @@ func readOrders(t *testing.T, s store.Store, after uint64) (seen string) {
 			return seen
 		}
 		for _, r := range page.Records {
-			seen += strings.Trim(string(r.Message), `{"data:order-} `)
+			seen += string(r.Message[len(`{"data":"order-`)])
 		}
 		after = page.Through
 	}

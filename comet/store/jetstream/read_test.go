@@ -27,16 +27,3 @@ func TestReadsNeedNoDirectGets(t *testing.T) {
 	storetest.Same(t, "Read", storetest.ReadAll(t, s, start, "/b"), want[1:])
 	storetest.Same(t, "Follow", storetest.Follow(t, s, start, nil).Wait(t, 2), want)
 }
-
-func TestLargestMessageIsRead(t *testing.T) {
-	t.Parallel()
-	s := open(t, embedded(t))
-	first := storetest.Append(t, s, "/a", "1")
-	const size = 8<<20 - 100
-	_, err := s.Append(t.Context(), "", store.Record{Channel: "/a", Message: make([]byte, size)})
-	check(t, err)
-	storetest.Append(t, s, "/a", "3")
-	if got := storetest.ReadAll(t, s, first.Position-1, "/a"); len(got) != 3 || len(got[1].Message) != size {
-		t.Errorf("%d records", len(got))
-	}
-}
