@@ -4,10 +4,7 @@ package deploy
 
 import (
 	"encoding/base64"
-	"fmt"
-	"io"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -15,7 +12,6 @@ import (
 
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/backend"
-	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestChartPassesLint(t *testing.T) {
@@ -129,6 +125,12 @@ func TestChartRefusesMistakes(t *testing.T) {
 		"image: x\nstore: {replicas: 1}":  "nothing to keep",
 		"image: x\ncomet: {settings: {durable-channels: /a}}": "needs a store",
 		"image: x\ncomet: {settings: {drain-timeout: 5m}}":    "sets drain-timeout itself",
+		"image: x\npodLabels: {app.kubernetes.io/name: a}":    "selects pods by",
+		"image: x\nstore: {podAnnotations: {port: 9090}}":     "podAnnotations",
+		"image: x\nbalancer: {settings: {tls-listen: 8443}}":  "not an address",
+
+		"image: x\nbalancer: {settings: {tls-listen: ':8080'}}":                         "free port",
+		"image: x\nbalancer: {settings: {tls-listen: ':8443'}}\nservice: {tlsPort: 80}": "must differ",
 	} {
 		if _, err := helm(t, values, "template", "halley"); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", values, err, want)
@@ -148,7 +150,7 @@ func keysOf(t *testing.T, all objects) map[string]string {
 	return keys
 }
 
-func TestKeysSurviveAnUpgrade(t *testing.T) {
+func TestKeysAreRandomAndInNoRevision(t *testing.T) {
 	t.Parallel()
 	installed := parse(t, render(t, ""))
 	first := keysOf(t, installed)
@@ -156,34 +158,35 @@ func TestKeysSurviveAnUpgrade(t *testing.T) {
 	if slices.Sort(all); len(slices.Compact(all)) != 12 {
 		t.Error("two installations do not have twelve different keys")
 	}
-
-	// As much of an API server as Helm needs to look a Secret up.
-	answers := map[string]string{
-		"/version": `{"major":"1","minor":"33","gitVersion":"v1.33.0"}`,
-		"/api":     `{"kind":"APIVersions","versions":["v1"]}`,
-		"/apis": `{"groups":[{"name":"apps","versions":[{"groupVersion":"apps/v1","version":"v1"}]},
-			{"name":"policy","versions":[{"groupVersion":"policy/v1","version":"v1"}]}]}`,
-		"/api/v1":         `{"resources":[{"name":"secrets","kind":"Secret","namespaced":true},{"name":"services","kind":"Service","namespaced":true}]}`,
-		"/apis/apps/v1":   `{"resources":[{"name":"deployments","kind":"Deployment","namespaced":true}]}`,
-		"/apis/policy/v1": `{"resources":[{"name":"poddisruptionbudgets","kind":"PodDisruptionBudget","namespaced":true}]}`,
-
-		"/api/v1/namespaces/default/secrets/halley": installed.of("Secret")[0].Raw,
+	if len(parse(t, render(t, "", "--no-hooks")).of("Secret")) > 0 {
+		t.Error("the Secret is in the manifest, where an upgrade can delete it and a rollback resets it")
 	}
-	server := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		answer, ok := answers[r.URL.Path]
-		if !ok {
-			http.NotFound(w, r)
-			return
+}
+
+func TestValuesReachTheObjects(t *testing.T) {
+	t.Parallel()
+	const (
+		tls       = "balancer: {settings: {tls-listen: '[::]:9443'}}"
+		declared  = "balancer: {settings: {tls-listen: ':9443'}, container: {ports: [{name: tls, containerPort: 9443}]}}"
+		unscaled  = "comet: {replicas: null}"
+		ports     = "spec.ports.#.[port,targetPort]"
+		portNames = "spec.template.spec.containers.0.ports.#.name"
+		metadata  = "spec.template.metadata.[labels.team,labels.backup,annotations.mesh]"
+	)
+	for _, c := range []struct{ values, kind, name, path, want string }{
+		{"", "Service", "halley", ports, `[[80,"http"]]`},
+		{tls, "Service", "halley", ports, `[[80,"http"],[443,9443]]`},
+		{tls + "\nservice: {port: 443}", "Service", "halley", ports, `[[443,"http"],[8443,9443]]`},
+		{customized, "Service", "halley", ports, `[[443,"http"],[444,8443]]`},
+		{tls, "Deployment", "halley-balancer", portNames, `["http","admin","gossip","https"]`},
+		{declared, "Deployment", "halley-balancer", portNames, `["http","admin","gossip","tls"]`},
+		{customized, "Deployment", "halley-comet", metadata, `["web","on"]`},
+		{customized, "StatefulSet", "halley-store", metadata, `["web","1","off"]`},
+		{unscaled, "Deployment", "halley-comet", "spec.replicas", ""},
+		{unscaled, "PodDisruptionBudget", "halley-comet", "spec.maxUnavailable", "1"},
+	} {
+		if got := parse(t, render(t, c.values)).of(c.kind).named(t, c.name).Get(c.path).Raw; got != c.want {
+			t.Errorf("%s of %s is %s, want %s, with: %s", c.path, c.name, got, c.want, c.values)
 		}
-		w.Header().Set("Content-Type", "application/json")
-		io.WriteString(w, answer)
-	}))
-	config := write(t, t.TempDir(), "config", fmt.Sprintf(`
-clusters: [{name: c, cluster: {server: %q}}]
-contexts: [{name: c, context: {cluster: c}}]
-current-context: c`, server.URL))
-	upgraded := parse(t, render(t, "", "--is-upgrade", "--dry-run=server", "--disable-openapi-validation", "--kubeconfig", config))
-	if second := keysOf(t, upgraded); !maps.Equal(first, second) {
-		t.Errorf("the keys were %v, and are %v", first, second)
 	}
 }

@@ -164,11 +164,7 @@ func (c *cluster) awaitReady(p *pod) {
 }
 
 func (c *cluster) probe(p *pod, probe gjson.Result) error {
-	if get := probe.Get("httpGet"); get.Exists() {
-		_, err := c.request(http.MethodGet, "http://"+p.addr(get.Get("port").Str)+get.Get("path").Str, "", "")
-		return err
-	}
-	_, err := p.exec(texts(probe.Get("exec.command"))...)
+	_, err := c.request(http.MethodGet, "http://"+p.addr(probe.Get("httpGet.port").Str)+probe.Get("httpGet.path").Str, "", "")
 	return err
 }
 

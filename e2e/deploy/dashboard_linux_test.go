@@ -23,7 +23,7 @@ func TestDashboardHasData(t *testing.T) {
 	c.awaitCloud()
 	ask := c.startPrometheus()
 	c.startChaos()
-	proc.Until(t, proc.Patience, "all targets to be up", func() error { return ask("count(up == 1) == 3") })
+	proc.Until(t, proc.Patience, "all targets to be up", func() error { return ask("count(up == 1) == 4") })
 
 	// Errors, and answers by the balancer, appear only when something fails.
 	dying, other := c.podsOf("halley-comet")[0], c.podsOf("halley-comet")[1]
@@ -56,7 +56,7 @@ func TestDashboardHasData(t *testing.T) {
 // returns a number.
 func (c *cluster) startPrometheus() (ask func(query string) error) {
 	var targets []string
-	for _, p := range append(c.podsOf("halley-balancer"), c.podsOf("halley-comet")...) {
+	for _, p := range c.pods {
 		targets = append(targets, p.addr("admin"))
 	}
 	config := strings.ReplaceAll(read(c.t, folder+"prometheus/prometheus.yaml"), "15s", "1s")

@@ -1,14 +1,14 @@
 //go:build e2e
 
-// Package deploy tests what is in deploy/: the Helm chart, the units for systemd, the alerts and the dashboard. No
-// Kubernetes runs here: cluster_linux_test.go starts the chart's pods as processes.
+// Package deploy tests what is in deploy/: the Helm chart, the units for systemd, the alerts and the dashboard.
 //
-//   - Chart: Helm 4 renders it, and its objects are decoded strictly into the types of Kubernetes 1.37. Its pods run
-//     with their own commands, variables, user, addresses and a read-only root. Three rolling restarts of all pods
-//     change the keys under comet chaos --resume, which misses nothing. A stand-in for the API server shows that an
-//     upgrade keeps the keys. Not tested is what only a cluster does (admission, scheduling, budgets, volumes, limits),
-//     nor the PodMonitor.
-//   - Units: systemd-analyze verifies them, and their commands start and stop. Their sandbox is not tested.
+//   - Chart, its objects: Helm 3 and 4 install, upgrade and roll it back in a real control plane without nodes, also
+//     from and to the released chart (kube_test.go). Not tested are scheduling, evictions, real volumes, limits and
+//     the PodMonitor.
+//   - Chart, its pods: they run as processes with their own commands, variables, user, addresses and a read-only root
+//     (cluster_linux_test.go). Three rolling restarts change the keys under comet chaos --resume, which misses nothing.
+//   - Units: systemd-analyze verifies them, and their commands start, stop and fail with the test's NOTIFY_SOCKET.
+//     No systemd runs them, so its restarts and their sandbox are not tested.
 //   - Alerts: promtool makes each fire and stop. That does not show whether the thresholds suit a load.
 //   - Dashboard: each query returns data from a Prometheus that scrapes those pods. How Grafana draws it is not tested.
 package deploy

@@ -17,6 +17,8 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
+const chart = folder + "helm/halley"
+
 // Values for the chart.
 const (
 	// smallest has one of each part.
@@ -32,13 +34,16 @@ store: {replicas: 3}`
 
 	// customized uses all other values, but for podMonitor.
 	customized = `
+enabled: true
 existingSecret: mine
+podLabels: {team: web}
+podAnnotations: {mesh: "on"}
 imagePullSecrets: [{name: pull}]
-service: {type: LoadBalancer, port: 443, annotations: {a: b}}
+service: {type: LoadBalancer, port: 443, tlsPort: 444, annotations: {a: b}}
 settings: {origins: [https://a.example, https://b.example], log-level: debug, browser-cookie-secure: true}
 balancer:
   stopDelaySeconds: 40
-  settings: {max-conns: 2000000, log-level: warn, browser-cookie-secure: false}
+  settings: {max-conns: 2000000, log-level: warn, browser-cookie-secure: false, tls-listen: "0.0.0.0:8443"}
 comet:
   drainSeconds: 100
   settings: {durable-channels: /a, rules-file: /rules/rules.yaml}
@@ -48,7 +53,7 @@ comet:
   pod:
     volumes: [{name: rules, configMap: {name: rules}}]
     nodeSelector: {pool: edge}
-store: {replicas: 3, size: 9Gi, storageClass: fast}`
+store: {replicas: 3, size: 9Gi, storageClass: fast, podLabels: {backup: "1"}, podAnnotations: {mesh: "off"}}`
 )
 
 // helm runs a command on the chart. Helm gets no cluster unless flags name one.
@@ -56,7 +61,7 @@ func helm(t *testing.T, values string, args ...string) (string, error) {
 	t.Helper()
 	testenv.Need(t, "helm")
 	dir := t.TempDir()
-	cmd := exec.Command("helm", append(args, folder+"helm/halley", "--values", write(t, dir, "values.yaml", values))...)
+	cmd := exec.Command("helm", append(args, chart, "--values", write(t, dir, "values.yaml", values))...)
 	cmd.Env = []string{"HOME=" + dir, "PATH=" + os.Getenv("PATH")}
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr

@@ -17,7 +17,7 @@ func TestChartStarts(t *testing.T) {
 		_, err := c.request(http.MethodPost, "http://"+nodeIP+"/halley/v1/publish", c.keys["HALLEY_API_TOKEN"], `{"channel":"/chaos/a","data":1}`)
 		return err
 	})
-	for _, p := range append(c.podsOf("halley-balancer"), c.podsOf("halley-comet")...) {
+	for _, p := range c.pods {
 		_, err := c.request(http.MethodGet, "http://"+p.addr("admin")+"/metrics", c.keys["HALLEY_METRICS_TOKEN"], "")
 		must(t, err)
 	}

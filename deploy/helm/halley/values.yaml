@@ -5,7 +5,7 @@ imagePullSecrets: []
 # A Secret of your own, with HALLEY_CLUSTER_KEY, HALLEY_OORT_SECRET, HALLEY_ADMIN_TOKEN, HALLEY_METRICS_TOKEN, for the
 # API HALLEY_API_TOKEN, and for comet.settings.backend-url HALLEY_BACKEND_SECRET. Without it the chart generates them
 # once. Tools that render with `helm template`, such as Argo CD, cannot read the generated keys back and would change
-# them each time: they need this.
+# them each time: they need this. It may name the generated Secret.
 existingSecret: ""
 
 # Whether backends may use the HTTP API, with HALLEY_API_TOKEN from the Secret.
@@ -14,9 +14,15 @@ api: false
 # Settings for both balancers and comets, by their names in docs/settings.md, such as origins: [https://app.example].
 settings: {}
 
+# For all pods. balancer, comet and store take these two as well, and theirs win.
+podLabels: {}
+podAnnotations: {}
+
 service:
   type: ClusterIP
   port: 80
+  # The port that leads to balancer.settings.tls-listen, if that is set. null: 443, or 8443 if port is 443.
+  tlsPort: null
   annotations: {}
 
 # A PodMonitor for the Prometheus Operator. The labels are those by which your Prometheus selects it.
@@ -25,6 +31,7 @@ podMonitor:
   labels: {}
 
 balancer:
+  # After `kubectl scale`, upgrades keep that count until you change this one. Set null for an autoscaler.
   replicas: 2
   settings: {}
   # How long it serves on after SIGTERM, until the Service and whatever is in front of it have let go of it.
@@ -53,6 +60,7 @@ comet:
 store:
   # 0, 1 or 3. A change between 1 and 3 needs empty volumes.
   replicas: 0
+  # Both hold for a new store. After a change of size, the upgrade prints the commands that grow the volumes.
   size: 4Gi
   storageClass: ""
   container:

@@ -33,6 +33,7 @@ var probes = map[string]func() error{
 	"openssl":      func() error { return inPath("openssl") },
 	"slowhttptest": func() error { return inPath("slowhttptest") },
 	"helm":         func() error { return inPath("helm") },
+	"kubernetes":   func() error { return inPath("etcd", "kube-apiserver", "kube-controller-manager", "kubectl", "helm3") },
 	"prometheus":   func() error { return inPath("prometheus", "promtool") },
 	"redis":        func() error { return inPath("redis-server") },
 	"systemd":      func() error { return inPath("systemd-analyze") },
@@ -42,7 +43,7 @@ var probes = map[string]func() error{
 // (Node and npm), "java" (a JDK and Maven), "docker" (a daemon that answers, and
 // compose), "browser" (Chromium), "netns" (network namespaces that this user can
 // make and enter), "haproxy", "nginx", "openssl", "curl", "slowhttptest", "helm", "prometheus" (with promtool),
-// "python", "redis" or "systemd". When HALLEY_REQUIRE lists it, the test fails instead.
+// "kubernetes", "python", "redis" or "systemd". When HALLEY_REQUIRE lists it, the test fails instead.
 func Need(tb testing.TB, what string) {
 	tb.Helper()
 	probe, known := probes[what]

@@ -48,12 +48,16 @@ labels: {{- include "halley.selector" . | nindent 2 }}
 {{- end }}
 {{- end }}
 
-{{/* What the containers of balancers and comets share. */}}
-{{- define "halley.node" -}}
+{{/* The ports of balancers and comets. */}}
+{{- define "halley.ports" -}}
 ports:
   - {name: http, containerPort: 8080}
   - {name: admin, containerPort: 9090}
   - {name: gossip, containerPort: 7946}
+{{- end }}
+
+{{/* The probes and variables for the admin listener. More variables may follow. */}}
+{{- define "halley.admin" -}}
 readinessProbe:
   httpGet: {path: /readyz, port: admin}
   periodSeconds: 2
@@ -63,11 +67,17 @@ livenessProbe:
   periodSeconds: 10
   timeoutSeconds: 5
 env:
-  - {name: HALLEY_LISTEN, value: "0.0.0.0:8080"}
   - {name: HALLEY_ADMIN, value: "0.0.0.0:9090"}
+  {{- include "halley.keys" (list . "HALLEY_ADMIN_TOKEN" "HALLEY_METRICS_TOKEN") | nindent 2 }}
+{{- end }}
+
+{{/* The same, and the variables that balancers and comets share. */}}
+{{- define "halley.node" -}}
+{{ include "halley.admin" . }}
+  - {name: HALLEY_LISTEN, value: "0.0.0.0:8080"}
   - {name: HALLEY_GOSSIP, value: ":7946"}
   - {name: HALLEY_JOIN, value: "{{ include "halley.name" . }}-gossip:7946"}
-  {{- include "halley.keys" (list . "HALLEY_CLUSTER_KEY" "HALLEY_ADMIN_TOKEN" "HALLEY_METRICS_TOKEN") | nindent 2 }}
+  {{- include "halley.keys" (list . "HALLEY_CLUSTER_KEY") | nindent 2 }}
 {{- end }}
 
 {{/*
@@ -86,13 +96,18 @@ variables, ports and mounts are added to the chart's.
 {{- end }}
 {{- $container = mergeOverwrite $container (include "halley.container" . | fromYaml) $given }}
 {{- $spec := mergeOverwrite (include "halley.spec" . | fromYaml) (deepCopy $values.pod) }}
-{{- $_ := set $spec "containers" (prepend ($spec.containers | default list) $container) -}}
+{{- $_ := set $spec "containers" (prepend ($spec.containers | default list) $container) }}
+{{- $labels := include "halley.selector" (list $root $part) | fromYaml }}
+{{- range $name, $value := mergeOverwrite dict ($root.Values.podLabels | default dict) ($values.podLabels | default dict) }}
+{{- if or (hasKey $labels $name) (eq $name "halley/gossip") }}{{ fail (print "podLabels: the chart selects pods by " $name) }}{{ end }}
+{{- $_ := set $labels $name $value }}
+{{- end }}
+{{- if ne $part "store" }}{{ $_ := set $labels "halley/gossip" "true" }}{{ end -}}
 metadata:
-  labels:
-    {{- include "halley.selector" (list $root $part) | nindent 4 }}
-    {{- if ne $part "store" }}
-    halley/gossip: "true"
-    {{- end }}
+  labels: {{- toYaml $labels | nindent 4 }}
+  {{- with mergeOverwrite dict ($root.Values.podAnnotations | default dict) ($values.podAnnotations | default dict) }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec: {{- toYaml $spec | nindent 2 }}
 {{- end }}
 
@@ -129,11 +144,15 @@ topologySpreadConstraints:
 
 {{/* A Deployment: (list $ PART GRACE). A new pod has its links before an old one goes. */}}
 {{- define "halley.deployment" -}}
+{{- $replicas := include "halley.replicas" (initial .) | fromJson -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata: {{- include "halley.metadata" (initial .) | nindent 2 }}
+  annotations: {halley/replicas: {{ quote $replicas.record }}}
 spec:
-  replicas: {{ (get (first .).Values (index . 1)).replicas }}
+  {{- if hasKey $replicas "count" }}
+  replicas: {{ $replicas.count }}
+  {{- end }}
   minReadySeconds: 5
   strategy:
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}

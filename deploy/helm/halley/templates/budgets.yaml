@@ -1,5 +1,5 @@
 {{- range list "balancer" "comet" "store" }}
-{{- if gt (int (get $.Values .).replicas) 1 }}
+{{- if or (ne . "store") (gt (int $.Values.store.replicas) 1) }}{{/* a Deployment may be scaled at any time */}}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

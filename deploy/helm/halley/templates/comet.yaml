@@ -7,6 +7,7 @@ args:
   - --store=nats://{{ $name }}-store-{{ . }}.{{ $name }}-store:4222
   {{- end }}
   {{- include "halley.flags" (list . "comet") | nindent 2 }}
+{{ include "halley.ports" . }}
 {{ include "halley.node" . }}
   {{- include "halley.keys" (list . "HALLEY_OORT_SECRET") | nindent 2 }}
   {{- if .Values.api }}

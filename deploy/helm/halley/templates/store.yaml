@@ -8,17 +8,13 @@ args:
   - --store-nodes={{ $name }}-{{ . }}={{ $name }}-{{ . }}.{{ $name }}:6222
   {{- end }}
   {{- end }}
-env:
-  - {name: HALLEY_LISTEN, value: ":4222"}
-  {{- include "halley.keys" (list . "HALLEY_OORT_SECRET") | nindent 2 }}
 ports:
   - {name: nats, containerPort: 4222}
   - {name: routes, containerPort: 6222}
-# There is no liveness probe: this check also fails while the other nodes are away, and a restart would not help.
-readinessProbe:
-  exec: {command: [/comet, store-health]}
-  periodSeconds: 5
-  timeoutSeconds: 5
+  - {name: admin, containerPort: 9090}
+{{ include "halley.admin" . }}
+  - {name: HALLEY_LISTEN, value: ":4222"}
+  {{- include "halley.keys" (list . "HALLEY_OORT_SECRET") | nindent 2 }}
 volumeMounts:
   - {name: data, mountPath: /data}
 {{- end }}
@@ -37,7 +33,7 @@ spec:
     - metadata: {name: data}
       spec:
         accessModes: [ReadWriteOnce]
-        resources: {requests: {storage: {{ .Values.store.size | quote }}}}
+        resources: {requests: {storage: {{ include "halley.storeSize" . | quote }}}}
         {{- with .Values.store.storageClass }}
         storageClassName: {{ quote . }}
         {{- end }}
