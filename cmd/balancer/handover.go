@@ -13,6 +13,7 @@ import (
 	"github.com/halleycomet/halley/balancer"
 	"github.com/halleycomet/halley/cmd/balancer/internal/handover"
 	"github.com/halleycomet/halley/internal/program/cli"
+	"github.com/halleycomet/halley/internal/program/sdnotify"
 	"github.com/halleycomet/halley/internal/program/startup"
 )
 
@@ -42,7 +43,7 @@ var socketSettings = []string{"listen", "tls-listen", "admin"}
 func (p *process) bindListeners() (err error) {
 	given, err := handover.Activated(socketSettings...)
 	if err != nil {
-		return err
+		return cli.Usagef("%v", err) // a supervisor need not try again
 	}
 	var from []startup.Source
 	if len(given) > 0 {
@@ -64,7 +65,7 @@ func (p *process) bindListeners() (err error) {
 	p.listeners, err = p.set.Bind(from...)
 	for setting, ln := range given {
 		ln.Close()
-		err = errors.Join(err, fmt.Errorf("socket activation: there is a socket for %s, which is not set", setting))
+		err = errors.Join(err, cli.Usagef("socket activation: there is a socket for %s, which is not set", setting))
 	}
 	return err
 }
@@ -94,7 +95,14 @@ func (p *process) joinGossip(ctx context.Context) error {
 // to.
 func (p *process) beginServing(ctx context.Context) error {
 	if p.predecessor != nil {
-		if err := p.predecessor.Await(ctx, p.balancer.Ready); err != nil {
+		err := p.predecessor.Await(ctx, func() bool {
+			ready := p.balancer.Ready()
+			if ready {
+				sdnotify.ClaimService(p.log)
+			}
+			return ready
+		})
+		if err != nil {
 			return err
 		}
 		p.tookOver.Store(true)

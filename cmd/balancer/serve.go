@@ -23,6 +23,7 @@ import (
 	"github.com/halleycomet/halley/cmd/balancer/internal/show"
 	"github.com/halleycomet/halley/internal/program/admin"
 	"github.com/halleycomet/halley/internal/program/cli"
+	"github.com/halleycomet/halley/internal/program/sdnotify"
 	"github.com/halleycomet/halley/internal/program/startup"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
@@ -77,6 +78,7 @@ type process struct {
 	offering    chan struct{}         // closed when a successor can reach the handover socket
 	tookOver    atomic.Bool           // the predecessor has stopped accepting connections
 	handedOver  atomic.Bool           // a successor has taken over the listeners
+	announced   atomic.Bool           // all addresses are bound, and in the port file
 	stopping    atomic.Bool           // a signal has come
 	members     *gossip               // nil without gossip
 	balancer    *balancer.Balancer
@@ -169,6 +171,7 @@ func (p *process) checkReady() error {
 // run runs the parts until ctx ends or one of them fails.
 func (p *process) run(ctx context.Context) error {
 	defer p.closeListeners()
+	defer sdnotify.Report(ctx, p.log, sdnotify.WhenReady(p.announced.Load, p.checkReady))()
 	var g run.Group
 	add := func(name string, run func(context.Context) error) {
 		execute, interrupt := cli.Actor(run)
@@ -251,6 +254,7 @@ func (p *process) announceAddrs(ctx context.Context) error {
 		if err := p.set.Announce(ctx, p.listeners, members, p.log, more...); err != nil {
 			return err
 		}
+		p.announced.Store(ctx.Err() == nil)
 		select {
 		case <-ctx.Done():
 			return nil

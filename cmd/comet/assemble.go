@@ -30,10 +30,6 @@ func newNode(set *settings, listeners startup.Listeners, log *zap.Logger, level 
 		return nil, err
 	}
 	set.extra.install(n.Server())
-	n.AddTask("announce", func(ctx context.Context) error {
-		return set.Announce(ctx, listeners, n.Cluster(), log,
-			zap.String("url", n.URL()), zap.String("tag", string(n.Server().Tag())), zap.Bool("cloud", n.Cloud() != nil))
-	})
 	if listeners.Admin != nil {
 		var warning func() error
 		if n.Cloud() != nil {

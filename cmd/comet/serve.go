@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/internal/program/cli"
+	"github.com/halleycomet/halley/internal/program/sdnotify"
 )
 
 func serveCommand() cli.Command {
@@ -53,6 +55,14 @@ func runComet(ctx context.Context, set *settings, log *zap.Logger, level zap.Ato
 	if err != nil {
 		return err
 	}
+	var announced atomic.Bool
+	n.AddTask("announce", func(ctx context.Context) error {
+		err := set.Announce(ctx, listeners, n.Cluster(), log,
+			zap.String("url", n.URL()), zap.String("tag", string(n.Server().Tag())), zap.Bool("cloud", n.Cloud() != nil))
+		announced.Store(err == nil && ctx.Err() == nil)
+		return err
+	})
+	defer sdnotify.Report(ctx, log, sdnotify.WhenReady(announced.Load, n.Ready))()
 	n.AddTask("address", func(ctx context.Context) error { return watchAddress(ctx, found, log) })
 	if n.Cluster() != nil && len(set.comet.DurableChannels) > 0 {
 		n.AddTask("store", func(ctx context.Context) error { return announceStore(ctx, n) })

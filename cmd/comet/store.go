@@ -16,6 +16,7 @@ import (
 	"github.com/halleycomet/halley/internal/net/perimeter"
 	"github.com/halleycomet/halley/internal/program/admin"
 	"github.com/halleycomet/halley/internal/program/cli"
+	"github.com/halleycomet/halley/internal/program/sdnotify"
 	"github.com/halleycomet/halley/internal/program/startup"
 )
 
@@ -138,6 +139,7 @@ func (n *storeNode) run(ctx context.Context) error {
 		return err
 	}
 	defer listeners.Close()
+	defer sdnotify.Report(ctx, n.cfg.Log, checkStoreStart(e.CheckHealth, e.Alone))()
 	tasks, ctx := errgroup.WithContext(ctx)
 	tasks.Go(func() error { return e.Run(ctx) })
 	adminAddr := ""

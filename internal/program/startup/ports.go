@@ -2,7 +2,6 @@ package startup
 
 import (
 	"context"
-	"fmt"
 	"net"
 
 	"go.uber.org/zap"
@@ -66,7 +65,7 @@ func (s *Settings) checkAdmin(ln net.Listener) error {
 	if ln == nil || s.AdminToken != "" || ln.Addr().Network() == "unix" || perimeter.IsLoopback(listenerAddr(ln)) {
 		return nil
 	}
-	return fmt.Errorf("HALLEY_ADMIN_TOKEN: missing, but required because the socket for admin listens on %s, which is not loopback", ln.Addr())
+	return cli.Usagef("HALLEY_ADMIN_TOKEN: missing, but required because the socket for admin listens on %s, which is not loopback", ln.Addr())
 }
 
 func takeOrListen(setting, addr string, from []Source) (net.Listener, error) {
