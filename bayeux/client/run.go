@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/sleep"
 )
 
 // runner is the state of Run, owned by its goroutine.
@@ -39,8 +40,8 @@ func newRunner(c *Client) *runner {
 func (r *runner) loop(ctx context.Context) error {
 	next := decision{step: stepHandshake}
 	for {
-		if err := pause(ctx, next.delay); err != nil {
-			return err
+		if !sleep.For(ctx, next.delay) {
+			return ctx.Err()
 		}
 		if next.step == stepHandshake {
 			next = r.handshake(ctx)
@@ -306,21 +307,6 @@ func (r *runner) closeSession() {
 		}
 	}
 	r.closeConn("Disconnect")
-}
-
-// pause waits for d, or for the end of ctx.
-func pause(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return ctx.Err()
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 func isClosed(ch <-chan struct{}) bool {
