@@ -38,7 +38,7 @@ func audit(t *testing.T, seed uint64, length time.Duration) {
 	needClients(t)
 	random := rand.New(rand.NewPCG(seed, 0))
 	s, l := newSite(t), newLedger(t, seed)
-	devices := newDevices(s, l, random)
+	devices := newDevices(s, l, random, seed%4 == 1) // a browser is costly
 	publishers := []publisher{newAPIPublisher(s, l, "api1"), newAPIPublisher(s, l, "api2")}
 	for _, d := range devices {
 		d.start()

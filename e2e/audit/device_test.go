@@ -51,7 +51,7 @@ var interests = [][]string{
 	{"/chat/lobby", "/chat/*", "/orders/us", "/orders/**"},
 }
 
-func newDevices(s *site, l *ledger, random *rand.Rand) []device {
+func newDevices(s *site, l *ledger, random *rand.Rand, withBrowser bool) []device {
 	turn := random.IntN(12)
 	app := func(library, transport string) *application {
 		turn++
@@ -66,11 +66,13 @@ func newDevices(s *site, l *ledger, random *rand.Rand) []device {
 	devices := []device{
 		newNode(s, l, script, "nodeA", app("node5", socket), app("node7", poll), app("node8", socket), app("node9", poll),
 			app("faye", socket), app("faye", poll)),
-		newChromium(s, l, script, app("node9", socket), app("node9", poll), app("faye", socket)),
 		newGoProgram(s, l, app("go", socket)),
 		newNode(s, l, script, "nodeB", app("node5", poll), app("node7", socket), app("node8", poll), app("node9", socket),
 			app("faye", socket), app("faye", poll)),
 		newGoProgram(s, l, app("go", poll)),
+	}
+	if withBrowser {
+		devices = append(devices, newChromium(s, l, script, app("node9", socket), app("node9", poll), app("faye", socket)))
 	}
 	for _, d := range devices {
 		for _, a := range d.applications() {
