@@ -72,7 +72,13 @@ func TestDurableChannelsReachAJavaServerOnce(t *testing.T) {
 			t.Errorf("%s came %d and %d times here, and %d times there", data, a, b, c)
 		}
 	}
-	if kept := len(log.Records()); kept != 2*rounds {
+	kept := 0
+	for _, r := range log.Records() {
+		if r.Channel == channel { // the others mark where messages were not kept
+			kept++
+		}
+	}
+	if kept != 2*rounds {
 		t.Errorf("%d messages are kept, want %d", kept, 2*rounds)
 	}
 	for _, c := range nodes[0].Server().InspectStore().Comets {
