@@ -43,7 +43,7 @@ func subscribe(t *testing.T, h *peer.Host, o peer.Options, subscriptions ...stri
 }
 
 // subscribeAll opens a client of each kind, with halley.js.
-func subscribeAll(t *testing.T, h *peer.Host, url string, subscriptions ...string) (all []subscriber) {
+func subscribeAll(t *testing.T, h *peer.Host, kinds []peer.Options, url string, subscriptions ...string) (all []subscriber) {
 	t.Helper()
 	for _, o := range kinds {
 		o.URL, o.Resume = url, true

@@ -39,7 +39,7 @@ func faults(t *testing.T, h *peer.Host, s *site, url string, balancerFlags ...st
 	if url == "" {
 		url = s.front.URL()
 	}
-	all := subscribeAll(t, h, url, "/orders/**", "/orders/eu", "/chat/*", "/quiet/kill", "/quiet/drain", "/quiet/freeze", "/quiet/restart")
+	all := subscribeAll(t, h, kinds, url, "/orders/**", "/orders/eu", "/chat/*", "/quiet/kill", "/quiet/drain", "/quiet/freeze", "/quiet/restart")
 	for _, transport := range []string{peer.WebSocket, peer.LongPolling} {
 		all = append(all, subscribe(t, h, peer.Options{Project: jsforce, Transport: transport, URL: url}, "/orders/eu"))
 	}
@@ -106,7 +106,7 @@ func lostAnswer(t *testing.T, h *peer.Host) {
 	s := newSite(t, []string{"--max-interval", "2m"}, nil)
 	var all []subscriber
 	var proxies []*cut.Proxy
-	for _, o := range kinds {
+	for _, o := range withReleased {
 		p := cut.New(t, s.front.Listen)
 		o.URL, o.Resume = "http://"+p.Addr()+cloud.Path, true
 		all, proxies = append(all, subscribe(t, h, o, "/orders/**", "/chat/lobby")), append(proxies, p)
@@ -132,26 +132,31 @@ func lostAnswer(t *testing.T, h *peer.Host) {
 	}
 	l.publish("/orders/eu")
 	l.audit(all)
-	for _, c := range all[:len(kinds)] { // jsforce needs a new session
+	for _, c := range all[:len(withReleased)] { // jsforce needs a new session
 		if n := c.Times("handshake"); n != 1 {
 			t.Errorf("%s made %d handshakes", c.Name, n)
 		}
 	}
 }
 
-// gaps restarts a comet that has a store of its own: with another store, and then without durable channels.
+// gaps restarts a comet that has a store of its own: with that store, with another, and then without durable channels.
 func gaps(t *testing.T, h *peer.Host) {
 	c, addr := cloud.New(t), testenv.Addr(t)
 	start := func(flags ...string) *cloud.Comet {
 		c.Seeds = nil
 		return c.Comet("comet", append(flags, "--listen", addr, "--gossip=")...)
 	}
-	m := start("--durable-channels", durableChannels, "--store-dir", t.TempDir())
+	first := []string{"--durable-channels", durableChannels, "--store-dir", t.TempDir()}
+	m := start(first...)
 	awaitStore(t, m)
 	b := c.StaticBalancer("balancer", []string{"http://" + addr})
 	b.Ready()
-	all, l := subscribeAll(t, h, b.URL(), "/orders/**"), newLedger(t, m.URL())
+	all, l := subscribeAll(t, h, withReleased, b.URL(), "/orders/**"), newLedger(t, m.URL())
 	l.reaches(all, "/orders/eu")
+	m.Kill()
+	m = start(first...)
+	awaitStore(t, m)
+	l.audit(all)
 
 	var want []string
 	for _, step := range []struct {

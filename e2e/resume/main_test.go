@@ -38,11 +38,14 @@ var kinds = []peer.Options{
 	{Project: "node9", Transport: peer.LongPolling},
 	{Project: "faye", Transport: peer.WebSocket},
 	{Project: "faye", Transport: peer.LongPolling},
-	// Browsers have cached the last release's halley.js.
+}
+
+// withReleased adds the last release's halley.js, which browsers have cached. That does not survive a lost subscribe.
+var withReleased = slices.Concat(kinds, []peer.Options{
 	{Project: "node9", Transport: peer.WebSocket, Released: true},
 	{Project: "node7", Transport: peer.LongPolling, Released: true},
 	{Project: "faye", Transport: peer.WebSocket, Released: true},
-}
+})
 
 func needLibraries(t *testing.T) {
 	for _, project := range []string{"node5", "node7", "node8", "node9", "faye", jsforce} {
