@@ -1,6 +1,7 @@
 // Package cluster tracks which comets and balancers are alive. The nodes find and watch each other by
 // gossip, using hashicorp/memberlist, which no other package imports. The gossip carries membership and a
-// few bytes of state per node, never messages. This package knows nothing of Bayeux.
+// few bytes of state per node, never the clients' messages. A node can also [Cluster.Send] to another, as balancers do
+// to share drains. This package knows nothing of Bayeux.
 //
 // # Names, incarnations, views
 //
@@ -72,13 +73,15 @@
 //	id 10 inbound  uvarint, number of links that lead to a comet, but not back
 //	id 11 version  up to 64 bytes of A-Z a-z 0-9 . _ + -; others are ignored
 //	id 12 store    likewise; see [StoreState]
+//	id 13 receives empty; present if the node takes messages of kind 3
 //
 // Name, tag and role are required, and name and tag must match the node's name in the gossip. Unknown ids are
 // skipped, and higher versions are read the same way, so that nodes of different releases can form a cluster.
 // A later version may add ids, but must not change the framing or the meaning of these.
 //
-// There are two user messages; others are ignored:
+// There are three user messages; others are ignored:
 //
 //	byte 1, the sender's name in the gossip    the sender is leaving; sent to each live node before it goes
 //	byte 2, the receiver's name in the gossip  the receiver should exit at once, if it has a Config.OnKill
+//	byte 3, up to MaxMessage bytes             for the function that was given to Cluster.Receive
 package cluster

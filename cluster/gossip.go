@@ -46,12 +46,14 @@ func (delegate) MergeRemoteState([]byte, bool)    {}
 func (d delegate) NotifyJoin(n *memberlist.Node)  { d.inbox.put(eventOf(n, false)) }
 func (d delegate) NotifyLeave(n *memberlist.Node) { d.inbox.put(eventOf(n, true)) }
 
-// NotifyMsg handles goodbye and kill messages, and ignores kinds added by later releases.
+// NotifyMsg handles the user messages, and ignores kinds added by later releases.
 func (d delegate) NotifyMsg(b []byte) {
 	switch {
 	case len(b) < 2:
 	case b[0] == messageGoodbye:
 		d.inbox.put(event{member: string(b[1:]), goodbye: true})
+	case b[0] == messageSent:
+		d.local.deliverMessage(b[1:])
 	case b[0] == messageKill && d.onKill != nil && string(b[1:]) == d.local.node.memberName():
 		go d.onKill()
 	}
@@ -146,6 +148,7 @@ func (g *gossip) broadcastMeta(wait time.Duration) {
 const (
 	messageGoodbye = 1
 	messageKill    = 2
+	messageSent    = 3
 )
 
 // sendKill sends the kill message to the node with this member name.

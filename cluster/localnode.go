@@ -25,12 +25,13 @@ type localNode struct {
 	node    Node
 	changed chan struct{} // holds one token while current may differ from announced
 
-	mu                  sync.Mutex
-	current             status     // guarded by mu
-	announced           status     // guarded by mu; what the gossip was last given
-	links               linkStatus // guarded by mu
-	store               StoreState // guarded by mu
-	linksOrStoreChanged bool       // guarded by mu; since the last announcement
+	mu             sync.Mutex
+	current        status       // guarded by mu
+	announced      status       // guarded by mu; what the gossip was last given
+	links          linkStatus   // guarded by mu
+	store          StoreState   // guarded by mu
+	receiver       func([]byte) // guarded by mu; may be nil
+	detailsChanged bool         // guarded by mu; links, store or receiver, since the last announcement
 }
 
 func newLocalNode(n Node) *localNode {
@@ -49,14 +50,14 @@ func (l *localNode) updateStatus(f func(*status)) {
 
 func (l *localNode) setLinkStatus(r linkStatus) {
 	l.mu.Lock()
-	l.links, l.linksOrStoreChanged = r, l.linksOrStoreChanged || r != l.links
+	l.links, l.detailsChanged = r, l.detailsChanged || r != l.links
 	l.mu.Unlock()
 	notify(l.changed)
 }
 
 func (l *localNode) setStore(s StoreState) {
 	l.mu.Lock()
-	l.store, l.linksOrStoreChanged = s, l.linksOrStoreChanged || s != l.store
+	l.store, l.detailsChanged = s, l.detailsChanged || s != l.store
 	l.mu.Unlock()
 	notify(l.changed)
 }
@@ -64,8 +65,9 @@ func (l *localNode) setStore(s StoreState) {
 // takeMeta returns the encoded metadata for the gossip, and marks it as announced.
 func (l *localNode) takeMeta() []byte {
 	l.mu.Lock()
-	l.announced, l.linksOrStoreChanged = l.current, false
+	l.announced, l.detailsChanged = l.current, false
 	n := l.node
+	n.Receives = l.receiver != nil
 	n.State, n.Load, n.Store = l.current.state, l.current.load, l.store
 	n.Standing, n.Links, n.Inbound = l.links.standing, l.links.links, l.links.inbound
 	l.mu.Unlock()
@@ -76,7 +78,7 @@ func (l *localNode) takeMeta() []byte {
 func (l *localNode) pendingChanges() (state, load bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.current.state != l.announced.state || l.linksOrStoreChanged, l.current.load != l.announced.load
+	return l.current.state != l.announced.state || l.detailsChanged, l.current.load != l.announced.load
 }
 
 // announceChanges publishes changes until ctx ends: state changes at once, load changes at most once per interval. publish

@@ -28,6 +28,7 @@ const (
 	fieldInbound  = 10
 	fieldVersion  = 11
 	fieldStore    = 12
+	fieldReceives = 13
 )
 
 // encodeMeta encodes a node's metadata. Config.Validate ensures that it fits in metaMax.
@@ -50,6 +51,9 @@ func encodeMeta(n Node) []byte {
 		b = appendField(b, fieldStanding, binary.AppendUvarint(nil, uint64(n.Standing)))
 		b = appendField(b, fieldLinks, binary.AppendUvarint(nil, uint64(max(n.Links, 0))))
 		b = appendField(b, fieldInbound, binary.AppendUvarint(nil, uint64(max(n.Inbound, 0))))
+	}
+	if n.Receives {
+		b = appendField(b, fieldReceives, nil)
 	}
 	if len(b) > metaMax {
 		return b[:required] // the longest URLs that Validate takes leave no room for a standing
@@ -110,6 +114,8 @@ func (n *Node) setField(id byte, value []byte) error {
 		n.Role = Role(value)
 	case fieldURL:
 		n.URL = string(value)
+	case fieldReceives:
+		n.Receives = true
 	case fieldVersion:
 		n.Version = printableWord(string(value))
 	case fieldStore:

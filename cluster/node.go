@@ -115,6 +115,9 @@ type Node struct {
 	Version string
 	Store   StoreState
 
+	// Receives reports whether the node takes messages; see [Cluster.Receive].
+	Receives bool
+
 	// Started is when the incarnation was created, by the node's own clock.
 	Started time.Time
 }

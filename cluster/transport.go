@@ -151,6 +151,7 @@ func (t *transport) DialAddressTimeout(a memberlist.Address, timeout time.Durati
 	if err != nil {
 		return nil, err
 	}
+	_ = raw.SetWriteDeadline(time.Now().Add(timeout)) // memberlist sets none for a user message
 	conn, err := t.trackConn(raw, false)
 	if err != nil {
 		_ = raw.Close()
