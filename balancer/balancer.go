@@ -31,6 +31,7 @@ type Balancer struct {
 	live          *liveConfig // the configuration; read it with conf
 	log           *zap.Logger
 	members       Members // nil without gossip
+	peers         *peerSet
 	fleet         *fleet.Fleet
 	stickTable    *sticktable.Table // maps learnt sessions to their comets
 	metrics       *metrics
@@ -74,6 +75,7 @@ func New(cfg Config, members Members) (*Balancer, error) {
 	b := &Balancer{
 		live:          live,
 		members:       members,
+		peers:         newPeerSet(members),
 		log:           live.conf().Log,
 		metrics:       newMetrics(),
 		panics:        newPanicReporter(live.conf().Log),
@@ -114,6 +116,9 @@ func New(cfg Config, members Members) (*Balancer, error) {
 			return nil, fmt.Errorf("balancer: access-log: %w", err)
 		}
 	}
+	if b.peers.messenger != nil {
+		b.peers.messenger.Receive(b.receiveReport)
+	}
 	return b, nil
 }
 
@@ -121,7 +126,7 @@ func (b *Balancer) fleetConfig() fleet.Config {
 	conf := b.conf()
 	return fleet.Config{
 		Settings: func() *fleet.Settings { return &b.snapshot().fleet },
-		Members:  b.members, CometsFile: conf.Discovery.CometsFile, DNSServer: conf.Discovery.DNSServer, Log: b.log,
+		Members:  b.fleetMembers(), CometsFile: conf.Discovery.CometsFile, DNSServer: conf.Discovery.DNSServer, Log: b.log,
 		Check: b.checkComet, FindLearnt: b.stickTable.Find,
 		NewBackend: b.newBackend, Counts: func(name string) fleet.Counts { return b.metrics.forComet(name) }, Forget: b.metrics.forgetComet,
 		OnDown: b.handleCometDown, OnDrain: b.drains.enqueueComet, OnChange: func() { b.fast.resumeParked() },
@@ -154,6 +159,10 @@ func (b *Balancer) Run(ctx context.Context) error {
 	background.Go(func() { b.sweepIdleConns(ctx) })
 	background.Go(func() { b.runDrains(ctx) })
 	background.Go(func() { b.watchTLSFiles(ctx) })
+	if b.peers.messenger != nil {
+		background.Go(func() { b.runReports(ctx) })
+		background.Go(func() { b.awaitOrders(ctx) })
+	}
 	err := b.fleet.Run(ctx)
 	cancel()
 	background.Wait()

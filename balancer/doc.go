@@ -141,8 +141,8 @@
 //
 // [New] starts none. [Balancer.Run] has one that follows the gossip, one that watches the file of comets, one for each
 // name to look up, one for the health checks of each comet, one that cleans up connections, one that begins drains,
-// three for each drain, one that rebalances, one for each comet that gives clients away then, and those that watch the
-// TLS files.
+// three for each drain, one that rebalances, one for each comet that gives clients away then, those that watch the
+// TLS files, one that reports to the other balancers, and one for each report under way.
 //
 // [Balancer.Serve] has
 //
@@ -168,6 +168,7 @@
 //	admission.mu, connLimiter.mu  limits
 //	tunnel.Set                    one lock for each set of tunnels
 //	census.mu, rebalanceRound.mu  the counts and the moves of a rebalancing; rebalancer.mu its status
+//	peerSet.mu                    the reports of the other balancers
 //	arrival.Tracker.mu            the clients that were moved
 //	warnings.mu                   the suspected mistakes about one comet
 //	connSet.mu                    the connections of clients

@@ -325,8 +325,8 @@ var (
 )
 
 // Drain takes a comet out of use. It gets no new sessions, and its clients are moved to others at [Config.DrainRate]
-// and within [Config.DrainTime], without losing queued messages. The drain applies only to this balancer. It lasts
-// until the balancer stops or [Balancer.Undrain] is called, even if the comet restarts.
+// and within [Config.DrainTime], without losing queued messages. The drain applies to all [Balancer.Peers] as well. It
+// lasts until [Balancer.Undrain] is called at one of them or all have stopped, even if the comet restarts.
 //
 // The name is that of [CometStatus], or anything else that identifies one comet: its Label, URL, host:port, host, port
 // or tag. Drain fails with [ErrLastComet] if no other comet accepts new sessions. With force it succeeds, but moves no
@@ -342,6 +342,7 @@ func (b *Balancer) DrainKeepingClients(name string, force bool) error {
 }
 
 func (b *Balancer) beginDrain(name string, force bool, mode fleet.DrainMode) error {
+	defer b.peers.reportSoon()
 	input := name
 	name, err := b.cometName(input)
 	if err != nil {
@@ -371,6 +372,7 @@ func (b *Balancer) beginDrain(name string, force bool, mode fleet.DrainMode) err
 // [ErrStillDrains] if the comet drains for another reason: it is shutting down, or no longer
 // listed.
 func (b *Balancer) Undrain(name string) error {
+	defer b.peers.reportSoon()
 	input := name
 	name, err := b.cometName(input)
 	if err != nil {

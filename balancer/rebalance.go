@@ -14,6 +14,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/balancer/internal/orders"
 	"github.com/halleycomet/halley/balancer/internal/spread"
 	"github.com/halleycomet/halley/internal/sleep"
 )
@@ -50,21 +51,12 @@ func (s *RebalanceStatus) UnderWay() bool { return s != nil && s.Ended.IsZero() 
 
 // Rebalance begins to move this balancer's clients from the comets with more than their share by weight to those with
 // less, unless all are within a tenth of it. Clients move as in a drain, but none by force. If a rebalancing is under
-// way, that one goes on. [Balancer.Rebalancing] tells the progress.
+// way, that one goes on. [Balancer.Rebalancing] tells the progress. The [Balancer.Peers] do the same, one at a time.
 func (b *Balancer) Rebalance() error {
-	if len(b.fleet.Snapshot().LoadSharingComets()) < 2 {
+	if !b.canRebalance() {
 		return ErrFewComets
 	}
-	rb := &b.drains.rebalancer
-	rb.mu.Lock()
-	defer rb.mu.Unlock()
-	if !rb.status.UnderWay() {
-		rb.status = &RebalanceStatus{Began: time.Now()}
-		select {
-		case rb.requested <- struct{}{}:
-		default:
-		}
-	}
+	b.giveRebalanceOrder()
 	return nil
 }
 
@@ -87,9 +79,13 @@ type rebalancer struct {
 	census atomic.Pointer[census]
 	round  atomic.Pointer[rebalanceRound]
 
+	queued atomic.Int64 // the orders.Stamp at which the present run began; 0 if there is none
+
 	mu sync.Mutex
 	// Guarded by mu.
-	status *RebalanceStatus
+	status   *RebalanceStatus // replaced, never changed
+	order    rebalanceOrder   // the latest that was given at this balancer
+	followed orders.Stamp     // of the latest order, wherever it was given
 }
 
 // publishStatus publishes the status of a rebalancing. An automatic one that has just begun gives way to one that was
@@ -236,6 +232,8 @@ type rebalancing struct {
 func (b *Balancer) runRebalancing(ctx context.Context, status RebalanceStatus) (even bool) {
 	rb := &b.drains.rebalancer
 	r := &rebalancing{b: b, census: newCensus(), arrivals: b.drains.arrivals.NewMove(), status: status, published: !status.Automatic}
+	rb.queued.Store(int64(b.fleet.Now()))
+	defer rb.queued.Store(0)
 	rb.census.Store(r.census)
 	b.drains.movesRunning.Add(1)
 	ctx, cancel := context.WithCancel(ctx)
@@ -287,11 +285,16 @@ func (r *rebalancing) run(ctx context.Context) {
 }
 
 // waitUntilStable waits until the comets have stayed as they are for as long as a count takes, with no drain going on.
-// It gives up after the drain time, or at the first change if the rebalancing is automatic.
+// It gives up after the drain time, or at the first change if the rebalancing is automatic. The time in which it is a
+// peer's turn does not count.
 func (r *rebalancing) waitUntilStable(ctx context.Context) (ok bool) {
 	calm := time.Now()
-	deadline := calm.Add(r.b.conf().DrainTime + 2*maxPollGap)
+	patience := r.b.conf().DrainTime + 2*maxPollGap
+	deadline := calm.Add(patience)
 	for waitDrainTick(ctx) && time.Now().Before(deadline) {
+		if r.b.isPeersTurn() {
+			calm, deadline = time.Now(), time.Now().Add(patience)
+		}
 		standings, draining := r.b.cometConditions()
 		if draining || r.conditions != nil && !slices.Equal(standings, r.conditions) {
 			calm = time.Now()
@@ -339,7 +342,7 @@ func (r *rebalancing) runRound(ctx context.Context, ro *rebalanceRound) {
 	for over := false; !over; {
 		standings, draining := b.cometConditions()
 		underWay := r.checkArrivals()
-		if draining || r.status.Stopped || !slices.Equal(standings, r.conditions) || time.Now().After(deadline) {
+		if draining || r.status.Stopped || b.isPeersTurn() || !slices.Equal(standings, r.conditions) || time.Now().After(deadline) {
 			ro.stop()
 		}
 		for _, s := range ro.sources {

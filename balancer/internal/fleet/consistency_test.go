@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/balancer/internal/orders"
 	"github.com/halleycomet/halley/cluster"
 )
 
@@ -52,8 +53,8 @@ func TestConsistencyCheck(t *testing.T) {
 				return func() { a.drains = nil }
 			}},
 			{"drained by the admin: true", func() func() {
-				f.drained["a"] = MoveClients
-				return func() { delete(f.drained, "a") }
+				f.orders.Give("a", orders.Move)
+				return func() { f.orders.Give("a", orders.Undrain) }
 			}},
 			{"off the list since", func() func() {
 				a.unlisted.since = time.Now()

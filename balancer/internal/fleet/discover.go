@@ -2,7 +2,6 @@ package fleet
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -28,6 +27,9 @@ func (f *Fleet) Run(ctx context.Context) error {
 		list, complete := f.finder.List()
 		f.update(func() {
 			found = append(f.applyGossip(v), f.applyList(list)...)
+			if len(found) > 0 {
+				f.applyOrders()
+			}
 			if complete && !f.listed {
 				f.listed, f.dirty = true, true
 			}
@@ -202,11 +204,15 @@ func (f *Fleet) addComet(at discovery.Endpoint, name string, tag sticky.Tag, sta
 	c := newComet(at, name, tag, started)
 	c.since, c.why = time.Now(), lifecycle.CauseFound
 	c.counts = f.cfg.Counts(c.Name)
-	if _, drained := f.drained[name]; drained {
+	old := f.findPredecessor(c)
+	if old != nil && !old.Gossips {
+		f.orders.Inherit(name, old.Name) // the list may have another scheme
+	}
+	f.orders.Inherit(name, at.Origin)
+	if f.orders.Find(name).Drains() {
 		c.drains = append(c.drains, lifecycle.CauseAdmin)
 		c.cond.Draining, c.why = true, lifecycle.CauseAdmin
 	}
-	old := f.findPredecessor(c)
 	f.comets[c.key()] = c
 	f.dirty = true
 	// The gossip knows better than the list whether it is TLS.
@@ -251,16 +257,6 @@ func (f *Fleet) inheritState(c, old *Comet) {
 	}
 	if !old.Gossips {
 		c.health = old.health
-		if slices.Contains(old.drains, lifecycle.CauseAdmin) && !c.cond.Draining {
-			f.drained[c.Name] = f.drained[old.Name] // the name under which it was drained is no more
-			delete(f.drained, old.Name)
-			c.drains, c.cond.Draining = append(c.drains, lifecycle.CauseAdmin), true
-			for _, other := range f.comets {
-				if other != c && other.Name == c.Name {
-					f.setDraining(other, lifecycle.CauseAdmin, true)
-				}
-			}
-		}
 		c.downAt.Store(old.downAt.Load())
 	}
 	old.successor.Store(c)

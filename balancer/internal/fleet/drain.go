@@ -6,16 +6,17 @@ import (
 	"strings"
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/balancer/internal/orders"
 )
 
 // DrainMode says what becomes of the clients of a comet that the admin drains.
-type DrainMode uint8
+type DrainMode = orders.Kind
 
 const (
 	// MoveClients has them moved to other comets.
-	MoveClients DrainMode = iota
+	MoveClients = orders.Move
 	// KeepClients lets them stay, and begin new sessions there.
-	KeepClients
+	KeepClients = orders.Keep
 )
 
 // KeepsClients reports whether the comet drains with [KeepClients], and for no other reason.
@@ -23,7 +24,7 @@ func (c *Comet) KeepsClients() bool { return c.keepsClients.Load() }
 
 // updateKeeps is called when the reasons for draining c have changed. The caller holds mu.
 func (f *Fleet) updateKeeps(c *Comet) {
-	c.keepsClients.Store(len(c.drains) == 1 && f.drained[c.Name] == KeepClients)
+	c.keepsClients.Store(len(c.drains) == 1 && f.orders.Find(c.Name).Kind == KeepClients)
 }
 
 // Drain keeps new clients away from all comets of a name, also when they restart, until [Fleet.Undrain]. The latest mode
@@ -32,11 +33,11 @@ func (f *Fleet) Drain(name string, mode DrainMode) error {
 	known := false
 	f.update(func() {
 		for _, c := range f.comets {
-			if c.Name == name {
-				known, f.drained[name] = true, mode
-				f.setDraining(c, lifecycle.CauseAdmin, true)
-				f.updateKeeps(c)
-			}
+			known = known || c.Name == name
+		}
+		if known {
+			f.orders.Give(name, mode)
+			f.applyOrders()
 		}
 	})
 	if !known {
@@ -47,29 +48,71 @@ func (f *Fleet) Drain(name string, mode DrainMode) error {
 
 // Undrain takes back [Fleet.Drain]. The error names other reasons for which the comet still drains.
 func (f *Fleet) Undrain(name string) error {
-	var known, was bool
+	var known bool
 	var still []string
 	f.update(func() {
-		_, was = f.drained[name]
-		delete(f.drained, name)
+		known = f.orders.Find(name) != orders.Order{}
 		for _, c := range f.comets {
 			if c.Name != name {
 				continue
 			}
 			known = true
-			f.setDraining(c, lifecycle.CauseAdmin, false)
-			for _, other := range c.drains {
-				still = append(still, string(other))
+			if f.orders.Find(c.Origin).Drains() {
+				f.orders.Give(c.Origin, orders.Undrain)
 			}
+			for _, why := range c.drains {
+				if why != lifecycle.CauseAdmin {
+					still = append(still, string(why))
+				}
+			}
+		}
+		if known {
+			f.orders.Give(name, orders.Undrain)
+			f.applyOrders()
 		}
 	})
 	switch {
-	case !known && !was:
+	case !known:
 		return fmt.Errorf("undrain %q: no such comet", name)
 	case len(still) > 0:
 		return fmt.Errorf("undrain %q: still draining: %s", name, strings.Join(still, ", "))
 	}
 	return nil
+}
+
+// Orders returns the drains and undrains, for the [Fleet.MergeOrders] of another balancer.
+func (f *Fleet) Orders() orders.Copy {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.orders.Copy()
+}
+
+// MergeOrders follows those of another balancer's orders that are later than its own.
+func (f *Fleet) MergeOrders(other orders.Copy) (err error) {
+	f.update(func() {
+		err = f.orders.Merge(other)
+		f.applyOrders()
+	})
+	return err
+}
+
+// Now reads the clock by which orders are stamped.
+func (f *Fleet) Now() orders.Stamp {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.orders.Now()
+}
+
+// applyOrders brings the comets in line with the orders. A comet that gossips may have got one under its URL, from a
+// balancer that knew it only from the list. The caller holds mu.
+func (f *Fleet) applyOrders() {
+	for _, c := range f.comets {
+		f.orders.Inherit(c.Name, c.Origin)
+	}
+	for _, c := range f.comets {
+		f.setDraining(c, lifecycle.CauseAdmin, f.orders.Find(c.Name).Drains())
+		f.updateKeeps(c)
+	}
 }
 
 // setDraining adds or removes a reason for draining a comet. The caller holds mu.

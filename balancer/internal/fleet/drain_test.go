@@ -87,7 +87,7 @@ func TestDrainForTwoReasons(t *testing.T) {
 		if why := b.comet("a:80").why; why != lifecycle.CauseGoodbyeWithdrawn {
 			t.Errorf("reason %q", why)
 		}
-		// What was drained and is gone can be undrained, once.
+		// What was drained and is gone can be undrained, also again, as by a script that goes to each balancer.
 		if err := b.fleet.Drain("a", MoveClients); err != nil {
 			t.Fatal(err)
 		}
@@ -95,8 +95,8 @@ func TestDrainForTwoReasons(t *testing.T) {
 		if err := b.fleet.Undrain("a"); err != nil {
 			t.Errorf("one that is gone: %v", err)
 		}
-		if err := b.fleet.Undrain("a"); err == nil {
-			t.Error("one that nobody knows any more was undrained twice")
+		if err := b.fleet.Undrain("a"); err != nil {
+			t.Errorf("again: %v", err)
 		}
 		for _, err := range []error{b.fleet.Drain("c", MoveClients), b.fleet.Undrain("c")} {
 			if err == nil || !strings.Contains(err.Error(), `"c"`) {

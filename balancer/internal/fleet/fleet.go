@@ -10,6 +10,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/balancer/internal/orders"
 	"github.com/halleycomet/halley/internal/net/discovery"
 	"github.com/halleycomet/halley/internal/web/sticky"
 	"go.uber.org/zap"
@@ -75,11 +76,11 @@ type Fleet struct {
 	synced     bool              // the gossip is known, or there is none
 	listed     bool              // each name in the list was looked up at least once
 	ready      bool
-	change     chan struct{}        // closed, and replaced, when anything changes
-	dirty      bool                 // something has changed since the last publish
-	downs      []*Comet             // for OnDown, once mu is free
-	drains     []drainEvent         // for OnDrain, likewise
-	drained    map[string]DrainMode // names of those that the admin drains, also before they are known
+	change     chan struct{} // closed, and replaced, when anything changes
+	dirty      bool          // something has changed since the last publish
+	downs      []*Comet      // for OnDown, once mu is free
+	drains     []drainEvent  // for OnDrain, likewise
+	orders     *orders.Book  // the admin's drains, also of comets that are not known
 }
 
 // New builds an empty fleet. It fails when the file of comets cannot be read.
@@ -88,7 +89,7 @@ func New(cfg Config) (*Fleet, error) {
 		cfg:         cfg,
 		options:     routeOptions{randIntN: rand.IntN, newCookie: sticky.NewCookie, now: time.Now},
 		comets:      make(map[string]*Comet),
-		drained:     make(map[string]DrainMode),
+		orders:      orders.NewBook(time.Now()),
 		synced:      cfg.Members == nil,
 		change:      make(chan struct{}),
 		listChanges: make(chan struct{}, 1),

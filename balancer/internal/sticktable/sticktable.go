@@ -21,7 +21,7 @@ const maxID = 64
 // Table maps untagged clientIds to comets, as learnt from answers to handshakes. No client can change or
 // evict an entry (see Claim). When the table is full, the least recently used entry is evicted.
 //
-// Its mutex is held only for a map lookup: with two processors doing nothing else, a lookup takes no
+// Except in Follow, its mutex is held only for a map lookup: with two processors doing nothing else, a lookup takes no
 // longer than with one (BenchmarkLearnt).
 type Table struct {
 	// Fixed after construction.
@@ -33,6 +33,7 @@ type Table struct {
 	// Guarded by mu.
 	table    *simplelru.LRU[string, *entry] // nil before the first entry
 	capacity int                            // capacity of table
+	follower chan Session                   // gets new entries; usually nil
 }
 
 // entry is the comet of a session, by the tag of its name: the comet may come and
@@ -133,6 +134,44 @@ func (t *Table) insert(clientID string, comet sticky.Tag, certain bool) {
 		t.evictions.Inc()
 	}
 	t.learns.Inc()
+	select {
+	case t.follower <- Session{clientID, comet}:
+	default:
+	}
+}
+
+// Session is an entry on its way to another table.
+type Session struct {
+	ClientID string     `json:"id"`
+	Comet    sticky.Tag `json:"comet"`
+}
+
+// maxBehind is how many new entries wait for a follower. It misses further ones, so that it cannot delay a handshake.
+const maxBehind = 1 << 16
+
+// Follow returns the sessions, least recently used first, and a channel with those that are entered until stop or
+// Follow is called.
+func (t *Table) Follow() (known []Session, added <-chan Session, stop func()) {
+	follower, now := make(chan Session, maxBehind), time.Now()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.follower = follower
+	if t.table != nil {
+		ids := t.table.Keys()
+		known = make([]Session, 0, len(ids))
+		for i, e := range t.table.Values() {
+			if !now.After(e.until) {
+				known = append(known, Session{ids[i], e.tag})
+			}
+		}
+	}
+	return known, follower, func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if t.follower == follower {
+			t.follower = nil
+		}
+	}
 }
 
 // CountUnreadable counts an answer, or a clientId in one, from which nothing can be learnt.

@@ -1,0 +1,69 @@
+package balancer
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"strconv"
+	"testing"
+
+	"github.com/halleycomet/halley/balancer/internal/orders"
+	"github.com/halleycomet/halley/cluster"
+	"github.com/halleycomet/halley/internal/web/sticky"
+)
+
+// newIdleBalancer returns a balancer that learns sessions and has a gossip. Neither runs.
+func newIdleBalancer(tb testing.TB) *Balancer {
+	tb.Helper()
+	node := cluster.DefaultConfig()
+	node.Name, node.Tag, node.Role, node.Bind = "idle", "idle", cluster.RoleBalancer, "127.0.0.1:0"
+	members, err := cluster.New(node)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	cfg := DefaultConfig()
+	cfg.Routing.LearnSessions = 5000
+	b, err := New(cfg, members)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return b
+}
+
+func TestSuccessorGetsTheStateAndWhatIsAdded(t *testing.T) {
+	t.Parallel()
+	old, next, tag := newIdleBalancer(t), newIdleBalancer(t), sticky.NameTag("a")
+	for i := range 2500 {
+		old.stickTable.Learn(strconv.Itoa(i), tag)
+	}
+	old.receiveReport([]byte(`{"orders":{"clock":1,"comets":{"a":{"kind":1,"at":1}}}}`))
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	r, w := io.Pipe()
+	go func() { w.CloseWithError(old.WriteState(ctx, w)) }()
+	err := next.ReadState(r, func() {
+		if n, o := next.stickTable.Len(), next.fleet.Orders().Comets["a"]; n != 2500 || o.Kind != orders.Keep {
+			t.Errorf("caught up with %d sessions and the order %v", n, o)
+		}
+		old.stickTable.Learn("late", tag)
+		old.receiveReport([]byte(`{"orders":{"clock":2,"comets":{"a":{"kind":2,"at":2}}}}`))
+		stop()
+	})
+	got, _ := next.stickTable.Find("late")
+	if o := next.fleet.Orders().Comets["a"]; err != nil || got != tag || o.Kind != orders.Move {
+		t.Errorf("%v; the late session is at %q, the order is %v", err, got, o)
+	}
+}
+
+func FuzzStateOfAnotherBalancer(f *testing.F) {
+	f.Add([]byte(`{"from":"b","orders":{"clock":2,"comets":{"a":{"kind":2,"at":2}}},"rebalance":{"at":1,"to":["idle"]},"drains":{"a":{}}}`))
+	f.Add([]byte(`{"sessions":[{"id":"x","comet":"12345678"},null]}` + "\nnull"))
+	b := newIdleBalancer(f)
+	f.Fuzz(func(t *testing.T, text []byte) {
+		b.receiveReport(text)
+		_ = b.ReadState(bytes.NewReader(text), func() {})
+		if len(b.peers.reports) > maxPeers || len(b.buildReport().Orders.Comets) > 2*orders.Limit {
+			t.Error("the state has outgrown its limits")
+		}
+	})
+}

@@ -1,0 +1,252 @@
+package balancer
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"reflect"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/balancer/internal/orders"
+	"github.com/halleycomet/halley/cluster"
+	"github.com/halleycomet/halley/internal/sleep"
+)
+
+// The balancers of one gossip are peers. Each sends its whole report to each other, when it has changed and at an
+// interval. So a lost report needs no repair, and orders also travel by way of a third balancer.
+
+const (
+	// reportTick is how often a balancer looks for new peers and for changes in its report.
+	reportTick = 200 * time.Millisecond
+	// reportInterval is how often an unchanged report is sent, and reportLifetime how long one is believed.
+	reportInterval = 3 * time.Second
+	reportLifetime = 4 * reportInterval
+	// firstReportTimeout is how long a balancer that starts waits for its peers' orders.
+	firstReportTimeout = 2 * time.Second
+	// maxPeers limits the reports that are kept.
+	maxPeers = 256
+)
+
+// Messenger is the optional part of [Members] by which balancers share drains and rebalancings. It is implemented by
+// *cluster.Cluster.
+type Messenger interface {
+	Tag() string
+	Send(to cluster.Node, message []byte) error
+	Receive(handle func(message []byte))
+}
+
+// peerReport is what a balancer tells its peers, as JSON. Later versions may add fields.
+type peerReport struct {
+	From   string                   `json:"from"` // the sender's tag
+	Ready  bool                     `json:"ready"`
+	Orders orders.Copy              `json:"orders"`
+	Drains map[string]DrainProgress `json:"drains,omitempty"`
+	rebalanceReport
+
+	received time.Time
+}
+
+// peerSet is what a balancer has heard from its peers.
+type peerSet struct {
+	// Fixed after construction.
+	messenger Messenger     // nil: there are no peers
+	wake      chan struct{} // buffer 1: the own report may have changed
+	synced    chan struct{} // closed by awaitOrders
+
+	mu sync.Mutex
+	// Guarded by mu.
+	reports map[string]*peerReport // by tag; a report is never changed
+}
+
+func newPeerSet(members Members) *peerSet {
+	messenger, _ := members.(Messenger)
+	return &peerSet{
+		messenger: messenger, wake: make(chan struct{}, 1), synced: make(chan struct{}), reports: map[string]*peerReport{},
+	}
+}
+
+func (p *peerSet) reportSoon() {
+	select {
+	case p.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (r *peerReport) hasExpired() bool { return time.Since(r.received) > reportLifetime }
+
+// findReport returns the latest report of a peer, or nil if it has sent none of late.
+func (p *peerSet) findReport(tag string) *peerReport {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if r := p.reports[tag]; r != nil && !r.hasExpired() {
+		return r
+	}
+	return nil
+}
+
+// keepReport stores a report, unless a later one has overtaken it.
+func (p *peerSet) keepReport(r *peerReport) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	maps.DeleteFunc(p.reports, func(_ string, old *peerReport) bool { return old.hasExpired() })
+	old := p.reports[r.From]
+	if old == nil && len(p.reports) < maxPeers || old != nil && old.Orders.Clock < r.Orders.Clock {
+		p.reports[r.From] = r
+	}
+}
+
+// otherBalancers returns those that are live in the gossip, and those that have failed and not come back.
+func (b *Balancer) otherBalancers() (others []cluster.Node) {
+	if b.peers.messenger == nil {
+		return nil
+	}
+	nodes := b.members.View().Nodes
+	for i, n := range nodes {
+		newest := i+1 == len(nodes) || nodes[i+1].Name != n.Name || nodes[i+1].Role != n.Role
+		if n.Role == cluster.RoleBalancer && n.Tag != b.peers.messenger.Tag() && (n.State.Live() || n.State == cluster.Failed && newest) {
+			others = append(others, n)
+		}
+	}
+	return others
+}
+
+// livePeers returns the balancers with which reports are exchanged.
+func (b *Balancer) livePeers() []cluster.Node {
+	return slices.DeleteFunc(b.otherBalancers(), func(n cluster.Node) bool { return !n.State.Live() || !n.Receives })
+}
+
+func (b *Balancer) receiveReport(message []byte) {
+	r := &peerReport{received: time.Now()}
+	err := json.Unmarshal(message, r)
+	if err == nil {
+		err = b.fleet.MergeOrders(r.Orders)
+	}
+	if err != nil {
+		b.log.Debug("ignoring an invalid report of another balancer", zap.Error(err))
+		return
+	}
+	known := b.peers.findReport(r.From)
+	b.peers.keepReport(r)
+	b.followRebalanceOrder(r.Order)
+	if known == nil || !maps.Equal(known.Orders.Comets, r.Orders.Comets) {
+		b.peers.reportSoon()
+	}
+}
+
+// buildReport reads the orders before the progress, so that the progress is never that of earlier orders.
+func (b *Balancer) buildReport() peerReport {
+	r := peerReport{From: b.peers.messenger.Tag(), Ready: b.Ready(), Orders: b.fleet.Orders(), Drains: map[string]DrainProgress{}}
+	r.rebalanceReport = b.drains.rebalancer.buildReport()
+	comets := sync.OnceValue(b.Comets)
+	for _, c := range b.fleet.Snapshot().Comets {
+		if r.Orders.Comets[c.Name].Drains() {
+			r.Drains[c.Name] = ProgressOfDrain(comets(), c.Name)
+		}
+	}
+	return r
+}
+
+// peerLink is the sending side for one peer. It has one report under way at most, so a peer that hangs delays no other.
+type peerLink struct {
+	busy atomic.Bool
+	// Owned by the sending goroutine while busy is set, and otherwise by runReports.
+	sent   peerReport
+	sentAt time.Time
+}
+
+func (l *peerLink) needsReport(r peerReport) bool {
+	if l.busy.Load() {
+		return false
+	}
+	r.Orders.Clock = l.sent.Orders.Clock
+	return time.Since(l.sentAt) >= reportInterval || !reflect.DeepEqual(r, l.sent)
+}
+
+// runReports sends reports until ctx ends.
+func (b *Balancer) runReports(ctx context.Context) {
+	var sending sync.WaitGroup
+	defer sending.Wait()
+	tick := time.NewTicker(reportTick)
+	defer tick.Stop()
+	var links map[string]*peerLink
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		case <-b.peers.wake:
+		}
+		before, report := links, sync.OnceValue(b.buildReport)
+		links = map[string]*peerLink{}
+		for _, n := range b.livePeers() {
+			l := before[n.Tag]
+			if l == nil {
+				l = &peerLink{}
+			}
+			links[n.Tag] = l
+			if l.needsReport(report()) {
+				l.busy.Store(true)
+				sending.Go(func() { b.sendReport(l, n, report()) })
+			}
+		}
+	}
+}
+
+func (b *Balancer) sendReport(l *peerLink, to cluster.Node, r peerReport) {
+	defer l.busy.Store(false)
+	message, err := json.Marshal(r)
+	if err == nil {
+		err = b.peers.messenger.Send(to, message)
+	}
+	if err != nil {
+		b.log.Debug("cannot report to another balancer", zap.String("balancer", to.Name), zap.Error(err))
+		return
+	}
+	l.sent, l.sentAt = r, time.Now()
+}
+
+// membersWithOrders is a gossip that counts as synced only when the orders are known too.
+type membersWithOrders struct {
+	Members
+	synced chan struct{}
+}
+
+func (m membersWithOrders) Synced() <-chan struct{} { return m.synced }
+
+// fleetMembers returns the gossip for the fleet, which routes nothing before it is synced.
+func (b *Balancer) fleetMembers() Members {
+	if b.peers.messenger == nil {
+		return b.members
+	}
+	return membersWithOrders{b.members, b.peers.synced}
+}
+
+// awaitOrders waits until a balancer that starts has the orders of its peers. One peer that is ready has them all.
+func (b *Balancer) awaitOrders(ctx context.Context) {
+	select {
+	case <-b.members.Synced():
+	case <-ctx.Done():
+		return
+	}
+	defer close(b.peers.synced)
+	b.peers.reportSoon()
+	for began := time.Now(); time.Since(began) < firstReportTimeout; {
+		missing := false
+		for _, n := range b.livePeers() {
+			r := b.peers.findReport(n.Tag)
+			if r != nil && r.Ready {
+				return
+			}
+			missing = missing || r == nil
+		}
+		if !missing || !sleep.For(ctx, reportTick/20) {
+			return
+		}
+	}
+	b.log.Warn("the other balancers have not said which comets are drained; can they reach this one's gossip port over TCP?")
+}

@@ -1,0 +1,91 @@
+package balancer
+
+import (
+	"slices"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/orders"
+	"github.com/halleycomet/halley/cluster"
+)
+
+// This file passes the order to rebalance on to the peers, and lets them take turns. A client's polls may go through
+// several balancers, so two that move clients at once would both correct the same excess.
+
+// rebalanceOrderLifetime is how long an order to rebalance may take to reach a peer.
+const rebalanceOrderLifetime = 10 * time.Second
+
+// rebalanceOrder names its balancers and expires, so that one that starts or returns later does not replay it.
+type rebalanceOrder struct {
+	At orders.Stamp `json:"at"`
+	To []string     `json:"to"` // the tags of the peers that were live then
+}
+
+func (o rebalanceOrder) appliesTo(tag string, now orders.Stamp) bool {
+	return o.At <= now && now < o.At.Add(rebalanceOrderLifetime) && slices.Contains(o.To, tag)
+}
+
+// rebalanceReport is the rebalancer's part of a peerReport.
+type rebalanceReport struct {
+	Order    rebalanceOrder   `json:"rebalance,omitzero"`
+	Followed orders.Stamp     `json:"followed,omitempty"`
+	Queued   orders.Stamp     `json:"queued,omitempty"`
+	Status   *RebalanceStatus `json:"rebalancing,omitempty"`
+}
+
+func (rb *rebalancer) buildReport() rebalanceReport {
+	rb.mu.Lock()
+	defer rb.mu.Unlock()
+	return rebalanceReport{Order: rb.order, Followed: rb.followed, Queued: orders.Stamp(rb.queued.Load()), Status: rb.status}
+}
+
+// giveRebalanceOrder has this balancer and its peers rebalance.
+func (b *Balancer) giveRebalanceOrder() {
+	defer b.peers.reportSoon()
+	order := rebalanceOrder{At: b.fleet.Now()}
+	for _, n := range b.livePeers() {
+		order.To = append(order.To, n.Tag)
+	}
+	rb := &b.drains.rebalancer
+	rb.mu.Lock()
+	defer rb.mu.Unlock()
+	rb.order = order
+	rb.requestRun(order.At)
+}
+
+// followRebalanceOrder follows a peer's order, once.
+func (b *Balancer) followRebalanceOrder(order rebalanceOrder) {
+	if !order.appliesTo(b.peers.messenger.Tag(), b.fleet.Now()) || !b.canRebalance() {
+		return
+	}
+	rb := &b.drains.rebalancer
+	rb.mu.Lock()
+	defer rb.mu.Unlock()
+	if order.At > rb.followed {
+		rb.requestRun(order.At)
+	}
+}
+
+func (b *Balancer) canRebalance() bool { return len(b.fleet.Snapshot().LoadSharingComets()) >= 2 }
+
+// requestRun asks for a rebalancing, unless one is under way. The caller holds mu.
+func (rb *rebalancer) requestRun(orderedAt orders.Stamp) {
+	rb.followed = max(rb.followed, orderedAt)
+	if rb.status.UnderWay() {
+		return
+	}
+	rb.status = &RebalanceStatus{Began: time.Now()}
+	select {
+	case rb.requested <- struct{}{}:
+	default:
+	}
+}
+
+// isPeersTurn reports whether a peer has a rebalancing that began before this balancer's. Two that begin at once hear
+// of each other while they count their clients, before either has moved any.
+func (b *Balancer) isPeersTurn() bool {
+	own := orders.Stamp(b.drains.rebalancer.queued.Load())
+	return slices.ContainsFunc(b.livePeers(), func(n cluster.Node) bool {
+		r := b.peers.findReport(n.Tag)
+		return r != nil && r.Queued != 0 && (r.Queued < own || r.Queued == own && n.Tag < b.peers.messenger.Tag())
+	})
+}
