@@ -20,6 +20,9 @@ import (
 // adminTimeout is the timeout of a request to a balancer's admin listener.
 const adminTimeout = 5 * time.Second
 
+// errNoRoute is an answer of 404.
+var errNoRoute = errors.New("HTTP status 404")
+
 // adminClient calls the admin listener of a running balancer.
 type adminClient struct{ addr, token string }
 
@@ -89,7 +92,11 @@ func (a *adminClient) requestJSON(ctx context.Context, method, path string, into
 		if method == http.MethodPost && said != "" && said != "404 page not found" {
 			return errors.New(said)
 		}
-		return fmt.Errorf("%s: HTTP status %d (%s): --admin must be the balancer's admin address, not the one for clients", req.URL, resp.StatusCode, said)
+		status := errNoRoute
+		if resp.StatusCode != http.StatusNotFound {
+			status = fmt.Errorf("HTTP status %d", resp.StatusCode)
+		}
+		return fmt.Errorf("%s: %w (%s): --admin must be the balancer's admin address, not the one for clients", req.URL, status, said)
 	}
 	if err := json.NewDecoder(resp.Body).Decode(into); err != nil {
 		return errors.New("the answer is not from a balancer")

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/halleycomet/halley/balancer"
@@ -29,7 +30,7 @@ func drainCommand() cli.Command {
 			admin := declareAdmin(s)
 			s.Bool(&force, "force", "Drain the comet even if no other one accepts new sessions. Its clients stay until one does.")
 			s.Bool(&keep, "keep", "Move nobody: the comet gets no new users, and keeps those that it has, with their logins.").NoEnv()
-			s.Bool(&wait, "wait", "Print the progress, and return when no client or upload is left.")
+			s.Bool(&wait, "wait", "Print the progress, and return when no client or upload is left at any balancer.")
 			return cli.Action{
 				Check: func() error { return admin.checkSettings(s) },
 				Run: func(ctx context.Context, call cli.Call) error {
@@ -44,11 +45,13 @@ func drainCommand() cli.Command {
 					if err != nil {
 						return err
 					}
+					peers := &peerWatch{admin: admin, warnings: call.Stderr}
 					if !wait {
+						_, _ = peers.fetchPeers(ctx) // only for its warnings
 						_, err := fmt.Fprintln(call.Stdout, "draining; repeat the command with --wait to see when no client is left")
 						return err
 					}
-					return awaitDrain(ctx, admin, call.Stdout, comets)
+					return awaitDrain(ctx, peers, call.Stdout, comets)
 				},
 			}
 		},
@@ -68,6 +71,10 @@ func undrainCommand() cli.Command {
 				Check: func() error { return admin.checkSettings(s) },
 				Run: func(ctx context.Context, call cli.Call) error {
 					_, err := admin.postDrainAction(ctx, call.Args[0], "undrain", nil)
+					if err == nil {
+						peers := &peerWatch{admin: admin, warnings: call.Stderr}
+						_, _ = peers.fetchPeers(ctx) // only for its warnings
+					}
 					return err
 				},
 			}
@@ -77,7 +84,7 @@ func undrainCommand() cli.Command {
 
 // awaitDrain prints the progress of a drain until the comets have no clients left. Several comets may have
 // the same name.
-func awaitDrain(ctx context.Context, admin *adminClient, w io.Writer, comets []balancer.CometStatus) error {
+func awaitDrain(ctx context.Context, peers *peerWatch, w io.Writer, comets []balancer.CometStatus) error {
 	if len(comets) == 0 {
 		return errors.New("the comet is gone")
 	}
@@ -85,15 +92,18 @@ func awaitDrain(ctx context.Context, admin *adminClient, w io.Writer, comets []b
 	tick := time.NewTicker(progressInterval)
 	defer tick.Stop()
 	for {
-		left, line, undrained := drainProgress(comets, name)
-		if line != said {
+		progress, err := peers.sumDrain(ctx, comets, name)
+		if err != nil {
+			return err
+		}
+		if line := formatProgress(progress); line != said {
 			fmt.Fprintln(w, line)
 			said = line
 		}
 		switch {
-		case undrained:
+		case isUndrained(comets, name):
 			return errors.New(called + " is no longer draining")
-		case !left:
+		case progress.Done:
 			return nil
 		}
 		select {
@@ -101,56 +111,41 @@ func awaitDrain(ctx context.Context, admin *adminClient, w io.Writer, comets []b
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		var err error
-		if comets, err = admin.fetchComets(ctx); err != nil {
+		comets, err = peers.admin.fetchComets(ctx)
+		if err != nil {
 			return err
 		}
 	}
 }
 
-// drainProgress reports whether the comets with a name have clients left, and returns the progress as a
-// line.
-func drainProgress(comets []balancer.CometStatus, name string) (left bool, line string, undrained bool) {
-	var polls, tunnels, moved, forced, denied, uploads int64
-	for _, c := range comets {
-		if c.Name != name {
-			continue
-		}
-		switch {
-		case c.State == balancer.Down.String(), c.State == balancer.Gone.String():
-			continue // its clients have already noticed
-		case c.State != balancer.Draining.String() && c.State != balancer.Unknown.String():
-			undrained = true
-		}
-		polls, tunnels = polls+c.Held, tunnels+int64(c.Tunnels)
-		if c.Drain == nil {
-			left = true // the drain is just starting, or the comet moves its clients itself
-			continue
-		}
-		left = left || !c.Drain.Done
-		moved, forced = moved+c.Drain.Polls+c.Drain.Tunnels, forced+c.Drain.Forced
-		denied, uploads = denied+int64(c.Drain.Denied), uploads+c.Drain.Uploads
+// isUndrained reports whether a comet with this name is in use.
+func isUndrained(comets []balancer.CometStatus, name string) bool {
+	unused := []string{balancer.Down.String(), balancer.Gone.String(), balancer.Draining.String(), balancer.Unknown.String()}
+	return slices.ContainsFunc(comets, func(c balancer.CometStatus) bool { return c.Name == name && !slices.Contains(unused, c.State) })
+}
+
+func formatProgress(p balancer.DrainProgress) string {
+	line := fmt.Sprintf("clients moved: %d (forced: %d), polls left: %d, WebSockets left: %d", p.Moved, p.Forced, p.Polls, p.Tunnels)
+	if p.Uploads > 0 {
+		line += fmt.Sprintf(", uploads left: %d", p.Uploads)
 	}
-	line = fmt.Sprintf("clients moved: %d (forced: %d), polls left: %d, WebSockets left: %d", moved, forced, polls, tunnels)
-	if uploads > 0 {
-		line += fmt.Sprintf(", uploads left: %d", uploads)
+	if p.Denied > 0 {
+		line += fmt.Sprintf(", denied: %d (if only this comet has their logins, use --keep)", p.Denied)
 	}
-	if denied > 0 {
-		line += fmt.Sprintf(", denied: %d (if only this comet has their logins, use --keep)", denied)
-	}
-	return left, line, undrained
+	return line
 }
 
 // drainActions are the admin actions behind rebalance, and behind drain and undrain, which return the comets with the
 // name.
 func drainActions(b *balancer.Balancer) map[string]admin.Action {
-	after := func(name string, err error) (any, error) {
+	after := func(r *http.Request, name string, err error) (any, error) {
 		switch {
 		case errors.Is(err, balancer.ErrNoSuchComet):
 			return nil, &admin.Failure{Status: http.StatusNotFound, Err: err}
 		case err != nil:
 			return nil, &admin.Failure{Status: http.StatusConflict, Err: err}
 		}
+		awaitPeers(r.Context(), b)
 		return b.CometsNamed(name), nil
 	}
 	return map[string]admin.Action{
@@ -162,16 +157,16 @@ func drainActions(b *balancer.Balancer) map[string]admin.Action {
 				return nil, &admin.Failure{Status: http.StatusBadRequest, Err: err}
 			}
 			if parameters.Get("keep") == "true" {
-				return after(name, b.DrainKeepingClients(name, force))
+				return after(r, name, b.DrainKeepingClients(name, force))
 			}
-			return after(name, b.Drain(name, force))
+			return after(r, name, b.Drain(name, force))
 		},
 		"/comets/{name}/undrain": func(r *http.Request) (any, error) {
 			name, parameters := r.PathValue("name"), r.URL.Query()
 			if err := admin.CheckParams(parameters); err != nil {
 				return nil, &admin.Failure{Status: http.StatusBadRequest, Err: err}
 			}
-			return after(name, b.Undrain(name))
+			return after(r, name, b.Undrain(name))
 		},
 	}
 }

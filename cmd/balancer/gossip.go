@@ -29,7 +29,8 @@ type gossip struct {
 	synced         chan struct{}      // closed once lastView holds the result of the first sync
 	restarted      chan struct{}      // holds a token once a new incarnation has its address
 
-	isSynced bool // synced is closed; owned by run
+	receiver func([]byte) // set before run; may be nil
+	isSynced bool         // synced is closed; owned by run
 
 	// Safe for any goroutine.
 	current  atomic.Pointer[cluster.Cluster]
@@ -54,6 +55,13 @@ func newGossip(newMember func(former *cluster.View) (*cluster.Cluster, error), n
 func (g *gossip) View() *cluster.View                        { return g.lastView.Load() }
 func (g *gossip) Watch(context.Context) <-chan *cluster.View { return g.views }
 func (g *gossip) Synced() <-chan struct{}                    { return g.synced }
+
+// Tag, Send and Receive implement balancer.Messenger for the current membership.
+func (g *gossip) Tag() string { return g.current.Load().Tag() }
+func (g *gossip) Send(to cluster.Node, message []byte) error {
+	return g.current.Load().Send(to, message)
+}
+func (g *gossip) Receive(handle func([]byte)) { g.receiver = handle }
 
 // errAddrChanged ends a membership whose address is gone.
 var errAddrChanged = errors.New("this node's address has changed")
@@ -129,6 +137,7 @@ func (g *gossip) runMembership(ctx context.Context, c *cluster.Cluster) (left ch
 			moved <- fmt.Errorf("%w: from %v to %v", errAddrChanged, from, to)
 		}
 	})
+	c.Receive(g.receiver)
 	ended := make(chan error, 1)
 	go func() { ended <- c.Run(ctx) }()
 	synced, views, started := c.Synced(), (<-chan *cluster.View)(nil), c.Started()

@@ -96,7 +96,7 @@ func (p *process) joinGossip(ctx context.Context) error {
 func (p *process) beginServing(ctx context.Context) error {
 	if p.predecessor != nil {
 		err := p.predecessor.Await(ctx, func() bool {
-			ready := p.balancer.Ready()
+			ready := p.state.isReady()
 			if ready {
 				sdnotify.ClaimService(p.log)
 			}
@@ -128,6 +128,7 @@ func runAfter(event <-chan struct{}, run func(context.Context) error) func(conte
 // offerSockets passes the sockets to the next process.
 func (p *process) offerSockets(ctx context.Context) error {
 	o := handover.Offer{Path: p.set.HandoverSocket, TicketKeys: p.balancer.TicketKeys, Listening: func() { close(p.offering) }, Log: p.log}
+	o.State = p.state.startWriting
 	for _, s := range []struct {
 		setting, addr string
 		ln            net.Listener

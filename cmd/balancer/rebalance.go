@@ -28,26 +28,32 @@ func rebalanceCommand() cli.Command {
 					if err := admin.requestJSON(ctx, http.MethodPost, "/rebalance", &status); err != nil {
 						return err
 					}
+					peers := &peerWatch{admin: admin, warnings: call.Stderr}
 					if !wait {
+						_, _ = peers.fetchPeers(ctx) // only for its warnings
 						_, err := fmt.Fprintln(call.Stdout, "rebalancing; repeat the command with --wait to see the result")
 						return err
 					}
-					return awaitRebalance(ctx, admin, call.Stdout, status)
+					return awaitRebalance(ctx, peers, call.Stdout, status)
 				},
 			}
 		},
 	}
 }
 
-// awaitRebalance prints the progress of a rebalancing until it ends.
-func awaitRebalance(ctx context.Context, admin *adminClient, w io.Writer, status *balancer.RebalanceStatus) error {
+// awaitRebalance prints the progress of a rebalancing until it has ended at all balancers.
+func awaitRebalance(ctx context.Context, peers *peerWatch, w io.Writer, status *balancer.RebalanceStatus) error {
 	tick := time.NewTicker(progressInterval)
 	defer tick.Stop()
 	for said := ""; status != nil; {
-		if !status.UnderWay() {
-			return rebalanceResult(w, status)
+		sum, err := peers.sumRebalancing(ctx, *status)
+		if err != nil {
+			return err
 		}
-		if line := fmt.Sprintf("clients moved: %d, to go: %d", status.Moved, status.Left); line != said && status.Left > 0 {
+		if !sum.UnderWay() {
+			return rebalanceResult(w, sum)
+		}
+		if line := fmt.Sprintf("clients moved: %d, to go: %d", sum.Moved, sum.Left); line != said && sum.Left > 0 {
 			fmt.Fprintln(w, line)
 			said = line
 		}
@@ -57,7 +63,7 @@ func awaitRebalance(ctx context.Context, admin *adminClient, w io.Writer, status
 			return ctx.Err()
 		}
 		status = nil
-		if err := admin.requestJSON(ctx, http.MethodGet, "/rebalancing", &status); err != nil {
+		if err := peers.admin.requestJSON(ctx, http.MethodGet, "/rebalancing", &status); err != nil {
 			return err
 		}
 	}
@@ -90,6 +96,7 @@ func rebalanceAction(b *balancer.Balancer) admin.Action {
 		if err := b.Rebalance(); err != nil {
 			return nil, &admin.Failure{Status: http.StatusConflict, Err: err}
 		}
+		awaitPeers(r.Context(), b)
 		return b.Rebalancing(), nil
 	}
 }

@@ -82,6 +82,7 @@ type process struct {
 	stopping    atomic.Bool           // a signal has come
 	members     *gossip               // nil without gossip
 	balancer    *balancer.Balancer
+	state       *stateTransfer
 	containers  containerNames
 	demoPage    *show.Show // nil without --demo-page
 	reloader    *reloader
@@ -123,6 +124,7 @@ func (p *process) makeParts(events *recent.Lines, call cli.Call, sighup chan os.
 	if err != nil {
 		return err
 	}
+	p.state = newStateTransfer(p.balancer, p.log)
 	if p.predecessor != nil {
 		p.balancer.InheritTicketKeys(p.predecessor.TicketKeys())
 	}
@@ -140,6 +142,7 @@ func (p *process) makeParts(events *recent.Lines, call cli.Call, sighup chan os.
 			JSON: map[string]func() any{
 				"/comets": func() any { return p.balancer.Comets() }, "/overview": p.observer.buildOverview,
 				"/rebalancing": func() any { return p.balancer.Rebalancing() },
+				"/balancers":   func() any { return p.balancer.Peers() },
 			},
 			Actions: drainActions(p.balancer),
 		})
@@ -172,6 +175,8 @@ func (p *process) checkReady() error {
 func (p *process) run(ctx context.Context) error {
 	defer p.closeListeners()
 	defer sdnotify.Report(ctx, p.log, sdnotify.WhenReady(p.announced.Load, p.checkReady))()
+	p.state.startReading(p.predecessor)
+	defer p.state.stop()
 	var g run.Group
 	add := func(name string, run func(context.Context) error) {
 		execute, interrupt := cli.Actor(run)

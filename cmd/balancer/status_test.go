@@ -66,7 +66,7 @@ func TestStatusSays(t *testing.T) {
 func TestDrainsShowDenialsAndUploads(t *testing.T) {
 	t.Parallel()
 	c := balancer.CometStatus{Name: "a", State: "draining", Drain: &balancer.DrainStatus{Polls: 3, Denied: 2, Uploads: 1}}
-	if _, line, _ := drainProgress([]balancer.CometStatus{c}, "a"); !strings.Contains(line, "uploads left: 1, denied: 2") || formatDrain(&c) != "3 moved, 2 denied" {
+	if line := formatProgress(balancer.ProgressOfDrain([]balancer.CometStatus{c}, "a")); !strings.Contains(line, "uploads left: 1, denied: 2") || formatDrain(&c) != "3 moved, 2 denied" {
 		t.Errorf("%q, %q", line, formatDrain(&c))
 	}
 }

@@ -38,6 +38,8 @@ type Offer struct {
 	LeaveGossip, RejoinGossip func(context.Context) error
 	// TicketKeys returns the keys of this process's TLS session tickets. Nil: there are none.
 	TicketKeys func() [][32]byte
+	// State, if set, gets a pipe to the next process. It must not block, and has to close the pipe in the end.
+	State func(pipe *os.File)
 	// Listening, if set, is called once the next process can reach Path.
 	Listening func()
 	// Log records takeover attempts.
@@ -95,7 +97,7 @@ func (o *Offer) serveSuccessor(ctx context.Context, conn *net.UnixConn) (taken b
 	}
 	o.Log.Info("another process has the listening sockets, and gets ready")
 	deadline := time.Now().Add(cmp.Or(o.readyTimeout, ReadyTimeout))
-	yielded := false
+	yielded, sentState := false, false
 	defer func() {
 		if yielded && !taken && ctx.Err() == nil {
 			err = errors.Join(err, o.RejoinGossip(ctx))
@@ -111,6 +113,11 @@ func (o *Offer) serveSuccessor(ctx context.Context, conn *net.UnixConn) (taken b
 		case said == lineReady:
 			_ = l.writeLine(lineTaken) // the new process serves whether or not it gets this
 			return true, nil
+		case said == lineState && o.State != nil && !sentState:
+			sentState = true
+			if err := o.sendStatePipe(l); err != nil {
+				return false, err
+			}
 		case said == lineYield && o.Gossip != "" && !yielded:
 			yielded = true
 			if err := o.LeaveGossip(ctx); err != nil {
@@ -128,7 +135,7 @@ func (o *Offer) serveSuccessor(ctx context.Context, conn *net.UnixConn) (taken b
 // sendSockets sends the hello with the listeners' own descriptors. The nested Control calls keep them open until
 // it has been sent.
 func (o *Offer) sendSockets(l *lineConn) error {
-	h := hello{Version: version, Gossip: o.Gossip}
+	h := hello{Version: version, Gossip: o.Gossip, State: o.State != nil}
 	if o.TicketKeys != nil {
 		for _, key := range o.TicketKeys() {
 			h.Tickets = append(h.Tickets, key[:])

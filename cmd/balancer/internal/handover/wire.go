@@ -25,6 +25,7 @@ const ReadyTimeout = time.Minute
 
 // The lines without content.
 const (
+	lineState   = "state"
 	lineYield   = "yield"
 	lineYielded = "yielded"
 	lineReady   = "ready"
@@ -38,6 +39,7 @@ type hello struct {
 	Sockets []socketLine `json:"sockets,omitempty"`
 	Gossip  string       `json:"gossip,omitempty"`
 	Tickets [][]byte     `json:"tickets,omitempty"`
+	State   bool         `json:"state,omitempty"`
 }
 
 type socketLine struct {
