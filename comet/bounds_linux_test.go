@@ -4,7 +4,7 @@ package comet
 
 import "testing"
 
-// A balancer that lets go of a poll has the answer without the pause that other clients get.
+// A balancer that half-closes a poll gets its answer without clientGonePause.
 func TestHalfClosedBound(t *testing.T) {
 	if took := testHalfClosed(t); took >= clientGonePause {
 		t.Errorf("a balancer waited %v", took)

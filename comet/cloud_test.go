@@ -2,78 +2,14 @@ package comet
 
 import (
 	"context"
-	"fmt"
-	"net"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/valyala/fasthttp/fasthttputil"
 
 	"github.com/halleycomet/halley/bayeux"
 )
-
-// fakeCloud notes what it is told. It accepts peers whose ext holds "good".
-type fakeCloud struct {
-	comet *Server
-
-	mu     sync.Mutex
-	events []string
-}
-
-func (c *fakeCloud) note(format string, args ...any) {
-	// Every method may call the comet back.
-	c.comet.Interests()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.events = append(c.events, fmt.Sprintf(format, args...))
-}
-
-func (c *fakeCloud) take() []string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	events := c.events
-	c.events = nil
-	return events
-}
-
-func (c *fakeCloud) PeerHandshake(id string, ext bayeux.RawJSON) (bayeux.RawJSON, bool) {
-	c.note("handshake %s", ext)
-	return `{"oortURL":"u","oortId":"me"}`, strings.Contains(string(ext), "good")
-}
-
-func (c *fakeCloud) PeerMessage(id string, m *bayeux.Message) {
-	c.note("message %s %s", m.Channel, m.Data)
-}
-func (c *fakeCloud) PeerGone(id string, disconnected bool) { c.note("gone %v", disconnected) }
-func (c *fakeCloud) Interest(channel string, wanted bool)  { c.note("interest %s %v", channel, wanted) }
-func (c *fakeCloud) Confirmed(_ context.Context, channel string) {
-	c.note("confirmed %s", channel)
-}
-
-func startCloud(t *testing.T, tcp bool) (*fixture, *fakeCloud) {
-	t.Helper()
-	return startCloudWith(t, tcp, nil)
-}
-
-func startCloudWith(t *testing.T, tcp bool, change func(*Config)) (*fixture, *fakeCloud) {
-	t.Helper()
-	cloud := &fakeCloud{}
-	var f *fixture
-	if tcp {
-		ln, err := net.Listen("tcp4", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		f = startOn(t, ln, func() (net.Conn, error) { return net.Dial("tcp4", ln.Addr().String()) }, change, cloud)
-	} else {
-		ln := fasthttputil.NewInmemoryListener()
-		f = startOn(t, ln, ln.Dial, change, cloud)
-	}
-	cloud.comet = f.Server
-	return f, cloud
-}
 
 func wantEvents(t *testing.T, c *fakeCloud, want ...string) {
 	t.Helper()
@@ -176,7 +112,7 @@ func TestInterest(t *testing.T) {
 	}
 }
 
-// Who gets what: one hop only, and nothing of the cloud's own to ordinary clients.
+// Messages travel one hop only, and clients get nothing from the cloud's own channels.
 func TestForwarding(t *testing.T) {
 	t.Parallel()
 	f, cloud := startCloud(t, false)
@@ -221,7 +157,7 @@ func TestPeersEnd(t *testing.T) {
 	wantEvents(t, cloud, "gone true")
 
 	id = f.peer(cloud)
-	f.remove(f.session(id), eventExpire, true, nil, CauseServer)
+	f.removeSession(f.session(id), eventExpire, true, nil, CauseServer)
 	wantEvents(t, cloud)
 
 	// Dropped by the cloud: told over the socket, and the cloud is not told.
@@ -242,9 +178,7 @@ func TestPeersEnd(t *testing.T) {
 	mustHold(t, c.hear(), "402::session_unknown")
 }
 
-// From Leave on clients are refused, so that no publish is answered with success
-// that the comets would miss whose links are about to end; the links themselves go
-// on.
+// After Leave, clients are refused, because their messages might not reach the other comets. Links are still served.
 func TestLeave(t *testing.T) {
 	t.Parallel()
 	f, cloud := startCloud(t, false)
@@ -274,8 +208,7 @@ func (c *slowCloud) WaitReady(ctx context.Context) {
 	}
 }
 
-// No client has a session before the cloud is ready; other comets and the program
-// itself, without which it may never be, have.
+// Clients' handshakes wait until the cloud is ready. Those of peers and local sessions do not: readiness may need them.
 func TestHandshakeWaitsForTheCloud(t *testing.T) {
 	t.Parallel()
 	cloud := &slowCloud{waits: make(chan struct{}, 9), ready: make(chan struct{})}
@@ -300,5 +233,38 @@ func TestHandshakeWaitsForTheCloud(t *testing.T) {
 	mustHold(t, (<-answered).body, `"successful":true`)
 	if n := len(cloud.waits); n != 0 {
 		t.Errorf("%d others waited", n)
+	}
+}
+
+func TestReservedChannelsReachOnlyPeers(t *testing.T) {
+	t.Parallel()
+	s := testServer(t, patience)
+	subscriber := func(id string, peer bool) *session {
+		one := s.newSession(id, peer)
+		one.acceptHandshake(longPolling)
+		if _, bad := s.channels.subscribe(one, peer, "/**"); bad != "" {
+			t.Fatal(bad)
+		}
+		return one
+	}
+	client, extended, peer := subscriber("client", false), subscriber("extended", false), subscriber("peer", true)
+	extended.asPublic().AddExtension(Extension{Outgoing: func(*Session, *Message) bool { return true }})
+	all := []string{"/seti/all", "/oort/cloud", "/setix/all"}
+	for _, name := range all {
+		channel, _ := s.Channel(name)
+		if err := channel.Publish(nil, 1); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for one, want := range map[*session][]string{client: all[2:], extended: all[2:], peer: all} {
+		got := one.takeMessages()
+		if len(got) != len(want) {
+			t.Fatalf("%s got %d messages, want %v", one.id, len(got), want)
+		}
+		for i, o := range got {
+			if !strings.Contains(string(o.json), want[i]) {
+				t.Errorf("%s got %s, want %s", one.id, o.json, want[i])
+			}
+		}
 	}
 }

@@ -293,4 +293,6 @@ const (
 	FullQueueDrop FullQueue = "drop" // the message is dropped
 )
 
-func (c *Config) allows(t transport) bool { return slices.Contains(c.AllowedTransports, t.String()) }
+func (c *Config) allowsTransport(t transport) bool {
+	return slices.Contains(c.AllowedTransports, t.String())
+}

@@ -8,10 +8,10 @@ import (
 	"github.com/halleycomet/halley/bayeux/resume"
 )
 
-// connect handles /meta/connect. As in CometD, a connect is answered at once if it is the session's
+// handleConnect handles /meta/connect. As in CometD, a connect is answered at once if it is the session's
 // first, asks for a timeout of 0, or shares an HTTP request with other messages. Timeout caps the
 // timeout that a client asks for, and also the interval, which extends the session's life.
-func (x *exchange) connect(m *bayeux.Message, reply bayeux.Reply) (bayeux.Reply, *connect) {
+func (x *exchange) handleConnect(m *bayeux.Message, reply bayeux.Reply) (bayeux.Reply, *pendingConnect) {
 	a := connectRequest{id: m.ID, sock: x.sock, via: x.transport, timeout: -1, interval: -1, ack: ackOf(m, ackExt)}
 	if x.session.peer {
 		a.received = ackOf(m, bayeux.ExtReceived)
@@ -21,21 +21,21 @@ func (x *exchange) connect(m *bayeux.Message, reply bayeux.Reply) (bayeux.Reply,
 	}
 	if wish, ok := bayeux.ParseAdvice(m.Advice); ok {
 		a.timeout, a.interval = wish.Timeout, wish.Interval
-		a.urgent = a.timeout == 0 && x.alone
+		a.urgent = a.timeout == 0 && x.singleMessage
 	}
-	hold, number, ok := x.session.connect(a)
+	hold, number, ok := x.session.beginConnect(a)
 	if !ok {
-		return x.unknown(m, reply), nil
+		return x.unknownSessionReply(m, reply), nil
 	}
 	x.srv.stats.connects.Inc()
-	if x.transport != webSocket && !x.alone {
+	if x.transport != webSocket && !x.singleMessage {
 		hold = 0
 	}
 	if hold > 0 {
 		// The reply may be held for a long time, and must not keep the whole request in memory.
 		reply.Channel, reply.ID = bayeux.MetaConnect, strings.Clone(reply.ID)
 	}
-	return reply, &connect{reply: reply, holdFor: hold, number: number}
+	return reply, &pendingConnect{reply: reply, holdFor: hold, number: number}
 }
 
 // connectReplyLocked builds the reply to a connect that ends for the given reason. The session's
@@ -47,14 +47,15 @@ func (s *session) connectReplyLocked(reply bayeux.Reply, why outcome) bayeux.Rep
 	switch why {
 	case outcomeCut, outcomeLeaving:
 		reply = reply.Fail(bayeux.ErrorSessionUnknown)
-		reply.Advice = s.srv.rehandshake()
-		s.srv.stats.failed(reply.Error)
+		reply.Advice = s.srv.handshakeAdvice()
+		s.srv.stats.countError(reply.Error)
 		return reply
-	case outcomeCrowded:
+	case outcomeBrowserLimit:
 		reply.Advice = s.adviceLocked()
 		reply.Advice.MultipleClients = true
 		reply.Advice.Interval = s.srv.cfg.MultiSessionInterval
-		if reply.Successful = reply.Advice.Interval > 0; !reply.Successful {
+		reply.Successful = reply.Advice.Interval > 0
+		if !reply.Successful {
 			reply.Advice.Reconnect, reply.Advice.Interval = bayeux.ReconnectNone, 0
 		}
 		return reply
@@ -72,7 +73,7 @@ func (s *session) connectReplyLocked(reply bayeux.Reply, why outcome) bayeux.Rep
 // changes. Repeating it is harmless, and helps a client that lost an answer or was told to poll
 // because its browser held too many connects.
 func (s *session) adviceLocked() *bayeux.Advice {
-	a := s.srv.advice(s.interval, s.timeoutLocked())
+	a := s.srv.retryAdvice(s.interval, s.timeoutLocked())
 	if a.MaxInterval > 0 {
 		a.MaxInterval = s.maxIntervalLocked()
 	}
@@ -86,7 +87,7 @@ func (s *session) firstAdvice() *bayeux.Advice {
 	return s.adviceLocked()
 }
 
-func (s *Server) advice(interval, timeout time.Duration) *bayeux.Advice {
+func (s *Server) retryAdvice(interval, timeout time.Duration) *bayeux.Advice {
 	a := &bayeux.Advice{Reconnect: bayeux.ReconnectRetry, Interval: interval, Timeout: timeout}
 	if s.cfg.HandshakeReconnect {
 		a.MaxInterval = s.cfg.MaxInterval
@@ -94,16 +95,16 @@ func (s *Server) advice(interval, timeout time.Duration) *bayeux.Advice {
 	return a
 }
 
-// rehandshake returns the advice to handshake at once. If this comet is leaving, the balancer routes
+// handshakeAdvice returns the advice to handshake at once. If this comet is leaving, the balancer routes
 // that handshake to another.
-func (s *Server) rehandshake() *bayeux.Advice {
+func (s *Server) handshakeAdvice() *bayeux.Advice {
 	return &bayeux.Advice{Reconnect: bayeux.ReconnectHandshake, Timeout: s.cfg.Timeout}
 }
 
 // outcomeLocked derives a connect's outcome from the session's current state.
 func (s *session) outcomeLocked() outcome {
 	switch {
-	case s.srv.refuses(s), s.drainByReplyLocked():
+	case s.srv.isClosedTo(s), s.drainByReplyLocked():
 		return outcomeLeaving
 	case s.cut, s.state == StateExpired:
 		return outcomeCut
@@ -119,8 +120,8 @@ type overrides struct {
 	timeout, interval, maxInterval time.Duration
 }
 
-// override changes the session's own settings, effective from the next connect reply.
-func (s *session) override(change func(*overrides)) {
+// changeOverrides changes the session's own settings, effective from the next connect reply.
+func (s *session) changeOverrides(change func(*overrides)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.overrides == nil {
@@ -135,8 +136,8 @@ func (s *session) override(change func(*overrides)) {
 func (s *session) setConnectOnly(only bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.connectOnly = only && s.local == nil || s.acknowledgedLocked()
-	s.wakeLocked()
+	s.connectOnly = only && s.local == nil || s.usesAcksLocked()
+	s.wakeDeliveryLocked()
 }
 
 // timeoutLocked is for how long the session's connects are held.
@@ -170,3 +171,163 @@ func (s *session) lifetimeLocked() time.Duration {
 	}
 	return s.interval + s.maxIntervalLocked()
 }
+
+// heldConnect is a /meta/connect that waits for its answer. It is completed by whichever comes first:
+// a message, its timer, a newer connect, the end of the session, a client hang-up, or the comet
+// leaving. Completion removes it from the session, under the session's lock. It needs no goroutine:
+// completeConnectLocked calls done for HTTP, and queues the reply for WebSocket.
+type heldConnect struct {
+	// fixed after construction
+	pendingConnect         // its reply is the one for a normal outcome
+	sock           *socket // nil over HTTP
+	// done is told the outcome, once, over HTTP only. It is called under the lock of
+	// the session, so it must not block, nor call the session.
+	done func(outcome)
+	// browser is the browser whose limit this connect counts against, if any. HTTP only.
+	browser browser
+
+	// holdConnect sets these to say why the connect was not held: its browser holds too many
+	// (crowded), or a newer connect has arrived (replaced).
+	crowded, replaced bool
+
+	// guarded by the session
+	timer *time.Timer
+}
+
+// holdConnect holds h for at most d. It returns false instead if h should be answered now: the session
+// has ended, messages are waiting for a connect reply, or the browser is at its limit. It also returns
+// false if a newer connect has arrived, which a delayed older one must not replace.
+func (s *session) holdConnect(h *heldConnect, d time.Duration) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.state.isLive() || s.srv.isClosedTo(s) {
+		return false
+	}
+	h.replaced = h.number != 0 && h.number != s.connects
+	if h.replaced {
+		return false
+	}
+	if s.drain != drainNone && h.sock == nil && !s.hasCalls() || s.deliverableLocked() {
+		return false
+	}
+	s.completeConnectLocked(outcomeReplaced)
+	h.crowded = !s.srv.browsers.add(h.browser)
+	if h.crowded {
+		return false
+	}
+	s.deadline = time.Time{}
+	s.held = h
+	h.timer = time.AfterFunc(d, func() { s.completeHeld(h, outcomeTimeout) })
+	return true
+}
+
+// completeHeld completes h if it is still held.
+func (s *session) completeHeld(h *heldConnect, why outcome) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.held == h {
+		s.completeConnectLocked(why)
+	}
+}
+
+// completeConnectLocked completes the held connect, if there is one, and sets the session's expiry deadline.
+func (s *session) completeConnectLocked(why outcome) {
+	h := s.held
+	if h == nil {
+		return
+	}
+	s.held = nil
+	h.timer.Stop()
+	s.srv.browsers.remove(h.browser)
+	s.deadline = time.Now().Add(s.lifetimeLocked())
+	if h.sock == nil {
+		h.done(why)
+		return
+	}
+	switch why {
+	case outcomeReplaced, outcomeClientGone, outcomeLeaving:
+		// No reply, as in CometD. A client that sent a second connect or lost its socket no longer
+		// waits for this one. If the comet is leaving, the close code says so.
+	default:
+		reply := s.connectReplyLocked(h.reply, why)
+		if h.message == nil {
+			s.replyLocked(h.sock, reply)
+		} else {
+			// Extensions must run without locks, and the session's lock is held here.
+			s.srv.callbacks.Go(func() { s.extendAndReply(h.sock, h.message, reply) })
+		}
+		s.flushLazyLocked()
+	}
+}
+
+// answerSocket answers a connect that is not held, over a socket.
+func (s *session) answerSocket(k *socket, c pendingConnect) {
+	s.mu.Lock()
+	if s.held == nil {
+		s.deadline = time.Now().Add(s.lifetimeLocked())
+	}
+	reply := s.connectReplyLocked(c.reply, outcomeMessages)
+	s.mu.Unlock()
+	s.extendAndReply(k, c.message, reply)
+}
+
+// extendAndReply sends the reply to a connect over a socket, once the extensions have
+// seen it.
+func (s *session) extendAndReply(k *socket, m *Message, reply bayeux.Reply) {
+	reply, ok := s.srv.runReplyExtensions(m, s, reply)
+	if !ok {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.replyLocked(k, reply)
+}
+
+func (s *session) replyLocked(k *socket, reply bayeux.Reply) {
+	switch {
+	case k != s.sock:
+	case s.connectOnly:
+		s.sendConnectReplyLocked(reply)
+		return
+	default:
+		s.markReplyLocked(&reply, s.mailbox.Waiting())
+	}
+	k.queueReplies(reply)
+}
+
+// answerPoll finishes an HTTP connect, held or not, and returns the reply and the messages that
+// precede it. If a newer connect has arrived, the messages are left for that one, because the client
+// is waiting for its answer instead.
+func (s *session) answerPoll(reply bayeux.Reply, why outcome, number int) (bayeux.Reply, []*outgoing) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	reply = s.connectReplyLocked(reply, why)
+	if number != 0 && number != s.connects {
+		return reply, nil
+	}
+	if s.held == nil {
+		s.deadline = time.Now().Add(s.lifetimeLocked())
+		if why == outcomeBrowserLimit {
+			s.deadline = s.deadline.Add(max(0, s.srv.cfg.MultiSessionInterval))
+		}
+	}
+	if s.pushesLocked() {
+		return reply, nil
+	}
+	messages := s.takeLocked(&reply)
+	return reply, messages
+}
+
+// outcome is why a held /meta/connect was completed.
+type outcome int
+
+const (
+	outcomeMessages     outcome = iota // something to deliver
+	outcomeTimeout                     // held for as long as was allowed
+	outcomeReplaced                    // a newer connect of the session took over
+	outcomeEnded                       // the session was disconnected cleanly
+	outcomeCut                         // the session was cut, or expired
+	outcomeClientGone                  // the client is gone
+	outcomeLeaving                     // the comet is going away
+	outcomeBrowserLimit                // not held: its browser holds too many
+)

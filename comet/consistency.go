@@ -57,8 +57,7 @@ func (s *Server) consistencyCheck() error {
 	}
 	s.browsers.check(&f, held)
 	s.registered.check(&f)
-	s.flusher.check(&f)
-	return errors.Join(append(f.found, s.conns.ConsistencyCheck(), s.poller.ConsistencyCheck())...)
+	return errors.Join(append(f.found, s.flusher.ConsistencyCheck(), s.conns.ConsistencyCheck(), s.poller.ConsistencyCheck())...)
 }
 
 // leftoverCheck reports anything left over after Run has returned and all answers are finished.
@@ -83,7 +82,7 @@ func (s *Server) leftoverCheck() error {
 	s.channels.mu.RLock()
 	for name, ch := range s.channels.byName {
 		for _, sub := range ch.subscribers {
-			if !sub.session.handle().State().live() {
+			if !sub.session.asPublic().State().isLive() {
 				f.add("session %s has ended, and gets what is published to %s", shortID(sub.session.id), name)
 			}
 		}
@@ -143,15 +142,15 @@ func (c *channels) checkLocked(f *faults) {
 		}
 		ordinary := 0
 		for i, sub := range ch.subscribers {
-			if sub.index != i || sub.channel != ch || sub.peer != sub.session.peer || sub.session.subscriptions.of(name) != sub {
+			if sub.index != i || sub.channel != ch || sub.peer != sub.session.peer || sub.session.subscriptions.find(name) != sub {
 				f.add("channel %s has subscriber %s, which has not subscribed", name, shortID(sub.session.id))
 			}
 			if !sub.peer {
 				ordinary++
 			}
 		}
-		if ordinary != ch.ordinary {
-			f.add("channel %s counts %d clients, and has %d", name, ch.ordinary, ordinary)
+		if ordinary != ch.numClients {
+			f.add("channel %s counts %d clients, and has %d", name, ch.numClients, ordinary)
 		}
 	}
 	last := make(map[string]bool)
@@ -162,7 +161,7 @@ func (c *channels) checkLocked(f *faults) {
 		last[change.channel] = change.wanted
 	}
 	for name, wanted := range last {
-		if ch := c.byName[name]; wanted != (ch != nil && ch.ordinary > 0) {
+		if ch := c.byName[name]; wanted != (ch != nil && ch.numClients > 0) {
 			f.add("the cloud is to be told wanted=%t of %s last", wanted, name)
 		}
 	}
@@ -190,16 +189,16 @@ func (s *session) checkLocked(f *faults) {
 		f.add("in its mailbox %v", err)
 		return
 	}
-	if s.acknowledgedLocked() && !s.connectOnly {
+	if s.usesAcksLocked() && !s.connectOnly {
 		f.add("it has the ack extension, and messages leave without a connect")
 	}
 	switch {
-	case !s.state.live() && s.backlogSteps != 0:
+	case !s.state.isLive() && s.backlogSteps != 0:
 		f.add("it has ended, and counts for %d steps of the backlog", s.backlogSteps)
-	case s.state.live() && s.backlogSteps != steps(s.mailbox.Bytes()):
+	case s.state.isLive() && s.backlogSteps != toBacklogSteps(s.mailbox.Bytes()):
 		f.add("%d bytes wait for it, and it counts for %d steps of the backlog", s.mailbox.Bytes(), s.backlogSteps)
 	}
-	if w := s.follower; w != nil && !w.feeding && s.wantsPageLocked() {
+	if w := s.follower; w != nil && !w.catchingUp && s.wantsPageLocked() {
 		f.add("a cursor is behind, and nobody brings its page")
 	}
 	if s.batches < 0 {
@@ -208,7 +207,7 @@ func (s *session) checkLocked(f *faults) {
 	if s.held != nil && (!s.deadline.IsZero() || s.held.timer == nil || (s.held.done == nil) == (s.held.sock == nil)) {
 		f.add("its connect is held and expires, has no timer, or nobody to tell")
 	}
-	if s.state.live() && s.mailbox.Leased() == 0 {
+	if s.state.isLive() && s.mailbox.Leased() == 0 {
 		s.checkWaitingLocked(f)
 	}
 }
@@ -282,13 +281,5 @@ func (r *registrations) check(f *faults) {
 	if int(r.authorizers.Load()) != authorizers || int(r.listeners.Load()) != listeners ||
 		int(r.subscriptions.Load()) != subscriptions || int(r.flags.Load()) != flags {
 		f.add("the counts of authorizers, listeners and flags of channels are wrong")
-	}
-}
-
-func (f *flusher) check(found *faults) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if waiting := len(f.tasks) - f.head; waiting > 0 && f.running == 0 {
-		found.add("%d tasks wait, and nobody runs them", waiting)
 	}
 }

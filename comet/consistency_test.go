@@ -24,17 +24,17 @@ func TestConsistencyCheck(t *testing.T) {
 		}},
 		{"which has not subscribed", func(_ *Server, holding, _ *session) func() {
 			before := holding.subscriptions
-			holding.subscriptions = subscribed{}
+			holding.subscriptions = subscriptionSet{}
 			return func() { holding.subscriptions = before }
 		}},
 		{"which does not know it", func(_ *Server, holding, _ *session) func() {
 			before := holding.subscriptions
-			holding.subscriptions = subscribed{few: append([]*subscription{{session: holding, channel: &channel{name: other}}}, before.few...)}
+			holding.subscriptions = subscriptionSet{few: append([]*subscription{{session: holding, channel: &channel{name: other}}}, before.few...)}
 			return func() { holding.subscriptions = before }
 		}},
 		{"counts 2 clients, and has 1", func(s *Server, _, _ *session) func() {
-			s.channels.byName["/a"].ordinary++
-			return func() { s.channels.byName["/a"].ordinary-- }
+			s.channels.byName["/a"].numClients++
+			return func() { s.channels.byName["/a"].numClients-- }
 		}},
 		{"told wanted=true of " + other + " last", func(s *Server, _, _ *session) func() {
 			s.channels.changes = []interestChange{{other, true}}
@@ -95,10 +95,6 @@ func TestConsistencyCheck(t *testing.T) {
 			s.registered.listeners.Add(1)
 			return func() { s.registered.listeners.Add(-1) }
 		}},
-		{"1 tasks wait, and nobody runs them", func(s *Server, _, _ *session) func() {
-			s.flusher.tasks = []task{warning(func() {})}
-			return func() { s.flusher.tasks = nil }
-		}},
 	} {
 		t.Run(c.want, func(t *testing.T) {
 			f := startTCP(t, nil)
@@ -113,10 +109,10 @@ func TestConsistencyCheck(t *testing.T) {
 				defer pushed.sock.mu.Unlock()
 				return !pushed.sock.writing
 			})
-			s.flusher.wait()
+			s.flusher.Wait()
 			k := pushed.sock
 			change := func(f func()) {
-				for _, l := range []sync.Locker{&s.channels.mu, &holding.mu, &pushed.mu, &k.mu, &s.sessions.mu, &s.browsers.mu, &s.flusher.mu} {
+				for _, l := range []sync.Locker{&s.channels.mu, &holding.mu, &pushed.mu, &k.mu, &s.sessions.mu, &s.browsers.mu} {
 					l.Lock()
 					defer l.Unlock()
 				}
@@ -132,22 +128,21 @@ func TestConsistencyCheck(t *testing.T) {
 	}
 }
 
-// What a connection gives back, or does not take any more, is accounted for and waits for
-// nobody.
+// Messages that a connection has not written stay counted, and are not left without a sender.
 func TestConsistencyOfWhatComesBack(t *testing.T) {
 	large := bayeux.Reply{Channel: bayeux.MetaConnect, Ext: bayeux.RawJSON(`{"a":"` + strings.Repeat("x", backlogStep) + `"}`)}
 	for name, step := range map[string]func(s *session, k *socket){
 		"lazy messages that a socket did not send": func(s *session, k *socket) {
-			s.bind(k)
+			s.bindSocket(k)
 			s.enqueue(&outgoing{json: []byte("{}"), lazy: time.Minute})
 			s.flushLazyLocked()
-			if got := s.lease(k, nil); len(got) != 1 {
+			if got := s.leaseFrames(k, nil); len(got) != 1 {
 				t.Errorf("%d messages are leased", len(got))
 			}
 			s.endLease(0)
 		},
 		"lazy messages that are too many for a connect reply": func(s *session, k *socket) {
-			s.acknowledge(false)
+			s.enableAcks(false)
 			s.via, s.messageLimit = webSocket, &messageLimit{max: 100}
 			for range 2 {
 				s.enqueue(&outgoing{json: []byte(`{"a":1}`), lazy: time.Minute})
@@ -158,12 +153,12 @@ func TestConsistencyOfWhatComesBack(t *testing.T) {
 		},
 		"a reply that a socket did not send": func(s *session, k *socket) {
 			s.sendHandshakeReply(k, large, nil)
-			s.unbind(k)
+			s.unbindSocket(k)
 		},
 		"a link that has no room": func(s *session, k *socket) {
 			s.peer = true
 			defer func() { s.peer = false }()
-			s.countReceipts()
+			s.enableReceipts()
 			s.enqueue(&outgoing{json: make([]byte, backlogStep)})
 			s.takeLast()
 			s.enqueue(&outgoing{json: make([]byte, s.srv.cfg.MaxQueueBytes*s.srv.cfg.PeerQueueFactor-backlogStep)})

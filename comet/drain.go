@@ -2,13 +2,21 @@ package comet
 
 import (
 	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/valyala/fasthttp"
 	"go.uber.org/zap"
 	"golang.org/x/time/rate"
 
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/comet/internal/mailbox"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/sleep"
+	"github.com/halleycomet/halley/internal/web/endpoint"
+	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
 const (
@@ -44,8 +52,8 @@ const (
 func (s *Server) Drain(ctx context.Context) (left int) {
 	s.draining.Store(true)
 	defer s.durable.awaitAppends(ctx) // comets that do not read the store need the links for them
-	left = s.drainAll(ctx, s.sessions.ordinary())
-	for s.calls.busy() && ctx.Err() == nil { // those of clients that have gone
+	left = s.drainAll(ctx, s.sessions.clientSessions())
+	for s.calls.Busy() && ctx.Err() == nil { // those of clients that have gone
 		sleep.For(ctx, drainPause)
 	}
 	return left
@@ -70,7 +78,8 @@ func (s *Server) drainAll(ctx context.Context, waiting []*session) (left int) {
 		}
 	}
 	for {
-		if draining = s.stillDraining(draining); len(draining) == 0 || ctx.Err() != nil {
+		draining = s.stillDraining(draining)
+		if len(draining) == 0 || ctx.Err() != nil {
 			break
 		}
 		sleep.For(ctx, drainPause)
@@ -102,8 +111,8 @@ func (s *Server) drainSession(session *session) {
 	if !done {
 		return // the client will be told on its next connect
 	}
-	s.forget(session)
-	session.complete(outcomeLeaving)
+	s.unsubscribeAll(session)
+	session.completeConnect(outcomeLeaving)
 	if sock != nil {
 		sock.close(wsframe.Restart, "the comet is shutting down")
 	}
@@ -115,8 +124,8 @@ func (s *Server) stillDraining(draining []drainingSession) []drainingSession {
 	now := time.Now()
 	left := draining[:0]
 	for _, d := range draining {
-		if d.session.drained(now, now.Sub(d.since) > drainGrace) {
-			s.forget(d.session)
+		if d.session.checkDrained(now, now.Sub(d.since) > drainGrace) {
+			s.unsubscribeAll(d.session)
 			continue
 		}
 		if d.session.canDrain() {
@@ -127,12 +136,12 @@ func (s *Server) stillDraining(draining []drainingSession) []drainingSession {
 	return left
 }
 
-// forget removes a session's subscriptions without ending the session.
-func (s *Server) forget(session *session) {
-	left := s.channels.forget(session)
-	s.channels.announce(s.cloud)
+// unsubscribeAll removes a session's subscriptions without ending the session.
+func (s *Server) unsubscribeAll(session *session) {
+	left := s.channels.unsubscribeAll(session)
+	s.channels.announceInterest(s.cloud)
 	for _, channel := range left {
-		s.unsubscribed(session, channel, nil)
+		s.notifyUnsubscribed(session, channel, nil)
 	}
 }
 
@@ -160,7 +169,7 @@ func (s *session) beginDrain() (sock *socket, done bool) {
 	case !s.losesNothingLocked():
 		// Use this connect to deliver queued or unacknowledged messages, and the next one to tell the
 		// client to move.
-		s.completeLocked(outcomeTimeout)
+		s.completeConnectLocked(outcomeTimeout)
 		return nil, false
 	}
 	s.drain = drainDone
@@ -195,17 +204,140 @@ func (s *session) drainByReplyLocked() bool {
 // await acknowledgement, and any queued ones will be sent before the answer or close frame. Messages
 // that need a connect reply are not sent before a close frame. The result of a running call counts as a message.
 func (s *session) losesNothingLocked() bool {
-	return !s.hasCalls() && (!s.acknowledgedLocked() && (s.sock == nil || !s.connectOnly) || s.waitingLocked() == 0)
+	return !s.hasCalls() && (!s.usesAcksLocked() && (s.sock == nil || !s.connectOnly) || s.numUndeliveredLocked() == 0)
 }
 
-// drained reports whether Drain can stop waiting for the session. A client is not expected back if its
+// checkDrained reports whether Drain can stop waiting for the session. A client is not expected back if its
 // last connect, or the start of its drain (overdue), was more than drainGrace ago.
-func (s *session) drained(now time.Time, overdue bool) bool {
+func (s *session) checkDrained(now time.Time, overdue bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.drain == drainDue && s.held == nil && s.sock == nil && s.waitingLocked() == 0 && s.losesNothingLocked() && !s.deadline.IsZero() &&
+	if s.drain == drainDue && s.held == nil && s.sock == nil && s.numUndeliveredLocked() == 0 && s.losesNothingLocked() && !s.deadline.IsZero() &&
 		(overdue || now.Sub(s.deadline.Add(-s.lifetimeLocked())) > drainGrace) {
 		s.drain = drainDone
 	}
-	return s.drain == drainDone || !s.state.live()
+	return s.drain == drainDone || !s.state.isLive()
+}
+
+// A balancer that drains this comet takes each WebSocket away with a close frame that says so (wsframe.MaskedMoved).
+// Its client will not use the session again. So the close is answered only after all queued messages, and the session
+// ends as in a drain of the comet's own.
+
+// moveGrace is how long a moved socket waits for the results of remote calls. The balancer waits for 5 s.
+const moveGrace = 4 * time.Second
+
+// handleMovedClose handles a balancer's "moved" close frame. It returns false if the socket has no client's session to end.
+func (k *socket) handleMovedClose() bool {
+	session := k.currentSession()
+	if session == nil || session.peer || k.moving {
+		return false
+	}
+	move := sync.OnceFunc(func() {
+		session.failCalls()
+		k.srv.unsubscribeAll(session)
+		if !session.sendLast(k) {
+			k.close(wsframe.GoingAway, "")
+		}
+	})
+	k.moving = true
+	late := time.AfterFunc(moveGrace, move)
+	session.afterCalls(func() {
+		late.Stop()
+		move()
+	})
+	return true
+}
+
+// sendLast sends all that is queued over k, whatever it would otherwise wait for, and then closes k.
+func (s *session) sendLast(k *socket) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.drain, s.moved = drainDone, true
+	s.completeConnectLocked(outcomeLeaving)
+	if s.sock != k || !s.state.isLive() {
+		return false
+	}
+	s.deadline = time.Time{} // until the socket has closed
+	if s.connectOnly {
+		s.mailbox.SetRule(mailbox.AtOnce) // no acknowledgement will come, and nothing will be sent again
+		s.releaseLocked(nil)
+		s.mailboxChangedLocked()
+	}
+	s.flushLazyLocked()
+	s.wakeDeliveryLocked()
+	s.closeIfSentLocked()
+	return true
+}
+
+// closeIfSentLocked closes the socket of a moved session once its last message is written.
+func (s *session) closeIfSentLocked() {
+	if s.moved && s.sock != nil && s.mailbox.Idle() && (s.connectOnly || s.mailbox.Queued() == 0) {
+		s.sock.close(wsframe.GoingAway, "")
+	}
+}
+
+const (
+	// stepBackDrain limits the time in which StepBack moves clients before checks fail.
+	stepBackDrain = 5 * time.Second
+	// stepBackSweep is how often it looks for sessions whose handshake was under way when it began.
+	stepBackSweep = time.Second
+)
+
+// stepBackState is the state of a comet during StepBack.
+type stepBackState struct {
+	why     func() string
+	drained atomic.Bool // the clients have been moved, or their time is up
+}
+
+// StepBack takes the comet out of service until ctx ends, and returns then. An *oort.Cloud calls it while the comet is
+// cut off from the others or from the store. Calls must not overlap.
+//
+// Handshakes are refused and clients are moved as by [Server.Drain]. After that, at the latest after 5 s, health checks
+// get the status 503 with the line that why returns. They do not fail earlier, because a balancer takes the clients off
+// a failed comet without their queued messages. Other comets and local sessions are served throughout.
+func (s *Server) StepBack(ctx context.Context, why func() string) {
+	a := &stepBackState{why: why}
+	s.steppedBack.Store(a)
+	defer s.steppedBack.Store(nil)
+	for ctx.Err() == nil {
+		moving, cancel := context.WithTimeout(ctx, stepBackDrain)
+		s.drainAll(moving, slices.DeleteFunc(s.sessions.clientSessions(), (*session).toldToMove))
+		cancel()
+		a.drained.Store(true)
+		sleep.For(ctx, stepBackSweep)
+	}
+}
+
+// toldToMove reports whether the session's drain is done.
+func (s *session) toldToMove() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.drain == drainDone
+}
+
+// failHealthCheck answers a health check of a comet that has stepped back, and reports whether it did.
+func (s *Server) failHealthCheck(ctx *fasthttp.RequestCtx, messages []bayeux.Message) bool {
+	a := s.steppedBack.Load()
+	if a == nil || !a.drained.Load() || !isCheck(&ctx.Request.Header, messages) {
+		return false
+	}
+	s.refuseRequest(ctx, RefusedCutOff, fasthttp.StatusServiceUnavailable, a.why())
+	return true
+}
+
+// addIsolationWarning has the answer to a health check say if the comet is isolated, for the balancer's status.
+func (s *Server) addIsolationWarning(ctx *fasthttp.RequestCtx) {
+	h := &ctx.Request.Header
+	if cloud, ok := s.cloud.(isolationCloud); ok && string(h.UserAgent()) == endpoint.CheckAgent && !isProxied(h) {
+		if err := cloud.Isolated(); err != nil {
+			ctx.Response.Header.Set(endpoint.WarningHeader, err.Error())
+		}
+	}
+}
+
+// isCheck recognises the requests with which balancers check a comet. A check's handshake differs from a
+// client's only in its User-Agent, and would pass if it were merely denied. What a balancer forwards is
+// never a check, so clients behind it do not learn the names of comets.
+func isCheck(h *fasthttp.RequestHeader, messages []bayeux.Message) bool {
+	return !isProxied(h) && (len(messages) == 0 || messages[0].ClientID == sticky.CheckClientID || string(h.UserAgent()) == endpoint.CheckAgent)
 }

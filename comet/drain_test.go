@@ -2,13 +2,18 @@ package comet
 
 import (
 	"context"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/fasthttp/websocket"
+
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/net/wsframe"
+	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
 // drained runs Drain in the background; what it returns comes on the channel.
@@ -109,8 +114,7 @@ func TestDrainFlushesSocketsAndClosesThem(t *testing.T) {
 	}
 }
 
-// A client that has only just come over a socket can still subscribe there: what is refused on another one some never ask
-// for again.
+// A drain lets a new WebSocket client subscribe first, because some clients never repeat a refused subscribe.
 func TestDrainLetsWhoHasJustComeSubscribe(t *testing.T) {
 	t.Parallel()
 	f := start(t, nil)
@@ -133,7 +137,7 @@ func TestDrainLetsWhoHasJustComeSubscribe(t *testing.T) {
 	}
 }
 
-// Only who has just come over a socket, and has not connected twice, has time to subscribe. Others are told at once.
+// Only a new WebSocket client with fewer than two connects gets time to subscribe. Others are moved at once.
 func TestDrainWaitsForNobodyElse(t *testing.T) {
 	for name, c := range map[string]struct {
 		socket   bool
@@ -155,7 +159,7 @@ func TestDrainWaitsForNobodyElse(t *testing.T) {
 					session.sock = &socket{session: session}
 				} else {
 					h, _ := newPoll()
-					session.connect(polled)
+					session.beginConnect(polled)
 					session.holdConnect(h, time.Hour)
 				}
 				session.connects = c.connects
@@ -193,7 +197,7 @@ func TestDrainKeepsItsRate(t *testing.T) {
 		for range 50 {
 			h, released := newPoll()
 			session := shake(t, s)
-			session.connect(polled)
+			session.beginConnect(polled)
 			if !session.holdConnect(h, time.Hour) {
 				t.Fatal("not held")
 			}
@@ -226,7 +230,7 @@ func TestDrainIsInTime(t *testing.T) {
 		for range 100 {
 			h, _ := newPoll()
 			session := shake(t, s)
-			session.connect(polled)
+			session.beginConnect(polled)
 			session.holdConnect(h, time.Hour)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -237,8 +241,7 @@ func TestDrainIsInTime(t *testing.T) {
 	})
 }
 
-// Nor for one that publishes, and never connects: what it publishes is taken until
-// the end.
+// A drain does not wait for a client that only publishes, and accepts its messages until the end.
 func TestDrainPassesOverWhoOnlyPublishes(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *Server) {
 		session := shake(t, s)
@@ -261,11 +264,11 @@ func TestDrainPassesOverWhoOnlyPublishes(t *testing.T) {
 	})
 }
 
-// Nobody waits for a client that is gone and has nothing waiting.
+// A drain does not wait for an absent client whose queue is empty.
 func TestDrainPassesOverTheSilent(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *Server) {
 		session := shake(t, s)
-		session.connect(polled)
+		session.beginConnect(polled)
 		session.answerPoll(bayeux.Reply{}, outcomeMessages, 0)
 		began := time.Now()
 		if n := s.Drain(t.Context()); n != 0 {
@@ -321,4 +324,127 @@ func TestDrainWaitsForAcknowledgements(t *testing.T) {
 	if n := receive(t, "the end of Drain", left); n != 0 {
 		t.Errorf("%d are left", n)
 	}
+}
+
+// Messages that wait for a connect, for more messages or for room in the socket all come before the close frame.
+func TestMovedClientGetsItsQueue(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		ext    string
+		change func(*Config)
+		size   int
+	}{
+		"ack":          {ext: `,"ext":{"ack":true}`},
+		"connect only": {change: func(c *Config) { c.MetaConnectDeliverOnly = true }},
+		"lazy":         {change: func(c *Config) { c.LazyChannels = []string{"/a=1h"} }},
+		"a full socket": {size: 30 << 10, change: func(c *Config) {
+			c.MaxQueueBytes, c.WebSocketPermessageDeflate = 64<<20, false
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := start(t, c.change)
+			client := f.ws()
+			client.say(`[{"channel":"/meta/handshake","id":"1"` + c.ext + `}]`)
+			client.id = clientID(t, client.hear())
+			client.say(`[{"channel":"/meta/subscribe","clientId":"%","subscription":"/a","id":"2"}]`)
+			client.hear()
+			session, publisher := f.session(client.id), f.connected()
+			const queued = 20
+			for i := range queued {
+				publish(f, publisher, "/a", strconv.Quote("m"+strconv.Itoa(i)+" "+strings.Repeat("x", c.size)))
+			}
+			client.NetConn().Write(wsframe.MaskedMoved())
+			client.SetReadDeadline(time.Now().Add(patience))
+			got := 0
+			for {
+				_, text, err := client.ReadMessage()
+				if err != nil {
+					if !websocket.IsCloseError(err, websocket.CloseGoingAway) || got != queued {
+						t.Fatalf("%d of %d messages, and then: %v", got, queued, err)
+					}
+					break
+				}
+				got += strings.Count(string(text), `"data":"m`)
+			}
+
+			publish(f, publisher, "/a", `"too late"`)
+			eventually(t, "the end of the socket", func() bool {
+				session.mu.Lock()
+				defer session.mu.Unlock()
+				return session.sock == nil
+			})
+			session.mu.Lock()
+			defer session.mu.Unlock()
+			if left := time.Until(session.deadline); session.state.isLive() && (session.deadline.IsZero() || left > drainGrace) {
+				t.Errorf("the session lingers for %v", left)
+			}
+			if n := session.numUndeliveredLocked(); n > 0 {
+				t.Errorf("%d messages would count as dropped", n)
+			}
+		})
+	}
+}
+
+func TestStepBack(t *testing.T) {
+	t.Parallel()
+	const handshake = `[{"channel":"/meta/handshake"}]`
+	checks := func(f *fixture) []response {
+		return []response{
+			f.request("POST", "/cometd", `[]`),
+			f.request("POST", "/cometd", `[{"channel":"/meta/connect","clientId":"`+sticky.CheckClientID+`"}]`),
+			f.request("POST", "/cometd", handshake, "User-Agent: halley-balancer check"),
+		}
+	}
+	f := start(t, nil)
+	id := f.connected("/x")
+	f.post(id, `[{"channel":"/meta/connect","clientId":"%","advice":{"timeout":0}}]`)
+	publisher := f.connected()
+	f.post(publisher, `[{"channel":"/x","data":"queued","clientId":"%"},{"channel":"/meta/disconnect","clientId":"%"}]`)
+
+	ctx, comeBack := context.WithCancel(t.Context())
+	defer comeBack()
+	back := make(chan struct{})
+	go func() {
+		defer close(back)
+		f.StepBack(ctx, func() string { return "cannot reach b" })
+	}()
+	eventually(t, "the beginning of the drain", func() bool {
+		s := f.session(id)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.drain != drainNone
+	})
+	mustHold(t, f.post(id, `[{"channel":"/meta/connect","clientId":"%"}]`), `"queued"`, `"error":"402::session_unknown"`)
+	mustHold(t, f.request("POST", "/cometd", handshake).body, `"error":"403::handshake_denied"`, `"reconnect":"handshake"`, `"halley.elsewhere":"leaving"`)
+
+	eventually(t, "a failed check", func() bool { return f.request("POST", "/cometd", `[]`).status != 200 })
+	for i, r := range checks(f) {
+		if r.status != 503 || r.body != "cannot reach b\n" {
+			t.Errorf("check %d: %d %q", i, r.status, r.body)
+		}
+	}
+	for _, forwarded := range []string{"X-Forwarded-For: 192.0.2.1", "Forwarded: for=192.0.2.1"} {
+		mustBe(t, f.request("POST", "/cometd", `[]`, forwarded).body, `[]`)
+	}
+	if err := f.NewLocalSession().Handshake(""); err != nil {
+		t.Errorf("a local session: %v", err)
+	}
+
+	comeBack()
+	receive(t, "the end of StepBack", back)
+	for i, r := range checks(f) {
+		if r.status != 200 {
+			t.Errorf("check %d after the return: %d %q", i, r.status, r.body)
+		}
+	}
+	f.connected("/x")
+}
+
+// A balancer takes the clients off a failed comet without their queued messages.
+func TestChecksPassWhileClientsAreMoved(t *testing.T) {
+	t.Parallel()
+	f := start(t, nil)
+	f.steppedBack.Store(&stepBackState{why: func() string { return "cannot reach b" }})
+	mustBe(t, f.request("POST", "/cometd", `[]`).body, `[]`)
+	mustHold(t, f.request("POST", "/cometd", `[{"channel":"/meta/connect","clientId":"`+sticky.CheckClientID+`"}]`).body, `"halley.elsewhere":"leaving"`)
 }

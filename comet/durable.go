@@ -19,9 +19,9 @@ import (
 	"github.com/halleycomet/halley/internal/loglimit"
 )
 
-// Durable channels. A message is appended to the store (append.go). Every comet reads it from there, and fans it out
-// (this file). A subscription that asks for positions (durablesubscribe.go) has a cursor, which is served by the
-// fan-out while it keeps up (follower.go), and with pages while it does not (catchup.go).
+// Durable channels. A message is appended to the store (durable_publish.go). Every comet reads it from there, and fans it out
+// (this file). A subscription that asks for positions (durable_subscribe.go) has a cursor, which is served by the
+// fan-out while it keeps up (durable_cursor.go), and with pages while it does not (durable_catchup.go).
 
 // storeReaders is how many sessions catch up from the store at a time.
 const storeReaders = 4
@@ -38,22 +38,22 @@ type durable struct {
 	gaps     *prometheus.CounterVec
 	caughtUp prometheus.Counter
 	// appending ends when a comet that shuts down gives up its appends, in time to tell their publishers.
-	appending context.Context
-	giveUp    context.CancelFunc
+	appending     context.Context
+	cancelAppends context.CancelFunc
 
 	peers               storePeers
 	fromRing, fromStore journal.Lane  // sessions that catch up
 	keys                atomic.Uint64 // numbers the appends
 	waiting             atomic.Int64  // appends in the queues of sessions
 	stalled             atomic.Bool   // a cursor waits for the next check of the store
-	away                bool          // the last check failed; owned by the journal's checker
+	storeDown           bool          // the last check failed; owned by the journal's checker
 	gapWarnings         loglimit.Limiter
 	appendWarnings      loglimit.Limiter
 }
 
 func (c *Config) validateDurable(errs *invalid.Errors) {
 	errs.Each("durable-channels", c.DurableChannels, func(name string) error {
-		if !bayeux.ValidChannel(name) || bayeux.KindOf(name) != bayeux.Broadcast || protected(name) {
+		if !bayeux.ValidChannel(name) || bayeux.KindOf(name) != bayeux.Broadcast || isCloudChannel(name) {
 			return fmt.Errorf("%q is not a broadcast channel or a pattern such as /orders/**", name)
 		}
 		return nil
@@ -61,16 +61,16 @@ func (c *Config) validateDurable(errs *invalid.Errors) {
 }
 
 func (s *Server) newDurable() *durable {
-	d := &durable{derived: s.channels.derived, started: time.Now()}
-	d.appending, d.giveUp = context.WithCancel(context.Background())
+	d := &durable{derived: s.channels.isDerived, started: time.Now()}
+	d.appending, d.cancelAppends = context.WithCancel(context.Background())
 	d.peers.bySession = map[*session]storePeer{}
 	for _, name := range s.cfg.DurableChannels {
 		d.channels = append(d.channels, bayeux.CleanChannel(name))
 	}
 	d.fromRing.Width, d.fromStore.Width = runtime.GOMAXPROCS(0), storeReaders
 	d.journal = journal.New(journal.Config{
-		Store: s.cfg.Store, Channels: d.channels, Deliver: s.deliverEntry, Lapsed: s.storeLapsed, Checked: s.storeChecked,
-		Awaited: func() bool { return slices.ContainsFunc(s.channels.wanted(), d.keepsAnyOf) },
+		Store: s.cfg.Store, Channels: d.channels, Deliver: s.deliverEntry, Lapsed: s.onStoreLapsed, Checked: s.onStoreChecked,
+		HasSubscribers: func() bool { return slices.ContainsFunc(s.channels.withLocalSubscribers(), d.matchesDurable) },
 	})
 	d.store = d.journal.Store()
 	opts := func(name, help string) prometheus.CounterOpts {
@@ -102,15 +102,15 @@ func (d *durable) run(ctx context.Context) {
 	}
 }
 
-// keeps reports whether a channel is durable.
-func (d *durable) keeps(channel string) bool {
+// isDurable reports whether a channel is durable.
+func (d *durable) isDurable(channel string) bool {
 	return d != nil && slices.ContainsFunc(d.channels, func(p string) bool { return bayeux.Covers(p, channel) }) &&
-		bayeux.KindOf(channel) == bayeux.Broadcast && !protected(channel) && !d.derived(channel)
+		bayeux.KindOf(channel) == bayeux.Broadcast && !isCloudChannel(channel) && !d.derived(channel)
 }
 
-// keepsAnyOf reports whether a subscription gets messages of durable channels.
-func (d *durable) keepsAnyOf(name string) bool {
-	return d.keeps(name) || d != nil && slices.ContainsFunc(d.channels, func(p string) bool { return bayeux.Covers(name, p) })
+// matchesDurable reports whether a subscription gets messages of durable channels.
+func (d *durable) matchesDurable(name string) bool {
+	return d.isDurable(name) || d != nil && slices.ContainsFunc(d.channels, func(p string) bool { return bayeux.Covers(name, p) })
 }
 
 // StoreStatus returns what the store of durable channels held when it last answered, and an error if it did not answer
@@ -125,37 +125,37 @@ func (s *Server) StoreStatus() (store.Span, error) {
 // deliverEntry passes a message from the store to this comet's subscribers.
 func (s *Server) deliverEntry(e *journal.Entry) {
 	messages, err := bayeux.Parse(e.Message)
-	if err != nil || len(messages) != 1 || !s.durable.keeps(e.Channel) {
+	if err != nil || len(messages) != 1 || !s.durable.isDurable(e.Channel) {
 		return // if other comets have other patterns, it comes over their links
 	}
 	m := &messages[0]
 	if s.registered.listeners.Load() > 0 && !strings.HasPrefix(e.Origin, string(s.cfg.Tag)) {
 		own := *m // all comets deliver the same, whatever their listeners say
-		_ = s.notify(e.Channel, &Message{Message: &own, Forwarded: true})
+		_ = s.notifyListeners(e.Channel, &Message{Message: &own, Forwarded: true})
 	}
-	s.broadcast(e.Channel, m, s.registered.flagsFor(e.Channel), audience{ordinary: true, entry: e})
+	s.broadcast(e.Channel, m, s.registered.flagsFor(e.Channel), audience{clients: true, entry: e})
 }
 
-// storeLapsed makes the cursors find out what the reader has missed.
-func (s *Server) storeLapsed() {
+// onStoreLapsed makes the cursors find out what the reader has missed.
+func (s *Server) onStoreLapsed() {
 	s.log.Warn("the store was replaced, or has dropped messages that this comet had not read; subscribers may have gaps")
 	for _, session := range s.sessions.all() {
 		session.withCursors(func(cs *journal.Cursors) { cs.Lapse(s.durable.journal.Delivered()) })
 	}
 }
 
-func (s *Server) storeChecked(err error) {
+func (s *Server) onStoreChecked(err error) {
 	d := s.durable
-	if err != nil && !d.away {
+	if err != nil && !d.storeDown {
 		s.log.Warn("the store does not answer; durable channels wait", zap.Error(err))
-	} else if err == nil && d.away {
+	} else if err == nil && d.storeDown {
 		s.log.Info("the store answers")
 	}
-	d.away = err != nil
+	d.storeDown = err != nil
 	s.warnMismatches()
 	s.noteUnwatchedPeers()
 	s.holdStoreLimits()
-	if !d.away && d.stalled.Swap(false) {
+	if !d.storeDown && d.stalled.Swap(false) {
 		for _, session := range s.sessions.all() {
 			session.withCursors((*journal.Cursors).Retry)
 		}

@@ -60,7 +60,7 @@ func (c *counted) waitSubscribers(prefix string, channels, want int) {
 	eventually(c.f.tb, "the subscribers", func() bool {
 		n := 0
 		for i := range channels {
-			n += len(c.f.channels.subscribers(fmt.Sprint(prefix, i)))
+			n += len(c.f.channels.clientsOf(fmt.Sprint(prefix, i)))
 		}
 		return n == want
 	})
@@ -78,7 +78,8 @@ func (c *counted) publish(prefix string, channels, each int) {
 func (c *counted) wait(each int, meanwhile func()) {
 	want := int64(each * len(c.clients))
 	for end := time.Now().Add(time.Minute); c.received.Load() < want; time.Sleep(200 * time.Microsecond) {
-		if meanwhile(); time.Now().After(end) {
+		meanwhile()
+		if time.Now().After(end) {
 			c.f.tb.Fatalf("%d of %d messages have come", c.received.Load(), want)
 		}
 	}

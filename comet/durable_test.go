@@ -3,6 +3,7 @@ package comet_test
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -343,4 +344,80 @@ func TestDurableSettings(t *testing.T) {
 			t.Errorf("%s: %v", channel, err)
 		}
 	}
+}
+
+// FuzzDurablePromise plays a seeded schedule of publishes, lost and overtaking answers, broken sockets, moves between
+// comets and faults of the store. After each step, what a client has of a channel is the beginning of what the log has.
+// At the end it is all of it.
+func FuzzDurablePromise(f *testing.F) {
+	for seed := range uint64(16) {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, seed uint64) {
+		inWorld(t, func(w *world) { playSchedule(w, rand.New(rand.NewPCG(seed, 0))) })
+	})
+}
+
+func playSchedule(w *world, rnd *rand.Rand) {
+	channels := []string{"/d/a", "/d/b", "/d/b/c"}
+	subscriptions := [][]string{{"/d/**"}, {"/d/a", "/d/b", "/d/b/*"}, {"/d/a", "/d/*", "/**"}}
+	small := func(c *comet.Config) { c.MaxQueue, c.MetaConnectDeliverOnly = 4+rnd.IntN(40), rnd.IntN(5) == 0 }
+	coin := func() bool { return rnd.IntN(2) == 0 }
+	writer := w.comet()
+	w.comet(small)
+	w.comet(small)
+	for _, names := range subscriptions {
+		u := w.user()
+		if rnd.IntN(4) == 0 {
+			u.ack = "0"
+		}
+		u.join(w.comets[1], coin(), names...)
+	}
+	w.settle()
+	for step := range 120 {
+		i, r := rnd.IntN(len(w.users)), w.comets[1+rnd.IntN(len(w.comets)-1)]
+		u, action := w.users[i], rnd.IntN(20)
+		switch action {
+		case 0, 1, 2, 3, 4:
+			writer.publish(channels[rnd.IntN(len(channels))], 1+rnd.IntN(6))
+		case 5, 6: // a subscribe may be lost with its connection, and is repeated
+			u.reconnect(coin())
+			fallthrough
+		case 7:
+			for _, name := range subscriptions[i] {
+				u.subscribe(name)
+			}
+		case 8:
+			u.join(r, coin())
+			for _, j := range rnd.Perm(len(subscriptions[i])) {
+				u.subscribe(subscriptions[i][j])
+				u.readOne()
+			}
+		case 9:
+			r.store.SetLagging(coin())
+		case 10:
+			r.store.SetCut(coin())
+		case 11:
+			time.Sleep(time.Duration(rnd.IntN(25)) * time.Second)
+		case 12:
+			if len(w.comets) < 5 {
+				w.comet(small)
+			}
+		default:
+			for range 1 + rnd.IntN(5) {
+				if u.socket != nil {
+					u.readOne()
+				} else {
+					u.readAt(rnd.IntN(2))
+				}
+			}
+		}
+		w.checkPromise(fmt.Sprintf("after step %d, action %d of user %d", step, action, i), false)
+	}
+	for _, r := range w.comets {
+		r.store.SetCut(false)
+		r.store.SetLagging(false)
+	}
+	w.pass(5 * time.Second)
+	w.checkPromise("at the end", true)
 }

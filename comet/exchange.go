@@ -25,46 +25,45 @@ func (t transport) String() string { return nameOf(transportNames[:], int(t)) }
 // in their order and one after the other.
 type exchange struct {
 	// fixed after construction
-	srv       *Server
-	transport transport
-	mayBePeer bool // neither JSONP nor sent by a web page: may be a peer
-	remote    net.Addr
-	conn      net.Conn      // nil for a local session
-	request   *requestInfo  // nil when no callback could ask for it
-	local     *LocalSession // the sender; nil for a remote client
-	sock      *socket       // nil over HTTP
-	alone     bool          // there is only one message
-	cookie    string        // the value of the browser cookie; empty over WebSocket
+	srv           *Server
+	transport     transport
+	mayBePeer     bool // neither JSONP nor sent by a web page: may be a peer
+	remote        net.Addr
+	conn          net.Conn      // nil for a local session
+	request       *requestInfo  // nil when no callback could ask for it
+	local         *LocalSession // the sender; nil for a remote client
+	sock          *socket       // nil over HTTP
+	singleMessage bool          // there is only one message
+	cookie        string        // the value of the browser cookie; empty over WebSocket
 
 	// owned by the goroutine that handles the request
-	session       *session // chosen by the first message, as in CometD; nil: unknown
-	replies       []bayeux.Reply
-	connects      []connect
-	awaited       []*awaitedReply  // publishes on durable channels
-	appending     *pendingAppend   // set by the current message, if it is one of those
-	carries       bool             // the HTTP answer takes the queued messages along
-	handshaken    bool             // a handshake succeeded
-	newCookie     string           // the cookie to set if the client sent none
-	withHandshake []*outgoing      // what goes with the reply to a handshake
-	afterReply    []func()         // to be done when the replies are under way
-	message       *Message         // the current message, once a callback has seen it
-	arrived       time.Time        // when a callback first saw a message
-	changes       *changes         // nil unless a later request could overtake its subscribes and unsubscribes
-	unprepared    []bayeux.Message // from the current run of subscribes on, until the policy has seen that
-	prepared      any              // what the policy has made of it
-	intact        time.Time        // when the connection was last found not to be reset
+	session        *session // chosen by the first message, as in CometD; nil: unknown
+	replies        []bayeux.Reply
+	connects       []pendingConnect
+	awaited        []*awaitedReply      // publishes on durable channels
+	carriesQueue   bool                 // the HTTP answer takes the queued messages along
+	handshaken     bool                 // a handshake succeeded
+	newCookie      string               // the cookie to set if the client sent none
+	withHandshake  []*outgoing          // what goes with the reply to a handshake
+	afterReply     []func()             // to be done when the replies are under way
+	message        *Message             // the current message, once a callback has seen it
+	arrived        time.Time            // when a callback first saw a message
+	changes        *subscriptionChanges // nil unless a later request could overtake its subscribes and unsubscribes
+	unprepared     []bayeux.Message     // from the current run of subscribes on, until the policy has seen that
+	prepared       any                  // what the policy has made of it
+	resetCheckedAt time.Time            // when the connection was last found not to be reset
 }
 
-// connect is a /meta/connect that was accepted. Its reply comes last.
-type connect struct {
+// pendingConnect is a /meta/connect that was accepted. Its reply comes last.
+type pendingConnect struct {
 	reply   bayeux.Reply
 	holdFor time.Duration // how long it may be held; 0: answer at once
 	number  int           // its place among the connects of the session; 0: the last one
 	message *Message      // passed to Reply extensions; nil if there are no extensions
 }
 
-// handle takes all messages of a request.
-func (x *exchange) handle(messages []bayeux.Message) {
+// handleMessages handles the messages of a request in order, and collects their replies.
+func (x *exchange) handleMessages(messages []bayeux.Message) {
 	if x.session != nil && !x.session.peer && x.srv.hasRules() {
 		x.beginChanges(messages)
 		defer x.endChanges()
@@ -74,25 +73,25 @@ func (x *exchange) handle(messages []bayeux.Message) {
 		if i == 0 || messages[i-1].Channel != bayeux.MetaSubscribe {
 			x.unprepared, x.prepared = messages[i:], nil
 		}
-		x.message, x.appending = nil, nil
-		reply, held := x.take(in)
-		if bayeux.KindOf(in.Channel) == bayeux.Meta && in.Channel != bayeux.MetaConnect && reply.Ext == "" && x.session != nil && x.session.acknowledged() {
+		x.message = nil
+		reply, held, pending := x.dispatchMessage(in)
+		if bayeux.KindOf(in.Channel) == bayeux.Meta && in.Channel != bayeux.MetaConnect && reply.Ext == "" && x.session != nil && x.session.usesAcks() {
 			reply.Ext = "{}" // as CometD's extension, whose clients may look for it
 		}
 		if reply.Error != "" {
-			x.srv.stats.failed(reply.Error)
+			x.srv.stats.countError(reply.Error)
 			x.noteFailure(in, reply.Error)
 		}
 		switch {
-		case x.appending != nil:
-			x.awaited = append(x.awaited, &awaitedReply{append: x.appending, reply: reply, message: x.message, index: len(x.replies)})
+		case pending != nil:
+			x.awaited = append(x.awaited, &awaitedReply{append: pending, reply: reply, message: x.message, index: len(x.replies)})
 		case held != nil:
 			held.message = x.messageForReply()
 			x.connects = append(x.connects, *held)
 		case in.Channel == bayeux.MetaConnect:
-			x.connects = append(x.connects, connect{reply: reply, message: x.messageForReply()})
+			x.connects = append(x.connects, pendingConnect{reply: reply, message: x.messageForReply()})
 		default:
-			if reply, ok := x.srv.outgoingReply(x.message, x.sender(), reply); ok {
+			if reply, ok := x.srv.runReplyExtensions(x.message, x.sender(), reply); ok {
 				x.replies = append(x.replies, reply)
 			}
 		}
@@ -104,7 +103,7 @@ func (x *exchange) handle(messages []bayeux.Message) {
 
 // messageForReply returns the current message if extensions must see its reply, or else nil.
 func (x *exchange) messageForReply() *Message {
-	if !x.extended() {
+	if !x.hasExtensions() {
 		return nil
 	}
 	return x.message
@@ -118,78 +117,80 @@ func (x *exchange) sender() *session {
 	return x.session
 }
 
-// take handles one message: it runs the basic checks in CometD's order, then the extensions, and then
-// dispatches by channel.
-func (x *exchange) take(in *bayeux.Message) (bayeux.Reply, *connect) {
+// dispatchMessage runs the basic checks in CometD's order, then the extensions, and then the channel's handler. If the reply
+// has to wait, it also returns what for: a connect to hold, or a durable message to append.
+func (x *exchange) dispatchMessage(in *bayeux.Message) (bayeux.Reply, *pendingConnect, *pendingAppend) {
 	reply := bayeux.ReplyTo(in)
 	switch {
 	case in.Channel == "":
-		return reply.Fail(bayeux.ErrorChannelMissing), nil
+		return reply.Fail(bayeux.ErrorChannelMissing), nil, nil
 	case !bayeux.ValidChannel(in.Channel):
-		return reply.Fail(bayeux.ErrorChannelInvalid), nil
+		return reply.Fail(bayeux.ErrorChannelInvalid), nil, nil
 	case in.HasID && x.srv.cfg.ValidateMessageFields && !bayeux.ValidID(in.ID):
-		return reply.Fail(bayeux.ErrorMessageIDInvalid), nil
+		return reply.Fail(bayeux.ErrorMessageIDInvalid), nil, nil
 	case in.Channel == bayeux.MetaHandshake:
 		if x.sock != nil {
 			x.sock.paceHandshake()
 		}
-		return x.handshake(in, reply), nil
+		return x.handleHandshake(in, reply), nil, nil
 	}
-	if x.extended() {
+	if x.hasExtensions() {
 		channel := in.Channel
 		var ok bool
-		if reply, ok = x.srv.incoming(x.messageFor(in), x.session, reply); !ok {
-			return reply, nil
+		if reply, ok = x.srv.runIncomingExtensions(x.messageFor(in), x.session, reply); !ok {
+			return reply, nil, nil
 		}
 		if in.Channel != channel && (!bayeux.ValidChannel(in.Channel) || bayeux.KindOf(in.Channel) != bayeux.KindOf(channel)) {
-			return reply.Fail(bayeux.ErrorChannelInvalid), nil
+			return reply.Fail(bayeux.ErrorChannelInvalid), nil, nil
 		}
 	}
 	switch {
-	case x.srv.refuses(x.session), x.session == nil, in.ClientID != x.session.id:
-		return x.unknown(in, reply), nil
+	case x.srv.isClosedTo(x.session), x.session == nil, in.ClientID != x.session.id:
+		return x.unknownSessionReply(in, reply), nil, nil
 	case in.Channel == bayeux.MetaConnect:
-		return x.connect(in, reply)
+		reply, held := x.handleConnect(in, reply)
+		return reply, held, nil
 	case !x.session.noteMessage():
-		return x.unknown(in, reply), nil
+		return x.unknownSessionReply(in, reply), nil, nil
 	}
 	switch in.Channel {
 	case bayeux.MetaSubscribe:
-		return x.subscribe(in, reply), nil
+		return x.handleSubscribe(in, reply), nil, nil
 	case bayeux.MetaUnsubscribe:
-		return x.unsubscribe(in, reply), nil
+		return x.handleUnsubscribe(in, reply), nil, nil
 	case bayeux.MetaDisconnect:
-		return x.disconnect(reply), nil
+		return x.handleDisconnect(reply), nil, nil
 	}
 	if x.clientReset() {
-		return reply.Fail(bayeux.ErrorCometLost), nil
+		return reply.Fail(bayeux.ErrorCometLost), nil, nil
 	}
-	return x.publish(in, reply), nil
+	reply, pending := x.handlePublish(in, reply)
+	return reply, nil, pending
 }
 
-// extended reports whether any extension sees this exchange's messages. Extensions never see messages
+// hasExtensions reports whether any extension sees this exchange's messages. Extensions never see messages
 // from other comets.
-func (x *exchange) extended() bool {
+func (x *exchange) hasExtensions() bool {
 	if x.session != nil && x.session.peer {
 		return false
 	}
-	return !x.srv.extensions.empty() || !x.session.extensions().empty()
+	return !x.srv.extensions.isEmpty() || !x.session.extensions().isEmpty()
 }
 
-// unknown returns the reply for an unknown session, which is also used while the comet is leaving.
+// unknownSessionReply returns the reply for an unknown session, which is also used while the comet is leaving.
 // Only /meta/connect gets advice, as in CometD.
-func (x *exchange) unknown(m *bayeux.Message, reply bayeux.Reply) bayeux.Reply {
+func (x *exchange) unknownSessionReply(m *bayeux.Message, reply bayeux.Reply) bayeux.Reply {
 	reply = reply.Fail(bayeux.ErrorSessionUnknown)
 	if m.Channel == bayeux.MetaConnect {
-		reply.Advice = x.srv.rehandshake()
+		reply.Advice = x.srv.handshakeAdvice()
 		if x.session != nil && x.session.endedByServer() {
 			// An extension has just ended the session; this answer carries the /meta/disconnect.
-			reply.Advice = denied()
+			reply.Advice = noReconnectAdvice()
 		}
 		if m.ClientID == sticky.CheckClientID {
 			reply.SetExt(sticky.ExtTag, bayeux.RawJSON(`"`+x.srv.cfg.Tag+`"`))
 		}
-		if x.session == nil && (x.srv.draining.Load() || x.srv.leaving.Load() || x.srv.absence.Load() != nil) {
+		if x.session == nil && (x.srv.draining.Load() || x.srv.leaving.Load() || x.srv.steppedBack.Load() != nil) {
 			// This may be a health check from a balancer that does not use gossip.
 			sendElsewhere(&reply, bayeux.ElsewhereLeaving)
 		}

@@ -38,8 +38,8 @@ type Extension struct {
 // that arrived before it was added.
 func (s *Server) AddExtension(e Extension) (remove func()) { return s.extensions.add(e) }
 
-// incoming shows a message to the extensions. The reply is final when ok is false.
-func (s *Server) incoming(m *Message, session *session, reply bayeux.Reply) (_ bayeux.Reply, ok bool) {
+// runIncomingExtensions shows a message to the extensions. The reply is final when ok is false.
+func (s *Server) runIncomingExtensions(m *Message, session *session, reply bayeux.Reply) (_ bayeux.Reply, ok bool) {
 	m.Reply = &reply
 	for _, list := range []*callbackList[Extension]{&s.extensions, session.extensions()} {
 		for _, e := range list.all() {
@@ -62,9 +62,9 @@ func (s *Server) incoming(m *Message, session *session, reply bayeux.Reply) (_ b
 	return reply, true
 }
 
-// outgoingReply passes a reply to the extensions and reports whether to send it. m is nil if there
+// runReplyExtensions passes a reply to the extensions and reports whether to send it. m is nil if there
 // were no extensions when the message arrived.
-func (s *Server) outgoingReply(m *Message, session *session, reply bayeux.Reply) (bayeux.Reply, bool) {
+func (s *Server) runReplyExtensions(m *Message, session *session, reply bayeux.Reply) (bayeux.Reply, bool) {
 	if m == nil {
 		return reply, true
 	}
@@ -84,8 +84,8 @@ func (s *Server) outgoingReply(m *Message, session *session, reply bayeux.Reply)
 	return reply, true
 }
 
-// outgoingMessage shows a message to extensions before it is delivered.
-func (s *Server) outgoingMessage(extensions *callbackList[Extension], to *Session, m *Message) bool {
+// runOutgoingExtensions shows a message to extensions before it is delivered.
+func (s *Server) runOutgoingExtensions(extensions *callbackList[Extension], to *Session, m *Message) bool {
 	for _, e := range slices.Backward(extensions.all()) {
 		if e.call.Outgoing == nil {
 			continue

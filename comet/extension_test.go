@@ -44,7 +44,7 @@ func tracer(t *testing.T, name string, note func(string)) Extension {
 
 func TestExtensionOrder(t *testing.T) {
 	t.Parallel()
-	f := built(t, nil)
+	f := startRegistered(t, nil)
 	var mu sync.Mutex
 	var trace []string
 	note := func(s string) { mu.Lock(); defer mu.Unlock(); trace = append(trace, s) }
@@ -87,7 +87,7 @@ func TestExtensionOrder(t *testing.T) {
 
 func TestExtensionVetoes(t *testing.T) {
 	t.Parallel()
-	f := built(t, nil)
+	f := startRegistered(t, nil)
 	f.AddExtension(tracer(t, "1", func(string) {}))
 	f.AddExtension(tracer(t, "2", func(string) {}))
 	id := f.connected("/a")
@@ -115,7 +115,7 @@ func TestExtensionVetoes(t *testing.T) {
 // A held connect's reply is seen when it is answered, on each transport, parked or not.
 func TestExtensionsSeeHeldConnects(t *testing.T) {
 	t.Parallel()
-	for name, f := range map[string]*fixture{"waiting": built(t, nil), "parked": startTCP(t, nil)} {
+	for name, f := range map[string]*fixture{"waiting": startRegistered(t, nil), "parked": startTCP(t, nil)} {
 		t.Run(name, func(t *testing.T) { f.tb = t; testHeldConnects(t, f, name == "parked" && runtime.GOOS == "linux") })
 	}
 }
@@ -127,7 +127,8 @@ func testHeldConnects(t *testing.T, f *fixture, parked bool) {
 	}})
 	id := f.connected("/a")
 	held := f.held(id, `[{"channel":"/meta/connect","clientId":"%","id":"1"}]`)
-	if f.waitHeld(id); parked {
+	f.waitHeld(id)
+	if parked {
 		f.waitParked(1)
 	}
 	c := f.ws().shake("/a")
@@ -145,7 +146,7 @@ func testHeldConnects(t *testing.T, f *fixture, parked bool) {
 
 func TestExtensionsMayNotRename(t *testing.T) {
 	t.Parallel()
-	f := built(t, nil)
+	f := startRegistered(t, nil)
 	f.AddExtension(Extension{Incoming: func(m *Message) bool {
 		if to := m.ExtField("to"); to != "" {
 			m.Set("channel", to)
@@ -159,11 +160,10 @@ func TestExtensionsMayNotRename(t *testing.T) {
 	}
 }
 
-// Extensions of a session that do not see what it gets, as that of activity, leave it
-// the encoding that all share.
+// A session whose extensions have no Outgoing function still gets the shared encoding.
 func TestBroadcastIsSharedBesideExtensions(t *testing.T) {
 	t.Parallel()
-	f := built(t, nil)
+	f := startRegistered(t, nil)
 	sees := Extension{Incoming: func(*Message) bool { return true }, Reply: func(*Message) bool { return true }}
 	queued := func(id string) *outgoing {
 		t.Helper()

@@ -1,7 +1,6 @@
 package comet
 
 import (
-	"context"
 	"strconv"
 	"time"
 
@@ -22,28 +21,28 @@ const (
 	peerInterval = 2 * time.Second
 )
 
-// handshake makes a session. As in CometD nothing in the message matters but ext:
+// handleHandshake makes a session. As in CometD nothing in the message matters but ext:
 // an old clientId, versions and connection types are not looked at.
-func (x *exchange) handshake(in *bayeux.Message, reply bayeux.Reply) bayeux.Reply {
+func (x *exchange) handleHandshake(in *bayeux.Message, reply bayeux.Reply) bayeux.Reply {
 	s := x.srv
 	ext := in.ExtField(oortExt)
 	peer := s.cloud != nil && ext != ""
-	if c, ok := s.cloud.(interface{ WaitReady(context.Context) }); ok && !peer && x.local == nil {
-		c.WaitReady(s.life)
+	if !peer && x.local == nil {
+		s.WaitReady()
 	}
 	if s.leaving.Load() || s.draining.Load() && !peer {
-		return s.deny(reply, RefusedLeaving, s.rehandshake())
+		return s.denyHandshake(reply, RefusedLeaving, s.handshakeAdvice())
 	}
-	if s.absence.Load() != nil && !peer && x.local == nil {
-		return s.deny(reply, RefusedCutOff, s.rehandshake())
+	if s.steppedBack.Load() != nil && !peer && x.local == nil {
+		return s.denyHandshake(reply, RefusedCutOff, s.handshakeAdvice())
 	}
 	if peer && !x.mayBePeer {
-		return s.deny(reply, RefusedPeerPlain, s.peerAdvice("", ""))
+		return s.denyHandshake(reply, RefusedPeerPlain, s.peerAdvice("", ""))
 	}
-	if limit := s.cfg.MaxSessions; limit > 0 && !peer && x.local == nil && s.sessions.clients() >= limit {
-		advice := s.rehandshake()
+	if limit := s.cfg.MaxSessions; limit > 0 && !peer && x.local == nil && s.sessions.numClients() >= limit {
+		advice := s.handshakeAdvice()
 		advice.Interval = fullInterval
-		return s.deny(reply, RefusedFull, advice)
+		return s.denyHandshake(reply, RefusedFull, advice)
 	}
 	session := s.newSession(sticky.NewClientID(s.cfg.Tag), peer)
 	session.remote = x.remote
@@ -51,25 +50,26 @@ func (x *exchange) handshake(in *bayeux.Message, reply bayeux.Reply) bayeux.Repl
 	var m *Message // nil when nobody wants to see it
 	if !peer && (s.hasCallbacks() || x.local != nil) {
 		m = x.messageFor(in)
-		m.From = session.handle()
-		if session.local = x.local; x.local != nil {
-			x.local.attach(session)
+		m.From = session.asPublic()
+		session.local = x.local
+		if x.local != nil {
+			x.local.setSession(session)
 		}
 		if x.sock != nil {
-			x.sock.dateHandshake(m)
+			x.sock.markOutdatedHeaders(m)
 		}
 		var ok bool
-		if reply, ok = s.incoming(m, session, reply); !ok {
+		if reply, ok = s.runIncomingExtensions(m, session, reply); !ok {
 			return reply
 		}
 		if s.policy != nil {
-			if reply, ok = x.admits(m, session, reply); !ok {
+			if reply, ok = x.authorizeHandshake(m, session, reply); !ok {
 				return reply
 			}
 		}
 	}
 	if session.local == nil && !s.sessions.add(session) {
-		return s.deny(reply, RefusedLeaving, s.rehandshake())
+		return s.denyHandshake(reply, RefusedLeaving, s.handshakeAdvice())
 	}
 	if peer {
 		replyExt, accepted := s.cloud.PeerHandshake(session.id, ext)
@@ -77,27 +77,27 @@ func (x *exchange) handshake(in *bayeux.Message, reply bayeux.Reply) bayeux.Repl
 			reply.SetExt(oortExt, replyExt)
 		}
 		if !accepted {
-			s.remove(session, eventEnd, true, nil, "")
-			return s.deny(reply, RefusedPeer, s.peerAdvice(ext, replyExt))
+			s.removeSession(session, eventEnd, true, nil, "")
+			return s.denyHandshake(reply, RefusedPeer, s.peerAdvice(ext, replyExt))
 		}
 		if s.durable != nil {
 			s.durable.noteStoreReport(session, ext.Field("oortURL").Text(), in.ExtField(bayeux.ExtStore))
 			reply.SetExt(bayeux.ExtStore, "true")
 		}
 	}
-	if peer && counts(in) {
-		session.countReceipts()
+	if peer && offersReceipts(in) {
+		session.enableReceipts()
 		reply.SetExt(bayeux.ExtReceived, "0")
 	} else if in.ExtField(ackExt) == "true" && s.cfg.AckExtension && x.local == nil {
-		reply.SetExt(ackExt, session.acknowledge(s.cfg.AllowMessageDeliveryDuringHandshake))
+		reply.SetExt(ackExt, session.enableAcks(s.cfg.AllowMessageDeliveryDuringHandshake))
 	}
 	if s.durable != nil && !peer {
 		reply.SetExt(replayExt, "true")
 	}
 	session.declareLimit(in)
-	x.activate(session)
+	x.activateSession(session)
 	if m != nil {
-		s.added(session, m)
+		s.notifySessionAdded(session, m)
 	}
 	reply.Successful = true
 	reply.ClientID = session.id
@@ -110,10 +110,10 @@ func (x *exchange) handshake(in *bayeux.Message, reply bayeux.Reply) bayeux.Repl
 	return reply
 }
 
-// activate makes a session usable. A socket is unbound from its previous session now, but bound to the
+// activateSession makes a session usable. A socket is unbound from its previous session now, but bound to the
 // new one only with the next message, as in CometD: the client would not understand messages pushed
 // before it knows its clientId.
-func (x *exchange) activate(session *session) {
+func (x *exchange) activateSession(session *session) {
 	by := owner{browser: browserOf(x.cookie), sock: x.sock}
 	if x.sock == nil && x.cookie == "" && x.local == nil {
 		x.newCookie = sticky.NewCookie(x.srv.nameTag)
@@ -122,11 +122,11 @@ func (x *exchange) activate(session *session) {
 	if x.local == nil {
 		session.setOwner(by)
 	}
-	session.accept(x.transport)
+	session.acceptHandshake(x.transport)
 	if x.sock != nil {
-		session.shakenOver(x.sock)
-		if old := x.sock.attached(); old != nil {
-			old.unbind(x.sock)
+		session.setHandshakeSocket(x.sock)
+		if old := x.sock.currentSession(); old != nil {
+			old.unbindSocket(x.sock)
 		}
 	}
 	x.session = session
@@ -134,9 +134,9 @@ func (x *exchange) activate(session *session) {
 	x.srv.stats.handshakes.Inc()
 }
 
-// deny is the reply to a handshake that is not accepted.
-func (s *Server) deny(reply bayeux.Reply, why Refusal, advice *bayeux.Advice) bayeux.Reply {
-	s.refused(why, zap.String("channel", reply.Channel))
+// denyHandshake is the reply to a handshake that is not accepted.
+func (s *Server) denyHandshake(reply bayeux.Reply, why Refusal, advice *bayeux.Advice) bayeux.Reply {
+	s.countRefusal(why, zap.String("channel", reply.Channel))
 	reply = reply.Fail(bayeux.ErrorHandshakeDenied)
 	reply.Advice = advice
 	switch why {
@@ -158,14 +158,14 @@ func sendElsewhere(reply *bayeux.Reply, why string) {
 // told "none" stays away until it restarts. Only a comet that has connected to itself gets "none".
 func (s *Server) peerAdvice(ext, replyExt bayeux.RawJSON) *bayeux.Advice {
 	if id := replyExt.Field("oortId").Text(); id != "" && id == ext.Field("oortId").Text() {
-		return denied()
+		return noReconnectAdvice()
 	}
-	advice := s.rehandshake()
+	advice := s.handshakeAdvice()
 	advice.Interval = peerInterval
 	return advice
 }
 
-// denied tells a client not to come again.
-func denied() *bayeux.Advice {
+// noReconnectAdvice tells a client not to reconnect.
+func noReconnectAdvice() *bayeux.Advice {
 	return &bayeux.Advice{Reconnect: bayeux.ReconnectNone, Timeout: -1}
 }

@@ -53,7 +53,7 @@ func TestDeliveryDuringSuppressedHandshake(t *testing.T) {
 	mustHold(t, c.hear(), `"/meta/connect"`)
 }
 
-// Without delivery during the handshake it waits for the first message of the client, also on a socket.
+// By default, messages queued during a handshake wait for the client's next message, also on a socket.
 func TestNoDeliveryDuringHandshake(t *testing.T) {
 	t.Parallel()
 	f := startTCP(t, nil)
@@ -80,7 +80,7 @@ func TestNothingToGreetWith(t *testing.T) {
 	mustBe(t, r.body[len(r.body)-len(advised)-2:], advised+`}]`)
 }
 
-// With acknowledgements they are batch 1, which the first connect acknowledges, or not.
+// With the ack extension, the handshake's messages are batch 1, and are resent unless the first connect acknowledges it.
 func TestGreetingIsTheFirstBatch(t *testing.T) {
 	t.Parallel()
 	f := startTCP(t, greet)

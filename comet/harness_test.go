@@ -66,16 +66,16 @@ func startTCP(tb testing.TB, change func(*Config)) *fixture {
 	if overTLS(tb) {
 		ln, addr = TLSListener(ln, certificate(tb)), tlstest.Stunnel(tb, addr)
 	}
-	f := startOn(tb, ln, func() (net.Conn, error) { return net.Dial("tcp4", addr) }, lasting(change), nil)
+	f := startOn(tb, ln, func() (net.Conn, error) { return net.Dial("tcp4", addr) }, withLongSessions(change), nil)
 	if runtime.GOOS == "linux" { // nothing is parked elsewhere
 		f.waitRunning()
 	}
 	return f
 }
 
-// lasting keeps sessions that do not connect, unless change says otherwise. Real sockets run in real time, in
+// withLongSessions keeps sessions that do not connect, unless change says otherwise. Real sockets run in real time, in
 // which a busy machine may need longer than MaxInterval for a test.
-func lasting(change func(*Config)) func(*Config) {
+func withLongSessions(change func(*Config)) func(*Config) {
 	return func(c *Config) {
 		c.MaxInterval = time.Hour
 		if change != nil {

@@ -1,9 +1,15 @@
 package comet
 
 import (
+	"bytes"
+	"crypto/sha256"
+	_ "embed" // for the script
 	"errors"
+	"fmt"
+	"io"
 	"net"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -11,6 +17,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/web/endpoint"
+	"github.com/halleycomet/halley/internal/web/framing"
 	"github.com/halleycomet/halley/internal/web/origins"
 )
 
@@ -20,17 +27,17 @@ func (s *Server) Handler(ctx *fasthttp.RequestCtx) {
 	defer func() {
 		if fault := recover(); fault != nil {
 			s.log.Error("panic in a request", zap.Any("panic", fault), zap.Stack("stack"))
-			s.refuse(ctx, RefusedPanic, fasthttp.StatusInternalServerError, "internal error")
+			s.refuseRequest(ctx, RefusedPanic, fasthttp.StatusInternalServerError, "internal error")
 		}
 	}()
-	if !s.takeWhole(ctx) || s.intercept != nil && s.intercept(ctx) {
+	if !s.readWholeRequest(ctx) || s.intercept != nil && s.intercept(ctx) {
 		return
 	}
-	if !s.under(ctx.URI()) {
-		s.refuse(ctx, RefusedPath, fasthttp.StatusNotFound, "nothing here; the Bayeux endpoint is "+s.cfg.Path)
+	if !s.isBayeuxPath(ctx.URI()) {
+		s.refuseRequest(ctx, RefusedPath, fasthttp.StatusNotFound, "nothing here; the Bayeux endpoint is "+s.cfg.Path)
 		return
 	}
-	s.warnCheck(ctx)
+	s.addIsolationWarning(ctx)
 	if s.wantsScript(ctx) {
 		serveScript(ctx)
 		return
@@ -44,37 +51,37 @@ func (s *Server) Handler(ctx *fasthttp.RequestCtx) {
 	switch {
 	case ctx.IsOptions():
 		origins.SetPreflightHeaders(&ctx.Response.Header, origin, s.cfg.CORSHeaders, &ctx.Request.Header)
-	case ctx.IsPost() && s.cfg.allows(longPolling):
+	case ctx.IsPost() && s.cfg.allowsTransport(longPolling):
 		origins.SetCORSHeaders(&ctx.Response.Header, origin)
-		s.poll(ctx, longPolling, "", origin == "")
+		s.servePoll(ctx, longPolling, "", origin == "")
 	case ctx.IsPost():
 		origins.SetCORSHeaders(&ctx.Response.Header, origin)
-		s.refuse(ctx, RefusedTransport, fasthttp.StatusBadRequest, "long-polling is not allowed here")
-	case ctx.IsGet() && isUpgrade(&ctx.Request.Header) && s.cfg.allows(webSocket):
-		s.upgrade(ctx, origin == "")
-	case ctx.IsGet() && s.cfg.allows(callbackPolling):
+		s.refuseRequest(ctx, RefusedTransport, fasthttp.StatusBadRequest, "long-polling is not allowed here")
+	case ctx.IsGet() && isUpgrade(&ctx.Request.Header) && s.cfg.allowsTransport(webSocket):
+		s.upgradeToWebSocket(ctx, origin == "")
+	case ctx.IsGet() && s.cfg.allowsTransport(callbackPolling):
 		origins.SetCORSHeaders(&ctx.Response.Header, origin)
-		s.jsonp(ctx)
+		s.serveJSONP(ctx)
 	case ctx.IsGet():
 		origins.SetCORSHeaders(&ctx.Response.Header, origin)
-		s.refuse(ctx, RefusedTransport, fasthttp.StatusBadRequest, "this transport is not allowed here")
+		s.refuseRequest(ctx, RefusedTransport, fasthttp.StatusBadRequest, "this transport is not allowed here")
 	default:
 		ctx.Response.Header.Set(fasthttp.HeaderAllow, "GET, POST, OPTIONS")
-		s.refuse(ctx, RefusedMethod, fasthttp.StatusMethodNotAllowed, "use POST, or GET for JSONP and WebSocket")
+		s.refuseRequest(ctx, RefusedMethod, fasthttp.StatusMethodNotAllowed, "use POST, or GET for JSONP and WebSocket")
 	}
 }
 
 // refuseOrigin answers a request from a page that may not use this comet.
 func (s *Server) refuseOrigin(ctx *fasthttp.RequestCtx, origin string) {
 	if suppressed, ok := s.originWarnings.Allow(time.Now()); ok {
-		s.log.Warn("origin refused", zap.String("origin", truncate(origin)), zap.String("host", truncate(string(ctx.Host()))), zap.Int("suppressed", suppressed))
+		s.log.Warn("origin refused", zap.String("origin", truncateForLog(origin)), zap.String("host", truncateForLog(string(ctx.Host()))), zap.Int("suppressed", suppressed))
 	}
-	s.refuse(ctx, RefusedOrigin, fasthttp.StatusForbidden, "this origin is not allowed; see the server's setting origins")
+	s.refuseRequest(ctx, RefusedOrigin, fasthttp.StatusForbidden, "this origin is not allowed; see the server's setting origins")
 }
 
-// under reports whether a request is for the Bayeux endpoint. No path of the API is, even without an API and with the
+// isBayeuxPath reports whether a request is for the Bayeux endpoint. No path of the API is, even without an API and with the
 // Path /: a program may have mounted the server there without its login.
-func (s *Server) under(uri *fasthttp.URI) bool {
+func (s *Server) isBayeuxPath(uri *fasthttp.URI) bool {
 	path := uri.PathOriginal()
 	if len(path) == 0 || path[0] != '/' {
 		path = append([]byte{'/'}, path...) // a router has stripped the slash with a prefix
@@ -87,27 +94,27 @@ func (s *Server) belongsToAPI(path []byte) bool {
 	return endpoint.Contains(endpoint.APIPath, path) && !endpoint.Contains(endpoint.APIPath, []byte(s.cfg.Path))
 }
 
-// jsonp serves callback-polling. As in CometD there is no default callback.
-func (s *Server) jsonp(ctx *fasthttp.RequestCtx) {
+// serveJSONP serves callback-polling. As in CometD there is no default callback.
+func (s *Server) serveJSONP(ctx *fasthttp.RequestCtx) {
 	args := ctx.QueryArgs()
 	callback := string(args.Peek(s.cfg.CallbackParameter))
 	switch {
 	case callback == "":
-		s.refuse(ctx, RefusedTransport, fasthttp.StatusBadRequest, "a GET needs "+s.cfg.CallbackParameter+"=callback&message=[…] or a WebSocket upgrade")
+		s.refuseRequest(ctx, RefusedTransport, fasthttp.StatusBadRequest, "a GET needs "+s.cfg.CallbackParameter+"=callback&message=[…] or a WebSocket upgrade")
 	case !s.origins.AllowsJSONP(&ctx.Request.Header):
 		s.refuseOrigin(ctx, origins.OfURL(string(ctx.Referer())))
 	case len(callback) > s.cfg.CallbackParameterMaxLength, !bayeux.ValidCallback(callback):
-		s.refuse(ctx, RefusedCallback, fasthttp.StatusBadRequest, "the callback is not a plain name")
+		s.refuseRequest(ctx, RefusedCallback, fasthttp.StatusBadRequest, "the callback is not a plain name")
 	default:
 		ctx.Response.Header.Set(fasthttp.HeaderCacheControl, "no-store")
-		s.poll(ctx, callbackPolling, callback, false)
+		s.servePoll(ctx, callbackPolling, callback, false)
 	}
 }
 
-// messages parses a request's messages. A POST carries them in its body, whatever the content type, or
+// parseMessages parses a request's messages. A POST carries them in its body, whatever the content type, or
 // in the "message" fields of a form. A GET carries them in "message" parameters. Multiple values are
 // read in order.
-func (s *Server) messages(ctx *fasthttp.RequestCtx, t transport) ([]bayeux.Message, error) {
+func (s *Server) parseMessages(ctx *fasthttp.RequestCtx, t transport) ([]bayeux.Message, error) {
 	var texts [][]byte
 	if t == longPolling {
 		texts = bayeux.Texts(string(ctx.Request.Header.ContentType()), ctx.PostBody())
@@ -116,16 +123,17 @@ func (s *Server) messages(ctx *fasthttp.RequestCtx, t transport) ([]bayeux.Messa
 	}
 	size := 0
 	for _, text := range texts {
-		if size += len(text); size > s.cfg.MaxMessageSize {
+		size += len(text)
+		if size > s.cfg.MaxMessageSize {
 			return nil, fasthttp.ErrBodyTooLarge
 		}
 	}
 	return bayeux.ParseAll(texts)
 }
 
-// refuse answers an invalid Bayeux request in plain text.
-func (s *Server) refuse(ctx *fasthttp.RequestCtx, why Refusal, status int, text string) {
-	s.refused(why, zap.ByteString("path", endpoint.WithoutParameters(ctx.Path())), zap.Stringer("remote", ctx.RemoteAddr()))
+// refuseRequest answers an invalid Bayeux request in plain text.
+func (s *Server) refuseRequest(ctx *fasthttp.RequestCtx, why Refusal, status int, text string) {
+	s.countRefusal(why, zap.ByteString("path", endpoint.WithoutParameters(ctx.Path())), zap.Stringer("remote", ctx.RemoteAddr()))
 	ctx.Response.ResetBody()
 	ctx.Response.SetStatusCode(status)
 	ctx.Response.Header.Set(fasthttp.HeaderXContentTypeOptions, "nosniff")
@@ -137,9 +145,9 @@ func (s *Server) refuse(ctx *fasthttp.RequestCtx, why Refusal, status int, text 
 func (s *Server) refuseError(ctx *fasthttp.RequestCtx, err error) {
 	switch why := refusalOf(err); why {
 	case RefusedTooLarge:
-		s.refuse(ctx, why, fasthttp.StatusRequestEntityTooLarge, "the request is too large")
+		s.refuseRequest(ctx, why, fasthttp.StatusRequestEntityTooLarge, "the request is too large")
 	default:
-		s.refuse(ctx, why, fasthttp.StatusBadRequest, err.Error())
+		s.refuseRequest(ctx, why, fasthttp.StatusBadRequest, err.Error())
 	}
 }
 
@@ -163,12 +171,101 @@ func (s *Server) badRequest(ctx *fasthttp.RequestCtx, err error) {
 	var network net.Error
 	switch {
 	case errors.Is(err, fasthttp.ErrBodyTooLarge), errors.As(err, &limited):
-		s.refuse(ctx, RefusedTooLarge, fasthttp.StatusRequestEntityTooLarge, "the request is too large")
+		s.refuseRequest(ctx, RefusedTooLarge, fasthttp.StatusRequestEntityTooLarge, "the request is too large")
 	case errors.As(err, &header):
-		s.refuse(ctx, RefusedHeader, fasthttp.StatusRequestHeaderFieldsTooLarge, "the request header is too large")
+		s.refuseRequest(ctx, RefusedHeader, fasthttp.StatusRequestHeaderFieldsTooLarge, "the request header is too large")
 	case errors.As(err, &network) && network.Timeout():
-		s.refuse(ctx, RefusedSlow, fasthttp.StatusRequestTimeout, "the request did not arrive in time")
+		s.refuseRequest(ctx, RefusedSlow, fasthttp.StatusRequestTimeout, "the request did not arrive in time")
 	default:
-		s.refuse(ctx, RefusedHTTP, fasthttp.StatusBadRequest, "this is not HTTP")
+		s.refuseRequest(ctx, RefusedHTTP, fasthttp.StatusBadRequest, "this is not HTTP")
 	}
+}
+
+// readWholeRequest ensures that no part of a request is left to be parsed as the next request, however the
+// enclosing server is configured. Otherwise a proxy would pass the extra response to another client.
+// If in doubt, readWholeRequest marks the connection to be closed. It returns false if it refused the
+// request.
+func (s *Server) readWholeRequest(ctx *fasthttp.RequestCtx) bool {
+	h := &ctx.Request.Header
+	head := framing.Inspect(h.RawHeaders())
+	if head.Ambiguity != "" {
+		ctx.SetConnectionClose()
+		s.refuseRequest(ctx, RefusedHTTP, fasthttp.StatusBadRequest, strings.TrimSuffix(head.Ambiguity, "\n"))
+		return false
+	}
+	if err := s.readStreamedBody(ctx); err != nil {
+		ctx.SetConnectionClose()
+		s.badRequest(ctx, err)
+		return false
+	}
+	if s.ownsConn(ctx) {
+		// Check only on our own server: in another, middleware may have added headers.
+		if head.Chunked && framing.HasTrailers(h) {
+			ctx.SetConnectionClose()
+		}
+	} else if framing.IsForm(h) {
+		ctx.SetConnectionClose() // the server may have stopped reading at the form's last boundary
+	}
+	return true
+}
+
+// readStreamedBody reads a body that the server passes on as it comes (StreamRequestBody).
+func (s *Server) readStreamedBody(ctx *fasthttp.RequestCtx) error {
+	stream := ctx.RequestBodyStream()
+	if stream == nil {
+		return nil
+	}
+	length := ctx.Request.Header.ContentLength()
+	if length > s.maxBody() {
+		return fasthttp.ErrBodyTooLarge
+	}
+	body, err := io.ReadAll(io.LimitReader(stream, int64(s.maxBody())+1))
+	switch {
+	case err != nil:
+		return fmt.Errorf("read request body: %w", err)
+	case len(body) > s.maxBody():
+		return fasthttp.ErrBodyTooLarge
+	case len(body) < length:
+		return io.ErrUnexpectedEOF
+	}
+	ctx.Request.SetBodyRaw(body)
+	return nil
+}
+
+// maxBody is twice MaxMessageSize, which is enforced later. A slightly oversized body is read in full,
+// so that its sender sees the 413 with its CORS headers. With a much larger body, the connection may
+// close before the sender sees the response.
+func (s *Server) maxBody() int { return timesCapped(s.cfg.MaxMessageSize, 2) }
+
+// script is the extension for durable channels in JavaScript. A comet serves it whether or not it has such channels, so
+// that a page does not depend on which comet answers.
+//
+//go:embed js/halley.js
+var script []byte
+
+var scriptTag = fmt.Sprintf(`"%.12x"`, sha256.Sum256(script))
+
+// wantsScript reports whether a request is for PATH/halley.js.
+func (s *Server) wantsScript(ctx *fasthttp.RequestCtx) bool {
+	if !ctx.IsGet() && !ctx.IsHead() {
+		return false
+	}
+	dir, ok := bytes.CutSuffix(ctx.Path(), []byte("/halley.js"))
+	return ok && string(dir) == strings.TrimSuffix(s.cfg.Path, "/")
+}
+
+// serveScript answers pages of any origin: the script is no secret.
+func serveScript(ctx *fasthttp.RequestCtx) {
+	h := &ctx.Response.Header
+	h.Set(fasthttp.HeaderETag, scriptTag)
+	h.Set(fasthttp.HeaderCacheControl, "private, max-age=600") // private, because a balancer may add its cookie
+	h.Set(fasthttp.HeaderAccessControlAllowOrigin, "*")
+	h.Set(fasthttp.HeaderCrossOriginResourcePolicy, "cross-origin")
+	h.Set(fasthttp.HeaderXContentTypeOptions, "nosniff")
+	ctx.SetContentType("text/javascript; charset=utf-8")
+	if have := string(ctx.Request.Header.Peek(fasthttp.HeaderIfNoneMatch)); have == "*" || strings.Contains(have, scriptTag) {
+		ctx.SetStatusCode(fasthttp.StatusNotModified)
+		return
+	}
+	ctx.Response.SetBodyRaw(script)
 }

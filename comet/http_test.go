@@ -1,11 +1,19 @@
 package comet
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/valyala/fasthttp"
+	"github.com/valyala/fasthttp/fasthttputil"
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/web/sticky"
@@ -283,11 +291,303 @@ func TestHandshakeOfFayeIsNotAlone(t *testing.T) {
 	}
 }
 
-// A client that reads to the end of its connection gets there, however it asks for that.
+// The connection is closed after the answer, however the client asks for that.
 func TestConnectionEndsWhenAsked(t *testing.T) {
 	conn, r := startTCP(t, nil).raw()
 	io.WriteString(conn, post("Connection: keep-alive, Close\r\n", handshakeBody))
 	if got, err := io.ReadAll(r); err != nil || !strings.Contains(string(got), "\r\nConnection: close\r\n") {
 		t.Errorf("%v: %q", err, got)
 	}
+}
+
+// inside would be a request if one in front of it ended too early.
+const inside = "GET /inside HTTP/1.1\r\nHost: x\r\n\r\n"
+
+// No part of a request is parsed as a second request, whichever server the handler is mounted in.
+func TestOneRequestIsOne(t *testing.T) {
+	t.Parallel()
+	form := "--B\r\nContent-Disposition: form-data; name=\"a\"\r\n\r\n1\r\n--B--\r\n" + strings.Repeat("\r\n", 3000) + inside
+	length := func(body string) string { return fmt.Sprintf("Content-Length: %d\r\n\r\n%s", len(body), body) }
+	for _, c := range []struct {
+		name, sent string
+		status     string
+		goesOn     bool   // the connection takes another request
+		not        string // servers in which it is no matter of the handler
+	}{
+		{"a form", "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Type: multipart/form-data; boundary=B\r\n" + length(form), "400", true, ""},
+		{"a GET with a form", "GET /cometd HTTP/1.1\r\nHost: x\r\nContent-Type: multipart/form-data; boundary=B\r\n" + length(form), "400", true, ""},
+		{"a GET with a body", "GET /cometd HTTP/1.1\r\nHost: x\r\n" + length(inside), "400", true, ""},
+		{"a body elsewhere", "POST /x HTTP/1.1\r\nHost: x\r\n" + length(inside), "404", true, ""},
+		{"chunks elsewhere", "POST /x HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n4\r\n[{}]\r\n0\r\n\r\n", "404", true, ""},
+		{"a body of HTTP/1.0", "POST /cometd HTTP/1.0\r\nConnection: keep-alive\r\n" + length(inside), "400", true, ""},
+		{"trailers", "POST /cometd HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n4\r\n[{}]\r\n0\r\nX: 1\n\n" + inside, "200", false, "plain streaming"},
+		{"trailers behind nothing", "POST /cometd HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n0\r\nX: 1\n\n" + inside, "400", false, "plain streaming"},
+		{"a length and chunks", "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: 99\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n" + inside, "400", false, ""},
+		{"identity and a length", "POST /cometd HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: identity\r\nContent-Length: 4\r\n\r\n[{}]" + inside, "400", false, ""},
+		{"a bare LF", "POST /cometd HTTP/1.1\r\nHost: x\r\nX: 1\nContent-Length: 4\r\n\r\n[{}]" + inside, "400", false, ""},
+		{"a head that ends in bare LFs", "GET /cometd HTTP/1.1\r\nHost: x\n\n" + inside, "400", false, ""},
+		{"a folded length", "POST /cometd HTTP/1.1\r\nHost: x\r\nX: 1\r\n Content-Length: 99\r\nContent-Length: 4\r\n\r\n[{}]" + inside, "400", false, ""},
+		{"a space in a name", "POST /cometd HTTP/1.1\r\nHost: x\r\nContent Length: 99\r\nContent-Length: 4\r\n\r\n[{}]" + inside, "400", false, ""},
+		{"a body that is too large", "POST /cometd HTTP/1.1\r\nHost: x\r\n" + length(strings.Repeat(" ", 200<<10)) + inside, "413", false, "plain"},
+		{"a broken chunk", "POST /cometd HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n4\r\n[{}]xx" + inside, "400", false, ""},
+	} {
+		for _, server := range []string{"own", "plain", "streaming"} {
+			if strings.Contains(c.not, server) {
+				continue
+			}
+			t.Run(c.name+"/"+server, func(t *testing.T) {
+				conn := dialMounted(t, server)
+				go io.WriteString(conn, c.sent+"GET /behind HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n") // a refusal may come before all of it is read
+				all, _ := io.ReadAll(conn)                                                                     // what was left unread may turn its end into a reset
+				got := string(all)
+				if !strings.HasPrefix(got, "HTTP/1.1 "+c.status+" ") {
+					t.Errorf("answered %q, not %s", got, c.status)
+				}
+				goesOn := c.goesOn
+				if server != "own" && strings.Contains(c.sent, "multipart") {
+					goesOn = false // nobody knows how it was read
+				}
+				want := 1
+				if goesOn {
+					want = 2
+				}
+				if n := strings.Count(got, "HTTP/1.1 "); n != want {
+					t.Errorf("%d answers, not %d: %q", n, want, got)
+				}
+			})
+		}
+	}
+}
+
+// dialMounted connects to a comet's own server, or to another in which its handler is mounted.
+func dialMounted(t *testing.T, server string) net.Conn {
+	t.Helper()
+	f := startTCP(t, nil)
+	if server != "own" {
+		ln, err := net.Listen("tcp4", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		theirs := &fasthttp.Server{Handler: f.Handler, MaxRequestBodySize: 1 << 20}
+		if server == "streaming" {
+			theirs.StreamRequestBody, theirs.MaxRequestBodySize = true, 8 // read in advance
+		}
+		served := make(chan error, 1)
+		go func() { served <- theirs.Serve(ln) }()
+		t.Cleanup(func() {
+			theirs.Shutdown()
+			<-served
+		})
+		f.dial = func() (net.Conn, error) { return net.Dial("tcp4", ln.Addr().String()) }
+	}
+	conn, err := f.dial()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	conn.SetDeadline(time.Now().Add(patience))
+	return conn
+}
+
+func TestScript(t *testing.T) {
+	t.Parallel()
+	want, err := os.ReadFile("js/halley.js")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range []string{"/cometd", "/"} {
+		f := start(t, func(c *Config) { c.Path, c.AllowedTransports = path, []string{"websocket"} })
+		dir := strings.TrimSuffix(path, "/")
+		r := f.request("GET", dir+"/halley.js?v=2", "", "Origin: https://elsewhere.example")
+		if r.status != http.StatusOK || r.body != string(want) {
+			t.Fatalf("%s: %d %.100q", path, r.status, r.body)
+		}
+		mustHold(t, r.header.String(), "Content-Type: text/javascript; charset=utf-8", "Access-Control-Allow-Origin: *",
+			"Cache-Control: private, max-age=")
+		tag := string(r.header.Peek("ETag"))
+
+		if r := f.request("HEAD", dir+"/halley.js", ""); r.status != http.StatusOK || r.header.ContentLength() != len(want) {
+			t.Errorf("HEAD: %s", r.header)
+		}
+		for have, status := range map[string]int{tag: 304, `"old", W/` + tag: 304, `"old"`: 200} {
+			r := f.request("GET", dir+"/halley.js", "", "If-None-Match: "+have)
+			if r.status != status || string(r.header.Peek("ETag")) != tag {
+				t.Errorf("If-None-Match: %s: %s", have, r.header)
+			}
+		}
+		for _, other := range [][2]string{{"POST", "/halley.js"}, {"GET", "/x/halley.js"}, {"GET", "/halley.json"}} {
+			if r := f.request(other[0], dir+other[1], ""); r.status != http.StatusBadRequest {
+				t.Errorf("%s: %d", other, r.status)
+			}
+		}
+	}
+}
+
+func TestOverNetHTTPScript(t *testing.T) { TestScript(t) }
+
+func TestJSONPObeysOrigins(t *testing.T) {
+	t.Parallel()
+	f := start(t, func(c *Config) { c.Origins = []string{"https://app.example"} })
+	path := "/cometd/handshake?jsonp=cb&message=" + url.QueryEscape(`[{"channel":"/meta/handshake"}]`)
+	for header, want := range map[string]int{
+		"Referer: https://app.example/chat":   200,
+		"Referer: http://comet.example/chat":  200,
+		"Sec-Fetch-Site: same-origin":         200,
+		"Referer: https://other.example/chat": 403,
+		"Sec-Fetch-Site: cross-site":          403,
+	} {
+		if r := f.request("GET", path, "", header); r.status != want {
+			t.Errorf("%s: status %d, want %d", header, r.status, want)
+		}
+	}
+	if sessions, refused := f.Sessions(), f.refusals(RefusedOrigin); sessions != 3 || refused != 2 {
+		t.Errorf("%d sessions, %v refusals", sessions, refused)
+	}
+}
+
+// Nothing that a comet keeps is borrowed from a request: what one connection sent
+// stays as it was when fasthttp's buffers are used again.
+func TestNothingIsBorrowed(t *testing.T) {
+	t.Parallel()
+	f := start(t, nil)
+	id, publisher := f.handshake(), f.handshake()
+	f.post(id, `[{"channel":"/meta/subscribe","clientId":"%","subscription":["/aaaa","/bbbb/*"]}]`)
+	for _, channel := range []string{"/aaaa", "/bbbb/cccc"} {
+		f.post(publisher, `[{"channel":"`+channel+`","clientId":"%","data":"dddd","ext":{"eeee":1}}]`)
+	}
+	for _, c := range "wxyz" {
+		f.post(publisher, `[{"channel":"/`+strings.Repeat(string(c), 200)+`","clientId":"%","data":"`+strings.Repeat(string(c), 500)+`"}]`)
+	}
+	if got := strings.Join(f.Interests(), " "); got != "/aaaa /bbbb/*" {
+		t.Errorf("interests %s", got)
+	}
+	mustBe(t, f.post(id, `[{"channel":"/meta/connect","clientId":"%"}]`),
+		`[{"channel":"/aaaa","data":"dddd","ext":{"eeee":1}},{"channel":"/bbbb/cccc","data":"dddd","ext":{"eeee":1}},{"channel":"/meta/connect","successful":true,`+advised+`}]`)
+}
+
+// A panic is answered with 500 and counted, and affects no other client.
+func TestPanicsAreContained(t *testing.T) {
+	t.Parallel()
+	cloud := &fakeCloud{} // without its comet: it panics when it is asked
+	ln := fasthttputil.NewInmemoryListener()
+	f := startOn(t, ln, ln.Dial, nil, cloud)
+	if r := f.request("POST", "/cometd", peerHandshake); r.status != 500 {
+		t.Errorf("status %d", r.status)
+	}
+	ws := f.ws()
+	ws.say(peerHandshake)
+	if code := ws.closed(); code != 1011 {
+		t.Errorf("closed with %d", code)
+	}
+	if n := f.refusals(RefusedPanic); n != 2 {
+		t.Errorf("%v counted", n)
+	}
+	f.connected()
+}
+
+// serveInMemory serves only the handler, with no goroutine of the comet's own.
+func serveInMemory(tb testing.TB, s *Server) *fasthttp.Client {
+	ln := fasthttputil.NewInmemoryListener()
+	server := s.FasthttpServer()
+	go server.Serve(ln)
+	client := &fasthttp.Client{Dial: func(string) (net.Conn, error) { return ln.Dial() }, ReadTimeout: patience}
+	tb.Cleanup(func() { client.CloseIdleConnections(); ln.Close() })
+	return client
+}
+
+// FuzzServe sends any body over any of the ways in. Whatever it is, the comet
+// answers 200 with an array of one reply per message, each with successful and a
+// listed error, or refuses with a 4xx; it never answers 500 and never hangs.
+func FuzzServe(f *testing.F) {
+	for _, seed := range []string{
+		`[{"channel":"/meta/handshake","id":"1"}]`,
+		`{"channel":"/meta/handshake","ext":{"org.cometd.oort":{"oortURL":"http://x"}},"version":"1.0"}`,
+		`[{"channel":"/meta/connect","clientId":"%","id":"2","advice":{"timeout":0}}]`,
+		`[{"channel":"/meta/connect","clientId":"%","advice":{"timeout":1e99,"interval":-1}},{"channel":"/meta/connect","clientId":"%"}]`,
+		`[{"channel":"/meta/subscribe","clientId":"%","subscription":["/a","/b/**",null]}]`,
+		`[{"channel":"/meta/subscribe","clientId":"%","subscription":"/**"},{"channel":"/a/b","clientId":"%","data":{"x":[1,2]}}]`,
+		`[{"channel":"/meta/unsubscribe","clientId":"%","subscription":{}}]`,
+		`[{"channel":"/meta/disconnect","clientId":"%"},{"channel":"/x","clientId":"%","data":1}]`,
+		`[{"channel":"/service/oort","clientId":"%","data":1}]`,
+		`[{"channel":"/a//b","clientId":"%","data":1,"id":""},{"id":null},{}]`,
+		"[]", "null", "[[]]", "", "{", "[1]", "\xff", `[{"channel":"\ud800"}]`, "message=%5B%5D", "message=", strings.Repeat("[", 100),
+	} {
+		for way := range byte(3) {
+			f.Add(way, seed)
+		}
+	}
+	cfg := testConfig()
+	cfg.Timeout = time.Millisecond // nothing is held for long
+	s, err := New(cfg)
+	if err != nil {
+		f.Fatal(err)
+	}
+	client := serveInMemory(f, s)
+	do := func(way byte, body string) (int, string, error) {
+		req, resp := fasthttp.AcquireRequest(), fasthttp.AcquireResponse()
+		defer fasthttp.ReleaseRequest(req)
+		defer fasthttp.ReleaseResponse(resp)
+		req.SetRequestURI("http://x/cometd")
+		switch way % 3 {
+		case 0, 1:
+			req.Header.SetMethod("POST")
+			req.Header.SetContentType([]string{"application/json", "application/x-www-form-urlencoded"}[way%3])
+			req.SetBodyString(body)
+		default:
+			req.URI().QueryArgs().Set("jsonp", "cb")
+			req.URI().QueryArgs().Set("message", body)
+		}
+		err := client.Do(req, resp)
+		return resp.StatusCode(), string(resp.Body()), err
+	}
+	f.Fuzz(func(t *testing.T, way byte, body string) {
+		_, shaken, err := do(0, handshakeBody)
+		if err != nil {
+			t.Fatal(err)
+		}
+		id := clientID(t, shaken)
+		body = strings.ReplaceAll(body, "%", id)
+		status, answer, err := do(way, body)
+		if err != nil {
+			t.Fatalf("no answer: %v", err)
+		}
+		if status != 200 {
+			if status < 400 || status > 499 {
+				t.Errorf("status %d: %s", status, answer)
+			}
+			return
+		}
+		if way%3 == 2 {
+			answer = strings.TrimSuffix(strings.TrimPrefix(answer, "/**/cb("), ");")
+		}
+		var replies []struct {
+			Channel    *string
+			Successful *bool
+			Error      string
+			Data       json.RawMessage
+		}
+		if err := json.Unmarshal([]byte(answer), &replies); err != nil {
+			t.Fatalf("%q: %v", answer, err)
+		}
+		n := 0
+		for _, r := range replies {
+			if r.Successful == nil { // a message
+				if r.Data == nil || r.Channel == nil {
+					t.Errorf("neither reply nor message in %s", answer)
+				}
+				continue
+			}
+			n++
+			if *r.Successful != (r.Error == "") || r.Data != nil {
+				t.Errorf("odd reply in %s", answer)
+			}
+		}
+		if msgs, err := bayeux.Parse([]byte(body)); err == nil && n != len(msgs) {
+			t.Errorf("%d replies to %d messages: %s", n, len(msgs), answer)
+		}
+		do(0, `[{"channel":"/meta/disconnect","clientId":"`+id+`"}]`)
+		if s.Sessions() > 100 {
+			s.sweepExpired(time.Now().Add(time.Hour))
+		}
+	})
 }

@@ -76,9 +76,9 @@ func (s *Server) InspectSessions(q Query) Page[SessionInfo] {
 	slices.SortFunc(all, func(a, b *session) int {
 		return cmp.Or(cmp.Compare(a.created, b.created), cmp.Compare(a.id, b.id))
 	})
-	chosen := choose(&page, all, q)
+	chosen := selectPage(&page, all, q)
 	for _, one := range chosen {
-		page.Items = append(page.Items, one.handle().Inspect())
+		page.Items = append(page.Items, one.asPublic().Inspect())
 	}
 	return page
 }
@@ -96,7 +96,7 @@ func (s *session) inspect(now time.Time) SessionInfo {
 	info := SessionInfo{
 		ID: shortID(s.id), State: s.state.String(), Transport: s.via.String(), Peer: s.peer,
 		Seconds: float64(now.UnixMilli()-s.created) / 1000, Held: s.held != nil,
-		Queue: s.waitingLocked(), QueueBytes: s.mailbox.Bytes(),
+		Queue: s.numUndeliveredLocked(), QueueBytes: s.mailbox.Bytes(),
 	}
 	switch {
 	case s.local != nil:
@@ -117,17 +117,17 @@ func (s *Server) InspectChannels(q Query) Page[ChannelInfo] {
 	page.Total = len(s.channels.byName)
 	for name, ch := range s.channels.byName {
 		if strings.HasPrefix(name, q.Prefix) {
-			all = append(all, ChannelInfo{Name: name, Subscribers: ch.ordinary, Peers: len(ch.subscribers) - ch.ordinary})
+			all = append(all, ChannelInfo{Name: name, Subscribers: ch.numClients, Peers: len(ch.subscribers) - ch.numClients})
 		}
 	}
 	s.channels.mu.RUnlock()
 	slices.SortFunc(all, func(a, b ChannelInfo) int { return cmp.Compare(a.Name, b.Name) })
-	page.Items = append(page.Items, choose(&page, all, q)...)
+	page.Items = append(page.Items, selectPage(&page, all, q)...)
 	return page
 }
 
-// choose returns the requested page of the matching items.
-func choose[I, T any](page *Page[I], all []T, q Query) []T {
+// selectPage returns the requested page of the matching items.
+func selectPage[I, T any](page *Page[I], all []T, q Query) []T {
 	page.Matched, page.Items = len(all), []I{}
 	page.Offset = min(max(q.Offset, 0), len(all))
 	limit := q.Limit

@@ -77,7 +77,7 @@ func TestInspectSessions(t *testing.T) {
 	if one := f.InspectSessions(Query{Prefix: shortID(waiting)}); one.Matched != 1 || one.Total != 5 || one.Items[0].Queue != 1 {
 		t.Errorf("by prefix: %+v", one)
 	}
-	f.session(holding).complete(outcomeTimeout)
+	f.session(holding).completeConnect(outcomeTimeout)
 	receive(t, "the held connect", held)
 }
 
@@ -115,7 +115,7 @@ func TestPagesAreBounded(t *testing.T) {
 		{0, 0, 0, defaultPage}, {-5, 3, 0, 3}, {10, 1<<31 - 1, 10, MaxPage}, {len(all) - 1, 10, len(all) - 1, 1}, {len(all), 10, len(all), 0}, {1, -1, 1, defaultPage},
 	} {
 		var page Page[int]
-		if got := choose(&page, all, Query{Offset: c.offset, Limit: c.limit}); len(got) != c.n || page.Offset != c.from || page.Matched != len(all) {
+		if got := selectPage(&page, all, Query{Offset: c.offset, Limit: c.limit}); len(got) != c.n || page.Offset != c.from || page.Matched != len(all) {
 			t.Errorf("%+v: %d of %+v", c, len(got), page)
 		}
 	}

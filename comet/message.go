@@ -6,13 +6,16 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/valyala/fasthttp"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/web/cookies"
+	"github.com/halleycomet/halley/internal/web/endpoint"
 )
 
 // Message is a message on its way through the comet, as callbacks see it. A callback may keep it, but may change it
@@ -50,11 +53,11 @@ type Message struct {
 // Header returns a header of the HTTP request that carried the message, or of the upgrade of its
 // WebSocket. The header must be in [Config.RequestHeaders]. The name is case-insensitive, and
 // several headers with the same name are joined with commas, or for Cookie semicolons. The result is empty if there is none.
-func (m *Message) Header(name string) string { return m.request.get(name) }
+func (m *Message) Header(name string) string { return m.request.headerValue(name) }
 
 // Cookie returns the value of a cookie in the request from which [Message.Header] reads. [Config.RequestHeaders] must
 // include "Cookie". See also [Message.OriginChecked].
-func (m *Message) Cookie(name string) string { return m.request.cookie(name) }
+func (m *Message) Cookie(name string) string { return m.request.cookieValue(name) }
 
 // OriginChecked reports whether the message came from a page that may act for its user: the request from which
 // [Message.Header] reads has an Origin that is the server's own, or one of [Config.Origins], if those include neither *
@@ -118,7 +121,7 @@ func (x *exchange) messageFor(m *bayeux.Message) *Message {
 		case x.session.peer:
 			x.message.Forwarded = true
 		default:
-			x.message.From = x.session.handle()
+			x.message.From = x.session.asPublic()
 		}
 	}
 	return x.message
@@ -150,7 +153,7 @@ func (s *Server) requestInfoOf(ctx *fasthttp.RequestCtx) *requestInfo {
 		r.http.Body = http.NoBody
 		secure = r.http.TLS != nil
 	}
-	jsonp := ctx.IsGet() && !(isUpgrade(&ctx.Request.Header) && s.cfg.allows(webSocket))
+	jsonp := ctx.IsGet() && !(isUpgrade(&ctx.Request.Header) && s.cfg.allowsTransport(webSocket))
 	r.originChecked = !jsonp && s.origins.AllowsCookies(&ctx.Request.Header, secure)
 	for _, name := range s.cfg.RequestHeaders {
 		if strings.EqualFold(name, fasthttp.HeaderCookie) {
@@ -168,7 +171,7 @@ func (s *Server) requestInfoOf(ctx *fasthttp.RequestCtx) *requestInfo {
 	return r
 }
 
-func (r *requestInfo) get(name string) string {
+func (r *requestInfo) headerValue(name string) string {
 	if r == nil {
 		return ""
 	}
@@ -180,6 +183,78 @@ func (r *requestInfo) get(name string) string {
 	return ""
 }
 
-func (r *requestInfo) cookie(name string) string {
-	return string(cookies.First(name, []byte(r.get(fasthttp.HeaderCookie))))
+func (r *requestInfo) cookieValue(name string) string {
+	return string(cookies.First(name, []byte(r.headerValue(fasthttp.HeaderCookie))))
+}
+
+const (
+	// maxUpgradeAge is how long the headers of an upgrade are taken to be what its client would send now.
+	maxUpgradeAge = 10 * time.Second
+	// maxTransit is how long a request that has met trouble may be under way after a balancer has written its age.
+	maxTransit = 10 * time.Second
+)
+
+// requestAge is how old the headers of a request or upgrade are.
+type requestAge struct {
+	sent time.Time
+	late bool // a balancer has delayed or repeated it
+	used bool // its WebSocket has had a session at another comet
+}
+
+// outdatedKey marks a handshake whose upgrade is out of date.
+type outdatedKey struct{}
+
+// HeadersSent returns when the client sent the headers and cookies of a handshake. Over WebSocket they are those of the
+// upgrade. They are current only for the first handshake, and for 10 s, also if a balancer has moved the socket. Later, the
+// browser may belong to another user: the time is then that of [Message.Arrived]. See [Decision.NewConnection].
+func (m *Message) HeadersSent() (at time.Time, current bool) {
+	if m.Value(outdatedKey{}) != nil {
+		return m.Arrived(), false
+	}
+	return m.age().sent, true
+}
+
+// HeadersNotBefore returns the earliest time at which the client may have sent the headers, current or not. It has a margin
+// of 10 s if a balancer has delayed or repeated them. Credentials in them say nothing about a logout since then.
+func (m *Message) HeadersNotBefore() time.Time {
+	age := m.age()
+	if age.late {
+		return age.sent.Add(-maxTransit)
+	}
+	return age.sent
+}
+
+func (m *Message) age() requestAge {
+	if m.request == nil {
+		return requestAge{sent: m.Arrived()}
+	}
+	return m.request.age
+}
+
+// markOutdatedHeaders gives a handshake on k what HeadersSent needs.
+func (k *socket) markOutdatedHeaders(m *Message) {
+	if age := m.age(); k.hadSession || age.used || time.Since(age.sent) >= maxUpgradeAge {
+		m.SetValue(outdatedKey{}, true)
+	}
+}
+
+// readAge dates a request that has just arrived.
+func readAge(h *fasthttp.RequestHeader) requestAge {
+	age := requestAge{sent: time.Now()}
+	for _, line := range h.PeekAll(endpoint.RequestAge) {
+		age.late = true
+		for value := range strings.SplitSeq(string(line), ",") {
+			if ms, err := strconv.ParseUint(strings.TrimSpace(value), 10, 40); err == nil {
+				age.sent = age.sent.Add(-time.Duration(ms) * time.Millisecond)
+			} else {
+				age.used = true
+			}
+		}
+	}
+	return age
+}
+
+// askForNewConnection closes k instead of replying to a handshake. Clients repeat that on a new WebSocket.
+func (k *socket) askForNewConnection() {
+	k.close(wsframe.PolicyViolation, "handshake on a new connection")
 }

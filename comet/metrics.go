@@ -39,7 +39,7 @@ func newStats(r *registry) *stats {
 		registry:     r,
 		latency:      latency,
 		plainLatency: latency.WithLabelValues("plain"),
-		sessions:     gauge("sessions", "Client sessions. Other comets are not counted.", func() float64 { return float64(r.clients()) }),
+		sessions:     gauge("sessions", "Client sessions. Other comets are not counted.", func() float64 { return float64(r.numClients()) }),
 		sockets: gauge("websockets", "Open WebSockets, including those of other comets.", func() float64 {
 			r.mu.RLock()
 			defer r.mu.RUnlock()
@@ -57,7 +57,7 @@ func newStats(r *registry) *stats {
 	}
 }
 
-func (s *stats) all() []prometheus.Collector {
+func (s *stats) allCollectors() []prometheus.Collector {
 	return append([]prometheus.Collector{
 		s.sessions, s.sockets, s.handshakes, s.connects, s.publishes, s.deliveries, s.panics, s.errors, s.refused, s.drops, s.cuts, s.latency,
 	}, s.optional...)
@@ -68,7 +68,7 @@ func (s *stats) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{sessionsDesc, heldDesc, messagesDesc, bytesDesc} {
 		ch <- d
 	}
-	for _, c := range s.all() {
+	for _, c := range s.allCollectors() {
 		c.Describe(ch)
 	}
 }
@@ -76,7 +76,7 @@ func (s *stats) Describe(ch chan<- *prometheus.Desc) {
 // Collect implements [prometheus.Collector].
 func (s *stats) Collect(ch chan<- prometheus.Metric) {
 	s.takeSessionStats().collect(ch)
-	for _, c := range s.all() {
+	for _, c := range s.allCollectors() {
 		c.Collect(ch)
 	}
 }
@@ -86,10 +86,10 @@ func (s *Server) Collector() prometheus.Collector { return s.stats }
 
 // Sessions returns the number of client sessions, which is the load of this comet. Other comets do
 // not count.
-func (s *Server) Sessions() int { return s.sessions.clients() }
+func (s *Server) Sessions() int { return s.sessions.numClients() }
 
-// refused counts a refusal and logs it at debug level.
-func (s *Server) refused(why Refusal, fields ...zap.Field) {
+// countRefusal counts a refusal and logs it at debug level.
+func (s *Server) countRefusal(why Refusal, fields ...zap.Field) {
 	s.stats.refused.WithLabelValues(string(why)).Inc()
 	if why == RefusedPanic {
 		s.stats.panics.Inc()
@@ -97,8 +97,8 @@ func (s *Server) refused(why Refusal, fields ...zap.Field) {
 	s.log.Debug("refused", append(fields, zap.String("reason", string(why)))...)
 }
 
-// failed counts an unsuccessful reply.
-func (s *stats) failed(e bayeux.Error) { s.errors.WithLabelValues(e.Kind()).Inc() }
+// countError counts an unsuccessful reply.
+func (s *stats) countError(e bayeux.Error) { s.errors.WithLabelValues(e.Kind()).Inc() }
 
 // sessionStats holds totals over all sessions. They are gathered session by session on each scrape, so
 // that delivery does not have to maintain them.
@@ -109,28 +109,28 @@ type sessionStats struct {
 	bytes       int
 }
 
-func describe(name, help string, labels ...string) *prometheus.Desc {
+func newDesc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc(prometheus.BuildFQName("halley", "comet", name), help, labels, nil)
 }
 
 var (
-	sessionsDesc = describe("sessions_by_transport", "Client sessions, by the transport of their last handshake or connect.", "transport")
-	heldDesc     = describe("held_polls", "/meta/connect requests held over HTTP.")
-	messagesDesc = describe("queue_messages", "Messages that wait for delivery or acknowledgement.")
-	bytesDesc    = describe("queue_bytes", "Size of these messages in bytes. A message counts once for each session.")
+	sessionsDesc = newDesc("sessions_by_transport", "Client sessions, by the transport of their last handshake or connect.", "transport")
+	heldDesc     = newDesc("held_polls", "/meta/connect requests held over HTTP.")
+	messagesDesc = newDesc("queue_messages", "Messages that wait for delivery or acknowledgement.")
+	bytesDesc    = newDesc("queue_bytes", "Size of these messages in bytes. A message counts once for each session.")
 )
 
 func (s *stats) takeSessionStats() (c sessionStats) {
 	for _, session := range s.registry.all() {
-		session.count(&c)
+		session.addToStats(&c)
 	}
 	return c
 }
 
-func (s *session) count(c *sessionStats) {
+func (s *session) addToStats(c *sessionStats) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.peer && s.state.live() {
+	if !s.peer && s.state.isLive() {
 		c.byTransport[s.via]++
 	}
 	if s.held != nil && s.held.sock == nil {

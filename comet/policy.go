@@ -1,6 +1,10 @@
 package comet
 
 import (
+	"slices"
+	"strings"
+	"time"
+
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/bayeux"
@@ -78,10 +82,10 @@ func (DefaultPolicy) CanPublish(*Session, string, *Message) Decision { return Al
 // before the first request.
 func (s *Server) SetPolicy(p SecurityPolicy) { s.policy = p }
 
-// admits asks the policy about a handshake.
-func (x *exchange) admits(m *Message, session *session, reply bayeux.Reply) (bayeux.Reply, bool) {
+// authorizeHandshake asks the policy about a handshake.
+func (x *exchange) authorizeHandshake(m *Message, session *session, reply bayeux.Reply) (bayeux.Reply, bool) {
 	s := x.srv
-	decision, ok := s.decide(func() Decision { return s.policy.CanHandshake(session.handle(), m) })
+	decision, ok := s.callPolicy(func() Decision { return s.policy.CanHandshake(session.asPublic(), m) })
 	if decision.Ext != "" {
 		decision.Ext.Members(reply.SetExt)
 	}
@@ -91,7 +95,7 @@ func (x *exchange) admits(m *Message, session *session, reply bayeux.Reply) (bay
 	if decision.NewConnection {
 		return x.repeatHandshake(m, reply), false
 	}
-	s.refused(RefusedPolicy, zap.String("text", decision.Reason))
+	s.countRefusal(RefusedPolicy, zap.String("text", decision.Reason))
 	switch {
 	case !ok:
 		reply = reply.Fail(bayeux.ErrorInternal)
@@ -100,8 +104,9 @@ func (x *exchange) admits(m *Message, session *session, reply bayeux.Reply) (bay
 	default:
 		reply = reply.Fail(bayeux.ErrorHandshakeDenied)
 	}
-	if reply.Advice = decision.Advice; reply.Advice == nil {
-		reply.Advice = denied()
+	reply.Advice = decision.Advice
+	if reply.Advice == nil {
+		reply.Advice = noReconnectAdvice()
 	}
 	return reply, false
 }
@@ -113,15 +118,15 @@ func (x *exchange) repeatHandshake(m *Message, reply bayeux.Reply) bayeux.Reply 
 		return reply // which is not sent any more
 	}
 	reply = reply.Fail(bayeux.ErrorHandshakeDenied)
-	reply.Advice = x.srv.rehandshake()
+	reply.Advice = x.srv.handshakeAdvice()
 	if bayeux.IsFaye(m.Message) {
 		reply.Advice.Reconnect = bayeux.ReconnectRetry // or it would lose its first subscription
 	}
 	return reply
 }
 
-// decide asks for a decision; ok is false when that panicked.
-func (s *Server) decide(ask func() Decision) (d Decision, ok bool) {
+// callPolicy asks for a decision; ok is false when that panicked.
+func (s *Server) callPolicy(ask func() Decision) (d Decision, ok bool) {
 	ok = s.callSafely("the security policy", func() { d = ask() })
 	if !ok {
 		d = Decision{}
@@ -136,17 +141,17 @@ type operation struct {
 	onError bayeux.Operation // the operation's name in errors
 }
 
-// permits asks the policy, and then the authorizers. The error is empty if the operation is allowed.
-func (s *Server) permits(session *session, m *Message, o operation) bayeux.Error {
+// checkPermission asks the policy, and then the authorizers. The error is empty if the operation is allowed.
+func (s *Server) checkPermission(session *session, m *Message, o operation) bayeux.Error {
 	if s.policy != nil {
-		decision, ok := s.decide(func() Decision {
+		decision, ok := s.callPolicy(func() Decision {
 			switch o.op {
 			case OperationCreate:
-				return s.policy.CanCreate(session.handle(), o.channel, m)
+				return s.policy.CanCreate(session.asPublic(), o.channel, m)
 			case OperationSubscribe:
-				return s.policy.CanSubscribe(session.handle(), o.channel, m)
+				return s.policy.CanSubscribe(session.asPublic(), o.channel, m)
 			}
-			return s.policy.CanPublish(session.handle(), o.channel, m)
+			return s.policy.CanPublish(session.asPublic(), o.channel, m)
 		})
 		switch {
 		case !ok:
@@ -157,7 +162,7 @@ func (s *Server) permits(session *session, m *Message, o operation) bayeux.Error
 			return bayeux.Denied(o.onError, bayeux.Reason(decision.Reason))
 		}
 	}
-	return s.authorized(session, m, o)
+	return s.askAuthorizers(session, m, o)
 }
 
 // hasRules reports whether there is a policy or any authorizer.
@@ -171,13 +176,13 @@ func (x *exchange) authorize(in *bayeux.Message, o operation, creation bayeux.Op
 		return ""
 	}
 	m := x.messageFor(in)
-	if !s.exists(o.channel) {
-		if bad := s.permits(x.session, m, operation{OperationCreate, o.channel, creation}); bad != "" {
+	if !s.channelExists(o.channel) {
+		if bad := s.checkPermission(x.session, m, operation{OperationCreate, o.channel, creation}); bad != "" {
 			return bad
 		}
 	}
-	bad := s.permits(x.session, m, o)
-	if bad == "" && (x.session.handle().State() == StateExpired || x.session.endedByServer()) {
+	bad := s.checkPermission(x.session, m, o)
+	if bad == "" && (x.session.asPublic().State() == StateExpired || x.session.endedByServer()) {
 		return bayeux.ErrorSessionUnknown // as by a logout, while the policy took its time
 	}
 	return bad
@@ -194,4 +199,133 @@ func (s *Server) callSafely(what string, callback func()) (ok bool) {
 	}()
 	callback()
 	return true
+}
+
+// Operation is what a session wants to do with a channel.
+type Operation int
+
+const (
+	// OperationCreate: subscribe or publish to a channel that does not exist.
+	OperationCreate Operation = 1 << iota
+	OperationSubscribe
+	OperationPublish
+)
+
+// Authorizer decides on operations on the channel to which it was added or, if it was added to a
+// pattern, on all matching channels. It is called like the methods of a [SecurityPolicy], after the
+// policy has allowed the operation. If a channel has authorizers, at least one must grant the operation
+// and none may deny it. Operations on a channel without authorizers are allowed.
+type Authorizer func(op Operation, channel string, s *Session, m *Message) Verdict
+
+// Verdict is the result of an [Authorizer]: [Grant], [Refuse] or [Ignore]. The zero value is
+// Ignore.
+type Verdict struct {
+	grant, deny bool
+	reason      string
+}
+
+// Grant returns a verdict that grants the operation.
+func Grant() Verdict { return Verdict{grant: true} }
+
+// Refuse returns a verdict that denies the operation. The reason becomes the middle part of the error, as in
+// 403:reason:publish_denied. Colons in it become spaces.
+func Refuse(reason string) Verdict { return Verdict{deny: true, reason: reason} }
+
+// Ignore returns a verdict that leaves the decision to other authorizers. If all ignore an
+// operation, it is denied (denied_by_not_granting).
+func Ignore() Verdict { return Verdict{} }
+
+// GrantTo returns an authorizer that grants the given operations and ignores others, as in
+// GrantTo(OperationSubscribe|OperationPublish). GrantTo(0) on a pattern denies every operation on the matching
+// channels, unless another authorizer grants it.
+func GrantTo(ops Operation) Authorizer {
+	return func(op Operation, _ string, _ *Session, _ *Message) Verdict {
+		return Verdict{grant: ops&op != 0}
+	}
+}
+
+// askAuthorizers asks the authorizers of the channel and of the patterns that match it,
+// the widest first.
+func (s *Server) askAuthorizers(session *session, m *Message, o operation) bayeux.Error {
+	if s.registered.authorizers.Load() == 0 {
+		return ""
+	}
+	asked, granted := false, false
+	for _, pattern := range slices.Backward(bayeux.Covering(o.channel)) {
+		for _, a := range s.registered.forName(pattern).authorizers {
+			asked = true
+			var v Verdict
+			if !s.callSafely("an authorizer", func() { v = a.call(o.op, o.channel, session.asPublic(), m) }) {
+				return bayeux.ErrorInternal
+			}
+			if v.deny {
+				return bayeux.Denied(o.onError, bayeux.Reason(v.reason))
+			}
+			granted = granted || v.grant
+		}
+	}
+	if asked && !granted {
+		return bayeux.Denied(o.onError, bayeux.ReasonNotGranting)
+	}
+	return ""
+}
+
+const (
+	maxRefusals    = 8   // kept for a session
+	maxRefusalText = 200 // bytes of a channel or an error
+)
+
+// RefusedOperation is a subscribe or publish that was answered with an error. Long texts are cut off.
+type RefusedOperation struct {
+	Time time.Time
+	// Operation is [bayeux.OperationSubscribe] or [bayeux.OperationPublish].
+	Operation bayeux.Operation
+	// Channel is what the client asked for, which need not be a valid channel. If a subscribe had a list, it is the
+	// list in JSON.
+	Channel string
+	// Error is what the client was told.
+	Error bayeux.Error
+}
+
+// Refusals returns the last 8 subscribes and publishes of the session that were refused, for whatever reason, the
+// oldest first.
+func (h *Session) Refusals() []RefusedOperation {
+	x := h.extras.Load()
+	if x == nil {
+		return nil
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return slices.Clone(x.refusals)
+}
+
+// noteFailure keeps the error of a message with its session, if that message is a subscribe or publish.
+func (x *exchange) noteFailure(in *bayeux.Message, bad bayeux.Error) {
+	switch {
+	case x.session == nil || in.ClientID != x.session.id:
+	case in.Channel == bayeux.MetaSubscribe:
+		channel := string(in.Subscription)
+		if strings.HasPrefix(channel, `"`) {
+			channel = in.Subscription.Text()
+		}
+		x.session.keepRefusal(bayeux.OperationSubscribe, channel, bad)
+	case !metaChannels[in.Channel]:
+		x.session.keepRefusal(bayeux.OperationPublish, in.Channel, bad)
+	}
+}
+
+func (s *session) keepRefusal(op bayeux.Operation, channel string, bad bayeux.Error) {
+	r := RefusedOperation{Time: time.Now(), Operation: op, Channel: cloneTruncated(channel), Error: bayeux.Error(cloneTruncated(string(bad)))}
+	x := s.ensureExtras()
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if len(x.refusals) == maxRefusals {
+		x.refusals = slices.Delete(x.refusals, 0, 1)
+	}
+	x.refusals = append(x.refusals, r)
+}
+
+// cloneTruncated copies the beginning of text. A substring would keep the whole request in memory.
+func cloneTruncated(text string) string {
+	return strings.Clone(strings.ToValidUTF8(text[:min(len(text), maxRefusalText)], ""))
 }

@@ -1,48 +1,19 @@
 package comet
 
 import (
+	"fmt"
 	"strings"
 	"sync"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/halleycomet/halley/bayeux"
 )
 
-// strict is a policy made of functions; nil allows.
-type strict struct {
-	handshake                  func(*Session, *Message) Decision
-	create, subscribe, publish func(*Session, string, *Message) Decision
-}
-
-func (p strict) CanHandshake(s *Session, m *Message) Decision {
-	if p.handshake == nil {
-		return Allow()
-	}
-	return p.handshake(s, m)
-}
-func (p strict) CanCreate(s *Session, c string, m *Message) Decision { return ask(p.create, s, c, m) }
-func (p strict) CanSubscribe(s *Session, c string, m *Message) Decision {
-	return ask(p.subscribe, s, c, m)
-}
-func (p strict) CanPublish(s *Session, c string, m *Message) Decision { return ask(p.publish, s, c, m) }
-
-func ask(f func(*Session, string, *Message) Decision, s *Session, c string, m *Message) Decision {
-	if f == nil {
-		return Allow()
-	}
-	return f(s, c, m)
-}
-
-// built starts a comet to which something is registered before it serves.
-func built(tb testing.TB, prepare func(*Server)) *fixture {
-	tb.Helper()
-	return startPrepared(tb, nil, prepare)
-}
-
 func TestPolicyOnHandshakes(t *testing.T) {
 	t.Parallel()
 	var seen []string
-	f := built(t, func(s *Server) {
+	f := startRegistered(t, func(s *Server) {
 		s.SetPolicy(strict{handshake: func(session *Session, m *Message) Decision {
 			if s.Session(session.ID()) != nil {
 				t.Error("the session is known already")
@@ -101,7 +72,7 @@ func TestPolicyOnChannels(t *testing.T) {
 			return deny(c)
 		}
 	}
-	f := built(t, func(s *Server) {
+	f := startRegistered(t, func(s *Server) {
 		s.SetPolicy(strict{
 			create: note("create", func(c string) Decision { return Decision{Allowed: !strings.HasPrefix(c, "/new")} }),
 			subscribe: note("subscribe", func(c string) Decision {
@@ -143,7 +114,7 @@ func TestPolicyOnChannels(t *testing.T) {
 
 func TestAuthorizers(t *testing.T) {
 	t.Parallel()
-	f := built(t, func(s *Server) {
+	f := startRegistered(t, func(s *Server) {
 		for pattern, a := range map[string]Authorizer{
 			"/open/**":     GrantTo(OperationSubscribe | OperationCreate),
 			"/open/talk":   GrantTo(OperationPublish),
@@ -200,7 +171,7 @@ func TestAuthorizers(t *testing.T) {
 
 func TestAuthorizerRemoved(t *testing.T) {
 	t.Parallel()
-	f := built(t, nil)
+	f := startRegistered(t, nil)
 	c, _ := f.Channel("/a/**")
 	remove := c.AddAuthorizer(GrantTo(0))
 	id := f.connected()
@@ -209,5 +180,47 @@ func TestAuthorizerRemoved(t *testing.T) {
 	mustHold(t, f.post(id, `[{"channel":"/a/b","clientId":"%","data":1}]`), `"successful":true`)
 	if f.hasRules() || f.hasCallbacks() || c.Exists() {
 		t.Error("something is left")
+	}
+}
+
+func TestRefusalsAreKept(t *testing.T) {
+	t.Parallel()
+	f := startPrepared(t, func(c *Config) { c.MaxSubscriptions = 1 }, func(s *Server) {
+		closed, err := s.Channel("/closed")
+		if err != nil {
+			t.Fatal(err)
+		}
+		closed.AddAuthorizer(GrantTo(0))
+	})
+	id := f.connected("/a")
+	f.post(id, `[{"channel":"/a","clientId":"%","data":1},{"channel":"/closed","clientId":"another","data":1},
+		{"channel":"/meta/unsubscribe","clientId":"%"}]`)
+	if f.Session(id).Refusals() != nil || f.session(id).extras.Load() != nil {
+		t.Fatalf("something is kept without a refusal: %v", f.Session(id).Refusals())
+	}
+
+	answer := f.post(id, `[{"channel":"/meta/subscribe","clientId":"%","subscription":"/closed"},
+		{"channel":"/meta/subscribe","clientId":"%","subscription":["/a","/b"]},
+		{"channel":"/closed","clientId":"%","data":1},
+		{"channel":"/oort/cloud","clientId":"%","data":1},
+		{"channel":"no\nchannel","clientId":"%","data":1}]`)
+	first, got := f.Session(id).Refusals(), ""
+	for _, r := range first {
+		got += fmt.Sprintf("%s %s;", r.Operation, r.Channel)
+		mustHold(t, answer, `"error":"`+string(r.Error)+`"`)
+	}
+	mustBe(t, got, `subscribe /closed;subscribe ["/a","/b"];publish /closed;publish /oort/cloud;`+"publish no\nchannel;")
+
+	for i := range 20 {
+		f.post(id, fmt.Sprintf(`[{"channel":"/%02d%s","clientId":"%%","data":1}]`, i, strings.Repeat("é", 5000)))
+	}
+	last := f.Session(id).Refusals()
+	if len(last) != maxRefusals || first[0].Channel != "/closed" {
+		t.Fatalf("%d are kept; the earlier result begins with %s", len(last), first[0].Channel)
+	}
+	for i, r := range last {
+		if !strings.HasPrefix(r.Channel, fmt.Sprint("/", 12+i)) || len(r.Channel) > maxRefusalText || !utf8.ValidString(r.Channel) {
+			t.Errorf("%d: %q", i, r.Channel)
+		}
 	}
 }

@@ -2,82 +2,87 @@ package comet
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/resume"
+	"github.com/halleycomet/halley/comet/internal/journal"
+	"github.com/halleycomet/halley/internal/net/netpoll"
 )
 
-// publish handles a message on a broadcast or service channel.
-func (x *exchange) publish(m *bayeux.Message, reply bayeux.Reply) bayeux.Reply {
+// handlePublish handles a message on a broadcast or service channel. For a durable channel it returns the append, which the
+// reply has to wait for.
+func (x *exchange) handlePublish(m *bayeux.Message, reply bayeux.Reply) (bayeux.Reply, *pendingAppend) {
 	s, peer := x.srv, x.session.peer
 	name := bayeux.CleanChannel(m.Channel)
 	switch {
 	case bayeux.KindOf(m.Channel) == bayeux.Meta:
-		return reply.Fail(bayeux.Denied(bayeux.OperationChannelCreate, bayeux.ReasonPolicy))
+		return reply.Fail(bayeux.Denied(bayeux.OperationChannelCreate, bayeux.ReasonPolicy)), nil
 	case bayeux.IsWild(name):
-		return reply.Fail(bayeux.ErrorChannelInvalid)
-	case protected(name) && !peer, s.channels.derived(name):
-		return reply.Fail(bayeux.Denied(bayeux.OperationPublish, bayeux.ReasonNotGranting))
+		return reply.Fail(bayeux.ErrorChannelInvalid), nil
+	case isCloudChannel(name) && !peer, s.channels.isDerived(name):
+		return reply.Fail(bayeux.Denied(bayeux.OperationPublish, bayeux.ReasonNotGranting)), nil
 	case bayeux.KindOf(name) == bayeux.Broadcast && m.Data == "":
 		// Without data it would look like a reply to its subscribers. A service
 		// call needs none.
-		return reply.Fail(bayeux.ErrorDataMissing)
+		return reply.Fail(bayeux.ErrorDataMissing), nil
 	}
 	if bad := x.authorize(m, operation{OperationPublish, name, bayeux.OperationPublish}, bayeux.OperationChannelCreate); bad != "" {
-		return reply.Fail(bad)
+		return reply.Fail(bad), nil
 	}
 	if x.clientReset() { // while the policy took its time
-		return reply.Fail(bayeux.ErrorCometLost)
+		return reply.Fail(bayeux.ErrorCometLost), nil
 	}
 	s.stats.publishes.Inc()
+	var pending *pendingAppend
 	switch {
 	case name == bayeux.ChannelStore:
 		s.durable.noteStoreReport(x.session, "", m.Data)
-	case protected(name):
+	case isCloudChannel(name):
 		s.cloud.PeerMessage(x.session.id, m)
 	default:
 		// What comes from a peer stays here: one hop only.
 		var bad bayeux.Error
 		start := time.Now()
-		if x.appending, bad = s.publish(name, m, x.messageFor, x.session, audience{ordinary: true, peers: !peer}); bad != "" {
-			return reply.Fail(bad)
+		pending, bad = s.routePublish(name, m, x.messageFor, x.session, audience{clients: true, peers: !peer})
+		if bad != "" {
+			return reply.Fail(bad), nil
 		}
-		if x.appending != nil {
-			x.appending.key = x.session.repeatKey(m)
-		}
-		if x.appending == nil && !peer {
+		if pending != nil {
+			pending.key = x.session.idempotencyKey(m)
+		} else if !peer {
 			s.stats.plainLatency.Observe(time.Since(start).Seconds())
 		}
 	}
 	reply.Successful = true
-	return reply
+	return reply, pending
 }
 
 // Deliver passes a message published at another comet to this comet's listeners and subscribers. It does not forward
 // the message to other comets. To keep the order of a publisher's messages, call it in that order.
 func (s *Server) Deliver(m *bayeux.Message) {
 	name := bayeux.CleanChannel(m.Channel)
-	if bayeux.KindOf(name) != bayeux.Broadcast || bayeux.IsWild(name) || !bayeux.ValidChannel(name) || protected(name) {
+	if bayeux.KindOf(name) != bayeux.Broadcast || bayeux.IsWild(name) || !bayeux.ValidChannel(name) || isCloudChannel(name) {
 		return
 	}
 	// A deletion by a listener affects only this comet: the publisher already has its reply.
-	_, _ = s.publish(name, m, func(m *bayeux.Message) *Message {
+	_, _ = s.routePublish(name, m, func(m *bayeux.Message) *Message {
 		return &Message{Message: m, Forwarded: true}
-	}, nil, audience{ordinary: true})
+	}, nil, audience{clients: true})
 }
 
-// publish passes a message to the listeners and then, on a broadcast channel, to the subscribers. see
+// routePublish passes a message to the listeners and then, on a broadcast channel, to the subscribers. see
 // wraps the message for callbacks, if there are any. The error is empty unless the message was
 // deleted. A message that begins here on a durable channel goes to nobody yet: the caller has to append it.
-func (s *Server) publish(name string, in *bayeux.Message, see func(*bayeux.Message) *Message, from *session, to audience) (*pendingAppend, bayeux.Error) {
-	if s.channels.derived(name) {
+func (s *Server) routePublish(name string, in *bayeux.Message, see func(*bayeux.Message) *Message, from *session, to audience) (*pendingAppend, bayeux.Error) {
+	if s.channels.isDerived(name) {
 		return nil, bayeux.ErrorChannelInvalid
 	}
 	lazy := false
 	if s.registered.listeners.Load() > 0 {
 		m := see(in)
-		if bad := s.notify(name, m); bad != "" {
+		if bad := s.notifyListeners(name, m); bad != "" {
 			return nil, bad
 		}
 		lazy = m.Lazy
@@ -85,22 +90,22 @@ func (s *Server) publish(name string, in *bayeux.Message, see func(*bayeux.Messa
 	if bayeux.KindOf(name) != bayeux.Broadcast {
 		return nil, ""
 	}
-	if !s.extensions.empty() && !(from != nil && from.peer) {
+	if !s.extensions.isEmpty() && !(from != nil && from.peer) {
 		m := see(in)
-		if !s.outgoingMessage(&s.extensions, nil, m) {
+		if !s.runOutgoingExtensions(&s.extensions, nil, m) {
 			return nil, bayeux.ErrorMessageDeleted
 		}
 		lazy = lazy || m.Lazy
 	}
 	flags := s.registered.flagsFor(name)
 	if flags.toPublisher < 0 || flags.toPublisher == 0 && !s.cfg.BroadcastToPublisher {
-		to.not = from
+		to.except = from
 	}
 	if in.Ext != "" && in.ExtField(resume.Ext) != "" {
 		in.SetExt(resume.Ext, "") // or a publisher could move the positions of subscribers
 	}
-	if to.peers && s.durable.keeps(name) {
-		return s.newAppend(name, in, to.not), ""
+	if to.peers && s.durable.isDurable(name) {
+		return s.newAppend(name, in, to.except), ""
 	}
 	s.noteUnkept(name, !to.peers)
 	flags.lazy = flags.lazy || lazy
@@ -108,10 +113,10 @@ func (s *Server) publish(name string, in *bayeux.Message, see func(*bayeux.Messa
 	return nil, ""
 }
 
-// notify calls the listeners, the widest pattern first.
-func (s *Server) notify(name string, m *Message) bayeux.Error {
+// notifyListeners calls the listeners, the widest pattern first.
+func (s *Server) notifyListeners(name string, m *Message) bayeux.Error {
 	for _, pattern := range slices.Backward(bayeux.Covering(name)) {
-		for _, l := range s.registered.of(pattern).listeners {
+		for _, l := range s.registered.forName(pattern).listeners {
 			bad := bayeux.ErrorInternal
 			s.callSafely("a listener", func() { bad = l.call(m) })
 			if bad != "" {
@@ -124,17 +129,17 @@ func (s *Server) notify(name string, m *Message) bayeux.Error {
 
 // broadcast queues a message for subscribers. They share one encoding, except for sessions with
 // Outgoing extensions.
-func (s *Server) broadcast(name string, m *bayeux.Message, f flags, to audience) {
+func (s *Server) broadcast(name string, m *bayeux.Message, f channelFlags, to audience) {
 	copies, full, extended := s.channels.fanOut(name, to, func() *outgoing {
-		return newOutgoing(bayeux.CleanChannel(m.Channel), m.AppendBroadcast(nil), f.wait(s.cfg.MaxLazyTimeout))
+		return newOutgoing(bayeux.CleanChannel(m.Channel), m.AppendBroadcast(nil), f.lazyDelay(s.cfg.MaxLazyTimeout))
 	})
 	for _, session := range extended {
 		own := *m
 		seen := &Message{Message: &own, Lazy: f.lazy}
-		if !s.outgoingMessage(session.extensions(), session.handle(), seen) {
+		if !s.runOutgoingExtensions(session.extensions(), session.asPublic(), seen) {
 			continue
 		}
-		o := newOutgoing(bayeux.CleanChannel(own.Channel), own.AppendBroadcast(nil), flags{lazy: seen.Lazy, lazyTimeout: f.lazyTimeout}.wait(s.cfg.MaxLazyTimeout))
+		o := newOutgoing(bayeux.CleanChannel(own.Channel), own.AppendBroadcast(nil), channelFlags{lazy: seen.Lazy, lazyTimeout: f.lazyTimeout}.lazyDelay(s.cfg.MaxLazyTimeout))
 		if why, ok := session.enqueue(o); !ok {
 			full = append(full, overflow{session, why, o})
 			continue
@@ -143,11 +148,120 @@ func (s *Server) broadcast(name string, m *bayeux.Message, f flags, to audience)
 	}
 	s.stats.deliveries.Add(float64(copies))
 	for _, o := range full {
-		s.overflow(o.session, o.why, o.message)
+		s.handleOverflow(o.session, o.why, o.message)
 	}
 }
 
-// When a frozen comet resumes, it reads what clients sent in the meantime. A balancer that declared it
-// dead will have reset those connections and told the clients that their messages were lost, and the
-// clients will have moved on. Publishing those messages now would deliver them late, after newer ones
-// from the same clients.
+// audience says which subscribers a message goes to.
+type audience struct {
+	clients, peers bool
+	except         *session       // excluded even if subscribed
+	keptIn         *string        // the log that has the message: peers that read it there do not get it
+	entry          *journal.Entry // the message comes from the store: sessions with a cursor get it through that
+}
+
+// fanOut queues a message for every subscriber of name in the audience, once per session however many
+// of its subscriptions match. encode is called at most once, and only if needed. fanOut returns the
+// number of copies queued and two lists for the caller to handle: sessions whose queues had no room
+// (see Server.handleOverflow), and sessions with Outgoing extensions, which must run without locks.
+//
+// Whoever publishes on a protected channel, only peers get the message, also under a pattern such as /**.
+func (c *channels) fanOut(name string, to audience, encode func() *outgoing) (copies int, full []overflow, extended []*session) {
+	to.clients = to.clients && !isCloudChannel(name)
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	var out *outgoing
+	matched := c.coveringLocked(make([]*channel, 0, 8), name)
+	for i, ch := range matched {
+		for _, sub := range ch.subscribers {
+			if sub.peer && !to.peers || !sub.peer && !to.clients || sub.session == to.except || sub.session.subscribedToAny(matched[:i]) {
+				continue
+			}
+			if to.keptIn != nil && sub.session.srv.durable.peers.readsFromLog(sub.session, *to.keptIn, name) {
+				continue
+			}
+			if to.entry != nil && (sub.session.offerEntry(to.entry) || sub.session.isOwnRecord(&to.entry.Record)) {
+				continue
+			}
+			if sub.session.hasOutgoingExtension() {
+				extended = append(extended, sub.session)
+				continue
+			}
+			if out == nil {
+				out = encode()
+			}
+			if why, ok := sub.session.enqueue(out); !ok {
+				full = append(full, overflow{sub.session, why, out})
+				continue
+			}
+			copies++
+		}
+	}
+	return copies, full, extended
+}
+
+// coveringLocked appends those of [bayeux.Covering] that have subscribers, without allocating the names of the patterns.
+func (c *channels) coveringLocked(found []*channel, name string) []*channel {
+	var buf [128]byte
+	look := func(prefix, wild string) {
+		if ch := c.byName[string(append(append(buf[:0], prefix...), wild...))]; ch != nil {
+			found = append(found, ch)
+		}
+	}
+	look(name, "")
+	end := strings.LastIndexByte(name, '/')
+	look(name[:end], "/*")
+	for ; end >= 0; end = strings.LastIndexByte(name[:end], '/') {
+		look(name[:end], "/**")
+	}
+	return found
+}
+
+// overflow is a session whose queue is full.
+type overflow struct {
+	session *session
+	why     Drop
+	message *outgoing // for which there was no room
+}
+
+// subscribedToAny is called under the lock of the channels.
+func (s *session) subscribedToAny(channels []*channel) bool {
+	for _, ch := range channels {
+		if s.subscriptions.find(ch.name) != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// resetInterval is how long a connection that was found intact is not checked again. The process may freeze at any
+// point, even between two messages of one request, and a balancer takes longer than this to give it up.
+const resetInterval = 100 * time.Millisecond
+
+// clientReset reports whether the client has reset the connection, abandoning this request's publishes. A balancer
+// does that when it moves the client, so they would arrive after those of the client's next session.
+func (x *exchange) clientReset() bool {
+	if x.conn == nil {
+		return false
+	}
+	intact := &x.resetCheckedAt
+	if x.sock != nil && !x.sock.hungUp() {
+		intact = &x.sock.resetCheckedAt // saves a system call for most frames of a busy socket
+	}
+	if time.Since(*intact) < resetInterval {
+		return false
+	}
+	now := time.Now()
+	if netpoll.WasReset(x.conn) {
+		return true
+	}
+	*intact = now
+	return false
+}
+
+// hungUp reports whether the poller has seen the client hang up.
+func (k *socket) hungUp() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.peerClosed
+}

@@ -4,16 +4,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/valyala/fasthttp"
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/comet/internal/journal"
 	"github.com/halleycomet/halley/comet/internal/park"
+	"github.com/halleycomet/halley/comet/internal/tasks"
 	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/internal/loglimit"
 	"github.com/halleycomet/halley/internal/net/netpoll"
+	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/web/clientip"
 	"github.com/halleycomet/halley/internal/web/origins"
 	"github.com/halleycomet/halley/internal/web/sticky"
@@ -50,21 +54,21 @@ type Server struct {
 	channels  channels
 	backlog   backlog  // what waits in all sessions
 	browsers  browsers // held connects per browser
-	flusher   flusher
+	flusher   tasks.Flusher
 	tarpit    tarpit.Table
-	calls     *workerLimit // remote calls
-	callbacks *workerLimit // local session callbacks, and Reply extensions for held connects
-	handlers  *workerLimit // calls of ServeHTTP
+	calls     *tasks.Group // remote calls
+	callbacks *tasks.Group // local session callbacks, and Reply extensions for held connects
+	handlers  *tasks.Group // calls of ServeHTTP
 
 	// warnings that clients cause
-	queueWarnings  loglimit.Limiter // about full queues
-	classWarnings  loglimit.Limiter // about messages that CometD's servers cannot read
-	sizeWarnings   loglimit.Limiter // about messages that are too large for their receivers
-	originWarnings loglimit.Limiter // about refused origins
-	acceptWarnings loglimit.Limiter // that there is no room for connections
-	panicWarnings  loglimit.Limiter // about panics of parsers
+	queueWarnings      loglimit.Limiter // about full queues
+	unreadableWarnings loglimit.Limiter // about messages that CometD's servers cannot read
+	sizeWarnings       loglimit.Limiter // about messages that are too large for their receivers
+	originWarnings     loglimit.Limiter // about refused origins
+	acceptWarnings     loglimit.Limiter // that there is no room for connections
+	panicWarnings      loglimit.Limiter // about panics of parsers
 
-	absence atomic.Pointer[absence] // set during StepBack: no new clients
+	steppedBack atomic.Pointer[stepBackState] // set during StepBack: no new clients
 
 	ran      atomic.Bool // Run was called
 	draining atomic.Bool // set once, by Drain: no new clients
@@ -100,9 +104,9 @@ func New(cfg Config) (*Server, error) {
 		nameTag:   sticky.NameTag(cfg.Name),
 		stats:     newStats(sessions),
 		sessions:  sessions,
-		calls:     newWorkerLimit(cfg.MaxCalls),
-		callbacks: newWorkerLimit(0),
-		handlers:  newWorkerLimit(0),
+		calls:     tasks.NewGroup(cfg.MaxCalls),
+		callbacks: tasks.NewGroup(0),
+		handlers:  tasks.NewGroup(0),
 		poller:    netpoll.New(),
 	}
 	s.conns = park.New(s.poller)
@@ -113,7 +117,7 @@ func New(cfg Config) (*Server, error) {
 		if err != nil {
 			return nil, fmt.Errorf("comet: lazy-channels: %w", err)
 		}
-		s.registered.change(name, func(r *registration) { r.flags.lazy, r.flags.lazyTimeout = true, timeout })
+		s.registered.update(name, func(r *registration) { r.flags.lazy, r.flags.lazyTimeout = true, timeout })
 	}
 	if len(cfg.DurableChannels) > 0 {
 		if cfg.Store == nil {
@@ -134,4 +138,103 @@ func (s *Server) Tag() Tag { return s.cfg.Tag }
 
 // Interests returns the sorted channels and patterns that have local subscribers, not counting
 // other comets.
-func (s *Server) Interests() []string { return s.channels.wanted() }
+func (s *Server) Interests() []string { return s.channels.withLocalSubscribers() }
+
+var errRanBefore = errors.New("comet: Run or Serve was already called; a comet runs only once")
+
+// Run sweeps expired sessions and watches for clients that hang up, until ctx ends. Then the comet shuts down and
+// refuses every request. Each held connect gets its session's queued messages, 402 and the advice to handshake. Each
+// WebSocket gets its queued messages and is closed with 1001.
+//
+// Run returns when the WebSockets are closed, at the latest after ShutdownTimeout plus a second or two for close
+// frames. By then, everything that it started has ended, and [Server.ServeHTTP] has answered its held connects. The
+// exceptions are requests, remote calls and callbacks of local sessions that have not ended within ShutdownTimeout.
+// [Server.Serve] calls Run, so call only one of the two. A second call returns an error immediately.
+func (s *Server) Run(ctx context.Context) error {
+	if s.ran.Swap(true) {
+		return errRanBefore
+	}
+	// Clients are watched until all have been told goodbye.
+	watch, unwatch := context.WithCancel(context.WithoutCancel(ctx))
+	defer unwatch()
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		if err := s.poller.Run(watch); err != nil {
+			// Not fatal: a hang-up is then noticed when the answer is written.
+			s.log.Warn("hang-ups of waiting clients are not noticed", zap.Error(err))
+		}
+	})
+	watching.Go(func() { s.durable.run(watch) })
+	if s.coverage != nil {
+		watching.Go(func() { s.coverage.Run(watch) })
+	}
+	s.sweepUntil(ctx)
+	if s.durable != nil {
+		defer time.AfterFunc(s.cfg.ShutdownTimeout/2, s.durable.cancelAppends).Stop()
+	}
+	s.closeAllClients()
+	s.waitForCallbacks()
+	s.flusher.Wait()
+	unwatch()
+	watching.Wait()
+	return nil
+}
+
+// Leave begins the shutdown before Run's context ends. From then on, clients are refused with 402 (403 for a handshake)
+// and the advice to handshake, which leads them to other comets. Messages that are already published are still
+// forwarded. New ones from clients are refused, because they might not reach the other comets. Call Leave before
+// stopping the cloud.
+func (s *Server) Leave() { s.leaving.Store(true) }
+
+// isClosedTo reports whether the session's messages are refused because the comet is shutting down.
+func (s *Server) isClosedTo(session *session) bool {
+	return s.stopped.Load() || s.leaving.Load() && (session == nil || !session.peer && session.local == nil)
+}
+
+// closeAllClients answers all held connects, closes all sockets, and waits for them to finish.
+func (s *Server) closeAllClients() {
+	s.Leave()
+	for _, session := range s.sessions.all() {
+		session.failCalls()
+	}
+	s.stopped.Store(true)
+	s.endLife()
+	sockets := s.sessions.close()
+	for _, session := range s.sessions.all() {
+		session.completeConnect(outcomeLeaving)
+	}
+	for _, k := range sockets {
+		k.close(wsframe.GoingAway, "leaving")
+	}
+	answered := s.conns.Close()
+	late := time.AfterFunc(s.cfg.ShutdownTimeout, func() {
+		for _, k := range s.sessions.close() {
+			k.abort()
+		}
+		s.conns.Abort()
+	})
+	defer late.Stop()
+	<-s.sessions.empty
+	<-answered
+	s.conns.Wait()
+}
+
+// waitForCallbacks waits for the goroutines that run callbacks, and lets no more begin. Then it waits
+// for ServeHTTP to write the last answers, since the program may exit when Run returns.
+func (s *Server) waitForCallbacks() {
+	timer := time.NewTimer(s.cfg.ShutdownTimeout)
+	defer timer.Stop()
+	for _, idle := range []<-chan struct{}{s.calls.Close(), s.callbacks.Close()} {
+		select {
+		case <-idle:
+		case <-timer.C:
+			s.log.Warn("remote calls or callbacks of local sessions do not return")
+			return
+		}
+	}
+	select {
+	case <-s.handlers.Close():
+	case <-timer.C:
+		s.log.Warn("requests of net/http do not end")
+	}
+}

@@ -3,6 +3,7 @@ package comet
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"go.uber.org/zap"
 
@@ -26,7 +27,7 @@ type Service func(m *Message) (answer any, err error)
 // The channel need not be a service channel. On broadcast channels, f sees messages before their
 // subscribers do.
 func (s *Server) HandleService(channel string, f Service) (remove func(), err error) {
-	return s.handle("service", channel, func(m *Message) bayeux.Error {
+	return s.addTemplateListener("service", channel, func(m *Message) bayeux.Error {
 		answer, err := f(m)
 		if err != nil {
 			s.log.Warn("a service failed", zap.String("channel", m.Channel), zap.Error(err))
@@ -42,13 +43,13 @@ func (s *Server) HandleService(channel string, f Service) (remove func(), err er
 	})
 }
 
-// handle registers f for what matches a template.
-func (s *Server) handle(what, channel string, f listener) (remove func(), err error) {
+// addTemplateListener registers f for what matches a template.
+func (s *Server) addTemplateListener(what, channel string, f listener) (remove func(), err error) {
 	t, err := parseTemplate(channel)
 	if err != nil {
 		return nil, fmt.Errorf("comet: %s: %w", what, err)
 	}
-	return s.listen(t.pattern, func(m *Message) bayeux.Error {
+	return s.addListener(t.pattern, func(m *Message) bayeux.Error {
 		params, ok := t.match(bayeux.CleanChannel(m.Channel))
 		if !ok {
 			return ""
@@ -61,12 +62,12 @@ func (s *Server) handle(what, channel string, f listener) (remove func(), err er
 // through.
 type listener func(m *Message) bayeux.Error
 
-// listen registers l and returns a function that removes it.
-func (s *Server) listen(pattern string, l listener) (remove func()) {
-	e := &entry[listener]{l}
-	s.registered.change(pattern, func(r *registration) { r.listeners = append(slices.Clip(r.listeners), e) })
+// addListener registers l and returns a function that removes it.
+func (s *Server) addListener(pattern string, l listener) (remove func()) {
+	e := &callbackEntry[listener]{l}
+	s.registered.update(pattern, func(r *registration) { r.listeners = append(slices.Clip(r.listeners), e) })
 	return func() {
-		s.registered.change(pattern, func(r *registration) { r.listeners = without(r.listeners, e) })
+		s.registered.update(pattern, func(r *registration) { r.listeners = withoutEntry(r.listeners, e) })
 	}
 }
 
@@ -76,6 +77,77 @@ func (s *Server) hasListeners(channel string) bool {
 		return false
 	}
 	return slices.ContainsFunc(bayeux.Covering(channel), func(pattern string) bool {
-		return len(s.registered.of(pattern).listeners) > 0
+		return len(s.registered.forName(pattern).listeners) > 0
 	})
+}
+
+// template is a channel name in which each segment of the form {name} matches any one segment. Plain
+// names and patterns are valid templates too.
+type template struct {
+	segments []string
+	params   bool
+	pattern  string // matches all channels that the template does, and perhaps more
+}
+
+func parseTemplate(text string) (template, error) {
+	fail := func(why string) (template, error) {
+		return template{}, fmt.Errorf("%q: %w: %s", text, bayeux.ErrChannel, why)
+	}
+	if !bayeux.ValidChannel(text) || bayeux.KindOf(text) == bayeux.Meta {
+		return fail("not a channel name")
+	}
+	name := bayeux.CleanChannel(text)
+	t := template{segments: strings.Split(name[1:], "/"), pattern: name}
+	seen := make(map[string]bool)
+	for i, segment := range t.segments {
+		param, ok := parameterName(segment)
+		switch {
+		case !ok && strings.ContainsAny(segment, "{}"):
+			return fail("a parameter must be a whole segment")
+		case !ok:
+			continue
+		case bayeux.IsWild(name):
+			return fail("parameters cannot be combined with a wildcard")
+		case seen[param]:
+			return fail("parameter {" + param + "} appears twice")
+		}
+		seen[param] = true
+		if t.params {
+			continue
+		}
+		// From the first parameter on the pattern is wild.
+		t.params, t.pattern = true, "/"+strings.Join(append(t.segments[:i:i], "**"), "/")
+		if i == len(t.segments)-1 {
+			t.pattern = t.pattern[:len(t.pattern)-1]
+		}
+	}
+	return t, nil
+}
+
+// parameterName is the name in {name}.
+func parameterName(segment string) (string, bool) {
+	name, ok := strings.CutPrefix(segment, "{")
+	name, closed := strings.CutSuffix(name, "}")
+	return name, ok && closed && name != "" && !strings.ContainsAny(name, "{}")
+}
+
+// match matches a channel against the template and returns its parameters. The channel must already
+// match t.pattern.
+func (t *template) match(channel string) (params map[string]string, ok bool) {
+	if !t.params {
+		return nil, true
+	}
+	segments := strings.Split(channel[1:], "/")
+	if len(segments) != len(t.segments) {
+		return nil, false
+	}
+	params = make(map[string]string)
+	for i, segment := range t.segments {
+		if name, ok := parameterName(segment); ok {
+			params[name] = segments[i]
+		} else if segment != segments[i] {
+			return nil, false
+		}
+	}
+	return params, true
 }

@@ -47,7 +47,7 @@ func TestTemplates(t *testing.T) {
 
 func TestServices(t *testing.T) {
 	t.Parallel()
-	f := built(t, nil)
+	f := startRegistered(t, nil)
 	remove, err := f.HandleService("/service/{room}/echo", func(m *Message) (any, error) {
 		switch m.Data {
 		case `"fail"`:
@@ -81,14 +81,9 @@ func TestServices(t *testing.T) {
 // caller is a client that calls over a WebSocket.
 func caller(t *testing.T, f *fixture) *wsClient { return f.ws().shake() }
 
-func (c *wsClient) call(id, target, data string) {
-	c.tb.Helper()
-	c.say(`[{"channel":"/service/` + target + `","clientId":"%","id":"` + id + `","data":` + data + `}]`)
-}
-
 func TestCalls(t *testing.T) {
 	t.Parallel()
-	f := built(t, nil)
+	f := startRegistered(t, nil)
 	if _, err := f.HandleCall("/sum/{how}", func(_ context.Context, m *Message) (any, error) {
 		switch m.Param("how") {
 		case "fail":
@@ -161,11 +156,7 @@ func TestCallsDelayNothing(t *testing.T) {
 	}
 	close(release)
 	mustBe(t, d.hear(), `[{"channel":"/service/slow","data":"slow","id":"0","successful":true}]`)
-	eventually(t, "places", func() bool {
-		f.calls.mu.Lock()
-		defer f.calls.mu.Unlock()
-		return f.calls.working == 0
-	})
+	eventually(t, "places", func() bool { return !f.calls.Busy() })
 }
 
 func TestCallTimeout(t *testing.T) {
@@ -187,7 +178,7 @@ func TestCallTimeout(t *testing.T) {
 func TestCallsEndWithTheComet(t *testing.T) {
 	t.Parallel()
 	returned := make(chan struct{})
-	f := built(t, func(s *Server) {
+	f := startRegistered(t, func(s *Server) {
 		if _, err := s.HandleCall("wait", func(ctx context.Context, _ *Message) (any, error) {
 			<-ctx.Done()
 			close(returned)

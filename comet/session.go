@@ -1,7 +1,9 @@
 package comet
 
 import (
+	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,14 +27,14 @@ type session struct {
 	extras atomic.Pointer[extras] // nil for most sessions
 
 	// guarded by the channels
-	subscriptions subscribed
+	subscriptions subscriptionSet
 	unsubscribed  bool // for good
 
 	// peer is set for another comet, and fixed after construction. Here it takes no room, and keeps a session in the
 	// allocator's size class of 352 bytes.
 	peer bool
-	// misses is guarded by mu, and here for the same reason; see maxMisses.
-	misses uint8
+	// jettyMisses is guarded by mu, and here for the same reason; see maxMisses.
+	jettyMisses uint8
 	// faye is set for Faye's client, before anybody else sees the session.
 	faye bool
 
@@ -50,15 +52,15 @@ type session struct {
 	backlogSteps int // this session's share of Server.backlog
 	// batches counts the HTTP requests in progress whose answers will carry the queued messages. A
 	// held connect is not woken for those messages.
-	batches  int
-	connects int          // how many connects have come
-	held     *heldConnect // the held connect
-	sock     *socket      // the socket that drains the mailbox
-	shaken   *socket      // the handshake's socket, until a connect is accepted; nil over HTTP
+	batches         int
+	connects        int          // how many connects have come
+	held            *heldConnect // the held connect
+	sock            *socket      // the socket that drains the mailbox
+	handshakeSocket *socket      // the handshake's socket, until a connect is accepted; nil over HTTP
 	// deadline is when the session expires; zero while a connect is being handled or held.
 	deadline time.Time
-	// touched is when the client last sent a message; tracked only if MaxProcessing is set.
-	touched time.Time
+	// lastMessageAt is when the client last sent a message; tracked only if MaxProcessing is set.
+	lastMessageAt time.Time
 	// interval is the advised interval, or what the client asked for in its last
 	// connect.
 	interval time.Duration
@@ -78,13 +80,13 @@ func (s *Server) newSession(id string, peer bool) *session {
 	}
 }
 
-// accept makes the session usable.
-func (s *session) accept(via transport) {
+// acceptHandshake makes the session usable.
+func (s *session) acceptHandshake(via transport) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.state, _ = next(s.state, eventAccept)
+	s.state, _ = nextState(s.state, eventAccept)
 	s.via = via
-	s.connectOnly = s.acknowledgedLocked() || s.srv.cfg.MetaConnectDeliverOnly && !s.peer && s.local == nil
+	s.connectOnly = s.usesAcksLocked() || s.srv.cfg.MetaConnectDeliverOnly && !s.peer && s.local == nil
 	s.deadline = time.Now().Add(s.lifetimeLocked())
 }
 
@@ -93,7 +95,7 @@ func (s *session) accept(via transport) {
 func (s *session) noteMessage() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	state, ok := next(s.state, eventMessage)
+	state, ok := nextState(s.state, eventMessage)
 	if !ok {
 		return false
 	}
@@ -107,7 +109,7 @@ func (s *session) noteMessage() bool {
 
 func (s *session) touchLocked() {
 	if s.srv.cfg.MaxProcessing > 0 {
-		s.touched = time.Now()
+		s.lastMessageAt = time.Now()
 	}
 }
 
@@ -124,21 +126,21 @@ type connectRequest struct {
 	marks    bayeux.RawJSON // the positions that the client has reached
 }
 
-// connect records a /meta/connect, completes the held one, and returns how long the new one may be
+// beginConnect records a /meta/connect, completes the held one, and returns how long the new one may be
 // held. hold is 0 for the session's first connect, or if unacknowledged messages must be resent.
 // number is the connect's sequence number in the session.
-func (s *session) connect(a connectRequest) (hold time.Duration, number int, ok bool) {
+func (s *session) beginConnect(a connectRequest) (hold time.Duration, number int, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	state, ok := next(s.state, eventConnect)
-	if !ok || s.drain == drainDone || s.strayedLocked(a.sock) {
+	state, ok := nextState(s.state, eventConnect)
+	if !ok || s.drain == drainDone || s.leftHandshakeSocketLocked(a.sock) {
 		return 0, 0, false
 	}
 	s.connects++
 	first := s.state != StateConnected
-	s.state, s.via, s.shaken = state, a.via, nil
+	s.state, s.via, s.handshakeSocket = state, a.via, nil
 	s.touchLocked()
-	s.completeLocked(outcomeReplaced)
+	s.completeConnectLocked(outcomeReplaced)
 	s.deadline = time.Time{}
 	hold, s.interval = s.timeoutLocked(), s.configuredIntervalLocked()
 	if a.timeout >= 0 {
@@ -148,12 +150,12 @@ func (s *session) connect(a connectRequest) (hold time.Duration, number int, ok 
 		s.interval = min(a.interval, max(s.srv.cfg.Timeout, s.interval))
 	}
 	if a.sock == nil && s.sock != nil {
-		s.sock.retire()
+		s.sock.closeSuperseded()
 		s.leaveSocketLocked()
 	}
 	s.confirmCountLocked(a.received, a.sock == nil)
 	if !s.confirmPositionsLocked(a) {
-		s.deadline = time.Now().Add(s.lifetimeLocked()) // it is left to expire, as one that has strayed
+		s.deadline = time.Now().Add(s.lifetimeLocked()) // it is left to expire
 		return 0, 0, false
 	}
 	if s.confirmBatchLocked(a.ack) && a.timeout < 0 {
@@ -183,7 +185,7 @@ func (s *session) endBatch() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.batches--
-	s.wakeLocked()
+	s.wakeDeliveryLocked()
 }
 
 // end ends the session for good; ok is false if it had already ended. The caller must complete the
@@ -193,13 +195,13 @@ func (s *session) endBatch() {
 func (s *session) end(e event, drop bool, goodbye *outgoing) (waiting int, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	state, ok := next(s.state, e)
+	state, ok := nextState(s.state, e)
 	if !ok {
 		return 0, false
 	}
 	s.state = state
 	s.stopLazyTimerLocked()
-	waiting = s.waitingLocked()
+	waiting = s.numUndeliveredLocked()
 	s.cut = drop && e == eventEnd
 	if drop {
 		s.mailbox.Clear()
@@ -210,32 +212,32 @@ func (s *session) end(e event, drop bool, goodbye *outgoing) (waiting int, ok bo
 			s.releaseLocked(nil) // no connect reply will come to take it along
 		}
 		if s.sock != nil {
-			s.sock.wake()
+			s.sock.wakeWriter()
 		}
 	}
-	s.accountLocked()
+	s.mailboxChangedLocked()
 	return waiting, true
 }
 
-// complete completes the held connect, if there is one.
-func (s *session) complete(why outcome) {
+// completeConnect completes the held connect, if there is one.
+func (s *session) completeConnect(why outcome) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.completeLocked(why)
+	s.completeConnectLocked(why)
 }
 
-// expired reports whether the session has expired, and why.
-func (s *session) expired(now time.Time) (Drop, bool) {
+// hasExpired reports whether the session has expired, and why.
+func (s *session) hasExpired(now time.Time) (Drop, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	limit := s.srv.cfg.MaxProcessing
 	switch {
-	case !s.state.live():
+	case !s.state.isLive():
 	case !s.deadline.IsZero() && s.drain == drainDone:
 		return DropLeaving, now.After(s.deadline)
 	case !s.deadline.IsZero():
 		return DropExpired, now.After(s.deadline)
-	case limit > 0 && now.Sub(s.touched) > limit:
+	case limit > 0 && now.Sub(s.lastMessageAt) > limit:
 		return DropProcessing, true
 	}
 	return "", false
@@ -251,9 +253,117 @@ func (s *session) endedByServer() bool {
 	return false
 }
 
-// wake triggers delivery of any queued messages.
-func (s *session) wake() {
+// wakeDelivery triggers delivery of any queued messages.
+func (s *session) wakeDelivery() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.wakeLocked()
+	s.wakeDeliveryLocked()
+}
+
+// State is the state of a session.
+type State int
+
+const (
+	// StateNew: created, but not accepted yet. Nobody knows its clientId.
+	StateNew State = iota
+	// StateHandshaken: accepted. The session may do everything, and its first connect will be answered
+	// at once.
+	StateHandshaken
+	// StateConnected: the client has connected at least once. Connects are held.
+	StateConnected
+	// StateDisconnected: ended by its client, by the program or by the cloud, because its queue was
+	// full, or because its handshake was denied. This is final.
+	StateDisconnected
+	// StateExpired: ended because its client did not connect in time. This is final.
+	StateExpired
+)
+
+// event is what happens to a session.
+type event int
+
+const (
+	eventAccept  event = iota // the handshake was accepted
+	eventConnect              // a /meta/connect
+	eventMessage              // any other message
+	eventEnd                  // denied, disconnected, dropped or cut
+	eventExpire               // its time is over
+)
+
+var (
+	stateNames = [...]string{"new", "handshaken", "connected", "disconnected", "expired"}
+	eventNames = [...]string{"accept", "connect", "message", "end", "expire"}
+)
+
+func (s State) String() string { return nameOf(stateNames[:], int(s)) }
+func (e event) String() string { return nameOf(eventNames[:], int(e)) }
+
+func nameOf(names []string, i int) string {
+	if i < 0 || i >= len(names) {
+		return fmt.Sprint(i)
+	}
+	return names[i]
+}
+
+// isLive reports whether the session has been accepted and has not ended.
+func (s State) isLive() bool { return s == StateHandshaken || s == StateConnected }
+
+// nextState is the session's state machine. It returns the state after e, and whether e is allowed in s. An
+// event that is not allowed changes nothing.
+func nextState(s State, e event) (State, bool) {
+	switch {
+	case s == StateNew && e == eventAccept:
+		return StateHandshaken, true
+	case s == StateNew && e == eventEnd:
+		return StateDisconnected, true
+	case s.isLive() && e == eventConnect:
+		return StateConnected, true
+	case s.isLive() && e == eventMessage:
+		return s, true
+	case s.isLive() && e == eventEnd:
+		return StateDisconnected, true
+	case s.isLive() && e == eventExpire:
+		return StateExpired, true
+	}
+	return s, false
+}
+
+// extras holds state that few sessions need.
+type extras struct {
+	extensions callbackList[Extension]
+
+	mu sync.Mutex
+	// guarded by mu
+	attributes map[string]any
+	removed    []func(*Session, Cause)
+	refusals   []RefusedOperation
+	cause      Cause // when it has ended
+
+	// each with a lock of its own
+	calls   calls
+	appends appendQueue
+}
+
+// ensureExtras makes the extras when they are first needed.
+func (s *session) ensureExtras() *extras {
+	if x := s.extras.Load(); x != nil {
+		return x
+	}
+	s.extras.CompareAndSwap(nil, new(extras))
+	return s.extras.Load()
+}
+
+// hasOutgoingExtension reports whether the session has an Outgoing extension.
+func (s *session) hasOutgoingExtension() bool {
+	return slices.ContainsFunc(s.extensions().all(), func(e *callbackEntry[Extension]) bool { return e.call.Outgoing != nil })
+}
+
+// extensions returns the session's extensions. A nil session has none.
+func (s *session) extensions() *callbackList[Extension] {
+	if s == nil {
+		return nil
+	}
+	if x := s.extras.Load(); x != nil {
+		return &x.extensions
+	}
+	return nil
 }

@@ -2,39 +2,41 @@ package comet
 
 import (
 	"cmp"
+	"slices"
 	"strings"
+	"sync"
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/resume"
 )
 
-// meta are the meta channels that exist.
-var meta = map[string]bool{
+// metaChannels are the meta channels that exist.
+var metaChannels = map[string]bool{
 	bayeux.MetaHandshake: true, bayeux.MetaConnect: true, bayeux.MetaSubscribe: true,
 	bayeux.MetaUnsubscribe: true, bayeux.MetaDisconnect: true,
 }
 
-// protected tells whether a channel or pattern belongs to the cloud: no ordinary
+// isCloudChannel tells whether a channel or pattern belongs to the cloud: no ordinary
 // session may subscribe or publish there, nor does it get anything from there
 // under a wider pattern (CometD's Oort and Seti).
-func protected(channel string) bool {
-	return strings.HasPrefix(channel, "/oort/") || strings.HasPrefix(channel, "/seti/") || forPeers(channel)
+func isCloudChannel(channel string) bool {
+	return strings.HasPrefix(channel, "/oort/") || strings.HasPrefix(channel, "/seti/") || isCloudService(channel)
 }
 
-// forPeers tells whether a service message is for the cloud.
-func forPeers(channel string) bool {
+// isCloudService tells whether a service message is for the cloud.
+func isCloudService(channel string) bool {
 	return channel == "/service/oort" || strings.HasPrefix(channel, "/service/oort/")
 }
 
-// subscribe handles /meta/subscribe: one channel or an array of them. An array is
+// handleSubscribe handles /meta/subscribe: one channel or an array of them. An array is
 // checked as a whole first; then each is subscribed, up to the first that is
 // refused, and those before it stay subscribed (as in CometD).
-func (x *exchange) subscribe(m *bayeux.Message, reply bayeux.Reply) bayeux.Reply {
-	names, bad := subscriptions(m)
+func (x *exchange) handleSubscribe(m *bayeux.Message, reply bayeux.Reply) bayeux.Reply {
+	names, bad := parseSubscriptions(m)
 	if bad != "" {
 		return reply.Fail(bad)
 	}
-	p := x.positionsOf(m)
+	p := x.parseResumeRequest(m)
 	for i, name := range names {
 		x.prepareSubscribe(m, names, i)
 		if bad := x.subscribeOne(m, name, p); bad != "" {
@@ -48,15 +50,15 @@ func (x *exchange) subscribe(m *bayeux.Message, reply bayeux.Reply) bayeux.Reply
 	return reply
 }
 
-func (x *exchange) subscribeOne(m *bayeux.Message, name string, p *positions) bayeux.Error {
+func (x *exchange) subscribeOne(m *bayeux.Message, name string, p *resumeRequest) bayeux.Error {
 	s, peer := x.srv, x.session.peer
 	source := s.channels.sourceOf(name)
 	switch kind := bayeux.KindOf(name); {
-	case kind == bayeux.Meta && meta[name]:
+	case kind == bayeux.Meta && metaChannels[name]:
 		return bayeux.Denied(bayeux.OperationSubscribe, bayeux.ReasonPolicy)
 	case kind == bayeux.Meta:
 		return bayeux.Denied(bayeux.OperationCreate, bayeux.ReasonPolicy)
-	case protected(name) && !peer:
+	case isCloudChannel(name) && !peer:
 		return bayeux.Denied(bayeux.OperationSubscribe, bayeux.ReasonNotGranting)
 	case bayeux.IsWild(source) && !peer:
 		return bayeux.ErrorSubscriptionInvalid
@@ -67,49 +69,49 @@ func (x *exchange) subscribeOne(m *bayeux.Message, name string, p *positions) ba
 	if bayeux.KindOf(name) == bayeux.Service {
 		return "" // of no effect: service messages are not fanned out
 	}
-	addCursor, bad := x.follow(p, name)
+	addCursor, bad := x.prepareCursor(p, name)
 	if bad != "" {
 		return bad
 	}
 	added := false
-	x.changes.apply(bayeux.MetaSubscribe, name, func() { added, bad = s.channels.subscribeWith(x.session, peer, name, addCursor) })
+	x.changes.applyUnlessOvertaken(bayeux.MetaSubscribe, name, func() { added, bad = s.channels.subscribeWith(x.session, peer, name, addCursor) })
 	if bad != "" {
 		return bad
 	}
-	s.channels.announce(s.cloud)
+	s.channels.announceInterest(s.cloud)
 	if s.cloud != nil && !peer && source == "" {
 		s.cloud.Confirmed(s.life, name)
 	}
-	if added && protected(name) {
-		s.peerSubscribed(x.session, name)
+	if added && isCloudChannel(name) {
+		s.notifyPeerSubscribed(x.session, name)
 	}
 	if added && !peer && s.hasSubscriptionListeners(name) {
-		s.subscribed(x.session, name, x.messageFor(m))
+		s.notifySubscribed(x.session, name, x.messageFor(m))
 	}
 	return ""
 }
 
-// unsubscribe handles /meta/unsubscribe like subscribe. The session need not be subscribed, as long as
+// handleUnsubscribe handles /meta/unsubscribe like subscribe. The session need not be subscribed, as long as
 // the channel exists.
-func (x *exchange) unsubscribe(m *bayeux.Message, reply bayeux.Reply) bayeux.Reply {
-	names, bad := subscriptions(m)
+func (x *exchange) handleUnsubscribe(m *bayeux.Message, reply bayeux.Reply) bayeux.Reply {
+	names, bad := parseSubscriptions(m)
 	if bad != "" {
 		return reply.Fail(bad)
 	}
-	defer x.srv.channels.announce(x.srv.cloud)
+	defer x.srv.channels.announceInterest(x.srv.cloud)
 	for _, name := range names {
 		switch kind := bayeux.KindOf(name); {
-		case meta[name]:
+		case metaChannels[name]:
 			return reply.Fail(bayeux.ErrorUnsubscribeFailed)
 		case kind == bayeux.Service:
 		default:
 			left, exists := false, true
-			x.changes.apply(bayeux.MetaUnsubscribe, name, func() { left, exists = x.srv.channels.unsubscribe(x.session, name) })
+			x.changes.applyUnlessOvertaken(bayeux.MetaUnsubscribe, name, func() { left, exists = x.srv.channels.unsubscribe(x.session, name) })
 			switch {
-			case !exists && !x.srv.registered.knows(name) && !x.changes.overtakes(name):
+			case !exists && !x.srv.registered.isRegistered(name) && !x.changes.overtakesEarlier(name):
 				return reply.Fail(bayeux.ErrorChannelMissing)
 			case left && !x.session.peer && x.srv.hasSubscriptionListeners(name):
-				x.srv.unsubscribed(x.session, name, x.messageFor(m))
+				x.srv.notifyUnsubscribed(x.session, name, x.messageFor(m))
 			}
 		}
 	}
@@ -117,9 +119,9 @@ func (x *exchange) unsubscribe(m *bayeux.Message, reply bayeux.Reply) bayeux.Rep
 	return reply
 }
 
-// subscriptions reads the names in a message's subscription field. An empty array counts as missing.
+// parseSubscriptions reads the names in a message's subscription field. An empty array counts as missing.
 // (CometD's reply to it has no "successful" field, which breaks clients.)
-func subscriptions(m *bayeux.Message) ([]string, bayeux.Error) {
+func parseSubscriptions(m *bayeux.Message) ([]string, bayeux.Error) {
 	if m.Subscription == "" || m.Subscription == "null" {
 		return nil, bayeux.ErrorSubscriptionMissing
 	}
@@ -137,4 +139,176 @@ func subscriptions(m *bayeux.Message) ([]string, bayeux.Error) {
 		names[i] = bayeux.CleanChannel(name)
 	}
 	return names, ""
+}
+
+// maxPrepared is how many channels a [BatchPolicy] is shown at a time.
+const maxPrepared = 1024
+
+// arrayStep is how many channels of one subscribe's array are prepared at a time. Lookups after a refusal are wasted.
+const arrayStep = 8
+
+// BatchPolicy is a [SecurityPolicy] that is quicker if it looks up several subscribes together.
+type BatchPolicy interface {
+	SecurityPolicy
+	// PrepareSubscribes is called before CanSubscribe if consecutive subscribes of one request name several channels; m is
+	// the first. It decides nothing, and extensions may yet change the others. CanSubscribe finds the result in
+	// [Message.Prepared]. Of an array it is shown the first channel, and then a few at a time until one is refused.
+	PrepareSubscribes(s *Session, channels []string, m *Message) any
+}
+
+// Prepared returns what a [BatchPolicy] has prepared for this subscribe and its neighbours, or nil.
+func (m *Message) Prepared() any { return m.prepared }
+
+// prepareSubscribe is called before the i-th name of a subscribe is judged, and shows the policy those that come next.
+func (x *exchange) prepareSubscribe(in *bayeux.Message, names []string, i int) {
+	policy, ok := x.srv.policy.(BatchPolicy)
+	if !ok || x.session.peer {
+		return
+	}
+	switch m := x.messageFor(in); {
+	case i == 0 && x.unprepared != nil:
+		m.prepared = x.srv.prepareChannels(policy, x.firstNamesIn(x.unprepared), m)
+		x.unprepared, x.prepared = nil, m.prepared
+	case i == 0:
+		m.prepared = x.prepared
+	case i%arrayStep == 1:
+		m.prepared = x.srv.prepareChannels(policy, names[i:min(i+arrayStep, len(names))], m)
+	}
+}
+
+// firstNamesIn returns the first name in each of the subscribes at the start of messages.
+func (x *exchange) firstNamesIn(messages []bayeux.Message) (first []string) {
+	for i := 0; i < len(messages) && messages[i].Channel == bayeux.MetaSubscribe && messages[i].ClientID == x.session.id; i++ {
+		if names, bad := parseSubscriptions(&messages[i]); bad == "" {
+			first = append(first, names[0])
+		}
+	}
+	return first
+}
+
+// prepareChannels shows the policy the channels that it will be asked about for these names, if there are several.
+func (s *Server) prepareChannels(policy BatchPolicy, names []string, m *Message) (prepared any) {
+	var channels []string
+	seen := map[string]bool{}
+	for _, name := range names {
+		name = cmp.Or(s.channels.sourceOf(name), name)
+		if !seen[name] && len(channels) < maxPrepared && bayeux.KindOf(name) != bayeux.Meta && !isCloudChannel(name) {
+			seen[name], channels = true, append(channels, name)
+		}
+	}
+	if len(channels) > 1 {
+		s.callSafely("the security policy", func() { prepared = policy.PrepareSubscribes(m.From, channels, m) })
+	}
+	return prepared
+}
+
+// While the policy takes its time over one request, a later one of the same session may subscribe to or unsubscribe
+// from the same channel. The later request wins, whichever is done first.
+
+// maxPending is how many requests of a session can be overtaken. A browser has six connections.
+const maxPending = 64
+
+// pendingChanges has the requests of a session that are changing its subscriptions. Its lock comes before that of the
+// channels.
+type pendingChanges struct {
+	session *session
+	holders int // guarded by changingSessions.mu
+
+	mu       sync.Mutex
+	requests []*subscriptionChanges
+}
+
+// changingSessions has the pendingChanges of sessions while there are any, so that idle ones pay nothing.
+type changingSessions struct {
+	mu  sync.Mutex // a leaf
+	all map[*session]*pendingChanges
+}
+
+func (c *changingSessions) acquire(s *session) *pendingChanges {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.all == nil {
+		c.all = make(map[*session]*pendingChanges)
+	}
+	if c.all[s] == nil {
+		c.all[s] = &pendingChanges{session: s}
+	}
+	c.all[s].holders++
+	return c.all[s]
+}
+
+func (c *changingSessions) release(p *pendingChanges) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	p.holders--
+	if p.holders == 0 {
+		delete(c.all, p.session)
+	}
+}
+
+// subscriptionChanges are the subscribes and unsubscribes of one request.
+type subscriptionChanges struct {
+	of        *pendingChanges
+	overtaken map[string]bool // the channels that it shares with earlier requests; fixed after construction
+	// later has each of its channels, with the meta channel of the last message about it in a later request, if any.
+	// Guarded by of.mu.
+	later map[string]string
+}
+
+// beginChanges sets x.changes if any of the messages is a subscribe or an unsubscribe.
+func (x *exchange) beginChanges(messages []bayeux.Message) {
+	last := map[string]string{}
+	for i := range messages {
+		if m := &messages[i]; (m.Channel == bayeux.MetaSubscribe || m.Channel == bayeux.MetaUnsubscribe) && m.ClientID == x.session.id {
+			names, _ := parseSubscriptions(m)
+			for _, name := range names {
+				last[name] = m.Channel
+			}
+		}
+	}
+	if len(last) == 0 {
+		return
+	}
+	p := x.srv.channels.changing.acquire(x.session)
+	x.changes = &subscriptionChanges{of: p, overtaken: map[string]bool{}, later: map[string]string{}}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for name, change := range last {
+		x.changes.later[name] = ""
+		for _, earlier := range p.requests {
+			if _, has := earlier.later[name]; has {
+				earlier.later[name], x.changes.overtaken[name] = change, true
+			}
+		}
+	}
+	if len(p.requests) < maxPending {
+		p.requests = append(p.requests, x.changes)
+	}
+}
+
+func (x *exchange) endChanges() {
+	if x.changes == nil {
+		return
+	}
+	p := x.changes.of
+	defer x.srv.channels.changing.release(p)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.requests = slices.DeleteFunc(p.requests, func(c *subscriptionChanges) bool { return c == x.changes })
+}
+
+// applyUnlessOvertaken makes a change to the subscription of a channel, unless a later request has asked for the opposite.
+func (c *subscriptionChanges) applyUnlessOvertaken(change, channel string, do func()) {
+	if c != nil {
+		c.of.mu.Lock()
+		defer c.of.mu.Unlock()
+		if later := c.later[channel]; later != "" && later != change {
+			return
+		}
+	}
+	do()
+}
+
+func (c *subscriptionChanges) overtakesEarlier(channel string) bool {
+	return c != nil && c.overtaken[channel]
 }

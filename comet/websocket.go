@@ -1,6 +1,7 @@
 package comet
 
 import (
+	"bytes"
 	"net"
 	"slices"
 	"time"
@@ -12,25 +13,10 @@ import (
 	"github.com/halleycomet/halley/internal/net/wsframe"
 )
 
-// inOwnServer is the key of a user value that marks requests to a server made by FasthttpServer.
-type inOwnServer struct{}
-
-// ownHandler is the handler of such a server.
-func (s *Server) ownHandler(ctx *fasthttp.RequestCtx) {
-	ctx.SetUserValue(inOwnServer{}, true)
-	s.Handler(ctx)
-}
-
-// ownsConn reports whether the comet is responsible for closing a hijacked connection. A fasthttp server
-// with other settings closes it when the hijack handler returns.
-func (s *Server) ownsConn(ctx *fasthttp.RequestCtx) bool {
-	return ctx.UserValue(inOwnServer{}) != nil || httpConnOf(ctx) != nil
-}
-
 // serveSocket serves an upgraded connection as a socket. It returns at once if ownsConn is set, and
 // otherwise blocks until the socket has closed.
 func (s *Server) serveSocket(conn net.Conn, deflate, mayBePeer, ownsConn bool, from *requestInfo, forwarded *forwardedAddr) {
-	first := buffered(conn, conn.SetReadDeadline)
+	first := readBuffered(conn, conn.SetReadDeadline)
 	for {
 		wrapped, ok := conn.(interface{ UnsafeConn() net.Conn })
 		if !ok {
@@ -52,38 +38,38 @@ func (s *Server) serveSocket(conn net.Conn, deflate, mayBePeer, ownsConn bool, f
 		k.done = done
 	}
 	k.reading = true
-	k.begin(first)
+	k.startReading(first)
 	if done != nil {
 		<-done
 	}
 }
 
-// receive handles the text of one message.
-func (s *Server) receive(k *socket, text []byte) {
+// parseFrame handles the text of one message.
+func (s *Server) parseFrame(k *socket, text []byte) {
 	messages, err := bayeux.Parse(text)
 	if err != nil {
 		s.refuseFrame(k, refusalOf(err), wsframe.InvalidPayload, "not a list of messages")
 		return
 	}
-	s.frame(messages, k, k.mayBePeer)
+	s.handleFrame(messages, k, k.mayBePeer)
 }
 
-// frame handles the messages of one frame. The socket is bound to the first message's session, even if
+// handleFrame handles the messages of one frame. The socket is bound to the first message's session, even if
 // it served another before: a clientId may be used on any socket. (CometD keeps a socket with its
 // first session, and answers 402 to others while that session lives.)
-func (s *Server) frame(messages []bayeux.Message, k *socket, mayBePeer bool) {
+func (s *Server) handleFrame(messages []bayeux.Message, k *socket, mayBePeer bool) {
 	defer func() {
 		if fault := recover(); fault != nil {
 			s.log.Error("panic in a WebSocket", zap.Any("panic", fault), zap.Stack("stack"))
 			s.refuseFrame(k, RefusedPanic, wsframe.InternalError, "internal error")
 		}
 	}()
-	if !alone(messages) {
+	if !isHandshakeAlone(messages) {
 		s.refuseFrame(k, RefusedAlone, wsframe.PolicyViolation, "a handshake must be alone")
 		return
 	}
 	x := &exchange{
-		srv: s, transport: webSocket, mayBePeer: mayBePeer, sock: k, alone: len(messages) == 1,
+		srv: s, transport: webSocket, mayBePeer: mayBePeer, sock: k, singleMessage: len(messages) == 1,
 		remote: k.conn.RemoteAddr(), conn: k.conn, request: k.request, replies: make([]bayeux.Reply, 0, len(messages)),
 	}
 	if k.forwarded != nil {
@@ -92,25 +78,25 @@ func (s *Server) frame(messages []bayeux.Message, k *socket, mayBePeer bool) {
 		x.remote = k.request.remote // as middleware has set it
 	}
 	if len(messages) > 0 && messages[0].Channel != bayeux.MetaHandshake {
-		x.session = x.find(messages[0].ClientID)
+		x.session = x.findSession(messages[0].ClientID)
 	}
 	if x.session != nil {
-		k.serve(x.session, messages)
+		k.switchSession(x.session, messages)
 	}
-	x.handle(messages)
-	if k.used && len(x.replies) == 1 && refusesForGood(&x.replies[0]) {
+	x.handleMessages(messages)
+	if k.hadSession && len(x.replies) == 1 && refusesForGood(&x.replies[0]) {
 		// The token of the upgrade may have expired. On a new socket the client sends a fresh one, or is refused for good.
 		k.askForNewConnection()
 		return
 	}
 	// A client that is told to try again stays on its socket, too, for as long as it takes.
-	k.used = k.used || x.session != nil || len(x.replies) == 1 && x.replies[0].Advice != nil && !refusesForGood(&x.replies[0])
-	k.in.Limit = s.frameLimit(x.session)
+	k.hadSession = k.hadSession || x.session != nil || len(x.replies) == 1 && x.replies[0].Advice != nil && !refusesForGood(&x.replies[0])
+	k.decoder.Limit = s.frameLimit(x.session)
 	switch {
 	case len(x.withHandshake) > 0 && len(x.replies) > 0: // an extension may have suppressed the reply
 		x.session.sendHandshakeReply(k, x.replies[0], x.withHandshake)
 	case len(x.replies) > 0 || len(messages) == 0:
-		k.reply(x.replies...)
+		k.queueReplies(x.replies...)
 	}
 	for _, c := range x.connects {
 		s.holdOnSocket(x, c)
@@ -120,19 +106,19 @@ func (s *Server) frame(messages []bayeux.Message, k *socket, mayBePeer bool) {
 	}
 }
 
-// serve binds k to the session of messages. Only a connect takes k from a session that has a connect held there:
+// switchSession binds k to the session of messages. Only a connect takes k from a session that has a connect held there:
 // Faye's client repeats unanswered messages of its old session on the socket of its new one.
-func (k *socket) serve(session *session, messages []bayeux.Message) {
-	switch old := k.attached(); {
+func (k *socket) switchSession(session *session, messages []bayeux.Message) {
+	switch old := k.currentSession(); {
 	case old == session:
 		return
 	case old == nil:
 	case old.holdsConnectOn(k) && !slices.ContainsFunc(messages, func(m bayeux.Message) bool { return m.Channel == bayeux.MetaConnect }):
 		return
 	default:
-		old.giveUp(k)
+		old.releaseSocket(k)
 	}
-	session.bind(k)
+	session.bindSocket(k)
 }
 
 // refusesForGood reports whether reply denies a handshake and advises the client not to try again.
@@ -142,15 +128,15 @@ func refusesForGood(reply *bayeux.Reply) bool {
 
 // holdOnSocket holds a connect as a heartbeat: messages are pushed meanwhile, and
 // it is answered when its time is over.
-func (s *Server) holdOnSocket(x *exchange, c connect) {
+func (s *Server) holdOnSocket(x *exchange, c pendingConnect) {
 	if c.reply.Error != "" {
-		if reply, ok := s.outgoingReply(c.message, x.session, c.reply); ok {
-			x.sock.reply(reply)
+		if reply, ok := s.runReplyExtensions(c.message, x.session, c.reply); ok {
+			x.sock.queueReplies(reply)
 		}
 		return
 	}
 	if c.holdFor > 0 {
-		h := &heldConnect{connect: c, sock: x.sock}
+		h := &heldConnect{pendingConnect: c, sock: x.sock}
 		if x.session.holdConnect(h, c.holdFor) || h.replaced {
 			return
 		}
@@ -160,6 +146,70 @@ func (s *Server) holdOnSocket(x *exchange, c connect) {
 
 // refuseFrame counts a refused frame and closes the socket.
 func (s *Server) refuseFrame(k *socket, why Refusal, code wsframe.Code, text string) {
-	s.refused(why, zap.Stringer("remote", k.conn.RemoteAddr()))
+	s.countRefusal(why, zap.Stringer("remote", k.conn.RemoteAddr()))
 	k.close(code, text)
+}
+
+// isUpgrade reports whether a request asks for a WebSocket.
+func isUpgrade(h *fasthttp.RequestHeader) bool {
+	return wsframe.HasToken(h.PeekAll(fasthttp.HeaderConnection), "upgrade") &&
+		wsframe.HasToken(h.PeekAll(fasthttp.HeaderUpgrade), "websocket")
+}
+
+// upgradeToWebSocket makes a WebSocket of the request, on any path below Path. (CometD takes
+// the exact path only; clients that append the message type would fail there.)
+func (s *Server) upgradeToWebSocket(ctx *fasthttp.RequestCtx, mayBePeer bool) {
+	refuse := func(text string) { s.refuseRequest(ctx, RefusedTransport, fasthttp.StatusBadRequest, text) }
+	from, to := &ctx.Request.Header, &ctx.Response.Header
+	protocol := s.cfg.WebSocketProtocol
+	key := from.Peek(wsframe.HeaderKey)
+	to.DisableNormalizing()
+	switch {
+	case !headerContains(from, wsframe.HeaderVersion, wsframe.Version):
+		to.Set(wsframe.HeaderVersion, wsframe.Version) // RFC 6455, 4.2.2: the client may try again with it
+		refuse("the WebSocket version must be " + wsframe.Version)
+		return
+	case len(key) == 0:
+		refuse("this is not a WebSocket handshake; it lacks " + wsframe.HeaderKey)
+		return
+	case protocol != "" && !headerContains(from, wsframe.HeaderProtocol, protocol):
+		refuse("the WebSocket must offer the subprotocol " + protocol)
+		return
+	}
+
+	extension := ""
+	if s.cfg.WebSocketPermessageDeflate {
+		extension = wsframe.AcceptDeflate(from.PeekAll(wsframe.HeaderExtensions))
+	}
+	ctx.SetStatusCode(fasthttp.StatusSwitchingProtocols)
+	to.Set(fasthttp.HeaderUpgrade, "websocket")
+	to.Set(fasthttp.HeaderConnection, "Upgrade")
+	to.Set(wsframe.HeaderAccept, wsframe.AcceptKey(string(key)))
+	if extension != "" {
+		to.Set(wsframe.HeaderExtensions, extension)
+	}
+	if protocol != "" {
+		to.Set(wsframe.HeaderProtocol, protocol)
+	}
+	request, forwarded, ownsConn := s.requestInfoOf(ctx), s.forwardedOf(ctx), s.ownsConn(ctx)
+	serve := func(conn net.Conn) {
+		s.serveSocket(conn, extension != "", mayBePeer, ownsConn, request, forwarded)
+	}
+	if c := httpConnOf(ctx); c != nil {
+		c.upgraded = serve
+		return
+	}
+	ctx.Hijack(serve)
+}
+
+// headerContains reports whether any occurrence of a comma-separated header contains value.
+func headerContains(h *fasthttp.RequestHeader, header, value string) bool {
+	for _, list := range h.PeekAll(header) {
+		for offered := range bytes.SplitSeq(list, []byte{','}) {
+			if string(bytes.TrimSpace(offered)) == value {
+				return true
+			}
+		}
+	}
+	return false
 }

@@ -1,12 +1,22 @@
 package comet
 
 import (
+	"bufio"
+	"encoding/hex"
 	"fmt"
+	"io"
 	"net"
+	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/fasthttp/websocket"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/halleycomet/halley/internal/net/wsframe"
 )
 
 func TestSocket(t *testing.T) {
@@ -126,7 +136,7 @@ func TestSocketOrigin(t *testing.T) {
 	}
 }
 
-// Large messages are compressed for who negotiated it, and every size arrives.
+// Large messages are compressed if the client has negotiated that, and messages of every size arrive.
 func TestFrameSizes(t *testing.T) {
 	t.Parallel()
 	for _, compressed := range []bool{false, true} {
@@ -155,5 +165,119 @@ func TestSocketsAreClosedWhenLeaving(t *testing.T) {
 	f.stop()
 	if code := receive(t, "the close", done); code != 1001 {
 		t.Errorf("closed with %d", code)
+	}
+}
+
+// What a client reads of the answer to its upgrade, letter by letter.
+func TestAnswerToAnUpgrade(t *testing.T) {
+	t.Parallel()
+	const key = "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n"
+	for _, c := range []struct {
+		name, headers, status string
+		has                   []string
+	}{
+		{"all there is", key + "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Protocol: a\r\nSec-WebSocket-Protocol: b, bayeux\r\nSec-WebSocket-Extensions: permessage-deflate\r\n", "101",
+			[]string{"Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=", "Sec-WebSocket-Protocol: bayeux", "Sec-WebSocket-Extensions: permessage-deflate;"}},
+		{"another version", key + "Sec-WebSocket-Version: 8\r\nSec-WebSocket-Protocol: bayeux\r\n", "400", []string{"Sec-WebSocket-Version: 13"}},
+		{"no version", key + "Sec-WebSocket-Protocol: bayeux\r\n", "400", []string{"Sec-WebSocket-Version: 13"}},
+		{"no key", "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Protocol: bayeux\r\n", "400", []string{"Sec-WebSocket-Key"}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			f := startTCP(t, func(cfg *Config) { cfg.WebSocketPermessageDeflate, cfg.WebSocketProtocol = true, "bayeux" })
+			conn, err := f.dial()
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			conn.SetDeadline(time.Now().Add(patience))
+			conn.Write([]byte("GET /cometd HTTP/1.1\r\nHost: comet.example\r\nConnection: keep-alive, Upgrade\r\nUpgrade: websocket\r\n" + c.headers + "\r\n"))
+			var raw strings.Builder
+			resp, err := http.ReadResponse(bufio.NewReader(io.TeeReader(conn, &raw)), nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer resp.Body.Close()
+			io.Copy(io.Discard, resp.Body)
+			if !strings.HasPrefix(resp.Status, c.status) {
+				t.Errorf("%s, want %s", resp.Status, c.status)
+			}
+			for _, line := range c.has {
+				mustHold(t, raw.String(), line)
+			}
+		})
+	}
+}
+
+// Invalid framing gets one close frame, and is counted once.
+func TestViolations(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name, sent string // hex
+		code       uint16
+		why        Refusal
+	}{
+		{"text within a text", "018100000000" + "5b" + "818100000000" + "5d", 1002, RefusedFrame},
+		{"continuation of nothing", "808100000000" + "5b", 1002, RefusedFrame},
+		{"not masked", "81025b5d", 1002, RefusedFrame},
+		{"a length with the top bit set", "81ff" + "8000000000000001" + "00000000", 1009, RefusedTooLarge},
+		{"a huge length", "81ff" + "7fffffffffffffff" + "00000000", 1009, RefusedTooLarge},
+		{"a huge length within a text", "018100000000" + "5b" + "80ff" + "8000000000000001" + "00000000", 1009, RefusedTooLarge},
+		{"not decompressible", "c18400000000" + "ffffffff", 1007, RefusedJSON},
+		{"compressed, ending early", "c18300000000" + "0a1000", 1007, RefusedJSON},
+		{"a close frame with a code that is none", "888200000000" + "03ed", 1002, RefusedFrame},
+		{"a reserved opcode", "838000000000", 1002, RefusedFrame},
+		{"a ping in pieces", "098000000000", 1002, RefusedFrame},
+		{"a continuation that says it is compressed", "018000000000" + "c08000000000", 1002, RefusedFrame},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			f := startTCP(t, nil)
+			conn := f.ws().NetConn()
+			sent, err := hex.DecodeString(c.sent)
+			if err != nil {
+				t.Fatal(err)
+			}
+			conn.SetDeadline(time.Now().Add(patience))
+			if _, err := conn.Write(sent); err != nil {
+				t.Fatal(err)
+			}
+			got, err := io.ReadAll(conn)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if len(got) < 4 || got[0] != wsframe.Fin|wsframe.OpClose || uint16(got[2])<<8|uint16(got[3]) != c.code || len(got) != 2+int(got[1]) {
+				t.Errorf("got %q", got)
+			}
+			conn.Close()
+			eventually(t, "the socket gone", func() bool { return len(f.sockets()) == 0 })
+			sum := 0.0
+			for _, why := range []Refusal{RefusedFrame, RefusedTooLarge, RefusedJSON} {
+				sum += f.refusals(why)
+			}
+			if sum != 1 || f.refusals(c.why) != 1 {
+				t.Errorf("%v counted, %v of them as %s", sum, f.refusals(c.why), c.why)
+			}
+		})
+	}
+}
+
+// Warnings about refused origins are rate-limited.
+func TestRefusedOriginsInTheLog(t *testing.T) {
+	t.Parallel()
+	core, logs := observer.New(zapcore.WarnLevel)
+	f := start(t, func(c *Config) { c.Log = zap.New(core) })
+	const refused = 50
+	began := time.Now()
+	for i := range refused {
+		f.request("POST", "/cometd", "[]", fmt.Sprintf("Origin: http://evil%d.example/%s", i, strings.Repeat("x", 1000)))
+	}
+	lines := logs.FilterMessage("origin refused")
+	if n := lines.Len(); n < 1 || n > 1+int(time.Since(began)/time.Second) {
+		t.Errorf("%d lines", n)
+	}
+	if n := len(lines.All()[0].ContextMap()["origin"].(string)); n != maxLogged {
+		t.Errorf("%d bytes of the origin", n)
+	}
+	if n := f.refusals(RefusedOrigin); n != refused {
+		t.Errorf("%v counted", n)
 	}
 }

@@ -23,12 +23,12 @@ type acks struct {
 
 	mu sync.Mutex
 	// Guarded by mu.
-	batch   uint64    // the number that the next connect names
-	taken   int       // how many messages after that batch have gone into the inbox
-	offered int       // how many the server has sent for the present connect
-	early   int       // how many of those that follow the handshake reply have yet to come
-	gaveUp  bool      // messages were lost
-	came    time.Time // when a part of a batch came last
+	batch        uint64    // the number that the next connect names
+	taken        int       // how many messages after that batch have gone into the inbox
+	offered      int       // how many the server has sent for the present connect
+	early        int       // how many of those that follow the handshake reply have yet to come
+	gaveUp       bool      // messages were lost
+	lastProgress time.Time // when a part of a batch came last
 }
 
 // newAcks begins with a handshake reply. The messages that follow it could not be told from the first ones of the first
@@ -52,7 +52,7 @@ func (a *acks) beginConnect(ext bayeux.RawJSON) bayeux.RawJSON {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.offered = 0
-	return ext.With(ackExt, number(a.batch))
+	return ext.With(ackExt, jsonNumber(a.batch))
 }
 
 // noBatchError marks an HTTP answer that is not what the server has sent, such as a proxy's page.
@@ -81,14 +81,14 @@ func (a *acks) endConnect(reply *Reply, err error) (givenUp bool) {
 	return false
 }
 
-// skip reports whether the next message on l has come before or will come again, and counts it then.
-func (a *acks) skip(l connection) bool {
+// skipDuplicate reports whether the next message on l has come before or will come again, and counts it then.
+func (a *acks) skipDuplicate(l connection) bool {
 	if a == nil {
 		return false
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.came = time.Now()
+	a.lastProgress = time.Now()
 	if a.early > 0 && l == a.first {
 		a.early--
 		return true
@@ -100,8 +100,8 @@ func (a *acks) skip(l connection) bool {
 	return true
 }
 
-// add counts a message that has gone into the inbox.
-func (a *acks) add() {
+// countQueued counts a message that has gone into the inbox.
+func (a *acks) countQueued() {
 	if a == nil {
 		return
 	}
@@ -111,8 +111,8 @@ func (a *acks) add() {
 	a.taken++
 }
 
-// complete reports whether the extension is on and has saved all messages so far.
-func (a *acks) complete() bool {
+// lostNothing reports whether the extension is on and has saved all messages so far.
+func (a *acks) lostNothing() bool {
 	if a == nil {
 		return false
 	}
@@ -121,12 +121,12 @@ func (a *acks) complete() bool {
 	return !a.gaveUp
 }
 
-// fallsSilent waits until no part of a batch has come for a while, and returns false if done is closed first. A reply
+// waitForSilence waits until no part of a batch has come for a while, and returns false if done is closed first. A reply
 // that waits behind a long batch is not overdue: a new connection would begin with the same batch, and never get further.
-func (a *acks) fallsSilent(while time.Duration, done <-chan struct{}) bool {
+func (a *acks) waitForSilence(while time.Duration, done <-chan struct{}) bool {
 	for a != nil {
 		a.mu.Lock()
-		left := time.Until(a.came.Add(while))
+		left := time.Until(a.lastProgress.Add(while))
 		a.mu.Unlock()
 		if left <= 0 {
 			break
@@ -148,7 +148,7 @@ type batchReader struct {
 
 func (r batchReader) Read(p []byte) (int, error) {
 	r.acks.mu.Lock()
-	r.acks.came = time.Now()
+	r.acks.lastProgress = time.Now()
 	r.acks.mu.Unlock()
 	return r.Reader.Read(p)
 }

@@ -61,9 +61,9 @@ type connection interface {
 	exchange(ctx context.Context, out batch, wait time.Duration) ([]Reply, error)
 	// broken is closed when the connection can no longer be used.
 	broken() <-chan struct{}
-	// tell reports the number of received messages to the server, if the transport can do so outside a
+	// sendReceipt reports the number of received messages to the server, if the transport can do so outside a
 	// request.
-	tell(received uint64)
+	sendReceipt(received uint64)
 	// close ends the connection within the bound of ctx, and leaves nothing alive.
 	close(ctx context.Context, reason string)
 }
@@ -93,7 +93,7 @@ func New(cfg Config) (*Client, error) {
 	if cfg.Durable {
 		c.positions = newPositions()
 	}
-	c.url, _ = endpoint(cfg.URL)
+	c.url, _ = httpURL(cfg.URL)
 	c.site, _ = url.Parse(c.url)
 	c.site.Host = cmp.Or(cfg.Header.Get("Host"), c.site.Host)
 	return c, nil
@@ -117,16 +117,16 @@ func (c *Client) Run(ctx context.Context) error {
 	delivered := make(chan struct{})
 	go func() {
 		defer close(delivered)
-		c.deliver()
+		c.runCallbacks()
 	}()
-	stop := context.AfterFunc(ctx, c.inbox.refuse)
+	stop := context.AfterFunc(ctx, c.inbox.discardMessages)
 	defer stop()
 	r := newRunner(c)
 	err := r.loop(ctx)
 	if ctx.Err() != nil {
 		err = nil
 	}
-	r.goodbye(err)
+	r.shutDown(err)
 	c.inbox.close()
 	<-delivered
 	return err
@@ -180,10 +180,10 @@ func (c *Client) sendBatch(ctx context.Context, s *session, reqs []Request) ([]R
 	msgs, added := make([]wireMessage, len(reqs)), 0
 	for i := range reqs {
 		msgs[i] = reqs[i].encode(c.nextID(), s.id)
-		c.positions.mark(&msgs[i], reqs[i].Subscription)
+		c.positions.addMarks(&msgs[i], reqs[i].Subscription)
 		added += len(msgs[i].Ext) - len(reqs[i].Ext)
 	}
-	out, err := encode(msgs...)
+	out, err := encodeBatch(msgs...)
 	if err != nil {
 		return nil, fmt.Errorf("bayeux client: %w", err)
 	}
@@ -193,8 +193,8 @@ func (c *Client) sendBatch(ctx context.Context, s *session, reqs []Request) ([]R
 	return s.conn.exchange(ctx, out, c.cfg.MaxNetworkDelay)
 }
 
-// one sends a batch of one and makes an unsuccessful reply an error.
-func (c *Client) one(ctx context.Context, req Request) error {
+// sendOne sends a batch of one and makes an unsuccessful reply an error.
+func (c *Client) sendOne(ctx context.Context, req Request) error {
 	replies, err := c.Batch(ctx, []Request{req})
 	if err != nil {
 		return err
@@ -205,17 +205,17 @@ func (c *Client) one(ctx context.Context, req Request) error {
 // Subscribe subscribes to the channels with one message, and returns when the server has replied. A
 // refusal is a *[ReplyError]. Subscriptions end with the session, so subscribe in OnHandshake.
 func (c *Client) Subscribe(ctx context.Context, channels ...string) error {
-	return c.one(ctx, SubscribeRequest(channels...))
+	return c.sendOne(ctx, SubscribeRequest(channels...))
 }
 
 // Unsubscribe removes subscriptions to the channels.
 func (c *Client) Unsubscribe(ctx context.Context, channels ...string) error {
-	return c.one(ctx, UnsubscribeRequest(channels...))
+	return c.sendOne(ctx, UnsubscribeRequest(channels...))
 }
 
 // Publish publishes data, one JSON value, to a channel and waits until the server has accepted it.
 func (c *Client) Publish(ctx context.Context, channel string, data bayeux.RawJSON) error {
-	return c.one(ctx, PublishRequest(channel, data))
+	return c.sendOne(ctx, PublishRequest(channel, data))
 }
 
 // Stats holds counters since New.

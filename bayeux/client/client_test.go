@@ -40,7 +40,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// Real sockets: plain and TLS, both transports; and nothing alive after.
+// Both transports work over real sockets, plain and with TLS, and leave no goroutine behind.
 func TestRealSockets(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -137,7 +137,7 @@ func TestEndpoints(t *testing.T) {
 		"":                      "",
 		"http://h:notaport/com": "",
 	} {
-		got, err := endpoint(url)
+		got, err := httpURL(url)
 		if got != want || (err == nil) != (got != "") {
 			t.Errorf("%q: %q %v", url, got, err)
 		}
@@ -152,18 +152,18 @@ func TestBackoff(t *testing.T) {
 		p := backoff{min: 100, max: 1000, random: random}
 		full := []time.Duration{0, 100, 200, 400, 800, 1000, 1000}
 		for n, want := range full {
-			got := p.pause(n)
+			got := p.delayAfter(n)
 			if got < want/2 || got > want {
 				t.Errorf("after %d failures: %d, not in the upper half of %d", n, got, want)
 			}
 		}
-		if got := p.pause(1 << 30); got > 1000 || got < 500 {
+		if got := p.delayAfter(1 << 30); got > 1000 || got < 500 {
 			t.Errorf("after many: %d", got)
 		}
 	}
 }
 
-// What follows a reply depends on replies alone, however long there was none before.
+// After a reply, the backoff ignores the outage before it.
 func TestPauseAfterReply(t *testing.T) {
 	p := backoff{min: 100, max: 1000, random: func(time.Duration) time.Duration { return 0 }}
 	cut := failures{unanswered: 20}
@@ -205,7 +205,7 @@ func TestPauseAfterReply(t *testing.T) {
 		if d.step != c.step || d.delay != c.delay {
 			t.Errorf("%s: step %d after %d, want step %d after %d", c.name, d.step, d.delay, c.step, c.delay)
 		}
-		if got := c.before.after(d); got != c.after {
+		if got := c.before.updatedBy(d); got != c.after {
 			t.Errorf("%s: counted %+v, want %+v", c.name, got, c.after)
 		}
 	}

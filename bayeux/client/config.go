@@ -157,7 +157,7 @@ func (c *Config) Validate() error {
 	bad := func(field, format string, args ...any) {
 		errs = append(errs, fmt.Errorf("%s: %s", field, fmt.Sprintf(format, args...)))
 	}
-	if _, err := endpoint(c.URL); err != nil {
+	if _, err := httpURL(c.URL); err != nil {
 		errs = append(errs, fmt.Errorf("URL: %w", err))
 	}
 	if len(c.Transports) == 0 {
@@ -198,8 +198,8 @@ func (c *Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// endpoint is the http or https URL of both transports.
-func endpoint(raw string) (string, error) {
+// httpURL is the http or https URL of both transports.
+func httpURL(raw string) (string, error) {
 	u, err := url.Parse(raw)
 	if err != nil {
 		return "", err

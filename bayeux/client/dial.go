@@ -49,7 +49,7 @@ func (c *Client) openSocket(ctx context.Context) (*websocket.Conn, error) {
 	var stop func() bool
 	// The library would wait for the response without a look at the context. So the context's end closes the
 	// connection, and that is the only way in which it ends an attempt.
-	conn, err := c.upgrade(context.WithoutCancel(ctx), func(_ context.Context, network, address string) (net.Conn, error) {
+	conn, err := c.upgradeToWebSocket(context.WithoutCancel(ctx), func(_ context.Context, network, address string) (net.Conn, error) {
 		nc, err := dial(ctx, network, address)
 		if err != nil {
 			return nil, err
@@ -78,8 +78,8 @@ func (c *Client) openSocket(ctx context.Context) (*websocket.Conn, error) {
 	return nil, &dialError{reached: tcp != nil, err: err}
 }
 
-// upgrade lets the library open the WebSocket. The server's refusal is a *StatusError; a proxy's is not.
-func (c *Client) upgrade(ctx context.Context, dial func(context.Context, string, string) (net.Conn, error)) (_ *websocket.Conn, err error) {
+// upgradeToWebSocket lets the library open the WebSocket. The server's refusal is a *StatusError; a proxy's is not.
+func (c *Client) upgradeToWebSocket(ctx context.Context, dial func(context.Context, string, string) (net.Conn, error)) (_ *websocket.Conn, err error) {
 	d := websocket.Dialer{
 		NetDialContext:  dial,
 		TLSClientConfig: c.cfg.cloneTLS(),

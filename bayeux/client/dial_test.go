@@ -38,7 +38,7 @@ func opener(t *testing.T, cfg Config) func(context.Context) error {
 		s, err := c.dialSocket(ctx)
 		if err == nil {
 			s.fail(ErrClosed)
-			<-s.read
+			<-s.readerDone
 		}
 		return err
 	}
@@ -80,7 +80,8 @@ func TestWebSocketThroughAProxy(t *testing.T) {
 		cfg := proxied(t, scheme, func(conn net.Conn) {
 			for i := 0; i < len(script); i += 2 {
 				got := make([]byte, len(script[i]))
-				if io.ReadFull(conn, got); string(got) != script[i] {
+				io.ReadFull(conn, got)
+				if string(got) != script[i] {
 					t.Errorf("%s: %q, want %q", scheme, got, script[i])
 					return
 				}

@@ -15,15 +15,15 @@ import (
 // which loses nothing while the client runs; otherwise it would repeat all that waits there. The application is told
 // what has left the inbox.
 type positions struct {
-	mu     sync.Mutex
-	queued resume.Tracker
-	handed map[string]resume.Place
+	mu        sync.Mutex
+	queued    resume.Tracker
+	delivered map[string]resume.Place
 
-	deferred map[string]origin      // until the next subscribe
-	given    map[string]resume.Mark // the last in a request's ext
-	leaving  map[string]string      // the id of the unsubscribe whose success forgets the position
-	down     bool                   // as the callbacks have been told
-	requests *requests              // of the newest session
+	deferred      map[string]origin      // until the next subscribe
+	given         map[string]resume.Mark // the last in a request's ext
+	unsubscribing map[string]string      // the id of the unsubscribe whose success forgets the position
+	down          bool                   // as the callbacks have been told
+	requests      *requests              // of the newest session
 }
 
 // origin is where the application wants a subscription to begin: at a place, or else at a time.
@@ -34,8 +34,8 @@ type origin struct {
 
 func newPositions() *positions {
 	return &positions{
-		handed: map[string]resume.Place{}, deferred: map[string]origin{}, given: map[string]resume.Mark{},
-		leaving: map[string]string{}, requests: newRequests(),
+		delivered: map[string]resume.Place{}, deferred: map[string]origin{}, given: map[string]resume.Mark{},
+		unsubscribing: map[string]string{}, requests: newRequests(),
 	}
 }
 
@@ -94,10 +94,10 @@ func (p *positions) applyOriginLocked(name string, o origin) {
 	delete(p.deferred, name)
 	if o.place.Position > 0 {
 		p.queued.SetPlace(name, o.place)
-		p.handed[name] = o.place
+		p.delivered[name] = o.place
 	} else {
 		p.queued.SetSince(name, o.since)
-		delete(p.handed, name)
+		delete(p.delivered, name)
 	}
 }
 
@@ -110,7 +110,7 @@ func (c *Client) Places() map[string]resume.Place {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return maps.Clone(p.handed)
+	return maps.Clone(p.delivered)
 }
 
 // Position returns how far a subscription has come, or 0 if it has no position. All its messages up to there have been
@@ -123,27 +123,27 @@ func (c *Client) Position(subscription string) uint64 {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.handed[bayeux.CleanChannel(subscription)].Position
+	return p.delivered[bayeux.CleanChannel(subscription)].Position
 }
 
-// mark adds the extension to a subscribe or connect, and notes an unsubscribe.
-func (p *positions) mark(m *wireMessage, subscriptions []string) {
+// addMarks adds the extension to a subscribe or connect, and notes an unsubscribe.
+func (p *positions) addMarks(m *wireMessage, subscriptions []string) {
 	if p == nil {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var marks bayeux.RawJSON
-	switch names := clean(subscriptions); m.Channel {
+	switch names := cleanChannels(subscriptions); m.Channel {
 	case bayeux.MetaSubscribe:
 		marks = p.queued.Subscribe(names...)
 		for _, name := range names {
-			delete(p.leaving, name)
+			delete(p.unsubscribing, name)
 		}
 	case bayeux.MetaUnsubscribe:
 		for _, name := range names {
 			if !p.down {
-				p.leaving[name] = m.ID
+				p.unsubscribing[name] = m.ID
 			}
 		}
 	case bayeux.MetaConnect:
@@ -154,7 +154,7 @@ func (p *positions) mark(m *wireMessage, subscriptions []string) {
 	}
 }
 
-func clean(names []string) []string {
+func cleanChannels(names []string) []string {
 	cleaned := make([]string, len(names))
 	for i, name := range names {
 		cleaned[i] = bayeux.CleanChannel(name)
@@ -162,8 +162,8 @@ func clean(names []string) []string {
 	return cleaned
 }
 
-// concern reports whether m may change a position.
-func (p *positions) concern(m *bayeux.Message) bool {
+// affectedBy reports whether m may change a position.
+func (p *positions) affectedBy(m *bayeux.Message) bool {
 	return p != nil && (changesSubscriptions(m) || m.ExtField(resume.Ext) != "")
 }
 
@@ -171,21 +171,21 @@ func changesSubscriptions(m *bayeux.Message) bool {
 	return m.Successful && (m.Channel == bayeux.MetaSubscribe || m.Channel == bayeux.MetaUnsubscribe)
 }
 
-// track gives m to the tracker and queues the result. If the inbox has no room, neither happens. A reply that somebody
+// trackAndQueue gives m to the tracker and queues the result. If the inbox has no room, neither happens. A reply that somebody
 // awaits always fits, since it may be a callback that waits.
-func (c *Client) track(l connection, m *bayeux.Message, awaited bool) error {
+func (c *Client) trackAndQueue(l connection, m *bayeux.Message, awaited bool) error {
 	p, size := c.positions, sizeOf(m)
-	return c.inbox.retry(func() bool {
+	return c.inbox.retryUntilRoom(func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if !awaited && !c.inbox.fits(size) {
+		if !awaited && !c.inbox.hasRoom(size) {
 			return false
 		}
 		e := event{progress: &progress{size: size}}
 		if p.receiveLocked(m, awaited, e.progress) && !isReply(m) {
 			e.msg = m
 		}
-		c.inbox.force(e)
+		c.inbox.forcePut(e)
 		return true
 	}, c.cfg.MaxNetworkDelay, l.broken())
 }
@@ -195,14 +195,14 @@ func (p *positions) receiveLocked(m *bayeux.Message, awaited bool, g *progress) 
 	var names []string
 	if changesSubscriptions(m) {
 		names, _ = m.Subscription.Strings()
-		names = clean(names)
+		names = cleanChannels(names)
 	}
 	if m.Channel == bayeux.MetaUnsubscribe {
 		// Not before the reply: if the request is refused or lost, the server goes on asking for the position.
 		for _, name := range names {
-			if p.leaving[name] == m.ID {
+			if p.unsubscribing[name] == m.ID {
 				p.queued.Unsubscribe(name)
-				delete(p.leaving, name)
+				delete(p.unsubscribing, name)
 				delete(p.given, name)
 			}
 		}
@@ -217,8 +217,8 @@ func (p *positions) receiveLocked(m *bayeux.Message, awaited bool, g *progress) 
 	return pass
 }
 
-// advance tells the gaps of an event that has left the inbox, and then moves the positions.
-func (c *Client) advance(g *progress) {
+// applyProgress tells the gaps of an event that has left the inbox, and then moves the positions.
+func (c *Client) applyProgress(g *progress) {
 	for _, gap := range g.gaps {
 		c.log.Warn("bayeux client: messages may be missing", zap.String("subscription", gap.Subscription),
 			zap.String("reason", string(gap.Reason)))
@@ -231,9 +231,9 @@ func (c *Client) advance(g *progress) {
 	defer p.mu.Unlock()
 	for _, to := range g.positions {
 		if to.at.Position == 0 {
-			delete(p.handed, to.subscription)
+			delete(p.delivered, to.subscription)
 		} else {
-			p.handed[to.subscription] = to.at
+			p.delivered[to.subscription] = to.at
 		}
 	}
 }

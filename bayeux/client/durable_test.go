@@ -149,7 +149,8 @@ func (s *stage) setUp(r *reader, subscription string, change ...func(*client.Con
 		if at := r.Position(subscription); at != resume.Position(m) {
 			s.Errorf("position %d during %s", at, m.Raw)
 		}
-		if r.told = append(r.told, string(m.Data)); r.gate != nil {
+		r.told = append(r.told, string(m.Data))
+		if r.gate != nil {
 			<-r.gate
 		}
 	}

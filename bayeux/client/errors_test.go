@@ -30,7 +30,7 @@ func TestStatusErrorNamesWhereARedirectLeads(t *testing.T) {
 	}
 }
 
-// What a server says in plain text stands behind the status, and no page of a proxy does.
+// A status error quotes a plain-text body, but not a proxy's HTML page.
 func TestStatusErrorSaysWhy(t *testing.T) {
 	for _, c := range []struct{ kind, body, says string }{
 		{"text/plain; charset=utf-8", "this address speaks https\nand more", "HTTP status 400: this address speaks https"},

@@ -281,7 +281,8 @@ func (f *fake) message(channel string, n int) bayeux.Message {
 	defer f.mu.Unlock()
 	for _, m := range f.messages {
 		if m.Channel == channel {
-			if n--; n < 0 {
+			n--
+			if n < 0 {
 				return m
 			}
 		}

@@ -66,7 +66,8 @@ func TestFallback(t *testing.T) {
 	bubble(t, "a server that is not there says nothing of WebSockets", func(t *testing.T, f *fake) {
 		down := 3
 		f.ln.refuse = func() error {
-			if down--; down >= 0 {
+			down--
+			if down >= 0 {
 				return syscall.ECONNREFUSED
 			}
 			return nil

@@ -72,7 +72,7 @@ func (a *app) heard() []string {
 	return append([]string(nil), a.told...)
 }
 
-// pass lets virtual time go by, and everything happen that then happens.
+// pass advances virtual time, and waits until all goroutines are idle.
 func pass(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()

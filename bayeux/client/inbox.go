@@ -9,7 +9,7 @@ import (
 
 // event is one thing to tell the application: a change of the connection, or else a message, progress, or both.
 type event struct {
-	tell     func() // the change
+	callback func() // the change
 	msg      *bayeux.Message
 	progress *progress
 }
@@ -34,7 +34,7 @@ func sizeOf(m *bayeux.Message) int { return len(m.Raw) + messageOverhead }
 type inbox struct {
 	// Fixed after construction.
 	limit   int
-	refused chan struct{} // closed by refuse
+	refused chan struct{} // closed by discardMessages
 	ended   chan struct{} // closed by close
 	ready   chan struct{} // holds one element when there may be something to take
 	room    chan struct{} // holds one element when there may be room
@@ -63,11 +63,11 @@ func newInbox(limit int) *inbox {
 // ErrClosed once broken is closed; in both cases the event was not queued. An empty queue accepts a
 // message of any size.
 func (b *inbox) put(e event, patience time.Duration, broken <-chan struct{}) error {
-	return b.retry(func() bool { return b.offer(e) }, patience, broken)
+	return b.retryUntilRoom(func() bool { return b.tryPut(e) }, patience, broken)
 }
 
-// retry calls offer until it has found room, with the errors of put.
-func (b *inbox) retry(offer func() bool, patience time.Duration, broken <-chan struct{}) error {
+// retryUntilRoom calls offer until it succeeds. It returns the same errors as put.
+func (b *inbox) retryUntilRoom(offer func() bool, patience time.Duration, broken <-chan struct{}) error {
 	if offer() {
 		return nil
 	}
@@ -92,32 +92,32 @@ func (b *inbox) retry(offer func() bool, patience time.Duration, broken <-chan s
 	}
 }
 
-// offer appends, or drops what is refused; false means that there is no room now.
-func (b *inbox) offer(e event) bool {
+// tryPut appends, or drops what is refused; false means that there is no room now.
+func (b *inbox) tryPut(e event) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	fits := b.fitsLocked(e.size())
+	fits := b.hasRoomLocked(e.size())
 	if fits {
 		b.appendLocked(e)
 	}
 	return fits
 }
 
-// fits reports whether offer would succeed with an event of this size.
-func (b *inbox) fits(size int) bool {
+// hasRoom reports whether tryPut would accept an event of this size.
+func (b *inbox) hasRoom(size int) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.fitsLocked(size)
+	return b.hasRoomLocked(size)
 }
 
-// force is offer without regard to the limit.
-func (b *inbox) force(e event) {
+// forcePut is tryPut without the limit.
+func (b *inbox) forcePut(e event) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.appendLocked(e)
 }
 
-func (b *inbox) fitsLocked(size int) bool {
+func (b *inbox) hasRoomLocked(size int) bool {
 	return b.refusing || size == 0 || b.size == 0 || b.size+size <= b.limit
 }
 
@@ -126,7 +126,7 @@ func (b *inbox) dropsLocked(e event) bool {
 	if b.refusing && e.msg != nil {
 		b.dropped++
 	}
-	return b.refusing && e.tell == nil
+	return b.refusing && e.callback == nil
 }
 
 func (b *inbox) appendLocked(e event) {
@@ -135,9 +135,9 @@ func (b *inbox) appendLocked(e event) {
 	}
 	b.events = append(b.events, e)
 	b.size += e.size()
-	signal(b.ready)
+	trySignal(b.ready)
 	if b.size < b.limit {
-		signal(b.room) // one signal wakes one waiter: pass it on
+		trySignal(b.room) // one signal wakes one waiter: pass it on
 	}
 }
 
@@ -145,7 +145,7 @@ func (b *inbox) appendLocked(e event) {
 // closed and empty.
 func (b *inbox) take() (event, bool) {
 	for {
-		e, ok, closed := b.next()
+		e, ok, closed := b.tryTake()
 		if ok || closed {
 			return e, ok
 		}
@@ -156,7 +156,7 @@ func (b *inbox) take() (event, bool) {
 	}
 }
 
-func (b *inbox) next() (e event, ok, closed bool) {
+func (b *inbox) tryTake() (e event, ok, closed bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for len(b.events) > 0 {
@@ -164,7 +164,7 @@ func (b *inbox) next() (e event, ok, closed bool) {
 		b.events[0] = event{}
 		b.events = b.events[1:]
 		b.size -= e.size()
-		signal(b.room)
+		trySignal(b.room)
 		if !b.dropsLocked(e) {
 			if e.msg != nil {
 				b.received++
@@ -176,8 +176,8 @@ func (b *inbox) next() (e event, ok, closed bool) {
 	return event{}, false, b.closed
 }
 
-// refuse drops the messages that are queued and those that come.
-func (b *inbox) refuse() {
+// discardMessages drops the messages that are queued and those that come.
+func (b *inbox) discardMessages() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.refusing {
@@ -194,7 +194,7 @@ func (b *inbox) close() {
 	close(b.ended)
 }
 
-func (b *inbox) drop(n int) {
+func (b *inbox) countDropped(n int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.dropped += uint64(n)
@@ -206,7 +206,7 @@ func (b *inbox) counts() (received, dropped uint64) {
 	return b.received, b.dropped
 }
 
-func signal(ch chan struct{}) {
+func trySignal(ch chan struct{}) {
 	select {
 	case ch <- struct{}{}:
 	default:

@@ -47,7 +47,8 @@ func BenchmarkLinkReceives(b *testing.B) {
 			burst := bytes.Repeat(wsframe.AppendFrame(nil, wsframe.Fin|wsframe.OpText, []byte(batch)), frames)
 			received, all := 0, make(chan struct{}, 1)
 			_, server := connected(b, func(*bayeux.Message) {
-				if received++; received%(frames*c.messages) == 0 {
+				received++
+				if received%(frames*c.messages) == 0 {
 					all <- struct{}{}
 				}
 			})

@@ -55,7 +55,7 @@ func (c *Client) newPolling() *polling {
 }
 
 func (p *polling) transport() Transport { return LongPolling }
-func (p *polling) tell(uint64)          {} // each connect carries the count
+func (p *polling) sendReceipt(uint64)   {} // each connect carries the count
 
 func (p *polling) broken() <-chan struct{} { return p.life.Done() }
 
@@ -79,18 +79,19 @@ func (p *polling) exchange(ctx context.Context, out batch, wait time.Duration) (
 	msgs, err := bayeux.Parse(body)
 	if err != nil {
 		err = fmt.Errorf("%w: %w", ErrProtocol, err)
-		if body = bytes.TrimSpace(body); !bytes.HasPrefix(body, []byte("[")) || !bytes.HasSuffix(body, []byte("]")) {
+		body = bytes.TrimSpace(body)
+		if !bytes.HasPrefix(body, []byte("[")) || !bytes.HasSuffix(body, []byte("]")) {
 			err = noBatchError{err}
 		}
 		return nil, err
 	}
 	k := newCall(out.ids)
-	err = p.c.receive(p, msgs, func(m *bayeux.Message) func() {
-		i := k.wants(m)
+	err = p.c.dispatchMessages(p, msgs, func(m *bayeux.Message) func() {
+		i := k.indexOfRequest(m)
 		if i < 0 {
 			return nil
 		}
-		return func() { k.answer(i, m) }
+		return func() { k.setReply(i, m) }
 	})
 	if err == nil && k.unanswered > 0 {
 		err = noBatchError{fmt.Errorf("%w: a request was not answered", ErrProtocol)}
@@ -105,13 +106,13 @@ func (p *polling) exchange(ctx context.Context, out batch, wait time.Duration) (
 func (p *polling) post(ctx context.Context, out batch, wait time.Duration) ([]byte, error) {
 	var acks *acks
 	if out.connect {
-		_, acks = p.c.counters()
+		_, acks = p.c.sessionCounters()
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(p.life, func() { cancel(nil) })()
 	defer time.AfterFunc(wait, func() {
-		if acks.fallsSilent(p.c.cfg.MaxNetworkDelay, ctx.Done()) {
+		if acks.waitForSilence(p.c.cfg.MaxNetworkDelay, ctx.Done()) {
 			cancel(ErrTimeout)
 		}
 	}).Stop()
@@ -121,7 +122,7 @@ func (p *polling) post(ctx context.Context, out batch, wait time.Duration) ([]by
 	}
 	req.Header, req.Host = p.c.requestHeader(), p.c.site.Host
 	req.Header.Set("Content-Type", "application/json;charset=UTF-8")
-	body, err := p.fetch(req, acks)
+	body, err := p.roundTrip(req, acks)
 	switch {
 	case err == nil:
 		return body, nil
@@ -133,7 +134,7 @@ func (p *polling) post(ctx context.Context, out batch, wait time.Duration) ([]by
 	return nil, err
 }
 
-func (p *polling) fetch(req *http.Request, acks *acks) ([]byte, error) {
+func (p *polling) roundTrip(req *http.Request, acks *acks) ([]byte, error) {
 	resp, err := p.client.Do(req)
 	if err != nil {
 		return nil, err

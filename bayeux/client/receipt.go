@@ -24,8 +24,8 @@ type receipt struct {
 	messages, bytes int // since the server was told
 }
 
-// add counts a message and reports whether a receipt is due.
-func (r *receipt) add(bytes int) bool {
+// countMessage counts a message and reports whether a receipt is due.
+func (r *receipt) countMessage(bytes int) bool {
 	if r == nil {
 		return false
 	}
@@ -39,12 +39,12 @@ func (r *receipt) add(bytes int) bool {
 	return true
 }
 
-// ext returns the ext for a connect, which carries the count.
-func (r *receipt) ext() bayeux.RawJSON {
+// connectExt returns the ext for a connect, which carries the count.
+func (r *receipt) connectExt() bayeux.RawJSON {
 	if r == nil {
 		return ""
 	}
-	return bayeux.RawJSON("").With(bayeux.ExtReceived, number(r.received.Load()))
+	return bayeux.RawJSON("").With(bayeux.ExtReceived, jsonNumber(r.received.Load()))
 }
 
 // askToResume adds to the ext of a handshake what Config.Resume asks for.
@@ -52,11 +52,11 @@ func (c *Client) askToResume(ext bayeux.RawJSON) bayeux.RawJSON {
 	if !c.cfg.Durable { // whose positions tell better what has come
 		ext = ext.With(ackExt, "true")
 	}
-	return ext.With(bayeux.ExtReceived, "0").With(bayeux.ExtMaxMessageSize, number(uint64(c.cfg.MaxMessageSize)))
+	return ext.With(bayeux.ExtReceived, "0").With(bayeux.ExtMaxMessageSize, jsonNumber(uint64(c.cfg.MaxMessageSize)))
 }
 
-// counters returns what counts the messages of the current session. At least one of the two is nil.
-func (c *Client) counters() (*receipt, *acks) {
+// sessionCounters returns what counts the messages of the current session. At least one of the two is nil.
+func (c *Client) sessionCounters() (*receipt, *acks) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.session == nil {
@@ -65,16 +65,16 @@ func (c *Client) counters() (*receipt, *acks) {
 	return c.session.receipt, c.session.acks
 }
 
-func number(n uint64) bayeux.RawJSON { return bayeux.RawJSON(strconv.FormatUint(n, 10)) }
+func jsonNumber(n uint64) bayeux.RawJSON { return bayeux.RawJSON(strconv.FormatUint(n, 10)) }
 
 // Resumes reports whether the server has granted [Config.Resume] to the present session, and no message of it was given up.
 func (c *Client) Resumes() bool {
-	receipt, acks := c.counters()
-	return receipt != nil || acks.complete()
+	receipt, acks := c.sessionCounters()
+	return receipt != nil || acks.lostNothing()
 }
 
 // Counts reports whether the server has granted [bayeux.ExtReceived] to the present session, as only Halley's comets do.
 func (c *Client) Counts() bool {
-	receipt, _ := c.counters()
+	receipt, _ := c.sessionCounters()
 	return receipt != nil
 }

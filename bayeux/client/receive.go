@@ -15,38 +15,39 @@ func newCall(ids []string) *call {
 	return &call{ids: ids, replies: make([]Reply, len(ids)), unanswered: len(ids), done: make(chan struct{})}
 }
 
-// wants returns the index of the unanswered request that m replies to, or -1.
-func (k *call) wants(m *bayeux.Message) int {
-	for i, id := range k.ids {
-		if id == m.ID && k.replies[i].ID == "" {
+// indexOfRequest returns the index of the unanswered request that m replies to, or -1.
+func (c *call) indexOfRequest(m *bayeux.Message) int {
+	for i, id := range c.ids {
+		if id == m.ID && c.replies[i].ID == "" {
 			return i
 		}
 	}
 	return -1
 }
 
-func (k *call) answer(i int, m *bayeux.Message) {
-	k.replies[i] = Reply{Message: *m}
-	if k.unanswered--; k.unanswered == 0 {
-		close(k.done)
+func (c *call) setReply(i int, m *bayeux.Message) {
+	c.replies[i] = Reply{Message: *m}
+	c.unanswered--
+	if c.unanswered == 0 {
+		close(c.done)
 	}
 }
 
-// answers looks up the call that is waiting for a reply. It returns a function that delivers the
+// replyLookup looks up the call that is waiting for a reply. It returns a function that delivers the
 // reply, or nil if no call is waiting.
-type answers func(m *bayeux.Message) (deliver func())
+type replyLookup func(m *bayeux.Message) (deliver func())
 
-// receive dispatches incoming messages in order: replies to the waiting calls, the rest to the inbox.
+// dispatchMessages dispatches incoming messages in order: replies to the waiting calls, the rest to the inbox.
 // After an error the connection is unusable.
-func (c *Client) receive(l connection, msgs []bayeux.Message, find answers) error {
-	receipt, acks := c.counters()
+func (c *Client) dispatchMessages(l connection, msgs []bayeux.Message, find replyLookup) error {
+	receipt, acks := c.sessionCounters()
 	for i := range msgs {
 		m := &msgs[i]
 		if isReply(m) {
 			deliver := find(m)
-			if c.positions.concern(m) {
-				if err := c.track(l, m, deliver != nil); err != nil {
-					c.inbox.drop(c.countLost(msgs[i:]))
+			if c.positions.affectedBy(m) {
+				if err := c.trackAndQueue(l, m, deliver != nil); err != nil {
+					c.inbox.countDropped(c.countLost(msgs[i:]))
 					return err
 				}
 			}
@@ -56,8 +57,8 @@ func (c *Client) receive(l connection, msgs []bayeux.Message, find answers) erro
 			case m.Channel == bayeux.MetaHandshake && m.Successful && m.ClientID != "":
 				// Establish the session before Run sees the reply, so that OnHandshake is queued ahead
 				// of the next message.
-				c.establish(l, Reply{Message: *m})
-				receipt, acks = c.counters()
+				c.establishSession(l, Reply{Message: *m})
+				receipt, acks = c.sessionCounters()
 				deliver()
 			default:
 				deliver()
@@ -71,27 +72,27 @@ func (c *Client) receive(l connection, msgs []bayeux.Message, find answers) erro
 			c.lateReplies.Add(1)
 			continue
 		}
-		if acks.skip(l) {
+		if acks.skipDuplicate(l) {
 			continue
 		}
-		if err := c.queue(l, m); err != nil {
+		if err := c.queueMessage(l, m); err != nil {
 			if receipt == nil && acks == nil { // or else the server resends them
-				c.inbox.drop(c.countLost(msgs[i:]))
+				c.inbox.countDropped(c.countLost(msgs[i:]))
 			}
 			return err
 		}
-		acks.add()
-		if receipt.add(len(m.Raw)) {
-			l.tell(receipt.received.Load())
+		acks.countQueued()
+		if receipt.countMessage(len(m.Raw)) {
+			l.sendReceipt(receipt.received.Load())
 		}
 	}
 	return nil
 }
 
-// queue puts a message into the inbox.
-func (c *Client) queue(l connection, m *bayeux.Message) error {
-	if c.positions.concern(m) {
-		return c.track(l, m, false)
+// queueMessage puts a message into the inbox.
+func (c *Client) queueMessage(l connection, m *bayeux.Message) error {
+	if c.positions.affectedBy(m) {
+		return c.trackAndQueue(l, m, false)
 	}
 	return c.inbox.put(event{msg: m}, c.cfg.MaxNetworkDelay, l.broken())
 }
@@ -108,16 +109,16 @@ func isReply(m *bayeux.Message) bool {
 // countLost counts the messages that the server will not send again.
 func (c *Client) countLost(msgs []bayeux.Message) (n int) {
 	for i := range msgs {
-		if !isReply(&msgs[i]) && bayeux.KindOf(msgs[i].Channel) != bayeux.Meta && !c.positions.concern(&msgs[i]) {
+		if !isReply(&msgs[i]) && bayeux.KindOf(msgs[i].Channel) != bayeux.Meta && !c.positions.affectedBy(&msgs[i]) {
 			n++
 		}
 	}
 	return n
 }
 
-// establish makes the session that a handshake reply tells of, and queues
+// establishSession makes the session that a handshake reply tells of, and queues
 // OnHandshake.
-func (c *Client) establish(l connection, reply Reply) {
+func (c *Client) establishSession(l connection, reply Reply) {
 	s := &session{id: reply.ClientID, conn: l, handled: make(chan struct{}), requests: c.positions.beginSession()}
 	switch {
 	case !c.cfg.Resume:
@@ -131,7 +132,7 @@ func (c *Client) establish(l connection, reply Reply) {
 	c.mu.Unlock()
 	c.handshakes.Add(1)
 	c.queueDown(false)
-	c.change(func() {
+	c.queueCallback(func() {
 		if c.cfg.OnHandshake != nil {
 			c.cfg.OnHandshake(reply)
 		}
@@ -139,24 +140,24 @@ func (c *Client) establish(l connection, reply Reply) {
 	})
 }
 
-// change queues a callback that tells of a change of the connection.
-func (c *Client) change(tell func()) {
-	c.inbox.offer(event{tell: tell}) // changes always fit
+// queueCallback queues a callback that tells of a change of the connection.
+func (c *Client) queueCallback(tell func()) {
+	c.inbox.tryPut(event{callback: tell}) // changes always fit
 }
 
-// deliver runs the callbacks until the inbox closes.
-func (c *Client) deliver() {
+// runCallbacks runs the callbacks until the inbox closes.
+func (c *Client) runCallbacks() {
 	for {
 		e, ok := c.inbox.take()
 		if !ok {
 			return
 		}
 		if e.progress != nil {
-			c.advance(e.progress)
+			c.applyProgress(e.progress)
 		}
 		switch {
-		case e.tell != nil:
-			e.tell()
+		case e.callback != nil:
+			e.callback()
 		case e.msg != nil && c.cfg.OnMessage != nil:
 			c.cfg.OnMessage(e.msg)
 		}

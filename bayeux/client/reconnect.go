@@ -67,18 +67,18 @@ func newBackoff(cfg *Config) backoff {
 	}}
 }
 
-// pause is the pause after the n-th failure in a row; none before the first.
-func (p backoff) pause(n int) time.Duration {
+// delayAfter is the pause after the n-th failure in a row; none before the first.
+func (b backoff) delayAfter(n int) time.Duration {
 	if n <= 0 {
 		return 0
 	}
-	d := p.min
-	for ; n > 1 && d < p.max; n-- {
+	d := b.min
+	for ; n > 1 && d < b.max; n-- {
 		d *= 2
 	}
-	d = min(d, p.max)
+	d = min(d, b.max)
 	half := d / 2
-	return half + p.random(d-half)
+	return half + b.random(d-half)
 }
 
 // failures counts the failed attempts since the last successful connect.
@@ -87,9 +87,9 @@ type failures struct {
 	refused    int // a reply came, and was unsuccessful
 }
 
-// after returns the counts updated for the attempt that led to d. Any reply resets unanswered: once a
+// updatedBy returns the counts updated for the attempt that led to d. Any reply resets unanswered: once a
 // server is reachable, the length of its outage should not affect the backoff.
-func (f failures) after(d decision) failures {
+func (f failures) updatedBy(d decision) failures {
 	switch {
 	case d.reason == ReasonBroken || d.reason == ReasonUnreachable:
 		f.unanswered++
@@ -101,27 +101,27 @@ func (f failures) after(d decision) failures {
 	return f
 }
 
-func (p backoff) afterError(s step, err error, before failures) decision {
+func (b backoff) afterError(s step, err error, before failures) decision {
 	if errors.Is(err, ErrServerDisconnect) {
 		return decision{step: stepStop, reason: ReasonDisconnected, err: err}
 	}
-	d := decision{step: s, delay: p.pause(before.unanswered + before.refused + 1), reason: ReasonBroken, err: err}
+	d := decision{step: s, delay: b.delayAfter(before.unanswered + before.refused + 1), reason: ReasonBroken, err: err}
 	var dial *dialError
 	if errors.As(err, &dial) {
 		d.reason = ReasonUnreachable
 	}
 	var closed *CloseError
 	if errors.As(err, &closed) && closed.Later() && d.delay < LaterDelay {
-		d.delay = LaterDelay + p.random(LaterDelay)
+		d.delay = LaterDelay + b.random(LaterDelay)
 	}
 	return d
 }
 
 // afterHandshake decides what follows a handshake reply (err == nil) or a failed handshake. before
 // counts the earlier failures.
-func (p backoff) afterHandshake(r *Reply, err error, before failures) decision {
+func (b backoff) afterHandshake(r *Reply, err error, before failures) decision {
 	if err != nil {
-		return p.afterError(stepHandshake, err, before)
+		return b.afterError(stepHandshake, err, before)
 	}
 	advice := adviceOf(r)
 	if r.Successful {
@@ -130,7 +130,7 @@ func (p backoff) afterHandshake(r *Reply, err error, before failures) decision {
 			return decision{step: stepStop, reason: ReasonAdvised, err: ErrAdvisedNone}
 		case r.ClientID == "":
 			err := fmt.Errorf("%w: handshake reply without clientId", ErrProtocol)
-			return decision{stepHandshake, p.pause(before.refused + 1), ReasonBadHandshake, err}
+			return decision{stepHandshake, b.delayAfter(before.refused + 1), ReasonBadHandshake, err}
 		}
 		return decision{step: stepConnect, reason: ReasonAnswered}
 	}
@@ -141,13 +141,13 @@ func (p backoff) afterHandshake(r *Reply, err error, before failures) decision {
 	if r.Advice != "" {
 		reason = ReasonAdvised
 	}
-	return decision{stepHandshake, advice.Interval + p.pause(before.refused+1), reason, r.Err()}
+	return decision{stepHandshake, advice.Interval + b.delayAfter(before.refused+1), reason, r.Err()}
 }
 
 // afterConnect decides what follows a connect reply or its failure.
-func (p backoff) afterConnect(r *Reply, err error, before failures) decision {
+func (b backoff) afterConnect(r *Reply, err error, before failures) decision {
 	if err != nil {
-		return p.afterError(stepConnect, err, before)
+		return b.afterError(stepConnect, err, before)
 	}
 	advice := adviceOf(r)
 	if r.Successful {
@@ -167,11 +167,11 @@ func (p backoff) afterConnect(r *Reply, err error, before failures) decision {
 		if unknown {
 			reason = ReasonUnknown
 		}
-		return decision{stepHandshake, advice.Interval + p.pause(before.refused), reason, r.Err()}
+		return decision{stepHandshake, advice.Interval + b.delayAfter(before.refused), reason, r.Err()}
 	case r.Advice != "":
-		return decision{stepConnect, advice.Interval + p.pause(before.refused+1), ReasonAdvised, r.Err()}
+		return decision{stepConnect, advice.Interval + b.delayAfter(before.refused+1), ReasonAdvised, r.Err()}
 	}
-	return decision{stepConnect, p.pause(before.refused + 1), ReasonRefused, r.Err()}
+	return decision{stepConnect, b.delayAfter(before.refused + 1), ReasonRefused, r.Err()}
 }
 
 // adviceOf reads the advice of a reply, with the defaults for what it leaves out.

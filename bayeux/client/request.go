@@ -75,7 +75,7 @@ type batch struct {
 	connect bool // a /meta/connect, which may be held
 }
 
-func encode(msgs ...wireMessage) (batch, error) {
+func encodeBatch(msgs ...wireMessage) (batch, error) {
 	var body bytes.Buffer
 	enc := json.NewEncoder(&body)
 	enc.SetEscapeHTML(false)

@@ -51,7 +51,7 @@ func (r *runner) loop(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		r.failures = r.failures.after(next)
+		r.failures = r.failures.updatedBy(next)
 		if next.err != nil {
 			r.log.Debug("bayeux client: attempt failed", zap.String("reason", string(next.reason)),
 				zap.Duration("pause", next.delay), zap.Error(next.err))
@@ -63,7 +63,7 @@ func (r *runner) loop(ctx context.Context) error {
 			r.sessionLost(next.err)
 		}
 		if tell, err := r.c.cfg.OnRetry, next.err; tell != nil && err != nil {
-			r.c.change(func() { tell(err) })
+			r.c.queueCallback(func() { tell(err) })
 		}
 	}
 }
@@ -73,7 +73,7 @@ func (r *runner) handshake(ctx context.Context) decision {
 	usable := slices.DeleteFunc(slices.Clone(r.c.cfg.Transports), func(t Transport) bool { return r.refused[t] })
 	var err error
 	for i, t := range usable {
-		if err = r.open(ctx, t); err == nil {
+		if err = r.ensureConn(ctx, t); err == nil {
 			return r.handshakeOver(ctx, usable[i:])
 		}
 		way := afterDial(err, r.opened)
@@ -84,7 +84,7 @@ func (r *runner) handshake(ctx context.Context) decision {
 		r.log.Info("bayeux client: transport failed", zap.String("transport", string(t)),
 			zap.Bool("for_good", r.refused[t]), zap.Error(err))
 	}
-	if len(r.c.cfg.Transports) == count(r.refused) {
+	if len(r.c.cfg.Transports) == countTrue(r.refused) {
 		return decision{step: stepStop, reason: ReasonNoTransport, err: fmt.Errorf("%w: %w", ErrNoTransport, err)}
 	}
 	return r.backoff.afterHandshake(nil, err, r.failures)
@@ -112,7 +112,8 @@ func (r *runner) handshakeOver(ctx context.Context, usable []Transport) decision
 	}
 	r.advice = adviceOf(reply)
 	var common bool
-	if r.transport, common = choose(usable, r.conn.transport(), reply); !common {
+	r.transport, common = chooseTransport(usable, r.conn.transport(), reply)
+	if !common {
 		err := fmt.Errorf("%w: the server supports %s", ErrNoTransport, reply.SupportedConnectionTypes)
 		return decision{step: stepStop, reason: ReasonNoTransport, err: err}
 	}
@@ -125,9 +126,9 @@ func (r *runner) handshakeOver(ctx context.Context, usable []Transport) decision
 	return next
 }
 
-// choose picks the first usable transport that the server supports. If the server lists none, it picks
+// chooseTransport picks the first usable transport that the server supports. If the server lists none, it picks
 // the current one.
-func choose(usable []Transport, current Transport, reply *Reply) (Transport, bool) {
+func chooseTransport(usable []Transport, current Transport, reply *Reply) (Transport, bool) {
 	theirs, ok := reply.SupportedConnectionTypes.Strings()
 	if !ok || len(theirs) == 0 {
 		return current, true
@@ -146,14 +147,14 @@ func (r *runner) connect(ctx context.Context) decision {
 	if s == nil { // the connection broke just as the handshake reply arrived
 		return decision{step: stepHandshake, reason: ReasonBroken, err: ErrNoSession}
 	}
-	if err := r.open(ctx, r.transport); err != nil {
+	if err := r.ensureConn(ctx, r.transport); err != nil {
 		r.connectionLost(err)
 		return r.backoff.afterConnect(nil, err, r.failures)
 	}
-	r.attach(s)
+	r.attachConn(s)
 	m := wireMessage{ID: r.c.nextID(), Channel: bayeux.MetaConnect, ClientID: s.id, ConnectionType: r.transport}
-	m.Ext = s.acks.beginConnect(s.receipt.ext())
-	r.c.positions.mark(&m, nil)
+	m.Ext = s.acks.beginConnect(s.receipt.connectExt())
+	r.c.positions.addMarks(&m, nil)
 	hold := r.advice.Timeout
 	if !r.up {
 		// Ask for an immediate answer, so that the application soon learns that it is connected.
@@ -161,7 +162,7 @@ func (r *runner) connect(ctx context.Context) decision {
 	}
 	reply, err := r.send(ctx, m, hold+r.c.cfg.MaxNetworkDelay)
 	next := r.backoff.afterConnect(reply, err, r.failures)
-	if errors.Is(err, bayeux.ErrTooDeep) && s.receipt.ext() != "" {
+	if errors.Is(err, bayeux.ErrTooDeep) && s.receipt.connectExt() != "" {
 		next.step = stepHandshake // in this session, the server would send that message again for ever
 	}
 	if s.acks.endConnect(reply, err) {
@@ -172,7 +173,7 @@ func (r *runner) connect(ctx context.Context) decision {
 	}
 	if next.err == nil && r.c.positions.lacksSubscription(s.requests) {
 		r.closeSession()
-		return decision{stepHandshake, r.backoff.pause(r.failures.refused), ReasonSubscribeLost, ErrSubscribeLost}
+		return decision{stepHandshake, r.backoff.delayAfter(r.failures.refused), ReasonSubscribeLost, ErrSubscribeLost}
 	}
 	switch {
 	case next.err == nil:
@@ -181,7 +182,7 @@ func (r *runner) connect(ctx context.Context) decision {
 			r.up = true
 			r.c.queueDown(false)
 			if tell := r.c.cfg.OnConnect; tell != nil {
-				r.c.change(tell)
+				r.c.queueCallback(tell)
 			}
 		}
 	case next.step == stepConnect && ctx.Err() == nil:
@@ -192,7 +193,7 @@ func (r *runner) connect(ctx context.Context) decision {
 
 // send exchanges one message over the connection.
 func (r *runner) send(ctx context.Context, m wireMessage, wait time.Duration) (*Reply, error) {
-	out, err := encode(m)
+	out, err := encodeBatch(m)
 	if err != nil {
 		return nil, err
 	}
@@ -203,8 +204,8 @@ func (r *runner) send(ctx context.Context, m wireMessage, wait time.Duration) (*
 	return &replies[0], nil
 }
 
-// open makes sure that there is a connection over t that works.
-func (r *runner) open(ctx context.Context, t Transport) error {
+// ensureConn makes sure that there is a connection over t that works.
+func (r *runner) ensureConn(ctx context.Context, t Transport) error {
 	if r.conn != nil {
 		if r.conn.transport() == t && !isClosed(r.conn.broken()) {
 			return nil
@@ -239,8 +240,8 @@ func (r *runner) closeConn(reason string) {
 	r.conn = nil
 }
 
-// attach gives the connection to the session.
-func (r *runner) attach(s *session) {
+// attachConn gives the connection to the session.
+func (r *runner) attachConn(s *session) {
 	r.c.mu.Lock()
 	defer r.c.mu.Unlock()
 	s.conn = r.conn
@@ -265,7 +266,7 @@ func (r *runner) connectionLost(err error) {
 	r.c.breaks.Add(1)
 	r.log.Info("bayeux client: connection broke", zap.Error(err))
 	if tell := r.c.cfg.OnBreak; tell != nil {
-		r.c.change(func() { tell(err) })
+		r.c.queueCallback(func() { tell(err) })
 	}
 }
 
@@ -282,13 +283,13 @@ func (r *runner) sessionLost(err error) {
 	r.c.queueDown(true)
 	r.log.Info("bayeux client: session is over", zap.String("session", shortID(s.id)), zap.Error(err))
 	if tell := r.c.cfg.OnDisconnect; tell != nil {
-		r.c.change(func() { tell(err) })
+		r.c.queueCallback(func() { tell(err) })
 	}
 }
 
-// goodbye ends the session and closes the connection. If the application stopped the client, it first
+// shutDown ends the session and closes the connection. If the application stopped the client, it first
 // sends a /meta/disconnect.
-func (r *runner) goodbye(err error) {
+func (r *runner) shutDown(err error) {
 	if err == nil {
 		r.closeSession()
 	}
@@ -318,7 +319,7 @@ func isClosed(ch <-chan struct{}) bool {
 	}
 }
 
-func count(set map[Transport]bool) (n int) {
+func countTrue(set map[Transport]bool) (n int) {
 	for _, in := range set {
 		if in {
 			n++

@@ -50,8 +50,7 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-// A certificate that is not trusted says nothing of WebSockets, and leads to no
-// request.
+// An untrusted certificate causes neither a request nor a fallback to long-polling.
 func TestUntrustedCertificateIsTriedOnWithWebSocket(t *testing.T) {
 	f, srv := secureFake(t)
 	retries := make(chan error, 16)

@@ -20,12 +20,12 @@ import (
 // socket is a connection over one WebSocket. One goroutine reads; senders take turns writing.
 type socket struct {
 	// Fixed after construction.
-	c       *Client
-	conn    *websocket.Conn
-	writing chan struct{} // holds one element while somebody writes
-	failed  chan struct{} // closed by fail
-	read    chan struct{} // closed when the reader has returned
-	timeOut func()        // fails with ErrTimeout; made once for all requests
+	c          *Client
+	conn       *websocket.Conn
+	writing    chan struct{} // holds one element while somebody writes
+	failed     chan struct{} // closed by fail
+	readerDone chan struct{} // closed when the reader has returned
+	timeOut    func()        // fails with ErrTimeout; made once for all requests
 
 	message io.LimitedReader // the reader's; here, so that it is not allocated for each message
 
@@ -42,35 +42,35 @@ func (c *Client) dialSocket(ctx context.Context) (*socket, error) {
 		return nil, err
 	}
 	s := &socket{
-		c:       c,
-		conn:    conn,
-		writing: make(chan struct{}, 1),
-		failed:  make(chan struct{}),
-		read:    make(chan struct{}),
-		calls:   make(map[string]*call),
+		c:          c,
+		conn:       conn,
+		writing:    make(chan struct{}, 1),
+		failed:     make(chan struct{}),
+		readerDone: make(chan struct{}),
+		calls:      make(map[string]*call),
 	}
 	s.timeOut = func() { s.fail(ErrTimeout) }
-	go s.reader()
+	go s.readLoop()
 	return s, nil
 }
 
 func (s *socket) transport() Transport    { return WebSocket }
 func (s *socket) broken() <-chan struct{} { return s.failed }
 
-// tell sends the count in an unsolicited pong, which is small, needs no reply, and may be interleaved
+// sendReceipt sends the count in an unsolicited pong, which is small, needs no reply, and may be interleaved
 // with other frames.
-func (s *socket) tell(received uint64) {
+func (s *socket) sendReceipt(received uint64) {
 	deadline := time.Now().Add(s.c.cfg.MaxNetworkDelay)
 	// When it fails, the reader learns why, or the next connect tells the number.
 	_ = s.conn.WriteControl(websocket.PongMessage, strconv.AppendUint(nil, received, 10), deadline)
 }
 
-func (s *socket) reader() {
-	defer close(s.read)
+func (s *socket) readLoop() {
+	defer close(s.readerDone)
 	for {
 		msgs, err := s.readBatch()
 		if err == nil {
-			err = s.c.receive(s, msgs, s.find)
+			err = s.c.dispatchMessages(s, msgs, s.claimReply)
 		}
 		if err != nil {
 			s.fail(err)
@@ -92,7 +92,8 @@ func (s *socket) readBatch() ([]bayeux.Message, error) {
 	}
 	body := readBuffers.Get().(*bytes.Buffer)
 	defer func() {
-		if body.Reset(); body.Cap() <= maxPooled {
+		body.Reset()
+		if body.Cap() <= maxPooled {
 			readBuffers.Put(body)
 		}
 	}()
@@ -138,37 +139,37 @@ func (s *socket) writeClose(code int, reason string, deadline time.Time) error {
 	return s.conn.WriteControl(websocket.CloseMessage, websocket.FormatCloseMessage(code, reason), deadline)
 }
 
-func (s *socket) find(m *bayeux.Message) func() {
+func (s *socket) claimReply(m *bayeux.Message) func() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	k := s.calls[m.ID]
 	if k == nil {
 		return nil
 	}
-	i := k.wants(m)
+	i := k.indexOfRequest(m)
 	delete(s.calls, m.ID)
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if k.err == nil {
-			k.answer(i, m)
+			k.setReply(i, m)
 		}
 	}
 }
 
 func (s *socket) exchange(ctx context.Context, out batch, wait time.Duration) ([]Reply, error) {
 	k := newCall(out.ids)
-	if err := s.expect(k); err != nil {
+	if err := s.registerCall(k); err != nil {
 		return nil, err
 	}
 	if err := s.write(ctx, out.body); err != nil {
-		s.forget(k, err)
+		s.abandonCall(k, err)
 		return nil, err
 	}
 	timeOut := s.timeOut
-	if _, acks := s.c.counters(); acks != nil {
+	if _, acks := s.c.sessionCounters(); acks != nil {
 		timeOut = func() {
-			if acks.fallsSilent(s.c.cfg.MaxNetworkDelay, k.done) {
+			if acks.waitForSilence(s.c.cfg.MaxNetworkDelay, k.done) {
 				s.timeOut()
 			}
 		}
@@ -178,7 +179,7 @@ func (s *socket) exchange(ctx context.Context, out batch, wait time.Duration) ([
 	select {
 	case <-k.done:
 	case <-ctx.Done():
-		s.forget(k, ctx.Err())
+		s.abandonCall(k, ctx.Err())
 	}
 	<-k.done
 	if k.err != nil {
@@ -187,7 +188,7 @@ func (s *socket) exchange(ctx context.Context, out batch, wait time.Duration) ([
 	return k.replies, nil
 }
 
-func (s *socket) expect(k *call) error {
+func (s *socket) registerCall(k *call) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.err != nil {
@@ -199,15 +200,15 @@ func (s *socket) expect(k *call) error {
 	return nil
 }
 
-// forget ends a call that nobody waits for any more.
-func (s *socket) forget(k *call, err error) {
+// abandonCall ends a call that nobody waits for any more.
+func (s *socket) abandonCall(k *call, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.end(k, err)
+	s.endCallLocked(k, err)
 }
 
-// end unregisters a call, and fails it with err if it is unfinished. The caller holds mu.
-func (s *socket) end(k *call, err error) {
+// endCallLocked unregisters a call, and fails it with err if it is unfinished. The caller holds mu.
+func (s *socket) endCallLocked(k *call, err error) {
 	for _, id := range k.ids {
 		delete(s.calls, id)
 	}
@@ -258,7 +259,7 @@ func (s *socket) setFailed(err error) bool {
 	s.err = err
 	close(s.failed)
 	for _, k := range s.calls {
-		s.end(k, err)
+		s.endCallLocked(k, err)
 	}
 	return true
 }
@@ -266,7 +267,7 @@ func (s *socket) setFailed(err error) bool {
 // close says a proper goodbye and waits until the server has echoed it, at most
 // until ctx ends.
 func (s *socket) close(ctx context.Context, reason string) {
-	defer func() { <-s.read }()
+	defer func() { <-s.readerDone }()
 	defer s.fail(ErrClosed)
 	deadline, ok := ctx.Deadline()
 	if !ok {
@@ -276,7 +277,7 @@ func (s *socket) close(ctx context.Context, reason string) {
 		return
 	}
 	select {
-	case <-s.read:
+	case <-s.readerDone:
 	case <-ctx.Done():
 	}
 }

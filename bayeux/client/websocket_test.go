@@ -78,7 +78,7 @@ func TestFramesOfTheServer(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				<-s.read
+				<-s.readerDone
 				if n := len(client.inbox.events); n != c.messages || c.end != nil && !reflect.DeepEqual(s.failure(), c.end) {
 					t.Errorf("%d messages, then %v", n, s.failure())
 				}
@@ -124,7 +124,7 @@ func TestCountIsToldInAPong(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.tell(1234)
+		s.sendReceipt(1234)
 		s.fail(ErrClosed)
 		if m, _, err := new(wsframe.Decoder).Next(sent()); m.Op != wsframe.OpPong || string(m.Payload) != "1234" {
 			t.Errorf("the server got %+v, %v", m, err)

@@ -16,33 +16,33 @@ type Gap struct {
 // Tracker is the client's side of the extension. The zero value is ready. It has no lock, and lives across sessions.
 type Tracker struct {
 	places map[string]*place
-	past   []stretch // what no place remembers, for as long as another subscription may bring it again
-	due    []*place  // for which a mark has come since a connect named them, in the order of their turns
-	named  []*place  // by the last connect, until one is answered
+	past   []seenRange // what no place remembers, for as long as another subscription may bring it again
+	due    []*place    // for which a mark has come since a connect named them, in the order of their turns
+	named  []*place    // by the last connect, until one is answered
 }
 
 // connectRoom is about how many bytes positions take in a connect: a quarter of what a comet accepts by default.
 const connectRoom = 16 << 10
 
-// stretch says that the client has had the messages of a channel or pattern after start, up to position.
-type stretch struct {
+// seenRange says that the client has had the messages of a channel or pattern after start, up to position.
+type seenRange struct {
 	name            string
 	start, position uint64
 }
 
-func (s stretch) has(channel string, position uint64) bool {
+func (s seenRange) contains(channel string, position uint64) bool {
 	return s.start < position && position <= s.position && bayeux.Covers(s.name, channel)
 }
 
 // place is how far a subscription has come.
 type place struct {
-	stretch
+	seenRange
 	known bool      // a server has called it durable, or the application gave a position
 	due   bool      // it is in Tracker.due
 	since time.Time // where to begin while there is no position; zero: now
 }
 
-func (t *Tracker) put(subscription string, p *place) {
+func (t *Tracker) replacePlace(subscription string, p *place) {
 	if t.places == nil {
 		t.places = map[string]*place{}
 	}
@@ -61,12 +61,12 @@ type Place struct{ Start, Position uint64 }
 // SetPlace is SetPosition for a place that [Tracker.Place] has returned. Overlapping subscriptions do not bring again
 // what this one has had.
 func (t *Tracker) SetPlace(subscription string, p Place) {
-	t.put(subscription, &place{stretch: stretch{start: p.Start, position: p.Position}, known: true})
+	t.replacePlace(subscription, &place{seenRange: seenRange{start: p.Start, position: p.Position}, known: true})
 }
 
 // SetSince makes the next subscribe begin at a time in the past.
 func (t *Tracker) SetSince(subscription string, since time.Time) {
-	t.put(subscription, &place{since: since})
+	t.replacePlace(subscription, &place{since: since})
 }
 
 // Position returns how far a subscription has come, or 0.
@@ -86,7 +86,7 @@ func (t *Tracker) Subscribe(subscriptions ...string) bayeux.RawJSON {
 	for _, name := range subscriptions {
 		switch p := t.places[name]; {
 		case p == nil:
-			t.put(name, &place{})
+			t.replacePlace(name, &place{})
 		case p.position == 0 && !p.since.IsZero():
 			marks.Add(name, Mark{Seconds: uint64(max(0, time.Since(p.since)/time.Second)) + 1})
 		case p.known:
@@ -100,14 +100,14 @@ func (t *Tracker) Subscribe(subscriptions ...string) bayeux.RawJSON {
 func (t *Tracker) Unsubscribe(subscription string) {
 	if p := t.places[subscription]; p != nil {
 		delete(t.places, subscription)
-		t.remember(p.stretch)
+		t.rememberRange(p.seenRange)
 	}
 }
 
 // Connect returns the extension's value for a connect. It is empty if there is nothing to say. Positions that find no
 // room come first in the next one.
 func (t *Tracker) Connect() bayeux.RawJSON {
-	t.past = slices.DeleteFunc(t.past, func(s stretch) bool { return !t.awaits(s.name, s.position) })
+	t.past = slices.DeleteFunc(t.past, func(s seenRange) bool { return !t.anyBehind(s.name, s.position) })
 	var marks Marks
 	t.due, t.named = append(slices.DeleteFunc(t.named, func(p *place) bool { return p.due }), t.due...), nil
 	for _, p := range t.due {
@@ -115,7 +115,8 @@ func (t *Tracker) Connect() bayeux.RawJSON {
 	}
 	for ; len(t.due) > 0 && len(marks.members) < connectRoom; t.due = t.due[1:] {
 		p := t.due[0]
-		if p.due = false; p.position > 0 && t.places[p.name] == p {
+		p.due = false
+		if p.position > 0 && t.places[p.name] == p {
 			marks.Add(p.name, Mark{Position: p.position})
 			t.named = append(t.named, p)
 		}
@@ -126,8 +127,8 @@ func (t *Tracker) Connect() bayeux.RawJSON {
 	return marks.JSON()
 }
 
-// awaits reports whether a subscription that shares channels with name has yet to reach a position.
-func (t *Tracker) awaits(name string, position uint64) bool {
+// anyBehind reports whether a subscription that shares channels with name has yet to reach a position.
+func (t *Tracker) anyBehind(name string, position uint64) bool {
 	for _, p := range t.places {
 		if p.position < position && (bayeux.Covers(p.name, name) || bayeux.Covers(name, p.name)) {
 			return true
@@ -136,21 +137,21 @@ func (t *Tracker) awaits(name string, position uint64) bool {
 	return false
 }
 
-// remember keeps a stretch, if its messages may come again.
-func (t *Tracker) remember(s stretch) {
-	if s.start < s.position && t.awaits(s.name, s.position) {
+// rememberRange keeps a stretch, if its messages may come again.
+func (t *Tracker) rememberRange(s seenRange) {
+	if s.start < s.position && t.anyBehind(s.name, s.position) {
 		t.past = append(t.past, s)
 	}
 }
 
-// restart makes a subscription go on from a position, without having had what lies before it.
-func (t *Tracker) restart(p *place, position uint64) {
-	old := p.stretch
+// restartAt makes a subscription go on from a position, without having had what lies before it.
+func (t *Tracker) restartAt(p *place, position uint64) {
+	old := p.seenRange
 	p.start, p.position, p.known = position, position, true
 	if position < old.position {
 		t.past = nil // the store was restored, and will use these positions again
 	} else {
-		t.remember(old)
+		t.rememberRange(old)
 	}
 }
 
@@ -173,14 +174,14 @@ func (t *Tracker) Receive(m *bayeux.Message) (pass bool, gaps []Gap) {
 		switch {
 		case mark.Gap != "":
 			if p != nil && (p.position < mark.Position || p.position == mark.After) {
-				t.restart(p, mark.Position)
+				t.restartAt(p, mark.Position)
 				gaps = append(gaps, Gap{name, mark.Gap})
 			}
 		case bayeux.KindOf(m.Channel) == bayeux.Broadcast && mark.Position > 0:
-			pass = t.take(p, bayeux.CleanChannel(m.Channel), mark.Position) && pass
+			pass = t.recordMessage(p, bayeux.CleanChannel(m.Channel), mark.Position) && pass
 		case p == nil:
 		case p.position == 0, m.Channel == bayeux.MetaSubscribe && p.position < mark.Position:
-			t.restart(p, mark.Position)
+			t.restartAt(p, mark.Position)
 		default:
 			p.position = max(p.position, mark.Position)
 		}
@@ -203,10 +204,10 @@ func (t *Tracker) forgetUnmarked(subscriptions, marks bayeux.RawJSON) (gaps []Ga
 	return gaps
 }
 
-// take notes a message that names the subscription p, and reports whether it is new. One that was on its way during an
+// recordMessage notes a message that names the subscription p, and reports whether it is new. One that was on its way during an
 // unsubscribe names a subscription that has ended or begun anew, and the comet does not send it again for the others.
-func (t *Tracker) take(p *place, channel string, position uint64) (isNew bool) {
-	isNew = (p == nil || p.position < position || t.awaits(channel, position)) && !t.had(channel, position)
+func (t *Tracker) recordMessage(p *place, channel string, position uint64) (isNew bool) {
+	isNew = (p == nil || p.position < position || t.anyBehind(channel, position)) && !t.isDuplicate(channel, position)
 	if p != nil {
 		if p.position == 0 {
 			p.start = position - 1
@@ -214,17 +215,17 @@ func (t *Tracker) take(p *place, channel string, position uint64) (isNew bool) {
 		p.position, p.known = max(p.position, position), true
 	}
 	if isNew && (p == nil || position <= p.start) {
-		t.remember(stretch{channel, position - 1, position})
+		t.rememberRange(seenRange{channel, position - 1, position})
 	}
 	return isNew
 }
 
-// had reports whether any subscription has brought this message already.
-func (t *Tracker) had(channel string, position uint64) bool {
+// isDuplicate reports whether any subscription has brought this message already.
+func (t *Tracker) isDuplicate(channel string, position uint64) bool {
 	for _, p := range t.places {
-		if p.has(channel, position) {
+		if p.contains(channel, position) {
 			return true
 		}
 	}
-	return slices.ContainsFunc(t.past, func(s stretch) bool { return s.has(channel, position) })
+	return slices.ContainsFunc(t.past, func(s seenRange) bool { return s.contains(channel, position) })
 }

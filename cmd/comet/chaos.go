@@ -10,11 +10,13 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/halleycomet/halley/internal/crowd"
 	"github.com/halleycomet/halley/internal/crowd/chaos"
 	"github.com/halleycomet/halley/internal/program/cli"
+	"github.com/halleycomet/halley/internal/program/escape"
 )
 
 func chaosCommand() cli.Command {
@@ -29,7 +31,7 @@ func chaosCommand() cli.Command {
 			c.declare(s)
 			return cli.Action{
 				Check: func() error { return c.check(s) },
-				Run:   c.start,
+				Run:   c.runChaos,
 			}
 		},
 	}
@@ -37,12 +39,12 @@ func chaosCommand() cli.Command {
 
 // chaosSettings are the settings of the command, including those of a run.
 type chaosSettings struct {
-	run   chaos.Config
-	entry entry
+	run    chaos.Config
+	client clientFlags
 
 	at, every []string
 	compose   string
-	deeds     []string
+	actions   []string
 	outage    time.Duration
 	seed      int
 
@@ -64,8 +66,8 @@ func (c *chaosSettings) declare(s *cli.Settings) {
 	for _, d := range chaos.AllActions() {
 		deeds = append(deeds, string(d))
 	}
-	c.deeds = slices.Clone(deeds)
-	s.Words(&c.deeds, "deeds", "DEED", deeds, "Kinds of faults to choose from.").NoEnv()
+	c.actions = slices.Clone(deeds)
+	s.Words(&c.actions, "deeds", "DEED", deeds, "Kinds of faults to choose from.").NoEnv()
 	s.Duration(&c.outage, "outage", "How long a container stays down.").NoEnv()
 	s.Int(&c.seed, "seed", "NUMBER", "Seed of the random choices, to repeat a run. 0 picks one and prints it.").NoEnv()
 
@@ -87,13 +89,13 @@ func (c *chaosSettings) declare(s *cli.Settings) {
 		strings.Join(chaos.Expectable(), ", ")+".").NoEnv()
 	s.String(&c.report, "report", "FILE", "Also write the report to this file, as an HTML page.").NoEnv().Created()
 	s.Bool(&c.asJSON, "json", "Print the report as JSON.").NoEnv()
-	c.entry.declare(s)
-	c.entry.declareLogin(s)
+	c.client.declare(s)
+	c.client.declareLogin(s)
 }
 
 func (c *chaosSettings) check(s *cli.Settings) error {
 	r := cli.NewReport(s)
-	errs := []error{c.plan()}
+	errs := []error{c.planFaults()}
 	for _, name := range []string{"deeds", "outage", "seed"} {
 		if c.compose == "" && s.Source(name) != name {
 			r.Add(name, errors.New("only works with --compose, which is missing"))
@@ -102,7 +104,7 @@ func (c *chaosSettings) check(s *cli.Settings) error {
 	if c.outage < 0 {
 		r.Add("outage", fmt.Errorf("%v is negative", c.outage))
 	}
-	c.run.Login = c.entry.login
+	c.run.Login = c.client.login
 	r.All(c.run.Validate(), nil)
 	c.expectations = nil
 	for _, text := range c.expect {
@@ -113,16 +115,16 @@ func (c *chaosSettings) check(s *cli.Settings) error {
 		}
 		c.expectations = append(c.expectations, e)
 	}
-	return errors.Join(append(errs, r.Err(), c.entry.check())...)
+	return errors.Join(append(errs, r.Err(), c.client.check())...)
 }
 
-// plan parses which faults to cause when.
-func (c *chaosSettings) plan() error {
+// planFaults parses which faults to cause when.
+func (c *chaosSettings) planFaults() error {
 	var errs []error
 	var service *chaos.Compose
 	if c.compose != "" {
 		service = &chaos.Compose{Service: c.compose, Outage: c.outage}
-		for _, d := range c.deeds {
+		for _, d := range c.actions {
 			if !slices.Contains(chaos.AllActions(), chaos.ContainerAction(d)) {
 				errs = append(errs, fmt.Errorf("--deeds: %q is not one of %v", d, chaos.AllActions()))
 			}
@@ -156,7 +158,8 @@ func (c *chaosSettings) plan() error {
 			p.Act, bare = service, true
 		}
 		if flag == "--every" {
-			if p.Every = at; at < time.Second {
+			p.Every = at
+			if at < time.Second {
 				errs = append(errs, fmt.Errorf("%s: %v is less than a second", flag, at))
 			}
 		}
@@ -175,12 +178,12 @@ func (c *chaosSettings) plan() error {
 	return errors.Join(errs...)
 }
 
-func (c *chaosSettings) start(ctx context.Context, call cli.Call) error {
-	c.run.URL, c.run.TLS, c.run.Token, c.run.Header = call.Args[0], c.entry.config, c.entry.token, c.entry.header
+func (c *chaosSettings) runChaos(ctx context.Context, call cli.Call) error {
+	c.run.URL, c.run.TLS, c.run.Token, c.run.Header = call.Args[0], c.client.config, c.client.token, c.client.header
 	screen := &liveLine{w: call.Stderr, terminal: cli.IsTerminal(call.Stderr)}
-	c.run.Log, c.run.Progress = screen.say, screen.progress
+	c.run.Log, c.run.Progress = screen.printLine, screen.showProgress
 	if c.compose != "" {
-		screen.say(fmt.Sprintf("to repeat these random faults, use --seed %d", c.seed))
+		screen.printLine(fmt.Sprintf("to repeat these random faults, use --seed %d", c.seed))
 	}
 	report, err := chaos.Run(ctx, c.run)
 	screen.clear()
@@ -188,14 +191,14 @@ func (c *chaosSettings) start(ctx context.Context, call cli.Call) error {
 		return cli.Usagef("%v", err)
 	}
 	if err != nil {
-		return c.entry.explainError(c.run.URL, err)
+		return c.client.explainError(c.run.URL, err)
 	}
-	return errors.Join(c.write(report, call.Stdout), report.Failed(), report.Broken(), report.Check(c.expectations))
+	return errors.Join(c.writeReport(report, call.Stdout), report.Failed(), report.Broken(), report.Check(c.expectations))
 }
 
-// write writes the whole report even if the HTML page cannot be written: a run may have taken
+// writeReport writes the whole report even if the HTML page cannot be written: a run may have taken
 // hours.
-func (c *chaosSettings) write(report *chaos.Report, stdout io.Writer) error {
+func (c *chaosSettings) writeReport(report *chaos.Report, stdout io.Writer) error {
 	var err error
 	if c.asJSON {
 		e := json.NewEncoder(stdout)
@@ -219,4 +222,59 @@ func (c *chaosSettings) write(report *chaos.Report, stdout io.Writer) error {
 		pageErr = fmt.Errorf("--report: %w", pageErr)
 	}
 	return errors.Join(err, pageErr)
+}
+
+// liveLine shows the progress of a run: on a terminal in one line that changes, otherwise in a new
+// line now and then.
+type liveLine struct {
+	w        io.Writer
+	terminal bool
+
+	mu    sync.Mutex
+	shown bool          // guarded by mu: the line is on the screen
+	last  time.Duration // guarded by mu: when the last plain line was written
+}
+
+// plainEvery is the time between two lines without a terminal.
+const plainEvery = 10 * time.Second
+
+// printLine prints a line that stays.
+func (l *liveLine) printLine(text string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.clearLocked()
+	fmt.Fprintf(l.w, "comet: %s\n", escape.Text(text))
+}
+
+func (l *liveLine) clear() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.clearLocked()
+}
+
+func (l *liveLine) clearLocked() {
+	if l.shown {
+		fmt.Fprint(cli.Unescaped(l.w), "\r\x1b[K")
+		l.shown = false
+	}
+}
+
+func (l *liveLine) showProgress(p chaos.Progress) {
+	at := fmt.Sprintf("%3.0f of %.0f s", p.At.Seconds(), p.Of.Seconds())
+	if p.At > p.Of {
+		at = fmt.Sprintf("finishing for %.0f s", (p.At - p.Of).Seconds())
+	}
+	text := fmt.Sprintf("%s  %d of %d clients connected  %d published/s  %d delivered/s  %d handshakes/s",
+		at, p.Connected, p.Clients, p.Published, p.Delivered, p.Handshakes)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.terminal {
+		fmt.Fprintf(cli.Unescaped(l.w), "\r%s\x1b[K", text)
+		l.shown = true
+		return
+	}
+	if p.At-l.last >= plainEvery {
+		l.last = p.At
+		fmt.Fprintf(l.w, "comet: %s\n", text)
+	}
 }

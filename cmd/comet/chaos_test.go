@@ -68,7 +68,7 @@ func TestChaosResumeFails(t *testing.T) {
 	}
 }
 
-// What a run has found is told also where its page cannot be written.
+// The report is printed even if its HTML page cannot be written.
 func TestChaosWithoutItsPage(t *testing.T) {
 	t.Parallel()
 	server := lone(t)
@@ -84,7 +84,7 @@ func TestChaosWithoutItsPage(t *testing.T) {
 	}
 }
 
-// Who ends it early gets the report of what was until then.
+// An interrupted run prints its report so far.
 func TestChaosIsInterrupted(t *testing.T) {
 	t.Parallel()
 	server := lone(t)
@@ -96,7 +96,7 @@ func TestChaosIsInterrupted(t *testing.T) {
 	}
 }
 
-// Before there is anything to report, nobody can say that all was as expected.
+// A run that is interrupted before it has results does not meet its expectations.
 func TestChaosIsInterruptedEarly(t *testing.T) {
 	server := lone(t)
 	c := start(t, nil, nil, append(shortChaos, "--settle", "1h", server.URL)...)
@@ -107,11 +107,11 @@ func TestChaosIsInterruptedEarly(t *testing.T) {
 	}
 }
 
-// Without a time of its own the first fault of a short run happens in its middle.
+// By default, the first fault of a short run comes halfway through.
 func TestWhenAContainerIsTaken(t *testing.T) {
 	for duration, want := range map[time.Duration]time.Duration{4 * time.Second: 2 * time.Second, time.Minute: 10 * time.Second} {
 		c := chaosSettings{run: chaos.Config{Duration: duration}, compose: "comet"}
-		if err := c.plan(); err != nil || len(c.run.Plan) != 1 || c.run.Plan[0].At != want {
+		if err := c.planFaults(); err != nil || len(c.run.Plan) != 1 || c.run.Plan[0].At != want {
 			t.Errorf("%v: %v, %+v", duration, err, c.run.Plan)
 		}
 	}
@@ -149,5 +149,39 @@ func TestChaosOfWrongUsage(t *testing.T) {
 				t.Errorf("%q: no word of %q: %s", c.args, text, got.stderr)
 			}
 		}
+	}
+}
+
+// On a terminal, the progress line is redrawn below the other output.
+func TestLiveLineOnATerminal(t *testing.T) {
+	var out strings.Builder
+	l := &liveLine{w: &out, terminal: true}
+	l.printLine("begins")
+	l.showProgress(chaos.Progress{At: time.Second, Of: time.Minute, Connected: 9, Clients: 10, Published: 5, Delivered: 50, Handshakes: 1})
+	l.showProgress(chaos.Progress{At: 2 * time.Second, Of: time.Minute, Connected: 10, Clients: 10})
+	l.printLine("a fault")
+	l.showProgress(chaos.Progress{At: 64 * time.Second, Of: time.Minute, Connected: 8, Clients: 10})
+	l.clear()
+	want := "comet: begins\n" +
+		"\r  1 of 60 s  9 of 10 clients connected  5 published/s  50 delivered/s  1 handshakes/s\x1b[K" +
+		"\r  2 of 60 s  10 of 10 clients connected  0 published/s  0 delivered/s  0 handshakes/s\x1b[K" +
+		"\r\x1b[Kcomet: a fault\n" +
+		"\rfinishing for 4 s  8 of 10 clients connected  0 published/s  0 delivered/s  0 handshakes/s\x1b[K" +
+		"\r\x1b[K"
+	if out.String() != want {
+		t.Errorf("%q\nwant %q", out.String(), want)
+	}
+}
+
+// Without a terminal, progress is printed periodically.
+func TestLiveLineInAFile(t *testing.T) {
+	var out strings.Builder
+	l := &liveLine{w: &out}
+	for s := range 25 {
+		l.showProgress(chaos.Progress{At: time.Duration(s+1) * time.Second, Of: time.Minute})
+	}
+	l.clear()
+	if text := out.String(); strings.Count(text, "\n") != 2 || !strings.HasPrefix(text, "comet:  10 of 60 s") || strings.Contains(text, "\x1b") {
+		t.Errorf("%q", text)
 	}
 }

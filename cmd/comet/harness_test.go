@@ -6,12 +6,15 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -193,4 +196,65 @@ func (m *served) subscribed(channel string) {
 			return !s.Peer && s.State == "connected" && slices.Contains(s.Channels, channel)
 		})
 	})
+}
+
+// replayed subscribes to all that is kept of /d, and returns the first answer with a message.
+func (m *served) replayed() (answer string) {
+	post := func(body string) string {
+		resp, err := admins.Post("http://"+m.Listen+"/cometd", "application/json", strings.NewReader(body))
+		if err != nil || resp.StatusCode != http.StatusOK {
+			m.t.Fatal(resp, err)
+		}
+		defer resp.Body.Close()
+		text, _ := io.ReadAll(resp.Body)
+		return string(text)
+	}
+	replies, err := bayeux.Parse([]byte(post(`{"channel":"/meta/handshake"}`)))
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	id := `"clientId":"` + replies[0].ClientID + `"`
+	post(`{"channel":"/meta/subscribe","subscription":"/d","ext":{"replay":{"/d":-2}},` + id + `}`)
+	m.until("a message", func() bool {
+		answer = post(`{"channel":"/meta/connect","advice":{"timeout":0},` + id + `}`)
+		return strings.Contains(answer, "replayId")
+	})
+	return answer
+}
+
+// member is a comet of a cloud on loopback.
+func member(t *testing.T, name string, args ...string) *served {
+	t.Helper()
+	return serve(t, append([]string{"--name", name, "--listen", testenv.Addr(t), "--admin", "127.0.0.1:0", "--gossip", testenv.Addr(t)}, args...)...)
+}
+
+func written(t *testing.T, name, text string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), name)
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// behindLogin puts a comet behind a login that holds there alone. Clients without it get the status.
+func behindLogin(t *testing.T, server *served, status int) string {
+	return filtered(t, server, func(w http.ResponseWriter, r *http.Request) bool {
+		switch {
+		case r.URL.Path == "/login" && r.PostFormValue("password") == "right":
+			w.Header().Set("Set-Cookie", "session="+server.Tag)
+		case r.URL.Path == "/login":
+			w.WriteHeader(http.StatusUnauthorized)
+		case strings.Contains(r.Header.Get("Cookie"), "session="+server.Tag):
+			return true
+		default:
+			http.Redirect(w, r, "/login.html", status)
+		}
+		return false
+	})
+}
+
+func lone(t *testing.T, args ...string) *served {
+	t.Helper()
+	return serve(t, append([]string{"--name", "lone", "--listen", "127.0.0.1:0"}, args...)...)
 }

@@ -23,18 +23,18 @@ func loadCommand() cli.Command {
 		Declare: func(s *cli.Settings) cli.Action {
 			cfg, asJSON := load.DefaultConfig(), false
 			declareLoad(s, &cfg)
-			var entry entry
-			entry.declare(s)
+			var flags clientFlags
+			flags.declare(s)
 			s.Bool(&asJSON, "json", "Print the report as JSON.").NoEnv()
 			check := func() error {
 				r := cli.NewReport(s)
 				r.All(cfg.Validate(), nil)
-				return errors.Join(r.Err(), entry.check())
+				return errors.Join(r.Err(), flags.check())
 			}
 			return cli.Action{Check: check, Run: func(ctx context.Context, call cli.Call) error {
-				cfg.URL, cfg.TLS, cfg.Token, cfg.Header = call.Args[0], entry.config, entry.token, entry.header
+				cfg.URL, cfg.TLS, cfg.Token, cfg.Header = call.Args[0], flags.config, flags.token, flags.header
 				cfg.Log = func(line string) { fmt.Fprintf(call.Stderr, "comet: %s\n", escape.Text(line)) }
-				return entry.explainError(cfg.URL, runLoad(ctx, cfg, asJSON, call.Stdout))
+				return flags.explainError(cfg.URL, runLoad(ctx, cfg, asJSON, call.Stdout))
 			}}
 		},
 	}

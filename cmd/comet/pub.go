@@ -35,10 +35,10 @@ func pubCommand(stdin io.Reader) cli.Command {
 					return err
 				}
 				if s.Source("user") != "user" { // given, even if empty: a private message must not go to everybody
-					caller.entry, caller.timeout = &flags.entry, flags.timeout
+					caller.client, caller.timeout = &flags.client, flags.timeout
 					return caller.publish(ctx, call.Args[0], user, call.Args[1], data)
 				}
-				return pub(ctx, flags, call.Args[0], call.Args[1], data, call.Stderr)
+				return runPub(ctx, flags, call.Args[0], call.Args[1], data, call.Stderr)
 			}}
 		},
 	}
@@ -73,35 +73,35 @@ func readData(arg string, stdin io.Reader) (bayeux.RawJSON, error) {
 	return bayeux.RawJSON(data), nil
 }
 
-func pub(ctx context.Context, flags *toolFlags, url, channel string, data bayeux.RawJSON, stderr io.Writer) error {
+func runPub(ctx context.Context, flags *toolFlags, url, channel string, data bayeux.RawJSON, stderr io.Writer) error {
 	switch channel {
 	case bayeux.MetaHandshake, bayeux.MetaConnect, bayeux.MetaSubscribe, bayeux.MetaUnsubscribe, bayeux.MetaDisconnect:
 		// The server would take the message for a request of the protocol, and might report success.
 		return fmt.Errorf("cannot publish to %q: the channel is reserved for the Bayeux protocol", channel)
 	}
-	work := newOnce()
+	work := newOneShot()
 	var last error
-	cfg := flags.config(url)
+	cfg := flags.clientConfig(url)
 	var c *client.Client
 	cfg.OnHandshake = func(client.Reply) {
 		// Once only: after a failure nobody knows whether it was published.
-		work.done(explainRefusal(c.Publish(ctx, channel, data), channel))
+		work.finish(explainRefusal(c.Publish(ctx, channel, data), channel))
 	}
-	waits := &retries{w: stderr}
+	waits := &retryNotice{w: stderr}
 	cfg.OnRetry = func(err error) {
-		if redirected(url, err) != nil {
-			work.done(err)
+		if redirectError(url, err) != nil {
+			work.finish(err)
 			return
 		}
 		last = err
-		waits.failed(err)
+		waits.onRetry(err)
 	}
-	c, err := flags.entry.newClient(cfg, nil)
+	c, err := flags.client.newClient(cfg, nil)
 	if err != nil {
 		return err
 	}
 	err = work.run(ctx, flags.timeout, c, func() error { return last })
-	return flags.entry.explainError(url, err)
+	return flags.client.explainError(url, err)
 }
 
 // explainRefusal says that it was the publish that the server refused, and names the most common cause.

@@ -4,11 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
+	"net/url"
+	"os"
+	"os/signal"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/halleycomet/halley/cluster"
+	"github.com/halleycomet/halley/comet"
+	"github.com/halleycomet/halley/comet/node"
+	"github.com/halleycomet/halley/internal/net/hostaddr"
+	"github.com/halleycomet/halley/internal/program/admin"
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/program/sdnotify"
 )
@@ -45,7 +55,7 @@ func serveCommand() cli.Command {
 
 // runComet runs one incarnation of the comet until ctx ends, and waits at most --drain-timeout for it to leave.
 func runComet(ctx context.Context, set *settings, log *zap.Logger, level zap.AtomicLevel) error {
-	found := homes(set) // before binding, so that changes during binding are noticed
+	found := newAddrWatcher(set) // before binding, so that changes during binding are noticed
 	listeners, err := set.Bind()
 	if err != nil {
 		return err
@@ -78,4 +88,107 @@ func runComet(ctx context.Context, set *settings, log *zap.Logger, level zap.Ato
 	case <-late:
 		return fmt.Errorf("drain-timeout: still not stopped %v after the signal", set.drain)
 	}
+}
+
+// errMoved restarts a comet whose address has been replaced by another one.
+//
+// The new comet is another incarnation, without the sessions of the old one. Keeping them would
+// require the other nodes to find the same incarnation at the new address. But memberlist refuses a
+// node with another address ("Conflicting address") until it has forgotten the old one, after 30 s
+// or more, and balancers move the clients of a silent comet away after 5 s.
+var errMoved = errors.New("the comet has another address")
+
+// newAddrWatcher returns the addresses that the comet has found for itself, and without which nobody reaches
+// it.
+func newAddrWatcher(set *settings) hostaddr.Watcher {
+	found := set.GossipAddrWatcher()
+	found.AddBound(set.Listen)
+	switch {
+	case !set.inCloud():
+		// It has no URL to announce.
+	case set.url() != "":
+		found.AddAdvertisedURL(set.url())
+	default:
+		found.AddAdvertised(set.Listen)
+	}
+	return found
+}
+
+// watchAddress returns errMoved when the comet's address has changed, and nil when ctx ends.
+func watchAddress(ctx context.Context, found hostaddr.Watcher, log *zap.Logger) error {
+	from, to := found.WaitForChange(ctx)
+	if !to.IsValid() {
+		return nil
+	}
+	log.Warn("this node's address has changed, restarting the comet", zap.Stringer("from", from), zap.Stringer("to", to))
+	return errMoved
+}
+
+// ignoreHangups logs SIGHUP until stop is called. Whoever sends it expects a reload, as from a balancer, and by default
+// it would kill the process.
+func ignoreHangups(log *zap.Logger) (stop func()) {
+	hangups, ended := make(chan os.Signal, 1), make(chan struct{})
+	signal.Notify(hangups, syscall.SIGHUP)
+	go func() {
+		defer close(ended)
+		for range hangups {
+			log.Warn("ignored SIGHUP: settings need a restart, and files of certificates, tokens and rules are reloaded when they change")
+		}
+	}()
+	return func() {
+		signal.Stop(hangups)
+		close(hangups)
+		<-ended
+	}
+}
+
+// announceStore tells the gossip how the comet sees its store, for the page of the balancers, until ctx ends.
+func announceStore(ctx context.Context, n *node.Node) error {
+	for tick := time.Tick(time.Second); ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick:
+		}
+		switch info := n.Server().InspectStore(); {
+		case !info.Up:
+			n.Cluster().SetStore(cluster.StoreDown)
+		case !info.Agreed:
+			n.Cluster().SetStore(cluster.StoreMismatch)
+		default:
+			n.Cluster().SetStore(cluster.StoreUp)
+		}
+	}
+}
+
+// adminQueries show sessions, channels and the store on the admin listener.
+func adminQueries(server *comet.Server) map[string]func(url.Values) (any, error) {
+	return map[string]func(url.Values) (any, error){
+		"/sessions": queryHandler(server.InspectSessions),
+		"/channels": queryHandler(server.InspectChannels),
+		"/store":    func(parameters url.Values) (any, error) { return server.InspectStore(), admin.CheckParams(parameters) },
+	}
+}
+
+func queryHandler[T any](inspect func(comet.Query) comet.Page[T]) func(url.Values) (any, error) {
+	return func(parameters url.Values) (any, error) {
+		q, err := readQuery(parameters)
+		if err != nil {
+			return nil, err
+		}
+		return inspect(q), nil
+	}
+}
+
+func readQuery(parameters url.Values) (q comet.Query, err error) {
+	if err = admin.CheckParams(parameters, "prefix", "offset", "limit"); err != nil {
+		return q, err
+	}
+	q.Prefix = parameters.Get("prefix")
+	q.Offset, err = admin.IntParam(parameters, "offset", math.MaxInt32)
+	if err != nil {
+		return q, err
+	}
+	q.Limit, err = admin.IntParam(parameters, "limit", comet.MaxPage)
+	return q, err
 }

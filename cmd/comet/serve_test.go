@@ -1,26 +1,30 @@
 package main
 
 import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"io"
 	"net"
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/cluster"
+	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/test/testenv"
+	"github.com/halleycomet/halley/internal/test/tlstest"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
-// member is a comet of a cloud on loopback.
-func member(t *testing.T, name string, args ...string) *served {
-	t.Helper()
-	return serve(t, append([]string{"--name", name, "--listen", testenv.Addr(t), "--admin", "127.0.0.1:0", "--gossip", testenv.Addr(t)}, args...)...)
-}
-
-// Two comets find each other by gossip, a message crosses, and SIGTERM of one is
-// known to the other before the one has ended.
+// Two comets find each other by gossip and exchange a message. After SIGTERM, one announces its leave before it exits.
 func TestCloud(t *testing.T) {
 	testenv.NoLeaks(t)
 	defer admins.CloseIdleConnections()
@@ -145,6 +149,250 @@ func TestExampleFileChecks(t *testing.T) {
 	for _, name := range []string{"listen", "gossip-advertise", "oort-channels", "browser-cookie-partitioned", "HALLEY_OORT_SECRET"} {
 		if !strings.Contains(example.stdout.String(), "#"+name+":") && !strings.Contains(example.stdout.String(), name) {
 			t.Errorf("no %s in the example", name)
+		}
+	}
+}
+
+func TestFirstCometIsReadyButAlone(t *testing.T) {
+	t.Parallel()
+	gossip := testenv.Addr(t)
+	first := lone(t, "--name", "a", "--admin", "127.0.0.1:0", "--gossip", gossip, "--join", gossip)
+	first.says(first.stderr, "alone: the join list leads only to this node")
+	first.until("ready but alone", func() bool {
+		status, body := first.get("/readyz")
+		return status == http.StatusOK && strings.HasPrefix(body, "ready, but alone")
+	})
+	lone(t, "--name", "b", "--gossip", "127.0.0.1:0", "--join", gossip)
+	first.until("company", func() bool { _, body := first.get("/readyz"); return body == "ready\n" })
+}
+
+func TestIsolatedCometIsReadyAndWarns(t *testing.T) {
+	t.Parallel()
+	server := lone(t, "--admin", "127.0.0.1:0", "--oort", "http://"+testenv.Addr(t)+"/cometd")
+	server.until("isolation", func() bool { return server.metric("halley_oort_isolated") == "1" })
+	status, body := server.get("/readyz")
+	if status != http.StatusOK || body != "ready; warning: linked with none of its oort servers (no connection)\n" {
+		t.Errorf("%d %s", status, body)
+	}
+}
+
+func TestGossipTellsVersionAndStore(t *testing.T) {
+	t.Parallel()
+	addr := testenv.Addr(t)
+	store := start(t, nil, nil, "store", "--listen", addr, "--store-dir", t.TempDir())
+	defer store.stop()
+	store.says(store.stderr, `"msg":"listening"`)
+	server := lone(t, "--gossip", "127.0.0.1:0", "--durable-channels", "/d", "--store", "nats://"+addr)
+
+	cfg := cluster.DefaultConfig()
+	cfg.Name, cfg.Tag, cfg.Role, cfg.Bind, cfg.Join = "b", "t", cluster.RoleBalancer, "127.0.0.1:0", []string{server.Gossip}
+	members, err := cluster.New(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error)
+	go func() { ended <- members.Run(ctx) }()
+	defer func() { cancel(); <-ended }()
+	hears := func(state cluster.StoreState) {
+		server.until("the store is "+string(state), func() bool {
+			return slices.ContainsFunc(members.View().Nodes, func(n cluster.Node) bool { return n.Store == state && n.Version == cli.Version() })
+		})
+	}
+	hears(cluster.StoreUp)
+	store.stop()
+	hears(cluster.StoreDown)
+}
+
+// withSecret runs a comet of a cloud with this HALLEY_OORT_SECRET. change reaches settings that have no flag.
+func withSecret(t *testing.T, name, secret string, change func(*settings), more ...string) *served {
+	t.Helper()
+	m := &served{command: &command{t: t, stderr: newOutput(), ended: make(chan struct{})}, Listen: testenv.Addr(t), Admin: testenv.Addr(t), Gossip: testenv.Addr(t)}
+	p := &cli.Program{Name: "comet", Default: "serve", Commands: []cli.Command{{Name: "serve", Declare: func(s *cli.Settings) cli.Action {
+		set := declareServe(s)
+		return cli.Action{Check: set.check, Run: func(ctx context.Context, call cli.Call) error {
+			change(set)
+			log, level := set.Log(call.Stderr, "comet")
+			return runComet(ctx, set, log, level)
+		}}
+	}}}}
+	environment := map[string]string{"HALLEY_OORT_SECRET": secret}
+	var ctx context.Context
+	ctx, m.cancel = context.WithCancel(t.Context())
+	go func() {
+		defer close(m.ended)
+		m.status = p.Run(ctx, cli.Call{
+			Args:      append([]string{"serve", "--name", name, "--listen", m.Listen, "--admin", m.Admin, "--gossip", m.Gossip}, more...),
+			LookupEnv: func(name string) (string, bool) { value, ok := environment[name]; return value, ok },
+			Stdout:    io.Discard, Stderr: m.stderr,
+		})
+	}()
+	t.Cleanup(func() { m.stop() })
+	m.says(m.stderr, `"msg":"listening"`)
+	return m
+}
+
+// checked returns the answer to a balancer's health check.
+func (m *served) checked() (status int, body string) {
+	m.t.Helper()
+	resp, err := admins.Post("http://"+m.Listen+"/cometd", "application/json", strings.NewReader("[]"))
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	text, _ := io.ReadAll(resp.Body)
+	return resp.StatusCode, string(text)
+}
+
+// Of two comets without a link the younger steps back, until it is the last one.
+func TestCutOffCometIsNeitherReadyNorHealthy(t *testing.T) {
+	t.Parallel()
+	soon := func(set *settings) { set.oort.StepBackAfter = 200 * time.Millisecond }
+	a := withSecret(t, "a", "right", soon)
+	b := withSecret(t, "b", "wrong", soon, "--join", a.Gossip)
+	answers := func(m *served, want int, cause string) {
+		t.Helper()
+		m.until("/readyz and the check say: "+cmp.Or(cause, "well"), func() bool {
+			ready, why := m.get("/readyz")
+			healthy, explained := m.checked()
+			return ready == want && healthy == want && strings.Contains(why, cause) && strings.Contains(explained, cause)
+		})
+	}
+	answers(b, http.StatusServiceUnavailable, "cannot reach a (it refuses the handshake")
+	b.says(b.stderr, "stepping back")
+	a.says(a.stderr, "a comet is alive, but not linked with this one")
+	answers(a, http.StatusOK, "")
+
+	a.stop()
+	answers(b, http.StatusOK, "")
+}
+
+// The other comet takes its secret as it is, as an earlier release does.
+func TestSecretFromTheVariableLinks(t *testing.T) {
+	t.Parallel()
+	for ours, theirs := range map[string]string{"new,old": "old", "word\n": "word\n"} {
+		a := withSecret(t, "a", ours, func(*settings) {})
+		b := withSecret(t, "b", "replaced", func(set *settings) { set.oort.Secret = theirs }, "--join", a.Gossip)
+		for _, m := range []*served{a, b} {
+			m.until("they are linked", func() bool { return m.metric(`halley_oort_links{state="joined"}`) == "1" })
+		}
+		if warned := strings.Contains(a.stderr.String(), "short enough to be guessed"); warned != strings.Contains(ours, ",") {
+			t.Errorf("%q: a warning of short parts: %v", ours, warned)
+		}
+	}
+}
+
+// Other nodes can kill a comet only with --demo-kill, which is off by default.
+func TestWhoLetsItselfBeKilled(t *testing.T) {
+	for _, willing := range []bool{false, true} {
+		set := declareServe(&cli.Settings{})
+		set.Name, set.Listen, set.Gossip = "a", "127.0.0.1:0", "127.0.0.1:0"
+		if set.demoKill {
+			t.Error("it lets itself be killed unless it is told not to")
+		}
+		set.demoKill = willing
+		listeners, err := set.Bind()
+		if err != nil {
+			t.Fatal(err)
+		}
+		listeners.Close()
+		cfg, err := set.nodeConfig(listeners.Listen, zap.NewNop())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := cfg.Cluster.OnKill != nil; got != willing {
+			t.Errorf("--demo-kill=%v: %v", willing, got)
+		}
+	}
+}
+
+func TestAdminShowsSessionsAndChannels(t *testing.T) {
+	server := lone(t, "--admin", "127.0.0.1:0")
+	start(t, nil, nil, "sub", server.URL, "/news/*", "/a")
+	server.subscribed("/news/*")
+	var sessions comet.Page[comet.SessionInfo]
+	server.until("a connect is held", func() bool {
+		_, body := server.get("/sessions?limit=5")
+		if err := json.Unmarshal([]byte(body), &sessions); err != nil {
+			t.Fatalf("%v in %s", err, body)
+		}
+		return sessions.Matched == 1 && sessions.Items[0].Held
+	})
+	if s := sessions.Items[0]; !strings.HasPrefix(s.ID, server.Tag) || len(s.ID) != 12 || s.Transport != "websocket" || s.State != "connected" || s.Subscriptions != 2 {
+		t.Errorf("%+v", s)
+	}
+	if _, body := server.get("/channels?prefix=/news"); !strings.Contains(body, `"items":[{"name":"/news/*","subscribers":1,"peers":0}]`) {
+		t.Errorf("%s", body)
+	}
+	for path, want := range map[string]int{
+		"/sessions?offset=-1": 400, "/sessions?limit=1001": 400, "/channels?page=2": 400, "/sessions?prefix=nobody": 200, "/debug/pprof/heap": 200,
+	} {
+		if status, body := server.get(path); status != want {
+			t.Errorf("%s: %d %.100s", path, status, body)
+		}
+	}
+}
+
+func TestLogLevelIsChanged(t *testing.T) {
+	server := lone(t, "--admin", "127.0.0.1:0")
+	_, before := server.get("/log-level")
+	r, err := http.NewRequest(http.MethodPut, "http://"+server.Admin+"/log-level", strings.NewReader(`{"level":"error"}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp, err := admins.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp.Body.Close()
+	if _, after := server.get("/log-level"); before != "{\"level\":\"info\"}\n" || resp.StatusCode != http.StatusOK || after != "{\"level\":\"error\"}\n" {
+		t.Errorf("%s, then %d, then %s", before, resp.StatusCode, after)
+	}
+	server.stop()
+	if strings.Contains(server.stderr.String(), `"msg":"leaving"`) {
+		t.Errorf("the level has no effect: %s", server.stderr)
+	}
+}
+
+func TestCometCAIsReread(t *testing.T) {
+	t.Parallel()
+	old, renewed := tlstest.New(t), tlstest.New(t)
+	trusted := filepath.Join(t.TempDir(), "ca.pem")
+	trust := func(a *tlstest.Authority) {
+		pem, err := os.ReadFile(a.File)
+		if err == nil {
+			err = os.WriteFile(trusted, pem, 0o600)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	run := func(name, ca string, more ...string) *served {
+		cert, key := renewed.Pair(t, t.TempDir(), time.Now().Add(time.Hour))
+		return serve(t, append(more, "--name", name, "--listen", "127.0.0.1:0", "--admin", "127.0.0.1:0",
+			"--gossip", "127.0.0.1:0", "--tls-cert", cert, "--tls-key", key, "--comet-ca", ca)...)
+	}
+	trust(old)
+	a := run("a", trusted)
+	trust(renewed)
+	a.until("the file is read again", func() bool { return a.metric(`halley_tls_reloads_total{file="`+trusted+`",result="ok"}`) == "1" })
+	run("b", renewed.File, "--join", a.Gossip)
+	a.until("they are linked", func() bool { return a.metric(`halley_oort_links{state="joined"}`) == "1" })
+	if a.metric(`halley_tls_reloads_total{result="ok"}`) != "0" {
+		t.Error("the metric of the single certificate has changed its labels")
+	}
+}
+
+func TestEachSecretIsAlsoTakenWithTheVariablesLineBreak(t *testing.T) {
+	t.Parallel()
+	for variable, want := range map[string][]string{
+		"\ufeffa\r\n":   {"\ufeffa\r\n", "\ufeffa"},
+		"old\n":         {"old\n"},
+		"new,old\n":     {"new\n", "old\n", "new,old\n"},
+		" new, old\r\n": {" new\r\n", " old\r\n", " new, old\r\n"},
+	} {
+		if got := untrimmedSecrets(variable); !slices.Equal(got, want) {
+			t.Errorf("%q: %q, want %q", variable, got, want)
 		}
 	}
 }

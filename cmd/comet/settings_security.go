@@ -51,12 +51,12 @@ func (s *settings) sharesCertificate(variable func(name string) string) bool {
 	return variable("HALLEY_TLS_LISTEN") == "" && !strings.HasPrefix(strings.ToLower(s.url()), "http:")
 }
 
-// tls reports whether there is a certificate, or a part of one.
-func (set *security) tls() bool { return len(set.certFiles)+len(set.keyFiles) > 0 }
+// hasCertificate reports whether there is a certificate, or a part of one.
+func (set *security) hasCertificate() bool { return len(set.certFiles)+len(set.keyFiles) > 0 }
 
 // scheme returns the scheme of the listener's URLs.
 func (set *security) scheme() string {
-	if set.tls() {
+	if set.hasCertificate() {
 		return "https"
 	}
 	return "http"
@@ -76,7 +76,7 @@ func (set *security) check(r *cli.Report, url string) {
 	certErr, keyErr := tlsfiles.Check(set.certFiles, set.keyFiles)
 	r.Add("tls-cert", certErr)
 	r.Add("tls-key", keyErr)
-	if scheme, _, _ := strings.Cut(strings.ToLower(url), "://"); set.tls() && (scheme == "http" || scheme == "ws") {
+	if scheme, _, _ := strings.Cut(strings.ToLower(url), "://"); set.hasCertificate() && (scheme == "http" || scheme == "ws") {
 		r.Add("url", errors.New("must be an https URL, since there is a certificate"))
 	}
 	r.All(set.accessToCheck().Validate(), nil)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"time"
 
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
@@ -120,7 +121,8 @@ func (n *storeNode) check() *cli.Report {
 }
 
 func (n *storeNode) findAddress() (err error) {
-	if n.cfg.Listen, err = hostaddr.Resolve(n.cfg.Listen); err != nil {
+	n.cfg.Listen, err = hostaddr.Resolve(n.cfg.Listen)
+	if err != nil {
 		return fmt.Errorf("%s: %w", n.source.Source("listen"), err)
 	}
 	return nil
@@ -157,4 +159,25 @@ func (n *storeNode) run(ctx context.Context) error {
 			zap.Strings("nodes", n.cfg.Nodes), zap.String("version", cli.Version()), zap.String("admin", adminAddr))
 	}
 	return tasks.Wait()
+}
+
+const (
+	// storeAloneWait is how long a node looks for the others before it counts as the first to start.
+	storeAloneWait = 5 * time.Second
+	// storeStartWait is below the 90 s after which systemd would kill a node that is still catching up.
+	storeStartWait = time.Minute
+)
+
+// checkStoreStart has a node count as started once it is healthy, so that a rolling restart keeps a majority. The wait
+// is limited, because the other nodes may be started only after this one.
+func checkStoreStart(checkHealth func() error, alone func() bool) sdnotify.Check {
+	began := time.Now()
+	aloneSince := began
+	return func() (bool, error) {
+		if !alone() {
+			aloneSince = time.Now()
+		}
+		err := checkHealth()
+		return err == nil || time.Since(aloneSince) >= storeAloneWait || time.Since(began) >= storeStartWait, err
+	}
 }

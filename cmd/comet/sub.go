@@ -36,7 +36,7 @@ func subCommand() cli.Command {
 				return flags.check()
 			}
 			return cli.Action{Check: check, Run: func(ctx context.Context, call cli.Call) error {
-				return sub(ctx, flags, since, call.Args[0], call.Args[1:], call)
+				return runSub(ctx, flags, since, call.Args[0], call.Args[1:], call)
 			}}
 		},
 	}
@@ -44,51 +44,52 @@ func subCommand() cli.Command {
 
 // subscriber keeps a subscription. Its fields belong to the goroutine of the callbacks.
 type subscriber struct {
-	client        *client.Client
-	ctx           context.Context
-	stop          context.CancelCauseFunc
-	channels      []string
-	past          bool // the first subscription begins in the past
-	out, warnings io.Writer
-	inTime        *time.Timer // stops the waiting for the first subscription
-	holds         bool        // the session has the subscription
-	held          bool        // some session had it
-	last          error       // the last failure
+	client         *client.Client
+	ctx            context.Context
+	stop           context.CancelCauseFunc
+	channels       []string
+	past           bool // the first subscription begins in the past
+	out, warnings  io.Writer
+	timeout        *time.Timer // stops the waiting for the first subscription
+	subscribed     bool        // the session has the subscription
+	everSubscribed bool        // some session had it
+	lastErr        error       // the last failure
 }
 
-func sub(ctx context.Context, flags *toolFlags, since time.Duration, url string, channels []string, call cli.Call) error {
+func runSub(ctx context.Context, flags *toolFlags, since time.Duration, url string, channels []string, call cli.Call) error {
 	running, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	s := &subscriber{ctx: running, stop: stop, channels: channels, past: since > 0, out: call.Stdout, warnings: call.Stderr}
 	late := make(chan struct{})
-	s.inTime = time.AfterFunc(flags.timeout, func() {
+	s.timeout = time.AfterFunc(flags.timeout, func() {
 		close(late)
 		stop(nil)
 	})
-	defer s.inTime.Stop()
+	defer s.timeout.Stop()
 
-	cfg := flags.config(url)
+	cfg := flags.clientConfig(url)
 	cfg.OnHandshake = func(client.Reply) {
-		s.holds = false
+		s.subscribed = false
 		s.subscribe()
 	}
-	waits := &retries{w: call.Stderr}
+	waits := &retryNotice{w: call.Stderr}
 	cfg.OnConnect = func() {
-		waits.connected()
+		waits.onConnect()
 		s.subscribe()
 	}
 	cfg.OnRetry = func(err error) {
 		// After the first subscription, a redirect may be temporary and is retried like any other failure.
-		if redirected(url, err) != nil && !s.held {
+		if redirectError(url, err) != nil && !s.everSubscribed {
 			stop(err)
 			return
 		}
-		s.last = err
-		waits.failed(err)
+		s.lastErr = err
+		waits.onRetry(err)
 	}
-	cfg.Durable, cfg.OnMessage, cfg.OnGap = true, s.print, s.warn
+	cfg.Durable, cfg.OnMessage, cfg.OnGap = true, s.printMessage, s.warnOfGap
 	var err error
-	if s.client, err = flags.entry.newClient(cfg, nil); err != nil {
+	s.client, err = flags.client.newClient(cfg, nil)
+	if err != nil {
 		return err
 	}
 	if s.past {
@@ -99,24 +100,24 @@ func sub(ctx context.Context, flags *toolFlags, since time.Duration, url string,
 	err = s.client.Run(running)
 	select {
 	case <-late:
-		return flags.entry.explainError(url, errInTime(flags.timeout, s.last))
+		return flags.client.explainError(url, timeoutError(flags.timeout, s.lastErr))
 	default:
 	}
 	if cause := context.Cause(running); err == nil && ctx.Err() == nil && cause != nil {
 		err = cause
 	}
-	return flags.entry.explainError(url, err)
+	return flags.client.explainError(url, err)
 }
 
 // subscribe subscribes the session unless it already is. If the connection breaks meanwhile, the
 // next OnConnect or OnHandshake tries again.
 func (s *subscriber) subscribe() {
-	if s.holds {
+	if s.subscribed {
 		return
 	}
 	replies, err := s.client.Batch(s.ctx, []client.Request{client.SubscribeRequest(s.channels...)})
 	if err != nil {
-		s.last = err
+		s.lastErr = err
 		return
 	}
 	if err := replies[0].Err(); err != nil {
@@ -124,13 +125,13 @@ func (s *subscriber) subscribe() {
 		return
 	}
 	for _, channel := range s.channels {
-		if s.past && !s.held && replies[0].ExtField(resume.Ext).Field(bayeux.CleanChannel(channel)) == "" {
+		if s.past && !s.everSubscribed && replies[0].ExtField(resume.Ext).Field(bayeux.CleanChannel(channel)) == "" {
 			s.stop(fmt.Errorf("--since: %s is not durable, so nothing of it is kept; see --durable-channels of comet serve", channel))
 			return
 		}
 	}
-	s.holds, s.held = true, true
-	s.inTime.Stop()
+	s.subscribed, s.everSubscribed = true, true
+	s.timeout.Stop()
 }
 
 var gapCauses = map[resume.Reason]string{
@@ -140,14 +141,14 @@ var gapCauses = map[resume.Reason]string{
 	resume.TooLarge:   "one is too large",
 }
 
-func (s *subscriber) warn(gap resume.Gap) {
-	if s.held { // otherwise subscribe has ended the command, and said why
+func (s *subscriber) warnOfGap(gap resume.Gap) {
+	if s.everSubscribed { // otherwise subscribe has ended the command, and said why
 		fmt.Fprintf(s.warnings, "comet: gap in %s: messages may be missing (%s)\n", escape.Text(gap.Subscription),
 			cmp.Or(gapCauses[gap.Reason], escape.Text(string(gap.Reason))))
 	}
 }
 
-func (s *subscriber) print(m *bayeux.Message) {
+func (s *subscriber) printMessage(m *bayeux.Message) {
 	data := m.Data
 	if data == "" {
 		data = "null"

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -15,7 +16,7 @@ import (
 type toolFlags struct {
 	transport client.Transport
 	timeout   time.Duration
-	entry     entry
+	client    clientFlags
 }
 
 // auto selects the transports of client.DefaultConfig.
@@ -26,18 +27,18 @@ func declareTool(s *cli.Settings, timeoutUsage string) *toolFlags {
 	cli.Enum(s, &f.transport, "transport", []client.Transport{auto, client.WebSocket, client.LongPolling},
 		"Transport to use. auto is WebSocket, or long-polling if that does not work.").NoEnv()
 	s.Duration(&f.timeout, "timeout", timeoutUsage).NoEnv()
-	f.entry.declare(s)
+	f.client.declare(s)
 	return f
 }
 
 func (f *toolFlags) check() error {
 	if f.timeout <= 0 {
-		return errors.Join(fmt.Errorf("--timeout: %v is not positive", f.timeout), f.entry.check())
+		return errors.Join(fmt.Errorf("--timeout: %v is not positive", f.timeout), f.client.check())
 	}
-	return f.entry.check()
+	return f.client.check()
 }
 
-func (f *toolFlags) config(url string) client.Config {
+func (f *toolFlags) clientConfig(url string) client.Config {
 	cfg := client.DefaultConfig(url)
 	if f.transport != auto {
 		cfg.Transports = []client.Transport{f.transport}
@@ -45,28 +46,72 @@ func (f *toolFlags) config(url string) client.Config {
 	return cfg
 }
 
-// retries tells the user why a tool is waiting, once each time the server is away. It belongs to
+// retryNotice tells the user why a tool is waiting, once each time the server is away. It belongs to
 // the goroutine of the callbacks.
-type retries struct {
+type retryNotice struct {
 	w    io.Writer
 	told bool
 }
 
-// failed is called by OnRetry.
-func (r *retries) failed(err error) {
+// onRetry is called by OnRetry.
+func (r *retryNotice) onRetry(err error) {
 	if !r.told {
 		r.told = true
 		fmt.Fprintf(r.w, "comet: %s; trying again\n", escape.Text(err.Error()))
 	}
 }
 
-// connected is called by OnConnect.
-func (r *retries) connected() { r.told = false }
+// onConnect is called by OnConnect.
+func (r *retryNotice) onConnect() { r.told = false }
 
-// errInTime reports a timeout together with the last failure.
-func errInTime(timeout time.Duration, last error) error {
+// timeoutError reports a timeout together with the last failure.
+func timeoutError(timeout time.Duration, last error) error {
 	if last == nil {
 		last = errors.New("no answer")
 	}
 	return fmt.Errorf("gave up after %v: %w", timeout, last)
+}
+
+// oneShot runs a client for a single task. The callbacks of its Config call finish with the result; only
+// the first call counts.
+type oneShot struct {
+	result chan error // holds the first result
+}
+
+func newOneShot() *oneShot { return &oneShot{result: make(chan error, 1)} }
+
+func (o *oneShot) finish(err error) {
+	select {
+	case o.result <- err:
+	default:
+	}
+}
+
+// run runs the client until the task is done, or for timeout at most, and then disconnects. It
+// returns the result of the task, or why there is none.
+func (o *oneShot) run(ctx context.Context, timeout time.Duration, c *client.Client, last func() error) error {
+	running, stop := context.WithTimeout(ctx, timeout)
+	defer stop()
+	ended := make(chan error, 1)
+	go func() { ended <- c.Run(running) }()
+	select {
+	case err := <-o.result:
+		stop()
+		<-ended //nolint:errcheck // it says no more than the result does
+		return err
+	case err := <-ended:
+		// The callbacks have all been called by now.
+		select {
+		case err := <-o.result:
+			return err
+		default:
+		}
+		switch {
+		case err != nil:
+			return err
+		case ctx.Err() != nil:
+			return errors.New("interrupted")
+		}
+		return timeoutError(timeout, last())
+	}
 }

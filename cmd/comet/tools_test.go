@@ -12,11 +12,6 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-func lone(t *testing.T, args ...string) *served {
-	t.Helper()
-	return serve(t, append([]string{"--name", "lone", "--listen", "127.0.0.1:0"}, args...)...)
-}
-
 func TestSubAndPub(t *testing.T) {
 	t.Parallel()
 	for _, transport := range []string{"auto", "websocket", "long-polling"} {
@@ -74,7 +69,7 @@ func TestSubFollowsARestartedServer(t *testing.T) {
 	}
 }
 
-// A redirect ends what has just begun. Later it may be a page for the time of a repair.
+// A redirect is fatal only before the first subscription. Later it may lead to a maintenance page.
 func TestSubOutlastsARedirect(t *testing.T) {
 	t.Parallel()
 	first := lone(t, "--listen", testenv.Addr(t), "--admin", "127.0.0.1:0")

@@ -29,11 +29,11 @@ func userCommand() cli.Command {
 		MinArgs: 2,
 		MaxArgs: 2,
 		Declare: func(s *cli.Settings) cli.Action {
-			caller := apiCaller{entry: &entry{}, timeout: 10 * time.Second}
-			caller.entry.declareHTTP(s)
+			caller := apiCaller{client: &clientFlags{}, timeout: 10 * time.Second}
+			caller.client.declareHTTP(s)
 			caller.declare(s)
 			s.Duration(&caller.timeout, "timeout", "How long the answer may take.").NoEnv()
-			return cli.Action{Check: caller.entry.check, Run: func(ctx context.Context, call cli.Call) error {
+			return cli.Action{Check: caller.client.check, Run: func(ctx context.Context, call cli.Call) error {
 				// Dots too, or a proxy might take the name ".." for a step up.
 				name := strings.ReplaceAll(url.PathEscape(call.Args[1]), ".", "%2E")
 				answer, err := caller.call(ctx, http.MethodGet, call.Args[0], "users/"+name, "")
@@ -52,7 +52,7 @@ func userCommand() cli.Command {
 // apiCaller is how the tools use the HTTP API.
 type apiCaller struct {
 	token   string
-	entry   *entry
+	client  *clientFlags
 	timeout time.Duration
 }
 
@@ -82,17 +82,17 @@ func (c *apiCaller) call(ctx context.Context, method, address, path, body string
 	if err != nil {
 		return nil, err
 	}
-	request.Header, err = crowd.Authorize(c.entry.header, nil, strings.TrimSpace(token))
+	request.Header, err = crowd.Authorize(c.client.header, nil, strings.TrimSpace(token))
 	if err != nil {
 		return nil, cli.Usagef("%v", err)
 	}
 	request.Header.Set("Content-Type", "application/json")
 	request.Host = cmp.Or(request.Header.Get("Host"), request.Host)
 	// A transport follows no redirect, which would send the token to a server that nobody has named.
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: c.entry.config, DisableKeepAlives: true}
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: c.client.config, DisableKeepAlives: true}
 	response, err := transport.RoundTrip(request)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return nil, errInTime(c.timeout, nil)
+		return nil, timeoutError(c.timeout, nil)
 	} else if err != nil {
 		return nil, err
 	}

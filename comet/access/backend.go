@@ -80,8 +80,8 @@ func (p *Policy) askBackend(op Operation, s *comet.Session, channel string, m *c
 	return p.askSubscribe(s, user, channel, m)
 }
 
-// comeAgain tells a client to repeat its handshake after a pause.
-func comeAgain(handshake *comet.Message, why Denial, pause time.Duration) comet.Decision {
+// retryDecision tells a client to repeat its handshake after a pause.
+func retryDecision(handshake *comet.Message, why Denial, pause time.Duration) comet.Decision {
 	advice := &bayeux.Advice{Reconnect: bayeux.ReconnectHandshake, Interval: pause, Timeout: -1}
 	if bayeux.IsFaye(handshake.Message) {
 		// It tries again by itself. The advice to handshake would make it lose its first subscription.

@@ -57,13 +57,13 @@ func (c Condition) holds(claims Claims) bool {
 		return false
 	}
 	if c.Equals != nil {
-		return same(value, c.Equals)
+		return claimEquals(value, c.Equals)
 	}
 	switch v := value.(type) {
 	case []any:
-		return slices.ContainsFunc(v, func(item any) bool { return same(item, c.Contains) })
+		return slices.ContainsFunc(v, func(item any) bool { return claimEquals(item, c.Contains) })
 	case string:
-		return slices.ContainsFunc(strings.Fields(v), func(word string) bool { return same(word, c.Contains) })
+		return slices.ContainsFunc(strings.Fields(v), func(word string) bool { return claimEquals(word, c.Contains) })
 	}
 	return false
 }
@@ -77,8 +77,8 @@ type (
 	ambiguous struct{}
 )
 
-// plain tells whether a value of a rule can be compared.
-func plain(v any) bool {
+// isComparable tells whether a value of a rule can be compared.
+func isComparable(v any) bool {
 	switch v := v.(type) {
 	case string, bool, float64, int, int64, uint64, longDigits, ambiguous:
 		return true
@@ -89,15 +89,15 @@ func plain(v any) bool {
 	return false
 }
 
-// same compares a JSON value with a rule's value, which may have any of several numeric types.
-func same(claim, wanted any) bool {
+// claimEquals compares a JSON value with a rule's value, which may have any of several numeric types.
+func claimEquals(claim, wanted any) bool {
 	switch w := wanted.(type) {
 	case string, bool:
 		return claim == w
 	case longDigits:
-		return claim == string(w) || same(claim, json.Number(w))
+		return claim == string(w) || claimEquals(claim, json.Number(w))
 	case json.Number, float64, int, int64, uint64:
-		got, isNumber := claimed(claim)
+		got, isNumber := claimNumber(claim)
 		if !isNumber {
 			return false
 		}
@@ -105,4 +105,84 @@ func same(claim, wanted any) bool {
 		return ok && got == want
 	}
 	return false
+}
+
+// Text returns a claim that is a string or an integer, as the rules would put it into a channel. Dots in the name select
+// nested claims, as in a [Condition]. The result is empty for any other claim, or if there is none.
+func (c Claims) Text(name string) string {
+	value, _ := c.find(name)
+	if text, ok := textOf(value); ok {
+		return text
+	}
+	return ""
+}
+
+// maxExact is where float64 can no longer tell neighbouring integers apart.
+const maxExact = 1 << 53
+
+// decimal is a number in a form that is the same however the number is spelled: digits × 10^exponent. Unlike a big.Rat,
+// it costs no more than its text, even for 1e999999999.
+type decimal struct {
+	negative bool
+	digits   string // without zeros at either end; empty for 0
+	exponent int64
+}
+
+// parseDecimal reads a number like -12.50e3.
+func parseDecimal(text string) (d decimal, ok bool) {
+	text, power, hasPower := strings.Cut(strings.ToLower(text), "e")
+	if hasPower {
+		var err error
+		d.exponent, err = strconv.ParseInt(power, 10, 32)
+		if err != nil {
+			return decimal{}, false
+		}
+	}
+	text, d.negative = strings.CutPrefix(strings.TrimPrefix(text, "+"), "-")
+	whole, fraction, _ := strings.Cut(text, ".")
+	all := whole + fraction
+	if !onlyDigits(all) {
+		return decimal{}, false
+	}
+	trimmed := strings.TrimRight(all, "0")
+	d.exponent += int64(len(whole) - len(trimmed))
+	d.digits = strings.TrimLeft(trimmed, "0")
+	if d.digits == "" {
+		return decimal{}, true
+	}
+	return d, true
+}
+
+func onlyDigits(text string) bool { return text != "" && strings.Trim(text, "0123456789") == "" }
+
+// claimNumber returns the number in a claim. A float64 from 2^53 on may stand for any of several integers, so it is none.
+func claimNumber(claim any) (decimal, bool) {
+	switch v := claim.(type) {
+	case json.Number:
+		return parseDecimal(string(v))
+	case float64:
+		if math.Abs(v) < maxExact {
+			return parseDecimal(strconv.FormatFloat(v, 'e', -1, 64))
+		}
+	}
+	return decimal{}, false
+}
+
+// narrowNumbers replaces each json.Number in a decoded value by a float64 if that is the same number.
+func narrowNumbers(value any) any {
+	switch v := value.(type) {
+	case map[string]any:
+		for name, inner := range v {
+			v[name] = narrowNumbers(inner)
+		}
+	case []any:
+		for i, inner := range v {
+			v[i] = narrowNumbers(inner)
+		}
+	case json.Number:
+		if f, err := v.Float64(); err == nil && claimEquals(f, v) {
+			return f
+		}
+	}
+	return value
 }

@@ -173,13 +173,13 @@ func (c *Config) keyFiles() (given []keyFile) {
 // loadKeys reads a key file once, without watching it.
 func loadKeys(c *Config, f keyFile) (v *verifier, err error) {
 	files := filewatch.New(func(contents [][]byte) (err error) {
-		v, err = c.verifier(f, contents[0])
+		v, err = c.parseVerifier(f, contents[0])
 		return err
 	}, f.path)
 	return v, files.Load()
 }
 
-func (c *Config) verifier(f keyFile, data []byte) (*verifier, error) {
+func (c *Config) parseVerifier(f keyFile, data []byte) (*verifier, error) {
 	keys, err := f.read(data)
 	if err != nil {
 		return nil, err

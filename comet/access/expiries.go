@@ -37,8 +37,8 @@ func (e *expiries) remove(s *comet.Session, ends time.Time) {
 	}
 }
 
-// due removes and returns the sessions that expired before the current second.
-func (e *expiries) due(now time.Time) (over []*comet.Session) {
+// takeExpired removes and returns the sessions that expired before the current second.
+func (e *expiries) takeExpired(now time.Time) (over []*comet.Session) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for second, sessions := range e.bySecond {

@@ -70,7 +70,8 @@ func newKey(id string, material any) (key, error) {
 		}
 		k.algorithms = algorithmsRSA
 	case *ecdsa.PublicKey:
-		if k.algorithms = algorithmsOfCurve[m.Curve.Params().Name]; k.algorithms == nil {
+		k.algorithms = algorithmsOfCurve[m.Curve.Params().Name]
+		if k.algorithms == nil {
 			return key{}, fmt.Errorf("the curve %s is not supported", m.Curve.Params().Name)
 		}
 	case ed25519.PublicKey:
@@ -180,7 +181,7 @@ func readKeySet(data []byte, read func(jwkset.JWKMarshal) (key, error)) (keys []
 	for i, raw := range entries {
 		var m jwkset.JWKMarshal
 		err := json.Unmarshal(raw, &m)
-		if err == nil && !verifies(m) {
+		if err == nil && !isSigningKey(m) {
 			continue
 		}
 		var k key
@@ -204,8 +205,8 @@ func readKeySet(data []byte, read func(jwkset.JWKMarshal) (key, error)) (keys []
 	return nil, errors.New(none)
 }
 
-// verifies tells whether a key is meant for signatures.
-func verifies(m jwkset.JWKMarshal) bool {
+// isSigningKey tells whether a key is meant for signatures.
+func isSigningKey(m jwkset.JWKMarshal) bool {
 	return m.CRV != jwkset.CrvX25519 && (m.USE == "" || m.USE == jwkset.UseSig) &&
 		(len(m.KEYOPS) == 0 || slices.Contains(m.KEYOPS, jwkset.KeyOpsVerify))
 }

@@ -36,7 +36,7 @@ func (p *Policy) logRefusedOperation(s *comet.Session, op Operation, channel str
 		hint = zap.String("hint", cause)
 	}
 	p.denials.Log(p.log, zap.WarnLevel, text+"; others in the same second are only counted",
-		zap.String("operation", string(op)), zap.String("channel", truncate(channel)), zap.String("reason", string(why)),
+		zap.String("operation", string(op)), zap.String("channel", truncateForLog(channel)), zap.String("reason", string(why)),
 		p.userField(ClaimsOf(s)), zap.Stringer("client", s.ClientAddr()), zap.Stringer("remote", s.RemoteAddr()), hint)
 }
 
@@ -59,9 +59,11 @@ func (p *Policy) logKeyWarnings(v *verifier, f keyFile) {
 
 func (p *Policy) userField(claims Claims) zap.Field {
 	if user := claims.Text(p.userClaim()); user != "" {
-		return zap.String("user", truncate(user))
+		return zap.String("user", truncateForLog(user))
 	}
 	return zap.Skip()
 }
 
-func truncate(text string) string { return strings.ToValidUTF8(text[:min(len(text), maxLogged)], "") }
+func truncateForLog(text string) string {
+	return strings.ToValidUTF8(text[:min(len(text), maxLogged)], "")
+}

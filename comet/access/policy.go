@@ -54,13 +54,14 @@ func New(cfg Config) (*Policy, error) {
 	p := &Policy{cfg: cfg, log: cfg.Log.Named("access"), stats: newStats()}
 	if isURL(cfg.JWKSFile) {
 		var err error
-		if p.provider, err = newProvider(cfg.JWKSFile); err != nil {
+		p.provider, err = newProvider(cfg.JWKSFile)
+		if err != nil {
 			return nil, fmt.Errorf("access: jwt-jwks-file: %w", err)
 		}
 		p.verifier.Store(withoutKeys())
 	} else if files := cfg.keyFiles(); len(files) > 0 {
 		p.keyFile = filewatch.New(func(contents [][]byte) error {
-			v, err := p.cfg.verifier(files[0], contents[0])
+			v, err := p.cfg.parseVerifier(files[0], contents[0])
 			if err == nil {
 				p.verifier.Store(v)
 				p.logSkipped(v.skipped)
@@ -109,7 +110,7 @@ func (p *Policy) Install(s *comet.Server) {
 			switch who := identityOf(s); {
 			case who == nil:
 			case who.byCookie:
-				p.logins.start(s, time.Until(who.ends), func() { p.expire(s) })
+				p.logins.start(s, time.Until(who.ends), func() { p.expireSession(s) })
 			case !who.ends.IsZero() && p.cfg.EndExpired:
 				p.expiries.add(s, who.ends)
 			}
@@ -152,14 +153,14 @@ func (p *Policy) endExpired(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case now := <-tick.C:
-			for _, s := range p.expiries.due(now) {
-				p.expire(s)
+			for _, s := range p.expiries.takeExpired(now) {
+				p.expireSession(s)
 			}
 		}
 	}
 }
 
-func (p *Policy) expire(s *comet.Session) {
+func (p *Policy) expireSession(s *comet.Session) {
 	s.Expire()
 	p.stats.expired.Inc()
 }
@@ -197,7 +198,7 @@ func (p *Policy) CanHandshake(s *comet.Session, m *comet.Message) comet.Decision
 	if v == nil && p.cfg.Backend.Cookie() == "" || s.Local() {
 		return comet.Allow()
 	}
-	who, why := p.identify(v, m)
+	who, why := p.identifyClient(v, m)
 	switch {
 	case why == "":
 		s.SetAttribute(attribute, &who)
@@ -214,14 +215,14 @@ func (p *Policy) CanHandshake(s *comet.Session, m *comet.Message) comet.Decision
 	p.stats.denied.WithLabelValues(string(why)).Inc()
 	p.logRefusedHandshake(s, m, who.claims, why)
 	if why == DeniedKeysPending || why == DeniedUnavailable {
-		return comeAgain(m, why, pause)
+		return retryDecision(m, why, pause)
 	}
 	return comet.Deny("")
 }
 
-// identify finds out who has sent a handshake. v is nil without keys.
-func (p *Policy) identify(v *verifier, m *comet.Message) (who identity, why Denial) {
-	token := p.token(m)
+// identifyClient finds out who has sent a handshake. v is nil without keys.
+func (p *Policy) identifyClient(v *verifier, m *comet.Message) (who identity, why Denial) {
+	token := p.findToken(m)
 	if v == nil || token == "" {
 		return p.identifyByCookie(m)
 	}
@@ -232,8 +233,8 @@ func (p *Policy) identify(v *verifier, m *comet.Message) (who identity, why Deni
 	return who, why
 }
 
-// token finds the token of a handshake, or nothing.
-func (p *Policy) token(m *comet.Message) string {
+// findToken finds the token of a handshake, or nothing.
+func (p *Policy) findToken(m *comet.Message) string {
 	for _, field := range p.cfg.Fields {
 		value := m.Ext
 		for name := range strings.SplitSeq(field, ".") {
@@ -255,20 +256,20 @@ func (p *Policy) CanCreate(s *comet.Session, channel string, m *comet.Message) c
 	if bayeux.KindOf(channel) != bayeux.Broadcast {
 		return comet.Allow() // such channels are never created; only CanPublish matters
 	}
-	return p.decide(Create, s, channel, m)
+	return p.applyRules(Create, s, channel, m)
 }
 
 // CanSubscribe checks the rules.
 func (p *Policy) CanSubscribe(s *comet.Session, channel string, m *comet.Message) comet.Decision {
-	return p.decide(Subscribe, s, channel, m)
+	return p.applyRules(Subscribe, s, channel, m)
 }
 
 // CanPublish checks the rules.
 func (p *Policy) CanPublish(s *comet.Session, channel string, m *comet.Message) comet.Decision {
-	return p.decide(Publish, s, channel, m)
+	return p.applyRules(Publish, s, channel, m)
 }
 
-func (p *Policy) decide(op Operation, s *comet.Session, channel string, m *comet.Message) comet.Decision {
+func (p *Policy) applyRules(op Operation, s *comet.Session, channel string, m *comet.Message) comet.Decision {
 	r := p.rules.Load()
 	if r == nil || s.Local() {
 		return comet.Allow()

@@ -119,7 +119,8 @@ func (g *guarded) visit(transport client.Transport, ext func() bayeux.RawJSON, h
 	cfg.OnHandshake = func(r client.Reply) { v.handshakes <- r }
 	cfg.OnDisconnect = func(err error) { v.lost <- err }
 	var err error
-	if v.Client, err = client.New(cfg); err != nil {
+	v.Client, err = client.New(cfg)
+	if err != nil {
 		g.t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(g.t.Context()))
@@ -323,7 +324,7 @@ func TestMistakesOfTheConfiguration(t *testing.T) {
 	}
 }
 
-// Keys are read as editors save them, and a mark is no part of a secret.
+// Key files may have the encodings that editors write. A byte order mark is not part of a secret.
 func TestKeysAsTheyAreSaved(t *testing.T) {
 	secret := []byte("0123456789abcdef0123456789abcdef")
 	token := sign(t, jwt.SigningMethodHS256, secret, withClaims(nil), nil)

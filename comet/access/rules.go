@@ -106,7 +106,7 @@ func NewRules(rules []Rule) (*Rules, error) {
 	for i := range r.rules {
 		rule := &r.rules[i]
 		rule.check(func(format string, args ...any) { m.add("rule %d: "+format, append([]any{i + 1}, args...)...) })
-		rule.segments = split(rule.Channel)
+		rule.segments = splitPattern(rule.Channel)
 		r.creates = r.creates || slices.Contains(rule.Allow, Create)
 	}
 	r.warnings = lintRules(r.rules)
@@ -132,13 +132,13 @@ func (r *Rules) Decide(op Operation, channel string, claims Claims) Reason {
 }
 
 func (r *Rule) decide(op Operation, channel string, claims Claims) Reason {
-	covered, missing := covers(r.segments, channel, claims)
+	covered, missing := patternCovers(r.segments, channel, claims)
 	switch {
 	case !covered:
 		return NoRule
 	case !slices.Contains(r.Allow, op) && !slices.Contains(r.Ask, op):
 		return NoOperation
-	case r.Who == Anonymous && claims != nil, r.who() == Authenticated && claims == nil:
+	case r.Who == Anonymous && claims != nil, r.effectiveWho() == Authenticated && claims == nil:
 		return NotWho
 	case missing || !holdAll(r.Claims, claims):
 		return NoClaim
@@ -148,16 +148,16 @@ func (r *Rule) decide(op Operation, channel string, claims Claims) Reason {
 	return Granted
 }
 
-// who returns r.Who. It defaults to Authenticated, since only rules that need claims may omit it.
-func (r *Rule) who() Who {
+// effectiveWho returns r.Who. It defaults to Authenticated, since only rules that need claims may omit it.
+func (r *Rule) effectiveWho() Who {
 	if r.Who == "" {
 		return Authenticated
 	}
 	return r.Who
 }
 
-func (r *Rule) personal() bool {
-	return len(r.Claims) > 0 || slices.ContainsFunc(split(r.Channel), func(s segment) bool { return s.claim != "" })
+func (r *Rule) usesClaims() bool {
+	return len(r.Claims) > 0 || slices.ContainsFunc(splitPattern(r.Channel), func(s segment) bool { return s.claim != "" })
 }
 
 func (r *Rule) check(bad func(string, ...any)) {
@@ -180,11 +180,11 @@ func (r *Rule) check(bad func(string, ...any)) {
 		}
 	}
 	switch {
-	case r.Who == "" && !r.personal():
+	case r.Who == "" && !r.usesClaims():
 		bad("who: is missing; use one of anyone, authenticated, anonymous")
 	case r.Who != "" && !slices.Contains([]Who{Anyone, Authenticated, Anonymous}, r.Who):
 		bad("who: %q is not one of anyone, authenticated, anonymous", r.Who)
-	case (r.Who == Anyone || r.Who == Anonymous) && r.personal():
+	case (r.Who == Anyone || r.Who == Anonymous) && r.usesClaims():
 		bad("who: cannot be %s, because only clients with a token have the claims in this rule", r.Who)
 	}
 	for i, c := range r.Claims {
@@ -195,7 +195,7 @@ func (r *Rule) check(bad func(string, ...any)) {
 			bad("claims: condition %d: needs either equals or contains", i+1)
 		}
 		for _, v := range []any{c.Equals, c.Contains} {
-			if v != nil && !plain(v) {
+			if v != nil && !isComparable(v) {
 				bad("claims: condition %d: the value must be a string, a number, true or false", i+1)
 			}
 		}

@@ -84,18 +84,18 @@ func (v *verifier) verify(token string) (claims Claims, ends time.Time, why Deni
 	if len(token) > MaxToken {
 		return nil, time.Time{}, DeniedTooLong
 	}
-	said := jwt.MapClaims{}
-	if _, err := v.parser.ParseWithClaims(token, said, v.find); err != nil {
-		return nil, time.Time{}, untrusted(err)
+	tokenClaims := jwt.MapClaims{}
+	if _, err := v.parser.ParseWithClaims(token, tokenClaims, v.keysFor); err != nil {
+		return nil, time.Time{}, signatureDenial(err)
 	}
 	claims, err := v.exactClaims(token)
 	if err != nil {
 		return nil, time.Time{}, DeniedMalformed
 	}
-	if err := v.validate.Validate(said); err != nil {
-		return claims, time.Time{}, v.refused(said, err)
+	if err := v.validate.Validate(tokenClaims); err != nil {
+		return claims, time.Time{}, v.claimsDenial(tokenClaims, err)
 	}
-	if exp, err := said.GetExpirationTime(); err == nil && exp != nil {
+	if exp, err := tokenClaims.GetExpirationTime(); err == nil && exp != nil {
 		ends = exp.Add(v.leeway)
 	}
 	return claims, ends, ""
@@ -120,7 +120,7 @@ func decodeClaims(object []byte) (Claims, error) {
 	}
 	claims := make(Claims, len(all)) // never nil, which would mean anonymous
 	for name, value := range all {
-		claims[name] = narrow(value)
+		claims[name] = narrowNumbers(value)
 	}
 	return claims, nil
 }
@@ -131,9 +131,9 @@ var (
 	errAlgorithm = errors.New("no key for this algorithm")
 )
 
-// find returns the keys with which the token may have been signed: by its kid, and by
+// keysFor returns the keys with which the token may have been signed: by its kid, and by
 // the algorithm that it names, which must be one that fits the key.
-func (v *verifier) find(t *jwt.Token) (any, error) {
+func (v *verifier) keysFor(t *jwt.Token) (any, error) {
 	if _, ok := t.Header["crit"]; ok {
 		return nil, errCritical // RFC 7515, 4.1.11
 	}
@@ -158,8 +158,8 @@ func (v *verifier) find(t *jwt.Token) (any, error) {
 	return set, nil
 }
 
-// untrusted returns the reason why a token could not be parsed or its signature verified.
-func untrusted(err error) Denial {
+// signatureDenial returns the reason why a token could not be parsed or its signature verified.
+func signatureDenial(err error) Denial {
 	switch {
 	case errors.Is(err, errNoKey):
 		return DeniedKey
@@ -177,9 +177,9 @@ func untrusted(err error) Denial {
 	return DeniedSignature
 }
 
-// refused returns the reason why a token's claims failed validation. If several apply, the first case
+// claimsDenial returns the reason why a token's claims failed validation. If several apply, the first case
 // below wins.
-func (v *verifier) refused(said jwt.MapClaims, err error) Denial {
+func (v *verifier) claimsDenial(tokenClaims jwt.MapClaims, err error) Denial {
 	switch {
 	case errors.Is(err, jwt.ErrTokenExpired):
 		return DeniedExpired
@@ -190,10 +190,10 @@ func (v *verifier) refused(said jwt.MapClaims, err error) Denial {
 	case errors.Is(err, jwt.ErrTokenInvalidAudience):
 		return DeniedAudience
 	case errors.Is(err, jwt.ErrTokenRequiredClaimMissing):
-		if v.expiry && said["exp"] == nil {
+		if v.expiry && tokenClaims["exp"] == nil {
 			return DeniedEndless
 		}
-		if v.issuer && said["iss"] == nil {
+		if v.issuer && tokenClaims["iss"] == nil {
 			return DeniedIssuer
 		}
 		return DeniedAudience

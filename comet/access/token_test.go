@@ -142,7 +142,7 @@ func TestVerify(t *testing.T) {
 			if c.change != nil {
 				c.change(&cfg)
 			}
-			v, err := cfg.verifier(keyFile{read: c.read}, c.file)
+			v, err := cfg.parseVerifier(keyFile{read: c.read}, c.file)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -201,7 +201,7 @@ func TestKeysThatAreRefused(t *testing.T) {
 	}
 	cfg := DefaultConfig()
 	cfg.Algorithms = []string{"ES256"}
-	if _, err := cfg.verifier(keyFile{read: readPEM}, rsaPublic); err == nil || !strings.Contains(err.Error(), "ES256") {
+	if _, err := cfg.parseVerifier(keyFile{read: readPEM}, rsaPublic); err == nil || !strings.Contains(err.Error(), "ES256") {
 		t.Errorf("no key for the algorithms: %v", err)
 	}
 }

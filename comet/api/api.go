@@ -33,6 +33,7 @@ import (
 	"github.com/halleycomet/halley/comet/presence"
 	"github.com/halleycomet/halley/internal/invalid"
 	"github.com/halleycomet/halley/internal/loglimit"
+	"github.com/halleycomet/halley/internal/sleep"
 	"github.com/halleycomet/halley/internal/web/endpoint"
 )
 
@@ -41,8 +42,8 @@ const Prefix = endpoint.APIPath + "/"
 
 const (
 	minToken = 32
-	// patience is how long a request may wait for the store, in all.
-	patience = 8 * time.Second
+	// requestTimeout is how long a request may wait for the store, in all.
+	requestTimeout = 8 * time.Second
 	// lingerTime outlasts the pause between a balancer's checks, and recentUse says for which callers that is worth it.
 	lingerTime = 1500 * time.Millisecond
 	recentUse  = time.Minute
@@ -122,8 +123,8 @@ func New(cfg Config, server *comet.Server) (*API, error) {
 // Collector returns the metrics, to be registered with Prometheus.
 func (a *API) Collector() prometheus.Collector { return a.requests }
 
-// authorized reports whether the value of an Authorization header has one of the tokens.
-func (a *API) authorized(header string) bool {
+// hasValidToken reports whether the value of an Authorization header has one of the tokens.
+func (a *API) hasValidToken(header string) bool {
 	scheme, token, _ := strings.Cut(header, " ")
 	sum, found := sha256.Sum256([]byte(strings.TrimSpace(token))), 0
 	for i := range a.tokens {
@@ -132,15 +133,15 @@ func (a *API) authorized(header string) bool {
 	return found == 1 && strings.EqualFold(scheme, "Bearer")
 }
 
-// open reports whether requests are taken.
-func (a *API) open() bool {
+// isAccepting reports whether requests are taken.
+func (a *API) isAccepting() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return !a.closed && a.server.InService()
 }
 
-// enter admits a request, which must then call serving.Done.
-func (a *API) enter() bool {
+// admitRequest admits a request, which must then call serving.Done.
+func (a *API) admitRequest() bool {
 	a.server.WaitReady()
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -163,10 +164,7 @@ func (a *API) Drain(ctx context.Context) {
 	used := time.Since(a.lastUsed) < recentUse
 	a.mu.Unlock()
 	if used {
-		select {
-		case <-time.After(lingerTime):
-		case <-ctx.Done():
-		}
+		sleep.For(ctx, lingerTime)
 	}
 	ended := make(chan struct{})
 	go func() {

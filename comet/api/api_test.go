@@ -29,7 +29,8 @@ func TestBothHandlersGuard(t *testing.T) {
 	for _, f.via = range []http.Handler{f.API, f.server} {
 		for _, header := range []string{"X: y", "Authorization: Bearer", "Authorization: " + token, "Authorization: Basic " + token, bearer + "0", bearer + "," + nextToken} {
 			got := f.send("POST", Prefix+"publish", body, header)
-			if f.want(got, 401, `{"error":"unauthorized"}`); got.header.Get("WWW-Authenticate") != "Bearer" {
+			f.want(got, 401, `{"error":"unauthorized"}`)
+			if got.header.Get("WWW-Authenticate") != "Bearer" {
 				t.Errorf("%v", got)
 			}
 		}
@@ -42,7 +43,8 @@ func TestBothHandlersGuard(t *testing.T) {
 		}
 		for path, allow := range map[string]string{"publish": "POST", "history": "GET", "users/a": "GET, DELETE"} {
 			got := f.call("PUT", path, body)
-			if f.want(got, 405, `{"error":"method_not_allowed"}`); got.header.Get("Allow") != allow {
+			f.want(got, 405, `{"error":"method_not_allowed"}`)
+			if got.header.Get("Allow") != allow {
 				t.Errorf("%v", got)
 			}
 		}
@@ -65,7 +67,8 @@ func (f *fixture) sendsElsewhere() {
 	f.tb.Helper()
 	for _, target := range []string{Prefix + "publish", "/cometd"} {
 		got := f.send("POST", target, message("/kept/refused", "1"), bearer)
-		if f.want(got, 503, `{"error":"elsewhere"}`); got.header.Get(endpoint.APIHeader) != endpoint.APIElsewhere || f.offer() != endpoint.APIElsewhere {
+		f.want(got, 503, `{"error":"elsewhere"}`)
+		if got.header.Get(endpoint.APIHeader) != endpoint.APIElsewhere || f.offer() != endpoint.APIElsewhere {
 			f.tb.Errorf("%v; checks get %q", got, f.offer())
 		}
 	}
@@ -98,7 +101,8 @@ func TestDrainLingersOnlyAfterUse(t *testing.T) {
 			f.call("POST", "publish", "[]")
 			time.Sleep(idle)
 			began := time.Now()
-			if f.Drain(t.Context()); time.Since(began) != want {
+			f.Drain(t.Context())
+			if time.Since(began) != want {
 				t.Errorf("idle for %v: %v", idle, time.Since(began))
 			}
 		})

@@ -61,16 +61,17 @@ func FuzzRequest(f *testing.F) {
 			method: method, path: Prefix + path, query: query, keys: strings.Fields(key), authorization: "Bearer " + token,
 			body: func(int) ([]byte, *failure) { return []byte(body), nil },
 		}
-		answer, failed := a.serve(r)
+		answer, failed := a.routeRequest(r)
 		if path == "" {
 			var form fasthttp.RequestHeader
 			form.SetMethod("POST")
 			form.SetContentType("application/x-www-form-urlencoded")
-			if answer, failed = a.serveSessionless(r, &form); answer == nil && failed == nil {
+			answer, failed = a.serveSessionless(r, &form)
+			if answer == nil && failed == nil {
 				return
 			}
 		}
-		if status, text := a.answer(answer, failed, func(_, _ string) {}); status >= 500 || !json.Valid(text) {
+		if status, text := a.finishResponse(answer, failed, func(_, _ string) {}); status >= 500 || !json.Valid(text) {
 			t.Fatalf("%d %s", status, text)
 		}
 	})

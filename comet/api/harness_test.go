@@ -92,7 +92,7 @@ func start(tb testing.TB) *fixture {
 	running.Go(func() { users.Run(ctx) })
 	running.Go(func() { present.Run(ctx) })
 	tb.Cleanup(running.Wait)
-	testenv.Until(tb, 10*patience, "the store is read", func() bool {
+	testenv.Until(tb, 10*requestTimeout, "the store is read", func() bool {
 		_, err := server.History(tb.Context(), "/kept/a", 0, 1)
 		return err == nil
 	})

@@ -26,8 +26,8 @@ type keptMessage struct {
 	Data     bayeux.RawJSON `json:"data"`
 }
 
-func (a *API) history(r *request) (*historyPage, *failure) {
-	query, f := parameters(r.query, "channel", "after", "limit")
+func (a *API) serveHistory(r *request) (*historyPage, *failure) {
+	query, f := parseQuery(r.query, "channel", "after", "limit")
 	if f != nil {
 		return nil, f
 	}
@@ -43,22 +43,22 @@ func (a *API) history(r *request) (*historyPage, *failure) {
 	if err != nil || limit < 1 || limit > maxPage {
 		return nil, badRequest("limit is not a number from 1 to %d", maxPage)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
 	h, err := a.server.History(ctx, channel, after, limit)
 	switch {
 	case err != nil:
-		return nil, fail(http.StatusServiceUnavailable, "store_away", "the store does not answer")
+		return nil, newFailure(http.StatusServiceUnavailable, "store_away", "the store does not answer")
 	case h.Gap == resume.NotDurable:
-		return nil, fail(http.StatusBadRequest, "not_durable", "%q is not durable, or was not at that position", channel)
+		return nil, newFailure(http.StatusBadRequest, "not_durable", "%q is not durable, or was not at that position", channel)
 	case h.Gap == resume.Expired && h.Through > 0:
-		lost := fail(http.StatusGone, "expired", "the store has lost messages after %d; it goes on after %d", after, h.Through)
+		lost := newFailure(http.StatusGone, "expired", "the store has lost messages after %d; it goes on after %d", after, h.Through)
 		lost.Next = h.Through
 		return nil, lost
 	case h.Gap == resume.Expired:
-		return nil, fail(http.StatusGone, "expired", "messages after %d are no longer kept; leave out after to get what is", after)
+		return nil, newFailure(http.StatusGone, "expired", "messages after %d are no longer kept; leave out after to get what is", after)
 	case h.Gap != "":
-		return nil, fail(http.StatusBadRequest, "unknown_position", "the store has not issued the position %d", after)
+		return nil, newFailure(http.StatusBadRequest, "unknown_position", "the store has not issued the position %d", after)
 	}
 	page := &historyPage{Messages: []keptMessage{}, Next: h.Through, More: h.More}
 	for _, r := range h.Records {

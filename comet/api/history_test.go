@@ -26,7 +26,8 @@ func (f *fixture) pages(query string) (pages [][]string) {
 		for _, m := range page.Messages {
 			data = append(data, m.Data)
 		}
-		if pages, after = append(pages, data), fmt.Sprint("&after=", page.Next); !page.More {
+		pages, after = append(pages, data), fmt.Sprint("&after=", page.Next)
+		if !page.More {
 			return pages
 		}
 	}

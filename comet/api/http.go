@@ -18,7 +18,7 @@ func (a *API) Install() { a.server.Intercept(a.intercept) }
 
 // ServeHTTP serves the API at [Prefix].
 func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	body, f := a.serve(&request{
+	body, f := a.routeRequest(&request{
 		method: r.Method, path: r.URL.EscapedPath(), query: r.URL.RawQuery, remote: address(r.RemoteAddr),
 		authorization: r.Header.Get("Authorization"), keys: r.Header.Values(endpoint.IdempotencyKey),
 		fromBrowser: r.Header.Get("Origin") != "" || r.Header.Get(endpoint.FetchSite) != "",
@@ -32,7 +32,7 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return body, nil
 		},
 	})
-	status, body := a.answer(body, f, w.Header().Set)
+	status, body := a.finishResponse(body, f, w.Header().Set)
 	w.WriteHeader(status)
 	_, _ = w.Write(body) // nobody is left to tell
 }
@@ -48,10 +48,10 @@ func (a *API) intercept(ctx *fasthttp.RequestCtx) (answered bool) {
 	var f *failure
 	switch path := ctx.URI().PathOriginal(); {
 	case endpoint.Contains(endpoint.APIPath, path):
-		body, f = a.serve(requestOf(ctx))
+		body, f = a.routeRequest(requestOf(ctx))
 	case string(h.UserAgent()) == endpoint.CheckAgent:
 		offer := endpoint.APIElsewhere
-		if a.open() {
+		if a.isAccepting() {
 			offer = endpoint.APIOffered
 		}
 		ctx.Response.Header.Set(endpoint.APIHeader, offer)
@@ -59,14 +59,15 @@ func (a *API) intercept(ctx *fasthttp.RequestCtx) (answered bool) {
 	case !h.IsPost() || len(h.Peek("Authorization")) == 0 || !endpoint.Contains(a.server.Path(), path) || endpoint.HasDotDot(path):
 		return false
 	default:
-		if body, f = a.serveSessionless(requestOf(ctx), h); body == nil && f == nil {
-			if a.authorized(string(h.Peek("Authorization"))) {
+		body, f = a.serveSessionless(requestOf(ctx), h)
+		if body == nil && f == nil {
+			if a.hasValidToken(string(h.Peek("Authorization"))) {
 				ctx.SetUserValue(endpoint.HasAPIToken{}, true)
 			}
 			return false
 		}
 	}
-	status, body := a.answer(body, f, ctx.Response.Header.Set)
+	status, body := a.finishResponse(body, f, ctx.Response.Header.Set)
 	ctx.SetStatusCode(status)
 	ctx.Response.SetBodyRaw(body)
 	return true
@@ -94,8 +95,8 @@ func requestOf(ctx *fasthttp.RequestCtx) *request {
 	return r
 }
 
-// answer counts a request, sets the headers of its answer, and returns the status and the body.
-func (a *API) answer(body []byte, f *failure, setHeader func(name, value string)) (int, []byte) {
+// finishResponse counts a request, sets the headers of its answer, and returns the status and the body.
+func (a *API) finishResponse(body []byte, f *failure, setHeader func(name, value string)) (int, []byte) {
 	setHeader("Content-Type", "application/json")
 	setHeader("Cache-Control", "no-store")
 	if f == nil {
@@ -111,6 +112,6 @@ func (a *API) answer(body []byte, f *failure, setHeader func(name, value string)
 	case f.Code == codeElsewhere:
 		setHeader(endpoint.APIHeader, endpoint.APIElsewhere)
 	}
-	body, _ = encode(f, nil) // strings and numbers
+	body, _ = encodeAnswer(f, nil) // strings and numbers
 	return f.status, body
 }

@@ -110,7 +110,7 @@ func TestOpenAPIHasTheErrorsOfTheCode(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, m := range regexp.MustCompile(`(?:fail\(http\.\w+,|code\w* :?=) "(\w+)"`).FindAllSubmatch(source, -1) {
+		for _, m := range regexp.MustCompile(`(?:newFailure\(http\.\w+,|code\w* :?=) "(\w+)"`).FindAllSubmatch(source, -1) {
 			inCode = append(inCode, string(m[1]))
 		}
 	}
@@ -118,7 +118,8 @@ func TestOpenAPIHasTheErrorsOfTheCode(t *testing.T) {
 		inFile = append(inFile, code.String())
 	}
 	slices.Sort(inCode)
-	if slices.Sort(inFile); !slices.Equal(slices.Compact(inCode), inFile) {
+	slices.Sort(inFile)
+	if !slices.Equal(slices.Compact(inCode), inFile) {
 		t.Errorf("the code has\n%v\nopenapi.yaml has\n%v", inCode, inFile)
 	}
 }

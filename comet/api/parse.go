@@ -44,18 +44,19 @@ func parsePublish(body []byte) (all []publication, list bool, f *failure) {
 	all = make([]publication, len(messages))
 	for i := range messages {
 		all[i].Message = &messages[i]
-		if f = all[i].readUser(); f == nil {
+		f = all[i].readUser()
+		if f == nil {
 			f = all[i].check()
 		}
 		if f != nil {
-			return nil, list, f.at(list, i, nil)
+			return nil, list, f.atIndex(list, i, nil)
 		}
 	}
 	return all, list, nil
 }
 
 func tooMany() *failure {
-	return fail(http.StatusRequestEntityTooLarge, "too_large", "a list may have at most %d messages", maxBatch)
+	return newFailure(http.StatusRequestEntityTooLarge, "too_large", "a list may have at most %d messages", maxBatch)
 }
 
 // locateMistake says where a body stops being UTF-8, or else JSON. Bytes count from 1.
@@ -107,11 +108,11 @@ func (p *publication) check() *failure {
 	case !bayeux.ValidChannel(p.Channel):
 		return invalidChannel(p.Channel)
 	case bayeux.IsWild(name):
-		return fail(http.StatusBadRequest, code, "%q is a pattern, not a channel", name)
+		return newFailure(http.StatusBadRequest, code, "%q is a pattern, not a channel", name)
 	case comet.Reserved(name), p.user != "" && comet.Reserved(name+"/"):
-		return fail(http.StatusBadRequest, code, "%q is reserved for the protocol and the comets", name)
+		return newFailure(http.StatusBadRequest, code, "%q is reserved for the protocol and the comets", name)
 	case p.user == "" && bayeux.KindOf(name) == bayeux.Service:
-		return fail(http.StatusBadRequest, code, "%q has no subscribers; name a user", name)
+		return newFailure(http.StatusBadRequest, code, "%q has no subscribers; name a user", name)
 	case p.Data == "":
 		return badRequest("data is missing")
 	case tooDeep(p.Data):
@@ -121,7 +122,7 @@ func (p *publication) check() *failure {
 }
 
 func invalidChannel(name string) *failure {
-	return fail(http.StatusBadRequest, "bad_channel",
+	return newFailure(http.StatusBadRequest, "bad_channel",
 		"%.64q is not a channel like /orders/17, of at most %d ASCII letters, digits, spaces and !#$()*+-.@_{}~", name, bayeux.MaxChannelLen)
 }
 
@@ -133,8 +134,8 @@ func tooDeep(data bayeux.RawJSON) bool {
 	return errors.Is(err, bayeux.ErrTooDeep)
 }
 
-// at says where in a list the failure is, and what was published before.
-func (f *failure) at(list bool, index int, published []result) *failure {
+// atIndex says where in a list the failure is, and what was published before.
+func (f *failure) atIndex(list bool, index int, published []result) *failure {
 	if list {
 		f.Index, f.Results = &index, append([]result{}, published...)
 	}

@@ -19,7 +19,7 @@ type presencePage struct {
 }
 
 func (a *API) servePresence(r *request) (*presencePage, *failure) {
-	query, f := parameters(r.query, "channel", "after", "limit")
+	query, f := parseQuery(r.query, "channel", "after", "limit")
 	if f != nil {
 		return nil, f
 	}
@@ -31,14 +31,14 @@ func (a *API) servePresence(r *request) (*presencePage, *failure) {
 	if err != nil || limit < 1 || limit > maxPage {
 		return nil, badRequest("limit is not a number from 1 to %d", maxPage)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
 	users, err := a.presence.Users(ctx, channel)
 	switch {
 	case errors.Is(err, presence.ErrChannel):
-		return nil, fail(http.StatusBadRequest, "no_presence", "%q is a pattern, or not among the presence-channels", channel)
+		return nil, newFailure(http.StatusBadRequest, "no_presence", "%q is a pattern, or not among the presence-channels", channel)
 	case err != nil:
-		return nil, elsewhere()
+		return nil, outOfService()
 	}
 	first, found := slices.BinarySearch(users, query.Get("after"))
 	if found {

@@ -30,19 +30,19 @@ func (a *API) servePublish(r *request) ([]byte, *failure) {
 	if f != nil {
 		return nil, f
 	}
-	results, index, f := a.publish(all, r.keys)
+	results, index, f := a.publishAll(all, r.keys)
 	switch {
 	case f != nil:
-		return nil, f.at(list && index >= 0, index, results)
+		return nil, f.atIndex(list && index >= 0, index, results)
 	case !list:
-		return encode(results[0], nil)
+		return encodeAnswer(results[0], nil)
 	}
-	return encode(map[string][]result{"results": results}, nil)
+	return encodeAnswer(map[string][]result{"results": results}, nil)
 }
 
-// publish publishes messages in their order, or none if one of them cannot be taken. It stops at the first failure,
+// publishAll publishes messages in their order, or none if one of them cannot be taken. It stops at the first failure,
 // whose index is -1 if no single message is to blame.
-func (a *API) publish(all []publication, keys []string) (results []result, index int, f *failure) {
+func (a *API) publishAll(all []publication, keys []string) (results []result, index int, f *failure) {
 	if len(keys) > 1 || len(keys) == 1 && (keys[0] == "" || len(keys[0]) > maxKey) {
 		return nil, -1, badRequest("there may be one Idempotency-Key, of 1 to %d bytes", maxKey)
 	}
@@ -51,12 +51,12 @@ func (a *API) publish(all []publication, keys []string) (results []result, index
 		durable := a.server.Durable(p.Channel)
 		switch {
 		case a.server.Derived(bayeux.CleanChannel(p.Channel)):
-			f = fail(http.StatusBadRequest, "bad_channel", "%q is reserved for presence", p.Channel)
+			f = newFailure(http.StatusBadRequest, "bad_channel", "%q is reserved for presence", p.Channel)
 		case p.user != "" && durable:
-			f = fail(http.StatusBadRequest, "durable_user", "%q is durable, but a message to a user is never kept; give the user a channel of their own", p.Channel)
+			f = newFailure(http.StatusBadRequest, "durable_user", "%q is durable, but a message to a user is never kept; give the user a channel of their own", p.Channel)
 		case len(keys) > 0 && !durable:
 			// The balancer relies on this: it resends whatever has a key.
-			f = fail(http.StatusBadRequest, "not_durable", "%q is not durable, so an Idempotency-Key could not prevent a repeat", p.Channel)
+			f = newFailure(http.StatusBadRequest, "not_durable", "%q is not durable, so an Idempotency-Key could not prevent a repeat", p.Channel)
 		case p.user != "":
 			f = a.checkUser(p.user)
 		}
@@ -68,7 +68,7 @@ func (a *API) publish(all []publication, keys []string) (results []result, index
 	ctx := context.Background()
 	if waits {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, patience)
+		ctx, cancel = context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
 	}
 	results = make([]result, len(all))
@@ -97,11 +97,11 @@ func storeKey(keys []string, index int, m *bayeux.Message) string {
 func publishFailure(err error) *failure {
 	switch {
 	case errors.Is(err, bayeux.ErrorStoreTimeout):
-		return fail(http.StatusGatewayTimeout, "store_timeout", "the store did not confirm the message in time, and may still keep it")
+		return newFailure(http.StatusGatewayTimeout, "store_timeout", "the store did not confirm the message in time, and may still keep it")
 	case errors.Is(err, bayeux.ErrorNotKept):
-		return fail(http.StatusServiceUnavailable, "not_kept", "the store did not take the message, or the request's time was over")
+		return newFailure(http.StatusServiceUnavailable, "not_kept", "the store did not take the message, or the request's time was over")
 	case errors.Is(err, bayeux.ErrorMessageDeleted):
-		return fail(http.StatusUnprocessableEntity, "message_deleted", "a listener or extension of the comet has deleted the message")
+		return newFailure(http.StatusUnprocessableEntity, "message_deleted", "a listener or extension of the comet has deleted the message")
 	}
 	return internalError(err)
 }
@@ -109,7 +109,7 @@ func publishFailure(err error) *failure {
 // serveSessionless publishes as Faye's server does. It returns neither a body nor a failure if the request is not of
 // that kind, and is left to the comet. Only channel and data are passed on: Faye's backends put their secrets into ext.
 func (a *API) serveSessionless(r *request, h *fasthttp.RequestHeader) ([]byte, *failure) {
-	if r.fromBrowser || !a.authorized(r.authorization) {
+	if r.fromBrowser || !a.hasValidToken(r.authorization) {
 		return nil, nil
 	}
 	body, f := r.body(a.server.MaxMessageSize())
@@ -120,8 +120,8 @@ func (a *API) serveSessionless(r *request, h *fasthttp.RequestHeader) ([]byte, *
 	if err != nil || !endpoint.IsBackendPublish(h, messages, true) {
 		return nil, nil // the comet says what is wrong
 	}
-	if !a.enter() {
-		return nil, elsewhere()
+	if !a.admitRequest() {
+		return nil, outOfService()
 	}
 	defer a.serving.Done()
 	if len(messages) > maxBatch {
@@ -132,19 +132,19 @@ func (a *API) serveSessionless(r *request, h *fasthttp.RequestHeader) ([]byte, *
 	for i := range messages {
 		m, p := &messages[i], publication{Message: &bayeux.Message{Raw: "{}"}}
 		if m.Raw.Field("user") != "" {
-			return nil, badRequest("a message to a user goes to %spublish", Prefix).at(list, i, nil)
+			return nil, badRequest("a message to a user goes to %spublish", Prefix).atIndex(list, i, nil)
 		}
 		p.Set("channel", bayeux.String(m.Channel))
 		p.Set("data", m.Data)
 		if f := p.check(); f != nil {
-			return nil, f.at(list, i, nil)
+			return nil, f.atIndex(list, i, nil)
 		}
 		reply := bayeux.ReplyTo(m)
 		reply.Successful = true
 		all[i], replies = p, reply.AppendJSON(append(replies, ','))
 	}
-	if results, index, f := a.publish(all, r.keys); f != nil {
-		return nil, f.at(list && index >= 0, index, results)
+	if results, index, f := a.publishAll(all, r.keys); f != nil {
+		return nil, f.atIndex(list && index >= 0, index, results)
 	}
 	replies[0] = '['
 	return append(replies, ']'), nil

@@ -125,7 +125,7 @@ func TestSlowStoreEndsAListInTime(t *testing.T) {
 		f.beforeAppend(func(store.Record) { time.Sleep(3 * time.Second) })
 		began := time.Now()
 		got := f.call("POST", "publish", list(slices.Repeat([]string{message("/kept/a", "1")}, 20)...))
-		if got.status < 500 || time.Since(began) > patience+3*time.Second {
+		if got.status < 500 || time.Since(began) > requestTimeout+3*time.Second {
 			t.Errorf("%v after %v", got, time.Since(began))
 		}
 	})

@@ -36,38 +36,38 @@ type failure struct {
 	Next uint64 `json:"next,omitempty"`
 }
 
-func fail(status int, code, format string, args ...any) *failure {
+func newFailure(status int, code, format string, args ...any) *failure {
 	return &failure{status: status, Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
 func badRequest(format string, args ...any) *failure {
-	return fail(http.StatusBadRequest, "bad_request", format, args...)
+	return newFailure(http.StatusBadRequest, "bad_request", format, args...)
 }
 
 func tooLarge(limit int) *failure {
-	return fail(http.StatusRequestEntityTooLarge, "too_large", "the body is larger than max-message-size, %d bytes", limit)
+	return newFailure(http.StatusRequestEntityTooLarge, "too_large", "the body is larger than max-message-size, %d bytes", limit)
 }
 
 func internalError(err error) *failure {
-	return fail(http.StatusInternalServerError, "internal_error", "%v", err)
+	return newFailure(http.StatusInternalServerError, "internal_error", "%v", err)
 }
 
 const codeElsewhere = "elsewhere"
 
-func elsewhere() *failure {
-	return fail(http.StatusServiceUnavailable, codeElsewhere, "this comet is leaving or cut off, and has done nothing; ask another")
+func outOfService() *failure {
+	return newFailure(http.StatusServiceUnavailable, codeElsewhere, "this comet is leaving or cut off, and has done nothing; ask another")
 }
 
-// serve returns the body of a successful answer, or the failure.
-func (a *API) serve(r *request) ([]byte, *failure) {
+// routeRequest returns the body of a successful answer, or the failure.
+func (a *API) routeRequest(r *request) ([]byte, *failure) {
 	switch {
 	case r.fromBrowser:
-		return nil, fail(http.StatusForbidden, "browser", "the API is for backends: a web page must not have its token")
-	case !a.authorized(r.authorization):
+		return nil, newFailure(http.StatusForbidden, "browser", "the API is for backends: a web page must not have its token")
+	case !a.hasValidToken(r.authorization):
 		a.tokenWarnings.Log(a.log, zap.WarnLevel, "an API request has no valid token", zap.Stringer("remote", r.remote))
-		return nil, fail(http.StatusUnauthorized, "unauthorized", "send the comets' HALLEY_API_TOKEN as Authorization: Bearer")
-	case !a.enter():
-		return nil, elsewhere()
+		return nil, newFailure(http.StatusUnauthorized, "unauthorized", "send the comets' HALLEY_API_TOKEN as Authorization: Bearer")
+	case !a.admitRequest():
+		return nil, outOfService()
 	}
 	defer a.serving.Done()
 	path, _ := strings.CutPrefix(r.path, Prefix)
@@ -79,24 +79,24 @@ func (a *API) serve(r *request) ([]byte, *failure) {
 	case path == "publish":
 		allow = "POST"
 	case path == "history" && r.method == http.MethodGet:
-		return encode(a.history(r))
+		return encodeAnswer(a.serveHistory(r))
 	case path == "presence" && r.method == http.MethodGet:
-		return encode(a.servePresence(r))
+		return encodeAnswer(a.servePresence(r))
 	case path == "history", path == "presence":
 		allow = "GET"
 	case !isUser || strings.Contains(name, "/"):
-		return nil, fail(http.StatusNotFound, "not_found", "there are %[1]spublish, %[1]shistory, %[1]spresence and %[1]susers/NAME, with %%2F for a slash in NAME", Prefix)
+		return nil, newFailure(http.StatusNotFound, "not_found", "there are %[1]spublish, %[1]shistory, %[1]spresence and %[1]susers/NAME, with %%2F for a slash in NAME", Prefix)
 	case r.method == http.MethodGet, r.method == http.MethodDelete:
-		return encode(a.serveUser(r, name))
+		return encodeAnswer(a.serveUser(r, name))
 	default:
 		allow = "GET, DELETE"
 	}
-	f := fail(http.StatusMethodNotAllowed, "method_not_allowed", "use %s", allow)
+	f := newFailure(http.StatusMethodNotAllowed, "method_not_allowed", "use %s", allow)
 	f.allow = allow
 	return nil, f
 }
 
-func encode(answer any, f *failure) ([]byte, *failure) {
+func encodeAnswer(answer any, f *failure) ([]byte, *failure) {
 	if f != nil {
 		return nil, f
 	}
@@ -107,8 +107,8 @@ func encode(answer any, f *failure) ([]byte, *failure) {
 	return append(body, '\n'), nil
 }
 
-// parameters reads a query. Unknown and repeated parameters are mistakes, and would change the meaning if ignored.
-func parameters(query string, known ...string) (url.Values, *failure) {
+// parseQuery reads a query. Unknown and repeated parameters are mistakes, and would change the meaning if ignored.
+func parseQuery(query string, known ...string) (url.Values, *failure) {
 	values, err := url.ParseQuery(query)
 	if err != nil {
 		return nil, badRequest("the query is malformed")

@@ -15,7 +15,7 @@ func (a *API) checkUser(name string) *failure {
 	case name == "" || len(name) > seti.MaxUser || !utf8.ValidString(name):
 		return badRequest("%v", seti.ErrUser)
 	case a.users == nil:
-		return fail(http.StatusNotImplemented, "no_users", "this comet does not know users")
+		return newFailure(http.StatusNotImplemented, "no_users", "this comet does not know users")
 	}
 	return nil
 }
@@ -26,7 +26,7 @@ func (a *API) serveUser(r *request, segment string) (report seti.Report, f *fail
 	if r.method == http.MethodDelete {
 		known = []string{"reconnect"}
 	}
-	query, f := parameters(r.query, known...)
+	query, f := parseQuery(r.query, known...)
 	if f != nil {
 		return report, f
 	}

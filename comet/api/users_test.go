@@ -56,7 +56,7 @@ func TestDisconnectAUser(t *testing.T) {
 		go func() {
 			answered <- f.send("POST", "/cometd", `{"channel":"/meta/connect","clientId":"`+id+`","connectionType":"long-polling"}`).body
 		}()
-		testenv.Until(t, 10*patience, "the connect is held", func() bool { return f.server.Session(id).Inspect().Held })
+		testenv.Until(t, 10*requestTimeout, "the connect is held", func() bool { return f.server.Session(id).Inspect().Held })
 		got := f.call("DELETE", "users/ann"+query, "")
 		told := <-answered
 		if gjson.Get(got.body, "count").Int() != 1 || strings.Contains(told, `"reconnect":"handshake"`) != (query == "?reconnect=true") {

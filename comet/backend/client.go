@@ -128,7 +128,7 @@ func (c *Client) MaySubscribe(m *comet.Message, user, channel string) error {
 	if busy, ok := m.From.Attribute(attributeBusy).(time.Time); ok && time.Since(busy) < maxWait {
 		return errBusy // it has to begin again anyway
 	}
-	err := c.permit(m, "subscribe", operation{User: userName(user), Channel: channel}, begun)
+	err := c.askPermission(m, "subscribe", operation{User: userName(user), Channel: channel}, begun)
 	switch {
 	case begun:
 	case errors.Is(err, errBusy):
@@ -175,10 +175,10 @@ func (c *Client) RetrySubscribe(s *comet.Session, user, channel string) error {
 
 // MayPublish is like [Client.MaySubscribe], and also shows the backend the data of m.
 func (c *Client) MayPublish(m *comet.Message, user, channel string) error {
-	return c.permit(m, "publish", operation{userName(user), channel, m.Data}, false)
+	return c.askPermission(m, "publish", operation{userName(user), channel, m.Data}, false)
 }
 
-func (c *Client) permit(m *comet.Message, kind string, o operation, urgent bool) error {
+func (c *Client) askPermission(m *comet.Message, kind string, o operation, urgent bool) error {
 	ctx, cancel := context.WithDeadline(c.life, m.Arrived().Add(requestBudget))
 	defer cancel()
 	_, err := ask(ctx, c, question{c.permits, o.senderOf(m.From), kind, o, urgent}, readPermission)
@@ -188,7 +188,7 @@ func (c *Client) permit(m *comet.Message, kind string, o operation, urgent bool)
 // Install has the backend answer the messages on [Config.Channels]. userOf returns the user of a session, or "".
 func (c *Client) Install(s *comet.Server, userOf func(*comet.Session) string) error {
 	admit := func(m *comet.Message) (comet.Call, bayeux.Error) { return c.admitCall(m, userOf(m.From)) }
-	for _, name := range widest(c.cfg.Channels) {
+	for _, name := range withoutCovered(c.cfg.Channels) {
 		if _, err := s.AdmitCalls(strings.TrimPrefix(name, "/service/"), admit); err != nil {
 			return fmt.Errorf("backend: backend-channels: %w", err)
 		}
@@ -201,9 +201,9 @@ func (c *Client) Install(s *comet.Server, userOf func(*comet.Session) string) er
 func (c *Client) admitCall(m *comet.Message, user string) (comet.Call, bayeux.Error) {
 	o := operation{userName(user), bayeux.CleanChannel(m.Channel), m.Data}
 	q := question{c.calls, o.senderOf(m.From), "call", o, true}
-	own, err := q.lane.reserve(q.from)
+	own, err := q.lane.reserveCall(q.from)
 	if err != nil {
-		c.record(q, response{}, err)
+		c.recordOutcome(q, response{}, err)
 		if errors.Is(err, errBusy) {
 			return nil, bayeux.ErrorTooManyCalls
 		}
@@ -227,8 +227,8 @@ func failureOf(err error) error {
 	return &comet.Failure{Data: map[string]string{"error": text}}
 }
 
-// widest leaves out the channels that another covers, so that no message is sent twice.
-func widest(channels []string) (kept []string) {
+// withoutCovered leaves out the channels that another covers, so that no message is sent twice.
+func withoutCovered(channels []string) (kept []string) {
 	for _, name := range channels {
 		name = bayeux.CleanChannel(name)
 		if !slices.ContainsFunc(kept, func(other string) bool { return bayeux.Covers(other, name) }) {

@@ -20,7 +20,7 @@ const (
 	failuresUntilDown = 5
 	probePause        = time.Second
 	maxSuspects       = 100
-	suspicion         = 30 * time.Second
+	suspectTime       = 30 * time.Second
 )
 
 // allSuspects is the party in whose share the requests of all suspects are.
@@ -78,11 +78,11 @@ func newLane(timeout time.Duration, maxAnswer int) *lane {
 	}
 }
 
-// enter waits until a request that has joined a share may be sent. Without an error, leave must be called when it is
+// acquireSlot waits until a request that has joined a share may be sent. Without an error, leave must be called when it is
 // over. An urgent request passes the others, and waits for as long as ctx lets it.
-func (l *lane) enter(ctx context.Context, own *share, urgent bool) (leave func(), err error) {
+func (l *lane) acquireSlot(ctx context.Context, own *share, urgent bool) (leave func(), err error) {
 	if ctx.Err() != nil {
-		l.quit(own)
+		l.leaveQueue(own)
 		return nil, errAbandoned
 	}
 	var timeout <-chan time.Time
@@ -101,7 +101,7 @@ func (l *lane) enter(ctx context.Context, own *share, urgent bool) (leave func()
 		return false
 	}
 	if !take(own.running) {
-		l.quit(own)
+		l.leaveQueue(own)
 		return nil, err
 	}
 	if urgent {
@@ -112,21 +112,21 @@ func (l *lane) enter(ctx context.Context, own *share, urgent bool) (leave func()
 	}
 	if err != nil {
 		<-own.running
-		l.quit(own)
+		l.leaveQueue(own)
 		return nil, err
 	}
 	return func() {
 		<-l.running
 		<-own.running
-		l.quit(own)
+		l.leaveQueue(own)
 	}, nil
 }
 
-// join counts a request, if there is room for it to wait. Without an error, enter or quit must follow.
-func (l *lane) join(from sender) (*share, error) {
+// joinQueue counts a request, if there is room for it to wait. Without an error, acquireSlot or leaveQueue must follow.
+func (l *lane) joinQueue(from sender) (*share, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	maps.DeleteFunc(l.suspects, func(_ string, s suspect) bool { return time.Since(s.failed) > suspicion })
+	maps.DeleteFunc(l.suspects, func(_ string, s suspect) bool { return time.Since(s.failed) > suspectTime })
 	if l.pausesLocked(from) {
 		return nil, errDown
 	}
@@ -149,20 +149,21 @@ func (l *lane) join(from sender) (*share, error) {
 	return own, nil
 }
 
-func (l *lane) quit(own *share) {
+func (l *lane) leaveQueue(own *share) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.entered--
-	if own.entered--; own.entered == 0 {
+	own.entered--
+	if own.entered == 0 {
 		delete(l.shares, own.party)
 	}
 }
 
-// reserve is join for a request that will be sent even if the backend goes down while it waits.
-func (l *lane) reserve(from sender) (*share, error) {
-	own, err := l.join(from)
+// reserveCall is joinQueue for a request that will be sent even if the backend goes down while it waits.
+func (l *lane) reserveCall(from sender) (*share, error) {
+	own, err := l.joinQueue(from)
 	if err == nil && !l.maySend(from) {
-		l.quit(own)
+		l.leaveQueue(own)
 		return nil, errDown
 	}
 	return own, err
@@ -187,8 +188,8 @@ func (l *lane) pausesLocked(from sender) bool {
 	return l.downLocked() && (failed[from.session] || tooMany) && time.Now().Before(l.nextProbe)
 }
 
-// observe notes the outcome of a request, and reports whether the backend now counts as down, and whether that is new.
-func (l *lane) observe(q question, answered bool) (down, changed bool) {
+// recordResult notes the outcome of a request, and reports whether the backend now counts as down, and whether that is new.
+func (l *lane) recordResult(q question, answered bool) (down, changed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	was := l.downLocked()

@@ -29,9 +29,9 @@ func (c *Client) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{c.requests, c.durations}
 }
 
-// record counts the outcome of a question, and logs why it has no clear answer. It leaves out the body, which may
+// recordOutcome counts the outcome of a question, and logs why it has no clear answer. It leaves out the body, which may
 // repeat a cookie.
-func (c *Client) record(q question, r response, err error) {
+func (c *Client) recordOutcome(q question, r response, err error) {
 	result := "failed"
 	switch {
 	case err == nil:

@@ -26,7 +26,7 @@ type question struct {
 	from sender
 	kind string // the type in the body
 	data any
-	// urgent is for one whose failure costs much; see lane.enter.
+	// urgent is for one whose failure costs much; see lane.acquireSlot.
 	urgent bool
 }
 
@@ -46,9 +46,9 @@ func (r *response) isPage() bool {
 
 // ask sends a question when its lane lets it, and has read interpret the answer.
 func ask[T any](ctx context.Context, c *Client, q question, read func(status int, body []byte) (T, error)) (result T, err error) {
-	own, err := q.lane.join(q.from)
+	own, err := q.lane.joinQueue(q.from)
 	if err != nil {
-		c.record(q, response{}, err)
+		c.recordOutcome(q, response{}, err)
 		return result, err
 	}
 	return askJoined(ctx, c, q, own, read)
@@ -56,7 +56,7 @@ func ask[T any](ctx context.Context, c *Client, q question, read func(status int
 
 // askJoined is ask for a question that has joined its lane.
 func askJoined[T any](ctx context.Context, c *Client, q question, own *share, read func(int, []byte) (T, error)) (result T, err error) {
-	r := c.await(ctx, q, own)
+	r := c.sendWhenAdmitted(ctx, q, own)
 	switch {
 	case r.err != nil:
 		err = r.err
@@ -65,13 +65,13 @@ func askJoined[T any](ctx context.Context, c *Client, q question, own *share, re
 	default:
 		result, err = read(r.status, r.body)
 	}
-	c.record(q, r, err)
+	c.recordOutcome(q, r, err)
 	return result, err
 }
 
-// await returns when ctx ends. A request that was sent keeps its place even then, since the backend goes on working.
-func (c *Client) await(ctx context.Context, q question, own *share) response {
-	leave, err := q.lane.enter(ctx, own, q.urgent)
+// sendWhenAdmitted returns when ctx ends. A request that was sent keeps its place even then, since the backend goes on working.
+func (c *Client) sendWhenAdmitted(ctx context.Context, q question, own *share) response {
+	leave, err := q.lane.acquireSlot(ctx, own, q.urgent)
 	if err != nil {
 		return response{err: err}
 	}
@@ -81,7 +81,7 @@ func (c *Client) await(ctx context.Context, q question, own *share) response {
 	}
 	done := make(chan response, 1)
 	go func() {
-		r := c.send(q)
+		r := c.postAndObserve(q)
 		leave()
 		done <- r
 	}()
@@ -93,15 +93,15 @@ func (c *Client) await(ctx context.Context, q question, own *share) response {
 	}
 }
 
-// send posts a question, and tells its lane how that went.
-func (c *Client) send(q question) response {
+// postAndObserve posts a question, and tells its lane how that went.
+func (c *Client) postAndObserve(q question) response {
 	start := time.Now()
 	r := c.post(q)
 	if r.err != nil && c.life.Err() != nil {
 		return response{err: errAbandoned} // which says nothing about the backend
 	}
 	c.durations.WithLabelValues(q.kind).Observe(time.Since(start).Seconds())
-	down, changed := q.lane.observe(q, answered(r.status, r.err))
+	down, changed := q.lane.recordResult(q, backendAnswered(r.status, r.err))
 	switch {
 	case changed && down:
 		c.outages.Log(c.log, zap.WarnLevel, "the backend seems down; until it answers, clients that it has failed get one such request a second between them",
@@ -112,8 +112,8 @@ func (c *Client) send(q question) response {
 	return r
 }
 
-// answered reports whether the backend itself has answered, if only with an error.
-func answered(status int, err error) bool {
+// backendAnswered reports whether the backend itself has answered, if only with an error.
+func backendAnswered(status int, err error) bool {
 	switch status {
 	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
 		return false

@@ -94,7 +94,7 @@ func TestOnlyHTTPSGoesThroughAProxy(t *testing.T) {
 }
 
 func TestWidest(t *testing.T) {
-	got := widest([]string{"/service/a/b", "/service/a/*", "/service/a/**", "/service/a/c", "/service/a", "/service/a"})
+	got := withoutCovered([]string{"/service/a/b", "/service/a/*", "/service/a/**", "/service/a/c", "/service/a", "/service/a"})
 	if !slices.Equal(got, []string{"/service/a/**", "/service/a"}) {
 		t.Error(got)
 	}
@@ -275,7 +275,7 @@ func TestFewProbesWhileDown(t *testing.T) {
 	})
 }
 
-// However many clients there are, the backend is left nearly alone, and all return with it.
+// A backend that is down gets only a few probes. When it recovers, all clients are served again.
 func TestCrowdSparesABackendThatIsDown(t *testing.T) {
 	withFake(t, 502, 0, func(t *testing.T, c *Client, f *fake) {
 		for i := range 1000 {

@@ -10,7 +10,8 @@ func (n *Node) addAPI() (err error) {
 	if n.cfg.APIToken == "" {
 		return nil
 	}
-	if n.api, err = api.New(api.Config{Token: n.cfg.APIToken, Users: n.seti, Presence: n.presence, Log: n.cfg.Log}, n.server); err != nil {
+	n.api, err = api.New(api.Config{Token: n.cfg.APIToken, Users: n.seti, Presence: n.presence, Log: n.cfg.Log}, n.server)
+	if err != nil {
 		return err
 	}
 	n.api.Install()

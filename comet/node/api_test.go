@@ -22,7 +22,8 @@ func TestMountedNodeHasTheAPIOnlyWithAToken(t *testing.T) {
 		mux.Handle(api.Prefix, n.Server())
 		request, answer := httptest.NewRequest(http.MethodGet, api.Prefix+"users/a%2Fb", nil), httptest.NewRecorder()
 		request.Header.Set("Authorization", "Bearer "+token)
-		if mux.ServeHTTP(answer, request); answer.Code != want || (n.API() == nil) != (configured == "") {
+		mux.ServeHTTP(answer, request)
+		if answer.Code != want || (n.API() == nil) != (configured == "") {
 			t.Errorf("with the token %q: %d %s", configured, answer.Code, answer.Body)
 		}
 	}

@@ -125,7 +125,8 @@ func withApplication(t *testing.T, change func(*node.Config), test func(*applica
 		if cfg.Backend.URL != "" {
 			a.writeRules(askingRules)
 		}
-		if a.node, err = node.New(cfg); err != nil {
+		a.node, err = node.New(cfg)
+		if err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithCancel(seam.WithHost(t.Context(), host))

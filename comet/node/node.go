@@ -81,7 +81,8 @@ func (n *Node) Collectors() []prometheus.Collector { return slices.Clone(n.colle
 func (n *Node) addServer() (err error) {
 	cfg := n.cfg.Server
 	cfg.Name, cfg.Log, cfg.ShutdownTimeout = n.cfg.Name, n.cfg.Log, n.lastStepTimeout(cfg.ShutdownTimeout)
-	if n.server, err = comet.New(*cfg); err != nil {
+	n.server, err = comet.New(*cfg)
+	if err != nil {
 		return err
 	}
 	n.collectors = append(n.collectors, n.server.Collector())
@@ -136,7 +137,8 @@ func (n *Node) addGossip() (err error) {
 	cfg.Name, cfg.Tag, cfg.Role, cfg.URL = n.cfg.Name, string(n.server.Tag()), cluster.RoleComet, n.cfg.URL
 	cfg.Bind, cfg.Join, cfg.Log, cfg.LeaveTimeout = n.cfg.Gossip, n.cfg.Join, n.cfg.Log, n.lastStepTimeout(cfg.LeaveTimeout)
 	cfg.Keys, _ = n.cfg.gossipKeys() // validated
-	if n.members, err = cluster.New(*cfg); err != nil {
+	n.members, err = cluster.New(*cfg)
+	if err != nil {
 		return err
 	}
 	n.cloudTasks = append(n.cloudTasks, task{"gossip", n.members.Run}, task{"load", n.reportLoad})
@@ -182,7 +184,8 @@ func (n *Node) addLinks() error {
 	if n.members != nil {
 		members = n.members
 	}
-	if n.cloud, err = oort.New(*cfg, members, n.server); err != nil {
+	n.cloud, err = oort.New(*cfg, members, n.server)
+	if err != nil {
 		return err
 	}
 	n.server.SetCloud(n.cloud)

@@ -18,7 +18,8 @@ func (n *Node) addPresence() (err error) {
 	if n.members != nil {
 		cfg.Synced = n.members.Synced()
 	}
-	if n.presence, err = presence.New(cfg); err != nil {
+	n.presence, err = presence.New(cfg)
+	if err != nil {
 		return err
 	}
 	n.AddTask("presence", n.presence.Run)

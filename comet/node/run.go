@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/cluster"
+	"github.com/halleycomet/halley/internal/sleep"
 )
 
 const (
@@ -103,10 +104,7 @@ func (n *Node) drain(ctx context.Context) {
 	if n.members != nil {
 		n.members.SetState(cluster.Leaving)
 		if n.server.Sessions() > 0 {
-			select {
-			case <-time.After(gossipPause):
-			case <-ctx.Done():
-			}
+			sleep.For(ctx, gossipPause)
 		}
 	}
 	n.server.Drain(ctx)

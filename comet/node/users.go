@@ -14,7 +14,8 @@ import (
 func (n *Node) Seti() *seti.Seti { return n.seti }
 
 func (n *Node) addSeti() (err error) {
-	if n.seti, err = seti.New(seti.Config{Server: n.server, Cloud: n.cloud, URL: n.cfg.URL, Log: n.cfg.Log}); err != nil {
+	n.seti, err = seti.New(seti.Config{Server: n.server, Cloud: n.cloud, URL: n.cfg.URL, Log: n.cfg.Log})
+	if err != nil {
 		return err
 	}
 	n.AddTask("seti", n.seti.Run)

@@ -94,7 +94,8 @@ func TestTheLossOfAComet(t *testing.T) {
 					return slices.Equal(usersOf(t, last, room), stayers) && slices.Equal(usersOf(t, c.Comets[1].Node(), room), stayers)
 				})
 				took := time.Since(began)
-				if t.Logf("zoe has left after %v", took); took < linger || took > loss.within {
+				t.Logf("zoe has left after %v", took)
+				if took < linger || took > loss.within {
 					t.Errorf("zoe has left after %v", took)
 				}
 				time.Sleep(2 * linger)
@@ -173,7 +174,8 @@ func TestAgainstAModel(t *testing.T) {
 				if now := time.Now(); v.comet == k && (v.until.IsZero() || v.atMost.After(now)) {
 					end(v, 0)
 					// The others notice within 11 s, and a comet that starts just before keeps the users for its own 10 s.
-					if v.comet, v.atMost = nil, now.Add(25*time.Second); v.from.After(now) {
+					v.comet, v.atMost = nil, now.Add(25*time.Second)
+					if v.from.After(now) {
 						v.from = v.until // it may not have been shared
 					}
 				}
@@ -207,7 +209,8 @@ func TestAgainstAModel(t *testing.T) {
 			now := time.Now()
 			visits = slices.DeleteFunc(visits, func(v *visit) bool { return !v.until.IsZero() && v.atMost.Before(now) })
 			for _, w := range watchers {
-				if w.read(t, w.take()...); w.users == nil && now.Sub(w.since) < settled {
+				w.read(t, w.take()...)
+				if w.users == nil && now.Sub(w.since) < settled {
 					continue
 				}
 				unexplained := maps.Clone(w.users)
@@ -215,11 +218,13 @@ func TestAgainstAModel(t *testing.T) {
 					if v.channel != w.channel {
 						continue
 					}
-					if delete(unexplained, v.user); !w.users[v.user] && v.from.Before(now) && (v.until.IsZero() || v.until.After(now)) {
+					delete(unexplained, v.user)
+					if !w.users[v.user] && v.from.Before(now) && (v.until.IsZero() || v.until.After(now)) {
 						t.Fatalf("%s misses %s, who is there from %v until %v, at %v", w.comet.Name(), v.user, v.from, v.until, now)
 					}
 				}
-				if checked++; len(unexplained) > 0 {
+				checked++
+				if len(unexplained) > 0 {
 					t.Fatalf("%s has %v at %v", w.comet.Name(), unexplained, now)
 				}
 			}

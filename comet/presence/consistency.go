@@ -5,8 +5,8 @@ import (
 	"maps"
 )
 
-// check reports whether the tables that are kept up step by step are what a count from the beginning gives.
-func (p *Presence) check() error {
+// consistencyCheck reports whether the tables that are kept up step by step are what a count from the beginning gives.
+func (p *Presence) consistencyCheck() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	sessions := map[*stay]int{}
@@ -23,17 +23,17 @@ func (p *Presence) check() error {
 			ending++
 		}
 		_, user := k.split()
-		want.add(k)
+		want.addPairLocked(k)
 		want.perUser[user]++
 		want.bytes += k.size()
 	}
 	for _, part := range p.parts {
 		for k := range part {
-			want.add(k)
+			want.addPairLocked(k)
 		}
 	}
 	for k := range p.orphans {
-		want.add(k)
+		want.addPairLocked(k)
 	}
 	switch {
 	case !maps.EqualFunc(p.rooms, want.rooms, maps.Equal) || p.pairs != want.pairs:

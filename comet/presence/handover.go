@@ -44,13 +44,13 @@ func (p *Presence) catchUp(ctx context.Context) {
 	}
 	p.cloud.WaitReady(linking)
 	var have, asked []string
-	await(linking, func() bool {
+	pollUntil(linking, func() bool {
 		have = p.shared.Owners()
 		entries := p.shared.Len()
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		asked = slices.Collect(maps.Keys(p.peers))
-		return p.heard >= entries && !slices.ContainsFunc(asked, func(url string) bool { return !slices.Contains(have, url) })
+		return p.sharedEntries >= entries && !slices.ContainsFunc(asked, func(url string) bool { return !slices.Contains(have, url) })
 	})
 
 	// What the others have under this comet's URL may still be from its last run.
@@ -58,7 +58,7 @@ func (p *Presence) catchUp(ctx context.Context) {
 	_ = p.cloud.Broadcast(channelHandover, request) // fails only for a bad channel or data
 	answering, cancel := context.WithTimeout(ctx, handoverTimeout)
 	defer cancel()
-	complete := await(answering, func() bool {
+	complete := pollUntil(answering, func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		asked = slices.DeleteFunc(asked, func(url string) bool {
@@ -72,8 +72,8 @@ func (p *Presence) catchUp(ctx context.Context) {
 	}
 }
 
-// await reports whether a condition has come true before the end of ctx.
-func await(ctx context.Context, ok func() bool) bool {
+// pollUntil reports whether a condition has come true before the end of ctx.
+func pollUntil(ctx context.Context, ok func() bool) bool {
 	for !ok() {
 		if !receive(ctx, time.After(10*time.Millisecond)) {
 			return false
@@ -128,7 +128,7 @@ func (p *Presence) takeOver(from string, h handover) {
 	defer p.mu.Unlock()
 	for _, k := range h.Pairs {
 		if _, user := k.split(); user != "" {
-			p.keep(k, until)
+			p.keepOrphanLocked(k, until)
 		}
 	}
 	if h.Done {

@@ -40,7 +40,7 @@ func FuzzHandover(f *testing.F) {
 		for _, data := range []string{first, second, `{"have":[]}`} {
 			p.onMessage(oort.Member{URL: "http://other/cometd"}, &bayeux.Message{Data: bayeux.RawJSON(data)})
 		}
-		if err := p.check(); err != nil {
+		if err := p.consistencyCheck(); err != nil {
 			t.Error(err)
 		}
 		for room, users := range p.rooms {
@@ -48,7 +48,8 @@ func FuzzHandover(f *testing.F) {
 				t.Errorf("%q has a user without a name", room)
 			}
 		}
-		if p.endOrphans(time.Now().Add(linger)); p.Kept() != 0 {
+		p.endOrphans(time.Now().Add(linger))
+		if p.Kept() != 0 {
 			t.Errorf("%v is kept", p.rooms)
 		}
 	})

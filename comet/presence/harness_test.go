@@ -136,7 +136,8 @@ func (p *page) read(t testing.TB, messages ...bayeux.RawJSON) *page {
 		for _, user := range m.Left {
 			delete(p.users, user)
 		}
-		if p.count, p.left = m.Count, append(p.left, m.Left...); len(p.users) != m.Count {
+		p.count, p.left = m.Count, append(p.left, m.Left...)
+		if len(p.users) != m.Count {
 			t.Fatalf("%s leads to %q", data, p.names())
 		}
 	}

@@ -33,34 +33,35 @@ type seat struct {
 	room    string
 }
 
-func (k pair) size() int { return len(bayeux.String(string(k))) + len(":0,") }
+func (p pair) size() int { return len(bayeux.String(string(p))) + len(":0,") }
 
-// update looks at a subscription again. The events of one session may overtake each other, so they are only the
+// updateSubscription looks at a subscription again. The events of one session may overtake each other, so they are only the
 // occasion: what counts is the state under the lock.
-func (p *Presence) update(session *comet.Session, channel string) {
-	if p.named(channel) {
-		p.count(session, channel)
-	} else if source := p.source(channel); source != "" {
-		p.watch(session, channel, roomOf(source), true)
+func (p *Presence) updateSubscription(session *comet.Session, channel string) {
+	if p.hasPresence(channel) {
+		p.recountSubscription(session, channel)
+	} else if source := p.watchedChannel(channel); source != "" {
+		p.updateWatcher(session, channel, roomOf(source), true)
 	}
 }
 
-// reassign moves a session's subscriptions to its new user.
-func (p *Presence) reassign(session *comet.Session) {
+// reassignSession moves a session's subscriptions to its new user.
+func (p *Presence) reassignSession(session *comet.Session) {
 	for _, channel := range session.Subscriptions() {
-		if p.named(channel) {
-			p.count(session, channel)
+		if p.hasPresence(channel) {
+			p.recountSubscription(session, channel)
 		}
 	}
 }
 
-func (p *Presence) count(session *comet.Session, channel string) {
+func (p *Presence) recountSubscription(session *comet.Session, channel string) {
 	at := seat{session, roomOf(channel)}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if s := p.seats[at]; s != nil {
 		delete(p.seats, at)
-		if s.sessions--; s.sessions == 0 {
+		s.sessions--
+		if s.sessions == 0 {
 			s.until, s.place = time.Now().Add(linger), p.ending.PushBack(s)
 		}
 	}
@@ -96,7 +97,7 @@ func (p *Presence) stayOf(k pair) *stay {
 	s := &stay{pair: k}
 	p.stays[k], p.bytes = s, p.bytes+size
 	p.perUser[user]++
-	p.add(k)
+	p.addPairLocked(k)
 	p.unshared.note(k, true)
 	return s
 }
@@ -108,10 +109,11 @@ func (p *Presence) endStays(now time.Time) {
 		_, user := k.split()
 		delete(p.stays, k)
 		p.bytes -= k.size()
-		if p.perUser[user]--; p.perUser[user] == 0 {
+		p.perUser[user]--
+		if p.perUser[user] == 0 {
 			delete(p.perUser, user)
 		}
-		p.remove(k)
+		p.removePairLocked(k)
 		p.unshared.note(k, false)
 	}
 }

@@ -53,7 +53,7 @@ type Config struct {
 func (c *Config) Validate() error {
 	var errs invalid.Errors
 	errs.Each("presence-channels", c.Channels, func(name string) error {
-		if !bayeux.ValidChannel(name) || !ordinary(name) {
+		if !bayeux.ValidChannel(name) || !mayHavePresence(name) {
 			return fmt.Errorf("%q is not a broadcast channel or a pattern such as /rooms/*, or lies below %s", name, Prefix)
 		}
 		return nil
@@ -61,7 +61,7 @@ func (c *Config) Validate() error {
 	return errs.Err()
 }
 
-func ordinary(channel string) bool {
+func mayHavePresence(channel string) bool {
 	return bayeux.KindOf(channel) == bayeux.Broadcast && !comet.Reserved(channel) && !strings.HasPrefix(channel, Prefix+"/")
 }
 
@@ -92,12 +92,12 @@ type Presence struct {
 	bytes    int
 	unshared changes[pair]
 	// The other comets (share.go, handover.go), by their URLs.
-	parts      map[string]map[pair]struct{}
-	heard      int                  // the entries of the shared map, as far as onChange has come
-	peers      map[string]bool      // those that have presence, and whether their handover is complete
-	gone       map[string]time.Time // those that have left, and until when their pairs are kept
-	orphans    map[pair]time.Time   // these pairs
-	nextOrphan time.Time            // none ends earlier
+	parts         map[string]map[pair]struct{}
+	sharedEntries int                  // the entries of the shared map, as far as onChange has come
+	peers         map[string]bool      // those that have presence, and whether their handover is complete
+	gone          map[string]time.Time // those that have left, and until when their pairs are kept
+	orphans       map[pair]time.Time   // these pairs
+	nextOrphan    time.Time            // none ends earlier
 	// This comet's watchers (watch.go).
 	audiences map[string]*audience // by room
 	due       map[*audience]struct{}
@@ -125,14 +125,14 @@ func New(cfg Config) (*Presence, error) {
 		p.channels = append(p.channels, bayeux.CleanChannel(name))
 	}
 	if p.cloud != nil {
-		if err := p.register(); err != nil {
+		if err := p.registerWithCloud(); err != nil {
 			return nil, fmt.Errorf("presence: %w", err)
 		}
 	}
-	update := func(session *comet.Session, channel string, _ *comet.Message) { p.update(session, channel) }
-	cfg.Server.Derive(p.source)
+	update := func(session *comet.Session, channel string, _ *comet.Message) { p.updateSubscription(session, channel) }
+	cfg.Server.Derive(p.watchedChannel)
 	cfg.Server.AddSubscriptionListener(comet.SubscriptionListener{Subscribed: update, Unsubscribed: update})
-	cfg.Users.OnAssociate(p.reassign)
+	cfg.Users.OnAssociate(p.reassignSession)
 	return p, nil
 }
 
@@ -149,14 +149,14 @@ func (p *Presence) Run(ctx context.Context) error {
 			p.catchUp(ctx)
 		}
 		close(p.ready)
-		p.tellWatchers(ctx)
+		p.notifyWatchers(ctx)
 	})
 	for tick := time.Tick(sharePeriod); receive(ctx, tick); {
 		p.mu.Lock()
 		p.endStays(time.Now())
 		p.endOrphans(time.Now())
 		p.mu.Unlock()
-		p.share()
+		p.shareChanges()
 	}
 	teller.Wait()
 	return nil
@@ -167,7 +167,7 @@ func (p *Presence) Run(ctx context.Context) error {
 // channels.
 func (p *Presence) Users(ctx context.Context, channel string) ([]string, error) {
 	name := bayeux.CleanChannel(channel)
-	if p == nil || !bayeux.ValidChannel(channel) || !p.named(name) {
+	if p == nil || !bayeux.ValidChannel(channel) || !p.hasPresence(name) {
 		return nil, fmt.Errorf("presence: %q: %w", channel, ErrChannel)
 	}
 	if !receive(ctx, p.ready) {
@@ -181,16 +181,18 @@ func (p *Presence) Users(ctx context.Context, channel string) ([]string, error) 
 	return users, nil
 }
 
-// named reports whether a channel has presence.
-func (p *Presence) named(channel string) bool { return p.covers(channel) && !bayeux.IsWild(channel) }
-
-func (p *Presence) covers(name string) bool {
-	return slices.ContainsFunc(p.channels, func(pattern string) bool { return bayeux.Covers(pattern, name) }) && ordinary(name)
+// hasPresence reports whether a channel has presence.
+func (p *Presence) hasPresence(channel string) bool {
+	return p.matchesChannels(channel) && !bayeux.IsWild(channel)
 }
 
-// source returns what a subscription to channel asks for, or nothing. The server refuses it if that is a pattern.
-func (p *Presence) source(channel string) string {
-	if !strings.HasPrefix(channel, Prefix+"/") || !p.covers(channel[len(Prefix):]) {
+func (p *Presence) matchesChannels(name string) bool {
+	return slices.ContainsFunc(p.channels, func(pattern string) bool { return bayeux.Covers(pattern, name) }) && mayHavePresence(name)
+}
+
+// watchedChannel returns what a subscription to channel asks for, or nothing. The server refuses it if that is a pattern.
+func (p *Presence) watchedChannel(channel string) string {
+	if !strings.HasPrefix(channel, Prefix+"/") || !p.matchesChannels(channel[len(Prefix):]) {
 		return ""
 	}
 	return channel[len(Prefix):]

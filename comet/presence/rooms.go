@@ -13,8 +13,8 @@ type pair string
 
 func pairOf(room, user string) pair { return pair(room + "\n" + user) }
 
-func (k pair) split() (room, user string) {
-	room, user, _ = strings.Cut(string(k), "\n")
+func (p pair) split() (room, user string) {
+	room, user, _ = strings.Cut(string(p), "\n")
 	return room, user
 }
 
@@ -27,32 +27,35 @@ func roomOf(channel string) string {
 	return base64.RawURLEncoding.EncodeToString(sum[:18])
 }
 
-// add counts one more comet that has a pair. The lock is held.
-func (p *Presence) add(k pair) {
+// addPairLocked counts one more comet that has a pair. The lock is held.
+func (p *Presence) addPairLocked(k pair) {
 	room, user := k.split()
 	users := p.rooms[room]
 	if users == nil {
 		users = map[string]int{}
 		p.rooms[room] = users
 	}
-	if users[user]++; users[user] == 1 {
+	users[user]++
+	if users[user] == 1 {
 		p.pairs++
-		p.changed(room, user, true)
+		p.noteChangeLocked(room, user, true)
 	}
 }
 
-// remove takes back one add. The lock is held.
-func (p *Presence) remove(k pair) {
+// removePairLocked undoes one addPairLocked.
+func (p *Presence) removePairLocked(k pair) {
 	room, user := k.split()
 	users := p.rooms[room]
-	if users[user]--; users[user] > 0 {
+	users[user]--
+	if users[user] > 0 {
 		return
 	}
-	if delete(users, user); len(users) == 0 {
+	delete(users, user)
+	if len(users) == 0 {
 		delete(p.rooms, room)
 	}
 	p.pairs--
-	p.changed(room, user, false)
+	p.noteChangeLocked(room, user, false)
 }
 
 // usersIn returns the users of a room in no order, and never nil. The lock is held.

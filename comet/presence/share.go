@@ -16,15 +16,16 @@ const (
 	maxShared   = 2500
 )
 
-// register joins the cloud. The component comes first, so that it hears of a comet's leave before the map drops its part.
-func (p *Presence) register() error {
+// registerWithCloud joins the cloud. The component comes first, so that it hears of a comet's leave before the map drops its part.
+func (p *Presence) registerWithCloud() error {
 	unregister, err := p.cloud.Register(oort.Component{
 		Channels: []string{channelHandover}, OnSubscribe: p.onSubscribe, OnLeave: p.onLeave, OnMessage: p.onMessage,
 	})
 	if err != nil {
 		return err
 	}
-	if p.shared, err = object.NewMap[pair, int](p.cloud, "halley.presence", object.PartSize(object.MaxPartSize)); err != nil {
+	p.shared, err = object.NewMap[pair, int](p.cloud, "halley.presence", object.PartSize(object.MaxPartSize))
+	if err != nil {
 		unregister()
 	}
 	return err
@@ -43,8 +44,8 @@ func (p *Presence) onLeave(from oort.Member) {
 	p.gone[from.URL] = time.Now().Add(linger)
 }
 
-// share tells the other comets what has changed here.
-func (p *Presence) share() {
+// shareChanges tells the other comets what has changed here.
+func (p *Presence) shareChanges() {
 	var batch changes[pair]
 	p.mu.Lock()
 	if len(p.unshared) <= p.burst {
@@ -52,7 +53,8 @@ func (p *Presence) share() {
 	}
 	for k, come := range p.unshared {
 		delete(p.unshared, k)
-		if batch.note(k, come); len(batch) == p.burst {
+		batch.note(k, come)
+		if len(batch) == p.burst {
 			break
 		}
 	}
@@ -81,7 +83,8 @@ func (p *Presence) onChange(c object.MapChange[pair, int]) {
 	switch {
 	case c.HadOld == c.HasNew:
 	case c.HasNew:
-		if p.heard++; c.Owner == p.cloud.URL() {
+		p.sharedEntries++
+		if c.Owner == p.cloud.URL() {
 			return
 		}
 		if part == nil {
@@ -89,26 +92,28 @@ func (p *Presence) onChange(c object.MapChange[pair, int]) {
 			p.parts[c.Owner] = part
 		}
 		part[c.Key] = struct{}{}
-		p.add(c.Key)
+		p.addPairLocked(c.Key)
 	default:
-		if p.heard--; c.Owner == p.cloud.URL() {
+		p.sharedEntries--
+		if c.Owner == p.cloud.URL() {
 			return
 		}
 		if until, ok := p.gone[c.Owner]; ok {
-			p.keep(c.Key, until)
+			p.keepOrphanLocked(c.Key, until)
 		}
-		if delete(part, c.Key); len(part) == 0 {
+		delete(part, c.Key)
+		if len(part) == 0 {
 			delete(p.parts, c.Owner)
 		}
-		p.remove(c.Key)
+		p.removePairLocked(c.Key)
 	}
 }
 
-// keep makes a pair an orphan, at least until then. The lock is held.
-func (p *Presence) keep(k pair, until time.Time) {
+// keepOrphanLocked makes a pair an orphan, at least until then. The lock is held.
+func (p *Presence) keepOrphanLocked(k pair, until time.Time) {
 	before, kept := p.orphans[k]
 	if !kept {
-		p.add(k)
+		p.addPairLocked(k)
 	}
 	if until.After(before) {
 		p.orphans[k] = until
@@ -132,8 +137,11 @@ func (p *Presence) endOrphans(now time.Time) {
 	p.orphans, p.nextOrphan = map[pair]time.Time{}, now.Add(linger)
 	for k, until := range all {
 		if !until.After(now) {
-			p.remove(k)
-		} else if p.orphans[k] = until; until.Before(p.nextOrphan) {
+			p.removePairLocked(k)
+			continue
+		}
+		p.orphans[k] = until
+		if until.Before(p.nextOrphan) {
 			p.nextOrphan = until
 		}
 	}

@@ -14,8 +14,8 @@ import (
 const (
 	// maxNames is how many users a watcher is told by name.
 	maxNames = 200
-	// pace is the pause between two rounds of messages to watchers.
-	pace = 500 * time.Millisecond
+	// notifyPause is the pause between two rounds of messages to watchers.
+	notifyPause = 500 * time.Millisecond
 )
 
 // audience is who watches a room at this comet.
@@ -36,9 +36,9 @@ type message struct {
 	Count  int      `json:"count"`
 }
 
-// watch has a session wait for a list if it is subscribed to channel, and otherwise forgets it. The list comes in the
+// updateWatcher has a session wait for a list if it is subscribed to channel, and otherwise forgets it. The list comes in the
 // next round if soon is set, and otherwise when the room is due anyway.
-func (p *Presence) watch(session *comet.Session, channel, room string, soon bool) {
+func (p *Presence) updateWatcher(session *comet.Session, channel, room string, soon bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	a := p.audiences[room]
@@ -50,19 +50,21 @@ func (p *Presence) watch(session *comet.Session, channel, room string, soon bool
 	delete(a.told, session)
 	delete(a.waiting, session)
 	if session.Subscribed(channel) {
-		if a.waiting[session] = struct{}{}; soon {
+		a.waiting[session] = struct{}{}
+		if soon {
 			p.makeDue(a)
 		}
 	}
 	n := len(a.told) + len(a.waiting)
-	if p.watchers += n; n == 0 {
+	p.watchers += n
+	if n == 0 {
 		delete(p.audiences, room)
 		delete(p.due, a)
 	}
 }
 
-// changed notes for the watchers that a user has joined or left. The lock is held.
-func (p *Presence) changed(room, user string, joined bool) {
+// noteChangeLocked notes for the watchers that a user has joined or left. The lock is held.
+func (p *Presence) noteChangeLocked(room, user string, joined bool) {
 	if a := p.audiences[room]; a != nil {
 		a.untold.note(user, joined)
 		p.makeDue(a)
@@ -77,22 +79,22 @@ func (p *Presence) makeDue(a *audience) {
 	}
 }
 
-// tellWatchers sends all messages to watchers, so that each gets them in order, until ctx ends.
-func (p *Presence) tellWatchers(ctx context.Context) {
+// notifyWatchers sends all messages to watchers, so that each gets them in order, until ctx ends.
+func (p *Presence) notifyWatchers(ctx context.Context) {
 	for receive(ctx, p.wake) {
 		p.mu.Lock()
 		due := p.due
 		p.due = map[*audience]struct{}{}
 		p.mu.Unlock()
 		for a := range due {
-			p.tell(a)
+			p.notifyAudience(a)
 		}
-		receive(ctx, time.After(pace))
+		receive(ctx, time.After(notifyPause))
 	}
 }
 
-// tell brings the watchers of a room up to date. The batch ends with the very state that the list shows.
-func (p *Presence) tell(a *audience) {
+// notifyAudience brings the watchers of a room up to date. The batch ends with the very state that the list shows.
+func (p *Presence) notifyAudience(a *audience) {
 	p.mu.Lock()
 	count := len(p.rooms[a.room])
 	few, wereFew := count <= maxNames, a.count <= maxNames
@@ -113,7 +115,7 @@ func (p *Presence) tell(a *audience) {
 	p.mu.Unlock()
 
 	slices.Sort(list.Users)
-	p.deliver(a, toList, list)
+	p.sendToWatchers(a, toList, list)
 	if len(toBatch) == 0 {
 		return
 	}
@@ -125,10 +127,10 @@ func (p *Presence) tell(a *audience) {
 			batch.Left = append(batch.Left, user)
 		}
 	}
-	p.deliver(a, toBatch, batch)
+	p.sendToWatchers(a, toBatch, batch)
 }
 
-func (p *Presence) deliver(a *audience, to []*comet.Session, m message) {
+func (p *Presence) sendToWatchers(a *audience, to []*comet.Session, m message) {
 	direct, err := comet.NewDirectMessage(a.channel, m)
 	if err != nil {
 		return // nobody can have subscribed to such a channel
@@ -140,7 +142,7 @@ func (p *Presence) deliver(a *audience, to []*comet.Session, m message) {
 		// Later batches would not fit what it knows. A list that is too large for it stays so until the room changes.
 		err := direct.DeliverTo(session)
 		if errors.Is(err, comet.ErrFull) {
-			p.watch(session, a.channel, a.room, m.Joined != nil || !errors.Is(err, comet.ErrTooLarge))
+			p.updateWatcher(session, a.channel, a.room, m.Joined != nil || !errors.Is(err, comet.ErrTooLarge))
 		}
 	}
 }

@@ -20,7 +20,8 @@ func TestAListThatIsTooLargeWaitsForAChange(t *testing.T) {
 		watcher.Session().AddExtension(comet.Extension{Outgoing: func(*comet.Session, *comet.Message) bool { tries.Add(1); return true }})
 		long := open(t, n, strings.Repeat("x", 1000), room)
 		must(t, watcher.subscribe(asking))
-		if watcher.gets(time.Minute); tries.Load() != 1 {
+		watcher.gets(time.Minute)
+		if tries.Load() != 1 {
 			t.Errorf("the list was sent %d times", tries.Load())
 		}
 		must(t, long.Disconnect())

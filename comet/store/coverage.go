@@ -13,10 +13,10 @@ type Coverage map[string]uint64
 func (c Coverage) With(patterns []string, end uint64) Coverage {
 	next := Coverage{}
 	for _, pattern := range patterns {
-		next[pattern] = min(end, c.of(pattern))
+		next[pattern] = min(end, c.durableSince(pattern))
 	}
 	for old, since := range c {
-		if n := next.of(old); since < n && n < MaxPosition {
+		if n := next.durableSince(old); since < n && n < MaxPosition {
 			next[old] = since
 		}
 	}
@@ -29,16 +29,16 @@ func (c Coverage) Since(subscription string) (since uint64) {
 	for pattern := range c {
 		switch {
 		case bayeux.Covers(pattern, subscription):
-			return c.of(subscription)
+			return c.durableSince(subscription)
 		case bayeux.Covers(subscription, pattern):
-			since = max(since, c.of(pattern))
+			since = max(since, c.durableSince(pattern))
 		}
 	}
 	return since
 }
 
-// of returns since when a channel or pattern is durable as a whole, or MaxPosition.
-func (c Coverage) of(name string) uint64 {
+// durableSince returns since when a channel or pattern is durable as a whole, or MaxPosition.
+func (c Coverage) durableSince(name string) uint64 {
 	oldest := uint64(MaxPosition)
 	for pattern, since := range c {
 		if bayeux.Covers(pattern, name) {

@@ -29,7 +29,7 @@ type Record struct {
 
 // Span is what a log holds.
 type Span struct {
-	// Log tells this log from all others.
+	// Log is the unique ID of this log.
 	Log string
 	// Start is the oldest position that can be continued: all records after it are kept. End is the position of the newest
 	// record. In an empty log they are equal. Both are positive.

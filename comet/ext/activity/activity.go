@@ -24,19 +24,21 @@ const (
 
 // New returns the extension, for [comet.Server.AddExtension]. A session ends with the first /meta/connect that arrives
 // more than maxIdle after the last activity. Sessions that existed before the extension was added are not affected.
-func New(kind Kind, maxIdle time.Duration) comet.Extension { return with(kind, maxIdle, time.Now) }
+func New(kind Kind, maxIdle time.Duration) comet.Extension {
+	return newWithClock(kind, maxIdle, time.Now)
+}
 
-func with(kind Kind, maxIdle time.Duration, now func() time.Time) comet.Extension {
+func newWithClock(kind Kind, maxIdle time.Duration, now func() time.Time) comet.Extension {
 	return comet.Extension{Incoming: func(m *comet.Message) bool {
 		if m.Channel == bayeux.MetaHandshake && m.From != nil && !m.From.Local() {
-			m.From.AddExtension(watch(kind, maxIdle, now))
+			m.From.AddExtension(sessionExtension(kind, maxIdle, now))
 		}
 		return true
 	}}
 }
 
-// watch is the extension of one session.
-func watch(kind Kind, maxIdle time.Duration, now func() time.Time) comet.Extension {
+// sessionExtension is the extension of one session.
+func sessionExtension(kind Kind, maxIdle time.Duration, now func() time.Time) comet.Extension {
 	var last atomic.Int64
 	active := func() { last.Store(now().UnixNano()) }
 	active()

@@ -31,7 +31,7 @@ func serve(t *testing.T, kind Kind, c *clock) (*comet.Server, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.AddExtension(with(kind, time.Minute, c.now))
+	s.AddExtension(newWithClock(kind, time.Minute, c.now))
 	ln, err := net.Listen("tcp4", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

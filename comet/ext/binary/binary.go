@@ -71,7 +71,8 @@ func parse(m *comet.Message) (d Data, err error) {
 	if len(text) < 2 || text[0] != '"' {
 		return Data{}, ErrMalformed
 	}
-	if d.Bytes, err = bayeux.DecodeZ85(text.Text()); err != nil {
+	d.Bytes, err = bayeux.DecodeZ85(text.Text())
+	if err != nil {
 		return Data{}, errors.Join(ErrMalformed, err)
 	}
 	d.Last, d.Meta = m.Data.Field("last") == "true", m.Data.Field("meta")

@@ -14,9 +14,9 @@ const Layout = "Mon Jan 02 15:04:05 MST 2006"
 
 // New returns the extension, for [comet.Server.AddExtension]. The layout is passed to [time.Time.Format]. The time is
 // in the machine's time zone.
-func New(layout string) comet.Extension { return with(layout, time.Now) }
+func New(layout string) comet.Extension { return newWithClock(layout, time.Now) }
 
-func with(layout string, now func() time.Time) comet.Extension {
+func newWithClock(layout string, now func() time.Time) comet.Extension {
 	return comet.Extension{
 		Reply: func(m *comet.Message) bool {
 			m.Reply.Timestamp = now().Format(layout)

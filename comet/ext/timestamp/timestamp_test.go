@@ -10,7 +10,7 @@ import (
 
 func TestTimestamp(t *testing.T) {
 	const want = "Tue Nov 14 22:13:20 UTC 2023"
-	e := with(Layout, func() time.Time { return time.Unix(1700000000, 0).UTC() })
+	e := newWithClock(Layout, func() time.Time { return time.Unix(1700000000, 0).UTC() })
 	cfg := comet.DefaultConfig()
 	cfg.Name = "a"
 	s, err := comet.New(cfg)

@@ -36,24 +36,24 @@ const key = "timesync"
 
 // New returns the extension, for [comet.Server.AddExtension]. Clients whose error is smaller than
 // accuracy are not corrected.
-func New(accuracy time.Duration) comet.Extension { return with(accuracy, time.Now) }
+func New(accuracy time.Duration) comet.Extension { return newWithClock(accuracy, time.Now) }
 
-// asked is what a client said, and when.
-type asked struct {
+// syncRequest is what a client said, and when.
+type syncRequest struct {
 	tc, lag, offset int64
 	measured        bool // the client knows its lag
 	at              int64
 }
 
-type noted struct{}
+type requestKey struct{}
 
-func with(accuracy time.Duration, now func() time.Time) comet.Extension {
+func newWithClock(accuracy time.Duration, now func() time.Time) comet.Extension {
 	return comet.Extension{
 		Incoming: func(m *comet.Message) bool {
 			if bayeux.KindOf(m.Channel) != bayeux.Meta {
 				return true
 			}
-			a, ok := parse(m.ExtField(key))
+			a, ok := parseRequest(m.ExtField(key))
 			if !ok {
 				return true
 			}
@@ -61,20 +61,20 @@ func with(accuracy time.Duration, now func() time.Time) comet.Extension {
 			if a.measured && m.From != nil {
 				m.From.SetAttribute(Lag, a.lag)
 			}
-			m.SetValue(noted{}, a)
+			m.SetValue(requestKey{}, a)
 			return true
 		},
 		Reply: func(m *comet.Message) bool {
-			if a, ok := m.Value(noted{}).(asked); ok {
-				m.Reply.SetExt(key, answer(a, accuracy, now().UnixMilli()))
+			if a, ok := m.Value(requestKey{}).(syncRequest); ok {
+				m.Reply.SetExt(key, replyExt(a, accuracy, now().UnixMilli()))
 			}
 			return true
 		},
 	}
 }
 
-// answer is empty when the client is told nothing.
-func answer(a asked, accuracy time.Duration, now int64) bayeux.RawJSON {
+// replyExt is empty when the client is told nothing.
+func replyExt(a syncRequest, accuracy time.Duration, now int64) bayeux.RawJSON {
 	if !a.measured {
 		return bayeux.RawJSON(fmt.Sprintf(`{"tc":%d,"ts":%d,"p":%d}`, a.tc, a.at, now-a.at))
 	}
@@ -85,8 +85,9 @@ func answer(a asked, accuracy time.Duration, now int64) bayeux.RawJSON {
 	return bayeux.RawJSON(fmt.Sprintf(`{"tc":%d,"ts":%d,"p":%d,"a":%d}`, a.tc, a.at, now-a.at, wrong))
 }
 
-func parse(said bayeux.RawJSON) (a asked, ok bool) {
-	if a.tc, ok = number(said.Field("tc")); !ok {
+func parseRequest(said bayeux.RawJSON) (a syncRequest, ok bool) {
+	a.tc, ok = parseMillis(said.Field("tc"))
+	if !ok {
 		return a, false
 	}
 	lag := said.Field("l")
@@ -94,17 +95,18 @@ func parse(said bayeux.RawJSON) (a asked, ok bool) {
 		return a, true
 	}
 	a.measured = true
-	if a.lag, ok = number(lag); !ok {
+	a.lag, ok = parseMillis(lag)
+	if !ok {
 		return a, false
 	}
 	if offset := said.Field("o"); offset != "" {
-		a.offset, ok = number(offset)
+		a.offset, ok = parseMillis(offset)
 	}
 	return a, ok
 }
 
-// number parses a number of milliseconds, truncating any fraction. It rejects values beyond ±2^53.
-func number(r bayeux.RawJSON) (int64, bool) {
+// parseMillis parses a number of milliseconds, truncating any fraction. It rejects values beyond ±2^53.
+func parseMillis(r bayeux.RawJSON) (int64, bool) {
 	v, err := strconv.ParseFloat(string(r), 64)
 	if err != nil || v < -1<<53 || v > 1<<53 {
 		return 0, false

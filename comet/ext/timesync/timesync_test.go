@@ -26,7 +26,7 @@ func TestAnswers(t *testing.T) {
 		{`null`, ``},
 	} {
 		now := time.UnixMilli(1000)
-		e := with(DefaultAccuracy, func() time.Time { return now })
+		e := newWithClock(DefaultAccuracy, func() time.Time { return now })
 		in := &bayeux.Message{Raw: "{}"}
 		in.Set("channel", bayeux.String(bayeux.MetaConnect))
 		in.SetExt("timesync", bayeux.RawJSON(c.said))

@@ -25,7 +25,7 @@ type Coverage struct {
 	store    store.Store
 	channels []string
 	wake     chan struct{} // something has become pending
-	syncing  chan struct{} // holds a token during sync, which owns the next two fields
+	syncing  chan struct{} // holds a token during syncWithStore, which owns the next two fields
 	log      string
 	noted    map[string]uint64 // for a pattern, the position before which this comet has found it incomplete
 
@@ -34,7 +34,7 @@ type Coverage struct {
 	own     store.Coverage  // for channels; nil until the store has answered
 	first   bool            // this comet was the first to give the log a coverage
 	seen    []string        // channels, and all patterns that the store has had
-	pending map[string]bool // patterns with a message that was not kept; false while sync notes that
+	pending map[string]bool // patterns with a message that was not kept; false while syncWithStore notes that
 }
 
 // allOthers is pending for the patterns of other comets, while they are not known.
@@ -61,7 +61,7 @@ func (c *Coverage) Lacks(name string, position uint64) bool {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	for pattern := range c.pending {
-		if c.keeps(pattern) && overlap(pattern, name) {
+		if c.isOwnPattern(pattern) && overlap(pattern, name) {
 			return true
 		}
 	}
@@ -107,7 +107,7 @@ func (c *Coverage) NoteUnkept(name string) {
 
 func overlap(a, b string) bool { return bayeux.Covers(a, b) || bayeux.Covers(b, a) }
 
-func (c *Coverage) keeps(pattern string) bool {
+func (c *Coverage) isOwnPattern(pattern string) bool {
 	return slices.ContainsFunc(c.channels, func(own string) bool { return bayeux.Covers(own, pattern) })
 }
 
@@ -119,7 +119,7 @@ func (c *Coverage) Run(ctx context.Context) {
 	try := func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, askTimeout)
 		defer cancel()
-		_ = c.sync(ctx) // what is pending stays so, and the store logs why it is away
+		_ = c.syncWithStore(ctx) // what is pending stays so, and the store logs why it is away
 	}
 	for wake := c.wake; ctx.Err() == nil; {
 		try(ctx)
@@ -139,8 +139,8 @@ func (c *Coverage) Run(ctx context.Context) {
 	}
 }
 
-// sync gives the store this comet's patterns and what is pending, and learns what other comets have noted.
-func (c *Coverage) sync(ctx context.Context) error {
+// syncWithStore gives the store this comet's patterns and what is pending, and learns what other comets have noted.
+func (c *Coverage) syncWithStore(ctx context.Context) error {
 	select {
 	case c.syncing <- struct{}{}:
 		defer func() { <-c.syncing }()
@@ -191,28 +191,28 @@ func (c *Coverage) amendStore(ctx context.Context, due []string) (before, after 
 		return nil, nil, err
 	}
 	for pattern := range before {
-		if slices.Contains(due, pattern) || slices.Contains(due, allOthers) && !c.keeps(pattern) {
+		if slices.Contains(due, pattern) || slices.Contains(due, allOthers) && !c.isOwnPattern(pattern) {
 			c.noted[pattern] = next
 		}
 		c.noted[pattern] = min(c.noted[pattern], next) // the log may have lost its end
 	}
-	if maps.Equal(before, c.amend(before, next)) {
+	if maps.Equal(before, c.correctCoverage(before, next)) {
 		return before, before, nil
 	}
-	if len(before) > 0 || slices.ContainsFunc(due, c.keeps) {
+	if len(before) > 0 || slices.ContainsFunc(due, c.isOwnPattern) {
 		filler := store.Record{Channel: fillerChannel, Message: []byte(`{"channel":"` + fillerChannel + `"}`)}
 		if _, err := shared.Append(ctx, rand.Text(), filler); err != nil {
 			return nil, nil, err
 		}
 	}
 	after, err = shared.AmendCoverage(ctx, func(stored store.Coverage, span store.Span) store.Coverage {
-		return c.amend(stored, span.End)
+		return c.correctCoverage(stored, span.End)
 	})
 	return before, after, err
 }
 
-// amend removes the patterns that claim too much, and lets those of this comet that are missing begin at end.
-func (c *Coverage) amend(stored store.Coverage, end uint64) store.Coverage {
+// correctCoverage removes the patterns that claim too much, and lets those of this comet that are missing begin at end.
+func (c *Coverage) correctCoverage(stored store.Coverage, end uint64) store.Coverage {
 	next := store.Coverage{}
 	for pattern, since := range stored {
 		if since >= c.noted[pattern] {

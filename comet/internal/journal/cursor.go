@@ -11,8 +11,8 @@ type Cursor struct {
 	// Name is the channel or pattern. Replay says that the client has Salesforce's extension instead of ours.
 	Name   string
 	Replay bool
-	// Excused is the coverage at the time when it asked for whatever is kept. What was not kept by then is no gap.
-	// Only the one who has the turn uses it.
+	// Excused is where the coverage began when the client asked for all that is kept. Earlier messages that were not kept are no
+	// gap. It is used only during the cursor's turn.
 	Excused uint64
 	// Serial is the client's number for it, or 0. With a serial, it brings each of its entries, whatever other cursors do.
 	Serial uint64
@@ -53,7 +53,8 @@ type Start struct {
 func (c *Cursor) moveTo(m resume.Mark) {
 	c.from, c.position, c.confirmed, c.since = m.Position, m.Position, m.Position, time.Time{}
 	c.named = 0
-	if c.gapDue = m.Gap != ""; c.gapDue {
+	c.gapDue = m.Gap != ""
+	if c.gapDue {
 		c.gap = m
 	}
 }
@@ -68,18 +69,18 @@ func (c *Cursor) Mark() resume.Mark {
 	return mark
 }
 
-// shares reports whether the cursor leaves out the entries that other such cursors have brought.
-func (c *Cursor) shares() bool { return c.Serial == 0 }
+// skipsDuplicates reports whether the cursor leaves out the entries that other such cursors have brought.
+func (c *Cursor) skipsDuplicates() bool { return c.Serial == 0 }
 
 // Advanced reports whether the cursor has come further than where it began.
 func (c *Cursor) Advanced() bool { return c.position > c.from }
 
-// has reports whether this cursor has brought the entry at a position, if that is on one of its channels.
-func (c *Cursor) has(position uint64) bool { return c.from < position && position <= c.position }
+// hasSent reports whether this cursor has brought the entry at a position, if that is on one of its channels.
+func (c *Cursor) hasSent(position uint64) bool { return c.from < position && position <= c.position }
 
 // confirm notes the position that the client names.
 func (c *Cursor) confirm(mark resume.Mark) {
-	if !c.shares() && mark.Serial != 0 && mark.Serial != c.Serial {
+	if !c.skipsDuplicates() && mark.Serial != 0 && mark.Serial != c.Serial {
 		return
 	}
 	position := mark.Position
@@ -93,8 +94,8 @@ func (c *Cursor) confirm(mark resume.Mark) {
 	c.named, c.confirmed = position, max(c.from, min(position, c.position))
 }
 
-// unconfirmed reports whether the client lacks something that an HTTP answer has taken.
-func (c *Cursor) unconfirmed() bool {
+// hasUnconfirmed reports whether the client lacks something that an HTTP answer has taken.
+func (c *Cursor) hasUnconfirmed() bool {
 	return c.confirmed < c.answered || c.answered > 0 && c.gap.Gap != ""
 }
 

@@ -13,8 +13,8 @@ import (
 type Cursors struct {
 	byName map[string]*Cursor
 	behind []*Cursor // in the order of their turns
-	// doubt is set if a removed cursor has brought entries that are not confirmed. Others may have skipped them.
-	doubt bool
+	// removedUnconfirmed is set if a removed cursor has brought entries that are not confirmed. Others may have skipped them.
+	removedUnconfirmed bool
 }
 
 // Add adds a cursor, which is behind. If there is one of that name, it is left as it is and returned, unless the start
@@ -39,14 +39,14 @@ func (cs *Cursors) Add(name string, replay bool, start Start) *Cursor {
 // Remove removes a cursor, if there is one.
 func (cs *Cursors) Remove(name string) {
 	if c := cs.byName[name]; c != nil {
-		cs.set(c, stalled)
+		cs.setState(c, stalled)
 		c.version++
 		delete(cs.byName, name)
-		cs.doubt = cs.doubt || c.shares() && c.queued > c.confirmed
+		cs.removedUnconfirmed = cs.removedUnconfirmed || c.skipsDuplicates() && c.queued > c.confirmed
 	}
 }
 
-func (cs *Cursors) set(c *Cursor, to state) {
+func (cs *Cursors) setState(c *Cursor, to state) {
 	if c.state == behind && to != behind {
 		i := slices.Index(cs.behind, c)
 		cs.behind = slices.Delete(cs.behind, i, i+1)
@@ -64,11 +64,11 @@ func (cs *Cursors) Offer(e *Entry, put func(*Cursor) bool) (matched bool) {
 	for _, name := range e.names {
 		switch c := cs.byName[name]; {
 		case c == nil:
-		case !c.shares():
+		case !c.skipsDuplicates():
 			matched = true
 			cs.offerCopy(e, c, put)
 		default:
-			matched, had = true, had || c.has(e.Position)
+			matched, had = true, had || c.hasSent(e.Position)
 			if c.state != live {
 				lowest = min(lowest, c.position)
 			} else if c.position < e.Position {
@@ -76,15 +76,17 @@ func (cs *Cursors) Offer(e *Entry, put func(*Cursor) bool) (matched bool) {
 			}
 		}
 	}
-	if len(wanting) > 0 && !had && wanting[0].from <= lowest { // see awaited
-		if had = put(wanting[0]); had {
+	if len(wanting) > 0 && !had && wanting[0].from <= lowest { // see blockerOf
+		had = put(wanting[0])
+		if had {
 			wanting[0].queued = e.Position
 		}
 	}
 	for _, c := range wanting {
-		if c.position = e.Position; !had {
+		c.position = e.Position
+		if !had {
 			c.position--
-			cs.set(c, behind)
+			cs.setState(c, behind)
 		}
 	}
 	return matched
@@ -97,7 +99,7 @@ func (cs *Cursors) offerCopy(e *Entry, c *Cursor, put func(*Cursor) bool) {
 		c.position, c.queued = e.Position, e.Position
 	default:
 		c.position = e.Position - 1
-		cs.set(c, behind)
+		cs.setState(c, behind)
 	}
 }
 
@@ -106,7 +108,7 @@ func (cs *Cursors) Lapse(delivered uint64) {
 	for _, c := range cs.byName {
 		if c.state == live {
 			c.position = max(c.position, delivered)
-			cs.set(c, behind)
+			cs.setState(c, behind)
 		}
 	}
 }
@@ -115,7 +117,7 @@ func (cs *Cursors) Lapse(delivered uint64) {
 func (cs *Cursors) Behind() bool { return len(cs.behind) > 0 }
 
 // Turn is what a cursor that is behind needs next: its gap to be told if Gap is set, a position for Since if that is set,
-// or else the page after Position; but nothing if it Waits. A turn is ended by Fill, Tell, Skip or Stall. These do nothing if the cursor has
+// or else the page after Position; but nothing if it Waits. A turn is ended by Fill, QueueGap, Skip or Stall. These do nothing if the cursor has
 // been removed or rewound meanwhile.
 type Turn struct {
 	Start
@@ -129,8 +131,9 @@ func (cs *Cursors) Next() Turn {
 	c := cs.behind[0]
 	cs.behind = append(slices.Delete(cs.behind, 0, 1), c)
 	first := c
-	for other := cs.awaited(c); other != nil; other = cs.awaited(c) {
-		if c = other; c.state == stalled {
+	for other := cs.blockerOf(c); other != nil; other = cs.blockerOf(c) {
+		c = other
+		if c.state == stalled {
 			return Turn{Cursor: first, Waits: true, version: first.version}
 		}
 	}
@@ -141,22 +144,22 @@ func (cs *Cursors) Next() Turn {
 	return t
 }
 
-// awaited returns a cursor that shares channels with c, and has yet to bring what lies before the beginning of c. Until
+// blockerOf returns a cursor that shares channels with c, and has yet to bring what lies before the beginning of c. Until
 // it has, c must send nothing, or the client would get a channel's newer messages before its older ones.
-func (cs *Cursors) awaited(c *Cursor) (lowest *Cursor) {
-	if !c.shares() {
+func (cs *Cursors) blockerOf(c *Cursor) (lowest *Cursor) {
+	if !c.skipsDuplicates() {
 		return nil
 	}
 	below := c.from
 	for _, o := range cs.byName {
-		if o.shares() && o.state != live && o.position < below && (bayeux.Covers(o.Name, c.Name) || bayeux.Covers(c.Name, o.Name)) {
+		if o.skipsDuplicates() && o.state != live && o.position < below && (bayeux.Covers(o.Name, c.Name) || bayeux.Covers(c.Name, o.Name)) {
 			lowest, below = o, o.position
 		}
 	}
 	return lowest
 }
 
-func (t Turn) valid() bool { return t.version == t.Cursor.version }
+func (t Turn) isCurrent() bool { return t.version == t.Cursor.version }
 
 // Outcome is what became of a message that was meant for the mailbox.
 type Outcome uint8
@@ -173,16 +176,17 @@ const (
 // must have been read under the lock that guards the cursors.
 func (cs *Cursors) Fill(t Turn, page Page, head uint64, put func(i int) Outcome) (complete bool) {
 	c := t.Cursor
-	if !t.valid() {
+	if !t.isCurrent() {
 		return true
 	}
 	if !c.since.IsZero() {
-		if c.moveTo(t.Mark); cs.awaited(c) != nil {
+		c.moveTo(t.Mark)
+		if cs.blockerOf(c) != nil {
 			return true
 		}
 	}
 	for i, e := range page.Entries {
-		if !c.shares() || !cs.had(e) {
+		if !c.skipsDuplicates() || !cs.alreadySent(e) {
 			switch put(i) {
 			case NoRoom:
 				return false
@@ -193,22 +197,23 @@ func (cs *Cursors) Fill(t Turn, page Page, head uint64, put func(i int) Outcome)
 		}
 		c.position = e.Position
 	}
-	if c.position = page.Through; c.position >= head {
-		cs.set(c, live)
+	c.position = page.Through
+	if c.position >= head {
+		cs.setState(c, live)
 	}
 	return true
 }
 
-func (cs *Cursors) had(e *Entry) bool {
+func (cs *Cursors) alreadySent(e *Entry) bool {
 	return len(cs.byName) > 1 && slices.ContainsFunc(e.names, func(name string) bool {
 		c := cs.byName[name]
-		return c != nil && c.shares() && c.has(e.Position)
+		return c != nil && c.skipsDuplicates() && c.hasSent(e.Position)
 	})
 }
 
-// Tell calls put to queue the turn's gap, and returns false if there is no room.
-func (cs *Cursors) Tell(t Turn, put func() bool) bool {
-	if c := t.Cursor; t.valid() && c.gapDue {
+// QueueGap calls put to queue the turn's gap, and returns false if there is no room.
+func (cs *Cursors) QueueGap(t Turn, put func() bool) bool {
+	if c := t.Cursor; t.isCurrent() && c.gapDue {
 		if !put() {
 			return false
 		}
@@ -220,7 +225,7 @@ func (cs *Cursors) Tell(t Turn, put func() bool) bool {
 // Skip makes the cursor go on from another position, after a gap. It reports whether it did.
 func (cs *Cursors) Skip(t Turn, to uint64, why resume.Reason) bool {
 	c := t.Cursor
-	if !t.valid() {
+	if !t.isCurrent() {
 		return false
 	}
 	c.moveTo(resume.Mark{Position: to, Gap: why, After: c.position})
@@ -230,8 +235,8 @@ func (cs *Cursors) Skip(t Turn, to uint64, why resume.Reason) bool {
 
 // Stall takes the cursor out of the turns, until Retry.
 func (cs *Cursors) Stall(t Turn) {
-	if t.valid() && t.Cursor.state == behind {
-		cs.set(t.Cursor, stalled)
+	if t.isCurrent() && t.Cursor.state == behind {
+		cs.setState(t.Cursor, stalled)
 	}
 }
 
@@ -239,7 +244,7 @@ func (cs *Cursors) Stall(t Turn) {
 func (cs *Cursors) Retry() {
 	for _, c := range cs.byName {
 		if c.state == stalled {
-			cs.set(c, behind)
+			cs.setState(c, behind)
 		}
 	}
 }
@@ -266,14 +271,14 @@ func (cs *Cursors) Answered() {
 
 // Confirm takes the marks of a connect, and reports whether the last HTTP answer has reached the client.
 func (cs *Cursors) Confirm(marks bayeux.RawJSON) (arrived bool) {
-	arrived = !cs.doubt
+	arrived = !cs.removedUnconfirmed
 	marks.Members(func(name string, mark bayeux.RawJSON) {
 		if c := cs.byName[name]; c != nil && c.since.IsZero() {
 			c.confirm(resume.ParseMark(mark))
 		}
 	})
 	for _, c := range cs.byName {
-		if !c.Replay && c.unconfirmed() {
+		if !c.Replay && c.hasUnconfirmed() {
 			arrived = false
 			c.unnamed++
 		}
@@ -318,11 +323,11 @@ func (cs *Cursors) ReplayUnconfirmed() (answered, queued bool) {
 // Rewind takes the cursors of our extension back to what the client has confirmed. The caller removes their messages
 // from the mailbox.
 func (cs *Cursors) Rewind() {
-	cs.doubt = false
+	cs.removedUnconfirmed = false
 	for _, c := range cs.byName {
 		if !c.Replay {
 			c.rewind()
-			cs.set(c, behind)
+			cs.setState(c, behind)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet/store"
+	"github.com/halleycomet/halley/internal/sleep"
 )
 
 const (
@@ -33,8 +34,8 @@ type Config struct {
 	Lapsed func()
 	// Checked is called after each check of the store, with its result.
 	Checked func(error)
-	// Awaited reports whether somebody has subscribed already.
-	Awaited func() bool
+	// HasSubscribers reports whether somebody has subscribed already.
+	HasSubscribers func() bool
 }
 
 // Journal reads a store.
@@ -47,17 +48,17 @@ type Journal struct {
 
 	mu sync.RWMutex
 	// guarded by mu
-	ring    ring
-	span    store.Span
-	lost    uint64             // the end of the newest hole that a read has met
-	asked   int                // how many questions for the span have begun
-	away    error              // the result of the last one
-	restart context.CancelFunc // makes the reader begin again
+	ring     ring
+	span     store.Span
+	lost     uint64             // the end of the newest hole that a read has met
+	asked    int                // how many questions for the span have begun
+	storeErr error              // the result of the last one
+	restart  context.CancelFunc // makes the reader begin again
 }
 
 // New returns a journal that has not reached its store yet.
 func New(cfg Config) *Journal {
-	return &Journal{cfg: cfg, coverage: NewCoverage(cfg.Store, cfg.Channels), asking: make(chan struct{}, 1), away: ErrAway, restart: func() {}}
+	return &Journal{cfg: cfg, coverage: NewCoverage(cfg.Store, cfg.Channels), asking: make(chan struct{}, 1), storeErr: ErrAway, restart: func() {}}
 }
 
 // Coverage says from which positions the log is complete. The journal reads without regard to that. The caller runs it.
@@ -82,14 +83,14 @@ func (j *Journal) Delivered() uint64 { return j.delivered.Load() }
 func (j *Journal) Status() (store.Span, error) {
 	j.mu.RLock()
 	defer j.mu.RUnlock()
-	return j.span, j.away
+	return j.span, j.storeErr
 }
 
-// Log returns what tells the store from others. It asks if that is not known yet, and is empty if there is no answer.
+// Log returns the store's unique ID. It asks the store if need be, and is empty if there is no answer.
 func (j *Journal) Log(ctx context.Context) string {
 	span, _ := j.Status()
 	if span.Log == "" {
-		span, _ = j.ask(ctx)
+		span, _ = j.refreshSpan(ctx)
 	}
 	return span.Log
 }
@@ -100,13 +101,13 @@ func (j *Journal) Run(ctx context.Context) {
 	defer reading.Wait()
 	reading.Go(func() {
 		began, late := time.Now(), false
-		every(ctx, checkPeriod/4, func() {
-			j.read(ctx, began, late)
+		repeatEvery(ctx, checkPeriod/4, func() {
+			j.followStore(ctx, began, late)
 			late = true
 		})
 	})
-	every(ctx, checkPeriod, func() {
-		_, err := j.ask(ctx)
+	repeatEvery(ctx, checkPeriod, func() {
+		_, err := j.refreshSpan(ctx)
 		j.mu.Lock()
 		j.ring.trim(time.Now())
 		j.mu.Unlock()
@@ -116,35 +117,32 @@ func (j *Journal) Run(ctx context.Context) {
 	})
 }
 
-// every calls f at once, and again after each pause, until ctx ends.
-func every(ctx context.Context, pause time.Duration, f func()) {
+// repeatEvery calls f at once, and again after each pause, until ctx ends.
+func repeatEvery(ctx context.Context, pause time.Duration, f func()) {
 	for ctx.Err() == nil {
 		f()
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
+		sleep.For(ctx, pause)
 	}
 }
 
-// read follows the store from its end, for as long as there is no hole.
+// followStore follows the store from its end, for as long as there is no hole.
 //
 // Other comets forward nothing that this one can read. So if the store is first reached late, or after somebody has
 // subscribed, it goes back to when the journal began. It does not otherwise, because that relies on two clocks.
-func (j *Journal) read(ctx context.Context, began time.Time, late bool) {
+func (j *Journal) followStore(ctx context.Context, began time.Time, late bool) {
 	ctx, restart := context.WithCancel(ctx)
 	defer restart()
 	declaring, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	if err := j.coverage.sync(declaring); err != nil {
+	if err := j.coverage.syncWithStore(declaring); err != nil {
 		return // the checks say why
 	}
-	span, err := j.ask(ctx)
+	span, err := j.refreshSpan(ctx)
 	if err != nil {
 		return
 	}
 	from := span.End
-	if j.Head() == 0 && (late || j.cfg.Awaited()) {
+	if j.Head() == 0 && (late || j.cfg.HasSubscribers()) {
 		seeking, cancel := context.WithTimeout(ctx, askTimeout)
 		defer cancel()
 		position, err := j.cfg.Store.Seek(seeking, began)
@@ -164,10 +162,10 @@ func (j *Journal) read(ctx context.Context, began time.Time, late bool) {
 		j.cfg.Lapsed()
 	}
 	j.delivered.Store(from)
-	_ = j.cfg.Store.Follow(ctx, from, j.add) // whatever the reason, it begins again
+	_ = j.cfg.Store.Follow(ctx, from, j.deliverRecord) // whatever the reason, it begins again
 }
 
-func (j *Journal) add(r store.Record) {
+func (j *Journal) deliverRecord(r store.Record) {
 	if !bayeux.ValidChannel(r.Channel) || bayeux.IsWild(r.Channel) {
 		return // no comet has written this
 	}
@@ -180,8 +178,8 @@ func (j *Journal) add(r store.Record) {
 	j.delivered.Store(r.Position)
 }
 
-// ask returns a span that is not older than the call. Callers that come during a question share the next one.
-func (j *Journal) ask(ctx context.Context) (store.Span, error) {
+// refreshSpan returns a span that is not older than the call. Callers that come during a question share the next one.
+func (j *Journal) refreshSpan(ctx context.Context) (store.Span, error) {
 	j.mu.RLock()
 	before := j.asked
 	j.mu.RUnlock()
@@ -206,7 +204,8 @@ func (j *Journal) ask(ctx context.Context) (store.Span, error) {
 	span, err := j.cfg.Store.Span(ctx)
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.away = err; err != nil {
+	j.storeErr = err
+	if err != nil {
 		return span, err
 	}
 	if span.Log != j.span.Log || span.End < head { // replaced, or restored from a backup

@@ -18,7 +18,7 @@ const fetchBytes = 256 << 10
 func (j *Journal) Check(ctx context.Context, position uint64) (resume.Reason, error) {
 	j.mu.RLock()
 	gap, sure := j.checkLocked(position)
-	away := j.away != nil || j.ring.head == 0
+	away := j.storeErr != nil || j.ring.head == 0
 	j.mu.RUnlock()
 	if sure {
 		return gap, nil
@@ -26,7 +26,7 @@ func (j *Journal) Check(ctx context.Context, position uint64) (resume.Reason, er
 	if away {
 		return "", ErrAway
 	}
-	span, err := j.ask(ctx)
+	span, err := j.refreshSpan(ctx)
 	if err != nil || position <= span.End {
 		return "", err
 	}

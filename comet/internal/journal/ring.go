@@ -95,7 +95,8 @@ func (r *ring) trim(now time.Time) {
 		for _, name := range e.names {
 			list := r.byName[name]
 			list[0] = nil
-			if r.byName[name] = list[1:]; len(list) == 1 {
+			r.byName[name] = list[1:]
+			if len(list) == 1 {
 				delete(r.byName, name)
 			}
 		}

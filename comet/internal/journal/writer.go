@@ -23,7 +23,7 @@ type writer struct {
 // Append declares the channels first, unless the journal has. What is appended before that cannot be read back.
 func (w writer) Append(ctx context.Context, key string, r store.Record) (uint64, error) {
 	if w.journal.Head() == 0 {
-		if err := w.journal.coverage.sync(ctx); err != nil {
+		if err := w.journal.coverage.syncWithStore(ctx); err != nil {
 			return 0, fmt.Errorf("%w: %w", store.ErrRefused, err)
 		}
 	}

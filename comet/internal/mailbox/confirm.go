@@ -30,9 +30,9 @@ type ledger struct {
 	received int64   // ByCount: the highest count that the link has reported
 }
 
-// number leaves the first n messages with a batch number. New ones belong to the next batch.
-func (l *ledger) number(n int) {
-	l.batches = cut(l.batches, min(n, len(l.batches)), len(l.batches))
+// assignBatches leaves the first n messages with a batch number. New ones belong to the next batch.
+func (l *ledger) assignBatches(n int) {
+	l.batches = deleteRange(l.batches, min(n, len(l.batches)), len(l.batches))
 	for len(l.batches) < n {
 		l.batches = append(l.batches, l.sent+1)
 	}
@@ -51,8 +51,8 @@ func (b *Mailbox[M, L]) SetRule(rule Rule) {
 	}
 }
 
-// advance counts the next n released messages as written.
-func (b *Mailbox[M, L]) advance(n int) {
+// markWritten counts the next n released messages as written.
+func (b *Mailbox[M, L]) markWritten(n int) {
 	if b.rule == AtOnce {
 		b.removeFirst(n)
 		return
@@ -70,7 +70,7 @@ func (b *Mailbox[M, L]) ConnectionLost() {
 	b.dropReply()
 	switch b.rule {
 	case ByBatch:
-		b.advance(b.released - b.written) // they wait for the next batch
+		b.markWritten(b.released - b.written) // they wait for the next batch
 	case ByCount:
 		b.flow = suspended
 	}
@@ -119,10 +119,10 @@ func (b *Mailbox[M, L]) Resume(count int64, newConnection bool) (lost int) {
 	if b.flow == suspended || newConnection {
 		b.flow = resending
 	}
-	return b.resend()
+	return b.rewindIfResending()
 }
 
-func (b *Mailbox[M, L]) resend() (lost int) {
+func (b *Mailbox[M, L]) rewindIfResending() (lost int) {
 	if b.flow != resending || b.leased > 0 {
 		return 0
 	}

@@ -88,7 +88,7 @@ func (b *Mailbox[M, L]) Release(n int) {
 	b.replyAt = min(b.replyAt, int32(b.released))
 	b.Flush()
 	if b.rule == ByBatch {
-		b.ledger.number(b.released)
+		b.ledger.assignBatches(b.released)
 	}
 }
 
@@ -113,7 +113,7 @@ func (b *Mailbox[M, L]) Take() L {
 		return taken
 	}
 	taken = slices.Clone(taken)
-	b.advance(len(taken))
+	b.markWritten(len(taken))
 	b.ConnectionLost()
 	return taken
 }
@@ -138,7 +138,7 @@ func (b *Mailbox[M, L]) Lease(into L) L {
 	into = append(into, b.items[from:b.released]...)
 	b.writing = true
 	if n := b.released - b.written; b.rule == ByBatch {
-		b.advance(n) // the next batch repeats them anyway, and need not wait for this writer
+		b.markWritten(n) // the next batch repeats them anyway, and need not wait for this writer
 	} else {
 		b.leased = n
 	}
@@ -149,13 +149,13 @@ func (b *Mailbox[M, L]) Lease(into L) L {
 func (b *Mailbox[M, L]) Written(n int) {
 	n = min(n, b.leased)
 	b.leased -= n
-	b.advance(n)
+	b.markWritten(n)
 }
 
 // EndLease takes back the messages that were not written; they are the next to leave. For lost, see Resume.
 func (b *Mailbox[M, L]) EndLease() (lost int) {
 	b.leased, b.writing = 0, false
-	return b.resend()
+	return b.rewindIfResending()
 }
 
 // Remove removes the waiting messages that match. It calls match once for each, in order.
@@ -178,10 +178,10 @@ func (b *Mailbox[M, L]) Remove(match func(M) bool) {
 			b.replyAt--
 		}
 	}
-	b.items = cut(b.items, kept, len(b.items))
+	b.items = deleteRange(b.items, kept, len(b.items))
 	b.urgent = b.urgent && b.Queued() > 0
 	if b.rule == ByBatch {
-		b.ledger.number(b.released)
+		b.ledger.assignBatches(b.released)
 	}
 }
 
@@ -201,10 +201,10 @@ func (b *Mailbox[M, L]) removeFirst(n int) {
 	if n < len(b.items) {
 		bytes = b.items[:n].Bytes()
 	}
-	b.items, b.bytes = cut(b.items, 0, n), b.bytes-bytes
+	b.items, b.bytes = deleteRange(b.items, 0, n), b.bytes-bytes
 	b.written, b.released, b.replyAt = max(b.written-n, 0), b.released-n, max(b.replyAt-int32(n), 0)
 	if l := b.ledger; l != nil {
-		l.bytes, l.batches = max(l.bytes-bytes, 0), cut(l.batches, 0, min(n, len(l.batches)))
+		l.bytes, l.batches = max(l.bytes-bytes, 0), deleteRange(l.batches, 0, min(n, len(l.batches)))
 	}
 }
 
@@ -212,8 +212,8 @@ func (b *Mailbox[M, L]) removeFirst(n int) {
 // for each message.
 const keepCapacity = 8
 
-// cut removes s[i:j].
-func cut[S ~[]E, E any](s S, i, j int) S {
+// deleteRange removes s[i:j].
+func deleteRange[S ~[]E, E any](s S, i, j int) S {
 	switch {
 	case j-i == len(s) && cap(s) > keepCapacity:
 		return nil

@@ -170,7 +170,8 @@ func (t *trial) write() {
 	b.Written(n)
 	n = min(n, len(m.leased))
 	m.write(m.leased[:n])
-	if m.leased = m.leased[n:]; t.IntN(2) == 0 {
+	m.leased = m.leased[n:]
+	if t.IntN(2) == 0 {
 		m.released, m.leased, m.writing = slices.Concat(m.leased, m.released), nil, false
 		t.same("EndLease", b.EndLease(), m.resend())
 	}
@@ -235,7 +236,8 @@ func (t *trial) confirm() {
 		messages, bytes, extra := t.IntN(30), t.IntN(150), len(m.written)/8
 		b.Evict(messages, bytes)
 		for len(m.written) > 0 && (len(m.all()) > messages || m.all().Bytes() > bytes) {
-			if m.written = m.written[1:]; len(m.all()) <= messages && m.all().Bytes() <= bytes {
+			m.written = m.written[1:]
+			if len(m.all()) <= messages && m.all().Bytes() <= bytes {
 				m.written = m.written[min(extra, len(m.written)):]
 			}
 		}

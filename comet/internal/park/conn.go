@@ -92,12 +92,12 @@ func (c *Conn) Close() error {
 		return nil
 	}
 	c.mu.Unlock()
-	c.shut()
+	c.closeUnderlying()
 	return nil
 }
 
-// shut closes the underlying connection, ignoring errors. It may be called more than once.
-func (c *Conn) shut() {
+// closeUnderlying closes the underlying connection, ignoring errors. It may be called more than once.
+func (c *Conn) closeUnderlying() {
 	c.listener.pool.remove(c)
 	c.mu.Lock()
 	polled := c.polled
@@ -112,7 +112,7 @@ func (c *Conn) shut() {
 // such as for a partial TLS record, does not reset the idle time.
 func (c *Conn) awaitRequest() {
 	if !c.listener.pool.setIdle(c, time.Now(), c.fresh && c.worker != nil) {
-		c.shut()
+		c.closeUnderlying()
 		return
 	}
 	c.polled.Arm(netpoll.Readable, c)
@@ -134,7 +134,7 @@ func (c *Conn) Ready(e netpoll.Events) {
 		if idle, ok := pool.setBusy(c, time.Now()); ok {
 			c.parkAtOnce = idle >= lingerTime
 			if !pool.workers.Submit(c) {
-				c.shut()
+				c.closeUnderlying()
 			}
 		}
 	}
@@ -149,7 +149,7 @@ func (c *Conn) Run(w *workerpool.Worker) {
 	c.fresh, c.idle, c.caughtUp, c.discard = true, false, false, false
 	c.wasHeld = false
 	c.deadline = time.Time{}
-	_ = c.listener.server.ServeConn(c.served()) // says how the connection ended
+	_ = c.listener.server.ServeConn(c.forServer()) // says how the connection ended
 }
 
 // UnsafeConn returns the underlying connection, for callers that take it over.

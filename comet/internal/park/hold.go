@@ -50,10 +50,10 @@ func (c *Conn) Blocking() { c.worker.Blocking() }
 // parked or the request has already completed (see Request). On success the handler must return, the
 // response in ctx is discarded, and r owns the connection until Answered.
 func (c *Conn) Park(ctx *fasthttp.RequestCtx, r Request) bool {
-	if polled, _ := c.parkable(); polled == nil || !c.caughtUp || !c.listener.pool.add(c) {
+	if polled, _ := c.pollerConn(); polled == nil || !c.caughtUp || !c.listener.pool.add(c) {
 		return false
 	}
-	c.readBehind()
+	c.bufferPipelined()
 	c.wasHeld = true
 	c.mu.Lock()
 	c.held = r
@@ -133,7 +133,7 @@ func (c *Conn) Answered(last bool) {
 	c.mu.Unlock()
 	switch {
 	case last:
-		c.shut()
+		c.closeUnderlying()
 	case released:
 		c.awaitRequest()
 	}

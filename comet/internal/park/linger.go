@@ -50,7 +50,7 @@ func (l *lingerers) begin(c *Conn, nth uint32) bool {
 	if !l.timing {
 		l.timing = true
 		if l.timer == nil {
-			l.timer = time.AfterFunc(lingerTime/2, l.tick)
+			l.timer = time.AfterFunc(lingerTime/2, l.interruptOlder)
 		} else {
 			l.timer.Reset(lingerTime / 2)
 		}
@@ -61,17 +61,18 @@ func (l *lingerers) begin(c *Conn, nth uint32) bool {
 // end notes the end of a wait.
 func (l *lingerers) end() { l.waiting.Add(-1) }
 
-// tick interrupts the older waits, of which most are over.
-func (l *lingerers) tick() {
+// interruptOlder interrupts the older waits, of which most are over.
+func (l *lingerers) interruptOlder() {
 	l.mu.Lock()
 	old := l.older
 	l.newer, l.older = nil, l.newer
-	if l.timing = len(l.older) > 0; l.timing {
+	l.timing = len(l.older) > 0
+	if l.timing {
 		l.timer.Reset(lingerTime / 2)
 	}
 	l.mu.Unlock()
 	for _, o := range old {
-		o.conn.interrupt(o.nth)
+		o.conn.interruptLinger(o.nth)
 	}
 	if cap(old) > maxLingering {
 		return
@@ -104,8 +105,8 @@ func (c *Conn) linger(p []byte) (n int, over bool, err error) {
 	return n, over, err
 }
 
-// interrupt ends the nth wait of the connection, if it is still in progress.
-func (c *Conn) interrupt(nth uint32) {
+// interruptLinger ends the nth wait of the connection, if it is still in progress.
+func (c *Conn) interruptLinger(nth uint32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.lingering && c.lingers == nth {

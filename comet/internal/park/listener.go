@@ -57,7 +57,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	switch conn.(type) {
 	case *net.TCPConn, *net.UnixConn, *netpoll.TLS:
 		if !l.pool.closing.Load() {
-			return (&Conn{Conn: conn, listener: l, fresh: true}).served(), err
+			return (&Conn{Conn: conn, listener: l, fresh: true}).forServer(), err
 		}
 	}
 	return conn, err

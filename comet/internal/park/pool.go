@@ -56,7 +56,7 @@ func (p *Pool) setIdle(c *Conn, now time.Time, still bool) bool {
 	if limit := c.listener.idleTimeout; p.closing.Load() || limit > 0 && now.Sub(c.idleSince) >= limit {
 		return false
 	}
-	c.unlist()
+	c.removeFromList()
 	p.idle.append(c)
 	return true
 }
@@ -69,7 +69,7 @@ func (p *Pool) setBusy(c *Conn, now time.Time) (idle time.Duration, ok bool) {
 	if c.list != &p.idle {
 		return 0, false
 	}
-	c.unlist()
+	c.removeFromList()
 	p.busy.append(c)
 	return now.Sub(c.idleSince), true
 }
@@ -78,7 +78,7 @@ func (p *Pool) setBusy(c *Conn, now time.Time) (idle time.Duration, ok bool) {
 func (p *Pool) remove(c *Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	c.unlist()
+	c.removeFromList()
 	p.checkEmptyLocked()
 }
 
@@ -86,7 +86,7 @@ func (p *Pool) remove(c *Conn) {
 // the timeout by up to the interval between calls.
 func (p *Pool) CloseExpired(now time.Time) {
 	for _, c := range p.takeExpired(now) {
-		c.shut()
+		c.closeUnderlying()
 	}
 }
 
@@ -100,7 +100,7 @@ func (p *Pool) takeExpired(now time.Time) (all []*Conn) {
 		case now.Sub(c.idleSince) < limit:
 			return all // the rest are newer, and nearly always have the same limit
 		default:
-			c.unlist()
+			c.removeFromList()
 			all = append(all, c)
 		}
 		c = next
@@ -114,12 +114,12 @@ func (p *Pool) Evict(n int) int {
 	p.mu.Lock()
 	var out []*Conn
 	for c := p.idle.first; c != nil && len(out) < n; c = p.idle.first {
-		c.unlist()
+		c.removeFromList()
 		out = append(out, c)
 	}
 	p.mu.Unlock()
 	for _, c := range out {
-		c.shut()
+		c.closeUnderlying()
 	}
 	return len(out)
 }
@@ -135,7 +135,7 @@ func (p *Pool) Close() (empty <-chan struct{}) {
 	p.checkEmptyLocked()
 	p.mu.Unlock()
 	for _, c := range idle {
-		c.shut()
+		c.closeUnderlying()
 	}
 	return p.empty
 }
@@ -146,7 +146,7 @@ func (p *Pool) Abort() {
 	busy := p.busy.all()
 	p.mu.Unlock()
 	for _, c := range busy {
-		c.shut()
+		c.closeUnderlying()
 	}
 }
 
@@ -207,8 +207,8 @@ func (l *connList) append(c *Conn) {
 	l.last = c
 }
 
-// unlist takes the connection out of the list in which it is.
-func (c *Conn) unlist() {
+// removeFromList takes the connection out of the list in which it is.
+func (c *Conn) removeFromList() {
 	l := c.list
 	if l == nil {
 		return

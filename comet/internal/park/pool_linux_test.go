@@ -272,7 +272,7 @@ func TestHeldLong(t *testing.T) {
 	}
 }
 
-// Hang-ups are told while a request is held, and the end of the poller is one.
+// A held request is told of a hang-up, and also when the poller stops.
 func TestHungUp(t *testing.T) {
 	for name, leave := range map[string]func(*site, *browser){
 		"closed": func(_ *site, b *browser) { b.Close() },
@@ -396,7 +396,7 @@ func TestClose(t *testing.T) {
 	late.hear("not held")
 }
 
-// What the server counts by itself is not parked, and its own hook goes on being called.
+// With MaxConnsPerIP nothing is parked. The server's own ConnState hook is still called.
 func TestListener(t *testing.T) {
 	pool := New(netpoll.New())
 	ln := &net.TCPListener{}

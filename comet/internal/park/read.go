@@ -37,7 +37,7 @@ func (c *Conn) Read(p []byte) (int, error) {
 // readRequest reads the beginning of the next request. If there is none yet, it returns io.EOF to make the
 // HTTP server release the connection.
 func (c *Conn) readRequest(p []byte) (int, error) {
-	polled, held := c.parkable()
+	polled, held := c.pollerConn()
 	switch {
 	case held:
 		return 0, io.EOF
@@ -45,18 +45,18 @@ func (c *Conn) readRequest(p []byte) (int, error) {
 		c.worker.Blocking()
 		c.Conn.SetReadDeadline(c.deadline)
 		n, err := c.Conn.Read(p)
-		return c.began(n), err
+		return c.noteRequestStart(n), err
 	}
 	if back := c.fresh && c.worker != nil; !back && !c.parkAtOnce {
 		c.worker.Blocking()
 		c.Conn.SetReadDeadline(c.deadline)
 		n, over, err := c.linger(p)
 		if !over {
-			return c.began(n), err
+			return c.noteRequestStart(n), err
 		}
 		if n > 0 {
-			c.Conn.SetReadDeadline(c.deadline) // restore the deadline that interrupt changed
-			return c.began(n), nil
+			c.Conn.SetReadDeadline(c.deadline) // restore the deadline that interruptLinger changed
+			return c.noteRequestStart(n), nil
 		}
 	}
 	n, err := polled.TryRead(p)
@@ -67,20 +67,20 @@ func (c *Conn) readRequest(p []byte) (int, error) {
 		return 0, io.EOF
 	}
 	c.Conn.SetReadDeadline(c.deadline)
-	return c.began(n), err
+	return c.noteRequestStart(n), err
 }
 
-// began notes that a request begins, of which n bytes have been read.
-func (c *Conn) began(n int) int {
+// noteRequestStart notes that a request begins, of which n bytes have been read.
+func (c *Conn) noteRequestStart(n int) int {
 	if n > 0 {
 		c.fresh, c.idle, c.caughtUp = false, false, true
 	}
 	return n
 }
 
-// parkable returns the connection's poller handle, or nil if it cannot be parked. If held is true, the HTTP
+// pollerConn returns the connection's poller handle, or nil if it cannot be parked. If held is true, the HTTP
 // server must release the connection now.
-func (c *Conn) parkable() (polled *netpoll.Conn, held bool) {
+func (c *Conn) pollerConn() (polled *netpoll.Conn, held bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.polled == nil {
@@ -121,22 +121,24 @@ func (c *Conn) readAhead(p []byte) (int, error) {
 func (c *Conn) takeAhead(p []byte) int {
 	a := c.ahead
 	n := copy(p, a.buf[a.r:a.w])
-	if a.r += n; a.r == a.w {
+	a.r += n
+	if a.r == a.w {
 		c.ahead = nil
 		readAheads.Put(a)
 	}
 	return n
 }
 
-// readBehind moves data that follows the current request into the read-ahead buffer, where the HTTP server
+// bufferPipelined moves data that follows the current request into the read-ahead buffer, where the HTTP server
 // will find it. TLS may already have taken that data off the socket, so no event would announce it.
-func (c *Conn) readBehind() {
+func (c *Conn) bufferPipelined() {
 	if _, ok := c.Conn.(*netpoll.TLS); !ok || c.ahead != nil {
 		return
 	}
 	a := readAheads.Get().(*readAhead)
 	a.r = 0
-	if a.w, _ = c.polled.TryRead(a.buf[:]); a.w > 0 { // the next read reports any error again
+	a.w, _ = c.polled.TryRead(a.buf[:])
+	if a.w > 0 { // the next read reports any error again
 		c.ahead = a
 	} else {
 		readAheads.Put(a)

@@ -58,8 +58,7 @@ func (g *gate) Write(p []byte) (int, error) {
 	return g.Conn.Write(p)
 }
 
-// A record that comes in pieces holds no goroutine, and makes its connection no younger: who
-// never sends the rest is closed when its time is over.
+// A partial TLS record holds no goroutine, and does not reset the idle timeout.
 func testPartOfARecord(t *testing.T) {
 	s := startSite(t, time.Minute)
 	under, err := net.Dial("tcp4", s.under)

@@ -84,7 +84,8 @@ var (
 
 func splitAddr(addr string) (host string, port int, err error) {
 	host, text, _ := net.SplitHostPort(addr)
-	if port, _ = strconv.Atoi(text); port < 1 || port > math.MaxUint16 {
+	port, _ = strconv.Atoi(text)
+	if port < 1 || port > math.MaxUint16 {
 		return "", 0, fmt.Errorf("%q is not HOST:PORT with a fixed port", addr)
 	}
 	return host, port, nil
@@ -107,7 +108,7 @@ func (c Config) role() string {
 // maxPayload is the most that NATS recommends.
 const maxPayload = 8 << 20
 
-func (c Config) options() (*server.Options, error) {
+func (c Config) serverOptions() (*server.Options, error) {
 	opts := &server.Options{
 		ServerName: storetls.ServerPrefix + "single",
 		DontListen: c.Listen == "",
@@ -124,7 +125,8 @@ func (c Config) options() (*server.Options, error) {
 		return opts, nil
 	}
 	var err error
-	if opts.TLSConfig, err = storetls.Config(c.Secrets); err != nil {
+	opts.TLSConfig, err = storetls.Config(c.Secrets)
+	if err != nil {
 		return nil, err
 	}
 	opts.Host, opts.Port, _ = splitAddr(c.Listen)

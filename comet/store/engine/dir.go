@@ -10,8 +10,8 @@ import (
 
 const nodeFile = "halley-node"
 
-// claim takes a directory for a role, until the result is closed or the process ends.
-func claim(dir, role string) (_ io.Closer, err error) {
+// claimDir takes a directory for a role, until the result is closed or the process ends.
+func claimDir(dir, role string) (_ io.Closer, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}

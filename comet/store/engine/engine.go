@@ -80,7 +80,7 @@ func (e *Engine) InProcessConn() (net.Conn, error) {
 
 // Run serves until ctx ends. It fails only at its start, and may be called once.
 func (e *Engine) Run(ctx context.Context) error {
-	lock, err := claim(e.cfg.Dir, e.cfg.role())
+	lock, err := claimDir(e.cfg.Dir, e.cfg.role())
 	if err != nil {
 		return err
 	}
@@ -164,13 +164,13 @@ type instance struct {
 
 // startServer returns when a server takes connections. The server calls fail if it cannot go on, which must end ctx.
 func (e *Engine) startServer(ctx context.Context, fail func(error), jetStream bool) (n instance, err error) {
-	opts, err := e.cfg.options()
+	opts, err := e.cfg.serverOptions()
 	if err != nil {
 		return n, err
 	}
 	opts.JetStream = jetStream
 	if opts.TLSConfig != nil {
-		e.gate(opts.TLSConfig)
+		e.refuseUntilServing(opts.TLSConfig)
 	}
 	n.server, err = server.NewServer(opts)
 	if err != nil {
@@ -199,9 +199,9 @@ func (n instance) stop() {
 	n.conn.Close()
 }
 
-// gate keeps clients out until the server has been checked. They would take a stream that could not be opened for a
+// refuseUntilServing keeps clients out until the server has been checked. They would take a stream that could not be opened for a
 // missing one, and create a new one over it.
-func (e *Engine) gate(cfg *tls.Config) {
+func (e *Engine) refuseUntilServing(cfg *tls.Config) {
 	next := cfg.GetConfigForClient
 	cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		if e.serving.Load() == nil {

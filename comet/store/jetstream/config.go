@@ -63,7 +63,7 @@ func (c Config) Validate() error {
 		switch {
 		case err != nil:
 			return err
-		case name != c.name():
+		case name != c.logName():
 			return errors.New("all URLs need the same path")
 		case u.User != nil && c.Token != "":
 			return errors.New("has credentials, although there is a token")
@@ -81,8 +81,8 @@ func (c Config) Validate() error {
 
 const defaultName = "default"
 
-// name returns the name of the log.
-func (c Config) name() (name string) {
+// logName returns the name of the log.
+func (c Config) logName() (name string) {
 	if len(c.URLs) > 0 {
 		_, name, _ = parseURL(c.URLs[0])
 	}

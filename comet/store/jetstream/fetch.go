@@ -37,7 +37,7 @@ func (s *Store) fetchBatch(ctx context.Context, conn *nats.Conn, subject string,
 	if err != nil {
 		return batch{}, err
 	}
-	defer listen(ctx, inbox)()
+	defer unsubscribeOnDone(ctx, inbox)()
 	if err := conn.PublishRequest(subject, inbox.Subject, body); err != nil {
 		return batch{}, err
 	}
@@ -60,7 +60,7 @@ func (s *Store) fetchBatch(ctx context.Context, conn *nats.Conn, subject string,
 			b.through, _ = strconv.ParseUint(m.Header.Get(readwire.ThroughHeader), 10, 64)
 			return b, nil
 		}
-		r, err := s.decode(m)
+		r, err := s.decodeRecord(m)
 		if err != nil {
 			return batch{}, err
 		}
@@ -69,8 +69,8 @@ func (s *Store) fetchBatch(ctx context.Context, conn *nats.Conn, subject string,
 	return batch{}, errors.New("reading the log: more records than were asked for")
 }
 
-// listen ends a subscription with ctx, or when the result is called.
-func listen(ctx context.Context, sub *nats.Subscription) (end func()) {
+// unsubscribeOnDone ends a subscription with ctx, or when the result is called.
+func unsubscribeOnDone(ctx context.Context, sub *nats.Subscription) (end func()) {
 	unsubscribe := func() { _ = sub.Unsubscribe() } // fails only if it has ended already
 	stop := context.AfterFunc(ctx, unsubscribe)
 	return func() { stop(); unsubscribe() }

@@ -42,7 +42,7 @@ func (f *follower) follow(ctx context.Context, conn *nats.Conn) error {
 	if err != nil {
 		return err
 	}
-	defer listen(ctx, live)()
+	defer unsubscribeOnDone(ctx, live)()
 	if err := live.SetPendingLimits(bufferedRecords, bufferedBytes); err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (f *follower) keepUp(ctx context.Context, live *nats.Subscription) error {
 		if err != nil {
 			return err
 		}
-		r, err := f.store.decode(m)
+		r, err := f.store.decodeRecord(m)
 		if err != nil || r.Position > f.at+1 {
 			return err
 		}
@@ -77,7 +77,7 @@ func (f *follower) keepUp(ctx context.Context, live *nats.Subscription) error {
 
 // catchUp delivers the records up to the present end of the log.
 func (f *follower) catchUp(ctx context.Context, conn *nats.Conn) error {
-	info, err := f.store.info(ctx, conn)
+	info, err := f.store.streamInfo(ctx, conn)
 	if err != nil {
 		return err
 	}

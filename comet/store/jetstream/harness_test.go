@@ -67,7 +67,7 @@ func open(t testing.TB, cfg Config) *Store {
 	return s
 }
 
-// operator returns a connection past the store, as somebody has it who looks after NATS.
+// operator returns a direct connection to NATS, as its operator would have.
 func operator(t testing.TB, s *Store) (*nats.Conn, js.JetStream) {
 	t.Helper()
 	storetest.Span(t, s)

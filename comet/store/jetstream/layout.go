@@ -62,7 +62,7 @@ func (l layout) newStream(first uint64) js.StreamConfig {
 	}
 }
 
-func (l layout) check(cfg js.StreamConfig) error {
+func (l layout) checkVersion(cfg js.StreamConfig) error {
 	switch version := cfg.Metadata[layoutKey]; version {
 	case layoutVersion, restoredVersion:
 		return nil
@@ -74,8 +74,8 @@ func (l layout) check(cfg js.StreamConfig) error {
 	}
 }
 
-// subject returns the subject of a channel, or the filter for a pattern.
-func (l layout) subject(channel string) (string, error) {
+// subjectOf returns the subject of a channel, or the filter for a pattern.
+func (l layout) subjectOf(channel string) (string, error) {
 	if !bayeux.ValidChannel(channel) || strings.HasSuffix(channel, "/") {
 		return "", fmt.Errorf("%w: %.80q", bayeux.ErrChannel, channel)
 	}
@@ -92,8 +92,8 @@ func (l layout) subject(channel string) (string, error) {
 	return l.log + strings.Join(tokens, "."), nil
 }
 
-func (l layout) encode(key string, r store.Record) (*nats.Msg, error) {
-	subject, err := l.subject(r.Channel)
+func (l layout) encodeRecord(key string, r store.Record) (*nats.Msg, error) {
+	subject, err := l.subjectOf(r.Channel)
 	switch {
 	case err != nil:
 		return nil, err
@@ -112,8 +112,8 @@ func (l layout) encode(key string, r store.Record) (*nats.Msg, error) {
 	return &nats.Msg{Subject: subject, Header: header, Data: r.Message}, nil
 }
 
-// decode reads a message that was republished, or sent for a direct get.
-func (l layout) decode(m *nats.Msg) (store.Record, error) {
+// decodeRecord reads a message that was republished, or sent for a direct get.
+func (l layout) decodeRecord(m *nats.Msg) (store.Record, error) {
 	position, badPosition := strconv.ParseUint(m.Header.Get(js.SequenceHeader), 10, 64)
 	at, badTime := time.Parse(time.RFC3339Nano, m.Header.Get(js.TimeStampHeaer))
 	if err := errors.Join(badPosition, badTime); err != nil {

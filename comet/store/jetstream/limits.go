@@ -54,7 +54,7 @@ func setWishes(cfg *js.StreamConfig, ws wishes) {
 
 func (c Config) limits() limits { return limits{c.MaxAge, c.MaxBytes} }
 
-func (l limits) fields(more ...zap.Field) []zap.Field {
+func (l limits) logFields(more ...zap.Field) []zap.Field {
 	return append([]zap.Field{zap.Duration("maxAge", l.Age), zap.Int64("maxBytes", l.Bytes)}, more...)
 }
 
@@ -65,7 +65,7 @@ func (s *Store) HoldLimits(hold bool) { s.limits.held.Store(hold) }
 func (s *Store) nextWishes(info *js.StreamInfo) (next wishes, changed bool) {
 	own, present, noted := s.cfg.limits(), limitsOf(info.Config), parseWishes(info.Config.Metadata[wishesKey])
 	if s.cfg.Engine != nil { // no other comet has a say
-		return wishes{{limits: own}}, s.limited != spanOf(info).Log && own != present
+		return wishes{{limits: own}}, s.preparedLog != spanOf(info).Log && own != present
 	}
 	if s.limits.held.Load() {
 		own = own.atLeast(present)
@@ -74,25 +74,25 @@ func (s *Store) nextWishes(info *js.StreamInfo) (next wishes, changed bool) {
 	return next, next.highest() != present || !slices.Equal(next, noted)
 }
 
-// tendLimits notes this comet's wish, and gives the stream the limits that follow. It fails only if the stream keeps less
+// reconcileLimits notes this comet's wish, and gives the stream the limits that follow. It fails only if the stream keeps less
 // than this comet was told to.
-func (s *Store) tendLimits(ctx context.Context, conn *nats.Conn, info *js.StreamInfo) error {
+func (s *Store) reconcileLimits(ctx context.Context, conn *nats.Conn, info *js.StreamInfo) error {
 	own, present := s.cfg.limits(), limitsOf(info.Config)
 	next, changed := s.nextWishes(info)
 	if s.cfg.Engine == nil && !own.covers(next.highest()) && time.Since(s.limits.warned) >= loweringWarnPeriod {
-		s.warnOfLowering(ctx, conn, info, next.lowering(own))
+		s.warnOfLowering(ctx, conn, info, next.nextLowering(own))
 	}
 	overruled := s.cfg.Engine == nil && !present.covers(parseWishes(info.Config.Metadata[wishesKey]).highest())
 	if overruled && !s.limits.overruled {
 		s.logger.Warn("store's limits were lowered without agreement, and are put back; what they deleted is lost. "+
 			"Give comets of earlier releases the same store-max-age and store-max-bytes",
-			next.highest().fields(zap.Duration("loweredMaxAge", present.Age), zap.Int64("loweredMaxBytes", present.Bytes))...)
+			next.highest().logFields(zap.Duration("loweredMaxAge", present.Age), zap.Int64("loweredMaxBytes", present.Bytes))...)
 	}
 	s.limits.overruled = overruled
 	if !changed || present.covers(own) && time.Now().Before(s.limits.retryAt) {
 		return nil
 	}
-	err := s.update(ctx, conn, func(info *js.StreamInfo) (bool, error) {
+	err := s.updateStream(ctx, conn, func(info *js.StreamInfo) (bool, error) {
 		next, changed = s.nextWishes(info)
 		setWishes(&info.Config, next)
 		return changed, nil
@@ -104,7 +104,7 @@ func (s *Store) tendLimits(ctx context.Context, conn *nats.Conn, info *js.Stream
 		s.limits.retryAt = time.Now().Add(renewPeriod / 2)
 		s.logger.Warn("store has not noted this comet's limits; trying again", zap.Error(err))
 	case next.highest() != present:
-		s.logger.Info("store has new limits", next.highest().fields()...)
+		s.logger.Info("store has new limits", next.highest().logFields()...)
 	}
 	return nil
 }
@@ -113,9 +113,9 @@ func (s *Store) tendLimits(ctx context.Context, conn *nats.Conn, info *js.Stream
 func (s *Store) warnOfLowering(ctx context.Context, conn *nats.Conn, info *js.StreamInfo, at time.Time) {
 	s.limits.warned = time.Now()
 	own, state := s.cfg.limits(), info.State
-	fields := own.fields(zap.Duration("storeMaxAge", info.Config.MaxAge), zap.Int64("storeMaxBytes", info.Config.MaxBytes),
+	fields := own.logFields(zap.Duration("storeMaxAge", info.Config.MaxAge), zap.Int64("storeMaxBytes", info.Config.MaxBytes),
 		zap.Uint64("messages", state.Msgs), zap.Int64("bytesTooMany", max(0, int64(state.Bytes)-own.Bytes)))
-	if last, err := s.seek(ctx, conn, info, info.TimeStamp.Add(-own.Age)); err == nil {
+	if last, err := s.seekTime(ctx, conn, info, info.TimeStamp.Add(-own.Age)); err == nil {
 		fields = append(fields, zap.Uint64("messagesTooOld", last-min(last, spanOf(info).Start)))
 	}
 	if !at.IsZero() {

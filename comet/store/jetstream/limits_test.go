@@ -69,10 +69,12 @@ func TestLimitsAreHeldForACometThatCannotWish(t *testing.T) {
 	s.HoldLimits(true)
 	pass(time.Hour)
 	s.HoldLimits(false)
-	if pass(9 * time.Minute); info.Config.MaxAge != 0 || info.Config.MaxBytes != -1 {
+	pass(9 * time.Minute)
+	if info.Config.MaxAge != 0 || info.Config.MaxBytes != -1 {
 		t.Errorf("lowered early, to %v", limitsOf(info.Config))
 	}
-	if pass(2 * time.Minute); limitsOf(info.Config) != s.cfg.limits() {
+	pass(2 * time.Minute)
+	if limitsOf(info.Config) != s.cfg.limits() {
 		t.Errorf("the limits are %v", limitsOf(info.Config))
 	}
 	if writes := pass(time.Hour); writes > 0 {

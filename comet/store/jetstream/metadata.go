@@ -14,10 +14,10 @@ import (
 
 var _ store.Shared = (*Store)(nil)
 
-// update reads the stream's configuration, and writes it back if change says that it has changed it. Another comet may
+// updateStream reads the stream's configuration, and writes it back if change says that it has changed it. Another comet may
 // overwrite that, so comets keep checking what they have written.
-func (s *Store) update(ctx context.Context, conn *nats.Conn, change func(*js.StreamInfo) (bool, error)) error {
-	info, err := s.info(ctx, conn)
+func (s *Store) updateStream(ctx context.Context, conn *nats.Conn, change func(*js.StreamInfo) (bool, error)) error {
+	info, err := s.streamInfo(ctx, conn)
 	if err != nil {
 		return err
 	}
@@ -25,7 +25,7 @@ func (s *Store) update(ctx context.Context, conn *nats.Conn, change func(*js.Str
 	if err != nil || !changed {
 		return err
 	}
-	return s.call(ctx, conn, "UPDATE", info.Config, &struct{}{})
+	return s.callStreamAPI(ctx, conn, "UPDATE", info.Config, &struct{}{})
 }
 
 // Declare implements [store.Store].
@@ -36,7 +36,7 @@ func (s *Store) Declare(ctx context.Context, patterns []string) (store.Coverage,
 // AmendCoverage implements [store.Shared].
 func (s *Store) AmendCoverage(ctx context.Context, amend func(store.Coverage, store.Span) store.Coverage) (store.Coverage, error) {
 	return retry(ctx, s, func(conn *nats.Conn) (next store.Coverage, err error) {
-		err = s.update(ctx, conn, func(info *js.StreamInfo) (bool, error) {
+		err = s.updateStream(ctx, conn, func(info *js.StreamInfo) (bool, error) {
 			var old store.Coverage
 			if err := json.Unmarshal([]byte(info.Config.Metadata[coverageKey]), &old); err != nil {
 				return false, fmt.Errorf("%w: %s of the stream %s: %v", ErrLayout, coverageKey, s.stream, err)

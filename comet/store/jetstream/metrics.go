@@ -44,7 +44,7 @@ func (s *Store) Collect(out chan<- prometheus.Metric) {
 	if err != nil {
 		return
 	}
-	info, err := s.info(context.Background(), conn)
+	info, err := s.streamInfo(context.Background(), conn)
 	if err != nil {
 		return
 	}
@@ -65,7 +65,7 @@ func countMissingNodes(info *js.StreamInfo) int {
 	missing := info.Config.Replicas - 1 // the leader does not list itself
 	if info.Cluster != nil {
 		for _, replica := range info.Cluster.Replicas {
-			if !replica.Offline && replica.Active > 0 && replica.Active < lease {
+			if !replica.Offline && replica.Active > 0 && replica.Active < leaderLease {
 				missing--
 			}
 		}

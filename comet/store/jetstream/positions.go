@@ -32,7 +32,7 @@ func parseJumps(cfg js.StreamConfig) (all jumps, err error) {
 	err = json.Unmarshal([]byte(cfg.Metadata[jumpsKey]), &all)
 	var last jump
 	for _, j := range all {
-		if max(j.Sequence, j.Position) > store.MaxPosition || j.Sequence < last.Sequence || j.Position <= (jumps{last}).after(j.Sequence) {
+		if max(j.Sequence, j.Position) > store.MaxPosition || j.Sequence < last.Sequence || j.Position <= (jumps{last}).positionAfter(j.Sequence) {
 			err = errors.New("the positions do not rise")
 		}
 		last = j
@@ -43,8 +43,8 @@ func parseJumps(cfg js.StreamConfig) (all jumps, err error) {
 	return all, nil
 }
 
-// after returns the highest position that lies before all records after a sequence number.
-func (all jumps) after(sequence uint64) uint64 {
+// positionAfter returns the highest position that lies before all records after a sequence number.
+func (all jumps) positionAfter(sequence uint64) uint64 {
 	for _, j := range slices.Backward(all) {
 		if sequence >= j.Sequence {
 			return j.Position + sequence - j.Sequence
@@ -53,11 +53,11 @@ func (all jumps) after(sequence uint64) uint64 {
 	return sequence
 }
 
-// position returns the position of a record.
-func (all jumps) position(sequence uint64) uint64 { return all.after(sequence-1) + 1 }
+// positionOf returns the position of a record.
+func (all jumps) positionOf(sequence uint64) uint64 { return all.positionAfter(sequence-1) + 1 }
 
-// sequence returns where to continue after a position, or store.ErrExpired for one that was jumped over.
-func (all jumps) sequence(position uint64) (uint64, error) {
+// sequenceOf returns where to continue after a position, or store.ErrExpired for one that was jumped over.
+func (all jumps) sequenceOf(position uint64) (uint64, error) {
 	sequence := position
 	for _, j := range all {
 		if position >= j.Position {
@@ -71,28 +71,28 @@ func (all jumps) sequence(position uint64) (uint64, error) {
 
 // positionsOf is spanOf in positions.
 func positionsOf(info *js.StreamInfo) store.Span {
-	all, _ := parseJumps(info.Config) // Store.info has checked them
+	all, _ := parseJumps(info.Config) // Store.streamInfo has checked them
 	span := spanOf(info)
-	span.Start, span.End = all.after(span.Start), all.after(span.End)
+	span.Start, span.End = all.positionAfter(span.Start), all.positionAfter(span.End)
 	return span
 }
 
 // knownJumps returns those of the last answer about the stream. Each connection begins with one.
 func (s *Store) knownJumps() jumps { return *s.jumps.Load() }
 
-// locate waits for a connection, and returns the sequence number for a position, with the jumps that it rests on.
-func (s *Store) locate(ctx context.Context, position uint64) (uint64, jumps, error) {
+// resolvePosition waits for a connection, and returns the sequence number for a position, with the jumps that it rests on.
+func (s *Store) resolvePosition(ctx context.Context, position uint64) (uint64, jumps, error) {
 	all, err := retry(ctx, s, func(*nats.Conn) (jumps, error) { return s.knownJumps(), nil })
 	if err != nil {
 		return 0, nil, err
 	}
-	sequence, err := all.sequence(position)
+	sequence, err := all.sequenceOf(position)
 	return sequence, all, err
 }
 
 // Read implements [store.Store].
 func (s *Store) Read(ctx context.Context, q store.Query) (store.Page, error) {
-	after, all, err := s.locate(ctx, q.After)
+	after, all, err := s.resolvePosition(ctx, q.After)
 	if err != nil {
 		return store.Page{}, err
 	}
@@ -101,21 +101,21 @@ func (s *Store) Read(ctx context.Context, q store.Query) (store.Page, error) {
 	if !slices.Equal(all, s.knownJumps()) { // restored meanwhile
 		return store.Page{}, store.ErrExpired
 	} else if hole, ok := errors.AsType[*store.LostError](err); ok {
-		return store.Page{}, &store.LostError{Through: all.after(hole.Through)}
+		return store.Page{}, &store.LostError{Through: all.positionAfter(hole.Through)}
 	} else if err != nil {
 		return store.Page{}, err
 	}
 	for i, r := range page.Records {
-		page.Records[i].Position = all.position(r.Position)
+		page.Records[i].Position = all.positionOf(r.Position)
 	}
-	page.Through = all.after(page.Through)
+	page.Through = all.positionAfter(page.Through)
 	return page, nil
 }
 
 // Follow implements [store.Store]. It also returns [store.ErrExpired] for a position beyond the end of the log, or from
 // before the restore of a backup.
 func (s *Store) Follow(ctx context.Context, after uint64, deliver func(store.Record)) error {
-	sequence, all, err := s.locate(ctx, after)
+	sequence, all, err := s.resolvePosition(ctx, after)
 	if err != nil {
 		return err
 	} else if len(all) > 0 && after < all[len(all)-1].Position {
@@ -128,7 +128,7 @@ func (s *Store) Follow(ctx context.Context, after uint64, deliver func(store.Rec
 			stop()
 			return
 		}
-		r.Position = all.position(r.Position)
+		r.Position = all.positionOf(r.Position)
 		deliver(r)
 	})
 	if ctx.Err() == nil && following.Err() != nil {
@@ -143,5 +143,5 @@ func (s *Store) Seek(ctx context.Context, since time.Time) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	return s.knownJumps().after(sequence), nil
+	return s.knownJumps().positionAfter(sequence), nil
 }

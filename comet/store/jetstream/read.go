@@ -21,7 +21,7 @@ var errLagging = errors.New("the replica that answered lags behind")
 
 // readSequences is Read in sequence numbers.
 func (s *Store) readSequences(ctx context.Context, q store.Query) (store.Page, error) {
-	filter, err := s.subject(q.Channel)
+	filter, err := s.subjectOf(q.Channel)
 	if err != nil {
 		return store.Page{}, err
 	}
@@ -29,7 +29,7 @@ func (s *Store) readSequences(ctx context.Context, q store.Query) (store.Page, e
 	began := time.Now()
 	deadline, limited := ctx.Deadline()
 	return retry(ctx, s, func(conn *nats.Conn) (store.Page, error) {
-		info, err := s.info(ctx, conn)
+		info, err := s.streamInfo(ctx, conn)
 		if err != nil {
 			return store.Page{}, err
 		}
@@ -85,7 +85,7 @@ func (s *Store) readPage(ctx context.Context, conn *nats.Conn, info *js.StreamIn
 
 // explainHole returns the error for records that the leader lacks. They may have expired during the read.
 func (s *Store) explainHole(ctx context.Context, conn *nats.Conn, after, through uint64) error {
-	span, err := s.span(ctx, conn)
+	span, err := s.sequenceSpan(ctx, conn)
 	switch {
 	case err != nil:
 		return err
@@ -114,22 +114,22 @@ func pageOf(q store.Query, records []store.Record) store.Page {
 // seekSequence is Seek in sequence numbers.
 func (s *Store) seekSequence(ctx context.Context, since time.Time) (uint64, error) {
 	return retry(ctx, s, func(conn *nats.Conn) (uint64, error) {
-		info, err := s.info(ctx, conn)
+		info, err := s.streamInfo(ctx, conn)
 		if err != nil {
 			return 0, err
 		}
-		return s.seek(ctx, conn, info, since)
+		return s.seekTime(ctx, conn, info, since)
 	})
 }
 
-func (s *Store) seek(ctx context.Context, conn *nats.Conn, info *js.StreamInfo, since time.Time) (uint64, error) {
+func (s *Store) seekTime(ctx context.Context, conn *nats.Conn, info *js.StreamInfo, since time.Time) (uint64, error) {
 	switch span := spanOf(info); {
 	case span.Start == span.End || since.After(info.State.LastTime):
 		return span.End, nil
 	case !since.After(info.State.FirstTime):
 		return span.Start, nil
 	}
-	first, err := s.findRecord(ctx, conn, get{Since: &since, Filter: ">"})
+	first, err := s.findRecord(ctx, conn, getRequest{Since: &since, Filter: ">"})
 	if err != nil {
 		return 0, err
 	} else if first == 0 {
@@ -137,7 +137,7 @@ func (s *Store) seek(ctx context.Context, conn *nats.Conn, info *js.StreamInfo, 
 	}
 	if info.State.NumDeleted > 0 {
 		// Nobody knows the times of lost records. If a hole comes just before, the reader begins in it, and is told.
-		before, err := s.findRecord(ctx, conn, get{From: first - 1})
+		before, err := s.findRecord(ctx, conn, getRequest{From: first - 1})
 		if before == 0 {
 			return first - 2, err
 		}

@@ -13,8 +13,8 @@ import (
 // clockSlack is how far the clocks of a store's nodes may differ.
 const clockSlack = time.Minute
 
-// get asks NATS for the records from a sequence number or time on.
-type get struct {
+// getRequest asks NATS for the records from a sequence number or time on.
+type getRequest struct {
 	From     uint64     `json:"seq,omitempty"`
 	Since    *time.Time `json:"start_time,omitempty"`
 	Filter   string     `json:"next_by_subj,omitempty"`
@@ -23,15 +23,15 @@ type get struct {
 }
 
 // getDirect asks any replica for records.
-func (s *Store) getDirect(ctx context.Context, conn *nats.Conn, g get) ([]store.Record, error) {
+func (s *Store) getDirect(ctx context.Context, conn *nats.Conn, g getRequest) ([]store.Record, error) {
 	b, err := s.fetchBatch(ctx, conn, js.DefaultAPIPrefix+"DIRECT.GET."+s.stream, g)
 	return b.records, err
 }
 
 // findRecord asks the leader for the sequence number of a record. It is 0 if there is none.
-func (s *Store) findRecord(ctx context.Context, conn *nats.Conn, g get) (uint64, error) {
+func (s *Store) findRecord(ctx context.Context, conn *nats.Conn, g getRequest) (uint64, error) {
 	var found struct{ Message struct{ Seq uint64 } }
-	err := s.call(ctx, conn, "MSG.GET", g, &found)
+	err := s.callStreamAPI(ctx, conn, "MSG.GET", g, &found)
 	if hasCode(err, js.JSErrCodeMessageNotFound) {
 		return 0, nil
 	}
@@ -47,7 +47,7 @@ func (s *Store) readDirect(ctx context.Context, conn *nats.Conn, info *js.Stream
 		return s.readUnfiltered(ctx, conn, q, info.State.LastSeq)
 	}
 	if age := info.Config.MaxAge; info.Config.Replicas > 1 && age > 0 {
-		young, err := s.seek(ctx, conn, info, info.TimeStamp.Add(clockSlack-age))
+		young, err := s.seekTime(ctx, conn, info, info.TimeStamp.Add(clockSlack-age))
 		if err != nil {
 			return store.Page{}, err
 		}
@@ -60,7 +60,7 @@ func (s *Store) readDirect(ctx context.Context, conn *nats.Conn, info *js.Stream
 
 // readUnfiltered reads the next records of all channels, and stops before a hole. The leader has reached end.
 func (s *Store) readUnfiltered(ctx context.Context, conn *nats.Conn, q store.Query, end uint64) (store.Page, error) {
-	records, err := s.getDirect(ctx, conn, get{From: q.After + 1, Batch: batchRecords, MaxBytes: batchBytes})
+	records, err := s.getDirect(ctx, conn, getRequest{From: q.After + 1, Batch: batchRecords, MaxBytes: batchBytes})
 	if err != nil {
 		return store.Page{}, err
 	}
@@ -72,7 +72,7 @@ func (s *Store) readUnfiltered(ctx context.Context, conn *nats.Conn, q store.Que
 		return pageOf(q, records[:whole]), nil
 	}
 	// Only the leader is believed about a hole.
-	next, err := s.findRecord(ctx, conn, get{From: q.After + 1, Filter: ">"})
+	next, err := s.findRecord(ctx, conn, getRequest{From: q.After + 1, Filter: ">"})
 	switch {
 	case err != nil:
 		return store.Page{}, err
@@ -86,14 +86,14 @@ func (s *Store) readUnfiltered(ctx context.Context, conn *nats.Conn, q store.Que
 
 // readFiltered lets NATS pick the records. The leader has reached end.
 func (s *Store) readFiltered(ctx context.Context, conn *nats.Conn, q store.Query, filter string, end uint64) (store.Page, error) {
-	records, err := s.getDirect(ctx, conn, get{From: q.After + 1, Filter: filter, Batch: q.MaxRecords, MaxBytes: q.MaxBytes})
+	records, err := s.getDirect(ctx, conn, getRequest{From: q.After + 1, Filter: filter, Batch: q.MaxRecords, MaxBytes: q.MaxBytes})
 	if err != nil {
 		return store.Page{}, err
 	}
 	page := pageOf(q, records)
 	if len(records) == 0 {
 		// The replica does not say how far it has looked.
-		next, err := s.findRecord(ctx, conn, get{From: q.After + 1, Filter: filter})
+		next, err := s.findRecord(ctx, conn, getRequest{From: q.After + 1, Filter: filter})
 		if err != nil {
 			return store.Page{}, err
 		} else if next > 0 {
@@ -101,7 +101,7 @@ func (s *Store) readFiltered(ctx context.Context, conn *nats.Conn, q store.Query
 		}
 		page.Through = end
 	}
-	info, err := s.info(ctx, conn)
+	info, err := s.streamInfo(ctx, conn)
 	switch {
 	case err != nil:
 		return store.Page{}, err

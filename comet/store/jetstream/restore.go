@@ -37,7 +37,7 @@ func MarkRestored(ctx context.Context, cfg Config) (records uint64, err error) {
 		records, err = s.markRestored(ctx, turn)
 		switch {
 		case hasCode(err, js.JSErrCodeStreamNotFound):
-			return 0, fmt.Errorf("the store has no log %q", cfg.name())
+			return 0, fmt.Errorf("the store has no log %q", cfg.logName())
 		case err == nil, errors.Is(err, errInUse), errors.Is(err, errClock), errors.Is(err, ErrLayout):
 			return records, err
 		case cause == nil || ctx.Err() == nil:
@@ -57,7 +57,7 @@ func (s *Store) markRestored(ctx context.Context, turn int) (records uint64, err
 	if err := s.checkUnused(conn); err != nil {
 		return 0, err
 	}
-	err = s.update(ctx, conn, func(info *js.StreamInfo) (bool, error) {
+	err = s.updateStream(ctx, conn, func(info *js.StreamInfo) (bool, error) {
 		records = info.State.Msgs
 		return true, addJump(info, time.Now())
 	})

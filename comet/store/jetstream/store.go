@@ -27,8 +27,8 @@ const (
 	redialPause = 250 * time.Millisecond
 	// checkPeriod is how often Run looks at the stream, and pings.
 	checkPeriod = time.Second
-	// patience is how long to stay with a node that does not reach the stream's leader. It may be cut off from the others.
-	patience = 5 * time.Second
+	// leaderTimeout is how long to stay with a node that does not reach the stream's leader. It may be cut off from the others.
+	leaderTimeout = 5 * time.Second
 
 	// bufferedRecords and bufferedBytes limit what waits for a slow reader.
 	bufferedRecords = 4096
@@ -44,8 +44,8 @@ type Store struct {
 	jumps  atomic.Pointer[jumps]
 
 	// Only Run uses these.
-	limited string // the log that has been given the limits
-	highest uint64 // its end, when last seen
+	preparedLog string // the log that has been given the limits
+	highest     uint64 // its end, when last seen
 
 	mu    sync.Mutex
 	conn  *nats.Conn // nil unless the stream's layout has been checked over it
@@ -61,23 +61,23 @@ func New(cfg Config) (*Store, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	return &Store{cfg: cfg, layout: layoutOf(cfg.name()), logger: cmp.Or(cfg.Log, zap.NewNop()), cause: errNotRunning}, nil
+	return &Store{cfg: cfg, layout: layoutOf(cfg.logName()), logger: cmp.Or(cfg.Log, zap.NewNop()), cause: errNotRunning}, nil
 }
 
 // Run keeps up a connection, and the stream behind it, until ctx ends. It outlasts all failures, and returns nil.
 func (s *Store) Run(ctx context.Context) error {
-	defer s.set(nil, errNotRunning)
+	defer s.setConnection(nil, errNotRunning)
 	health := healthLog{log: s.logger}
 	for turn := rand.IntN(1 << 16); ctx.Err() == nil; turn++ {
 		conn, err := s.dial(ctx, turn)
 		if err == nil {
 			stop := context.AfterFunc(ctx, conn.Close)
-			err = s.tend(ctx, conn, &health)
+			err = s.maintainStream(ctx, conn, &health)
 			stop()
 			conn.Close()
 		}
 		if ctx.Err() == nil {
-			s.set(nil, err)
+			s.setConnection(nil, err)
 			health.failed(err)
 			sleep.For(ctx, redialPause)
 		}
@@ -123,38 +123,38 @@ func (s *Store) dial(ctx context.Context, turn int) (*nats.Conn, error) {
 	return conn, nil
 }
 
-// tend looks after the stream for as long as a connection is of use, and returns why it no longer is.
-func (s *Store) tend(ctx context.Context, conn *nats.Conn, health *healthLog) error {
+// maintainStream looks after the stream for as long as a connection is of use, and returns why it no longer is.
+func (s *Store) maintainStream(ctx context.Context, conn *nats.Conn, health *healthLog) error {
 	ctx, closed := context.WithCancel(ctx)
 	defer closed()
 	conn.SetClosedHandler(func(*nats.Conn) { closed() })
 	s.announceUse(conn)
 	for answered, checked := time.Now(), false; !conn.IsClosed(); {
-		err := s.prepare(ctx, conn)
+		err := s.ensureStream(ctx, conn)
 		switch {
 		case err == nil:
 			answered, checked = time.Now(), true
-			s.set(conn, nil)
+			s.setConnection(conn, nil)
 			health.reached(conn.ConnectedServerName())
 			sleep.For(ctx, checkPeriod)
 			continue
 		case ctx.Err() != nil:
-			return lost(conn)
-		case errors.Is(err, ErrLayout), time.Since(answered) > patience:
+			return connectionLostError(conn)
+		case errors.Is(err, ErrLayout), time.Since(answered) > leaderTimeout:
 			return err
 		case !checked:
-			s.set(nil, err)
+			s.setConnection(nil, err)
 		}
 		sleep.For(ctx, 2*retryPause)
 	}
-	return lost(conn)
+	return connectionLostError(conn)
 }
 
-func lost(conn *nats.Conn) error {
+func connectionLostError(conn *nats.Conn) error {
 	return fmt.Errorf("connection to the store lost: %w", cmp.Or(conn.LastError(), nats.ErrConnectionClosed))
 }
 
-func (s *Store) set(conn *nats.Conn, cause error) {
+func (s *Store) setConnection(conn *nats.Conn, cause error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.conn, s.cause = conn, cause
@@ -207,7 +207,7 @@ func (h *healthLog) reached(node string) {
 }
 
 func (h *healthLog) failed(err error) {
-	if h.up || time.Since(h.warned) > 2*patience {
+	if h.up || time.Since(h.warned) > 2*leaderTimeout {
 		h.log.Warn("store cannot be used; trying again", zap.Error(err))
 		h.warned = time.Now()
 	}

@@ -162,7 +162,7 @@ func TestBadRecordsAreRefused(t *testing.T) {
 
 func TestOnlyALeaderWithAMajorityIsBelieved(t *testing.T) {
 	t.Parallel()
-	const now, long = time.Millisecond, lease + time.Millisecond
+	const now, long = time.Millisecond, leaderLease + time.Millisecond
 	for _, c := range []struct {
 		leader string
 		b, c   time.Duration // since a has heard from them
@@ -195,7 +195,7 @@ func FuzzSubject(f *testing.F) {
 	f.Add("/a.b/ c*", " o: %41")
 	f.Fuzz(func(t *testing.T, channel, origin string) {
 		l := layoutOf(defaultName)
-		m, err := l.encode("k", store.Record{Channel: channel, Origin: origin})
+		m, err := l.encodeRecord("k", store.Record{Channel: channel, Origin: origin})
 		if err != nil {
 			return
 		}
@@ -205,7 +205,7 @@ func FuzzSubject(f *testing.F) {
 		m.Header.Set(js.SubjectHeader, m.Subject)
 		m.Header.Set(js.SequenceHeader, "1")
 		m.Header.Set(js.TimeStampHeaer, "2026-01-01T00:00:00Z")
-		if r, err := l.decode(m); err != nil || r.Channel != channel || r.Origin != origin {
+		if r, err := l.decodeRecord(m); err != nil || r.Channel != channel || r.Origin != origin {
 			t.Fatalf("%q from %q comes back as %+v, %v", channel, origin, r, err)
 		}
 	})

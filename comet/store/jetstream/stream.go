@@ -20,13 +20,13 @@ const (
 	codeNotClustered js.ErrorCode = 10074
 )
 
-// lease is how recently a leader must have heard from a majority. They elect no other before 4 s of silence.
-const lease = 3 * time.Second
+// leaderLease is how recently a leader must have heard from a majority. They elect no other before 4 s of silence.
+const leaderLease = 3 * time.Second
 
 var errNoLeader = errors.New("the store has no leader: it needs two of its three nodes, or all if one has an empty directory")
 
-// request sends a message to JetStream and reads the JSON of its answer into result, unless that is an error.
-func request(ctx context.Context, conn *nats.Conn, m *nats.Msg, result any) error {
+// requestJSON sends a message to JetStream and reads the JSON of its answer into result, unless that is an error.
+func requestJSON(ctx context.Context, conn *nats.Conn, m *nats.Msg, result any) error {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
 	answer, err := conn.RequestMsgWithContext(ctx, m)
@@ -44,13 +44,13 @@ func request(ctx context.Context, conn *nats.Conn, m *nats.Msg, result any) erro
 	return json.Unmarshal(answer.Data, result)
 }
 
-// call calls an operation of JetStream's API for the stream.
-func (s *Store) call(ctx context.Context, conn *nats.Conn, operation string, body, result any) error {
+// callStreamAPI calls an operation of JetStream's API for the stream.
+func (s *Store) callStreamAPI(ctx context.Context, conn *nats.Conn, operation string, body, result any) error {
 	data, err := json.Marshal(body)
 	if err != nil {
 		return err
 	}
-	return request(ctx, conn, &nats.Msg{Subject: js.DefaultAPIPrefix + "STREAM." + operation + "." + s.stream, Data: data}, result)
+	return requestJSON(ctx, conn, &nats.Msg{Subject: js.DefaultAPIPrefix + "STREAM." + operation + "." + s.stream, Data: data}, result)
 }
 
 func hasCode(err error, code js.ErrorCode) bool {
@@ -58,13 +58,13 @@ func hasCode(err error, code js.ErrorCode) bool {
 	return ok && failure.ErrorCode == code
 }
 
-// info returns what the stream's leader says about it.
-func (s *Store) info(ctx context.Context, conn *nats.Conn) (*js.StreamInfo, error) {
+// streamInfo returns what the stream's leader says about it.
+func (s *Store) streamInfo(ctx context.Context, conn *nats.Conn) (*js.StreamInfo, error) {
 	var info js.StreamInfo
-	if err := s.call(ctx, conn, "INFO", struct{}{}, &info); err != nil {
+	if err := s.callStreamAPI(ctx, conn, "INFO", struct{}{}, &info); err != nil {
 		return nil, err
 	}
-	if err := s.check(info.Config); err != nil {
+	if err := s.checkVersion(info.Config); err != nil {
 		return nil, err
 	}
 	if info.Config.Replicas > 1 && !fromLeader(info.Cluster) {
@@ -89,7 +89,7 @@ func fromLeader(c *js.ClusterInfo) bool {
 		if replica.Name == c.Leader {
 			return false
 		}
-		if replica.Active > 0 && replica.Active < lease {
+		if replica.Active > 0 && replica.Active < leaderLease {
 			heard++
 		}
 	}
@@ -104,46 +104,46 @@ func spanOf(info *js.StreamInfo) store.Span {
 	return span
 }
 
-// prepare creates the stream if it is missing, and looks after its limits.
-func (s *Store) prepare(ctx context.Context, conn *nats.Conn) error {
-	info, err := s.info(ctx, conn)
+// ensureStream creates the stream if it is missing, and looks after its limits.
+func (s *Store) ensureStream(ctx context.Context, conn *nats.Conn) error {
+	info, err := s.streamInfo(ctx, conn)
 	if hasCode(err, js.JSErrCodeStreamNotFound) {
-		if err = s.create(ctx, conn); err == nil {
-			info, err = s.info(ctx, conn)
+		if err = s.createStream(ctx, conn); err == nil {
+			info, err = s.streamInfo(ctx, conn)
 		}
 	}
 	if err != nil {
 		return err
 	}
 	span := positionsOf(info)
-	if span.Log == s.limited && span.End < s.highest {
+	if span.Log == s.preparedLog && span.End < s.highest {
 		s.logger.Warn("store has gone back, and will issue positions twice; a restored backup needs comet store-restore",
 			zap.Uint64("end", span.End), zap.Uint64("formerEnd", s.highest))
 	}
 	s.highest = span.End
 	if !s.cfg.Passive {
-		if err := s.tendLimits(ctx, conn, info); err != nil {
+		if err := s.reconcileLimits(ctx, conn, info); err != nil {
 			return err
 		}
 	}
-	s.limited = span.Log
+	s.preparedLog = span.Log
 	return nil
 }
 
-func (s *Store) create(ctx context.Context, conn *nats.Conn) error {
+func (s *Store) createStream(ctx context.Context, conn *nats.Conn) error {
 	// The clock of an earlier creator may have been ahead of this one.
 	cfg := s.newStream(max(uint64(time.Now().UnixMicro()), s.highest+1_000_000))
 	setWishes(&cfg, wishes{{limits: s.cfg.limits()}})
-	err := s.call(ctx, conn, "CREATE", cfg, &struct{}{})
+	err := s.callStreamAPI(ctx, conn, "CREATE", cfg, &struct{}{})
 	if hasCode(err, codeNotClustered) {
 		cfg.Replicas = 1
-		err = s.call(ctx, conn, "CREATE", cfg, &struct{}{})
+		err = s.callStreamAPI(ctx, conn, "CREATE", cfg, &struct{}{})
 	}
 	switch {
 	case hasCode(err, js.JSErrCodeStreamNameInUse): // another comet was faster
 	case err != nil:
 		return fmt.Errorf("creating the stream %s: %w", s.stream, err)
-	case s.limited != "":
+	case s.preparedLog != "":
 		s.logger.Warn("store has lost its log; a new one is begun", zap.String("stream", s.stream))
 	default:
 		s.logger.Info("store has a new log", zap.String("stream", s.stream), zap.Int("replicas", cfg.Replicas))
@@ -154,7 +154,7 @@ func (s *Store) create(ctx context.Context, conn *nats.Conn) error {
 // Span implements [store.Store].
 func (s *Store) Span(ctx context.Context) (store.Span, error) {
 	return retry(ctx, s, func(conn *nats.Conn) (store.Span, error) {
-		info, err := s.info(ctx, conn)
+		info, err := s.streamInfo(ctx, conn)
 		if err != nil {
 			return store.Span{}, err
 		}
@@ -162,9 +162,9 @@ func (s *Store) Span(ctx context.Context) (store.Span, error) {
 	})
 }
 
-// span is in sequence numbers.
-func (s *Store) span(ctx context.Context, conn *nats.Conn) (store.Span, error) {
-	info, err := s.info(ctx, conn)
+// sequenceSpan is in sequence numbers.
+func (s *Store) sequenceSpan(ctx context.Context, conn *nats.Conn) (store.Span, error) {
+	info, err := s.streamInfo(ctx, conn)
 	if err != nil {
 		return store.Span{}, err
 	}
@@ -173,7 +173,7 @@ func (s *Store) span(ctx context.Context, conn *nats.Conn) (store.Span, error) {
 
 // Append implements [store.Store]. It refuses a message that would fill more than half of the log.
 func (s *Store) Append(ctx context.Context, key string, r store.Record) (uint64, error) {
-	m, err := s.encode(key, r)
+	m, err := s.encodeRecord(key, r)
 	if err == nil && int64(len(r.Message)) > s.cfg.MaxBytes/2 {
 		err = fmt.Errorf("%d bytes are too many for a log of %d", len(r.Message), s.cfg.MaxBytes)
 	}
@@ -183,7 +183,7 @@ func (s *Store) Append(ctx context.Context, key string, r store.Record) (uint64,
 	sent := false
 	position, err := retry(ctx, s, func(conn *nats.Conn) (uint64, error) {
 		var ack js.PubAck
-		err := request(ctx, conn, m, &ack)
+		err := requestJSON(ctx, conn, m, &ack)
 		switch {
 		case !sent && (errors.Is(err, nats.ErrMaxPayload) && !conn.IsClosed() || hasCode(err, codeTooLarge)):
 			err = fmt.Errorf("%w: %v", store.ErrRefused, err)
@@ -191,7 +191,7 @@ func (s *Store) Append(ctx context.Context, key string, r store.Record) (uint64,
 			err = errors.New("the answer is no confirmation from the stream")
 		}
 		sent = true
-		return s.knownJumps().position(ack.Sequence), err
+		return s.knownJumps().positionOf(ack.Sequence), err
 	})
 	if !sent && errors.Is(err, ErrLayout) {
 		err = fmt.Errorf("%w: %w", store.ErrRefused, err)

@@ -70,23 +70,23 @@ func (ws wishes) renew(own, present limits, now time.Time) wishes {
 		ws[i].Seen = now
 	}
 	mine := ws[i]
-	return slices.DeleteFunc(ws, func(w wish) bool { return w.limits != own && !now.Before(w.end(mine)) })
+	return slices.DeleteFunc(ws, func(w wish) bool { return w.limits != own && !now.Before(w.expiresAt(mine)) })
 }
 
-// end is when w gives way to another wish, unless it is renewed. Its comets may have run until its renewal was due.
-func (w wish) end(other wish) time.Time {
+// expiresAt is when w gives way to another wish, unless it is renewed. Its comets may have run until its renewal was due.
+func (w wish) expiresAt(other wish) time.Time {
 	if last := w.Seen.Add(renewPeriod); last.After(other.Since) {
 		return last.Add(agreementTime)
 	}
 	return other.Since.Add(agreementTime)
 }
 
-// lowering returns the earliest time at which one of the wishes above own ends.
-func (ws wishes) lowering(own limits) (at time.Time) {
+// nextLowering returns the earliest time at which one of the wishes above own ends.
+func (ws wishes) nextLowering(own limits) (at time.Time) {
 	i := slices.IndexFunc(ws, func(w wish) bool { return w.limits == own })
 	for _, w := range ws {
-		if i >= 0 && !own.covers(w.limits) && (at.IsZero() || w.end(ws[i]).Before(at)) {
-			at = w.end(ws[i])
+		if i >= 0 && !own.covers(w.limits) && (at.IsZero() || w.expiresAt(ws[i]).Before(at)) {
+			at = w.expiresAt(ws[i])
 		}
 	}
 	return at

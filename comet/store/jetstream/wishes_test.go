@@ -61,8 +61,8 @@ func FuzzMetadata(f *testing.F) {
 		}
 		all, _ := parseJumps(js.StreamConfig{Metadata: map[string]string{layoutKey: restoredVersion, jumpsKey: text}})
 		sequence := uint64(n) + 1
-		for _, position := range []uint64{all.position(sequence), all.after(sequence)} {
-			if got, err := all.sequence(position); got != sequence || err != nil {
+		for _, position := range []uint64{all.positionOf(sequence), all.positionAfter(sequence)} {
+			if got, err := all.sequenceOf(position); got != sequence || err != nil {
 				t.Errorf("%d is at %d, which leads to %d, %v", sequence, position, got, err)
 			}
 		}

@@ -33,7 +33,7 @@ func New() *Log {
 	return l
 }
 
-func (l *Log) change(f func()) {
+func (l *Log) updateAndWake(f func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f()
@@ -47,7 +47,7 @@ func (l *Log) wakeLocked() {
 
 // Wipe replaces the log by a new one.
 func (l *Log) Wipe() {
-	l.change(func() {
+	l.updateAndWake(func() {
 		start := max(l.span.End+1000, uint64(time.Now().UnixMicro()))
 		l.span = store.Span{Log: strconv.FormatUint(start, 10), Start: start, End: start}
 		l.records, l.keys, l.coverage = nil, map[string]uint64{}, nil
@@ -56,7 +56,7 @@ func (l *Log) Wipe() {
 
 // Expire removes all but the newest records.
 func (l *Log) Expire(keep int) {
-	l.change(func() {
+	l.updateAndWake(func() {
 		if n := len(l.records) - keep; n > 0 {
 			l.span.Start, l.records = l.records[n-1].Position, l.records[n:]
 		}
@@ -64,10 +64,10 @@ func (l *Log) Expire(keep int) {
 }
 
 // SetDown makes the log answer nobody, or answer again.
-func (l *Log) SetDown(down bool) { l.change(func() { l.down = down }) }
+func (l *Log) SetDown(down bool) { l.updateAndWake(func() { l.down = down }) }
 
 // SetFull makes the log refuse appends, or take them again.
-func (l *Log) SetFull(full bool) { l.change(func() { l.full = full }) }
+func (l *Log) SetFull(full bool) { l.updateAndWake(func() { l.full = full }) }
 
 // Records returns what is kept.
 func (l *Log) Records() []store.Record {
@@ -98,13 +98,13 @@ type Conn struct {
 func (l *Log) Conn() *Conn { return &Conn{log: l} }
 
 // SetCut cuts this connection alone, or heals it.
-func (c *Conn) SetCut(cut bool) { c.log.change(func() { c.cut = cut }) }
+func (c *Conn) SetCut(cut bool) { c.log.updateAndWake(func() { c.cut = cut }) }
 
 // SetLagging makes Follow hold back new records, or pass them on again.
-func (c *Conn) SetLagging(lagging bool) { c.log.change(func() { c.lagging = lagging }) }
+func (c *Conn) SetLagging(lagging bool) { c.log.updateAndWake(func() { c.lagging = lagging }) }
 
-// do calls try under the log's lock whenever the log can be reached, until it is done.
-func (c *Conn) do(ctx context.Context, try func(l *Log) (done bool)) error {
+// retryUntilDone calls try under the log's lock whenever the log can be reached, until it is done.
+func (c *Conn) retryUntilDone(ctx context.Context, try func(l *Log) (done bool)) error {
 	for ctx.Err() == nil {
 		c.log.mu.Lock()
 		done := !c.cut && !c.log.down && try(c.log)
@@ -121,9 +121,9 @@ func (c *Conn) do(ctx context.Context, try func(l *Log) (done bool)) error {
 	return ctx.Err()
 }
 
-// once is do for what needs only one try.
-func once[T any](ctx context.Context, c *Conn, f func(l *Log) (T, error)) (result T, err error) {
-	if away := c.do(ctx, func(l *Log) bool { result, err = f(l); return true }); away != nil {
+// whenReachable calls f once, as soon as the log can be reached.
+func whenReachable[T any](ctx context.Context, c *Conn, f func(l *Log) (T, error)) (result T, err error) {
+	if away := c.retryUntilDone(ctx, func(l *Log) bool { result, err = f(l); return true }); away != nil {
 		return result, away
 	}
 	return result, err
@@ -131,7 +131,7 @@ func once[T any](ctx context.Context, c *Conn, f func(l *Log) (T, error)) (resul
 
 // Append implements store.Store.
 func (c *Conn) Append(ctx context.Context, key string, r store.Record) (uint64, error) {
-	return once(ctx, c, func(l *Log) (uint64, error) {
+	return whenReachable(ctx, c, func(l *Log) (uint64, error) {
 		if position, ok := l.keys[key]; ok {
 			return position, nil
 		}
@@ -151,7 +151,7 @@ func (c *Conn) Follow(ctx context.Context, after uint64, deliver func(store.Reco
 	for {
 		var records []store.Record
 		expired := false
-		err := c.do(ctx, func(l *Log) bool {
+		err := c.retryUntilDone(ctx, func(l *Log) bool {
 			records, expired = l.afterLocked(after), after < l.span.Start
 			return !c.lagging && (expired || len(records) > 0)
 		})
@@ -170,7 +170,7 @@ func (c *Conn) Follow(ctx context.Context, after uint64, deliver func(store.Reco
 
 // Read implements store.Store.
 func (c *Conn) Read(ctx context.Context, q store.Query) (store.Page, error) {
-	return once(ctx, c, func(l *Log) (store.Page, error) {
+	return whenReachable(ctx, c, func(l *Log) (store.Page, error) {
 		l.reads++
 		if q.After < l.span.Start {
 			return store.Page{}, store.ErrExpired
@@ -193,12 +193,12 @@ func (c *Conn) Read(ctx context.Context, q store.Query) (store.Page, error) {
 
 // Span implements store.Store.
 func (c *Conn) Span(ctx context.Context) (store.Span, error) {
-	return once(ctx, c, func(l *Log) (store.Span, error) { return l.span, nil })
+	return whenReachable(ctx, c, func(l *Log) (store.Span, error) { return l.span, nil })
 }
 
 // Seek implements store.Store.
 func (c *Conn) Seek(ctx context.Context, since time.Time) (uint64, error) {
-	return once(ctx, c, func(l *Log) (uint64, error) {
+	return whenReachable(ctx, c, func(l *Log) (uint64, error) {
 		position := l.span.Start
 		for _, r := range l.records {
 			if r.Time.Before(since) {
@@ -211,7 +211,7 @@ func (c *Conn) Seek(ctx context.Context, since time.Time) (uint64, error) {
 
 // Declare implements store.Store.
 func (c *Conn) Declare(ctx context.Context, patterns []string) (store.Coverage, error) {
-	return once(ctx, c, func(l *Log) (store.Coverage, error) {
+	return whenReachable(ctx, c, func(l *Log) (store.Coverage, error) {
 		l.coverage = l.coverage.With(patterns, l.span.End)
 		return l.coverage, nil
 	})

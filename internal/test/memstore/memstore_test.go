@@ -22,7 +22,8 @@ func (l limited) Append(ctx context.Context, key string, r store.Record) (uint64
 	position, err := l.Conn.Append(ctx, key, r)
 	records, bytes := l.log.Records(), 0
 	for keep := range records {
-		if bytes += len(records[len(records)-1-keep].Message); bytes > storetest.MaxBytes {
+		bytes += len(records[len(records)-1-keep].Message)
+		if bytes > storetest.MaxBytes {
 			l.log.Expire(keep)
 			break
 		}

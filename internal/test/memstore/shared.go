@@ -11,7 +11,7 @@ var _ store.Shared = (*Conn)(nil)
 
 // AmendCoverage implements store.Shared.
 func (c *Conn) AmendCoverage(ctx context.Context, amend func(store.Coverage, store.Span) store.Coverage) (store.Coverage, error) {
-	return once(ctx, c, func(l *Log) (store.Coverage, error) {
+	return whenReachable(ctx, c, func(l *Log) (store.Coverage, error) {
 		l.coverage = amend(maps.Clone(l.coverage), l.span)
 		return l.coverage, nil
 	})

@@ -99,7 +99,7 @@ func (b *block) addRecord(offset int, r Record) {
 	if r.placeholder {
 		return
 	}
-	if n := len(b.chunks); n == 0 || !b.chunks[n-1].takes(offset, r) {
+	if n := len(b.chunks); n == 0 || !b.chunks[n-1].canAppend(offset, r) {
 		b.chunks = append(b.chunks, chunk{offset: offset, first: r.Sequence})
 	}
 	c := &b.chunks[len(b.chunks)-1]
@@ -107,7 +107,7 @@ func (b *block) addRecord(offset int, r Record) {
 	c.subjects.addSubject(r.Subject)
 }
 
-// takes reports whether a record continues the chunk. A large one begins its own, so that its neighbours are cheap to read.
-func (c *chunk) takes(offset int, r Record) bool {
+// canAppend reports whether a record continues the chunk. A large one begins its own, so that its neighbours are cheap to read.
+func (c *chunk) canAppend(offset int, r Record) bool {
 	return c.size < chunkSize && len(r.raw) < chunkSize && offset == c.offset+c.size && r.Sequence == c.last+1
 }

@@ -102,13 +102,13 @@ func (l *Log) NoteExtent() error {
 			}
 		}
 	}
-	if all.end() > noted.End {
+	if all.lastSequence() > noted.End {
 		if err := syncPath(filepath.Dir(l.indexPath())); err != nil {
 			return err
 		}
 	}
 	return l.extent.update(true, func(e *extent) {
-		*e = extent{End: max(e.End, all.end()), Limits: limits}
+		*e = extent{End: max(e.End, all.lastSequence()), Limits: limits}
 		if b := all.oldest(); b != nil {
 			e.OldestEnd, e.OldestTime = b.last, b.lastTime
 		}

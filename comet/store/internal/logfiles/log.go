@@ -27,8 +27,8 @@ type Log struct {
 // blocks are those of a log, in order. The list does not change.
 type blocks []*block
 
-// end returns the highest sequence number, or 0.
-func (bs blocks) end() (end uint64) {
+// lastSequence returns the highest sequence number, or 0.
+func (bs blocks) lastSequence() (end uint64) {
 	for _, b := range bs {
 		end = max(end, b.last)
 	}

@@ -22,13 +22,13 @@ type Progress struct {
 // mended is an error, since another node may have the records.
 func (l *Log) Read(filter string, after, upTo uint64, visit func(Record) bool) (Progress, error) {
 	all := *l.scanned.Load()
-	if all.end() < upTo {
+	if all.lastSequence() < upTo {
 		var err error
 		if all, err = l.scan(noBlock); err != nil {
 			return Progress{}, err
 		}
 	}
-	r := reader{log: l, filter: filter, at: after, upTo: min(upTo, all.end()), visit: visit}
+	r := reader{log: l, filter: filter, at: after, upTo: min(upTo, all.lastSequence()), visit: visit}
 	holeEnd, err := r.readBlocks(all)
 	if err != nil || r.at > after || holeEnd <= after {
 		return Progress{Through: r.at}, err
@@ -97,7 +97,7 @@ func (r *reader) readChunk(b *block, c *chunk) error {
 			continue
 		}
 		r.at = sequence
-		if matches(r.filter, record.Subject) && !r.visit(record) {
+		if matchesFilter(r.filter, record.Subject) && !r.visit(record) {
 			r.upTo = sequence
 		}
 	}

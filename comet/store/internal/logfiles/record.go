@@ -74,7 +74,8 @@ func parseRecord(data []byte, checksum hash.Hash64) (r Record, ok bool) {
 	r.raw, r.placeholder = data[:size], r.Sequence != sequence
 	r.Subject, r.Message = data[prefixSize:prefixSize+subjectSize], data[prefixSize+subjectSize:size-checksumSize]
 	if length&headerBit != 0 {
-		if r.Header, r.Message, ok = cutHeader(r.Message); !ok {
+		r.Header, r.Message, ok = cutHeader(r.Message)
+		if !ok {
 			return Record{}, false
 		}
 	}

@@ -58,8 +58,8 @@ func (s *subjectSet) mayHave(k subjectKey) bool {
 	return true
 }
 
-// matches reports whether a subject fits a filter, which may end in .* or .>.
-func matches(filter string, subject []byte) bool {
+// matchesFilter reports whether a subject fits a filter, which may end in .* or .>.
+func matchesFilter(filter string, subject []byte) bool {
 	deep, shallow, n := strings.HasSuffix(filter, ".>"), strings.HasSuffix(filter, ".*"), len(filter)-1
 	if !deep && !shallow {
 		return filter == string(subject)

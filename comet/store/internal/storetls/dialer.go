@@ -37,7 +37,7 @@ func (d Dialer) Dial(network, addr string) (net.Conn, error) {
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	greeted, err := d.greet(conn)
+	greeted, err := d.secureAfterGreeting(conn)
 	if !stop() {
 		err = ctx.Err()
 	}
@@ -48,7 +48,7 @@ func (d Dialer) Dial(network, addr string) (net.Conn, error) {
 	return greeted, nil
 }
 
-func (d Dialer) greet(conn net.Conn) (net.Conn, error) {
+func (d Dialer) secureAfterGreeting(conn net.Conn) (net.Conn, error) {
 	in := bufio.NewReaderSize(conn, maxGreeting)
 	line, err := in.ReadSlice('\n')
 	if err != nil {
@@ -60,7 +60,7 @@ func (d Dialer) greet(conn net.Conn) (net.Conn, error) {
 	}
 	if !strings.HasPrefix(string(info["server_name"]), `"`+ServerPrefix) {
 		rest, _ := in.Peek(in.Buffered())
-		return replay(conn, append(bytes.Clone(line), rest...)), nil
+		return withPrefix(conn, append(bytes.Clone(line), rest...)), nil
 	}
 	cfg, err := Config(d.Secrets)
 	if err != nil {
@@ -72,17 +72,17 @@ func (d Dialer) greet(conn net.Conn) (net.Conn, error) {
 	}
 	delete(info, "tls_required") // or the client would begin a second handshake
 	text, err := json.Marshal(info)
-	return replay(secure, fmt.Appendf(nil, "INFO %s\r\n", text)), err
+	return withPrefix(secure, fmt.Appendf(nil, "INFO %s\r\n", text)), err
 }
 
-// replay returns a connection from which some bytes are read first.
-func replay(conn net.Conn, first []byte) net.Conn {
-	return &replayed{conn, io.MultiReader(bytes.NewReader(first), conn)}
+// withPrefix returns a connection from which some bytes are read first.
+func withPrefix(conn net.Conn, first []byte) net.Conn {
+	return &prefixedConn{conn, io.MultiReader(bytes.NewReader(first), conn)}
 }
 
-type replayed struct {
+type prefixedConn struct {
 	net.Conn
 	in io.Reader
 }
 
-func (c *replayed) Read(p []byte) (int, error) { return c.in.Read(p) }
+func (c *prefixedConn) Read(p []byte) (int, error) { return c.in.Read(p) }

@@ -35,12 +35,12 @@ func Config(secrets []string) (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	template := &x509.Certificate{DNSNames: proofs(secrets, "key", public)}
+	template := &x509.Certificate{DNSNames: secretProofs(secrets, "key", public)}
 	cert, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
 	if err != nil {
 		return nil, err
 	}
-	hello := proofs(secrets, "hello", nil)
+	hello := secretProofs(secrets, "hello", nil)
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		Certificates:           []tls.Certificate{{Certificate: [][]byte{cert}, PrivateKey: private}},
@@ -49,7 +49,7 @@ func Config(secrets []string) (*tls.Config, error) {
 		SessionTicketsDisabled: true,
 		InsecureSkipVerify:     true, // VerifyConnection takes the place of authorities
 		GetConfigForClient: func(caller *tls.ClientHelloInfo) (*tls.Config, error) {
-			return nil, match(hello, caller.SupportedProtos)
+			return nil, verifyProofs(hello, caller.SupportedProtos)
 		},
 		VerifyConnection: func(state tls.ConnectionState) error {
 			if len(state.PeerCertificates) == 0 {
@@ -60,13 +60,13 @@ func Config(secrets []string) (*tls.Config, error) {
 			if !ok {
 				return errStranger
 			}
-			return match(proofs(secrets, "key", key), peer.DNSNames)
+			return verifyProofs(secretProofs(secrets, "key", key), peer.DNSNames)
 		},
 	}, nil
 }
 
-// proofs returns an HMAC under each secret, short enough for a label of a host name.
-func proofs(secrets []string, purpose string, data []byte) (all []string) {
+// secretProofs returns an HMAC under each secret, short enough for a label of a host name.
+func secretProofs(secrets []string, purpose string, data []byte) (all []string) {
 	for _, secret := range secrets {
 		mac := hmac.New(sha256.New, []byte(secret))
 		mac.Write(append([]byte("halley store 1 "+purpose+"\x00"), data...))
@@ -75,7 +75,7 @@ func proofs(secrets []string, purpose string, data []byte) (all []string) {
 	return all
 }
 
-func match(own, shown []string) error {
+func verifyProofs(own, shown []string) error {
 	for _, a := range own {
 		if slices.ContainsFunc(shown, func(b string) bool { return hmac.Equal([]byte(a), []byte(b)) }) {
 			return nil

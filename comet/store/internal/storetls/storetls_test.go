@@ -98,7 +98,7 @@ func FuzzGreeting(f *testing.F) {
 		client, server := net.Pipe()
 		defer client.Close()
 		go func() { fmt.Fprint(server, greeting); server.Close() }()
-		if conn, err := (Dialer{}).greet(client); (conn == nil) == (err == nil) {
+		if conn, err := (Dialer{}).secureAfterGreeting(client); (conn == nil) == (err == nil) {
 			t.Fatalf("%v, %v", conn, err)
 		}
 	})

@@ -1,0 +1,46 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/halleycomet/halley/internal/program/cli"
+	"github.com/halleycomet/halley/internal/test/testenv"
+)
+
+func TestDurableChannelsOutliveTheComet(t *testing.T) {
+	t.Parallel()
+	addr := testenv.Addr(t)
+	store := start(t, nil, nil, "store", "--listen", addr, "--store-dir", t.TempDir())
+	defer store.stop()
+	store.says(store.stderr, `"msg":"listening"`)
+	for _, where := range []string{"--store-dir=" + t.TempDir(), "--store=nats://" + addr} {
+		args := []string{"--listen", "127.0.0.1:0", "--durable-channels", "/d", where}
+		first := serve(t, args...)
+		if c := finish(t, "pub", "http://"+first.Listen+"/cometd", "/d", `"kept"`); c.wait() != cli.ExitDone {
+			t.Fatalf("%s: %s", where, c.stderr)
+		}
+		first.stop()
+		second := serve(t, args...)
+		if answer := second.replayed(); !strings.Contains(answer, `"payload":"kept"`) {
+			t.Errorf("%s: %s", where, answer)
+		}
+		second.stop()
+	}
+}
+
+func TestDurableSettingsThatCannotWork(t *testing.T) {
+	t.Parallel()
+	for args, want := range map[string]string{
+		"":                                   "needs a store",
+		"--store-dir d --gossip 127.0.0.1:0": `run "comet store"`,
+		"--store-dir d --store nats://a:1":   "cannot be combined",
+		"--store http://a:1":                 "--store",
+		"--store-dir d --store-max-age 0s":   "--store-max-age",
+	} {
+		c := finish(t, append([]string{"serve", "--durable-channels", "/d"}, strings.Fields(args)...)...)
+		if c.wait() == cli.ExitDone || !strings.Contains(c.stderr.String(), want) {
+			t.Errorf("%s: %s", args, c.stderr)
+		}
+	}
+}

@@ -1,0 +1,118 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/cluster/oort"
+	"github.com/halleycomet/halley/comet/node"
+	"github.com/halleycomet/halley/internal/net/hostaddr"
+	"github.com/halleycomet/halley/internal/program/admin"
+	"github.com/halleycomet/halley/internal/program/startup"
+)
+
+// newNode returns the comet of the settings, with the tasks that only the program has.
+func newNode(set *settings, listeners startup.Listeners, log *zap.Logger, level zap.AtomicLevel) (*node.Node, error) {
+	cfg, err := set.nodeConfig(listeners.Listen, log)
+	if err != nil {
+		return nil, err
+	}
+	n, err := node.New(cfg)
+	if err != nil {
+		return nil, err
+	}
+	set.extra.install(n.Server())
+	if listeners.Admin != nil {
+		var warning func() error
+		if n.Cloud() != nil {
+			warning = n.Cloud().Isolated
+		}
+		a := admin.New(admin.Config{
+			Token: set.AdminToken, MetricsToken: set.MetricsToken, Alone: func() bool { return n.Cluster() != nil && n.Cluster().Alone() },
+			Ready: n.Ready, Warning: warning, Metrics: newRegistry(n.Collectors()...), Queries: adminQueries(n.Server()), LogLevel: &level,
+		})
+		n.AddTask("admin", func(ctx context.Context) error { return a.Serve(ctx, listeners.Admin) })
+	}
+	return n, nil
+}
+
+// newRegistry returns a registry with these metrics and those of the process.
+func newRegistry(own ...prometheus.Collector) *prometheus.Registry {
+	metrics := prometheus.NewRegistry()
+	metrics.MustRegister(own...)
+	metrics.MustRegister(admin.BuildInfo(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	return metrics
+}
+
+// nodeConfig translates the settings, and fills in this machine's addresses where they leave them open.
+func (s *settings) nodeConfig(ln net.Listener, log *zap.Logger) (node.Config, error) {
+	urls, err := s.ownURLs(ln.Addr())
+	if err != nil {
+		return node.Config{}, fmt.Errorf("url: %w", err)
+	}
+	cfg := node.Config{
+		Listener: ln, URL: urls[0], Name: s.Name, Secret: s.oort.Secret, APIToken: s.apiToken, DrainTimeout: s.drain, Log: log,
+		CertFiles: s.security.certFiles, KeyFiles: s.security.keyFiles, CAFile: s.security.cometCA, UserClaim: s.security.userClaim,
+		Server: &s.comet, Access: &s.security.access, Backend: s.security.backend, Cluster: new(s.Cluster), Links: new(s.oort),
+		PresenceChannels: s.presence,
+	}
+	if len(s.presence) > 0 && cfg.UserClaim == "" {
+		cfg.UserClaim = "sub" // also without keys, so that the node warns: nothing else gives this program's sessions a user
+	}
+	cfg.Links.Aliases = urls[1:]
+	if whole := s.Source.Untrimmed("oort-secret"); whole != "" {
+		cfg.Links.OtherSecrets = untrimmedSecrets(whole)
+	}
+	if s.demoKill {
+		cfg.Cluster.OnKill = func() { // as kill -9 does, without a goodbye
+			log.Warn("killed from the demo page of a balancer (demo-kill)")
+			_ = log.Sync()
+			os.Exit(137)
+		}
+	}
+	if s.Gossips() {
+		err = s.ResolveGossip(cfg.Cluster)
+		cfg.Gossip = cfg.Cluster.Bind
+	}
+	return cfg, err
+}
+
+// untrimmedSecrets returns each secret of a variable with the variable's white space around it. Earlier releases take
+// that for a part of their one secret, and whatever put a line break after "NEW,OLD" here put one after "OLD" there.
+func untrimmedSecrets(variable string) []string {
+	list := strings.TrimSpace(variable)
+	before, after, _ := strings.Cut(variable, list)
+	first, others := oort.ParseSecrets(list)
+	secrets := []string{before + first + after}
+	for _, other := range others {
+		secrets = append(secrets, before+other+after)
+	}
+	return append(secrets, markedSecret(variable)...)
+}
+
+// ownURLs returns the URL at which other comets reach the bound address, and then its aliases.
+func (s *settings) ownURLs(bound net.Addr) (urls []string, err error) {
+	if len(s.urls) == 0 {
+		addr, err := hostaddr.ResolveReachable(bound.String())
+		if err != nil {
+			return nil, fmt.Errorf("cannot be derived from listen: %w", err)
+		}
+		return []string{s.security.scheme() + "://" + addr + s.comet.Path}, nil
+	}
+	urls = slices.Clone(s.urls)
+	for i := range urls {
+		urls[i], err = hostaddr.ResolveURL(urls[i])
+		if err != nil && (i == 0 || s.inCloud()) { // only links use aliases
+			return nil, err
+		}
+	}
+	return urls, nil
+}

@@ -1,0 +1,130 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/halleycomet/halley/cluster"
+	"github.com/halleycomet/halley/comet/api"
+	"github.com/halleycomet/halley/comet/presence"
+	"github.com/halleycomet/halley/internal/channellint"
+	"github.com/halleycomet/halley/internal/files/tlsfiles"
+	"github.com/halleycomet/halley/internal/invalid"
+	"github.com/halleycomet/halley/internal/net/hostaddr"
+	"github.com/halleycomet/halley/internal/net/perimeter"
+	"github.com/halleycomet/halley/internal/program/cli"
+	"github.com/halleycomet/halley/internal/program/startup"
+)
+
+// check reports everything that is wrong with the settings. It binds nothing and looks up no names.
+func (s *settings) check() error {
+	r := cli.NewReport(s.Source)
+	links := s.oort
+	links.URL, links.Secret = "http://127.0.0.1:1/", "checked by checkKeys"
+	own := links.URL
+	for i, u := range s.urls {
+		u = hostaddr.SampleURL(u)
+		r.Add("url", invalid.Entry(i+1, checkURL(u)))
+		links.Aliases = append(links.Aliases, u) // the first, too: entry i of Aliases is entry i of --url
+		if i == 0 {
+			own = u
+		}
+	}
+	s.Settings.Check(r, cluster.RoleComet, own)
+	server := s.comet
+	server.Name = s.Name
+	r.All(server.Validate(), nil)
+	r.All(links.Validate(), map[string]string{"Aliases": "url", "Static": "oort", "Channels": "oort-channels"})
+	if s.drain < time.Second {
+		r.Add("drain-timeout", fmt.Errorf("%v is below 1s", s.drain))
+	}
+	r.All((&presence.Config{Channels: s.presence}).Validate(), nil)
+	s.security.check(r, s.url())
+	r.All(s.security.backend.Validate(&s.comet), map[string]string{"backend-secret": "HALLEY_BACKEND_SECRET"})
+	if s.apiToken != "" {
+		r.All((&api.Config{Token: s.apiToken}).Validate(), nil)
+	}
+	if r.Strict() {
+		r.Add("tls-cert", tlsfiles.SetWarnings(s.security.certFiles, s.security.keyFiles))
+		r.Add("comet-ca", tlsfiles.AuthoritiesWarnings(s.security.cometCA))
+		r.All(s.security.accessToCheck().Warnings(), nil)
+	}
+	s.checkDurable(r)
+	s.checkKeys(r)
+	lintSettings(r)
+	return r.Err()
+}
+
+// checkKeys reports missing keys. A node that others can reach needs them.
+func (s *settings) checkKeys(r *cli.Report) {
+	open := s.ExposedAddrs("listen", "gossip", "gossip-advertise")
+	for _, u := range s.urls {
+		if !perimeter.IsLoopback(u) {
+			open = append(open, s.Source.Source("url")+" "+u)
+		}
+	}
+	s.CheckKey(r, open)
+	for _, u := range s.oort.Static {
+		if !perimeter.IsLoopback(u) {
+			open = append(open, s.Source.Source("oort")+" "+u)
+		}
+	}
+	if s.inCloud() && len(open) > 0 && s.oort.Secret == "" {
+		r.MissingSecret("HALLEY_OORT_SECRET", open)
+	}
+}
+
+func checkURL(raw string) error {
+	u, err := url.Parse(raw)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
+		return fmt.Errorf("%q is not a URL like http://host:8081/cometd", raw)
+	}
+	return nil
+}
+
+// lintSettings warns of values that are valid, but cannot mean what their writer meant.
+func lintSettings(r *cli.Report) {
+	r.Lint("path", startup.LintPath)
+	r.Lint("durable-channels", channellint.Check)
+	r.Lint("presence-channels", channellint.Check)
+	r.Lint("oort-channels", channellint.Check)
+	r.Lint("backend-channels", channellint.Check)
+	r.Lint("lazy-channels", func(flags string) error {
+		name, _, _ := strings.Cut(flags, "=")
+		return channellint.Check(name)
+	})
+	for _, setting := range []string{"url", "oort", "store", "backend-url", "jwt-jwks-file", "jwt-issuer", "jwt-audience"} {
+		r.Lint(setting, lintURL)
+	}
+	for _, setting := range []string{"jwt-issuer", "jwt-audience", "jwt-fields", "user-claim"} {
+		r.Lint(setting, lintName)
+	}
+	r.Lint("jwt-fields", func(field string) error {
+		if strings.Contains(field, " ") {
+			return fmt.Errorf("%q is one name with blanks in it: a list needs commas", field)
+		}
+		return nil
+	})
+}
+
+var secondURL = regexp.MustCompile(`[\s;,][a-z]+://`)
+
+// lintURL does not quote the URL, which may hold a password.
+func lintURL(text string) error {
+	if secondURL.MatchString(text) {
+		return errors.New("several URLs are read as one; if the setting is a list, separate them with commas")
+	}
+	return nil
+}
+
+// lintName finds what YAML would have removed, but a flag or variable keeps.
+func lintName(name string) error {
+	if strings.Trim(name, " \t\"'[]") != name || strings.Contains(name, "\n") {
+		return fmt.Errorf("%q is taken literally, with its quotes, brackets or white space", name)
+	}
+	return nil
+}

@@ -1,0 +1,210 @@
+package access
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/goccy/go-yaml"
+
+	"github.com/halleycomet/halley/internal/channellint"
+	"github.com/halleycomet/halley/internal/files/charset"
+	"github.com/halleycomet/halley/internal/files/filewatch"
+	"github.com/halleycomet/halley/internal/files/yamlfile"
+	"github.com/halleycomet/halley/internal/invalid"
+)
+
+// The form of a rules file.
+type (
+	rulesFile struct {
+		Rules []ruleEntry `yaml:"rules"`
+	}
+	ruleEntry struct {
+		Channel string        `yaml:"channel"`
+		Allow   operationList `yaml:"allow"`
+		Ask     operationList `yaml:"ask"`
+		Who     Who           `yaml:"who"`
+		Claims  []struct {
+			Name     string          `yaml:"name"`
+			Equals   yamlfile.Scalar `yaml:"equals"`
+			Contains yamlfile.Scalar `yaml:"contains"`
+		} `yaml:"claims"`
+	}
+)
+
+// operationList is a YAML sequence or, as with the lists among the settings, a text with commas.
+type operationList []Operation
+
+// UnmarshalYAML implements [yaml.InterfaceUnmarshaler].
+func (l *operationList) UnmarshalYAML(decode func(any) error) error {
+	err := decode((*[]Operation)(l))
+	var text string
+	if err == nil || decode(&text) != nil {
+		return err
+	}
+	for word := range strings.SplitSeq(text, ",") {
+		*l = append(*l, Operation(strings.TrimSpace(word)))
+	}
+	return nil
+}
+
+// ParseRules reads a rules file:
+//
+//	rules:
+//	  - channel: /news/**
+//	    allow: [subscribe]
+//	    who: anyone
+//	  - channel: /user/{sub}/**
+//	    allow: [subscribe, publish]
+//	  - channel: /news/**
+//	    allow: [publish]
+//	    claims:
+//	      - {name: role, equals: editor}
+//	      - {name: scope, contains: news.write}
+//
+// All errors are reported at once. If the YAML is invalid or has an unknown field, only that error is reported.
+// See also [Rules.Warnings].
+func ParseRules(data []byte) (*Rules, error) {
+	data, err := charset.Text(data)
+	if err != nil {
+		return nil, err
+	}
+	var file rulesFile
+	if err := yamlfile.Decode(data, &file, yaml.Strict()); err != nil {
+		return nil, errors.New(oneLine(err))
+	}
+	var warnings mistakes
+	rules := make([]Rule, len(file.Rules))
+	for i, e := range file.Rules {
+		rules[i] = Rule{Channel: e.Channel, Allow: lowerOperations(e.Allow), Ask: lowerOperations(e.Ask), Who: Who(strings.ToLower(string(e.Who)))}
+		for _, c := range e.Claims {
+			rules[i].Claims = append(rules[i].Claims, Condition{c.Name, valueOf(c.Equals, &warnings), valueOf(c.Contains, &warnings)})
+		}
+	}
+	warnings = append(warnings, yamlfile.Ignored(data)...)
+	if len(rules) == 0 {
+		return nil, errors.Join(errors.New("has no rules; it must contain rules: and a list"), warnings.err())
+	}
+	r, err := NewRules(rules)
+	r.warnings = append(r.warnings, warnings...)
+	return r, err
+}
+
+func lowerOperations(ops []Operation) []Operation {
+	for i, op := range ops {
+		ops[i] = Operation(strings.ToLower(string(op)))
+	}
+	return ops
+}
+
+// valueOf returns the value of a condition, with all the digits that the file has.
+func valueOf(s yamlfile.Scalar, warnings *mistakes) any {
+	written := json.Number(strings.ReplaceAll(s.Text, "_", ""))
+	if s.LeadingZero() {
+		const advice = `line %d: %s begins with a zero and %s; put it in quotes for a string, or leave out the zero for a number`
+		if !claimEquals(written, s.Value) {
+			// To choose between octal, decimal and a string might let in the wrong clients.
+			warnings.add(advice, s.Line, s.Text, "matches nothing")
+			return ambiguous{}
+		}
+		warnings.add(advice, s.Line, s.Text, "is read as a number")
+	}
+	switch s.Value.(type) {
+	case float64:
+		if isComparable(written) {
+			return written
+		}
+	case string:
+		if digits := strings.TrimPrefix(s.Text, "-"); onlyDigits(digits) && digits[0] != '0' {
+			return longDigits(s.Text)
+		}
+	}
+	return s.Value
+}
+
+// parseRules also sees to it that there is a backend for the rules that ask one.
+func (c *Config) parseRules(data []byte) (*Rules, error) {
+	r, err := ParseRules(data)
+	if r == nil || c.Backend != nil {
+		return r, err
+	}
+	if i := slices.IndexFunc(r.rules, func(rule Rule) bool { return len(rule.Ask) > 0 }); i >= 0 {
+		err = errors.Join(err, fmt.Errorf("rule %d: ask: there is no backend to ask; set backend-url", i+1))
+	}
+	return r, err
+}
+
+func (c *Config) loadRules() (*Rules, error) {
+	data, err := filewatch.Read(c.RulesFile)
+	if err != nil {
+		return nil, err
+	}
+	rules, err := c.parseRules(data)
+	return rules, inFile(c.RulesFile, err)
+}
+
+// inFile names the file in each mistake.
+func inFile(path string, err error) error {
+	if err == nil {
+		return nil
+	}
+	var errs []error
+	for _, one := range invalid.Split(err) {
+		errs = append(errs, fmt.Errorf("%s: %w", path, one))
+	}
+	return errors.Join(errs...)
+}
+
+// oneLine returns a parser error's line number and message, without the source excerpt.
+func oneLine(err error) string {
+	var syntax yaml.Error
+	if errors.As(err, &syntax) && syntax.GetToken() != nil {
+		return fmt.Sprintf("line %d: %s", syntax.GetToken().Position.Line, syntax.GetMessage())
+	}
+	first, _, _ := strings.Cut(err.Error(), "\n")
+	return first
+}
+
+// lintRules finds what is valid, but cannot do what its author meant.
+func lintRules(rules []Rule) (warnings mistakes) {
+	for i, rule := range rules {
+		if why := lintPattern(rule.segments); why != "" {
+			warnings.add("rule %d: channel: %q %s", i+1, rule.Channel, why)
+		}
+		if !slices.ContainsFunc(rule.segments, func(s segment) bool { return s.hex }) {
+			continue
+		}
+		if j := slices.IndexFunc(rules, func(other Rule) bool { return mixesForms(rule.segments, other.segments) }); j >= 0 {
+			warnings.add("rule %d: channel: %q has the same prefix as %q in rule %d, so a user named 616e6e could get the channel of ann; "+
+				"use one form, or two prefixes", i+1, rule.Channel, rules[j].Channel, j+1)
+		}
+	}
+	return warnings
+}
+
+func lintPattern(pattern []segment) string {
+	for _, s := range pattern {
+		if strings.ContainsAny(s.claim, "|*,") || strings.TrimSpace(s.claim) != s.claim {
+			return "has more than a claim's name between the braces; the forms are {sub} and {sub" + hexSuffix + "}"
+		}
+		if why := channellint.CheckSegment(s.text); why != "" {
+			return why
+		}
+	}
+	return ""
+}
+
+// mixesForms reports whether one pattern encodes a claim where the other has a plain one, after a prefix that may be the same.
+func mixesForms(encoded, plain []segment) bool {
+	for i := range min(len(encoded), len(plain)) {
+		switch a, b := encoded[i], plain[i]; {
+		case a.hex && b.claim != "" && !b.hex:
+			return true
+		case a.claim == "" && b.claim == "" && a.text != b.text:
+			return false
+		}
+	}
+	return false
+}

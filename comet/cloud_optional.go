@@ -1,0 +1,17 @@
+package comet
+
+import "context"
+
+// Cloud is released and cannot grow, so further methods are found by type assertion. Without them, a feature is silently
+// off. cloud_optional_test.go has the compiler check that *oort.Cloud has them all.
+
+// readyCloud is a [Cloud] that handshakes can wait for, until it is linked with the other comets.
+type readyCloud interface{ WaitReady(ctx context.Context) }
+
+// subscriptionCloud is a [Cloud] that is told when a peer subscribes to one of its channels.
+type subscriptionCloud interface {
+	PeerSubscribed(sessionID, channel string)
+}
+
+// isolationCloud is a [Cloud] that knows whether it is linked with none of the servers that it should join.
+type isolationCloud interface{ Isolated() error }

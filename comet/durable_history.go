@@ -1,0 +1,109 @@
+package comet
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/bayeux/resume"
+	"github.com/halleycomet/halley/comet/internal/journal"
+	"github.com/halleycomet/halley/comet/store"
+)
+
+// historyBytes limits a page of history.
+const historyBytes = 256 << 10
+
+// fromOldest is a flag in Through. It says that the reader began with the oldest message, so a later period in which
+// messages were not kept is no gap. Positions stay below it until the year 2112.
+const fromOldest = 1 << 52
+
+// History is a page of what is kept of a durable channel.
+type History struct {
+	store.Page
+	// More is false if the page reaches to the last message that was kept before the call.
+	More bool
+	// Gap, if set, says why there is no page. If the store has lost messages by damage, Through is where it goes on.
+	Gap resume.Reason
+}
+
+// History returns at most limit messages after a position, of a durable channel or of those that match a pattern. After
+// 0, it begins with the oldest. Its pages have all that any comet has confirmed to a publisher. An error
+// means that the store did not answer. While More is set, Through is only good for the next call.
+func (s *Server) History(ctx context.Context, channel string, after uint64, limit int) (History, error) {
+	name, limit := bayeux.CleanChannel(channel), max(limit, 1)
+	if !bayeux.ValidChannel(channel) || !s.durable.matchesDurable(name) {
+		return History{Gap: resume.NotDurable}, nil
+	}
+	var h History
+	whatever := after == 0 || after >= fromOldest
+	var err error
+	switch {
+	case after == 0:
+		h, err = s.durable.readFirstPage(ctx, name, limit)
+	case after >= fromOldest:
+		after -= fromOldest
+		h.Gap, err = s.durable.journal.Check(ctx, after)
+	default:
+		h.Gap, err = s.checkPosition(ctx, name, after)
+	}
+	if after > 0 && h.Gap == "" && err == nil {
+		h, err = s.durable.readPageAfter(ctx, name, after, limit)
+	}
+	if whatever && h.More && s.coverage.Lacks(name, h.Through) {
+		h.Through += fromOldest
+	}
+	return h, err
+}
+
+// readFirstPage returns the first page. It may come from memory, and so lag behind the store; More makes up for that.
+func (d *durable) readFirstPage(ctx context.Context, name string, limit int) (History, error) {
+	span, err := d.store.Span(ctx)
+	if err != nil {
+		return History{}, err
+	}
+	after, first, err := d.journal.FetchSince(ctx, name, time.Unix(0, 0), limit)
+	if err != nil {
+		return History{}, err
+	}
+	page := store.Page{Through: max(after, first.Through)}
+	for _, e := range first.Entries {
+		page.Records = append(page.Records, e.Record)
+	}
+	return d.historyOf(page, span), nil
+}
+
+func (d *durable) historyOf(page store.Page, span store.Span) History {
+	page.Records = slices.DeleteFunc(page.Records, func(r store.Record) bool { return !d.isDurable(r.Channel) })
+	for i := range page.Records {
+		page.Records[i].Message = broadcastOf(&page.Records[i])
+	}
+	return History{Page: page, More: page.Through < span.End}
+}
+
+func (d *durable) readPageAfter(ctx context.Context, name string, after uint64, limit int) (History, error) {
+	span, err := d.store.Span(ctx)
+	if err != nil || after >= span.End {
+		return History{Page: store.Page{Through: after}}, err
+	}
+	page, err := d.store.Read(ctx, store.Query{After: after, Channel: name, MaxRecords: limit, MaxBytes: historyBytes})
+	if hole, ok := errors.AsType[*store.LostError](err); ok {
+		return History{Page: store.Page{Through: hole.Through}, Gap: resume.Expired}, nil
+	}
+	switch {
+	case errors.Is(err, store.ErrExpired):
+		return History{Gap: resume.Expired}, nil
+	case err != nil:
+		return History{}, err
+	case page.Through <= after:
+		return History{}, journal.ErrAway // a node answered that is behind
+	}
+	return d.historyOf(page, span), nil
+}
+
+// broadcastOf returns a record's message as subscribers get it. Comets of earlier releases store more than that.
+func broadcastOf(r *store.Record) []byte {
+	m := bayeux.Message{Raw: bayeux.RawJSON(r.Message)}
+	return m.AppendBroadcast(make([]byte, 0, len(r.Message)))
+}

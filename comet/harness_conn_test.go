@@ -1,0 +1,173 @@
+package comet
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/halleycomet/halley/internal/files/tlsfiles"
+	"github.com/halleycomet/halley/internal/test/tlstest"
+)
+
+// poll is a connect of a browser, in the background.
+func (f *fixture) poll(id, cookie string) <-chan response {
+	out := make(chan response, 1)
+	go func() {
+		r, err := f.try("POST", "/cometd", strings.ReplaceAll(connectBody, "%", id), "Cookie: BAYEUX_BROWSER="+cookie)
+		if err != nil {
+			r = response{status: -1, body: err.Error()}
+		}
+		out <- r
+	}()
+	return out
+}
+
+// overNetHTTP tells whether the comets of a test are to be served by net/http.
+func overNetHTTP(tb testing.TB) bool { return strings.HasPrefix(tb.Name(), "TestOverNetHTTP") }
+
+func loopback(tb testing.TB) (ln net.Listener, dial func() (net.Conn, error)) {
+	tb.Helper()
+	ln, err := net.Listen("tcp4", "127.0.0.1:0")
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return ln, func() (net.Conn, error) { return net.Dial("tcp4", ln.Addr().String()) }
+}
+
+// mounted is like Server.Serve, with web as the HTTP server.
+func mounted(s *Server, web *http.Server) func(context.Context, net.Listener) error {
+	return func(ctx context.Context, ln net.Listener) error {
+		served := make(chan error, 1)
+		go func() { served <- web.Serve(ln) }()
+		err := errors.Join(s.Run(ctx), web.Close()) // not Shutdown: Run has to have waited for the last answers
+		<-served
+		return err
+	}
+}
+
+func (f *fixture) waitParked(n int) {
+	f.tb.Helper()
+	eventually(f.tb, "parked polls", func() bool { polls, _ := f.parked(); return polls == n })
+}
+
+func (f *fixture) waitResting(n int) {
+	f.tb.Helper()
+	eventually(f.tb, "resting connections", func() bool { _, resting := f.parked(); return resting == n })
+}
+
+// waitRunning waits until connections can be parked: those that come before stay in
+// their goroutines for their first request.
+func (f *fixture) waitRunning() {
+	f.tb.Helper()
+	if f.running.Load() {
+		return
+	}
+	ln, err := net.Listen("tcp4", "127.0.0.1:0") // any socket will do, and the comet should not see it
+	if err != nil {
+		f.tb.Fatal(err)
+	}
+	defer ln.Close()
+	probe, err := net.Dial("tcp4", ln.Addr().String())
+	if err != nil {
+		f.tb.Fatal(err)
+	}
+	defer probe.Close()
+	eventually(f.tb, "the poller to run", func() bool { _, ok := f.poller.Conn(probe); return ok })
+	f.running.Store(true)
+}
+
+// raw opens a connection with a time limit.
+func (f *fixture) raw() (net.Conn, *bufio.Reader) {
+	f.tb.Helper()
+	f.waitRunning()
+	conn, err := f.dial()
+	if err != nil {
+		f.tb.Fatal(err)
+	}
+	conn.SetDeadline(time.Now().Add(patience))
+	f.tb.Cleanup(func() { conn.Close() })
+	return conn, bufio.NewReader(conn)
+}
+
+// hear reads an answer, with every byte of it.
+func hear(t *testing.T, r *bufio.Reader) (text, body string) {
+	t.Helper()
+	var resp fasthttp.Response
+	var all strings.Builder
+	tee := bufio.NewReader(io.TeeReader(oneByOne{r}, &all))
+	if err := resp.Read(tee); err != nil {
+		t.Fatal(err)
+	}
+	return all.String(), string(resp.Body())
+}
+
+func post(headers, body string) string {
+	return fmt.Sprintf("POST /cometd HTTP/1.1\r\nHost: x\r\n%sContent-Length: %d\r\n\r\n%s", headers, len(body), body)
+}
+
+func publish(f *fixture, id, channel string, data any) {
+	f.tb.Helper()
+	mustHold(f.tb, f.post(id, fmt.Sprintf(`[{"channel":%q,"clientId":"%%","data":%v}]`, channel, data)), `"successful":true`)
+}
+
+func rawConnect(t *testing.T, conn net.Conn, id string) {
+	t.Helper()
+	body := strings.ReplaceAll(connectBody, "%", id)
+	_, err := fmt.Fprintf(conn, "POST /cometd HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// narrow opens a connection that takes little before its client reads.
+func (f *fixture) narrow() *net.TCPConn {
+	f.tb.Helper()
+	conn, err := f.dial()
+	if err != nil {
+		f.tb.Fatal(err)
+	}
+	f.tb.Cleanup(func() { conn.Close() })
+	tcp := conn.(*net.TCPConn)
+	tcp.SetReadBuffer(4096)
+	tcp.SetDeadline(time.Now().Add(patience))
+	return tcp
+}
+
+// startTLS serves TLS on loopback, to clients that speak it themselves.
+func startTLS(t *testing.T, change func(*Config)) secured {
+	return startSecured(t, TLSListener, change)
+}
+
+// certificate is one for a server.
+func certificate(tb testing.TB) *tls.Config {
+	tb.Helper()
+	pair, err := tlsfiles.Load(tlstest.New(tb).Pair(tb, tb.TempDir(), time.Now().Add(time.Hour)))
+	if err != nil {
+		tb.Fatal(err)
+	}
+	config := pair.Server()
+	config.DynamicRecordSizingDisabled = true
+	return config
+}
+
+// overTLS tells whether the clients of a test are to come over TLS: what holds for plain
+// connections must hold there, too.
+func overTLS(tb testing.TB) bool { return strings.HasPrefix(tb.Name(), "TestOverTLS/") }
+
+// bothWays runs a test with sockets that are parked and with such that are not.
+func bothWays(t *testing.T, test func(t *testing.T, start func(*testing.T, func(*Config)) *fixture)) {
+	t.Run("parked", func(t *testing.T) {
+		test(t, func(t *testing.T, change func(*Config)) *fixture { return startTCP(t, change) })
+	})
+	t.Run("not parked", func(t *testing.T) { test(t, startUnparked) })
+}

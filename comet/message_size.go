@@ -1,0 +1,205 @@
+package comet
+
+import (
+	"strconv"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/bayeux"
+)
+
+// Each client has its own limit on the size of WebSocket messages, and closes the connection with 1009
+// when one exceeds it. A partly sent message would be resent first on the next connection, and so on
+// forever. So a refused message is dropped, and messages known to be too large are not sent.
+
+// peerMessageSize is the size limit for messages from other comets, unless the limit for clients is
+// higher. The lists that cloud components send to a joining comet grow with the number of users.
+const peerMessageSize = 16 << 20
+
+// joinedSize is the size limit for a frame of several messages. It is below every known client limit,
+// so joining never causes a message to be refused.
+const joinedSize = 32 << 10
+
+// largeFrom is the size in bytes from which a message counts as large: no client is known
+// that refuses smaller ones.
+const largeFrom = 1 << 10
+
+// largeMessage describes a large message after it has been sent. All recipients share it.
+type largeMessage struct {
+	channel string
+	size    int
+}
+
+// newOutgoing returns an outgoing message whose delivery may be delayed by up to lazy.
+func newOutgoing(channel string, json []byte, lazy time.Duration) *outgoing {
+	o := &outgoing{json: json, lazy: lazy, badNameForFaye: !bayeux.FayeTakes(channel), badNameForCometD: !bayeux.CometDTakes(channel)}
+	if len(json) >= largeFrom {
+		// Copy the name, so as not to keep the whole request in memory.
+		o.large = &largeMessage{channel: string([]byte(channel)), size: o.size()}
+	}
+	return o
+}
+
+// size returns the message's size as a WebSocket payload.
+func (o *outgoing) size() int { return len(o.json) + len("[]") }
+
+// messageLimit is what a session knows about its client's message size limit.
+type messageLimit struct {
+	max      int  // larger ones are refused
+	declared bool // the client stated max, for all transports; otherwise it was inferred, for WebSocket
+	// accepted is the largest size that the client has acknowledged since it refused a message.
+	accepted int
+	// refused is the last message refused. It may still be queued.
+	refused *largeMessage
+}
+
+// declareLimit records the size limit that a client declares in its handshake.
+func (s *session) declareLimit(m *bayeux.Message) {
+	if m.Ext == "" {
+		return
+	}
+	if n, err := strconv.Atoi(string(m.ExtField(bayeux.ExtMaxMessageSize))); err == nil && n > 0 {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.messageLimit = &messageLimit{max: n, declared: true}
+	}
+}
+
+// sentMessage is the largest message that a socket has begun to send for a session. If the client
+// refuses any message for its size, this one must be too large.
+type sentMessage struct {
+	session *session
+	message *largeMessage
+}
+
+// noteLargest notes the largest of the messages that are about to be written.
+func (k *socket) noteLargest(s *session, l *largeMessage) {
+	if k.largest.session == s && k.largest.message.size >= l.size {
+		return // no lock needed: only the writer changes k.largest, and it is the caller
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.largest = sentMessage{s, l}
+}
+
+// handleTooLargeClose is called when the client has closed the connection because a message was
+// too large for it.
+func (k *socket) handleTooLargeClose() {
+	k.mu.Lock()
+	seen := k.largest
+	k.mu.Unlock()
+	if seen.session != nil && seen.session.lowerSizeLimit(seen.message) {
+		k.srv.reportTooLarge(seen.session, seen.message)
+	}
+}
+
+// lowerSizeLimit records that the client refused a message. It returns false if that was already known.
+func (s *session) lowerSizeLimit(l *largeMessage) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.messageLimit == nil {
+		s.messageLimit = &messageLimit{max: l.size}
+	}
+	c := s.messageLimit
+	known := c.refused == l
+	c.max, c.refused = min(c.max, l.size-1), l
+	c.accepted = min(c.accepted, c.max)
+	return !known
+}
+
+// fitsSizeLimitLocked reports whether o is within the client's size limit, as far as that is known.
+func (s *session) fitsSizeLimitLocked(o *outgoing) bool {
+	c := s.messageLimit
+	return c == nil || o.size() <= c.max || !c.declared && s.via != webSocket
+}
+
+// dropTooLargeLocked drops the waiting messages that are too large for the client.
+func (s *session) dropTooLargeLocked() {
+	if c := s.messageLimit; c == nil || c.declared && c.refused == nil {
+		return // nothing that is too large was queued
+	}
+	s.mailbox.Remove(func(o *outgoing) bool {
+		drop := !s.fitsSizeLimitLocked(o)
+		if drop && (o.large == nil || o.large != s.messageLimit.refused) {
+			s.srv.reportTooLarge(s, o.largeOrSize())
+		}
+		return drop
+	})
+	s.mailboxChangedLocked()
+}
+
+// fitBeforeAck returns how many messages may be sent before the next acknowledgement: the leading ones
+// that are no larger than c.accepted, or else just one. That way the next refusal identifies the
+// message, and causes no others to be resent.
+func (m *messageLimit) fitBeforeAck(waiting []*outgoing) int {
+	if m == nil || m.declared {
+		return len(waiting)
+	}
+	for i, o := range waiting {
+		if o.size() > m.accepted {
+			return max(i, 1)
+		}
+	}
+	return len(waiting)
+}
+
+// fitInAnswer returns how many messages fit in one HTTP answer. A client that declared a limit applies
+// it to the whole answer.
+func (m *messageLimit) fitInAnswer(waiting []*outgoing) int {
+	if m == nil || !m.declared {
+		return len(waiting)
+	}
+	sum := 2
+	for i, o := range waiting {
+		sum += o.size()
+		if sum > m.max-answerRoom {
+			return max(i, 1)
+		}
+	}
+	return len(waiting)
+}
+
+// answerRoom is what is left for the reply in such an answer.
+const answerRoom = 1 << 10
+
+// noteAcknowledged notes what the client has acknowledged.
+func (m *messageLimit) noteAcknowledged(o *outgoing) {
+	if m != nil {
+		m.accepted = max(m.accepted, min(o.size(), m.max))
+	}
+}
+
+// largeOrSize returns o.large or, for a small message, a record with only the size.
+func (o *outgoing) largeOrSize() *largeMessage {
+	if o.large != nil {
+		return o.large
+	}
+	return &largeMessage{size: o.size()}
+}
+
+// reportTooLarge counts a message that is too large for its receiver. It may be called under locks, so the
+// flusher writes the log line.
+func (s *Server) reportTooLarge(to *session, l *largeMessage) {
+	s.countDropped(DropTooLarge, 1)
+	if suppressed, ok := s.sizeWarnings.Allow(time.Now()); ok {
+		s.flusher.Schedule(logTask(func() {
+			fields := []zap.Field{
+				zap.String("channel", truncateForLog(l.channel)), zap.Int("bytes", l.size),
+				zap.String("session", shortID(to.id)), zap.Bool("peer", to.peer), zap.Int("suppressed", suppressed),
+			}
+			if to.remote != nil {
+				fields = append(fields, zap.Stringer("remote", to.remote))
+			}
+			s.log.Warn("dropped a message that is larger than its receiver accepts", fields...)
+		}))
+	}
+}
+
+// frameLimit returns the size limit for incoming WebSocket messages from this session.
+func (s *Server) frameLimit(session *session) int {
+	if session != nil && session.peer {
+		return max(s.cfg.MaxMessageSize, peerMessageSize)
+	}
+	return s.cfg.MaxMessageSize
+}

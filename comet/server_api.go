@@ -1,0 +1,109 @@
+package comet
+
+import (
+	"context"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/bayeux/resume"
+)
+
+// What package api needs of a server, to publish for backends that have no session.
+
+// Intercept has [Server.Handler] and [Server.ServeHTTP] offer each request to f first, whatever its path, once its body
+// has been read. If f returns true, it has answered. There is one such function; set it before the first request.
+func (s *Server) Intercept(f func(*fasthttp.RequestCtx) bool) { s.intercept = f }
+
+// Path returns [Config.Path].
+func (s *Server) Path() string { return s.cfg.Path }
+
+// MaxMessageSize returns [Config.MaxMessageSize].
+func (s *Server) MaxMessageSize() int { return s.cfg.MaxMessageSize }
+
+// InService reports whether what is published now reaches the other comets: this one has neither left nor stepped back.
+func (s *Server) InService() bool { return !s.leaving.Load() && s.steppedBack.Load() == nil }
+
+// WaitReady returns when a comet that has just started is linked to the others, or has waited long enough.
+func (s *Server) WaitReady() {
+	if c, ok := s.cloud.(readyCloud); ok {
+		c.WaitReady(s.life)
+	}
+}
+
+// Reserved reports whether a channel belongs to the protocol or to the cloud, and so is not for applications.
+func Reserved(channel string) bool {
+	return bayeux.KindOf(channel) == bayeux.Meta || isCloudChannel(channel) || channel == resume.GapChannel
+}
+
+// Durable reports whether the messages of a channel are kept.
+func (s *Server) Durable(channel string) bool {
+	return s.durable.isDurable(bayeux.CleanChannel(channel))
+}
+
+// Publish is like [Channel.Publish] without a session, for a message that [bayeux.Parse] has checked. On a durable
+// channel it waits for the store, at most until the deadline of ctx, and returns the message's position. Messages
+// with the same key, unless it is empty, are kept once if they come within a few minutes, and get the same position.
+//
+// The error is a [bayeux.Error]. Only after [bayeux.ErrorStoreTimeout] may the message have been published.
+func (s *Server) Publish(ctx context.Context, m *bayeux.Message, key string) (position uint64, err error) {
+	name := bayeux.CleanChannel(m.Channel)
+	if !bayeux.ValidChannel(m.Channel) || bayeux.IsWild(name) || Reserved(name) {
+		return 0, bayeux.ErrorChannelInvalid
+	}
+	s.stats.publishes.Inc()
+	var seen *Message
+	see := func(m *bayeux.Message) *Message {
+		if seen == nil {
+			seen = &Message{Message: m}
+		}
+		return seen
+	}
+	a, bad := s.routePublish(name, m, see, nil, audience{clients: true, peers: true})
+	if a != nil {
+		if deadline, ok := ctx.Deadline(); ok && deadline.Before(a.deadline) {
+			a.deadline = deadline
+		}
+		a.key = key
+		bad = s.appendToStore(a)
+		position = a.record.Position
+	}
+	if bad != "" {
+		return 0, bad
+	}
+	return position, nil
+}
+
+// What package presence needs of a server.
+
+// Derive sets channels aside on which the program tells about other channels. For such a derived channel, source
+// returns the channel that it is about, and for any other the empty string. It must be quick, and must not call the
+// server. Call Derive before the first request. Of several functions, the first that names a source counts.
+//
+// A client may subscribe to a derived channel exactly if it may subscribe to the source: the policy and the authorizers
+// are asked about that instead. It is refused if the source is a pattern. Nobody can publish on a derived channel, and
+// the cloud does not hear of it. Its only messages are those of [Session.Deliver], so no pattern gets any.
+func (s *Server) Derive(source func(channel string) string) {
+	s.channels.sources = append(s.channels.sources, source)
+}
+
+// Derived reports whether a channel was set aside with [Server.Derive].
+func (s *Server) Derived(channel string) bool { return s.channels.isDerived(channel) }
+
+func (c *channels) isDerived(name string) bool { return c.sourceOf(name) != "" }
+
+func (c *channels) sourceOf(name string) string {
+	for _, source := range c.sources {
+		if about := source(name); about != "" {
+			return about
+		}
+	}
+	return ""
+}
+
+// Subscribed reports whether the session is subscribed to exactly this channel or pattern.
+func (h *Session) Subscribed(channel string) bool {
+	h.srv.channels.mu.RLock()
+	defer h.srv.channels.mu.RUnlock()
+	return h.subscriptions.find(channel) != nil
+}

@@ -1,0 +1,151 @@
+package comet
+
+import (
+	"context"
+	"time"
+
+	"github.com/halleycomet/halley/bayeux"
+)
+
+// The ways in which a session ends.
+
+// removeSession ends a session. In order, it stops queueing messages, unregisters the session, removes its
+// subscriptions, and notifies the listeners (unless it is a peer). ok is false if the session had
+// already ended. The caller must complete the held connect.
+func (s *Server) removeSession(session *session, e event, drop bool, goodbye *outgoing, why Cause) (waiting int, ok bool) {
+	if waiting, ok = session.end(e, drop, goodbye); !ok {
+		return 0, false
+	}
+	s.sessions.remove(session)
+	left := s.channels.unsubscribeAll(session)
+	if !session.peer { // peers change no interest
+		s.channels.announceInterest(s.cloud)
+		s.notifySessionRemoved(session, left, why)
+	}
+	return waiting, true
+}
+
+// notifyPeerGone tells the cloud that a peer is gone.
+func (s *Server) notifyPeerGone(session *session, disconnected bool) {
+	if session.peer && s.cloud != nil {
+		s.cloud.PeerGone(session.id, disconnected)
+	}
+}
+
+// sweepUntil sweeps periodically until ctx ends.
+func (s *Server) sweepUntil(ctx context.Context) {
+	ticker := time.NewTicker(s.cfg.SweepPeriod)
+	defer ticker.Stop()
+	for {
+		select {
+		case now := <-ticker.C:
+			// now is when the tick was due. If the process was frozen, that time excludes the freeze,
+			// and what clients sent meanwhile is read before the next tick.
+			s.sweepExpired(now)
+			s.conns.CloseExpired(now)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// sweepExpired ends expired sessions. As in CometD, clients are not notified: one that comes back gets a 402.
+func (s *Server) sweepExpired(now time.Time) {
+	for _, k := range s.sessions.idleSockets(now.Add(-s.cfg.WebSocketIdleTimeout)) {
+		k.abort()
+	}
+	for _, session := range s.sessions.all() {
+		why, over := session.hasExpired(now)
+		if !over {
+			continue
+		}
+		waiting, ok := s.removeSession(session, eventExpire, true, nil, CauseExpired)
+		if !ok {
+			continue
+		}
+		session.completeConnect(outcomeCut)
+		if waiting > 0 {
+			s.countDropped(why, waiting)
+		}
+		s.stats.cuts.WithLabelValues(string(why)).Inc()
+		s.notifyPeerGone(session, false)
+	}
+}
+
+// DropSession ends a session. As with CometD's ServerSession.disconnect, its client gets a /meta/disconnect without an
+// id, and its connect is answered with advice none. PeerGone is not called for it. Unknown ids are ignored.
+func (s *Server) DropSession(id string) {
+	if session := s.sessions.find(id); session != nil {
+		s.disconnectSession(session)
+	}
+}
+
+func (s *Server) disconnectSession(session *session) {
+	willBeTaken := session.canStillDeliver()
+	waiting, ok := s.removeSession(session, eventEnd, false, disconnectMessage, CauseServer)
+	if !ok {
+		return
+	}
+	why := DropServer
+	if session.peer {
+		why = DropReplaced
+	}
+	if !willBeTaken && waiting > 0 {
+		s.countDropped(why, waiting)
+	}
+	s.stats.cuts.WithLabelValues(string(why)).Inc()
+	session.completeConnect(outcomeEnded)
+}
+
+// canStillDeliver reports whether the queued messages would still be delivered if the session ended now:
+// by a socket, by a connect that is held or being handled, or by the answer to another request. Later
+// requests will not find the session.
+func (s *session) canStillDeliver() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.sock != nil || s.held != nil || s.batches > 0 || s.deadline.IsZero()
+}
+
+func (s *Server) countDropped(why Drop, n int) {
+	s.stats.drops.WithLabelValues(string(why)).Add(float64(n))
+}
+
+// handleDisconnect handles /meta/disconnect. The session ends now. Over HTTP its held
+// connect is completed after this reply is under way: CometD's JavaScript client
+// gives up on its disconnect when the connect is answered first. On a WebSocket it
+// is completed before, as CometD's server does it: that client closes its socket at
+// this reply only if no connect is outstanding, and never later.
+func (x *exchange) handleDisconnect(reply bayeux.Reply) bayeux.Reply {
+	session := x.session
+	if _, ok := x.srv.removeSession(session, eventEnd, false, nil, CauseClient); ok {
+		if x.transport == webSocket {
+			session.completeConnect(outcomeEnded)
+		} else {
+			x.afterReply = append(x.afterReply, func() { session.completeConnect(outcomeEnded) })
+		}
+		x.srv.notifyPeerGone(session, true)
+	}
+	reply.Successful = true
+	return reply
+}
+
+// disconnectMessage tells a client that the server ended its session. It has no id, which is how CometD's
+// clients distinguish it from a reply.
+var disconnectMessage = &outgoing{json: []byte(`{"channel":"` + bayeux.MetaDisconnect + `","successful":true}`)}
+
+// Expire ends the session as if its client had not connected in time. Its held connect, or its next
+// one, is answered with 402 and advice to handshake. Unlike after [Session.Disconnect], the client
+// returns with a new session. Queued messages are lost, and counted with [DropServer]. Listeners
+// get [CauseExpired].
+func (h *Session) Expire() {
+	s, session := h.srv, (*session)(h)
+	waiting, ok := s.removeSession(session, eventExpire, true, nil, CauseExpired)
+	if !ok {
+		return
+	}
+	session.completeConnect(outcomeCut)
+	if waiting > 0 {
+		s.countDropped(DropServer, waiting)
+	}
+	s.stats.cuts.WithLabelValues(string(DropServer)).Inc()
+}

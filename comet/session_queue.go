@@ -1,0 +1,219 @@
+package comet
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/comet/internal/mailbox"
+)
+
+// How messages come into the mailbox of a session, and how answers and replies take them.
+// (Sockets: see session_socket.go.)
+
+// enqueue gives the session a message. It blocks on nothing. A false result means
+// that there was no room for it, and why; nothing has changed then. See Server.handleOverflow.
+func (s *session) enqueue(o *outgoing) (Drop, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.state.isLive() {
+		return "", true
+	}
+	if why, ok := s.checkRoomLocked(o); !ok {
+		return why, false
+	}
+	urgent := o.lazy <= 0 || s.peer
+	s.mailbox.Put(o, len(o.json), urgent)
+	if s.usesReceiptsLocked() {
+		s.mailbox.Evict(s.queueLimits())
+	}
+	s.mailboxChangedLocked()
+	if urgent || s.mailbox.Urgent() {
+		s.wakeDeliveryLocked()
+	} else {
+		s.delayLazyLocked(o.lazy)
+	}
+	return "", true
+}
+
+// pushesLocked reports whether messages leave over a socket as they come.
+func (s *session) pushesLocked() bool { return s.sock != nil && !s.connectOnly }
+
+// writableLocked reports whether the session has something for its socket's writer.
+func (s *session) writableLocked() bool {
+	return s.pushesLocked() && s.mailbox.Urgent() || s.sock != nil && s.mailbox.CanLease()
+}
+
+// deliverableLocked reports whether a connect should be answered now, because of messages.
+func (s *session) deliverableLocked() bool {
+	return !s.pushesLocked() && s.mailbox.Urgent() || s.sock == nil && s.mailbox.HasReleased()
+}
+
+// wakeDeliveryLocked triggers delivery of the queued messages.
+func (s *session) wakeDeliveryLocked() {
+	if s.writableLocked() {
+		s.sock.wakeWriter()
+	}
+	switch {
+	case !s.deliverableLocked():
+	case s.local != nil:
+		s.local.wakeDelivery()
+	case s.batches == 0 || s.follower != nil: // the answers in progress carry nothing for a follower
+		s.completeConnectLocked(outcomeMessages)
+	}
+}
+
+// releaseLocked decides which messages go with an HTTP answer or a reply, lets them leave, and returns
+// them. The slice is valid until the mailbox changes. reply is nil if they go with no reply to a
+// connect or handshake.
+func (s *session) releaseLocked(reply *bayeux.Reply) []*outgoing {
+	s.stopLazyTimerLocked()
+	n := len(s.mailbox.Waiting())
+	switch rule := s.mailbox.Rule(); {
+	case rule == mailbox.ByBatch && reply != nil:
+		n = s.releaseBatchLocked(reply)
+	case rule == mailbox.ByCount:
+		n = s.messageLimit.fitInAnswer(s.mailbox.Waiting())
+		fallthrough
+	default:
+		s.mailbox.Release(n)
+	}
+	if s.follower != nil && reply != nil {
+		s.markReplyLocked(reply, s.mailbox.Waiting()[n:])
+		s.follower.cursors.Answered()
+	}
+	return s.mailbox.Waiting()[:n]
+}
+
+// takeLocked takes the messages for an HTTP answer. It takes none while a socket may give some back.
+func (s *session) takeLocked(reply *bayeux.Reply) []*outgoing {
+	if !s.mailbox.CanTake() {
+		return nil
+	}
+	s.releaseLocked(reply)
+	taken := s.mailbox.Take()
+	s.mailboxChangedLocked()
+	return taken
+}
+
+// takeMessages returns what an HTTP answer, other than to a connect, may carry.
+func (s *session) takeMessages() []*outgoing {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.connectOnly || s.sock != nil || s.usesReceiptsLocked() || s.follower != nil {
+		return nil
+	}
+	return s.takeLocked(nil)
+}
+
+// takeLast takes the queued messages of an ended session for its last connect answer, regardless of
+// the delivery mode.
+func (s *session) takeLast() []*outgoing {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.sock != nil {
+		return nil
+	}
+	if s.follower != nil {
+		s.mailbox.Remove(isMarked) // the answer before may have been lost; the next session brings both
+	}
+	return s.takeLocked(nil)
+}
+
+// takeForHandshake returns the messages queued during the handshake. With the ack extension they are
+// the first batch. Over a socket they stay in the mailbox, for sendHandshakeReply.
+func (s *session) takeForHandshake() []*outgoing {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var reply bayeux.Reply // the real one has the number of the batch already
+	if s.handshakeSocket != nil {
+		return slices.Clone(s.releaseLocked(&reply))
+	}
+	return s.takeLocked(&reply)
+}
+
+// numUndeliveredLocked counts the messages that are not on their way, or not known to have
+// arrived: those that may be lost if the session ends now.
+func (s *session) numUndeliveredLocked() int { return s.mailbox.Len() - s.mailbox.Leased() }
+
+// A lazy message is queued like any other, but does not trigger delivery. It is sent with the next
+// non-lazy message, with any answer that carries the queue, when a held connect times out, or when its
+// own timeout expires. A message gets its laziness from the channels it is published to; the flag is
+// never on the wire. Peer sessions ignore it, because the receiving comet applies its own settings.
+
+// lazyTimer wakes a session to send its lazy messages. Unlike CometD's timer, it is rearmed even after
+// a non-lazy message has flushed the queue.
+type lazyTimer struct {
+	timer *time.Timer
+	due   time.Time // zero if the timer is stopped
+}
+
+// delayLazyLocked lets what is queued wait for at most d.
+func (s *session) delayLazyLocked(d time.Duration) {
+	if s.lazyTimer == nil {
+		s.lazyTimer = new(lazyTimer)
+	}
+	due := time.Now().Add(d)
+	switch l := s.lazyTimer; {
+	case !l.due.IsZero() && !due.Before(l.due):
+		return
+	case l.timer == nil:
+		l.timer, l.due = time.AfterFunc(d, s.lazyDue), due
+	default:
+		l.timer.Reset(d)
+		l.due = due
+	}
+}
+
+// lazyDue is called when the lazy timer fires, which may happen after the message has been sent.
+func (s *session) lazyDue() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if l := s.lazyTimer; !l.due.IsZero() && !time.Now().Before(l.due) {
+		l.due = time.Time{}
+		s.flushLazyLocked()
+	}
+}
+
+// flushLazyLocked makes the queued lazy messages urgent.
+func (s *session) flushLazyLocked() {
+	if s.mailbox.Flush() {
+		s.wakeDeliveryLocked()
+	}
+}
+
+// stopLazyTimerLocked is called when nothing lazy waits any more.
+func (s *session) stopLazyTimerLocked() {
+	if s.lazyTimer != nil {
+		s.lazyTimer.due = time.Time{}
+		s.lazyTimer.timer.Stop()
+	}
+}
+
+// lazyDelay is how long a message may wait for others, 0 when it is not lazy; preset is
+// for channels without a time of their own.
+func (f channelFlags) lazyDelay(preset time.Duration) time.Duration {
+	switch {
+	case !f.lazy:
+		return 0
+	case f.lazyTimeout > 0:
+		return f.lazyTimeout
+	}
+	return max(0, preset)
+}
+
+// parseLazy reads CHANNEL or CHANNEL=TIMEOUT.
+func parseLazy(text string) (name string, timeout time.Duration, err error) {
+	name, after, given := strings.Cut(text, "=")
+	if !bayeux.ValidChannel(name) || bayeux.KindOf(name) != bayeux.Broadcast {
+		return "", 0, fmt.Errorf("%q is not a broadcast channel or pattern", name)
+	}
+	if given {
+		if timeout, err = time.ParseDuration(after); err != nil || timeout < time.Millisecond {
+			return "", 0, fmt.Errorf("%q is not a time like 500ms", after)
+		}
+	}
+	return bayeux.CleanChannel(name), timeout, nil
+}

@@ -1,0 +1,166 @@
+package comet
+
+import (
+	"math"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+)
+
+// backlog counts the bytes queued in all sessions, plus those of large answers that clients have not
+// read yet. (One client can leave many answers unread, each holding all its unacknowledged messages.)
+// Sessions report their share in whole steps, so a session whose queue stays nearly empty never
+// touches the shared counter.
+type backlog struct {
+	max   int64 // fixed after construction
+	bytes atomic.Int64
+}
+
+// backlogStep is the unit in which a session's backlog is counted. The remainder is ignored.
+const backlogStep = 4 << 10
+
+// toBacklogSteps is how many whole steps n bytes are.
+func toBacklogSteps(n int) int { return n / backlogStep }
+
+// fits reports whether the backlog can grow by the given number of steps.
+func (b *backlog) fits(more int) bool {
+	return more <= 0 || b.bytes.Load()+int64(more)*backlogStep <= b.max
+}
+
+// halfFull reports whether durable messages should leave the remaining room to plain ones.
+func (b *backlog) halfFull() bool { return b.bytes.Load() > b.max/2 }
+
+// reserve reserves n bytes for an answer that cannot be written at once. It returns false if the
+// backlog has no room.
+func (b *backlog) reserve(n int) bool {
+	if b.bytes.Add(int64(n)) > b.max {
+		b.bytes.Add(-int64(n))
+		return false
+	}
+	return true
+}
+
+func (b *backlog) release(n int) { b.bytes.Add(-int64(n)) }
+
+// reportDroppedAnswer records that an answer did not fit in the backlog, so its connection is being closed.
+// Its messages count as dropped unless the ack extension will resend them.
+func (s *Server) reportDroppedAnswer(session *session, messages int) {
+	if session == nil || session.usesAcks() {
+		messages = 0
+	}
+	s.countDropped(DropTotalBytes, messages)
+	if suppressed, ok := s.queueWarnings.Allow(time.Now()); ok {
+		s.log.Warn("an answer was not sent: too much waits already", zap.String("reason", string(DropTotalBytes)),
+			zap.Int("messages", messages), zap.Int("suppressed", suppressed))
+	}
+}
+
+// mailboxChangedLocked follows every change in the mailbox's size, and updates the session's share of the
+// backlog. An ended session counts as zero: its messages are sent with its last answer or not at all.
+func (s *session) mailboxChangedLocked() {
+	if s.follower != nil {
+		s.dropStaleLocked()
+		s.scheduleCatchUpLocked()
+	}
+	now := 0
+	if s.state.isLive() {
+		now = toBacklogSteps(s.mailbox.Bytes())
+	}
+	if now != s.backlogSteps {
+		s.srv.backlog.bytes.Add(int64(now-s.backlogSteps) * backlogStep)
+		s.backlogSteps = now
+	}
+}
+
+// timesCapped multiplies a limit by a positive factor without overflowing, which on 32 bits takes only
+// 128 MiB times 16. The result is less than math.MaxInt.
+func timesCapped(limit, factor int) int {
+	if limit > (math.MaxInt-1)/factor {
+		return math.MaxInt - 1
+	}
+	return limit * factor
+}
+
+// queueLimits returns how many messages and bytes the session's mailbox may hold.
+func (s *session) queueLimits() (messages, bytes int) {
+	c := &s.srv.cfg
+	if s.peer {
+		return timesCapped(c.MaxQueue, c.PeerQueueFactor), timesCapped(c.MaxQueueBytes, c.PeerQueueFactor)
+	}
+	return c.MaxQueue, c.MaxQueueBytes
+}
+
+// checkRoomLocked tells whether there is room for one more message. A message larger
+// than the byte limit passes when nothing else is there. What was sent and not
+// acknowledged takes room: a client that never acknowledges, or names an old number
+// again and again, fills it (CVE-2025-53114).
+func (s *session) checkRoomLocked(o *outgoing) (Drop, bool) {
+	if !s.canReadLocked(o) {
+		return DropUnreadable, false
+	}
+	if !s.fitsSizeLimitLocked(o) {
+		return DropTooLarge, false
+	}
+	maxMessages, maxBytes := s.queueLimits()
+	messages, bytes := s.mailbox.Len(), s.mailbox.Bytes()
+	if s.usesReceiptsLocked() {
+		messages, bytes = s.mailbox.Unwritten() // the others are evicted to make room
+	}
+	unacked := s.mailbox.Unacknowledged()
+	switch {
+	case messages >= maxMessages && unacked:
+		return DropUnackedMessages, false
+	case messages >= maxMessages:
+		return DropQueueMessages, false
+	case bytes > 0 && bytes+len(o.json) > maxBytes && unacked:
+		return DropUnackedBytes, false
+	case bytes > 0 && bytes+len(o.json) > maxBytes:
+		return DropQueueBytes, false
+	case !s.peer && !s.srv.backlog.fits(toBacklogSteps(bytes+len(o.json))-s.backlogSteps):
+		return DropTotalBytes, false
+	}
+	return "", true
+}
+
+// handleOverflow handles a message that did not fit in a session's queue. It drops the message or cuts the
+// session, according to FullQueue. The ack extension promises delivery, so with it a message is
+// dropped only if it is too large for the client, or unreadable.
+func (s *Server) handleOverflow(session *session, why Drop, o *outgoing) (cut bool) {
+	if why == DropUnreadable {
+		s.dropUnreadable(session, o)
+		return false
+	}
+	if why == DropTooLarge {
+		s.reportTooLarge(session, o.largeOrSize())
+		return false
+	}
+	if s.cfg.FullQueue == FullQueueDrop && !session.usesAcks() {
+		s.countDropped(why, 1)
+		if suppressed, ok := s.queueWarnings.Allow(time.Now()); ok {
+			s.log.Warn("messages dropped: a queue is full", zap.String("reason", string(why)),
+				zap.String("session", shortID(session.id)), zap.Bool("peer", session.peer), zap.Int("suppressed", suppressed))
+		}
+		return false
+	}
+	s.cutSession(session, why)
+	return true
+}
+
+// cutSession ends a session whose queue is full. Its client is told to handshake when it
+// comes next; a socket that it does not read is closed.
+func (s *Server) cutSession(session *session, why Drop) {
+	waiting, ok := s.removeSession(session, eventEnd, true, nil, CauseQueue)
+	if !ok {
+		return
+	}
+	session.completeConnect(outcomeCut)
+	if k := session.socket(); k != nil {
+		k.closeSuperseded()
+	}
+	s.countDropped(why, waiting+1)
+	s.stats.cuts.WithLabelValues(string(why)).Inc()
+	s.log.Warn("session cut: its queue is full", zap.String("reason", string(why)),
+		zap.String("session", shortID(session.id)), zap.Bool("peer", session.peer), zap.Int("messages", waiting))
+	s.notifyPeerGone(session, false)
+}

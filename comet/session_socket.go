@@ -1,0 +1,148 @@
+package comet
+
+import (
+	"time"
+
+	"github.com/halleycomet/halley/bayeux"
+)
+
+// How a session and a socket find and leave each other. The lock order is
+// session, then socket.
+
+// bindSocket makes k the socket of the session. An older one stops at once, between
+// two frames or in the middle of one (which then never arrives as a message), and
+// what it had not sent goes out through k: nothing is lost and nothing doubled.
+func (s *session) bindSocket(k *socket) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.sock == k || !s.state.isLive() {
+		return
+	}
+	if s.sock != nil {
+		if s.held != nil && s.held.sock == s.sock {
+			s.completeConnectLocked(outcomeReplaced)
+		}
+		s.sock.closeSuperseded()
+		s.leaveSocketLocked()
+	}
+	s.sock = k
+	k.setSession(s)
+	s.pauseCursorsLocked()
+	s.wakeDeliveryLocked()
+}
+
+// setHandshakeSocket notes the socket of the handshake.
+func (s *session) setHandshakeSocket(k *socket) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.handshakeSocket = k
+}
+
+// leftHandshakeSocketLocked reports whether the client is sending its first connect over k after a handshake on
+// another socket. Messages sent on that socket may be lost, including subscribes. CometD's clients
+// subscribe once per session, so the client needs a new session. The old one accepts other messages
+// until it expires, because Faye's client resends unanswered messages and discards any that are then
+// refused.
+func (s *session) leftHandshakeSocketLocked(k *socket) bool {
+	return s.state == StateHandshaken && s.handshakeSocket != nil && k != nil && s.handshakeSocket != k && !s.peer
+}
+
+// unbindSocket detaches the session from k, which has closed or now serves another session. A connect held
+// on k is dropped, and the session's expiry deadline is set.
+func (s *session) unbindSocket(k *socket) { s.detachSocket(k, outcomeClientGone) }
+
+// releaseSocket lets another session have k. Its client may still wait for a connect that is held there, so that is answered.
+func (s *session) releaseSocket(k *socket) { s.detachSocket(k, outcomeTimeout) }
+
+// holdsConnectOn reports whether the session has a connect held on k.
+func (s *session) holdsConnectOn(k *socket) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.held != nil && s.held.sock == k
+}
+
+func (s *session) detachSocket(k *socket, why outcome) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.sock != k {
+		return
+	}
+	s.leaveSocketLocked()
+	k.setSession(nil)
+	if s.held != nil && s.held.sock == k {
+		s.completeConnectLocked(why)
+	}
+	if s.deadline.IsZero() && s.held == nil {
+		s.deadline = time.Now().Add(s.lifetimeLocked())
+	}
+	s.wakeDeliveryLocked()
+}
+
+// leaveSocketLocked forgets the socket and its unsent reply.
+func (s *session) leaveSocketLocked() {
+	s.sock = nil
+	s.mailbox.ConnectionLost()
+	s.pauseCursorsLocked()
+}
+
+// sendConnectReplyLocked sends the session's messages and then a connect reply over its socket.
+func (s *session) sendConnectReplyLocked(reply bayeux.Reply) {
+	s.releaseLocked(&reply)
+	s.mailbox.SetReply(asOutgoing(&reply), 0)
+	s.sock.wakeWriter()
+}
+
+// sendHandshakeReply sends a handshake reply and then the messages of takeForHandshake over k, which
+// becomes the session's socket.
+func (s *session) sendHandshakeReply(k *socket, reply bayeux.Reply, messages []*outgoing) {
+	s.mu.Lock()
+	s.mailbox.SetReply(asOutgoing(&reply), len(messages))
+	s.mu.Unlock()
+	s.bindSocket(k)
+}
+
+// leaseFrames returns the frames that k may send now, in buf. If there are any, k's writer has a lease until
+// it calls endLease.
+func (s *session) leaseFrames(k *socket, buf []*outgoing) []*outgoing {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b := &s.mailbox
+	if s.sock != k || !s.writableLocked() {
+		return buf[:0]
+	}
+	s.dropTooLargeLocked()
+	if s.pushesLocked() && b.Urgent() {
+		s.stopLazyTimerLocked()
+		b.Release(len(b.Waiting()))
+	}
+	frames := b.Lease(buf[:0])
+	if n := s.srv.cfg.WebSocketMessagesPerFrame; n != 1 && !s.usesReceiptsLocked() {
+		size := joinedSize
+		if s.messageLimit != nil {
+			size = min(size, s.messageLimit.max)
+		}
+		return joinFrames(frames, n, size)
+	}
+	return frames
+}
+
+// markWritten notes that the next n messages of the lease were written, and that more will follow.
+func (s *session) markWritten(n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mailbox.Written(n)
+	s.mailboxChangedLocked()
+}
+
+// endLease ends a lease, of which n more messages were written.
+func (s *session) endLease(n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mailbox.Written(n)
+	if lost := s.mailbox.EndLease(); lost > 0 {
+		s.srv.reportLostOnLink(s, lost)
+	}
+	s.mailboxChangedLocked()
+	s.wakeDeliveryLocked()
+	s.closeIfSentLocked()
+}

@@ -1,0 +1,359 @@
+package comet
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/fasthttp/websocket"
+	"github.com/valyala/fasthttp"
+
+	"github.com/halleycomet/halley/internal/net/netpoll"
+	"github.com/halleycomet/halley/internal/net/wsframe"
+	"github.com/halleycomet/halley/internal/net/wsframe/wsframetest"
+	"github.com/halleycomet/halley/internal/test/testenv"
+)
+
+const upgradeRequest = "GET /cometd HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n" +
+	"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"
+
+// hearFrame reads the payload of one frame.
+func hearFrame(tb testing.TB, r *bufio.Reader) string {
+	tb.Helper()
+	_, payload, err := wsframetest.Read(r)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return string(payload)
+}
+
+// Frames may come with the request for the upgrade, and byte by byte.
+func TestFramesInPieces(t *testing.T) {
+	bothWays(t, func(t *testing.T, start func(*testing.T, func(*Config)) *fixture) {
+		f := start(t, nil)
+		conn, r := f.raw()
+		shake := wsframetest.Frame(wsframe.OpText, true, []byte(`[{"channel":"/meta/handshake","id":"1"}]`), true)
+		conn.Write(append([]byte(upgradeRequest), append(shake, shake[:7]...)...))
+		if resp, err := http.ReadResponse(r, nil); err != nil || resp.StatusCode != 101 {
+			t.Fatal(resp, err)
+		}
+		mustHold(t, hearFrame(t, r), `"successful":true`)
+		for _, b := range shake[7:] {
+			conn.Write([]byte{b})
+		}
+		mustHold(t, hearFrame(t, r), `"successful":true`)
+		parts := [][]byte{wsframetest.Frame(wsframe.OpText, false, []byte("["), true), wsframetest.Frame(wsframe.OpPing, true, []byte("now"), true), wsframetest.Frame(wsframe.OpContinuation, false, nil, true), wsframetest.Frame(wsframe.OpContinuation, true, []byte("]"), true)}
+		conn.Write(bytes.Join(parts, nil))
+		mustBe(t, hearFrame(t, r), "now")
+		mustBe(t, hearFrame(t, r), "[]")
+	})
+}
+
+// A client that asks and does not listen is not read any more; when it listens again
+// it gets every reply.
+func TestThrottledSocketGoesOn(t *testing.T) {
+	testenv.Heavy(t)
+	bothWays(t, func(t *testing.T, start func(*testing.T, func(*Config)) *fixture) {
+		f := start(t, func(c *Config) { c.WebSocketPermessageDeflate, c.WriteTimeout = false, time.Hour })
+		c := f.ws()
+		raw := c.NetConn().(*net.TCPConn)
+		raw.SetWriteBuffer(32 << 10)
+		ask := wsframetest.Frame(wsframe.OpText, true, []byte("["+strings.Repeat("{},", 2000)+"{}]"), true)
+		asked, rest := 0, []byte(nil)
+		for end := time.Now().Add(patience); !f.throttled(); {
+			if asked*len(ask) > 64<<20 || time.Now().After(end) { // more than the kernel's buffers hold, or no progress
+				t.Fatalf("not throttled after %d frames", asked)
+			}
+			if len(rest) == 0 {
+				rest, asked, end = ask, asked+1, time.Now().Add(patience)
+			}
+			raw.SetWriteDeadline(time.Now().Add(10 * time.Millisecond))
+			n, err := raw.Write(rest)
+			rest = rest[n:]
+			if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Fatal(err)
+			}
+		}
+		for k := range f.sockets() {
+			k.mu.Lock()
+			if k.unsent > 2*replyLimit+readChunk*100 { // with those to what was read at once
+				t.Errorf("%d bytes of replies wait", k.unsent)
+			}
+			k.mu.Unlock()
+		}
+		raw.SetWriteDeadline(time.Time{})
+		go raw.Write(rest)
+		for range asked {
+			if got := c.hear(); strings.Count(got, `"successful":false`) != 2001 {
+				t.Fatalf("%.100s…", got)
+			}
+		}
+	})
+}
+
+// throttled tells whether a socket is not read because its replies are not.
+func (f *fixture) throttled() bool {
+	for k := range f.sockets() {
+		k.mu.Lock()
+		throttled := k.throttledLocked() && (k.stalled != nil && !k.reading || k.unthrottled != nil)
+		k.mu.Unlock()
+		if throttled {
+			return true
+		}
+	}
+	return false
+}
+
+// A socket on which no frame comes is closed; a ping is enough to keep it.
+//
+// Serial: each ping must come within the real timeout.
+func TestIdleSocketsEnd(t *testing.T) {
+	bothWays(t, func(t *testing.T, start func(*testing.T, func(*Config)) *fixture) {
+		t.Parallel()
+		f := start(t, func(c *Config) {
+			c.Timeout = 100 * time.Millisecond
+			c.WebSocketIdleTimeout = testenv.Bound(500 * time.Millisecond)
+			c.SweepPeriod = 10 * time.Millisecond
+		})
+		silent, pinging := f.ws(), f.ws()
+		pongs := make(chan struct{}, 1)
+		pinging.SetPongHandler(func(string) error { pongs <- struct{}{}; return nil })
+		go pinging.ReadMessage()
+		ended := make(chan struct{})
+		go func() { silent.ReadMessage(); close(ended) }()
+		tick := time.NewTicker(50 * time.Millisecond)
+		defer tick.Stop()
+		for over, after := false, 0; after < 20; { // and a second more
+			select {
+			case <-ended:
+				over, ended = true, nil
+			case <-tick.C:
+			}
+			if over {
+				after++
+			}
+			if err := pinging.WriteControl(websocket.PingMessage, nil, noDeadline); err != nil {
+				t.Fatal(err)
+			}
+			receive(t, "a pong", pongs)
+		}
+		if n := len(f.sockets()); n != 1 {
+			t.Errorf("%d sockets", n)
+		}
+	})
+}
+
+// In a server with settings of its own, which closes hijacked connections when their
+// handler returns, sockets serve all the same.
+func TestSocketInAnotherServer(t *testing.T) {
+	s := testServer(t, time.Second)
+	ctx, cancel := context.WithCancel(context.Background())
+	ran := make(chan error, 1)
+	go func() { ran <- s.Run(ctx) }()
+	ln, err := net.Listen("tcp4", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := &fasthttp.Server{Handler: s.Handler}
+	served := make(chan error, 1)
+	go func() { served <- server.Serve(ln) }()
+	f := &fixture{Server: s, tb: t, dial: func() (net.Conn, error) { return net.Dial("tcp4", ln.Addr().String()) }}
+	c, other := f.ws().shake("/b"), f.ws().shake()
+	other.say(`[{"channel":"/b","clientId":"%","data":1}]`)
+	mustBe(t, c.hear(), `[{"channel":"/b","data":1}]`)
+	c.WriteControl(websocket.CloseMessage, websocket.FormatCloseMessage(1000, ""), noDeadline)
+	if code := c.closed(); code != 1000 {
+		t.Errorf("closed with %d", code)
+	}
+	eventually(t, "one socket", func() bool { return len(f.sockets()) == 1 })
+	cancel()
+	if code := other.closed(); code != 1001 {
+		t.Errorf("closed with %d", code)
+	}
+	if err := receive(t, "the end of Run", ran); err != nil {
+		t.Error(err)
+	}
+	server.Shutdown()
+	<-served
+}
+
+// pipes is a listener whose connections hold nothing between their ends.
+type pipes chan net.Conn
+
+func (p pipes) dial() (net.Conn, error) {
+	client, server := net.Pipe()
+	p <- server
+	return client, nil
+}
+
+func (p pipes) Accept() (net.Conn, error) {
+	if conn, ok := <-p; ok {
+		return conn, nil
+	}
+	return nil, net.ErrClosed
+}
+
+func (p pipes) Close() (err error) {
+	defer func() {
+		if recover() != nil {
+			err = net.ErrClosed // closed before
+		}
+	}()
+	close(p)
+	return nil
+}
+
+func (p pipes) Addr() net.Addr { return &net.UnixAddr{Name: "pipes", Net: "unix"} }
+
+// A client that pings and never reads fills nothing: of its pongs only the newest
+// waits, and when none has left for the write timeout it is closed.
+func TestPingsWithoutReading(t *testing.T) {
+	testenv.Heavy(t)
+	ln := make(pipes)
+	f := startOn(t, ln, ln.dial, func(c *Config) { c.WriteTimeout = shortWriteTimeout }, nil)
+	c := f.ws().shake()
+	var k *socket
+	for k = range f.sockets() {
+		break
+	}
+	eventually(t, "what was said so far has left", func() bool {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		return k.unsent == 0
+	})
+	frame := make([]byte, 0, 256<<10)
+	for len(frame)+131 <= cap(frame) {
+		frame = append(frame, 0x89, 0x80|125, 0, 0, 0, 0)
+		frame = append(frame, make([]byte, 125)...)
+	}
+	raw := c.NetConn()
+	raw.SetWriteDeadline(time.Now().Add(patience))
+	for {
+		_, err := raw.Write(frame)
+		k.mu.Lock()
+		waiting, size, pong := len(k.replies), k.unsent, len(k.pong)
+		k.mu.Unlock()
+		if waiting > 0 || size > 0 || pong > 2+wsframe.MaxControl {
+			t.Fatalf("%d bytes of %d wait, and a pong of %d", waiting, size, pong)
+		}
+		if err == nil {
+			continue
+		}
+		if timeout := net.Error(nil); errors.As(err, &timeout) && timeout.Timeout() {
+			t.Fatal("never closed")
+		}
+		break
+	}
+	eventually(t, "the socket gone", func() bool { return len(f.sockets()) == 0 })
+}
+
+// A client that pings and reads gets each pong, also amid its messages.
+func TestPingsOfAReader(t *testing.T) {
+	testenv.Heavy(t)
+	f := startTCP(t, nil)
+	c := f.ws().shake("/b")
+	publisher := f.connected()
+	pongs := make(chan string, 1)
+	c.SetPongHandler(func(data string) error { pongs <- data; return nil })
+	for i := range 100 {
+		data := string(rune('0' + i))
+		c.WriteControl(websocket.PingMessage, []byte(data), noDeadline)
+		publish(f, publisher, "/b", i)
+		c.say(`[]`) // answered after the pong
+		for c.hear() != `[]` {
+		}
+		mustBe(t, receive(t, "the pong", pongs), data)
+	}
+}
+
+// A client must read a whole chunk within the write timeout; a byte now and then is not enough.
+func TestWriteProgress(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		read  int // bytes per second
+		frame int // bytes
+		alive bool
+	}{
+		{"trickle", 100, 120, false},
+		{"trickle of a large frame", 100, 2 * writeChunk, false},
+		{"just too slow", writeChunk/10 - 500, 120, false},
+		{"slow", writeChunk / 9, 120, true},
+		{"slow, large frames", writeChunk / 9, writeChunk, true},
+		{"fast", 1 << 20, 120, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				server, client := net.Pipe()
+				defer client.Close()
+				k := newSocket(testServer(t, 10*time.Second), server, false, false)
+				for k.unsent < 16*writeChunk {
+					k.queueFrame(make([]byte, c.frame))
+				}
+				read := make(chan struct{})
+				go func() {
+					defer close(read)
+					buf := make([]byte, c.read)
+					for {
+						if _, err := io.ReadFull(client, buf); err != nil {
+							return
+						}
+						time.Sleep(time.Second) // of the bubble
+					}
+				}()
+				time.Sleep(25 * time.Second)
+				if alive := !k.isClosing(); alive != c.alive {
+					t.Errorf("alive: %v", alive)
+				}
+				k.abort()
+				client.Close()
+				<-read
+			})
+		})
+	}
+}
+
+// With non-blocking writes, only the time spent stalled counts towards the write timeout.
+func TestWriteProgressOfParkedSockets(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		takes   int // bytes per second
+		seconds int // without room
+		room    bool
+		alive   bool
+	}{
+		{"nothing", 0, 25, false, false},
+		{"trickle", 100, 25, false, false},
+		{"just too slow", writeChunk/10 - 500, 25, false, false},
+		{"slow", writeChunk / 9, 25, false, true},
+		{"a little at a time", 100, 5, true, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := &inFlightWrite{progress: writeProgress{timeout: 10 * time.Second}}
+				f.recordStall(0, netpoll.ErrAgain)
+				for n := 0; n < c.seconds && f.progress.timeLeft() > 0; n++ {
+					time.Sleep(time.Second) // of the bubble
+					if !c.room {
+						f.recordStall(c.takes, netpoll.ErrAgain)
+						continue
+					}
+					f.recordStall(c.takes, nil)
+					time.Sleep(time.Minute)
+					f.recordStall(0, netpoll.ErrAgain)
+				}
+				if alive := f.progress.timeLeft() > 0; alive != c.alive {
+					t.Errorf("alive: %v", alive)
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,293 @@
+package comet
+
+import (
+	"errors"
+	"io"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/internal/net/contain"
+	"github.com/halleycomet/halley/internal/net/netpoll"
+	"github.com/halleycomet/halley/internal/net/wsframe"
+	"github.com/halleycomet/halley/internal/sleep"
+)
+
+const (
+	// readChunk is the size in bytes of the read buffers that parked sockets borrow while they have
+	// data.
+	readChunk = 16 << 10
+	// waitChunk is the size of a blocking reader's buffer.
+	waitChunk = 2 << 10
+	// freeHandshakes is how many handshakes on one socket are handled at once. Each further one waits for
+	// handshakePause.
+	freeHandshakes = 100
+	handshakePause = 100 * time.Millisecond
+)
+
+var readBuffers = sync.Pool{New: func() any { return new([readChunk]byte) }}
+
+// readAvailable is the reader of a parked socket: it reads until nothing is there.
+func (k *socket) readAvailable() {
+	buf := readBuffers.Get().(*[readChunk]byte)
+	for more := true; more; {
+		n, err := k.polled.TryRead(buf[:])
+		more = k.handleInput(buf[:n], err) && k.keepReading(n == readChunk, errors.Is(err, netpoll.ErrAgain))
+	}
+	readBuffers.Put(buf)
+	k.closeIfDone()
+}
+
+// keepReading reports whether a parked socket's reader should continue. If not, it rearms the poller
+// as needed.
+func (k *socket) keepReading(full, nothing bool) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if nothing {
+		k.peerClosed = false // not EOF after all
+	}
+	if !k.readClosed && (k.peerClosed || full && !k.throttledLocked()) {
+		return true
+	}
+	k.reading = false
+	k.armLocked()
+	return false
+}
+
+// readBlocking is the reader of a socket that cannot be parked.
+func (k *socket) readBlocking() {
+	buf := make([]byte, waitChunk)
+	for {
+		k.waitWhileThrottled()
+		n, err := k.conn.Read(buf)
+		if !k.handleInput(buf[:n], err) {
+			break
+		}
+	}
+	k.closeIfDone()
+}
+
+// waitWhileThrottled blocks while the unsent replies exceed replyLimit, unless the client has hung up.
+func (k *socket) waitWhileThrottled() {
+	if end := k.throttleEnd(); end != nil {
+		<-end
+	}
+}
+
+// throttleEnd returns a channel that is closed when reading may resume, or nil if there is no need to
+// wait.
+func (k *socket) throttleEnd() chan struct{} {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if !k.throttledLocked() || k.readClosed || k.peerClosed {
+		return nil
+	}
+	if k.unthrottled == nil {
+		k.unthrottled = make(chan struct{})
+	}
+	return k.unthrottled
+}
+
+// handleInput handles what was read, and is false when the reader has ended.
+func (k *socket) handleInput(p []byte, err error) bool {
+	for len(p) > 0 && k.takesFrames() {
+		var got wsframe.Message
+		var violation error
+		got, p, violation = k.nextFrame(p)
+		if violation != nil {
+			k.refuseBytes(violation)
+			break
+		}
+		if got.Op != 0 {
+			k.receiveFrame(got)
+		}
+		if len(p) > 0 {
+			k.waitWhileThrottled() // compressed, one read holds a hundred full messages
+		}
+	}
+	if err == nil || errors.Is(err, netpoll.ErrAgain) {
+		return k.continueReading()
+	}
+	k.readEnded()
+	return false
+}
+
+// nextFrame is the decoder's Next, with a panic as an error.
+func (k *socket) nextFrame(p []byte) (got wsframe.Message, rest []byte, err error) {
+	defer contain.Recover(&err)
+	return k.decoder.Next(p)
+}
+
+// takesFrames reports whether input is still parsed as frames.
+func (k *socket) takesFrames() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return !k.readClosed && !k.discardInput
+}
+
+// continueReading reports whether to continue reading. If not, it marks the reader as stopped.
+func (k *socket) continueReading() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.readClosed {
+		k.reading = false
+	}
+	return !k.readClosed
+}
+
+// readEnded stops the reader at EOF. A pending close frame is still sent, whichever side began the
+// close.
+func (k *socket) readEnded() {
+	if session := k.currentSession(); session != nil {
+		session.unbindSocket(k)
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.readClosed, k.reading = true, false
+	if k.closeFrame == nil || k.writeClosed {
+		k.abortLocked()
+	}
+}
+
+// refuseBytes answers a framing violation, or a panic of a parser. Further input is discarded until the
+// client closes too.
+func (k *socket) refuseBytes(violation error) {
+	switch fault, panicked := errors.AsType[*contain.Panic](violation); {
+	case panicked:
+		k.srv.parserPanicked(k.conn.RemoteAddr(), fault)
+		k.close(wsframe.InternalError, "internal error")
+	case k.isClosing():
+	case errors.Is(violation, wsframe.ErrTooLarge):
+		k.srv.refuseFrame(k, RefusedTooLarge, wsframe.TooLarge, "")
+	default:
+		k.srv.countRefusal(RefusedFrame, zap.Error(violation), zap.Stringer("remote", k.conn.RemoteAddr()))
+		k.close(wsframe.ProtocolError, "")
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.discardInput = true
+}
+
+// receiveFrame handles a whole message or control frame.
+func (k *socket) receiveFrame(got wsframe.Message) {
+	if !k.noteFrame() && got.Op != wsframe.OpClose {
+		return // ignore everything until the client's close frame or the timeout
+	}
+	switch got.Op {
+	case wsframe.OpPing:
+		k.queuePong(wsframe.AppendFrame(nil, wsframe.Fin|wsframe.OpPong, got.Payload))
+	case wsframe.OpPong:
+		if session := k.currentSession(); session != nil && session.peer {
+			session.handleReceipt(string(got.Payload))
+		}
+	case wsframe.OpClose:
+		if wsframe.IsMoved(got.Payload) && k.handleMovedClose() {
+			return
+		}
+		code := wsframe.CodeOf(got.Payload)
+		if code == wsframe.TooLarge {
+			k.handleTooLargeClose()
+		}
+		k.close(code, "")
+		k.closeRead()
+	case wsframe.OpBinary:
+		k.srv.refuseFrame(k, RefusedBinary, wsframe.Unsupported, "binary messages are not supported")
+	case wsframe.OpText:
+		if fault := k.receiveText(got); fault != nil {
+			k.refuseBytes(fault)
+		}
+	}
+}
+
+// noteFrame records that the client is alive, and reports whether its frames are still handled.
+func (k *socket) noteFrame() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.lastFrame = time.Now()
+	return !k.writeClosed && k.closeFrame == nil
+}
+
+// closeRead ends the reading after the client's close frame.
+func (k *socket) closeRead() {
+	if session := k.currentSession(); session != nil {
+		session.unbindSocket(k)
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.readClosed = true
+}
+
+// receiveText handles a message, decompressed within the limit. The error is a panic in inflating or
+// parsing it, where no lock is held; one in handling its messages does not get past Server.handleFrame.
+func (k *socket) receiveText(got wsframe.Message) (fault error) {
+	defer contain.Recover(&fault)
+	limit := k.decoder.Limit
+	if !got.Deflated {
+		k.srv.parseFrame(k, got.Payload)
+		return nil
+	}
+	err := wsframe.Inflate(got.Payload, limit, func(payload []byte) {
+		if len(payload) > limit {
+			k.srv.refuseFrame(k, RefusedTooLarge, wsframe.TooLarge, "message too large")
+			return
+		}
+		k.srv.parseFrame(k, payload)
+	})
+	if err != nil {
+		k.srv.refuseFrame(k, RefusedJSON, wsframe.InvalidPayload, "not decompressible")
+	}
+	return nil
+}
+
+// paceHandshake slows down a client that handshakes over and over. Each handshake leaves a session behind
+// until it expires, and a balancer counts only the upgrade.
+func (k *socket) paceHandshake() {
+	if k.handshakes < freeHandshakes {
+		k.handshakes++
+		return
+	}
+	sleep.For(k.srv.life, handshakePause)
+}
+
+// isIdleSince tells whether the client has sent nothing since then.
+func (k *socket) isIdleSince(since time.Time) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.lastFrame.Before(since)
+}
+
+// startReading starts the reading, with what was read already.
+func (k *socket) startReading(first []byte) {
+	if k.polled == nil {
+		go func() {
+			if k.handleInput(first, nil) {
+				k.readBlocking()
+			} else {
+				k.closeIfDone()
+			}
+		}()
+		return
+	}
+	if k.handleInput(first, nil) {
+		k.keepReading(false, false)
+	}
+	k.closeIfDone()
+}
+
+// readBuffered takes what conn has read ahead.
+func readBuffered(conn io.Reader, deadline func(time.Time) error) []byte {
+	if deadline(longAgo) != nil {
+		return nil
+	}
+	var all []byte
+	for {
+		var p [512]byte
+		n, err := conn.Read(p[:])
+		all = append(all, p[:n]...)
+		if err != nil {
+			_ = deadline(time.Time{})
+			return all
+		}
+	}
+}
