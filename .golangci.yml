@@ -18,6 +18,7 @@ linters:
     - durationcheck
     - errcheck
     - errorlint
+    - forbidigo
     - gocheckcompilerdirectives
     - govet
     - ineffassign
@@ -46,6 +47,10 @@ linters:
       # An error is wrapped (%w) where a caller may ask for it, and only told (%v)
       # where what lies beneath is nobody's business. Which of them is a decision.
       errorf: false
+    forbidigo:
+      forbid:
+        - pattern: ^synctest\.Test$
+          msg: use testenv.Bubble, which does not crash the race detector
     misspell:
       ignore-rules:
         # "again", of which there may be several.

@@ -8,11 +8,11 @@ import (
 	"net/http/httputil"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/halleycomet/halley/internal/net/seam"
 	"github.com/halleycomet/halley/internal/test/memnet"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
 	"github.com/valyala/fasthttp"
 )
@@ -90,7 +90,7 @@ func (v virtualNet) talk(handler http.HandlerFunc) *duplexConn {
 
 func inVirtualTime(t *testing.T, test func(*testing.T, virtualNet)) {
 	t.Helper()
-	t.Parallel()
+	testenv.Heavy(t) // a bubble would take a processor from the tests in real time
 	new(fasthttp.ResponseHeader).Header() // starts the clock of the Date header, which never ends, outside the bubble
-	synctest.Test(t, func(t *testing.T) { test(t, virtualNet{t, memnet.New(time.Millisecond)}) })
+	testenv.Bubble(t, func(t *testing.T) { test(t, virtualNet{t, memnet.New(time.Millisecond)}) })
 }

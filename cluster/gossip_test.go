@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"go.uber.org/zap/zapcore"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func key(b byte) []byte { return []byte(strings.Repeat(string(rune(b)), 16)) }
@@ -169,7 +171,7 @@ func TestKill(t *testing.T) {
 
 // A kill message is ignored if it is malformed, names another incarnation, or the node has no OnKill.
 func TestKillAffectsOnlyTheNamedIncarnation(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		c, err := New(testConfig("a", "a2"))
 		if err != nil {
 			t.Fatal(err)

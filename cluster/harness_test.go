@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -40,7 +39,7 @@ func newNetwork() *network {
 func bubble(t *testing.T, test func(*testing.T, *network)) {
 	t.Helper()
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) { test(t, newNetwork()) })
+	testenv.Bubble(t, func(t *testing.T) { test(t, newNetwork()) })
 }
 
 const gossipPort = 7946

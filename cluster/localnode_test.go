@@ -5,10 +5,12 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestAnnounce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		s := newLocalNode(tableNode("a", "1", 1))
 		ctx, cancel := context.WithCancel(t.Context())
 		type told struct {

@@ -2,11 +2,12 @@ package cluster
 
 import (
 	"testing"
-	"testing/synctest"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestLinesKeepTheirLevels(t *testing.T) {
@@ -35,7 +36,7 @@ func TestLinesKeepTheirLevels(t *testing.T) {
 
 // A flood of one class of lines is limited and counted, and silences no other class.
 func TestLogLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		core, seen := observer.New(zapcore.InfoLevel)
 		l := newGossipLog(zap.New(core), &counters{})
 		for range 100 {

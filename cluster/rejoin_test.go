@@ -8,12 +8,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // fakeRejoiner is a rejoiner with fake lookups and dials.
@@ -87,7 +88,7 @@ func (s *fakeRejoiner) dialled() map[string]int {
 
 func TestRejoinerNeverGivesUpAndResolvesAnew(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		s := newFakeRejoiner("seed.example:7946", "10.0.0.9:1000", "10.0.0.1:7946")
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
@@ -176,7 +177,7 @@ func TestRejoinerLogsAMissingNodeOnce(t *testing.T) {
 }
 
 func TestRejoinerLeavesStrangersAloneForAWhile(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		// A seed behind address translation: it answers, and is a member elsewhere.
 		s := newFakeRejoiner("192.0.2.1:1")
 		s.nonMembers = map[string]time.Time{}

@@ -23,6 +23,7 @@ import (
 	"github.com/halleycomet/halley/internal/net/seam"
 	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/memstore"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // world is comets that share a store, and their clients, in virtual time. The channels below /d are durable.
@@ -36,9 +37,9 @@ type world struct {
 }
 
 func inWorld(t *testing.T, test func(*world)) {
-	t.Parallel()
+	testenv.Heavy(t) // a bubble would take a processor from the tests in real time
 	_ = new(fasthttp.ResponseHeader).Header() // starts fasthttp's clock outside the bubble
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Minute) }) // for fasthttp's workers to end
 		test(&world{T: t, network: memnet.New(0), log: memstore.New()})
 	})

@@ -7,12 +7,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/valyala/fasthttp/fasthttputil"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // channel returns the channel with this name, or fails the test.
@@ -157,7 +157,7 @@ func inBubble(t *testing.T, body func(t *testing.T, s *Server)) {
 
 func inBubbleOf(t *testing.T, change func(*Config), body func(t *testing.T, s *Server)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		cfg := testConfig()
 		change(&cfg)
 		s, err := New(cfg)

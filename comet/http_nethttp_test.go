@@ -16,6 +16,7 @@ import (
 
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/net/wsframe/wsframetest"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
 
@@ -268,7 +269,7 @@ func TestShutdownOfNetHTTP(t *testing.T) {
 
 // Run returns only when the last answer has been written.
 func TestRunWaitsForServeHTTP(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		s := testServer(t, patience)
 		body, send := io.Pipe()
 		w := httptest.NewRecorder()

@@ -8,7 +8,6 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -190,7 +189,7 @@ func TestPollSlowly(t *testing.T) {
 		{"too slow", 1500 * time.Millisecond, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
 				server, client := net.Pipe()
 				defer client.Close()
 				var ctx fasthttp.RequestCtx

@@ -18,6 +18,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/net/netpoll"
 	"github.com/halleycomet/halley/internal/net/wsframe"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // clientText is a text message as a client sends it.
@@ -49,8 +50,8 @@ func (k *socket) unsentBytes() int {
 
 // Each of these compressed frames is worth 300 KB of replies, and one read holds them all.
 func TestCompressedBatchesLeaveFewReplies(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Heavy(t)
+	testenv.Bubble(t, func(t *testing.T) {
 		k := deafSocket(t)
 		flood := bytes.Repeat(clientText(true, batchOf(2000, `{"channel":"/meta/connect"}`)), 10)
 		handled := make(chan struct{})
@@ -77,8 +78,8 @@ func TestCompressedBatchesLeaveFewReplies(t *testing.T) {
 }
 
 func TestHandshakesOnOneSocketArePaced(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Heavy(t)
+	testenv.Bubble(t, func(t *testing.T) {
 		k := deafSocket(t)
 		go k.handleInput(bytes.Repeat(clientText(false, `{"channel":"/meta/handshake"}`), 150), nil)
 		for _, step := range []struct {
@@ -202,7 +203,7 @@ func FuzzSocket(f *testing.F) {
 	}
 
 	f.Fuzz(func(t *testing.T, ext, messages string, raw []byte, shape uint8) {
-		synctest.Test(t, func(t *testing.T) {
+		testenv.Bubble(t, func(t *testing.T) {
 			cfg := testConfig()
 			cfg.MaxMessageSize = limit
 			s, err := New(cfg)

@@ -21,6 +21,7 @@ import (
 	"github.com/halleycomet/halley/internal/net/seam"
 	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/memstore"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // stage is a real comet in virtual time, which can be replaced. The channels below /d are durable.
@@ -42,7 +43,7 @@ func onStage(t *testing.T, test func(*stage)) {
 	_ = new(fasthttp.ResponseHeader).Header() // starts fasthttp's clock outside the bubble
 	for _, transport := range []client.Transport{client.WebSocket, client.LongPolling} {
 		t.Run(string(transport), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
 				t.Cleanup(func() { time.Sleep(time.Minute) }) // for fasthttp's workers to end
 				s := &stage{T: t, transport: transport, network: memnet.New(0), log: memstore.New(), stop: func() {}}
 				s.replaceComet()

@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func bubble(t *testing.T, name string, f func(*testing.T, *fake)) {
 	t.Helper()
 	t.Run(name, func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) { f(t, newFake(t)) })
+		testenv.Bubble(t, func(t *testing.T) { f(t, newFake(t)) })
 	})
 }
 

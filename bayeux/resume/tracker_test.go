@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // play runs steps such as "subscribe /a" or "/a/b {marks}", each followed by "=> what it returns".
@@ -126,7 +126,7 @@ func TestTracker(t *testing.T) {
 }
 
 func TestTrackerBeginsInThePast(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		var tr Tracker
 		tr.SetSince("/a", time.Now().Add(-time.Minute))
 		tr.SetPosition("/b", 7)

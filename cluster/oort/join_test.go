@@ -5,11 +5,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestBatchesAreCutInOrder(t *testing.T) {
@@ -92,7 +92,7 @@ func TestChangesComeInBatches(t *testing.T) {
 
 func TestOnlyOldServersGetTheJoinAgain(t *testing.T) {
 	for joinID, want := range map[string]int{"": 1, "java-1": 0} {
-		synctest.Test(t, func(t *testing.T) {
+		testenv.Bubble(t, func(t *testing.T) {
 			p := newJavaPeer(t)
 			c, _ := runCloud(t, p, nil)
 			checkJoins := func(when string, want int) {

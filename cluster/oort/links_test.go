@@ -2,12 +2,12 @@ package oort
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/cluster"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestShouldKeep(t *testing.T) {
@@ -154,7 +154,7 @@ func TestGoodbyeOfAServerThatStays(t *testing.T) {
 		"unlisted, of CometD 2": {sessions: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
 				p := newJavaPeer(t)
 				cloud, _ := runCloud(t, p, func(cfg *Config) {
 					if !c.static {
@@ -180,7 +180,7 @@ func TestGoodbyeOfAServerThatStays(t *testing.T) {
 }
 
 func TestServerThatNeverLinksBackIsInvitedAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		p := newJavaPeer(t)
 		for range 5 {
 			p.deliver <- `{"channel":"/a","data":1}` // so that the first connects are answered

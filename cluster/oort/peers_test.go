@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/cluster"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestPeerIsConnectedBackTo(t *testing.T) {
@@ -128,7 +128,7 @@ func TestReturnedPeerIsDialledAtOnce(t *testing.T) {
 		}, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { // no time passes
+			testenv.Bubble(t, func(t *testing.T) { // no time passes
 				c, _ := newTestCloud(t, nil)
 				c.applyView(&cluster.View{Nodes: []cluster.Node{cometNode(urlB, "1", cluster.Up, 1)}})
 				c.handshakeFrom(t, "s1", extOf(urlB, "old"))

@@ -7,13 +7,13 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func lines(msgs []bayeux.Message) []string {
@@ -25,7 +25,7 @@ func lines(msgs []bayeux.Message) []string {
 }
 
 func TestHandshakeAndJoinOnTheWire(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		p := newJavaPeer(t)
 		c, f := runCloud(t, p, func(cfg *Config) { cfg.Channels = []string{"/static/**"} })
 		c.Interest("/chat", true)
@@ -70,7 +70,7 @@ func TestHandshakeAndJoinOnTheWire(t *testing.T) {
 }
 
 func TestGoodbyeOnTheWire(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		p := newJavaPeer(t)
 		c, _ := newTestCloud(t, p.known)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -90,7 +90,7 @@ func TestGoodbyeOnTheWire(t *testing.T) {
 
 // A peer that no longer answers does not block the shutdown.
 func TestGoodbyeIsBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		p := newJavaPeer(t)
 		c, _ := newTestCloud(t, p.known)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -109,7 +109,7 @@ func TestGoodbyeIsBounded(t *testing.T) {
 }
 
 func TestJoinIsRepeatedUntilItIsTaken(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		p := newJavaPeer(t)
 		refusals := 2
 		p.refuseIf(func(m *bayeux.Message) string {
@@ -133,7 +133,7 @@ func TestJoinIsRepeatedUntilItIsTaken(t *testing.T) {
 
 // An ordinary CometD server answers without Oort's ext, and is left in peace.
 func TestServerWithoutOortIsNotJoined(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		core, logs := observer.New(zap.WarnLevel)
 		p := newJavaPeer(t)
 		plain := p.listen(8081, func(w http.ResponseWriter, r *http.Request) {
@@ -158,7 +158,7 @@ func TestServerWithoutOortIsNotJoined(t *testing.T) {
 func TestRefusedLinkIsTriedAgainAndLoggedOnce(t *testing.T) {
 	for _, advice := range []string{"none", "handshake", "retry"} {
 		t.Run(advice, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { testRefusedLink(t, advice) })
+			testenv.Bubble(t, func(t *testing.T) { testRefusedLink(t, advice) })
 		})
 	}
 }
@@ -191,7 +191,7 @@ func testRefusedLink(t *testing.T, advice string) {
 func TestSecretOfOlderCometD(t *testing.T) {
 	const sha1OfS = "oPFJCiDQIRyZe0S8NX4Zct6riuM=" // printf s | openssl dgst -sha1 -binary | base64
 	secretOf := func(m *bayeux.Message) string { return m.ExtField(ExtKey).Field("oortSecret").Text() }
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		core, logs := observer.New(zap.WarnLevel)
 		p := newJavaPeer(t)
 		p.refuseIf(func(m *bayeux.Message) string {

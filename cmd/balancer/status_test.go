@@ -8,7 +8,6 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/halleycomet/halley/balancer"
@@ -16,6 +15,7 @@ import (
 	"github.com/halleycomet/halley/cmd/balancer/internal/recent"
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/test/memnet"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // A comet's current check error is printed below the table.
@@ -136,7 +136,7 @@ func TestOverviewForPeople(t *testing.T) {
 // status --watch survives a restart of the balancer. Not parallel, since it replaces http.DefaultClient.
 func TestWatchWaitsForTheBalancer(t *testing.T) {
 	defer func(c *http.Client) { http.DefaultClient = c }(http.DefaultClient)
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		network := memnet.New(time.Millisecond)
 		http.DefaultClient = &http.Client{Transport: &http.Transport{DialContext: network.Host("operator").DialContext}}
 		ln, err := network.Host("balancer").Listen(":80")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/comet/store"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/endpoint"
 )
 
@@ -76,7 +77,7 @@ func (f *fixture) sendsElsewhere() {
 
 func TestDrainWaitsForRequests(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		f := start(t)
 		if f.offer() != endpoint.APIOffered || f.send("POST", "/cometd", "[]").header.Get(endpoint.APIHeader) != "" {
 			t.Error("the API is not offered, or not only to checks")
@@ -96,7 +97,7 @@ func TestDrainWaitsForRequests(t *testing.T) {
 func TestDrainLingersOnlyAfterUse(t *testing.T) {
 	t.Parallel()
 	for idle, want := range map[time.Duration]time.Duration{time.Second: lingerTime, recentUse: 0} {
-		synctest.Test(t, func(t *testing.T) {
+		testenv.Bubble(t, func(t *testing.T) {
 			f := start(t)
 			f.call("POST", "publish", "[]")
 			time.Sleep(idle)
@@ -111,7 +112,7 @@ func TestDrainLingersOnlyAfterUse(t *testing.T) {
 
 func TestCometThatIsCutOffSendsElsewhere(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		f := start(t)
 		ctx, linked := context.WithCancel(t.Context())
 		go f.server.StepBack(ctx, func() string { return "cut off" })

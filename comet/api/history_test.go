@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // pages reads a history to its end, and returns the data of each page.
@@ -35,7 +37,7 @@ func (f *fixture) pages(query string) (pages [][]string) {
 
 func TestHistory(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		f := start(t)
 		want := func(query string, pages ...[]string) {
 			t.Helper()

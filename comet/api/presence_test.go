@@ -3,12 +3,13 @@ package api
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestPresence(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		f := start(t)
 		f.want(f.call("GET", "presence?channel=/rooms/1", ""), 200, `{"count":0,"more":false,"users":[]}`)
 		for _, user := range []string{"bob", odd, "cy", "bob", ""} {

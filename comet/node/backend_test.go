@@ -13,7 +13,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -26,6 +25,7 @@ import (
 	"github.com/halleycomet/halley/comet/node"
 	"github.com/halleycomet/halley/internal/net/seam"
 	"github.com/halleycomet/halley/internal/test/memnet"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 const askingRules = `rules:
@@ -103,7 +103,7 @@ const (
 func withApplication(t *testing.T, change func(*node.Config), test func(*application)) {
 	t.Parallel()
 	new(fasthttp.ResponseHeader).Header() // starts the clock of the Date header, which never ends, outside the bubble
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		network := memnet.New(time.Millisecond)
 		host := network.Host("comet")
 		ln, err := host.Listen(host.Addr(8081))

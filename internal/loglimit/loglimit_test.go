@@ -3,11 +3,12 @@ package loglimit
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // Ten lines a second for 4.5 s, and one an hour later: each is written or counted in a later one.
@@ -19,7 +20,7 @@ func TestLog(t *testing.T) {
 		"the default": {&Limiter{}, []int64{0, 9, 9, 9, 9, 4}},
 		"a burst":     {&Limiter{Burst: 3, Every: 1950 * time.Millisecond}, []int64{0, 0, 0, 17, 18, 5}},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testenv.Bubble(t, func(t *testing.T) {
 			core, lines := observer.New(zap.InfoLevel)
 			log, written := zap.New(core), 0
 			for range 45 {

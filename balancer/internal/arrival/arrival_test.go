@@ -2,14 +2,15 @@ package arrival
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 const address = 7
 
 func inMove(t *testing.T, test func(*testing.T, *Tracker, *Move)) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		tracker := new(Tracker)
 		m := tracker.NewMove()
 		test(t, tracker, m)

@@ -4,12 +4,13 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestAwakeTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		type key struct{}
 		began := time.Now()
 		ctx, cancel := WithTimeout(context.WithValue(t.Context(), key{}, "value"), time.Second)

@@ -10,11 +10,12 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/rendezvous"
 	"github.com/halleycomet/halley/cluster"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // A comet that the admin drains keeps its sessions and gets no new ones, across restarts and until it is undrained.
 func TestDrainByAdmin(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		b, g := synced(t, at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up))
 		a := b.comet("a:80")
 		if err := b.fleet.Drain("a", MoveClients); err != nil {
@@ -71,7 +72,7 @@ func TestDrainByAdmin(t *testing.T) {
 
 // The reasons for draining are independent.
 func TestDrainForTwoReasons(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		b, g := synced(t, at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up))
 		if err := b.fleet.Drain("a", MoveClients); err != nil {
 			t.Fatal(err)
@@ -109,7 +110,7 @@ func TestDrainForTwoReasons(t *testing.T) {
 // A comet of the list that the admin drains turns out to gossip: it is the same one,
 // and drains under its new name.
 func TestDrainInherited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		g := newGossip()
 		b := newBench(t, g, "http://a", "http://b")
 		b.run()
@@ -130,7 +131,7 @@ func TestDrainInherited(t *testing.T) {
 
 // That holds for each incarnation that has the new name, also when the newest leaves.
 func TestDrainInheritedByAll(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		g := newGossip()
 		b := newBench(t, g, "http://a", "http://b")
 		b.run()

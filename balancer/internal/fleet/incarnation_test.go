@@ -2,12 +2,12 @@ package fleet
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/cluster"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -20,7 +20,7 @@ func TestSessionsOfARestartedCometLeadToIt(t *testing.T) {
 		"check":     func(f *Fleet, c *Comet) { f.applyCheck(c, time.Now(), healthcheck.OK, testTag(3), nil) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
 				g := newGossip()
 				b := newBench(t, g)
 				close(g.synced)
@@ -52,7 +52,7 @@ func TestSessionsOfARestartedCometLeadToIt(t *testing.T) {
 
 func TestListedCometRestartsBetweenTwoChecks(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		b := newBench(t, nil, "http://a:80", "http://b:80")
 		b.run()
 		c := b.comet("b:80")

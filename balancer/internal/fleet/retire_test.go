@@ -3,15 +3,15 @@ package fleet
 import (
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/cluster"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestCrashedCometIsForgotten(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		// Only a has crashed: gossip is wrong about b, and still hears c.
 		b, g := synced(t, at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up), at("c", "c", 3, cluster.Up))
 		b.settings.Load().MaxEjected = 100
@@ -42,7 +42,7 @@ func TestCrashedCometIsForgotten(t *testing.T) {
 }
 
 func TestListedCometIsNotForgotten(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		g := newGossip()
 		b := newBench(t, g, "http://a")
 		b.run()

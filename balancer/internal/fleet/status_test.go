@@ -2,13 +2,13 @@ package fleet
 
 import (
 	"testing"
-	"testing/synctest"
 
 	"github.com/halleycomet/halley/cluster"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestStatusHasWhatEachIncarnationSaid(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		before, after := at("a", "x", 1, cluster.Up), at("a", "y", 2, cluster.Up)
 		before.Version, after.Version = "v1", "v2"
 		b, _ := synced(t, before, after)

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
@@ -14,6 +13,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/cluster/oort"
 	"github.com/halleycomet/halley/comet"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 const ownURL = "http://own/cometd"
@@ -218,7 +218,7 @@ func FuzzMessages(f *testing.F) {
 func TestListsForOneCometHaveAPause(t *testing.T) {
 	t.Parallel()
 	s := newJoined(t)
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		for i, waits := range []bool{false, true, false} {
 			s.onMessage(other, &bayeux.Message{Channel: channelAll, Data: `{"userIds":[],"oortURL":"http://other/cometd","presence":true,"alive":true}`})
 			if s.announceToPeers() != waits {

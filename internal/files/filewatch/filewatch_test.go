@@ -13,6 +13,8 @@ import (
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // desk is a pair of files, and what came of them.
@@ -135,7 +137,7 @@ func TestSymbolicLinks(t *testing.T) {
 }
 
 func TestRunLooksEachPeriod(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		d := newDesk(t, "1", "1")
 		if err := d.files.Load(); err != nil {
 			t.Fatal(err)

@@ -8,12 +8,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
 
@@ -121,7 +121,7 @@ func TestBestCertificateIsServed(t *testing.T) {
 
 func TestExpiryIsLoggedOnceAndNoRenewalBringsItAbout(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		authority, dir := tlstest.New(t), t.TempDir()
 		set, err := Load(authority.Pair(t, dir, time.Now().Add(time.Minute)))
 		if err != nil {

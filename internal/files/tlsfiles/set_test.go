@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"go.uber.org/zap"
 
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
 
@@ -32,7 +33,7 @@ func TestFilesAreReadAgain(t *testing.T) {
 	}
 	before := authorities.Pool()
 	files := append(set.Files(), authorities.File())
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		go RunAll(t.Context(), files, zap.NewNop())
 		authority.Named(t, dir, "a", pkix.Name{CommonName: "a"}, expires.Add(time.Hour), "a.example")
 		newer, err := os.ReadFile(other.File)

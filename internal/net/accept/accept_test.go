@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // failing fails with each of its errors, then accepts.
@@ -34,7 +36,7 @@ func accept4(e syscall.Errno) error {
 }
 
 func TestFailuresThatPass(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		conn, _ := net.Pipe()
 		var told []error
 		var errs []error
@@ -66,7 +68,7 @@ func TestFailuresThatStay(t *testing.T) {
 }
 
 func TestCloseEndsAPause(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		inner := &failing{errs: []error{accept4(syscall.EMFILE), accept4(syscall.EMFILE), accept4(syscall.EMFILE)}}
 		l := WithRetry(inner, func(error) {})
 		ended := make(chan error)

@@ -21,6 +21,7 @@ import (
 	"github.com/fasthttp/websocket"
 
 	"github.com/halleycomet/halley/internal/net/wsframe"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 var small = Limits{ReadBuffer: 256, MaxMessage: 1000}
@@ -169,7 +170,7 @@ func TestServerWritesNothingAfterItsCloseFrame(t *testing.T) {
 }
 
 func TestReadAndWriteDeadlines(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		nc, peer := net.Pipe()
 		conn := Server(nc, small)
 		defer conn.Close()

@@ -10,12 +10,12 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"golang.org/x/net/nettest"
 
 	"github.com/halleycomet/halley/internal/test/memnet"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 const latency = time.Millisecond
@@ -49,7 +49,7 @@ func newPair(t *testing.T, latency time.Duration) *pair {
 
 func withPair(t *testing.T, test func(*pair)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) { test(newPair(t, latency)) })
+	testenv.Bubble(t, func(t *testing.T) { test(newPair(t, latency)) })
 }
 
 func (p *pair) is(what string, got, want error) {

@@ -17,7 +17,7 @@ func Bubble(t *testing.T, test func(*testing.T)) {
 	if Race {
 		defer useOneProcessor()()
 	}
-	synctest.Test(t, test)
+	synctest.Test(t, test) //nolint:forbidigo // the one place
 }
 
 // bubbles counts the bubbles that are running.

@@ -2,12 +2,11 @@ package testenv
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 )
 
 func TestUntil(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	Bubble(t, func(t *testing.T) {
 		for after, want := range map[time.Duration]string{
 			0:           "",
 			time.Second: "",
@@ -23,7 +22,7 @@ func TestUntil(t *testing.T) {
 }
 
 func TestReceive(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	Bubble(t, func(t *testing.T) {
 		v, c := &verdict{TB: t}, make(chan int)
 		time.AfterFunc(time.Second, func() { c <- 7 })
 		if n := Receive(v, 2*time.Second, "a number", c); n != 7 || v.said != "" {
