@@ -267,7 +267,7 @@ func TestParkedLargeAnswer(t *testing.T) {
 			f.waitParked(1)
 			large := `"` + strings.Repeat("z", 16<<20) + `"`
 			publish(f, other, "/b", large)
-			conn.SetDeadline(time.Now().Add(6 * patience)) // for 16 MiB on a busy machine; the upload does not count
+			conn.SetDeadline(time.Now().Add(patience)) // the upload does not count
 			if !reads {
 				f.waitParked(0)
 				if overTLS(t) {
