@@ -10,6 +10,7 @@ export interface Gap {
      * - not_durable: the channel was not durable all the time, or is not on this server.
      * - too_large: a message is larger than the client accepts.
      * - refused: the server refuses a subscribe that would continue the position. No messages come until it accepts one.
+     *   A subscribe of CometD's that has a callback for its reply learns of a denial there instead.
      * - unheard: messages came while the application had no callback for them, and the comet (0.3) cannot send them again.
      */
     reason: 'expired' | 'unknown' | 'not_durable' | 'too_large' | 'refused' | 'unheard';
@@ -42,7 +43,7 @@ export interface FayeClient {
 
 /**
  * Gives each callback the messages of durable channels once and in order, across handshakes, lost answers and failed
- * subscribes. Call it before the handshake and before adding listeners, but after adding any extension of Faye that delays
+ * subscribes. Call it before the handshake, but after adding any extension of Faye that delays
  * messages. An unsubscribe forgets the position, unless it is undone at once or made without a connection.
  */
 export function resume(client: CometDClient | FayeClient, options?: Options): void;

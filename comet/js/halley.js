@@ -55,6 +55,7 @@ class Reader {
         this.durable = durable;
         this.state = 'waiting';
         this.detachedAt = 0;
+        this.refused = false;
         this.callback = undefined;
         this.start = undefined;
         this.given = undefined;
@@ -111,6 +112,7 @@ class Subscription {
         this.readers = [];
         this.state = 'idle';
         this.plain = false;
+        this.endedAt = Infinity;
         this.serial = serial;
         this.serialSent = false;
         this.position = 0;
@@ -209,6 +211,15 @@ class Subscription {
             this.alignCursor();
         }
     }
+    tellRefused() {
+        const readers = this.attached.filter(({durable, refused}) => durable && !refused);
+        for (const reader of readers) {
+            reader.refused = true;
+        }
+        if (readers.length > 0) {
+            this.tellGap('refused');
+        }
+    }
     takePlainMessage() {
         if (this.plain) {
             for (const each of [this, ...this.attached]) {
@@ -225,6 +236,7 @@ class Subscription {
         }
         for (const reader of this.attached) {
             reader.durable = true;
+            reader.refused = false;
         }
         if (mark.gap) {
             this.takeGap(mark, mark.gap);
@@ -302,9 +314,9 @@ class Subscription {
 function encodeReaders(subscriptions) {
     const saved = [];
     for (const {name, readers} of subscriptions) {
-        for (const {state, position, durable, ahead, start} of readers) {
+        for (const {state, position, durable, ahead, start, refused} of readers) {
             if (state !== 'leaving' && (position || durable) && !start?.seconds) {
-                saved.push([name, {start: position, position, known: durable, ahead}]);
+                saved.push([name, {start: position, position, known: durable, ahead, refused: refused || undefined}]);
             }
         }
     }
@@ -314,9 +326,10 @@ function decodeReaders(text) {
     const check = ({name, start, position}) => ({name: clean(name), start: asPosition(start), position: asPosition(position)});
     const saved = JSON.parse(text);
     const stretches = saved.map(([name, entry]) => check({...entry, name}));
-    return saved.flatMap(([, {known, ahead, past}], i) => {
+    return saved.flatMap(([, {known, ahead, past, refused}], i) => {
         const {name, position} = stretches[i];
         const reader = new Reader(position, !!known);
+        reader.refused = !!refused;
         const covering = namesCovering(name);
         const overlaps = (other) =>
             covering.includes(other.name) || (name.endsWith('*') && namesCovering(other.name).includes(name));
@@ -376,6 +389,7 @@ class Positions {
         const subscription = this.subscriptionOf(name);
         const over = subscription.attached.length === 0 && subscription.readers.some((r) => r.state === 'leaving');
         subscription.forgetReaders((reader) => over || reader.state === 'leaving');
+        subscription.endedAt = subscription.state === 'idle' ? Date.now() : Infinity;
         this.saveSoon();
     }
     setConnected(connected) {
@@ -410,7 +424,7 @@ class Positions {
         const serial = Math.max(1, ...all.map((subscription) => subscription.serial));
         const starts = all.map((subscription) => [subscription.name, subscription.nextStart()]).filter(([, start]) => start);
         for (const subscription of all) {
-            Object.assign(subscription, {state: 'sent', plain: false, serial, serialSent: true});
+            Object.assign(subscription, {state: 'sent', plain: false, serial, serialSent: true, endedAt: Infinity});
         }
         message.ext = {...message.ext, [EXT]: Object.fromEntries(starts), [SERIAL_EXT]: serial};
     }
@@ -446,6 +460,9 @@ class Positions {
                 ({state, detachedAt}) =>
                     state !== 'attached' && detachedAt < limit && (state !== 'waiting' || subscription.attached.length > 0),
             );
+            if (subscription.readers.length === 0 && subscription.endedAt < limit && !this.unnamed.has(subscription.name)) {
+                this.subscriptions.delete(subscription.name);
+            }
         }
     }
     takeReply(name, reply) {
@@ -462,6 +479,9 @@ class Positions {
         this.endMessage();
         for (const [name, mark] of marksOf(message)) {
             const subscription = this.inheritedSerial ? this.subscriptionOf(name) : this.subscriptions.get(name);
+            if (!subscription && mark.serial && isBroadcast(channel)) {
+                return 'none';
+            }
             if (!subscription || subscription.plain) {
                 continue;
             }
@@ -537,7 +557,8 @@ const LONGEST_PAUSE = 30_000;
 const QUIET_REFUSALS = 5;
 const isPostponed = ({error}) => /^403:backend_unavailable:/.test(error ?? '');
 class Subscriber {
-    constructor(options, sendSubscribes) {
+    constructor(options, sendSubscribes, awaitsReply) {
+        this.awaitsReply = awaitsReply;
         this.positions = new Positions(options);
         this.sendSubscribes = sendSubscribes;
         this.hasSession = false;
@@ -662,8 +683,9 @@ class Subscriber {
         const mayPass =
             isPostponed(reply) || (durable && /^(403:denied_by_limit:|403::subscribe_failed|500:)/.test(reply.error ?? ''));
         if (!lost && !mayPass) {
-            if (durable) {
-                subscription.tellGap('refused');
+            if (!this.awaitsReply?.(subscription.name)) {
+                subscription.tellRefused();
+                this.positions.saveSoon();
             }
             return true;
         }
@@ -696,6 +718,12 @@ class Subscriber {
     deferSubscribe(name) {
         this.requests.delete(name);
         this.positions.subscriptionOf(name).state = 'due';
+    }
+    ensureSubscribe(name) {
+        if (this.hasCallbacks(name) && this.positions.subscriptionOf(name).state === 'idle') {
+            this.deferSubscribe(name);
+            this.scheduleSubscribe(name);
+        }
     }
     dueTime(name) {
         const due = this.hasSession && this.positions.subscriptions.get(name)?.state === 'due' && this.hasCallbacks(name);
@@ -731,27 +759,39 @@ class Subscriber {
 const BATCH_ROOM = 56_000;
 const SHARE_WITH_POSITION = 1 / 4;
 const MAX_REPEATS = 100;
+const LARGE_REPEATS = 3;
+const LAST_EXTENSION = 'halley.copies';
 class CometDAdapter {
     constructor(client, options) {
         this.client = client;
-        this.subscriber = new Subscriber(options, (names) => this.sendSubscribes(names));
+        this.subscriber = new Subscriber(
+            options,
+            (names) => this.sendSubscribes(names),
+            (name) => this.awaitsReply(name),
+        );
         this.bindings = new Map();
         this.everBound = new WeakMap();
         this.unanswered = new Set();
-        this.failures = new WeakMap();
+        this.watchedTransports = new WeakSet();
         this.audience = 'all';
         this.room = BATCH_ROOM;
         this.lastId = 0;
         this.removeListener = client.removeListener?.bind(client);
-        this.addListener = client.addListener.bind(client);
     }
     install() {
         const {client} = this;
         client.registerExtension(EXT, {incoming: this.incoming.bind(this), outgoing: this.outgoing.bind(this)});
         this.watchReplies();
-        const {subscribe, resubscribe, clearSubscriptions, clearListeners} = client;
+        const {subscribe, resubscribe, clearSubscriptions, clearListeners, registerExtension} = client;
+        const last = {incoming: this.deliverCopy.bind(this)};
+        client.registerExtension(LAST_EXTENSION, last);
+        client.registerExtension = (...args) => {
+            const registered = registerExtension.apply(client, args);
+            client.unregisterExtension(LAST_EXTENSION);
+            registerExtension.call(client, LAST_EXTENSION, last);
+            return registered;
+        };
         client.subscribe = (...args) => this.subscribe(subscribe, args);
-        client.addListener = (...args) => this.guardListener(this.addListener(...args));
         client.removeListener = (handle) => this.unsubscribe(handle);
         client.resubscribe = (handle, props) => {
             const binding = this.everBound.get(handle);
@@ -775,7 +815,12 @@ class CometDAdapter {
         const [given, onReply] = typeof tail[0] === 'function' ? [undefined, tail[0]] : tail;
         const props = given?.ext ? {...given, ext: {...given.ext, [EXT]: undefined}} : given;
         let binding;
-        const answer = (reply) => this.isShown(reply) && this.answerSubscribe(binding, reply);
+        const answer = (reply) => {
+            if (reply.successful && isBroadcast(binding.name)) {
+                this.subscriber.ensureSubscribe(binding.name);
+            }
+            this.answerSubscribe(binding, reply);
+        };
         client.startBatch();
         try {
             const handle = subscribe.call(client, ...head, props, answer);
@@ -814,14 +859,30 @@ class CometDAdapter {
             }
         }
     }
-    guardListener(handle) {
-        const {callback} = handle;
-        handle.callback = (message) => {
-            if (message.successful === undefined ? this.audience !== 'copy' : this.isShown(message)) {
-                callback.call(handle.scope, message);
+    deliverCopy(message) {
+        if (this.audience !== 'copy') {
+            return message;
+        }
+        for (const [handle, {reader}] of this.bindings) {
+            try {
+                if (reader.pending) {
+                    handle.callback(message);
+                }
+            } catch (error) {
+                this.reportException(error, handle, message);
             }
-        };
-        return handle;
+        }
+        return null;
+    }
+    reportException(error, handle, message) {
+        try {
+            this.client.onListenerException(error, handle, false, message);
+        } catch {
+            console.error('halley.js: a callback failed', error);
+        }
+    }
+    awaitsReply(name) {
+        return [...this.bindings.values()].every((b) => b.name !== name || (b.onReply && this.unanswered.has(b)));
     }
     answerSubscribe(binding, reply) {
         const waits = this.unanswered.delete(binding);
@@ -839,45 +900,71 @@ class CometDAdapter {
         }
     }
     watchReplies() {
-        this.addListener('/meta/connect', (reply) => this.isShown(reply));
-        this.addListener('/meta/unsubscribe', (reply) => this.isShown(reply));
-        this.addListener('/meta/subscribe', (reply) => {
-            const names = this.isShown(reply) ? namesOf(reply) : [];
-            this.answerSubscribes(
-                reply,
-                names.filter((name) => !this.subscriber.requests.has(name)),
-            );
+        const {client, subscriber} = this;
+        for (const channel of ['/meta/connect', '/meta/unsubscribe']) {
+            client.addListener(channel, (reply) => 'failure' in reply && subscriber.incoming(reply));
+        }
+        client.addListener('/meta/subscribe', (reply) => {
+            const names = namesOf(reply).filter((name) => !subscriber.requests.has(name));
+            this.answerSubscribes(reply, names);
         });
     }
-    isShown(reply) {
-        const {failure} = reply;
-        if (failure && !this.failures.has(reply)) {
-            const tooLarge = failure.websocketCode === 1009 || failure.httpCode === 413;
-            if (tooLarge && reply.channel === '/meta/subscribe' && this.subscriber.requests.size === 1) {
+    watchTransport() {
+        const transport = this.client.getTransport?.();
+        if (!transport || this.watchedTransports.has(transport)) {
+            return;
+        }
+        this.watchedTransports.add(transport);
+        const {send} = transport;
+        transport.send = (envelope, ...rest) => {
+            const {onFailure} = envelope;
+            envelope.onFailure = (conduit, messages, failure) =>
+                onFailure.call(envelope, conduit, this.takeLost(messages, failure), failure);
+            return send.call(transport, envelope, ...rest);
+        };
+    }
+    takeLost(messages, failure) {
+        const {subscriber} = this;
+        const tooLarge =
+            failure.websocketCode === 1009 || failure.httpCode === 413 || /maxSendBayeux/.test(String(failure.exception));
+        return messages.filter((message) => {
+            const {id, channel, subscription} = message;
+            if (channel !== '/meta/subscribe') {
+                return true;
+            }
+            if (tooLarge && subscriber.requests.size === 1) {
                 this.room /= 2;
             }
-            this.failures.set(reply, this.subscriber.incoming(reply) !== 'none' || this.client.isDisconnected());
+            const repeats = subscriber.retries.get(namesOf(message)[0])?.failures ?? 0;
+            const hopeless = tooLarge && messages.length === 1 && repeats >= LARGE_REPEATS;
+            const reply = {id, channel, subscription, successful: false, ...(!hopeless && {failure})};
+            return this.takeSubscribeFailure(reply) || this.client.isDisconnected();
+        });
+    }
+    takeSubscribeFailure(reply) {
+        const names = namesOf(reply);
+        const postponed = isPostponed(reply) && names.some((name) => this.subscriber.requests.get(name)?.id === reply.id);
+        const refused = [...this.bindings.values()].filter(({name}) => names.includes(name));
+        const shown = this.subscriber.incoming(reply) !== 'none' || postponed;
+        if (shown) {
+            this.dropCallbacks((binding) => refused.includes(binding));
         }
-        return this.failures.get(reply) ?? true;
+        return shown;
     }
     unansweredSize() {
         return [...this.subscriber.requests.values()].reduce((sum, {size}) => sum + size, 0);
     }
     incoming(message) {
-        const names = message.channel === '/meta/subscribe' && !message.successful ? namesOf(message) : [];
-        const postponed = isPostponed(message) && names.some((name) => this.subscriber.requests.get(name)?.id === message.id);
-        const refused = names.length > 0 ? [...this.bindings.values()].filter(({name}) => names.includes(name)) : [];
-        this.audience = this.subscriber.incoming(message);
-        if (this.audience === 'none' && !postponed) {
-            return null;
+        if (message.channel === '/meta/subscribe' && !message.successful) {
+            this.audience = this.takeSubscribeFailure(message) ? 'all' : 'none';
+        } else {
+            this.audience = this.subscriber.incoming(message);
         }
-        if (refused.length > 0) {
-            this.dropCallbacks((binding) => refused.includes(binding));
-        }
-        return message;
+        return this.audience === 'none' ? null : message;
     }
     outgoing(message) {
         const {subscriber} = this;
+        this.watchTransport();
         subscriber.outgoing(message);
         if (message.channel === '/meta/handshake') {
             this.answerSubscribes({channel: '/meta/subscribe', successful: false, error: '402::session_unknown'});

@@ -24,6 +24,7 @@ func TestScriptInsideTheLibraries(t *testing.T) {
 		{"comet/js/build.mjs", "--check"},
 		{"testdata/clients/resume/halley.test.js"},
 		{"testdata/clients/resume/callbacks.test.js"},
+		{"testdata/clients/resume/habits.test.js"},
 	} {
 		cmd := exec.CommandContext(t.Context(), "node", args...)
 		cmd.Dir = root

@@ -3,7 +3,7 @@
 /** @import {Reader} from './reader.mjs' */
 /** @import {Message} from './wire.mjs' */
 import {isPostponed, Subscriber} from './subscriber.mjs';
-import {clean, EXT, namesOf, startOf} from './wire.mjs';
+import {clean, EXT, isBroadcast, namesOf, startOf} from './wire.mjs';
 
 // CometD sends a batch in one piece, and a comet takes 64 KiB by default. So many characters of subscribes may be unanswered.
 // Those with a position lose nothing by waiting, and leave most of that to the rest of their batch.
@@ -13,9 +13,15 @@ const SHARE_WITH_POSITION = 1 / 4;
 // So many subscribes are repeated at a time.
 const MAX_REPEATS = 100;
 
+// A subscribe that is too large is given up after so many repeats. At first, another message may have been to blame.
+const LARGE_REPEATS = 3;
+
+const LAST_EXTENSION = 'halley.copies';
+
 /**
  * @typedef {{channel: string, scope: unknown, callback: Function, listener: boolean}} Handle What subscribe returns.
  * @typedef {{name: string, reader: Reader, callback: Function, props: object, onReply?: Function}} Binding
+ * @typedef {{websocketCode?: number, httpCode?: number, exception?: unknown}} Failure That of a transport.
  */
 
 /** Connects a Subscriber to CometD's client. No extension sees callbacks come and go, so it also wraps those methods. */
@@ -23,30 +29,39 @@ export class CometDAdapter {
     /** @param {any} client @param {Options} options */
     constructor(client, options) {
         this.client = client;
-        this.subscriber = new Subscriber(options, (names) => this.sendSubscribes(names));
+        this.subscriber = new Subscriber(
+            options,
+            (names) => this.sendSubscribes(names),
+            (name) => this.awaitsReply(name),
+        );
         /** @type {Map<Handle, Binding>} The callbacks that the client has. */
         this.bindings = new Map();
         /** @type {WeakMap<Handle, Binding>} Also those that it had. */
         this.everBound = new WeakMap();
         /** @type {Set<Binding>} Those whose subscribe the application has yet to hear of. */
         this.unanswered = new Set();
-        /** @type {WeakMap<Message, boolean>} Whether the application should see a failure of the transport. */
-        this.failures = new WeakMap();
+        this.watchedTransports = new WeakSet();
         /** Whom the current message is for. */
         this.audience = 'all';
         this.room = BATCH_ROOM;
         this.lastId = 0;
         this.removeListener = client.removeListener?.bind(client);
-        this.addListener = client.addListener.bind(client);
     }
 
     install() {
         const {client} = this;
         client.registerExtension(EXT, {incoming: this.incoming.bind(this), outgoing: this.outgoing.bind(this)});
         this.watchReplies();
-        const {subscribe, resubscribe, clearSubscriptions, clearListeners} = client;
+        const {subscribe, resubscribe, clearSubscriptions, clearListeners, registerExtension} = client;
+        const last = {incoming: this.deliverCopy.bind(this)};
+        client.registerExtension(LAST_EXTENSION, last);
+        client.registerExtension = (/** @type {any[]} */ ...args) => {
+            const registered = registerExtension.apply(client, args);
+            client.unregisterExtension(LAST_EXTENSION);
+            registerExtension.call(client, LAST_EXTENSION, last);
+            return registered;
+        };
         client.subscribe = (/** @type {any[]} */ ...args) => this.subscribe(subscribe, args);
-        client.addListener = (/** @type {any[]} */ ...args) => this.guardListener(this.addListener(...args));
         client.removeListener = (/** @type {Handle} */ handle) => this.unsubscribe(handle);
         client.resubscribe = (/** @type {Handle} */ handle, /** @type {object} */ props) => {
             const binding = this.everBound.get(handle);
@@ -73,7 +88,12 @@ export class CometDAdapter {
         const props = given?.ext ? {...given, ext: {...given.ext, [EXT]: undefined}} : given;
         /** @type {Binding} */
         let binding;
-        const answer = (/** @type {Message} */ reply) => this.isShown(reply) && this.answerSubscribe(binding, reply);
+        const answer = (/** @type {Message} */ reply) => {
+            if (reply.successful && isBroadcast(binding.name)) {
+                this.subscriber.ensureSubscribe(binding.name); // CometD sends none if the channel has a listener
+            }
+            this.answerSubscribe(binding, reply);
+        };
         client.startBatch(); // the subscribe must not leave before its reader is there
         try {
             /** @type {Handle} */
@@ -118,15 +138,35 @@ export class CometDAdapter {
         }
     }
 
-    /** Keeps further copies of a message, and failures that will be made good, from a listener. @param {Handle} handle */
-    guardListener(handle) {
-        const {callback} = handle;
-        handle.callback = (/** @type {Message} */ message) => {
-            if (message.successful === undefined ? this.audience !== 'copy' : this.isShown(message)) {
-                callback.call(handle.scope, message);
+    /** Hands a further copy of a message to its callbacks, after all extensions and past all listeners. @param {Message} message */
+    deliverCopy(message) {
+        if (this.audience !== 'copy') {
+            return message;
+        }
+        for (const [handle, {reader}] of this.bindings) {
+            try {
+                if (reader.pending) {
+                    handle.callback(message);
+                }
+            } catch (error) {
+                this.reportException(error, handle, message);
             }
-        };
-        return handle;
+        }
+        return null;
+    }
+
+    /** @param {unknown} error @param {Handle} handle @param {Message} message */
+    reportException(error, handle, message) {
+        try {
+            this.client.onListenerException(error, handle, false, message);
+        } catch {
+            console.error('halley.js: a callback failed', error); // there is no handler, or it has failed too
+        }
+    }
+
+    /** Reports whether each callback of a subscription will learn what becomes of its subscribe. @param {string} name */
+    awaitsReply(name) {
+        return [...this.bindings.values()].every((b) => b.name !== name || (b.onReply && this.unanswered.has(b)));
     }
 
     /** @param {Binding} binding @param {object} reply */
@@ -149,31 +189,64 @@ export class CometDAdapter {
     }
 
     watchReplies() {
-        this.addListener('/meta/connect', (/** @type {Message} */ reply) => this.isShown(reply));
-        this.addListener('/meta/unsubscribe', (/** @type {Message} */ reply) => this.isShown(reply));
-        this.addListener('/meta/subscribe', (/** @type {Message} */ reply) => {
-            const names = this.isShown(reply) ? namesOf(reply) : [];
-            this.answerSubscribes(
-                reply,
-                names.filter((name) => !this.subscriber.requests.has(name)),
-            );
+        const {client, subscriber} = this;
+        for (const channel of ['/meta/connect', '/meta/unsubscribe']) {
+            // A failure of the transport passes no extension.
+            client.addListener(channel, (/** @type {Message} */ reply) => 'failure' in reply && subscriber.incoming(reply));
+        }
+        client.addListener('/meta/subscribe', (/** @type {Message} */ reply) => {
+            const names = namesOf(reply).filter((name) => !subscriber.requests.has(name));
+            this.answerSubscribes(reply, names);
         });
     }
 
-    /**
-     * Reports whether the application should see a reply. A failure of the transport passes no extension, and is taken here.
-     * @param {Message & {failure?: {websocketCode?: number, httpCode?: number, exception?: unknown}}} reply
-     */
-    isShown(reply) {
-        const {failure} = reply;
-        if (failure && !this.failures.has(reply)) {
-            const tooLarge = failure.websocketCode === 1009 || failure.httpCode === 413;
-            if (tooLarge && reply.channel === '/meta/subscribe' && this.subscriber.requests.size === 1) {
+    /** Keeps the client from hearing of lost subscribes that will be repeated, or the application might repeat them too. */
+    watchTransport() {
+        const transport = this.client.getTransport?.();
+        if (!transport || this.watchedTransports.has(transport)) {
+            return;
+        }
+        this.watchedTransports.add(transport);
+        const {send} = transport;
+        transport.send = (/** @type {any} */ envelope, /** @type {unknown[]} */ ...rest) => {
+            const {onFailure} = envelope;
+            /** @param {unknown} conduit @param {Message[]} messages @param {Failure} failure */
+            envelope.onFailure = (conduit, messages, failure) =>
+                onFailure.call(envelope, conduit, this.takeLost(messages, failure), failure);
+            return send.call(transport, envelope, ...rest);
+        };
+    }
+
+    /** Returns those of the lost messages that the client should hear of. @param {Message[]} messages @param {Failure} failure */
+    takeLost(messages, failure) {
+        const {subscriber} = this;
+        const tooLarge =
+            failure.websocketCode === 1009 || failure.httpCode === 413 || /maxSendBayeux/.test(String(failure.exception));
+        return messages.filter((message) => {
+            const {id, channel, subscription} = message;
+            if (channel !== '/meta/subscribe') {
+                return true;
+            }
+            if (tooLarge && subscriber.requests.size === 1) {
                 this.room /= 2; // once for a batch
             }
-            this.failures.set(reply, this.subscriber.incoming(reply) !== 'none' || this.client.isDisconnected());
+            const repeats = subscriber.retries.get(namesOf(message)[0])?.failures ?? 0;
+            const hopeless = tooLarge && messages.length === 1 && repeats >= LARGE_REPEATS;
+            const reply = {id, channel, subscription, successful: false, ...(!hopeless && {failure})};
+            return this.takeSubscribeFailure(reply) || this.client.isDisconnected();
+        });
+    }
+
+    /** Reports whether the application should see the reply. Then it loses its callbacks. @param {Message} reply */
+    takeSubscribeFailure(reply) {
+        const names = namesOf(reply);
+        const postponed = isPostponed(reply) && names.some((name) => this.subscriber.requests.get(name)?.id === reply.id);
+        const refused = [...this.bindings.values()].filter(({name}) => names.includes(name));
+        const shown = this.subscriber.incoming(reply) !== 'none' || postponed;
+        if (shown) {
+            this.dropCallbacks((binding) => refused.includes(binding));
         }
-        return this.failures.get(reply) ?? true;
+        return shown;
     }
 
     unansweredSize() {
@@ -182,22 +255,18 @@ export class CometDAdapter {
 
     /** @param {Message} message */
     incoming(message) {
-        const names = message.channel === '/meta/subscribe' && !message.successful ? namesOf(message) : [];
-        const postponed = isPostponed(message) && names.some((name) => this.subscriber.requests.get(name)?.id === message.id);
-        const refused = names.length > 0 ? [...this.bindings.values()].filter(({name}) => names.includes(name)) : [];
-        this.audience = this.subscriber.incoming(message);
-        if (this.audience === 'none' && !postponed) {
-            return null;
+        if (message.channel === '/meta/subscribe' && !message.successful) {
+            this.audience = this.takeSubscribeFailure(message) ? 'all' : 'none';
+        } else {
+            this.audience = this.subscriber.incoming(message);
         }
-        if (refused.length > 0) {
-            this.dropCallbacks((binding) => refused.includes(binding));
-        }
-        return message;
+        return this.audience === 'none' ? null : message;
     }
 
     /** @param {Message} message */
     outgoing(message) {
         const {subscriber} = this;
+        this.watchTransport();
         subscriber.outgoing(message);
         if (message.channel === '/meta/handshake') {
             this.answerSubscribes({channel: '/meta/subscribe', successful: false, error: '402::session_unknown'});

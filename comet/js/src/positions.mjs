@@ -85,6 +85,7 @@ export class Positions {
         const subscription = this.subscriptionOf(name);
         const over = subscription.attached.length === 0 && subscription.readers.some((r) => r.state === 'leaving');
         subscription.forgetReaders((reader) => over || reader.state === 'leaving');
+        subscription.endedAt = subscription.state === 'idle' ? Date.now() : Infinity;
         this.saveSoon();
     }
 
@@ -125,7 +126,7 @@ export class Positions {
         const serial = Math.max(1, ...all.map((subscription) => subscription.serial));
         const starts = all.map((subscription) => [subscription.name, subscription.nextStart()]).filter(([, start]) => start);
         for (const subscription of all) {
-            Object.assign(subscription, {state: 'sent', plain: false, serial, serialSent: true});
+            Object.assign(subscription, {state: 'sent', plain: false, serial, serialSent: true, endedAt: Infinity});
         }
         message.ext = {...message.ext, [EXT]: Object.fromEntries(starts), [SERIAL_EXT]: serial}; // the application may use its ext again
     }
@@ -166,6 +167,9 @@ export class Positions {
                 ({state, detachedAt}) =>
                     state !== 'attached' && detachedAt < limit && (state !== 'waiting' || subscription.attached.length > 0),
             );
+            if (subscription.readers.length === 0 && subscription.endedAt < limit && !this.unnamed.has(subscription.name)) {
+                this.subscriptions.delete(subscription.name);
+            }
         }
     }
 
@@ -193,6 +197,9 @@ export class Positions {
         this.endMessage();
         for (const [name, mark] of marksOf(message)) {
             const subscription = this.inheritedSerial ? this.subscriptionOf(name) : this.subscriptions.get(name);
+            if (!subscription && mark.serial && isBroadcast(channel)) {
+                return 'none'; // the copy for a subscription that has ended
+            }
             if (!subscription || subscription.plain) {
                 continue;
             }

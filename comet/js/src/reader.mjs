@@ -20,6 +20,8 @@ export class Reader {
          */
         this.state = 'waiting';
         this.detachedAt = 0;
+        /** It has been told that its subscribe is denied, and none has been accepted since. */
+        this.refused = false;
         /** @type {unknown} Its last callback. */
         this.callback = undefined;
         /** @type {Start | undefined} The start that it was given, until a comet has answered. */

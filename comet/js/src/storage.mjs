@@ -7,7 +7,7 @@ import {asPosition, clean, namesCovering} from './wire.mjs';
 /**
  * An entry for each reader. Version 0.3 wrote no "ahead": there, each entry counts for all that overlap it, and one that is
  * "past" does nothing else.
- * @typedef {[string, {start: number, position: number, known: boolean, ahead?: Stretch[], past?: boolean}][]} Saved
+ * @typedef {[string, {start: number, position: number, known: boolean, ahead?: Stretch[], past?: boolean, refused?: true}][]} Saved
  */
 
 /** @param {Iterable<Subscription>} subscriptions */
@@ -15,9 +15,9 @@ export function encodeReaders(subscriptions) {
     /** @type {Saved} */
     const saved = [];
     for (const {name, readers} of subscriptions) {
-        for (const {state, position, durable, ahead, start} of readers) {
+        for (const {state, position, durable, ahead, start, refused} of readers) {
             if (state !== 'leaving' && (position || durable) && !start?.seconds) {
-                saved.push([name, {start: position, position, known: durable, ahead}]);
+                saved.push([name, {start: position, position, known: durable, ahead, refused: refused || undefined}]);
             }
         }
     }
@@ -31,9 +31,10 @@ export function decodeReaders(text) {
     /** @type {Saved} */
     const saved = JSON.parse(text);
     const stretches = saved.map(([name, entry]) => check({...entry, name}));
-    return saved.flatMap(([, {known, ahead, past}], i) => {
+    return saved.flatMap(([, {known, ahead, past, refused}], i) => {
         const {name, position} = stretches[i];
         const reader = new Reader(position, !!known);
+        reader.refused = !!refused;
         const covering = namesCovering(name);
         /** @param {Stretch} other */
         const overlaps = (other) =>

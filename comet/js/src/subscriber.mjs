@@ -17,8 +17,12 @@ export const isPostponed = ({error}) => /^403:backend_unavailable:/.test(error ?
 
 /** Follows a client's messages, and repeats subscribes until each callback has a cursor. It knows no library. */
 export class Subscriber {
-    /** @param {Options} options @param {(names: string[]) => void} sendSubscribes */
-    constructor(options, sendSubscribes) {
+    /**
+     * @param {Options} options @param {(names: string[]) => void} sendSubscribes
+     * @param {(name: string) => boolean} [awaitsReply] Whether the application would learn of a refusal without a gap.
+     */
+    constructor(options, sendSubscribes, awaitsReply) {
+        this.awaitsReply = awaitsReply;
         this.positions = new Positions(options);
         this.sendSubscribes = sendSubscribes;
         this.hasSession = false;
@@ -169,8 +173,9 @@ export class Subscriber {
         const mayPass =
             isPostponed(reply) || (durable && /^(403:denied_by_limit:|403::subscribe_failed|500:)/.test(reply.error ?? ''));
         if (!lost && !mayPass) {
-            if (durable) {
-                subscription.tellGap('refused');
+            if (!this.awaitsReply?.(subscription.name)) {
+                subscription.tellRefused();
+                this.positions.saveSoon();
             }
             return true;
         }
@@ -210,6 +215,14 @@ export class Subscriber {
     deferSubscribe(name) {
         this.requests.delete(name);
         this.positions.subscriptionOf(name).state = 'due';
+    }
+
+    /** Has a subscribe sent if the client has not done so for its callbacks. @param {string} name */
+    ensureSubscribe(name) {
+        if (this.hasCallbacks(name) && this.positions.subscriptionOf(name).state === 'idle') {
+            this.deferSubscribe(name);
+            this.scheduleSubscribe(name);
+        }
     }
 
     /** Returns when a subscribe is to be sent. @param {string} name */

@@ -26,6 +26,8 @@ export class Subscription {
         this.state = 'idle';
         /** The server has accepted it without a mark. */
         this.plain = false;
+        /** When the comet confirmed an unsubscribe, if no subscribe has followed; otherwise Infinity. */
+        this.endedAt = Infinity;
 
         // The cursor.
         this.serial = serial;
@@ -147,6 +149,17 @@ export class Subscription {
         }
     }
 
+    /** Tells of a denial once, since the application may answer each gap by subscribing or loading the page again. */
+    tellRefused() {
+        const readers = this.attached.filter(({durable, refused}) => durable && !refused);
+        for (const reader of readers) {
+            reader.refused = true;
+        }
+        if (readers.length > 0) {
+            this.tellGap('refused');
+        }
+    }
+
     /** Notes a message without a mark, which a later catch-up would bring again. */
     takePlainMessage() {
         if (this.plain) {
@@ -168,6 +181,7 @@ export class Subscription {
         }
         for (const reader of this.attached) {
             reader.durable = true;
+            reader.refused = false;
         }
         if (mark.gap) {
             this.takeGap(mark, mark.gap);

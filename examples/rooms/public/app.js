@@ -37,7 +37,7 @@ async function start(user) {
     cometd.unregisterTransport('callback-polling'); // comets take no login cookie over JSONP
     cometd.registerExtension('ack', new AckExtension());
     cometd.registerExtension('history', {outgoing: askForHistory});
-    Halley.resume(cometd, {onGap: ({reason}) => reason === 'refused' || note('Some messages are no longer kept.')});
+    Halley.resume(cometd, {onGap: () => note('Some messages are no longer kept.')});
 
     // A new session has no subscriptions, so they are made after every handshake.
     cometd.addListener('/meta/handshake', (reply) => {

@@ -40,7 +40,8 @@ each(all, 'a refusal is told, and not repeated', async (project) => {
     const b = component('/b');
     await comet.run();
     await settle(100_000);
-    assert.deepEqual([page.got, b.replies, page.sent], [['/a refused'], [false], []]);
+    assert.deepEqual([page.got, a.replies], project === 'faye' ? [['/a refused'], [true]] : [[], [true, false]]);
+    assert.deepEqual([b.replies, page.sent], [[false], []]);
 });
 
 each(['faye'], 'a postponed subscribe succeeds in the next session, and does not look like one of Faye', async (project) => {

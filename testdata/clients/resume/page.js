@@ -9,6 +9,7 @@ const {resume} = require('../../../comet/js');
 const {resetClock, settle} = require('./clock.js');
 
 /** @import {Options} from '../../../comet/js' */
+/** @typedef {Options & {reload?: boolean, prepare?: (client: any) => void}} PageOptions prepare comes before resume. */
 
 const EXT = 'halley.resume';
 const libraries = require('./libraries.js')();
@@ -27,7 +28,7 @@ function newStorage() {
 
 /**
  * A page with a client whose messages the test takes and answers.
- * @param {string} project @param {Options & {reload?: boolean}} [options]
+ * @param {string} project @param {PageOptions} [options]
  */
 async function open(project, options) {
     const library = (await libraries)[project];
@@ -56,6 +57,7 @@ async function open(project, options) {
             client.registerExtension('reload', new library.ReloadExtension());
         }
     }
+    options?.prepare?.(client);
     resume(client, {onGap: (gap) => got.push(`${gap.subscription} ${gap.reason}`), ...options});
     const page = {
         client,
@@ -110,7 +112,7 @@ async function open(project, options) {
     return page;
 }
 
-/** @param {string} project @param {Options & {reload?: boolean}} [options] */
+/** @param {string} project @param {PageOptions} [options] */
 async function connected(project, options) {
     const page = await open(project, options);
     await page.welcome();
