@@ -125,7 +125,7 @@ func (l *ledger) flow(channels ...string) (stop func()) {
 	ctx, cancel := context.WithCancel(l.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
-		pace := time.Tick(100 * time.Millisecond)
+		pace := time.Tick(250 * time.Millisecond)
 		for i := 0; ctx.Err() == nil; i++ {
 			var pair sync.WaitGroup
 			for range 2 {

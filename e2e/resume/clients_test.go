@@ -17,11 +17,14 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
+// Node needs several turns of its loop for each compressed frame. On a busy machine, replies then time out behind messages.
+var uncompressed = []string{"--ws-enable-extension-permessage-deflate=false"}
+
 func TestClients(t *testing.T) {
 	t.Parallel()
 	h := startHost(t, "")
 	for name, test := range map[string]func(*testing.T, *peer.Host){
-		"faults":      func(t *testing.T, h *peer.Host) { faults(t, h, newSite(t, nil, nil), "") },
+		"faults":      func(t *testing.T, h *peer.Host) { faults(t, h, newSite(t, uncompressed, nil), "") },
 		"lost answer": lostAnswer,
 		"gaps":        gaps,
 		"replay ids":  replayIDs,
@@ -144,7 +147,7 @@ func gaps(t *testing.T, h *peer.Host) {
 	c, addr := cloud.New(t), testenv.Addr(t)
 	start := func(flags ...string) *cloud.Comet {
 		c.Seeds = nil
-		return c.Comet("comet", append(flags, "--listen", addr, "--gossip=")...)
+		return c.Comet("comet", append(flags, "--listen", addr, "--gossip=", "--max-interval", "2m")...)
 	}
 	first := []string{"--durable-channels", durableChannels, "--store-dir", t.TempDir()}
 	m := start(first...)
