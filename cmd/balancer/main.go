@@ -3,6 +3,7 @@
 //	balancer [serve]  --listen ADDR ...   run a balancer; see balancer serve --help for its settings
 //	balancer demo                         run a balancer and comets in one process, with a page to try them
 //	balancer status                       show the comets of a running balancer
+//	balancer page                         print the URL of its page for operators
 //	balancer drain COMET                  move a comet's clients to others
 //	balancer undrain COMET                undo that
 //	balancer rebalance                    move clients from the fuller comets to the emptier
@@ -47,6 +48,7 @@ func program() *cli.Program {
 			serveCommand(),
 			demoCommand(),
 			statusCommand(),
+			pageCommand(),
 			drainCommand(),
 			undrainCommand(),
 			rebalanceCommand(),

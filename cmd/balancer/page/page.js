@@ -3,7 +3,20 @@
 const $ = (id) => document.getElementById(id);
 const every = 2000; // milliseconds between two looks
 const tokenKey = `token ${location.pathname}`; // other prefixes of this origin may be other balancers
+storeTokenFromURL();
 let token = sessionStorage.getItem(tokenKey) || '';
+addEventListener('hashchange', () => {
+  storeTokenFromURL();
+  if ((sessionStorage.getItem(tokenKey) || '') !== token) location.reload();
+});
+
+// storeTokenFromURL takes the token out of a URL that `balancer page` has printed.
+function storeTokenFromURL() {
+  const given = new URLSearchParams(location.hash.slice(1)).get('token');
+  if (!given || /\p{Cc}/u.test(given)) return; // no header can carry control characters
+  sessionStorage.setItem(tokenKey, given);
+  window.history.replaceState(null, '', location.href.split('#')[0]);
+}
 
 // ask asks the admin. Without the right token it asks for that first.
 async function ask(path, options = {}) {
@@ -198,7 +211,7 @@ let newest = ''; // the event on top
 function show(o) {
   const now = new Date(o.now);
   const series = (what, of = '') => o.history.find((s) => s.what === what && (s.of ?? '') === of)?.values ?? [];
-  put($('version'), o.version === 'devel' ? 'Development build' : `Version ${o.version}`);
+  put($('version'), `Version ${o.version}`);
   for (const figure of document.querySelectorAll('figure')) plot(figure, series(figure.dataset.what), o.interval);
   const all = o.comets.map((c) => comet(c, now, (what, of) => series(what, of).at(-1)));
   for (const [key, row] of rows) {

@@ -62,6 +62,18 @@ try {
   await page.click('#ask button[value=no]');
   await page.waitForFunction(() => document.getElementById('level').value === 'debug');
   await step('level');
+
+  // The URL that `balancer page` prints: in a new tab, and in one that is asking for the token.
+  for (const asking of [false, true]) {
+    const tab = await browser.newPage();
+    if (asking) {
+      await tab.goto(base);
+      await tab.waitForSelector('#entry[open]');
+    }
+    await tab.goto(`${base}#${new URLSearchParams({ token })}`);
+    await tab.locator('#comets td.healthy').first().waitFor();
+    if (tab.url().includes('#')) throw new Error('the token stays in the address bar');
+  }
   if (problems.length) throw new Error(problems.join('; '));
   await step('done');
 } catch (error) {
