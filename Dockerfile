@@ -1,4 +1,4 @@
-# An image with both programs, /balancer and /comet, and an empty /data for a store.
+# An image with both programs, /balancer and /comet, and empty directories for a store and for keys.
 #
 #     docker build -t halley --build-arg VERSION=v1.2.3 .
 #
@@ -10,7 +10,6 @@
 ARG BUILDER=golang:1.26
 
 FROM ${BUILDER} AS build
-WORKDIR /empty
 WORKDIR /src
 # The modules have their own layer, which stays valid when the sources change.
 COPY go.mod go.sum ./
@@ -21,6 +20,12 @@ ARG VERSION
 ENV CGO_ENABLED=0 GOFLAGS="${GOFLAGS} '-ldflags=-s -w -X=github.com/halleycomet/halley/internal/program/cli.version=${VERSION}'"
 RUN ["go", "build", "-trimpath", "-o", "/out/", "./cmd/balancer", "./cmd/comet"]
 
+FROM scratch AS mounts
+WORKDIR /empty/data
+WORKDIR /empty/keys/admin
+WORKDIR /empty/keys/cluster
+WORKDIR /empty/keys/oort
+
 FROM scratch
 # A number, because there is no /etc/passwd with names. Systems do not assign numbers this high to users.
 USER 65532:65532
@@ -28,6 +33,6 @@ USER 65532:65532
 EXPOSE 8080 7946/tcp 7946/udp 4222
 CMD ["/balancer"]
 # A new volume gets the owner of the directory on which it is mounted.
-COPY --from=build --chown=65532:65532 /empty /data
+COPY --from=mounts --chown=65532:65532 /empty/ /
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /out/balancer /out/comet /

@@ -1,12 +1,16 @@
-# One balancer in front of three comets and their store, on http://127.0.0.1:8080/cometd.
+# One balancer in front of three comets and their store, with a demo page at http://127.0.0.1:8080.
 #
-#     docker-compose up -d --build            (or: docker compose ...)
-#     docker-compose up -d --scale comet=5
-#     docker-compose down                     (with --volumes, the stored messages go, too)
+#     docker compose up                       (after a change of the sources, add --build)
+#     docker compose up -d --scale comet=5
+#     docker compose down                     (with --volumes, the keys and stored messages go, too)
 #
-# The services need keys, which compose reads from the file .env in this directory. If it does not
-# exist, the first command says how to create it. HALLEY_PORT and the other variables below
-# (${...}) can be set there, too.
+# This prints the URL of the operator's page:
+#
+#     docker compose exec balancer /balancer page --admin $(docker compose port balancer 9090)
+#
+# The first service that needs a key makes it (..._AUTO_FILE). Each key has its own volume, so that a service
+# has only those that it needs. The variables below (${...}) can be set in a file .env in this directory, and
+# a key that is set there wins.
 #
 # All settings of `balancer serve --help` and `comet serve --help` can be added under `environment`.
 
@@ -31,17 +35,18 @@ services:
       # The demo page at http://127.0.0.1:8080/. Remove this line, and HALLEY_DEMO_KILL below, if others
       # can connect.
       HALLEY_DEMO_PAGE: "true"
-      # For the operator's page and `docker compose exec balancer /balancer status`. Without a token in
-      # .env, only the container itself can use it.
+      # For the operator's page and `docker compose exec balancer /balancer status`.
       HALLEY_ADMIN: 0.0.0.0:9090
       HALLEY_ADMIN_TOKEN: ${HALLEY_ADMIN_TOKEN:-}
+      HALLEY_ADMIN_TOKEN_AUTO_FILE: /keys/admin/key
       # The name of a service resolves to the addresses of all its containers, at each attempt.
       HALLEY_JOIN: comet:7946
-      HALLEY_CLUSTER_KEY: &cluster-key '${HALLEY_CLUSTER_KEY:?there are no keys yet; create them with: (echo HALLEY_CLUSTER_KEY=`openssl rand -base64 32`; echo HALLEY_OORT_SECRET=`openssl rand -hex 32`; echo HALLEY_ADMIN_TOKEN=`openssl rand -hex 16`; echo HALLEY_ADMIN_PORT=9090) > .env}'
+      HALLEY_CLUSTER_KEY: ${HALLEY_CLUSTER_KEY:-}
+      HALLEY_CLUSTER_KEY_AUTO_FILE: /keys/cluster/key
+    volumes: ["cluster-key:/keys/cluster", "admin-token:/keys/admin"]
     ports:
       - 127.0.0.1:${HALLEY_PORT:-8080}:8080
       # Any free port unless .env sets HALLEY_ADMIN_PORT, because another program may use 9090.
-      # Using 9090 only when a token is set would need conditional substitution, which docker-compose 1 lacks.
       - 127.0.0.1:${HALLEY_ADMIN_PORT:-}:9090
     # This opens a session through the balancer, which is thus healthy if it can reach a comet.
     healthcheck: &health
@@ -70,15 +75,18 @@ services:
       HALLEY_JOIN: comet:7946,balancer:7946
       # Lets the demo page crash a comet, which Docker then restarts.
       HALLEY_DEMO_KILL: "true"
-      HALLEY_CLUSTER_KEY: *cluster-key
+      HALLEY_CLUSTER_KEY: ${HALLEY_CLUSTER_KEY:-}
+      HALLEY_CLUSTER_KEY_AUTO_FILE: /keys/cluster/key
       # What the demo page needs in order to miss nothing. Add your own channels.
       HALLEY_DURABLE_CHANNELS: /demo/count,/demo/now,/chat/*
       HALLEY_STORE: nats://store:4222
-      HALLEY_OORT_SECRET: &oort-secret '${HALLEY_OORT_SECRET:?there are no keys yet; create them with: (echo HALLEY_CLUSTER_KEY=`openssl rand -base64 32`; echo HALLEY_OORT_SECRET=`openssl rand -hex 32`; echo HALLEY_ADMIN_TOKEN=`openssl rand -hex 16`; echo HALLEY_ADMIN_PORT=9090) > .env}'
+      HALLEY_OORT_SECRET: ${HALLEY_OORT_SECRET:-}
+      HALLEY_OORT_SECRET_AUTO_FILE: /keys/oort/key
       # If it is set, backends can use the HTTP API through the balancer.
       HALLEY_API_TOKEN: ${HALLEY_API_TOKEN:-}
       # Signs the requests to your backend, if you add HALLEY_BACKEND_URL here.
       HALLEY_BACKEND_SECRET: ${HALLEY_BACKEND_SECRET:-}
+    volumes: ["cluster-key:/keys/cluster", "oort-secret:/keys/oort"]
     deploy:
       replicas: 3
     healthcheck: *health
@@ -87,7 +95,8 @@ services:
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
     restart: unless-stopped
-    stop_grace_period: 20s
+    # Longer than drain-timeout, which is 25s.
+    stop_grace_period: 30s
 
   # Keeps the messages of durable channels. It admits only those who know the secret, which the balancer does not.
   store:
@@ -98,8 +107,9 @@ services:
     environment:
       HALLEY_LISTEN: 0.0.0.0:4222
       HALLEY_STORE_DIR: /data
-      HALLEY_OORT_SECRET: *oort-secret
-    volumes: ["store:/data"]
+      HALLEY_OORT_SECRET: ${HALLEY_OORT_SECRET:-}
+      HALLEY_OORT_SECRET_AUTO_FILE: /keys/oort/key
+    volumes: ["store:/data", "oort-secret:/keys/oort"]
     healthcheck:
       test: ["CMD", "/comet", "store-health"]
       interval: 5s
@@ -115,6 +125,9 @@ services:
 
 volumes:
   store: {}
+  cluster-key: {}
+  oort-secret: {}
+  admin-token: {}
 
 # A separate network, so that other containers can reach the comets only through the balancer.
 networks:

@@ -3,11 +3,7 @@
 package docker
 
 import (
-	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"regexp"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -18,36 +14,19 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// TestCompose is the compose file as a user meets it: it asks for keys, gets them
-// by the command that it shows, and runs the main job.
+// TestCompose is the compose file as a user meets it: `up` alone, in a fresh clone without .env.
 func TestCompose(t *testing.T) {
 	testenv.Need(t, "docker")
 	if testenv.Race {
 		t.Skip("skipped: the programs run in containers, where the race detector sees nothing")
 	}
 	proc.ChangesInterfaces(t)
-	p := newProject(t)
-
-	out, err := p.compose("up", "-d")
-	if err == nil {
-		t.Fatal("compose starts without keys")
-	}
-	command := regexp.MustCompile(`\(echo HALLEY_CLUSTER_KEY=[^)]*\) > \.env`).FindString(out)
-	if command == "" {
-		t.Fatalf("compose does not say how to make keys:\n%s", out)
-	}
-	makeKeys(t, p.dir, command)
-
+	p := newProject(t, newestCompose(t))
+	p.copySources()
 	p.env = append(p.env, "BUILDER="+builder(t))
-	// All services have the same image: it is built once here, not for each of them.
-	p.mustCompose("build", "balancer")
-	p.up("--no-build")
-	proc.Until(t, 3*time.Minute, "all containers are healthy", func() error {
-		if n := len(p.containers("", "health=healthy")); n != 5 {
-			return fmt.Errorf("%d of 5\n%s", n, docker(t, "ps", "--all", "--filter", p.filter()))
-		}
-		return nil
-	})
+	p.up()
+	p.awaitHealth()
+	keys := p.checkKeys()
 	checkImage(t, p.image)
 	p.checkPorts()
 	p.checkAddresses()
@@ -70,23 +49,28 @@ func TestCompose(t *testing.T) {
 	if left := docker(t, "ps", "--all", "--quiet", "--filter", p.filter()); left != "" {
 		t.Errorf("left after down: %s", left)
 	}
-	p.checkOldEnv()
+
+	p.up()
+	p.awaitHealth()
+	p.checkKeptLine(t, p.URL())
+	if again := p.checkKeys(); !maps.Equal(again, keys) {
+		t.Errorf("the keys were %v, and after down and up %v", keys, again)
+	}
 }
 
-// makeKeys runs the command that compose shows, as a user would, and reads .env.
-func makeKeys(t *testing.T, dir, command string) {
-	t.Helper()
-	cmd := exec.Command("sh", "-c", command)
-	cmd.Dir = dir
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v\n%s", command, err, out)
+// A comet is not killed while it still moves its clients.
+func TestGracePeriodCoversTheDrain(t *testing.T) {
+	duration := func(file, pattern string) time.Duration {
+		d, err := time.ParseDuration(findInFile(t, file, pattern))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return d
 	}
-	text, err := os.ReadFile(filepath.Join(dir, ".env"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !regexp.MustCompile(`^HALLEY_CLUSTER_KEY=[A-Za-z0-9+/]{43}=\nHALLEY_OORT_SECRET=[0-9a-f]{64}\nHALLEY_ADMIN_TOKEN=[0-9a-f]{32}\nHALLEY_ADMIN_PORT=9090\n$`).Match(text) {
-		t.Errorf("the keys of %s have another form than expected", command)
+	grace := duration("../../docker-compose.yml", `(?s)\n  comet:.*?stop_grace_period: (\w+)`)
+	drain := duration("../../docs/settings.md", `drain-timeout. \| DURATION \| .(\w+)`)
+	if grace <= drain {
+		t.Errorf("a comet has %v for a drain of %v", grace, drain)
 	}
 }
 
@@ -109,7 +93,7 @@ func checkImage(t *testing.T, image string) {
 func (p *project) checkPorts() {
 	p.t.Helper()
 	for _, id := range p.containers("balancer") {
-		if got, want := docker(p.t, "port", id), "8080/tcp -> 127.0.0.1:"+p.port+"\n9090/tcp -> 127.0.0.1:"+p.admin; got != want {
+		if got, want := docker(p.t, "port", id), "8080/tcp -> 127.0.0.1:"+p.port+"\n9090/tcp -> "+p.adminAddr(); !sameLines(got, want) {
 			p.t.Errorf("the balancer publishes %q, want %q", got, want)
 		}
 	}
@@ -124,122 +108,6 @@ func (p *project) checkPorts() {
 	}
 }
 
-// project is the compose file under a name, a port and an image of its own. It is
-// a site.Site.
-type project struct {
-	t     *testing.T
-	words []string // how compose is started
-	name  string
-	image string
-	port  string
-	admin string // the port of the balancer's admin
-	dir   string // where .env is
-	env   []string
-}
-
-func newProject(t *testing.T) *project {
-	t.Helper()
-	words, err := testenv.Compose()
-	if err != nil {
-		t.Fatal(err)
-	}
-	root, err := proc.Root()
-	if err != nil {
-		t.Fatal(err)
-	}
-	name := fmt.Sprintf("halley-e2e-%d", os.Getpid())
-	p := &project{t: t, name: name, image: name, port: testenv.Port(t), admin: testenv.Port(t), dir: t.TempDir()}
-	if err := os.WriteFile(filepath.Join(p.dir, ".env"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	p.words = append(words, "--project-name", name, "--project-directory", root,
-		"--file", filepath.Join(root, "docker-compose.yml"), "--env-file", filepath.Join(p.dir, ".env"))
-	for _, e := range os.Environ() {
-		if !strings.HasPrefix(e, "HALLEY_") {
-			p.env = append(p.env, e)
-		}
-	}
-	p.env = append(p.env, "HALLEY_PORT="+p.port, "HALLEY_ADMIN_PORT="+p.admin, "HALLEY_IMAGE="+p.image)
-	t.Cleanup(func() {
-		if t.Failed() {
-			out, _ := p.compose("logs", "--no-color", "--tail", "100")
-			t.Logf("%s", out)
-		}
-		p.compose("down", "--volumes", "--timeout", "5")
-		docker(t, "rmi", "--force", p.image)
-	})
-	return p
-}
-
-func (p *project) compose(args ...string) (string, error) {
-	cmd := exec.Command(p.words[0], append(slices.Clone(p.words[1:]), args...)...)
-	cmd.Env = p.env
-	out, err := cmd.CombinedOutput()
-	return string(out), err
-}
-
-func (p *project) mustCompose(args ...string) {
-	p.t.Helper()
-	if out, err := p.compose(args...); err != nil {
-		p.t.Fatalf("compose %s: %v\n%s", strings.Join(args, " "), err, out)
-	}
-}
-
-func (p *project) up(args ...string) {
-	p.t.Helper()
-	p.mustCompose(append([]string{"up", "-d"}, args...)...)
-}
-
-// URL is where the compose file publishes the balancer.
-func (p *project) URL() string { return "http://127.0.0.1:" + p.port + "/cometd" }
-
-// Comets are reached at their addresses in the private network, where only this
-// machine and the other containers are.
-func (p *project) Comets() map[string]string {
-	p.t.Helper()
-	comets := make(map[string]string)
-	for id, ip := range p.addresses(p.containers("comet", "status=running")) {
-		comets[id] = "http://" + ip + ":8080/cometd"
-	}
-	return comets
-}
-
-// Kill is docker kill.
-func (p *project) Kill(comet string) {
-	p.t.Helper()
-	docker(p.t, "kill", comet)
-}
-
-// Scale is up --scale.
-func (p *project) Scale(n int) {
-	p.t.Helper()
-	before := p.containers("balancer")
-	p.up("--no-build", "--scale", fmt.Sprintf("comet=%d", n))
-	if after := p.containers("balancer"); !slices.Equal(before, after) {
-		p.t.Errorf("scaling the comets replaced the balancer: %v, then %v", before, after)
-	}
-}
-
-func (p *project) filter() string { return "label=com.docker.compose.project=" + p.name }
-
-// containers returns the ids of a service's containers, of all services for "".
-func (p *project) containers(service string, filters ...string) []string {
-	p.t.Helper()
-	args := []string{"ps", "--quiet", "--filter", p.filter()}
-	if service != "" {
-		args = append(args, "--filter", "label=com.docker.compose.service="+service)
-	}
-	for _, f := range filters {
-		args = append(args, "--filter", f)
-	}
-	return strings.Fields(docker(p.t, args...))
-}
-
-func (p *project) addresses(ids []string) map[string]string {
-	p.t.Helper()
-	byID := make(map[string]string)
-	for _, id := range ids {
-		byID[id] = docker(p.t, "inspect", "--format", "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", id)
-	}
-	return byID
+func sameLines(a, b string) bool {
+	return slices.Equal(slices.Sorted(strings.SplitSeq(a, "\n")), slices.Sorted(strings.SplitSeq(b, "\n")))
 }

@@ -3,7 +3,9 @@
 package docker
 
 import (
+	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -21,4 +23,18 @@ func docker(t *testing.T, args ...string) string {
 		t.Errorf("docker %s: %v\n%s", strings.Join(args, " "), err, out)
 	}
 	return strings.TrimSpace(string(out))
+}
+
+// findInFile returns the first group of a pattern.
+func findInFile(t *testing.T, path, pattern string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	found := regexp.MustCompile(pattern).FindSubmatch(text)
+	if found == nil {
+		t.Fatalf("%s lacks %s", path, pattern)
+	}
+	return string(found[1])
 }

@@ -6,9 +6,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/url"
 	"os"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -18,22 +17,22 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/proc"
 )
 
-// checkAdmin asserts that the operator's page is there, and shows nothing without the token in .env.
-func (p *project) checkAdmin() {
+// checkAdmin asserts that the documented command leads to the operator's page, which shows nothing without the token.
+// It returns that token.
+func (p *project) checkAdmin() string {
 	p.t.Helper()
-	text, err := os.ReadFile(filepath.Join(p.dir, ".env"))
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	token := regexp.MustCompile(`HALLEY_ADMIN_TOKEN=(\w+)`).FindSubmatch(text)
-	if token == nil {
-		p.t.Fatal("there is no token in .env")
+	command := findInFile(p.t, "../../docs/deploy.md", `(docker compose exec balancer /balancer page .*)`)
+	link := p.shell(strings.NewReplacer("docker compose", strings.Join(p.words, " "), " exec ", " exec -T ").Replace(command))
+	base, escaped, _ := strings.Cut(link, "/#token=")
+	token, err := url.QueryUnescape(escaped)
+	if err != nil || base != "http://"+p.adminAddr() {
+		p.t.Fatalf("%s printed %q", command, link)
 	}
 	for _, c := range []struct {
 		path, token string
 		want        int
-	}{{"/", "", http.StatusOK}, {"/overview", "", http.StatusUnauthorized}, {"/overview", string(token[1]), http.StatusOK}} {
-		req, err := http.NewRequestWithContext(p.t.Context(), http.MethodGet, "http://127.0.0.1:"+p.admin+c.path, nil)
+	}{{"/", "", http.StatusOK}, {"/overview", "", http.StatusUnauthorized}, {"/overview", token, http.StatusOK}} {
+		req, err := http.NewRequestWithContext(p.t.Context(), http.MethodGet, base+c.path, nil)
 		if err != nil {
 			p.t.Fatal(err)
 		}
@@ -49,6 +48,7 @@ func (p *project) checkAdmin() {
 			p.t.Errorf("%s: %d, want %d", c.path, resp.StatusCode, c.want)
 		}
 	}
+	return token
 }
 
 // checkPage uses the page as a person does, in a browser: two tabs chat, thirty clients come, one comet is killed and

@@ -11,21 +11,30 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/wire"
 )
 
-// checkStore asserts that a line of the chat outlives the store's container, and that the balancer lacks its secret.
+// checkStore asserts that a line of the chat outlives the store's container.
 func (p *project) checkStore(t *testing.T) {
-	if env := docker(t, "inspect", "--format", "{{.Config.Env}}", p.containers("balancer")[0]); strings.Contains(env, "HALLEY_OORT_SECRET") {
-		t.Error("the balancer has the secret of the store")
-	}
-	c := wire.New(t, p.URL())
-	c.MustHandshake()
-	c.MustPublish("/chat/kept", `"before"`)
-	c.Disconnect()
+	p.publishLine(t)
 	p.up("--no-build", "--no-deps", "--force-recreate", "store")
 
 	// Comets remember the recent past, so only one that starts now proves that the volume has it.
 	id := p.containers("comet")[0]
 	docker(t, "restart", id)
-	c = wire.New(t, p.Comets()[id])
+	p.checkKeptLine(t, p.Comets()[id])
+	p.allHealthy()
+}
+
+func (p *project) publishLine(t *testing.T) {
+	t.Helper()
+	c := wire.New(t, p.URL())
+	c.MustHandshake()
+	c.MustPublish("/chat/kept", `"before"`)
+	c.Disconnect()
+}
+
+// checkKeptLine asserts that a new subscriber gets what publishLine has published.
+func (p *project) checkKeptLine(t *testing.T, url string) {
+	t.Helper()
+	c := wire.New(t, url)
 	proc.Until(t, proc.Patience, "the comet is back", func() error {
 		m, err := c.Handshake()
 		if err == nil && !m.Successful {
@@ -44,5 +53,4 @@ func (p *project) checkStore(t *testing.T) {
 		c.Await(proc.Patience, "/chat/kept", `"before"`)
 	}
 	c.Disconnect()
-	p.allHealthy()
 }

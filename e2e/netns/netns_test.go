@@ -3,8 +3,6 @@
 package netns
 
 import (
-	"crypto/rand"
-	"encoding/base64"
 	"fmt"
 	"maps"
 	"os"
@@ -45,7 +43,7 @@ type namespaces struct {
 	t        *testing.T
 	network  *network
 	file     composeFile
-	secrets  map[string]string
+	keys     string // a directory in place of the keys' volumes
 	balancer *node
 	store    *node
 	comets   map[string]*node
@@ -55,7 +53,7 @@ type namespaces struct {
 // newNamespaces starts all but the comets.
 func newNamespaces(t *testing.T) *namespaces {
 	t.Helper()
-	s := &namespaces{t: t, network: newNetwork(t), file: readCompose(t), secrets: secrets(), comets: map[string]*node{}}
+	s := &namespaces{t: t, network: newNetwork(t), file: readCompose(t), keys: t.TempDir(), comets: map[string]*node{}}
 	s.balancer = s.start("balancer", "balancer")
 	s.store = s.start("store", "store")
 	return s
@@ -79,8 +77,8 @@ func (s *namespaces) start(serviceName, name string) *node {
 	n.namespace, n.addr = s.network.node()
 	var env []string
 	for key, value := range service.Environment {
-		if secret, ok := s.secrets[key]; ok {
-			value = secret
+		if strings.HasSuffix(key, "_AUTO_FILE") {
+			value = filepath.Join(s.keys, strings.ReplaceAll(value, "/", "-"))
 		} else if preset, ok := strings.CutPrefix(value, "${"+key+":-"); ok {
 			value = strings.TrimSuffix(preset, "}")
 		}
@@ -207,18 +205,9 @@ func readCompose(t *testing.T) composeFile {
 		if name == "store" {
 			listen, key = "0.0.0.0:4222", "HALLEY_OORT_SECRET"
 		}
-		if len(s.Command) == 0 || s.Environment["HALLEY_LISTEN"] != listen || !strings.Contains(s.Environment[key], ":?") {
+		if len(s.Command) == 0 || s.Environment["HALLEY_LISTEN"] != listen || s.Environment[key+"_AUTO_FILE"] == "" {
 			t.Fatalf("service %s of the compose file is not as this test reads it: %+v", name, s)
 		}
 	}
 	return f
-}
-
-func secrets() map[string]string {
-	random := func() string {
-		b := make([]byte, 32)
-		rand.Read(b)
-		return base64.StdEncoding.EncodeToString(b)
-	}
-	return map[string]string{"HALLEY_CLUSTER_KEY": random(), "HALLEY_OORT_SECRET": random()}
 }
