@@ -12,6 +12,7 @@ package audit
 
 import (
 	"flag"
+	"math"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -25,7 +26,7 @@ var (
 	firstSeed  = flag.Uint64("seed", 1, "the seed, or the first of twenty")
 	scriptFile = flag.String("script", "", "a halley.js to use instead of the comets' own")
 	traceDir   = flag.String("traces", "", "a folder for the faults, and all that the clients send and get")
-	patience   = flag.Duration("patience", 2*time.Minute, "how long the cloud and the clients may take to recover")
+	patience   = flag.Duration("patience", 2*time.Minute, "how long to wait for a start, or for progress after the faults")
 )
 
 func TestMain(m *testing.M) {
@@ -73,16 +74,24 @@ func audit(t *testing.T, seed uint64, length time.Duration) {
 		seed, p.faults, l.sessions.Load(), len(run.Log), events, len(run.Callbacks))
 }
 
-// awaitVerdict returns when there are no findings, or patience is over. Until then, what is missing may be on its way.
+// awaitVerdict returns when there are no findings, or they have stopped getting fewer. Until then, what is missing may be
+// on its way.
 func awaitVerdict(s *site, l *ledger, witness string) (judge.Run, []judge.Finding) {
-	pace := time.Tick(500 * time.Millisecond)
+	pace, fewest := time.Tick(time.Second), math.MaxInt
 	for end := time.Now().Add(*patience); ; <-pace {
 		run := l.snapshot()
 		proc.Until(s.t, *patience, "the log is read", func() (err error) {
 			run.Log, err = s.readLog(witness)
 			return err
 		})
-		if findings := judge.Check(run); len(findings) == 0 || time.Now().After(end) {
+		findings, cases := judge.Check(run), 0
+		for _, f := range findings {
+			cases += len(f.Cases)
+		}
+		if cases < fewest {
+			fewest, end = cases, time.Now().Add(*patience)
+		}
+		if cases == 0 || time.Now().After(end) {
 			return run, findings
 		}
 	}
