@@ -22,6 +22,7 @@
  */
 
 const EXT = 'halley.resume';
+const IN_NODE = 'process' in globalThis;
 
 /** @param {any} library @param {Application} app @returns {Driver} */
 function driveCometD(library, app) {
@@ -30,7 +31,7 @@ function driveCometD(library, app) {
     if (transport !== 'websocket') {
         client.unregisterTransport('websocket');
     }
-    if ('process' in globalThis) {
+    if (IN_NODE) {
         client.unregisterTransport('callback-polling');
         client.findTransport('long-polling').context = {jar: new Map()};
     }
@@ -40,7 +41,12 @@ function driveCometD(library, app) {
     }
     client.registerExtension('observer', {
         incoming: (/** @type {object} */ message) => app.observe('in', message),
-        outgoing: (/** @type {object} */ message) => app.observe('out', message),
+        outgoing(/** @type {any} */ message) {
+            if (message.channel === '/meta/handshake') {
+                app.forgetSubscriptions();
+            }
+            return app.observe('out', message);
+        },
     });
     client.addListener('/meta/handshake', (/** @type {any} */ reply) => reply.successful && app.begin());
     client.addListener('/meta/connect', (/** @type {any} */ reply) => app.setConnected(!!reply.successful));
@@ -53,7 +59,9 @@ function driveCometD(library, app) {
             return () => client.unsubscribe(handle);
         },
         publish(channel, id, confirmed) {
-            if (app.connected) {
+            // Not audited: Chromium repeats a request by itself if a kept connection breaks before the answer, and a comet
+            // recognises only Faye's repeats.
+            if (app.connected && (IN_NODE || client.getTransport()?.type === 'websocket')) {
                 client.publish(channel, id, (/** @type {any} */ reply) => reply.successful && confirmed());
             }
         },
@@ -104,6 +112,8 @@ class Application {
         this.wanted = new Map(open.subscriptions[spec.name].map((s) => [s.Name, s.After]));
         /** @type {Map<string, () => void>} How to end each subscription. */
         this.mounted = new Map();
+        /** @type {Set<string>} The subscriptions whose last reply has said that the backend is away. */
+        this.postponed = new Set();
         this.active = false;
         this.connected = false;
         this.driver = (spec.library === 'faye' ? driveFaye : driveCometD)(library, this);
@@ -116,7 +126,7 @@ class Application {
                 getItem: (/** @type {string} */ key) => this.saved[key] ?? null,
                 setItem: (/** @type {string} */ key, /** @type {string} */ value) => Object.assign(this.saved, {[key]: value}),
             },
-            onGap: (/** @type {any} */ gap) => this.hear(gap.subscription, {event: 'gap', text: gap.reason}),
+            onGap: (/** @type {any} */ gap) => this.hearGap(gap),
         });
         this.driver.connect();
     }
@@ -125,6 +135,13 @@ class Application {
     hear(subscription, event) {
         this.saved[`heard ${subscription}`] = 'yes';
         this.tell({subscription, ...event});
+    }
+
+    /** A backend that keeps failing is a cause for a gap, but no excuse for a loss. @param {any} gap */
+    hearGap({subscription, reason}) {
+        if (reason !== 'refused' || !this.postponed.has(subscription)) {
+            this.hear(subscription, {event: 'gap', text: reason});
+        }
     }
 
     /** Returns the fields of a subscribe that begins after a position, until it has begun. @param {string} name */
@@ -144,13 +161,21 @@ class Application {
             this.tell({event: 'session'});
         } else if (successful && channel === '/meta/subscribe' && ext?.[EXT]?.[subscription]?.position) {
             this.tell({event: 'subscribed', subscription});
+            this.postponed.delete(subscription);
+        } else if (message.error?.includes('backend_unavailable')) {
+            this.postponed.add(subscription);
         }
         return message;
     }
 
-    /** Is called when the library has no subscriptions, and takes new ones. */
-    begin() {
+    /** Is called when the library has dropped all callbacks. */
+    forgetSubscriptions() {
         this.mounted.clear();
+        this.active = false;
+    }
+
+    /** Is called when the library takes subscriptions. */
+    begin() {
         this.active = this.spec.habit !== 'effect';
         if (this.spec.habit === 'staggered') {
             for (const [i, name] of [...this.wanted.keys()].entries()) {
