@@ -35,6 +35,8 @@ func TestMain(m *testing.M) {
 	proc.Main(m)
 }
 
+func TestShortAudit(t *testing.T) { audit(t, *firstSeed, 18*time.Second) }
+
 func audit(t *testing.T, seed uint64, length time.Duration) {
 	needClients(t)
 	random := rand.New(rand.NewPCG(seed, 0))

@@ -8,10 +8,8 @@ import (
 	"time"
 )
 
-func TestShortAudit(t *testing.T) { audit(t, *firstSeed, 18*time.Second) }
-
 func TestTwentySeeds(t *testing.T) {
-	running := make(chan struct{}, 3)
+	running := make(chan struct{}, 2)
 	for seed := *firstSeed; seed < *firstSeed+20; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
