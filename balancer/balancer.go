@@ -12,6 +12,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lostsession"
+	"github.com/halleycomet/halley/balancer/internal/shortage"
 	"github.com/halleycomet/halley/balancer/internal/sticktable"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/internal/files/tlsfiles"
@@ -36,6 +37,8 @@ type Balancer struct {
 	stickTable    *sticktable.Table // maps learnt sessions to their comets
 	metrics       *metrics
 	panics        *panicReporter
+	shortages     *shortageReporter
+	countPorts    func() int // tests replace it
 	server        *fasthttp.Server
 	tunnels       *tunnel.Set // all of them
 	clients       *connSet
@@ -79,6 +82,8 @@ func New(cfg Config, members Members) (*Balancer, error) {
 		log:           live.conf().Log,
 		metrics:       newMetrics(),
 		panics:        newPanicReporter(live.conf().Log),
+		shortages:     newShortageReporter(live.conf().Log),
+		countPorts:    shortage.CountPorts,
 		accessMetrics: accesslog.NewMetrics(),
 		acceptMetrics: newAcceptMetrics(),
 		admission:     newAdmission(time.Now),
@@ -181,7 +186,7 @@ func (b *Balancer) Ready() bool { return b.fleet.Snapshot().Ready }
 func (b *Balancer) Collectors() []prometheus.Collector {
 	all := append(b.metrics.collectors(), b.acceptMetrics.collectors()...)
 	all = append(all, b.fast.collectors()...)
-	all = append(all, b.accessMetrics.Collector())
+	all = append(all, b.accessMetrics.Collector(), b.shortages.count)
 	all = append(all, b.fleet.Collectors()...)
 	return append(all, b.panics.count, b.admission, b.connLimiter, cometGauges{b.fleet}, b.stickTable.Gauge(), tlsfiles.FilesCollector(b.tlsFiles))
 }

@@ -89,7 +89,7 @@ func (b *Balancer) newBackend(c, old *fleet.Comet) fleet.Backend {
 func (be *backend) NoteReached(began time.Time) { be.pool.NoteReached(began) }
 
 // HasHeadroom reports whether the comet is well below its limits.
-func (be *backend) HasHeadroom() bool { return be.permits.HasHeadroom() }
+func (be *backend) HasHeadroom() bool { return be.permits.HasHeadroom() && !be.pool.IsShort() }
 
 // AdmitWaiting admits as many queued requests as the current limits allow.
 func (be *backend) AdmitWaiting() {
@@ -100,7 +100,11 @@ func (be *backend) AdmitWaiting() {
 
 // checkComet runs one health check, and tells the fleet whether the comet has pages and the API.
 func (b *Balancer) checkComet(ctx context.Context, c *fleet.Comet) (healthcheck.Result, sticky.Tag, error) {
+	b.updatePorts(backendOf(c))
 	result, facts, err := b.live.checkComet(ctx, c)
+	if result == healthcheck.Skipped {
+		b.noteShortage(c, err)
+	}
 	if err == nil {
 		b.warnAfterCheck(c, facts)
 		c.NotePages(!facts.NoPages)

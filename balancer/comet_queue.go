@@ -57,6 +57,11 @@ func (rq *request) isAnsweredAtOnce() bool {
 // room or Limits.QueueTime is over. The failure says what became of it then.
 func (b *Balancer) acquirePermit(rq *request, d fleet.Decision) (permit.Permit, *upstream.Failure) {
 	c, use := d.Comet.Current(), rq.connUse()
+	if rq.beginsSession() {
+		if fail := b.checkRoomForSession(c); fail != nil {
+			return permit.Permit{}, fail
+		}
+	}
 	to := backendOf(c)
 	if p, ok := to.permits.TryAcquire(use); ok {
 		return p, nil

@@ -102,6 +102,10 @@ type Config struct {
 	// so there are more of them. Needs a restart. Default [ProxyOff].
 	CometProxyProtocol upstream.ProxyVersion `reload:"restart"`
 
+	// CometSources lists IP addresses of this machine from which to connect to comets, in turn. Each adds a range of
+	// ports for every comet of its IP version. Linux only. Default none: the system chooses one address.
+	CometSources []string
+
 	// Origins lists the web origins whose pages may read the balancer's own answers. Comets have a
 	// setting of the same name and format. If it is set, JSONP from other pages is refused. Default
 	// empty: pages of the same host only, and JSONP from anywhere.
@@ -292,6 +296,11 @@ func (c *Config) Validate() error {
 	case upstream.ProxyOff, upstream.ProxyV1, upstream.ProxyV2:
 	default:
 		errs.Addf("comet-proxy-protocol", "%q is not one of off, v1, v2", c.CometProxyProtocol)
+	}
+	_, err = upstream.ParseSources(c.CometSources)
+	errs.Add("comet-sources", err)
+	if len(c.CometSources) > 0 && !upstream.SupportsSources {
+		errs.Addf("comet-sources", "needs Linux")
 	}
 	_, err = origins.Parse(c.Origins)
 	errs.Add("origins", err)

@@ -42,6 +42,7 @@ type configSnapshot struct {
 	proxies     clientip.Proxies
 	headerRules headers.Rules // of requests to comets
 	upstream    upstream.Limits
+	sources     upstream.Sources
 	fleet       fleet.Settings
 
 	serverCookie bayeux.Cookie
@@ -61,6 +62,7 @@ func newLiveConfig(cfg Config) (*liveConfig, error) {
 		return nil, err
 	}
 	l := &liveConfig{connector: &upstream.Connector{TLS: dialer, Proxy: cfg.CometProxyProtocol}}
+	l.connector.Sources = func() upstream.Sources { return l.current.Load().sources }
 	l.current.Store(first)
 	return l, nil
 }
@@ -80,6 +82,7 @@ func newConfigSnapshot(cfg Config) (*configSnapshot, error) {
 	// Copy the slices, in case the caller modifies them later.
 	cfg.Comets = slices.Clone(cfg.Comets)
 	cfg.TrustedProxies = slices.Clone(cfg.TrustedProxies)
+	cfg.CometSources = slices.Clone(cfg.CometSources)
 	cfg.Origins = slices.Clone(cfg.Origins)
 	cfg.CORSHeaders = slices.Clone(cfg.CORSHeaders)
 	cfg.ForwardHeaders = slices.Clone(cfg.ForwardHeaders)
@@ -102,6 +105,13 @@ func newConfigSnapshot(cfg Config) (*configSnapshot, error) {
 	in.proxies, err = clientip.ParseProxies(cfg.TrustedProxies)
 	if err != nil {
 		return nil, err
+	}
+	in.sources, err = upstream.ParseSources(cfg.CometSources)
+	if err == nil {
+		err = in.sources.CheckLocal()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("comet-sources: %w", err)
 	}
 	listed, err := discovery.Parse(cfg.Comets)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/shortage"
 	"github.com/halleycomet/halley/internal/web/tarpit"
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -180,6 +181,9 @@ func (b *Balancer) admitConn(conn net.Conn) net.Conn {
 	slot, why := b.connLimiter.acquireSlot(ip, conf.MaxConns, perIP)
 	if why == closedMaxConns && b.evictConns() {
 		slot, why = b.connLimiter.acquireSlot(ip, conf.MaxConns, perIP)
+	}
+	if why == closedMaxConns && conf.MaxConns == 0 {
+		b.shortages.report(shortage.Files)
 	}
 	if why != "" {
 		b.connLimiter.closed.WithLabelValues(string(why)).Inc()

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/halleycomet/halley/balancer/internal/shortage"
 	"github.com/halleycomet/halley/internal/net/accept"
 	"github.com/halleycomet/halley/internal/net/seam"
 	"github.com/valyala/fasthttp"
@@ -118,6 +119,9 @@ func (b *Balancer) ServeListeners(ctx context.Context, handler fasthttp.RequestH
 // logAcceptError warns that there is no room for another connection.
 func (b *Balancer) logAcceptError(err error) {
 	b.acceptLog.Log(b.log, zap.WarnLevel, "no room for another connection", zap.Error(err))
+	if lack := shortage.Of(err); lack != shortage.None {
+		b.shortages.report(lack, zap.Error(err))
+	}
 }
 
 // acceptor wraps a listener with the steps that precede a connection's first request: the PROXY header

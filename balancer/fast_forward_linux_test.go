@@ -394,7 +394,7 @@ func TestFastPathPrefersCheckedConnections(t *testing.T) {
 		for range 4 {
 			w := p.Conn()
 			w.State = upstream.ConnIdle
-			if err := l.events.Dial(&w.Sock, addr, dialNotifier{w, stands}); err != nil {
+			if err := l.events.Dial(&w.Sock, addr, nil, dialNotifier{w, stands}); err != nil {
 				t.Error(err)
 			}
 			up.AddLoopConn()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/permit"
+	"github.com/halleycomet/halley/balancer/internal/shortage"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 )
 
@@ -22,6 +23,7 @@ type attempt struct {
 	resent           int            // times the comet accepted the request and then broke the connection
 	dialFailingSince time.Time      // when dials began to fail in the current way; zero if the last one succeeded
 	failsInTLS       bool           // the dials time out in the TLS handshake
+	shortSince       time.Time      // when it first met a shortage; zero if it has not
 	otherComet       fleet.Decision // leads to the comet that takes the handshake in place of this one
 }
 
@@ -33,7 +35,8 @@ func (a *attempt) run() (verdict, *upstream.Failure) {
 	}
 	end := a.beginLoad()
 	a.prepareRequest(nil)
-	for fresh := a.rq.out.NeedsNewConn; ; fresh = true {
+	fresh := a.rq.out.NeedsNewConn
+	for {
 		began, w, fail := a.send(fresh)
 		if fail == nil {
 			if a.rq.rec.kind == recordPoll && a.Reason != ReasonDraining { // else the answer tells whose client it is
@@ -46,7 +49,7 @@ func (a *attempt) run() (verdict, *upstream.Failure) {
 				return delivered, nil
 			}
 		}
-		a.b.fleet.ReportFault(a.Comet, faultOf(fail.Stage, a.rq.Kind, fail.Reused), &a.rq.RoutingKeys)
+		a.reportFailure(fail)
 		a.rq.wait.aged = true
 		v := a.judgeFailure(fail, began)
 		if v != retrySameComet {
@@ -57,12 +60,17 @@ func (a *attempt) run() (verdict, *upstream.Failure) {
 			return v, fail
 		}
 		a.b.metrics.reroutes.WithLabelValues(fail.Stage.String()).Inc()
+		fresh = fresh || fail.Stage != upstream.Shortage
 		switch {
 		case fail.Stage == upstream.Drained, fail.Stage == upstream.StillHeld:
 			a.prepareRequest(fail.HeldConn)
 		case fail.Stage.IsRetryableDial():
 			a.rq.out.Watcher.Begin()
 			time.Sleep(redialPause) // dialling an unreachable host can fail immediately
+		case fail.Stage == upstream.Shortage:
+			a.rq.out.Worker.Blocking()
+			a.rq.out.Watcher.Begin()
+			time.Sleep(min(redialPause+time.Since(a.shortSince), maxShortagePause))
 		default:
 			a.resent++
 		}
@@ -71,6 +79,21 @@ func (a *attempt) run() (verdict, *upstream.Failure) {
 
 // redialPause is the pause between failed dials to a comet.
 const redialPause = 20 * time.Millisecond
+
+// maxShortagePause is what that pause grows to in a shortage: the kernel searches all ports for each dial that fails.
+const maxShortagePause = 500 * time.Millisecond
+
+// reportFailure charges a failure to this machine or to the comet.
+func (a *attempt) reportFailure(fail *upstream.Failure) {
+	if shortage.Of(fail.Err) != shortage.None {
+		affected := a.b.noteShortage(a.Comet, fail.Err)
+		if !a.rq.beginsSession() {
+			a.b.freeIdleConns(affected)
+		}
+		return
+	}
+	a.b.fleet.ReportFault(a.Comet, faultOf(fail.Stage, a.rq.Kind, fail.Reused), &a.rq.RoutingKeys)
+}
 
 // acquirePermit takes a permit for the comet, waiting if necessary. A request sent by an event loop already has
 // one.
@@ -174,6 +197,11 @@ func (a *attempt) judgeFailure(fail *upstream.Failure, began time.Time) verdict 
 		a.b.fleet.ReportRefused(a.Comet)
 	case fail.Stage == upstream.TLSTimeout:
 		f.redial = a.redialWindow(fail)
+	case fail.Stage == upstream.Shortage, fail.Stage == upstream.Full:
+		if a.shortSince.IsZero() {
+			a.shortSince = time.Now()
+		}
+		f.dialing, f.redial, f.hasOtherComet = time.Since(a.shortSince), a.shortageWindow(), a.findCometWithRoom
 	}
 	if !fail.Stage.IsRetryableDial() {
 		a.dialFailingSince = time.Time{}
@@ -199,6 +227,32 @@ func (a *attempt) redialWindow(fail *upstream.Failure) time.Duration {
 		return a.rq.conf.Limits.Redial
 	}
 	return a.rq.out.Wait
+}
+
+// shortageWindow returns how long to keep redialling in a shortage. A new session does not compete with existing ones.
+func (a *attempt) shortageWindow() time.Duration {
+	if a.rq.beginsSession() || a.b.isStopping() || !a.Comet.Current().IsAlive() {
+		return 0
+	}
+	return a.rq.conf.Limits.QueueTime
+}
+
+// findCometWithRoom is findOtherComet for a shortage. It also diverts a WebSocket that has no session, or that finds
+// its session from any comet.
+func (a *attempt) findCometWithRoom() bool {
+	rq := a.rq
+	if !rq.beginsSession() || !a.b.hasFilesForSession() {
+		return false
+	}
+	found := a.findOtherComet()
+	if !found && (rq.Rehandshake || rq.Movable && a.Comet.Gossips && rq.conf.Keys.ClientID) {
+		a.otherComet, found = a.b.fleet.PickOther(&rq.RoutingKeys, a.Decision)
+	}
+	if !found {
+		return false
+	}
+	other := backendOf(a.otherComet.Comet)
+	return other.permits.HasPortForSession() && !other.pool.IsShort()
 }
 
 // reportUnreachable is called when redialling has been given up. It reports whether the comet keeps its

@@ -90,7 +90,14 @@ func (f *failedAttempt) verdict() verdict {
 			return retrySameComet
 		}
 		return f.otherCometOr(replyRetryLater)
-	case upstream.Full, upstream.QueueFull, upstream.QueueTimeout:
+	case upstream.Shortage:
+		if f.dialing < f.redial {
+			return retrySameComet
+		}
+		return f.otherCometOr(replyRetryLater)
+	case upstream.Full:
+		return f.otherCometOr(replyRetryLater)
+	case upstream.QueueFull, upstream.QueueTimeout:
 		return replyRetryLater
 	case upstream.Diverted:
 		if f.api {

@@ -33,6 +33,7 @@ func TestVerdictAfterFailure(t *testing.T) {
 		upstream.DialTimeout:    {retrySameComet, retrySameComet, retrySameComet, reroute, reroute, reroute},
 		upstream.Unreachable:    {retrySameComet, retrySameComet, retrySameComet, reroute, reroute, reroute},
 		upstream.TLSTimeout:     {retrySameComet, retrySameComet, retrySameComet, replyRetryLater, replyRetryLater, replyRetryLater},
+		upstream.Shortage:       {retrySameComet, retrySameComet, retrySameComet, replyRetryLater, replyRetryLater, replyRetryLater},
 		upstream.Full:           {replyRetryLater, replyRetryLater, replyRetryLater, replyRetryLater, replyRetryLater, replyRetryLater},
 		upstream.Diverted:       {replyDenied, replyDenied, replyDenied, replyDenied, replyDenied, replyDenied},
 		upstream.QueueFull:      {replyRetryLater, replyRetryLater, replyRetryLater, replyRetryLater, replyRetryLater, replyRetryLater},
@@ -67,7 +68,7 @@ func TestVerdictAfterFailure(t *testing.T) {
 
 			// Another comet is preferred to a refusal or an unknown outcome.
 			f.hasOtherComet = yes
-			wantAside := w == replyDenied || w == replyOutcomeUnknown || w == replyRetryLater && s == upstream.TLSTimeout
+			wantAside := w == replyDenied || w == replyOutcomeUnknown || w == replyRetryLater && s != upstream.QueueFull && s != upstream.QueueTimeout
 			if got := f.verdict(); got != w && !wantAside || (got == tryOtherComet) != wantAside {
 				t.Errorf("after %v, %d, with another comet: %v", s, i, got)
 			}
@@ -364,7 +365,7 @@ func TestRerouteReasonsAreDocumented(t *testing.T) {
 	}
 	for s := range upstream.Stage(upstream.NumStages) {
 		switch s {
-		case upstream.Full, upstream.QueueFull, upstream.QueueTimeout, upstream.Released, upstream.ClientBroke, upstream.ClientGone:
+		case upstream.QueueFull, upstream.QueueTimeout, upstream.Released, upstream.ClientBroke, upstream.ClientGone:
 			continue // nothing is sent again then
 		}
 		if !strings.Contains(string(docs), "`"+s.String()+"`") {

@@ -27,7 +27,7 @@ var guide = cli.Guide{
 			"browser-cookie-http-only browser-cookie-same-site browser-cookie-partitioned"},
 		{Title: "Health checks", Page: "balancing.md#health-checks", Settings: "check check-path check-interval recheck-interval check-timeout fall rise passive-failures passive-window max-ejected"},
 		{Title: "Limits", Page: "edge.md#limits", Settings: "handshake-rate handshake-burst handshake-wait handshake-rate-prefix requests-per-ip max-conns max-conns-per-ip " +
-			"comet-max-conns comet-max-held comet-max-waiting comet-max-queue queue-time max-body"},
+			"comet-max-conns comet-max-held comet-max-waiting comet-max-queue comet-sources queue-time max-body"},
 		{Title: "Timeouts", Settings: "read-timeout write-timeout idle-timeout dial-timeout redial connect-timeout upstream-timeout hold retry-min retry-max max-idle max-idle-time"},
 		{Title: "Drains and restarts", Page: "failures.md#planned-restarts", Settings: "drain-time drain-rate rebalance-after stop-delay stop-time handover-socket"},
 		{Title: "TLS", Page: "edge.md#tls", Settings: "tls-cert tls-key tls-client-ca tls-client-cert tls-min-version tls-ticket-keys tls-handshake-timeout redirect-https hsts " +

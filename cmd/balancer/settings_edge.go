@@ -57,5 +57,6 @@ func declareAdmission(s *cli.Settings, b *balancer.Config) {
 	s.Int(&a.HandshakeRatePrefix, "handshake-rate-prefix", "PER SECOND", "How many handshakes and upgrades to admit per second from one client network, whose size is --ip-prefix4 or --ip-prefix6. Many clients may share an address. 0 means no limit.")
 	s.Int(&a.RequestsPerIP, "requests-per-ip", "PER SECOND", "How many requests to admit per second from one address. Many clients may share an address. 0 means no limit.")
 	s.Int(&a.MaxConns, "max-conns", "CONNECTIONS", "Maximum number of client connections. Idle ones are closed to make room. 0 derives the limit from the number of files that the process may open.")
+	s.List(&b.CometSources, "comet-sources", "IP", "Addresses of this machine from which to connect to comets. Each has ports for about 25,000 clients per comet. Linux only. Empty: the system chooses one.")
 	s.Int(&a.MaxConnsPerIP, "max-conns-per-ip", "CONNECTIONS", "Maximum number of connections from one address, except --trusted-proxies. 0 means no limit.")
 }

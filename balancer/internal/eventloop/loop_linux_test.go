@@ -173,7 +173,7 @@ func TestLoopDials(t *testing.T) {
 	told := make(chan Events, 10)
 	dial := func() (s *Socket, err error) {
 		s = new(Socket)
-		do(t, l, func() { err = l.Dial(s, addr, handlerFunc(func(_ *Socket, e Events) { told <- e })) })
+		do(t, l, func() { err = l.Dial(s, addr, nil, handlerFunc(func(_ *Socket, e Events) { told <- e })) })
 		return s, err
 	}
 	s, err := dial()
@@ -383,7 +383,7 @@ func TestLoopRefusesBeforeRun(t *testing.T) {
 	if err := l.Adopt(new(Socket), server, &echo{}); !errors.Is(err, ErrNoLoop) {
 		t.Fatalf("Adopt: %v", err)
 	}
-	if err := l.Dial(new(Socket), netip.MustParseAddrPort("127.0.0.1:1"), &echo{}); !errors.Is(err, ErrNoLoop) {
+	if err := l.Dial(new(Socket), netip.MustParseAddrPort("127.0.0.1:1"), nil, &echo{}); !errors.Is(err, ErrNoLoop) {
 		t.Fatalf("Dial: %v", err)
 	}
 	if l.Post(func() {}) {
@@ -467,7 +467,7 @@ func TestLoopDialsAsNet(t *testing.T) {
 	stands := make(chan struct{}, 10)
 	s := new(Socket)
 	do(t, l, func() {
-		if err := l.Dial(s, ln.Addr().(*net.TCPAddr).AddrPort(), handlerFunc(func(*Socket, Events) { stands <- struct{}{} })); err != nil {
+		if err := l.Dial(s, ln.Addr().(*net.TCPAddr).AddrPort(), nil, handlerFunc(func(*Socket, Events) { stands <- struct{}{} })); err != nil {
 			t.Error(err)
 		}
 	})

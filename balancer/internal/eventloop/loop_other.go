@@ -38,7 +38,9 @@ func (l *Loop) ConsistencyCheck() error { return nil }
 func (l *Loop) Adopt(*Socket, *net.TCPConn, Handler) error { return ErrNoLoop }
 
 // Dial fails.
-func (l *Loop) Dial(*Socket, netip.AddrPort, Handler) error { return ErrNoLoop }
+func (l *Loop) Dial(*Socket, netip.AddrPort, func(uintptr, netip.Addr) error, Handler) error {
+	return ErrNoLoop
+}
 
 // Socket is never open on this system.
 type Socket struct {

@@ -67,8 +67,9 @@ func (l *Loop) Adopt(s *Socket, conn *net.TCPConn, h Handler) error {
 }
 
 // Dial starts connecting and does not wait. The handler gets Writable on success, or Hangup on failure
-// (see Err). Immediate failures, such as running out of descriptors, are returned.
-func (l *Loop) Dial(s *Socket, addr netip.AddrPort, h Handler) error {
+// (see Err). Immediate failures, such as running out of descriptors, are returned. bind, unless nil, is called
+// before the socket connects.
+func (l *Loop) Dial(s *Socket, addr netip.AddrPort, bind func(fd uintptr, to netip.Addr) error, h Handler) error {
 	if l.file == nil {
 		return ErrNoLoop
 	}
@@ -76,6 +77,12 @@ func (l *Loop) Dial(s *Socket, addr netip.AddrPort, h Handler) error {
 	fd, err := unix.Socket(family, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, unix.IPPROTO_TCP)
 	if err != nil {
 		return os.NewSyscallError("socket", err)
+	}
+	if bind != nil {
+		if err := bind(uintptr(fd), addr.Addr()); err != nil {
+			unix.Close(fd)
+			return err
+		}
 	}
 	// As the net package does.
 	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/awake"
+	"github.com/halleycomet/halley/balancer/internal/shortage"
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/net/discovery"
 	"github.com/halleycomet/halley/internal/web/endpoint"
@@ -47,6 +48,7 @@ const (
 	Leaving Result = "leaving" // healthy, but says that it is leaving
 	Refused Result = "refused" // nothing listens there
 	Failed  Result = "failed"  // no answer in time, or not a Bayeux answer
+	Skipped Result = "skipped" // this machine lacked ports, descriptors or buffers, which says nothing about the comet
 )
 
 const (
@@ -127,6 +129,8 @@ func Run(ctx context.Context, to Target, s Settings, dial Dial) (Result, Facts, 
 		return Leaving, c.Facts, nil
 	case err == nil, errors.Is(err, errNeedsLogin):
 		return OK, c.Facts, nil
+	case shortage.Of(err) != shortage.None:
+		return Skipped, Facts{}, fmt.Errorf("check: %w", err)
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return Refused, Facts{}, fmt.Errorf("check: %w", err)
 	}

@@ -67,6 +67,9 @@ func (rec *Record) NoteTransition(from, to lifecycle.State, now time.Time) {
 // Judge records the result of a check of a comet in base state s. If happens is true, e is the resulting
 // event.
 func (rec *Record) Judge(s lifecycle.State, r Result, fall, rise int, now time.Time) (e lifecycle.Event, why lifecycle.Cause, happens bool) {
+	if r == Skipped {
+		return 0, "", false
+	}
 	if r == OK {
 		rec.fails = 0
 		rec.oks++

@@ -40,6 +40,7 @@ type Limiter struct {
 	limits func() *Limits // returns the current limits
 
 	// Safe for any goroutine.
+	ports   atomic.Int64 // see SetPorts
 	conns   atomic.Int64
 	inUse   [NumUses]atomic.Int64
 	waiters atomic.Int64          // in all queues
@@ -92,7 +93,7 @@ func (p Permit) Release() {
 // tryCount counts one more if that is within the limits.
 func (l *Limiter) tryCount(u Use) bool {
 	limits := l.limits()
-	if !addBelow(&l.conns, limits.MaxConns) {
+	if !l.hasPortFor(u) || !addBelow(&l.conns, limits.MaxConns) {
 		return false
 	}
 	if !addBelow(&l.inUse[u], limits.ofUse(u)) {
@@ -205,7 +206,7 @@ func (l *Limiter) GrantWaiters() {
 // hasRoomFor reports whether the limit of the use itself leaves room.
 func (l *Limiter) hasRoomFor(u Use) bool {
 	limit := l.limits().ofUse(u)
-	return limit <= 0 || l.inUse[u].Load() < int64(limit)
+	return l.hasPortFor(u) && (limit <= 0 || l.inUse[u].Load() < int64(limit))
 }
 
 // endWait takes a waiter out of its queue. The caller holds mu.
@@ -233,7 +234,7 @@ func (l *Limiter) CancelWaiters() {
 func (l *Limiter) HasHeadroom() bool {
 	limits := l.limits()
 	below := func(n *atomic.Int64, limit int) bool { return limit <= 0 || n.Load()*10 < int64(limit)*9 }
-	return l.waiters.Load() == 0 && below(&l.conns, limits.MaxConns) &&
+	return l.waiters.Load() == 0 && l.isBelowShare(l.conns.Load(), reopenShare) && below(&l.conns, limits.MaxConns) &&
 		below(&l.inUse[Poll], limits.MaxHeld) && below(&l.inUse[Request], limits.MaxWaiting)
 }
 

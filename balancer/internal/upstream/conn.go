@@ -8,6 +8,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/halleycomet/halley/balancer/internal/shortage"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 )
 
@@ -50,7 +51,11 @@ func (c *Conn) beginRequest() {
 func (c *Conn) noteWrite(n int, err error) *Failure {
 	c.sent += uint64(n)
 	if err != nil && c.sent == c.began {
-		return &Failure{Stage: Unsent, Err: fmt.Errorf("write request: %w", err)}
+		stage := Unsent
+		if shortage.Of(err) != shortage.None {
+			stage = Shortage
+		}
+		return &Failure{Stage: stage, Err: fmt.Errorf("write request: %w", err)}
 	}
 	c.spoiled = c.spoiled || err != nil
 	return nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/chunk"
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
+	"github.com/halleycomet/halley/balancer/internal/shortage"
 )
 
 // connState is the state of a comet connection in an event loop.
@@ -67,7 +68,10 @@ func (c *Conn) SendAsync(h AnswerHandler, request []byte, held bool, wait, dialT
 	}
 	p := c.loopPool
 	addr, _ := p.Pool.AddrPort() // it was known just now
-	if err := p.Loop.Dial(&c.Sock, addr, c); err != nil {
+	err := p.Pool.connector.trySources(func(bind bindFunc) error {
+		return shortage.ClarifyDial(p.Loop.Dial(&c.Sock, addr, bind, c), addr)
+	})
+	if err != nil {
 		c.Client = nil
 		h.OnFailure(&Failure{Stage: dialStage(err), Err: err})
 		return
@@ -152,7 +156,7 @@ func (c *Conn) Discard() {
 	if i := slices.Index(p.Idle, c); i >= 0 {
 		p.removeIdle(i)
 	}
-	c.Close()
+	c.closeIdle()
 }
 
 func (c *Conn) handleTimeout() {

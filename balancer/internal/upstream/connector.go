@@ -2,21 +2,26 @@ package upstream
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"sync/atomic"
 	"syscall"
 
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
+	"github.com/halleycomet/halley/balancer/internal/shortage"
 	"github.com/halleycomet/halley/internal/files/tlsfiles"
 	"github.com/halleycomet/halley/internal/net/seam"
 )
 
 // Connector makes the connections to comets.
 type Connector struct {
-	TLS   *tlsfiles.Dialer
-	Proxy ProxyVersion // the PROXY header that starts each connection
+	TLS     *tlsfiles.Dialer
+	Proxy   ProxyVersion   // the PROXY header that starts each connection
+	Sources func() Sources // returns the current ones; may be nil
 
+	turn atomic.Uint64             // chooses the source of the next dial
 	Host atomic.Pointer[seam.Host] // dials in place of the kernel; nil except in tests
 }
 
@@ -69,8 +74,28 @@ func (c *Connector) dial(ctx context.Context, addr string) (net.Conn, error) {
 	if host := c.Host.Load(); host != nil {
 		return (*host).DialContext(ctx, "tcp", addr)
 	}
-	var d net.Dialer
-	return d.DialContext(ctx, "tcp", addr)
+	var conn net.Conn
+	err := c.trySources(func(bind bindFunc) (err error) {
+		conn, err = dialBound(ctx, addr, bind)
+		return err
+	})
+	return conn, err
+}
+
+// dialBound dials addr, and calls bind for each address of it that is tried.
+func dialBound(ctx context.Context, addr string, bind bindFunc) (net.Conn, error) {
+	d := net.Dialer{Control: func(_, resolved string, raw syscall.RawConn) (failed error) {
+		to, _ := netip.ParseAddrPort(resolved) // the dialer has formatted it
+		err := raw.Control(func(fd uintptr) { failed = bind(fd, to.Addr()) })
+		return errors.Join(err, failed)
+	}}
+	conn, err := d.DialContext(ctx, "tcp", addr)
+	if op, ok := errors.AsType[*net.OpError](err); ok {
+		if to, ok := op.Addr.(*net.TCPAddr); ok {
+			err = shortage.ClarifyDial(err, to.AddrPort())
+		}
+	}
+	return conn, err
 }
 
 // tlsHandshakeError means that the TCP connection succeeded but the TLS handshake failed.

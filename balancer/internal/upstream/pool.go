@@ -13,6 +13,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/awake"
 	"github.com/halleycomet/halley/balancer/internal/chunk"
+	"github.com/halleycomet/halley/balancer/internal/shortage"
 	"github.com/halleycomet/halley/internal/net/tcpinfo"
 )
 
@@ -29,7 +30,8 @@ type Pool struct {
 	Dial   func(from Origin, timeout time.Duration) (Opened, error)
 	proxy  ProxyVersion // the PROXY header that starts each connection
 	// CertName is the name expected in the comet's certificate, or empty without TLS.
-	CertName string
+	CertName  string
+	connector *Connector
 
 	// Safe for any goroutine.
 	Resolved    atomic.Pointer[ResolvedAddr] // the address that addr stands for; nil: not known
@@ -42,6 +44,11 @@ type Pool struct {
 	open    int                // all connections, tunnels included
 	reached time.Time          // time of the last successful connection, including health checks
 	closed  bool               // the comet was removed: nothing is kept any more
+
+	ports       int       // local ports for this comet; 0 if unknown
+	shortAt     time.Time // when the system last had no connection to give
+	closes      int       // idle connections closed since closesSince
+	closesSince time.Time
 }
 
 // Limits holds the connection limits and timeouts for a comet.
@@ -56,7 +63,7 @@ type Limits struct {
 
 // New returns a pool without dialling. It calls limits whenever it needs them, so they may change.
 func New(addr string, connector *Connector, limits func() *Limits) *Pool {
-	p := &Pool{addr: addr, limits: limits, proxy: connector.Proxy, waiting: make(map[*Conn]*Request)}
+	p := &Pool{addr: addr, limits: limits, connector: connector, proxy: connector.Proxy, waiting: make(map[*Conn]*Request)}
 	p.Dial = func(from Origin, timeout time.Duration) (Opened, error) {
 		ctx, cancel := awake.WithTimeout(context.Background(), timeout)
 		defer cancel()
@@ -91,7 +98,7 @@ func (p *Pool) Get(from Origin, fresh bool, timeout time.Duration) (*Conn, *Fail
 	}
 	p.mu.Unlock()
 	if spare != nil {
-		spare.Close() // the concurrency limiter counts only connections in use, so idle ones must make room
+		spare.closeIdle() // the concurrency limiter counts only connections in use, so idle ones must make room
 	}
 
 	o, err := p.Dial(from, timeout)
@@ -146,10 +153,10 @@ func (p *Pool) Put(w *Conn) {
 	}
 	p.mu.Unlock()
 	if !keep {
-		w.Close()
+		w.closeIdle()
 	}
 	if old != nil {
-		old.Close()
+		old.closeIdle()
 	}
 }
 
@@ -274,7 +281,7 @@ func (p *Pool) CloseIdle() {
 	p.idle = nil
 	p.mu.Unlock()
 	for _, w := range idle {
-		w.Close()
+		w.closeIdle()
 	}
 }
 
@@ -290,7 +297,7 @@ func (p *Pool) Sweep(now time.Time) {
 	clear(p.idle[len(p.idle) : len(p.idle)+n])
 	p.mu.Unlock()
 	for _, w := range old {
-		w.Close()
+		w.closeIdle()
 	}
 }
 
@@ -322,9 +329,8 @@ func dialStage(err error) Stage {
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return Refused
-	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE),
-		errors.Is(err, syscall.EADDRNOTAVAIL), errors.Is(err, syscall.ENOBUFS):
-		return Full // our own shortage, not the comet's fault
+	case shortage.Of(err) != shortage.None:
+		return Shortage
 	case errors.As(err, &timeout) && timeout.Timeout() && errors.As(err, &shake):
 		return TLSTimeout
 	case errors.As(err, &timeout) && timeout.Timeout():

@@ -74,8 +74,12 @@ func (p *LoopPool) removeIdle(i int) {
 func (p *LoopPool) Put(w *Conn) {
 	limits := p.Pool.limits()
 	w.Client, w.State = nil, ConnIdle
-	if !w.isReusable() || p.Closed || !p.Pool.reserveIdle(limits.MaxIdle) {
+	if !w.isReusable() {
 		w.Close()
+		return
+	}
+	if p.Closed || !p.Pool.reserveIdle(limits.MaxIdle) {
+		w.closeIdle()
 		return
 	}
 	p.UpdateKnown()
@@ -88,7 +92,7 @@ func (p *LoopPool) Put(w *Conn) {
 func (p *LoopPool) CloseIdle() {
 	for _, w := range p.Idle {
 		p.Pool.IdleInLoops.Add(-1)
-		w.Close()
+		w.closeIdle()
 	}
 	clear(p.Idle)
 	p.Idle, p.Known = p.Idle[:0], 0

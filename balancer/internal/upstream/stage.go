@@ -15,7 +15,9 @@ const (
 	Unreachable
 	// TLSTimeout: the comet's machine took the connection, and the comet did not shake hands over TLS in time.
 	TLSTimeout
-	// Full: no connection is to be had, by our own limits or the system's.
+	// Shortage: nothing was sent, because this machine lacks ports, descriptors or buffers.
+	Shortage
+	// Full: a new session would take the connections that existing ones need.
 	Full
 	// Diverted: the comet is at a limit, or denied a handshake because it leaves, and
 	// another takes the handshake.
@@ -62,6 +64,7 @@ var stageNames = [NumStages]string{
 	DialTimeout:    "dial_timeout",
 	Unreachable:    "unreachable",
 	TLSTimeout:     "tls_timeout",
+	Shortage:       "shortage",
 	Full:           "full",
 	Diverted:       "aside",
 	QueueFull:      "queue_full",

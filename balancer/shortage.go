@@ -1,0 +1,121 @@
+package balancer
+
+import (
+	"errors"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/shortage"
+	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/internal/loglimit"
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
+)
+
+// When this machine runs out of ports, descriptors or buffers, no comet is at fault, and existing sessions come first.
+// Where the limit is known, new sessions stop short of it (checkRoomForSession). If the system refuses a connection all
+// the same, new sessions pause (noteShortage), while other requests close idle connections and dial again.
+
+// shortageReporter logs and counts shortages. Its fields are fixed after construction.
+type shortageReporter struct {
+	log       *zap.Logger
+	logLimits map[shortage.Resource]*loglimit.Limiter
+	count     *prometheus.CounterVec
+}
+
+func newShortageReporter(log *zap.Logger) *shortageReporter {
+	r := &shortageReporter{
+		log: log, logLimits: make(map[shortage.Resource]*loglimit.Limiter),
+		count: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Namespace: "halley", Subsystem: "balancer", Name: "shortages_total",
+			Help: "Connections and new sessions for which the balancer's machine had no room, by what it lacked.",
+		}, []string{"resource"}),
+	}
+	for lack := range shortage.Limits {
+		r.logLimits[lack] = &loglimit.Limiter{Every: 10 * time.Second}
+		r.count.WithLabelValues(string(lack)) // so that an alert sees the first increase
+	}
+	return r
+}
+
+func (r *shortageReporter) report(lack shortage.Resource, fields ...zap.Field) {
+	r.count.WithLabelValues(string(lack)).Inc()
+	r.logLimits[lack].Log(r.log, zap.WarnLevel, "this machine is running short",
+		append(fields, zap.String("resource", string(lack)), zap.String("limit", shortage.Limits[lack]))...)
+}
+
+// updatePorts tells a comet's pool and limiter how many ports there are. The range and the sources may change.
+func (b *Balancer) updatePorts(be *backend) {
+	if b.live.connector.Host.Load() != nil {
+		return // the network is simulated
+	}
+	if n := b.countPorts(); n > 0 {
+		be.permits.SetPorts(be.pool.SetPortRange(n))
+	}
+}
+
+// beginsSession reports whether the request is a handshake, or an upgrade that is not known to belong to a session.
+func (rq *request) beginsSession() bool {
+	if s := rq.wait.socket; s != nil {
+		return s.targetSession == ""
+	}
+	return rq.Kind == fleet.KindBayeux && (rq.Handshake || rq.Upgrade)
+}
+
+var errNoRoom = errors.New("the remaining connections are kept for existing sessions")
+
+// checkRoomForSession returns a failure if a new session at c would take what existing ones need.
+func (b *Balancer) checkRoomForSession(c *fleet.Comet) *upstream.Failure {
+	be := backendOf(c)
+	switch {
+	case !be.permits.HasPortForSession():
+		b.shortages.report(shortage.Ports, zap.String("comet", c.Name), zap.Int64("connections", be.permits.Conns()))
+		b.fleet.ReportFull(c, be.permits.Conns())
+	case !b.hasFilesForSession():
+		b.shortages.report(shortage.Files, zap.Int("connections", b.connLimiter.len()))
+	case !be.pool.IsShort():
+		return nil
+	}
+	return &upstream.Failure{Stage: upstream.Full, Err: errNoRoom}
+}
+
+// maxSpareConns is the most connections whose descriptors are kept from new sessions.
+const maxSpareConns = 256
+
+// hasFilesForSession reports whether another session leaves descriptors for the requests that clients send beside
+// their polls. Idle connections do not count, since they make room.
+func (b *Balancer) hasFilesForSession() bool {
+	most := int64(b.connLimiter.defaultMax)
+	var busy int64
+	for _, c := range b.fleet.Snapshot().Comets {
+		busy += backendOf(c).permits.Conns()
+	}
+	return most == 0 || busy < most-min(most/10, maxSpareConns)
+}
+
+// noteShortage reports a shortage that a request or check of c has met, and keeps new sessions from the comets that it
+// affects. It returns those.
+func (b *Balancer) noteShortage(c *fleet.Comet, err error) (affected []*fleet.Comet) {
+	lack := shortage.Of(err)
+	b.shortages.report(lack, zap.String("comet", c.Name), zap.Error(err))
+	affected = b.fleet.Snapshot().Comets
+	if lack == shortage.Ports || lack == shortage.Sources {
+		affected = []*fleet.Comet{c.Current()}
+	}
+	for _, c := range affected {
+		backendOf(c).pool.NoteShortage()
+		b.fleet.ReportFull(c, backendOf(c).permits.Conns())
+	}
+	return affected
+}
+
+// freeIdleConns closes idle connections to comets, for a request that cannot use them but needs what they occupy.
+func (b *Balancer) freeIdleConns(comets []*fleet.Comet) {
+	for _, c := range comets {
+		pool := backendOf(c).pool
+		pool.CloseIdle()
+		if pool.IdleInLoops.Load() > 0 {
+			b.fast.closeIdleCometConn(pool)
+		}
+	}
+}
