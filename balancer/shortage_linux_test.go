@@ -184,6 +184,8 @@ func TestShortageOfRealPorts(t *testing.T) {
 			t.Errorf("the publish arrived %d times: %s", a.requests(), got)
 		}
 		b.untilState(a, lifecycle.Healthy)
+		passed := b.scrape("checks_total", "result=ok")
+		b.until("a check has begun since", func() bool { return b.scrape("checks_total", "result=ok") > passed+1 })
 		b.occupy(a, 38) // 95 % of twice the range
 
 		cfg.CometSources = []string{"192.0.2.1"}

@@ -178,6 +178,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has used 90 % of the files that it may open."
 
+      - alert: HalleyBalancerRunsShort
+        expr: increase(halley_balancer_shortages_total[5m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is short of {{ $labels.resource }}, and holds new clients back."
+
       - alert: HalleyPanicked
         expr: increase(halley_balancer_panics_total[10m]) > 0 or increase(halley_comet_panics_total[10m]) > 0
         labels: {severity: warning}

@@ -374,3 +374,16 @@ tests:
           - exp_labels: {job: halley, instance: a, severity: warning}
             exp_annotations: {summary: "The store's disk at a is over 90 % full."}
       - {alertname: HalleyStoreDiskLow, eval_time: 45m}
+
+  - interval: 1m
+    input_series:
+      - series: halley_balancer_shortages_total{job="halley",instance="a",resource="ports"}
+        values: 0x9 1+1x19 20x30
+    alert_rule_test:
+      - {alertname: HalleyBalancerRunsShort, eval_time: 9m}
+      - alertname: HalleyBalancerRunsShort
+        eval_time: 27m
+        exp_alerts:
+          - exp_labels: {job: halley, instance: a, resource: ports, severity: critical}
+            exp_annotations: {summary: "a is short of ports, and holds new clients back."}
+      - {alertname: HalleyBalancerRunsShort, eval_time: 45m}
