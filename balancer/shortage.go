@@ -73,9 +73,12 @@ func (b *Balancer) checkRoomForSession(c *fleet.Comet) *upstream.Failure {
 		b.fleet.ReportFull(c, be.permits.Conns())
 	case !b.hasFilesForSession():
 		b.shortages.report(shortage.Files, zap.Int("connections", b.connLimiter.len()))
-	case !be.pool.IsShort():
+	case be.pool.IsShort():
+		return &upstream.Failure{Stage: upstream.Full, Err: errNoRoom}
+	default:
 		return nil
 	}
+	be.pool.NoteShortage() // or newcomers would take the places of polls that a broadcast has just ended
 	return &upstream.Failure{Stage: upstream.Full, Err: errNoRoom}
 }
 

@@ -104,9 +104,7 @@ func TestShortageKeepsFilesForSessions(t *testing.T) {
 		t.Errorf("a publish: %s", got.body)
 	}
 	release()
-	if got := b.post(handshakeBody); got.one(t).failed() {
-		t.Errorf("a handshake afterwards: %s", got.body)
-	}
+	b.until("a handshake succeeds", func() bool { return !b.post(handshakeBody).one(t).failed() })
 }
 
 // A WebSocket goes to another comet in spite of its cookie, and from there to its session if it has one.

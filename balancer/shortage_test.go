@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/balancer/internal/permit"
 	"github.com/halleycomet/halley/balancer/internal/shortage"
 	"github.com/halleycomet/halley/internal/net/seam"
 	"go.uber.org/zap"
@@ -73,4 +74,23 @@ func TestShortageIsNoFaultOfTheComet(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestShortageOutlastsThePauseBetweenPolls(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, v virtualNet) {
+		a := v.comet("a", answerOK)
+		b, _ := v.run(DefaultConfig(), gossipOf(a))
+		c := b.comet(a)
+		backendOf(c).permits.SetPorts(1)
+		poll, _ := backendOf(c).permits.TryAcquire(permit.Poll)
+		for second, want := range []bool{false, false, true} {
+			if got := b.checkRoomForSession(c) == nil; got != want {
+				t.Errorf("room after %d s: %v", second, got)
+			}
+			if second == 0 {
+				poll.Release()
+			}
+			time.Sleep(time.Second)
+		}
+	})
 }

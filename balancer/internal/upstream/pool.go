@@ -46,7 +46,7 @@ type Pool struct {
 	closed  bool               // the comet was removed: nothing is kept any more
 
 	ports       int       // local ports for this comet; 0 if unknown
-	shortAt     time.Time // when the system last had no connection to give
+	shortAt     time.Time // see NoteShortage
 	closes      int       // idle connections closed since closesSince
 	closesSince time.Time
 }

@@ -19,7 +19,7 @@ func (p *Pool) SetPortRange(perSource int) (ports int) {
 	return ports
 }
 
-// NoteShortage records that the system had no connection to give.
+// NoteShortage records that there was no room for another connection.
 func (p *Pool) NoteShortage() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
