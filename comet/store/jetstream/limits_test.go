@@ -47,9 +47,10 @@ func TestLimitsThatAReleaseLowersArePutBack(t *testing.T) {
 	s := open(t, cfg)
 	alter(t, s, func(c *js.StreamConfig) { c.MaxAge = time.Hour })
 	testenv.Until(t, storetest.Patience, "a warning", func() bool { return logs.FilterMessageSnippet("are put back").Len() > 0 })
-	if got := presentLimits(t, s); got != cfg.limits() {
-		t.Errorf("the limits are %v", got)
-	}
+	_, api := operator(t, s)
+	testenv.Until(t, storetest.Patience, "the former limits", func() bool {
+		return limitsOf(must(api.Stream(t.Context(), s.stream)).CachedInfo().Config) == cfg.limits()
+	})
 }
 
 func TestLimitsAreHeldForACometThatCannotWish(t *testing.T) {
