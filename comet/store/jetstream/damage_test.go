@@ -220,6 +220,28 @@ func TestUnconfirmedWriteIsNoDamage(t *testing.T) {
 	}
 }
 
+// A log begins with a file that has only a tombstone. If no message fits beside it, NATS forgets that file at its next
+// start, and never removes it.
+func TestFileThatNATSLeavesBehindIsNoDamage(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for run, appends := range []int{1, 4, 0} {
+		e, stopEngine := startEngine(t, engine.Config{Dir: dir})
+		cfg := DefaultConfig()
+		cfg.Engine, cfg.MaxBytes = e, 120_000
+		s := must(New(cfg))
+		stop := background(t, s.Run)
+		for i := range appends {
+			storetest.Append(t, s, "/a", fmt.Sprint(run, i, strings.Repeat(" ", 40_000)))
+		}
+		stop()
+		stopEngine()
+		if e.Damaged() {
+			t.Fatalf("damage in run %d, with %v", run, must(os.ReadDir(filepath.Join(dir, streamDir, "msgs"))))
+		}
+	}
+}
+
 func TestLogWithoutItsDescriptionIsLeftAlone(t *testing.T) {
 	t.Parallel()
 	whole, _ := makeOrders(t)

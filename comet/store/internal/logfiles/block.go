@@ -36,7 +36,8 @@ type block struct {
 	garbledAfter uint64             // the sequence number before the first of them, or 0
 }
 
-// scanBlock reads a file. If that has only grown since an earlier scan, it reads just the new part. The buffer is scratch.
+// scanBlock reads a file. If that was sound at an earlier scan and has only grown, it reads just the new part. The buffer
+// is scratch.
 func (l *Log) scanBlock(number int, earlier *block, buffer *[]byte) (*block, error) {
 	info, err := os.Stat(l.blockPath(number))
 	if err != nil {
@@ -52,7 +53,7 @@ func (l *Log) scanBlock(number int, earlier *block, buffer *[]byte) (*block, err
 	}
 	defer f.Close()
 	b := &block{number: number}
-	if earlier != nil && size > earlier.size && earlier.isPrefixOf(f) {
+	if earlier != nil && !earlier.garbled && size > earlier.size && earlier.isPrefixOf(f) {
 		*b = *earlier
 		b.chunks = slices.Clone(b.chunks)
 	}

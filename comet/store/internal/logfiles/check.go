@@ -56,20 +56,28 @@ func (l *Log) knownExtent() extent {
 	return noted
 }
 
-func (l *Log) checkAgainst(noted extent) (flaws []Flaw, err error) {
+func (l *Log) checkAgainst(noted extent) ([]Flaw, error) {
 	all, err := l.scan(noBlock)
 	if err != nil {
 		return nil, err
 	}
+	return l.findFlaws(all, noted), nil
+}
+
+// findFlaws needs an extent from before the scan of the blocks.
+func (l *Log) findFlaws(all blocks, noted extent) (flaws []Flaw) {
 	if l.lacksStart(all, noted) {
 		flaws = append(flaws, Flaw{missingStart, l.dir, 0})
 	}
 	var end uint64
+	oldest := all.oldest()
 	for i, b := range all {
+		// NATS may forget a block without messages, which then stays while later ones expire.
+		jumps := oldest != nil && b.number > oldest.number && b.jumpsFrom(end)
 		switch {
-		case b.jumpsFrom(end) && !b.garbled:
+		case jumps && !b.garbled:
 			flaws = append(flaws, Flaw{missingBetween, l.blockPath(b.number), end})
-		case b.jumpsFrom(end):
+		case jumps:
 			flaws = append(flaws, Flaw{damagedBytes, l.blockPath(b.number), end})
 		case b.garbled:
 			flaws = append(flaws, Flaw{damagedBytes, l.blockPath(b.number), max(end, b.garbledAfter)})
@@ -81,7 +89,7 @@ func (l *Log) checkAgainst(noted extent) (flaws []Flaw, err error) {
 	if end < noted.End {
 		flaws = append(flaws, Flaw{missingEnd, l.dir, end})
 	}
-	return flaws, nil
+	return flaws
 }
 
 // jumpsFrom reports whether sequence numbers are unaccounted for between the end of the earlier blocks and this one.

@@ -102,6 +102,25 @@ func TestReplicaMayLoseWhatWasNotSynced(t *testing.T) {
 	wantFlaws(t, l, damagedBytes)
 }
 
+func TestBlockThatWasWrittenAgainIsSound(t *testing.T) {
+	data := encodeBlock(1, 1, 3, 40)
+	l := writeLog(t, true, append(make([]byte, 10), data[10:]...))
+	wantFlaws(t, l, damagedBytes)
+	must(t, os.WriteFile(l.blockPath(1), append(data, encodeBlock(1, 4, 4, 40)...), 0o600))
+	wantFlaws(t, l)
+}
+
+func TestBlockThatAScanHasMissedIsNoHole(t *testing.T) {
+	l := writeLog(t, false, encodeBlock(1, 1, 3, 40), nil, encodeBlock(3, 7, 9, 40))
+	wantFlaws(t, l, missingBetween)
+	must(t, os.WriteFile(l.blockPath(2), encodeBlock(2, 4, 6, 40), 0o600))
+	got := 0
+	progress, err := l.Read("a.*", 3, 9, func(Record) bool { got++; return true })
+	if err != nil || got != 6 || progress != (Progress{Through: 9}) {
+		t.Errorf("%d records, %+v, %v", got, progress, err)
+	}
+}
+
 func TestLimitsExplainAMissingStart(t *testing.T) {
 	for limits, want := range map[limits][]flawKind{{time.Hour, 1 << 30}: {missingStart}, {1, 1 << 30}: nil, {time.Hour, 1 << 20}: nil} {
 		l := writeLog(t, false, encodeBlock(1, 1, 3, 40), encodeBlock(2, 4, 6, 40))

@@ -21,21 +21,24 @@ type Progress struct {
 // record's bytes are valid during that call. Read stops before a hole, and may stop earlier. Damage that has not been
 // mended is an error, since another node may have the records.
 func (l *Log) Read(filter string, after, upTo uint64, visit func(Record) bool) (Progress, error) {
-	all := *l.scanned.Load()
-	if all.lastSequence() < upTo {
-		var err error
-		if all, err = l.scan(noBlock); err != nil {
-			return Progress{}, err
+	r := reader{log: l, filter: filter, at: after, upTo: upTo, visit: visit}
+	if known := *l.scanned.Load(); known.lastSequence() >= upTo {
+		if _, err := r.readBlocks(known); err != nil || r.at > after {
+			return Progress{Through: r.at}, err
 		}
 	}
-	r := reader{log: l, filter: filter, at: after, upTo: min(upTo, all.lastSequence()), visit: visit}
+	// A scan may miss a block while NATS works. So a hole is believed only in a scan that has no flaws.
+	noted := l.extent.get()
+	all, err := l.scan(noBlock)
+	if err != nil {
+		return Progress{}, err
+	}
+	r.upTo = min(upTo, all.lastSequence())
 	holeEnd, err := r.readBlocks(all)
 	if err != nil || r.at > after || holeEnd <= after {
 		return Progress{Through: r.at}, err
 	}
-	if flaws, err := l.Check(); err != nil {
-		return Progress{}, err
-	} else if len(flaws) > 0 {
+	if flaws := l.findFlaws(all, noted); len(flaws) > 0 {
 		return Progress{}, errors.New(flaws[0].String())
 	}
 	return Progress{Through: holeEnd, Lost: true}, nil
