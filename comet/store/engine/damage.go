@@ -20,6 +20,7 @@ const (
 	damagedDir = "damaged"
 	reportFile = "report.txt"
 	// mendFile is made by an operator whose three nodes are all damaged. It has this one mend its files as a lone one does.
+	// It holds for one start: after later damage, the peers may have what this node would give up.
 	mendFile = "mend"
 )
 
@@ -47,7 +48,7 @@ func (e *Engine) openLogs(ctx context.Context) (*logSet, error) {
 			findings, damaged = append(findings, flaws...), append(damaged, log)
 		}
 	}
-	e.repairing.Store(err != nil || len(findings) > 0)
+	e.repairing.Store(err != nil && !isShortage(err) || len(findings) > 0)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("the log cannot be read: %w", err)
@@ -62,6 +63,7 @@ func (e *Engine) openLogs(ctx context.Context) (*logSet, error) {
 			zap.String("folder", filepath.Join(e.cfg.Dir, damagedDir)))
 	}
 	if logs.replica {
+		_ = os.Remove(filepath.Join(e.cfg.Dir, mendFile)) // usually there is none
 		// After a crash, NATS cuts a replica back and writes it again from the Raft log.
 		all, err = logs.list()
 		for _, log := range all {
@@ -93,7 +95,8 @@ func (e *Engine) repair(ctx context.Context, findings []logfiles.Flaw, damaged [
 	e.repairName = cmp.Or(e.repairName, time.Now().UTC().Format("20060102-150405.000"))
 	folder := filepath.Join(e.cfg.Dir, damagedDir, e.repairName)
 	e.cfg.Log.Error("store has damaged files", zap.Strings("findings", lines[:min(len(lines), 10)]), zap.String("folder", folder))
-	copies := len(e.cfg.Nodes) > 0 && os.Remove(filepath.Join(e.cfg.Dir, mendFile)) != nil
+	_, noMendFile := os.Stat(filepath.Join(e.cfg.Dir, mendFile))
+	copies := len(e.cfg.Nodes) > 0 && noMendFile != nil
 	if copies {
 		if err := e.awaitPeers(ctx); err != nil {
 			return err

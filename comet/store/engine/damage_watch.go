@@ -3,8 +3,10 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -18,40 +20,66 @@ var errSuspect = errors.New("the files seem damaged")
 
 // watcher looks for damage while the server runs.
 type watcher struct {
-	logs    *logSet
-	checks  int
-	suspect bool // the last check has found something
+	logs      *logSet
+	checks    int
+	recovered bool     // the server has been healthy
+	found     []string // by the last check
 }
 
-// checkLogs returns errSuspect when it finds something twice in a row. Once may be NATS at work. settled says that the
-// server has recovered, and will not shorten a log any more.
+// checkLogs returns errSuspect if the files seem damaged. settled says that the server has recovered, and will not shorten
+// a log any more.
 func (w *watcher) checkLogs(s *server.Server, settled bool) error {
 	w.checks++
-	err := errors.Join(w.noteStarts(s), w.findFlaws(settled))
-	if err != nil && w.suspect {
-		return fmt.Errorf("%w: %w", errSuspect, err)
+	missing := w.noteStarts(s)
+	return w.judgeFindings(append(w.findFlaws(settled), missing), settled)
+}
+
+// judgeFindings returns errSuspect for what two checks in a row have found. Once may be NATS at work. A replica first gets
+// the time to write again what a power failure has left unfinished. Findings may be nil.
+func (w *watcher) judgeFindings(findings []error, settled bool) error {
+	w.recovered = w.recovered || settled
+	if w.logs.replica && !w.recovered {
+		return nil
 	}
-	w.suspect = err != nil
+	earlier := w.found
+	w.found = nil
+	for _, err := range findings {
+		if err == nil || isShortage(err) {
+			continue
+		}
+		if slices.Contains(earlier, err.Error()) {
+			return fmt.Errorf("%w: %w", errSuspect, err)
+		}
+		w.found = append(w.found, err.Error())
+	}
 	return nil
 }
 
+// isShortage reports whether an error says nothing about the files. NATS writes on to those that it has open.
+func isShortage(err error) bool {
+	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
+}
+
 // findFlaws returns what is wrong with the logs, and notes the extent of those that are sound.
-func (w *watcher) findFlaws(settled bool) error {
+func (w *watcher) findFlaws(settled bool) (findings []error) {
 	all, err := w.logs.list()
+	if err != nil {
+		return []error{err}
+	}
 	for _, log := range all {
 		if w.checks%scrubPeriod == scrubPeriod-1 {
-			err = errors.Join(err, log.Scrub())
+			findings = append(findings, log.Scrub())
 		}
 		switch flaws, unreadable := log.Check(); {
 		case unreadable != nil:
-			err = errors.Join(err, unreadable)
+			findings = append(findings, unreadable)
 		case len(flaws) > 0:
-			err = errors.Join(err, errors.New(flaws[0].String()))
+			findings = append(findings, errors.New(flaws[0].String()))
 		case settled:
 			_ = log.NoteExtent() // NATS reports a disk that takes no writes
 		}
 	}
-	return err
+	return findings
 }
 
 // noteStarts tells the logs what the server has dropped on purpose. It fails if a log's whole folder is gone.
@@ -60,9 +88,13 @@ func (w *watcher) noteStarts(s *server.Server) error {
 	if err != nil {
 		return err
 	}
+	all, err := w.logs.list()
+	if err != nil {
+		return err
+	}
 	for _, account := range info.AccountDetails {
 		for _, stream := range account.Streams {
-			if log := w.logs.find(stream.Name); log != nil {
+			if log := all[stream.Name]; log != nil {
 				_ = log.NoteStart(stream.State.FirstSeq)
 			} else if strings.HasPrefix(stream.Name, streamPrefix) {
 				return fmt.Errorf("%s lacks the folder %s", w.logs.dir, stream.Name)
