@@ -33,7 +33,7 @@ func declareServe(s *cli.Settings) *settings {
 	host, _ := os.Hostname() // if this fails, Check asks for a name
 	set := &settings{
 		Settings: startup.Declare(s, "127.0.0.1:8081", host, startup.Usage{
-			Listen: "clients, balancers and other comets", Name: "Name of this comet. It must be unique in the cloud and stay the same after a restart.", Admin: "/healthz, /readyz, /metrics, /sessions, /channels, /log-level and /debug/pprof/",
+			Listen: "clients, balancers and other comets", Name: "Name of this comet. It must be unique in the cloud: a newer comet with this name is taken for a restart.", Admin: "/healthz, /readyz, /metrics, /sessions, /channels, /log-level and /debug/pprof/",
 		}),
 		comet: comet.DefaultConfig(), oort: oort.DefaultConfig(), drain: 25 * time.Second,
 	}

@@ -29,7 +29,7 @@ type Config struct {
 	// serves the URL's path. Default: the address of Listener with the server's path.
 	URL string
 
-	// Name is unique in the cloud, and stays the same after a restart. Default: the host and port of URL.
+	// Name is unique in the cloud: a newer node with this name is taken for a restart. Default: the host and port of URL.
 	Name string
 
 	// Gossip is the address for gossip, on TCP and UDP. If it stands for all interfaces, as ":7946" does, the others
