@@ -31,6 +31,8 @@ func TestOneEnvironmentForBothPrograms(t *testing.T) {
 	balancers := []string{"HALLEY_TLS_CERT=" + cert, "HALLEY_TLS_KEY=" + key}
 	comets := []string{"HALLEY_TLS_CERT_FILE=" + cert, "HALLEY_TLS_KEY_FILE=" + key}
 	common := []string{"HALLEY_LISTEN=127.0.0.1:0", "HALLEY_COMETS=http://127.0.0.1:1", "HALLEY_TIMEOUT=20s"}
+	// The balancer does not warn of the comets' keys.
+	common = append(common, "HALLEY_API_TOKEN="+strings.Repeat("a", 32), "HALLEY_OORT_SECRET="+strings.Repeat("b", 32))
 	const (
 		beside       = "HALLEY_TLS_LISTEN=127.0.0.1:0"
 		ofBalancer   = "comet ignores these settings of balancer: HALLEY_COMETS"
