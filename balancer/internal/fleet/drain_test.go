@@ -151,6 +151,31 @@ func TestDrainInheritedByAll(t *testing.T) {
 	})
 }
 
+// The comet is stopped and undrained, and another takes its address.
+func TestUndrainEndsTheInheritedDrain(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		g := newGossip()
+		b := newBench(t, g, "http://a", "http://b")
+		b.run()
+		g.setView()
+		close(g.synced)
+		synctest.Wait()
+		if err := b.fleet.Drain("http://a:80", KeepClients); err != nil {
+			t.Fatal(err)
+		}
+		g.setView(at("comet-a", "a", 1, cluster.Up))
+		if err := b.fleet.Drain("comet-a", MoveClients); err != nil {
+			t.Fatal(err)
+		}
+		g.setView()
+		if err := b.fleet.Undrain("comet-a"); err != nil {
+			t.Fatal(err)
+		}
+		g.setView(at("next", "a", 2, cluster.Up))
+		b.want("a:80", lifecycle.Healthy)
+	})
+}
+
 // New sessions go to suspect comets if none is healthy, and to full ones as the last resort.
 func TestOpenness(t *testing.T) {
 	cs := gossiping(4)

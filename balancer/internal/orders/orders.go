@@ -47,13 +47,15 @@ const (
 type Order struct {
 	Kind Kind  `json:"kind"`
 	At   Stamp `json:"at"`
+	// Former is the name under which the comet was drained first, if that is another.
+	Former string `json:"former,omitempty"`
 }
 
 // Drains reports whether the comet is out of use.
 func (o Order) Drains() bool { return o.Kind != Undrain }
 
 func (o Order) compare(other Order) int {
-	return cmp.Or(cmp.Compare(o.At, other.At), cmp.Compare(o.Kind, other.Kind))
+	return cmp.Or(cmp.Compare(o.At, other.At), cmp.Compare(o.Kind, other.Kind), cmp.Compare(o.Former, other.Former))
 }
 
 // Copy is what one book tells another.
@@ -86,15 +88,26 @@ func (b *Book) Now() Stamp {
 // Find returns the order about a comet.
 func (b *Book) Find(name string) Order { return b.comets[name] }
 
-// Give enters a new order.
+// Give enters a new order. An undrain also ends the drain that the comet has inherited, under its former name.
 func (b *Book) Give(name string, kind Kind) {
-	b.comets[name] = Order{kind, b.Now()}
+	order := Order{Kind: kind, At: b.Now()}
+	former := b.comets[name].Former
+	if order.Drains() {
+		order.Former = former
+	} else if b.comets[former].Drains() && b.comets[former].At <= b.comets[name].At {
+		b.comets[former] = order
+	}
+	b.comets[name] = order
 	b.forgetOldest()
 }
 
 // Inherit gives a comet the order that it got under another name, if that is the later one.
 func (b *Book) Inherit(name, from string) {
-	if b.keepLater(name, b.comets[from]) {
+	order := b.comets[from]
+	if order.Drains() && name != from {
+		order.Former = from
+	}
+	if b.keepLater(name, order) {
 		b.forgetOldest()
 	}
 }
@@ -110,7 +123,7 @@ func (b *Book) Merge(c Copy) error {
 		return errInvalid
 	}
 	for name, o := range c.Comets {
-		if len(name) > maxName || o.At <= 0 || o.At > c.Clock {
+		if max(len(name), len(o.Former)) > maxName || o.At <= 0 || o.At > c.Clock {
 			return errInvalid
 		}
 	}
