@@ -79,7 +79,8 @@ func TestWhatIsKeptStaysReadableAfterAMessageWasNot(t *testing.T) {
 		w.equal("messages and gaps", []any{u.got, u.gaps}, []any{want, "[]"})
 
 		var records []store.Record
-		h, err := comet.History{More: true}, error(nil)
+		var err error
+		h := comet.History{More: true}
 		for h.More {
 			h, err = b.History(w.Context(), "/**", h.Through, 70)
 			w.must(err)

@@ -126,7 +126,7 @@ func startEngine(e *engine.Engine) (stop func(), err error) {
 	go func() { ended <- e.Run(ctx) }()
 	select {
 	case <-e.Ready():
-		return func() { cancel(); <-ended }, nil
+		return func() { cancel(); <-ended }, nil //nolint:errcheck // an engine fails only at its start
 	case err := <-ended:
 		cancel()
 		return nil, err

@@ -30,7 +30,7 @@ func TestAutoFileIsMadeOnce(t *testing.T) {
 	if err := createSecretFile(filepath.Join(dir, "key")); err != nil {
 		t.Errorf("the program that came second: %v", err)
 	}
-	secrets = slices.Compact(append(secrets, read(dir)))
+	secrets = slices.Compact(append([]string{read(dir)}, secrets...))
 	if len(secrets) != 1 {
 		t.Errorf("one file gave the secrets %q", secrets)
 	}
