@@ -373,6 +373,18 @@ func TestSerials(t *testing.T) {
 	})
 }
 
+func TestRepeatedPublishWithANonceIsKeptOnce(t *testing.T) {
+	overBoth(t, func(w *world, socket bool) {
+		r := w.comet()
+		subscriber, publisher := w.user().join(r, true, "/d/a"), w.user().join(r, socket, "/d/b")
+		for _, nonce := range []string{"x", "x", "y"} {
+			publisher.send(`{"channel":"/d/a","clientId":"%","data":1,"id":"a","ext":{"halley.resume":{"nonce":"` + nonce + `"}}}`)
+			w.settle()
+		}
+		w.equal("messages", subscriber.got, []int{1, 1})
+	})
+}
+
 func TestRepeatedPublishOfFayeIsKeptOnce(t *testing.T) {
 	overBoth(t, func(w *world, socket bool) {
 		r := w.comet()

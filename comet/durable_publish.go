@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/bayeux/resume"
 	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/internal/sleep"
 )
@@ -46,13 +47,14 @@ func (s *session) originTag() string {
 	return string(s.srv.cfg.Tag) + strconv.FormatUint(xxhash.Sum64String(s.id), 36)
 }
 
-// idempotencyKey returns the key of a publish that the client may send again by itself, or "". Faye's does so until it has a
-// reply. Other clients may use an id twice in a session, as CometD's does after a reload.
-func (s *session) idempotencyKey(m *bayeux.Message) string {
-	if !s.faye || m.ID == "" {
-		return ""
-	}
-	sum := sha256.Sum256([]byte(s.id + string(m.Raw)))
+// isUniquePublish reports whether the same bytes in this session can only be a repeat, by Faye's client or by a browser.
+// Other clients need a nonce for that: they may use an id twice, as CometD's does after a reload.
+func (s *session) isUniquePublish(m *bayeux.Message) bool {
+	return s.faye && m.ID != "" || m.Ext != "" && m.ExtField(resume.Ext).Field("nonce") != ""
+}
+
+func (s *session) idempotencyKey(publish bayeux.RawJSON) string {
+	sum := sha256.Sum256([]byte(s.id + string(publish)))
 	return string(s.srv.cfg.Tag) + hex.EncodeToString(sum[:16])
 }
 

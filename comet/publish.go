@@ -45,13 +45,14 @@ func (x *exchange) handlePublish(m *bayeux.Message, reply bayeux.Reply) (bayeux.
 		// What comes from a peer stays here: one hop only.
 		var bad bayeux.Error
 		start := time.Now()
+		raw, unique := m.Raw, x.session.isUniquePublish(m) // routing removes the nonce
 		pending, bad = s.routePublish(name, m, x.messageFor, x.session, audience{clients: true, peers: !peer})
 		if bad != "" {
 			return reply.Fail(bad), nil
 		}
-		if pending != nil {
-			pending.key = x.session.idempotencyKey(m)
-		} else if !peer {
+		if pending != nil && unique {
+			pending.key = x.session.idempotencyKey(raw)
+		} else if pending == nil && !peer {
 			s.stats.plainLatency.Observe(time.Since(start).Seconds())
 		}
 	}

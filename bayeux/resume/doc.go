@@ -3,7 +3,7 @@
 //
 // # On the wire
 //
-// The extension has the key "halley.resume" in ext. Its value is always an object that maps subscriptions, which are
+// The extension has the key "halley.resume" in ext. Its value is an object that maps subscriptions, which are
 // channels or patterns, to a [Mark]. Nothing is sent with the handshake.
 //
 //	subscribe       {"/a":{"position":17}}   continue after 17
@@ -18,6 +18,9 @@
 // A gap is also sent among the messages, as one without data on the channel /service/resume. A connect may leave out the
 // subscriptions for which no mark has come since an answered connect named them. If they are too many, they take turns.
 // A comet ends the session of a poller that keeps getting messages for a subscription and never names it.
+//
+// In a publish, the value may be {"nonce":"x"}, with a text that the session uses for no other. If the same publish comes
+// again, as when a browser repeats a request, it is kept once. Subscribers do not get the nonce.
 //
 // # Serials
 //

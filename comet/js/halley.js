@@ -966,6 +966,10 @@ class CometDAdapter {
         const {subscriber} = this;
         this.watchTransport();
         subscriber.outgoing(message);
+        const transport = this.client.getTransport?.();
+        if (isBroadcast(message.channel) && (transport?.type ?? transport?.getType()) !== 'websocket') {
+            message.ext = {...message.ext, [EXT]: {nonce: Math.random().toString(36).slice(2)}};
+        }
         if (message.channel === '/meta/handshake') {
             this.answerSubscribes({channel: '/meta/subscribe', successful: false, error: '402::session_unknown'});
             this.dropCallbacks(() => true);

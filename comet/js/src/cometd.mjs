@@ -268,6 +268,11 @@ export class CometDAdapter {
         const {subscriber} = this;
         this.watchTransport();
         subscriber.outgoing(message);
+        const transport = this.client.getTransport?.();
+        if (isBroadcast(message.channel) && (transport?.type ?? transport?.getType()) !== 'websocket') {
+            // A browser repeats a request whose connection breaks before the answer.
+            message.ext = {...message.ext, [EXT]: {nonce: Math.random().toString(36).slice(2)}};
+        }
         if (message.channel === '/meta/handshake') {
             this.answerSubscribes({channel: '/meta/subscribe', successful: false, error: '402::session_unknown'});
             this.dropCallbacks(() => true);

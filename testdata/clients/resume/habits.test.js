@@ -7,7 +7,7 @@ const assert = require('node:assert/strict');
 const {test} = require('node:test');
 const {settle} = require('./clock.js');
 const {start} = require('./model.js');
-const {all, cometds, each, mark, newStorage} = require('./page.js');
+const {EXT, all, cometds, each, mark, newStorage} = require('./page.js');
 
 each(cometds, 'a listener from before resume hears a message once, and a later extension decodes each copy', async (project) => {
     /** @type {unknown[]} */
@@ -97,6 +97,16 @@ each(cometds, 'a subscribe that is too large by itself fails', async (project) =
     }
     await settle(100_000);
     assert.deepEqual([a.replies, page.sent], [[false], []]);
+});
+
+each(cometds, 'each publish over HTTP has a nonce of its own', async (project) => {
+    const {page} = await start(project);
+    for (const channel of ['/a', '/a', '/service/a']) {
+        page.client.publish(channel, 1, {ext: Object.freeze({token: 't'})});
+    }
+    const [first, second, call] = page.sent.map(({ext}) => ext);
+    assert.notEqual(first[EXT].nonce, second[EXT].nonce);
+    assert.deepEqual([first.token, call], ['t', {token: 't'}]);
 });
 
 test('a long session forgets the channels that it has left', async () => {
