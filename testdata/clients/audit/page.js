@@ -59,9 +59,7 @@ function driveCometD(library, app) {
             return () => client.unsubscribe(handle);
         },
         publish(channel, id, confirmed) {
-            // Not audited: Chromium repeats a request by itself if a kept connection breaks before the answer, and a comet
-            // recognises only Faye's repeats.
-            if (app.connected && (IN_NODE || client.getTransport()?.type === 'websocket')) {
+            if (app.connected) {
                 client.publish(channel, id, (/** @type {any} */ reply) => reply.successful && confirmed());
             }
         },
