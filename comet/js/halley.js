@@ -272,9 +272,13 @@ class Subscription {
         }
         this.start = undefined;
     }
-    takeGap({position, after}, reason) {
+    takeGap({position, after, serial}, reason) {
         const from = this.position;
         if (position <= from && after !== from) {
+            return;
+        }
+        if (serial && after && after < from) {
+            this.raiseSerial();
             return;
         }
         this.beginReaders(from);

@@ -221,10 +221,14 @@ export class Subscription {
     }
 
     /** A gap is for the readers at the cursor. The others ask for themselves. @param {Mark} mark @param {Gap['reason']} reason */
-    takeGap({position, after}, reason) {
+    takeGap({position, after, serial}, reason) {
         const from = this.position;
         if (position <= from && after !== from) {
             return; // it has come before
+        }
+        if (serial && after && after < from) {
+            this.raiseSerial(); // the gap is about an earlier position, and the present one may be good
+            return;
         }
         this.beginReaders(from);
         const readers = this.attached.filter((r) => !r.start && (position < from ? r.position >= from : r.position === from));

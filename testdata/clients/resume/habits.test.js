@@ -109,6 +109,17 @@ each(cometds, 'each publish over HTTP has a nonce of its own', async (project) =
     assert.deepEqual([first.token, call], ['t', {token: 't'}]);
 });
 
+each(cometds, 'an expired position is one gap, also under StrictMode', async (project) => {
+    const {page, comet, component} = await start(project);
+    const a = component('/a', {position: 1});
+    a.unmount();
+    a.mount();
+    comet.serve(await page.take('subscribe'));
+    comet.publish('/a');
+    await comet.run();
+    assert.deepEqual([page.got, a.got], [['/a expired'], [11]]);
+});
+
 test('a long session forgets the channels that it has left', async () => {
     const {Positions} = await import('../../../comet/js/src/positions.mjs');
     const positions = new Positions({});
