@@ -179,10 +179,10 @@ func (b *Balancer) admitNewSession(rq *request) (why Reason, admitted bool) {
 		if why == "" {
 			rq.wait.admitted = true
 			b.waitOrPark(rq, time.Now().Add(after), nil)
-			return "", !rq.mustUnwind()
+			return "", !rq.isParkedOrGone()
 		}
 		if b.waitOrPark(rq, last, seen) != waitFleetChanged { // retry if the fleet changes: more comets allow a higher rate
-			return why, b.isStopping() && !rq.mustUnwind() // if refused, it would join the herd at the next balancer
+			return why, b.isStopping() && !rq.isParkedOrGone() // if refused, it would join the herd at the next balancer
 		}
 	}
 }
@@ -197,7 +197,7 @@ func (b *Balancer) admitMovedSocket(rq *request, d fleet.Decision, seen *fleet.S
 	after, ok := b.admission.reserveMove(&rq.conf.Config, backendOf(d.Comet), time.Until(last))
 	if !ok {
 		again = b.waitOrPark(rq, last, seen) == waitFleetChanged
-		return again, b.isStopping() && !rq.mustUnwind() // as in admitNewSession
+		return again, b.isStopping() && !rq.isParkedOrGone() // as in admitNewSession
 	}
 	if after > 0 {
 		rq.wait.reserved = &d
@@ -220,7 +220,7 @@ func (b *Balancer) throttleRequest(rq *request) *outcome {
 		rq.wait.tarpitted = true
 		b.waitOrPark(rq, time.Now().Add(rq.connSlot().tarpitDelay(rq.ClientID)), nil)
 	}
-	if rq.wait.counted || rq.mustUnwind() {
+	if rq.wait.counted || rq.isParkedOrGone() {
 		return nil
 	}
 	var maxDelay time.Duration

@@ -80,18 +80,18 @@ func (b *Balancer) writeOwnAnswer(ctx *fasthttp.RequestCtx, rq *request, o *outc
 	}
 	rq.head.SetResponseID(ctx)
 	if rq.messages == nil {
-		b.answerPlain(ctx, o)
+		b.answerNonBayeux(ctx, o)
 		if rq.API {
 			convertToAPIError(&ctx.Response)
 		}
 		return
 	}
 	if endpoint.IsBackendPublish(&ctx.Request.Header, rq.messages, b.fleet.HasAPI()) {
-		b.answerPlain(ctx, o) // for the status
+		b.answerNonBayeux(ctx, o) // for the status
 	}
 	h := &ctx.Response.Header
 	h.Set(fasthttp.HeaderCacheControl, "no-store")
-	b.allowOrigin(ctx, origins.SetCORSHeaders)
+	b.setCORSHeaders(ctx, origins.SetCORSHeaders)
 	body := reply.ToAll(rq.messages, o.reply)
 	if rq.callback == "" {
 		h.SetContentType("application/json;charset=UTF-8")
@@ -103,8 +103,8 @@ func (b *Balancer) writeOwnAnswer(ctx *fasthttp.RequestCtx, rq *request, o *outc
 	ctx.SetBody(body)
 }
 
-// answerPlain answers a request that has no Bayeux messages.
-func (b *Balancer) answerPlain(ctx *fasthttp.RequestCtx, o *outcome) {
+// answerNonBayeux answers a request that has no Bayeux messages.
+func (b *Balancer) answerNonBayeux(ctx *fasthttp.RequestCtx, o *outcome) {
 	status, text := fasthttp.StatusServiceUnavailable, "no comet is available, try again later\n"
 	switch o.why {
 	case ReasonCometLost:
@@ -133,15 +133,15 @@ func writeTextError(ctx *fasthttp.RequestCtx, status int, text string) {
 func (b *Balancer) answerPreflight(ctx *fasthttp.RequestCtx, rq *request) {
 	defer b.recordOwnAnswer(rq, ReasonPreflight, byBalancer)
 	headers.ResetResponse(ctx)
-	b.allowOrigin(ctx, func(h *fasthttp.ResponseHeader, origin string) {
+	b.setCORSHeaders(ctx, func(h *fasthttp.ResponseHeader, origin string) {
 		origins.SetPreflightHeaders(h, origin, rq.conf.CORSHeaders, &ctx.Request.Header)
 	})
 	ctx.SetStatusCode(fasthttp.StatusNoContent)
 }
 
-// allowOrigin writes the CORS headers that a comet with the same origin policy would send. Without them,
+// setCORSHeaders writes the CORS headers that a comet with the same origin policy would send. Without them,
 // a cross-origin page could not read the answer.
-func (b *Balancer) allowOrigin(ctx *fasthttp.RequestCtx, apply func(*fasthttp.ResponseHeader, string)) {
+func (b *Balancer) setCORSHeaders(ctx *fasthttp.RequestCtx, apply func(*fasthttp.ResponseHeader, string)) {
 	origin := string(ctx.Request.Header.Peek(fasthttp.HeaderOrigin))
 	if !b.snapshot().origins.Allows(origin, string(ctx.Request.Header.Host())) {
 		origin = ""

@@ -12,11 +12,11 @@ import (
 // isAPIRequest reports whether a request is for the comets' HTTP API. While no comet is known to have it, the path is left to
 // the application behind the balancer.
 func (b *Balancer) isAPIRequest(rq *request) bool {
-	return isUnderPath(&rq.ctx.Request.Header, endpoint.APIPath) && b.awaitHasAPI(rq)
+	return isUnderPath(&rq.ctx.Request.Header, endpoint.APIPath) && b.awaitAPISupport(rq)
 }
 
-// awaitHasAPI waits for the first checks, within the time that the request may wait for a comet.
-func (b *Balancer) awaitHasAPI(rq *request) bool {
+// awaitAPISupport waits for the first checks, within the time that the request may wait for a comet.
+func (b *Balancer) awaitAPISupport(rq *request) bool {
 	for seen := b.fleet.Snapshot(); !seen.Ready && b.waitOrPark(rq, rq.routeDeadline(fleet.Decision{}), seen) == waitFleetChanged; {
 		seen = b.fleet.Snapshot()
 	}

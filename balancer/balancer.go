@@ -165,8 +165,8 @@ func (b *Balancer) Run(ctx context.Context) error {
 	background.Go(func() { b.runDrains(ctx) })
 	background.Go(func() { b.watchTLSFiles(ctx) })
 	if b.peers.messenger != nil {
-		background.Go(func() { b.runReports(ctx) })
-		background.Go(func() { b.awaitOrders(ctx) })
+		background.Go(func() { b.runPeerReports(ctx) })
+		background.Go(func() { b.awaitPeerOrders(ctx) })
 	}
 	err := b.fleet.Run(ctx)
 	cancel()

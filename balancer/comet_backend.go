@@ -100,7 +100,7 @@ func (be *backend) AdmitWaiting() {
 
 // checkComet runs one health check, and tells the fleet whether the comet has pages and the API.
 func (b *Balancer) checkComet(ctx context.Context, c *fleet.Comet) (healthcheck.Result, sticky.Tag, error) {
-	b.updatePorts(backendOf(c))
+	b.updatePortLimit(backendOf(c))
 	result, facts, err := b.live.checkComet(ctx, c)
 	if result == healthcheck.Skipped {
 		b.noteShortage(c, err)

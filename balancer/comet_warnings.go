@@ -43,8 +43,8 @@ func (w *warnings) list() (all []string) {
 	return all
 }
 
-// setChecked reports whether the warning is new. Empty text ends it.
-func (w *warnings) setChecked(text string) (isNew bool) {
+// setFromHealthCheck reports whether the warning is new. Empty text ends it.
+func (w *warnings) setFromHealthCheck(text string) (isNew bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	isNew = text != "" && text != w.checked
@@ -52,8 +52,8 @@ func (w *warnings) setChecked(text string) (isNew bool) {
 	return isNew
 }
 
-// setStray reports whether the warning is new. Clients choose its text, so it is at most once in strayTime.
-func (w *warnings) setStray(text string) (isNew bool) {
+// setFromStrayHandshake reports whether the warning is new. Clients choose its text, so it is at most once in strayTime.
+func (w *warnings) setFromStrayHandshake(text string) (isNew bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	isNew = time.Since(w.strayAt) >= strayTime
@@ -76,7 +76,7 @@ func (b *Balancer) warnAfterCheck(c *fleet.Comet, facts healthcheck.Facts) {
 	case facts.NoEndpoint:
 		text = fmt.Sprintf("it has no Bayeux endpoint at %q; set --path to the endpoint, with the application's context path", path)
 	}
-	if backendOf(c).warnings.setChecked(text) {
+	if backendOf(c).warnings.setFromHealthCheck(text) {
 		b.logWarning(c, text)
 	}
 }
@@ -93,7 +93,7 @@ func (b *Balancer) sniffStrayHandshake(rq *request, c *fleet.Comet) *sniffer {
 	text := fmt.Sprintf("clients handshake at %.100q, which is outside the balancer's path %q, so they get no failover and their polls may time out; set --path",
 		bytes.TrimSuffix(endpoint.WithoutParameters(target), []byte("/handshake")), rq.conf.Path)
 	return &sniffer{lossBackoff: b.lossBackoff, ip: rq.conf.addressKey(rq.IP), comet: c, notify: func(e arrival.Event) {
-		if e == arrival.Accepted && backendOf(c.Current()).warnings.setStray(text) {
+		if e == arrival.Accepted && backendOf(c.Current()).warnings.setFromStrayHandshake(text) {
 			b.logWarning(c, text)
 		}
 	}}

@@ -94,7 +94,7 @@ func (b *Balancer) ServeListeners(ctx context.Context, handler fasthttp.RequestH
 		errs = append(errs, errors.New("balancer: a listener stopped"), err)
 	case <-ctx.Done():
 		if errors.Is(context.Cause(ctx), ErrHandedOver) {
-			b.handOver(acceptors)
+			b.phaseOutClients(acceptors)
 			stopTime = min(stopTime, cleanupTimeout)
 			break
 		}
@@ -161,13 +161,13 @@ func (b *Balancer) newAcceptor(ln Listener) (*acceptor, error) {
 	return a, nil
 }
 
-// isPlain reports whether connections need neither a PROXY header nor TLS.
-func (a *acceptor) isPlain() bool { return a.tls == nil && a.proxy == ProxyProtocolOff }
+// isBareTCP reports whether connections need neither a PROXY header nor TLS.
+func (a *acceptor) isBareTCP() bool { return a.tls == nil && a.proxy == ProxyProtocolOff }
 
 // serve serves connections until the listener ends.
 func (a *acceptor) serve() error {
 	var accepting sync.WaitGroup
-	if !a.isPlain() {
+	if !a.isBareTCP() {
 		accepting.Go(a.acceptAll)
 	}
 	err := a.b.server.Serve(a)
@@ -184,7 +184,7 @@ func (a *acceptor) Addr() net.Addr { return a.ln.Addr() }
 
 // Accept waits for a connection that may be served.
 func (a *acceptor) Accept() (net.Conn, error) {
-	for a.isPlain() {
+	for a.isBareTCP() {
 		conn, err := a.ln.Accept()
 		if err != nil {
 			return nil, err
@@ -253,13 +253,13 @@ func (a *acceptor) acceptAll() {
 				c.Close()
 				return
 			}
-			a.protocols.of(ready).drive(a, ready)
+			a.protocols.forConn(ready).drive(a, ready)
 		})
 	}
 }
 
-// driveHTTP1 gives a connection to the fast path, or else to the server.
-func (a *acceptor) driveHTTP1(conn net.Conn) {
+// serveHTTP1 gives a connection to the fast path, or else to the server.
+func (a *acceptor) serveHTTP1(conn net.Conn) {
 	if a.fast.adoptConn(conn) {
 		return
 	}

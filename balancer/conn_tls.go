@@ -188,7 +188,7 @@ type protocols []protocol
 
 // clientProtocols returns the protocols that the balancer speaks. A client that offers only others
 // fails the handshake.
-func clientProtocols() protocols { return protocols{{"http/1.1", (*acceptor).driveHTTP1}} }
+func clientProtocols() protocols { return protocols{{"http/1.1", (*acceptor).serveHTTP1}} }
 
 func (ps protocols) names() (names []string) {
 	for _, p := range ps {
@@ -197,8 +197,8 @@ func (ps protocols) names() (names []string) {
 	return names
 }
 
-// of chooses the protocol that drives conn, whose handshake must be complete.
-func (ps protocols) of(conn net.Conn) protocol {
+// forConn chooses the protocol that drives conn, whose handshake must be complete.
+func (ps protocols) forConn(conn net.Conn) protocol {
 	if c, ok := conn.(*tlsConn); ok {
 		negotiated := c.ConnectionState().NegotiatedProtocol
 		for _, p := range ps {

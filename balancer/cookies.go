@@ -16,7 +16,7 @@ func (b *Balancer) setCookies(rq *request, d fleet.Decision) {
 	if d.SetCookie != "" {
 		rq.ctx.Response.Header.Add(fasthttp.HeaderSetCookie, rq.conf.Cookie.SetCookie(d.SetCookie))
 	}
-	b.setPin(rq, d)
+	b.setServerCookie(rq, d)
 }
 
 // appendCookies is setCookies for the raw answer to an upgrade.
@@ -24,7 +24,7 @@ func (rq *request) appendCookies(answer []byte, d fleet.Decision) []byte {
 	if d.SetCookie != "" {
 		answer = headers.AppendLine(answer, fasthttp.HeaderSetCookie, []byte(rq.conf.Cookie.SetCookie(d.SetCookie)))
 	}
-	if rq.needsPin(d, false) {
+	if rq.needsServerCookie(d, false) {
 		answer = headers.AppendLine(answer, fasthttp.HeaderSetCookie, []byte(rq.conf.serverCookie.SetCookie(d.Pin)))
 	}
 	return answer
@@ -41,8 +41,8 @@ func serverCookieOf(browser bayeux.Cookie) bayeux.Cookie {
 	return server
 }
 
-// readLogin reads the cookies that lead to the user's login.
-func (rq *request) readLogin(h *fasthttp.RequestHeader) {
+// readLoginCookies reads the cookies that lead to the user's login.
+func (rq *request) readLoginCookies(h *fasthttp.RequestHeader) {
 	cookies := h.PeekAll(fasthttp.HeaderCookie)
 	rq.HasCookies = headers.HasOtherCookie(cookies, rq.conf.Cookie.Name)
 	if !rq.HasCookies {
@@ -54,10 +54,10 @@ func (rq *request) readLogin(h *fasthttp.RequestHeader) {
 	}
 }
 
-// needsPin reports whether the answer in rq.ctx should pin its browser. One that sets a cookie may be a login, and does.
+// needsServerCookie reports whether the answer in rq.ctx should pin its browser. One that sets a cookie may be a login, and does.
 // Any other must not replace a pin that is still of use: one to a server that may return, or one that the browser has
 // withheld.
-func (rq *request) needsPin(d fleet.Decision, setsCookie bool) bool {
+func (rq *request) needsServerCookie(d fleet.Decision, setsCookie bool) bool {
 	switch h := &rq.ctx.Request.Header; {
 	case d.Pin == "":
 		return false
@@ -69,15 +69,15 @@ func (rq *request) needsPin(d fleet.Decision, setsCookie bool) bool {
 	return rq.HasCookies || rq.Browser
 }
 
-// setPin adds the server cookie to the answer in rq.ctx, if it is needed and no shared cache will hand it to others. For
+// setServerCookie adds the server cookie to the answer in rq.ctx, if it is needed and no shared cache will hand it to others. For
 // that, a dynamic answer is made private. A static file is left alone.
-func (b *Balancer) setPin(rq *request, d fleet.Decision) {
+func (b *Balancer) setServerCookie(rq *request, d fleet.Decision) {
 	if d.Pin == "" {
 		return
 	}
 	h := &rq.ctx.Response.Header
 	setsCookie := headers.SetsCookie(h, rq.conf.Cookie.Name)
-	if !rq.needsPin(d, setsCookie) {
+	if !rq.needsServerCookie(d, setsCookie) {
 		return
 	}
 	if (rq.ctx.IsGet() || rq.ctx.IsHead()) && !headers.IsPrivate(h) {

@@ -43,7 +43,7 @@ type drain struct {
 	comet        *fleet.Comet
 	began        time.Time
 	deadline     time.Time
-	maxRate      *rate.Limiter // see takeTurn
+	maxRate      *rate.Limiter // see takeMoveToken
 	minRate      *rate.Limiter // see updateMinRate
 	arrivals     *arrival.Move
 	keepsClients bool                // nobody is moved: the drain only waits for the clients to go
@@ -74,8 +74,8 @@ func (dr *drain) stillApplies() bool {
 	return dr.comet.Is(lifecycle.Draining) && dr.comet.KeepsClients() == dr.keepsClients
 }
 
-// mustForce reports whether the deadline is near or past, so that clients must be moved without waiting.
-func (dr *drain) mustForce(now time.Time) bool {
+// mustForceMoves reports whether the deadline is near or past, so that clients must be moved without waiting.
+func (dr *drain) mustForceMoves(now time.Time) bool {
 	return !now.Before(dr.deadline.Add(-dr.forceMargin()))
 }
 
@@ -84,15 +84,15 @@ func (dr *drain) forceMargin() time.Duration {
 	return min(drainForceMargin, dr.deadline.Sub(dr.began)/4)
 }
 
-// closeWindow returns the time over which to close n tunnels: at the drain's rate, but within its deadline.
+// tunnelClosePeriod returns the time over which to close n tunnels: at the drain's rate, but within its deadline.
 // Tunnels that open after the deadline get a short window.
-func (dr *drain) closeWindow(n int, now time.Time) time.Duration {
+func (dr *drain) tunnelClosePeriod(n int, now time.Time) time.Duration {
 	window := time.Duration(float64(n) / float64(dr.maxRate.Limit()) * float64(time.Second))
 	return max(min(window, dr.deadline.Sub(now)), 2*drainTick)
 }
 
-// clientsLeft counts the polls and tunnels that the comet has through this balancer.
-func (dr *drain) clientsLeft() (polls, tunnels int64) {
+// remainingClients counts the polls and tunnels that the comet has through this balancer.
+func (dr *drain) remainingClients() (polls, tunnels int64) {
 	return dr.comet.Load.Held.Load(), int64(backendOf(dr.comet).tunnels.Len())
 }
 
@@ -111,7 +111,7 @@ func (b *Balancer) notePollForDrain(c *fleet.Comet) {
 
 // isQuiet reports whether no poll or tunnel is left and no poll has been seen for drainGrace.
 func (dr *drain) isQuiet(now time.Time) bool {
-	polls, tunnels := dr.clientsLeft()
+	polls, tunnels := dr.remainingClients()
 	return polls == 0 && tunnels == 0 && now.Sub(time.Unix(0, dr.lastPoll.Load())) > drainGrace && now.Sub(dr.began) > drainGrace
 }
 
@@ -234,7 +234,7 @@ func (b *Balancer) emptyComet(ctx context.Context, dr *drain) {
 		cancel()
 		closing.Wait()
 	}()
-	polls, tunnels := dr.clientsLeft()
+	polls, tunnels := dr.remainingClients()
 	b.log.Info("draining", zap.String("comet", c.Name), zap.Int64("polls", polls), zap.Int64("tunnels", tunnels),
 		zap.Int("per_second", int(dr.maxRate.Limit())), zap.Duration("within", dr.deadline.Sub(dr.began)), zap.Bool("keep", dr.keepsClients))
 	if !dr.keepsClients {
@@ -252,7 +252,7 @@ func (b *Balancer) emptyComet(ctx context.Context, dr *drain) {
 			warned = true
 			b.log.Warn("moved clients are denied a new session; if only this comet has their logins, use drain --keep", zap.String("comet", c.Name))
 		}
-		if !forced && !dr.keepsClients && dr.mustForce(now) && b.fleet.Snapshot().NumAccepting() > 0 {
+		if !forced && !dr.keepsClients && dr.mustForceMoves(now) && b.fleet.Snapshot().NumAccepting() > 0 {
 			forced = true
 			backendOf(c).pool.InterruptPolls()
 			b.fast.interruptPolls(backendOf(c).pool)
@@ -268,7 +268,7 @@ func (b *Balancer) emptyComet(ctx context.Context, dr *drain) {
 }
 
 func (b *Balancer) logDrainEnd(dr *drain, what string) {
-	polls, tunnels := dr.clientsLeft()
+	polls, tunnels := dr.remainingClients()
 	s := dr.status()
 	b.log.Info(what, zap.String("comet", dr.comet.Name), zap.Int64("polls", s.Polls), zap.Int64("tunnels", s.Tunnels),
 		zap.Int64("forced", s.Forced), zap.Int("denied", s.Denied),
@@ -285,18 +285,18 @@ func (b *Balancer) closeTunnels(ctx context.Context, dr *drain) {
 			continue
 		}
 		unasked := slices.DeleteFunc(set.All(), func(t tunnel.Closer) bool { return t.GracefulReason() != tunnel.None })
-		if now := time.Now(); !now.Before(dr.lastTurnTime()) {
+		if now := time.Now(); !now.Before(dr.lastMoveDeadline()) {
 			for _, t := range unasked {
 				ownerOfTunnel(t).noteDeparture(dr)
 			}
-			set.CloseGradually(ctx, tunnel.Draining, dr.closeWindow(set.Len(), now), 0) // its clients subscribe in new sessions
+			set.CloseGradually(ctx, tunnel.Draining, dr.tunnelClosePeriod(set.Len(), now), 0) // its clients subscribe in new sessions
 			continue
 		}
 		for _, t := range unasked {
 			if !dr.canAdviseHandshake(t) {
 				continue
 			}
-			if !dr.mayMoveAnother() || !dr.takeTurn() {
+			if !dr.mayMoveAnother() || !dr.takeMoveToken() {
 				break
 			}
 			ownerOfTunnel(t).noteDeparture(dr)

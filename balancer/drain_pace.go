@@ -20,8 +20,8 @@ func drainRate(cfg *Config, sessions int64) float64 {
 	return max(float64(configured), float64(sessions)/(drainShare*cfg.DrainTime.Seconds()))
 }
 
-// takeTurn takes a turn under the drain's rate, if one is left.
-func (dr *drain) takeTurn() bool {
+// takeMoveToken takes a turn under the drain's rate, if one is left.
+func (dr *drain) takeMoveToken() bool {
 	for n := dr.returnedTurns.Load(); n > 0; n = dr.returnedTurns.Load() {
 		if dr.returnedTurns.CompareAndSwap(n, n-1) {
 			return true
@@ -30,23 +30,23 @@ func (dr *drain) takeTurn() bool {
 	return dr.maxRate.Allow()
 }
 
-// returnTurn returns a wasted turn: routing by address also brings in clients that were already moved. At
+// returnMoveToken returns a wasted turn: routing by address also brings in clients that were already moved. At
 // most one burst of returned turns is kept.
-func (dr *drain) returnTurn() {
+func (dr *drain) returnMoveToken() {
 	if dr.returnedTurns.Add(1) > int64(dr.maxRate.Burst()) {
 		dr.returnedTurns.Add(-1)
 	}
 }
 
-// lastTurnTime is when every client should have had its turn.
-func (dr *drain) lastTurnTime() time.Time {
+// lastMoveDeadline is when every client should have had its turn.
+func (dr *drain) lastMoveDeadline() time.Time {
 	return dr.began.Add(time.Duration(drainShare * float64(dr.deadline.Sub(dr.began))))
 }
 
 // updateMinRate sets the rate at which the clients that are left must go, whether or not the others arrive.
 func (dr *drain) updateMinRate(now time.Time) {
-	polls, tunnels := dr.clientsLeft()
-	perSecond := float64(polls+tunnels+1) / max(dr.lastTurnTime().Sub(now).Seconds(), 0.001)
+	polls, tunnels := dr.remainingClients()
+	perSecond := float64(polls+tunnels+1) / max(dr.lastMoveDeadline().Sub(now).Seconds(), 0.001)
 	dr.minRate.SetLimitAt(now, rate.Limit(perSecond))
 	dr.minRate.SetBurstAt(now, 1+int(perSecond/4))
 }

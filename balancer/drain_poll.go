@@ -51,8 +51,8 @@ func (b *Balancer) preparePollForMove(rq *request, d fleet.Decision) {
 		return // it stays, or there is nowhere to go
 	}
 	connect := rq.connectMessage()
-	late := m.round == nil && dr.mustForce(now) // a rebalancing forces nobody
-	if m.round.isBlocked() || !late && (!dr.mayMoveAnother() || !dr.takeTurn()) {
+	late := m.round == nil && dr.mustForceMoves(now) // a rebalancing forces nobody
+	if m.round.isBlocked() || !late && (!dr.mayMoveAnother() || !dr.takeMoveToken()) {
 		rq.limitHoldTime(connect, minHoldWithoutTurn+rand.N(maxHoldWithoutTurn-minHoldWithoutTurn))
 		return
 	}
@@ -97,7 +97,7 @@ type originalPoll struct {
 // undoRewrite undoes the changes made to move a client that turned out not to belong to the draining comet.
 func (rq *request) undoRewrite() {
 	if t := rq.migration; t != nil {
-		t.drain.returnTurn()
+		t.drain.returnMoveToken()
 	}
 	rq.migration, rq.out.Immediate = nil, false
 	if o := rq.original; o != nil {

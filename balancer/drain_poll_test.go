@@ -240,22 +240,22 @@ func TestDrainTurnsByAddress(t *testing.T) {
 func TestDrainTurnsGivenBack(t *testing.T) {
 	dr := &drain{maxRate: rate.NewLimiter(0, 2)}
 	for range 2 {
-		if !dr.takeTurn() {
+		if !dr.takeMoveToken() {
 			t.Fatal("no turn")
 		}
 	}
-	if dr.takeTurn() {
+	if dr.takeMoveToken() {
 		t.Error("one more than there are")
 	}
 	for range 5 {
-		dr.returnTurn()
+		dr.returnMoveToken()
 	}
 	for range 2 {
-		if !dr.takeTurn() {
+		if !dr.takeMoveToken() {
 			t.Error("one that was given back is lost")
 		}
 	}
-	if dr.takeTurn() {
+	if dr.takeMoveToken() {
 		t.Error("more than the limit were kept")
 	}
 }

@@ -369,7 +369,7 @@ func TestDrainWaitsForSomewhereToGo(t *testing.T) {
 		}
 		b.until("the time is over, for several looks", func() bool {
 			dr := backendOf(b.comet(left)).drain.Load()
-			return dr != nil && dr.mustForce(time.Now().Add(-5*drainTick))
+			return dr != nil && dr.mustForceMoves(time.Now().Add(-5*drainTick))
 		})
 		if err := echoes(conn, "still"); err != nil {
 			t.Errorf("the WebSocket: %v", err)
@@ -474,12 +474,12 @@ func TestDrainTimes(t *testing.T) {
 	began := time.Unix(1000, 0)
 	dr := &drain{comet: c, began: began, deadline: began.Add(time.Minute), maxRate: rate.NewLimiter(1, 1)}
 	for at, late := range map[time.Duration]bool{57 * time.Second: false, 58 * time.Second: true, time.Hour: true} {
-		if dr.mustForce(began.Add(at)) != late {
+		if dr.mustForceMoves(began.Add(at)) != late {
 			t.Errorf("late after %v: %v", at, !late)
 		}
 	}
 	short := &drain{comet: c, began: began, deadline: began.Add(4 * time.Second)}
-	if short.mustForce(began.Add(2900*time.Millisecond)) || !short.mustForce(began.Add(3*time.Second)) {
+	if short.mustForceMoves(began.Add(2900*time.Millisecond)) || !short.mustForceMoves(began.Add(3*time.Second)) {
 		t.Error("a quarter of a short drain is for the rest")
 	}
 	for _, q := range []struct {
@@ -506,7 +506,7 @@ func TestDrainTimes(t *testing.T) {
 	}
 	// 20 tunnels, one a second.
 	for at, want := range map[time.Duration]time.Duration{0: 20 * time.Second, 50 * time.Second: 10 * time.Second, time.Hour: 2 * drainTick} {
-		if got := dr.closeWindow(20, began.Add(at)); got != want {
+		if got := dr.tunnelClosePeriod(20, began.Add(at)); got != want {
 			t.Errorf("after %v they are closed over %v, not %v", at, got, want)
 		}
 	}

@@ -191,7 +191,7 @@ func (c *fastConn) handToServer(why exitReason, h *handoff) {
 	c.request = nil
 	c.unlink()
 	if err != nil || !ok {
-		h.releasePrior()
+		h.releasePriorAttempt()
 		c.slot.release()
 		l.path.clients.Add(-1)
 		return

@@ -64,8 +64,8 @@ func (h *handoff) readBuffered(c *clientConn, p []byte) (n int, ok bool, err err
 	return 0, false, nil
 }
 
-// releasePrior releases the resources of a prior attempt that the handler never took over.
-func (h *handoff) releasePrior() {
+// releasePriorAttempt releases the resources of a prior attempt that the handler never took over.
+func (h *handoff) releasePriorAttempt() {
 	if prior := h.prior; prior != nil {
 		prior.permit.Release()
 		if prior.cometConn != nil {
@@ -87,7 +87,7 @@ func (c *clientConn) Run(w *workerpool.Worker) {
 		conn = c.tls
 	}
 	_ = h.loop.b.server.ServeConn(conn) // the error only says how the connection ended
-	h.releasePrior()
+	h.releasePriorAttempt()
 }
 
 // returnToLoop takes the connection back to its event loop.

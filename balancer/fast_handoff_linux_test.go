@@ -31,14 +31,14 @@ func TestHandoffReleasesPriorAttempt(t *testing.T) {
 		w := connOf(t, p)
 		room, _ := g.TryAcquire(permit.Poll)
 		v := &handoff{prior: &priorAttempt{permit: room, cometConn: w}}
-		v.releasePrior()
-		v.releasePrior()
+		v.releasePriorAttempt()
+		v.releasePriorAttempt()
 		if n := g.Conns(); n != 0 || p.NumConns() != 0 {
 			t.Errorf("%d use the comet, %d connections", n, p.NumConns())
 		}
 		room, _ = g.TryAcquire(permit.Poll)
 		v = &handoff{prior: &priorAttempt{permit: room}} // it failed
-		v.releasePrior()
+		v.releasePriorAttempt()
 		if n := g.Conns(); n != 0 {
 			t.Errorf("%d use the comet", n)
 		}

@@ -249,8 +249,8 @@ func (c *fastConn) isEvictable(kind evictionClass) bool {
 	}
 }
 
-// closeSilent closes the connections whose client has never sent anything.
-func (fp *fastPath) closeSilent() {
+// closeUnusedConns closes the connections whose client has never sent anything.
+func (fp *fastPath) closeUnusedConns() {
 	fp.postToLoops(func(l *fastLoop) { l.closeMatching(func(c *fastConn) bool { return !c.sentData }) })
 }
 
@@ -371,7 +371,7 @@ func (l *fastLoop) submitToServer(s clientSocket, h *handoff) {
 	c.idleSince.Store(time.Now().UnixNano()) // until there is a whole request
 	l.b.clients.add(c)
 	if !l.path.workers.Submit(c) {
-		h.releasePrior()
+		h.releasePriorAttempt()
 		c.Close()
 	}
 }

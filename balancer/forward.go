@@ -34,7 +34,7 @@ type request struct {
 	prior             *priorAttempt // the result of sending it on the fast path, or nil
 	hold              time.Duration // how long it may wait for a comet
 	wait              waitState
-	interrupted       waitResult // waitClientGone or waitParked once a wait has ended that way; see mustUnwind
+	interrupted       waitResult // waitClientGone or waitParked once a wait has ended that way; see isParkedOrGone
 }
 
 // outcome describes the end of a request that no comet answered.
@@ -77,7 +77,7 @@ func (b *Balancer) forwardRequest(rq *request, relay relayFunc) *outcome {
 	for {
 		seen := b.fleet.Snapshot()
 		o := b.tryComets(rq, relay)
-		if o != nil && !rq.mustUnwind() && b.delayRefusal(rq, o, seen) {
+		if o != nil && !rq.isParkedOrGone() && b.delayRefusal(rq, o, seen) {
 			continue
 		}
 		switch {
@@ -140,7 +140,7 @@ func (b *Balancer) routeOrWait(rq *request) fleet.Decision {
 	if s := rq.wait.socket; s != nil && s.moving.returning && s.moving.origin.Comet.IsAlive() {
 		return *s.moving.origin
 	}
-	for !rq.mustUnwind() {
+	for !rq.isParkedOrGone() {
 		seen := b.fleet.Snapshot()
 		reserved := rq.wait.reserved
 		rq.wait.reserved = nil

@@ -33,7 +33,7 @@ func (a *attempt) run() (verdict, *upstream.Failure) {
 	if fail := a.acquirePermit(); fail != nil {
 		return a.judgeFailure(fail, time.Time{}), fail
 	}
-	end := a.beginLoad()
+	end := a.addToCometLoad()
 	a.prepareRequest(nil)
 	fresh := a.rq.out.NeedsNewConn
 	for {
@@ -106,9 +106,9 @@ func (a *attempt) acquirePermit() (fail *upstream.Failure) {
 	return fail
 }
 
-// beginLoad counts the request in its comet's load, and returns a function that ends this and releases the permit. A tunnel
+// addToCometLoad counts the request in its comet's load, and returns a function that ends this and releases the permit. A tunnel
 // keeps the function until it closes, so the function must not reference the request.
-func (a *attempt) beginLoad() (end func()) {
+func (a *attempt) addToCometLoad() (end func()) {
 	load, granted := a.Comet.Load, a.permit
 	upload := a.rq.Kind == fleet.KindPage && (a.rq.body != nil || len(a.rq.out.Body) > 0)
 	load.Begin()
@@ -133,10 +133,10 @@ func (a *attempt) prepareRequest(kept *upstream.Conn) {
 	} else {
 		a.b.preparePollForMove(a.rq, a.Decision)
 	}
-	a.writeHead()
+	a.buildRequestHead()
 }
 
-func (a *attempt) writeHead() {
+func (a *attempt) buildRequestHead() {
 	out := &a.rq.out
 	out.Head = a.rq.head.AppendTo(out.Head[:0], a.Comet.Addr, a.rq.conf.Cookie.Name, a.RequestCookie)
 }
@@ -145,7 +145,7 @@ func (a *attempt) writeHead() {
 func (a *attempt) addAgeHeader() {
 	if rq := a.rq; rq.wait.aged && rq.Kind == fleet.KindBayeux && (rq.Handshake || rq.Upgrade) {
 		rq.head.Age = strconv.AppendInt(nil, time.Since(rq.wait.arrived).Milliseconds(), 10)
-		a.writeHead()
+		a.buildRequestHead()
 	}
 }
 

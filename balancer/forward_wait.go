@@ -130,7 +130,7 @@ func (c *clientConn) evictWaitingRequest() bool {
 //
 // If the request came from the fast path, waitOrPark parks it and returns at once. The handler then unwinds without an
 // answer, and runs again from its start when the wait is over. So every step before a wait must be safe to repeat, or
-// must note in rq.wait that it is done. A caller may ignore the result, because the later steps check mustUnwind.
+// must note in rq.wait that it is done. A caller may ignore the result, because the later steps check isParkedOrGone.
 func (b *Balancer) waitOrPark(rq *request, until time.Time, seen *fleet.Snapshot) waitResult {
 	left := time.Until(until)
 	if left <= 0 || rq.wait.cancelled || b.isStopping() {
@@ -151,8 +151,8 @@ func (b *Balancer) waitOrPark(rq *request, until time.Time, seen *fleet.Snapshot
 	return b.waitInGoroutine(rq, left, changed)
 }
 
-// mustUnwind reports whether the request was parked or its client has gone, so that the handler must return.
-func (rq *request) mustUnwind() bool { return rq.interrupted != waitElapsed }
+// isParkedOrGone reports whether the request was parked or its client has gone, so that the handler must return.
+func (rq *request) isParkedOrGone() bool { return rq.interrupted != waitElapsed }
 
 // waitInGoroutine makes a request wait in its goroutine.
 func (b *Balancer) waitInGoroutine(rq *request, left time.Duration, changed <-chan struct{}) waitResult {

@@ -136,7 +136,7 @@ func (b *Balancer) newRequest(ctx *fasthttp.RequestCtx) *request {
 	rq := &request{ctx: ctx, wait: takeWaitState(ctx)}
 	rq.rec = requestRecord{began: rq.wait.arrived, kind: recordPage}
 	rq.initFromHeader(&ctx.Request.Header, b.snapshot(), ipOf(ctx.RemoteAddr()), ctx.IsTLS())
-	rq.readLogin(&ctx.Request.Header)
+	rq.readLoginCookies(&ctx.Request.Header)
 	rq.out.From = upstream.OriginOf(rq.conf.CometProxyProtocol, rq.IP, ctx.RemoteAddr(), ctx.LocalAddr())
 	if c, ok := ctx.Conn().(*tlsConn); ok {
 		rq.head.Subject = c.subject
@@ -184,7 +184,7 @@ func (b *Balancer) serveBayeux(ctx *fasthttp.RequestCtx, rq *request, body *clie
 		facts := scanner.FactsOf(messages)
 		rq.ClientID, rq.Handshake, rq.Faye = facts.ClientID, facts.Handshake, facts.Faye
 		rq.idempotency = idempotencyOf(messages)
-		rq.API = rq.isSessionlessPublish(&ctx.Request.Header) && b.awaitHasAPI(rq)
+		rq.API = rq.isSessionlessPublish(&ctx.Request.Header) && b.awaitAPISupport(rq)
 		rq.out.Watcher = &upstream.HangupWatcher{Poller: b.hangupPoller, Conn: ctx.Conn(), Out: &rq.out}
 		if facts.Connect {
 			rq.out.Wait, rq.out.Held = rq.conf.Limits.ConnectTimeout, true

@@ -32,7 +32,7 @@ func (c statusClass) String() string {
 	return [numStatusClasses]string{"none", "1xx", "2xx", "3xx", "4xx", "5xx"}[c]
 }
 
-func classOf(status int) statusClass {
+func statusClassOf(status int) statusClass {
 	if n := status / 100; n >= 1 && n <= 5 {
 		return statusClass(n)
 	}

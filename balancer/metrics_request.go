@@ -203,7 +203,7 @@ func (m *metrics) countRequest(r *requestRecord) {
 		m.hangups.Inc()
 	case byComet:
 		c := backendOf(r.comet.Current()).counts
-		c.requestCounter(requestLabels{r.reason, classOf(r.status)}).Inc()
+		c.requestCounter(requestLabels{r.reason, statusClassOf(r.status)}).Inc()
 		if r.sessionUnknown {
 			c.unknown.Inc()
 		}

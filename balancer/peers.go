@@ -56,7 +56,7 @@ type peerSet struct {
 	// Fixed after construction.
 	messenger Messenger     // nil: there are no peers
 	wake      chan struct{} // buffer 1: the own report may have changed
-	synced    chan struct{} // closed by awaitOrders
+	synced    chan struct{} // closed by awaitPeerOrders
 
 	mu sync.Mutex
 	// Guarded by mu.
@@ -154,7 +154,7 @@ func (b *Balancer) buildReport() peerReport {
 // peerLink is the sending side for one peer. It has one report under way at most, so a peer that hangs delays no other.
 type peerLink struct {
 	busy atomic.Bool
-	// Owned by the sending goroutine while busy is set, and otherwise by runReports.
+	// Owned by the sending goroutine while busy is set, and otherwise by runPeerReports.
 	sent   peerReport
 	sentAt time.Time
 }
@@ -167,8 +167,8 @@ func (l *peerLink) needsReport(r peerReport) bool {
 	return time.Since(l.sentAt) >= reportInterval || !reflect.DeepEqual(r, l.sent)
 }
 
-// runReports sends reports until ctx ends.
-func (b *Balancer) runReports(ctx context.Context) {
+// runPeerReports sends reports until ctx ends.
+func (b *Balancer) runPeerReports(ctx context.Context) {
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	tick := time.NewTicker(reportTick)
@@ -226,8 +226,8 @@ func (b *Balancer) fleetMembers() Members {
 	return membersWithOrders{b.members, b.peers.synced}
 }
 
-// awaitOrders waits until a balancer that starts has the orders of its peers. One peer that is ready has them all.
-func (b *Balancer) awaitOrders(ctx context.Context) {
+// awaitPeerOrders waits until a balancer that starts has the orders of its peers. One peer that is ready has them all.
+func (b *Balancer) awaitPeerOrders(ctx context.Context) {
 	select {
 	case <-b.members.Synced():
 	case <-ctx.Done():

@@ -280,7 +280,7 @@ func (r *rebalancing) run(ctx context.Context) {
 			return
 		}
 		b.log.Info("rebalancing", zap.Int("clients", min(plan.Moves(), r.budget)), zap.Bool("automatic", r.status.Automatic))
-		r.runRound(ctx, b.newRound(comets, loads, plan, r.budget, r.arrivals))
+		r.runRound(ctx, b.newRebalanceRound(comets, loads, plan, r.budget, r.arrivals))
 	}
 }
 

@@ -148,7 +148,7 @@ func (p *pollers) isMovable(f *fleet.Fleet, rq *request, why Reason) bool {
 // countClients returns how many clients c has, and how many of them are known to be unmovable.
 func (cs *census) countClients(c *fleet.Comet) (all, fixed int) {
 	for _, t := range backendOf(c).tunnels.All() {
-		if o := ownerOfTunnel(t); o.hasClient() && t.GracefulReason() == tunnel.None {
+		if o := ownerOfTunnel(t); o.hasBayeuxSession() && t.GracefulReason() == tunnel.None {
 			all++
 			if o.unmovable.Load() {
 				fixed++

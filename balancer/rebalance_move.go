@@ -63,7 +63,7 @@ type moveTicket struct {
 	issued   time.Time
 }
 
-func (b *Balancer) newRound(comets []*fleet.Comet, loads []spread.Load, plan spread.Plan, budget int, arrivals *arrival.Move) *rebalanceRound {
+func (b *Balancer) newRebalanceRound(comets []*fleet.Comet, loads []spread.Load, plan spread.Plan, budget int, arrivals *arrival.Move) *rebalanceRound {
 	ro := &rebalanceRound{fleet: b.fleet, budget: budget}
 	for i, c := range comets {
 		switch n := plan[i]; {
@@ -155,14 +155,14 @@ func (ro *rebalanceRound) moveTunnels(s *moveSource, n *census) {
 	for ; len(s.tunnels) > 0; s.tunnels = s.tunnels[1:] {
 		t := s.tunnels[0]
 		o := ownerOfTunnel(t)
-		if !o.hasClient() || o.unmovable.Load() || t.GracefulReason() != tunnel.None || !s.drain.canAdviseHandshake(t) || !backendOf(c).tunnels.Has(t) {
+		if !o.hasBayeuxSession() || o.unmovable.Load() || t.GracefulReason() != tunnel.None || !s.drain.canAdviseHandshake(t) || !backendOf(c).tunnels.Has(t) {
 			continue
 		}
-		if !s.drain.mayMoveAnother() || !s.drain.takeTurn() {
+		if !s.drain.mayMoveAnother() || !s.drain.takeMoveToken() {
 			return
 		}
 		if ro.issueTicket(s, moveTicket{dialogue: o.dialogue, browser: o.browser}) == nil {
-			s.drain.returnTurn()
+			s.drain.returnMoveToken()
 			return
 		}
 		o.noteDeparture(s.drain)

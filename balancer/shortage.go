@@ -44,8 +44,8 @@ func (r *shortageReporter) report(lack shortage.Resource, fields ...zap.Field) {
 		append(fields, zap.String("resource", string(lack)), zap.String("limit", shortage.Limits[lack]))...)
 }
 
-// updatePorts tells a comet's pool and limiter how many ports there are. The range and the sources may change.
-func (b *Balancer) updatePorts(be *backend) {
+// updatePortLimit tells a comet's pool and limiter how many ports there are. The range and the sources may change.
+func (b *Balancer) updatePortLimit(be *backend) {
 	if b.live.connector.Host.Load() != nil {
 		return // the network is simulated
 	}

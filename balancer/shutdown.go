@@ -38,12 +38,12 @@ func (b *Balancer) shutDown(within time.Duration) {
 	defer cancel()
 	var closing sync.WaitGroup
 	closing.Go(func() {
-		b.tunnels.CloseGradually(ctx, tunnel.Stopping, stopWindow(b.tunnels.Len(), within), minTunnelAge(within))
+		b.tunnels.CloseGradually(ctx, tunnel.Stopping, shutdownClosePeriod(b.tunnels.Len(), within), minTunnelAge(within))
 	})
 	silent := time.AfterFunc(firstByteGrace, func() {
 		b.handshaking.closeMatching(hasSentNothing)
 		b.clients.closeMatching(hasSentNothing)
-		b.fast.closeSilent()
+		b.fast.closeUnusedConns()
 	})
 	defer silent.Stop()
 	brief, done := context.WithTimeout(ctx, cleanupTimeout)
@@ -70,15 +70,15 @@ func (b *Balancer) shutDown(within time.Duration) {
 // handOverTick is the interval between checks for remaining clients.
 const handOverTick = 50 * time.Millisecond
 
-// handOver phases clients out without closing a connection on which a request may be under
+// phaseOutClients phases clients out without closing a connection on which a request may be under
 // way; it returns when all have gone, or StopTime has passed.
-func (b *Balancer) handOver(acceptors []*acceptor) {
+func (b *Balancer) phaseOutClients(acceptors []*acceptor) {
 	within := b.conf().StopTime
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
 	var closing sync.WaitGroup
 	closing.Go(func() {
-		b.tunnels.CloseGradually(ctx, tunnel.Stopping, stopWindow(b.tunnels.Len(), within), minTunnelAge(within))
+		b.tunnels.CloseGradually(ctx, tunnel.Stopping, shutdownClosePeriod(b.tunnels.Len(), within), minTunnelAge(within))
 	})
 	defer closing.Wait()
 	b.stopAcceptingAndWait(ctx, acceptors)
@@ -110,9 +110,9 @@ func (b *Balancer) stopAcceptingAndWait(ctx context.Context, acceptors []*accept
 // clients a second are no burden.
 const stopPause = 10 * time.Millisecond
 
-// stopWindow is the time over which n tunnels are closed when the balancer stops. The
+// shutdownClosePeriod is the time over which n tunnels are closed when the balancer stops. The
 // last ones have the rest of the stop time to end in order.
-func stopWindow(n int, stopTime time.Duration) time.Duration {
+func shutdownClosePeriod(n int, stopTime time.Duration) time.Duration {
 	return min(time.Duration(n)*stopPause, max(stopTime-tunnel.Linger, stopTime/2))
 }
 
@@ -164,10 +164,10 @@ const (
 	maxReleaseTime = 500 * time.Millisecond
 )
 
-// releaseSteps returns the number of batches in which to release the polls. They take at most a quarter
+// numReleaseBatches returns the number of batches in which to release the polls. They take at most a quarter
 // of the stop time: a comet that ignores the half-close needs two thirds of it, and the last poll needs
 // some too.
-func releaseSteps(polls int64, stopTime time.Duration) int {
+func numReleaseBatches(polls int64, stopTime time.Duration) int {
 	return max(1, int(min(polls, int64(min(maxReleaseTime, stopTime/4)/releasePause))))
 }
 
@@ -183,7 +183,7 @@ func (b *Balancer) releasePolls(ctx context.Context) {
 	for _, c := range b.fleet.Snapshot().Comets {
 		held += c.Load.Held.Load()
 	}
-	steps := releaseSteps(held, b.conf().StopTime)
+	steps := numReleaseBatches(held, b.conf().StopTime)
 	each := (int(held) + steps - 1) / steps
 	tick := time.NewTicker(releasePause)
 	defer tick.Stop()

@@ -244,7 +244,7 @@ func TestReleaseSteps(t *testing.T) {
 		{0, 5 * time.Second, 1}, {1, 5 * time.Second, 1}, {20, 5 * time.Second, 20}, {9000, 5 * time.Second, 50},
 		{9000, 400 * time.Millisecond, 10}, {9000, time.Millisecond, 1},
 	} {
-		if got := releaseSteps(c.polls, c.stopTime); got != c.want {
+		if got := numReleaseBatches(c.polls, c.stopTime); got != c.want {
 			t.Errorf("%d polls, %v to stop: %d steps, want %d", c.polls, c.stopTime, got, c.want)
 		}
 	}

@@ -289,7 +289,7 @@ func TestStopWindow(t *testing.T) {
 		{9000, 5 * time.Second, 4 * time.Second},
 		{9000, time.Second, 500 * time.Millisecond},
 	} {
-		if got := stopWindow(c.n, c.time); got != c.want {
+		if got := shutdownClosePeriod(c.n, c.time); got != c.want {
 			t.Errorf("%d tunnels in %v: %v, want %v", c.n, c.time, got, c.want)
 		}
 	}
@@ -329,7 +329,7 @@ func testStopSpreadsTheEnds(t *testing.T, way tunnelDriver) {
 			half = time.Since(began)
 		}
 	}
-	window := stopWindow(n, cfg.StopTime)
+	window := shutdownClosePeriod(n, cfg.StopTime)
 	if took := time.Since(began); half < window/4 || took < window/2 {
 		t.Errorf("half of them had ended after %v, the last after %v", half, took)
 	}

@@ -49,7 +49,7 @@ type webSocket struct {
 	// Owned in turn by the loop of its tunnel, the loop in which it waits, and the request that repeats its upgrade.
 	dialogue         dialogue.Dialogue
 	owner            *tunnelOwner // of the current tunnel
-	heldFrames       []byte       // the client's first bytes, until it is settled which comet gets them; then see keepHandshake
+	heldFrames       []byte       // the client's first bytes, until it is settled which comet gets them; then see saveHandshake
 	targetSession    string       // the clientId of the session to continue with; empty for a new session
 	moving           *moveState   // nil until it first leaves a comet
 	settled          bool         // the current comet gets the client's messages
@@ -149,7 +149,7 @@ func (s *webSocket) FromClient(p []byte, now time.Time, mayLeave bool) (v tunnel
 	sent := s.dialogue.FromClient(p, now, !s.settled)
 	v.Pass, v.Later, v.Work = p[:sent.Read], p[sent.Read:], sent.Work
 	if s.settled {
-		s.keepHandshake(v.Pass, idle && sent.Completed == 1)
+		s.saveHandshake(v.Pass, idle && sent.Completed == 1)
 		s.noteConnect()
 		return v
 	}
@@ -177,14 +177,14 @@ func (s *webSocket) FromClient(p []byte, now time.Time, mayLeave bool) (v tunnel
 		return v
 	}
 	s.settled, s.sessionLost, s.targetSession = true, false, ""
-	s.keepHandshake(v.Pass, sent.Completed == 1)
+	s.saveHandshake(v.Pass, sent.Completed == 1)
 	s.noteConnect()
 	return v
 }
 
-// keepHandshake keeps the frames that the client has just sent, if they are a single message, a handshake. As over
+// saveHandshake keeps the frames that the client has just sent, if they are a single message, a handshake. As over
 // HTTP, it can then be repeated at another comet. Its reply, or anything else from the client, ends that.
-func (s *webSocket) keepHandshake(frames []byte, single bool) {
+func (s *webSocket) saveHandshake(frames []byte, single bool) {
 	if single && len(frames) <= maxFirstMessage && s.redirects < maxRedirects && s.dialogue.Handshaking() {
 		s.heldFrames = slices.Clone(frames)
 	} else {
@@ -192,7 +192,7 @@ func (s *webSocket) keepHandshake(frames []byte, single bool) {
 	}
 }
 
-func (s *webSocket) keepsHandshake() bool { return s.settled && s.heldFrames != nil }
+func (s *webSocket) hasSavedHandshake() bool { return s.settled && s.heldFrames != nil }
 
 // checkDenial reports whether p denies the kept handshake, and another comet should get it. A comet does that when it is
 // leaving or full, and the client would only try again on the same WebSocket.
@@ -241,7 +241,7 @@ func (s *webSocket) findSessionElsewhere(messages []bayeux.Message) (clientID st
 
 // FromComet implements tunnel.Mover.
 func (s *webSocket) FromComet(p []byte, mayLeave bool) tunnel.Verdict {
-	if s.keepsHandshake() && mayLeave && s.checkDenial(p) {
+	if s.hasSavedHandshake() && mayLeave && s.checkDenial(p) {
 		return tunnel.Verdict{Leaves: true}
 	}
 	result := s.dialogue.FromComet(p)
@@ -262,7 +262,7 @@ func (s *webSocket) FromComet(p []byte, mayLeave bool) tunnel.Verdict {
 			s.b.stickTable.Learn(result.NewSession, s.owner.comet.NameTag)
 		}
 	}
-	if s.keepsHandshake() && !s.dialogue.Handshaking() {
+	if s.hasSavedHandshake() && !s.dialogue.Handshaking() {
 		s.heldFrames, s.redirects = nil, 0
 	}
 	return tunnel.Verdict{Work: result.Work}

@@ -26,12 +26,12 @@ import (
 // TryMove implements tunnel.Mover.
 func (s *webSocket) TryMove(why tunnel.CloseReason, code wsframe.Code) (last []byte, ok bool) {
 	s.prepareMove()
-	if code == wsframe.PolicyViolation && s.keepsHandshake() && len(s.moving.formerComets) > 0 {
+	if code == wsframe.PolicyViolation && s.hasSavedHandshake() && len(s.moving.formerComets) > 0 {
 		s.renewTicket()
 	}
 	now := time.Now()
 	// A comet that is going down may still accept the upgrade of a client that it has just lost. That is no second move.
-	repeats := s.keepsHandshake() && code != wsframe.Normal
+	repeats := s.hasSavedHandshake() && code != wsframe.Normal
 	if s.b.isStopping() || !s.isCometLoss(why, code) || !repeats && !s.moving.moves.allow(now) {
 		return nil, false
 	}
@@ -130,12 +130,12 @@ func (s *webSocket) TakeClient(client net.Conn, unread []byte) {
 	case s.stale:
 		s.b.metrics.closedTunnels.WithLabelValues(closedRefused).Inc()
 		at.frames, at.closeAfterFrames = wsframe.CloseFrame(wsframe.Restart), true
-		s.b.fast.adoptDetached(at)
+		s.b.fast.adoptDetachedSocket(at)
 	case s.sessionLost: // its present comet would refuse a subscribe of Faye's, too
 		s.b.countMovedSocket(movedSession)
 		s.dialogue.Reset()
 		s.heldFrames, at.unread = nil, slices.Concat(s.heldFrames, unread)
-		s.b.fast.adoptDetached(at)
+		s.b.fast.adoptDetachedSocket(at)
 	case s.targetSession != "":
 		s.b.countMovedSocket(movedSession)
 		s.moving.origin = &fleet.Decision{Comet: comet, Reason: reason}
@@ -150,16 +150,16 @@ func (s *webSocket) TakeClient(client net.Conn, unread []byte) {
 			} else {
 				at.frames, at.closeAfterFrames = wsframe.CloseFrame(wsframe.Normal), true
 			}
-			s.b.fast.adoptDetached(at)
+			s.b.fast.adoptDetachedSocket(at)
 			s.b.clients.remove(c)
 		}()
 	default:
-		s.b.fast.adoptDetached(at)
+		s.b.fast.adoptDetachedSocket(at)
 	}
 }
 
-// adoptDetached parks a WebSocket without a comet in an event loop.
-func (fp *fastPath) adoptDetached(s clientSocket) {
+// adoptDetachedSocket parks a WebSocket without a comet in an event loop.
+func (fp *fastPath) adoptDetachedSocket(s clientSocket) {
 	if !fp.nextLoop().adoptConn(s, true, nil) {
 		s.slot.release()
 		s.Close()

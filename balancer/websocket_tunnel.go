@@ -186,12 +186,14 @@ func (b *Balancer) newTunnelOwner(rq *request, d fleet.Decision, client *clientC
 	return o
 }
 
-// hasClient reports whether the tunnel carries a Bayeux session. Anybody can open one that does not.
-func (o *tunnelOwner) hasClient() bool { return o.bayeux && (o.dialogue == nil || o.inSession.Load()) }
+// hasBayeuxSession reports whether the tunnel carries a Bayeux session. Anybody can open one that does not.
+func (o *tunnelOwner) hasBayeuxSession() bool {
+	return o.bayeux && (o.dialogue == nil || o.inSession.Load())
+}
 
 // noteDeparture tells a drain that the tunnel is about to be closed, if a handshake is to follow.
 func (o *tunnelOwner) noteDeparture(dr *drain) {
-	if o.hasClient() && !o.b.sharesSessions(o.comet) {
+	if o.hasBayeuxSession() && !o.b.sharesSessions(o.comet) {
 		dr.noteDeparture(o.client)
 	}
 }

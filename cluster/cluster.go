@@ -51,7 +51,7 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	count, table := &counters{}, newTable(cfg.GoneLimit)
 	if cfg.Former != nil {
-		table.addFormer(cfg.Former, &node)
+		table.importFormerView(cfg.Former, &node)
 	}
 	return &Cluster{
 		cfg: cfg, local: newLocalNode(node), inbox: newInbox(), hub: newViewHub(table.buildView()), table: table,

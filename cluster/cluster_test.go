@@ -68,7 +68,7 @@ func TestGracefulLeaveEndsAsLeft(t *testing.T) {
 		if n := a.logs.FilterMessage("node left").Len(); n != 1 {
 			t.Errorf("%d log lines of a node that left", n)
 		}
-		if lost := a.View().lostAddrs(); len(lost) != 0 {
+		if lost := a.View().failedNodeAddrs(); len(lost) != 0 {
 			t.Errorf("a looks for %v, which left in order", lost)
 		}
 	})
@@ -172,8 +172,8 @@ func TestComesBackUnderItsNameAtANewAddress(t *testing.T) {
 		}
 		a.awaitState(old, Failed)
 		v := a.awaitNewest("b", "new")
-		if len(v.lostAddrs()) != 0 {
-			t.Errorf("a looks for %v, though b is back", v.lostAddrs())
+		if len(v.failedNodeAddrs()) != 0 {
+			t.Errorf("a looks for %v, though b is back", v.failedNodeAddrs())
 		}
 	})
 }

@@ -58,11 +58,11 @@ func encodeMeta(n Node) []byte {
 	if len(b) > metaMax {
 		return b[:required] // the longest URLs that Validate takes leave no room for a standing
 	}
-	return appendWord(appendWord(b, fieldVersion, n.Version), fieldStore, string(n.Store))
+	return appendPrintableField(appendPrintableField(b, fieldVersion, n.Version), fieldStore, string(n.Store))
 }
 
-// appendWord appends a field that is only shown to operators, if it is a word and there is room.
-func appendWord(b []byte, id byte, value string) []byte {
+// appendPrintableField appends a field that is only shown to operators, if it is a word and there is room.
+func appendPrintableField(b []byte, id byte, value string) []byte {
 	if printableWord(value) == "" || len(b)+2+len(value) > metaMax {
 		return b
 	}

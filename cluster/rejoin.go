@@ -67,7 +67,7 @@ func (r *rejoiner) run(ctx context.Context) {
 func (r *rejoiner) dialMissing(ctx context.Context) bool {
 	seeds, resolved := r.resolveJoinList(ctx)
 	view := r.view()
-	live, lost := view.liveAddrs(), view.lostAddrs()
+	live, lost := view.liveAddrs(), view.failedNodeAddrs()
 	live[r.advertised] = true
 	r.noteNonMembers(live, lost)
 	chosen := chooseTargets(r.withoutNonMembers(seeds), lost, live)
@@ -153,15 +153,15 @@ func (r *rejoiner) dialAll(ctx context.Context, addrs []string, alone bool) []st
 			joined = append(joined, addr)
 		case ctx.Err() == nil:
 			r.logs.counters.joinFailures.Add(1)
-			r.logMissing(addr, errs[i], alone)
+			r.logUnreachable(addr, errs[i], alone)
 		}
 	}
 	return joined
 }
 
-// logMissing logs that addr could not be reached. Unless this node is alone, repeats are logged at
+// logUnreachable logs that addr could not be reached. Unless this node is alone, repeats are logged at
 // debug level until addr has come back.
-func (r *rejoiner) logMissing(addr string, err error, alone bool) {
+func (r *rejoiner) logUnreachable(addr string, err error, alone bool) {
 	if alone {
 		r.logs.logLimited(lineJoin, zapcore.WarnLevel, "could not join yet, trying again: "+err.Error())
 		return

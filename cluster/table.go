@@ -129,9 +129,9 @@ func (t *table) dueDuplicates(now time.Time, patience time.Duration) (due []dupl
 	return due, wait
 }
 
-// addFormer imports the view of an earlier incarnation of self. It raises the limit to fit all nodes
+// importFormerView imports the view of an earlier incarnation of self. It raises the limit to fit all nodes
 // that were live in that view.
-func (t *table) addFormer(former *View, self *Node) {
+func (t *table) importFormerView(former *View, self *Node) {
 	var lived []Node
 	for _, n := range former.Nodes {
 		switch {

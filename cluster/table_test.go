@@ -230,14 +230,14 @@ func TestAddFormer(t *testing.T) {
 	self := Node{Name: "a", Tag: "2", Role: RoleComet}
 	for limit, nodes := range map[int]int{1: 2, 10: 4} {
 		known := newTable(limit)
-		known.addFormer(&View{Nodes: []Node{
+		known.importFormerView(&View{Nodes: []Node{
 			{Name: "a", Tag: "1", Role: RoleComet, Addr: "10.0.0.1:1", State: Up},
 			{Name: "a", Tag: "3", Role: RoleBalancer, Addr: "10.0.0.1:2", State: Up},
 			{Name: "b", Tag: "1", Role: RoleComet, Addr: "10.0.0.2:1", State: Leaving},
 			{Name: "c", Tag: "1", Role: RoleComet, Addr: "10.0.0.3:1", State: Left},
 		}}, &self)
 		v := known.buildView()
-		if lost := v.lostAddrs(); !slices.Equal(lost, []string{"10.0.0.1:2", "10.0.0.2:1"}) {
+		if lost := v.failedNodeAddrs(); !slices.Equal(lost, []string{"10.0.0.1:2", "10.0.0.2:1"}) {
 			t.Errorf("with room for %d it looks for %v", limit, lost)
 		}
 		if len(v.Nodes) != nodes {

@@ -70,9 +70,9 @@ func markSuperseded(sorted []Node) {
 	}
 }
 
-// lostAddrs returns the gossip addresses of the nodes whose newest incarnation has failed, and which may
+// failedNodeAddrs returns the gossip addresses of the nodes whose newest incarnation has failed, and which may
 // come back.
-func (v *View) lostAddrs() []string {
+func (v *View) failedNodeAddrs() []string {
 	var addrs []string
 	for i, n := range v.Nodes {
 		newest := i+1 == len(v.Nodes) || !v.Nodes[i+1].sameNode(&n)

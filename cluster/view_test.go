@@ -62,7 +62,7 @@ func TestLostAddrs(t *testing.T) {
 		table.must(t, eventFor(n, true))
 	}
 	table.must(t, eventFor(tableNode("back", "2", 4), false))
-	if got := table.buildView().lostAddrs(); !slices.Equal(got, []string{gone.Addr}) {
+	if got := table.buildView().failedNodeAddrs(); !slices.Equal(got, []string{gone.Addr}) {
 		t.Errorf("lost %v, want only %s", got, gone.Addr)
 	}
 }
@@ -84,7 +84,7 @@ func TestLostBesideANamesake(t *testing.T) {
 		{"the comet is back", []Node{node(RoleComet, 1, Failed), node(RoleBalancer, 2, Up), node(RoleComet, 3, Up)}, nil},
 		{"both are back", []Node{node(RoleComet, 1, Failed), node(RoleBalancer, 2, Failed), node(RoleComet, 3, Up), node(RoleBalancer, 4, Up)}, nil},
 	} {
-		if got := newView(c.nodes).lostAddrs(); !slices.Equal(got, c.lost) {
+		if got := newView(c.nodes).failedNodeAddrs(); !slices.Equal(got, c.lost) {
 			t.Errorf("%s: lost %v, want %v", c.name, got, c.lost)
 		}
 	}

@@ -194,7 +194,7 @@ func (c *channels) withLocalSubscribers() []string {
 	defer c.mu.RUnlock()
 	var names []string
 	for name, ch := range c.byName {
-		if ch.numClients > 0 && !c.isDerived(name) {
+		if ch.numClients > 0 && !c.hasSourceChannel(name) {
 			names = append(names, name)
 		}
 	}
@@ -218,19 +218,19 @@ type interest struct {
 // announceInterest returns once every change made before the call has been reported to the cloud.
 func (c *channels) announceInterest(cloud Cloud) {
 	if cloud == nil {
-		c.takeChanges()
+		c.takeInterestChanges()
 		return
 	}
 	c.interest.mu.Lock()
 	defer c.interest.mu.Unlock()
-	for _, change := range c.takeChanges() {
-		if !c.isDerived(change.channel) && !slices.Contains(c.interest.always, change.channel) {
+	for _, change := range c.takeInterestChanges() {
+		if !c.hasSourceChannel(change.channel) && !slices.Contains(c.interest.always, change.channel) {
 			cloud.Interest(change.channel, change.wanted)
 		}
 	}
 }
 
-func (c *channels) takeChanges() []interestChange {
+func (c *channels) takeInterestChanges() []interestChange {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	changes := c.changes

@@ -120,7 +120,7 @@ func TestJoinedMessagesAreAccountedFor(t *testing.T) {
 	if got := w.messages; len(got) != 3 || string(got[0].json) != "{},{}" || got[2] != o {
 		t.Fatalf("%d frames", len(got))
 	}
-	w.framesSent(1)
+	w.noteFramesSent(1)
 	w.endLease()
 	if left := s.mailbox.Waiting(); len(left) != 3 || left[0] != o || s.mailbox.Bytes() != 6 {
 		t.Errorf("left: %d messages, %d bytes", len(left), s.mailbox.Bytes())

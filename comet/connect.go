@@ -42,7 +42,7 @@ func (x *exchange) handleConnect(m *bayeux.Message, reply bayeux.Reply) (bayeux.
 // current state may override the reason.
 func (s *session) connectReplyLocked(reply bayeux.Reply, why outcome) bayeux.Reply {
 	if why == outcomeMessages || why == outcomeTimeout {
-		why = s.outcomeLocked()
+		why = s.connectOutcomeLocked()
 	}
 	switch why {
 	case outcomeCut, outcomeLeaving:
@@ -73,7 +73,7 @@ func (s *session) connectReplyLocked(reply bayeux.Reply, why outcome) bayeux.Rep
 // changes. Repeating it is harmless, and helps a client that lost an answer or was told to poll
 // because its browser held too many connects.
 func (s *session) adviceLocked() *bayeux.Advice {
-	a := s.srv.retryAdvice(s.interval, s.timeoutLocked())
+	a := s.srv.retryAdvice(s.interval, s.connectTimeoutLocked())
 	if a.MaxInterval > 0 {
 		a.MaxInterval = s.maxIntervalLocked()
 	}
@@ -101,8 +101,8 @@ func (s *Server) handshakeAdvice() *bayeux.Advice {
 	return &bayeux.Advice{Reconnect: bayeux.ReconnectHandshake, Timeout: s.cfg.Timeout}
 }
 
-// outcomeLocked derives a connect's outcome from the session's current state.
-func (s *session) outcomeLocked() outcome {
+// connectOutcomeLocked derives a connect's outcome from the session's current state.
+func (s *session) connectOutcomeLocked() outcome {
 	switch {
 	case s.srv.isClosedTo(s), s.drainByReplyLocked():
 		return outcomeLeaving
@@ -140,8 +140,8 @@ func (s *session) setConnectOnly(only bool) {
 	s.wakeDeliveryLocked()
 }
 
-// timeoutLocked is for how long the session's connects are held.
-func (s *session) timeoutLocked() time.Duration {
+// connectTimeoutLocked is for how long the session's connects are held.
+func (s *session) connectTimeoutLocked() time.Duration {
 	if s.overrides != nil && s.overrides.timeout >= 0 {
 		return s.overrides.timeout
 	}
@@ -175,7 +175,7 @@ func (s *session) lifetimeLocked() time.Duration {
 // heldConnect is a /meta/connect that waits for its answer. It is completed by whichever comes first:
 // a message, its timer, a newer connect, the end of the session, a client hang-up, or the comet
 // leaving. Completion removes it from the session, under the session's lock. It needs no goroutine:
-// completeConnectLocked calls done for HTTP, and queues the reply for WebSocket.
+// endHeldConnectLocked calls done for HTTP, and queues the reply for WebSocket.
 type heldConnect struct {
 	// fixed after construction
 	pendingConnect         // its reply is the one for a normal outcome
@@ -207,31 +207,31 @@ func (s *session) holdConnect(h *heldConnect, d time.Duration) bool {
 	if h.replaced {
 		return false
 	}
-	if s.drain != drainNone && h.sock == nil && !s.hasCalls() || s.deliverableLocked() {
+	if s.drain != drainNone && h.sock == nil && !s.hasCalls() || s.shouldAnswerConnectLocked() {
 		return false
 	}
-	s.completeConnectLocked(outcomeReplaced)
+	s.endHeldConnectLocked(outcomeReplaced)
 	h.crowded = !s.srv.browsers.add(h.browser)
 	if h.crowded {
 		return false
 	}
 	s.deadline = time.Time{}
 	s.held = h
-	h.timer = time.AfterFunc(d, func() { s.completeHeld(h, outcomeTimeout) })
+	h.timer = time.AfterFunc(d, func() { s.endConnectIfHeld(h, outcomeTimeout) })
 	return true
 }
 
-// completeHeld completes h if it is still held.
-func (s *session) completeHeld(h *heldConnect, why outcome) {
+// endConnectIfHeld completes h if it is still held.
+func (s *session) endConnectIfHeld(h *heldConnect, why outcome) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.held == h {
-		s.completeConnectLocked(why)
+		s.endHeldConnectLocked(why)
 	}
 }
 
-// completeConnectLocked completes the held connect, if there is one, and sets the session's expiry deadline.
-func (s *session) completeConnectLocked(why outcome) {
+// endHeldConnectLocked completes the held connect, if there is one, and sets the session's expiry deadline.
+func (s *session) endHeldConnectLocked(why outcome) {
 	h := s.held
 	if h == nil {
 		return
@@ -254,26 +254,26 @@ func (s *session) completeConnectLocked(why outcome) {
 			s.replyLocked(h.sock, reply)
 		} else {
 			// Extensions must run without locks, and the session's lock is held here.
-			s.srv.callbacks.Go(func() { s.extendAndReply(h.sock, h.message, reply) })
+			s.srv.callbacks.Go(func() { s.replyThroughExtensions(h.sock, h.message, reply) })
 		}
 		s.flushLazyLocked()
 	}
 }
 
-// answerSocket answers a connect that is not held, over a socket.
-func (s *session) answerSocket(k *socket, c pendingConnect) {
+// answerConnectOnSocket answers a connect that is not held, over a socket.
+func (s *session) answerConnectOnSocket(k *socket, c pendingConnect) {
 	s.mu.Lock()
 	if s.held == nil {
 		s.deadline = time.Now().Add(s.lifetimeLocked())
 	}
 	reply := s.connectReplyLocked(c.reply, outcomeMessages)
 	s.mu.Unlock()
-	s.extendAndReply(k, c.message, reply)
+	s.replyThroughExtensions(k, c.message, reply)
 }
 
-// extendAndReply sends the reply to a connect over a socket, once the extensions have
+// replyThroughExtensions sends the reply to a connect over a socket, once the extensions have
 // seen it.
-func (s *session) extendAndReply(k *socket, m *Message, reply bayeux.Reply) {
+func (s *session) replyThroughExtensions(k *socket, m *Message, reply bayeux.Reply) {
 	reply, ok := s.srv.runReplyExtensions(m, s, reply)
 	if !ok {
 		return
@@ -290,7 +290,7 @@ func (s *session) replyLocked(k *socket, reply bayeux.Reply) {
 		s.sendConnectReplyLocked(reply)
 		return
 	default:
-		s.markReplyLocked(&reply, s.mailbox.Waiting())
+		s.addReplyPositionsLocked(&reply, s.mailbox.Waiting())
 	}
 	k.queueReplies(reply)
 }
@@ -311,10 +311,10 @@ func (s *session) answerPoll(reply bayeux.Reply, why outcome, number int) (bayeu
 			s.deadline = s.deadline.Add(max(0, s.srv.cfg.MultiSessionInterval))
 		}
 	}
-	if s.pushesLocked() {
+	if s.pushesOverSocketLocked() {
 		return reply, nil
 	}
-	messages := s.takeLocked(&reply)
+	messages := s.takeMessagesLocked(&reply)
 	return reply, messages
 }
 

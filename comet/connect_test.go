@@ -62,7 +62,7 @@ func TestAnswerThatIsMadeLate(t *testing.T) {
 			k := &socket{srv: s, writing: true} // its writer is about to look
 			session.bindSocket(k)
 			session.beginConnect(connectRequest{sock: k, via: webSocket, timeout: -1, interval: -1})
-			session.extendAndReply(k, nil, x0)
+			session.replyThroughExtensions(k, nil, x0)
 			if _, messages := session.answerPoll(x0, outcomeMessages, older); len(messages) != 0 {
 				t.Error("the older one takes the messages")
 			}

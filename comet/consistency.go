@@ -198,7 +198,7 @@ func (s *session) checkLocked(f *faults) {
 	case s.state.isLive() && s.backlogSteps != toBacklogSteps(s.mailbox.Bytes()):
 		f.add("%d bytes wait for it, and it counts for %d steps of the backlog", s.mailbox.Bytes(), s.backlogSteps)
 	}
-	if w := s.follower; w != nil && !w.catchingUp && s.wantsPageLocked() {
+	if w := s.follower; w != nil && !w.catchingUp && s.needsCatchUpLocked() {
 		f.add("a cursor is behind, and nobody brings its page")
 	}
 	if s.batches < 0 {
@@ -224,11 +224,11 @@ func (s *session) checkWaitingLocked(f *faults) {
 		if k.session != s {
 			f.add("its socket serves another session")
 		}
-		if s.writableLocked() && s.mailbox.CanTake() && !k.writing && k.stalled == nil && !k.writeClosed {
+		if s.hasSocketOutputLocked() && s.mailbox.CanTake() && !k.writing && k.stalled == nil && !k.writeClosed {
 			f.add("messages wait, and nobody writes to its socket")
 		}
 	}
-	if s.local == nil && s.batches == 0 && s.held != nil && s.deliverableLocked() {
+	if s.local == nil && s.batches == 0 && s.held != nil && s.shouldAnswerConnectLocked() {
 		f.add("messages wait, and its connect is held")
 	}
 }

@@ -160,7 +160,7 @@ func TestConsistencyOfWhatComesBack(t *testing.T) {
 			defer func() { s.peer = false }()
 			s.enableReceipts()
 			s.enqueue(&outgoing{json: make([]byte, backlogStep)})
-			s.takeLast()
+			s.takeFinalMessages()
 			s.enqueue(&outgoing{json: make([]byte, s.srv.cfg.MaxQueueBytes*s.srv.cfg.PeerQueueFactor-backlogStep)})
 			if why, ok := s.enqueue(&outgoing{json: make([]byte, 2*backlogStep)}); ok || why != DropQueueBytes {
 				t.Errorf("one more: %s, %v", why, ok)

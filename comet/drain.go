@@ -112,7 +112,7 @@ func (s *Server) drainSession(session *session) {
 		return // the client will be told on its next connect
 	}
 	s.unsubscribeAll(session)
-	session.completeConnect(outcomeLeaving)
+	session.endHeldConnect(outcomeLeaving)
 	if sock != nil {
 		sock.close(wsframe.Restart, "the comet is shutting down")
 	}
@@ -164,12 +164,12 @@ func (s *session) beginDrain() (sock *socket, done bool) {
 	defer s.mu.Unlock()
 	s.drain = max(s.drain, drainDue)
 	switch {
-	case s.drain == drainDone || s.held == nil && s.sock == nil || s.joiningLocked() || s.hasCalls():
+	case s.drain == drainDone || s.held == nil && s.sock == nil || s.isNewWebSocketClientLocked() || s.hasCalls():
 		return nil, false
-	case !s.losesNothingLocked():
+	case !s.canMoveWithoutLossLocked():
 		// Use this connect to deliver queued or unacknowledged messages, and the next one to tell the
 		// client to move.
-		s.completeConnectLocked(outcomeTimeout)
+		s.endHeldConnectLocked(outcomeTimeout)
 		return nil, false
 	}
 	s.drain = drainDone
@@ -180,13 +180,13 @@ func (s *session) beginDrain() (sock *socket, done bool) {
 func (s *session) canDrain() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.drain == drainDue && (s.held != nil || s.sock != nil) && s.losesNothingLocked() && !s.joiningLocked()
+	return s.drain == drainDue && (s.held != nil || s.sock != nil) && s.canMoveWithoutLossLocked() && !s.isNewWebSocketClientLocked()
 }
 
-// joiningLocked reports whether a WebSocket client has only just completed its handshake. A client
+// isNewWebSocketClientLocked reports whether a WebSocket client has only just completed its handshake. A client
 // subscribes before its second connect. On another socket those subscribes would be refused, and
 // Faye's clients do not retry them.
-func (s *session) joiningLocked() bool {
+func (s *session) isNewWebSocketClientLocked() bool {
 	return s.sock != nil && s.connects < 2 && time.Since(time.UnixMilli(s.created)) < drainGrace
 }
 
@@ -194,16 +194,16 @@ func (s *session) joiningLocked() bool {
 // WebSocket client is told by the close frame instead, because after a reply it would handshake on the
 // same socket.
 func (s *session) drainByReplyLocked() bool {
-	if s.drain == drainDue && s.sock == nil && s.losesNothingLocked() {
+	if s.drain == drainDue && s.sock == nil && s.canMoveWithoutLossLocked() {
 		s.drain = drainDone
 	}
 	return s.drain == drainDone
 }
 
-// losesNothingLocked reports whether the client can be told to move without losing messages: none
+// canMoveWithoutLossLocked reports whether the client can be told to move without losing messages: none
 // await acknowledgement, and any queued ones will be sent before the answer or close frame. Messages
 // that need a connect reply are not sent before a close frame. The result of a running call counts as a message.
-func (s *session) losesNothingLocked() bool {
+func (s *session) canMoveWithoutLossLocked() bool {
 	return !s.hasCalls() && (!s.usesAcksLocked() && (s.sock == nil || !s.connectOnly) || s.numUndeliveredLocked() == 0)
 }
 
@@ -212,7 +212,7 @@ func (s *session) losesNothingLocked() bool {
 func (s *session) checkDrained(now time.Time, overdue bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.drain == drainDue && s.held == nil && s.sock == nil && s.numUndeliveredLocked() == 0 && s.losesNothingLocked() && !s.deadline.IsZero() &&
+	if s.drain == drainDue && s.held == nil && s.sock == nil && s.numUndeliveredLocked() == 0 && s.canMoveWithoutLossLocked() && !s.deadline.IsZero() &&
 		(overdue || now.Sub(s.deadline.Add(-s.lifetimeLocked())) > drainGrace) {
 		s.drain = drainDone
 	}
@@ -235,7 +235,7 @@ func (k *socket) handleMovedClose() bool {
 	move := sync.OnceFunc(func() {
 		session.failCalls()
 		k.srv.unsubscribeAll(session)
-		if !session.sendLast(k) {
+		if !session.flushAndCloseSocket(k) {
 			k.close(wsframe.GoingAway, "")
 		}
 	})
@@ -248,19 +248,19 @@ func (k *socket) handleMovedClose() bool {
 	return true
 }
 
-// sendLast sends all that is queued over k, whatever it would otherwise wait for, and then closes k.
-func (s *session) sendLast(k *socket) bool {
+// flushAndCloseSocket sends all that is queued over k, whatever it would otherwise wait for, and then closes k.
+func (s *session) flushAndCloseSocket(k *socket) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.drain, s.moved = drainDone, true
-	s.completeConnectLocked(outcomeLeaving)
+	s.endHeldConnectLocked(outcomeLeaving)
 	if s.sock != k || !s.state.isLive() {
 		return false
 	}
 	s.deadline = time.Time{} // until the socket has closed
 	if s.connectOnly {
 		s.mailbox.SetRule(mailbox.AtOnce) // no acknowledgement will come, and nothing will be sent again
-		s.releaseLocked(nil)
+		s.releaseMessagesLocked(nil)
 		s.mailboxChangedLocked()
 	}
 	s.flushLazyLocked()
@@ -318,7 +318,7 @@ func (s *session) toldToMove() bool {
 // failHealthCheck answers a health check of a comet that has stepped back, and reports whether it did.
 func (s *Server) failHealthCheck(ctx *fasthttp.RequestCtx, messages []bayeux.Message) bool {
 	a := s.steppedBack.Load()
-	if a == nil || !a.drained.Load() || !isCheck(&ctx.Request.Header, messages) {
+	if a == nil || !a.drained.Load() || !isHealthCheck(&ctx.Request.Header, messages) {
 		return false
 	}
 	s.refuseRequest(ctx, RefusedCutOff, fasthttp.StatusServiceUnavailable, a.why())
@@ -335,9 +335,9 @@ func (s *Server) addIsolationWarning(ctx *fasthttp.RequestCtx) {
 	}
 }
 
-// isCheck recognises the requests with which balancers check a comet. A check's handshake differs from a
+// isHealthCheck recognises the requests with which balancers check a comet. A check's handshake differs from a
 // client's only in its User-Agent, and would pass if it were merely denied. What a balancer forwards is
 // never a check, so clients behind it do not learn the names of comets.
-func isCheck(h *fasthttp.RequestHeader, messages []bayeux.Message) bool {
+func isHealthCheck(h *fasthttp.RequestHeader, messages []bayeux.Message) bool {
 	return !isProxied(h) && (len(messages) == 0 || messages[0].ClientID == sticky.CheckClientID || string(h.UserAgent()) == endpoint.CheckAgent)
 }

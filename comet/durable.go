@@ -61,7 +61,7 @@ func (c *Config) validateDurable(errs *invalid.Errors) {
 }
 
 func (s *Server) newDurable() *durable {
-	d := &durable{derived: s.channels.isDerived, started: time.Now()}
+	d := &durable{derived: s.channels.hasSourceChannel, started: time.Now()}
 	d.appending, d.cancelAppends = context.WithCancel(context.Background())
 	d.peers.bySession = map[*session]storePeer{}
 	for _, name := range s.cfg.DurableChannels {
@@ -69,7 +69,7 @@ func (s *Server) newDurable() *durable {
 	}
 	d.fromRing.Width, d.fromStore.Width = runtime.GOMAXPROCS(0), storeReaders
 	d.journal = journal.New(journal.Config{
-		Store: s.cfg.Store, Channels: d.channels, Deliver: s.deliverEntry, Lapsed: s.onStoreLapsed, Checked: s.onStoreChecked,
+		Store: s.cfg.Store, Channels: d.channels, Deliver: s.deliverEntry, Lapsed: s.onStoreReaderGap, Checked: s.onStoreChecked,
 		HasSubscribers: func() bool { return slices.ContainsFunc(s.channels.withLocalSubscribers(), d.matchesDurable) },
 	})
 	d.store = d.journal.Store()
@@ -136,8 +136,8 @@ func (s *Server) deliverEntry(e *journal.Entry) {
 	s.broadcast(e.Channel, m, s.registered.flagsFor(e.Channel), audience{clients: true, entry: e})
 }
 
-// onStoreLapsed makes the cursors find out what the reader has missed.
-func (s *Server) onStoreLapsed() {
+// onStoreReaderGap makes the cursors find out what the reader has missed.
+func (s *Server) onStoreReaderGap() {
 	s.log.Warn("the store was replaced, or has dropped messages that this comet had not read; subscribers may have gaps")
 	for _, session := range s.sessions.all() {
 		session.withCursors(func(cs *journal.Cursors) { cs.Lapse(s.durable.journal.Delivered()) })

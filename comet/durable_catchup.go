@@ -18,9 +18,9 @@ const (
 // gapMessage carries nothing but a mark.
 const gapMessage = `{"channel":"` + resume.GapChannel + `"}`
 
-func (s *session) windowLocked() int {
+func (s *session) durableWindowLocked() int {
 	window := pollWindow
-	if s.pushesLocked() {
+	if s.pushesOverSocketLocked() {
 		window = pushWindow
 	}
 	return max(1, min(window, s.srv.cfg.MaxQueue/2))
@@ -30,23 +30,23 @@ func (s *session) windowLocked() int {
 // would be sent the same again.
 const answerBytes = 512 << 10
 
-func (s *session) windowBytesLocked() int {
-	if s.pushesLocked() {
+func (s *session) durableWindowBytesLocked() int {
+	if s.pushesOverSocketLocked() {
 		return s.srv.cfg.MaxQueueBytes / 2
 	}
 	return min(answerBytes, s.srv.cfg.MaxQueueBytes/2)
 }
 
-// wantsPageLocked reports whether a cursor is behind, and the mailbox is nearly empty.
-func (s *session) wantsPageLocked() bool {
+// needsCatchUpLocked reports whether a cursor is behind, and the mailbox is nearly empty.
+func (s *session) needsCatchUpLocked() bool {
 	f, n := s.follower, s.mailbox.Len()
 	return f.cursors.Behind() && !f.paused && !f.stale && s.state.isLive() &&
-		(n == 0 || n <= s.windowLocked()/4 && s.mailbox.Bytes() <= s.windowBytesLocked()/4)
+		(n == 0 || n <= s.durableWindowLocked()/4 && s.mailbox.Bytes() <= s.durableWindowBytesLocked()/4)
 }
 
 // scheduleCatchUpLocked schedules catchUp if a cursor needs a page. Call it after each change of the mailbox or the cursors.
 func (s *session) scheduleCatchUpLocked() {
-	if !s.follower.catchingUp && s.wantsPageLocked() {
+	if !s.follower.catchingUp && s.needsCatchUpLocked() {
 		s.follower.catchingUp = true
 		s.srv.durable.fromRing.Do(s.catchUp)
 	}
@@ -56,20 +56,20 @@ func (s *session) scheduleCatchUpLocked() {
 func (s *session) catchUp() {
 	d := s.srv.durable
 	s.mu.Lock()
-	if !s.wantsPageLocked() {
+	if !s.needsCatchUpLocked() {
 		s.follower.catchingUp = false
 		s.mu.Unlock()
 		return
 	}
-	t, limit := s.follower.cursors.Next(), s.windowLocked()-s.mailbox.Len()
+	t, limit := s.follower.cursors.Next(), s.durableWindowLocked()-s.mailbox.Len()
 	s.mu.Unlock()
 	if t.Waits {
-		s.endTurn(func(*journal.Cursors) { s.stallLocked(t) })
+		s.endCatchUpTurn(func(*journal.Cursors) { s.postponeCatchUpLocked(t) })
 	} else if t.Gap != "" {
-		o := withMark(gapMessage, resume.GapChannel, t.Cursor, t.Mark)
-		s.endTurn(func(cs *journal.Cursors) {
-			if !cs.QueueGap(t, func() bool { return s.enqueueDurableLocked(o, s.windowLocked()) }) {
-				s.stallLocked(t)
+		o := withResumeMark(gapMessage, resume.GapChannel, t.Cursor, t.Mark)
+		s.endCatchUpTurn(func(cs *journal.Cursors) {
+			if !cs.QueueGap(t, func() bool { return s.enqueueDurableLocked(o, s.durableWindowLocked()) }) {
+				s.postponeCatchUpLocked(t)
 			}
 		})
 	} else if page, ok := d.journal.Recent(t.Cursor.Name, t.Position, limit); ok && t.Since.IsZero() && !s.srv.crossesCoverageGap(t) {
@@ -92,7 +92,7 @@ func (s *session) catchUpFromStore(t journal.Turn, limit int) {
 	}
 	switch {
 	case err != nil:
-		s.endTurn(func(*journal.Cursors) { s.stallLocked(t) })
+		s.endCatchUpTurn(func(*journal.Cursors) { s.postponeCatchUpLocked(t) })
 	case gap != "":
 		s.skipGap(t, cmp.Or(page.Through, j.Now(t.Cursor.Name)), gap)
 	case s.srv.crossesCoverageGap(t):
@@ -119,30 +119,30 @@ func (s *session) enqueuePage(t journal.Turn, page journal.Page) {
 		case o == nil:
 			return journal.Skipped
 		case s.follower.paused:
-		case !s.canReadLocked(o):
-			s.srv.dropUnreadable(s, o)
+		case !s.clientCanParseLocked(o):
+			s.srv.dropUnparsable(s, o)
 			return journal.Skipped
 		case !s.fitsSizeLimitLocked(o):
-			s.srv.reportTooLarge(s, o.largeOrSize())
+			s.srv.reportTooLarge(s, o.sizeRecord())
 			if t.Cursor.Replay {
 				return journal.Skipped // Salesforce's extension cannot report a gap, and would ask for the message again
 			}
 			tooLarge = page.Entries[i]
-		case s.enqueueDurableLocked(o, s.windowLocked()):
+		case s.enqueueDurableLocked(o, s.durableWindowLocked()):
 			queued++
 			return journal.Queued
 		}
 		return journal.NoRoom
 	})
 	if !complete && queued == 0 && tooLarge == nil {
-		s.stallLocked(t)
+		s.postponeCatchUpLocked(t)
 	}
 	s.mu.Unlock()
 	d.caughtUp.Add(float64(queued))
 	if tooLarge != nil {
 		s.skipGap(t, tooLarge.Position, resume.TooLarge)
 	} else {
-		s.endTurn(nil)
+		s.endCatchUpTurn(nil)
 	}
 }
 
@@ -162,7 +162,7 @@ func (s *session) encodeEntry(e *journal.Entry, c *journal.Cursor) *outgoing {
 // extension, or if the gap leads backwards, after a restore, from a position that the client may not have.
 func (s *session) skipGap(t journal.Turn, to uint64, why resume.Reason) {
 	moved, anew := false, false
-	s.endTurn(func(cs *journal.Cursors) {
+	s.endCatchUpTurn(func(cs *journal.Cursors) {
 		anew = t.Cursor.Replay || to < t.Position && t.Cursor.Advanced()
 		moved = cs.Skip(t, to, why)
 		if moved && anew {
@@ -178,16 +178,16 @@ func (s *session) skipGap(t journal.Turn, to uint64, why resume.Reason) {
 	}
 }
 
-// stallLocked puts a cursor off until the store's next check, unless it only waits for the mailbox to empty.
-func (s *session) stallLocked(t journal.Turn) {
-	if s.wantsPageLocked() {
+// postponeCatchUpLocked puts a cursor off until the store's next check, unless it only waits for the mailbox to empty.
+func (s *session) postponeCatchUpLocked(t journal.Turn) {
+	if s.needsCatchUpLocked() {
 		s.follower.cursors.Stall(t)
 		s.srv.durable.stalled.Store(true)
 	}
 }
 
-// endTurn calls last, if it is given, under the session's lock, and lets the next turn begin.
-func (s *session) endTurn(last func(*journal.Cursors)) {
+// endCatchUpTurn calls last, if it is given, under the session's lock, and lets the next turn begin.
+func (s *session) endCatchUpTurn(last func(*journal.Cursors)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if last != nil {

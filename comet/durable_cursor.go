@@ -78,7 +78,7 @@ func (s *session) offerEntry(e *journal.Entry) bool {
 // enqueueDurableLocked queues a cursor's message while the mailbox has fewer than limit. Cursors use at most half of the room, since
 // a plain message that finds none ends the session.
 func (s *session) enqueueDurableLocked(o *outgoing, limit int) bool {
-	if n := s.mailbox.Len(); n > 0 && (n >= limit || s.mailbox.Bytes()+len(o.json) > s.windowBytesLocked() || s.srv.backlog.halfFull()) {
+	if n := s.mailbox.Len(); n > 0 && (n >= limit || s.mailbox.Bytes()+len(o.json) > s.durableWindowBytesLocked() || s.srv.backlog.halfFull()) {
 		return false
 	}
 	if _, ok := s.checkRoomLocked(o); !ok || !s.state.isLive() {
@@ -106,10 +106,10 @@ func withPosition(message bayeux.RawJSON, e *journal.Entry, c *journal.Cursor) *
 		o.replay = true
 		return o
 	}
-	return withMark(message, e.Channel, c, resume.Mark{Position: e.Position})
+	return withResumeMark(message, e.Channel, c, resume.Mark{Position: e.Position})
 }
 
-func withMark(message bayeux.RawJSON, channel string, c *journal.Cursor, mark resume.Mark) *outgoing {
+func withResumeMark(message bayeux.RawJSON, channel string, c *journal.Cursor, mark resume.Mark) *outgoing {
 	var marks resume.Marks
 	mark.Serial = c.Serial
 	marks.Add(c.Name, mark)
@@ -118,7 +118,7 @@ func withMark(message bayeux.RawJSON, channel string, c *journal.Cursor, mark re
 	return o
 }
 
-func isMarked(o *outgoing) bool { return o.marked }
+func hasResumeMark(o *outgoing) bool { return o.marked }
 
 // pauseCursorsLocked stops the cursors when the session loses or gets a socket.
 func (s *session) pauseCursorsLocked() {
@@ -132,7 +132,7 @@ func (s *session) pauseCursorsLocked() {
 	}
 	s.mailboxChangedLocked()
 	if s.held != nil && s.held.sock == nil {
-		s.completeConnectLocked(outcomeTimeout) // so that the next connect comes soon
+		s.endHeldConnectLocked(outcomeTimeout) // so that the next connect comes soon
 	}
 }
 
@@ -171,19 +171,19 @@ func (s *session) dropStaleLocked() {
 	}
 }
 
-// markReplyLocked adds positions to a connect reply, unless it overtakes messages of the cursors. later are the waiting
+// addReplyPositionsLocked adds positions to a connect reply, unless it overtakes messages of the cursors. later are the waiting
 // messages that do not go ahead of it.
-func (s *session) markReplyLocked(reply *bayeux.Reply, later []*outgoing) {
+func (s *session) addReplyPositionsLocked(reply *bayeux.Reply, later []*outgoing) {
 	f := s.follower
 	if f == nil || !reply.Successful {
 		return
 	}
 	f.replied = strings.Clone(reply.ID)
-	if s.pushesLocked() && s.mailbox.Len() == 0 {
+	if s.pushesOverSocketLocked() && s.mailbox.Len() == 0 {
 		f.cursors.Answered()
 	}
 	if !s.state.isLive() || f.paused || f.stale || time.Since(f.marked) < marksPeriod ||
-		s.mailbox.Leased() > 0 || slices.ContainsFunc(later, isMarked) {
+		s.mailbox.Leased() > 0 || slices.ContainsFunc(later, hasResumeMark) {
 		return
 	}
 	if marks := f.cursors.Marks(s.srv.durable.journal.Delivered()); !marks.Empty() {

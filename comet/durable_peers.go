@@ -266,9 +266,9 @@ func (s *Server) InspectStore() StoreInfo {
 // linkingTime is how long a comet may take to be linked with those that were there before it.
 const linkingTime = time.Minute
 
-// noteUnkept is called for each broadcast that does not go through the store. What is forwarded on a channel that is
+// noteUnstoredBroadcast is called for each broadcast that does not go through the store. What is forwarded on a channel that is
 // not durable here may have been kept where it was published.
-func (s *Server) noteUnkept(channel string, forwarded bool) {
+func (s *Server) noteUnstoredBroadcast(channel string, forwarded bool) {
 	if s.coverage != nil && !isCloudChannel(channel) && (!forwarded || s.durable.isDurable(channel)) {
 		s.coverage.NoteUnkept(channel)
 	}

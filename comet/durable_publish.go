@@ -175,7 +175,7 @@ func (r *awaitedReply) setResult(s *Server, from *session, bad bayeux.Error) {
 	if bad != "" {
 		r.reply = r.reply.Fail(bad)
 		s.stats.countError(bad)
-		from.keepRefusal(bayeux.OperationPublish, r.reply.Channel, bad)
+		from.recordRefusal(bayeux.OperationPublish, r.reply.Channel, bad)
 	}
 	r.reply, r.send = s.runReplyExtensions(r.message, from, r.reply)
 }

@@ -64,9 +64,9 @@ type pendingConnect struct {
 
 // handleMessages handles the messages of a request in order, and collects their replies.
 func (x *exchange) handleMessages(messages []bayeux.Message) {
-	if x.session != nil && !x.session.peer && x.srv.hasRules() {
-		x.beginChanges(messages)
-		defer x.endChanges()
+	if x.session != nil && !x.session.peer && x.srv.hasPolicyOrAuthorizers() {
+		x.beginSubscriptionChanges(messages)
+		defer x.endSubscriptionChanges()
 	}
 	for i := range messages {
 		in := &messages[i]
@@ -161,7 +161,7 @@ func (x *exchange) dispatchMessage(in *bayeux.Message) (bayeux.Reply, *pendingCo
 	case bayeux.MetaDisconnect:
 		return x.handleDisconnect(reply), nil, nil
 	}
-	if x.clientReset() {
+	if x.wasResetByClient() {
 		return reply.Fail(bayeux.ErrorCometLost), nil, nil
 	}
 	reply, pending := x.handlePublish(in, reply)
@@ -192,7 +192,7 @@ func (x *exchange) unknownSessionReply(m *bayeux.Message, reply bayeux.Reply) ba
 		}
 		if x.session == nil && (x.srv.draining.Load() || x.srv.leaving.Load() || x.srv.steppedBack.Load() != nil) {
 			// This may be a health check from a balancer that does not use gossip.
-			sendElsewhere(&reply, bayeux.ElsewhereLeaving)
+			adviseOtherComet(&reply, bayeux.ElsewhereLeaving)
 		}
 	}
 	return reply

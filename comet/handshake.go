@@ -37,7 +37,7 @@ func (x *exchange) handleHandshake(in *bayeux.Message, reply bayeux.Reply) bayeu
 		return s.denyHandshake(reply, RefusedCutOff, s.handshakeAdvice())
 	}
 	if peer && !x.mayBePeer {
-		return s.denyHandshake(reply, RefusedPeerPlain, s.peerAdvice("", ""))
+		return s.denyHandshake(reply, RefusedPeerPlain, s.refusedPeerAdvice("", ""))
 	}
 	if limit := s.cfg.MaxSessions; limit > 0 && !peer && x.local == nil && s.sessions.numClients() >= limit {
 		advice := s.handshakeAdvice()
@@ -78,7 +78,7 @@ func (x *exchange) handleHandshake(in *bayeux.Message, reply bayeux.Reply) bayeu
 		}
 		if !accepted {
 			s.removeSession(session, eventEnd, true, nil, "")
-			return s.denyHandshake(reply, RefusedPeer, s.peerAdvice(ext, replyExt))
+			return s.denyHandshake(reply, RefusedPeer, s.refusedPeerAdvice(ext, replyExt))
 		}
 		if s.durable != nil {
 			s.durable.noteStoreReport(session, ext.Field("oortURL").Text(), in.ExtField(bayeux.ExtStore))
@@ -94,7 +94,7 @@ func (x *exchange) handleHandshake(in *bayeux.Message, reply bayeux.Reply) bayeu
 	if s.durable != nil && !peer {
 		reply.SetExt(replayExt, "true")
 	}
-	session.declareLimit(in)
+	session.noteDeclaredSizeLimit(in)
 	x.activateSession(session)
 	if m != nil {
 		s.notifySessionAdded(session, m)
@@ -141,22 +141,22 @@ func (s *Server) denyHandshake(reply bayeux.Reply, why Refusal, advice *bayeux.A
 	reply.Advice = advice
 	switch why {
 	case RefusedLeaving, RefusedCutOff:
-		sendElsewhere(&reply, bayeux.ElsewhereLeaving)
+		adviseOtherComet(&reply, bayeux.ElsewhereLeaving)
 	case RefusedFull:
-		sendElsewhere(&reply, bayeux.ElsewhereFull)
+		adviseOtherComet(&reply, bayeux.ElsewhereFull)
 	}
 	return reply
 }
 
-// sendElsewhere tells a balancer that does not use gossip why it should try another comet.
-func sendElsewhere(reply *bayeux.Reply, why string) {
+// adviseOtherComet tells a balancer that does not use gossip why it should try another comet.
+func adviseOtherComet(reply *bayeux.Reply, why string) {
 	reply.SetExt(bayeux.ExtElsewhere, bayeux.RawJSON(strconv.Quote(why)))
 }
 
-// peerAdvice returns the advice for a refused comet, given the Oort ext of its handshake and of our
+// refusedPeerAdvice returns the advice for a refused comet, given the Oort ext of its handshake and of our
 // reply. It advises a retry, because the cause may be fixed at either end, and a Java comet that is
 // told "none" stays away until it restarts. Only a comet that has connected to itself gets "none".
-func (s *Server) peerAdvice(ext, replyExt bayeux.RawJSON) *bayeux.Advice {
+func (s *Server) refusedPeerAdvice(ext, replyExt bayeux.RawJSON) *bayeux.Advice {
 	if id := replyExt.Field("oortId").Text(); id != "" && id == ext.Field("oortId").Text() {
 		return noReconnectAdvice()
 	}

@@ -38,7 +38,7 @@ func (s *Server) Handler(ctx *fasthttp.RequestCtx) {
 		return
 	}
 	s.addIsolationWarning(ctx)
-	if s.wantsScript(ctx) {
+	if s.isScriptRequest(ctx) {
 		serveScript(ctx)
 		return
 	}
@@ -141,8 +141,8 @@ func (s *Server) refuseRequest(ctx *fasthttp.RequestCtx, why Refusal, status int
 	ctx.SetBodyString(text + "\n")
 }
 
-// refuseError answers a request whose messages could not be read.
-func (s *Server) refuseError(ctx *fasthttp.RequestCtx, err error) {
+// refuseUnreadableRequest answers a request whose messages could not be read.
+func (s *Server) refuseUnreadableRequest(ctx *fasthttp.RequestCtx, err error) {
 	switch why := refusalOf(err); why {
 	case RefusedTooLarge:
 		s.refuseRequest(ctx, why, fasthttp.StatusRequestEntityTooLarge, "the request is too large")
@@ -235,7 +235,7 @@ func (s *Server) readStreamedBody(ctx *fasthttp.RequestCtx) error {
 // maxBody is twice MaxMessageSize, which is enforced later. A slightly oversized body is read in full,
 // so that its sender sees the 413 with its CORS headers. With a much larger body, the connection may
 // close before the sender sees the response.
-func (s *Server) maxBody() int { return timesCapped(s.cfg.MaxMessageSize, 2) }
+func (s *Server) maxBody() int { return multiplyCapped(s.cfg.MaxMessageSize, 2) }
 
 // script is the extension for durable channels in JavaScript. A comet serves it whether or not it has such channels, so
 // that a page does not depend on which comet answers.
@@ -245,8 +245,8 @@ var script []byte
 
 var scriptTag = fmt.Sprintf(`"%.12x"`, sha256.Sum256(script))
 
-// wantsScript reports whether a request is for PATH/halley.js.
-func (s *Server) wantsScript(ctx *fasthttp.RequestCtx) bool {
+// isScriptRequest reports whether a request is for PATH/halley.js.
+func (s *Server) isScriptRequest(ctx *fasthttp.RequestCtx) bool {
 	if !ctx.IsGet() && !ctx.IsHead() {
 		return false
 	}

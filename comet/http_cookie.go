@@ -58,8 +58,8 @@ func (b *browsers) remove(id browser) {
 	}
 }
 
-// cookieOf is the value of the request's browser cookie, empty without one.
-func (s *Server) cookieOf(ctx *fasthttp.RequestCtx) string {
+// browserCookieOf is the value of the request's browser cookie, empty without one.
+func (s *Server) browserCookieOf(ctx *fasthttp.RequestCtx) string {
 	return string(cookies.First(s.cfg.Cookie.Name, cookieHeaders(ctx)...))
 }
 

@@ -35,9 +35,9 @@ func TestManySessionsInOneBrowser(t *testing.T) {
 	mustHold(t, receive(t, "the end of the first", again).body, `"reconnect":"none"`)
 	held = f.poll(second, "b1")
 	f.waitHeld(second)
-	f.session(second).completeConnect(outcomeTimeout)
+	f.session(second).endHeldConnect(outcomeTimeout)
 	mustBe(t, receive(t, "the answer", held).body, `[{"id":"9","channel":"/meta/connect","successful":true,`+advised+`}]`)
-	f.session(other).completeConnect(outcomeTimeout)
+	f.session(other).endHeldConnect(outcomeTimeout)
 	receive(t, "the answer", elsewhere)
 	if n := len(f.browsers.held); n != 0 {
 		t.Errorf("%d browsers are remembered although nothing is held", n)

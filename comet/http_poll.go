@@ -20,7 +20,7 @@ import (
 func (s *Server) servePoll(ctx *fasthttp.RequestCtx, t transport, callback string, mayBePeer bool) {
 	messages, err := s.parseMessages(ctx, t)
 	if err != nil {
-		s.refuseError(ctx, err)
+		s.refuseUnreadableRequest(ctx, err)
 		return
 	}
 	if s.failHealthCheck(ctx, messages) {
@@ -28,7 +28,7 @@ func (s *Server) servePoll(ctx *fasthttp.RequestCtx, t transport, callback strin
 	}
 	x := &exchange{
 		srv: s, transport: t, mayBePeer: mayBePeer, singleMessage: len(messages) == 1,
-		remote: ctx.RemoteAddr(), conn: ctx.Conn(), request: s.requestInfoOf(ctx), cookie: s.cookieOf(ctx),
+		remote: ctx.RemoteAddr(), conn: ctx.Conn(), request: s.requestInfoOf(ctx), cookie: s.browserCookieOf(ctx),
 	}
 	if len(messages) > 0 {
 		if !isHandshakeAlone(messages) {
@@ -183,7 +183,7 @@ func (a *answer) addConnectReply(srv *Server, s *session, c *pendingConnect, why
 	switch {
 	case reply.Error != "":
 		if s != nil && s.endedByServer() {
-			messages = s.takeLast()
+			messages = s.takeFinalMessages()
 		}
 	case why == outcomeReplaced:
 		a.status = srv.cfg.DuplicateMetaConnectHTTPResponseCode

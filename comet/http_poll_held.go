@@ -140,7 +140,7 @@ func (p *heldPoll) Park(ctx *fasthttp.RequestCtx, c *park.Conn) bool {
 }
 
 // ClientGone completes the poll: its client has gone.
-func (p *heldPoll) ClientGone() { p.session.completeHeld(&p.held, outcomeClientGone) }
+func (p *heldPoll) ClientGone() { p.session.endConnectIfHeld(&p.held, outcomeClientGone) }
 
 // Since is when the poll came.
 func (p *heldPoll) Since() time.Time { return p.began }

@@ -80,7 +80,7 @@ func TestParkedAnswers(t *testing.T) {
 		},
 		"disconnected": func(f *fixture, id, _ string) { f.post(id, `[{"channel":"/meta/disconnect","clientId":"%"}]`) },
 		"dropped":      func(f *fixture, id, _ string) { f.DropSession(id) },
-		"timeout":      func(f *fixture, id, _ string) { s := f.session(id); s.completeHeld(s.heldNow(), outcomeTimeout) },
+		"timeout":      func(f *fixture, id, _ string) { s := f.session(id); s.endConnectIfHeld(s.heldNow(), outcomeTimeout) },
 		"leaving":      func(f *fixture, _, _ string) { f.stop() },
 	}
 	for how, request := range requests {
@@ -399,7 +399,7 @@ func TestParkedEnded(t *testing.T) {
 	rawConnect(t, conn, id)
 	f.waitParked(1)
 	s := f.session(id)
-	s.completeHeld(s.heldNow(), outcomeClientGone)
+	s.endConnectIfHeld(s.heldNow(), outcomeClientGone)
 	if text, _ := io.ReadAll(r); !strings.Contains(string(text), "Connection: close") {
 		t.Errorf("%q", text)
 	}

@@ -77,7 +77,7 @@ func TestInspectSessions(t *testing.T) {
 	if one := f.InspectSessions(Query{Prefix: shortID(waiting)}); one.Matched != 1 || one.Total != 5 || one.Items[0].Queue != 1 {
 		t.Errorf("by prefix: %+v", one)
 	}
-	f.session(holding).completeConnect(outcomeTimeout)
+	f.session(holding).endHeldConnect(outcomeTimeout)
 	receive(t, "the held connect", held)
 }
 

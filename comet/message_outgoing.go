@@ -70,15 +70,15 @@ func joinFrames(all []*outgoing, n, size int) []*outgoing {
 				break
 			}
 		}
-		frames = append(frames, joinedOf(all[i:end]))
+		frames = append(frames, joinMessages(all[i:end]))
 		i = end
 	}
 	clear(all[len(frames):])
 	return frames
 }
 
-// joinedOf combines several messages to be sent in one frame.
-func joinedOf(all []*outgoing) *outgoing {
+// joinMessages combines several messages to be sent in one frame.
+func joinMessages(all []*outgoing) *outgoing {
 	if len(all) == 1 {
 		return all[0]
 	}

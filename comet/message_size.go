@@ -54,8 +54,8 @@ type messageLimit struct {
 	refused *largeMessage
 }
 
-// declareLimit records the size limit that a client declares in its handshake.
-func (s *session) declareLimit(m *bayeux.Message) {
+// noteDeclaredSizeLimit records the size limit that a client declares in its handshake.
+func (s *session) noteDeclaredSizeLimit(m *bayeux.Message) {
 	if m.Ext == "" {
 		return
 	}
@@ -122,7 +122,7 @@ func (s *session) dropTooLargeLocked() {
 	s.mailbox.Remove(func(o *outgoing) bool {
 		drop := !s.fitsSizeLimitLocked(o)
 		if drop && (o.large == nil || o.large != s.messageLimit.refused) {
-			s.srv.reportTooLarge(s, o.largeOrSize())
+			s.srv.reportTooLarge(s, o.sizeRecord())
 		}
 		return drop
 	})
@@ -170,8 +170,8 @@ func (m *messageLimit) noteAcknowledged(o *outgoing) {
 	}
 }
 
-// largeOrSize returns o.large or, for a small message, a record with only the size.
-func (o *outgoing) largeOrSize() *largeMessage {
+// sizeRecord returns o.large or, for a small message, a record with only the size.
+func (o *outgoing) sizeRecord() *largeMessage {
 	if o.large != nil {
 		return o.large
 	}

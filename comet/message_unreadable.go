@@ -25,28 +25,28 @@ const (
 	unreadableClass      = `dropped a message for a CometD server, whose JSON parser fails on its member "class" or "x-class"`
 )
 
-// canReadLocked reports whether the session's library can take o. A link that does not count is taken for CometD's.
-func (s *session) canReadLocked(o *outgoing) bool {
+// clientCanParseLocked reports whether the session's library can take o. A link that does not count is taken for CometD's.
+func (s *session) clientCanParseLocked(o *outgoing) bool {
 	if s.peer {
 		return s.usesReceiptsLocked() || !o.badNameForCometD && !o.overflowsJetty()
 	}
 	return !s.faye || !o.badNameForFaye
 }
 
-// dropUnreadable counts a message that canReadLocked has refused.
-func (s *Server) dropUnreadable(to *session, o *outgoing) {
+// dropUnparsable counts a message that clientCanParseLocked has refused.
+func (s *Server) dropUnparsable(to *session, o *outgoing) {
 	switch {
 	case !to.peer:
-		s.countUnreadable(to, o, unreadableFayeName)
+		s.countUnparsable(to, o, unreadableFayeName)
 	case o.badNameForCometD:
-		s.countUnreadable(to, o, unreadableCometDName)
+		s.countUnparsable(to, o, unreadableCometDName)
 	default:
-		s.countUnreadable(to, o, unreadableNumber)
+		s.countUnparsable(to, o, unreadableNumber)
 	}
 }
 
-// countUnreadable may be called under locks, so the flusher writes the log line.
-func (s *Server) countUnreadable(to *session, o *outgoing, line string) {
+// countUnparsable may be called under locks, so the flusher writes the log line.
+func (s *Server) countUnparsable(to *session, o *outgoing, line string) {
 	s.countDropped(DropUnreadable, 1)
 	suppressed, ok := s.unreadableWarnings.Allow(time.Now())
 	if !ok {
@@ -70,7 +70,7 @@ type jettyFlaw struct {
 
 // jettyFlaws each count their misses in two bits of session.jettyMisses.
 var jettyFlaws = [...]jettyFlaw{
-	{(*outgoing).namesClass, unreadableClass},
+	{(*outgoing).hasJavaClassMember, unreadableClass},
 	{func(o *outgoing, streaming bool) bool { return streaming && o.nestsArrays() }, unreadableArrays},
 }
 
@@ -115,17 +115,17 @@ func (s *session) dropAffectedLocked(n int, flaw jettyFlaw, streaming bool) int 
 			return false
 		}
 		n--
-		s.srv.countUnreadable(s, o, flaw.logLine)
+		s.srv.countUnparsable(s, o, flaw.logLine)
 		return true
 	})
 	s.mailboxChangedLocked()
 	return n
 }
 
-// namesClass reports whether Jetty's parser may fail on a member "class" or "x-class", which it takes for the name of a Java
+// hasJavaClassMember reports whether Jetty's parser may fail on a member "class" or "x-class", which it takes for the name of a Java
 // class: on one that is neither a string nor null, or on one of Jetty's or CometD's own, which it would try to load and
 // create. The streaming parser also fails on names that it cannot find.
-func (o *outgoing) namesClass(streaming bool) bool {
+func (o *outgoing) hasJavaClassMember(streaming bool) bool {
 	if !bytes.Contains(o.json, []byte(`class"`)) && !bytes.Contains(o.json, []byte(`\u00`)) {
 		return false
 	}

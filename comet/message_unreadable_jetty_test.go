@@ -19,13 +19,13 @@ var classCases = map[string]bool{
 
 func FuzzNamesClass(f *testing.F) {
 	for text, want := range classCases {
-		if got := (&outgoing{json: []byte(text)}).namesClass(false); got != want {
+		if got := (&outgoing{json: []byte(text)}).hasJavaClassMember(false); got != want {
 			f.Errorf("%s: %t", text, got)
 		}
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		if json.Valid(text) && !(&outgoing{json: bytes.Join([][]byte{[]byte(`{"a":`), text, []byte(`,"class":1}`)}, nil)}).namesClass(false) {
+		if json.Valid(text) && !(&outgoing{json: bytes.Join([][]byte{[]byte(`{"a":`), text, []byte(`,"class":1}`)}, nil)}).hasJavaClassMember(false) {
 			t.Errorf("%s hides what follows", text)
 		}
 	})
@@ -77,7 +77,7 @@ func batchesOf(f *fixture, via transport, answers string, messages ...string) st
 	defer s.mu.Unlock()
 	for i, answer := range answers + "+" {
 		var batch []string
-		for _, o := range s.takeLocked(&bayeux.Reply{}) {
+		for _, o := range s.takeMessagesLocked(&bayeux.Reply{}) {
 			batch = append(batch, strings.Trim(strings.Replace(string(o.json), `"class":`, "", 1), `{"[]} `))
 		}
 		got = append(got, fmt.Sprint(batch))

@@ -165,14 +165,16 @@ func (s *Server) checkPermission(session *session, m *Message, o operation) baye
 	return s.askAuthorizers(session, m, o)
 }
 
-// hasRules reports whether there is a policy or any authorizer.
-func (s *Server) hasRules() bool { return s.policy != nil || s.registered.authorizers.Load() > 0 }
+// hasPolicyOrAuthorizers reports whether there is a policy or any authorizer.
+func (s *Server) hasPolicyOrAuthorizers() bool {
+	return s.policy != nil || s.registered.authorizers.Load() > 0
+}
 
 // authorize checks a subscribe or publish. If the channel does not exist, it first checks that the
 // session may create it.
 func (x *exchange) authorize(in *bayeux.Message, o operation, creation bayeux.Operation) bayeux.Error {
 	s := x.srv
-	if x.session.peer || !s.hasRules() {
+	if x.session.peer || !s.hasPolicyOrAuthorizers() {
 		return ""
 	}
 	m := x.messageFor(in)
@@ -308,13 +310,13 @@ func (x *exchange) noteFailure(in *bayeux.Message, bad bayeux.Error) {
 		if strings.HasPrefix(channel, `"`) {
 			channel = in.Subscription.Text()
 		}
-		x.session.keepRefusal(bayeux.OperationSubscribe, channel, bad)
+		x.session.recordRefusal(bayeux.OperationSubscribe, channel, bad)
 	case !metaChannels[in.Channel]:
-		x.session.keepRefusal(bayeux.OperationPublish, in.Channel, bad)
+		x.session.recordRefusal(bayeux.OperationPublish, in.Channel, bad)
 	}
 }
 
-func (s *session) keepRefusal(op bayeux.Operation, channel string, bad bayeux.Error) {
+func (s *session) recordRefusal(op bayeux.Operation, channel string, bad bayeux.Error) {
 	r := RefusedOperation{Time: time.Now(), Operation: op, Channel: cloneTruncated(channel), Error: bayeux.Error(cloneTruncated(string(bad)))}
 	x := s.ensureExtras()
 	x.mu.Lock()

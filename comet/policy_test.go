@@ -178,7 +178,7 @@ func TestAuthorizerRemoved(t *testing.T) {
 	mustHold(t, f.post(id, `[{"channel":"/a/b","clientId":"%","data":1}]`), "denied_by_not_granting")
 	remove()
 	mustHold(t, f.post(id, `[{"channel":"/a/b","clientId":"%","data":1}]`), `"successful":true`)
-	if f.hasRules() || f.hasCallbacks() || c.Exists() {
+	if f.hasPolicyOrAuthorizers() || f.hasCallbacks() || c.Exists() {
 		t.Error("something is left")
 	}
 }

@@ -21,7 +21,7 @@ func (x *exchange) handlePublish(m *bayeux.Message, reply bayeux.Reply) (bayeux.
 		return reply.Fail(bayeux.Denied(bayeux.OperationChannelCreate, bayeux.ReasonPolicy)), nil
 	case bayeux.IsWild(name):
 		return reply.Fail(bayeux.ErrorChannelInvalid), nil
-	case isCloudChannel(name) && !peer, s.channels.isDerived(name):
+	case isCloudChannel(name) && !peer, s.channels.hasSourceChannel(name):
 		return reply.Fail(bayeux.Denied(bayeux.OperationPublish, bayeux.ReasonNotGranting)), nil
 	case bayeux.KindOf(name) == bayeux.Broadcast && m.Data == "":
 		// Without data it would look like a reply to its subscribers. A service
@@ -31,7 +31,7 @@ func (x *exchange) handlePublish(m *bayeux.Message, reply bayeux.Reply) (bayeux.
 	if bad := x.authorize(m, operation{OperationPublish, name, bayeux.OperationPublish}, bayeux.OperationChannelCreate); bad != "" {
 		return reply.Fail(bad), nil
 	}
-	if x.clientReset() { // while the policy took its time
+	if x.wasResetByClient() { // while the policy took its time
 		return reply.Fail(bayeux.ErrorCometLost), nil
 	}
 	s.stats.publishes.Inc()
@@ -77,7 +77,7 @@ func (s *Server) Deliver(m *bayeux.Message) {
 // wraps the message for callbacks, if there are any. The error is empty unless the message was
 // deleted. A message that begins here on a durable channel goes to nobody yet: the caller has to append it.
 func (s *Server) routePublish(name string, in *bayeux.Message, see func(*bayeux.Message) *Message, from *session, to audience) (*pendingAppend, bayeux.Error) {
-	if s.channels.isDerived(name) {
+	if s.channels.hasSourceChannel(name) {
 		return nil, bayeux.ErrorChannelInvalid
 	}
 	lazy := false
@@ -108,7 +108,7 @@ func (s *Server) routePublish(name string, in *bayeux.Message, see func(*bayeux.
 	if to.peers && s.durable.isDurable(name) {
 		return s.newAppend(name, in, to.except), ""
 	}
-	s.noteUnkept(name, !to.peers)
+	s.noteUnstoredBroadcast(name, !to.peers)
 	flags.lazy = flags.lazy || lazy
 	s.broadcast(name, in, flags, to)
 	return nil, ""
@@ -172,7 +172,7 @@ func (c *channels) fanOut(name string, to audience, encode func() *outgoing) (co
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	var out *outgoing
-	matched := c.coveringLocked(make([]*channel, 0, 8), name)
+	matched := c.appendMatchingLocked(make([]*channel, 0, 8), name)
 	for i, ch := range matched {
 		for _, sub := range ch.subscribers {
 			if sub.peer && !to.peers || !sub.peer && !to.clients || sub.session == to.except || sub.session.subscribedToAny(matched[:i]) {
@@ -201,8 +201,8 @@ func (c *channels) fanOut(name string, to audience, encode func() *outgoing) (co
 	return copies, full, extended
 }
 
-// coveringLocked appends those of [bayeux.Covering] that have subscribers, without allocating the names of the patterns.
-func (c *channels) coveringLocked(found []*channel, name string) []*channel {
+// appendMatchingLocked appends those of [bayeux.Covering] that have subscribers, without allocating the names of the patterns.
+func (c *channels) appendMatchingLocked(found []*channel, name string) []*channel {
 	var buf [128]byte
 	look := func(prefix, wild string) {
 		if ch := c.byName[string(append(append(buf[:0], prefix...), wild...))]; ch != nil {
@@ -239,9 +239,9 @@ func (s *session) subscribedToAny(channels []*channel) bool {
 // point, even between two messages of one request, and a balancer takes longer than this to give it up.
 const resetInterval = 100 * time.Millisecond
 
-// clientReset reports whether the client has reset the connection, abandoning this request's publishes. A balancer
+// wasResetByClient reports whether the client has reset the connection, abandoning this request's publishes. A balancer
 // does that when it moves the client, so they would arrive after those of the client's next session.
-func (x *exchange) clientReset() bool {
+func (x *exchange) wasResetByClient() bool {
 	if x.conn == nil {
 		return false
 	}

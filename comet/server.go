@@ -201,7 +201,7 @@ func (s *Server) closeAllClients() {
 	s.endLife()
 	sockets := s.sessions.close()
 	for _, session := range s.sessions.all() {
-		session.completeConnect(outcomeLeaving)
+		session.endHeldConnect(outcomeLeaving)
 	}
 	for _, k := range sockets {
 		k.close(wsframe.GoingAway, "leaving")

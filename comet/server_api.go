@@ -88,11 +88,11 @@ func (s *Server) Derive(source func(channel string) string) {
 }
 
 // Derived reports whether a channel was set aside with [Server.Derive].
-func (s *Server) Derived(channel string) bool { return s.channels.isDerived(channel) }
+func (s *Server) Derived(channel string) bool { return s.channels.hasSourceChannel(channel) }
 
-func (c *channels) isDerived(name string) bool { return c.sourceOf(name) != "" }
+func (c *channels) hasSourceChannel(name string) bool { return c.sourceChannelOf(name) != "" }
 
-func (c *channels) sourceOf(name string) string {
+func (c *channels) sourceChannelOf(name string) string {
 	for _, source := range c.sources {
 		if about := source(name); about != "" {
 			return about

@@ -46,7 +46,7 @@ type session struct {
 	// (CometD's metaConnectDeliverOnly).
 	connectOnly  bool
 	drain        drainState // while the comet drains
-	moved        bool       // a balancer has taken the client away; see sendLast
+	moved        bool       // a balancer has taken the client away; see flushAndCloseSocket
 	cut          bool       // ended by a full queue; the client must handshake again
 	mailbox      mailbox.Mailbox[*outgoing, outgoingList]
 	backlogSteps int // this session's share of Server.backlog
@@ -140,9 +140,9 @@ func (s *session) beginConnect(a connectRequest) (hold time.Duration, number int
 	first := s.state != StateConnected
 	s.state, s.via, s.handshakeSocket = state, a.via, nil
 	s.touchLocked()
-	s.completeConnectLocked(outcomeReplaced)
+	s.endHeldConnectLocked(outcomeReplaced)
 	s.deadline = time.Time{}
-	hold, s.interval = s.timeoutLocked(), s.configuredIntervalLocked()
+	hold, s.interval = s.connectTimeoutLocked(), s.configuredIntervalLocked()
 	if a.timeout >= 0 {
 		hold = min(hold, a.timeout)
 	}
@@ -209,7 +209,7 @@ func (s *session) end(e event, drop bool, goodbye *outgoing) (waiting int, ok bo
 	if goodbye != nil {
 		s.mailbox.Put(goodbye, len(goodbye.json), true)
 		if s.connectOnly && s.sock != nil && s.held == nil {
-			s.releaseLocked(nil) // no connect reply will come to take it along
+			s.releaseMessagesLocked(nil) // no connect reply will come to take it along
 		}
 		if s.sock != nil {
 			s.sock.wakeWriter()
@@ -219,11 +219,11 @@ func (s *session) end(e event, drop bool, goodbye *outgoing) (waiting int, ok bo
 	return waiting, true
 }
 
-// completeConnect completes the held connect, if there is one.
-func (s *session) completeConnect(why outcome) {
+// endHeldConnect completes the held connect, if there is one.
+func (s *session) endHeldConnect(why outcome) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.completeConnectLocked(why)
+	s.endHeldConnectLocked(why)
 }
 
 // hasExpired reports whether the session has expired, and why.

@@ -323,7 +323,7 @@ func TestRefusedMessageForgetsNoOther(t *testing.T) {
 		peer.enableReceipts()
 		peer.messageLimit = &messageLimit{max: 1 << 10, declared: true}
 		peer.enqueue(&outgoing{json: []byte("{}")})
-		peer.takeLast()
+		peer.takeFinalMessages()
 		if why, ok := peer.enqueue(&outgoing{json: make([]byte, s.cfg.MaxQueueBytes*s.cfg.PeerQueueFactor)}); ok || why != DropTooLarge {
 			t.Errorf("a large one: %s, %v", why, ok)
 		}

@@ -63,7 +63,7 @@ func TestDirectMessageIsSharedUnlessAnExtensionChangesIt(t *testing.T) {
 		}
 		got = append(got, s.takeMessages()...)
 	}
-	mustBe(t, string(joinedOf(got[:2]).json), `{"channel":"/a","data":2},{"channel":"/a","data":1}`)
+	mustBe(t, string(joinMessages(got[:2]).json), `{"channel":"/a","data":2},{"channel":"/a","data":1}`)
 	if got[1] != got[2] {
 		t.Error("encoded twice")
 	}

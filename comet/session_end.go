@@ -63,7 +63,7 @@ func (s *Server) sweepExpired(now time.Time) {
 		if !ok {
 			continue
 		}
-		session.completeConnect(outcomeCut)
+		session.endHeldConnect(outcomeCut)
 		if waiting > 0 {
 			s.countDropped(why, waiting)
 		}
@@ -94,7 +94,7 @@ func (s *Server) disconnectSession(session *session) {
 		s.countDropped(why, waiting)
 	}
 	s.stats.cuts.WithLabelValues(string(why)).Inc()
-	session.completeConnect(outcomeEnded)
+	session.endHeldConnect(outcomeEnded)
 }
 
 // canStillDeliver reports whether the queued messages would still be delivered if the session ended now:
@@ -119,9 +119,9 @@ func (x *exchange) handleDisconnect(reply bayeux.Reply) bayeux.Reply {
 	session := x.session
 	if _, ok := x.srv.removeSession(session, eventEnd, false, nil, CauseClient); ok {
 		if x.transport == webSocket {
-			session.completeConnect(outcomeEnded)
+			session.endHeldConnect(outcomeEnded)
 		} else {
-			x.afterReply = append(x.afterReply, func() { session.completeConnect(outcomeEnded) })
+			x.afterReply = append(x.afterReply, func() { session.endHeldConnect(outcomeEnded) })
 		}
 		x.srv.notifyPeerGone(session, true)
 	}
@@ -143,7 +143,7 @@ func (h *Session) Expire() {
 	if !ok {
 		return
 	}
-	session.completeConnect(outcomeCut)
+	session.endHeldConnect(outcomeCut)
 	if waiting > 0 {
 		s.countDropped(DropServer, waiting)
 	}

@@ -51,7 +51,7 @@ func TestExpiry(t *testing.T) {
 			say(t, s, session, `[{"channel":"/meta/connect"}]`)
 			session.holdConnect(h, 20*time.Second)
 			time.Sleep(15 * time.Second)
-			session.completeHeld(h, outcomeClientGone)
+			session.endConnectIfHeld(h, outcomeClientGone)
 		}, 10 * time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -92,7 +92,7 @@ func TestHeldSessionDoesNotExpire(t *testing.T) {
 		if s.Sessions() != 1 {
 			t.Error("expired")
 		}
-		session.completeHeld(h, outcomeClientGone)
+		session.endConnectIfHeld(h, outcomeClientGone)
 	})
 }
 

@@ -81,7 +81,7 @@ func (s *Server) notifySessionRemoved(session *session, channels []string, why C
 }
 
 func (s *Server) notifySubscribed(session *session, channel string, m *Message) {
-	for _, l := range s.listenersTo(channel) {
+	for _, l := range s.subscriptionListenersOf(channel) {
 		if l.call.Subscribed != nil {
 			s.callSafely("a subscription listener", func() { l.call.Subscribed(session.asPublic(), channel, m) })
 		}
@@ -89,7 +89,7 @@ func (s *Server) notifySubscribed(session *session, channel string, m *Message) 
 }
 
 func (s *Server) notifyUnsubscribed(session *session, channel string, m *Message) {
-	for _, l := range s.listenersTo(channel) {
+	for _, l := range s.subscriptionListenersOf(channel) {
 		if l.call.Unsubscribed != nil {
 			s.callSafely("a subscription listener", func() { l.call.Unsubscribed(session.asPublic(), channel, m) })
 		}
@@ -98,11 +98,11 @@ func (s *Server) notifyUnsubscribed(session *session, channel string, m *Message
 
 // hasSubscriptionListeners tells whether anybody wants to know of subscriptions to a channel.
 func (s *Server) hasSubscriptionListeners(channel string) bool {
-	return len(s.listenersTo(channel)) > 0
+	return len(s.subscriptionListenersOf(channel)) > 0
 }
 
-// listenersTo returns the server's subscription listeners, followed by the channel's.
-func (s *Server) listenersTo(channel string) []*callbackEntry[SubscriptionListener] {
+// subscriptionListenersOf returns the server's subscription listeners, followed by the channel's.
+func (s *Server) subscriptionListenersOf(channel string) []*callbackEntry[SubscriptionListener] {
 	all := s.subscriptionListeners.all()
 	if s.registered.subscriptions.Load() == 0 {
 		return all

@@ -38,37 +38,37 @@ func (s *session) enqueue(o *outgoing) (Drop, bool) {
 	return "", true
 }
 
-// pushesLocked reports whether messages leave over a socket as they come.
-func (s *session) pushesLocked() bool { return s.sock != nil && !s.connectOnly }
+// pushesOverSocketLocked reports whether messages leave over a socket as they come.
+func (s *session) pushesOverSocketLocked() bool { return s.sock != nil && !s.connectOnly }
 
-// writableLocked reports whether the session has something for its socket's writer.
-func (s *session) writableLocked() bool {
-	return s.pushesLocked() && s.mailbox.Urgent() || s.sock != nil && s.mailbox.CanLease()
+// hasSocketOutputLocked reports whether the session has something for its socket's writer.
+func (s *session) hasSocketOutputLocked() bool {
+	return s.pushesOverSocketLocked() && s.mailbox.Urgent() || s.sock != nil && s.mailbox.CanLease()
 }
 
-// deliverableLocked reports whether a connect should be answered now, because of messages.
-func (s *session) deliverableLocked() bool {
-	return !s.pushesLocked() && s.mailbox.Urgent() || s.sock == nil && s.mailbox.HasReleased()
+// shouldAnswerConnectLocked reports whether a connect should be answered now, because of messages.
+func (s *session) shouldAnswerConnectLocked() bool {
+	return !s.pushesOverSocketLocked() && s.mailbox.Urgent() || s.sock == nil && s.mailbox.HasReleased()
 }
 
 // wakeDeliveryLocked triggers delivery of the queued messages.
 func (s *session) wakeDeliveryLocked() {
-	if s.writableLocked() {
+	if s.hasSocketOutputLocked() {
 		s.sock.wakeWriter()
 	}
 	switch {
-	case !s.deliverableLocked():
+	case !s.shouldAnswerConnectLocked():
 	case s.local != nil:
 		s.local.wakeDelivery()
 	case s.batches == 0 || s.follower != nil: // the answers in progress carry nothing for a follower
-		s.completeConnectLocked(outcomeMessages)
+		s.endHeldConnectLocked(outcomeMessages)
 	}
 }
 
-// releaseLocked decides which messages go with an HTTP answer or a reply, lets them leave, and returns
+// releaseMessagesLocked decides which messages go with an HTTP answer or a reply, lets them leave, and returns
 // them. The slice is valid until the mailbox changes. reply is nil if they go with no reply to a
 // connect or handshake.
-func (s *session) releaseLocked(reply *bayeux.Reply) []*outgoing {
+func (s *session) releaseMessagesLocked(reply *bayeux.Reply) []*outgoing {
 	s.stopLazyTimerLocked()
 	n := len(s.mailbox.Waiting())
 	switch rule := s.mailbox.Rule(); {
@@ -81,18 +81,18 @@ func (s *session) releaseLocked(reply *bayeux.Reply) []*outgoing {
 		s.mailbox.Release(n)
 	}
 	if s.follower != nil && reply != nil {
-		s.markReplyLocked(reply, s.mailbox.Waiting()[n:])
+		s.addReplyPositionsLocked(reply, s.mailbox.Waiting()[n:])
 		s.follower.cursors.Answered()
 	}
 	return s.mailbox.Waiting()[:n]
 }
 
-// takeLocked takes the messages for an HTTP answer. It takes none while a socket may give some back.
-func (s *session) takeLocked(reply *bayeux.Reply) []*outgoing {
+// takeMessagesLocked takes the messages for an HTTP answer. It takes none while a socket may give some back.
+func (s *session) takeMessagesLocked(reply *bayeux.Reply) []*outgoing {
 	if !s.mailbox.CanTake() {
 		return nil
 	}
-	s.releaseLocked(reply)
+	s.releaseMessagesLocked(reply)
 	taken := s.mailbox.Take()
 	s.mailboxChangedLocked()
 	return taken
@@ -105,21 +105,21 @@ func (s *session) takeMessages() []*outgoing {
 	if s.connectOnly || s.sock != nil || s.usesReceiptsLocked() || s.follower != nil {
 		return nil
 	}
-	return s.takeLocked(nil)
+	return s.takeMessagesLocked(nil)
 }
 
-// takeLast takes the queued messages of an ended session for its last connect answer, regardless of
+// takeFinalMessages takes the queued messages of an ended session for its last connect answer, regardless of
 // the delivery mode.
-func (s *session) takeLast() []*outgoing {
+func (s *session) takeFinalMessages() []*outgoing {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.sock != nil {
 		return nil
 	}
 	if s.follower != nil {
-		s.mailbox.Remove(isMarked) // the answer before may have been lost; the next session brings both
+		s.mailbox.Remove(hasResumeMark) // the answer before may have been lost; the next session brings both
 	}
-	return s.takeLocked(nil)
+	return s.takeMessagesLocked(nil)
 }
 
 // takeForHandshake returns the messages queued during the handshake. With the ack extension they are
@@ -129,9 +129,9 @@ func (s *session) takeForHandshake() []*outgoing {
 	defer s.mu.Unlock()
 	var reply bayeux.Reply // the real one has the number of the batch already
 	if s.handshakeSocket != nil {
-		return slices.Clone(s.releaseLocked(&reply))
+		return slices.Clone(s.releaseMessagesLocked(&reply))
 	}
-	return s.takeLocked(&reply)
+	return s.takeMessagesLocked(&reply)
 }
 
 // numUndeliveredLocked counts the messages that are not on their way, or not known to have
@@ -160,15 +160,15 @@ func (s *session) delayLazyLocked(d time.Duration) {
 	case !l.due.IsZero() && !due.Before(l.due):
 		return
 	case l.timer == nil:
-		l.timer, l.due = time.AfterFunc(d, s.lazyDue), due
+		l.timer, l.due = time.AfterFunc(d, s.onLazyTimer), due
 	default:
 		l.timer.Reset(d)
 		l.due = due
 	}
 }
 
-// lazyDue is called when the lazy timer fires, which may happen after the message has been sent.
-func (s *session) lazyDue() {
+// onLazyTimer is called when the lazy timer fires, which may happen after the message has been sent.
+func (s *session) onLazyTimer() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if l := s.lazyTimer; !l.due.IsZero() && !time.Now().Before(l.due) {

@@ -73,9 +73,9 @@ func (s *session) mailboxChangedLocked() {
 	}
 }
 
-// timesCapped multiplies a limit by a positive factor without overflowing, which on 32 bits takes only
+// multiplyCapped multiplies a limit by a positive factor without overflowing, which on 32 bits takes only
 // 128 MiB times 16. The result is less than math.MaxInt.
-func timesCapped(limit, factor int) int {
+func multiplyCapped(limit, factor int) int {
 	if limit > (math.MaxInt-1)/factor {
 		return math.MaxInt - 1
 	}
@@ -86,7 +86,7 @@ func timesCapped(limit, factor int) int {
 func (s *session) queueLimits() (messages, bytes int) {
 	c := &s.srv.cfg
 	if s.peer {
-		return timesCapped(c.MaxQueue, c.PeerQueueFactor), timesCapped(c.MaxQueueBytes, c.PeerQueueFactor)
+		return multiplyCapped(c.MaxQueue, c.PeerQueueFactor), multiplyCapped(c.MaxQueueBytes, c.PeerQueueFactor)
 	}
 	return c.MaxQueue, c.MaxQueueBytes
 }
@@ -96,7 +96,7 @@ func (s *session) queueLimits() (messages, bytes int) {
 // acknowledged takes room: a client that never acknowledges, or names an old number
 // again and again, fills it (CVE-2025-53114).
 func (s *session) checkRoomLocked(o *outgoing) (Drop, bool) {
-	if !s.canReadLocked(o) {
+	if !s.clientCanParseLocked(o) {
 		return DropUnreadable, false
 	}
 	if !s.fitsSizeLimitLocked(o) {
@@ -128,11 +128,11 @@ func (s *session) checkRoomLocked(o *outgoing) (Drop, bool) {
 // dropped only if it is too large for the client, or unreadable.
 func (s *Server) handleOverflow(session *session, why Drop, o *outgoing) (cut bool) {
 	if why == DropUnreadable {
-		s.dropUnreadable(session, o)
+		s.dropUnparsable(session, o)
 		return false
 	}
 	if why == DropTooLarge {
-		s.reportTooLarge(session, o.largeOrSize())
+		s.reportTooLarge(session, o.sizeRecord())
 		return false
 	}
 	if s.cfg.FullQueue == FullQueueDrop && !session.usesAcks() {
@@ -143,18 +143,18 @@ func (s *Server) handleOverflow(session *session, why Drop, o *outgoing) (cut bo
 		}
 		return false
 	}
-	s.cutSession(session, why)
+	s.endOverflowedSession(session, why)
 	return true
 }
 
-// cutSession ends a session whose queue is full. Its client is told to handshake when it
+// endOverflowedSession ends a session whose queue is full. Its client is told to handshake when it
 // comes next; a socket that it does not read is closed.
-func (s *Server) cutSession(session *session, why Drop) {
+func (s *Server) endOverflowedSession(session *session, why Drop) {
 	waiting, ok := s.removeSession(session, eventEnd, true, nil, CauseQueue)
 	if !ok {
 		return
 	}
-	session.completeConnect(outcomeCut)
+	session.endHeldConnect(outcomeCut)
 	if k := session.socket(); k != nil {
 		k.closeSuperseded()
 	}

@@ -287,7 +287,7 @@ func TestAskingWithoutListening(t *testing.T) {
 	k.queueFrame(frame)
 	k.queueFrame(frame)
 	free := make(chan struct{})
-	go func() { k.waitWhileThrottled(); close(free) }()
+	go func() { k.waitWhileReaderPaused(); close(free) }()
 	buf := make([]byte, replyLimit)
 	for range 2 {
 		select {
@@ -359,7 +359,7 @@ func TestCutWhileAConnectIsInWork(t *testing.T) {
 	if hold <= 0 || !ok {
 		t.Fatalf("held for %v, %v", hold, ok)
 	}
-	f.cutSession(s, DropQueueBytes)
+	f.endOverflowedSession(s, DropQueueBytes)
 	reply, _ := s.answerPoll(bayeux.Reply{Channel: bayeux.MetaConnect}, outcomeMessages, number)
 	if reply.Successful || reply.Error != bayeux.ErrorSessionUnknown || reply.Advice == nil || reply.Advice.Reconnect != bayeux.ReconnectHandshake {
 		t.Errorf("%+v, advice %+v", reply, reply.Advice)

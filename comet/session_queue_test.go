@@ -109,7 +109,7 @@ func lazyBubble(t *testing.T, body func(s *Server, session *session, released <-
 			t.Fatal("not held")
 		}
 		body(s, session, released)
-		session.completeConnect(outcomeClientGone)
+		session.endHeldConnect(outcomeClientGone)
 	})
 }
 
@@ -195,7 +195,7 @@ func TestLazyTimerIsArmedAgain(t *testing.T) {
 func TestLazyMessagesAreNoReasonToAnswer(t *testing.T) {
 	lazyBubble(t, func(s *Server, session *session, released <-chan outcome) {
 		tell(t, s, "/lazy/x")
-		session.completeConnect(outcomeTimeout)
+		session.endHeldConnect(outcomeTimeout)
 		session.beginConnect(polled)
 		h, again := newPoll()
 		if !session.holdConnect(h, time.Second) {

@@ -20,7 +20,7 @@ func (s *session) bindSocket(k *socket) {
 	}
 	if s.sock != nil {
 		if s.held != nil && s.held.sock == s.sock {
-			s.completeConnectLocked(outcomeReplaced)
+			s.endHeldConnectLocked(outcomeReplaced)
 		}
 		s.sock.closeSuperseded()
 		s.leaveSocketLocked()
@@ -70,7 +70,7 @@ func (s *session) detachSocket(k *socket, why outcome) {
 	s.leaveSocketLocked()
 	k.setSession(nil)
 	if s.held != nil && s.held.sock == k {
-		s.completeConnectLocked(why)
+		s.endHeldConnectLocked(why)
 	}
 	if s.deadline.IsZero() && s.held == nil {
 		s.deadline = time.Now().Add(s.lifetimeLocked())
@@ -87,7 +87,7 @@ func (s *session) leaveSocketLocked() {
 
 // sendConnectReplyLocked sends the session's messages and then a connect reply over its socket.
 func (s *session) sendConnectReplyLocked(reply bayeux.Reply) {
-	s.releaseLocked(&reply)
+	s.releaseMessagesLocked(&reply)
 	s.mailbox.SetReply(asOutgoing(&reply), 0)
 	s.sock.wakeWriter()
 }
@@ -107,11 +107,11 @@ func (s *session) leaseFrames(k *socket, buf []*outgoing) []*outgoing {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b := &s.mailbox
-	if s.sock != k || !s.writableLocked() {
+	if s.sock != k || !s.hasSocketOutputLocked() {
 		return buf[:0]
 	}
 	s.dropTooLargeLocked()
-	if s.pushesLocked() && b.Urgent() {
+	if s.pushesOverSocketLocked() && b.Urgent() {
 		s.stopLazyTimerLocked()
 		b.Release(len(b.Waiting()))
 	}

@@ -52,7 +52,7 @@ func (x *exchange) handleSubscribe(m *bayeux.Message, reply bayeux.Reply) bayeux
 
 func (x *exchange) subscribeOne(m *bayeux.Message, name string, p *resumeRequest) bayeux.Error {
 	s, peer := x.srv, x.session.peer
-	source := s.channels.sourceOf(name)
+	source := s.channels.sourceChannelOf(name)
 	switch kind := bayeux.KindOf(name); {
 	case kind == bayeux.Meta && metaChannels[name]:
 		return bayeux.Denied(bayeux.OperationSubscribe, bayeux.ReasonPolicy)
@@ -167,7 +167,7 @@ func (x *exchange) prepareSubscribe(in *bayeux.Message, names []string, i int) {
 	}
 	switch m := x.messageFor(in); {
 	case i == 0 && x.unprepared != nil:
-		m.prepared = x.srv.prepareChannels(policy, x.firstNamesIn(x.unprepared), m)
+		m.prepared = x.srv.prepareChannels(policy, x.firstSubscribeChannels(x.unprepared), m)
 		x.unprepared, x.prepared = nil, m.prepared
 	case i == 0:
 		m.prepared = x.prepared
@@ -176,8 +176,8 @@ func (x *exchange) prepareSubscribe(in *bayeux.Message, names []string, i int) {
 	}
 }
 
-// firstNamesIn returns the first name in each of the subscribes at the start of messages.
-func (x *exchange) firstNamesIn(messages []bayeux.Message) (first []string) {
+// firstSubscribeChannels returns the first name in each of the subscribes at the start of messages.
+func (x *exchange) firstSubscribeChannels(messages []bayeux.Message) (first []string) {
 	for i := 0; i < len(messages) && messages[i].Channel == bayeux.MetaSubscribe && messages[i].ClientID == x.session.id; i++ {
 		if names, bad := parseSubscriptions(&messages[i]); bad == "" {
 			first = append(first, names[0])
@@ -191,7 +191,7 @@ func (s *Server) prepareChannels(policy BatchPolicy, names []string, m *Message)
 	var channels []string
 	seen := map[string]bool{}
 	for _, name := range names {
-		name = cmp.Or(s.channels.sourceOf(name), name)
+		name = cmp.Or(s.channels.sourceChannelOf(name), name)
 		if !seen[name] && len(channels) < maxPrepared && bayeux.KindOf(name) != bayeux.Meta && !isCloudChannel(name) {
 			seen[name], channels = true, append(channels, name)
 		}
@@ -255,8 +255,8 @@ type subscriptionChanges struct {
 	later map[string]string
 }
 
-// beginChanges sets x.changes if any of the messages is a subscribe or an unsubscribe.
-func (x *exchange) beginChanges(messages []bayeux.Message) {
+// beginSubscriptionChanges sets x.changes if any of the messages is a subscribe or an unsubscribe.
+func (x *exchange) beginSubscriptionChanges(messages []bayeux.Message) {
 	last := map[string]string{}
 	for i := range messages {
 		if m := &messages[i]; (m.Channel == bayeux.MetaSubscribe || m.Channel == bayeux.MetaUnsubscribe) && m.ClientID == x.session.id {
@@ -286,7 +286,7 @@ func (x *exchange) beginChanges(messages []bayeux.Message) {
 	}
 }
 
-func (x *exchange) endChanges() {
+func (x *exchange) endSubscriptionChanges() {
 	if x.changes == nil {
 		return
 	}

@@ -84,13 +84,13 @@ func (s *Server) handleFrame(messages []bayeux.Message, k *socket, mayBePeer boo
 		k.switchSession(x.session, messages)
 	}
 	x.handleMessages(messages)
-	if k.hadSession && len(x.replies) == 1 && refusesForGood(&x.replies[0]) {
+	if k.hadSession && len(x.replies) == 1 && isPermanentDenial(&x.replies[0]) {
 		// The token of the upgrade may have expired. On a new socket the client sends a fresh one, or is refused for good.
 		k.askForNewConnection()
 		return
 	}
 	// A client that is told to try again stays on its socket, too, for as long as it takes.
-	k.hadSession = k.hadSession || x.session != nil || len(x.replies) == 1 && x.replies[0].Advice != nil && !refusesForGood(&x.replies[0])
+	k.hadSession = k.hadSession || x.session != nil || len(x.replies) == 1 && x.replies[0].Advice != nil && !isPermanentDenial(&x.replies[0])
 	k.decoder.Limit = s.frameLimit(x.session)
 	switch {
 	case len(x.withHandshake) > 0 && len(x.replies) > 0: // an extension may have suppressed the reply
@@ -99,7 +99,7 @@ func (s *Server) handleFrame(messages []bayeux.Message, k *socket, mayBePeer boo
 		k.queueReplies(x.replies...)
 	}
 	for _, c := range x.connects {
-		s.holdOnSocket(x, c)
+		s.holdConnectOnSocket(x, c)
 	}
 	for _, f := range x.afterReply {
 		f()
@@ -121,14 +121,14 @@ func (k *socket) switchSession(session *session, messages []bayeux.Message) {
 	session.bindSocket(k)
 }
 
-// refusesForGood reports whether reply denies a handshake and advises the client not to try again.
-func refusesForGood(reply *bayeux.Reply) bool {
+// isPermanentDenial reports whether reply denies a handshake and advises the client not to try again.
+func isPermanentDenial(reply *bayeux.Reply) bool {
 	return reply.Channel == bayeux.MetaHandshake && !reply.Successful && reply.Advice != nil && reply.Advice.Reconnect == bayeux.ReconnectNone
 }
 
-// holdOnSocket holds a connect as a heartbeat: messages are pushed meanwhile, and
+// holdConnectOnSocket holds a connect as a heartbeat: messages are pushed meanwhile, and
 // it is answered when its time is over.
-func (s *Server) holdOnSocket(x *exchange, c pendingConnect) {
+func (s *Server) holdConnectOnSocket(x *exchange, c pendingConnect) {
 	if c.reply.Error != "" {
 		if reply, ok := s.runReplyExtensions(c.message, x.session, c.reply); ok {
 			x.sock.queueReplies(reply)
@@ -141,7 +141,7 @@ func (s *Server) holdOnSocket(x *exchange, c pendingConnect) {
 			return
 		}
 	}
-	x.session.answerSocket(x.sock, c)
+	x.session.answerConnectOnSocket(x.sock, c)
 }
 
 // refuseFrame counts a refused frame and closes the socket.

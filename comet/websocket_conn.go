@@ -69,10 +69,10 @@ type socket struct {
 	closeFrame []byte // the close frame, once it is decided; sent last
 	unwritten  bool   // something came since the writer last looked
 
-	stalled     *inFlightWrite // the write that is waiting for buffer space or its next turn, if any
-	timer       *time.Timer    // runs while stalled, and while the client's close frame is awaited
-	unthrottled chan struct{}  // the reading goroutine waits for the replies to leave
-	largest     sentMessage    // written by the writer alone
+	stalled *inFlightWrite // the write that is waiting for buffer space or its next turn, if any
+	timer   *time.Timer    // runs while stalled, and while the client's close frame is awaited
+	resumed chan struct{}  // the reading goroutine waits for the replies to leave
+	largest sentMessage    // written by the writer alone
 
 	writing      bool // the writer is running or scheduled
 	reading      bool // the reader is running or scheduled
@@ -157,7 +157,7 @@ func (k *socket) queueReplies(replies ...bayeux.Reply) {
 func (k *socket) queueFrame(frame []byte) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.writeClosed || k.closeFrame != nil || k.peerClosed && k.throttledLocked() {
+	if k.writeClosed || k.closeFrame != nil || k.peerClosed && k.isReaderPausedLocked() {
 		return
 	}
 	if k.replies == nil {
@@ -204,7 +204,7 @@ func (k *socket) closeSuperseded() {
 	defer k.mu.Unlock()
 	k.session, k.superseded = nil, true
 	k.closeLocked(wsframe.Normal, "session moved")
-	k.interruptLocked()
+	k.interruptWriteLocked()
 }
 
 // abort ends the connection at once.
@@ -217,13 +217,13 @@ func (k *socket) abort() {
 func (k *socket) abortLocked() {
 	k.aborting = true
 	k.closeReadLocked()
-	k.interruptLocked()
+	k.interruptWriteLocked()
 	k.startWriterLocked()
 }
 
-// interruptLocked interrupts a write that is waiting for the client. A blocking writer sets its
+// interruptWriteLocked interrupts a write that is waiting for the client. A blocking writer sets its
 // deadline under the same lock, so it cannot undo the interruption for the current write.
-func (k *socket) interruptLocked() {
+func (k *socket) interruptWriteLocked() {
 	switch {
 	case k.writeClosed:
 	case k.stalled != nil:
@@ -239,14 +239,14 @@ func (k *socket) closeReadLocked() {
 	if k.polled == nil {
 		k.conn.SetReadDeadline(longAgo)
 	}
-	k.unthrottleLocked()
+	k.resumeReaderLocked()
 }
 
-// unthrottleLocked wakes a reader that waits for the replies to leave.
-func (k *socket) unthrottleLocked() {
-	if k.unthrottled != nil {
-		close(k.unthrottled)
-		k.unthrottled = nil
+// resumeReaderLocked wakes a reader that waits for the replies to leave.
+func (k *socket) resumeReaderLocked() {
+	if k.resumed != nil {
+		close(k.resumed)
+		k.resumed = nil
 	}
 }
 
@@ -261,13 +261,13 @@ func (k *socket) isClosing() bool {
 	return k.writeClosed || k.closeFrame != nil
 }
 
-// armLocked registers the events that the socket is waiting for with the poller.
-func (k *socket) armLocked() {
+// armPollerLocked registers the events that the socket is waiting for with the poller.
+func (k *socket) armPollerLocked() {
 	if k.polled == nil || k.closed || k.peerClosed {
 		return
 	}
 	var e netpoll.Events
-	if !k.reading && !k.readClosed && !k.throttledLocked() {
+	if !k.reading && !k.readClosed && !k.isReaderPausedLocked() {
 		e |= netpoll.Readable
 	}
 	if k.stalled != nil {
@@ -288,21 +288,21 @@ func (k *socket) Ready(e netpoll.Events) {
 	}
 	if e&netpoll.Hangup != 0 {
 		k.peerClosed = true
-		k.unthrottleLocked()
+		k.resumeReaderLocked()
 	}
-	if e&(netpoll.Readable|netpoll.Hangup) != 0 && !k.reading && !k.readClosed && (k.peerClosed || !k.throttledLocked()) {
+	if e&(netpoll.Readable|netpoll.Hangup) != 0 && !k.reading && !k.readClosed && (k.peerClosed || !k.isReaderPausedLocked()) {
 		k.reading = true
 		go k.readAvailable()
 	}
 	if e&(netpoll.Writable|netpoll.Hangup) != 0 && k.stalled != nil {
 		k.startWriterLocked()
 	}
-	k.armLocked()
+	k.armPollerLocked()
 }
 
-// writeFailed stops the writer and the reader when writing is no longer possible. If the client closed
+// handleWriteError stops the writer and the reader when writing is no longer possible. If the client closed
 // the connection, its remaining input is read first, because it may give the reason.
-func (k *socket) writeFailed(f *inFlightWrite, why error) {
+func (k *socket) handleWriteError(f *inFlightWrite, why error) {
 	f.endLease()
 	k.recycleWrite(f)
 	k.mu.Lock()
@@ -321,14 +321,14 @@ func (k *socket) awaitCloseLocked() {
 	if !k.readClosed {
 		k.setTimerLocked(closeGrace)
 	}
-	k.unthrottleLocked()
-	k.armLocked()
+	k.resumeReaderLocked()
+	k.armPollerLocked()
 }
 
-// closeFrameSent ends the writer after the close frame. The client's close frame is
+// onCloseFrameSent ends the writer after the close frame. The client's close frame is
 // awaited for a short while: a connection that is closed with something unread is
 // reset, and what was sent may be lost.
-func (k *socket) closeFrameSent() {
+func (k *socket) onCloseFrameSent() {
 	if k.endWriting() {
 		// The client's input can no longer be parsed, so send it EOF at once.
 		if half, ok := k.conn.(interface{ CloseWrite() error }); ok {

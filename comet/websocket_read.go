@@ -47,11 +47,11 @@ func (k *socket) keepReading(full, nothing bool) bool {
 	if nothing {
 		k.peerClosed = false // not EOF after all
 	}
-	if !k.readClosed && (k.peerClosed || full && !k.throttledLocked()) {
+	if !k.readClosed && (k.peerClosed || full && !k.isReaderPausedLocked()) {
 		return true
 	}
 	k.reading = false
-	k.armLocked()
+	k.armPollerLocked()
 	return false
 }
 
@@ -59,7 +59,7 @@ func (k *socket) keepReading(full, nothing bool) bool {
 func (k *socket) readBlocking() {
 	buf := make([]byte, waitChunk)
 	for {
-		k.waitWhileThrottled()
+		k.waitWhileReaderPaused()
 		n, err := k.conn.Read(buf)
 		if !k.handleInput(buf[:n], err) {
 			break
@@ -68,25 +68,25 @@ func (k *socket) readBlocking() {
 	k.closeIfDone()
 }
 
-// waitWhileThrottled blocks while the unsent replies exceed replyLimit, unless the client has hung up.
-func (k *socket) waitWhileThrottled() {
-	if end := k.throttleEnd(); end != nil {
+// waitWhileReaderPaused blocks while the unsent replies exceed replyLimit, unless the client has hung up.
+func (k *socket) waitWhileReaderPaused() {
+	if end := k.readerResumed(); end != nil {
 		<-end
 	}
 }
 
-// throttleEnd returns a channel that is closed when reading may resume, or nil if there is no need to
+// readerResumed returns a channel that is closed when reading may resume, or nil if there is no need to
 // wait.
-func (k *socket) throttleEnd() chan struct{} {
+func (k *socket) readerResumed() chan struct{} {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !k.throttledLocked() || k.readClosed || k.peerClosed {
+	if !k.isReaderPausedLocked() || k.readClosed || k.peerClosed {
 		return nil
 	}
-	if k.unthrottled == nil {
-		k.unthrottled = make(chan struct{})
+	if k.resumed == nil {
+		k.resumed = make(chan struct{})
 	}
-	return k.unthrottled
+	return k.resumed
 }
 
 // handleInput handles what was read, and is false when the reader has ended.
@@ -96,20 +96,20 @@ func (k *socket) handleInput(p []byte, err error) bool {
 		var violation error
 		got, p, violation = k.nextFrame(p)
 		if violation != nil {
-			k.refuseBytes(violation)
+			k.refuseInvalidFrame(violation)
 			break
 		}
 		if got.Op != 0 {
 			k.receiveFrame(got)
 		}
 		if len(p) > 0 {
-			k.waitWhileThrottled() // compressed, one read holds a hundred full messages
+			k.waitWhileReaderPaused() // compressed, one read holds a hundred full messages
 		}
 	}
 	if err == nil || errors.Is(err, netpoll.ErrAgain) {
 		return k.continueReading()
 	}
-	k.readEnded()
+	k.handleEOF()
 	return false
 }
 
@@ -136,9 +136,9 @@ func (k *socket) continueReading() bool {
 	return !k.readClosed
 }
 
-// readEnded stops the reader at EOF. A pending close frame is still sent, whichever side began the
+// handleEOF stops the reader at EOF. A pending close frame is still sent, whichever side began the
 // close.
-func (k *socket) readEnded() {
+func (k *socket) handleEOF() {
 	if session := k.currentSession(); session != nil {
 		session.unbindSocket(k)
 	}
@@ -150,9 +150,9 @@ func (k *socket) readEnded() {
 	}
 }
 
-// refuseBytes answers a framing violation, or a panic of a parser. Further input is discarded until the
+// refuseInvalidFrame answers a framing violation, or a panic of a parser. Further input is discarded until the
 // client closes too.
-func (k *socket) refuseBytes(violation error) {
+func (k *socket) refuseInvalidFrame(violation error) {
 	switch fault, panicked := errors.AsType[*contain.Panic](violation); {
 	case panicked:
 		k.srv.parserPanicked(k.conn.RemoteAddr(), fault)
@@ -195,7 +195,7 @@ func (k *socket) receiveFrame(got wsframe.Message) {
 		k.srv.refuseFrame(k, RefusedBinary, wsframe.Unsupported, "binary messages are not supported")
 	case wsframe.OpText:
 		if fault := k.receiveText(got); fault != nil {
-			k.refuseBytes(fault)
+			k.refuseInvalidFrame(fault)
 		}
 	}
 }

@@ -41,12 +41,12 @@ func (k *socket) Run() {
 			k.yieldFlusher(f)
 			return
 		}
-		if f.isEmpty() && !k.loadNext(f) {
+		if f.isEmpty() && !k.loadNextWrite(f) {
 			k.recycleWrite(f)
 			break
 		}
 		if !k.mayWrite(f) {
-			k.writeFailed(f, nil)
+			k.handleWriteError(f, nil)
 			break
 		}
 		if f.isEmpty() {
@@ -57,13 +57,13 @@ func (k *socket) Run() {
 		if err == nil {
 			if f.last && f.isEmpty() {
 				k.recycleWrite(f)
-				k.closeFrameSent()
+				k.onCloseFrameSent()
 				break
 			}
 			continue
 		}
 		if !errors.Is(err, netpoll.ErrAgain) || f.progress.timeLeft() <= 0 {
-			k.writeFailed(f, err)
+			k.handleWriteError(f, err)
 			break
 		}
 		if k.suspendWrite(f) {
@@ -90,9 +90,9 @@ func (k *socket) takeWrite() *inFlightWrite {
 	return f
 }
 
-// loadNext loads pending data into f. If there is none, it marks the writer as stopped and returns
+// loadNextWrite loads pending data into f. If there is none, it marks the writer as stopped and returns
 // false. Replies are collected before messages are leased, so no reply overtakes an earlier message.
-func (k *socket) loadNext(f *inFlightWrite) bool {
+func (k *socket) loadNextWrite(f *inFlightWrite) bool {
 	if !k.loadReplies(f) {
 		return false
 	}
@@ -142,7 +142,7 @@ func (k *socket) mayWrite(f *inFlightWrite) bool {
 }
 
 // writeState returns the conditions that can stop a write. It also sets a blocking writer's deadline,
-// which a later interruptLocked moves into the past.
+// which a later interruptWriteLocked moves into the past.
 func (k *socket) writeState(f *inFlightWrite) (aborting, moved, retired bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -253,14 +253,14 @@ func (k *socket) advanceWrite(f *inFlightWrite, n int) {
 		n, sent = n-size, sent+1
 	}
 	if sent > 0 {
-		f.framesSent(sent)
+		f.noteFramesSent(sent)
 	}
 	if len(f.messages) > 0 {
 		f.off = n
 		return
 	}
 	if f.replies > 0 && n > 0 {
-		k.repliesSent(min(n, f.replies))
+		k.noteRepliesSent(min(n, f.replies))
 		f.replies -= min(n, f.replies)
 	}
 	f.tail = f.tail[n:]
@@ -269,8 +269,8 @@ func (k *socket) advanceWrite(f *inFlightWrite, n int) {
 	}
 }
 
-// framesSent removes n written frames from the lease.
-func (w *inFlightWrite) framesSent(n int) {
+// noteFramesSent removes n written frames from the lease.
+func (w *inFlightWrite) noteFramesSent(n int) {
 	messages := 0
 	for _, o := range w.messages[:n] {
 		messages += o.numMessages()

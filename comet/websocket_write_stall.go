@@ -13,7 +13,7 @@ func (k *socket) suspendWrite(f *inFlightWrite) bool {
 	f.buf = nil
 	k.stalled, k.writing = f, false
 	k.setTimerLocked(f.timeout())
-	k.armLocked()
+	k.armPollerLocked()
 	return true
 }
 
@@ -31,19 +31,19 @@ func (k *socket) yieldFlusher(f *inFlightWrite) {
 	k.srv.flusher.Schedule(k)
 }
 
-// setTimerLocked schedules timedOut to run after d.
+// setTimerLocked schedules handleTimeout to run after d.
 func (k *socket) setTimerLocked(d time.Duration) {
 	if k.timer == nil {
-		k.timer = time.AfterFunc(d, k.timedOut)
+		k.timer = time.AfterFunc(d, k.handleTimeout)
 	} else {
 		k.timer.Reset(d)
 	}
 }
 
-// timedOut is called when a write has stalled for too long, or the client has not answered a close
+// handleTimeout is called when a write has stalled for too long, or the client has not answered a close
 // frame. A stalled write is tried once more, because the kernel reports a socket as writable only when
 // it has plenty of room.
-func (k *socket) timedOut() {
+func (k *socket) handleTimeout() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	switch {
@@ -57,21 +57,21 @@ func (k *socket) timedOut() {
 	}
 }
 
-// repliesSent records that n bytes of replies were written, and unthrottles the reader if possible.
-func (k *socket) repliesSent(n int) {
+// noteRepliesSent records that n bytes of replies were written, and resumes the reader if possible.
+func (k *socket) noteRepliesSent(n int) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	throttled := k.throttledLocked()
+	throttled := k.isReaderPausedLocked()
 	k.unsent -= n
-	if !throttled || k.throttledLocked() {
+	if !throttled || k.isReaderPausedLocked() {
 		return
 	}
-	k.unthrottleLocked()
-	k.armLocked()
+	k.resumeReaderLocked()
+	k.armPollerLocked()
 }
 
-// throttledLocked reports whether reading is paused because the client is not reading its replies.
-func (k *socket) throttledLocked() bool { return k.unsent > replyLimit && !k.writeClosed }
+// isReaderPausedLocked reports whether reading is paused because the client is not reading its replies.
+func (k *socket) isReaderPausedLocked() bool { return k.unsent > replyLimit && !k.writeClosed }
 
 // writeProgress tracks whether a client reads fast enough: writeChunk bytes, or everything pending, within
 // the write timeout. A deadline renewed on each write would let a client keep its backlog forever by

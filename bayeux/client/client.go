@@ -159,7 +159,7 @@ func (c *Client) Batch(ctx context.Context, reqs []Request) ([]Reply, error) {
 		s = *c.session
 	}
 	c.mu.Unlock()
-	if err := c.positions.takeOrigins(reqs); err != nil {
+	if err := c.positions.applyRequestedOrigins(reqs); err != nil {
 		return nil, err
 	}
 	replies, err := c.sendBatch(ctx, &s, reqs)
@@ -188,7 +188,7 @@ func (c *Client) sendBatch(ctx context.Context, s *session, reqs []Request) ([]R
 		return nil, fmt.Errorf("bayeux client: %w", err)
 	}
 	if limit := max(len(out.body)-added, minPart); len(out.body) > limit {
-		return c.sendParts(ctx, s.conn, msgs, limit)
+		return c.sendInParts(ctx, s.conn, msgs, limit)
 	}
 	return s.conn.exchange(ctx, out, c.cfg.MaxNetworkDelay)
 }

@@ -22,7 +22,7 @@ type positions struct {
 	deferred      map[string]origin      // until the next subscribe
 	given         map[string]resume.Mark // the last in a request's ext
 	unsubscribing map[string]string      // the id of the unsubscribe whose success forgets the position
-	down          bool                   // as the callbacks have been told
+	disconnected  bool                   // as the callbacks have been told
 	requests      *requests              // of the newest session
 }
 
@@ -62,7 +62,7 @@ func (c *Client) ResumeAfter(subscription string, position uint64) {
 func (c *Client) ResumeFrom(places map[string]resume.Place) {
 	for subscription, place := range places {
 		if place.Position > 0 {
-			c.setOrigin(subscription, origin{place: place})
+			c.setResumeOrigin(subscription, origin{place: place})
 		}
 	}
 }
@@ -70,10 +70,10 @@ func (c *Client) ResumeFrom(places map[string]resume.Place) {
 // ResumeSince makes a subscription begin at a time in the past, as far as its messages are kept, and up to a second
 // earlier. It applies to the next subscribe. Without [Config.Durable] it does nothing.
 func (c *Client) ResumeSince(subscription string, since time.Time) {
-	c.setOrigin(subscription, origin{since: since})
+	c.setResumeOrigin(subscription, origin{since: since})
 }
 
-func (c *Client) setOrigin(subscription string, o origin) {
+func (c *Client) setResumeOrigin(subscription string, o origin) {
 	if p := c.positions; p != nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -142,7 +142,7 @@ func (p *positions) addMarks(m *wireMessage, subscriptions []string) {
 		}
 	case bayeux.MetaUnsubscribe:
 		for _, name := range names {
-			if !p.down {
+			if !p.disconnected {
 				p.unsubscribing[name] = m.ID
 			}
 		}

@@ -11,9 +11,9 @@ import (
 // minPart is a size of batch, in bytes, that any server is taken to accept.
 const minPart = 4 << 10
 
-// sendParts halves a batch until its parts are within limit. The client does not know what the server accepts, but a
+// sendInParts halves a batch until its parts are within limit. The client does not know what the server accepts, but a
 // batch that fits without positions must not fail because of them.
-func (c *Client) sendParts(ctx context.Context, l connection, msgs []wireMessage, limit int) ([]Reply, error) {
+func (c *Client) sendInParts(ctx context.Context, l connection, msgs []wireMessage, limit int) ([]Reply, error) {
 	out, err := encodeBatch(msgs...)
 	if err != nil {
 		return nil, err
@@ -22,11 +22,11 @@ func (c *Client) sendParts(ctx context.Context, l connection, msgs []wireMessage
 	switch {
 	case len(out.body) <= limit:
 	case len(msgs) > 1:
-		first, err := c.sendParts(ctx, l, msgs[:len(msgs)/2], limit)
+		first, err := c.sendInParts(ctx, l, msgs[:len(msgs)/2], limit)
 		if err != nil {
 			return nil, err
 		}
-		second, err := c.sendParts(ctx, l, msgs[len(msgs)/2:], limit)
+		second, err := c.sendInParts(ctx, l, msgs[len(msgs)/2:], limit)
 		if err != nil {
 			return nil, err
 		}
@@ -44,7 +44,7 @@ func (c *Client) splitSubscribe(ctx context.Context, l connection, m wireMessage
 	asked := m.Ext.Field(resume.Ext)
 	for _, half := range [][]string{names[:len(names)/2], names[len(names)/2:]} {
 		m.ID, m.Subscription, m.Ext = c.nextID(), half, m.Ext.With(resume.Ext, selectMarks(asked, half))
-		replies, err := c.sendParts(ctx, l, []wireMessage{m}, limit)
+		replies, err := c.sendInParts(ctx, l, []wireMessage{m}, limit)
 		if err != nil || !replies[0].Successful {
 			return replies, err
 		}

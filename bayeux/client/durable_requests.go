@@ -36,19 +36,20 @@ func (p *positions) beginSession() *requests {
 	return p.requests
 }
 
-// queueDown sets positions.down before the callback that is queued next. By then the connection may have changed again.
-func (c *Client) queueDown(down bool) {
+// queueSetDisconnected sets positions.disconnected before the callback that is queued next. By then the connection
+// may have changed again.
+func (c *Client) queueSetDisconnected(disconnected bool) {
 	if p := c.positions; p != nil {
 		c.queueCallback(func() {
 			p.mu.Lock()
 			defer p.mu.Unlock()
-			p.down = down
+			p.disconnected = disconnected
 		})
 	}
 }
 
-// takeOrigins moves the subscriptions of a batch to where the application wants them to begin.
-func (p *positions) takeOrigins(reqs []Request) error {
+// applyRequestedOrigins moves the subscriptions of a batch to where the application wants them to begin.
+func (p *positions) applyRequestedOrigins(reqs []Request) error {
 	if p == nil {
 		return nil
 	}
@@ -63,7 +64,7 @@ func (p *positions) takeOrigins(reqs []Request) error {
 				ended[name] = true
 				continue
 			}
-			p.takeMarkLocked(name, resume.ParseMark(marks.Field(written)))
+			p.applyMarkLocked(name, resume.ParseMark(marks.Field(written)))
 			if o, ok := p.deferred[name]; ok {
 				if p.requests.accepted[name] && !ended[name] {
 					return fmt.Errorf("%s: %w", name, ErrSubscribed)
@@ -81,8 +82,8 @@ func (p *positions) takeOrigins(reqs []Request) error {
 // maxSeconds fits a Duration.
 const maxSeconds = 1 << 31
 
-// takeMarkLocked ignores a mark that is repeated, since OnHandshake sends the same request in each session.
-func (p *positions) takeMarkLocked(name string, m resume.Mark) {
+// applyMarkLocked ignores a mark that is repeated, since OnHandshake sends the same request in each session.
+func (p *positions) applyMarkLocked(name string, m resume.Mark) {
 	switch {
 	case m == p.given[name]:
 		return
@@ -122,7 +123,7 @@ func (r *requests) noteSubscribe(name string, err error) {
 	if err == nil {
 		r.accepted[name] = true
 	}
-	if r.unsubscribePending[name] || isUndecided(err) && !r.accepted[name] {
+	if r.unsubscribePending[name] || isTransientFailure(err) && !r.accepted[name] {
 		r.lacking[name] = true
 	} else {
 		delete(r.lacking, name)
@@ -134,7 +135,7 @@ func (r *requests) noteUnsubscribe(name string, err error) {
 	switch {
 	case err == nil:
 		delete(r.accepted, name)
-	case isUndecided(err) && !errors.Is(err, ErrNoSession) && !errors.Is(err, ErrBusy):
+	case isTransientFailure(err) && !errors.Is(err, ErrNoSession) && !errors.Is(err, ErrBusy):
 		r.unsubscribePending[name] = true
 	}
 }
@@ -148,9 +149,9 @@ func (p *positions) lacksSubscription(r *requests) bool {
 	return len(r.lacking) > 0
 }
 
-// isUndecided reports whether a request has failed on its way, so that the same one may succeed later. A comet whose
+// isTransientFailure reports whether a request has failed on its way, so that the same one may succeed later. A comet whose
 // backend is away ends the session by itself when the subscribe can succeed.
-func isUndecided(err error) bool {
+func isTransientFailure(err error) bool {
 	if e, ok := errors.AsType[*ReplyError](err); ok {
 		switch bayeux.Error(e.Text) { // what a balancer says in a comet's place
 		case bayeux.ErrorSessionUnknown, bayeux.ErrorCometLost, bayeux.ErrorNoComet, bayeux.ErrorTooMany:

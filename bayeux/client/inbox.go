@@ -121,8 +121,8 @@ func (b *inbox) hasRoomLocked(size int) bool {
 	return b.refusing || size == 0 || b.size == 0 || b.size+size <= b.limit
 }
 
-// dropsLocked reports whether e is refused, and counts its message then.
-func (b *inbox) dropsLocked(e event) bool {
+// dropIfRefusedLocked reports whether e is refused, and counts its message then.
+func (b *inbox) dropIfRefusedLocked(e event) bool {
 	if b.refusing && e.msg != nil {
 		b.dropped++
 	}
@@ -130,7 +130,7 @@ func (b *inbox) dropsLocked(e event) bool {
 }
 
 func (b *inbox) appendLocked(e event) {
-	if b.dropsLocked(e) {
+	if b.dropIfRefusedLocked(e) {
 		return
 	}
 	b.events = append(b.events, e)
@@ -165,7 +165,7 @@ func (b *inbox) tryTake() (e event, ok, closed bool) {
 		b.events = b.events[1:]
 		b.size -= e.size()
 		trySignal(b.room)
-		if !b.dropsLocked(e) {
+		if !b.dropIfRefusedLocked(e) {
 			if e.msg != nil {
 				b.received++
 			}

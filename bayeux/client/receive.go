@@ -131,7 +131,7 @@ func (c *Client) establishSession(l connection, reply Reply) {
 	c.session = s
 	c.mu.Unlock()
 	c.handshakes.Add(1)
-	c.queueDown(false)
+	c.queueSetDisconnected(false)
 	c.queueCallback(func() {
 		if c.cfg.OnHandshake != nil {
 			c.cfg.OnHandshake(reply)

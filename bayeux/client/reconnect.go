@@ -195,11 +195,11 @@ const (
 	fallbackForGood                 // another transport for good
 )
 
-// afterDial chooses the fallback. CometD's clients abandon WebSocket for good if the first attempt
+// fallbackAfterDial chooses the fallback. CometD's clients abandon WebSocket for good if the first attempt
 // fails. Here only an outright refusal does that, because an unreachable server or a gateway without a
 // backend says nothing about WebSocket support. Once a WebSocket has opened, there is no fallback, as
 // with CometD's stickyReconnect.
-func afterDial(err error, openedBefore bool) fallback {
+func fallbackAfterDial(err error, openedBefore bool) fallback {
 	var dial *dialError
 	if openedBefore || !errors.As(err, &dial) || !dial.reached {
 		return fallbackNone

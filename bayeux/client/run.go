@@ -76,7 +76,7 @@ func (r *runner) handshake(ctx context.Context) decision {
 		if err = r.ensureConn(ctx, t); err == nil {
 			return r.handshakeOver(ctx, usable[i:])
 		}
-		way := afterDial(err, r.opened)
+		way := fallbackAfterDial(err, r.opened)
 		if way == fallbackNone || ctx.Err() != nil {
 			return r.backoff.afterHandshake(nil, err, r.failures)
 		}
@@ -180,7 +180,7 @@ func (r *runner) connect(ctx context.Context) decision {
 		r.failures = failures{}
 		if !r.up {
 			r.up = true
-			r.c.queueDown(false)
+			r.c.queueSetDisconnected(false)
 			if tell := r.c.cfg.OnConnect; tell != nil {
 				r.c.queueCallback(tell)
 			}
@@ -262,7 +262,7 @@ func (r *runner) connectionLost(err error) {
 		return
 	}
 	r.up = false
-	r.c.queueDown(true)
+	r.c.queueSetDisconnected(true)
 	r.c.breaks.Add(1)
 	r.log.Info("bayeux client: connection broke", zap.Error(err))
 	if tell := r.c.cfg.OnBreak; tell != nil {
@@ -280,7 +280,7 @@ func (r *runner) sessionLost(err error) {
 	if s == nil {
 		return
 	}
-	r.c.queueDown(true)
+	r.c.queueSetDisconnected(true)
 	r.log.Info("bayeux client: session is over", zap.String("session", shortID(s.id)), zap.Error(err))
 	if tell := r.c.cfg.OnDisconnect; tell != nil {
 		r.c.queueCallback(func() { tell(err) })

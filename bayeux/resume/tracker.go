@@ -107,7 +107,7 @@ func (t *Tracker) Unsubscribe(subscription string) {
 // Connect returns the extension's value for a connect. It is empty if there is nothing to say. Positions that find no
 // room come first in the next one.
 func (t *Tracker) Connect() bayeux.RawJSON {
-	t.past = slices.DeleteFunc(t.past, func(s seenRange) bool { return !t.anyBehind(s.name, s.position) })
+	t.past = slices.DeleteFunc(t.past, func(s seenRange) bool { return !t.anyOverlappingBehind(s.name, s.position) })
 	var marks Marks
 	t.due, t.named = append(slices.DeleteFunc(t.named, func(p *place) bool { return p.due }), t.due...), nil
 	for _, p := range t.due {
@@ -127,8 +127,8 @@ func (t *Tracker) Connect() bayeux.RawJSON {
 	return marks.JSON()
 }
 
-// anyBehind reports whether a subscription that shares channels with name has yet to reach a position.
-func (t *Tracker) anyBehind(name string, position uint64) bool {
+// anyOverlappingBehind reports whether a subscription that shares channels with name has yet to reach a position.
+func (t *Tracker) anyOverlappingBehind(name string, position uint64) bool {
 	for _, p := range t.places {
 		if p.position < position && (bayeux.Covers(p.name, name) || bayeux.Covers(name, p.name)) {
 			return true
@@ -139,7 +139,7 @@ func (t *Tracker) anyBehind(name string, position uint64) bool {
 
 // rememberRange keeps a stretch, if its messages may come again.
 func (t *Tracker) rememberRange(s seenRange) {
-	if s.start < s.position && t.anyBehind(s.name, s.position) {
+	if s.start < s.position && t.anyOverlappingBehind(s.name, s.position) {
 		t.past = append(t.past, s)
 	}
 }
@@ -160,7 +160,7 @@ func (t *Tracker) restartAt(p *place, position uint64) {
 func (t *Tracker) Receive(m *bayeux.Message) (pass bool, gaps []Gap) {
 	marks := m.ExtField(Ext)
 	if m.Channel == bayeux.MetaSubscribe && m.Successful {
-		gaps = t.forgetUnmarked(m.Subscription, marks)
+		gaps = t.forgetNonDurable(m.Subscription, marks)
 	}
 	if m.Channel == bayeux.MetaConnect && m.Successful {
 		t.named = nil
@@ -189,8 +189,8 @@ func (t *Tracker) Receive(m *bayeux.Message) (pass bool, gaps []Gap) {
 	return pass, gaps
 }
 
-// forgetUnmarked handles the subscriptions that a server has accepted without calling them durable.
-func (t *Tracker) forgetUnmarked(subscriptions, marks bayeux.RawJSON) (gaps []Gap) {
+// forgetNonDurable handles the subscriptions that a server has accepted without calling them durable.
+func (t *Tracker) forgetNonDurable(subscriptions, marks bayeux.RawJSON) (gaps []Gap) {
 	names, _ := subscriptions.Strings()
 	for _, name := range names {
 		name = bayeux.CleanChannel(name)
@@ -207,7 +207,7 @@ func (t *Tracker) forgetUnmarked(subscriptions, marks bayeux.RawJSON) (gaps []Ga
 // recordMessage notes a message that names the subscription p, and reports whether it is new. One that was on its way during an
 // unsubscribe names a subscription that has ended or begun anew, and the comet does not send it again for the others.
 func (t *Tracker) recordMessage(p *place, channel string, position uint64) (isNew bool) {
-	isNew = (p == nil || p.position < position || t.anyBehind(channel, position)) && !t.isDuplicate(channel, position)
+	isNew = (p == nil || p.position < position || t.anyOverlappingBehind(channel, position)) && !t.isDuplicate(channel, position)
 	if p != nil {
 		if p.position == 0 {
 			p.start = position - 1

@@ -142,7 +142,7 @@ func (c *Cloud) Run(ctx context.Context) error {
 			l.cancel = cancel
 			links.Go(func() { l.run(lctx) })
 		})
-		c.dropSessions()
+		c.dropReplacedSessions()
 		if known {
 			c.checkReady()
 		}
@@ -154,7 +154,7 @@ func (c *Cloud) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			c.beginShutdown()
 			links.Wait()
-			c.dropSessions()
+			c.dropReplacedSessions()
 			return nil
 		case v, ok := <-views:
 			if !ok {
@@ -185,9 +185,9 @@ func (c *Cloud) wakeRun() {
 	}
 }
 
-// dropSessions ends the sessions of replaced peers. Run does this because the comet may hold locks at
+// dropReplacedSessions ends the sessions of replaced peers. Run does this because the comet may hold locks at
 // the point where a replacement is detected.
-func (c *Cloud) dropSessions() {
+func (c *Cloud) dropReplacedSessions() {
 	c.mu.Lock()
 	ids := c.sessionsToDrop
 	c.sessionsToDrop = nil

@@ -189,8 +189,8 @@ func (c *Cloud) updateMembers(heard string) {
 	}
 }
 
-// notifyObserve calls OnObserve for the comet with that ID, if it is a member.
-func (c *Cloud) notifyObserve(id string) {
+// notifyResubscribing calls OnObserve for the comet with that ID, if it is a member.
+func (c *Cloud) notifyResubscribing(id string) {
 	cs := c.components
 	cs.mu.Lock()
 	defer cs.mu.Unlock()

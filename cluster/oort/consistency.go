@@ -32,7 +32,7 @@ func (c *Cloud) consistencyCheck() error {
 		}
 	}
 	for channel, w := range c.confirmWaits {
-		if w.waiting <= 0 || c.isConfirmed(channel) {
+		if w.waiting <= 0 || c.isSubscriptionConfirmed(channel) {
 			wrong("%d wait for %s, which is confirmed", w.waiting, channel)
 		}
 	}

@@ -87,7 +87,7 @@ func (l *link) markDirty(channel string, wanted bool) {
 func (c *Cloud) Confirmed(ctx context.Context, channel string) {
 	channel = bayeux.CleanChannel(channel)
 	c.mu.Lock()
-	if c.isConfirmed(channel) {
+	if c.isSubscriptionConfirmed(channel) {
 		c.mu.Unlock()
 		return
 	}
@@ -136,8 +136,8 @@ func (l *link) delaysSubscribe(channel string) bool {
 	return l.state.isConnected() && l.peerID != "" && !l.late && m != subscriptionConfirmed && m != subscriptionDenied
 }
 
-// isConfirmed reports whether nobody need wait for channel. The lock is held.
-func (c *Cloud) isConfirmed(channel string) bool {
+// isSubscriptionConfirmed reports whether nobody need wait for channel. The lock is held.
+func (c *Cloud) isSubscriptionConfirmed(channel string) bool {
 	if c.interests[channel] == nil || c.closing {
 		return true
 	}
@@ -151,7 +151,7 @@ func (c *Cloud) isConfirmed(channel string) bool {
 
 // releaseWaiters releases the waiters for channel, if it is confirmed. The lock is held.
 func (c *Cloud) releaseWaiters(channel string) {
-	if g := c.confirmWaits[channel]; g != nil && c.isConfirmed(channel) {
+	if g := c.confirmWaits[channel]; g != nil && c.isSubscriptionConfirmed(channel) {
 		close(g.done)
 		delete(c.confirmWaits, channel)
 	}

@@ -37,7 +37,7 @@ func (l *link) sendPending(ctx context.Context, cl *client.Client) bool {
 			return true
 		}
 		if t.join && (len(t.renewals) == 0 || !cl.Resumes()) {
-			l.cloud.notifyObserve(t.peerID)
+			l.cloud.notifyResubscribing(t.peerID)
 			t.requests = append(t.renewals, t.requests...)
 		}
 		var last bool
@@ -61,7 +61,7 @@ func (c *Cloud) nextTask(l *link) task {
 	defer c.mu.Unlock()
 	switch l.state {
 	case Joining:
-		renewals := l.renewalRequests() // before joinBatch adds to the subscriptions
+		renewals := l.resubscribeRequests() // before joinBatch adds to the subscriptions
 		return task{session: l.session, peerID: l.peerID, requests: c.joinBatch(l), join: true, renewals: renewals}
 	case Joined:
 		return task{session: l.session, requests: append(c.takeSubscriptionChanges(l), l.takeRejoin()...)}
@@ -69,9 +69,9 @@ func (c *Cloud) nextTask(l *link) task {
 	return task{}
 }
 
-// renewalRequests unsubscribes from the components' channels and subscribes again, because the peer's components send their
+// resubscribeRequests unsubscribes from the components' channels and subscribes again, because the peer's components send their
 // state only for a new subscription. The lock is held.
-func (l *link) renewalRequests() (reqs []client.Request) {
+func (l *link) resubscribeRequests() (reqs []client.Request) {
 	for ch := range l.subscriptions {
 		if isClusterChannel(ch) && l.cloud.interests[ch] != nil {
 			reqs = append(reqs, client.UnsubscribeRequest(ch), client.SubscribeRequest(ch))

@@ -147,11 +147,11 @@ func (l *link) runClient(parent context.Context) {
 	done := make(chan error, 1)
 	go func() { done <- cl.Run(ctx) }()
 	var look <-chan time.Time
-	if c.storeReport() != "" {
+	if c.encodeStoreReport() != "" {
 		look = time.Tick(reportPeriod)
 	}
 	for ended := false; !ended; {
-		l.reportStore(ctx, cl)
+		l.sendStoreReport(ctx, cl)
 		var retry <-chan time.Time
 		if !l.sendPending(ctx, cl) {
 			retry = time.After(c.cfg.JoinRetry)
@@ -213,7 +213,7 @@ func (l *link) clientConfig() client.Config {
 	cfg.BackoffMin, cfg.BackoffMax = l.cloud.cfg.MinBackoff, l.cloud.cfg.MaxBackoff
 	cfg.DisconnectTimeout = l.cloud.cfg.LeaveTimeout
 	cfg.HandshakeExt = func() bayeux.RawJSON {
-		report := l.cloud.storeReport()
+		report := l.cloud.encodeStoreReport()
 		l.cloud.mu.Lock()
 		defer l.cloud.mu.Unlock()
 		l.handshakeSent = time.Now()

@@ -70,7 +70,7 @@ func (c *Cloud) reconcileLinks(start func(*link)) time.Duration {
 			if l.cancel == nil {
 				start(l)
 			}
-			for _, d := range []time.Duration{until, c.promptLinkBack(l, now), c.warnUnjoined(l, now)} {
+			for _, d := range []time.Duration{until, c.requestReverseLink(l, now), c.warnUnjoined(l, now)} {
 				if d > 0 && (next == 0 || d < next) {
 					next = d
 				}
@@ -211,10 +211,10 @@ func (c *Cloud) announcePeersPeriodically(ctx context.Context) {
 	}
 }
 
-// promptLinkBack repeats the handshake with a server that answers but has no link to this comet, since a handshake is what
+// requestReverseLink repeats the handshake with a server that answers but has no link to this comet, since a handshake is what
 // makes CometD dial. It returns when to check again (0: never). The lock is held.
-func (c *Cloud) promptLinkBack(l *link, now time.Time) time.Duration {
-	due := l.promptDue()
+func (c *Cloud) requestReverseLink(l *link, now time.Time) time.Duration {
+	due := l.nextReverseLinkRequest()
 	if due.IsZero() {
 		return 0
 	}
@@ -227,8 +227,8 @@ func (c *Cloud) promptLinkBack(l *link, now time.Time) time.Duration {
 	return 0
 }
 
-// promptDue returns when to repeat the handshake, or zero if there is no reason to. The lock is held.
-func (l *link) promptDue() time.Time {
+// nextReverseLinkRequest returns when to repeat the handshake, or zero if there is no reason to. The lock is held.
+func (l *link) nextReverseLinkRequest() time.Time {
 	switch {
 	case l.isHalley: // it dials by itself
 	case !l.state.isConnected(), l.peerID == "", l.cloud.peers[l.peerID] != nil:

@@ -199,7 +199,7 @@ func TestHalleysCometsNeedNoInvitation(t *testing.T) {
 	c.links[urlB].onHandshake(reply)
 	c.handshakeFrom(t, "s1", extOf(urlB, "id-b"))
 	c.PeerGone("s1", true)
-	if due := c.links[urlB].promptDue(); !due.IsZero() {
+	if due := c.links[urlB].nextReverseLinkRequest(); !due.IsZero() {
 		t.Errorf("the link would be ended at %v", due)
 	}
 }

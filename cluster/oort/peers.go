@@ -181,7 +181,7 @@ func (c *Cloud) handlePeerList(sessionID string, data bayeux.RawJSON) {
 // PeerGone reports that the session of a peer has ended, by its goodbye or because it was silent
 // for too long. As in CometD, the link to a comet that has said goodbye is closed, unless the
 // configuration or the cluster names that comet. The link to a silent one is kept, since it may
-// return. See also promptLinkBack.
+// return. See also requestReverseLink.
 func (c *Cloud) PeerGone(sessionID string, disconnected bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -63,7 +63,7 @@ func TestNewerSessionOfOneIncarnationStands(t *testing.T) {
 	c.handshakeFrom(t, "s1", extOf(urlB, "id-b"))
 	c.PeerMessage("s1", &bayeux.Message{Channel: channelJoin, Data: mustJSON(joinData{"id-b", urlB})})
 	c.handshakeFrom(t, "s2", extOf(urlB, "id-b"))
-	c.dropSessions()
+	c.dropReplacedSessions()
 	equal(t, "dropped", f.dropped, []string{"s1"})
 	if p := c.peers["id-b"]; p.session != "s2" || !p.joined {
 		t.Errorf("peer is %+v", *p)
@@ -81,7 +81,7 @@ func TestRestartedPeerReplacesTheOld(t *testing.T) {
 	aborted := false
 	l.cancelClient = func() { aborted = true }
 	c.handshakeFrom(t, "s2", extOf(urlB, "new"))
-	c.dropSessions()
+	c.dropReplacedSessions()
 	equal(t, "dropped", f.dropped, []string{"s1"})
 	if c.peers["old"] != nil || c.peers["new"] == nil {
 		t.Errorf("peers: %v", c.peers)

@@ -53,28 +53,28 @@ func (c *Cloud) maintainStanding(ctx context.Context) {
 			continue // it is not in the gossip yet, or moves its clients anyway
 		}
 		// Time is counted in ticks, so that a comet that was frozen gets its time to link again.
-		was := steppedBack(v.standing)
+		was := isOutOfService(v.standing)
 		rivals := c.cometsReachingStore(view, unlinked)
 		v = decideStanding(v, self, unlinked, period, patience, rivals...)
-		if was && !steppedBack(v.standing) {
+		if was && !isOutOfService(v.standing) {
 			comeBack() // before anybody is told that it takes clients
 		}
 		members.SetStanding(v.standing, self.Links, self.Inbound)
 		lasted = c.warnMissingLinks(gaps, lasted)
-		r := &linkReport{cutOff: steppedBack(v.standing), noStore: len(rivals) > 0, missing: gaps}
+		r := &linkReport{cutOff: isOutOfService(v.standing), noStore: len(rivals) > 0, missing: gaps}
 		c.report.Store(r)
 		switch {
 		case r.cutOff && !was:
 			c.log.Error("stepping back: this comet takes no clients while it is cut off", zap.Stringer("cause", r))
-			comeBack = c.stepBack(ctx, comet)
+			comeBack = c.suspendService(ctx, comet)
 		case was && !r.cutOff:
 			c.log.Info("serving again: this comet is no longer cut off", zap.Int("links", self.Links))
 		}
 	}
 }
 
-// stepBack keeps the comet out of service until comeBack is called.
-func (c *Cloud) stepBack(ctx context.Context, comet standingComet) (comeBack func()) {
+// suspendService keeps the comet out of service until comeBack is called.
+func (c *Cloud) suspendService(ctx context.Context, comet standingComet) (comeBack func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var away sync.WaitGroup
 	away.Go(func() { comet.StepBack(ctx, func() string { return c.report.Load().String() }) })

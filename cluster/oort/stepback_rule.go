@@ -51,7 +51,7 @@ func decideStanding(v verdict, self cluster.Node, unlinked []cluster.Node, elaps
 		// Only for one that serves already, so that somebody is always left.
 		overdue = overdue || since >= patience && n.Standing == cluster.Serving
 	}
-	out := steppedBack(v.standing)
+	out := isOutOfService(v.standing)
 	switch {
 	case overdue, out && len(next.yieldingFor) > 0:
 		next.standing = cluster.CutOff
@@ -67,7 +67,7 @@ func decideStanding(v verdict, self cluster.Node, unlinked []cluster.Node, elaps
 	return next
 }
 
-func steppedBack(s cluster.Standing) bool { return s == cluster.CutOff || s == cluster.Returning }
+func isOutOfService(s cluster.Standing) bool { return s == cluster.CutOff || s == cluster.Returning }
 
 // outranks reports whether a stays when a and b have no link. Among equals it prefers the one that can be
 // dialled: balancers may not reach the other either, and then nobody would serve. Next it prefers the one that
@@ -79,8 +79,8 @@ func outranks(a, b *cluster.Node) bool {
 	if a.Inbound != b.Inbound {
 		return a.Inbound > b.Inbound
 	}
-	if steppedBack(a.Standing) != steppedBack(b.Standing) {
-		return steppedBack(b.Standing)
+	if isOutOfService(a.Standing) != isOutOfService(b.Standing) {
+		return isOutOfService(b.Standing)
 	}
 	return cmp.Or(a.Started.Compare(b.Started), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Tag, b.Tag)) < 0
 }

@@ -109,7 +109,7 @@ func (m *model) rewire(chance float64) {
 
 func (m *model) serving() (comets []int) {
 	for i, v := range m.verdicts {
-		if !steppedBack(v.standing) {
+		if !isOutOfService(v.standing) {
 			comets = append(comets, i)
 		}
 	}
@@ -133,7 +133,7 @@ func (m *model) run(d time.Duration) (changes int, err error) {
 				}
 			}
 			m.verdicts[i] = decideStanding(m.verdicts[i], *self, unlinked, look, defaultStepBackAfter)
-			if steppedBack(m.verdicts[i].standing) != steppedBack(self.Standing) {
+			if isOutOfService(m.verdicts[i].standing) != isOutOfService(self.Standing) {
 				each[i]++
 			}
 			self.Standing = m.verdicts[i].standing

@@ -13,19 +13,19 @@ import (
 // reportPeriod is how often a link looks whether its comet's report has changed.
 const reportPeriod = 250 * time.Millisecond
 
-// storeReport returns the value of bayeux.ExtStore, or nothing if the comet has no durable channels.
-func (c *Cloud) storeReport() bayeux.RawJSON {
+// encodeStoreReport returns the value of bayeux.ExtStore, or nothing if the comet has no durable channels.
+func (c *Cloud) encodeStoreReport() bayeux.RawJSON {
 	if comet, ok := c.comet.(storeComet); ok {
 		return comet.StoreReport()
 	}
 	return ""
 }
 
-// reportStore sends the comet's report if the peer wants it, and does not have it in this session. Since it takes the same
+// sendStoreReport sends the comet's report if the peer wants it, and does not have it in this session. Since it takes the same
 // way as the handshake, an older report cannot overtake it.
-func (l *link) reportStore(ctx context.Context, cl *client.Client) {
+func (l *link) sendStoreReport(ctx context.Context, cl *client.Client) {
 	c := l.cloud
-	report := c.storeReport()
+	report := c.encodeStoreReport()
 	c.mu.Lock()
 	session, due := l.session, report != "" && l.wantsReport && l.state.isConnected() && l.reported != report
 	c.mu.Unlock()

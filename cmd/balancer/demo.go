@@ -34,7 +34,7 @@ func demoCommand() cli.Command {
 					return r.Err()
 				},
 				Run: func(ctx context.Context, call cli.Call) error {
-					cfg.Out, cfg.Tool = call.Stdout, cometTool()
+					cfg.Out, cfg.Tool = call.Stdout, cometCommandLine()
 					level := cli.LogError
 					if verbose {
 						level = cli.LogInfo
@@ -57,20 +57,20 @@ func addPortHint(err error, listen string) error {
 	return fmt.Errorf("%w: choose another port with --listen, or let the system choose one with --listen %s", err, net.JoinHostPort(host, "0"))
 }
 
-// cometTool returns the command that runs the comet program, judging by how this program was started. It
+// cometCommandLine returns the command that runs the comet program, judging by how this program was started. It
 // appears in hints for the user to copy.
-func cometTool() string {
+func cometCommandLine() string {
 	executable, _ := os.Executable()
 	info, _ := debug.ReadBuildInfo()
 	exists := func(path string) bool { _, err := os.Stat(path); return err == nil }
-	return cometToolOf(os.Args[0], executable, info, exists)
+	return cometCommandLineOf(os.Args[0], executable, info, exists)
 }
 
 // byGoRun matches the paths of programs started by `go run`: a temporary directory or the build
 // cache.
 var byGoRun = regexp.MustCompile(`/go-build\d+/b\d+/exe/[^/]+$|/[0-9a-f]{64}-d/[^/]+$`)
 
-func cometToolOf(called, executable string, info *debug.BuildInfo, exists func(string) bool) string {
+func cometCommandLineOf(called, executable string, info *debug.BuildInfo, exists func(string) bool) string {
 	const name, sources = "comet", "./cmd/comet"
 	if byGoRun.MatchString(filepath.ToSlash(executable)) {
 		switch {

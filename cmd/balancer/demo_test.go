@@ -34,7 +34,7 @@ func TestCometTool(t *testing.T) {
 		{building, building, "command-line-arguments", "", nil, "comet"},
 	} {
 		info := &debug.BuildInfo{Path: c.path, Main: debug.Module{Version: c.version}}
-		got := cometToolOf(c.called, c.executable, info, func(path string) bool { return slices.Contains(c.exists, path) })
+		got := cometCommandLineOf(c.called, c.executable, info, func(path string) bool { return slices.Contains(c.exists, path) })
 		if got != c.want {
 			t.Errorf("%s at %s with %q: %q, want %q", c.called, c.executable, c.exists, got, c.want)
 		}

@@ -26,7 +26,7 @@ func (p *process) addDemoPage() (err error) {
 		c.kill = func(tag string) error { return p.members.current.Load().Kill(tag) }
 	}
 	scheme, at := "http", p.listeners.Listen
-	if at == nil || p.set.listenTLS() {
+	if at == nil || p.set.listenUsesTLS() {
 		scheme = "https"
 	}
 	if at == nil {

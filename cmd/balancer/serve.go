@@ -93,14 +93,14 @@ type process struct {
 // newProcess builds the parts. Apart from listening, nothing runs yet.
 func newProcess(set *settings, log *zap.Logger, level zap.AtomicLevel, events *recent.Lines, call cli.Call, sighup chan os.Signal) (*process, error) {
 	p := &process{set: set, log: log, level: level, serving: make(chan struct{}), offering: make(chan struct{})}
-	if err := p.makeParts(events, call, sighup); err != nil {
+	if err := p.buildComponents(events, call, sighup); err != nil {
 		p.closeListeners()
 		return nil, err
 	}
 	return p, nil
 }
 
-func (p *process) makeParts(events *recent.Lines, call cli.Call, sighup chan os.Signal) (err error) {
+func (p *process) buildComponents(events *recent.Lines, call cli.Call, sighup chan os.Signal) (err error) {
 	if err = p.bindListeners(); err != nil {
 		return err
 	}
@@ -229,7 +229,7 @@ func (p *process) run(ctx context.Context) error {
 // clientListeners returns the listeners for clients.
 func (p *process) clientListeners() (all []balancer.Listener) {
 	if p.listeners.Listen != nil {
-		all = append(all, balancer.Listener{Listener: p.listeners.Listen, TLS: p.set.listenTLS()})
+		all = append(all, balancer.Listener{Listener: p.listeners.Listen, TLS: p.set.listenUsesTLS()})
 	}
 	if p.listeners.TLS != nil {
 		all = append(all, balancer.Listener{Listener: p.listeners.TLS, TLS: true})

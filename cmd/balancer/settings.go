@@ -148,16 +148,16 @@ func (s *settings) check() error {
 	}
 	s.checkTLS(r)
 	if r.Strict() {
-		s.checkContents(r)
+		s.checkFileContents(r)
 	}
 	s.CheckKey(r, s.ExposedAddrs("gossip", "gossip-advertise"))
 	r.Lint("path", func(path string) error { return startup.LintPath(strings.TrimSuffix(path, "/*")) }) // the balancer takes that
 	return r.Err()
 }
 
-// checkContents reports the mistakes in files that a running balancer logs when it reads them. They must not keep it
+// checkFileContents reports the mistakes in files that a running balancer logs when it reads them. They must not keep it
 // from reloading its other settings.
-func (s *settings) checkContents(r *cli.Report) {
+func (s *settings) checkFileContents(r *cli.Report) {
 	b := &s.balancer
 	if b.Discovery.CometsFile != "" {
 		r.Add("comets-file", discovery.CheckFile(b.Discovery.CometsFile))
@@ -168,9 +168,9 @@ func (s *settings) checkContents(r *cli.Report) {
 	r.Add("comet-ca", tlsfiles.AuthoritiesWarnings(b.CometTLS.CAFile))
 }
 
-// listenTLS reports whether --listen uses TLS. It does if there is a certificate and no
+// listenUsesTLS reports whether --listen uses TLS. It does if there is a certificate and no
 // --tls-listen, as in a comet.
-func (s *settings) listenTLS() bool { return s.TLSListen == "" && s.balancer.TLS.Any() }
+func (s *settings) listenUsesTLS() bool { return s.TLSListen == "" && s.balancer.TLS.Any() }
 
 // useKeys applies --keys to the balancer's configuration.
 func (s *settings) useKeys() error {

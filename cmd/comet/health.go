@@ -137,10 +137,10 @@ func checkCloud(ctx context.Context, urls []string, channel string, flags *clien
 	}
 	steps.Wait()
 	var published time.Time
-	for end := time.Now().Add(healthTimeout); len(c.findGaps()) > 0 && time.Now().Before(end); {
+	for end := time.Now().Add(healthTimeout); len(c.findMissedDeliveries()) > 0 && time.Now().Before(end); {
 		if time.Since(published) >= time.Second { // a subscription may reach the other servers after its reply
 			for _, p := range c.liveProbes() {
-				steps.Go(func() { c.publishMark(p) })
+				steps.Go(func() { c.publishProbeMessage(p) })
 			}
 			steps.Wait()
 			published = time.Now()
@@ -190,7 +190,7 @@ func (c *cloudCheck) subscribeProbe(p *probe, clients *sync.WaitGroup) {
 	}
 }
 
-func (c *cloudCheck) publishMark(p *probe) {
+func (c *cloudCheck) publishProbeMessage(p *probe) {
 	p.noteRefusal(p.client.Publish(p.life, c.channel, `{"health":`+bayeux.String(p.mark)+`}`))
 }
 
@@ -208,8 +208,8 @@ func (c *cloudCheck) liveProbes() []*probe {
 	return slices.DeleteFunc(slices.Clone(c.probes), func(p *probe) bool { return p.life.Err() != nil })
 }
 
-// findGaps says which server has not heard which. Those that have failed are left out.
-func (c *cloudCheck) findGaps() (gaps []error) {
+// findMissedDeliveries says which server has not heard which. Those that have failed are left out.
+func (c *cloudCheck) findMissedDeliveries() (gaps []error) {
 	live := c.liveProbes()
 	for _, p := range live {
 		var unheard []string
@@ -231,7 +231,7 @@ func (c *cloudCheck) findGaps() (gaps []error) {
 }
 
 func (c *cloudCheck) describeFaults() error {
-	faults := c.findGaps()
+	faults := c.findMissedDeliveries()
 	for _, p := range c.probes {
 		if err := c.flags.explainError(p.url, context.Cause(p.life)); err != nil {
 			faults = append(faults, fmt.Errorf("%s: %s", redact.URL(p.url), escape.Text(err.Error())))

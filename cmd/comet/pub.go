@@ -24,7 +24,7 @@ func pubCommand(stdin io.Reader) cli.Command {
 		MinArgs: 3,
 		MaxArgs: 3,
 		Declare: func(s *cli.Settings) cli.Action {
-			flags := declareTool(s, "How long publishing may take.")
+			flags := declareToolFlags(s, "How long publishing may take.")
 			var user string
 			var caller apiCaller
 			s.String(&user, "user", "NAME", "Send the message only to this user's sessions, through the HTTP API.").NoEnv()

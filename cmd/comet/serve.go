@@ -34,7 +34,7 @@ func serveCommand() cli.Command {
 			return cli.Action{Check: set.check, Run: func(ctx context.Context, call cli.Call) error {
 				log, level := set.Log(call.Stderr, "comet")
 				defer log.Sync()
-				defer ignoreHangups(log)()
+				defer ignoreSIGHUP(log)()
 				closeStore, err := set.openStore(log)
 				if err != nil {
 					return err
@@ -124,9 +124,9 @@ func watchAddress(ctx context.Context, found hostaddr.Watcher, log *zap.Logger) 
 	return errMoved
 }
 
-// ignoreHangups logs SIGHUP until stop is called. Whoever sends it expects a reload, as from a balancer, and by default
+// ignoreSIGHUP logs SIGHUP until stop is called. Whoever sends it expects a reload, as from a balancer, and by default
 // it would kill the process.
-func ignoreHangups(log *zap.Logger) (stop func()) {
+func ignoreSIGHUP(log *zap.Logger) (stop func()) {
 	hangups, ended := make(chan os.Signal, 1), make(chan struct{})
 	signal.Notify(hangups, syscall.SIGHUP)
 	go func() {

@@ -30,10 +30,10 @@ func declareDurable(s *cli.Settings, set *settings) {
 	s.String(&st.dir, "store-dir", "DIR", "Directory for a store inside this comet. Only for a comet that serves alone.")
 	s.Duration(&st.cfg.MaxAge, "store-max-age", "How long the store keeps a message. It can stay on the disk for longer.")
 	s.Bytes(&st.maxBytes, "store-max-bytes", "How much the store keeps. The oldest messages make room.")
-	declareOwnNATS(s, &st.cfg, &st.ca)
+	declareExternalNATS(s, &st.cfg, &st.ca)
 }
 
-func declareOwnNATS(s *cli.Settings, cfg *jetstream.Config, ca *string) {
+func declareExternalNATS(s *cli.Settings, cfg *jetstream.Config, ca *string) {
 	s.Path(&cfg.CredentialsFile, "store-credentials", "Credentials file for a NATS of your own.")
 	s.Path(ca, "store-ca", "PEM file with the CAs that sign the certificate of a NATS of your own. Empty uses the system's.")
 }

@@ -95,7 +95,7 @@ func untrimmedSecrets(variable string) []string {
 	for _, other := range others {
 		secrets = append(secrets, before+other+after)
 	}
-	return append(secrets, markedSecret(variable)...)
+	return append(secrets, secretWithBOM(variable)...)
 }
 
 // ownURLs returns the URL at which other comets reach the bound address, and then its aliases.

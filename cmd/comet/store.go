@@ -47,7 +47,7 @@ func storeCommand() cli.Command {
 				Run: func(ctx context.Context, call cli.Call) error {
 					n.cfg.Log, n.level = cli.NewLoggerAt(call.Stderr, *level, *format)
 					defer n.cfg.Log.Sync()
-					defer ignoreHangups(n.cfg.Log)()
+					defer ignoreSIGHUP(n.cfg.Log)()
 					return n.run(ctx)
 				},
 			}
@@ -92,12 +92,12 @@ func declareStoreNode(s *cli.Settings) *storeNode {
 // storeSecrets returns the secrets of a store and its comets, for a value of HALLEY_OORT_SECRET.
 func storeSecrets(list string, source *cli.Settings) []string {
 	first, others := oort.ParseSecrets(cmp.Or(list, perimeter.LoopbackSecret))
-	return append(append(others, first), markedSecret(source.Untrimmed("oort-secret"))...)
+	return append(append(others, first), secretWithBOM(source.Untrimmed("oort-secret"))...)
 }
 
-// markedSecret returns the first secret of a variable that begins with a byte order mark, as earlier releases read it:
+// secretWithBOM returns the first secret of a variable that begins with a byte order mark, as earlier releases read it:
 // with the mark. For any other variable it returns none.
-func markedSecret(variable string) []string {
+func secretWithBOM(variable string) []string {
 	if !strings.HasPrefix(variable, "\ufeff") {
 		return nil
 	}

@@ -25,7 +25,7 @@ func storeRestoreCommand() cli.Command {
 		Declare: func(s *cli.Settings) cli.Action {
 			cfg, secret, ca := jetstream.DefaultConfig(), "", ""
 			s.Secret(&secret, "oort-secret", "Secret of the cloud, for a URL.")
-			declareOwnNATS(s, &cfg, &ca)
+			declareExternalNATS(s, &cfg, &ca)
 			level, format := s.Log(), s.LogFormat()
 			return cli.Action{Run: func(ctx context.Context, call cli.Call) (err error) {
 				cfg.Log, _ = cli.NewLoggerAt(call.Stderr, *level, *format)

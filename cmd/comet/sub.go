@@ -26,7 +26,7 @@ func subCommand() cli.Command {
 		MinArgs: 2,
 		MaxArgs: -1,
 		Declare: func(s *cli.Settings) cli.Action {
-			flags := declareTool(s, "How long the first subscription may take. Once subscribed, sub keeps trying to reconnect if the connection is lost, and continues durable channels where it left off.")
+			flags := declareToolFlags(s, "How long the first subscription may take. Once subscribed, sub keeps trying to reconnect if the connection is lost, and continues durable channels where it left off.")
 			var since time.Duration
 			s.Duration(&since, "since", "Begin this long ago, as far as messages are kept. The channels must be durable.").NoEnv()
 			check := func() error {

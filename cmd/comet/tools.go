@@ -22,7 +22,7 @@ type toolFlags struct {
 // auto selects the transports of client.DefaultConfig.
 const auto client.Transport = "auto"
 
-func declareTool(s *cli.Settings, timeoutUsage string) *toolFlags {
+func declareToolFlags(s *cli.Settings, timeoutUsage string) *toolFlags {
 	f := &toolFlags{transport: auto, timeout: 10 * time.Second}
 	cli.Enum(s, &f.transport, "transport", []client.Transport{auto, client.WebSocket, client.LongPolling},
 		"Transport to use. auto is WebSocket, or long-polling if that does not work.").NoEnv()

@@ -42,7 +42,7 @@ func textOf(value any) (string, bool) {
 	return "", false
 }
 
-func holdAll(conditions []Condition, claims Claims) bool {
+func allConditionsHold(conditions []Condition, claims Claims) bool {
 	for _, c := range conditions {
 		if !c.holds(claims) {
 			return false

@@ -138,11 +138,11 @@ func (c *Config) Warnings() error {
 	var errs invalid.Errors
 	for _, f := range c.keyFiles() {
 		if v, err := loadKeys(c, f); err == nil {
-			errs.Add(f.setting, inFile(f.path, v.warnings()))
+			errs.Add(f.setting, prefixWithFile(f.path, v.warnings()))
 		}
 	}
 	if rules, err := c.loadRules(); err == nil {
-		errs.Add("rules-file", inFile(c.RulesFile, errors.Join(rules.warnings...)))
+		errs.Add("rules-file", prefixWithFile(c.RulesFile, errors.Join(rules.warnings...)))
 	}
 	return errs.Err()
 }

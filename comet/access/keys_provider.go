@@ -113,7 +113,7 @@ func (p *Policy) fetchKeys(ctx context.Context) {
 			r.succeeded.Add(1)
 			if v := p.verifier.Load(); changed || failing {
 				log.Info("got the provider's keys", zap.Int("keys", len(v.keys)))
-				p.logSkipped(v.skipped)
+				p.logSkippedKeys(v.skipped)
 			}
 		}
 		failing = err != nil
@@ -147,7 +147,7 @@ func (p *Policy) refreshKeys(ctx context.Context) (changed bool, err error) {
 	changed, r.last = !bytes.Equal(data, r.last), data
 	v, err := p.cfg.parseVerifier(keyFile{read: readPublishedJWKS}, data)
 	if err != nil {
-		p.verifier.Store(withoutKeys()) // the provider has withdrawn those that we had
+		p.verifier.Store(newKeylessVerifier()) // the provider has withdrawn those that we had
 		return changed, fmt.Errorf("the key set is unusable: %w", err)
 	}
 	v.fetch = number

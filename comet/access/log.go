@@ -40,20 +40,20 @@ func (p *Policy) logRefusedOperation(s *comet.Session, op Operation, channel str
 		p.userField(ClaimsOf(s)), zap.Stringer("client", s.ClientAddr()), zap.Stringer("remote", s.RemoteAddr()), hint)
 }
 
-// logUnfitClaim warns when a session begins, because a subscribe to an invalid name never reaches the policy.
-func (p *Policy) logUnfitClaim(s *comet.Session, limit *loglimit.Limiter) {
+// logUnusableClaim warns when a session begins, because a subscribe to an invalid name never reaches the policy.
+func (p *Policy) logUnusableClaim(s *comet.Session, limit *loglimit.Limiter) {
 	rules, claims := p.rules.Load(), ClaimsOf(s)
 	if rules == nil || claims == nil {
 		return
 	}
-	if hint := rules.explainUnfit(claims); hint != "" {
+	if hint := rules.explainUnusableClaim(claims); hint != "" {
 		limit.Log(p.log, zap.WarnLevel, "a user has no channel, because a claim cannot be a segment", p.userField(claims), zap.String("hint", hint))
 	}
 }
 
 func (p *Policy) logKeyWarnings(v *verifier, f keyFile) {
 	if err := v.warnings(); err != nil {
-		p.log.Warn("the key is used, but may have a mistake", zap.Error(inFile(f.path, err)))
+		p.log.Warn("the key is used, but may have a mistake", zap.Error(prefixWithFile(f.path, err)))
 	}
 }
 

@@ -58,13 +58,13 @@ func New(cfg Config) (*Policy, error) {
 		if err != nil {
 			return nil, fmt.Errorf("access: jwt-jwks-file: %w", err)
 		}
-		p.verifier.Store(withoutKeys())
+		p.verifier.Store(newKeylessVerifier())
 	} else if files := cfg.keyFiles(); len(files) > 0 {
 		p.keyFile = filewatch.New(func(contents [][]byte) error {
 			v, err := p.cfg.parseVerifier(files[0], contents[0])
 			if err == nil {
 				p.verifier.Store(v)
-				p.logSkipped(v.skipped)
+				p.logSkippedKeys(v.skipped)
 				p.logKeyWarnings(v, files[0])
 			}
 			return err
@@ -79,7 +79,7 @@ func New(cfg Config) (*Policy, error) {
 			if err == nil {
 				p.rules.Store(r)
 				for _, w := range r.warnings {
-					p.log.Warn("the rules are used, but have a mistake", zap.Error(inFile(cfg.RulesFile, w)))
+					p.log.Warn("the rules are used, but have a mistake", zap.Error(prefixWithFile(cfg.RulesFile, w)))
 				}
 			}
 			return err
@@ -91,8 +91,8 @@ func New(cfg Config) (*Policy, error) {
 	return p, nil
 }
 
-// logSkipped names the first of the keys that cannot be used.
-func (p *Policy) logSkipped(skipped []error) {
+// logSkippedKeys names the first of the keys that cannot be used.
+func (p *Policy) logSkippedKeys(skipped []error) {
 	if len(skipped) > 0 {
 		p.log.Warn("keys that cannot be used are skipped; tokens signed with them are refused",
 			zap.Int("keys", len(skipped)), zap.Errors("reasons", skipped[:min(len(skipped), 5)]))
@@ -106,7 +106,7 @@ func (p *Policy) Install(s *comet.Server) {
 	s.SetPolicy(p)
 	s.AddSessionListener(comet.SessionListener{
 		Added: func(s *comet.Session, _ *comet.Message) {
-			p.logUnfitClaim(s, &p.unfit)
+			p.logUnusableClaim(s, &p.unfit)
 			switch who := identityOf(s); {
 			case who == nil:
 			case who.byCookie:
@@ -137,15 +137,15 @@ func (p *Policy) Run(ctx context.Context) error {
 	if p.provider != nil {
 		files.Go(func() { p.fetchKeys(ctx) })
 	}
-	p.endExpired(ctx)
+	p.endExpiredSessions(ctx)
 	p.logins.close()
 	p.retries.close()
 	files.Wait()
 	return nil
 }
 
-// endExpired checks once a second for sessions whose tokens have expired, and ends them.
-func (p *Policy) endExpired(ctx context.Context) {
+// endExpiredSessions checks once a second for sessions whose tokens have expired, and ends them.
+func (p *Policy) endExpiredSessions(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {

@@ -140,7 +140,7 @@ func (r *Rule) decide(op Operation, channel string, claims Claims) Reason {
 		return NoOperation
 	case r.Who == Anonymous && claims != nil, r.effectiveWho() == Authenticated && claims == nil:
 		return NotWho
-	case missing || !holdAll(r.Claims, claims):
+	case missing || !allConditionsHold(r.Claims, claims):
 		return NoClaim
 	case !slices.Contains(r.Allow, op):
 		return AskBackend

@@ -142,11 +142,11 @@ func (c *Config) loadRules() (*Rules, error) {
 		return nil, err
 	}
 	rules, err := c.parseRules(data)
-	return rules, inFile(c.RulesFile, err)
+	return rules, prefixWithFile(c.RulesFile, err)
 }
 
-// inFile names the file in each mistake.
-func inFile(path string, err error) error {
+// prefixWithFile names the file in each mistake.
+func prefixWithFile(path string, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -176,7 +176,7 @@ func lintRules(rules []Rule) (warnings mistakes) {
 		if !slices.ContainsFunc(rule.segments, func(s segment) bool { return s.hex }) {
 			continue
 		}
-		if j := slices.IndexFunc(rules, func(other Rule) bool { return mixesForms(rule.segments, other.segments) }); j >= 0 {
+		if j := slices.IndexFunc(rules, func(other Rule) bool { return mixesClaimEncodings(rule.segments, other.segments) }); j >= 0 {
 			warnings.add("rule %d: channel: %q has the same prefix as %q in rule %d, so a user named 616e6e could get the channel of ann; "+
 				"use one form, or two prefixes", i+1, rule.Channel, rules[j].Channel, j+1)
 		}
@@ -196,8 +196,8 @@ func lintPattern(pattern []segment) string {
 	return ""
 }
 
-// mixesForms reports whether one pattern encodes a claim where the other has a plain one, after a prefix that may be the same.
-func mixesForms(encoded, plain []segment) bool {
+// mixesClaimEncodings reports whether one pattern encodes a claim where the other has a plain one, after a prefix that may be the same.
+func mixesClaimEncodings(encoded, plain []segment) bool {
 	for i := range min(len(encoded), len(plain)) {
 		switch a, b := encoded[i], plain[i]; {
 		case a.hex && b.claim != "" && !b.hex:

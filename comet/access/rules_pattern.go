@@ -148,8 +148,8 @@ func (s segment) matches(claims Claims, text string) bool {
 	return text != "" && slices.ContainsFunc(s.values(claims), func(value any) bool { return s.expand(value) == text })
 }
 
-// explainUnfit says why a value of a placeholder's claim has no channel, or nothing. It does not quote the value.
-func (s segment) explainUnfit(claims Claims) string {
+// explainUnusableClaim says why a value of a placeholder's claim has no channel, or nothing. It does not quote the value.
+func (s segment) explainUnusableClaim(claims Claims) string {
 	fits := func(s segment, value any) bool { return bayeux.ValidChannel("/" + s.expand(value)) }
 	for _, value := range s.values(claims) {
 		switch {
@@ -163,15 +163,15 @@ func (s segment) explainUnfit(claims Claims) string {
 	return ""
 }
 
-// explainUnfit names the first rule that is for this client, but cannot put its claim into a channel.
-func (r *Rules) explainUnfit(claims Claims) string {
+// explainUnusableClaim names the first rule that is for this client, but cannot put its claim into a channel.
+func (r *Rules) explainUnusableClaim(claims Claims) string {
 	for i := range r.rules {
 		rule := &r.rules[i]
 		for _, s := range rule.segments {
 			if s.claim == "" {
 				continue
 			}
-			if why := s.explainUnfit(claims); why != "" && holdAll(rule.Claims, claims) {
+			if why := s.explainUnusableClaim(claims); why != "" && allConditionsHold(rule.Claims, claims) {
 				return fmt.Sprintf("rule %d (%s): %s", i+1, rule.Channel, why)
 			}
 		}
@@ -206,7 +206,7 @@ func (r *Rule) explainRefusal(channel string, claims Claims) string {
 		if s.hex && (s.matches(claims, s.expand(texts[i])) || s.matches(claims, strings.ToLower(texts[i]))) {
 			return fmt.Sprintf("the channel must have the claim %q in lower-case hexadecimal", s.claim)
 		}
-		if why := s.explainUnfit(claims); why != "" {
+		if why := s.explainUnusableClaim(claims); why != "" {
 			return why
 		}
 	}

@@ -165,7 +165,7 @@ func FuzzPlaceholders(f *testing.F) {
 	f.Add("a|b", "x/a/b/c/")
 	f.Fuzz(func(t *testing.T, user, path string) {
 		claims := Claims{"sub": user}
-		rules.explainUnfit(claims)
+		rules.explainUnusableClaim(claims)
 		rules.explainRefusal(Subscribe, "/"+path, claims)
 		if rules.Decide(Subscribe, "/"+path, claims) == Granted && strings.TrimSuffix(path, "/") != "hex/"+hex.EncodeToString([]byte(user)) {
 			t.Errorf("%q gets /%s", user, path)

@@ -29,8 +29,8 @@ type verifier struct {
 	fetch   int64   // the number of the provider's fetch that brought the keys, or 0
 }
 
-// withoutKeys returns a verifier that accepts no token.
-func withoutKeys() *verifier { return &verifier{parser: jwt.NewParser()} }
+// newKeylessVerifier returns a verifier that accepts no token.
+func newKeylessVerifier() *verifier { return &verifier{parser: jwt.NewParser()} }
 
 // newVerifier restricts the keys to the algorithms that the configuration allows.
 func newVerifier(cfg *Config, keys []key) (*verifier, error) {

@@ -34,11 +34,11 @@ func parsePublish(body []byte) (all []publication, list bool, f *failure) {
 	case errors.Is(err, bayeux.ErrNotMessages):
 		return nil, false, badRequest(`the body must be {"channel":…,"data":…} or a list of such`)
 	case errors.Is(err, bayeux.ErrSyntax):
-		return nil, false, badRequest("the body: %v%s", err, locateMistake(body))
+		return nil, false, badRequest("the body: %v%s", err, locateSyntaxError(body))
 	case err != nil:
 		return nil, false, badRequest("the body: %v", err)
 	case len(messages) > maxBatch:
-		return nil, false, tooMany()
+		return nil, false, tooManyMessages()
 	}
 	list = bytes.TrimSpace(body)[0] == '['
 	all = make([]publication, len(messages))
@@ -55,12 +55,12 @@ func parsePublish(body []byte) (all []publication, list bool, f *failure) {
 	return all, list, nil
 }
 
-func tooMany() *failure {
+func tooManyMessages() *failure {
 	return newFailure(http.StatusRequestEntityTooLarge, "too_large", "a list may have at most %d messages", maxBatch)
 }
 
-// locateMistake says where a body stops being UTF-8, or else JSON. Bytes count from 1.
-func locateMistake(body []byte) string {
+// locateSyntaxError says where a body stops being UTF-8, or else JSON. Bytes count from 1.
+func locateSyntaxError(body []byte) string {
 	for at := 0; at < len(body); {
 		r, n := utf8.DecodeRune(body[at:])
 		if r == utf8.RuneError && n == 1 {

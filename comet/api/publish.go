@@ -77,7 +77,7 @@ func (a *API) publishAll(all []publication, keys []string) (results []result, in
 		if p.user != "" {
 			err = a.users.Send(bayeux.CleanChannel(p.Channel), p.Data, p.user)
 		} else {
-			results[i].Position, err = a.server.Publish(ctx, p.Message, storeKey(keys, i, p.Message))
+			results[i].Position, err = a.server.Publish(ctx, p.Message, idempotencyKeyFor(keys, i, p.Message))
 		}
 		if err != nil {
 			return results[:i], i, publishFailure(err)
@@ -86,8 +86,8 @@ func (a *API) publishAll(all []publication, keys []string) (results []result, in
 	return results, 0, nil
 }
 
-// storeKey covers the message too, so that a key that is used again for another message cannot make that one vanish.
-func storeKey(keys []string, index int, m *bayeux.Message) string {
+// idempotencyKeyFor covers the message too, so that a key that is used again for another message cannot make that one vanish.
+func idempotencyKeyFor(keys []string, index int, m *bayeux.Message) string {
 	if len(keys) == 0 {
 		return ""
 	}
@@ -125,7 +125,7 @@ func (a *API) serveSessionless(r *request, h *fasthttp.RequestHeader) ([]byte, *
 	}
 	defer a.serving.Done()
 	if len(messages) > maxBatch {
-		return nil, tooMany()
+		return nil, tooManyMessages()
 	}
 	all, list := make([]publication, len(messages)), len(messages) > 1
 	var replies []byte

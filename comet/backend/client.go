@@ -210,7 +210,7 @@ func (c *Client) admitCall(m *comet.Message, user string) (comet.Call, bayeux.Er
 		return nil, bayeux.Denied(bayeux.OperationPublish, Unavailable)
 	}
 	return func(context.Context, *comet.Message) (any, error) {
-		result, err := askJoined(c.life, c, q, own, readResult)
+		result, err := askQueued(c.life, c, q, own, readResult)
 		if err != nil {
 			return nil, failureOf(err)
 		}

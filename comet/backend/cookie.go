@@ -29,13 +29,13 @@ var firstParts = []string{".0", "_0", "__0", "C1"}
 func readLogin(header []byte, name string) Login {
 	series := map[string]bool{} // the names of parts, without their numbers
 	for _, suffix := range firstParts {
-		series[withoutNumber(name+suffix)] = len(cookies.First(name+suffix, header)) > 0
+		series[trimTrailingDigits(name+suffix)] = len(cookies.First(name+suffix, header)) > 0
 	}
 	var pairs []string
 	found := false
 	for n, value := range cookies.All(header) {
 		other := string(n)
-		stem := withoutNumber(other)
+		stem := trimTrailingDigits(other)
 		own := other == name || stem != other && series[stem]
 		if own || other == name+".sig" {
 			pairs = append(pairs, other+"="+string(value))
@@ -48,4 +48,4 @@ func readLogin(header []byte, name string) Login {
 	return Login{string(cookies.First(name, header)), strings.Join(pairs, "; ")}
 }
 
-func withoutNumber(name string) string { return strings.TrimRight(name, "0123456789") }
+func trimTrailingDigits(name string) string { return strings.TrimRight(name, "0123456789") }

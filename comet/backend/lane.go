@@ -127,7 +127,7 @@ func (l *lane) joinQueue(from sender) (*share, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	maps.DeleteFunc(l.suspects, func(_ string, s suspect) bool { return time.Since(s.failed) > suspectTime })
-	if l.pausesLocked(from) {
+	if l.isSenderPausedLocked(from) {
 		return nil, errDown
 	}
 	party, places := from.party, maxPartyRunning
@@ -173,33 +173,33 @@ func (l *lane) reserveCall(from sender) (*share, error) {
 func (l *lane) maySend(from sender) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.pausesLocked(from) {
+	if l.isSenderPausedLocked(from) {
 		return false
 	}
 	l.nextProbe = time.Now().Add(probePause)
 	return true
 }
 
-func (l *lane) downLocked() bool { return l.failures >= failuresUntilDown }
+func (l *lane) isBackendDownLocked() bool { return l.failures >= failuresUntilDown }
 
-func (l *lane) pausesLocked(from sender) bool {
+func (l *lane) isSenderPausedLocked(from sender) bool {
 	failed := l.suspects[from.party].sessions
 	tooMany := min(l.failures, max(len(l.suspects), len(failed))) >= maxSuspects
-	return l.downLocked() && (failed[from.session] || tooMany) && time.Now().Before(l.nextProbe)
+	return l.isBackendDownLocked() && (failed[from.session] || tooMany) && time.Now().Before(l.nextProbe)
 }
 
 // recordResult notes the outcome of a request, and reports whether the backend now counts as down, and whether that is new.
 func (l *lane) recordResult(q question, answered bool) (down, changed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	was := l.downLocked()
+	was := l.isBackendDownLocked()
 	if answered {
 		l.failures = 0
 		delete(l.suspects, q.from.party)
 	} else {
 		l.noteFailureLocked(q)
 	}
-	return l.downLocked(), l.downLocked() != was
+	return l.isBackendDownLocked(), l.isBackendDownLocked() != was
 }
 
 // noteFailureLocked counts a session's subscribes once. It repeats them in the same order in each new session, so a few

@@ -38,8 +38,8 @@ type response struct {
 	err       error
 }
 
-// isPage reports whether the body is HTML. Many frameworks give that type to an empty body, or to JSON.
-func (r *response) isPage() bool {
+// isHTML reports whether the body is HTML. Many frameworks give that type to an empty body, or to JSON.
+func (r *response) isHTML() bool {
 	return r.mediaType == "text/html" && bytes.Contains(r.body, []byte("<")) && !json.Valid(r.body) ||
 		strings.HasPrefix(http.DetectContentType(r.body), "text/html")
 }
@@ -51,16 +51,16 @@ func ask[T any](ctx context.Context, c *Client, q question, read func(status int
 		c.recordOutcome(q, response{}, err)
 		return result, err
 	}
-	return askJoined(ctx, c, q, own, read)
+	return askQueued(ctx, c, q, own, read)
 }
 
-// askJoined is ask for a question that has joined its lane.
-func askJoined[T any](ctx context.Context, c *Client, q question, own *share, read func(int, []byte) (T, error)) (result T, err error) {
+// askQueued is ask for a question that has joined its lane.
+func askQueued[T any](ctx context.Context, c *Client, q question, own *share, read func(int, []byte) (T, error)) (result T, err error) {
 	r := c.sendWhenAdmitted(ctx, q, own)
 	switch {
 	case r.err != nil:
 		err = r.err
-	case q.lane == c.handshakes && r.status == http.StatusForbidden && r.isPage():
+	case q.lane == c.handshakes && r.status == http.StatusForbidden && r.isHTML():
 		err = ErrBlocked
 	default:
 		result, err = read(r.status, r.body)

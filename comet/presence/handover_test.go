@@ -48,7 +48,7 @@ func FuzzHandover(f *testing.F) {
 				t.Errorf("%q has a user without a name", room)
 			}
 		}
-		p.endOrphans(time.Now().Add(linger))
+		p.expireOrphans(time.Now().Add(linger))
 		if p.Kept() != 0 {
 			t.Errorf("%v is kept", p.rooms)
 		}

@@ -102,8 +102,8 @@ func (p *Presence) stayOf(k pair) *stay {
 	return s
 }
 
-// endStays ends those whose users have not come back in time. The lock is held.
-func (p *Presence) endStays(now time.Time) {
+// expireAbsentUsers ends those whose users have not come back in time. The lock is held.
+func (p *Presence) expireAbsentUsers(now time.Time) {
 	for first := p.ending.Front(); first != nil && !first.Value.(*stay).until.After(now); first = p.ending.Front() {
 		k := p.ending.Remove(first).(*stay).pair
 		_, user := k.split()

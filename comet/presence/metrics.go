@@ -8,7 +8,7 @@ var (
 	descWatchers = prometheus.NewDesc("halley_presence_watchers", "Subscriptions at this comet that ask who is present.", nil, nil)
 )
 
-func newUncounted() prometheus.Counter {
+func newUncountedMetric() prometheus.Counter {
 	return prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "halley_presence_uncounted_total", Help: "Subscriptions that did not make their user present, because of a limit.",
 	})

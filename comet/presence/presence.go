@@ -116,7 +116,7 @@ func New(cfg Config) (*Presence, error) {
 	p := &Presence{
 		users: cfg.Users, cloud: cfg.Cloud, synced: cfg.Synced, log: cmp.Or(cfg.Log, zap.NewNop()).Named("presence"),
 		burst: min(max(cmp.Or(cfg.PeerQueue, 4*maxShared)/4, 1), maxShared),
-		ready: make(chan struct{}), wake: make(chan struct{}, 1), uncounted: newUncounted(),
+		ready: make(chan struct{}), wake: make(chan struct{}, 1), uncounted: newUncountedMetric(),
 		rooms: map[string]map[string]int{}, seats: map[seat]*stay{}, stays: map[pair]*stay{}, perUser: map[string]int{},
 		parts: map[string]map[pair]struct{}{}, peers: map[string]bool{}, gone: map[string]time.Time{}, orphans: map[pair]time.Time{},
 		audiences: map[string]*audience{}, due: map[*audience]struct{}{},
@@ -153,8 +153,8 @@ func (p *Presence) Run(ctx context.Context) error {
 	})
 	for tick := time.Tick(sharePeriod); receive(ctx, tick); {
 		p.mu.Lock()
-		p.endStays(time.Now())
-		p.endOrphans(time.Now())
+		p.expireAbsentUsers(time.Now())
+		p.expireOrphans(time.Now())
 		p.mu.Unlock()
 		p.shareChanges()
 	}

@@ -123,8 +123,8 @@ func (p *Presence) keepOrphanLocked(k pair, until time.Time) {
 	}
 }
 
-// endOrphans ends those whose time is over. They have few different times, so it seldom looks at all. The lock is held.
-func (p *Presence) endOrphans(now time.Time) {
+// expireOrphans ends those whose time is over. They have few different times, so it seldom looks at all. The lock is held.
+func (p *Presence) expireOrphans(now time.Time) {
 	for url, until := range p.gone {
 		if !until.After(now) {
 			delete(p.gone, url)

@@ -52,7 +52,7 @@ func (p *Presence) updateWatcher(session *comet.Session, channel, room string, s
 	if session.Subscribed(channel) {
 		a.waiting[session] = struct{}{}
 		if soon {
-			p.makeDue(a)
+			p.scheduleNotification(a)
 		}
 	}
 	n := len(a.told) + len(a.waiting)
@@ -67,11 +67,11 @@ func (p *Presence) updateWatcher(session *comet.Session, channel, room string, s
 func (p *Presence) noteChangeLocked(room, user string, joined bool) {
 	if a := p.audiences[room]; a != nil {
 		a.untold.note(user, joined)
-		p.makeDue(a)
+		p.scheduleNotification(a)
 	}
 }
 
-func (p *Presence) makeDue(a *audience) {
+func (p *Presence) scheduleNotification(a *audience) {
 	p.due[a] = struct{}{}
 	select {
 	case p.wake <- struct{}{}:

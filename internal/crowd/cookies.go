@@ -29,9 +29,9 @@ func (j *Jar) storeCookie(line string) {
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	switch i := slices.IndexFunc(j.pairs, namedLike(pair)); {
+	switch i := slices.IndexFunc(j.pairs, sameCookieName(pair)); {
 	case isExpired(line):
-		j.pairs = slices.DeleteFunc(j.pairs, namedLike(pair))
+		j.pairs = slices.DeleteFunc(j.pairs, sameCookieName(pair))
 	case i >= 0:
 		j.pairs[i] = strings.Clone(pair)
 	case len(j.pairs) < maxCookies:
@@ -46,7 +46,7 @@ func (j *Jar) storeCookies(answer *http.Response) {
 	}
 }
 
-func namedLike(pair string) func(string) bool {
+func sameCookieName(pair string) func(string) bool {
 	name, _, _ := strings.Cut(pair, "=")
 	return func(other string) bool { return strings.HasPrefix(other, name+"=") }
 }
@@ -66,7 +66,7 @@ func (j *Jar) cookieHeader(given string) string {
 	pairs := slices.Clip(j.pairs)
 	for pair := range strings.SplitSeq(given, ";") {
 		pair = strings.TrimSpace(pair)
-		if pair != "" && !slices.ContainsFunc(j.pairs, namedLike(pair)) {
+		if pair != "" && !slices.ContainsFunc(j.pairs, sameCookieName(pair)) {
 			pairs = append(pairs, pair)
 		}
 	}

@@ -70,10 +70,10 @@ func NewDialer(ctx context.Context, target string, trust *tls.Config, token stri
 		trust = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
 	trust.ServerName = u.Hostname()
-	return &Dialer{target: u, tlsConfig: trust, header: header, head: postHead(u, header), timeout: timeout, spreadSources: canSpreadSources(ctx, u)}, nil
+	return &Dialer{target: u, tlsConfig: trust, header: header, head: buildPostHead(u, header), timeout: timeout, spreadSources: canVarySourceAddrs(ctx, u)}, nil
 }
 
-func postHead(target *url.URL, header http.Header) string {
+func buildPostHead(target *url.URL, header http.Header) string {
 	var head strings.Builder
 	fmt.Fprintf(&head, "POST %s HTTP/1.1\r\nHost: %s\r\n", target.RequestURI(), cmp.Or(header.Get("Host"), target.Host))
 	lines := http.Header{"Content-Type": {"application/json"}, "Accept": {"*/*"}}
@@ -165,9 +165,9 @@ func (d *Dialer) SourceAddr(client int) net.Addr {
 	return net.TCPAddrFromAddrPort(netip.AddrPortFrom(localAddress(client), 0))
 }
 
-// canSpreadSources says whether clients of a host may have addresses of their own: the host resolves to IPv4
+// canVarySourceAddrs says whether clients of a host may have addresses of their own: the host resolves to IPv4
 // loopback, and the system has all of 127.0.0.0/8, as Linux does.
-func canSpreadSources(ctx context.Context, u *url.URL) bool {
+func canVarySourceAddrs(ctx context.Context, u *url.URL) bool {
 	addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip4", u.Hostname())
 	if err != nil {
 		return false

@@ -34,13 +34,13 @@ func appendJSON(dst []byte, e *Entry) []byte {
 	dst = append(dst, `","kind":"`...)
 	dst = append(dst, e.Kind...)
 	dst = append(dst, `","method":`...)
-	dst = appendText(dst, e.Request.Method)
+	dst = appendJSONString(dst, e.Request.Method)
 	dst = append(dst, `,"path":`...)
-	dst = appendText(dst, e.Request.Target)
+	dst = appendJSONString(dst, e.Request.Target)
 	dst = append(dst, `,"proto":`...)
-	dst = appendText(dst, e.Request.Proto)
+	dst = appendJSONString(dst, e.Request.Proto)
 	dst = append(dst, `,"host":`...)
-	dst = appendText(dst, e.Request.Host)
+	dst = appendJSONString(dst, e.Request.Host)
 	dst = append(dst, `,"status":`...)
 	dst = strconv.AppendInt(dst, int64(e.Status), 10)
 	dst = append(dst, `,"in":`...)
@@ -54,7 +54,7 @@ func appendJSON(dst []byte, e *Entry) []byte {
 	dst = append(dst, `,"by":"`...)
 	dst = append(dst, e.By...)
 	dst = append(dst, `","comet":`...)
-	dst = appendText(dst, []byte(e.Comet))
+	dst = appendJSONString(dst, []byte(e.Comet))
 	dst = append(dst, `,"reason":"`...)
 	dst = append(dst, e.Reason...)
 	dst = append(dst, '"')
@@ -77,7 +77,7 @@ func appendJSON(dst []byte, e *Entry) []byte {
 			dst = append(dst, `,"`...)
 			dst = append(dst, text.name...)
 			dst = append(dst, `":`...)
-			dst = appendText(dst, text.value)
+			dst = appendJSONString(dst, text.value)
 		}
 	}
 	if e.Request.TLS != 0 {
@@ -92,9 +92,9 @@ func appendSeconds(dst []byte, d time.Duration) []byte {
 	return strconv.AppendFloat(dst, d.Seconds(), 'f', 6, 64)
 }
 
-// appendText appends a JSON string: control characters are escaped, invalid UTF-8 is replaced, and a long
+// appendJSONString appends a JSON string: control characters are escaped, invalid UTF-8 is replaced, and a long
 // text is cut.
-func appendText(dst, text []byte) []byte {
+func appendJSONString(dst, text []byte) []byte {
 	const hex = "0123456789abcdef"
 	cut := len(text) > maxText
 	if cut {

@@ -220,7 +220,7 @@ func (d *Dialogue) FromComet(p []byte) (result CometResult) {
 		if m.Op != wsframe.OpText {
 			continue
 		}
-		if !d.mayHoldReply(m) {
+		if !d.mayContainReply(m) {
 			d.delivered = true
 			continue
 		}
@@ -234,8 +234,8 @@ func (d *Dialogue) FromComet(p []byte) (result CometResult) {
 	return result
 }
 
-// mayHoldReply reports whether a message of the comet may hold a reply that is awaited.
-func (d *Dialogue) mayHoldReply(m wsframe.Message) bool {
+// mayContainReply reports whether a message of the comet may hold a reply that is awaited.
+func (d *Dialogue) mayContainReply(m wsframe.Message) bool {
 	switch {
 	case !m.Deflated:
 		return d.connectID != "" || !d.pending.isEmpty() || d.opaque

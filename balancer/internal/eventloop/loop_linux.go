@@ -106,7 +106,7 @@ func (l *Loop) run(ctx context.Context, started func()) error {
 			l.wake() // the event with which the runtime resumes the loop
 			return false
 		}
-		n, failed = epollNow(int(fd), events)
+		n, failed = pollReadyEvents(int(fd), events)
 		if n == 0 {
 			since = time.Time{}
 		}
@@ -124,7 +124,7 @@ func (l *Loop) run(ctx context.Context, started func()) error {
 		late := errors.Is(err, os.ErrDeadlineExceeded)
 		switch {
 		case late:
-			n, failed = epollNow(l.epoll, events)
+			n, failed = pollReadyEvents(l.epoll, events)
 		case err != nil:
 			return fmt.Errorf("eventloop: %w", err)
 		}

@@ -39,8 +39,8 @@ func rawWake(fd int) {
 	_, _, _ = syscall.RawSyscall(syscall.SYS_WRITE, uintptr(fd), uintptr(bufferPointer(one[:])), uintptr(len(one)))
 }
 
-// epollNow fetches the ready events without blocking.
-func epollNow(epoll int, events []unix.EpollEvent) (int, error) {
+// pollReadyEvents fetches the ready events without blocking.
+func pollReadyEvents(epoll int, events []unix.EpollEvent) (int, error) {
 	n, _, errno := syscall.RawSyscall6(syscall.SYS_EPOLL_PWAIT, uintptr(epoll), uintptr(unsafe.Pointer(&events[0])),
 		uintptr(len(events)), 0, 0, 0)
 	switch errno {

@@ -20,7 +20,7 @@ func (f *Fleet) runChecks(ctx context.Context, c *Comet) {
 			return
 		}
 		c.counts.CountCheck(result)
-		c.Load.decayPlaced()
+		c.Load.decayPlacedSessions()
 		pause := f.applyCheck(c, began, result, tag, err)
 		timer := time.NewTimer(jitter(pause))
 		select {
@@ -65,7 +65,7 @@ func (f *Fleet) applyCheck(c *Comet, began time.Time, result healthcheck.Result,
 		}
 		e, why, happens := c.health.Judge(c.cond.Base, result, s.Fall, s.Rise, time.Now())
 		if happens {
-			e, happens = f.guardEjection(c, e, why)
+			e, happens = f.applyEjectionLimit(c, e, why)
 		}
 		if happens {
 			f.applyEvent(c, e, why, zap.Error(err))

@@ -222,7 +222,7 @@ func (f *Fleet) addComet(at discovery.Endpoint, name string, tag sticky.Tag, sta
 	} else {
 		c.Load = &Load{}
 	}
-	f.updateKeeps(c)
+	f.updateKeepsClients(c)
 	c.state.Store(uint32(c.cond.State()))
 	if c.Is(lifecycle.Draining) {
 		f.drains = append(f.drains, drainEvent{c, c.drains[0]})
@@ -287,7 +287,7 @@ func (f *Fleet) addTombstone(n *gossipNode, why lifecycle.Cause) {
 
 // applyNode applies gossip about a comet that is in the fleet. The caller holds mu.
 func (f *Fleet) applyNode(c *Comet, n *gossipNode) {
-	c.Load.setGossiped(int64(n.Load))
+	c.Load.setGossipedSessions(int64(n.Load))
 	f.setDraining(c, lifecycle.CauseSuperseded, !n.newest)
 	f.setDraining(c, lifecycle.CauseGoodbye, n.State == cluster.Leaving)
 	if givenUp := n.State == cluster.Failed; givenUp != c.health.GivenUp {

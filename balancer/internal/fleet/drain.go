@@ -22,8 +22,8 @@ const (
 // KeepsClients reports whether the comet drains with [KeepClients], and for no other reason.
 func (c *Comet) KeepsClients() bool { return c.keepsClients.Load() }
 
-// updateKeeps is called when the reasons for draining c have changed. The caller holds mu.
-func (f *Fleet) updateKeeps(c *Comet) {
+// updateKeepsClients is called when the reasons for draining c have changed. The caller holds mu.
+func (f *Fleet) updateKeepsClients(c *Comet) {
 	c.keepsClients.Store(len(c.drains) == 1 && f.orders.Find(c.Name).Kind == KeepClients)
 }
 
@@ -111,7 +111,7 @@ func (f *Fleet) applyOrders() {
 	}
 	for _, c := range f.comets {
 		f.setDraining(c, lifecycle.CauseAdmin, f.orders.Find(c.Name).Drains())
-		f.updateKeeps(c)
+		f.updateKeepsClients(c)
 	}
 }
 
@@ -123,7 +123,7 @@ func (f *Fleet) setDraining(c *Comet, why lifecycle.Cause, is bool) {
 	}
 	if is {
 		c.drains = append(c.drains, why)
-		f.updateKeeps(c)
+		f.updateKeepsClients(c)
 		f.applyEvent(c, lifecycle.EventDrain, why)
 		return
 	}
@@ -135,5 +135,5 @@ func (f *Fleet) setDraining(c *Comet, why lifecycle.Cause, is bool) {
 		}
 		f.applyEvent(c, lifecycle.EventUndrain, back)
 	}
-	f.updateKeeps(c)
+	f.updateKeepsClients(c)
 }

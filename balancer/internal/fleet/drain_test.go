@@ -202,7 +202,7 @@ func TestOpenness(t *testing.T) {
 		byHash, byLoad := map[*Comet]bool{}, map[*Comet]bool{}
 		for n := range 200 {
 			byHash[chooseByHash(cs, rendezvous.Hash(string(rune(n))))] = true
-			byLoad[lessLoaded(cs, &routeOptions{randIntN: func(most int) int { return n % most }})] = true
+			byLoad[pickLessLoaded(cs, &routeOptions{randIntN: func(most int) int { return n % most }})] = true
 		}
 		for _, got := range []map[*Comet]bool{byHash, byLoad} {
 			delete(got, nil)

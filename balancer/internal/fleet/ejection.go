@@ -37,10 +37,10 @@ func (f *Fleet) countEjected(but *Comet) (s ejectionCounts) {
 	return s
 }
 
-// guardEjection applies MaxEjected to an event that would eject a comet. The event is unchanged if the
+// applyEjectionLimit applies MaxEjected to an event that would eject a comet. The event is unchanged if the
 // failure is certain or the limit is not reached. Otherwise a comet that would go down only becomes
 // suspect, and one that failed requests would make suspect stays healthy. The caller holds mu.
-func (f *Fleet) guardEjection(c *Comet, e lifecycle.Event, why lifecycle.Cause) (tempered lifecycle.Event, happens bool) {
+func (f *Fleet) applyEjectionLimit(c *Comet, e lifecycle.Event, why lifecycle.Cause) (tempered lifecycle.Event, happens bool) {
 	wasWell := c.cond.Base == lifecycle.Healthy || c.cond.Base == lifecycle.Suspect
 	if !wasWell || c.cond.Draining || why.ProvesDeath() {
 		return e, true
@@ -49,17 +49,17 @@ func (f *Fleet) guardEjection(c *Comet, e lifecycle.Event, why lifecycle.Cause) 
 	most := f.cfg.Settings().maxEjectedOf(s.comets + 1)
 	switch {
 	case e == lifecycle.EventFails && s.down >= most:
-		f.noteSpared(c, why, s.down)
+		f.noteSuppressedEjection(c, why, s.down)
 		return lifecycle.EventDoubt, true
 	case e == lifecycle.EventDoubt && why == lifecycle.CausePassive && c.cond.Base == lifecycle.Healthy && s.doubted >= most:
-		f.noteSpared(c, why, s.doubted)
+		f.noteSuppressedEjection(c, why, s.doubted)
 		return e, false
 	}
 	return e, true
 }
 
-// noteSpared counts a suppressed ejection, and logs the first of a series.
-func (f *Fleet) noteSpared(c *Comet, why lifecycle.Cause, out int) {
+// noteSuppressedEjection counts a suppressed ejection, and logs the first of a series.
+func (f *Fleet) noteSuppressedEjection(c *Comet, why lifecycle.Cause, out int) {
 	c.counts.CountSpared(why)
 	if c.spared.Swap(true) {
 		return

@@ -165,7 +165,7 @@ func TestOutliersByClients(t *testing.T) {
 		doubted := func(i int) (happens bool) {
 			c := b.comet(fmt.Sprintf("c%d:80", i))
 			f.update(func() {
-				_, happens = f.guardEjection(c, lifecycle.EventDoubt, lifecycle.CausePassive)
+				_, happens = f.applyEjectionLimit(c, lifecycle.EventDoubt, lifecycle.CausePassive)
 				if happens {
 					f.applyEvent(c, lifecycle.EventDoubt, lifecycle.CausePassive)
 				}

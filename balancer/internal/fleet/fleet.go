@@ -61,7 +61,7 @@ type Config struct {
 type Fleet struct {
 	// Fixed after construction.
 	cfg     Config
-	options routeOptions // only the random sources and the clock; currentOptions adds the settings
+	options routeOptions // only the random sources and the clock; currentRouteOptions adds the settings
 	finder  *discovery.Finder
 
 	// Safe for any goroutine.
@@ -143,8 +143,8 @@ func (f *Fleet) Changed() <-chan struct{} {
 	return f.change
 }
 
-// currentOptions returns the current options for route.
-func (f *Fleet) currentOptions() routeOptions {
+// currentRouteOptions returns the current options for route.
+func (f *Fleet) currentRouteOptions() routeOptions {
 	o, s := f.options, f.cfg.Settings()
 	o.place, o.keys, o.slowStart, o.prefixes = s.Place, s.Keys, s.SlowStart, s.Prefixes
 	o.shared = s.SharedSessions
@@ -156,7 +156,7 @@ func (f *Fleet) currentOptions() routeOptions {
 
 // Owner returns the comet that has a session, or had it before it went down, if the clientId tells that.
 func (f *Fleet) Owner(clientID string) *Comet {
-	o := f.currentOptions()
+	o := f.currentRouteOptions()
 	c, _ := ownerOf(clientID, f.Snapshot(), &o)
 	return c
 }
@@ -164,7 +164,7 @@ func (f *Fleet) Owner(clientID string) *Comet {
 // Route decides where a request goes. One that could not be delivered may be routed again, once the fleet was told
 // why.
 func (f *Fleet) Route(r *RoutingKeys) Decision {
-	d := route(r, f.Snapshot(), f.currentOptions())
+	d := route(r, f.Snapshot(), f.currentRouteOptions())
 	if d.Comet != nil && (r.beginsSession() || r.Browser && d.Reason == ReasonPageNoKey) {
 		d.Comet.Load.placed.Add(1)
 	}

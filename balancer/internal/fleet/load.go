@@ -26,17 +26,17 @@ func (l *Load) Known() int64 { return max(l.gossiped.Load(), l.Busy.Load()) }
 // Sessions estimates the number of sessions, those included that were placed a moment ago.
 func (l *Load) Sessions() int64 { return l.Known() + l.placed.Load() }
 
-// setGossiped records the session count that the comet gossips. A changed count includes the sessions placed so
+// setGossipedSessions records the session count that the comet gossips. A changed count includes the sessions placed so
 // far.
-func (l *Load) setGossiped(n int64) {
+func (l *Load) setGossipedSessions(n int64) {
 	if l.gossiped.Swap(n) != n {
 		l.placed.Store(0)
 	}
 }
 
-// decayPlaced halves the count of recently placed sessions. By now they are included in gossiped or Busy, or have
+// decayPlacedSessions halves the count of recently placed sessions. By now they are included in gossiped or Busy, or have
 // ended.
-func (l *Load) decayPlaced() {
+func (l *Load) decayPlacedSessions() {
 	n := l.placed.Load()
 	l.placed.CompareAndSwap(n, n/2)
 }

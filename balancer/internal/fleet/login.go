@@ -15,7 +15,7 @@ import (
 
 // Login is what a request tells of the server that has its user's login.
 type Login struct {
-	Pin        string // value of the server cookie, see pinValue
+	Pin        string // value of the server cookie, see serverCookieValue
 	Route      string // value of another proxy's cookie: a server's name, or anything that ends in .NAME
 	HasCookies bool   // there is a cookie other than the browser cookie, so there may be a login
 }
@@ -29,15 +29,15 @@ type home struct {
 	standIn bool   // it takes the place of a server that is away, and may return with the login
 }
 
-// findHome takes the first of these that leads to a server with pages: the server cookie, the route cookie, the browser
+// findLoginServer takes the first of these that leads to a server with pages: the server cookie, the route cookie, the browser
 // cookie, the address. Earlier releases sent pages by the last two, so logins that have no pin are there.
-func findHome(r *RoutingKeys, s *Snapshot, o *routeOptions) home {
+func findLoginServer(r *RoutingKeys, s *Snapshot, o *routeOptions) home {
 	if !o.keys.Cookie {
 		return home{}
 	}
 	pinTag, pinRandom, hasPin := sticky.SplitCookie(r.Pin)
 	tag, random, _ := sticky.SplitCookie(r.Cookie)
-	pinned, routed, last := s.byNameTag[pinTag], s.findByRoute(r.Route), s.byNameTag[tag]
+	pinned, routed, last := s.byNameTag[pinTag], s.findByRouteCookie(r.Route), s.byNameTag[tag]
 	// The other proxy has placed the browser since it was pinned.
 	rerouted := routed != pinned && s.servesPages(routed) && !strings.HasPrefix(pinRandom, string(routed.NameTag))
 	h := home{routed: routed, reason: ReasonPageCookie, standIn: !rerouted && (hasPin || routed != nil)}
@@ -59,13 +59,13 @@ func findHome(r *RoutingKeys, s *Snapshot, o *routeOptions) home {
 	return h
 }
 
-// findSessionHome is findHome for the Bayeux endpoint. Halley's comets take a user's session wherever the pages came
+// findSessionLoginServer is findLoginServer for the Bayeux endpoint. Halley's comets take a user's session wherever the pages came
 // from, so only a pin binds it to one of them.
-func findSessionHome(r *RoutingKeys, s *Snapshot, o *routeOptions) home {
+func findSessionLoginServer(r *RoutingKeys, s *Snapshot, o *routeOptions) home {
 	if !r.HasCookies {
 		return home{}
 	}
-	h := findHome(r, s, o)
+	h := findLoginServer(r, s, o)
 	if h.server == nil || h.server.Gossips && !h.pinned || h.reason == ReasonPageIP && r.Handshake && o.place == PlaceLoad {
 		return home{}
 	}
@@ -74,31 +74,31 @@ func findSessionHome(r *RoutingKeys, s *Snapshot, o *routeOptions) home {
 
 // routePage routes a request for the application. A browser without a home gets one by load.
 func routePage(r *RoutingKeys, s *Snapshot, o *routeOptions) Decision {
-	h := findHome(r, s, o)
+	h := findLoginServer(r, s, o)
 	switch {
 	case h.server != nil:
 	case !o.keys.IP, r.Browser && o.keys.Cookie && o.place != PlaceIP:
-		h.server, h.reason = lessLoadedAmong(s.Comets, o, (*Comet).pageRank), ReasonPageNoKey
+		h.server, h.reason = pickLessLoadedAmong(s.Comets, o, (*Comet).pageRank), ReasonPageNoKey
 	default:
 		h.server, h.reason = chooseByHashAmong(s.Comets, o.prefixes.Key(r.IP), (*Comet).pageRank), ReasonPageIP
 	}
 	if h.server == nil || h.reason != ReasonPageCookie && s.NumAccepting() == 0 { // a fleet that is closed takes no new users
 		return Decision{Reason: ReasonPageNoComet}
 	}
-	return h.addPin(r, Decision{Comet: h.server, Reason: h.reason}, o)
+	return h.addServerCookie(r, Decision{Comet: h.server, Reason: h.reason}, o)
 }
 
 // keepWithLogin corrects the decision for a request at the Bayeux endpoint that no session key has routed, so that it
 // does not reach a server with pages other than its home. Comets without pages keep their share of new sessions, and take
 // those of a home that drains. Only if there is none do these go to another server.
 func keepWithLogin(r *RoutingKeys, d Decision, s *Snapshot, o *routeOptions) Decision {
-	h := findSessionHome(r, s, o)
+	h := findSessionLoginServer(r, s, o)
 	switch {
 	case h.server == nil:
 		return d
 	case !r.beginsSession() && h.reason == ReasonPageIP:
 		return Decision{Comet: h.server, Reason: reasonByKind(r, ReasonIP, ReasonPageIP)}
-	case !r.beginsSession() && !o.handsOver(h.server):
+	case !r.beginsSession() && !o.movesSessionsFrom(h.server):
 		return Decision{Comet: h.server, Reason: reasonByKind(r, ReasonLogin, ReasonPageCookie)}
 	case !r.beginsSession():
 		return d
@@ -106,11 +106,11 @@ func keepWithLogin(r *RoutingKeys, d Decision, s *Snapshot, o *routeOptions) Dec
 	case h.server.keepsUsers():
 		d = r.redirectForLogin(d, h.server, o)
 	default:
-		if c := lessLoadedAmong(s.Comets, o, (*Comet).pagelessRank); c != nil {
+		if c := pickLessLoadedAmong(s.Comets, o, (*Comet).pagelessRank); c != nil {
 			d = r.redirectForLogin(d, c, o)
 		}
 	}
-	return h.addPin(r, d, o)
+	return h.addServerCookie(r, d, o)
 }
 
 // redirectForLogin sends a new session to c for the sake of its login, and the browser cookie with it.
@@ -126,17 +126,17 @@ func (r *RoutingKeys) redirectForLogin(d Decision, c *Comet, o *routeOptions) De
 	return d
 }
 
-// addPin lets the answer name the home in the server cookie.
-func (h home) addPin(r *RoutingKeys, d Decision, o *routeOptions) Decision {
+// addServerCookie lets the answer name the home in the server cookie.
+func (h home) addServerCookie(r *RoutingKeys, d Decision, o *routeOptions) Decision {
 	if mayWait := h.pinned || h.standIn; o.keys.Cookie && (!mayWait || d.Comet == h.server) {
-		d.Pin, d.PinOnLogin = h.pinValue(r, o), mayWait
+		d.Pin, d.PinOnLogin = h.serverCookieValue(r, o), mayWait
 	}
 	return d
 }
 
-// pinValue has the form of a browser cookie. Its random part begins with the tag of the server that the route cookie
+// serverCookieValue has the form of a browser cookie. Its random part begins with the tag of the server that the route cookie
 // names, if any, so that a change of that cookie shows.
-func (h home) pinValue(r *RoutingKeys, o *routeOptions) string {
+func (h home) serverCookieValue(r *RoutingKeys, o *routeOptions) string {
 	if h.pinned {
 		return r.Pin
 	}
@@ -149,16 +149,16 @@ func (h home) pinValue(r *RoutingKeys, o *routeOptions) string {
 
 // MissingPin returns the server cookie that a browser needs before its browser cookie changes, or "".
 func (f *Fleet) MissingPin(r *RoutingKeys) string {
-	o := f.currentOptions()
-	if h := findSessionHome(r, f.Snapshot(), &o); h.server != nil {
-		return h.addPin(r, Decision{}, &o).Pin
+	o := f.currentRouteOptions()
+	if h := findSessionLoginServer(r, f.Snapshot(), &o); h.server != nil {
+		return h.addServerCookie(r, Decision{}, &o).Pin
 	}
 	return ""
 }
 
-// findByRoute returns the server that the value of a route cookie names, or nil. Names may contain dots, so the longest
+// findByRouteCookie returns the server that the value of a route cookie names, or nil. Names may contain dots, so the longest
 // one counts.
-func (s *Snapshot) findByRoute(value string) *Comet {
+func (s *Snapshot) findByRouteCookie(value string) *Comet {
 	const longestName = 255 // bounds the work for a long value
 	value = value[max(0, len(value)-longestName-1):]
 	for more := value != ""; more; _, value, more = strings.Cut(value, ".") {

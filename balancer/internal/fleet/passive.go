@@ -98,7 +98,7 @@ func (f *Fleet) ReportFault(c *Comet, what Fault, r *RoutingKeys) {
 	}
 	f.update(func() {
 		// This affects only a healthy comet; for the others, the checks decide.
-		if e, happens := f.guardEjection(c, lifecycle.EventDoubt, lifecycle.CausePassive); happens {
+		if e, happens := f.applyEjectionLimit(c, lifecycle.EventDoubt, lifecycle.CausePassive); happens {
 			f.applyEvent(c, e, lifecycle.CausePassive, zap.String("last", string(what)))
 		}
 	})

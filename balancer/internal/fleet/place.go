@@ -26,7 +26,7 @@ func placeSession(r *RoutingKeys, s *Snapshot, o routeOptions) Decision {
 	}
 	d := Decision{Reason: placeReason(r, byLoad)}
 	if byLoad {
-		d.Comet = lessLoaded(s.Comets, &o)
+		d.Comet = pickLessLoaded(s.Comets, &o)
 	} else {
 		d.Comet = chooseByHash(s.Comets, o.prefixes.Key(r.IP))
 	}
@@ -43,16 +43,18 @@ func placeSession(r *RoutingKeys, s *Snapshot, o routeOptions) Decision {
 
 // canPinSession reports whether later requests can find a new session without the client's address: by cookie,
 // or by clientId if all comets tag their clientIds or clientIds are learnt.
-func canPinSession(s *Snapshot, o *routeOptions) bool { return o.keys.Cookie || knowsOwners(s, o) }
+func canPinSession(s *Snapshot, o *routeOptions) bool {
+	return o.keys.Cookie || canRouteByClientID(s, o)
+}
 
 // canFindSession reports whether a WebSocket can be led to its session by clientId, and so may be placed by
 // load.
 func canFindSession(s *Snapshot, o *routeOptions) bool {
-	return o.place != PlaceIP && knowsOwners(s, o)
+	return o.place != PlaceIP && canRouteByClientID(s, o)
 }
 
-// knowsOwners reports whether the clientId of a session placed now tells its comet.
-func knowsOwners(s *Snapshot, o *routeOptions) bool {
+// canRouteByClientID reports whether the clientId of a session placed now tells its comet.
+func canRouteByClientID(s *Snapshot, o *routeOptions) bool {
 	switch {
 	case !o.keys.ClientID:
 		return false
@@ -96,16 +98,16 @@ func placeReason(r *RoutingKeys, byLoad bool) Reason {
 	return ReasonIP
 }
 
-// lessLoaded draws two comets that take new sessions, at random by weight, and returns the one with fewer
+// pickLessLoaded draws two comets that take new sessions, at random by weight, and returns the one with fewer
 // sessions per weight. Two draws balance almost as well as comparing all comets, and do not send every
 // client to one that has just joined. During slow start, the comet that became healthy later gets only
 // some of the draws it wins.
-func lessLoaded(comets []*Comet, o *routeOptions) *Comet {
-	return lessLoadedAmong(comets, o, (*Comet).sessionRank)
+func pickLessLoaded(comets []*Comet, o *routeOptions) *Comet {
+	return pickLessLoadedAmong(comets, o, (*Comet).sessionRank)
 }
 
-// lessLoadedAmong is the same with another ranking function.
-func lessLoadedAmong(comets []*Comet, o *routeOptions, rankOf func(*Comet) (rank int, weight uint64)) *Comet {
+// pickLessLoadedAmong is the same with another ranking function.
+func pickLessLoadedAmong(comets []*Comet, o *routeOptions, rankOf func(*Comet) (rank int, weight uint64)) *Comet {
 	open := make([]candidate, 0, 16)
 	lowest, total := worstRank, 0
 	for _, c := range comets {
@@ -141,15 +143,15 @@ func lessLoadedAmong(comets []*Comet, o *routeOptions, rankOf func(*Comet) (rank
 // not ok when no other takes new sessions, or none that can know the user's login.
 func (f *Fleet) PickOther(r *RoutingKeys, d Decision) (again Decision, ok bool) {
 	var others []*Comet
-	s, o := f.Snapshot(), f.currentOptions()
-	home := findSessionHome(r, s, &o).server
+	s, o := f.Snapshot(), f.currentRouteOptions()
+	home := findSessionLoginServer(r, s, &o).server
 	bound := home != nil && home.keepsUsers() && (r.Pin != "" || r.Route != "") // a guess is not worth a failure
 	for _, c := range s.Comets {
 		if c != d.Comet && (!bound || c == home || !c.hasPages()) {
 			others = append(others, c)
 		}
 	}
-	to := lessLoaded(others, &o)
+	to := pickLessLoaded(others, &o)
 	if to == nil {
 		return d, false
 	}

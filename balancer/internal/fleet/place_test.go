@@ -15,7 +15,7 @@ import (
 // rest even out.
 func TestPlacePrefersLessLoaded(t *testing.T) {
 	cs := gossiping(4)
-	cs[1].Load.setGossiped(10_000)
+	cs[1].Load.setGossipedSessions(10_000)
 	s, o := testSnapshot(cs...), testOptions(1)
 	for range 400 {
 		d := route(&RoutingKeys{Handshake: true}, s, o)
@@ -38,17 +38,17 @@ func TestPlaceDrawsAll(t *testing.T) {
 	count := map[*Comet]int{}
 	o := testOptions(3)
 	for range 4000 {
-		count[lessLoaded(cs, &o)]++
+		count[pickLessLoaded(cs, &o)]++
 	}
 	for i, c := range cs {
 		if n := count[c]; i == 2 && n != 0 || i != 2 && (n < 800 || n > 1200) {
 			t.Errorf("comet %d was drawn %d times of 4000", i, n)
 		}
 	}
-	if c := lessLoaded(cs[2:3], &o); c != nil {
+	if c := pickLessLoaded(cs[2:3], &o); c != nil {
 		t.Errorf("%s takes no sessions", c.Name)
 	}
-	if c := lessLoaded(cs[1:3], &o); c != cs[1] {
+	if c := pickLessLoaded(cs[1:3], &o); c != cs[1] {
 		t.Errorf("got %v", c)
 	}
 }
@@ -90,15 +90,15 @@ func TestLoad(t *testing.T) {
 	}
 	l.placed.Add(8)
 	is(8)
-	l.setGossiped(5) // it has said something new: what was placed is in it
+	l.setGossipedSessions(5) // it has said something new: what was placed is in it
 	is(5)
 	l.placed.Add(8)
-	l.setGossiped(5) // nothing new
+	l.setGossipedSessions(5) // nothing new
 	is(13)
-	l.decayPlaced()
+	l.decayPlacedSessions()
 	is(9)
 	for range 4 {
-		l.decayPlaced()
+		l.decayPlacedSessions()
 	}
 	is(5)
 	for range 7 {
@@ -181,7 +181,7 @@ func TestSlowStart(t *testing.T) {
 		part := func() (n int) {
 			const draws = 2000
 			for range draws {
-				if route(&RoutingKeys{Handshake: true}, b.fleet.Snapshot(), b.fleet.currentOptions()).Comet == c {
+				if route(&RoutingKeys{Handshake: true}, b.fleet.Snapshot(), b.fleet.currentRouteOptions()).Comet == c {
 					n++
 				}
 			}

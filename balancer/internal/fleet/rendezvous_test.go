@@ -253,7 +253,7 @@ func TestTiers(t *testing.T) {
 		got := map[*Comet]bool{}
 		for i := range 200 {
 			got[chooseByHash(cs, testKey(i))] = true
-			got[lessLoaded(cs, &o)] = true
+			got[pickLessLoaded(cs, &o)] = true
 		}
 		if len(got) != len(want) {
 			t.Errorf("%d comets take sessions, want %v", len(got), want)

@@ -135,8 +135,10 @@ func route(r *RoutingKeys, s *Snapshot, o routeOptions) Decision {
 // beginsSession reports whether the request may begin a session.
 func (r *RoutingKeys) beginsSession() bool { return r.Handshake || r.Upgrade && r.Kind == KindBayeux }
 
-// handsOver reports whether the sessions of c are to go on at other servers now.
-func (o *routeOptions) handsOver(c *Comet) bool { return o.shared && !c.Gossips && !c.keepsUsers() }
+// movesSessionsFrom reports whether the sessions of c are to go on at other servers now.
+func (o *routeOptions) movesSessionsFrom(c *Comet) bool {
+	return o.shared && !c.Gossips && !c.keepsUsers()
+}
 
 // ownerOf is the comet of a session, if its clientId tells that.
 func ownerOf(clientID string, s *Snapshot, o *routeOptions) (*Comet, Reason) {
@@ -164,8 +166,8 @@ func routeByCookie(r *RoutingKeys, s *Snapshot, o *routeOptions) (Decision, bool
 	}
 	c, fresh := s.byNameTag[tag], r.beginsSession()
 	switch {
-	case c != nil && o.handsOver(c) && (!c.IsAlive() || s.NumAccepting() > 0):
-	case c != nil && fresh && r.mayBeginOn(c, s),
+	case c != nil && o.movesSessionsFrom(c) && (!c.IsAlive() || s.NumAccepting() > 0):
+	case c != nil && fresh && r.mayBeginSessionOn(c, s),
 		c != nil && !fresh && c.IsAlive():
 		return Decision{Comet: c, Reason: reasonByKind(r, ReasonCookie, ReasonPageCookie)}, true
 	case c != nil && !fresh && r.Kind == KindBayeux:
@@ -190,10 +192,10 @@ func routeByCookie(r *RoutingKeys, s *Snapshot, o *routeOptions) (Decision, bool
 	return d, true
 }
 
-// mayBeginOn reports whether a handshake or upgrade whose cookie names c stays on c. A suspect, full or
+// mayBeginSessionOn reports whether a handshake or upgrade whose cookie names c stays on c. A suspect, full or
 // backup comet keeps upgrades, which may belong to its sessions, but loses handshakes to a better-ranked
 // comet. A weight of 0, or a drain that keeps its clients, keeps away new clients, but not returning ones.
-func (r *RoutingKeys) mayBeginOn(c *Comet, s *Snapshot) bool {
+func (r *RoutingKeys) mayBeginSessionOn(c *Comet, s *Snapshot) bool {
 	switch c.State() {
 	case lifecycle.Unknown:
 		return true

@@ -34,7 +34,7 @@ func (c *Comet) FullWithin(d time.Duration) bool {
 
 // SlowStartQuota returns how many of n clients c may have taken by now, given its slow start.
 func (f *Fleet) SlowStartQuota(c *Comet, n int) int {
-	o := f.currentOptions()
+	o := f.currentRouteOptions()
 	return n * c.slowStartShare(&o) / fullRamp
 }
 
@@ -49,7 +49,7 @@ func (f *Fleet) BrowserID(cookie string) string {
 
 // PlacesByLoad reports whether a client without a cookie may begin a session on any comet, and find it again.
 func (f *Fleet) PlacesByLoad() bool {
-	o := f.currentOptions()
+	o := f.currentRouteOptions()
 	return canFindSession(f.Snapshot(), &o)
 }
 

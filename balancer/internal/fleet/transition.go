@@ -23,7 +23,7 @@ func (f *Fleet) reportFailure(c *Comet, why lifecycle.Cause, err error) (spared 
 		return false
 	}
 	f.update(func() {
-		e, _ := f.guardEjection(c, lifecycle.EventFails, why)
+		e, _ := f.applyEjectionLimit(c, lifecycle.EventFails, why)
 		f.applyEvent(c, e, why, zap.Error(err))
 		spared = e != lifecycle.EventFails
 	})

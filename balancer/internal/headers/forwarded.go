@@ -70,7 +70,7 @@ func appendForwardHeaders(dst []byte, r *Request, host []byte) []byte {
 	}
 	if r.Forward&xForwardedFor != 0 {
 		dst = append(dst, "X-Forwarded-For: "...)
-		dst = r.appendChain(dst, fasthttp.HeaderXForwardedFor)
+		dst = r.appendProxyChain(dst, fasthttp.HeaderXForwardedFor)
 		dst = r.peer.AppendTo(dst)
 		dst = append(dst, "\r\n"...)
 	}
@@ -80,7 +80,7 @@ func appendForwardHeaders(dst []byte, r *Request, host []byte) []byte {
 		dst = append(dst, "\r\n"...)
 	}
 	if r.Forward&xForwardedHost != 0 {
-		said := r.trustedOr(fasthttp.HeaderXForwardedHost, "")
+		said := r.trustedHeaderOr(fasthttp.HeaderXForwardedHost, "")
 		if len(said) == 0 {
 			said = host
 		}
@@ -92,20 +92,20 @@ func appendForwardHeaders(dst []byte, r *Request, host []byte) []byte {
 	}
 	if r.Forward&xForwardedPort != 0 {
 		dst = append(dst, "X-Forwarded-Port: "...)
-		dst = append(dst, r.trustedOr("X-Forwarded-Port", publicPort(host, public == "https"))...)
+		dst = append(dst, r.trustedHeaderOr("X-Forwarded-Port", publicPort(host, public == "https"))...)
 		dst = append(dst, "\r\n"...)
 	}
 	if r.Forward&forwarded != 0 {
 		dst = append(dst, "Forwarded: "...)
-		dst = r.appendChain(dst, fasthttp.HeaderForwarded)
+		dst = r.appendProxyChain(dst, fasthttp.HeaderForwarded)
 		dst = appendForwardedElement(dst, r.peer, host, scheme)
 		dst = append(dst, "\r\n"...)
 	}
 	return dst
 }
 
-// appendChain appends the elements that trusted proxies have written into a list.
-func (r *Request) appendChain(dst []byte, name string) []byte {
+// appendProxyChain appends the elements that trusted proxies have written into a list.
+func (r *Request) appendProxyChain(dst []byte, name string) []byte {
 	if !r.trusted {
 		return dst
 	}
@@ -118,8 +118,8 @@ func (r *Request) appendChain(dst []byte, name string) []byte {
 	return dst
 }
 
-// trustedOr returns the value that a trusted proxy has given a header, else our own.
-func (r *Request) trustedOr(name, own string) []byte {
+// trustedHeaderOr returns the value that a trusted proxy has given a header, else our own.
+func (r *Request) trustedHeaderOr(name, own string) []byte {
 	if r.trusted {
 		if v := r.Header.Peek(name); len(v) > 0 {
 			return v

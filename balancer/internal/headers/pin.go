@@ -38,20 +38,20 @@ func SetsCookie(h *fasthttp.ResponseHeader, except string) bool {
 // IsPrivate reports whether an answer forbids shared caches to keep it (RFC 9111, 3).
 func IsPrivate(h *fasthttp.ResponseHeader) bool {
 	control := h.PeekAll(fasthttp.HeaderCacheControl)
-	return (containsToken(control, []byte("private")) || containsToken(control, []byte("no-store"))) && !instructsCDN(h)
+	return (containsToken(control, []byte("private")) || containsToken(control, []byte("no-store"))) && !hasCDNCacheControl(h)
 }
 
 // cdnControls are the headers that a CDN obeys in place of Cache-Control (RFC 9213).
 var cdnControls = [...]string{"CDN-Cache-Control", "Surrogate-Control"}
 
-func instructsCDN(h *fasthttp.ResponseHeader) bool {
+func hasCDNCacheControl(h *fasthttp.ResponseHeader) bool {
 	return slices.ContainsFunc(cdnControls[:], func(name string) bool { return len(h.Peek(name)) > 0 })
 }
 
 // InvitesCaching reports whether an answer has a lifetime or a validator, as static files do. Expires does not count if
 // it lies at the beginning of time, where servlet containers put it when they set a cookie.
 func InvitesCaching(h *fasthttp.ResponseHeader) bool {
-	if h.StatusCode() == fasthttp.StatusNotModified || instructsCDN(h) {
+	if h.StatusCode() == fasthttp.StatusNotModified || hasCDNCacheControl(h) {
 		return true
 	}
 	for _, list := range h.PeekAll(fasthttp.HeaderCacheControl) {

@@ -101,8 +101,8 @@ func (r *Request) replacesHeader(name []byte) bool {
 // subjectHeader has the subject of the client's certificate.
 const subjectHeader = "X-Ssl-Client-S-Dn"
 
-// isReserved reports whether AppendTo treats a header specially.
-func isReserved(name string) bool {
+// isReservedHeader reports whether AppendTo treats a header specially.
+func isReservedHeader(name string) bool {
 	switch name {
 	case "Host", "Content-Length", "Transfer-Encoding", "Connection", "Keep-Alive", "Proxy", "Proxy-Connection",
 		"Proxy-Authorization", "Te", "Trailer", "Upgrade", "Http2-Settings", "Expect", "Cookie", "Set-Cookie",

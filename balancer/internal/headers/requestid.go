@@ -46,7 +46,7 @@ func CheckIDHeader(name string) error {
 		return nil
 	case !framing.IsToken([]byte(name)):
 		return errors.New("is not a valid header name")
-	case isReserved(name) || describesClient([]byte(name)):
+	case isReservedHeader(name) || describesClient([]byte(name)):
 		return errors.New("is already used for something else")
 	}
 	return nil

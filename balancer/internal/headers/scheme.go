@@ -18,7 +18,7 @@ func ForwardedScheme(h *fasthttp.RequestHeader) string {
 		for len(rest) > 0 {
 			var pair []byte
 			pair, rest = cutPair(rest)
-			if name, value, _ := bytes.Cut(pair, []byte{'='}); isWord(name, "proto") {
+			if name, value, _ := bytes.Cut(pair, []byte{'='}); equalsWord(name, "proto") {
 				return schemeOf(bytes.Trim(value, "\" \t"))
 			}
 		}
@@ -29,15 +29,15 @@ func ForwardedScheme(h *fasthttp.RequestHeader) string {
 // schemeOf counts the schemes of WebSocket as those of HTTP. Traefik writes them for upgrades.
 func schemeOf(proto []byte) string {
 	switch {
-	case isWord(proto, "https"), isWord(proto, "wss"):
+	case equalsWord(proto, "https"), equalsWord(proto, "wss"):
 		return "https"
-	case isWord(proto, "http"), isWord(proto, "ws"):
+	case equalsWord(proto, "http"), equalsWord(proto, "ws"):
 		return "http"
 	}
 	return ""
 }
 
-func isWord(text []byte, word string) bool {
+func equalsWord(text []byte, word string) bool {
 	return bytes.EqualFold(bytes.TrimSpace(text), []byte(word))
 }
 
@@ -60,7 +60,7 @@ func cutPair(value []byte) (pair, rest []byte) {
 // appendProto appends the X-Forwarded-Proto for the comet. A trusted proxy's stays as it is, since servers differ in
 // which entry of a list they believe; but few of them know ws and wss.
 func (r *Request) appendProto(dst []byte, scheme string) []byte {
-	if said := r.trustedOr(fasthttp.HeaderXForwardedProto, scheme); !isWord(said, "ws") && !isWord(said, "wss") {
+	if said := r.trustedHeaderOr(fasthttp.HeaderXForwardedProto, scheme); !equalsWord(said, "ws") && !equalsWord(said, "wss") {
 		return append(dst, said...)
 	}
 	return append(dst, scheme...)

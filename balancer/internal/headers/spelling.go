@@ -42,11 +42,11 @@ func spellingOf(ctx *fasthttp.RequestCtx) *spelling {
 // KeepNames makes the answer use exactly these spellings for the named headers.
 func KeepNames(ctx *fasthttp.RequestCtx, names ...string) {
 	for _, name := range names {
-		keepName(ctx, []byte(name))
+		saveHeaderSpelling(ctx, []byte(name))
 	}
 }
 
-func keepName(ctx *fasthttp.RequestCtx, name []byte) {
+func saveHeaderSpelling(ctx *fasthttp.RequestCtx, name []byte) {
 	var room [64]byte
 	canonical := appendCanonical(room[:0], name)
 	if bytes.Equal(canonical, name) || isWrittenByFasthttp(canonical) {
@@ -74,12 +74,12 @@ func KeepNamesOf(ctx *fasthttp.RequestCtx, head []byte) {
 	ctx.RemoveUserValue(spellingKey{}) // of an answer that broke off
 	_, lines, _ := bytes.Cut(head, []byte{'\n'})
 	for name, value, rest := Next(lines); len(name) > 0; name, value, rest = Next(rest) {
-		keepName(ctx, name)
+		saveHeaderSpelling(ctx, name)
 		if !bytes.EqualFold(name, []byte(fasthttp.HeaderTrailer)) {
 			continue
 		}
 		for trailer := range bytes.SplitSeq(value, []byte{','}) {
-			keepName(ctx, bytes.TrimSpace(trailer))
+			saveHeaderSpelling(ctx, bytes.TrimSpace(trailer))
 		}
 		if s := spellingOf(ctx); s != nil {
 			s.trailer = string(value)

@@ -29,7 +29,7 @@ func (r *Request) dropsHeader(name []byte) bool {
 	if r.IDHeader != "" && (len(name) == len(r.IDHeader) && strings.EqualFold(string(name), r.IDHeader) || r.Underscores != UnderscoresPass && sameCGIName(name, r.IDHeader)) {
 		return true
 	}
-	if r.Underscores == UnderscoresPass || !isUnusual(name) {
+	if r.Underscores == UnderscoresPass || !hasUnusualChars(name) {
 		return false
 	}
 	const forwarded = "X-Forwarded-"
@@ -45,8 +45,8 @@ func (r *Request) dropsHeader(name []byte) bool {
 	return false
 }
 
-// isUnusual reports whether a name has any character but letters, digits and hyphens.
-func isUnusual(name []byte) bool {
+// hasUnusualChars reports whether a name has any character but letters, digits and hyphens.
+func hasUnusualChars(name []byte) bool {
 	for _, c := range name {
 		if c != '-' && cgiCharacter[c] == '_' {
 			return true

@@ -107,7 +107,7 @@ func (b *Book) Inherit(name, from string) {
 	if order.Drains() && name != from {
 		order.Former = from
 	}
-	if b.keepLater(name, order) {
+	if b.storeIfNewer(name, order) {
 		b.forgetOldest()
 	}
 }
@@ -131,13 +131,13 @@ func (b *Book) Merge(c Copy) error {
 		b.clock, b.last, b.setAt = c.Clock, c.Clock, time.Now()
 	}
 	for name, o := range c.Comets {
-		b.keepLater(name, o)
+		b.storeIfNewer(name, o)
 	}
 	b.forgetOldest()
 	return nil
 }
 
-func (b *Book) keepLater(name string, o Order) (kept bool) {
+func (b *Book) storeIfNewer(name string, o Order) (kept bool) {
 	if o.compare(b.comets[name]) <= 0 {
 		return false
 	}

@@ -68,9 +68,9 @@ type Permit struct {
 // no lock, no allocation, two atomic additions. If ok, the caller must call Release once, when the answer
 // has been relayed or the tunnel has ended. Otherwise it may call Enqueue.
 func (l *Limiter) TryAcquire(u Use) (p Permit, ok bool) {
-	if l.queued[u].Load() > 0 || !l.tryCount(u) {
+	if l.queued[u].Load() > 0 || !l.tryTakeSlot(u) {
 		if l.waiters.Load() > 0 {
-			l.GrantWaiters() // the failed tryCount may have briefly blocked a waiter
+			l.GrantWaiters() // the failed tryTakeSlot may have briefly blocked a waiter
 		}
 		return Permit{}, false
 	}
@@ -90,13 +90,13 @@ func (p Permit) Release() {
 	}
 }
 
-// tryCount counts one more if that is within the limits.
-func (l *Limiter) tryCount(u Use) bool {
+// tryTakeSlot counts one more if that is within the limits.
+func (l *Limiter) tryTakeSlot(u Use) bool {
 	limits := l.limits()
-	if !l.hasPortFor(u) || !addBelow(&l.conns, limits.MaxConns) {
+	if !l.hasPortFor(u) || !incrementIfBelow(&l.conns, limits.MaxConns) {
 		return false
 	}
-	if !addBelow(&l.inUse[u], limits.ofUse(u)) {
+	if !incrementIfBelow(&l.inUse[u], limits.ofUse(u)) {
 		l.conns.Add(-1)
 		return false
 	}
@@ -114,8 +114,8 @@ func (l *Limits) ofUse(u Use) int {
 	return 0
 }
 
-// addBelow adds one to n unless it has reached limit; 0 is no limit.
-func addBelow(n *atomic.Int64, limit int) bool {
+// incrementIfBelow adds one to n unless it has reached limit; 0 is no limit.
+func incrementIfBelow(n *atomic.Int64, limit int) bool {
 	if limit <= 0 {
 		n.Add(1)
 		return true
@@ -194,7 +194,7 @@ func (l *Limiter) GrantWaiters() {
 		switch {
 		case first == nil:
 			return
-		case l.tryCount(first.use):
+		case l.tryTakeSlot(first.use):
 			first.granted = true
 			l.endWait(first)
 		case l.hasRoomFor(first.use):
@@ -234,7 +234,7 @@ func (l *Limiter) CancelWaiters() {
 func (l *Limiter) HasHeadroom() bool {
 	limits := l.limits()
 	below := func(n *atomic.Int64, limit int) bool { return limit <= 0 || n.Load()*10 < int64(limit)*9 }
-	return l.waiters.Load() == 0 && l.isBelowShare(l.conns.Load(), reopenShare) && below(&l.conns, limits.MaxConns) &&
+	return l.waiters.Load() == 0 && l.isBelowPortShare(l.conns.Load(), reopenShare) && below(&l.conns, limits.MaxConns) &&
 		below(&l.inUse[Poll], limits.MaxHeld) && below(&l.inUse[Request], limits.MaxWaiting)
 }
 

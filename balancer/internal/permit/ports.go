@@ -14,14 +14,14 @@ const (
 func (l *Limiter) SetPorts(n int) { l.ports.Store(int64(n)) }
 
 // HasPortForSession reports whether another session leaves enough ports for the existing ones.
-func (l *Limiter) HasPortForSession() bool { return l.isBelowShare(l.conns.Load(), sessionShare) }
+func (l *Limiter) HasPortForSession() bool { return l.isBelowPortShare(l.conns.Load(), sessionShare) }
 
 // hasPortFor reports whether u may take another port. Concurrent callers may exceed the share by one each.
 func (l *Limiter) hasPortFor(u Use) bool {
-	return u == Request || l.isBelowShare(l.inUse[Poll].Load()+l.inUse[Tunnel].Load(), heldShare)
+	return u == Request || l.isBelowPortShare(l.inUse[Poll].Load()+l.inUse[Tunnel].Load(), heldShare)
 }
 
-func (l *Limiter) isBelowShare(n, percent int64) bool {
+func (l *Limiter) isBelowPortShare(n, percent int64) bool {
 	ports := l.ports.Load()
 	return ports == 0 || n*100 < ports*percent
 }

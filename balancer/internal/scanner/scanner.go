@@ -155,7 +155,7 @@ func (s *scanner) scanMessage() (ok bool) {
 	var seen field
 	var order fieldOrder
 	for s.skipSpace(); ; s.skipSpace() {
-		name, plain := s.plainString()
+		name, plain := s.readUnescapedString()
 		if !plain {
 			return false
 		}
@@ -173,11 +173,11 @@ func (s *scanner) scanMessage() (ok bool) {
 		value := s.rest
 		switch field {
 		case channelField:
-			s.found.Channel, ok = s.plainString()
+			s.found.Channel, ok = s.readUnescapedString()
 		case clientIDField:
-			s.found.ClientID, ok = s.plainString()
+			s.found.ClientID, ok = s.readUnescapedString()
 		case idField:
-			s.found.ID, ok = s.plainString()
+			s.found.ID, ok = s.readUnescapedString()
 			if !ok {
 				s.rest = value
 				ok = len(value) > 0 && value[0] != '"' && s.skipNumber()
@@ -211,19 +211,19 @@ func (s *scanner) scanMessage() (ok bool) {
 // maxDepth is how deeply values may be nested.
 const maxDepth = 32
 
-// plainString reads a string of ASCII without escapes.
-func (s *scanner) plainString() ([]byte, bool) {
+// readUnescapedString reads a string of ASCII without escapes.
+func (s *scanner) readUnescapedString() ([]byte, bool) {
 	if !s.consume('"') {
 		return nil, false
 	}
-	n := plainPrefix(s.rest)
+	n := unescapedPrefixLen(s.rest)
 	text := s.rest[:n]
 	s.rest = s.rest[n:]
 	return text, s.consume('"')
 }
 
-// plainPrefix returns how many bytes p has before its first quote, backslash, control character or non-ASCII byte.
-func plainPrefix(p []byte) (n int) {
+// unescapedPrefixLen returns how many bytes p has before its first quote, backslash, control character or non-ASCII byte.
+func unescapedPrefixLen(p []byte) (n int) {
 	const ones = 0x0101010101010101
 	for ; len(p)-n >= 8; n += 8 {
 		// Each term sets the top bit of the bytes that it looks for. A borrow affects only bytes after the first of them.
@@ -270,7 +270,7 @@ func (s *scanner) skipWord(w string) bool {
 // skipString skips a string.
 func (s *scanner) skipString() bool {
 	p := s.rest
-	for i := 1 + plainPrefix(p[1:]); i < len(p); i += 1 + plainPrefix(p[i+1:]) {
+	for i := 1 + unescapedPrefixLen(p[1:]); i < len(p); i += 1 + unescapedPrefixLen(p[i+1:]) {
 		switch c := p[i]; {
 		case c == '"':
 			s.rest = p[i+1:]

@@ -117,7 +117,7 @@ func TestPlainPrefix(t *testing.T) {
 			if c < ' ' || c > 0x7f || c == '"' || c == '\\' {
 				want = at
 			}
-			if got := plainPrefix(p); got != want {
+			if got := unescapedPrefixLen(p); got != want {
 				t.Fatalf("%q: %d, want %d", p, got, want)
 			}
 		}

@@ -73,7 +73,7 @@ func startGoroutines(t *Tunnel, client, comet net.Conn, begun Preamble) {
 	}
 	t.setDriver(g)
 	g.start(begun)
-	g.limitClosing()
+	g.startCloseTimeout()
 }
 
 // readLoop gives the relay what a side sends, until that ends.
@@ -171,19 +171,19 @@ func (g *goroutineDriver) advanceProbe(from side, source *chunk.Source) {
 	}
 	s.probe = probeDrained
 	s.conn.SetReadDeadline(time.Time{})
-	g.checkRequests()
+	g.handleCloseRequests()
 }
 
-// limitClosing ends the wait for a graceful close whose close frame has not reached the comet after answerTime. The
+// startCloseTimeout ends the wait for a graceful close whose close frame has not reached the comet after answerTime. The
 // relay's own deadline cannot: it pauses during each write that blocks, and here all writes do.
-func (g *goroutineDriver) limitClosing() {
+func (g *goroutineDriver) startCloseTimeout() {
 	if !g.closing {
 		return
 	}
 	time.AfterFunc(answerTime, func() {
 		g.withLock(func() {
 			g.overdue = g.overdue || g.late == nil || g.up.backlog != nil
-			g.checkRequests()
+			g.handleCloseRequests()
 		})
 	})
 }
@@ -289,5 +289,7 @@ func (g *goroutineDriver) close(which side, reset bool) {
 }
 
 func (g *goroutineDriver) now() time.Time { return time.Now() }
-func (g *goroutineDriver) wake()          { g.withLock(func() { g.checkRequests(); g.limitClosing() }) }
-func (g *goroutineDriver) stop()          { go func() { g.running.Wait(); g.reportEnd() }() }
+func (g *goroutineDriver) wake() {
+	g.withLock(func() { g.handleCloseRequests(); g.startCloseTimeout() })
+}
+func (g *goroutineDriver) stop() { go func() { g.running.Wait(); g.reportEnd() }() }

@@ -61,5 +61,5 @@ func (l *loopDriver) close(s side, reset bool) {
 func (l *loopDriver) closeWrite(s side)   { _ = l.socket(s).CloseWrite() } // fails if the connection has already ended
 func (l *loopDriver) isDrained(side) bool { return true }
 func (l *loopDriver) now() time.Time      { return l.loop.Now() }
-func (l *loopDriver) wake()               { l.loop.Post(l.checkRequests) }
+func (l *loopDriver) wake()               { l.loop.Post(l.handleCloseRequests) }
 func (l *loopDriver) stop()               { l.reportEnd() }

@@ -68,22 +68,22 @@ func (r *relay) handleCometClose(p []byte) bool {
 		return !r.finished
 	}
 	r.cometFrames.Feed(p)
-	return r.write(&r.down, p) && (r.GracefulReason() == None || r.checkEnd())
+	return r.write(&r.down, p) && (r.GracefulReason() == None || r.applyPendingClose())
 }
 
-// handsOver reports whether the client is asked to leave its session behind, and can be told so on its WebSocket.
-func (r *relay) handsOver() bool { return r.mover != nil && r.GracefulReason() == Draining }
+// canAdviseHandshake reports whether the client is asked to leave its session behind, and can be told so on its WebSocket.
+func (r *relay) canAdviseHandshake() bool { return r.mover != nil && r.GracefulReason() == Draining }
 
-// holdsClient reports whether the client's bytes are left unread, because its draining comet has been sent a close frame.
+// isClientReadPaused reports whether the client's bytes are left unread, because its draining comet has been sent a close frame.
 // They wait in the socket, and are answered after the comet's last message.
-func (r *relay) holdsClient() bool {
-	return r.late != nil && !r.cannotMove && r.handsOver()
+func (r *relay) isClientReadPaused() bool {
+	return r.late != nil && !r.cannotMove && r.canAdviseHandshake()
 }
 
 // forwardFromClient forwards bytes from the client, through the mover if there is one.
 func (r *relay) forwardFromClient(p []byte) bool {
 	if r.mover != nil {
-		v := r.mover.FromClient(p, r.driver.now(), r.mayLeave())
+		v := r.mover.FromClient(p, r.driver.now(), r.canSwitchComet())
 		client := &r.asLoopDriver().client
 		client.Spend(v.Work)
 		client.PushBack(v.Later)
@@ -95,8 +95,8 @@ func (r *relay) forwardFromClient(p []byte) bool {
 	return len(p) == 0 || r.forward(&r.up, p)
 }
 
-// mayLeave reports whether another comet could take over the stream to the client now.
-func (r *relay) mayLeave() bool {
+// canSwitchComet reports whether another comet could take over the stream to the client now.
+func (r *relay) canSwitchComet() bool {
 	return !r.cannotMove && !r.up.atEOF && r.cometFrames.AtMessageBoundary()
 }
 
@@ -110,7 +110,7 @@ func (r *relay) redirectClient() bool {
 
 // tryMove lets the client continue without this comet, and reports whether that was possible.
 func (r *relay) tryMove(code wsframe.Code) bool {
-	if r.mover == nil || r.finalSent || r.clientFrames.Closed() || !r.mayLeave() {
+	if r.mover == nil || r.finalSent || r.clientFrames.Closed() || !r.canSwitchComet() {
 		return false
 	}
 	why := r.closeReason()

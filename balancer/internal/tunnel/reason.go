@@ -54,9 +54,9 @@ func (r CloseReason) closeCode() wsframe.Code {
 	return wsframe.Restart
 }
 
-// closeForComet returns the close frame for the comet. The client of a draining comet does not come back to its
+// cometCloseFrame returns the close frame for the comet. The client of a draining comet does not come back to its
 // session, even if its WebSocket is closed, so the comet is asked for what is queued.
-func (r CloseReason) closeForComet() []byte {
+func (r CloseReason) cometCloseFrame() []byte {
 	if r == Draining {
 		return wsframe.MaskedMoved()
 	}

@@ -29,7 +29,7 @@ type driver interface {
 	// [eventloop.Socket.Read].
 	read(from side) ([]byte, error)
 	// isDrained reports whether an empty read means that the peer has sent nothing more. If that is not known yet, the
-	// driver finds out and then calls [relay.checkRequests].
+	// driver finds out and then calls [relay.handleCloseRequests].
 	isDrained(from side) bool
 	// write is like [eventloop.Socket.Write] with TLS. progress is set if the peer has taken anything since the last call.
 	write(to side, p []byte) (n int, progress bool, err error)
@@ -39,7 +39,7 @@ type driver interface {
 	// close may be repeated. No events follow it. A reset makes the kernel discard unsent data.
 	close(s side, reset bool)
 	now() time.Time
-	// wake has [relay.checkRequests] called. Any goroutine may use it.
+	// wake has [relay.handleCloseRequests] called. Any goroutine may use it.
 	wake()
 	// stop is called after both sides were closed, and has [Tunnel.reportEnd] called.
 	stop()
@@ -106,21 +106,21 @@ func (r *relay) start(begun Preamble) {
 	if r.mover != nil {
 		// The comet's first frame may be a close frame, which the client is to survive.
 		if r.write(&r.down, begun.Answer) && r.forwardFromClient(begun.Early) && r.forward(&r.down, begun.Frames) {
-			r.checkEnd()
+			r.applyPendingClose()
 		}
 		return
 	}
 	r.countMessages(r.cometFrames.Feed(begun.Frames))
 	r.countMessages(r.clientFrames.Feed(begun.Early))
 	if r.write(&r.down, begun.Answer) && r.write(&r.down, begun.Frames) && r.write(&r.up, begun.Early) {
-		r.checkEnd()
+		r.applyPendingClose()
 	}
 }
 
-// checkRequests acts on CloseNow and CloseGracefully.
-func (r *relay) checkRequests() {
+// handleCloseRequests acts on CloseNow and CloseGracefully.
+func (r *relay) handleCloseRequests() {
 	defer contain.RecoverMarked(r.handlePanic)
-	r.checkEnd()
+	r.applyPendingClose()
 }
 
 // handlePanic ends the tunnel after a panic in one of its parsers.
@@ -164,7 +164,7 @@ func (r *relay) destination(d *stream) side {
 func (r *relay) pump(d *stream) bool {
 	from := r.destination(d).other()
 	for d.mayRead && d.backlog == nil && !d.atEOF && !r.finished && !r.moving {
-		if d == &r.up && r.holdsClient() {
+		if d == &r.up && r.isClientReadPaused() {
 			return true
 		}
 		p, err := r.driver.read(from)
@@ -175,7 +175,7 @@ func (r *relay) pump(d *stream) bool {
 			return true
 		case errors.Is(err, eventloop.ErrAgain):
 			d.mayRead = false
-			return d == &r.up || !r.overdue || r.checkEnd()
+			return d == &r.up || !r.overdue || r.applyPendingClose()
 		default:
 			d.atEOF, d.mayRead = true, d.hungUp
 			return r.handleEOF(d)
@@ -204,7 +204,7 @@ func (r *relay) forward(d *stream, p []byte) bool {
 		return r.forwardUntilClose(p)
 	}
 	r.countMessages(r.cometFrames.Feed(p))
-	return r.write(d, p) && (r.GracefulReason() == None || r.checkEnd())
+	return r.write(d, p) && (r.GracefulReason() == None || r.applyPendingClose())
 }
 
 // forwardUntilClose forwards the comet's bytes up to its close frame. At that frame, either a graceful close
@@ -213,7 +213,7 @@ func (r *relay) forwardUntilClose(p []byte) bool {
 	if r.closeLen > 0 {
 		p, r.closeLen = slices.Concat(r.closeStart[:r.closeLen], p), 0
 	}
-	mayLeave := r.mayLeave()
+	mayLeave := r.canSwitchComet()
 	n, messages, found := r.cometFrames.FeedUntilClose(p)
 	if r.mover != nil {
 		v := r.mover.FromComet(p[:n], mayLeave)
@@ -231,9 +231,9 @@ func (r *relay) forwardUntilClose(p []byte) bool {
 	case found:
 		return r.handleCometClose(p[n:])
 	case r.late != nil:
-		return !r.overdue || r.checkEnd()
+		return !r.overdue || r.applyPendingClose()
 	}
-	return r.GracefulReason() == None || r.checkEnd()
+	return r.GracefulReason() == None || r.applyPendingClose()
 }
 
 // forwardToComet forwards the client's bytes, one frame at a time if a graceful close is pending. Once the
@@ -245,7 +245,7 @@ func (r *relay) forwardToComet(p []byte) bool {
 	}
 	if r.mover != nil && !r.closing { // p may hold the connect that the close has waited for
 		r.countMessages(r.clientFrames.Feed(p))
-		return r.write(&r.up, p) && r.checkEnd()
+		return r.write(&r.up, p) && r.applyPendingClose()
 	}
 	n := r.clientFrames.Next(p)
 	if !r.write(&r.up, p[:n]) {
@@ -306,5 +306,5 @@ func (r *relay) flush(d *stream) bool {
 	case d == &r.down && r.finalSent:
 		return r.halfCloseClient()
 	}
-	return r.checkEnd() && r.pump(d)
+	return r.applyPendingClose() && r.pump(d)
 }

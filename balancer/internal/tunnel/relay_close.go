@@ -5,8 +5,8 @@ import "time"
 // This file closes tunnels. Unless noted otherwise, a bool result reports whether
 // the tunnel is still open.
 
-// checkEnd acts on a pending CloseNow or CloseGracefully.
-func (r *relay) checkEnd() bool {
+// applyPendingClose acts on a pending CloseNow or CloseGracefully.
+func (r *relay) applyPendingClose() bool {
 	if r.finished || r.finalSent {
 		return !r.finished
 	}
@@ -27,7 +27,7 @@ func (r *relay) checkEnd() bool {
 
 // advanceClose advances the graceful close as far as is possible now.
 func (r *relay) advanceClose() {
-	if !r.closing && r.handsOver() && r.mover.AwaitsConnect() {
+	if !r.closing && r.canAdviseHandshake() && r.mover.AwaitsConnect() {
 		return
 	}
 	r.sendCloseToComet()
@@ -50,7 +50,7 @@ func (r *relay) sendCloseToComet() {
 	words := newLateMessages(r.owner)
 	r.late = &words
 	r.setAnswerTimeout()
-	bye := r.GracefulReason().closeForComet()
+	bye := r.GracefulReason().cometCloseFrame()
 	r.in -= int64(len(bye))
 	r.write(&r.up, bye) // if the comet is gone, a read will notice
 }
@@ -60,7 +60,7 @@ func (r *relay) sendCloseToComet() {
 func (r *relay) setAnswerTimeout() {
 	switch {
 	case r.up.backlog != nil:
-	case r.handsOver():
+	case r.canAdviseHandshake():
 		r.driver.setTimeout(cometSide, handOverTime)
 	default:
 		r.driver.setTimeout(cometSide, answerTime)
@@ -221,7 +221,7 @@ func (r *relay) handleTimeout(d *stream) bool {
 		return r.endClientStream()
 	case !toClient && r.closing && !r.finalSent:
 		r.overdue = true
-		return r.checkEnd()
+		return r.applyPendingClose()
 	}
 	return true
 }
@@ -244,5 +244,5 @@ func (r *relay) checkProgress(d *stream, toClient bool) bool {
 	r.reason.CompareAndSwap(uint32(None), uint32(CometStuck))
 	r.cometUnwritable = true
 	d.dropBacklog()
-	return r.checkEnd()
+	return r.applyPendingClose()
 }

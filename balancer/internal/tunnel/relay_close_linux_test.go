@@ -40,7 +40,7 @@ func testTunnelLetsADeadCometGo(t *testing.T, k kind) {
 	h.fillBacklog(&h.l.up)
 	h.do(func() {
 		h.l.reason.Store(uint32(CometDown))
-		h.l.checkEnd()
+		h.l.applyPendingClose()
 		if h.l.comet.Open() || h.l.up.backlog != nil || h.l.finished {
 			t.Errorf("open: %v, finished: %v", h.l.comet.Open(), h.l.finished)
 		}
@@ -220,7 +220,7 @@ func testTunnelOfACometThatTakesNothingMore(t *testing.T, k kind) {
 			happens(h)
 			h.do(func() {
 				h.l.graceful.Store(uint32(Stopping))
-				h.l.checkEnd()
+				h.l.applyPendingClose()
 			})
 			h.comet.Close()
 			h.expectBytes(h.client, wsframe.CloseFrame(wsframe.Restart))

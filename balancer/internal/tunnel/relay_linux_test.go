@@ -175,7 +175,7 @@ func testTunnelLooksAtTheComet(t *testing.T, k kind) {
 	h.fillBacklog(&h.l.up)
 	h.do(func() {
 		h.l.graceful.Store(uint32(Draining))
-		h.l.checkEnd()
+		h.l.applyPendingClose()
 		h.l.loop.Timeouts(answerTime / 2).Set(&h.l.client)
 	})
 	h.awaitTimeout(&h.l.comet, func() {})

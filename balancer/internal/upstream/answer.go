@@ -187,7 +187,7 @@ func (a *Answer) AppendHead(dst, head []byte) []byte {
 	dst = append(append(dst, status...), "\r\n"...)
 	var named, codings [][]byte
 	if a.nominates {
-		named = nominatedHeaders(l)
+		named = headersNamedInConnection(l)
 	}
 	for name, value, _ := l.nextHeader(); len(name) > 0; name, value, _ = l.nextHeader() {
 		switch {
@@ -216,8 +216,8 @@ func appendHeader(dst, name, value []byte) []byte {
 	return append(dst, "\r\n"...)
 }
 
-// nominatedHeaders returns the headers that Connection names, except Content-Length and Transfer-Encoding.
-func nominatedHeaders(l headParser) (named [][]byte) {
+// headersNamedInConnection returns the headers that Connection names, except Content-Length and Transfer-Encoding.
+func headersNamedInConnection(l headParser) (named [][]byte) {
 	for name, value, _ := l.nextHeader(); len(name) > 0; name, value, _ = l.nextHeader() {
 		if !equalFold(name, "Connection") {
 			continue

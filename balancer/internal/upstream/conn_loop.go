@@ -92,7 +92,7 @@ func (c *Conn) releasePoll() {
 	if !c.released {
 		c.released = true
 		c.halfClose()
-		c.loopPool.Loop.Timeouts(c.Pool.releaseTime()).Set(&c.Sock)
+		c.loopPool.Loop.Timeouts(c.Pool.pollReleaseTimeout()).Set(&c.Sock)
 	}
 }
 

@@ -41,8 +41,8 @@ func (hw *HangupWatcher) Begin() {
 	hw.Cancel = hw.Poller.Watch(hw.Conn, hw.handleHangup)
 }
 
-// canBegin tells whether the client could be watched, and is not.
-func (hw *HangupWatcher) canBegin() bool { return hw != nil && hw.Cancel == nil }
+// canStartWatching tells whether the client could be watched, and is not.
+func (hw *HangupWatcher) canStartWatching() bool { return hw != nil && hw.Cancel == nil }
 
 // handleHangup is called once, when the client has gone.
 func (hw *HangupWatcher) handleHangup() {

@@ -89,7 +89,7 @@ func (c *Conn) awaitAnswer(out *Request, abortReason func() *Failure) *Failure {
 		c.Conn.SetReadDeadline(time.Time{})
 	} else {
 		first := wait
-		if out.Watcher.canBegin() {
+		if out.Watcher.canStartWatching() {
 			first = min(WatchDelay, wait)
 		}
 		c.Conn.SetReadDeadline(time.Now().Add(first))
@@ -107,7 +107,7 @@ func (c *Conn) awaitAnswer(out *Request, abortReason func() *Failure) *Failure {
 			c.Upload = startUpload(c, out)
 		}
 		c.first, err = c.Source.Next()
-		if errors.Is(err, os.ErrDeadlineExceeded) && out.Watcher.canBegin() && wait > WatchDelay {
+		if errors.Is(err, os.ErrDeadlineExceeded) && out.Watcher.canStartWatching() && wait > WatchDelay {
 			c.Pool.setWaitDeadline(c, out, time.Now().Add(wait-WatchDelay))
 			out.Watcher.Begin()
 			c.first, err = c.Source.Next()
@@ -154,14 +154,14 @@ func (c *Conn) awaitAnswer(out *Request, abortReason func() *Failure) *Failure {
 // poll may have to be resent.
 const ReleaseTime = 500 * time.Millisecond
 
-func (p *Pool) releaseTime() time.Duration {
+func (p *Pool) pollReleaseTimeout() time.Duration {
 	return min(ReleaseTime, p.limits().StopTime/3)
 }
 
 // releaseAndRead half-closes the connection and waits for an answer that may already be in flight.
 func (c *Conn) releaseAndRead() (*chunk.Chunk, error) {
 	c.halfClose()
-	c.Conn.SetReadDeadline(time.Now().Add(c.Pool.releaseTime()))
+	c.Conn.SetReadDeadline(time.Now().Add(c.Pool.pollReleaseTimeout()))
 	first, err := c.Source.Next()
 	if err != nil {
 		return nil, err

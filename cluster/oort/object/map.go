@@ -148,7 +148,7 @@ func (m *Map[K, V]) Find(key K) (value V, owner string, ok bool) {
 
 // FindAll yields the owners that have a key, and their values, in the order of Owners.
 func (m *Map[K, V]) FindAll(key K) iter.Seq2[string, V] {
-	return valuesUnder[V](m.shared, keyText(key))
+	return valuesForKey[V](m.shared, keyText(key))
 }
 
 // Part yields the entries of the comet with this Oort URL, as they were at one moment, in no order.

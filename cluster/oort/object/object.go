@@ -63,10 +63,10 @@ func (o *Object[T]) Part(owner string) (T, bool) {
 }
 
 // All yields the owners and their parts, in the order of Owners.
-func (o *Object[T]) All() iter.Seq2[string, T] { return valuesUnder[T](o.shared, "") }
+func (o *Object[T]) All() iter.Seq2[string, T] { return valuesForKey[T](o.shared, "") }
 
-// valuesUnder yields what each owner has under a key.
-func valuesUnder[T any](s *shared, key string) iter.Seq2[string, T] {
+// valuesForKey yields what each owner has under a key.
+func valuesForKey[T any](s *shared, key string) iter.Seq2[string, T] {
 	return func(yield func(string, T) bool) {
 		for _, owner := range s.Owners() {
 			if value, ok := decodeValue[T](s, owner, s.lookupValue(owner, key)); ok && !yield(owner, value) {

@@ -121,7 +121,7 @@ func (s *shared) receivePart(p *peer, part content, version int64) {
 	if older { // it may have been the answer to an earlier question
 		s.pullSoon(p)
 	} else {
-		s.applyEarly(p)
+		s.applyBufferedItems(p)
 	}
 	for v := range p.early {
 		if v > p.version {
@@ -136,7 +136,7 @@ func (s *shared) receiveItem(p *peer, in objectMessage) {
 	case p.part != nil && in.version <= p.version:
 	case p.part != nil && in.version == p.version+1:
 		s.applyItem(p, in.action, in.object)
-		s.applyEarly(p)
+		s.applyBufferedItems(p)
 	default:
 		_, doubled := p.early[in.version]
 		if bytes := p.earlyBytes + len(in.action) + len(in.object); !doubled && bytes <= maxEarlyBytes && len(p.early) < maxEarlyItems {
@@ -157,7 +157,7 @@ func (s *shared) applyItem(p *peer, action string, item bayeux.RawJSON) {
 	}
 }
 
-func (s *shared) applyEarly(p *peer) {
+func (s *shared) applyBufferedItems(p *peer) {
 	for {
 		next, ok := p.early[p.version+1]
 		if !ok {

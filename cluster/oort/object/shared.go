@@ -137,7 +137,7 @@ func (s *shared) Close() {
 		if last == "" {
 			last = s.own.toJSON()
 		}
-		s.broadcast(s.wholeMessage(last, "").With(fieldClosed, "true"))
+		s.broadcast(s.wholePartMessage(last, "").With(fieldClosed, "true"))
 		for _, l := range s.listeners {
 			l.stop()
 		}
@@ -212,7 +212,7 @@ func (s *shared) updateOwnPart(decide func(own content) (action string, object b
 		s.notifyDifference(s.url, s.own, part)
 		s.own = part
 		s.version++
-		s.broadcast(s.wholeMessage(part.toJSON(), ""))
+		s.broadcast(s.wholePartMessage(part.toJSON(), ""))
 	default:
 		if err := s.own.applyItem(action, object, s.limit, s.changeNotifier(s.url)); err != nil {
 			return false, s.wrapError(err)

@@ -84,8 +84,8 @@ func (s *shared) newMessage(members bayeux.RawJSON) bayeux.RawJSON {
 	return `{"` + fieldURL + `":` + bayeux.String(s.url) + jsonMember(fieldName, bayeux.String(s.name)) + members + "}"
 }
 
-// wholeMessage has the whole own part. This and the following need the lock.
-func (s *shared) wholeMessage(part, more bayeux.RawJSON) bayeux.RawJSON {
+// wholePartMessage has the whole own part. This and the following need the lock.
+func (s *shared) wholePartMessage(part, more bayeux.RawJSON) bayeux.RawJSON {
 	version := jsonInt(s.version)
 	return s.newMessage(jsonMember(fieldVersion, version) + jsonMember(fieldCurrent, version) + more + jsonMember(fieldObject, part))
 }
@@ -96,7 +96,7 @@ func (s *shared) pushMessage(peer string) bayeux.RawJSON {
 	if peer != "" {
 		more += jsonMember(fieldPeer, bayeux.String(peer))
 	}
-	return s.wholeMessage(s.own.toJSON(), more)
+	return s.wholePartMessage(s.own.toJSON(), more)
 }
 
 func (s *shared) pullMessage() bayeux.RawJSON {

@@ -99,11 +99,11 @@ func (s *Seti) announceToPeers() (waits bool) {
 	}
 	for _, a := range round {
 		if a.changes {
-			s.queuePieces(a.to, arrivals, true, announcement{})
-			s.queuePieces(a.to, departures, false, announcement{})
+			s.queuePresenceChunks(a.to, arrivals, true, announcement{})
+			s.queuePresenceChunks(a.to, departures, false, announcement{})
 		}
 		if a.list {
-			s.queuePieces(a.to, list, true, a)
+			s.queuePresenceChunks(a.to, list, true, a)
 		}
 		ok := s.sendQueued(a.to, len(arrivals)+len(departures)+piecesPerBatch)
 		waits = waits || len(a.to.unsent) > 0
@@ -121,7 +121,7 @@ func (s *Seti) announceToPeers() (waits bool) {
 	return waits
 }
 
-func (s *Seti) queuePieces(to *peer, pieces []bayeux.RawJSON, present bool, a announcement) {
+func (s *Seti) queuePresenceChunks(to *peer, pieces []bayeux.RawJSON, present bool, a announcement) {
 	for i, users := range pieces {
 		var extra bayeux.RawJSON
 		last := i == len(pieces)-1

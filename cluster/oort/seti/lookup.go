@@ -66,7 +66,7 @@ const (
 // Lookup asks all comets for the user's sessions. It waits for them until ctx ends, and at most 2 s. The errors are
 // [ErrUser] and [ErrLeft].
 func (s *Seti) Lookup(ctx context.Context, user string) (Report, error) {
-	return s.askAll(ctx, askLookup, user)
+	return s.askAllComets(ctx, askLookup, user)
 }
 
 // Disconnect ends the user's sessions on all comets, and reports them as [Seti.Lookup] does. With comeBack their clients
@@ -74,12 +74,12 @@ func (s *Seti) Lookup(ctx context.Context, user string) (Report, error) {
 // keeps a client with valid credentials out. A client whose handshake is under way has to repeat it.
 func (s *Seti) Disconnect(ctx context.Context, user string, comeBack bool) (Report, error) {
 	if comeBack {
-		return s.askAll(ctx, askExpire, user)
+		return s.askAllComets(ctx, askExpire, user)
 	}
-	return s.askAll(ctx, askDisconnect, user)
+	return s.askAllComets(ctx, askDisconnect, user)
 }
 
-func (s *Seti) askAll(ctx context.Context, ask, user string) (Report, error) {
+func (s *Seti) askAllComets(ctx context.Context, ask, user string) (Report, error) {
 	if !validUser(user) {
 		return Report{}, fmt.Errorf("seti: %s: %w", ask, ErrUser)
 	}

@@ -88,7 +88,7 @@ func (s *Seti) removePeer(p *peer) {
 		s.remoteBytes -= entryBytes + len(user)
 		s.queuePresenceEvent(user, p.url, false)
 	}
-	s.forgetGone(p)
+	s.forgetDepartedUsers(p)
 	for _, r := range s.requests {
 		r.recordAnswer(p.url, nil)
 	}
@@ -108,7 +108,7 @@ func (s *Seti) onObserve(at oort.Member) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p := s.peerOf(at); p != nil && !p.isHalley {
-		s.forgetGone(p)
+		s.forgetDepartedUsers(p)
 		p.listNumber++
 		p.gone = map[string]struct{}{}
 	}
@@ -154,17 +154,17 @@ func (s *Seti) receivePresence(from oort.Member, data bayeux.RawJSON, inOrder bo
 	case replace:
 		p.listNumber++
 		p.listing, p.truncated = true, false
-		s.forgetGone(p)
+		s.forgetDepartedUsers(p)
 	}
 	for _, user := range users {
 		if !present {
-			s.removeRemote(p, user)
+			s.removeRemoteUser(p, user)
 		} else if inOrder || !p.userHasLeft(user) {
-			s.addRemote(p, user, p.listNumber)
+			s.addRemoteUser(p, user, p.listNumber)
 		}
 	}
 	if p.listing && inOrder && fields[fieldMore] != "true" {
-		s.endList(p)
+		s.finishUserList(p)
 	}
 	if len(p.users) < p.peakUsers/4 { // a map keeps the memory of its largest size
 		p.users, p.peakUsers = maps.Collect(maps.All(p.users)), len(p.users)
@@ -180,27 +180,27 @@ func (s *Seti) applyInterimList(p *peer, users []string) {
 	p.listed = true
 	for _, user := range users {
 		if !p.hasUser(user) && !p.userHasLeft(user) {
-			s.addRemote(p, user, p.listNumber-1)
+			s.addRemoteUser(p, user, p.listNumber-1)
 		}
 	}
 }
 
-// endList forgets the users that a list has not named. They are kept until then, so that nobody seems to go and return
+// finishUserList forgets the users that a list has not named. They are kept until then, so that nobody seems to go and return
 // between its pieces.
-func (s *Seti) endList(p *peer) {
+func (s *Seti) finishUserList(p *peer) {
 	p.listing, p.listed = false, true
-	s.forgetGone(p)
+	s.forgetDepartedUsers(p)
 	for user, list := range p.users {
 		if list != p.listNumber {
-			s.removeRemote(p, user)
+			s.removeRemoteUser(p, user)
 		}
 	}
 }
 
-func (s *Seti) addRemote(p *peer, user string, list uint32) {
+func (s *Seti) addRemoteUser(p *peer, user string, list uint32) {
 	if p.hasUser(user) {
 		p.users[strings.Clone(user)] = list // the assignment replaces the key, too
-	} else if s.reserveName(p, user) {
+	} else if s.reserveUserBytes(p, user) {
 		user = strings.Clone(user) // or it would keep the whole message in memory
 		p.users[user] = list
 		p.peakUsers = max(p.peakUsers, len(p.users))
@@ -208,22 +208,22 @@ func (s *Seti) addRemote(p *peer, user string, list uint32) {
 	}
 }
 
-func (s *Seti) removeRemote(p *peer, user string) {
+func (s *Seti) removeRemoteUser(p *peer, user string) {
 	if p.hasUser(user) {
 		delete(p.users, user)
 		s.remoteBytes -= entryBytes + len(user)
 		s.queuePresenceEvent(strings.Clone(user), p.url, false)
 	}
 	if p.listed && len(p.gone) >= maxGone {
-		s.forgetGone(p)
+		s.forgetDepartedUsers(p)
 	}
-	if p.gone != nil && !p.userHasLeft(user) && s.reserveName(p, user) {
+	if p.gone != nil && !p.userHasLeft(user) && s.reserveUserBytes(p, user) {
 		p.gone[strings.Clone(user)] = struct{}{}
 	}
 }
 
-// reserveName accounts for a name, or reports that it is not to be kept.
-func (s *Seti) reserveName(p *peer, user string) bool {
+// reserveUserBytes accounts for a name, or reports that it is not to be kept.
+func (s *Seti) reserveUserBytes(p *peer, user string) bool {
 	switch {
 	case !validUser(user):
 		s.drops.count(dropMalformed, p.url)
@@ -237,7 +237,7 @@ func (s *Seti) reserveName(p *peer, user string) bool {
 	return false
 }
 
-func (s *Seti) forgetGone(p *peer) {
+func (s *Seti) forgetDepartedUsers(p *peer) {
 	for user := range p.gone {
 		s.remoteBytes -= entryBytes + len(user)
 	}

@@ -17,7 +17,7 @@ const fetchBytes = 256 << 10
 // a position beyond the known end: a client may come from a comet that has read further. An error leaves that open.
 func (j *Journal) Check(ctx context.Context, position uint64) (resume.Reason, error) {
 	j.mu.RLock()
-	gap, sure := j.checkLocked(position)
+	gap, sure := j.checkPositionLocked(position)
 	away := j.storeErr != nil || j.ring.head == 0
 	j.mu.RUnlock()
 	if sure {
@@ -33,7 +33,7 @@ func (j *Journal) Check(ctx context.Context, position uint64) (resume.Reason, er
 	return resume.Unknown, nil
 }
 
-func (j *Journal) checkLocked(position uint64) (gap resume.Reason, sure bool) {
+func (j *Journal) checkPositionLocked(position uint64) (gap resume.Reason, sure bool) {
 	switch {
 	case j.ring.head == 0, position > max(j.span.End, j.ring.head):
 		return "", false
@@ -49,7 +49,7 @@ func (j *Journal) checkLocked(position uint64) (gap resume.Reason, sure bool) {
 func (j *Journal) Recent(name string, after uint64, limit int) (page Page, ok bool) {
 	j.mu.RLock()
 	defer j.mu.RUnlock()
-	if gap, sure := j.checkLocked(after); gap != "" || !sure || after < j.ring.floor {
+	if gap, sure := j.checkPositionLocked(after); gap != "" || !sure || after < j.ring.floor {
 		return Page{}, false
 	}
 	return j.ring.page(name, after, limit), true
@@ -97,7 +97,7 @@ func (j *Journal) Fetch(ctx context.Context, name string, after uint64, limit in
 func (j *Journal) LastLost(name string) uint64 {
 	j.mu.RLock()
 	defer j.mu.RUnlock()
-	if gap, sure := j.checkLocked(j.lost); gap != "" || !sure {
+	if gap, sure := j.checkPositionLocked(j.lost); gap != "" || !sure {
 		return 0
 	}
 	return max(j.lost, j.coverage.Since(name))

@@ -50,7 +50,7 @@ func (l *lingerers) begin(c *Conn, nth uint32) bool {
 	if !l.timing {
 		l.timing = true
 		if l.timer == nil {
-			l.timer = time.AfterFunc(lingerTime/2, l.interruptOlder)
+			l.timer = time.AfterFunc(lingerTime/2, l.interruptOlderWaits)
 		} else {
 			l.timer.Reset(lingerTime / 2)
 		}
@@ -61,8 +61,8 @@ func (l *lingerers) begin(c *Conn, nth uint32) bool {
 // end notes the end of a wait.
 func (l *lingerers) end() { l.waiting.Add(-1) }
 
-// interruptOlder interrupts the older waits, of which most are over.
-func (l *lingerers) interruptOlder() {
+// interruptOlderWaits interrupts the older waits, of which most are over.
+func (l *lingerers) interruptOlderWaits() {
 	l.mu.Lock()
 	old := l.older
 	l.newer, l.older = nil, l.newer

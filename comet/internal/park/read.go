@@ -22,7 +22,7 @@ func (c *Conn) SetReadDeadline(t time.Time) error {
 // Read implements net.Conn. Between requests it waits only briefly if the connection can be parked.
 func (c *Conn) Read(p []byte) (int, error) {
 	if c.ahead != nil {
-		return c.takeAhead(p), nil
+		return c.takeReadAhead(p), nil
 	}
 	if !c.fresh && !c.idle {
 		c.worker.Blocking()
@@ -114,11 +114,11 @@ func (c *Conn) readAhead(p []byte) (int, error) {
 	}
 	a.r, a.w = 0, n
 	c.ahead = a
-	return c.takeAhead(p), nil
+	return c.takeReadAhead(p), nil
 }
 
-// takeAhead takes from what has been read ahead.
-func (c *Conn) takeAhead(p []byte) int {
+// takeReadAhead takes from what has been read ahead.
+func (c *Conn) takeReadAhead(p []byte) int {
 	a := c.ahead
 	n := copy(p, a.buf[a.r:a.w])
 	a.r += n

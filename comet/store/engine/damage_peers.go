@@ -33,7 +33,7 @@ func (e *Engine) awaitPeers(ctx context.Context) error {
 			return context.Cause(ctx)
 		case <-time.After(checkPeriod):
 		}
-		err := e.checkCanCopy(ctx, n.conn)
+		err := e.checkCanCopyFromPeers(ctx, n.conn)
 		if err == nil {
 			return nil
 		}
@@ -43,9 +43,9 @@ func (e *Engine) awaitPeers(ctx context.Context) error {
 	}
 }
 
-// checkCanCopy wants both other nodes healthy: either may be the only one that shares a confirmed record with this one.
+// checkCanCopyFromPeers wants both other nodes healthy: either may be the only one that shares a confirmed record with this one.
 // It allows one set of damaged files at a time, or a failing disk would fill up with them.
-func (e *Engine) checkCanCopy(ctx context.Context, conn *nats.Conn) error {
+func (e *Engine) checkCanCopyFromPeers(ctx context.Context, conn *nats.Conn) error {
 	if earlier, _ := fs.Glob(os.DirFS(e.cfg.Dir), damagedDir+"/*/"+natsDir); len(earlier) > 0 {
 		return fmt.Errorf("this node was damaged before: check its disk, and remove %s", filepath.Join(e.cfg.Dir, damagedDir))
 	}

@@ -30,7 +30,7 @@ type watcher struct {
 // a log any more.
 func (w *watcher) checkLogs(s *server.Server, settled bool) error {
 	w.checks++
-	missing := w.noteStarts(s)
+	missing := w.recordLogStarts(s)
 	return w.judgeFindings(append(w.findFlaws(settled), missing), settled)
 }
 
@@ -82,8 +82,8 @@ func (w *watcher) findFlaws(settled bool) (findings []error) {
 	return findings
 }
 
-// noteStarts tells the logs what the server has dropped on purpose. It fails if a log's whole folder is gone.
-func (w *watcher) noteStarts(s *server.Server) error {
+// recordLogStarts tells the logs what the server has dropped on purpose. It fails if a log's whole folder is gone.
+func (w *watcher) recordLogStarts(s *server.Server) error {
 	info, err := s.Jsz(&server.JSzOptions{Accounts: true, Streams: true})
 	if err != nil {
 		return err
@@ -104,8 +104,8 @@ func (w *watcher) noteStarts(s *server.Server) error {
 	return nil
 }
 
-// noteEnds notes each record as it is confirmed. A lone node has nobody else to tell it that its newest ones are gone.
-func noteEnds(conn *nats.Conn, logs *logSet) error {
+// recordLogEnds notes each record as it is confirmed. A lone node has nobody else to tell it that its newest ones are gone.
+func recordLogEnds(conn *nats.Conn, logs *logSet) error {
 	_, err := conn.Subscribe("halley.*.live.>", func(m *nats.Msg) {
 		sequence, err := strconv.ParseUint(m.Header.Get(nats.JSSequence), 10, 64)
 		if log := logs.find(m.Header.Get(nats.JSStream)); log != nil && err == nil {

@@ -132,9 +132,9 @@ func (e *Engine) serve(ctx context.Context, started func()) error {
 		if fault := faultOf(s); fault != "" {
 			return fmt.Errorf("%s: %s; the log above has the cause", e.cfg.Dir, fault)
 		}
-		err = noteEnds(n.conn, logs)
+		err = recordLogEnds(n.conn, logs)
 	}
-	if err := errors.Join(err, answerChecks(n.conn, s), answerReads(n.conn, s.Name(), logs), n.conn.Flush()); err != nil {
+	if err := errors.Join(err, serveHealthChecks(n.conn, s), answerReads(n.conn, s.Name(), logs), n.conn.Flush()); err != nil {
 		return err
 	}
 	e.serving.Store(s)

@@ -15,7 +15,7 @@ import (
 // healthPrefix and the name of a node are the subject on which it says what is wrong with it. An empty answer is good.
 const healthPrefix = "halley-health."
 
-func answerChecks(conn *nats.Conn, s *server.Server) error {
+func serveHealthChecks(conn *nats.Conn, s *server.Server) error {
 	_, err := conn.Subscribe(healthPrefix+s.Name(), func(m *nats.Msg) {
 		_ = m.Respond([]byte(faultOf(s))) // without an answer the check fails
 	})

@@ -50,14 +50,14 @@ func (f *follower) follow(ctx context.Context, conn *nats.Conn) error {
 		if err := f.catchUp(ctx, conn); err != nil {
 			return err
 		}
-		if err := f.keepUp(ctx, live); err != nil && !errors.Is(err, nats.ErrTimeout) && !errors.Is(err, nats.ErrSlowConsumer) {
+		if err := f.followLive(ctx, live); err != nil && !errors.Is(err, nats.ErrTimeout) && !errors.Is(err, nats.ErrSlowConsumer) {
 			return err
 		}
 	}
 }
 
-// keepUp delivers republished records until there is a hole or an error.
-func (f *follower) keepUp(ctx context.Context, live *nats.Subscription) error {
+// followLive delivers republished records until there is a hole or an error.
+func (f *follower) followLive(ctx context.Context, live *nats.Subscription) error {
 	for ctx.Err() == nil {
 		m, err := live.NextMsg(quietTime)
 		if err != nil {

@@ -38,8 +38,8 @@ func limitsOf(cfg js.StreamConfig) limits {
 	return l
 }
 
-// setWishes notes the wishes in a stream's configuration, and gives it their highest limits.
-func setWishes(cfg *js.StreamConfig, ws wishes) {
+// setWantedLimits notes the wishes in a stream's configuration, and gives it their highest limits.
+func setWantedLimits(cfg *js.StreamConfig, ws wishes) {
 	text, _ := json.Marshal(ws) // numbers, and times that came from JSON
 	l := ws.highest()
 	cfg.Metadata[wishesKey] = string(text)
@@ -61,9 +61,9 @@ func (l limits) logFields(more ...zap.Field) []zap.Field {
 // HoldLimits implements [store.Shared].
 func (s *Store) HoldLimits(hold bool) { s.limits.held.Store(hold) }
 
-// nextWishes returns what a stream's wishes should be, and whether that takes a change.
-func (s *Store) nextWishes(info *js.StreamInfo) (next wishes, changed bool) {
-	own, present, noted := s.cfg.limits(), limitsOf(info.Config), parseWishes(info.Config.Metadata[wishesKey])
+// nextWantedLimits returns what a stream's wishes should be, and whether that takes a change.
+func (s *Store) nextWantedLimits(info *js.StreamInfo) (next wishes, changed bool) {
+	own, present, noted := s.cfg.limits(), limitsOf(info.Config), parseWantedLimits(info.Config.Metadata[wishesKey])
 	if s.cfg.Engine != nil { // no other comet has a say
 		return wishes{{limits: own}}, s.preparedLog != spanOf(info).Log && own != present
 	}
@@ -78,11 +78,11 @@ func (s *Store) nextWishes(info *js.StreamInfo) (next wishes, changed bool) {
 // than this comet was told to.
 func (s *Store) reconcileLimits(ctx context.Context, conn *nats.Conn, info *js.StreamInfo) error {
 	own, present := s.cfg.limits(), limitsOf(info.Config)
-	next, changed := s.nextWishes(info)
+	next, changed := s.nextWantedLimits(info)
 	if s.cfg.Engine == nil && !own.covers(next.highest()) && time.Since(s.limits.warned) >= loweringWarnPeriod {
-		s.warnOfLowering(ctx, conn, info, next.nextLowering(own))
+		s.warnOfLowerLimits(ctx, conn, info, next.nextLowering(own))
 	}
-	overruled := s.cfg.Engine == nil && !present.covers(parseWishes(info.Config.Metadata[wishesKey]).highest())
+	overruled := s.cfg.Engine == nil && !present.covers(parseWantedLimits(info.Config.Metadata[wishesKey]).highest())
 	if overruled && !s.limits.overruled {
 		s.logger.Warn("store's limits were lowered without agreement, and are put back; what they deleted is lost. "+
 			"Give comets of earlier releases the same store-max-age and store-max-bytes",
@@ -93,8 +93,8 @@ func (s *Store) reconcileLimits(ctx context.Context, conn *nats.Conn, info *js.S
 		return nil
 	}
 	err := s.updateStream(ctx, conn, func(info *js.StreamInfo) (bool, error) {
-		next, changed = s.nextWishes(info)
-		setWishes(&info.Config, next)
+		next, changed = s.nextWantedLimits(info)
+		setWantedLimits(&info.Config, next)
 		return changed, nil
 	})
 	switch {
@@ -109,8 +109,8 @@ func (s *Store) reconcileLimits(ctx context.Context, conn *nats.Conn, info *js.S
 	return nil
 }
 
-// warnOfLowering says what this comet's limits would delete now. at is zero while the limits are held.
-func (s *Store) warnOfLowering(ctx context.Context, conn *nats.Conn, info *js.StreamInfo, at time.Time) {
+// warnOfLowerLimits says what this comet's limits would delete now. at is zero while the limits are held.
+func (s *Store) warnOfLowerLimits(ctx context.Context, conn *nats.Conn, info *js.StreamInfo, at time.Time) {
 	s.limits.warned = time.Now()
 	own, state := s.cfg.limits(), info.State
 	fields := own.logFields(zap.Duration("storeMaxAge", info.Config.MaxAge), zap.Int64("storeMaxBytes", info.Config.MaxBytes),

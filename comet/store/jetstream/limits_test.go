@@ -60,8 +60,8 @@ func TestLimitsAreHeldForACometThatCannotWish(t *testing.T) {
 	pass := func(d time.Duration) (writes int) {
 		for range d / time.Second {
 			info.TimeStamp = info.TimeStamp.Add(time.Second)
-			if next, changed := s.nextWishes(info); changed {
-				setWishes(&info.Config, next)
+			if next, changed := s.nextWantedLimits(info); changed {
+				setWantedLimits(&info.Config, next)
 				writes++
 			}
 		}

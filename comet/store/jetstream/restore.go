@@ -59,7 +59,7 @@ func (s *Store) markRestored(ctx context.Context, turn int) (records uint64, err
 	}
 	err = s.updateStream(ctx, conn, func(info *js.StreamInfo) (bool, error) {
 		records = info.State.Msgs
-		return true, addJump(info, time.Now())
+		return true, addPositionJump(info, time.Now())
 	})
 	return records, err
 }
@@ -100,9 +100,9 @@ func (s *Store) checkUnused(conn *nats.Conn) error {
 	return err
 }
 
-// addJump lets the positions go on at the present microsecond. A log begins at its time of creation and takes fewer than
+// addPositionJump lets the positions go on at the present microsecond. A log begins at its time of creation and takes fewer than
 // a million records a second, so it has issued none as high.
-func addJump(info *js.StreamInfo, now time.Time) error {
+func addPositionJump(info *js.StreamInfo, now time.Time) error {
 	next, metadata := jump{info.State.LastSeq, uint64(now.UnixMicro())}, info.Config.Metadata
 	if next.Position <= positionsOf(info).End || now.Before(info.State.LastTime) {
 		return errClock

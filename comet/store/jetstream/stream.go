@@ -133,7 +133,7 @@ func (s *Store) ensureStream(ctx context.Context, conn *nats.Conn) error {
 func (s *Store) createStream(ctx context.Context, conn *nats.Conn) error {
 	// The clock of an earlier creator may have been ahead of this one.
 	cfg := s.newStream(max(uint64(time.Now().UnixMicro()), s.highest+1_000_000))
-	setWishes(&cfg, wishes{{limits: s.cfg.limits()}})
+	setWantedLimits(&cfg, wishes{{limits: s.cfg.limits()}})
 	err := s.callStreamAPI(ctx, conn, "CREATE", cfg, &struct{}{})
 	if hasCode(err, codeNotClustered) {
 		cfg.Replicas = 1

@@ -36,8 +36,8 @@ type wish struct {
 // wishes are those of all comets of a log, which has the highest limits among them.
 type wishes []wish
 
-// parseWishes returns none for a text that cannot be read. That lowers nothing.
-func parseWishes(text string) (ws wishes) {
+// parseWantedLimits returns none for a text that cannot be read. That lowers nothing.
+func parseWantedLimits(text string) (ws wishes) {
 	if json.Unmarshal([]byte(text), &ws) != nil {
 		return nil
 	}

@@ -56,7 +56,7 @@ func FuzzMetadata(f *testing.F) {
 	f.Add(`[{"sequence":5,"position":50},{"sequence":5,"position":70},{"sequence":8,"position":90}]`, uint32(5))
 	f.Fuzz(func(t *testing.T, text string, n uint32) {
 		own := DefaultConfig().limits()
-		if got := parseWishes(text).renew(own, own, time.Now()).highest(); !got.covers(own) {
+		if got := parseWantedLimits(text).renew(own, own, time.Now()).highest(); !got.covers(own) {
 			t.Errorf("the limits are %v", got)
 		}
 		all, _ := parseJumps(js.StreamConfig{Metadata: map[string]string{layoutKey: restoredVersion, jumpsKey: text}})

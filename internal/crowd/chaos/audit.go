@@ -48,7 +48,7 @@ func (r *run) hasUndelivered() bool {
 	taken := make([]int64, len(r.rooms))
 	for i, to := range r.rooms {
 		for seq := range to.Published.Load() {
-			if to.isTaken(seq) {
+			if to.wasAccepted(seq) {
 				taken[i]++
 			}
 		}
@@ -80,9 +80,9 @@ func (c *client) arrivalOrder() iter.Seq[int64] {
 	}
 }
 
-// countDisordered counts the messages that a client got in another order than the client of its room that got the most. The
+// countOutOfOrder counts the messages that a client got in another order than the client of its room that got the most. The
 // publisher's order is not the measure: a comet that stood still may append an unconfirmed message after later ones.
-func (r *run) countDisordered() {
+func (r *run) countOutOfOrder() {
 	if !r.cfg.Resume {
 		return
 	}

@@ -65,7 +65,7 @@ func (c *client) connectWithRetries() bool {
 		if c.failure != nil && c.ctx.Err() == nil {
 			next, wait = c.planRetry()
 			if next == stepGiveUp {
-				c.run.countGone(c, c.failure)
+				c.run.countLostClient(c, c.failure)
 				return false
 			}
 		}
@@ -102,7 +102,7 @@ func (c *client) tryConnectLimited(next step) *failure {
 // planRetry records the failure, and returns the client's next step and the pause before it.
 func (c *client) planRetry() (step, time.Duration) {
 	now := c.run.now()
-	c.markAway(now)
+	c.markDisconnected(now)
 	if !c.failure.refused {
 		c.connectSentAt = 0
 		c.HangUp()
@@ -127,8 +127,8 @@ func (c *client) handleReceived(text *[]byte, err error) bool {
 	return c.failure == nil
 }
 
-// markAway notes that the client is away, and since when.
-func (c *client) markAway(now time.Duration) {
+// markDisconnected notes that the client is away, and since when.
+func (c *client) markDisconnected(now time.Duration) {
 	// A long-polling publisher publishes over a second connection, which may still be open or can be
 	// reopened at once. Replies on that connection also show whether the session still exists.
 	if c.publisher != nil && (c.failure.refused || c.behaviour().Transport == crowd.WebSocket) {

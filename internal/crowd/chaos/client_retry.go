@@ -79,7 +79,7 @@ func (l Like) nextStep(p *retryState, t *failure, a crowd.Advice, now time.Durat
 		return stepGiveUp, 0
 	}
 	if l == LikeFaye {
-		return nextFaye(t)
+		return nextFayeStep(t)
 	}
 	if t.step == stepHandshake {
 		return l.nextHandshake(p, t, a)
@@ -113,7 +113,7 @@ func (l Like) nextHandshake(p *retryState, t *failure, a crowd.Advice) (step, ti
 	return stepConnect, wait
 }
 
-func nextFaye(t *failure) (step, time.Duration) {
+func nextFayeStep(t *failure) (step, time.Duration) {
 	switch {
 	case !t.refused:
 		return t.step, retryFaye

@@ -153,10 +153,10 @@ func TestSinceWhenAClientIsAway(t *testing.T) {
 				a.everConnected, a.got.Top, a.failure = true, c.got, &failure{step: stepConnect, refused: true}
 				a.room.Published.Store(20)
 				for seq := range int64(10) {
-					a.room.addFate(seq, fateReceived)
+					a.room.addPublishOutcome(seq, fateReceived)
 				}
 				w := a.run.tally.beginWindow("a fault", c.fault)
-				a.markAway(10 * time.Second)
+				a.markDisconnected(10 * time.Second)
 				if err := crowd.Sleep(t.Context(), 11*time.Second); err != nil || !a.connectWithRetries() { // which it does after a second
 					t.Fatal(err, a.failure)
 				}
@@ -187,7 +187,7 @@ func TestWhatAClientMisses(t *testing.T) {
 			}
 			c.room.Published.Store(10)
 			for seq, fate := range []uint32{fateReceived, fateReceived, fateReceived, fateReceived, fateConfirmed, fateReceived, fateRefused, 0, fateReceived, fateReceived} {
-				c.room.addFate(int64(seq), fate)
+				c.room.addPublishOutcome(int64(seq), fate)
 			}
 			c.got.Add(5)
 			c.run.countMissed()
@@ -210,13 +210,13 @@ func TestOneClientIsHitTwice(t *testing.T) {
 			w.until = after + time.Second
 			a.run.tally.countHandshake(after + 2*time.Second)
 			a.failure = &failure{step: stepConnect, refused: true}
-			a.markAway(after + 3*time.Second)
+			a.markDisconnected(after + 3*time.Second)
 			if err := crowd.Sleep(t.Context(), after+4*time.Second-a.run.now()); err != nil || !a.connectWithRetries() {
 				t.Fatal(err, a.failure)
 			}
 		}
 		a.failure = &failure{}
-		a.markAway(30 * time.Second)
+		a.markDisconnected(30 * time.Second)
 		var r Report
 		a.run.finishReport(&r, time.Minute)
 		if r.Total.Hit != 1 || r.Total.Away != 1 || r.Total.Back.Count != 2 || r.Total.Handshakes != 2 || r.Total.HandshakePeak != 1 || r.Before.Hit != 0 || len(r.Faults) != 2 {
@@ -339,7 +339,7 @@ func TestRepliesToPublishes(t *testing.T) {
 		testenv.Bubble(t, func(t *testing.T) {
 			c := newLoneClient(t, Kind{Transport: crowd.WebSocket, Like: LikeJavaScript}, nil)
 			c.room.Published.Store(4)
-			c.room.addFate(3, fateReceived)
+			c.room.addPublishOutcome(3, fateReceived)
 			text := crowd.NewBuffer()
 			*text = append(*text, frame...)
 			if err := take(c, text); err != nil {

@@ -200,8 +200,8 @@ func (c *Config) Validate() error {
 	return errs.Err()
 }
 
-// kinds returns the kinds that are assigned to clients in turn.
-func (c *Config) kinds() []Kind {
+// clientKinds returns the kinds that are assigned to clients in turn.
+func (c *Config) clientKinds() []Kind {
 	transports := []crowd.Transport{c.Transport}
 	if c.Transport == MixedTransports {
 		transports = []crowd.Transport{crowd.WebSocket, crowd.LongPolling}

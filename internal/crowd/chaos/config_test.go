@@ -41,7 +41,7 @@ func TestWhatTakesTooMuchMemory(t *testing.T) {
 func TestKinds(t *testing.T) {
 	c := DefaultConfig()
 	c.Like, c.Cookies, c.Ack = MixedLike, Half, Half
-	all := c.kinds()
+	all := c.clientKinds()
 	seen := map[Kind]bool{}
 	for _, k := range all {
 		seen[k] = true

@@ -63,7 +63,7 @@ func (c *Compose) Do(ctx context.Context, begun func(string)) error {
 	if err != nil {
 		return err
 	}
-	name, action, err := c.drawFault(all)
+	name, action, err := c.pickRandomFault(all)
 	if err != nil {
 		return err
 	}
@@ -84,9 +84,9 @@ func (c *Compose) Do(ctx context.Context, begun func(string)) error {
 	}
 }
 
-// drawFault chooses a container and an action. Every action is used once before any repeats. It avoids choosing a container
+// pickRandomFault chooses a container and an action. Every action is used once before any repeats. It avoids choosing a container
 // twice in a row, since that container's clients have moved to the others.
-func (c *Compose) drawFault(all []string) (name string, action ContainerAction, err error) {
+func (c *Compose) pickRandomFault(all []string) (name string, action ContainerAction, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all = slices.DeleteFunc(all, func(name string) bool { return slices.Contains(c.busy, name) })

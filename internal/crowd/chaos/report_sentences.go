@@ -44,7 +44,7 @@ func (r *Report) describePart(o *Outcome, when string) []string {
 	if o.Hit == 0 {
 		say("No client lost its connection or its session.")
 	} else {
-		say("%s of %s lost the connection or the session, and %s.", formatNumber(o.Hit), countNoun(r.Connected, "client"), o.describeReturns())
+		say("%s of %s lost the connection or the session, and %s.", formatNumber(o.Hit), countNoun(r.Connected, "client"), o.describeReconnects())
 	}
 	switch {
 	case o.Back.Count == 0:
@@ -125,8 +125,8 @@ func (r *Report) unnoticedFaultHint() []string {
 	}
 }
 
-// describeReturns says how many of those who were hit came back.
-func (o *Outcome) describeReturns() string {
+// describeReconnects says how many of those who were hit came back.
+func (o *Outcome) describeReconnects() string {
 	switch {
 	case o.Hit == 1 && o.Away == 0:
 		return "came back"

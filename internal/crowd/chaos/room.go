@@ -37,8 +37,8 @@ func (r *room) sentAt(seq int64) time.Duration {
 	return r.dueAt(seq) + time.Duration(r.fates[seq].Load()>>fateBits)*time.Millisecond
 }
 
-// addFate adds to what is known of a message.
-func (r *room) addFate(seq int64, fate uint32) {
+// addPublishOutcome adds to what is known of a message.
+func (r *room) addPublishOutcome(seq int64, fate uint32) {
 	if seq < 0 || seq >= int64(len(r.fates)) {
 		return
 	}
@@ -47,14 +47,16 @@ func (r *room) addFate(seq int64, fate uint32) {
 	}
 }
 
-// isTaken says whether the server has taken a message, as far as is known.
-func (r *room) isTaken(seq int64) bool { return r.fates[seq].Load()&(fateConfirmed|fateReceived) != 0 }
+// wasAccepted says whether the server has taken a message, as far as is known.
+func (r *room) wasAccepted(seq int64) bool {
+	return r.fates[seq].Load()&(fateConfirmed|fateReceived) != 0
+}
 
 // firstMissed returns the publishing time of the first taken message with a sequence number of at least from, if
 // it was published before the given time.
 func (r *room) firstMissed(from int64, before time.Duration) (time.Duration, bool) {
 	for seq := from; seq < r.Published.Load() && r.sentAt(seq) < before; seq++ {
-		if r.isTaken(seq) {
+		if r.wasAccepted(seq) {
 			return r.sentAt(seq), true
 		}
 	}

@@ -111,7 +111,7 @@ func newRun(ctx, living context.Context, cfg Config) (*run, error) {
 	name := crowd.NewRunName()
 	r := &run{
 		cfg: cfg, dialer: dialer, marks: crowd.NewMarks(name, cfg.Size), begin: time.Now(), ctx: living,
-		connectSlots: make(chan struct{}, maxConnecting), tally: newTally(cfg.kinds(), cfg.Late, cfg.Duration+cfg.Grace),
+		connectSlots: make(chan struct{}, maxConnecting), tally: newTally(cfg.clientKinds(), cfg.Late, cfg.Duration+cfg.Grace),
 		failures: map[string]int{}, refused: map[string]int{}, gaps: map[string]int{},
 	}
 	if self, err := crowd.OpenProcess(crowd.Self()); err == nil {
@@ -178,7 +178,7 @@ func (r *run) countFailure(why string) { r.countReason(r.failures, why) }
 
 // countRefusal notes that the server did not take a message.
 func (r *run) countRefusal(to *room, seq int64, why string) {
-	to.addFate(seq, fateRefused)
+	to.addPublishOutcome(seq, fateRefused)
 	r.countReason(r.refused, why)
 }
 
@@ -188,7 +188,7 @@ func (r *run) countReply(m *bayeux.Message) {
 	switch room, seq, ok := crowd.PublishedAs(m, r.rooms); {
 	case !ok || m.Error == string(bayeux.ErrorCometLost) || m.Error == string(bayeux.ErrorStoreTimeout):
 	case m.Successful:
-		room.addFate(seq, fateConfirmed)
+		room.addPublishOutcome(seq, fateConfirmed)
 	default:
 		r.countRefusal(room, seq, m.Error)
 	}
@@ -205,7 +205,7 @@ func (r *run) countDeliveries(c *client, text []byte) {
 			r.stray.Add(1)
 			continue
 		}
-		c.room.addFate(m.Seq, fateReceived)
+		c.room.addPublishOutcome(m.Seq, fateReceived)
 		arrival := c.got.Add(m.Seq)
 		if c.audit != nil && arrival != crowd.Doubled {
 			r.auditDelivery(c, m.Seq)

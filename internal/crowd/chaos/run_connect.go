@@ -83,8 +83,8 @@ func (r *run) startClient(ctx context.Context, all *sync.WaitGroup, c *client) {
 	go c.receiveLoop(all)
 }
 
-// countGone notes that a client stays away for good.
-func (r *run) countGone(c *client, why *failure) {
+// countLostClient notes that a client stays away for good.
+func (r *run) countLostClient(c *client, why *failure) {
 	r.countFailure("gave up: " + why.why)
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -76,7 +76,7 @@ func TestRemainingClients(t *testing.T) {
 	r := newLoneClient(t, Kind{}, nil).run
 	r.connecting.clients = 3
 	for _, c := range []*client{{everConnected: true}, {everConnected: true, publisher: &publisher{}}, {}} {
-		r.countGone(c, &failure{why: "the server has ended the session"})
+		r.countLostClient(c, &failure{why: "the server has ended the session"})
 	}
 	if n := r.remainingClients(); n != 2 || r.failures["gave up: the server has ended the session"] != 3 {
 		t.Errorf("%d are waited for; %v", n, r.failures)

@@ -26,7 +26,7 @@ func toMillis(d time.Duration) float64 { return float64(d) / float64(time.Millis
 func (r *run) finishReport(report *Report, end time.Duration) {
 	report.Seconds = r.tally.sinceStart(end).Seconds()
 	r.countMissed()
-	r.countDisordered()
+	r.countOutOfOrder()
 	windows := *r.tally.windows.Load()
 	var total window
 	total.groups = make([]group, len(r.tally.kinds))
@@ -92,7 +92,7 @@ func (r *run) countMissed() {
 		}
 		c.got.Missing(c.room.Published.Load(), func(g crowd.Gap) {
 			for seq := g.From; seq < g.To; seq++ {
-				if c.room.dueAt(seq) >= c.subscribedAt && c.room.isTaken(seq) {
+				if c.room.dueAt(seq) >= c.subscribedAt && c.room.wasAccepted(seq) {
 					r.tally.updateCounts(c.kind, c.room.sentAt(seq), func(d *Deliveries) { d.Missed++ })
 				}
 			}

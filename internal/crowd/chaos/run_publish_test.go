@@ -66,7 +66,7 @@ func TestAwaitQuiet(t *testing.T) {
 	}{
 		"nobody is away":       {func(*client) {}, 2 * s},
 		"one is away":          {func(a *client) { a.run.tally.addConnected(-1, 0) }, 30 * s},
-		"one is gone for good": {func(a *client) { a.run.tally.addConnected(-1, 0); a.run.countGone(a, &failure{}) }, 2 * s},
+		"one is gone for good": {func(a *client) { a.run.tally.addConnected(-1, 0); a.run.countLostClient(a, &failure{}) }, 2 * s},
 		"one comes back": {func(a *client) {
 			a.run.tally.addConnected(-1, 0)
 			time.AfterFunc(9*s, func() { a.run.tally.addConnected(1, 9*s) })

@@ -42,9 +42,9 @@ func TestWithWhichFaultAMessageCounts(t *testing.T) {
 		// Four messages that were due at once: one taken, one refused, one refused that came all the same, and one of which nothing is known.
 		r := &run{tally: tally, rooms: []*room{{first: due, fates: make([]atomic.Uint32, 4)}}}
 		r.rooms[0].Published.Store(4)
-		r.rooms[0].addFate(0, fateConfirmed)
-		r.rooms[0].addFate(1, fateRefused)
-		r.rooms[0].addFate(2, fateRefused|fateReceived)
+		r.rooms[0].addPublishOutcome(0, fateConfirmed)
+		r.rooms[0].addPublishOutcome(1, fateRefused)
+		r.rooms[0].addPublishOutcome(2, fateRefused|fateReceived)
 		windows := *tally.windows.Load()
 		for i, p := range r.countPublishes(windows) {
 			counted, fate := Deliveries{}, publishCounts{}
@@ -70,10 +70,10 @@ func TestWhatIsPublishedLate(t *testing.T) {
 	for seq := range int64(3) {
 		c.room.markSent(seq, 15*s)
 	}
-	c.room.addFate(1, fateReceived)
-	c.room.addFate(2, fateRefused)
+	c.room.addPublishOutcome(1, fateReceived)
+	c.room.addPublishOutcome(2, fateRefused)
 	c.everConnected, c.failure = true, &failure{step: stepConnect, refused: true}
-	c.markAway(17 * s)
+	c.markDisconnected(17 * s)
 	if c.awaySince != 15*s {
 		t.Errorf("away since %v", c.awaySince)
 	}

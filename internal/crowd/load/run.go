@@ -130,7 +130,7 @@ func (r *run) runPhases(ctx context.Context, end context.CancelCauseFunc, report
 		return err
 	}
 	for i := range r.cfg.Waves {
-		if err := r.sendWave(ctx, i+1, report); err != nil {
+		if err := r.publishToAllRooms(ctx, i+1, report); err != nil {
 			return err
 		}
 	}
@@ -161,8 +161,8 @@ func (r *run) readMemory(into *int64) (err error) {
 	return nil
 }
 
-// countGone counts a client that failed to connect or dropped out.
-func (r *run) countGone(err error) {
+// countLostClient counts a client that failed to connect or dropped out.
+func (r *run) countLostClient(err error) {
 	reason := crowd.ErrorText(err)
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -39,7 +39,7 @@ func (r *run) connectClients(ctx context.Context, end context.CancelCauseFunc) e
 				s, err := r.openClient(ctx, i, r.rooms[i%len(r.rooms)])
 				if err != nil {
 					told.Do(func() { first = err })
-					r.countGone(err)
+					r.countLostClient(err)
 					// Give up early if no client can connect.
 					if out.Add(1) >= int64(r.cfg.AtOnce) && in.Load() == 0 {
 						return
@@ -75,7 +75,7 @@ func (r *run) runClient(ctx context.Context, c *client) {
 	c.Close()
 	c.room.removeMember(&c.seen)
 	if ctx.Err() == nil && !r.disconnecting.Load() {
-		r.countGone(err)
+		r.countLostClient(err)
 	}
 }
 

@@ -10,9 +10,9 @@ import (
 	"github.com/halleycomet/halley/internal/crowd"
 )
 
-// sendWave publishes one message to each room and waits until each client has it and
+// publishToAllRooms publishes one message to each room and waits until each client has it and
 // waits again, then reads the memory.
-func (r *run) sendWave(ctx context.Context, n int, report *Report) error {
+func (r *run) publishToAllRooms(ctx context.Context, n int, report *Report) error {
 	r.logf("wave %d", n)
 	begun := r.now()
 	for _, p := range r.publishers {

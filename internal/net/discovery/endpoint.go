@@ -66,8 +66,8 @@ func ParseURL(raw string) (Endpoint, error) {
 	return Endpoint{Origin: scheme + "://" + addr, Addr: addr, URL: raw, Secure: scheme == "https", Path: u.EscapedPath()}, nil
 }
 
-// parseListed parses the URL of an entry, which has no path and is displayed normalised.
-func parseListed(raw string) (Endpoint, error) {
+// parseEntryURL parses the URL of an entry, which has no path and is displayed normalised.
+func parseEntryURL(raw string) (Endpoint, error) {
 	e, err := ParseURL(raw)
 	if err != nil {
 		return Endpoint{}, err

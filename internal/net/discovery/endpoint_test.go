@@ -22,7 +22,7 @@ func TestParseListed(t *testing.T) {
 		"http://a.example:80 ":      "",
 		"http://a.example:99999999": "",
 	} {
-		u, err := parseListed(raw)
+		u, err := parseEntryURL(raw)
 		if (err != nil) != (want == "") || u.Origin != want {
 			t.Errorf("%q: %q, %v; want %q", raw, u.Origin, err, want)
 		}

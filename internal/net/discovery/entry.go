@@ -135,7 +135,7 @@ func parseTarget(raw string) (Entry, error) {
 	kind, rest, _ := strings.Cut(raw, "://")
 	kind, scheme, _ := strings.Cut(strings.ToLower(kind), "+")
 	if kind != "dns" && kind != "srv" {
-		u, err := parseListed(raw)
+		u, err := parseEntryURL(raw)
 		return Entry{comet: Comet{Endpoint: u, Weight: 1}}, err
 	}
 	e := Entry{comet: Comet{Weight: 1}, lookup: lookup{srv: kind == "srv", network: "ip", scheme: scheme}}
@@ -143,7 +143,7 @@ func parseTarget(raw string) (Entry, error) {
 		e.lookup.scheme = "http"
 	}
 	// Parse the name like a comet's host, to get the same error messages.
-	u, err := parseListed(e.lookup.scheme + "://" + rest)
+	u, err := parseEntryURL(e.lookup.scheme + "://" + rest)
 	if err != nil {
 		return Entry{}, err
 	}

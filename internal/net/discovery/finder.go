@@ -61,7 +61,7 @@ type watchedName struct {
 
 // New reads the file once, and fails if it cannot be used. It starts nothing.
 func New(cfg Config) (*Finder, error) {
-	f := &Finder{cfg: cfg, lookups: newLookups(), wake: make(chan struct{}, 1), names: make(map[lookup]*watchedName)}
+	f := &Finder{cfg: cfg, lookups: newLookupCounter(), wake: make(chan struct{}, 1), names: make(map[lookup]*watchedName)}
 	if cfg.File != "" {
 		f.file = filewatch.New(f.loadFile, cfg.File)
 		if err := f.file.Load(); err != nil {

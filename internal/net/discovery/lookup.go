@@ -84,7 +84,7 @@ func lookUpHost(ctx context.Context, dns Resolver, l lookup, host, port string) 
 	slices.SortFunc(addrs, netip.Addr.Compare)
 	var list []Comet
 	for _, a := range slices.Compact(addrs) {
-		u, err := parseListed(l.scheme + "://" + net.JoinHostPort(a.String(), port))
+		u, err := parseEntryURL(l.scheme + "://" + net.JoinHostPort(a.String(), port))
 		if err != nil {
 			return nil, err
 		}

@@ -2,8 +2,8 @@ package discovery
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// newLookups returns the counter of lookups by name and result.
-func newLookups() *prometheus.CounterVec {
+// newLookupCounter returns the counter of lookups by name and result.
+func newLookupCounter() *prometheus.CounterVec {
 	return prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "halley_balancer_lookups_total", Help: "DNS lookups of comets, by result.",
 	}, []string{"name", "result"})

@@ -33,7 +33,7 @@ func (p *Poller) Conn(c net.Conn) (*Conn, bool) {
 	if over, ok := c.(*TLS); ok && over.socket.handshakeDone.Load() {
 		ready.tls, ready.raw = over, over.socket.raw
 	} else {
-		ready.raw = rawOf(c)
+		ready.raw = rawConnOf(c)
 	}
 	if ready.raw == nil {
 		return nil, false
@@ -43,8 +43,8 @@ func (p *Poller) Conn(c net.Conn) (*Conn, bool) {
 	return ready, p.epoll != nil
 }
 
-// rawOf returns the socket of a plain TCP or Unix connection, or nil for any other.
-func rawOf(c net.Conn) syscall.RawConn {
+// rawConnOf returns the socket of a plain TCP or Unix connection, or nil for any other.
+func rawConnOf(c net.Conn) syscall.RawConn {
 	var raw syscall.RawConn
 	var err error
 	switch c := c.(type) {
@@ -165,8 +165,8 @@ func (c *Conn) PeerClosed() bool {
 	return o.n == 0
 }
 
-// hasRoom reports whether the socket has ample room to write, or a pending error.
-func hasRoom(raw syscall.RawConn) bool {
+// hasRoomToWrite reports whether the socket has ample room to write, or a pending error.
+func hasRoomToWrite(raw syscall.RawConn) bool {
 	o := sysOps.Get().(*sysOp)
 	defer o.release()
 	o.ready[0].Events = unix.POLLOUT

@@ -35,7 +35,7 @@ type TLS struct {
 // Server returns the server side of a TLS connection over conn. If conn is a TCP or Unix socket, the result
 // is a [*TLS], which can wait in a Poller.
 func Server(conn net.Conn, config *tls.Config) net.Conn {
-	raw := rawOf(conn)
+	raw := rawConnOf(conn)
 	if raw == nil {
 		return tls.Server(conn, config)
 	}
@@ -146,7 +146,7 @@ func (t *TLS) tryWrite(p []byte) (n int, err error) {
 		t.nextByteBuffered, n = false, 1
 	}
 	for n < len(p) {
-		if !hasRoom(t.socket.raw) {
+		if !hasRoomToWrite(t.socket.raw) {
 			return n, ErrAgain
 		}
 		more, err := t.Conn.Write(p[n:min(len(p), n+maxRecord)])

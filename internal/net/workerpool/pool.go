@@ -59,13 +59,13 @@ func (p *Pool) Submit(t Task) bool {
 	}
 	p.queue = append(p.queue, t)
 	if p.running < maxRunning() {
-		p.startLocked()
+		p.startWorkerLocked()
 		return true
 	}
 	if !p.watching {
 		p.watching = true
 		if p.overdue == nil {
-			p.overdue = time.AfterFunc(overdueAfter, p.startMore)
+			p.overdue = time.AfterFunc(overdueAfter, p.startMoreWorkers)
 		} else {
 			p.overdue.Reset(overdueAfter)
 		}
@@ -84,19 +84,19 @@ func (p *Pool) Close() {
 	<-p.closed
 }
 
-func (p *Pool) startLocked() {
+func (p *Pool) startWorkerLocked() {
 	p.running++
 	p.workers++
 	go p.runWorker()
 }
 
-// startMore starts further workers when those that run take long.
-func (p *Pool) startMore() {
+// startMoreWorkers starts further workers when those that run take long.
+func (p *Pool) startMoreWorkers() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	waiting := len(p.queue) - p.head
 	for range min(maxRunning(), waiting) {
-		p.startLocked()
+		p.startWorkerLocked()
 	}
 	p.watching = waiting > 0
 	if p.watching {
@@ -128,7 +128,7 @@ func (p *Pool) replaceBlocked() {
 	defer p.mu.Unlock()
 	p.running--
 	if p.head < len(p.queue) && p.running < maxRunning() {
-		p.startLocked()
+		p.startWorkerLocked()
 	}
 }
 

@@ -11,9 +11,9 @@ import (
 	"strings"
 )
 
-// readAutoFile reads a secret from the file that a variable such as HALLEY_OORT_SECRET_AUTO_FILE names, if it is set.
+// readAutoSecretFile reads a secret from the file that a variable such as HALLEY_OORT_SECRET_AUTO_FILE names, if it is set.
 // A missing file is created first.
-func readAutoFile(variable string, lookup func(string) (string, bool)) (rawValue, error) {
+func readAutoSecretFile(variable string, lookup func(string) (string, bool)) (rawValue, error) {
 	path, _ := lookup(variable)
 	path = strings.TrimRight(path, "\r\n")
 	if path == "" {

@@ -24,8 +24,8 @@ func (s *Settings) Borrow(names []string, allowed func(variable func(name string
 	s.borrowings = append(s.borrowings, borrowing{names, allowed, refusal})
 }
 
-// applyBorrowed applies the other program's variables where they are allowed.
-func (s *Settings) applyBorrowed(src source, env, file map[string]rawValue) error {
+// applyOtherProgramEnv applies the other program's variables where they are allowed.
+func (s *Settings) applyOtherProgramEnv(src source, env, file map[string]rawValue) error {
 	variable := func(name string) string {
 		value, _ := src.env(name)
 		return value

@@ -81,14 +81,14 @@ func (s *Settings) load(src source) (rest []string, err error) {
 		}
 		err = errors.Join(err, set.applySources(file[set.name], variable, flags[set.name]))
 	}
-	err = errors.Join(err, s.applyBorrowed(src, env, file), s.checkFiles())
-	s.excuseMisspelt()
+	err = errors.Join(err, s.applyOtherProgramEnv(src, env, file), s.checkFiles())
+	s.suppressMissingIfMisspelt()
 	return rest, err
 }
 
-// excuseMisspelt keeps a setting from being reported as missing when it has no value because its flag was
+// suppressMissingIfMisspelt keeps a setting from being reported as missing when it has no value because its flag was
 // misspelt. If that flag is --config, any setting may be missing.
-func (s *Settings) excuseMisspelt() {
+func (s *Settings) suppressMissingIfMisspelt() {
 	for _, set := range s.list {
 		if set.misspelt && set.from.label == "" {
 			set.unreadable = true
@@ -248,7 +248,7 @@ func (s *Settings) readEnv(src source) (found map[string]rawValue, err error) {
 			continue
 		}
 		for _, name := range set.names {
-			g, readErr := set.readVariable(Variable(name), src.env)
+			g, readErr := set.readEnvVar(Variable(name), src.env)
 			err = errors.Join(err, readErr)
 			first, twice := found[set.name]
 			switch {
@@ -265,8 +265,8 @@ func (s *Settings) readEnv(src source) (found map[string]rawValue, err error) {
 	return found, err
 }
 
-// readVariable reads a variable of the setting. For a secret, other variables may name a file.
-func (set *Setting) readVariable(name string, lookup func(string) (string, bool)) (rawValue, error) {
+// readEnvVar reads a variable of the setting. For a secret, other variables may name a file.
+func (set *Setting) readEnvVar(name string, lookup func(string) (string, bool)) (rawValue, error) {
 	text, _ := lookup(name)
 	path := ""
 	if set.secret {
@@ -274,11 +274,11 @@ func (set *Setting) readVariable(name string, lookup func(string) (string, bool)
 	}
 	switch {
 	case path == "" && text == "" && set.secret:
-		return readAutoFile(name+"_AUTO_FILE", lookup)
+		return readAutoSecretFile(name+"_AUTO_FILE", lookup)
 	case path == "" && text == "":
 		return rawValue{}, nil
 	case path == "":
-		g := rawValue{at: position{label: name}, texts: []string{set.trimVariable(text)}}
+		g := rawValue{at: position{label: name}, texts: []string{set.trimBOMAndWhitespace(text)}}
 		if g.texts[0] != text {
 			g.untrimmed = text
 		}
@@ -302,10 +302,10 @@ func readSecretFile(variable, path string) (rawValue, error) {
 	return rawValue{at: position{label: variable}, texts: []string{text}}, nil
 }
 
-// trimVariable removes the byte order mark and the last line break of a variable that was filled from a file. A secret loses all
+// trimBOMAndWhitespace removes the byte order mark and the last line break of a variable that was filled from a file. A secret loses all
 // white space around it, as it does in a file. A value of nothing else stays as it is: without it, a token would no longer
 // be required.
-func (set *Setting) trimVariable(text string) string {
+func (set *Setting) trimBOMAndWhitespace(text string) string {
 	unmarked := strings.TrimPrefix(text, "\ufeff")
 	if set.secret {
 		return cmp.Or(strings.TrimSpace(unmarked), text)

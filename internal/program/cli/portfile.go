@@ -24,7 +24,7 @@ type Ports struct {
 
 // WriteFile creates the file with a rename, so that readers never see a part of it.
 func (p Ports) WriteFile(path string) error {
-	f, err := createBeside(path)
+	f, err := createTempBeside(path)
 	if err != nil {
 		return portFileError(path, err)
 	}
@@ -45,8 +45,8 @@ func (p Ports) WriteFile(path string) error {
 	return nil
 }
 
-// createBeside creates a temporary file that can be renamed to path.
-func createBeside(path string) (*os.File, error) {
+// createTempBeside creates a temporary file that can be renamed to path.
+func createTempBeside(path string) (*os.File, error) {
 	return os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
 }
 
@@ -55,7 +55,7 @@ func CheckPortFile(path string) error {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return portFileError(path, errIrregular)
 	}
-	f, err := createBeside(path)
+	f, err := createTempBeside(path)
 	if err != nil {
 		return portFileError(path, err)
 	}

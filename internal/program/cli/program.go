@@ -124,7 +124,7 @@ func (p *Program) runCommand(ctx context.Context, cmd Command, call Call) error 
 		p.writeCommandHelp(call.Stdout, cmd)
 		return nil
 	}
-	p.warnUnread(cmd.Name, call)
+	p.warnUnusedEnvVars(cmd.Name, call)
 	if err != nil {
 		return err
 	}
@@ -156,7 +156,7 @@ func (c Command) loadSettings(src source) (action Action, rest []string, err err
 		return action, nil, err
 	}
 	if !settings.argsAmbiguous {
-		err = errors.Join(err, c.countArgs(rest))
+		err = errors.Join(err, c.checkArgCount(rest))
 	}
 	// Check sees defaults for unreadable values and may report spurious mistakes, but withholding a real
 	// one would cost the user another start. Skip it only if a whole source was unreadable, when nearly all
@@ -173,7 +173,7 @@ func (c Command) loadSettings(src source) (action Action, rest []string, err err
 	return action, rest, err
 }
 
-func (c Command) countArgs(args []string) error {
+func (c Command) checkArgCount(args []string) error {
 	switch {
 	case len(args) < c.MinArgs:
 		return fmt.Errorf("too few arguments: %s needs %s", c.Name, c.Args)

@@ -66,10 +66,10 @@ func (p *Program) warningPrinter(command string, call Call) func(string) {
 // composeVariables are variables that docker-compose.yml reads itself.
 var composeVariables = []string{"HALLEY_PORT", "HALLEY_ADMIN_PORT", "HALLEY_IMAGE", "HALLEY_VERSION"}
 
-// warnUnread warns about variables that look like settings but that the program does not read: those with
+// warnUnusedEnvVars warns about variables that look like settings but that the program does not read: those with
 // almost the name of a known one, and settings of its sister. These are not errors, since programs may
 // share the environment.
-func (p *Program) warnUnread(command string, call Call) {
+func (p *Program) warnUnusedEnvVars(command string, call Call) {
 	if len(call.Environ) == 0 {
 		return
 	}
@@ -98,7 +98,7 @@ func (p *Program) warnUnread(command string, call Call) {
 func (p *Program) Variables() []string {
 	var names []string
 	for _, cmd := range p.allCommands() {
-		for _, name := range cmd.declaredSettings().variableNames() {
+		for _, name := range cmd.declaredSettings().envVarNames() {
 			if !slices.Contains(names, name) {
 				names = append(names, name)
 			}
@@ -107,7 +107,7 @@ func (p *Program) Variables() []string {
 	return names
 }
 
-func (s *Settings) variableNames() []string {
+func (s *Settings) envVarNames() []string {
 	var names []string
 	for _, set := range s.list {
 		if set.noEnv {

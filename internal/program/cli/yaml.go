@@ -33,7 +33,7 @@ func (s *Settings) readFile(path string) (map[string]rawValue, error) {
 	}
 	file, err := parser.ParseBytes(data, 0, parser.AllowDuplicateMapKey())
 	if err != nil {
-		return nil, yamlSyntax(path, err)
+		return nil, yamlSyntaxError(path, err)
 	}
 	found := make(map[string]rawValue)
 	var errs []error
@@ -175,9 +175,9 @@ func (p position) withKey(key string) position {
 	return position{p.label + ": " + printableKey(key), p.line}
 }
 
-// yamlSyntax keeps the line and the message of the parser, but not its excerpt of the file, which
+// yamlSyntaxError keeps the line and the message of the parser, but not its excerpt of the file, which
 // may contain secrets.
-func yamlSyntax(path string, err error) error {
+func yamlSyntaxError(path string, err error) error {
 	var syntax yaml.Error
 	if errors.As(err, &syntax) && syntax.GetToken() != nil {
 		return mistakeAt(linePosition(path, syntax.GetToken().Position.Line), "", errors.New(syntax.GetMessage()))

@@ -101,7 +101,7 @@ func (r *reporter) sendChanges() {
 	status := "starting"
 	if notReady != nil {
 		// The reason may quote a peer, and each line would be a command.
-		status = fmt.Sprintf("not ready: %.*s", maxStatus, strings.Map(blankControl, notReady.Error()))
+		status = fmt.Sprintf("not ready: %.*s", maxStatus, strings.Map(controlToSpace, notReady.Error()))
 	} else if started {
 		status = "ready"
 	}
@@ -117,7 +117,7 @@ func (r *reporter) sendChanges() {
 	}
 }
 
-func blankControl(r rune) rune { return max(r, ' ') }
+func controlToSpace(r rune) rune { return max(r, ' ') }
 
 func (r *reporter) notify(message string) {
 	err := r.send(message)

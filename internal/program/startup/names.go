@@ -96,19 +96,19 @@ func (n Names) DeclareTLS(s *cli.Settings, t TLS, listen string, speaksTLS func(
 // Sister describes the program to the other one. Secrets are left out: a cloud's keys are usually in one file
 // that all its programs get.
 func (n Names) Sister() cli.Sister {
-	return cli.Sister{Name: n.program, Variables: Names{settings: n.settings}.ownVariables()}
+	return cli.Sister{Name: n.program, Variables: Names{settings: n.settings}.ownEnvVars()}
 }
 
 // Variables lists all variables that the program reads.
 func (n Names) Variables() []string {
-	all := slices.Concat(shared.ownVariables(), n.ownVariables())
+	all := slices.Concat(shared.ownEnvVars(), n.ownEnvVars())
 	for _, r := range renamed {
 		all = append(all, cli.Variable(r.ofComets))
 	}
 	return all
 }
 
-func (n Names) ownVariables() (all []string) {
+func (n Names) ownEnvVars() (all []string) {
 	for _, name := range n.settings {
 		all = append(all, cli.Variable(name))
 	}

@@ -116,7 +116,7 @@ func (s *Settings) CheckListeners(r *cli.Report) {
 			r.Add(a.setting, hostaddr.CheckFormat(a.addr))
 		}
 	}
-	for _, clash := range findClashes(s.Listen, s.TLSListen, s.Admin, s.Gossip) {
+	for _, clash := range findAddrClashes(s.Listen, s.TLSListen, s.Admin, s.Gossip) {
 		r.Add(clash.setting, fmt.Errorf("%s is already the address of %s", clash.addr, clash.other))
 	}
 	if s.Admin != "" && !perimeter.IsLoopback(s.Admin) && s.AdminToken == "" {
@@ -160,9 +160,9 @@ func (s *Settings) Check(r *cli.Report, role cluster.Role, url string) {
 // clash is an address that another setting already uses.
 type clash struct{ setting, addr, other string }
 
-// findClashes finds settings with the same address. Gossip binds TCP, too. Names are compared as text,
+// findAddrClashes finds settings with the same address. Gossip binds TCP, too. Names are compared as text,
 // without looking them up.
-func findClashes(listen, tlsListen, admin, gossip string) (found []clash) {
+func findAddrClashes(listen, tlsListen, admin, gossip string) (found []clash) {
 	var taken []clash
 	for _, a := range []clash{{setting: "listen", addr: listen}, {setting: "tls-listen", addr: tlsListen}, {setting: "admin", addr: admin}, {setting: "gossip", addr: gossip}} {
 		for _, b := range taken {

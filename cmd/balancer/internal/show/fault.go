@@ -110,8 +110,8 @@ func (s *Show) extendFault(now time.Time) {
 	}
 }
 
-// recordLoss notes that a client has lost its comet, and returns the fault to which that belongs. It is called with mu held.
-func (s *Show) recordLoss(now time.Time) int {
+// recordCometLoss notes that a client has lost its comet, and returns the fault to which that belongs. It is called with mu held.
+func (s *Show) recordCometLoss(now time.Time) int {
 	if s.fault.number == 0 || now.Sub(s.fault.last) > lossWindow {
 		s.fault = fault{number: s.fault.number + 1, began: now}
 		if s.isRebalancing != nil && s.isRebalancing() {
@@ -122,9 +122,9 @@ func (s *Show) recordLoss(now time.Time) int {
 	return s.fault.number
 }
 
-// recordSilence records a period, ending now, in which no number was accepted. If a fault also cut off the
+// recordPublishOutage records a period, ending now, in which no number was accepted. If a fault also cut off the
 // publisher, this explains why clients missed little despite a long absence.
-func (s *Show) recordSilence(now time.Time, lasted time.Duration) {
+func (s *Show) recordPublishOutage(now time.Time, lasted time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if lasted >= 4*publishInterval && s.fault.number > 0 && now.Sub(s.fault.last) <= lasted+publishInterval {

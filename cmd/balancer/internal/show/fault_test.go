@@ -30,12 +30,12 @@ func TestManyButtonsAreOneFault(t *testing.T) {
 func TestARebalancingIsNamed(t *testing.T) {
 	s, evens, now := newShow(t, &fleet{}), false, time.Now()
 	s.isRebalancing = func() bool { return evens }
-	s.recordLoss(now)
+	s.recordCometLoss(now)
 	if s.fault.description != "" {
 		t.Errorf("a loss without a cause: %q", s.fault.description)
 	}
 	evens = true
-	s.recordLoss(now.Add(2 * lossWindow))
+	s.recordCometLoss(now.Add(2 * lossWindow))
 	if !strings.Contains(s.fault.description, "evened out") {
 		t.Errorf("a loss during a rebalancing: %q", s.fault.description)
 	}
@@ -171,7 +171,7 @@ func TestThePublisherWasCutOff(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		s := newShow(t, &fleet{})
 		silent := func(lasted time.Duration) float64 {
-			s.recordSilence(time.Now(), lasted)
+			s.recordPublishOutage(time.Now(), lasted)
 			return s.currentState().Fault.Silent
 		}
 		if got := silent(5 * time.Second); got != 0 {

@@ -33,7 +33,7 @@ func (s *Show) isOwnNumber(n int64) bool { return n/rangeSize == s.number/rangeS
 // publishNumbers publishes one number after the other, until ctx ends.
 func (s *Show) publishNumbers(ctx context.Context) {
 	cfg := client.DefaultConfig(s.url)
-	cfg.Transports, cfg.Proxy, cfg.TLS = []client.Transport{client.LongPolling}, nil, selfTLS()
+	cfg.Transports, cfg.Proxy, cfg.TLS = []client.Transport{client.LongPolling}, nil, unverifiedTLSConfig()
 	cfg.BackoffMin = time.Second // as in CometD's clients
 	cfg.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 		return (&net.Dialer{LocalAddr: s.dialer.SourceAddr(maxVisitors)}).DialContext(ctx, network, address)
@@ -83,7 +83,7 @@ func (s *Show) publishNumbers(ctx context.Context) {
 			s.mu.Unlock()
 			now := time.Now()
 			if !last.IsZero() {
-				s.recordSilence(now, now.Sub(last))
+				s.recordPublishOutage(now, now.Sub(last))
 			}
 			last = now
 		}
@@ -100,7 +100,7 @@ func (s *Show) nextInterval() time.Duration {
 	return publishInterval
 }
 
-// selfTLS returns a TLS configuration that skips verification, since the server is this process.
-func selfTLS() *tls.Config {
+// unverifiedTLSConfig returns a TLS configuration that skips verification, since the server is this process.
+func unverifiedTLSConfig() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: true} //nolint:gosec // the connection does not leave this machine
 }

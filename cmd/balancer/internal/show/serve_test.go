@@ -176,7 +176,7 @@ func TestFaults(t *testing.T) {
 	if s.fault.description != "comet a was killed, comet a was drained" {
 		t.Errorf("what was refused counts: %+v", s.fault)
 	}
-	if now := time.Now(); s.recordLoss(now) != 1 || s.recordLoss(now.Add(lossWindow-1)) != 1 || s.recordLoss(now.Add(2*lossWindow-2)) != 1 || s.recordLoss(now.Add(4*lossWindow)) != 2 || s.fault.description != "" {
+	if now := time.Now(); s.recordCometLoss(now) != 1 || s.recordCometLoss(now.Add(lossWindow-1)) != 1 || s.recordCometLoss(now.Add(2*lossWindow-2)) != 1 || s.recordCometLoss(now.Add(4*lossWindow)) != 2 || s.fault.description != "" {
 		t.Errorf("%+v", s.fault)
 	}
 	s.fleet.(*fleet).err = nil

@@ -103,7 +103,7 @@ func New(ctx context.Context, cfg Config) (*Show, error) {
 		fleet: cfg.Fleet, hasOrigins: len(cfg.Origins) > 0, origins: policy, cookie: cfg.Cookie, url: cfg.URL, isRebalancing: cfg.Rebalancing,
 		log: cmp.Or(cfg.Log, zap.NewNop()), addClients: make(chan int), faulted: make(chan struct{}, 1), ended: make(chan struct{}),
 	}
-	s.dialer, err = crowd.NewDialer(ctx, cfg.URL, selfTLS(), "", replyTimeout)
+	s.dialer, err = crowd.NewDialer(ctx, cfg.URL, unverifiedTLSConfig(), "", replyTimeout)
 	if err != nil {
 		return nil, err
 	}

@@ -162,7 +162,7 @@ func (v *visitor) markDisconnected() {
 	if !v.strandedAt.IsZero() {
 		v.lostAt = v.strandedAt
 	}
-	v.connected, v.strandedAt, v.fault = false, time.Time{}, v.show.recordLoss(now)
+	v.connected, v.strandedAt, v.fault = false, time.Time{}, v.show.recordCometLoss(now)
 }
 
 // countNumber counts a number that came, whether it was caught up on, and those that are missing before it.

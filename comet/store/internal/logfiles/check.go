@@ -66,14 +66,14 @@ func (l *Log) checkAgainst(noted extent) ([]Flaw, error) {
 
 // findFlaws needs an extent from before the scan of the blocks.
 func (l *Log) findFlaws(all blocks, noted extent) (flaws []Flaw) {
-	if l.lacksStart(all, noted) {
+	if l.isOldestBlockMissing(all, noted) {
 		flaws = append(flaws, Flaw{missingStart, l.dir, 0})
 	}
 	var end uint64
 	oldest := all.oldest()
 	for i, b := range all {
 		// NATS may forget a block without messages, which then stays while later ones expire.
-		jumps := oldest != nil && b.number > oldest.number && b.jumpsFrom(end)
+		jumps := oldest != nil && b.number > oldest.number && b.leavesGapAfter(end)
 		switch {
 		case jumps && !b.garbled:
 			flaws = append(flaws, Flaw{missingBetween, l.blockPath(b.number), end})
@@ -92,11 +92,11 @@ func (l *Log) findFlaws(all blocks, noted extent) (flaws []Flaw) {
 	return flaws
 }
 
-// jumpsFrom reports whether sequence numbers are unaccounted for between the end of the earlier blocks and this one.
-func (b *block) jumpsFrom(end uint64) bool { return end > 0 && b.first > end+1 && !b.afterHole }
+// leavesGapAfter reports whether sequence numbers are unaccounted for between the end of the earlier blocks and this one.
+func (b *block) leavesGapAfter(end uint64) bool { return end > 0 && b.first > end+1 && !b.afterHole }
 
-// lacksStart reports whether the block that was the oldest is gone, although neither limit can have dropped it.
-func (l *Log) lacksStart(all blocks, noted extent) bool {
+// isOldestBlockMissing reports whether the block that was the oldest is gone, although neither limit can have dropped it.
+func (l *Log) isOldestBlockMissing(all blocks, noted extent) bool {
 	if b := all.oldest(); b == nil || noted.OldestEnd == 0 || b.first <= noted.OldestEnd {
 		return false
 	}

@@ -30,7 +30,7 @@ func (l *Log) Mend(originals string) error {
 	var last block // the number, the last sequence number and the last time so far
 	for _, b := range all {
 		var start []byte
-		if b.jumpsFrom(last.last) {
+		if b.leavesGapAfter(last.last) {
 			start = newPlaceholder(b.first-1, last.lastTime, blockChecksum(l.stream, b.number))
 		}
 		if start != nil || b.garbled || b.parsed < b.size {
