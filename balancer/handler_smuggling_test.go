@@ -184,6 +184,12 @@ func TestHostileRequestsAtAComet(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
+				// A page's body is streamed. If the answer overtakes it, the balancer says that it closes the connection,
+				// and does not read the request behind.
+				head, _, _ := strings.Cut(strings.TrimPrefix(answers, "HTTP/1.1 100 Continue\r\n\r\n"), "\r\n\r\n")
+				if path == "/page" && strings.Contains(head, "Connection: close") {
+					want = min(want, 1)
+				}
 				if tc.refused == "" && strings.Contains(answers, "HTTP/1.1 431 ") {
 					t.Errorf("the comet finds the head too long")
 				}

@@ -7,6 +7,7 @@ import (
 	"net"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/chunk"
@@ -15,6 +16,10 @@ import (
 // uploadGrace is how long an upload has to finish after the answer begins, before the exchange counts as full
 // duplex. Comets usually answer after reading the whole body, so the goroutine only needs time to notice.
 const uploadGrace = 10 * time.Millisecond
+
+// lastWriteGrace replaces uploadGrace once only the last write is left. That has usually reached the comet, and on a busy
+// machine the answer has overtaken the goroutine.
+const lastWriteGrace = time.Second
 
 // earlyAnswerTimeout is how long to wait for an answer once the comet stops accepting the request. By then the
 // answer has been sent, or never will be.
@@ -37,6 +42,8 @@ type upload struct {
 	out    *Request
 	limits *Limits
 	done   chan struct{} // closed at its end
+
+	received atomic.Bool // the client's whole body has been read
 
 	mu sync.Mutex
 	// Guarded by mu.
@@ -93,6 +100,7 @@ func (u *upload) copyBody() (cut bool) {
 				p = frameChunk(c, frame, n)
 			} else {
 				left -= int64(n)
+				u.received.Store(left == 0)
 			}
 			if !u.write(p) {
 				return true
@@ -105,6 +113,7 @@ func (u *upload) copyBody() (cut bool) {
 		case errors.Is(err, io.EOF) && u.out.Length < 0:
 			// Trailers of a request are left out: nothing may depend on them, and
 			// they could bring in headers that were looked at before.
+			u.received.Store(true)
 			u.complete = u.write([]byte("0\r\n\r\n"))
 			return !u.complete
 		case err != nil && !errors.Is(err, io.EOF):
@@ -165,7 +174,11 @@ func (u *upload) noteAnswerBegun() {
 
 // EndsSoon waits a moment for the end of the upload and tells whether it came.
 func (u *upload) EndsSoon() bool {
-	timer := time.NewTimer(uploadGrace)
+	grace := uploadGrace
+	if u.received.Load() {
+		grace = lastWriteGrace
+	}
+	timer := time.NewTimer(grace)
 	defer timer.Stop()
 	select {
 	case <-u.done:
