@@ -373,6 +373,35 @@ func TestSerials(t *testing.T) {
 	})
 }
 
+// What the first cursor has queued behind a lost answer must not pass for the beginning of the second.
+func TestResubscribeAfterALostAnswerLeavesNoHole(t *testing.T) {
+	inWorld(t, func(w *world) {
+		r, u := w.comet(), w.plainUser()
+		u.join(r, true).subscribeSerial("/d/a", 1, 0)
+		r.publish("/d/a", 1)
+		w.settle()
+		_, at := u.broughtBy("/d/a", 1)
+
+		u.all = nil
+		u.join(r, false)
+		w.settle()
+		u.subscribeSerial("/d/a", 1, at[0])
+		r.publish("/d/a", 1)
+		time.Sleep(time.Second)
+		u.leave()
+		r.publish("/d/a", 1)
+		time.Sleep(time.Second)
+		u.send(`{"channel":"/meta/unsubscribe","clientId":"%","subscription":"/d/a"}`)
+		u.subscribeSerial("/d/a", 1, at[0])
+		u.connect()
+		for range 10 {
+			u.readOne()
+		}
+		got, _ := u.broughtBy("/d/a", 1)
+		w.equal("the first message", got[:min(1, len(got))], []int{2})
+	})
+}
+
 func TestRepeatedPublishWithANonceIsKeptOnce(t *testing.T) {
 	overBoth(t, func(w *world, socket bool) {
 		r := w.comet()

@@ -13,7 +13,8 @@ import (
 type Cursors struct {
 	byName map[string]*Cursor
 	behind []*Cursor // in the order of their turns
-	// removedUnconfirmed is set if a removed cursor has brought entries that are not confirmed. Others may have skipped them.
+	// removedUnconfirmed is set if a removed cursor has brought entries that are not confirmed. Others may have skipped
+	// them, and those that are still queued may follow a lost answer.
 	removedUnconfirmed bool
 }
 
@@ -42,7 +43,7 @@ func (cs *Cursors) Remove(name string) {
 		cs.setState(c, stalled)
 		c.version++
 		delete(cs.byName, name)
-		cs.removedUnconfirmed = cs.removedUnconfirmed || c.skipsDuplicates() && c.queued > c.confirmed
+		cs.removedUnconfirmed = cs.removedUnconfirmed || c.queued > c.confirmed
 	}
 }
 
