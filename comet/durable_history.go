@@ -57,6 +57,57 @@ func (s *Server) History(ctx context.Context, channel string, after uint64, limi
 	return h, err
 }
 
+// Earlier is a page of what is kept of a durable channel, read backwards.
+type Earlier struct {
+	// Records are in the order of their positions.
+	Records []store.Record
+	// Before is the position to ask for next, or 0 if nothing earlier is kept. The page may be short or empty although
+	// there is one, since a call's work is limited.
+	Before uint64
+	// Through is the position up to which the page has everything, and so where a subscription continues it.
+	Through uint64
+	// Gap is set if messages may be missing after Before: the store has lost some, or did not get them.
+	Gap resume.Reason
+}
+
+// ErrNotDurable means that a name is neither a durable channel nor a pattern that matches one.
+var ErrNotDurable = errors.New("the channel is not durable")
+
+// HistoryBefore returns the newest messages below a position, at most limit, of a durable channel or of those that match
+// a pattern. Before 0, they are the newest that any comet has confirmed to a publisher. An error other than
+// [ErrNotDurable] means that the store did not answer.
+func (s *Server) HistoryBefore(ctx context.Context, channel string, before uint64, limit int) (Earlier, error) {
+	d, name := s.durable, bayeux.CleanChannel(channel)
+	if !bayeux.ValidChannel(channel) || !d.matchesDurable(name) {
+		return Earlier{}, ErrNotDurable
+	}
+	q := journal.Search{Name: name, Wanted: d.isDurable, UpTo: store.MaxPosition, MaxRecords: min(max(limit, 1), resume.MaxLast), MaxBytes: historyBytes}
+	if before > 0 {
+		q.UpTo = before - 1
+	}
+	var found journal.Found
+	err := d.journal.Gate().Run(ctx, func() (err error) {
+		found, err = d.journal.FindEarlier(ctx, q)
+		return err
+	})
+	if err != nil {
+		return Earlier{}, err
+	}
+	page := Earlier{Records: found.Records, Through: found.UpTo}
+	for i := range page.Records {
+		page.Records[i].Message = broadcastOf(&page.Records[i])
+	}
+	if found.More {
+		page.Before = found.After + 1
+	}
+	if found.Lost {
+		page.Gap = resume.Expired
+	} else if len(page.Records) > 0 && s.coverage.Lacks(name, page.Records[0].Position) {
+		page.Gap = resume.NotDurable
+	}
+	return page, nil
+}
+
 // readFirstPage returns the first page. It may come from memory, and so lag behind the store; More makes up for that.
 func (d *durable) readFirstPage(ctx context.Context, name string, limit int) (History, error) {
 	span, err := d.store.Span(ctx)

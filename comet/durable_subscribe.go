@@ -52,8 +52,11 @@ func (r *resumeRequest) requestedStart(name string) (start journal.Start, given 
 	if mark.Seconds > 0 {
 		return journal.Start{Since: time.Now().Add(-time.Duration(min(mark.Seconds, maxSeconds)) * time.Second)}, false
 	}
+	if mark.Last > 0 && mark.Position == 0 {
+		return journal.Start{Since: time.Now(), Earlier: journal.Last{Count: int(min(mark.Last, resume.MaxLast))}}, false
+	}
 	start.Position = mark.Position
-	return start, text != "" && text != "null" && (mark.Position > 0 || text.Field("seconds") != "0")
+	return start, text != "" && text != "null" && (mark.Position > 0 || text.Field("seconds") != "0" && text.Field("last") != "0")
 }
 
 // prepareCursor decides where a subscription begins, and returns a function that adds its cursor, or nil if it needs none.
@@ -77,6 +80,8 @@ func (x *exchange) prepareCursor(p *resumeRequest, name string) (add func(), bad
 		start = journal.Start{Mark: resume.Mark{Position: lost}}
 	case given:
 		gap, _ = s.checkPosition(s.life, name, start.Position)
+	case start.Earlier.Count > 0:
+		start.Earlier.UpTo = j.Now(name)
 	case start.Since.IsZero():
 		start.Position = j.Now(name)
 		if start.Position == 0 {

@@ -11,6 +11,10 @@ const (
 	Ext = "halley.resume"
 	// SerialExt is the key in a subscribe's ext that numbers its cursor.
 	SerialExt = "halley.serial"
+	// HistoryExt is the key in the ext of /meta/history and its reply.
+	HistoryExt = "halley.history"
+	// MaxLast is the most messages that a subscribe begins with, and that a page of history has.
+	MaxLast = 1000
 	// GapChannel is the channel of the messages that carry nothing but a gap.
 	GapChannel = "/service/resume"
 )
@@ -35,6 +39,8 @@ type Mark struct {
 	After uint64
 	// Seconds, in a subscribe, asks for the messages of so many seconds instead of those after a position.
 	Seconds uint64
+	// Last, in a subscribe without a position or seconds, asks for so many of the newest messages.
+	Last uint64
 	// Serial is that of the subscribe that the mark belongs to, if it had one.
 	Serial uint64
 }
@@ -61,6 +67,8 @@ func ParseMark(text bayeux.RawJSON) (m Mark) {
 			m.After = n
 		case "seconds":
 			m.Seconds = n
+		case "last":
+			m.Last = n
 		case "serial":
 			m.Serial = n
 		case "gap":
@@ -80,9 +88,12 @@ func (ms *Marks) Add(subscription string, m Mark) {
 		b = append(b, ',')
 	}
 	b = append(b, bayeux.String(subscription)...)
-	if m.Seconds > 0 {
+	switch {
+	case m.Seconds > 0:
 		b = strconv.AppendUint(append(b, `:{"seconds":`...), m.Seconds, 10)
-	} else {
+	case m.Last > 0 && m.Position == 0:
+		b = strconv.AppendUint(append(b, `:{"last":`...), m.Last, 10)
+	default:
 		b = strconv.AppendUint(append(b, `:{"position":`...), m.Position, 10)
 	}
 	if m.Serial > 0 {

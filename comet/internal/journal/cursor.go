@@ -18,6 +18,7 @@ type Cursor struct {
 	Serial uint64
 	// Form is the same for all cursors that send an entry with the same mark.
 	Form string
+	last Last // fixed after construction
 
 	// It has had its entries after from, up to position. While it is live, also those up to Journal.Delivered.
 	from, position uint64
@@ -43,10 +44,11 @@ const (
 	live
 )
 
-// Start is where a subscription begins: at a mark, which may have a gap, or else at a time.
+// Start is where a subscription begins: at a mark, which may have a gap, or else at a time, or some entries before that.
 type Start struct {
 	resume.Mark
-	Since time.Time
+	Since   time.Time
+	Earlier Last
 }
 
 // moveTo makes the cursor begin anew at a mark.

@@ -29,7 +29,7 @@ func (cs *Cursors) Add(name string, replay bool, start Start) *Cursor {
 		cs.byName = map[string]*Cursor{}
 	}
 	form := strconv.FormatUint(start.Serial, 36) + name
-	c := &Cursor{Name: form[len(form)-len(name):], Replay: replay, Serial: start.Serial, Form: form}
+	c := &Cursor{Name: form[len(form)-len(name):], Replay: replay, Serial: start.Serial, Form: form, last: start.Earlier}
 	c.moveTo(start.Mark)
 	c.since = start.Since
 	cs.byName[c.Name] = c

@@ -42,6 +42,7 @@ type Config struct {
 type Journal struct {
 	cfg       Config
 	coverage  *Coverage
+	gate      *Gate
 	asking    chan struct{} // holds a token while the store is asked for its span
 	head      atomic.Uint64 // that of the ring
 	delivered atomic.Uint64
@@ -58,11 +59,17 @@ type Journal struct {
 
 // New returns a journal that has not reached its store yet.
 func New(cfg Config) *Journal {
-	return &Journal{cfg: cfg, coverage: NewCoverage(cfg.Store, cfg.Channels), asking: make(chan struct{}, 1), storeErr: ErrAway, restart: func() {}}
+	return &Journal{
+		cfg: cfg, coverage: NewCoverage(cfg.Store, cfg.Channels), gate: newGate(),
+		asking: make(chan struct{}, 1), storeErr: ErrAway, restart: func() {},
+	}
 }
 
 // Coverage says from which positions the log is complete. The journal reads without regard to that. The caller runs it.
 func (j *Journal) Coverage() *Coverage { return j.coverage }
+
+// Gate is for the callers of [Journal.FindEarlier].
+func (j *Journal) Gate() *Gate { return j.gate }
 
 // Head is the position of the newest entry that has been read, or 0 until the store has been reached.
 func (j *Journal) Head() uint64 { return j.head.Load() }

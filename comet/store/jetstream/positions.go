@@ -56,15 +56,24 @@ func (all jumps) positionAfter(sequence uint64) uint64 {
 // positionOf returns the position of a record.
 func (all jumps) positionOf(sequence uint64) uint64 { return all.positionAfter(sequence-1) + 1 }
 
-// sequenceOf returns where to continue after a position, or store.ErrExpired for one that was jumped over.
-func (all jumps) sequenceOf(position uint64) (uint64, error) {
+// sequenceAt returns the highest sequence number that does not lie above a position.
+func (all jumps) sequenceAt(position uint64) uint64 {
 	sequence := position
 	for _, j := range all {
 		if position >= j.Position {
 			sequence = j.Sequence + position - j.Position
-		} else if sequence > j.Sequence {
-			return 0, store.ErrExpired
+		} else {
+			sequence = min(sequence, j.Sequence)
 		}
+	}
+	return sequence
+}
+
+// sequenceOf returns where to continue after a position, or store.ErrExpired for one that was jumped over.
+func (all jumps) sequenceOf(position uint64) (uint64, error) {
+	sequence := all.sequenceAt(position)
+	if position > 0 && all.sequenceAt(position-1) == sequence && !slices.ContainsFunc(all, func(j jump) bool { return j.Position == position }) {
+		return 0, store.ErrExpired
 	}
 	return sequence, nil
 }
@@ -80,9 +89,14 @@ func positionsOf(info *js.StreamInfo) store.Span {
 // knownJumps returns those of the last answer about the stream. Each connection begins with one.
 func (s *Store) knownJumps() jumps { return *s.jumps.Load() }
 
+// awaitJumps waits for a connection, and returns the jumps.
+func (s *Store) awaitJumps(ctx context.Context) (jumps, error) {
+	return retry(ctx, s, func(*nats.Conn) (jumps, error) { return s.knownJumps(), nil })
+}
+
 // resolvePosition waits for a connection, and returns the sequence number for a position, with the jumps that it rests on.
 func (s *Store) resolvePosition(ctx context.Context, position uint64) (uint64, jumps, error) {
-	all, err := retry(ctx, s, func(*nats.Conn) (jumps, error) { return s.knownJumps(), nil })
+	all, err := s.awaitJumps(ctx)
 	if err != nil {
 		return 0, nil, err
 	}
@@ -97,7 +111,24 @@ func (s *Store) Read(ctx context.Context, q store.Query) (store.Page, error) {
 		return store.Page{}, err
 	}
 	q.After = after
-	page, err := s.readSequences(ctx, q)
+	return s.readPositions(ctx, all, q, store.MaxPosition)
+}
+
+var _ store.Ranged = (*Store)(nil)
+
+// ReadRange implements [store.Ranged].
+func (s *Store) ReadRange(ctx context.Context, q store.Query, upTo uint64) (store.Page, error) {
+	all, err := s.awaitJumps(ctx)
+	if err != nil {
+		return store.Page{}, err
+	}
+	q.After = all.sequenceAt(q.After)
+	return s.readPositions(ctx, all, q, all.sequenceAt(upTo))
+}
+
+// readPositions takes sequence numbers, and answers in positions.
+func (s *Store) readPositions(ctx context.Context, all jumps, q store.Query, upTo uint64) (store.Page, error) {
+	page, err := s.readSequences(ctx, q, upTo)
 	if !slices.Equal(all, s.knownJumps()) { // restored meanwhile
 		return store.Page{}, store.ErrExpired
 	} else if hole, ok := errors.AsType[*store.LostError](err); ok {

@@ -19,8 +19,8 @@ const allChannels = "/**"
 
 var errLagging = errors.New("the replica that answered lags behind")
 
-// readSequences is Read in sequence numbers.
-func (s *Store) readSequences(ctx context.Context, q store.Query) (store.Page, error) {
+// readSequences is ReadRange in sequence numbers.
+func (s *Store) readSequences(ctx context.Context, q store.Query, upTo uint64) (store.Page, error) {
 	filter, err := s.subjectOf(q.Channel)
 	if err != nil {
 		return store.Page{}, err
@@ -37,8 +37,8 @@ func (s *Store) readSequences(ctx context.Context, q store.Query) (store.Page, e
 		if q.After < span.Start {
 			return store.Page{}, store.ErrExpired
 		}
-		for q.After < span.End {
-			page, err := s.readPage(ctx, conn, info, q, filter)
+		for q.After < min(span.End, upTo) {
+			page, err := s.readPageUpTo(ctx, conn, info, q, filter, min(span.End, upTo))
 			// A long search hands in its progress while there is time, or the next call would begin it again.
 			late := limited && time.Since(began) > time.Until(deadline)
 			if err != nil || len(page.Records) > 0 || late {
@@ -53,6 +53,11 @@ func (s *Store) readSequences(ctx context.Context, q store.Query) (store.Page, e
 // readPage takes one step towards the end that info names. The page may be empty, and never reaches across a hole.
 // It asks the leader, which has just answered: a follower may lag, or have gone silent.
 func (s *Store) readPage(ctx context.Context, conn *nats.Conn, info *js.StreamInfo, q store.Query, filter string) (store.Page, error) {
+	return s.readPageUpTo(ctx, conn, info, q, filter, info.State.LastSeq)
+}
+
+// readPageUpTo is readPage towards an earlier end, which a direct get may pass.
+func (s *Store) readPageUpTo(ctx context.Context, conn *nats.Conn, info *js.StreamInfo, q store.Query, filter string, upTo uint64) (store.Page, error) {
 	leader := conn.ConnectedServerName()
 	if info.Config.Replicas > 1 {
 		leader = info.Cluster.Leader
@@ -61,7 +66,7 @@ func (s *Store) readPage(ctx context.Context, conn *nats.Conn, info *js.StreamIn
 		return s.readDirect(ctx, conn, info, q, filter)
 	}
 	b, err := s.fetchBatch(ctx, conn, readwire.Subject(leader), readwire.Request{
-		Stream: s.stream, Filter: filter, After: q.After, UpTo: info.State.LastSeq, MaxRecords: q.MaxRecords, MaxBytes: q.MaxBytes,
+		Stream: s.stream, Filter: filter, After: q.After, UpTo: upTo, MaxRecords: q.MaxRecords, MaxBytes: q.MaxBytes,
 	})
 	switch {
 	case errors.Is(err, nats.ErrNoResponders): // a node of an earlier release
