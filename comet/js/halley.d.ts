@@ -47,3 +47,125 @@ export interface FayeClient {
  * messages. An unsubscribe forgets the position, unless it is undone at once or made without a connection.
  */
 export function resume(client: CometDClient | FayeClient, options?: Options): void;
+
+export interface ConnectOptions extends Options {
+    /** The Bayeux URL, with http or https. In a page it may be relative. */
+    url: string;
+    /**
+     * Returns a fresh token, or nothing for a visitor. It is called for each new session and before the token expires.
+     * If it fails, it is called again after a pause.
+     */
+    token?: () => string | null | undefined | Promise<string | null | undefined>;
+    /** The transports to try, in this order. By default, both. */
+    transports?: Transport[];
+    /** For Node before 22, which has none: the class of the package ws. */
+    WebSocket?: new (
+        url: string,
+    ) => unknown;
+}
+
+export type Transport = 'websocket' | 'long-polling';
+
+export interface State {
+    /**
+     * - connecting: there is no connection, and the client is trying.
+     * - connected: messages come.
+     * - refused: the server has refused the client or ended its session. It stays so until reconnect is called.
+     * - closed: close was called.
+     */
+    status: 'connecting' | 'connected' | 'refused' | 'closed';
+    /** While connected: the transport, the session's secret id, and the names of comet and user if the server tells them. */
+    transport?: Transport;
+    clientId?: string;
+    comet?: string;
+    user?: string;
+    /** Why it is not connected. */
+    error?: HalleyError;
+}
+
+/** A refusal or a failure. The server's "403:removed:subscribe_denied" has the code 403 and the reason "removed". */
+export interface HalleyError extends Error {
+    name: 'HalleyError';
+    /** The server's code, or 0. */
+    code: number;
+    /**
+     * The server's reason, or one of the client's:
+     * - offline, queue_full, closed: the request was not sent.
+     * - unanswered: it was sent, and may or may not have been carried out.
+     * - too_large: the server does not take a message of this size.
+     * - connection_lost: in the state, with more in cause.
+     * - token_failed: the token function has failed, with the error in cause.
+     * - disconnected: the server has ended the session.
+     * - unsupported: this server cannot do that.
+     */
+    reason: string;
+    /** What the backend has answered to a call that failed. */
+    data?: any;
+    cause?: unknown;
+}
+
+export interface Message<T = any> {
+    channel: string;
+    data: T;
+    /** On a durable channel. */
+    position?: number;
+    /** The publisher, as verified by the comet, where a rule has `sender: true`. */
+    user?: string;
+}
+
+export interface WatchOptions {
+    /** The server has refused or ended the subscription, and it is over. By default, the error goes to the console. */
+    onError?: (error: HalleyError) => void;
+    /** The server has accepted it. This comes again in each new session: the time to reload what a plain channel has missed. */
+    onSubscribed?: (start: {durable: boolean; position?: number}) => void;
+}
+
+/** Where to begin on a durable channel. By default, with new messages. */
+export interface SubscribeOptions extends WatchOptions {
+    /** With the last so many messages. */
+    last?: number;
+    /** After this position. It overrides last. */
+    after?: number;
+}
+
+export interface Presence {
+    /** Sorted, and a new array each time. It is empty for a crowd, of which only the count is told. */
+    users: string[];
+    count: number;
+}
+
+export interface HistoryPage<T = any> {
+    /** The oldest first. */
+    messages: Message<T>[];
+    /** What to ask with for the page before this one. It is absent at the start of what is kept. */
+    before?: number;
+    /** Messages may be missing here, for a reason such as those of a Gap. */
+    gap?: string;
+}
+
+/** Its functions need no `this`. Those that take a callback return the function that ends it. */
+export interface Client {
+    /** The same object until something changes, so `useSyncExternalStore(client.onState, () => client.state)` works. */
+    readonly state: State;
+    /** Calls back at each change of the state. */
+    onState(callback: (state: State) => void): () => void;
+    /** Calls back with the messages of a channel or pattern, in this session and all later ones. */
+    subscribe<T = any>(channel: string, callback: (message: Message<T>) => void, options?: SubscribeOptions): () => void;
+    /** Calls back with who is subscribed to a channel, first as soon as that is known and then at each change. */
+    presence(channel: string, callback: (presence: Presence) => void, options?: WatchOptions): () => void;
+    /** Calls back with what comes on a channel or pattern without subscribing to it: the messages to the user. */
+    listen<T = any>(channel: string, callback: (message: Message<T>) => void): () => void;
+    /** Resolves when the server has confirmed. Without a connection it waits for one, up to 30 s. It is never sent twice. */
+    publish(channel: string, data: unknown): Promise<void>;
+    /** Calls the backend on /service/NAME, and resolves with its answer. It waits like publish. */
+    call<T = any>(name: string, data?: unknown): Promise<T>;
+    /** Returns up to limit (20) messages before a position, or the latest. The client must be subscribed to the channel. */
+    history<T = any>(channel: string, options?: {before?: number; limit?: number}): Promise<HistoryPage<T>>;
+    /** Begins a new session at once, with a new token: after a login, or after the status refused. Subscriptions go on. */
+    reconnect(): void;
+    /** Ends the session, for good. */
+    close(): void;
+}
+
+/** Returns a client that connects, and stays connected. */
+export function connect(options: ConnectOptions): Client;

@@ -25,6 +25,8 @@ func TestScriptInsideTheLibraries(t *testing.T) {
 		{"testdata/clients/resume/halley.test.js"},
 		{"testdata/clients/resume/callbacks.test.js"},
 		{"testdata/clients/resume/habits.test.js"},
+		{"testdata/clients/resume/session.test.js"},
+		{"testdata/clients/resume/channels.test.js"},
 	} {
 		cmd := exec.CommandContext(t.Context(), "node", args...)
 		cmd.Dir = root

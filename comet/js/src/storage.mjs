@@ -16,7 +16,7 @@ export function encodeReaders(subscriptions) {
     const saved = [];
     for (const {name, readers} of subscriptions) {
         for (const {state, position, durable, ahead, start, refused} of readers) {
-            if (state !== 'leaving' && (position || durable) && !start?.seconds) {
+            if (state !== 'leaving' && (position || durable) && (!start || 'position' in start)) {
                 saved.push([name, {start: position, position, known: durable, ahead, refused: refused || undefined}]);
             }
         }

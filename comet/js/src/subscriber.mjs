@@ -3,6 +3,7 @@
 /** @import {Subscription} from './subscription.mjs' */
 /** @import {Message, Start} from './wire.mjs' */
 import {Positions} from './positions.mjs';
+import {Reader} from './reader.mjs';
 import {marksOf, namesOf, startOf} from './wire.mjs';
 
 // The pause before a failed subscribe is repeated doubles between these milliseconds.
@@ -45,6 +46,24 @@ export class Subscriber {
         this.managed.add(this.positions.subscriptionOf(name));
         this.scheduleSubscribe(name);
         return reader;
+    }
+
+    /**
+     * Attaches a callback that shares no start with another. With one, it begins there whatever an earlier callback has had.
+     * @param {string} name @param {unknown} callback @param {Start | undefined} start @param {boolean} othersHaveStarts
+     */
+    attachExactly(name, callback, start, othersHaveStarts) {
+        const subscription = this.positions.subscriptionOf(name);
+        if (!start && (!othersHaveStarts || subscription.readers.some((r) => r.state !== 'attached'))) {
+            return this.attach(name, callback, othersHaveStarts ? {last: 0} : undefined); // a position that it continues wins
+        }
+        for (const other of subscription.attached.filter((r) => !r.position && !r.durable)) {
+            other.beginAt({last: 0});
+        }
+        const reader = new Reader();
+        reader.callback = reader; // so that it is the one to be continued
+        subscription.readers.push(reader);
+        return this.attach(name, reader, start ?? {last: 0});
     }
 
     /** @param {string} name */

@@ -73,7 +73,8 @@ export class Subscription {
     /** Applies the rule. A start that the application has given comes first, since only a comet can check it. */
     alignCursor() {
         const {attached} = this;
-        const reader = attached.find((r) => r.start) ?? attached.sort((a, b) => a.position - b.position)[0];
+        const asksNow = attached.find((r) => r.start?.last === 0); // it would miss what comes while another start is sought
+        const reader = asksNow ?? attached.find((r) => r.start) ?? attached.sort((a, b) => a.position - b.position)[0];
         if (!reader) {
             return;
         }
@@ -113,6 +114,9 @@ export class Subscription {
         const {position} = this;
         if (this.start?.seconds) {
             return {seconds: this.start.seconds + Math.max(0, Math.round((Date.now() - this.startedAt) / 1000))};
+        }
+        if (this.start?.last === 0) {
+            return undefined;
         }
         return this.start ?? (position || this.attached.some((r) => r.durable) ? {position} : undefined);
     }

@@ -4,13 +4,18 @@
 /**
  * @typedef {import('../halley.js').Gap} Gap
  * @typedef {{channel: string, id?: string, successful?: boolean, error?: string, subscription?: string | string[],
- *     data?: unknown, connectionType?: string, ext?: Record<string, any>}} Message
+ *     data?: unknown, connectionType?: string, ext?: Record<string, any>, clientId?: string, version?: string,
+ *     supportedConnectionTypes?: string[], advice?: {reconnect?: string, interval?: number, timeout?: number},
+ *     failure?: any}} Message
  * @typedef {{position: number, serial: number, gap: Gap['reason'] | '', after: number}} Mark
- * @typedef {{position?: number, seconds?: number}} Start Where the application wants a callback to begin.
+ * @typedef {{position?: number, seconds?: number, last?: number}} Start Where a callback is to begin. The last 0 mean now.
  */
 
 export const EXT = 'halley.resume';
 export const SERIAL_EXT = 'halley.serial';
+export const SESSION_EXT = 'halley.session';
+export const HISTORY_EXT = 'halley.history';
+export const USER_EXT = 'halley.user';
 export const GAP_CHANNEL = '/service/resume';
 
 /** Returns 0, which no store issues, for what is no position. @param {any} n @returns {number} */
@@ -56,9 +61,12 @@ export function marksOf(message) {
  * @param {Message['ext']} ext @param {string} name @returns {Start | undefined}
  */
 export function startOf(ext, name) {
-    const {position, seconds} = ext?.[EXT]?.[name] ?? ext?.[EXT]?.[`${name}/`] ?? {};
+    const {position, seconds, last} = ext?.[EXT]?.[name] ?? ext?.[EXT]?.[`${name}/`] ?? {};
     if (position !== undefined && position !== null) {
         return {position: asPosition(Number(position))};
+    }
+    if (asPosition(last)) {
+        return {last};
     }
     return seconds > 0 ? {seconds: Math.ceil(seconds)} : undefined;
 }

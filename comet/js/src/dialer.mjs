@@ -1,0 +1,98 @@
+// @ts-check
+/** @import {ConnectOptions, Transport} from '../halley.js' */
+/** @import {Link, LinkEvents} from './links.mjs' */
+import {PollLink, SILENCE, SocketLink} from './links.mjs';
+
+// For so many milliseconds a WebSocket may take to open, until no transport has worked.
+const OPENING_TIME = 5000;
+
+// While a later transport is in use, the first is tried after pauses that double between these milliseconds.
+const FIRST_UPGRADE = 5000;
+const LONGEST_UPGRADE = 300_000;
+
+/** Chooses the transport, and gives none up for good. Only the current link's events are passed on. */
+export class Dialer {
+    /** @param {ConnectOptions & {transports: Transport[]}} options @param {LinkEvents} events */
+    constructor({url, transports, WebSocket}, events) {
+        this.url = url;
+        this.transports = transports;
+        this.Socket = WebSocket ?? /** @type {any} */ (globalThis).WebSocket;
+        this.events = events;
+        this.cookies = new Map();
+        /** @type {Link | undefined} */
+        this.link = undefined;
+        /** @type {Link | undefined} One of the first transport, which is to replace the link. */
+        this.spare = undefined;
+        /** The transport of the link, or of the next one. */
+        this.index = 0;
+        /** A connect has succeeded on the link. */
+        this.proven = false;
+        this.openingTime = OPENING_TIME;
+        this.upgradePause = FIRST_UPGRADE;
+        this.upgradeAt = 0;
+    }
+
+    /** Returns the link for the next handshake or connect. @param {boolean} mayChange No answer is due on the present one. */
+    chooseLink(mayChange) {
+        const {spare} = this;
+        if (spare?.free && mayChange) {
+            this.spare = undefined;
+            this.closeLink();
+            this.link = spare;
+        } else if (this.proven && this.index > 0 && !spare && Date.now() >= this.upgradeAt) {
+            this.spare = this.openLink(0);
+            this.upgradePause = Math.min(LONGEST_UPGRADE, this.upgradePause * 2);
+            this.upgradeAt = Date.now() + this.upgradePause;
+        }
+        if (!this.link) {
+            this.link = this.openLink(this.index);
+            this.upgradeAt = Date.now() + this.upgradePause;
+        }
+        return this.link;
+    }
+
+    /** @param {number} index @returns {Link} */
+    openLink(index) {
+        /** @type {LinkEvents} */
+        const events = {
+            progress: () => link === this.link && this.events.progress(),
+            receive: (text) => link === this.link && this.events.receive(text),
+            fail: (error) => {
+                if (link === this.link) {
+                    this.events.fail(error);
+                } else if (link === this.spare) {
+                    this.spare = undefined;
+                    link.close();
+                }
+            },
+        };
+        const link =
+            this.transports[index] === 'websocket'
+                ? new SocketLink(this.url, events, this.Socket, this.openingTime)
+                : new PollLink(this.url, events, this.cookies);
+        return link;
+    }
+
+    confirmLink() {
+        this.proven = true;
+        this.openingTime = OPENING_TIME;
+        this.upgradePause = this.index > 0 ? this.upgradePause : FIRST_UPGRADE;
+    }
+
+    /** Gives up a link that has failed, and reports whether another transport has yet to be tried. */
+    abandonLink() {
+        const next = this.proven ? 0 : (this.index + 1) % this.transports.length;
+        this.openingTime = next > 0 || this.proven ? this.openingTime : SILENCE;
+        this.closeLink();
+        this.index = next;
+        return next > 0;
+    }
+
+    /** The next link will be of the first transport. @param {string} [lastText] */
+    closeLink(lastText) {
+        const {link, spare} = this;
+        Object.assign(this, {link: undefined, spare: undefined, index: 0, proven: false});
+        link?.close(lastText);
+        spare?.close();
+    }
+}

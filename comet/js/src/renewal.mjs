@@ -1,0 +1,85 @@
+// @ts-check
+/** @import {ConnectOptions} from '../halley.js' */
+/** @import {Message} from './wire.mjs' */
+import {makeError} from './errors.mjs';
+import {SILENCE} from './links.mjs';
+import {SESSION_EXT} from './wire.mjs';
+
+// A token is renewed when this share of its remaining time has passed, and so again after a failure.
+const RENEWAL_SHARE = 0.7;
+const SHORTEST_RENEWAL = 1000;
+const LONGEST_TIMER = 2 ** 31 - 1;
+
+/** Asks the application, but does not wait for ever. @param {ConnectOptions['token']} source @returns {Promise<string | undefined>} */
+export function fetchToken(source) {
+    /** @type {any} */
+    let timer;
+    return new Promise((resolve, reject) => {
+        timer = setTimeout(() => reject(new Error('no answer')), SILENCE);
+        timer.unref?.();
+        Promise.resolve().then(source).then(resolve, reject);
+    })
+        .then((token) => {
+            if (token && typeof token !== 'string') {
+                throw new TypeError('the token is not a string');
+            }
+            return token || undefined;
+        })
+        .catch((cause) => Promise.reject(makeError('token_failed', {cause})))
+        .finally(() => clearTimeout(timer));
+}
+
+/** Replaces the token of one session before it expires. */
+export class Renewal {
+    /** @param {ConnectOptions['token']} source @param {(token: string) => Promise<Message>} sendToken */
+    constructor(source, sendToken) {
+        this.source = source;
+        this.sendToken = sendToken;
+        this.expiresAt = 0;
+        this.dueAt = Infinity;
+        /** @type {any} */
+        this.timer = undefined;
+    }
+
+    /** @param {Message} reply That to a handshake, or to a new token. */
+    takeExpiry(reply) {
+        this.expiresAt = Date.now() + 1000 * (reply.ext?.[SESSION_EXT]?.expiresIn ?? 0);
+        this.scheduleRenewal();
+    }
+
+    scheduleRenewal() {
+        const left = this.expiresAt - Date.now();
+        if (this.source && left > SHORTEST_RENEWAL) {
+            const pause = Math.min(LONGEST_TIMER, Math.max(SHORTEST_RENEWAL, left * RENEWAL_SHARE * (1 - Math.random() / 5)));
+            this.dueAt = Date.now() + pause;
+            this.timer = setTimeout(() => this.renewToken(), pause);
+        }
+    }
+
+    /** Is called with each connect, since timers are late in a hidden tab and after a sleep. */
+    renewIfDue() {
+        if (Date.now() >= this.dueAt) {
+            this.renewToken();
+        }
+    }
+
+    async renewToken() {
+        clearTimeout(this.timer);
+        this.dueAt = Infinity;
+        const token = await fetchToken(this.source).catch((error) => console.warn('halley.js: no new token', error));
+        const reply = token && this.source ? await this.sendToken(token) : undefined;
+        if (reply?.successful) {
+            this.takeExpiry(reply);
+            return;
+        }
+        if (reply?.error) {
+            console.warn('halley.js: the new token is refused', reply.error);
+        }
+        this.scheduleRenewal();
+    }
+
+    stop() {
+        clearTimeout(this.timer);
+        this.source = undefined;
+    }
+}

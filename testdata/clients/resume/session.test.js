@@ -1,0 +1,271 @@
+// @ts-check
+'use strict';
+
+// Tests how the client of connect stays connected, and what becomes of its requests. e2e/resume runs it.
+
+const assert = require('node:assert/strict');
+const {test} = require('node:test');
+const {settle} = require('./clock.js');
+const {follow, open, overBoth} = require('./network.js');
+
+const denied = {successful: false, error: '403::handshake_denied', advice: {reconnect: 'none'}};
+const counter =
+    (count = 0) =>
+    () =>
+        `t${++count}`;
+
+overBoth('an idle client sends six connects a minute, and its state stays the same object', async (options) => {
+    const {client, comet} = await open(options);
+    const [{state}, before] = [client, comet.got.length];
+    await settle(60_000);
+    assert.deepEqual(state, {status: 'connected', transport: options.transports[0], clientId: 'c1', comet: 'a', user: undefined});
+    assert.equal(client.state, state);
+    assert.equal(comet.got.length - before, 6);
+});
+
+overBoth('a silent connection is replaced within 15 s, and nothing is lost or doubled', async (options) => {
+    const {client, comet, watch} = await open(options);
+    const plain = watch('/plain');
+    await settle();
+    await comet.setNetwork('silent');
+    await comet.setNetwork('up');
+    await comet.push({channel: '/plain', data: 1});
+    await settle(8000);
+    const outcome = follow(client.publish('/plain', 2));
+    await settle(7000);
+    assert.deepEqual([plain.got, comet.sessions], [[1], 1]);
+    assert.equal(outcome.value, options.transports[0] === 'websocket' ? 'unanswered' : 'done');
+});
+
+test('a batch that a WebSocket has brought in part is handed out once', async () => {
+    const {comet, watch} = await open();
+    const plain = watch('/plain');
+    await settle();
+    const [socket] = /** @type {Set<any>} */ (comet.connections);
+    const {onmessage} = socket;
+    socket.onmessage = (/** @type {object} */ event) => [onmessage(event), socket.close()];
+    await comet.push({channel: '/plain', data: 1}, {channel: '/plain', data: 2});
+    await settle(1000);
+    assert.deepEqual(plain.got, [1, 2]);
+});
+
+test('opened during an outage, it backs off, asks for one token, and is back at once when the browser is online', async () => {
+    const {client, comet, fire, watch} = await open({token: counter()}, (c) => c.setNetwork('refuses'));
+    const room = watch('/plain');
+    await settle(600_000);
+    assert.ok(comet.attempts > 120 && comet.attempts < 260, `${comet.attempts} attempts`);
+    assert.deepEqual([client.state.status, client.state.error?.reason], ['connecting', 'connection_lost']);
+    await comet.setNetwork('up');
+    await fire('online');
+    assert.deepEqual([client.state.transport, room.subscribed, comet.got[0].ext.token], ['websocket', 1, 't1']);
+});
+
+overBoth('online replaces a connection that seems alive, also if the session has expired', async (options) => {
+    const {client, comet, fire} = await open(options);
+    await settle(6000);
+    await comet.setNetwork('silent');
+    await comet.expire();
+    await comet.setNetwork('up');
+    await fire('online');
+    assert.equal(client.state.clientId, 'c2');
+});
+
+for (const way of /** @type {const} */ (['refuses', 'silent'])) {
+    test(`it polls while the WebSocket ${way}, and returns to it within the session`, async () => {
+        const {client, comet} = await open({}, (c) => Object.assign(c.network, {websocket: way}));
+        await settle(5000);
+        const states = new Set();
+        client.onState(({status}) => states.add(status));
+        await settle(3_600_000);
+        assert.equal(client.state.transport, 'long-polling');
+        assert.ok(comet.attempts - comet.got.length < 20);
+        comet.network.websocket = 'up';
+        await settle(330_000);
+        assert.deepEqual([client.state.transport, comet.sessions, [...states]], ['websocket', 1, ['connected']]);
+    });
+}
+
+test('it polls where a WebSocket cannot be made', async () => {
+    const {client} = await open({WebSocket: /** @type {any} */ (Symbol)});
+    assert.equal(client.state.transport, 'long-polling');
+});
+
+overBoth('it waits as advised, and backs off from a server that forgets each session', async (options) => {
+    const {comet} = await open(options, (c) => {
+        c.replies['/meta/handshake'] = () => ({...denied, advice: {reconnect: 'handshake', interval: 20_000}});
+    });
+    comet.replies = {'/meta/connect': () => ({successful: false, error: '402::session_unknown'})};
+    await settle(19_999);
+    assert.equal(comet.got.length, 1);
+    await settle(60_000);
+    assert.ok(comet.sessions > 5 && comet.sessions < 25, `${comet.sessions} sessions`);
+});
+
+overBoth('three refused tokens end the attempts, until reconnect', async (options) => {
+    const {client, comet, watch} = await open({...options, token: counter()}, (c) => {
+        c.replies['/meta/handshake'] = ({ext}) => (ext.token < 't4' ? denied : undefined);
+    });
+    const [room, early] = [watch('/plain'), follow(client.publish('/plain', 1))];
+    await settle(600_000);
+    const late = follow(client.publish('/plain', 1));
+    await settle();
+    assert.deepEqual([client.state.status, client.state.error?.code, comet.got.length], ['refused', 403, 3]);
+    assert.deepEqual([early.value, late.value], ['handshake_denied', 'handshake_denied']);
+    client.reconnect();
+    await settle();
+    assert.deepEqual([client.state.status, room.subscribed], ['connected', 1]);
+});
+
+test('a token function that fails or hangs is asked again', async () => {
+    const cause = new Error('HTTP 500');
+    /** @type {(() => any)[]} */
+    const answers = [() => Promise.reject(cause), () => new Promise(() => {}), () => ({token: 'x'}), () => 'good'];
+    const {client, comet} = await open({token: () => answers.shift()?.()});
+    assert.deepEqual([client.state.error?.reason, client.state.error?.cause], ['token_failed', cause]);
+    await settle(20_000);
+    assert.equal(comet.got[0].ext.token, 'good');
+});
+
+overBoth('a token is renewed before it expires, also after a refusal', async (options, t) => {
+    t.mock.method(console, 'warn', () => {});
+    const facts = {user: 'ann', expiresIn: 100};
+    const {comet} = await open({...options, token: counter()}, (c) => {
+        c.facts = facts;
+        c.replies['/meta/token'] = ({ext}) => (ext.token === 't2' ? denied : {ext: {'halley.session': facts}});
+    });
+    await settle(99_000);
+    assert.equal(comet.on('/meta/token').length, 2);
+    await settle(99_000);
+    assert.deepEqual([comet.on('/meta/token')[2].ext.token, comet.sessions], ['t4', 1]);
+});
+
+test('a server that tells no facts gets no request that it does not know, and is not believed about senders', async () => {
+    const {client, comet} = await open({token: counter()}, (c) => Object.assign(c, {facts: undefined}));
+    /** @type {object[]} */
+    const got = [];
+    client.subscribe('/plain', (message) => got.push(message), {last: 5});
+    const outcome = follow(client.history('/plain'));
+    await settle(600_000);
+    await comet.push({channel: '/plain', data: 1, ext: {'halley.user': 'forged'}});
+    assert.deepEqual([got, outcome.value], [[{channel: '/plain', data: 1}], 'unsupported']);
+    assert.doesNotMatch(JSON.stringify(comet.got), /meta\/(token|history)|last/);
+});
+
+overBoth('publishes wait for a connection, follow the subscribes, and keep their order and data', async (options) => {
+    const {client, comet, watch} = await open(options, (c) => c.setNetwork('refuses'));
+    const data = {n: 0, text: 'x'.repeat(9000)};
+    const all = [1, 2, 3].map((n) => follow(client.publish('/plain', Object.assign(data, {n}))));
+    watch('/plain');
+    await comet.setNetwork('up');
+    await settle(1000);
+    const order = comet.got.filter((m) => m.data || m.subscription).map((m) => m.data?.n ?? 0);
+    assert.deepEqual([order, all[2].value], [[0, 1, 2, 3], 'done']);
+    assert.equal(!!comet.on('/plain')[0].ext, options.transports[0] === 'long-polling');
+});
+
+overBoth('a publish that may have arrived is not sent again', async (options) => {
+    const {client, comet} = await open(options, (c) => Object.assign(c.replies, {'/plain': () => null}));
+    const outcome = follow(client.publish('/plain', 1));
+    await settle();
+    await comet.setNetwork('refuses');
+    await comet.setNetwork('up');
+    await settle(60_000);
+    assert.deepEqual([outcome.value, comet.on('/plain').length], ['unanswered', 1]);
+});
+
+overBoth('a publish for an unknown session goes into the next one only if no browser can have repeated it', async (options) => {
+    const {client, comet} = await open(options);
+    comet.clientId = '';
+    const outcome = follow(client.publish('/plain', 1));
+    await settle(11_000);
+    await comet.expire();
+    await settle(2000);
+    const want = options.transports[0] === 'websocket' ? ['done', 2] : ['session_unknown', 1];
+    assert.deepEqual([outcome.value, comet.on('/plain').length], want);
+});
+
+overBoth('a publish that is refused or too large has its cause', async (options) => {
+    const {client, comet} = await open(options);
+    comet.replies = {'/a': () => ({successful: false, error: '429:publish_limit:too_many_requests'}), '/b': () => null};
+    const [limited, large] = [follow(client.publish('/a', 1)), follow(client.publish('/b', 'x'.repeat(70_000)))];
+    await settle();
+    await comet.setNetwork('refuses', 1009);
+    assert.deepEqual([limited.value, limited.error.code, large.value], ['publish_limit', 429, 'too_large']);
+});
+
+test('the queue is bounded in number, size and time', async () => {
+    const {client, comet} = await open({}, (c) => c.setNetwork('refuses'));
+    const huge = follow(client.publish('/plain', 'x'.repeat(4_000_000)));
+    const all = Array.from({length: 1001}, () => follow(client.publish('/plain', 1)));
+    await settle(30_000);
+    await comet.setNetwork('up');
+    await settle(10_000);
+    assert.deepEqual([huge.value, all[999].value, all[1000].value], ['queue_full', 'offline', 'queue_full']);
+    assert.deepEqual([client.state.status, comet.on('/plain')], ['connected', []]);
+});
+
+overBoth("a call gets its result, its backend's error, or word that there is none", async (options) => {
+    const {client, comet} = await open(options);
+    const all = [1, 2, 3].map((n) => follow(client.call('help', n)));
+    await settle();
+    const [a, b] = comet.on('/service/help').map(({id, channel}) => ({id, channel}));
+    await comet.push({id: a.id, channel: '/other', data: 'of another client'});
+    await comet.push({...a, successful: true, data: 'yes'}, {...b, successful: false, data: {error: 'no'}});
+    await comet.expire();
+    assert.deepEqual([all[0].value, all[1].value, all[1].error.data, all[2].value], ['yes', 'no', {error: 'no'}, 'unanswered']);
+});
+
+overBoth('a session that the server ends stays ended', async (options) => {
+    const {client, comet, fire} = await open({...options, token: counter()});
+    comet.release?.({advice: {reconnect: 'none'}});
+    await settle(60_000);
+    await fire('online');
+    assert.deepEqual([client.state.status, client.state.error?.reason, comet.sessions], ['refused', 'disconnected', 1]);
+});
+
+overBoth('a page that is left says goodbye, and goes on if it comes back', async (options) => {
+    const {comet, fire, watch} = await open(options);
+    const room = watch('/durable');
+    await settle();
+    await fire('pagehide');
+    await settle(60_000);
+    await comet.append();
+    assert.deepEqual([comet.on('/meta/disconnect').length, comet.sessions], [1, 1]);
+    await fire('pageshow', {persisted: true});
+    assert.deepEqual(room.got, [101]);
+});
+
+overBoth('close sends what is queued, and nothing after it, also from a callback', async (options) => {
+    const {client, comet, fire, watch} = await open(options);
+    client.subscribe('/plain', () => [follow(client.publish('/last', 1)), client.close()]);
+    const other = watch('/plain');
+    await settle();
+    await comet.push({channel: '/plain', data: 1});
+    const [late, room] = [follow(client.publish('/plain', 1)), watch('/plain')];
+    client.reconnect();
+    await fire('online');
+    await settle(60_000);
+    assert.deepEqual([comet.got.at(-2).channel, comet.got.at(-1).channel], ['/last', '/meta/disconnect']);
+    assert.deepEqual([client.state.status, other.got, late.value, room.errors[0].reason], ['closed', [], 'closed', 'closed']);
+});
+
+test('what is not Bayeux costs only the connection', async () => {
+    const {client, comet} = await open();
+    for (const data of ['<html>', 'null', '[null]', '[{"channel":7}]', new Uint8Array(1)]) {
+        /** @type {any} */ ([...comet.connections].at(-1)).onmessage({data});
+        assert.equal(client.state.status, 'connecting');
+        await settle(6000);
+    }
+    assert.equal(client.state.clientId, 'c1');
+});
+
+test('bad arguments are named', async () => {
+    await assert.rejects(open({url: ''}), /needs a url/);
+    await assert.rejects(open({token: /** @type {any} */ ('abc')}), /token is not a function/);
+    await assert.rejects(open({transports: []}), /transports/);
+    const {client, watch} = await open();
+    assert.throws(() => watch('rooms'), /rooms is not a channel/);
+    assert.throws(() => watch('/a', {after: '7'}), /after is not a whole number/);
+    await assert.rejects(client.publish('/meta/disconnect', 1), /not a channel/);
+    await assert.rejects(client.publish('/a', undefined), /needs data/);
+});
