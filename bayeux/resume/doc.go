@@ -8,8 +8,9 @@
 //
 //	subscribe       {"/a":{"position":17}}   continue after 17
 //	                {"/a":{"seconds":600}}   begin ten minutes ago, as far as that is kept
+//	                {"/a":{"last":20}}       begin with the newest 20, as far as they are kept
 //	                {}                       begin now
-//	its reply       {"/a":{"position":17}}   where the subscription begins; 0 while the store is away
+//	its reply       {"/a":{"position":17}}   where the subscription begins; 0 until the store has said that
 //	                {"/a":{"position":90,"gap":"expired","after":17}}
 //	a message       {"/a":{"position":18}}   its position, and the subscription that has come this far
 //	connect reply   {"/a":{"position":25}}   nothing is due for /a up to 25
@@ -21,6 +22,34 @@
 //
 // In a publish, the value may be {"nonce":"x"}, with a text that the session uses for no other. If the same publish comes
 // again, as when a browser repeats a request, it is kept once. Subscribers do not get the nonce.
+//
+// # History
+//
+// A position wins over "last", so a client sends "last" until it has one. The reply does not wait for the search: the
+// messages follow it, and then all that were published since the subscribe. They are at most [MaxLast] and 4 MiB, and fewer
+// if the search takes more than two seconds.
+//
+// A session asks for earlier pages of one of its subscriptions like this:
+//
+//	{"channel":"/meta/history","subscription":"/a","ext":{"halley.history":{"before":19,"limit":20}}}
+//
+// Without "before", the page has the newest messages. The limit is 100 unless given, and a page ends at 256 KiB. The
+// reply, which later ones may overtake, has the messages below that position, the oldest first:
+//
+//	"ext":{"halley.history":{"messages":[{"channel":"/a","data":1,"position":17,"user":"ann"}],"before":17}}
+//
+// Its "before" is what to send next, also after a short or empty page. It is absent when nothing earlier is kept. "user"
+// is there if a rule has added the sender. "gap" says that messages may be missing from the page or after it: "expired" if
+// the store has lost some, "not_durable" if it did not get them. The errors are those of a malformed subscribe, and:
+//
+//	400::history_invalid     "before" or "limit" is not a whole number from 1
+//	400::not_durable         the subscription has no durable channel
+//	403::not_subscribed      the session is not subscribed to exactly this name
+//	429::too_many_requests   the session, or this HTTP request, has four already
+//	504::store_timeout       the store has not answered; ask again
+//
+// Earlier comets know neither "last", which they answer with the gap "unknown", nor /meta/history. The others say
+// "history":true to a handshake that has the key "halley.session" in ext.
 //
 // # Serials
 //

@@ -9,6 +9,8 @@
 // until it has reached [Journal.Head]. That order leaves no hole, and a cursor skips what it has had, so there is no
 // double.
 //
+// [Journal.FindEarlier] reads backwards, from the ring and then from the store, by reading ranges forwards.
+//
 // # Goroutines and locks
 //
 // [Journal.Run] has two goroutines: one follows the store, one checks it every second. A [Lane] has a few while it has
