@@ -12,6 +12,9 @@ const (
 	MetaSubscribe   = "/meta/subscribe"
 	MetaUnsubscribe = "/meta/unsubscribe"
 	MetaDisconnect  = "/meta/disconnect"
+
+	// MetaHistory is Halley's own; package resume describes it.
+	MetaHistory = "/meta/history"
 )
 
 // Kind is the kind of a channel, which determines what publishing to it means.

@@ -87,7 +87,7 @@ func (s *session) catchUpFromStore(t journal.Turn, limit int) {
 	if t.Since.IsZero() {
 		page, gap, err = j.Fetch(ctx, t.Cursor.Name, t.Position, limit)
 	} else {
-		t.Position, page, err = j.FetchSince(ctx, t.Cursor.Name, t.Since, limit)
+		t.Position, page, err = j.FetchStart(ctx, t, s.srv.durable.isDurable, limit)
 		t.Cursor.Excused = s.srv.coverage.Since(t.Cursor.Name)
 	}
 	switch {

@@ -85,6 +85,7 @@ func (x *exchange) handleMessages(messages []bayeux.Message) {
 		switch {
 		case pending != nil:
 			x.awaited = append(x.awaited, &awaitedReply{append: pending, reply: reply, message: x.message, index: len(x.replies)})
+		case reply.Channel == "" && reply.Error == "": // the handler sends it later
 		case held != nil:
 			held.message = x.messageForReply()
 			x.connects = append(x.connects, *held)
@@ -158,6 +159,8 @@ func (x *exchange) dispatchMessage(in *bayeux.Message) (bayeux.Reply, *pendingCo
 		return x.handleSubscribe(in, reply), nil, nil
 	case bayeux.MetaUnsubscribe:
 		return x.handleUnsubscribe(in, reply), nil, nil
+	case bayeux.MetaHistory:
+		return x.handleHistory(in, reply), nil, nil
 	case bayeux.MetaDisconnect:
 		return x.handleDisconnect(reply), nil, nil
 	}

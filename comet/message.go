@@ -48,6 +48,7 @@ type Message struct {
 	values  map[any]any
 
 	prepared any
+	sender   string
 }
 
 // Header returns a header of the HTTP request that carried the message, or of the upgrade of its

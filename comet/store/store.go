@@ -25,6 +25,9 @@ type Record struct {
 	Message []byte
 	// Origin tells the publisher's comet that the message is its own: at most 64 printable ASCII characters, or none.
 	Origin string
+	// User is who published the message, if a comet has verified that. A store must keep it apart from Message, which
+	// publishers write.
+	User string
 }
 
 // Span is what a log holds.

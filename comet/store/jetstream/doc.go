@@ -18,6 +18,7 @@
 //	           are written as %XX, so /a/b.c is halley.NAME.log.a.b%2Ec
 //	message    the payload
 //	origin     the header Halley-Origin, escaped in the same way; absent if empty
+//	user       the header Halley-User, likewise; releases up to 0.3.0 ignore it
 //	key        the header Nats-Msg-Id: the first 18 bytes of the key's SHA-256, in base64url
 //
 // The stream republishes each message under halley.NAME.live. Its metadata are

@@ -31,6 +31,7 @@ const (
 
 	originHeader = "Halley-Origin"
 	maxOrigin    = 64
+	userHeader   = "Halley-User"
 
 	// duplicateWindow is how long the stream remembers keys, in memory.
 	duplicateWindow = 2 * time.Minute
@@ -109,6 +110,9 @@ func (l layout) encodeRecord(key string, r store.Record) (*nats.Msg, error) {
 	if r.Origin != "" {
 		header.Set(originHeader, escape(r.Origin))
 	}
+	if r.User != "" {
+		header.Set(userHeader, escape(r.User))
+	}
 	return &nats.Msg{Subject: subject, Header: header, Data: r.Message}, nil
 }
 
@@ -126,6 +130,7 @@ func (l layout) decodeRecord(m *nats.Msg) (store.Record, error) {
 		Channel:  "/" + unescape(strings.ReplaceAll(tokens, ".", "/")),
 		Message:  m.Data,
 		Origin:   unescape(m.Header.Get(originHeader)),
+		User:     unescape(m.Header.Get(userHeader)),
 	}, nil
 }
 
