@@ -74,16 +74,16 @@ func (x *exchange) parseHistory(m *bayeux.Message) (name string, request resume.
 		bad = errorNotSubscribed
 	case !x.srv.durable.matchesDurable(names[0]):
 		bad = errorNotDurable
-	case x.countSearches(m.Channel) >= journal.MaxSearches:
+	case x.countSearches() >= journal.MaxSearches:
 		bad = bayeux.ErrorTooMany
 	}
 	return names[0], request, bad
 }
 
-// countSearches returns how many of the replies so far on a channel have asked the store.
-func (x *exchange) countSearches(channel string) (n int) {
+// countSearches returns how many of the replies so far have asked the store.
+func (x *exchange) countSearches() (n int) {
 	for i := 0; i < len(x.replies) && n < journal.MaxSearches; i++ {
-		if r := &x.replies[i]; r.Channel == channel && (r.Successful || r.Error == bayeux.ErrorStoreTimeout) {
+		if r := &x.replies[i]; r.Channel == bayeux.MetaHistory && (r.Successful || r.Error == bayeux.ErrorStoreTimeout) {
 			n++
 		}
 	}
@@ -110,7 +110,7 @@ func (s *session) answerHistory(name string, request resume.HistoryRequest, repl
 	page := resume.HistoryPage{Before: h.Before, Gap: h.Gap}
 	for _, r := range h.Records {
 		if data, ok := s.visibleData(r.Message); ok {
-			page.Add(r.Channel, data, r.Position, "")
+			page.Add(r.Channel, data, r.Position, r.User)
 		}
 	}
 	reply.Successful = true

@@ -107,7 +107,7 @@ func storeAway() *failure {
 func keptMessages(records []store.Record) []keptMessage {
 	messages := make([]keptMessage, len(records))
 	for i, r := range records {
-		messages[i] = keptMessage{r.Position, r.Time.UTC(), r.Channel, bayeux.RawJSON(r.Message).Field("data"), ""}
+		messages[i] = keptMessage{r.Position, r.Time.UTC(), r.Channel, bayeux.RawJSON(r.Message).Field("data"), r.User}
 	}
 	return messages
 }
