@@ -42,8 +42,9 @@ type extentFile struct {
 	path string
 
 	mu     sync.Mutex
-	noted  extent // guarded by mu
-	synced extent // guarded by mu
+	noted  extent   // guarded by mu
+	synced extent   // guarded by mu
+	file   *os.File // open until the next sync, since each append is noted; guarded by mu
 }
 
 // load takes a file that is missing or damaged for one that knows nothing.
@@ -75,16 +76,21 @@ func (f *extentFile) update(sync bool, change func(*extent)) error {
 	if err != nil {
 		return err
 	}
-	file, err := os.OpenFile(f.path, os.O_WRONLY|os.O_CREATE, 0o600)
-	if err != nil {
-		return err
+	if f.file == nil {
+		f.file, err = os.OpenFile(f.path, os.O_WRONLY|os.O_CREATE, 0o600)
+		if err != nil {
+			return err
+		}
 	}
-	defer file.Close()
-	if _, err := file.Write(le.AppendUint32(data, crc32.ChecksumIEEE(data))); err != nil || !sync {
-		return err
+	_, err = f.file.WriteAt(le.AppendUint32(data, crc32.ChecksumIEEE(data)), 0)
+	if err == nil && !sync {
+		return nil
 	}
-	f.synced = f.noted
-	return file.Sync()
+	if err == nil {
+		f.synced, err = f.noted, f.file.Sync()
+	}
+	err, f.file = errors.Join(err, f.file.Close()), nil
+	return err
 }
 
 // NoteEnd notes a sequence number that NATS has synced. The note outlasts the process, but perhaps not a power failure.
