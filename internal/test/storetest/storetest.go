@@ -62,7 +62,7 @@ func Append(t testing.TB, s store.Store, channel, data string) store.Record {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), Patience)
 	defer cancel()
-	r := store.Record{Channel: channel, Message: fmt.Appendf(nil, `{"data":%q}`, data), Origin: " a: %41 "}
+	r := store.Record{Channel: channel, Message: fmt.Appendf(nil, `{"data":%q}`, data), Origin: " a: %41 ", User: " é: %41\r\n"}
 	position, err := s.Append(ctx, data, r)
 	if err != nil {
 		t.Fatalf("Append to %s: %v", channel, err)
@@ -95,7 +95,7 @@ func Same(t testing.TB, what string, got, want []store.Record) {
 		if i >= len(list) {
 			return "nothing"
 		}
-		return fmt.Sprintf("%d %q %q from %q", list[i].Position, list[i].Channel, list[i].Message, list[i].Origin)
+		return fmt.Sprintf("%d %q %q from %q by %q", list[i].Position, list[i].Channel, list[i].Message, list[i].Origin, list[i].User)
 	}
 	for i := range max(len(got), len(want)) {
 		if show(got, i) != show(want, i) {
