@@ -28,6 +28,9 @@ func (x *exchange) handleConnect(m *bayeux.Message, reply bayeux.Reply) (bayeux.
 		return x.unknownSessionReply(m, reply), nil
 	}
 	x.srv.stats.connects.Inc()
+	if a.timeout == 0 {
+		x.session.repeatRevocations()
+	}
 	if x.transport != webSocket && !x.singleMessage {
 		hold = 0
 	}

@@ -161,6 +161,8 @@ func (x *exchange) dispatchMessage(in *bayeux.Message) (bayeux.Reply, *pendingCo
 		return x.handleUnsubscribe(in, reply), nil, nil
 	case bayeux.MetaHistory:
 		return x.handleHistory(in, reply), nil, nil
+	case metaToken:
+		return x.handleToken(in, reply), nil, nil
 	case bayeux.MetaDisconnect:
 		return x.handleDisconnect(reply), nil, nil
 	}

@@ -44,6 +44,9 @@ type Decision struct {
 	// no reason.
 	Reason string
 
+	// Error, if set, is the whole error of a denied subscribe or publish, for one whose code is not 403.
+	Error bayeux.Error
+
 	// Ext is an object whose members go into the ext of the reply to a handshake,
 	// allowed or not.
 	Ext bayeux.RawJSON
@@ -79,8 +82,8 @@ func (DefaultPolicy) CanSubscribe(*Session, string, *Message) Decision { return 
 func (DefaultPolicy) CanPublish(*Session, string, *Message) Decision { return Allow() }
 
 // SetPolicy sets the security policy. Without one, everything is allowed. Call it before Run and
-// before the first request.
-func (s *Server) SetPolicy(p SecurityPolicy) { s.policy = p }
+// before the first request. It removes the [TokenRenewer], which would get past the new policy's CanHandshake.
+func (s *Server) SetPolicy(p SecurityPolicy) { s.policy, s.renewToken = p, nil }
 
 // authorizeHandshake asks the policy about a handshake.
 func (x *exchange) authorizeHandshake(m *Message, session *session, reply bayeux.Reply) (bayeux.Reply, bool) {
@@ -156,6 +159,8 @@ func (s *Server) checkPermission(session *session, m *Message, o operation) baye
 		switch {
 		case !ok:
 			return bayeux.ErrorInternal
+		case !decision.Allowed && decision.Error != "":
+			return decision.Error
 		case !decision.Allowed && decision.Reason == "":
 			return bayeux.Denied(o.onError, bayeux.ReasonPolicy)
 		case !decision.Allowed:

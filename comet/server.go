@@ -44,6 +44,7 @@ type Server struct {
 
 	// what the program has registered
 	policy                SecurityPolicy // by SetPolicy
+	renewToken            TokenRenewer   // by SetTokenRenewer
 	extensions            callbackList[Extension]
 	sessionListeners      callbackList[SessionListener]
 	subscriptionListeners callbackList[SubscriptionListener]

@@ -37,6 +37,8 @@ type session struct {
 	jettyMisses uint8
 	// faye is set for Faye's client, before anybody else sees the session.
 	faye bool
+	// wantsInfo is set likewise, if the handshake has asked for sessionExt.
+	wantsInfo bool
 
 	mu sync.Mutex
 	// guarded by mu
@@ -333,14 +335,16 @@ type extras struct {
 
 	mu sync.Mutex
 	// guarded by mu
-	attributes map[string]any
-	removed    []func(*Session, Cause)
-	refusals   []RefusedOperation
-	cause      Cause // when it has ended
+	attributes  map[string]any
+	removed     []func(*Session, Cause)
+	refusals    []RefusedOperation
+	revocations []revocation // those that the client may have missed
+	cause       Cause        // when it has ended
 
 	// each with a lock of its own
-	calls   calls
-	appends appendQueue
+	calls    calls
+	appends  appendQueue
+	renewals renewals
 }
 
 // ensureExtras makes the extras when they are first needed.

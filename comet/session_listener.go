@@ -35,8 +35,8 @@ type SubscriptionListener struct {
 	// sent. m is the /meta/subscribe.
 	Subscribed func(s *Session, channel string, m *Message)
 
-	// Unsubscribed is called when a session has unsubscribed from a channel, or when it has ended. m
-	// is nil if it has ended.
+	// Unsubscribed is called when a session has unsubscribed from a channel, was removed from it, or has ended. m
+	// is nil unless the client has unsubscribed.
 	Unsubscribed func(s *Session, channel string, m *Message)
 }
 

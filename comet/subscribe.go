@@ -13,7 +13,7 @@ import (
 // metaChannels are the meta channels that exist.
 var metaChannels = map[string]bool{
 	bayeux.MetaHandshake: true, bayeux.MetaConnect: true, bayeux.MetaSubscribe: true,
-	bayeux.MetaUnsubscribe: true, bayeux.MetaDisconnect: true,
+	bayeux.MetaUnsubscribe: true, bayeux.MetaDisconnect: true, metaToken: true, bayeux.MetaHistory: true,
 }
 
 // isCloudChannel tells whether a channel or pattern belongs to the cloud: no ordinary
@@ -63,7 +63,8 @@ func (x *exchange) subscribeOne(m *bayeux.Message, name string, p *resumeRequest
 	case bayeux.IsWild(source) && !peer:
 		return bayeux.ErrorSubscriptionInvalid
 	}
-	if bad := x.authorize(m, operation{OperationSubscribe, cmp.Or(source, name), bayeux.OperationSubscribe}, bayeux.OperationCreate); bad != "" {
+	asked := operation{OperationSubscribe, cmp.Or(source, name), bayeux.OperationSubscribe}
+	if bad := x.authorize(m, asked, bayeux.OperationCreate); bad != "" {
 		return bad
 	}
 	if bayeux.KindOf(name) == bayeux.Service {
@@ -74,7 +75,14 @@ func (x *exchange) subscribeOne(m *bayeux.Message, name string, p *resumeRequest
 		return bad
 	}
 	added := false
-	x.changes.applyUnlessOvertaken(bayeux.MetaSubscribe, name, func() { added, bad = s.channels.subscribeWith(x.session, peer, name, addCursor) })
+	add := func() {
+		x.session.forgetRevocation(name)
+		added, bad = s.channels.subscribeWith(x.session, peer, name, addCursor)
+	}
+	for bad == "" && !x.changes.applyUnlessOvertaken(bayeux.MetaSubscribe, name, add) {
+		x.prepared, x.messageFor(m).prepared = nil, nil
+		bad = x.authorize(m, asked, bayeux.OperationCreate)
+	}
 	if bad != "" {
 		return bad
 	}
@@ -105,6 +113,7 @@ func (x *exchange) handleUnsubscribe(m *bayeux.Message, reply bayeux.Reply) baye
 			return reply.Fail(bayeux.ErrorUnsubscribeFailed)
 		case kind == bayeux.Service:
 		default:
+			x.session.forgetRevocation(name)
 			left, exists := false, true
 			x.changes.applyUnlessOvertaken(bayeux.MetaUnsubscribe, name, func() { left, exists = x.srv.channels.unsubscribe(x.session, name) })
 			switch {
@@ -191,7 +200,7 @@ func (s *Server) prepareChannels(policy BatchPolicy, names []string, m *Message)
 	var channels []string
 	seen := map[string]bool{}
 	for _, name := range names {
-		name = cmp.Or(s.channels.sourceChannelOf(name), name)
+		name = s.channels.judgedChannelOf(name)
 		if !seen[name] && len(channels) < maxPrepared && bayeux.KindOf(name) != bayeux.Meta && !isCloudChannel(name) {
 			seen[name], channels = true, append(channels, name)
 		}
@@ -216,6 +225,8 @@ type pendingChanges struct {
 
 	mu       sync.Mutex
 	requests []*subscriptionChanges
+	// generation grows when what the policy has allowed so far may no longer hold.
+	generation int
 }
 
 // changingSessions has the pendingChanges of sessions while there are any, so that idle ones pay nothing.
@@ -253,6 +264,8 @@ type subscriptionChanges struct {
 	// later has each of its channels, with the meta channel of the last message about it in a later request, if any.
 	// Guarded by of.mu.
 	later map[string]string
+	// generation is that of the policy's answers to this request. Guarded by of.mu.
+	generation int
 }
 
 // beginSubscriptionChanges sets x.changes if any of the messages is a subscribe or an unsubscribe.
@@ -273,6 +286,7 @@ func (x *exchange) beginSubscriptionChanges(messages []bayeux.Message) {
 	x.changes = &subscriptionChanges{of: p, overtaken: map[string]bool{}, later: map[string]string{}}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	x.changes.generation = p.generation
 	for name, change := range last {
 		x.changes.later[name] = ""
 		for _, earlier := range p.requests {
@@ -298,15 +312,21 @@ func (x *exchange) endSubscriptionChanges() {
 }
 
 // applyUnlessOvertaken makes a change to the subscription of a channel, unless a later request has asked for the opposite.
-func (c *subscriptionChanges) applyUnlessOvertaken(change, channel string, do func()) {
+// It returns false for a subscribe that has to be judged again first.
+func (c *subscriptionChanges) applyUnlessOvertaken(change, channel string, do func()) (settled bool) {
 	if c != nil {
 		c.of.mu.Lock()
 		defer c.of.mu.Unlock()
 		if later := c.later[channel]; later != "" && later != change {
-			return
+			return true
+		}
+		if change == bayeux.MetaSubscribe && c.generation != c.of.generation {
+			c.generation = c.of.generation
+			return false
 		}
 	}
 	do()
+	return true
 }
 
 func (c *subscriptionChanges) overtakesEarlier(channel string) bool {

@@ -49,8 +49,13 @@ type postponement struct {
 
 // PrepareSubscribes implements [comet.BatchPolicy]: it asks the backend about several channels at a time.
 func (p *Policy) PrepareSubscribes(s *comet.Session, channels []string, m *comet.Message) any {
-	r, claims := p.rules.Load(), ClaimsOf(s)
-	if r == nil || p.cfg.Backend == nil || s.Local() {
+	return p.askSubscribes(ClaimsOf(s), channels, m)
+}
+
+// askSubscribes returns the backend's answers about those of the channels that the rules leave to it.
+func (p *Policy) askSubscribes(claims Claims, channels []string, m *comet.Message) map[string]error {
+	r := p.rules.Load()
+	if r == nil || p.cfg.Backend == nil || m.From.Local() {
 		return nil
 	}
 	asked := slices.DeleteFunc(slices.Clone(channels), func(channel string) bool { return r.Decide(Subscribe, channel, claims) != AskBackend })

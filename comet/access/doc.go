@@ -25,6 +25,10 @@
 // A client whose token has expired can thus return with a new one. With the old one it is refused, and
 // gives up.
 //
+// A session can also get a new token for the same user, in the ext of a /meta/token; see [Policy.RenewToken]. Its claims
+// and its expiry then replace the old ones. If the backend gives no clear answer about one of the session's subscriptions,
+// the token is refused with backend_unavailable.
+//
 // # Rules
 //
 // Rules can only grant something. What no rule grants is denied with 403:denied_by_not_granting:subscribe_denied (or
@@ -32,10 +36,13 @@
 // everything is allowed. [Rules.Decide] makes the whole decision. To subscribe to a pattern, a client needs a rule that
 // covers all of it. Creating a channel needs a permission of its own only if some rule in the file lists create;
 // otherwise, every client that may subscribe or publish may also create the channel. Rules apply when a client
-// subscribes or publishes, so changed rules do not end existing subscriptions.
+// subscribes or publishes, so changed rules end no subscription before its session gets a new token.
 //
 // Rules do not apply to other comets of the cloud, to local sessions, or to what the program itself
 // publishes.
+//
+// Of the rules that grant a publish, one must have room in its [Limit], or have none. If any has Sender, the message
+// gets its publisher's user.
 //
 // # The backend
 //
@@ -67,6 +74,6 @@
 // # Goroutines and locks
 //
 // Run has one goroutine for each file or URL, and checks every second which tokens have expired. The current
-// keys and rules are immutable and are replaced as a whole. The locks, for the expiring sessions and
+// keys and rules are immutable and are replaced as a whole. The locks, for the expiring sessions, for limits and
 // for the tokens that wait for keys, are leaves.
 package access

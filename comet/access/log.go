@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/internal/loglimit"
 )
@@ -38,6 +39,17 @@ func (p *Policy) logRefusedOperation(s *comet.Session, op Operation, channel str
 	p.denials.Log(p.log, zap.WarnLevel, text+"; others in the same second are only counted",
 		zap.String("operation", string(op)), zap.String("channel", truncateForLog(channel)), zap.String("reason", string(why)),
 		p.userField(ClaimsOf(s)), zap.Stringer("client", s.ClientAddr()), zap.Stringer("remote", s.RemoteAddr()), hint)
+}
+
+func (p *Policy) logRefusedToken(s *comet.Session, why Denial) {
+	p.denials.Log(p.log, zap.WarnLevel, "a session's new token is refused; others in the same second are only counted",
+		zap.String("reason", string(why)), p.userField(ClaimsOf(s)), zap.Stringer("client", s.ClientAddr()))
+}
+
+// logLimitedPublish has a limit of its own, so that a flood does not hide other refusals.
+func (p *Policy) logLimitedPublish(s *comet.Session, channel string, bad bayeux.Error) {
+	p.limited.Log(p.log, zap.WarnLevel, "a publish is over its rule's limit; others in the same second are only counted",
+		zap.String("channel", truncateForLog(channel)), zap.Error(bad), p.userField(ClaimsOf(s)), zap.Stringer("client", s.ClientAddr()))
 }
 
 // logUnusableClaim warns when a session begins, because a subscribe to an invalid name never reaches the policy.

@@ -9,6 +9,7 @@ import (
 type stats struct {
 	denied    *prometheus.CounterVec
 	forbidden *prometheus.CounterVec
+	renewals  *prometheus.CounterVec
 	expired   prometheus.Counter
 }
 
@@ -18,6 +19,8 @@ func newStats() *stats {
 			Name: "halley_comet_access_refused_handshakes_total", Help: "Handshakes refused because of their token, by reason."}, []string{"reason"}),
 		forbidden: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "halley_comet_access_denied_operations_total", Help: "Operations that no rule allows, by operation and reason."}, []string{"operation", "reason"}),
+		renewals: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "halley_comet_access_token_renewals_total", Help: "New tokens within a session, by result: ok, or the reason of the refusal."}, []string{"result"}),
 		expired: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "halley_comet_access_expired_tokens_total", Help: "Sessions ended because their token expired."}),
 	}
@@ -29,6 +32,8 @@ func newStats() *stats {
 			s.forbidden.WithLabelValues(string(op), string(why))
 		}
 	}
+	s.forbidden.WithLabelValues(string(Publish), string(OverLimit))
+	s.renewals.WithLabelValues("ok")
 	return s
 }
 
@@ -41,7 +46,7 @@ func (p *Policy) Collector() prometheus.Collector { return collector{p} }
 type collector struct{ policy *Policy }
 
 func (c collector) parts() []prometheus.Collector {
-	return []prometheus.Collector{c.policy.stats.denied, c.policy.stats.forbidden, c.policy.stats.expired}
+	return []prometheus.Collector{c.policy.stats.denied, c.policy.stats.forbidden, c.policy.stats.renewals, c.policy.stats.expired}
 }
 
 // Describe is for prometheus.

@@ -30,11 +30,13 @@ type Policy struct {
 	provider *provider        // nil without keys from a URL
 	ruleFile *filewatch.Files // nil without rules
 	stats    *stats
+	buckets  *buckets
 	expiries expiries         // of tokens
 	logins   timers           // end the logins by cookie
 	retries  timers           // ask again about postponed subscribes
 	refusals loglimit.Limiter // limits the lines about refused handshakes
 	denials  loglimit.Limiter // and those about denied operations
+	limited  loglimit.Limiter // and those about publishes over a limit
 	unfit    loglimit.Limiter // and those about claims that cannot be segments
 
 	postponing sync.Mutex // guards the attribute attributePostponed of all sessions
@@ -51,7 +53,7 @@ func New(cfg Config) (*Policy, error) {
 	if cfg.Log == nil {
 		cfg.Log = zap.NewNop()
 	}
-	p := &Policy{cfg: cfg, log: cfg.Log.Named("access"), stats: newStats()}
+	p := &Policy{cfg: cfg, log: cfg.Log.Named("access"), stats: newStats(), buckets: newBuckets()}
 	if isURL(cfg.JWKSFile) {
 		var err error
 		p.provider, err = newProvider(cfg.JWKSFile)
@@ -100,29 +102,40 @@ func (p *Policy) logSkippedKeys(skipped []error) {
 }
 
 // Install sets the policy of a comet, and adds the listener that tracks when tokens expire. To combine the policy with
-// checks of your own, call Install, and then SetPolicy with a type that embeds the *Policy. Call Install before the
+// checks of your own, call Install, and then SetPolicy with a type that embeds the *Policy. Sessions then take no new
+// tokens, until you give SetTokenRenewer a function with your checks and [Policy.RenewToken]. Call Install before the
 // comet's Run and before its first request.
 func (p *Policy) Install(s *comet.Server) {
 	s.SetPolicy(p)
+	s.SetTokenRenewer(p.RenewToken)
 	s.AddSessionListener(comet.SessionListener{
 		Added: func(s *comet.Session, _ *comet.Message) {
 			p.logUnusableClaim(s, &p.unfit)
-			switch who := identityOf(s); {
-			case who == nil:
-			case who.byCookie:
-				p.logins.start(s, time.Until(who.ends), func() { p.expireSession(s) })
-			case !who.ends.IsZero() && p.cfg.EndExpired:
-				p.expiries.add(s, who.ends)
-			}
+			p.watchExpiry(s)
 		},
 		Removed: func(s *comet.Session, _ comet.Cause) {
-			if who := identityOf(s); who != nil {
-				p.expiries.remove(s, who.ends)
-				p.logins.stop(s)
-			}
+			p.unwatchExpiry(s)
 			p.retries.stop(s)
 		},
 	})
+}
+
+// watchExpiry has a session ended when its current token or login is over.
+func (p *Policy) watchExpiry(s *comet.Session) {
+	switch who := identityOf(s); {
+	case who == nil:
+	case who.byCookie:
+		p.logins.start(s, time.Until(who.ends), func() { p.expireSession(s) })
+	case !who.ends.IsZero() && p.cfg.EndExpired:
+		p.expiries.add(s, who.ends)
+	}
+}
+
+func (p *Policy) unwatchExpiry(s *comet.Session) {
+	if who := identityOf(s); who != nil {
+		p.expiries.remove(s, who.ends)
+		p.logins.stop(s)
+	}
 }
 
 // Run reloads keys and rules when their files change, fetches keys from their URL, and ends sessions whose tokens
@@ -180,7 +193,7 @@ func identityOf(s *comet.Session) *identity {
 	return who
 }
 
-// ClaimsOf returns the claims of the token with which a session was created, or those that the backend gave for its
+// ClaimsOf returns the claims of the latest token of a session, or those that the backend gave for its
 // cookie, or nil if it is anonymous. Do not change them.
 func ClaimsOf(s *comet.Session) Claims {
 	if who := identityOf(s); who != nil {
@@ -221,11 +234,15 @@ func (p *Policy) CanHandshake(s *comet.Session, m *comet.Message) comet.Decision
 }
 
 // identifyClient finds out who has sent a handshake. v is nil without keys.
-func (p *Policy) identifyClient(v *verifier, m *comet.Message) (who identity, why Denial) {
+func (p *Policy) identifyClient(v *verifier, m *comet.Message) (identity, Denial) {
 	token := p.findToken(m)
 	if v == nil || token == "" {
 		return p.identifyByCookie(m)
 	}
+	return p.identifyByToken(v, token)
+}
+
+func (p *Policy) identifyByToken(v *verifier, token string) (who identity, why Denial) {
 	who.claims, who.ends, why = v.verify(token)
 	if p.provider != nil && p.provider.awaitsKeys(token, v, why) {
 		why = DeniedKeysPending
@@ -233,8 +250,8 @@ func (p *Policy) identifyClient(v *verifier, m *comet.Message) (who identity, wh
 	return who, why
 }
 
-// findToken finds the token of a handshake, or nothing.
-func (p *Policy) findToken(m *comet.Message) string {
+// findExtToken finds the token in the ext of a message, or nothing.
+func (p *Policy) findExtToken(m *comet.Message) string {
 	for _, field := range p.cfg.Fields {
 		value := m.Ext
 		for name := range strings.SplitSeq(field, ".") {
@@ -243,6 +260,14 @@ func (p *Policy) findToken(m *comet.Message) string {
 		if text := value.Text(); text != "" {
 			return text
 		}
+	}
+	return ""
+}
+
+// findToken finds the token of a handshake, or nothing.
+func (p *Policy) findToken(m *comet.Message) string {
+	if token := p.findExtToken(m); token != "" {
+		return token
 	}
 	kind, token, _ := strings.Cut(m.Header("Authorization"), " ")
 	if !strings.EqualFold(kind, "Bearer") {
@@ -275,6 +300,11 @@ func (p *Policy) applyRules(op Operation, s *comet.Session, channel string, m *c
 		return comet.Allow()
 	}
 	why := r.Decide(op, channel, ClaimsOf(s))
+	if op == Publish && r.publishFields && (why == Granted || why == AskBackend) {
+		if bad := p.applyPublishFields(r, why, s, channel, m); bad != "" {
+			return comet.Decision{Error: bad}
+		}
+	}
 	switch why {
 	case Granted:
 		return comet.Allow()

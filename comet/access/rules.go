@@ -49,8 +49,13 @@ type Rule struct {
 	Who Who
 	// Claims are conditions, all of which must hold.
 	Claims []Condition
+	// Sender has the comet add the publisher's user to the messages that this rule grants.
+	Sender bool
+	// Limit bounds the publishes that this rule grants.
+	Limit Limit
 
 	segments []segment // of Channel
+	key      string    // see limitKey
 }
 
 // Condition is a condition for a claim. Exactly one of Equals and Contains must be set.
@@ -82,6 +87,8 @@ const (
 	NoClaim Reason = "claim"
 	// AskBackend: no rule allows it, but one leaves it to the backend. As the reason of a denial: the backend has said no.
 	AskBackend Reason = "backend"
+	// OverLimit: rules grant the publish, but their limits are used up. [Rules.Decide] does not count, and never says so.
+	OverLimit Reason = "limit"
 )
 
 // reasons is ordered by how close each comes to a grant, the closest last.
@@ -92,6 +99,8 @@ var reasons = []Reason{NoRule, NoOperation, NotWho, NoClaim, AskBackend, Granted
 type Rules struct {
 	rules   []Rule
 	creates bool // a rule mentions Create
+	// publishFields: a rule has Sender or Limit.
+	publishFields bool
 
 	warnings []error
 }
@@ -106,7 +115,8 @@ func NewRules(rules []Rule) (*Rules, error) {
 	for i := range r.rules {
 		rule := &r.rules[i]
 		rule.check(func(format string, args ...any) { m.add("rule %d: "+format, append([]any{i + 1}, args...)...) })
-		rule.segments = splitPattern(rule.Channel)
+		rule.segments, rule.key = splitPattern(rule.Channel), rule.limitKey()
+		r.publishFields = r.publishFields || rule.Sender || rule.Limit != Limit{}
 		r.creates = r.creates || slices.Contains(rule.Allow, Create)
 	}
 	r.warnings = lintRules(r.rules)
@@ -187,6 +197,7 @@ func (r *Rule) check(bad func(string, ...any)) {
 	case (r.Who == Anyone || r.Who == Anonymous) && r.usesClaims():
 		bad("who: cannot be %s, because only clients with a token have the claims in this rule", r.Who)
 	}
+	r.checkPublishFields(bad)
 	for i, c := range r.Claims {
 		if c.Name == "" {
 			bad("claims: condition %d: name: is missing", i+1)
@@ -199,6 +210,24 @@ func (r *Rule) check(bad func(string, ...any)) {
 				bad("claims: condition %d: the value must be a string, a number, true or false", i+1)
 			}
 		}
+	}
+}
+
+func (r *Rule) checkPublishFields(bad func(string, ...any)) {
+	const idle = "%s: has no effect, since publish is under neither allow nor ask"
+	publishes := slices.Contains(r.Allow, Publish) || slices.Contains(r.Ask, Publish)
+	switch {
+	case r.Sender && !publishes:
+		bad(idle, "sender")
+	case r.Sender && r.Who == Anonymous:
+		bad("sender: has no effect, since anonymous clients have no user")
+	}
+	if r.Limit == (Limit{}) {
+		return
+	}
+	r.Limit.check(bad)
+	if !publishes {
+		bad(idle, "limit")
 	}
 }
 

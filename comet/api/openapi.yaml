@@ -71,6 +71,14 @@ paths:
           in: query
           description: A page also ends at about 256 KiB.
           schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
+        - name: last
+          in: query
+          description: Reads backwards, and returns the newest so many, up to 256 KiB. Not with `after` or `limit`.
+          schema: {type: integer, minimum: 1, maximum: 1000}
+        - name: before
+          in: query
+          description: Reads backwards from below this position, such as `before` of the last answer. Without `last`, that is 100.
+          schema: {$ref: "#/components/schemas/Position"}
       responses:
         "200":
           description: A page.
@@ -82,7 +90,9 @@ paths:
                 properties:
                   messages: {type: array, items: {$ref: "#/components/schemas/KeptMessage"}}
                   next: {$ref: "#/components/schemas/Position"}
-                  more: {type: boolean, description: "Ask again, after `next`, even if this page is empty. While it is true, `next` is good only for that."}
+                  more: {type: boolean, description: "Ask again, after `next`, even if this page is empty. While it is true, `next` is good only for that. Backwards, ask with `before` instead; `next` is then always where a subscription continues the page."}
+                  before: {$ref: "#/components/schemas/Position"}
+                  gap: {type: string, enum: [expired, not_durable], description: "Only backwards. Messages may be missing from the page or after it: the store has lost some, or did not get them."}
         "400": {$ref: "#/components/responses/Error"}
         "401": {$ref: "#/components/responses/Error"}
         "403": {$ref: "#/components/responses/Error"}
@@ -151,6 +161,29 @@ paths:
         "403": {$ref: "#/components/responses/Error"}
         "429": {$ref: "#/components/responses/Error"}
         5XX: {$ref: "#/components/responses/Error"}
+  /halley/v1/users/{name}/subscriptions:
+    parameters:
+      - {name: name, in: path, required: true, description: "Percent-encoded, slashes too.", schema: {type: string}}
+    delete:
+      operationId: removeUserFromChannel
+      summary: End a user's subscriptions to a channel on all comets.
+      description: >-
+        Patterns that cover the channel end too, and so does the watch of its presence. A client that cannot be told gets a
+        new session. On a comet that has the API but not this operation, all the user's sessions do. Nothing keeps the user from subscribing
+        again, except the rules. A request with a body is refused.
+      parameters:
+        - {name: channel, in: query, required: true, description: A channel or a pattern., schema: {type: string}}
+      responses:
+        "200":
+          description: The sessions that were affected, as they were before. The user may still be subscribed on the comets in `missing`.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/User"}
+        "400": {$ref: "#/components/responses/Error"}
+        "401": {$ref: "#/components/responses/Error"}
+        "403": {$ref: "#/components/responses/Error"}
+        "429": {$ref: "#/components/responses/Error"}
+        5XX: {$ref: "#/components/responses/Error"}
 components:
   securitySchemes:
     token: {type: http, scheme: bearer, description: HALLEY_API_TOKEN}
@@ -188,6 +221,7 @@ components:
         time: {type: string, format: date-time}
         channel: {type: string}
         data: {}
+        user: {type: string, description: "Who published it, if a rule asked for that."}
     User:
       type: object
       required: [count, sessions, missing]

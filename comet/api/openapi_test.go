@@ -71,8 +71,9 @@ func conforms(tb testing.TB, r *http.Request, body string, got reply) {
 	}
 	const content = "/content/application~1json/schema"
 	path, method := r.URL.EscapedPath(), strings.ToLower(r.Method)
-	if strings.HasPrefix(path, Prefix+"users/") {
-		path = Prefix + "users/{name}"
+	if rest, ok := strings.CutPrefix(path, Prefix+"users/"); ok {
+		name, _, _ := strings.Cut(rest, "/")
+		path = Prefix + "users/{name}" + rest[len(name):]
 	}
 	operation, pointer := gjson.Get(spec.json, "paths").Map()[path].Get(method), "/paths/"+strings.ReplaceAll(path, "/", "~1")+"/"+method
 	status, schema := strconv.Itoa(got.status), "/components/schemas/Error"

@@ -72,6 +72,8 @@ func (a *API) routeRequest(r *request) ([]byte, *failure) {
 	defer a.serving.Done()
 	path, _ := strings.CutPrefix(r.path, Prefix)
 	name, isUser := strings.CutPrefix(path, "users/")
+	owner, isSubscriptions := strings.CutSuffix(name, "/subscriptions")
+	isSubscriptions = isSubscriptions && isUser && !strings.Contains(owner, "/")
 	var allow string
 	switch {
 	case path == "publish" && r.method == http.MethodPost:
@@ -84,8 +86,12 @@ func (a *API) routeRequest(r *request) ([]byte, *failure) {
 		return encodeAnswer(a.servePresence(r))
 	case path == "history", path == "presence":
 		allow = "GET"
+	case isSubscriptions && r.method == http.MethodDelete:
+		return encodeAnswer(a.serveRemoval(r, owner))
+	case isSubscriptions:
+		allow = "DELETE"
 	case !isUser || strings.Contains(name, "/"):
-		return nil, newFailure(http.StatusNotFound, "not_found", "there are %[1]spublish, %[1]shistory, %[1]spresence and %[1]susers/NAME, with %%2F for a slash in NAME", Prefix)
+		return nil, newFailure(http.StatusNotFound, "not_found", "there are %[1]spublish, %[1]shistory, %[1]spresence, %[1]susers/NAME and %[1]susers/NAME/subscriptions, with %%2F for a slash in NAME", Prefix)
 	case r.method == http.MethodGet, r.method == http.MethodDelete:
 		return encodeAnswer(a.serveUser(r, name))
 	default:

@@ -84,3 +84,37 @@ func TestDeleteWithABodyDoesNothing(t *testing.T) {
 		t.Error("an empty object counts as a body")
 	}
 }
+
+func TestRemoveAUserFromAChannel(t *testing.T) {
+	t.Parallel()
+	f := start(t)
+	route := "users/" + url.PathEscape(odd) + "/subscriptions"
+	for _, f.via = range []http.Handler{f.API, f.server} {
+		plain, elsewhere, other := f.session(odd, "/kept/a"), f.session(odd, "/b"), f.session("bob", "/kept/a")
+		told := f.bayeux(`{"channel":"/meta/handshake","ext":{"halley.session":{}}}`)[0].ClientID
+		f.must(f.users.Associate(odd, f.server.Session(told)))
+		f.bayeux(`{"channel":"/meta/subscribe","clientId":"` + told + `","subscription":["/kept/a","/b"],"ext":{"halley.resume":{}}}`)
+		for query, code := range map[string]string{
+			"": "bad_request", "?channel=/a&channel=/b": "bad_request", "?channel=kept": "bad_channel", "?channel=/presence/rooms/1": "bad_channel",
+		} {
+			f.want(f.call("DELETE", route+query, ""), 400, `{"error":"`+code+`"}`)
+		}
+		f.want(f.call("DELETE", route+"?channel=/b", `{"channel":"/kept/a"}`), 400, `{"error":"bad_request"}`)
+		f.want(f.call("GET", route, ""), 405, `{"error":"method_not_allowed"}`)
+		f.want(f.call("DELETE", "users/subscriptions", ""), 200, `{"count":0,"missing":[],"sessions":[]}`)
+
+		if got := f.call("DELETE", route+"?channel=/kept/*", ""); gjson.Get(got.body, "count").Int() != 2 {
+			t.Errorf("%s, want 2 sessions", got.body)
+		}
+		if f.server.Session(plain) != nil || f.server.Session(elsewhere) == nil {
+			t.Error("not exactly the session that cannot be told has ended")
+		}
+		f.call("POST", "publish", message("/kept/a", "1"))
+		testenv.Until(t, 10*requestTimeout, "bob gets the message", func() bool { return len(f.poll(other)) > 1 })
+		f.call("POST", "publish", message("/b", "2"))
+		got := f.send("POST", "/cometd", `{"channel":"/meta/connect","clientId":"`+told+`"}`).body
+		if want := `["/meta/unsubscribe","/b","/meta/connect"]`; gjson.Get(got, "#.channel").Raw != want {
+			t.Errorf("%s, want %s", got, want)
+		}
+	}
+}

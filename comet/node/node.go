@@ -124,6 +124,7 @@ func (n *Node) addAccess() error {
 	}
 	policy.Install(n.server)
 	n.server.SetPolicy(userPolicy{policy, n})
+	n.server.SetTokenRenewer(policy.RenewToken) // a logout ends the session, which no token brings back
 	n.AddTask("access", policy.Run)
 	n.collectors = append(n.collectors, policy.Collector())
 	return nil

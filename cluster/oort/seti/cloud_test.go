@@ -314,6 +314,28 @@ func TestDisconnect(t *testing.T) {
 	}
 }
 
+func TestRemoveFrom(t *testing.T) {
+	t.Parallel()
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		k := c.AddComets(3)
+		clients := []*simcloud.Client{login(c, k[0], odd, "/a/1"), login(c, k[1], odd, "/a/*"), login(c, k[1], odd, "/b"), login(c, k[1], "bob", "/a/1")}
+		login(c, k[2], odd, "/a/1")
+		time.Sleep(time.Second)
+		k[2].Freeze()
+		report, err := k[0].Seti().RemoveFrom(c.Context(), odd, "/a/1")
+		if missing := []seti.Missing{{Comet: k[2].URL(), Reason: seti.Silent, Present: true}}; err != nil || report.Count != 2 || !slices.Equal(report.Missing, missing) {
+			c.Errorf("%+v, %v", report, err)
+		}
+		c.Network.Heal()
+		time.Sleep(10 * time.Second)
+		for i, cl := range clients {
+			if anew := cl.Stats().Handshakes == 2; anew != (i < 2) {
+				c.Errorf("client %d has a new session: %v", i, anew)
+			}
+		}
+	})
+}
+
 func TestUnreadableDataDoesNotStopALink(t *testing.T) {
 	t.Parallel()
 	nested := func(depth int) bayeux.RawJSON {

@@ -33,6 +33,8 @@
 //	{"id":1,"ask":"lookup" or "disconnect" or "expire" or "ping","userId":"bob"}
 //	{"id":1,"count":1,"sessions":[…]}
 //
+// With a "channel", "expire" only removes the user from that.
+//
 // # Goroutines and locks
 //
 // Run has one goroutine that sends all presences, so that they are in order, and one that calls the presence listeners.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet"
 )
 
@@ -66,7 +67,7 @@ const (
 // Lookup asks all comets for the user's sessions. It waits for them until ctx ends, and at most 2 s. The errors are
 // [ErrUser] and [ErrLeft].
 func (s *Seti) Lookup(ctx context.Context, user string) (Report, error) {
-	return s.askAllComets(ctx, askLookup, user)
+	return s.askAllComets(ctx, question{ask: askLookup, user: user})
 }
 
 // Disconnect ends the user's sessions on all comets, and reports them as [Seti.Lookup] does. With comeBack their clients
@@ -74,23 +75,33 @@ func (s *Seti) Lookup(ctx context.Context, user string) (Report, error) {
 // keeps a client with valid credentials out. A client whose handshake is under way has to repeat it.
 func (s *Seti) Disconnect(ctx context.Context, user string, comeBack bool) (Report, error) {
 	if comeBack {
-		return s.askAllComets(ctx, askExpire, user)
+		return s.askAllComets(ctx, question{ask: askExpire, user: user})
 	}
-	return s.askAllComets(ctx, askDisconnect, user)
+	return s.askAllComets(ctx, question{ask: askDisconnect, user: user})
 }
 
-func (s *Seti) askAllComets(ctx context.Context, ask, user string) (Report, error) {
-	if !validUser(user) {
-		return Report{}, fmt.Errorf("seti: %s: %w", ask, ErrUser)
+// RemoveFrom removes the user's sessions on all comets from a channel or pattern ([comet.Session.RemoveFrom]), and reports
+// those that were subscribed, as [Seti.Lookup] does. A comet of a release that cannot do so ends and reports all the user's
+// sessions, as for [Seti.Disconnect] with comeBack. A further error is [bayeux.ErrChannel].
+func (s *Seti) RemoveFrom(ctx context.Context, user, channel string) (Report, error) {
+	if !bayeux.ValidChannel(channel) {
+		return Report{}, fmt.Errorf("seti: remove: %w", bayeux.ErrChannel)
+	}
+	return s.askAllComets(ctx, question{askExpire, user, channel})
+}
+
+func (s *Seti) askAllComets(ctx context.Context, q question) (Report, error) {
+	if !validUser(q.user) {
+		return Report{}, fmt.Errorf("seti: %s: %w", q.ask, ErrUser)
 	}
 	s.mu.Lock()
 	if s.left {
 		s.mu.Unlock()
-		return Report{}, fmt.Errorf("seti: %s: %w", ask, ErrLeft)
+		return Report{}, fmt.Errorf("seti: %s: %w", q.ask, ErrLeft)
 	}
-	r := s.askPeers(ask, user)
+	r := s.askPeers(q)
 	s.mu.Unlock()
-	own := s.executeLocally(ask, user)
+	own := s.executeLocally(q)
 	s.awaitAnswers(ctx, r)
 
 	report := Report{Sessions: []SessionInfo{}, Missing: []Missing{}}
@@ -111,21 +122,38 @@ func (s *Seti) askAllComets(ctx context.Context, ask, user string) (Report, erro
 }
 
 // executeLocally does on this comet what was asked.
-func (s *Seti) executeLocally(ask, user string) answer {
-	if ask == askDisconnect || ask == askExpire {
-		s.disconnects.record(user) // first, so that a handshake either sees this or is among the sessions
+func (s *Seti) executeLocally(q question) answer {
+	if q.ask == askExpire && q.channel != "" {
+		return s.removeLocally(q.user, q.channel)
 	}
-	sessions := s.Sessions(user)
+	if q.ask == askDisconnect || q.ask == askExpire {
+		s.disconnects.record(q.user) // first, so that a handshake either sees this or is among the sessions
+	}
+	sessions := s.Sessions(q.user)
 	a := answer{Count: len(sessions)}
 	for _, session := range sessions[max(0, len(sessions)-MaxSessions):] {
 		a.Sessions = append(a.Sessions, describeSession(session))
 	}
 	for _, session := range sessions {
-		switch ask {
+		switch q.ask {
 		case askDisconnect:
 			session.Disconnect()
 		case askExpire:
 			session.Expire()
+		}
+	}
+	return a
+}
+
+func (s *Seti) removeLocally(user, channel string) (a answer) {
+	for _, session := range s.Sessions(user) {
+		before := describeSession(session)
+		if !session.RemoveFrom(channel) {
+			continue
+		}
+		a.Count++
+		if a.Count <= MaxSessions {
+			a.Sessions = append(a.Sessions, before)
 		}
 	}
 	return a

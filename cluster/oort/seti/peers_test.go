@@ -202,6 +202,7 @@ func FuzzMessages(f *testing.F) {
 	f.Add(uint8(1), `{"userIds":["a"],"oortURL":"http://other/cometd","presence":false}`)
 	f.Add(uint8(1), `{"userId":"ann","channel":"/a","data":[1]}`)
 	f.Add(uint8(2), `{"id":1,"ask":"lookup","userId":"ann"}`)
+	f.Add(uint8(2), `{"id":1,"ask":"expire","userId":"ann","channel":"/a/*"}`)
 	f.Add(uint8(2), `{"id":1,"count":1,"sessions":[{"id":"x"},null]}`)
 	f.Fuzz(func(t *testing.T, channel uint8, data string) {
 		s := newJoined(t)

@@ -31,6 +31,14 @@ type answer struct {
 	Sessions []SessionInfo `json:"sessions,omitempty"`
 }
 
+// question is what comets are asked about a user.
+type question struct {
+	ask, user string
+	// channel narrows askExpire to a removal from that channel. A comet that does not know the field ends the user's
+	// sessions, which removes them too.
+	channel string
+}
+
 // request is a question to other comets. Seti.mu guards it until awaitAnswers returns. The maps are by URL.
 type request struct {
 	id      uint64
@@ -52,8 +60,12 @@ func (s *Seti) newRequest(ask string) *request {
 	return r
 }
 
-func (r *request) toJSON(user string) bayeux.RawJSON {
-	return bayeux.RawJSON(fmt.Sprintf(`{"id":%d,"ask":"%s","userId":%s}`, r.id, r.ask, bayeux.String(user)))
+func (q question) toJSON(id uint64) bayeux.RawJSON {
+	text := bayeux.RawJSON(fmt.Sprintf(`{"id":%d,"ask":"%s","userId":%s}`, id, q.ask, bayeux.String(q.user)))
+	if q.channel != "" {
+		text = text.With("channel", bayeux.String(q.channel))
+	}
+	return text
 }
 
 // recordAnswer takes a comet's answer, or nil if there will be none.
@@ -72,8 +84,8 @@ func (r *request) recordAnswer(url string, a *answer) {
 }
 
 // askPeers asks all other comets. Each is missing until it has answered. The lock is held.
-func (s *Seti) askPeers(ask, user string) *request {
-	r := s.newRequest(ask)
+func (s *Seti) askPeers(q question) *request {
+	r := s.newRequest(q.ask)
 	if s.cloud == nil {
 		return r
 	}
@@ -84,10 +96,10 @@ func (s *Seti) askPeers(ask, user string) *request {
 			r.missing[link.URL] = Missing{Comet: link.URL, Reason: Unreachable}
 		}
 	}
-	question := r.toJSON(user)
+	text := q.toJSON(r.id)
 	for url, p := range s.peers {
-		m := Missing{Comet: url, Reason: Unreachable, Present: p.hasUser(user)}
-		switch asked := s.cloud.Send(url, channelRequests, question) == nil; {
+		m := Missing{Comet: url, Reason: Unreachable, Present: p.hasUser(q.user)}
+		switch asked := s.cloud.Send(url, channelRequests, text) == nil; {
 		case asked && hears[url]:
 			m.Reason, r.awaited[url] = Silent, true
 		case !asked && hears[url] && !p.isHalley:
@@ -123,7 +135,7 @@ func (s *Seti) receiveRequest(from string, data bayeux.RawJSON) {
 	}
 	switch ask := data.Field("ask").Text(); ask {
 	case askLookup, askDisconnect, askExpire, askPing:
-		a := s.executeLocally(ask, data.Field("userId").Text())
+		a := s.executeLocally(question{ask, data.Field("userId").Text(), data.Field("channel").Text()})
 		a.ID = id
 		if text, err := bayeux.JSON(a); err != nil || s.cloud.Send(from, channelRequests, text) != nil {
 			s.drops.count(dropUnreachable, from)
@@ -158,7 +170,7 @@ func (s *Seti) receiveAnswer(from string, id uint64, data bayeux.RawJSON) {
 	}
 }
 
-// Leave makes later calls of Send, Lookup and Disconnect fail with [ErrLeft]. Then it waits until the other comets have
+// Leave makes later calls of Send, Lookup, Disconnect and RemoveFrom fail with [ErrLeft]. Then it waits until the other comets have
 // read the messages to users that they were sent: until ctx ends, and at most 2 s. Call it before the cloud stops, since
 // they discard what arrives after its goodbye.
 func (s *Seti) Leave(ctx context.Context) {
@@ -170,7 +182,7 @@ func (s *Seti) Leave(ctx context.Context) {
 			continue
 		}
 		// CometD knows no ping, but it answers a request for its list.
-		if s.cloud.Send(url, channelRequests, r.toJSON("")) == nil ||
+		if s.cloud.Send(url, channelRequests, question{ask: askPing}.toJSON(r.id)) == nil ||
 			s.cloud.Send(url, channelAll, s.encodePresence("[]", true, false, `,"alive":true`)) == nil {
 			r.awaited[url] = true
 		}

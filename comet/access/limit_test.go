@@ -1,0 +1,75 @@
+package access
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestMistakesOfLimitAndSender(t *testing.T) {
+	t.Parallel()
+	const publishing = "allow: [publish], who: anyone, "
+	for fields, want := range map[string]string{
+		publishing + "limit: {messages: 1_000, bytes: 5, per: 1m}, sender: true": "<nil>",
+		publishing + "limit: {}":                                      "limit: needs messages or bytes",
+		publishing + "limit: {messages: 0, bytes: 5, per: 1s}":        "limit: needs messages or bytes",
+		publishing + "limit: {messages: 1.5, per: 1s}":                "limit: needs messages or bytes",
+		publishing + "limit: {messages: 1, bytes: 64KB, per: 1s}":     "limit: needs messages or bytes",
+		publishing + "limit: {messages: -1, per: 1s}":                 "limit: needs messages or bytes",
+		publishing + "limit: {messages: 1}":                           "limit: per: must be a time",
+		publishing + "limit: {messages: 1, per: 10}":                  "limit: per: must be a time",
+		publishing + "limit: {messages: 1, per: 25h}":                 "limit: per: must be a time",
+		publishing + "limit: {message: 1, per: 1s}":                   `unknown field "message"`,
+		publishing + "limit: 20":                                      "line 1: ",
+		publishing + "sender: maybe":                                  "line 1: ",
+		"allow: [subscribe], who: anyone, limit: {bytes: 1, per: 1s}": "limit: has no effect",
+		"allow: [subscribe], who: anyone, sender: true":               "sender: has no effect",
+		"allow: [publish], who: anonymous, sender: true":              "sender: has no effect",
+	} {
+		if _, err := ParseRules([]byte("rules: [{channel: /a, " + fields + "}]")); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: %v, want %s", fields, err, want)
+		}
+	}
+}
+
+func TestBucketsAreBoundedAndGoAway(t *testing.T) {
+	t.Parallel()
+	b, rule, now := newBuckets(), &Rule{Limit: Limit{Messages: 1, Per: time.Second}}, time.Now()
+	for i := range maxBuckets + 10 {
+		b.takeMessage(rule, strconv.Itoa(i), 1, now)
+		if b.takeMessage(rule, "flooder", 1, now) != (i == 0) {
+			t.Fatalf("the flooder was forgotten after %d others", i)
+		}
+	}
+	if b.recent.Len() != maxBuckets {
+		t.Errorf("%d buckets, want %d", b.recent.Len(), maxBuckets)
+	}
+	for range maxBuckets {
+		now = now.Add(2 * time.Second)
+		b.takeMessage(rule, "ann", 1, now)
+	}
+	if b.recent.Len() != 1 {
+		t.Errorf("%d buckets are left, want 1", b.recent.Len())
+	}
+}
+
+// Whatever limit is accepted lets a message of its size through, and no more than its amounts.
+func FuzzLimit(f *testing.F) {
+	f.Add("{messages: 3, bytes: 200, per: 10s}", uint16(50))
+	f.Add("{bytes: 9223372036854775807, messages: 7, per: 24h}", uint16(1))
+	f.Fuzz(func(t *testing.T, text string, size uint16) {
+		r, err := ParseRules([]byte("rules: [{channel: /a, allow: [publish], who: anyone, limit: " + text + "}]"))
+		if err != nil || r.rules[0].Limit == (Limit{}) {
+			return
+		}
+		b, l, now, n := newBuckets(), r.rules[0].Limit, time.Now(), int64(0)
+		for n < 100 && b.takeMessage(&r.rules[0], "ann", int64(size), now) {
+			n++
+		}
+		if (n > 0) != l.admitsSize(int64(size)) || l.Messages > 0 && n > l.Messages || l.Bytes > 0 && n*int64(size) > l.Bytes {
+			t.Errorf("%+v lets %d messages of %d bytes through", l, n, size)
+		}
+	})
+}

@@ -1,0 +1,65 @@
+package access
+
+import (
+	"errors"
+	"time"
+
+	"github.com/halleycomet/halley/comet"
+	"github.com/halleycomet/halley/comet/backend"
+)
+
+// deniedOtherUser is a valid token for a session of somebody else, or of a visitor.
+const deniedOtherUser Denial = "other_user"
+
+// Identify implements [comet.IdentityPolicy].
+func (p *Policy) Identify(s *comet.Session) (user string, ends time.Time) {
+	who := identityOf(s)
+	if who == nil {
+		return "", time.Time{}
+	}
+	if who.byCookie || p.cfg.EndExpired {
+		ends = who.ends
+	}
+	return who.claims.Text(p.userClaim()), ends
+}
+
+// RenewToken is a [comet.TokenRenewer]. It takes a valid token for the session's user from the ext of m.
+func (p *Policy) RenewToken(s *comet.Session, m *comet.Message, channels []string) (prepared any, d comet.Decision) {
+	who, why := p.identifyRenewal(s, m)
+	var answers map[string]error
+	if why == "" {
+		answers = p.askSubscribes(who.claims, channels, m)
+	}
+	for _, err := range answers {
+		// To go on would extend what the backend has not confirmed, and to end the subscription would give up too soon.
+		if err != nil && !errors.Is(err, backend.ErrRefused) {
+			why = DeniedUnavailable
+		}
+	}
+	if why != "" {
+		p.stats.renewals.WithLabelValues(string(why)).Inc()
+		p.logRefusedToken(s, why)
+		return nil, comet.Deny(string(why))
+	}
+	p.unwatchExpiry(s)
+	s.SetAttribute(attribute, &who)
+	p.watchExpiry(s)
+	if state := s.State(); state != comet.StateHandshaken && state != comet.StateConnected {
+		p.unwatchExpiry(s) // its listener may have seen the old token
+	}
+	p.stats.renewals.WithLabelValues("ok").Inc()
+	return answers, comet.Allow()
+}
+
+// identifyRenewal does not look at headers, which on a WebSocket are as old as its upgrade.
+func (p *Policy) identifyRenewal(s *comet.Session, m *comet.Message) (identity, Denial) {
+	v, token := p.verifier.Load(), p.findExtToken(m)
+	if v == nil || token == "" {
+		return identity{}, DeniedMissing
+	}
+	who, why := p.identifyByToken(v, token)
+	if old := ClaimsOf(s); why == "" && (old == nil || old.Text(p.userClaim()) != who.claims.Text(p.userClaim())) {
+		why = deniedOtherUser
+	}
+	return who, why
+}

@@ -1,0 +1,114 @@
+package comet
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/halleycomet/halley/bayeux"
+)
+
+// How the server takes subscriptions away from a session.
+
+// reasonRemoved is what a client is told after [Session.RemoveFrom].
+const reasonRemoved bayeux.Reason = "removed"
+
+// RemoveFrom ends each subscription through which the session gets anything of a channel or pattern: also wider patterns,
+// and derived channels. It reports whether there was one. Messages that are queued already are still delivered, and a
+// subscribe that the policy is deciding on is judged again. Nothing keeps the client from subscribing anew.
+//
+// A client that has asked for halley.session is told, and keeps its session. Any other would not understand that, so its
+// session ends as by [Session.Expire].
+func (h *Session) RemoveFrom(channel string) (removed bool) {
+	s, channel := (*session)(h), bayeux.CleanChannel(channel)
+	h.srv.channels.changing.outdatePermissions(s)
+	for _, name := range h.Subscriptions() {
+		if source := h.srv.channels.judgedChannelOf(name); bayeux.Covers(source, channel) || bayeux.Covers(channel, source) {
+			s.revokeSubscription(name, bayeux.Denied(bayeux.OperationSubscribe, reasonRemoved))
+			removed = true
+		}
+	}
+	return removed
+}
+
+// judgedChannelOf returns the channel about which the policy is asked for a subscription.
+func (c *channels) judgedChannelOf(name string) string { return cmp.Or(c.sourceChannelOf(name), name) }
+
+// revokeSubscription ends a subscription, and the session too if its client cannot be told.
+func (s *session) revokeSubscription(name string, why bayeux.Error) {
+	if !s.wantsInfo {
+		s.asPublic().Expire()
+		return
+	}
+	c := &s.srv.channels
+	p := c.changing.acquire(s)
+	defer c.changing.release(p)
+	p.mu.Lock() // so that the notice is queued before a new subscribe takes effect
+	left, _ := c.unsubscribe(s, name)
+	told := left && s.queueRevocation(name, why)
+	p.mu.Unlock()
+	if !left {
+		return
+	}
+	c.announceInterest(s.srv.cloud)
+	s.recordRefusal(bayeux.OperationSubscribe, name, why)
+	s.srv.notifyUnsubscribed(s, name, nil)
+	if !told {
+		s.asPublic().Expire()
+	}
+}
+
+// maxRevocations is how many notices a session keeps for repeating.
+const maxRevocations = 256
+
+// revocation is the notice that the server has ended a subscription.
+type revocation struct {
+	name   string
+	notice *outgoing
+}
+
+// queueRevocation reports whether there was room for the notice.
+func (s *session) queueRevocation(name string, why bayeux.Error) bool {
+	notice := newOutgoing(bayeux.MetaUnsubscribe, []byte(`{"channel":"`+bayeux.MetaUnsubscribe+`","subscription":`+bayeux.String(name)+
+		`,"successful":false,"error":`+bayeux.String(string(why))+`}`), 0)
+	_, queued := s.enqueue(notice)
+	x := s.ensureExtras()
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.revocations = append(x.revocations, revocation{name, notice})
+	return queued && len(x.revocations) <= maxRevocations
+}
+
+// repeatRevocations is for a client that may have lost an answer or a socket, and with it a notice.
+func (s *session) repeatRevocations() {
+	x := s.extras.Load()
+	if x == nil {
+		return
+	}
+	x.mu.Lock()
+	all := slices.Clone(x.revocations)
+	x.mu.Unlock()
+	for _, r := range all {
+		if _, queued := s.enqueue(r.notice); !queued {
+			s.asPublic().Expire()
+		}
+	}
+}
+
+// forgetRevocation is called when the client subscribes or unsubscribes, after which the notice would be untrue or of no use.
+func (s *session) forgetRevocation(name string) {
+	if x := s.extras.Load(); x != nil {
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		x.revocations = slices.DeleteFunc(x.revocations, func(r revocation) bool { return r.name == name })
+	}
+}
+
+// outdatePermissions has the subscribes that are under way judged again. Each other is among the session's subscriptions
+// when it returns.
+func (c *changingSessions) outdatePermissions(s *session) {
+	p := c.acquire(s)
+	defer c.release(p)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.generation++
+}
