@@ -50,7 +50,7 @@ func isBroadcastField(name, value string) bool {
 
 // AppendBroadcast appends the message in the form that subscribers get, which depends on Raw alone. The channel loses its
 // trailing slash. Fields that concern only the publisher or replies are left out, and so are the protocol's fields in
-// another case or of a wrong type. All others stay as they were published.
+// another case or of a wrong type, and [ExtUser]. All others stay as they were published.
 func (m *Message) AppendBroadcast(dst []byte) []byte {
 	// Do not size it by Raw: the dropped fields can be large, and the result may wait in queues.
 	dst = slices.Grow(dst, len(`{"channel":"","data":,"ext":}`)+len(m.Channel)+len(m.Data)+len(m.Ext))
@@ -64,6 +64,9 @@ func (m *Message) AppendBroadcast(dst []byte) []byte {
 		if name == "channel" && strings.HasSuffix(unquoteJSON(value), "/") {
 			value = string(String(CleanChannel(unquoteJSON(value))))
 		}
+		if name == "ext" {
+			value = withoutUser(value)
+		}
 		if len(dst) > empty {
 			dst = append(dst, ',')
 		}
@@ -72,4 +75,23 @@ func (m *Message) AppendBroadcast(dst []byte) []byte {
 		dst = append(dst, value...)
 	})
 	return append(dst, '}')
+}
+
+// withoutUser removes [ExtUser], in any case and however often, from an ext.
+func withoutUser(ext string) string {
+	isUser := func(key string) bool { return strings.EqualFold(unquoteJSON(key), ExtUser) }
+	found := false
+	if ext != "null" {
+		eachMember(ext, 0, func(key, _ string) { found = found || isUser(key) })
+	}
+	if !found {
+		return ext
+	}
+	var others []string
+	eachMember(ext, 0, func(key, value string) {
+		if !isUser(key) {
+			others = append(others, key+":"+value)
+		}
+	})
+	return "{" + strings.Join(others, ",") + "}"
 }

@@ -17,6 +17,16 @@ func FuzzBroadcast(f *testing.F) {
 		}
 		f.Add([]byte(m.Raw))
 	}
+	for ext, want := range map[string]string{
+		`null`: `null`, `{ "a": 1 }`: `{ "a": 1 }`, `{"halley.user":"ann"}`: `{}`,
+		`{ "halley\u002euser" : 1, "a":{"halley.user":2}, "Halley.Uſer":3, "halley.user":4, "b":5}`: `{"a":{"halley.user":2},"b":5}`,
+	} {
+		m := Message{Raw: RawJSON(`{"channel":"/c","data":1,"ext":` + ext + `}`)}
+		if got := string(m.AppendBroadcast(nil)); got != `{"channel":"/c","data":1,"ext":`+want+`}` {
+			f.Errorf("with the ext %s: %s", ext, got)
+		}
+		f.Add([]byte(m.Raw))
+	}
 	f.Fuzz(func(t *testing.T, body []byte) {
 		all, err := Parse(body)
 		if err != nil || len(all) == 0 || !ValidChannel(all[0].Channel) {
@@ -29,7 +39,7 @@ func FuzzBroadcast(f *testing.F) {
 		}
 		err = json.Unmarshal(all[0].AppendBroadcast(nil), &got)
 		if err != nil || got.Channel != CleanChannel(all[0].Channel) || RawJSON(got.Data) != all[0].Data ||
-			len(got.ID)+len(got.ClientID)+len(got.Advice)+len(got.Successful)+len(got.Error) > 0 {
+			len(got.ID)+len(got.ClientID)+len(got.Advice)+len(got.Successful)+len(got.Error)+len(got.Ext[ExtUser]) > 0 {
 			t.Errorf("%s is read as %s: %v", body, got, err)
 		}
 	})

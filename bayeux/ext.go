@@ -24,6 +24,14 @@ const (
 	ChannelStore = "/service/oort/store"
 )
 
+// ExtSession is sent with a handshake, as an empty object, to ask about the session. If the reply has "senders":true under
+// the same key, ExtUser in the ext of a message is the user who has published it: no publisher can write it. From any other
+// server, it may be forged.
+const (
+	ExtSession = "halley.session"
+	ExtUser    = "halley.user"
+)
+
 // ExtElsewhere is in the ext of replies with which a Halley comet sends a client to another comet. Its value is the
 // reason, [ElsewhereLeaving] or [ElsewhereFull]. The comet adds it when it refuses a handshake for one of these
 // reasons. While it shuts down, it also adds it when it replies to a connect for an unknown session. That is how a

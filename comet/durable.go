@@ -131,9 +131,9 @@ func (s *Server) deliverEntry(e *journal.Entry) {
 	m := &messages[0]
 	if s.registered.listeners.Load() > 0 && !strings.HasPrefix(e.Origin, string(s.cfg.Tag)) {
 		own := *m // all comets deliver the same, whatever their listeners say
-		_ = s.notifyListeners(e.Channel, &Message{Message: &own, Forwarded: true})
+		_ = s.notifyListeners(e.Channel, &Message{Message: &own, Forwarded: true, sender: e.User})
 	}
-	s.broadcast(e.Channel, m, s.registered.flagsFor(e.Channel), audience{clients: true, entry: e})
+	s.broadcast(e.Channel, m, s.registered.flagsFor(e.Channel), audience{clients: true, entry: e, sender: e.User})
 }
 
 // onStoreReaderGap makes the cursors find out what the reader has missed.

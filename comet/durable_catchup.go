@@ -149,13 +149,13 @@ func (s *session) enqueuePage(t journal.Turn, page journal.Page) {
 // encodeEntry returns an entry as this session gets it, or nil if one of its extensions deletes it.
 func (s *session) encodeEntry(e *journal.Entry, c *journal.Cursor) *outgoing {
 	if !s.hasOutgoingExtension() {
-		return sharedEncoding(e, c)
+		return s.sharedEncoding(e, c)
 	}
 	own, err := bayeux.Parse(e.Message)
-	if err != nil || len(own) != 1 || !s.srv.runOutgoingExtensions(s.extensions(), s.asPublic(), &Message{Message: &own[0]}) {
+	if err != nil || len(own) != 1 || !s.srv.runOutgoingExtensions(s.extensions(), s.asPublic(), &Message{Message: &own[0], sender: e.User}) {
 		return nil
 	}
-	return withPosition(bayeux.RawJSON(own[0].AppendBroadcast(nil)), e, c)
+	return withPosition(bayeux.RawJSON(encodeBroadcast(&own[0], s.visibleSender(e.User))), e, c)
 }
 
 // skipGap moves a cursor over a gap. It expires the session if only a new subscribe can report the gap: with Salesforce's

@@ -64,7 +64,7 @@ func (s *session) offerEntry(e *journal.Entry) bool {
 	matched := f.cursors.Offer(e, func(c *journal.Cursor) bool {
 		// Extensions run without locks, so a session that has one gets its entries in pages.
 		// So does a publisher that does not want its own message.
-		put := !f.paused && !f.stale && !s.hasOutgoingExtension() && !s.isOwnRecord(&e.Record) && s.enqueueDurableLocked(sharedEncoding(e, c), s.srv.cfg.MaxQueue/2)
+		put := !f.paused && !f.stale && !s.hasOutgoingExtension() && !s.isOwnRecord(&e.Record) && s.enqueueDurableLocked(s.sharedEncoding(e, c), s.srv.cfg.MaxQueue/2)
 		queued = queued || put
 		return put
 	})
@@ -89,13 +89,16 @@ func (s *session) enqueueDurableLocked(o *outgoing, limit int) bool {
 	return true
 }
 
-// sharedEncoding returns an entry as all cursors like c send it.
-func sharedEncoding(e *journal.Entry, c *journal.Cursor) *outgoing {
-	key := c.Form
+// sharedEncoding returns an entry as all cursors like c send it to sessions like s.
+func (s *session) sharedEncoding(e *journal.Entry, c *journal.Cursor) *outgoing {
+	key, sender := journal.FormKey{Mark: c.Form}, s.visibleSender(e.User)
 	if c.Replay {
-		key = replayExt
+		key.Mark = replayExt
 	}
-	o, _ := e.Form(key, func() any { return withPosition(bayeux.RawJSON(broadcastOf(&e.Record)), e, c) }).(*outgoing)
+	key.HasSender = sender != ""
+	o, _ := e.Form(key, func() any {
+		return withPosition(bayeux.RawJSON(withSender(broadcastOf(&e.Record), sender)), e, c)
+	}).(*outgoing)
 	return o
 }
 

@@ -47,7 +47,7 @@ func (x *exchange) handleHandshake(in *bayeux.Message, reply bayeux.Reply) bayeu
 	session := s.newSession(sticky.NewClientID(s.cfg.Tag), peer)
 	session.remote = x.remote
 	session.faye = bayeux.IsFaye(in)
-	session.wantsInfo = !peer && x.local == nil && in.ExtField(sessionExt) != ""
+	session.wantsInfo = x.local == nil && in.ExtField(sessionExt) != ""
 	var m *Message // nil when nobody wants to see it
 	if !peer && (s.hasCallbacks() || x.local != nil) {
 		m = x.messageFor(in)

@@ -46,7 +46,11 @@ func (x *exchange) handlePublish(m *bayeux.Message, reply bayeux.Reply) (bayeux.
 		var bad bayeux.Error
 		start := time.Now()
 		raw, unique := m.Raw, x.session.isUniquePublish(m) // routing removes the nonce
-		pending, bad = s.routePublish(name, m, x.messageFor, x.session, audience{clients: true, peers: !peer})
+		to := audience{clients: true, peers: !peer}
+		if x.message != nil {
+			to.sender = x.message.sender
+		}
+		pending, bad = s.routePublish(name, m, x.messageFor, x.session, to)
 		if bad != "" {
 			return reply.Fail(bad), nil
 		}
@@ -62,16 +66,7 @@ func (x *exchange) handlePublish(m *bayeux.Message, reply bayeux.Reply) (bayeux.
 
 // Deliver passes a message published at another comet to this comet's listeners and subscribers. It does not forward
 // the message to other comets. To keep the order of a publisher's messages, call it in that order.
-func (s *Server) Deliver(m *bayeux.Message) {
-	name := bayeux.CleanChannel(m.Channel)
-	if bayeux.KindOf(name) != bayeux.Broadcast || bayeux.IsWild(name) || !bayeux.ValidChannel(name) || isCloudChannel(name) {
-		return
-	}
-	// A deletion by a listener affects only this comet: the publisher already has its reply.
-	_, _ = s.routePublish(name, m, func(m *bayeux.Message) *Message {
-		return &Message{Message: m, Forwarded: true}
-	}, nil, audience{clients: true})
-}
+func (s *Server) Deliver(m *bayeux.Message) { s.DeliverFrom("", m) }
 
 // routePublish passes a message to the listeners and then, on a broadcast channel, to the subscribers. see
 // wraps the message for callbacks, if there are any. The error is empty unless the message was
@@ -106,7 +101,9 @@ func (s *Server) routePublish(name string, in *bayeux.Message, see func(*bayeux.
 		in.SetExt(resume.Ext, "") // or a publisher could move the positions of subscribers
 	}
 	if to.peers && s.durable.isDurable(name) {
-		return s.newAppend(name, in, to.except), ""
+		pending := s.newAppend(name, in, to.except)
+		pending.record.User = to.sender
+		return pending, ""
 	}
 	s.noteUnstoredBroadcast(name, !to.peers)
 	flags.lazy = flags.lazy || lazy
@@ -131,16 +128,17 @@ func (s *Server) notifyListeners(name string, m *Message) bayeux.Error {
 // broadcast queues a message for subscribers. They share one encoding, except for sessions with
 // Outgoing extensions.
 func (s *Server) broadcast(name string, m *bayeux.Message, f channelFlags, to audience) {
-	copies, full, extended := s.channels.fanOut(name, to, func() *outgoing {
-		return newOutgoing(bayeux.CleanChannel(m.Channel), m.AppendBroadcast(nil), f.lazyDelay(s.cfg.MaxLazyTimeout))
+	copies, full, extended := s.channels.fanOut(name, to, func(sender string) *outgoing {
+		return newOutgoing(bayeux.CleanChannel(m.Channel), encodeBroadcast(m, sender), f.lazyDelay(s.cfg.MaxLazyTimeout))
 	})
 	for _, session := range extended {
 		own := *m
-		seen := &Message{Message: &own, Lazy: f.lazy}
+		seen := &Message{Message: &own, Lazy: f.lazy, sender: to.sender}
 		if !s.runOutgoingExtensions(session.extensions(), session.asPublic(), seen) {
 			continue
 		}
-		o := newOutgoing(bayeux.CleanChannel(own.Channel), own.AppendBroadcast(nil), channelFlags{lazy: seen.Lazy, lazyTimeout: f.lazyTimeout}.lazyDelay(s.cfg.MaxLazyTimeout))
+		text := encodeBroadcast(&own, session.visibleSender(to.sender))
+		o := newOutgoing(bayeux.CleanChannel(own.Channel), text, channelFlags{lazy: seen.Lazy, lazyTimeout: f.lazyTimeout}.lazyDelay(s.cfg.MaxLazyTimeout))
 		if why, ok := session.enqueue(o); !ok {
 			full = append(full, overflow{session, why, o})
 			continue
@@ -159,19 +157,20 @@ type audience struct {
 	except         *session       // excluded even if subscribed
 	keptIn         *string        // the log that has the message: peers that read it there do not get it
 	entry          *journal.Entry // the message comes from the store: sessions with a cursor get it through that
+	sender         string         // the publisher's user, for the sessions that ask
 }
 
 // fanOut queues a message for every subscriber of name in the audience, once per session however many
-// of its subscriptions match. encode is called at most once, and only if needed. fanOut returns the
+// of its subscriptions match. encode is called only if needed: once with the sender, and once without. fanOut returns the
 // number of copies queued and two lists for the caller to handle: sessions whose queues had no room
 // (see Server.handleOverflow), and sessions with Outgoing extensions, which must run without locks.
 //
 // Whoever publishes on a protected channel, only peers get the message, also under a pattern such as /**.
-func (c *channels) fanOut(name string, to audience, encode func() *outgoing) (copies int, full []overflow, extended []*session) {
+func (c *channels) fanOut(name string, to audience, encode func(sender string) *outgoing) (copies int, full []overflow, extended []*session) {
 	to.clients = to.clients && !isCloudChannel(name)
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	var out *outgoing
+	var anonymous, named *outgoing
 	matched := c.appendMatchingLocked(make([]*channel, 0, 8), name)
 	for i, ch := range matched {
 		for _, sub := range ch.subscribers {
@@ -188,11 +187,15 @@ func (c *channels) fanOut(name string, to audience, encode func() *outgoing) (co
 				extended = append(extended, sub.session)
 				continue
 			}
-			if out == nil {
-				out = encode()
+			out, sender := &anonymous, sub.session.visibleSender(to.sender)
+			if sender != "" {
+				out = &named
 			}
-			if why, ok := sub.session.enqueue(out); !ok {
-				full = append(full, overflow{sub.session, why, out})
+			if *out == nil {
+				*out = encode(sender)
+			}
+			if why, ok := sub.session.enqueue(*out); !ok {
+				full = append(full, overflow{sub.session, why, *out})
 				continue
 			}
 			copies++

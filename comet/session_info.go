@@ -9,7 +9,7 @@ import (
 
 // sessionExt is the key with which a handshake asks about its session, and under which the reply tells. A client that asks
 // also understands that the server may end one of its subscriptions; see [Session.RemoveFrom].
-const sessionExt = "halley.session"
+const sessionExt = bayeux.ExtSession
 
 // IdentityPolicy is a [SecurityPolicy] that knows whose a session is. Clients that ask for halley.session are told.
 type IdentityPolicy interface {
@@ -31,7 +31,7 @@ func (s *session) describeToClient() bayeux.RawJSON {
 func (s *session) withIdentity(info bayeux.RawJSON) bayeux.RawJSON {
 	var user string
 	var ends time.Time
-	if policy, ok := s.srv.policy.(IdentityPolicy); ok {
+	if policy, ok := s.srv.policy.(IdentityPolicy); ok && !s.peer {
 		s.srv.callSafely("the security policy", func() { user, ends = policy.Identify(s.asPublic()) })
 	}
 	if user != "" {

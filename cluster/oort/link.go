@@ -24,6 +24,8 @@ type link struct {
 
 	// muted is set while another link delivers the same messages.
 	muted atomic.Bool
+	// verifiesSenders is set if the peer has said so in the handshake. The client's callbacks come in order, so it fits each message.
+	verifiesSenders atomic.Bool
 
 	// Guarded by the cloud's mu.
 	state         State
@@ -217,7 +219,7 @@ func (l *link) clientConfig() client.Config {
 		l.cloud.mu.Lock()
 		defer l.cloud.mu.Unlock()
 		l.handshakeSent = time.Now()
-		ext := l.cloud.self.withSecret(l.secretIndex).requestExt(l.url, l.alias)
+		ext := l.cloud.self.withSecret(l.secretIndex).requestExt(l.url, l.alias).With(bayeux.ExtSession, "{}")
 		if report != "" {
 			ext = ext.With(bayeux.ExtStore, report)
 		}

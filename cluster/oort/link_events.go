@@ -15,6 +15,7 @@ import (
 func (l *link) onHandshake(r client.Reply) {
 	c := l.cloud
 	ext, _ := parseExt(r.ExtField(ExtKey))
+	l.verifiesSenders.Store(r.ExtField(bayeux.ExtSession).Field("senders") == "true")
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if l.state == Duplicate || l.state == Closed {
@@ -93,6 +94,10 @@ func (l *link) onMessage(m *bayeux.Message) {
 		return
 	}
 	l.cloud.counts.received.Add(1)
+	if comet, ok := l.cloud.comet.(senderComet); ok && m.Ext != "" && l.verifiesSenders.Load() {
+		comet.DeliverFrom(m.ExtField(bayeux.ExtUser).Text(), m)
+		return
+	}
 	l.cloud.comet.Deliver(m)
 }
 

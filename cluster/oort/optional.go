@@ -20,6 +20,11 @@ type queueingComet interface {
 	PeerHasRoom(sessionID string, bytes int) bool
 }
 
+// senderComet is what a message needs of a [Comet] to keep its sender.
+type senderComet interface {
+	DeliverFrom(sender string, m *bayeux.Message)
+}
+
 // standingComet is what stepping back needs of a [Comet].
 type standingComet interface {
 	StepBack(ctx context.Context, why func() string)

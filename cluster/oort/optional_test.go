@@ -8,6 +8,7 @@ import (
 var (
 	_ sendingComet    = (*comet.Server)(nil)
 	_ queueingComet   = (*comet.Server)(nil)
+	_ senderComet     = (*comet.Server)(nil)
 	_ standingComet   = (*comet.Server)(nil)
 	_ storeComet      = (*comet.Server)(nil)
 	_ standingMembers = (*cluster.Cluster)(nil)

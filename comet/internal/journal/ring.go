@@ -29,14 +29,20 @@ type Entry struct {
 }
 
 type form struct {
-	key   string
+	key   FormKey
 	value any
 }
 
 func newEntry(r store.Record) *Entry { return &Entry{Record: r, names: bayeux.Covering(r.Channel)} }
 
+// FormKey tells an entry's encodings apart.
+type FormKey struct {
+	Mark      string // [Cursor.Form]
+	HasSender bool
+}
+
 // Form returns the entry's encoding with this key. The first caller makes it.
-func (e *Entry) Form(key string, encode func() any) any {
+func (e *Entry) Form(key FormKey, encode func() any) any {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, f := range e.forms {
@@ -49,7 +55,7 @@ func (e *Entry) Form(key string, encode func() any) any {
 }
 
 func (e *Entry) size() int {
-	size := len(e.Message) + 192
+	size := len(e.Message) + len(e.User) + 208
 	for _, name := range e.names {
 		size += len(name) + 24
 	}

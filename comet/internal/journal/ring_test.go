@@ -50,8 +50,8 @@ func TestRingIsBoundedInBytesAndAge(t *testing.T) {
 	}
 	e := page.Entries[0]
 	for i := range 100 {
-		e.Form(fmt.Sprint(i), func() any { return i })
-		if e.Form(fmt.Sprint(i), nil) != i || len(e.forms) > maxForms {
+		e.Form(FormKey{Mark: fmt.Sprint(i)}, func() any { return i })
+		if e.Form(FormKey{Mark: fmt.Sprint(i)}, nil) != i || len(e.forms) > maxForms {
 			t.Fatalf("the forms are %v", e.forms)
 		}
 	}
