@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tidwall/gjson"
+
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
@@ -79,5 +81,29 @@ func TestHistory(t *testing.T) {
 		}
 		f.kept.SetDown(true)
 		f.want(f.call("GET", "history?channel=/kept/a", ""), 503, `{"error":"store_away"}`)
+	})
+}
+
+func TestHistoryBackwards(t *testing.T) {
+	t.Parallel()
+	testenv.Bubble(t, func(t *testing.T) {
+		f := start(t)
+		f.conn.SetLagging(true)
+		f.call("POST", "publish", list(message("/kept/a", `"1"`), message("/kept/a", `"2"`), message("/kept/a", `"3"`), message("/kept/b", `"4"`)))
+		for query, want := range map[string]string{
+			"channel=/kept/a&last=2":                             fmt.Sprintf(`[["2","3"],true,%d,%d]`, f.position(3), f.position(1)),
+			fmt.Sprint("channel=/kept/a&before=", f.position(1)): fmt.Sprintf(`[["1"],false,%d]`, f.position(0)),
+			"channel=/kept/*&last=1000&before=9007199254740991":  fmt.Sprintf(`[["1","2","3","4"],false,%d]`, f.position(3)),
+		} {
+			if got := f.call("GET", "history?"+query, ""); gjson.Get(got.body, "[messages.#.data,more,next,before]").Raw != want {
+				t.Errorf("%s: got %s, want %s", query, got.body, want)
+			}
+		}
+		for _, query := range []string{"last=0", "last=1001", "before=0", "before=", "before=x", "last=1&after=1", "before=1&limit=1"} {
+			f.want(f.call("GET", "history?channel=/kept/a&"+query, ""), 400, `{"error":"bad_request"}`)
+		}
+		f.want(f.call("GET", "history?channel=/plain&last=1", ""), 400, `{"error":"not_durable"}`)
+		f.kept.SetDown(true)
+		f.want(f.call("GET", "history?channel=/kept/a&last=1", ""), 503, `{"error":"store_away"}`)
 	})
 }
