@@ -70,3 +70,22 @@ func TestLimitOfBytes(t *testing.T) {
 		a.post(padded(staff, 2000), succeeded)
 	})
 }
+
+func TestSenderIsAddedWhereARuleAsks(t *testing.T) {
+	withTokens(t, func(a *application) {
+		a.changeRules(`- {channel: /**, allow: [subscribe], who: anyone}
+- {channel: /plain, allow: [publish], who: anyone}
+- {channel: /plain, allow: [publish], sender: true, claims: [{name: role, equals: staff}]}
+- {channel: /named, allow: [publish], who: anyone, sender: true}
+- {channel: /asked, ask: [publish], who: anyone, sender: true}`)
+		reader, ann := a.enter(tokenOf("bob", "", time.Hour), "/**"), a.enter(tokenOf("ann", "", time.Hour))
+		for message, named := range map[string]bool{
+			ann.publish("/named"): true, ann.publish("/asked"): true, ann.publish("/plain"): false, a.visitFrom(1).publish("/named"): false,
+		} {
+			a.post(message, succeeded)
+			if got := a.post(reader.retry(), `"data":[1]`); strings.Contains(got, `"halley.user":"ann"`) != named || !named && strings.Contains(got, "halley.user") {
+				t.Errorf("%s arrives as %s", message, got)
+			}
+		}
+	})
+}
