@@ -211,14 +211,8 @@ var sysOps = sync.Pool{New: func() any {
 			o.err = unix.EpollCtl(o.epoll, unix.EPOLL_CTL_ADD, int(fd), &o.event)
 		}
 	}
-	o.read = func(fd uintptr) {
-		for {
-			o.n, o.err = unix.Read(int(fd), o.buf)
-			if !errors.Is(o.err, syscall.EINTR) {
-				return
-			}
-		}
-	}
+	o.read = func(fd uintptr) { o.transfer(rawRead, fd) }
+	o.write = func(fd uintptr) { o.transfer(rawWrite, fd) }
 	o.peek = func(fd uintptr) {
 		for {
 			o.n, _, o.err = unix.Recvfrom(int(fd), o.one[:], unix.MSG_PEEK|unix.MSG_DONTWAIT)
@@ -236,16 +230,17 @@ var sysOps = sync.Pool{New: func() any {
 			}
 		}
 	}
-	o.write = func(fd uintptr) {
-		for {
-			o.n, o.err = unix.Write(int(fd), o.buf)
-			if !errors.Is(o.err, syscall.EINTR) {
-				return
-			}
-		}
-	}
 	return o
 }}
+
+func (o *sysOp) transfer(call func(fd uintptr, p []byte) (int, error), fd uintptr) {
+	for {
+		o.n, o.err = call(fd, o.buf)
+		if !errors.Is(o.err, syscall.EINTR) {
+			return
+		}
+	}
+}
 
 func (o *sysOp) release() {
 	o.raw, o.buf, o.n, o.err = nil, nil, 0, nil
