@@ -22,13 +22,21 @@ import (
 // before CometD's client gives up.
 const appendTimeout = 8 * time.Second
 
+// maxAppendBatch is how many messages of one publisher are offered to the store at a time.
+const maxAppendBatch = 1000
+
 // pendingAppend is a message for a durable channel that listeners and extensions have accepted.
 type pendingAppend struct {
 	record   store.Record
 	key      string // empty unless the publisher may repeat the message
 	deadline time.Time
 	done     func(bayeux.Error) // called once with the result, without locks
+
+	parsed  *bayeux.Message // as its readers will see it; nil until it is offered to the store
+	inDoubt bool            // the store may have it, and has not confirmed that
 }
+
+func (a *pendingAppend) waited() time.Duration { return appendTimeout - time.Until(a.deadline) }
 
 // size is about the memory that a takes while it waits, with its reply.
 func (a *pendingAppend) size() int { return len(a.record.Message) + 512 }
@@ -63,40 +71,76 @@ func (s *session) isOwnRecord(r *store.Record) bool {
 	return len(r.Origin) > len(s.srv.cfg.Tag) && r.Origin == s.originTag()
 }
 
-// appendToStore waits until the store has the message, and then sends it to the comets that do not read the store.
+// appendToStore waits until the store has the message.
 func (s *Server) appendToStore(a *pendingAppend) bayeux.Error {
-	d := s.durable
-	ctx, cancel := context.WithDeadline(d.appending, a.deadline)
-	defer cancel()
-	messages, err := bayeux.Parse(a.record.Message) // as its readers will
-	if err == nil {
-		err = errors.Join(ctx.Err(), s.life.Err())
-	}
-	if err != nil {
-		return s.reportAppendFailure(a, bayeux.ErrorNotKept, err)
-	}
-	if a.key == "" {
-		a.key = string(s.cfg.Tag) + strconv.FormatUint(d.keys.Add(1), 36)
-	}
-	a.record.Position, err = d.store.Append(ctx, a.key, a.record)
-	s.stats.latency.WithLabelValues("durable").Observe((appendTimeout - time.Until(a.deadline)).Seconds())
-	switch {
-	case errors.Is(err, store.ErrRefused):
-		return s.reportAppendFailure(a, bayeux.ErrorNotKept, err)
-	case err != nil:
-		return s.reportAppendFailure(a, bayeux.ErrorStoreTimeout, err)
-	}
-	d.appends.WithLabelValues("kept").Inc()
-	if s.cloud != nil {
-		s.broadcast(a.record.Channel, &messages[0], channelFlags{}, audience{peers: true, keptIn: new(d.journal.Log(ctx))})
-	}
-	return ""
+	_, bad := s.appendBatch([]*pendingAppend{a})
+	return bad
 }
 
-func (s *Server) reportAppendFailure(a *pendingAppend, bad bayeux.Error, why error) bayeux.Error {
-	result := "not_kept"
-	if bad == bayeux.ErrorStoreTimeout {
-		result = "timeout"
+// appendBatch appends the first of some messages, and as many of the next as the store writes with it. It sends those that
+// are kept to the comets that do not read the store. An error is that of the message after them.
+func (s *Server) appendBatch(waiting []*pendingAppend) (kept int, bad bayeux.Error) {
+	d := s.durable
+	ctx, cancel := context.WithDeadline(d.appending, waiting[0].deadline)
+	defer cancel()
+	entries, err := s.prepareEntries(waiting)
+	if err = errors.Join(err, ctx.Err(), s.life.Err()); err != nil {
+		return 0, s.reportAppendFailure(waiting[0], err)
+	}
+	positions, inDoubt, err := d.journal.AppendBatch(ctx, entries)
+	kept = len(positions)
+	d.appends.WithLabelValues("kept").Add(float64(kept))
+	latency := s.stats.latency.WithLabelValues("durable")
+	for i, a := range waiting[:kept] {
+		a.record.Position = positions[i]
+		latency.Observe(a.waited().Seconds())
+		if s.cloud != nil {
+			s.broadcast(a.record.Channel, a.parsed, channelFlags{}, audience{peers: true, sender: a.record.User, keptIn: new(d.journal.Log(ctx))})
+		}
+	}
+	if err == nil {
+		return kept, ""
+	}
+	latency.Observe(waiting[kept].waited().Seconds())
+	if !errors.Is(err, store.ErrRefused) {
+		for _, a := range waiting[kept : kept+1+inDoubt] {
+			a.inDoubt = true
+		}
+	}
+	return kept, s.reportAppendFailure(waiting[kept], err)
+}
+
+// prepareEntries returns what to offer the store: the messages before the first that its readers could not parse.
+func (s *Server) prepareEntries(waiting []*pendingAppend) ([]store.Entry, error) {
+	limit := maxAppendBatch
+	if _, ok := s.cfg.Store.(store.Batcher); !ok {
+		limit = 1
+	}
+	waiting = waiting[:min(len(waiting), limit)]
+	entries := make([]store.Entry, 0, len(waiting))
+	for i, a := range waiting {
+		if a.parsed == nil {
+			messages, err := bayeux.Parse(a.record.Message)
+			if err != nil && i == 0 {
+				return nil, err
+			} else if err != nil {
+				break
+			}
+			a.parsed = &messages[0]
+		}
+		if a.key == "" {
+			a.key = string(s.cfg.Tag) + strconv.FormatUint(s.durable.keys.Add(1), 36)
+		}
+		entries = append(entries, store.Entry{Key: a.key, Record: a.record})
+	}
+	return entries, nil
+}
+
+// reportAppendFailure returns what the publisher is told.
+func (s *Server) reportAppendFailure(a *pendingAppend, why error) bayeux.Error {
+	bad, result := bayeux.ErrorNotKept, "not_kept"
+	if a.inDoubt {
+		bad, result = bayeux.ErrorStoreTimeout, "timeout"
 	}
 	s.durable.appends.WithLabelValues(result).Inc()
 	if suppressed, ok := s.durable.appendWarnings.Allow(time.Now()); ok {
@@ -106,12 +150,12 @@ func (s *Server) reportAppendFailure(a *pendingAppend, bad bayeux.Error, why err
 	return bad
 }
 
-// appendQueue holds a session's appends. One is under way at a time, so that a retry cannot change their order.
+// appendQueue holds a session's appends. One batch is under way at a time, so that a retry cannot change their order.
 type appendQueue struct {
 	mu sync.Mutex
 	// guarded by mu
-	pending []*pendingAppend // the first is under way
-	bytes   int
+	pending      []*pendingAppend // the first ones are under way
+	count, bytes int              // of those without a result
 }
 
 var errTooManyAppends = errors.New("too many messages wait for the store")
@@ -121,32 +165,47 @@ var errTooManyAppends = errors.New("too many messages wait for the store")
 func (s *Server) enqueueAppend(session *session, a *pendingAppend) {
 	q, size := &session.ensureExtras().appends, a.size()
 	q.mu.Lock()
-	ok := len(q.pending) < s.cfg.MaxQueue && q.bytes < s.cfg.MaxQueueBytes && !s.backlog.halfFull() && s.backlog.reserve(size)
+	ok := q.count < s.cfg.MaxQueue && q.bytes < s.cfg.MaxQueueBytes && !s.backlog.halfFull() && s.backlog.reserve(size)
 	if ok && len(q.pending) == 0 && !s.callbacks.Go(func() { s.runAppendQueue(q) }) {
 		s.backlog.release(size)
 		ok = false
 	}
 	if ok {
-		q.pending, q.bytes = append(q.pending, a), q.bytes+size
+		q.pending, q.count, q.bytes = append(q.pending, a), q.count+1, q.bytes+size
 		s.durable.waiting.Add(1)
 	}
 	q.mu.Unlock()
 	if !ok {
-		a.done(s.reportAppendFailure(a, bayeux.ErrorNotKept, errTooManyAppends))
+		a.done(s.reportAppendFailure(a, errTooManyAppends))
 	}
 }
 
 func (s *Server) runAppendQueue(q *appendQueue) {
 	for more := true; more; {
 		q.mu.Lock()
-		a := q.pending[0]
+		waiting := q.pending
 		q.mu.Unlock()
-		a.done(s.appendToStore(a))
-		s.durable.waiting.Add(-1)
-		s.backlog.release(a.size())
+		kept, bad := s.appendBatch(waiting)
+		results := make([]bayeux.Error, kept, kept+1)
+		if bad != "" {
+			results = append(results, bad)
+		}
+		size := 0
+		for _, a := range waiting[:len(results)] {
+			size += a.size()
+		}
+		// A publisher may answer each reply with a new message, so the room is made first.
+		s.backlog.release(size)
 		q.mu.Lock()
-		q.pending[0] = nil
-		q.pending, q.bytes = q.pending[1:], q.bytes-a.size()
+		q.count, q.bytes = q.count-len(results), q.bytes-size
+		q.mu.Unlock()
+		for i, result := range results {
+			waiting[i].done(result)
+		}
+		s.durable.waiting.Add(-int64(len(results)))
+		q.mu.Lock()
+		clear(q.pending[:len(results)])
+		q.pending = q.pending[len(results):]
 		more = len(q.pending) > 0
 		if !more {
 			q.pending = nil

@@ -3,6 +3,9 @@ package comet_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strconv"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -103,4 +106,50 @@ func TestDurablePublisherFasterThanTheStoreKnowsWhatWasKept(t *testing.T) {
 		kept := len(w.log.Records())
 		w.equal("the replies", replies, map[string]int{"": kept, string(bayeux.ErrorNotKept): 200 - kept})
 	})
+}
+
+// slowBatches takes a second for all that it is offered. While it is mute, it keeps them and does not say so.
+type slowBatches struct {
+	*memstore.Conn
+	mute    bool
+	batches atomic.Int64
+}
+
+func (s *slowBatches) AppendBatch(ctx context.Context, entries []store.Entry) (positions []uint64, inDoubt int, err error) {
+	time.Sleep(time.Second)
+	for _, e := range entries {
+		position, _ := s.Append(ctx, e.Key, e.Record)
+		positions = append(positions, position)
+	}
+	if s.batches.Add(1) > 1 && s.mute {
+		<-ctx.Done()
+		return nil, len(entries) - 1, ctx.Err()
+	}
+	return positions, 0, nil
+}
+
+func TestDurableQueueIsWrittenTogether(t *testing.T) {
+	for mute, want := range map[bool]map[string]int{false: {"": 20}, true: {"": 1, string(bayeux.ErrorStoreTimeout): 19}} {
+		check := func(w *world) {
+			slow := &slowBatches{Conn: w.log.Conn(), mute: mute}
+			u := w.user().join(w.comet(func(c *comet.Config) { c.Store = slow }), true)
+			for i := range 20 {
+				u.send(fmt.Sprintf(`{"channel":"/d/x","clientId":"%%","data":%d}`, i))
+				time.Sleep(10 * time.Millisecond)
+			}
+			w.pass(9 * time.Second)
+			replies := map[string]int{}
+			for _, m := range u.all {
+				if m.Channel == "/d/x" {
+					replies[m.Error]++
+				}
+			}
+			w.equal("the replies", replies, want)
+			w.equal("batches and records", []int{int(slow.batches.Load()), len(w.log.Records())}, []int{2, 20})
+			for i, r := range w.log.Records() {
+				w.equal("a record", string(bayeux.RawJSON(r.Message).Field("data")), strconv.Itoa(i))
+			}
+		}
+		t.Run(fmt.Sprint("mute=", mute), func(t *testing.T) { inWorld(t, check) })
+	}
 }

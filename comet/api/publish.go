@@ -10,6 +10,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/internal/web/endpoint"
 )
 
@@ -71,16 +72,34 @@ func (a *API) publishAll(all []publication, keys []string) (results []result, in
 		ctx, cancel = context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
 	}
-	results = make([]result, len(all))
-	for i, p := range all {
-		var err error
-		if p.user != "" {
-			err = a.users.Send(bayeux.CleanChannel(p.Channel), p.Data, p.user)
-		} else {
-			results[i].Position, err = a.server.Publish(ctx, p.Message, idempotencyKeyFor(keys, i, p.Message))
+	return a.publishInOrder(ctx, all, keys)
+}
+
+// publishInOrder hands each run of messages for all subscribers to the comet at once, which may write them together.
+func (a *API) publishInOrder(ctx context.Context, all []publication, keys []string) (results []result, index int, f *failure) {
+	results = make([]result, 0, len(all))
+	for len(results) < len(all) {
+		if p := all[len(results)]; p.user != "" {
+			if err := a.users.Send(bayeux.CleanChannel(p.Channel), p.Data, p.user); err != nil {
+				return results, len(results), publishFailure(err)
+			}
+			results = append(results, result{})
+			continue
 		}
-		if err != nil {
-			return results[:i], i, publishFailure(err)
+		var run []comet.Publication
+		for i := len(results); i < len(all) && all[i].user == ""; i++ {
+			run = append(run, comet.Publication{Message: all[i].Message, Key: idempotencyKeyFor(keys, i, all[i].Message)})
+		}
+		positions, inDoubt, err := a.server.PublishAll(ctx, run)
+		for _, position := range positions {
+			results = append(results, result{position})
+		}
+		if inDoubt > 0 {
+			// An index would promise that the rest were not tried, and callers expect one with store_timeout.
+			return nil, -1, newFailure(http.StatusGatewayTimeout, "comet_timeout",
+				"the store did not confirm the messages %d to %d in time, and may still keep them", len(results), len(results)+inDoubt)
+		} else if err != nil {
+			return results, len(results), publishFailure(err)
 		}
 	}
 	return results, 0, nil

@@ -43,16 +43,20 @@ type Store struct {
 	limits limitState
 	jumps  atomic.Pointer[jumps]
 
+	minBatch atomic.Int64 // the fewest records that are worth a batch, or 0 if the stream takes none
+	gatherer gatherer
+
 	// Only Run uses these.
-	preparedLog string // the log that has been given the limits
-	highest     uint64 // its end, when last seen
+	preparedLog string    // the log that has been given the limits
+	highest     uint64    // its end, when last seen
+	allowAt     time.Time // when to ask again, after the stream would not allow batches
 
 	mu    sync.Mutex
 	conn  *nats.Conn // nil unless the stream's layout has been checked over it
 	cause error      // why conn is nil
 }
 
-var _ store.Store = (*Store)(nil)
+var _ store.Batcher = (*Store)(nil)
 
 var errNotRunning = errors.New("not connected to the store")
 
@@ -114,13 +118,18 @@ func (s *Store) dial(ctx context.Context, turn int) (*nats.Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", node, err)
 	}
-	var major, minor int
-	version := conn.ConnectedServerVersion()
-	if _, err := fmt.Sscanf(version, "%d.%d", &major, &minor); err == nil && major == 2 && minor < 11 {
-		conn.Close()
-		return nil, fmt.Errorf("NATS %.20q is too old: durable channels need 2.11 or later", version)
+	if isOlderThan(conn, 11) {
+		defer conn.Close()
+		return nil, fmt.Errorf("NATS %.20q is too old: durable channels need 2.11 or later", conn.ConnectedServerVersion())
 	}
 	return conn, nil
+}
+
+// isOlderThan reports whether the server is known to be older than a minor version of NATS 2.
+func isOlderThan(conn *nats.Conn, wanted int) bool {
+	var minor int
+	_, err := fmt.Sscanf(conn.ConnectedServerVersion(), "2.%d", &minor)
+	return err == nil && minor < wanted
 }
 
 // maintainStream looks after the stream for as long as a connection is of use, and returns why it no longer is.

@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -35,11 +36,13 @@ func requestJSON(ctx context.Context, conn *nats.Conn, m *nats.Msg, result any) 
 	} else if err != nil {
 		return err
 	}
-	var failure struct{ Error *js.APIError }
-	if err := json.Unmarshal(answer.Data, &failure); err != nil {
-		return err
-	} else if failure.Error != nil {
-		return failure.Error
+	if bytes.Contains(answer.Data, []byte(`"error"`)) {
+		var failure struct{ Error *js.APIError }
+		if err := json.Unmarshal(answer.Data, &failure); err != nil {
+			return err
+		} else if failure.Error != nil {
+			return failure.Error
+		}
 	}
 	return json.Unmarshal(answer.Data, result)
 }
@@ -125,7 +128,9 @@ func (s *Store) ensureStream(ctx context.Context, conn *nats.Conn) error {
 		if err := s.reconcileLimits(ctx, conn, info); err != nil {
 			return err
 		}
+		s.allowBatches(ctx, conn, info)
 	}
+	s.minBatch.Store(minBatchFor(conn, info.Config))
 	s.preparedLog = span.Log
 	return nil
 }
@@ -134,6 +139,7 @@ func (s *Store) createStream(ctx context.Context, conn *nats.Conn) error {
 	// The clock of an earlier creator may have been ahead of this one.
 	cfg := s.newStream(max(uint64(time.Now().UnixMicro()), s.highest+1_000_000))
 	setWantedLimits(&cfg, wishes{{limits: s.cfg.limits()}})
+	cfg.AllowAtomicPublish = !isOlderThan(conn, batchesSince)
 	err := s.callStreamAPI(ctx, conn, "CREATE", cfg, &struct{}{})
 	if hasCode(err, codeNotClustered) {
 		cfg.Replicas = 1
@@ -169,32 +175,4 @@ func (s *Store) sequenceSpan(ctx context.Context, conn *nats.Conn) (store.Span, 
 		return store.Span{}, err
 	}
 	return spanOf(info), nil
-}
-
-// Append implements [store.Store]. It refuses a message that would fill more than half of the log.
-func (s *Store) Append(ctx context.Context, key string, r store.Record) (uint64, error) {
-	m, err := s.encodeRecord(key, r)
-	if err == nil && int64(len(r.Message)) > s.cfg.MaxBytes/2 {
-		err = fmt.Errorf("%d bytes are too many for a log of %d", len(r.Message), s.cfg.MaxBytes)
-	}
-	if err != nil {
-		return 0, fmt.Errorf("%w: %v", store.ErrRefused, err)
-	}
-	sent := false
-	position, err := retry(ctx, s, func(conn *nats.Conn) (uint64, error) {
-		var ack js.PubAck
-		err := requestJSON(ctx, conn, m, &ack)
-		switch {
-		case !sent && (errors.Is(err, nats.ErrMaxPayload) && !conn.IsClosed() || hasCode(err, codeTooLarge)):
-			err = fmt.Errorf("%w: %v", store.ErrRefused, err)
-		case err == nil && (ack.Stream != s.stream || ack.Sequence == 0):
-			err = errors.New("the answer is no confirmation from the stream")
-		}
-		sent = true
-		return s.knownJumps().positionOf(ack.Sequence), err
-	})
-	if !sent && errors.Is(err, ErrLayout) {
-		err = fmt.Errorf("%w: %w", store.ErrRefused, err)
-	}
-	return position, err
 }

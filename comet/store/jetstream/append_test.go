@@ -1,0 +1,200 @@
+package jetstream
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	js "github.com/nats-io/nats.go/jetstream"
+
+	"github.com/halleycomet/halley/comet/store"
+	"github.com/halleycomet/halley/internal/test/storetest"
+	"github.com/halleycomet/halley/internal/test/testenv"
+)
+
+// entriesOf returns n entries whose keys and messages differ from those of any other name.
+func entriesOf(name string, n int) (all []store.Entry) {
+	for i := range n {
+		key := fmt.Sprint(name, "-", i)
+		all = append(all, store.Entry{Key: key, Record: store.Record{Channel: "/" + name, Message: fmt.Appendf(nil, `{"data":%q}`, key)}})
+	}
+	return all
+}
+
+// appendAll returns the records that were kept before the first error.
+func appendAll(ctx context.Context, s *Store, entries []store.Entry) (kept []store.Record, err error) {
+	ctx, cancel := context.WithTimeout(ctx, storetest.Patience)
+	defer cancel()
+	for len(kept) < len(entries) && err == nil {
+		var positions []uint64
+		positions, _, err = s.AppendBatch(ctx, entries[len(kept):])
+		for _, position := range positions {
+			r := entries[len(kept)].Record
+			r.Position = position
+			kept = append(kept, r)
+		}
+	}
+	return kept, err
+}
+
+// isBatched reports whether a record was stored as a part of a batch.
+func isBatched(t *testing.T, s *Store, r store.Record) bool {
+	_, api := operator(t, s)
+	stream := must(api.Stream(t.Context(), s.stream))
+	return must(stream.GetMsg(t.Context(), r.Position)).Header.Get(batchIDHeader) != ""
+}
+
+func TestListIsKeptOnceAndInOrder(t *testing.T) {
+	t.Parallel()
+	s := open(t, embedded(t))
+	start, entries := storetest.Span(t, s).Start, entriesOf("a", maxBatchRecords+20)
+	f := storetest.Follow(t, s, start, nil)
+	kept := must(appendAll(t.Context(), s, entries))
+	if !isBatched(t, s, kept[0]) && !isBatched(t, s, kept[len(kept)-1]) {
+		t.Error("there was no batch")
+	}
+	storetest.Same(t, "Follow", f.Wait(t, len(kept)), kept)
+
+	again := must(appendAll(t.Context(), s, slices.Concat(entries[:10], entriesOf("b", 10))))
+	storetest.Same(t, "the repeats", again[:10], kept[:10])
+	storetest.Same(t, "Read", storetest.ReadAll(t, s, start, "/**"), append(kept, again[10:]...))
+}
+
+func TestListEndsAtARefusedMessage(t *testing.T) {
+	t.Parallel()
+	for name, spoil := range map[string]func(*store.Record){
+		"by the comet": func(r *store.Record) { r.Channel = "/*" },
+		"by NATS":      func(r *store.Record) { r.Message = []byte(strings.Repeat(" ", 2000)) },
+	} {
+		s := open(t, embedded(t))
+		alter(t, s, func(c *js.StreamConfig) { c.MaxMsgSize = 1000 })
+		start, entries := storetest.Span(t, s).Start, entriesOf("a", 20)
+		spoil(&entries[10].Record)
+		kept, err := appendAll(t.Context(), s, entries)
+		if len(kept) != 10 || !errors.Is(err, store.ErrRefused) {
+			t.Errorf("%s: %d are kept: %v", name, len(kept), err)
+		}
+		storetest.Same(t, name, storetest.ReadAll(t, s, start, "/**"), kept)
+	}
+}
+
+// holdGatherer makes callers wait, as behind a batch, until so many messages do.
+func holdGatherer(t *testing.T, s *Store) (releaseAt func(messages int)) {
+	g := &s.gatherer
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.underWay, g.crowded = minBatchAlone, true
+	return func(messages int) {
+		testenv.Until(t, storetest.Patience, "the callers wait", func() bool {
+			g.mu.Lock()
+			defer g.mu.Unlock()
+			return g.waiting == messages
+		})
+		g.finishAttempt(minBatchAlone, batchLimits{fewest: minBatchAlone})
+	}
+}
+
+func TestCallersShareABatchButNoFailure(t *testing.T) {
+	t.Parallel()
+	s := open(t, embedded(t))
+	alter(t, s, func(c *js.StreamConfig) { c.MaxMsgSize = 1000 })
+	start, repeated, large := storetest.Span(t, s).Start, entriesOf("repeated", 1), entriesOf("large", 1)
+	large[0].Record.Message = make([]byte, 2000)
+	first := must(appendAll(t.Context(), s, repeated))
+	for round, odd := range [][]store.Entry{entriesOf("new", 1), repeated, large} {
+		lists := [][]store.Entry{odd, entriesOf(fmt.Sprint("one", round), 1), entriesOf(fmt.Sprint("list", round), 10)}
+		kept, errs := make([][]store.Record, len(lists)), make([]error, len(lists))
+		releaseAt := holdGatherer(t, s)
+		var callers sync.WaitGroup
+		for i, list := range lists {
+			callers.Go(func() { kept[i], errs[i] = appendAll(t.Context(), s, list) })
+		}
+		releaseAt(12)
+		callers.Wait()
+		if errors.Is(errs[0], store.ErrRefused) != (round == 2) || errs[1] != nil || errs[2] != nil {
+			t.Fatalf("with %s: %v", odd[0].Key, errs)
+		}
+		for i, list := range lists {
+			storetest.Same(t, list[0].Key, storetest.ReadAll(t, s, start, list[0].Record.Channel), kept[i])
+		}
+		if isBatched(t, s, kept[1][0]) != (round == 0) {
+			t.Errorf("with %s: a single message is batched: %t", odd[0].Key, round != 0)
+		}
+	}
+	storetest.Same(t, "the repeat", storetest.ReadAll(t, s, start, "/repeated"), first)
+}
+
+func TestCallerThatGivesUpWaitingIsNotSent(t *testing.T) {
+	t.Parallel()
+	s := open(t, embedded(t))
+	start := storetest.Span(t, s).Start
+	releaseAt := holdGatherer(t, s)
+	ctx, cancel := context.WithTimeout(t.Context(), retryPause)
+	defer cancel()
+	if positions, inDoubt, err := s.AppendBatch(ctx, entriesOf("a", 10)); len(positions) > 0 || inDoubt > 0 || err == nil {
+		t.Errorf("%v, %d in doubt, %v", positions, inDoubt, err)
+	}
+	releaseAt(0)
+	kept := must(appendAll(t.Context(), s, entriesOf("b", 10)))
+	storetest.Same(t, "Read", storetest.ReadAll(t, s, start, "/**"), kept)
+}
+
+func TestStreamOfAnEarlierReleaseGetsBatches(t *testing.T) {
+	t.Parallel()
+	s := open(t, embedded(t))
+	stream := alter(t, s, func(c *js.StreamConfig) { c.AllowAtomicPublish = false })
+	must(appendAll(t.Context(), s, entriesOf("meanwhile", 10)))
+	testenv.Until(t, storetest.Patience, "batches are allowed", func() bool {
+		return must(stream.Info(t.Context())).Config.AllowAtomicPublish && s.minBatch.Load() == minBatchAlone
+	})
+}
+
+func TestBatchInARestoredLog(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	var kept []store.Record
+	for round := range 2 {
+		withStore(t, dir, round > 0, func(s *Store) {
+			start := storetest.Span(t, s).Start
+			kept = append(kept, must(appendAll(t.Context(), s, entriesOf(fmt.Sprint("a", round), 10)))...)
+			storetest.Same(t, "Read", storetest.ReadAll(t, s, start, "/**"), kept)
+		})
+	}
+}
+
+func TestGroupsOfCallersMerge(t *testing.T) {
+	t.Parallel()
+	testenv.Bubble(t, func(t *testing.T) {
+		var g gatherer
+		var sizes []int
+		limits, one := batchLimits{minBatchAlone, size{maxBatchRecords, maxBatchBytes}}, run{make([]*nats.Msg, 1), size{1, 1}}
+		send := func(messages []*nats.Msg) (uint64, error) {
+			sizes = append(sizes, len(messages))
+			time.Sleep(time.Second)
+			return 1, nil
+		}
+		var callers sync.WaitGroup
+		for i := range 32 {
+			callers.Go(func() {
+				time.Sleep(time.Duration(i) * 50 * time.Millisecond)
+				for range 10 {
+					if turn := g.await(t.Context(), one, limits, send); turn.alone != nil {
+						time.Sleep(time.Second)
+						turn.alone()
+					}
+					time.Sleep(time.Millisecond)
+				}
+			})
+		}
+		callers.Wait()
+		if !slices.Contains(sizes, 31) || g.underWay != 0 || g.waiting != 0 {
+			t.Errorf("batches of %v; %d are under way, and %d wait", sizes, g.underWay, g.waiting)
+		}
+	})
+}
