@@ -53,6 +53,7 @@ func FuzzParsePublish(f *testing.F) {
 func FuzzRequest(f *testing.F) {
 	f.Add("POST", "publish", "", "key", message("/kept/a", "1"))
 	f.Add("GET", "history", "channel=/kept/*&after=1&limit=2", "", "")
+	f.Add("GET", "history", "channel=/kept/*&last=2&before=9", "", "")
 	f.Add("DELETE", "users/a%2Fb", "reconnect=true", "", "")
 	f.Add("DELETE", "users/ann/subscriptions", "channel=/rooms/1", "", "")
 	f.Add("POST", "", "", "", "message=%7B%22channel%22:%22/a%22,%22data%22:1%7D")

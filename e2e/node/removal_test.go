@@ -38,13 +38,16 @@ func TestRemovedClientsKeepTheirOtherRooms(t *testing.T) {
 	home, other := c.Comet("home", args...), c.Comet("other", args...)
 	c.Linked(home, other)
 	w := wire.New(t, home.URL())
-	w.MustHandshake()
+	publish := func(room, data string) {
+		w.MustHandshake() // it never connects, so a session would expire while the clients start
+		w.MustPublish(room, data)
+	}
 	hears := func(p *peer.Client, room, data string) {
 		proc.Until(t, 3*proc.Patience, p.Name+" hears "+room, func() error {
 			if p.Copies(room, data) > 0 {
 				return nil
 			}
-			w.MustPublish(room, data)
+			publish(room, data)
 			return errors.New(events(p, 0))
 		})
 	}
@@ -79,7 +82,7 @@ func TestRemovedClientsKeepTheirOtherRooms(t *testing.T) {
 				t.Errorf("%s: the publish gave %+v, want %q", p.Name, e, want)
 			}
 		}
-		w.MustPublish("/rooms/1", "3")
+		publish("/rooms/1", "3")
 		hears(p, "/rooms/2", fmt.Sprintf("%q", p.Name))
 		if p.Copies("/rooms/1", "3") > 0 {
 			t.Errorf("%s is still in the room", p.Name)
