@@ -1,0 +1,13 @@
+//go:build e2e && full
+
+package bench
+
+import (
+	"testing"
+	"time"
+)
+
+// TestSmallCentrifugoRuns is TestCentrifugo with few clients. It asserts no figure, only that all messages come once.
+func TestSmallCentrifugoRuns(t *testing.T) {
+	t.Logf("\n%s", compareClouds(t, cloudLoads, 1, loadSize{200 * time.Millisecond, 50}))
+}
