@@ -85,11 +85,7 @@ func (s *Server) HistoryBefore(ctx context.Context, channel string, before uint6
 	if before > 0 {
 		q.UpTo = before - 1
 	}
-	var found journal.Found
-	err := d.journal.Gate().Run(ctx, func() (err error) {
-		found, err = d.journal.FindEarlier(ctx, q)
-		return err
-	})
+	found, err := d.journal.FindEarlier(ctx, q)
 	if err != nil {
 		return Earlier{}, err
 	}

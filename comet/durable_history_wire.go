@@ -7,6 +7,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/resume"
 	"github.com/halleycomet/halley/comet/internal/journal"
+	"github.com/halleycomet/halley/comet/store"
 )
 
 // historyTimeout limits a /meta/history, with its wait for other sessions' searches.
@@ -31,6 +32,7 @@ func (x *exchange) handleHistory(m *bayeux.Message, reply bayeux.Reply) bayeux.R
 	if !gate.Admit(session) {
 		return reply.Fail(bayeux.ErrorTooMany)
 	}
+	x.searches++
 	k, message := x.sock, x.messageForReply()
 	if k == nil {
 		defer gate.Release(session)
@@ -74,20 +76,10 @@ func (x *exchange) parseHistory(m *bayeux.Message) (name string, request resume.
 		bad = errorNotSubscribed
 	case !x.srv.durable.matchesDurable(names[0]):
 		bad = errorNotDurable
-	case x.countSearches() >= journal.MaxSearches:
+	case x.searches >= journal.MaxSearches:
 		bad = bayeux.ErrorTooMany
 	}
 	return names[0], request, bad
-}
-
-// countSearches returns how many of the replies so far have asked the store.
-func (x *exchange) countSearches() (n int) {
-	for i := 0; i < len(x.replies) && n < journal.MaxSearches; i++ {
-		if r := &x.replies[i]; r.Channel == bayeux.MetaHistory && (r.Successful || r.Error == bayeux.ErrorStoreTimeout) {
-			n++
-		}
-	}
-	return n
 }
 
 func (s *session) isSubscribedTo(name string) bool {
@@ -100,7 +92,11 @@ func (s *session) isSubscribedTo(name string) bool {
 func (s *session) answerHistory(name string, request resume.HistoryRequest, reply bayeux.Reply) bayeux.Reply {
 	ctx, cancel := context.WithTimeout(s.srv.life, historyTimeout)
 	defer cancel()
-	h, err := s.srv.HistoryBefore(ctx, name, request.Before, request.Limit)
+	var h Earlier
+	err := s.srv.durable.journal.Gate().Run(ctx, s, func() (err error) {
+		h, err = s.srv.HistoryBefore(ctx, name, request.Before, request.Limit)
+		return err
+	})
 	switch {
 	case err != nil:
 		return reply.Fail(bayeux.ErrorStoreTimeout)
@@ -109,7 +105,7 @@ func (s *session) answerHistory(name string, request resume.HistoryRequest, repl
 	}
 	page := resume.HistoryPage{Before: h.Before, Gap: h.Gap}
 	for _, r := range h.Records {
-		if data, ok := s.visibleData(r.Message); ok {
+		if data, ok := s.visibleData(&r); ok {
 			page.Add(r.Channel, data, r.Position, r.User)
 		}
 	}
@@ -119,12 +115,12 @@ func (s *session) answerHistory(name string, request resume.HistoryRequest, repl
 }
 
 // visibleData returns the data of a kept message as the session's extensions leave it, or false if one deletes the message.
-func (s *session) visibleData(message []byte) (bayeux.RawJSON, bool) {
-	own, err := bayeux.Parse(message)
+func (s *session) visibleData(r *store.Record) (bayeux.RawJSON, bool) {
+	own, err := bayeux.Parse(r.Message)
 	if err != nil || len(own) != 1 {
 		return "", false
 	}
-	if s.hasOutgoingExtension() && !s.srv.runOutgoingExtensions(s.extensions(), s.asPublic(), &Message{Message: &own[0]}) {
+	if s.hasOutgoingExtension() && !s.srv.runOutgoingExtensions(s.extensions(), s.asPublic(), &Message{Message: &own[0], sender: r.User}) {
 		return "", false
 	}
 	return own[0].Data, true

@@ -179,3 +179,22 @@ func TestHistoryRequestsAreLimited(t *testing.T) {
 		w.equal("afterwards", u.scrollBack("/d/x", 1), "[[]]")
 	})
 }
+
+// Searches that have ended count too, since their pages may still wait for a client that does not read.
+func TestOneRequestGetsFewPages(t *testing.T) {
+	overBoth(t, func(w *world, socket bool) {
+		r := w.comet()
+		r.AddExtension(comet.Extension{Incoming: func(m *comet.Message) bool {
+			if m.Channel == bayeux.MetaHistory {
+				time.Sleep(time.Millisecond) // the search before it ends
+			}
+			return true
+		}})
+		u := w.user().join(r, socket, "/d/x")
+		w.settle()
+		u.send(strings.Join(slices.Repeat([]string{historyMessage("/d/x", "{}")}, 6), ","))
+		w.pass(time.Second)
+		refused := slices.DeleteFunc(u.historyErrors(), func(e bayeux.Error) bool { return e == "" })
+		w.equal("the refusals", refused, []bayeux.Error{bayeux.ErrorTooMany, bayeux.ErrorTooMany})
+	})
+}

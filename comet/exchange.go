@@ -41,6 +41,7 @@ type exchange struct {
 	replies        []bayeux.Reply
 	connects       []pendingConnect
 	awaited        []*awaitedReply      // publishes on durable channels
+	searches       int                  // how many of its messages have asked for history
 	carriesQueue   bool                 // the HTTP answer takes the queued messages along
 	handshaken     bool                 // a handshake succeeded
 	newCookie      string               // the cookie to set if the client sent none

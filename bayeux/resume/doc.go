@@ -45,7 +45,7 @@
 //	400::history_invalid     "before" or "limit" is not a whole number from 1
 //	400::not_durable         the subscription has no durable channel
 //	403::not_subscribed      the session is not subscribed to exactly this name
-//	429::too_many_requests   the session, or this HTTP request, has four already
+//	429::too_many_requests   the session, or this request or frame, has four already
 //	504::store_timeout       the store has not answered; ask again
 //
 // Earlier comets know neither "last", which they answer with the gap "unknown", nor /meta/history. The others say

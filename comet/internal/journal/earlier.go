@@ -4,13 +4,14 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet/store"
 )
 
 const (
-	// searchReads and askTimeout limit a search. Widening and halving over all 53 bits of a position takes 80 reads.
+	// searchReads and askTimeout limit which reads a search begins. Widening and halving over all 53 bits of a position takes 80 reads.
 	searchReads = 256
 	// firstWidth is how many positions the first range has, beyond the number of records that are wanted.
 	firstWidth = 256
@@ -40,6 +41,8 @@ type Found struct {
 	More bool
 	// Lost says that the store has lost records above After, of whatever channel.
 	Lost bool
+
+	failure error // the store's, if that has ended the search early
 }
 
 // FindEarlier searches backwards. If that takes too long, it returns what it has, which may be nothing but a lower position.
@@ -54,17 +57,19 @@ func (j *Journal) FindEarlier(ctx context.Context, q Search) (Found, error) {
 		}
 		q.UpTo = min(q.UpTo, span.End)
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	s := search{Search: q, journal: j, floor: span.Start, top: q.UpTo, width: uint64(q.MaxRecords) + firstWidth}
-	for s.top > s.floor && !s.isEnough(s.above) {
-		if err := s.narrow(ctx); err != nil && s.top == q.UpTo {
-			return Found{}, err
-		} else if err != nil {
-			break
-		}
+	s := search{Search: q, journal: j, began: time.Now(), floor: span.Start, top: q.UpTo, width: uint64(q.MaxRecords) + firstWidth}
+	err = nil
+	for err == nil && s.top > s.floor && !s.isEnough(s.above) {
+		err = s.narrow(ctx)
 	}
-	return s.result(), nil
+	if err != nil && s.top == q.UpTo {
+		return Found{}, err
+	}
+	found := s.result()
+	if !errors.Is(err, errSearchTooLong) {
+		found.failure = err
+	}
+	return found, nil
 }
 
 // search reads backwards in a store that reads only forwards. It reads ever wider ranges below top, each to its end. A range
@@ -72,6 +77,7 @@ func (j *Journal) FindEarlier(ctx context.Context, q Search) (Found, error) {
 type search struct {
 	Search
 	journal *Journal
+	began   time.Time
 
 	floor, top   uint64         // the positions above floor, up to top, have not been searched
 	below, above []store.Record // those that end at floor, if they are enough; and all above top
@@ -81,7 +87,7 @@ type search struct {
 	reads        int
 }
 
-var errSearchTooLong = errors.New("the search has used up its reads")
+var errSearchTooLong = errors.New("the search has used up its reads or its time")
 
 // narrow reads one range, and lowers top or raises floor.
 func (s *search) narrow(ctx context.Context) error {
@@ -134,7 +140,7 @@ func (s *search) readRange(ctx context.Context, from uint64) (records []store.Re
 // readPage reads from memory if it can.
 func (s *search) readPage(ctx context.Context, after uint64) (store.Page, error) {
 	s.reads++
-	if s.reads > searchReads {
+	if s.reads > searchReads || time.Since(s.began) >= askTimeout {
 		return store.Page{}, errSearchTooLong
 	}
 	// With one record to spare, a range that has just enough is read to its end.
@@ -149,6 +155,8 @@ func (s *search) readPage(ctx context.Context, after uint64) (store.Page, error)
 	if _, err := j.Status(); err != nil {
 		return store.Page{}, err
 	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
 	if ranged, ok := j.cfg.Store.(store.Ranged); ok {
 		return ranged.ReadRange(ctx, q, s.top)
 	}
@@ -206,14 +214,9 @@ func (j *Journal) FetchStart(ctx context.Context, t Turn, wanted func(channel st
 		}
 	}
 	f, err := j.FindEarlier(ctx, Search{Name: name, Wanted: wanted, UpTo: last.UpTo, MaxRecords: last.Count, MaxBytes: lastBytes})
-	if err != nil {
+	// A limit of the search is a reason to begin with fewer. A failure of the store is not.
+	if err := errors.Join(err, f.failure); err != nil {
 		return 0, Page{}, err
-	}
-	if f.More && len(f.Records) < last.Count {
-		// A limit of the search is a reason to begin with fewer. An outage is not.
-		if _, err := j.refreshSpan(ctx); err != nil {
-			return 0, Page{}, err
-		}
 	}
 	if len(f.Records) == 0 {
 		return last.UpTo, Page{Through: last.UpTo}, nil

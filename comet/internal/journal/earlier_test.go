@@ -161,3 +161,25 @@ func TestSearchHandsInItsProgress(t *testing.T) {
 		t.Errorf("without progress: %+v", f)
 	}
 }
+
+func TestLastDoesNotBeginShortAfterAFailedRead(t *testing.T) {
+	t.Parallel()
+	l := newListStore()
+	l.add("/a", 1, 0)
+	l.add("/b", 5000, 0)
+	j := journalAt(l, l.span)
+	turn := Turn{Cursor: &Cursor{Name: "/a", last: Last{Count: 1, UpTo: l.span.End}}}
+	all := func(string) bool { return true }
+	l.onRead = func() {
+		if l.reads == 2 {
+			l.reach = 0 // as a node that is behind, while the store answers its checks
+		}
+	}
+	if _, page, err := j.FetchStart(t.Context(), turn, all, 10); err == nil {
+		t.Errorf("it begins with %+v", page)
+	}
+	l.reach = -1
+	if _, page, err := j.FetchStart(t.Context(), turn, all, 10); err != nil || len(page.Entries) != 1 {
+		t.Errorf("the next attempt gives %+v, %v", page, err)
+	}
+}

@@ -6,9 +6,9 @@ import (
 )
 
 const (
-	// MaxSearches is how many searches one owner may have under way.
+	// MaxSearches is how many searches one owner may have under way. They run one after the other.
 	MaxSearches = 4
-	// gateWidth is how many of all owners' run at once.
+	// gateWidth is how many owners' searches run at once.
 	gateWidth = 4
 )
 
@@ -17,19 +17,32 @@ type Gate struct {
 	running chan struct{} // holds a token for each
 
 	mu      sync.Mutex
-	byOwner map[any]int // guarded by mu
+	byOwner map[any]*searches // guarded by mu
 }
 
-func newGate() *Gate { return &Gate{running: make(chan struct{}, gateWidth), byOwner: map[any]int{}} }
+// searches are those of one owner.
+type searches struct {
+	admitted int           // guarded by Gate.mu
+	running  chan struct{} // holds a token while one runs, or waits for other owners
+}
+
+func newGate() *Gate {
+	return &Gate{running: make(chan struct{}, gateWidth), byOwner: map[any]*searches{}}
+}
 
 // Admit counts a search until Release, or returns false if its owner has too many.
 func (g *Gate) Admit(owner any) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.byOwner[owner] == MaxSearches {
+	own := g.byOwner[owner]
+	if own == nil {
+		own = &searches{running: make(chan struct{}, 1)}
+		g.byOwner[owner] = own
+	}
+	if own.admitted == MaxSearches {
 		return false
 	}
-	g.byOwner[owner]++
+	own.admitted++
 	return true
 }
 
@@ -37,18 +50,26 @@ func (g *Gate) Admit(owner any) bool {
 func (g *Gate) Release(owner any) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.byOwner[owner]--
-	if g.byOwner[owner] == 0 {
+	own := g.byOwner[owner]
+	own.admitted--
+	if own.admitted == 0 {
 		delete(g.byOwner, owner)
 	}
 }
 
-// Run calls search in its turn, unless ctx ends first.
-func (g *Gate) Run(ctx context.Context, search func() error) error {
+// Run calls an admitted search in its turn, unless ctx ends first.
+func (g *Gate) Run(ctx context.Context, owner any, search func() error) error {
+	g.mu.Lock()
+	own := g.byOwner[owner]
+	g.mu.Unlock()
+	return withToken(ctx, own.running, func() error { return withToken(ctx, g.running, search) })
+}
+
+func withToken(ctx context.Context, tokens chan struct{}, f func() error) error {
 	select {
-	case g.running <- struct{}{}:
-		defer func() { <-g.running }()
-		return search()
+	case tokens <- struct{}{}:
+		defer func() { <-tokens }()
+		return f()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
