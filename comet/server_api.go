@@ -47,31 +47,11 @@ func (s *Server) Durable(channel string) bool {
 //
 // The error is a [bayeux.Error]. Only after [bayeux.ErrorStoreTimeout] may the message have been published.
 func (s *Server) Publish(ctx context.Context, m *bayeux.Message, key string) (position uint64, err error) {
-	name := bayeux.CleanChannel(m.Channel)
-	if !bayeux.ValidChannel(m.Channel) || bayeux.IsWild(name) || Reserved(name) {
-		return 0, bayeux.ErrorChannelInvalid
+	positions, _, err := s.PublishAll(ctx, []Publication{{m, key}})
+	if err != nil {
+		return 0, err
 	}
-	s.stats.publishes.Inc()
-	var seen *Message
-	see := func(m *bayeux.Message) *Message {
-		if seen == nil {
-			seen = &Message{Message: m}
-		}
-		return seen
-	}
-	a, bad := s.routePublish(name, m, see, nil, audience{clients: true, peers: true})
-	if a != nil {
-		if deadline, ok := ctx.Deadline(); ok && deadline.Before(a.deadline) {
-			a.deadline = deadline
-		}
-		a.key = key
-		bad = s.appendToStore(a)
-		position = a.record.Position
-	}
-	if bad != "" {
-		return 0, bad
-	}
-	return position, nil
+	return positions[0], nil
 }
 
 // What package presence needs of a server.

@@ -290,7 +290,7 @@ components:
             | 429 | too_many_requests | the balancer's requests-per-ip |
             | 500 | internal_error | see `message` |
             | 501 | no_users | the embedding program has not connected users |
-            | 502, 504 | comet_lost, comet_timeout | the request may have been carried out, in part or whole |
+            | 502, 504 | comet_lost, comet_timeout | the request may have been carried out, in part or whole; also if the store has not confirmed several messages of a list |
             | 503 | elsewhere, no_comet | nothing was done, unless the balancer has resent a request with an Idempotency-Key |
             | 503 | not_kept, store_away | the store refused the message, or does not answer |
             | 504 | store_timeout | the store may still keep the message |
