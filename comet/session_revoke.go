@@ -78,29 +78,61 @@ func (s *session) queueRevocation(name string, why bayeux.Error) bool {
 	return queued && len(x.revocations) <= maxRevocations
 }
 
-// repeatRevocations is for a client that may have lost an answer or a socket, and with it a notice.
-func (s *session) repeatRevocations() {
+// keptRevocations returns a copy of the notices that the client may have missed.
+func (s *session) keptRevocations() []revocation {
 	x := s.extras.Load()
 	if x == nil {
-		return
+		return nil
 	}
 	x.mu.Lock()
-	all := slices.Clone(x.revocations)
-	x.mu.Unlock()
-	for _, r := range all {
-		if _, queued := s.enqueue(r.notice); !queued {
-			s.asPublic().Expire()
-		}
+	defer x.mu.Unlock()
+	return slices.Clone(x.revocations)
+}
+
+// repeatRevocations is for a client that may have lost an answer or a socket, and with it a notice.
+func (s *session) repeatRevocations() {
+	if len(s.keptRevocations()) == 0 {
+		return
+	}
+	p := s.srv.channels.changing.acquire(s)
+	defer s.srv.channels.changing.release(p)
+	p.mu.Lock() // so that none is queued after a new subscribe
+	told := true
+	for _, r := range s.keptRevocations() {
+		s.withdrawNotice(r.notice)
+		_, queued := s.enqueue(r.notice)
+		told = told && queued
+	}
+	p.mu.Unlock()
+	if !told {
+		s.asPublic().Expire()
 	}
 }
 
 // forgetRevocation is called when the client subscribes or unsubscribes, after which the notice would be untrue or of no use.
 func (s *session) forgetRevocation(name string) {
-	if x := s.extras.Load(); x != nil {
-		x.mu.Lock()
-		defer x.mu.Unlock()
-		x.revocations = slices.DeleteFunc(x.revocations, func(r revocation) bool { return r.name == name })
+	x := s.extras.Load()
+	if x == nil {
+		return
 	}
+	var notice *outgoing
+	x.mu.Lock()
+	if i := slices.IndexFunc(x.revocations, func(r revocation) bool { return r.name == name }); i >= 0 {
+		notice = x.revocations[i].notice
+		x.revocations = slices.Delete(x.revocations, i, i+1)
+	}
+	x.mu.Unlock()
+	if notice != nil {
+		s.withdrawNotice(notice)
+	}
+}
+
+// withdrawNotice takes a notice out of the mailbox, if it still waits there.
+func (s *session) withdrawNotice(notice *outgoing) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mailbox.Remove(func(o *outgoing) bool { return o == notice })
+	s.mailboxChangedLocked()
 }
 
 // outdatePermissions has the subscribes that are under way judged again. Each other is among the session's subscriptions

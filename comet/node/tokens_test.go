@@ -207,3 +207,15 @@ func TestRemovedClientIsToldUntilItAnswers(t *testing.T) {
 		}
 	})
 }
+
+func TestNoticeDoesNotFollowANewSubscribe(t *testing.T) {
+	withTokens(t, func(a *application) {
+		v := a.enter(tokenOf("ann", "", time.Hour), "/rooms/1", "/rooms/2")
+		a.node.Server().Session(string(v)).SetMetaConnectDeliverOnly(true) // as with a durable subscription
+		a.node.Seti().RemoveFrom(a.t.Context(), "ann", "/rooms/*")
+		a.post(v.subscribe("/rooms/1"), succeeded)
+		if got := a.post(v.retry(), notice("/rooms/2", "removed")); strings.Count(got, "removed") != 1 {
+			t.Errorf("want only the other room's notice, once: %s", got)
+		}
+	})
+}
