@@ -12,6 +12,8 @@ import (
 	"github.com/nats-io/nats.go"
 	js "github.com/nats-io/nats.go/jetstream"
 	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/comet/store"
 )
 
 const (
@@ -79,6 +81,21 @@ func (s *Store) allowBatches(ctx context.Context, conn *nats.Conn, info *js.Stre
 		s.allowAt = time.Now().Add(10 * time.Minute)
 		s.logger.Info("store does not allow batches; messages are written one by one", zap.Error(err))
 	}
+}
+
+// awaitSync returns when all records that info counts are on the disk. One node counts those of a batch before it has
+// synced them, and a power failure would give their positions to others. But it answers no request for a message
+// meanwhile, not even for one that it cannot have.
+func (s *Store) awaitSync(ctx context.Context, conn *nats.Conn, info *js.StreamInfo) error {
+	end := info.State.LastSeq
+	if info.Config.Replicas > 1 || !info.Config.AllowAtomicPublish || s.syncedEnd.Load() == end {
+		return nil
+	}
+	if _, err := s.findRecord(ctx, conn, getRequest{From: store.MaxPosition}); err != nil {
+		return err
+	}
+	s.syncedEnd.Store(end)
+	return nil
 }
 
 // sendBatch makes one attempt to keep all messages or none, and returns the sequence number of the first. NATS refuses the

@@ -43,8 +43,9 @@ type Store struct {
 	limits limitState
 	jumps  atomic.Pointer[jumps]
 
-	minBatch atomic.Int64 // the fewest records that are worth a batch, or 0 if the stream takes none
-	gatherer gatherer
+	minBatch  atomic.Int64  // the fewest records that are worth a batch, or 0 if the stream takes none
+	syncedEnd atomic.Uint64 // the end of the log at which awaitSync has last returned
+	gatherer  gatherer
 
 	// Only Run uses these.
 	preparedLog string    // the log that has been given the limits

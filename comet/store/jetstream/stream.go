@@ -78,6 +78,9 @@ func (s *Store) streamInfo(ctx context.Context, conn *nats.Conn) (*js.StreamInfo
 		return nil, err
 	}
 	s.jumps.Store(&all)
+	if err := s.awaitSync(ctx, conn, &info); err != nil {
+		return nil, err
+	}
 	return &info, nil
 }
 
