@@ -37,12 +37,13 @@ var probes = map[string]func() error{
 	"prometheus":   func() error { return inPath("prometheus", "promtool") },
 	"redis":        func() error { return inPath("redis-server") },
 	"systemd":      func() error { return inPath("systemd-analyze") },
+	"strace":       func() error { return inPath("strace") },
 }
 
 // Need skips the test by name when the machine lacks what it names: "node"
 // (Node and npm), "java" (a JDK and Maven), "docker" (a daemon that answers, and
 // compose), "browser" (Chromium), "netns" (network namespaces that this user can
-// make and enter), "haproxy", "nginx", "openssl", "curl", "slowhttptest", "helm", "prometheus" (with promtool),
+// make and enter), "haproxy", "nginx", "openssl", "curl", "strace", "slowhttptest", "helm", "prometheus" (with promtool),
 // "kubernetes", "python", "redis" or "systemd". When HALLEY_REQUIRE lists it, the test fails instead.
 func Need(tb testing.TB, what string) {
 	tb.Helper()
