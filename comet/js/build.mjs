@@ -4,7 +4,7 @@
 import {readFileSync, writeFileSync} from 'node:fs';
 
 const modules = [
-    ...['wire', 'reader', 'subscription', 'storage', 'positions', 'subscriber', 'cometd', 'faye', 'resume'],
+    ...['wire', 'reader', 'subscription', 'storage', 'positions', 'subscriber', 'extension', 'cometd', 'faye', 'resume'],
     ...['errors', 'links', 'dialer', 'outbox', 'renewal', 'session', 'channels', 'connect'],
 ];
 

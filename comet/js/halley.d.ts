@@ -122,14 +122,14 @@ export interface WatchOptions {
 
 /** Where to begin on a durable channel. By default, with new messages. */
 export interface SubscribeOptions extends WatchOptions {
-    /** With the last so many messages. */
+    /** With the last so many messages, at most 1000. */
     last?: number;
     /** After this position. It overrides last. */
     after?: number;
 }
 
 export interface Presence {
-    /** Sorted, and a new array each time. It is empty for a crowd, of which only the count is told. */
+    /** Sorted, and a new array after each change. It is empty for a crowd, of which only the count is told. */
     users: string[];
     count: number;
 }

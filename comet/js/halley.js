@@ -221,15 +221,6 @@ class Subscription {
             this.alignCursor();
         }
     }
-    tellRefused() {
-        const readers = this.attached.filter(({durable, refused}) => durable && !refused);
-        for (const reader of readers) {
-            reader.refused = true;
-        }
-        if (readers.length > 0) {
-            this.tellGap('refused');
-        }
-    }
     takePlainMessage() {
         if (this.plain) {
             for (const each of [this, ...this.attached]) {
@@ -536,11 +527,7 @@ class Positions {
     }
     tellGaps() {
         for (const gap of this.gaps.splice(0)) {
-            try {
-                this.onGap(gap);
-            } catch (error) {
-                console.error('halley.js: onGap failed', gap, error);
-            }
+            callSafely(this.onGap, gap);
         }
     }
     saveSoon() {
@@ -571,21 +558,17 @@ const LONGEST_PAUSE = 30_000;
 const QUIET_REFUSALS = 5;
 const isPostponed = ({error}) => /^403:backend_unavailable:/.test(error ?? '');
 class Subscriber {
-    constructor(options, sendSubscribes, awaitsReply) {
-        this.awaitsReply = awaitsReply;
+    constructor(options, sendSubscribes) {
         this.positions = new Positions(options);
         this.sendSubscribes = sendSubscribes;
         this.hasSession = false;
         this.requests = new Map();
         this.retries = new Map();
-        this.managed = new WeakSet();
-        this.given = new WeakMap();
         this.timer = undefined;
         this.timerEnd = Infinity;
     }
     attach(name, callback, start) {
         const reader = this.positions.attach(name, callback, start);
-        this.managed.add(this.positions.subscriptionOf(name));
         this.scheduleSubscribe(name);
         return reader;
     }
@@ -603,8 +586,7 @@ class Subscriber {
         return this.attach(name, reader, start ?? {last: 0});
     }
     hasCallbacks(name) {
-        const subscription = this.positions.subscriptions.get(name);
-        return !!subscription && this.managed.has(subscription) && subscription.attached.length > 0;
+        return !!this.positions.subscriptions.get(name)?.attached.length;
     }
     setConnected(connected) {
         const returned = connected && this.hasSession && !this.positions.connectedAt;
@@ -622,39 +604,21 @@ class Subscriber {
     }
     outgoing(message) {
         const {positions} = this;
-        const subscriptions = () => namesOf(message).map((name) => positions.subscriptionOf(name));
         if (message.channel === '/meta/connect') {
             positions.markConnect(message);
         } else if (message.channel === '/meta/handshake' || message.channel === '/meta/disconnect') {
             this.endSession();
         } else if (message.channel === '/meta/subscribe') {
-            for (const subscription of subscriptions()) {
-                this.prepareSubscribe(subscription, startOf(message.ext, subscription.name));
-            }
             positions.markSubscribe(message);
             for (const name of namesOf(message)) {
                 this.requests.set(name, {id: message.id, size: JSON.stringify(message).length});
             }
         } else if (message.channel === '/meta/unsubscribe') {
-            for (const subscription of subscriptions()) {
-                subscription.endCursor();
-                this.endRequest(subscription.name);
-                this.retries.delete(subscription.name);
-                subscription.forgetReaders(() => !this.managed.has(subscription));
+            for (const name of namesOf(message)) {
+                positions.subscriptionOf(name).endCursor();
+                this.endRequest(name);
+                this.retries.delete(name);
             }
-        }
-    }
-    prepareSubscribe(subscription, start) {
-        if (!this.managed.has(subscription) && subscription.attached.length === 0) {
-            subscription.attach(undefined);
-        }
-        const {attached} = subscription;
-        if (start && (start.position !== this.given.get(subscription) || attached.every((reader) => !reader.position))) {
-            this.given.set(subscription, start.position);
-            for (const reader of attached) {
-                reader.beginAt(start);
-            }
-            subscription.alignCursor();
         }
     }
     incoming(message) {
@@ -710,10 +674,7 @@ class Subscriber {
         const mayPass =
             isPostponed(reply) || (durable && /^(403:denied_by_limit:|403::subscribe_failed|500:)/.test(reply.error ?? ''));
         if (!lost && !mayPass) {
-            if (!this.awaitsReply?.(subscription.name)) {
-                subscription.tellRefused();
-                this.positions.saveSoon();
-            }
+            this.takeDenial(subscription);
             return true;
         }
         const retry = this.retries.get(subscription.name) ?? {failures: 0, refusals: 0, next: 0};
@@ -728,6 +689,7 @@ class Subscriber {
         subscription.state = 'due';
         return !this.hasCallbacks(subscription.name);
     }
+    takeDenial(_) {}
     takeUnsubscribeReply(name, reply) {
         if (reply.successful || /^400:/.test(reply.error ?? '')) {
             this.positions.confirmUnsubscribe(name);
@@ -783,6 +745,56 @@ class Subscriber {
     }
 }
 
+class Extension extends Subscriber {
+    constructor(options, sendSubscribes, awaitsReply) {
+        super(options, sendSubscribes);
+        this.awaitsReply = awaitsReply;
+        this.managed = new WeakSet();
+        this.given = new WeakMap();
+    }
+    attach(name, callback, start) {
+        this.managed.add(this.positions.subscriptionOf(name));
+        return super.attach(name, callback, start);
+    }
+    hasCallbacks(name) {
+        return super.hasCallbacks(name) && this.managed.has(this.positions.subscriptionOf(name));
+    }
+    outgoing(message) {
+        for (const name of namesOf(message)) {
+            const subscription = this.positions.subscriptionOf(name);
+            if (message.channel === '/meta/subscribe') {
+                this.prepareSubscribe(subscription, startOf(message.ext, name));
+            } else if (message.channel === '/meta/unsubscribe') {
+                subscription.forgetReaders(() => !this.managed.has(subscription));
+            }
+        }
+        super.outgoing(message);
+    }
+    prepareSubscribe(subscription, start) {
+        if (!this.managed.has(subscription) && subscription.attached.length === 0) {
+            subscription.attach(undefined);
+        }
+        const {attached} = subscription;
+        if (start && (start.position !== this.given.get(subscription) || attached.every((reader) => !reader.position))) {
+            this.given.set(subscription, start.position);
+            for (const reader of attached) {
+                reader.beginAt(start);
+            }
+            subscription.alignCursor();
+        }
+    }
+    takeDenial(subscription) {
+        const untold = subscription.attached.filter(({durable, refused}) => durable && !refused);
+        if (untold.length > 0 && !this.awaitsReply?.(subscription.name)) {
+            for (const reader of untold) {
+                reader.refused = true;
+            }
+            subscription.tellGap('refused');
+            this.positions.saveSoon();
+        }
+    }
+}
+
 const BATCH_ROOM = 56_000;
 const SHARE_WITH_POSITION = 1 / 4;
 const MAX_REPEATS = 100;
@@ -791,7 +803,7 @@ const LAST_EXTENSION = 'halley.copies';
 class CometDAdapter {
     constructor(client, options) {
         this.client = client;
-        this.subscriber = new Subscriber(
+        this.subscriber = new Extension(
             options,
             (names) => this.sendSubscribes(names),
             (name) => this.awaitsReply(name),
@@ -809,6 +821,7 @@ class CometDAdapter {
         const {client} = this;
         client.registerExtension(EXT, {incoming: this.incoming.bind(this), outgoing: this.outgoing.bind(this)});
         this.watchReplies();
+        this.keepTransports();
         const {subscribe, resubscribe, clearSubscriptions, clearListeners, registerExtension} = client;
         const last = {incoming: this.deliverCopy.bind(this)};
         client.registerExtension(LAST_EXTENSION, last);
@@ -936,6 +949,21 @@ class CometDAdapter {
             this.answerSubscribes(reply, names);
         });
     }
+    keepTransports() {
+        const {client} = this;
+        const {onTransportFailure} = client;
+        client.onTransportFailure = (message, failure, handle) => {
+            if (message.channel === '/meta/handshake' && failure.cause === 'failure') {
+                const registry = client.getTransportRegistry();
+                const failed = client.getTransport();
+                const wasJsonp = (failed?.type ?? failed?.getType()) === 'callback-polling';
+                if (wasJsonp || registry.findTransportTypes('1.0', true, client.getURL()).length === 0) {
+                    registry.reset(false);
+                }
+            }
+            return onTransportFailure.call(client, message, failure, handle);
+        };
+    }
     watchTransport() {
         const transport = this.client.getTransport?.();
         if (!transport || this.watchedTransports.has(transport)) {
@@ -1029,7 +1057,7 @@ const MAX_HELD = 100;
 class FayeAdapter {
     constructor(client, options) {
         this.client = client;
-        this.subscriber = new Subscriber(options, (names) => client.subscribe(names, true));
+        this.subscriber = new Extension(options, (names) => client.subscribe(names, true));
         this.bindings = new Map();
         this.held = new Map();
         this.deliveries = new WeakMap();
@@ -1185,6 +1213,7 @@ class SocketLink {
         this.type = 'websocket';
         this.free = false;
         this.unsent = [];
+        const failToOpen = () => events.fail(linkError('the socket did not open'));
         try {
             this.socket = Object.assign(new Socket(url.replace(/^http/, 'ws')), {
                 onopen: () => {
@@ -1198,10 +1227,11 @@ class SocketLink {
                     events.progress();
                     events.receive(data);
                 },
-                onerror: () => this.free || events.fail(linkError('the WebSocket did not open')),
-                onclose: ({code}) => events.fail(linkError(`close code ${code}`, code === 1009)),
+                onerror: () => this.free || failToOpen(),
+                onclose: ({code}) =>
+                    events.fail(linkError(`the socket closed (${code})`, code === 1009)),
             });
-            this.timer = setTimeout(() => events.fail(linkError('the WebSocket did not open')), openingTime);
+            this.timer = setTimeout(failToOpen, openingTime);
         } catch (error) {
             this.timer = setTimeout(() => events.fail(linkError(error)));
         }
@@ -1389,6 +1419,9 @@ class Outbox {
             return;
         }
         this.startTimer(message.id, request);
+        this.flushSoon();
+    }
+    flushSoon() {
         if (!this.flushing) {
             this.flushing = true;
             queueMicrotask(() => {
@@ -1469,12 +1502,8 @@ class Outbox {
             const sent = [...this.requests].filter(([, {stage, text}]) => stage === 'sent' && text.length > this.room);
             const [largest] = sent.sort(([, a], [, b]) => b.text.length - a.text.length);
             if (largest) {
-                this.endRequest(largest[0], {
-                    id: largest[0],
-                    channel: largest[1].channel,
-                    successful: false,
-                    error: '413::too_large',
-                });
+                largest[1].stage = 'queued';
+                this.failRequest(largest[0], error);
             } else {
                 this.room = Math.max(PIECE / 16, this.room / 2);
             }
@@ -1486,21 +1515,21 @@ class Outbox {
 const RENEWAL_SHARE = 0.7;
 const SHORTEST_RENEWAL = 1000;
 const LONGEST_TIMER = 2 ** 31 - 1;
-function fetchToken(source) {
+async function fetchToken(source) {
     let timer;
-    return new Promise((resolve, reject) => {
-        timer = setTimeout(() => reject(new Error('no answer')), SILENCE);
-        timer.unref?.();
-        Promise.resolve().then(source).then(resolve, reject);
-    })
-        .then((token) => {
-            if (token && typeof token !== 'string') {
-                throw new TypeError('the token is not a string');
-            }
-            return token || undefined;
-        })
-        .catch((cause) => Promise.reject(makeError('token_failed', {cause})))
-        .finally(() => clearTimeout(timer));
+    try {
+        const token = await new Promise((resolve, reject) => {
+            timer = setTimeout(() => reject(makeError('unanswered')), SILENCE);
+            timer.unref?.();
+            Promise.resolve().then(source).then(resolve, reject);
+        });
+        checkArgument(!token || typeof token === 'string', 'the token is not a string');
+        return token || undefined;
+    } catch (cause) {
+        throw makeError('token_failed', {cause});
+    } finally {
+        clearTimeout(timer);
+    }
 }
 class Renewal {
     constructor(source, sendToken) {
@@ -1511,8 +1540,10 @@ class Renewal {
         this.timer = undefined;
     }
     takeExpiry(reply) {
+        if (!reply.successful) {
+            throw errorOf(reply);
+        }
         this.expiresAt = Date.now() + 1000 * (reply.ext?.[SESSION_EXT]?.expiresIn ?? 0);
-        this.scheduleRenewal();
     }
     scheduleRenewal() {
         const left = this.expiresAt - Date.now();
@@ -1530,14 +1561,13 @@ class Renewal {
     async renewToken() {
         clearTimeout(this.timer);
         this.dueAt = Infinity;
-        const token = await fetchToken(this.source).catch((error) => console.warn('halley.js: no new token', error));
-        const reply = token && this.source ? await this.sendToken(token) : undefined;
-        if (reply?.successful) {
-            this.takeExpiry(reply);
-            return;
-        }
-        if (reply?.error) {
-            console.warn('halley.js: the new token is refused', reply.error);
+        try {
+            const token = await fetchToken(this.source);
+            if (token && this.source) {
+                this.takeExpiry(await this.sendToken(token));
+            }
+        } catch (error) {
+            console.warn('halley.js: a new token failed', error);
         }
         this.scheduleRenewal();
     }
@@ -1675,10 +1705,10 @@ class Session {
         const step = this.cancelStep();
         const advice = reply.advice ?? {};
         this.deliverBatch();
-        if (step === this.step && reply.successful && !this.clientId) {
-            this.beginSession(reply);
-        }
         if (step === this.step) {
+            if (reply.successful && !this.clientId) {
+                this.beginSession(reply);
+            }
             this.observer.incoming(reply);
         }
         if (step !== this.step) {
@@ -1700,14 +1730,15 @@ class Session {
         }
     }
     beginSession(reply) {
-        const {ack, [SESSION_EXT]: facts} = reply.ext ?? {};
-        Object.assign(this, {clientId: reply.clientId, begunAt: Date.now(), facts: facts ?? {}, advice: {}});
-        Object.assign(this, {token: undefined, refusals: 0, ack: ack === true || ack?.enabled ? (ack.batch ?? 0) : undefined});
+        const {ack, [SESSION_EXT]: facts = {}} = reply.ext ?? {};
+        Object.assign(this, {clientId: reply.clientId, begunAt: Date.now(), facts, advice: {}, token: undefined, refusals: 0});
+        this.ack = ack === true || ack?.enabled ? (ack.batch ?? 0) : undefined;
         this.renewal = new Renewal(this.source, (token) => {
             const message = this.outbox.makeMessage({channel: '/meta/token', ext: {token}});
             return new Promise((resolve) => this.outbox.addRequest(message, 'control', resolve));
         });
         this.renewal.takeExpiry(reply);
+        this.renewal.scheduleRenewal();
     }
     takeSuccess({channel, advice, ext}) {
         const {clientId, dialer, facts} = this;
@@ -1751,7 +1782,7 @@ class Session {
         this.observer.change({status: 'connecting', error});
     }
     replaceLink() {
-        const error = linkError('the network has changed');
+        const error = linkError('online');
         this.closeLink(error);
         this.failures = 0;
         this.retry(error, true);
@@ -1788,11 +1819,7 @@ const UNSUBSCRIBE_PAUSE = 2000;
 class Channels {
     constructor(options, session) {
         this.session = session;
-        this.subscriber = new Subscriber(
-            options,
-            (names) => names.map((name) => this.sendSubscribe(name)),
-            () => true,
-        );
+        this.subscriber = new Subscriber(options, (names) => names.map(this.sendSubscribe, this));
         this.topics = new Map();
         this.listeners = new Set();
     }
@@ -1809,11 +1836,11 @@ class Channels {
         this.topics.set(name, topic);
         topic.watchers.add(watcher);
         this.subscriber.ensureSubscribe(name);
+        this.session.outbox.flushSoon();
         queueMicrotask(() => {
-            this.session.flush();
             this.tellSubscribed(name);
             if (wantsList && list && list === topic.list && topic.watchers.has(watcher)) {
-                callSafely(callback, {...list, users: [...list.users]});
+                callSafely(callback, list);
             }
         });
         return () => {
@@ -1837,7 +1864,7 @@ class Channels {
         }
         this.sendUnsubscribe(name);
         for (const {options} of refused) {
-            callSafely(options.onError ?? (() => console.error(`halley.js: not subscribed to ${name}`, error)), error);
+            callSafely(options.onError ?? (() => console.error(`halley.js: ${name} failed`, error)), error);
         }
     }
     sendRequest(channel, name, takeReply) {
@@ -1941,14 +1968,14 @@ class Channels {
         }
         const topics = names.flatMap((name) => this.topics.get(name) ?? []);
         for (const {watcher, topic} of topics.flatMap((topic) => [...topic.watchers].map((watcher) => ({watcher, topic})))) {
-            const value = watcher.wantsList ? topic.list && {...topic.list, users: [...topic.list.users]} : {...shown};
+            const value = watcher.wantsList ? topic.list : shown;
             if (value && topic.watchers.has(watcher) && (audience === 'all' || watcher.reader.claimMessage())) {
                 callSafely(watcher.callback, value);
             }
         }
         for (const listener of listeners) {
             if (this.listeners.has(listener)) {
-                callSafely(listener.callback, {...shown});
+                callSafely(listener.callback, shown);
             }
         }
     }
@@ -1959,7 +1986,6 @@ class Channels {
         for (const {watchers} of this.topics.values()) {
             watchers.clear();
         }
-        this.topics.clear();
         this.listeners.clear();
     }
 }
@@ -1980,13 +2006,11 @@ function checkChannel(channel) {
 }
 function connect(options) {
     const page = (globalThis);
-    const {token, onGap, transports = ['websocket', 'long-polling']} = options;
-    checkArgument(options.url, 'connect needs a url');
-    const url = new URL(options.url, page.document?.baseURI ?? page.location?.href).href.replace(/^ws/, 'http');
-    checkArgument(/^https?:/.test(url), 'the url is not one of http or https');
+    const {token, transports = ['websocket', 'long-polling']} = options;
+    const url = new URL(options.url, page.document?.baseURI ?? page.location?.href).href;
+    checkArgument(options.url && /^https?:/.test(url), 'connect needs a url of http or https');
     checkArgument(transports.length > 0 && transports.every((t) => /^(websocket|long-polling)$/.test(t)), 'unknown transports');
     checkFunction(token ?? connect, 'token');
-    checkFunction(onGap ?? connect, 'onGap');
     let state = {status: 'connecting'};
     const observers = new Set();
     const session = new Session(
@@ -2057,7 +2081,7 @@ function connect(options) {
             const {last, after} = given;
             checkCount(last, 'last');
             checkCount(after, 'after');
-            const start = typeof after === 'number' ? {position: after} : last ? {last} : undefined;
+            const start = typeof after === 'number' ? {position: after} : typeof last === 'number' ? {last} : undefined;
             return watch(checkChannel(channel), callback, given, start);
         },
         async publish(channel, data) {
@@ -2065,9 +2089,8 @@ function connect(options) {
             await request({channel: checkChannel(channel), data});
         },
         async call(name, data = {}) {
-            checkArgument(name && typeof name === 'string', 'call needs a name');
-            const channel = isBroadcast(name) ? `/service/${name.replace(/^\//, '')}` : name;
-            return ((await request({channel: checkChannel(channel), data}, 'call')).data);
+            checkArgument(typeof name === 'string' && /^[^/]/.test(name), `${name} is not a name such as help`);
+            return ((await request({channel: clean(`/service/${name}`), data}, 'call')).data);
         },
         async history(channel, {before, limit = 20} = {}) {
             checkCount(before, 'before');

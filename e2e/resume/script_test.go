@@ -27,6 +27,7 @@ func TestScriptInsideTheLibraries(t *testing.T) {
 		{"testdata/clients/resume/habits.test.js"},
 		{"testdata/clients/resume/session.test.js"},
 		{"testdata/clients/resume/channels.test.js"},
+		{"testdata/clients/resume/package.test.mjs"},
 	} {
 		cmd := exec.CommandContext(t.Context(), "node", args...)
 		cmd.Dir = root

@@ -26,11 +26,7 @@ export class Channels {
     /** @param {ConnectOptions} options @param {Session} session */
     constructor(options, session) {
         this.session = session;
-        this.subscriber = new Subscriber(
-            options,
-            (names) => names.map((name) => this.sendSubscribe(name)),
-            () => true,
-        );
+        this.subscriber = new Subscriber(options, (names) => names.map(this.sendSubscribe, this));
         /** @type {Map<string, Topic>} */
         this.topics = new Map();
         /** @type {Set<{name: string, callback: Function}>} */
@@ -56,11 +52,11 @@ export class Channels {
         this.topics.set(name, topic);
         topic.watchers.add(watcher);
         this.subscriber.ensureSubscribe(name);
+        this.session.outbox.flushSoon();
         queueMicrotask(() => {
-            this.session.flush();
             this.tellSubscribed(name);
             if (wantsList && list && list === topic.list && topic.watchers.has(watcher)) {
-                callSafely(callback, {...list, users: [...list.users]});
+                callSafely(callback, list);
             }
         });
         return () => {
@@ -88,7 +84,7 @@ export class Channels {
         }
         this.sendUnsubscribe(name);
         for (const {options} of refused) {
-            callSafely(options.onError ?? (() => console.error(`halley.js: not subscribed to ${name}`, error)), error);
+            callSafely(options.onError ?? (() => console.error(`halley.js: ${name} failed`, error)), error);
         }
     }
 
@@ -206,14 +202,14 @@ export class Channels {
         }
         const topics = names.flatMap((name) => this.topics.get(name) ?? []);
         for (const {watcher, topic} of topics.flatMap((topic) => [...topic.watchers].map((watcher) => ({watcher, topic})))) {
-            const value = watcher.wantsList ? topic.list && {...topic.list, users: [...topic.list.users]} : {...shown};
+            const value = watcher.wantsList ? topic.list : shown;
             if (value && topic.watchers.has(watcher) && (audience === 'all' || watcher.reader.claimMessage())) {
                 callSafely(watcher.callback, value);
             }
         }
         for (const listener of listeners) {
             if (this.listeners.has(listener)) {
-                callSafely(listener.callback, {...shown});
+                callSafely(listener.callback, shown);
             }
         }
     }
@@ -228,7 +224,6 @@ export class Channels {
         for (const {watchers} of this.topics.values()) {
             watchers.clear();
         }
-        this.topics.clear();
         this.listeners.clear();
     }
 }

@@ -2,7 +2,8 @@
 /** @import {Options} from './positions.mjs' */
 /** @import {Reader} from './reader.mjs' */
 /** @import {Message} from './wire.mjs' */
-import {isPostponed, Subscriber} from './subscriber.mjs';
+import {Extension} from './extension.mjs';
+import {isPostponed} from './subscriber.mjs';
 import {clean, EXT, isBroadcast, namesOf, startOf} from './wire.mjs';
 
 // CometD sends a batch in one piece, and a comet takes 64 KiB by default. So many characters of subscribes may be unanswered.
@@ -29,7 +30,7 @@ export class CometDAdapter {
     /** @param {any} client @param {Options} options */
     constructor(client, options) {
         this.client = client;
-        this.subscriber = new Subscriber(
+        this.subscriber = new Extension(
             options,
             (names) => this.sendSubscribes(names),
             (name) => this.awaitsReply(name),
@@ -52,6 +53,7 @@ export class CometDAdapter {
         const {client} = this;
         client.registerExtension(EXT, {incoming: this.incoming.bind(this), outgoing: this.outgoing.bind(this)});
         this.watchReplies();
+        this.keepTransports();
         const {subscribe, resubscribe, clearSubscriptions, clearListeners, registerExtension} = client;
         const last = {incoming: this.deliverCopy.bind(this)};
         client.registerExtension(LAST_EXTENSION, last);
@@ -198,6 +200,24 @@ export class CometDAdapter {
             const names = namesOf(reply).filter((name) => !subscriber.requests.has(name));
             this.answerSubscribes(reply, names);
         });
+    }
+
+    /** CometD gives up each transport that fails in a handshake, as all do in an outage. After the last, they get another turn. */
+    keepTransports() {
+        const {client} = this;
+        const {onTransportFailure} = client;
+        /** @param {Message} message @param {{cause: string}} failure @param {Function} handle */
+        client.onTransportFailure = (message, failure, handle) => {
+            if (message.channel === '/meta/handshake' && failure.cause === 'failure') {
+                const registry = client.getTransportRegistry();
+                const failed = client.getTransport();
+                const wasJsonp = (failed?.type ?? failed?.getType()) === 'callback-polling'; // which is never given up
+                if (wasJsonp || registry.findTransportTypes('1.0', true, client.getURL()).length === 0) {
+                    registry.reset(false);
+                }
+            }
+            return onTransportFailure.call(client, message, failure, handle);
+        };
     }
 
     /** Keeps the client from hearing of lost subscribes that will be repeated, or the application might repeat them too. */

@@ -4,7 +4,7 @@
 import {Channels} from './channels.mjs';
 import {callSafely, checkArgument, errorOf, makeError} from './errors.mjs';
 import {Session} from './session.mjs';
-import {asPosition, clean, HISTORY_EXT, isBroadcast} from './wire.mjs';
+import {asPosition, clean, HISTORY_EXT} from './wire.mjs';
 
 /** @param {unknown} value @param {string} name */
 const checkFunction = (value, name) => checkArgument(typeof value === 'function', `${name} is not a function`);
@@ -21,13 +21,11 @@ function checkChannel(channel) {
 /** @type {typeof import('../halley.js').connect} */
 export function connect(options) {
     const page = /** @type {any} */ (globalThis);
-    const {token, onGap, transports = ['websocket', 'long-polling']} = options;
-    checkArgument(options.url, 'connect needs a url');
-    const url = new URL(options.url, page.document?.baseURI ?? page.location?.href).href.replace(/^ws/, 'http');
-    checkArgument(/^https?:/.test(url), 'the url is not one of http or https');
+    const {token, transports = ['websocket', 'long-polling']} = options;
+    const url = new URL(options.url, page.document?.baseURI ?? page.location?.href).href;
+    checkArgument(options.url && /^https?:/.test(url), 'connect needs a url of http or https');
     checkArgument(transports.length > 0 && transports.every((t) => /^(websocket|long-polling)$/.test(t)), 'unknown transports');
     checkFunction(token ?? connect, 'token');
-    checkFunction(onGap ?? connect, 'onGap');
 
     /** @type {State} */
     let state = {status: 'connecting'};
@@ -111,7 +109,7 @@ export function connect(options) {
             const {last, after} = given;
             checkCount(last, 'last');
             checkCount(after, 'after');
-            const start = typeof after === 'number' ? {position: after} : last ? {last} : undefined;
+            const start = typeof after === 'number' ? {position: after} : typeof last === 'number' ? {last} : undefined;
             return watch(checkChannel(channel), callback, given, start);
         },
         async publish(channel, data) {
@@ -119,9 +117,8 @@ export function connect(options) {
             await request({channel: checkChannel(channel), data});
         },
         async call(name, data = {}) {
-            checkArgument(name && typeof name === 'string', 'call needs a name');
-            const channel = isBroadcast(name) ? `/service/${name.replace(/^\//, '')}` : name;
-            return /** @type {any} */ ((await request({channel: checkChannel(channel), data}, 'call')).data);
+            checkArgument(typeof name === 'string' && /^[^/]/.test(name), `${name} is not a name such as help`);
+            return /** @type {any} */ ((await request({channel: clean(`/service/${name}`), data}, 'call')).data);
         },
         async history(channel, {before, limit = 20} = {}) {
             checkCount(before, 'before');

@@ -2,7 +2,7 @@
 /** @import {Options} from './positions.mjs' */
 /** @import {Reader} from './reader.mjs' */
 /** @import {Message} from './wire.mjs' */
-import {Subscriber} from './subscriber.mjs';
+import {Extension} from './extension.mjs';
 import {clean, namesOf} from './wire.mjs';
 
 /**
@@ -19,7 +19,7 @@ export class FayeAdapter {
     /** @param {any} client @param {Options} options */
     constructor(client, options) {
         this.client = client;
-        this.subscriber = new Subscriber(options, (names) => client.subscribe(names, true)); // as after a handshake
+        this.subscriber = new Extension(options, (names) => client.subscribe(names, true)); // as after a handshake
         /** @type {Map<Reader, FayeBinding>} The callbacks that the client has. */
         this.bindings = new Map();
         /** @type {Map<string, Next[]>} The failed subscribes that Faye has not been told of. */

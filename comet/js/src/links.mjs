@@ -27,6 +27,7 @@ export class SocketLink {
         this.free = false;
         /** @type {string[]} */
         this.unsent = [];
+        const failToOpen = () => events.fail(linkError('the socket did not open'));
         try {
             this.socket = Object.assign(new Socket(url.replace(/^http/, 'ws')), {
                 onopen: () => {
@@ -40,10 +41,11 @@ export class SocketLink {
                     events.progress();
                     events.receive(data);
                 },
-                onerror: () => this.free || events.fail(linkError('the WebSocket did not open')),
-                onclose: (/** @type {{code: number}} */ {code}) => events.fail(linkError(`close code ${code}`, code === 1009)),
+                onerror: () => this.free || failToOpen(),
+                onclose: (/** @type {{code: number}} */ {code}) =>
+                    events.fail(linkError(`the socket closed (${code})`, code === 1009)),
             });
-            this.timer = setTimeout(() => events.fail(linkError('the WebSocket did not open')), openingTime);
+            this.timer = setTimeout(failToOpen, openingTime);
         } catch (error) {
             this.timer = setTimeout(() => events.fail(linkError(error))); // there is no WebSocket, or the page may not use it
         }

@@ -56,6 +56,10 @@ export class Outbox {
             return;
         }
         this.startTimer(message.id, request);
+        this.flushSoon();
+    }
+
+    flushSoon() {
         if (!this.flushing) {
             this.flushing = true;
             queueMicrotask(() => {
@@ -154,12 +158,8 @@ export class Outbox {
             const sent = [...this.requests].filter(([, {stage, text}]) => stage === 'sent' && text.length > this.room);
             const [largest] = sent.sort(([, a], [, b]) => b.text.length - a.text.length);
             if (largest) {
-                this.endRequest(largest[0], {
-                    id: largest[0],
-                    channel: largest[1].channel,
-                    successful: false,
-                    error: '413::too_large',
-                });
+                largest[1].stage = 'queued'; // it has not arrived
+                this.failRequest(largest[0], error);
             } else {
                 this.room = Math.max(PIECE / 16, this.room / 2); // this server takes less
             }

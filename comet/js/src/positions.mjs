@@ -1,6 +1,7 @@
 // @ts-check
 /** @import {Reader} from './reader.mjs' */
 /** @import {Gap, Mark, Message, Start} from './wire.mjs' */
+import {callSafely} from './errors.mjs';
 import {decodeReaders, encodeReaders} from './storage.mjs';
 import {Subscription} from './subscription.mjs';
 import {clean, EXT, GAP_CHANNEL, isBroadcast, marksOf, namesCovering, namesOf, SERIAL_EXT} from './wire.mjs';
@@ -245,11 +246,7 @@ export class Positions {
 
     tellGaps() {
         for (const gap of this.gaps.splice(0)) {
-            try {
-                this.onGap(gap);
-            } catch (error) {
-                console.error('halley.js: onGap failed', gap, error);
-            }
+            callSafely(this.onGap, gap);
         }
     }
 

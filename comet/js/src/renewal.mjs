@@ -1,7 +1,7 @@
 // @ts-check
 /** @import {ConnectOptions} from '../halley.js' */
 /** @import {Message} from './wire.mjs' */
-import {makeError} from './errors.mjs';
+import {checkArgument, errorOf, makeError} from './errors.mjs';
 import {SILENCE} from './links.mjs';
 import {SESSION_EXT} from './wire.mjs';
 
@@ -11,22 +11,22 @@ const SHORTEST_RENEWAL = 1000;
 const LONGEST_TIMER = 2 ** 31 - 1;
 
 /** Asks the application, but does not wait for ever. @param {ConnectOptions['token']} source @returns {Promise<string | undefined>} */
-export function fetchToken(source) {
+export async function fetchToken(source) {
     /** @type {any} */
     let timer;
-    return new Promise((resolve, reject) => {
-        timer = setTimeout(() => reject(new Error('no answer')), SILENCE);
-        timer.unref?.();
-        Promise.resolve().then(source).then(resolve, reject);
-    })
-        .then((token) => {
-            if (token && typeof token !== 'string') {
-                throw new TypeError('the token is not a string');
-            }
-            return token || undefined;
-        })
-        .catch((cause) => Promise.reject(makeError('token_failed', {cause})))
-        .finally(() => clearTimeout(timer));
+    try {
+        const token = await new Promise((resolve, reject) => {
+            timer = setTimeout(() => reject(makeError('unanswered')), SILENCE);
+            timer.unref?.();
+            Promise.resolve().then(source).then(resolve, reject);
+        });
+        checkArgument(!token || typeof token === 'string', 'the token is not a string');
+        return token || undefined;
+    } catch (cause) {
+        throw makeError('token_failed', {cause});
+    } finally {
+        clearTimeout(timer);
+    }
 }
 
 /** Replaces the token of one session before it expires. */
@@ -43,8 +43,10 @@ export class Renewal {
 
     /** @param {Message} reply That to a handshake, or to a new token. */
     takeExpiry(reply) {
+        if (!reply.successful) {
+            throw errorOf(reply);
+        }
         this.expiresAt = Date.now() + 1000 * (reply.ext?.[SESSION_EXT]?.expiresIn ?? 0);
-        this.scheduleRenewal();
     }
 
     scheduleRenewal() {
@@ -66,14 +68,13 @@ export class Renewal {
     async renewToken() {
         clearTimeout(this.timer);
         this.dueAt = Infinity;
-        const token = await fetchToken(this.source).catch((error) => console.warn('halley.js: no new token', error));
-        const reply = token && this.source ? await this.sendToken(token) : undefined;
-        if (reply?.successful) {
-            this.takeExpiry(reply);
-            return;
-        }
-        if (reply?.error) {
-            console.warn('halley.js: the new token is refused', reply.error);
+        try {
+            const token = await fetchToken(this.source);
+            if (token && this.source) {
+                this.takeExpiry(await this.sendToken(token));
+            }
+        } catch (error) {
+            console.warn('halley.js: a new token failed', error);
         }
         this.scheduleRenewal();
     }

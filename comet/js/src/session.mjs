@@ -181,10 +181,10 @@ export class Session {
         const step = this.cancelStep();
         const advice = reply.advice ?? {};
         this.deliverBatch();
-        if (step === this.step && reply.successful && !this.clientId) {
-            this.beginSession(reply);
-        }
         if (step === this.step) {
+            if (reply.successful && !this.clientId) {
+                this.beginSession(reply);
+            }
             this.observer.incoming(reply);
         }
         if (step !== this.step) {
@@ -208,14 +208,15 @@ export class Session {
 
     /** @param {Message} reply */
     beginSession(reply) {
-        const {ack, [SESSION_EXT]: facts} = reply.ext ?? {};
-        Object.assign(this, {clientId: reply.clientId, begunAt: Date.now(), facts: facts ?? {}, advice: {}});
-        Object.assign(this, {token: undefined, refusals: 0, ack: ack === true || ack?.enabled ? (ack.batch ?? 0) : undefined});
+        const {ack, [SESSION_EXT]: facts = {}} = reply.ext ?? {};
+        Object.assign(this, {clientId: reply.clientId, begunAt: Date.now(), facts, advice: {}, token: undefined, refusals: 0});
+        this.ack = ack === true || ack?.enabled ? (ack.batch ?? 0) : undefined;
         this.renewal = new Renewal(this.source, (token) => {
             const message = this.outbox.makeMessage({channel: '/meta/token', ext: {token}});
             return new Promise((resolve) => this.outbox.addRequest(message, 'control', resolve));
         });
         this.renewal.takeExpiry(reply);
+        this.renewal.scheduleRenewal();
     }
 
     /** @param {Message} reply */
@@ -273,7 +274,7 @@ export class Session {
 
     /** Goes on at once and on a new link, since the network has changed. */
     replaceLink() {
-        const error = linkError('the network has changed');
+        const error = linkError('online');
         this.closeLink(error);
         this.failures = 0;
         this.retry(error, true);

@@ -4,7 +4,7 @@
 /** @import {Message, Start} from './wire.mjs' */
 import {Positions} from './positions.mjs';
 import {Reader} from './reader.mjs';
-import {marksOf, namesOf, startOf} from './wire.mjs';
+import {marksOf, namesOf} from './wire.mjs';
 
 // The pause before a failed subscribe is repeated doubles between these milliseconds.
 const FIRST_PAUSE = 500;
@@ -18,12 +18,8 @@ export const isPostponed = ({error}) => /^403:backend_unavailable:/.test(error ?
 
 /** Follows a client's messages, and repeats subscribes until each callback has a cursor. It knows no library. */
 export class Subscriber {
-    /**
-     * @param {Options} options @param {(names: string[]) => void} sendSubscribes
-     * @param {(name: string) => boolean} [awaitsReply] Whether the application would learn of a refusal without a gap.
-     */
-    constructor(options, sendSubscribes, awaitsReply) {
-        this.awaitsReply = awaitsReply;
+    /** @param {Options} options @param {(names: string[]) => void} sendSubscribes */
+    constructor(options, sendSubscribes) {
         this.positions = new Positions(options);
         this.sendSubscribes = sendSubscribes;
         this.hasSession = false;
@@ -31,10 +27,6 @@ export class Subscriber {
         this.requests = new Map();
         /** @type {Map<string, {failures: number, refusals: number, next: number}>} */
         this.retries = new Map();
-        /** @type {WeakSet<Subscription>} Those whose callbacks are attached. Any other has one reader, the client. */
-        this.managed = new WeakSet();
-        /** @type {WeakMap<Subscription, number | undefined>} The last position that an extension has given. */
-        this.given = new WeakMap();
         /** @type {any} */
         this.timer = undefined;
         this.timerEnd = Infinity;
@@ -43,7 +35,6 @@ export class Subscriber {
     /** @param {string} name @param {unknown} callback @param {Start} [start] */
     attach(name, callback, start) {
         const reader = this.positions.attach(name, callback, start);
-        this.managed.add(this.positions.subscriptionOf(name));
         this.scheduleSubscribe(name);
         return reader;
     }
@@ -68,8 +59,7 @@ export class Subscriber {
 
     /** @param {string} name */
     hasCallbacks(name) {
-        const subscription = this.positions.subscriptions.get(name);
-        return !!subscription && this.managed.has(subscription) && subscription.attached.length > 0;
+        return !!this.positions.subscriptions.get(name)?.attached.length;
     }
 
     /** @param {boolean} connected */
@@ -92,41 +82,21 @@ export class Subscriber {
     /** @param {Message} message */
     outgoing(message) {
         const {positions} = this;
-        const subscriptions = () => namesOf(message).map((name) => positions.subscriptionOf(name));
         if (message.channel === '/meta/connect') {
             positions.markConnect(message);
         } else if (message.channel === '/meta/handshake' || message.channel === '/meta/disconnect') {
             this.endSession();
         } else if (message.channel === '/meta/subscribe') {
-            for (const subscription of subscriptions()) {
-                this.prepareSubscribe(subscription, startOf(message.ext, subscription.name));
-            }
             positions.markSubscribe(message);
             for (const name of namesOf(message)) {
                 this.requests.set(name, {id: message.id, size: JSON.stringify(message).length});
             }
         } else if (message.channel === '/meta/unsubscribe') {
-            for (const subscription of subscriptions()) {
-                subscription.endCursor();
-                this.endRequest(subscription.name);
-                this.retries.delete(subscription.name);
-                subscription.forgetReaders(() => !this.managed.has(subscription));
+            for (const name of namesOf(message)) {
+                positions.subscriptionOf(name).endCursor();
+                this.endRequest(name);
+                this.retries.delete(name);
             }
-        }
-    }
-
-    /** @param {Subscription} subscription @param {Start} [start] What an extension has put into the subscribe. */
-    prepareSubscribe(subscription, start) {
-        if (!this.managed.has(subscription) && subscription.attached.length === 0) {
-            subscription.attach(undefined);
-        }
-        const {attached} = subscription;
-        if (start && (start.position !== this.given.get(subscription) || attached.every((reader) => !reader.position))) {
-            this.given.set(subscription, start.position);
-            for (const reader of attached) {
-                reader.beginAt(start);
-            }
-            subscription.alignCursor();
         }
     }
 
@@ -192,10 +162,7 @@ export class Subscriber {
         const mayPass =
             isPostponed(reply) || (durable && /^(403:denied_by_limit:|403::subscribe_failed|500:)/.test(reply.error ?? ''));
         if (!lost && !mayPass) {
-            if (!this.awaitsReply?.(subscription.name)) {
-                subscription.tellRefused();
-                this.positions.saveSoon();
-            }
+            this.takeDenial(subscription);
             return true;
         }
         const retry = this.retries.get(subscription.name) ?? {failures: 0, refusals: 0, next: 0};
@@ -210,6 +177,9 @@ export class Subscriber {
         subscription.state = 'due';
         return !this.hasCallbacks(subscription.name);
     }
+
+    /** Is called for a subscribe that has failed for good. @param {Subscription} _ */
+    takeDenial(_) {}
 
     /** @param {string} name @param {Message} reply */
     takeUnsubscribeReply(name, reply) {

@@ -153,17 +153,6 @@ export class Subscription {
         }
     }
 
-    /** Tells of a denial once, since the application may answer each gap by subscribing or loading the page again. */
-    tellRefused() {
-        const readers = this.attached.filter(({durable, refused}) => durable && !refused);
-        for (const reader of readers) {
-            reader.refused = true;
-        }
-        if (readers.length > 0) {
-            this.tellGap('refused');
-        }
-    }
-
     /** Notes a message without a mark, which a later catch-up would bring again. */
     takePlainMessage() {
         if (this.plain) {

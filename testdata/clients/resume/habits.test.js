@@ -9,6 +9,34 @@ const {settle} = require('./clock.js');
 const {start} = require('./model.js');
 const {EXT, all, cometds, each, mark, newStorage} = require('./page.js');
 
+each(cometds, 'transports that have all failed in an outage are tried again', async (project) => {
+    const library = (await require('./libraries.js')())[project];
+    for (const types of [
+        ['websocket', 'long-polling'],
+        ['websocket', 'long-polling', 'callback-polling'],
+    ]) {
+        const client = new library.CometD();
+        /** @type {string[]} */
+        const tried = [];
+        client.unregisterTransports();
+        for (const type of types) {
+            let supported = true;
+            const send = (/** @type {any} */ envelope) => {
+                tried.push(type);
+                supported = type === 'callback-polling';
+                setTimeout(() => envelope.onFailure(undefined, envelope.messages, {}));
+            };
+            const reset = () => (supported = true);
+            client.registerTransport(type, Object.assign(new library.Transport(), {accept: () => supported, send, reset}));
+        }
+        client.configure({url: 'http://halley.invalid/cometd', logLevel: 'warn'});
+        require('../../../comet/js').resume(client);
+        client.handshake();
+        await settle(20_000);
+        assert.deepEqual(tried.slice(0, 2 * types.length), [...types, ...types]);
+    }
+});
+
 each(cometds, 'a listener from before resume hears a message once, and a later extension decodes each copy', async (project) => {
     /** @type {unknown[]} */
     const heard = [];

@@ -260,7 +260,7 @@ test('what is not Bayeux costs only the connection', async () => {
 });
 
 test('bad arguments are named', async () => {
-    await assert.rejects(open({url: ''}), /needs a url/);
+    await assert.rejects(open({url: 'ftp://comet.test'}), /needs a url/);
     await assert.rejects(open({token: /** @type {any} */ ('abc')}), /token is not a function/);
     await assert.rejects(open({transports: []}), /transports/);
     const {client, watch} = await open();
