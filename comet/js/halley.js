@@ -406,8 +406,8 @@ class Positions {
             }
         }
     }
-    beginSession(inherited) {
-        this.inheritedSerial = inherited ? Date.now() : 0;
+    beginSession() {
+        this.inheritedSerial = 0;
         this.unnamed.clear();
         this.unanswered.clear();
         for (const [name, subscription] of this.subscriptions) {
@@ -415,10 +415,7 @@ class Positions {
                 this.subscriptions.delete(name);
             }
             subscription.endCursor();
-            if (inherited) {
-                subscription.raiseSerial(this.inheritedSerial);
-                this.unnamed.set(name, undefined);
-            } else if (subscription.readers.length === 0) {
+            if (subscription.readers.length === 0) {
                 subscription.raiseSerial();
             }
         }
@@ -611,7 +608,7 @@ class Subscriber {
         } else if (message.channel === '/meta/subscribe') {
             positions.markSubscribe(message);
             for (const name of namesOf(message)) {
-                this.requests.set(name, {id: message.id, size: JSON.stringify(message).length});
+                this.requests.set(name, message);
             }
         } else if (message.channel === '/meta/unsubscribe') {
             for (const name of namesOf(message)) {
@@ -628,7 +625,7 @@ class Subscriber {
         if (channel === '/meta/handshake' && successful) {
             this.endSession();
             this.hasSession = true;
-            positions.beginSession(!!message.ext?.reload);
+            positions.beginSession();
         } else if (channel === '/meta/subscribe') {
             const outcomes = namesOf(message).map((name) => this.takeSubscribeReply(name, message));
             audience = outcomes.includes(false) ? 'none' : 'all';
@@ -700,17 +697,10 @@ class Subscriber {
     }
     endRequest(name) {
         this.requests.delete(name);
-        if (this.requests.size === 0) {
-            this.setTimer(0);
-        }
-    }
-    deferSubscribe(name) {
-        this.requests.delete(name);
-        this.positions.subscriptionOf(name).state = 'due';
     }
     ensureSubscribe(name) {
         if (this.hasCallbacks(name) && this.positions.subscriptionOf(name).state === 'idle') {
-            this.deferSubscribe(name);
+            this.positions.subscriptionOf(name).state = 'due';
             this.scheduleSubscribe(name);
         }
     }
@@ -769,6 +759,21 @@ class Extension extends Subscriber {
             }
         }
         super.outgoing(message);
+        for (const name of message.channel === '/meta/subscribe' ? namesOf(message) : []) {
+            this.requests.set(name, {id: message.id, size: JSON.stringify(message).length});
+        }
+    }
+    incoming(message) {
+        const {positions} = this;
+        const audience = super.incoming(message);
+        if (message.channel === '/meta/handshake' && message.successful && message.ext?.reload) {
+            positions.inheritedSerial = Date.now();
+            for (const [name, subscription] of positions.subscriptions) {
+                subscription.raiseSerial(positions.inheritedSerial);
+                positions.unnamed.set(name, undefined);
+            }
+        }
+        return audience;
     }
     prepareSubscribe(subscription, start) {
         if (!this.managed.has(subscription) && subscription.attached.length === 0) {
@@ -782,6 +787,16 @@ class Extension extends Subscriber {
             }
             subscription.alignCursor();
         }
+    }
+    endRequest(name) {
+        super.endRequest(name);
+        if (this.requests.size === 0) {
+            this.setTimer(0);
+        }
+    }
+    deferSubscribe(name) {
+        this.requests.delete(name);
+        this.positions.subscriptionOf(name).state = 'due';
     }
     takeDenial(subscription) {
         const untold = subscription.attached.filter(({durable, refused}) => durable && !refused);
@@ -1007,7 +1022,7 @@ class CometDAdapter {
         return shown;
     }
     unansweredSize() {
-        return [...this.subscriber.requests.values()].reduce((sum, {size}) => sum + size, 0);
+        return [...this.subscriber.requests.values()].reduce((sum, {size = 0}) => sum + size, 0);
     }
     incoming(message) {
         if (message.channel === '/meta/subscribe' && !message.successful) {
@@ -1333,7 +1348,7 @@ class Dialer {
         this.spare = undefined;
         this.index = 0;
         this.proven = false;
-        this.openingTime = OPENING_TIME;
+        this.best = 0;
         this.upgradePause = FIRST_UPGRADE;
         this.upgradeAt = 0;
     }
@@ -1343,6 +1358,7 @@ class Dialer {
             this.spare = undefined;
             this.closeLink();
             this.link = spare;
+            this.index = 0;
         } else if (this.proven && this.index > 0 && !spare && Date.now() >= this.upgradeAt) {
             this.spare = this.openLink(0);
             this.upgradePause = Math.min(LONGEST_UPGRADE, this.upgradePause * 2);
@@ -1369,25 +1385,24 @@ class Dialer {
         };
         const link =
             this.transports[index] === 'websocket'
-                ? new SocketLink(this.url, events, this.Socket, this.openingTime)
+                ? new SocketLink(this.url, events, this.Socket, this.transports[1] ? OPENING_TIME : SILENCE)
                 : new PollLink(this.url, events, this.cookies);
         return link;
     }
     confirmLink() {
         this.proven = true;
-        this.openingTime = OPENING_TIME;
+        this.best = this.index;
         this.upgradePause = this.index > 0 ? this.upgradePause : FIRST_UPGRADE;
     }
     abandonLink() {
-        const next = this.proven ? 0 : (this.index + 1) % this.transports.length;
-        this.openingTime = next > 0 || this.proven ? this.openingTime : SILENCE;
+        const {proven, index} = this;
         this.closeLink();
-        this.index = next;
-        return next > 0;
+        this.index = proven ? index : (index + 1) % this.transports.length;
+        return this.index !== this.best;
     }
     closeLink(lastText) {
         const {link, spare} = this;
-        Object.assign(this, {link: undefined, spare: undefined, index: 0, proven: false});
+        Object.assign(this, {link: undefined, spare: undefined, index: this.best, proven: false});
         link?.close(lastText);
         spare?.close();
     }
@@ -1500,11 +1515,10 @@ class Outbox {
     loseSent(error) {
         if (error.code === 413) {
             const sent = [...this.requests].filter(([, {stage, text}]) => stage === 'sent' && text.length > this.room);
-            const [largest] = sent.sort(([, a], [, b]) => b.text.length - a.text.length);
-            if (largest) {
-                largest[1].stage = 'queued';
-                this.failRequest(largest[0], error);
-            } else {
+            if (sent.length === 1) {
+                sent[0][1].stage = 'queued';
+                this.failRequest(sent[0][0], error);
+            } else if (sent.length === 0) {
                 this.room = Math.max(PIECE / 16, this.room / 2);
             }
         }
@@ -1588,7 +1602,7 @@ class Session {
         this.observer = observer;
         this.outbox = new Outbox(() => this.flush());
         this.dialer = new Dialer(options, {
-            progress: () => this.awaited && this.setTimer(SILENCE, () => this.loseLink(linkError('silence'))),
+            progress: () => this.watchLink(SILENCE),
             receive: (text) => this.receive(text),
             fail: (error) => this.loseLink(error),
         });
@@ -1610,6 +1624,11 @@ class Session {
     setTimer(time, run) {
         clearTimeout(this.timer);
         this.timer = setTimeout(run, time);
+    }
+    watchLink(time) {
+        if (this.awaited) {
+            this.setTimer(time, () => this.loseLink(linkError('silence')));
+        }
     }
     cancelStep() {
         clearTimeout(this.timer);
@@ -1656,8 +1675,8 @@ class Session {
     sendStep(fields) {
         this.awaited = this.outbox.makeMessage(fields);
         this.observer.outgoing(this.awaited);
-        this.dialer.events.progress();
         this.dialer.link?.send(JSON.stringify([this.awaited]), true);
+        this.watchLink(this.connectedAt && !this.dialer.proven ? OPENING_TIME : SILENCE);
     }
     flush() {
         const {link} = this.dialer;
@@ -1731,6 +1750,9 @@ class Session {
     }
     beginSession(reply) {
         const {ack, [SESSION_EXT]: facts = {}} = reply.ext ?? {};
+        if (this.facts.user && this.facts.user !== facts.user) {
+            this.outbox.failRequests(makeError('closed'), () => true);
+        }
         Object.assign(this, {clientId: reply.clientId, begunAt: Date.now(), facts, advice: {}, token: undefined, refusals: 0});
         this.ack = ack === true || ack?.enabled ? (ack.batch ?? 0) : undefined;
         this.renewal = new Renewal(this.source, (token) => {
@@ -1758,7 +1780,7 @@ class Session {
         } else {
             this.token = undefined;
             this.closeLink(error);
-            this.retry(error);
+            this.retry(error, this.refusals === 1);
         }
     }
     loseLink(error) {
@@ -1785,6 +1807,7 @@ class Session {
         const error = linkError('online');
         this.closeLink(error);
         this.failures = 0;
+        this.token = undefined;
         this.retry(error, true);
     }
     endSession(error) {
@@ -1802,7 +1825,8 @@ class Session {
         Object.assign(this, {token: undefined, refusals: 0, failures: 0, connectedAt: 0});
         this.endSession(cause);
         this.closeLink(cause, clientId && `[${texts}]`);
-        outbox.failRequests(cause, () => status !== 'connecting');
+        outbox.failRequests(cause, () => !leaving || status !== 'connecting');
+        this.facts = leaving ? this.facts : {};
         this.observer.change({status, error});
     }
 }
@@ -1959,7 +1983,7 @@ class Channels {
         const {data, ext} = message;
         const channel = clean(message.channel);
         const names = namesCovering(channel);
-        const [mark] = marksOf(message).values();
+        const [mark] = audience === 'all' ? [] : marksOf(message).values();
         const shown = this.showMessage({channel, data, position: mark?.position, user: ext?.[USER_EXT]});
         const listeners = audience === 'copy' ? [] : [...this.listeners].filter(({name}) => names.includes(name));
         const own = this.topics.get(channel);
@@ -1999,9 +2023,9 @@ function changeList(list, data) {
 }
 
 const checkFunction = (value, name) => checkArgument(typeof value === 'function', `${name} is not a function`);
-const checkCount = (value, name) => checkArgument(!value || asPosition(value), `${name} is not a whole number`);
+const checkCount = (value, name) => checkArgument((value ?? 0) === asPosition(value), `${name} is not a whole number`);
 function checkChannel(channel) {
-    checkArgument(typeof channel === 'string' && /^\/(?!meta\/)./.test(channel), `${channel} is not a channel such as /rooms/1`);
+    checkArgument(typeof channel === 'string' && /^\/(?!meta\/)./.test(channel), `${channel} is not a channel`);
     return clean(channel);
 }
 function connect(options) {
@@ -2089,7 +2113,7 @@ function connect(options) {
             await request({channel: checkChannel(channel), data});
         },
         async call(name, data = {}) {
-            checkArgument(typeof name === 'string' && /^[^/]/.test(name), `${name} is not a name such as help`);
+            checkArgument(typeof name === 'string' && /^[^/]/.test(name), `${name} is not a call's name`);
             return ((await request({channel: clean(`/service/${name}`), data}, 'call')).data);
         },
         async history(channel, {before, limit = 20} = {}) {

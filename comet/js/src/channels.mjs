@@ -193,7 +193,7 @@ export class Channels {
         const {data, ext} = message;
         const channel = clean(message.channel);
         const names = namesCovering(channel);
-        const [mark] = marksOf(message).values();
+        const [mark] = audience === 'all' ? [] : marksOf(message).values();
         const shown = this.showMessage({channel, data, position: mark?.position, user: ext?.[USER_EXT]});
         const listeners = audience === 'copy' ? [] : [...this.listeners].filter(({name}) => names.includes(name));
         const own = this.topics.get(channel);

@@ -270,7 +270,7 @@ export class CometDAdapter {
     }
 
     unansweredSize() {
-        return [...this.subscriber.requests.values()].reduce((sum, {size}) => sum + size, 0);
+        return [...this.subscriber.requests.values()].reduce((sum, {size = 0}) => sum + size, 0);
     }
 
     /** @param {Message} message */

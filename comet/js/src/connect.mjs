@@ -10,11 +10,11 @@ import {asPosition, clean, HISTORY_EXT} from './wire.mjs';
 const checkFunction = (value, name) => checkArgument(typeof value === 'function', `${name} is not a function`);
 
 /** @param {number | undefined} value @param {string} name */
-const checkCount = (value, name) => checkArgument(!value || asPosition(value), `${name} is not a whole number`);
+const checkCount = (value, name) => checkArgument((value ?? 0) === asPosition(value), `${name} is not a whole number`);
 
 /** @param {string} channel */
 function checkChannel(channel) {
-    checkArgument(typeof channel === 'string' && /^\/(?!meta\/)./.test(channel), `${channel} is not a channel such as /rooms/1`);
+    checkArgument(typeof channel === 'string' && /^\/(?!meta\/)./.test(channel), `${channel} is not a channel`);
     return clean(channel);
 }
 
@@ -117,7 +117,7 @@ export function connect(options) {
             await request({channel: checkChannel(channel), data});
         },
         async call(name, data = {}) {
-            checkArgument(typeof name === 'string' && /^[^/]/.test(name), `${name} is not a name such as help`);
+            checkArgument(typeof name === 'string' && /^[^/]/.test(name), `${name} is not a call's name`);
             return /** @type {any} */ ((await request({channel: clean(`/service/${name}`), data}, 'call')).data);
         },
         async history(channel, {before, limit = 20} = {}) {

@@ -3,8 +3,8 @@
 /** @import {Link, LinkEvents} from './links.mjs' */
 import {PollLink, SILENCE, SocketLink} from './links.mjs';
 
-// For so many milliseconds a WebSocket may take to open, until no transport has worked.
-const OPENING_TIME = 5000;
+// For so many milliseconds a WebSocket may take to open if there is another transport, and a spare to answer.
+export const OPENING_TIME = 5000;
 
 // While a later transport is in use, the first is tried after pauses that double between these milliseconds.
 const FIRST_UPGRADE = 5000;
@@ -27,7 +27,8 @@ export class Dialer {
         this.index = 0;
         /** A connect has succeeded on the link. */
         this.proven = false;
-        this.openingTime = OPENING_TIME;
+        /** The transport on which a connect has last succeeded. New links begin with it. */
+        this.best = 0;
         this.upgradePause = FIRST_UPGRADE;
         this.upgradeAt = 0;
     }
@@ -39,6 +40,7 @@ export class Dialer {
             this.spare = undefined;
             this.closeLink();
             this.link = spare;
+            this.index = 0;
         } else if (this.proven && this.index > 0 && !spare && Date.now() >= this.upgradeAt) {
             this.spare = this.openLink(0);
             this.upgradePause = Math.min(LONGEST_UPGRADE, this.upgradePause * 2);
@@ -68,30 +70,29 @@ export class Dialer {
         };
         const link =
             this.transports[index] === 'websocket'
-                ? new SocketLink(this.url, events, this.Socket, this.openingTime)
+                ? new SocketLink(this.url, events, this.Socket, this.transports[1] ? OPENING_TIME : SILENCE)
                 : new PollLink(this.url, events, this.cookies);
         return link;
     }
 
     confirmLink() {
         this.proven = true;
-        this.openingTime = OPENING_TIME;
+        this.best = this.index;
         this.upgradePause = this.index > 0 ? this.upgradePause : FIRST_UPGRADE;
     }
 
     /** Gives up a link that has failed, and reports whether another transport has yet to be tried. */
     abandonLink() {
-        const next = this.proven ? 0 : (this.index + 1) % this.transports.length;
-        this.openingTime = next > 0 || this.proven ? this.openingTime : SILENCE;
+        const {proven, index} = this;
         this.closeLink();
-        this.index = next;
-        return next > 0;
+        this.index = proven ? index : (index + 1) % this.transports.length;
+        return this.index !== this.best;
     }
 
-    /** The next link will be of the first transport. @param {string} [lastText] */
+    /** @param {string} [lastText] */
     closeLink(lastText) {
         const {link, spare} = this;
-        Object.assign(this, {link: undefined, spare: undefined, index: 0, proven: false});
+        Object.assign(this, {link: undefined, spare: undefined, index: this.best, proven: false});
         link?.close(lastText);
         spare?.close();
     }

@@ -42,6 +42,24 @@ export class Extension extends Subscriber {
             }
         }
         super.outgoing(message);
+        for (const name of message.channel === '/meta/subscribe' ? namesOf(message) : []) {
+            this.requests.set(name, {id: message.id, size: JSON.stringify(message).length});
+        }
+    }
+
+    /** @param {Message} message */
+    incoming(message) {
+        const {positions} = this;
+        const audience = super.incoming(message);
+        if (message.channel === '/meta/handshake' && message.successful && message.ext?.reload) {
+            // An earlier page has made the session, and its cursors are still there.
+            positions.inheritedSerial = Date.now();
+            for (const [name, subscription] of positions.subscriptions) {
+                subscription.raiseSerial(positions.inheritedSerial);
+                positions.unnamed.set(name, undefined);
+            }
+        }
+        return audience;
     }
 
     /** @param {Subscription} subscription @param {Start} [start] What an extension has put into the subscribe. */
@@ -57,6 +75,20 @@ export class Extension extends Subscriber {
             }
             subscription.alignCursor();
         }
+    }
+
+    /** @param {string} name */
+    endRequest(name) {
+        super.endRequest(name);
+        if (this.requests.size === 0) {
+            this.setTimer(0); // for those that were deferred
+        }
+    }
+
+    /** Takes back a subscribe that the client will not send now. It is due when the others are answered. @param {string} name */
+    deferSubscribe(name) {
+        this.requests.delete(name);
+        this.positions.subscriptionOf(name).state = 'due';
     }
 
     /**

@@ -156,11 +156,10 @@ export class Outbox {
     loseSent(error) {
         if (error.code === 413) {
             const sent = [...this.requests].filter(([, {stage, text}]) => stage === 'sent' && text.length > this.room);
-            const [largest] = sent.sort(([, a], [, b]) => b.text.length - a.text.length);
-            if (largest) {
-                largest[1].stage = 'queued'; // it has not arrived
-                this.failRequest(largest[0], error);
-            } else {
+            if (sent.length === 1) {
+                sent[0][1].stage = 'queued'; // it has not arrived
+                this.failRequest(sent[0][0], error);
+            } else if (sent.length === 0) {
                 this.room = Math.max(PIECE / 16, this.room / 2); // this server takes less
             }
         }

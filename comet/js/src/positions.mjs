@@ -101,9 +101,8 @@ export class Positions {
         }
     }
 
-    /** @param {boolean} inherited An earlier page has made the session, and its cursors are still there. */
-    beginSession(inherited) {
-        this.inheritedSerial = inherited ? Date.now() : 0;
+    beginSession() {
+        this.inheritedSerial = 0;
         this.unnamed.clear();
         this.unanswered.clear();
         for (const [name, subscription] of this.subscriptions) {
@@ -111,10 +110,7 @@ export class Positions {
                 this.subscriptions.delete(name);
             }
             subscription.endCursor();
-            if (inherited) {
-                subscription.raiseSerial(this.inheritedSerial);
-                this.unnamed.set(name, undefined);
-            } else if (subscription.readers.length === 0) {
+            if (subscription.readers.length === 0) {
                 subscription.raiseSerial();
             }
         }

@@ -1,7 +1,7 @@
 // @ts-check
 /** @import {ConnectOptions, HalleyError, State, Transport} from '../halley.js' */
 /** @import {Message} from './wire.mjs' */
-import {Dialer} from './dialer.mjs';
+import {Dialer, OPENING_TIME} from './dialer.mjs';
 import {errorOf, makeError} from './errors.mjs';
 import {linkError, SILENCE} from './links.mjs';
 import {Outbox} from './outbox.mjs';
@@ -35,7 +35,7 @@ export class Session {
         this.observer = observer;
         this.outbox = new Outbox(() => this.flush());
         this.dialer = new Dialer(options, {
-            progress: () => this.awaited && this.setTimer(SILENCE, () => this.loseLink(linkError('silence'))),
+            progress: () => this.watchLink(SILENCE),
             receive: (text) => this.receive(text),
             fail: (error) => this.loseLink(error),
         });
@@ -71,6 +71,13 @@ export class Session {
     setTimer(time, run) {
         clearTimeout(this.timer);
         this.timer = setTimeout(run, time);
+    }
+
+    /** @param {number} time For how long it may be silent. */
+    watchLink(time) {
+        if (this.awaited) {
+            this.setTimer(time, () => this.loseLink(linkError('silence')));
+        }
     }
 
     cancelStep() {
@@ -126,8 +133,9 @@ export class Session {
     sendStep(fields) {
         this.awaited = this.outbox.makeMessage(fields);
         this.observer.outgoing(this.awaited);
-        this.dialer.events.progress();
         this.dialer.link?.send(JSON.stringify([this.awaited]), true);
+        // A spare that is deaf must be given up before the session expires.
+        this.watchLink(this.connectedAt && !this.dialer.proven ? OPENING_TIME : SILENCE);
     }
 
     flush() {
@@ -198,7 +206,7 @@ export class Session {
             const error = errorOf(reply);
             const ended = !!this.clientId && (advice.reconnect === 'handshake' || error.code === 402);
             if (!this.clientId) {
-                this.closeLink(error); // the next one has the current cookies, and is of the first transport
+                this.closeLink(error); // the next one has the current cookies
             } else if (ended) {
                 this.endSession(error);
             }
@@ -209,6 +217,9 @@ export class Session {
     /** @param {Message} reply */
     beginSession(reply) {
         const {ack, [SESSION_EXT]: facts = {}} = reply.ext ?? {};
+        if (this.facts.user && this.facts.user !== facts.user) {
+            this.outbox.failRequests(makeError('closed'), () => true); // nobody sends in another's name
+        }
         Object.assign(this, {clientId: reply.clientId, begunAt: Date.now(), facts, advice: {}, token: undefined, refusals: 0});
         this.ack = ack === true || ack?.enabled ? (ack.batch ?? 0) : undefined;
         this.renewal = new Renewal(this.source, (token) => {
@@ -240,7 +251,7 @@ export class Session {
         } else {
             this.token = undefined;
             this.closeLink(error);
-            this.retry(error);
+            this.retry(error, this.refusals === 1);
         }
     }
 
@@ -277,6 +288,7 @@ export class Session {
         const error = linkError('online');
         this.closeLink(error);
         this.failures = 0;
+        this.token = undefined; // its request may hang
         this.retry(error, true);
     }
 
@@ -301,7 +313,8 @@ export class Session {
         Object.assign(this, {token: undefined, refusals: 0, failures: 0, connectedAt: 0});
         this.endSession(cause);
         this.closeLink(cause, clientId && `[${texts}]`);
-        outbox.failRequests(cause, () => status !== 'connecting');
+        outbox.failRequests(cause, () => !leaving || status !== 'connecting'); // a page that is left may come back
+        this.facts = leaving ? this.facts : {};
         this.observer.change({status, error});
     }
 }

@@ -23,7 +23,7 @@ export class Subscriber {
         this.positions = new Positions(options);
         this.sendSubscribes = sendSubscribes;
         this.hasSession = false;
-        /** @type {Map<string, {id: Message['id'], size: number}>} The last subscribe for each name, until it is answered. */
+        /** @type {Map<string, {id?: string, size?: number}>} The last subscribe for each name, until it is answered. */
         this.requests = new Map();
         /** @type {Map<string, {failures: number, refusals: number, next: number}>} */
         this.retries = new Map();
@@ -89,7 +89,7 @@ export class Subscriber {
         } else if (message.channel === '/meta/subscribe') {
             positions.markSubscribe(message);
             for (const name of namesOf(message)) {
-                this.requests.set(name, {id: message.id, size: JSON.stringify(message).length});
+                this.requests.set(name, message);
             }
         } else if (message.channel === '/meta/unsubscribe') {
             for (const name of namesOf(message)) {
@@ -112,7 +112,7 @@ export class Subscriber {
         if (channel === '/meta/handshake' && successful) {
             this.endSession();
             this.hasSession = true;
-            positions.beginSession(!!message.ext?.reload);
+            positions.beginSession();
         } else if (channel === '/meta/subscribe') {
             const outcomes = namesOf(message).map((name) => this.takeSubscribeReply(name, message));
             audience = outcomes.includes(false) ? 'none' : 'all';
@@ -195,21 +195,12 @@ export class Subscriber {
     /** @param {string} name */
     endRequest(name) {
         this.requests.delete(name);
-        if (this.requests.size === 0) {
-            this.setTimer(0); // for those that were deferred
-        }
-    }
-
-    /** Takes back a subscribe that the client will not send now. It is due when the others are answered. @param {string} name */
-    deferSubscribe(name) {
-        this.requests.delete(name);
-        this.positions.subscriptionOf(name).state = 'due';
     }
 
     /** Has a subscribe sent if the client has not done so for its callbacks. @param {string} name */
     ensureSubscribe(name) {
         if (this.hasCallbacks(name) && this.positions.subscriptionOf(name).state === 'idle') {
-            this.deferSubscribe(name);
+            this.positions.subscriptionOf(name).state = 'due';
             this.scheduleSubscribe(name);
         }
     }

@@ -151,7 +151,7 @@ each(cometds, 'an expired position is one gap, also under StrictMode', async (pr
 test('a long session forgets the channels that it has left', async () => {
     const {Positions} = await import('../../../comet/js/src/positions.mjs');
     const positions = new Positions({});
-    positions.beginSession(false);
+    positions.beginSession();
     positions.leave('/a', positions.attach('/a', undefined));
     positions.confirmUnsubscribe('/a');
     for (const size of [1, 0]) {

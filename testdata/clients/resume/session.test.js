@@ -49,7 +49,7 @@ test('a batch that a WebSocket has brought in part is handed out once', async ()
     assert.deepEqual(plain.got, [1, 2]);
 });
 
-test('opened during an outage, it backs off, asks for one token, and is back at once when the browser is online', async () => {
+test('opened during an outage, it backs off, keeps its token meanwhile, and is back at once when the browser is online', async () => {
     const {client, comet, fire, watch} = await open({token: counter()}, (c) => c.setNetwork('refuses'));
     const room = watch('/plain');
     await settle(600_000);
@@ -57,7 +57,7 @@ test('opened during an outage, it backs off, asks for one token, and is back at 
     assert.deepEqual([client.state.status, client.state.error?.reason], ['connecting', 'connection_lost']);
     await comet.setNetwork('up');
     await fire('online');
-    assert.deepEqual([client.state.transport, room.subscribed, comet.got[0].ext.token], ['websocket', 1, 't1']);
+    assert.deepEqual([client.state.transport, room.subscribed, comet.got[0].ext.token], ['websocket', 1, 't2']);
 });
 
 overBoth('online replaces a connection that seems alive, also if the session has expired', async (options) => {
@@ -84,6 +84,39 @@ for (const way of /** @type {const} */ (['refuses', 'silent'])) {
         assert.deepEqual([client.state.transport, comet.sessions, [...states]], ['websocket', 1, ['connected']]);
     });
 }
+
+test('a WebSocket that hangs or is deaf costs a poller neither its session nor its return', async () => {
+    const {client, comet, fire} = await open({}, (c) => Object.assign(c.network, {websocket: 'silent'}));
+    await settle(5000);
+    await comet.setNetwork('refuses');
+    await settle(60_000);
+    comet.network = {websocket: 'silent', 'long-polling': 'up'};
+    await fire('online');
+    assert.equal(client.state.status, 'connected');
+    const openSocket = comet.openSocket.bind(comet);
+    comet.openSocket = () => Object.assign(openSocket(), {send() {}});
+    comet.network.websocket = 'up';
+    const before = comet.got.length;
+    await settle(600_000);
+    const longest = Math.max(...comet.got.slice(before).map(({at}, i) => at - comet.got[before + i - 1].at));
+    assert.ok(longest > 10_000 && longest < 16_000, `${longest} ms between connects`);
+});
+
+test("what one user has queued is not sent in another's session", async () => {
+    for (const reconnects of [false, true]) {
+        const {client, comet} = await open({}, (c) => Object.assign(c, {facts: {user: 'ann'}}));
+        await comet.setNetwork('refuses');
+        const anns = follow(client.publish('/plain', 'ann'));
+        Object.assign(comet, {clientId: '', facts: {user: 'bob'}});
+        if (reconnects) {
+            client.reconnect();
+            follow(client.publish('/plain', 'bob'));
+        }
+        await comet.setNetwork('up');
+        await settle(10_000);
+        assert.deepEqual([anns.value, comet.on('/plain').map(({data}) => data)], ['closed', reconnects ? ['bob'] : []]);
+    }
+});
 
 test('it polls where a WebSocket cannot be made', async () => {
     const {client} = await open({WebSocket: /** @type {any} */ (Symbol)});
