@@ -14,15 +14,15 @@
 // balancer that was restarted, a second one, or a stranger who publishes on the channel confuse nobody.
 //
 // Where the comets keep [DurableChannels], the clients resume them: those of this process by package crowd, a tab by
-// the comets' halley.js. A number is "caught up" if it came after a move and was published before the new subscribe. With
+// halley.js. A number is "caught up" if it came after a move and was published before the new subscribe. With
 // the page's switch off, all clients forget their positions at each handshake. The counting is the same either way.
 //
 // # The scripts
 //
 // words.js has the sentences, account.js what this tab has missed, heard.js the handling of messages that
 // anybody may have published: these three need no browser, and are tested without one. said.js sends the
-// lines of the chat until they are taken, chat.js shows them. bayeux.js is the client, resume.js its
-// extension, picture.js the picture, and page.js joins them.
+// lines of the chat until they are taken, chat.js shows them. The client is that of halley.js; resume.js has its
+// subscriptions, picture.js the picture, and page.js joins them.
 //
 // # Paths
 //

@@ -11,11 +11,15 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/halleycomet/halley/comet/js"
 	"github.com/halleycomet/halley/internal/web/origins"
 )
 
 //go:embed page
 var files embed.FS
+
+// clientFile stands for the page's client. The page cannot take it from the comets, which may be older, or not Halley's.
+const clientFile = "halley.js"
 
 // pageFiles are the files of the page, by path.
 var pageFiles = map[string]struct{ file, kind string }{
@@ -26,7 +30,7 @@ var pageFiles = map[string]struct{ file, kind string }{
 	"/demo/heard.js":   {"page/heard.js", "text/javascript; charset=utf-8"},
 	"/demo/said.js":    {"page/said.js", "text/javascript; charset=utf-8"},
 	"/demo/chat.js":    {"page/chat.js", "text/javascript; charset=utf-8"},
-	"/demo/bayeux.js":  {"page/bayeux.js", "text/javascript; charset=utf-8"},
+	"/demo/halley.js":  {clientFile, "text/javascript; charset=utf-8"},
 	"/demo/resume.js":  {"page/resume.js", "text/javascript; charset=utf-8"},
 	"/demo/picture.js": {"page/picture.js", "text/javascript; charset=utf-8"},
 	"/demo/page.js":    {"page/page.js", "text/javascript; charset=utf-8"},
@@ -89,8 +93,15 @@ func writeError(ctx *fasthttp.RequestCtx, why string, status int) {
 	ctx.SetBodyString(why)
 }
 
+func readFile(name string) ([]byte, error) {
+	if name == clientFile {
+		return []byte(js.Script), nil
+	}
+	return files.ReadFile(name)
+}
+
 func serveFile(ctx *fasthttp.RequestCtx, name, kind string) {
-	body, err := files.ReadFile(name)
+	body, err := readFile(name)
 	if err != nil {
 		writeError(ctx, err.Error(), fasthttp.StatusInternalServerError)
 		return

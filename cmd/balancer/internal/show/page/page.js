@@ -9,14 +9,18 @@ const base = asked.get('cometd') ? new URL('/', new URL(url, location.href)) : n
 const me = Math.random().toString(36).slice(2, 10);
 const picture = new Picture($('picture'));
 const account = new Account();
-const resumer = new Resumer(({ subscription, reason }) => {
-  log(`messages of ${subscription} may be missing`, reason);
-  if (subscription === talk) present(true);
+const resumer = new Resumer([talk, numbers, here], {
+  message: take,
+  subscribed,
+  refused: (channel, reason) => log(`no messages of ${channel}: ${inWords(reason)}`),
+  logEnds: (position) => account.subscribed(position),
 });
 const chat = new Chat($('chat'));
-const said = new Said(async (line) => client && client.clientId ? client.publish(talk, { ...line, comet: holder()?.name }) : undefined);
+const said = new Said(async (line) => isConnected() && client.publish(talk, { ...line, comet: holder()?.name }));
 
 let client = null;
+let session = ''; // its clientId, also while only the connection is lost
+let resumed = false; // this session has begun with the positions of the last
 let durable; // whether the comet of this tab keeps the numbers; undefined: it has had none yet
 let chatKept = false; // the last session had a position in the chat
 let spoken = 0; // lines of this tab
@@ -48,8 +52,9 @@ function log(text, title = '') {
 
 const labelOf = (name) => state.comets.find((comet) => comet.name === name)?.label ?? '';
 // A clientId begins with the tag of the comet that made it.
-const cometOf = (session) => session ? state.comets.find((comet) => comet.tag && session.startsWith(comet.tag)) : undefined;
-const holder = () => cometOf(client && client.clientId);
+const cometOf = (id) => id ? state.comets.find((comet) => comet.tag && id.startsWith(comet.tag)) : undefined;
+const holder = () => cometOf(session);
+const isConnected = () => client?.state.status === 'connected';
 
 // tell says what this tab has lost.
 function tell() {
@@ -85,53 +90,51 @@ function showTab() {
 }
 
 function start() {
-  client = new Bayeux(url, $('transport').value, resumer, {
-    lost() { lost(searching()); },
-    state(text) {
-      if (text === 'connected') account.back(performance.now());
-      condition = text;
-      showTab();
-    },
-    async handshake() {
-      put($('handshakes'), String(++handshakes));
-      condition = 'connecting';
-      const resumes = state.resume !== false, hadChat = chatKept;
-      const replies = subscribe(client, resumes);
-      if (!holder()) await refresh();
-      const comet = holder();
-      log(`new session on ${comet ? comet.label : 'a comet'}`, 'handshake');
-      showTab();
-      await replies;
-      // Without a durable chat, the tabs say again what this one has missed, and what a dying comet has not passed on.
-      const incomplete = handshakes > 1 && !(resumes && hadChat && chatKept);
-      present(incomplete);
-      if (incomplete) said.again();
-    },
-    message: take,
+  client = Halley.connect({ url, transports: [$('transport').value], storage: resumer.storage, onGap });
+  resumer.follow(client);
+  client.onState(({ status, clientId, error }) => {
+    if (status === 'closed') return;
+    if (status === 'connected') account.back(performance.now());
+    else if (error) lost(searching());
+    condition = status === 'connecting' && error ? String(error.cause ?? inWords(error.reason)) : status;
+    if (clientId && clientId !== session) beginSession(clientId);
+    else if (error?.code) session = '';
+    showTab();
   });
 }
 
-// subscribe makes the subscriptions of a new session, and notes which of them are durable.
-async function subscribe(to, resumes) {
-  const session = to.clientId;
-  await resumer.prepare(resumes);
-  if (to.clientId !== session) return;
+async function beginSession(clientId) {
+  session = clientId;
+  resumed = state.resume !== false;
+  put($('handshakes'), String(++handshakes));
   account.subscribes();
-  await Promise.all([talk, numbers, here].map(async (channel) => {
-    const reply = await to.subscribe(channel);
-    if (!reply) return;
-    if (!reply.successful) log(`no messages of ${channel}: ${reasonOf(reply)}`);
-    if (channel === talk) chatKept = positionOf(reply, talk) > 0;
-    if (channel !== numbers) return;
-    durable = positionOf(reply, numbers) !== undefined;
-    account.subscribed(positionOf(reply, endOfLog) ?? 0);
-  }));
+  resumer.prepare(resumed);
+  if (!holder()) await refresh();
+  log(`new session on ${holder()?.label ?? 'a comet'}`, 'handshake');
+  showTab();
+}
+
+// subscribed notes which channels are durable, and tells the other tabs that this one hears them.
+async function subscribed(channel, start) {
+  if (channel === numbers) durable = start.durable;
+  if (channel !== talk) return;
+  // Without a durable chat, the tabs say again what this one has missed, and what a dying comet has not passed on.
+  const incomplete = handshakes > 1 && !(resumed && chatKept && start.position);
+  chatKept = !!start.position;
+  if (!holder()) await refresh();
+  present(incomplete);
+  if (incomplete) said.again();
+}
+
+function onGap({ subscription, reason }) {
+  log(`messages of ${subscription} may be missing`, reason);
+  if (subscription === talk) present(true);
 }
 
 function take(message) {
   const { channel, data } = message;
   if (channel === numbers) {
-    account.hear(data, holder(), performance.now(), positionOf(message, numbers));
+    account.hear(data, holder(), performance.now(), message.position);
     tell();
     if (Date.now() - presented > 2500) present(); // a tab in the background has slow clocks
   } else if (channel === here) {
@@ -153,10 +156,10 @@ const myName = () => $('who').value.trim() || 'somebody';
 // present tells the other tabs of this one, and whether it has been away.
 async function present(back = false) {
   const comet = holder();
-  if (!comet) return;
+  if (!comet || !isConnected()) return;
   presented = Date.now();
   try {
-    await client.publish(here, { tab: me, user: myName(), tag: comet.tag, ws: client.transport === 'websocket', back });
+    await client.publish(here, { tab: me, user: myName(), tag: comet.tag, ws: client.state.transport === 'websocket', back });
   } catch { /* the next time */ }
 }
 
@@ -167,7 +170,7 @@ function tint(name) {
 
 // knownOn counts the sessions on a comet of which the page knows whose they are.
 function knownOn(comet) {
-  const windows = [client?.clientId, ...[...tabs.values()].map((tab) => tab.tag)].filter((session) => cometOf(session) === comet);
+  const windows = [session, ...[...tabs.values()].map((tab) => tab.tag)].filter((id) => cometOf(id) === comet);
   return windows.length + state.clients.filter((c) => c.comet === comet.name).length + (state.speaker === comet.name ? 1 : 0);
 }
 
@@ -194,7 +197,7 @@ async function look() {
       comet.sessions = counts.get(comet.name).sessions;
     }
     if (state.fault.ago_ms) account.settle(begin - state.fault.ago_ms);
-    if (client && client.clientId && !holder()) account.gone(performance.now(), searching());
+    if (session && !holder()) account.gone(performance.now(), searching());
   } catch {
     // The comets may be there still. Nobody knows.
     state = { ...state, comets: state.comets.map((comet) => ({ ...comet, state: 'unknown', sessions: 0 })), clients: [], speaker: '' };
@@ -320,26 +323,19 @@ async function command(path, button) {
   return !why;
 }
 
-let turn = Promise.resolve(), turns = 0;
-
-// restart has the tab come anew. Of several times in a row the last one counts: the tab has one client.
+// restart has the tab come anew, with a client that continues where the last one was.
 function restart() {
-  const mine = ++turns;
+  client?.close();
+  session = '';
   condition = 'connecting';
+  lost(`This tab is leaving ${account.on?.label}.`);
   showTab();
-  turn = turn.then(async () => {
-    const old = client;
-    client = null;
-    lost(`This tab is leaving ${account.on?.label}.`);
-    if (old) await old.stop();
-    if (mine === turns) start();
-  });
-  return turn;
+  start();
 }
 
 $('move').onclick = async () => {
   const mine = holder();
-  if (await command(`demo/move?from=${encodeURIComponent(mine ? mine.name : '')}`, $('move'))) await restart();
+  if (await command(`demo/move?from=${encodeURIComponent(mine ? mine.name : '')}`, $('move'))) restart();
 };
 $('transport').onchange = restart;
 $('more').onclick = () => command('demo/clients?more=30', $('more'));
@@ -366,8 +362,11 @@ async function follow() {
 
 $('who').value = `guest-${Math.random().toString(36).slice(2, 6)}`;
 $('transport').value = asked.get('transport') === 'long-polling' ? 'long-polling' : 'websocket';
-refresh().then(start).then(follow);
+refresh().then(() => client ?? start()).then(follow);
 setInterval(() => present(), 2000);
 document.onvisibilitychange = () => { if (!document.hidden) refresh(); };
-onpagehide = () => { if (client) client.vanish(here, { tab: me, gone: true }); };
+onpagehide = () => {
+  client?.publish(here, { tab: me, gone: true }).catch(() => {});
+  client?.close();
+};
 onpageshow = (event) => { if (event.persisted) restart(); };

@@ -1,61 +1,60 @@
 // @ts-check
-// Continues durable channels from one session of the tab to the next. The rules are in halley.js, which the comets serve.
+// The subscriptions of the tab. Its client continues them by itself; this is for the switch that turns that off.
 'use strict';
 
-/** @typedef {{channel: string, subscription?: string | string[], ext?: Record<string, any>}} Message */
-/** @typedef {(message: Message, next: (message: Message | null) => void) => void} Stage */
-/** @typedef {{incoming: Stage, outgoing: Stage}} Extension */
+/** @typedef {import('../../../../../comet/js/halley.js').Client} Client */
+/** @typedef {import('../../../../../comet/js/halley.js').Message} Message */
+/** @typedef {{durable: boolean, position?: number}} Start */
+/**
+ * @typedef {object} Listener
+ * @property {(message: Message) => void} message
+ * @property {(channel: string, start: Start) => void} subscribed
+ * @property {(channel: string, reason: string) => void} refused
+ * @property {(position: number) => void} logEnds Where the log ended at the subscribes; 0: nothing is caught up on.
+ */
 
 // Nobody publishes here, so a subscription without a position begins at the end of the log.
 const endOfLog = '/demo/now';
 
-/**
- * positionOf is the position that a message or reply has for a subscription; undefined: that is not durable.
- * @param {Message} message @param {string} channel @returns {number | undefined}
- */
-const positionOf = (message, channel) => message.ext?.['halley.resume']?.[channel]?.position;
-
 class Resumer {
-  /** @param {(gap: {subscription: string, reason: string}) => void} onGap */
-  constructor(onGap) {
-    this.onGap = onGap;
-    /** @type {Extension | undefined} */
-    this.extension = undefined;
+  /** @param {string[]} channels @param {Listener} on */
+  constructor(channels, on) {
+    this.channels = channels;
+    this.on = on;
+    /** @type {Client | undefined} */
+    this.client = undefined;
+    /** @type {(() => void)[]} */
+    this.stops = [];
+    this.stopEnd = () => {};
+    /** Hands the positions from one client of the tab to the next. */
+    this.storage = { saved: '[]', getItem() { return this.saved; }, setItem(_ = '', text = '') { this.saved = text; } };
+  }
+
+  /** @param {Client} client takes the place of one that was closed */
+  follow(client) {
+    Object.assign(this, { client, stops: [], stopEnd: () => {} });
   }
 
   /**
-   * prepare comes before the subscribes of a session. Other servers and earlier comets have no halley.js: then
-   * messages pass unchanged.
+   * prepare comes at the start of each session, before the client has subscribed again.
    * @param {boolean} keep the positions of the last session
    */
-  async prepare(keep) {
-    const page = /** @type {any} */ (globalThis);
-    if (!keep) this.extension = undefined;
-    if (!page.Halley) {
-      const script = Object.assign(document.createElement('script'), { src: 'cometd/halley.js' });
-      await new Promise((resolve) => {
-        script.onload = script.onerror = resolve;
-        setTimeout(resolve, 10_000);
-        document.head.append(script);
-      });
-      script.remove();
+  prepare(keep) {
+    const { client, on } = this;
+    if (!client) return;
+    if (!keep) for (const stop of this.stops.splice(0)) stop();
+    if (this.stops.length === 0) {
+      this.stops = this.channels.map((channel) => client.subscribe(channel, on.message, {
+        last: keep ? undefined : 0,
+        onSubscribed: (start) => on.subscribed(channel, start),
+        onError: ({ reason }) => on.refused(channel, reason),
+      }));
     }
-    // To halley.js, this looks like a new client of Faye.
-    const client = { addExtension: (/** @type {Extension} */ extension) => { this.extension = extension; } };
-    if (!this.extension) page.Halley?.resume(client, { onGap: this.onGap });
-  }
-
-  /** @param {Message} message gets the positions */
-  outgoing(message) {
-    this.extension?.outgoing(message, () => {});
-    // What lies before the end of the log is caught up on. The extension must not see this channel, or it would resume it.
-    if (message.subscription === '/demo/count' && this.extension) message.subscription = [message.subscription, endOfLog];
-  }
-
-  /** incoming tells whether a message is new. @param {Message} message */
-  incoming(message) {
-    let fresh = true;
-    this.extension?.incoming(message, (passed) => { fresh = passed !== null; });
-    return fresh;
+    this.stopEnd();
+    this.stopEnd = client.subscribe(endOfLog, () => {}, {
+      last: 0,
+      onSubscribed: ({ position = 0 }) => on.logEnds(keep ? position : 0),
+      onError: () => on.logEnds(0),
+    });
   }
 }

@@ -2,7 +2,7 @@
 'use strict';
 
 class Said {
-  // publish sends a line, and gives the server's reply; undefined: there is no session.
+  // publish sends a line, and gives the promise of that; false: there is no connection.
   constructor(publish) {
     this.publish = publish;
     this.own = []; // {line, at}: those of this tab that may have to be said again
@@ -16,11 +16,10 @@ class Said {
     let why = '';
     do {
       try {
-        const reply = await this.publish(line);
-        if (reply && reply.successful) return '';
-        why = !reply || ['session unknown', 'no comet'].includes(reasonOf(reply)) ? 'this tab has no comet' : reasonOf(reply);
-      } catch {
-        why = 'the connection was lost';
+        if (await this.publish(line) !== false) return '';
+        why = 'this tab has no comet';
+      } catch ({ code, reason }) {
+        why = ['session_unknown', 'no_comet'].includes(reason) ? 'this tab has no comet' : code ? inWords(reason) : 'the connection was lost';
       }
       await new Promise((resolve) => setTimeout(resolve, 250));
     } while (Date.now() - at < 10_000);

@@ -43,6 +43,8 @@ function ofKind(kind, away) {
   return { missed, caught: caughtUp(kind.caught), text: `${who} had to move. ${took}` };
 }
 
+const inWords = (reason) => reason.replaceAll('_', ' ');
+
 // What the client of a tab says, and what that means.
 const meanings = {
   connecting: 'connecting',
