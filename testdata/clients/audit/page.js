@@ -1,8 +1,8 @@
 // @ts-check
 'use strict';
 
-// The applications of e2e/audit, in Node or in a tab. Each has an unmodified client, halley.js with a storage, and a
-// callback for each subscription. They handle no failure: that is the job of halley.js.
+// The applications of e2e/audit, in Node or in a tab. Each has an unmodified client with resume, or that of connect, a
+// storage, and a callback for each subscription. Failures are the job of halley.js.
 //
 // The command "open" starts them; "subscribe", "remount" and "publish" name one. A report has what has happened since the
 // last one, and all storages. A page that is killed starts again from its last report, so no kill falls between a
@@ -14,8 +14,7 @@
  * @typedef {{life: number, apps: Spec[], subscriptions: Record<string, Subscription[]>,
  *     saved: Record<string, Record<string, string>> | null, maxNetworkDelay: number, trace: boolean}} Open
  * @typedef {object} Driver What an application needs of a library.
- * @property {object} client
- * @property {() => void} connect
+ * @property {(halley: any, options: object) => void} connect
  * @property {(name: string, hear: (channel: string, id: string) => void) => () => void} subscribe Returns its undoing.
  * @property {(work: () => void) => void} batch
  * @property {(channel: string, id: string, confirmed: () => void) => void} publish
@@ -51,8 +50,10 @@ function driveCometD(library, app) {
     client.addListener('/meta/handshake', (/** @type {any} */ reply) => reply.successful && app.begin());
     client.addListener('/meta/connect', (/** @type {any} */ reply) => app.setConnected(!!reply.successful));
     return {
-        client,
-        connect: () => client.handshake(),
+        connect(halley, options) {
+            halley.resume(client, options);
+            client.handshake();
+        },
         batch: (work) => client.batch(work),
         subscribe(name, hear) {
             const handle = client.subscribe(name, (/** @type {any} */ m) => hear(m.channel, m.data), app.givePosition(name));
@@ -86,8 +87,8 @@ function driveFaye(library, app) {
     client.on('transport:up', () => app.setConnected(true));
     client.on('transport:down', () => app.setConnected(false));
     return {
-        client,
-        connect() {
+        connect(halley, options) {
+            halley.resume(client, options);
             client.connect();
             app.begin(); // in later sessions, Faye subscribes by itself
         },
@@ -95,6 +96,36 @@ function driveFaye(library, app) {
         subscribe(name, hear) {
             const handle = client.subscribe(name).withChannel(hear);
             return () => handle.cancel();
+        },
+        publish: (channel, id, confirmed) => client.publish(channel, id).then(confirmed, () => {}),
+    };
+}
+
+/** @param {any} WebSocket In Node, that of the package ws. @param {Application} app @returns {Driver} */
+function driveHalley(WebSocket, app) {
+    /** @type {import('../../../comet/js/halley.js').Client} */
+    let client;
+    let session = '';
+    return {
+        connect(halley, options) {
+            client = halley.connect({...options, url: app.spec.url, transports: [app.spec.transport], WebSocket});
+            client.onState(({status, clientId = session}) => {
+                if (clientId !== session) {
+                    session = clientId;
+                    app.tell({event: 'session'});
+                }
+                app.setConnected(status === 'connected');
+            });
+            app.begin();
+        },
+        batch: (work) => work(),
+        subscribe(name, hear) {
+            app.postponed.add(name); // here, only a refusal that may pass is a gap; any other is an error
+            return client.subscribe(name, ({channel, data}) => hear(channel, data), {
+                after: app.givePosition(name).ext?.[EXT][name].position,
+                onSubscribed: ({position}) => position && app.tell({event: 'subscribed', subscription: name}),
+                onError: ({message}) => app.hear(name, {event: 'gap', text: message}),
+            });
         },
         publish: (channel, id, confirmed) => client.publish(channel, id).then(confirmed, () => {}),
     };
@@ -114,19 +145,18 @@ class Application {
         this.postponed = new Set();
         this.active = false;
         this.connected = false;
-        this.driver = (spec.library === 'faye' ? driveFaye : driveCometD)(library, this);
+        this.driver = ({faye: driveFaye, halley: driveHalley}[spec.library] ?? driveCometD)(library, this);
     }
 
     /** @param {any} halley */
     start(halley) {
-        halley.resume(this.driver.client, {
+        this.driver.connect(halley, {
             storage: {
                 getItem: (/** @type {string} */ key) => this.saved[key] ?? null,
                 setItem: (/** @type {string} */ key, /** @type {string} */ value) => Object.assign(this.saved, {[key]: value}),
             },
             onGap: (/** @type {any} */ gap) => this.hearGap(gap),
         });
-        this.driver.connect();
     }
 
     /** @param {string} subscription @param {object} event */
