@@ -74,12 +74,7 @@ type site struct {
 
 func newSite(t *testing.T, cometFlags, balancerFlags []string) *site {
 	s := &site{Cloud: cloud.New(t), t: t}
-	store := testenv.Addr(t)
-	proc.Start(t, proc.Spec{
-		Name: "store", Path: proc.Program(t, "comet"), Env: s.Env(),
-		Args: []string{"store", "--listen", store, "--store-dir", t.TempDir()},
-	})
-	s.flags = append([]string{"--durable-channels", durableChannels, "--store", "nats://" + store}, cometFlags...)
+	s.flags = append([]string{"--durable-channels", durableChannels, "--store", startStore(t, s.Cloud)}, cometFlags...)
 	for range 4 {
 		addr := testenv.Addr(t)
 		s.unused, s.listed = append(s.unused, addr), append(s.listed, "http://"+addr)
@@ -91,6 +86,16 @@ func newSite(t *testing.T, cometFlags, balancerFlags []string) *site {
 	s.front = s.StaticBalancer("balancer", s.listed, slices.Concat(balancerFlags, []string{"--drain-time", "8s"})...)
 	s.front.Covers(s.comet)
 	return s
+}
+
+// startStore returns the URL of a new store.
+func startStore(t *testing.T, c *cloud.Cloud) string {
+	store := testenv.Addr(t)
+	proc.Start(t, proc.Spec{
+		Name: "store", Path: proc.Program(t, "comet"), Env: c.Env(),
+		Args: []string{"store", "--listen", store, "--store-dir", t.TempDir()},
+	})
+	return "nats://" + store
 }
 
 // nextComet starts a comet, and returns the one before it when the balancer uses the new one.
