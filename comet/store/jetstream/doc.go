@@ -21,6 +21,9 @@
 //	user       the header Halley-User, likewise; releases up to 0.3.0 ignore it
 //	key        the header Nats-Msg-Id: the first 18 bytes of the key's SHA-256, in base64url
 //
+// On NATS 2.15 or later, the stream allows atomic batches. Records that were written in one also have NATS's headers
+// Nats-Batch-Id, Nats-Batch-Sequence and Nats-Batch-Commit, which readers ignore.
+//
 // The stream republishes each message under halley.NAME.live. Its metadata are
 //
 //	halley.layout     the version; a stream with another one is neither read nor written
@@ -49,5 +52,6 @@
 //
 // # Goroutines and locks
 //
-// Run owns those of the NATS client. All other methods work on their caller's goroutine. The one lock is a leaf.
+// Run owns those of the NATS client. A batch has one until it is answered, for a few seconds at most. All else works on
+// the caller's goroutine. Locks are leaves.
 package jetstream
