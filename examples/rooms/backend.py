@@ -12,7 +12,7 @@ from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
-from urllib.parse import parse_qs, urlsplit
+from urllib.parse import parse_qs, quote, urlsplit
 from urllib.request import ProxyHandler, Request, build_opener
 
 ORIGIN = os.environ["ROOMS_ORIGIN"]  # of this server
@@ -20,26 +20,18 @@ BALANCER = os.environ["ROOMS_BALANCER"]
 API_TOKEN = os.environ["HALLEY_API_TOKEN"]
 SECRET = base64.b64decode(os.environ["HALLEY_BACKEND_SECRET"].removeprefix("whsec_"))
 
-NAME = "[a-z0-9]{1,20}"
 MAX_BODY = 128 * 1024
 MAX_AGE = 300  # seconds for which a comet's signature is good
 
 # These two stand for your database.
-ROOMS: dict[str, set[str] | None] = {"/rooms/lobby": None, "/rooms/garden": None, "/rooms/staff": {"ann", "bob"}}
+TEAMS = {"/teams/staff": {"ann", "bob"}}
 logins: dict[str, str] = {}  # the user of each cookie
 
 Answer = tuple[int, dict[str, Any]]
 
 
-def may_enter(user: str, room: str) -> bool:
-    members = ROOMS.get(room, set())
-    return members is None or user in members
-
-
-def call_api(method: str, path: str, body: object = None, key: str = "") -> None:
-    headers = {"Authorization": f"Bearer {API_TOKEN}"} | ({"Idempotency-Key": key} if key else {})
-    data = None if body is None else json.dumps(body).encode()
-    request = Request(f"{BALANCER}/halley/v1/{path}", data, headers, method=method)
+def delete_by_api(path: str) -> None:
+    request = Request(f"{BALANCER}/halley/v1/{path}", headers={"Authorization": f"Bearer {API_TOKEN}"}, method="DELETE")
     build_opener(ProxyHandler({})).open(request, timeout=10).close()
 
 
@@ -48,24 +40,15 @@ def answer_comet(kind: str, data: dict[str, Any]) -> Answer:
         case "handshake", {"cookie": cookie}:
             user = logins.get(cookie)
             return (200, {"user": user, "expires_in": 600}) if user else (401, {})
-        case "subscribe", {"user": user, "channel": room}:
-            return 200, {"allow": may_enter(user, room)}
-        case "call", {"user": user, "channel": "/service/say", "data": {"room": str(room), "text": str(text), "id": str(key)}}:
-            return 200, say(user, room, text, key)
+        case "subscribe" | "publish", {"user": user, "channel": team}:
+            return 200, {"allow": user in TEAMS.get(team, ())}
+        case "call", {"user": user, "channel": "/service/remove", "data": {"team": str(team), "member": str(member)}}:
+            if user not in TEAMS.get(team, ()):
+                return 200, {"error": "members only"}
+            TEAMS[team].discard(member)  # first, so that the member cannot subscribe again
+            delete_by_api(f"users/{quote(member, safe='')}/subscriptions?channel={team}")
+            return 200, {"data": None}
     return 400, {"error": "invalid message"}
-
-
-def say(user: str, room: str, text: str, key: str) -> dict[str, Any]:
-    """Publishes to a room, and to the inbox of each @name. With the same key, the page may safely call again."""
-    if not may_enter(user, room):
-        return {"error": "members only"}
-    if not 0 < len(text) <= 500 or not re.fullmatch("[a-z0-9-]{1,64}", key):
-        return {"error": "invalid message"}
-    mentioned = sorted({name for name in re.findall(rf"@({NAME})\b", text) if may_enter(name, room)})[:10]
-    channels = [room, *(f"/inbox/{name}" for name in mentioned)]
-    message = {"user": user, "room": room, "text": text}
-    call_api("POST", "publish", [{"channel": channel, "data": message} for channel in channels], f"{user}.{key}")
-    return {"data": {"notified": mentioned}}
 
 
 class Handler(SimpleHTTPRequestHandler):
@@ -115,7 +98,7 @@ class Handler(SimpleHTTPRequestHandler):
         return any(hmac.compare_digest(expected, signature) for signature in signatures.encode().split())
 
     def login(self, user: str) -> None:
-        if not re.fullmatch(NAME, user):  # check the password here
+        if not re.fullmatch("[a-z0-9]{1,20}", user):  # check the password here
             self.reply(400, {"error": "a name has 1 to 20 letters or digits"})
             return
         cookie = secrets.token_urlsafe()
@@ -126,7 +109,7 @@ class Handler(SimpleHTTPRequestHandler):
         if user := logins.pop(self.cookie(), None):
             # The user's tabs handshake again, and those with this cookie are refused. If this fails, expires_in ends them.
             try:
-                call_api("DELETE", f"users/{user}?reconnect=true")
+                delete_by_api(f"users/{user}?reconnect=true")
             except OSError as error:
                 self.log_error("the API has failed: %s", error)
         self.go_home("login=; Max-Age=0")

@@ -1,16 +1,14 @@
-# No client may publish to a room: the backend does, so that nobody can speak under another's name.
 rules:
-  - channel: /rooms/lobby
-    allow: [subscribe]
+  - channel: /rooms/*
+    allow: [subscribe, publish]
     who: authenticated
-  - channel: /rooms/garden
-    allow: [subscribe]
+    sender: true  # the comet adds who has published
+    limit: {messages: 10, bytes: 20000, per: 20s}
+  - channel: /teams/*
+    ask: [subscribe, publish]  # only the backend knows the members
     who: authenticated
-  - channel: /rooms/staff  # only the backend knows its members
-    ask: [subscribe]
-    who: authenticated
-  - channel: /inbox/{sub}
-    allow: [subscribe]
-  - channel: /service/say
+    sender: true
+    limit: {messages: 10, bytes: 20000, per: 20s}
+  - channel: /service/remove
     allow: [publish]
     who: authenticated

@@ -59,8 +59,8 @@ def run(port: int, store_port: int, programs: Path | None, cleanup: ExitStack) -
         wait_for(name, process, file.exists)
         return process, dict(line.split("=", 1) for line in file.read_text().split())
 
-    if not (HERE / "public/node_modules/cometd").exists():
-        subprocess.run(["npm", "ci", "--no-audit", "--no-fund", "--loglevel=error"], cwd=HERE / "public", check=True)
+    # With a copy of its own, the page also loads while no comet answers.
+    shutil.copy(HERE.parents[1] / "comet/js/halley.js", HERE / "public")
     if not programs:
         print("Building Halley. The first time, this takes a few minutes.", flush=True)
         programs = data
@@ -74,13 +74,13 @@ def run(port: int, store_port: int, programs: Path | None, cleanup: ExitStack) -
     start_backend = partial(start, [sys.executable, "backend.py"], KEYS | {"ROOMS_ORIGIN": origin, "ROOMS_BALANCER": url})
     backend = start_backend()
     cloud += ["--join", front["gossip"], "--store", f"nats://{store}", "--backend-url", f"{origin}/halley"]
-    comets = [serve(name, [programs / "comet", "--config", "comet.yaml", "--name", name, *cloud], KEYS) for name in "abc"]
+    comets = {name: serve(name, [programs / "comet", "--config", "comet.yaml", "--name", name, *cloud], KEYS) for name in "abc"}
     wait_for("the backend", backend, lambda: answers(f"{origin}/session"))
     wait_for("the cloud", balancer, lambda: answers(f"{url}/halley/v1/history?channel=/rooms/lobby"))
 
     print(f"Open {origin}, and for a second user a private window. Then try:\n")
-    for comet, addresses in comets:
-        print(f"    kill -9 {comet.pid}  # the comet at {addresses['listen']}")
+    for name, (comet, addresses) in comets.items():
+        print(f"    kill -9 {comet.pid}  # comet {name} at {addresses['listen']}")
     print(f"    kill -STOP {backend.pid}  # the backend hangs, until kill -CONT {backend.pid}")
     print("\nCtrl-C ends everything.", flush=True)
     while True:
@@ -97,9 +97,8 @@ def main() -> None:
     parser.add_argument("--store-port", type=int, default=4222, help="the port of the store (default: 4222)")
     parser.add_argument("--bin", type=lambda text: Path(text).resolve(), help="a folder with balancer and comet (default: build)")
     options = parser.parse_args()
-    for tool in ["npm"] if options.bin else ["npm", "go"]:
-        if not shutil.which(tool):
-            sys.exit(f"{tool} is not installed")
+    if not options.bin and not shutil.which("go"):
+        sys.exit("go is not installed")
     for flag, port in ("--port", options.port), ("--store-port", options.store_port):
         if not 0 < port < 65536:
             parser.error(f"{flag} must be from 1 to 65535")

@@ -41,14 +41,14 @@ export class User {
             if (polls) global.WebSocket = undefined;
             addEventListener('DOMContentLoaded', () => {
                 const list = document.getElementById('users');
-                const note = () => global.noteList([...(list?.children ?? [])].map((item) => item.textContent));
+                const note = () => global.noteList([...(list?.querySelectorAll('span') ?? [])].map((item) => item.textContent));
                 if (list) new MutationObserver(note).observe(list, {childList: true});
             });
         }, transport === 'long-polling');
         await page.goto(origin);
         await page.fill('#name', name);
         await page.click('#login button');
-        await user.shows('#status', ['Connected']);
+        await user.comet();
         return user;
     }
 
@@ -57,6 +57,14 @@ export class User {
         return until(async () => {
             const got = await this.page.locator(selector).allTextContents();
             assert.deepEqual(got, want, `${this.name} sees ${JSON.stringify(got)} in ${selector}, not ${JSON.stringify(want)}`);
+        });
+    }
+
+    /** Waits until the page is connected, and returns the name of the comet that it shows. */
+    comet() {
+        return until(async () => {
+            const status = await this.page.textContent('#status');
+            return status?.match(/^Comet (\w+),/)?.[1] ?? assert.fail(`${this.name} sees the status ${status}`);
         });
     }
 

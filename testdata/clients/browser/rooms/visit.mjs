@@ -41,31 +41,68 @@ const users = await Promise.all(
 );
 const [ann, bob, cat] = users;
 /** All that is said in the lobby, in order. */
-const lobby = ['Hello @bob <img src=x onerror="alert(1)"> & <b>all</b>'];
+const lobby = ['Hello <img src=x onerror="alert(1)"> & <b>all</b>'];
 
-await allShow(users, '#users li', names(users));
+await allShow(users, '#users span', names(users));
 await ann.say(lobby[0]);
 await allShow(users, '#messages span', lobby);
 await allShow(users, '#messages b', ['ann']);
-await bob.shows('#inbox span', lobby);
-await ann.shows('#note', ['Notified bob.']);
-await passed('a message and a notification', bob);
+await passed('a message with its sender', bob);
 
-// In second tabs: a member and somebody else try the room of the staff.
-const [member, stranger] = await Promise.all([ann, cat].map(async (u) => new User(u.name, await u.page.context().newPage())));
-await Promise.all([member, stranger].map((tab) => tab.page.goto(`${origin}/?room=staff`)));
-await member.shows('#status', ['Connected']);
-await stranger.shows('#status', ['Members only']);
-await member.say('Not for @cat, but for @bob');
-await member.shows('#messages span', ['Not for @cat, but for @bob']);
-await member.shows('#users li', ['ann']);
-await bob.shows('#inbox span', [lobby[0], 'Not for @cat, but for @bob']);
+// The garden has a past, of which only the end is shown at first.
+const garden = Array.from({length: 45}, (_, i) => `Seed ${i + 1}`);
+await api(
+    'POST',
+    'publish',
+    garden.map((data) => ({channel: '/rooms/garden', data})),
+);
+const [member, other, stranger] = await Promise.all(
+    [ann, bob, cat].map(async (user) => {
+        const tab = new User(user.name, await user.page.context().newPage());
+        tab.page.on('pageerror', (error) => user.errors.push(String(error)));
+        await tab.page.goto(`${origin}/#/rooms/garden`);
+        await tab.shows('#messages span', garden.slice(-20));
+        tab.page.on('load', () => user.errors.push('the page was loaded again'));
+        return tab;
+    }),
+);
+for (const shown of [40, 45]) {
+    await member.page.click('#earlier');
+    await member.shows('#messages span', garden.slice(-shown));
+}
+await member.shows('#earlier:visible', []);
+await passed('scrolled back to the start', member);
+
+await until(async () => {
+    await stranger.say('More!');
+    assert.match((await stranger.page.textContent('#note')) ?? '', /^Not so fast/);
+});
+await passed('too many messages', stranger);
+
+// Two members and somebody else go on to the room of the staff.
+const tabs = [member, other, stranger];
+await Promise.all(tabs.map((tab) => tab.page.click('nav a[href$=staff]')));
+await stranger.shows('#note', ['Members only.']);
+await allShow([member, other], '#users span', ['ann', 'bob']);
 await stranger.page.evaluate(() => document.getElementById('say')?.removeAttribute('hidden'));
 await stranger.say('Let me in');
-await until(async () => assert.match((await stranger.page.textContent('#note')) ?? '', /^Not sent.*members only/));
-await stranger.shows('#messages li, #users li, #inbox li', []);
-await passed('members only', stranger);
-await Promise.all([member, stranger].map((tab) => tab.page.close()));
+await stranger.shows('#note', ['That may not have worked: denied_by_not_granting']);
+await member.say('Not for cat');
+await allShow([member, other], '#messages span', ['Not for cat']);
+await stranger.shows('#messages li, #users li', []);
+await passed('members only', member);
+
+await member.page.click('#users button');
+await other.shows('#note', ['You have been removed from this room.']);
+await member.say('Nor for bob');
+await member.shows('#messages span', ['Not for cat', 'Nor for bob']);
+await other.shows('#messages span', ['Not for cat']);
+await passed('a member is removed', other);
+await other.page.click('nav a[href$=lobby]');
+await other.shows('#messages span', lobby);
+await other.page.click('nav a[href$=staff]');
+await other.shows('#note', ['Members only.']);
+await Promise.all(tabs.map((tab) => tab.page.close()));
 
 // Five users on three comets: some comet has two. One of them will sleep, so that the others see when the grace time of the
 // dead comet is over.
@@ -77,6 +114,7 @@ const homes = await Promise.all(
                 inLobby.map((s) => s.transport),
                 [i % 2 ? 'long-polling' : 'websocket'],
             );
+            assert.ok(printed.includes(`comet ${await user.comet()} at ${new URL(inLobby[0].comet).host}\n`));
             return inLobby[0].comet;
         }),
     ),
@@ -86,7 +124,7 @@ const sleeper = users[homes.lastIndexOf(victim)];
 const awake = users.filter((user) => user !== sleeper);
 const guest = await User.logIn(browser, origin, 'fay', 'websocket');
 await guest.shows('#messages span', lobby); // from before she came
-await allShow(users, '#users li', names([...users, guest]));
+await allShow(users, '#users span', names([...users, guest]));
 for (const user of users) user.lists = [];
 
 const wake = await sleeper.sleep();
@@ -103,7 +141,7 @@ await allShow([...awake, guest], '#messages span', lobby);
 await guest.page.close({runBeforeUnload: true});
 await passed('a comet is killed', mover);
 
-await allShow(awake, '#users li', names(awake));
+await allShow(awake, '#users span', names(awake));
 for (const user of awake) {
     const short = user.lists.find((list) => !names(awake).every((name) => list.includes(name)));
     assert.equal(short, undefined, `${user.name} has seen somebody leave who was there: ${short}`);
@@ -111,30 +149,27 @@ for (const user of awake) {
 }
 await passed('only the sleeper and the closed tab have left', mover);
 await wake();
-await allShow(users, '#users li', names(users));
+await allShow(users, '#users span', names(users));
 await allShow(users, '#messages span', lobby);
 await passed('the sleeper has caught up', sleeper);
 
-// While the backend hangs, two users lose their sessions. The others go on receiving.
+// While the backend hangs, two users lose their sessions. The others go on talking.
 const backend = Number(find('kill -STOP (\\d+)'));
 process.kill(backend, 'SIGSTOP');
-await cat.say('Said while the backend hangs');
 await Promise.all([ann, bob].map((user) => api('DELETE', `users/${user.name}?reconnect=true`)));
-await allShow([ann, bob], '#status', ['Waiting for the server…']);
-await api('POST', 'publish', {channel: '/rooms/lobby', data: {user: 'operator', text: 'Back soon'}});
-await cat.shows('#messages span', [...lobby, 'Back soon']);
-await cat.shows('#note', ['Still sending: Said while the backend hangs']);
+await allShow([ann, bob], '#status', ['Connecting…']);
+await ann.say('Said without a connection');
+await cat.say('Said while the backend hangs');
+await cat.shows('#messages span', [...lobby, 'Said while the backend hangs']);
 await allShow([ann, bob], '#messages span', lobby);
 await passed('the backend hangs', ann);
 process.kill(backend, 'SIGCONT');
-await allShow(users, '#status', ['Connected']);
-await cat.shows('#note', ['']);
+lobby.push('Said while the backend hangs', 'Said without a connection');
+await bob.shows('#messages span', lobby);
 await bob.say('All there?'); // whatever came twice would stand before this
-lobby.push('Back soon', 'Said while the backend hangs', 'All there?');
+lobby.push('All there?');
 await allShow(users, '#messages span', lobby);
-await allShow(users, '#users li', names(users));
-await allShow([ann, ...users.slice(2)], '#inbox li', []);
-await bob.shows('#inbox b', ['ann in /rooms/lobby', 'ann in /rooms/staff']);
+await allShow(users, '#users span', names(users));
 await passed('all are back', bob);
 
 await checkOrigins(ann.page.context(), origin, cometd, async () => (await sessionsOf(ann)).map((session) => session.id));
