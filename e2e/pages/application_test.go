@@ -10,9 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/halleycomet/halley/e2e/internal/peer"
@@ -20,86 +18,92 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// The reader of docs/application.md gets a private message, and misses nothing of the inbox while the comet is replaced
-// by a cloud, a comet is killed, and tokens expire.
+// The reader of docs/application.md gets a room and private messages, and misses nothing while the comet is replaced by a
+// cloud, a comet is killed, and tokens expire. So does the page of docs/other-clients.md, which is opened during an outage.
 func TestApplication(t *testing.T) {
 	t.Parallel()
 	a := newApplication(t)
+	a.do("## Connect and subscribe")
 	single := a.do("## Start a comet")[0]
 	a.serves("127.0.0.1:8080/cometd/halley.js")
-	backend := a.do("## Make tokens")[0]
+	backend := a.do("## Send a token")[0]
 	a.serves("127.0.0.1:8000/token")
-	presence := a.blocks("## Show who is there")
-	a.changes = append(a.changes, "if (reply.successful) {\n", "if (reply.successful) {\n"+presence[0])
-	a.do("## Connect and subscribe")
-	peer.ReadPage(t, a.here("http://127.0.0.1:8000"), a.add)
-	a.shows("subscribed", 1)
+	ours := browse(t, a.here("http://127.0.0.1:8000"))
+	ours.shows("here: ann", 1)
+	ours.enter("hello")
+	ours.shows("ann: hello", 1)
 	a.do("## Publish")
-	a.shows("notice: hello from curl", 1)
-	a.shows("inbox: hello from Python", 1)
-	a.shows("inbox: hello from Node", 1)
-	proc.Until(t, proc.Patience, "the page shows that Ann is present", func() error {
-		// The first list may be older than her subscribe.
-		if a.count(`presence: {"users":["ann"],"count":1}`)+a.count(`presence: {"joined":["ann"],"left":[],"count":1}`) == 0 {
-			return errors.New("not yet")
-		}
-		return nil
-	})
-	if found := a.succeeds(strings.TrimSpace(presence[1])); !strings.Contains(found, `"users":["ann"]`) {
+	ours.shows("notice: hello from curl", 1)
+	ours.shows("inbox: hello from Python", 1)
+	ours.shows("inbox: hello from Node", 1)
+	if found := a.succeeds(strings.TrimSpace(a.blocks("## Show who is there")[0])); !strings.Contains(found, `"users":["ann"]`) {
 		t.Errorf("the API does not show Ann as present:\n%s", found)
 	}
 	if found := a.lookUp(); !strings.Contains(found, "/inbox/ann") {
 		t.Errorf("comet user does not show the subscription:\n%s", found)
 	}
+	ours.enter("reload")
+	ours.shows("ann: hello", 2)
+	ours.enter("second", "third")
+	ours.shows("ann: second", 1)
+	ours.shows("publish_limit", 1)
 
 	single.Stop(proc.Patience)
+	theirs := a.openWithCometD()
+	theirs.shows("failed", 2)
 	cloud := a.do("## Survive the loss")
-	a.shows("subscribed", 2)
+	theirs.shows("subscribed", 1)
 	proc.Until(t, proc.Patience, "both comets have the store", func() error {
 		if !strings.Contains(cloud[1].Log(), "store reached") || !strings.Contains(cloud[2].Log(), "store reached") {
 			return errors.New("not yet")
 		}
 		return nil
 	})
+	a.succeeds("python3 publish.py")
+	ours.shows("inbox: hello from Python", 2)
+	theirs.shows("inbox: hello from Python", 1)
 
-	// From now on, tokens last 3 s.
+	// From now on, tokens last 3 s. The second kill takes whoever the first has spared.
 	backend.Kill()
 	a.changes = append(a.changes, "+ 600", "+ 3")
-	backend = a.do("## Make tokens")[0]
+	backend = a.do("## Send a token")[0]
 	a.serves("127.0.0.1:8000/token")
-	a.shows("renewed", a.count("renewed")+2) // one may still come from the old backend
-	if strings.Contains(a.lookUp(), a.here("127.0.0.1:8082")) {
-		cloud[2].Kill()
-	} else {
-		cloud[1].Kill()
-	}
-	a.shows("subscribed", 3)
-	a.succeeds("python3 publish.py")
-	a.shows("inbox: hello from Python", 2)
-	a.shows("subscribed", a.count("subscribed")+1) // the token has expired
+	theirs.shows("renewed", theirs.count("renewed")+2) // one may still come from the old backend
+	subscribed := theirs.count("subscribed")
+	cloud[1].Kill()
+	a.run(strings.TrimSuffix(strings.Split(a.blocks("## Survive the loss")[0], "\n")[1], " &")+" --join 127.0.0.1:7948", a.env...)
+	a.serves("127.0.0.1:8081/cometd/halley.js")
+	cloud[2].Kill()
+	theirs.shows("subscribed", subscribed+2) // a token has expired
 
-	// Without the backend, the page is left with an expired token, and has no session when this is published.
-	refused := a.count("refused")
+	// Without the backend, the pages are left with expired tokens, and have no session when this is published.
+	refused := theirs.count("refused")
 	backend.Kill()
-	a.shows("refused", refused+1)
-	a.succeeds("node publish.mjs")
-	a.do("## Make tokens")
-	a.shows("inbox: hello from Node", 2)
-
-	for item, want := range map[string]int{"notice:": 1, "inbox:": 4, "gap:": 0} {
-		if got := a.count(item); got != want {
-			t.Errorf("the page shows %q %d times, want %d", item, got, want)
+	theirs.shows("refused", refused+1)
+	proc.Until(t, proc.Patience, "Ann has no session", func() error {
+		if found := a.run(strings.TrimSpace(a.blocks("## When a user gets no")[0]), a.env...); found.Wait(proc.Patience) == 0 &&
+			strings.Contains(found.Log(), "/inbox/ann") {
+			return errors.New(found.Log())
 		}
-	}
+		return nil
+	})
+	a.succeeds("node publish.mjs")
+	a.changes = a.changes[:len(a.changes)-2]
+	a.do("## Send a token")
+	ours.shows("inbox: hello from Node", 2)
+	theirs.shows("inbox: hello from Node", 1)
+
+	a.do("## Build a room")
+	ours.shows("removed", 1)
+	ours.hasShown(map[string]int{"notice:": 1, "inbox:": 4, "ann: ": 3, "are lost": 0, "uncaught": 0})
+	theirs.hasShown(map[string]int{"inbox:": 2, "are lost": 0, "uncaught": 0})
 }
 
 // application is what the reader has built.
 type application struct {
 	*page
-	changes []string // replacements in the files: the port, and shorter times
+	changes []string // replacements in the files: the port, shorter times and a lower limit
 	env     []string
-	mu      sync.Mutex
-	items   []string // what the browser shows
 }
 
 func newApplication(t *testing.T) *application {
@@ -110,24 +114,41 @@ func newApplication(t *testing.T) *application {
 	_, err := exec.LookPath("python3")
 	testenv.Lacks(t, "python", err)
 	peer.Need(t, "browser")
-	peer.Need(t, "node9")
 	a := &application{page: open(t, "application.md", "27"), env: []string{apiToken}}
 	host, port, _ := strings.Cut(a.here("127.0.0.1:8000"), ":")
 	a.changes = []string{
 		`"127.0.0.1", 8000`, fmt.Sprintf("%q, %s", host, port),
-		"setInterval(renew, 60_000)", "setInterval(() => renew().then(() => show('renewed')), 300)",
-		"rules-file:", "jwt-leeway: 0s\nrules-file:",
+		"rules-file:", "jwt-leeway: 0s\nallowed-transports: [websocket, long-polling]\nrules-file:",
+		"messages: 30, bytes: 30000, per: 1m", "messages: 2, bytes: 30000, per: 1h",
 	}
-	// This stands for npm install, with the version that the other tests use.
-	root, err := proc.Root()
-	if err != nil {
-		t.Fatal(err)
-	}
-	library := filepath.Join("node_modules", "cometd")
-	if err := os.CopyFS(filepath.Join(a.dir, "public", library), os.DirFS(filepath.Join(root, "testdata", "clients", "node9", library))); err != nil {
+	if err := os.Mkdir(filepath.Join(a.dir, "public"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	return a
+}
+
+// openWithCometD opens the page of docs/other-clients.md. It gets halley.js from the backend, as it might from a cache.
+func (a *application) openWithCometD() *browser {
+	a.tb.Helper()
+	peer.Need(a.tb, "node9")
+	root, err := proc.Root()
+	if err != nil {
+		a.tb.Fatal(err)
+	}
+	// The first stands for npm install, with the version that the other tests use.
+	for to, from := range map[string]string{"node_modules": "testdata/clients/node9/node_modules", "halley.js": "comet/js/halley.js"} {
+		if err := os.Symlink(filepath.Join(root, from), filepath.Join(a.dir, "public", to)); err != nil {
+			a.tb.Fatal(err)
+		}
+	}
+	other := &application{page: open(a.tb, "other-clients.md", a.net), changes: []string{
+		a.here("http://127.0.0.1:8080/cometd/halley.js"), "/halley.js",
+		"setInterval(renew, 60_000)", `setInterval(() => renew().then(() => show('renewed'), () => {}), 300);
+			cometd.addListener('/meta/handshake', (reply) => reply.successful || show('failed'))`,
+	}}
+	other.dir, other.moved = a.dir, a.moved
+	other.do("## Connect and subscribe")
+	return browse(a.tb, a.here("http://127.0.0.1:8000/cometd.html"))
 }
 
 // These stand for the variables that the reader exports.
@@ -187,28 +208,5 @@ func (a *application) serves(address string) {
 			return err
 		}
 		return answer.Body.Close()
-	})
-}
-
-func (a *application) add(item string) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.items = append(a.items, item)
-}
-
-// count returns how many items of the page begin so.
-func (a *application) count(begin string) int {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return len(slices.DeleteFunc(slices.Clone(a.items), func(item string) bool { return !strings.HasPrefix(item, begin) }))
-}
-
-func (a *application) shows(item string, times int) {
-	a.tb.Helper()
-	proc.Until(a.tb, proc.Patience, fmt.Sprintf("the page shows %q %d times", item, times), func() error {
-		if n := a.count(item); n < times {
-			return fmt.Errorf("only %d times", n)
-		}
-		return nil
 	})
 }

@@ -36,6 +36,7 @@ var projects = map[string]*project{
 	"reference":   ofNode(),
 	"browser":     ofNode(),
 	"resume":      ofNode(),
+	"react":       ofNode(),
 	"flask":       ofPython(),
 	"java-oort":   ofJava("OortNode", "Application"),
 	"java-client": ofJava("Client"),
