@@ -193,6 +193,9 @@ async function away(tab, other, words) {
   await other.hears(words);
   const published = () => other.sent.filter((text) => text.includes(words)).length, before = published();
   const last = await other.page.evaluate(() => account.last);
+  // What came over the wire while the old client was closing has not reached the page.
+  const heard = await tab.page.evaluate(() => account.last);
+  tab.numbers.splice(0, Infinity, ...tab.numbers.filter((n) => n <= heard));
   await tab.page.evaluate(() => window.release());
   await tab.hears(words);
   await tab.until((n) => account.last > n, 'hears new numbers', last);
