@@ -133,7 +133,7 @@ func (s *Server) prepareEntries(waiting []*pendingAppend) ([]store.Entry, error)
 		}
 		entries = append(entries, store.Entry{Key: a.key, Record: a.record})
 	}
-	return entries, nil
+	return entries, nil //nolint:nilerr // a bad message fails when it is the first
 }
 
 // reportAppendFailure returns what the publisher is told.

@@ -70,7 +70,7 @@ func (s *Store) encodeRun(entries []store.Entry, limits batchLimits) (r run, err
 		}
 		r = run{append(r.messages, m), grown}
 	}
-	return r, nil
+	return r, nil //nolint:nilerr // a bad entry fails when it is the first
 }
 
 // appendSingly appends messages one after the other. batched says that a batch with them may be kept, now or later.
