@@ -35,6 +35,9 @@ func (e *Endpoint) CertName() string {
 	return host
 }
 
+// maxHostPort is the longest host name with a port. Balancers refuse each other's orders if a comet's name is much longer.
+const maxHostPort = 253 + len(".:65535")
+
 // ParseURL parses and normalises the URL of a comet: in lower case, always with a port.
 func ParseURL(raw string) (Endpoint, error) {
 	u, err := url.Parse(raw)
@@ -53,6 +56,8 @@ func ParseURL(raw string) (Endpoint, error) {
 		return Endpoint{}, fmt.Errorf("has scheme %q instead of http or https", scheme)
 	case u.Hostname() == "":
 		return Endpoint{}, errors.New("has no host")
+	case len(u.Host) > maxHostPort:
+		return Endpoint{}, errors.New("has a host of more than 253 characters")
 	case u.User != nil, u.RawQuery != "", u.Fragment != "":
 		return Endpoint{}, errors.New("has more than scheme, host, port and path")
 	}

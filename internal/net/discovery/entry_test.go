@@ -56,6 +56,8 @@ func TestParseEntry(t *testing.T) {
 		"http://a name=a:80":         `has name "a:80": use 1 to 128`,
 		"http://a name=a name=b":     "has name twice",
 		"dns://a name=java":          "has a name, but stands for several comets",
+
+		"http://" + strings.Repeat("a.", 150): "has a host of more than 253",
 	} {
 		if _, err := parseEntry(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", text, err, want)
