@@ -161,8 +161,8 @@ func (w *loadWatch) restart(now time.Time) {
 
 // sampleAndCheck takes a sample. It reports whether a period has ended in which the load was uneven on average.
 func (w *loadWatch) sampleAndCheck(b *Balancer, now time.Time, after time.Duration) bool {
-	if standings, draining := b.cometConditions(); draining || w.sums == nil || !slices.Equal(standings, w.conditions) {
-		w.conditions, w.backoff = standings, 0
+	if conditions, draining := b.cometConditions(); draining || w.sums == nil || !slices.Equal(conditions, w.conditions) {
+		w.conditions, w.backoff = conditions, 0
 		w.restart(now)
 		return false
 	}
@@ -295,15 +295,15 @@ func (r *rebalancing) waitUntilStable(ctx context.Context) (ok bool) {
 		if r.b.isPeersTurn() {
 			calm, deadline = time.Now(), time.Now().Add(patience)
 		}
-		standings, draining := r.b.cometConditions()
-		if draining || r.conditions != nil && !slices.Equal(standings, r.conditions) {
+		conditions, draining := r.b.cometConditions()
+		if draining || r.conditions != nil && !slices.Equal(conditions, r.conditions) {
 			calm = time.Now()
 			if r.status.Automatic {
 				sleep.For(ctx, disconnectAfter) // for the sessions that were left behind
 				return false
 			}
 		}
-		r.conditions = standings
+		r.conditions = conditions
 		if time.Since(calm) >= maxPollGap {
 			return true
 		}
@@ -340,9 +340,9 @@ func (r *rebalancing) runRound(ctx context.Context, ro *rebalanceRound) {
 	}
 	deadline, before := time.Now().Add(b.conf().DrainTime), r.status.Moved
 	for over := false; !over; {
-		standings, draining := b.cometConditions()
+		conditions, draining := b.cometConditions()
 		underWay := r.checkArrivals()
-		if draining || r.status.Stopped || b.isPeersTurn() || !slices.Equal(standings, r.conditions) || time.Now().After(deadline) {
+		if draining || r.status.Stopped || b.isPeersTurn() || !slices.Equal(conditions, r.conditions) || time.Now().After(deadline) {
 			ro.stop()
 		}
 		for _, s := range ro.sources {

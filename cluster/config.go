@@ -15,8 +15,8 @@ import (
 
 // Config is the configuration of a node. Do not change it after [New].
 type Config struct {
-	// Name is the name of the node. It stays the same after restarts and is unique among the nodes of its
-	// role. 1 to 128 letters, digits, or . _ - :
+	// Name is the name of the node. It is unique among the nodes of its role: a newer node with this name is taken for
+	// a restart. 1 to 128 letters, digits, or . _ - :
 	Name string
 
 	// Tag identifies this incarnation of the node and changes with every start. The clientIds of a

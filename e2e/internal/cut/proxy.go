@@ -211,7 +211,8 @@ func (p *Proxy) ended(c *pair, side net.Conn) {
 	case !c.abandoned:
 		c.comet.Close()
 	}
-	if c.ended++; c.ended == 2 {
+	c.ended++
+	if c.ended == 2 {
 		delete(p.pairs, c)
 	}
 }

@@ -160,7 +160,8 @@ func (users Users) RepeatUntilHeard(text string) {
 	users[0].tb.Helper()
 	looks := 0
 	proc.Until(users[0].tb, proc.Patience, "all hear "+text, func() error {
-		if looks++; looks%25 == 1 {
+		looks++
+		if looks%25 == 1 {
 			users.Say(text)
 		}
 		return users.findUnheard(text)

@@ -85,7 +85,8 @@ func build(name, path string) error {
 		args = append(args, "-race")
 	}
 	cmd := exec.Command("go", append(args, path)...)
-	if cmd.Dir = Source; Source == "" {
+	cmd.Dir = Source
+	if Source == "" {
 		if cmd.Dir, err = Root(); err != nil {
 			return err
 		}

@@ -14,7 +14,8 @@ func (c *Client) Hold(requests [][]byte, arrived func(n int) error) error {
 		if err := c.write(s, requests[s.slot]); err != nil {
 			return err
 		}
-		if n++; n%atOnce == 0 || n == len(c.all) {
+		n++
+		if n%atOnce == 0 || n == len(c.all) {
 			if err := arrived(n); err != nil {
 				return err
 			}

@@ -144,7 +144,8 @@ func (p *poller) flush(s *sock) error {
 	if err != nil && !errors.Is(err, unix.EAGAIN) {
 		return fmt.Errorf("write: %w", err)
 	}
-	if s.out = s.out[max(n, 0):]; len(s.out) > 0 {
+	s.out = s.out[max(n, 0):]
+	if len(s.out) > 0 {
 		return nil
 	}
 	s.out = nil

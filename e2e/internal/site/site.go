@@ -180,7 +180,8 @@ func chat(t *testing.T, when string, people ...*person) {
 		for _, from := range people {
 			for _, to := range people {
 				pair := from.name + " to " + to.name
-				if heard[pair] = heard[pair] || to.Count(room, hello(from)) > 0; !heard[pair] {
+				heard[pair] = heard[pair] || to.Count(room, hello(from)) > 0
+				if !heard[pair] {
 					missing += "; " + pair
 				}
 			}

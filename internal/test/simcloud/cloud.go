@@ -156,7 +156,7 @@ func (c *Cloud) end() {
 	c.Network.Heal()
 	for _, r := range c.runs {
 		if r.running() {
-			r.check(r.parts[1:])
+			r.checkConsistency(r.parts[1:])
 		}
 	}
 	var stopping sync.WaitGroup
@@ -172,7 +172,7 @@ func (c *Cloud) end() {
 	}
 	time.Sleep(time.Minute) // fasthttp's workers sleep out their last period
 	for _, r := range c.runs {
-		r.check(r.parts)
+		r.checkConsistency(r.parts)
 	}
 	if c.Failed() && !failed {
 		c.printLog()

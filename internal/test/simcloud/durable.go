@@ -113,7 +113,8 @@ func (l *Ledger) CheckPromise(subscribers ...*Client) {
 	l.mu.Unlock()
 	kept, times := l.Kept(), map[bayeux.RawJSON]int{}
 	for _, data := range kept {
-		if times[data]++; times[data] > 1 || slices.Contains(refused, data) {
+		times[data]++
+		if times[data] > 1 || slices.Contains(refused, data) {
 			c.Fatalf("%s is kept twice, or was refused", data)
 		}
 	}

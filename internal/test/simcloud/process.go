@@ -112,7 +112,7 @@ func (p *Process) Kill() {
 	p.run.cancel(cluster.ErrVanish)
 }
 
-func (r *run) check(parts []any) {
+func (r *run) checkConsistency(parts []any) {
 	for _, part := range parts {
 		if err := seam.Check(part); err != nil {
 			r.cloud.Errorf("%s: %T is inconsistent: %v", r.name, part, err)
