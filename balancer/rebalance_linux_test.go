@@ -10,6 +10,7 @@ import (
 	"github.com/fasthttp/websocket"
 	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/internal/web/sticky"
+	"github.com/prometheus/client_golang/prometheus/testutil"
 )
 
 func (r *testBalancer) rebalanced() bool { return !r.Rebalancing().Ended.IsZero() }
@@ -80,13 +81,20 @@ func TestRebalanceMovesPolls(t *testing.T) {
 	for i := range ids {
 		cookies[i] = b.browserOn(a, browsers[i])
 	}
-	b.rebalance()
-	for pace := time.Tick(drainTick); !b.rebalanced(); <-pace {
+	exits := func() float64 { return testutil.ToFloat64(b.fast.metrics.exits[exitDrain]) }
+	isMoving := func() bool { return b.drains.rebalancer.round.Load() != nil }
+	pollAll := func() {
 		for i, id := range ids {
 			if len(id) == 1 {
 				s.queue(id, "hello")
 			}
+			before, wasMoving := exits(), isMoving()
 			got := b.post(connectBody("1", id), cookies[i]+"; sid=1")
+			// A session may leave more than once, since it can be turned down until its answer is there.
+			mayLeave := len(id) == 1 && browsers[i] != 0 && (wasMoving || isMoving())
+			if exits() > before && !mayLeave {
+				t.Errorf("a poll of %s left the fast path, but was not to be moved", id)
+			}
 			if len(id) == 1 && !strings.Contains(got.body, "hello") {
 				t.Fatalf("%s got %s", id, got.body)
 			}
@@ -104,12 +112,20 @@ func TestRebalanceMovesPolls(t *testing.T) {
 			cookies[i] = b.browserOn(c, browsers[i])
 		}
 	}
-	if st := b.Rebalancing(); !st.Even || st.Moved != 2 || len(s.parted()) != 2 {
-		t.Errorf("%+v; sessions ended: %v", st, s.parted())
+	// A count can miss the poll that is just on its way, and then takes three and one for even.
+	moved := 0
+	for tries := 0; tries < 8 && moved < 2; tries++ {
+		b.rebalance()
+		for pace := time.Tick(drainTick); !b.rebalanced(); <-pace {
+			pollAll()
+		}
+		moved += b.Rebalancing().Moved
 	}
-	exits := b.scrape("lane_exits_total", "reason=drain")
-	if exits != 2 || b.drains.movesRunning.Load() != 0 {
-		t.Errorf("%v polls left the fast path, which is still watched: %v", exits, b.drains.movesRunning.Load() != 0)
+	if st := b.Rebalancing(); !st.Even || moved != 2 || len(s.parted()) != 2 {
+		t.Errorf("%d moved, at last %+v; sessions ended: %v", moved, st, s.parted())
+	}
+	if exits() < 2 || b.drains.movesRunning.Load() != 0 {
+		t.Errorf("%v polls left the fast path, which is still watched: %v", exits(), b.drains.movesRunning.Load() != 0)
 	}
 }
 

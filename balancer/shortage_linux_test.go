@@ -153,21 +153,23 @@ func inOwnNetwork(t *testing.T, test func(setKernel func(name, value string))) {
 func TestShortageOfRealPorts(t *testing.T) {
 	inOwnNetwork(t, func(setKernel func(name, value string)) {
 		a := newFakeComet(t, "a", answerOK)
+		const few, many = "2000 2019", "32768 60999"
+		setKernel("ipv4/tcp_max_tw_buckets", "0")
+		setKernel("ipv4/ip_local_port_range", few)
+		for range 20 { // before there are health checks that compete for them
+			conn, err := net.Dial("tcp", a.addr)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { conn.Close() })
+		}
+		setKernel("ipv4/ip_local_port_range", many)
 		cfg := patientConfig()
 		b := runBalancer(t, cfg, gossipOf(a))
 		client := b.connection()
 		client.SetDeadline(time.Now().Add(time.Minute))
-		setKernel("ipv4/tcp_max_tw_buckets", "0")
-		setKernel("ipv4/ip_local_port_range", "2000 2019")
-		for range 20 {
-			b.until("a port is taken", func() bool {
-				conn, err := net.Dial("tcp", a.addr)
-				if err == nil {
-					t.Cleanup(func() { conn.Close() })
-				}
-				return err == nil
-			})
-		}
+		b.until("the client is connected", func() bool { return b.connLimiter.len() > 0 }) // a relay to TLS needs a port, too
+		setKernel("ipv4/ip_local_port_range", few)
 		b.until("checks are skipped", func() bool { return b.scrape("checks_total", "result=skipped") > float64(cfg.Fall) })
 		io.WriteString(client, rawRequest(publishBody("1", a.clientID())))
 		b.until("it dials again", func() bool { return b.scrape("reroutes_total", "reason=shortage") > 1 })
