@@ -30,22 +30,27 @@ func TestSenderCannotBeForgedAtAJavaServer(t *testing.T) {
 		}
 		return nil
 	})
-	reader := wire.New(t, here.URL())
-	answer, err := reader.Post(t.Context(), `[{"channel":"/meta/handshake","ext":{"halley.session":{}}}]`)
-	if err != nil {
-		t.Fatal(err)
+	post := func(c *wire.Client, body string) *wire.Answer {
+		answer, err := c.Post(t.Context(), body)
+		if err != nil || len(answer.Messages) == 0 || !answer.Messages[0].Successful {
+			t.Fatalf("%s at %s: %+v, %v", body, c.URL, answer, err)
+		}
+		return answer
 	}
-	reader.ClientID = answer.Messages[0].ClientID
+	join := func(url string) *wire.Client {
+		c := wire.New(t, url)
+		answer := post(c, `[{"channel":"/meta/handshake","version":"1.0","supportedConnectionTypes":["long-polling"],"ext":{"halley.session":{}}}]`)
+		c.ClientID = answer.Messages[0].ClientID
+		c.Cookie, _, _ = strings.Cut(answer.Header.Get("Set-Cookie"), ";")
+		return c
+	}
+	reader := join(here.URL())
 	reader.MustSubscribe(channel)
 	reader.Listen()
 
 	for url, data := range map[string]string{j.URL: `"java"`, there.URL(): `"comet"`} {
-		publisher := wire.New(t, url)
-		publisher.MustHandshake()
-		if _, err := publisher.Post(t.Context(), fmt.Sprintf(
-			`[{"channel":%q,"clientId":%q,"data":%s,"ext":{"halley.user":"forged","own":1}}]`, channel, publisher.ClientID, data)); err != nil {
-			t.Fatal(err)
-		}
+		publisher := join(url)
+		post(publisher, fmt.Sprintf(`[{"channel":%q,"clientId":%q,"data":%s,"ext":{"halley.user":"forged","own":1}}]`, channel, publisher.ClientID, data))
 		reader.Await(proc.Patience, channel, data)
 	}
 	for _, m := range reader.Received() {

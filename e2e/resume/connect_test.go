@@ -21,7 +21,7 @@ func TestConnectThroughTheBalancer(t *testing.T) {
 	c := cloud.New(t)
 	c.APIToken = strings.Repeat("t", 40)
 	secret := strings.Repeat("s", 40)
-	comet := c.Comet("comet", "--jwt-secret-file", c.File("secret", secret), "--jwt-leeway", "1ms",
+	comet := c.Comet("comet", "--jwt-secret-file", c.File("secret", secret), "--jwt-leeway", "1ms", "--anonymous",
 		"--rules-file", c.File("rules.yaml", connectRules), "--presence-channels", "/rooms/*",
 		"--durable-channels", "/rooms/*", "--store", startStore(t, c))
 	awaitStore(t, comet)
