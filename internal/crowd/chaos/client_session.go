@@ -166,7 +166,7 @@ func (c *client) logIn() error {
 // that would hide a balancer that sends users away from their login.
 func (c *client) hasLostLogin() bool {
 	err := c.failure.cause
-	gotPage := errors.Is(err, crowd.ErrNoReply) && c.failure.step == stepHandshake || crowd.StatusOf(err) == http.StatusOK
+	gotPage := errors.Is(err, crowd.ErrNoReply) || crowd.StatusOf(err) == http.StatusOK
 	return len(c.run.cfg.Login) > 0 && c.everConnected && (crowd.IsDenial(err) || gotPage)
 }
 

@@ -70,6 +70,9 @@ func TestClientsLogInAgain(t *testing.T) {
 			cfg.Login, cfg.Duration = crowd.Login{"/login?user={n}"}, 2*time.Second
 			cfg.Plan = []Planned{{Act: act(func() {
 				for n := range cfg.Clients {
+					if n == cfg.Clients/2 {
+						time.Sleep(300 * time.Millisecond) // the polls of the first half end, and their next connects are denied
+					}
 					logins.Delete("user=" + strconv.Itoa(n+1))
 				}
 				server.Forget(func(subscription string, _ int) bool { return subscription != "" })
