@@ -34,7 +34,7 @@ func TestHandshakeAndJoinOnTheWire(t *testing.T) {
 		if len(shake) != 1 || shake[0].Channel != bayeux.MetaHandshake {
 			t.Fatalf("first came %q", lines(shake))
 		}
-		want := `{"org.cometd.oort":{"oortURL":"` + urlA + `","oortId":"` + c.ID() + `","oortSecret":"` + encodeSecret("s") + `","cometURL":"` + p.url() + `"},"ack":true,"halley.received":0,"halley.maxMessageSize":16777216}`
+		want := `{"org.cometd.oort":{"oortURL":"` + urlA + `","oortId":"` + c.ID() + `","oortSecret":"` + encodeSecret("s") + `","cometURL":"` + p.url() + `"},"halley.session":{},"ack":true,"halley.received":0,"halley.maxMessageSize":16777216}`
 		if got := string(shake[0].Ext); got != want {
 			t.Errorf("ext  %s\nwant %s", got, want)
 		}

@@ -89,7 +89,7 @@ func holdGatherer(t *testing.T, s *Store) (releaseAt func(messages int)) {
 	g := &s.gatherer
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.underWay, g.crowded = minBatchAlone, true
+	g.underWay, g.crowded, g.merging = minBatchAlone, true, false // or the first to come would go alone
 	return func(messages int) {
 		testenv.Until(t, storetest.Patience, "the callers wait", func() bool {
 			g.mu.Lock()
