@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -194,10 +195,25 @@ func prefixWithFile(path string, err error) error {
 func oneLine(err error) string {
 	var syntax yaml.Error
 	if errors.As(err, &syntax) && syntax.GetToken() != nil {
-		return fmt.Sprintf("line %d: %s", syntax.GetToken().Position.Line, syntax.GetMessage())
+		return fmt.Sprintf("line %d: %s", syntax.GetToken().Position.Line, describeMistake(syntax))
 	}
 	first, _, _ := strings.Cut(err.Error(), "\n")
 	return first
+}
+
+// describeMistake names the field whose value is of the wrong type, where the parser would name a type of Go.
+func describeMistake(err yaml.Error) string {
+	field := ""
+	if colon := err.GetToken().Prev; colon != nil && colon.Value == ":" && colon.Prev != nil {
+		field = fmt.Sprintf("%q: ", colon.Prev.Value)
+	}
+	if wrong, ok := errors.AsType[*yaml.TypeError](err); ok && wrong.DstType.Kind() == reflect.Bool {
+		return field + "must be true or false"
+	}
+	if wrong, ok := errors.AsType[*yaml.UnexpectedNodeTypeError](err); ok {
+		return field + "must be a " + wrong.Expected.YAMLName()
+	}
+	return err.GetMessage()
 }
 
 // lintRules finds what is valid, but cannot do what its author meant.
