@@ -32,6 +32,19 @@ const (
 	// ErrorStoreTimeout: the store did not confirm a message for a durable channel in time. It may still be published.
 	ErrorStoreTimeout Error = "504::store_timeout"
 
+	// ErrorPublishLimit: the publisher has used up the limit of a rule.
+	ErrorPublishLimit Error = "429:publish_limit:too_many_requests"
+	// ErrorPublishSize: the message has more than all the bytes of such a limit, so waiting is no use.
+	ErrorPublishSize Error = "413:publish_limit:too_large"
+	// ErrorNoPresence: a subscribe has [ExtPresence], and nobody is counted on its channel.
+	ErrorNoPresence Error = "400::no_presence"
+
+	// The errors of [MetaHistory].
+
+	ErrorHistoryInvalid Error = "400::history_invalid"
+	ErrorNotDurable     Error = "400::not_durable"
+	ErrorNotSubscribed  Error = "403::not_subscribed"
+
 	// The balancer's own. CometD has no such errors, since it has no balancer.
 
 	// ErrorCometLost: the comet failed after the message was sent to it. It may have processed the message, so the
@@ -53,7 +66,8 @@ func (e Error) Kind() string {
 	case ErrorChannelMissing, ErrorDataMissing, ErrorSessionUnknown, ErrorHandshakeDenied, ErrorHandshakeFailed,
 		ErrorSubscriptionMissing, ErrorSubscriptionInvalid, ErrorSubscribeFailed, ErrorUnsubscribeFailed,
 		ErrorMessageDeleted, ErrorChannelInvalid, ErrorMessageIDInvalid, ErrorInternal, ErrorTooManyCalls,
-		ErrorNotKept, ErrorStoreTimeout, ErrorCometLost, ErrorNoComet, ErrorTooMany:
+		ErrorNotKept, ErrorStoreTimeout, ErrorPublishLimit, ErrorPublishSize, ErrorNoPresence,
+		ErrorHistoryInvalid, ErrorNotDurable, ErrorNotSubscribed, ErrorCometLost, ErrorNoComet, ErrorTooMany:
 		return string(e)
 	}
 	_, rest, _ := strings.Cut(string(e), ":")
@@ -65,7 +79,7 @@ func (e Error) Kind() string {
 	}
 	operation, _ := strings.CutSuffix(text, "_denied")
 	switch op := Operation(operation); op {
-	case OperationCreate, OperationChannelCreate, OperationSubscribe, OperationPublish, OperationHandshake:
+	case OperationCreate, OperationChannelCreate, OperationSubscribe, OperationPublish, OperationHandshake, OperationToken:
 		return string(Denied(op, Reason(reason)))
 	}
 	return "other"
@@ -80,6 +94,7 @@ const (
 	OperationSubscribe     Operation = "subscribe"
 	OperationPublish       Operation = "publish"
 	OperationHandshake     Operation = "handshake"
+	OperationToken         Operation = "token" // a new one within the session
 )
 
 // Reason is the reason for refusing an operation.

@@ -32,6 +32,10 @@ const (
 	ExtUser    = "halley.user"
 )
 
+// ExtPresence is sent with a subscribe, as true, by a client that expects a list of users there. Without it, a channel
+// for which the server keeps no list is an ordinary one.
+const ExtPresence = "halley.presence"
+
 // ExtElsewhere is in the ext of replies with which a Halley comet sends a client to another comet. Its value is the
 // reason, [ElsewhereLeaving] or [ElsewhereFull]. The comet adds it when it refuses a handshake for one of these
 // reasons. While it shuts down, it also adds it when it replies to a connect for an unknown session. That is how a

@@ -13,13 +13,6 @@ import (
 // historyTimeout limits a /meta/history, with its wait for other sessions' searches.
 const historyTimeout = 5 * time.Second
 
-// The errors of /meta/history.
-const (
-	errorHistoryInvalid bayeux.Error = "400::history_invalid"
-	errorNotDurable     bayeux.Error = "400::not_durable"
-	errorNotSubscribed  bayeux.Error = "403::not_subscribed"
-)
-
 // handleHistory handles /meta/history. An HTTP answer waits for the page. A socket goes on reading, and gets the reply when
 // it is ready; the result is then the zero reply.
 func (x *exchange) handleHistory(m *bayeux.Message, reply bayeux.Reply) bayeux.Reply {
@@ -71,11 +64,11 @@ func (x *exchange) parseHistory(m *bayeux.Message) (name string, request resume.
 	case len(names) > 1:
 		bad = bayeux.ErrorSubscriptionInvalid
 	case !ok:
-		bad = errorHistoryInvalid
+		bad = bayeux.ErrorHistoryInvalid
 	case !x.session.isSubscribedTo(names[0]):
-		bad = errorNotSubscribed
+		bad = bayeux.ErrorNotSubscribed
 	case !x.srv.durable.matchesDurable(names[0]):
-		bad = errorNotDurable
+		bad = bayeux.ErrorNotDurable
 	case x.searches >= journal.MaxSearches:
 		bad = bayeux.ErrorTooMany
 	}
@@ -101,7 +94,7 @@ func (s *session) answerHistory(name string, request resume.HistoryRequest, repl
 	case err != nil:
 		return reply.Fail(bayeux.ErrorStoreTimeout)
 	case !s.isSubscribedTo(name): // it was removed meanwhile
-		return reply.Fail(errorNotSubscribed)
+		return reply.Fail(bayeux.ErrorNotSubscribed)
 	}
 	page := resume.HistoryPage{Before: h.Before, Gap: h.Gap}
 	for _, r := range h.Records {

@@ -198,3 +198,18 @@ func TestOneRequestGetsFewPages(t *testing.T) {
 		w.equal("the refusals", refused, []bayeux.Error{bayeux.ErrorTooMany, bayeux.ErrorTooMany})
 	})
 }
+
+func TestPageIsWithheldAfterTheSubscriptionHasEnded(t *testing.T) {
+	overBoth(t, func(w *world, socket bool) {
+		u := w.user().join(w.comet(), socket, "/d/x")
+		w.settle()
+		w.log.SetDown(true)
+		u.send(historyMessage("/d/x", "{}"))
+		w.settle()
+		u.send(`{"channel":"/meta/unsubscribe","clientId":"%","subscription":"/d/x"}`)
+		w.settle()
+		w.log.SetDown(false)
+		w.pass(time.Second)
+		w.equal("the replies", u.historyErrors(), []bayeux.Error{bayeux.ErrorNotSubscribed})
+	})
+}

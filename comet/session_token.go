@@ -14,11 +14,7 @@ import (
 // A session may send tokenBurst new tokens at once, and then tokenRate a second.
 const tokenBurst, tokenRate = 5, 1
 
-const (
-	metaToken = "/meta/token"
-	// operationToken names it in errors.
-	operationToken bayeux.Operation = "token"
-)
+const metaToken = "/meta/token"
 
 // TokenRenewer decides on the /meta/token m, with which a client replaces the credentials of its session. It is called like
 // the methods of a [SecurityPolicy], for one message of a session at a time. If it denies, it must change nothing.
@@ -51,7 +47,7 @@ func (r *renewals) end() { r.busy.Store(false) }
 func (x *exchange) handleToken(in *bayeux.Message, reply bayeux.Reply) bayeux.Reply {
 	s, session := x.srv, x.session
 	if s.renewToken == nil || session.peer {
-		return reply.Fail(bayeux.Denied(operationToken, "unsupported"))
+		return reply.Fail(bayeux.Denied(bayeux.OperationToken, "unsupported"))
 	}
 	renewals := &session.ensureExtras().renewals
 	if !renewals.begin() {
@@ -71,7 +67,7 @@ func (x *exchange) handleToken(in *bayeux.Message, reply bayeux.Reply) bayeux.Re
 	case !ok:
 		return reply.Fail(bayeux.ErrorInternal)
 	case !decision.Allowed:
-		return reply.Fail(bayeux.Denied(operationToken, cmp.Or(bayeux.Reason(decision.Reason), bayeux.ReasonPolicy)))
+		return reply.Fail(bayeux.Denied(bayeux.OperationToken, cmp.Or(bayeux.Reason(decision.Reason), bayeux.ReasonPolicy)))
 	}
 	session.rejudgeSubscriptions(m)
 	if !session.asPublic().State().isLive() { // as by a logout, while the policy took its time

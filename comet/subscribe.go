@@ -62,6 +62,8 @@ func (x *exchange) subscribeOne(m *bayeux.Message, name string, p *resumeRequest
 		return bayeux.Denied(bayeux.OperationSubscribe, bayeux.ReasonNotGranting)
 	case bayeux.IsWild(source) && !peer:
 		return bayeux.ErrorSubscriptionInvalid
+	case source == "" && m.ExtField(bayeux.ExtPresence) == "true":
+		return bayeux.ErrorNoPresence
 	}
 	asked := operation{OperationSubscribe, cmp.Or(source, name), bayeux.OperationSubscribe}
 	if bad := x.authorize(m, asked, bayeux.OperationCreate); bad != "" {

@@ -8,13 +8,6 @@ import (
 	"github.com/halleycomet/halley/comet"
 )
 
-const (
-	// ErrorPublishLimit is the error of a publish beyond a [Limit].
-	ErrorPublishLimit bayeux.Error = "429:publish_limit:too_many_requests"
-	// ErrorPublishSize is that of a message with more than all the bytes of a [Limit], so that waiting is no use.
-	ErrorPublishSize bayeux.Error = "413:publish_limit:too_large"
-)
-
 // applyPublishFields applies limit and sender of the rules whose decision on a publish is why: Granted, or AskBackend.
 // It comes before the question to the backend, which the limit protects too.
 func (p *Policy) applyPublishFields(r *Rules, why Reason, s *comet.Session, channel string, m *comet.Message) bayeux.Error {
@@ -42,13 +35,13 @@ func (p *Policy) countPublish(granting []*Rule, publisher string, size int64) ba
 	if slices.ContainsFunc(granting, func(rule *Rule) bool { return rule.Limit == Limit{} }) {
 		return ""
 	}
-	bad := ErrorPublishSize
+	bad := bayeux.ErrorPublishSize
 	for _, rule := range granting {
 		if p.buckets.takeMessage(rule, publisher, size, time.Now()) {
 			return ""
 		}
 		if rule.Limit.admitsSize(size) {
-			bad = ErrorPublishLimit
+			bad = bayeux.ErrorPublishLimit
 		}
 	}
 	return bad

@@ -1341,7 +1341,7 @@ class Dialer {
     constructor({url, transports, WebSocket}, events) {
         this.url = url;
         this.transports = transports;
-        this.Socket = WebSocket ?? (globalThis).WebSocket;
+        this.Socket = WebSocket;
         this.events = events;
         this.cookies = new Map();
         this.link = undefined;
@@ -1848,7 +1848,7 @@ class Channels {
         this.listeners = new Set();
     }
     addWatcher(name, callback, options, start, wantsList) {
-        const topic = this.topics.get(name) ?? {watchers: new Set()};
+        const topic = this.topics.get(name) ?? {watchers: new Set(), ext: wantsList && {'halley.presence': true}};
         const reader = this.subscriber.attachExactly(
             name,
             callback,
@@ -1894,9 +1894,9 @@ class Channels {
     sendRequest(channel, name, takeReply) {
         const {session} = this;
         const {clientId, outbox} = session;
-        const message = outbox.makeMessage({channel, subscription: name});
+        const message = outbox.makeMessage({channel, subscription: name, ext: this.topics.get(name)?.ext});
         this.subscriber.outgoing(message);
-        if (!session.facts.history && message.ext?.[EXT][name]?.last) {
+        if (!session.facts.history && message.ext?.[EXT]?.[name]?.last) {
             message.ext[EXT] = {};
         }
         outbox.addRequest(
@@ -2030,15 +2030,19 @@ function checkChannel(channel) {
 }
 function connect(options) {
     const page = (globalThis);
-    const {token, transports = ['websocket', 'long-polling']} = options;
-    const url = new URL(options.url, page.document?.baseURI ?? page.location?.href).href;
-    checkArgument(options.url && /^https?:/.test(url), 'connect needs a url of http or https');
-    checkArgument(transports.length > 0 && transports.every((t) => /^(websocket|long-polling)$/.test(t)), 'unknown transports');
+    const {
+        token,
+        WebSocket = page.WebSocket,
+        transports = WebSocket ? ['websocket', 'long-polling'] : ['long-polling'],
+    } = options;
+    const url = options.url && new URL(options.url, page.document?.baseURI ?? page.location?.href).href;
+    checkArgument(/^https?:/.test(url), 'url is not http or https');
+    checkArgument(transports[0] && transports.every((t) => /^(websocket|long-polling)$/.test(t)), 'unknown transports');
     checkFunction(token ?? connect, 'token');
     let state = {status: 'connecting'};
     const observers = new Set();
     const session = new Session(
-        {...options, url, transports},
+        {token, url, transports, WebSocket},
         {
             outgoing: (message) => channels.subscriber.outgoing(message),
             incoming: (message) => channels.incoming(message),
@@ -2109,11 +2113,11 @@ function connect(options) {
             return watch(checkChannel(channel), callback, given, start);
         },
         async publish(channel, data) {
-            checkArgument(data !== undefined, 'publish needs data');
+            checkArgument(data !== undefined, 'data is undefined');
             await request({channel: checkChannel(channel), data});
         },
         async call(name, data = {}) {
-            checkArgument(typeof name === 'string' && /^[^/]/.test(name), `${name} is not a call's name`);
+            checkArgument(typeof name === 'string' && /^[^/]/.test(name), `${name} is not a name`);
             return ((await request({channel: clean(`/service/${name}`), data}, 'call')).data);
         },
         async history(channel, {before, limit = 20} = {}) {

@@ -13,7 +13,8 @@
 //	{"count":201}                             instead of either, above 200 users
 //
 // at most twice a second. A watcher whose full queue has dropped one of these gets a list again. A list that is
-// larger than a client accepts is dropped, and tried again when the room changes.
+// larger than a client accepts is dropped, and tried again when the room changes. A subscribe with
+// "ext":{"halley.presence":true} fails with 400::no_presence where no list is kept; any other gets an ordinary channel.
 //
 // Each comet keeps its own pairs of channel and user in its part of the shared map "halley.presence". The pairs of a
 // comet that has left are orphans: the others keep them for 10 s. A comet that starts asks them on

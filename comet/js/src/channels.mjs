@@ -16,9 +16,10 @@ const UNSUBSCRIBE_PAUSE = 2000;
  * @property {WatchOptions} options
  * @property {Reader} reader
  * @property {Start} [start]
- * @property {boolean} [wantsList] It gets the list of who is present, not the messages.
+ * @property {true} [wantsList] It gets the list of who is present, not the messages.
  * @property {string} [toldIn] The session in which onSubscribed was called.
- * @typedef {{watchers: Set<Watcher>, acceptedIn?: string, list?: Presence}} Topic It lasts until the server has ended it too.
+ * @typedef {{watchers: Set<Watcher>, acceptedIn?: string, list?: Presence, ext?: Message['ext']}} Topic
+ *     It lasts until the server has ended it too.
  */
 
 /** The callbacks of the application. It has each subscribed in every session, and hands out the messages. */
@@ -35,11 +36,11 @@ export class Channels {
 
     /**
      * @param {string} name @param {Function} callback @param {WatchOptions} options @param {Start} [start]
-     * @param {boolean} [wantsList]
+     * @param {true} [wantsList]
      */
     addWatcher(name, callback, options, start, wantsList) {
         /** @type {Topic} */
-        const topic = this.topics.get(name) ?? {watchers: new Set()};
+        const topic = this.topics.get(name) ?? {watchers: new Set(), ext: wantsList && {'halley.presence': true}};
         const reader = this.subscriber.attachExactly(
             name,
             callback,
@@ -92,9 +93,9 @@ export class Channels {
     sendRequest(channel, name, takeReply) {
         const {session} = this;
         const {clientId, outbox} = session;
-        const message = outbox.makeMessage({channel, subscription: name});
+        const message = outbox.makeMessage({channel, subscription: name, ext: this.topics.get(name)?.ext});
         this.subscriber.outgoing(message);
-        if (!session.facts.history && message.ext?.[EXT][name]?.last) {
+        if (!session.facts.history && message.ext?.[EXT]?.[name]?.last) {
             message.ext[EXT] = {};
         }
         outbox.addRequest(

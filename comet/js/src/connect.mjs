@@ -21,10 +21,14 @@ function checkChannel(channel) {
 /** @type {typeof import('../halley.js').connect} */
 export function connect(options) {
     const page = /** @type {any} */ (globalThis);
-    const {token, transports = ['websocket', 'long-polling']} = options;
-    const url = new URL(options.url, page.document?.baseURI ?? page.location?.href).href;
-    checkArgument(options.url && /^https?:/.test(url), 'connect needs a url of http or https');
-    checkArgument(transports.length > 0 && transports.every((t) => /^(websocket|long-polling)$/.test(t)), 'unknown transports');
+    const {
+        token,
+        WebSocket = page.WebSocket,
+        transports = WebSocket ? ['websocket', 'long-polling'] : ['long-polling'],
+    } = options;
+    const url = options.url && new URL(options.url, page.document?.baseURI ?? page.location?.href).href;
+    checkArgument(/^https?:/.test(url), 'url is not http or https');
+    checkArgument(transports[0] && transports.every((t) => /^(websocket|long-polling)$/.test(t)), 'unknown transports');
     checkFunction(token ?? connect, 'token');
 
     /** @type {State} */
@@ -32,7 +36,7 @@ export function connect(options) {
     /** @type {Set<{callback: Function}>} */
     const observers = new Set();
     const session = new Session(
-        {...options, url, transports},
+        {token, url, transports, WebSocket},
         {
             outgoing: (message) => channels.subscriber.outgoing(message),
             incoming: (message) => channels.incoming(message),
@@ -113,11 +117,11 @@ export function connect(options) {
             return watch(checkChannel(channel), callback, given, start);
         },
         async publish(channel, data) {
-            checkArgument(data !== undefined, 'publish needs data');
+            checkArgument(data !== undefined, 'data is undefined');
             await request({channel: checkChannel(channel), data});
         },
         async call(name, data = {}) {
-            checkArgument(typeof name === 'string' && /^[^/]/.test(name), `${name} is not a call's name`);
+            checkArgument(typeof name === 'string' && /^[^/]/.test(name), `${name} is not a name`);
             return /** @type {any} */ ((await request({channel: clean(`/service/${name}`), data}, 'call')).data);
         },
         async history(channel, {before, limit = 20} = {}) {

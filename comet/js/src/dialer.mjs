@@ -16,7 +16,7 @@ export class Dialer {
     constructor({url, transports, WebSocket}, events) {
         this.url = url;
         this.transports = transports;
-        this.Socket = WebSocket ?? /** @type {any} */ (globalThis).WebSocket;
+        this.Socket = WebSocket;
         this.events = events;
         this.cookies = new Map();
         /** @type {Link | undefined} */

@@ -108,6 +108,8 @@ function testOver(transport) {
     test('refusals have their causes', {skip: !secret}, async (t) => {
         const [stranger, dee] = [open(t, '', {token: () => 'forged'}), open(t, 'dee')];
         const closed = dee.watch('/closed');
+        const unlisted = await new Promise((onError) => dee.client.presence('/limited', () => {}, {onError}));
+        assert.equal(unlisted.reason, 'no_presence');
         await dee.client.publish('/limited', 1);
         await assert.rejects(dee.client.publish('/limited', 2), {code: 429, reason: 'publish_limit'});
         await assert.rejects(dee.client.publish('/plain/large', 'x'.repeat(200_000)), {code: 413, reason: 'too_large'});

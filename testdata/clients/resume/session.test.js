@@ -118,6 +118,11 @@ test("what one user has queued is not sent in another's session", async () => {
     }
 });
 
+test('it polls without an error where there is no WebSocket', async () => {
+    const {client, comet} = await open({WebSocket: /** @type {any} */ (null)});
+    assert.deepEqual([client.state.transport, comet.got[0].supportedConnectionTypes], ['long-polling', ['long-polling']]);
+});
+
 test('it polls where a WebSocket cannot be made', async () => {
     const {client} = await open({WebSocket: /** @type {any} */ (Symbol)});
     assert.equal(client.state.transport, 'long-polling');
@@ -293,12 +298,13 @@ test('what is not Bayeux costs only the connection', async () => {
 });
 
 test('bad arguments are named', async () => {
-    await assert.rejects(open({url: 'ftp://comet.test'}), /needs a url/);
+    await assert.rejects(open({url: 'ftp://comet.test'}), /url is not http/);
+    await assert.rejects(open({url: undefined}), /url is not http/);
     await assert.rejects(open({token: /** @type {any} */ ('abc')}), /token is not a function/);
     await assert.rejects(open({transports: []}), /transports/);
     const {client, watch} = await open();
     assert.throws(() => watch('rooms'), /rooms is not a channel/);
     assert.throws(() => watch('/a', {after: '7'}), /after is not a whole number/);
     await assert.rejects(client.publish('/meta/disconnect', 1), /not a channel/);
-    await assert.rejects(client.publish('/a', undefined), /needs data/);
+    await assert.rejects(client.publish('/a', undefined), /data is undefined/);
 });
