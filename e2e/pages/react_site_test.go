@@ -88,15 +88,15 @@ func newReactSite(t *testing.T) *reactSite {
 	return r
 }
 
-// buildApp puts the guide's hook into the application, installs the client as the guide says, checks the types, and
+// buildApp puts the guide's hook into the application, installs the client as its page says, checks the types, and
 // returns the folder. React and the tools are found in the folder above.
 func buildApp(guide *page, url string) string {
 	t := guide.tb
 	t.Helper()
 	react, above := peer.React(t), guide.dir
 	guide.dir = filepath.Join(above, "app")
-	blocks := guide.blocks("## In a framework")
-	_, hook, _ := strings.Cut(strings.TrimSpace(blocks[1]), "\n")
+	install := open(t, "client.md", "").blocks("## Install")[0]
+	_, hook, _ := strings.Cut(strings.TrimSpace(guide.blocks("## In a framework")[0]), "\n")
 	if lines := strings.Count(hook, "\n") + 1; lines > 20 {
 		t.Errorf("useRoom.ts has %d lines", lines)
 	}
@@ -109,7 +109,7 @@ func buildApp(guide *page, url string) string {
 		t.Fatal(err)
 	}
 	a := &application{page: guide, env: []string{"npm_config_offline=true"}}
-	a.succeeds(strings.ReplaceAll(strings.TrimSpace(blocks[0]), "/path/to/halley", "'"+root+"'"))
+	a.succeeds(strings.ReplaceAll(strings.TrimSpace(install), "/path/to/halley", "'"+root+"'"))
 	a.succeeds("../node_modules/.bin/tsc")
 	return guide.dir
 }
