@@ -68,18 +68,22 @@ func (n *node) start(t *testing.T, wrapper ...string) {
 	n.Process = proc.Start(t, proc.Spec{Name: "store", Path: command[0], Args: command[1:], Env: []string{"HALLEY_OORT_SECRET=" + secret}})
 }
 
-// restartWithFault injects a fault into some system calls, but only for the last file that matches a pattern.
-func (n *node) restartWithFault(t *testing.T, files, calls, fault string) {
+// restartWithFault injects a fault into some system calls, but only for the blocks in the folder that matches a pattern.
+func (n *node) restartWithFault(t *testing.T, folder, calls, fault string) {
 	var paths []string
-	testenv.Until(t, storetest.Patience, "a file "+files, func() bool {
-		paths, _ = filepath.Glob(filepath.Join(n.dir, "jetstream", files))
+	testenv.Until(t, storetest.Patience, "a block in "+folder, func() bool {
+		paths, _ = filepath.Glob(filepath.Join(n.dir, "jetstream", folder, "*.blk"))
 		return len(paths) > 0
 	})
 	n.Stop(storetest.Patience)
-	n.start(t, "strace", "-D", "-f", "-o", os.DevNull, "-P", paths[len(paths)-1], "-e", "trace="+calls, "-e", "inject="+calls+":"+fault)
+	strace := []string{"strace", "-D", "-f", "-o", os.DevNull, "-e", "trace=" + calls, "-e", "inject=" + calls + ":" + fault}
+	for block := range 20 { // Raft begins a new one after each snapshot
+		strace = append(strace, "-P", filepath.Join(filepath.Dir(paths[0]), fmt.Sprint(block+1, ".blk")))
+	}
+	n.start(t, strace...)
 }
 
-const logBlock = "$G/streams/*/msgs/*.blk"
+const logFolder = "$G/streams/*/msgs"
 
 // appendList appends n records on a channel of their own, and calls confirmed with each answer.
 func appendList(t *testing.T, s store.Batcher, channel string, n int, confirmed func()) (kept []store.Record) {
@@ -140,14 +144,14 @@ func checkNothingPrecedesTheSync(t *testing.T, s *jetstream.Store) {
 	}
 }
 
-func delaySyncs(t *testing.T, n *node, files string) {
-	n.restartWithFault(t, files, "fsync,fdatasync", fmt.Sprint("delay_enter=", syncDelay.Microseconds()))
+func delaySyncs(t *testing.T, n *node, folder string) {
+	n.restartWithFault(t, folder, "fsync,fdatasync", fmt.Sprint("delay_enter=", syncDelay.Microseconds()))
 }
 
 func TestNothingPrecedesTheSyncOfOneNode(t *testing.T) {
 	t.Parallel()
 	nodes, s := startStore(t, 1)
-	delaySyncs(t, nodes[0], logBlock)
+	delaySyncs(t, nodes[0], logFolder)
 	checkNothingPrecedesTheSync(t, s)
 }
 
@@ -155,7 +159,7 @@ func TestKillWithinABatchLosesAndDoublesNothing(t *testing.T) {
 	t.Parallel()
 	nodes, s := startStore(t, 1)
 	n := nodes[0]
-	n.restartWithFault(t, logBlock, "pwrite64", "signal=KILL:when=5")
+	n.restartWithFault(t, logFolder, "pwrite64", "signal=KILL:when=5")
 	end := storetest.Span(t, s).End
 	kept := make(chan []store.Record, 1)
 	go func() { kept <- appendList(t, s, "/list", 200, func() {}) }()

@@ -9,7 +9,7 @@ func TestNothingPrecedesTheSyncOfThreeNodes(t *testing.T) {
 	t.Parallel()
 	nodes, s := startStore(t, 3)
 	for _, n := range nodes {
-		delaySyncs(t, n, "$SYS/_js_/S-*/msgs/*.blk")
+		delaySyncs(t, n, "$SYS/_js_/S-*/msgs")
 	}
 	checkNothingPrecedesTheSync(t, s)
 }
