@@ -54,6 +54,8 @@ func TestClientsLogInAgain(t *testing.T) {
 			t.Parallel()
 			server := crowdtest.New(t)
 			var logins sync.Map // by cookie
+			denied := make(chan struct{})
+			noteDenial := sync.OnceFunc(func() { close(denied) })
 			front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				switch _, known := logins.Load(r.Header.Get("Cookie")); {
 				case r.URL.Path == "/login":
@@ -63,6 +65,7 @@ func TestClientsLogInAgain(t *testing.T) {
 					server.ServeHTTP(w, r)
 				default:
 					deny.ServeHTTP(w, r)
+					noteDenial()
 				}
 			}))
 			defer front.Close()
@@ -71,7 +74,7 @@ func TestClientsLogInAgain(t *testing.T) {
 			cfg.Plan = []Planned{{Act: act(func() {
 				for n := range cfg.Clients {
 					if n == cfg.Clients/2 {
-						time.Sleep(300 * time.Millisecond) // the polls of the first half end, and their next connects are denied
+						<-denied // a poll of the first half has ended, and its next connect came without a login
 					}
 					logins.Delete("user=" + strconv.Itoa(n+1))
 				}
