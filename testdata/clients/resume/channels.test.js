@@ -137,6 +137,29 @@ test('presence is a list, which a second subscriber gets at once', async () => {
     assert.deepEqual([a, b], [['bob,cy 2', 'ann,bob 2', ' 201'], a.slice(1)]);
 });
 
+test('presence asks for a list in each session, and is refused where none is kept', async () => {
+    const {client, comet, watch} = await open();
+    /** @type {string[]} */
+    const reasons = [];
+    client.presence('/room', () => {}, {onError: ({reason}) => reasons.push(reason)});
+    const plain = watch('/plain');
+    await settle();
+    comet.replies['/meta/subscribe'] = ({ext}) =>
+        ext?.['halley.presence'] ? {successful: false, error: '400::no_presence'} : undefined;
+    await comet.expire();
+    await settle(1000);
+    assert.deepEqual([reasons, plain.errors, plain.subscribed], [['no_presence'], [], 2]);
+});
+
+test('presence can be ended at a server that tells no facts', async () => {
+    const {client, comet} = await open({}, (c) => Object.assign(c, {facts: undefined}));
+    const stop = client.presence('/room', () => {});
+    await settle();
+    stop();
+    await settle();
+    assert.equal(comet.on('/meta/unsubscribe')[0].subscription, '/presence/room');
+});
+
 test('history follows its subscribe, and goes on through empty pages', async () => {
     const {client, comet, watch} = await open();
     const message = {channel: '/durable', data: 7, position: 7, user: 'ann'};

@@ -7,6 +7,7 @@ const assert = require('node:assert/strict');
 const {test} = require('node:test');
 const {settle} = require('./clock.js');
 const {follow, open, overBoth} = require('./network.js');
+const {connect} = require('../../../comet/js/halley.js');
 
 const denied = {successful: false, error: '403::handshake_denied', advice: {reconnect: 'none'}};
 const counter =
@@ -121,6 +122,16 @@ test("what one user has queued is not sent in another's session", async () => {
 test('it polls without an error where there is no WebSocket', async () => {
     const {client, comet} = await open({WebSocket: /** @type {any} */ (null)});
     assert.deepEqual([client.state.transport, comet.got[0].supportedConnectionTypes], ['long-polling', ['long-polling']]);
+});
+
+test('a page without a WebSocket is told of no failure before it is connected', async () => {
+    (await open()).client.close();
+    Reflect.deleteProperty(globalThis, 'WebSocket'); // the next open brings it back
+    /** @type {unknown[]} */
+    const states = [];
+    connect({url: 'http://comet.test/cometd'}).onState(({status, transport}) => states.push([status, transport]));
+    await settle();
+    assert.deepEqual(states, [['connected', 'long-polling']]);
 });
 
 test('it polls where a WebSocket cannot be made', async () => {
