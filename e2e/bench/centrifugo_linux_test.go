@@ -45,10 +45,10 @@ func TestCentrifugo(t *testing.T) {
 func compareClouds(t *testing.T, loads []cloudLoad, rounds int, size loadSize) string {
 	testenv.Need(t, "redis")
 	program := centrifugoProgram(t)
-	starts := map[string]func(*testing.T) *testbed{
+	starts := map[string]func(*testing.T, storeSetup) *testbed{
 		"halley":   startHalley,
-		"synced":   func(t *testing.T) *testbed { return startCentrifugo(t, program, syncedRedis...) },
-		"unsynced": func(t *testing.T) *testbed { return startCentrifugo(t, program) },
+		"synced":   func(t *testing.T, s storeSetup) *testbed { return startCentrifugo(t, program, s, syncedRedis...) },
+		"unsynced": func(t *testing.T, s storeSetup) *testbed { return startCentrifugo(t, program, s) },
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "| | Halley | Centrifugo %s | Halley's lead | Centrifugo without syncs | Halley's lead |\n|---|---:|---:|---:|---:|---:|\n", centrifugoVersion)
@@ -65,7 +65,7 @@ func compareClouds(t *testing.T, loads []cloudLoad, rounds int, size loadSize) s
 			}
 			for _, kind := range order {
 				t.Run(fmt.Sprintf("%s/%d/%s", l.name, round+1, kind), func(t *testing.T) {
-					result := l.run(starts[kind](t), size)
+					result := l.run(starts[kind](t, l.store), size)
 					t.Logf("%+v", result)
 					if !t.Failed() {
 						results[kind] = append(results[kind], result)

@@ -10,8 +10,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/e2e/internal/rig"
@@ -26,17 +28,44 @@ const (
 // syncedRedis makes Redis promise what Halley's store does.
 var syncedRedis = []string{"--appendonly", "yes", "--appendfsync", "always", "--save", ""}
 
+// storeSetup says how a store differs from one node on the machine's own disk.
+type storeSetup struct {
+	replicated bool // Halley's has three nodes. Redis stays alone: it confirms a write before a replica has it
+	syncDelay  time.Duration
+}
+
 // testbed is two nodes and their store.
 type testbed struct {
 	t *testing.T
 	dialect
-	addrs     [2]string
-	processes []*proc.Process
-	tally     tally
+	addrs  [2]string
+	nodes  []*proc.Process
+	stores []*proc.Process
+	tally  tally
 }
 
-func (c *testbed) startProcess(name, path string, env []string, args ...string) {
-	c.processes = append(c.processes, proc.Start(c.t, proc.Spec{Name: name, Path: path, Args: args, Env: env, Dir: c.t.TempDir()}))
+func (c *testbed) startProcess(name string, env []string, command ...string) *proc.Process {
+	return proc.Start(c.t, proc.Spec{Name: name, Path: command[0], Args: command[1:], Env: env, Dir: c.t.TempDir()})
+}
+
+// startStore returns when a process of the store listens.
+func (c *testbed) startStore(addr string, syncDelay time.Duration, env []string, command ...string) {
+	if syncDelay > 0 {
+		testenv.Need(c.t, "strace")
+		// With its filter in the kernel, strace stops the process for no other call.
+		command = append([]string{
+			"strace", "-D", "-f", "--seccomp-bpf", "-o", os.DevNull, "-e", "trace=fsync,fdatasync",
+			"-e", fmt.Sprint("inject=fsync,fdatasync:delay_enter=", syncDelay.Microseconds()),
+		}, command...)
+	}
+	c.stores = append(c.stores, c.startProcess("store", env, command...))
+	proc.Until(c.t, proc.Patience, "the store listens", func() error {
+		conn, err := net.Dial("tcp", addr)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	})
 }
 
 func (c *testbed) writeFile(name, text string) string {
@@ -45,16 +74,6 @@ func (c *testbed) writeFile(name, text string) string {
 		c.t.Fatal(err)
 	}
 	return path
-}
-
-func (c *testbed) awaitStore(addr string) {
-	proc.Until(c.t, proc.Patience, "the store listens", func() error {
-		conn, err := net.Dial("tcp", addr)
-		if err != nil {
-			return err
-		}
-		return conn.Close()
-	})
 }
 
 func (c *testbed) awaitNode(node int) {
@@ -67,9 +86,11 @@ func (c *testbed) awaitNode(node int) {
 	})
 }
 
-// measureUsage adds up all three processes.
-func (c *testbed) measureUsage() (sum rig.Usage) {
-	for _, p := range c.processes {
+// measureUsage adds up the nodes and the store.
+func (c *testbed) measureUsage() rig.Usage { return c.sumUsage(slices.Concat(c.nodes, c.stores)) }
+
+func (c *testbed) sumUsage(processes []*proc.Process) (sum rig.Usage) {
+	for _, p := range processes {
 		u, err := rig.UsageOf(p.PID())
 		if err != nil {
 			c.t.Fatal(err)
@@ -86,16 +107,32 @@ const halleyRules = `rules:
   - {channel: "/room/all/*", allow: [subscribe], who: authenticated}
 `
 
-func startHalley(t *testing.T) *testbed {
+// startHalleyStore returns the store's URLs.
+func (c *testbed) startHalleyStore(program string, env []string, setup storeSetup) string {
+	names := []string{"a"}
+	var nodes, urls []string
+	if setup.replicated {
+		names = []string{"a", "b", "c"}
+		for _, name := range names {
+			nodes = append(nodes, name+"="+testenv.Addr(c.t))
+		}
+	}
+	for _, name := range names {
+		addr := testenv.Addr(c.t)
+		c.startStore(addr, setup.syncDelay, env, program, "store", "--listen", addr, "--store-dir", "store", "--name", name, "--store-nodes", strings.Join(nodes, ","))
+		urls = append(urls, "nats://"+addr)
+	}
+	return strings.Join(urls, ",")
+}
+
+func startHalley(t *testing.T, setup storeSetup) *testbed {
 	c := &testbed{t: t, dialect: halleyDialect{}, addrs: [2]string{testenv.Addr(t), testenv.Addr(t)}}
-	program, store := proc.Program(t, "comet"), testenv.Addr(t)
-	env := []string{"HALLEY_OORT_SECRET=" + cloudSecret}
-	c.startProcess("store", program, env, "store", "--listen", store, "--store-dir", "store")
-	c.awaitStore(store)
+	program, env := proc.Program(t, "comet"), []string{"HALLEY_OORT_SECRET=" + cloudSecret}
+	store := c.startHalleyStore(program, env, setup)
 	var admin, gossip string
 	for i, addr := range c.addrs {
 		args := []string{
-			"--name", fmt.Sprint("n", i), "--listen", addr, "--log-level", "warn", "--store", "nats://" + store,
+			program, "--name", fmt.Sprint("n", i), "--listen", addr, "--log-level", "warn", "--store", store,
 			"--durable-channels", "/durable/**", "--presence-channels", "/room/**",
 			"--jwt-secret-file", c.writeFile("secret", cloudSecret), "--rules-file", c.writeFile("rules.yaml", halleyRules),
 		}
@@ -103,7 +140,8 @@ func startHalley(t *testing.T) *testbed {
 			args = append(args, "--join", gossip)
 		}
 		admin, gossip = testenv.Addr(t), testenv.Addr(t)
-		c.startProcess("comet", program, append(env[:1:1], "HALLEY_API_TOKEN="+cloudSecret), append(args, "--admin", admin, "--gossip", gossip)...)
+		args = append(args, "--admin", admin, "--gossip", gossip)
+		c.nodes = append(c.nodes, c.startProcess("comet", append(env[:1:1], "HALLEY_API_TOKEN="+cloudSecret), args...))
 		c.awaitNode(i)
 	}
 	proc.Until(t, proc.Patience, "the comets are linked", func() error {
@@ -136,15 +174,15 @@ channel:
        history_size: 1000, history_ttl: 24h, force_recovery: true}
 `
 
-func startCentrifugo(t *testing.T, program string, redisArgs ...string) *testbed {
+func startCentrifugo(t *testing.T, program string, setup storeSetup, redisArgs ...string) *testbed {
 	c := &testbed{t: t, dialect: centrifugoDialect{}, addrs: [2]string{testenv.Addr(t), testenv.Addr(t)}}
 	redis := testenv.Addr(t)
 	host, port, _ := net.SplitHostPort(redis)
-	c.startProcess("redis", "redis-server", nil, append([]string{"--bind", host, "--port", port}, redisArgs...)...)
-	c.awaitStore(redis)
+	c.startStore(redis, setup.syncDelay, nil, append([]string{"redis-server", "--bind", host, "--port", port}, redisArgs...)...)
 	for i, addr := range c.addrs {
 		host, port, _ := net.SplitHostPort(addr)
-		c.startProcess("centrifugo", program, nil, "--config", c.writeFile("config.yaml", fmt.Sprintf(centrifugoConfig, host, port, cloudSecret, redis)))
+		config := c.writeFile("config.yaml", fmt.Sprintf(centrifugoConfig, host, port, cloudSecret, redis))
+		c.nodes = append(c.nodes, c.startProcess("centrifugo", nil, program, "--config", config))
 		c.awaitNode(i)
 	}
 	return c

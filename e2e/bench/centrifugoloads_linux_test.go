@@ -21,7 +21,8 @@ type loadSize struct {
 // loadResult is what a load has found.
 type loadResult struct {
 	rate    float64 // deliveries a second
-	cpu     float64 // µs of all three processes for a delivery
+	cpu     float64 // µs of all processes for a delivery
+	store   float64 // the store's part of that
 	latency float64 // the median, ms
 	elapsed float64 // ms
 	memory  float64 // KiB for a client
@@ -33,6 +34,10 @@ func rateFigure(text string) cloudFigure {
 
 func cpuFigure(text string) cloudFigure {
 	return cloudFigure{text, "%.0f", func(r loadResult) float64 { return r.cpu }, false}
+}
+
+func storeFigure(text string) cloudFigure {
+	return cloudFigure{text, "%.0f", func(r loadResult) float64 { return r.store }, false}
 }
 
 func latencyFigure(text string) cloudFigure {
@@ -51,25 +56,41 @@ func memoryFigure(text string) cloudFigure {
 type cloudLoad struct {
 	name    string
 	durable bool
+	store   storeSetup
 	run     func(*testbed, loadSize) loadResult
 	figures []cloudFigure
 }
 
+var (
+	oneNode    = storeSetup{}
+	threeNodes = storeSetup{replicated: true}
+	slowDisk   = storeSetup{syncDelay: 2 * time.Millisecond}
+)
+
 var cloudLoads = []cloudLoad{
-	{"api1", true, apiLoad(1, 1, false), []cloudFigure{
-		rateFigure("durable messages a second: one caller of the API"), cpuFigure("its processor time for a message, µs"), latencyFigure("its time to the subscriber, ms"),
+	{"api1", true, oneNode, apiLoad(1, 1, false), []cloudFigure{
+		rateFigure("durable messages a second: one caller of the API"), cpuFigure("its processor time for a message, µs"),
+		storeFigure("the store's part of that"), latencyFigure("its time to the subscriber, ms"),
 	}},
-	{"api64", true, apiLoad(64, 1, false), []cloudFigure{rateFigure("durable messages a second: 64 callers")}},
-	{"list", true, apiLoad(1, 100, false), []cloudFigure{rateFigure("the same: lists of 100, in order")}},
-	{"list-any", true, apiLoad(1, 100, true), []cloudFigure{rateFigure("the same, if Centrifugo may give up the order")}},
-	{"socket", true, socketLoad(durableKind, 500), []cloudFigure{rateFigure("the same: one client that does not wait")}},
-	{"link", false, socketLoad(plainKind, 1), []cloudFigure{
+	{"api64", true, oneNode, apiLoad(64, 1, false), []cloudFigure{
+		rateFigure("durable messages a second: 64 callers"), cpuFigure("their processor time for a message, µs"), storeFigure("the store's part of that"),
+	}},
+	{"list", true, oneNode, apiLoad(1, 100, false), []cloudFigure{rateFigure("the same: lists of 100, in order")}},
+	{"list-any", true, oneNode, apiLoad(1, 100, true), []cloudFigure{rateFigure("the same, if Centrifugo may give up the order")}},
+	{"socket", true, oneNode, socketLoad(durableKind, 500), []cloudFigure{rateFigure("the same: one client that does not wait")}},
+	{"api1-slow", true, slowDisk, apiLoad(1, 1, false), []cloudFigure{rateFigure("with syncs slowed by 2 ms: one caller")}},
+	{"api64-slow", true, slowDisk, apiLoad(64, 1, false), []cloudFigure{rateFigure("the same: 64 callers")}},
+	{"list-slow", true, slowDisk, apiLoad(1, 100, false), []cloudFigure{rateFigure("the same: lists of 100, in order")}},
+	{"api1-three", true, threeNodes, apiLoad(1, 1, false), []cloudFigure{rateFigure("with a store of three, beside one Redis: one caller")}},
+	{"api64-three", true, threeNodes, apiLoad(64, 1, false), []cloudFigure{rateFigure("the same: 64 callers")}},
+	{"list-three", true, threeNodes, apiLoad(1, 100, false), []cloudFigure{rateFigure("the same: lists of 100, in order")}},
+	{"link", false, oneNode, socketLoad(plainKind, 1), []cloudFigure{
 		cpuFigure("a plain message to a client of the other node: processor time, µs"), latencyFigure("its time to the subscriber, ms"),
 	}},
-	{"fanout", false, fanOutLoad(plainKind), []cloudFigure{cpuFigure("processor time of a delivery to one of 1,000 subscribers, µs")}},
-	{"fanout-durable", true, fanOutLoad(durableKind), []cloudFigure{cpuFigure("the same, durable")}},
-	{"recover", true, recoveryLoad, []cloudFigure{elapsedFigure("2,000 clients return for 3 private messages each, ms")}},
-	{"memory", false, memoryLoad, []cloudFigure{memoryFigure("memory of a user with three channels, KiB")}},
+	{"fanout", false, oneNode, fanOutLoad(plainKind), []cloudFigure{cpuFigure("processor time of a delivery to one of 1,000 subscribers, µs")}},
+	{"fanout-durable", true, oneNode, fanOutLoad(durableKind), []cloudFigure{cpuFigure("the same, durable")}},
+	{"recover", true, oneNode, recoveryLoad, []cloudFigure{elapsedFigure("2,000 clients return for 3 private messages each, ms")}},
+	{"memory", false, oneNode, memoryLoad, []cloudFigure{memoryFigure("memory of a user with three channels, KiB")}},
 }
 
 // settlePause is for what neither product reports: that a node has learnt of the other's subscribers, or of their end.
@@ -125,19 +146,22 @@ func (c *testbed) dialCallers(n int) []*apiCaller {
 
 // measure runs work, which returns how many deliveries are due, and fails unless exactly those are made.
 func (c *testbed) measure(work func() (due int)) loadResult {
-	earlier, cpu, began := len(c.tally.all()), c.measureUsage().CPU, time.Now()
+	earlier, cpu, store, began := len(c.tally.all()), c.measureUsage().CPU, c.sumUsage(c.stores).CPU, time.Now()
 	due := work()
 	for end := time.Now().Add(proc.Patience); len(c.tally.all()) < earlier+due && time.Now().Before(end); {
 		time.Sleep(time.Millisecond)
 	}
 	elapsed := time.Since(began).Seconds()
-	cpu = c.measureUsage().CPU - cpu
+	cpu, store = c.measureUsage().CPU-cpu, c.sumUsage(c.stores).CPU-store
 	delays := slices.Sorted(slices.Values(c.tally.all()[earlier:]))
 	if len(delays) != due {
 		c.t.Fatalf("%d deliveries, want %d", len(delays), due)
 	}
 	n := float64(due)
-	return loadResult{rate: n / elapsed, cpu: 1e6 * cpu.Seconds() / n, latency: 1e3 * delays[due/2].Seconds(), elapsed: 1e3 * elapsed}
+	return loadResult{
+		rate: n / elapsed, cpu: 1e6 * cpu.Seconds() / n, store: 1e6 * store.Seconds() / n,
+		latency: 1e3 * delays[due/2].Seconds(), elapsed: 1e3 * elapsed,
+	}
 }
 
 // measureWarm first does the work for a short time. The work publishes at least once.
