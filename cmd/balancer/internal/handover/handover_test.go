@@ -33,7 +33,7 @@ type offered struct {
 	yields, resumes atomic.Int32
 }
 
-func offering(t *testing.T, path string, patience time.Duration) *offered {
+func offering(t *testing.T, path string, patience time.Duration, changes ...func(*Offer)) *offered {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -47,6 +47,9 @@ func offering(t *testing.T, path string, patience time.Duration) *offered {
 		RejoinGossip: func(context.Context) error { f.resumes.Add(1); return nil },
 		TicketKeys:   func() [][32]byte { return [][32]byte{{1}, {2}} },
 		readyTimeout: patience,
+	}
+	for _, change := range changes {
+		change(f.Offer)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	f.cancel = cancel

@@ -1,0 +1,46 @@
+//go:build unix
+
+package handover
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+func TestStatePipeOutlastsTheHandover(t *testing.T) {
+	path, writers := filepath.Join(t.TempDir(), "s"), make(chan *os.File, 1)
+	offering(t, path, 0, func(o *Offer) { o.State = func(pipe *os.File) { writers <- pipe } })
+	p := ask(t, path)
+	pipe, err := p.OpenState()
+	if pipe == nil || err != nil {
+		t.Fatalf("%v, %v", pipe, err)
+	}
+	defer pipe.Close()
+	if err := p.Ready(); err != nil {
+		t.Fatal(err)
+	}
+	p.Close()
+	writer := <-writers
+	if _, err := writer.WriteString("a drain"); err != nil {
+		t.Error(err)
+	}
+	writer.Close()
+	if text, err := io.ReadAll(pipe); string(text) != "a drain" || err != nil {
+		t.Errorf("read %q, %v", text, err)
+	}
+}
+
+// An earlier release would end the handover at a line that it does not know.
+func TestStateIsNotAskedForUnlessOffered(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "s")
+	offering(t, path, 0)
+	p := ask(t, path)
+	if pipe, err := p.OpenState(); pipe != nil || err != nil {
+		t.Errorf("%v, %v", pipe, err)
+	}
+	if err := p.Ready(); err != nil {
+		t.Error(err)
+	}
+}
