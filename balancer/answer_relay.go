@@ -87,13 +87,17 @@ func relayAfterHead(ctx *fasthttp.RequestCtx, w *upstream.Conn, br *bufio.Reader
 	if err != nil {
 		return fail(fmt.Errorf("read answer: %w", err))
 	}
+	continuesLogin := w.IsBound() && answer.Status == fasthttp.StatusUnauthorized && !answer.Close
+	if continuesLogin && w.Upload != nil {
+		w.Upload.AwaitEnd() // the next step of the login needs both connections
+	}
 	duplex := w.Upload != nil && !w.Upload.EndsSoon()
 	if !duplex && !w.EndUpload() && w.ClientErr != nil {
 		return fail(w.ClientErr)
 	}
 	// A fasthttp server may parse the bytes after a form as another request, whose answer would go to the
-	// next client.
-	closing := answer.Close || framing.IsForm(&ctx.Request.Header)
+	// next client. A bound connection has no other client.
+	closing := answer.Close || (framing.IsForm(&ctx.Request.Header) && !w.IsBound())
 	if duplex {
 		ctx.SetConnectionClose() // the body may never end
 	}

@@ -23,10 +23,10 @@ import (
 type connSet struct {
 	mu sync.Mutex
 	// Guarded by mu.
-	set map[net.Conn]struct{}
+	set map[net.Conn]*connAuth // the value is used only by connections that have no slot, and is usually nil
 }
 
-func newConnSet() *connSet { return &connSet{set: make(map[net.Conn]struct{})} }
+func newConnSet() *connSet { return &connSet{set: make(map[net.Conn]*connAuth)} }
 
 // onConnState is the server's ConnState hook.
 func (s *connSet) onConnState(conn net.Conn, state fasthttp.ConnState) {
@@ -53,14 +53,16 @@ func (s *connSet) onConnState(conn net.Conn, state fasthttp.ConnState) {
 
 func (s *connSet) add(conn net.Conn) {
 	s.mu.Lock()
-	s.set[conn] = struct{}{}
+	s.set[conn] = nil
 	s.mu.Unlock()
 }
 
 func (s *connSet) remove(conn net.Conn) {
 	s.mu.Lock()
+	auth := s.set[conn]
 	delete(s.set, conn)
 	s.mu.Unlock()
+	auth.close()
 	if cc, ok := conn.(*clientConn); ok && !cc.slotReleased.Swap(true) {
 		cc.slot.release()
 	}

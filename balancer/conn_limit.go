@@ -62,6 +62,7 @@ func defaultMaxConns() int {
 // connSlot is one connection's share of the limit. It counts its holders and is released by the last.
 type connSlot struct {
 	limiter *connLimiter
+	auth    atomic.Pointer[connAuth] // nil unless the client has sent NTLM or Negotiate credentials
 	refs    atomic.Int32
 	tarpit  tarpit.Client // tarpit state of the connection's client
 	// released is set when the slot was given to another connection while this one is still open.
@@ -120,6 +121,7 @@ func (s *connSlot) release() {
 	if s == nil || s.refs.Add(-1) != 0 {
 		return
 	}
+	s.auth.Load().close()
 	s.forceRelease()
 }
 

@@ -121,7 +121,7 @@
 // request qualifies if it is
 //
 //   - a whole POST of at most 16 KiB over HTTP/1.1, with messages but no handshake, and nothing pipelined after it;
-//   - on a connection on Linux, with or without TLS;
+//   - on a connection on Linux, with or without TLS, that has sent no NTLM or Negotiate credentials (conn_auth.go);
 //   - for a known comet that is reached over plain TCP without a PROXY header, and is not at a limit.
 //
 // Its answer must have a Content-Length and be at most 32 KiB. All other requests leave the fast path for the handler,

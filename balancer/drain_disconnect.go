@@ -67,6 +67,10 @@ func (d *deferredDisconnects) popDue(now time.Time) (deferredDisconnect, bool) {
 func (b *Balancer) disconnectLater(rq *request, d fleet.Decision, clientID string) {
 	bye := bayeux.Message{Raw: bayeux.RawJSON(`{"id":"bye","channel":"/meta/disconnect"}`).With("clientId", bayeux.String(clientID))}
 	one := deferredDisconnect{due: time.Now().Add(disconnectAfter), out: upstream.Request{Wait: disconnectTimeout}}
+	if rq.auth != nil { // the client's credentials must not authenticate a shared connection
+		one.out.Binding = new(upstream.Binding)
+		one.out.Binding.Close()
+	}
 	from := rq.head
 	rq.encodeMessages([]bayeux.Message{bye}, &one.out, &from)
 	one.out.Head = from.AppendTo(nil, d.Comet.Addr, rq.conf.Cookie.Name, d.RequestCookie)

@@ -32,6 +32,10 @@ func (c *fastConn) handleRequest(data []byte) {
 		c.handToServer(exit, &handoff{unread: cloneExact(data)})
 		return
 	}
+	if c.slot.hasAuth() || headers.AuthenticatesConnection(&l.header) { // the event loops have only shared connections
+		c.handToServer(exitOther, &handoff{unread: cloneExact(data)})
+		return
+	}
 	if rq.out.Held && (c.slot.tarpitDelay(rq.ClientID) > 0 || l.b.endedSessions.Has(rq.ClientID) || l.b.lossBackoff.MayDelay(rq.ClientID)) {
 		c.handToServer(exitTarpit, &handoff{unread: cloneExact(data)})
 		return

@@ -397,7 +397,7 @@ func TestFastPathPrefersCheckedConnections(t *testing.T) {
 			if err := l.events.Dial(&w.Sock, addr, nil, dialNotifier{w, stands}); err != nil {
 				t.Error(err)
 			}
-			up.AddLoopConn()
+			up.AddConn()
 			all = append(all, w)
 		}
 	})

@@ -31,6 +31,7 @@ type request struct {
 	head              headers.Request
 	out               upstream.Request
 	body              *clientBody   // nil unless the body is streamed
+	auth              *connAuth     // nil unless the client connection is authenticated
 	prior             *priorAttempt // the result of sending it on the fast path, or nil
 	hold              time.Duration // how long it may wait for a comet
 	wait              waitState

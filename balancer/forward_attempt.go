@@ -33,6 +33,9 @@ func (a *attempt) run() (verdict, *upstream.Failure) {
 	if fail := a.acquirePermit(); fail != nil {
 		return a.judgeFailure(fail, time.Time{}), fail
 	}
+	if a.rq.auth != nil {
+		a.rq.auth.server = a.Comet
+	}
 	end := a.addToCometLoad()
 	a.prepareRequest(nil)
 	fresh := a.rq.out.NeedsNewConn

@@ -149,6 +149,7 @@ func (b *Balancer) newRequest(ctx *fasthttp.RequestCtx) *request {
 		}
 	}
 	rq.out.Worker = workerOf(ctx.Conn())
+	b.applyConnAuth(rq)
 	return rq
 }
 

@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"slices"
 	"time"
 
 	"github.com/halleycomet/halley/internal/web/sticky"
@@ -120,6 +121,9 @@ func pickLessLoadedAmong(comets []*Comet, o *routeOptions, rankOf func(*Comet) (
 		}
 		open = append(open, candidate{c, int64(weight)})
 		total += int(weight)
+	}
+	if slices.ContainsFunc(open, func(c candidate) bool { return c.comet == o.preferred }) {
+		return o.preferred
 	}
 	switch len(open) {
 	case 0:

@@ -37,6 +37,7 @@ type RoutingKeys struct {
 	IP             netip.Addr // of the client
 	Endpoint       bool       // a KindPage request that any comet can serve, such as a preflight of the Bayeux path
 	Browser        bool       // a KindPage request of a client that keeps cookies, by the look of it
+	ConnServer     *Comet     // the server at which the client connection is authenticated (NTLM, Negotiate), or nil
 	Login
 }
 
@@ -90,6 +91,8 @@ type routeOptions struct {
 	prefixes rendezvous.Prefixes
 	// slowStart is the ramp-up time of a newly healthy comet.
 	slowStart time.Duration
+	// preferred wins any choice by load in which it takes part. It may be nil.
+	preferred *Comet
 	// randIntN draws a number below n.
 	randIntN func(n int) int
 	// now is the time.
@@ -109,6 +112,7 @@ type routeOptions struct {
 //
 // Pages go to the server that has the user's login, and no new session goes to another one with pages (login.go).
 func route(r *RoutingKeys, s *Snapshot, o routeOptions) Decision {
+	o.preferred = r.ConnServer
 	switch {
 	case !s.Ready:
 		return Decision{Reason: reasonByKind(r, ReasonNotReady, ReasonPageNotReady)}

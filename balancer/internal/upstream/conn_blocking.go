@@ -8,11 +8,13 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/chunk"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
+	"github.com/halleycomet/halley/internal/net/tcpinfo"
 )
 
 // blocking is the state of a connection that is served by a goroutine.
 type blocking struct {
-	from    Origin // the client that it was opened for
+	from    Origin   // the client that it was opened for
+	binding *Binding // the client connection that it is reserved for; nil if it is shared
 	Conn    net.Conn
 	Source  *chunk.Source
 	socket  syscall.RawConn
@@ -48,6 +50,9 @@ func (b *blocking) close(w *Conn, reset bool) {
 		b.first = nil
 	}
 }
+
+// isOpenAndIdle reports whether the server has neither closed an idle connection nor sent anything on it.
+func (b *blocking) isOpenAndIdle() bool { return b.socket == nil || tcpinfo.IsOpenAndIdle(b.socket) }
 
 // interrupt ends the waiting of a connection. The caller holds Pool.mu.
 func (b *blocking) interrupt(why Stage) {

@@ -76,7 +76,7 @@ func (c *Conn) SendAsync(h AnswerHandler, request []byte, held bool, wait, dialT
 		h.OnFailure(&Failure{Stage: dialStage(err), Err: err})
 		return
 	}
-	if p.Pool.AddLoopConn() {
+	if p.Pool.AddConn() {
 		p.OnCrowded()
 	}
 	if p.First != nil {

@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"container/list"
 	"context"
 	"errors"
 	"net"
@@ -14,7 +15,6 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/awake"
 	"github.com/halleycomet/halley/balancer/internal/chunk"
 	"github.com/halleycomet/halley/balancer/internal/shortage"
-	"github.com/halleycomet/halley/internal/net/tcpinfo"
 )
 
 // Pool holds the connections to one comet. Idle ones are used newest first, so
@@ -45,6 +45,9 @@ type Pool struct {
 	reached time.Time          // time of the last successful connection, including health checks
 	closed  bool               // the comet was removed: nothing is kept any more
 
+	bound         list.List // of *Conn: idle connections that are reserved for a Binding, the longest idle first
+	boundByClient map[*Binding]*list.Element
+
 	ports       int       // local ports for this comet; 0 if unknown
 	shortAt     time.Time // see NoteShortage
 	closes      int       // idle connections closed since closesSince
@@ -64,6 +67,7 @@ type Limits struct {
 // New returns a pool without dialling. It calls limits whenever it needs them, so they may change.
 func New(addr string, connector *Connector, limits func() *Limits) *Pool {
 	p := &Pool{addr: addr, limits: limits, connector: connector, proxy: connector.Proxy, waiting: make(map[*Conn]*Request)}
+	p.boundByClient = make(map[*Binding]*list.Element)
 	p.Dial = func(from Origin, timeout time.Duration) (Opened, error) {
 		ctx, cancel := awake.WithTimeout(context.Background(), timeout)
 		defer cancel()
@@ -83,24 +87,12 @@ func (p *Pool) Get(from Origin, fresh bool, timeout time.Duration) (*Conn, *Fail
 		if w == nil {
 			break
 		}
-		if w.socket == nil || tcpinfo.IsOpenAndIdle(w.socket) {
+		if w.isOpenAndIdle() {
 			return w, nil
 		}
 		w.Close()
 	}
-	most := p.limits().MaxConns
-	p.mu.Lock()
-	p.open++
-	var spare *Conn
-	if most > 0 && p.open > most && len(p.idle) > 0 {
-		spare = p.idle[0]
-		p.idle = slices.Delete(p.idle, 0, 1)
-	}
-	p.mu.Unlock()
-	if spare != nil {
-		spare.closeIdle() // the concurrency limiter counts only connections in use, so idle ones must make room
-	}
-
+	p.AddConn()
 	o, err := p.Dial(from, timeout)
 	if err != nil {
 		p.mu.Lock()
@@ -138,6 +130,10 @@ func (p *Pool) Put(w *Conn) {
 		w.Close()
 		return
 	}
+	if w.IsBound() {
+		p.putBound(w)
+		return
+	}
 	p.mu.Lock()
 	keep := !p.closed && !w.closed && len(p.idle)+int(p.IdleInLoops.Load()) < p.limits().MaxIdle
 	var old *Conn
@@ -169,14 +165,30 @@ func (p *Pool) reserveIdle(most int) bool {
 	return true
 }
 
-// AddLoopConn counts a connection of an event loop. crowded means that idle ones have to
-// make room for it.
-func (p *Pool) AddLoopConn() (crowded bool) {
+// AddConn counts a new connection. The concurrency limiter counts only connections in use, so at Limits.MaxConns an
+// idle one is closed to make room: a shared one if possible, since a reserved one has a login. crowded means that the
+// room has to come from the idle connections of the event loops.
+func (p *Pool) AddConn() (crowded bool) {
 	most := p.limits().MaxConns
 	p.mu.Lock()
-	defer p.mu.Unlock()
 	p.open++
-	return most > 0 && p.open > most
+	var spare *Conn
+	switch {
+	case most == 0, p.open <= most:
+	case len(p.idle) > 0:
+		spare = p.idle[0]
+		p.idle = slices.Delete(p.idle, 0, 1)
+	case p.open-int(p.IdleInLoops.Load()) > most:
+		spare = p.takeOldestBoundLocked()
+		crowded = spare == nil
+	default:
+		crowded = true
+	}
+	p.mu.Unlock()
+	if spare != nil {
+		spare.closeIdle()
+	}
+	return crowded
 }
 
 // RemoveLoopConn is called when a connection owned by an event loop or a tunnel has closed.
@@ -279,6 +291,9 @@ func (p *Pool) CloseIdle() {
 	p.mu.Lock()
 	idle := p.idle
 	p.idle = nil
+	for p.bound.Len() > 0 {
+		idle = append(idle, p.takeOldestBoundLocked())
+	}
 	p.mu.Unlock()
 	for _, w := range idle {
 		w.closeIdle()
@@ -305,7 +320,7 @@ func (p *Pool) Sweep(now time.Time) {
 func (p *Pool) NumIdle() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.idle)
+	return len(p.idle) + p.bound.Len()
 }
 
 // NumWaiting is how many answers are waited for.

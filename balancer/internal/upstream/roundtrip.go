@@ -28,6 +28,9 @@ type Request struct {
 	BodyConsumed bool
 	// NeedsNewConn requires a new connection. It is set for requests that cannot be resent, and for tunnels.
 	NeedsNewConn bool
+	// Binding, if set, gives the request a connection that no other client uses. That connection has the user's login, so
+	// it is reused in spite of NeedsNewConn.
+	Binding *Binding
 	// Wait limits the time until the answer begins. Held says that the comet may hold the request.
 	Wait time.Duration
 	Held bool
@@ -46,7 +49,7 @@ type Request struct {
 // which returns a failure if waiting has become pointless.
 func (p *Pool) RoundTrip(out *Request, fresh bool, dialTimeout time.Duration, abortReason func() *Failure) (*Conn, *Failure) {
 	out.Worker.Blocking()
-	w, fail := p.Get(out.From, fresh, dialTimeout)
+	w, fail := p.connFor(out, fresh, dialTimeout)
 	if fail != nil {
 		return nil, fail
 	}
@@ -59,6 +62,21 @@ func (p *Pool) RoundTrip(out *Request, fresh bool, dialTimeout time.Duration, ab
 		return nil, w.closeWithFailure(fail)
 	}
 	return w, nil
+}
+
+// connFor is [Pool.Get] for a request that may have a binding.
+func (p *Pool) connFor(out *Request, fresh bool, dialTimeout time.Duration) (*Conn, *Failure) {
+	if out.Binding == nil {
+		return p.Get(out.From, fresh, dialTimeout)
+	}
+	if w := p.reuseBound(out); w != nil {
+		return w, nil
+	}
+	w, fail := p.Get(out.From, true, dialTimeout)
+	if fail == nil {
+		w.binding = out.Binding
+	}
+	return w, fail
 }
 
 // sendRequest writes the request, except for a streamed body.

@@ -188,6 +188,18 @@ func (u *upload) EndsSoon() bool {
 	}
 }
 
+// AwaitEnd waits for the end of the upload although the response has begun. The client and the server each have the time
+// that they had before the response.
+func (u *upload) AwaitEnd() {
+	u.mu.Lock()
+	u.answering = false
+	u.client.SetReadDeadline(time.Now().Add(u.limits.BodyTime))
+	u.w.Conn.SetWriteDeadline(time.Now().Add(u.out.Wait))
+	u.mu.Unlock()
+	<-u.done
+	u.w.Conn.SetReadDeadline(time.Now().Add(u.limits.AnswerTime))
+}
+
 // stop ends the upload, waits for its goroutine, and reports whether the whole body was sent.
 func (u *upload) stop() bool {
 	select {
