@@ -77,8 +77,8 @@ services:
       HALLEY_DEMO_KILL: "true"
       HALLEY_CLUSTER_KEY: ${HALLEY_CLUSTER_KEY:-}
       HALLEY_CLUSTER_KEY_AUTO_FILE: /keys/cluster/key
-      # What the demo page needs in order to miss nothing. Add your own channels.
-      HALLEY_DURABLE_CHANNELS: /demo/count,/demo/now,/chat/*
+      # What the demo page and `comet chaos --resume` need in order to miss nothing. Add your own channels.
+      HALLEY_DURABLE_CHANNELS: /demo/count,/demo/now,/chat/*,/chaos/**
       HALLEY_STORE: nats://store:4222
       HALLEY_OORT_SECRET: ${HALLEY_OORT_SECRET:-}
       HALLEY_OORT_SECRET_AUTO_FILE: /keys/oort/key

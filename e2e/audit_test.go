@@ -28,6 +28,7 @@ func (f fault) Do(_ context.Context, begun func(string)) error {
 func audit(t *testing.T, url string, n int, does func()) *chaos.Report {
 	t.Helper()
 	cfg := chaos.DefaultConfig()
+	cfg.Arrivals = 0 // the tests count sessions and refusals at the servers
 	// Placing by load ignores the transport. With fewer clients, one of three comets may get none of one transport.
 	const fewest = 40
 	cfg.URL, cfg.Clients, cfg.Rooms, cfg.Publishers, cfg.Rate = url, max(testenv.Clients(n), fewest), 4, 4, 80

@@ -61,7 +61,9 @@ func (c *chaosSettings) declare(s *cli.Settings) {
 	s.Pairs(&c.every, "every", "WHEN COMMAND", "Like --at, but repeated at this interval. The first fault comes after one interval.").NoEnv()
 	s.String(&c.compose, "compose", "SERVICE", "Docker Compose service to break, as SERVICE or PROJECT/SERVICE. One of its containers, chosen at random, is killed, stopped, paused or disconnected "+
 		"and comes back after --outage. This happens after 10 s (or halfway through a run shorter than 20 s) and then every 20 s. To choose the times, use --at or --every without a command.").NoEnv()
-	traffic{clients: &r.Clients, rooms: &r.Rooms, publishers: &r.Publishers, size: &r.Size, rate: &r.Rate}.declare(s)
+	traffic{clients: &r.Clients, rooms: &r.Rooms, publishers: &r.Publishers, size: &r.Size, rate: &r.Rate, channels: &r.Channels}.declare(s)
+	s.Float(&r.Arrivals, "arrivals", "PER-SECOND", "How many new clients per second try to get in during the run. They log in with the accounts of the other clients, "+
+		"so set 0 if a user may be logged in only once.").NoEnv()
 	deeds := make([]string, 0, 4)
 	for _, d := range chaos.AllActions() {
 		deeds = append(deeds, string(d))
@@ -71,13 +73,13 @@ func (c *chaosSettings) declare(s *cli.Settings) {
 	s.Duration(&c.outage, "outage", "How long a container stays down.").NoEnv()
 	s.Int(&c.seed, "seed", "NUMBER", "Seed of the random choices, to repeat a run. 0 picks one and prints it.").NoEnv()
 
-	cli.Enum(s, &r.Transport, "transport", []crowd.Transport{chaos.MixedTransports, crowd.WebSocket, crowd.LongPolling}, "Transport of clients and publishers. With mixed, half of them use each.").NoEnv()
+	cli.Enum(s, &r.Transport, "transport", []crowd.Transport{chaos.MixedTransports, crowd.WebSocket, crowd.LongPolling}, "Transport of clients and publishers. With mixed, half of them use each. "+fallbackHelp).NoEnv()
 	cli.Enum(s, &r.Like, "like", []chaos.Like{chaos.LikeJavaScript, chaos.LikeJava, chaos.LikeFaye, chaos.MixedLike}, "Which client to imitate when a connection or a session ends: CometD's JavaScript or Java client, or Faye. With mixed, a third of the clients imitate each.").NoEnv()
 	shares := []chaos.Share{chaos.None, chaos.Half, chaos.All}
 	cli.Enum(s, &r.Cookies, "cookies", shares, "How many clients keep cookies. CometD's own servers use a cookie to recognize the browser that is polling.").NoEnv()
 	cli.Enum(s, &r.Ack, "ack", shares, "How many clients use message acknowledgement.").NoEnv()
 	s.Bool(&r.Resume, "resume", "Audit durable channels: clients resume, and the exit status is 1 if a message is missed, doubled or in another order than at other clients, or if there is a gap. "+
-		"The comets need --durable-channels '/chaos/**'.").NoEnv()
+		"The comets' --durable-channels must cover --channel, as they do in the demo.").NoEnv()
 	s.Int(&r.Addresses, "addresses", "ADDRESSES", "How many local addresses the clients connect from, if the server is on this machine. 0 gives each client its own.").NoEnv()
 	s.Duration(&r.Ramp, "ramp", "Time over which clients connect. 0 is as fast as possible.").NoEnv()
 	s.Duration(&r.Duration, "duration", "How long to publish.").NoEnv()
@@ -85,7 +87,8 @@ func (c *chaosSettings) declare(s *cli.Settings) {
 	s.Duration(&r.Settle, "settle", "Pause before publishing starts. After publishing, the run ends when nothing has arrived for this long, or after --grace at the latest.").NoEnv()
 	s.Duration(&r.Grace, "grace", "How long to wait at the end for disconnected clients and for messages in transit.").NoEnv()
 
-	s.List(&c.expect, "expect", "EXPECTATION", "Conditions for the whole run, such as 'back.p99<500ms, missed<0.1%, doubled=0'. If one fails, the exit status is 1. Available values: "+
+	s.List(&c.expect, "expect", "EXPECTATION", "Conditions for the whole run, such as 'silence<5s, arrivals.failed=0, missed<0.5%'. "+
+		"The exit status is 1 if one fails, or if deliveries have not resumed by the end. Available values: "+
 		strings.Join(chaos.Expectable(), ", ")+".").NoEnv()
 	s.String(&c.report, "report", "FILE", "Also write the report to this file, as an HTML page.").NoEnv().Created()
 	s.Bool(&c.asJSON, "json", "Print the report as JSON.").NoEnv()
@@ -104,7 +107,7 @@ func (c *chaosSettings) check(s *cli.Settings) error {
 	if c.outage < 0 {
 		r.Add("outage", fmt.Errorf("%v is negative", c.outage))
 	}
-	c.run.Login = c.client.login
+	c.run.Login, c.run.Fallback = c.client.login, !hasChosenTransport(s)
 	r.All(c.run.Validate(), nil)
 	c.expectations = nil
 	for _, text := range c.expect {
@@ -193,7 +196,7 @@ func (c *chaosSettings) runChaos(ctx context.Context, call cli.Call) error {
 	if err != nil {
 		return c.client.explainError(c.run.URL, err)
 	}
-	return errors.Join(c.writeReport(report, call.Stdout), report.Failed(), report.Broken(), report.Check(c.expectations))
+	return errors.Join(c.writeReport(report, call.Stdout), report.Verdict(c.expectations))
 }
 
 // writeReport writes the whole report even if the HTML page cannot be written: a run may have taken

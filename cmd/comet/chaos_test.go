@@ -2,12 +2,16 @@ package main
 
 import (
 	"encoding/json"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/crowd"
 	"github.com/halleycomet/halley/internal/crowd/chaos"
 	"github.com/halleycomet/halley/internal/crowd/crowdtest"
 )
@@ -33,7 +37,7 @@ func TestChaos(t *testing.T) {
 	if !strings.Contains(got.stderr.String(), "comet: publishing for 3s\n") {
 		t.Errorf("says %q", got.stderr)
 	}
-	if html, err := os.ReadFile(page); err != nil || !strings.Contains(string(html), ": none of ") {
+	if html, err := os.ReadFile(page); err != nil || !strings.Contains(string(html), "and none of ") {
 		t.Errorf("%v: %.300s", err, html)
 	}
 	if n := server.metric("halley_comet_sessions"); n != "0" {
@@ -88,8 +92,10 @@ func TestChaosWithoutItsPage(t *testing.T) {
 func TestChaosIsInterrupted(t *testing.T) {
 	t.Parallel()
 	server := lone(t)
-	c := start(t, nil, nil, append(shortChaos, "--duration", "1h", server.URL)...)
-	c.says(c.stderr, "publishing for 1h")
+	c := start(t, nil, nil, append(shortChaos, "--duration", "1h", "--channel", "/chat/test", "--rooms", "1", server.URL)...)
+	witness := start(t, nil, nil, "sub", server.URL, "/chat/test")
+	witness.says(witness.stdout, "xxx") // a run without any delivery would fail
+	witness.stop()
 	c.stop()
 	if out := c.stdout.String(); c.status != 0 || !strings.Contains(out, "(interrupted)\n") || !strings.Contains(out, "No client was affected") {
 		t.Errorf("status %d: %s%s", c.status, out, c.stderr)
@@ -137,6 +143,7 @@ func TestChaosOfWrongUsage(t *testing.T) {
 		{[]string{"--compose", "comet", "--outage", "-3s", "http://x/"}, 2, []string{"--outage: -3s is negative"}},
 		{[]string{"--at", "-5s", "true", "http://x/"}, 2, []string{"--at: -5s is before publishing begins"}},
 		{[]string{"--expect", "mist=0,back.p99<5", "http://x/"}, 2, []string{`--expect: "mist=0": unknown value "mist"`, `"5" is not a time like 500ms`}},
+		{[]string{"--channel", "/meta/x", "--arrivals", "-1", "http://x/"}, 2, []string{`--channel: "/meta/x" is not a broadcast`, "--arrivals: -1"}},
 		{[]string{"--report", "/no/such/folder/x.html", "http://x/"}, 2, []string{"--report"}},
 		{[]string{"--clients", "500000", "http://127.0.0.1:1/"}, 1, []string{"open files", "ulimit -n"}},
 	} {
@@ -183,5 +190,42 @@ func TestLiveLineInAFile(t *testing.T) {
 	l.clear()
 	if text := out.String(); strings.Count(text, "\n") != 2 || !strings.HasPrefix(text, "comet:  10 of 60 s") || strings.Contains(text, "\x1b") {
 		t.Errorf("%q", text)
+	}
+}
+
+func TestChaosFailsWithoutAnyDelivery(t *testing.T) {
+	t.Parallel()
+	server := crowdtest.New(t)
+	server.Deliver = func(string, int, string) []string { return nil }
+	got := finish(t, append(shortChaos, server.URL)...)
+	if got.status != 1 || !strings.HasPrefix(got.stdout.String(), "Nothing was delivered") {
+		t.Errorf("status %d, want 1 and a report that begins with the reason: %s", got.status, got.stdout)
+	}
+}
+
+// The application has no WebSockets, and grants only /chat/*.
+func TestToolsFitAnOrdinaryApplication(t *testing.T) {
+	t.Parallel()
+	server := crowdtest.New(t)
+	server.Refuse = func(_ string, _ int, m *bayeux.Message) string {
+		if m.Channel == bayeux.MetaSubscribe && filepath.Dir(m.Subscription.Text()) != "/chat" {
+			return "403::denied"
+		}
+		return ""
+	}
+	routes := http.NewServeMux()
+	routes.Handle("POST /", server)
+	routes.Handle("GET /", http.NotFoundHandler())
+	application := httptest.NewServer(routes)
+	defer application.Close()
+	for _, tool := range [][]string{shortChaos, {"load", "--clients", "4", "--duration", "300ms", "--warm-up", "0s", "--settle", "0s"}} {
+		got := finish(t, append(tool, "--channel", "/chat/*", application.URL)...)
+		if got.status != 0 || !strings.Contains(got.stderr.String(), crowd.FallbackNotice) {
+			t.Errorf("%s: status %d, want 0 and a notice of the fallback: %s", tool[0], got.status, got.stderr)
+		}
+		got = finish(t, append(tool, "--channel", "/chat/*", "--transport", "websocket", application.URL)...)
+		if got.status != 1 || !strings.Contains(got.stderr.String(), "does not accept WebSockets: 404") {
+			t.Errorf("%s: status %d, want 1 since the user chose the transport: %s", tool[0], got.status, got.stderr)
+		}
 	}
 }

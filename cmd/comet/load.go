@@ -28,6 +28,7 @@ func loadCommand() cli.Command {
 			s.Bool(&asJSON, "json", "Print the report as JSON.").NoEnv()
 			check := func() error {
 				r := cli.NewReport(s)
+				cfg.Fallback = !hasChosenTransport(s)
 				r.All(cfg.Validate(), nil)
 				return errors.Join(r.Err(), flags.check())
 			}
@@ -43,20 +44,27 @@ func loadCommand() cli.Command {
 // traffic points to the settings that load and chaos share.
 type traffic struct {
 	clients, rooms, publishers, size *int
+	channels                         *crowd.Channels
 	rate                             *float64
 }
 
 func (t traffic) declare(s *cli.Settings) {
 	s.Int(t.clients, "clients", "CLIENTS", "How many clients subscribe.").NoEnv()
+	s.String((*string)(t.channels), "channel", "CHANNEL", "Where to subscribe and publish. With a pattern such as '/chat/*', the run makes up channels that match it. "+
+		"A channel such as /chat/test is used as it is for one room, and as a prefix for several.").NoEnv()
 	s.Int(t.rooms, "rooms", "CHANNELS", "How many channels to spread the clients over. The report calls them rooms.").NoEnv()
 	s.Int(t.publishers, "publishers", "SESSIONS", "How many sessions publish, at most one per channel.").NoEnv()
 	s.Float(t.rate, "rate", "PER-SECOND", "How many messages to publish per second, over all channels.").NoEnv()
 	s.Bytes(t.size, "size", "Size of a message's data as JSON, at least 64.").NoEnv()
 }
 
+const fallbackHelp = "Without this flag, all use long-polling if the server accepts no WebSockets."
+
+func hasChosenTransport(s *cli.Settings) bool { return s.Source("transport") != "transport" }
+
 func declareLoad(s *cli.Settings, c *load.Config) {
-	traffic{clients: &c.Clients, rooms: &c.Rooms, publishers: &c.Publishers, size: &c.Size, rate: &c.Rate}.declare(s)
-	cli.Enum(s, &c.Transport, "transport", []load.Transport{load.WebSocket, load.LongPolling}, "Transport of clients and publishers.").NoEnv()
+	traffic{clients: &c.Clients, rooms: &c.Rooms, publishers: &c.Publishers, size: &c.Size, rate: &c.Rate, channels: &c.Channels}.declare(s)
+	cli.Enum(s, &c.Transport, "transport", []load.Transport{load.WebSocket, load.LongPolling}, "Transport of clients and publishers. "+fallbackHelp).NoEnv()
 	s.Int(&c.Frozen, "frozen", "CLIENTS", "How many additional clients connect and then stop reading. What they miss is not counted.").NoEnv()
 	s.Int(&c.Window, "window", "MESSAGES", "Instead of using --rate, publish as fast as messages are delivered, with this many in flight per channel. 0 disables it.").NoEnv()
 	s.Duration(&c.Duration, "duration", "How long to measure. 0 skips the warm-up and the measurement, but not --waves.").NoEnv()

@@ -49,7 +49,8 @@ func (f *clientFlags) declare(s *cli.Settings) {
 func (f *clientFlags) declareLogin(s *cli.Settings) {
 	f.takesLogin = true
 	s.Pairs((*[]string)(&f.login), "login", "PATH BODY", "Log each client in first, and keep its cookies, as in --login /app/login 'user=test{n}&password=secret'. "+
-		"{n} counts the clients from 1. The body is a form or JSON; without one, the request is a GET. Can be repeated, for several steps.").NoEnv()
+		"{n} counts the clients from 1. The body is a form or JSON; without one, the request is a GET. Can be repeated, for several steps. "+
+		"A form also submits the hidden fields, such as a CSRF token, of the page that the previous step fetched.").NoEnv()
 }
 
 func (f *clientFlags) check() error {
@@ -158,7 +159,8 @@ func (f *clientFlags) explainError(address string, err error) error {
 	case !isDenial(err):
 		return err
 	case len(f.login) > 0:
-		return fmt.Errorf("%w; check the user and password of --login, and that a balancer keeps users on the server of their login%s", err, origin)
+		return fmt.Errorf("%w; check the user and password of --login, that an earlier --login fetches the form if it has a CSRF token, "+
+			"and that a balancer keeps users on the server of their login%s", err, origin)
 	case f.header.Get("Cookie") != "" && f.takesLogin:
 		return fmt.Errorf("%w; the cookie may have expired, or be another server's: --login gets a new one%s", err, origin)
 	case f.header.Get("Cookie") != "":

@@ -49,6 +49,7 @@ func begin(t *testing.T, url string, args ...string) *run {
 	r.Process = proc.Start(t, proc.Spec{Name: "comet chaos", Path: proc.Program(t, "comet"), OnLine: r.line, Args: append([]string{
 		"chaos", "--json", "--clients", fmt.Sprint(clients), "--rooms", fmt.Sprint(rooms), "--publishers", fmt.Sprint(publishers), "--rate", fmt.Sprint(published),
 		"--duration", "1s", "--settle", "300ms", "--grace", "30s", url,
+		"--arrivals", "0", // the tests compare the report with the servers' counts of sessions
 	}, args...)})
 	return r
 }

@@ -18,14 +18,14 @@ import (
 const deedsInOrder = "76"
 
 // checkChaos has `comet chaos` do all that it can do to a container, and asserts that the clients and the comets
-// are there again afterwards.
+// are there again afterwards, and that no message was missed.
 func (p *project) checkChaos() {
 	p.t.Helper()
 	var out strings.Builder
 	run := proc.Start(p.t, proc.Spec{
 		Name: "comet chaos", Path: proc.Program(p.t, "comet"),
 		Args: []string{
-			"chaos", "--json", "--compose", p.name + "/comet", "--seed", deedsInOrder, "--outage", "1s",
+			"chaos", "--json", "--resume", "--compose", p.name + "/comet", "--seed", deedsInOrder, "--outage", "1s",
 			"--at", "1s", "--at", "3s", "--at", "9s", "--at", "12s", "--duration", "16s", "--settle", "1s", "--grace", "2m",
 			"--clients", "40", "--rate", "50", p.URL(),
 		},

@@ -22,6 +22,7 @@ const publishers = 4
 func (s *scene) crowd(clients int, does chaos.Act) (end func(), report <-chan *chaos.Report) {
 	s.Helper()
 	cfg := chaos.DefaultConfig()
+	cfg.Arrivals = 0 // the tests count sessions and refusals at the servers
 	cfg.URL, cfg.Transport, cfg.Clients = s.front.URL(), crowd.WebSocket, clients
 	cfg.Rooms, cfg.Publishers, cfg.Rate = publishers, publishers, 5*publishers
 	cfg.Settle, cfg.Grace, cfg.Duration = 500*time.Millisecond, testenv.Bound(20*time.Second), 5*time.Minute

@@ -17,8 +17,27 @@ const (
 // Jar keeps the cookies of one client over all its connections, one for each name. Domains and paths do not matter:
 // all its requests go to one application. A nil Jar keeps none.
 type Jar struct {
-	mu    sync.Mutex
-	pairs []string // name=value; guarded by mu
+	mu        sync.Mutex
+	pairs     []string // name=value; guarded by mu
+	csrfToken string   // belongs to the login in those cookies; guarded by mu
+}
+
+func (j *Jar) setCSRFToken(token string) {
+	if j != nil {
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		j.csrfToken = token
+	}
+}
+
+// csrfHeaderValue returns the CSRF token of the login, or "" if it has none.
+func (j *Jar) csrfHeaderValue() string {
+	if j == nil {
+		return ""
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.csrfToken
 }
 
 // storeCookie keeps the cookie of a Set-Cookie line, or deletes it if the line says so.
@@ -73,8 +92,11 @@ func (j *Jar) cookieHeader(given string) string {
 	return strings.Join(pairs, "; ")
 }
 
-// AddTo adds the jar's cookies to a header, where they replace those of the same name.
+// AddTo adds the jar's cookies to a header, where they replace those of the same name, and its CSRF token.
 func (j *Jar) AddTo(header http.Header) {
+	if token := j.csrfHeaderValue(); token != "" {
+		header.Set(csrfHeader, token)
+	}
 	if pairs := j.cookieHeader(header.Get("Cookie")); pairs != "" {
 		header.Set("Cookie", pairs)
 	}

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/halleycomet/halley/internal/net/seam"
 	"github.com/halleycomet/halley/internal/program/redact"
 )
 
@@ -113,12 +114,11 @@ func (d *Dialer) redirectError(status int, location string) error {
 
 // dialAs opens a connection from a client's source address.
 func (d *Dialer) dialAs(ctx context.Context, client int) (net.Conn, error) {
-	nd := net.Dialer{Timeout: d.timeout, LocalAddr: d.SourceAddr(client)}
 	port := d.target.Port()
 	if port == "" {
 		port = map[bool]string{true: "443", false: "80"}[d.usesTLS()]
 	}
-	conn, err := nd.DialContext(ctx, "tcp", net.JoinHostPort(d.target.Hostname(), port))
+	conn, err := d.dialTCP(ctx, client, net.JoinHostPort(d.target.Hostname(), port))
 	if err != nil {
 		return nil, err
 	}
@@ -139,6 +139,19 @@ func (d *Dialer) dialAs(ctx context.Context, client int) (net.Conn, error) {
 		return nil, err
 	}
 	return c, nil
+}
+
+// keepAlive is as rare as in a browser. With Go's default, these clients would notice a lost connection before real ones do.
+const keepAlive = 45 * time.Second
+
+func (d *Dialer) dialTCP(ctx context.Context, client int, address string) (net.Conn, error) {
+	if host := seam.HostOf(ctx); host != nil {
+		ctx, cancel := context.WithTimeout(ctx, d.timeout)
+		defer cancel()
+		return host.DialContext(ctx, "tcp", address)
+	}
+	nd := net.Dialer{Timeout: d.timeout, LocalAddr: d.SourceAddr(client), KeepAlive: keepAlive}
+	return nd.DialContext(ctx, "tcp", address)
 }
 
 // forwardedFor returns the client's address for X-Forwarded-For, or "" if clients share an address or it is given.

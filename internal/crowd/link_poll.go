@@ -66,6 +66,9 @@ func (p *pollLink) Send(request []byte) error {
 		b = append(b, cookies...)
 		b = append(b, "\r\n"...)
 	}
+	if token := p.cookies.csrfHeaderValue(); token != "" {
+		b = append(b, csrfHeader+": "+token+"\r\n"...)
+	}
 	b = append(b, "Content-Length: "...)
 	b = strconv.AppendInt(b, int64(len(request)), 10)
 	b = append(b, "\r\n\r\n"...)

@@ -19,7 +19,8 @@ import (
 )
 
 // Login is the requests that log a user in, in their order. Each is a path, for a GET, or a path, a space and a form or
-// JSON, for a POST. {n} stands for the user's number. No error quotes a query or a body.
+// JSON, for a POST. {n} stands for the user's number. A form also gets the hidden fields from the page that the
+// previous request has fetched. No error quotes a query or a body.
 type Login []string
 
 const (
@@ -49,40 +50,58 @@ type Browser struct {
 // LogIn makes the requests for the user with this number, and keeps their cookies.
 func (b Browser) LogIn(ctx context.Context, login Login, user int) error {
 	b.Transport.MaxResponseHeaderBytes, b.Transport.DisableKeepAlives = maxLoginPage, true
+	b.Cookies.setCSRFToken("")
+	var page loginPage
 	for _, request := range login {
 		path, body, _ := strings.Cut(strings.ReplaceAll(request, "{n}", strconv.Itoa(user)), " ")
-		if err := b.visitPage(ctx, path, body); err != nil {
+		if isForm := body != "" && !json.Valid([]byte(body)); isForm {
+			body = page.withHiddenFields(path, body)
+		}
+		var err error
+		if page, err = b.visitPage(ctx, path, body); err != nil {
 			pattern, _, _ := strings.Cut(request, " ")
 			return fmt.Errorf("log in at %s: %w", cutParameters(pattern), err)
 		}
 	}
+	b.Cookies.setCSRFToken(page.csrfToken)
 	return nil
 }
 
 // visitPage follows redirects within the server. One that leaves it ends the visit, so that no secret goes elsewhere.
-func (b Browser) visitPage(ctx context.Context, path, body string) error {
+func (b Browser) visitPage(ctx context.Context, path, body string) (loginPage, error) {
 	site := url.URL{Scheme: strings.Replace(b.Server.Scheme, "ws", "http", 1), Host: b.Server.Host}
+	beganWithPost := body != ""
 	for range maxRedirects {
-		status, next, err := b.sendRequest(ctx, site.String()+path, body)
+		r, err := b.sendRequest(ctx, site.String()+path, body)
+		staysOnSite := r.location != nil && (r.location.Host == site.Host || r.location.Host == b.Header.Get("Host"))
+		isLandingPage := beganWithPost && body == ""
 		switch {
 		case err != nil:
-			return err
-		case status >= http.StatusBadRequest:
-			return StatusError(status)
-		case status/100 != 3 || next == nil || next.Host != site.Host && next.Host != b.Header.Get("Host"):
-			return nil
-		case status != http.StatusTemporaryRedirect && status != http.StatusPermanentRedirect:
+			return loginPage{}, err
+		case r.status == http.StatusNotFound && isLandingPage: // the login has succeeded, but the application has no home page
+			return r.page, nil
+		case r.status >= http.StatusBadRequest:
+			return loginPage{}, StatusError(r.status)
+		case r.status/100 != 3 || !staysOnSite:
+			return r.page, nil
+		case r.status != http.StatusTemporaryRedirect && r.status != http.StatusPermanentRedirect:
 			body = ""
 		}
-		path = next.RequestURI()
+		path = r.location.RequestURI()
 	}
-	return errors.New("too many redirects")
+	return loginPage{}, errors.New("too many redirects")
 }
 
-func (b Browser) sendRequest(ctx context.Context, address, body string) (status int, location *url.URL, _ error) {
+type loginResponse struct {
+	status   int
+	location *url.URL
+	page     loginPage
+}
+
+func (b Browser) sendRequest(ctx context.Context, address, body string) (loginResponse, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, strings.NewReader(body))
 	if err != nil {
-		return 0, nil, errors.New("invalid URL") // the cause quotes it
+		return loginResponse{}, errors.New("invalid URL") // the cause quotes it
 	}
 	request.Header.Set("Accept", "text/html,*/*")
 	maps.Copy(request.Header, b.Header)
@@ -97,13 +116,13 @@ func (b Browser) sendRequest(ctx context.Context, address, body string) (status 
 	}
 	answer, err := b.Transport.RoundTrip(request)
 	if err != nil {
-		return 0, nil, err
+		return loginResponse{}, err
 	}
 	defer answer.Body.Close()
 	b.Cookies.storeCookies(answer)
-	location, _ = answer.Location() // nil without one
-	_, err = io.Copy(io.Discard, io.LimitReader(answer.Body, maxLoginPage))
-	return answer.StatusCode, location, err
+	location, _ := answer.Location() // nil without one
+	text, err := io.ReadAll(io.LimitReader(answer.Body, maxLoginPage))
+	return loginResponse{answer.StatusCode, location, parseLoginPage(request.URL, text)}, err
 }
 
 // LogIn logs a user in, from the address of a client.

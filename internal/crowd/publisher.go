@@ -29,18 +29,37 @@ type Publisher struct {
 	Timeout time.Duration // for an answer
 }
 
-// Publish sends a message to a room. [PublishedAs] finds both in the reply.
+// Message is a message for a room. [PublishedAs] finds the room and the number in its reply.
+type Message struct {
+	To   *Room
+	Seq  int64
+	Sent time.Duration
+}
+
+// Publish sends one message to a room.
 func (p Publisher) Publish(to *Room, seq int64, sent time.Duration) error {
+	return p.PublishBatch([]Message{{to, seq, sent}})
+}
+
+// PublishBatch sends messages in one request.
+func (p Publisher) PublishBatch(batch []Message) error {
 	text := NewBuffer()
 	defer ReleaseBuffer(text)
-	b := append(*text, `[{"channel":"`...)
-	b = append(b, to.Channel...)
-	b = append(b, `","clientId":"`...)
-	b = append(b, p.Session...)
-	b = strconv.AppendInt(append(b, `","id":"p`...), int64(to.Index), 10)
-	b = strconv.AppendInt(append(b, 'x'), seq, 10)
-	b = p.Marks.Append(append(b, `","data":`...), Mark{Room: to.Index, Seq: seq, Sent: sent})
-	*text = append(b, "}]"...)
+	b := append(*text, '[')
+	for i, m := range batch {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = append(b, `{"channel":"`...)
+		b = append(b, m.To.Channel...)
+		b = append(b, `","clientId":"`...)
+		b = append(b, p.Session...)
+		b = strconv.AppendInt(append(b, `","id":"p`...), int64(m.To.Index), 10)
+		b = strconv.AppendInt(append(b, 'x'), m.Seq, 10)
+		b = p.Marks.Append(append(b, `","data":`...), Mark{Room: m.To.Index, Seq: m.Seq, Sent: m.Sent})
+		b = append(b, '}')
+	}
+	*text = append(b, ']')
 	return p.Send(*text)
 }
 

@@ -28,6 +28,16 @@ type RefusedError struct {
 
 func (e *RefusedError) Error() string { return fmt.Sprintf("refused: %.200q", e.Reason) }
 
+// IsRefusedSubscribe reports whether err is a server's refusal of a subscribe.
+func IsRefusedSubscribe(err error) bool {
+	_, isRefusal := errors.AsType[*RefusedError](err)
+	request, ok := errors.AsType[*RequestError](err)
+	return isRefusal && ok && request.Channel == bayeux.MetaSubscribe
+}
+
+// ChannelAdvice is the likely fix if a server refuses all subscribes or publishes.
+const ChannelAdvice = "choose a --channel on which these clients may subscribe and publish"
+
 // Other answers with which a session cannot go on.
 var (
 	ErrDisconnected = errors.New("the server has disconnected the session")

@@ -15,8 +15,7 @@ import (
 
 // This file audits the promise of durable channels, see [Config.Resume].
 
-var errNotDurable = errors.New("--resume needs durable channels, and the server does not keep this tool's: " +
-	"start all comets with --durable-channels '/chaos/**'")
+var errNotDurable = errors.New("--resume needs durable channels, and the server does not store those of this run")
 
 // clientAudit is what only the audit needs to know of a client.
 type clientAudit struct {

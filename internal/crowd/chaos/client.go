@@ -16,6 +16,7 @@ type client struct {
 	startDelay time.Duration   // delay before the first connection
 	number     int
 	kind       int
+	isArrival  bool       // see arrivals.go
 	room       *room      // nil for a publisher
 	publisher  *publisher // nil for a subscriber
 	cookies    *crowd.Jar // nil if the client keeps no cookies
@@ -25,6 +26,7 @@ type client struct {
 	failure *failure // why it is not connected; nil at first
 
 	got          crowd.Seen
+	silences     silences
 	subscribedAt time.Duration // when it asked to subscribe while first connecting
 	audit        *clientAudit  // nil unless it resumes
 

@@ -18,7 +18,9 @@ func (c *client) ReplyTimeout(held time.Duration) time.Duration {
 
 func (c *client) Received(text []byte) {
 	c.connectSentAt = 0
-	c.run.countDeliveries(c, text)
+	if !c.isArrival {
+		c.run.countDeliveries(c, text)
+	}
 }
 
 func (c *client) Replied(m *bayeux.Message) { c.run.countReply(m) }
@@ -35,17 +37,25 @@ func (c *client) tryConnect(next step) *failure {
 		c.audit.returned = c.run.now()
 	}
 	if next == stepHandshake {
-		c.run.tally.countHandshake(c.run.now())
+		if !c.isArrival {
+			c.run.tally.countHandshake(c.run.now())
+		}
 		c.subscribed = false
 		if err := c.Handshake(); err != nil {
 			return c.failureOf(stepHandshake, err)
+		}
+		if !c.everConnected {
+			c.subscribedAt = c.run.now() // even if the subscribe is refused, and succeeds a little later
 		}
 		if t := c.subscribe(); t != nil {
 			return t
 		}
 	}
 	c.connectSentAt = c.run.now()
-	return c.failureOf(stepConnect, c.Connect())
+	if t := c.failureOf(stepConnect, c.Connect()); t != nil || c.everConnected {
+		return t
+	}
+	return c.subscribe() // a client whose first subscribe was refused is not in yet
 }
 
 // subscribe subscribes the session unless it already is. A refusal is a failure only for a client that has
@@ -53,9 +63,6 @@ func (c *client) tryConnect(next step) *failure {
 func (c *client) subscribe() *failure {
 	if c.room == nil || c.subscribed {
 		return nil
-	}
-	if !c.everConnected {
-		c.subscribedAt = c.run.now() // even if refused: the client may still connect, and subscribe a little later
 	}
 	switch t := c.failureOf(stepConnect, c.Subscribe(c.room.Channel)); {
 	case t == nil:
@@ -101,6 +108,8 @@ func (c *client) failureOf(at step, err error) *failure {
 	return t
 }
 
+const noAnswerInTime = "no answer in time"
+
 func (c *client) describeError(at step, err error) *failure {
 	channel := bayeux.MetaConnect
 	if failed, ok := errors.AsType[*crowd.RequestError](err); ok {
@@ -116,7 +125,7 @@ func (c *client) describeError(at step, err error) *failure {
 	case errors.Is(err, crowd.ErrNoReply):
 		return &failure{step: at, why: fmt.Sprintf("%v on %s", err, channel), wrongURL: at == stepHandshake}
 	case errors.As(err, &late) && late.Timeout():
-		return &failure{step: at, why: "no answer in time"}
+		return &failure{step: at, why: noAnswerInTime}
 	}
 	return &failure{step: at, why: crowd.ErrorText(err), wrongURL: c.isWrongURL(err)}
 }
@@ -155,11 +164,19 @@ func (c *client) logIn() error {
 	if c.login != loginDue || len(c.run.cfg.Login) == 0 {
 		return nil
 	}
-	err := c.run.dialer.LogIn(c.ctx, c.run.cfg.Login, c.number+1, c.run.addressIndex(c.number), c.cookies)
+	err := c.run.dialer.LogIn(c.ctx, c.run.cfg.Login, c.userNumber(), c.run.addressIndex(c.number), c.cookies)
 	if err == nil {
 		c.login = loginFresh
 	}
 	return err
+}
+
+// userNumber is the client's {n} in Config.Login. Arrivals take the subscribers' accounts in turn.
+func (c *client) userNumber() int {
+	if c.isArrival {
+		return c.number%c.run.cfg.Clients + 1
+	}
+	return c.number + 1
 }
 
 // hasLostLogin reports whether the client's failure calls for another login. One that has never worked is not repeated:

@@ -53,6 +53,10 @@ type Config struct {
 	// Clients [clients] is how many subscribe. Default 100.
 	Clients int
 
+	// Arrivals [arrivals] is how many new clients a second try to get in while the run publishes. They log in as the users
+	// of the other clients. Default 2.
+	Arrivals float64
+
 	// Transport [transport] of clients and publishers; mixed is WebSocket and long-polling in turn.
 	// Default mixed.
 	Transport crowd.Transport
@@ -68,7 +72,7 @@ type Config struct {
 	Ack Share
 
 	// Resume [resume] gives the clients Halley's extension, and audits the promise of durable channels; see
-	// [Report.Broken]. The server must keep /chaos/**. Default off.
+	// [Report.Broken]. Channels must be durable. Default off.
 	Resume bool
 
 	// Addresses [addresses] is the number of source addresses that clients use if the server is on this
@@ -77,6 +81,12 @@ type Config struct {
 
 	// Ramp [ramp] is the period over which clients connect. Default 0: as fast as the server accepts them.
 	Ramp time.Duration
+
+	// Fallback replaces Transport with long-polling if the server accepts no WebSockets. Default off.
+	Fallback bool
+
+	// Channels [channel] says which channels to use. Default /chaos/**.
+	Channels crowd.Channels
 
 	// Rooms [rooms] is the number of channels that clients are spread over. Default 10, or as many as there
 	// are clients.
@@ -121,10 +131,12 @@ type Config struct {
 func DefaultConfig() Config {
 	return Config{
 		Clients:    100,
+		Arrivals:   2,
 		Transport:  MixedTransports,
 		Like:       LikeJavaScript,
 		Cookies:    All,
 		Ack:        None,
+		Channels:   "/chaos/**",
 		Rooms:      10,
 		Publishers: 10,
 		Rate:       100,
@@ -168,6 +180,9 @@ func (c *Config) Validate() error {
 	if len(c.Login) > 0 && c.Cookies != All {
 		errs.Addf("cookies", "with --login, all clients need them")
 	}
+	if err := c.Channels.Validate(); err != nil {
+		errs.Addf("channel", "%v", err)
+	}
 	count("clients", c.Clients, 1, crowd.MaxClients/2)
 	count("addresses", c.Addresses, 0, crowd.MaxClients)
 	count("rooms", c.Rooms, 1, 10_000)
@@ -183,6 +198,9 @@ func (c *Config) Validate() error {
 		errs.Addf("rate", "%v is out of range; it must be above 0 and at most 1000000", c.Rate)
 	case c.Rate*c.Duration.Seconds() > maxMessages:
 		errs.Addf("rate", "%v per second for %v would be more than %d messages", c.Rate, c.Duration, maxMessages)
+	}
+	if !(c.Arrivals >= 0 && c.Arrivals <= 100) {
+		errs.Addf("arrivals", "%v is not between 0 and 100", c.Arrivals)
 	}
 	faults := 0
 	for _, p := range c.Plan {

@@ -20,12 +20,17 @@
 // publisher without a session holds its messages back, like an application that must not lose any. All
 // times are measured from when a message was due, so they include that wait.
 //
+// New clients arrive throughout the run, and are counted apart from the others (arrivals.go).
+//
 // # What is counted
 //
 // Each room has one publisher and therefore one order, and each client tracks the sequence numbers it has
 // received. A message counts as taken if the server confirmed it or any client received it. A client missed
 // a message that was taken but had not reached it by the end. If a message was neither confirmed, refused
 // nor received, its fate is unknown.
+//
+// A silence lasts from when a client's next message is due, or from its latest delivery if that was later, until a newer
+// message arrives. It depends only on the schedule, so it also shows an outage that has stopped the publishers.
 //
 // A client is away from the moment its connection broke or it was told that its session was gone. If it
 // lacks an earlier message that others received, it was already cut off, and counts as away since that
@@ -45,6 +50,6 @@
 // # Goroutines and locks
 //
 // [Run] owns all goroutines: one per client, a second while a client waits to retry over an open socket,
-// one more per publisher, one per fault, and the timers. All have ended when Run returns. There are locks
+// one more per publisher, one per arrival, one per fault, and the timers. All have ended when Run returns. There are locks
 // for the tally, each session, each publisher and the list of faults. None is held while another is taken.
 package chaos

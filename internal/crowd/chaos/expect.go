@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/halleycomet/halley/internal/crowd"
 )
 
 // Expectation is a condition on the results of the whole run: `back.p99<500ms`, `doubled=0`, `missed<0.1%`.
@@ -16,7 +18,7 @@ type Expectation struct {
 	name      string
 	op        string
 	limit     float64 // in the unit of the value: a count, milliseconds or percent
-	isPercent bool    // most is a percentage of all deliveries
+	isPercent bool    // limit is a percentage of all deliveries or publishes
 }
 
 // unit is what a value is measured in.
@@ -26,6 +28,7 @@ const (
 	unitCount unit = iota
 	unitTime
 	unitDeliveries // a count, or a percentage of all deliveries
+	unitPublishes  // a count, or a percentage of all publishes
 )
 
 // value is a figure in a report that an expectation can test.
@@ -37,21 +40,26 @@ type value struct {
 // values holds every testable value by name.
 var values = func() map[string]value {
 	all := map[string]value{
-		"hit":             {unitCount, func(r *Report) float64 { return float64(r.Total.Hit) }},
-		"away":            {unitCount, func(r *Report) float64 { return float64(r.Total.Away) }},
-		"absent":          {unitCount, func(r *Report) float64 { return float64(r.Clients - r.Connected) }},
-		"missed":          {unitDeliveries, func(r *Report) float64 { return float64(r.Total.Missed) }},
-		"doubled":         {unitDeliveries, func(r *Report) float64 { return float64(r.Total.Doubled) }},
-		"late":            {unitDeliveries, func(r *Report) float64 { return float64(r.Total.Late) }},
-		"overtaken":       {unitDeliveries, func(r *Report) float64 { return float64(r.Total.Overtaken) }},
-		"refused":         {unitCount, func(r *Report) float64 { return float64(r.Total.Refused) }},
-		"unknown":         {unitCount, func(r *Report) float64 { return float64(r.Total.Unknown) }},
-		"stray":           {unitCount, func(r *Report) float64 { return float64(r.Stray) }},
-		"handshakes.peak": {unitCount, func(r *Report) float64 { return float64(r.Total.HandshakePeak) }},
+		"silence":          {unitTime, func(r *Report) float64 { return r.Total.Silence.Max }},
+		"arrivals.failed":  {unitCount, func(r *Report) float64 { return float64(r.Total.Arrivals.Failed) }},
+		"arrivals.retried": {unitCount, func(r *Report) float64 { return float64(r.Total.Arrivals.Retried) }},
+		"hit":              {unitCount, func(r *Report) float64 { return float64(r.Total.Hit) }},
+		"away":             {unitCount, func(r *Report) float64 { return float64(r.Total.Away) }},
+		"absent":           {unitCount, func(r *Report) float64 { return float64(r.Clients - r.Connected) }},
+		"missed":           {unitDeliveries, func(r *Report) float64 { return float64(r.Total.Missed) }},
+		"doubled":          {unitDeliveries, func(r *Report) float64 { return float64(r.Total.Doubled) }},
+		"late":             {unitDeliveries, func(r *Report) float64 { return float64(r.Total.Late) }},
+		"overtaken":        {unitDeliveries, func(r *Report) float64 { return float64(r.Total.Overtaken) }},
+		"refused":          {unitPublishes, func(r *Report) float64 { return float64(r.Total.Refused) }},
+		"unknown":          {unitPublishes, func(r *Report) float64 { return float64(r.Total.Unknown) }},
+		"stray":            {unitCount, func(r *Report) float64 { return float64(r.Stray) }},
+		"handshakes.peak":  {unitCount, func(r *Report) float64 { return float64(r.Total.HandshakePeak) }},
 	}
 	for name, of := range map[string]func(*Report) *Times{
-		"back":    func(r *Report) *Times { return &r.Total.Back },
-		"latency": func(r *Report) *Times { return &r.Total.Latency },
+		"silence":  func(r *Report) *Times { return &r.Total.Silence },
+		"arrivals": func(r *Report) *Times { return &r.Total.Arrivals.Wait },
+		"back":     func(r *Report) *Times { return &r.Total.Back },
+		"latency":  func(r *Report) *Times { return &r.Total.Latency },
 	} {
 		all[name+".p50"] = value{unitTime, func(r *Report) float64 { return of(r).P50 }}
 		all[name+".p90"] = value{unitTime, func(r *Report) float64 { return of(r).P90 }}
@@ -88,7 +96,7 @@ func ParseExpectation(text string) (Expectation, error) {
 			return e, fmt.Errorf("%q: %q is not a time like 500ms", text, number)
 		}
 		e.limit = toMillis(d)
-	case v.unit == unitDeliveries && strings.HasSuffix(number, "%"):
+	case (v.unit == unitDeliveries || v.unit == unitPublishes) && strings.HasSuffix(number, "%"):
 		e.isPercent = true
 		e.limit, err = strconv.ParseFloat(strings.TrimSpace(strings.TrimSuffix(number, "%")), 64)
 	default:
@@ -102,6 +110,29 @@ func ParseExpectation(text string) (Expectation, error) {
 
 func (e Expectation) String() string { return e.text }
 
+// Verdict returns all reasons for which the run has failed, or nil if it has passed. A run without any delivery has tested
+// nothing. Expectations also imply that deliveries resume, since a dead service would meet most of them.
+func (r *Report) Verdict(all []Expectation) error {
+	var outage error
+	if r.Total.Delivered == 0 || len(all) > 0 {
+		outage = r.outage()
+	}
+	return errors.Join(outage, r.Failed(), r.Broken(), r.Check(all))
+}
+
+// outage returns an error if the service was not delivering when the run ended.
+func (r *Report) outage() error {
+	switch {
+	case r.Total.Delivered == 0 && r.Total.Refused > 0:
+		return errors.New("nothing was delivered, and publishes were refused; " + crowd.ChannelAdvice)
+	case r.Total.Delivered == 0:
+		return errors.New("nothing was delivered, so the run has failed")
+	case r.Stalled > 0:
+		return fmt.Errorf("deliveries to %s of %s had not resumed by the end of the run", formatNumber(r.Stalled), countNoun(r.Connected, "client"))
+	}
+	return nil
+}
+
 // Check returns an error that describes the unmet expectations, or nil if all are met.
 func (r *Report) Check(all []Expectation) error {
 	var errs []error
@@ -111,14 +142,20 @@ func (r *Report) Check(all []Expectation) error {
 		var shown string
 		switch {
 		case e.isPercent:
-			got = 100 * got / max(1, float64(r.Total.expectedCount()))
+			whole := r.Total.expectedCount()
+			if v.unit == unitPublishes {
+				whole = int64(r.Total.Published)
+			}
+			got = 100 * got / max(1, float64(whole))
 			shown = strconv.FormatFloat(got, 'g', 3, 64) + " %"
 		case v.unit == unitTime:
 			shown = formatMillis(got)
 		default:
 			shown = strconv.FormatFloat(got, 'f', -1, 64)
 		}
-		if !e.isMetBy(got) {
+		if strings.HasPrefix(e.name, "arrivals.") && r.Total.Arrivals.Wait.Count == 0 && e.isMetBy(0) {
+			errs = append(errs, fmt.Errorf("expected %s, but no new client got in", e.text))
+		} else if !e.isMetBy(got) {
 			errs = append(errs, fmt.Errorf("expected %s, but %s is %s", e.text, e.name, shown))
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -18,6 +19,7 @@ import (
 func quickConfig(url string) Config {
 	c := DefaultConfig()
 	c.URL, c.Clients, c.Rooms, c.Publishers, c.Rate = url, 20, 4, 2, 200
+	c.Arrivals = 0            // many tests count the sessions at the server
 	c.Late = 10 * time.Second // a busy machine is not what is tested
 	c.Duration, c.Settle, c.Grace = 500*time.Millisecond, testenv.Bound(250*time.Millisecond), testenv.Bound(5*time.Second)
 	return c
@@ -112,7 +114,8 @@ func sample() *Report {
 	hit := Outcome{Hit: 3, Back: Times{Count: 3, P50: 12, P99: 1040, Max: 1040}, Published: 30, Deliveries: Deliveries{Delivered: 990, Missed: 10},
 		Latency: Times{Count: 990, P50: 0.4, Max: 2}}
 	total := hit
-	total.Groups = []Group{{Kind: kind, Clients: 10, Hit: 3, Back: hit.Back, Deliveries: hit.Deliveries}}
+	total.Silence, total.Arrivals = Times{Count: 10, P50: 2, Max: 1100}, Arrivals{Count: 9, Retried: 2, Wait: Times{Count: 9, P50: 3, Max: 900}}
+	total.Groups = []Group{{Kind: kind, Clients: 10, Hit: 3, Back: hit.Back, Silence: total.Silence, Deliveries: hit.Deliveries}}
 	r := &Report{
 		URL: "http://127.0.0.1:8080/cometd", Seconds: 60, Clients: 10, Connected: 10, Rooms: 1, Interval: 0.5, Total: total, LateMillis: 1000,
 		Faults:   []Fault{{At: 10, Until: 15, What: "docker kill 'a' && echo <b>", Outcome: hit}, {At: 59, What: "reboot", Error: "exit status 1"}},
@@ -129,7 +132,7 @@ type publishLink struct {
 	crowd.Link
 	opens  time.Time
 	answer func(id string) string
-	last   string // the id of the last message
+	last   []bayeux.Message // the last request
 }
 
 func (l *publishLink) Duplex() bool                          { return false }
@@ -145,13 +148,17 @@ func (l *publishLink) Send(request []byte) error {
 	if err != nil {
 		return err
 	}
-	l.last = all[0].ID
+	l.last = all
 	return nil
 }
 
 func (l *publishLink) Receive() (*[]byte, error) {
 	text := crowd.NewBuffer()
-	*text = append(*text, l.answer(l.last)...)
+	var replies []string
+	for i := range l.last {
+		replies = append(replies, strings.Trim(l.answer(l.last[i].ID), "[]"))
+	}
+	*text = fmt.Appendf(*text, "[%s]", strings.Join(replies, ","))
 	return text, nil
 }
 

@@ -3,6 +3,7 @@ package chaos
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -17,6 +18,8 @@ type publisher struct {
 	rooms []*room
 	first time.Duration // when its first message is due
 	step  time.Duration // how far apart its messages are
+
+	backlog time.Duration // see noteRoundTrip; owned by publishOnSchedule
 
 	mu         sync.Mutex
 	id         string        // guarded by mu, like all below; "" while there is no session
@@ -77,26 +80,21 @@ func (p *publisher) awaitSession(ctx context.Context) (id string, out crowd.Link
 // sent as soon as there is a session, until ctx ends.
 func (p *publisher) publishOnSchedule(ctx context.Context, end time.Duration) {
 	defer p.closeLink()
-	for n := int64(0); ; n++ {
-		due := p.first + time.Duration(n)*p.step
-		if due >= end {
-			return
-		}
-		if wait := due - p.run.now(); wait > 0 {
+	for n := int64(0); p.dueAt(n) < end; {
+		if wait := p.dueAt(n) - p.run.now(); wait > 0 {
 			if crowd.Sleep(ctx, wait) != nil {
 				return
 			}
-			p.run.recordLag(p.run.now() - due)
+			p.run.recordLag(p.run.now() - p.dueAt(n))
 		}
-		for sent := false; !sent; {
-			id, out, ok := p.awaitSession(ctx)
-			if !ok || ctx.Err() != nil {
-				return
-			}
-			sent = p.sendMessage(id, out, p.rooms[n%int64(len(p.rooms))], n/int64(len(p.rooms)))
-			if !sent && crowd.Sleep(ctx, resendPause) != nil {
-				return
-			}
+		id, out, ok := p.awaitSession(ctx)
+		if !ok || ctx.Err() != nil {
+			return
+		}
+		sent := p.sendBatch(id, out, p.dueMessages(n, end, p.batchLimit(out)))
+		n += int64(sent)
+		if sent == 0 && crowd.Sleep(ctx, resendPause) != nil {
+			return
 		}
 	}
 }
@@ -105,37 +103,84 @@ func (p *publisher) publishOnSchedule(ctx context.Context, end time.Duration) {
 // be back.
 const resendPause = 100 * time.Millisecond
 
-// sendMessage publishes one message, and over long-polling waits for the reply. It returns false if the message
-// must be sent again, because the write failed or the session is gone. Resending is safe, since no server
-// accepts an incomplete request.
-func (p *publisher) sendMessage(id string, l crowd.Link, to *room, seq int64) bool {
-	out := crowd.Publisher{Link: l, Session: id, Marks: p.run.marks, Timeout: networkDelay}
-	now := p.run.now()
-	to.markSent(seq, now)
-	if out.Publish(&to.Room, seq, to.dueAt(seq)) != nil || !p.awaitReply(out, to, seq) {
-		to.Published.Store(seq)
-		return false
+// dueAt returns when the publisher's nth message is due.
+func (p *publisher) dueAt(n int64) time.Duration { return p.first + time.Duration(n)*p.step }
+
+const (
+	maxBatchBytes = 16 << 10 // well below what servers accept in one request
+	envelopeBytes = 128      // about what a publish takes beside its data
+)
+
+// batchLimit is how many messages one request may have. Over long-polling, a publisher waits for each response so that its
+// messages stay in order. It then sends what has become due in one batch, or a distant server would seem ever slower.
+func (p *publisher) batchLimit(l crowd.Link) int {
+	if l.Duplex() {
+		return 1
 	}
-	p.run.tally.pointAt(now).published.Add(1)
-	return true
+	return max(1, maxBatchBytes/(p.run.cfg.Size+envelopeBytes))
 }
 
-// awaitReply waits for the reply to a publish, and returns false if the session is gone. Connection failures
-// leave the message's fate unknown; the session's own connection will report them.
-func (p *publisher) awaitReply(out crowd.Publisher, to *room, seq int64) bool {
+// dueMessages returns up to limit messages from the nth on that are due by now, and before end.
+func (p *publisher) dueMessages(n int64, end time.Duration, limit int) (batch []crowd.Message) {
+	for now := p.run.now(); len(batch) < limit && p.dueAt(n) <= now && p.dueAt(n) < end; n++ {
+		to, seq := p.rooms[n%int64(len(p.rooms))], n/int64(len(p.rooms))
+		batch = append(batch, crowd.Message{To: &to.Room, Seq: seq, Sent: to.dueAt(seq)})
+	}
+	return batch
+}
+
+// sendBatch publishes messages, and over long-polling waits for the replies. It returns how many were sent. The rest
+// must be sent again, because the write failed or the session is gone. Resending is safe, since no server
+// accepts an incomplete request.
+func (p *publisher) sendBatch(id string, l crowd.Link, batch []crowd.Message) (sent int) {
+	out := crowd.Publisher{Link: l, Session: id, Marks: p.run.marks, Timeout: networkDelay}
+	began := p.run.now()
+	for _, m := range batch {
+		p.run.rooms[m.To.Index].markSent(m.Seq, began)
+	}
+	if out.PublishBatch(batch) == nil {
+		sent = p.awaitReplies(out, batch)
+	}
+	for _, m := range slices.Backward(batch[sent:]) {
+		m.To.Published.Store(m.Seq)
+	}
+	if sent > 0 && !l.Duplex() {
+		p.noteRoundTrip(p.run.now()-began, p.batchLimit(l))
+	}
+	p.run.tally.pointAt(began).published.Add(int64(sent))
+	return sent
+}
+
+// noteRoundTrip adds up the backlog that arises although the server responds in time, because more messages become due
+// during a round trip than fit into a batch. That is the tool's limit, and the report says so.
+func (p *publisher) noteRoundTrip(took time.Duration, batchLimit int) {
+	if took > p.run.tally.late {
+		return
+	}
+	p.backlog = max(0, p.backlog+took-time.Duration(batchLimit)*p.step)
+	if p.backlog > p.run.tally.late {
+		p.run.fellBehind.Store(true)
+	}
+}
+
+// awaitReplies waits for the replies to a batch, and returns how many messages came before the end of the session, if it
+// has ended. Connection failures leave the messages' fate unknown; the session's own connection will report them.
+func (p *publisher) awaitReplies(out crowd.Publisher, batch []crowd.Message) (sent int) {
 	replies, err := out.Replies()
 	if status, ok := errors.AsType[crowd.StatusError](err); ok && (status/100 == 4 || status == 503) {
-		p.run.countRefusal(to, seq, status.Error())
+		for _, m := range batch {
+			p.run.countRefusal(p.run.rooms[m.To.Index], m.Seq, status.Error())
+		}
 	}
 	for i := range replies {
 		m := &replies[i]
 		if strings.HasPrefix(m.Error, noSession) {
 			p.clearSession(out.Session)
-			return false
+			return min(i, len(batch))
 		}
 		p.run.countReply(m)
 	}
-	return true
+	return len(batch)
 }
 
 // noSession is the prefix of the error for an unknown session. The rest differs between servers.

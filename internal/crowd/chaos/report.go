@@ -28,6 +28,12 @@ type Report struct {
 	// Resume says that the run audited durable channels.
 	Resume bool `json:"resume"`
 
+	// FellBack says that all clients used long-polling because the server accepts no WebSockets.
+	FellBack bool `json:"fell_back_to_long_polling"`
+
+	// Stalled counts the clients whose deliveries had not resumed when the run ended.
+	Stalled int `json:"clients_stalled"`
+
 	// Total is the outcome of the whole run.
 	Total Outcome `json:"total"`
 	// Before is the outcome until the first fault.
@@ -45,6 +51,8 @@ type Report struct {
 	Gaps map[string]int `json:"gaps_by_reason"`
 	// Troubles are the reasons for which clients were away, and how often.
 	Troubles map[string]int `json:"troubles"`
+	// ArrivalTroubles counts the new clients that failed or had to retry, by their last error.
+	ArrivalTroubles map[string]int `json:"arrival_troubles"`
 
 	// Interval is the time between two points.
 	Interval float64 `json:"interval_seconds"`
@@ -67,6 +75,11 @@ type Fault struct {
 
 // Outcome is what clients went through in a part of the run.
 type Outcome struct {
+	// Silence is each client's longest wait for a message that was due, whether or not it could be published.
+	Silence Times `json:"silence"`
+	// Arrivals are the new clients. They count in no other figure.
+	Arrivals Arrivals `json:"arrivals"`
+
 	// Hit counts the clients whose connection or session ended.
 	Hit int `json:"clients_hit"`
 	// Resumed counts reconnections that kept the session.
@@ -91,6 +104,15 @@ type Outcome struct {
 	Groups []Group `json:"groups"`
 }
 
+// Arrivals is what became of the new clients that came during a part of the run.
+type Arrivals struct {
+	Count   int `json:"count"`
+	Failed  int `json:"failed"`  // never got in
+	Retried int `json:"retried"` // got in, but not at the first attempt
+	// Wait is how long it took those that got in to log in, subscribe and connect.
+	Wait Times `json:"wait"`
+}
+
 // Deliveries counts deliveries. A delivery is one message to one client.
 type Deliveries struct {
 	Delivered int64 `json:"delivered"`
@@ -112,6 +134,7 @@ type Group struct {
 	Hit     int   `json:"clients_hit"`
 	Away    int   `json:"clients_still_away"`
 	Back    Times `json:"back"`
+	Silence Times `json:"silence"`
 	Deliveries
 }
 

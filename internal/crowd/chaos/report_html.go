@@ -7,6 +7,8 @@ import (
 	"io"
 	"math"
 	"strings"
+
+	"github.com/halleycomet/halley/internal/crowd"
 )
 
 //go:embed report.html
@@ -45,8 +47,11 @@ func (r *Report) WriteHTML(w io.Writer) error {
 	if s := r.auditSentence(); s != "" {
 		summary = append(summary, s)
 	}
+	if r.FellBack {
+		summary = append(summary, crowd.FallbackNotice)
+	}
 	var calm []string
-	if len(r.Faults) > 0 && !r.Before.isUnaffected() {
+	if len(r.Faults) > 0 && !r.isUnaffected(&r.Before) {
 		calm = r.describeOutcome(&r.Before)
 	}
 	return page.Execute(w, struct {

@@ -26,7 +26,7 @@ func TestPage(t *testing.T) {
 		t.Errorf("begins with %.20q", text)
 	}
 	for _, want := range []string{
-		"2 faults: 10 of 1,000 deliveries were missed", "3 of 10 clients lost the connection or the session, and all came back.",
+		"The longest silence was 1.10 s, and 10 of 1,000 deliveries were missed", "3 of 10 clients lost the connection or the session, and all came back.",
 		"docker kill &#39;a&#39; &amp;&amp; echo &lt;b&gt;", "This fault failed: exit status 1.", "closed with 1006 (the connection ended without a close frame or an answer)",
 		`x1="16.67%"`, // the first fault, at 10 of 60 s
 		">2,000<", ">50 s<",
@@ -45,7 +45,7 @@ func TestPage(t *testing.T) {
 	}
 	one := sample()
 	one.Faults, one.Total.Away, one.Total.Missed = one.Faults[:1], 1, 1
-	if want := "<h1>1 fault: 1 of 10 clients did not come back, 1 of 991 deliveries was missed</h1>"; !strings.Contains(html(t, one), want) {
+	if want := "<h1>The longest silence was 1.10 s, 1 of 10 clients did not come back, and 1 of 991 deliveries was missed</h1>"; !strings.Contains(html(t, one), want) {
 		t.Errorf("no %q", want)
 	}
 	// Four pictures, six lines.
@@ -65,7 +65,7 @@ func TestPageOfNothing(t *testing.T) {
 	r := sample()
 	r.Points, r.Faults, r.Total, r.Troubles = nil, nil, Outcome{}, nil
 	text := html(t, r)
-	if bad := regexp.MustCompile(`NaN|Inf|%!|ZgotmplZ`).FindString(text); bad != "" || !strings.Contains(text, "No client was affected") {
+	if bad := regexp.MustCompile(`NaN|Inf|%!|ZgotmplZ`).FindString(text); bad != "" || !strings.Contains(text, "<h1>Nothing was delivered") {
 		t.Errorf("%s in %s", bad, text)
 	}
 }

@@ -10,15 +10,35 @@ import (
 // describeFault tells what clients went through after a fault. It returns nil for a failed fault that affected
 // no client.
 func (r *Report) describeFault(f *Fault) []string {
-	if f.Error != "" && f.isUnaffected() {
+	if f.Error != "" && r.isUnaffected(&f.Outcome) {
 		return nil
 	}
 	return r.describePart(&f.Outcome, " after this fault")
 }
 
-// isUnaffected says that no client noticed anything.
-func (o *Outcome) isUnaffected() bool {
-	return o.Hit == 0 && o.Missed == 0 && o.Doubled == 0 && o.Late == 0 && o.Overtaken+o.Disordered == 0 && o.Refused == 0 && o.Unknown == 0
+// isUnaffected says that no client, old or new, noticed anything in a part of the run.
+func (r *Report) isUnaffected(o *Outcome) bool {
+	deliveriesHeld := o.Missed+o.Doubled+o.Late+o.Overtaken+o.Disordered == 0 && o.Silence.Max <= r.LateMillis
+	arrivalsHeld := o.Arrivals.Failed+o.Arrivals.Retried == 0 && o.Arrivals.Wait.Max <= slowArrivalFactor*r.LateMillis
+	return o.Hit == 0 && o.Refused+o.Unknown == 0 && deliveriesHeld && arrivalsHeld
+}
+
+// slowArrivalFactor allows for the several round trips that a new client needs, where a delivery needs one.
+const slowArrivalFactor = 3
+
+// describe says how many new clients got in, and how long that took.
+func (a *Arrivals) describe() []string {
+	if a.Count == 0 {
+		return nil
+	}
+	text := fmt.Sprintf("%s of %s got in", formatNumber(a.Wait.Count), countNoun(a.Count, "new client"))
+	if a.Wait.Count > 0 {
+		text += fmt.Sprintf(": half within %s, the slowest after %s", formatMillis(a.Wait.P50), formatMillis(a.Wait.Max))
+	}
+	if a.Retried > 0 {
+		text += fmt.Sprintf("; %s had to retry", formatNumber(a.Retried))
+	}
+	return []string{text + "."}
 }
 
 // deliveryNote returns the definition of a delivery if the summary mentions deliveries.
@@ -36,11 +56,14 @@ func (r *Report) describeOutcome(o *Outcome) []string { return r.describePart(o,
 
 // describePart is describeOutcome for a part of the run, which the phrase when names.
 func (r *Report) describePart(o *Outcome, when string) []string {
-	if o.isUnaffected() {
-		return []string{"No client was affected: every message arrived once and on time."}
+	if r.isUnaffected(o) && r.Total.Delivered > 0 {
+		return append([]string{"No client was affected: every message arrived once and on time."}, o.Arrivals.describe()...)
 	}
 	var all []string
 	say := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
+	if o.Silence.Count > 0 {
+		say("Clients waited up to %s for a message that was due; half of them at most %s.", formatMillis(o.Silence.Max), formatMillis(o.Silence.P50))
+	}
 	if o.Hit == 0 {
 		say("No client lost its connection or its session.")
 	} else {
@@ -55,10 +78,10 @@ func (r *Report) describePart(o *Outcome, when string) []string {
 	default:
 		say("Half of them were back after %s, 99%% after %s, the last after %s.", formatMillis(o.Back.P50), formatMillis(o.Back.P99), formatMillis(o.Back.Max))
 	}
-	if o.Missed == 0 {
-		say("No message was missed.")
-	} else {
+	if o.Missed > 0 {
 		say("%s (%s).", o.describeMissed(when), formatPercent(o.Missed, o.expectedCount()))
+	} else if r.outage() == nil { // a dead service accepts no message that could be missed
+		say("No message was missed.")
 	}
 	if o.CaughtUp > 0 {
 		say("%s caught up.", countWithVerb(o.CaughtUp, "delivery"))
@@ -81,7 +104,7 @@ func (r *Report) describePart(o *Outcome, when string) []string {
 	if o.Unknown > 0 {
 		say("%s got no reply and reached no client (counted as unknown, not as missed).", countNoun(o.Unknown, "published message"))
 	}
-	return all
+	return append(all, o.Arrivals.describe()...)
 }
 
 // expectedCount is the number of deliveries that should have been made.
@@ -101,22 +124,25 @@ func (d *Deliveries) describeMissed(when string) string {
 	return "no message was missed"
 }
 
-// headline sums up the run in one line.
+// headline sums up the run in one sentence, without its full stop.
 func (r *Report) headline() string {
-	text := r.Total.describeMissed("")
+	if err := r.outage(); err != nil {
+		return strings.ToUpper(err.Error()[:1]) + err.Error()[1:]
+	}
+	parts := []string{"The longest silence was " + formatMillis(r.Total.Silence.Max)}
 	if r.Total.Away > 0 {
-		text = fmt.Sprintf("%s of %s did not come back, %s", formatNumber(r.Total.Away), countNoun(r.Connected, "client"), text)
+		parts = append(parts, fmt.Sprintf("%s of %s did not come back", formatNumber(r.Total.Away), countNoun(r.Connected, "client")))
 	}
-	if len(r.Faults) > 0 {
-		return countNoun(len(r.Faults), "fault") + ": " + text
+	if a := r.Total.Arrivals; a.Failed > 0 {
+		parts = append(parts, fmt.Sprintf("%s of %s did not get in", formatNumber(a.Failed), countNoun(a.Count, "new client")))
 	}
-	return strings.ToUpper(text[:1]) + text[1:]
+	return strings.Join(parts, ", ") + ", and " + r.Total.describeMissed("")
 }
 
 // unnoticedFaultHint returns a hint if a fault affected no client. That looks like a perfect failover, but may mean
 // that nothing was tested.
 func (r *Report) unnoticedFaultHint() []string {
-	if !slices.ContainsFunc(r.Faults, func(f Fault) bool { return f.Error == "" && f.isUnaffected() }) {
+	if !slices.ContainsFunc(r.Faults, func(f Fault) bool { return f.Error == "" && r.isUnaffected(&f.Outcome) }) {
 		return nil
 	}
 	return []string{

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"github.com/halleycomet/halley/internal/crowd"
 	"github.com/halleycomet/halley/internal/program/escape"
 )
 
@@ -15,13 +16,13 @@ import (
 func (r *Report) Write(w io.Writer) error {
 	var b strings.Builder
 	r.writeHeading(&b)
-	if len(r.Faults) > 0 && !r.Before.isUnaffected() {
+	if len(r.Faults) > 0 && !r.isUnaffected(&r.Before) {
 		writeSection(&b, "Before the first fault", r.describeOutcome(&r.Before))
 	}
 	quiet := 0
 	for i := range r.Faults {
 		f := &r.Faults[i]
-		if len(r.Faults) > manyFaults && f.isUnaffected() && f.Error == "" {
+		if len(r.Faults) > manyFaults && r.isUnaffected(&f.Outcome) && f.Error == "" {
 			quiet++
 			continue
 		}
@@ -34,7 +35,7 @@ func (r *Report) Write(w io.Writer) error {
 	if quiet > 0 {
 		fmt.Fprintf(&b, "\n%s affected no client.\n", countNoun(quiet, "other fault"))
 	}
-	if len(r.Faults) != 1 || !r.Before.isUnaffected() || r.Faults[0].Error != "" {
+	if len(r.Faults) != 1 || !r.isUnaffected(&r.Before) || r.Faults[0].Error != "" {
 		writeSection(&b, "In total", r.describeOutcome(&r.Total))
 	}
 	if s := r.describeUnpublished(); s != "" {
@@ -62,12 +63,16 @@ func (r *Report) Write(w io.Writer) error {
 const manyFaults = 20
 
 func (r *Report) writeHeading(b *strings.Builder) {
+	fmt.Fprintf(b, "%s.\n\n", r.headline())
 	fmt.Fprintf(b, "%s: %s in %s, %s in %s", r.URL, countNoun(r.Connected, "client"), countNoun(r.Rooms, "room"),
 		countNoun(r.Total.Published, "message"), formatMillis(r.Seconds*1000))
 	if r.Interrupted {
 		b.WriteString(" (interrupted)")
 	}
 	b.WriteString("\n")
+	if r.FellBack {
+		fmt.Fprintln(b, crowd.FallbackNotice)
+	}
 	if r.Connected < r.Clients {
 		fmt.Fprintf(b, "%s could not connect at all.\n", countNoun(r.Clients-r.Connected, "client"))
 	}
@@ -97,13 +102,14 @@ func (r *Report) writeTable(b *strings.Builder) {
 	for _, g := range r.Total.Groups {
 		widest = max(widest, len(r.Name(g.Kind)))
 	}
-	fmt.Fprintln(t, "\tclients\tcut off\thalf back after\t99% after\tall after\tmissed\tdoubled\tlate\t")
+	fmt.Fprintln(t, "\tclients\tsilence\tcut off\thalf back after\t99% after\tall after\tmissed\tdoubled\tlate\t")
 	for _, g := range r.Total.Groups {
 		back := []string{"-", "-", "-"}
 		if g.Back.Count > 0 {
 			back = []string{formatMillis(g.Back.P50), formatMillis(g.Back.P99), formatMillis(g.Back.Max)}
 		}
-		fmt.Fprintf(t, "%-*s\t%d\t%d\t%s\t%d\t%d\t%d\t\n", widest, r.Name(g.Kind), g.Clients, g.Hit, strings.Join(back, "\t"), g.Missed, g.Doubled, g.Late)
+		fmt.Fprintf(t, "%-*s\t%d\t%s\t%d\t%s\t%d\t%d\t%d\t\n", widest, r.Name(g.Kind), g.Clients, formatMillis(g.Silence.Max),
+			g.Hit, strings.Join(back, "\t"), g.Missed, g.Doubled, g.Late)
 	}
 	t.Flush() // writes to memory
 }
@@ -148,6 +154,7 @@ func (r *Report) writeReasons(b *strings.Builder) {
 		}
 	}
 	list("Why clients and publishers were disconnected", r.Troubles)
+	list("Why new clients failed or had to retry", r.ArrivalTroubles)
 	list("Why publishes were refused", r.Refused)
 	if r.Contradicted > 0 {
 		fmt.Fprintf(b, "\n%s delivered although the publisher got an error.\n", countWithVerb(int64(r.Contradicted), "message"))

@@ -11,6 +11,7 @@ import (
 // Whatever went wrong has a sentence.
 func TestSentences(t *testing.T) {
 	r := &Report{Connected: 1200, LateMillis: 1000}
+	r.Total.Delivered = 1
 	all := Outcome{
 		Hit: 1100, Away: 2, Refused: 1, Unknown: 2, Latency: Times{Max: 2500},
 		Deliveries: Deliveries{Delivered: 999_999, Missed: 1, Doubled: 2, Late: 3, Overtaken: 1},
@@ -37,6 +38,7 @@ func TestSentences(t *testing.T) {
 // The summary mentions clients that never connected, and an interruption. Groups are named by how they differ.
 func TestSummaryOfAnOddRun(t *testing.T) {
 	r := &Report{URL: "http://x/", Clients: 3, Connected: 2, Rooms: 1, Seconds: 1, Interrupted: true, Troubles: map[string]int{"a": 1, "b": 12}}
+	r.Total.Delivered = 1
 	for _, ack := range []bool{true, false} {
 		r.Total.Groups = append(r.Total.Groups, Group{Kind: Kind{Transport: crowd.WebSocket, Ack: ack, Like: LikeFaye}, Clients: 1})
 	}
@@ -155,7 +157,7 @@ func TestHintWhenAFaultAffectedNoClient(t *testing.T) {
 }
 
 func TestHeadlineWhenNothingWasMissed(t *testing.T) {
-	for delivered, want := range map[int64]string{0: "No message was missed", 1200: "None of 1,200 deliveries were missed"} {
+	for delivered, want := range map[int64]string{0: "Nothing was delivered, so the run has failed", 1200: "The longest silence was 0.0 ms, and none of 1,200 deliveries were missed"} {
 		var r Report
 		r.Total.Delivered = delivered
 		if got := r.headline(); got != want {
@@ -173,7 +175,9 @@ func TestSummary(t *testing.T) {
 	if err := r.Write(&b); err != nil {
 		t.Fatal(err)
 	}
-	want := `http://127.0.0.1:8080/cometd: 10 clients in 1 room, 30 messages in 60.0 s
+	want := `The longest silence was 1.10 s, and 10 of 1,000 deliveries were missed.
+
+http://127.0.0.1:8080/cometd: 10 clients in 1 room, 30 messages in 60.0 s
 
 At 10.0 s: docker kill 'a' && echo <b> (over at 15.0 s)
   3 of 10 clients lost the connection or the session, and all came back.
@@ -184,12 +188,14 @@ At 59.0 s: reboot
   This fault failed: exit status 1.
 
 In total
+  Clients waited up to 1.10 s for a message that was due; half of them at most 2.0 ms.
   3 of 10 clients lost the connection or the session, and all came back.
   Half of them were back after 12 ms, the last after 1.04 s.
   10 of 1,000 deliveries were missed (1%).
+  9 of 9 new clients got in: half within 3.0 ms, the slowest after 900 ms; 2 had to retry.
 
-             clients  cut off  half back after  99% after  all after  missed  doubled  late
-  websocket       10        3            12 ms     1.04 s     1.04 s      10        0     0
+             clients  silence  cut off  half back after  99% after  all after  missed  doubled  late
+  websocket       10   1.10 s        3            12 ms     1.04 s     1.04 s      10        0     0
 
 A delivery is one message to one client.
 

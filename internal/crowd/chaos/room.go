@@ -26,6 +26,14 @@ const (
 // dueAt is when a message was to be published.
 func (r *room) dueAt(seq int64) time.Duration { return r.first + time.Duration(seq)*r.step }
 
+// firstDueFrom returns the number of the first message that is due at or after a time.
+func (r *room) firstDueFrom(at time.Duration) int64 {
+	if at <= r.first {
+		return 0
+	}
+	return int64((at-r.first-1)/r.step) + 1
+}
+
 // markSent records that a message is about to be sent. A client may receive it immediately.
 func (r *room) markSent(seq int64, now time.Duration) {
 	r.fates[seq].Store(uint32(max(0, now-r.dueAt(seq))/time.Millisecond) << fateBits)

@@ -29,16 +29,20 @@ type run struct {
 	publisherClients []*client // the publishers' clients
 	self             *crowd.Process
 	tally            *tally
+	fellBack         bool // to long-polling
 
 	stray      atomic.Int64
-	notDurable atomic.Bool // a first subscribe got no position
+	arriving   atomic.Int64 // arrivals that are trying to get in
+	fellBehind atomic.Bool  // a publisher could not keep up although the server replied promptly
+	notDurable atomic.Bool  // a first subscribe got no position
 
-	mu         sync.Mutex
-	lags       histogram // guarded by mu, like all below: how far this process was behind schedule
-	failures   map[string]int
-	refused    map[string]int
-	gaps       map[string]int
-	connecting connectProgress
+	mu              sync.Mutex
+	lags            histogram // guarded by mu, like all below: how far this process was behind schedule
+	failures        map[string]int
+	arrivalFailures map[string]int
+	refused         map[string]int
+	gaps            map[string]int
+	connecting      connectProgress
 }
 
 // maxConnecting is how many clients connect or disconnect at the same time.
@@ -104,22 +108,27 @@ func newRun(ctx, living context.Context, cfg Config) (*run, error) {
 	}
 	if free, known := crowd.FreeDescriptors(); known {
 		// A publisher over long-polling has two connections, and so has a client that says goodbye.
-		if need := cfg.Clients + 2*cfg.Publishers + maxConnecting + 32; need > free {
+		if need := cfg.Clients + 2*cfg.Publishers + cfg.maxOpenArrivals() + maxConnecting + 32; need > free {
 			return nil, fmt.Errorf("%d clients need %d open files, but this process may open only %d more; raise ulimit -n or use fewer clients", cfg.Clients, need, free)
 		}
+	}
+	fellBack := cfg.Fallback && dialer.OffersOnlyLongPolling(ctx, cfg.Login)
+	if fellBack {
+		cfg.Transport = crowd.LongPolling
 	}
 	name := crowd.NewRunName()
 	r := &run{
 		cfg: cfg, dialer: dialer, marks: crowd.NewMarks(name, cfg.Size), begin: time.Now(), ctx: living,
 		connectSlots: make(chan struct{}, maxConnecting), tally: newTally(cfg.clientKinds(), cfg.Late, cfg.Duration+cfg.Grace),
-		failures: map[string]int{}, refused: map[string]int{}, gaps: map[string]int{},
+		failures: map[string]int{}, refused: map[string]int{}, gaps: map[string]int{}, arrivalFailures: map[string]int{},
+		fellBack: fellBack,
 	}
 	if self, err := crowd.OpenProcess(crowd.Self()); err == nil {
 		r.self = self
 	}
 	rooms := min(cfg.Rooms, cfg.Clients)
 	for i := range rooms {
-		r.rooms = append(r.rooms, &room{Room: crowd.Room{Index: i, Channel: fmt.Sprintf("/chaos/%s/%d", name, i)}})
+		r.rooms = append(r.rooms, &room{Room: crowd.Room{Index: i, Channel: cfg.Channels.Room(name, i, rooms)}})
 	}
 	for i := range min(cfg.Publishers, rooms) {
 		p := &publisher{run: r, hasSession: make(chan struct{})}
@@ -206,6 +215,9 @@ func (r *run) countDeliveries(c *client, text []byte) {
 			continue
 		}
 		c.room.addPublishOutcome(m.Seq, fateReceived)
+		if m.Seq >= c.got.Top {
+			c.endSilence(now)
+		}
 		arrival := c.got.Add(m.Seq)
 		if c.audit != nil && arrival != crowd.Doubled {
 			r.auditDelivery(c, m.Seq)

@@ -22,6 +22,9 @@ type connectProgress struct {
 
 // connectClients starts all clients and waits until they have connected or progress stops.
 func (r *run) connectClients(ctx, staying context.Context, all *sync.WaitGroup) error {
+	if r.fellBack {
+		r.logf(crowd.FallbackNotice)
+	}
 	r.logf("connecting %s over %s", countNoun(r.cfg.Clients, "client"), map[crowd.Transport]string{
 		crowd.WebSocket: "WebSocket", crowd.LongPolling: "long-polling", MixedTransports: "WebSocket and long-polling",
 	}[r.cfg.Transport])
@@ -47,7 +50,7 @@ func (r *run) connectClients(ctx, staying context.Context, all *sync.WaitGroup) 
 		now.why = cmp.Or(now.why, fmt.Sprintf("no answer within %v", networkDelay))
 		switch {
 		case r.notDurable.Load():
-			return errNotDurable
+			return fmt.Errorf("%w: choose a durable --channel, or start all comets with --durable-channels '%s'", errNotDurable, r.cfg.Channels.Pattern(len(r.rooms)))
 		case now.publishers == len(r.publishers) && now.clients == len(r.clients):
 			return nil
 		case now.publishers+now.clients == 0 && now.denied > 0 && (now.wrongURL || now.denied == len(r.publishers)+len(r.clients)):
@@ -70,17 +73,21 @@ func (r *run) connectClients(ctx, staying context.Context, all *sync.WaitGroup) 
 
 // startClient initializes a client and starts its goroutine.
 func (r *run) startClient(ctx context.Context, all *sync.WaitGroup, c *client) {
+	r.initClient(ctx, c)
+	all.Add(1)
+	go c.receiveLoop(all)
+}
+
+func (r *run) initClient(ctx context.Context, c *client) {
 	c.run, c.ctx = r, ctx
 	o := c.behaviour().sessionOptions()
-	if r.cfg.Resume && c.room != nil {
+	if r.cfg.Resume && c.room != nil && !c.isArrival {
 		o.Resume, c.audit = r.countGap, &clientAudit{}
 	}
 	c.Init(c, o)
 	if c.behaviour().Cookies {
 		c.cookies = &crowd.Jar{}
 	}
-	all.Add(1)
-	go c.receiveLoop(all)
 }
 
 // countLostClient notes that a client stays away for good.
@@ -103,6 +110,9 @@ func (r *run) countFirstConnect(c *client, err *failure) {
 	}
 	switch e := &r.connecting; {
 	case err != nil && e.wrongURL:
+		return
+	case err != nil && crowd.IsRefusedSubscribe(err.cause):
+		e.why = fmt.Sprintf("subscribe to %s: %s; %s", c.room.Channel, err.why, crowd.ChannelAdvice)
 		return
 	case err != nil:
 		e.why, e.wrongURL = err.why, err.wrongURL

@@ -12,7 +12,7 @@ func (r *run) newReport() *Report {
 	report := &Report{
 		URL: redact.URL(r.cfg.URL), Clients: r.cfg.Clients, Rooms: len(r.rooms), Publishers: len(r.publishers),
 		Rate: r.cfg.Rate, Size: r.cfg.Size, LateMillis: toMillis(r.cfg.Late), Started: time.Now(),
-		Resume: r.cfg.Resume, Faults: []Fault{}, Interval: r.tally.interval.Seconds(),
+		Resume: r.cfg.Resume, FellBack: r.fellBack, Faults: []Fault{}, Interval: r.tally.interval.Seconds(),
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -30,6 +30,7 @@ func (r *run) finishReport(report *Report, end time.Duration) {
 	windows := *r.tally.windows.Load()
 	var total window
 	total.groups = make([]group, len(r.tally.kinds))
+	report.Stalled = r.finishSilences(&total, end)
 	sizes := make([]int, len(r.tally.kinds))
 	hit := make([]int, len(r.tally.kinds))
 	for _, c := range r.clients {
@@ -76,9 +77,13 @@ func (r *run) finishReport(report *Report, end time.Duration) {
 	report.Points = r.tally.reportPoints(last)
 	r.mu.Lock()
 	report.Troubles, report.Refused, report.Gaps = r.failures, r.refused, r.gaps
+	report.ArrivalTroubles = r.arrivalFailures
 	report.Tool.Lag = r.lags.percentiles()
 	r.mu.Unlock()
 	report.Tool.detectBottleneck()
+	if r.fellBehind.Load() {
+		report.Tool.Bottleneck = "its long-polling publishers could not keep up at this round-trip time (more --publishers and --rooms would help)"
+	}
 }
 
 // countMissed counts the messages that clients missed and the clients that are still away.
@@ -128,11 +133,13 @@ func (r *run) countPublishes(windows []*window) []publishCounts {
 
 func (w *window) merge(other *window) {
 	w.latency.merge(other.latency)
+	w.arrivals.merge(&other.arrivals)
 	for i := range w.groups {
 		w.groups[i].merge(&other.groups[i])
 	}
 }
 
+// merge leaves out the silences, since a client has one in each window, but only the longest counts for the run.
 func (g *group) merge(other *group) {
 	g.hit += other.hit
 	g.resumed += other.resumed
@@ -157,13 +164,16 @@ func (r *run) outcomeOf(w *window, sizes []int, p publishCounts) Outcome {
 	for i := range w.groups {
 		g := &w.groups[i]
 		all.merge(g)
+		all.silence.merge(g.silence)
 		if sizes[i] > 0 {
 			o.Groups = append(o.Groups, Group{
 				Kind: r.tally.kinds[i], Clients: sizes[i], Hit: g.hit, Away: g.away, Back: g.back.percentiles(), Deliveries: g.Deliveries,
+				Silence: g.silence.percentiles(),
 			})
 		}
 	}
 	o.Hit, o.Resumed, o.Away, o.Back, o.Deliveries = all.hit, all.resumed, all.away, all.back.percentiles(), all.Deliveries
+	o.Silence, o.Arrivals = all.silence.percentiles(), w.arrivals.report()
 	return o
 }
 

@@ -40,6 +40,11 @@ func (r *run) publishWithFaults(ctx context.Context, report *Report) time.Durati
 	for _, p := range r.publishers {
 		loops.Go(func() { p.publishOnSchedule(sending, planned) })
 	}
+	var arrivals sync.WaitGroup
+	trying, stopTrying := context.WithCancel(r.ctx)
+	arrivals.Go(func() { r.runArrivals(publishing, trying, zero) })
+	defer arrivals.Wait()
+	defer stopTrying()
 	for _, p := range r.cfg.Plan {
 		faults.Go(func() { r.runFault(publishing, zero, p) })
 	}
@@ -145,7 +150,9 @@ func (r *run) awaitQuiet(most time.Duration, stopSending func(), done <-chan str
 		if n := r.tally.delivered.Load(); n != last {
 			last, since = n, r.now()
 		}
-		if r.now()-since > r.cfg.Settle && r.now() > r.delayedUntil() && int(r.tally.up.Load()) >= r.remainingClients() && !r.hasUndelivered() {
+		isQuiet := r.now()-since > r.cfg.Settle && r.now() > r.delayedUntil()
+		allAreIn := int(r.tally.up.Load()) >= r.remainingClients() && r.arriving.Load() == 0
+		if isQuiet && allAreIn && !r.hasUndelivered() {
 			return
 		}
 		if crowd.Sleep(grace, 20*time.Millisecond) != nil {

@@ -140,7 +140,7 @@ func TestWhatAStatusSaysOfAMessage(t *testing.T) {
 	} {
 		r := newLoneClient(t, Kind{}, nil).run
 		p := &publisher{run: r}
-		if !p.sendMessage("s", &failing{status: status}, r.rooms[0], 0) {
+		if p.sendBatch("s", &failing{status: status}, []crowd.Message{{To: &r.rooms[0].Room, Seq: 0}}) != 1 {
 			t.Errorf("%d: it is sent again", status)
 		}
 		if got := r.countPublishes(*r.tally.windows.Load())[0]; got != want || len(r.refused) != want.refused {

@@ -40,17 +40,19 @@ type window struct {
 	what string
 	at   time.Duration
 
-	mu      sync.Mutex
-	until   time.Duration // guarded by mu, like all below
-	err     string
-	latency histogram
-	groups  []group // by kind
+	mu       sync.Mutex
+	until    time.Duration // guarded by mu, like all below
+	err      string
+	latency  histogram
+	arrivals arrivalCounts
+	groups   []group // by kind
 }
 
 // group is what clients of one kind went through in a window.
 type group struct {
 	hit, resumed, away int
 	back               histogram
+	silence            histogram // the longest of each client
 	Deliveries
 }
 

@@ -47,6 +47,12 @@ type Config struct {
 	// their effect on the other clients. Default 0.
 	Frozen int
 
+	// Fallback replaces Transport with long-polling if the server accepts no WebSockets. Default off.
+	Fallback bool
+
+	// Channels [channel] says which channels to use. Default /load/**.
+	Channels crowd.Channels
+
 	// Rooms [rooms] is the number of channels that clients are spread over. Default 1.
 	Rooms int
 
@@ -103,6 +109,7 @@ func DefaultConfig() Config {
 	return Config{
 		Transport:  WebSocket,
 		Clients:    100,
+		Channels:   "/load/**",
 		Rooms:      1,
 		Publishers: 1,
 		Rate:       10,
@@ -131,6 +138,9 @@ func (c *Config) Validate() error {
 	}
 	if c.Transport != WebSocket && c.Transport != LongPolling {
 		errs.Addf("transport", "%q is not one of %s, %s", c.Transport, WebSocket, LongPolling)
+	}
+	if err := c.Channels.Validate(); err != nil {
+		errs.Addf("channel", "%v", err)
 	}
 	count("clients", c.Clients, 1, crowd.MaxClients)
 	count("frozen", c.Frozen, 0, 10_000)

@@ -1,7 +1,6 @@
 package load
 
 import (
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,9 +30,9 @@ type slot struct {
 	sent  atomic.Int64  // nanoseconds
 }
 
-func newRoom(run string, index, window int) *room {
+func newRoom(channel string, index, window int) *room {
 	return &room{
-		Room:    crowd.Room{Index: index, Channel: "/load/" + run + "/" + strconv.Itoa(index)},
+		Room:    crowd.Room{Index: index, Channel: channel},
 		slots:   make([]slot, max(1, window)),
 		arrived: make(chan struct{}, 1),
 	}

@@ -81,6 +81,10 @@ func newRun(ctx context.Context, cfg Config) (*run, error) {
 	if err != nil {
 		return nil, err
 	}
+	fellBack := cfg.Fallback && dialer.OffersOnlyLongPolling(ctx, nil)
+	if fellBack {
+		cfg.Transport = LongPolling
+	}
 	dialer.Frozen = cfg.Clients + cfg.Publishers
 	if free, known := crowd.FreeDescriptors(); known {
 		if err := cfg.checkDescriptors(free); err != nil {
@@ -96,9 +100,12 @@ func newRun(ctx context.Context, cfg Config) (*run, error) {
 		meter:  newMeter(),
 		gone:   map[string]int{}, refused: map[string]int{},
 	}
-	r.frozenChannel = "/load/" + name + "/frozen"
+	if fellBack {
+		r.logf(crowd.FallbackNotice)
+	}
+	r.frozenChannel = cfg.Channels.Named(name, "frozen")
 	for i := range cfg.Rooms {
-		r.rooms = append(r.rooms, newRoom(name, i, cfg.Window))
+		r.rooms = append(r.rooms, newRoom(cfg.Channels.Room(name, i, cfg.Rooms), i, cfg.Window))
 	}
 	if cfg.PID > 0 {
 		if runtime.GOOS != "linux" {

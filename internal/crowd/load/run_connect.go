@@ -62,6 +62,9 @@ func (r *run) connectClients(ctx context.Context, end context.CancelCauseFunc) e
 			r.clients = append(r.clients, s)
 		}
 	}
+	if len(r.clients) == 0 && crowd.IsRefusedSubscribe(first) {
+		return fmt.Errorf("no client could connect: %w; %s", first, crowd.ChannelAdvice)
+	}
 	if len(r.clients) == 0 {
 		return fmt.Errorf("no client could connect: %w", first)
 	}

@@ -100,6 +100,9 @@ func (n *node) current() *incarnation {
 	return n.running
 }
 
+// chaosChannels are durable so that `comet chaos --resume` can check what the page claims.
+const chaosChannels = "/chaos/**"
+
 // newIncarnation makes a comet whose connections, accepted or dialled, all pass through a cutter.
 func (n *node) newIncarnation() (*incarnation, error) {
 	d, l := n.demo, &incarnation{cutter: newCutter(), ended: make(chan struct{})}
@@ -115,7 +118,7 @@ func (n *node) newIncarnation() (*incarnation, error) {
 	}
 	server, links := comet.DefaultConfig(), oort.DefaultConfig()
 	server.Path, server.Origins, links.Dial = Path, d.origins, l.cutter.dial
-	server.DurableChannels, server.Store = show.DurableChannels(), l.store
+	server.DurableChannels, server.Store = append(show.DurableChannels(), chaosChannels), l.store
 	l.Node, err = cometnode.New(cometnode.Config{
 		Listener: l.cutter.wrapListener(listener), Name: n.name, Gossip: "127.0.0.1:0", Join: []string{d.members.Addr()},
 		Secret: d.secret, ClusterKey: base64.StdEncoding.EncodeToString(d.key),

@@ -1,0 +1,224 @@
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/comet"
+	"github.com/halleycomet/halley/internal/crowd"
+	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/test/memnet"
+	"github.com/halleycomet/halley/internal/test/testenv"
+	"github.com/valyala/fasthttp"
+)
+
+// service is a real comet in virtual time, and the configuration of a run against it.
+type service struct {
+	*testing.T
+	*memnet.Host
+	server *comet.Server
+	tool   *memnet.Host
+	cfg    Config
+	ended  <-chan struct{}
+}
+
+// withService runs a test against a comet whose network has this latency in each direction.
+func withService(t *testing.T, latency time.Duration, test func(*service)) {
+	t.Helper()
+	testenv.Heavy(t)
+	new(fasthttp.ResponseHeader).Header() // starts the clock of the Date header, which never ends, outside the bubble
+	testenv.Bubble(t, func(t *testing.T) {
+		network := memnet.New(latency)
+		s := &service{T: t, Host: network.Host("server"), tool: network.Host("tool"), cfg: DefaultConfig()}
+		s.cfg.URL, s.cfg.Duration = "http://"+s.Addr(80)+"/cometd", 20*time.Second
+		s.cfg.Clients, s.cfg.Rooms, s.cfg.Rate = 4, 2, 20
+		ln, err := s.Listen(s.Addr(80))
+		if err != nil {
+			t.Fatal(err)
+		}
+		cfg := comet.DefaultConfig()
+		cfg.Name = "server"
+		if s.server, err = comet.New(cfg); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(seam.WithHost(t.Context(), s.Host))
+		defer time.Sleep(5 * time.Minute) // for fasthttp's cleaner of workers
+		defer cancel()
+		defer network.Heal()
+		s.ended = ctx.Done()
+		go s.server.Serve(ctx, ln)
+		test(s)
+	})
+}
+
+func (s *service) at(when time.Duration, fault func()) {
+	s.cfg.Plan = append(s.cfg.Plan, Planned{At: when, Act: act(fault)})
+}
+
+// filter lets pass only those messages on channels with this prefix for which pass returns true.
+func (s *service) filter(prefix string, pass func() bool) (remove func()) {
+	return s.server.AddExtension(comet.Extension{Incoming: func(m *comet.Message) bool { return !strings.HasPrefix(m.Channel, prefix) || pass() }})
+}
+
+func (s *service) run() (*Report, error) { return Run(seam.WithHost(s.Context(), s.tool), s.cfg) }
+
+func (s *service) mustRun() *Report {
+	s.Helper()
+	r, err := s.run()
+	if err != nil {
+		s.Fatal(err)
+	}
+	return r
+}
+
+func (s *service) expectations(list string) (all []Expectation) {
+	s.Helper()
+	for text := range strings.SplitSeq(list, ",") {
+		e, err := ParseExpectation(text)
+		if err != nil {
+			s.Fatal(err)
+		}
+		all = append(all, e)
+	}
+	return all
+}
+
+// expect checks figures of a report.
+func (s *service) expect(r *Report, list string) {
+	s.Helper()
+	if err := r.Verdict(s.expectations(list)); err != nil {
+		s.Error(err)
+	}
+}
+
+func never() bool { return false }
+
+func (s *service) hang() bool {
+	<-s.ended
+	return false
+}
+
+func TestDocumentedExpectationsFailABrokenService(t *testing.T) {
+	t.Parallel()
+	manual, err := os.ReadFile("../../../docs/tools.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	documented := string(regexp.MustCompile(`--expect '(.*)'`).FindSubmatch(manual)[1])
+	for name, c := range map[string]struct {
+		fault   func(*service)
+		atStart bool
+		want    string
+	}{
+		"healthy":                   {fault: func(*service) {}, want: "<nil>"},
+		"frozen":                    {fault: (*service).Freeze, want: "deliveries to 4 of 4 clients had not resumed"},
+		"frozen for a while":        {fault: func(s *service) { s.Freeze(); time.Sleep(5 * time.Second); s.Heal() }, want: "but silence is"},
+		"refusing subscribes":       {fault: func(s *service) { s.filter(bayeux.MetaSubscribe, never) }, atStart: true, want: crowd.ChannelAdvice},
+		"refusing later subscribes": {fault: func(s *service) { s.filter(bayeux.MetaSubscribe, never) }, want: "but arrivals.failed is"},
+		"refusing publishes":        {fault: func(s *service) { s.filter("/chaos", never) }, atStart: true, want: "nothing was delivered"},
+		"hanging publishes":         {fault: func(s *service) { s.filter("/chaos", s.hang) }, want: "but silence is"},
+		"failing logins":            {fault: func(s *service) { s.filter(bayeux.MetaHandshake, never) }, want: "but arrivals.failed is"},
+		"hanging logins":            {fault: func(s *service) { s.filter(bayeux.MetaHandshake, s.hang) }, want: "but arrivals.failed is"},
+		"dropping messages": {want: "but missed is", fault: func(s *service) {
+			var n atomic.Int32
+			for _, session := range s.server.AllSessions() {
+				session.AddExtension(comet.Extension{Outgoing: func(*comet.Session, *comet.Message) bool { return n.Add(1)%21 != 0 }})
+			}
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withService(t, time.Millisecond, func(s *service) {
+				if c.atStart {
+					c.fault(s)
+				} else {
+					s.at(5*time.Second, func() { c.fault(s) })
+				}
+				r, err := s.run()
+				if err == nil {
+					err = r.Verdict(s.expectations(documented))
+				}
+				if !strings.Contains(fmt.Sprint(err), c.want) {
+					s.Errorf("got %v, want %q", err, c.want)
+				}
+			})
+		})
+	}
+}
+
+func TestAnyExpectationImpliesThatDeliveriesResume(t *testing.T) {
+	withService(t, time.Millisecond, func(s *service) {
+		s.at(11*time.Second, s.Freeze)
+		r := s.mustRun()
+		if with, without := r.Verdict(s.expectations("doubled=0")), r.Verdict(nil); with == nil || without != nil {
+			s.Errorf("got %v with an expectation and %v without, want only the first to fail", with, without)
+		}
+		var text strings.Builder
+		r.Write(&text)
+		if !strings.HasPrefix(text.String(), "Deliveries to 4 of 4 clients had not resumed") || strings.Contains(text.String(), "No message was missed") {
+			s.Errorf("the report does not tell of the outage:\n%s", &text)
+		}
+	})
+}
+
+func TestSilenceCountsAgainstItsFault(t *testing.T) {
+	withService(t, time.Millisecond, func(s *service) {
+		s.at(3*time.Second, func() { s.Swallow(); time.Sleep(6 * time.Second); s.Heal() })
+		s.at(13*time.Second, func() { defer s.filter("/chaos", never)(); time.Sleep(2 * time.Second) })
+		r := s.mustRun()
+		s.expect(r, "silence<6.2s, silence.p50>5.8s, hit=0, missed=0, refused>9%, refused<11%")
+		for want, got := range map[float64]Times{0: r.Before.Silence, 6000: r.Faults[0].Silence, 2000: r.Faults[1].Silence} {
+			if got.Count != 4 || got.P50 < want-200 || got.Max > want+200 {
+				s.Errorf("got %+v, want about %v ms for each of 4 clients", got, want)
+			}
+		}
+	})
+}
+
+func TestTimeBetweenRareMessagesIsNoSilence(t *testing.T) {
+	withService(t, time.Millisecond, func(s *service) {
+		s.cfg.Rate = 0.25
+		s.expect(s.mustRun(), "silence<50ms")
+	})
+}
+
+func TestArrivalsAreCountedApart(t *testing.T) {
+	withService(t, time.Millisecond, func(s *service) {
+		s.at(5250*time.Millisecond, func() { defer s.filter(bayeux.MetaSubscribe, never)(); time.Sleep(2 * time.Second) })
+		r := s.mustRun()
+		s.expect(r, "arrivals.failed=0, arrivals.retried=4, arrivals.max>1.7s, arrivals.p50<50ms, handshakes.peak=0, hit=0, stray=0")
+		if r.Total.Arrivals.Count != 40 || r.Total.Delivered != 800 || r.Faults[0].Arrivals.Retried != 4 {
+			s.Errorf("got %+v, want 40 arrivals and 800 deliveries", r.Total)
+		}
+		time.Sleep(time.Second)
+		if n := s.server.Sessions(); n != 0 {
+			s.Errorf("%d sessions are left, want none", n)
+		}
+	})
+}
+
+func TestArrivalsNeedNoAccountsOfTheirOwn(t *testing.T) {
+	t.Parallel()
+	for number := 4; number < 10; number++ {
+		c := client{run: &run{cfg: Config{Clients: 3}}, isArrival: true, number: number}
+		if got := c.userNumber(); got < 1 || got > 3 {
+			t.Errorf("arrival %d logs in as user %d, want 1 to 3", number, got)
+		}
+	}
+}
+
+func TestDistantServerIsNotLate(t *testing.T) {
+	withService(t, 100*time.Millisecond, func(s *service) {
+		s.expect(s.mustRun(), "late=0, missed=0, overtaken=0, latency.max<900ms")
+		s.cfg.Size, s.cfg.Duration = maxBatchBytes, 5*time.Second
+		if got := s.mustRun().Tool.Bottleneck; !strings.Contains(got, "publishers could not keep up") {
+			s.Errorf("with messages too large for a batch, got the warning %q, want one about the publishers", got)
+		}
+	})
+}
