@@ -3,6 +3,7 @@ package chaos
 import (
 	"context"
 	"errors"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -19,7 +20,9 @@ type publisher struct {
 	first time.Duration // when its first message is due
 	step  time.Duration // how far apart its messages are
 
-	backlog time.Duration // see noteRoundTrip; owned by publishOnSchedule
+	// owned by publishOnSchedule
+	backlog      time.Duration // see noteRoundTrip
+	reducedBatch int           // the batch limit since the server found a batch too large; 0 before that
 
 	mu         sync.Mutex
 	id         string        // guarded by mu, like all below; "" while there is no session
@@ -107,7 +110,7 @@ const resendPause = 100 * time.Millisecond
 func (p *publisher) dueAt(n int64) time.Duration { return p.first + time.Duration(n)*p.step }
 
 const (
-	maxBatchBytes = 16 << 10 // well below what servers accept in one request
+	maxBatchBytes = 16 << 10 // well below what servers accept in one request by default
 	envelopeBytes = 128      // about what a publish takes beside its data
 )
 
@@ -116,6 +119,9 @@ const (
 func (p *publisher) batchLimit(l crowd.Link) int {
 	if l.Duplex() {
 		return 1
+	}
+	if p.reducedBatch > 0 {
+		return p.reducedBatch
 	}
 	return max(1, maxBatchBytes/(p.run.cfg.Size+envelopeBytes))
 }
@@ -130,8 +136,8 @@ func (p *publisher) dueMessages(n int64, end time.Duration, limit int) (batch []
 }
 
 // sendBatch publishes messages, and over long-polling waits for the replies. It returns how many were sent. The rest
-// must be sent again, because the write failed or the session is gone. Resending is safe, since no server
-// accepts an incomplete request.
+// must be sent again, because the write failed, the batch was too large or the session is gone. Resending is safe,
+// since no server accepts an incomplete request.
 func (p *publisher) sendBatch(id string, l crowd.Link, batch []crowd.Message) (sent int) {
 	out := crowd.Publisher{Link: l, Session: id, Marks: p.run.marks, Timeout: networkDelay}
 	began := p.run.now()
@@ -167,6 +173,10 @@ func (p *publisher) noteRoundTrip(took time.Duration, batchLimit int) {
 // has ended. Connection failures leave the messages' fate unknown; the session's own connection will report them.
 func (p *publisher) awaitReplies(out crowd.Publisher, batch []crowd.Message) (sent int) {
 	replies, err := out.Replies()
+	if len(batch) > 1 && errors.Is(err, crowd.StatusError(http.StatusRequestEntityTooLarge)) {
+		p.reducedBatch = len(batch) / 2 // this tool chose the size, so the server has not failed
+		return 0
+	}
 	if status, ok := errors.AsType[crowd.StatusError](err); ok && (status/100 == 4 || status == 503) {
 		for _, m := range batch {
 			p.run.countRefusal(p.run.rooms[m.To.Index], m.Seq, status.Error())
