@@ -41,11 +41,15 @@ func discardBody(_ http.ResponseWriter, r *http.Request) { io.Copy(io.Discard, r
 
 const browserRequest = "GET /me HTTP/1.1\r\nHost: h\r\nAccept: text/html\r\n\r\n"
 
+func withHeaderLine(request, line string) string {
+	return strings.Replace(request, "\r\n", "\r\n"+line+"\r\n", 1)
+}
+
 // wantUser sends a request with these credentials, if any, and checks which user the server sees.
 func wantUser(t *testing.T, conn net.Conn, request, credentials, want string) {
 	t.Helper()
 	if credentials != "" {
-		request = strings.Replace(request, "\r\n", "\r\nauthorization: "+credentials+"\r\n", 1)
+		request = withHeaderLine(request, "authorization: "+credentials)
 	}
 	io.WriteString(conn, request)
 	if response, _ := httpAnswer(t, bufio.NewReader(conn)); response.Header.Get("X-User") != want {
@@ -137,4 +141,51 @@ func TestConnectionLoginSurvivesPausesAndSlowUploads(t *testing.T) {
 		conn.Close()
 		r.until("the server connection is closed", func() bool { return backendOf(r.comet(a)).pool.NumConns() == 0 })
 	})
+}
+
+// The balancer ends a moved client's old session with that client's headers, and Negotiate logs in with one request.
+func TestDrainDoesNotAuthenticateASharedConnection(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, v virtualNet) {
+		a := v.comet("a", func(w http.ResponseWriter, r *http.Request) {
+			discardBody(w, r)
+			io.WriteString(w, `[{"id":"1","channel":"/meta/connect","successful":true}]`)
+		})
+		cfg := DefaultConfig()
+		cfg.Comets, cfg.Limits.MaxIdleTime = []string{a.url(), v.comet("b", answerOK).url()}, time.Hour
+		r, conn := v.run(cfg, nil)
+		r.until("both servers take clients", func() bool { return r.fleet.Snapshot().NumAccepting() == 2 })
+		r.drain(a)
+		wantUser(t, conn, withHeaderLine(rawRequest(connectBody("1", "session")), r.cookieOf(a)), "Negotiate ann", "")
+		conn.Close()
+		r.until("the disconnect has followed the poll", func() bool { return a.requests() == 2 })
+		time.Sleep(100 * time.Millisecond)
+		if got := backendOf(r.comet(a)).pool.NumConns(); got != 0 {
+			t.Errorf("%d connections with the user's credentials are still open, want 0", got)
+		}
+	})
+}
+
+func TestReservedConnectionClosesWhenItsClientChangesServer(t *testing.T) {
+	t.Parallel()
+	a, b := newFakeComet(t, "a", connLogins(discardBody)), newFakeComet(t, "b", connLogins(discardBody))
+	r := startWithFastPathIf(t, true, quickConfig(), a, b)
+	conn := r.connection()
+	for _, server := range []*fakeComet{a, b} {
+		wantUser(t, conn, withHeaderLine(rawRequest(connectBody("1", server.name)), r.cookieOf(server)), "NTLM hello", "")
+	}
+	if atA, atB := backendOf(r.comet(a)).pool.NumConns(), backendOf(r.comet(b)).pool.NumConns(); atA != 0 || atB != 1 {
+		t.Errorf("%d connections to the old server and %d to the new one, want 0 and 1", atA, atB)
+	}
+}
+
+func TestSharedConnectionMakesRoomBeforeAReservedOne(t *testing.T) {
+	t.Parallel()
+	cfg := quickConfig()
+	cfg.Limits.Comet.MaxConns = 2
+	r := startWithComets(t, cfg, newFakeComet(t, "a", connLogins(discardBody)))
+	ann := r.connection()
+	logInOn(t, ann, "ann")
+	wantUser(t, r.connection(), browserRequest, "", "")
+	logInOn(t, r.connection(), "bob")
+	wantUser(t, ann, browserRequest, "", "ann")
 }
