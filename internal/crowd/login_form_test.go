@@ -6,8 +6,10 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"testing"
 
+	"github.com/halleycomet/halley/internal/crowd/crowdtest"
 	"golang.org/x/net/http/httpguts"
 )
 
@@ -73,4 +75,21 @@ func FuzzLoginPage(f *testing.F) {
 			t.Errorf("the page has changed the user or a header: body %q, token %q", body, page.csrfToken)
 		}
 	})
+}
+
+func TestNoFallbackForAServerThatWasStarting(t *testing.T) {
+	t.Parallel()
+	server := crowdtest.New(t)
+	var hasStarted atomic.Bool
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !hasStarted.Swap(true) {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
+		server.ServeHTTP(w, r)
+	}))
+	defer s.Close()
+	if dialer(t, s.URL+"/cometd", nil, "").OffersOnlyLongPolling(t.Context(), nil) {
+		t.Error("got long-polling after one 503, want WebSockets")
+	}
 }

@@ -180,3 +180,21 @@ func TestMessagesAreSpread(t *testing.T) {
 		}
 	}
 }
+
+// Resending a message that the server has accepted would be reported as the server's duplicate.
+func TestSessionEndsWithinABatch(t *testing.T) {
+	t.Parallel()
+	r := newLoneClient(t, Kind{}, nil).run
+	to := &r.rooms[0].Room
+	link := &publishLink{answer: func(id string) string {
+		if id == "p0x0" {
+			return `[{"channel":"/room","id":"p0x0","successful":true}]`
+		}
+		return `[{"channel":"/room","id":"` + id + `","successful":false,"error":"402::session_unknown"}]`
+	}}
+	p := &publisher{run: r}
+	sent := p.sendBatch("s", link, []crowd.Message{{To: to, Seq: 0}, {To: to, Seq: 1}, {To: to, Seq: 2}})
+	if published := to.Published.Load(); sent != 1 || published != 1 {
+		t.Errorf("%d messages count as sent and %d as published, want 1 and 1", sent, published)
+	}
+}

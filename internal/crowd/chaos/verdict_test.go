@@ -222,3 +222,51 @@ func TestDistantServerIsNotLate(t *testing.T) {
 		}
 	})
 }
+
+func TestExpectationsOfArrivalsNeedAnArrival(t *testing.T) {
+	withService(t, time.Millisecond, func(s *service) {
+		s.cfg.Arrivals, s.cfg.Duration = 0, time.Second
+		r := s.mustRun()
+		for _, text := range []string{"arrivals.failed=0", "arrivals.max<1s"} {
+			if got, want := r.Verdict(s.expectations(text)), "no new client got in"; !strings.Contains(fmt.Sprint(got), want) {
+				s.Errorf("%s: got %v, want %q", text, got, want)
+			}
+		}
+	})
+}
+
+func TestRunWaitsForItsLastArrivals(t *testing.T) {
+	withService(t, time.Millisecond, func(s *service) {
+		s.cfg.Duration = 2 * time.Second
+		s.at(1250*time.Millisecond, func() {
+			s.filter(bayeux.MetaHandshake, func() bool { time.Sleep(4 * time.Second); return true })
+		})
+		s.expect(s.mustRun(), "arrivals.failed=0, arrivals.max>3.9s")
+	})
+}
+
+func TestReportTellsOfFailedArrivals(t *testing.T) {
+	withService(t, time.Millisecond, func(s *service) {
+		s.cfg.Duration = 2 * time.Second
+		s.at(1250*time.Millisecond, func() { s.filter(bayeux.MetaHandshake, never) })
+		var text strings.Builder
+		s.mustRun().Write(&text)
+		for part, want := range map[string]bool{
+			"1 of 4 new clients did not get in": true,
+			"Why new clients failed":            true,
+			"No client was affected":            false,
+		} {
+			if got := strings.Contains(text.String(), part); got != want {
+				s.Errorf("contains %q: got %v, want %v in\n%s", part, got, want, &text)
+			}
+		}
+	})
+}
+
+func TestLosingTheLastMessagesIsNoOutage(t *testing.T) {
+	withService(t, time.Millisecond, func(s *service) {
+		s.cfg.Duration = 2 * time.Second
+		s.at(1475*time.Millisecond, func() { s.filter("/chaos", never) })
+		s.expect(s.mustRun(), "silence>400ms, silence<600ms")
+	})
+}
