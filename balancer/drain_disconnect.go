@@ -2,6 +2,7 @@ package balancer
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"time"
 
@@ -114,5 +115,8 @@ func sendOwnRequest(c *fleet.Comet, out *upstream.Request, dialTimeout time.Dura
 		w.Pool.Put(w)
 	}
 	putReader(br)
+	if err == nil && a.Status != fasthttp.StatusOK {
+		return fmt.Errorf("HTTP status %d", a.Status)
+	}
 	return err
 }

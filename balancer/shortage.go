@@ -116,7 +116,7 @@ func (b *Balancer) noteShortage(c *fleet.Comet, err error) (affected []*fleet.Co
 func (b *Balancer) freeIdleConns(comets []*fleet.Comet) {
 	for _, c := range comets {
 		pool := backendOf(c).pool
-		pool.CloseIdle()
+		pool.FreeIdle()
 		if pool.IdleInLoops.Load() > 0 {
 			b.fast.closeIdleCometConn(pool)
 		}

@@ -300,6 +300,21 @@ func (p *Pool) CloseIdle() {
 	}
 }
 
+// FreeIdle closes the idle connections that are shared. If there are none, it closes one reserved connection, whose user
+// then has to authenticate again.
+func (p *Pool) FreeIdle() {
+	p.mu.Lock()
+	idle := p.idle
+	p.idle = nil
+	if len(idle) == 0 && p.IdleInLoops.Load() == 0 && p.bound.Len() > 0 {
+		idle = append(idle, p.takeOldestBoundLocked())
+	}
+	p.mu.Unlock()
+	for _, w := range idle {
+		w.closeIdle()
+	}
+}
+
 // Sweep closes what has been idle for too long.
 func (p *Pool) Sweep(now time.Time) {
 	p.mu.Lock()
