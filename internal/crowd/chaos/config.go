@@ -196,6 +196,8 @@ func (c *Config) Validate() error {
 	switch {
 	case !(c.Rate > 0 && c.Rate <= 1e6):
 		errs.Addf("rate", "%v is out of range; it must be above 0 and at most 1000000", c.Rate)
+	case c.Rate < 1/(24*time.Hour).Seconds():
+		errs.Addf("rate", "%v is less than one message a day", c.Rate)
 	case c.Rate*c.Duration.Seconds() > maxMessages:
 		errs.Addf("rate", "%v per second for %v would be more than %d messages", c.Rate, c.Duration, maxMessages)
 	}

@@ -29,8 +29,8 @@
 // a message that was taken but had not reached it by the end. If a message was neither confirmed, refused
 // nor received, its fate is unknown.
 //
-// A silence lasts from when a client's next message is due, or from its latest delivery if that was later, until a newer
-// message arrives. It depends only on the schedule, so it also shows an outage that has stopped the publishers.
+// A silence lasts from when a client's next message is due until that message or a newer one
+// arrives. It depends only on the schedule, so it also shows an outage that has stopped the publishers.
 //
 // A client is away from the moment its connection broke or it was told that its session was gone. If it
 // lacks an earlier message that others received, it was already cut off, and counts as away since that

@@ -141,8 +141,12 @@ func (p *publisher) dueMessages(n int64, end time.Duration, limit int) (batch []
 func (p *publisher) sendBatch(id string, l crowd.Link, batch []crowd.Message) (sent int) {
 	out := crowd.Publisher{Link: l, Session: id, Marks: p.run.marks, Timeout: networkDelay}
 	began := p.run.now()
-	for _, m := range batch {
-		p.run.rooms[m.To.Index].markSent(m.Seq, began)
+	for i, m := range batch {
+		to := p.run.rooms[m.To.Index]
+		to.markSent(m.Seq, began)
+		if i >= len(p.rooms) { // the rooms take turns
+			to.addPublishOutcome(m.Seq, fateBatched)
+		}
 	}
 	if out.PublishBatch(batch) == nil {
 		sent = p.awaitReplies(out, batch)

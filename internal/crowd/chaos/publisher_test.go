@@ -84,3 +84,18 @@ func TestWhoPollsPublishesWhileItsConnectIsBroken(t *testing.T) {
 		t.Errorf("%v, %+v", r.Troubles, o)
 	}
 }
+
+func TestOrderCountsOnlyBetweenRequests(t *testing.T) {
+	t.Parallel()
+	c := newLoneClient(t, Kind{}, nil)
+	p, link := &publisher{run: c.run, rooms: c.run.rooms}, &publishLink{answer: answer(true, "")}
+	for first := int64(0); first < 4; first += 2 {
+		p.sendBatch("s", link, []crowd.Message{{To: &c.room.Room, Seq: first}, {To: &c.room.Room, Seq: first + 1}})
+	}
+	for _, seq := range []int64{0, 3, 2, 1} {
+		c.Received(c.run.marks.Append(nil, crowd.Mark{Seq: seq}))
+	}
+	if got := c.run.tally.windowAt(0).groups[0].Overtaken; got != 1 {
+		t.Errorf("%d messages were out of order, want only the one from the earlier request", got)
+	}
+}

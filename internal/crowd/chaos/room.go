@@ -19,6 +19,7 @@ const (
 	fateConfirmed uint32 = 1 << iota // the server confirmed it
 	fateRefused                      // the server said that it did not take it
 	fateReceived                     // a client has got it
+	fateBatched                      // it was sent in one request with the room's previous message
 
 	fateBits = iota // number of flag bits; the higher bits hold the publishing delay in milliseconds
 )
@@ -58,6 +59,17 @@ func (r *room) addPublishOutcome(seq int64, fate uint32) {
 // wasAccepted says whether the server has taken a message, as far as is known.
 func (r *room) wasAccepted(seq int64) bool {
 	return r.fates[seq].Load()&(fateConfirmed|fateReceived) != 0
+}
+
+// wereSentTogether reports whether the messages from first to last were in one request. Faye's server handles those
+// concurrently, so their order says nothing.
+func (r *room) wereSentTogether(first, last int64) bool {
+	for seq := last; seq > first; seq-- {
+		if r.fates[seq].Load()&fateBatched == 0 {
+			return false
+		}
+	}
+	return true
 }
 
 // firstMissed returns the publishing time of the first taken message with a sequence number of at least from, if

@@ -222,6 +222,9 @@ func (r *run) countDeliveries(c *client, text []byte) {
 		if c.audit != nil && arrival != crowd.Doubled {
 			r.auditDelivery(c, m.Seq)
 		}
+		if arrival == crowd.Overtaken && c.room.wereSentTogether(m.Seq, c.got.Top-1) {
+			arrival = crowd.InOrder
+		}
 		switch arrival {
 		case crowd.Doubled:
 			r.tally.updateCounts(c.kind, m.Sent, func(d *Deliveries) { d.Doubled++ })

@@ -7,9 +7,8 @@ import "time"
 const stalledAfter = time.Second
 
 // silences tracks how long one client has waited for messages. A silence begins when the client's next message is due by
-// the schedule, whether or not it could be published, and ends when any newer message arrives.
+// the schedule, whether or not it could be published, and ends when that message or a newer one arrives.
 type silences struct {
-	lastDelivery    time.Duration
 	longest         time.Duration // in the whole run
 	window          *window       // in which the latest silence began; nil before the first
 	longestInWindow time.Duration
@@ -23,12 +22,11 @@ func (c *client) nextDue() time.Duration {
 // endSilence records the silence that ends now. Call it before the message that ends it is added to c.got.
 func (c *client) endSilence(now time.Duration) {
 	s := &c.silences
-	began := max(c.nextDue(), s.lastDelivery)
+	began := c.nextDue()
 	if w := c.run.tally.windowAt(min(began+transitMargin, now)); w != s.window {
 		c.countSilenceInWindow()
 		s.window, s.longestInWindow = w, 0
 	}
-	s.lastDelivery = now
 	s.longest = max(s.longest, now-began)
 	s.longestInWindow = max(s.longestInWindow, now-began)
 }
@@ -49,7 +47,7 @@ func (r *run) finishSilences(total *window, end time.Duration) (stalled int) {
 			continue
 		}
 		overdue := end - c.nextDue()
-		if overdue > 0 && c.silences.lastDelivery < end {
+		if overdue > 0 {
 			c.endSilence(end)
 		}
 		if overdue > stalledAfter {

@@ -126,6 +126,10 @@ func TestDocumentedExpectationsFailABrokenService(t *testing.T) {
 		"hanging publishes":         {fault: func(s *service) { s.filter("/chaos", s.hang) }, want: "but silence is"},
 		"failing logins":            {fault: func(s *service) { s.filter(bayeux.MetaHandshake, never) }, want: "but arrivals.failed is"},
 		"hanging logins":            {fault: func(s *service) { s.filter(bayeux.MetaHandshake, s.hang) }, want: "but arrivals.failed is"},
+		"falling behind": {want: "but silence is", fault: func(s *service) {
+			s.cfg.Transport = crowd.WebSocket
+			s.filter("/chaos", func() bool { time.Sleep(130 * time.Millisecond); return true })
+		}, atStart: true},
 		"dropping messages": {want: "but missed is", fault: func(s *service) {
 			var n atomic.Int32
 			for _, session := range s.server.AllSessions() {
