@@ -159,7 +159,7 @@ func (f *clientFlags) explainError(address string, err error) error {
 	case !isDenial(err):
 		return err
 	case len(f.login) > 0:
-		return fmt.Errorf("%w; check the user and password of --login, that an earlier --login fetches the form if it has a CSRF token, "+
+		return fmt.Errorf("%w; check the user and password of --login, that --login fetches a page with any CSRF token before and after the form, "+
 			"and that a balancer keeps users on the server of their login%s", err, origin)
 	case f.header.Get("Cookie") != "" && f.takesLogin:
 		return fmt.Errorf("%w; the cookie may have expired, or be another server's: --login gets a new one%s", err, origin)

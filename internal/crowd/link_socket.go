@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/halleycomet/halley/internal/net/wsconn"
@@ -22,7 +23,12 @@ type UpgradeError struct {
 	Status string // the code and its reason phrase
 }
 
-func (e UpgradeError) Error() string { return "the server does not accept WebSockets: " + e.Status }
+func (e UpgradeError) Error() string {
+	if IsDenial(e) {
+		return "the WebSocket upgrade got " + strings.TrimSpace(e.Status)
+	}
+	return "the server does not accept WebSockets: " + strings.TrimSpace(e.Status)
+}
 
 // readBuffer fits the common small frames. Larger reads bypass the buffer.
 const readBuffer = 256

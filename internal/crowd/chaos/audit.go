@@ -131,6 +131,9 @@ func (r *Report) Broken() error {
 	if len(all) == 0 && r.Total.Delivered == 0 {
 		all = append(all, "no message was delivered")
 	}
+	if len(all) == 0 && r.Stalled > 0 {
+		all = append(all, "deliveries had not resumed by the end")
+	}
 	if len(all) == 0 {
 		return nil
 	}

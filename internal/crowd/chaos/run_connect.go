@@ -58,6 +58,8 @@ func (r *run) connectClients(ctx, staying context.Context, all *sync.WaitGroup) 
 		case now.wrongURL && now.publishers+now.clients == 0:
 			return fmt.Errorf("%w: %s", errNoneConnected, now.why)
 		case r.now() < max(now.lastConnect, r.cfg.Ramp)+networkDelay:
+		case now.clients == 0 && now.denied > 0:
+			return fmt.Errorf("%w: %w: %s", errNoneConnected, ErrDenied, now.why)
 		case now.clients == 0:
 			return fmt.Errorf("%w: %s", errNoneConnected, now.why)
 		case now.publishers < len(r.publishers) && now.denied > 0:

@@ -163,6 +163,9 @@ func TestAnyExpectationImpliesThatDeliveriesResume(t *testing.T) {
 		if with, without := r.Verdict(s.expectations("doubled=0")), r.Verdict(nil); with == nil || without != nil {
 			s.Errorf("got %v with an expectation and %v without, want only the first to fail", with, without)
 		}
+		if audited := (Report{Resume: true, Stalled: r.Stalled, Total: r.Total}); audited.Verdict(nil) == nil {
+			s.Error("the audit of durable channels passes a frozen server")
+		}
 		var text strings.Builder
 		r.Write(&text)
 		if !strings.HasPrefix(text.String(), "Deliveries to 4 of 4 clients had not resumed") || strings.Contains(text.String(), "No message was missed") {
