@@ -34,7 +34,9 @@ func (b *Balancer) answerRelay(ctx *fasthttp.RequestCtx, rq *request) relayFunc 
 			b.delaySessionLost(rq)
 		}
 		rq.head.SetResponseID(ctx)
-		b.setCookies(rq, d)
+		if failed := rq.rec.sniffer.endHandshake(); !failed { // or the browser would return to the server that has failed it
+			b.setCookies(rq, d)
+		}
 		return nil
 	}
 }
@@ -138,6 +140,9 @@ func relayAfterHead(ctx *fasthttp.RequestCtx, w *upstream.Conn, br *bufio.Reader
 	default:
 		b := newAnswerBody(ctx, w, br, length, limits, release)
 		b.rec = rec
+		if rec.sniffer.isWatched() {
+			b.readAhead()
+		}
 		if length < 0 && !ctx.Request.Header.IsHTTP11() {
 			b.streamUntilClose(ctx)
 			return nil
@@ -174,6 +179,9 @@ type answerBody struct {
 	chunked bool
 	ended   bool
 	rec     *requestRecord // how much was passed on
+
+	ahead    []byte // read by readAhead, and not passed on yet
+	aheadErr error  // what ended readAhead early
 }
 
 func newAnswerBody(ctx *fasthttp.RequestCtx, w *upstream.Conn, br *bufio.Reader, length int, limits *Limits, release func(bool)) *answerBody {
@@ -195,9 +203,24 @@ func setAnswerSource(client, comet net.Conn) {
 	}
 }
 
+// readAhead reads the response to a handshake before its head is relayed, since the result decides about cookies.
+func (b *answerBody) readAhead() {
+	b.ahead, b.aheadErr = io.ReadAll(io.LimitReader(b, maxBufferedAnswer))
+	if b.aheadErr != nil {
+		b.rec.sniffer.result = fleet.HandshakeError
+	}
+}
+
 // Read applies its timeouts to each pause on either side, not to the whole transfer.
 func (b *answerBody) Read(p []byte) (int, error) {
-	if b.ended {
+	switch {
+	case len(b.ahead) > 0:
+		n := copy(p, b.ahead)
+		b.ahead = b.ahead[n:]
+		return n, nil
+	case b.aheadErr != nil:
+		return 0, b.aheadErr
+	case b.ended:
 		return 0, io.EOF
 	}
 	now := time.Now()

@@ -24,6 +24,8 @@ type sniffer struct {
 	table       *sticktable.Table // nil if the session's comet need not be learnt
 	comet       *fleet.Comet
 	notify      func(arrival.Event) // is told whether the handshake was accepted or denied
+	watched     *fleet.Handshake    // gets the result; may be nil
+	result      fleet.HandshakeResult
 	jsonp       bool
 	answer      []byte
 	tooLong     bool // the answer is too long to inspect
@@ -36,7 +38,7 @@ func (b *Balancer) newSniffer(rq *request, c *fleet.Comet) *sniffer {
 	if !rq.Handshake {
 		return b.sniffStrayHandshake(rq, c)
 	}
-	s := &sniffer{lossBackoff: b.lossBackoff, ip: rq.conf.addressKey(rq.IP), comet: c, jsonp: rq.callback != ""}
+	s := &sniffer{lossBackoff: b.lossBackoff, ip: rq.conf.addressKey(rq.IP), comet: c, jsonp: rq.callback != "", watched: rq.watched}
 	client := b.identifyClient(rq)
 	s.notify = func(e arrival.Event) { b.noteHandshake(client, c, e) }
 	if !c.Gossips && rq.conf.Routing.LearnSessions > 0 && rq.conf.Keys.ClientID {
@@ -63,6 +65,7 @@ func (s *sniffer) finishAnswer(status int, encoding string) {
 		return
 	}
 	if status != 200 {
+		s.result = resultOfStatus(status, false)
 		if asksForLogin(status) {
 			s.notify(arrival.Denied)
 		}
@@ -86,6 +89,18 @@ func (s *sniffer) finishAnswer(status int, encoding string) {
 			s.table.Learn(id, s.comet.NameTag)
 		}
 	}
+}
+
+// isWatched reports whether the result of the handshake is wanted before the response is relayed.
+func (s *sniffer) isWatched() bool { return s != nil && s.watched != nil }
+
+// endHandshake reports the result of a watched handshake, and returns whether that has failed.
+func (s *sniffer) endHandshake() (failed bool) {
+	if !s.isWatched() {
+		return false
+	}
+	s.watched.End(s.result)
+	return s.result != fleet.HandshakeAccepted && s.result != fleet.HandshakeUnknown
 }
 
 // parseSessions are the clientIds of the sessions that the answer begins.
@@ -119,8 +134,9 @@ func (s *sniffer) parseSessions(encoding string) (ids []string, ok bool) {
 		switch m := &messages[i]; {
 		case m.Channel != bayeux.MetaHandshake:
 		case !m.Successful:
-			s.denied = dialogue.IsFinal(m.Advice)
+			s.denied, s.result = dialogue.IsFinal(m.Advice), resultOfReply(false, m.Error)
 		case m.ClientID != "":
+			s.result = fleet.HandshakeAccepted
 			ids = append(ids, strings.Clone(m.ClientID)) // do not retain the whole answer
 		}
 	}

@@ -85,9 +85,6 @@ func (b *Balancer) newBackend(c, old *fleet.Comet) fleet.Backend {
 	return to
 }
 
-// NoteReached records that the comet answered a health check that started at began.
-func (be *backend) NoteReached(began time.Time) { be.pool.NoteReached(began) }
-
 // HasHeadroom reports whether the comet is well below its limits.
 func (be *backend) HasHeadroom() bool { return be.permits.HasHeadroom() && !be.pool.IsShort() }
 
@@ -105,6 +102,9 @@ func (b *Balancer) checkComet(ctx context.Context, c *fleet.Comet) (healthcheck.
 	if result == healthcheck.Skipped {
 		b.noteShortage(c, err)
 	}
+	if facts.Bayeux {
+		c.NoteBayeux()
+	}
 	if err == nil {
 		b.warnAfterCheck(c, facts)
 		c.NotePages(!facts.NoPages)
@@ -121,7 +121,8 @@ func (l *liveConfig) checkComet(ctx context.Context, c *fleet.Comet) (healthchec
 	}
 	cfg := l.conf()
 	by := healthcheck.Settings{Kind: cfg.Check, Path: cfg.Path, Page: cfg.CheckPath, Timeout: cfg.CheckTimeout}
-	by.FindEndpoint = c.Is(Unknown) || c.Is(Down) || backendOf(c).warnings.list() != nil
+	isNew := c.Is(Unknown) || c.Is(Down) || (c.Is(Suspect) && !c.SpeaksBayeux())
+	by.FindEndpoint = isNew || backendOf(c).warnings.list() != nil
 	// After a failure another process may answer, of which gossip knows nothing yet. The check for listed comets tells
 	// its tag, so that sessions made through other balancers lead to it.
 	known := c.Gossips && !c.Is(Down) && !c.Is(Suspect)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/internal/net/discovery"
+	"github.com/halleycomet/halley/internal/reasons"
 )
 
 // CometStatus is the balancer's view of a comet.
@@ -27,6 +28,8 @@ type CometStatus struct {
 	State  string    `json:"state"`
 	Since  time.Time `json:"since"`
 	Reason string    `json:"reason"`
+	// Explanation is Reason as a sentence for people. Its wording may change.
+	Explanation string `json:"explanation"`
 	// Drains lists the reasons for draining the comet. They remain while it is down, so that it gets no new sessions
 	// when it returns.
 	Drains []string `json:"drains,omitempty"`
@@ -35,6 +38,8 @@ type CometStatus struct {
 	CheckError string `json:"checkError,omitempty"`
 	// Warnings describe settings that look wrong, and their cures. They do not keep clients from the comet.
 	Warnings []string `json:"warnings,omitempty"`
+	// Handshakes says how the recent handshakes of clients have ended at the comet.
+	Handshakes HandshakeStatus `json:"handshakes"`
 	// Load is the estimated number of its sessions.
 	Load int64 `json:"load"`
 	// Held is the number of this balancer's polls that the comet holds, Tunnels the number of
@@ -64,6 +69,17 @@ type CometStatus struct {
 	Backup bool `json:"backup,omitempty"`
 }
 
+// HandshakeStatus sums up a comet's last 50 handshakes through this balancer, within the last ten minutes.
+type HandshakeStatus struct {
+	// Accepted handshakes have created a session. Denied ones were turned away, for example for a wrong password.
+	// Errors are those that the comet has failed, or not answered within 5 s.
+	Accepted int `json:"accepted"`
+	Denied   int `json:"denied"`
+	Errors   int `json:"errors"`
+	// MedianMillis is their median duration in milliseconds.
+	MedianMillis float64 `json:"medianMillis"`
+}
+
 // Comets returns the comets, sorted by name.
 func (b *Balancer) Comets() []CometStatus {
 	known := b.fleet.Status()
@@ -75,7 +91,12 @@ func (b *Balancer) Comets() []CometStatus {
 			Drains: causeNames(c.Drains), CheckError: c.CheckError, Load: c.Load.Sessions(), Held: c.Load.Held.Load(),
 			Tunnels: to.tunnels.Len(), Connections: to.pool.NumConns(), Queue: to.permits.Waiters(), Unknown: to.counts.unknownSessions(),
 			Drain: to.drain.Load().status(), Gossips: c.Gossips, Weight: c.Weight(), Backup: c.Backup(),
-			Version: c.Gossip.Version, Warnings: to.warnings.list(),
+			Version: c.Gossip.Version, Warnings: append(healthWarnings(&c), to.warnings.list()...),
+			Explanation: reasons.Explain(string(c.Reason)),
+			Handshakes: HandshakeStatus{
+				Accepted: c.Handshakes.Accepted, Denied: c.Handshakes.Denied, Errors: c.Handshakes.Errors,
+				MedianMillis: float64(c.HandshakeLatency.Microseconds()) / 1000,
+			},
 		}
 		if c.Gossip.State.Live() { // what a lost comet said last is no longer true
 			all[i].Store = string(c.Gossip.Store)
@@ -88,11 +109,11 @@ func (b *Balancer) Comets() []CometStatus {
 }
 
 // causeNames converts causes to strings for the status.
-func causeNames(causes []lifecycle.Cause) (reasons []string) {
+func causeNames(causes []lifecycle.Cause) (names []string) {
 	for _, why := range causes {
-		reasons = append(reasons, string(why))
+		names = append(names, string(why))
 	}
-	return reasons
+	return names
 }
 
 // CometsNamed returns the comets with a name, as Comets does. There can be several, since a name

@@ -63,6 +63,18 @@ func (w *warnings) setFromStrayHandshake(text string) (isNew bool) {
 	return isNew
 }
 
+// healthWarnings describe trouble that the state of a comet does not show. The fleet has logged it.
+func healthWarnings(c *fleet.Status) (all []string) {
+	if c.Spared {
+		all = append(all, "it keeps failing its health checks, but keeps its sessions, because no other server is known to work or max-ejected is reached")
+	}
+	if c.DeniesTooMany {
+		all = append(all, fmt.Sprintf("it denied %d of its last %d handshakes, far more than the other servers; compare their keys, rules and clocks",
+			c.Handshakes.Denied, c.Handshakes.Total()))
+	}
+	return all
+}
+
 func (b *Balancer) logWarning(c *fleet.Comet, text string) {
 	b.log.Warn("a setting looks wrong", zap.String("comet", c.Name), zap.Error(errors.New(text)))
 }

@@ -29,9 +29,8 @@ type Limits struct {
 	// DialTimeout limits a dial to a comet. Default 1 s.
 	DialTimeout time.Duration
 
-	// Redial is how long to retry dials that time out before a comet counts as unreachable. There is always at
-	// least one retry, because giving up on a comet ends its sessions, while a short interruption does not. A
-	// refused dial is final. Default 1 s.
+	// Redial is how long a request retries dials that time out. After that the comet is suspect, and a handshake goes to
+	// another one. There is always at least one retry. A refused dial is final. Default 1 s.
 	Redial time.Duration
 
 	// ConnectTimeout is how long a comet may hold a /meta/connect. Keep it above the comets' timeout (at most 30 s by

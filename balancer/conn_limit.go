@@ -30,8 +30,9 @@ type connLimiter struct {
 
 	mu sync.Mutex
 	// Guarded by mu.
-	open int
-	byIP map[netip.Addr]int // open connections per address
+	open   int
+	lastID uint32
+	byIP   map[netip.Addr]int // open connections per address
 }
 
 func newConnLimiter() *connLimiter {
@@ -64,6 +65,7 @@ type connSlot struct {
 	limiter *connLimiter
 	auth    atomic.Pointer[connAuth] // nil unless the client has sent NTLM or Negotiate credentials
 	refs    atomic.Int32
+	id      uint32        // tells recent connections apart
 	tarpit  tarpit.Client // tarpit state of the connection's client
 	// released is set when the slot was given to another connection while this one is still open.
 	// This one then ends with its next answer.
@@ -88,7 +90,8 @@ func (l *connLimiter) acquireSlot(ip netip.Addr, most, perIP int) (*connSlot, Re
 	}
 	l.open++
 	l.byIP[ip]++
-	slot := &connSlot{limiter: l, ip: ip}
+	l.lastID++
+	slot := &connSlot{limiter: l, id: l.lastID, ip: ip}
 	slot.refs.Store(1)
 	return slot, ""
 }

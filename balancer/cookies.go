@@ -1,6 +1,8 @@
 package balancer
 
 import (
+	"cmp"
+
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/bayeux"
@@ -24,10 +26,19 @@ func (rq *request) appendCookies(answer []byte, d fleet.Decision) []byte {
 	if d.SetCookie != "" {
 		answer = headers.AppendLine(answer, fasthttp.HeaderSetCookie, []byte(rq.conf.Cookie.SetCookie(d.SetCookie)))
 	}
-	if rq.needsServerCookie(d, false) {
+	// The handshake is still to come, and may fail. The browser cookie leads to the same server without tying the browser to it.
+	byBrowserCookie := rq.Kind == fleet.KindBayeux && rq.Pin == "" && rq.Route == "" && rq.conf.Cookie.Path == "/" &&
+		namesSameServer(d.Pin, cmp.Or(d.SetCookie, rq.Cookie))
+	if rq.needsServerCookie(d, false) && !byBrowserCookie {
 		answer = headers.AppendLine(answer, fasthttp.HeaderSetCookie, []byte(rq.conf.serverCookie.SetCookie(d.Pin)))
 	}
 	return answer
+}
+
+func namesSameServer(cookie, other string) bool {
+	tag, _, ok := sticky.SplitCookie(cookie)
+	otherTag, _, _ := sticky.SplitCookie(other)
+	return ok && tag == otherTag
 }
 
 // serverCookieOf derives the server cookie from the browser cookie. It is for all paths. Balancers that share a host and

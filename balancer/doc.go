@@ -17,7 +17,8 @@
 //
 //   - A refused dial proves that the process is gone, so the comet is down at once.
 //   - A dial that hangs and a connection that breaks prove nothing. The balancer keeps dialling for Limits.Redial, and
-//     then makes one last attempt. If a dial succeeds, it repeats the request where that is safe. If only the TLS
+//     then makes one last attempt. If a dial succeeds, it repeats the request where that is safe; otherwise the comet
+//     becomes suspect. If only the TLS
 //     handshake fails, the comet's process may be frozen; the balancer keeps dialling until the health checks consider
 //     it down.
 //   - Time during which the balancer itself was suspended does not count against a comet (package awake), and answers
@@ -33,8 +34,8 @@
 //
 // Package lifecycle defines the states of a comet, and the one function that changes them. The events that cause a
 // change come from health checks, requests, the gossip, the operator and the list of comets. Only a refused connection
-// proves that a comet is down. All other failures together take at most Outliers.MaxEjected percent of the comets out
-// of use.
+// proves that a comet is down. Other failures, including those of handshakes (handshake.go), count only while another
+// comet does better, and take at most Outliers.MaxEjected percent of the comets out of use.
 //
 // # What clients see
 //

@@ -293,16 +293,19 @@ func replaceMessages(path, text []byte) []byte {
 var errNotOnDrainingComet = errors.New("the session does not belong to the draining comet")
 
 // routeToDraining routes a request that has only its address as a key to the comet it used before that comet
-// began to drain. Otherwise the request would go elsewhere at once and leave its session behind. If the
-// client has already moved, the draining comet does not know the session, and the request is then routed
+// began to drain, or became suspect. Otherwise the request would go elsewhere at once and leave its session behind. If the
+// client's session is on another comet, the former one says that it does not know it, and the request is then routed
 // normally.
 func (b *Balancer) routeToDraining(rq *request, d fleet.Decision) (fleet.Decision, bool) {
-	if d.Reason != ReasonIP || rq.notOnDraining || b.drains.active.Load() == 0 {
+	anyIsSetAside := b.drains.active.Load() > 0 || b.fleet.Snapshot().HasSuspect
+	if d.Reason != ReasonIP || rq.notOnDraining || !anyIsSetAside {
 		return d, false
 	}
-	emptying := func(c *fleet.Comet) bool { return backendOf(c).isBeingEmptied() && !b.sharesSessions(c) }
-	c := b.fleet.CometBeforeDrain(rq.IP, emptying)
-	if c == nil || !emptying(c) {
+	isSetAside := func(c *fleet.Comet) bool {
+		return (backendOf(c).isBeingEmptied() || c.IsSuspectButServing()) && !b.sharesSessions(c)
+	}
+	c := b.fleet.CometBeforeDrain(rq.IP, isSetAside)
+	if c == nil || !isSetAside(c) || (c == d.Comet && c.Is(Suspect)) {
 		return d, false
 	}
 	return fleet.Decision{Comet: c, Reason: ReasonDraining}, true

@@ -181,6 +181,8 @@ func (l *fastLoop) routeRequest(rq *request) (fleet.Decision, exitReason) {
 	switch {
 	case d.Comet == nil, d.SetCookie != "":
 		return d, exitRoute
+	case d.Reason == ReasonIP && l.b.fleet.Snapshot().HasSuspect: // see routeToDraining
+		return d, exitRoute
 	case !backendOf(d.Comet).pool.UsableInLoop():
 		return d, exitComet
 	case l.b.drains.movesRunning.Load() > 0 && l.b.needsHandlerForMove(rq, d):

@@ -30,10 +30,11 @@ type request struct {
 	idempotency       idempotency
 	head              headers.Request
 	out               upstream.Request
-	body              *clientBody   // nil unless the body is streamed
-	auth              *connAuth     // nil unless the client connection is authenticated
-	prior             *priorAttempt // the result of sending it on the fast path, or nil
-	hold              time.Duration // how long it may wait for a comet
+	body              *clientBody      // nil unless the body is streamed
+	auth              *connAuth        // nil unless the client connection is authenticated
+	watched           *fleet.Handshake // of the current attempt; nil unless the request begins a session
+	prior             *priorAttempt    // the result of sending it on the fast path, or nil
+	hold              time.Duration    // how long it may wait for a comet
 	wait              waitState
 	interrupted       waitResult // waitClientGone or waitParked once a wait has ended that way; see isParkedOrGone
 }

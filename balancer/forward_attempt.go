@@ -38,6 +38,7 @@ func (a *attempt) run() (verdict, *upstream.Failure) {
 	}
 	end := a.addToCometLoad()
 	a.prepareRequest(nil)
+	a.b.watchHandshake(a.rq, a.Comet)
 	fresh := a.rq.out.NeedsNewConn
 	for {
 		began, w, fail := a.send(fresh)
@@ -57,6 +58,7 @@ func (a *attempt) run() (verdict, *upstream.Failure) {
 		v := a.judgeFailure(fail, began)
 		if v != retrySameComet {
 			end()
+			a.rq.watched.End(resultOfFailure(fail.Stage))
 			if fail.HeldConn != nil {
 				fail.HeldConn.Close()
 			}
@@ -168,11 +170,20 @@ func (a *attempt) send(fresh bool) (began time.Time, w *upstream.Conn, fail *ups
 		return began, nil, &upstream.Failure{Stage: upstream.Released, Err: upstream.ErrInterrupted}
 	}
 	a.addAgeHeader()
+	if a.isLongShot() {
+		out.Wait = min(out.Wait, max(rq.patienceLeft(), time.Second))
+	}
 	waited := a.b.countInFlight(a.Comet, out.Held)
 	w, fail = backendOf(a.Comet).pool.RoundTrip(out, fresh, rq.conf.Limits.DialTimeout, a.abortReason)
 	waited()
 	rq.rec.waited = time.Since(began)
 	return began, w, fail
+}
+
+// isLongShot reports whether a new session is sent to a server whose checks get no response. Only the check may be broken,
+// but if the server is gone, the client must hear so before it gives up.
+func (a *attempt) isLongShot() bool {
+	return a.rq.beginsSession() && a.Comet.Current().IsUnresponsive()
 }
 
 // abortReason returns the reason to stop waiting for the answer, or nil to keep waiting.
@@ -198,8 +209,10 @@ func (a *attempt) judgeFailure(fail *upstream.Failure, began time.Time) verdict 
 	switch {
 	case fail.Stage == upstream.Refused:
 		a.b.fleet.ReportRefused(a.Comet)
+	case fail.Stage.IsRetryableDial() && !a.Comet.Current().IsAlive():
+		fail.Stage = upstream.QueueDown
 	case fail.Stage == upstream.TLSTimeout:
-		f.redial = a.redialWindow(fail)
+		f.redial = a.redialWindow()
 	case fail.Stage == upstream.Shortage, fail.Stage == upstream.Full:
 		if a.shortSince.IsZero() {
 			a.shortSince = time.Now()
@@ -222,10 +235,7 @@ func (a *attempt) judgeFailure(fail *upstream.Failure, began time.Time) verdict 
 // the TLS handshake in time. Without TLS, the request would have been sent and would wait until the
 // health checks declared the comet down. It waits just as long here, unless it can go to another comet or
 // the balancer is stopping.
-func (a *attempt) redialWindow(fail *upstream.Failure) time.Duration {
-	if !a.Comet.Current().IsAlive() {
-		fail.Stage = upstream.QueueDown
-	}
+func (a *attempt) redialWindow() time.Duration {
 	if a.findOtherComet() || a.b.isStopping() {
 		return a.rq.conf.Limits.Redial
 	}
@@ -258,16 +268,19 @@ func (a *attempt) findCometWithRoom() bool {
 	return other.permits.HasPortForSession() && !other.pool.IsShort()
 }
 
-// reportUnreachable is called when redialling has been given up. It reports whether the comet keeps its
-// sessions anyway, because it was reached in the meantime or because too many comets are unreachable.
-// Otherwise the fleet marks it down.
+// reportUnreachable is called when redialling has been given up. It makes the comet suspect, and reports whether the
+// comet still has its sessions.
 func (a *attempt) reportUnreachable(fail *upstream.Failure) bool {
-	return backendOf(a.Comet).pool.ReachedSince(a.dialFailingSince) || a.b.fleet.ReportUnreachable(a.Comet, fail)
+	a.b.fleet.ReportUnreachable(a.Comet, fail)
+	return a.Comet.Current().IsAlive()
 }
 
 // findOtherComet finds a comet that takes a handshake in place of this one: any will do, and the cookie
 // names the one that answers.
 func (a *attempt) findOtherComet() (found bool) {
+	if a.isLongShot() && a.rq.patienceLeft() < a.rq.conf.Limits.Redial+a.rq.conf.Limits.DialTimeout {
+		return false
+	}
 	a.otherComet, found = a.b.pickOtherComet(a.rq, a.Decision)
 	return found
 }

@@ -211,19 +211,16 @@ func TestCometOverTLSStandsStill(t *testing.T) {
 	}
 }
 
-// One hanging dial does not mark a comet down: this process may have been paused, or a packet lost. Nor do several,
-// while other dials succeed.
+// One hanging dial does not mark a comet down: this process may have been paused, or a packet lost. Nor do several:
+// only the checks can.
 func TestHangingDialIsTriedAnew(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		hang  int32 // dials
-		other bool  // another connection is made meanwhile
 		error string
 	}{
-		"one hangs":                {1, false, ""},
-		"all hang":                 {1000, false, "402::session_unknown"},
-		"all hang, others do not":  {1000, true, "503::no_comet"},
-		"one hangs, others do not": {1, true, ""},
+		"one hangs": {1, ""},
+		"all hang":  {1000, "503::no_comet"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a := newFakeComet(t, "a", answerOK)
@@ -239,16 +236,13 @@ func TestHangingDialIsTriedAnew(t *testing.T) {
 					return dial(from, time.Minute)
 				}
 				time.Sleep(2 * d) // the dial hangs
-				if tc.other {
-					backendOf(c).pool.NoteReached(time.Now())
-				}
 				return upstream.Opened{}, &net.OpError{Op: "dial", Err: timeoutError{}}
 			}
 			if r := b.post(publishBody("1", a.clientID())).one(t); r.Error != tc.error {
 				t.Errorf("answered %+v", r)
 			}
 			// It may be back already: one that is down is checked at once.
-			if went := b.scrape("comet_transitions_total", "comet=a", "state=down") > 0; went != (tc.error == "402::session_unknown") {
+			if went := b.scrape("comet_transitions_total", "comet=a", "state=down") > 0; went {
 				t.Errorf("after %d dials the comet went down: %v", dials.Load(), went)
 			}
 		})

@@ -65,7 +65,7 @@ type failedAttempt struct {
 	redial  time.Duration // how long to keep redialling
 
 	// Called only when needed.
-	keepsSessions func() bool // whether a comet that cannot be dialled keeps its sessions; otherwise it is down from now on
+	keepsSessions func() bool // whether a comet that cannot be dialled still has its sessions
 	hasOtherComet func() bool // whether the request is a handshake that another comet can take
 }
 

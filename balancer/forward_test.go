@@ -178,7 +178,7 @@ func TestAnswersOfCometsPassUnchanged(t *testing.T) {
 	}
 }
 
-// A dial that hangs is tried for a while, then the client is told to handshake.
+// A dial that hangs is tried for a while, then the client is told to retry in the same session.
 func TestHangingDial(t *testing.T) {
 	t.Parallel()
 	a, other := newFakeComet(t, "a", answerOK), newFakeComet(t, "b", answerOK)
@@ -196,7 +196,7 @@ func TestHangingDial(t *testing.T) {
 	began := time.Now()
 	r := b.post(connectBody("1", a.clientID())).one(t)
 	took := time.Since(began)
-	if r.Error != "402::session_unknown" || r.Advice == nil || r.Advice.Reconnect != "handshake" {
+	if r.Error != "503::no_comet" || r.Advice != nil {
 		t.Errorf("%+v", r)
 	}
 	if took < cfg.Limits.Redial || dials.Load() < 3 {
@@ -225,7 +225,7 @@ func TestSilentCometReleasesPolls(t *testing.T) {
 	b.until("held", func() bool {
 		return held.Load() == 1 && (!withoutFastPath || backendOf(b.comet(a)).pool.NumWaiting() == 1)
 	})
-	b.fleet.ReportUnreachable(b.comet(a), timeoutError{})
+	b.fleet.ReportRefused(b.comet(a))
 	if r := <-done; r.Error != "402::session_unknown" || r.Advice == nil || r.Advice.Reconnect != "handshake" {
 		t.Errorf("%+v", r)
 	}
@@ -465,7 +465,7 @@ func TestGivenUpRequestsAreTakenBack(t *testing.T) {
 			b.until("sent", func() bool {
 				return held.Load() == 1 && (tc.tls == nil && !withoutFastPath || backendOf(b.comet(a)).pool.NumWaiting() == 1)
 			})
-			b.fleet.ReportUnreachable(b.comet(a), timeoutError{})
+			b.fleet.ReportRefused(b.comet(a))
 			if r := <-done; r.Error != "502::comet_lost" {
 				t.Errorf("%+v", r)
 			}

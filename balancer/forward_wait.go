@@ -58,15 +58,19 @@ func (rq *request) refusalDeadline(wait time.Duration) time.Time {
 	if rq.wait.jitter == 0 {
 		rq.wait.jitter = l.RetryMin + rand.N(l.RetryMax-l.RetryMin+1)
 	}
-	most := maxWait
-	if rq.Upgrade && rq.wait.socket == nil {
-		most = maxUpgradeWait
-	}
+	most := rq.longestWait()
 	wait += rq.wait.jitter
 	if wait > most || rq.hasSubscribe() {
 		wait = most - rq.wait.jitter%time.Second
 	}
 	return rq.wait.arrived.Add(wait)
+}
+
+func (rq *request) longestWait() time.Duration {
+	if rq.Upgrade && rq.wait.socket == nil {
+		return maxUpgradeWait
+	}
+	return maxWait
 }
 
 // hasSubscribe reports whether the request contains a subscribe. Such a request waits as long as possible,

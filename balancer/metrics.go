@@ -46,6 +46,9 @@ type metrics struct {
 	// requests, by comet and kind. spared counts ejections suppressed because too many comets failed, by
 	// comet and reason.
 	transitions, faults, spared *prometheus.CounterVec
+	// handshakes counts clients' handshakes by comet and result; handshakeSeconds is how long they took, by comet.
+	handshakes       *prometheus.CounterVec
+	handshakeSeconds *prometheus.HistogramVec
 	// moved counts clients moved off draining comets, by comet and method. leftToExpire counts their old
 	// sessions that were left to expire.
 	moved        *prometheus.CounterVec
@@ -86,29 +89,31 @@ func newMetrics() *metrics {
 		}, labels)
 	}
 	return &metrics{
-		requests:       counters("requests_total", "Requests answered by a comet, by the reason for choosing it and the class of the status.", "comet", "reason", "status"),
-		requestSeconds: histograms("request_seconds", "Time until the comet began its answer, by kind of request. Polls are not included.", requestBuckets, "comet", "kind"),
-		pollSeconds:    histograms("poll_seconds", "Duration of requests with a /meta/connect, which comets hold.", pollBuckets, "comet"),
-		tunnelSeconds:  histograms("tunnel_seconds", "Lifetime of closed WebSockets.", tunnelBuckets, "comet"),
-		messages:       counters("tunnel_messages_total", "WebSocket messages in both directions.", "comet"),
-		unknown:        counters("unknown_sessions_total", "Polls that a comet answered with 402 because it does not know the session. Compressed answers are not inspected.", "comet"),
-		truncated:      counters("cut_answers_total", "Answers that ended before their body was complete.", "comet"),
-		answered:       counters("answered_total", "Requests that the balancer answered itself, by reason.", "reason"),
-		reroutes:       counters("reroutes_total", "Requests sent again, to the same or another comet, by reason.", "reason"),
-		refused:        counters("refused_total", "Requests refused as malformed or over a limit, by reason.", "reason"),
-		closedTunnels:  counters("tunnels_closed_total", "WebSockets closed by the balancer, by reason.", "reason"),
-		queueResults:   counters("queue_ends_total", "Requests whose comet had reached a limit, by what became of them.", "comet", "result"),
-		queueSeconds:   histograms("queue_seconds", "Time that requests spent queued for a comet that had reached a limit.", queueBuckets, "comet"),
-		transitions:    counters("comet_transitions_total", "Changes of a comet's state, by new state and reason.", "comet", "state", "reason"),
-		faults:         counters("faults_total", "Failures of a comet seen by requests, by kind.", "comet", "fault"),
-		spared:         counters("spared_total", "Ejections suppressed by max-ejected.", "comet", "reason"),
-		checks:         counters("checks_total", "Health checks, by result.", "comet", "result"),
-		learnt:         counters("learnt_total", "Changes to the sessions remembered by learn-sessions, by kind.", "event"),
-		tunnels:        gauge("tunnels", "Open WebSockets."),
-		held:           gauge("held", "Requests waiting for a comet's answer."),
-		waiting:        gauge("waiting", "Requests waiting in the balancer for a comet or for their turn."),
-		moved:          counters("moved_total", "Clients moved off a draining comet, by how they left.", "comet", "how"),
-		movedSockets:   counters("tunnels_moved_total", "WebSockets that stayed open and went on with another comet, by the reason for leaving theirs.", "reason"),
+		requests:         counters("requests_total", "Requests answered by a comet, by the reason for choosing it and the class of the status.", "comet", "reason", "status"),
+		requestSeconds:   histograms("request_seconds", "Time until the comet began its answer, by kind of request. Polls are not included.", requestBuckets, "comet", "kind"),
+		pollSeconds:      histograms("poll_seconds", "Duration of requests with a /meta/connect, which comets hold.", pollBuckets, "comet"),
+		tunnelSeconds:    histograms("tunnel_seconds", "Lifetime of closed WebSockets.", tunnelBuckets, "comet"),
+		messages:         counters("tunnel_messages_total", "WebSocket messages in both directions.", "comet"),
+		unknown:          counters("unknown_sessions_total", "Polls that a comet answered with 402 because it does not know the session. Compressed answers are not inspected.", "comet"),
+		truncated:        counters("cut_answers_total", "Answers that ended before their body was complete.", "comet"),
+		answered:         counters("answered_total", "Requests that the balancer answered itself, by reason.", "reason"),
+		reroutes:         counters("reroutes_total", "Requests sent again, to the same or another comet, by reason.", "reason"),
+		refused:          counters("refused_total", "Requests refused as malformed or over a limit, by reason.", "reason"),
+		closedTunnels:    counters("tunnels_closed_total", "WebSockets closed by the balancer, by reason.", "reason"),
+		queueResults:     counters("queue_ends_total", "Requests whose comet had reached a limit, by what became of them.", "comet", "result"),
+		queueSeconds:     histograms("queue_seconds", "Time that requests spent queued for a comet that had reached a limit.", queueBuckets, "comet"),
+		transitions:      counters("comet_transitions_total", "Changes of a comet's state, by new state and reason.", "comet", "state", "reason"),
+		faults:           counters("faults_total", "Failures of a comet seen by requests, by kind.", "comet", "fault"),
+		spared:           counters("spared_total", "Ejections suppressed because no other comet is healthy, or by max-ejected.", "comet", "reason"),
+		handshakes:       counters("comet_handshakes_total", "Handshakes of clients at a comet, by result.", "comet", "result"),
+		handshakeSeconds: histograms("comet_handshake_seconds", "Time until a comet replied to a handshake. A timeout counts as 5 s.", requestBuckets, "comet"),
+		checks:           counters("checks_total", "Health checks, by result.", "comet", "result"),
+		learnt:           counters("learnt_total", "Changes to the sessions remembered by learn-sessions, by kind.", "event"),
+		tunnels:          gauge("tunnels", "Open WebSockets."),
+		held:             gauge("held", "Requests waiting for a comet's answer."),
+		waiting:          gauge("waiting", "Requests waiting in the balancer for a comet or for their turn."),
+		moved:            counters("moved_total", "Clients moved off a draining comet, by how they left.", "comet", "how"),
+		movedSockets:     counters("tunnels_moved_total", "WebSockets that stayed open and went on with another comet, by the reason for leaving theirs.", "reason"),
 		leftToExpire: prometheus.NewCounter(prometheus.CounterOpts{
 			Namespace: "halley", Subsystem: "balancer", Name: "moved_left_total",
 			Help: "Moved clients whose old session could not be ended. It expires on the old comet.",
@@ -126,7 +131,7 @@ func (m *metrics) collectors() []prometheus.Collector {
 		m.requests, m.requestSeconds, m.pollSeconds, m.tunnelSeconds, m.messages, m.unknown, m.truncated,
 		m.answered, m.reroutes, m.refused, m.closedTunnels, m.movedSockets,
 		m.tunnels, m.held, m.waiting, m.hangups, m.checks, m.queueResults, m.queueSeconds,
-		m.transitions, m.faults, m.spared, m.learnt,
+		m.transitions, m.faults, m.spared, m.learnt, m.handshakes, m.handshakeSeconds,
 		m.moved, m.leftToExpire,
 	}
 }
@@ -153,6 +158,7 @@ func (m *metrics) forgetComet(comet string) {
 	}
 	for _, v := range []interface{ DeletePartialMatch(prometheus.Labels) int }{
 		m.requests, m.requestSeconds, m.pollSeconds, m.tunnelSeconds, m.messages, m.unknown, m.truncated, m.checks, m.queueResults, m.queueSeconds, m.transitions, m.faults, m.spared,
+		m.handshakes, m.handshakeSeconds,
 		m.moved,
 	} {
 		v.DeletePartialMatch(prometheus.Labels{"comet": comet})

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
@@ -67,6 +68,7 @@ type cometCounts struct {
 	metrics        *metrics
 	durations      [recordKinds]prometheus.Observer
 	queued         prometheus.Observer
+	handshakeTime  prometheus.Observer
 	unknown        prometheus.Counter
 	truncated      prometheus.Counter
 	moved          [numMoveMethods]prometheus.Counter
@@ -83,6 +85,10 @@ type cometCounts struct {
 func newCometCounts(m *metrics, name string) *cometCounts {
 	c := &cometCounts{name: name, metrics: m, queued: m.queueSeconds.WithLabelValues(name), unknown: m.unknown.WithLabelValues(name), truncated: m.truncated.WithLabelValues(name)}
 	c.tunnelMessages = m.messages.WithLabelValues(name)
+	c.handshakeTime = m.handshakeSeconds.WithLabelValues(name)
+	for _, result := range fleet.HandshakeResults { // so that rate() sees the first error
+		m.handshakes.WithLabelValues(name, string(result))
+	}
 	for w := range c.moved {
 		c.moved[w] = m.moved.WithLabelValues(name, moveMethod(w).String())
 	}
@@ -149,8 +155,14 @@ func (c *cometCounts) CountTransition(to lifecycle.State, why lifecycle.Cause) {
 // CountFault counts a failure that a request saw at the comet.
 func (c *cometCounts) CountFault(what fleet.Fault) { c.incCounter(c.metrics.faults, string(what)) }
 
-// CountSpared counts a failure that did not eject the comet because too many were already ejected.
+// CountSpared counts a failure that did not eject the comet because too many fail at once.
 func (c *cometCounts) CountSpared(why lifecycle.Cause) { c.incCounter(c.metrics.spared, string(why)) }
+
+// CountHandshake counts a client's handshake at the comet.
+func (c *cometCounts) CountHandshake(result fleet.HandshakeResult, took time.Duration) {
+	c.incCounter(c.metrics.handshakes, string(result))
+	c.handshakeTime.Observe(took.Seconds())
+}
 
 // CountCheck counts a check of the comet.
 func (c *cometCounts) CountCheck(r healthcheck.Result) {

@@ -31,6 +31,7 @@ type requestRecord struct {
 	answer      []byte
 	keepsAnswer bool
 	// sessionUnknown: the comet told a poll that it does not know the session.
+	hasMessages    bool // a poll got an array, and no web page
 	sessionUnknown bool
 	// truncated: the answer broke off within its body.
 	truncated bool
@@ -87,6 +88,9 @@ func (b *Balancer) recordRequest(r *requestRecord, of describer) {
 		r.ended = time.Now()
 	}
 	b.metrics.countRequest(r)
+	if r.hasMessages && r.comet != nil {
+		r.comet.NoteBayeux()
+	}
 	// An upgrade that became a tunnel has its line at the tunnel's end.
 	tunneled := r.kind == recordUpgrade && r.answeredBy == byComet && r.status == fasthttp.StatusSwitchingProtocols
 	if b.accessLog != nil && !tunneled {
@@ -170,6 +174,7 @@ func (rq *request) bodyBytesRead() int64 {
 
 // noteSessionUnknown records whether the answer to a poll seems to be a 402.
 func (r *requestRecord) noteSessionUnknown(answer []byte) {
+	r.hasMessages = r.kind == recordPoll && len(answer) > 0 && answer[0] == '['
 	r.sessionUnknown = r.kind == recordPoll && reply.MentionsSessionUnknown(answer)
 }
 

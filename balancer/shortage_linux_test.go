@@ -204,7 +204,7 @@ func TestShortageIsNotAnUnusableAddress(t *testing.T) {
 		cfg := patientConfig()
 		cfg.Comets = []string{"http://[::1]:8081"}
 		b := runBalancer(t, cfg, nil)
-		if state := b.fleet.Snapshot().Comets[0].State(); state != lifecycle.Down || b.scrape("shortages_total") > 0 {
+		if state := b.fleet.Snapshot().Comets[0].State(); state != lifecycle.Suspect || b.scrape("shortages_total") > 0 {
 			t.Errorf("the comet is %v", state)
 		}
 	})

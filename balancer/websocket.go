@@ -149,9 +149,7 @@ func (s *webSocket) FromClient(p []byte, now time.Time, mayLeave bool) (v tunnel
 	sent := s.dialogue.FromClient(p, now, !s.settled)
 	v.Pass, v.Later, v.Work = p[:sent.Read], p[sent.Read:], sent.Work
 	if s.settled {
-		s.saveHandshake(v.Pass, idle && sent.Completed == 1)
-		s.noteConnect()
-		return v
+		return s.passToComet(v, &sent, idle, mayLeave)
 	}
 	s.targetSession = ""
 	if sent.First != nil {
@@ -177,7 +175,25 @@ func (s *webSocket) FromClient(p []byte, now time.Time, mayLeave bool) (v tunnel
 		return v
 	}
 	s.settled, s.sessionLost, s.targetSession = true, false, ""
-	s.saveHandshake(v.Pass, sent.Completed == 1)
+	return s.passToComet(v, &sent, true, mayLeave)
+}
+
+// passToComet follows the frames in v.Pass, which the present comet is about to get. wasIdle says that they begin with a
+// message, and that the client awaited no reply. A handshake by itself is held back if another comet should get it.
+func (s *webSocket) passToComet(v tunnel.Verdict, sent *dialogue.ClientResult, wasIdle, mayLeave bool) tunnel.Verdict {
+	single := wasIdle && sent.Completed == 1
+	if sent.Handshake {
+		isMovable := single && !sent.Batch && s.dialogue.BetweenMessages() && len(v.Pass) <= maxFirstMessage
+		if isMovable && mayLeave && s.redirects < maxRedirects && s.shouldAvoidServer() {
+			s.redirects++
+			s.b.countMovedSocket(movedAvoided)
+			s.heldFrames, v.Pass, v.Leaves = slices.Clone(v.Pass), nil, true
+			return v
+		}
+		s.owner.placedForHandshake = false
+		s.watchHandshake()
+	}
+	s.saveHandshake(v.Pass, single)
 	s.noteConnect()
 	return v
 }
@@ -207,6 +223,7 @@ func (s *webSocket) checkDenial(p []byte) bool {
 	if err != nil || why == reply.NotDenied {
 		return false
 	}
+	s.owner.endHandshake(fleet.HandshakeUnknown) // it is no verdict on the client
 	s.b.fleet.ReportDenied(c, why == reply.DeniedLeaving)
 	if len(rest) > 0 || why == reply.DeniedFull && !s.b.fleet.Snapshot().HasBetter(c) {
 		return false
@@ -245,6 +262,7 @@ func (s *webSocket) FromComet(p []byte, mayLeave bool) tunnel.Verdict {
 		return tunnel.Verdict{Leaves: true}
 	}
 	result := s.dialogue.FromComet(p)
+	s.owner.endHandshakeByReply(&result)
 	s.noteSession()
 	if result.Refused {
 		s.b.noteHandshake(s.owner.client, s.owner.comet, arrival.Denied)

@@ -26,6 +26,9 @@ import (
 // TryMove implements tunnel.Mover.
 func (s *webSocket) TryMove(why tunnel.CloseReason, code wsframe.Code) (last []byte, ok bool) {
 	s.prepareMove()
+	if why == tunnel.None {
+		s.owner.endHandshakeByClose(code)
+	}
 	if code == wsframe.PolicyViolation && s.hasSavedHandshake() && len(s.moving.formerComets) > 0 {
 		s.renewTicket()
 	}
@@ -86,6 +89,7 @@ const (
 	movedEnded   = "comet_ended" // the comet has ended its connection
 	movedSession = "session"     // the client's session is on another comet
 	movedDenied  = "denied"      // the comet has denied the handshake, because it is leaving or full
+	movedAvoided = "avoided"     // the client sends a handshake, and the comet fails those
 )
 
 func (b *Balancer) countMovedSocket(why string) { b.metrics.movedSockets.WithLabelValues(why).Inc() }

@@ -58,6 +58,7 @@ func (b *Balancer) upgradeRelay(ctx *fasthttp.RequestCtx, rq *request) relayFunc
 			w.Close()
 			return &upstream.Failure{Stage: upstream.Answering, Err: fmt.Errorf("read answer to upgrade: %w", err)}
 		}
+		rq.watched.End(resultOfStatus(a.Status, true))
 		if a.Status != fasthttp.StatusSwitchingProtocols {
 			if rq.Kind == fleet.KindBayeux && asksForLogin(a.Status) {
 				b.noteHandshake(b.identifyClient(rq), d.Comet, arrival.Denied)
@@ -156,10 +157,13 @@ type tunnelOwner struct {
 	endLoad     func()
 	dialogue    *dialogue.Dialogue // nil if the WebSocket is not read
 	clientMoved bool               // the WebSocket continues without the comet
+	// placedForHandshake says that routing chose the comet for the next handshake, and knew whether it is avoided.
+	placedForHandshake bool
 	// mayPoll is set while the client uses a session without having sent a handshake or a connect in this tunnel.
 	mayPoll atomic.Bool
 
-	client arrival.Client
+	client  arrival.Client
+	watched *fleet.Handshake // the handshake that awaits its reply, or nil
 
 	// for a rebalancing
 	browser   clientKey
@@ -179,6 +183,10 @@ func (b *Balancer) newTunnelOwner(rq *request, d fleet.Decision, client *clientC
 	o := &tunnelOwner{
 		b: b, comet: d.Comet, messages: backendOf(d.Comet.Current()).counts.tunnelMessages, endLoad: end, client: b.identifyClient(rq),
 		reason: d.Reason, began: rq.rec.began, waited: rq.rec.waited, request: b.saveDescription(rq),
+		placedForHandshake: rq.Rehandshake || d.IsTrial,
+	}
+	if rq.Kind == fleet.KindBayeux {
+		d.Comet.NoteBayeux()
 	}
 	if client != nil {
 		o.slot = client.slot.retain()
@@ -209,6 +217,7 @@ func (o *tunnelOwner) OnPanic(p *contain.Panic) { o.b.panics.report(p) }
 
 // OnEnd records the tunnel.
 func (o *tunnelOwner) OnEnd(t *tunnel.Tunnel, why tunnel.CloseReason) {
+	o.endHandshake(fleet.HandshakeUnknown)
 	in, out := t.BytesForwarded()
 	o.b.recordRequest(&requestRecord{
 		began: o.began, comet: o.comet, reason: o.reason, kind: recordTunnel, status: fasthttp.StatusSwitchingProtocols,

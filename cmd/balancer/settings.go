@@ -102,9 +102,10 @@ func declareChecks(s *cli.Settings, b *balancer.Config) {
 	s.Duration(&b.CheckInterval, "check-interval", "Pause between health checks of a healthy comet.")
 	s.Duration(&b.RecheckInterval, "recheck-interval", "Pause between health checks of a comet that is down or failed its last check.")
 	s.Duration(&b.CheckTimeout, "check-timeout", "Timeout for a health check.")
-	s.Int(&b.Fall, "fall", "CHECKS", "How many checks in a row must fail before a comet is down.")
+	s.Int(&b.Fall, "fall", "CHECKS", "How many checks in a row must fail before a comet is marked down, provided that another comet passes its checks.")
 	s.Int(&b.Rise, "rise", "CHECKS", "How many checks in a row must succeed before a comet is healthy again.")
-	s.Int(&b.Outliers.PassiveFailures, "passive-failures", "CLIENTS", "Suspect a comet, and check it at once, when this many clients have seen it fail within --passive-window. 0 disables it.")
+	s.Int(&b.Outliers.PassiveFailures, "passive-failures", "CLIENTS", "Suspect a comet, and check it at once, when this many clients have seen it fail within --passive-window. "+
+		"Send it no new sessions when the handshakes of this many clients in a row have failed there. 0 disables both.")
 	s.Duration(&b.Outliers.PassiveWindow, "passive-window", "Time window of --passive-failures.")
 	s.Int(&b.Outliers.MaxEjected, "max-ejected", "PERCENT", "At most this percentage of comets (rounded up, at least one) is taken out of service because of failed checks or requests. Comets that refuse connections are always taken out.")
 }
@@ -112,7 +113,7 @@ func declareChecks(s *cli.Settings, b *balancer.Config) {
 func declareLimits(s *cli.Settings, l *balancer.Limits) {
 	s.Bytes(&l.MaxBody, "max-body", "Maximum size of a request body under --path. Other paths have no limit.")
 	s.Duration(&l.DialTimeout, "dial-timeout", "Timeout for connecting to a comet.")
-	s.Duration(&l.Redial, "redial", "How long to keep retrying when connecting to a comet times out. After that, the comet counts as unreachable.")
+	s.Duration(&l.Redial, "redial", "How long to keep retrying when connecting to a comet times out. After that, the comet is suspect, and its health checks decide.")
 	s.Duration(&l.ConnectTimeout, "connect-timeout", "How long a comet may hold a /meta/connect.")
 	s.Duration(&l.UpstreamTimeout, "upstream-timeout", "How long a comet may stay silent while it answers a request other than a /meta/connect.")
 	s.Duration(&l.Hold, "hold", "How long a request waits when no comet can take it. Handshakes and polls wait longer, by a random time between --retry-min and --retry-max, but at most 8 s in all.")

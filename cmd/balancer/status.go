@@ -70,7 +70,13 @@ func printStatus(w io.Writer, comets []balancer.CometStatus, now time.Time) erro
 	if err := table.Flush(); err != nil {
 		return err
 	}
+	if err := printHandshakes(w, comets); err != nil {
+		return err
+	}
 	for _, c := range comets {
+		if isFailing := c.State == balancer.Suspect.String() || c.State == balancer.Down.String(); isFailing && c.Explanation != "" {
+			fmt.Fprintf(w, "Comet %q is %s. %s\n", c.Called(), c.State, escape.Text(c.Explanation))
+		}
 		if c.CheckError != "" {
 			fmt.Fprintf(w, "The last check of comet %q failed: %s\n", c.Called(), escape.Text(c.CheckError))
 		}
@@ -85,6 +91,19 @@ func printStatus(w io.Writer, comets []balancer.CometStatus, now time.Time) erro
 		}
 	}
 	return nil
+}
+
+// printHandshakes prints a line for each comet that has had handshakes lately. They are apart from the table, whose
+// columns scripts may rely on.
+func printHandshakes(w io.Writer, comets []balancer.CometStatus) error {
+	lines := tabwriter.NewWriter(w, 0, 0, 1, ' ', 0)
+	for _, c := range comets {
+		if h := c.Handshakes; h.Accepted+h.Denied+h.Errors > 0 {
+			fmt.Fprintf(lines, "Recent handshakes at %q:\t%2d accepted, %2d denied, %2d failed, median %.1f ms\n",
+				c.Called(), h.Accepted, h.Denied, h.Errors, h.MedianMillis)
+		}
+	}
+	return lines.Flush()
 }
 
 // reasonSuperseded is the status reason of a comet whose name another comet has taken.

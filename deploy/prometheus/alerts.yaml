@@ -31,6 +31,28 @@ groups:
         annotations:
           summary: "Too many comets seem down to {{ $labels.instance }}. Check its own network."
 
+      - alert: HalleyHandshakesFail
+        # A server that is avoided still gets a trial each minute, which keeps this alert firing.
+        expr: |
+          sum without (result) (rate(halley_balancer_comet_handshakes_total{result=~"error|timeout"}[3m]))
+          / sum without (result) (rate(halley_balancer_comet_handshakes_total[3m])) > 0.5
+        for: 4m
+        labels: {severity: warning}
+        annotations:
+          summary: "Most handshakes fail at {{ $labels.comet }}."
+
+      - alert: HalleyHandshakesDenied
+        expr: |
+          sum without (result) (increase(halley_balancer_comet_handshakes_total{result="denied"}[5m]) > 10)
+          / sum without (result) (increase(halley_balancer_comet_handshakes_total[5m]))
+          > ignoring (comet) group_left () 0.4 + min without (comet) (
+            sum without (result) (increase(halley_balancer_comet_handshakes_total{result="denied"}[5m]))
+            / (sum without (result) (increase(halley_balancer_comet_handshakes_total{result=~"accepted|denied"}[5m])) > 10))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.comet }} denies far more handshakes than other servers."
+
       - alert: HalleyRequestsFail
         expr: sum without (reason) (rate(halley_balancer_answered_total{reason=~"no_comet|timeout|unreachable|full|denied|queue_full|queue_timeout"}[2m])) > 0
         for: 5m

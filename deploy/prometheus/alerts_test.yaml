@@ -387,3 +387,35 @@ tests:
           - exp_labels: {job: halley, instance: a, resource: ports, severity: critical}
             exp_annotations: {summary: "a is short of ports, and holds new clients back."}
       - {alertname: HalleyBalancerRunsShort, eval_time: 45m}
+
+  - interval: 1m
+    input_series:
+      - series: halley_balancer_comet_handshakes_total{job="halley",instance="a",comet="c",result="accepted"}
+        values: 0+60x9 540x19 540+60x30
+      - series: halley_balancer_comet_handshakes_total{job="halley",instance="a",comet="c",result="error"}
+        values: 0x9 0+1x19 19x30
+      - series: halley_balancer_comet_handshakes_total{job="halley",instance="a",comet="c",result="denied"}
+        values: 0x60
+      - series: halley_balancer_comet_handshakes_total{job="halley",instance="a",comet="d",result="accepted"}
+        values: 0+60x9 540x19 540+60x30
+      - series: halley_balancer_comet_handshakes_total{job="halley",instance="a",comet="d",result="denied"}
+        values: 0x9 0+60x19 1140x30
+      - series: halley_balancer_comet_handshakes_total{job="halley",instance="a",comet="e",result="accepted"}
+        values: 0+60x60
+      - series: halley_balancer_comet_handshakes_total{job="halley",instance="a",comet="e",result="denied"}
+        values: 0+6x60
+    alert_rule_test:
+      - {alertname: HalleyHandshakesFail, eval_time: 12m}
+      - alertname: HalleyHandshakesFail
+        eval_time: 27m
+        exp_alerts:
+          - exp_labels: {job: halley, instance: a, comet: c, severity: warning}
+            exp_annotations: {summary: "Most handshakes fail at c."}
+      - {alertname: HalleyHandshakesFail, eval_time: 45m}
+      - {alertname: HalleyHandshakesDenied, eval_time: 12m}
+      - alertname: HalleyHandshakesDenied
+        eval_time: 27m
+        exp_alerts:
+          - exp_labels: {job: halley, instance: a, comet: d, severity: warning}
+            exp_annotations: {summary: "d denies far more handshakes than other servers."}
+      - {alertname: HalleyHandshakesDenied, eval_time: 45m}

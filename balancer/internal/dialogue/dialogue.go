@@ -126,6 +126,8 @@ func (d *Dialogue) Handshaking() bool {
 type ClientResult struct {
 	Progress
 	Completed int              // messages and close frames that were completed
+	Handshake bool             // one of the messages is a handshake
+	Batch     bool             // the last WebSocket message held several Bayeux messages
 	First     []bayeux.Message // those of the first readable frame, if they were asked for
 }
 
@@ -142,8 +144,9 @@ func (d *Dialogue) FromClient(p []byte, now time.Time, parseFirst bool) (s Clien
 			}
 			var few [2]scanner.Outline
 			all, ok := outlineMessages(few[:0], text)
-			d.batch = len(all) > 1
+			d.batch, s.Batch = len(all) > 1, len(all) > 1
 			for i := range all {
+				s.Handshake = s.Handshake || string(all[i].Channel) == bayeux.MetaHandshake
 				d.noteRequest(&all[i], now)
 			}
 			return ok
@@ -204,6 +207,10 @@ type CometResult struct {
 	NewSession string // the clientId of a session that has begun
 	Refused    bool   // a handshake was refused, and the client is not advised to try again
 	Work       int    // as in Progress
+
+	HandshakeReplied bool
+	HandshakeError   string // of that reply
+	Unread           bool   // a message was not read, so it may have been such a reply
 }
 
 // FromComet processes bytes from the comet to its client. It always gets through them: what it has no time to inflate
@@ -218,16 +225,17 @@ func (d *Dialogue) FromComet(p []byte) (result CometResult) {
 			d.ping = nil
 		}
 		if m.Op != wsframe.OpText {
+			result.Unread = result.Unread || m.Op == wsframe.OpBinary
 			continue
 		}
 		if !d.mayContainReply(m) {
-			d.delivered = true
+			d.delivered, result.Unread = true, true
 			continue
 		}
 		tooLate := m.Deflated && done.Work >= maxInflatePerCall
 		if tooLate || !readText(m, &done, func(text []byte) bool { d.noteReplies(text, &result); return true }) {
 			d.pending.markMissed()
-			d.delivered = true
+			d.delivered, result.Unread = true, true
 		}
 	}
 	result.Work = done.Work
@@ -266,6 +274,9 @@ func (d *Dialogue) noteReplies(text []byte, result *CometResult) {
 			}
 		default:
 			if string(o.Channel) == bayeux.MetaHandshake {
+				if !o.Successful && !result.HandshakeReplied {
+					result.HandshakeError = errorOf(text, i)
+				}
 				d.noteHandshakeReply(o, result)
 			}
 			d.pending.removeID(o.ID)
@@ -275,12 +286,21 @@ func (d *Dialogue) noteReplies(text []byte, result *CometResult) {
 
 // noteHandshakeReply notes the reply to a handshake.
 func (d *Dialogue) noteHandshakeReply(reply *scanner.Outline, result *CometResult) {
+	result.HandshakeReplied = true
 	d.handshakeUnseen, d.accepted, d.rejected = false, reply.Successful, !reply.Successful
 	if reply.Successful { // Faye's server copies the clientId of a handshake into its refusal, too
 		result.NewSession = string(reply.ClientID)
 		return
 	}
 	result.Refused = IsFinal(bayeux.RawJSON(reply.Advice))
+}
+
+// errorOf returns the error of the ith message in a text. Outlines leave it out, since it is rarely needed.
+func errorOf(text []byte, i int) string {
+	if messages, err := bayeux.Parse(text); err == nil && i < len(messages) {
+		return messages[i].Error
+	}
+	return ""
 }
 
 // IsFinal reports whether the advice of a refused handshake leaves its client no further try.

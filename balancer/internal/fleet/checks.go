@@ -8,7 +8,6 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/internal/web/sticky"
-	"go.uber.org/zap"
 )
 
 // runChecks checks a comet until ctx ends: at once, then at intervals, or when woken.
@@ -22,6 +21,9 @@ func (f *Fleet) runChecks(ctx context.Context, c *Comet) {
 		c.counts.CountCheck(result)
 		c.Load.decayPlacedSessions()
 		pause := f.applyCheck(c, began, result, tag, err)
+		if result == healthcheck.Failed && c.IsAlive() {
+			c.cancelCheckNow() // a server gets the whole pause to recover before its next failure counts
+		}
 		timer := time.NewTimer(jitter(pause))
 		select {
 		case <-timer.C:
@@ -50,26 +52,22 @@ func (f *Fleet) applyCheck(c *Comet, began time.Time, result healthcheck.Result,
 			result = healthcheck.OK
 		}
 		c.health.SetFailure(result, err)
-		if result == healthcheck.OK {
-			c.Backend.NoteReached(began)
-		}
 		// Doing this only once per check limits how fast a comet can flap between full and open.
 		f.reopenIfRecovered(c)
 		if !c.checked {
 			c.checked, f.dirty = true, true
 		}
-		// A success that began before the comet was in doubt proves nothing.
-		if result == healthcheck.OK && (c.Is(lifecycle.Down) || c.Is(lifecycle.Suspect)) && began.Before(c.since) {
-			pause = s.RecheckInterval
-			return
+		f.reviewHandshakes(c)
+		// A success that began before the comet was in doubt does not lift the doubt.
+		isOutdated := (c.Is(lifecycle.Down) || c.Is(lifecycle.Suspect)) && began.Before(c.since)
+		if result == healthcheck.OK {
+			c.evidence = evidence{}
 		}
-		e, why, happens := c.health.Judge(c.cond.Base, result, s.Fall, s.Rise, time.Now())
-		if happens {
-			e, happens = f.applyEjectionLimit(c, e, why)
+		if result != healthcheck.OK || !isOutdated {
+			f.judgeCheck(c, began, result, err)
 		}
-		if happens {
-			f.applyEvent(c, e, why, zap.Error(err))
-		}
+		f.publishStanding(c)
+		f.applyLastResort()
 		if result == healthcheck.OK && c.cond.Base == lifecycle.Healthy {
 			c.spared.Store(false)
 		}
@@ -84,6 +82,20 @@ func (f *Fleet) applyCheck(c *Comet, began time.Time, result healthcheck.Result,
 	})
 	c.Backend.AdmitWaiting() // the limits may have changed
 	return pause
+}
+
+// judgeCheck changes the states that the result of a check calls for. The caller holds mu.
+func (f *Fleet) judgeCheck(c *Comet, began time.Time, result healthcheck.Result, err error) {
+	s := f.cfg.Settings()
+	switch e, why, happens := c.health.Judge(c.cond.Base, result, s.Fall, s.Rise, time.Now()); {
+	case !happens:
+	case result == healthcheck.OK:
+		c.wasHealthy = true
+		f.applyEvent(c, e, why)
+		f.judgeByWitness(c, began)
+	default:
+		f.judgeFailedCheck(c, began, e, why, err)
+	}
 }
 
 // jitter moves d by up to a tenth, so that several balancers, and the checks of

@@ -113,7 +113,7 @@ func TestRefused(t *testing.T) {
 	})
 }
 
-// A comet that could not be dialled for long enough is down too.
+// A comet that could not be dialled for long enough is only suspect.
 func TestUnreachable(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		b := newBench(t, nil, "http://a")
@@ -121,7 +121,7 @@ func TestUnreachable(t *testing.T) {
 		a := b.comet("a:80")
 		b.silent("a:80")
 		b.fleet.ReportUnreachable(a, errors.New("i/o timeout"))
-		if !a.Is(lifecycle.Down) || a.why != lifecycle.CauseUnreachable || len(b.downs) != 1 {
+		if !a.Is(lifecycle.Suspect) || a.why != lifecycle.CauseUnreachable || len(b.downs) != 0 {
 			t.Errorf("%s, %q", a.State(), a.why)
 		}
 	})

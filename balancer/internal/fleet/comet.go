@@ -45,7 +45,10 @@ type Comet struct {
 	pageless     atomic.Bool                // it has said that it serves no pages
 	keepsClients atomic.Bool                // it drains, but nobody is to be moved
 	emptied      atomic.Bool                // see NoteEmptied
-	spared       atomic.Bool                // it would be ejected, but too many comets already are
+	spared       atomic.Bool                // it would be ejected, but there is no witness, or too many comets already are
+	standing     atomic.Uint32              // its standing among the suspect servers
+	isAvoided    atomic.Bool                // mirrors cond.Avoided
+	speaksBayeux atomic.Bool                // see NoteBayeux
 	faults       faultReports               // recent failures seen by clients
 
 	// Guarded by Fleet.mu.
@@ -62,13 +65,17 @@ type Comet struct {
 	checkedTag sticky.Tag        // takes the place of Tag if it does not gossip; changes when it restarts
 	stopChecks context.CancelFunc
 	checked    bool // at least one check has ended
+
+	wasHealthy    bool // it has passed its checks since it last refused a connection
+	evidence      evidence
+	handshakes    handshakeHistory
+	trial         trialSchedule
+	deniesTooMany bool
 }
 
 // Backend is what the fleet's owner keeps with a comet, the connections to it above all. The fleet uses it by these
 // methods only.
 type Backend interface {
-	// NoteReached is called when the comet has answered a check that started at began.
-	NoteReached(began time.Time)
 	// HasHeadroom reports whether the comet is well below the limits of its use.
 	HasHeadroom() bool
 	// AdmitWaiting admits as many queued requests as the current limits allow.
@@ -83,8 +90,10 @@ type Counts interface {
 	CountCheck(healthcheck.Result)
 	// CountFault counts a failure that a request met with.
 	CountFault(Fault)
-	// CountSpared counts a failure that did not eject a comet because too many were already ejected.
+	// CountSpared counts a failure that did not eject a comet because too many fail at once.
 	CountSpared(why lifecycle.Cause)
+	// CountHandshake counts a client's handshake.
+	CountHandshake(result HandshakeResult, took time.Duration)
 }
 
 // newComet makes a comet in state Unknown, without connections. An empty tag means
@@ -130,14 +139,36 @@ func (c *Comet) IsAlive() bool { return c.State().Lives() }
 // worstRank is the rank of a comet that takes no new sessions.
 const worstRank = 1 << 20
 
-// rank orders the comets for new sessions, lowest first: by openness, then by backup tier.
+// rank orders the comets for new sessions, lowest first: by openness, then by standing, then by backup tier.
 func (c *Comet) rank() int {
-	open := c.State().Openness()
-	if open == 0 {
+	state, s := c.State(), standingPassesChecks
+	if state == lifecycle.Suspect {
+		s = standing(c.standing.Load())
+	}
+	if state.Openness() == 0 || s == standingBarred {
 		return worstRank
 	}
-	return (lifecycle.MostOpen-open)<<16 | int(c.tier.Load())
+	return (lifecycle.MostOpen-state.Openness())<<18 | int(s)<<16 | int(c.tier.Load())
 }
+
+// IsUnresponsive reports whether the server has been healthy, and its latest check got no response.
+func (c *Comet) IsUnresponsive() bool { return standing(c.standing.Load()) == standingUnresponsive }
+
+// IsSuspectButServing reports whether a suspect server is still worth asking for a session that it may have.
+func (c *Comet) IsSuspectButServing() bool {
+	keepsTimingOut := c.IsUnresponsive() && c.spared.Load()
+	return c.Is(lifecycle.Suspect) && c.AcceptsSessions() && !keepsTimingOut
+}
+
+// NoteBayeux records that the server has sent a Bayeux reply, or accepted a WebSocket at the Bayeux path.
+func (c *Comet) NoteBayeux() {
+	if !c.speaksBayeux.Load() { // this is on the path of each request, where a write would be costly
+		c.speaksBayeux.Store(true)
+	}
+}
+
+// SpeaksBayeux reports whether the server is known to be more than a web server that passes the checks.
+func (c *Comet) SpeaksBayeux() bool { return c.Gossips || c.speaksBayeux.Load() }
 
 // AcceptsSessions reports whether the comet may get new sessions, if only while no better one does.
 func (c *Comet) AcceptsSessions() bool {
@@ -174,6 +205,14 @@ func (c *Comet) Current() *Comet {
 func (c *Comet) checkNow() {
 	select {
 	case c.wake <- struct{}{}:
+	default:
+	}
+}
+
+// cancelCheckNow withdraws a checkNow that has not had its effect yet.
+func (c *Comet) cancelCheckNow() {
+	select {
+	case <-c.wake:
 	default:
 	}
 }

@@ -54,7 +54,7 @@ func (f *Fleet) ConsistencyCheck() error {
 
 // checkComet checks a comet that is not gone. The caller holds mu.
 func (f *Fleet) checkComet(c *Comet, wrong func(c *Comet, format string, args ...any)) {
-	if c.State() != c.cond.State() || c.isFull.Load() != c.cond.Full {
+	if c.State() != c.cond.State() || c.isFull.Load() != c.cond.Full || c.IsAvoided() != c.cond.Avoided {
 		wrong(c, "seems to be another than it is: %+v", c.cond)
 	}
 	if c.cond.Draining != (len(c.drains) > 0) {
@@ -73,6 +73,9 @@ func (f *Fleet) checkComet(c *Comet, wrong func(c *Comet, format string, args ..
 	}
 	if c.provenDead && c.cond.Base != lifecycle.Down {
 		wrong(c, "is down for certain, and is not down")
+	}
+	if h := &c.handshakes; h.counts.Total() != len(h.recent) || len(h.recent) > maxRecent {
+		wrong(c, "has %d recent handshakes, but counts %+v", len(h.recent), h.counts)
 	}
 	if c.Backend == nil || c.Load == nil || c.counts == nil {
 		wrong(c, "lacks its backend, its load or its counts")

@@ -252,13 +252,14 @@ func (f *Fleet) inheritState(c, old *Comet) {
 	if !old.Gossips || old.cond.Base == lifecycle.Healthy {
 		c.cond.Base, c.cond.Full = old.cond.Base, old.cond.Full
 		c.isFull.Store(c.cond.Full)
-		c.checked = old.checked
+		c.checked, c.wasHealthy = old.checked, old.wasHealthy
 		c.since = old.since
 	}
 	if !old.Gossips {
 		c.health = old.health
 		c.downAt.Store(old.downAt.Load())
 	}
+	f.publishStanding(c)
 	old.successor.Store(c)
 	old.cond = old.cond.Next(lifecycle.EventGone)
 	old.state.Store(uint32(lifecycle.Gone))

@@ -38,7 +38,7 @@ func (b *testFleet) inState(s lifecycle.State) (n int) {
 	return n
 }
 
-// All comets fall silent at once: half of them are down, the others are suspect, keep
+// All comets fall silent at once: they are suspect, keep
 // their sessions and get the new ones. Those that are back are as before, one by one.
 func TestFleetIsNotEmptied(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
@@ -48,11 +48,11 @@ func TestFleetIsNotEmptied(t *testing.T) {
 			b.silent(fmt.Sprintf("c%d:80", i))
 		}
 		b.after(time.Minute)
-		if down, suspect := b.inState(lifecycle.Down), b.inState(lifecycle.Suspect); down != 2 || suspect != 2 {
+		if down, suspect := b.inState(lifecycle.Down), b.inState(lifecycle.Suspect); down != 0 || suspect != 4 {
 			t.Fatalf("%d down, %d suspect", down, suspect)
 		}
 		gauges := gathered(t, collector{b.fleet})
-		if gauges[""] != 2 {
+		if gauges[""] != 4 {
 			t.Errorf("%v comets are said to be spared", gauges[""])
 		}
 		if n := b.counted("spared"); n < 2 {
@@ -65,9 +65,8 @@ func TestFleetIsNotEmptied(t *testing.T) {
 			}
 		}
 		for _, c := range b.fleet.Snapshot().Comets {
-			if spared := b.fleet.ReportUnreachable(c, errors.New("i/o timeout")); spared != c.Is(lifecycle.Suspect) {
-				t.Errorf("%s is %v, and spared %v", c.Name, c.State(), spared)
-			}
+			b.fleet.ReportUnreachable(c, errors.New("i/o timeout"))
+			b.want(c.Addr, lifecycle.Suspect)
 		}
 		// That a connection is refused is proof, however many there are.
 		for _, c := range b.fleet.Snapshot().Comets {
@@ -92,10 +91,10 @@ func TestFleetIsNotEmptied(t *testing.T) {
 	})
 }
 
-// Dead, draining and never healthy comets do not count for max-ejected, so one of the other two is spared.
+// Dead, draining and never healthy comets do not count for max-ejected, so two of the other four may be down.
 func TestOutliersOfWhatIsLeft(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		b := newBench(t, nil, hosts(6)...)
+		b := newBench(t, nil, hosts(8)...)
 		b.silent("c5:80")
 		b.run()
 		b.after(time.Minute)
@@ -110,8 +109,9 @@ func TestOutliersOfWhatIsLeft(t *testing.T) {
 		}
 		b.silent("c3:80")
 		b.silent("c4:80")
+		b.silent("c6:80")
 		b.after(time.Minute)
-		if down := b.inState(lifecycle.Down); down != 4 || b.inState(lifecycle.Suspect) != 1 {
+		if down := b.inState(lifecycle.Down); down != 5 || b.inState(lifecycle.Suspect) != 1 {
 			t.Errorf("%+v", b.fleet.Status())
 		}
 		b.silent("c2:80")
@@ -165,7 +165,7 @@ func TestOutliersByClients(t *testing.T) {
 		doubted := func(i int) (happens bool) {
 			c := b.comet(fmt.Sprintf("c%d:80", i))
 			f.update(func() {
-				_, happens = f.applyEjectionLimit(c, lifecycle.EventDoubt, lifecycle.CausePassive)
+				happens = f.mayEject(c, isDownOrSuspect)
 				if happens {
 					f.applyEvent(c, lifecycle.EventDoubt, lifecycle.CausePassive)
 				}

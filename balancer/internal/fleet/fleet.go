@@ -81,6 +81,8 @@ type Fleet struct {
 	downs      []*Comet      // for OnDown, once mu is free
 	drains     []drainEvent  // for OnDrain, likewise
 	orders     *orders.Book  // the admin's drains, also of comets that are not known
+
+	lastResortLogged time.Time
 }
 
 // New builds an empty fleet. It fails when the file of comets cannot be read.
@@ -164,9 +166,13 @@ func (f *Fleet) Owner(clientID string) *Comet {
 // Route decides where a request goes. One that could not be delivered may be routed again, once the fleet was told
 // why.
 func (f *Fleet) Route(r *RoutingKeys) Decision {
-	d := route(r, f.Snapshot(), f.currentRouteOptions())
+	s := f.Snapshot()
+	d := route(r, s, f.currentRouteOptions())
 	if d.Comet != nil && (r.beginsSession() || r.Browser && d.Reason == ReasonPageNoKey) {
 		d.Comet.Load.placed.Add(1)
+	}
+	if s.HasSuspect && d.Comet != nil && r.beginsSession() {
+		return f.steerToTrial(r, d, s)
 	}
 	return d
 }

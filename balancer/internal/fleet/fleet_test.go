@@ -27,7 +27,7 @@ func TestReadyAfterFirstRound(t *testing.T) {
 			t.Error("ready while a first check is under way")
 		}
 		b.after(2 * time.Second)
-		b.want("b:80", lifecycle.Down)
+		b.want("b:80", lifecycle.Suspect)
 		if !b.fleet.Snapshot().Ready {
 			t.Error("not ready after the first round")
 		}
@@ -75,8 +75,8 @@ func TestReadyTakesTheSyncedView(t *testing.T) {
 			t.Error("ready with a comet that was not checked")
 		}
 		b.after(2 * time.Second)
-		b.want("c:80", lifecycle.Down)
-		if d := b.owner(1); d.Reason != ReasonOwnerDown {
+		b.want("c:80", lifecycle.Suspect)
+		if d := b.owner(1); d.Reason != ReasonClientID {
 			t.Errorf("%+v", d)
 		}
 	})

@@ -95,10 +95,11 @@ type testFleet struct {
 }
 
 var (
-	errRefused = errors.New("refused")
-	errSilent  = errors.New("silent")
-	errFrozen  = errors.New("frozen") // a check waits until it answers again
-	errLeaving = errors.New("leaving")
+	errRefused         = errors.New("refused")
+	errSilent          = errors.New("silent")
+	errFrozen          = errors.New("frozen") // a check waits until it answers again
+	errMaintenancePage = errors.New("passes the check without speaking Bayeux")
+	errLeaving         = errors.New("leaving")
 )
 
 func newBench(t *testing.T, g *gossip, listed ...string) *testFleet {
@@ -176,9 +177,8 @@ func (b *testFleet) setList(entries ...string) {
 // testBackend is that of a comet to which nobody connects.
 type testBackend struct{ full atomic.Bool }
 
-func (*testBackend) NoteReached(time.Time) {}
-func (to *testBackend) HasHeadroom() bool  { return !to.full.Load() }
-func (*testBackend) AdmitWaiting()         {}
+func (to *testBackend) HasHeadroom() bool { return !to.full.Load() }
+func (*testBackend) AdmitWaiting()        {}
 
 // tally counts what happens to the comets of a name.
 type tally struct {
@@ -208,6 +208,8 @@ func (n *tally) CountCheck(r healthcheck.Result) { n.add("check " + string(r)) }
 func (n *tally) CountFault(what Fault)           { n.add("fault " + string(what)) }
 func (n *tally) CountSpared(lifecycle.Cause)     { n.add("spared") }
 
+func (n *tally) CountHandshake(r HandshakeResult, _ time.Duration) { n.add("handshake " + string(r)) }
+
 // counted is how often something happened to all comets that are known.
 func (b *testFleet) counted(event string) (times int) {
 	b.mu.Lock()
@@ -232,7 +234,10 @@ func (b *testFleet) check(ctx context.Context, c *Comet) (healthcheck.Result, st
 		b.mu.Unlock()
 	}
 	switch {
+	case errors.Is(mood, errMaintenancePage):
+		return healthcheck.OK, "", nil
 	case mood == nil:
+		c.NoteBayeux()
 		return healthcheck.OK, "", nil
 	case errors.Is(mood, errLeaving):
 		return healthcheck.Leaving, "", nil

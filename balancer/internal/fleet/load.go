@@ -4,11 +4,12 @@ import "sync/atomic"
 
 // Load is how busy a comet is, as far as this balancer knows.
 type Load struct {
-	gossiped atomic.Int64 // sessions, as the comet says
-	placed   atomic.Int64 // recently placed sessions, which gossiped may not include yet
-	Busy     atomic.Int64 // requests in flight, held polls and tunnels of this balancer
-	Held     atomic.Int64 // polls among them that wait for their answer
-	Uploads  atomic.Int64 // requests among them that have a body, but no Bayeux messages
+	gossiped     atomic.Int64 // sessions, as the comet says
+	placed       atomic.Int64 // recently placed sessions, which gossiped may not include yet
+	unsuccessful atomic.Int32 // the percentage of its recent handshakes that were denied or failed
+	Busy         atomic.Int64 // requests in flight, held polls and tunnels of this balancer
+	Held         atomic.Int64 // polls among them that wait for their answer
+	Uploads      atomic.Int64 // requests among them that have a body, but no Bayeux messages
 }
 
 // Begin counts a request, a held poll or a tunnel until the returned func is called.

@@ -46,7 +46,7 @@ func findLoginServer(r *RoutingKeys, s *Snapshot, o *routeOptions) home {
 		h.server, h.pinned = pinned, true
 	case s.servesPages(routed):
 		h.server = routed
-	case s.servesPages(last):
+	case s.servesPages(last) && !last.IsAvoided():
 		h.server = last
 	case hasPin, last != nil && last.hasPages():
 		h.server = chooseByHashAmong(s.Comets, rendezvous.Hash(cmp.Or(pinRandom, random)), (*Comet).pageRank)
@@ -217,10 +217,10 @@ func (c *Comet) pageRank() (rank int, weight uint64) {
 }
 
 // loginRank is pageRank for a browser that may be logged in: its address leads to the same server while that is
-// suspect or full.
+// suspect or full, unless it fails handshakes.
 func (c *Comet) loginRank() (rank int, weight uint64) {
 	rank, weight = c.pageRank()
-	if c.AcceptsSessions() {
+	if c.AcceptsSessions() && !c.IsAvoided() {
 		rank = int(c.tier.Load())
 	}
 	return rank, weight

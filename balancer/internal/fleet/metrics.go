@@ -11,7 +11,7 @@ type collector struct{ fleet *Fleet }
 var (
 	statesDesc = prometheus.NewDesc("halley_balancer_comets", "Known comets, by state.", []string{"state"}, nil)
 	stateDesc  = prometheus.NewDesc("halley_balancer_comet_state", "1 for the current state of a comet.", []string{"comet", "state"}, nil)
-	sparedDesc = prometheus.NewDesc("halley_balancer_comets_spared", "Failing comets that stay in service because of max-ejected.", nil, nil)
+	sparedDesc = prometheus.NewDesc("halley_balancer_comets_spared", "Failing comets that stay in service because no other is healthy, or because of max-ejected.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.

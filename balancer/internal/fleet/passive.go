@@ -92,15 +92,21 @@ func (f *Fleet) ReportFault(c *Comet, what Fault, r *RoutingKeys) {
 	}
 	c = c.Current()
 	c.counts.CountFault(what)
+	if r.beginsSession() && what != FaultDial {
+		return // a check cannot tell whether handshakes work, so they have a rule of their own
+	}
 	s := f.cfg.Settings()
 	if !c.IsAlive() || !c.faults.add(r.reporter(), time.Now(), s.PassiveFailures, s.PassiveWindow) {
 		return
 	}
 	f.update(func() {
-		// This affects only a healthy comet; for the others, the checks decide.
-		if e, happens := f.applyEjectionLimit(c, lifecycle.EventDoubt, lifecycle.CausePassive); happens {
-			f.applyEvent(c, e, lifecycle.CausePassive, zap.String("last", string(what)))
+		switch {
+		case c.cond.Base != lifecycle.Healthy: // the checks decide
+		case f.mayEject(c, isDownOrSuspect):
+			f.suspect(c, lifecycle.CausePassive, zap.String("last", string(what)))
+		default:
+			f.noteSuppressedEjection(c, lifecycle.CausePassive)
+			c.checkNow()
 		}
 	})
-	c.checkNow()
 }

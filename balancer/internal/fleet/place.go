@@ -134,7 +134,7 @@ func pickLessLoadedAmong(comets []*Comet, o *routeOptions, rankOf func(*Comet) (
 	i := indexByWeight(open, -1, o.randIntN(total))
 	j := indexByWeight(open, i, o.randIntN(total-int(open[i].weight)))
 	first, second := open[i], open[j]
-	if second.isLessLoaded(first) {
+	if second.isLessLoaded(first) && !second.turnsAwayMoreThan(first) {
 		first, second = second, first
 	}
 	if mine, theirs := first.comet.slowStartShare(o), second.comet.slowStartShare(o); mine < theirs && o.randIntN(theirs) >= mine {
@@ -179,6 +179,13 @@ type candidate struct {
 // the new one included.
 func (c candidate) isLessLoaded(b candidate) bool {
 	return (c.comet.Load.Sessions()+1)*b.weight < (b.comet.Load.Sessions()+1)*c.weight
+}
+
+// turnsAwayMoreThan reports whether c fails or denies clearly more handshakes than b. That keeps it empty, so its load must
+// not win it more sessions than the first draw does, which goes by weight alone.
+func (c candidate) turnsAwayMoreThan(b candidate) bool {
+	const margin = 5 // percentage points
+	return c.comet.Load.unsuccessful.Load() > b.comet.Load.unsuccessful.Load()+margin
 }
 
 // indexByWeight maps n, a number below the sum of the weights, to the index of an offer, ignoring the offer at

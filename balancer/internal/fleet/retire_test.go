@@ -44,7 +44,7 @@ func TestCrashedCometIsForgotten(t *testing.T) {
 func TestListedCometIsNotForgotten(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		g := newGossip()
-		b := newBench(t, g, "http://a")
+		b := newBench(t, g, "http://a", "http://witness")
 		b.run()
 		g.setView(at("a", "a", 1, cluster.Up))
 		b.fails("a:80", errors.New("reset"))

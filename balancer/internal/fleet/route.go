@@ -64,6 +64,9 @@ type Decision struct {
 	// only with a cookie of the application: the browser has it already, or its login may be on a server that is away.
 	Pin        string
 	PinOnLogin bool
+
+	// IsTrial says that Comet is avoided, and gets this new session to show whether it works again.
+	IsTrial bool
 }
 
 // withComet returns d redirected to c. A cookie being set now names c, and keeps its random part. The request
@@ -206,7 +209,8 @@ func (r *RoutingKeys) mayBeginSessionOn(c *Comet, s *Snapshot) bool {
 	case lifecycle.Draining:
 		return c.KeepsClients()
 	case lifecycle.Healthy, lifecycle.Suspect, lifecycle.Full:
-		return !r.Handshake && !r.Rehandshake || c.rank() == 0 || !s.HasBetter(c)
+		mayContinueSession := !r.Handshake && !r.Rehandshake
+		return mayContinueSession || c.rank() == 0 || (c.rank() < worstRank && !s.HasBetter(c))
 	}
 	return false
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -16,6 +17,9 @@ type Snapshot struct {
 
 	// Comets are those that are there, in any state but Gone, ordered by name.
 	Comets []*Comet
+
+	// HasSuspect says that one of them was suspect when the snapshot was taken. Each change of state makes a new one.
+	HasSuspect bool
 
 	// byTag finds an incarnation, including recently gone ones.
 	byTag map[sticky.Tag]*Comet
@@ -79,6 +83,7 @@ func (f *Fleet) publishSnapshot() {
 		}
 	}
 	for _, c := range s.Comets {
+		s.HasSuspect = s.HasSuspect || c.Is(lifecycle.Suspect)
 		s.byLabel[cmp.Or(c.label, c.Name)] = c
 		if known := s.byTag[c.checkedTag]; c.checkedTag != "" && (known == nil || c.isBetterAddress(known)) {
 			s.byTag[c.checkedTag] = c

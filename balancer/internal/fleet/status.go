@@ -21,6 +21,13 @@ type Status struct {
 	Drains []lifecycle.Cause
 	// CheckError is what was wrong with the last check; empty: nothing.
 	CheckError string
+	// Spared says that it keeps its sessions only because no other server does better, or because of MaxEjected.
+	Spared bool
+	// Handshakes are the results of its recent handshakes, and HandshakeLatency is their median duration.
+	Handshakes       HandshakeCounts
+	HandshakeLatency time.Duration
+	// DeniesTooMany says that it denies far more of them than the other servers do.
+	DeniesTooMany bool
 	// Gossip is what it has last said in the gossip; zero if it does not gossip.
 	Gossip cluster.Node
 }
@@ -38,9 +45,23 @@ func (f *Fleet) Status() []Status {
 	all := make([]Status, 0, len(f.comets))
 	for _, c := range f.sortedComets() {
 		all = append(all, Status{
-			Comet: c, Label: c.label, Since: c.since, Reason: c.why, Drains: slices.Clone(c.drains), CheckError: c.health.Failure,
-			Gossip: said[c.key()],
+			Comet: c, Label: c.label, Since: c.since, Reason: c.currentCause(), Drains: slices.Clone(c.drains), CheckError: c.health.Failure,
+			Gossip: said[c.key()], Spared: c.spared.Load() && c.awaitsWitness(),
+			Handshakes: c.handshakes.counts, HandshakeLatency: c.handshakes.medianLatency(), DeniesTooMany: c.deniesTooMany,
 		})
 	}
 	return all
+}
+
+// currentCause is why the comet is in its state now. A comet can stay suspect for one reason after another. The caller
+// holds Fleet.mu.
+func (c *Comet) currentCause() lifecycle.Cause {
+	switch {
+	case !c.Is(lifecycle.Suspect), c.why == lifecycle.CauseLastResort:
+	case c.awaitsWitness():
+		return c.evidence.why
+	case c.cond.Avoided:
+		return lifecycle.CauseHandshakesFailing
+	}
+	return c.why
 }

@@ -9,25 +9,24 @@ import (
 )
 
 // ReportRefused reports that c refused a connection: its process is gone, and its sessions with it.
-func (f *Fleet) ReportRefused(c *Comet) { _ = f.reportFailure(c, lifecycle.CauseRefused, nil) }
-
-// ReportUnreachable reports that no connection to c could be made for as long as is worth trying. c is spared, and keeps its
-// sessions, when too many comets are out of reach.
-func (f *Fleet) ReportUnreachable(c *Comet, err error) (spared bool) {
-	return f.reportFailure(c, lifecycle.CauseUnreachable, err)
+func (f *Fleet) ReportRefused(c *Comet) {
+	if c = c.Current(); c.IsAlive() {
+		f.update(func() { f.applyEvent(c, lifecycle.EventFails, lifecycle.CauseRefused) })
+	}
 }
 
-func (f *Fleet) reportFailure(c *Comet, why lifecycle.Cause, err error) (spared bool) {
-	c = c.Current()
-	if !c.IsAlive() {
-		return false
+// ReportUnreachable reports that a request could not connect to c for as long as is worth trying. That makes c suspect,
+// and the checks decide the rest.
+func (f *Fleet) ReportUnreachable(c *Comet, err error) {
+	f.update(func() { f.suspect(c.Current(), lifecycle.CauseUnreachable, zap.Error(err)) })
+}
+
+// suspect makes a healthy comet suspect, and has it checked at once. The caller holds mu.
+func (f *Fleet) suspect(c *Comet, why lifecycle.Cause, detail zap.Field) {
+	if c.cond.Base == lifecycle.Healthy {
+		f.applyEvent(c, lifecycle.EventDoubt, why, detail)
+		c.checkNow()
 	}
-	f.update(func() {
-		e, _ := f.applyEjectionLimit(c, lifecycle.EventFails, why)
-		f.applyEvent(c, e, why, zap.Error(err))
-		spared = e != lifecycle.EventFails
-	})
-	return spared
 }
 
 // ReportAnswer reports that c answered a request. It does not prove that c is well
@@ -77,9 +76,14 @@ func (f *Fleet) applyEvent(c *Comet, e lifecycle.Event, why lifecycle.Cause, mor
 		c.provenDead = false
 		if c.cond.Base != lifecycle.Suspect {
 			c.spared.Store(false)
+			c.evidence = evidence{}
 		}
 	}
-	c.provenDead = c.provenDead || e == lifecycle.EventFails && why.ProvesDeath()
+	if e == lifecycle.EventFails && why.ProvesDeath() { // nothing is known of the next process at this address
+		c.provenDead, c.wasHealthy, c.handshakes = true, false, handshakeHistory{}
+		c.speaksBayeux.Store(false)
+	}
+	f.publishStanding(c)
 	c.isFull.Store(c.cond.Full)
 	if e == lifecycle.EventFull {
 		c.fullAt.Store(now.UnixNano())
@@ -88,8 +92,9 @@ func (f *Fleet) applyEvent(c *Comet, e lifecycle.Event, why lifecycle.Cause, mor
 	if to == from {
 		return
 	}
-	c.recovering = before.Base == lifecycle.Down || c.recovering && before.Base == lifecycle.Suspect
-	if to == lifecycle.Healthy && (from == lifecycle.Unknown || from == lifecycle.Draining || c.recovering) && f.ready {
+	c.recovering = before.Base == lifecycle.Down || !c.wasHealthy || (c.recovering && before.Base == lifecycle.Suspect)
+	returns := from == lifecycle.Unknown || from == lifecycle.Draining || c.recovering || before.Avoided
+	if to == lifecycle.Healthy && returns && f.ready {
 		c.slowStartAt.Store(now.UnixNano())
 	}
 	if to == lifecycle.Down || to == lifecycle.Gone {
@@ -106,8 +111,10 @@ func (f *Fleet) applyEvent(c *Comet, e lifecycle.Event, why lifecycle.Cause, mor
 	c.counts.CountTransition(to, why)
 	f.dirty = true
 	level := zap.InfoLevel
-	if to == lifecycle.Down {
+	if to == lifecycle.Down || e == lifecycle.EventAvoid || e == lifecycle.EventLastResort {
 		level = zap.WarnLevel
+	}
+	if to == lifecycle.Down {
 		c.checkNow()
 	}
 	f.cfg.Log.Log(level, "comet "+to.String(), append(more,

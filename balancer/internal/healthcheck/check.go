@@ -86,6 +86,7 @@ type Facts struct {
 	API     string     // the value of [endpoint.APIHeader]
 	Warning string     // the value of [endpoint.WarningHeader]
 
+	Bayeux     bool // the server has sent Bayeux replies
 	NoPages    bool // see [endpoint.PagesHeader]
 	NoEndpoint bool // see Settings.FindEndpoint
 }
@@ -110,9 +111,9 @@ func Run(ctx context.Context, to Target, s Settings, dial Dial) (Result, Facts, 
 			_, _ = c.post(EmptyBody) // only for the facts: the page may be the embedding program's
 		}
 		if err == nil && !to.Gossips && s.FindEndpoint {
-			probe := *c // the other facts must not differ from check to check
-			status, _, _ := probe.roundTrip(http.MethodPost, c.path, ConnectBody)
-			c.NoEndpoint = lacksEndpoint(status)
+			probe := *c                    // the other facts must not differ from check to check
+			_, _ = probe.post(ConnectBody) // only for the facts
+			c.NoEndpoint, c.Bayeux = lacksEndpoint(probe.status), probe.Bayeux
 		}
 	case s.Kind == Bayeux:
 		err = c.runSession()
@@ -134,18 +135,20 @@ func Run(ctx context.Context, to Target, s Settings, dial Dial) (Result, Facts, 
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return Refused, Facts{}, fmt.Errorf("check: %w", err)
 	}
-	return Failed, Facts{}, fmt.Errorf("check: %w", err)
+	return Failed, Facts{}, fmt.Errorf("check: %w", c.withSymptom(err))
 }
 
 // checker is one check: a connection, and what a client would remember.
 type checker struct {
-	ctx      context.Context
-	client   *http.Client
-	origin   string // scheme and host
-	path     string // of the Bayeux endpoint
-	cookies  []*http.Cookie
-	location string // to which the last answer redirects
-	leaving  bool   // an answer said that the comet leaves
+	ctx           context.Context
+	client        *http.Client
+	origin        string // scheme and host
+	path          string // of the Bayeux endpoint
+	cookies       []*http.Cookie
+	status        int    // of the latest response; 0 if it did not come
+	askedEndpoint bool   // the latest request was for the Bayeux endpoint
+	location      string // to which the last answer redirects
+	leaving       bool   // an answer said that the comet leaves
 	Facts
 }
 
@@ -196,6 +199,7 @@ func (c *checker) post(messages string) ([]bayeux.Message, error) {
 		return nil, errNoReplies
 	}
 	for i := range replies {
+		c.Bayeux = c.Bayeux || replies[i].HasSuccessful
 		c.leaving = c.leaving || replies[i].ExtField(bayeux.ExtElsewhere).Text() == bayeux.ElsewhereLeaving
 		if tag := sticky.Tag(replies[i].ExtField(sticky.ExtTag).Text()); tag.Valid() {
 			c.Tag = tag
@@ -205,6 +209,7 @@ func (c *checker) post(messages string) ([]bayeux.Message, error) {
 }
 
 func (c *checker) roundTrip(method, path, body string) (status int, answer []byte, err error) {
+	c.status, c.askedEndpoint = 0, method == http.MethodPost
 	req, err := http.NewRequestWithContext(c.ctx, method, c.origin+path, strings.NewReader(body))
 	if err != nil {
 		return 0, nil, err
@@ -227,6 +232,9 @@ func (c *checker) roundTrip(method, path, body string) (status int, answer []byt
 	c.NoPages = resp.Header.Get(endpoint.PagesHeader) == endpoint.NoPages
 	c.cookies = append(c.cookies, resp.Cookies()...)
 	answer, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	if err == nil {
+		c.status = resp.StatusCode
+	}
 	return resp.StatusCode, answer, err
 }
 

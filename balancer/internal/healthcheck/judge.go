@@ -11,9 +11,10 @@ import (
 
 // Record is what is remembered of a comet's checks and of what the gossip says.
 type Record struct {
-	fails, oks int    // checks in a row
-	Failure    string // the error of the last check; empty if it succeeded
-	GivenUp    bool   // gossip considers the comet dead
+	fails, oks int     // checks in a row
+	Failure    string  // the error of the last check; empty if it succeeded
+	Symptom    Symptom // of the last check that was not skipped
+	GivenUp    bool    // gossip considers the comet dead
 
 	// Flap damping. relapses counts consecutive failures soon after a recovery, healthySince is when the comet
 	// last became healthy, and probationEnd is the earliest time it may do so again.
@@ -64,8 +65,8 @@ func (rec *Record) NoteTransition(from, to lifecycle.State, now time.Time) {
 	}
 }
 
-// Judge records the result of a check of a comet in base state s. If happens is true, e is the resulting
-// event.
+// Judge records the result of a check of a comet in base state s. If happens is true, e is the event
+// that these checks alone call for.
 func (rec *Record) Judge(s lifecycle.State, r Result, fall, rise int, now time.Time) (e lifecycle.Event, why lifecycle.Cause, happens bool) {
 	if r == Skipped {
 		return 0, "", false
@@ -88,14 +89,20 @@ func (rec *Record) Judge(s lifecycle.State, r Result, fall, rise int, now time.T
 		return lifecycle.EventFails, lifecycle.CauseRefused, true
 	case rec.GivenUp && rec.fails >= min(fall, fallGivenUp):
 		return lifecycle.EventFails, lifecycle.CauseGivenUp, true
-	case s == lifecycle.Unknown, rec.fails >= fall:
+	case s == lifecycle.Unknown && rec.Symptom != NoResponse, rec.fails >= fall:
 		return lifecycle.EventFails, lifecycle.CauseChecksFailed, true
 	}
 	return lifecycle.EventDoubt, lifecycle.CauseCheck, true
 }
 
+// HealthySince returns when the comet last became healthy.
+func (rec *Record) HealthySince() time.Time { return rec.healthySince }
+
 // SetFailure stores a short form of the last check's error in Failure, or clears it.
 func (rec *Record) SetFailure(r Result, err error) {
+	if r != Skipped {
+		rec.Symptom = symptomOf(r, err)
+	}
 	if r == OK || err == nil {
 		rec.Failure = ""
 		return

@@ -76,6 +76,7 @@ type Condition struct {
 	Base     State // Unknown, Healthy, Suspect, Down or Gone
 	Draining bool
 	Full     bool
+	Avoided  bool // it fails handshakes, and so is suspect whatever its checks say
 }
 
 // State returns the effective state: the most restrictive part of the condition wins.
@@ -85,6 +86,8 @@ func (c Condition) State() State {
 		return c.Base
 	case c.Draining:
 		return Draining
+	case c.Avoided && c.Base == Healthy:
+		return Suspect
 	case c.Full && c.Base == Healthy:
 		return Full
 	}
@@ -113,8 +116,14 @@ const (
 	EventUndrain
 	// EventGone: it left, is no longer known, or its address has another owner.
 	EventGone
+	// EventLastResort: it is down, but no other server passes its checks either.
+	EventLastResort
+	// EventAvoid: it fails handshakes while other servers accept them.
+	EventAvoid
+	// EventStopAvoiding: that is no longer known to be so.
+	EventStopAvoiding
 
-	numEvents = int(EventGone) + 1
+	numEvents = int(EventStopAvoiding) + 1
 )
 
 // Next is the condition after an event.
@@ -125,16 +134,20 @@ func (c Condition) Next(e Event) Condition {
 	switch e {
 	case EventAnswers:
 		c.Base = Healthy
-	case EventProbation:
+	case EventProbation, EventLastResort:
 		if c.Base == Down {
 			c.Base = Suspect
 		}
 	case EventDoubt:
-		if c.Base == Healthy {
+		if c.Base == Healthy || c.Base == Unknown {
 			c.Base = Suspect
 		}
 	case EventFails:
-		c.Base, c.Full = Down, false
+		c.Base, c.Full, c.Avoided = Down, false, false
+	case EventAvoid:
+		c.Avoided = c.Base.Lives()
+	case EventStopAvoiding:
+		c.Avoided = false
 	case EventFull:
 		c.Full = c.Base.Lives()
 	case EventRoom:
@@ -177,6 +190,11 @@ const (
 	CauseUnlisted         Cause = "unlisted"          // nobody knows it any more
 	CauseForgotten        Cause = "forgotten"         // gossip has given it up, and it has been down for long
 	CauseInherited        Cause = "inherited"         // what is at its address is now known under another name or tag
+
+	CauseLastResort          Cause = "last_resort"          // it fails its checks, but so do all others
+	CauseHandshakesFailing   Cause = "handshakes_failing"   // while another server accepts them
+	CauseHandshakesRecovered Cause = "handshakes_recovered" // it has accepted one again
+	CauseRetried             Cause = "handshakes_retried"   // no other server does better any more, or no client came for a trial
 )
 
 // ProvesDeath reports whether what brought a comet down leaves no doubt that its process is

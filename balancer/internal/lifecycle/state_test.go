@@ -7,33 +7,36 @@ import "testing"
 func TestNext(t *testing.T) {
 	type c = Condition
 	var (
-		u, ud, uf, udf = c{Unknown, false, false}, c{Unknown, true, false}, c{Unknown, false, true}, c{Unknown, true, true}
-		h, hd, hf, hdf = c{Healthy, false, false}, c{Healthy, true, false}, c{Healthy, false, true}, c{Healthy, true, true}
-		s, sd, sf, sdf = c{Suspect, false, false}, c{Suspect, true, false}, c{Suspect, false, true}, c{Suspect, true, true}
-		d, dd          = c{Down, false, false}, c{Down, true, false}
-		g              = c{Gone, false, false}
+		u, ud, uf, udf = c{Unknown, false, false, false}, c{Unknown, true, false, false}, c{Unknown, false, true, false}, c{Unknown, true, true, false}
+		h, hd, hf, hdf = c{Healthy, false, false, false}, c{Healthy, true, false, false}, c{Healthy, false, true, false}, c{Healthy, true, true, false}
+		s, sd, sf, sdf = c{Suspect, false, false, false}, c{Suspect, true, false, false}, c{Suspect, false, true, false}, c{Suspect, true, true, false}
+		d, dd          = c{Down, false, false, false}, c{Down, true, false, false}
+		g              = c{Gone, false, false, false}
 	)
+	avoided := func(of c) c { of.Avoided = true; return of }
+	ha := avoided(h)
 	for _, row := range []struct {
 		from  Condition
 		state State
-		// answers, wavers, doubt, fails, full, room, drain, undrain, gone
+		// answers, wavers, doubt, fails, full, room, drain, undrain, gone, last resort, avoid, stop avoiding
 		to [numEvents]Condition
 	}{
-		{u, Unknown, [numEvents]c{h, u, u, d, uf, u, ud, u, g}},
-		{ud, Draining, [numEvents]c{hd, ud, ud, dd, udf, ud, ud, u, g}},
-		{uf, Unknown, [numEvents]c{hf, uf, uf, d, uf, u, udf, uf, g}},
-		{udf, Draining, [numEvents]c{hdf, udf, udf, dd, udf, ud, udf, uf, g}},
-		{h, Healthy, [numEvents]c{h, h, s, d, hf, h, hd, h, g}},
-		{hd, Draining, [numEvents]c{hd, hd, sd, dd, hdf, hd, hd, h, g}},
-		{hf, Full, [numEvents]c{hf, hf, sf, d, hf, h, hdf, hf, g}},
-		{hdf, Draining, [numEvents]c{hdf, hdf, sdf, dd, hdf, hd, hdf, hf, g}},
-		{s, Suspect, [numEvents]c{h, s, s, d, sf, s, sd, s, g}},
-		{sd, Draining, [numEvents]c{hd, sd, sd, dd, sdf, sd, sd, s, g}},
-		{sf, Suspect, [numEvents]c{hf, sf, sf, d, sf, s, sdf, sf, g}},
-		{sdf, Draining, [numEvents]c{hdf, sdf, sdf, dd, sdf, sd, sdf, sf, g}},
-		{d, Down, [numEvents]c{h, s, d, d, d, d, dd, d, g}},
-		{dd, Down, [numEvents]c{hd, sd, dd, dd, dd, dd, dd, d, g}},
-		{g, Gone, [numEvents]c{g, g, g, g, g, g, g, g, g}},
+		{u, Unknown, [numEvents]c{h, u, s, d, uf, u, ud, u, g, u, avoided(u), u}},
+		{ud, Draining, [numEvents]c{hd, ud, sd, dd, udf, ud, ud, u, g, ud, avoided(ud), ud}},
+		{uf, Unknown, [numEvents]c{hf, uf, sf, d, uf, u, udf, uf, g, uf, avoided(uf), uf}},
+		{udf, Draining, [numEvents]c{hdf, udf, sdf, dd, udf, ud, udf, uf, g, udf, avoided(udf), udf}},
+		{h, Healthy, [numEvents]c{h, h, s, d, hf, h, hd, h, g, h, avoided(h), h}},
+		{hd, Draining, [numEvents]c{hd, hd, sd, dd, hdf, hd, hd, h, g, hd, avoided(hd), hd}},
+		{hf, Full, [numEvents]c{hf, hf, sf, d, hf, h, hdf, hf, g, hf, avoided(hf), hf}},
+		{hdf, Draining, [numEvents]c{hdf, hdf, sdf, dd, hdf, hd, hdf, hf, g, hdf, avoided(hdf), hdf}},
+		{s, Suspect, [numEvents]c{h, s, s, d, sf, s, sd, s, g, s, avoided(s), s}},
+		{sd, Draining, [numEvents]c{hd, sd, sd, dd, sdf, sd, sd, s, g, sd, avoided(sd), sd}},
+		{sf, Suspect, [numEvents]c{hf, sf, sf, d, sf, s, sdf, sf, g, sf, avoided(sf), sf}},
+		{sdf, Draining, [numEvents]c{hdf, sdf, sdf, dd, sdf, sd, sdf, sf, g, sdf, avoided(sdf), sdf}},
+		{ha, Suspect, [numEvents]c{ha, ha, avoided(s), d, avoided(hf), ha, avoided(hd), ha, g, ha, ha, h}},
+		{d, Down, [numEvents]c{h, s, d, d, d, d, dd, d, g, s, d, d}},
+		{dd, Down, [numEvents]c{hd, sd, dd, dd, dd, dd, dd, d, g, sd, dd, dd}},
+		{g, Gone, [numEvents]c{g, g, g, g, g, g, g, g, g, g, g, g}},
 	} {
 		if got := row.from.State(); got != row.state {
 			t.Errorf("%+v is %v, want %v", row.from, got, row.state)

@@ -3,6 +3,7 @@ package reply
 import (
 	"bytes"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/halleycomet/halley/bayeux"
@@ -41,10 +42,21 @@ func UnwrapJSONP(callback string, answer []byte) []byte {
 	return rest[:end]
 }
 
+// IsServerError reports whether the error of a reply blames the server rather than the client: its code is from 500 to
+// 599, or a comet could not ask the application's backend.
+func IsServerError(text string) bool {
+	code, rest, _ := strings.Cut(text, ":")
+	number, _ := strconv.Atoi(code) // 0 without a code
+	return number/100 == 5 || strings.HasPrefix(rest, "backend_unavailable:")
+}
+
+// fayeUnknownSession ends the error that Faye's server has in place of 402.
+const fayeUnknownSession = ":Unknown client"
+
 // IsSessionUnknown reports whether an answer says that the comet does not know the session, and neither accepts nor
 // delivers anything. Only then can the answer be dropped and the request sent to another comet.
 func IsSessionUnknown(answer []byte) (unknown bool) {
-	if !bytes.Contains(answer, []byte(`"402::`)) {
+	if !bytes.Contains(answer, []byte(`"402::`)) && !bytes.Contains(answer, []byte(fayeUnknownSession)) {
 		return false // spares most answers the parsing
 	}
 	replies, err := bayeux.Parse(answer)
@@ -56,7 +68,7 @@ func IsSessionUnknown(answer []byte) (unknown bool) {
 		if m.Successful || !m.HasSuccessful {
 			return false
 		}
-		unknown = unknown || strings.HasPrefix(m.Error, "402::")
+		unknown = unknown || strings.HasPrefix(m.Error, "402::") || strings.HasSuffix(m.Error, fayeUnknownSession)
 	}
 	return unknown
 }

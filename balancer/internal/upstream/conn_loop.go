@@ -197,7 +197,6 @@ func (c *Conn) finishDial(e eventloop.Events) {
 	if e&(eventloop.Writable|eventloop.Hangup) == 0 {
 		return
 	}
-	c.Pool.NoteReached(c.loopPool.Loop.Now())
 	c.atOpen, _ = ackedInLoop(&c.Sock)
 	c.writeRequest(c.buf)
 }

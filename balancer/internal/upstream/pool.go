@@ -42,7 +42,6 @@ type Pool struct {
 	idle    []*Conn            // the longest idle first
 	waiting map[*Conn]*Request // connections awaiting the first byte of an answer, with their requests
 	open    int                // all connections, tunnels included
-	reached time.Time          // time of the last successful connection, including health checks
 	closed  bool               // the comet was removed: nothing is kept any more
 
 	bound         list.List // of *Conn: idle connections that are reserved for a Binding, the longest idle first
@@ -100,7 +99,6 @@ func (p *Pool) Get(from Origin, fresh bool, timeout time.Duration) (*Conn, *Fail
 		p.mu.Unlock()
 		return nil, &Failure{Stage: dialStage(err), Err: err}
 	}
-	p.NoteReached(time.Now())
 	if s := p.Resolved.Load(); s == nil || !s.At.IsZero() {
 		if a, ok := o.Conn.RemoteAddr().(*net.TCPAddr); ok {
 			p.Resolved.Store(&ResolvedAddr{a.AddrPort(), time.Now()})
@@ -394,21 +392,4 @@ func (p *Pool) AddrPort() (addr netip.AddrPort, ok bool) {
 		return addr, false
 	}
 	return s.Addr, s.At.IsZero() || time.Since(s.At) <= ResolveTTL
-}
-
-// NoteReached notes that a connection was made, at that time or later.
-func (p *Pool) NoteReached(now time.Time) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if now.After(p.reached) {
-		p.reached = now
-	}
-}
-
-// ReachedSince reports whether any connection succeeded after t. If so, other failed dials mean that the
-// comet is overloaded rather than gone.
-func (p *Pool) ReachedSince(t time.Time) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.reached.After(t)
 }

@@ -109,7 +109,7 @@ function plot(figure, values, interval) {
   edge.setAttribute('d', line && `M${line}`);
 }
 
-const names = ['Comet', 'State', 'Since', 'Sessions', 'Polls', 'WebSockets', 'Requests/s', 'Messages/s', 'Answer', ''];
+const names = ['Comet', 'State', 'Since', 'Sessions', 'Polls', 'WebSockets', 'Requests/s', 'Messages/s', 'Answer', 'Handshakes', ''];
 const rows = new Map(); // by comet: its row, which stays while it is there
 
 const stores = new Map([['up', 'store up'], ['down', 'STORE DOWN'], ['mismatch', 'DISAGREES ABOUT THE STORE']]);
@@ -123,6 +123,14 @@ function about({ version, links, store }) {
   ].filter(Boolean).join(' · ');
 }
 
+// handshakes returns the share of a comet's recent handshakes that it accepted, and the details.
+function handshakes({ accepted = 0, denied = 0, errors = 0, medianMillis = 0 } = {}) {
+  const total = accepted + denied + errors;
+  if (!total) return ['–'];
+  const details = [errors && `${errors} failed`, denied && `${denied} denied`, `${number(medianMillis)} ms`];
+  return [`${accepted} of ${total}`, details.filter(Boolean).join('\n')];
+}
+
 function comet(c, now, latest) {
   const key = `${c.name} ${c.tag ?? ''} ${c.url}`;
   let row = rows.get(key);
@@ -133,7 +141,7 @@ function comet(c, now, latest) {
       cell.dataset.name = name;
     }
     const button = document.createElement('button');
-    row.cells[9].append(button);
+    row.cells[10].append(button);
     rows.set(key, row);
   }
   const called = c.label || (c.gossips ? c.name : new URL(c.url).host);
@@ -147,7 +155,8 @@ function comet(c, now, latest) {
   };
   fill(0, called, [called !== c.url && c.url, about(c)].filter(Boolean).join('\n'));
   const reason = c.reason?.replaceAll('_', ' ');
-  const why = c.checkError?.endsWith(reason) ? reason : [reason, c.checkError].filter(Boolean).join(': ');
+  const explained = c.explanation?.replace(/\.$/, '') || reason;
+  const why = c.checkError?.endsWith(reason) ? explained : [explained, c.checkError].filter(Boolean).join(': ');
   const state = c.state === 'draining' && c.drain?.done && !c.drain.keep ? 'drained' : c.state; // the JSON says draining until the drain is undone
   fill(1, state, state === 'down' && drains ? `${why}. When it is back, it will get no new sessions` : [why, ...c.warnings ?? []].join('. Warning: '));
   row.cells[1].className = `state ${state}`;
@@ -159,7 +168,8 @@ function comet(c, now, latest) {
   const answer = latest('answer', c.name);
   fill(7, number(latest('messages', c.name) ?? 0));
   fill(8, answer ? `${number(answer)} ms` : '–');
-  const button = row.cells[9].firstElementChild;
+  fill(9, ...handshakes(c.handshakes));
+  const button = row.cells[10].firstElementChild;
   put(button, drains ? 'Undrain' : 'Drain');
   button.setAttribute('aria-label', `${drains ? 'Undrain' : 'Drain'} ${called}`);
   const path = `/comets/${encodeURIComponent(c.name)}/`;

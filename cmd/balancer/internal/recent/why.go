@@ -11,39 +11,13 @@ import (
 	"syscall"
 
 	"github.com/halleycomet/halley/internal/program/redact"
+	"github.com/halleycomet/halley/internal/reasons"
 )
-
-// reasonTexts are the reasons for which a comet changes its state.
-var reasonTexts = map[string]string{
-	"answers":            "It answers its health checks.",
-	"on_probation":       "It answers again, but has failed too often to be trusted yet.",
-	"client_failures":    "Requests of several clients have failed.",
-	"check_failed":       "A health check has failed.",
-	"checks_failed":      "Its health checks fail.",
-	"connection_refused": refusedText,
-	"unreachable":        "It cannot be reached.",
-	"given_up":           "The other nodes have lost it, and its health checks fail.",
-	"goodbye":            "It is shutting down.",
-	"goodbye_withdrawn":  "It is no longer shutting down.",
-	"drained_by_admin":   "An operator has drained it.",
-	"undrained":          "Its drain has ended.",
-	"at_limit":           "It has reached a limit of this balancer.",
-	"denies_handshakes":  "It accepts no new sessions.",
-	"session_limit":      "It has as many sessions as it allows.",
-	"room_again":         "It has room again.",
-	"superseded":         "A newer process has its name.",
-	"replaced":           "Another comet has its address.",
-	"left":               "It has shut down.",
-	"unlisted":           "It is no longer listed.",
-	"forgotten":          "It crashed and has not returned.",
-}
-
-const refusedText = "Nothing listens at its address."
 
 // explainEvent returns a reason and an error as sentences. Either may be missing.
 func explainEvent(reason string, err error) string {
-	said, known := reasonTexts[reason]
-	if !known {
+	said := reasons.Explain(reason)
+	if said == "" {
 		said = asSentence(strings.ReplaceAll(reason, "_", " "))
 	}
 	if err == nil || explainError(err) == said {
@@ -67,7 +41,7 @@ func explainError(err error) string {
 	_, onNetwork := errors.AsType[*net.OpError](err)
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return refusedText
+		return reasons.Explain("connection_refused")
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
 		return "There is no route to its address."
 	case errors.Is(err, syscall.EMFILE):

@@ -4,6 +4,7 @@ import jakarta.servlet.GenericServlet;
 import jakarta.servlet.ServletException;
 import jakarta.servlet.ServletRequest;
 import jakarta.servlet.ServletResponse;
+import jakarta.servlet.http.HttpServletResponse;
 import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
@@ -45,7 +46,7 @@ import org.eclipse.jetty.websocket.server.WebSocketUpgradeHandler;
  * <p>It prints one JSON object a line on stdout: {@code ready} with its URL and Oort id,
  * {@code joined} and {@code left} with the other's, {@code refused} for each handshake with the Oort
  * extension that its policy turns away, {@code session} for each ordinary client. It stops in
- * order at a line {@code stop} on stdin, and when stdin ends.</p>
+ * order at a line {@code stop} on stdin, and when stdin ends. A line {@code sick KIND} gives it a {@link Sickness}.</p>
  *
  * <p>With Seti, it prints {@code list} with the sender's URL when it has taken a list of users, and a
  * line on stdin may also be a command in JSON; see {@link #obey}.</p>
@@ -77,6 +78,7 @@ public final class OortNode {
             + JSONHttpTransport.class.getName() + "," + JSONPHttpTransport.class.getName());
         bayeux.setOption("timeout", options.getOrDefault("timeout", "20000"));
         bayeux.setOption("ws.cometdURLMapping", "/cometd/*");
+        bayeux.addExtension(Sickness.CURRENT);
         context.setAttribute(BayeuxServer.ATTRIBUTE, bayeux);
         ServletHolder cometd = new ServletHolder(CometDServlet.class);
         cometd.setAsyncSupported(true);
@@ -94,6 +96,8 @@ public final class OortNode {
         for (String line = in.readLine(); line != null && !line.equals("stop"); line = in.readLine()) {
             if (oort.seti != null && line.startsWith("{")) {
                 obey(oort.seti, oort.application, (Map<?, ?>)new JSON().fromJSON(line));
+            } else if (line.startsWith("sick ")) {
+                Sickness.CURRENT.set(line.substring("sick ".length()));
             } else {
                 emit("unknown", "line", line);
             }
@@ -206,6 +210,7 @@ public final class OortNode {
 
         @Override
         public void service(ServletRequest request, ServletResponse response) throws IOException {
+            ((HttpServletResponse)response).setStatus(Sickness.CURRENT.healthStatus());
             response.getWriter().println(url);
         }
     }
@@ -231,7 +236,7 @@ public final class OortNode {
                 }
                 return allowed;
             }
-            boolean allowed = super.canHandshake(server, session, message);
+            boolean allowed = Sickness.CURRENT.logIn() && super.canHandshake(server, session, message);
             if (allowed) {
                 emit("session", "session", session.getId());
             }

@@ -1,0 +1,119 @@
+package balancer
+
+import (
+	"hash/maphash"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/arrival"
+	"github.com/halleycomet/halley/balancer/internal/dialogue"
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/reply"
+	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/internal/net/wsframe"
+	"github.com/valyala/fasthttp"
+)
+
+// This file tells the fleet how each handshake ends, over HTTP and on WebSockets. The fleet's ejection.go has the rules.
+
+// handshakeClient tells clients apart: browsers by their cookies, and others by address and connection, since many may
+// share one address.
+func handshakeClient(c arrival.Client, conn any) uint64 {
+	if hasCookie := c[0] != 0 || c[1] != 0; hasCookie {
+		conn = nil
+	}
+	return maphash.Comparable(keySeed, [2]any{c, conn})
+}
+
+// watchHandshake begins to time a handshake, or an upgrade, which may fail in its place. A handshake that is batched with a
+// connect is left out, since the server may hold it.
+func (b *Balancer) watchHandshake(rq *request, at *fleet.Comet) {
+	if rq.Kind != fleet.KindBayeux || rq.out.Held || (!rq.Handshake && !rq.Upgrade) {
+		return
+	}
+	var conn any = rq.ctx.ConnID()
+	if slot := rq.connSlot(); slot != nil { // the ID changes whenever the connection leaves the fast path
+		conn = slot.id
+	}
+	rq.watched = b.fleet.BeginHandshake(at, handshakeClient(b.identifyClient(rq), conn))
+}
+
+// resultOfReply classifies the reply to a handshake.
+func resultOfReply(successful bool, errorText string) fleet.HandshakeResult {
+	switch {
+	case successful:
+		return fleet.HandshakeAccepted
+	case reply.IsServerError(errorText):
+		return fleet.HandshakeError
+	}
+	return fleet.HandshakeDenied
+}
+
+// resultOfStatus classifies a response that has no reply. A server without WebSockets may reject each upgrade, so only a
+// request for a login counts as the denial of one.
+func resultOfStatus(status int, isUpgrade bool) fleet.HandshakeResult {
+	switch {
+	case status >= fasthttp.StatusInternalServerError:
+		return fleet.HandshakeError
+	case asksForLogin(status), status >= fasthttp.StatusBadRequest && !isUpgrade:
+		return fleet.HandshakeDenied
+	}
+	return fleet.HandshakeUnknown
+}
+
+// resultOfFailure classifies a handshake that got no response. Whether a server can be dialled is for the checks to judge.
+func resultOfFailure(s upstream.Stage) fleet.HandshakeResult {
+	switch s {
+	case upstream.Unsent, upstream.Sent, upstream.Answering:
+		return fleet.HandshakeError
+	case upstream.Timeout:
+		return fleet.HandshakeTimeout
+	}
+	return fleet.HandshakeUnknown
+}
+
+// patienceLeft is how much longer the client of a new session will wait for its response.
+func (rq *request) patienceLeft() time.Duration {
+	return time.Until(rq.wait.arrived.Add(rq.longestWait()))
+}
+
+// watchHandshake is called when the client's handshake goes to the present server. One is timed at a time.
+func (s *webSocket) watchHandshake() {
+	if o := s.owner; o.watched == nil && o.slot != nil {
+		o.watched = s.b.fleet.BeginHandshake(o.comet, handshakeClient(o.client, o.slot.id))
+	}
+}
+
+func (o *tunnelOwner) endHandshake(result fleet.HandshakeResult) {
+	o.watched.End(result)
+	o.watched = nil
+}
+
+// endHandshakeByReply ends the timed handshake if the server's messages have, or may have, its reply.
+func (o *tunnelOwner) endHandshakeByReply(r *dialogue.CometResult) {
+	switch {
+	case o.watched == nil:
+	case r.HandshakeReplied:
+		o.endHandshake(resultOfReply(r.NewSession != "", r.HandshakeError))
+	case r.Unread:
+		o.endHandshake(fleet.HandshakeUnknown)
+	}
+}
+
+// endHandshakeByClose ends the timed handshake when the server ends the WebSocket. code is 0 without a close frame. Other
+// codes than these announce a shutdown, or blame the client.
+func (o *tunnelOwner) endHandshakeByClose(code wsframe.Code) {
+	const internalError, tryAgainLater, badGateway = 1011, 1013, 1014
+	switch code {
+	case 0, internalError, tryAgainLater, badGateway:
+		o.endHandshake(fleet.HandshakeError)
+	default:
+		o.endHandshake(fleet.HandshakeUnknown)
+	}
+}
+
+// shouldAvoidServer reports whether a handshake that the client has just sent should go to another server. An upgrade
+// follows its cookie even to an avoided server, since it may continue a session, and clients retry on the same WebSocket.
+func (s *webSocket) shouldAvoidServer() bool {
+	c := s.owner.comet.Current()
+	return c.IsAvoided() && !s.owner.placedForHandshake && s.b.fleet.Snapshot().HasBetter(c) && !s.b.isStopping()
+}

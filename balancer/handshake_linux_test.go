@@ -1,0 +1,41 @@
+package balancer
+
+import "testing"
+
+func TestHandshakeResultsOnAWebSocket(t *testing.T) {
+	t.Parallel()
+	s := scriptSocket(t, patientConfig(), "")
+	for _, why := range []string{"403::denied", "503::no_database"} {
+		s.sendToComet(handshakeBody)
+		s.sendFromComet(refusedHandshake(why))
+		s.expectFrame("1 " + why)
+	}
+	s.sendToComet(handshakeBody)
+	s.sendFromComet(acceptedHandshake)
+	s.expectFrame("1")
+	s.sendToComet(handshakeBody)
+	s.comet.Close()
+	s.nextComet()
+	if got := s.CometsNamed("first")[0].Handshakes; got.Accepted != 1 || got.Denied != 1 || got.Errors != 2 {
+		t.Errorf("got %+v, want 1 accepted, 1 denied and 2 errors", got)
+	}
+}
+
+func TestHandshakeOnAWebSocketLeavesAnAvoidedServer(t *testing.T) {
+	t.Parallel()
+	for _, isRetry := range []bool{false, true} {
+		s := scriptSocket(t, patientConfig(), "")
+		if isRetry {
+			s.sendToComet(handshakeBody)
+			s.sendFromComet(refusedHandshake("500::failed"))
+			s.expectFrame("1 500::failed")
+		}
+		s.avoid(s.first, s.second)
+		s.handshakeAtNext()
+		s.sendFromComet(acceptedHandshake)
+		s.expectFrame("1")
+		if got := s.second.requests(); got != 1 {
+			t.Errorf("retry %v: the other server got %d upgrades, want 1", isRetry, got)
+		}
+	}
+}

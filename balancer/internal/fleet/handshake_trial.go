@@ -1,0 +1,89 @@
+package fleet
+
+import (
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"go.uber.org/zap"
+)
+
+// Checks cannot show that an avoided server works again, because they have no login. So now and then it gets one real
+// handshake, a trial, and it returns to service as soon as it accepts one.
+
+const (
+	// The pause between trials doubles from minTrialPause to maxTrialPause.
+	minTrialPause = 5 * time.Second
+	maxTrialPause = time.Minute
+)
+
+// trialSchedule says when an avoided server gets its next trial. Fleet.mu guards it.
+type trialSchedule struct {
+	changedAt time.Time // when the server was last avoided, or returned
+	last      time.Time // of the latest trial, or changedAt before the first
+	pause     time.Duration
+}
+
+func (t *trialSchedule) isDue() bool { return time.Since(t.last) >= t.pause }
+
+// isAbandoned reports whether no suitable client has come for a trial, as when all browsers are pinned by their first
+// page. The server then returns untried, or it would stay out for ever.
+func (t *trialSchedule) isAbandoned() bool { return time.Since(t.last) >= maxTrialPause+minTrialPause }
+
+func (t *trialSchedule) backOff() {
+	t.last, t.pause = time.Now(), min(max(2*t.pause, minTrialPause), maxTrialPause)
+}
+
+// beginAvoiding keeps new sessions away from c. The caller holds mu.
+func (f *Fleet) beginAvoiding(c *Comet) {
+	if isRelapse := time.Since(c.trial.changedAt) < maxTrialPause; !isRelapse {
+		c.trial.pause = 0
+	}
+	c.trial.changedAt = time.Now()
+	c.trial.backOff()
+	streak := c.handshakes.streak
+	f.applyEvent(c, lifecycle.EventAvoid, lifecycle.CauseHandshakesFailing, zap.String("last", string(streak[len(streak)-1].result)))
+}
+
+// stopAvoiding returns c to service. The caller holds mu.
+func (f *Fleet) stopAvoiding(c *Comet, why lifecycle.Cause) {
+	c.trial.changedAt = time.Now()
+	f.applyEvent(c, lifecycle.EventStopAvoiding, why)
+}
+
+// IsAvoided reports whether the server gets no new sessions because it fails handshakes.
+func (c *Comet) IsAvoided() bool { return c.isAvoided.Load() }
+
+// steerToTrial sends a new session to an avoided server if that is due for a trial.
+func (f *Fleet) steerToTrial(r *RoutingKeys, d Decision, s *Snapshot) Decision {
+	for _, c := range s.Comets {
+		if c.IsAvoided() && f.suitsTrial(r, d, c) && f.claimTrial(c) {
+			d = f.Steer(r, d, c)
+			d.Pin, d.IsTrial = "", true
+			break
+		}
+	}
+	return d
+}
+
+// suitsTrial reports whether the session could have been placed at c, so that its client will find it there.
+func (f *Fleet) suitsTrial(r *RoutingKeys, d Decision, c *Comet) bool {
+	isOtherwiseWell := c.AcceptsSessions() && !c.IsUnresponsive() && c.tier.Load() <= d.Comet.tier.Load()
+	isNewBrowser := r.Cookie == "" && r.Pin == "" && r.Route == "" && r.ClientID == ""
+	switch mayHaveLogin := r.HasCookies && c.hasPages() && !c.Gossips; {
+	case !isOtherwiseWell, !isNewBrowser, r.Rehandshake:
+		return false
+	case d.Reason == ReasonPlacedLoad && !mayHaveLogin:
+		return true
+	}
+	return f.CometBeforeDrain(r.IP, func(other *Comet) bool { return other == c }) == c
+}
+
+func (f *Fleet) claimTrial(c *Comet) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !c.trial.isDue() {
+		return false
+	}
+	c.trial.backOff()
+	return true
+}

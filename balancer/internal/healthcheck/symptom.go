@@ -1,0 +1,69 @@
+package healthcheck
+
+import (
+	"crypto/tls"
+	"errors"
+	"net/http"
+)
+
+// Symptom is the way in which a check has failed.
+type Symptom uint8
+
+const (
+	// NoSymptom: the check has passed.
+	NoSymptom Symptom = iota
+	// NoResponse: the connection or the response did not come in time, or the connection broke.
+	NoResponse
+	// NotListening: the connection was refused.
+	NotListening
+	// Redirect: the Bayeux endpoint redirects, as it does behind some login filters.
+	Redirect
+	// Unavailable: the Bayeux endpoint has status 503. That is how a comet says that it is cut off from its cluster.
+	Unavailable
+	// ServerError: any other status from 500 up.
+	ServerError
+	// WrongResponse: another status, or a body that is not what the check expects.
+	WrongResponse
+	// Untrusted: the server's certificate fails verification.
+	Untrusted
+)
+
+// ResponseError is the error of a check that got a response.
+type ResponseError struct {
+	Symptom Symptom
+	Err     error
+}
+
+func (e *ResponseError) Error() string { return e.Err.Error() }
+func (e *ResponseError) Unwrap() error { return e.Err }
+
+// withSymptom adds the symptom of the latest response, if there was one, to the error of a check.
+func (c *checker) withSymptom(err error) error {
+	switch {
+	case c.status == 0:
+		return err
+	case c.status/100 == 3:
+		return &ResponseError{Redirect, err}
+	case c.status == http.StatusServiceUnavailable && c.askedEndpoint:
+		return &ResponseError{Unavailable, err}
+	case c.status >= http.StatusInternalServerError:
+		return &ResponseError{ServerError, err}
+	}
+	return &ResponseError{WrongResponse, err}
+}
+
+func symptomOf(r Result, err error) Symptom {
+	response, hasResponse := errors.AsType[*ResponseError](err)
+	_, isUntrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	switch {
+	case r == Refused:
+		return NotListening
+	case r != Failed:
+		return NoSymptom
+	case hasResponse:
+		return response.Symptom
+	case isUntrusted:
+		return Untrusted
+	}
+	return NoResponse
+}
