@@ -25,6 +25,7 @@ const (
 	ForwardFor       = headers.ForwardFor
 	ForwardProto     = headers.ForwardProto
 	ForwardHost      = headers.ForwardHost
+	ForwardRealIP    = headers.ForwardRealIP
 	ForwardPort      = headers.ForwardPort
 	ForwardForwarded = headers.ForwardForwarded
 )

@@ -190,6 +190,7 @@ func newAnswerBody(ctx *fasthttp.RequestCtx, w *upstream.Conn, br *bufio.Reader,
 	framing.Header.SetContentLength(length)
 	_ = framing.ReadBody(br, 0) // cannot fail: a streamed body is read later
 	setAnswerSource(ctx.Conn(), w.Conn)
+	w.BeginStream()
 	return &answerBody{
 		client: ctx.Conn(), w: w, limits: limits, header: &ctx.Response.Header,
 		framing: framing, src: framing.BodyStream(), release: release, chunked: length == headers.Chunked,
@@ -258,6 +259,7 @@ func (b *answerBody) Close() error {
 		return nil
 	}
 	setAnswerSource(b.client, nil)
+	b.w.EndStream()
 	_ = b.framing.CloseBodyStream() // it closes nothing, and cannot fail
 	fasthttp.ReleaseResponse(b.framing)
 	b.release(b.ended)

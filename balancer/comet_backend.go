@@ -11,7 +11,6 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
-	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/permit"
 	"github.com/halleycomet/halley/balancer/internal/ratelimit"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
@@ -28,6 +27,9 @@ type backend struct {
 	counts  *cometCounts    // the metrics under the comet's name
 
 	drain atomic.Pointer[drain] // nil unless its clients are being moved
+
+	pauseWaiters atomic.Int64    // application requests that wait for the end of its pause
+	checkCookies healthcheck.Jar // belongs to the goroutine of its checks
 
 	warnings warnings // has a lock of its own
 
@@ -122,24 +124,11 @@ func (l *liveConfig) checkComet(ctx context.Context, c *fleet.Comet) (healthchec
 	cfg := l.conf()
 	by := healthcheck.Settings{Kind: cfg.Check, Path: cfg.Path, Page: cfg.CheckPath, Timeout: cfg.CheckTimeout}
 	isNew := c.Is(Unknown) || c.Is(Down) || (c.Is(Suspect) && !c.SpeaksBayeux())
-	by.FindEndpoint = isNew || backendOf(c).warnings.list() != nil
+	by.FindEndpoint = isNew || backendOf(c).warnings.has(topicCheck)
 	// After a failure another process may answer, of which gossip knows nothing yet. The check for listed comets tells
 	// its tag, so that sessions made through other balancers lead to it.
 	known := c.Gossips && !c.Is(Down) && !c.Is(Suspect)
-	return healthcheck.Run(ctx, healthcheck.Target{Endpoint: c.Endpoint, Gossips: known}, by, dial)
-}
-
-// handleCometDown is called when a comet is down or gone. It releases the requests waiting for the comet and
-// closes its tunnels, so that their clients go elsewhere.
-func (b *Balancer) handleCometDown(c *fleet.Comet) {
-	to := backendOf(c)
-	to.permits.CancelWaiters()
-	to.pool.Interrupt()
-	b.fast.interruptRequests(to.pool, c.Is(lifecycle.Gone))
-	to.tunnels.CloseAll(tunnel.CometDown)
-	if c.Is(lifecycle.Gone) {
-		to.pool.Close()
-	}
+	return healthcheck.Run(ctx, healthcheck.Target{Endpoint: c.Endpoint, Gossips: known, Cookies: &backendOf(c).checkCookies}, by, dial)
 }
 
 // sweepIdleConns closes connections to comets that have been idle for too long.

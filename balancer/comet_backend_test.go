@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -161,5 +162,28 @@ func TestCometsFileIsFollowed(t *testing.T) {
 		}
 		write("http://" + a.addr + "\nhttp://" + z.addr + "\n")
 		b.until("a is back", func() bool { return b.comet(a).Is(lifecycle.Healthy) && b.comet(z).Weight() == 1 })
+	})
+}
+
+func TestChecksShareOneHTTPSession(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, v virtualNet) {
+		var sessions, expired atomic.Int32
+		a := v.comet("a", func(w http.ResponseWriter, r *http.Request) {
+			switch r.Header.Get("Cookie") {
+			case "":
+				w.Header().Set("Set-Cookie", fmt.Sprint("sid=", sessions.Add(1)))
+			case fmt.Sprint("sid=", expired.Load()):
+				w.WriteHeader(http.StatusBadRequest)
+			}
+		})
+		cfg := DefaultConfig()
+		cfg.Comets, cfg.Check = []string{a.url()}, CheckHTTP
+		r, _ := v.run(cfg, nil)
+		time.Sleep(10 * time.Second)
+		expired.Store(1)
+		time.Sleep(10 * time.Second)
+		if got := sessions.Load(); got != 2 || !r.comet(a).Is(Healthy) {
+			t.Errorf("%d sessions at a server that is %v, want 2 at a healthy one", got, r.comet(a).State())
+		}
 	})
 }

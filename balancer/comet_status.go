@@ -36,7 +36,8 @@ type CometStatus struct {
 	// CheckError is the error of the last health check, if it failed. The state may have another
 	// reason.
 	CheckError string `json:"checkError,omitempty"`
-	// Warnings describe settings that look wrong, and their cures. They do not keep clients from the comet.
+	// Warnings describe settings that look wrong, and their cures. They do not keep clients from the comet. Those
+	// about the balancer's own settings appear with every comet.
 	Warnings []string `json:"warnings,omitempty"`
 	// Handshakes says how the recent handshakes of clients have ended at the comet.
 	Handshakes HandshakeStatus `json:"handshakes"`
@@ -48,7 +49,7 @@ type CometStatus struct {
 	Tunnels     int   `json:"tunnels"`
 	Connections int   `json:"connections"`
 	// Queue is the number of requests that wait because the comet is at a limit (see
-	// [CometLimits]).
+	// [CometLimits]), or is paused.
 	Queue int64 `json:"queue"`
 	// Unknown is the number of polls that the comet has answered with 402. Compressed answers are
 	// not counted.
@@ -89,9 +90,9 @@ func (b *Balancer) Comets() []CometStatus {
 		all[i] = CometStatus{
 			Name: c.Name, Label: c.Label, URL: c.URL, Tag: string(c.Tag), State: c.State().String(), Since: c.Since, Reason: string(c.Reason),
 			Drains: causeNames(c.Drains), CheckError: c.CheckError, Load: c.Load.Sessions(), Held: c.Load.Held.Load(),
-			Tunnels: to.tunnels.Len(), Connections: to.pool.NumConns(), Queue: to.permits.Waiters(), Unknown: to.counts.unknownSessions(),
+			Tunnels: to.tunnels.Len(), Connections: to.pool.NumConns(), Queue: to.permits.Waiters() + to.pauseWaiters.Load(), Unknown: to.counts.unknownSessions(),
 			Drain: to.drain.Load().status(), Gossips: c.Gossips, Weight: c.Weight(), Backup: c.Backup(),
-			Version: c.Gossip.Version, Warnings: append(healthWarnings(&c), to.warnings.list()...),
+			Version: c.Gossip.Version, Warnings: slices.Concat(healthWarnings(&c), to.warnings.list(), b.snapshot().warnings.list()),
 			Explanation: reasons.Explain(string(c.Reason)),
 			Handshakes: HandshakeStatus{
 				Accepted: c.Handshakes.Accepted, Denied: c.Handshakes.Denied, Errors: c.Handshakes.Errors,

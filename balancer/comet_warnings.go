@@ -19,47 +19,72 @@ import (
 
 // This file notices settings that look wrong although a comet passes its checks. It only warns, in the status and the log.
 
-// strayTime is how long a handshake outside the Bayeux path is warned of.
-const strayTime = 10 * time.Minute
+// warningTime is how long a warning stays in the status after its cause was last seen.
+const warningTime = 10 * time.Minute
 
-// warnings are the suspected mistakes that concern one comet.
+// topic is what a warning is about. There is at most one warning for each.
+type topic int
+
+const (
+	topicCheck topic = iota // what the latest successful check has shown
+	topicStrayHandshake
+	topicConnectTimeout
+	topicUpstreamTimeout
+	topicRouteCookie
+	topicTrustedProxies
+	topicCookieScope
+
+	numTopics
+)
+
+// warnings are the suspected errors that concern one comet, or the whole balancer.
 type warnings struct {
 	mu sync.Mutex
 	// Guarded by mu.
-	checked string // by its latest successful check
-	stray   string // of a handshake that passed as a page
-	strayAt time.Time
+	byTopic [numTopics]warning
+}
+
+type warning struct {
+	text string
+	seen time.Time
 }
 
 func (w *warnings) list() (all []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.checked != "" {
-		all = append(all, w.checked)
-	}
-	if time.Since(w.strayAt) < strayTime {
-		all = append(all, w.stray)
+	for about, one := range w.byTopic {
+		if one.text != "" && (topic(about) == topicCheck || time.Since(one.seen) < warningTime) {
+			all = append(all, one.text)
+		}
 	}
 	return all
+}
+
+func (w *warnings) has(about topic) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.byTopic[about].text != ""
 }
 
 // setFromHealthCheck reports whether the warning is new. Empty text ends it.
 func (w *warnings) setFromHealthCheck(text string) (isNew bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	isNew = text != "" && text != w.checked
-	w.checked = text
+	isNew = text != "" && text != w.byTopic[topicCheck].text
+	w.byTopic[topicCheck].text = text
 	return isNew
 }
 
-// setFromStrayHandshake reports whether the warning is new. Clients choose its text, so it is at most once in strayTime.
-func (w *warnings) setFromStrayHandshake(text string) (isNew bool) {
+// setFromRequest begins or prolongs a warning, and reports whether it is new. Clients can cause these warnings and
+// influence their text, so the text stays as it is while the warning lasts.
+func (w *warnings) setFromRequest(about topic, text string) (isNew bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	isNew = time.Since(w.strayAt) >= strayTime
-	if isNew {
-		w.stray, w.strayAt = text, time.Now()
+	one := &w.byTopic[about]
+	if time.Since(one.seen) >= warningTime {
+		isNew, one.text = text != one.text, text
 	}
+	one.seen = time.Now()
 	return isNew
 }
 
@@ -105,7 +130,7 @@ func (b *Balancer) sniffStrayHandshake(rq *request, c *fleet.Comet) *sniffer {
 	text := fmt.Sprintf("clients handshake at %.100q, which is outside the balancer's path %q, so they get no failover and their polls may time out; set --path",
 		bytes.TrimSuffix(endpoint.WithoutParameters(target), []byte("/handshake")), rq.conf.Path)
 	return &sniffer{lossBackoff: b.lossBackoff, ip: rq.conf.addressKey(rq.IP), comet: c, notify: func(e arrival.Event) {
-		if e == arrival.Accepted && backendOf(c.Current()).warnings.setFromStrayHandshake(text) {
+		if e == arrival.Accepted && backendOf(c.Current()).warnings.setFromRequest(topicStrayHandshake, text) {
 			b.logWarning(c, text)
 		}
 	}}

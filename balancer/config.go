@@ -74,7 +74,7 @@ type Config struct {
 	CometTLS CometTLS
 
 	// ForwardHeaders are the headers that tell comets about the client: [ForwardFor],
-	// [ForwardProto], [ForwardHost], [ForwardPort] and [ForwardForwarded] (RFC 7239). Values from
+	// [ForwardProto], [ForwardHost], [ForwardPort], [ForwardRealIP] and [ForwardForwarded] (RFC 7239). Values from
 	// TrustedProxies are kept or extended. For everyone else, these headers, all others that begin
 	// with X-Forwarded-, and X-Real-IP are removed first. Default the first three.
 	ForwardHeaders []string

@@ -44,6 +44,7 @@ type configSnapshot struct {
 	upstream    upstream.Limits
 	sources     upstream.Sources
 	fleet       fleet.Settings
+	warnings    warnings // about these settings, so a reload ends them; has a lock of its own
 
 	serverCookie bayeux.Cookie
 }

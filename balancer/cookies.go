@@ -88,6 +88,9 @@ func (b *Balancer) setServerCookie(rq *request, d fleet.Decision) {
 	}
 	h := &rq.ctx.Response.Header
 	setsCookie := headers.SetsCookie(h, rq.conf.Cookie.Name)
+	if setsCookie {
+		b.warnAboutCookieScope(rq)
+	}
 	if !rq.needsServerCookie(d, setsCookie) {
 		return
 	}

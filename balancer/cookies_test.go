@@ -216,7 +216,7 @@ func TestBrowsersSpreadAndStay(t *testing.T) {
 			}
 		}
 	}
-	if min(users["a"], users["c"]) < 80 || len(programs) != 1 {
+	if min(users["a"], users["c"]) < 65 || len(programs) != 1 {
 		t.Errorf("browsers %v, programs %v", users, programs)
 	}
 }

@@ -27,7 +27,8 @@
 //     comet certainly read nothing of it: it could not be written at all, or the connection ended with nothing
 //     acknowledged. The latter is known from TCP_INFO on Linux, but not on other systems, nor under gVisor. A reset does
 //     not say what was read before it, so nothing is certain after one.
-//   - When a comet goes down, for whatever reason, the requests waiting for it are released.
+//   - When a comet goes down, its polls and Bayeux WebSockets are interrupted. Other requests may still get their
+//     response; outage.go says how long each kind waits.
 //   - If a client closes its connection, or only the sending half, while its Bayeux request waits, it gets no answer.
 //     The connection to the comet is closed at once, so that the comet keeps the client's queued messages for the next
 //     poll. (Only on Linux; elsewhere this goes unnoticed.)

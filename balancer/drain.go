@@ -129,9 +129,12 @@ type DrainStatus struct {
 	Denied int `json:"denied"`
 	// Uploads counts the requests with a body, other than Bayeux messages, that the comet has not finished.
 	Uploads int64 `json:"uploads"`
+	// Downloads counts the other application requests that it has not finished, such as downloads and slow pages.
+	Downloads int64 `json:"downloads"`
 	// Keep reports whether the clients stay; see [Balancer.DrainKeepingClients].
 	Keep bool `json:"keep,omitempty"`
-	// Done reports whether no poll, WebSocket or upload is left, and no moved client waits for its new session.
+	// Done reports whether no poll, WebSocket or upload is left, and no moved client waits for its new session. Downloads are
+	// waited for only until Deadline, because an event stream never ends.
 	Done bool `json:"done"`
 }
 
@@ -139,11 +142,12 @@ func (dr *drain) status() *DrainStatus {
 	if dr == nil {
 		return nil
 	}
-	uploads := dr.comet.Load.Uploads.Load()
+	uploads, downloads := dr.comet.Load.Uploads.Load(), dr.comet.Load.Downloads.Load()
+	awaitsRequests := uploads > 0 || (downloads > 0 && time.Now().Before(dr.deadline))
 	return &DrainStatus{
 		Began: dr.began, Deadline: dr.deadline, Polls: dr.polls.Load(), Tunnels: dr.tunnels.Load(),
-		Forced: dr.forced.Load(), Denied: dr.arrivals.Progress().Denied, Uploads: uploads, Keep: dr.keepsClients,
-		Done: dr.done.Load() && uploads == 0 && dr.keepsClients == dr.comet.KeepsClients(),
+		Forced: dr.forced.Load(), Denied: dr.arrivals.Progress().Denied, Uploads: uploads, Downloads: downloads, Keep: dr.keepsClients,
+		Done: dr.done.Load() && !awaitsRequests && dr.keepsClients == dr.comet.KeepsClients(),
 	}
 }
 

@@ -145,6 +145,9 @@ func (c *fastConn) OnAnswer(a upstream.Answer, answer []byte) {
 		l.out = a.AppendTo(l.out[:0], answer, c.idName, c.id.Bytes())
 		answer = l.out
 	}
+	if a.SetsCookie {
+		answer = c.protectLogin(answer, body)
+	}
 	watched := c.kind == recordPoll && l.b.drains.movesRunning.Load() > 0
 	if watched {
 		l.b.notePollForDrain(c.comet)

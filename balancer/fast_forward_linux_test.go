@@ -470,7 +470,7 @@ func TestFastPathDropsConnectionsOfARemovedComet(t *testing.T) {
 	conn.SetDeadline(time.Now().Add(20 * time.Second))
 	postRaw(t, conn, publishBody("1", "x"))
 	b.untilFast("the answer has begun", func(c *fastConn) bool { return c.cometConn != nil && c.cometConn.State == upstream.ConnReceiving })
-	b.fast.interruptRequests(up, true)
+	b.fast.interruptRequests(up, upstream.Lost, true)
 	b.inLoops(func(*fastLoop) {})
 	close(rest)
 	if res, body := httpAnswer(t, bufio.NewReader(conn)); res.StatusCode != 200 || body != "[]" {

@@ -115,11 +115,12 @@ func (fp *fastPath) len() int {
 
 // interruptRequests is the fast path's counterpart of [upstream.Pool.Interrupt] and, if gone is set, of
 // [upstream.Pool.Close].
-func (fp *fastPath) interruptRequests(u *upstream.Pool, gone bool) {
+func (fp *fastPath) interruptRequests(u *upstream.Pool, outage upstream.Outage, gone bool) {
 	fp.postToLoops(func(l *fastLoop) {
 		if p := l.pools[u]; p != nil {
 			p.CloseIdle()
-			p.Fail(upstream.Down, false)
+			onlyPolls := outage == upstream.OutOfService // as in request.enduredOutage
+			p.Fail(upstream.Down, onlyPolls)
 			if gone {
 				p.Closed = true
 				delete(l.pools, u)

@@ -33,6 +33,7 @@ type request struct {
 	body              *clientBody      // nil unless the body is streamed
 	auth              *connAuth        // nil unless the client connection is authenticated
 	watched           *fleet.Handshake // of the current attempt; nil unless the request begins a session
+	pausedAt          *backend         // of the server among whose pauseWaiters it counts, or nil
 	prior             *priorAttempt    // the result of sending it on the fast path, or nil
 	hold              time.Duration    // how long it may wait for a comet
 	wait              waitState
@@ -76,6 +77,9 @@ const maxCometsTried = 4
 func (b *Balancer) forwardRequest(rq *request, relay relayFunc) *outcome {
 	defer rq.out.Watcher.End()
 	defer rq.closeOriginalPoll()
+	defer rq.leavePauseWaiters()
+	rq.out.Endures = rq.enduredOutage()
+	b.warnAboutRequest(rq)
 	for {
 		seen := b.fleet.Snapshot()
 		o := b.tryComets(rq, relay)
@@ -154,6 +158,12 @@ func (b *Balancer) routeOrWait(rq *request) fleet.Decision {
 			return fleet.Decision{Reason: why}
 		}
 		d := b.routeByTicket(rq, b.fleet.Route(&rq.RoutingKeys))
+		if d.Paused != nil {
+			if b.awaitPausedServer(rq, d.Paused, seen) {
+				continue
+			}
+			return d
+		}
 		if old, ok := b.routeToDraining(rq, d); ok {
 			return old
 		}

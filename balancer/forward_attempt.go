@@ -2,6 +2,7 @@ package balancer
 
 import (
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
@@ -49,6 +50,7 @@ func (a *attempt) run() (verdict, *upstream.Failure) {
 			a.b.fleet.ReportAnswer(a.Comet)
 			fail = a.relay(w, a.Decision, end)
 			if fail == nil {
+				a.b.protectLogin(a.rq, a.Comet)
 				a.b.fleet.ReportFault(a.Comet, faultOfStatus(a.rq.ctx.Response.StatusCode(), a.rq.Kind, a.rq.out.Held), &a.rq.RoutingKeys)
 				return delivered, nil
 			}
@@ -71,11 +73,12 @@ func (a *attempt) run() (verdict, *upstream.Failure) {
 			a.prepareRequest(fail.HeldConn)
 		case fail.Stage.IsRetryableDial():
 			a.rq.out.Watcher.Begin()
-			time.Sleep(redialPause) // dialling an unreachable host can fail immediately
+			// Dialling an unreachable host can fail immediately.
+			time.Sleep(min(redialPause+time.Since(a.dialFailingSince)/10, maxRedialPause))
 		case fail.Stage == upstream.Shortage:
 			a.rq.out.Worker.Blocking()
 			a.rq.out.Watcher.Begin()
-			time.Sleep(min(redialPause+time.Since(a.shortSince), maxShortagePause))
+			time.Sleep(min(redialPause+time.Since(a.shortSince), maxRedialPause))
 		default:
 			a.resent++
 		}
@@ -85,8 +88,8 @@ func (a *attempt) run() (verdict, *upstream.Failure) {
 // redialPause is the pause between failed dials to a comet.
 const redialPause = 20 * time.Millisecond
 
-// maxShortagePause is what that pause grows to in a shortage: the kernel searches all ports for each dial that fails.
-const maxShortagePause = 500 * time.Millisecond
+// maxRedialPause is what that pause grows to. In a shortage, the kernel searches all ports for each dial that fails.
+const maxRedialPause = 500 * time.Millisecond
 
 // reportFailure charges a failure to this machine or to the comet.
 func (a *attempt) reportFailure(fail *upstream.Failure) {
@@ -115,14 +118,20 @@ func (a *attempt) acquirePermit() (fail *upstream.Failure) {
 // keeps the function until it closes, so the function must not reference the request.
 func (a *attempt) addToCometLoad() (end func()) {
 	load, granted := a.Comet.Load, a.permit
-	upload := a.rq.Kind == fleet.KindPage && (a.rq.body != nil || len(a.rq.out.Body) > 0)
+	var awaitedByDrain *atomic.Int64
+	switch hasBody := a.rq.body != nil || len(a.rq.out.Body) > 0; {
+	case a.rq.Kind == fleet.KindPage && hasBody:
+		awaitedByDrain = &load.Uploads
+	case a.rq.IsForApplication() && !a.rq.Upgrade:
+		awaitedByDrain = &load.Downloads
+	}
 	load.Begin()
-	if upload {
-		load.Uploads.Add(1)
+	if awaitedByDrain != nil {
+		awaitedByDrain.Add(1)
 	}
 	return func() {
-		if upload {
-			load.Uploads.Add(-1)
+		if awaitedByDrain != nil {
+			awaitedByDrain.Add(-1)
 		}
 		load.Done()
 		granted.Release()
@@ -191,7 +200,7 @@ func (a *attempt) abortReason() *upstream.Failure {
 	switch out := &a.rq.out; {
 	case out.Watcher.ClientGone():
 		return &upstream.Failure{Stage: upstream.ClientGone, Err: upstream.ErrInterrupted}
-	case !a.Comet.Current().IsAlive():
+	case outageOf(a.Comet.Current()) > out.Endures:
 		return &upstream.Failure{Stage: upstream.Down, Err: upstream.ErrInterrupted}
 	case out.Held && a.b.isStopping():
 		return &upstream.Failure{Stage: upstream.Released, Err: upstream.ErrInterrupted}
@@ -211,6 +220,10 @@ func (a *attempt) judgeFailure(fail *upstream.Failure, began time.Time) verdict 
 		a.b.fleet.ReportRefused(a.Comet)
 	case fail.Stage.IsRetryableDial() && !a.Comet.Current().IsAlive():
 		fail.Stage = upstream.QueueDown
+	case fail.Stage.IsRetryableDial() && a.keepsDialling():
+		f.redial = fleet.MaxPause
+	case fail.Stage == upstream.Timeout:
+		a.b.warnAboutTimeout(a.rq, a.Comet.Current())
 	case fail.Stage == upstream.TLSTimeout:
 		f.redial = a.redialWindow()
 	case fail.Stage == upstream.Shortage, fail.Stage == upstream.Full:

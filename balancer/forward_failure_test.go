@@ -349,7 +349,7 @@ func TestCheckOfCometThatLeaves(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, _, err := liveOf(t, cfg).checkComet(context.Background(), &fleet.Comet{Endpoint: u}); got != healthcheck.Leaving || err != nil {
+		if got, _, err := liveOf(t, cfg).checkComet(context.Background(), &fleet.Comet{Endpoint: u, Backend: new(backend)}); got != healthcheck.Leaving || err != nil {
 			t.Errorf("%s: %s, %v", by, got, err)
 		}
 		s.Close()

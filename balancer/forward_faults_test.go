@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"io"
 	"math/rand/v2"
 	"net"
@@ -248,7 +249,7 @@ func TestFaultsOnBothSides(t *testing.T) {
 			b.waitUntilSettled()
 			for _, c := range b.fleet.Snapshot().Comets {
 				backendOf(c).pool.CloseIdle()
-				b.fast.interruptRequests(backendOf(c).pool, false)
+				b.fast.interruptRequests(backendOf(c).pool, upstream.Lost, false)
 			}
 			b.until("connections to comets are closed", func() bool {
 				for _, c := range b.fleet.Snapshot().Comets {

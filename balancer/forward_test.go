@@ -465,7 +465,7 @@ func TestGivenUpRequestsAreTakenBack(t *testing.T) {
 			b.until("sent", func() bool {
 				return held.Load() == 1 && (tc.tls == nil && !withoutFastPath || backendOf(b.comet(a)).pool.NumWaiting() == 1)
 			})
-			b.fleet.ReportRefused(b.comet(a))
+			b.giveUp(a)
 			if r := <-done; r.Error != "502::comet_lost" {
 				t.Errorf("%+v", r)
 			}

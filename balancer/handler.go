@@ -112,6 +112,7 @@ func (b *Balancer) Handler(ctx *fasthttp.RequestCtx) {
 	}
 	under := isUnderPath(h, rq.conf.Path)
 	rq.Browser = headers.AcceptsHTML(h) || headers.PostsFromOwnPage(h)
+	rq.Navigates = headers.Navigates(h)
 	rq.Endpoint = under && !rq.Browser && (rq.conf.Path != "/" || h.IsOptions()) // pages may lie below the path
 	switch {
 	case headers.IsUpgrade(h) && body != nil:
@@ -158,6 +159,7 @@ func (rq *request) initFromHeader(h *fasthttp.RequestHeader, conf *configSnapsho
 	rq.conf = conf
 	rq.RoutingKeys = fleet.RoutingKeys{Kind: fleet.KindPage, IP: conf.proxies.ClientAddr(peer, h.PeekAll(fasthttp.HeaderXForwardedFor))}
 	rq.head = headers.NewRequest(conf.headerRules, h, peer, conf.proxies.IsTrusted(peer), https)
+	rq.head.Client = rq.IP
 	rq.idempotency = notIdempotent
 	rq.out.Wait = conf.Limits.UpstreamTimeout
 	rq.hold = conf.Limits.Hold

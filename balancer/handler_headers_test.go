@@ -209,7 +209,7 @@ func TestHeaderMistakes(t *testing.T) {
 		change func(*Config)
 		want   string
 	}{
-		{func(c *Config) { c.ForwardHeaders = []string{"x-real-ip"} }, `forward-headers: "x-real-ip"`},
+		{func(c *Config) { c.ForwardHeaders = []string{"x-client-ip"} }, `forward-headers: "x-client-ip"`},
 		{func(c *Config) { c.RequestIDHeader = "X Request" }, `request-id-header: "X Request"`},
 		{func(c *Config) { c.RequestIDHeader = "traceparent" }, `request-id-header: "traceparent"`},
 		{func(c *Config) { c.RequestIDHeader = "x-forwarded-for" }, `request-id-header: "x-forwarded-for"`},
@@ -410,5 +410,18 @@ func TestHeadersThatLookAlike(t *testing.T) {
 	cfg.HeadersWithUnderscores = "maybe"
 	if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), `headers-with-underscores: "maybe"`) {
 		t.Errorf("a mistake is told as %v", err)
+	}
+}
+
+func TestRealIPIsTheClientsAddress(t *testing.T) {
+	t.Parallel()
+	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Header["X-Real-Ip"]) })
+	for proxy, want := range map[string]string{"127.0.0.1": "[192.0.2.1]", "10.0.0.1": "[127.0.0.1]"} {
+		cfg := quickConfig()
+		cfg.ForwardHeaders, cfg.TrustedProxies = []string{ForwardRealIP}, []string{proxy}
+		got := startWithComets(t, cfg, a).post(connectBody("1", "c"), "X-Forwarded-For: 192.0.2.1", "X-Real-IP: 203.0.113.9").body
+		if got != want {
+			t.Errorf("trusting %s, the server got %s, want %s", proxy, got, want)
+		}
 	}
 }

@@ -60,11 +60,12 @@ type DrainProgress struct {
 	Moved  int64 `json:"moved"`
 	Forced int64 `json:"forced"`
 	Denied int64 `json:"denied"`
-	// Polls, Tunnels and Uploads count what is left.
-	Polls   int64 `json:"polls"`
-	Tunnels int64 `json:"tunnels"`
-	Uploads int64 `json:"uploads"`
-	Done    bool  `json:"done"`
+	// Polls, Tunnels, Uploads and Downloads count what is left.
+	Polls     int64 `json:"polls"`
+	Tunnels   int64 `json:"tunnels"`
+	Uploads   int64 `json:"uploads"`
+	Downloads int64 `json:"downloads"`
+	Done      bool  `json:"done"`
 }
 
 // ProgressOfDrain sums up the comets with a name. Those that are down count as done: their clients have noticed.
@@ -77,6 +78,7 @@ func ProgressOfDrain(comets []CometStatus, name string) DrainProgress {
 		p := DrainProgress{Polls: c.Held, Tunnels: int64(c.Tunnels)}
 		if d := c.Drain; d != nil { // otherwise the drain is just starting, or the comet moves its clients itself
 			p.Moved, p.Forced, p.Denied, p.Uploads, p.Done = d.Polls+d.Tunnels, d.Forced, int64(d.Denied), d.Uploads, d.Done
+			p.Downloads = d.Downloads
 		}
 		sum = sum.Add(p)
 	}
@@ -87,6 +89,7 @@ func ProgressOfDrain(comets []CometStatus, name string) DrainProgress {
 func (p DrainProgress) Add(q DrainProgress) DrainProgress {
 	return DrainProgress{
 		Moved: p.Moved + q.Moved, Forced: p.Forced + q.Forced, Denied: p.Denied + q.Denied,
-		Polls: p.Polls + q.Polls, Tunnels: p.Tunnels + q.Tunnels, Uploads: p.Uploads + q.Uploads, Done: p.Done && q.Done,
+		Polls: p.Polls + q.Polls, Tunnels: p.Tunnels + q.Tunnels, Uploads: p.Uploads + q.Uploads, Downloads: p.Downloads + q.Downloads,
+		Done: p.Done && q.Done,
 	}
 }

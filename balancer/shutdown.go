@@ -60,7 +60,7 @@ func (b *Balancer) shutDown(within time.Duration) {
 	b.clients.closeMatching(anyConn)
 	b.fast.closeAll()
 	for _, c := range b.fleet.Snapshot().Comets {
-		backendOf(c).pool.Interrupt()
+		backendOf(c).pool.Interrupt(upstream.Lost)
 	}
 	ctx, cancel = context.WithTimeout(context.Background(), cleanupTimeout)
 	defer cancel()

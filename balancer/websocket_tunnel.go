@@ -79,6 +79,9 @@ func (b *Balancer) upgradeRelay(ctx *fasthttp.RequestCtx, rq *request) relayFunc
 		}
 		last := bytes.TrimSuffix(bytes.TrimSuffix(head, []byte("\n")), []byte("\r")) // lines may end in either way
 		answer := append([]byte(nil), last...)
+		if a.SetsCookie && b.mustProtectLogin(rq, d.Comet) {
+			answer = headers.WithoutSetCookies(answer, rq.carriesApplicationCookie)
+		}
 		answer = rq.appendCookies(answer, d)
 		if rq.head.IDHeader != "" {
 			answer = headers.AppendLine(answer, rq.head.IDHeader, rq.head.ID.Bytes())
@@ -116,7 +119,7 @@ func (b *Balancer) openTunnel(ctx *fasthttp.RequestCtx, rq *request, w *upstream
 	b.tunnels.Add(t.Tunnel)
 	set.Add(t.Tunnel)
 	b.metrics.tunnels.Inc()
-	if !d.Comet.Current().IsAlive() {
+	if outageOf(d.Comet.Current()) > rq.out.Endures {
 		t.CloseNow(tunnel.CometDown)
 	}
 	abandon := time.AfterFunc(tunnelStartTimeout, t.Abandon)

@@ -196,7 +196,7 @@ func testTunnelEndsByDeath(t *testing.T, way tunnelDriver) {
 	defer l.comet.Close()
 	l.closeGracefully()
 	l.expectClose()
-	b.fleet.ReportRefused(b.comet(a))
+	b.giveUp(a)
 	l.expectBytes(l.client, wsframe.CloseFrame(wsframe.Restart))
 	l.expectEOF(l.client)
 	l.client.Close()

@@ -154,8 +154,8 @@ func testTunnelEnds(t *testing.T, way tunnelDriver) {
 		{"between fragments", fragment, func(_ *testBalancer, _ *fakeComet, c net.Conn) { c.Close() }, end(wsframe.Restart)},
 		{"in mid-frame", half, func(_ *testBalancer, _ *fakeComet, c net.Conn) { c.Close() }, nil},
 		{"after its goodbye", bye, func(_ *testBalancer, _ *fakeComet, c net.Conn) { c.Close() }, nil},
-		{"down, silent", whole, func(b *testBalancer, a *fakeComet, _ net.Conn) { b.fleet.ReportRefused(b.comet(a)) }, end(wsframe.Restart)},
-		{"down, silent in mid-frame", half, func(b *testBalancer, a *fakeComet, _ net.Conn) { b.fleet.ReportRefused(b.comet(a)) }, nil},
+		{"down, silent", whole, func(b *testBalancer, a *fakeComet, _ net.Conn) { b.giveUp(a) }, end(wsframe.Restart)},
+		{"down, silent in mid-frame", half, func(b *testBalancer, a *fakeComet, _ net.Conn) { b.giveUp(a) }, nil},
 		{"the balancer stops", whole, func(b *testBalancer, _ *fakeComet, _ net.Conn) { go b.stop() }, end(wsframe.GoingAway)},
 		{"the balancer stops in mid-frame", half, func(b *testBalancer, _ *fakeComet, _ net.Conn) { go b.stop() }, nil},
 	} {
@@ -212,7 +212,7 @@ func testTunnelOfFrozenClient(t *testing.T, way tunnelDriver) {
 		wg.Wait()
 		return true
 	})
-	b.fleet.ReportRefused(b.comet(a))
+	b.giveUp(a)
 	b.until("the tunnel has ended", func() bool { return b.tunnels.Len() == 0 && b.clients.len() == 0 })
 	comet.Close()
 }

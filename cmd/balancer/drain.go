@@ -30,7 +30,7 @@ func drainCommand() cli.Command {
 			admin := declareAdmin(s)
 			s.Bool(&force, "force", "Drain the comet even if no other one accepts new sessions. Its clients stay until one does.")
 			s.Bool(&keep, "keep", "Move nobody: the comet gets no new users, and keeps those that it has, with their logins.").NoEnv()
-			s.Bool(&wait, "wait", "Print the progress, and return when no client or upload is left at any balancer.")
+			s.Bool(&wait, "wait", "Print the progress, and return when no client or application request is left at any balancer.")
 			return cli.Action{
 				Check: func() error { return admin.checkSettings(s) },
 				Run: func(ctx context.Context, call cli.Call) error {
@@ -126,6 +126,9 @@ func isUndrained(comets []balancer.CometStatus, name string) bool {
 
 func formatProgress(p balancer.DrainProgress) string {
 	line := fmt.Sprintf("clients moved: %d (forced: %d), polls left: %d, WebSockets left: %d", p.Moved, p.Forced, p.Polls, p.Tunnels)
+	if p.Downloads > 0 {
+		line += fmt.Sprintf(", downloads left: %d", p.Downloads)
+	}
 	if p.Uploads > 0 {
 		line += fmt.Sprintf(", uploads left: %d", p.Uploads)
 	}

@@ -51,11 +51,11 @@ func declareServe(s *cli.Settings) *settings {
 	b := &set.balancer
 
 	declareDiscovery(s, b)
-	cli.Enum(s, &b.Place, "place", []balancer.Place{balancer.PlaceAuto, balancer.PlaceLoad, balancer.PlaceIP}, "How to choose the comet of a new session or a browser's first page, unless a login decides. auto: handshakes over HTTP go to the less loaded of two random comets, except Faye's, which go by client address. WebSockets without a cookie go by load only if all comets gossip or --learn-sessions is set. load: like auto, but also by load for Faye, and for handshakes with only the application's cookies. ip: always by client address.")
+	cli.Enum(s, &b.Place, "place", []balancer.Place{balancer.PlaceAuto, balancer.PlaceLoad, balancer.PlaceIP}, "How to choose the comet of a new session or a new browser, unless a login decides. auto: new browsers go by client address, and overflow to other servers if one gets far more than its share. Handshakes over HTTP go to the less loaded of two random comets, except Faye's, which go by client address. WebSockets without a cookie go by load only if all comets gossip or --learn-sessions is set. load: like auto, but also by load for new browsers, for Faye, and for handshakes with only the application's cookies. ip: always by client address.")
 	s.Words(&set.keys, "keys", "KEY", []string{keyClientID, keyCookie, keyIP}, "What ties a client to its comet, any of client-id, cookie, ip.")
 
 	s.List(&b.TrustedProxies, "trusted-proxies", "CIDR", "Networks of proxies whose X-Forwarded-*, Forwarded and PROXY protocol headers are trusted.")
-	s.Duration(&b.DrainTime, "drain-time", "Time in which the clients of a draining comet are moved to others. Keep it above the time for which comets hold a poll (their timeout setting).")
+	s.Duration(&b.DrainTime, "drain-time", "Time in which the clients of a draining comet are moved to others. Keep it above the time for which comets hold a poll (their timeout setting). drain --wait also waits this long for downloads.")
 	s.Int(&b.DrainRate, "drain-rate", "PER SECOND", "How many clients per second to move off a draining comet; fewer while their new sessions are slow to begin, more if --drain-time requires it. 0 uses the value of --handshake-rate.")
 	s.Duration(&b.RebalanceAfter, "rebalance-after", "Rebalance once the load has been uneven for this long, with no comet draining, coming or going. 0 never does: a client that moves misses messages on channels that are not durable.")
 	s.String(&b.AccessLog, "access-log", "FILE", "Log every finished request to this file, or to stdout or stderr. Empty disables the access log.").Created()
@@ -124,7 +124,7 @@ func declareLimits(s *cli.Settings, l *balancer.Limits) {
 	s.Int(&l.Comet.MaxConns, "comet-max-conns", "CONNECTIONS", "Maximum number of connections in use to one comet: requests, held polls and WebSockets. 0 means no limit.")
 	s.Int(&l.Comet.MaxHeld, "comet-max-held", "POLLS", "Maximum number of requests with a /meta/connect in progress at one comet. 0 means no limit.")
 	s.Int(&l.Comet.MaxWaiting, "comet-max-waiting", "REQUESTS", "Maximum number of requests other than held polls that are waiting for an answer from one comet. 0 means no limit.")
-	s.Int(&l.Comet.MaxQueue, "comet-max-queue", "REQUESTS", "Maximum number of requests in the queue of a comet that has reached one of these limits.")
+	s.Int(&l.Comet.MaxQueue, "comet-max-queue", "REQUESTS", "Maximum number of requests in the queue of a comet that has reached one of these limits. As many application requests may wait for a paused server.")
 	s.Duration(&l.QueueTime, "queue-time", "How long a request may wait in this queue before it is refused.")
 }
 

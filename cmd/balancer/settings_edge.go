@@ -35,7 +35,7 @@ func declareProxy(s *cli.Settings, b *balancer.Config) {
 
 // declareHeaders binds what is added to requests and removed from them.
 func declareHeaders(s *cli.Settings, b *balancer.Config) {
-	s.List(&b.ForwardHeaders, "forward-headers", "HEADER", "Headers that tell comets about the client, any of x-forwarded-for, x-forwarded-proto, x-forwarded-host, x-forwarded-port, forwarded. Incoming headers of this kind are removed unless the sender is in --trusted-proxies.")
+	s.List(&b.ForwardHeaders, "forward-headers", "HEADER", "Headers that tell comets about the client, any of x-forwarded-for, x-forwarded-proto, x-forwarded-host, x-forwarded-port, x-real-ip, forwarded. Incoming headers of this kind are removed unless the sender is in --trusted-proxies.")
 	cli.Enum(s, &b.HeadersWithUnderscores, "headers-with-underscores", []balancer.Underscores{balancer.UnderscoresSafe, balancer.UnderscoresDrop, balancer.UnderscoresPass}, "What to do with request headers whose names contain an underscore or another unusual character. CGI, WSGI, Rack and PHP cannot tell X_Forwarded_For from X-Forwarded-For. safe removes those that look like a header that the balancer sets or removes, drop removes all of them, and pass keeps them.")
 	s.String(&b.RequestIDHeader, "request-id-header", "HEADER", "Header with the ID of a request. An ID from a trusted proxy is kept; otherwise the balancer generates one. Empty disables request IDs.")
 	cli.Enum(s, &b.Trace, "trace", []balancer.Trace{balancer.TraceOff, balancer.TraceOn, balancer.TraceSampled}, "Whether to add a traceparent header (W3C Trace Context) to requests without one. on leaves sampling to the servers; sampled asks them to record the trace.")

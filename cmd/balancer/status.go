@@ -73,6 +73,10 @@ func printStatus(w io.Writer, comets []balancer.CometStatus, now time.Time) erro
 	if err := printHandshakes(w, comets); err != nil {
 		return err
 	}
+	common := commonWarnings(comets)
+	for _, text := range common {
+		fmt.Fprintf(w, "Warning about all comets: %s\n", escape.Text(text))
+	}
 	for _, c := range comets {
 		if isFailing := c.State == balancer.Suspect.String() || c.State == balancer.Down.String(); isFailing && c.Explanation != "" {
 			fmt.Fprintf(w, "Comet %q is %s. %s\n", c.Called(), c.State, escape.Text(c.Explanation))
@@ -81,7 +85,9 @@ func printStatus(w io.Writer, comets []balancer.CometStatus, now time.Time) erro
 			fmt.Fprintf(w, "The last check of comet %q failed: %s\n", c.Called(), escape.Text(c.CheckError))
 		}
 		for _, text := range c.Warnings {
-			fmt.Fprintf(w, "Warning about comet %q: %s\n", c.Called(), escape.Text(text))
+			if !slices.Contains(common, text) {
+				fmt.Fprintf(w, "Warning about comet %q: %s\n", c.Called(), escape.Text(text))
+			}
 		}
 		if c.Reason == reasonSuperseded {
 			fmt.Fprintf(w, "%s has been replaced by a newer comet with the same name. To run both, give each its own --name.\n", c.URL)
@@ -91,6 +97,18 @@ func printStatus(w io.Writer, comets []balancer.CometStatus, now time.Time) erro
 		}
 	}
 	return nil
+}
+
+// commonWarnings returns the warnings that all of several comets have, so that they are printed once.
+func commonWarnings(comets []balancer.CometStatus) []string {
+	if len(comets) < 2 {
+		return nil
+	}
+	common := slices.Clone(comets[0].Warnings)
+	for _, c := range comets[1:] {
+		common = slices.DeleteFunc(common, func(text string) bool { return !slices.Contains(c.Warnings, text) })
+	}
+	return common
 }
 
 // printHandshakes prints a line for each comet that has had handshakes lately. They are apart from the table, whose

@@ -49,8 +49,8 @@ func clean(t *testing.T, r *chaos.Report) {
 	}
 	wrong := r.Total
 	wrong.Published, wrong.Delivered = 0, 0
-	// Those are of the machine.
-	wrong.Late, wrong.Latency, wrong.Groups = 0, chaos.Times{}, nil
+	// These depend on the speed of the machine.
+	wrong.Late, wrong.Latency, wrong.Silence, wrong.Groups = 0, chaos.Times{}, chaos.Times{}, nil
 	if !reflect.DeepEqual(wrong, chaos.Outcome{}) || r.Stray != 0 || r.Contradicted != 0 || len(r.Troubles)+len(r.Refused)+len(r.Faults) != 0 {
 		t.Errorf("%+v, %d stray, %d contradicted; troubles %v, refused %v, faults %v",
 			wrong, r.Stray, r.Contradicted, r.Troubles, r.Refused, r.Faults)

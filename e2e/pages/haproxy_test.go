@@ -49,9 +49,7 @@ func TestFromHAProxy(t *testing.T) {
 			if _, ok := p.file(p.blocks(of.heading)[0], certificates...); !ok {
 				t.Fatal("the block names no file")
 			}
-			// What a package of nginx has around the files of its sites.
-			p.file("# main.conf\ndaemon off; pid nginx.pid; error_log stderr; events {}\nhttp { access_log off; client_body_temp_path 1; " +
-				"proxy_temp_path 2; fastcgi_temp_path 3; uwsgi_temp_path 4; scgi_temp_path 5; include nginx.conf; }\n")
+			p.writeNginxMain("nginx.conf")
 			front := p.run(of.command)
 			p.awaitListener("10.0.0.5:443")
 			for transport, url := range map[string]string{
@@ -72,6 +70,12 @@ func TestFromHAProxy(t *testing.T) {
 			front.Stop(proc.Patience)
 		})
 	}
+}
+
+// writeNginxMain writes main.conf, with what a package of nginx has around the file of a site.
+func (p *page) writeNginxMain(site string) {
+	p.file("# main.conf\ndaemon off; pid nginx.pid; error_log stderr; events {}\nhttp { access_log off; client_body_temp_path 1; " +
+		"proxy_temp_path 2; fastcgi_temp_path 3; uwsgi_temp_path 4; scgi_temp_path 5; include " + site + "; }\n")
 }
 
 // writeCertificates returns pairs of a file that the page names and the one that stands for it.

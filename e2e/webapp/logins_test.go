@@ -144,6 +144,7 @@ func (s *site) testKill(t *testing.T) {
 }
 
 // startBalancer sets the servers' guard, and starts a balancer that is told only their addresses, the path and the flags.
+// Unless those say otherwise, it places by load, so that a few users from one address reach both servers.
 func (s *site) startBalancer(t *testing.T, guard peer.Guard, flags ...string) *cloud.Balancer {
 	t.Helper()
 	var origins []string
@@ -151,7 +152,7 @@ func (s *site) startBalancer(t *testing.T, guard peer.Guard, flags ...string) *c
 		server.Control("set-guard", string(guard))
 		origins = append(origins, server.Origin())
 	}
-	b := cloud.New(t).StaticBalancer("balancer", origins, append(flags, "--path", peer.WebappPath)...)
+	b := cloud.New(t).StaticBalancer("balancer", origins, append([]string{"--path", peer.WebappPath, "--place", "load"}, flags...)...)
 	awaitTwoHealthy(t, b)
 	return b
 }

@@ -66,6 +66,8 @@ func (f *Fleet) applyCheck(c *Comet, began time.Time, result healthcheck.Result,
 		if result != healthcheck.OK || !isOutdated {
 			f.judgeCheck(c, began, result, err)
 		}
+		f.trackPause(c, began)
+		c.Load.browsers.decay()
 		f.publishStanding(c)
 		f.applyLastResort()
 		if result == healthcheck.OK && c.cond.Base == lifecycle.Healthy {

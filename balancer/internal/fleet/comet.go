@@ -31,25 +31,27 @@ type Comet struct {
 	counts  Counts     // under its name
 
 	// Safe for any goroutine.
-	state        atomic.Uint32
-	downAt       atomic.Int64               // when it went down, in Unix nanoseconds; 0 never
-	fullAt       atomic.Int64               // when it was last found at a limit, likewise
-	weight       atomic.Uint32              // its weight
-	tier         atomic.Uint32              // it is a backup of the comets of lower tiers
-	slowStartAt  atomic.Int64               // when it last became healthy while others were at work, in Unix nanoseconds; 0 never
-	successor    atomic.Pointer[Comet]      // the comet at the same address that took over its connections
-	seenTag      atomic.Pointer[sticky.Tag] // in its latest answer to a handshake or check; see incarnation.go
-	wake         chan struct{}              // buffer 1: check now
-	isFull       atomic.Bool                // mirrors cond.Full
-	offersAPI    atomic.Bool                // it takes requests for the HTTP API
-	pageless     atomic.Bool                // it has said that it serves no pages
-	keepsClients atomic.Bool                // it drains, but nobody is to be moved
-	emptied      atomic.Bool                // see NoteEmptied
-	spared       atomic.Bool                // it would be ejected, but there is no witness, or too many comets already are
-	standing     atomic.Uint32              // its standing among the suspect servers
-	isAvoided    atomic.Bool                // mirrors cond.Avoided
-	speaksBayeux atomic.Bool                // see NoteBayeux
-	faults       faultReports               // recent failures seen by clients
+	state              atomic.Uint32
+	downAt             atomic.Int64               // when it went down, in Unix nanoseconds; 0 never
+	fullAt             atomic.Int64               // when it was last found at a limit, likewise
+	weight             atomic.Uint32              // its weight
+	tier               atomic.Uint32              // it is a backup of the comets of lower tiers
+	slowStartAt        atomic.Int64               // when it last became healthy while others were at work, in Unix nanoseconds; 0 never
+	successor          atomic.Pointer[Comet]      // the comet at the same address that took over its connections
+	seenTag            atomic.Pointer[sticky.Tag] // in its latest answer to a handshake or check; see incarnation.go
+	wake               chan struct{}              // buffer 1: check now
+	isFull             atomic.Bool                // mirrors cond.Full
+	offersAPI          atomic.Bool                // it takes requests for the HTTP API
+	pageless           atomic.Bool                // it has said that it serves no pages
+	keepsClients       atomic.Bool                // it drains, but nobody is to be moved
+	emptied            atomic.Bool                // see NoteEmptied
+	spared             atomic.Bool                // it would be ejected, but there is no witness, or too many comets already are
+	standing           atomic.Uint32              // its standing among the suspect servers
+	silentSince        atomic.Pointer[time.Time]  // when its checks ceased to get a response; nil if they get one
+	wasUpBeforeSilence atomic.Bool                // otherwise its users have left already
+	isAvoided          atomic.Bool                // mirrors cond.Avoided
+	speaksBayeux       atomic.Bool                // see NoteBayeux
+	faults             faultReports               // recent failures seen by clients
 
 	// Guarded by Fleet.mu.
 	cond       lifecycle.Condition
@@ -71,6 +73,7 @@ type Comet struct {
 	handshakes    handshakeHistory
 	trial         trialSchedule
 	deniesTooMany bool
+	pauseIsOver   bool // OnDown has been told so
 }
 
 // Backend is what the fleet's owner keeps with a comet, the connections to it above all. The fleet uses it by these

@@ -19,12 +19,15 @@ const (
 	KeepClients = orders.Keep
 )
 
-// KeepsClients reports whether the comet drains with [KeepClients], and for no other reason.
+// KeepsClients reports whether the comet drains with [KeepClients], and for no other reason than that it has left the list.
 func (c *Comet) KeepsClients() bool { return c.keepsClients.Load() }
 
 // updateKeepsClients is called when the reasons for draining c have changed. The caller holds mu.
 func (f *Fleet) updateKeepsClients(c *Comet) {
-	c.keepsClients.Store(len(c.drains) == 1 && f.orders.Find(c.Name).Kind == KeepClients)
+	isLeaving := slices.ContainsFunc(c.drains, func(why lifecycle.Cause) bool {
+		return why != lifecycle.CauseAdmin && why != lifecycle.CauseUnlisted
+	})
+	c.keepsClients.Store(len(c.drains) > 0 && !isLeaving && f.orders.Find(c.Name).Kind == KeepClients)
 }
 
 // Drain keeps new clients away from all comets of a name, also when they restart, until [Fleet.Undrain]. The latest mode

@@ -47,8 +47,7 @@ type Config struct {
 	Counts func(name string) Counts
 	Forget func(name string)
 
-	// OnDown is called when a comet goes down, and again when it is gone for good: the connections to it are then
-	// worth nothing.
+	// OnDown is called when a comet goes down, again if it then outlasts [MaxPause], and again when it is gone for good.
 	OnDown func(*Comet)
 	// OnDrain is called when a comet begins to drain, and when one that drains is back from being down.
 	OnDrain func(c *Comet, why lifecycle.Cause)
@@ -170,6 +169,9 @@ func (f *Fleet) Route(r *RoutingKeys) Decision {
 	d := route(r, s, f.currentRouteOptions())
 	if d.Comet != nil && (r.beginsSession() || r.Browser && d.Reason == ReasonPageNoKey) {
 		d.Comet.Load.placed.Add(1)
+	}
+	if d.isNewBrowser {
+		s.countNewBrowser(d.Comet)
 	}
 	if s.HasSuspect && d.Comet != nil && r.beginsSession() {
 		return f.steerToTrial(r, d, s)

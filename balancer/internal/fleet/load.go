@@ -10,6 +10,9 @@ type Load struct {
 	Busy         atomic.Int64 // requests in flight, held polls and tunnels of this balancer
 	Held         atomic.Int64 // polls among them that wait for their answer
 	Uploads      atomic.Int64 // requests among them that have a body, but no Bayeux messages
+	Downloads    atomic.Int64 // application requests among them that have no body, other than WebSockets
+
+	browsers browserCounts
 }
 
 // Begin counts a request, a held poll or a tunnel until the returned func is called.

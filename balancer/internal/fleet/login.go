@@ -2,115 +2,160 @@ package fleet
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 
-	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/rendezvous"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
-// A server with pages may keep a user's login in its memory. So a browser uses only one such server, its home: for its
-// pages, and for its Bayeux sessions unless a comet without pages has them.
+// An application server may keep a user's login in its memory. So a browser uses only one application server, its home:
+//
+//  1. Its cookies name the home (findLoginServer). A browser without cookies is given one (placeBrowser).
+//  2. Application requests go to the home, and wait for it while it is paused (routePage).
+//  3. New Bayeux sessions go to the home, or to a comet that serves no application (keepWithLogin).
+//  4. While the home is unavailable, one other server stands in. It becomes the home only when it sets a cookie, which may
+//     be a new login, and never during a pause (addPin).
 
 // Login is what a request tells of the server that has its user's login.
 type Login struct {
-	Pin        string // value of the server cookie, see serverCookieValue
+	Pin        string // value of the affinity cookie, see pinValue
 	Route      string // value of another proxy's cookie: a server's name, or anything that ends in .NAME
 	HasCookies bool   // there is a cookie other than the browser cookie, so there may be a login
 }
 
-// home is the server that has a browser's login, if there is one.
+// home is where a browser's requests go for the sake of its login.
 type home struct {
 	server  *Comet // nil if nothing leads to one
+	reason  Reason // for an application request
+	pinned  bool   // the affinity cookie names the server
+	standIn bool   // the server takes the place of one that is unavailable, and may return with the login
+	paused  *Comet // that other server, if it is only paused
 	routed  *Comet // the server that the route cookie names, or nil
-	reason  Reason // for a page
-	pinned  bool   // the server cookie names it
-	standIn bool   // it takes the place of a server that is away, and may return with the login
 }
 
-// findLoginServer takes the first of these that leads to a server with pages: the server cookie, the route cookie, the browser
-// cookie, the address. Earlier releases sent pages by the last two, so logins that have no pin are there.
+// namedServers are the servers that a request's cookies name. Each may be nil.
+type namedServers struct {
+	byPin, byRoute, byBrowserCookie *Comet
+
+	hasPin bool   // there is a pin in force, although its server may be unknown
+	random string // the part of the pin or the browser cookie that identifies the browser
+}
+
+func serversNamedBy(r *RoutingKeys, s *Snapshot) namedServers {
+	pinTag, pinRandom, hasPin := sticky.SplitCookie(r.Pin)
+	browserTag, browserRandom, _ := sticky.SplitCookie(r.Cookie)
+	n := namedServers{
+		byPin: s.byNameTag[pinTag], byRoute: s.findByRouteCookie(r.Route), hasPin: hasPin, random: cmp.Or(pinRandom, browserRandom),
+	}
+	if c := s.byNameTag[browserTag]; c != nil && c.hasPages() {
+		n.byBrowserCookie = c
+	}
+	// The other proxy has placed the browser anew since it was pinned, so the pin is out of date.
+	if n.byRoute != n.byPin && s.servesPages(n.byRoute) && !strings.HasPrefix(pinRandom, string(n.byRoute.NameTag)) {
+		n.byPin, n.hasPin = nil, false
+	}
+	return n
+}
+
+// findLoginServer takes the first of these that leads to an application server: the pin, the route cookie, the browser
+// cookie, the client's address. A login that has no pin is most likely where the last two lead.
 func findLoginServer(r *RoutingKeys, s *Snapshot, o *routeOptions) home {
 	if !o.keys.Cookie {
 		return home{}
 	}
-	pinTag, pinRandom, hasPin := sticky.SplitCookie(r.Pin)
-	tag, random, _ := sticky.SplitCookie(r.Cookie)
-	pinned, routed, last := s.byNameTag[pinTag], s.findByRouteCookie(r.Route), s.byNameTag[tag]
-	// The other proxy has placed the browser since it was pinned.
-	rerouted := routed != pinned && s.servesPages(routed) && !strings.HasPrefix(pinRandom, string(routed.NameTag))
-	h := home{routed: routed, reason: ReasonPageCookie, standIn: !rerouted && (hasPin || routed != nil)}
+	named := serversNamedBy(r, s)
+	h := home{reason: ReasonPageCookie, routed: named.byRoute, standIn: named.hasPin || named.byRoute != nil}
+	if first := cmp.Or(named.byPin, named.byRoute, named.byBrowserCookie); r.HasCookies && first != nil && first.hasPages() && first.IsPaused() {
+		h.paused = first
+	}
 	switch {
-	case s.servesPages(pinned) && !rerouted:
-		h.server, h.pinned = pinned, true
-	case s.servesPages(routed):
-		h.server = routed
-	case s.servesPages(last) && !last.IsAvoided():
-		h.server = last
-	case hasPin, last != nil && last.hasPages():
-		h.server = chooseByHashAmong(s.Comets, rendezvous.Hash(cmp.Or(pinRandom, random)), (*Comet).pageRank)
+	case s.servesPages(named.byPin):
+		h.server, h.pinned, h.standIn = named.byPin, true, false
+	case s.servesPages(named.byRoute):
+		h.server, h.standIn = named.byRoute, named.hasPin
+	case s.keepsUnpinnedBrowsers(named.byBrowserCookie):
+		h.server = named.byBrowserCookie
+	case named.hasPin, named.byBrowserCookie != nil: // all tabs and balancers choose the same stand-in
+		h.server = chooseByHashAmong(s.Comets, rendezvous.Hash(named.random), (*Comet).pageRank)
 		h.reason, h.standIn = ReasonPageRehomed, true
 	case r.HasCookies && o.keys.IP:
 		key := o.prefixes.Key(r.IP)
+		usual := chooseByHashAmong(s.Comets, key, (*Comet).listedRank)
 		h.server, h.reason = chooseByHashAmong(s.Comets, key, (*Comet).loginRank), ReasonPageIP
-		h.standIn = h.standIn || h.server != chooseByHashAmong(s.Comets, key, (*Comet).listedRank)
+		h.standIn = h.standIn || h.server != usual
 	}
 	return h
 }
 
-// findSessionLoginServer is findLoginServer for the Bayeux endpoint. Halley's comets take a user's session wherever the pages came
-// from, so only a pin binds it to one of them.
+// keepsUnpinnedBrowsers reports whether the browser cookie alone makes c, which may be nil, a browser's home. It does not
+// hold anybody at a server that fails handshakes, or at a backup that is no longer needed.
+func (s *Snapshot) keepsUnpinnedBrowsers(c *Comet) bool {
+	return s.servesPages(c) && !c.IsAvoided() && !(c.Backup() && s.HasBetter(c))
+}
+
+// findSessionLoginServer is findLoginServer for the Bayeux endpoint, where a mere guess does not always bind a session.
 func findSessionLoginServer(r *RoutingKeys, s *Snapshot, o *routeOptions) home {
 	if !r.HasCookies {
 		return home{}
 	}
-	h := findLoginServer(r, s, o)
-	if h.server == nil || h.server.Gossips && !h.pinned || h.reason == ReasonPageIP && r.Handshake && o.place == PlaceLoad {
-		return home{}
+	switch h := findLoginServer(r, s, o); {
+	case h.server == nil:
+	case h.server.Gossips && !h.pinned: // Halley's comets take a user's session wherever the application's pages came from
+	case h.reason == ReasonPageIP && r.Handshake && o.place == PlaceLoad:
+	default:
+		return h
 	}
-	return h
+	return home{}
 }
 
-// routePage routes a request for the application. A browser without a home gets one by load.
+// routePage routes an application request.
 func routePage(r *RoutingKeys, s *Snapshot, o *routeOptions) Decision {
 	h := findLoginServer(r, s, o)
-	switch {
-	case h.server != nil:
-	case !o.keys.IP, r.Browser && o.keys.Cookie && o.place != PlaceIP:
-		h.server, h.reason = pickLessLoadedAmong(s.Comets, o, (*Comet).pageRank), ReasonPageNoKey
-	default:
-		h.server, h.reason = chooseByHashAmong(s.Comets, o.prefixes.Key(r.IP), (*Comet).pageRank), ReasonPageIP
+	if h.paused != nil {
+		return Decision{Paused: h.paused, Reason: ReasonPagePaused}
 	}
-	if h.server == nil || h.reason != ReasonPageCookie && s.NumAccepting() == 0 { // a fleet that is closed takes no new users
+	isNewBrowser := h.server == nil && r.Navigates
+	if h.server == nil {
+		h.server, h.reason = placeBrowser(r, s, o)
+	}
+	isClosedToNewUsers := h.reason != ReasonPageCookie && s.NumAccepting() == 0
+	if h.server == nil || isClosedToNewUsers {
 		return Decision{Reason: ReasonPageNoComet}
 	}
-	return h.addServerCookie(r, Decision{Comet: h.server, Reason: h.reason}, o)
+	return h.addPin(r, Decision{Comet: h.server, Reason: h.reason, isNewBrowser: isNewBrowser}, o)
 }
 
 // keepWithLogin corrects the decision for a request at the Bayeux endpoint that no session key has routed, so that it
-// does not reach a server with pages other than its home. Comets without pages keep their share of new sessions, and take
-// those of a home that drains. Only if there is none do these go to another server.
+// does not reach an application server other than its home.
 func keepWithLogin(r *RoutingKeys, d Decision, s *Snapshot, o *routeOptions) Decision {
-	h := findSessionLoginServer(r, s, o)
-	switch {
+	switch h := findSessionLoginServer(r, s, o); {
 	case h.server == nil:
 		return d
-	case !r.beginsSession() && h.reason == ReasonPageIP:
+	case r.beginsSession():
+		return h.addPin(r, h.placeNewSession(r, d, s, o), o)
+	case h.reason == ReasonPageIP:
 		return Decision{Comet: h.server, Reason: reasonByKind(r, ReasonIP, ReasonPageIP)}
-	case !r.beginsSession() && !o.movesSessionsFrom(h.server):
-		return Decision{Comet: h.server, Reason: reasonByKind(r, ReasonLogin, ReasonPageCookie)}
-	case !r.beginsSession():
+	case o.movesSessionsFrom(h.server):
 		return d
-	case d.Comet != nil && !d.Comet.hasPages(), d.Comet == h.server:
-	case h.server.keepsUsers():
-		d = r.redirectForLogin(d, h.server, o)
 	default:
-		if c := pickLessLoadedAmong(s.Comets, o, (*Comet).pagelessRank); c != nil {
-			d = r.redirectForLogin(d, c, o)
-		}
+		return Decision{Comet: h.server, Reason: reasonByKind(r, ReasonLogin, ReasonPageCookie)}
 	}
-	return h.addServerCookie(r, d, o)
+}
+
+// placeNewSession corrects d, which was made without regard to logins. Comets that serve no application keep their share of
+// new sessions, and take those of a home that drains. Only if there is no such comet do these go to another server.
+func (h home) placeNewSession(r *RoutingKeys, d Decision, s *Snapshot, o *routeOptions) Decision {
+	needsNoLogin := d.Comet != nil && !d.Comet.hasPages()
+	if needsNoLogin || d.Comet == h.server {
+		return d
+	}
+	if h.server.keepsUsers() {
+		return r.redirectForLogin(d, h.server, o)
+	}
+	if c := pickLessLoadedAmong(s.Comets, o, (*Comet).pagelessRank); c != nil {
+		return r.redirectForLogin(d, c, o)
+	}
+	return d
 }
 
 // redirectForLogin sends a new session to c for the sake of its login, and the browser cookie with it.
@@ -126,17 +171,27 @@ func (r *RoutingKeys) redirectForLogin(d Decision, c *Comet, o *routeOptions) De
 	return d
 }
 
-// addServerCookie lets the answer name the home in the server cookie.
-func (h home) addServerCookie(r *RoutingKeys, d Decision, o *routeOptions) Decision {
-	if mayWait := h.pinned || h.standIn; o.keys.Cookie && (!mayWait || d.Comet == h.server) {
-		d.Pin, d.PinOnLogin = h.serverCookieValue(r, o), mayWait
+// addPin lets the response name the home in the affinity cookie.
+func (h home) addPin(r *RoutingKeys, d Decision, o *routeOptions) Decision {
+	// A backup may be a maintenance page, which its visitors must be able to leave.
+	pinsOnlyOnLogin := h.pinned || h.standIn || h.server.Backup()
+	switch {
+	case !o.keys.Cookie:
+	case h.paused != nil:
+		if r.Pin == "" && h.routed == nil { // only the browser cookie names the home, and that is about to change
+			d.Pin = o.newCookie(h.paused.NameTag)
+		}
+	case !pinsOnlyOnLogin:
+		d.Pin = h.pinValue(r, o)
+	case d.Comet == h.server:
+		d.Pin, d.PinOnLogin = h.pinValue(r, o), true
 	}
 	return d
 }
 
-// serverCookieValue has the form of a browser cookie. Its random part begins with the tag of the server that the route cookie
+// pinValue has the form of a browser cookie. Its random part begins with the tag of the server that the route cookie
 // names, if any, so that a change of that cookie shows.
-func (h home) serverCookieValue(r *RoutingKeys, o *routeOptions) string {
+func (h home) pinValue(r *RoutingKeys, o *routeOptions) string {
 	if h.pinned {
 		return r.Pin
 	}
@@ -147,14 +202,29 @@ func (h home) serverCookieValue(r *RoutingKeys, o *routeOptions) string {
 	return pin
 }
 
-// MissingPin returns the server cookie that a browser needs before its browser cookie changes, or "".
+// MissingPin returns the affinity cookie that a browser needs before its browser cookie changes, or "".
 func (f *Fleet) MissingPin(r *RoutingKeys) string {
 	o := f.currentRouteOptions()
 	if h := findSessionLoginServer(r, f.Snapshot(), &o); h.server != nil {
-		return h.addServerCookie(r, Decision{}, &o).Pin
+		return h.addPin(r, Decision{}, &o).Pin
 	}
 	return ""
 }
+
+// HasLoginElsewhere reports whether the request's cookies lead to a login at another server than c, which is in service or
+// only paused. c does not know that login, and must not replace its cookies.
+func (f *Fleet) HasLoginElsewhere(r *RoutingKeys, c *Comet) bool {
+	o := f.currentRouteOptions()
+	h := findLoginServer(r, f.Snapshot(), &o)
+	if h.paused != nil {
+		return h.paused != c.Current()
+	}
+	isNamed := h.pinned || (h.routed != nil && h.server == h.routed)
+	return isNamed && h.server != c.Current() && h.server.keepsUsers()
+}
+
+// KnowsRoute reports whether the value of a route cookie names a server.
+func (s *Snapshot) KnowsRoute(value string) bool { return s.findByRouteCookie(value) != nil }
 
 // findByRouteCookie returns the server that the value of a route cookie names, or nil. Names may contain dots, so the longest
 // one counts.
@@ -167,77 +237,4 @@ func (s *Snapshot) findByRouteCookie(value string) *Comet {
 		}
 	}
 	return nil
-}
-
-// hasPages reports whether any server has pages, be it down. A comet that gossips counts only while it answers, since it
-// may never have been asked.
-func (s *Snapshot) hasPages() bool {
-	for _, c := range s.Comets {
-		if c.hasPages() && (!c.Gossips || c.IsAlive() && !c.Is(lifecycle.Unknown)) {
-			return true
-		}
-	}
-	return false
-}
-
-// AllHavePages reports whether no comet is without pages.
-func (s *Snapshot) AllHavePages() bool {
-	return !slices.ContainsFunc(s.Comets, func(c *Comet) bool { return !c.hasPages() })
-}
-
-// NotePages records whether c may have pages, by its answer to a check.
-func (c *Comet) NotePages(has bool) { c.pageless.Store(!has) }
-
-// NoteEmptied records whether a drain has moved all of c's clients. Its pages then go to others too, so that it can be
-// stopped.
-func (c *Comet) NoteEmptied(is bool) { c.emptied.Store(is) }
-
-func (c *Comet) hasPages() bool { return !c.pageless.Load() }
-
-// servesPages reports whether c, which may be nil, still gets the pages of its users.
-func (s *Snapshot) servesPages(c *Comet) bool {
-	return c != nil && c.hasPages() && c.IsAlive() && (c.keepsUsers() || !c.emptied.Load() || s.NumAccepting() == 0)
-}
-
-// keepsUsers reports whether c lives, and nobody is being moved from it.
-func (c *Comet) keepsUsers() bool {
-	return c.IsAlive() && (!c.Is(lifecycle.Draining) || c.KeepsClients())
-}
-
-// pageRank is sessionRank for pages. Servers with a weight of 0, and then those that drain, are the last resort.
-func (c *Comet) pageRank() (rank int, weight uint64) {
-	rank, weight = c.sessionRank()
-	switch {
-	case !c.hasPages(), !c.IsAlive(), c.Is(lifecycle.Unknown):
-		return worstRank, 0
-	case weight == 0:
-		return max(rank, worstRank-1), 1
-	}
-	return rank, weight
-}
-
-// loginRank is pageRank for a browser that may be logged in: its address leads to the same server while that is
-// suspect or full, unless it fails handshakes.
-func (c *Comet) loginRank() (rank int, weight uint64) {
-	rank, weight = c.pageRank()
-	if c.AcceptsSessions() && !c.IsAvoided() {
-		rank = int(c.tier.Load())
-	}
-	return rank, weight
-}
-
-// listedRank is pageRank as if no server were away.
-func (c *Comet) listedRank() (rank int, weight uint64) {
-	if !c.hasPages() {
-		return worstRank, 0
-	}
-	return int(c.tier.Load()), uint64(c.weight.Load())
-}
-
-// pagelessRank is sessionRank among the comets without pages.
-func (c *Comet) pagelessRank() (rank int, weight uint64) {
-	if c.hasPages() {
-		return worstRank, 0
-	}
-	return c.sessionRank()
 }

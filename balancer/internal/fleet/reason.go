@@ -32,6 +32,8 @@ const (
 	ReasonOwnerDown Reason = "owner_down"
 	// ReasonDraining: the client's address led to a draining comet, which still has its session.
 	ReasonDraining Reason = "draining"
+	// ReasonPagePaused: the server that has the login does not respond, and the request cannot wait for it.
+	ReasonPagePaused Reason = "page_paused"
 	// ReasonNoComet: no comet is healthy.
 	ReasonNoComet Reason = "no_comet"
 	// ReasonNotReady: the balancer does not know its comets yet.

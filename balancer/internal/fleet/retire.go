@@ -51,6 +51,12 @@ func (f *Fleet) removeIfUnlisted(c *Comet) {
 	if !slices.Contains(c.drains, lifecycle.CauseUnlisted) {
 		return
 	}
+	if c.KeepsClients() { // its users may be idle for long; the time begins when they are no longer kept
+		c.unlisted = unlisted{since: time.Now()}
+	}
+	if c.IsPaused() {
+		return
+	}
 	if c.Is(lifecycle.Down) || c.unlisted.hasExpired(time.Now(), c.Load.Busy.Load() > 0, f.cfg.Settings().LeaveTime) {
 		f.applyEvent(c, lifecycle.EventGone, lifecycle.CauseUnlisted)
 	}

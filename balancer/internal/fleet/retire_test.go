@@ -56,3 +56,28 @@ func TestListedCometIsNotForgotten(t *testing.T) {
 		b.want("a:80", lifecycle.Healthy)
 	})
 }
+
+func TestKeptServerOutlastsItsEntryInTheList(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+		old := b.comet("c0:80")
+		if err := b.fleet.Drain(old.Name, KeepClients); err != nil {
+			t.Fatal(err)
+		}
+		b.setList("http://c1")
+		b.after(5 * time.Minute)
+		b.silent("c0:80")
+		b.after(10 * time.Second)
+		b.answers("c0:80")
+		b.after(5 * time.Second)
+		b.wantNewSessionsAt("c1:80")
+		if got := b.fleet.Route(&RoutingKeys{Handshake: true, Login: pinnedTo(old)}).Comet; got != old {
+			t.Errorf("its user went to %s", got.Name)
+		}
+		b.refuses("c0:80")
+		b.after(2 * time.Second)
+		if !old.Is(lifecycle.Gone) {
+			t.Errorf("after it has stopped, it is %v, want gone", old.State())
+		}
+	})
+}

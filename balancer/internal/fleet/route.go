@@ -37,6 +37,7 @@ type RoutingKeys struct {
 	IP             netip.Addr // of the client
 	Endpoint       bool       // a KindPage request that any comet can serve, such as a preflight of the Bayeux path
 	Browser        bool       // a KindPage request of a client that keeps cookies, by the look of it
+	Navigates      bool       // a Browser's GET of a top-level HTML page
 	ConnServer     *Comet     // the server at which the client connection is authenticated (NTLM, Negotiate), or nil
 	Login
 }
@@ -49,6 +50,9 @@ type Decision struct {
 	// Owner is set, and Comet nil, when the session's comet is known and down: the
 	// balancer itself answers for it.
 	Owner *Comet
+
+	// Paused is set, and Comet nil, when an application request is to wait for the server that has its login.
+	Paused *Comet
 
 	// Reason is why, and the metric label.
 	Reason Reason
@@ -67,6 +71,8 @@ type Decision struct {
 
 	// IsTrial says that Comet is avoided, and gets this new session to show whether it works again.
 	IsTrial bool
+
+	isNewBrowser bool
 }
 
 // withComet returns d redirected to c. A cookie being set now names c, and keeps its random part. The request
@@ -121,7 +127,7 @@ func route(r *RoutingKeys, s *Snapshot, o routeOptions) Decision {
 		return Decision{Reason: reasonByKind(r, ReasonNotReady, ReasonPageNotReady)}
 	case r.API:
 		return routeAPI(r, s, &o)
-	case r.Kind == KindPage && !r.Endpoint && s.hasPages():
+	case r.IsForApplication() && s.hasPages():
 		return r.withSingleCookie(o, routePage(r, s, &o))
 	}
 	if r.Kind == KindBayeux && !r.Handshake {
@@ -138,6 +144,9 @@ func route(r *RoutingKeys, s *Snapshot, o routeOptions) Decision {
 	}
 	return r.withSingleCookie(o, d)
 }
+
+// IsForApplication reports whether the request is neither for the Bayeux endpoint nor for the API.
+func (r *RoutingKeys) IsForApplication() bool { return r.Kind == KindPage && !r.Endpoint && !r.API }
 
 // beginsSession reports whether the request may begin a session.
 func (r *RoutingKeys) beginsSession() bool { return r.Handshake || r.Upgrade && r.Kind == KindBayeux }

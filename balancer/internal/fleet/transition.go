@@ -82,6 +82,7 @@ func (f *Fleet) applyEvent(c *Comet, e lifecycle.Event, why lifecycle.Cause, mor
 	if e == lifecycle.EventFails && why.ProvesDeath() { // nothing is known of the next process at this address
 		c.provenDead, c.wasHealthy, c.handshakes = true, false, handshakeHistory{}
 		c.speaksBayeux.Store(false)
+		f.dirty = c.silentSince.Swap(nil) != nil || f.dirty // requests may be waiting for the end of its pause
 	}
 	f.publishStanding(c)
 	c.isFull.Store(c.cond.Full)

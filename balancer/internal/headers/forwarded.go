@@ -18,6 +18,7 @@ const (
 	ForwardHost      = "x-forwarded-host"
 	ForwardPort      = "x-forwarded-port"
 	ForwardForwarded = "forwarded"
+	ForwardRealIP    = "x-real-ip"
 )
 
 // ForwardSet is a set of these headers.
@@ -29,18 +30,20 @@ const (
 	xForwardedHost
 	xForwardedPort
 	forwarded
+	xRealIP
 )
 
 // ParseForward reads a list of them. The error names every unknown one.
 func ParseForward(list []string) (set ForwardSet, err error) {
 	known := map[string]ForwardSet{
 		ForwardFor: xForwardedFor, ForwardProto: xForwardedProto, ForwardHost: xForwardedHost, ForwardPort: xForwardedPort, ForwardForwarded: forwarded,
+		ForwardRealIP: xRealIP,
 	}
 	var errs []error
 	for _, name := range list {
 		bit, ok := known[name]
 		if !ok {
-			errs = append(errs, fmt.Errorf("%q is not one of x-forwarded-for, x-forwarded-proto, x-forwarded-host, x-forwarded-port, forwarded", name))
+			errs = append(errs, fmt.Errorf("%q is not one of x-forwarded-for, x-forwarded-proto, x-forwarded-host, x-forwarded-port, forwarded, x-real-ip", name))
 		}
 		set |= bit
 	}
@@ -55,6 +58,20 @@ func describesClient(name []byte) bool {
 		return true
 	}
 	return bytes.HasPrefix(name, []byte("X-Forwarded-"))
+}
+
+// UntrustedProxy returns the peer's address if the peer looks like a proxy of the operator's that is not trusted: it has a
+// private address, and says that it forwards for somebody else.
+func (r *Request) UntrustedProxy() (peer netip.Addr, ok bool) {
+	if isPrivate := r.peer.IsPrivate() || r.peer.IsLoopback(); r.trusted || !isPrivate {
+		return peer, false
+	}
+	for _, name := range [...]string{fasthttp.HeaderXForwardedFor, fasthttp.HeaderXForwardedProto, fasthttp.HeaderForwarded, "X-Real-Ip"} {
+		if value := r.Header.Peek(name); len(value) > 0 && string(value) != r.peer.String() {
+			return r.peer, true
+		}
+	}
+	return peer, false
 }
 
 // appendForwardHeaders appends the headers that tell about the client. A list that a trusted proxy has begun gets one
@@ -94,6 +111,9 @@ func appendForwardHeaders(dst []byte, r *Request, host []byte) []byte {
 		dst = append(dst, "X-Forwarded-Port: "...)
 		dst = append(dst, r.trustedHeaderOr("X-Forwarded-Port", publicPort(host, public == "https"))...)
 		dst = append(dst, "\r\n"...)
+	}
+	if r.Forward&xRealIP != 0 {
+		dst = append(r.Client.AppendTo(append(dst, "X-Real-IP: "...)), "\r\n"...)
 	}
 	if r.Forward&forwarded != 0 {
 		dst = append(dst, "Forwarded: "...)

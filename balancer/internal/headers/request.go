@@ -56,6 +56,7 @@ type Request struct {
 	Uncompressed bool                    // the balancer reads the answer itself
 	Subject      string                  // of the client's certificate
 	Age          []byte                  // for endpoint.RequestAge, or nil
+	Client       netip.Addr              // the client's address, behind any trusted proxies
 	ID           RequestID
 	Body         int64 // its length, or Chunked or NoBody
 
@@ -75,7 +76,7 @@ const (
 // its headers about the client are passed on.
 func NewRequest(rules Rules, h *fasthttp.RequestHeader, peer netip.Addr, trusted, https bool) Request {
 	r := Request{
-		Rules: rules, Header: h, https: https, peer: peer, trusted: trusted, Body: NoBody, trace: newTraceParent(rules.Trace, h),
+		Rules: rules, Header: h, https: https, Client: peer, peer: peer, trusted: trusted, Body: NoBody, trace: newTraceParent(rules.Trace, h),
 	}
 	if r.IDHeader != "" {
 		r.ID.assign(h, r.IDHeader, r.trusted)
@@ -94,6 +95,8 @@ func (r *Request) replacesHeader(name []byte) bool {
 		return r.Forward&xForwardedHost != 0
 	case "X-Forwarded-Port":
 		return r.Forward&xForwardedPort != 0
+	case "X-Real-Ip":
+		return r.Forward&xRealIP != 0
 	}
 	return r.Forward&forwarded != 0
 }
@@ -153,7 +156,7 @@ func (r *Request) AppendTo(dst []byte, addr, cookieName, cookie string) []byte {
 			if r.trace.n > 0 {
 				continue
 			}
-		case "Forwarded", "X-Forwarded-For", "X-Forwarded-Proto", "X-Forwarded-Host", "X-Forwarded-Port":
+		case "Forwarded", "X-Forwarded-For", "X-Forwarded-Proto", "X-Forwarded-Host", "X-Forwarded-Port", "X-Real-Ip":
 			if !r.trusted || r.replacesHeader(name) {
 				continue
 			}

@@ -68,6 +68,7 @@ const maxAnswer = 64 << 10
 type Target struct {
 	discovery.Endpoint
 	Gossips bool // it is one of ours
+	Cookies *Jar // kept from check to check; nil begins without any
 }
 
 // Settings say what a check asks for.
@@ -125,6 +126,7 @@ func Run(ctx context.Context, to Target, s Settings, dial Dial) (Result, Facts, 
 			err = errNoReplies
 		}
 	}
+	c.cookies.noteResult(err == nil || errors.Is(err, errNeedsLogin))
 	switch {
 	case err == nil && c.leaving:
 		return Leaving, c.Facts, nil
@@ -144,7 +146,7 @@ type checker struct {
 	client        *http.Client
 	origin        string // scheme and host
 	path          string // of the Bayeux endpoint
-	cookies       []*http.Cookie
+	cookies       *Jar
 	status        int    // of the latest response; 0 if it did not come
 	askedEndpoint bool   // the latest request was for the Bayeux endpoint
 	location      string // to which the last answer redirects
@@ -153,7 +155,7 @@ type checker struct {
 }
 
 func newChecker(ctx context.Context, to Target, path string, dial Dial) *checker {
-	c := &checker{ctx: ctx, origin: "http://" + to.Addr, path: cmp.Or(to.Path, path)}
+	c := &checker{ctx: ctx, origin: "http://" + to.Addr, path: cmp.Or(to.Path, path), cookies: cmp.Or(to.Cookies, new(Jar))}
 	if to.Secure {
 		c.origin = "https://" + to.Addr
 	}
@@ -218,7 +220,7 @@ func (c *checker) roundTrip(method, path, body string) (status int, answer []byt
 		req.Header.Set("Content-Type", "application/json;charset=UTF-8")
 	}
 	req.Header.Set("User-Agent", endpoint.CheckAgent)
-	for _, cookie := range c.cookies {
+	for _, cookie := range c.cookies.cookies {
 		req.AddCookie(cookie)
 	}
 	resp, err := c.client.Do(req)
@@ -230,7 +232,7 @@ func (c *checker) roundTrip(method, path, body string) (status int, answer []byt
 	c.location = resp.Header.Get("Location")
 	c.Warning = readExplanation(resp.Header.Get(endpoint.WarningHeader))
 	c.NoPages = resp.Header.Get(endpoint.PagesHeader) == endpoint.NoPages
-	c.cookies = append(c.cookies, resp.Cookies()...)
+	c.cookies.store(resp.Cookies())
 	answer, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
 	if err == nil {
 		c.status = resp.StatusCode

@@ -19,6 +19,7 @@ type Answer struct {
 	Body        int  // the length of the body, or headers.Chunked or UntilClose
 	Close       bool // no other request may follow on the connection
 	HasHopByHop bool // it has hop-by-hop headers to remove
+	SetsCookie  bool
 	// Plain answers are short and unambiguous. They can be relayed verbatim, except for hop-by-hop
 	// headers. Other answers are rewritten.
 	Plain bool
@@ -118,6 +119,8 @@ func (a *Answer) noteHeader(name, value []byte, old bool) error {
 	case equalFold(name, "Connection"):
 		a.HasHopByHop = true
 		a.readConnection(value)
+	case equalFold(name, "Set-Cookie"):
+		a.SetsCookie = true
 	case equalFold(name, "Trailer"):
 		a.unusual = true
 	default:

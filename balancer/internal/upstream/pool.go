@@ -41,6 +41,7 @@ type Pool struct {
 	// Guarded by mu.
 	idle    []*Conn            // the longest idle first
 	waiting map[*Conn]*Request // connections awaiting the first byte of an answer, with their requests
+	streams map[*Conn]struct{} // connections whose response is being streamed
 	open    int                // all connections, tunnels included
 	closed  bool               // the comet was removed: nothing is kept any more
 
@@ -67,6 +68,7 @@ type Limits struct {
 func New(addr string, connector *Connector, limits func() *Limits) *Pool {
 	p := &Pool{addr: addr, limits: limits, connector: connector, proxy: connector.Proxy, waiting: make(map[*Conn]*Request)}
 	p.boundByClient = make(map[*Binding]*list.Element)
+	p.streams = make(map[*Conn]struct{})
 	p.Dial = func(from Origin, timeout time.Duration) (Opened, error) {
 		ctx, cancel := awake.WithTimeout(context.Background(), timeout)
 		defer cancel()
@@ -234,18 +236,6 @@ func (p *Pool) setWaitDeadline(w *Conn, out *Request, t time.Time) {
 
 // PastDeadline is a deadline that has passed.
 var PastDeadline = time.Unix(1, 0)
-
-// Interrupt is called when the comet went down: what waits for its answer stops
-// waiting (a comet that fell silent breaks no connection), and idle connections are
-// closed. An answer that has begun to arrive goes on.
-func (p *Pool) Interrupt() {
-	p.mu.Lock()
-	for w := range p.waiting {
-		w.interrupt(Down)
-	}
-	p.mu.Unlock()
-	p.CloseIdle()
-}
 
 // InterruptPolls interrupts held polls, so that they are resent and answered at once. It spares hurried ones, whose
 // answers may be on their way with messages that the comet would not send again.

@@ -241,10 +241,10 @@ func TestWaitingIsBrokenOff(t *testing.T) {
 		wake func()
 		want Stage
 	}{
-		{"down", false, p.Interrupt, Down},
-		{"down, held", true, p.Interrupt, Down},
+		{"down", false, func() { p.Interrupt(OutOfService) }, Down},
+		{"down, held", true, func() { p.Interrupt(OutOfService) }, Down},
 		{"released", true, func() { p.ReleasePolls(2) }, StillHeld}, // the comet says nothing
-		{"not held", false, func() { p.ReleasePolls(2); p.Interrupt() }, Down},
+		{"not held", false, func() { p.ReleasePolls(2); p.Interrupt(OutOfService) }, Down},
 	} {
 		w, _ := p.Take(true)
 		w.held = tc.held

@@ -34,6 +34,8 @@ type Request struct {
 	// Wait limits the time until the answer begins. Held says that the comet may hold the request.
 	Wait time.Duration
 	Held bool
+	// Endures is the worst [Outage] through which the request keeps waiting.
+	Endures Outage
 	// Immediate says that the poll asks the comet to answer at once, so [Pool.InterruptPolls] need not interrupt it.
 	Immediate bool
 	// From is the client to name in the PROXY header, if one is sent.

@@ -32,6 +32,7 @@ const (
 	GuardPolicy   Guard = "policy"   // its handshake is denied
 	GuardFilter   Guard = "filter"   // a filter answers 401
 	GuardRedirect Guard = "redirect" // a filter redirects to the login page
+	GuardSession  Guard = "session"  // a filter answers 401, and starts a servlet session, as Spring Security does
 )
 
 // WebappOptions describe a server of testdata/webapp.

@@ -104,6 +104,20 @@ func (u *User) Upload(size int) {
 	u.fetch("upload", size, strconv.Itoa(size))
 }
 
+// RequestSlowly requests /slow, with a body if size is not 0. The server must respond to this user in the end.
+func (u *User) RequestSlowly(size int) {
+	u.tb.Helper()
+	u.fetch("slow", size, u.Name)
+}
+
+// WithholdCookies removes cookies from the user's browser, as if its next requests were outside their scope.
+func (u *User) WithholdCookies(names ...string) {
+	u.tb.Helper()
+	for _, name := range names {
+		u.runCommand(map[string]any{"cmd": "withhold", "data": name})
+	}
+}
+
 // fetch requires an answer, and returns the server that gave it.
 func (u *User) fetch(path string, size int, want string) (server string) {
 	u.tb.Helper()

@@ -61,6 +61,7 @@ const commands = {
             const response = await fetch(url, size ? {method: 'POST', body: new Blob([new Uint8Array(size)])} : {});
             return {status: response.status, server: response.headers.get('X-Server'), body: await response.text()};
         }, command),
+    withhold: (page, {data}) => page.context().clearCookies({name: data}),
     close: (page) => page.close(),
 };
 

@@ -15,7 +15,7 @@ public final class LoginFilter implements Filter {
     @Override
     public void doFilter(ServletRequest request, ServletResponse response, FilterChain chain) throws IOException, ServletException {
         switch (UserServlet.findUser((HttpServletRequest)request) == null ? Main.setting("guard") : "") {
-            case "filter" -> ((HttpServletResponse)response).sendError(401);
+            case "filter", "session" -> ((HttpServletResponse)response).sendError(401);
             case "redirect" -> ((HttpServletResponse)response).sendRedirect("/app/index.html");
             default -> chain.doFilter(request, response);
         }

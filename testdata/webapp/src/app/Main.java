@@ -1,5 +1,7 @@
 package halley;
 
+import java.io.BufferedReader;
+import java.io.InputStreamReader;
 import java.net.URI;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -8,8 +10,11 @@ import java.util.List;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** Runs the application until stdin has a line, or ends. Its settings are system properties: see README.md. */
+/** Runs the application until stdin has a line that is no command, or ends. Its settings are system properties: see README.md. */
 public final class Main {
+    /** Closes the listening socket, as the first step of a graceful stop. Only Tomcat's container sets it. */
+    static volatile Runnable stopListening;
+
     public static void main(String[] args) throws Exception {
         Path www = Path.of("www").toAbsolutePath();
         String descriptor = Pattern.compile("\\$\\{(\\w+)}").matcher(Files.readString(www.resolve("WEB-INF/web.xml")))
@@ -17,7 +22,16 @@ public final class Main {
         URI url = URI.create(setting("url"));
         AutoCloseable container = Container.start(url, www, Files.writeString(Files.createTempFile("web", ".xml"), descriptor));
         emit("ready", url.toString());
-        System.in.read();
+        BufferedReader in = new BufferedReader(new InputStreamReader(System.in));
+        for (String line = in.readLine(); ; line = in.readLine()) {
+            if ("stop-listening".equals(line)) {
+                stopListening.run();
+            } else if ("finish".equals(line)) {
+                UserServlet.FINISH.release();
+            } else {
+                break;
+            }
+        }
         container.close();
         System.exit(0);
     }

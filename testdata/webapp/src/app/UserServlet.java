@@ -3,6 +3,7 @@ package halley;
 import java.io.IOException;
 import java.io.InputStream;
 import java.io.OutputStream;
+import java.util.concurrent.Semaphore;
 import javax.servlet.http.HttpServlet;
 import javax.servlet.http.HttpServletRequest;
 import javax.servlet.http.HttpServletResponse;
@@ -10,8 +11,11 @@ import javax.servlet.http.HttpSession;
 
 /** The login, which lives in this server's servlet session alone, and the pages that need it. */
 public final class UserServlet extends HttpServlet {
+    /** Each request for /slow waits for a permit. */
+    static final Semaphore FINISH = new Semaphore(0);
+
     static Object findUser(HttpServletRequest request) {
-        HttpSession session = request.getSession(false);
+        HttpSession session = request.getSession(Main.setting("guard").equals("session"));
         return session == null ? null : session.getAttribute("user");
     }
 
@@ -27,6 +31,10 @@ public final class UserServlet extends HttpServlet {
         } else if (findUser(request) == null) {
             response.sendError(401);
         } else if (path.equals("/whoami")) {
+            response.getWriter().print(findUser(request));
+        } else if (path.equals("/slow")) {
+            Main.emit("slow", request.getRequestURI());
+            FINISH.acquireUninterruptibly();
             response.getWriter().print(findUser(request));
         } else if (path.equals("/upload")) {
             response.getWriter().print(request.getInputStream().transferTo(OutputStream.nullOutputStream()));

@@ -15,6 +15,8 @@ final class Container {
         tomcat.setBaseDir(Files.createTempDirectory("tomcat").toString());
         tomcat.setPort(url.getPort());
         tomcat.getConnector().setProperty("address", url.getHost());
+        tomcat.getConnector().setProperty("bindOnInit", "false"); // as in Spring Boot, whose graceful stop needs it
+        Main.stopListening = tomcat.getConnector().getProtocolHandler()::closeServerSocketGraceful;
         tomcat.getEngine().setJvmRoute(Main.setting("name"));
         tomcat.setAddDefaultWebXmlToWebapp(false);
 

@@ -57,6 +57,7 @@
     <url-pattern>/login</url-pattern>
     <url-pattern>/chat</url-pattern>
     <url-pattern>/whoami</url-pattern>
+    <url-pattern>/slow</url-pattern>
     <url-pattern>/upload</url-pattern>
   </servlet-mapping>
 

@@ -1,0 +1,76 @@
+package balancer
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/halleycomet/halley/bayeux"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+)
+
+func TestWrongSettingsNameThemselves(t *testing.T) {
+	t.Parallel()
+	get := func(path, header string) string {
+		return "GET " + path + " HTTP/1.1\r\nHost: h\r\n" + header + "\r\n\r\n"
+	}
+	for setting, request := range map[string]string{
+		"":                      get("/", "Cookie: SERVER=secret.a"),
+		"route-cookie":          get("/", "Cookie: SERVER=secret.z"),
+		"trusted-proxies":       get("/", "X-Forwarded-For: 192.0.2.1"),
+		"upstream-timeout":      get("/?1h", acceptHTML),
+		"connect-timeout":       strings.Replace(rawRequest(connectBody("1", "c")), "/cometd", "/cometd?1h", 1),
+		"browser-cookie-domain": get("/login", acceptHTML),
+	} {
+		t.Run(setting, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T, v virtualNet) {
+				server := func(w http.ResponseWriter, r *http.Request) {
+					if r.URL.Path == "/login" {
+						w.Header().Set("Set-Cookie", "sid=secret; Domain=example.com")
+					} else {
+						application("any")(w, r)
+					}
+				}
+				core, logs := observer.New(zap.WarnLevel)
+				cfg := DefaultConfig()
+				cfg.Comets = []string{v.comet("a", server).url() + " name=a", v.comet("b", server).url()}
+				cfg.Log, cfg.Routing.RouteCookie = zap.New(core), "SERVER"
+				r, conn := v.run(cfg, nil)
+				for range 2 {
+					io.WriteString(conn, request)
+					httpAnswer(t, bufio.NewReader(conn))
+				}
+				got, want := r.Comets()[0].Warnings, min(1, len(setting))
+				if text := fmt.Sprint(got); len(got) != want || logs.Len() != want || !strings.Contains(text, setting) || strings.Contains(text, "secret") {
+					t.Errorf("got %q and %d log lines, want %d naming %q, without a cookie's value", got, logs.Len(), want, setting)
+				}
+			})
+		})
+	}
+}
+
+func TestCookiesThatReachFurtherThanThePin(t *testing.T) {
+	t.Parallel()
+	usual, wide := bayeux.DefaultCookie(), bayeux.Cookie{Domain: ".example.com", SameSite: "None", Partitioned: true, MaxAge: 3600}
+	for attributes, want := range map[string]string{
+		"Path=/app; HttpOnly; SameSite=Lax": "[]",
+		"Max-Age=3600":                      "[]",
+		"Max-Age=0; Domain=example.com":     "[]",
+		"Max-Age=3600; HttpOnly":            "browser-cookie-max-age",
+		"Domain=App.Example.com":            "browser-cookie-domain",
+		"SameSite=None; Secure":             "browser-cookie-same-site: None",
+		"Secure; Partitioned":               "browser-cookie-partitioned",
+	} {
+		cookie, err := http.ParseSetCookie("sid=1; " + attributes)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, rest := fmt.Sprint(settingsToCover(cookie, &usual)), settingsToCover(cookie, &wide); !strings.Contains(got, want) || rest != nil {
+			t.Errorf("%s: got %s, and %q with all settings; want %s, and nothing", attributes, got, rest, want)
+		}
+	}
+}

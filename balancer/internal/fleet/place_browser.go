@@ -1,0 +1,90 @@
+package fleet
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+// A new browser is placed by its address, because many of its later requests will lack the pin and be routed by address too:
+// a POST from an identity provider, requests from an iframe or to a subdomain, and all that follow a static first page.
+//
+// So that a large office does not fill one server, this is consistent hashing with bounded loads. A server's bound is the
+// largest of these three, in recent new browsers.
+const (
+	minBrowserBound   = 50
+	browserSlack      = 30  // above its share
+	maxBrowserPercent = 125 // of its share
+)
+
+// placeBrowser chooses the server for an application request whose cookies lead to none.
+func placeBrowser(r *RoutingKeys, s *Snapshot, o *routeOptions) (*Comet, Reason) {
+	canBePinned := r.Browser && o.keys.Cookie
+	if !o.keys.IP || (canBePinned && o.place == PlaceLoad) {
+		return pickLessLoadedAmong(s.Comets, o, (*Comet).pageRank), ReasonPageNoKey
+	}
+	key := o.prefixes.Key(r.IP)
+	first := chooseByHashAmong(s.Comets, key, (*Comet).pageRank)
+	if first == nil || !canBePinned || !r.Navigates || o.place == PlaceIP {
+		return first, ReasonPageIP
+	}
+	chosen := chooseByHashAmong(s.Comets, key, func(c *Comet) (rank int, weight uint64) {
+		switch weight = c.pageWeightBeside(first); {
+		case c == o.preferred:
+			return 0, weight
+		case c.Load.browsers.hasRoom():
+			return 1, weight
+		}
+		return 2, weight
+	})
+	if chosen == nil || chosen == first {
+		return first, ReasonPageIP
+	}
+	return chosen, ReasonPageNoKey
+}
+
+// pageWeightBeside returns the weight of c if it is as good a choice for new browsers as other, and otherwise 0.
+func (c *Comet) pageWeightBeside(other *Comet) uint64 {
+	rank, weight := c.pageRank()
+	if otherRank, _ := other.pageRank(); rank != otherRank {
+		return 0
+	}
+	return weight
+}
+
+// browserCounts are a server's recent new browsers, in units of which oneBrowser is one.
+type browserCounts struct {
+	received atomic.Int64
+	// share is what it would have received by weight. It grows only while the server is in service, so one that has just
+	// joined is owed nothing, and draws no browsers away from their addresses.
+	share atomic.Int64
+
+	decayedAt time.Time // guarded by Fleet.mu
+}
+
+const oneBrowser = 1 << 16
+
+func (n *browserCounts) hasRoom() bool {
+	share := n.share.Load()
+	return n.received.Load() < max(minBrowserBound*oneBrowser, share+browserSlack*oneBrowser, share*maxBrowserPercent/100)
+}
+
+// decay forgets a tenth every five minutes, which is half in about half an hour.
+func (n *browserCounts) decay() {
+	if time.Since(n.decayedAt) >= 5*time.Minute {
+		n.decayedAt = time.Now()
+		n.received.Add(-n.received.Load() / 10)
+		n.share.Add(-n.share.Load() / 10)
+	}
+}
+
+// countNewBrowser counts a browser that was placed at a server, and the shares of all that could have got it.
+func (s *Snapshot) countNewBrowser(at *Comet) {
+	var total uint64
+	for _, c := range s.Comets {
+		total += c.pageWeightBeside(at)
+	}
+	at.Load.browsers.received.Add(oneBrowser)
+	for _, c := range s.Comets {
+		c.Load.browsers.share.Add(int64(oneBrowser * c.pageWeightBeside(at) / max(1, total)))
+	}
+}

@@ -1,0 +1,90 @@
+package fleet
+
+import (
+	"testing"
+	"time"
+)
+
+var firstPage = RoutingKeys{Kind: KindPage, Browser: true, Navigates: true, IP: testIP(1)}
+
+// busiest routes a request n times, and returns how many the busiest server has got.
+func (b *testFleet) busiest(r RoutingKeys, n int) (most int) {
+	got := map[*Comet]int{}
+	for range n {
+		c := b.fleet.Route(&r).Comet
+		got[c]++
+		most = max(most, got[c])
+	}
+	return most
+}
+
+func TestOfficeStaysTogetherUntilItIsLarge(t *testing.T) {
+	t.Parallel()
+	for _, servers := range []int{2, 3, 10} {
+		for users, want := range map[int]int{48: 48, 1000: 1310 / servers} {
+			withFleet(t, hosts(servers), func(t *testing.T, b *testFleet) {
+				if got := b.busiest(firstPage, users); got > want || (users == want && got != users) {
+					t.Errorf("of %d users at %d servers, one got %d; want about %d", users, servers, got, want)
+				}
+			})
+		}
+	}
+}
+
+func TestWhatOverflows(t *testing.T) {
+	t.Parallel()
+	post, withCookie := firstPage, firstPage
+	post.Navigates, withCookie.HasCookies = false, true
+	for name, c := range map[string]struct {
+		place   Place
+		request RoutingKeys
+		spreads bool
+	}{
+		"a POST":               {PlaceAuto, post, false},
+		"a possible login":     {PlaceAuto, withCookie, false},
+		"a page, by address":   {PlaceIP, firstPage, false},
+		"a POST, by load":      {PlaceLoad, post, true},
+		"a page, by overflows": {PlaceAuto, firstPage, true},
+	} {
+		withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+			b.reload(func(s *Settings) { s.Place = c.place })
+			b.busiest(firstPage, 500)
+			usual, elsewhere := chooseByHash(b.fleet.Snapshot().Comets, testKey(1)), false
+			for range 50 {
+				b.fleet.Route(&firstPage)
+				elsewhere = elsewhere || b.fleet.Route(&c.request).Comet != usual
+			}
+			if elsewhere != c.spreads {
+				t.Errorf("%s has left its address's server: %v, want %v", name, elsewhere, c.spreads)
+			}
+		})
+	}
+}
+
+func TestNewServerCausesNoOverflow(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+		for i := range 2000 {
+			if i == 1000 {
+				b.setList(hosts(4)...)
+			}
+			r := firstPage
+			r.IP = testIP(i)
+			if got := b.fleet.Route(&r).Reason; got != ReasonPageIP {
+				t.Fatalf("browser %d was placed by %s, want its address", i, got)
+			}
+		}
+	})
+}
+
+func TestEarlierBrowsersAreForgotten(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+		b.reload(func(s *Settings) { s.CheckInterval = time.Minute })
+		b.busiest(firstPage, 1000)
+		b.after(6 * time.Hour)
+		if got := b.busiest(firstPage, 40); got != 40 {
+			t.Errorf("%d of 40 users stay together", got)
+		}
+	})
+}

@@ -1,0 +1,51 @@
+package upstream
+
+// Outage is how unlikely a server is to finish the requests that it has accepted. Each is worse than the one before.
+type Outage uint8
+
+const (
+	// NoOutage: the server is in service.
+	NoOutage Outage = iota
+	// OutOfService: it is down, but may be finishing its requests. It has stopped listening, or its checks get errors.
+	OutOfService
+	// Paused: it has not responded for some seconds, or is no longer checked.
+	Paused
+	// Lost: it has not responded for so long that it is given up.
+	Lost
+)
+
+// Interrupt is called when the server has gone down. It closes the idle connections, and interrupts the requests that do not
+// endure this outage, since a silent server breaks no connection. A response that has begun goes on unless the server is Lost.
+func (p *Pool) Interrupt(o Outage) {
+	var streams []*Conn
+	p.mu.Lock()
+	for w, out := range p.waiting {
+		if o > out.Endures {
+			w.interrupt(Down)
+		}
+	}
+	if o == Lost {
+		for w := range p.streams {
+			streams = append(streams, w)
+		}
+	}
+	p.mu.Unlock()
+	for _, w := range streams {
+		w.Conn.Close() // its reader cleans up
+	}
+	p.CloseIdle()
+}
+
+// BeginStream registers a connection whose response is being streamed, until EndStream is called.
+func (c *Conn) BeginStream() {
+	c.Pool.mu.Lock()
+	defer c.Pool.mu.Unlock()
+	c.Pool.streams[c] = struct{}{}
+}
+
+// EndStream undoes BeginStream.
+func (c *Conn) EndStream() {
+	c.Pool.mu.Lock()
+	defer c.Pool.mu.Unlock()
+	delete(c.Pool.streams, c)
+}

@@ -1,0 +1,99 @@
+package balancer
+
+import (
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/tunnel"
+	"github.com/halleycomet/halley/balancer/internal/upstream"
+)
+
+// This file decides which requests keep waiting for a server that is down. The more it costs to abort a request, the
+// longer it waits.
+
+// outageOf returns the present outage of a server. One that has left the fleet may finish its application requests, but
+// not if it was silent: it is no longer checked, so its pause would never end.
+func outageOf(c *fleet.Comet) upstream.Outage {
+	state := c.State()
+	switch _, isSilent := c.PauseEnd(); {
+	case state.Lives():
+		return upstream.NoOutage
+	case c.HasOutlastedPause(), isSilent && state == Gone:
+		return upstream.Lost
+	case !isSilent && state == Down:
+		return upstream.OutOfService
+	}
+	return upstream.Paused
+}
+
+// enduredOutage returns the worst outage through which a request waits for the server that has accepted it.
+func (rq *request) enduredOutage() upstream.Outage {
+	switch {
+	case rq.IsForApplication():
+		return upstream.Paused
+	case rq.API, rq.out.Held, rq.beginsSession(), rq.Upgrade:
+		return upstream.NoOutage
+	}
+	return upstream.OutOfService // a publish gets its reply if it can, but must not delay its client's failover
+}
+
+// handleCometDown is called when a comet is down or gone, and when its outage gets worse.
+func (b *Balancer) handleCometDown(c *fleet.Comet) {
+	b.interruptForOutage(c, max(outageOf(c), upstream.OutOfService)) // a new process may be there already
+}
+
+// interruptForOutage interrupts the requests and WebSockets that do not endure the outage, so that their clients go elsewhere.
+func (b *Balancer) interruptForOutage(c *fleet.Comet, outage upstream.Outage) {
+	to := backendOf(c)
+	to.permits.CancelWaiters()
+	to.pool.Interrupt(outage)
+	b.fast.interruptRequests(to.pool, outage, c.Is(Gone))
+	for _, t := range to.tunnels.All() {
+		if ownerOfTunnel(t).bayeux || outage == upstream.Lost {
+			t.CloseNow(tunnel.CometDown)
+		}
+	}
+	if c.Is(Gone) {
+		to.pool.Close()
+	}
+}
+
+// awaitPausedServer lets an application request wait until the fleet changes or the server's pause is over. It returns false
+// if the request cannot wait. It is then refused, since another server would log its user out.
+func (b *Balancer) awaitPausedServer(rq *request, c *fleet.Comet, seen *fleet.Snapshot) bool {
+	if rq.wait.cancelled || b.isStopping() || !rq.joinPauseWaiters(c) {
+		return false
+	}
+	end, _ := c.PauseEnd()
+	if changed := b.fleet.Changed(); b.fleet.Snapshot() == seen {
+		b.waitInGoroutine(rq, time.Until(end), changed)
+	}
+	return true
+}
+
+// keepsDialling reports whether a request whose dials fail should wait for its server all the same. The accept queue of a
+// paused server soon overflows, before the checks have marked it down.
+func (a *attempt) keepsDialling() bool {
+	hasLoginThere := a.rq.IsForApplication() && a.rq.HasCookies && a.Reason == ReasonPageCookie
+	mayBePaused := time.Since(a.rq.wait.arrived) < fleet.MaxPause && !a.Comet.Current().HasOutlastedPause()
+	return hasLoginThere && mayBePaused && !a.b.isStopping() && a.rq.joinPauseWaiters(a.Comet)
+}
+
+// joinPauseWaiters counts the request among those that wait for a paused server, unless there are too many.
+func (rq *request) joinPauseWaiters(c *fleet.Comet) bool {
+	if rq.pausedAt != nil {
+		return true
+	}
+	rq.pausedAt = backendOf(c)
+	if rq.pausedAt.pauseWaiters.Add(1) > int64(rq.conf.Limits.Comet.MaxQueue) {
+		rq.leavePauseWaiters()
+	}
+	return rq.pausedAt != nil
+}
+
+func (rq *request) leavePauseWaiters() {
+	if rq.pausedAt != nil {
+		rq.pausedAt.pauseWaiters.Add(-1)
+		rq.pausedAt = nil
+	}
+}

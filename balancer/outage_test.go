@@ -1,0 +1,241 @@
+package balancer
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/internal/test/memnet"
+)
+
+// twoServers is an application on the servers home and other, in virtual time, with a user who is pinned to home.
+type twoServers struct {
+	*testBalancer
+	v           virtualNet
+	home, other *fakeComet
+	host        *memnet.Host // of home
+}
+
+// application names its server after the time in the query. Each response issues a session cookie, and another one.
+func application(name string) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Upgrade") != "" {
+			conn, _ := hijack(w)
+			defer conn.Close()
+			io.WriteString(conn, "HTTP/1.1 101 OK\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSet-Cookie: sid="+name+"\r\nSet-Cookie: new=1\r\n\r\n")
+			io.Copy(io.Discard, conn)
+			return
+		}
+		w.Header()["Set-Cookie"] = []string{"sid=" + name, "new=1"}
+		if r.URL.Path == "/stream" {
+			http.NewResponseController(w).Flush()
+		}
+		delay, _ := time.ParseDuration(r.URL.RawQuery)
+		select {
+		case <-time.After(delay):
+		case <-r.Context().Done():
+		}
+		io.WriteString(w, name)
+	}
+}
+
+func withTwoServers(t *testing.T, cfg Config, test func(*testing.T, *twoServers)) {
+	t.Helper()
+	inVirtualTime(t, func(t *testing.T, v virtualNet) {
+		s := &twoServers{v: v, home: v.comet("home", application("home")), other: v.comet("other", application("other")), host: v.network.Host("home")}
+		cfg.Comets = []string{s.home.url(), s.other.url()}
+		s.testBalancer, _ = v.run(cfg, nil)
+		defer v.network.Heal()
+		time.Sleep(5 * time.Second)
+		test(t, s)
+	})
+}
+
+// begin sends a request of the user on a new connection. line is a method and a path.
+func (s *twoServers) begin(line, body string, headers ...string) net.Conn {
+	s.t.Helper()
+	conn, err := s.v.network.Host("client").DialContext(s.t.Context(), "tcp", "balancer:80")
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.t.Cleanup(func() { conn.Close() })
+	fmt.Fprintf(conn, "%s HTTP/1.1\r\nHost: h\r\n%s; sid=home\r\n%sContent-Length: %d\r\n\r\n%s", line, s.pinOf(s.home), strings.Join(headers, ""), len(body), body)
+	time.Sleep(50 * time.Millisecond)
+	return conn
+}
+
+const upgradeHeaders = "Upgrade: websocket\r\nConnection: Upgrade\r\n"
+
+// expect reads a response, whose status and body must begin with want.
+func (s *twoServers) expect(conn net.Conn, want string) http.Header {
+	s.t.Helper()
+	response, body := httpAnswer(s.t, bufio.NewReader(conn))
+	if got := fmt.Sprint(response.StatusCode, " ", body); !strings.HasPrefix(got, want) {
+		s.t.Errorf("got %q, want %q", got, want)
+	}
+	return response.Header
+}
+
+// staysOpenFor discards what a connection receives for that long, and reports whether it is still open.
+func staysOpenFor(conn net.Conn, d time.Duration) bool {
+	conn.SetReadDeadline(time.Now().Add(d))
+	_, err := io.Copy(io.Discard, conn)
+	return os.IsTimeout(err)
+}
+
+func TestServerThatStopsListeningFinishesItsRequests(t *testing.T) {
+	withTwoServers(t, DefaultConfig(), func(t *testing.T, s *twoServers) {
+		accepted := []net.Conn{s.begin("POST /order?28s", "x"), s.begin("GET /report?28s", ""), s.begin("POST /cometd?28s", publishBody("1", "c"))}
+		own, bayeux := s.begin("GET /socket", "", upgradeHeaders), s.begin("GET /cometd", "", upgradeHeaders)
+		s.host.Refuse()
+		s.expect(s.begin("GET /", ""), "200 other")
+		if staysOpenFor(bayeux, 5*time.Second) {
+			t.Error("the Bayeux WebSocket is still open")
+		}
+		for _, conn := range accepted {
+			s.expect(conn, "200 home")
+		}
+		if !staysOpenFor(own, time.Minute) {
+			t.Error("the application's WebSocket was closed")
+		}
+	})
+}
+
+func TestPauseLogsNobodyOut(t *testing.T) {
+	t.Parallel()
+	for name, pause := range map[string]func(*memnet.Host){"frozen": (*memnet.Host).Freeze, "dials hang": (*memnet.Host).Swallow} {
+		t.Run(name, func(t *testing.T) {
+			withTwoServers(t, DefaultConfig(), func(t *testing.T, s *twoServers) {
+				pause(s.host)
+				var clicks []net.Conn
+				for range 16 {
+					clicks = append(clicks, s.begin("POST /click", "x"))
+					time.Sleep(time.Second)
+				}
+				for _, got := range []http.Header{
+					s.expect(s.begin("POST /cometd", handshakeBody), "200 other"), s.expect(s.begin("GET /cometd", "", upgradeHeaders), "101"),
+				} {
+					if cookieIn(got, "sid")+cookieIn(got, "HALLEY_SERVER") != "" || cookieIn(got, "new") == "" {
+						t.Errorf("the stand-in set %q, want its new cookie, but neither sid nor a pin", got["Set-Cookie"])
+					}
+				}
+				s.host.Heal()
+				for _, conn := range clicks {
+					s.expect(conn, "200 home")
+				}
+			})
+		})
+	}
+}
+
+func TestUnresponsiveServerIsGivenUp(t *testing.T) {
+	cfg := DefaultConfig()
+	cfg.Limits.Comet.MaxQueue = 1
+	withTwoServers(t, cfg, func(t *testing.T, s *twoServers) {
+		order, lasting := s.begin("POST /order?5s", "x"), []net.Conn{s.begin("GET /socket", "", upgradeHeaders), s.begin("GET /stream?1h", "")}
+		publish := s.begin("POST /cometd?5s", publishBody("1", "c"))
+		s.host.Freeze()
+		began := time.Now()
+		within := func(what string, least, most time.Duration) {
+			t.Helper()
+			if took := time.Since(began); took < least || took > most {
+				t.Errorf("%s after %v, want %v to %v", what, took, least, most)
+			}
+		}
+		s.expect(publish, "200 [")
+		waiting := s.begin("GET /", "")
+		s.expect(s.begin("GET /", ""), "503")
+		within("the publish and one request too many were refused", 4*time.Second, 6*time.Second)
+		if !staysOpenFor(lasting[0], 13*time.Second) || !staysOpenFor(lasting[1], time.Millisecond) {
+			t.Error("a WebSocket or download was closed during the pause")
+		}
+		if got := s.expect(waiting, "200 other"); cookieIn(got, "sid") != "other" || cookieIn(got, "HALLEY_SERVER") == "" {
+			t.Errorf("got %q, want a new login and pin", got["Set-Cookie"])
+		}
+		within("the user moved", 19*time.Second, 22*time.Second)
+		s.expect(order, "502")
+		for _, conn := range lasting {
+			staysOpenFor(conn, time.Minute)
+		}
+		within("all were closed", 19*time.Second, 25*time.Second)
+	})
+}
+
+func TestWaitingRequestMovesWhenItsServerRefuses(t *testing.T) {
+	withTwoServers(t, DefaultConfig(), func(t *testing.T, s *twoServers) {
+		s.host.Swallow()
+		s.untilState(s.home, Down)
+		waiting, began := s.begin("GET /", ""), time.Now()
+		s.host.Kill()
+		s.v.network.Heal()
+		if s.expect(waiting, "200 other"); time.Since(began) > 3*time.Second {
+			t.Errorf("it moved after %v, want at the next check", time.Since(began))
+		}
+	})
+}
+
+func TestDrainWaitsForDownloadsUntilItsDeadline(t *testing.T) {
+	t.Parallel()
+	for download, want := range map[string]time.Duration{"/report?20s": 20 * time.Second, "/stream?100s": time.Minute} {
+		t.Run(download, func(t *testing.T) {
+			withTwoServers(t, DefaultConfig(), func(t *testing.T, s *twoServers) {
+				conn := s.begin("GET "+download, "")
+				s.drain(s.home)
+				time.Sleep(want - time.Second)
+				before := ProgressOfDrain(s.Comets(), s.home.url())
+				time.Sleep(2 * time.Second)
+				if after := s.progress(s.home); before.Done || before.Downloads != 1 || !after.Done {
+					t.Errorf("got %+v and then %+v, want it done after %v", before, after, want)
+				}
+				s.expect(conn, "200 home")
+			})
+		})
+	}
+}
+
+// The session stays at the stand-in after the pause, and its polls take the fast path.
+func TestPollsAtAStandInLeaveTheLoginAlone(t *testing.T) {
+	t.Parallel()
+	home, other := newFakeComet(t, "home", application("home")), newFakeComet(t, "other", application("other"))
+	r := startWithFastPathIf(t, true, patientConfig(), home, other)
+	login := "; sid=home; " + strings.TrimPrefix(r.pinOf(home), "Cookie: ")
+	for at, want := range map[*fakeComet]string{home: "home", other: ""} {
+		got := r.post(connectBody("1", "c"), r.cookieOf(at)+login)
+		if got.body != at.name || cookieIn(got.header, "sid") != want || cookieIn(got.header, "new") != "1" {
+			t.Errorf("%s set %q, want sid=%q and its new cookie", got.body, got.header["Set-Cookie"], want)
+		}
+	}
+}
+
+func TestVisitorsLeaveAMaintenancePage(t *testing.T) {
+	t.Parallel()
+	site, sorry, cfg := newPageServer(t, "site"), newPageServer(t, "sorry"), quickConfig()
+	cfg.Comets = []string{site.url(), sorry.url() + " backup"}
+	site.kill()
+	r := runBalancer(t, cfg, nil)
+	cookies := "Cookie: theme=dark"
+	for _, got := range []*httpResult{r.get("/", acceptHTML, cookies), r.post(handshakeBody, cookies)} {
+		for _, c := range (&http.Response{Header: got.header}).Cookies() {
+			cookies += "; " + c.Name + "=" + c.Value
+		}
+	}
+	during := r.get("/", acceptHTML, cookies).body
+	site.start(site.addr)
+	r.untilState(site, Healthy)
+	if after := r.get("/", acceptHTML, cookies).body; during != "sorry" || after != "site" {
+		t.Errorf("with %s, got %q and then %q, want sorry and then site", cookies, during, after)
+	}
+}
+
+// giveUp does at once what the balancer does when a server has been silent for a long time.
+func (r *testBalancer) giveUp(c *fakeComet) {
+	r.fleet.ReportRefused(r.comet(c))
+	r.interruptForOutage(r.comet(c), upstream.Lost)
+}
