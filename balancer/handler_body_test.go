@@ -283,7 +283,7 @@ func TestUploadToLostComet(t *testing.T) {
 			go io.Copy(c.body, &endlessBody{})
 			b.until("it is under way", reading.Load)
 			if how == "down" {
-				b.fleet.ReportRefused(b.comet(a))
+				b.giveUp(a)
 			}
 			if resp := c.answer(); resp.StatusCode != http.StatusBadGateway || !resp.Close {
 				t.Errorf("%s, close %v", resp.Status, resp.Close)
