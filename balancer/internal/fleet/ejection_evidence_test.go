@@ -1,0 +1,50 @@
+package fleet
+
+import (
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/healthcheck"
+	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+)
+
+// A check that was already under way may have crossed the network just before that failed for all servers.
+func TestWitnessCheckMustBeginAfterTheFailures(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+		witness, earlier := b.comet("c1:80"), time.Now()
+		b.silent("c1:80") // This holds up its own checks for the rest of the test.
+		b.fails("c0:80", responds(healthcheck.ServerError))
+		b.after(1900 * time.Millisecond)
+		b.fleet.applyCheck(witness, earlier, healthcheck.OK, "", nil)
+		b.want("c0:80", lifecycle.Suspect)
+		b.fleet.applyCheck(witness, time.Now(), healthcheck.OK, "", nil)
+		b.want("c0:80", lifecycle.Down)
+	})
+}
+
+// Accepted handshakes excuse a check that times out, but not a health page that reports a failure.
+func TestHandshakesDoNotExcuseAnErrorResponse(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+		b.silent("c0:80") // This holds up its own checks for the rest of the test.
+		for range 2 {
+			began := time.Now()
+			b.handshakes("c0:80", HandshakeAccepted, 1)
+			b.fleet.applyCheck(b.comet("c0:80"), began, healthcheck.Failed, "", responds(healthcheck.ServerError))
+		}
+		b.after(1500 * time.Millisecond)
+		b.want("c0:80", lifecycle.Down)
+	})
+}
+
+// Only Halley's comets say with status 503 that they are cut off from their cluster.
+func TestOtherServerWithStatus503IsALastResort(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+		b.fails("c0:80", responds(healthcheck.Unavailable))
+		b.silent("c1:80")
+		b.after(10 * time.Second)
+		b.wantNewSessionsAt("c0:80")
+	})
+}

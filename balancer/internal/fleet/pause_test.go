@@ -1,0 +1,149 @@
+package fleet
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/healthcheck"
+	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/internal/web/sticky"
+)
+
+// pauseFirst keeps c0 silent until it is down.
+func (b *testFleet) pauseFirst() *Comet {
+	b.t.Helper()
+	b.silent("c0:80")
+	b.after(6 * time.Second)
+	b.want("c0:80", lifecycle.Down)
+	return b.comet("c0:80")
+}
+
+// wantPinnedPage checks where an application request goes if it is pinned to home. want is an address, or "waits".
+func (b *testFleet) wantPinnedPage(home *Comet, want string) {
+	b.t.Helper()
+	got := "nowhere"
+	switch d := b.fleet.Route(&RoutingKeys{Kind: KindPage, Login: pinnedTo(home)}); {
+	case d.Paused == home:
+		got = "waits"
+	case d.Comet != nil:
+		got = d.Comet.Addr
+	}
+	if got != want {
+		b.t.Errorf("a request that is pinned to %s: %s, want %s", home.Addr, got, want)
+	}
+}
+
+func TestWhichCookiesWaitForAPausedServer(t *testing.T) {
+	t.Parallel()
+	withFleet(t, []string{"http://c0 name=first", "http://c1"}, func(t *testing.T, b *testFleet) {
+		paused := b.pauseFirst()
+		cookie := sticky.NewCookie(paused.NameTag)
+		for keys, waits := range map[RoutingKeys]bool{
+			{Login: pinnedTo(paused)}:                           true,
+			{Login: Login{Route: "id.first", HasCookies: true}}: true,
+			{Cookie: cookie, Login: Login{HasCookies: true}}:    true,
+			{Cookie: cookie}:                                    false,
+			{Cookie: cookie, Login: pinnedTo(b.comet("c1:80"))}: false,
+		} {
+			keys.Kind = KindPage
+			if got := b.fleet.Route(&keys).Paused == paused; got != waits {
+				t.Errorf("%+v waits: %v, want %v", keys, got, waits)
+			}
+		}
+	})
+}
+
+// The handshake replaces the browser cookie, which was the only one that named the server with the login.
+func TestFailoverDuringAPausePinsTheBrowserToItsHome(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+		paused := b.pauseFirst()
+		d := b.fleet.Route(&RoutingKeys{Handshake: true, Cookie: sticky.NewCookie(paused.NameTag), Login: Login{HasCookies: true}})
+		if d.Comet != b.comet("c1:80") || d.PinOnLogin || !strings.HasPrefix(d.Pin, string(paused.NameTag)) {
+			t.Errorf("got %+v, want a session at the stand-in and a pin for the paused server", d)
+		}
+	})
+}
+
+func TestPauseLastsUntilEnoughChecksHavePassed(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+		b.reload(func(s *Settings) { s.Rise = 20 })
+		paused := b.pauseFirst()
+		b.answers("c0:80")
+		b.after(3 * time.Second)
+		b.wantPinnedPage(paused, "waits")
+		b.after(6 * time.Second)
+		b.wantPinnedPage(paused, "c0:80")
+	})
+}
+
+func TestSecondPauseGetsItsOwnTime(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+		for range 2 {
+			paused := b.pauseFirst()
+			b.after(13 * time.Second)
+			b.wantPinnedPage(paused, "waits")
+			b.after(3 * time.Second)
+			b.wantPinnedPage(paused, "c1:80")
+			b.answers("c0:80")
+			b.after(2 * time.Minute)
+		}
+	})
+}
+
+// A machine that is switched off after its process has ended has no logins to come back with.
+func TestSilenceAfterACrashIsNoPause(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+		b.refuses("c0:80")
+		b.after(2 * time.Second)
+		b.wantPinnedPage(b.pauseFirst(), "c1:80")
+	})
+}
+
+func TestErrorResponseEndsAPauseAndWakesItsRequests(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+		paused := b.pauseFirst()
+		changed := b.fleet.Changed()
+		b.fails("c0:80", responds(healthcheck.ServerError))
+		b.after(3 * time.Second)
+		b.wantPinnedPage(paused, "c1:80")
+		select {
+		case <-changed:
+		default:
+			t.Error("the waiting requests were not woken")
+		}
+	})
+}
+
+// Kubernetes takes a paused pod off the list when its readiness probe fails.
+func TestPausedServerIsAwaitedAfterItLeavesTheList(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+		paused := b.pauseFirst()
+		b.setList("http://c1")
+		b.wantPinnedPage(paused, "waits")
+		b.after(MaxPause)
+		if !paused.Is(lifecycle.Gone) {
+			t.Errorf("the server is %v after its pause, want it gone", paused.State())
+		}
+	})
+}
+
+// A maintenance page is no witness, so the silent server is never marked down.
+func TestMaintenancePageTakesOverAfterAPause(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(1), func(_ *testing.T, b *testFleet) {
+		b.fails("sorry:80", errMaintenancePage)
+		b.setList("http://c0", "http://sorry backup")
+		b.silent("c0:80")
+		b.after(MaxPause - time.Second)
+		b.wantPinnedPage(b.comet("c0:80"), "c0:80")
+		b.after(3 * time.Second)
+		b.wantPinnedPage(b.comet("c0:80"), "sorry:80")
+	})
+}

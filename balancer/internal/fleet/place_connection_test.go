@@ -1,0 +1,17 @@
+package fleet
+
+import "testing"
+
+// An NTLM login takes several requests without a cookie. It fails if one of them overflows to another server.
+func TestConnectionLoginDoesNotOverflow(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(3), func(t *testing.T, b *testFleet) {
+		for user := range 300 {
+			next := firstPage
+			next.ConnServer = b.fleet.Route(&next).Comet
+			if got := b.fleet.Route(&next).Comet; got != next.ConnServer {
+				t.Fatalf("user %d began to log in at %s, and went on at %s", user, next.ConnServer.Addr, got.Addr)
+			}
+		}
+	})
+}

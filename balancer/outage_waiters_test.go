@@ -1,0 +1,22 @@
+package balancer
+
+import (
+	"testing"
+	"time"
+)
+
+// The queue has one place, so the second request is refused unless the first has given its place back.
+func TestRequestsLeaveTheQueueAfterAPause(t *testing.T) {
+	cfg := DefaultConfig()
+	cfg.Limits.Comet.MaxQueue = 1
+	withTwoServers(t, cfg, func(_ *testing.T, s *twoServers) {
+		for range 2 {
+			s.host.Freeze()
+			s.untilState(s.home, Down)
+			waiting := s.begin("GET /", "")
+			s.host.Heal()
+			s.expect(waiting, "200 home")
+			time.Sleep(5 * time.Second)
+		}
+	})
+}
