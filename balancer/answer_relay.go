@@ -34,6 +34,7 @@ func (b *Balancer) answerRelay(ctx *fasthttp.RequestCtx, rq *request) relayFunc 
 			b.delaySessionLost(rq)
 		}
 		rq.head.SetResponseID(ctx)
+		rq.ignoreAuthenticationStep()
 		if failed := rq.rec.sniffer.endHandshake(); !failed { // or the browser would return to the server that has failed it
 			b.setCookies(rq, d)
 		}
@@ -231,6 +232,9 @@ func (b *answerBody) Read(p []byte) (int, error) {
 		b.rec.noteSessionUnknown(p[:n])
 	}
 	b.rec.bytesOut += int64(n)
+	if n > 0 && b.rec.relayedFrom != nil {
+		b.rec.relayedFrom.Current().NoteResponse()
+	}
 	b.rec.inspectAnswer(p[:n])
 	if errors.Is(err, io.EOF) && b.chunked && b.w.PeerClosed {
 		err = io.ErrUnexpectedEOF // fasthttp mistakes EOF between two chunks for the end of the body

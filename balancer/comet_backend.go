@@ -107,6 +107,9 @@ func (b *Balancer) checkComet(ctx context.Context, c *fleet.Comet) (healthcheck.
 	if facts.Bayeux {
 		c.NoteBayeux()
 	}
+	if facts.NeedsLogin {
+		c.NoteLoginFilter()
+	}
 	if err == nil {
 		b.warnAfterCheck(c, facts)
 		c.NotePages(!facts.NoPages)

@@ -91,7 +91,7 @@ func (w *warnings) setFromRequest(about topic, text string) (isNew bool) {
 // healthWarnings describe trouble that the state of a comet does not show. The fleet has logged it.
 func healthWarnings(c *fleet.Status) (all []string) {
 	if c.Spared {
-		all = append(all, "it keeps failing its health checks, but keeps its sessions, because no other server is known to work or max-ejected is reached")
+		all = append(all, "health checks keep failing, but no session is ended: either no other server is known to work, or max-ejected is reached")
 	}
 	if c.DeniesTooMany {
 		all = append(all, fmt.Sprintf("it denied %d of its last %d handshakes, far more than the other servers; compare their keys, rules and clocks",

@@ -32,11 +32,12 @@ func (b *Balancer) warnAboutRequest(rq *request) {
 	}
 }
 
-// warnAboutTimeout is called when a request has timed out. The setting is not to blame if the server does not respond at all.
+// warnAboutTimeout is called when a request has timed out. The setting is not to blame if the server does not respond at all,
+// or hangs on a handshake.
 func (b *Balancer) warnAboutTimeout(rq *request, at *fleet.Comet) {
 	limits := &rq.conf.Limits
 	switch _, isSilent := at.PauseEnd(); {
-	case isSilent:
+	case isSilent, rq.beginsSession():
 	case rq.out.Held && rq.out.Wait == limits.ConnectTimeout:
 		b.warnAboutSetting(rq, topicConnectTimeout, "%s held a poll for longer than connect-timeout (%v), so its client got an error; "+
 			"set connect-timeout above the server's own timeout", at.Name, limits.ConnectTimeout)

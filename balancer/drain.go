@@ -134,7 +134,7 @@ type DrainStatus struct {
 	// Keep reports whether the clients stay; see [Balancer.DrainKeepingClients].
 	Keep bool `json:"keep,omitempty"`
 	// Done reports whether no poll, WebSocket or upload is left, and no moved client waits for its new session. Downloads are
-	// waited for only until Deadline, because an event stream never ends.
+	// waited for only until Deadline, because an event stream never ends, unless the clients stay anyway.
 	Done bool `json:"done"`
 }
 
@@ -143,7 +143,7 @@ func (dr *drain) status() *DrainStatus {
 		return nil
 	}
 	uploads, downloads := dr.comet.Load.Uploads.Load(), dr.comet.Load.Downloads.Load()
-	awaitsRequests := uploads > 0 || (downloads > 0 && time.Now().Before(dr.deadline))
+	awaitsRequests := uploads > 0 || (downloads > 0 && (dr.keepsClients || time.Now().Before(dr.deadline)))
 	return &DrainStatus{
 		Began: dr.began, Deadline: dr.deadline, Polls: dr.polls.Load(), Tunnels: dr.tunnels.Load(),
 		Forced: dr.forced.Load(), Denied: dr.arrivals.Progress().Denied, Uploads: uploads, Downloads: downloads, Keep: dr.keepsClients,
@@ -277,7 +277,7 @@ func (b *Balancer) logDrainEnd(dr *drain, what string) {
 	b.log.Info(what, zap.String("comet", dr.comet.Name), zap.Int64("polls", s.Polls), zap.Int64("tunnels", s.Tunnels),
 		zap.Int64("forced", s.Forced), zap.Int("denied", s.Denied),
 		zap.Int64("polls_left", polls), zap.Int64("tunnels_left", tunnels), zap.Int64("uploads_left", s.Uploads),
-		zap.Stringer("state", dr.comet.State()), zap.Duration("after", time.Since(dr.began)))
+		zap.Int64("downloads_left", s.Downloads), zap.Stringer("state", dr.comet.State()), zap.Duration("after", time.Since(dr.began)))
 }
 
 // closeTunnels closes the tunnels to a draining comet, including new ones, as long as another comet can

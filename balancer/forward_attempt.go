@@ -48,6 +48,7 @@ func (a *attempt) run() (verdict, *upstream.Failure) {
 				a.b.notePollForDrain(a.Comet)
 			}
 			a.b.fleet.ReportAnswer(a.Comet)
+			a.rq.rec.relayedFrom = a.Comet
 			fail = a.relay(w, a.Decision, end)
 			if fail == nil {
 				a.b.protectLogin(a.rq, a.Comet)

@@ -7,6 +7,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/arrival"
 	"github.com/halleycomet/halley/balancer/internal/dialogue"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/headers"
 	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/net/wsframe"
@@ -35,6 +36,13 @@ func (b *Balancer) watchHandshake(rq *request, at *fleet.Comet) {
 		conn = slot.id
 	}
 	rq.watched = b.fleet.BeginHandshake(at, handshakeClient(b.identifyClient(rq), conn))
+}
+
+// ignoreAuthenticationStep keeps the challenges of a Windows login from counting as denials.
+func (rq *request) ignoreAuthenticationStep() {
+	if rq.watched != nil && headers.ContinuesAuthentication(&rq.ctx.Request.Header, &rq.ctx.Response.Header) {
+		rq.watched.End(fleet.HandshakeUnknown)
+	}
 }
 
 // resultOfReply classifies the reply to a handshake.

@@ -14,6 +14,8 @@ import (
 // Every request makes exactly one, and Balancer.recordRequest takes it; an upgrade makes one
 // at its 101, and its tunnel another at its end.
 type requestRecord struct {
+	relayedFrom *fleet.Comet // the server whose response is being relayed, or nil
+
 	began time.Time
 	ended time.Time // if zero, recordRequest uses the current time
 	// waited is how long the comet took until its answer began; 0 when none did.

@@ -18,7 +18,7 @@ func outageOf(c *fleet.Comet) upstream.Outage {
 	switch _, isSilent := c.PauseEnd(); {
 	case state.Lives():
 		return upstream.NoOutage
-	case c.HasOutlastedPause(), isSilent && state == Gone:
+	case c.IsLost(), isSilent && state == Gone:
 		return upstream.Lost
 	case !isSilent && state == Down:
 		return upstream.OutOfService
@@ -37,9 +37,24 @@ func (rq *request) enduredOutage() upstream.Outage {
 	return upstream.OutOfService // a publish gets its reply if it can, but must not delay its client's failover
 }
 
-// handleCometDown is called when a comet is down or gone, and when its outage gets worse.
+// handleCometDown is called when a comet is down, lost or gone.
 func (b *Balancer) handleCometDown(c *fleet.Comet) {
+	if c.IsAlive() && c.IsLost() {
+		interruptApplication(backendOf(c))
+		return
+	}
 	b.interruptForOutage(c, max(outageOf(c), upstream.OutOfService)) // a new process may be there already
+}
+
+// interruptApplication ends the application's requests and WebSockets at a server that is lost, but not down for want of a
+// witness. Its Bayeux clients have nowhere to go, and keep their sessions.
+func interruptApplication(to *backend) {
+	to.pool.InterruptEnduring()
+	for _, t := range to.tunnels.All() {
+		if !ownerOfTunnel(t).bayeux {
+			t.CloseNow(tunnel.CometDown)
+		}
+	}
 }
 
 // interruptForOutage interrupts the requests and WebSockets that do not endure the outage, so that their clients go elsewhere.

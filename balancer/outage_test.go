@@ -168,6 +168,47 @@ func TestUnresponsiveServerIsGivenUp(t *testing.T) {
 	})
 }
 
+func TestApplicationIsGivenUpWithoutAWitness(t *testing.T) {
+	withTwoServers(t, DefaultConfig(), func(t *testing.T, s *twoServers) {
+		order, own, bayeux := s.begin("POST /order?5s", "x"), s.begin("GET /socket", "", upgradeHeaders), s.begin("GET /cometd", "", upgradeHeaders)
+		s.host.Freeze()
+		s.v.network.Host("other").Freeze()
+		if !staysOpenFor(own, 19*time.Second) || staysOpenFor(own, 6*time.Second) {
+			t.Error("the application's WebSocket was not closed after about 20 s")
+		}
+		if s.expect(order, "502"); !staysOpenFor(bayeux, 10*time.Second) {
+			t.Error("the Bayeux WebSocket was closed")
+		}
+	})
+}
+
+// The server takes no new connections, so its checks time out.
+func TestServerThatStillSendsIsNotGivenUp(t *testing.T) {
+	t.Parallel()
+	for head, headers := range map[string]string{"200 OK\r\n": "", "101 OK\r\n" + upgradeHeaders: upgradeHeaders} {
+		t.Run(head[:3], func(t *testing.T) {
+			withTwoServers(t, DefaultConfig(), func(t *testing.T, s *twoServers) {
+				s.home.serve(func(w http.ResponseWriter, _ *http.Request) {
+					conn, _ := hijack(w)
+					defer conn.Close()
+					io.WriteString(conn, "HTTP/1.1 "+head+"\r\n")
+					for range 8 {
+						io.WriteString(conn, "\x81\x01x")
+						time.Sleep(5 * time.Second)
+					}
+				})
+				conn := s.begin("GET /feed", "", headers)
+				s.host.Swallow()
+				if !staysOpenFor(conn, 39*time.Second) {
+					t.Error("the connection was closed while the server was sending")
+				}
+				s.untilState(s.home, Down)
+				time.Sleep(40 * time.Second) // for the handler to end
+			})
+		})
+	}
+}
+
 func TestWaitingRequestMovesWhenItsServerRefuses(t *testing.T) {
 	withTwoServers(t, DefaultConfig(), func(t *testing.T, s *twoServers) {
 		s.host.Swallow()

@@ -58,12 +58,13 @@ func (b *Balancer) upgradeRelay(ctx *fasthttp.RequestCtx, rq *request) relayFunc
 			w.Close()
 			return &upstream.Failure{Stage: upstream.Answering, Err: fmt.Errorf("read answer to upgrade: %w", err)}
 		}
-		rq.watched.End(resultOfStatus(a.Status, true))
+		defer rq.watched.End(resultOfStatus(a.Status, true))
 		if a.Status != fasthttp.StatusSwitchingProtocols {
 			if rq.Kind == fleet.KindBayeux && asksForLogin(a.Status) {
 				b.noteHandshake(b.identifyClient(rq), d.Comet, arrival.Denied)
 			}
 			fail := relayAfterHead(ctx, w, br, a, head, &rq.conf.Limits, &rq.rec, b.onRelayDone(rq, d, end), nil)
+			rq.ignoreAuthenticationStep()
 			if fail == nil {
 				rq.head.SetResponseID(ctx)
 			}
@@ -211,6 +212,9 @@ func (o *tunnelOwner) noteDeparture(dr *drain) {
 
 // CountMessages counts messages.
 func (o *tunnelOwner) CountMessages(messages int) { o.messages.Add(float64(messages)) }
+
+// OnCometData shows that the comet is not silent.
+func (o *tunnelOwner) OnCometData() { o.comet.Current().NoteResponse() }
 
 // Refuse answers a message that the client sends after its comet was sent a close frame.
 func (o *tunnelOwner) Refuse(message []byte) []byte { return reply.RefuseLate(message, o.dialogue) }

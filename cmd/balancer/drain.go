@@ -103,6 +103,9 @@ func awaitDrain(ctx context.Context, peers *peerWatch, w io.Writer, comets []bal
 		switch {
 		case isUndrained(comets, name):
 			return errors.New(called + " is no longer draining")
+		case progress.Done && progress.Downloads > 0:
+			fmt.Fprintln(w, "drain-time is over; the remaining downloads go on until the server stops")
+			return nil
 		case progress.Done:
 			return nil
 		}

@@ -75,7 +75,7 @@ func printStatus(w io.Writer, comets []balancer.CometStatus, now time.Time) erro
 	}
 	common := commonWarnings(comets)
 	for _, text := range common {
-		fmt.Fprintf(w, "Warning about all comets: %s\n", escape.Text(text))
+		fmt.Fprintf(w, "Warning: %s\n", escape.Text(text))
 	}
 	for _, c := range comets {
 		if isFailing := c.State == balancer.Suspect.String() || c.State == balancer.Down.String(); isFailing && c.Explanation != "" {

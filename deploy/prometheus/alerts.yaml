@@ -29,10 +29,10 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "Too many comets seem down to {{ $labels.instance }}. Check its own network."
+          summary: "Comets that fail their checks are still in use at {{ $labels.instance }}. See balancer status, and check its own network."
 
       - alert: HalleyHandshakesFail
-        # A server that is avoided still gets a trial each minute, which keeps this alert firing.
+        # A server that is avoided is tried again about once a minute, which keeps this alert firing.
         expr: |
           sum without (result) (rate(halley_balancer_comet_handshakes_total{result=~"error|timeout"}[3m]))
           / sum without (result) (rate(halley_balancer_comet_handshakes_total[3m])) > 0.5

@@ -57,7 +57,7 @@ tests:
         eval_time: 27m
         exp_alerts:
           - exp_labels: {job: halley, instance: a, severity: critical}
-            exp_annotations: {summary: "Too many comets seem down to a. Check its own network."}
+            exp_annotations: {summary: "Comets that fail their checks are still in use at a. See balancer status, and check its own network."}
       - {alertname: HalleyManyCometsFail, eval_time: 45m}
 
   - interval: 1m

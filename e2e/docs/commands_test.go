@@ -13,6 +13,7 @@ import (
 var (
 	// command is a call of one of the programs in a block of commands.
 	command = regexp.MustCompile(`(?:^|[ /(])(balancer|comet)((?: +[^|&;>]+)?)`)
+	quoted  = regexp.MustCompile(`"[^"]*("|$)`) // an argument, which may be another program's command line
 	flag    = regexp.MustCompile(`(?:^|\s)--([a-z0-9-]+)`)
 )
 
@@ -34,7 +35,7 @@ func TestCommandsHaveTheirFlags(t *testing.T) {
 						break
 					}
 				}
-				for _, used := range flag.FindAllStringSubmatch(found[2], -1) {
+				for _, used := range flag.FindAllStringSubmatch(quoted.ReplaceAllString(found[2], ""), -1) {
 					checked++
 					if !slices.Contains(flags[of], used[1]) {
 						t.Errorf("%s: %s has no flag --%s:\n%s", name, of, used[1], line)

@@ -39,6 +39,8 @@ func (s *Snapshot) servesPages(c *Comet) bool {
 	switch {
 	case c == nil, !c.hasPages(), !c.IsAlive():
 		return false
+	case c.isMaintenancePage(): // it has no logins, whatever cookies it sets
+		return !s.HasBetter(c) && c.keepsUsers()
 	case c.HasOutlastedPause(): // it is not down only for want of a witness, and a maintenance page may be better
 		return !s.HasBetter(c)
 	}

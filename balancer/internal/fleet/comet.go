@@ -51,6 +51,9 @@ type Comet struct {
 	wasUpBeforeSilence atomic.Bool                // otherwise its users have left already
 	isAvoided          atomic.Bool                // mirrors cond.Avoided
 	speaksBayeux       atomic.Bool                // see NoteBayeux
+	hasLoginFilter     atomic.Bool                // see NoteLoginFilter
+	handshakeSentAt    atomic.Int64               // when it was last sent a handshake, in Unix nanoseconds
+	heardAt            atomic.Int64               // see NoteResponse; likewise
 	faults             faultReports               // recent failures seen by clients
 
 	// Guarded by Fleet.mu.
@@ -73,7 +76,7 @@ type Comet struct {
 	handshakes    handshakeHistory
 	trial         trialSchedule
 	deniesTooMany bool
-	pauseIsOver   bool // OnDown has been told so
+	reportedLost  bool // OnDown has been told that it is lost
 }
 
 // Backend is what the fleet's owner keeps with a comet, the connections to it above all. The fleet uses it by these
@@ -170,8 +173,19 @@ func (c *Comet) NoteBayeux() {
 	}
 }
 
-// SpeaksBayeux reports whether the server is known to be more than a web server that passes the checks.
-func (c *Comet) SpeaksBayeux() bool { return c.Gossips || c.speaksBayeux.Load() }
+// NoteLoginFilter records that the server has asked a check of its Bayeux endpoint for a login.
+func (c *Comet) NoteLoginFilter() { c.hasLoginFilter.Store(true) }
+
+// SpeaksBayeux reports whether the server is known to be more than a web server that passes the checks. Behind a login
+// filter no check can see a reply, so the filter counts instead, except on a backup: a maintenance page may forbid POST.
+func (c *Comet) SpeaksBayeux() bool {
+	return c.Gossips || c.speaksBayeux.Load() || (c.hasLoginFilter.Load() && !c.Backup())
+}
+
+// isMaintenancePage reports whether the server is a backup with no sign of the application.
+func (c *Comet) isMaintenancePage() bool {
+	return c.Backup() && !c.SpeaksBayeux() && !c.hasLoginFilter.Load()
+}
 
 // AcceptsSessions reports whether the comet may get new sessions, if only while no better one does.
 func (c *Comet) AcceptsSessions() bool {

@@ -49,9 +49,10 @@ func (f *Fleet) Drain(name string, mode DrainMode) error {
 	return nil
 }
 
-// Undrain takes back [Fleet.Drain]. The error names other reasons for which the comet still drains.
+// Undrain takes back [Fleet.Drain]. The error names other reasons for which the comet still drains. If it keeps its
+// clients, nothing is then taken back, since they would be moved.
 func (f *Fleet) Undrain(name string) error {
-	var known bool
+	var known, wouldMoveClients bool
 	var still []string
 	f.update(func() {
 		known = f.orders.Find(name) != orders.Order{}
@@ -60,7 +61,8 @@ func (f *Fleet) Undrain(name string) error {
 				continue
 			}
 			known = true
-			if f.orders.Find(c.Origin).Drains() {
+			wouldMoveClients = wouldMoveClients || (c.KeepsClients() && slices.Contains(c.drains, lifecycle.CauseUnlisted))
+			if !wouldMoveClients && f.orders.Find(c.Origin).Drains() {
 				f.orders.Give(c.Origin, orders.Undrain)
 			}
 			for _, why := range c.drains {
@@ -69,7 +71,7 @@ func (f *Fleet) Undrain(name string) error {
 				}
 			}
 		}
-		if known {
+		if known && !wouldMoveClients {
 			f.orders.Give(name, orders.Undrain)
 			f.applyOrders()
 		}

@@ -16,7 +16,8 @@ import (
 //  2. Any other failure only makes it suspect: it keeps its sessions, and new ones prefer other servers.
 //  3. A suspect server that keeps failing its checks is marked down once a witness passes a later check.
 //  4. If no server passes its checks, those that may still work serve as a last resort.
-//  5. A server that fails handshakes while another accepts them is avoided: it is suspect whatever its checks say.
+//  5. A server that fails handshakes while another accepts them is avoided: it is suspect whatever its checks say. So is one
+//     that gets all the handshakes, as when all users share an address, since only then can the others be compared.
 //
 // Settings.MaxEjected limits rules 3 and 5, and the failures that clients report under rule 2.
 //
@@ -26,6 +27,8 @@ const (
 	// witnessTime is how long a witness must have been healthy. After a common outage, it gives the other servers time to
 	// pass a check too.
 	witnessTime = 3 * time.Second
+	// comparisonTime is how long a server may fail handshakes while no other server gets any.
+	comparisonTime = 2 * time.Second
 	// lastResortLogInterval is how often the log repeats that all servers fail.
 	lastResortLogInterval = time.Minute
 )
@@ -44,6 +47,9 @@ func (c *Comet) awaitsWitness() bool { return c.evidence.why != "" && c.cond.Bas
 // judgeFailedCheck applies rules 1 and 2 to a check that began at began. e and why are what the server's own checks call
 // for, without regard to other servers.
 func (f *Fleet) judgeFailedCheck(c *Comet, began time.Time, e lifecycle.Event, why lifecycle.Cause, err error) {
+	if c.health.Symptom == healthcheck.Redirect && began.After(c.since) {
+		c.provenDead = false // a new process is there, although it may never pass a check
+	}
 	if e == lifecycle.EventFails && (why.ProvesDeath() || !c.mayHaveSessions()) {
 		f.applyEvent(c, e, why, zap.Error(err))
 		return
@@ -140,23 +146,33 @@ func (f *Fleet) judgeHandshakes() {
 		if !c.cond.Avoided && !c.handshakes.keepsFailing(needed) {
 			continue
 		}
-		var anyDoesBetter, anyWorks bool
+		anyDoesBetter, anyWorks, allUntried := false, false, true
 		for _, peer := range f.comets {
-			if peer != c && peer.AcceptsSessions() && !peer.cond.Avoided {
+			if peer != c && peer.AcceptsSessions() && !peer.cond.Avoided && !peer.isMaintenancePage() {
 				anyDoesBetter = anyDoesBetter || peer.handshakes.doesBetterThan(&c.handshakes)
 				anyWorks = anyWorks || !peer.handshakes.keepsFailing(needed)
+				allUntried = allUntried && peer.isUntriedBeside(&c.handshakes)
 			}
 		}
+		othersMayDoBetter := anyDoesBetter || (anyWorks && allUntried)
 		switch {
 		case c.cond.Avoided && (!anyWorks || needed == 0):
 			f.stopAvoiding(c, lifecycle.CauseRetried)
 		case c.cond.Avoided && c.trial.isAbandoned():
 			c.handshakes.forgiveOneError() // the next one completes the streak again
 			f.stopAvoiding(c, lifecycle.CauseRetried)
-		case !c.cond.Avoided && anyDoesBetter && c.IsAlive() && f.mayEject(c, isDownOrAvoided):
+		case !c.cond.Avoided && othersMayDoBetter && c.IsAlive() && f.mayEject(c, isDownOrAvoided):
 			f.beginAvoiding(c)
 		}
 	}
+}
+
+// isUntriedBeside reports whether the server looks well, but has had no chance to do better than one that keeps failing.
+func (c *Comet) isUntriedBeside(failing *handshakeHistory) bool {
+	if len(failing.streak) == 0 || time.Since(failing.streakSince) < comparisonTime {
+		return false
+	}
+	return len(c.handshakes.streak) == 0 && c.handshakeSentAt.Load() < failing.streak[0].began.UnixNano()
 }
 
 // standing orders the suspect servers for new sessions, the best first.
@@ -176,7 +192,7 @@ func (c *Comet) standingByChecks() standing {
 		return standingPassesChecks
 	case c.isUnfit(), !c.wasHealthy && symptom != healthcheck.Redirect:
 		return standingBarred
-	case symptom == healthcheck.NoResponse:
+	case symptom.LacksResponse():
 		return standingUnresponsive
 	}
 	return standingFailsChecks

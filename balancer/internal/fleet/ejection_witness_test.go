@@ -220,3 +220,30 @@ func TestRandomSchedulesKeepAHealthyServerUp(t *testing.T) {
 		})
 	}
 }
+
+func TestRollingRestartBehindARedirectingFilter(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+		for _, addr := range []string{"c0:80", "c1:80", "c0:80"} {
+			b.refuses(addr)
+			b.after(3 * time.Second)
+			b.fails(addr, responds(healthcheck.Redirect))
+			b.after(3 * time.Second)
+		}
+		b.wantNewSessionsAt("c0:80 c1:80")
+	})
+}
+
+func TestLoginFilterMakesAWitnessExceptOnABackup(t *testing.T) {
+	t.Parallel()
+	for entry, want := range map[string]lifecycle.State{"http://other": lifecycle.Down, "http://other backup": lifecycle.Suspect} {
+		withFleet(t, hosts(1), func(_ *testing.T, b *testFleet) {
+			b.fails("other:80", errMaintenancePage)
+			b.setList("http://c0", entry)
+			b.comet("other:80").NoteLoginFilter()
+			b.silent("c0:80")
+			b.after(10 * time.Second)
+			b.want("c0:80", want)
+		})
+	}
+}

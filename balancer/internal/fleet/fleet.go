@@ -47,7 +47,7 @@ type Config struct {
 	Counts func(name string) Counts
 	Forget func(name string)
 
-	// OnDown is called when a comet goes down, again if it then outlasts [MaxPause], and again when it is gone for good.
+	// OnDown is called when a comet goes down, when it is lost (see [Comet.IsLost]), and when it is gone for good.
 	OnDown func(*Comet)
 	// OnDrain is called when a comet begins to drain, and when one that drains is back from being down.
 	OnDrain func(c *Comet, why lifecycle.Cause)

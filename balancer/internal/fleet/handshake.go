@@ -41,6 +41,7 @@ type Handshake struct {
 // BeginHandshake starts to time a handshake. client is any number that tells its client from others.
 func (f *Fleet) BeginHandshake(c *Comet, client uint64) *Handshake {
 	h := &Handshake{fleet: f, server: c, client: client, began: time.Now()}
+	c.Current().handshakeSentAt.Store(h.began.UnixNano())
 	h.timer = time.AfterFunc(handshakeTimeout, func() { f.update(func() { f.recordHandshake(h, HandshakeTimeout) }) })
 	return h
 }
@@ -84,7 +85,7 @@ func (f *Fleet) recordHandshake(h *Handshake, result HandshakeResult) {
 func (f *Fleet) reviewHandshakes(c *Comet) {
 	c.handshakes.expire()
 	c.Load.unsuccessful.Store(int32(c.handshakes.counts.unsuccessfulPercent()))
-	if c.cond.Avoided {
+	if c.cond.Avoided || len(c.handshakes.streak) > 0 {
 		f.judgeHandshakes()
 	}
 	before := c.deniesTooMany

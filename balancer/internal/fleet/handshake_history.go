@@ -28,7 +28,8 @@ type handshakeHistory struct {
 	counts HandshakeCounts // of recent
 	// streak has the latest errors since a handshake was last accepted, one for each client. Denials neither add to it nor
 	// end it, since a server may deny a client without needing the part of it that is broken.
-	streak []pastHandshake
+	streak      []pastHandshake
+	streakSince time.Time // of its first error, which may have left it since
 
 	lastAccepted time.Time // in time
 	lastSession  time.Time // the same, or after a timeout
@@ -55,6 +56,9 @@ func (h *handshakeHistory) add(ended *Handshake, result HandshakeResult, maxStre
 		h.lastAccepted, h.streak = now, nil
 	case HandshakeError, HandshakeTimeout:
 		h.lastError = now
+		if len(h.streak) == 0 {
+			h.streakSince = now
+		}
 		h.streak = append(slices.DeleteFunc(h.streak, func(p pastHandshake) bool { return p.client == past.client }), past)
 		h.streak = h.streak[max(0, len(h.streak)-maxStreak):]
 	}

@@ -187,3 +187,18 @@ func TestDenyingServerGetsItsShareAndAWarning(t *testing.T) {
 		}
 	})
 }
+
+// Users behind one address all go to one server, so its peers cannot show that they do better.
+func TestServerThatGetsAllHandshakesIsAvoidedUntilItsPeerFailsToo(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+		b.handshakes("c0:80", HandshakeError, 5)
+		b.after(4 * time.Second)
+		b.wantNewSessionsAt("c1:80")
+		for _, addr := range []string{"c1:80", "c0:80"} {
+			b.handshakes(addr, HandshakeError, 5)
+			b.after(4 * time.Second)
+			b.wantNewSessionsAt("c0:80 c1:80")
+		}
+	})
+}

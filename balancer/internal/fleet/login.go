@@ -65,9 +65,7 @@ func findLoginServer(r *RoutingKeys, s *Snapshot, o *routeOptions) home {
 	}
 	named := serversNamedBy(r, s)
 	h := home{reason: ReasonPageCookie, routed: named.byRoute, standIn: named.hasPin || named.byRoute != nil}
-	if first := cmp.Or(named.byPin, named.byRoute, named.byBrowserCookie); r.HasCookies && first != nil && first.hasPages() && first.IsPaused() {
-		h.paused = first
-	}
+	usual := cmp.Or(named.byPin, named.byRoute, named.byBrowserCookie) // the home if all servers were well
 	switch {
 	case s.servesPages(named.byPin):
 		h.server, h.pinned, h.standIn = named.byPin, true, false
@@ -80,9 +78,12 @@ func findLoginServer(r *RoutingKeys, s *Snapshot, o *routeOptions) home {
 		h.reason, h.standIn = ReasonPageRehomed, true
 	case r.HasCookies && o.keys.IP:
 		key := o.prefixes.Key(r.IP)
-		usual := chooseByHashAmong(s.Comets, key, (*Comet).listedRank)
+		usual = cmp.Or(usual, chooseByHashAmong(s.Comets, key, (*Comet).listedRank))
 		h.server, h.reason = chooseByHashAmong(s.Comets, key, (*Comet).loginRank), ReasonPageIP
 		h.standIn = h.standIn || h.server != usual
+	}
+	if r.HasCookies && usual != nil && usual.hasPages() && usual.IsPaused() {
+		h.paused = usual
 	}
 	return h
 }
@@ -178,7 +179,7 @@ func (h home) addPin(r *RoutingKeys, d Decision, o *routeOptions) Decision {
 	switch {
 	case !o.keys.Cookie:
 	case h.paused != nil:
-		if r.Pin == "" && h.routed == nil { // only the browser cookie names the home, and that is about to change
+		if r.Pin == "" && h.routed == nil { // otherwise the new browser cookie would make the stand-in the home
 			d.Pin = o.newCookie(h.paused.NameTag)
 		}
 	case !pinsOnlyOnLogin:

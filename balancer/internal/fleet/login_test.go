@@ -45,7 +45,7 @@ func TestLoginHolds(t *testing.T) {
 		"not checked": func(c *Comet) { c.state.Store(uint32(lifecycle.Unknown)) },
 		"suspect":     func(c *Comet) { c.state.Store(uint32(lifecycle.Suspect)) },
 		"full":        func(c *Comet) { c.state.Store(uint32(lifecycle.Full)) },
-		"backup":      func(c *Comet) { c.tier.Store(1) },
+		"backup":      func(c *Comet) { c.tier.Store(1); c.NoteBayeux() },
 		"weight 0":    func(c *Comet) { c.weight.Store(0) },
 		"kept":        func(c *Comet) { c.state.Store(uint32(lifecycle.Draining)); c.keepsClients.Store(true) },
 	} {

@@ -34,6 +34,23 @@ func (c *Comet) HasOutlastedPause() bool {
 	return isSilent && !time.Now().Before(end)
 }
 
+// IsLost reports whether nothing at all has come from the server for MaxPause, so that it will finish no request.
+func (c *Comet) IsLost() bool {
+	return c.HasOutlastedPause() && time.Since(time.Unix(0, c.heardAt.Load())) >= MaxPause
+}
+
+// NoteResponse records that the server has sent something to a client: it is not silent, even if its checks time out. Once it
+// is down, this no longer prolongs its pause, for which its users are waiting.
+func (c *Comet) NoteResponse() {
+	if since := c.silentSince.Load(); since != nil {
+		now := time.Now()
+		c.heardAt.Store(now.UnixNano())
+		if c.IsAlive() {
+			c.silentSince.CompareAndSwap(since, &now)
+		}
+	}
+}
+
 // trackPause follows a check that began at began. A pause lasts until the server is back in service, which may take
 // several checks, or fails in another way. The caller holds mu.
 func (f *Fleet) trackPause(c *Comet, began time.Time) {
@@ -49,9 +66,9 @@ func (f *Fleet) trackPause(c *Comet, began time.Time) {
 		c.silentSince.Store(nil)
 		f.dirty = true // requests may be waiting for it
 	}
-	isOver := c.Is(lifecycle.Down) && c.HasOutlastedPause()
-	if isOver && !c.pauseIsOver {
+	isLost := c.IsLost()
+	if isLost && !c.reportedLost {
 		f.downs = append(f.downs, c)
 	}
-	c.pauseIsOver = isOver
+	c.reportedLost = isLost
 }

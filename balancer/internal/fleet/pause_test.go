@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"io"
 	"strings"
 	"testing"
 	"time"
@@ -145,5 +146,86 @@ func TestMaintenancePageTakesOverAfterAPause(t *testing.T) {
 		b.wantPinnedPage(b.comet("c0:80"), "c0:80")
 		b.after(3 * time.Second)
 		b.wantPinnedPage(b.comet("c0:80"), "sorry:80")
+	})
+}
+
+func TestServerThatRespondsToClientsIsNotSilent(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(1), func(_ *testing.T, b *testFleet) {
+		b.fails("sorry:80", errMaintenancePage)
+		b.setList("http://c0", "http://sorry backup")
+		b.silent("c0:80")
+		for range 6 {
+			b.after(10 * time.Second)
+			b.wantPinnedPage(b.comet("c0:80"), "c0:80")
+			b.fleet.ReportAnswer(b.comet("c0:80"))
+		}
+	})
+}
+
+func TestDownloadFromADownServerKeepsNobodyWaiting(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+		paused := b.pauseFirst()
+		for range 3 {
+			paused.NoteResponse()
+			b.after(10 * time.Second)
+		}
+		if b.wantPinnedPage(paused, "c1:80"); paused.IsLost() {
+			t.Error("the server is lost while it sends a download")
+		}
+	})
+}
+
+func TestClosedConnectionsAreNoPause(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+		b.fails("c0:80", io.EOF)
+		b.until("c0:80", lifecycle.Down)
+		b.wantPinnedPage(b.comet("c0:80"), "c1:80")
+	})
+}
+
+func TestRequestWithoutThePinWaitsForTheServerOfItsAddress(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+		homes := map[RoutingKeys]*Comet{}
+		for i := range 20 {
+			keys := RoutingKeys{Kind: KindPage, IP: testIP(i), Login: Login{HasCookies: true}}
+			homes[keys] = b.fleet.Route(&keys).Comet
+		}
+		paused := b.pauseFirst()
+		for keys, home := range homes {
+			if waits := b.fleet.Route(&keys).Paused != nil; waits != (home == paused) {
+				t.Errorf("a user of %s waits: %v", home.Addr, waits)
+			}
+		}
+	})
+}
+
+func TestOnlyABackupWithTheApplicationKeepsItsUsers(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(1), func(_ *testing.T, b *testFleet) {
+		b.fails("spare:80", errMaintenancePage)
+		b.setList("http://c0", "http://spare backup")
+		b.after(time.Second)
+		spare := b.comet("spare:80")
+		b.wantPinnedPage(spare, "c0:80")
+		spare.NoteLoginFilter()
+		b.wantPinnedPage(spare, "spare:80")
+	})
+}
+
+func TestRefusedUndrainMovesNobody(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+		kept := b.comet("c0:80")
+		if err := b.fleet.Drain(kept.Name, KeepClients); err != nil {
+			t.Fatal(err)
+		}
+		b.setList("http://c1")
+		if err := b.fleet.Undrain(kept.Name); err == nil || !kept.KeepsClients() {
+			t.Errorf("undrain: %v; the server keeps its clients: %v", err, kept.KeepsClients())
+		}
 	})
 }

@@ -33,6 +33,7 @@ func (f *Fleet) suspect(c *Comet, why lifecycle.Cause, detail zap.Field) {
 // again (the answer may have been on the way when c died), but it is worth a check.
 func (f *Fleet) ReportAnswer(c *Comet) {
 	c = c.Current()
+	c.NoteResponse()
 	if c.Is(lifecycle.Down) {
 		c.checkNow()
 	}
@@ -82,6 +83,7 @@ func (f *Fleet) applyEvent(c *Comet, e lifecycle.Event, why lifecycle.Cause, mor
 	if e == lifecycle.EventFails && why.ProvesDeath() { // nothing is known of the next process at this address
 		c.provenDead, c.wasHealthy, c.handshakes = true, false, handshakeHistory{}
 		c.speaksBayeux.Store(false)
+		c.hasLoginFilter.Store(false)
 		f.dirty = c.silentSince.Swap(nil) != nil || f.dirty // requests may be waiting for the end of its pause
 	}
 	f.publishStanding(c)

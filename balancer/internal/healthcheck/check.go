@@ -88,6 +88,7 @@ type Facts struct {
 	Warning string     // the value of [endpoint.WarningHeader]
 
 	Bayeux     bool // the server has sent Bayeux replies
+	NeedsLogin bool // the Bayeux endpoint has asked for a login, or redirected
 	NoPages    bool // see [endpoint.PagesHeader]
 	NoEndpoint bool // see Settings.FindEndpoint
 }
@@ -114,7 +115,7 @@ func Run(ctx context.Context, to Target, s Settings, dial Dial) (Result, Facts, 
 		if err == nil && !to.Gossips && s.FindEndpoint {
 			probe := *c                    // the other facts must not differ from check to check
 			_, _ = probe.post(ConnectBody) // only for the facts
-			c.NoEndpoint, c.Bayeux = lacksEndpoint(probe.status), probe.Bayeux
+			c.NoEndpoint, c.Bayeux, c.NeedsLogin = lacksEndpoint(probe.status), probe.Bayeux, probe.NeedsLogin
 		}
 	case s.Kind == Bayeux:
 		err = c.runSession()
@@ -191,6 +192,7 @@ func (c *checker) post(messages string) ([]bayeux.Message, error) {
 		return nil, err
 	}
 	if status != http.StatusOK {
+		c.NeedsLogin = needsLogin(status) || status/100 == 3
 		return nil, c.statusError(status, body)
 	}
 	if !bytes.HasPrefix(bytes.TrimSpace(body), []byte("[")) {

@@ -89,7 +89,7 @@ func (rec *Record) Judge(s lifecycle.State, r Result, fall, rise int, now time.T
 		return lifecycle.EventFails, lifecycle.CauseRefused, true
 	case rec.GivenUp && rec.fails >= min(fall, fallGivenUp):
 		return lifecycle.EventFails, lifecycle.CauseGivenUp, true
-	case s == lifecycle.Unknown && rec.Symptom != NoResponse, rec.fails >= fall:
+	case s == lifecycle.Unknown && !rec.Symptom.LacksResponse(), rec.fails >= fall:
 		return lifecycle.EventFails, lifecycle.CauseChecksFailed, true
 	}
 	return lifecycle.EventDoubt, lifecycle.CauseCheck, true

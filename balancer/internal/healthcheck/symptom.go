@@ -3,7 +3,9 @@ package healthcheck
 import (
 	"crypto/tls"
 	"errors"
+	"io"
 	"net/http"
+	"syscall"
 )
 
 // Symptom is the way in which a check has failed.
@@ -12,8 +14,10 @@ type Symptom uint8
 const (
 	// NoSymptom: the check has passed.
 	NoSymptom Symptom = iota
-	// NoResponse: the connection or the response did not come in time, or the connection broke.
+	// NoResponse: the connection or the response did not come in time.
 	NoResponse
+	// Closed: the connection was closed without a response. A dead server behind a TCP proxy looks like this.
+	Closed
 	// NotListening: the connection was refused.
 	NotListening
 	// Redirect: the Bayeux endpoint redirects, as it does behind some login filters.
@@ -27,6 +31,9 @@ const (
 	// Untrusted: the server's certificate fails verification.
 	Untrusted
 )
+
+// LacksResponse reports whether the check was neither refused nor answered.
+func (s Symptom) LacksResponse() bool { return s == NoResponse || s == Closed }
 
 // ResponseError is the error of a check that got a response.
 type ResponseError struct {
@@ -64,6 +71,8 @@ func symptomOf(r Result, err error) Symptom {
 		return response.Symptom
 	case isUntrusted:
 		return Untrusted
+	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
+		return Closed
 	}
 	return NoResponse
 }

@@ -203,6 +203,7 @@ func (r *relay) forward(d *stream, p []byte) bool {
 	case r.late != nil || r.mover != nil:
 		return r.forwardUntilClose(p)
 	}
+	r.owner.OnCometData()
 	r.countMessages(r.cometFrames.Feed(p))
 	return r.write(d, p) && (r.GracefulReason() == None || r.applyPendingClose())
 }
@@ -222,6 +223,7 @@ func (r *relay) forwardUntilClose(p []byte) bool {
 			return r.redirectClient()
 		}
 	}
+	r.owner.OnCometData()
 	r.countMessages(messages)
 	switch {
 	case !r.write(&r.down, p[:n]):

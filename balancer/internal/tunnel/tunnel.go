@@ -47,6 +47,8 @@ type Tunnel struct {
 type Owner interface {
 	// CountMessages records messages forwarded in either direction.
 	CountMessages(messages int)
+	// OnCometData is called when something has come from the comet.
+	OnCometData()
 	// Refuse returns the answer to a client's text message that no comet will get, because the tunnel is
 	// closing. Nil means no answer other than the close. Refuse must not retain message, nor take a lock.
 	Refuse(message []byte) (answer []byte)

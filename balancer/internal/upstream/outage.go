@@ -17,10 +17,19 @@ const (
 // Interrupt is called when the server has gone down. It closes the idle connections, and interrupts the requests that do not
 // endure this outage, since a silent server breaks no connection. A response that has begun goes on unless the server is Lost.
 func (p *Pool) Interrupt(o Outage) {
+	p.interruptIf(o, func(out *Request) bool { return o > out.Endures })
+}
+
+// InterruptEnduring interrupts only the requests that endure a pause, and the responses that have begun.
+func (p *Pool) InterruptEnduring() {
+	p.interruptIf(Lost, func(out *Request) bool { return out.Endures >= Paused })
+}
+
+func (p *Pool) interruptIf(o Outage, selects func(*Request) bool) {
 	var streams []*Conn
 	p.mu.Lock()
 	for w, out := range p.waiting {
-		if o > out.Endures {
+		if selects(out) {
 			w.interrupt(Down)
 		}
 	}
