@@ -182,13 +182,19 @@ func TestApplicationIsGivenUpWithoutAWitness(t *testing.T) {
 	})
 }
 
-// The server takes no new connections, so its checks time out.
+// Only the server's health page hangs.
 func TestServerThatStillSendsIsNotGivenUp(t *testing.T) {
 	t.Parallel()
+	cfg := DefaultConfig()
+	cfg.Check, cfg.CheckPath = CheckHTTP, "/health"
 	for head, headers := range map[string]string{"200 OK\r\n": "", "101 OK\r\n" + upgradeHeaders: upgradeHeaders} {
 		t.Run(head[:3], func(t *testing.T) {
-			withTwoServers(t, DefaultConfig(), func(t *testing.T, s *twoServers) {
-				s.home.serve(func(w http.ResponseWriter, _ *http.Request) {
+			withTwoServers(t, cfg, func(t *testing.T, s *twoServers) {
+				s.home.serve(func(w http.ResponseWriter, r *http.Request) {
+					if r.URL.Path == cfg.CheckPath {
+						<-r.Context().Done()
+						return
+					}
 					conn, _ := hijack(w)
 					defer conn.Close()
 					io.WriteString(conn, "HTTP/1.1 "+head+"\r\n")
@@ -198,12 +204,11 @@ func TestServerThatStillSendsIsNotGivenUp(t *testing.T) {
 					}
 				})
 				conn := s.begin("GET /feed", "", headers)
-				s.host.Swallow()
 				if !staysOpenFor(conn, 39*time.Second) {
 					t.Error("the connection was closed while the server was sending")
 				}
 				s.untilState(s.home, Down)
-				time.Sleep(40 * time.Second) // for the handler to end
+				time.Sleep(2 * time.Second) // for the handler to end
 			})
 		})
 	}
