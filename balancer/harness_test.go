@@ -86,6 +86,13 @@ func quickConfig() Config {
 	return cfg
 }
 
+// patientConfig has no timeout that a busy machine could reach.
+func patientConfig() Config {
+	cfg := quickConfig()
+	cfg.CheckTimeout, cfg.Limits.DialTimeout, cfg.Limits.QueueTime = time.Minute, time.Minute, time.Minute
+	return cfg
+}
+
 // liveOf is a configuration in force.
 func liveOf(t *testing.T, cfg Config) *liveConfig {
 	t.Helper()

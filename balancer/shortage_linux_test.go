@@ -20,13 +20,6 @@ import (
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
-// patientConfig has no timeout that a busy machine could reach.
-func patientConfig() Config {
-	cfg := quickConfig()
-	cfg.CheckTimeout, cfg.Limits.DialTimeout, cfg.Limits.QueueTime = time.Minute, time.Minute, time.Minute
-	return cfg
-}
-
 // startWithPorts starts a balancer that believes it has 20 ports for each comet.
 func startWithPorts(t *testing.T, comets ...*fakeComet) *testBalancer {
 	t.Helper()
