@@ -75,10 +75,19 @@ func (x *exchange) parseHistory(m *bayeux.Message) (name string, request resume.
 	return names[0], request, bad
 }
 
+// isSubscribedTo reports whether the session gets all messages of a channel or pattern, directly or through a pattern.
 func (s *session) isSubscribedTo(name string) bool {
 	s.srv.channels.mu.RLock()
 	defer s.srv.channels.mu.RUnlock()
-	return s.subscriptions.find(name) != nil
+	if s.subscriptions.find(name) != nil {
+		return true
+	}
+	for sub := range s.subscriptions.all() {
+		if bayeux.Covers(sub.channel.name, name) {
+			return true
+		}
+	}
+	return false
 }
 
 // answerHistory waits for a page, and puts it into the reply.

@@ -29,7 +29,7 @@
 // messages follow it, and then all that were published since the subscribe. They are at most [MaxLast] and 4 MiB, and fewer
 // if the search takes more than two seconds.
 //
-// A session asks for earlier pages of one of its subscriptions like this:
+// A session asks for earlier pages of a channel or pattern to which it is subscribed like this:
 //
 //	{"channel":"/meta/history","subscription":"/a","ext":{"halley.history":{"before":19,"limit":20}}}
 //
@@ -44,7 +44,7 @@
 //
 //	400::history_invalid     "before" or "limit" is not a whole number from 1
 //	400::not_durable         the subscription has no durable channel
-//	403::not_subscribed      the session is not subscribed to exactly this name
+//	403::not_subscribed      the session is subscribed neither to this name nor to a pattern that covers it
 //	429::too_many_requests   the session, or this request or frame, has four already
 //	504::store_timeout       the store has not answered; ask again
 //
