@@ -9,7 +9,8 @@ const (
 	// ExtReceived is the number of messages, not counting replies, that the client has received in its session. The
 	// client sends 0 with the handshake, and a server that supports it replies with 0. The client then sends the
 	// current number with each connect, and from time to time as decimal digits in a pong frame. If a connection
-	// breaks, the server resends the lost messages after the next connect.
+	// breaks, the server resends the lost messages after the next connect. Halley's client for pages sends the number
+	// with its connects too, but offers that with [ExtSession].
 	ExtReceived = "halley.received"
 )
 
@@ -24,7 +25,7 @@ const (
 	ChannelStore = "/service/oort/store"
 )
 
-// ExtSession is sent with a handshake, as an empty object, to ask about the session. If the reply has "senders":true under
+// ExtSession is sent with a handshake, as an object, to ask about the session. If the reply has "senders":true under
 // the same key, ExtUser in the ext of a message is the user who has published it: no publisher can write it. From any other
 // server, it may be forged.
 const (

@@ -41,6 +41,11 @@ type Config struct {
 	// Interval. Default 10 s, as in CometD.
 	MaxInterval time.Duration
 
+	// HalleyMaxInterval is a longer MaxInterval for sessions of Halley's own client, which needs 14 s to notice a
+	// silent connection, and cannot connect while its page is blocked. It applies only as long as MaxInterval has its
+	// default. Default 45 s. With 0, MaxInterval applies to all sessions.
+	HalleyMaxInterval time.Duration
+
 	// MaxProcessing [max-processing] ends a session that sends no message for this long while its
 	// connect is processed or held. It must exceed Timeout. Default 0: no limit. A negative value,
 	// CometD's default, means the same.
@@ -86,7 +91,7 @@ type Config struct {
 	// off, as in CometD: they wait for the client's next message, usually its first connect.
 	AllowMessageDeliveryDuringHandshake bool
 
-	// AckExtension [ack-extension] offers acknowledged messages to clients that ask for them.
+	// AckExtension [ack-extension] offers acknowledged messages to clients that ask for them, by batch or by count.
 	// Default on. (In CometD the application adds this extension.)
 	AckExtension bool
 
@@ -238,6 +243,8 @@ type Config struct {
 	Log *zap.Logger
 }
 
+const defaultMaxInterval = 10 * time.Second
+
 // DefaultConfig returns the defaults described with the fields. Only Name is still required.
 func DefaultConfig() Config {
 	return Config{
@@ -262,7 +269,8 @@ func DefaultConfig() Config {
 		WebSocketMessagesPerFrame:            1,
 		WebSocketIdleTimeout:                 5 * time.Minute,
 		Timeout:                              20 * time.Second,
-		MaxInterval:                          10 * time.Second,
+		MaxInterval:                          defaultMaxInterval,
+		HalleyMaxInterval:                    45 * time.Second,
 		SweepPeriod:                          997 * time.Millisecond,
 		MaxMessageSize:                       64 << 10,
 		MaxQueue:                             5000,

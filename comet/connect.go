@@ -1,6 +1,7 @@
 package comet
 
 import (
+	"errors"
 	"strings"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 // timeout that a client asks for, and also the interval, which extends the session's life.
 func (x *exchange) handleConnect(m *bayeux.Message, reply bayeux.Reply) (bayeux.Reply, *pendingConnect) {
 	a := connectRequest{id: m.ID, sock: x.sock, via: x.transport, timeout: -1, interval: -1, ack: ackOf(m, ackExt)}
-	if x.session.peer {
+	if x.session.peer || x.session.wantsInfo {
 		a.received = ackOf(m, bayeux.ExtReceived)
 	}
 	if x.srv.durable != nil && m.Ext != "" {
@@ -23,12 +24,15 @@ func (x *exchange) handleConnect(m *bayeux.Message, reply bayeux.Reply) (bayeux.
 		a.timeout, a.interval = wish.Timeout, wish.Interval
 		a.urgent = a.timeout == 0 && x.singleMessage
 	}
-	hold, number, ok := x.session.beginConnect(a)
-	if !ok {
+	hold, number, err := x.session.beginConnect(a)
+	if errors.Is(err, errMessagesEvicted) {
+		x.srv.endOverflowedSession(x.session, DropUnackedMessages)
+	}
+	if err != nil {
 		return x.unknownSessionReply(m, reply), nil
 	}
 	x.srv.stats.connects.Inc()
-	if a.timeout == 0 {
+	if a.timeout == 0 && !x.session.isCountingClient() {
 		x.session.repeatRevocations()
 	}
 	if x.transport != webSocket && !x.singleMessage {
@@ -135,11 +139,12 @@ func (s *session) changeOverrides(change func(*overrides)) {
 }
 
 // setConnectOnly sets whether messages are sent only with connect replies, or as soon as possible. It
-// has no effect on sessions with the ack extension, or on local sessions, which never connect.
+// has no effect on sessions that acknowledge their messages, or on local sessions, which never connect.
 func (s *session) setConnectOnly(only bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.connectOnly = only && s.local == nil || s.usesAcksLocked()
+	hasChoice := s.local == nil && !s.isCountingClientLocked()
+	s.connectOnly = (only && hasChoice) || s.usesAcksLocked()
 	s.wakeDeliveryLocked()
 }
 
@@ -164,7 +169,11 @@ func (s *session) maxIntervalLocked() time.Duration {
 	if s.overrides != nil && s.overrides.maxInterval > 0 {
 		return s.overrides.maxInterval
 	}
-	return s.srv.cfg.MaxInterval
+	cfg := &s.srv.cfg
+	if isHalleyClient := s.wantsInfo && !s.peer; isHalleyClient && cfg.MaxInterval == defaultMaxInterval {
+		return max(cfg.MaxInterval, cfg.HalleyMaxInterval)
+	}
+	return cfg.MaxInterval
 }
 
 // lifetimeLocked is how long the session lives without a connect.
@@ -198,7 +207,7 @@ type heldConnect struct {
 }
 
 // holdConnect holds h for at most d. It returns false instead if h should be answered now: the session
-// has ended, messages are waiting for a connect reply, or the browser is at its limit. It also returns
+// has ended, messages are waiting for a connect reply, an acknowledgement is due, or the browser is at its limit. It also returns
 // false if a newer connect has arrived, which a delayed older one must not replace.
 func (s *session) holdConnect(h *heldConnect, d time.Duration) bool {
 	s.mu.Lock()
@@ -210,7 +219,8 @@ func (s *session) holdConnect(h *heldConnect, d time.Duration) bool {
 	if h.replaced {
 		return false
 	}
-	if s.drain != drainNone && h.sock == nil && !s.hasCalls() || s.shouldAnswerConnectLocked() {
+	isDrainingPoll := s.drain != drainNone && h.sock == nil && !s.hasCalls()
+	if isDrainingPoll || s.shouldAnswerConnectLocked() || s.isAckDueLocked() {
 		return false
 	}
 	s.endHeldConnectLocked(outcomeReplaced)

@@ -10,8 +10,8 @@
 //	WebSocket     ─┘   (rules)    (fan-out)     session       └─▶ frames on its socket
 //
 // Each session is a state machine (see [State]) with one bounded queue, which all transports share. The queue is a
-// mailbox (comet/internal/mailbox): it keeps a message until it is written or, with the ack extension and for other
-// comets, until the receiver has confirmed it.
+// mailbox (comet/internal/mailbox): it keeps a message until it is written or, for a client with acknowledgements
+// and for other comets, until the receiver has confirmed it.
 // A broadcast is encoded once for each form (JSON, frame, compressed frame), and all subscribers
 // share these bytes. The values of data and ext are passed on as the text that was sent.
 //
@@ -27,11 +27,12 @@
 //     on its WebSocket or in consecutive HTTP answers. Over HTTP, a held connect and a publish use two connections, and
 //     both answers can carry messages. Each answer is in order, but the client may read either one first. A message is
 //     queued for every local subscriber before its publisher gets the reply.
-//   - Without the ack extension, messages are delivered at most once. Messages that could not be written to a broken
+//   - Without acknowledgements, messages are delivered at most once. Messages that could not be written to a broken
 //     WebSocket stay in the queue. Those sent in an HTTP answer are not repeated, even if they never arrived.
 //   - With the ack extension, no message is lost while the session lives, and all arrive in a single sequence. Every
 //     connect reply, on any transport, repeats what the client has not acknowledged yet. A client that has read
 //     messages but not the reply that ends their batch therefore gets them again.
+//   - A client that acknowledges by count (see below) gets each message once and in order while its session lives.
 //   - Messages reach other comets once and in order, even if the connection of a link breaks, because the link counts
 //     what it receives. This holds while the link's session lives, and for as many messages in transit as fit into its
 //     queue (see [DropForgotten]). The links of CometD's comets use the ack extension instead, and may get a message
@@ -67,6 +68,28 @@
 // falls behind, and catches up as the queue empties. Its session's extensions see those messages too. Over HTTP, such a
 // session gets messages only with connect replies. Over WebSocket, the reply to a durable publish may come after those
 // to later messages.
+//
+// # Acknowledgement by count
+//
+// With the ack extension, each delivery costs a connect. Halley's own client counts messages instead, so that a WebSocket
+// can push them at once:
+//
+//	handshake   "ext":{"ack":true,"halley.session":{"push":true}}
+//	its reply   "ext":{"halley.session":{"push":true,…}}    otherwise the ack extension applies, if the reply has it
+//	connect     "ext":{"halley.received":17}                the messages received in this session, on any connection
+//
+// The client counts every message that has no field successful. The comet adds "halley.counted":true to the ext of
+// those that have one although they are not replies, such as the result of a remote call, and the client counts them too.
+// Over HTTP, messages come only with connect replies, and a connect also has "ack":true in its ext. That tells a balancer
+// that the comet resends what a poll has lost.
+//
+// The comet keeps a message until a connect has counted it. After a broken connection it waits for a connect, and resends
+// exactly what the count leaves out. It answers a held connect early to get a new count: when the unacknowledged messages
+// take a fifth of MaxQueue or a sixteenth of MaxQueueBytes, when all queues take a quarter of MaxTotalQueueBytes, when a
+// durable subscription needs the room to catch up, and in a drain.
+//
+// While the socket works, a full queue gives up its oldest written messages rather than the session. If the socket then
+// breaks before the client has read those, the session ends, as for any full queue.
 //
 // # Embedding
 //

@@ -42,7 +42,8 @@ const (
 //   - The next connect of any other session is answered like a held one. If nothing is queued for the session, Drain
 //     waits at most 2 s for that connect.
 //
-// A session with the ack extension is drained only after it has acknowledged everything. Messages that a client sent
+// A session with acknowledgements is drained only after it has acknowledged everything. If it gets its messages pushed, it
+// is enough that it acknowledges once more, and so shows that its socket works. Messages that a client sent
 // before it was drained are still accepted, and Drain waits for the store to keep those on durable channels.
 // A session first gets the results of its remote calls. If it keeps calling for 2 s, further calls are refused.
 //
@@ -204,7 +205,15 @@ func (s *session) drainByReplyLocked() bool {
 // await acknowledgement, and any queued ones will be sent before the answer or close frame. Messages
 // that need a connect reply are not sent before a close frame. The result of a running call counts as a message.
 func (s *session) canMoveWithoutLossLocked() bool {
-	return !s.hasCalls() && (!s.usesAcksLocked() && (s.sock == nil || !s.connectOnly) || s.numUndeliveredLocked() == 0)
+	switch {
+	case s.hasCalls():
+		return false
+	case s.numUndeliveredLocked() == 0:
+		return true
+	case s.acknowledgesLocked():
+		return s.sock != nil && s.ackedInDrain // under steady traffic, some pushed messages always await acknowledgement
+	}
+	return s.sock == nil || !s.connectOnly
 }
 
 // checkDrained reports whether Drain can stop waiting for the session. A client is not expected back if its

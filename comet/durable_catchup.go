@@ -9,7 +9,7 @@ import (
 )
 
 // A session that catches up has at most so many messages in its mailbox, whatever its backlog. An answer costs a round
-// trip, so a client that needs connects for its messages gets more at a time.
+// trip, so a client that needs connects for its messages, or acknowledges them, gets more at a time.
 const (
 	pushWindow = 128
 	pollWindow = 512
@@ -20,7 +20,7 @@ const gapMessage = `{"channel":"` + resume.GapChannel + `"}`
 
 func (s *session) durableWindowLocked() int {
 	window := pollWindow
-	if s.pushesOverSocketLocked() {
+	if s.pushesOverSocketLocked() && !s.isCountingClientLocked() {
 		window = pushWindow
 	}
 	return max(1, min(window, s.srv.cfg.MaxQueue/2))
@@ -39,16 +39,24 @@ func (s *session) durableWindowBytesLocked() int {
 
 // needsCatchUpLocked reports whether a cursor is behind, and the mailbox is nearly empty.
 func (s *session) needsCatchUpLocked() bool {
-	f, n := s.follower, s.mailbox.Len()
-	return f.cursors.Behind() && !f.paused && !f.stale && s.state.isLive() &&
-		(n == 0 || n <= s.durableWindowLocked()/4 && s.mailbox.Bytes() <= s.durableWindowBytesLocked()/4)
+	f := s.follower
+	return f.cursors.Behind() && !f.paused && !f.stale && s.state.isLive() && s.hasRoomForCatchUpLocked()
 }
 
-// scheduleCatchUpLocked schedules catchUp if a cursor needs a page. Call it after each change of the mailbox or the cursors.
+func (s *session) hasRoomForCatchUpLocked() bool {
+	n := s.mailbox.Len()
+	return n == 0 || (n <= s.durableWindowLocked()/4 && s.mailbox.Bytes() <= s.durableWindowBytesLocked()/4)
+}
+
+// scheduleCatchUpLocked schedules catchUp if a cursor needs a page, or asks for the acknowledgement that makes room for one.
+// Call it after each change of the mailbox or the cursors.
 func (s *session) scheduleCatchUpLocked() {
 	if !s.follower.catchingUp && s.needsCatchUpLocked() {
 		s.follower.catchingUp = true
 		s.srv.durable.fromRing.Do(s.catchUp)
+	}
+	if s.held != nil && s.follower.cursors.Behind() && s.isAckDueLocked() {
+		s.askForAckLocked()
 	}
 }
 
@@ -180,6 +188,7 @@ func (s *session) skipGap(t journal.Turn, to uint64, why resume.Reason) {
 
 // postponeCatchUpLocked puts a cursor off until the store's next check, unless it only waits for the mailbox to empty.
 func (s *session) postponeCatchUpLocked(t journal.Turn) {
+	s.askForAckLocked() // the next entry may need all the room
 	if s.needsCatchUpLocked() {
 		s.follower.cursors.Stall(t)
 		s.srv.durable.stalled.Store(true)

@@ -18,7 +18,8 @@ const marksPeriod = 5 * time.Second
 //
 // A client's position says that it has had everything before. So what it gets must never have a hole: over HTTP messages
 // come only with connect replies, which cannot overtake each other, and nothing is sent after a connection may have lost
-// something until a connect has named what has come.
+// something until a connect has named what has come. A counting client needs none of this: its mailbox resends exactly
+// what was lost.
 type follower struct {
 	cursors    journal.Cursors
 	marked     time.Time // when a connect reply last had positions
@@ -125,7 +126,7 @@ func hasResumeMark(o *outgoing) bool { return o.marked }
 
 // pauseCursorsLocked stops the cursors when the session loses or gets a socket.
 func (s *session) pauseCursorsLocked() {
-	if s.follower == nil {
+	if s.follower == nil || s.isCountingClientLocked() {
 		return
 	}
 	f := s.follower
@@ -147,6 +148,10 @@ func (s *session) pauseCursorsLocked() {
 func (s *session) confirmPositionsLocked(a connectRequest) bool {
 	f := s.follower
 	if f == nil {
+		return true
+	}
+	if s.isCountingClientLocked() {
+		f.cursors.Confirm(a.marks)
 		return true
 	}
 	if again := a.urgent || a.id != "" && a.id == f.replied; !again {

@@ -86,10 +86,13 @@ func (x *exchange) handleHandshake(in *bayeux.Message, reply bayeux.Reply) bayeu
 			reply.SetExt(bayeux.ExtStore, "true")
 		}
 	}
-	if peer && offersReceipts(in) {
+	switch {
+	case peer && offersReceipts(in):
 		session.enableReceipts()
 		reply.SetExt(bayeux.ExtReceived, "0")
-	} else if in.ExtField(ackExt) == "true" && s.cfg.AckExtension && x.local == nil {
+	case !peer && session.wantsInfo && s.grantsPush(in):
+		session.enableReceipts() // describeToClient tells the client
+	case in.ExtField(ackExt) == "true" && s.cfg.AckExtension && x.local == nil:
 		reply.SetExt(ackExt, session.enableAcks(s.cfg.AllowMessageDeliveryDuringHandshake))
 	}
 	if s.durable != nil && !peer {

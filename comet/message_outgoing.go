@@ -15,11 +15,13 @@ type outgoing struct {
 	json []byte // one message object, or several separated by commas
 	// lazy is how long the message may wait to be sent with others; 0 if it is not lazy.
 	lazy   time.Duration
-	reply  bool          // a reply to one session, written among its messages
-	marked bool          // it carries a position of our extension
-	replay bool          // it carries an id of Salesforce's
-	joined int32         // how many messages follow the first; only a socket's writer has such frames
-	large  *largeMessage // nil for small messages
+	reply  bool // a reply to one session, written among its messages
+	marked bool // it carries a position of our extension
+	replay bool // it carries an id of Salesforce's
+	// likeReply is set for a message that has the field successful; see countedExt.
+	likeReply bool
+	joined    int32         // how many messages follow the first; only a socket's writer has such frames
+	large     *largeMessage // nil for small messages
 
 	// Libraries that cannot take its channel; see message_unreadable.go.
 	badNameForFaye, badNameForCometD bool

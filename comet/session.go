@@ -1,6 +1,7 @@
 package comet
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -50,6 +51,7 @@ type session struct {
 	drain        drainState // while the comet drains
 	moved        bool       // a balancer has taken the client away; see flushAndCloseSocket
 	cut          bool       // ended by a full queue; the client must handshake again
+	ackedInDrain bool       // a counting client has acknowledged over its present socket since its drain began
 	mailbox      mailbox.Mailbox[*outgoing, outgoingList]
 	backlogSteps int // this session's share of Server.backlog
 	// batches counts the HTTP requests in progress whose answers will carry the queued messages. A
@@ -124,19 +126,25 @@ type connectRequest struct {
 	timeout  time.Duration // what the client asks for; negative: nothing
 	interval time.Duration // likewise
 	ack      ack
-	received ack            // a link's count
+	received ack            // the count of a link or a counting client
 	marks    bayeux.RawJSON // the positions that the client has reached
 }
+
+// The reasons for which a connect is refused. Its client has to handshake again.
+var (
+	errSessionOver     = errors.New("the session cannot go on")
+	errMessagesEvicted = errors.New("messages that the client lacks are no longer kept")
+)
 
 // beginConnect records a /meta/connect, completes the held one, and returns how long the new one may be
 // held. hold is 0 for the session's first connect, or if unacknowledged messages must be resent.
 // number is the connect's sequence number in the session.
-func (s *session) beginConnect(a connectRequest) (hold time.Duration, number int, ok bool) {
+func (s *session) beginConnect(a connectRequest) (hold time.Duration, number int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	state, ok := nextState(s.state, eventConnect)
 	if !ok || s.drain == drainDone || s.leftHandshakeSocketLocked(a.sock) {
-		return 0, 0, false
+		return 0, 0, errSessionOver
 	}
 	s.connects++
 	first := s.state != StateConnected
@@ -155,10 +163,17 @@ func (s *session) beginConnect(a connectRequest) (hold time.Duration, number int
 		s.sock.closeSuperseded()
 		s.leaveSocketLocked()
 	}
+	if s.isCountingClientLocked() {
+		resumes := !s.mailbox.Flowing()
+		if resumes && a.received.given && s.mailbox.HasEvicted(a.received.number) {
+			return 0, 0, errMessagesEvicted
+		}
+		s.ackedInDrain = s.drain == drainDue && !resumes
+	}
 	s.confirmCountLocked(a.received, a.sock == nil)
 	if !s.confirmPositionsLocked(a) {
 		s.deadline = time.Now().Add(s.lifetimeLocked()) // it is left to expire
-		return 0, 0, false
+		return 0, 0, errSessionOver
 	}
 	if s.confirmBatchLocked(a.ack) && a.timeout < 0 {
 		hold = 0
@@ -166,7 +181,7 @@ func (s *session) beginConnect(a connectRequest) (hold time.Duration, number int
 	if first {
 		hold = 0
 	}
-	return hold, s.connects, true
+	return hold, s.connects, nil
 }
 
 // socket is the socket that drains the mailbox, if there is one.

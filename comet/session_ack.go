@@ -16,7 +16,7 @@ import (
 // connect reply, on any transport.
 const ackExt = "ack"
 
-// ack is what a client confirms: the number of a batch or, for a link, a count of messages.
+// ack is what a client confirms: the number of a batch or a count of messages.
 type ack struct {
 	given  bool
 	number int64
@@ -60,6 +60,15 @@ func (s *session) usesAcks() bool {
 }
 
 func (s *session) usesAcksLocked() bool { return s.mailbox.Rule() == mailbox.ByBatch }
+
+// acknowledges reports whether the session is promised every message, by the ack extension or as a counting client.
+func (s *session) acknowledges() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.acknowledgesLocked()
+}
+
+func (s *session) acknowledgesLocked() bool { return s.usesAcksLocked() || s.isCountingClientLocked() }
 
 // confirmBatchLocked drops the acknowledged messages and reports whether others must be resent at
 // once. A number that this session never issued belongs to another session and acknowledges nothing
@@ -107,7 +116,7 @@ func (s *session) enableReceipts() {
 	s.mailbox.SetRule(mailbox.ByCount)
 }
 
-// usesReceiptsLocked reports whether the session is a link that counts.
+// usesReceiptsLocked reports whether the session is a link or a client that counts.
 func (s *session) usesReceiptsLocked() bool { return s.mailbox.Rule() == mailbox.ByCount }
 
 // handleReceipt takes a count that came between two connects.
@@ -120,7 +129,7 @@ func (s *session) handleReceipt(text string) {
 	}
 }
 
-// confirmCountLocked handles the count in a connect. A link that sends none is assumed to have
+// confirmCountLocked handles the count in a connect. A connect without one is assumed to have
 // received everything.
 func (s *session) confirmCountLocked(count ack, overHTTP bool) {
 	if !s.usesReceiptsLocked() {

@@ -24,6 +24,9 @@ func (s *session) describeToClient() bayeux.RawJSON {
 	if s.srv.durable != nil {
 		info = info.With("history", "true")
 	}
+	if s.isCountingClient() {
+		info = info.With(pushField, "true")
+	}
 	return s.withIdentity(info)
 }
 

@@ -21,13 +21,16 @@ func (s *session) enqueue(o *outgoing) (Drop, bool) {
 	if !s.state.isLive() {
 		return "", true
 	}
+	if o.likeReply && s.isCountingClientLocked() {
+		o = markedAsCounted(o)
+	}
 	if why, ok := s.checkRoomLocked(o); !ok {
 		return why, false
 	}
 	urgent := o.lazy <= 0 || s.peer
 	s.mailbox.Put(o, len(o.json), urgent)
-	if s.usesReceiptsLocked() {
-		s.mailbox.Evict(s.queueLimits())
+	if s.mayEvictLocked() {
+		s.evictLocked()
 	}
 	s.mailboxChangedLocked()
 	if urgent || s.mailbox.Urgent() {
@@ -57,6 +60,8 @@ func (s *session) wakeDeliveryLocked() {
 		s.sock.wakeWriter()
 	}
 	switch {
+	case s.held != nil && s.isAckDueLocked():
+		s.askForAckLocked()
 	case !s.shouldAnswerConnectLocked():
 	case s.local != nil:
 		s.local.wakeDelivery()
@@ -127,6 +132,9 @@ func (s *session) takeFinalMessages() []*outgoing {
 func (s *session) takeForHandshake() []*outgoing {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.isCountingClientLocked() {
+		return nil // the client sends its first connect, with its count, before it reads past the reply
+	}
 	var reply bayeux.Reply // the real one has the number of the batch already
 	if s.handshakeSocket != nil {
 		return slices.Clone(s.releaseMessagesLocked(&reply))

@@ -31,6 +31,9 @@ func (b *backlog) fits(more int) bool {
 // halfFull reports whether durable messages should leave the remaining room to plain ones.
 func (b *backlog) halfFull() bool { return b.bytes.Load() > b.max/2 }
 
+// quarterFull reports whether counting clients should acknowledge early, so that it does not come to halfFull.
+func (b *backlog) quarterFull() bool { return b.bytes.Load() > b.max/4 }
+
 // reserve reserves n bytes for an answer that cannot be written at once. It returns false if the
 // backlog has no room.
 func (b *backlog) reserve(n int) bool {
@@ -44,9 +47,9 @@ func (b *backlog) reserve(n int) bool {
 func (b *backlog) release(n int) { b.bytes.Add(-int64(n)) }
 
 // reportDroppedAnswer records that an answer did not fit in the backlog, so its connection is being closed.
-// Its messages count as dropped unless the ack extension will resend them.
+// Its messages count as dropped unless they are resent for lack of an acknowledgement.
 func (s *Server) reportDroppedAnswer(session *session, messages int) {
-	if session == nil || session.usesAcks() {
+	if session == nil || session.acknowledges() {
 		messages = 0
 	}
 	s.countDropped(DropTotalBytes, messages)
@@ -104,10 +107,13 @@ func (s *session) checkRoomLocked(o *outgoing) (Drop, bool) {
 	}
 	maxMessages, maxBytes := s.queueLimits()
 	messages, bytes := s.mailbox.Len(), s.mailbox.Bytes()
-	if s.usesReceiptsLocked() {
+	if s.mayEvictLocked() {
 		messages, bytes = s.mailbox.Unwritten() // the others are evicted to make room
 	}
 	unacked := s.mailbox.Unacknowledged()
+	if written, _ := s.mailbox.AwaitingConfirmation(); written > 0 && !s.mayEvictLocked() {
+		unacked = true
+	}
 	switch {
 	case messages >= maxMessages && unacked:
 		return DropUnackedMessages, false
@@ -124,7 +130,7 @@ func (s *session) checkRoomLocked(o *outgoing) (Drop, bool) {
 }
 
 // handleOverflow handles a message that did not fit in a session's queue. It drops the message or cuts the
-// session, according to FullQueue. The ack extension promises delivery, so with it a message is
+// session, according to FullQueue. Acknowledgements promise delivery, so with them a message is
 // dropped only if it is too large for the client, or unreadable.
 func (s *Server) handleOverflow(session *session, why Drop, o *outgoing) (cut bool) {
 	if why == DropUnreadable {
@@ -135,7 +141,7 @@ func (s *Server) handleOverflow(session *session, why Drop, o *outgoing) (cut bo
 		s.reportTooLarge(session, o.sizeRecord())
 		return false
 	}
-	if s.cfg.FullQueue == FullQueueDrop && !session.usesAcks() {
+	if s.cfg.FullQueue == FullQueueDrop && !session.acknowledges() {
 		s.countDropped(why, 1)
 		if suppressed, ok := s.queueWarnings.Allow(time.Now()); ok {
 			s.log.Warn("messages dropped: a queue is full", zap.String("reason", string(why)),

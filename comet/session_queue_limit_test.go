@@ -355,9 +355,9 @@ func TestCutWhileAConnectIsInWork(t *testing.T) {
 	t.Parallel()
 	f := start(t, nil)
 	s := f.sessions.find(f.connected("/a"))
-	hold, number, ok := s.beginConnect(connectRequest{via: longPolling, timeout: -1, interval: -1})
-	if hold <= 0 || !ok {
-		t.Fatalf("held for %v, %v", hold, ok)
+	hold, number, err := s.beginConnect(connectRequest{via: longPolling, timeout: -1, interval: -1})
+	if hold <= 0 || err != nil {
+		t.Fatalf("held for %v, %v", hold, err)
 	}
 	f.endOverflowedSession(s, DropQueueBytes)
 	reply, _ := s.answerPoll(bayeux.Reply{Channel: bayeux.MetaConnect}, outcomeMessages, number)

@@ -80,7 +80,7 @@ func (s *session) detachSocket(k *socket, why outcome) {
 
 // leaveSocketLocked forgets the socket and its unsent reply.
 func (s *session) leaveSocketLocked() {
-	s.sock = nil
+	s.sock, s.ackedInDrain = nil, false
 	s.mailbox.ConnectionLost()
 	s.pauseCursorsLocked()
 }
@@ -116,7 +116,8 @@ func (s *session) leaseFrames(k *socket, buf []*outgoing) []*outgoing {
 		b.Release(len(b.Waiting()))
 	}
 	frames := b.Lease(buf[:0])
-	if n := s.srv.cfg.WebSocketMessagesPerFrame; n != 1 && !s.usesReceiptsLocked() {
+	isCountingLink := s.peer && s.usesReceiptsLocked()
+	if n := s.srv.cfg.WebSocketMessagesPerFrame; n != 1 && !isCountingLink {
 		size := joinedSize
 		if s.messageLimit != nil {
 			size = min(size, s.messageLimit.max)
@@ -132,6 +133,9 @@ func (s *session) markWritten(n int) {
 	defer s.mu.Unlock()
 	s.mailbox.Written(n)
 	s.mailboxChangedLocked()
+	if s.isAckDueLocked() {
+		s.askForAckLocked()
+	}
 }
 
 // endLease ends a lease, of which n more messages were written.

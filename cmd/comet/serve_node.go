@@ -54,6 +54,9 @@ func newRegistry(own ...prometheus.Collector) *prometheus.Registry {
 
 // nodeConfig translates the settings, and fills in this machine's addresses where they leave them open.
 func (s *settings) nodeConfig(ln net.Listener, log *zap.Logger) (node.Config, error) {
+	if isExplicit := s.Source.Source("max-interval") != "max-interval"; isExplicit {
+		s.comet.HalleyMaxInterval = 0 // also if it was set to the default
+	}
 	urls, err := s.ownURLs(ln.Addr())
 	if err != nil {
 		return node.Config{}, fmt.Errorf("url: %w", err)

@@ -73,7 +73,7 @@ func declareComet(s *cli.Settings, c *comet.Config) {
 func declareProtocol(s *cli.Settings, c *comet.Config) {
 	s.Duration(&c.Timeout, "timeout", "How long to hold a /meta/connect.")
 	s.Duration(&c.Interval, "interval", "How long clients should pause between /meta/connect requests.")
-	s.Duration(&c.MaxInterval, "max-interval", "How long to wait for a client's next /meta/connect, on top of --interval, before its session expires.")
+	s.Duration(&c.MaxInterval, "max-interval", "How long to wait for a client's next /meta/connect, on top of --interval, before its session expires. Unless this is set, sessions of Halley's own client get 45s.")
 	s.Duration(&c.MaxProcessing, "max-processing", "How long a session lives without a message from its client while its /meta/connect is held. Must be longer than --timeout. 0 or less means no limit.")
 	s.Duration(&c.SweepPeriod, "sweep-period", "How often to look for expired sessions.")
 	s.Bool(&c.HandshakeReconnect, "handshake-reconnect", "Send maxInterval with the advice, so that a client can tell when its session has expired and handshake again by itself.")

@@ -5,7 +5,7 @@ import {readFileSync, writeFileSync} from 'node:fs';
 
 const modules = [
     ...['wire', 'reader', 'subscription', 'storage', 'positions', 'subscriber', 'extension', 'cometd', 'faye', 'resume'],
-    ...['errors', 'links', 'dialer', 'outbox', 'renewal', 'session', 'channels', 'connect'],
+    ...['errors', 'links', 'dialer', 'outbox', 'renewal', 'acknowledgements', 'session', 'channels', 'connect'],
 ];
 
 /** @param {string} name */

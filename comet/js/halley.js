@@ -15,6 +15,8 @@
 const EXT = 'halley.resume';
 const SERIAL_EXT = 'halley.serial';
 const SESSION_EXT = 'halley.session';
+const RECEIVED_EXT = 'halley.received';
+const COUNTED_EXT = 'halley.counted';
 const HISTORY_EXT = 'halley.history';
 const USER_EXT = 'halley.user';
 const GAP_CHANNEL = '/service/resume';
@@ -1591,6 +1593,38 @@ class Renewal {
     }
 }
 
+class Acknowledgements {
+    constructor(handshakeReply) {
+        const {ack, [SESSION_EXT]: facts} = handshakeReply?.ext ?? {};
+        this.byCount = facts?.push === true;
+        this.byBatch = !this.byCount && (ack === true || !!ack?.enabled);
+        this.isComet = !!facts;
+        this.received = 0;
+        this.receivedAtLastReply = 0;
+        this.lastBatch = ack?.batch ?? 0;
+        this.serverMayHaveMore = false;
+    }
+    countMessage({successful, ext}) {
+        if (successful === undefined || ext?.[COUNTED_EXT]) {
+            this.received++;
+        }
+    }
+    takeConnectReply(ext) {
+        if (typeof ext?.ack === 'number') {
+            this.lastBatch = ext.ack;
+        }
+        const broughtMessages = this.received > this.receivedAtLastReply;
+        this.receivedAtLastReply = this.received;
+        this.serverMayHaveMore = this.byBatch && !this.isComet && broughtMessages;
+    }
+    connectExt(transport) {
+        if (!this.byCount) {
+            return this.byBatch ? {ack: this.lastBatch} : {};
+        }
+        return {[RECEIVED_EXT]: this.received, ...(transport !== 'websocket' && {ack: true})};
+    }
+}
+
 const HOLD = 10_000;
 const FIRST_BACKOFF = 400;
 const LONGEST_BACKOFF = 10_000;
@@ -1617,7 +1651,7 @@ class Session {
         this.begunAt = 0;
         this.facts = {};
         this.advice = {};
-        this.ack = undefined;
+        this.acks = new Acknowledgements();
         this.batch = [];
         this.renewal = undefined;
     }
@@ -1661,15 +1695,17 @@ class Session {
         );
     }
     sendHandshake(token) {
-        const ext = {token, ack: true, [SESSION_EXT]: {}};
+        const ext = {token, ack: true, [SESSION_EXT]: {push: true}};
         this.dialer.chooseLink(false);
         this.sendStep({channel: '/meta/handshake', version: '1.0', supportedConnectionTypes: this.dialer.transports, ext});
     }
     sendConnect() {
-        const {clientId, dialer, ack} = this;
+        const {clientId, dialer, acks} = this;
         const connectionType = dialer.chooseLink(this.outbox.isIdle()).type;
-        const timeout = dialer.proven && this.connectedAt ? Math.min(HOLD, this.advice.timeout || HOLD) : 0;
-        this.sendStep({channel: '/meta/connect', clientId, connectionType, advice: {timeout}, ext: {ack}});
+        const mayBeHeld = dialer.proven && this.connectedAt && !acks.serverMayHaveMore;
+        const timeout = mayBeHeld ? Math.min(HOLD, this.advice.timeout || HOLD) : 0;
+        const ext = acks.connectExt(connectionType);
+        this.sendStep({channel: '/meta/connect', clientId, connectionType, advice: {timeout}, ext});
         this.renewal?.renewIfDue();
     }
     sendStep(fields) {
@@ -1699,6 +1735,7 @@ class Session {
             if (!link || link !== this.dialer.link) {
                 return;
             }
+            this.acks.countMessage(message);
             if (message.channel === this.awaited?.channel && message.id === this.awaited.id) {
                 this.takeStepReply(message);
             } else if (message.channel === '/meta/disconnect') {
@@ -1706,7 +1743,7 @@ class Session {
             } else if (!this.outbox.takeReply(message, link)) {
                 this.batch.push(message);
             }
-            if (this.ack === undefined) {
+            if (!this.acks.byBatch) {
                 this.deliverBatch();
             }
         }
@@ -1749,12 +1786,12 @@ class Session {
         }
     }
     beginSession(reply) {
-        const {ack, [SESSION_EXT]: facts = {}} = reply.ext ?? {};
+        const facts = reply.ext?.[SESSION_EXT] ?? {};
         if (this.facts.user && this.facts.user !== facts.user) {
             this.outbox.failRequests(makeError('closed'), () => true);
         }
         Object.assign(this, {clientId: reply.clientId, begunAt: Date.now(), facts, advice: {}, token: undefined, refusals: 0});
-        this.ack = ack === true || ack?.enabled ? (ack.batch ?? 0) : undefined;
+        this.acks = new Acknowledgements(reply);
         this.renewal = new Renewal(this.source, (token) => {
             const message = this.outbox.makeMessage({channel: '/meta/token', ext: {token}});
             return new Promise((resolve) => this.outbox.addRequest(message, 'control', resolve));
@@ -1768,7 +1805,7 @@ class Session {
         this.advice = {...this.advice, ...advice};
         if (channel === '/meta/connect') {
             dialer.confirmLink();
-            this.ack = this.ack !== undefined && typeof ext?.ack === 'number' ? ext.ack : this.ack;
+            this.acks.takeConnectReply(ext);
         }
         this.scheduleStep(channel === '/meta/connect' ? (this.advice.interval ?? 0) : 0);
         this.connectedAt = this.connectedAt || Date.now();

@@ -8,8 +8,8 @@ const (
 	AtOnce Rule = iota
 	// ByBatch confirms messages when the client acknowledges the first batch that carried them, or a later one.
 	ByBatch
-	// ByCount confirms as many messages as a link says that it has received. After a connection is lost, nothing
-	// leaves until the link has said so again, and then exactly the missing ones are resent.
+	// ByCount confirms as many messages as a link or client says that it has received. After a connection is lost, nothing
+	// leaves until it has said so again, and then exactly the missing ones are resent.
 	ByCount
 )
 
@@ -129,7 +129,27 @@ func (b *Mailbox[M, L]) rewindIfResending() (lost int) {
 	l := b.ledger
 	lost = int(max(l.sent-l.received-int64(b.written), 0))
 	b.flow, b.written, l.bytes, l.sent = flowing, 0, 0, min(l.sent, l.received)
+	// A delayed connect with an old count may have rewound messages that the receiver has.
+	arrived := int(min(l.received-l.sent, int64(b.released)))
+	b.removeFirst(arrived)
+	l.sent += int64(arrived)
 	return lost
+}
+
+// Flowing reports whether messages may leave. With ByCount they may not from the loss of a connection until Resume.
+func (b *Mailbox[M, L]) Flowing() bool { return b.flow == flowing }
+
+// HasEvicted reports whether Evict has removed a message that a receiver with this count lacks. It is for ByCount.
+func (b *Mailbox[M, L]) HasEvicted(count int64) bool {
+	return max(count, b.ledger.received) < b.ledger.sent-int64(b.written)
+}
+
+// AwaitingConfirmation returns the number and size of the messages that are written, and not confirmed.
+func (b *Mailbox[M, L]) AwaitingConfirmation() (messages, bytes int) {
+	if b.written == 0 {
+		return 0, 0
+	}
+	return b.written, b.ledger.bytes
 }
 
 // Evict removes the oldest written messages until the mailbox is within the limits, or has none. It removes some more,

@@ -1,6 +1,7 @@
 // @ts-check
 /** @import {ConnectOptions, HalleyError, State, Transport} from '../halley.js' */
 /** @import {Message} from './wire.mjs' */
+import {Acknowledgements} from './acknowledgements.mjs';
 import {Dialer, OPENING_TIME} from './dialer.mjs';
 import {errorOf, makeError} from './errors.mjs';
 import {linkError, SILENCE} from './links.mjs';
@@ -55,12 +56,11 @@ export class Session {
         // What belongs to one session.
         this.clientId = '';
         this.begunAt = 0;
-        /** @type {{comet?: string, user?: string, senders?: boolean, history?: boolean}} */
+        /** @type {{comet?: string, user?: string, senders?: boolean, history?: boolean, push?: boolean}} */
         this.facts = {};
         /** @type {NonNullable<Message['advice']>} */
         this.advice = {};
-        /** @type {number | undefined} The last batch that has come, if the server has the acknowledgement extension. */
-        this.ack = undefined;
+        this.acks = new Acknowledgements();
         /** @type {Message[]} The next batch. It comes again if the link breaks before its end. */
         this.batch = [];
         /** @type {Renewal | undefined} */
@@ -116,16 +116,18 @@ export class Session {
 
     /** @param {string} [token] */
     sendHandshake(token) {
-        const ext = {token, ack: true, [SESSION_EXT]: {}};
+        const ext = {token, ack: true, [SESSION_EXT]: {push: true}};
         this.dialer.chooseLink(false);
         this.sendStep({channel: '/meta/handshake', version: '1.0', supportedConnectionTypes: this.dialer.transports, ext});
     }
 
     sendConnect() {
-        const {clientId, dialer, ack} = this;
+        const {clientId, dialer, acks} = this;
         const connectionType = dialer.chooseLink(this.outbox.isIdle()).type;
-        const timeout = dialer.proven && this.connectedAt ? Math.min(HOLD, this.advice.timeout || HOLD) : 0;
-        this.sendStep({channel: '/meta/connect', clientId, connectionType, advice: {timeout}, ext: {ack}});
+        const mayBeHeld = dialer.proven && this.connectedAt && !acks.serverMayHaveMore;
+        const timeout = mayBeHeld ? Math.min(HOLD, this.advice.timeout || HOLD) : 0;
+        const ext = acks.connectExt(connectionType);
+        this.sendStep({channel: '/meta/connect', clientId, connectionType, advice: {timeout}, ext});
         this.renewal?.renewIfDue();
     }
 
@@ -161,6 +163,7 @@ export class Session {
             if (!link || link !== this.dialer.link) {
                 return;
             }
+            this.acks.countMessage(message);
             if (message.channel === this.awaited?.channel && message.id === this.awaited.id) {
                 this.takeStepReply(message);
             } else if (message.channel === '/meta/disconnect') {
@@ -168,7 +171,7 @@ export class Session {
             } else if (!this.outbox.takeReply(message, link)) {
                 this.batch.push(message);
             }
-            if (this.ack === undefined) {
+            if (!this.acks.byBatch) {
                 this.deliverBatch();
             }
         }
@@ -216,12 +219,12 @@ export class Session {
 
     /** @param {Message} reply */
     beginSession(reply) {
-        const {ack, [SESSION_EXT]: facts = {}} = reply.ext ?? {};
+        const facts = reply.ext?.[SESSION_EXT] ?? {};
         if (this.facts.user && this.facts.user !== facts.user) {
             this.outbox.failRequests(makeError('closed'), () => true); // nobody sends in another's name
         }
         Object.assign(this, {clientId: reply.clientId, begunAt: Date.now(), facts, advice: {}, token: undefined, refusals: 0});
-        this.ack = ack === true || ack?.enabled ? (ack.batch ?? 0) : undefined;
+        this.acks = new Acknowledgements(reply);
         this.renewal = new Renewal(this.source, (token) => {
             const message = this.outbox.makeMessage({channel: '/meta/token', ext: {token}});
             return new Promise((resolve) => this.outbox.addRequest(message, 'control', resolve));
@@ -237,7 +240,7 @@ export class Session {
         this.advice = {...this.advice, ...advice};
         if (channel === '/meta/connect') {
             dialer.confirmLink();
-            this.ack = this.ack !== undefined && typeof ext?.ack === 'number' ? ext.ack : this.ack;
+            this.acks.takeConnectReply(ext);
         }
         this.scheduleStep(channel === '/meta/connect' ? (this.advice.interval ?? 0) : 0);
         this.connectedAt = this.connectedAt || Date.now();

@@ -14,6 +14,8 @@
 export const EXT = 'halley.resume';
 export const SERIAL_EXT = 'halley.serial';
 export const SESSION_EXT = 'halley.session';
+export const RECEIVED_EXT = 'halley.received';
+export const COUNTED_EXT = 'halley.counted';
 export const HISTORY_EXT = 'halley.history';
 export const USER_EXT = 'halley.user';
 export const GAP_CHANNEL = '/service/resume';
