@@ -113,13 +113,14 @@ func TestScrollingBack(t *testing.T) {
 		a.publish("/d/x", 2)
 		w.equal("a channel", u.scrollBack("/d/x", 2), "[[{5} {6}] [{2} {3}] [{1}]]")
 		w.equal("a pattern", u.scrollBack("/d/*", 4), "[[{3} {4} {5} {6}] [{1} {2}]]")
+		w.equal("a channel that only the pattern covers", u.scrollBack("/d/y", 4), "[[{4}]]")
 		w.log.Expire(4)
 		w.equal("after expiry", u.scrollBack("/d/x", 9), "[[{3} {5} {6}]]")
 		b.Session(u.id).AddExtension(comet.Extension{Outgoing: func(_ *comet.Session, m *comet.Message) bool { return m.Data != "5" }})
 		w.equal("with an extension", u.scrollBack("/d/x", 9), "[[{3} {6}]]")
 
 		for message, want := range map[string]string{
-			historyMessage("/d/y", "{}"):           "403::not_subscribed",
+			historyMessage("/d/y/z", "{}"):         "403::not_subscribed",
 			historyMessage("/**", "{}"):            "403::not_subscribed",
 			historyMessage("/plain", "{}"):         "400::not_durable",
 			historyMessage("d", "{}"):              "403::subscription_invalid",

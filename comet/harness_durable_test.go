@@ -149,6 +149,9 @@ type user struct {
 	socket  *websocket.Conn // nil over HTTP
 	ack     bayeux.RawJSON  // the last batch; empty without that extension
 	tracker *resume.Tracker // nil without our extension
+	counts  bool            // it acknowledges by count, as Halley's client does
+
+	received int // the count of this session
 
 	got     []int            // the data of the messages, where that is a number
 	all     []bayeux.Message // messages and replies that the tracker has passed
@@ -184,7 +187,11 @@ func (u *user) join(r *reader, socket bool, subscriptions ...string) *user {
 	if u.ack != "" {
 		u.ack = "0"
 	}
-	u.send(fmt.Sprintf(`{"channel":"/meta/handshake","ext":{"ack":%t}}`, u.ack != ""))
+	ext := bayeux.RawJSON(fmt.Sprintf(`{"ack":%t}`, u.ack != "" || u.counts))
+	if u.counts {
+		ext, u.received = ext.With(bayeux.ExtSession, `{"push":true}`), 0
+	}
+	u.send(`{"channel":"/meta/handshake","ext":` + string(ext) + `}`)
 	u.readOne()
 	for _, name := range subscriptions {
 		u.subscribe(name)
@@ -262,6 +269,9 @@ func (u *user) connect() {
 	if u.tracker != nil {
 		ext = ext.With(resume.Ext, u.tracker.Connect())
 	}
+	if u.counts {
+		ext = ext.With(bayeux.ExtReceived, bayeux.RawJSON(strconv.Itoa(u.received)))
+	}
 	u.send(`{"channel":"/meta/connect","clientId":"%","ext":` + string(ext) + `}`)
 }
 
@@ -304,6 +314,9 @@ func (u *user) readAt(i int) bool {
 }
 
 func (u *user) handle(m bayeux.Message) {
+	if !m.HasSuccessful || m.ExtField("halley.counted") == "true" {
+		u.received++
+	}
 	if u.tracker != nil {
 		pass, gaps := u.tracker.Receive(&m)
 		u.gaps = append(u.gaps, gaps...)

@@ -63,6 +63,11 @@ func (m *model) resend() (lost int) {
 	has := min(int(m.received), len(m.log))
 	lost = len(m.log[has:]) - len(m.written)
 	m.released, m.written, m.log, m.resending = slices.Concat(m.written, m.released), nil, m.log[:has], false
+	for int64(len(m.log)) < m.received && len(m.released.messages()) > 0 { // the receiver has them already
+		i := slices.Index(m.released, m.released.messages()[0])
+		m.log = append(m.log, m.released[i])
+		m.released = slices.Delete(m.released, i, i+1)
+	}
 	return lost
 }
 

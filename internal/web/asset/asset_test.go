@@ -38,7 +38,9 @@ func TestCompressesOnlyIfAccepted(t *testing.T) {
 func TestRevalidatesEachEncodingByItself(t *testing.T) {
 	t.Parallel()
 	f := New(content)
-	etag := func(f *File, encoding string) string { return string(get(f, encoding, "").Header.Peek(fasthttp.HeaderETag)) }
+	etag := func(f *File, encoding string) string {
+		return string(get(f, encoding, "").Header.Peek(fasthttp.HeaderETag))
+	}
 	for _, c := range []struct {
 		encoding, cached string
 		status           int

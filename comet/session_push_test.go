@@ -1,0 +1,351 @@
+package comet_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/comet"
+)
+
+// countingUser returns a client that acknowledges by count, and has subscribed.
+func (w *world) countingUser(r *reader, socket bool, subscriptions ...string) *user {
+	u := w.user()
+	u.counts = true
+	u.join(r, socket, subscriptions...)
+	w.settle()
+	return u
+}
+
+// connectReplies is how many connects have been answered, and so how many acknowledgements the client has sent.
+func (u *user) connectReplies() (n int) {
+	for _, m := range u.all {
+		if m.Channel == bayeux.MetaConnect {
+			n++
+		}
+	}
+	return n
+}
+
+func (u *user) wasToldToHandshake() bool {
+	return u.last(bayeux.MetaConnect).Error == string(bayeux.ErrorSessionUnknown)
+}
+
+func (r *reader) queued() int { return int(r.count("queue_messages")) }
+
+func TestPushIsNegotiated(t *testing.T) {
+	inWorld(t, func(w *world) {
+		for _, c := range []struct {
+			name      string
+			change    func(*comet.Config)
+			push, ack bayeux.RawJSON
+		}{
+			{"by default", func(*comet.Config) {}, "true", ""},
+			{"without the ack extension", func(c *comet.Config) { c.AckExtension = false }, "", ""},
+			{"if only connects deliver", func(c *comet.Config) { c.MetaConnectDeliverOnly = true }, "", "true"},
+		} {
+			reply := w.countingUser(w.comet(c.change), true).last(bayeux.MetaHandshake)
+			w.equal(c.name, []any{reply.ExtField(bayeux.ExtSession).Field("push"), reply.ExtField("ack")}, []any{c.push, c.ack})
+		}
+
+		released := w.plainUser()
+		released.at = w.comets[0]
+		released.send(`{"channel":"/meta/handshake","ext":{"ack":true,"halley.session":{}}}`)
+		released.readOne()
+		reply := released.last(bayeux.MetaHandshake)
+		w.equal("the released client", []any{reply.ExtField(bayeux.ExtSession).Field("push"), reply.ExtField("ack")}, []any{"", "true"})
+	})
+}
+
+func TestPushNeedsFewAcknowledgements(t *testing.T) {
+	for _, channel := range []string{"/plain", "/d/a"} {
+		t.Run(channel, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				r := w.comet(func(c *comet.Config) { c.MaxQueue = 500 })
+				u := w.countingUser(r, true, channel)
+				before := u.connectReplies()
+				var want []int
+				for range 250 {
+					want = append(want, r.publish(channel, 1)...)
+					w.settle()
+					w.equal("the newest message", u.got[len(u.got)-1], w.sent)
+				}
+				w.equal("messages", u.got, want)
+				w.equal("acknowledgements", u.connectReplies()-before, 2)
+				w.pass(21 * time.Second)
+				w.equal("kept after the next heartbeat", r.queued(), 0)
+			})
+		})
+	}
+}
+
+func TestLargeMessagesAreAcknowledgedEarly(t *testing.T) {
+	for name, change := range map[string]func(*comet.Config){
+		"for the session's limit": func(c *comet.Config) { c.MaxQueueBytes = 16 * 25_000 },
+		"for the comet's limit":   func(c *comet.Config) { c.MaxQueueBytes, c.MaxTotalQueueBytes = 4<<20, 4<<20 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				r := w.comet(change)
+				for range 40 {
+					w.countingUser(r, true, "/plain")
+				}
+				channel, err := r.Channel("/plain")
+				w.must(err)
+				for _, kept := range []int{1, 2} {
+					w.must(channel.Publish(nil, strings.Repeat("x", 10_000)))
+					w.settle()
+					w.equal("kept", r.queued(), 40*kept)
+				}
+				w.must(channel.Publish(nil, strings.Repeat("x", 10_000)))
+				w.settle()
+				if r.queued() >= 40*3 {
+					w.Errorf("%d messages are kept", r.queued())
+				}
+			})
+		})
+	}
+}
+
+// Connections break while messages are unread, and the client returns on either transport.
+func TestCountingResumesExactly(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(12) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				random := rand.New(rand.NewPCG(seed, 0))
+				r := w.comet(func(c *comet.Config) {
+					c.MaxQueue, c.WebSocketMessagesPerFrame = 400, 1+random.IntN(3)
+					c.AllowMessageDeliveryDuringHandshake = seed%2 == 0
+				})
+				u := w.countingUser(r, true, "/plain", "/d/a")
+				var plain []int
+				for range 150 {
+					switch random.IntN(6) {
+					case 0:
+						plain = append(plain, r.publish("/plain", 1+random.IntN(6))...)
+					case 1:
+						r.publish("/d/a", 1+random.IntN(6))
+					case 2:
+						u.reconnect(random.IntN(3) > 0)
+					default:
+						for range random.IntN(8) {
+							u.readOne()
+						}
+					}
+				}
+				w.settle()
+				w.checkPromise("at the end", true)
+				w.equal("plain messages", slices.DeleteFunc(u.got, func(n int) bool { return !slices.Contains(plain, n) }), plain)
+				w.equal("durable messages that came twice", u.doubles, 0)
+			})
+		})
+	}
+}
+
+// A connect that was stuck in the network arrives after its client has gone on, and names an old count.
+func TestDelayedConnectDuplicatesNothing(t *testing.T) {
+	inWorld(t, func(w *world) {
+		r := w.comet()
+		u := w.countingUser(r, true, "/plain")
+		want := r.publish("/plain", 5)
+		w.settle()
+
+		ghost := w.plainUser()
+		ghost.at, ghost.id = r, u.id
+		ghost.send(`{"channel":"/meta/connect","clientId":"%","ext":{"halley.received":0}}`)
+		ghost.leave()
+
+		want = append(want, r.publish("/plain", 2)...)
+		u.reconnect(true)
+		w.settle()
+		w.equal("messages", u.got, want)
+	})
+}
+
+func TestMessagesThatLookLikeRepliesAreCounted(t *testing.T) {
+	overBoth(t, func(w *world, socket bool) {
+		r := w.comet()
+		_, err := r.HandleCall("answer", func(context.Context, *comet.Message) (any, error) { return -1, nil })
+		w.must(err)
+		u := w.countingUser(r, socket, "/plain", "/revoked")
+		u.send(`{"channel":"/service/answer","clientId":"%","id":"7","data":{}}`)
+		w.settle()
+		r.Session(u.id).RemoveFrom("/revoked")
+		want := append([]int{-1}, r.publish("/plain", 1)...)
+		w.settle()
+
+		u.dial(socket)
+		u.send(fmt.Sprintf(`{"channel":"/meta/connect","clientId":"%%","advice":{"timeout":0},"ext":{"halley.received":%d}}`, u.received))
+		w.settle()
+		w.equal("messages", u.got, want)
+		w.equal("the result, the revocation and the message", u.received, 3)
+	})
+}
+
+func TestBurstBeyondTheQueueLimit(t *testing.T) {
+	// burst writes three queues' worth to the socket before the client has read anything.
+	burst := func(w *world, change func(*comet.Config)) (u *user, sent []int) {
+		r := w.comet(func(c *comet.Config) { c.MaxQueue = 50 }, change)
+		u = w.countingUser(r, true, "/plain")
+		for range 15 {
+			sent = append(sent, r.publish("/plain", 10)...)
+			if r.queued() > 50 {
+				w.Fatalf("%d messages are kept", r.queued())
+			}
+		}
+		return u, sent
+	}
+	t.Run("keeps a session that reads", func(t *testing.T) {
+		inWorld(t, func(w *world) {
+			u, sent := burst(w, func(*comet.Config) {})
+			w.settle()
+			u.reconnect(true)
+			sent = append(sent, u.at.publish("/plain", 1)...)
+			w.settle()
+			w.equal("messages", u.got, sent)
+		})
+	})
+	t.Run("ends a session that would resume with a hole", func(t *testing.T) {
+		inWorld(t, func(w *world) {
+			u, _ := burst(w, func(*comet.Config) {})
+			u.reconnect(false)
+			w.settle()
+			w.equal("messages, and the end of the session", []any{u.got, u.wasToldToHandshake()}, []any{[]int{}, true})
+			w.equal("sessions that were cut", u.at.count("cuts_total"), 1)
+		})
+	})
+	t.Run("ends a session without a connection, rather than drop a message", func(t *testing.T) {
+		inWorld(t, func(w *world) {
+			u, _ := burst(w, func(c *comet.Config) { c.FullQueue = comet.FullQueueDrop })
+			u.leave()
+			u.at.publish("/plain", 20)
+			w.equal("sessions", u.at.count("sessions"), 0)
+		})
+	})
+}
+
+func TestBurstBeyondTheTotalLimitKeepsSessionsThatRead(t *testing.T) {
+	inWorld(t, func(w *world) {
+		const total = 256 << 10
+		r := w.comet(func(c *comet.Config) { c.MaxQueueBytes, c.MaxTotalQueueBytes = total, total })
+		users := []*user{w.countingUser(r, true, "/plain"), w.countingUser(r, true, "/plain"), w.countingUser(r, true, "/plain")}
+		channel, err := r.Channel("/plain")
+		w.must(err)
+		for range 200 {
+			w.must(channel.Publish(nil, strings.Repeat("x", 2000)))
+			synctest.Wait()
+			if kept := r.count("queue_bytes"); kept > total+3*4096 { // the first 4 KiB of a queue are free
+				w.Fatalf("%v bytes are kept", kept)
+			}
+		}
+		w.settle()
+		for _, u := range users {
+			w.equal("messages", u.received, 200)
+		}
+	})
+}
+
+// Catching up waits for acknowledgements, and must not wait for the heartbeat that would bring one.
+func TestCountingClientCatchesUpWithoutDelay(t *testing.T) {
+	inWorld(t, func(w *world) {
+		r := w.comet()
+		want := r.publish("/d/a", 900)
+		u := w.countingUser(r, true, "/plain")
+		want = append(r.publish("/plain", 300), want...)
+		w.settle()
+		u.tracker = nil
+		u.subscribeWith("/d/a", `{"halley.resume":{"/d/a":{"seconds":600}}}`)
+		w.settle()
+		w.equal("messages", u.got, want)
+	})
+}
+
+func TestDrainOfACountingClient(t *testing.T) {
+	// drain reports through the result whether Drain has returned.
+	drain := func(w *world, r *reader) (isDone func() bool) {
+		done := make(chan struct{})
+		ctx, cancel := context.WithCancel(w.Context())
+		w.Cleanup(func() { cancel(); <-done })
+		go func() { r.Drain(ctx); close(done) }()
+		return func() bool {
+			synctest.Wait()
+			select {
+			case <-done:
+				return true
+			default:
+				return false
+			}
+		}
+	}
+	t.Run("waits for a client whose socket is silent", func(t *testing.T) {
+		overBoth(t, func(w *world, returnsOnSocket bool) {
+			r := w.comet()
+			u := w.countingUser(r, true, "/plain")
+			w.pass(3 * time.Second)
+			want := r.publish("/plain", 5)
+			isDone := drain(w, r)
+			time.Sleep(5 * time.Second)
+			w.equal("drained while silent", isDone(), false)
+			u.reconnect(returnsOnSocket)
+			w.pass(time.Second)
+			w.equal("messages, and the end of the drain", []any{u.got, isDone()}, []any{want, true})
+		})
+	})
+	t.Run("does not wait for a pause in the traffic", func(t *testing.T) {
+		inWorld(t, func(w *world) {
+			r := w.comet()
+			u := w.countingUser(r, true, "/plain")
+			w.pass(3 * time.Second)
+			want := r.publish("/plain", 1)
+			isDone := drain(w, r)
+			for i := 0; !isDone(); i++ {
+				if i == 20 {
+					w.Fatal("the drain does not end")
+				}
+				w.settle()
+				if r.count("subscriptions") > 0 {
+					want = append(want, r.publish("/plain", 1)...) // it is unacknowledged whenever Drain looks
+				}
+				time.Sleep(25 * time.Millisecond)
+			}
+			w.settle()
+			w.equal("messages", u.got, want)
+		})
+	})
+}
+
+func TestLifetimeOfHalleysClient(t *testing.T) {
+	overBoth(t, func(w *world, socket bool) {
+		byDefault := func(c *comet.Config) { c.MaxInterval = comet.DefaultConfig().MaxInterval }
+		for _, c := range []struct {
+			name     string
+			change   func(*comet.Config)
+			isHalley bool
+			lifetime time.Duration
+		}{
+			{"by default", byDefault, true, 45 * time.Second},
+			{"of another client", byDefault, false, 10 * time.Second},
+			{"with a shorter MaxInterval", func(c *comet.Config) { c.MaxInterval = 5 * time.Second }, true, 5 * time.Second},
+			{"with a longer MaxInterval", func(c *comet.Config) { c.MaxInterval = 20 * time.Second }, true, 20 * time.Second},
+			{"without HalleyMaxInterval", func(c *comet.Config) { byDefault(c); c.HalleyMaxInterval = 0 }, true, 10 * time.Second},
+		} {
+			r, u := w.comet(c.change), w.user()
+			u.counts = c.isHalley
+			u.join(r, socket, "/plain")
+			w.settle()
+			r.publish("/plain", 1) // answers a poll, and the client never connects again
+			u.leave()
+			time.Sleep(c.lifetime - time.Second)
+			w.equal(c.name+": sessions before the end", r.count("sessions"), 1)
+			time.Sleep(3 * time.Second)
+			w.equal(c.name+": sessions after the end", r.count("sessions"), 0)
+		}
+	})
+}
