@@ -5,7 +5,8 @@ import {readFileSync, writeFileSync} from 'node:fs';
 
 const modules = [
     ...['wire', 'reader', 'subscription', 'storage', 'positions', 'subscriber', 'extension', 'cometd', 'faye', 'resume'],
-    ...['errors', 'links', 'dialer', 'outbox', 'renewal', 'acknowledgements', 'session', 'channels', 'connect'],
+    ...['errors', 'arguments', 'links', 'dialer', 'outbox', 'credentials', 'renewal', 'acknowledgements', 'session'],
+    ...['values', 'channels', 'history', 'page', 'connect'],
 ];
 
 /** @param {string} name */

@@ -49,13 +49,19 @@ export interface FayeClient {
 export function resume(client: CometDClient | FayeClient, options?: Options): void;
 
 export interface ConnectOptions extends Options {
-    /** The Bayeux URL, with http or https. In a page it may be relative. */
+    /** The Bayeux URL, with http, https, ws or wss. Each scheme allows both transports. In a page it may be relative. */
     url: string;
     /**
-     * Returns a fresh token, or nothing for a visitor. It is called for each new session and before the token expires.
-     * If it fails, it is called again after a pause.
+     * Returns a fresh token, or nothing for an anonymous user. It is called for each new session and before the token expires.
+     * It must throw if it cannot get a token, and is then called again after a pause. If the server refuses the token, it is
+     * called again for about half a minute.
      */
     token?: () => string | null | undefined | Promise<string | null | undefined>;
+    /**
+     * More fields for the ext of each handshake, such as the login of a CometD application. A function is called for each
+     * handshake, and again after a failure or a refusal, like token. The keys token, ack and halley.* are ignored.
+     */
+    ext?: Ext | (() => Ext | null | undefined | Promise<Ext | null | undefined>);
     /** The transports to try, in this order. By default, both. */
     transports?: Transport[];
     /** For Node before 22, which has none: the class of the package ws. */
@@ -63,6 +69,8 @@ export interface ConnectOptions extends Options {
         url: string,
     ) => unknown;
 }
+
+export type Ext = Record<string, any>;
 
 export type Transport = 'websocket' | 'long-polling';
 
@@ -90,11 +98,11 @@ export interface HalleyError extends Error {
     code: number;
     /**
      * The server's reason, or one of the client's:
-     * - offline, queue_full, closed: the request was not sent.
+     * - offline, queue_full, closed, page_left: the request was not sent.
      * - unanswered: it was sent, and may or may not have been carried out.
      * - too_large: the server does not take a message of this size.
      * - connection_lost: in the state, with more in cause.
-     * - token_failed: the token function has failed, with the error in cause.
+     * - token_failed, ext_failed: the function token or ext has failed, with the error in cause.
      * - disconnected: the server has ended the session.
      * - unsupported: this server cannot do that.
      */
@@ -104,6 +112,7 @@ export interface HalleyError extends Error {
     cause?: unknown;
 }
 
+/** Each callback gets its own copy, also of the data, and may change it. */
 export interface Message<T = any> {
     channel: string;
     data: T;
@@ -129,7 +138,7 @@ export interface SubscribeOptions extends WatchOptions {
 }
 
 export interface Presence {
-    /** Sorted, and a new array after each change. It is empty for a crowd, of which only the count is told. */
+    /** Sorted, and a new array for each call of a callback. It is empty for a crowd, of which only the count is told. */
     users: string[];
     count: number;
 }
@@ -145,7 +154,7 @@ export interface HistoryPage<T = any> {
 
 /** Its functions need no `this`. Those that take a callback return the function that ends it. */
 export interface Client {
-    /** The same object until something changes, so `useSyncExternalStore(client.onState, () => client.state)` works. */
+    /** The same object until something changes, as React's useSyncExternalStore requires. */
     readonly state: State;
     /** Calls back at each change of the state. */
     onState(callback: (state: State) => void): () => void;
@@ -159,7 +168,10 @@ export interface Client {
     publish(channel: string, data: unknown): Promise<void>;
     /** Calls the backend on /service/NAME, and resolves with its answer. It waits like publish. */
     call<T = any>(name: string, data?: unknown): Promise<T>;
-    /** Returns up to limit (20) messages before a position, or the latest. The client must be subscribed to the channel. */
+    /**
+     * Returns up to limit (20) messages before a position, or the latest. The client must be subscribed to the channel, or to
+     * a pattern that covers it. Parallel calls wait for their turn, up to 30 s.
+     */
     history<T = any>(channel: string, options?: {before?: number; limit?: number}): Promise<HistoryPage<T>>;
     /** Begins a new session at once, with a new token: after a login, or after the status refused. Subscriptions go on. */
     reconnect(): void;
@@ -167,5 +179,5 @@ export interface Client {
     close(): void;
 }
 
-/** Returns a client that connects, and stays connected. */
+/** Returns a client that connects, and stays connected. A wrong argument throws a TypeError, and an unknown option warns. */
 export function connect(options: ConnectOptions): Client;

@@ -19,6 +19,8 @@ const RECEIVED_EXT = 'halley.received';
 const COUNTED_EXT = 'halley.counted';
 const HISTORY_EXT = 'halley.history';
 const USER_EXT = 'halley.user';
+const PRESENCE_EXT = 'halley.presence';
+const HISTORY_CHANNEL = '/meta/history';
 const GAP_CHANNEL = '/service/resume';
 const asPosition = (n) => (Number.isSafeInteger(n) && n > 0 ? n : 0);
 const isBroadcast = (channel) => !/^\/(meta|service)\//.test(channel);
@@ -55,6 +57,14 @@ function startOf(ext, name) {
         return {last};
     }
     return seconds > 0 ? {seconds: Math.ceil(seconds)} : undefined;
+}
+function parseMessages(text) {
+    try {
+        const messages = [JSON.parse(text)].flat();
+        return messages.every(({channel}) => typeof channel === 'string') ? messages : undefined;
+    } catch {
+        return undefined;
+    }
 }
 
 class Reader {
@@ -573,16 +583,21 @@ class Subscriber {
     }
     attachExactly(name, callback, start, othersHaveStarts) {
         const subscription = this.positions.subscriptionOf(name);
-        if (!start && (!othersHaveStarts || subscription.readers.some((r) => r.state !== 'attached'))) {
-            return this.attach(name, callback, othersHaveStarts ? {last: 0} : undefined);
+        if (!start && !othersHaveStarts) {
+            return this.attach(name, callback);
+        }
+        const hasReaderToContinue = subscription.readers.some((r) => r.state !== 'attached');
+        if (!start && hasReaderToContinue) {
+            return this.attach(name, callback, {last: 0});
         }
         for (const other of subscription.attached.filter((r) => !r.position && !r.durable)) {
             other.beginAt({last: 0});
         }
+        const key = Symbol();
         const reader = new Reader();
-        reader.callback = reader;
+        reader.callback = key;
         subscription.readers.push(reader);
-        return this.attach(name, reader, start ?? {last: 0});
+        return this.attach(name, key, start ?? {last: 0});
     }
     hasCallbacks(name) {
         return !!this.positions.subscriptions.get(name)?.attached.length;
@@ -590,9 +605,11 @@ class Subscriber {
     setConnected(connected) {
         const returned = connected && this.hasSession && !this.positions.connectedAt;
         this.positions.setConnected(connected && this.hasSession);
-        for (const [name, retry] of returned ? this.retries : []) {
-            retry.next = 0;
-            this.scheduleSubscribe(name);
+        if (returned) {
+            for (const [name, retry] of this.retries) {
+                retry.next = 0;
+                this.scheduleSubscribe(name);
+            }
         }
     }
     endSession() {
@@ -702,9 +719,12 @@ class Subscriber {
     }
     ensureSubscribe(name) {
         if (this.hasCallbacks(name) && this.positions.subscriptionOf(name).state === 'idle') {
-            this.positions.subscriptionOf(name).state = 'due';
-            this.scheduleSubscribe(name);
+            this.repeatSubscribe(name);
         }
+    }
+    repeatSubscribe(name) {
+        this.positions.subscriptionOf(name).state = 'due';
+        this.scheduleSubscribe(name);
     }
     dueTime(name) {
         const due = this.hasSession && this.positions.subscriptions.get(name)?.state === 'due' && this.hasCallbacks(name);
@@ -1205,16 +1225,32 @@ function resume(client, options = {}) {
 const makeError = (reason, more) =>
     Object.assign(new Error(reason), {name: ('HalleyError'), code: 0, reason}, more);
 function errorOf({error, data, failure}) {
+    if (failure) {
+        return failure;
+    }
     const message = String(error ?? (data)?.error ?? 'failed');
     const [, code, argument, text] = /^(\d+):([^:]*):(.*)/.exec(message) ?? [];
-    return failure ?? makeError(argument || text || message, {message, code: Number(code ?? 0), data});
+    return makeError(argument || text || message, {message, code: Number(code ?? 0), data});
 }
 function callSafely(callback, value) {
     try {
-        callback?.(value);
+        if (callback) {
+            callback(value);
+        }
     } catch (error) {
         console.error('halley.js: a callback failed', error);
     }
+}
+const warn = (text) => console.warn(`halley.js: ${text}`);
+const isObject = (value) => typeof value === 'object' && value !== null && !Array.isArray(value);
+function describeValue(value) {
+    if (typeof value === 'function') {
+        return 'a function';
+    }
+    if (typeof value === 'object' && value !== null) {
+        return Array.isArray(value) ? 'an array' : 'an object';
+    }
+    return typeof value === 'string' ? `"${value}"` : String(value);
 }
 function checkArgument(holds, complaint) {
     if (!holds) {
@@ -1222,7 +1258,101 @@ function checkArgument(holds, complaint) {
     }
 }
 
+const KNOWN_OPTIONS = {
+    connect: ['url', 'token', 'ext', 'onGap', 'storage', 'key', 'transports', 'WebSocket'],
+    subscribe: ['last', 'after', 'onSubscribed', 'onError'],
+    presence: ['onSubscribed', 'onError'],
+    history: ['before', 'limit'],
+};
+const TRANSPORTS = ['websocket', 'long-polling'];
+function checkFunction(value, name) {
+    checkArgument(typeof value === 'function', `${name} is not a function, but ${describeValue(value)}`);
+}
+function checkOptionalFunction(value, name) {
+    if (value) {
+        checkFunction(value, name);
+    }
+}
+function checkOptionalCount(value, name) {
+    const count = value ?? 0;
+    const isCount = Number.isSafeInteger(count) && count >= 0;
+    checkArgument(isCount, `${name} is not a whole number of 0 or more, but ${describeValue(value)}`);
+}
+function warnOfUnknownOptions(functionName, options) {
+    const known = KNOWN_OPTIONS[functionName];
+    if (!isObject(options)) {
+        warn(`${functionName} ignores ${describeValue(options)}; its options are an object with ${known.join(', ')}`);
+        return;
+    }
+    for (const name of Object.keys(options).filter((key) => !known.includes(key))) {
+        warn(`${functionName} ignores the unknown option "${name}"; its options are ${known.join(', ')}`);
+    }
+}
+function checkChannel(channel) {
+    const isChannel = typeof channel === 'string' && /^\/./.test(channel);
+    checkArgument(isChannel, `${describeValue(channel)} is not a channel such as "/rooms/1"`);
+    checkArgument(!channel.startsWith('/meta/'), `"${channel}" is not a channel for applications: /meta/ is reserved`);
+    return clean(channel);
+}
+function checkCallName(name) {
+    const isName = typeof name === 'string' && /^[^/]/.test(name);
+    checkArgument(isName, `${describeValue(name)} is not a name such as "help", which calls /service/help`);
+    return clean(`/service/${name}`);
+}
+function resolveUrl(url) {
+    checkArgument(url, 'connect needs a url, such as "https://example.com/cometd"');
+    const {document, location} = (globalThis);
+    const base = document?.baseURI ?? location?.href;
+    let absolute;
+    try {
+        absolute = new URL(url, base).href;
+    } catch {
+        const hint = base ? '' : '; outside a page, as in server-side rendering, it must be absolute';
+        throw new TypeError(`halley.js: the url ${describeValue(url)} is invalid${hint}`);
+    }
+    checkArgument(/^(http|ws)s?:/.test(absolute), `the url "${url}" does not begin with http://, https://, ws:// or wss://`);
+    return absolute.replace(/^ws/, 'http');
+}
+function checkConnectOptions(options) {
+    checkArgument(isObject(options), `connect needs options such as {url: "/cometd"}, not ${describeValue(options)}`);
+    warnOfUnknownOptions('connect', options);
+    const {token, ext, onGap, storage, key, WebSocket = (globalThis).WebSocket} = options;
+    const {transports = WebSocket ? TRANSPORTS : TRANSPORTS.filter((name) => name !== 'websocket')} = options;
+    const url = resolveUrl(options.url);
+    const areTransports = Array.isArray(transports) && transports.length > 0 && transports.every((t) => TRANSPORTS.includes(t));
+    checkArgument(areTransports, 'transports is not a list of "websocket", "long-polling" or both');
+    checkArgument(!token || typeof token === 'function', 'token is not a function that returns the token');
+    checkArgument(!ext || typeof ext === 'function' || isObject(ext), 'ext is not an object, or a function that returns one');
+    checkOptionalFunction(onGap, 'onGap');
+    if (transports.includes('websocket') && typeof WebSocket !== 'function') {
+        warn('there is no WebSocket class; in Node before 22, pass that of the package ws as the option WebSocket');
+    }
+    return {url, token, ext, onGap, storage, key, transports: [...transports], WebSocket};
+}
+function checkWatchArguments(functionName, callback, options) {
+    checkFunction(callback, `the callback of ${functionName}`);
+    warnOfUnknownOptions(functionName, options);
+    checkOptionalFunction(options.onSubscribed, 'onSubscribed');
+    checkOptionalFunction(options.onError, 'onError');
+}
+function checkStart({last, after}) {
+    checkOptionalCount(last, 'last');
+    checkOptionalCount(after, 'after');
+    if (typeof after === 'number') {
+        return {position: after};
+    }
+    return typeof last === 'number' ? {last} : undefined;
+}
+function checkHistoryOptions(options) {
+    warnOfUnknownOptions('history', options);
+    const {before, limit = 20} = options;
+    checkOptionalCount(before, 'before');
+    checkOptionalCount(limit, 'limit');
+    return {before, limit};
+}
+
 const SILENCE = 14_000;
+const MAX_KEEPALIVE = 4000;
 const linkError = (cause, tooLarge) =>
     tooLarge ? makeError('too_large', {code: 413}) : makeError('connection_lost', {cause});
 class SocketLink {
@@ -1230,7 +1360,7 @@ class SocketLink {
         this.type = 'websocket';
         this.free = false;
         this.unsent = [];
-        const failToOpen = () => events.fail(linkError('the socket did not open'));
+        const failToOpen = () => events.fail(linkError('the WebSocket did not open'));
         try {
             this.socket = Object.assign(new Socket(url.replace(/^http/, 'ws')), {
                 onopen: () => {
@@ -1244,9 +1374,13 @@ class SocketLink {
                     events.progress();
                     events.receive(data);
                 },
-                onerror: () => this.free || failToOpen(),
+                onerror: () => {
+                    if (!this.free) {
+                        failToOpen();
+                    }
+                },
                 onclose: ({code}) =>
-                    events.fail(linkError(`the socket closed (${code})`, code === 1009)),
+                    events.fail(linkError(`the WebSocket closed with code ${code}`, code === 1009)),
             });
             this.timer = setTimeout(failToOpen, openingTime);
         } catch (error) {
@@ -1275,23 +1409,34 @@ class PollLink {
         this.events = events;
         this.cookies = cookies;
         this.free = true;
-        this.open = new Map();
+        this.openRequests = new Set();
     }
     async send(text, isPoll) {
-        const {events, open} = this;
-        const controller = new AbortController();
-        const watch = () => {
-            clearTimeout(open.get(controller));
-            open.set(controller, isPoll ? events.progress() : setTimeout(() => events.fail(linkError('silence')), SILENCE));
+        const {events} = this;
+        const isHidden = (globalThis).document?.visibilityState === 'hidden';
+        const keepalive = isHidden && !isPoll && text.length <= MAX_KEEPALIVE;
+        const request = {controller: new AbortController(), keepalive, timer: (undefined)};
+        const noteProgress = () => {
+            if (isPoll) {
+                events.progress();
+            } else {
+                clearTimeout(request.timer);
+                request.timer = setTimeout(() => events.fail(linkError('the server is silent')), SILENCE);
+            }
         };
-        this.free = this.free && !!isPoll;
-        watch();
-        const answer = await this.post(text, {signal: controller.signal})
-            .then((response) => readAnswer(response, watch))
+        this.openRequests.add(request);
+        if (!isPoll) {
+            this.free = false;
+        }
+        noteProgress();
+        const answer = await this.post(text, {signal: request.controller.signal, keepalive})
+            .then((response) => readAnswer(response, noteProgress))
             .catch((error) => linkError(error));
-        clearTimeout(open.get(controller));
-        open.delete(controller);
-        this.free = this.free || !isPoll;
+        clearTimeout(request.timer);
+        this.openRequests.delete(request);
+        if (!isPoll) {
+            this.free = true;
+        }
         if (typeof answer === 'string') {
             events.receive(answer);
         } else {
@@ -1308,9 +1453,12 @@ class PollLink {
         return response;
     }
     close(lastText) {
-        for (const [controller, timer] of this.open) {
+        for (const {controller, keepalive, timer} of this.openRequests) {
             clearTimeout(timer);
-            controller.abort();
+            const mayFinish = keepalive && !!lastText;
+            if (!mayFinish) {
+                controller.abort();
+            }
         }
         if (lastText) {
             this.post(lastText, {keepalive: true}).catch(() => {});
@@ -1327,12 +1475,14 @@ async function readAnswer(response, progress) {
         return response.text();
     }
     const decoder = new TextDecoder();
-    for (let text = ''; ; progress()) {
+    let text = '';
+    for (;;) {
         const {done, value} = await reader.read();
         text += decoder.decode(value, {stream: !done});
         if (done) {
             return text;
         }
+        progress();
     }
 }
 
@@ -1356,12 +1506,13 @@ class Dialer {
     }
     chooseLink(mayChange) {
         const {spare} = this;
+        const isUpgradeDue = this.proven && this.index > 0 && Date.now() >= this.upgradeAt;
         if (spare?.free && mayChange) {
             this.spare = undefined;
             this.closeLink();
             this.link = spare;
             this.index = 0;
-        } else if (this.proven && this.index > 0 && !spare && Date.now() >= this.upgradeAt) {
+        } else if (isUpgradeDue && !spare) {
             this.spare = this.openLink(0);
             this.upgradePause = Math.min(LONGEST_UPGRADE, this.upgradePause * 2);
             this.upgradeAt = Date.now() + this.upgradePause;
@@ -1385,16 +1536,19 @@ class Dialer {
                 }
             },
         };
+        const hasFallback = this.transports.length > 1;
         const link =
             this.transports[index] === 'websocket'
-                ? new SocketLink(this.url, events, this.Socket, this.transports[1] ? OPENING_TIME : SILENCE)
+                ? new SocketLink(this.url, events, this.Socket, hasFallback ? OPENING_TIME : SILENCE)
                 : new PollLink(this.url, events, this.cookies);
         return link;
     }
     confirmLink() {
         this.proven = true;
         this.best = this.index;
-        this.upgradePause = this.index > 0 ? this.upgradePause : FIRST_UPGRADE;
+        if (this.index === 0) {
+            this.upgradePause = FIRST_UPGRADE;
+        }
     }
     abandonLink() {
         const {proven, index} = this;
@@ -1404,7 +1558,10 @@ class Dialer {
     }
     closeLink(lastText) {
         const {link, spare} = this;
-        Object.assign(this, {link: undefined, spare: undefined, index: this.best, proven: false});
+        this.link = undefined;
+        this.spare = undefined;
+        this.index = this.best;
+        this.proven = false;
         link?.close(lastText);
         spare?.close();
     }
@@ -1414,6 +1571,8 @@ const REQUEST_TIME = 30_000;
 const MAX_REQUESTS = 1000;
 const MAX_CHARACTERS = 4_000_000;
 const PIECE = 16_000;
+const MAX_SEARCHES = 2;
+const addFields = (json, fields) => `${json.slice(0, -1)},${JSON.stringify(fields).slice(1)}`;
 class Outbox {
     constructor(flush) {
         this.flush = flush;
@@ -1431,7 +1590,8 @@ class Outbox {
         const request = {channel: message.channel, text: JSON.stringify(message), kind, stage: 'queued', answer};
         this.requests.set(message.id, request);
         this.countRequest(request, 1);
-        if (kind !== 'control' && (this.count > MAX_REQUESTS || this.characters > MAX_CHARACTERS)) {
+        const isFull = this.count > MAX_REQUESTS || this.characters > MAX_CHARACTERS;
+        if (isFull && kind !== 'control') {
             this.failRequest(message.id, makeError('queue_full'));
             return;
         }
@@ -1455,38 +1615,59 @@ class Outbox {
     }
     startTimer(id, request) {
         clearTimeout(request.timer);
-        request.timer = setTimeout(() => this.failRequest(id, makeError('offline')), REQUEST_TIME);
+        const expire = () => this.failRequest(id, makeError(request.awaitsTurn ? 'queue_full' : 'offline'));
+        request.timer = setTimeout(expire, REQUEST_TIME);
+    }
+    findRequests(matches) {
+        return [...this.requests].filter(([, request]) => matches(request));
     }
     takePiece(link, clientId, hasHistory) {
-        const queued = [...this.requests].filter(([, {stage}]) => stage === 'queued');
-        const texts = [];
+        const queued = [
+            ...this.findRequests(({stage, kind}) => stage === 'queued' && kind === 'control'),
+            ...this.findRequests(({stage, kind}) => stage === 'queued' && kind !== 'control'),
+        ];
+        let searches = this.findRequests(({stage, channel}) => stage === 'sent' && channel === HISTORY_CHANNEL).length;
         let room = this.room;
-        for (const [id, request] of queued.sort(([, a], [, b]) => +(b.kind === 'control') - +(a.kind === 'control'))) {
-            room -= request.text.length + clientId.length;
-            if (request.clientId === clientId || (room < 0 && texts.length > 0)) {
-                break;
-            }
-            if (request.channel === '/meta/history' && !hasHistory) {
+        const texts = [];
+        for (const [id, request] of queued) {
+            const isSearch = request.channel === HISTORY_CHANNEL;
+            if (isSearch && !hasHistory) {
                 this.failRequest(id, makeError('unsupported'));
                 continue;
             }
-            const ext = link.type !== 'websocket' && isBroadcast(request.channel) ? {[EXT]: {nonce: id}} : undefined;
-            texts.push(`${request.text.slice(0, -1)},${JSON.stringify({clientId, ext}).slice(1)}`);
-            Object.assign(request, {stage: 'sent', clientId});
+            if (isSearch && searches >= MAX_SEARCHES) {
+                request.awaitsTurn = true;
+                continue;
+            }
+            room -= request.text.length + clientId.length;
+            const isPieceFull = room < 0 && texts.length > 0;
+            const awaitsNextSession = request.clientId === clientId;
+            if (isPieceFull || awaitsNextSession) {
+                break;
+            }
+            const needsNonce = link.type !== 'websocket' && isBroadcast(request.channel);
+            texts.push(addFields(request.text, {clientId, ext: needsNonce ? {[EXT]: {nonce: id}} : undefined}));
+            searches += isSearch ? 1 : 0;
+            request.stage = 'sent';
+            request.clientId = clientId;
             this.startTimer(id, request);
         }
         return texts;
     }
     isIdle() {
-        return ![...this.requests.values()].some(({stage}) => stage === 'sent');
+        return this.findRequests(({stage}) => stage === 'sent').length === 0;
     }
     takeReply(message, link) {
         const {id = '', channel, successful, data, error} = message;
         const request = this.requests.get(id);
-        if (request?.channel !== channel || request.stage === 'queued' || (successful === undefined && request.kind !== 'call')) {
-            return successful !== undefined && id !== '';
+        const isAwaited = request?.channel === channel && request.stage !== 'queued';
+        const looksLikeReply = successful !== undefined;
+        const isForRequest = isAwaited && (looksLikeReply || request.kind === 'call');
+        if (!isForRequest) {
+            return looksLikeReply && id !== '';
         }
-        if (request.kind !== 'control' && link.type === 'websocket' && /^402:/.test(error ?? '')) {
+        const isSessionUnknown = /^402:/.test(error ?? '');
+        if (isSessionUnknown && request.kind !== 'control' && link.type === 'websocket') {
             request.stage = 'queued';
         } else if (request.kind === 'call' && successful && data === undefined) {
             request.stage = 'confirmed';
@@ -1510,17 +1691,18 @@ class Outbox {
         this.endRequest(id, {id, channel, successful: false, failure});
     }
     failRequests(error, matches) {
-        for (const [id] of [...this.requests].filter(([, request]) => matches(request))) {
+        for (const [id] of this.findRequests(matches)) {
             this.failRequest(id, error);
         }
     }
     loseSent(error) {
         if (error.code === 413) {
-            const sent = [...this.requests].filter(([, {stage, text}]) => stage === 'sent' && text.length > this.room);
-            if (sent.length === 1) {
-                sent[0][1].stage = 'queued';
-                this.failRequest(sent[0][0], error);
-            } else if (sent.length === 0) {
+            const oversized = this.findRequests(({stage, text}) => stage === 'sent' && text.length > this.room);
+            if (oversized.length === 1) {
+                const [[id, request]] = oversized;
+                request.stage = 'queued';
+                this.failRequest(id, error);
+            } else if (oversized.length === 0) {
                 this.room = Math.max(PIECE / 16, this.room / 2);
             }
         }
@@ -1528,25 +1710,72 @@ class Outbox {
     }
 }
 
-const RENEWAL_SHARE = 0.7;
-const SHORTEST_RENEWAL = 1000;
-const LONGEST_TIMER = 2 ** 31 - 1;
-async function fetchToken(source) {
+const REFUSAL_PAUSES = [0, 1000, 2000, 4000, 8000, 14_000];
+async function askApplication(source) {
     let timer;
     try {
-        const token = await new Promise((resolve, reject) => {
+        return await new Promise((resolve, reject) => {
             timer = setTimeout(() => reject(makeError('unanswered')), SILENCE);
             timer.unref?.();
             Promise.resolve().then(source).then(resolve, reject);
         });
-        checkArgument(!token || typeof token === 'string', 'the token is not a string');
-        return token || undefined;
-    } catch (cause) {
-        throw makeError('token_failed', {cause});
     } finally {
         clearTimeout(timer);
     }
 }
+async function fetchToken(source) {
+    try {
+        const token = source && (await askApplication(source));
+        checkArgument(!token || typeof token === 'string', `the token function returned a value of type ${typeof token}`);
+        return token || undefined;
+    } catch (cause) {
+        throw makeError('token_failed', {cause});
+    }
+}
+const isReservedExtKey = (key) => key === 'token' || key === 'ack' || key.startsWith('halley.');
+async function fetchExt(source) {
+    try {
+        const given = (await (typeof source === 'function' ? askApplication(() => source()) : source)) || {};
+        checkArgument(isObject(given), 'the ext function did not return an object');
+        const ext = JSON.parse(JSON.stringify(given));
+        for (const key of Object.keys(ext).filter(isReservedExtKey)) {
+            warn(`the key "${key}" of ext is ignored; token, ack and halley.* belong to the client`);
+            delete ext[key];
+        }
+        return ext;
+    } catch (cause) {
+        throw makeError('ext_failed', {cause});
+    }
+}
+class Credentials {
+    constructor({token, ext}) {
+        this.tokenSource = token;
+        this.extSource = ext;
+        this.token = undefined;
+        this.refusals = 0;
+    }
+    async fetchForHandshake() {
+        this.token = this.token ?? fetchToken(this.tokenSource);
+        const [token, ext] = await Promise.all([this.token, fetchExt(this.extSource)]);
+        return {...ext, token};
+    }
+    forgetToken() {
+        this.token = undefined;
+    }
+    takeRefusal() {
+        this.forgetToken();
+        const mayChange = !!this.tokenSource || typeof this.extSource === 'function';
+        return mayChange ? REFUSAL_PAUSES[this.refusals++] : undefined;
+    }
+    reset() {
+        this.forgetToken();
+        this.refusals = 0;
+    }
+}
+
+const RENEWAL_SHARE = 0.7;
+const SHORTEST_RENEWAL = 1000;
+const LONGEST_TIMER = 2 ** 31 - 1;
 class Renewal {
     constructor(source, sendToken) {
         this.source = source;
@@ -1564,7 +1793,8 @@ class Renewal {
     scheduleRenewal() {
         const left = this.expiresAt - Date.now();
         if (this.source && left > SHORTEST_RENEWAL) {
-            const pause = Math.min(LONGEST_TIMER, Math.max(SHORTEST_RENEWAL, left * RENEWAL_SHARE * (1 - Math.random() / 5)));
+            const share = RENEWAL_SHARE * (1 - Math.random() / 5);
+            const pause = Math.min(LONGEST_TIMER, Math.max(SHORTEST_RENEWAL, left * share));
             this.dueAt = Date.now() + pause;
             this.timer = setTimeout(() => this.renewToken(), pause);
         }
@@ -1579,11 +1809,12 @@ class Renewal {
         this.dueAt = Infinity;
         try {
             const token = await fetchToken(this.source);
-            if (token && this.source) {
+            const isStopped = !this.source;
+            if (token && !isStopped) {
                 this.takeExpiry(await this.sendToken(token));
             }
         } catch (error) {
-            console.warn('halley.js: a new token failed', error);
+            console.warn('halley.js: renewing the token failed', error);
         }
         this.scheduleRenewal();
     }
@@ -1609,13 +1840,13 @@ class Acknowledgements {
             this.received++;
         }
     }
-    takeConnectReply(ext) {
+    takeConnectReply(ext, wasHeld) {
         if (typeof ext?.ack === 'number') {
             this.lastBatch = ext.ack;
         }
         const broughtMessages = this.received > this.receivedAtLastReply;
         this.receivedAtLastReply = this.received;
-        this.serverMayHaveMore = this.byBatch && !this.isComet && broughtMessages;
+        this.serverMayHaveMore = this.byBatch && !this.isComet && (broughtMessages || !wasHeld);
     }
     connectExt(transport) {
         if (!this.byCount) {
@@ -1629,21 +1860,20 @@ const HOLD = 10_000;
 const FIRST_BACKOFF = 400;
 const LONGEST_BACKOFF = 10_000;
 const LASTING = 5000;
-const MAX_TOKENS = 3;
 class Session {
     constructor(options, observer) {
-        this.source = options.token;
+        this.credentials = new Credentials(options);
         this.observer = observer;
         this.outbox = new Outbox(() => this.flush());
         this.dialer = new Dialer(options, {
-            progress: () => this.watchLink(SILENCE),
+            progress: () => this.watchLink(this.allowedSilence),
             receive: (text) => this.receive(text),
             fail: (error) => this.loseLink(error),
         });
         this.awaited = undefined;
         this.timer = undefined;
-        this.token = undefined;
-        this.refusals = 0;
+        this.allowedSilence = SILENCE;
+        this.isLeaving = false;
         this.failures = 0;
         this.connectedAt = 0;
         this.step = 0;
@@ -1661,7 +1891,7 @@ class Session {
     }
     watchLink(time) {
         if (this.awaited) {
-            this.setTimer(time, () => this.loseLink(linkError('silence')));
+            this.setTimer(time, () => this.loseLink(linkError('the server is silent')));
         }
     }
     cancelStep() {
@@ -1683,55 +1913,78 @@ class Session {
             this.sendConnect();
             return;
         }
-        this.token = this.token ?? fetchToken(this.source);
-        this.token.then(
-            (token) => step === this.step && this.sendHandshake(token),
+        this.credentials.fetchForHandshake().then(
+            (credentials) => {
+                if (step === this.step) {
+                    this.sendHandshake(credentials);
+                }
+            },
             (error) => {
                 if (step === this.step) {
-                    this.token = undefined;
+                    this.credentials.forgetToken();
                     this.retry(error);
                 }
             },
         );
     }
-    sendHandshake(token) {
-        const ext = {token, ack: true, [SESSION_EXT]: {push: true}};
+    sendHandshake(credentials) {
+        const ext = {...credentials, ack: true, [SESSION_EXT]: {push: true}};
         this.dialer.chooseLink(false);
         this.sendStep({channel: '/meta/handshake', version: '1.0', supportedConnectionTypes: this.dialer.transports, ext});
     }
     sendConnect() {
         const {clientId, dialer, acks} = this;
         const connectionType = dialer.chooseLink(this.outbox.isIdle()).type;
-        const mayBeHeld = dialer.proven && this.connectedAt && !acks.serverMayHaveMore;
-        const timeout = mayBeHeld ? Math.min(HOLD, this.advice.timeout || HOLD) : 0;
+        const timeout = this.chooseTimeout();
+        const advice = timeout === undefined ? undefined : {timeout};
         const ext = acks.connectExt(connectionType);
-        this.sendStep({channel: '/meta/connect', clientId, connectionType, advice: {timeout}, ext});
+        this.sendStep({channel: '/meta/connect', clientId, connectionType, advice, ext}, timeout ?? this.advice.timeout);
         this.renewal?.renewIfDue();
     }
-    sendStep(fields) {
+    chooseTimeout() {
+        const isLinkKnownToWork = this.dialer.proven && this.connectedAt;
+        if (!isLinkKnownToWork) {
+            return 0;
+        }
+        const serverTimeout = this.advice.timeout;
+        if (this.acks.serverMayHaveMore && serverTimeout) {
+            return undefined;
+        }
+        return Math.min(HOLD, serverTimeout || HOLD);
+    }
+    sendStep(fields, hold = 0) {
         this.awaited = this.outbox.makeMessage(fields);
+        this.allowedSilence = SILENCE + Math.max(0, hold - HOLD);
         this.observer.outgoing(this.awaited);
         this.dialer.link?.send(JSON.stringify([this.awaited]), true);
-        this.watchLink(this.connectedAt && !this.dialer.proven ? OPENING_TIME : SILENCE);
+        const isTryingSpare = this.connectedAt && !this.dialer.proven;
+        this.watchLink(isTryingSpare ? OPENING_TIME : this.allowedSilence);
     }
     flush() {
         const {link} = this.dialer;
+        if (this.isLeaving && link?.type === 'long-polling') {
+            return;
+        }
         while (this.connectedAt && link?.free) {
             this.observer.flush();
-            const texts = this.outbox.takePiece(link, this.clientId, !!this.facts.history);
+            const texts = this.takePiece(link);
             if (texts.length === 0) {
                 return;
             }
-            link.send(`[${texts}]`);
+            link.send(`[${texts.join(',')}]`);
         }
+    }
+    takePiece(link) {
+        return this.outbox.takePiece(link, this.clientId, !!this.facts.history);
     }
     receive(text) {
         const {link} = this.dialer;
         const messages = parseMessages(text);
         if (!messages) {
-            this.loseLink(linkError('the answer is not Bayeux'));
+            this.loseLink(linkError('the response is not Bayeux'));
+            return;
         }
-        for (const message of messages ?? []) {
+        for (const message of messages) {
             if (!link || link !== this.dialer.link) {
                 return;
             }
@@ -1758,6 +2011,7 @@ class Session {
         }
     }
     takeStepReply(reply) {
+        const wasHeld = this.awaited?.advice?.timeout !== 0;
         const step = this.cancelStep();
         const advice = reply.advice ?? {};
         this.deliverBatch();
@@ -1773,51 +2027,59 @@ class Session {
         if (advice.reconnect === 'none') {
             this.takeRefusal(reply.error ? errorOf(reply) : makeError('disconnected'));
         } else if (reply.successful && advice.reconnect !== 'handshake') {
-            this.takeSuccess(reply);
+            this.takeSuccess(reply, wasHeld);
         } else {
-            const error = errorOf(reply);
-            const ended = !!this.clientId && (advice.reconnect === 'handshake' || error.code === 402);
-            if (!this.clientId) {
-                this.closeLink(error);
-            } else if (ended) {
-                this.endSession(error);
-            }
-            this.retry(error, ended && Date.now() - this.begunAt > LASTING, advice.interval);
+            this.takeFailure(errorOf(reply), advice);
         }
+    }
+    takeFailure(error, advice) {
+        const hasEnded = !!this.clientId && (advice.reconnect === 'handshake' || error.code === 402);
+        if (!this.clientId) {
+            this.closeLink(error);
+        } else if (hasEnded) {
+            this.endSession(error);
+        }
+        const hasLasted = Date.now() - this.begunAt > LASTING;
+        this.retry(error, hasEnded && hasLasted, advice.interval);
     }
     beginSession(reply) {
         const facts = reply.ext?.[SESSION_EXT] ?? {};
         if (this.facts.user && this.facts.user !== facts.user) {
             this.outbox.failRequests(makeError('closed'), () => true);
         }
-        Object.assign(this, {clientId: reply.clientId, begunAt: Date.now(), facts, advice: {}, token: undefined, refusals: 0});
+        this.clientId = reply.clientId ?? '';
+        this.begunAt = Date.now();
+        this.facts = facts;
+        this.advice = {};
+        this.credentials.reset();
         this.acks = new Acknowledgements(reply);
-        this.renewal = new Renewal(this.source, (token) => {
+        this.renewal = new Renewal(this.credentials.tokenSource, (token) => {
             const message = this.outbox.makeMessage({channel: '/meta/token', ext: {token}});
             return new Promise((resolve) => this.outbox.addRequest(message, 'control', resolve));
         });
         this.renewal.takeExpiry(reply);
         this.renewal.scheduleRenewal();
     }
-    takeSuccess({channel, advice, ext}) {
+    takeSuccess({channel, advice, ext}, wasHeld) {
         const {clientId, dialer, facts} = this;
         const transport = dialer.link?.type;
         this.advice = {...this.advice, ...advice};
         if (channel === '/meta/connect') {
             dialer.confirmLink();
-            this.acks.takeConnectReply(ext);
+            this.acks.takeConnectReply(ext, wasHeld);
         }
         this.scheduleStep(channel === '/meta/connect' ? (this.advice.interval ?? 0) : 0);
         this.connectedAt = this.connectedAt || Date.now();
         this.observer.change({status: 'connected', transport, clientId, comet: facts.comet, user: facts.user});
     }
     takeRefusal(error) {
-        if (this.clientId || !this.source || ++this.refusals >= MAX_TOKENS) {
+        const isHandshakeRefused = !this.clientId;
+        const pause = isHandshakeRefused ? this.credentials.takeRefusal() : undefined;
+        if (pause === undefined) {
             this.stop('refused', error);
         } else {
-            this.token = undefined;
             this.closeLink(error);
-            this.retry(error, this.refusals === 1);
+            this.retry(error, true, pause);
         }
     }
     loseLink(error) {
@@ -1833,18 +2095,21 @@ class Session {
         this.batch = [];
         this.outbox.loseSent(error);
     }
-    retry(error, atOnce, advised = 0) {
-        this.failures = this.connectedAt && Date.now() - this.connectedAt > LASTING ? 0 : this.failures;
+    retry(error, withoutBackoff, leastPause = 0) {
+        const hasLasted = this.connectedAt && Date.now() - this.connectedAt > LASTING;
+        if (hasLasted) {
+            this.failures = 0;
+        }
         this.connectedAt = 0;
-        const backoff = atOnce ? 0 : Math.min(LONGEST_BACKOFF, FIRST_BACKOFF * 2 ** this.failures++);
-        this.scheduleStep(Math.max(advised, backoff * (1 - 0.75 * Math.random())));
+        const backoff = withoutBackoff ? 0 : Math.min(LONGEST_BACKOFF, FIRST_BACKOFF * 2 ** this.failures++);
+        this.scheduleStep(Math.max(leastPause, backoff * (1 - 0.75 * Math.random())));
         this.observer.change({status: 'connecting', error});
     }
-    replaceLink() {
-        const error = linkError('online');
+    replaceLink(network) {
+        const error = linkError(`the browser has gone ${network}`);
         this.closeLink(error);
         this.failures = 0;
-        this.token = undefined;
+        this.credentials.forgetToken();
         this.retry(error, true);
     }
     endSession(error) {
@@ -1852,56 +2117,93 @@ class Session {
         this.renewal?.stop();
         this.outbox.failRequests(error, ({kind, stage}) => kind === 'control' || stage === 'confirmed');
     }
-    stop(status, error, leaving) {
-        const {clientId, outbox} = this;
+    prepareToLeave() {
+        this.isLeaving = true;
+    }
+    leave(status, cause) {
         const {link} = this.dialer;
-        const cause = error ?? makeError('closed');
-        const texts = link && this.connectedAt && leaving ? outbox.takePiece(link, clientId, false) : [];
-        texts.push(JSON.stringify(outbox.makeMessage({channel: '/meta/disconnect', clientId})));
-        this.cancelStep();
-        Object.assign(this, {token: undefined, refusals: 0, failures: 0, connectedAt: 0});
-        this.endSession(cause);
-        this.closeLink(cause, clientId && `[${texts}]`);
-        outbox.failRequests(cause, () => !leaving || status !== 'connecting');
-        this.facts = leaving ? this.facts : {};
+        this.disconnect(cause, link && this.connectedAt ? this.takePiece(link) : []);
+        this.observer.change({status});
+    }
+    stop(status, error) {
+        this.disconnect(error ?? makeError('closed'), []);
+        this.facts = {};
         this.observer.change({status, error});
     }
+    disconnect(cause, lastRequests) {
+        const {clientId, outbox} = this;
+        const texts = [...lastRequests, JSON.stringify(outbox.makeMessage({channel: '/meta/disconnect', clientId}))];
+        this.cancelStep();
+        this.credentials.reset();
+        this.failures = 0;
+        this.connectedAt = 0;
+        this.isLeaving = false;
+        this.endSession(cause);
+        this.closeLink(cause, clientId ? `[${texts.join(',')}]` : undefined);
+        outbox.failRequests(cause, () => true);
+    }
 }
-function parseMessages(text) {
-    try {
-        const messages = [JSON.parse(text)].flat();
-        return messages.every(({channel}) => typeof channel === 'string') ? messages : undefined;
-    } catch {
+
+function shareMessage(message, callbacks) {
+    let remaining = callbacks;
+    let json = '';
+    return () => {
+        if (--remaining === 0) {
+            return message;
+        }
+        json = json || JSON.stringify(message);
+        return JSON.parse(json);
+    };
+}
+const copyList = ({users, count}) => ({users: [...users], count});
+function changeList(list, data) {
+    const {users, joined, left, count} = data ?? {};
+    const isChange = joined || left;
+    if (!isChange) {
+        return {users: [users ?? []].flat().sort(), count};
+    }
+    if (!list) {
         return undefined;
     }
+    const present = new Set(list.users.concat(joined ?? []));
+    for (const user of [left].flat()) {
+        present.delete(user);
+    }
+    return {users: [...present].sort(), count};
 }
 
 const UNSUBSCRIBE_PAUSE = 2000;
 class Channels {
     constructor(options, session) {
         this.session = session;
-        this.subscriber = new Subscriber(options, (names) => names.map(this.sendSubscribe, this));
+        this.subscriber = new Subscriber(options, (names) => {
+            for (const name of names) {
+                this.sendSubscribe(name);
+            }
+        });
         this.topics = new Map();
         this.listeners = new Set();
     }
-    addWatcher(name, callback, options, start, wantsList) {
-        const topic = this.topics.get(name) ?? {watchers: new Set(), ext: wantsList && {'halley.presence': true}};
-        const reader = this.subscriber.attachExactly(
-            name,
-            callback,
-            start,
-            [...topic.watchers].some((other) => other.start),
-        );
-        const watcher = {callback, options, reader, start, wantsList};
+    addWatcher(name, wish) {
+        const {callback, start, wantsList} = wish;
+        const topic = this.topics.get(name) ?? {watchers: new Set()};
+        const othersHaveStarts = [...topic.watchers].some((other) => other.start);
+        const watcher = {...wish, reader: this.subscriber.attachExactly(name, callback, start, othersHaveStarts)};
         const {list} = topic;
         this.topics.set(name, topic);
         topic.watchers.add(watcher);
+        if (wantsList && !topic.asksForList) {
+            topic.asksForList = true;
+            topic.acceptedIn = undefined;
+            this.subscriber.repeatSubscribe(name);
+        }
         this.subscriber.ensureSubscribe(name);
         this.session.outbox.flushSoon();
         queueMicrotask(() => {
             this.tellSubscribed(name);
-            if (wantsList && list && list === topic.list && topic.watchers.has(watcher)) {
-                callSafely(callback, list);
+            const isListCurrent = list && list === topic.list;
+            if (wantsList && isListCurrent && topic.watchers.has(watcher)) {
+                callSafely(callback, copyList(list));
             }
         });
         return () => {
@@ -1917,36 +2219,54 @@ class Channels {
         positions.subscriptionOf(name).forgetReaders((other) => other === reader && !!reader.start);
     }
     refuseWatchers(name, error) {
-        const {watchers = new Set()} = this.topics.get(name) ?? {};
-        const refused = [...watchers];
-        watchers.clear();
+        const topic = this.topics.get(name);
+        if (!topic) {
+            return;
+        }
+        const lacksOnlyList = topic.asksForList && error.reason === 'no_presence';
+        const refused = [...topic.watchers].filter(({wantsList}) => wantsList || !lacksOnlyList);
+        topic.asksForList = false;
         for (const watcher of refused) {
+            topic.watchers.delete(watcher);
             this.detachReader(name, watcher);
         }
-        this.sendUnsubscribe(name);
-        for (const {options} of refused) {
-            callSafely(options.onError ?? (() => console.error(`halley.js: ${name} failed`, error)), error);
+        if (topic.watchers.size > 0) {
+            this.subscriber.repeatSubscribe(name);
+        } else {
+            this.sendUnsubscribe(name);
+        }
+        for (const watcher of refused) {
+            this.tellError(name, watcher, error);
+        }
+    }
+    tellError(name, {options}, error) {
+        if (options.onError) {
+            callSafely(options.onError, error);
+        } else {
+            console.error(`halley.js: not subscribed to ${name}; pass onError to handle this`, error);
         }
     }
     sendRequest(channel, name, takeReply) {
         const {session} = this;
         const {clientId, outbox} = session;
-        const message = outbox.makeMessage({channel, subscription: name, ext: this.topics.get(name)?.ext});
+        const ext = this.topics.get(name)?.asksForList ? {[PRESENCE_EXT]: true} : undefined;
+        const message = outbox.makeMessage({channel, subscription: name, ext});
         this.subscriber.outgoing(message);
-        if (!session.facts.history && message.ext?.[EXT]?.[name]?.last) {
+        if (message.ext?.[EXT]?.[name]?.last && !session.facts.history) {
             message.ext[EXT] = {};
         }
-        outbox.addRequest(
-            message,
-            'control',
-            (reply) => clientId === session.clientId && takeReply({...reply, subscription: name}),
-        );
+        outbox.addRequest(message, 'control', (reply) => {
+            if (clientId === session.clientId) {
+                takeReply({...reply, subscription: name});
+            }
+        });
     }
     sendSubscribe(name) {
         this.sendRequest('/meta/subscribe', name, (reply) => {
             const topic = this.topics.get(name);
             const isLast = this.subscriber.requests.get(name)?.id === reply.id;
-            if (this.subscriber.incoming(reply) === 'none' || !isLast || !topic) {
+            const willBeRepeated = this.subscriber.incoming(reply) === 'none';
+            if (willBeRepeated || !isLast || !topic) {
                 return;
             }
             if (reply.successful) {
@@ -1969,12 +2289,12 @@ class Channels {
         topic.acceptedIn = undefined;
         this.sendRequest('/meta/unsubscribe', name, (reply) => {
             this.subscriber.incoming(reply);
-            if (reply.failure || /^(429|50[234]):/.test(reply.error ?? '')) {
-                (setTimeout(() => this.sendUnsubscribe(name), UNSUBSCRIBE_PAUSE)).unref?.();
-            } else if (
-                this.topics.get(name)?.watchers.size === 0 &&
-                this.subscriber.positions.subscriptionOf(name).state === 'idle'
-            ) {
+            const isLost = reply.failure || /^(429|50[234]):/.test(reply.error ?? '');
+            const isUnwatched = this.topics.get(name)?.watchers.size === 0;
+            if (isLost) {
+                const timer = setTimeout(() => this.sendUnsubscribe(name), UNSUBSCRIBE_PAUSE);
+                timer.unref?.();
+            } else if (isUnwatched && this.subscriber.positions.subscriptionOf(name).state === 'idle') {
                 this.topics.delete(name);
             }
         });
@@ -1982,11 +2302,15 @@ class Channels {
     tellSubscribed(name) {
         const {clientId} = this.session;
         const topic = this.topics.get(name);
-        for (const watcher of topic?.acceptedIn === clientId ? topic.watchers : []) {
+        if (topic?.acceptedIn !== clientId) {
+            return;
+        }
+        for (const watcher of topic.watchers) {
             const {start, durable, position} = watcher.reader;
             const {state, plain} = this.subscriber.positions.subscriptionOf(name);
             const isSettled = state === 'sent' && !this.subscriber.requests.has(name);
-            if (watcher.toldIn !== clientId && (!start || plain || isSettled)) {
+            const hasBegun = !start || plain || isSettled;
+            if (hasBegun && watcher.toldIn !== clientId) {
                 watcher.toldIn = clientId;
                 callSafely(watcher.options.onSubscribed, {durable, position: (durable && position) || undefined});
             }
@@ -2028,20 +2352,25 @@ class Channels {
             own.list = changeList(own.list, data);
         }
         const topics = names.flatMap((name) => this.topics.get(name) ?? []);
-        for (const {watcher, topic} of topics.flatMap((topic) => [...topic.watchers].map((watcher) => ({watcher, topic})))) {
-            const value = watcher.wantsList ? topic.list : shown;
-            if (value && topic.watchers.has(watcher) && (audience === 'all' || watcher.reader.claimMessage())) {
-                callSafely(watcher.callback, value);
+        const watchers = topics.flatMap((topic) => [...topic.watchers].map((watcher) => ({watcher, topic})));
+        const takeMessage = shareMessage(shown, watchers.length + listeners.length);
+        for (const {watcher, topic} of watchers) {
+            const isForWatcher = topic.watchers.has(watcher) && (audience === 'all' || watcher.reader.claimMessage());
+            if (isForWatcher && !watcher.wantsList) {
+                callSafely(watcher.callback, takeMessage());
+            } else if (isForWatcher && topic.list) {
+                callSafely(watcher.callback, copyList(topic.list));
             }
         }
         for (const listener of listeners) {
             if (this.listeners.has(listener)) {
-                callSafely(listener.callback, shown);
+                callSafely(listener.callback, takeMessage());
             }
         }
     }
     showMessage({channel, data, position, user}) {
-        return {channel, data, ...(position && {position}), ...(this.session.facts.senders && user && {user})};
+        const isUserVerified = user && this.session.facts.senders;
+        return {channel, data, ...(position && {position}), ...(isUserVerified && {user})};
     }
     close() {
         for (const {watchers} of this.topics.values()) {
@@ -2050,142 +2379,205 @@ class Channels {
         this.listeners.clear();
     }
 }
-function changeList(list, data) {
-    const {users, joined, left, count} = data ?? {};
-    if (!joined && !left) {
-        return {users: [users ?? []].flat().sort(), count};
+
+async function fetchHistory(request, channel, {before, limit}) {
+    let gap = '';
+    for (;;) {
+        const reply = await request({channel: HISTORY_CHANNEL, subscription: channel, ext: {[HISTORY_EXT]: {before, limit}}});
+        const found = reply.ext?.[HISTORY_EXT] ?? {};
+        const messages = found.messages ?? [];
+        gap = gap || found.gap;
+        const hasEarlierPage = found.before < (before ?? Infinity);
+        if (messages.length > 0 || !hasEarlierPage) {
+            return {messages, ...(found.before && {before: found.before}), ...(gap && {gap})};
+        }
+        before = found.before;
     }
-    const gone = new Set([left].flat());
-    return list && {users: [...new Set(list.users.concat(joined ?? []))].filter((user) => !gone.has(user)).sort(), count};
 }
 
-const checkFunction = (value, name) => checkArgument(typeof value === 'function', `${name} is not a function`);
-const checkCount = (value, name) => checkArgument((value ?? 0) === asPosition(value), `${name} is not a whole number`);
-function checkChannel(channel) {
-    checkArgument(typeof channel === 'string' && /^\/(?!meta\/)./.test(channel), `${channel} is not a channel`);
-    return clean(channel);
+const isInvisible = () => (globalThis).document?.visibilityState !== 'visible';
+class Page {
+    constructor(observer) {
+        this.window = (globalThis);
+        this.observer = observer;
+        this.stage = 'here';
+        this.onPageHide = () => {
+            this.beginLeaving();
+            if (isInvisible()) {
+                this.finishLeaving();
+            } else {
+                this.listenLast('visibilitychange', this.onVisibilityChange);
+            }
+        };
+        this.onVisibilityChange = () => {
+            if (this.stage === 'leaving') {
+                this.finishLeaving();
+            }
+            this.listenLastForPageHide();
+        };
+        this.listeners = [
+            ['online', () => this.stage === 'here' && observer.changeNetwork('online')],
+            ['offline', () => this.stage === 'here' && observer.changeNetwork('offline')],
+            ['pagehide', () => this.beginLeaving(), {capture: true}],
+            ['pagehide', this.onPageHide],
+            ['visibilitychange', this.onVisibilityChange],
+            ['pageshow', () => this.comeBack(), {capture: true}],
+        ];
+        for (const listener of this.listeners) {
+            this.window.addEventListener?.(...listener);
+        }
+    }
+    get isAway() {
+        return this.stage === 'left' && isInvisible();
+    }
+    listenLast(type, listener) {
+        this.window.removeEventListener?.(type, listener);
+        this.window.addEventListener?.(type, listener);
+    }
+    listenLastForPageHide() {
+        if (this.stage === 'here') {
+            this.listenLast('pagehide', this.onPageHide);
+        }
+    }
+    beginLeaving() {
+        if (this.stage === 'here') {
+            this.stage = 'leaving';
+            this.observer.prepareToLeave();
+        }
+    }
+    finishLeaving() {
+        this.stage = 'left';
+        this.observer.leave();
+    }
+    comeBack() {
+        if (this.stage === 'leaving') {
+            this.finishLeaving();
+        }
+        if (this.stage === 'left') {
+            this.stage = 'here';
+            this.observer.comeBack();
+        }
+    }
+    close() {
+        this.stage = 'closed';
+        for (const listener of this.listeners) {
+            this.window.removeEventListener?.(...listener);
+        }
+    }
 }
+
 function connect(options) {
-    const page = (globalThis);
-    const {
-        token,
-        WebSocket = page.WebSocket,
-        transports = WebSocket ? ['websocket', 'long-polling'] : ['long-polling'],
-    } = options;
-    const url = options.url && new URL(options.url, page.document?.baseURI ?? page.location?.href).href;
-    checkArgument(/^https?:/.test(url), 'url is not http or https');
-    checkArgument(transports[0] && transports.every((t) => /^(websocket|long-polling)$/.test(t)), 'unknown transports');
-    checkFunction(token ?? connect, 'token');
+    const settings = checkConnectOptions(options);
     let state = {status: 'connecting'};
     const observers = new Set();
-    const session = new Session(
-        {token, url, transports, WebSocket},
-        {
-            outgoing: (message) => channels.subscriber.outgoing(message),
-            incoming: (message) => channels.incoming(message),
-            flush: () => channels.flush(),
-            change: changeState,
-        },
-    );
-    const channels = new Channels(options, session);
-    const isActive = () => state.status.startsWith('connect');
-    const pageEvents = Object.entries({
-        online: () => isActive() && session.replaceLink(),
-        pagehide: () => isActive() && session.stop('connecting', undefined, true),
-        pageshow: (event) => event.persisted && isActive() && session.takeStep(),
+    const isActive = () => state.status === 'connecting' || state.status === 'connected';
+    const session = new Session(settings, {
+        outgoing: (message) => channels.subscriber.outgoing(message),
+        incoming: (message) => channels.incoming(message),
+        flush: () => channels.flush(),
+        change: changeState,
+    });
+    const channels = new Channels(settings, session);
+    const page = new Page({
+        changeNetwork: (type) => isActive() && session.replaceLink(type),
+        prepareToLeave: () => isActive() && session.prepareToLeave(),
+        leave: () => isActive() && session.leave('connecting', makeError('page_left')),
+        comeBack: () => isActive() && session.takeStep(),
     });
     function changeState(next) {
         if (!session.clientId) {
             channels.subscriber.endSession();
         }
         channels.subscriber.setConnected(next.status === 'connected');
-        if (JSON.stringify(next) !== JSON.stringify(state)) {
-            state = next;
-            for (const {callback} of observers) {
-                if (state === next) {
-                    callSafely(callback, next);
-                }
+        if (JSON.stringify(next) === JSON.stringify(state)) {
+            return;
+        }
+        state = next;
+        page.listenLastForPageHide();
+        for (const {callback} of observers) {
+            const isStillCurrent = state === next;
+            if (isStillCurrent) {
+                callSafely(callback, next);
             }
         }
     }
-    const request = (fields, kind = 'request') =>
-        new Promise((resolve, reject) => {
+    function request(fields, kind = 'request') {
+        return new Promise((resolve, reject) => {
             if (!isActive()) {
                 throw state.error ?? makeError('closed');
+            }
+            if (page.isAway) {
+                throw makeError('page_left');
             }
             const {outbox} = session;
             outbox.addRequest(outbox.makeMessage(fields), kind, (reply) =>
                 reply.successful ? resolve(reply) : reject(errorOf(reply)),
             );
         });
+    }
     function addEntry(set, entry) {
-        checkFunction(entry.callback, 'the callback');
         set.add(entry);
-        return () => void set.delete(entry);
+        return () => {
+            set.delete(entry);
+        };
     }
-    function watch(name, callback, watchOptions, start, wantsList) {
-        checkFunction(callback, 'the callback');
-        if (state.status !== 'closed') {
-            return channels.addWatcher(name, callback, watchOptions, start, wantsList);
+    function watch(name, wish) {
+        if (state.status === 'closed') {
+            queueMicrotask(() => channels.tellError(name, wish, makeError('closed')));
+            return () => {};
         }
-        queueMicrotask(() => callSafely(watchOptions.onError ?? console.error, makeError('closed')));
-        return () => {};
-    }
-    for (const [type, listener] of pageEvents) {
-        page.addEventListener?.(type, listener);
+        return channels.addWatcher(name, wish);
     }
     session.takeStep();
     return {
         get state() {
             return state;
         },
-        onState: (callback) => addEntry(observers, {callback}),
-        listen: (channel, callback) => addEntry(channels.listeners, {name: checkChannel(channel), callback}),
-        presence: (channel, callback, given = {}) => watch(`/presence${checkChannel(channel)}`, callback, given, undefined, true),
-        subscribe(channel, callback, given = {}) {
-            const {last, after} = given;
-            checkCount(last, 'last');
-            checkCount(after, 'after');
-            const start = typeof after === 'number' ? {position: after} : typeof last === 'number' ? {last} : undefined;
-            return watch(checkChannel(channel), callback, given, start);
+        onState(callback) {
+            checkFunction(callback, 'the callback of onState');
+            return addEntry(observers, {callback});
+        },
+        listen(channel, callback) {
+            const name = checkChannel(channel);
+            checkFunction(callback, 'the callback of listen');
+            return addEntry(channels.listeners, {name, callback});
+        },
+        subscribe(channel, callback, options = {}) {
+            const name = checkChannel(channel);
+            checkWatchArguments('subscribe', callback, options);
+            return watch(name, {callback, options, start: checkStart(options)});
+        },
+        presence(channel, callback, options = {}) {
+            const name = `/presence${checkChannel(channel)}`;
+            checkWatchArguments('presence', callback, options);
+            return watch(name, {callback, options, wantsList: true});
         },
         async publish(channel, data) {
-            checkArgument(data !== undefined, 'data is undefined');
-            await request({channel: checkChannel(channel), data});
+            const name = checkChannel(channel);
+            checkArgument(data !== undefined, 'publish needs data; pass null for a message without any');
+            await request({channel: name, data});
         },
         async call(name, data = {}) {
-            checkArgument(typeof name === 'string' && /^[^/]/.test(name), `${name} is not a name`);
-            return ((await request({channel: clean(`/service/${name}`), data}, 'call')).data);
+            const reply = await request({channel: checkCallName(name), data}, 'call');
+            return (reply.data);
         },
-        async history(channel, {before, limit = 20} = {}) {
-            checkCount(before, 'before');
-            checkCount(limit, 'limit');
-            const subscription = checkChannel(channel);
-            for (let end = before, gap = ''; ; ) {
-                const reply = await request({channel: '/meta/history', subscription, ext: {[HISTORY_EXT]: {before: end, limit}}});
-                const found = reply.ext?.[HISTORY_EXT] ?? {};
-                const messages = (found.messages ?? []).map(channels.showMessage, channels);
-                gap = gap || found.gap;
-                if (messages.length > 0 || !(found.before < (end ?? Infinity))) {
-                    return {messages, ...(found.before && {before: found.before}), ...(gap && {gap})};
-                }
-                end = found.before;
-            }
+        async history(channel, options = {}) {
+            const found = await fetchHistory(request, checkChannel(channel), checkHistoryOptions(options));
+            return {...found, messages: found.messages.map((message) => channels.showMessage(message))};
         },
         reconnect() {
-            if (state.status !== 'closed') {
-                session.stop('connecting');
+            if (state.status === 'closed') {
+                return;
             }
-            if (isActive()) {
+            session.stop('connecting');
+            if (isActive() && !page.isAway) {
                 session.takeStep();
             }
         },
         close() {
-            for (const [type, listener] of pageEvents) {
-                page.removeEventListener?.(type, listener);
-            }
+            page.close();
             channels.close();
-            session.stop('closed', undefined, true);
+            session.leave('closed', makeError('closed'));
         },
     };
 }

@@ -27,6 +27,8 @@ func TestScriptInsideTheLibraries(t *testing.T) {
 		{"testdata/clients/resume/habits.test.js"},
 		{"testdata/clients/resume/session.test.js"},
 		{"testdata/clients/resume/channels.test.js"},
+		{"testdata/clients/resume/events.test.js"},
+		{"testdata/clients/resume/arguments.test.js"},
 		{"testdata/clients/resume/package.test.mjs"},
 	} {
 		cmd := exec.CommandContext(t.Context(), "node", args...)

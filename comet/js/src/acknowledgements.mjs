@@ -23,8 +23,9 @@ export class Acknowledgements {
         /** @type {number} */
         this.lastBatch = ack?.batch ?? 0;
         /**
-         * The next connect must not be held. CometD's servers can keep the rest of a burst until a connect ends, if that
-         * connect names a timeout.
+         * A CometD server leaves a message behind that is published while it writes a connect reply. It sends that with the
+         * next connect at once only if the connect names no timeout. This is likely while messages come, and after a connect
+         * that was not held.
          */
         this.serverMayHaveMore = false;
     }
@@ -36,14 +37,14 @@ export class Acknowledgements {
         }
     }
 
-    /** @param {Message['ext']} ext That of a successful reply. */
-    takeConnectReply(ext) {
+    /** @param {Message['ext']} ext That of a successful reply. @param {boolean} wasHeld */
+    takeConnectReply(ext, wasHeld) {
         if (typeof ext?.ack === 'number') {
             this.lastBatch = ext.ack;
         }
         const broughtMessages = this.received > this.receivedAtLastReply;
         this.receivedAtLastReply = this.received;
-        this.serverMayHaveMore = this.byBatch && !this.isComet && broughtMessages;
+        this.serverMayHaveMore = this.byBatch && !this.isComet && (broughtMessages || !wasHeld);
     }
 
     /** @param {Transport} transport @returns {Message['ext']} */

@@ -5,21 +5,28 @@
 /** @import {Message, Start} from './wire.mjs' */
 import {callSafely, errorOf} from './errors.mjs';
 import {Subscriber} from './subscriber.mjs';
-import {clean, EXT, marksOf, namesCovering, namesOf, USER_EXT} from './wire.mjs';
+import {changeList, copyList, shareMessage} from './values.mjs';
+import {clean, EXT, marksOf, namesCovering, namesOf, PRESENCE_EXT, USER_EXT} from './wire.mjs';
 
 // After so many milliseconds, a lost unsubscribe is repeated.
 const UNSUBSCRIBE_PAUSE = 2000;
 
 /**
- * @typedef {object} Watcher A callback that has subscribed.
+ * @typedef {object} Wish What the application has passed to subscribe or presence.
  * @property {Function} callback
  * @property {WatchOptions} options
- * @property {Reader} reader
  * @property {Start} [start]
- * @property {true} [wantsList] It gets the list of who is present, not the messages.
- * @property {string} [toldIn] The session in which onSubscribed was called.
- * @typedef {{watchers: Set<Watcher>, acceptedIn?: string, list?: Presence, ext?: Message['ext']}} Topic
- *     It lasts until the server has ended it too.
+ * @property {boolean} [wantsList] It gets the list of who is present, not the messages.
+ */
+
+/** @typedef {Wish & {reader: Reader, toldIn?: string}} Watcher toldIn is the session in which onSubscribed was called. */
+
+/**
+ * @typedef {object} Topic The watchers of one channel or pattern. It lasts until the server has ended the subscription too.
+ * @property {Set<Watcher>} watchers
+ * @property {string} [acceptedIn] The session in which the server has accepted the subscribe.
+ * @property {boolean} [asksForList] Its subscribes fail where the comet keeps no list of who is present.
+ * @property {Presence} [list]
  */
 
 /** The callbacks of the application. It has each subscribed in every session, and hands out the messages. */
@@ -27,37 +34,40 @@ export class Channels {
     /** @param {ConnectOptions} options @param {Session} session */
     constructor(options, session) {
         this.session = session;
-        this.subscriber = new Subscriber(options, (names) => names.map(this.sendSubscribe, this));
+        this.subscriber = new Subscriber(options, (names) => {
+            for (const name of names) {
+                this.sendSubscribe(name);
+            }
+        });
         /** @type {Map<string, Topic>} */
         this.topics = new Map();
         /** @type {Set<{name: string, callback: Function}>} */
         this.listeners = new Set();
     }
 
-    /**
-     * @param {string} name @param {Function} callback @param {WatchOptions} options @param {Start} [start]
-     * @param {true} [wantsList]
-     */
-    addWatcher(name, callback, options, start, wantsList) {
+    /** Returns the function that ends the watcher. @param {string} name @param {Wish} wish */
+    addWatcher(name, wish) {
+        const {callback, start, wantsList} = wish;
         /** @type {Topic} */
-        const topic = this.topics.get(name) ?? {watchers: new Set(), ext: wantsList && {'halley.presence': true}};
-        const reader = this.subscriber.attachExactly(
-            name,
-            callback,
-            start,
-            [...topic.watchers].some((other) => other.start),
-        );
+        const topic = this.topics.get(name) ?? {watchers: new Set()};
+        const othersHaveStarts = [...topic.watchers].some((other) => other.start);
         /** @type {Watcher} */
-        const watcher = {callback, options, reader, start, wantsList};
+        const watcher = {...wish, reader: this.subscriber.attachExactly(name, callback, start, othersHaveStarts)};
         const {list} = topic;
         this.topics.set(name, topic);
         topic.watchers.add(watcher);
+        if (wantsList && !topic.asksForList) {
+            topic.asksForList = true;
+            topic.acceptedIn = undefined;
+            this.subscriber.repeatSubscribe(name);
+        }
         this.subscriber.ensureSubscribe(name);
         this.session.outbox.flushSoon();
         queueMicrotask(() => {
             this.tellSubscribed(name);
-            if (wantsList && list && list === topic.list && topic.watchers.has(watcher)) {
-                callSafely(callback, list);
+            const isListCurrent = list && list === topic.list; // otherwise the watcher has had a newer one
+            if (wantsList && isListCurrent && topic.watchers.has(watcher)) {
+                callSafely(callback, copyList(list));
             }
         });
         return () => {
@@ -75,17 +85,35 @@ export class Channels {
         positions.subscriptionOf(name).forgetReaders((other) => other === reader && !!reader.start); // nobody inherits a start
     }
 
-    /** Ends all callbacks of a subscription. @param {string} name @param {HalleyError} error */
+    /** Ends the callbacks that a refusal applies to. @param {string} name @param {HalleyError} error */
     refuseWatchers(name, error) {
-        const {watchers = new Set()} = this.topics.get(name) ?? {};
-        const refused = [...watchers];
-        watchers.clear();
+        const topic = this.topics.get(name);
+        if (!topic) {
+            return;
+        }
+        const lacksOnlyList = topic.asksForList && error.reason === 'no_presence';
+        const refused = [...topic.watchers].filter(({wantsList}) => wantsList || !lacksOnlyList);
+        topic.asksForList = false;
         for (const watcher of refused) {
+            topic.watchers.delete(watcher);
             this.detachReader(name, watcher);
         }
-        this.sendUnsubscribe(name);
-        for (const {options} of refused) {
-            callSafely(options.onError ?? (() => console.error(`halley.js: ${name} failed`, error)), error);
+        if (topic.watchers.size > 0) {
+            this.subscriber.repeatSubscribe(name); // as an ordinary channel
+        } else {
+            this.sendUnsubscribe(name);
+        }
+        for (const watcher of refused) {
+            this.tellError(name, watcher, error);
+        }
+    }
+
+    /** @param {string} name @param {Wish} wish @param {HalleyError} error */
+    tellError(name, {options}, error) {
+        if (options.onError) {
+            callSafely(options.onError, error);
+        } else {
+            console.error(`halley.js: not subscribed to ${name}; pass onError to handle this`, error);
         }
     }
 
@@ -93,16 +121,17 @@ export class Channels {
     sendRequest(channel, name, takeReply) {
         const {session} = this;
         const {clientId, outbox} = session;
-        const message = outbox.makeMessage({channel, subscription: name, ext: this.topics.get(name)?.ext});
+        const ext = this.topics.get(name)?.asksForList ? {[PRESENCE_EXT]: true} : undefined;
+        const message = outbox.makeMessage({channel, subscription: name, ext});
         this.subscriber.outgoing(message);
-        if (!session.facts.history && message.ext?.[EXT]?.[name]?.last) {
-            message.ext[EXT] = {};
+        if (message.ext?.[EXT]?.[name]?.last && !session.facts.history) {
+            message.ext[EXT] = {}; // this server cannot begin with the last messages
         }
-        outbox.addRequest(
-            message,
-            'control',
-            (reply) => clientId === session.clientId && takeReply({...reply, subscription: name}),
-        );
+        outbox.addRequest(message, 'control', (reply) => {
+            if (clientId === session.clientId) {
+                takeReply({...reply, subscription: name});
+            }
+        });
     }
 
     /** @param {string} name */
@@ -110,7 +139,8 @@ export class Channels {
         this.sendRequest('/meta/subscribe', name, (reply) => {
             const topic = this.topics.get(name);
             const isLast = this.subscriber.requests.get(name)?.id === reply.id;
-            if (this.subscriber.incoming(reply) === 'none' || !isLast || !topic) {
+            const willBeRepeated = this.subscriber.incoming(reply) === 'none';
+            if (willBeRepeated || !isLast || !topic) {
                 return;
             }
             if (reply.successful) {
@@ -135,12 +165,13 @@ export class Channels {
         topic.acceptedIn = undefined;
         this.sendRequest('/meta/unsubscribe', name, (reply) => {
             this.subscriber.incoming(reply);
-            if (reply.failure || /^(429|50[234]):/.test(reply.error ?? '')) {
-                /** @type {any} */ (setTimeout(() => this.sendUnsubscribe(name), UNSUBSCRIBE_PAUSE)).unref?.();
-            } else if (
-                this.topics.get(name)?.watchers.size === 0 &&
-                this.subscriber.positions.subscriptionOf(name).state === 'idle'
-            ) {
+            const isLost = reply.failure || /^(429|50[234]):/.test(reply.error ?? '');
+            const isUnwatched = this.topics.get(name)?.watchers.size === 0;
+            if (isLost) {
+                /** @type {any} */
+                const timer = setTimeout(() => this.sendUnsubscribe(name), UNSUBSCRIBE_PAUSE);
+                timer.unref?.();
+            } else if (isUnwatched && this.subscriber.positions.subscriptionOf(name).state === 'idle') {
                 this.topics.delete(name);
             }
         });
@@ -150,11 +181,15 @@ export class Channels {
     tellSubscribed(name) {
         const {clientId} = this.session;
         const topic = this.topics.get(name);
-        for (const watcher of topic?.acceptedIn === clientId ? topic.watchers : []) {
+        if (topic?.acceptedIn !== clientId) {
+            return;
+        }
+        for (const watcher of topic.watchers) {
             const {start, durable, position} = watcher.reader;
             const {state, plain} = this.subscriber.positions.subscriptionOf(name);
             const isSettled = state === 'sent' && !this.subscriber.requests.has(name);
-            if (watcher.toldIn !== clientId && (!start || plain || isSettled)) {
+            const hasBegun = !start || plain || isSettled;
+            if (hasBegun && watcher.toldIn !== clientId) {
                 watcher.toldIn = clientId;
                 callSafely(watcher.options.onSubscribed, {durable, position: (durable && position) || undefined});
             }
@@ -202,22 +237,28 @@ export class Channels {
             own.list = changeList(own.list, data);
         }
         const topics = names.flatMap((name) => this.topics.get(name) ?? []);
-        for (const {watcher, topic} of topics.flatMap((topic) => [...topic.watchers].map((watcher) => ({watcher, topic})))) {
-            const value = watcher.wantsList ? topic.list : shown;
-            if (value && topic.watchers.has(watcher) && (audience === 'all' || watcher.reader.claimMessage())) {
-                callSafely(watcher.callback, value);
+        // These are listed first, since a callback may add and remove others.
+        const watchers = topics.flatMap((topic) => [...topic.watchers].map((watcher) => ({watcher, topic})));
+        const takeMessage = shareMessage(shown, watchers.length + listeners.length);
+        for (const {watcher, topic} of watchers) {
+            const isForWatcher = topic.watchers.has(watcher) && (audience === 'all' || watcher.reader.claimMessage());
+            if (isForWatcher && !watcher.wantsList) {
+                callSafely(watcher.callback, takeMessage());
+            } else if (isForWatcher && topic.list) {
+                callSafely(watcher.callback, copyList(topic.list));
             }
         }
         for (const listener of listeners) {
             if (this.listeners.has(listener)) {
-                callSafely(listener.callback, shown);
+                callSafely(listener.callback, takeMessage());
             }
         }
     }
 
     /** Only a comet that has said so keeps publishers from naming a user. @param {import('../halley.js').Message} message */
     showMessage({channel, data, position, user}) {
-        return {channel, data, ...(position && {position}), ...(this.session.facts.senders && user && {user})};
+        const isUserVerified = user && this.session.facts.senders;
+        return {channel, data, ...(position && {position}), ...(isUserVerified && {user})};
     }
 
     /** Ends the callbacks, but keeps their positions for the storage. */
@@ -227,14 +268,4 @@ export class Channels {
         }
         this.listeners.clear();
     }
-}
-
-/** A message has all users, what has changed, or only a crowd's count. @param {Presence | undefined} list @param {any} data */
-function changeList(list, data) {
-    const {users, joined, left, count} = data ?? {};
-    if (!joined && !left) {
-        return {users: [users ?? []].flat().sort(), count};
-    }
-    const gone = new Set([left].flat());
-    return list && {users: [...new Set(list.users.concat(joined ?? []))].filter((user) => !gone.has(user)).sort(), count};
 }

@@ -1,55 +1,44 @@
 // @ts-check
 /** @import {State} from '../halley.js' */
+/** @import {Wish} from './channels.mjs' */
 /** @import {Message} from './wire.mjs' */
+import {
+    checkCallName,
+    checkChannel,
+    checkConnectOptions,
+    checkFunction,
+    checkHistoryOptions,
+    checkStart,
+    checkWatchArguments,
+} from './arguments.mjs';
 import {Channels} from './channels.mjs';
 import {callSafely, checkArgument, errorOf, makeError} from './errors.mjs';
+import {fetchHistory} from './history.mjs';
+import {Page} from './page.mjs';
 import {Session} from './session.mjs';
-import {asPosition, clean, HISTORY_EXT} from './wire.mjs';
-
-/** @param {unknown} value @param {string} name */
-const checkFunction = (value, name) => checkArgument(typeof value === 'function', `${name} is not a function`);
-
-/** @param {number | undefined} value @param {string} name */
-const checkCount = (value, name) => checkArgument((value ?? 0) === asPosition(value), `${name} is not a whole number`);
-
-/** @param {string} channel */
-function checkChannel(channel) {
-    checkArgument(typeof channel === 'string' && /^\/(?!meta\/)./.test(channel), `${channel} is not a channel`);
-    return clean(channel);
-}
 
 /** @type {typeof import('../halley.js').connect} */
 export function connect(options) {
-    const page = /** @type {any} */ (globalThis);
-    const {
-        token,
-        WebSocket = page.WebSocket,
-        transports = WebSocket ? ['websocket', 'long-polling'] : ['long-polling'],
-    } = options;
-    const url = options.url && new URL(options.url, page.document?.baseURI ?? page.location?.href).href;
-    checkArgument(/^https?:/.test(url), 'url is not http or https');
-    checkArgument(transports[0] && transports.every((t) => /^(websocket|long-polling)$/.test(t)), 'unknown transports');
-    checkFunction(token ?? connect, 'token');
+    const settings = checkConnectOptions(options);
 
     /** @type {State} */
     let state = {status: 'connecting'};
     /** @type {Set<{callback: Function}>} */
     const observers = new Set();
-    const session = new Session(
-        {token, url, transports, WebSocket},
-        {
-            outgoing: (message) => channels.subscriber.outgoing(message),
-            incoming: (message) => channels.incoming(message),
-            flush: () => channels.flush(),
-            change: changeState,
-        },
-    );
-    const channels = new Channels(options, session);
-    const isActive = () => state.status.startsWith('connect');
-    const pageEvents = Object.entries({
-        online: () => isActive() && session.replaceLink(),
-        pagehide: () => isActive() && session.stop('connecting', undefined, true),
-        pageshow: (/** @type {{persisted: boolean}} */ event) => event.persisted && isActive() && session.takeStep(),
+    const isActive = () => state.status === 'connecting' || state.status === 'connected';
+
+    const session = new Session(settings, {
+        outgoing: (message) => channels.subscriber.outgoing(message),
+        incoming: (message) => channels.incoming(message),
+        flush: () => channels.flush(),
+        change: changeState,
+    });
+    const channels = new Channels(settings, session);
+    const page = new Page({
+        changeNetwork: (type) => isActive() && session.replaceLink(type),
+        prepareToLeave: () => isActive() && session.prepareToLeave(),
+        leave: () => isActive() && session.leave('connecting', makeError('page_left')),
+        comeBack: () => isActive() && session.takeStep(),
     });
 
     /** @param {State} next */
@@ -58,102 +47,104 @@ export function connect(options) {
             channels.subscriber.endSession();
         }
         channels.subscriber.setConnected(next.status === 'connected');
-        if (JSON.stringify(next) !== JSON.stringify(state)) {
-            state = next;
-            for (const {callback} of observers) {
-                if (state === next) {
-                    callSafely(callback, next);
-                }
+        if (JSON.stringify(next) === JSON.stringify(state)) {
+            return;
+        }
+        state = next;
+        page.listenLastForPageHide(); // for a page that is never visible
+        for (const {callback} of observers) {
+            const isStillCurrent = state === next; // an earlier callback may have called close or reconnect
+            if (isStillCurrent) {
+                callSafely(callback, next);
             }
         }
     }
 
     /** @param {Message} fields @param {'request' | 'call'} kind @returns {Promise<Message>} */
-    const request = (fields, kind = 'request') =>
-        new Promise((resolve, reject) => {
+    function request(fields, kind = 'request') {
+        return new Promise((resolve, reject) => {
             if (!isActive()) {
                 throw state.error ?? makeError('closed');
+            }
+            if (page.isAway) {
+                throw makeError('page_left');
             }
             const {outbox} = session;
             outbox.addRequest(outbox.makeMessage(fields), kind, (reply) =>
                 reply.successful ? resolve(reply) : reject(errorOf(reply)),
             );
         });
+    }
 
-    /** @template {{callback: Function}} T @param {Set<T>} set @param {T} entry */
+    /** Returns the function that removes the entry. @template T @param {Set<T>} set @param {T} entry */
     function addEntry(set, entry) {
-        checkFunction(entry.callback, 'the callback');
         set.add(entry);
-        return () => void set.delete(entry);
+        return () => {
+            set.delete(entry);
+        };
     }
 
-    /** @type {Channels['addWatcher']} */
-    function watch(name, callback, watchOptions, start, wantsList) {
-        checkFunction(callback, 'the callback');
-        if (state.status !== 'closed') {
-            return channels.addWatcher(name, callback, watchOptions, start, wantsList);
+    /** @param {string} name @param {Wish} wish */
+    function watch(name, wish) {
+        if (state.status === 'closed') {
+            queueMicrotask(() => channels.tellError(name, wish, makeError('closed')));
+            return () => {};
         }
-        queueMicrotask(() => callSafely(watchOptions.onError ?? console.error, makeError('closed')));
-        return () => {};
+        return channels.addWatcher(name, wish);
     }
 
-    for (const [type, listener] of pageEvents) {
-        page.addEventListener?.(type, listener);
-    }
     session.takeStep();
 
     return {
         get state() {
             return state;
         },
-        onState: (callback) => addEntry(observers, {callback}),
-        listen: (channel, callback) => addEntry(channels.listeners, {name: checkChannel(channel), callback}),
-        presence: (channel, callback, given = {}) => watch(`/presence${checkChannel(channel)}`, callback, given, undefined, true),
-        subscribe(channel, callback, given = {}) {
-            const {last, after} = given;
-            checkCount(last, 'last');
-            checkCount(after, 'after');
-            const start = typeof after === 'number' ? {position: after} : typeof last === 'number' ? {last} : undefined;
-            return watch(checkChannel(channel), callback, given, start);
+        onState(callback) {
+            checkFunction(callback, 'the callback of onState');
+            return addEntry(observers, {callback});
+        },
+        listen(channel, callback) {
+            const name = checkChannel(channel);
+            checkFunction(callback, 'the callback of listen');
+            return addEntry(channels.listeners, {name, callback});
+        },
+        subscribe(channel, callback, options = {}) {
+            const name = checkChannel(channel);
+            checkWatchArguments('subscribe', callback, options);
+            return watch(name, {callback, options, start: checkStart(options)});
+        },
+        presence(channel, callback, options = {}) {
+            const name = `/presence${checkChannel(channel)}`;
+            checkWatchArguments('presence', callback, options);
+            return watch(name, {callback, options, wantsList: true});
         },
         async publish(channel, data) {
-            checkArgument(data !== undefined, 'data is undefined');
-            await request({channel: checkChannel(channel), data});
+            const name = checkChannel(channel);
+            checkArgument(data !== undefined, 'publish needs data; pass null for a message without any');
+            await request({channel: name, data});
         },
         async call(name, data = {}) {
-            checkArgument(typeof name === 'string' && /^[^/]/.test(name), `${name} is not a name`);
-            return /** @type {any} */ ((await request({channel: clean(`/service/${name}`), data}, 'call')).data);
+            const reply = await request({channel: checkCallName(name), data}, 'call');
+            return /** @type {any} */ (reply.data);
         },
-        async history(channel, {before, limit = 20} = {}) {
-            checkCount(before, 'before');
-            checkCount(limit, 'limit');
-            const subscription = checkChannel(channel);
-            for (let end = before, gap = ''; ; ) {
-                const reply = await request({channel: '/meta/history', subscription, ext: {[HISTORY_EXT]: {before: end, limit}}});
-                const found = reply.ext?.[HISTORY_EXT] ?? {};
-                const messages = (found.messages ?? []).map(channels.showMessage, channels);
-                gap = gap || found.gap;
-                // A comet searches only so far for one request.
-                if (messages.length > 0 || !(found.before < (end ?? Infinity))) {
-                    return {messages, ...(found.before && {before: found.before}), ...(gap && {gap})};
-                }
-                end = found.before;
-            }
+        async history(channel, options = {}) {
+            const found = await fetchHistory(request, checkChannel(channel), checkHistoryOptions(options));
+            return {...found, messages: found.messages.map((message) => channels.showMessage(message))};
         },
         reconnect() {
-            if (state.status !== 'closed') {
-                session.stop('connecting');
+            if (state.status === 'closed') {
+                return;
             }
-            if (isActive()) {
+            session.stop('connecting');
+            // A callback of that change may have closed the client.
+            if (isActive() && !page.isAway) {
                 session.takeStep();
             }
         },
         close() {
-            for (const [type, listener] of pageEvents) {
-                page.removeEventListener?.(type, listener);
-            }
+            page.close();
             channels.close();
-            session.stop('closed', undefined, true);
+            session.leave('closed', makeError('closed'));
         },
     };
 }

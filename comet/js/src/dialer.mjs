@@ -1,5 +1,5 @@
 // @ts-check
-/** @import {ConnectOptions, Transport} from '../halley.js' */
+/** @import {Settings} from './arguments.mjs' */
 /** @import {Link, LinkEvents} from './links.mjs' */
 import {PollLink, SILENCE, SocketLink} from './links.mjs';
 
@@ -12,7 +12,7 @@ const LONGEST_UPGRADE = 300_000;
 
 /** Chooses the transport, and gives none up for good. Only the current link's events are passed on. */
 export class Dialer {
-    /** @param {ConnectOptions & {transports: Transport[]}} options @param {LinkEvents} events */
+    /** @param {Settings} options @param {LinkEvents} events */
     constructor({url, transports, WebSocket}, events) {
         this.url = url;
         this.transports = transports;
@@ -36,12 +36,13 @@ export class Dialer {
     /** Returns the link for the next handshake or connect. @param {boolean} mayChange No answer is due on the present one. */
     chooseLink(mayChange) {
         const {spare} = this;
+        const isUpgradeDue = this.proven && this.index > 0 && Date.now() >= this.upgradeAt;
         if (spare?.free && mayChange) {
             this.spare = undefined;
             this.closeLink();
             this.link = spare;
             this.index = 0;
-        } else if (this.proven && this.index > 0 && !spare && Date.now() >= this.upgradeAt) {
+        } else if (isUpgradeDue && !spare) {
             this.spare = this.openLink(0);
             this.upgradePause = Math.min(LONGEST_UPGRADE, this.upgradePause * 2);
             this.upgradeAt = Date.now() + this.upgradePause;
@@ -68,9 +69,10 @@ export class Dialer {
                 }
             },
         };
+        const hasFallback = this.transports.length > 1;
         const link =
             this.transports[index] === 'websocket'
-                ? new SocketLink(this.url, events, this.Socket, this.transports[1] ? OPENING_TIME : SILENCE)
+                ? new SocketLink(this.url, events, this.Socket, hasFallback ? OPENING_TIME : SILENCE)
                 : new PollLink(this.url, events, this.cookies);
         return link;
     }
@@ -78,7 +80,9 @@ export class Dialer {
     confirmLink() {
         this.proven = true;
         this.best = this.index;
-        this.upgradePause = this.index > 0 ? this.upgradePause : FIRST_UPGRADE;
+        if (this.index === 0) {
+            this.upgradePause = FIRST_UPGRADE;
+        }
     }
 
     /** Gives up a link that has failed, and reports whether another transport has yet to be tried. */
@@ -92,7 +96,10 @@ export class Dialer {
     /** @param {string} [lastText] */
     closeLink(lastText) {
         const {link, spare} = this;
-        Object.assign(this, {link: undefined, spare: undefined, index: this.best, proven: false});
+        this.link = undefined;
+        this.spare = undefined;
+        this.index = this.best;
+        this.proven = false;
         link?.close(lastText);
         spare?.close();
     }

@@ -14,6 +14,9 @@ import {makeError} from './errors.mjs';
 /** For so many milliseconds a connection may be silent while an answer is due. */
 export const SILENCE = 14_000;
 
+// A request of at most so many characters may outlive its page. Browsers allow 64 KiB for all such requests together.
+const MAX_KEEPALIVE = 4000;
+
 /** @param {unknown} cause @param {boolean} [tooLarge] */
 export const linkError = (cause, tooLarge) =>
     tooLarge ? makeError('too_large', {code: 413}) : makeError('connection_lost', {cause});
@@ -27,7 +30,7 @@ export class SocketLink {
         this.free = false;
         /** @type {string[]} */
         this.unsent = [];
-        const failToOpen = () => events.fail(linkError('the socket did not open'));
+        const failToOpen = () => events.fail(linkError('the WebSocket did not open'));
         try {
             this.socket = Object.assign(new Socket(url.replace(/^http/, 'ws')), {
                 onopen: () => {
@@ -41,9 +44,13 @@ export class SocketLink {
                     events.progress();
                     events.receive(data);
                 },
-                onerror: () => this.free || failToOpen(),
+                onerror: () => {
+                    if (!this.free) {
+                        failToOpen(); // an open socket reports its failure with onclose
+                    }
+                },
                 onclose: (/** @type {{code: number}} */ {code}) =>
-                    events.fail(linkError(`the socket closed (${code})`, code === 1009)),
+                    events.fail(linkError(`the WebSocket closed with code ${code}`, code === 1009)),
             });
             this.timer = setTimeout(failToOpen, openingTime);
         } catch (error) {
@@ -80,26 +87,38 @@ export class PollLink {
         this.events = events;
         this.cookies = cookies;
         this.free = true;
-        /** @type {Map<AbortController, any>} The open requests, and their timers. */
-        this.open = new Map();
+        /** @type {Set<{controller: AbortController, keepalive: boolean, timer?: any}>} */
+        this.openRequests = new Set();
     }
 
     /** @param {string} text @param {boolean} [isPoll] The session watches the silence of those. */
     async send(text, isPoll) {
-        const {events, open} = this;
-        const controller = new AbortController();
-        const watch = () => {
-            clearTimeout(open.get(controller));
-            open.set(controller, isPoll ? events.progress() : setTimeout(() => events.fail(linkError('silence')), SILENCE));
+        const {events} = this;
+        // A page that has just been hidden may be about to close, and this may be its last publish.
+        const isHidden = /** @type {any} */ (globalThis).document?.visibilityState === 'hidden';
+        const keepalive = isHidden && !isPoll && text.length <= MAX_KEEPALIVE;
+        const request = {controller: new AbortController(), keepalive, timer: /** @type {any} */ (undefined)};
+        const noteProgress = () => {
+            if (isPoll) {
+                events.progress();
+            } else {
+                clearTimeout(request.timer);
+                request.timer = setTimeout(() => events.fail(linkError('the server is silent')), SILENCE);
+            }
         };
-        this.free = this.free && !!isPoll;
-        watch();
-        const answer = await this.post(text, {signal: controller.signal})
-            .then((response) => readAnswer(response, watch))
+        this.openRequests.add(request);
+        if (!isPoll) {
+            this.free = false;
+        }
+        noteProgress();
+        const answer = await this.post(text, {signal: request.controller.signal, keepalive})
+            .then((response) => readAnswer(response, noteProgress))
             .catch((error) => linkError(error));
-        clearTimeout(open.get(controller));
-        open.delete(controller);
-        this.free = this.free || !isPoll;
+        clearTimeout(request.timer);
+        this.openRequests.delete(request);
+        if (!isPoll) {
+            this.free = true;
+        }
         if (typeof answer === 'string') {
             events.receive(answer);
         } else {
@@ -120,9 +139,12 @@ export class PollLink {
 
     /** @param {string} [lastText] */
     close(lastText) {
-        for (const [controller, timer] of this.open) {
+        for (const {controller, keepalive, timer} of this.openRequests) {
             clearTimeout(timer);
-            controller.abort();
+            const mayFinish = keepalive && !!lastText;
+            if (!mayFinish) {
+                controller.abort();
+            }
         }
         if (lastText) {
             this.post(lastText, {keepalive: true}).catch(() => {});
@@ -141,11 +163,13 @@ async function readAnswer(response, progress) {
         return response.text();
     }
     const decoder = new TextDecoder();
-    for (let text = ''; ; progress()) {
+    let text = '';
+    for (;;) {
         const {done, value} = await reader.read();
         text += decoder.decode(value, {stream: !done});
         if (done) {
             return text;
         }
+        progress();
     }
 }

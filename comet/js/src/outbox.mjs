@@ -3,7 +3,7 @@
 /** @import {Link} from './links.mjs' */
 /** @import {Message} from './wire.mjs' */
 import {makeError} from './errors.mjs';
-import {EXT, isBroadcast} from './wire.mjs';
+import {EXT, HISTORY_CHANNEL, isBroadcast} from './wire.mjs';
 
 // For so many milliseconds a request waits to be sent, and then for its answer.
 const REQUEST_TIME = 30_000;
@@ -15,6 +15,10 @@ const MAX_CHARACTERS = 4_000_000;
 // So many characters are sent in one piece. They fit into the 64 KiB that a comet takes by default.
 const PIECE = 16_000;
 
+// So many history requests are sent at a time, and the others wait. A comet refuses a session's fifth search, and may still
+// be busy with those of a connection that has broken.
+const MAX_SEARCHES = 2;
+
 /**
  * @typedef {object} Request
  * @property {string} channel
@@ -23,8 +27,12 @@ const PIECE = 16_000;
  * @property {'queued' | 'sent' | 'confirmed'} stage A confirmed call waits for its result.
  * @property {(reply: Message) => void} answer
  * @property {string} [clientId] The session in which it was sent.
+ * @property {boolean} [awaitsTurn] It is a history request that has had to wait for others.
  * @property {any} [timer]
  */
+
+/** Adds fields to the JSON of an object, without parsing it again. @param {string} json @param {object} fields */
+const addFields = (json, fields) => `${json.slice(0, -1)},${JSON.stringify(fields).slice(1)}`;
 
 /** The requests other than handshakes and connects. Each gets one answer, and none is repeated that may have arrived. */
 export class Outbox {
@@ -51,7 +59,8 @@ export class Outbox {
         const request = {channel: message.channel, text: JSON.stringify(message), kind, stage: 'queued', answer};
         this.requests.set(message.id, request);
         this.countRequest(request, 1);
-        if (kind !== 'control' && (this.count > MAX_REQUESTS || this.characters > MAX_CHARACTERS)) {
+        const isFull = this.count > MAX_REQUESTS || this.characters > MAX_CHARACTERS;
+        if (isFull && kind !== 'control') {
             this.failRequest(message.id, makeError('queue_full'));
             return;
         }
@@ -80,44 +89,67 @@ export class Outbox {
     /** @param {string} id @param {Request} request */
     startTimer(id, request) {
         clearTimeout(request.timer);
-        request.timer = setTimeout(() => this.failRequest(id, makeError('offline')), REQUEST_TIME);
+        const expire = () => this.failRequest(id, makeError(request.awaitsTurn ? 'queue_full' : 'offline'));
+        request.timer = setTimeout(expire, REQUEST_TIME);
+    }
+
+    /** @param {(request: Request) => boolean} matches */
+    findRequests(matches) {
+        return [...this.requests].filter(([, request]) => matches(request));
     }
 
     /** Returns the next messages, as texts. @param {Link} link @param {string} clientId @param {boolean} hasHistory */
     takePiece(link, clientId, hasHistory) {
-        const queued = [...this.requests].filter(([, {stage}]) => stage === 'queued');
-        const texts = [];
+        const queued = [
+            ...this.findRequests(({stage, kind}) => stage === 'queued' && kind === 'control'),
+            ...this.findRequests(({stage, kind}) => stage === 'queued' && kind !== 'control'),
+        ];
+        let searches = this.findRequests(({stage, channel}) => stage === 'sent' && channel === HISTORY_CHANNEL).length;
         let room = this.room;
-        for (const [id, request] of queued.sort(([, a], [, b]) => +(b.kind === 'control') - +(a.kind === 'control'))) {
-            room -= request.text.length + clientId.length;
-            if (request.clientId === clientId || (room < 0 && texts.length > 0)) {
-                break;
-            }
-            if (request.channel === '/meta/history' && !hasHistory) {
+        const texts = [];
+        for (const [id, request] of queued) {
+            const isSearch = request.channel === HISTORY_CHANNEL;
+            if (isSearch && !hasHistory) {
                 this.failRequest(id, makeError('unsupported'));
                 continue;
             }
+            if (isSearch && searches >= MAX_SEARCHES) {
+                request.awaitsTurn = true;
+                continue;
+            }
+            room -= request.text.length + clientId.length;
+            const isPieceFull = room < 0 && texts.length > 0;
+            const awaitsNextSession = request.clientId === clientId; // the server no longer knows this one
+            if (isPieceFull || awaitsNextSession) {
+                break;
+            }
             // A browser repeats a request whose connection breaks before the answer.
-            const ext = link.type !== 'websocket' && isBroadcast(request.channel) ? {[EXT]: {nonce: id}} : undefined;
-            texts.push(`${request.text.slice(0, -1)},${JSON.stringify({clientId, ext}).slice(1)}`);
-            Object.assign(request, {stage: 'sent', clientId});
+            const needsNonce = link.type !== 'websocket' && isBroadcast(request.channel);
+            texts.push(addFields(request.text, {clientId, ext: needsNonce ? {[EXT]: {nonce: id}} : undefined}));
+            searches += isSearch ? 1 : 0;
+            request.stage = 'sent';
+            request.clientId = clientId;
             this.startTimer(id, request);
         }
         return texts;
     }
 
     isIdle() {
-        return ![...this.requests.values()].some(({stage}) => stage === 'sent');
+        return this.findRequests(({stage}) => stage === 'sent').length === 0;
     }
 
     /** Reports whether a message is a reply. Those of other clients have ids too. @param {Message} message @param {Link} link */
     takeReply(message, link) {
         const {id = '', channel, successful, data, error} = message;
         const request = this.requests.get(id);
-        if (request?.channel !== channel || request.stage === 'queued' || (successful === undefined && request.kind !== 'call')) {
-            return successful !== undefined && id !== '';
+        const isAwaited = request?.channel === channel && request.stage !== 'queued';
+        const looksLikeReply = successful !== undefined;
+        const isForRequest = isAwaited && (looksLikeReply || request.kind === 'call'); // a call's result may be a plain message
+        if (!isForRequest) {
+            return looksLikeReply && id !== '';
         }
-        if (request.kind !== 'control' && link.type === 'websocket' && /^402:/.test(error ?? '')) {
+        const isSessionUnknown = /^402:/.test(error ?? '');
+        if (isSessionUnknown && request.kind !== 'control' && link.type === 'websocket') {
             request.stage = 'queued'; // for the next session. Over HTTP, this may be the answer to the browser's repeat.
         } else if (request.kind === 'call' && successful && data === undefined) {
             request.stage = 'confirmed';
@@ -147,7 +179,7 @@ export class Outbox {
 
     /** @param {HalleyError} error @param {(request: Request) => boolean} matches */
     failRequests(error, matches) {
-        for (const [id] of [...this.requests].filter(([, request]) => matches(request))) {
+        for (const [id] of this.findRequests(matches)) {
             this.failRequest(id, error);
         }
     }
@@ -155,11 +187,13 @@ export class Outbox {
     /** Notes that the link has ended. @param {HalleyError} error */
     loseSent(error) {
         if (error.code === 413) {
-            const sent = [...this.requests].filter(([, {stage, text}]) => stage === 'sent' && text.length > this.room);
-            if (sent.length === 1) {
-                sent[0][1].stage = 'queued'; // it has not arrived
-                this.failRequest(sent[0][0], error);
-            } else if (sent.length === 0) {
+            const oversized = this.findRequests(({stage, text}) => stage === 'sent' && text.length > this.room);
+            // Among several, an earlier one may have been accepted, so none can be blamed.
+            if (oversized.length === 1) {
+                const [[id, request]] = oversized;
+                request.stage = 'queued'; // it has not arrived, so it fails as too large and not as unanswered
+                this.failRequest(id, error);
+            } else if (oversized.length === 0) {
                 this.room = Math.max(PIECE / 16, this.room / 2); // this server takes less
             }
         }

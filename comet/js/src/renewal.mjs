@@ -1,33 +1,14 @@
 // @ts-check
 /** @import {ConnectOptions} from '../halley.js' */
 /** @import {Message} from './wire.mjs' */
-import {checkArgument, errorOf, makeError} from './errors.mjs';
-import {SILENCE} from './links.mjs';
+import {fetchToken} from './credentials.mjs';
+import {errorOf} from './errors.mjs';
 import {SESSION_EXT} from './wire.mjs';
 
 // A token is renewed when this share of its remaining time has passed, and so again after a failure.
 const RENEWAL_SHARE = 0.7;
 const SHORTEST_RENEWAL = 1000;
 const LONGEST_TIMER = 2 ** 31 - 1;
-
-/** Asks the application, but does not wait for ever. @param {ConnectOptions['token']} source @returns {Promise<string | undefined>} */
-export async function fetchToken(source) {
-    /** @type {any} */
-    let timer;
-    try {
-        const token = await new Promise((resolve, reject) => {
-            timer = setTimeout(() => reject(makeError('unanswered')), SILENCE);
-            timer.unref?.();
-            Promise.resolve().then(source).then(resolve, reject);
-        });
-        checkArgument(!token || typeof token === 'string', 'the token is not a string');
-        return token || undefined;
-    } catch (cause) {
-        throw makeError('token_failed', {cause});
-    } finally {
-        clearTimeout(timer);
-    }
-}
 
 /** Replaces the token of one session before it expires. */
 export class Renewal {
@@ -52,7 +33,8 @@ export class Renewal {
     scheduleRenewal() {
         const left = this.expiresAt - Date.now();
         if (this.source && left > SHORTEST_RENEWAL) {
-            const pause = Math.min(LONGEST_TIMER, Math.max(SHORTEST_RENEWAL, left * RENEWAL_SHARE * (1 - Math.random() / 5)));
+            const share = RENEWAL_SHARE * (1 - Math.random() / 5); // clients that began together do not renew together
+            const pause = Math.min(LONGEST_TIMER, Math.max(SHORTEST_RENEWAL, left * share));
             this.dueAt = Date.now() + pause;
             this.timer = setTimeout(() => this.renewToken(), pause);
         }
@@ -70,11 +52,12 @@ export class Renewal {
         this.dueAt = Infinity;
         try {
             const token = await fetchToken(this.source);
-            if (token && this.source) {
+            const isStopped = !this.source;
+            if (token && !isStopped) {
                 this.takeExpiry(await this.sendToken(token));
             }
         } catch (error) {
-            console.warn('halley.js: a new token failed', error);
+            console.warn('halley.js: renewing the token failed', error);
         }
         this.scheduleRenewal();
     }

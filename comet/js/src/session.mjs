@@ -1,13 +1,16 @@
 // @ts-check
-/** @import {ConnectOptions, HalleyError, State, Transport} from '../halley.js' */
+/** @import {HalleyError, State} from '../halley.js' */
+/** @import {Settings} from './arguments.mjs' */
+/** @import {Link} from './links.mjs' */
 /** @import {Message} from './wire.mjs' */
 import {Acknowledgements} from './acknowledgements.mjs';
+import {Credentials} from './credentials.mjs';
 import {Dialer, OPENING_TIME} from './dialer.mjs';
 import {errorOf, makeError} from './errors.mjs';
 import {linkError, SILENCE} from './links.mjs';
 import {Outbox} from './outbox.mjs';
-import {fetchToken, Renewal} from './renewal.mjs';
-import {SESSION_EXT} from './wire.mjs';
+import {Renewal} from './renewal.mjs';
+import {parseMessages, SESSION_EXT} from './wire.mjs';
 
 // The server is asked to answer a connect within so many milliseconds, which tells a quiet connection from a dead one.
 const HOLD = 10_000;
@@ -16,9 +19,6 @@ const HOLD = 10_000;
 const FIRST_BACKOFF = 400;
 const LONGEST_BACKOFF = 10_000;
 const LASTING = 5000;
-
-// So many tokens in a row are tried. One may have expired on its way.
-const MAX_TOKENS = 3;
 
 /**
  * @typedef {object} Observer
@@ -30,13 +30,13 @@ const MAX_TOKENS = 3;
 
 /** Keeps a client connected: the handshakes and connects of one session after the other, and the pauses between them. */
 export class Session {
-    /** @param {ConnectOptions & {transports: Transport[]}} options @param {Observer} observer */
+    /** @param {Settings} options @param {Observer} observer */
     constructor(options, observer) {
-        this.source = options.token;
+        this.credentials = new Credentials(options);
         this.observer = observer;
         this.outbox = new Outbox(() => this.flush());
         this.dialer = new Dialer(options, {
-            progress: () => this.watchLink(SILENCE),
+            progress: () => this.watchLink(this.allowedSilence),
             receive: (text) => this.receive(text),
             fail: (error) => this.loseLink(error),
         });
@@ -44,9 +44,10 @@ export class Session {
         this.awaited = undefined;
         /** @type {any} Ends either its time or a pause. */
         this.timer = undefined;
-        /** @type {Promise<string | undefined> | undefined} The token for the next handshake, until a server has judged it. */
-        this.token = undefined;
-        this.refusals = 0;
+        /** For so many milliseconds the link may be silent until that reply. */
+        this.allowedSilence = SILENCE;
+        /** The page is being left. */
+        this.isLeaving = false;
         this.failures = 0;
         /** 0 without a connection. */
         this.connectedAt = 0;
@@ -76,7 +77,7 @@ export class Session {
     /** @param {number} time For how long it may be silent. */
     watchLink(time) {
         if (this.awaited) {
-            this.setTimer(time, () => this.loseLink(linkError('silence')));
+            this.setTimer(time, () => this.loseLink(linkError('the server is silent')));
         }
     }
 
@@ -102,21 +103,24 @@ export class Session {
             this.sendConnect();
             return;
         }
-        this.token = this.token ?? fetchToken(this.source);
-        this.token.then(
-            (token) => step === this.step && this.sendHandshake(token),
+        this.credentials.fetchForHandshake().then(
+            (credentials) => {
+                if (step === this.step) {
+                    this.sendHandshake(credentials);
+                }
+            },
             (error) => {
                 if (step === this.step) {
-                    this.token = undefined;
+                    this.credentials.forgetToken();
                     this.retry(error);
                 }
             },
         );
     }
 
-    /** @param {string} [token] */
-    sendHandshake(token) {
-        const ext = {token, ack: true, [SESSION_EXT]: {push: true}};
+    /** @param {object} credentials */
+    sendHandshake(credentials) {
+        const ext = {...credentials, ack: true, [SESSION_EXT]: {push: true}};
         this.dialer.chooseLink(false);
         this.sendStep({channel: '/meta/handshake', version: '1.0', supportedConnectionTypes: this.dialer.transports, ext});
     }
@@ -124,32 +128,55 @@ export class Session {
     sendConnect() {
         const {clientId, dialer, acks} = this;
         const connectionType = dialer.chooseLink(this.outbox.isIdle()).type;
-        const mayBeHeld = dialer.proven && this.connectedAt && !acks.serverMayHaveMore;
-        const timeout = mayBeHeld ? Math.min(HOLD, this.advice.timeout || HOLD) : 0;
+        const timeout = this.chooseTimeout();
+        const advice = timeout === undefined ? undefined : {timeout};
         const ext = acks.connectExt(connectionType);
-        this.sendStep({channel: '/meta/connect', clientId, connectionType, advice: {timeout}, ext});
+        this.sendStep({channel: '/meta/connect', clientId, connectionType, advice, ext}, timeout ?? this.advice.timeout);
         this.renewal?.renewIfDue();
     }
 
-    /** @param {Message} fields */
-    sendStep(fields) {
+    /** Returns for how long the server may hold the next connect, or undefined to leave that to the server. */
+    chooseTimeout() {
+        const isLinkKnownToWork = this.dialer.proven && this.connectedAt;
+        if (!isLinkKnownToWork) {
+            return 0;
+        }
+        const serverTimeout = this.advice.timeout;
+        if (this.acks.serverMayHaveMore && serverTimeout) {
+            return undefined;
+        }
+        return Math.min(HOLD, serverTimeout || HOLD);
+    }
+
+    /** @param {Message} fields @param {number} hold For how long the server may hold it. */
+    sendStep(fields, hold = 0) {
         this.awaited = this.outbox.makeMessage(fields);
+        this.allowedSilence = SILENCE + Math.max(0, hold - HOLD);
         this.observer.outgoing(this.awaited);
         this.dialer.link?.send(JSON.stringify([this.awaited]), true);
         // A spare that is deaf must be given up before the session expires.
-        this.watchLink(this.connectedAt && !this.dialer.proven ? OPENING_TIME : SILENCE);
+        const isTryingSpare = this.connectedAt && !this.dialer.proven;
+        this.watchLink(isTryingSpare ? OPENING_TIME : this.allowedSilence);
     }
 
     flush() {
         const {link} = this.dialer;
+        if (this.isLeaving && link?.type === 'long-polling') {
+            return; // the requests go with the disconnect, which could overtake a request of their own
+        }
         while (this.connectedAt && link?.free) {
             this.observer.flush();
-            const texts = this.outbox.takePiece(link, this.clientId, !!this.facts.history);
+            const texts = this.takePiece(link);
             if (texts.length === 0) {
                 return;
             }
-            link.send(`[${texts}]`);
+            link.send(`[${texts.join(',')}]`);
         }
+    }
+
+    /** @param {Link} link */
+    takePiece(link) {
+        return this.outbox.takePiece(link, this.clientId, !!this.facts.history);
     }
 
     /** @param {string} text */
@@ -157,9 +184,10 @@ export class Session {
         const {link} = this.dialer;
         const messages = parseMessages(text);
         if (!messages) {
-            this.loseLink(linkError('the answer is not Bayeux'));
+            this.loseLink(linkError('the response is not Bayeux'));
+            return;
         }
-        for (const message of messages ?? []) {
+        for (const message of messages) {
             if (!link || link !== this.dialer.link) {
                 return;
             }
@@ -189,6 +217,7 @@ export class Session {
 
     /** The application may end the step from any of its callbacks. @param {Message} reply */
     takeStepReply(reply) {
+        const wasHeld = this.awaited?.advice?.timeout !== 0;
         const step = this.cancelStep();
         const advice = reply.advice ?? {};
         this.deliverBatch();
@@ -204,17 +233,22 @@ export class Session {
         if (advice.reconnect === 'none') {
             this.takeRefusal(reply.error ? errorOf(reply) : makeError('disconnected'));
         } else if (reply.successful && advice.reconnect !== 'handshake') {
-            this.takeSuccess(reply);
+            this.takeSuccess(reply, wasHeld);
         } else {
-            const error = errorOf(reply);
-            const ended = !!this.clientId && (advice.reconnect === 'handshake' || error.code === 402);
-            if (!this.clientId) {
-                this.closeLink(error); // the next one has the current cookies
-            } else if (ended) {
-                this.endSession(error);
-            }
-            this.retry(error, ended && Date.now() - this.begunAt > LASTING, advice.interval);
+            this.takeFailure(errorOf(reply), advice);
         }
+    }
+
+    /** @param {HalleyError} error @param {NonNullable<Message['advice']>} advice */
+    takeFailure(error, advice) {
+        const hasEnded = !!this.clientId && (advice.reconnect === 'handshake' || error.code === 402);
+        if (!this.clientId) {
+            this.closeLink(error); // the next one has the current cookies
+        } else if (hasEnded) {
+            this.endSession(error);
+        }
+        const hasLasted = Date.now() - this.begunAt > LASTING;
+        this.retry(error, hasEnded && hasLasted, advice.interval);
     }
 
     /** @param {Message} reply */
@@ -223,9 +257,13 @@ export class Session {
         if (this.facts.user && this.facts.user !== facts.user) {
             this.outbox.failRequests(makeError('closed'), () => true); // nobody sends in another's name
         }
-        Object.assign(this, {clientId: reply.clientId, begunAt: Date.now(), facts, advice: {}, token: undefined, refusals: 0});
+        this.clientId = reply.clientId ?? '';
+        this.begunAt = Date.now();
+        this.facts = facts;
+        this.advice = {};
+        this.credentials.reset();
         this.acks = new Acknowledgements(reply);
-        this.renewal = new Renewal(this.source, (token) => {
+        this.renewal = new Renewal(this.credentials.tokenSource, (token) => {
             const message = this.outbox.makeMessage({channel: '/meta/token', ext: {token}});
             return new Promise((resolve) => this.outbox.addRequest(message, 'control', resolve));
         });
@@ -233,14 +271,14 @@ export class Session {
         this.renewal.scheduleRenewal();
     }
 
-    /** @param {Message} reply */
-    takeSuccess({channel, advice, ext}) {
+    /** @param {Message} reply @param {boolean} wasHeld */
+    takeSuccess({channel, advice, ext}, wasHeld) {
         const {clientId, dialer, facts} = this;
         const transport = dialer.link?.type;
         this.advice = {...this.advice, ...advice};
         if (channel === '/meta/connect') {
             dialer.confirmLink();
-            this.acks.takeConnectReply(ext);
+            this.acks.takeConnectReply(ext, wasHeld);
         }
         this.scheduleStep(channel === '/meta/connect' ? (this.advice.interval ?? 0) : 0);
         this.connectedAt = this.connectedAt || Date.now();
@@ -249,12 +287,13 @@ export class Session {
 
     /** @param {HalleyError} error */
     takeRefusal(error) {
-        if (this.clientId || !this.source || ++this.refusals >= MAX_TOKENS) {
+        const isHandshakeRefused = !this.clientId;
+        const pause = isHandshakeRefused ? this.credentials.takeRefusal() : undefined;
+        if (pause === undefined) {
             this.stop('refused', error);
         } else {
-            this.token = undefined;
             this.closeLink(error);
-            this.retry(error, this.refusals === 1);
+            this.retry(error, true, pause);
         }
     }
 
@@ -277,21 +316,28 @@ export class Session {
         this.outbox.loseSent(error);
     }
 
-    /** @param {HalleyError} error @param {boolean} [atOnce] @param {number} [advised] The least pause. */
-    retry(error, atOnce, advised = 0) {
-        this.failures = this.connectedAt && Date.now() - this.connectedAt > LASTING ? 0 : this.failures;
+    /** @param {HalleyError} error @param {boolean} [withoutBackoff] @param {number} [leastPause] */
+    retry(error, withoutBackoff, leastPause = 0) {
+        const hasLasted = this.connectedAt && Date.now() - this.connectedAt > LASTING;
+        if (hasLasted) {
+            this.failures = 0;
+        }
         this.connectedAt = 0;
-        const backoff = atOnce ? 0 : Math.min(LONGEST_BACKOFF, FIRST_BACKOFF * 2 ** this.failures++);
-        this.scheduleStep(Math.max(advised, backoff * (1 - 0.75 * Math.random())));
+        const backoff = withoutBackoff ? 0 : Math.min(LONGEST_BACKOFF, FIRST_BACKOFF * 2 ** this.failures++);
+        this.scheduleStep(Math.max(leastPause, backoff * (1 - 0.75 * Math.random())));
         this.observer.change({status: 'connecting', error});
     }
 
-    /** Goes on at once and on a new link, since the network has changed. */
-    replaceLink() {
-        const error = linkError('online');
+    /**
+     * Goes on at once and on a new link, since the network has changed. That is tried when offline too: the browser can be
+     * wrong about that, as for a server on localhost or behind a VPN.
+     * @param {'online' | 'offline'} network
+     */
+    replaceLink(network) {
+        const error = linkError(`the browser has gone ${network}`);
         this.closeLink(error);
         this.failures = 0;
-        this.token = undefined; // its request may hang
+        this.credentials.forgetToken(); // its request may hang
         this.retry(error, true);
     }
 
@@ -302,32 +348,38 @@ export class Session {
         this.outbox.failRequests(error, ({kind, stage}) => kind === 'control' || stage === 'confirmed');
     }
 
+    prepareToLeave() {
+        this.isLeaving = true;
+    }
+
     /**
-     * Ends the session, and takes no further step.
-     * @param {State['status']} status @param {HalleyError} [error] @param {boolean} [leaving] What is queued goes with the goodbye.
+     * Ends the session and takes no further step. The queued requests go with the disconnect, as far as they fit.
+     * @param {State['status']} status @param {HalleyError} cause The error for the other requests.
      */
-    stop(status, error, leaving) {
-        const {clientId, outbox} = this;
+    leave(status, cause) {
         const {link} = this.dialer;
-        const cause = error ?? makeError('closed');
-        const texts = link && this.connectedAt && leaving ? outbox.takePiece(link, clientId, false) : [];
-        texts.push(JSON.stringify(outbox.makeMessage({channel: '/meta/disconnect', clientId})));
-        this.cancelStep();
-        Object.assign(this, {token: undefined, refusals: 0, failures: 0, connectedAt: 0});
-        this.endSession(cause);
-        this.closeLink(cause, clientId && `[${texts}]`);
-        outbox.failRequests(cause, () => !leaving || status !== 'connecting'); // a page that is left may come back
-        this.facts = leaving ? this.facts : {};
+        this.disconnect(cause, link && this.connectedAt ? this.takePiece(link) : []);
+        this.observer.change({status});
+    }
+
+    /** Ends the session, fails the requests, and takes no further step. @param {State['status']} status @param {HalleyError} [error] */
+    stop(status, error) {
+        this.disconnect(error ?? makeError('closed'), []);
+        this.facts = {};
         this.observer.change({status, error});
     }
-}
 
-/** Returns nothing for what is not a list of messages, such as a proxy's page. @param {string} text @returns {Message[] | undefined} */
-function parseMessages(text) {
-    try {
-        const messages = [JSON.parse(text)].flat();
-        return messages.every(({channel}) => typeof channel === 'string') ? messages : undefined;
-    } catch {
-        return undefined;
+    /** @param {HalleyError} cause @param {string[]} lastRequests */
+    disconnect(cause, lastRequests) {
+        const {clientId, outbox} = this;
+        const texts = [...lastRequests, JSON.stringify(outbox.makeMessage({channel: '/meta/disconnect', clientId}))];
+        this.cancelStep();
+        this.credentials.reset();
+        this.failures = 0;
+        this.connectedAt = 0;
+        this.isLeaving = false;
+        this.endSession(cause);
+        this.closeLink(cause, clientId ? `[${texts.join(',')}]` : undefined);
+        outbox.failRequests(cause, () => true);
     }
 }

@@ -45,16 +45,23 @@ export class Subscriber {
      */
     attachExactly(name, callback, start, othersHaveStarts) {
         const subscription = this.positions.subscriptionOf(name);
-        if (!start && (!othersHaveStarts || subscription.readers.some((r) => r.state !== 'attached'))) {
-            return this.attach(name, callback, othersHaveStarts ? {last: 0} : undefined); // a position that it continues wins
+        if (!start && !othersHaveStarts) {
+            return this.attach(name, callback);
         }
+        const hasReaderToContinue = subscription.readers.some((r) => r.state !== 'attached');
+        if (!start && hasReaderToContinue) {
+            return this.attach(name, callback, {last: 0}); // begins now, unless that reader has a position
+        }
+        // Callbacks that have yet to learn their position must not begin at this one's start.
         for (const other of subscription.attached.filter((r) => !r.position && !r.durable)) {
             other.beginAt({last: 0});
         }
+        // Attaching continues the reader whose last callback matches. A key of its own makes it choose this new reader.
+        const key = Symbol();
         const reader = new Reader();
-        reader.callback = reader; // so that it is the one to be continued
+        reader.callback = key;
         subscription.readers.push(reader);
-        return this.attach(name, reader, start ?? {last: 0});
+        return this.attach(name, key, start ?? {last: 0});
     }
 
     /** @param {string} name */
@@ -66,9 +73,11 @@ export class Subscriber {
     setConnected(connected) {
         const returned = connected && this.hasSession && !this.positions.connectedAt;
         this.positions.setConnected(connected && this.hasSession);
-        for (const [name, retry] of returned ? this.retries : []) {
-            retry.next = 0;
-            this.scheduleSubscribe(name);
+        if (returned) {
+            for (const [name, retry] of this.retries) {
+                retry.next = 0;
+                this.scheduleSubscribe(name);
+            }
         }
     }
 
@@ -200,9 +209,14 @@ export class Subscriber {
     /** Has a subscribe sent if the client has not done so for its callbacks. @param {string} name */
     ensureSubscribe(name) {
         if (this.hasCallbacks(name) && this.positions.subscriptionOf(name).state === 'idle') {
-            this.positions.subscriptionOf(name).state = 'due';
-            this.scheduleSubscribe(name);
+            this.repeatSubscribe(name);
         }
+    }
+
+    /** Has a subscribe sent, also if there has been one in this session. @param {string} name */
+    repeatSubscribe(name) {
+        this.positions.subscriptionOf(name).state = 'due';
+        this.scheduleSubscribe(name);
     }
 
     /** Returns when a subscribe is to be sent. @param {string} name */

@@ -18,6 +18,8 @@ export const RECEIVED_EXT = 'halley.received';
 export const COUNTED_EXT = 'halley.counted';
 export const HISTORY_EXT = 'halley.history';
 export const USER_EXT = 'halley.user';
+export const PRESENCE_EXT = 'halley.presence';
+export const HISTORY_CHANNEL = '/meta/history';
 export const GAP_CHANNEL = '/service/resume';
 
 /** Returns 0, which no store issues, for what is no position. @param {any} n @returns {number} */
@@ -71,4 +73,14 @@ export function startOf(ext, name) {
         return {last};
     }
     return seconds > 0 ? {seconds: Math.ceil(seconds)} : undefined;
+}
+
+/** Returns nothing for what is not a list of messages, such as a proxy's page. @param {string} text @returns {Message[] | undefined} */
+export function parseMessages(text) {
+    try {
+        const messages = [JSON.parse(text)].flat();
+        return messages.every(({channel}) => typeof channel === 'string') ? messages : undefined;
+    } catch {
+        return undefined;
+    }
 }

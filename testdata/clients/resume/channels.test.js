@@ -4,9 +4,8 @@
 // Tests what the callbacks of connect's client get. e2e/resume runs it.
 
 const assert = require('node:assert/strict');
-const {test} = require('node:test');
 const {settle} = require('./clock.js');
-const {follow, open, overBoth} = require('./network.js');
+const {follow, open, overBoth, withBoth} = require('./network.js');
 
 overBoth('the last messages lead into live ones, and a new session continues them', async (options) => {
     const {comet, watch} = await open(options);
@@ -56,7 +55,7 @@ overBoth('an unsubscribe that is undone at once costs nothing, and one that stay
     assert.deepEqual([comet.on('/meta/unsubscribe').length, comet.cursors.size], [1, 0]);
 });
 
-test('a room that is entered again has its last messages again, also without a connection', async () => {
+withBoth('a room that is entered again has its last messages again, also without a connection', async () => {
     const {comet, watch} = await open();
     const first = watch('/durable', {last: 2});
     await settle();
@@ -104,7 +103,7 @@ overBoth('a refusal and a removal end the callbacks with their cause, and a late
     assert.deepEqual([removed.errors[0].reason, removed.got, comet.on('/meta/subscribe').length], ['removed', [1], 2]);
 });
 
-test('a callback that throws harms no other, and each has the sender', async (t) => {
+withBoth('a callback that throws harms no other, and each has the sender', async (t) => {
     const logged = t.mock.method(console, 'error', () => {});
     const {client, comet} = await open();
     /** @type {object[]} */
@@ -118,7 +117,7 @@ test('a callback that throws harms no other, and each has the sender', async (t)
     assert.deepEqual([got, logged.mock.callCount()], [[first, first, {channel: '/notice', data: 2}], 1]);
 });
 
-test('presence is a list, which a second subscriber gets at once', async () => {
+withBoth('presence is a list, which a second subscriber gets at once', async () => {
     const {client, comet} = await open();
     /** @type {string[][]} */
     const [a, b] = [[], []];
@@ -137,7 +136,7 @@ test('presence is a list, which a second subscriber gets at once', async () => {
     assert.deepEqual([a, b], [['bob,cy 2', 'ann,bob 2', ' 201'], a.slice(1)]);
 });
 
-test('presence asks for a list in each session, and is refused where none is kept', async () => {
+withBoth('presence asks for a list in each session, and is refused where none is kept', async () => {
     const {client, comet, watch} = await open();
     /** @type {string[]} */
     const reasons = [];
@@ -151,7 +150,7 @@ test('presence asks for a list in each session, and is refused where none is kep
     assert.deepEqual([reasons, plain.errors, plain.subscribed], [['no_presence'], [], 2]);
 });
 
-test('presence can be ended at a server that tells no facts', async () => {
+withBoth('presence can be ended at a server that tells no facts', async () => {
     const {client, comet} = await open({}, (c) => Object.assign(c, {facts: undefined}));
     const stop = client.presence('/room', () => {});
     await settle();
@@ -160,7 +159,7 @@ test('presence can be ended at a server that tells no facts', async () => {
     assert.equal(comet.on('/meta/unsubscribe')[0].subscription, '/presence/room');
 });
 
-test('history follows its subscribe, and goes on through empty pages', async () => {
+withBoth('history follows its subscribe, and goes on through empty pages', async () => {
     const {client, comet, watch} = await open();
     const message = {channel: '/durable', data: 7, position: 7, user: 'ann'};
     comet.replies['/meta/history'] = ({ext}) => ({
@@ -171,4 +170,83 @@ test('history follows its subscribe, and goes on through empty pages', async () 
     await settle();
     assert.deepEqual(outcome.value, {messages: [message], before: 7});
     assert.ok(comet.got.indexOf(comet.on('/meta/subscribe')[0]) < comet.got.indexOf(comet.on('/meta/history')[0]));
+});
+
+overBoth('parallel history calls take turns, and do not hold up a publish', async (options) => {
+    const {client, comet} = await open(options);
+    comet.replies['/meta/history'] = () => null;
+    const all = Array.from({length: 8}, (_, n) => follow(client.history(`/rooms/${n}`)));
+    if (options.transports[0] === 'websocket') {
+        const published = follow(client.publish('/plain', 1));
+        await settle();
+        assert.deepEqual([comet.on('/meta/history').length, published.value], [2, 'done']);
+    }
+    await settle();
+    await comet.setNetwork('refuses');
+    comet.replies['/meta/history'] = ({subscription}) => ({ext: {'halley.history': {messages: [{data: subscription}]}}});
+    await comet.setNetwork('up');
+    await settle(1000);
+    const outcomes = all.map(({value}) => value.messages?.[0].data ?? value);
+    assert.deepEqual(outcomes, ['unanswered', 'unanswered', ...[2, 3, 4, 5, 6, 7].map((n) => `/rooms/${n}`)]);
+});
+
+withBoth('history calls wait for their turn only so long, and only so many', async () => {
+    const {client, comet} = await open();
+    comet.replies['/meta/history'] = () => null;
+    const all = Array.from({length: 1001}, () => follow(client.history('/durable')));
+    await settle();
+    assert.deepEqual([all[999].value, all[1000].value], ['open', 'queue_full']);
+    await settle(30_000);
+    assert.equal(all[999].value, 'queue_full');
+});
+
+withBoth('no callback can change the message of another', async () => {
+    const {client, comet} = await open();
+    /** @type {string[]} */
+    const got = [];
+    /** @param {any} message */
+    function spoil(message) {
+        got.push(JSON.stringify(message));
+        message.user = 'eve';
+        message.data.tags.push('spoiled');
+    }
+    for (const register of [client.subscribe, client.subscribe, client.listen, client.listen]) {
+        register('/a', spoil);
+    }
+    await settle();
+    await comet.push({channel: '/a', data: {tags: []}, ext: {'halley.user': 'ann'}});
+    assert.deepEqual(got, Array(4).fill('{"channel":"/a","data":{"tags":[]},"user":"ann"}'));
+});
+
+withBoth('no callback can change the list of who is present', async () => {
+    const {client, comet} = await open();
+    /** @type {string[]} */
+    const got = [];
+    const takeUsers = () => client.presence('/room', ({users}) => got.push(users.splice(0).join()));
+    takeUsers();
+    await settle();
+    await comet.push({channel: '/presence/room', data: {users: ['ann'], count: 1}});
+    takeUsers();
+    await settle();
+    await comet.push({channel: '/presence/room', data: {joined: ['bob'], count: 2}});
+    assert.deepEqual(got, ['ann', 'ann', 'ann,bob', 'ann,bob']);
+});
+
+overBoth('presence is refused also after a subscribe to its channel, which goes on', async (options) => {
+    const {client, comet, watch} = await open(options);
+    comet.replies['/meta/subscribe'] = ({ext}) =>
+        ext?.['halley.presence'] ? {successful: false, error: '400::no_presence'} : undefined;
+    const plain = watch('/presence/room');
+    await settle();
+    /** @type {string[]} */
+    const told = [];
+    client.presence('/room', () => told.push('list'), {
+        onError: ({reason}) => told.push(reason),
+        onSubscribed: () => told.push('subscribed'),
+    });
+    await settle();
+    await comet.push({channel: '/presence/room', data: 1});
+    await comet.expire();
+    await settle(1000);
+    assert.deepEqual([told, plain.got, plain.errors, plain.subscribed], [['no_presence'], [1], [], 2]);
 });

@@ -3,12 +3,25 @@
 
 // A comet and the network to it, for the tests of connect: fetch and WebSocket in virtual time. A message's data is its position.
 
+const assert = require('node:assert/strict');
+const {test} = require('node:test');
 const {resetClock, settle} = require('./clock.js');
 const {connect} = require('../../../comet/js/halley.js');
 
 const EXT = 'halley.resume';
 
 /** @typedef {(messages: object[]) => void} Answer */
+
+// Today's comets push messages and get their count. Released comets and CometD send batches ahead of a connect's reply.
+const PROTOCOLS = /** @type {const} */ (['count', 'batch']);
+
+/** @type {(typeof PROTOCOLS)[number]} That of the running test. */
+let protocol = 'count';
+
+// With so many unacknowledged messages, the comet answers the held connect to get their count.
+const ACK_AT = 10;
+
+const SERVER_TIMEOUT = 30_000;
 
 class Comet {
     constructor() {
@@ -23,14 +36,24 @@ class Comet {
         /** @type {Set<{cut: (code?: number) => void, silent?: boolean}>} */
         this.connections = new Set();
         this.attempts = 0;
+        /** @type {{body: string, signal?: AbortSignal, keepalive?: boolean}[]} Those over HTTP. */
+        this.requests = [];
         this.end = 100;
         this.sessions = 0;
         this.clientId = '';
         /** @type {Map<string, {serial: number, position: number}>} Only /durable has one. */
         this.cursors = new Map();
-        /** @type {object[]} */
+        this.protocol = protocol;
+        /** @type {any[]} The messages that the client has not acknowledged. */
         this.queue = [];
         this.batch = {number: 0, size: 0};
+        /** How many messages the client has acknowledged by count, and how many the socket has been given. */
+        this.count = {acknowledged: 0, written: 0};
+        /** @type {Answer | undefined} The socket on which messages are pushed. */
+        this.socket = undefined;
+        /** @type {object[]} They are published while the next batch is written, and stay behind as at a CometD server. */
+        this.racing = [];
+        this.leftBehind = 0;
         /** @type {((fields?: object) => void) | undefined} Answers the held connect. */
         this.release = undefined;
     }
@@ -40,11 +63,30 @@ class Comet {
         return this.got.filter((message) => message.channel === channel);
     }
 
-    /** @param {object[]} messages */
+    /** A server without facts has no way to accept counting. */
+    get counts() {
+        return this.protocol === 'count' && !!this.facts;
+    }
+
+    /** @param {any[]} messages */
     async push(...messages) {
-        this.queue.push(...messages);
-        this.release?.();
+        for (const message of messages) {
+            const needsMark = this.counts && 'successful' in message;
+            this.queue.push(needsMark ? {...message, ext: {...message.ext, 'halley.counted': true}} : message);
+        }
+        this.deliver();
         await settle();
+    }
+
+    deliver() {
+        const {count, queue, socket} = this;
+        if (socket) {
+            socket(queue.slice(count.written - count.acknowledged));
+            count.written = count.acknowledged + queue.length;
+        }
+        if (!socket || queue.length >= ACK_AT) {
+            this.release?.();
+        }
     }
 
     /** Publishes on /durable. */
@@ -58,7 +100,7 @@ class Comet {
         for (const [channel, cursor] of this.cursors) {
             while (cursor.position < this.end) {
                 this.queue.push({channel, data: ++cursor.position, ext: {[EXT]: {[channel]: {...cursor}}}});
-                setTimeout(() => this.release?.());
+                setTimeout(() => this.deliver());
             }
         }
     }
@@ -67,6 +109,7 @@ class Comet {
         this.clientId = '';
         this.cursors.clear();
         this.queue = [];
+        this.socket = undefined;
         this.release?.({successful: false, error: '402::session_unknown', advice: {reconnect: 'handshake'}});
         await settle();
     }
@@ -89,7 +132,7 @@ class Comet {
             const {id, channel, subscription} = message;
             this.got.push({...message, transport, at: Date.now()});
             const change = this.replies[channel]?.(message);
-            const fields = change === null ? null : (change ?? this.handle(message, answer));
+            const fields = change === null ? null : (change ?? this.handle(message, transport, answer));
             return fields ? [{id, channel, subscription, successful: true, ...fields}] : [];
         });
         if (replies.length > 0) {
@@ -97,27 +140,27 @@ class Comet {
         }
     }
 
-    /** @param {any} message @param {Answer} answer */
-    handle({id, channel, clientId, subscription, advice, ext}, answer) {
+    /** @param {any} message @param {string} transport @param {Answer} answer */
+    handle(message, transport, answer) {
+        const {channel, clientId, subscription, ext} = message;
         if (channel === '/meta/handshake') {
             Object.assign(this, {clientId: `c${++this.sessions}`, batch: {number: 0, size: 0}, queue: [], cursors: new Map()});
-            return {clientId: this.clientId, advice: {timeout: 30_000}, ext: {ack: true, 'halley.session': this.facts}};
+            Object.assign(this, {count: {acknowledged: 0, written: 0}, socket: undefined});
+            assert.deepEqual([ext.ack, ext['halley.session']], [true, {push: true}]);
+            const accepted = this.counts
+                ? {'halley.session': {...this.facts, push: true}}
+                : {ack: true, 'halley.session': this.facts};
+            return {clientId: this.clientId, advice: {timeout: SERVER_TIMEOUT}, ext: accepted};
         }
         if (clientId !== this.clientId) {
             return {successful: false, error: '402::session_unknown', advice: {reconnect: 'handshake'}};
         }
         if (channel === '/meta/connect') {
-            this.queue.splice(0, ext.ack === this.batch.number ? this.batch.size : 0);
-            this.batch.size = 0;
-            const release = (fields = {}) => {
-                if (this.release === release) {
-                    this.release = undefined;
-                    this.batch = {number: this.batch.number + 1, size: this.queue.length};
-                    answer([...this.queue, {id, channel, successful: true, ext: {ack: this.batch.number}, ...fields}]);
-                }
-            };
-            this.release = release;
-            setTimeout(release, this.queue.length > 0 ? 0 : advice.timeout);
+            if (this.counts) {
+                this.connectByCount(message, transport, answer);
+            } else {
+                this.connectByBatch(message, answer);
+            }
             return null;
         }
         if (channel === '/meta/unsubscribe') {
@@ -132,8 +175,58 @@ class Comet {
         return {};
     }
 
+    /** @param {any} message @param {string} transport @param {Answer} answer */
+    connectByCount({id, channel, advice, ext}, transport, answer) {
+        const {count} = this;
+        const received = ext['halley.received'];
+        const isSocket = transport === 'websocket';
+        assert.ok(received >= count.acknowledged && received <= count.acknowledged + this.queue.length, `the count ${received}`);
+        assert.equal(ext.ack, isSocket ? undefined : true);
+        this.queue.splice(0, received - count.acknowledged);
+        count.acknowledged = received;
+        if (answer !== this.socket) {
+            count.written = received; // a new connection gets what the count leaves out
+        }
+        this.socket = isSocket ? answer : undefined;
+        const isAnswerDue = !isSocket && this.queue.length > 0;
+        this.holdConnect(isAnswerDue ? 0 : advice.timeout, (fields) =>
+            answer([...(isSocket ? [] : this.queue), {id, channel, successful: true, ...fields}]),
+        );
+        if (isSocket) {
+            this.deliver();
+        }
+    }
+
+    /** @param {any} message @param {Answer} answer */
+    connectByBatch({id, channel, advice, ext}, answer) {
+        this.queue.splice(0, ext.ack === this.batch.number ? this.batch.size : 0);
+        this.batch.size = 0;
+        // What was left behind hurries only a connect that names no timeout.
+        const isAnswerDue = this.queue.length > (advice ? this.leftBehind : 0);
+        this.holdConnect(isAnswerDue ? 0 : (advice?.timeout ?? SERVER_TIMEOUT), (fields) => {
+            this.batch = {number: this.batch.number + 1, size: this.queue.length};
+            answer([...this.queue, {id, channel, successful: true, ext: {ack: this.batch.number}, ...fields}]);
+            const late = this.racing.splice(0, 1);
+            this.queue.push(...late);
+            this.leftBehind = late.length;
+        });
+    }
+
+    /** @param {number} time @param {(fields: object) => void} reply */
+    holdConnect(time, reply) {
+        const release = (fields = {}) => {
+            if (this.release === release) {
+                this.release = undefined;
+                reply(fields);
+            }
+        };
+        this.release = release;
+        setTimeout(release, time);
+    }
+
     /** @param {string} _ @param {any} init */
-    fetch(_, {body, signal}) {
+    fetch(_, {body, signal, keepalive}) {
+        this.requests.push({body, signal, keepalive});
         const state = this.network['long-polling'];
         this.attempts++;
         return new Promise((resolve, reject) => {
@@ -151,17 +244,18 @@ class Comet {
         });
     }
 
-    /** Its frames have one message each. */
-    openSocket() {
+    /** Its frames have one message each. @param {string} _ The URL. */
+    openSocket(_) {
         const state = this.network.websocket;
+        /** @type {Answer} */
+        const answer = (all) => setTimeout(() => all.map(socket.emit));
         /** @type {any} */
         const socket = {
             silent: state === 'silent',
             cut: (code = 1006) => this.connections.delete(socket) && setTimeout(() => socket.onclose({code})),
             close: () => Object.assign(socket, {silent: true}).cut(1000),
             emit: (/** @type {object} */ message) => socket.silent || socket.onmessage({data: JSON.stringify([message])}),
-            send: (/** @type {string} */ text) =>
-                socket.silent || this.serve(text, 'websocket', (all) => setTimeout(() => all.map(socket.emit))),
+            send: (/** @type {string} */ text) => socket.silent || this.serve(text, 'websocket', answer),
         };
         this.attempts++;
         this.connections.add(socket);
@@ -180,7 +274,8 @@ async function open(options, prepare) {
     prepare?.(comet);
     Object.assign(globalThis, {
         fetch: comet.fetch.bind(comet),
-        WebSocket: new Proxy(Object, {construct: () => comet.openSocket()}),
+        WebSocket: new Proxy(Object, {construct: (_, [url]) => comet.openSocket(url)}),
+        document: undefined,
         addEventListener: page.addEventListener.bind(page),
         removeEventListener: page.removeEventListener.bind(page),
     });
@@ -212,11 +307,24 @@ function follow(promise) {
     return outcome;
 }
 
-/** @param {string} name @param {(options: {transports: ['websocket' | 'long-polling']}, t: any) => Promise<void>} run */
-function overBoth(name, run) {
-    for (const transport of /** @type {const} */ (['websocket', 'long-polling'])) {
-        require('node:test').test(`${transport}: ${name}`, (t) => run({transports: [transport]}, t));
+/** Runs a test once with each protocol. @param {string} name @param {(t: any) => Promise<void>} run */
+function withBoth(name, run) {
+    for (const each of PROTOCOLS) {
+        test(`${each}, ${name}`, (t) => {
+            protocol = each;
+            return run(t);
+        });
     }
 }
 
-module.exports = {follow, open, overBoth};
+/**
+ * Runs a test with each protocol over each transport.
+ * @param {string} name @param {(options: {transports: ['websocket' | 'long-polling']}, t: any) => Promise<void>} run
+ */
+function overBoth(name, run) {
+    for (const transport of /** @type {const} */ (['websocket', 'long-polling'])) {
+        withBoth(`${transport}: ${name}`, (t) => run({transports: [transport]}, t));
+    }
+}
+
+module.exports = {follow, open, overBoth, withBoth};

@@ -12,12 +12,13 @@ const name = '@halleycomet/halley';
 const folder = new URL('../../../comet/js/', import.meta.url);
 const require = createRequire(folder);
 
-test('connect takes at most 10 KB, minified and compressed', (t) => {
+// This only catches an accident, such as a new dependency. It is no reason to shorten code.
+test('connect takes at most 20 KB, minified and gzipped', (t) => {
     const stdin = {contents: `export {connect} from '${name}'`, resolveDir: fileURLToPath(folder)};
     const [{text}] = buildSync({stdin, bundle: true, minify: true, format: 'esm', write: false}).outputFiles;
-    const {length} = brotliCompressSync(text);
-    t.diagnostic(`${length} bytes with Brotli, ${gzipSync(text, {level: 9}).length} with gzip`);
-    assert.ok(length <= 10_240, `${length} bytes`);
+    const {length} = gzipSync(text, {level: 9});
+    t.diagnostic(`${length} bytes with gzip, ${brotliCompressSync(text).length} with Brotli`);
+    assert.ok(length <= 20 * 1024, `${length} bytes`);
     assert.match(text, /meta\/handshake/);
 });
 

@@ -91,6 +91,18 @@ function testOver(transport) {
         await until(() => late.reason === 'removed' && live.reason === 'removed');
     });
 
+    test('many history calls at once succeed, also through a pattern', {skip: !secret}, async (t) => {
+        const {client, watch} = open(t, 'eve', {url: url.replace(/^http/, 'ws')});
+        const rooms = Array.from({length: 12}, (_, n) => `/rooms/${id}${n}`);
+        await Promise.all(rooms.map((room) => client.publish(room, room)));
+        watch('/rooms/*');
+        const pages = await Promise.all(rooms.map((room) => client.history(room)));
+        assert.deepEqual(
+            pages.flatMap(({messages}) => messages.map(({data}) => data)),
+            rooms,
+        );
+    });
+
     test('a session outlives its first token, and gets the messages to its user', {skip: !secret}, async (t) => {
         const {client} = open(t, '', {token: () => makeToken(`cy${id}`, 6)});
         await until(() => client.state.clientId);
@@ -114,7 +126,7 @@ function testOver(transport) {
         await assert.rejects(dee.client.publish('/limited', 2), {code: 429, reason: 'publish_limit'});
         await assert.rejects(dee.client.publish('/plain/large', 'x'.repeat(200_000)), {code: 413, reason: 'too_large'});
         await dee.client.publish('/plain/large', 'small');
-        await until(() => stranger.client.state.status === 'refused');
+        await until(() => stranger.client.state.error?.code === 403);
         assert.deepEqual([closed.reason, stranger.client.state.error?.reason], ['denied_by_not_granting', 'handshake_denied']);
     });
 }

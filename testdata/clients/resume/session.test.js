@@ -4,9 +4,8 @@
 // Tests how the client of connect stays connected, and what becomes of its requests. e2e/resume runs it.
 
 const assert = require('node:assert/strict');
-const {test} = require('node:test');
 const {settle} = require('./clock.js');
-const {follow, open, overBoth} = require('./network.js');
+const {follow, open, overBoth, withBoth} = require('./network.js');
 const {connect} = require('../../../comet/js/halley.js');
 
 const denied = {successful: false, error: '403::handshake_denied', advice: {reconnect: 'none'}};
@@ -38,7 +37,7 @@ overBoth('a silent connection is replaced within 15 s, and nothing is lost or do
     assert.equal(outcome.value, options.transports[0] === 'websocket' ? 'unanswered' : 'done');
 });
 
-test('a batch that a WebSocket has brought in part is handed out once', async () => {
+withBoth('a batch that a WebSocket has brought in part is handed out once', async () => {
     const {comet, watch} = await open();
     const plain = watch('/plain');
     await settle();
@@ -50,16 +49,82 @@ test('a batch that a WebSocket has brought in part is handed out once', async ()
     assert.deepEqual(plain.got, [1, 2]);
 });
 
-test('opened during an outage, it backs off, keeps its token meanwhile, and is back at once when the browser is online', async () => {
-    const {client, comet, fire, watch} = await open({token: counter()}, (c) => c.setNetwork('refuses'));
-    const room = watch('/plain');
-    await settle(600_000);
-    assert.ok(comet.attempts > 120 && comet.attempts < 260, `${comet.attempts} attempts`);
-    assert.deepEqual([client.state.status, client.state.error?.reason], ['connecting', 'connection_lost']);
-    await comet.setNetwork('up');
-    await fire('online');
-    assert.deepEqual([client.state.transport, room.subscribed, comet.got[0].ext.token], ['websocket', 1, 't2']);
+overBoth('each message comes once and in order, wherever the connection breaks', async (options) => {
+    const {client, comet, watch} = await open(options);
+    const plain = watch('/plain');
+    const sent = Array.from({length: 60}, (_, n) => n);
+    await settle();
+    for (const data of sent) {
+        if (data % 7 === 3) {
+            await comet.setNetwork('silent');
+            await comet.setNetwork('up');
+        }
+        // Neither a reply nor a message that looks like one may upset the count.
+        follow(client.publish('/other', data));
+        await comet.push({channel: '/plain', data}, {channel: '/service/late', id: '0', successful: true});
+        if (data % 7 === 5) {
+            await comet.setNetwork('refuses');
+            await comet.setNetwork('up');
+            await settle(6000);
+        }
+    }
+    await settle(30_000);
+    assert.deepEqual([plain.got, comet.sessions, comet.queue], [sent, 1, []]);
 });
+
+withBoth('on a WebSocket, only a batch costs a connect for each message', async () => {
+    const {comet, watch} = await open();
+    const plain = watch('/plain');
+    await settle();
+    const before = comet.on('/meta/connect').length;
+    for (let data = 0; data < 25; data++) {
+        await comet.push({channel: '/plain', data});
+    }
+    assert.deepEqual([plain.got.length, comet.on('/meta/connect').length - before], [25, comet.counts ? 2 : 25]);
+});
+
+overBoth('what a CometD server leaves behind comes at once, however often it does so', async (options) => {
+    const {comet, watch} = await open(options, (c) => Object.assign(c, {facts: undefined}));
+    const plain = watch('/plain');
+    await settle(60_000);
+    comet.racing = [2, 3, 4].map((data) => ({channel: '/plain', data}));
+    await comet.push({channel: '/plain', data: 1});
+    assert.deepEqual(plain.got, [1, 2, 3, 4]);
+
+    // The first connect on a new link is not held, and its empty reply can leave a message behind too.
+    await comet.setNetwork('refuses');
+    comet.racing = [{channel: '/plain', data: 5}];
+    await comet.setNetwork('up');
+    await settle(1000);
+    assert.deepEqual(plain.got, [1, 2, 3, 4, 5]);
+});
+
+overBoth('a connect that a CometD server holds for its own timeout is not taken for silence', async (options) => {
+    const {client, comet} = await open(options, (c) => Object.assign(c, {facts: undefined}));
+    const {state} = client;
+    await settle(45_000);
+    const timeouts = comet.on('/meta/connect').map(({advice}) => advice?.timeout);
+    assert.equal(client.state, state);
+    assert.deepEqual(timeouts, [0, undefined, 10_000, 10_000]);
+    await comet.push({channel: '/plain', data: 1});
+    await comet.setNetwork('silent');
+    await settle(34_000);
+    assert.equal(client.state.status, 'connecting');
+});
+
+withBoth(
+    'opened during an outage, it backs off, keeps its token meanwhile, and is back at once when the browser is online',
+    async () => {
+        const {client, comet, fire, watch} = await open({token: counter()}, (c) => c.setNetwork('refuses'));
+        const room = watch('/plain');
+        await settle(600_000);
+        assert.ok(comet.attempts > 120 && comet.attempts < 260, `${comet.attempts} attempts`);
+        assert.deepEqual([client.state.status, client.state.error?.reason], ['connecting', 'connection_lost']);
+        await comet.setNetwork('up');
+        await fire('online');
+        assert.deepEqual([client.state.transport, room.subscribed, comet.got[0].ext.token], ['websocket', 1, 't2']);
+    },
+);
 
 overBoth('online replaces a connection that seems alive, also if the session has expired', async (options) => {
     const {client, comet, fire} = await open(options);
@@ -72,7 +137,7 @@ overBoth('online replaces a connection that seems alive, also if the session has
 });
 
 for (const way of /** @type {const} */ (['refuses', 'silent'])) {
-    test(`it polls while the WebSocket ${way}, and returns to it within the session`, async () => {
+    withBoth(`it polls while the WebSocket ${way}, and returns to it within the session`, async () => {
         const {client, comet} = await open({}, (c) => Object.assign(c.network, {websocket: way}));
         await settle(5000);
         const states = new Set();
@@ -86,7 +151,7 @@ for (const way of /** @type {const} */ (['refuses', 'silent'])) {
     });
 }
 
-test('a WebSocket that hangs or is deaf costs a poller neither its session nor its return', async () => {
+withBoth('a WebSocket that hangs or is deaf costs a poller neither its session nor its return', async () => {
     const {client, comet, fire} = await open({}, (c) => Object.assign(c.network, {websocket: 'silent'}));
     await settle(5000);
     await comet.setNetwork('refuses');
@@ -95,7 +160,7 @@ test('a WebSocket that hangs or is deaf costs a poller neither its session nor i
     await fire('online');
     assert.equal(client.state.status, 'connected');
     const openSocket = comet.openSocket.bind(comet);
-    comet.openSocket = () => Object.assign(openSocket(), {send() {}});
+    comet.openSocket = (url) => Object.assign(openSocket(url), {send() {}});
     comet.network.websocket = 'up';
     const before = comet.got.length;
     await settle(600_000);
@@ -103,7 +168,7 @@ test('a WebSocket that hangs or is deaf costs a poller neither its session nor i
     assert.ok(longest > 10_000 && longest < 16_000, `${longest} ms between connects`);
 });
 
-test("what one user has queued is not sent in another's session", async () => {
+withBoth("what one user has queued is not sent in another's session", async () => {
     for (const reconnects of [false, true]) {
         const {client, comet} = await open({}, (c) => Object.assign(c, {facts: {user: 'ann'}}));
         await comet.setNetwork('refuses');
@@ -119,12 +184,12 @@ test("what one user has queued is not sent in another's session", async () => {
     }
 });
 
-test('it polls without an error where there is no WebSocket', async () => {
+withBoth('it polls without an error where there is no WebSocket', async () => {
     const {client, comet} = await open({WebSocket: /** @type {any} */ (null)});
     assert.deepEqual([client.state.transport, comet.got[0].supportedConnectionTypes], ['long-polling', ['long-polling']]);
 });
 
-test('a page without a WebSocket is told of no failure before it is connected', async () => {
+withBoth('a page without a WebSocket is told of no failure before it is connected', async () => {
     (await open()).client.close();
     Reflect.deleteProperty(globalThis, 'WebSocket'); // the next open brings it back
     /** @type {unknown[]} */
@@ -134,7 +199,7 @@ test('a page without a WebSocket is told of no failure before it is connected', 
     assert.deepEqual(states, [['connected', 'long-polling']]);
 });
 
-test('it polls where a WebSocket cannot be made', async () => {
+withBoth('it polls where a WebSocket cannot be made', async () => {
     const {client} = await open({WebSocket: /** @type {any} */ (Symbol)});
     assert.equal(client.state.transport, 'long-polling');
 });
@@ -150,22 +215,64 @@ overBoth('it waits as advised, and backs off from a server that forgets each ses
     assert.ok(comet.sessions > 5 && comet.sessions < 25, `${comet.sessions} sessions`);
 });
 
-overBoth('three refused tokens end the attempts, until reconnect', async (options) => {
+overBoth('refused tokens end the attempts after half a minute, until reconnect', async (options) => {
     const {client, comet, watch} = await open({...options, token: counter()}, (c) => {
-        c.replies['/meta/handshake'] = ({ext}) => (ext.token < 't4' ? denied : undefined);
+        c.replies['/meta/handshake'] = ({ext}) => (ext.token < 't8' ? denied : undefined);
     });
     const [room, early] = [watch('/plain'), follow(client.publish('/plain', 1))];
     await settle(600_000);
     const late = follow(client.publish('/plain', 1));
     await settle();
-    assert.deepEqual([client.state.status, client.state.error?.code, comet.got.length], ['refused', 403, 3]);
+    assert.deepEqual([client.state.status, client.state.error?.code, comet.got.length], ['refused', 403, 7]);
+    assert.equal(comet.got[6].at - comet.got[0].at, 29_000);
     assert.deepEqual([early.value, late.value], ['handshake_denied', 'handshake_denied']);
     client.reconnect();
     await settle();
     assert.deepEqual([client.state.status, room.subscribed], ['connected', 1]);
 });
 
-test('a token function that fails or hangs is asked again', async () => {
+overBoth('a stale or missing token for 20 s does not end the client', async (options) => {
+    for (const stale of ['stale', undefined]) {
+        const end = Date.now() + 20_000;
+        const {client, watch} = await open({...options, token: () => (Date.now() < end ? stale : 'fresh')}, (c) => {
+            c.replies['/meta/handshake'] = ({ext}) => (ext.token === 'fresh' ? undefined : denied);
+        });
+        const room = watch('/plain');
+        assert.deepEqual([client.state.status, client.state.error?.reason], ['connecting', 'handshake_denied']);
+        await settle(30_000);
+        assert.deepEqual([client.state.status, room.subscribed], ['connected', 1]);
+    }
+});
+
+withBoth('a refusal is final at once if the next handshake would be the same', async () => {
+    const {client, comet} = await open({ext: {login: 'ann'}}, (c) => Object.assign(c.replies, {'/meta/handshake': () => denied}));
+    assert.deepEqual([client.state.status, comet.got.length], ['refused', 1]);
+});
+
+overBoth("the ext of a handshake has the application's keys, but cannot replace the client's", async (options, t) => {
+    const warned = t.mock.method(console, 'warn', () => {});
+    const ext = Object.freeze({login: {user: 'ann'}, token: 'x', ack: false, 'halley.session': 1, 'halley.received': 0});
+    const {comet} = await open({...options, ext, token: () => 'real'});
+    assert.deepEqual(comet.got[0].ext, {login: {user: 'ann'}, token: 'real', ack: true, 'halley.session': {push: true}});
+    assert.deepEqual([comet.got[1].ext.login, warned.mock.callCount()], [undefined, 4]);
+});
+
+withBoth('an ext function is asked for each handshake, also after it has failed, hung or been refused', async () => {
+    const cause = new Error('HTTP 500');
+    /** @type {(() => any)[]} */
+    const answers = [() => Promise.reject(cause), () => new Promise(() => {}), () => 'text', () => ({login: 1n})];
+    answers.push(...['old', 'first', 'second'].map((login) => async () => ({login})));
+    const {client, comet} = await open({ext: () => answers.shift()?.()}, (c) => {
+        c.replies['/meta/handshake'] = ({ext}) => (ext.login === 'old' ? denied : undefined);
+    });
+    assert.deepEqual([client.state.error?.reason, client.state.error?.cause], ['ext_failed', cause]);
+    await settle(30_000);
+    await comet.expire();
+    const logins = comet.on('/meta/handshake').map(({ext}) => ext.login);
+    assert.deepEqual([logins, client.state.status], [['old', 'first', 'second'], 'connected']);
+});
+
+withBoth('a token function that fails or hangs is asked again', async () => {
     const cause = new Error('HTTP 500');
     /** @type {(() => any)[]} */
     const answers = [() => Promise.reject(cause), () => new Promise(() => {}), () => ({token: 'x'}), () => 'good'];
@@ -188,7 +295,7 @@ overBoth('a token is renewed before it expires, also after a refusal', async (op
     assert.deepEqual([comet.on('/meta/token')[2].ext.token, comet.sessions], ['t4', 1]);
 });
 
-test('a server that tells no facts gets no request that it does not know, and is not believed about senders', async () => {
+withBoth('a server that tells no facts gets no request that it does not know, and is not believed about senders', async () => {
     const {client, comet} = await open({token: counter()}, (c) => Object.assign(c, {facts: undefined}));
     /** @type {object[]} */
     const got = [];
@@ -242,7 +349,7 @@ overBoth('a publish that is refused or too large has its cause', async (options)
     assert.deepEqual([limited.value, limited.error.code, large.value], ['publish_limit', 429, 'too_large']);
 });
 
-test('the queue is bounded in number, size and time', async () => {
+withBoth('the queue is bounded in number, size and time', async () => {
     const {client, comet} = await open({}, (c) => c.setNetwork('refuses'));
     const huge = follow(client.publish('/plain', 'x'.repeat(4_000_000)));
     const all = Array.from({length: 1001}, () => follow(client.publish('/plain', 1)));
@@ -272,18 +379,6 @@ overBoth('a session that the server ends stays ended', async (options) => {
     assert.deepEqual([client.state.status, client.state.error?.reason, comet.sessions], ['refused', 'disconnected', 1]);
 });
 
-overBoth('a page that is left says goodbye, and goes on if it comes back', async (options) => {
-    const {comet, fire, watch} = await open(options);
-    const room = watch('/durable');
-    await settle();
-    await fire('pagehide');
-    await settle(60_000);
-    await comet.append();
-    assert.deepEqual([comet.on('/meta/disconnect').length, comet.sessions], [1, 1]);
-    await fire('pageshow', {persisted: true});
-    assert.deepEqual(room.got, [101]);
-});
-
 overBoth('close sends what is queued, and nothing after it, also from a callback', async (options) => {
     const {client, comet, fire, watch} = await open(options);
     client.subscribe('/plain', () => [follow(client.publish('/last', 1)), client.close()]);
@@ -298,7 +393,7 @@ overBoth('close sends what is queued, and nothing after it, also from a callback
     assert.deepEqual([client.state.status, other.got, late.value, room.errors[0].reason], ['closed', [], 'closed', 'closed']);
 });
 
-test('what is not Bayeux costs only the connection', async () => {
+withBoth('what is not Bayeux costs only the connection', async () => {
     const {client, comet} = await open();
     for (const data of ['<html>', 'null', '[null]', '[{"channel":7}]', new Uint8Array(1)]) {
         /** @type {any} */ ([...comet.connections].at(-1)).onmessage({data});
@@ -306,16 +401,4 @@ test('what is not Bayeux costs only the connection', async () => {
         await settle(6000);
     }
     assert.equal(client.state.clientId, 'c1');
-});
-
-test('bad arguments are named', async () => {
-    await assert.rejects(open({url: 'ftp://comet.test'}), /url is not http/);
-    await assert.rejects(open({url: undefined}), /url is not http/);
-    await assert.rejects(open({token: /** @type {any} */ ('abc')}), /token is not a function/);
-    await assert.rejects(open({transports: []}), /transports/);
-    const {client, watch} = await open();
-    assert.throws(() => watch('rooms'), /rooms is not a channel/);
-    assert.throws(() => watch('/a', {after: '7'}), /after is not a whole number/);
-    await assert.rejects(client.publish('/meta/disconnect', 1), /not a channel/);
-    await assert.rejects(client.publish('/a', undefined), /data is undefined/);
 });

@@ -1,0 +1,97 @@
+// @ts-check
+'use strict';
+
+// Tests how the client of connect follows the events of its page. e2e/resume runs it.
+
+const assert = require('node:assert/strict');
+const {settle} = require('./clock.js');
+const {follow, open, overBoth} = require('./network.js');
+
+const window = /** @type {any} */ (globalThis);
+
+/** @param {'visible' | 'hidden'} visibilityState */
+const setVisibility = (visibilityState) => Object.assign(window, {document: {visibilityState}});
+
+overBoth('after offline, the client is not connected, and a publish waits for the network', async (options) => {
+    const {client, comet, fire} = await open(options);
+    await comet.setNetwork('silent');
+    await fire('offline');
+    const outcome = follow(client.publish('/plain', 1));
+    await settle(3000);
+    assert.deepEqual([client.state.status, outcome.value], ['connecting', 'open']);
+    await comet.setNetwork('up');
+    await fire('online');
+    assert.deepEqual([outcome.value, comet.sessions], ['done', 1]);
+});
+
+overBoth('a browser that is wrong about being offline does not stop the client', async (options) => {
+    const {client, comet, fire} = await open(options);
+    await fire('offline');
+    assert.equal(client.state.status, 'connected');
+    await comet.setNetwork('refuses');
+    await fire('offline');
+    await comet.setNetwork('up');
+    await settle(10_000);
+    assert.deepEqual([client.state.status, comet.sessions], ['connected', 1]);
+});
+
+overBoth('a page that is left says goodbye, and goes on if it comes back', async (options) => {
+    const {comet, fire, watch} = await open(options);
+    const room = watch('/durable');
+    await settle();
+    await fire('pagehide');
+    await fire('online');
+    await settle(60_000);
+    await comet.append();
+    assert.deepEqual([comet.on('/meta/disconnect').length, comet.sessions], [1, 1]);
+    await fire('pageshow', {persisted: true});
+    assert.deepEqual(room.got, [101]);
+});
+
+for (const events of [
+    ['pagehide', 'visibilitychange'],
+    ['visibilitychange', 'pagehide'],
+]) {
+    overBoth(`what a page publishes on ${events.join(' and ')} goes ahead of the disconnect`, async (options) => {
+        const {client, comet, fire} = await open(options);
+        setVisibility('visible');
+        for (const type of events) {
+            window.addEventListener(type, () => follow(client.publish('/bye', type)));
+        }
+        const before = {messages: comet.got.length, requests: comet.requests.length};
+        for (const type of events) {
+            if (type === 'visibilitychange') {
+                setVisibility('hidden');
+            }
+            await fire(type);
+        }
+        const sent = comet.got.slice(before.messages).map(({channel, data}) => data ?? channel);
+        assert.deepEqual(sent, [...events, '/meta/disconnect']);
+        assert.ok(comet.requests.slice(before.requests).every(({keepalive}) => keepalive));
+    });
+}
+
+overBoth('a publish that cannot go when the page is left fails, and does not come at the return', async (options) => {
+    const {client, comet, fire} = await open(options);
+    await comet.setNetwork('refuses');
+    const queued = follow(client.publish('/bye', 'queued'));
+    setVisibility('hidden');
+    await fire('pagehide');
+    const late = follow(client.publish('/bye', 'late'));
+    await comet.setNetwork('up');
+    setVisibility('visible');
+    const back = follow(client.publish('/bye', 'back')); // as from visibilitychange, which precedes pageshow
+    await fire('pageshow', {persisted: true});
+    assert.deepEqual([queued.value, late.value, back.value], ['page_left', 'page_left', 'done']);
+    assert.equal(comet.on('/bye').length, 1);
+});
+
+overBoth('a page goes on after its return from a browser that has sent no visibilitychange', async (options) => {
+    const {client, fire} = await open(options);
+    setVisibility('visible');
+    await fire('pagehide');
+    await fire('pageshow', {persisted: true});
+    const outcome = follow(client.publish('/plain', 1));
+    await settle();
+    assert.deepEqual([outcome.value, client.state.clientId], ['done', 'c2']);
+});
