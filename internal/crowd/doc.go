@@ -6,7 +6,8 @@
 //
 // A [Session] writes a client's requests, reads the answers, follows the advice, and has the extensions
 // (extensions.go). It runs in its client's goroutine, and starts a second one only to read a WebSocket during a
-// pause. Its one lock guards the link's deadline. A [Publisher] sends to a [Room] for a session.
+// pause. Its one lock guards the link's deadline. A [Publisher] sends to a [Room] for a session. For benchmarks, a
+// session can be an [Imitation] of Halley's browser client.
 //
 // # Connections
 //

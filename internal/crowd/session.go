@@ -39,6 +39,10 @@ type Session struct {
 	held    atomic.Bool
 	ext     extensions
 
+	lastID    int64 // of an imitation's requests
+	received  int64 // by ConnectByCount, in this session
+	imitation Imitation
+
 	keepAdvice  bool
 	interrupted bool // guarded by mu
 }
@@ -52,11 +56,14 @@ type Options struct {
 	// Resume, if set, makes the client continue durable channels where it left off, and is told of gaps. What the client
 	// has had does not reach [Client.Received] again.
 	Resume func(resume.Gap)
+	// Imitation makes the session behave like Halley's browser client. Do not combine it with Ack or Resume.
+	Imitation Imitation
 }
 
 // Init prepares a session, which is part of its client in order to save memory.
 func (s *Session) Init(c Client, o Options) {
-	s.client, s.Advice, s.keepAdvice, s.ext.wantAck = c, defaultAdvice, o.KeepAdvice, o.Ack
+	s.client, s.Advice, s.keepAdvice, s.ext.wantAck = c, defaultAdvice, o.KeepAdvice, o.Ack || o.Imitation == ConnectByBatch
+	s.imitation = o.Imitation
 	if o.Resume != nil {
 		s.ext.resumer = &resumer{onGap: o.Resume}
 	}
@@ -85,7 +92,7 @@ func (s *Session) setLink(l Link) {
 func (s *Session) Handshake() error {
 	s.ID = ""
 	reply, err := s.roundTrip(bayeux.MetaHandshake,
-		`"version":"1.0","minimumVersion":"1.0","supportedConnectionTypes":["%s"],"id":"1"`, s.transport())
+		`"version":"1.0","minimumVersion":"1.0","supportedConnectionTypes":["%s"]%s`, s.transport(), s.idField("1"))
 	if err != nil {
 		return err
 	}
@@ -94,7 +101,7 @@ func (s *Session) Handshake() error {
 	if s.ID == "" {
 		return errors.New("the reply to the handshake has no clientId")
 	}
-	return nil
+	return s.beginImitation(reply)
 }
 
 // Subscribe subscribes to one or more channels.
@@ -106,20 +113,20 @@ func (s *Session) Subscribe(channels ...string) error {
 	if r := s.ext.resumer; r != nil {
 		r.subscribing = slices.Clone(channels) // so that the callers' slices need not be on the heap
 	}
-	_, err := s.roundTrip(bayeux.MetaSubscribe, `"clientId":"%s","subscription":%s,"id":"2"`, s.ID, subscription)
+	_, err := s.roundTrip(bayeux.MetaSubscribe, `"clientId":"%s","subscription":%s%s`, s.ID, subscription, s.idField("2"))
 	return err
 }
 
 // Connect makes the first connect of a session or link. It asks for an answer at once, and waits for it.
 func (s *Session) Connect() error {
-	_, err := s.roundTrip(bayeux.MetaConnect, `"clientId":"%s","connectionType":"%s","id":"3","advice":{"timeout":0}`, s.ID, s.transport())
+	_, err := s.roundTrip(bayeux.MetaConnect, `"clientId":"%s","connectionType":"%s"%s,"advice":{"timeout":0}`, s.ID, s.transport(), s.idField("3"))
 	return err
 }
 
 // SendHeldConnect sends, after an interval, the connect that the server holds. The caller then passes what the link receives to
 // [Session.Handle].
 func (s *Session) SendHeldConnect(ctx context.Context, interval time.Duration) error {
-	l, request := s.Link, s.encodeRequest(bayeux.MetaConnect, `"clientId":"%s","connectionType":"%s","id":"4"`, s.ID, s.transport())
+	l, request := s.Link, s.encodeHeldConnect()
 	if interval > 0 && l.Duplex() {
 		// Frames are read during the interval. If the connect cannot be sent, closing the socket ends the read too.
 		s.setReplyDeadline(interval + s.Advice.Timeout)
@@ -202,8 +209,28 @@ func (s *Session) transport() Transport {
 	return LongPolling
 }
 
-// encodeRequest returns a message with fields. The ids only need to differ within a session.
+// idField returns a request's id. The ids only need to differ within a session. An imitation numbers its requests itself.
+func (s *Session) idField(id string) string {
+	if s.imitation != NoImitation {
+		return ""
+	}
+	return `,"id":"` + id + `"`
+}
+
+func (s *Session) encodeHeldConnect() []byte {
+	const fields = `"clientId":"%s","connectionType":"%s",`
+	if s.imitation == NoImitation {
+		return s.encodeRequest(bayeux.MetaConnect, fields+`"id":"4"`, s.ID, s.transport())
+	}
+	hold := min(ConnectHold, cmp.Or(s.Advice.Timeout, ConnectHold))
+	return s.encodeRequest(bayeux.MetaConnect, fields+`"advice":{"timeout":%d}`, s.ID, s.transport(), hold.Milliseconds())
+}
+
+// encodeRequest returns a message with fields.
 func (s *Session) encodeRequest(channel, fields string, args ...any) []byte {
+	if s.imitation != NoImitation {
+		return s.imitateRequest(channel, fields, args...)
+	}
 	b := append(make([]byte, 0, 192), `[{"channel":"`...)
 	b = append(append(b, channel...), `",`...)
 	return append(s.ext.appendExt(fmt.Appendf(b, fields, args...), channel), "}]"...)

@@ -102,6 +102,9 @@ func (s *Session) dispatchFrame(f frame) ([]bayeux.Message, error) {
 		return nil, f.err
 	}
 	defer ReleaseBuffer(f.text)
+	if s.imitation == ConnectByCount {
+		s.received += CountPushed(*f.text)
+	}
 	if r := s.ext.resumer; r != nil {
 		if err := r.dropDuplicates(f.text); err != nil {
 			return nil, err

@@ -30,7 +30,11 @@ func (c *client) Replied(m *bayeux.Message) { c.run.countReply(m) }
 // openClient makes a client and its session, up to the connect that the server holds.
 func (r *run) openClient(ctx context.Context, number int, in *room) (*client, error) {
 	c := &client{run: r, number: number, room: in}
-	c.Init(c, crowd.Options{KeepAdvice: true})
+	options := crowd.Options{KeepAdvice: true}
+	if in != nil {
+		options.Imitation = r.cfg.Subscribers
+	}
+	c.Init(c, options)
 	if err := c.Dial(ctx, r.dialer, r.cfg.Transport, number, &crowd.Jar{}); err != nil {
 		return nil, err
 	}

@@ -41,6 +41,10 @@ type Config struct {
 	// Clients [clients] is how many subscribe. Default 100.
 	Clients int
 
+	// Subscribers makes the subscribers behave like Halley's browser client. Only benchmarks set it. Default: they
+	// use no extension.
+	Subscribers crowd.Imitation
+
 	// Frozen [frozen] is the number of extra clients that subscribe and then stop reading. Before the load
 	// begins, they alone are sent 8 MiB, more than a connection can buffer, so later messages queue in the
 	// server for as long as it keeps these clients. Their losses are not counted: they are there to show
@@ -99,6 +103,10 @@ type Config struct {
 	// PID [pid] is the server's process, whose memory and processor time are read. 0,
 	// the default, reads none. Linux only.
 	PID int
+
+	// ProxyPID is the process of a proxy in front of the server, whose CPU time is read too. Only benchmarks set it.
+	// 0, the default, reads none. Linux only.
+	ProxyPID int
 
 	// Log, if not nil, is called with one line at the start of each phase.
 	Log func(line string)

@@ -81,6 +81,8 @@ type Measured struct {
 	// ServerCPU and ToolCPU are processor seconds, of the server and of this process.
 	ServerCPU float64 `json:"server_cpu_seconds"`
 	ToolCPU   float64 `json:"tool_cpu_seconds"`
+	// ProxyCPU is the CPU seconds of [Config.ProxyPID].
+	ProxyCPU float64 `json:"-"`
 	// CPUPerMillion is the server's CPU time per million deliveries.
 	CPUPerMillion float64 `json:"server_cpu_seconds_per_million"`
 }
@@ -118,6 +120,7 @@ func (r *run) measuredBetween(a, b snapshot, lag time.Duration) *Measured {
 		Deliveries: b.deliveries - a.deliveries,
 		Lag:        float64(lag) / float64(time.Millisecond),
 		ServerCPU:  (b.serverCPU - a.serverCPU).Seconds(),
+		ProxyCPU:   (b.proxyCPU - a.proxyCPU).Seconds(),
 		ToolCPU:    (b.toolCPU - a.toolCPU).Seconds(),
 	}
 	m.PerSecond = float64(m.Deliveries) / m.Seconds

@@ -24,6 +24,7 @@ type run struct {
 	frozenChannel string
 	meter         *meter
 	server        *crowd.Process // nil when no process was named
+	proxy         *crowd.Process // likewise
 	self          *crowd.Process // nil where there is no /proc
 
 	// owned by Run
@@ -112,6 +113,12 @@ func newRun(ctx context.Context, cfg Config) (*run, error) {
 			return nil, fmt.Errorf("process %d: memory and CPU time are read from /proc, which only exists on Linux", cfg.PID)
 		}
 		r.server, err = crowd.OpenProcess(cfg.PID)
+		if err != nil {
+			return nil, err
+		}
+	}
+	if cfg.ProxyPID > 0 {
+		r.proxy, err = crowd.OpenProcess(cfg.ProxyPID)
 		if err != nil {
 			return nil, err
 		}

@@ -73,6 +73,7 @@ type snapshot struct {
 	deliveries         int64
 	published          int64
 	serverCPU, toolCPU time.Duration
+	proxyCPU           time.Duration
 }
 
 func (r *run) takeSnapshot() (m snapshot, err error) {
@@ -91,6 +92,12 @@ func (r *run) takeSnapshot() (m snapshot, err error) {
 		m.serverCPU, err = r.server.CPU()
 		if err != nil {
 			return m, fmt.Errorf("the server's CPU time: %w", err)
+		}
+	}
+	if r.proxy != nil {
+		m.proxyCPU, err = r.proxy.CPU()
+		if err != nil {
+			return m, fmt.Errorf("the proxy's CPU time: %w", err)
 		}
 	}
 	return m, nil
