@@ -26,18 +26,8 @@ func TestCentrifugo(t *testing.T) {
 	if rounds == 0 {
 		t.Skipf("skipped: %s is not set", centrifugoVar)
 	}
-	loads := cloudLoads
-	if names := os.Getenv(centrifugoRowsVar); names != "" {
-		loads = nil
-		for name := range strings.SplitSeq(names, ",") {
-			at := slices.IndexFunc(cloudLoads, func(l cloudLoad) bool { return l.name == name })
-			if at < 0 {
-				t.Fatalf("%s: no row is called %q", centrifugoRowsVar, name)
-			}
-			loads = append(loads, cloudLoads[at])
-		}
-	}
-	tab := compareClouds(t, loads, rounds, loadSize{1500 * time.Millisecond, 1})
+	loads := selectRows(t, centrifugoRowsVar, cloudLoads, func(l cloudLoad) string { return l.name })
+	tab := compareClouds(t, loads, rounds, loadSize{span: 1500 * time.Millisecond, divisor: 1, wholeHeartbeat: true})
 	fmt.Printf("\n%s; a sync takes %.2f ms. Medians of %d rounds (least to most).\n\n%s\n", machine(), measureSync(t), rounds, tab)
 }
 

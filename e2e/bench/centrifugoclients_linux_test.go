@@ -115,8 +115,10 @@ type cloudClient struct {
 	got     atomic.Int64
 
 	// The reader owns these until it has ended.
-	read     bookmark
-	lastSent int64
+	read       bookmark
+	lastSent   int64
+	received   int64 // the messages that Halley's client acknowledges
+	hasNewMark bool  // a position has come that no connect has named
 
 	mu      sync.Mutex
 	session string
@@ -218,6 +220,7 @@ func (c *cloudClient) countDeliveries(frame []byte) {
 	key := c.bed.positionKey()
 	if at := bytes.LastIndex(frame, key); at >= 0 {
 		c.read.position = max(c.read.position, leadingNumber(frame[at+len(key):]))
+		c.hasNewMark = true
 	}
 	for _, rest := range bytes.Split(frame, []byte(sentKey))[1:] {
 		sent := leadingNumber(rest)

@@ -6,6 +6,9 @@ import (
 	"bytes"
 	"fmt"
 	"strings"
+	"time"
+
+	"github.com/halleycomet/halley/internal/crowd"
 )
 
 // The kinds of channels. A room has presence.
@@ -25,6 +28,9 @@ type dialect interface {
 	encodeRequest(messages []string, anyOrder bool) (path, header, body string)
 	// positionKey precedes a position in an answer or a delivery.
 	positionKey() []byte
+
+	// heartbeat is the period in which a server and an idle client exchange one message each.
+	heartbeat() time.Duration
 
 	socketPath() string
 	encodeFrame(session string, firstID int, commands []string) string
@@ -51,7 +57,10 @@ func textAfter(frame []byte, key string) string {
 	return string(text)
 }
 
+// halleyDialect sends what `connect`, Halley's browser client, sends.
 type halleyDialect struct{}
+
+func (halleyDialect) heartbeat() time.Duration { return crowd.ConnectHold }
 
 func (halleyDialect) sharedChannel(kind string, n int) string {
 	return fmt.Sprintf("/%s/all/%d", kind, n)
@@ -81,40 +90,50 @@ func (halleyDialect) encodeFrame(session string, firstID int, commands []string)
 }
 
 func (halleyDialect) loginCommand(token string) string {
-	return `"channel":"/meta/handshake","version":"1.0","supportedConnectionTypes":["websocket"],"ext":{"token":"` + token + `"}`
+	return `"channel":"/meta/handshake","version":"1.0","supportedConnectionTypes":["websocket"],` +
+		`"ext":{"token":"` + token + `","ack":true,"halley.session":{"push":true}}`
 }
 
-func (d halleyDialect) subscribeCommand(channel string, from bookmark) string {
-	command := `"channel":"/meta/subscribe","subscription":"` + channel + `"`
-	if isDurable(channel) {
-		command += d.encodeMark(from)
+func (halleyDialect) subscribeCommand(channel string, from bookmark) string {
+	start := ""
+	if from.channel == channel && from.position > 0 {
+		start = fmt.Sprintf(`%q:{"position":%d}`, channel, from.position)
 	}
-	return command
+	return fmt.Sprintf(`"channel":"/meta/subscribe","subscription":%q,"ext":{"halley.resume":{%s},"halley.serial":1}`, channel, start)
 }
 
-func (halleyDialect) encodeMark(b bookmark) string {
-	if b.position == 0 {
-		return `,"ext":{"halley.resume":{}}`
+// sendConnect acknowledges the client's messages, and names its position if one has come since the last connect.
+func (halleyDialect) sendConnect(c *cloudClient, hold time.Duration) {
+	ext := fmt.Sprintf(`"halley.received":%d`, c.received)
+	if c.hasNewMark {
+		ext += fmt.Sprintf(`,"halley.resume":{%q:{"position":%d,"serial":1}}`, c.read.channel, c.read.position)
+		c.hasNewMark = false
 	}
-	return fmt.Sprintf(`,"ext":{"halley.resume":{%q:{"position":%d}}}`, b.channel, b.position)
+	c.send(fmt.Sprintf(`"channel":"/meta/connect","connectionType":"websocket","advice":{"timeout":%d},"ext":{%s}`, hold.Milliseconds(), ext))
 }
 
 func (d halleyDialect) handleFrame(c *cloudClient, frame []byte) int {
-	const connect = `"channel":"/meta/connect","connectionType":"websocket"`
+	c.received += crowd.CountPushed(frame)
 	replies := bytes.Count(frame, []byte(`"successful":true`))
 	switch {
 	case replies == 0:
 	case bytes.Contains(frame, []byte("/meta/handshake")):
+		if !bytes.Contains(frame, []byte(`"push":true`)) {
+			c.bed.t.Errorf("the comet does not push: %s", frame)
+		}
 		c.setSession(textAfter(frame, `"clientId":"`))
-		c.send(connect + `,"advice":{"timeout":0}`)
+		d.sendConnect(c, 0)
 	case bytes.Contains(frame, []byte("/meta/connect")):
-		c.send(connect + d.encodeMark(c.read))
+		d.sendConnect(c, d.heartbeat())
 		replies--
 	}
 	return replies
 }
 
 type centrifugoDialect struct{}
+
+// heartbeat is the default of client.ping_interval.
+func (centrifugoDialect) heartbeat() time.Duration { return 25 * time.Second }
 
 func (centrifugoDialect) sharedChannel(kind string, n int) string {
 	return fmt.Sprint(kind, ":all.", n)

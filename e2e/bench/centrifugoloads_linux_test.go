@@ -16,6 +16,8 @@ import (
 type loadSize struct {
 	span    time.Duration
 	divisor int
+	// wholeHeartbeat measures a fan-out for one period of the product's heartbeat instead of span.
+	wholeHeartbeat bool
 }
 
 // loadResult is what a load has found.
@@ -34,6 +36,11 @@ func rateFigure(text string) cloudFigure {
 
 func cpuFigure(text string) cloudFigure {
 	return cloudFigure{text, "%.0f", func(r loadResult) float64 { return r.cpu }, false}
+}
+
+// nodesFigure is the CPU time without the store's.
+func nodesFigure(text string) cloudFigure {
+	return cloudFigure{text, "%.1f", func(r loadResult) float64 { return r.cpu - r.store }, false}
 }
 
 func storeFigure(text string) cloudFigure {
@@ -87,8 +94,8 @@ var cloudLoads = []cloudLoad{
 	{"link", false, oneNode, socketLoad(plainKind, 1), []cloudFigure{
 		cpuFigure("a plain message to a client of the other node: processor time, µs"), latencyFigure("its time to the subscriber, ms"),
 	}},
-	{"fanout", false, oneNode, fanOutLoad(plainKind), []cloudFigure{cpuFigure("processor time of a delivery to one of 1,000 subscribers, µs")}},
-	{"fanout-durable", true, oneNode, fanOutLoad(durableKind), []cloudFigure{cpuFigure("the same, durable")}},
+	{"fanout", false, oneNode, fanOutLoad(plainKind), []cloudFigure{nodesFigure("the nodes' CPU time for a delivery to one of 1,000 subscribers, µs")}},
+	{"fanout-durable", true, oneNode, fanOutLoad(durableKind), []cloudFigure{nodesFigure("the same, durable")}},
 	{"recover", true, oneNode, recoveryLoad, []cloudFigure{elapsedFigure("2,000 clients return for 3 private messages each, ms")}},
 	{"memory", false, oneNode, memoryLoad, []cloudFigure{memoryFigure("memory of a user with three channels, KiB")}},
 }
@@ -222,7 +229,11 @@ func fanOutLoad(kind string) func(*testbed, loadSize) loadResult {
 	return func(c *testbed, size loadSize) loadResult {
 		channel := c.sharedChannel(kind, 0)
 		users, caller := c.connectUsers(1000/size.divisor, func(int) []string { return []string{channel} }), c.dialCallers(1)[0]
-		return c.measureWarm(size.span, func(until time.Time) (due int) {
+		span := size.span
+		if size.wholeHeartbeat {
+			span = c.heartbeat()
+		}
+		return c.measureWarm(span, func(until time.Time) (due int) {
 			for pace := time.Tick(time.Second / 20); due == 0 || time.Now().Before(until); <-pace {
 				c.must(caller.publish(channel))
 				due += len(users)

@@ -9,5 +9,5 @@ import (
 
 // TestSmallCentrifugoRuns is TestCentrifugo with few clients. It asserts no figure, only that all messages come once.
 func TestSmallCentrifugoRuns(t *testing.T) {
-	t.Logf("\n%s", compareClouds(t, cloudLoads, 1, loadSize{200 * time.Millisecond, 50}))
+	t.Logf("\n%s", compareClouds(t, cloudLoads, 1, loadSize{span: 200 * time.Millisecond, divisor: 50}))
 }

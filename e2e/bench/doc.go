@@ -1,5 +1,5 @@
 // Package bench measures the comet beside other servers, all in one run and by the
-// same tool, `comet load`: docs/performance.md has the figures and how to read them.
+// same code, that of `comet load`: docs/performance.md has the figures and how to read them.
 //
 //	HALLEY_FIGURES=2 go test -tags e2e ./e2e/bench -run 'Figures$' -v -timeout 90m
 //
@@ -16,6 +16,10 @@
 //
 // takes that many pairs: in each, every proxy in turn is started for each kind of run, and the
 // ratios are those of the same pair.
+//
+// And what subscribers that behave like Halley's browser client cost a comet and a balancer:
+//
+//	HALLEY_PUSH=5 go test -tags e2e ./e2e/bench -run 'TestPush$' -v -timeout 30m
 //
 // And what a message across a link costs two comets, beside two CometD servers:
 //

@@ -3,8 +3,8 @@
 package bench
 
 import (
-	"strconv"
 	"testing"
+	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -14,13 +14,13 @@ import (
 // without it. It is kept all the while: its queue may be large, and it is not cut before it
 // has taken nothing for ten seconds.
 func TestAFrozenClientDelaysNobodyBound(t *testing.T) {
-	args := []string{"--clients", strconv.Itoa(testenv.Clients(999)), "--rate", "20", "--warm-up", "1s", "--duration", "5s", "--settle", "0"}
-	keeping := ours
-	keeping.start = func(tb testing.TB) (*proc.Process, string) { return startComet(tb, "--max-queue-bytes", "64MiB") }
-	p99 := func(frozen string) float64 {
-		r := measure(t, keeping, append(args, "--frozen", frozen)...)
+	cfg := pacedConfig(testenv.Clients(999), time.Second, 5*time.Second)
+	keeping := server{start: func(tb testing.TB) (*proc.Process, string) { return startComet(tb, "--max-queue-bytes", "64MiB") }}
+	p99 := func(frozen int) float64 {
+		cfg.Frozen = frozen
+		r := measure(t, keeping, cfg)
 		if !r.Clean() {
-			t.Errorf("with %s frozen: %+v", frozen, r)
+			t.Errorf("with %d frozen: %+v", frozen, r)
 		}
 		return r.Measured.Latency.P99
 	}
@@ -30,7 +30,7 @@ func TestAFrozenClientDelaysNobodyBound(t *testing.T) {
 		least = 3
 	}
 	ratio := testenv.Settle(least, 7, []float64{bound}, func() []float64 {
-		without, with := p99("0"), p99("1")
+		without, with := p99(0), p99(1)
 		t.Logf("p99 %.2f ms with a frozen client, %.2f ms without", with, without)
 		if !strict {
 			// Beside other tests such times are blurred. Who waited for the frozen one would wait for seconds.

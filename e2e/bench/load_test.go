@@ -4,13 +4,10 @@ package bench
 
 import (
 	"encoding/json"
-	"os"
-	"os/exec"
-	"strconv"
+	"runtime/debug"
 	"testing"
 	"time"
 
-	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/internal/crowd/load"
 )
 
@@ -24,23 +21,49 @@ func urlOf(tb testing.TB, line string) string {
 	return ready.URL
 }
 
-// measure starts a server, runs `comet load` on it as a process of its own, and stops
-// the server.
-func measure(tb testing.TB, s server, args ...string) *load.Report {
+// idleConfig has clients wait on WebSockets, and reads the server's memory when they have settled.
+func idleConfig(clients int, settled time.Duration) load.Config {
+	cfg := load.DefaultConfig()
+	cfg.Clients, cfg.Duration, cfg.Settle, cfg.Timeout = clients, 0, settled, time.Minute
+	return cfg
+}
+
+// pacedConfig publishes 20 messages a second, with 100 bytes of data, for subscribers on WebSockets.
+func pacedConfig(subscribers int, warm, measured time.Duration) load.Config {
+	cfg := load.DefaultConfig()
+	cfg.Clients, cfg.Size, cfg.Rate = subscribers, 100, 20
+	cfg.Settle, cfg.WarmUp, cfg.Duration = 0, warm, measured
+	return cfg
+}
+
+// saturatedConfig publishes those messages as fast as they are delivered, with 64 in flight.
+func saturatedConfig(subscribers int, warm, measured time.Duration) load.Config {
+	cfg := pacedConfig(subscribers, warm, measured)
+	cfg.Window = 64
+	return cfg
+}
+
+// measure starts a server, puts it under load, and stops it.
+func measure(tb testing.TB, s server, cfg load.Config) *load.Report {
 	tb.Helper()
 	p, url := s.start(tb)
 	defer func() {
 		p.Kill()
 		p.Wait(10 * time.Second)
 	}()
-	cmd := exec.CommandContext(tb.Context(), proc.Program(tb, "comet"),
-		append([]string{"load", "--json", "--pid", strconv.Itoa(p.PID()), url}, args...)...)
-	cmd.Stderr = os.Stderr
-	// A run that lost something fails, and reports all the same.
-	out, failed := cmd.Output()
-	var r load.Report
-	if err := json.Unmarshal(out, &r); err != nil {
-		tb.Fatalf("%s: comet load: %v; %v\n%s", s.column, failed, err, out)
+	cfg.URL, cfg.PID, cfg.Subscribers = url, p.PID(), s.subscribers
+	return runLoad(tb, cfg)
+}
+
+// runLoad runs the code of `comet load` in the test's process, because the command has no flags for an imitation of
+// `connect` or for a proxy's process. A run that has lost something is reported all the same.
+func runLoad(tb testing.TB, cfg load.Config) *load.Report {
+	tb.Helper()
+	debug.FreeOSMemory() // so that the garbage of one run costs the next nothing
+	cfg.Log = func(line string) { tb.Log(line) }
+	r, err := load.Run(tb.Context(), cfg)
+	if err != nil {
+		tb.Fatal(err)
 	}
-	return &r
+	return r
 }

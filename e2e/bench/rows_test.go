@@ -4,7 +4,7 @@ package bench
 
 import (
 	"fmt"
-	"strconv"
+	"time"
 
 	"github.com/halleycomet/halley/internal/crowd/load"
 )
@@ -12,7 +12,7 @@ import (
 // scenario is one kind of run, and the figures that it gives.
 type scenario struct {
 	name    string
-	args    []string
+	config  load.Config
 	servers []server
 	figures []figure
 }
@@ -30,13 +30,12 @@ type figure struct {
 // scenarios are those of the table, with so many waiting clients in the rows on memory.
 // settled is how long nothing moves before memory is read, warm and measured how long a
 // load lasts.
-func scenarios(waiting, busy int, settled, warm, measured string) []scenario {
-	crowd := []string{"--clients", strconv.Itoa(waiting), "--duration", "0", "--settle", settled, "--timeout", "60s"}
-	room := []string{"--clients", strconv.Itoa(busy), "--size", "100", "--duration", measured, "--warm-up", warm, "--settle", "0"}
-	with := func(base []string, args ...string) []string { return append(append([]string{}, base...), args...) }
+func scenarios(waiting, busy int, settled, warm, measured time.Duration) []scenario {
+	polls := idleConfig(waiting, settled)
+	polls.Transport, polls.Waves = load.LongPolling, 3
 	return []scenario{
 		{
-			name: "sockets", args: with(crowd, "--transport", "websocket"),
+			name: "sockets", config: idleConfig(waiting, settled),
 			servers: []server{ours, bare, faye, cometd},
 			figures: []figure{{
 				row: fmt.Sprintf("an idle WebSocket client, %d of them: resident memory, KiB", waiting), format: "%.1f",
@@ -45,7 +44,7 @@ func scenarios(waiting, busy int, settled, warm, measured string) []scenario {
 			}},
 		},
 		{
-			name: "polls", args: with(crowd, "--transport", "long-polling", "--waves", "3"),
+			name: "polls", config: polls,
 			servers: []server{ours, bare, faye, cometd},
 			figures: []figure{
 				{
@@ -61,7 +60,7 @@ func scenarios(waiting, busy int, settled, warm, measured string) []scenario {
 			},
 		},
 		{
-			name: "modest", args: with(room, "--rate", "20"),
+			name: "modest", config: pacedConfig(busy, warm, measured),
 			servers: []server{ours, bare, faye, cometd},
 			figures: []figure{
 				{
@@ -81,7 +80,7 @@ func scenarios(waiting, busy int, settled, warm, measured string) []scenario {
 			},
 		},
 		{
-			name: "saturated", args: with(room, "--window", "64"),
+			name: "saturated", config: saturatedConfig(busy, warm, measured),
 			servers: []server{ours, bareAll, faye, cometd},
 			figures: []figure{
 				{

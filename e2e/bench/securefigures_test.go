@@ -3,7 +3,10 @@
 package bench
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
+	"os"
 	"runtime"
 	"slices"
 	"strings"
@@ -11,6 +14,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/internal/crowd"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
@@ -18,6 +22,17 @@ import (
 // smallHello has the clients of `comet load` begin with a message as small as that of OpenSSL's: without a key that would
 // withstand quantum computers.
 const smallHello = "tlsmlkem=0,tlssecpmlkem=0"
+
+// trusting returns the configuration of a client that trusts an authority.
+func trusting(t *testing.T, authority *tlstest.Authority) *tls.Config {
+	t.Helper()
+	text, err := os.ReadFile(authority.File)
+	roots := x509.NewCertPool()
+	if err != nil || !roots.AppendCertsFromPEM(text) {
+		t.Fatalf("%s has no certificate: %v", authority.File, err)
+	}
+	return &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
+}
 
 // TestFiguresOverTLS measures a comet that speaks TLS itself beside one that speaks none. Without HALLEY_FIGURES it does so
 // with few clients, and shows that it works.
@@ -31,13 +46,13 @@ func TestFiguresOverTLS(t *testing.T) {
 		p, url := startComet(tb, "--tls-cert-file", cert, "--tls-key-file", key)
 		return p, strings.Replace(url, "http:", "https:", 1)
 	}
-	secure, browsers := server{"over TLS", start}, server{"with a long hello", start}
+	secure, browsers := server{"over TLS", start, ours.subscribers}, server{"with a long hello", start, ours.subscribers}
 
 	rounds := number(t, roundsVar, 0)
 	small := testenv.Clients(200)
-	all := scenarios(small, small, "10ms", "200ms", "500ms")
+	all := scenarios(small, small, 10*time.Millisecond, 200*time.Millisecond, 500*time.Millisecond)
 	if rounds > 0 {
-		all = scenarios(number(t, clientsVar, 10_000), 1000, "8s", "3s", "20s")
+		all = scenarios(number(t, clientsVar, 10_000), 1000, 8*time.Second, 3*time.Second, 2*crowd.ConnectHold)
 	}
 	for i := range all {
 		s := &all[i]
@@ -62,14 +77,14 @@ func TestFiguresOverTLS(t *testing.T) {
 					continue
 				}
 				t.Run(fmt.Sprintf("%d/%s/%s", round+1, s.name, srv.column), func(t *testing.T) {
-					args := s.args
+					cfg := s.config
 					if srv.column != ours.column {
-						args = append(slices.Clone(args), "--ca-file", authority.File)
+						cfg.TLS = trusting(t, authority)
 					}
 					if srv.column == secure.column {
 						t.Setenv("GODEBUG", smallHello)
 					}
-					r := measure(t, srv, args...)
+					r := measure(t, srv, cfg)
 					if !r.Clean() || r.Memory.BeforeBytes == 0 {
 						t.Errorf("%+v", r)
 					}

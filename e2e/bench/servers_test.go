@@ -9,27 +9,32 @@ import (
 
 	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/internal/crowd"
 )
 
 // held is for how many seconds all servers hold a connect: longer than a run, so that
-// what waits keeps waiting.
+// what waits keeps waiting. Clients that behave like `connect` ask for a shorter time.
 const held = 600
 
 // server is one of those that are measured.
 type server struct {
 	column string // of the table
 	start  func(tb testing.TB) (p *proc.Process, url string)
+
+	subscribers crowd.Imitation
 }
 
 var (
-	ours    = server{"comet", func(tb testing.TB) (*proc.Process, string) { return startComet(tb) }}
-	bare    = server{"bare", startBare()}
-	bareAll = server{"bare", startBare("--coalesce")}
-	faye    = server{"Faye 1.4.3", func(tb testing.TB) (*proc.Process, string) {
+	ours = server{column: "comet", subscribers: crowd.ConnectByCount, start: func(tb testing.TB) (*proc.Process, string) {
+		return startComet(tb)
+	}}
+	bare    = server{column: "bare", start: startBare()}
+	bareAll = server{column: "bare", start: startBare("--coalesce")}
+	faye    = server{column: "Faye 1.4.3", start: func(tb testing.TB) (*proc.Process, string) {
 		s := peer.StartFayeServer(tb, held)
 		return s.Process, s.URL
 	}}
-	cometd = server{"CometD 8.0.10", func(tb testing.TB) (*proc.Process, string) {
+	cometd = server{column: "CometD 8.0.10", start: func(tb testing.TB) (*proc.Process, string) {
 		s := peer.StartJavaServer(tb, held)
 		return s.Process, s.URL
 	}}

@@ -25,7 +25,7 @@ type pairs struct {
 }
 
 func newSideTable(all []proxy) *sideTable {
-	tab := &sideTable{figures: map[string]map[string][]pairs{}}
+	tab := &sideTable{}
 	for _, p := range all {
 		tab.columns = append(tab.columns, p.column)
 		if isHAProxy(p.column) && tab.haproxy == "" {
@@ -36,6 +36,9 @@ func newSideTable(all []proxy) *sideTable {
 }
 
 func (tab *sideTable) add(pair int, column string, figures map[string]float64) {
+	if tab.figures == nil {
+		tab.figures = map[string]map[string][]pairs{}
+	}
 	for id, value := range figures {
 		if tab.figures[id] == nil {
 			tab.figures[id] = map[string][]pairs{}
@@ -56,10 +59,10 @@ func (tab *sideTable) half(secure bool) float64 {
 	return 0
 }
 
-// ratios are ours to that of another column, pair by pair.
+// ratios are the first column's figures to those of another column, pair by pair.
 func (tab *sideTable) ratios(id, column string) []float64 {
 	var all []float64
-	for _, a := range tab.figures[id][ourColumn] {
+	for _, a := range tab.figures[id][tab.columns[0]] {
 		for _, b := range tab.figures[id][column] {
 			if a.pair == b.pair && b.value > 0 {
 				all = append(all, a.value/b.value)
@@ -90,17 +93,20 @@ func spread(format string, v []float64) string {
 }
 
 // String is the table as markdown: a column for each proxy, then the balancer's ratio to each of the others.
-func (tab *sideTable) String() string {
+func (tab *sideTable) String() string { return tab.format(sideRows, tab.verdict) }
+
+// format returns the rows that have figures as markdown: all columns, the first one's ratio to each other, and a verdict.
+func (tab *sideTable) format(rows []sideRow, verdict func(sideRow) string) string {
 	var b strings.Builder
 	b.WriteString("| |")
 	for _, c := range tab.columns {
 		fmt.Fprintf(&b, " %s |", c)
 	}
 	for _, c := range tab.columns[1:] {
-		fmt.Fprintf(&b, " balancer / %s |", c)
+		fmt.Fprintf(&b, " %s / %s |", tab.columns[0], c)
 	}
 	fmt.Fprintf(&b, " target |\n|---|%s---|\n", strings.Repeat("---:|", 2*len(tab.columns)-1))
-	for _, r := range sideRows {
+	for _, r := range rows {
 		if len(tab.figures[r.id]) == 0 {
 			continue
 		}
@@ -111,7 +117,7 @@ func (tab *sideTable) String() string {
 		for _, c := range tab.columns[1:] {
 			fmt.Fprintf(&b, " %s |", spread("%.2f", tab.ratios(r.id, c)))
 		}
-		fmt.Fprintf(&b, " %s |\n", tab.verdict(r))
+		fmt.Fprintf(&b, " %s |\n", verdict(r))
 	}
 	return b.String()
 }

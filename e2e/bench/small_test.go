@@ -4,8 +4,8 @@ package bench
 
 import (
 	"runtime"
-	"slices"
 	"testing"
+	"time"
 
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -19,19 +19,19 @@ func TestSmallRuns(t *testing.T) {
 	// Processor time is counted in steps of 10 ms. Fewer subscribers, even under the race detector, may cost a
 	// server less than one step.
 	const subscribers = 200
-	tab := &table{columns: columns, scenarios: scenarios(testenv.Clients(200), subscribers, "10ms", "200ms", "2s")}
+	tab := &table{columns: columns, scenarios: scenarios(testenv.Clients(200), subscribers, 10*time.Millisecond, 200*time.Millisecond, 2*time.Second)}
 	for _, s := range tab.scenarios {
 		for _, srv := range s.servers {
 			t.Run(s.name+"/"+srv.column, func(t *testing.T) {
 				if srv.column != ours.column && srv.column != bare.column && testing.Short() {
 					t.Skip("skipped: -short")
 				}
-				args := s.args
-				if slices.Contains(args, "--warm-up") {
+				cfg := s.config
+				if cfg.Duration > 0 {
 					// A cold server may need longer than the warm-up for its first message. A wave waits for it.
-					args = append(slices.Clone(args), "--waves", "1")
+					cfg.Waves = 1
 				}
-				r := measure(t, srv, args...)
+				r := measure(t, srv, cfg)
 				if !r.Clean() || r.Memory.BeforeBytes == 0 || r.Delivered == 0 && s.name != "sockets" {
 					t.Errorf("%+v", r)
 				}
