@@ -310,7 +310,7 @@ func TestDrainOfACountingClient(t *testing.T) {
 					w.Fatal("the drain does not end")
 				}
 				w.settle()
-				if r.count("subscriptions") > 0 {
+				if r.Session(u.id) != nil && len(r.Session(u.id).Subscriptions()) > 0 {
 					want = append(want, r.publish("/plain", 1)...) // it is unacknowledged whenever Drain looks
 				}
 				time.Sleep(25 * time.Millisecond)

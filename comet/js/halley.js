@@ -1523,6 +1523,16 @@ class Dialer {
         }
         return this.link;
     }
+    chooseLastLink() {
+        const isSocketOpen = this.link?.type === 'websocket' && this.link.free;
+        if (isSocketOpen || this.link?.type === 'long-polling') {
+            return this.link;
+        }
+        const index = this.transports.indexOf('long-polling');
+        this.closeLink();
+        this.link = index >= 0 ? this.openLink(index) : undefined;
+        return this.link;
+    }
     openLink(index) {
         const events = {
             progress: () => link === this.link && this.events.progress(),
@@ -1860,6 +1870,7 @@ const HOLD = 10_000;
 const FIRST_BACKOFF = 400;
 const LONGEST_BACKOFF = 10_000;
 const LASTING = 5000;
+const JUST_NOW = 2000;
 class Session {
     constructor(options, observer) {
         this.credentials = new Credentials(options);
@@ -1876,6 +1887,7 @@ class Session {
         this.isLeaving = false;
         this.failures = 0;
         this.connectedAt = 0;
+        this.disconnectedAt = 0;
         this.step = 0;
         this.clientId = '';
         this.begunAt = 0;
@@ -2100,6 +2112,9 @@ class Session {
         if (hasLasted) {
             this.failures = 0;
         }
+        if (this.connectedAt) {
+            this.disconnectedAt = Date.now();
+        }
         this.connectedAt = 0;
         const backoff = withoutBackoff ? 0 : Math.min(LONGEST_BACKOFF, FIRST_BACKOFF * 2 ** this.failures++);
         this.scheduleStep(Math.max(leastPause, backoff * (1 - 0.75 * Math.random())));
@@ -2121,8 +2136,10 @@ class Session {
         this.isLeaving = true;
     }
     leave(status, cause) {
-        const {link} = this.dialer;
-        this.disconnect(cause, link && this.connectedAt ? this.takePiece(link) : []);
+        const link = this.isLeaving && this.clientId ? this.dialer.chooseLastLink() : this.dialer.link;
+        const wasCutByBrowser = this.isLeaving && Date.now() - this.disconnectedAt < JUST_NOW;
+        const mayArrive = this.clientId && (this.connectedAt || wasCutByBrowser);
+        this.disconnect(cause, link && mayArrive ? this.takePiece(link) : []);
         this.observer.change({status});
     }
     stop(status, error) {

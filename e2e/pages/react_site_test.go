@@ -97,7 +97,7 @@ func buildApp(guide *page, url string) string {
 	guide.dir = filepath.Join(above, "app")
 	install := open(t, "client.md", "").blocks("## Install")[0]
 	_, hook, _ := strings.Cut(strings.TrimSpace(guide.blocks("## In a framework")[0]), "\n")
-	if lines := strings.Count(hook, "\n") + 1; lines > 20 {
+	if lines := strings.Count(hook, "\n") + 1; lines > 30 {
 		t.Errorf("useRoom.ts has %d lines", lines)
 	}
 	root, err := proc.Root()

@@ -54,6 +54,21 @@ export class Dialer {
         return this.link;
     }
 
+    /**
+     * Returns a link that can send a page's last text at once, if there is one. Browsers may cut a page's connections just
+     * before they tell it that it is being left.
+     */
+    chooseLastLink() {
+        const isSocketOpen = this.link?.type === 'websocket' && this.link.free;
+        if (isSocketOpen || this.link?.type === 'long-polling') {
+            return this.link;
+        }
+        const index = this.transports.indexOf('long-polling');
+        this.closeLink();
+        this.link = index >= 0 ? this.openLink(index) : undefined;
+        return this.link;
+    }
+
     /** @param {number} index @returns {Link} */
     openLink(index) {
         /** @type {LinkEvents} */

@@ -20,6 +20,9 @@ const FIRST_BACKOFF = 400;
 const LONGEST_BACKOFF = 10_000;
 const LASTING = 5000;
 
+// A connection that has broken within so many milliseconds before the page is left was probably cut by the browser.
+const JUST_NOW = 2000;
+
 /**
  * @typedef {object} Observer
  * @property {(message: Message) => void} outgoing Gets handshakes and connects, and may add to them.
@@ -51,6 +54,7 @@ export class Session {
         this.failures = 0;
         /** 0 without a connection. */
         this.connectedAt = 0;
+        this.disconnectedAt = 0;
         /** Rises with each step, and so tells one that has waited for a token whether it is still wanted. */
         this.step = 0;
 
@@ -322,6 +326,9 @@ export class Session {
         if (hasLasted) {
             this.failures = 0;
         }
+        if (this.connectedAt) {
+            this.disconnectedAt = Date.now();
+        }
         this.connectedAt = 0;
         const backoff = withoutBackoff ? 0 : Math.min(LONGEST_BACKOFF, FIRST_BACKOFF * 2 ** this.failures++);
         this.scheduleStep(Math.max(leastPause, backoff * (1 - 0.75 * Math.random())));
@@ -357,8 +364,10 @@ export class Session {
      * @param {State['status']} status @param {HalleyError} cause The error for the other requests.
      */
     leave(status, cause) {
-        const {link} = this.dialer;
-        this.disconnect(cause, link && this.connectedAt ? this.takePiece(link) : []);
+        const link = this.isLeaving && this.clientId ? this.dialer.chooseLastLink() : this.dialer.link;
+        const wasCutByBrowser = this.isLeaving && Date.now() - this.disconnectedAt < JUST_NOW;
+        const mayArrive = this.clientId && (this.connectedAt || wasCutByBrowser);
+        this.disconnect(cause, link && mayArrive ? this.takePiece(link) : []);
         this.observer.change({status});
     }
 

@@ -5,7 +5,7 @@
 
 const assert = require('node:assert/strict');
 const {settle} = require('./clock.js');
-const {follow, open, overBoth} = require('./network.js');
+const {follow, open, overBoth, withBoth} = require('./network.js');
 
 const window = /** @type {any} */ (globalThis);
 
@@ -71,9 +71,21 @@ for (const events of [
     });
 }
 
+withBoth('a page whose connection the browser has cut just before pagehide still says goodbye', async () => {
+    for (const transports of /** @type {const} */ ([['websocket', 'long-polling'], ['long-polling']])) {
+        const {client, comet, fire} = await open({transports: [...transports]});
+        await comet.setNetwork('refuses');
+        await comet.setNetwork('up');
+        follow(client.publish('/bye', 1));
+        await fire('pagehide');
+        assert.deepEqual([comet.got.at(-2).channel, comet.got.at(-1).channel], ['/bye', '/meta/disconnect']);
+    }
+});
+
 overBoth('a publish that cannot go when the page is left fails, and does not come at the return', async (options) => {
     const {client, comet, fire} = await open(options);
     await comet.setNetwork('refuses');
+    await settle(3000);
     const queued = follow(client.publish('/bye', 'queued'));
     setVisibility('hidden');
     await fire('pagehide');
