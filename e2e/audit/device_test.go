@@ -71,7 +71,7 @@ func newDevices(s *site, l *ledger, random *rand.Rand, withBrowser bool) []devic
 		newNode(s, l, script, "nodeA", app("node5", socket), app("node7", poll), app("node8", socket), app("node9", poll),
 			app("faye", socket), app("faye", poll), app("halley", socket), app("halley", poll)),
 		newGoProgram(s, l, app("go", socket)),
-		newNode(s, l, script, "nodeB", app("node5", poll), app("node7", socket), app("node8", poll), app("node9", socket),
+		newNode(s, l, releasedScript(s), "nodeB", app("node5", poll), app("node7", socket), app("node8", poll), app("node9", socket),
 			app("faye", socket), app("faye", poll), app("halley", poll), app("halley", socket)),
 		newGoProgram(s, l, app("go", poll)),
 	}

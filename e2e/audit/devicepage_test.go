@@ -37,6 +37,18 @@ func fetchScript(s *site) string {
 	return s.File("halley.cjs", string(text))
 }
 
+// releasedScript returns a file with the halley.js that pages have bundled or cached since the last release.
+func releasedScript(s *site) string {
+	if *scriptFile != "" || proc.Prebuilt != "" {
+		return fetchScript(s)
+	}
+	root, err := proc.Root()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return filepath.Join(root, "testdata", "released", "halley-0.4.0.js")
+}
+
 // page drives testdata/clients/audit/page.js, which describes the commands and reports. Each subscription has a callback.
 type page struct {
 	t      *testing.T

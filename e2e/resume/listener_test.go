@@ -1,0 +1,151 @@
+//go:build e2e
+
+package resume
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/e2e/internal/cloud"
+	"github.com/halleycomet/halley/e2e/internal/cut"
+	"github.com/halleycomet/halley/e2e/internal/peer"
+	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/e2e/internal/wire"
+)
+
+// listener is a client of connect in Node, with a network of its own. It subscribes to the plain channel /stream.
+type listener struct {
+	Script     string   `json:"script"`
+	URL        string   `json:"url"`
+	Transports []string `json:"transports"`
+
+	name    string
+	network *cut.Proxy
+
+	mu       sync.Mutex
+	sessions int
+	numbers  []int
+}
+
+// startListeners starts so many listeners of each kind, and waits until they have subscribed at an address.
+func startListeners(t *testing.T, addr string, each int) (all []*listener) {
+	peer.Need(t, "node9")
+	root, err := proc.Root()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, script := range []string{"comet/js/halley.js", "testdata/released/halley-0.4.0.js"} {
+		for _, transports := range slices.Repeat([][]string{{peer.WebSocket}, {peer.LongPolling}, {peer.WebSocket, peer.LongPolling}}, each) {
+			l := &listener{Script: filepath.Join(root, script), Transports: transports, network: cut.New(t, addr)}
+			l.URL, l.name = "http://"+l.network.Addr()+cloud.Path, fmt.Sprintf("listener %d (%s over %s)", len(all), script, transports)
+			all = append(all, l)
+		}
+	}
+	options, err := json.Marshal(all)
+	if err != nil {
+		t.Fatal(err)
+	}
+	proc.Start(t, proc.Spec{
+		Name: "listeners", Path: "node", Args: []string{filepath.Join(root, "testdata/clients/resume/stream.js"), string(options)},
+		OnLine: func(line string) {
+			index, event, _ := strings.Cut(line, " ")
+			if i, err := strconv.Atoi(index); err == nil {
+				all[i].note(event)
+			}
+		},
+	})
+	for _, l := range all {
+		l.awaitSessions(t, 1)
+	}
+	return all
+}
+
+func (l *listener) note(event string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if n, err := strconv.Atoi(event); err == nil {
+		l.numbers = append(l.numbers, n)
+	} else {
+		l.sessions++
+	}
+}
+
+func (l *listener) progress() (sessions int, numbers []int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.sessions, l.numbers
+}
+
+func (l *listener) awaitSessions(t *testing.T, want int) {
+	t.Helper()
+	proc.Until(t, proc.Patience, fmt.Sprintf("%s has subscribed in %d sessions", l.name, want), func() error {
+		if sessions, _ := l.progress(); sessions < want {
+			return fmt.Errorf("it has had %d", sessions)
+		}
+		return nil
+	})
+}
+
+// awaitNumbers demands the numbers from 1 to last, each once and in order.
+func (l *listener) awaitNumbers(t *testing.T, last int) {
+	t.Helper()
+	proc.Until(t, proc.Patience, fmt.Sprintf("%s has %d messages", l.name, last), func() error {
+		sessions, numbers := l.progress()
+		for i, n := range numbers {
+			if n != i+1 {
+				t.Fatalf("%s got %d where %d was due, and has had %d sessions", l.name, n, i+1, sessions)
+			}
+		}
+		if len(numbers) < last {
+			return fmt.Errorf("it has %d, after %d sessions", len(numbers), sessions)
+		}
+		return nil
+	})
+}
+
+// stream publishes rising numbers on /stream.
+type stream struct {
+	t      *testing.T
+	client *wire.Client
+	last   int
+}
+
+func newStream(t *testing.T, url string) *stream {
+	s := &stream{t: t, client: wire.New(t, url)}
+	s.client.MustHandshake()
+	s.client.Listen()
+	return s
+}
+
+func (s *stream) publish(count int) {
+	messages := make([]string, count)
+	for i := range messages {
+		s.last++
+		messages[i] = fmt.Sprintf(`{"channel":"/stream","clientId":%q,"data":%d}`, s.client.ClientID, s.last)
+	}
+	if _, err := s.client.Post(s.t.Context(), "["+strings.Join(messages, ",")+"]"); err != nil {
+		s.t.Errorf("publishing up to %d: %v", s.last, err)
+	}
+}
+
+// flow publishes about a hundred messages a second until it is stopped.
+func (s *stream) flow() (stop func()) {
+	ctx, cancel := context.WithCancel(s.t.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
+		for pace := time.Tick(30 * time.Millisecond); ctx.Err() == nil; <-pace {
+			s.publish(3)
+		}
+	})
+	stop = func() { cancel(); running.Wait() }
+	s.t.Cleanup(stop)
+	return stop
+}
