@@ -82,7 +82,7 @@ func (s *session) enqueueDurableLocked(o *outgoing, limit int) bool {
 	if n := s.mailbox.Len(); n > 0 && (n >= limit || s.mailbox.Bytes()+len(o.json) > s.durableWindowBytesLocked() || s.srv.backlog.halfFull()) {
 		return false
 	}
-	if _, ok := s.checkRoomLocked(o); !ok || !s.state.isLive() {
+	if _, ok := s.makeRoomLocked(o); !ok || !s.state.isLive() {
 		return false
 	}
 	s.mailbox.Put(o, len(o.json), true)

@@ -77,14 +77,6 @@ func (s *session) mayEvictLocked() bool {
 	return s.usesReceiptsLocked() && (s.peer || s.sock != nil && s.mailbox.Flowing())
 }
 
-// evictLocked brings the mailbox back within the limits, at the cost of the oldest written messages.
-func (s *session) evictLocked() {
-	s.mailbox.Evict(s.queueLimits())
-	if !s.peer && !s.srv.backlog.fits(toBacklogSteps(s.mailbox.Bytes())-s.backlogSteps) {
-		s.mailbox.Evict(0, 0)
-	}
-}
-
 // hasSuccessfulField reports whether a message looks like a reply, as the result of a remote call does.
 func hasSuccessfulField(message []byte) bool {
 	return bytes.Contains(message, []byte(`ful"`)) && bayeux.RawJSON(message).Field("successful") != ""

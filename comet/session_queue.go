@@ -24,18 +24,18 @@ func (s *session) enqueue(o *outgoing) (Drop, bool) {
 	if o.likeReply && s.isCountingClientLocked() {
 		o = markedAsCounted(o)
 	}
-	if why, ok := s.checkRoomLocked(o); !ok {
+	if why, ok := s.makeRoomLocked(o); !ok {
 		return why, false
 	}
 	urgent := o.lazy <= 0 || s.peer
+	isWriterAwake := s.pushesOverSocketLocked() && s.mailbox.Urgent() // for an earlier message, and it will take this one too
 	s.mailbox.Put(o, len(o.json), urgent)
-	if s.mayEvictLocked() {
-		s.evictLocked()
-	}
 	s.mailboxChangedLocked()
-	if urgent || s.mailbox.Urgent() {
+	switch {
+	case isWriterAwake:
+	case urgent || s.mailbox.Urgent():
 		s.wakeDeliveryLocked()
-	} else {
+	default:
 		s.delayLazyLocked(o.lazy)
 	}
 	return "", true

@@ -94,39 +94,62 @@ func (s *session) queueLimits() (messages, bytes int) {
 	return c.MaxQueue, c.MaxQueueBytes
 }
 
-// checkRoomLocked tells whether there is room for one more message. A message larger
-// than the byte limit passes when nothing else is there. What was sent and not
-// acknowledged takes room: a client that never acknowledges, or names an old number
-// again and again, fills it (CVE-2025-53114).
-func (s *session) checkRoomLocked(o *outgoing) (Drop, bool) {
+// makeRoomLocked tells whether the session can take one more message. What was sent and not acknowledged takes room: a
+// client that never acknowledges, or names an old number again and again, fills it (CVE-2025-53114). If such messages may
+// be evicted, and that makes enough room, they are.
+func (s *session) makeRoomLocked(o *outgoing) (Drop, bool) {
 	if !s.clientCanParseLocked(o) {
 		return DropUnreadable, false
 	}
 	if !s.fitsSizeLimitLocked(o) {
 		return DropTooLarge, false
 	}
+	b := &s.mailbox
+	why := s.exceededLimitLocked(o, b.Len(), b.Bytes())
+	if why == "" {
+		return "", true
+	}
+	if !s.mayEvictLocked() {
+		return s.blameAcknowledgementsLocked(why), false
+	}
+	messages, size := b.Unwritten()
+	if why := s.exceededLimitLocked(o, messages, size); why != "" {
+		return why, false
+	}
 	maxMessages, maxBytes := s.queueLimits()
-	messages, bytes := s.mailbox.Len(), s.mailbox.Bytes()
-	if s.mayEvictLocked() {
-		messages, bytes = s.mailbox.Unwritten() // the others are evicted to make room
-	}
-	unacked := s.mailbox.Unacknowledged()
-	if written, _ := s.mailbox.AwaitingConfirmation(); written > 0 && !s.mayEvictLocked() {
-		unacked = true
-	}
-	switch {
-	case messages >= maxMessages && unacked:
-		return DropUnackedMessages, false
-	case messages >= maxMessages:
-		return DropQueueMessages, false
-	case bytes > 0 && bytes+len(o.json) > maxBytes && unacked:
-		return DropUnackedBytes, false
-	case bytes > 0 && bytes+len(o.json) > maxBytes:
-		return DropQueueBytes, false
-	case !s.peer && !s.srv.backlog.fits(toBacklogSteps(bytes+len(o.json))-s.backlogSteps):
-		return DropTotalBytes, false
+	b.Evict(maxMessages-1, maxBytes-len(o.json))
+	if s.exceededLimitLocked(o, b.Len(), b.Bytes()) == DropTotalBytes {
+		b.Evict(0, 0)
 	}
 	return "", true
+}
+
+// exceededLimitLocked returns the limit that o would exceed behind so many messages and bytes, or "". A message larger than
+// the byte limit passes when nothing else is there.
+func (s *session) exceededLimitLocked(o *outgoing, messages, bytes int) Drop {
+	maxMessages, maxBytes := s.queueLimits()
+	switch {
+	case messages >= maxMessages:
+		return DropQueueMessages
+	case bytes > 0 && bytes+len(o.json) > maxBytes:
+		return DropQueueBytes
+	case !s.peer && !s.srv.backlog.fits(toBacklogSteps(bytes+len(o.json))-s.backlogSteps):
+		return DropTotalBytes
+	}
+	return ""
+}
+
+// blameAcknowledgementsLocked refines the reason for a full queue, if a part of it only awaits acknowledgement.
+func (s *session) blameAcknowledgementsLocked(why Drop) Drop {
+	written, _ := s.mailbox.AwaitingConfirmation()
+	unacked := written > 0 || s.mailbox.Unacknowledged()
+	switch {
+	case unacked && why == DropQueueMessages:
+		return DropUnackedMessages
+	case unacked && why == DropQueueBytes:
+		return DropUnackedBytes
+	}
+	return why
 }
 
 // handleOverflow handles a message that did not fit in a session's queue. It drops the message or cuts the

@@ -306,6 +306,27 @@ func TestWhoLetsItselfBeKilled(t *testing.T) {
 	}
 }
 
+// Halley's client gets longer sessions only while nobody has chosen their length, even if that is the default.
+func TestExplicitMaxIntervalWins(t *testing.T) {
+	t.Parallel()
+	for flag, want := range map[string]string{"--interval=0s": "45000", "--max-interval=10s": "10000"} {
+		server := lone(t, "--handshake-reconnect", flag)
+		handshake := strings.NewReader(`{"channel":"/meta/handshake","ext":{"halley.session":{}}}`)
+		res, err := admins.Post("http://"+server.Listen+"/cometd", "application/json", handshake)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var replies []struct {
+			Advice struct{ MaxInterval json.Number }
+		}
+		err = json.NewDecoder(res.Body).Decode(&replies)
+		res.Body.Close()
+		if err != nil || len(replies) != 1 || string(replies[0].Advice.MaxInterval) != want {
+			t.Errorf("%s: got %+v, %v; want a maxInterval of %s", flag, replies, err, want)
+		}
+	}
+}
+
 func TestAdminShowsSessionsAndChannels(t *testing.T) {
 	server := lone(t, "--admin", "127.0.0.1:0")
 	start(t, nil, nil, "sub", server.URL, "/news/*", "/a")

@@ -38,7 +38,7 @@ func TestPush(t *testing.T) {
 	}
 	all := pushLoads(
 		pacedConfig(1000, time.Second, crowd.ConnectHold),
-		saturatedConfig(1000, time.Second, 5*time.Second),
+		saturatedConfig(1000, 4*time.Second, 8*time.Second),
 		idleConfig(number(t, clientsVar, 10_000), 8*time.Second),
 	)
 	tab := comparePush(t, selectRows(t, pushRowsVar, all, func(l pushLoad) string { return l.name }), rounds)

@@ -64,7 +64,10 @@ func (s *Session) beginImitation(reply *bayeux.Message) error {
 }
 
 // CountPushed returns how many messages of a frame count for an acknowledgement: those that are not replies. It does
-// not parse the frame, so no message's data may have a field named channel or successful.
+// not parse the frame, so no message's data may have a field whose name ends in nnel or ful.
+//
+// The searches begin with rare letters, which makes them several times faster than with a quote. That matters to
+// benchmarks: slower subscribers hold back a closed loop's publisher, and the server then writes smaller batches.
 func CountPushed(frame []byte) int64 {
-	return int64(bytes.Count(frame, []byte(`"channel":`)) - bytes.Count(frame, []byte(`"successful":`)))
+	return int64(bytes.Count(frame, []byte(`nnel":`)) - bytes.Count(frame, []byte(`ful":`)))
 }

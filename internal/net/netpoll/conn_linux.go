@@ -211,8 +211,8 @@ var sysOps = sync.Pool{New: func() any {
 			o.err = unix.EpollCtl(o.epoll, unix.EPOLL_CTL_ADD, int(fd), &o.event)
 		}
 	}
-	o.read = func(fd uintptr) { o.transfer(rawRead, fd) }
-	o.write = func(fd uintptr) { o.transfer(rawWrite, fd) }
+	o.read = func(fd uintptr) { o.transfer(unix.Read, fd) }
+	o.write = func(fd uintptr) { o.transfer(unix.Write, fd) }
 	o.peek = func(fd uintptr) {
 		for {
 			o.n, _, o.err = unix.Recvfrom(int(fd), o.one[:], unix.MSG_PEEK|unix.MSG_DONTWAIT)
@@ -233,9 +233,9 @@ var sysOps = sync.Pool{New: func() any {
 	return o
 }}
 
-func (o *sysOp) transfer(call func(fd uintptr, p []byte) (int, error), fd uintptr) {
+func (o *sysOp) transfer(call func(fd int, p []byte) (int, error), fd uintptr) {
 	for {
-		o.n, o.err = call(fd, o.buf)
+		o.n, o.err = call(int(fd), o.buf)
 		if !errors.Is(o.err, syscall.EINTR) {
 			return
 		}

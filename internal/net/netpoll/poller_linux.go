@@ -54,7 +54,7 @@ func (p *Poller) Run(ctx context.Context) error {
 		n := 0
 		var failed error
 		err := raw.Read(func(fd uintptr) bool {
-			n, failed = rawEpollWait(fd, events)
+			n, failed = unix.EpollWait(int(fd), events, 0)
 			return n > 0 || failed != nil && !errors.Is(failed, syscall.EINTR)
 		})
 		switch {
