@@ -48,6 +48,7 @@ func TestSideBySide(t *testing.T) {
 				})
 			}
 		}
+		slices.Reverse(all)
 	}
 	fmt.Printf("\n%s; %s. Medians of %d rounds (least to most), 1/%d of all clients and requests.\n\n%s\n", time.Now().Format("2 January 2006"), machine(), pairs, part, tab)
 }

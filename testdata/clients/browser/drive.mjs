@@ -199,6 +199,8 @@ async function away(tab, other, words) {
   await tab.page.evaluate(() => window.release());
   await tab.hears(words);
   await tab.until((n) => account.last > n, 'hears new numbers', last);
+  // Pushed messages can overtake the reply that tells which of them were caught up on.
+  await tab.until(() => account.end !== null, 'knows where the log ended');
   return { ...await tab.account(from, to, Date.now() - began), saidAgain: published() > before };
 }
 

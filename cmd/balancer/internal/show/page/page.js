@@ -13,7 +13,10 @@ const resumer = new Resumer([talk, numbers, here], {
   message: take,
   subscribed,
   refused: (channel, reason) => log(`no messages of ${channel}: ${inWords(reason)}`),
-  logEnds: (position) => account.subscribed(position),
+  logEnds: (position) => {
+    account.subscribed(position);
+    tell();
+  },
 });
 const chat = new Chat($('chat'));
 const said = new Said(async (line) => isConnected() && client.publish(talk, { ...line, comet: holder()?.name }));
