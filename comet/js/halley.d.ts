@@ -179,5 +179,8 @@ export interface Client {
     close(): void;
 }
 
-/** Returns a client that connects, and stays connected. A wrong argument throws a TypeError, and an unknown option warns. */
+/**
+ * Returns a client that connects, and stays connected. A wrong argument throws a TypeError; the client's publish, call and
+ * history reject their promise with it instead. An unknown option is ignored, with a warning in the console.
+ */
 export function connect(options: ConnectOptions): Client;
