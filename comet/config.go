@@ -120,7 +120,7 @@ type Config struct {
 
 	// FullQueue [full-queue] is what to do with a message that does not fit into a queue. "cut"
 	// ends the session, and its client learns from a 402 that it missed something. "drop" drops the
-	// message, which the client cannot notice. Sessions with the ack extension are always cut.
+	// message, which the client cannot notice. Sessions that acknowledge messages are always cut.
 	// Default "cut".
 	FullQueue FullQueue
 

@@ -1273,10 +1273,10 @@ function checkOptionalFunction(value, name) {
         checkFunction(value, name);
     }
 }
-function checkOptionalCount(value, name) {
-    const count = value ?? 0;
-    const isCount = Number.isSafeInteger(count) && count >= 0;
-    checkArgument(isCount, `${name} is not a whole number of 0 or more, but ${describeValue(value)}`);
+function checkOptionalCount(value, name, least = 0) {
+    const count = value ?? least;
+    const isCount = Number.isSafeInteger(count) && count >= least;
+    checkArgument(isCount, `${name} is not a whole number of ${least} or more, but ${describeValue(value)}`);
 }
 function warnOfUnknownOptions(functionName, options) {
     const known = KNOWN_OPTIONS[functionName];
@@ -1347,7 +1347,7 @@ function checkHistoryOptions(options) {
     warnOfUnknownOptions('history', options);
     const {before, limit = 20} = options;
     checkOptionalCount(before, 'before');
-    checkOptionalCount(limit, 'limit');
+    checkOptionalCount(limit, 'limit', 1);
     return {before, limit};
 }
 
@@ -2559,12 +2559,14 @@ function connect(options) {
             checkFunction(callback, 'the callback of listen');
             return addEntry(channels.listeners, {name, callback});
         },
-        subscribe(channel, callback, options = {}) {
+        subscribe(channel, callback, given) {
+            const options = given ?? {};
             const name = checkChannel(channel);
             checkWatchArguments('subscribe', callback, options);
             return watch(name, {callback, options, start: checkStart(options)});
         },
-        presence(channel, callback, options = {}) {
+        presence(channel, callback, given) {
+            const options = given ?? {};
             const name = `/presence${checkChannel(channel)}`;
             checkWatchArguments('presence', callback, options);
             return watch(name, {callback, options, wantsList: true});
@@ -2578,8 +2580,8 @@ function connect(options) {
             const reply = await request({channel: checkCallName(name), data}, 'call');
             return (reply.data);
         },
-        async history(channel, options = {}) {
-            const found = await fetchHistory(request, checkChannel(channel), checkHistoryOptions(options));
+        async history(channel, options) {
+            const found = await fetchHistory(request, checkChannel(channel), checkHistoryOptions(options ?? {}));
             return {...found, messages: found.messages.map((message) => channels.showMessage(message))};
         },
         reconnect() {

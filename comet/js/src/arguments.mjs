@@ -29,11 +29,11 @@ function checkOptionalFunction(value, name) {
     }
 }
 
-/** @param {number | null | undefined} value @param {string} name */
-function checkOptionalCount(value, name) {
-    const count = value ?? 0;
-    const isCount = Number.isSafeInteger(count) && count >= 0;
-    checkArgument(isCount, `${name} is not a whole number of 0 or more, but ${describeValue(value)}`);
+/** @param {number | null | undefined} value @param {string} name @param {number} [least] */
+function checkOptionalCount(value, name, least = 0) {
+    const count = value ?? least;
+    const isCount = Number.isSafeInteger(count) && count >= least;
+    checkArgument(isCount, `${name} is not a whole number of ${least} or more, but ${describeValue(value)}`);
 }
 
 /** @param {keyof typeof KNOWN_OPTIONS} functionName @param {unknown} options */
@@ -121,6 +121,6 @@ export function checkHistoryOptions(options) {
     warnOfUnknownOptions('history', options);
     const {before, limit = 20} = options;
     checkOptionalCount(before, 'before');
-    checkOptionalCount(limit, 'limit');
+    checkOptionalCount(limit, 'limit', 1);
     return {before, limit};
 }

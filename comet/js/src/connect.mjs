@@ -108,12 +108,14 @@ export function connect(options) {
             checkFunction(callback, 'the callback of listen');
             return addEntry(channels.listeners, {name, callback});
         },
-        subscribe(channel, callback, options = {}) {
+        subscribe(channel, callback, given) {
+            const options = given ?? {};
             const name = checkChannel(channel);
             checkWatchArguments('subscribe', callback, options);
             return watch(name, {callback, options, start: checkStart(options)});
         },
-        presence(channel, callback, options = {}) {
+        presence(channel, callback, given) {
+            const options = given ?? {};
             const name = `/presence${checkChannel(channel)}`;
             checkWatchArguments('presence', callback, options);
             return watch(name, {callback, options, wantsList: true});
@@ -127,8 +129,8 @@ export function connect(options) {
             const reply = await request({channel: checkCallName(name), data}, 'call');
             return /** @type {any} */ (reply.data);
         },
-        async history(channel, options = {}) {
-            const found = await fetchHistory(request, checkChannel(channel), checkHistoryOptions(options));
+        async history(channel, options) {
+            const found = await fetchHistory(request, checkChannel(channel), checkHistoryOptions(options ?? {}));
             return {...found, messages: found.messages.map((message) => channels.showMessage(message))};
         },
         reconnect() {

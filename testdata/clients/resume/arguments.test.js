@@ -40,6 +40,8 @@ test('wrong arguments of the client are named', async () => {
     await assert.rejects(client.publish('/a'), /publish needs data/);
     await assert.rejects(client.call('/service/help'), /is not a name such as "help"/);
     await assert.rejects(client.history('/a', {limit: 1.5}), /limit is not a whole number/);
+    await assert.rejects(client.history('/a', {limit: 0}), /limit is not a whole number of 1 or more/);
+    client.subscribe('/a', () => {}, null);
 });
 
 test('unknown options warn, and absent ones do not', async (t) => {
