@@ -43,7 +43,7 @@ const (
 //     waits at most 2 s for that connect.
 //
 // A session with acknowledgements is drained only after it has acknowledged everything. If it gets its messages pushed, it
-// is enough that it acknowledges once more, and so shows that its socket works. Messages that a client sent
+// is enough that it keeps up and acknowledges once more, and so shows that its socket works. Messages that a client sent
 // before it was drained are still accepted, and Drain waits for the store to keep those on durable channels.
 // A session first gets the results of its remote calls. If it keeps calling for 2 s, further calls are refused.
 //
@@ -211,7 +211,8 @@ func (s *session) canMoveWithoutLossLocked() bool {
 	case s.numUndeliveredLocked() == 0:
 		return true
 	case s.acknowledgesLocked():
-		return s.sock != nil && s.ackedInDrain // under steady traffic, some pushed messages always await acknowledgement
+		// Under steady traffic, some pushed messages always await acknowledgement. With a connect held, they are few.
+		return s.sock != nil && s.ackedInDrain && s.held != nil && s.mailbox.Idle()
 	}
 	return s.sock == nil || !s.connectOnly
 }

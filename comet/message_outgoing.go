@@ -18,7 +18,7 @@ type outgoing struct {
 	reply  bool // a reply to one session, written among its messages
 	marked bool // it carries a position of our extension
 	replay bool // it carries an id of Salesforce's
-	// likeReply is set for a message that has the field successful; see countedExt.
+	// likeReply is set for a message that has the field successful, until it gets countedExt.
 	likeReply bool
 	joined    int32         // how many messages follow the first; only a socket's writer has such frames
 	large     *largeMessage // nil for small messages

@@ -86,5 +86,7 @@ func hasSuccessfulField(message []byte) bool {
 func markedAsCounted(o *outgoing) *outgoing {
 	message := bayeux.RawJSON(o.json)
 	message = message.With("ext", message.Field("ext").With(countedExt, "true"))
-	return newOutgoing(message.Field("channel").Text(), []byte(message), o.lazy)
+	marked := newOutgoing(message.Field("channel").Text(), []byte(message), o.lazy)
+	marked.likeReply = false
+	return marked
 }

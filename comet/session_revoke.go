@@ -70,6 +70,9 @@ type revocation struct {
 func (s *session) queueRevocation(name string, why bayeux.Error) bool {
 	notice := newOutgoing(bayeux.MetaUnsubscribe, []byte(`{"channel":"`+bayeux.MetaUnsubscribe+`","subscription":`+bayeux.String(name)+
 		`,"successful":false,"error":`+bayeux.String(string(why))+`}`), 0)
+	if s.isCountingClient() {
+		notice = markedAsCounted(notice) // or enqueue would queue a copy, which withdrawNotice does not find
+	}
 	_, queued := s.enqueue(notice)
 	x := s.ensureExtras()
 	x.mu.Lock()
