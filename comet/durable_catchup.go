@@ -30,8 +30,10 @@ func (s *session) durableWindowLocked() int {
 // would be sent the same again.
 const answerBytes = 512 << 10
 
+// durableWindowBytesLocked limits the bytes that cursors queue. A counting client gets the smaller limit, because it has to
+// read them all before its connect reply, and on a slow network its session would expire meanwhile.
 func (s *session) durableWindowBytesLocked() int {
-	if s.pushesOverSocketLocked() {
+	if s.pushesOverSocketLocked() && !s.isCountingClientLocked() {
 		return s.srv.cfg.MaxQueueBytes / 2
 	}
 	return min(answerBytes, s.srv.cfg.MaxQueueBytes/2)
