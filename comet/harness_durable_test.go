@@ -107,15 +107,19 @@ func (r *reader) publish(name string, n int) (numbers []int) {
 	return numbers
 }
 
-// count returns the sum of a metric of the comet.
-func (r *reader) count(name string) (sum float64) {
+// count returns the sum of a metric of the comet. If labels are given, it takes only the series with one of these values.
+func (r *reader) count(name string, labels ...string) (sum float64) {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(r.Collector())
 	families, err := registry.Gather()
 	r.w.must(err)
 	for _, f := range families {
 		for _, m := range f.GetMetric() {
-			if f.GetName() == "halley_comet_"+name {
+			isChosen := len(labels) == 0
+			for _, label := range m.GetLabel() {
+				isChosen = isChosen || slices.Contains(labels, label.GetValue())
+			}
+			if f.GetName() == "halley_comet_"+name && isChosen {
 				sum += m.GetCounter().GetValue() + m.GetGauge().GetValue()
 			}
 		}
@@ -222,9 +226,7 @@ func (u *user) dial(socket bool) {
 	if !socket {
 		return
 	}
-	conn, resp, err := (&websocket.Dialer{NetDialContext: u.host.DialContext}).Dial("ws://"+u.at.host.Addr(80)+"/cometd", nil)
-	u.w.must(err)
-	resp.Body.Close()
+	conn := u.openSocket()
 	u.socket = conn
 	go func(connection int) {
 		for {
@@ -235,6 +237,14 @@ func (u *user) dial(socket bool) {
 			u.arrive(connection, frame)
 		}
 	}(u.connection)
+}
+
+// openSocket returns a socket that nobody reads yet.
+func (u *user) openSocket() *websocket.Conn {
+	conn, resp, err := (&websocket.Dialer{NetDialContext: u.host.DialContext}).Dial("ws://"+u.at.host.Addr(80)+"/cometd", nil)
+	u.w.must(err)
+	resp.Body.Close()
+	return conn
 }
 
 func (u *user) arrive(connection int, text []byte) {

@@ -409,6 +409,10 @@ func TestScript(t *testing.T) {
 		if r := f.request("HEAD", dir+"/halley.js", ""); r.status != http.StatusOK || r.header.ContentLength() != len(want) {
 			t.Errorf("HEAD: %s", r.header)
 		}
+		zipped := f.request("GET", dir+"/halley.js", "", "Accept-Encoding: gzip, br")
+		if got, err := fasthttp.AppendGunzipBytes(nil, []byte(zipped.body)); err != nil || string(got) != string(want) {
+			t.Errorf("with gzip: got %d bytes, %v; want %d\n%s", len(got), err, len(want), zipped.header)
+		}
 		for have, status := range map[string]int{tag: 304, `"old", W/` + tag: 304, `"old"`: 200} {
 			r := f.request("GET", dir+"/halley.js", "", "If-None-Match: "+have)
 			if r.status != status || string(r.header.Peek("ETag")) != tag {

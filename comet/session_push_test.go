@@ -113,6 +113,85 @@ func TestLargeMessagesAreAcknowledgedEarly(t *testing.T) {
 	}
 }
 
+// Sessions that hold next to nothing are not asked for acknowledgements, however much the others hold.
+func TestPushStaysCheapBesideALongQueue(t *testing.T) {
+	inWorld(t, func(w *world) {
+		r := w.comet(func(c *comet.Config) { c.MaxQueueBytes, c.MaxTotalQueueBytes = 100_000, 100_000 })
+		absent, u := w.countingUser(r, true), w.countingUser(r, true, "/plain")
+		absent.leave()
+		w.must(r.Session(absent.id).Deliver("/large", strings.Repeat("x", 40_000)))
+		before := u.connectReplies()
+		want := r.publish("/plain", 5)
+		w.settle()
+		w.equal("messages and acknowledgements", []any{u.got, u.connectReplies() - before}, []any{want, 0})
+	})
+}
+
+// The count in a connect is already old when it arrives, so the next acknowledgement can be due at once.
+func TestPushAsksAgainAfterAnOldCount(t *testing.T) {
+	inWorld(t, func(w *world) {
+		r := w.comet(func(c *comet.Config) { c.MaxQueue = 500 })
+		w.countingUser(r, true, "/plain")
+		r.publish("/plain", 101)
+		r.publish("/plain", 200)
+		w.settle()
+		w.equal("kept", r.queued(), 0)
+	})
+}
+
+func TestPushGoesOnIfTheProgramWantsConnectsToDeliver(t *testing.T) {
+	inWorld(t, func(w *world) {
+		r := w.comet()
+		u := w.countingUser(r, true, "/plain")
+		r.Session(u.id).SetMetaConnectDeliverOnly(true)
+		before := u.connectReplies()
+		want := r.publish("/plain", 1)
+		w.settle()
+		w.equal("messages and acknowledgements", []any{u.got, u.connectReplies() - before}, []any{want, 0})
+	})
+}
+
+func TestPushJoinsMessagesInFrames(t *testing.T) {
+	inWorld(t, func(w *world) {
+		r := w.comet(func(c *comet.Config) { c.WebSocketMessagesPerFrame = 3 })
+		u := w.countingUser(r, true, "/plain")
+		u.leave()
+		want := r.publish("/plain", 6)
+		u.reconnect(true)
+		frames := 0
+		for u.readOne() {
+			frames++
+		}
+		w.equal("messages and frames", []any{u.got, frames}, []any{want, 2})
+	})
+}
+
+func TestPushSendsLazyMessagesWithTheNextUrgentOne(t *testing.T) {
+	inWorld(t, func(w *world) {
+		r := w.comet(func(c *comet.Config) { c.LazyChannels = []string{"/lazy"} })
+		u := w.countingUser(r, true, "/lazy", "/plain")
+		want := r.publish("/lazy", 2)
+		w.settle()
+		w.equal("before the urgent message", u.got, []int{})
+		want = append(want, r.publish("/plain", 1)...)
+		w.settle()
+		w.equal("messages", u.got, want)
+	})
+}
+
+// The first connect leaves before the client has read past the handshake's reply, so its count lacks what follows that.
+func TestCountingClientGetsAWelcomeOnce(t *testing.T) {
+	overBoth(t, func(w *world, socket bool) {
+		r := w.comet(func(c *comet.Config) { c.AllowMessageDeliveryDuringHandshake = true })
+		r.AddSessionListener(comet.SessionListener{Added: func(s *comet.Session, _ *comet.Message) {
+			if err := s.Deliver("/welcome", 7); err != nil {
+				w.Error(err)
+			}
+		}})
+		w.equal("messages", w.countingUser(r, socket).got, []int{7})
+	})
+}
+
 // Connections break while messages are unread, and the client returns on either transport.
 func TestCountingResumesExactly(t *testing.T) {
 	t.Parallel()
@@ -189,6 +268,27 @@ func TestMessagesThatLookLikeRepliesAreCounted(t *testing.T) {
 	})
 }
 
+func TestOnlyMessagesThatLookLikeRepliesAreMarked(t *testing.T) {
+	inWorld(t, func(w *world) {
+		r := w.comet()
+		_, err := r.HandleCall("answer", func(context.Context, *comet.Message) (any, error) { return -1, nil })
+		w.must(err)
+		r.AddExtension(comet.Extension{Outgoing: func(_ *comet.Session, m *comet.Message) bool {
+			m.SetExt("trace", "1")
+			return true
+		}})
+		counting, other := w.countingUser(r, true), w.plainUser().join(r, true)
+		for _, u := range []*user{counting, other} {
+			u.send(`{"channel":"/service/answer","clientId":"%","id":"7","data":{}}`)
+		}
+		w.must(r.Session(counting.id).Deliver("/job", map[string]bool{"successful": true}))
+		w.settle()
+		w.equal("the ext of a result", counting.last("/service/answer").Ext, `{"trace":1,"halley.counted":true}`)
+		w.equal("that for a client that does not count", other.last("/service/answer").Ext, `{"trace":1}`)
+		w.equal("that of a message with the field in its data", counting.last("/job").Ext, `{"trace":1}`)
+	})
+}
+
 func TestBurstBeyondTheQueueLimit(t *testing.T) {
 	// burst writes three queues' worth to the socket before the client has read anything.
 	burst := func(w *world, change func(*comet.Config)) (u *user, sent []int) {
@@ -227,6 +327,53 @@ func TestBurstBeyondTheQueueLimit(t *testing.T) {
 			u.leave()
 			u.at.publish("/plain", 20)
 			w.equal("sessions", u.at.count("sessions"), 0)
+			w.equal("sessions cut for lack of an acknowledgement", u.at.count("cuts_total", string(comet.DropUnackedMessages)), 1)
+		})
+	})
+	t.Run("keeps what a new socket has yet to ask for", func(t *testing.T) {
+		inWorld(t, func(w *world) {
+			u, _ := burst(w, func(*comet.Config) {})
+			u.dial(true)
+			u.subscribe("/other")
+			u.at.publish("/plain", 20)
+			w.equal("sessions", u.at.count("sessions"), 0)
+		})
+	})
+}
+
+func TestBurstBeyondTheByteLimit(t *testing.T) {
+	t.Parallel()
+	const limit = 100_000
+	// burst publishes more than the queue and the connection's buffer hold together.
+	burst := func(w *world, r *reader) {
+		channel, err := r.Channel("/plain")
+		w.must(err)
+		for range 60 {
+			w.must(channel.Publish(nil, strings.Repeat("x", 10_000)))
+			synctest.Wait()
+			if kept := r.count("queue_bytes"); kept > limit {
+				w.Fatalf("%v bytes are kept, want at most %d", kept, limit)
+			}
+		}
+	}
+	t.Run("keeps a session that reads", func(t *testing.T) {
+		inWorld(t, func(w *world) {
+			r := w.comet(func(c *comet.Config) { c.MaxQueueBytes = limit })
+			u := w.countingUser(r, true, "/plain")
+			burst(w, r)
+			w.settle()
+			w.equal("messages and sessions", []any{u.received, r.count("sessions")}, []any{60, 1})
+		})
+	})
+	t.Run("ends a session that does not read", func(t *testing.T) {
+		inWorld(t, func(w *world) {
+			r := w.comet(func(c *comet.Config) { c.MaxQueueBytes = limit })
+			u := w.countingUser(r, true, "/plain")
+			u.leave()
+			u.socket = u.openSocket()
+			u.connect()
+			burst(w, r)
+			w.equal("sessions cut for their queue", u.at.count("cuts_total", string(comet.DropQueueBytes)), 1)
 		})
 	})
 }
@@ -261,9 +408,38 @@ func TestCountingClientCatchesUpWithoutDelay(t *testing.T) {
 		want = append(r.publish("/plain", 300), want...)
 		w.settle()
 		u.tracker = nil
+		before := u.connectReplies()
 		u.subscribeWith("/d/a", `{"halley.resume":{"/d/a":{"seconds":600}}}`)
 		w.settle()
 		w.equal("messages", u.got, want)
+		if acks := u.connectReplies() - before; acks > 3 {
+			w.Errorf("%d acknowledgements, want at most 3", acks)
+		}
+	})
+}
+
+// A durable message that is larger than the window waits for an empty queue, and then for the store's next check.
+func TestCountingClientGetsALargeDurableMessageBeforeTheHeartbeat(t *testing.T) {
+	inWorld(t, func(w *world) {
+		r := w.comet(func(c *comet.Config) { c.MaxQueueBytes = 100_000 })
+		u := w.countingUser(r, true, "/d/a")
+		r.publish("/d/a", 1)
+		w.settle()
+		channel, err := r.Channel("/d/a")
+		w.must(err)
+		w.must(channel.Publish(nil, strings.Repeat("x", 60_000)))
+		w.pass(3 * time.Second)
+		w.equal("messages", u.received, 2)
+	})
+}
+
+func TestCountingClientIsNotToldPositionsThatItHasNamed(t *testing.T) {
+	overBoth(t, func(w *world, socket bool) {
+		r := w.comet()
+		u := w.countingUser(r, socket, "/d/a")
+		r.publish("/d/a", 3)
+		w.pass(45 * time.Second)
+		w.equal("the ext of a heartbeat", u.last(bayeux.MetaConnect).Ext, "")
 	})
 }
 
@@ -294,6 +470,39 @@ func TestDrainOfACountingClient(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			w.equal("drained while silent", isDone(), false)
 			u.reconnect(returnsOnSocket)
+			w.pass(time.Second)
+			w.equal("messages, and the end of the drain", []any{u.got, isDone()}, []any{want, true})
+		})
+	})
+	t.Run("waits again if the client's next connection is silent too", func(t *testing.T) {
+		overBoth(t, func(w *world, returnsOnSocket bool) {
+			r := w.comet()
+			u := w.countingUser(r, true, "/plain")
+			w.pass(3 * time.Second)
+			want := r.publish("/plain", 5)
+			isDone := drain(w, r)
+			u.reconnect(returnsOnSocket)
+			time.Sleep(5 * time.Second)
+			w.equal("drained while silent", isDone(), false)
+			u.reconnect(true)
+			w.pass(time.Second)
+			w.equal("messages, and the end of the drain", []any{u.got, isDone()}, []any{want, true})
+		})
+	})
+	t.Run("does not trust a new socket for an acknowledgement on the old one", func(t *testing.T) {
+		inWorld(t, func(w *world) {
+			r := w.comet()
+			u := w.countingUser(r, true, "/plain")
+			w.pass(3 * time.Second)
+			want := r.publish("/plain", 1)
+			isDone := drain(w, r)
+			w.settle()
+			want = append(want, r.publish("/plain", 1)...)
+			u.dial(true)
+			u.subscribe("/other")
+			time.Sleep(time.Second)
+			w.equal("drained before a connect", isDone(), false)
+			u.connect()
 			w.pass(time.Second)
 			w.equal("messages, and the end of the drain", []any{u.got, isDone()}, []any{want, true})
 		})
@@ -332,6 +541,7 @@ func TestLifetimeOfHalleysClient(t *testing.T) {
 		}{
 			{"by default", byDefault, true, 45 * time.Second},
 			{"of another client", byDefault, false, 10 * time.Second},
+			{"without push", func(c *comet.Config) { byDefault(c); c.AckExtension = false }, true, 45 * time.Second},
 			{"with a shorter MaxInterval", func(c *comet.Config) { c.MaxInterval = 5 * time.Second }, true, 5 * time.Second},
 			{"with a longer MaxInterval", func(c *comet.Config) { c.MaxInterval = 20 * time.Second }, true, 20 * time.Second},
 			{"without HalleyMaxInterval", func(c *comet.Config) { byDefault(c); c.HalleyMaxInterval = 0 }, true, 10 * time.Second},
