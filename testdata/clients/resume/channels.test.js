@@ -172,6 +172,15 @@ withBoth('history follows its subscribe, and goes on through empty pages', async
     assert.ok(comet.got.indexOf(comet.on('/meta/subscribe')[0]) < comet.got.indexOf(comet.on('/meta/history')[0]));
 });
 
+withBoth('history tells of a gap in a page that it has gone through', async () => {
+    const {client, comet} = await open();
+    const pages = [{messages: [], before: 50, gap: 'too_large'}, {messages: []}];
+    comet.replies['/meta/history'] = () => ({ext: {'halley.history': pages.shift()}});
+    const outcome = follow(client.history('/durable'));
+    await settle();
+    assert.deepEqual(outcome.value, {messages: [], gap: 'too_large'});
+});
+
 overBoth('parallel history calls take turns, and do not hold up a publish', async (options) => {
     const {client, comet} = await open(options);
     comet.replies['/meta/history'] = () => null;

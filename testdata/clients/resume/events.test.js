@@ -107,3 +107,77 @@ overBoth('a page goes on after its return from a browser that has sent no visibi
     await settle();
     assert.deepEqual([outcome.value, client.state.clientId], ['done', 'c2']);
 });
+
+overBoth('a page that is never visible can publish on pagehide', async (options) => {
+    const {client, comet, fire} = await open(options, (c) => c.setNetwork('refuses'));
+    setVisibility('hidden');
+    window.addEventListener('pagehide', () => follow(client.publish('/bye', 1)));
+    await comet.setNetwork('up');
+    await settle(1000);
+    await fire('pagehide');
+    assert.deepEqual([comet.got.at(-2).channel, comet.got.at(-1).channel], ['/bye', '/meta/disconnect']);
+});
+
+withBoth('what a listener from before connect publishes on pagehide is in the request of the disconnect', async () => {
+    const {client, comet, fire} = await open({transports: ['long-polling']}, (_, page) =>
+        page.addEventListener('pagehide', () => follow(client.publish('/bye', 1))),
+    );
+    setVisibility('hidden');
+    await fire('pagehide');
+    const channels = JSON.parse(comet.requests[comet.requests.length - 1].body).map((/** @type {any} */ m) => m.channel);
+    assert.deepEqual(channels, ['/bye', '/meta/disconnect']);
+});
+
+overBoth('after its return, a page can publish from a listener from before connect, and from then on', async (options) => {
+    const {client, comet, fire} = await open(options, (_, page) =>
+        page.addEventListener('pageshow', () => follow(client.publish('/back', 1))),
+    );
+    setVisibility('hidden');
+    await fire('pagehide');
+    await fire('pageshow', {persisted: true});
+    assert.deepEqual([comet.on('/back').length, client.state.status], [1, 'connected']);
+});
+
+withBoth("of a hidden page's requests, only small ones other than polls may outlive it", async () => {
+    for (const [size, outlives] of /** @type {const} */ ([
+        [10, true],
+        [10_000, false],
+    ])) {
+        const {client, comet, fire} = await open({transports: ['long-polling']});
+        setVisibility('hidden');
+        await settle(10_000);
+        comet.replies['/bye'] = () => null;
+        follow(client.publish('/bye', 'x'.repeat(size)));
+        await settle();
+        const [poll, publish] = comet.requests.slice(-2);
+        await fire('pagehide');
+        assert.deepEqual([poll.keepalive, poll.signal?.aborted], [false, true]);
+        assert.deepEqual([publish.keepalive, publish.signal?.aborted], [outlives, !outlives]);
+    }
+});
+
+withBoth('reconnect begins no session in a page that has been left', async () => {
+    const {client, comet, fire} = await open();
+    setVisibility('hidden');
+    await fire('pagehide');
+    client.reconnect();
+    await settle();
+    assert.equal(comet.sessions, 1);
+    await fire('pageshow', {persisted: true});
+    assert.equal(client.state.clientId, 'c2');
+});
+
+withBoth('a closed client leaves no listener in its page', async () => {
+    const {client, page} = await open();
+    client.close();
+    assert.deepEqual(page.listeners, []);
+});
+
+withBoth('after online, the pauses between attempts are short again', async () => {
+    const {client, comet, fire} = await open({}, (c) => c.setNetwork('refuses'));
+    await settle(60_000);
+    await fire('online'); // a moment before the network works
+    await comet.setNetwork('up');
+    await settle(400);
+    assert.equal(client.state.status, 'connected');
+});

@@ -5,6 +5,7 @@
 
 const assert = require('node:assert/strict');
 const {test} = require('node:test');
+const {setImmediate: runMicrotasks} = require('node:timers/promises');
 const {resetClock, settle} = require('./clock.js');
 const {connect} = require('../../../comet/js/halley.js');
 
@@ -264,14 +265,48 @@ class Comet {
     }
 }
 
+/** The events of a window. As in a browser, and unlike in Node, capturing listeners go first, and microtasks run after each. */
+class Page {
+    constructor() {
+        /** @type {{type: string, listener: Function, capture: boolean}[]} */
+        this.listeners = [];
+    }
+
+    /** @param {string} type @param {Function} listener @param {{capture?: boolean}} [options] */
+    addEventListener(type, listener, {capture = false} = {}) {
+        if (!this.listeners.some((l) => l.type === type && l.listener === listener && l.capture === capture)) {
+            this.listeners.push({type, listener, capture});
+        }
+    }
+
+    /** @param {string} type @param {Function} listener @param {{capture?: boolean}} [options] */
+    removeEventListener(type, listener, {capture = false} = {}) {
+        this.listeners = this.listeners.filter((l) => l.type !== type || l.listener !== listener || l.capture !== capture);
+    }
+
+    /** @param {string} type @param {object} [fields] */
+    async fire(type, fields) {
+        for (const capture of [true, false]) {
+            for (const entry of this.listeners.filter((l) => l.type === type && l.capture === capture)) {
+                if (this.listeners.includes(entry)) {
+                    entry.listener({type, ...fields});
+                    await runMicrotasks();
+                }
+            }
+        }
+        await settle();
+    }
+}
+
 /**
  * Returns a client that has had the time to connect, in a new page.
- * @param {Partial<import('../../../comet/js/halley.js').ConnectOptions>} [options] @param {(comet: Comet) => void} [prepare]
+ * @param {Partial<import('../../../comet/js/halley.js').ConnectOptions>} [options]
+ * @param {(comet: Comet, page: Page) => void} [prepare]
  */
 async function open(options, prepare) {
     resetClock();
-    const [comet, page] = [new Comet(), new EventTarget()];
-    prepare?.(comet);
+    const [comet, page] = [new Comet(), new Page()];
+    prepare?.(comet, page);
     Object.assign(globalThis, {
         fetch: comet.fetch.bind(comet),
         WebSocket: new Proxy(Object, {construct: (_, [url]) => comet.openSocket(url)}),
@@ -281,8 +316,6 @@ async function open(options, prepare) {
     });
     const client = connect({url: 'http://comet.test/cometd', ...options});
     await settle();
-    /** @param {string} type @param {object} [fields] */
-    const fire = (type, fields) => settle(+!page.dispatchEvent(Object.assign(new Event(type), fields)));
     /** Subscribes, and collects what comes. @param {string} channel @param {object} [given] */
     function watch(channel, given) {
         const seen = {got: /** @type {any[]} */ ([]), errors: /** @type {any[]} */ ([]), subscribed: 0};
@@ -293,7 +326,7 @@ async function open(options, prepare) {
         });
         return Object.assign(seen, {stop});
     }
-    return {client, comet, fire, watch};
+    return {client, comet, page, fire: page.fire.bind(page), watch};
 }
 
 /** Returns an object whose value becomes that of a promise, or the reason of its error. @param {Promise<unknown>} promise */

@@ -112,6 +112,19 @@ overBoth('a connect that a CometD server holds for its own timeout is not taken 
     assert.equal(client.state.status, 'connecting');
 });
 
+overBoth('a server that advises no timeout is always told one', async (options) => {
+    const {comet} = await open(options, (c) => {
+        const handle = c.handle.bind(c);
+        c.facts = undefined;
+        c.handle = (...all) => {
+            const fields = handle(...all);
+            return /** @type {any} */ (fields && {...fields, advice: undefined});
+        };
+    });
+    const timeouts = comet.on('/meta/connect').map(({advice}) => advice?.timeout);
+    assert.deepEqual(timeouts, [0, 10_000]);
+});
+
 withBoth(
     'opened during an outage, it backs off, keeps its token meanwhile, and is back at once when the browser is online',
     async () => {
@@ -242,6 +255,28 @@ overBoth('a stale or missing token for 20 s does not end the client', async (opt
         await settle(30_000);
         assert.deepEqual([client.state.status, room.subscribed], ['connected', 1]);
     }
+});
+
+withBoth('each login has its half minute of attempts, after reconnect and after a session', async () => {
+    const refuse = {'/meta/handshake': () => denied};
+    const {client, comet} = await open({token: counter()}, (c) => Object.assign(c.replies, refuse));
+    await settle(30_000);
+    client.reconnect();
+    await settle(20_000);
+    assert.equal(client.state.status, 'connecting');
+    comet.replies = {};
+    await settle(20_000);
+    comet.replies = refuse;
+    await comet.expire();
+    await settle(20_000);
+    assert.deepEqual([client.state.status, comet.sessions], ['connecting', 1]);
+});
+
+withBoth('a refused handshake is repeated on a new WebSocket, which has the current cookies', async () => {
+    const {client, comet} = await open({token: counter()}, (c) => {
+        c.replies['/meta/handshake'] = ({ext}) => (ext.token === 't1' ? denied : undefined);
+    });
+    assert.deepEqual([client.state.status, comet.attempts], ['connected', 2]);
 });
 
 withBoth('a refusal is final at once if the next handshake would be the same', async () => {
