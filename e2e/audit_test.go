@@ -49,9 +49,9 @@ func audit(t *testing.T, url string, n int, does func()) *chaos.Report {
 	if r.Connected != cfg.Clients || len(r.Faults) != 1 {
 		t.Fatalf("%d of %d clients, %d faults", r.Connected, cfg.Clients, len(r.Faults))
 	}
-	if o := r.Total; o.Away != 0 || o.Doubled != 0 || o.Overtaken != 0 || r.Contradicted != 0 || r.Stray != 0 || r.Before.Missed != 0 {
+	if o := r.Total; o.Away != 0 || o.Doubled != 0 || r.OvertakenInSession != 0 || r.Contradicted != 0 || r.Stray != 0 || r.Before.Missed != 0 {
 		t.Errorf("away %d, doubled %d, overtaken %d, refused yet delivered %d, stray %d, missed before the fault %d; %v",
-			o.Away, o.Doubled, o.Overtaken, r.Contradicted, r.Stray, r.Before.Missed, r.Troubles)
+			o.Away, o.Doubled, r.OvertakenInSession, r.Contradicted, r.Stray, r.Before.Missed, r.Troubles)
 	}
 	for _, g := range r.Total.Groups {
 		t.Logf("%s: %d of %d clients were away, half of them for %.0f ms, at most for %.0f ms; %d messages missed",

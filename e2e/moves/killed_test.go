@@ -130,9 +130,9 @@ func TestKilledUnderManyBound(t *testing.T) {
 	end()
 	r := <-report
 	o := r.Total
-	if o.Hit < lost || o.Away > 0 || o.Doubled > 0 || o.Overtaken > 0 || r.Stray > 0 {
+	if o.Hit < lost || o.Away > 0 || o.Doubled > 0 || r.OvertakenInSession > 0 || r.Stray > 0 {
 		t.Errorf("of %d clients %d were hit and %d stayed away; %d messages came twice, %d out of order, %d to others",
-			lost, o.Hit, o.Away, o.Doubled, o.Overtaken, r.Stray)
+			lost, o.Hit, o.Away, o.Doubled, r.OvertakenInSession, r.Stray)
 	}
 	limit := testenv.Bound(time.Duration(lost)*time.Second/(rate*2) + 200*time.Millisecond)
 	p99 := time.Duration(o.Back.P99 * float64(time.Millisecond))

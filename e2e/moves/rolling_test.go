@@ -104,9 +104,9 @@ func TestRollingRestart(t *testing.T) {
 	end()
 	r := <-report
 	o := r.Total
-	if o.Away > 0 || o.Doubled > 0 || o.Overtaken > 0 || r.Stray > 0 {
+	if o.Away > 0 || o.Doubled > 0 || r.OvertakenInSession > 0 || r.Stray > 0 {
 		t.Errorf("%d clients stayed away; %d messages came twice, %d out of order, %d to others",
-			o.Away, o.Doubled, o.Overtaken, r.Stray)
+			o.Away, o.Doubled, r.OvertakenInSession, r.Stray)
 	}
 	t.Logf("%d clients were hit; half were back after %.0f ms, 99 %% after %.0f ms; of %d deliveries they missed %d; %v",
 		o.Hit, o.Back.P50, o.Back.P99, o.Delivered+o.Missed, o.Missed, r.Troubles)

@@ -147,6 +147,10 @@ func (p *publisher) sendBatch(id string, l crowd.Link, batch []crowd.Message) (s
 		if i >= len(p.rooms) { // the rooms take turns
 			to.addPublishOutcome(m.Seq, fateBatched)
 		}
+		if to.lastSession != id {
+			to.lastSession = id
+			to.addPublishOutcome(m.Seq, fateNewSession)
+		}
 	}
 	if out.PublishBatch(batch) == nil {
 		sent = p.awaitReplies(out, batch)

@@ -99,3 +99,19 @@ func TestOrderCountsOnlyBetweenRequests(t *testing.T) {
 		t.Errorf("%d messages were out of order, want only the one from the earlier request", got)
 	}
 }
+
+func TestOvertakingIsToldApartByThePublishersSession(t *testing.T) {
+	t.Parallel()
+	c := newLoneClient(t, Kind{}, nil)
+	p, link := &publisher{run: c.run, rooms: c.run.rooms}, &publishLink{answer: answer(true, "")}
+	for seq, session := range []string{"old", "old", "new", "new"} {
+		p.sendBatch(session, link, []crowd.Message{{To: &c.room.Room, Seq: int64(seq)}})
+	}
+	for _, seq := range []int64{0, 3, 2, 1} {
+		c.Received(c.run.marks.Append(nil, crowd.Mark{Seq: seq}))
+	}
+	all, inSession := c.run.tally.windowAt(0).groups[0].Overtaken, c.run.overtakenInSession.Load()
+	if all != 2 || inSession != 1 {
+		t.Errorf("got %d overtaken messages, %d of them within a session; want 2 and 1", all, inSession)
+	}
+}

@@ -44,6 +44,9 @@ type Report struct {
 	Contradicted int `json:"refused_yet_delivered"`
 	// Stray counts deliveries that no client had asked for.
 	Stray int64 `json:"stray"`
+	// OvertakenInSession counts the deliveries that were overtaken by a message from the same session of their publisher.
+	// Only that order is promised on plain channels: after a move, the publisher's messages take another path.
+	OvertakenInSession int64 `json:"-"`
 
 	// Refused are the publishes that the server did not take, by its error.
 	Refused map[string]int `json:"refused_by_reason"`

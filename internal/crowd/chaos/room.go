@@ -12,14 +12,16 @@ type room struct {
 	crowd.Room
 	first, step time.Duration // when message 0 is due, and how far apart they are
 	fates       []atomic.Uint32
+	lastSession string // in which the previous message was sent; owned by the room's publisher
 }
 
 // What is known of a message.
 const (
-	fateConfirmed uint32 = 1 << iota // the server confirmed it
-	fateRefused                      // the server said that it did not take it
-	fateReceived                     // a client has got it
-	fateBatched                      // it was sent in one request with the room's previous message
+	fateConfirmed  uint32 = 1 << iota // the server confirmed it
+	fateRefused                       // the server said that it did not take it
+	fateReceived                      // a client has got it
+	fateBatched                       // it was sent in one request with the room's previous message
+	fateNewSession                    // its publisher sent the room's previous message in another session
 
 	fateBits = iota // number of flag bits; the higher bits hold the publishing delay in milliseconds
 )
@@ -66,6 +68,16 @@ func (r *room) wasAccepted(seq int64) bool {
 func (r *room) wereSentTogether(first, last int64) bool {
 	for seq := last; seq > first; seq-- {
 		if r.fates[seq].Load()&fateBatched == 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// wereSentInOneSession reports whether the publisher kept its session, and so its server, from message first to last.
+func (r *room) wereSentInOneSession(first, last int64) bool {
+	for seq := last; seq > first; seq-- {
+		if r.fates[seq].Load()&fateNewSession != 0 {
 			return false
 		}
 	}

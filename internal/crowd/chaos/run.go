@@ -31,6 +31,8 @@ type run struct {
 	tally            *tally
 	fellBack         bool // to long-polling
 
+	overtakenInSession atomic.Int64
+
 	stray      atomic.Int64
 	arriving   atomic.Int64 // arrivals that are trying to get in
 	fellBehind atomic.Bool  // a publisher could not keep up although the server replied promptly
@@ -229,6 +231,9 @@ func (r *run) countDeliveries(c *client, text []byte) {
 		case crowd.Doubled:
 			r.tally.updateCounts(c.kind, m.Sent, func(d *Deliveries) { d.Doubled++ })
 		case crowd.Overtaken:
+			if c.room.wereSentInOneSession(m.Seq, c.got.Top-1) {
+				r.overtakenInSession.Add(1)
+			}
 			r.tally.countDelivery(c.kind, m.Sent, now, func(d *Deliveries) { d.Delivered++; d.Overtaken++ })
 		case crowd.InOrder:
 			r.tally.countDelivery(c.kind, m.Sent, now, func(d *Deliveries) { d.Delivered++ })

@@ -73,7 +73,7 @@ func (r *run) finishReport(report *Report, end time.Duration) {
 	}
 	report.Total = r.outcomeOf(&total, sizes, all)
 	report.Total.Handshakes, report.Total.HandshakePeak = r.tally.handshakesBetween(0, runEnd)
-	report.Stray = r.stray.Load()
+	report.Stray, report.OvertakenInSession = r.stray.Load(), r.overtakenInSession.Load()
 	report.Points = r.tally.reportPoints(last)
 	r.mu.Lock()
 	report.Troubles, report.Refused, report.Gaps = r.failures, r.refused, r.gaps
