@@ -19,15 +19,16 @@ import (
 
 var seed = flag.Uint64("seed", 1, "of the points at which connections are cut; 0 takes a random one")
 
+// The tests with thousands of deliveries do not run in parallel with others, whose clients they would starve.
+
 // Connections break after a random number of bytes, also while they resume. Plain messages still arrive once and in order.
 func TestCutAtRandomPoints(t *testing.T) {
-	t.Parallel()
 	if *seed == 0 {
 		*seed = rand.Uint64()
 	}
 	t.Logf("go test -tags e2e ./e2e/resume -run %s -seed %d", t.Name(), *seed)
 	c := cloud.New(t)
-	comet := c.Comet("comet")
+	comet := c.Comet("comet", uncompressed...)
 	balancer := c.Balancer("balancer")
 	balancer.Covers(comet)
 	all := append(startListeners(t, comet.Listen, 2), startListeners(t, balancer.Listen, 2)...)
@@ -81,7 +82,7 @@ func cutOnce(t *testing.T, l *listener, random *rand.Rand) {
 func TestStreamOutlivesTheBalancer(t *testing.T) {
 	t.Parallel()
 	c := cloud.New(t)
-	comet := c.Comet("comet")
+	comet := c.Comet("comet", uncompressed...)
 	balancer := c.Balancer("balancer")
 	balancer.Covers(comet)
 	all, s := startListeners(t, balancer.Listen, 1), newStream(t, comet.URL())
@@ -99,7 +100,6 @@ func TestStreamOutlivesTheBalancer(t *testing.T) {
 
 // Clients are moved while a slow network still holds back their messages.
 func TestMovesLoseNoQueuedMessage(t *testing.T) {
-	t.Parallel()
 	for name, move := range map[string]func(*testing.T, *cloud.Balancer, *cloud.Comet){
 		"drain":     drain,
 		"shutdown":  func(_ *testing.T, _ *cloud.Balancer, m *cloud.Comet) { m.Signal(syscall.SIGTERM) },
@@ -108,17 +108,17 @@ func TestMovesLoseNoQueuedMessage(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := cloud.New(t)
-			first := c.Comet("first")
+			first := c.Comet("first", uncompressed...)
 			balancer := c.Balancer("balancer")
 			balancer.Covers(first)
-			all, s := startListeners(t, balancer.Listen, 2), newStream(t, first.URL())
+			all, s := startListeners(t, balancer.Listen, 1), newStream(t, first.URL())
 			second := c.Comet("second")
 			balancer.Covers(first, second)
 
 			for _, l := range all {
 				l.network.Interrupt(cut.Silent)
 			}
-			for range 10 {
+			for range 8 { // more than the comet sends before it asks for an acknowledgement
 				s.publish(150)
 			}
 			s.client.Disconnect()
@@ -130,7 +130,7 @@ func TestMovesLoseNoQueuedMessage(t *testing.T) {
 
 			wantMoved := len(all)
 			if name == "rebalance" {
-				wantMoved = len(all) / 4
+				wantMoved = 1
 			}
 			testenv.Until(t, proc.Patience, "the clients have moved", func() bool { return int(second.Sessions()) >= wantMoved })
 			for _, l := range all {

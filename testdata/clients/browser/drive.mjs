@@ -285,6 +285,8 @@ async function tour(anna, ben) {
   await chat([anna, ben], 'moved');
   step('moved', moved);
   await withAndWithout(anna, ben);
+  // The client pauses before it replaces a session that is younger than 5 s, so that a failing server gets no storm.
+  const bensSessionHasLasted = ben.page.waitForTimeout(5000);
   // A stop is for the comet of one tab: where the move led to the other's, that one makes room.
   if (await anna.holder() === await ben.holder()) {
     await anna.move();
@@ -296,6 +298,7 @@ async function tour(anna, ben) {
   await anna.shot('1-thirty-clients');
   step('thirty clients');
 
+  await bensSessionHasLasted;
   const dead = await ben.holder();
   const handshakes = await ben.handshakes();
   ben.numbers.splice(0, ben.numbers.length - 1);
