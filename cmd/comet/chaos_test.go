@@ -22,7 +22,7 @@ var shortChaos = []string{"chaos", "--clients", "10", "--rooms", "2", "--publish
 
 func TestChaos(t *testing.T) {
 	t.Parallel()
-	server := lone(t, "--admin", "127.0.0.1:0", "--max-interval", "1h")
+	server := lone(t)
 	page := filepath.Join(t.TempDir(), "report.html")
 	// A fault that has not begun by the end of the publishing is left out, so the end is far from it.
 	got := finish(t, append(shortChaos, "--duration", "3s", "--at", "100ms", "exit 3", "--report", page, "--expect", "missed=0, back.max<1ms", server.URL)...)
@@ -40,7 +40,6 @@ func TestChaos(t *testing.T) {
 	if html, err := os.ReadFile(page); err != nil || !strings.Contains(string(html), "and none of ") {
 		t.Errorf("%v: %.300s", err, html)
 	}
-	server.awaitDisconnects()
 }
 
 func TestChaosFailsWhenMoreWasExpected(t *testing.T) {

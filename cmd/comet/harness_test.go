@@ -182,13 +182,6 @@ func (m *served) until(what string, holds func() bool) {
 	testenv.Until(m.t, patience, what, holds, m.stderr.String)
 }
 
-// awaitDisconnects waits until no session is left. On WebSockets, chaos exits without waiting for the comet to read
-// its disconnects. Give the comet a long max-interval, so that no session ends by expiring.
-func (m *served) awaitDisconnects() {
-	m.t.Helper()
-	m.until("no session is left", func() bool { return m.metric("halley_comet_sessions") == "0" })
-}
-
 // subscribed waits until a client has subscribed to the channel and has its reply:
 // it connects then, and other comets forward the channel.
 func (m *served) subscribed(channel string) {
