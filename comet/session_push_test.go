@@ -283,8 +283,16 @@ func TestOnlyMessagesThatLookLikeRepliesAreMarked(t *testing.T) {
 		}
 		w.must(r.Session(counting.id).Deliver("/job", map[string]bool{"successful": true}))
 		w.settle()
-		w.equal("the ext of a result", counting.last("/service/answer").Ext, `{"trace":1,"halley.counted":true}`)
-		w.equal("that for a client that does not count", other.last("/service/answer").Ext, `{"trace":1}`)
+		// A call's result comes before or after the reply to its publish, which has no data.
+		resultOf := func(u *user) bayeux.Message {
+			i := slices.IndexFunc(u.all, func(m bayeux.Message) bool { return m.Channel == "/service/answer" && m.Data != "" })
+			if i < 0 {
+				w.Fatalf("got %v, want the result of the call", u.all)
+			}
+			return u.all[i]
+		}
+		w.equal("the ext of a result", resultOf(counting).Ext, `{"trace":1,"halley.counted":true}`)
+		w.equal("that for a client that does not count", resultOf(other).Ext, `{"trace":1}`)
 		w.equal("that of a message with the field in its data", counting.last("/job").Ext, `{"trace":1}`)
 	})
 }
