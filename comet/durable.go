@@ -114,12 +114,16 @@ func (d *durable) matchesDurable(name string) bool {
 }
 
 // StoreStatus returns what the store of durable channels held when it last answered, and an error if it did not answer
-// its last check. It is checked every second. Without durable channels, both results are zero.
+// its last check, or the comet has not begun to read it. It is checked every second. Without durable channels, both results are zero.
 func (s *Server) StoreStatus() (store.Span, error) {
 	if s.durable == nil {
 		return store.Span{}, nil
 	}
-	return s.durable.journal.Status()
+	span, err := s.durable.journal.Status()
+	if err == nil && s.durable.journal.Head() == 0 {
+		err = journal.ErrAway // subscribers would get no position yet, and so a gap if this comet died
+	}
+	return span, err
 }
 
 // deliverEntry passes a message from the store to this comet's subscribers.

@@ -209,7 +209,7 @@ func (d *demo) run(ctx context.Context) error {
 	return g.Run()
 }
 
-// startNodes starts the comets when there is a gossip to join, and a store.
+// startNodes starts the comets when there is a gossip to join, and a store. It returns when all of them read the store.
 func (d *demo) startNodes(ctx context.Context) error {
 	for _, ready := range []<-chan struct{}{d.members.Started(), d.engine.Ready()} {
 		select {
@@ -222,6 +222,9 @@ func (d *demo) startNodes(ctx context.Context) error {
 		if err := n.start(); err != nil {
 			return err
 		}
+	}
+	for _, n := range d.nodes {
+		n.awaitStore(ctx)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/halleycomet/halley/comet"
 	cometnode "github.com/halleycomet/halley/comet/node"
 	"github.com/halleycomet/halley/comet/store/jetstream"
+	"github.com/halleycomet/halley/internal/sleep"
 )
 
 // errVanish is the cause with which a killed comet is cancelled.
@@ -85,6 +87,17 @@ func (n *node) kill() error {
 	l.cutter.resetAll(func() { l.cancel(errVanish) })
 	<-l.ended
 	return nil
+}
+
+// awaitStore returns when the comet reads the store, or has stopped. Only from then on does it give subscribers the
+// positions with which they miss nothing when it is killed.
+func (n *node) awaitStore(ctx context.Context) {
+	for l := n.current(); l != nil && ctx.Err() == nil; l = n.current() {
+		if _, err := l.Server().StoreStatus(); err == nil {
+			return
+		}
+		sleep.For(ctx, 10*time.Millisecond)
+	}
 }
 
 // wait returns when the running incarnation, if any, has ended.
