@@ -162,13 +162,13 @@ func (c *channels) hasSubscribers(name string) bool {
 	return c.byName[name] != nil
 }
 
-// clientsOf returns the sessions subscribed to exactly this name, except peers.
+// clientsOf returns the sessions subscribed to exactly this name, except peers and watchers.
 func (c *channels) clientsOf(name string) (all []*Session) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	if ch := c.byName[name]; ch != nil {
 		for _, sub := range ch.subscribers {
-			if !sub.peer {
+			if sub.session.isClient() {
 				all = append(all, sub.session.asPublic())
 			}
 		}

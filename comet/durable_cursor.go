@@ -96,6 +96,9 @@ func (s *session) sharedEncoding(e *journal.Entry, c *journal.Cursor) *outgoing 
 	if c.Replay {
 		key.Mark = replayExt
 	}
+	if s.watcher { // it is too rare to share its form
+		return withPosition(withStoredTime(bayeux.RawJSON(withSender(broadcastOf(&e.Record), sender)), e.Time), e, c)
+	}
 	key.HasSender = sender != ""
 	o, _ := e.Form(key, func() any {
 		return withPosition(bayeux.RawJSON(withSender(broadcastOf(&e.Record), sender)), e, c)

@@ -112,7 +112,7 @@ func (s *Server) reportGap(session *session, name string, position uint64, why r
 	if suppressed, ok := s.durable.gapWarnings.Allow(time.Now()); ok {
 		s.log.Warn("a subscription cannot be continued; its client is told of a gap", zap.String("reason", string(why)),
 			zap.String("subscription", truncateForLog(name)), zap.Uint64("position", position),
-			zap.String("session", shortID(session.id)), zap.Int("suppressed", suppressed))
+			zap.String("session", shortID(session.id)), session.userField(), zap.Int("suppressed", suppressed))
 	}
 }
 

@@ -27,7 +27,7 @@ type exchange struct {
 	// fixed after construction
 	srv           *Server
 	transport     transport
-	mayBePeer     bool // neither JSONP nor sent by a web page: may be a peer
+	caller        caller
 	remote        net.Addr
 	conn          net.Conn      // nil for a local session
 	request       *requestInfo  // nil when no callback could ask for it
@@ -65,7 +65,7 @@ type pendingConnect struct {
 
 // handleMessages handles the messages of a request in order, and collects their replies.
 func (x *exchange) handleMessages(messages []bayeux.Message) {
-	if x.session != nil && !x.session.peer && x.srv.hasPolicyOrAuthorizers() {
+	if x.session != nil && x.session.isClient() && x.srv.hasPolicyOrAuthorizers() {
 		x.beginSubscriptionChanges(messages)
 		defer x.endSubscriptionChanges()
 	}
@@ -154,6 +154,8 @@ func (x *exchange) dispatchMessage(in *bayeux.Message) (bayeux.Reply, *pendingCo
 		return reply, held, nil
 	case !x.session.noteMessage():
 		return x.unknownSessionReply(in, reply), nil, nil
+	case x.session.watcher && !isAllowedToWatchers(in.Channel):
+		return reply.Fail(bayeux.Denied(bayeux.OperationPublish, reasonReadOnly)), nil, nil
 	}
 	switch in.Channel {
 	case bayeux.MetaSubscribe:
@@ -175,9 +177,9 @@ func (x *exchange) dispatchMessage(in *bayeux.Message) (bayeux.Reply, *pendingCo
 }
 
 // hasExtensions reports whether any extension sees this exchange's messages. Extensions never see messages
-// from other comets.
+// from other comets or watchers.
 func (x *exchange) hasExtensions() bool {
-	if x.session != nil && x.session.peer {
+	if x.session != nil && !x.session.isClient() {
 		return false
 	}
 	return !x.srv.extensions.isEmpty() || !x.session.extensions().isEmpty()

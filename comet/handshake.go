@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/web/endpoint"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -26,7 +27,11 @@ const (
 func (x *exchange) handleHandshake(in *bayeux.Message, reply bayeux.Reply) bayeux.Reply {
 	s := x.srv
 	ext := in.ExtField(oortExt)
-	peer := s.cloud != nil && ext != ""
+	watcher := in.ExtField(endpoint.ExtWatch) == "true"
+	if watcher && x.caller != callerOperator {
+		return x.denyWatch(reply)
+	}
+	peer := s.cloud != nil && ext != "" && !watcher
 	if !peer && x.local == nil {
 		s.WaitReady()
 	}
@@ -36,7 +41,7 @@ func (x *exchange) handleHandshake(in *bayeux.Message, reply bayeux.Reply) bayeu
 	if s.steppedBack.Load() != nil && !peer && x.local == nil {
 		return s.denyHandshake(reply, RefusedCutOff, s.handshakeAdvice())
 	}
-	if peer && !x.mayBePeer {
+	if peer && x.caller == callerBrowser {
 		return s.denyHandshake(reply, RefusedPeerPlain, s.refusedPeerAdvice("", ""))
 	}
 	if limit := s.cfg.MaxSessions; limit > 0 && !peer && x.local == nil && s.sessions.numClients() >= limit {
@@ -46,10 +51,11 @@ func (x *exchange) handleHandshake(in *bayeux.Message, reply bayeux.Reply) bayeu
 	}
 	session := s.newSession(sticky.NewClientID(s.cfg.Tag), peer)
 	session.remote = x.remote
+	session.watcher = watcher
 	session.faye = bayeux.IsFaye(in)
 	session.wantsInfo = x.local == nil && in.ExtField(sessionExt) != ""
 	var m *Message // nil when nobody wants to see it
-	if !peer && (s.hasCallbacks() || x.local != nil) {
+	if session.isClient() && (s.hasCallbacks() || x.local != nil) {
 		m = x.messageFor(in)
 		m.From = session.asPublic()
 		session.local = x.local
@@ -102,6 +108,9 @@ func (x *exchange) handleHandshake(in *bayeux.Message, reply bayeux.Reply) bayeu
 	x.activateSession(session)
 	if m != nil {
 		s.notifySessionAdded(session, m)
+	}
+	if watcher {
+		reply.SetExt(endpoint.ExtWatch, "true")
 	}
 	if session.wantsInfo {
 		reply.SetExt(sessionExt, session.describeToClient())

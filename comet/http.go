@@ -50,12 +50,12 @@ func (s *Server) Handler(ctx *fasthttp.RequestCtx) {
 		origins.SetPreflightHeaders(&ctx.Response.Header, origin, s.cfg.CORSHeaders, &ctx.Request.Header)
 	case ctx.IsPost() && s.cfg.allowsTransport(longPolling):
 		origins.SetCORSHeaders(&ctx.Response.Header, origin)
-		s.servePoll(ctx, longPolling, "", origin == "")
+		s.servePoll(ctx, longPolling, "", callerOf(ctx, origin))
 	case ctx.IsPost():
 		origins.SetCORSHeaders(&ctx.Response.Header, origin)
 		s.refuseRequest(ctx, RefusedTransport, fasthttp.StatusBadRequest, "long-polling is not allowed here")
 	case ctx.IsGet() && isUpgrade(&ctx.Request.Header) && s.cfg.allowsTransport(webSocket):
-		s.upgradeToWebSocket(ctx, origin == "")
+		s.upgradeToWebSocket(ctx, callerOf(ctx, origin))
 	case ctx.IsGet() && s.cfg.allowsTransport(callbackPolling):
 		origins.SetCORSHeaders(&ctx.Response.Header, origin)
 		s.serveJSONP(ctx)
@@ -104,7 +104,7 @@ func (s *Server) serveJSONP(ctx *fasthttp.RequestCtx) {
 		s.refuseRequest(ctx, RefusedCallback, fasthttp.StatusBadRequest, "the callback is not a plain name")
 	default:
 		ctx.Response.Header.Set(fasthttp.HeaderCacheControl, "no-store")
-		s.servePoll(ctx, callbackPolling, callback, false)
+		s.servePoll(ctx, callbackPolling, callback, callerBrowser)
 	}
 }
 

@@ -115,6 +115,9 @@ func (x *exchange) findSession(id string) *session {
 	if s == nil || s.peer {
 		return s
 	}
+	if s.watcher && x.caller != callerOperator {
+		return nil
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch cfg := &x.srv.cfg; {

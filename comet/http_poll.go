@@ -17,7 +17,7 @@ import (
 )
 
 // servePoll serves one request of long-polling or, with a callback, callback-polling.
-func (s *Server) servePoll(ctx *fasthttp.RequestCtx, t transport, callback string, mayBePeer bool) {
+func (s *Server) servePoll(ctx *fasthttp.RequestCtx, t transport, callback string, from caller) {
 	messages, err := s.parseMessages(ctx, t)
 	if err != nil {
 		s.refuseUnreadableRequest(ctx, err)
@@ -27,7 +27,7 @@ func (s *Server) servePoll(ctx *fasthttp.RequestCtx, t transport, callback strin
 		return
 	}
 	x := &exchange{
-		srv: s, transport: t, mayBePeer: mayBePeer, singleMessage: len(messages) == 1,
+		srv: s, transport: t, caller: from, singleMessage: len(messages) == 1,
 		remote: ctx.RemoteAddr(), conn: ctx.Conn(), request: s.requestInfoOf(ctx), cookie: s.browserCookieOf(ctx),
 	}
 	if len(messages) > 0 {

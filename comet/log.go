@@ -35,6 +35,14 @@ func (l debugLog) Printf(format string, args ...any) {
 // and a little more.
 func shortID(id string) string { return id[:min(12, len(id))] }
 
+// userField names the session's user in a log line, if it has one. No lock may be held, because the policy is asked.
+func (s *session) userField() zap.Field {
+	if user, _ := s.identify(); user != "" {
+		return zap.String("user", cloneTruncated(user))
+	}
+	return zap.Skip()
+}
+
 // ZapLogger returns a logger that writes to a slog.Logger, for [Config.Log] and the like-named fields of the other
 // packages:
 //

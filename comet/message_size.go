@@ -187,7 +187,7 @@ func (s *Server) reportTooLarge(to *session, l *largeMessage) {
 		s.flusher.Schedule(logTask(func() {
 			fields := []zap.Field{
 				zap.String("channel", truncateForLog(l.channel)), zap.Int("bytes", l.size),
-				zap.String("session", shortID(to.id)), zap.Bool("peer", to.peer), zap.Int("suppressed", suppressed),
+				zap.String("session", shortID(to.id)), to.userField(), zap.Bool("peer", to.peer), zap.Int("suppressed", suppressed),
 			}
 			if to.remote != nil {
 				fields = append(fields, zap.Stringer("remote", to.remote))

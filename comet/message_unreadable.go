@@ -54,7 +54,7 @@ func (s *Server) countUnparsable(to *session, o *outgoing, line string) {
 	}
 	s.flusher.Schedule(logTask(func() {
 		s.log.Warn(line, zap.String("channel", truncateForLog(bayeux.RawJSON(o.json).Field("channel").Text())),
-			zap.String("session", shortID(to.id)), zap.Int("suppressed", suppressed))
+			zap.String("session", shortID(to.id)), to.userField(), zap.Int("suppressed", suppressed))
 	}))
 }
 

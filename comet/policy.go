@@ -179,7 +179,7 @@ func (s *Server) hasPolicyOrAuthorizers() bool {
 // session may create it.
 func (x *exchange) authorize(in *bayeux.Message, o operation, creation bayeux.Operation) bayeux.Error {
 	s := x.srv
-	if x.session.peer || !s.hasPolicyOrAuthorizers() {
+	if !x.session.isClient() || !s.hasPolicyOrAuthorizers() {
 		return ""
 	}
 	m := x.messageFor(in)

@@ -65,6 +65,7 @@ type Server struct {
 	queueWarnings      loglimit.Limiter // about full queues
 	unreadableWarnings loglimit.Limiter // about messages that CometD's servers cannot read
 	sizeWarnings       loglimit.Limiter // about messages that are too large for their receivers
+	watchWarnings      loglimit.Limiter
 	originWarnings     loglimit.Limiter // about refused origins
 	acceptWarnings     loglimit.Limiter // that there is no room for connections
 	panicWarnings      loglimit.Limiter // about panics of parsers

@@ -78,8 +78,8 @@ func TestServices(t *testing.T) {
 	}
 }
 
-// caller is a client that calls over a WebSocket.
-func caller(t *testing.T, f *fixture) *wsClient { return f.ws().shake() }
+// newCaller is a client that calls over a WebSocket.
+func newCaller(t *testing.T, f *fixture) *wsClient { return f.ws().shake() }
 
 func TestCalls(t *testing.T) {
 	t.Parallel()
@@ -99,7 +99,7 @@ func TestCalls(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	c := caller(t, f)
+	c := newCaller(t, f)
 	for how, want := range map[string]string{
 		"ok":    `"id":"5","successful":true`,
 		"fail":  `"data":{"class":"*errors.errorString","message":"no 1"},"id":"5","successful":false`,
@@ -133,7 +133,7 @@ func TestCallsDelayNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	c, d := caller(t, f), caller(t, f)
+	c, d := newCaller(t, f), caller(t, f)
 	for i := range 2 {
 		c.call(fmt.Sprint(i), "slow", "1")
 		mustHold(t, c.hear(), fmt.Sprintf(`{"id":"%d"`, i), `"successful":true`)
@@ -166,7 +166,7 @@ func TestCallTimeout(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	c := caller(t, f)
+	c := newCaller(t, f)
 	c.call("1", "deaf", "1")
 	got := c.hear() + c.hear() // in any order
 	mustHold(t, got, `[{"id":"1"`, `[{"channel":"/service/deaf","data":{"class":"timeout","message":"the call took too long"},"id":"1","successful":false}]`)
@@ -187,7 +187,7 @@ func TestCallsEndWithTheComet(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	c := caller(t, f)
+	c := newCaller(t, f)
 	c.call("1", "wait", "1")
 	c.hear()
 	stopped := make(chan struct{})

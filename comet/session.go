@@ -40,6 +40,8 @@ type session struct {
 	faye bool
 	// wantsInfo is set likewise, if the handshake has asked for sessionExt.
 	wantsInfo bool
+	// watcher is set likewise, for an operator's read-only session; see watch.go.
+	watcher bool
 
 	mu sync.Mutex
 	// guarded by mu

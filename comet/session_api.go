@@ -22,7 +22,7 @@ func (s *session) asPublic() *Session { return (*Session)(s) }
 
 // Session returns the live session with this clientId, or nil. It does not find other comets.
 func (s *Server) Session(id string) *Session {
-	if found := s.sessions.find(id); found != nil && !found.peer {
+	if found := s.sessions.find(id); found != nil && found.isClient() {
 		return found.asPublic()
 	}
 	return nil
@@ -32,7 +32,7 @@ func (s *Server) Session(id string) *Session {
 func (s *Server) AllSessions() []*Session {
 	var all []*Session
 	for _, one := range s.sessions.all() {
-		if !one.peer {
+		if one.isClient() {
 			all = append(all, one.asPublic())
 		}
 	}

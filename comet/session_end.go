@@ -4,13 +4,16 @@ import (
 	"context"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/sessionnote"
 )
 
 // The ways in which a session ends.
 
 // removeSession ends a session. In order, it stops queueing messages, unregisters the session, removes its
-// subscriptions, and notifies the listeners (unless it is a peer). ok is false if the session had
+// subscriptions, and notifies the listeners (if it is a client). ok is false if the session had
 // already ended. The caller must complete the held connect.
 func (s *Server) removeSession(session *session, e event, drop bool, goodbye *outgoing, why Cause) (waiting int, ok bool) {
 	if waiting, ok = session.end(e, drop, goodbye); !ok {
@@ -20,6 +23,10 @@ func (s *Server) removeSession(session *session, e event, drop bool, goodbye *ou
 	left := s.channels.unsubscribeAll(session)
 	if !session.peer { // peers change no interest
 		s.channels.announceInterest(s.cloud)
+	}
+	if session.watcher {
+		session.logWatch("watch ended", zap.String("cause", string(why)))
+	} else if session.isClient() {
 		s.notifySessionRemoved(session, left, why)
 	}
 	return waiting, true
@@ -58,6 +65,11 @@ func (s *Server) sweepExpired(now time.Time) {
 		why, over := session.hasExpired(now)
 		if !over {
 			continue
+		}
+		if why == DropLeaving {
+			sessionnote.SetEndReason(session.asPublic(), sessionnote.Drained)
+		} else {
+			sessionnote.SetEndReason(session.asPublic(), sessionnote.TimedOut)
 		}
 		waiting, ok := s.removeSession(session, eventExpire, true, nil, CauseExpired)
 		if !ok {

@@ -32,11 +32,7 @@ func (s *session) describeToClient() bayeux.RawJSON {
 
 // withIdentity adds user and expiresIn to an object, as far as the policy knows them.
 func (s *session) withIdentity(info bayeux.RawJSON) bayeux.RawJSON {
-	var user string
-	var ends time.Time
-	if policy, ok := s.srv.policy.(IdentityPolicy); ok && !s.peer {
-		s.srv.callSafely("the security policy", func() { user, ends = policy.Identify(s.asPublic()) })
-	}
+	user, ends := s.identify()
 	if user != "" {
 		info = info.With("user", bayeux.String(user))
 	}
@@ -44,4 +40,12 @@ func (s *session) withIdentity(info bayeux.RawJSON) bayeux.RawJSON {
 		info = info.With("expiresIn", bayeux.RawJSON(strconv.FormatInt(int64(max(0, time.Until(ends))/time.Second), 10)))
 	}
 	return info
+}
+
+// identify asks the policy whose the session is. No lock may be held.
+func (s *session) identify() (user string, ends time.Time) {
+	if policy, ok := s.srv.policy.(IdentityPolicy); ok && s.isClient() {
+		s.srv.callSafely("the security policy", func() { user, ends = policy.Identify(s.asPublic()) })
+	}
+	return user, ends
 }

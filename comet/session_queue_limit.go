@@ -168,7 +168,7 @@ func (s *Server) handleOverflow(session *session, why Drop, o *outgoing) (cut bo
 		s.countDropped(why, 1)
 		if suppressed, ok := s.queueWarnings.Allow(time.Now()); ok {
 			s.log.Warn("messages dropped: a queue is full", zap.String("reason", string(why)),
-				zap.String("session", shortID(session.id)), zap.Bool("peer", session.peer), zap.Int("suppressed", suppressed))
+				zap.String("session", shortID(session.id)), session.userField(), zap.Bool("peer", session.peer), zap.Int("suppressed", suppressed))
 		}
 		return false
 	}
@@ -190,6 +190,6 @@ func (s *Server) endOverflowedSession(session *session, why Drop) {
 	s.countDropped(why, waiting+1)
 	s.stats.cuts.WithLabelValues(string(why)).Inc()
 	s.log.Warn("session cut: its queue is full", zap.String("reason", string(why)),
-		zap.String("session", shortID(session.id)), zap.Bool("peer", session.peer), zap.Int("messages", waiting))
+		zap.String("session", shortID(session.id)), session.userField(), zap.Bool("peer", session.peer), zap.Int("messages", waiting))
 	s.notifyPeerGone(session, false)
 }

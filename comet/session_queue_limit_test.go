@@ -281,7 +281,7 @@ func TestQueueLimit(t *testing.T) {
 func TestAskingWithoutListening(t *testing.T) {
 	server, client := net.Pipe()
 	defer client.Close()
-	k := newSocket(testServer(t, time.Hour), server, false, false)
+	k := newSocket(testServer(t, time.Hour), server, false, callerBrowser)
 	frame := make([]byte, replyLimit)
 	k.queueFrame(frame)
 	k.queueFrame(frame)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/sessionnote"
 )
 
 // How the server takes subscriptions away from a session.
@@ -36,7 +37,7 @@ func (c *channels) judgedChannelOf(name string) string { return cmp.Or(c.sourceC
 // revokeSubscription ends a subscription, and the session too if its client cannot be told.
 func (s *session) revokeSubscription(name string, why bayeux.Error) {
 	if !s.wantsInfo {
-		s.asPublic().Expire()
+		s.expireForRevocation()
 		return
 	}
 	c := &s.srv.channels
@@ -53,8 +54,14 @@ func (s *session) revokeSubscription(name string, why bayeux.Error) {
 	s.recordRefusal(bayeux.OperationSubscribe, name, why)
 	s.srv.notifyUnsubscribed(s, name, nil)
 	if !told {
-		s.asPublic().Expire()
+		s.expireForRevocation()
 	}
+}
+
+// expireForRevocation ends a session whose client cannot be told in another way that it has lost a subscription.
+func (s *session) expireForRevocation() {
+	sessionnote.SetEndReason(s.asPublic(), sessionnote.Revoked)
+	s.asPublic().Expire()
 }
 
 // maxRevocations is how many notices a session keeps for repeating.
@@ -108,7 +115,7 @@ func (s *session) repeatRevocations() {
 	}
 	p.mu.Unlock()
 	if !told {
-		s.asPublic().Expire()
+		s.expireForRevocation()
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync"
 
+	"go.uber.org/zap"
+
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/resume"
 )
@@ -60,6 +62,8 @@ func (x *exchange) subscribeOne(m *bayeux.Message, name string, p *resumeRequest
 		return bayeux.Denied(bayeux.OperationCreate, bayeux.ReasonPolicy)
 	case isCloudChannel(name) && !peer:
 		return bayeux.Denied(bayeux.OperationSubscribe, bayeux.ReasonNotGranting)
+	case kind == bayeux.Service && x.session.watcher:
+		return bayeux.Denied(bayeux.OperationSubscribe, bayeux.ReasonNotGranting)
 	case bayeux.IsWild(source) && !peer:
 		return bayeux.ErrorSubscriptionInvalid
 	case source == "" && m.ExtField(bayeux.ExtPresence) == "true":
@@ -95,7 +99,10 @@ func (x *exchange) subscribeOne(m *bayeux.Message, name string, p *resumeRequest
 	if added && isCloudChannel(name) {
 		s.notifyPeerSubscribed(x.session, name)
 	}
-	if added && !peer && s.hasSubscriptionListeners(name) {
+	if added && x.session.watcher {
+		x.session.logWatch("watch started with the API token", zap.String("channel", truncateForLog(name)))
+	}
+	if added && x.session.isClient() && s.hasSubscriptionListeners(name) {
 		s.notifySubscribed(x.session, name, x.messageFor(m))
 	}
 	return ""
@@ -121,7 +128,7 @@ func (x *exchange) handleUnsubscribe(m *bayeux.Message, reply bayeux.Reply) baye
 			switch {
 			case !exists && !x.srv.registered.isRegistered(name) && !x.changes.overtakesEarlier(name):
 				return reply.Fail(bayeux.ErrorChannelMissing)
-			case left && !x.session.peer && x.srv.hasSubscriptionListeners(name):
+			case left && x.session.isClient() && x.srv.hasSubscriptionListeners(name):
 				x.srv.notifyUnsubscribed(x.session, name, x.messageFor(m))
 			}
 		}
@@ -173,7 +180,7 @@ func (m *Message) Prepared() any { return m.prepared }
 // prepareSubscribe is called before the i-th name of a subscribe is judged, and shows the policy those that come next.
 func (x *exchange) prepareSubscribe(in *bayeux.Message, names []string, i int) {
 	policy, ok := x.srv.policy.(BatchPolicy)
-	if !ok || x.session.peer {
+	if !ok || !x.session.isClient() {
 		return
 	}
 	switch m := x.messageFor(in); {

@@ -15,7 +15,7 @@ import (
 
 // serveSocket serves an upgraded connection as a socket. It returns at once if ownsConn is set, and
 // otherwise blocks until the socket has closed.
-func (s *Server) serveSocket(conn net.Conn, deflate, mayBePeer, ownsConn bool, from *requestInfo, forwarded *forwardedAddr) {
+func (s *Server) serveSocket(conn net.Conn, deflate, ownsConn bool, opener caller, from *requestInfo, forwarded *forwardedAddr) {
 	first := readBuffered(conn, conn.SetReadDeadline)
 	for {
 		wrapped, ok := conn.(interface{ UnsafeConn() net.Conn })
@@ -24,7 +24,7 @@ func (s *Server) serveSocket(conn net.Conn, deflate, mayBePeer, ownsConn bool, f
 		}
 		conn = wrapped.UnsafeConn()
 	}
-	k := newSocket(s, conn, deflate, mayBePeer)
+	k := newSocket(s, conn, deflate, opener)
 	k.request, k.forwarded = from, forwarded
 	if !s.sessions.addSocket(k) {
 		conn.SetWriteDeadline(time.Now().Add(closeGrace))
@@ -51,13 +51,13 @@ func (s *Server) parseFrame(k *socket, text []byte) {
 		s.refuseFrame(k, refusalOf(err), wsframe.InvalidPayload, "not a list of messages")
 		return
 	}
-	s.handleFrame(messages, k, k.mayBePeer)
+	s.handleFrame(messages, k)
 }
 
 // handleFrame handles the messages of one frame. The socket is bound to the first message's session, even if
 // it served another before: a clientId may be used on any socket. (CometD keeps a socket with its
 // first session, and answers 402 to others while that session lives.)
-func (s *Server) handleFrame(messages []bayeux.Message, k *socket, mayBePeer bool) {
+func (s *Server) handleFrame(messages []bayeux.Message, k *socket) {
 	defer func() {
 		if fault := recover(); fault != nil {
 			s.log.Error("panic in a WebSocket", zap.Any("panic", fault), zap.Stack("stack"))
@@ -69,7 +69,7 @@ func (s *Server) handleFrame(messages []bayeux.Message, k *socket, mayBePeer boo
 		return
 	}
 	x := &exchange{
-		srv: s, transport: webSocket, mayBePeer: mayBePeer, sock: k, singleMessage: len(messages) == 1,
+		srv: s, transport: webSocket, caller: k.caller, sock: k, singleMessage: len(messages) == 1,
 		remote: k.conn.RemoteAddr(), conn: k.conn, request: k.request, replies: make([]bayeux.Reply, 0, len(messages)),
 	}
 	if k.forwarded != nil {
@@ -158,7 +158,7 @@ func isUpgrade(h *fasthttp.RequestHeader) bool {
 
 // upgradeToWebSocket makes a WebSocket of the request, on any path below Path. (CometD takes
 // the exact path only; clients that append the message type would fail there.)
-func (s *Server) upgradeToWebSocket(ctx *fasthttp.RequestCtx, mayBePeer bool) {
+func (s *Server) upgradeToWebSocket(ctx *fasthttp.RequestCtx, opener caller) {
 	refuse := func(text string) { s.refuseRequest(ctx, RefusedTransport, fasthttp.StatusBadRequest, text) }
 	from, to := &ctx.Request.Header, &ctx.Response.Header
 	protocol := s.cfg.WebSocketProtocol
@@ -193,7 +193,7 @@ func (s *Server) upgradeToWebSocket(ctx *fasthttp.RequestCtx, mayBePeer bool) {
 	}
 	request, forwarded, ownsConn := s.requestInfoOf(ctx), s.forwardedOf(ctx), s.ownsConn(ctx)
 	serve := func(conn net.Conn) {
-		s.serveSocket(conn, extension != "", mayBePeer, ownsConn, request, forwarded)
+		s.serveSocket(conn, extension != "", ownsConn, opener, request, forwarded)
 	}
 	if c := httpConnOf(ctx); c != nil {
 		c.upgraded = serve

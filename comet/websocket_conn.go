@@ -45,7 +45,7 @@ type socket struct {
 	conn      net.Conn
 	polled    *netpoll.Conn // nil if goroutines do blocking I/O
 	deflate   bool
-	mayBePeer bool           // not opened by a web page: may be a peer
+	caller    caller         // of the upgrade
 	request   *requestInfo   // of the upgrade; nil when no callback could ask for it
 	forwarded *forwardedAddr // of the upgrade; nil without a proxy
 	done      chan struct{}  // closed at the end; nil: nobody waits for it
@@ -85,9 +85,9 @@ type socket struct {
 	closed       bool // teardown has begun
 }
 
-func newSocket(s *Server, conn net.Conn, deflate, mayBePeer bool) *socket {
+func newSocket(s *Server, conn net.Conn, deflate bool, opener caller) *socket {
 	k := &socket{
-		srv: s, conn: conn, deflate: deflate, mayBePeer: mayBePeer, lastFrame: time.Now(),
+		srv: s, conn: conn, deflate: deflate, caller: opener, lastFrame: time.Now(),
 		decoder: wsframe.Decoder{Limit: s.cfg.MaxMessageSize, Deflate: deflate},
 	}
 	k.polled, _ = s.poller.Conn(conn)

@@ -293,7 +293,7 @@ func TestWriteProgress(t *testing.T) {
 			testenv.Bubble(t, func(t *testing.T) {
 				server, client := net.Pipe()
 				defer client.Close()
-				k := newSocket(testServer(t, 10*time.Second), server, false, false)
+				k := newSocket(testServer(t, 10*time.Second), server, false, callerBrowser)
 				for k.unsent < 16*writeChunk {
 					k.queueFrame(make([]byte, c.frame))
 				}

@@ -37,7 +37,7 @@ func batchOf(n int, message string) string {
 func deafSocket(t *testing.T) *socket {
 	conn, client := net.Pipe()
 	t.Cleanup(func() { client.Close() })
-	k := newSocket(testServer(t, time.Hour), conn, true, false)
+	k := newSocket(testServer(t, time.Hour), conn, true, callerBrowser)
 	k.reading = true
 	return k
 }
@@ -216,7 +216,7 @@ func FuzzSocket(f *testing.F) {
 				all, _ := io.ReadAll(client)
 				heard <- all
 			}()
-			s.serveSocket(conn, true, false, true, nil, nil)
+			s.serveSocket(conn, true, true, callerBrowser, nil, nil)
 			deflate, piece := shape&1 != 0, 1+int(shape>>1)*int(shape>>1)
 			send := func(p []byte) {
 				for part := range slices.Chunk(p, piece) {

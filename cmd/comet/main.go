@@ -4,7 +4,8 @@
 //	comet [serve]  --listen ADDR ...   run a comet; see comet serve --help for its settings
 //	comet sub URL CHANNEL...           print messages published to channels
 //	comet pub URL CHANNEL JSON         publish a message
-//	comet user URL NAME                print a user's sessions
+//	comet user URL NAME                print a user's sessions, and why earlier ones ended
+//	comet token USER                   sign a short-lived token for a user
 //	comet load URL                     load-test a Bayeux server
 //	comet chaos URL                    report what clients lose when something breaks
 //	comet health URL...                check that a session can be opened, and that servers hear each other
@@ -33,7 +34,8 @@
 // Each message is one line: the channel, a space, and the data as compact JSON ("null" for a message
 // without data). Channel names may contain spaces; the data then begins after the name that was
 // subscribed to. When a session is lost, sub subscribes again, but does not see what was published in
-// between. Ctrl-C ends it with status 0.
+// between. Ctrl-C ends it with status 0. With --api, each line begins with a time in UTC and the sender: a
+// quoted name, or "-" if the message has no verified sender.
 //
 // # load
 //
@@ -76,6 +78,7 @@ func program(stdin io.Reader) *cli.Program {
 			subCommand(),
 			pubCommand(stdin),
 			userCommand(),
+			tokenCommand(),
 			loadCommand(),
 			chaosCommand(),
 			healthCommand(),

@@ -27,19 +27,33 @@ func subCommand() cli.Command {
 		MaxArgs: -1,
 		Declare: func(s *cli.Settings) cli.Action {
 			flags := declareToolFlags(s, "How long the first subscription may take. Once subscribed, sub keeps trying to reconnect if the connection is lost, and continues durable channels where it left off.")
-			var since time.Duration
-			s.Duration(&since, "since", "Begin this long ago, as far as messages are kept. The channels must be durable.").NoEnv()
+			var options subOptions
+			var caller apiCaller
+			s.Bool(&options.watch, "api", "Watch any broadcast channel or pattern with HALLEY_API_TOKEN, whatever the rules say, and begin each line with the time and the sender. "+
+				"The watch is read-only, absent from presence, and logged by the comet.").NoEnv()
+			caller.declare(s)
+			s.Duration(&options.since, "since", "Begin this long ago, as far as messages are kept. The channels must be durable.").NoEnv()
 			check := func() error {
-				if since < 0 {
-					return errors.Join(fmt.Errorf("--since: %v is negative", since), flags.check())
+				var errs []error
+				if options.since < 0 {
+					errs = append(errs, fmt.Errorf("--since: %v is negative", options.since))
 				}
-				return flags.check()
+				if options.watch {
+					errs = append(errs, flags.client.useAPIToken(caller.token))
+				}
+				return errors.Join(append(errs, flags.check())...)
 			}
 			return cli.Action{Check: check, Run: func(ctx context.Context, call cli.Call) error {
-				return runSub(ctx, flags, since, call.Args[0], call.Args[1:], call)
+				return runSub(ctx, flags, options, call.Args[0], call.Args[1:], call)
 			}}
 		},
 	}
+}
+
+// subOptions are the settings that only sub has.
+type subOptions struct {
+	since time.Duration
+	watch bool // --api
 }
 
 // subscriber keeps a subscription. Its fields belong to the goroutine of the callbacks.
@@ -49,6 +63,7 @@ type subscriber struct {
 	stop           context.CancelCauseFunc
 	channels       []string
 	past           bool // the first subscription begins in the past
+	watch          bool // with the API token
 	out, warnings  io.Writer
 	timeout        *time.Timer // stops the waiting for the first subscription
 	subscribed     bool        // the session has the subscription
@@ -56,10 +71,10 @@ type subscriber struct {
 	lastErr        error       // the last failure
 }
 
-func runSub(ctx context.Context, flags *toolFlags, since time.Duration, url string, channels []string, call cli.Call) error {
+func runSub(ctx context.Context, flags *toolFlags, options subOptions, url string, channels []string, call cli.Call) error {
 	running, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	s := &subscriber{ctx: running, stop: stop, channels: channels, past: since > 0, out: call.Stdout, warnings: call.Stderr}
+	s := &subscriber{ctx: running, stop: stop, channels: channels, past: options.since > 0, watch: options.watch, out: call.Stdout, warnings: call.Stderr}
 	late := make(chan struct{})
 	s.timeout = time.AfterFunc(flags.timeout, func() {
 		close(late)
@@ -68,7 +83,14 @@ func runSub(ctx context.Context, flags *toolFlags, since time.Duration, url stri
 	defer s.timeout.Stop()
 
 	cfg := flags.clientConfig(url)
-	cfg.OnHandshake = func(client.Reply) {
+	if s.watch {
+		cfg.HandshakeExt = func() bayeux.RawJSON { return watchExt }
+	}
+	cfg.OnHandshake = func(reply client.Reply) {
+		if s.watch && !acceptsWatch(reply) {
+			stop(errWatchUnsupported)
+			return
+		}
 		s.subscribed = false
 		s.subscribe()
 	}
@@ -94,7 +116,7 @@ func runSub(ctx context.Context, flags *toolFlags, since time.Duration, url stri
 	}
 	if s.past {
 		for _, channel := range channels {
-			s.client.ResumeSince(channel, time.Now().Add(-since))
+			s.client.ResumeSince(channel, time.Now().Add(-options.since))
 		}
 	}
 	err = s.client.Run(running)
@@ -106,13 +128,16 @@ func runSub(ctx context.Context, flags *toolFlags, since time.Duration, url stri
 	if cause := context.Cause(running); err == nil && ctx.Err() == nil && cause != nil {
 		err = cause
 	}
+	if s.watch && isDenial(err) {
+		return errWatchDenied
+	}
 	return flags.client.explainError(url, err)
 }
 
 // subscribe subscribes the session unless it already is. If the connection breaks meanwhile, the
 // next OnConnect or OnHandshake tries again.
 func (s *subscriber) subscribe() {
-	if s.subscribed {
+	if s.subscribed || s.ctx.Err() != nil {
 		return
 	}
 	replies, err := s.client.Batch(s.ctx, []client.Request{client.SubscribeRequest(s.channels...)})
@@ -153,7 +178,11 @@ func (s *subscriber) printMessage(m *bayeux.Message) {
 	if data == "" {
 		data = "null"
 	}
-	line := bytes.NewBufferString(escape.Text(m.Channel) + " ")
+	line := new(bytes.Buffer)
+	if s.watch {
+		line.WriteString(watchPrefix(m, time.Now()))
+	}
+	line.WriteString(escape.Text(m.Channel) + " ")
 	if err := json.Compact(line, []byte(data)); err != nil {
 		s.stop(fmt.Errorf("message on %s: %w", m.Channel, err))
 		return

@@ -16,6 +16,7 @@ import (
 	"github.com/halleycomet/halley/comet/backend"
 	"github.com/halleycomet/halley/internal/files/filewatch"
 	"github.com/halleycomet/halley/internal/loglimit"
+	"github.com/halleycomet/halley/internal/sessionnote"
 )
 
 // watchPeriod is how often the files are looked at.
@@ -125,7 +126,7 @@ func (p *Policy) watchExpiry(s *comet.Session) {
 	switch who := identityOf(s); {
 	case who == nil:
 	case who.byCookie:
-		p.logins.start(s, time.Until(who.ends), func() { p.expireSession(s) })
+		p.logins.start(s, time.Until(who.ends), func() { p.expireSession(s, sessionnote.LoginExpired) })
 	case !who.ends.IsZero() && p.cfg.EndExpired:
 		p.expiries.add(s, who.ends)
 	}
@@ -167,13 +168,14 @@ func (p *Policy) endExpiredSessions(ctx context.Context) {
 			return
 		case now := <-tick.C:
 			for _, s := range p.expiries.takeExpired(now) {
-				p.expireSession(s)
+				p.expireSession(s, sessionnote.TokenExpired)
 			}
 		}
 	}
 }
 
-func (p *Policy) expireSession(s *comet.Session) {
+func (p *Policy) expireSession(s *comet.Session, why sessionnote.EndReason) {
+	sessionnote.SetEndReason(s, why)
 	s.Expire()
 	p.stats.expired.Inc()
 }
@@ -227,6 +229,9 @@ func (p *Policy) CanHandshake(s *comet.Session, m *comet.Message) comet.Decision
 	}
 	p.stats.denied.WithLabelValues(string(why)).Inc()
 	p.logRefusedHandshake(s, m, who.claims, why)
+	if who.claims != nil { // the signature is valid, so the name is authentic
+		sessionnote.SetRefusal(s, sessionnote.Refusal{User: who.claims.Text(p.userClaim()), Reason: string(why)})
+	}
 	if why == DeniedKeysPending || why == DeniedUnavailable {
 		return retryDecision(m, why, pause)
 	}

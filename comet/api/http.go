@@ -12,8 +12,8 @@ import (
 )
 
 // Install serves the API on the server's own port, and tells balancers of it in the answers to their checks. It also
-// lets a backend publish as with Faye: by posting Bayeux messages without a session, with the token. If the server is
-// mounted in net/http, mount it at [Prefix] too. Call Install before the server serves.
+// lets a backend publish as with Faye: by posting Bayeux messages without a session, with the token. With the token, `comet sub --api` can
+// also watch any broadcast channel. If the server is mounted in net/http, mount it at [Prefix] too. Call Install before the server serves.
 func (a *API) Install() { a.server.Intercept(a.intercept) }
 
 // ServeHTTP serves the API at [Prefix].
@@ -56,10 +56,12 @@ func (a *API) intercept(ctx *fasthttp.RequestCtx) (answered bool) {
 		}
 		ctx.Response.Header.Set(endpoint.APIHeader, offer)
 		return false
-	case !h.IsPost() || len(h.Peek("Authorization")) == 0 || !endpoint.Contains(a.server.Path(), path) || endpoint.HasDotDot(path):
+	case len(h.Peek("Authorization")) == 0 || !endpoint.Contains(a.server.Path(), path) || endpoint.HasDotDot(path):
 		return false
 	default:
-		body, f = a.serveSessionless(requestOf(ctx), h)
+		if h.IsPost() {
+			body, f = a.serveSessionless(requestOf(ctx), h)
+		}
 		if body == nil && f == nil {
 			if a.hasValidToken(string(h.Peek("Authorization"))) {
 				ctx.SetUserValue(endpoint.HasAPIToken{}, true)

@@ -240,11 +240,27 @@ components:
                 enum: [silent, unreachable, unsupported]
                 description: A silent one may still do what it was asked. CometD's servers and older comets are unsupported.
               present: {type: boolean, description: "The user was there, as far as is known."}
+        recent:
+          type: array
+          description: >
+            Only in a lookup: the user's ended sessions and refused handshakes, the oldest first. Each comet keeps the last
+            8 events of each of its last 5,000 users or more, until it restarts.
+          items:
+            type: object
+            required: [time, cometName, event, reason, count]
+            properties:
+              time: {type: string, format: date-time, description: When it last happened.}
+              cometName: {type: string}
+              event: {enum: [session_ended, handshake_refused]}
+              reason: {type: string, description: "Such as queue_full, token_expired or expired; see docs/troubleshooting.md."}
+              count: {type: integer, description: How often it happened in a row.}
+              address: {type: string, description: The IP address of the last such client.}
     Session:
       type: object
       required: [comet, id, state, transport, seconds, held, queue, queueBytes, subscriptions]
       properties:
         comet: {type: string, description: Its URL.}
+        cometName: {type: string, description: The name of that comet.}
         id: {type: string, description: "The beginning of the clientId, as in the comet's log."}
         state: {type: string}
         transport: {type: string}

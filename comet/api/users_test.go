@@ -38,7 +38,7 @@ func TestLookUpAUser(t *testing.T) {
 		if facts := gjson.Get(got.body, "sessions.0.[comet,transport,address,channels,queue,refusals.#.channel]").Raw; facts != want || strings.Contains(got.body, id) {
 			t.Errorf("%s in %s", facts, got.body)
 		}
-		f.want(f.call("GET", "users/%2E%2E", ""), 200, `{"count":0,"missing":[],"sessions":[]}`)
+		f.want(f.call("GET", "users/%2E%2E", ""), 200, `{"count":0,"missing":[],"recent":[],"sessions":[]}`)
 		for _, bad := range []string{"", "%FF", "bob?reconnect=true"} {
 			f.want(f.call("GET", "users/"+bad, ""), 400, `{"error":"bad_request"}`)
 		}

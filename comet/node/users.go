@@ -7,6 +7,7 @@ import (
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/access"
 	"github.com/halleycomet/halley/internal/loglimit"
+	"github.com/halleycomet/halley/internal/sessionnote"
 )
 
 // Seti returns the users of the cloud, or of this node if it serves alone: to name the user of a session, to send to
@@ -14,7 +15,7 @@ import (
 func (n *Node) Seti() *seti.Seti { return n.seti }
 
 func (n *Node) addSeti() (err error) {
-	n.seti, err = seti.New(seti.Config{Server: n.server, Cloud: n.cloud, URL: n.cfg.URL, Log: n.cfg.Log})
+	n.seti, err = seti.New(seti.Config{Server: n.server, Cloud: n.cloud, URL: n.cfg.URL, Name: n.cfg.Name, Log: n.cfg.Log})
 	if err != nil {
 		return err
 	}
@@ -49,7 +50,7 @@ func (n *Node) associateByClaim() func(*comet.Session, *comet.Message) {
 }
 
 // userPolicy has a handshake repeated if its user has logged out while it was under way, or since the upgrade of
-// a WebSocket with an Authorization header, which a proxy may have made of a cookie.
+// a WebSocket with an Authorization header, which a proxy may have made of a cookie. It also records refusals for lookups.
 type userPolicy struct {
 	*access.Policy
 	node *Node
@@ -58,6 +59,9 @@ type userPolicy struct {
 func (p userPolicy) CanHandshake(s *comet.Session, m *comet.Message) comet.Decision {
 	d := p.Policy.CanHandshake(s, m)
 	if !d.Allowed {
+		if refusal, ok := sessionnote.RefusalOf(s); ok {
+			p.node.seti.RecordRefusal(refusal.User, s, refusal.Reason)
+		}
 		return d
 	}
 	users, user := p.node.seti, access.ClaimsOf(s).Text(p.node.cfg.UserClaim)

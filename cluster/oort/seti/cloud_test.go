@@ -419,3 +419,25 @@ func TestListLargerThanTheQueueOfALink(t *testing.T) {
 		}
 	})
 }
+
+func TestLookupMergesTheEventsOfAllCometsByTime(t *testing.T) {
+	t.Parallel()
+	simcloud.Test(t, func(c *simcloud.Cloud) {
+		k := c.AddComets(3)
+		var want []string
+		for _, at := range []*simcloud.Comet{k[2], k[0], k[1]} {
+			at.Server.Session(login(c, at, "ann").ClientID()).Disconnect()
+			want = append(want, at.Name())
+			time.Sleep(time.Second)
+		}
+		report, err := k[0].Seti().Lookup(context.Background(), "ann")
+		must(c, err)
+		var got []string
+		for _, event := range report.Recent {
+			got = append(got, event.CometName)
+		}
+		if !slices.Equal(got, want) {
+			c.Errorf("got events at %q, want %q", got, want)
+		}
+	})
+}

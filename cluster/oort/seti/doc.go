@@ -31,7 +31,7 @@
 // Halley's comets also observe /seti/halley, for requests that CometD does not know:
 //
 //	{"id":1,"ask":"lookup" or "disconnect" or "expire" or "ping","userId":"bob"}
-//	{"id":1,"count":1,"sessions":[…]}
+//	{"id":1,"count":1,"sessions":[…],"recent":[…]}
 //
 // With a "channel", "expire" only removes the user from that.
 //

@@ -98,7 +98,10 @@ func (s *Seti) watchSessions() {
 				session.Expire()
 			}
 		},
-		Removed: func(session *comet.Session, _ comet.Cause) { s.Disassociate(session) },
+		Removed: func(session *comet.Session, cause comet.Cause) {
+			s.recordSessionEnd(session, cause)
+			s.Disassociate(session)
+		},
 	})
 }
 

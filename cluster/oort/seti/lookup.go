@@ -9,12 +9,13 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/comet"
+	"github.com/halleycomet/halley/internal/sessionnote"
 )
 
 // MaxSessions is how many sessions of one user each comet describes.
 const MaxSessions = 100
 
-// Report is what the comets of the cloud have said about a user. Its slices are never nil.
+// Report is what the comets of the cloud have said about a user. Sessions and Missing are never nil.
 type Report struct {
 	// Count is the number of the user's sessions on the comets that have answered.
 	Count int `json:"count"`
@@ -22,12 +23,17 @@ type Report struct {
 	Sessions []SessionInfo `json:"sessions"`
 	// Missing has the comets that have not answered, sorted.
 	Missing []Missing `json:"missing"`
+	// Recent has the user's ended sessions and refused handshakes, the oldest first. Each comet remembers the last 8 of each
+	// of its last 5,000 users or more, until it restarts. Only [Seti.Lookup] sets it.
+	Recent []Event `json:"recent,omitzero"`
 }
 
 // SessionInfo describes a session of a user. It has only the beginning of the clientId.
 type SessionInfo struct {
 	// Comet is the Oort URL of its comet.
 	Comet string `json:"comet"`
+	// CometName is the name of that comet.
+	CometName string `json:"cometName,omitempty"`
 	comet.SessionInfo
 	// Address is the client's own IP address; see [comet.Session.ClientAddr].
 	Address string `json:"address,omitempty"`
@@ -105,9 +111,13 @@ func (s *Seti) askAllComets(ctx context.Context, q question) (Report, error) {
 	s.awaitAnswers(ctx, r)
 
 	report := Report{Sessions: []SessionInfo{}, Missing: []Missing{}}
+	if q.ask == askLookup {
+		report.Recent = []Event{}
+	}
 	r.answers[s.url] = &own
 	for url, a := range r.answers {
 		report.Count += a.Count
+		report.Recent = append(report.Recent, a.Recent...)
 		for _, info := range a.Sessions {
 			info.Comet = url
 			report.Sessions = append(report.Sessions, info)
@@ -118,6 +128,7 @@ func (s *Seti) askAllComets(ctx context.Context, q question) (Report, error) {
 	}
 	slices.SortStableFunc(report.Sessions, func(a, b SessionInfo) int { return cmp.Compare(a.Comet, b.Comet) })
 	slices.SortFunc(report.Missing, func(a, b Missing) int { return cmp.Compare(a.Comet, b.Comet) })
+	slices.SortStableFunc(report.Recent, func(a, b Event) int { return a.Time.Compare(b.Time) })
 	return report, nil
 }
 
@@ -132,13 +143,18 @@ func (s *Seti) executeLocally(q question) answer {
 	sessions := s.Sessions(q.user)
 	a := answer{Count: len(sessions)}
 	for _, session := range sessions[max(0, len(sessions)-MaxSessions):] {
-		a.Sessions = append(a.Sessions, describeSession(session))
+		a.Sessions = append(a.Sessions, s.describeSession(session))
+	}
+	if q.ask == askLookup {
+		a.Recent = s.recent.of(q.user)
 	}
 	for _, session := range sessions {
 		switch q.ask {
 		case askDisconnect:
+			sessionnote.SetEndReason(session, sessionnote.LoggedOut)
 			session.Disconnect()
 		case askExpire:
+			sessionnote.SetEndReason(session, sessionnote.LoggedOut)
 			session.Expire()
 		}
 	}
@@ -147,7 +163,7 @@ func (s *Seti) executeLocally(q question) answer {
 
 func (s *Seti) removeLocally(user, channel string) (a answer) {
 	for _, session := range s.Sessions(user) {
-		before := describeSession(session)
+		before := s.describeSession(session)
 		if !session.RemoveFrom(channel) {
 			continue
 		}
@@ -159,11 +175,8 @@ func (s *Seti) removeLocally(user, channel string) (a answer) {
 	return a
 }
 
-func describeSession(session *comet.Session) SessionInfo {
-	info := SessionInfo{SessionInfo: session.Inspect()}
-	if addr := session.ClientAddr(); addr.IsValid() {
-		info.Address = addr.String()
-	}
+func (s *Seti) describeSession(session *comet.Session) SessionInfo {
+	info := SessionInfo{CometName: s.name, SessionInfo: session.Inspect(), Address: addressOf(session)}
 	for i, channel := range info.Channels {
 		info.Channels[i] = fmt.Sprintf("%.200s", channel) // or a client could make the answer too large for a link
 	}

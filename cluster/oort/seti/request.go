@@ -29,6 +29,7 @@ type answer struct {
 	ID       uint64        `json:"id"`
 	Count    int           `json:"count"`
 	Sessions []SessionInfo `json:"sessions,omitempty"`
+	Recent   []Event       `json:"recent,omitempty"`
 }
 
 // question is what comets are asked about a user.
@@ -148,10 +149,11 @@ func (s *Seti) receiveRequest(from string, data bayeux.RawJSON) {
 }
 
 func (s *Seti) receiveAnswer(from string, id uint64, data bayeux.RawJSON) {
-	// An array, since a slice would grow by a whole SessionInfo for every "{}," that is sent.
+	// Arrays, since a slice would grow by a whole SessionInfo for every "{}," that is sent.
 	var read struct {
 		Count    int
 		Sessions [MaxSessions]*SessionInfo
+		Recent   [maxEventsPerUser]*Event
 	}
 	if json.Unmarshal([]byte(data), &read) != nil || read.Count < 0 {
 		s.drops.count(dropMalformed, from)
@@ -161,6 +163,11 @@ func (s *Seti) receiveAnswer(from string, id uint64, data bayeux.RawJSON) {
 	for _, info := range read.Sessions {
 		if info != nil {
 			a.Sessions = append(a.Sessions, *info)
+		}
+	}
+	for _, event := range read.Recent {
+		if event != nil {
+			a.Recent = append(a.Recent, *event)
 		}
 	}
 	s.mu.Lock()

@@ -41,6 +41,8 @@ type Config struct {
 	Cloud *oort.Cloud
 	// URL names a comet that serves alone. In a cloud, its Oort URL does.
 	URL string
+	// Name is the comet's name, by which lookups describe its sessions and events.
+	Name string
 	// Log receives what an operator should know. Default: nothing is logged.
 	Log *zap.Logger
 }
@@ -50,7 +52,7 @@ type Seti struct {
 	// Fixed after construction.
 	server            *comet.Server
 	cloud             *oort.Cloud // nil for a comet that serves alone
-	url, id           string
+	url, id, name     string
 	log               *zap.Logger
 	drops             *dropCounter
 	watchSessionsOnce func()        // begins to listen to the server's sessions, once
@@ -60,6 +62,7 @@ type Seti struct {
 	onAssociate       []func(*comet.Session)
 
 	disconnects disconnects
+	recent      recentEvents
 
 	mu            sync.RWMutex
 	sessions      map[string][]*comet.Session // by user
@@ -80,7 +83,7 @@ func New(cfg Config) (*Seti, error) {
 		return nil, errors.New("seti: no server")
 	}
 	s := &Seti{
-		server: cfg.Server, cloud: cfg.Cloud, url: cfg.URL, log: cmp.Or(cfg.Log, zap.NewNop()).Named("seti"),
+		server: cfg.Server, cloud: cfg.Cloud, url: cfg.URL, name: cfg.Name, log: cmp.Or(cfg.Log, zap.NewNop()).Named("seti"),
 		wakeAnnouncer: make(chan struct{}, 1), wakeNotifier: make(chan struct{}, 1), remoteLimit: 256 << 20,
 		sessions: map[string][]*comet.Session{}, users: map[*comet.Session]association{},
 		peers: map[string]*peer{}, requests: map[uint64]*request{},
