@@ -1,4 +1,4 @@
-# golangci-lint v2; the version is pinned in .ci/run.
+# golangci-lint v2; the version is pinned in .ci/lib/setup.sh.
 version: "2"
 
 run:

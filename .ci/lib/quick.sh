@@ -1,0 +1,103 @@
+# Formats, lints and tests what a change touches. It needs no root, and installs only into the user's cache.
+
+# quick_base prints the commit with which the change began: where the branch left its upstream, or else HEAD. If nothing
+# differs from that commit, the change is the last commit.
+quick_base() {
+	local base
+	base=$(git merge-base HEAD '@{upstream}' 2>/dev/null || git merge-base HEAD origin/HEAD 2>/dev/null || echo HEAD)
+	if [ -z "$(changed_files "$base")" ]; then
+		base=$(git rev-parse --verify --quiet HEAD^ || echo HEAD)
+	fi
+	echo "$base"
+}
+
+# changed_files COMMIT: the files that differ from it, whether or not they are committed, new or deleted.
+changed_files() {
+	{
+		git -c core.quotePath=false diff --name-only --no-renames "$1" --
+		git -c core.quotePath=false ls-files --others --exclude-standard
+	} | sort -u
+}
+
+# touches PATTERN: whether the path of a changed file matches.
+touches() { grep -qE "$1" <<<"$changed"; }
+
+# packages_of: reads paths, and prints the package of each. A file that is not Go, such as an embedded page or test data,
+# belongs to the nearest package above it.
+packages_of() {
+	local path
+	while read -r path; do
+		while path=$(dirname "$path") && [ "$path" != . ]; do
+			if [[ /$path/ != */testdata/* ]] && compgen -G "$path/*.go" >/dev/null; then
+				echo "./$path"
+				break
+			fi
+		done
+	done | sort -u
+}
+
+# importers_of PACKAGE...: the packages whose code or tests import one of these directly.
+importers_of() {
+	local module
+	module=$(go list -m)
+	go list -e -f '{{.ImportPath}}{{range .Imports}} {{.}}{{end}}{{range .TestImports}} {{.}}{{end}}{{range .XTestImports}} {{.}}{{end}}' ./... |
+		sed "s|$module/|./|g" |
+		awk -v wanted=" $* " '{ for (i = 2; i <= NF; i++) if (index(wanted, " " $i " ")) { print $1; next } }'
+}
+
+# untagged PACKAGE...: those that have files without a build tag, which is what go test needs.
+untagged() {
+	local module
+	module=$(go list -m)
+	go list -e -f '{{if or .GoFiles .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' "$@" | sed "s|$module/|./|" | sort -u
+}
+
+format_changed() {
+	local file status=0
+	while read -r file; do
+		if [[ $file == *.go && -f $file ]]; then
+			gofmt -l -w "$file" || status=1
+		fi
+	done <<<"$changed"
+	return $status
+}
+
+# quick [COMMIT]
+quick() {
+	local base changed touched tested
+	base=$(git rev-parse --verify --quiet "${1:-$(quick_base)}^{commit}") || usage "quick needs a Git clone, and a commit in it"
+	changed=$(changed_files "$base")
+	echo "files changed since ${base:0:8}: $(grep -c . <<<"$changed")"
+
+	touched=$(packages_of <<<"$changed")
+	if touches '^go\.(mod|sum)$'; then
+		touched=./...
+	fi
+	# A change to a test cannot break the packages that import its package.
+	tested="$touched $(importers_of $(grep -v '_test\.go$' <<<"$changed" | packages_of))"
+	if touches '\.md$'; then
+		tested+=' ./e2e/docs ./cmd/balancer ./cmd/comet' # links, commands and generated tables
+	fi
+	if touches '\.go$|^ARCHITECTURE\.md$'; then
+		tested+=' ./internal/test/arch'
+	fi
+
+	run_stage gofmt format_changed
+	if touches '^\.golangci\.yml$'; then
+		run_stage lint 'lint ./...'
+	elif [ -n "$touched" ]; then
+		run_stage lint 'lint $touched' # which includes go vet's analysers
+	fi
+	if touches '\.(m?js|m?ts|tsx)$|^\.ci/js/'; then
+		run_stage javascript javascript
+	fi
+	if touches '\.py$|^\.ci/python/'; then
+		run_stage python "${stages[python]}"
+	fi
+	if [ -n "${tested// /}" ]; then
+		run_stage test 'logged go_test $(untagged $tested)'
+	fi
+	if grep -vE '_test\.go$|^(e2e|examples)/' <<<"$changed" | grep -qE '\.go$|^testdata/released/|^CHANGELOG\.md$'; then
+		run_stage released "${stages[released]}"
+	fi
+}

@@ -1,0 +1,40 @@
+# The checks that run no test: formatting, types and lint.
+
+govulncheck=v1.8.0
+
+formatted() {
+	local files
+	files=$(gofmt -l .) || return 1
+	[ -z "$files" ] || { printf 'not as gofmt writes it:\n%s\n' "$files"; return 1; }
+}
+
+vet() { go vet -tags e2e,bounds,full "$@"; }
+
+# Code for Linux has a counterpart for other systems, and nothing relies on 64 bits.
+cross_vet() {
+	local status=0
+	GOOS=darwin vet ./... || status=1
+	GOARCH=386 vet ./... || status=1
+	return $status
+}
+
+lint() { install_linter && "$tools/golangci-lint" run "$@"; }
+
+vulnerabilities() { GOFLAGS= go run "golang.org/x/vuln/cmd/govulncheck@$govulncheck" ./...; }
+
+# The types of halley.js are checked against those of two versions of CometD, and its tests against those of jsforce.
+javascript() {
+	local folder status=0
+	for folder in .ci/js testdata/clients/{node5,node9,resume,browser,react}; do
+		cmp -s "$folder/package-lock.json" "$folder/node_modules/.installed" && continue # the stamp of e2e/internal/peer
+		npm ci --prefix "$folder" --no-audit --no-fund --loglevel=error || return 1
+		cp "$folder/package-lock.json" "$folder/node_modules/.installed"
+	done
+	.ci/js/node_modules/.bin/tsc -p .ci/js || status=1
+	.ci/js/node_modules/.bin/tsc -p .ci/js/tsconfig.pages.json || status=1
+	.ci/js/node_modules/.bin/tsc --allowJs --noEmit --strict --target es2020 --lib es2020,dom cmd/balancer/internal/show/page/resume.js || status=1
+	.ci/js/node_modules/.bin/biome check --error-on-warnings --config-path .ci/js comet/js/{src,build.mjs,halley.d.ts,halley.d.mts} testdata/clients/resume \
+		testdata/clients/browser/{rooms,read.mjs,webapp.mjs} testdata/clients/faye-redis/*.js testdata/webapp/www/chat.js \
+		examples/rooms/public/app.js testdata/clients/audit testdata/clients/react/app/{main.tsx,vite.config.js} || status=1
+	return $status
+}

@@ -1,0 +1,94 @@
+# The stages that run tests.
+
+# go_test ARGUMENT...: no result comes from a cache, which knows nothing of the programs that tests start.
+# The stage vet has already analysed the code, and go test would do so again for each set of build flags.
+go_test() { HALLEY_REQUIRE=$require go test -count=1 -vet=off "$@"; }
+
+# The programs and libraries run under the race detector for each change. The tools' clients, the examples and the tests that
+# only start processes do so before a release.
+race_tools='/(e2e|examples|internal/crowd)(/|$)'
+race_product() { go_test -race -timeout 20m $(go list ./... | grep -vE "$race_tools"); }
+race_others() { go_test -race -timeout 20m $(go list ./... | grep -E "$race_tools"); }
+
+# Once more without the fast path, on the way that everything else must be able to go, and
+# once with clients that come over TLS.
+balancer_variants() {
+	local status=0
+	HALLEY_TEST_FASTPATH=off go_test ./balancer || status=1
+	HALLEY_TEST_TLS=on go_test ./balancer || status=1
+	return $status
+}
+
+# Outside e2e, the demo's page is tested with Node, and the subjects of certificates with OpenSSL.
+e2e() { go_test -timeout 20m "$@" ./e2e/... ./cmd/balancer/internal/show ./balancer/internal/dn; }
+
+# packages_with PATTERN TAGS: the directories whose tests have such a line. It spares linking the tests of all others.
+packages_with() {
+	local files='{{$d := .Dir}}{{range .TestGoFiles}}{{$d}}/{{.}} {{end}}{{range .XTestGoFiles}}{{$d}}/{{.}} {{end}}'
+	grep -lE "$1" $(go list -tags "$2" -f "$files" ./... | sed "s|$PWD/|./|g") </dev/null | xargs -n 1 dirname | sort -u
+}
+
+# bounds TAGS: one package after the other, without the race detector. Limits are asserted as they are written.
+bounds() {
+	local packages
+	packages=$(packages_with '^func Test\w*Bound' "$1") || return 1
+	HALLEY_STRICT=1 go_test -tags "$1" -p 1 -timeout 15m -run Bound $packages
+}
+
+# slow_tests runs what has the tag full and no stage of its own. It finds the tests by that tag, so that none is forgotten.
+slow_tests() {
+	local tests
+	tests=$(grep -rlE --include='*_test.go' '^//go:build.*\bfull\b' . | xargs grep -oE '^func Test\w+' |
+		grep -vE 'TestMain$|Bound|Small') || return 1
+	go_test -tags e2e,full -timeout 40m -run "^($(sed 's/.*func //' <<<"$tests" | paste -sd '|'))\$" \
+		$(cut -d: -f1 <<<"$tests" | xargs -n 1 dirname | sort -u)
+}
+
+random_seeds() {
+	local status=0
+	go_test -tags e2e -run AnyMoment ./e2e/moves -seed 0 || status=1
+	go_test -tags e2e -run RandomPoints ./e2e/resume -seed 0 || status=1
+	HALLEY_SEED=random go_test -count=10 ./internal/test/simcloud || status=1
+	return $status
+}
+
+shuffled() {
+	local status=0
+	for _ in 1 2 3 4 5; do
+		go_test -shuffle=on ./... || status=1
+	done
+	return $status
+}
+
+# fuzz FUNCTION: builds the tests of each package with fuzz targets once, and has the function run each target. All begin
+# with the seeds in their testdata.
+fuzz() {
+	local packages package target binary=$logs/fuzz.test status=0
+	packages=$(packages_with '^func Fuzz' '') || return 1
+	for package in $packages; do
+		go test -c -vet=off -fuzz . -o "$binary" "$package" || {
+			status=1
+			continue
+		}
+		for target in $(cd "$package" && "$binary" -test.list '^Fuzz'); do
+			echo "$package $target"
+			(cd "$package" && "$1" "$binary" -test.run '^$' -test.fuzz "^$target\$" -test.fuzzminimizetime 10x \
+				-test.parallel "$(nproc)") || {
+				printf 'FAIL\t%s\n' "$package"
+				status=1
+			}
+		done
+	done
+	return $status
+}
+
+# A number of runs finds what a change breaks. A run of the durable schedules is a thousand times as long as others.
+briefly() {
+	local runs=5000
+	case "$*" in *FuzzDurablePromise* | *FuzzDurableOverlap* | *FuzzMend*) runs=200 ;; esac
+	"$@" -test.fuzzcachedir "$logs/corpus" -test.fuzztime ${runs}x
+}
+
+# An interrupt ends it after FUZZTIME seconds: at a time limit of its own, Go now and then fails with "context deadline
+# exceeded". What was found is kept for the next run.
+at_length() { timeout --foreground --preserve-status -s INT "${FUZZTIME:-60}" "$@" -test.fuzzcachedir "$tools/corpus"; }
