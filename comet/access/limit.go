@@ -21,13 +21,18 @@ type Limit struct {
 }
 
 func (l Limit) check(bad func(string, ...any)) {
-	if l.Messages < 0 || l.Bytes < 0 || l.Messages == 0 && l.Bytes == 0 {
-		bad("limit: needs messages or bytes, each a whole number above 0, as in {messages: 20, bytes: 20000, per: 10s}")
+	if l.Messages < 0 || l.Bytes < 0 || (l.Messages == 0 && l.Bytes == 0) {
+		bad("limit: needs messages or bytes, each a whole number above 0, as in {messages: 20, bytes: 20KB, per: 10s}")
 	}
-	if l.Per < time.Second || l.Per > 24*time.Hour {
-		bad("limit: per: must be a time from 1s to 24h, such as 10s")
+	if !isLimitPeriod(l.Per) {
+		bad("limit: per: must be %s", limitPeriods)
 	}
 }
+
+// limitPeriods describes what isLimitPeriod accepts.
+const limitPeriods = "a time from 1s to 24h, such as 10s or 1d"
+
+func isLimitPeriod(d time.Duration) bool { return d >= time.Second && d <= 24*time.Hour }
 
 // refillTime returns how long n of a whole amount take to come back.
 func (l Limit) refillTime(n, whole int64) time.Duration {

@@ -14,13 +14,16 @@ func TestMistakesOfLimitAndSender(t *testing.T) {
 	for fields, want := range map[string]string{
 		publishing + "limit: {messages: 1_000, bytes: 5, per: 1m}, sender: true": "<nil>",
 		publishing + "limit: {}":                                      "limit: needs messages or bytes",
-		publishing + "limit: {messages: 0, bytes: 5, per: 1s}":        "limit: needs messages or bytes",
-		publishing + "limit: {messages: 1.5, per: 1s}":                "limit: needs messages or bytes",
-		publishing + "limit: {messages: 1, bytes: 64KB, per: 1s}":     "limit: needs messages or bytes",
-		publishing + "limit: {messages: -1, per: 1s}":                 "limit: needs messages or bytes",
+		publishing + "limit: {messages: 0, bytes: 5, per: 1s}":        `line 1: limit: messages: "0" is not a whole number above 0`,
+		publishing + "limit: {messages: 1.5, per: 1s}":                `line 1: limit: messages: "1.5" is not`,
+		publishing + "limit: {messages: -1, per: 1s}":                 `line 1: limit: messages: "-1" is not`,
+		publishing + "limit: {messages: 1KB, per: 1s}":                `line 1: limit: messages: "1KB" is not`,
+		publishing + "limit: {bytes: 0KB, per: 1s}":                   `line 1: limit: bytes: "0KB" is not a size above 0`,
+		publishing + "limit: {bytes: 20.000, per: 1s}":                `line 1: limit: bytes: "20.000" is not a size`,
+		publishing + "limit: {bytes: [1], per: 1s}":                   `line 1: limit: bytes: "[1]" is not a size`,
 		publishing + "limit: {messages: 1}":                           "limit: per: must be a time",
-		publishing + "limit: {messages: 1, per: 10}":                  "limit: per: must be a time",
-		publishing + "limit: {messages: 1, per: 25h}":                 "limit: per: must be a time",
+		publishing + "limit: {messages: 1, per: 3600}":                `line 1: limit: per: "3600" needs a unit`,
+		publishing + "limit: {messages: 1, per: 25h}":                 `line 1: limit: per: "25h" is not a time from 1s to 24h`,
 		publishing + "limit: {message: 1, per: 1s}":                   `unknown field "message"`,
 		publishing + "limit: 20":                                      `line 1: "limit": must be a mapping`,
 		publishing + "sender: yes":                                    `line 1: "sender": must be true or false`,
@@ -31,6 +34,42 @@ func TestMistakesOfLimitAndSender(t *testing.T) {
 		if _, err := ParseRules([]byte("rules: [{channel: /a, " + fields + "}]")); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v, want %s", fields, err, want)
 		}
+	}
+}
+
+func TestLimitsTakeTheUnitsOfSettings(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]Limit{
+		"{bytes: 20KB, per: 1d}":                       {Bytes: 20_000, Per: 24 * time.Hour},
+		`{bytes: "1.5 MiB", per: '0.5d'}`:              {Bytes: 3 << 19, Per: 12 * time.Hour},
+		"{messages: 1_000, bytes: 20_000, per: 1m30s}": {Messages: 1000, Bytes: 20_000, Per: 90 * time.Second},
+		"{messages: 010, bytes: 010, per: !!str 10s}":  {Messages: 10, Bytes: 10, Per: 10 * time.Second},
+		"{messages: &n 7, bytes: *n, per: 1000ms}":     {Messages: 7, Bytes: 7, Per: time.Second},
+		"{messages: +5, bytes: null, per: 24h}":        {Messages: 5, Per: 24 * time.Hour},
+	} {
+		r, err := ParseRules([]byte("rules: [{channel: /a, allow: [publish], who: anyone, limit: " + text + "}]"))
+		if err != nil {
+			t.Errorf("%s: got %v, want %+v", text, err, want)
+		} else if got := r.rules[0].Limit; got != want {
+			t.Errorf("%s: got %+v, want %+v", text, got, want)
+		}
+	}
+}
+
+func TestEachBadValueOfALimitIsReportedOnceWithItsLine(t *testing.T) {
+	t.Parallel()
+	_, err := ParseRules([]byte(`rules:
+  - channel: /a
+    allow: [publish]
+    limit:
+      bytes: 20k
+      per: 2d
+`))
+	const want = `line 5: limit: bytes: "20k" is not a size like 4096, 64KiB or 1GiB
+line 6: limit: per: "2d" is not a time from 1s to 24h, such as 10s or 1d
+rule 1: who: is missing; use one of anyone, authenticated, anonymous`
+	if got := fmt.Sprint(err); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }
 

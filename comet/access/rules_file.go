@@ -1,15 +1,12 @@
 package access
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/goccy/go-yaml"
 
@@ -38,32 +35,7 @@ type (
 		Sender bool        `yaml:"sender"`
 		Limit  *limitEntry `yaml:"limit"`
 	}
-	limitEntry struct {
-		Messages yamlfile.Scalar `yaml:"messages"`
-		Bytes    yamlfile.Scalar `yaml:"bytes"`
-		Per      string          `yaml:"per"`
-	}
 )
-
-// toLimit makes what it cannot read negative, which Limit.check reports.
-func (e *limitEntry) toLimit() Limit {
-	if e == nil {
-		return Limit{}
-	}
-	per, _ := time.ParseDuration(e.Per)
-	return Limit{Messages: amountOf(e.Messages), Bytes: amountOf(e.Bytes), Per: cmp.Or(per, -1)}
-}
-
-func amountOf(s yamlfile.Scalar) int64 {
-	if s.Value == nil {
-		return 0
-	}
-	n, err := strconv.ParseInt(strings.ReplaceAll(s.Text, "_", ""), 10, 64)
-	if err != nil || n == 0 {
-		return -1
-	}
-	return n
-}
 
 // operationList is a YAML sequence or, as with the lists among the settings, a text with commas.
 type operationList []Operation
@@ -90,7 +62,7 @@ func (l *operationList) UnmarshalYAML(decode func(any) error) error {
 //	  - channel: /user/{sub}/**
 //	    allow: [subscribe, publish]
 //	    sender: true
-//	    limit: {messages: 20, bytes: 20000, per: 10s}
+//	    limit: {messages: 20, bytes: 20KB, per: 10s}
 //	  - channel: /news/**
 //	    allow: [publish]
 //	    claims:
@@ -108,11 +80,11 @@ func ParseRules(data []byte) (*Rules, error) {
 	if err := yamlfile.Decode(data, &file, yaml.Strict()); err != nil {
 		return nil, errors.New(oneLine(err))
 	}
-	var warnings mistakes
+	var errs, warnings mistakes
 	rules := make([]Rule, len(file.Rules))
 	for i, e := range file.Rules {
 		rules[i] = Rule{Channel: e.Channel, Allow: lowerOperations(e.Allow), Ask: lowerOperations(e.Ask), Who: Who(strings.ToLower(string(e.Who)))}
-		rules[i].Sender, rules[i].Limit = e.Sender, e.Limit.toLimit()
+		rules[i].Sender, rules[i].Limit = e.Sender, e.Limit.toLimit(&errs)
 		for _, c := range e.Claims {
 			rules[i].Claims = append(rules[i].Claims, Condition{c.Name, valueOf(c.Equals, &warnings), valueOf(c.Contains, &warnings)})
 		}
@@ -123,7 +95,7 @@ func ParseRules(data []byte) (*Rules, error) {
 	}
 	r, err := NewRules(rules)
 	r.warnings = append(r.warnings, warnings...)
-	return r, err
+	return r, errors.Join(errs.err(), err)
 }
 
 func lowerOperations(ops []Operation) []Operation {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/net/perimeter"
+	"github.com/halleycomet/halley/internal/units"
 )
 
 // Settings are the settings of a command. Each method declares one whose default is the current
@@ -145,12 +146,12 @@ func (s *Settings) Float(p *float64, name, unit, usage string) *Setting {
 
 // Bytes declares a size in bytes.
 func (s *Settings) Bytes(p *int, name, usage string) *Setting {
-	return declareValue(s, p, name, "BYTES", usage, parseBytes, formatBytes)
+	return declareValue(s, p, name, "BYTES", usage, units.ParseBytes, units.FormatBytes)
 }
 
 // Duration declares a duration.
 func (s *Settings) Duration(p *time.Duration, name, usage string) *Setting {
-	return declareValue(s, p, name, "DURATION", usage, parseDuration, time.Duration.String).Typical(*p)
+	return declareValue(s, p, name, "DURATION", usage, units.ParseDuration, time.Duration.String).Typical(*p)
 }
 
 // Enum declares a choice of words, which are not case-sensitive.
