@@ -73,6 +73,62 @@ rule 1: who: is missing; use one of anyone, authenticated, anonymous`
 	}
 }
 
+func TestLimitThatAnotherRuleAlwaysLifts(t *testing.T) {
+	t.Parallel()
+	const (
+		anyone  = ", allow: publish, who: anyone"
+		users   = ", allow: publish, who: authenticated"
+		guests  = ", allow: publish, who: anonymous"
+		asks    = ", ask: publish, who: anyone"
+		editors = ", allow: publish, claims: [{name: role, equals: editor}]"
+		admins  = ", allow: publish, claims: [{name: role, equals: admin}]"
+		seniors = ", allow: publish, claims: [{name: level, equals: 3}, {name: role, equals: editor}]"
+	)
+	for _, c := range []struct {
+		limited, other string
+		want           bool
+	}{
+		{"/a/b" + anyone, "/a/*" + anyone, true},
+		{"/a/b/" + anyone, "/a/b" + anyone, true},
+		{"/a/b/**" + guests, "/**" + anyone, true},
+		{"/a/*" + editors, "/a/*" + users, true},
+		{"/a" + seniors, "/a" + editors, true},
+		{"'/a/{sub}'" + users, "/a/*" + users, true},
+		{"'/a/{sub}/b'" + users, "'/a/{sub}/**', allow: publish", true},
+		{"/a" + asks, "/a" + anyone, true},
+		{"/a" + asks, "/a" + asks, true},
+
+		// The other rule covers fewer channels.
+		{"/a/*" + anyone, "/a/b" + anyone, false},
+		{"/a/**" + anyone, "/a/*" + anyone, false},
+		{"/a/b/c" + anyone, "/a/*" + anyone, false},
+		{"/a" + anyone, "/a/**" + anyone, false},
+		{"/a/b" + users, "'/a/{sub}'" + users, false},
+		{"'/a/{team}'" + users, "'/a/{sub}'" + users, false},
+
+		// It covers fewer clients.
+		{"/a" + anyone, "/**" + users, false},
+		{"/a" + users, "/**" + guests, false},
+		{"/a" + users, "/**" + editors, false},
+		{"/a" + editors, "/**" + admins, false},
+		{"/a" + editors, "/**" + seniors, false},
+
+		// It does not grant unlimited publishes.
+		{"/a" + anyone, "/**, allow: [subscribe, create], who: anyone", false},
+		{"/a" + anyone, "/**" + asks, false},
+		{"/a" + anyone, "/**" + anyone + ", limit: {messages: 9, per: 1h}", false},
+	} {
+		rules, err := ParseRules(fmt.Appendf(nil, "rules: [{channel: %s, limit: {messages: 3, per: 1h}}, {channel: %s}]", c.limited, c.other))
+		if err != nil {
+			t.Fatal(err)
+		}
+		warnings := fmt.Sprint(rules.Warnings())
+		if got := strings.Contains(warnings, "limit: never applies"); got != c.want {
+			t.Errorf("a limit on {%s} beside {%s}: got the warnings %s, want a warning: %v", c.limited, c.other, warnings, c.want)
+		}
+	}
+}
+
 func TestBucketsAreBoundedAndGoAway(t *testing.T) {
 	t.Parallel()
 	b, rule, now := newBuckets(), &Rule{Limit: Limit{Messages: 1, Per: time.Second}}, time.Now()

@@ -119,7 +119,7 @@ func NewRules(rules []Rule) (*Rules, error) {
 		r.publishFields = r.publishFields || rule.Sender || rule.Limit != Limit{}
 		r.creates = r.creates || slices.Contains(rule.Allow, Create)
 	}
-	r.warnings = lintRules(r.rules)
+	r.warnings = append(lintRules(r.rules), lintLimits(r.rules)...)
 	return r, m.err()
 }
 

@@ -3,11 +3,14 @@ package access
 import (
 	"cmp"
 	"fmt"
+	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/halleycomet/halley/internal/files/yamlfile"
+	"github.com/halleycomet/halley/internal/invalid"
 	"github.com/halleycomet/halley/internal/units"
 )
 
@@ -84,4 +87,56 @@ func parseLimitPeriod(text string) (time.Duration, error) {
 		return 0, fmt.Errorf("%q is not %s", text, limitPeriods)
 	}
 	return d, nil
+}
+
+// lintLimits finds the limits that can never refuse a publish, because another rule grants it without a limit.
+func lintLimits(rules []Rule) (warnings mistakes) {
+	for i := range rules {
+		limited := &rules[i]
+		if limited.Limit == (Limit{}) {
+			continue
+		}
+		if j := slices.IndexFunc(rules, func(other Rule) bool { return other.liftsLimitOf(limited) }); j >= 0 {
+			warnings = append(warnings, invalid.Doubt(fmt.Errorf(
+				"rule %d: limit: never applies, because rule %d (%s) grants the same publishes on %s without a limit; "+
+					"narrow rule %[2]d so that it does not cover them", i+1, j+1, rules[j].Channel, limited.Channel)))
+		}
+	}
+	return warnings
+}
+
+// liftsLimitOf reports whether r has no limit, and grants every publish that the other rule grants.
+func (r *Rule) liftsLimitOf(other *Rule) bool {
+	// A rule that asks the backend counts only if no rule allows the publish, so it lifts only limits of its own kind.
+	bothAsk := slices.Contains(r.Ask, Publish) && slices.Contains(other.Ask, Publish)
+	grantsPublish := slices.Contains(r.Allow, Publish) || bothAsk
+	isUnlimited := r.Limit == Limit{}
+	return isUnlimited && grantsPublish && r.coversClientsOf(other) && coversPattern(r.segments, other.segments)
+}
+
+// coversClientsOf reports whether r is certain to apply to every client to which the other rule applies.
+func (r *Rule) coversClientsOf(other *Rule) bool {
+	for _, condition := range r.Claims {
+		if !slices.ContainsFunc(other.Claims, func(c Condition) bool { return reflect.DeepEqual(c, condition) }) {
+			return false
+		}
+	}
+	return r.Who == Anyone || r.effectiveWho() == other.effectiveWho()
+}
+
+// coversPattern reports whether wide matches every channel that narrow matches, whatever the client's claims are.
+func coversPattern(wide, narrow []segment) bool {
+	for i, s := range wide {
+		if i == len(narrow) {
+			return false
+		}
+		if s.text == "**" {
+			return true
+		}
+		isWildcardMatch := s.text == "*" && narrow[i].text != "**"
+		if s != narrow[i] && !isWildcardMatch {
+			return false
+		}
+	}
+	return len(wide) == len(narrow)
 }

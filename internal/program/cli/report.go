@@ -12,7 +12,7 @@ import (
 )
 
 // Report collects validation errors and adds where each setting was given. It ignores settings that could
-// not be parsed, since their variables do not hold what the user wrote.
+// not be parsed, since their variables do not hold what the user wrote. An [invalid.Doubt] becomes a warning.
 type Report struct {
 	settings *Settings
 	errs     []error
@@ -47,6 +47,10 @@ func (r *Report) add(bad *invalid.Error) {
 			return
 		}
 		at = set.positionOf(bad.Entry)
+	}
+	if invalid.IsDoubt(bad) {
+		r.settings.tolerated = append(r.settings.tolerated, &mistake{at, bad})
+		return
 	}
 	r.errs = append(r.errs, &mistake{at, bad})
 }

@@ -23,7 +23,7 @@ type Settings struct {
 	sourceUnreadable bool    // the file, or the rest of the command line, could not be read at all
 	argsAmbiguous    bool    // the flags could not be told from the arguments
 	strict           bool    // see source
-	tolerated        []error // mistakes that only count if strict
+	tolerated        []error // printed as warnings: doubts, and mistakes that only count if strict
 }
 
 // Setting is one declared setting.

@@ -15,7 +15,7 @@ func (set *Setting) Typical(d time.Duration) *Setting {
 	return set
 }
 
-// Warnings lists the tolerated mistakes: those that only config --check fails on, and bare numbers that look like seconds.
+// Warnings lists the tolerated mistakes: doubts, those that only config --check fails on, and bare numbers that look like seconds.
 // They are printed at startup; whoever reloads settings should log them.
 func (s *Settings) Warnings() (all []string) {
 	for _, err := range s.tolerated {
