@@ -27,8 +27,8 @@ type Config struct {
 	// the URL at which an identity provider publishes its keys: https, or http on loopback.
 	JWKSFile string
 
-	// SecretFile [jwt-secret-file] is a file with a secret for HMAC, at least 32 bytes long. A line
-	// break at the end is not part of it, but blanks are.
+	// SecretFile [jwt-secret-file] is a file with one secret for HMAC, at least 32 bytes long. A line
+	// break at the end is not part of it, but blanks and other line breaks are. For several secrets, use JWKSFile.
 	SecretFile string
 
 	// Algorithms [jwt-algorithms] are the accepted signature algorithms; [Algorithms] returns the
@@ -132,13 +132,16 @@ func (c *Config) Validate() error {
 	return errs.Err()
 }
 
-// Warnings reports the [Rules.Warnings] of the rules file and blanks around a secret, which do not keep a policy from
-// working. A policy logs them.
+// Warnings reports what does not keep a policy from working: the [Rules.Warnings] of the rules file, blanks around a
+// secret, line breaks within it, and the keys of a set that are skipped. A policy logs them.
 func (c *Config) Warnings() error {
 	var errs invalid.Errors
 	for _, f := range c.keyFiles() {
 		if v, err := loadKeys(c, f); err == nil {
 			errs.Add(f.setting, prefixWithFile(f.path, v.warnings()))
+			for _, why := range v.skipped {
+				errs.Add(f.setting, invalid.Doubt(fmt.Errorf("%s: skipped %w", f.path, why)))
+			}
 		}
 	}
 	if rules, err := c.loadRules(); err == nil {

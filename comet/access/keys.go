@@ -16,6 +16,7 @@ import (
 	"github.com/MicahParks/jwkset"
 
 	"github.com/halleycomet/halley/internal/files/pemfile"
+	"github.com/halleycomet/halley/internal/invalid"
 )
 
 // key verifies signatures, using only the algorithms that match its type. So a token cannot have a
@@ -91,10 +92,25 @@ func readSecret(data []byte) ([]key, error) {
 		return nil, errors.New("is a PEM file; everyone with the public key would know the secret")
 	}
 	k, err := newKey("", secret)
-	if utf8.Valid(secret) && len(bytes.TrimSpace(secret)) < len(secret) { // random bytes may end in anything
-		k.warning = errors.New("the blanks before or after the secret count as part of it, so tokens signed without them are refused; remove them")
-	}
+	k.warning = lintSecret(secret)
 	return []key{k}, err
+}
+
+// lintSecret finds white space that is probably not meant to be part of a secret.
+func lintSecret(secret []byte) error {
+	if !utf8.Valid(secret) {
+		return nil // random bytes may contain anything
+	}
+	var warnings mistakes
+	trimmed := bytes.TrimSpace(secret)
+	if len(trimmed) < len(secret) {
+		warnings.add("the blanks before or after the secret count as part of it, so tokens signed without them are refused; remove them")
+	}
+	if bytes.ContainsAny(trimmed, "\r\n") { // only a doubt, since openssl rand -base64 64 prints one secret on two lines
+		warnings = append(warnings, invalid.Doubt(errors.New("has several lines, which together are one secret, so tokens signed with "+
+			"one of the lines are refused; to accept several secrets, use jwt-jwks-file (docs/security.md#rotate-keys)")))
+	}
+	return warnings.err()
 }
 
 // readPEM takes public keys and certificates. Whether a certificate has expired is
