@@ -42,6 +42,7 @@ type provider struct {
 	pending *lru.Cache[[sha256.Size]byte, int64]
 
 	begun, succeeded, failed atomic.Int64 // fetches
+	failing                  atomic.Bool  // the last fetch failed
 
 	// owned by Policy.fetchKeys
 	last     []byte // the previous key set
@@ -100,7 +101,7 @@ func (p *Policy) fetchKeys(ctx context.Context) {
 	if len(p.cfg.Audience) == 0 {
 		log.Warn("jwt-audience is not set, so tokens that the provider has issued for other applications are accepted")
 	}
-	for failing := false; ; {
+	for {
 		changed, err := p.refreshKeys(ctx)
 		switch {
 		case ctx.Err() != nil:
@@ -111,14 +112,14 @@ func (p *Policy) fetchKeys(ctx context.Context) {
 				zap.Error(err), zap.Int("keys_in_use", len(p.verifier.Load().keys)))
 		default:
 			r.succeeded.Add(1)
-			if v := p.verifier.Load(); changed || failing {
+			if v := p.verifier.Load(); changed || r.failing.Load() {
 				log.Info("got the provider's keys", zap.Int("keys", len(v.keys)))
 				p.logSkippedKeys(v.skipped)
 			}
 		}
-		failing = err != nil
+		r.failing.Store(err != nil)
 		sleepOrWake(ctx, fetchPause, nil)
-		if !failing {
+		if err == nil {
 			sleepOrWake(ctx, refreshPeriod-fetchPause, r.wanted)
 		}
 	}

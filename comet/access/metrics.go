@@ -40,6 +40,10 @@ func newStats() *stats {
 var reloads = prometheus.NewDesc("halley_comet_access_reloads_total",
 	"Reloads of changed files, by file and result.", []string{"file", "result"}, nil)
 
+// lastReloadSuccess tells what the counter cannot: a broken file counts once, and restoring it does not count at all.
+var lastReloadSuccess = prometheus.NewDesc("halley_comet_access_last_reload_success",
+	"0 while a changed file cannot be used or the keys cannot be fetched, else 1.", []string{"file"}, nil)
+
 // Collector returns a collector for the metrics.
 func (p *Policy) Collector() prometheus.Collector { return collector{p} }
 
@@ -55,6 +59,7 @@ func (c collector) Describe(out chan<- *prometheus.Desc) {
 		part.Describe(out)
 	}
 	out <- reloads
+	out <- lastReloadSuccess
 }
 
 // Collect is for prometheus.
@@ -63,15 +68,23 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		part.Collect(out)
 	}
 	if r := c.policy.provider; r != nil {
-		out <- prometheus.MustNewConstMetric(reloads, prometheus.CounterValue, float64(r.succeeded.Load()), "keys", "ok")
-		out <- prometheus.MustNewConstMetric(reloads, prometheus.CounterValue, float64(r.failed.Load()), "keys", "failed")
+		collectReloads(out, "keys", float64(r.succeeded.Load()), float64(r.failed.Load()), r.failing.Load())
 	}
 	for name, files := range map[string]*filewatch.Files{"keys": c.policy.keyFile, "rules": c.policy.ruleFile} {
 		if files == nil {
 			continue
 		}
 		ok, failed := files.Counts()
-		out <- prometheus.MustNewConstMetric(reloads, prometheus.CounterValue, float64(ok), name, "ok")
-		out <- prometheus.MustNewConstMetric(reloads, prometheus.CounterValue, float64(failed), name, "failed")
+		collectReloads(out, name, float64(ok), float64(failed), files.Failing())
 	}
+}
+
+func collectReloads(out chan<- prometheus.Metric, file string, ok, failed float64, isFailing bool) {
+	success := 1.0
+	if isFailing {
+		success = 0
+	}
+	out <- prometheus.MustNewConstMetric(reloads, prometheus.CounterValue, ok, file, "ok")
+	out <- prometheus.MustNewConstMetric(reloads, prometheus.CounterValue, failed, file, "failed")
+	out <- prometheus.MustNewConstMetric(lastReloadSuccess, prometheus.GaugeValue, success, file)
 }

@@ -42,6 +42,7 @@ type Files struct {
 	loggedError string            // the mistake that was logged
 
 	reloads, failures atomic.Uint64
+	failing           atomic.Bool
 }
 
 // New names the files. use receives their contents in the order of the paths. It either uses all of
@@ -85,16 +86,20 @@ func (f *Files) Run(ctx context.Context, period time.Duration, log *zap.Logger) 
 // Counts returns how many changes have been used, and how many could not be.
 func (f *Files) Counts() (reloads, failures uint64) { return f.reloads.Load(), f.failures.Load() }
 
+// Failing reports whether a change could not be used, and the files have been neither repaired nor restored since.
+func (f *Files) Failing() bool { return f.failing.Load() }
+
 func (f *Files) reloadIfChanged(log *zap.Logger) {
 	contents, err := f.readAll()
 	if err == nil {
 		sum := hashContents(contents)
 		if sum == f.current {
-			f.lastError, f.loggedError = "", ""
+			f.clearFailure()
 			return
 		}
 		if err = f.use(contents); err == nil {
-			f.current, f.lastError, f.loggedError = sum, "", ""
+			f.current = sum
+			f.clearFailure()
 			f.reloads.Add(1)
 			if f.onChange != nil {
 				f.onChange(nil)
@@ -110,6 +115,7 @@ func (f *Files) reloadIfChanged(log *zap.Logger) {
 	case f.lastError:
 		f.loggedError = mistake
 		f.failures.Add(1)
+		f.failing.Store(true)
 		if f.onChange != nil {
 			f.onChange(err)
 			return
@@ -118,6 +124,11 @@ func (f *Files) reloadIfChanged(log *zap.Logger) {
 	default:
 		f.lastError = mistake // perhaps they are being written
 	}
+}
+
+func (f *Files) clearFailure() {
+	f.lastError, f.loggedError = "", ""
+	f.failing.Store(false)
 }
 
 func (f *Files) readAll() ([][]byte, error) {
