@@ -119,6 +119,16 @@ groups:
         annotations:
           summary: "One in a hundred {{ $labels.kind }} publishes at {{ $labels.instance }} takes over a second."
 
+      - alert: HalleyBackendFails
+        # The result "busy" is left out, because a single user who exceeds their share causes it.
+        expr: |
+          sum without (result) (rate(halley_comet_backend_requests_total{result=~"failed|down"}[3m]))
+          / sum without (result) (rate(halley_comet_backend_requests_total{result=~"yes|no|failed|down"}[3m])) > 0.1
+        for: 4m
+        labels: {severity: critical}
+        annotations:
+          summary: "Over 10 % of the {{ $labels.type }} requests from {{ $labels.instance }} to the backend fail."
+
       - alert: HalleyStoreDown
         expr: halley_comet_store_up == 0
         for: 1m
@@ -186,6 +196,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The changed settings of {{ $labels.instance }} have mistakes. Its log lists them."
+
+      - alert: HalleyAccessReloadFailed
+        expr: halley_comet_access_last_reload_success == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot reload its {{ $labels.file }}. Its log has the error."
 
       - alert: HalleyCertificateExpires
         expr: halley_tls_certificate_expiry_timestamp_seconds - time() < 7 * 86400

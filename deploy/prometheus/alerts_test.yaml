@@ -419,3 +419,46 @@ tests:
           - exp_labels: {job: halley, instance: a, comet: d, severity: warning}
             exp_annotations: {summary: "d denies far more handshakes than other servers."}
       - {alertname: HalleyHandshakesDenied, eval_time: 45m}
+
+  # Handshakes fail. Refused subscribes, a few failed calls and one user's excess of calls raise no alert.
+  - interval: 1m
+    input_series:
+      - series: halley_comet_backend_requests_total{job="halley",instance="a",type="handshake",result="yes"}
+        values: 0+60x9 540x19 540+60x30
+      - series: halley_comet_backend_requests_total{job="halley",instance="a",type="handshake",result="failed"}
+        values: 0x9 0+1x19 19x30
+      - series: halley_comet_backend_requests_total{job="halley",instance="a",type="handshake",result="down"}
+        values: 0x9 0+59x19 1121x30
+      - series: halley_comet_backend_requests_total{job="halley",instance="a",type="subscribe",result="no"}
+        values: 0+600x60
+      - series: halley_comet_backend_requests_total{job="halley",instance="a",type="subscribe",result="failed"}
+        values: 0x60
+      - series: halley_comet_backend_requests_total{job="halley",instance="a",type="call",result="yes"}
+        values: 0+60x60
+      - series: halley_comet_backend_requests_total{job="halley",instance="a",type="call",result="failed"}
+        values: 0+3x60
+      - series: halley_comet_backend_requests_total{job="halley",instance="a",type="call",result="busy"}
+        values: 0+600x60
+    alert_rule_test:
+      - {alertname: HalleyBackendFails, eval_time: 12m}
+      - alertname: HalleyBackendFails
+        eval_time: 27m
+        exp_alerts:
+          - exp_labels: {job: halley, instance: a, type: handshake, severity: critical}
+            exp_annotations: {summary: "Over 10 % of the handshake requests from a to the backend fail."}
+      - {alertname: HalleyBackendFails, eval_time: 45m}
+
+  - interval: 1m
+    input_series:
+      - series: halley_comet_access_last_reload_success{job="halley",instance="a",file="rules"}
+        values: 1x9 0x19 1x30
+      - series: halley_comet_access_last_reload_success{job="halley",instance="a",file="keys"}
+        values: 1x25 0 0 1x32
+    alert_rule_test:
+      - {alertname: HalleyAccessReloadFailed, eval_time: 11m}
+      - alertname: HalleyAccessReloadFailed
+        eval_time: 27m
+        exp_alerts:
+          - exp_labels: {job: halley, instance: a, file: rules, severity: warning}
+            exp_annotations: {summary: "a cannot reload its rules. Its log has the error."}
+      - {alertname: HalleyAccessReloadFailed, eval_time: 45m}
