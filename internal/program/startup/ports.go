@@ -62,7 +62,7 @@ func (s *Settings) Bind(from ...Source) (l Listeners, err error) {
 // checkAdmin refuses an admin listener that other machines can reach, unless there is a token. Check has judged only
 // the setting: a socket from a source may be bound to any address, and a name may resolve to any.
 func (s *Settings) checkAdmin(ln net.Listener) error {
-	if ln == nil || s.AdminToken != "" || ln.Addr().Network() == "unix" || perimeter.IsLoopback(listenerAddr(ln)) {
+	if ln == nil || s.AdminToken != "" || isLocal(ln) {
 		return nil
 	}
 	return cli.Usagef("HALLEY_ADMIN_TOKEN: missing, but required because the socket for admin listens on %s, which is not loopback", ln.Addr())
@@ -114,10 +114,29 @@ func (s *Settings) Announce(ctx context.Context, l Listeners, members *cluster.C
 	if ports.TLSListen != "" {
 		more = append([]zap.Field{zap.String("tls-listen", ports.TLSListen)}, more...)
 	}
+	s.warnOfExposedSocket(l.Listen, log)
 	log.Info("listening", append([]zap.Field{
 		zap.String("listen", ports.Listen), zap.String("admin", ports.Admin), zap.String("gossip", ports.Gossip), zap.String("name", s.Name),
 	}, more...)...)
 	return nil
+}
+
+// warnOfExposedSocket warns if the operator has set listen to loopback, but the socket that a supervisor has passed in its
+// place can be reached from other machines.
+func (s *Settings) warnOfExposedSocket(ln net.Listener, log *zap.Logger) {
+	if ln == nil || isLocal(ln) {
+		return
+	}
+	isDefault := s.Source.Source("listen") == "listen"
+	if !isDefault && perimeter.IsLoopback(s.Listen) {
+		log.Warn("listen is set to loopback, but other machines can reach the inherited socket; with systemd, change ListenStream in the socket unit",
+			zap.String("setting", s.Listen), zap.String("socket", listenerAddr(ln)))
+	}
+}
+
+// isLocal reports whether only this machine can reach a listener.
+func isLocal(ln net.Listener) bool {
+	return ln.Addr().Network() == "unix" || perimeter.IsLoopback(listenerAddr(ln))
 }
 
 // listenerAddr returns the address of a listener, or "" without one.

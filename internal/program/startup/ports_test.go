@@ -3,6 +3,7 @@ package startup
 import (
 	"context"
 	"errors"
+	"io"
 	"io/fs"
 	"net"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"testing"
 
 	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/halleycomet/halley/internal/program/cli"
 )
@@ -49,6 +51,33 @@ func TestAdminSocketNeedsATokenWhateverTheSettingSays(t *testing.T) {
 		}
 		if err != nil && (!strings.Contains(err.Error(), "HALLEY_ADMIN_TOKEN") || !strings.Contains(err.Error(), c.addr.String())) {
 			t.Errorf("%s: the error does not name the cause: %v", c.addr, err)
+		}
+	}
+}
+
+func TestWarnsIfASocketExposesALoopbackSetting(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		flags, socket string
+		warnings      int
+	}{
+		{"--listen 127.0.0.1:8080", "::", 1},
+		{"--listen 127.0.0.1:8080", "127.0.0.1", 0},
+		{"--listen 0.0.0.0:8080", "::", 0},
+		{"", "::", 0}, // as in the package's balancer.yaml
+	} {
+		core, logs := observer.New(zap.WarnLevel)
+		socket := &givenSocket{addr: &net.TCPAddr{IP: net.ParseIP(c.socket), Port: 80}}
+		program := cli.Program{Name: "test", Commands: []cli.Command{{Name: "serve", Declare: func(source *cli.Settings) cli.Action {
+			s := Declare(source, "127.0.0.1:8080", "a", Usage{})
+			return cli.Action{Run: func(ctx context.Context, _ cli.Call) error {
+				return s.Announce(ctx, Listeners{Listen: socket}, nil, zap.New(core))
+			}}
+		}}}}
+		noEnv := func(string) (string, bool) { return "", false }
+		status := program.Run(t.Context(), cli.Call{Args: strings.Fields("serve " + c.flags), LookupEnv: noEnv, Stdout: io.Discard, Stderr: t.Output()})
+		if status != 0 || logs.Len() != c.warnings {
+			t.Errorf("%+v: status %d, warnings %v", c, status, logs.All())
 		}
 	}
 }
