@@ -133,7 +133,7 @@ func TestCallsDelayNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	c, d := newCaller(t, f), caller(t, f)
+	c, d := newCaller(t, f), newCaller(t, f)
 	for i := range 2 {
 		c.call(fmt.Sprint(i), "slow", "1")
 		mustHold(t, c.hear(), fmt.Sprintf(`{"id":"%d"`, i), `"successful":true`)
