@@ -163,7 +163,8 @@ func (c *Config) addressKey(ip netip.Addr) netip.Addr {
 // admitNewSession makes a request that begins a session wait for its turn. The request is not admitted if its turn
 // does not come in time or the wait is interrupted.
 func (b *Balancer) admitNewSession(rq *request) (why Reason, admitted bool) {
-	if rq.wait.admitted || rq.Kind != fleet.KindBayeux || !rq.Handshake && !rq.Upgrade {
+	mayBeginSession := rq.Kind == fleet.KindBayeux && (rq.Handshake || rq.Upgrade)
+	if rq.wait.admitted || !mayBeginSession {
 		return "", true
 	}
 	rq.wait.awaitsTurn = true

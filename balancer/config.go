@@ -236,7 +236,8 @@ func (c *Config) listsComets() bool { return len(c.Comets) > 0 || c.Discovery.Co
 // Validate reports all bad settings at once, each by name.
 func (c *Config) Validate() error {
 	var errs invalid.Errors
-	if !strings.HasPrefix(c.Path, "/") || c.Path != "/" && strings.HasSuffix(c.Path, "/") || strings.ContainsAny(c.Path, "?# ") {
+	hasTrailingSlash := c.Path != "/" && strings.HasSuffix(c.Path, "/")
+	if !strings.HasPrefix(c.Path, "/") || hasTrailingSlash || strings.ContainsAny(c.Path, "?# ") {
 		errs.Addf("path", "%q is not a path like /cometd", c.Path)
 	}
 	_, err := discovery.Parse(c.Comets)

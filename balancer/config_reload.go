@@ -46,7 +46,7 @@ type configSnapshot struct {
 	fleet       fleet.Settings
 	warnings    warnings // about these settings, so a reload ends them; has a lock of its own
 
-	serverCookie bayeux.Cookie
+	pinCookie bayeux.Cookie
 }
 
 func newLiveConfig(cfg Config) (*liveConfig, error) {
@@ -118,7 +118,7 @@ func newConfigSnapshot(cfg Config) (*configSnapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	in.serverCookie = serverCookieOf(cfg.Cookie)
+	in.pinCookie = pinCookieOf(cfg.Cookie)
 	in.fleet = newFleetSettings(&cfg, listed)
 	return in, nil
 }
@@ -246,8 +246,8 @@ func kebabCase(field string) string {
 	var b strings.Builder
 	letters := []rune(field)
 	for i, r := range letters {
-		if i > 0 && unicode.IsUpper(r) &&
-			(!unicode.IsUpper(letters[i-1]) || i+1 < len(letters) && unicode.IsLower(letters[i+1])) {
+		precedesLowerCase := i+1 < len(letters) && unicode.IsLower(letters[i+1])
+		if i > 0 && unicode.IsUpper(r) && (!unicode.IsUpper(letters[i-1]) || precedesLowerCase) {
 			b.WriteByte('-')
 		}
 		b.WriteRune(unicode.ToLower(r))

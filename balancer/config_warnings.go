@@ -57,9 +57,9 @@ func (b *Balancer) warnAboutCookieScope(rq *request) {
 		if err != nil || cookie.Name == rq.conf.Cookie.Name {
 			continue
 		}
-		if settings := settingsToCover(cookie, &rq.conf.serverCookie); settings != nil {
+		if settings := settingsToCover(cookie, &rq.conf.pinCookie); settings != nil {
 			b.warnAboutSetting(rq, topicCookieScope, "the application's cookie %.60q reaches further than %s, so some requests with it may go to another server; "+
-				"if it holds a login, set %s", cookie.Name, rq.conf.serverCookie.Name, strings.Join(settings, ", "))
+				"if it holds a login, set %s", cookie.Name, rq.conf.pinCookie.Name, strings.Join(settings, ", "))
 			return
 		}
 	}

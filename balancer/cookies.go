@@ -11,14 +11,14 @@ import (
 )
 
 // This file sets the two sticky cookies, by which package fleet routes. The browser cookie leads to the comet that has
-// the session, and the server cookie pins a browser to the server that has its login.
+// the session, and the affinity cookie, called the pin in the code, ties a browser to the server that has its login.
 
 // setCookies adds the cookies that routing has decided on to the answer in rq.ctx.
 func (b *Balancer) setCookies(rq *request, d fleet.Decision) {
 	if d.SetCookie != "" {
 		rq.ctx.Response.Header.Add(fasthttp.HeaderSetCookie, rq.conf.Cookie.SetCookie(d.SetCookie))
 	}
-	b.setServerCookie(rq, d)
+	b.setPinCookie(rq, d)
 }
 
 // appendCookies is setCookies for the raw answer to an upgrade.
@@ -29,8 +29,8 @@ func (rq *request) appendCookies(answer []byte, d fleet.Decision) []byte {
 	// The handshake is still to come, and may fail. The browser cookie leads to the same server without tying the browser to it.
 	byBrowserCookie := rq.Kind == fleet.KindBayeux && rq.Pin == "" && rq.Route == "" && rq.conf.Cookie.Path == "/" &&
 		namesSameServer(d.Pin, cmp.Or(d.SetCookie, rq.Cookie))
-	if rq.needsServerCookie(d, false) && !byBrowserCookie {
-		answer = headers.AppendLine(answer, fasthttp.HeaderSetCookie, []byte(rq.conf.serverCookie.SetCookie(d.Pin)))
+	if rq.needsPinCookie(d, false) && !byBrowserCookie {
+		answer = headers.AppendLine(answer, fasthttp.HeaderSetCookie, []byte(rq.conf.pinCookie.SetCookie(d.Pin)))
 	}
 	return answer
 }
@@ -41,9 +41,9 @@ func namesSameServer(cookie, other string) bool {
 	return ok && tag == otherTag
 }
 
-// serverCookieOf derives the server cookie from the browser cookie. It is for all paths. Balancers that share a host and
+// pinCookieOf derives the affinity cookie from the browser cookie. It is for all paths. Balancers that share a host and
 // keep their browser cookies apart by name or path keep these apart, too.
-func serverCookieOf(browser bayeux.Cookie) bayeux.Cookie {
+func pinCookieOf(browser bayeux.Cookie) bayeux.Cookie {
 	server := browser
 	server.Name, server.Path = "HALLEY_SERVER", "/"
 	if usual := bayeux.DefaultCookie(); browser.Name != usual.Name || browser.Path != usual.Path {
@@ -52,23 +52,23 @@ func serverCookieOf(browser bayeux.Cookie) bayeux.Cookie {
 	return server
 }
 
-// readLoginCookies reads the cookies that lead to the user's login.
-func (rq *request) readLoginCookies(h *fasthttp.RequestHeader) {
+// readPinAndRoute reads the cookies that lead to the user's login.
+func (rq *request) readPinAndRoute(h *fasthttp.RequestHeader) {
 	cookies := h.PeekAll(fasthttp.HeaderCookie)
 	rq.HasCookies = headers.HasOtherCookie(cookies, rq.conf.Cookie.Name)
 	if !rq.HasCookies {
 		return
 	}
-	rq.Pin, _ = headers.ReadCookie(cookies, rq.conf.serverCookie.Name)
+	rq.Pin, _ = headers.ReadCookie(cookies, rq.conf.pinCookie.Name)
 	if name := rq.conf.Routing.RouteCookie; name != "" {
 		rq.Route, _ = headers.ReadCookie(cookies, name)
 	}
 }
 
-// needsServerCookie reports whether the answer in rq.ctx should pin its browser. One that sets a cookie may be a login, and does.
+// needsPinCookie reports whether the answer in rq.ctx should pin its browser. One that sets a cookie may be a login, and does.
 // Any other must not replace a pin that is still of use: one to a server that may return, or one that the browser has
 // withheld.
-func (rq *request) needsServerCookie(d fleet.Decision, setsCookie bool) bool {
+func (rq *request) needsPinCookie(d fleet.Decision, setsCookie bool) bool {
 	switch h := &rq.ctx.Request.Header; {
 	case d.Pin == "":
 		return false
@@ -80,9 +80,9 @@ func (rq *request) needsServerCookie(d fleet.Decision, setsCookie bool) bool {
 	return rq.HasCookies || rq.Browser
 }
 
-// setServerCookie adds the server cookie to the answer in rq.ctx, if it is needed and no shared cache will hand it to others. For
+// setPinCookie adds the affinity cookie to the answer in rq.ctx, if it is needed and no shared cache will hand it to others. For
 // that, a dynamic answer is made private. A static file is left alone.
-func (b *Balancer) setServerCookie(rq *request, d fleet.Decision) {
+func (b *Balancer) setPinCookie(rq *request, d fleet.Decision) {
 	if d.Pin == "" {
 		return
 	}
@@ -91,24 +91,25 @@ func (b *Balancer) setServerCookie(rq *request, d fleet.Decision) {
 	if setsCookie {
 		b.warnAboutCookieScope(rq)
 	}
-	if !rq.needsServerCookie(d, setsCookie) {
+	if !rq.needsPinCookie(d, setsCookie) {
 		return
 	}
 	if (rq.ctx.IsGet() || rq.ctx.IsHead()) && !headers.IsPrivate(h) {
 		dynamic := !headers.InvitesCaching(h) && (setsCookie || rq.Browser || rq.Kind == fleet.KindBayeux)
-		if !dynamic && !(setsCookie && rq.Browser) {
+		mayBeLogin := setsCookie && rq.Browser
+		if !dynamic && !mayBeLogin {
 			return
 		}
 		headers.MakePrivate(h)
 	}
+	browserCookieLeadsHere := rq.Cookie == "" || d.Reason == ReasonPageCookie
 	// Until a browser has a login, the browser cookie is enough, and cannot replace the pin that another tab has just got.
 	// Balancers of earlier releases follow it, too. But it would keep all sessions from the comets without pages.
-	byBrowserCookie := !rq.HasCookies && (rq.Cookie == "" || d.Reason == ReasonPageCookie) && rq.conf.Cookie.Path == "/" &&
-		b.fleet.Snapshot().AllHavePages()
+	byBrowserCookie := !rq.HasCookies && browserCookieLeadsHere && rq.conf.Cookie.Path == "/" && b.fleet.Snapshot().AllHavePages()
 	if byBrowserCookie && rq.Cookie == "" {
 		h.Add(fasthttp.HeaderSetCookie, rq.conf.Cookie.SetCookie(d.Pin))
 	}
 	if setsCookie || !byBrowserCookie {
-		h.Add(fasthttp.HeaderSetCookie, rq.conf.serverCookie.SetCookie(d.Pin))
+		h.Add(fasthttp.HeaderSetCookie, rq.conf.pinCookie.SetCookie(d.Pin))
 	}
 }

@@ -282,7 +282,7 @@ func TestApplicationsOfOneHostHaveTheirOwnPins(t *testing.T) {
 	t.Parallel()
 	a, c := DefaultConfig().Cookie, DefaultConfig().Cookie
 	a.Path, c.Path = "/a/cometd", "/c/cometd"
-	if pin := serverCookieOf(a); pin.Name == serverCookieOf(c).Name || pin.Path != "/" {
+	if pin := pinCookieOf(a); pin.Name == pinCookieOf(c).Name || pin.Path != "/" {
 		t.Errorf("%+v", pin)
 	}
 }

@@ -86,7 +86,7 @@
 // Path, query, host, headers and bodies are passed on byte for byte, with header names as they were spelled. Hop-by-hop
 // headers, trailers of requests and interim answers (1xx) are removed. The balancer adds X-Forwarded-For, -Proto and
 // -Host (keeping values from trusted proxies and dropping all others), the ID of the request, a traceparent if
-// Config.Trace asks for one, and the browser cookie if it creates one. An answer that gets the server cookie may
+// Config.Trace asks for one, and the browser cookie if it creates one. An answer that gets the affinity cookie may
 // be made private for that (cookies.go). A handshake or upgrade that is delayed or repeated gets Halley-Request-Age.
 // Unless it is configured to, it adds nothing
 // else, not even Date, Server or Content-Type. An upgraded WebSocket is a tunnel that passes the 101 and all frames as

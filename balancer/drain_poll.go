@@ -52,7 +52,8 @@ func (b *Balancer) preparePollForMove(rq *request, d fleet.Decision) {
 	}
 	connect := rq.connectMessage()
 	late := m.round == nil && dr.mustForceMoves(now) // a rebalancing forces nobody
-	if m.round.isBlocked() || !late && (!dr.mayMoveAnother() || !dr.takeMoveToken()) {
+	hasTurn := !m.round.isBlocked() && (late || (dr.mayMoveAnother() && dr.takeMoveToken()))
+	if !hasTurn {
 		rq.limitHoldTime(connect, minHoldWithoutTurn+rand.N(maxHoldWithoutTurn-minHoldWithoutTurn))
 		return
 	}
@@ -314,8 +315,11 @@ func (b *Balancer) routeToDraining(rq *request, d fleet.Decision) (fleet.Decisio
 // needsHandlerForMove reports whether a request must leave the fast path, because its client may be moved or may have
 // been. It also counts a poll for a rebalancing.
 func (b *Balancer) needsHandlerForMove(rq *request, d fleet.Decision) bool {
-	if b.drains.active.Load() > 0 && (d.Reason == ReasonIP || rq.out.Held && backendOf(d.Comet.Current()).drain.Load() != nil && !d.Comet.KeepsClients()) {
-		return true
+	if b.drains.active.Load() > 0 {
+		pollsDrainingServer := rq.out.Held && backendOf(d.Comet.Current()).drain.Load() != nil && !d.Comet.KeepsClients()
+		if d.Reason == ReasonIP || pollsDrainingServer {
+			return true
+		}
 	}
 	if !rq.out.Held {
 		return false

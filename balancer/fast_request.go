@@ -173,7 +173,7 @@ func isPlainHost(host []byte) bool {
 func (l *fastLoop) routeRequest(rq *request) (fleet.Decision, exitReason) {
 	d := l.b.fleet.Route(&rq.RoutingKeys)
 	if d.Reason == ReasonIP || d.Reason == ReasonNoKey { // the others need not pay for reading more cookies
-		rq.readLoginCookies(&l.header)
+		rq.readPinAndRoute(&l.header)
 		if rq.HasCookies {
 			d = l.b.fleet.Route(&rq.RoutingKeys)
 		}

@@ -175,7 +175,8 @@ func (b *Balancer) routeOrWait(rq *request) fleet.Decision {
 				return fleet.Decision{Reason: ReasonHandshakeRate}
 			}
 		}
-		if d.Comet != nil || d.Owner != nil && (!rq.out.Held || seen.NumAccepting() > 0) {
+		canReplyForLostServer := d.Owner != nil && (!rq.out.Held || seen.NumAccepting() > 0)
+		if d.Comet != nil || canReplyForLostServer {
 			return d
 		}
 		if b.waitOrPark(rq, rq.routeDeadline(d), seen) == waitElapsed {

@@ -272,7 +272,8 @@ func (a *attempt) findCometWithRoom() bool {
 		return false
 	}
 	found := a.findOtherComet()
-	if !found && (rq.Rehandshake || rq.Movable && a.Comet.Gossips && rq.conf.Keys.ClientID) {
+	canBeFoundByClientID := rq.Movable && a.Comet.Gossips && rq.conf.Keys.ClientID
+	if !found && (rq.Rehandshake || canBeFoundByClientID) {
 		a.otherComet, found = a.b.fleet.PickOther(&rq.RoutingKeys, a.Decision)
 	}
 	if !found {

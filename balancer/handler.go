@@ -61,7 +61,9 @@ func (b *Balancer) guardHandler(handler fasthttp.RequestHandler) fasthttp.Reques
 			if ctx.Hijacked() {
 				releaseWorker(ctx.Conn()) // another goroutine goes on with it
 			}
-			if c := clientConnOf(ctx.Conn()); b.isStopping() || c != nil && c.slot != nil && c.slot.released.Load() {
+			c := clientConnOf(ctx.Conn())
+			hasLostSlot := c != nil && c.slot != nil && c.slot.released.Load()
+			if b.isStopping() || hasLostSlot {
 				ctx.SetConnectionClose()
 			}
 			headers.RestoreNames(ctx)
@@ -137,7 +139,7 @@ func (b *Balancer) newRequest(ctx *fasthttp.RequestCtx) *request {
 	rq := &request{ctx: ctx, wait: takeWaitState(ctx)}
 	rq.rec = requestRecord{began: rq.wait.arrived, kind: recordPage}
 	rq.initFromHeader(&ctx.Request.Header, b.snapshot(), ipOf(ctx.RemoteAddr()), ctx.IsTLS())
-	rq.readLoginCookies(&ctx.Request.Header)
+	rq.readPinAndRoute(&ctx.Request.Header)
 	rq.out.From = upstream.OriginOf(rq.conf.CometProxyProtocol, rq.IP, ctx.RemoteAddr(), ctx.LocalAddr())
 	if c, ok := ctx.Conn().(*tlsConn); ok {
 		rq.head.Subject = c.subject

@@ -95,7 +95,9 @@ func (p *peerSet) keepReport(r *peerReport) {
 	defer p.mu.Unlock()
 	maps.DeleteFunc(p.reports, func(_ string, old *peerReport) bool { return old.hasExpired() })
 	old := p.reports[r.From]
-	if old == nil && len(p.reports) < maxPeers || old != nil && old.Orders.Clock < r.Orders.Clock {
+	isFirstAndFits := old == nil && len(p.reports) < maxPeers
+	isNewer := old != nil && old.Orders.Clock < r.Orders.Clock
+	if isFirstAndFits || isNewer {
 		p.reports[r.From] = r
 	}
 }
@@ -108,7 +110,8 @@ func (b *Balancer) otherBalancers() (others []cluster.Node) {
 	nodes := b.members.View().Nodes
 	for i, n := range nodes {
 		newest := i+1 == len(nodes) || nodes[i+1].Name != n.Name || nodes[i+1].Role != n.Role
-		if n.Role == cluster.RoleBalancer && n.Tag != b.peers.messenger.Tag() && (n.State.Live() || n.State == cluster.Failed && newest) {
+		mayBeRunning := n.State.Live() || (n.State == cluster.Failed && newest)
+		if n.Role == cluster.RoleBalancer && n.Tag != b.peers.messenger.Tag() && mayBeRunning {
 			others = append(others, n)
 		}
 	}

@@ -117,7 +117,9 @@ func (b *Balancer) cometConditions() (all []cometCondition, draining bool) {
 			state = lifecycle.Healthy // a comet at its limit goes back and forth between the two
 		}
 		all = append(all, cometCondition{c, state, c.Weight(), c.Backup(), c.DownAt()})
-		draining = draining || state == lifecycle.Draining && !c.KeepsClients() && (backendOf(c).isBeingEmptied() || estimateClients(c) > 0)
+		if !draining && state == lifecycle.Draining && !c.KeepsClients() {
+			draining = backendOf(c).isBeingEmptied() || estimateClients(c) > 0
+		}
 	}
 	return all, draining
 }
@@ -272,7 +274,8 @@ func (r *rebalancing) run(ctx context.Context) {
 			r.budget = plan.Moves() + plan.Moves()/5
 		}
 		r.checkArrivals()
-		if r.status.Even || r.status.Stopped || r.status.Automatic && !r.published && r.status.Left < minAutomaticMoves {
+		isNotWorthStarting := r.status.Automatic && !r.published && r.status.Left < minAutomaticMoves
+		if r.status.Even || r.status.Stopped || isNotWorthStarting {
 			return
 		}
 		r.published = b.drains.rebalancer.publishStatus(r.status)

@@ -109,7 +109,8 @@ func confirmsSession(rq *request, r *requestRecord) bool {
 // countPollAnswered counts the client of a poll that was not told that its session is lost.
 func (b *Balancer) countPollAnswered(rq *request, r *requestRecord) {
 	n, c, why := b.drains.rebalancer.census.Load(), r.comet, r.reason
-	if n == nil || !confirmsSession(rq, r) || rq.migration != nil && rq.migration.next != nil {
+	isBeingMoved := rq.migration != nil && rq.migration.next != nil
+	if n == nil || !confirmsSession(rq, r) || isBeingMoved {
 		return
 	}
 	n.mu.Lock()

@@ -194,7 +194,7 @@ func (b *Balancer) assignNextComet(rq *request, connectReply *bayeux.Message, wh
 	if m.next != nil && browser != "" {
 		rq.ctx.Response.Header.Add(fasthttp.HeaderSetCookie, rq.conf.Cookie.SetCookie(sticky.Repin(m.next.NameTag, browser)))
 		if pin := b.fleet.MissingPin(&rq.RoutingKeys); pin != "" {
-			rq.ctx.Response.Header.Add(fasthttp.HeaderSetCookie, rq.conf.serverCookie.SetCookie(pin))
+			rq.ctx.Response.Header.Add(fasthttp.HeaderSetCookie, rq.conf.pinCookie.SetCookie(pin))
 		}
 	}
 	return m.next != nil
@@ -203,7 +203,9 @@ func (b *Balancer) assignNextComet(rq *request, connectReply *bayeux.Message, wh
 // routeByTicket redirects a request that begins a session, if its client has a ticket.
 func (b *Balancer) routeByTicket(rq *request, d fleet.Decision) fleet.Decision {
 	ro, s := b.drains.rebalancer.round.Load(), rq.wait.socket
-	if ro == nil || d.Comet == nil || rq.Kind != fleet.KindBayeux || !rq.Handshake && !rq.Upgrade || s != nil && !rq.Rehandshake && !s.resumes {
+	mayBeginSession := rq.Kind == fleet.KindBayeux && (rq.Handshake || rq.Upgrade)
+	followsExistingSession := s != nil && !rq.Rehandshake && !s.resumes
+	if ro == nil || d.Comet == nil || !mayBeginSession || followsExistingSession {
 		return d
 	}
 	browser := clientKeyOf(b.fleet.BrowserID(rq.Cookie))

@@ -86,6 +86,10 @@ func (b *Balancer) isPeersTurn() bool {
 	own := orders.Stamp(b.drains.rebalancer.queued.Load())
 	return slices.ContainsFunc(b.livePeers(), func(n cluster.Node) bool {
 		r := b.peers.findReport(n.Tag)
-		return r != nil && r.Queued != 0 && (r.Queued < own || r.Queued == own && n.Tag < b.peers.messenger.Tag())
+		if r == nil || r.Queued == 0 {
+			return false
+		}
+		winsTie := r.Queued == own && n.Tag < b.peers.messenger.Tag()
+		return r.Queued < own || winsTie
 	})
 }

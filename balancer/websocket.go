@@ -161,7 +161,8 @@ func (s *webSocket) FromClient(p []byte, now time.Time, mayLeave bool) (v tunnel
 	}
 	v.Leaves = (s.targetSession != "" || s.sessionLost) && mayLeave && s.redirects < maxRedirects
 	undecided := sent.Completed == 0 && s.dialogue.Readable()
-	if v.Leaves || undecided && !s.dialogue.BetweenMessages() && len(s.heldFrames)+len(v.Pass) < maxFirstMessage {
+	awaitsRestOfFirstMessage := undecided && !s.dialogue.BetweenMessages() && len(s.heldFrames)+len(v.Pass) < maxFirstMessage
+	if v.Leaves || awaitsRestOfFirstMessage {
 		if v.Leaves {
 			s.redirects++
 		}

@@ -35,7 +35,10 @@ func (s *webSocket) TryMove(why tunnel.CloseReason, code wsframe.Code) (last []b
 	now := time.Now()
 	// A comet that is going down may still accept the upgrade of a client that it has just lost. That is no second move.
 	repeats := s.hasSavedHandshake() && code != wsframe.Normal
-	if s.b.isStopping() || !s.isCometLoss(why, code) || !repeats && !s.moving.moves.allow(now) {
+	if s.b.isStopping() || !s.isCometLoss(why, code) {
+		return nil, false
+	}
+	if !repeats && !s.moving.moves.allow(now) {
 		return nil, false
 	}
 	replyTo := reply.LostUnanswered

@@ -65,7 +65,8 @@ func ValidChannel(name string) bool {
 	}
 	for {
 		segment, tail, more := strings.Cut(rest, "/")
-		if segment == "" || more && (segment == "*" || segment == "**") {
+		isWildcard := segment == "*" || segment == "**"
+		if segment == "" || (more && isWildcard) {
 			return false
 		}
 		if !more {

@@ -102,7 +102,10 @@ func (r *registrations) flagsFor(channel string) (all channelFlags) {
 // channelExists reports whether a channel exists, so that using it does not count as creating it. A service
 // channel also exists if a matching pattern has a listener.
 func (s *Server) channelExists(channel string) bool {
-	return s.registered.isRegistered(channel) || s.channels.hasSubscribers(channel) || bayeux.KindOf(channel) == bayeux.Service && s.hasListeners(channel)
+	if s.registered.isRegistered(channel) || s.channels.hasSubscribers(channel) {
+		return true
+	}
+	return bayeux.KindOf(channel) == bayeux.Service && s.hasListeners(channel)
 }
 
 // hasCallbacks tells whether there are callbacks that could ask for the request of a

@@ -295,3 +295,20 @@ func (s *subscriptionSet) all() iter.Seq[*subscription] {
 	}
 	return slices.Values(all)
 }
+
+// appendMatchingLocked appends those of [bayeux.Covering] that have subscribers, without allocating the names of the patterns.
+func (c *channels) appendMatchingLocked(found []*channel, name string) []*channel {
+	var buf [128]byte
+	look := func(prefix, wild string) {
+		if ch := c.byName[string(append(append(buf[:0], prefix...), wild...))]; ch != nil {
+			found = append(found, ch)
+		}
+	}
+	look(name, "")
+	end := strings.LastIndexByte(name, '/')
+	look(name[:end], "/*")
+	for ; end >= 0; end = strings.LastIndexByte(name[:end], '/') {
+		look(name[:end], "/**")
+	}
+	return found
+}

@@ -22,7 +22,8 @@ func (c *Config) Validate() error {
 	if c.Tag != "" && !c.Tag.Valid() {
 		errs.Addf("tag", "%q is not %d letters and digits", c.Tag, sticky.TagLen)
 	}
-	if !strings.HasPrefix(c.Path, "/") || c.Path != "/" && strings.HasSuffix(c.Path, "/") || strings.ContainsAny(c.Path, "?#% ") {
+	hasTrailingSlash := c.Path != "/" && strings.HasSuffix(c.Path, "/")
+	if !strings.HasPrefix(c.Path, "/") || hasTrailingSlash || strings.ContainsAny(c.Path, "?#% ") {
 		errs.Addf("path", "%q is not a path like /cometd", c.Path)
 	}
 	for _, d := range []struct {

@@ -164,8 +164,9 @@ func (s *session) beginDrain() (sock *socket, done bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.drain = max(s.drain, drainDue)
+	isBetweenRequests := s.held == nil && s.sock == nil
 	switch {
-	case s.drain == drainDone || s.held == nil && s.sock == nil || s.isNewWebSocketClientLocked() || s.hasCalls():
+	case s.drain == drainDone || isBetweenRequests || s.isNewWebSocketClientLocked() || s.hasCalls():
 		return nil, false
 	case !s.canMoveWithoutLossLocked():
 		// Use this connect to deliver queued or unacknowledged messages, and the next one to tell the

@@ -37,7 +37,7 @@ func (s *Server) History(ctx context.Context, channel string, after uint64, limi
 		return History{Gap: resume.NotDurable}, nil
 	}
 	var h History
-	whatever := after == 0 || after >= fromOldest
+	acceptsAnyStart := after == 0 || after >= fromOldest
 	var err error
 	switch {
 	case after == 0:
@@ -51,7 +51,7 @@ func (s *Server) History(ctx context.Context, channel string, after uint64, limi
 	if after > 0 && h.Gap == "" && err == nil {
 		h, err = s.durable.readPageAfter(ctx, name, after, limit)
 	}
-	if whatever && h.More && s.coverage.Lacks(name, h.Through) {
+	if acceptsAnyStart && h.More && s.coverage.Lacks(name, h.Through) {
 		h.Through += fromOldest
 	}
 	return h, err

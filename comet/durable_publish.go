@@ -58,7 +58,9 @@ func (s *session) originTag() string {
 // isUniquePublish reports whether the same bytes in this session can only be a repeat, by Faye's client or by a browser.
 // Other clients need a nonce for that: they may use an id twice, as CometD's does after a reload.
 func (s *session) isUniquePublish(m *bayeux.Message) bool {
-	return s.faye && m.ID != "" || m.Ext != "" && m.ExtField(resume.Ext).Field("nonce") != ""
+	hasUniqueID := s.faye && m.ID != ""
+	hasNonce := m.Ext != "" && m.ExtField(resume.Ext).Field("nonce") != ""
+	return hasUniqueID || hasNonce
 }
 
 func (s *session) idempotencyKey(publish bayeux.RawJSON) string {

@@ -56,7 +56,9 @@ func (r *resumeRequest) requestedStart(name string) (start journal.Start, given 
 		return journal.Start{Since: time.Now(), Earlier: journal.Last{Count: int(min(mark.Last, resume.MaxLast))}}, false
 	}
 	start.Position = mark.Position
-	return start, text != "" && text != "null" && (mark.Position > 0 || text.Field("seconds") != "0" && text.Field("last") != "0")
+	hasMark := text != "" && text != "null"
+	asksForNoPast := mark.Position == 0 && (text.Field("seconds") == "0" || text.Field("last") == "0")
+	return start, hasMark && !asksForNoPast
 }
 
 // prepareCursor decides where a subscription begins, and returns a function that adds its cursor, or nil if it needs none.

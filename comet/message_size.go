@@ -112,7 +112,8 @@ func (s *session) lowerSizeLimit(l *largeMessage) bool {
 // fitsSizeLimitLocked reports whether o is within the client's size limit, as far as that is known.
 func (s *session) fitsSizeLimitLocked(o *outgoing) bool {
 	c := s.messageLimit
-	return c == nil || o.size() <= c.max || !c.declared && s.via != webSocket
+	limitApplies := c != nil && (c.declared || s.via == webSocket)
+	return !limitApplies || o.size() <= c.max
 }
 
 // dropTooLargeLocked drops the waiting messages that are too large for the client.

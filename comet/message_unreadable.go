@@ -140,8 +140,9 @@ func (o *outgoing) hasJavaClassMember(streaming bool) bool {
 			continue
 		}
 		value := gjson.Parse(rest[1:])
-		if (streaming || value.Type != gjson.String) && value.Type != gjson.Null ||
-			strings.HasPrefix(value.Str, "org.eclipse.") || strings.HasPrefix(value.Str, "org.cometd.") {
+		hasUnreadableType := (streaming || value.Type != gjson.String) && value.Type != gjson.Null
+		namesServerClass := strings.HasPrefix(value.Str, "org.eclipse.") || strings.HasPrefix(value.Str, "org.cometd.")
+		if hasUnreadableType || namesServerClass {
 			return true
 		}
 	}
@@ -153,7 +154,8 @@ func (o *outgoing) hasJavaClassMember(streaming bool) bool {
 func (o *outgoing) overflowsJetty() bool {
 	end := 0
 	for i, c := range o.outsideStrings {
-		if i >= end && (c == '-' || '0' <= c && c <= '9') {
+		beginsNumber := c == '-' || ('0' <= c && c <= '9')
+		if i >= end && beginsNumber {
 			end = len(o.json) - len(bytes.TrimLeft(o.json[i:], "0123456789+-.eE"))
 			if numberOverflows(o.json[i:end]) {
 				return true

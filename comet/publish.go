@@ -2,7 +2,6 @@ package comet
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
@@ -174,7 +173,8 @@ func (c *channels) fanOut(name string, to audience, encode func(sender string) *
 	matched := c.appendMatchingLocked(make([]*channel, 0, 8), name)
 	for i, ch := range matched {
 		for _, sub := range ch.subscribers {
-			if sub.peer && !to.peers || !sub.peer && !to.clients || sub.session == to.except || sub.session.subscribedToAny(matched[:i]) {
+			isInAudience := (sub.peer && to.peers) || (!sub.peer && to.clients)
+			if !isInAudience || sub.session == to.except || sub.session.subscribedToAny(matched[:i]) {
 				continue
 			}
 			if to.keptIn != nil && sub.session.srv.durable.peers.readsFromLog(sub.session, *to.keptIn, name) {
@@ -202,23 +202,6 @@ func (c *channels) fanOut(name string, to audience, encode func(sender string) *
 		}
 	}
 	return copies, full, extended
-}
-
-// appendMatchingLocked appends those of [bayeux.Covering] that have subscribers, without allocating the names of the patterns.
-func (c *channels) appendMatchingLocked(found []*channel, name string) []*channel {
-	var buf [128]byte
-	look := func(prefix, wild string) {
-		if ch := c.byName[string(append(append(buf[:0], prefix...), wild...))]; ch != nil {
-			found = append(found, ch)
-		}
-	}
-	look(name, "")
-	end := strings.LastIndexByte(name, '/')
-	look(name[:end], "/*")
-	for ; end >= 0; end = strings.LastIndexByte(name[:end], '/') {
-		look(name[:end], "/**")
-	}
-	return found
 }
 
 // overflow is a session whose queue is full.

@@ -190,7 +190,8 @@ func (s *Server) Leave() { s.leaving.Store(true) }
 
 // isClosedTo reports whether the session's messages are refused because the comet is shutting down.
 func (s *Server) isClosedTo(session *session) bool {
-	return s.stopped.Load() || s.leaving.Load() && (session == nil || !session.peer && session.local == nil)
+	isRemoteClient := session == nil || (!session.peer && session.local == nil)
+	return s.stopped.Load() || (s.leaving.Load() && isRemoteClient)
 }
 
 // closeAllClients answers all held connects, closes all sockets, and waits for them to finish.

@@ -92,7 +92,8 @@ func (s *session) acceptHandshake(via transport) {
 	defer s.mu.Unlock()
 	s.state, _ = nextState(s.state, eventAccept)
 	s.via = via
-	s.connectOnly = s.usesAcksLocked() || s.srv.cfg.MetaConnectDeliverOnly && !s.peer && s.local == nil
+	isRemoteClient := !s.peer && s.local == nil
+	s.connectOnly = s.usesAcksLocked() || (s.srv.cfg.MetaConnectDeliverOnly && isRemoteClient)
 	s.deadline = time.Now().Add(s.lifetimeLocked())
 }
 

@@ -74,7 +74,8 @@ func (s *session) askForAckLocked() {
 // promptly must not be cut because its acknowledgement is still on its way. Once its connection has broken, they are
 // needed to resume, and take room like queued ones.
 func (s *session) mayEvictLocked() bool {
-	return s.usesReceiptsLocked() && (s.peer || s.sock != nil && s.mailbox.Flowing())
+	hasIntactSocket := s.sock != nil && s.mailbox.Flowing()
+	return s.usesReceiptsLocked() && (s.peer || hasIntactSocket)
 }
 
 // hasSuccessfulField reports whether a message looks like a reply, as the result of a remote call does.

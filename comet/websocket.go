@@ -90,7 +90,8 @@ func (s *Server) handleFrame(messages []bayeux.Message, k *socket) {
 		return
 	}
 	// A client that is told to try again stays on its socket, too, for as long as it takes.
-	k.hadSession = k.hadSession || x.session != nil || len(x.replies) == 1 && x.replies[0].Advice != nil && !isPermanentDenial(&x.replies[0])
+	isToldToRetry := len(x.replies) == 1 && x.replies[0].Advice != nil && !isPermanentDenial(&x.replies[0])
+	k.hadSession = k.hadSession || x.session != nil || isToldToRetry
 	k.decoder.Limit = s.frameLimit(x.session)
 	switch {
 	case len(x.withHandshake) > 0 && len(x.replies) > 0: // an extension may have suppressed the reply

@@ -157,7 +157,8 @@ func (k *socket) queueReplies(replies ...bayeux.Reply) {
 func (k *socket) queueFrame(frame []byte) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.writeClosed || k.closeFrame != nil || k.peerClosed && k.isReaderPausedLocked() {
+	isAbandoned := k.peerClosed && k.isReaderPausedLocked()
+	if k.writeClosed || k.closeFrame != nil || isAbandoned {
 		return
 	}
 	if k.replies == nil {

@@ -47,7 +47,8 @@ func (k *socket) keepReading(full, nothing bool) bool {
 	if nothing {
 		k.peerClosed = false // not EOF after all
 	}
-	if !k.readClosed && (k.peerClosed || full && !k.isReaderPausedLocked()) {
+	mayReadMore := full && !k.isReaderPausedLocked()
+	if !k.readClosed && (k.peerClosed || mayReadMore) {
 		return true
 	}
 	k.reading = false

@@ -7,7 +7,8 @@ import "time"
 func (k *socket) suspendWrite(f *inFlightWrite) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.aborting || f.leased && !f.finishFrame && k.session != f.session {
+	isForFormerSession := f.leased && !f.finishFrame && k.session != f.session
+	if k.aborting || isForFormerSession {
 		return false
 	}
 	f.buf = nil

@@ -193,7 +193,9 @@ func isDenial(err error) bool {
 // hasCredentials reports whether there is a token, a login, a user in the URL, or a header that might stand for one.
 func (f *clientFlags) hasCredentials(address string) bool {
 	u, err := url.Parse(address)
-	return f.token != "" || len(f.login) > 0 || len(f.header) > len(f.header["Host"]) || err == nil && u.User != nil
+	hasOtherHeader := len(f.header) > len(f.header["Host"])
+	hasUserInURL := err == nil && u.User != nil
+	return f.token != "" || len(f.login) > 0 || hasOtherHeader || hasUserInURL
 }
 
 // redirectError returns an error with the URL that a server redirects to, or nil if it does not. The

@@ -1,10 +1,12 @@
 package access
 
 import (
+	"context"
 	"sync"
 	"time"
 
 	"github.com/halleycomet/halley/comet"
+	"github.com/halleycomet/halley/internal/sessionnote"
 )
 
 // expiries groups sessions by the second in which they expire.
@@ -90,4 +92,44 @@ func (t *timers) close() {
 		timer.Stop()
 	}
 	t.bySession, t.closed = nil, true
+}
+
+// watchExpiry has a session ended when its current token or login is over.
+func (p *Policy) watchExpiry(s *comet.Session) {
+	switch who := identityOf(s); {
+	case who == nil:
+	case who.byCookie:
+		p.logins.start(s, time.Until(who.ends), func() { p.expireSession(s, sessionnote.LoginExpired) })
+	case !who.ends.IsZero() && p.cfg.EndExpired:
+		p.expiries.add(s, who.ends)
+	}
+}
+
+func (p *Policy) unwatchExpiry(s *comet.Session) {
+	if who := identityOf(s); who != nil {
+		p.expiries.remove(s, who.ends)
+		p.logins.stop(s)
+	}
+}
+
+// endExpiredSessions checks once a second for sessions whose tokens have expired, and ends them.
+func (p *Policy) endExpiredSessions(ctx context.Context) {
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case now := <-tick.C:
+			for _, s := range p.expiries.takeExpired(now) {
+				p.expireSession(s, sessionnote.TokenExpired)
+			}
+		}
+	}
+}
+
+func (p *Policy) expireSession(s *comet.Session, why sessionnote.EndReason) {
+	sessionnote.SetEndReason(s, why)
+	s.Expire()
+	p.stats.expired.Inc()
 }

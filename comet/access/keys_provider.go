@@ -58,7 +58,8 @@ func parseKeyURL(text string) (*url.URL, error) {
 		return nil, errors.New("is not a URL like https://login.example/keys")
 	}
 	ip, _ := netip.ParseAddr(u.Hostname())
-	if u.Scheme == "https" || u.Scheme == "http" && (ip.IsLoopback() || u.Hostname() == "localhost") {
+	isLocal := ip.IsLoopback() || u.Hostname() == "localhost"
+	if u.Scheme == "https" || (u.Scheme == "http" && isLocal) {
 		return u, nil
 	}
 	return nil, errors.New("must be an https URL; http is only for localhost and loopback addresses")

@@ -121,24 +121,6 @@ func (p *Policy) Install(s *comet.Server) {
 	})
 }
 
-// watchExpiry has a session ended when its current token or login is over.
-func (p *Policy) watchExpiry(s *comet.Session) {
-	switch who := identityOf(s); {
-	case who == nil:
-	case who.byCookie:
-		p.logins.start(s, time.Until(who.ends), func() { p.expireSession(s, sessionnote.LoginExpired) })
-	case !who.ends.IsZero() && p.cfg.EndExpired:
-		p.expiries.add(s, who.ends)
-	}
-}
-
-func (p *Policy) unwatchExpiry(s *comet.Session) {
-	if who := identityOf(s); who != nil {
-		p.expiries.remove(s, who.ends)
-		p.logins.stop(s)
-	}
-}
-
 // Run reloads keys and rules when their files change, fetches keys from their URL, and ends sessions whose tokens
 // expire, until ctx ends.
 func (p *Policy) Run(ctx context.Context) error {
@@ -156,28 +138,6 @@ func (p *Policy) Run(ctx context.Context) error {
 	p.retries.close()
 	files.Wait()
 	return nil
-}
-
-// endExpiredSessions checks once a second for sessions whose tokens have expired, and ends them.
-func (p *Policy) endExpiredSessions(ctx context.Context) {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case now := <-tick.C:
-			for _, s := range p.expiries.takeExpired(now) {
-				p.expireSession(s, sessionnote.TokenExpired)
-			}
-		}
-	}
-}
-
-func (p *Policy) expireSession(s *comet.Session, why sessionnote.EndReason) {
-	sessionnote.SetEndReason(s, why)
-	s.Expire()
-	p.stats.expired.Inc()
 }
 
 // identity is what is kept with a session that brought a good token or cookie.

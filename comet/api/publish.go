@@ -44,7 +44,8 @@ func (a *API) servePublish(r *request) ([]byte, *failure) {
 // publishAll publishes messages in their order, or none if one of them cannot be taken. It stops at the first failure,
 // whose index is -1 if no single message is to blame.
 func (a *API) publishAll(all []publication, keys []string) (results []result, index int, f *failure) {
-	if len(keys) > 1 || len(keys) == 1 && (keys[0] == "" || len(keys[0]) > maxKey) {
+	hasInvalidKey := len(keys) == 1 && (keys[0] == "" || len(keys[0]) > maxKey)
+	if len(keys) > 1 || hasInvalidKey {
 		return nil, -1, badRequest("there may be one Idempotency-Key, of 1 to %d bytes", maxKey)
 	}
 	waits := false

@@ -40,8 +40,8 @@ type response struct {
 
 // isHTML reports whether the body is HTML. Many frameworks give that type to an empty body, or to JSON.
 func (r *response) isHTML() bool {
-	return r.mediaType == "text/html" && bytes.Contains(r.body, []byte("<")) && !json.Valid(r.body) ||
-		strings.HasPrefix(http.DetectContentType(r.body), "text/html")
+	isDeclaredHTML := r.mediaType == "text/html" && bytes.Contains(r.body, []byte("<")) && !json.Valid(r.body)
+	return isDeclaredHTML || strings.HasPrefix(http.DetectContentType(r.body), "text/html")
 }
 
 // ask sends a question when its lane lets it, and has read interpret the answer.

@@ -97,7 +97,8 @@ func (c Config) withDefaults() Config {
 	c.Name = cmp.Or(c.Name, c.Server.Name, strings.NewReplacer("[", "", "]", "").Replace(own.Host))
 	c.Join, c.Secret = slices.Concat(c.Join, c.Cluster.Join), cmp.Or(c.Secret, c.Links.Secret)
 	c.UserClaim = cmp.Or(c.UserClaim, c.Access.UserClaim)
-	if c.Backend.Cookie != "" || (c.APIToken != "" || len(c.PresenceChannels) > 0) && c.Access.Enabled() {
+	needsUsers := c.APIToken != "" || len(c.PresenceChannels) > 0
+	if c.Backend.Cookie != "" || (needsUsers && c.Access.Enabled()) {
 		c.UserClaim = cmp.Or(c.UserClaim, "sub")
 	}
 	c.DrainTimeout, c.Log = cmp.Or(c.DrainTimeout, 25*time.Second), cmp.Or(c.Log, zap.NewNop())

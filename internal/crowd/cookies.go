@@ -72,7 +72,11 @@ func sameCookieName(pair string) func(string) bool {
 
 func isExpired(line string) bool {
 	c, err := http.ParseSetCookie(line)
-	return err == nil && (c.MaxAge < 0 || c.MaxAge == 0 && !c.Expires.IsZero() && c.Expires.Before(time.Now()))
+	if err != nil {
+		return false
+	}
+	hasPastExpiry := !c.Expires.IsZero() && c.Expires.Before(time.Now())
+	return c.MaxAge < 0 || (c.MaxAge == 0 && hasPastExpiry)
 }
 
 // cookieHeader returns the value of a Cookie line: the jar's cookies, and those of given that have other names.

@@ -213,10 +213,12 @@ func (tr *trip) setState(s state, now time.Time) {
 
 // applyTimeouts applies the time limits, and reports whether the trip can be forgotten.
 func (tr *trip) applyTimeouts(now time.Time) bool {
-	switch age := now.Sub(tr.since); {
+	age := now.Sub(tr.since)
+	isDenialFinal := age >= anonymousDenialTime || (age >= denialTime && !tr.anonymous)
+	switch {
 	case tr.state == departed && age >= paceTime, tr.state == waiting && age >= replyTime:
 		tr.setState(missing, now)
-	case tr.state == recentlyDenied && (age >= anonymousDenialTime || age >= denialTime && !tr.anonymous):
+	case tr.state == recentlyDenied && isDenialFinal:
 		tr.setState(denied, now)
 	}
 	return tr.state == missing && now.Sub(tr.left) >= memoryTime

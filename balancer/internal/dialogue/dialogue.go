@@ -105,13 +105,16 @@ func (d *Dialogue) AwaitsConnect() bool {
 	if d.clientLeft || d.broken {
 		return false
 	}
-	return (d.connects || d.acks) && d.connectID == "" || d.acks && d.delivered
+	isBetweenConnects := (d.connects || d.acks) && d.connectID == ""
+	owesAcknowledgement := d.acks && d.delivered
+	return isBetweenConnects || owesAcknowledgement
 }
 
 // HasSession reports whether the comet has accepted the client's session, or seems to hold its connect. Where replies
 // cannot be read, a rejection may have been followed by a new session.
 func (d *Dialogue) HasSession() bool {
-	return d.accepted || d.connectID != "" && (!d.rejected || d.opaque)
+	seemsToHoldConnect := d.connectID != "" && (!d.rejected || d.opaque)
+	return d.accepted || seemsToHoldConnect
 }
 
 // Handshaking reports whether the client waits for the reply to a handshake that it sent by itself, and for no other,

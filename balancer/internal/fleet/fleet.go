@@ -167,7 +167,8 @@ func (f *Fleet) Owner(clientID string) *Comet {
 func (f *Fleet) Route(r *RoutingKeys) Decision {
 	s := f.Snapshot()
 	d := route(r, s, f.currentRouteOptions())
-	if d.Comet != nil && (r.beginsSession() || r.Browser && d.Reason == ReasonPageNoKey) {
+	isBrowserWithoutKey := r.Browser && d.Reason == ReasonPageNoKey
+	if d.Comet != nil && (r.beginsSession() || isBrowserWithoutKey) {
 		d.Comet.Load.placed.Add(1)
 	}
 	if d.isNewBrowser {

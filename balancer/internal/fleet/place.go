@@ -80,7 +80,8 @@ func needsNewCookie(r *RoutingKeys, c *Comet, k Keys) bool {
 	if !k.Cookie || r.Kind != KindBayeux {
 		return false
 	}
-	return r.Handshake || r.Upgrade && (c.Gossips || r.Cookie == "" && !r.NoUserAgent)
+	mayBeNewBrowser := r.Cookie == "" && !r.NoUserAgent
+	return r.Handshake || (r.Upgrade && (c.Gossips || mayBeNewBrowser))
 }
 
 func placeReason(r *RoutingKeys, byLoad bool) Reason {

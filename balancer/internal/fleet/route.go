@@ -64,7 +64,7 @@ type Decision struct {
 	// SetCookie is the cookie value to set in the answer (see bayeux.Cookie.SetCookie). Empty sets none.
 	SetCookie string
 
-	// Pin is the value of the server cookie that names the browser's home, or empty. With PinOnLogin, it is to be set
+	// Pin is the value of the affinity cookie that names the browser's home, or empty. With PinOnLogin, it is to be set
 	// only with a cookie of the application: the browser has it already, or its login may be on a server that is away.
 	Pin        string
 	PinOnLogin bool

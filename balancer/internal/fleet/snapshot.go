@@ -67,7 +67,8 @@ func (f *Fleet) publishSnapshot() {
 		byLabel:   make(map[string]*Comet),
 		byNameTag: make(map[sticky.Tag]*Comet),
 	}
-	f.ready = f.ready || f.synced && f.listed && !slices.ContainsFunc(s.Comets, func(c *Comet) bool { return !c.checked })
+	allChecked := !slices.ContainsFunc(s.Comets, func(c *Comet) bool { return !c.checked })
+	f.ready = f.ready || (f.synced && f.listed && allChecked)
 	s.Ready = f.ready
 	// The later win: the living over the dead, the newer over the older, and a name
 	// over the URL under which the same comet is or was listed.
@@ -97,7 +98,8 @@ func (f *Fleet) publishSnapshot() {
 // isBetterAddress reports whether a comet that is known under two addresses is better reached as c. If its sessions went to
 // an address that drains, they would be told to move for ever.
 func (c *Comet) isBetterAddress(other *Comet) bool {
-	return c.IsAlive() && (!other.IsAlive() || !other.Gossips && c.rank() < other.rank())
+	outranksListed := !other.Gossips && c.rank() < other.rank()
+	return c.IsAlive() && (!other.IsAlive() || outranksListed)
 }
 
 // sortedComets lists the comets that are not gone by name, the older incarnation first.

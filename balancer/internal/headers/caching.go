@@ -71,7 +71,9 @@ func InvitesCaching(h *fasthttp.ResponseHeader) bool {
 		}
 	}
 	expires, err := fasthttp.ParseHTTPDate(h.Peek(fasthttp.HeaderExpires))
-	return err == nil && expires.Year() > 1970 || len(h.Peek(fasthttp.HeaderETag)) > 0 || len(h.Peek(fasthttp.HeaderLastModified)) > 0
+	hasExpiry := err == nil && expires.Year() > 1970
+	hasValidator := len(h.Peek(fasthttp.HeaderETag)) > 0 || len(h.Peek(fasthttp.HeaderLastModified)) > 0
+	return hasExpiry || hasValidator
 }
 
 // MakePrivate keeps shared caches from storing an answer. What it says to the browser's own cache stays.

@@ -39,8 +39,9 @@ func malformedTarget(h *fasthttp.RequestHeader) string {
 	default:
 		// The absolute form, as it is sent to forward proxies.
 		scheme, rest, found := bytes.Cut(uri, []byte("://"))
-		if !found || !bytes.EqualFold(scheme, []byte("http")) && !bytes.EqualFold(scheme, []byte("https")) ||
-			len(rest) == 0 || bytes.IndexByte([]byte("/?#"), rest[0]) >= 0 {
+		isHTTP := bytes.EqualFold(scheme, []byte("http")) || bytes.EqualFold(scheme, []byte("https"))
+		hasHost := len(rest) > 0 && bytes.IndexByte([]byte("/?#"), rest[0]) < 0
+		if !found || !isHTTP || !hasHost {
 			return "invalid request target\n"
 		}
 	}

@@ -172,7 +172,9 @@ func (r *Request) AppendTo(dst []byte, addr, cookieName, cookie string) []byte {
 				continue
 			}
 		default:
-			if framing.IsHopByHop(name) || !framing.IsToken(name) || containsToken(nominated, name) || !r.trusted && describesClient(name) || r.dropsHeader(name) {
+			isHopByHop := framing.IsHopByHop(name) || containsToken(nominated, name)
+			mayBeForged := !r.trusted && describesClient(name)
+			if isHopByHop || mayBeForged || !framing.IsToken(name) || r.dropsHeader(name) {
 				continue
 			}
 		}

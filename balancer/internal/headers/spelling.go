@@ -17,7 +17,9 @@ func appendCanonical(dst, name []byte) []byte {
 	dst = append(dst, name...)
 	first := true
 	for i, c := range dst[start:] {
-		if first && c >= 'a' && c <= 'z' || !first && c >= 'A' && c <= 'Z' {
+		isLower := c >= 'a' && c <= 'z'
+		isUpper := c >= 'A' && c <= 'Z'
+		if (first && isLower) || (!first && isUpper) {
 			dst[start+i] = c ^ ('a' - 'A')
 		}
 		first = c == '-'

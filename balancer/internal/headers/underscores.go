@@ -26,15 +26,20 @@ var cgiSensitive = []string{
 // may confuse it with one that the balancer sets or removes. This also applies to trusted proxies: they
 // write hyphens, so any other spelling came from their client.
 func (r *Request) dropsHeader(name []byte) bool {
-	if r.IDHeader != "" && (len(name) == len(r.IDHeader) && strings.EqualFold(string(name), r.IDHeader) || r.Underscores != UnderscoresPass && sameCGIName(name, r.IDHeader)) {
-		return true
+	if r.IDHeader != "" {
+		isIDHeader := len(name) == len(r.IDHeader) && strings.EqualFold(string(name), r.IDHeader)
+		resemblesIDHeader := r.Underscores != UnderscoresPass && sameCGIName(name, r.IDHeader)
+		if isIDHeader || resemblesIDHeader {
+			return true
+		}
 	}
 	if r.Underscores == UnderscoresPass || !hasUnusualChars(name) {
 		return false
 	}
 	const forwarded = "X-Forwarded-"
-	if r.Underscores == UnderscoresDrop || r.ClientCerts && sameCGIName(name, subjectHeader) ||
-		len(name) > len(forwarded) && sameCGIName(name[:len(forwarded)], forwarded) {
+	resemblesSubject := r.ClientCerts && sameCGIName(name, subjectHeader)
+	resemblesForwarded := len(name) > len(forwarded) && sameCGIName(name[:len(forwarded)], forwarded)
+	if r.Underscores == UnderscoresDrop || resemblesSubject || resemblesForwarded {
 		return true
 	}
 	for _, own := range cgiSensitive {

@@ -119,8 +119,10 @@ func ReadDenial(answer []byte, gossips bool) Denial {
 			continue
 		}
 		advice, ok := bayeux.ParseAdvice(r.Advice)
+		advisesHandshake := ok && advice.Reconnect == bayeux.ReconnectHandshake
+		isFromComet := gossips || r.ExtField(bayeux.ExtElsewhere) != ""
 		switch {
-		case !ok || advice.Reconnect != bayeux.ReconnectHandshake || !gossips && r.ExtField(bayeux.ExtElsewhere) == "":
+		case !advisesHandshake || !isFromComet:
 		case advice.Interval > 0:
 			return DeniedFull
 		default:

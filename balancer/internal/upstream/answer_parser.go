@@ -54,7 +54,9 @@ func (p *headParser) readStatus() ([]byte, error) {
 	for line = line[len(version)+1:]; len(line) > 0 && line[0] == ' '; line = line[1:] {
 		p.unusual = true
 	}
-	if len(line) < 3 || line[0] == '0' || !isDigit(line[0]) || !isDigit(line[1]) || !isDigit(line[2]) || len(line) > 3 && line[3] != ' ' {
+	hasStatusCode := len(line) >= 3 && line[0] != '0' && isDigit(line[0]) && isDigit(line[1]) && isDigit(line[2])
+	isCodeTooLong := len(line) > 3 && line[3] != ' '
+	if !hasStatusCode || isCodeTooLong {
 		return nil, errNoHTTP
 	}
 	return line, nil

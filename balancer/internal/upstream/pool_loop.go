@@ -47,7 +47,8 @@ func (p *LoopPool) Take() *Conn {
 		}
 		w := p.Idle[i]
 		p.removeIdle(i)
-		if known && p.Loop.Now().Sub(w.IdleSince) < WatchDelay && !w.Sock.Pending() || w.Sock.Quiet() {
+		needsNoCheck := known && p.Loop.Now().Sub(w.IdleSince) < WatchDelay && !w.Sock.Pending()
+		if needsNoCheck || w.Sock.Quiet() {
 			return w
 		}
 		w.Close()

@@ -127,7 +127,8 @@ func (s *Seti) receivePresence(from oort.Member, data bayeux.RawJSON, inOrder bo
 	})
 	users, ok := fields["userIds"].Strings()
 	present, replace := fields["presence"] == "true", fields["replace"] == "true"
-	if !ok || fields["oortURL"].Text() != from.URL || !present && fields["presence"] != "false" {
+	isBoolean := present || fields["presence"] == "false"
+	if !ok || fields["oortURL"].Text() != from.URL || !isBoolean {
 		s.drops.count(dropMalformed, from.URL)
 		return
 	}

@@ -73,8 +73,8 @@ func (c *Conn) Park(ctx *fasthttp.RequestCtx, r Request) bool {
 // or the HTTP server's settings may require it.
 func (c *Conn) CloseAfter(ctx *fasthttp.RequestCtx) bool {
 	server := c.listener.server
-	return ctx.Request.Header.ConnectionClose() || ctx.Response.Header.ConnectionClose() || server.DisableKeepalive ||
-		server.MaxRequestsPerConn > 0 && ctx.ConnRequestNum() >= uint64(server.MaxRequestsPerConn)
+	isLastRequest := server.MaxRequestsPerConn > 0 && ctx.ConnRequestNum() >= uint64(server.MaxRequestsPerConn)
+	return ctx.Request.Header.ConnectionClose() || ctx.Response.Header.ConnectionClose() || server.DisableKeepalive || isLastRequest
 }
 
 // discarded is the body of a discarded answer. Writing it flushes everything before it, which the

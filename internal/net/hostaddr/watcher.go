@@ -159,7 +159,11 @@ func (w *Watcher) detectChange(present []netip.Addr) (from, to netip.Addr) {
 // containers, is only what remains while the network is away, and the node would be stuck with it.
 func (a watchedAddr) findReplacement(now []ownAddr) (netip.Addr, bool) {
 	next, ok := findEntry(a.find.findAmong(now), now)
-	if !ok || kindOf(next.Addr()) != kindOf(a.at.Addr()) || next.iface != a.at.iface && !next.Contains(a.at.Addr()) {
+	if !ok {
+		return netip.Addr{}, false
+	}
+	isOnSameNetwork := next.iface == a.at.iface || next.Contains(a.at.Addr())
+	if kindOf(next.Addr()) != kindOf(a.at.Addr()) || !isOnSameNetwork {
 		return netip.Addr{}, false
 	}
 	return next.Addr(), true

@@ -242,7 +242,8 @@ func (a *Admin) serveLogLevel(w http.ResponseWriter, r *http.Request) {
 }
 
 func (a *Admin) isAuthorized(r *http.Request) bool {
-	return a.cfg.Token == "" || hasBearerToken(r, a.cfg.Token) || r.URL.Path == "/metrics" && hasBearerToken(r, a.cfg.MetricsToken)
+	isAuthorizedScrape := r.URL.Path == "/metrics" && hasBearerToken(r, a.cfg.MetricsToken)
+	return a.cfg.Token == "" || hasBearerToken(r, a.cfg.Token) || isAuthorizedScrape
 }
 
 // hasBearerToken reports whether a request has this bearer token. None has an empty one.

@@ -40,7 +40,8 @@ func (s *Settings) claimName(set *Setting, name string) {
 	const file = "-file" // the variable of a secret's file
 	for _, other := range s.list {
 		for _, taken := range other.names {
-			if taken == name || other.secret && taken+file == name || set.secret && name+file == taken {
+			clashesWithFileVariable := (other.secret && taken+file == name) || (set.secret && name+file == taken)
+			if taken == name || clashesWithFileVariable {
 				panic("cli: setting " + name + " declared twice, as " + taken)
 			}
 		}

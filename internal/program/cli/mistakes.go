@@ -69,7 +69,7 @@ func (m *mistakes) lines() (lines []string) {
 	return lines
 }
 
-// linePosition reports whether there is a single mistake, whose text names the file.
+// inFile reports whether there is a single mistake, whose text names the file.
 func (m *mistakes) inFile() bool {
 	all := invalid.Split(m.err)
 	return len(all) == 1 && lineOf(all[0]) < math.MaxInt

@@ -70,7 +70,9 @@ func (s *Show) Serve(ctx *fasthttp.RequestCtx) bool {
 // command, so a request without one is not from a browser.
 func (s *Show) mayCommand(origin, host string) bool {
 	var own origins.Policy // pages of the same host
-	return origin == "" || isIPOrLocalhost(host) && own.Allows(origin, host) || s.hasOrigins && s.origins.Allows(origin, host)
+	isOwnPage := isIPOrLocalhost(host) && own.Allows(origin, host)
+	isListed := s.hasOrigins && s.origins.Allows(origin, host)
+	return origin == "" || isOwnPage || isListed
 }
 
 // isIPOrLocalhost reports whether host is an IP address or localhost, as opposed to a name that anyone could point
