@@ -20,8 +20,8 @@ func (s *Store) Append(ctx context.Context, key string, r store.Record) (uint64,
 	return positions[0], nil
 }
 
-// AppendBatch implements [store.Batcher]. The records may share a batch with those of other callers. Whatever goes wrong
-// with a batch, each caller then sends its records one by one, and their keys keep them from being stored twice.
+// AppendBatch implements [store.Batcher]. The records may share a batch with those of other callers. If a batch
+// fails, each caller goes on alone, and the keys of its records keep them from being stored twice.
 func (s *Store) AppendBatch(ctx context.Context, entries []store.Entry) (positions []uint64, inDoubt int, err error) {
 	conn, _ := s.connection()
 	limits := s.batchLimits(conn)
@@ -30,19 +30,19 @@ func (s *Store) AppendBatch(ctx context.Context, entries []store.Entry) (positio
 		return nil, 0, fmt.Errorf("%w: %v", store.ErrRefused, err)
 	}
 	if !limits.allow(r.size) {
-		return s.appendSingly(ctx, r.messages, false, func() {})
+		return s.appendSingly(ctx, r.messages, errNotSent, func() {})
 	}
 	send := func(messages []*nats.Msg) (uint64, error) { return s.sendBatch(conn, messages) }
 	t := s.gatherer.await(ctx, r, limits, send)
 	if t.alone != nil {
 		defer t.alone()
-		return s.appendSingly(ctx, r.messages[:1], false, t.alone)
+		return s.appendSingly(ctx, r.messages[:1], errNotSent, t.alone)
 	}
 	if _, refused := errors.AsType[*js.APIError](t.err); refused && t.shared && len(r.messages) >= limits.fewest && ctx.Err() == nil {
 		t.first, t.err = send(r.messages) // another caller may have been to blame
 	}
 	if t.err != nil {
-		return s.appendSingly(ctx, r.messages, !errors.Is(t.err, errNotSent), func() {})
+		return s.appendSingly(ctx, r.messages, t.err, func() {})
 	}
 	jumps := s.knownJumps()
 	positions = make([]uint64, len(r.messages))
@@ -73,10 +73,17 @@ func (s *Store) encodeRun(entries []store.Entry, limits batchLimits) (r run, err
 	return r, nil //nolint:nilerr // a bad entry fails when it is the first
 }
 
-// appendSingly appends messages one after the other. batched says that a batch with them may be kept, now or later.
-// It calls attempted after each attempt.
-func (s *Store) appendSingly(ctx context.Context, messages []*nats.Msg, batched bool, attempted func()) (positions []uint64, inDoubt int, err error) {
-	for i, m := range messages {
+// appendSingly appends messages one after the other. batchErr says why they were not confirmed as a batch. It calls
+// attempted after each attempt.
+//
+// A round trip for each message would take too long for a long list. So it looks up the messages that follow a duplicate,
+// and returns early, without an error, when the rest can go as a new batch.
+func (s *Store) appendSingly(ctx context.Context, messages []*nats.Msg, batchErr error, attempted func()) (positions []uint64, inDoubt int, err error) {
+	batched := !errors.Is(batchErr, errNotSent) // a batch with the messages may be stored, now or later
+	_, refused := errors.AsType[*js.APIError](batchErr)
+	lookupHelps := true
+	for len(positions) < len(messages) {
+		m, rest := messages[len(positions)], messages[len(positions)+1:]
 		sent := false
 		ack, err := retry(ctx, s, func(conn *nats.Conn) (ack js.PubAck, err error) {
 			defer attempted()
@@ -93,13 +100,25 @@ func (s *Store) appendSingly(ctx context.Context, messages []*nats.Msg, batched 
 		switch {
 		case err == nil:
 			positions = append(positions, s.knownJumps().positionOf(ack.Sequence))
-			batched = batched && ack.Duplicate // if the key is new, the batch has not come, and would now be refused
 		case batched && !errors.Is(err, store.ErrRefused):
-			return positions, len(messages) - i - 1, err
+			return positions, len(rest), err
 		case !sent && errors.Is(err, ErrLayout):
 			return positions, 0, fmt.Errorf("%w: %w", store.ErrRefused, err)
 		default:
 			return positions, 0, err
+		}
+		if !ack.Duplicate {
+			batched = false // the batch has not come, and would now be refused
+			if !refused {
+				break
+			}
+			continue
+		}
+		refused = false // the duplicate explains the refusal, so a batch of new messages may succeed
+		if lookupHelps && len(rest) > 0 {
+			found, err := s.findStored(ctx, rest, ack.Sequence)
+			positions = append(positions, found...)
+			lookupHelps = len(found) > 0 || err != nil
 		}
 	}
 	return positions, 0, nil

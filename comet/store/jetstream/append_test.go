@@ -162,7 +162,10 @@ func TestBatchInARestoredLog(t *testing.T) {
 	for round := range 2 {
 		withStore(t, dir, round > 0, func(s *Store) {
 			start := storetest.Span(t, s).Start
-			kept = append(kept, must(appendAll(t.Context(), s, entriesOf(fmt.Sprint("a", round), 10)))...)
+			entries := entriesOf(fmt.Sprint("a", round), 10)
+			added := must(appendAll(t.Context(), s, entries))
+			storetest.Same(t, "the repeat", must(appendAll(t.Context(), s, entries)), added)
+			kept = append(kept, added...)
 			storetest.Same(t, "Read", storetest.ReadAll(t, s, start, "/**"), kept)
 		})
 	}

@@ -23,6 +23,7 @@ const (
 // batch is the answer to a direct get, or to a [readwire.Request].
 type batch struct {
 	records []store.Record
+	keys    []string // the header Nats-Msg-Id of each record
 	status  string
 	through uint64 // 0 after a direct get
 }
@@ -65,6 +66,7 @@ func (s *Store) fetchBatch(ctx context.Context, conn *nats.Conn, subject string,
 			return batch{}, err
 		}
 		b.records, previous = append(b.records, r), r.Position
+		b.keys = append(b.keys, m.Header.Get(js.MsgIDHeader))
 	}
 	return batch{}, errors.New("reading the log: more records than were asked for")
 }

@@ -58,10 +58,7 @@ func (s *Store) readPage(ctx context.Context, conn *nats.Conn, info *js.StreamIn
 
 // readPageUpTo is readPage towards an earlier end, which a direct get may pass.
 func (s *Store) readPageUpTo(ctx context.Context, conn *nats.Conn, info *js.StreamInfo, q store.Query, filter string, upTo uint64) (store.Page, error) {
-	leader := conn.ConnectedServerName()
-	if info.Config.Replicas > 1 {
-		leader = info.Cluster.Leader
-	}
+	leader := leaderName(conn, info)
 	if !strings.HasPrefix(leader, storetls.ServerPrefix) {
 		return s.readDirect(ctx, conn, info, q, filter)
 	}
@@ -86,6 +83,14 @@ func (s *Store) readPageUpTo(ctx context.Context, conn *nats.Conn, info *js.Stre
 		page.Through = b.through
 	}
 	return page, nil
+}
+
+// leaderName returns the name of the server that has answered with info.
+func leaderName(conn *nats.Conn, info *js.StreamInfo) string {
+	if info.Config.Replicas > 1 {
+		return info.Cluster.Leader
+	}
+	return conn.ConnectedServerName()
 }
 
 // explainHole returns the error for records that the leader lacks. They may have expired during the read.

@@ -22,9 +22,11 @@ type getRequest struct {
 	MaxBytes int        `json:"max_bytes,omitempty"`
 }
 
+func (l layout) directGetSubject() string { return js.DefaultAPIPrefix + "DIRECT.GET." + l.stream }
+
 // getDirect asks any replica for records.
 func (s *Store) getDirect(ctx context.Context, conn *nats.Conn, g getRequest) ([]store.Record, error) {
-	b, err := s.fetchBatch(ctx, conn, js.DefaultAPIPrefix+"DIRECT.GET."+s.stream, g)
+	b, err := s.fetchBatch(ctx, conn, s.directGetSubject(), g)
 	return b.records, err
 }
 
