@@ -65,7 +65,7 @@ func (s *Store) HoldLimits(hold bool) { s.limits.held.Store(hold) }
 func (s *Store) nextWantedLimits(info *js.StreamInfo) (next wishes, changed bool) {
 	own, present, noted := s.cfg.limits(), limitsOf(info.Config), parseWantedLimits(info.Config.Metadata[wishesKey])
 	if s.cfg.Engine != nil { // no other comet has a say
-		return wishes{{limits: own}}, s.preparedLog != spanOf(info).Log && own != present
+		return wishes{{limits: own}}, own != present
 	}
 	if s.limits.held.Load() {
 		own = own.atLeast(present)

@@ -3,6 +3,7 @@ package jetstream
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 
@@ -25,7 +26,26 @@ func (s *Store) updateStream(ctx context.Context, conn *nats.Conn, change func(*
 	if err != nil || !changed {
 		return err
 	}
-	return s.callStreamAPI(ctx, conn, "UPDATE", info.Config, &struct{}{})
+	err = s.callStreamAPI(ctx, conn, "UPDATE", info.Config, &struct{}{})
+	// Replicas agree on an update in their Raft log, but a single node that responds too late may not have saved it.
+	inDoubt := info.Config.Replicas == 1 && errors.Is(err, context.DeadlineExceeded)
+	if inDoubt || hasCode(err, codeUpdateFailed) {
+		s.updateFailed.Store(true)
+	}
+	return err
+}
+
+// repeatFailedUpdate writes the stream's configuration again after an update has failed, as on a full disk. NATS reports
+// the new configuration from then on, although it has neither saved nor applied it, so no comparison shows what is missing.
+func (s *Store) repeatFailedUpdate(ctx context.Context, conn *nats.Conn) {
+	if !s.updateFailed.Swap(false) {
+		return
+	}
+	if err := s.updateStream(ctx, conn, func(*js.StreamInfo) (bool, error) { return true, nil }); err != nil {
+		s.updateFailed.Store(true)
+		return
+	}
+	s.logger.Info("store has saved its configuration after a failed update")
 }
 
 // Declare implements [store.Store].

@@ -47,6 +47,8 @@ type Store struct {
 	syncedEnd atomic.Uint64 // the end of the log at which awaitSync has last returned
 	gatherer  gatherer
 
+	updateFailed atomic.Bool // NATS may report a configuration that it has not saved
+
 	// Only Run uses these.
 	preparedLog string    // the log that has been given the limits
 	highest     uint64    // its end, when last seen

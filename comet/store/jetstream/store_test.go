@@ -109,12 +109,14 @@ func TestStoreThatComesLateAndReturns(t *testing.T) {
 func TestNewLimitsAreApplied(t *testing.T) {
 	t.Parallel()
 	cfg := embedded(t)
-	old := open(t, cfg)
+	old := must(New(cfg))
+	stopOld := background(t, old.Run)
 	last := storetest.Append(t, old, "/a", "1")
 	coverage, err := old.Declare(t.Context(), []string{"/a"})
 	if err != nil {
 		t.Fatal(err)
 	}
+	stopOld()
 	cfg.MaxAge, cfg.MaxBytes = time.Second, 1<<20
 	s := open(t, cfg)
 	testenv.Until(t, storetest.Patience, "the record to expire", func() bool { return storetest.Span(t, s).Start == last.Position })

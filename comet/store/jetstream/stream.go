@@ -18,6 +18,7 @@ import (
 // Errors of JetStream for which its client has no names.
 const (
 	codeTooLarge     js.ErrorCode = 10054
+	codeUpdateFailed js.ErrorCode = 10069
 	codeNotClustered js.ErrorCode = 10074
 )
 
@@ -127,6 +128,7 @@ func (s *Store) ensureStream(ctx context.Context, conn *nats.Conn) error {
 			zap.Uint64("end", span.End), zap.Uint64("formerEnd", s.highest))
 	}
 	s.highest = span.End
+	s.repeatFailedUpdate(ctx, conn)
 	if !s.cfg.Passive {
 		if err := s.reconcileLimits(ctx, conn, info); err != nil {
 			return err
