@@ -39,6 +39,13 @@ func (e *Engine) openLogs(ctx context.Context) (*logSet, error) {
 	if err != nil {
 		return nil, err
 	}
+	for stream, log := range all {
+		if finished, err := log.FinishMetaWrite(); err != nil {
+			return nil, fmt.Errorf("completing an interrupted write of the metadata of %s: %w", stream, err)
+		} else if finished {
+			e.cfg.Log.Warn("store has completed an interrupted write of its metadata", zap.String("stream", stream))
+		}
+	}
 	findings, err := e.checkRaftGroups()
 	var damaged []*logfiles.Log
 	for _, log := range all {

@@ -32,7 +32,7 @@ type limits struct {
 
 // readLimits returns zeros if NATS's file cannot be read. NATS itself reports that.
 func (l *Log) readLimits() (found limits) {
-	text, _ := os.ReadFile(filepath.Join(l.dir, "meta.inf"))
+	text, _ := os.ReadFile(filepath.Join(l.dir, metaName))
 	_ = json.Unmarshal(text, &found)
 	return found
 }

@@ -1,0 +1,49 @@
+package logfiles
+
+import (
+	"encoding/hex"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"time"
+)
+
+// NATS's files for the configuration of a stream, and for the checksum of that file.
+const (
+	metaName    = "meta.inf"
+	metaSumName = "meta.sum"
+)
+
+// FinishMetaWrite completes a change of the stream's configuration that was interrupted, and reports whether there was
+// one. NATS must be stopped.
+//
+// NATS replaces meta.inf and then meta.sum, and refuses the stream if they do not match. An interruption leaves a valid
+// meta.inf that is newer than meta.sum. Any other mismatch is damage, and is left for NATS to report.
+func (l *Log) FinishMetaWrite() (finished bool, err error) {
+	sumPath := filepath.Join(l.dir, metaSumName)
+	meta, metaTime, hasMeta := readWithTime(filepath.Join(l.dir, metaName))
+	sum, sumTime, hasSum := readWithTime(sumPath)
+	if !hasMeta || !hasSum || !metaTime.After(sumTime) {
+		return false, nil
+	}
+	var config struct{ Name string }
+	isValid := json.Unmarshal(meta, &config) == nil && config.Name == l.stream
+	checksum := newChecksum(l.stream)
+	checksum.Write(meta)
+	want := hex.EncodeToString(checksum.Sum(nil))
+	if !isValid || string(sum) == want {
+		return false, nil
+	}
+	err = WriteFile(sumPath, []byte(want))
+	return err == nil, err
+}
+
+// readWithTime returns the content and the modification time of a file, if it can be read.
+func readWithTime(path string) (data []byte, modified time.Time, ok bool) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil, time.Time{}, false
+	}
+	data, err = os.ReadFile(path)
+	return data, info.ModTime(), err == nil
+}
