@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -62,12 +63,17 @@ func restoreDir(ctx context.Context, call cli.Call, cfg jetstream.Config) error 
 	dir := call.Args[0]
 	role, err := os.ReadFile(filepath.Join(dir, "halley-node"))
 	switch logs := storedLogs(dir); {
+	case errors.Is(err, fs.ErrPermission):
+		return fmt.Errorf("%w; run this command as the store's user, who must own %s and its files (chown -R)", err, dir)
 	case err != nil:
 		return fmt.Errorf("%s is not the directory of a store: %w", dir, err)
 	case strings.HasPrefix(string(role), "node "):
 		return errors.New(dir + " belongs to one of three nodes: " + useURL)
 	case len(logs) > 1 || len(logs) == 1 && logs[0] != "default":
 		return fmt.Errorf("%s has the logs %q: %s, once for each", dir, logs, useURL)
+	}
+	if err := checkRestoringUser(dir); err != nil {
+		return err
 	}
 	e, err := engine.New(engine.Config{Dir: dir, Log: cfg.Log})
 	if err != nil {

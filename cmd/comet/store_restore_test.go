@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -33,6 +34,26 @@ func TestStoreRestore(t *testing.T) {
 	for arg, want := range map[string]string{t.TempDir(): "not the directory of a store", ofThree: "one of three", "http://a": "not a URL like"} {
 		if c := finish(t, "store-restore", arg); c.wait() == cli.ExitDone || !strings.Contains(c.stderr.String(), want) {
 			t.Errorf("%s: %s", arg, c.stderr)
+		}
+	}
+}
+
+func TestRootDoesNotRestoreTheStoreOfAnotherUser(t *testing.T) {
+	t.Parallel()
+	if os.Geteuid() != 0 {
+		t.Skip("only root can give a file to another user")
+	}
+	for _, owned := range []string{"halley-node", "."} { // after root has unpacked a backup, only the directory is the user's
+		dir := t.TempDir()
+		if err := errors.Join(os.WriteFile(filepath.Join(dir, "halley-node"), nil, 0o600), os.Chown(filepath.Join(dir, owned), 65534, -1)); err != nil {
+			t.Fatal(err)
+		}
+		c := finish(t, "store-restore", dir)
+		if status, want := c.wait(), "chown -R"; status == cli.ExitDone || !strings.Contains(c.stderr.String(), want) {
+			t.Errorf("%s: got status %d and %q, want a failure with %q", owned, status, c.stderr, want)
+		}
+		if files, _ := os.ReadDir(dir); len(files) != 1 {
+			t.Errorf("%s: got the files %v, want only halley-node", owned, files)
 		}
 	}
 }

@@ -1,10 +1,14 @@
 package engine
 
 import (
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
+	"os/user"
 	"path/filepath"
+	"strconv"
 	"strings"
 )
 
@@ -12,6 +16,11 @@ const nodeFile = "halley-node"
 
 // claimDir takes a directory for a role, until the result is closed or the process ends.
 func claimDir(dir, role string) (_ io.Closer, err error) {
+	defer func() {
+		if errors.Is(err, fs.ErrPermission) {
+			err = explainPermission(dir, err)
+		}
+	}()
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -26,6 +35,9 @@ func claimDir(dir, role string) (_ io.Closer, err error) {
 	}()
 	if err := lock(f); err != nil {
 		return nil, fmt.Errorf("%s: %w", dir, err)
+	}
+	if err := checkPermissions(filepath.Join(dir, natsDir)); err != nil {
+		return nil, err
 	}
 	text, err := io.ReadAll(io.LimitReader(f, 1024))
 	if err != nil {
@@ -43,4 +55,30 @@ func claimDir(dir, role string) (_ io.Closer, err error) {
 		return nil, fmt.Errorf("%s belongs to %q and cannot become %q: start it as before, or give all nodes empty "+
 			"directories, which begins a new log and tells clients of the gap", dir, owner, role)
 	}
+}
+
+// checkPermissions fails if this process may not read and write a file in a folder. NATS would report such a file as a
+// stream that cannot be recovered, or only when it first writes there. Other errors are left to the checks for damage.
+func checkPermissions(folder string) error {
+	return filepath.WalkDir(folder, func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.Type().IsRegular() {
+			var f *os.File
+			if f, err = os.OpenFile(path, os.O_RDWR, 0); err == nil {
+				f.Close()
+			}
+		}
+		if errors.Is(err, fs.ErrPermission) {
+			return err
+		}
+		return nil
+	})
+}
+
+func explainPermission(dir string, err error) error {
+	name := strconv.Itoa(os.Geteuid())
+	if u, err := user.LookupId(name); err == nil {
+		name = u.Username
+	}
+	return fmt.Errorf("%w; the user %s must be able to read and write %s and its files. If they belong to another user, "+
+		"as after root has unpacked a backup, run: chown -R %s %s", err, name, dir, name, dir)
 }

@@ -1,0 +1,38 @@
+//go:build unix
+
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"syscall"
+)
+
+// checkRestoringUser keeps root from restoring another user's store, which could not read the files that root writes.
+// If root has unpacked the backup, only the directory still shows that user.
+func checkRestoringUser(dir string) error {
+	uid := cmp.Or(ownerOf(filepath.Join(dir, "halley-node")), ownerOf(dir))
+	if os.Geteuid() != 0 || uid == 0 {
+		return nil
+	}
+	const refusal = "%s belongs to the user %s, who could not read the files that root writes; nothing was changed. "
+	id := strconv.FormatUint(uint64(uid), 10)
+	owner, err := user.LookupId(id)
+	if err != nil { // runuser needs a name
+		return fmt.Errorf(refusal+"Give all files to the store's user with chown -R, and run this command as that user", dir, id)
+	}
+	return fmt.Errorf(refusal+"Run: chown -R %[2]s %[1]s && runuser -u %[2]s -- comet store-restore %[1]s", dir, owner.Username)
+}
+
+// ownerOf returns the user ID of a file's owner, or that of root if it is unknown.
+func ownerOf(path string) uint32 {
+	var stat syscall.Stat_t
+	if syscall.Stat(path, &stat) != nil {
+		return 0
+	}
+	return stat.Uid
+}
