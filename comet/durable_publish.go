@@ -18,8 +18,8 @@ import (
 	"github.com/halleycomet/halley/internal/sleep"
 )
 
-// appendTimeout is how long a publisher waits for the store. It outlasts an election among the store's nodes, and ends
-// before CometD's client gives up.
+// appendTimeout is how long a publisher waits for the store. It outlasts most elections among the store's nodes, and
+// ends before CometD's client gives up.
 const appendTimeout = 8 * time.Second
 
 // maxAppendBatch is how many messages of one publisher are offered to the store at a time.
