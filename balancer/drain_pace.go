@@ -54,9 +54,10 @@ func (dr *drain) updateMinRate(now time.Time) {
 // mayMoveAnother reports whether arrivals, or the lack of time, let another client go. A rebalancing, which need not move
 // anybody, also waits while most seem to be denied.
 func (dr *drain) mayMoveAnother() bool {
+	hasRoom := dr.arrivals.HasRoom()
 	rebalancingIsDenied := dr.forRebalance && dr.arrivals.SeemsDenied()
 	isDueForDeadline := dr.minRate.Tokens() >= 1
-	return (dr.arrivals.HasRoom() && !rebalancingIsDenied) || isDueForDeadline
+	return (hasRoom && !rebalancingIsDenied) || isDueForDeadline
 }
 
 // noteDeparture records that a client is told to begin a session elsewhere.
