@@ -11,6 +11,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
 	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 )
 
 // link is this comet's session at another comet. (CometD: OortComet and ClientCometInfo.) One
@@ -26,6 +27,8 @@ type link struct {
 	muted atomic.Bool
 	// verifiesSenders is set if the peer has said so in the handshake. The client's callbacks come in order, so it fits each message.
 	verifiesSenders atomic.Bool
+	// lacksOort is set if the last handshake that the peer accepted had no Oort ID in its reply.
+	lacksOort atomic.Bool
 
 	// Guarded by the cloud's mu.
 	state         State
@@ -231,6 +234,16 @@ func (l *link) clientConfig() client.Config {
 	cfg.OnDisconnect = func(error) { l.connectionChanged(evEnded) }
 	cfg.OnRetry = l.onRetry
 	cfg.OnMessage = l.onMessage
-	cfg.Log = l.cloud.log.Named("link")
+	cfg.Log = l.clientLog()
 	return cfg
+}
+
+// clientLog returns the log of the link's client. While the peer lacks Oort, it leaves out the level Info, at which the
+// client would report the start and the end of each attempt's session.
+func (l *link) clientLog() *zap.Logger {
+	log := l.cloud.log.Named("link")
+	return log.WithOptions(zap.IncreaseLevel(zap.LevelEnablerFunc(func(level zapcore.Level) bool {
+		isRepetitive := level == zap.InfoLevel && l.lacksOort.Load()
+		return !isRepetitive && log.Core().Enabled(level)
+	})))
 }

@@ -2,6 +2,7 @@ package oort
 
 import (
 	"cmp"
+	"errors"
 	"time"
 
 	"go.uber.org/zap"
@@ -21,6 +22,11 @@ func (l *link) onHandshake(r client.Reply) {
 	if l.state == Duplicate || l.state == Closed {
 		return
 	}
+	if ext.ID == "" {
+		l.endSessionWithoutOort()
+		return
+	}
+	l.lacksOort.Store(false)
 	l.peerID, l.peerURL = ext.ID, ext.URL
 	l.isHalley = r.ExtField(bayeux.ExtReceived) != ""
 	l.goodbyeAt, l.handshakeSent, l.dialNow = time.Time{}, time.Time{}, false
@@ -30,10 +36,6 @@ func (l *link) onHandshake(r client.Reply) {
 	clear(l.subscriptions)
 	clear(l.dirty)
 	c.applyLinkEvent(l, evAccepted)
-	if ext.ID == "" {
-		c.log.Warn("a Bayeux server that is no Oort comet: it is not joined", zap.String("url", l.url))
-		return
-	}
 	for _, other := range c.links {
 		if other != l && cmp.Or(other.peerID, other.formerID) == ext.ID && other.state != Duplicate && other.state != Closed {
 			// The peer has dropped the older session, as newer ones win there. The older link may have
@@ -47,6 +49,21 @@ func (l *link) onHandshake(r client.Reply) {
 	}
 	if c.peers[ext.ID] != nil {
 		c.applyLinkEvent(l, evPeer)
+	}
+}
+
+var errNoOort = errors.New("a Bayeux server that does not speak Oort")
+
+// endSessionWithoutOort disconnects from a server that has accepted the handshake as that of an ordinary client. A servlet
+// container may serve Bayeux before it starts Oort, so the link tries again after its usual pause. The lock is held.
+func (l *link) endSessionWithoutOort() {
+	if isNew := !l.lacksOort.Swap(true); isNew {
+		l.cloud.log.Warn("a Bayeux server is no Oort comet, or its Oort has not started yet; retrying", zap.String("url", l.url))
+	}
+	l.lastErr, l.handshakeSent, l.refusals = errNoOort, time.Time{}, 0
+	l.cloud.applyLinkEvent(l, evEnded)
+	if l.cancelClient != nil {
+		l.cancelClient()
 	}
 }
 

@@ -122,7 +122,7 @@ func explainMissingLink(n *cluster.Node, l *link) missingLink {
 	switch {
 	case l.state == Joined:
 		g.reason, g.err = missingOneWay, errors.New("it has not joined this comet")
-	case l.state.isConnected():
+	case l.state.isConnected(), errors.Is(l.lastErr, errNoOort):
 		g.reason = missingOneWay
 	case client.IsCertificateError(l.lastErr):
 		g.reason = missingCertificate
@@ -213,8 +213,6 @@ func (c *Cloud) warnUnjoined(l *link, now time.Time) time.Duration {
 // whyUnjoined is what keeps the link from being joined. The lock is held.
 func (l *link) whyUnjoined() error {
 	switch {
-	case l.state == Handshaken && l.peerID == "":
-		return errors.New("a Bayeux server that does not speak Oort")
 	case l.state == Handshaken:
 		return fmt.Errorf("it has not linked back to %s", l.cloud.self.url)
 	case l.state == Joining:

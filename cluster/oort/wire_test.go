@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -131,25 +132,58 @@ func TestJoinIsRepeatedUntilItIsTaken(t *testing.T) {
 	})
 }
 
-// An ordinary CometD server answers without Oort's ext, and is left in peace.
-func TestServerWithoutOortIsNotJoined(t *testing.T) {
+// listenWithoutOort serves the peer on another port, whose handshake replies lack Oort's ext until hasOort is set.
+func (p *javaPeer) listenWithoutOort(hasOort *atomic.Bool) (url string) {
+	return p.listen(8081, func(w http.ResponseWriter, r *http.Request) {
+		rec := httptest.NewRecorder()
+		p.serve(rec, r)
+		body := rec.Body.String()
+		if !hasOort.Load() {
+			body = strings.Replace(body, ExtKey, "something else", 1)
+		}
+		w.WriteHeader(rec.Code)
+		io.WriteString(w, body)
+	})
+}
+
+func TestLinkRetriesUntilOortHasStarted(t *testing.T) {
+	t.Parallel()
 	testenv.Bubble(t, func(t *testing.T) {
-		core, logs := observer.New(zap.WarnLevel)
+		var hasOort atomic.Bool
 		p := newJavaPeer(t)
-		plain := p.listen(8081, func(w http.ResponseWriter, r *http.Request) {
-			rec := httptest.NewRecorder()
-			p.serve(rec, r)
-			w.WriteHeader(rec.Code)
-			io.WriteString(w, strings.Replace(rec.Body.String(), ExtKey, "something else", 1))
-		})
-		c, _ := runCloud(t, p, func(cfg *Config) {
-			cfg.Static = []string{plain}
-			cfg.Log = zap.New(core)
-		})
-		p.batch()
-		eventually(t, func() bool { return logs.FilterMessageSnippet("no Oort comet").Len() == 1 })
-		if got := c.stateOf(plain); got != Handshaken {
-			t.Errorf("link is %v", got)
+		url := p.listenWithoutOort(&hasOort)
+		c, _ := runCloud(t, p, func(cfg *Config) { cfg.Static = []string{url} })
+		time.Sleep(time.Minute) // virtual time
+		hasOort.Store(true)
+		time.Sleep(c.cfg.MaxBackoff + time.Second)
+		if got := c.Peers(); len(got) != 1 || got[0].ID != "java-1" {
+			t.Errorf("got the peers %+v, want one with the ID java-1", got)
+		}
+	})
+}
+
+func TestServerWithoutOortGetsFewHandshakesAndKeepsNoSession(t *testing.T) {
+	t.Parallel()
+	testenv.Bubble(t, func(t *testing.T) {
+		const minutes = 5
+		core, logs := observer.New(zap.InfoLevel)
+		p := newJavaPeer(t)
+		url := p.listenWithoutOort(new(atomic.Bool))
+		runCloud(t, p, func(cfg *Config) { cfg.Static, cfg.Log = []string{url}, zap.New(core) })
+
+		// The pause grows to between 5 and 10 s within eight attempts.
+		sessions := p.countSessions(minutes * time.Minute)
+		if least, most := 5*minutes, 12*minutes+8; sessions < least || sessions > most {
+			t.Errorf("got %d sessions, want %d to %d", sessions, least, most)
+		}
+		for range sessions {
+			equal(t, "an attempt", append(lines(p.batch()), lines(p.batch())...), []string{"/meta/handshake ", "/meta/disconnect "})
+		}
+		if got := logs.FilterMessageSnippet("no Oort comet").Len(); got != 1 {
+			t.Errorf("got %d warnings that the server has no Oort, want 1", got)
+		}
+		if got, most := logs.Len(), minutes+5; got > most {
+			t.Errorf("got %d log lines, want at most %d: %v", got, most, logs.All())
 		}
 	})
 }
