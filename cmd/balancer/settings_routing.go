@@ -9,7 +9,9 @@ import (
 
 func declareDiscovery(s *cli.Settings, b *balancer.Config) {
 	s.List(&b.Comets, "comets", "URL", "Comets to use besides those found by gossip: http://host:port or https://host:port, dns://name:port for every address of a name, or srv://_service._tcp.name for SRV records (dns+https, srv+https for TLS). Options follow after a space: name=NAME for display, weight=N, backup, ipv4, ipv6. Balancers with the same list route clients alike.").Example("http://127.0.0.1:8081")
-	s.Path(&b.Discovery.CometsFile, "comets-file", "File with more comets in the same format, one per line or as a YAML sequence. Checked for changes every second.")
+	// Another program may write this file after the balancer has started. With Path, a missing file would be a usage error,
+	// after which systemd does not restart the service.
+	s.String(&b.Discovery.CometsFile, "comets-file", "FILE", "File with more comets in the same format, one per line or as a YAML sequence. Checked for changes every second.")
 	s.Duration(&b.Discovery.DNSInterval, "dns-interval", "Pause between lookups of a name.")
 	s.String(&b.Discovery.DNSServer, "dns-server", "ADDR", "Name server to ask, HOST:PORT. Empty uses the system's.")
 }

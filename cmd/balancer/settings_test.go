@@ -340,3 +340,19 @@ func TestVariablesOfComets(t *testing.T) {
 		})
 	}
 }
+
+// The unit for systemd restarts the balancer after any failure but a usage error.
+func TestMissingCometsFileIsNoUsageError(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	list, settings := filepath.Join(dir, "comets.txt"), filepath.Join(dir, "halley.yaml")
+	if err := os.WriteFile(settings, fmt.Appendf(nil, "listen: 127.0.0.1:0\ncomets-file: %q\n", list), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, args := range [][]string{{"--config", settings}, {"config", "--check", settings}} {
+		c := start(t, nil, args...)
+		if got := c.wait(t); got != cli.ExitFailed || !strings.Contains(c.stderr.String(), list) {
+			t.Errorf("%q: got the status %d and %q, want %d and the file's name", args, got, c.stderr.String(), cli.ExitFailed)
+		}
+	}
+}
