@@ -374,11 +374,11 @@ func (b *Balancer) beginDrain(name string, force bool, mode fleet.DrainMode) err
 
 // Undrain reverts [Balancer.Drain]. Clients that were moved stay where they are. It returns
 // [ErrStillDrains] if the comet drains for another reason: it is shutting down, or no longer
-// listed.
+// listed. It also accepts the names that [Balancer.AbsentDrains] returns.
 func (b *Balancer) Undrain(name string) error {
 	defer b.peers.reportSoon()
 	input := name
-	name, err := b.cometName(input)
+	name, err := b.nameToUndrain(input)
 	if err != nil {
 		return fmt.Errorf("undrain %q: %w", input, err)
 	}

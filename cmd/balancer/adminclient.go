@@ -47,6 +47,15 @@ func (a *adminClient) fetchComets(ctx context.Context) (comets []balancer.CometS
 	return comets, a.requestJSON(ctx, http.MethodGet, "/comets", &comets)
 }
 
+// fetchAbsentDrains returns none for a balancer of an earlier version, which does not report them.
+func (a *adminClient) fetchAbsentDrains(ctx context.Context) (names []string, err error) {
+	err = a.requestJSON(ctx, http.MethodGet, "/absent-drains", &names)
+	if errors.Is(err, errNoRoute) {
+		return nil, nil
+	}
+	return names, err
+}
+
 // postDrainAction starts or ends the drain of a comet and returns its new status.
 func (a *adminClient) postDrainAction(ctx context.Context, name, what string, options url.Values) (comets []balancer.CometStatus, err error) {
 	path := "/comets/" + url.PathEscape(name) + "/" + what

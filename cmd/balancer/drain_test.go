@@ -68,6 +68,9 @@ func TestDrainAndUndrain(t *testing.T) {
 		_, out, _ := call("status")
 		return strings.Contains(out, "pending") && strings.Contains(out, "\nWhen java-1 is back, it will get no new sessions: drained_by_admin\n")
 	})
+	if got := strings.TrimSpace(get("http://" + ports.Admin + "/absent-drains")); got != "[]" {
+		t.Errorf("got the absent drains %s, want [], since the server is still listed", got)
+	}
 	resp, err := http.Post(fmt.Sprintf("http://%s/comets/x/drain?forse=true", ports.Admin), "", nil)
 	if err != nil {
 		t.Fatal(err)

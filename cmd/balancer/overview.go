@@ -32,6 +32,8 @@ type overview struct {
 	Now     time.Time              `json:"now"`
 	Version string                 `json:"version"`
 	Comets  []balancer.CometStatus `json:"comets"`
+	// AbsentDrains names the drained servers that are not among Comets.
+	AbsentDrains []string `json:"absentDrains,omitempty"`
 	// Rebalancing is the latest one, if any.
 	Rebalancing *balancer.RebalanceStatus `json:"rebalancing,omitempty"`
 	// Interval is the time between two points of History, in seconds.
@@ -76,7 +78,7 @@ func (o *observer) buildOverview() any {
 		}
 	}
 	return overview{
-		Now: time.Now(), Version: cli.Version(), Comets: comets, Rebalancing: o.balancer.Rebalancing(),
+		Now: time.Now(), Version: cli.Version(), Comets: comets, AbsentDrains: o.balancer.AbsentDrains(), Rebalancing: o.balancer.Rebalancing(),
 		Interval: overviewInterval.Seconds(), History: o.history.Series(), Events: o.events.List(),
 	}
 }

@@ -141,8 +141,9 @@ func (p *process) buildComponents(events *recent.Lines, call cli.Call, sighup ch
 			Token: p.set.AdminToken, MetricsToken: p.set.MetricsToken, Ready: p.checkReady, Metrics: metrics, LogLevel: &p.level, Page: adminPage(),
 			JSON: map[string]func() any{
 				"/comets": func() any { return p.balancer.Comets() }, "/overview": p.observer.buildOverview,
-				"/rebalancing": func() any { return p.balancer.Rebalancing() },
-				"/balancers":   func() any { return p.balancer.Peers() },
+				"/rebalancing":   func() any { return p.balancer.Rebalancing() },
+				"/absent-drains": func() any { return p.balancer.AbsentDrains() },
+				"/balancers":     func() any { return p.balancer.Peers() },
 			},
 			Actions: drainActions(p.balancer),
 		})

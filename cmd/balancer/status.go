@@ -49,7 +49,12 @@ func statusCommand() cli.Command {
 						out.SetIndent("", "  ")
 						return out.Encode(comets)
 					}
-					return printStatus(call.Stdout, comets, time.Now())
+					if err := printStatus(call.Stdout, comets, time.Now()); err != nil {
+						return err
+					}
+					absent, err := admin.fetchAbsentDrains(ctx)
+					printAbsentDrains(call.Stdout, absent)
+					return err
 				},
 			}
 		},
@@ -97,6 +102,18 @@ func printStatus(w io.Writer, comets []balancer.CometStatus, now time.Time) erro
 		}
 	}
 	return nil
+}
+
+// maxAbsentDrains is how many drains of absent servers are printed, so that the table stays on the screen.
+const maxAbsentDrains = 10
+
+func printAbsentDrains(w io.Writer, names []string) {
+	for _, name := range names[:min(len(names), maxAbsentDrains)] {
+		fmt.Fprintf(w, "Absent server %q is still drained; its successor gets no sessions until you undrain it.\n", name)
+	}
+	if more := len(names) - maxAbsentDrains; more > 0 {
+		fmt.Fprintf(w, "GET /absent-drains at the admin address lists these and %d more.\n", more)
+	}
 }
 
 // commonWarnings returns the warnings that all of several comets have, so that they are printed once.
@@ -215,6 +232,7 @@ func printOverview(w io.Writer, o *overview) error {
 	if err := printStatus(w, o.Comets, o.Now); err != nil {
 		return err
 	}
+	printAbsentDrains(w, o.AbsentDrains)
 	fmt.Fprintln(w)
 	for _, e := range o.Events[:min(len(o.Events), watchEvents)] {
 		fmt.Fprintln(w, eventLine(e))

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -169,4 +170,28 @@ func TestWatchWaitsForTheBalancer(t *testing.T) {
 			t.Error("a balancer that was never there is waited for")
 		}
 	})
+}
+
+func TestStatusShowsAbsentDrains(t *testing.T) {
+	t.Parallel()
+	const line = "Absent server \"go\\x1b\" is still drained; its successor gets no sessions until you undrain it.\n"
+	for _, c := range []struct {
+		name   string
+		absent []string // nil: the balancer does not have the route
+		want   string
+	}{
+		{"an earlier version", nil, ""},
+		{"one", []string{"go\x1b"}, line},
+		{"many", slices.Repeat([]string{"go\x1b"}, 12), strings.Repeat(line, 10) + "GET /absent-drains at the admin address lists these and 2 more.\n"},
+	} {
+		routes := http.NewServeMux()
+		routes.HandleFunc("/comets", func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte("[]")) })
+		if c.absent != nil {
+			routes.HandleFunc("/absent-drains", func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(c.absent) })
+		}
+		status, out, said := runProgram(nil, "status", "--admin", strings.TrimPrefix(testenv.Serve(t, routes).URL, "http://"))
+		if _, got, _ := strings.Cut(out, "no comets\n"); status != cli.ExitDone || got != c.want {
+			t.Errorf("%s: got the status %d (%s) and %q, want 0 and %q", c.name, status, said, got, c.want)
+		}
+	}
 }

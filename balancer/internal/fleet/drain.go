@@ -85,6 +85,25 @@ func (f *Fleet) Undrain(name string) error {
 	return nil
 }
 
+// AbsentDrains returns the sorted names of the drains that apply to no known comet.
+func (f *Fleet) AbsentDrains() []string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	byName := f.orders.Copy().Comets
+	for _, c := range f.comets {
+		delete(byName, c.Name)
+		delete(byName, c.Origin)
+	}
+	names := []string{}
+	for name, order := range byName {
+		if order.Drains() {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // Orders returns the drains and undrains, for the [Fleet.MergeOrders] of another balancer.
 func (f *Fleet) Orders() orders.Copy {
 	f.mu.Lock()

@@ -1,0 +1,42 @@
+package balancer
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/halleycomet/halley/balancer/internal/orders"
+)
+
+func TestDrainsOfAbsentServersAreListedAndUndrained(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, v virtualNet) {
+		const retired = "http://192.0.2.1:8080"
+		cfg := DefaultConfig()
+		cfg.Comets = []string{v.comet("a", answerOK).url() + " name=go-1", v.comet("z", answerOK).url()}
+		b, _ := v.run(cfg, nil)
+		fromAnotherBalancer := orders.Copy{Clock: 1, Comets: map[string]orders.Order{
+			"go-1": {Kind: orders.Move, At: 1}, "go-2": {Kind: orders.Undrain, At: 1}, retired: {Kind: orders.Keep, At: 1},
+		}}
+		if err := b.fleet.MergeOrders(fromAnotherBalancer); err != nil {
+			t.Fatal(err)
+		}
+		if err := b.Drain("go-1", false); err != nil {
+			t.Fatal(err)
+		}
+		if got, want := b.AbsentDrains(), []string{"go-1", retired}; !slices.Equal(got, want) {
+			t.Fatalf("got %q, want %q", got, want)
+		}
+		for _, step := range []struct {
+			undrain string
+			want    []string
+		}{
+			{"go-1", []string{"go-1", retired}}, // the listed server with this label comes first
+			{"go-1", []string{retired}},
+			{"192.0.2.1:8080", nil},
+		} {
+			err := b.Undrain(step.undrain)
+			if got := b.AbsentDrains(); err != nil || !slices.Equal(got, step.want) {
+				t.Fatalf("after undrain %s: got %q and the error %v, want %q", step.undrain, got, err, step.want)
+			}
+		}
+	})
+}
