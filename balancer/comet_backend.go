@@ -127,7 +127,7 @@ func (l *liveConfig) checkComet(ctx context.Context, c *fleet.Comet) (healthchec
 	cfg := l.conf()
 	by := healthcheck.Settings{Kind: cfg.Check, Path: cfg.Path, Page: cfg.CheckPath, Timeout: cfg.CheckTimeout}
 	isNew := c.Is(Unknown) || c.Is(Down) || (c.Is(Suspect) && !c.SpeaksBayeux())
-	by.FindEndpoint = isNew || backendOf(c).warnings.has(topicCheck)
+	by.FindEndpoint = isNew || backendOf(c).warnings.hasFromCheck()
 	// After a failure another process may answer, of which gossip knows nothing yet. The check for listed comets tells
 	// its tag, so that sessions made through other balancers lead to it.
 	known := c.Gossips && !c.Is(Down) && !c.Is(Suspect)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -22,12 +23,11 @@ import (
 // warningTime is how long a warning stays in the status after its cause was last seen.
 const warningTime = 10 * time.Minute
 
-// topic is what a warning is about. There is at most one warning for each.
+// topic is what a warning from a request is about. There is at most one warning for each.
 type topic int
 
 const (
-	topicCheck topic = iota // what the latest successful check has shown
-	topicStrayHandshake
+	topicStrayHandshake topic = iota
 	topicConnectTimeout
 	topicUpstreamTimeout
 	topicRouteCookie
@@ -41,7 +41,8 @@ const (
 type warnings struct {
 	mu sync.Mutex
 	// Guarded by mu.
-	byTopic [numTopics]warning
+	fromCheck []string // what the latest successful check has shown
+	byTopic   [numTopics]warning
 }
 
 type warning struct {
@@ -52,8 +53,9 @@ type warning struct {
 func (w *warnings) list() (all []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for about, one := range w.byTopic {
-		if one.text != "" && (topic(about) == topicCheck || time.Since(one.seen) < warningTime) {
+	all = slices.Clone(w.fromCheck)
+	for _, one := range w.byTopic {
+		if one.text != "" && time.Since(one.seen) < warningTime {
 			all = append(all, one.text)
 		}
 	}
@@ -66,13 +68,23 @@ func (w *warnings) has(about topic) bool {
 	return w.byTopic[about].text != ""
 }
 
-// setFromHealthCheck reports whether the warning is new. Empty text ends it.
-func (w *warnings) setFromHealthCheck(text string) (isNew bool) {
+func (w *warnings) hasFromCheck() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	isNew = text != "" && text != w.byTopic[topicCheck].text
-	w.byTopic[topicCheck].text = text
-	return isNew
+	return len(w.fromCheck) > 0
+}
+
+// setFromHealthCheck replaces the warnings of the previous check, and returns those that are new.
+func (w *warnings) setFromHealthCheck(texts []string) (added []string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, text := range texts {
+		if !slices.Contains(w.fromCheck, text) {
+			added = append(added, text)
+		}
+	}
+	w.fromCheck = texts
+	return added
 }
 
 // setFromRequest begins or prolongs a warning, and reports whether it is new. Clients can cause these warnings and
@@ -104,16 +116,19 @@ func (b *Balancer) logWarning(c *fleet.Comet, text string) {
 	b.log.Warn("a setting looks wrong", zap.String("comet", c.Name), zap.Error(errors.New(text)))
 }
 
-// warnAfterCheck warns if a comet that has passed a check does not serve the balancer's path, or has a warning of its own.
+// warnAfterCheck warns if a comet that has passed a check does not serve the balancer's path, or has warnings of its own.
 func (b *Balancer) warnAfterCheck(c *fleet.Comet, facts healthcheck.Facts) {
-	text := facts.Warning
+	var texts []string
+	if facts.Warning != "" {
+		texts = strings.Split(facts.Warning, endpoint.WarningSeparator)
+	}
 	switch path := b.conf().Path; {
 	case c.Path != "" && !endpoint.Contains(strings.TrimSuffix(c.Path, "/"), []byte(path)) && !endpoint.Contains(path, []byte(c.Path)):
-		text = fmt.Sprintf("it serves Bayeux at %q, but the balancer's path is %q; give both the same --path", c.Path, path)
+		texts = []string{fmt.Sprintf("it serves Bayeux at %q, but the balancer's path is %q; give both the same --path", c.Path, path)}
 	case facts.NoEndpoint:
-		text = fmt.Sprintf("it has no Bayeux endpoint at %q; set --path to the endpoint, with the application's context path", path)
+		texts = []string{fmt.Sprintf("it has no Bayeux endpoint at %q; set --path to the endpoint, with the application's context path", path)}
 	}
-	if backendOf(c).warnings.setFromHealthCheck(text) {
+	for _, text := range backendOf(c).warnings.setFromHealthCheck(texts) {
 		b.logWarning(c, text)
 	}
 }

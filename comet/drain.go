@@ -336,16 +336,6 @@ func (s *Server) failHealthCheck(ctx *fasthttp.RequestCtx, messages []bayeux.Mes
 	return true
 }
 
-// addIsolationWarning has the answer to a health check say if the comet is isolated, for the balancer's status.
-func (s *Server) addIsolationWarning(ctx *fasthttp.RequestCtx) {
-	h := &ctx.Request.Header
-	if cloud, ok := s.cloud.(isolationCloud); ok && string(h.UserAgent()) == endpoint.CheckAgent && !isProxied(h) {
-		if err := cloud.Isolated(); err != nil {
-			ctx.Response.Header.Set(endpoint.WarningHeader, err.Error())
-		}
-	}
-}
-
 // isHealthCheck recognises the requests with which balancers check a comet. A check's handshake differs from a
 // client's only in its User-Agent, and would pass if it were merely denied. What a balancer forwards is
 // never a check, so clients behind it do not learn the names of comets.

@@ -34,7 +34,7 @@ func (s *Server) Handler(ctx *fasthttp.RequestCtx) {
 		s.refuseRequest(ctx, RefusedPath, fasthttp.StatusNotFound, "nothing here; the Bayeux endpoint is "+s.cfg.Path)
 		return
 	}
-	s.addIsolationWarning(ctx)
+	s.addWarningHeader(ctx)
 	if s.isScriptRequest(ctx) {
 		serveScript(ctx)
 		return

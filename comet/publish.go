@@ -41,6 +41,9 @@ func (x *exchange) handlePublish(m *bayeux.Message, reply bayeux.Reply) (bayeux.
 	case isCloudChannel(name):
 		s.cloud.PeerMessage(x.session.id, m)
 	default:
+		if !peer && bayeux.KindOf(name) == bayeux.Service && !s.isHandled(name) {
+			s.unhandled.record(s.log, name)
+		}
 		// What comes from a peer stays here: one hop only.
 		var bad bayeux.Error
 		start := time.Now()
@@ -115,7 +118,7 @@ func (s *Server) notifyListeners(name string, m *Message) bayeux.Error {
 	for _, pattern := range slices.Backward(bayeux.Covering(name)) {
 		for _, l := range s.registered.forName(pattern).listeners {
 			bad := bayeux.ErrorInternal
-			s.callSafely("a listener", func() { bad = l.call(m) })
+			s.callSafely("a listener", func() { bad = l.call.notify(m) })
 			if bad != "" {
 				return bad
 			}

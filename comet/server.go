@@ -57,6 +57,7 @@ type Server struct {
 	browsers  browsers // held connects per browser
 	flusher   tasks.Flusher
 	tarpit    tarpit.Table
+	unhandled unhandledServices
 	calls     *tasks.Group // remote calls
 	callbacks *tasks.Group // local session callbacks, and Reply extensions for held connects
 	handlers  *tasks.Group // calls of ServeHTTP
@@ -156,6 +157,7 @@ func (s *Server) Run(ctx context.Context) error {
 	if s.ran.Swap(true) {
 		return errRanBefore
 	}
+	s.logMissingRules()
 	// Clients are watched until all have been told goodbye.
 	watch, unwatch := context.WithCancel(context.WithoutCancel(ctx))
 	defer unwatch()

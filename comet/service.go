@@ -44,27 +44,37 @@ func (s *Server) HandleService(channel string, f Service) (remove func(), err er
 }
 
 // addTemplateListener registers f for what matches a template.
-func (s *Server) addTemplateListener(what, channel string, f listener) (remove func(), err error) {
+func (s *Server) addTemplateListener(what, channel string, f listenerFunc) (remove func(), err error) {
 	t, err := parseTemplate(channel)
 	if err != nil {
 		return nil, fmt.Errorf("comet: %s: %w", what, err)
 	}
-	return s.addListener(t.pattern, func(m *Message) bayeux.Error {
+	return s.registerListener(listener{t, func(m *Message) bayeux.Error {
 		params, ok := t.match(bayeux.CleanChannel(m.Channel))
 		if !ok {
 			return ""
 		}
 		return f(m.withParams(params))
-	}), nil
+	}}), nil
 }
 
-// listener is the common form of all callbacks for published messages. An empty error lets the message
+// listenerFunc is the common form of all callbacks for published messages. An empty error lets the message
 // through.
-type listener func(m *Message) bayeux.Error
+type listenerFunc func(m *Message) bayeux.Error
 
-// addListener registers l and returns a function that removes it.
-func (s *Server) addListener(pattern string, l listener) (remove func()) {
-	e := &callbackEntry[listener]{l}
+// listener is a callback with the channels that it handles.
+type listener struct {
+	channels template
+	notify   listenerFunc // is called for all that match channels.pattern
+}
+
+// addListener registers f for a channel or pattern, and returns a function that removes it.
+func (s *Server) addListener(pattern string, f listenerFunc) (remove func()) {
+	return s.registerListener(listener{template{pattern: pattern}, f})
+}
+
+func (s *Server) registerListener(l listener) (remove func()) {
+	pattern, e := l.channels.pattern, &callbackEntry[listener]{l}
 	s.registered.update(pattern, func(r *registration) { r.listeners = append(slices.Clip(r.listeners), e) })
 	return func() {
 		s.registered.update(pattern, func(r *registration) { r.listeners = withoutEntry(r.listeners, e) })
@@ -79,6 +89,19 @@ func (s *Server) hasListeners(channel string) bool {
 	return slices.ContainsFunc(bayeux.Covering(channel), func(pattern string) bool {
 		return len(s.registered.forName(pattern).listeners) > 0
 	})
+}
+
+// isHandled reports whether a listener, a service or a call gets the messages on a channel. Unlike hasListeners, it does
+// not count a template of which only the pattern matches.
+func (s *Server) isHandled(channel string) bool {
+	for _, pattern := range bayeux.Covering(channel) {
+		for _, l := range s.registered.forName(pattern).listeners {
+			if _, ok := l.call.channels.match(channel); ok {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // template is a channel name in which each segment of the form {name} matches any one segment. Plain

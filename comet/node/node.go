@@ -189,10 +189,24 @@ func (n *Node) addLinks() error {
 	if err != nil {
 		return err
 	}
-	n.server.SetCloud(n.cloud)
+	if len(cfg.Static) > 0 && n.cfg.Access.RulesFile == "" {
+		n.server.SetCloud(cloudWithoutRules{n.cloud})
+	} else {
+		n.server.SetCloud(n.cloud)
+	}
 	n.cloudTasks = append(n.cloudTasks, task{"oort", n.cloud.Run})
 	n.collectors = append(n.collectors, n.cloud.Collector(), unchecked{tlsfiles.FilesCollector(trusted.Files())})
 	return nil
+}
+
+// cloudWithoutRules is the cloud of a node that has static links and no rules file. Such links usually lead to CometD's
+// servers, whose security policy does not apply here, so the server warns.
+type cloudWithoutRules struct{ *oort.Cloud }
+
+// LacksRules reports true unless the program has set a policy of its own.
+func (cloudWithoutRules) LacksRules(policy comet.SecurityPolicy) bool {
+	_, onlyChecksLogins := policy.(userPolicy)
+	return policy == nil || onlyChecksLogins
 }
 
 // unchecked hides a collector's descriptions from the registry. The reloads of CAFile name their file, those of a single

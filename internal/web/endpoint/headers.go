@@ -14,7 +14,11 @@ const (
 )
 
 // WarningHeader is in a comet's answers to health checks while it serves, but its operator should look at it.
-const WarningHeader = "Halley-Warning"
+// Several warnings are joined with WarningSeparator, since balancers of earlier versions read only one value.
+const (
+	WarningHeader    = "Halley-Warning"
+	WarningSeparator = " | "
+)
 
 // APIHeader is in a comet's answers to health checks if it has the API. The balancer learns from it where to send API
 // requests.
