@@ -36,7 +36,7 @@ func (b *Balancer) serveAPI(ctx *fasthttp.RequestCtx, rq *request, body *clientB
 		return
 	}
 	rq.API = true
-	if h.IsGet() || h.IsPost() && len(h.Peek(endpoint.IdempotencyKey)) > 0 {
+	if h.IsGet() || (h.IsPost() && len(h.Peek(endpoint.IdempotencyKey)) > 0) {
 		rq.idempotency = idempotent
 	}
 	if o := b.forwardRequest(rq, b.answerRelay(ctx, rq)); o != nil {

@@ -49,7 +49,7 @@ func (rq *request) isAnsweredAtOnce() bool {
 		return false
 	}
 	a, ok := bayeux.ParseAdvice(rq.connectMessage().Advice)
-	return len(rq.messages) > 1 || ok && a.Timeout == 0
+	return len(rq.messages) > 1 || (ok && a.Timeout == 0)
 }
 
 // acquirePermit takes a permit to use the comet. If there is none, a handshake goes

@@ -255,7 +255,7 @@ func (c *clientConn) setIdle(idle bool) {
 // SetReadDeadline substitutes a deadline in the past if the time already ran out on the fast path, or by closeIdle.
 func (c *clientConn) SetReadDeadline(t time.Time) error {
 	err := c.TCPConn.SetReadDeadline(t) // first, so that it cannot undo a concurrent closeIdle
-	if c.handoff != nil && c.handoff.timedOut || c.idleState.Load() == connIdleClosing {
+	if (c.handoff != nil && c.handoff.timedOut) || c.idleState.Load() == connIdleClosing {
 		return c.TCPConn.SetReadDeadline(upstream.PastDeadline)
 	}
 	return err

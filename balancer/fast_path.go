@@ -206,7 +206,7 @@ func (l *fastLoop) beginShutdown() {
 // evict ends up to n connections of the given kind, oldest first within each event loop, and returns
 // how many it ended.
 func (fp *fastPath) evict(kind evictionClass, n int) (ended int) {
-	if fp == nil || fp.clients.Load() == 0 || kind == evictWaiting && fp.parked.Load() == 0 {
+	if fp == nil || fp.clients.Load() == 0 || (kind == evictWaiting && fp.parked.Load() == 0) {
 		return 0
 	}
 	done := make(chan int, 1)

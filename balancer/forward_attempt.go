@@ -303,7 +303,7 @@ func (a *attempt) findOtherComet() (found bool) {
 // pickOtherComet picks a different comet, if there is one, for a handshake that failed at d.Comet, or an upgrade that
 // was placed there by load.
 func (b *Balancer) pickOtherComet(rq *request, d fleet.Decision) (fleet.Decision, bool) {
-	if !rq.Handshake && d.Reason != ReasonPlacedLoad || rq.idempotency != idempotent {
+	if (!rq.Handshake && d.Reason != ReasonPlacedLoad) || rq.idempotency != idempotent {
 		return d, false
 	}
 	return b.fleet.PickOther(&rq.RoutingKeys, d)

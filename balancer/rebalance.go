@@ -143,7 +143,7 @@ const (
 func loadOf(c *fleet.Comet, automatic bool) spread.Load {
 	return spread.Load{
 		Weight: max(c.Weight(), 1), // a reload may just have made it 0
-		Closed: c.Is(lifecycle.Full) || automatic && c.FullWithin(avoidFullTime),
+		Closed: c.Is(lifecycle.Full) || (automatic && c.FullWithin(avoidFullTime)),
 	}
 }
 
@@ -299,7 +299,7 @@ func (r *rebalancing) waitUntilStable(ctx context.Context) (ok bool) {
 			calm, deadline = time.Now(), time.Now().Add(patience)
 		}
 		conditions, draining := r.b.cometConditions()
-		if draining || r.conditions != nil && !slices.Equal(conditions, r.conditions) {
+		if draining || (r.conditions != nil && !slices.Equal(conditions, r.conditions)) {
 			calm = time.Now()
 			if r.status.Automatic {
 				sleep.For(ctx, disconnectAfter) // for the sessions that were left behind

@@ -85,7 +85,7 @@ func (b *Balancer) countPollSent(rq *request, d fleet.Decision) (*rebalanceRound
 	// Faye's client sends the first poll of a session although it has a WebSocket, which would stay behind.
 	_, again := p.betweenPolls[id]
 	delete(p.betweenPolls, id)
-	if !moves || !again && scanner.LooksLikeFaye(rq.connectMessage()) {
+	if !moves || (!again && scanner.LooksLikeFaye(rq.connectMessage())) {
 		return nil, nil
 	}
 	return ro, s

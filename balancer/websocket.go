@@ -226,7 +226,7 @@ func (s *webSocket) checkDenial(p []byte) bool {
 	}
 	s.owner.endHandshake(fleet.HandshakeUnknown) // it is no verdict on the client
 	s.b.fleet.ReportDenied(c, why == reply.DeniedLeaving)
-	if len(rest) > 0 || why == reply.DeniedFull && !s.b.fleet.Snapshot().HasBetter(c) {
+	if len(rest) > 0 || (why == reply.DeniedFull && !s.b.fleet.Snapshot().HasBetter(c)) {
 		return false
 	}
 	s.redirects++

@@ -232,7 +232,7 @@ func (b *Balancer) parkSocket(ctx *fasthttp.RequestCtx, s *webSocket, take func(
 		a := take(early)
 		at := c.toClientSocket()
 		at.slot, at.detached, at.frames, at.unread = c.slot.retain(), s, a.Frames, early[a.Read:]
-		if a.Ended == dialogue.Unreadable || c.slot != nil && c.slot.released.Load() { // it was evicted
+		if a.Ended == dialogue.Unreadable || (c.slot != nil && c.slot.released.Load()) { // it was evicted
 			at.frames, at.closeAfterFrames = append(at.frames, wsframe.CloseFrame(wsframe.Restart)...), true
 		}
 		at.closeAfterFrames = at.closeAfterFrames || a.Ended == dialogue.ClientClosed

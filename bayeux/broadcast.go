@@ -41,7 +41,7 @@ func stringOrNull(value string) bool { return strings.HasPrefix(value, `"`) || v
 // the case of names, and would take "Channel" for the channel although no rule has seen it.
 func isBroadcastField(name, value string) bool {
 	for _, f := range broadcastFields {
-		if name == f.name || len(name) >= len(f.name) && strings.EqualFold(name, f.name) {
+		if name == f.name || (len(name) >= len(f.name) && strings.EqualFold(name, f.name)) {
 			return name == f.name && f.allows(value)
 		}
 	}

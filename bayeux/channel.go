@@ -88,7 +88,7 @@ func CleanChannel(name string) string {
 var channelChar = func() (set [256]bool) {
 	for c := range 256 {
 		b := byte(c)
-		set[c] = '0' <= b && b <= '9' || 'A' <= b && b <= 'Z' || 'a' <= b && b <= 'z' ||
+		set[c] = ('0' <= b && b <= '9') || ('A' <= b && b <= 'Z') || ('a' <= b && b <= 'z') ||
 			strings.IndexByte(" !#$()*+-./@_{}~", b) >= 0
 	}
 	return set

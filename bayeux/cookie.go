@@ -56,7 +56,7 @@ func (c *Cookie) Validate() error {
 	if strings.IndexFunc(c.Domain, notAttribute) >= 0 || strings.Contains(c.Domain, " ") {
 		errs.Addf("browser-cookie-domain", "%q is not a domain", c.Domain)
 	}
-	if c.Path != "" && c.Path[0] != '/' || strings.IndexFunc(c.Path, notAttribute) >= 0 {
+	if (c.Path != "" && c.Path[0] != '/') || strings.IndexFunc(c.Path, notAttribute) >= 0 {
 		errs.Addf("browser-cookie-path", "%q is not a path", c.Path)
 	}
 	switch strings.ToLower(c.SameSite) {

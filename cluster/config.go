@@ -262,5 +262,5 @@ func splitAddr(addr string, minPort int) (host string, port int, err error) {
 
 func isUnspecifiedHost(host string) bool {
 	ip, err := netip.ParseAddr(host)
-	return host == "" || err == nil && ip.IsUnspecified()
+	return host == "" || (err == nil && ip.IsUnspecified())
 }

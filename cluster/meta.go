@@ -200,7 +200,7 @@ func isAlnumOr(s, extra string) bool {
 next:
 	for i := range len(s) {
 		c := s[i]
-		if 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' {
+		if ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9') {
 			continue
 		}
 		for j := range len(extra) {

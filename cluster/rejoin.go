@@ -72,7 +72,7 @@ func (r *rejoiner) dialMissing(ctx context.Context) bool {
 	r.noteNonMembers(live, lost)
 	chosen := chooseTargets(r.withoutNonMembers(seeds), lost, live)
 	maps.DeleteFunc(r.logged, func(addr string, _ bool) bool {
-		return live[addr] || !slices.Contains(seeds, addr) && !slices.Contains(lost, addr)
+		return live[addr] || (!slices.Contains(seeds, addr) && !slices.Contains(lost, addr))
 	})
 	onlySelf := len(r.cfg.Join) > 0 && resolved && len(seeds) == 0 && len(live) == 1
 	if onlySelf && !r.onlySelf { // no dial will fail and say so
@@ -80,7 +80,7 @@ func (r *rejoiner) dialMissing(ctx context.Context) bool {
 	}
 	r.onlySelf = onlySelf
 	r.reached = r.dialAll(ctx, chosen, len(live) == 1)
-	if len(r.reached) > 0 || resolved && len(chosen) == 0 {
+	if len(r.reached) > 0 || (resolved && len(chosen) == 0) {
 		r.synced()
 		return true
 	}

@@ -53,7 +53,7 @@ func (t *table) applyEvent(ev event, now time.Time) (Node, change, error) {
 		}
 		n = known
 	}
-	if ev.goodbye || ev.gone && known.State == Leaving {
+	if ev.goodbye || (ev.gone && known.State == Leaving) {
 		n.State = Leaving
 	}
 	if ev.gone {

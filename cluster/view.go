@@ -62,7 +62,7 @@ func markSuperseded(sorted []Node) {
 			if !later.sameNode(old) {
 				break
 			}
-			if later.Addr == old.Addr || later.URL != "" && later.URL == old.URL {
+			if later.Addr == old.Addr || (later.URL != "" && later.URL == old.URL) {
 				old.State = old.State.afterDeparture()
 				break
 			}

@@ -282,7 +282,7 @@ func (s *subscriptionSet) add(sub *subscription) {
 func (s *subscriptionSet) remove(sub *subscription) {
 	delete(s.many, sub.channel.name)
 	s.few = slices.DeleteFunc(s.few, func(one *subscription) bool { return one == sub })
-	if s.few != nil && len(s.few) == 0 || s.many != nil && len(s.many) == 0 {
+	if (s.few != nil && len(s.few) == 0) || (s.many != nil && len(s.many) == 0) {
 		*s = subscriptionSet{}
 	}
 }

@@ -90,7 +90,7 @@ func (s *Server) PeerHasRoom(sessionID string, bytes int) bool {
 	if peer.usesReceiptsLocked() {
 		messages, queued = peer.mailbox.Unwritten()
 	}
-	return messages == 0 || messages < maxMessages/2 && bytes <= maxBytes/2-queued
+	return messages == 0 || (messages < maxMessages/2 && bytes <= maxBytes/2-queued)
 }
 
 // notifyPeerSubscribed tells the cloud of a new subscription to one of its own channels.

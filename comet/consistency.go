@@ -257,7 +257,7 @@ func (b *browsers) check(f *faults, held map[browser]int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, n := range b.held {
-		if n <= 0 || b.max >= 0 && n > b.max {
+		if n <= 0 || (b.max >= 0 && n > b.max) {
 			f.add("a browser counts for %d held connects, of %d", n, b.max)
 		}
 	}

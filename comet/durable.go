@@ -110,7 +110,7 @@ func (d *durable) isDurable(channel string) bool {
 
 // matchesDurable reports whether a subscription gets messages of durable channels.
 func (d *durable) matchesDurable(name string) bool {
-	return d.isDurable(name) || d != nil && slices.ContainsFunc(d.channels, func(p string) bool { return bayeux.Covers(name, p) })
+	return d.isDurable(name) || (d != nil && slices.ContainsFunc(d.channels, func(p string) bool { return bayeux.Covers(name, p) }))
 }
 
 // StoreStatus returns what the store of durable channels held when it last answered, and an error if it did not answer

@@ -173,7 +173,7 @@ func (s *session) encodeEntry(e *journal.Entry, c *journal.Cursor) *outgoing {
 func (s *session) skipGap(t journal.Turn, to uint64, why resume.Reason) {
 	moved, anew := false, false
 	s.endCatchUpTurn(func(cs *journal.Cursors) {
-		anew = t.Cursor.Replay || to < t.Position && t.Cursor.Advanced()
+		anew = t.Cursor.Replay || (to < t.Position && t.Cursor.Advanced())
 		moved = cs.Skip(t, to, why)
 		if moved && anew {
 			cs.Remove(t.Cursor.Name)

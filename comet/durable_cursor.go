@@ -157,13 +157,13 @@ func (s *session) confirmPositionsLocked(a connectRequest) bool {
 		f.cursors.Confirm(a.marks)
 		return true
 	}
-	if again := a.urgent || a.id != "" && a.id == f.replied; !again {
+	if again := a.urgent || (a.id != "" && a.id == f.replied); !again {
 		f.cursors.ReplayArrived()
 	} else if lost, _ := f.cursors.ReplayUnconfirmed(); lost && !s.usesAcksLocked() {
 		f.broken = true
 	}
 	lost := !f.cursors.Confirm(a.marks) && a.sock == nil
-	f.broken = f.broken || lost && f.cursors.Abandoned()
+	f.broken = f.broken || (lost && f.cursors.Abandoned())
 	if f.broken {
 		f.paused, f.stale = true, true
 	} else if f.paused || lost {
@@ -177,7 +177,7 @@ func (s *session) confirmPositionsLocked(a connectRequest) bool {
 // dropStaleLocked removes what was queued before a pause or a rewind. A socket's writer may still give some back.
 func (s *session) dropStaleLocked() {
 	if f := s.follower; f.stale {
-		s.mailbox.Remove(func(o *outgoing) bool { return o.marked || o.replay && f.broken })
+		s.mailbox.Remove(func(o *outgoing) bool { return o.marked || (o.replay && f.broken) })
 		f.stale = s.mailbox.Leased() > 0
 	}
 }

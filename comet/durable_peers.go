@@ -284,9 +284,9 @@ func (s *Server) noteUnwatchedPeers() {
 	}
 	var unkept []string
 	for _, p := range d.peers.pruneAndList(s.sessions) {
-		watched = watched || p.Watches && p.mismatchWith(&own) == ""
+		watched = watched || (p.Watches && p.mismatchWith(&own) == "")
 		for _, pattern := range d.channels {
-			if !p.sharesLog(own.Log) || !p.Notes && !p.coversChannel(pattern) {
+			if !p.sharesLog(own.Log) || (!p.Notes && !p.coversChannel(pattern)) {
 				unkept = append(unkept, pattern)
 			}
 		}

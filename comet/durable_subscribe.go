@@ -174,7 +174,7 @@ func replayRefused(asked bayeux.RawJSON, position uint64) bayeux.Error {
 func withReplayID(message bayeux.RawJSON, r *store.Record) bayeux.RawJSON {
 	data := message.Field("data")
 	event := data.Field("event")
-	if !strings.HasPrefix(string(data), "{") || event != "" && event[0] != '{' {
+	if !strings.HasPrefix(string(data), "{") || (event != "" && event[0] != '{') {
 		data, event = bayeux.RawJSON("").With("payload", data), ""
 	}
 	event = event.With("createdDate", bayeux.String(r.Time.UTC().Format("2006-01-02T15:04:05.000Z"))).

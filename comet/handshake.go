@@ -35,7 +35,7 @@ func (x *exchange) handleHandshake(in *bayeux.Message, reply bayeux.Reply) bayeu
 	if !peer && x.local == nil {
 		s.WaitReady()
 	}
-	if s.leaving.Load() || s.draining.Load() && !peer {
+	if s.leaving.Load() || (s.draining.Load() && !peer) {
 		return s.denyHandshake(reply, RefusedLeaving, s.handshakeAdvice())
 	}
 	if s.steppedBack.Load() != nil && !peer && x.local == nil {

@@ -27,7 +27,7 @@ func (s *Server) Handler(ctx *fasthttp.RequestCtx) {
 			s.refuseRequest(ctx, RefusedPanic, fasthttp.StatusInternalServerError, "internal error")
 		}
 	}()
-	if !s.readWholeRequest(ctx) || s.intercept != nil && s.intercept(ctx) {
+	if !s.readWholeRequest(ctx) || (s.intercept != nil && s.intercept(ctx)) {
 		return
 	}
 	if !s.isBayeuxPath(ctx.URI()) {

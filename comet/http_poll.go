@@ -111,7 +111,7 @@ func isHandshakeAlone(messages []bayeux.Message) bool {
 			handshakes++
 		}
 	}
-	return handshakes == 0 || handshakes == 1 && ofFaye
+	return handshakes == 0 || (handshakes == 1 && ofFaye)
 }
 
 // sendAnswer passes an answer to the HTTP server. If a large answer does not fit in the backlog, it is

@@ -118,7 +118,7 @@ func (s *session) fitsSizeLimitLocked(o *outgoing) bool {
 
 // dropTooLargeLocked drops the waiting messages that are too large for the client.
 func (s *session) dropTooLargeLocked() {
-	if c := s.messageLimit; c == nil || c.declared && c.refused == nil {
+	if c := s.messageLimit; c == nil || (c.declared && c.refused == nil) {
 		return // nothing that is too large was queued
 	}
 	s.mailbox.Remove(func(o *outgoing) bool {

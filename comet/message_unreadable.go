@@ -28,7 +28,7 @@ const (
 // clientCanParseLocked reports whether the session's library can take o. A link that does not count is taken for CometD's.
 func (s *session) clientCanParseLocked(o *outgoing) bool {
 	if s.peer {
-		return s.usesReceiptsLocked() || !o.badNameForCometD && !o.overflowsJetty()
+		return s.usesReceiptsLocked() || (!o.badNameForCometD && !o.overflowsJetty())
 	}
 	return !s.faye || !o.badNameForFaye
 }
@@ -136,7 +136,7 @@ func (o *outgoing) hasJavaClassMember(streaming bool) bool {
 		}
 		name := gjson.Parse(rest[begin:])
 		rest = strings.TrimLeft(rest[begin+len(name.Raw):], " \t\r\n")
-		if !strings.HasPrefix(rest, ":") || name.Str != "class" && name.Str != "x-class" {
+		if !strings.HasPrefix(rest, ":") || (name.Str != "class" && name.Str != "x-class") {
 			continue
 		}
 		value := gjson.Parse(rest[1:])

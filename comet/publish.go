@@ -96,7 +96,7 @@ func (s *Server) routePublish(name string, in *bayeux.Message, see func(*bayeux.
 		lazy = lazy || m.Lazy
 	}
 	flags := s.registered.flagsFor(name)
-	if flags.toPublisher < 0 || flags.toPublisher == 0 && !s.cfg.BroadcastToPublisher {
+	if flags.toPublisher < 0 || (flags.toPublisher == 0 && !s.cfg.BroadcastToPublisher) {
 		to.except = from
 	}
 	if in.Ext != "" && in.ExtField(resume.Ext) != "" {

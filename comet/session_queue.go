@@ -47,13 +47,13 @@ func (s *session) pushesOverSocketLocked() bool { return s.sock != nil && !s.con
 // hasSocketOutputLocked reports whether the session has something for its socket's writer.
 func (s *session) hasSocketOutputLocked() bool {
 	hasMessagesToPush := s.pushesOverSocketLocked() && s.mailbox.Urgent()
-	return hasMessagesToPush || s.sock != nil && s.mailbox.CanLease()
+	return hasMessagesToPush || (s.sock != nil && s.mailbox.CanLease())
 }
 
 // shouldAnswerConnectLocked reports whether a connect should be answered now, because of messages.
 func (s *session) shouldAnswerConnectLocked() bool {
 	messagesNeedReply := !s.pushesOverSocketLocked() && s.mailbox.Urgent()
-	return messagesNeedReply || s.sock == nil && s.mailbox.HasReleased()
+	return messagesNeedReply || (s.sock == nil && s.mailbox.HasReleased())
 }
 
 // wakeDeliveryLocked triggers delivery of the queued messages.

@@ -106,7 +106,7 @@ func (k *socket) loadNextWrite(f *inFlightWrite) bool {
 func (k *socket) loadReplies(f *inFlightWrite) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.writeClosed || !k.unwritten && !k.aborting {
+	if k.writeClosed || (!k.unwritten && !k.aborting) {
 		k.writing = false
 		return false
 	}

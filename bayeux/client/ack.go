@@ -68,7 +68,7 @@ func (a *acks) endConnect(reply *Reply, err error) (givenUp bool) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if errors.Is(err, ErrTooLarge) || errors.Is(err, ErrProtocol) && !errors.As(err, new(noBatchError)) {
+	if errors.Is(err, ErrTooLarge) || (errors.Is(err, ErrProtocol) && !errors.As(err, new(noBatchError))) {
 		a.batch, a.taken, a.gaveUp = a.batch+1, 0, true
 		return true
 	}

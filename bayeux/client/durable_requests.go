@@ -123,7 +123,7 @@ func (r *requests) noteSubscribe(name string, err error) {
 	if err == nil {
 		r.accepted[name] = true
 	}
-	if r.unsubscribePending[name] || isTransientFailure(err) && !r.accepted[name] {
+	if r.unsubscribePending[name] || (isTransientFailure(err) && !r.accepted[name]) {
 		r.lacking[name] = true
 	} else {
 		delete(r.lacking, name)

@@ -170,7 +170,7 @@ func sendBatch(ctx context.Context, cl *client.Client, batch []client.Request) (
 }
 
 func badNameForCometD(r client.Request) bool {
-	return !bayeux.CometDTakes(r.Channel) || len(r.Subscription) > 0 && !bayeux.CometDTakes(r.Subscription[0])
+	return !bayeux.CometDTakes(r.Channel) || (len(r.Subscription) > 0 && !bayeux.CometDTakes(r.Subscription[0]))
 }
 
 // recordUnsent counts and logs messages of components that may not have reached their comet. The lock is held.

@@ -133,7 +133,7 @@ func (c *Cloud) handlePeerJoin(sessionID string, data bayeux.RawJSON) {
 	if p == nil {
 		return
 	}
-	if id != "" && id != p.id || u != p.url {
+	if (id != "" && id != p.id) || u != p.url {
 		c.warnLimited("join", "a comet joins as another than it shook hands as", zap.String("url", p.url), zap.String("joins-as", truncateForLog(u)),
 			zap.String("id", p.id), zap.String("joins-as-id", truncateForLog(id)))
 		return

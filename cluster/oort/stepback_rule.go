@@ -38,7 +38,7 @@ func decideStanding(v verdict, self cluster.Node, unlinked []cluster.Node, elaps
 	overdue := false
 	for i, n := range slices.Concat(unlinked, rivals) {
 		stays := n.Standing == cluster.Serving || n.Standing == cluster.Returning
-		if n.State != cluster.Up || !stays || i < len(unlinked) && !outranks(&n, &self) {
+		if n.State != cluster.Up || !stays || (i < len(unlinked) && !outranks(&n, &self)) {
 			continue
 		}
 		// Each comet is timed separately, so that the short outages of a rolling restart do not add up.
@@ -49,7 +49,7 @@ func decideStanding(v verdict, self cluster.Node, unlinked []cluster.Node, elaps
 		}
 		next.yieldingFor[who] = since
 		// Only for one that serves already, so that somebody is always left.
-		overdue = overdue || since >= patience && n.Standing == cluster.Serving
+		overdue = overdue || (since >= patience && n.Standing == cluster.Serving)
 	}
 	out := isOutOfService(v.standing)
 	switch {

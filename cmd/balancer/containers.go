@@ -46,7 +46,7 @@ func (c *containerNames) displayName(s *balancer.CometStatus) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	known := c.labels[s.Name]
-	if s.State == balancer.Down.String() || known.tag == s.Tag && time.Now().Before(known.until) {
+	if s.State == balancer.Down.String() || (known.tag == s.Tag && time.Now().Before(known.until)) {
 		return cmp.Or(known.text, s.Name)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)

@@ -72,7 +72,7 @@ func (p *process) bindListeners() (err error) {
 
 // closeListeners closes the sockets. It leaves the port file to a successor, or to a predecessor that keeps running.
 func (p *process) closeListeners() {
-	if p.handedOver.Load() || p.predecessor != nil && !p.tookOver.Load() {
+	if p.handedOver.Load() || (p.predecessor != nil && !p.tookOver.Load()) {
 		p.listeners.KeepPortFile()
 	}
 	p.listeners.Close()

@@ -80,7 +80,7 @@ func (s *settings) checkKeys(r *cli.Report) {
 
 func checkURL(raw string) error {
 	u, err := url.Parse(raw)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
+	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" {
 		return fmt.Errorf("%q is not a URL like http://host:8081/cometd", raw)
 	}
 	return nil

@@ -69,7 +69,7 @@ func restoreDir(ctx context.Context, call cli.Call, cfg jetstream.Config) error 
 		return fmt.Errorf("%s is not the directory of a store: %w", dir, err)
 	case strings.HasPrefix(string(role), "node "):
 		return errors.New(dir + " belongs to one of three nodes: " + useURL)
-	case len(logs) > 1 || len(logs) == 1 && logs[0] != "default":
+	case len(logs) > 1 || (len(logs) == 1 && logs[0] != "default"):
 		return fmt.Errorf("%s has the logs %q: %s, once for each", dir, logs, useURL)
 	}
 	if err := checkRestoringUser(dir); err != nil {

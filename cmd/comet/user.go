@@ -71,7 +71,7 @@ func (c *apiCaller) call(ctx context.Context, method, address, path, body string
 	token, _, _ := strings.Cut(c.token, ",")
 	u, err := url.Parse(address)
 	switch {
-	case err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" || u.User != nil:
+	case err != nil || u.Hostname() == "" || (u.Scheme != "http" && u.Scheme != "https") || u.User != nil:
 		return nil, cli.Usagef("%q is not a URL like http://host:port/cometd", redact.URL(address))
 	case token == "":
 		return nil, cli.Usagef("set HALLEY_API_TOKEN as on the comets")

@@ -170,7 +170,7 @@ func (p *Policy) CanHandshake(s *comet.Session, m *comet.Message) comet.Decision
 		s.SetAttribute(attributeFaye, true)
 	}
 	v := p.verifier.Load()
-	if v == nil && p.cfg.Backend.Cookie() == "" || s.Local() {
+	if (v == nil && p.cfg.Backend.Cookie() == "") || s.Local() {
 		return comet.Allow()
 	}
 	who, why := p.identifyClient(v, m)

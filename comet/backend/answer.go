@@ -80,7 +80,7 @@ func readPermission(status int, body []byte) (struct{}, error) {
 // signature, URL or load rather than the call, and the operator must hear of that.
 func readResult(status int, body []byte) (bayeux.RawJSON, error) {
 	answer, err := readSuccess(status, body)
-	mayRefuse := isSuccess(status) || status/100 == 4 && status != http.StatusTooManyRequests
+	mayRefuse := isSuccess(status) || (status/100 == 4 && status != http.StatusTooManyRequests)
 	switch text := answer["error"].Text(); {
 	case status == http.StatusForbidden, mayRefuse && text != "":
 		return "", refusal(cmp.Or(text, ErrRefused.Error()))

@@ -73,7 +73,7 @@ func (c *Config) Validate(server *comet.Config) error {
 
 func parseURL(text string) (*url.URL, error) {
 	u, err := url.Parse(text)
-	if err != nil || u.Hostname() == "" || u.Scheme != "https" && u.Scheme != "http" {
+	if err != nil || u.Hostname() == "" || (u.Scheme != "https" && u.Scheme != "http") {
 		return nil, errors.New("is not a URL like https://app.example/halley or http://backend:8000/halley")
 	}
 	return u, nil

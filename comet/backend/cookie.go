@@ -36,11 +36,11 @@ func readLogin(header []byte, name string) Login {
 	for n, value := range cookies.All(header) {
 		other := string(n)
 		stem := trimTrailingDigits(other)
-		own := other == name || stem != other && series[stem]
+		own := other == name || (stem != other && series[stem])
 		if own || other == name+".sig" {
 			pairs = append(pairs, other+"="+string(value))
 		}
-		found = found || own && len(cookies.Unquote(value)) > 0
+		found = found || (own && len(cookies.Unquote(value)) > 0)
 	}
 	if !found {
 		return Login{}

@@ -172,7 +172,7 @@ func (n *Node) addLinks() error {
 	if err != nil {
 		return fmt.Errorf("node: CAFile: %w", err)
 	}
-	if n.cfg.CAFile != "" || cfg.TLS == nil && cfg.GetTLS == nil {
+	if n.cfg.CAFile != "" || (cfg.TLS == nil && cfg.GetTLS == nil) {
 		cfg.GetTLS = func() *tls.Config {
 			config := trusted.Config("")
 			config.ClientSessionCache = nil // so that each link verifies the other comet's current certificate

@@ -65,7 +65,7 @@ func (p userPolicy) CanHandshake(s *comet.Session, m *comet.Message) comet.Decis
 		return d
 	}
 	users, user := p.node.seti, access.ClaimsOf(s).Text(p.node.cfg.UserClaim)
-	if users.DisconnectedDuring(user, m) || m.Header("Authorization") != "" && users.DisconnectedSince(user, m.HeadersNotBefore()) {
+	if users.DisconnectedDuring(user, m) || (m.Header("Authorization") != "" && users.DisconnectedSince(user, m.HeadersNotBefore())) {
 		return comet.Decision{NewConnection: true}
 	}
 	return d

@@ -85,7 +85,7 @@ func (s *Session) findReply(f frame, channel string) (reply *bayeux.Message, _ e
 		case m.Channel == channel && m.Successful:
 			reply = m
 			s.ext.handleReply(m)
-		case m.Channel == channel || reconnect == bayeux.ReconnectHandshake && bayeux.KindOf(m.Channel) == bayeux.Meta:
+		case m.Channel == channel || (reconnect == bayeux.ReconnectHandshake && bayeux.KindOf(m.Channel) == bayeux.Meta):
 			return reply, &RefusedError{m.Error, reconnect}
 		}
 	}

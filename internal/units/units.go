@@ -61,7 +61,7 @@ func ParseBytes(text string) (int, error) {
 	if parts := sizeText.FindStringSubmatch(text); parts != nil {
 		unit := byteUnits[strings.ToLower(parts[2])]
 		_, fraction, _ := strings.Cut(parts[1], ".")
-		grouped := len(fraction) == 3 || fraction != "" && unit == 1 // 64.000 may mean thousands
+		grouped := len(fraction) == 3 || (fraction != "" && unit == 1) // 64.000 may mean thousands
 		n, err := strconv.Atoi(multiplyDecimal(parts[1], unit).FloatString(0))
 		if err == nil && unit != 0 && !grouped {
 			return n, nil

@@ -203,7 +203,7 @@ func (t *Tracker) Note(c Client, at sticky.Tag, e Event) (moved bool) {
 
 func (tr *trip) setState(s state, now time.Time) {
 	m := tr.move
-	if s == arrived || s == missing && tr.state == departed {
+	if s == arrived || (s == missing && tr.state == departed) {
 		m.recentArrivals = append(m.recentArrivals, now)
 	}
 	m.counts[tr.state]--

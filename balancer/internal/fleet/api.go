@@ -26,7 +26,7 @@ func (f *Fleet) NoteAPI(c *Comet, value string) {
 // HasAPI reports whether the API's path belongs to the API. Otherwise it is a path like any other.
 func (f *Fleet) HasAPI() bool {
 	seen := f.apiSeen.Load()
-	return seen != nil && time.Since(*seen) < apiMemory ||
+	return (seen != nil && time.Since(*seen) < apiMemory) ||
 		slices.ContainsFunc(f.Snapshot().Comets, func(c *Comet) bool { return c.offersAPI.Load() })
 }
 

@@ -104,7 +104,7 @@ func (f *Fleet) checkSnapshot(wrong func(c *Comet, format string, args ...any)) 
 		if !slices.Contains(s.Comets, c) {
 			wrong(c, "is not in the snapshot")
 		}
-		if known := s.byTag[c.Tag]; c.Tag != "" && (known == nil || !known.IsAlive() && c.IsAlive()) {
+		if known := s.byTag[c.Tag]; c.Tag != "" && (known == nil || (!known.IsAlive() && c.IsAlive())) {
 			wrong(c, "is not found by its tag")
 		}
 		if known := s.byNameTag[c.NameTag]; known == nil || known.started.Before(c.started) {

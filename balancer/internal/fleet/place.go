@@ -20,7 +20,7 @@ func placeSession(r *RoutingKeys, s *Snapshot, o routeOptions) Decision {
 	if r.Kind == KindBayeux && r.Handshake && !r.Upgrade {
 		switch o.place {
 		case PlaceAuto:
-			byLoad = byLoad || !r.Faye && canPinSession(s, &o)
+			byLoad = byLoad || (!r.Faye && canPinSession(s, &o))
 		case PlaceLoad:
 			byLoad = byLoad || canPinSession(s, &o)
 		}

@@ -31,7 +31,7 @@ func (u *unlisted) hasExpired(now time.Time, busy bool, leaveTime time.Duration)
 	case u.idleSince.IsZero():
 		u.idleSince = now
 	}
-	return now.Sub(u.since) >= leaveTime || !u.idleSince.IsZero() && now.Sub(u.idleSince) >= quietTime
+	return now.Sub(u.since) >= leaveTime || (!u.idleSince.IsZero() && now.Sub(u.idleSince) >= quietTime)
 }
 
 // setListed begins or ends the draining of a comet that is known by the list alone. The

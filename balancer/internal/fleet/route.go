@@ -149,7 +149,7 @@ func route(r *RoutingKeys, s *Snapshot, o routeOptions) Decision {
 func (r *RoutingKeys) IsForApplication() bool { return r.Kind == KindPage && !r.Endpoint && !r.API }
 
 // beginsSession reports whether the request may begin a session.
-func (r *RoutingKeys) beginsSession() bool { return r.Handshake || r.Upgrade && r.Kind == KindBayeux }
+func (r *RoutingKeys) beginsSession() bool { return r.Handshake || (r.Upgrade && r.Kind == KindBayeux) }
 
 // movesSessionsFrom reports whether the sessions of c are to go on at other servers now.
 func (o *routeOptions) movesSessionsFrom(c *Comet) bool {
@@ -177,7 +177,7 @@ func ownerOf(clientID string, s *Snapshot, o *routeOptions) (*Comet, Reason) {
 // routeByCookie routes a request by its browser cookie. It is not ok when the cookie says nothing.
 func routeByCookie(r *RoutingKeys, s *Snapshot, o *routeOptions) (Decision, bool) {
 	tag, random, tagged := sticky.SplitCookie(r.Cookie)
-	if !tagged || !o.keys.Cookie || r.Rehandshake && canFindSession(s, o) {
+	if !tagged || !o.keys.Cookie || (r.Rehandshake && canFindSession(s, o)) {
 		return Decision{}, false
 	}
 	c, fresh := s.byNameTag[tag], r.beginsSession()

@@ -20,7 +20,7 @@ func ReadCookie(headers [][]byte, name string) (value string, several bool) {
 		}
 		v = cookies.Unquote(v)
 		isTagged := isTaggedCookie(string(v))
-		if !found || isTagged && !tagged {
+		if !found || (isTagged && !tagged) {
 			value, tagged = string(v), isTagged
 		}
 		found, several = true, found

@@ -52,7 +52,7 @@ func Of(err error) Resource {
 // wraps is errors.Is, but also looks into the error of a lookup, which keeps only the text of its cause.
 func wraps(err error, errno syscall.Errno) bool {
 	lookup, ok := errors.AsType[*net.DNSError](err)
-	return errors.Is(err, errno) || ok && strings.HasSuffix(lookup.Err, errno.Error())
+	return errors.Is(err, errno) || (ok && strings.HasSuffix(lookup.Err, errno.Error()))
 }
 
 // ClarifyDial returns the error of a dial in a form that [Of] cannot mistake. The kernel has one error both for a lack

@@ -164,7 +164,7 @@ func (g *goroutineDriver) writeDeadline(conn net.Conn) time.Time {
 func (g *goroutineDriver) advanceProbe(from side, source *chunk.Source) {
 	s := &g.sides[from]
 	// On a busy machine, the deadline can pass before the socket is read.
-	if s.probe == probeWanted || source.Raw() != nil && tcpinfo.HasUnread(source.Raw()) {
+	if s.probe == probeWanted || (source.Raw() != nil && tcpinfo.HasUnread(source.Raw())) {
 		s.probe = probeRunning
 		s.conn.SetReadDeadline(time.Now().Add(probeTime[from]))
 		return

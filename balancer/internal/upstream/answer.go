@@ -81,7 +81,7 @@ func ReadAnswer(data []byte) (Answer, error) {
 		}
 	}
 	a.Head = len(data) - len(l.rest)
-	a.Close = a.Close || l.notHTTP11 && !a.keepAlive
+	a.Close = a.Close || (l.notHTTP11 && !a.keepAlive)
 	if a.chunked && a.length {
 		a.length, a.Close = false, true
 	}
@@ -153,7 +153,7 @@ func (a *Answer) readConnection(value []byte) {
 // readLength reads a Content-Length.
 func (a *Answer) readLength(value []byte) bool {
 	a.Body = 0
-	a.unusual = a.unusual || len(value) > 1 && value[0] == '0'
+	a.unusual = a.unusual || (len(value) > 1 && value[0] == '0')
 	for _, c := range value {
 		if c < '0' || c > '9' || a.Body > (math.MaxInt-9)/10 {
 			return false

@@ -133,7 +133,7 @@ func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 // isPrintable tells whether text has no control characters but tabs.
 func isPrintable(text []byte) bool {
 	for _, c := range text {
-		if c < ' ' && c != '\t' || c == 0x7f {
+		if (c < ' ' && c != '\t') || c == 0x7f {
 			return false
 		}
 	}

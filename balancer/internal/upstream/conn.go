@@ -135,7 +135,7 @@ func (c *Conn) halfClose() {
 
 // isEmptyPollEnd reports whether an answer merely ends an abandoned poll and carries no messages.
 func isEmptyPollEnd(a Answer, err error) bool {
-	if errors.Is(err, ErrPartial) || err == nil && a.Status < http.StatusOK {
+	if errors.Is(err, ErrPartial) || (err == nil && a.Status < http.StatusOK) {
 		return false // there is more to come
 	}
 	return a.Status != http.StatusOK || a.Body == 0

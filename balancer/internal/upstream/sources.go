@@ -51,7 +51,7 @@ func (c *Connector) sources() Sources {
 // sourcesFor returns the sources that can reach an address. If there are none, the system chooses.
 func (c *Connector) sourcesFor(to netip.Addr) Sources {
 	return slices.DeleteFunc(slices.Clone(c.sources()), func(from netip.Addr) bool {
-		return from.Is4() != to.Unmap().Is4() || from.IsLoopback() && !to.IsLoopback()
+		return from.Is4() != to.Unmap().Is4() || (from.IsLoopback() && !to.IsLoopback())
 	})
 }
 

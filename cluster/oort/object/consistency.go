@@ -19,7 +19,7 @@ func (s *shared) consistencyCheck() error {
 		}
 		text := part.toJSON()
 		bytes, items := part.size()
-		if bytes != len(text) && bytes != len(text)+1 || items > 0 && checkSize(bytes, items, limit) != nil {
+		if (bytes != len(text) && bytes != len(text)+1) || (items > 0 && checkSize(bytes, items, limit) != nil) {
 			wrong("the part of %q has %d bytes, counted as %d, limited to %d", owner, len(text), bytes, limit)
 		}
 		again, err := s.kind.parse(text, MaxPartSize)
@@ -41,11 +41,11 @@ func (s *shared) consistencyCheck() error {
 		if bytes != p.earlyBytes || bytes > maxEarlyBytes || len(p.early) > maxEarlyItems {
 			wrong("%d early items of %q have %d bytes, counted as %d", len(p.early), p.url, bytes, p.earlyBytes)
 		}
-		if len(p.early) > 0 && p.pullTimer == nil || p.pushPending && p.pushTimer == nil {
+		if (len(p.early) > 0 && p.pullTimer == nil) || (p.pushPending && p.pushTimer == nil) {
 			wrong("something waits for %q, and no timer runs", p.url)
 		}
 	}
-	if (s.checkTimer != nil) != (len(s.peers) > 0) || s.closed && len(s.peers)+len(s.listeners) > 0 {
+	if (s.checkTimer != nil) != (len(s.peers) > 0) || (s.closed && len(s.peers)+len(s.listeners) > 0) {
 		wrong("%d peers and %d listeners; checks run: %t, closed: %t", len(s.peers), len(s.listeners), s.checkTimer != nil, s.closed)
 	}
 	return errors.Join(errs...)

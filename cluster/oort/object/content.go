@@ -183,7 +183,7 @@ func canonicalJSON(text string) string {
 }
 
 func (e *listElements) applyItem(action string, item bayeux.RawJSON, limit int, notify changeFunc) (err error) {
-	if !strings.HasPrefix(string(item), "[") || action != actionAdd && action != actionRemove {
+	if !strings.HasPrefix(string(item), "[") || (action != actionAdd && action != actionRemove) {
 		return errShape
 	}
 	var added []string

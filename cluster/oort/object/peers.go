@@ -89,7 +89,7 @@ func (s *shared) onMessage(from oort.Member, m *bayeux.Message) {
 	}
 	s.withPeer(from, func(p *peer) {
 		p.absences, p.isHalley = 0, p.isHalley || in.current >= 0
-		if in.action == actionPull || in.action == actionPush && in.peer != s.url {
+		if in.action == actionPull || (in.action == actionPush && in.peer != s.url) {
 			s.pushSoon(p)
 		}
 		switch {

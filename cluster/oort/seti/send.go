@@ -63,7 +63,7 @@ func (s *Seti) forwardToPeers(user, channel string, data bayeux.RawJSON) {
 		has, on := p.hasUser(user), channelAll
 		if has {
 			on = p.channel
-		} else if !p.observes || found && p.hasCompleteList() {
+		} else if !p.observes || (found && p.hasCompleteList()) {
 			continue
 		}
 		if message == "" {

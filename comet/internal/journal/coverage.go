@@ -191,7 +191,7 @@ func (c *Coverage) amendStore(ctx context.Context, due []string) (before, after 
 		return nil, nil, err
 	}
 	for pattern := range before {
-		if slices.Contains(due, pattern) || slices.Contains(due, allOthers) && !c.isOwnPattern(pattern) {
+		if slices.Contains(due, pattern) || (slices.Contains(due, allOthers) && !c.isOwnPattern(pattern)) {
 			c.noted[pattern] = next
 		}
 		c.noted[pattern] = min(c.noted[pattern], next) // the log may have lost its end

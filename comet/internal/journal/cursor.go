@@ -98,7 +98,7 @@ func (c *Cursor) confirm(mark resume.Mark) {
 
 // hasUnconfirmed reports whether the client lacks something that an HTTP answer has taken.
 func (c *Cursor) hasUnconfirmed() bool {
-	return c.confirmed < c.answered || c.answered > 0 && c.gap.Gap != ""
+	return c.confirmed < c.answered || (c.answered > 0 && c.gap.Gap != "")
 }
 
 // rewind takes back all that the client has not confirmed.

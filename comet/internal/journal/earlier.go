@@ -168,7 +168,7 @@ func (q Search) countFitting(records []store.Record) (n int) {
 	bytes := 0
 	for _, r := range slices.Backward(records) {
 		bytes += len(r.Message)
-		if n == q.MaxRecords || n > 0 && bytes > q.MaxBytes {
+		if n == q.MaxRecords || (n > 0 && bytes > q.MaxBytes) {
 			break
 		}
 		n++

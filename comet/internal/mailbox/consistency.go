@@ -13,7 +13,7 @@ func (b *Mailbox[M, L]) Check() error {
 	}
 	next := b.written + b.leased
 	switch {
-	case b.written < 0 || b.leased < 0 || next > b.released || b.Queued() < 0 || b.leased > 0 && !b.writing:
+	case b.written < 0 || b.leased < 0 || next > b.released || b.Queued() < 0 || (b.leased > 0 && !b.writing):
 		return fmt.Errorf("of %d messages %d are written, %d leased and %d released", b.Len(), b.written, b.leased, b.released)
 	case b.hasReply() && (int(b.replyAt) < next || int(b.replyAt) > b.released):
 		return fmt.Errorf("the reply is at %d, not from %d to %d", b.replyAt, next, b.released)

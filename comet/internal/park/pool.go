@@ -53,7 +53,7 @@ func (p *Pool) setIdle(c *Conn, now time.Time, still bool) bool {
 	if !still {
 		c.idleSince = now
 	}
-	if limit := c.listener.idleTimeout; p.closing.Load() || limit > 0 && now.Sub(c.idleSince) >= limit {
+	if limit := c.listener.idleTimeout; p.closing.Load() || (limit > 0 && now.Sub(c.idleSince) >= limit) {
 		return false
 	}
 	c.removeFromList()

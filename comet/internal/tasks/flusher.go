@@ -48,7 +48,7 @@ func (f *Flusher) Schedule(t Task) {
 		f.tasks, f.head = f.tasks[:n], 0
 	}
 	f.tasks = append(f.tasks, t)
-	if f.running == 0 || len(f.tasks)-f.head > f.running*flushBatch && f.running < f.maxWorkers() {
+	if f.running == 0 || (len(f.tasks)-f.head > f.running*flushBatch && f.running < f.maxWorkers()) {
 		f.running++
 		go f.runTasks()
 	}

@@ -34,7 +34,7 @@ func (g *Group) Go(f func()) bool {
 func (g *Group) Enter() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.ended || g.limit > 0 && g.working >= g.limit {
+	if g.ended || (g.limit > 0 && g.working >= g.limit) {
 		return false
 	}
 	g.working++

@@ -55,7 +55,7 @@ func (e *Engine) openLogs(ctx context.Context) (*logSet, error) {
 			findings, damaged = append(findings, flaws...), append(damaged, log)
 		}
 	}
-	e.repairing.Store(err != nil && !isShortage(err) || len(findings) > 0)
+	e.repairing.Store((err != nil && !isShortage(err)) || len(findings) > 0)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("the log cannot be read: %w", err)

@@ -79,7 +79,7 @@ func (g *gatherer) await(ctx context.Context, r run, limits batchLimits, send fu
 }
 
 func (g *gatherer) dispatchLocked() {
-	if len(g.waiters) == 0 || g.crowded && g.underWay > 0 {
+	if len(g.waiters) == 0 || (g.crowded && g.underWay > 0) {
 		return
 	}
 	limits, total, n := g.waiters[0].limits, g.waiters[0].size, 1

@@ -95,7 +95,7 @@ var validName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 // token.
 func parseURL(raw string) (server *url.URL, name string, err error) {
 	u, err := url.Parse(raw)
-	if err != nil || u.Scheme != "nats" && u.Scheme != "tls" || u.Hostname() == "" || strings.ContainsAny(raw, "?#") {
+	if err != nil || (u.Scheme != "nats" && u.Scheme != "tls") || u.Hostname() == "" || strings.ContainsAny(raw, "?#") {
 		return nil, "", errors.New("not a URL like nats://host:4222 or tls://host:4222")
 	}
 	name = cmp.Or(strings.TrimPrefix(u.Path, "/"), defaultName)

@@ -82,7 +82,7 @@ func (f *follower) catchUp(ctx context.Context, conn *nats.Conn) error {
 		return err
 	}
 	span := spanOf(info)
-	if f.at < span.Start || f.at > span.End || f.log != "" && f.log != span.Log {
+	if f.at < span.Start || f.at > span.End || (f.log != "" && f.log != span.Log) {
 		return store.ErrExpired
 	}
 	f.log = span.Log

@@ -89,7 +89,7 @@ func (s *Store) reconcileLimits(ctx context.Context, conn *nats.Conn, info *js.S
 			next.highest().logFields(zap.Duration("loweredMaxAge", present.Age), zap.Int64("loweredMaxBytes", present.Bytes))...)
 	}
 	s.limits.overruled = overruled
-	if !changed || present.covers(own) && time.Now().Before(s.limits.retryAt) {
+	if !changed || (present.covers(own) && time.Now().Before(s.limits.retryAt)) {
 		return nil
 	}
 	err := s.updateStream(ctx, conn, func(info *js.StreamInfo) (bool, error) {

@@ -111,7 +111,7 @@ func pageOf(q store.Query, records []store.Record) store.Page {
 	for _, r := range records {
 		if bayeux.Covers(q.Channel, r.Channel) {
 			size += len(r.Message)
-			if n := len(page.Records); n == q.MaxRecords || n > 0 && size > q.MaxBytes {
+			if n := len(page.Records); n == q.MaxRecords || (n > 0 && size > q.MaxBytes) {
 				break
 			}
 			page.Records = append(page.Records, r)

@@ -62,7 +62,7 @@ func cuts(t *testing.T, k Kind) {
 		data := fmt.Sprintf(`"%d: %s"`, i, m.name)
 		x.strike(proxy, m, data)
 		end := x.settle(proxy, fmt.Sprint("after ", i))
-		if n := x.p.Copies(room, data); n > m.copies || k.HasAck && n != m.copies {
+		if n := x.p.Copies(room, data); n > m.copies || (k.HasAck && n != m.copies) {
 			x.Errorf("%s: %d copies of the message, want %d", m.name, n, m.copies)
 		}
 		if all := x.heard(); slices.Index(all, data) > slices.Index(all, end) {
@@ -91,7 +91,7 @@ func (x *table) strike(proxy *cut.Proxy, m moment, data string) {
 	x.other.MustPublish(room, data)
 	proc.Until(x, proc.Patience, m.name+": bytes are lost", func() error {
 		up, down := proxy.Dropped()
-		if m.comet != nil && down == 0 || m.client != nil && up == 0 {
+		if (m.comet != nil && down == 0) || (m.client != nil && up == 0) {
 			return errors.New("none yet")
 		}
 		return nil

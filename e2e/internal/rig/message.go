@@ -43,7 +43,7 @@ func readHead(data []byte) (h head, size int, err error) {
 		value = bytes.TrimSpace(value)
 		switch len(name) {
 		case len("Upgrade"):
-			h.websocket = h.websocket || equal(name, "Upgrade") && equal(value, "websocket")
+			h.websocket = h.websocket || (equal(name, "Upgrade") && equal(value, "websocket"))
 		case len("Content-Length"):
 			if equal(name, "Content-Length") {
 				if h.length, err = strconv.Atoi(string(value)); err != nil {

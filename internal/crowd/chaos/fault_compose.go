@@ -204,7 +204,7 @@ func (c *Compose) runningContainers(ctx context.Context) ([]string, error) {
 	var names, from, others []string
 	for line := range strings.Lines(text) {
 		words := strings.Fields(line)
-		if len(words) < 2 || len(words) == 3 && words[2] == "True" {
+		if len(words) < 2 || (len(words) == 3 && words[2] == "True") {
 			continue // skip one-off containers from `docker compose run`
 		}
 		_, service, _ := strings.Cut(words[0], "/")

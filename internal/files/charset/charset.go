@@ -50,7 +50,7 @@ func Decode(data []byte) []byte {
 			ascii++
 		}
 	}
-	if !ok || name != utf8Name && ascii < utf8.RuneCount(text)/2 {
+	if !ok || (name != utf8Name && ascii < utf8.RuneCount(text)/2) {
 		return data
 	}
 	return text

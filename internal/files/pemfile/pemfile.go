@@ -102,7 +102,7 @@ func (p *parser) readText(text string) error {
 		return fmt.Errorf("line %d: the BEGIN or END line of a PEM block is damaged or missing", p.line)
 	case p.open == nil:
 	case p.body.Len() == 0 && strings.Contains(text, ":"): // a header
-		p.open.Encrypted = p.open.Encrypted || strings.HasPrefix(text, "Proc-Type:") && strings.Contains(text, "ENCRYPTED")
+		p.open.Encrypted = p.open.Encrypted || (strings.HasPrefix(text, "Proc-Type:") && strings.Contains(text, "ENCRYPTED"))
 	default:
 		for word := range strings.FieldsSeq(text) {
 			p.body.WriteString(word)

@@ -218,7 +218,7 @@ func (f *Finder) applyLookup(l lookup, at *watchedName, got []Comet, err error) 
 	at.lastResult = result
 	f.mu.Unlock()
 	switch {
-	case result == lookupOK && (changed || was != lookupOK && was != ""):
+	case result == lookupOK && (changed || (was != lookupOK && was != "")):
 		f.cfg.Log.Info("comets looked up", zap.Stringer("name", l), zap.Int("comets", known))
 	case result != lookupOK && was != result:
 		f.cfg.Log.Warn("comets cannot be looked up: those that are known stay", zap.Stringer("name", l),

@@ -55,7 +55,7 @@ func (p *Poller) Run(ctx context.Context) error {
 		var failed error
 		err := raw.Read(func(fd uintptr) bool {
 			n, failed = unix.EpollWait(int(fd), events, 0)
-			return n > 0 || failed != nil && !errors.Is(failed, syscall.EINTR)
+			return n > 0 || (failed != nil && !errors.Is(failed, syscall.EINTR))
 		})
 		switch {
 		case ctx.Err() != nil:

@@ -193,7 +193,7 @@ func (d *Decoder) checkFrameStart(first, second byte) error {
 	bad := first&rsvBits&^Compressed != 0 || (second&maskBit == 0) != d.Server
 	switch first & opcodeBits {
 	case OpText, OpBinary:
-		bad = bad || begun || compressed && !d.Deflate
+		bad = bad || begun || (compressed && !d.Deflate)
 	case OpContinuation:
 		bad = bad || !begun || compressed
 	case OpClose, OpPing, OpPong:

@@ -150,9 +150,9 @@ func (set *Setting) yamlExample() string {
 func quoteYAML(text string) string {
 	plain := text != "" && text != "true" && text != "false" && text != "null"
 	for _, c := range text {
-		plain = plain && (c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '-' || c == '_')
+		plain = plain && ((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' || c == '_')
 	}
-	if _, err := strconv.Atoi(text); err == nil || plain && text[0] != '-' {
+	if _, err := strconv.Atoi(text); err == nil || (plain && text[0] != '-') {
 		return text
 	}
 	return fmt.Sprintf("%q", text)

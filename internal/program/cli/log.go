@@ -77,7 +77,7 @@ func newLogger(w io.Writer, min zapcore.LevelEnabler, format LogFormat) *zap.Log
 	cfg.EncodeTime = zapcore.RFC3339NanoTimeEncoder
 	cfg.EncodeDuration = zapcore.StringDurationEncoder
 	encoder := zapcore.NewJSONEncoder(cfg)
-	if format == LogText || format != LogJSON && IsTerminal(w) {
+	if format == LogText || (format != LogJSON && IsTerminal(w)) {
 		encoder = newTextEncoder(cfg)
 	}
 	return zap.New(zapcore.NewCore(encoder, zapcore.Lock(zapcore.AddSync(w)), min))

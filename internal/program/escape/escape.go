@@ -40,7 +40,7 @@ func escapeRunes(text []byte, control func(rune) bool) []byte {
 			continue
 		}
 		r, n := utf8.DecodeRune(text[i:])
-		if r == utf8.RuneError && n == 1 || control(r) {
+		if (r == utf8.RuneError && n == 1) || control(r) {
 			out = fmt.Appendf(append(out, text[done:i]...), `\u%04x`, r)
 			done = i + n
 		}

@@ -111,7 +111,7 @@ func (s *Settings) CheckListeners(r *cli.Report) {
 	for _, a := range []struct{ setting, addr string }{
 		{"listen", s.Listen}, {"tls-listen", s.TLSListen}, {"admin", s.Admin}, {"gossip", s.Gossip}, {"gossip-advertise", s.Advertise},
 	} {
-		if a.addr != "" || a.setting == "listen" && s.TLSListen == "" {
+		if a.addr != "" || (a.setting == "listen" && s.TLSListen == "") {
 			r.Addr(a.setting, a.addr)
 			r.Add(a.setting, hostaddr.CheckFormat(a.addr))
 		}
@@ -184,7 +184,7 @@ func sameAddr(a, b string) bool {
 		return false
 	}
 	// Without a host it is one address, not every interface.
-	every := hostA != "" && perimeter.Unspecified(a) || hostB != "" && perimeter.Unspecified(b)
+	every := (hostA != "" && perimeter.Unspecified(a)) || (hostB != "" && perimeter.Unspecified(b))
 	return every || strings.EqualFold(hostA, hostB)
 }
 

@@ -104,7 +104,7 @@ func (c *Conn) Write(p []byte) (n int, err error) {
 			return n, c.opError("write", net.ErrClosed)
 		case isExpired(c.writeDeadline):
 			return n, c.opError("write", os.ErrDeadlineExceeded)
-		case c.sentEOF || c.gotReset && c.gotEOF:
+		case c.sentEOF || (c.gotReset && c.gotEOF):
 			return n, c.opError("write", syscall.EPIPE)
 		case c.gotReset:
 			return n, c.opError("write", syscall.ECONNRESET)

@@ -108,7 +108,7 @@ func (n *Network) faultsLocked(a, b netip.AddrPort) (all fault) {
 // blockedLocked reports whether a dial or a packet goes nowhere. A frozen host can be reached, but sends nothing.
 func (n *Network) blockedLocked(from, to netip.AddrPort) bool {
 	for s, f := range n.faults {
-		if s.covers(from, to) && (f&swallowed != 0 || f&frozen != 0 && s.host == from.Addr()) {
+		if s.covers(from, to) && (f&swallowed != 0 || (f&frozen != 0 && s.host == from.Addr())) {
 			return true
 		}
 	}

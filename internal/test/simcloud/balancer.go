@@ -78,7 +78,7 @@ func (b *Balancer) unsettled() string {
 	}
 	for _, k := range b.cloud.Comets {
 		status := b.StatusOf(k)
-		if b.Lives(k) != k.Running() || k.Running() && status.State != "healthy" && len(status.Drains) == 0 {
+		if b.Lives(k) != k.Running() || (k.Running() && status.State != "healthy" && len(status.Drains) == 0) {
 			return fmt.Sprintf("%s knows whether %s runs; it is %q there", b.Name(), k.Name(), status.State)
 		}
 	}

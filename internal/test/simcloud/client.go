@@ -180,7 +180,7 @@ func (k *Client) Ready() bool {
 	id, comet := k.ClientID(), k.Comet()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.ctx.Err() != nil || k.connected && k.subscribed == id && comet != nil && comet.Running() && comet.Server.Session(id) != nil
+	return k.ctx.Err() != nil || (k.connected && k.subscribed == id && comet != nil && comet.Running() && comet.Server.Session(id) != nil)
 }
 
 // Comet returns the comet whose latest start has created the client's session, or nil.

@@ -139,7 +139,7 @@ func testOneOrder(ctx context.Context, t *testing.T, l Log) {
 				r := store.Record{Channel: fmt.Sprint("/p/", p), Message: fmt.Appendf(nil, `{"data":%d}`, i)}
 				position, err := []store.Store{l.A, l.B}[p%2].Append(ctx, fmt.Sprint(i), r)
 				span, spanErr := l.B.Span(ctx)
-				if err != nil || spanErr != nil || span.End < position || i > p*each && position <= want[i-1].Position {
+				if err != nil || spanErr != nil || span.End < position || (i > p*each && position <= want[i-1].Position) {
 					t.Errorf("append %d: at %d, %v; span %+v, %v", i, position, err, span, spanErr)
 					return
 				}

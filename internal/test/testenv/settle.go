@@ -15,7 +15,7 @@ func Settle(least, most int, bounds []float64, sample func() []float64) []float6
 			medians[i] = Median(all[i])
 			within = within && medians[i] <= bounds[i]
 		}
-		if n >= most || within && n >= least {
+		if n >= most || (within && n >= least) {
 			return medians
 		}
 	}

@@ -44,7 +44,7 @@ func Contains(endpoint string, path []byte) bool {
 
 // MayReach is like [Contains], but also holds if a server that resolves dots would find the path at the endpoint.
 func MayReach(endpoint string, path []byte) bool {
-	return Contains(endpoint, path) || mayHaveDots(path) && strings.HasPrefix(pathpkg.Clean(string(decodePath(path)))+"/", endpoint+"/")
+	return Contains(endpoint, path) || (mayHaveDots(path) && strings.HasPrefix(pathpkg.Clean(string(decodePath(path)))+"/", endpoint+"/"))
 }
 
 // HasDotDot reports whether a path has the segment "..", in any spelling.
