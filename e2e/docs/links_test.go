@@ -20,21 +20,15 @@ var (
 func TestLinksLeadSomewhere(t *testing.T) {
 	texts := pages(t)
 	for name, text := range texts {
-		for _, found := range link.FindAllStringSubmatch(code.ReplaceAllString(text, "\n"), -1) {
-			if strings.Contains(found[1], "://") {
-				continue
-			}
-			target, fragment, _ := strings.Cut(found[1], "#")
-			if target = path.Join(path.Dir(name), target); strings.HasPrefix(found[1], "#") {
-				target = name
-			}
+		for _, written := range relativeLinks(text) {
+			target, fragment := resolveLink(name, written)
 			page, is := texts[target]
 			if !is {
 				if _, err := os.Stat(path.Join(root, target)); err != nil || fragment != "" {
-					t.Errorf("%s links to %s, which is no page or file", name, found[1])
+					t.Errorf("%s links to %s, which is no page or file", name, written)
 				}
 			} else if fragment != "" && !hasHeading(page, fragment) {
-				t.Errorf("%s links to %s, and %s has no such heading", name, found[1], target)
+				t.Errorf("%s links to %s, and %s has no such heading", name, written, target)
 			}
 		}
 		for _, found := range mention.FindAllString(text, -1) {
@@ -43,6 +37,25 @@ func TestLinksLeadSomewhere(t *testing.T) {
 			}
 		}
 	}
+}
+
+// relativeLinks returns the links of a page that are not URLs, as they are written.
+func relativeLinks(page string) (links []string) {
+	for _, found := range link.FindAllStringSubmatch(code.ReplaceAllString(page, "\n"), -1) {
+		if !strings.Contains(found[1], "://") {
+			links = append(links, found[1])
+		}
+	}
+	return links
+}
+
+// resolveLink returns the path below root, and the fragment, to which a link on the named page leads.
+func resolveLink(name, written string) (target, fragment string) {
+	target, fragment, _ = strings.Cut(written, "#")
+	if target == "" {
+		return name, fragment
+	}
+	return path.Join(path.Dir(name), target), fragment
 }
 
 func TestCodeHasNoLinks(t *testing.T) {

@@ -19,13 +19,18 @@ import (
 func TestRelease(t *testing.T) {
 	testenv.Need(t, "helm")
 	testenv.Need(t, "node")
-	needProgram(t, "goreleaser")
+	needProgram(t, "dpkg-deb")
 	sh := newShell(t)
 	const state = `git -C "$REPOSITORY" tag; git -C "$REPOSITORY" status --short dist deploy comet/js`
 	before := sh.run(state)
-	sh.run(`"$REPOSITORY/deploy/release/build"`)
+	sh.run(`"$REPOSITORY/deploy/release/build" --native; cp -R "$DIST" native`)
+	sh.expect(`cd native; ls | wc -l; sha256sum --check checksums.txt | wc -l`, "4\n3")
+	sh.run(`"$REPOSITORY/deploy/release/build" --tag "v$VERSION"`)
 	sh.expect(state, before)
 	sh.expect(`cd "$DIST"; ls | wc -l; sha256sum --check checksums.txt | wc -l`, "11\n10")
+
+	// The packages differ in their timestamps, so their contents are compared.
+	sh.run(`deb=halley_${VERSION}_$ARCH.deb; dpkg-deb -R "native/$deb" a; dpkg-deb -R "$DIST/$deb" b; diff -r a b`)
 
 	t.Run("archives", checkArchives)
 	t.Run("chart", func(t *testing.T) {
@@ -45,7 +50,7 @@ func checkArchives(t *testing.T) {
 	for _, target := range []string{"linux_amd64", "linux_arm64", "darwin_amd64", "darwin_arm64"} {
 		name := "halley_" + cli.Release + "_" + target
 		system, arch, _ := strings.Cut(target, "_")
-		sh.run(`tar -xf "$DIST/` + name + `.tar.gz"; cd ` + name + `; ls docs/deploy.md deploy/systemd/halley-comet.service`)
+		sh.run(`tar -xf "$DIST/` + name + `.tar.gz"; cd ` + name + `; ls manual/docs/{deploy.md,go-doc.txt} deploy/systemd/halley-comet.service`)
 		for _, program := range []string{"balancer", "comet"} {
 			info, err := buildinfo.ReadFile(filepath.Join(sh.dir, name, program))
 			if err != nil {
