@@ -1,5 +1,5 @@
 // Package docs has tests that hold the pages for people: their links lead somewhere, their commands have the flags
-// that they name, and their program runs.
+// that they name, and their program runs. It also keeps the files in .github in step with the repository.
 package docs
 
 import (
