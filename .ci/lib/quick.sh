@@ -78,6 +78,9 @@ quick() {
 	if touches '\.md$'; then
 		tested+=' ./e2e/docs ./cmd/balancer ./cmd/comet' # links, commands and generated tables
 	fi
+	if touches '^\.github/|^\.ci/run$|^deploy/release/'; then
+		tested+=' ./e2e/docs' # the workflow's stages, and the packaged manual
+	fi
 	if touches '\.go$|^ARCHITECTURE\.md$'; then
 		tested+=' ./internal/test/arch'
 	fi
@@ -93,6 +96,9 @@ quick() {
 	fi
 	if touches '\.py$|^\.ci/python/'; then
 		run_stage python "${stages[python]}"
+	fi
+	if touches '^\.github/workflows/'; then
+		run_stage workflow lint_workflow
 	fi
 	if [ -n "${tested// /}" ]; then
 		run_stage test 'logged go_test $(untagged $tested)'

@@ -1,5 +1,6 @@
 # The checks that run no test: formatting, types and lint.
 
+actionlint=v1.7.12
 govulncheck=v1.8.0
 
 formatted() {
@@ -19,6 +20,8 @@ cross_vet() {
 }
 
 lint() { install_linter && "$tools/golangci-lint" run "$@"; }
+
+lint_workflow() { GOFLAGS= go run "github.com/rhysd/actionlint/cmd/actionlint@$actionlint" -shellcheck= -pyflakes=; }
 
 vulnerabilities() { GOFLAGS= go run "golang.org/x/vuln/cmd/govulncheck@$govulncheck" ./...; }
 
