@@ -5,14 +5,9 @@ package released
 import (
 	"encoding/json"
 	"fmt"
-	"io"
-	"maps"
-	"net/http"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/proc"
@@ -21,26 +16,23 @@ import (
 
 // story is a cloud to which happens what may happen to one, and what is seen of it from outside.
 type story struct {
-	t       *testing.T
-	answers map[string]bool // lines of admin.txt
-	log     []entry
+	t         *testing.T
+	responses *responses
+	log       []entry
 }
 
 // A cloud lives through a drain, a reload, a crash, a stranger and its end. Meanwhile the admin listeners answer with the
 // fields that they had, and the programs log what filters wait for.
 func TestAdminAndLogOfACloud(t *testing.T) {
-	s := &story{t: t, answers: map[string]bool{}}
+	t.Parallel()
+	s := &story{t: t, responses: newResponses(t)}
 	s.tell()
 	s.spare()
-	const answers = "admin.txt"
-	if *update != "" {
-		write(t, answers, slices.Collect(maps.Keys(s.answers)))
+	s.twoBalancers()
+	s.store()
+	s.responses.check("admin.txt")
+	if *update {
 		writeLog(t, s.log)
-	}
-	for _, line := range read(t, answers) {
-		if !s.answers[line] {
-			complain(t, answers, line, "it is not in the answer any more, or of another type")
-		}
 	}
 	checkLog(t, s.log)
 }
@@ -60,15 +52,19 @@ func (s *story) tell() {
 	client.MustHandshake()
 	client.MustSubscribe("/a")
 	for _, route := range []string{"sessions", "channels", "log-level"} {
-		s.asks("comet", a.Admin, "GET", route, "")
+		s.asks("comet", a.Admin, "GET", route)
 	}
-	for _, route := range []string{"comets", "log-level"} {
-		s.asks("balancer", front.Admin, "GET", route, "")
-	}
+	s.asks("balancer", front.Admin, "GET", "comets", `"links"`, `"version"`)
+	s.asks("balancer", front.Admin, "GET", "log-level")
 	for _, route := range []string{"healthz", "readyz", "metrics", "debug/pprof/"} {
-		s.asks("comet", a.Admin, "GET", route, "")
-		s.asks("balancer", front.Admin, "GET", route, "")
+		s.asks("comet", a.Admin, "GET", route)
+		s.asks("balancer", front.Admin, "GET", route)
 	}
+	for program, admin := range map[string]string{"comet": a.Admin, "balancer": front.Admin} {
+		s.asks(program, admin, "OPTIONS", "")
+		s.responses.record(program, request{method: "PUT", addr: admin, path: "/log-level", body: `{"level":"info"}`})
+	}
+	s.asks("balancer", front.Admin, "GET", "")
 
 	tunnel := wire.MustOpen(t, front.URL(), "")
 	tunnel.MustHandshake()
@@ -80,10 +76,10 @@ func (s *story) tell() {
 		t.Fatal(err)
 	}
 
-	s.asks("balancer", front.Admin, "POST", "comets/"+a.Name+"/drain", "")
+	s.asks("balancer", front.Admin, "POST", "comets/"+a.Name+"/drain")
 	s.logs("balancer", front.Process, "comet draining", "draining", "drained")
 	s.asks("balancer", front.Admin, "GET", "comets", "deadline")
-	s.asks("balancer", front.Admin, "POST", "comets/"+a.Name+"/undrain", "")
+	s.asks("balancer", front.Admin, "POST", "comets/"+a.Name+"/undrain")
 	s.logs("balancer", front.Process, "draining ended")
 
 	c.File("balancer.yaml", "watch-config: false\nfall: 3\n")
@@ -108,7 +104,7 @@ func (s *story) tell() {
 	for line := range strings.Lines(front.Log()) {
 		var request map[string]any
 		if json.Unmarshal([]byte(line), &request) == nil && request["msg"] == nil {
-			s.fields("balancer --access-log", "", request)
+			s.responses.addFields("balancer --access-log", "", request)
 		}
 	}
 }
@@ -125,21 +121,30 @@ func (s *story) spare() {
 	s.logs("balancer", front.Process, "comet spared: too many fail at once")
 }
 
-// await waits for a condition. One that does not come true is no end of the story: what is missing by it is told by the
-// lists. In a release it has to come true, or the lists would lack it.
-func (s *story) await(what string, condition func() bool) {
-	s.t.Helper()
-	deadline, again := time.After(proc.Patience), time.NewTicker(20*time.Millisecond)
-	defer again.Stop()
-	for !condition() {
-		select {
-		case <-again.C:
-		case <-deadline:
-			if *update != "" {
-				s.t.Errorf("not within %v: %s", proc.Patience, what)
-			}
-			return
-		}
+// twoBalancers covers the routes that report on other balancers, on a rebalancing and on the recent past.
+func (s *story) twoBalancers() {
+	c := cloud.New(s.t)
+	a, b := c.Comet("a"), c.Comet("b")
+	front := c.Balancer("front")
+	c.Balancer("other")
+	front.Takes(a.Name)
+	front.Takes(b.Name)
+	s.asks("balancer", front.Admin, "GET", "balancers", `"other"`)
+	s.asks("balancer", front.Admin, "POST", "rebalance", "began")
+	s.asks("balancer", front.Admin, "GET", "rebalancing", "ended")
+	s.asks("balancer", front.Admin, "GET", "overview", `"links"`, `"why"`)
+}
+
+// store covers the routes of a store node, and what a comet reports about its store.
+func (s *story) store() {
+	c := cloud.New(s.t)
+	node := launch(s.t, c, current(s.t), "comet", "store", "--store-dir", s.t.TempDir())
+	flags := []string{"--store", "nats://" + node.listen, "--durable-channels", durableChannels}
+	a := c.Comet("a", flags...)
+	c.Comet("b", flags...)
+	s.asks("comet", a.Admin, "GET", "store", `"url"`, `"agreed":true`)
+	for _, route := range []string{"healthz", "readyz", "metrics", "log-level", "debug/pprof/"} {
+		s.asks("comet store", node.admin, "GET", route)
 	}
 }
 
@@ -147,7 +152,7 @@ func (s *story) await(what string, condition func() bool) {
 func (s *story) logs(by string, p *proc.Process, messages ...string) {
 	s.t.Helper()
 	for _, message := range messages {
-		s.await(by+" logs "+message, func() bool {
+		await(s.t, by+" logs "+message, func() bool {
 			for line := range strings.Lines(p.Log()) {
 				var fields map[string]any
 				if json.Unmarshal([]byte(line), &fields) != nil || fields["msg"] != message {
@@ -167,50 +172,8 @@ func (s *story) logs(by string, p *proc.Process, messages ...string) {
 	}
 }
 
-// asks keeps the status of an answer and, of what is only looked at, the fields with their types, a line each. It asks
-// until the answer has the field that is waited for, if any.
-func (s *story) asks(program, admin, method, route, field string) {
+// asks records the response of an admin route. It repeats the request until the response contains the given texts.
+func (s *story) asks(program, admin, method, route string, texts ...string) {
 	s.t.Helper()
-	line := program + " " + method + " /" + route
-	s.await(line+" has "+field, func() bool {
-		req, err := http.NewRequestWithContext(s.t.Context(), method, "http://"+admin+"/"+route, nil)
-		if err != nil {
-			s.t.Fatal(err)
-		}
-		res, err := http.DefaultClient.Do(req)
-		if err != nil {
-			s.t.Fatal(err)
-		}
-		defer res.Body.Close()
-		body, err := io.ReadAll(res.Body)
-		if err != nil {
-			s.t.Fatal(err)
-		}
-		s.answers[line+" "+res.Status] = true
-		var answer any
-		if method == http.MethodGet && json.Unmarshal(body, &answer) == nil {
-			s.fields(line, "", answer)
-		}
-		return strings.Contains(string(body), field)
-	})
-}
-
-// fields adds a line for each value that is no object and no list: "comet GET /sessions .items[].id string".
-func (s *story) fields(line, at string, value any) {
-	switch value := value.(type) {
-	case map[string]any:
-		for name, v := range value {
-			s.fields(line, at+"."+name, v)
-		}
-	case []any:
-		for _, v := range value {
-			s.fields(line, at+"[]", v)
-		}
-	case string:
-		s.answers[line+" "+at+" string"] = true
-	case float64:
-		s.answers[line+" "+at+" number"] = true
-	case bool:
-		s.answers[line+" "+at+" bool"] = true
-	}
+	s.responses.record(program, request{method: method, addr: admin, path: "/" + route}, texts...)
 }

@@ -26,10 +26,11 @@ const module = "github.com/halleycomet/halley/"
 // A program that uses everything on the list, with the types that stand there, still compiles. So aliases and moves
 // are no matter.
 func TestAPI(t *testing.T) {
+	t.Parallel()
 	const list = "api.txt"
-	compiled := compile(t, source(t))
-	if *update != "" {
-		write(t, list, exported(t, compiled))
+	compiled := compile(t, source)
+	if *update {
+		extend(t, list, exported(t, compiled), firstWords(2))
 	}
 	lines := read(t, list)
 	for i, why := range compiled.check(t, lines) {
@@ -126,7 +127,7 @@ func exported(t *testing.T, c compiled) []string {
 	return lines
 }
 
-// instance takes something generic for what it is with int.
+// instance takes something generic for what it is with int. The list of arguments has no spaces, since it becomes part of a name.
 func instance(t *testing.T, typ types.Type, params *types.TypeParamList) (types.Type, string) {
 	t.Helper()
 	if params.Len() == 0 {
@@ -137,7 +138,7 @@ func instance(t *testing.T, typ types.Type, params *types.TypeParamList) (types.
 	if err != nil {
 		t.Fatal(err)
 	}
-	return typ, "[" + strings.Repeat("int, ", params.Len()-1) + "int]"
+	return typ, "[" + strings.Repeat("int,", params.Len()-1) + "int]"
 }
 
 func exportedType(t types.Type, name string, spell func(types.Type) string, add func(string, ...any)) {
@@ -197,7 +198,7 @@ func speller(packages []*types.Package) func(types.Type) string {
 }
 
 // qualified is a package's path before a name that it exports.
-var qualified = regexp.MustCompile(`((?:[\w.-]*\w/)*[\w-]+)\.([A-Z]\w*)`)
+var qualified = regexp.MustCompile(`((?:\w[\w.-]*/)*[\w-]+)\.([A-Z]\w*)`)
 
 // check compiles a use of each line and returns what is wrong with them, by their indexes.
 func (c compiled) check(t *testing.T, lines []string) map[int]string {
@@ -286,6 +287,9 @@ func use(t *testing.T, line string) string {
 		return "var _ interface{" + member + strings.TrimPrefix(typ, "func") + "} = *new(" + owner + ")"
 	case kind == "type" && typ == "struct":
 		return "var _ = " + name + "{}"
+	case kind == "type" && isConstraint(typ):
+		// Every type that satisfied the constraint still does.
+		return "func _[T " + typ + "]() { type of[U " + name + "] struct{}; var _ of[T] }"
 	case kind == "type" && strings.HasPrefix(typ, "interface"):
 		// What has the methods of the release is one, and nothing else.
 		return "var _ " + name + " = (" + typ + ")(nil); var _ " + typ + " = " + name + "(nil)"
@@ -294,4 +298,9 @@ func use(t *testing.T, line string) string {
 	}
 	t.Fatalf("line %q: unknown kind", line)
 	return ""
+}
+
+// isConstraint reports whether an interface lists types, so that no variable can have it.
+func isConstraint(typ string) bool {
+	return strings.HasPrefix(typ, "interface") && strings.ContainsAny(typ, "~|")
 }

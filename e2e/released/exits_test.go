@@ -22,22 +22,24 @@ import (
 //	TAKEN          an address where another process listens
 //	NOBODY         one where nobody does
 //	GOOD, BAD      a configuration file, and one with a mistake
+//	DIR            an empty directory
 //	NONE           no file
 //
 // A signal at the end is sent when the program is at work. -update writes the statuses; lines are added by hand.
 func TestExitStatuses(t *testing.T) {
+	t.Parallel()
 	const list = "exits.txt"
 	s := newSituation(t)
 	var lines []string
 	for _, line := range read(t, list) {
 		was, call, _ := strings.Cut(line, " ")
 		now := fmt.Sprint(s.exit(t, call))
-		if now != was && *update == "" {
-			complain(t, list, line, "the status is "+now+" now")
+		if now != was && !*update {
+			complain(t, list, line, "got exit status "+now+", want "+was)
 		}
 		lines = append(lines, now+" "+call)
 	}
-	if *update != "" {
+	if *update {
 		write(t, list, lines)
 	}
 }
@@ -67,6 +69,7 @@ func newSituation(t *testing.T) *situation {
 	t.Cleanup(func() { client.Close() })
 	return &situation{comet, strings.NewReplacer(
 		"COMET", comet.Listen, "ADMIN", balancer.Admin, "TAKEN", taken.Addr().String(), "NOBODY", client.LocalAddr().String(),
+		"DIR", t.TempDir(),
 		"GOOD", c.File("good.yaml", "name: a\nlisten: 127.0.0.1:0\n"), "BAD", c.File("bad.yaml", "name: a\nlisten: nonsense\n"),
 	)}
 }

@@ -67,7 +67,10 @@ func writeLog(t *testing.T, now []entry) {
 	for _, e := range now {
 		lines = append(lines, e.String())
 	}
-	write(t, logs, lines)
+	extend(t, logs, lines, func(line string) string {
+		e := parseEntry(t, line)
+		return e.by + " " + e.message
+	})
 }
 
 func checkLog(t *testing.T, now []entry) {

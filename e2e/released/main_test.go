@@ -1,117 +1,84 @@
 //go:build e2e
 
-// Package released holds today's tree against the lists of testdata/released: what the last release offered to programs,
-// scripts, dashboards and filters of logs, and what must therefore go on working.
+// Package released checks the promise of docs/compatibility.md: what a release offered to programs, scripts and
+// dashboards still works, and what it wrote to disk can still be read.
 //
-//	api.txt       what the packages export, with types
-//	flags.txt     flags with a value that they take, and their variables
-//	keys.txt      keys of the configuration files, likewise
-//	exits.txt     command lines, and the exit status of each
-//	metrics.txt   metrics with their labels
-//	admin.txt     routes of the admin listeners, and the fields of what they answer; those of the access log
-//	logs.txt      what a cloud logs of its main events: level, message and fields
-//
-// Everything on a list is still there and of the same type. More may be there. What was wrong in the release, and is
-// otherwise now on purpose, stands in exceptions.txt with the reason. After a release the lists are made anew from a
-// checkout of it, whose path is absolute:
-//
-//	git worktree add /tmp/release COMMIT
-//	go test -tags e2e ./e2e/released -update=/tmp/release
+// With the tag e2e, the tests compare this tree with the lists and fixtures in testdata/released, and need only Go.
+// With the tag full as well, they build each release from the git history and run it beside this tree's programs.
+// testdata/released/README.md describes the files, and how -update regenerates them after a release.
 package released
 
 import (
 	"flag"
-	"os"
+	"log"
 	"path/filepath"
-	"slices"
-	"strings"
 	"testing"
+	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/proc"
 )
 
-var update = flag.String("update", "", "write the lists anew from the checkout of a release in this `directory`")
+var update = flag.Bool("update", false, "regenerate the lists from the last release in releases.txt, and record missing fixtures")
+
+var (
+	// root is the directory of this tree.
+	root string
+	// source is the tree that the lists are compared with: this one, or with -update that of the last release.
+	source string
+	// releases are the lines of releases.txt, the oldest first.
+	releases []release
+)
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	proc.Source = *update
+	if err := setUp(); err != nil {
+		log.Fatal(err)
+	}
 	proc.Main(m)
 }
 
-// source is the tree that is looked at: this one, or that of a release.
-func source(t *testing.T) string {
-	t.Helper()
-	if *update != "" {
-		return *update
+func setUp() (err error) {
+	if root, err = proc.Root(); err != nil {
+		return err
 	}
-	return root(t)
+	if releases, err = readReleases(); err != nil {
+		return err
+	}
+	source = root
+	if *update {
+		source, proc.Prebuilt, err = lastRelease().checkOut()
+	}
+	return err
 }
 
-func root(t *testing.T) string {
+// testdata returns the path of a file in testdata/released.
+func testdata(names ...string) string {
+	return filepath.Join(root, "testdata", "released", filepath.Join(names...))
+}
+
+// await waits for a condition. If it never holds, the test goes on, so that the lists can name what is missing.
+// With -update that is an error, because the new lists would be incomplete.
+func await(t *testing.T, what string, condition func() bool) {
 	t.Helper()
-	dir, err := proc.Root()
+	deadline, again := time.After(proc.Patience), time.NewTicker(20*time.Millisecond)
+	defer again.Stop()
+	for !condition() {
+		select {
+		case <-again.C:
+		case <-deadline:
+			t.Logf("not within %v: %s", proc.Patience, what)
+			if *update {
+				t.Fail()
+			}
+			return
+		}
+	}
+}
+
+// must ends the test if a step of its preparation has failed.
+func must(t *testing.T, err error) {
+	t.Helper()
 	if err != nil {
 		t.Fatal(err)
-	}
-	return dir
-}
-
-func path(t *testing.T, list string) string {
-	t.Helper()
-	return filepath.Join(root(t), "testdata", "released", list)
-}
-
-// read returns the lines of a list.
-func read(t *testing.T, list string) []string {
-	t.Helper()
-	text, err := os.ReadFile(path(t, list))
-	if err != nil {
-		t.Fatal(err)
-	}
-	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
-	if lines[0] == "" {
-		t.Fatalf("%s is empty", list)
-	}
-	return lines
-}
-
-// write replaces a list.
-func write(t *testing.T, list string, lines []string) {
-	t.Helper()
-	lines = slices.Clone(lines)
-	slices.Sort(lines)
-	if err := os.WriteFile(path(t, list), []byte(strings.Join(slices.Compact(lines), "\n")+"\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// complain fails the test for a line of a list that holds no more, unless it is an exception.
-func complain(t *testing.T, list, line, why string) {
-	t.Helper()
-	if !excepted(t, list, line) {
-		t.Errorf("%s: %s\n\t%s", list, line, why)
-	}
-}
-
-// excepted looks for "LIST: LINE" in exceptions.txt, where the reasons are comments above.
-func excepted(t *testing.T, list, line string) bool {
-	t.Helper()
-	return slices.Contains(read(t, "exceptions.txt"), list+": "+line)
-}
-
-// An exception says why, in the line above, and has a line of a list that it is about.
-func TestExceptions(t *testing.T) {
-	lines := read(t, "exceptions.txt")
-	for i, line := range lines {
-		if strings.HasPrefix(line, "#") {
-			continue
-		}
-		if i == 0 || !strings.HasPrefix(lines[i-1], "#") {
-			t.Errorf("no reason stands above %s", line)
-		}
-		list, what, _ := strings.Cut(line, ": ")
-		if !slices.Contains(read(t, list), what) {
-			t.Errorf("not on the list: %s", line)
-		}
 	}
 }

@@ -4,9 +4,11 @@ package released
 
 import (
 	"encoding/json"
+	"fmt"
 	"io"
 	"maps"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -23,13 +25,14 @@ import (
 // Every metric is there, with its labels: in what the packages give to programs that embed them ("package comet"), and,
 // as far as it does not wait for its first event, in what the programs serve ("balancer /metrics").
 func TestMetrics(t *testing.T) {
+	t.Parallel()
 	const list = "metrics.txt"
 	now := map[string][]string{} // labels
 	for _, line := range append(offered(t), served(t)...) {
 		name, labels := splitMetric(line)
 		now[name] = append(now[name], labels...)
 	}
-	if *update != "" {
+	if *update {
 		var lines []string
 		for name, labels := range now {
 			slices.Sort(labels)
@@ -38,16 +41,20 @@ func TestMetrics(t *testing.T) {
 			}
 			lines = append(lines, name)
 		}
-		write(t, list, lines)
+		extend(t, list, lines, func(line string) string {
+			name, _ := splitMetric(line)
+			return name
+		})
 	}
 	for _, line := range read(t, list) {
 		name, labels := splitMetric(line)
 		if _, ok := now[name]; !ok {
 			complain(t, list, line, "the metric is gone")
+			continue
 		}
 		for _, label := range labels {
 			if !slices.Contains(now[name], label) {
-				complain(t, list, line, "it has no label "+label)
+				complain(t, list, line, fmt.Sprintf("got the labels %q, want %q among them", now[name], label))
 			}
 		}
 	}
@@ -65,7 +72,7 @@ func splitMetric(line string) (name string, labels []string) {
 func offered(t *testing.T) []string {
 	t.Helper()
 	const program = "e2e/released/collectors/main.go"
-	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{filepath.Join(source(t), program): filepath.Join(root(t), program)}})
+	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{filepath.Join(source, program): filepath.Join(root, program)}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +81,7 @@ func offered(t *testing.T) []string {
 		t.Fatal(err)
 	}
 	cmd := exec.Command("go", "run", "-overlay", file, "./e2e/released/collectors")
-	cmd.Dir, cmd.Stderr = source(t), os.Stderr
+	cmd.Dir, cmd.Stderr = source, os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatal(err)
@@ -90,13 +97,28 @@ func served(t *testing.T) []string {
 	t.Helper()
 	c := cloud.New(t)
 	cert, key := tlstest.New(t).Pair(t, t.TempDir(), time.Now().Add(time.Hour))
+	c.APIToken, c.BackendSecret = apiToken, "whsec_"+strings.Repeat("a", 32)
+	backend := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(backend.Close)
+	store := launch(t, c, current(t), "comet", "store", "--store-dir", t.TempDir())
 	comet := c.Comet("a", "--tls-cert-file", cert, "--tls-key-file", key,
-		"--jwt-secret-file", c.File("secret", strings.Repeat("a", 32)), "--rules-file", c.File("rules.yaml", "rules: [{channel: /a, allow: [publish], who: anyone}]\n"))
+		"--jwt-secret-file", c.File("secret", strings.Repeat("a", 32)),
+		"--rules-file", c.File("rules.yaml", "rules: [{channel: /a, allow: [publish], who: anyone}]\n"),
+		"--store", "nats://"+store.listen, "--durable-channels", durableChannels, "--presence-channels", "/rooms/*",
+		"--backend-url", backend.URL, "--backend-channels", "/service/backend")
 	balancer := c.StaticBalancer("b", nil, "--gossip", "127.0.0.1:0", "--comets-file", c.File("comets", "https://"+comet.Listen+"\n"),
 		"--tls-listen", "127.0.0.1:0", "--tls-cert", cert, "--tls-key", key, "--learn-sessions", "10", "--access-log", "stdout")
 	var lines []string
-	for program, admin := range map[string]string{"comet": comet.Admin, "balancer": balancer.Admin} {
-		text := get(t, "http://"+admin+"/metrics")
+	texts := map[string]string{
+		"balancer":    get(t, "http://"+balancer.Admin+"/metrics"),
+		"comet store": get(t, "http://"+store.admin+"/metrics"),
+	}
+	// A comet leaves out the gauges of the log while the store does not respond.
+	await(t, "the comet has the store's gauges", func() bool {
+		texts["comet"] = get(t, "http://"+comet.Admin+"/metrics")
+		return strings.Contains(texts["comet"], "halley_comet_store_bytes")
+	})
+	for program, text := range texts {
 		for _, m := range sample.FindAllStringSubmatch(text, -1) {
 			labels := map[string]bool{}
 			for _, l := range regexp.MustCompile(`(\w+)="(?:[^"\\]|\\.)*"`).FindAllStringSubmatch(m[2], -1) {

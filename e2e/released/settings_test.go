@@ -5,6 +5,7 @@ package released
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -18,7 +19,10 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/proc"
 )
 
-// commands are those of each program that have flags.
+// commandLine begins a command's description in the help. Its further lines are indented more.
+var commandLine = regexp.MustCompile(`(?m)^  (\S+)`)
+
+// commands returns the commands of both programs.
 func commands(t *testing.T) [][2]string {
 	t.Helper()
 	var all [][2]string
@@ -26,11 +30,31 @@ func commands(t *testing.T) [][2]string {
 		help := run(t, program, "--help")
 		_, help, _ = strings.Cut(help, "Commands:\n")
 		help, _, _ = strings.Cut(help, "\n\n")
-		for line := range strings.Lines(help) {
-			all = append(all, [2]string{program, strings.Fields(line)[0]})
+		for _, m := range commandLine.FindAllStringSubmatch(help, -1) {
+			all = append(all, [2]string{program, m[1]})
 		}
 	}
 	return all
+}
+
+// Every command still exists, also one without flags.
+func TestCommands(t *testing.T) {
+	t.Parallel()
+	const list = "commands.txt"
+	if *update {
+		var lines []string
+		for _, c := range commands(t) {
+			lines = append(lines, c[0]+" "+c[1])
+		}
+		extend(t, list, lines, wholeLine)
+	}
+	for _, line := range read(t, list) {
+		program, command, _ := strings.Cut(line, " ")
+		var output bytes.Buffer
+		if err := start(t, []string{program, "help", command}, &output).Wait(); err != nil {
+			complain(t, list, line, fmt.Sprintf("got %v and %q, want the command's help", err, output.String()))
+		}
+	}
 }
 
 // run runs a program that ends by itself, and returns its output.
@@ -113,7 +137,14 @@ var (
 )
 
 // needed are values of settings that have no default, and without which others are mistakes.
-var needed = map[string]string{"--comets": "http://127.0.0.1:8081", "--name": "a", "--trusted-proxies": "127.0.0.1"}
+var needed = map[string]string{
+	"--comets": "http://127.0.0.1:8081", "--name": "a", "--trusted-proxies": "127.0.0.1",
+	"--at": "10s", "--every": "10s", "--login": "/login", "--store-dir": "store",
+}
+
+// conflict matches an error about a combination of flags, such as "only works with --compose". The test passes all
+// flags at once, and such an error shows that the flag and its value were understood.
+var conflict = regexp.MustCompile(`\bwith --\w`)
 
 // settingsOf reads the help of a command.
 func settingsOf(t *testing.T, program, command string) []setting {
@@ -153,22 +184,20 @@ func settingsOf(t *testing.T, program, command string) []setting {
 // Every flag is taken with its default, and with each value where these have names; its variable is in the help, or read
 // all the same.
 func TestFlags(t *testing.T) {
+	t.Parallel()
 	const list = "flags.txt"
-	if *update != "" {
+	if *update {
 		var lines []string
-		shown := map[[3]string]bool{}
 		for _, c := range commands(t) {
 			for _, s := range settingsOf(t, c[0], c[1]) {
 				lines = append(lines, s.String())
-				shown[[3]string{s.program, s.command, s.flag}] = true
 			}
 		}
-		for _, line := range read(t, list) {
-			if s := parseSetting(t, line); !shown[[3]string{s.program, s.command, s.flag}] {
-				lines = append(lines, line) // a former name, which goes on working without being shown
-			}
-		}
-		write(t, list, lines)
+		extend(t, list, lines, func(line string) string {
+			s := parseSetting(t, line)
+			s.value = ""
+			return s.String()
+		})
 	}
 	byCommand := map[[2]string][]setting{}
 	for _, line := range read(t, list) {
@@ -191,10 +220,10 @@ func TestFlags(t *testing.T) {
 			}
 			output := run(t, c[0], append(args, "--no-such-flag")...)
 			if !strings.Contains(output, "--no-such-flag: unknown flag") {
-				t.Fatalf("%s %s:\n%s", c[0], c[1], output)
+				t.Fatalf("%s %s: got %q, want an error about --no-such-flag", c[0], c[1], output)
 			}
 			for line := range strings.Lines(output) {
-				if name, why, ok := strings.Cut(strings.TrimPrefix(line, c[0]+" "+c[1]+": "), ": "); ok {
+				if name, why, ok := strings.Cut(strings.TrimPrefix(line, c[0]+" "+c[1]+": "), ": "); ok && !conflict.MatchString(why) {
 					wrong[strings.TrimSpace(name)] = strings.TrimSpace(why)
 				}
 			}
@@ -215,8 +244,9 @@ var mistake = regexp.MustCompile(`settings\.yaml:(\d+): (.*)`)
 
 // A file with every key of the release has no mistakes.
 func TestKeys(t *testing.T) {
+	t.Parallel()
 	const list = "keys.txt"
-	if *update != "" {
+	if *update {
 		key := regexp.MustCompile(`(?m)^#?([\w-]+: .*)$`)
 		var lines []string
 		for _, program := range []string{"balancer", "comet"} {
@@ -225,7 +255,7 @@ func TestKeys(t *testing.T) {
 				lines = append(lines, program+" "+m[1])
 			}
 		}
-		write(t, list, lines)
+		extend(t, list, lines, firstWords(2))
 	}
 	keys := map[string][]string{}
 	for _, line := range read(t, list) {

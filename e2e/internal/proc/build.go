@@ -19,11 +19,8 @@ var programs = map[string]func() error{
 	"backend":  sync.OnceValue(func() error { return build("backend", "./e2e/internal/rig/backend") }),
 }
 
-// Source is the checkout from which the programs are built; empty: this one. It is set before the first program is
-// started, by tests that look at a release.
-var Source string
-
-// Prebuilt is a folder with programs to start instead of building them. It is set like Source.
+// Prebuilt is a folder with programs to start instead of building them. Tests that look at a release set it before
+// the first program is started.
 var Prebuilt string
 
 // directory is where this test binary's programs are; Main removes it. It lies in one that all test binaries share.
@@ -85,11 +82,8 @@ func build(name, path string) error {
 		args = append(args, "-race")
 	}
 	cmd := exec.Command("go", append(args, path)...)
-	cmd.Dir = Source
-	if Source == "" {
-		if cmd.Dir, err = Root(); err != nil {
-			return err
-		}
+	if cmd.Dir, err = Root(); err != nil {
+		return err
 	}
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("go %v: %w\n%s", cmd.Args[1:], err, out)

@@ -13,8 +13,14 @@ import (
 	"github.com/halleycomet/halley/balancer"
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/cluster/oort"
+	"github.com/halleycomet/halley/cluster/oort/seti"
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/access"
+	"github.com/halleycomet/halley/comet/api"
+	"github.com/halleycomet/halley/comet/backend"
+	"github.com/halleycomet/halley/comet/presence"
+	"github.com/halleycomet/halley/comet/store/engine"
+	"github.com/halleycomet/halley/comet/store/jetstream"
 )
 
 // description is what a [prometheus.Desc] says of itself, which is the only way to learn its labels.
@@ -30,6 +36,7 @@ func main() {
 
 	served := comet.DefaultConfig()
 	served.Name = "a"
+	served.DurableChannels, served.Store = []string{"/durable/**"}, listStore()
 	server, err := comet.New(served)
 	fatal("comet", err)
 	list("comet", server.Collector())
@@ -50,6 +57,43 @@ func main() {
 	cloud, err := oort.New(links, members, server)
 	fatal("oort", err)
 	list("cluster/oort", cloud.Collector())
+
+	listServices(server, &served)
+}
+
+// listServices lists the metrics of the parts that build on a comet.
+func listServices(server *comet.Server, cfg *comet.Config) {
+	users, err := seti.New(seti.Config{Server: server})
+	fatal("seti", err)
+	list("cluster/oort/seti", users.Collector())
+
+	present, err := presence.New(presence.Config{Channels: []string{"/rooms/*"}, Server: server, Users: users})
+	fatal("presence", err)
+	list("comet/presence", present.Collector())
+
+	routes, err := api.New(api.Config{Token: strings.Repeat("a", 32)}, server)
+	fatal("api", err)
+	list("comet/api", routes.Collector())
+
+	client, err := backend.New(backend.Config{
+		URL: "http://127.0.0.1:8082", Secret: "whsec_" + strings.Repeat("a", 32), Channels: []string{"/service/backend"},
+	}, cfg)
+	fatal("backend", err)
+	list("comet/backend", client.Collectors()...)
+}
+
+// listStore lists the metrics of the store and of its client, which it returns. Neither is run, so nothing is written or dialled.
+func listStore() *jetstream.Store {
+	node, err := engine.New(engine.Config{Dir: "unused"})
+	fatal("engine", err)
+	list("comet/store/engine", node)
+
+	cfg := jetstream.DefaultConfig()
+	cfg.URLs = []string{"nats://127.0.0.1:4222"}
+	client, err := jetstream.New(cfg)
+	fatal("jetstream", err)
+	list("comet/store/jetstream", client)
+	return client
 }
 
 func fatal(what string, err error) {
