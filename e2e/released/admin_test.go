@@ -142,7 +142,7 @@ func (s *story) store() {
 	flags := []string{"--store", "nats://" + node.listen, "--durable-channels", durableChannels}
 	a := c.Comet("a", flags...)
 	c.Comet("b", flags...)
-	s.asks("comet", a.Admin, "GET", "store", `"url"`, `"agreed":true`)
+	s.asks("comet", a.Admin, "GET", "store", `"url"`, `"agreed":true`, `"log"`, `"start"`)
 	for _, route := range []string{"healthz", "readyz", "metrics", "log-level", "debug/pprof/"} {
 		s.asks("comet store", node.admin, "GET", route)
 	}
