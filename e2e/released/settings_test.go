@@ -77,9 +77,10 @@ func reads(t *testing.T, program, command, variable string) bool {
 // start starts a program that has no other settings in its environment, and ends it when it lasts too long.
 func start(t *testing.T, call []string, output io.Writer, settings ...string) *exec.Cmd {
 	t.Helper()
+	path := proc.Program(t, call[0]) // building it does not count towards the time limit
 	ctx, cancel := context.WithTimeout(t.Context(), proc.Patience)
 	t.Cleanup(cancel)
-	cmd := exec.CommandContext(ctx, proc.Program(t, call[0]), call[1:]...)
+	cmd := exec.CommandContext(ctx, path, call[1:]...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(settings, "HOME="+t.TempDir()), output, output
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
