@@ -35,17 +35,35 @@ func (s *Store) updateStream(ctx context.Context, conn *nats.Conn, change func(*
 	return err
 }
 
+// maxLateRepeats is how many repetitions of an update in a row may be answered too late. A full disk fails at once, so such
+// a disk is only slow: it saves each of them, and appends wait meanwhile.
+const maxLateRepeats = 3
+
 // repeatFailedUpdate writes the stream's configuration again after an update has failed, as on a full disk. NATS reports
 // the new configuration from then on, although it has neither saved nor applied it, so no comparison shows what is missing.
 func (s *Store) repeatFailedUpdate(ctx context.Context, conn *nats.Conn) {
 	if !s.updateFailed.Swap(false) {
 		return
 	}
-	if err := s.updateStream(ctx, conn, func(*js.StreamInfo) (bool, error) { return true, nil }); err != nil {
-		s.updateFailed.Store(true)
-		return
+	sent := false
+	err := s.updateStream(ctx, conn, func(*js.StreamInfo) (bool, error) {
+		sent = true
+		return true, nil
+	})
+	if sent && errors.Is(err, context.DeadlineExceeded) {
+		s.lateRepeats++
+	} else if sent {
+		s.lateRepeats = 0
 	}
-	s.logger.Info("store has saved its configuration after a failed update")
+	switch {
+	case s.lateRepeats == maxLateRepeats:
+		s.lateRepeats = 0
+		s.updateFailed.Store(false)
+	case err != nil:
+		s.updateFailed.Store(true)
+	default:
+		s.logger.Info("store has saved its configuration after a failed update")
+	}
 }
 
 // Declare implements [store.Store].

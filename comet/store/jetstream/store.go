@@ -53,6 +53,7 @@ type Store struct {
 	preparedLog string    // the log that has been given the limits
 	highest     uint64    // its end, when last seen
 	allowAt     time.Time // when to ask again, after the stream would not allow batches
+	lateRepeats int       // repetitions of a failed update, in a row, that were not answered in time
 
 	mu    sync.Mutex
 	conn  *nats.Conn // nil unless the stream's layout has been checked over it
