@@ -62,7 +62,7 @@ func (x *exchange) subscribeOne(m *bayeux.Message, name string, p *resumeRequest
 		return bayeux.Denied(bayeux.OperationCreate, bayeux.ReasonPolicy)
 	case isCloudChannel(name) && !peer:
 		return bayeux.Denied(bayeux.OperationSubscribe, bayeux.ReasonNotGranting)
-	case kind == bayeux.Service && x.session.watcher:
+	case x.session.watcher && (kind == bayeux.Service || source != ""): // nothing is broadcast on these
 		return bayeux.Denied(bayeux.OperationSubscribe, bayeux.ReasonNotGranting)
 	case bayeux.IsWild(source) && !peer:
 		return bayeux.ErrorSubscriptionInvalid
