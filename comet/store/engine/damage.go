@@ -46,6 +46,9 @@ func (e *Engine) openLogs(ctx context.Context) (*logSet, error) {
 			e.cfg.Log.Warn("store has completed an interrupted write of its metadata", zap.String("stream", stream))
 		}
 	}
+	if all, err = logs.list(); err != nil { // a log that was never wholly created is gone now
+		return nil, err
+	}
 	findings, err := e.checkRaftGroups()
 	var damaged []*logfiles.Log
 	for _, log := range all {
