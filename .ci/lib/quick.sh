@@ -101,9 +101,12 @@ quick() {
 		run_stage workflow lint_workflow
 	fi
 	if [ -n "${tested// /}" ]; then
-		run_stage test 'logged go_test $(untagged $tested)'
+		tested=$(untagged $tested)
 	fi
-	if grep -vE '_test\.go$|^(e2e|examples)/' <<<"$changed" | grep -qE '\.go$|^testdata/released/|^CHANGELOG\.md$'; then
+	if [ -n "${tested// /}" ]; then
+		run_stage test 'logged go_test $tested'
+	fi
+	if grep -vE '_test\.go$|^(e2e|examples)/' <<<"$changed" | grep -E '\.go$|^testdata/released/|^CHANGELOG\.md$' >/dev/null; then
 		run_stage released "${stages[released]}"
 	fi
 }
