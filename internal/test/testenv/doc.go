@@ -7,6 +7,9 @@
 // goroutines, descriptors, variables, signals), or depends on how long something really takes. Limits on time and
 // memory are asserted behind the build tag bounds, by tests with Bound in their names.
 //
+// The tests also pass on macOS, which has no epoll and only one IPv4 address on loopback. A test of something that
+// only Linux has calls [NeedLinux]. [LoopbackIP] and [SocketPath] give addresses that work everywhere.
+//
 // Two variables of the environment steer it:
 //
 //	HALLEY_REQUIRE=node,java,docker,browser,netns,haproxy,nginx,openssl,slowhttptest   what must be present: a test that lacks it fails instead of being skipped
