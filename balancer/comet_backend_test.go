@@ -17,6 +17,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/internal/test/dnstest"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 	"github.com/halleycomet/halley/internal/web/sticky"
 	"go.uber.org/zap"
@@ -55,6 +56,7 @@ func TestCheckTellsTheTagBeforeGossipDoes(t *testing.T) {
 // change.
 func TestNameServerAndRequests(t *testing.T) {
 	t.Parallel()
+	testenv.NeedLinux(t, testenv.LoopbackRange)
 	n := dnstest.NewServer(t)
 	hosts := make(chan string, 1000)
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {

@@ -15,6 +15,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/reply"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -167,15 +168,17 @@ func TestQueueEnds(t *testing.T) {
 		b.until(fmt.Sprint(n, " queue"), func() bool { return backendOf(c).permits.Waiters() == n })
 	}
 	s, _ := backendOf(c).permits.TryAcquire(permit.Poll)
-	conn := b.connection()
-	postRaw(t, conn, connectBody("1", a.clientID()))
-	queueing(1)
-	conn.Close()
-	queueing(0)
-	// It is counted when it has left.
-	b.until("one hung up", func() bool {
-		return metricValue(t, b.metrics.queueResults.WithLabelValues("a", string(queueClientGone))) == 1
-	})
+	if testenv.Linux { // Elsewhere, the balancer does not notice a hang-up.
+		conn := b.connection()
+		postRaw(t, conn, connectBody("1", a.clientID()))
+		queueing(1)
+		conn.Close()
+		queueing(0)
+		// It is counted when it has left.
+		b.until("one hung up", func() bool {
+			return metricValue(t, b.metrics.queueResults.WithLabelValues("a", string(queueClientGone))) == 1
+		})
+	}
 
 	poll := func() chan parsedReply {
 		done := make(chan parsedReply, 1)

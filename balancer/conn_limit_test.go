@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/fasthttp/websocket"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // dialSilent opens a connection from the given address and sends nothing.
@@ -31,6 +33,7 @@ func (r *testBalancer) dialSilent(from string) net.Conn {
 // or trusted proxies.
 func TestConnectionsOfAnAddress(t *testing.T) {
 	t.Parallel()
+	testenv.NeedLinux(t, testenv.LoopbackRange)
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Upgrade") != "" {
 			echoSocket(w, r)

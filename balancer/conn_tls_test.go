@@ -73,6 +73,7 @@ func (zeroes) Read(p []byte) (int, error) { clear(p); return len(p), nil }
 
 // A client that goes away while its poll is held is noticed under TLS too.
 func TestClientOverTLSHangsUp(t *testing.T) {
+	testenv.NeedLinux(t, testenv.Hangups)
 	testClientOverTLSHangsUp(t)
 }
 

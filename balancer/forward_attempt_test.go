@@ -16,6 +16,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/permit"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 	"github.com/halleycomet/halley/internal/web/endpoint"
 )
@@ -118,6 +119,7 @@ func TestAttemptAfterHangup(t *testing.T) {
 // While a comet cannot be dialled, a poll ends when its client leaves, and the comet is not dialled for it any more.
 func TestClientLeavesBetweenDials(t *testing.T) {
 	t.Parallel()
+	testenv.NeedLinux(t, testenv.Hangups)
 	a := newFakeComet(t, "a", answerOK)
 	cfg := quickConfig()
 	cfg.CheckInterval = time.Hour
@@ -285,6 +287,7 @@ func TestLateHandshakeTellsItsAge(t *testing.T) {
 // When a client hangs up, its poll's connection to the comet is closed, so that the comet keeps the next message.
 func TestClientOfAPollHangsUp(t *testing.T) {
 	t.Parallel()
+	testenv.NeedLinux(t, testenv.Hangups)
 	testClientOfAPollHangsUp(t)
 }
 
@@ -340,6 +343,7 @@ func testClientOfAPollHangsUp(t *testing.T) (slowest time.Duration) {
 // A poll that waits for a comet is not sent to it any more when its client has gone.
 func TestClientOfAPollWithoutACometHangsUp(t *testing.T) {
 	t.Parallel()
+	testenv.NeedLinux(t, testenv.Hangups)
 	c, _, _ := holdingAll(t)
 	cfg := quickConfig()
 	cfg.Limits.Hold = time.Minute

@@ -174,6 +174,7 @@ func (c *faultyClient) checkLedger(told map[string]int) {
 	}
 }
 
+// openFiles counts the descriptors of this process, or returns 0 where there is no /proc.
 func openFiles() int {
 	entries, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
@@ -188,6 +189,18 @@ func goroutines() int {
 	stacks := make([]byte, 4<<20)
 	stacks = stacks[:runtime.Stack(stacks, true)]
 	return bytes.Count(stacks, []byte("\n\ngoroutine ")) + 1 - bytes.Count(stacks, []byte("created by github.com/valyala/fasthttp.(*workerPool)"))
+}
+
+// waitForLoopDescriptors waits until each event loop runs, and so has opened its own descriptors. Only Linux has loops.
+func (r *testBalancer) waitForLoopDescriptors() {
+	if !testenv.Linux {
+		return
+	}
+	for range 2 * runtime.GOMAXPROCS(0) {
+		ran := make(chan struct{})
+		r.until("its loops run", func() bool { return r.loops.Next().Post(func() { close(ran) }) })
+		<-ran
+	}
 }
 
 // Under random faults of clients and comets, each publish reaches a comet at most once, in agreement with its reply. No
@@ -216,11 +229,7 @@ func TestFaultsOnBothSides(t *testing.T) {
 				cfg.Comets = append(cfg.Comets, "http://"+c.addr)
 			}
 			b := runBalancer(t, cfg, nil)
-			for range 2 * runtime.GOMAXPROCS(0) { // so that the loops' own descriptors are open
-				ran := make(chan struct{})
-				b.until("its loops run", func() bool { return b.loops.Next().Post(func() { close(ran) }) })
-				<-ran
-			}
+			b.waitForLoopDescriptors()
 			files, running := openFiles(), goroutines()
 			ctx, cancel := context.WithTimeout(t.Context(), lasts)
 			defer cancel()
@@ -228,8 +237,9 @@ func TestFaultsOnBothSides(t *testing.T) {
 			wg.Go(func() { injectFaults(ctx, t, b, cfg, comets) })
 			clients := make([]*faultyClient, testenv.Clients(48))
 			for i := range clients {
+				from := testenv.LoopbackIP(net.IPv4(127, 0, 1, byte(i+1)))
 				c := &faultyClient{
-					t: t, addr: b.addr, from: &net.TCPAddr{IP: net.IPv4(127, 0, 1, byte(i+1))}, token: fmt.Sprintf("%s%d", name[:2], i),
+					t: t, addr: b.addr, from: &net.TCPAddr{IP: from}, token: fmt.Sprintf("%s%d", name[:2], i),
 					ledger: l, rnd: rand.New(rand.NewPCG(uint64(i), 1)), verdict: make(map[string]string),
 				}
 				clients[i] = c

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/framing"
 	"github.com/valyala/fasthttp"
 )
@@ -290,7 +291,7 @@ func FuzzForward(f *testing.F) {
 	comet := newTap(f)
 	addr := startFuzzBalancer(f, comet.addr, quickConfig().Limits.MaxIdle, applyFastPathSetting)
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		conn, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 9, 8, 7)}}).Dial("tcp", addr)
+		conn, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: fuzzClientIP}}).Dial("tcp", addr)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -310,8 +311,11 @@ func FuzzForward(f *testing.F) {
 	})
 }
 
+// fuzzClientIP is the address of FuzzForward's client. On Linux it is one that no generated request is likely to contain.
+var fuzzClientIP = testenv.LoopbackIP(net.IPv4(127, 9, 8, 7))
+
 // addedHeader is what the balancer writes of the client, once in each request.
-var addedHeader = regexp.MustCompile(`\r\nX-Forwarded-For: [^\r\n]*127\.9\.8\.7\r\nX-Forwarded-Proto: http\r\n`)
+var addedHeader = regexp.MustCompile(`\r\nX-Forwarded-For: [^\r\n]*` + regexp.QuoteMeta(fuzzClientIP.String()) + `\r\nX-Forwarded-Proto: http\r\n`)
 
 // checkForwarded looks at one request as the comet got it.
 func checkForwarded(t *testing.T, raw []byte, request string) {

@@ -327,7 +327,8 @@ func (r *testBalancer) fastAnswers() int { return int(r.scrape("lane_answers_tot
 
 func needsFastPath(t testing.TB) {
 	t.Helper()
-	if withoutFastPath || runtime.GOOS != "linux" {
+	testenv.NeedLinux(t, testenv.Epoll)
+	if withoutFastPath {
 		t.Skip("without the fast path")
 	}
 }

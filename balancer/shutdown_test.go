@@ -362,7 +362,7 @@ func TestStopLeavesTimeToSubscribe(t *testing.T) {
 		test(t, b, b.stop)
 	})
 	t.Run("handed over", func(t *testing.T) {
-		b, stop := startForHandOver(t, true, cfg, newFakeComet(t, "a", echoSocket))
+		b, stop := startForHandOver(t, testenv.Linux, cfg, newFakeComet(t, "a", echoSocket))
 		test(t, b, stop)
 	})
 }

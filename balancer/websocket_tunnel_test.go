@@ -21,6 +21,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/net/wsframe/wsframetest"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -342,9 +343,7 @@ func TestUpgradeGoesElsewhere(t *testing.T) {
 // oneLoop is a balancer with all its tunnels in one loop.
 func oneLoop(t *testing.T, cfg Config, comets ...*fakeComet) *testBalancer {
 	t.Helper()
-	if runtime.GOOS != "linux" {
-		t.Skip("skipped: loops need Linux")
-	}
+	testenv.NeedLinux(t, testenv.Epoll)
 	for _, c := range comets {
 		cfg.Comets = append(cfg.Comets, "http://"+c.addr)
 	}
@@ -410,9 +409,7 @@ func testTunnelsTakeTurns(t *testing.T) (slowest time.Duration) {
 
 // An idle tunnel has two descriptors and no goroutine.
 func TestIdleTunnelCosts(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("skipped: loops need Linux")
-	}
+	testenv.NeedLinux(t, testenv.Epoll)
 	comets := make(chan net.Conn, 1)
 	b := oneLoop(t, quickConfig(), newFakeComet(t, "a", rawSocket(comets)))
 	files := func() int {

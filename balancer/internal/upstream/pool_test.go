@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -148,9 +147,7 @@ func TestPoolIsBounded(t *testing.T) {
 // A connection that was closed, reset, or has bytes that nobody asked for, is not
 // used again.
 func TestPoolLooksBeforeUse(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("only Linux can look")
-	}
+	testenv.NeedLinux(t, testenv.TCPState)
 	for name, spoil := range map[string]func(net.Conn){
 		"closed": func(c net.Conn) { c.Close() },
 		"reset":  abort,
@@ -186,9 +183,7 @@ func answerOn(t *testing.T, other net.Conn) {
 
 // The way a connection ends decides the stage of the failure.
 func TestStageOfBrokenConnection(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("without TCP_INFO nothing is certain")
-	}
+	testenv.NeedLinux(t, testenv.TCPState)
 	for _, used := range []bool{false, true} {
 		for name, tc := range map[string]struct {
 			before, after func(net.Conn)
@@ -329,6 +324,7 @@ func TestReleasedAfterItWasSent(t *testing.T) {
 
 // A system that counts acknowledged bytes shows that on a new connection.
 func TestAcksOfANewConnection(t *testing.T) {
+	testenv.NeedLinux(t, testenv.TCPState)
 	w, _ := NewPool(t, nil).Take(true)
 	defer w.Close()
 	if w.atOpen == 0 {
