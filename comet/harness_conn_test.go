@@ -16,6 +16,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/halleycomet/halley/internal/files/tlsfiles"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
 
@@ -55,21 +56,29 @@ func mounted(s *Server, web *http.Server) func(context.Context, net.Listener) er
 	}
 }
 
+// waitParked waits until n held connects are parked. Off Linux, they stay in their goroutines, and it returns at once.
 func (f *fixture) waitParked(n int) {
 	f.tb.Helper()
+	if !testenv.Linux {
+		return
+	}
 	eventually(f.tb, "parked polls", func() bool { polls, _ := f.parked(); return polls == n })
 }
 
+// waitResting is waitParked for idle connections.
 func (f *fixture) waitResting(n int) {
 	f.tb.Helper()
+	if !testenv.Linux {
+		return
+	}
 	eventually(f.tb, "resting connections", func() bool { _, resting := f.parked(); return resting == n })
 }
 
 // waitRunning waits until connections can be parked: those that come before stay in
-// their goroutines for their first request.
+// their goroutines for their first request. Off Linux, there is no poller to wait for.
 func (f *fixture) waitRunning() {
 	f.tb.Helper()
-	if f.running.Load() {
+	if !testenv.Linux || f.running.Load() {
 		return
 	}
 	ln, err := net.Listen("tcp4", "127.0.0.1:0") // any socket will do, and the comet should not see it

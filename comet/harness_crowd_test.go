@@ -139,7 +139,7 @@ func (c *crowd) freeze() {
 
 func dialCrowd(secure *tls.Config, port, i int) (net.Conn, error) {
 	// A local address for every 250 clients: none has more than so many ports.
-	from := &net.TCPAddr{IP: net.IPv4(127, 1, byte(i/250), 1)}
+	from := &net.TCPAddr{IP: testenv.LoopbackIP(net.IPv4(127, 1, byte(i/250), 1))}
 	conn, err := (&net.Dialer{LocalAddr: from}).Dial("tcp4", fmt.Sprintf("127.0.0.1:%d", port))
 	if err != nil || secure == nil {
 		return conn, err

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -67,9 +66,7 @@ func startTCP(tb testing.TB, change func(*Config)) *fixture {
 		ln, addr = TLSListener(ln, certificate(tb)), tlstest.Stunnel(tb, addr)
 	}
 	f := startOn(tb, ln, func() (net.Conn, error) { return net.Dial("tcp4", addr) }, withLongSessions(change), nil)
-	if runtime.GOOS == "linux" { // nothing is parked elsewhere
-		f.waitRunning()
-	}
+	f.waitRunning()
 	return f
 }
 

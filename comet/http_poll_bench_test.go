@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/valyala/fasthttp"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // benchVar makes the test binary a comet that is measured from outside: "parked", or
@@ -146,7 +148,7 @@ type benchPoller struct {
 // dialBench connects from one of many local addresses, since the ports of one do not
 // suffice.
 func dialBench(addr string, i int) (net.Conn, error) {
-	from := net.TCPAddr{IP: net.IPv4(127, 0, byte(1+i/250), byte(1+i%250))}
+	from := net.TCPAddr{IP: testenv.LoopbackIP(net.IPv4(127, 0, byte(1+i/250), byte(1+i%250)))}
 	return (&net.Dialer{LocalAddr: &from, Timeout: patience}).Dial("tcp4", addr)
 }
 

@@ -134,6 +134,7 @@ func (s *session) heldNow() *heldConnect {
 
 // A parked connect needs no goroutine.
 func TestParkedCostsNoGoroutine(t *testing.T) {
+	testenv.NeedLinux(t, testenv.Epoll)
 	for name, start := range map[string]func() *fixture{
 		"plain": func() *fixture { return startTCP(t, nil) },
 		"TLS":   func() *fixture { return startTLS(t, nil).fixture },
@@ -174,6 +175,7 @@ func testParkedCostsNoGoroutine(t *testing.T, f *fixture) {
 // next connect.
 func TestParkedHangup(t *testing.T) {
 	t.Parallel()
+	testenv.NeedLinux(t, testenv.Epoll)
 	for name, leave := range map[string]func(*net.TCPConn){
 		"closed":           func(c *net.TCPConn) { c.Close() },
 		"half":             func(c *net.TCPConn) { c.CloseWrite() },
@@ -199,6 +201,7 @@ func TestParkedHangup(t *testing.T) {
 // No message is lost if a client hangs up while a request is pipelined behind its held connect.
 func TestHangupBehindAParkedPoll(t *testing.T) {
 	t.Parallel()
+	testenv.NeedLinux(t, testenv.Epoll)
 	f := startTCP(t, nil)
 	id, other := f.connected("/b"), f.connected()
 	conn, _ := f.raw()
@@ -229,10 +232,12 @@ func TestBehindAParkedPoll(t *testing.T) {
 			with, later := split(post("", strings.ReplaceAll(`[{"channel":"/c","clientId":"%","data":2}]`, "%", id)))
 			io.WriteString(conn, post("", strings.ReplaceAll(connectBody, "%", id))+with)
 			f.waitHeld(id)
-			eventually(t, "parked", func() bool {
-				n := f.conns.Stats()
-				return n.Held+n.Pipelined == 1
-			})
+			if testenv.Linux {
+				eventually(t, "parked", func() bool {
+					n := f.conns.Stats()
+					return n.Held+n.Pipelined == 1
+				})
+			}
 			io.WriteString(conn, later)
 			mustBe(t, f.post(other, `[{"channel":"/meta/connect","clientId":"%","id":"5","advice":{"timeout":20}}]`),
 				`[{"id":"5","channel":"/meta/connect","successful":true,`+advised+`}]`) // nothing was published yet
@@ -249,6 +254,7 @@ func TestBehindAParkedPoll(t *testing.T) {
 // A large answer is written for as long as the client keeps reading.
 func TestParkedLargeAnswer(t *testing.T) {
 	testenv.Heavy(t)
+	testenv.NeedLinux(t, testenv.Epoll)
 	for _, reads := range []bool{true, false} {
 		t.Run(fmt.Sprint("read: ", reads), func(t *testing.T) {
 			f := startTCP(t, func(c *Config) {
@@ -375,6 +381,7 @@ func TestParkingForeignServer(t *testing.T) {
 	id, other := f.connected("/b"), f.connected()
 	conn, r := f.raw()
 	rawConnect(t, conn, id)
+	f.waitHeld(id)
 	f.waitParked(1)
 	publish(f, other, "/b", 1)
 	text, _ := hear(t, r)
@@ -393,6 +400,7 @@ func TestParkingForeignServer(t *testing.T) {
 // connection closed.
 func TestParkedEnded(t *testing.T) {
 	t.Parallel()
+	testenv.NeedLinux(t, testenv.Epoll)
 	f := startTCP(t, nil)
 	id := f.connected("/b")
 	conn, r := f.raw()
@@ -520,6 +528,7 @@ func carried(t *testing.T, body string) (data []int) {
 // answered lose at most what one answer carried, and leave nothing behind.
 func TestHangupsUnderFire(t *testing.T) {
 	t.Parallel()
+	testenv.NeedLinux(t, testenv.Epoll)
 	f := startTCP(t, nil)
 	f.waitRunning()
 	publisher := f.connected()

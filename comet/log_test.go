@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"runtime"
 	"sync/atomic"
 	"testing"
 
@@ -15,6 +14,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/halleycomet/halley/internal/net/contain"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
 
@@ -73,9 +73,7 @@ func TestParserPanicEndsOneSocket(t *testing.T) {
 
 func TestTLSPanicEndsOneConnection(t *testing.T) {
 	t.Parallel()
-	if runtime.GOOS != "linux" {
-		t.Skip("TLSListener is that of package tls here")
-	}
+	testenv.NeedLinux(t, testenv.Epoll)
 	server, client := tlstest.Configs(t)
 	var drilled atomic.Bool
 	server.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {

@@ -136,6 +136,7 @@ func (l tightListener) Accept() (net.Conn, error) {
 // A comet that runs out of file descriptors closes idle connections, the oldest first, and goes on.
 func TestNoFileDescriptors(t *testing.T) {
 	t.Parallel()
+	testenv.NeedLinux(t, testenv.Epoll)
 	ln, err := net.Listen("tcp4", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -161,6 +161,7 @@ func sendPost(conn net.Conn, body string) { conn.Write([]byte(post("", body))) }
 // A parked connect's answer is dropped if the backlog has no room, and its messages are counted as lost.
 func TestParkedAnswerWithoutRoom(t *testing.T) {
 	t.Parallel()
+	testenv.NeedLinux(t, testenv.Epoll)
 	f := startTCP(t, nil)
 	id := f.connected()
 	conn := f.narrow()

@@ -156,6 +156,7 @@ func TestNothingLostNorDoubledWhenSocketsChange(t *testing.T) {
 // after the other, is every message once and in order.
 func TestTakeoverOfFullSockets(t *testing.T) {
 	testenv.Heavy(t)
+	testenv.NeedLinux(t, testenv.Epoll)
 	const hops = 6
 	f := startTCP(t, func(c *Config) {
 		c.MaxQueueBytes, c.MaxQueue = 256<<20, 1<<20

@@ -6,7 +6,6 @@ import (
 	"io"
 	"math"
 	"net"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -98,9 +97,7 @@ func TestHandshakesOnOneSocketArePaced(t *testing.T) {
 // The messages shrink to almost nothing, so the connection takes them all without ever stalling.
 func TestBusySocketSharesTheFlusher(t *testing.T) {
 	t.Parallel()
-	if runtime.GOOS != "linux" {
-		t.Skip("each socket has a writer of its own here")
-	}
+	testenv.NeedLinux(t, testenv.Epoll)
 	f := startTCP(t, nil)
 	c := f.ws().shake("/a")
 	session := f.session(c.id)

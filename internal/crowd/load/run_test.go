@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -116,9 +115,7 @@ func TestACometIsClean(t *testing.T) {
 }
 
 func TestTheProcessIsRead(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("skipped: needs /proc")
-	}
+	testenv.NeedLinux(t, testenv.ProcFiles)
 	url, _ := startComet(t)
 	cfg := quickConfig(url, WebSocket)
 	cfg.PID, cfg.Window, cfg.Waves = os.Getpid(), 16, 1 // server and tool in one
@@ -189,9 +186,7 @@ func TestTLS(t *testing.T) {
 
 func TestEachClientHasItsAddress(t *testing.T) {
 	testenv.Heavy(t)
-	if runtime.GOOS != "linux" {
-		t.Skip("skipped: needs all of 127.0.0.0/8")
-	}
+	testenv.NeedLinux(t, testenv.LoopbackRange)
 	f := crowdtest.New(t)
 	var mu sync.Mutex
 	hosts := map[string]int{}
