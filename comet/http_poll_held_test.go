@@ -175,7 +175,7 @@ func testParkedCostsNoGoroutine(t *testing.T, f *fixture) {
 // next connect.
 func TestParkedHangup(t *testing.T) {
 	t.Parallel()
-	testenv.NeedLinux(t, testenv.Epoll)
+	testenv.NeedLinux(t, testenv.Hangups)
 	for name, leave := range map[string]func(*net.TCPConn){
 		"closed":           func(c *net.TCPConn) { c.Close() },
 		"half":             func(c *net.TCPConn) { c.CloseWrite() },
@@ -201,7 +201,7 @@ func TestParkedHangup(t *testing.T) {
 // No message is lost if a client hangs up while a request is pipelined behind its held connect.
 func TestHangupBehindAParkedPoll(t *testing.T) {
 	t.Parallel()
-	testenv.NeedLinux(t, testenv.Epoll)
+	testenv.NeedLinux(t, testenv.Hangups)
 	f := startTCP(t, nil)
 	id, other := f.connected("/b"), f.connected()
 	conn, _ := f.raw()
@@ -308,6 +308,9 @@ func TestRestEnds(t *testing.T) {
 			f := startTCP(t, func(c *Config) {
 				c.IdleTimeout = 3 * time.Second
 				c.SweepPeriod = 10 * time.Millisecond
+				if !testenv.Linux && !asked {
+					c.ReadTimeout = c.IdleTimeout // It limits the wait for the first request of a connection that is not parked.
+				}
 			})
 			conn, r := f.raw()
 			if asked {
@@ -528,7 +531,7 @@ func carried(t *testing.T, body string) (data []int) {
 // answered lose at most what one answer carried, and leave nothing behind.
 func TestHangupsUnderFire(t *testing.T) {
 	t.Parallel()
-	testenv.NeedLinux(t, testenv.Epoll)
+	testenv.NeedLinux(t, testenv.Hangups)
 	f := startTCP(t, nil)
 	f.waitRunning()
 	publisher := f.connected()

@@ -102,6 +102,7 @@ func TestDisconnectCompletesTheConnect(t *testing.T) {
 // next connect: it is not written into the void.
 func TestHangup(t *testing.T) {
 	t.Parallel()
+	testenv.NeedLinux(t, testenv.Hangups)
 	f := startTCP(t, nil)
 	id, other := f.connected("/b"), f.connected()
 	conn, err := f.dial()

@@ -12,6 +12,7 @@ import (
 	"github.com/halleycomet/halley/balancer"
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/test/docstest"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
 
@@ -55,6 +56,8 @@ func TestDocsHaveWorkingConfigurations(t *testing.T) {
 					return cert
 				case strings.HasSuffix(file, ".key"):
 					return key
+				case strings.HasSuffix(file, ".sock"):
+					return testenv.SocketPath(t)
 				}
 				return filepath.Join(dir, filepath.Base(file))
 			})

@@ -5,24 +5,20 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/halleycomet/halley/internal/program/cli"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // One balancer after the other takes over from the one before, which ends by itself
 // and leaves the port file to its successor.
 func TestHandoverAgainAndAgain(t *testing.T) {
 	t.Parallel()
-	if runtime.GOOS != "linux" {
-		t.Skip("skipped: the other side is known on Linux only")
-	}
-	dir := t.TempDir()
-	file, socket := filepath.Join(dir, "ports"), filepath.Join(dir, "s")
+	file, socket := filepath.Join(t.TempDir(), "ports"), testenv.SocketPath(t)
 	args := []string{"--listen", "127.0.0.1:0", "--comets", fakeComet(t), "--port-file", file, "--handover-socket", socket, "--stop-time", "1s", "--log-level", "warn"}
 	c := start(t, nil, args...)
 	ports := awaitPorts(t, c, file)
@@ -60,10 +56,7 @@ func TestHandoverAgainAndAgain(t *testing.T) {
 // handover socket exists. Here the socket cannot be created at all.
 func TestNoAnnouncementWithoutHandoverSocket(t *testing.T) {
 	t.Parallel()
-	if runtime.GOOS != "linux" {
-		t.Skip("skipped: the other side is known on Linux only")
-	}
-	socket := filepath.Join(t.TempDir(), "s")
+	socket := testenv.SocketPath(t)
 	// A directory is in the way of the socket's temporary name.
 	if err := os.MkdirAll(filepath.Join(socket+"."+strconv.Itoa(os.Getpid()), "full"), 0o700); err != nil {
 		t.Fatal(err)
@@ -81,9 +74,6 @@ func TestNoAnnouncementWithoutHandoverSocket(t *testing.T) {
 // A successor that fails leaves the running balancer as it was: serving, and with its port file.
 func TestFailedSuccessorChangesNothing(t *testing.T) {
 	t.Parallel()
-	if runtime.GOOS != "linux" {
-		t.Skip("skipped: the other side is known on Linux only")
-	}
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -101,9 +91,8 @@ func TestFailedSuccessorChangesNothing(t *testing.T) {
 		"it is stopped":                {args: []string{"--comets", silent, "--check-timeout", "1m"}, stop: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir := t.TempDir()
-			file := filepath.Join(dir, "ports")
-			args := []string{"--listen", "127.0.0.1:0", "--comets", fakeComet(t), "--port-file", file, "--handover-socket", filepath.Join(dir, "s")}
+			file := filepath.Join(t.TempDir(), "ports")
+			args := []string{"--listen", "127.0.0.1:0", "--comets", fakeComet(t), "--port-file", file, "--handover-socket", testenv.SocketPath(t)}
 			old := start(t, nil, args...)
 			ports := awaitPorts(t, old, file)
 			next := start(t, nil, append(args, c.args...)...)
@@ -126,7 +115,7 @@ func TestFailedSuccessorChangesNothing(t *testing.T) {
 
 // The port file would replace the socket.
 func TestHandoverSocketIsNotThePortFile(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s")
+	path := testenv.SocketPath(t)
 	c := start(t, nil, "--listen", "127.0.0.1:0", "--comets", fakeComet(t), "--port-file", path, "--handover-socket", path)
 	if got := c.wait(t); got != 2 || !strings.Contains(c.stderr.String(), "is also the port-file") {
 		t.Errorf("status %d: %s", got, c.stderr.String())

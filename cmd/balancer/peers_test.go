@@ -4,7 +4,6 @@ import (
 	"io"
 	"net/http"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -56,10 +55,7 @@ func TestWaitCoversAllBalancers(t *testing.T) {
 
 func TestDrainReachesSuccessorAndPeer(t *testing.T) {
 	t.Parallel()
-	if runtime.GOOS != "linux" {
-		t.Skip("skipped: the other side is known on Linux only")
-	}
-	dir, drained := t.TempDir(), fakeComet(t)
+	dir, socket, drained := t.TempDir(), testenv.SocketPath(t), fakeComet(t)
 	common := []string{"--listen", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--gossip", "127.0.0.1:0", "--comets", drained}
 	launch := func(name string, more ...string) (c *command, admin, gossip string) {
 		file := filepath.Join(dir, name)
@@ -70,11 +66,11 @@ func TestDrainReachesSuccessorAndPeer(t *testing.T) {
 	}
 	isDrained := func(admin string) bool { return strings.Contains(get("http://"+admin+"/comets"), `"drains"`) }
 
-	old, admin, _ := launch("old", "--handover-socket", filepath.Join(dir, "s"))
+	old, admin, _ := launch("old", "--handover-socket", socket)
 	if got, _, said := runProgram(nil, "drain", "--force", drained, "--admin", admin); got != 0 {
 		t.Fatal(said)
 	}
-	_, _, gossip := launch("next", "--handover-socket", filepath.Join(dir, "s"))
+	_, _, gossip := launch("next", "--handover-socket", socket)
 	old.wait(t)
 	if !isDrained(admin) {
 		t.Fatal("the handover has lost the drain")

@@ -4,7 +4,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -77,13 +76,9 @@ func TestTakenPort(t *testing.T) {
 // The delay is longer than any test. A successor ends it.
 func TestServesButIsNotReadyDuringStopDelay(t *testing.T) {
 	t.Parallel()
-	dir, err := os.MkdirTemp("", "h") //nolint:usetesting // t.TempDir is too long for a socket
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
+	dir := t.TempDir()
 	args := []string{"--listen", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--comets", fakeComet(t),
-		"--port-file", filepath.Join(dir, "ports"), "--handover-socket", filepath.Join(dir, "s")}
+		"--port-file", filepath.Join(dir, "ports"), "--handover-socket", testenv.SocketPath(t)}
 	c := start(t, map[string]string{"HALLEY_STOP_DELAY": "1h"}, args...)
 	ports := awaitPorts(t, c, filepath.Join(dir, "ports"))
 	readyz := "http://" + ports.Admin + "/readyz"

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/internal/crowd/load"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // shortLoad is a run that takes no longer than a test may.
@@ -40,7 +41,7 @@ func TestLoadAsJSON(t *testing.T) {
 	server := lone(t)
 	// If the machine stands still for all of the measured time, there is neither a delivery nor processor time in it.
 	args := append(shortLoad, "--duration", "2s", "--json", "--window", "4", "--rooms", "5", "--publishers=2", "--size", "1KiB", server.URL)
-	if _, err := os.Stat("/proc/self/smaps_rollup"); err == nil {
+	if _, err := os.Stat("/proc/self/smaps_rollup"); testenv.Linux && err == nil {
 		args = append(args, "--pid", strconv.Itoa(os.Getpid()))
 	}
 	got := finish(t, args...)

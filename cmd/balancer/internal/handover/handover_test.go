@@ -88,7 +88,7 @@ func ask(t *testing.T, path string) *Predecessor {
 // A connection that waits when the old process closes its socket is accepted by the
 // new one.
 func TestSocketsArePassedOn(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s")
+	path := testenv.SocketPath(t)
 	old := offering(t, path, 0)
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("mode %v, %v", info.Mode(), err)
@@ -150,7 +150,7 @@ func TestSocketsArePassedOn(t *testing.T) {
 
 // A new process that goes away before it is ready changes nothing.
 func TestSuccessorFails(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s")
+	path := testenv.SocketPath(t)
 	old := offering(t, path, 0)
 	p := ask(t, path)
 	if err := p.AskToLeaveGossip(); err != nil {
@@ -170,7 +170,7 @@ func TestSuccessorFails(t *testing.T) {
 
 // One that is not ready in time is told so.
 func TestSuccessorIsLate(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s")
+	path := testenv.SocketPath(t)
 	old := offering(t, path, 50*time.Millisecond)
 	conn, err := net.Dial("unix", path)
 	if err != nil {
@@ -196,7 +196,7 @@ func TestSuccessorIsLate(t *testing.T) {
 
 // A predecessor that dies leaves the new one on its own.
 func TestPredecessorDies(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s")
+	path := testenv.SocketPath(t)
 	old := offering(t, path, 0)
 	p := ask(t, path)
 	old.cancel()
@@ -213,7 +213,7 @@ func TestPredecessorDies(t *testing.T) {
 }
 
 func TestNobodyOffers(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s")
+	path := testenv.SocketPath(t)
 	if p, err := Request(path); p != nil || err != nil {
 		t.Errorf("%v, %v", p, err)
 	}
@@ -239,7 +239,7 @@ func TestNobodyOffers(t *testing.T) {
 
 // A peer that does not speak the protocol gets no sockets, and does not end the offer.
 func TestStrangers(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s")
+	path := testenv.SocketPath(t)
 	offering(t, path, 0)
 	for _, says := range []string{"", "GET / HTTP/1.1\r\n\r\n", `{"version":2}` + "\n", strings.Repeat("x", maxLine+5000), `{"version":1}` + "\nnonsense\n"} {
 		conn, err := net.Dial("unix", path)
@@ -323,7 +323,7 @@ func TestActivated(t *testing.T) {
 // A process that dies before it has answered is no predecessor. One that lives and hangs up is an error.
 func TestPredecessorDiesBeforeItAnswers(t *testing.T) {
 	for _, dies := range []bool{true, false} {
-		path := filepath.Join(t.TempDir(), "s")
+		path := testenv.SocketPath(t)
 		ln, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 		if err != nil {
 			t.Fatal(err)
@@ -359,7 +359,7 @@ func TestAskRefuses(t *testing.T) {
 		`nonsense`:                        "not a greeting",
 		strings.Repeat("x", maxLine+5000): "too long",
 	} {
-		path := filepath.Join(t.TempDir(), "s")
+		path := testenv.SocketPath(t)
 		ln, err := net.Listen("unix", path)
 		if err != nil {
 			t.Fatal(err)
@@ -385,7 +385,7 @@ func TestAskRefuses(t *testing.T) {
 
 // A process that has no gossip, or has left it already, is not asked to leave it.
 func TestYieldOnce(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s")
+	path := testenv.SocketPath(t)
 	old := offering(t, path, 0)
 	p := ask(t, path)
 	if err := p.AskToLeaveGossip(); err != nil {
@@ -421,7 +421,7 @@ func TestYieldOnce(t *testing.T) {
 
 func unixPair(t *testing.T) (a, b *net.UnixConn) {
 	t.Helper()
-	ln, err := net.ListenUnix("unix", &net.UnixAddr{Name: filepath.Join(t.TempDir(), "p"), Net: "unix"})
+	ln, err := net.ListenUnix("unix", &net.UnixAddr{Name: testenv.SocketPath(t), Net: "unix"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,12 +5,13 @@ package handover
 import (
 	"io"
 	"os"
-	"path/filepath"
 	"testing"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestStatePipeOutlastsTheHandover(t *testing.T) {
-	path, writers := filepath.Join(t.TempDir(), "s"), make(chan *os.File, 1)
+	path, writers := testenv.SocketPath(t), make(chan *os.File, 1)
 	offering(t, path, 0, func(o *Offer) { o.State = func(pipe *os.File) { writers <- pipe } })
 	p := ask(t, path)
 	pipe, err := p.OpenState()
@@ -34,7 +35,7 @@ func TestStatePipeOutlastsTheHandover(t *testing.T) {
 
 // An earlier release would end the handover at a line that it does not know.
 func TestStateIsNotAskedForUnlessOffered(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s")
+	path := testenv.SocketPath(t)
 	offering(t, path, 0)
 	p := ask(t, path)
 	if pipe, err := p.OpenState(); pipe != nil || err != nil {
