@@ -86,6 +86,7 @@ func TestObserverOfSeveralComets(t *testing.T) {
 
 // The sessions of a comet that is down are not counted.
 func TestObserverCountsSessionsThatLive(t *testing.T) {
+	t.Parallel()
 	mute := muteServer(t)
 	c := newDemoFleet(t, "", cluster.Node{Name: "a", Tag: "a0000000", URL: fakeComet(t), Load: 5}, cluster.Node{Name: "b", Tag: "b0000000", URL: mute, Load: 70})
 	c.awaitStates(t, "healthy", "down")

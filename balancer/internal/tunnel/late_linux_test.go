@@ -59,7 +59,10 @@ func testTunnelRefusesLateMessages(t *testing.T, k kind) {
 }
 
 // The client has answerTime to finish a partial message.
-func TestTunnelHearsAMessageOut(t *testing.T) { everyKind(t, testTunnelHearsAMessageOut) }
+func TestTunnelHearsAMessageOut(t *testing.T) {
+	t.Parallel()
+	everyKind(t, testTunnelHearsAMessageOut)
+}
 
 func testTunnelHearsAMessageOut(t *testing.T, k kind) {
 	half := slices.Concat(text("whole"), wsframetest.Frame(1, false, []byte("half"), true))
@@ -97,7 +100,10 @@ func testTunnelHearsAMessageOut(t *testing.T, k kind) {
 
 // The comet gets its close frame between two messages, never between fragments. If the client does not finish its
 // message, it gets its close frame first, and the comet gets the rest.
-func TestTunnelPassesAMessageWhole(t *testing.T) { everyKind(t, testTunnelPassesAMessageWhole) }
+func TestTunnelPassesAMessageWhole(t *testing.T) {
+	t.Parallel()
+	everyKind(t, testTunnelPassesAMessageWhole)
+}
 
 func testTunnelPassesAMessageWhole(t *testing.T, k kind) {
 	begin, rest := wsframetest.Frame(1, false, []byte("be"), true), wsframetest.Frame(0, true, []byte("gun"), true)

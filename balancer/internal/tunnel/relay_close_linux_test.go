@@ -59,7 +59,10 @@ func testTunnelLetsADeadCometGo(t *testing.T, k kind) {
 }
 
 // A healthy comet gets the client's data in flight, and time to close. Its own further data is dropped.
-func TestTunnelEndsGentlyByHand(t *testing.T) { everyKind(t, testTunnelEndsGentlyByHand) }
+func TestTunnelEndsGentlyByHand(t *testing.T) {
+	t.Parallel()
+	everyKind(t, testTunnelEndsGentlyByHand)
+}
 
 func testTunnelEndsGentlyByHand(t *testing.T, k kind) {
 	said, more := wsframetest.Frame(1, true, []byte("said"), true), wsframetest.Frame(1, true, []byte("more"), true)

@@ -62,7 +62,10 @@ func testTunnelKeepsTheEnd(t *testing.T, k kind) {
 }
 
 // A client that does not read cannot delay the close by sending.
-func TestTunnelEndsWithoutItsClient(t *testing.T) { everyKind(t, testTunnelEndsWithoutItsClient) }
+func TestTunnelEndsWithoutItsClient(t *testing.T) {
+	t.Parallel()
+	everyKind(t, testTunnelEndsWithoutItsClient)
+}
 
 func testTunnelEndsWithoutItsClient(t *testing.T, k kind) {
 	for name, says := range map[string]func(h *manualTunnel){
