@@ -7,6 +7,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/cloud"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/e2e/internal/wire"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // owner returns the comet that holds a session, by asking each of them.
@@ -51,7 +52,13 @@ func TestKilledCometsSessionsAreToldToHandshake(t *testing.T) {
 	c := cloud.New(t)
 	comets := c.Comets(3)
 	b := c.Balancer("balancer")
-	b.Covers(comets...)
+	if testenv.Linux {
+		b.Covers(comets...) // It connects from many loopback addresses.
+	} else {
+		for _, m := range comets {
+			b.Takes(m.Name)
+		}
+	}
 	w := wire.New(t, b.URL())
 	w.MustHandshake()
 	w.MustConnect()
