@@ -36,6 +36,9 @@ func startIn(t *testing.T, cloud node.Config) (address string) {
 	cfg := comet.DefaultConfig()
 	if cloud.Secret == "" {
 		cfg.MaxInterval = testenv.Bound(500 * time.Millisecond) // vanished is gone
+		if !testenv.Linux {
+			cfg.Timeout = time.Second // A hang-up goes unnoticed here, so the poll of a vanished client must time out first.
+		}
 	}
 	cfg.SweepPeriod = 20 * time.Millisecond
 	cloud.Server = &cfg
