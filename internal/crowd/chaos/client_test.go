@@ -284,6 +284,7 @@ func testFramesComeDuringAPause(t *testing.T, check timeCheck) {
 // A returning client counts as back even if the server holds its first connect, as Faye's does.
 func TestWhoIsBackIsHeld(t *testing.T) {
 	testenv.Heavy(t)
+	testenv.NeedLinux(t, testenv.LoopbackRange)
 	testWhoIsBackIsHeld(t, atLeast)
 }
 

@@ -55,6 +55,7 @@ func TestWhatBecomesOfAMessage(t *testing.T) {
 // A long-polling publisher whose connects fail keeps its session, and goes on publishing over its second connection.
 func TestWhoPollsPublishesWhileItsConnectIsBroken(t *testing.T) {
 	testenv.Heavy(t)
+	testenv.NeedLinux(t, testenv.LoopbackRange)
 	f := crowdtest.New(t)
 	var mu sync.Mutex
 	subscribed, connects := map[string]bool{}, map[string]int{}

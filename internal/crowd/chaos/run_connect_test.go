@@ -201,9 +201,7 @@ func TestCookiesAndAddresses(t *testing.T) {
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			if len(hosts) == 1 {
-				t.Skip("this system has one local address")
-			}
+			testenv.NeedLinux(t, testenv.LoopbackRange)
 			with := 0
 			for _, shown := range hosts {
 				if shown {

@@ -145,6 +145,7 @@ func testWhatWaitsForAStalledServerIsLate(t *testing.T, check timeCheck) {
 // A client whose session is ended is counted, with how long it was away and what it missed.
 func TestWhoIsSentAway(t *testing.T) {
 	testenv.Heavy(t)
+	testenv.NeedLinux(t, testenv.LoopbackRange)
 	testWhoIsSentAway(t, atLeast)
 }
 
