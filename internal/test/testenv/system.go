@@ -46,7 +46,7 @@ func LoopbackIP(ip net.IP) net.IP {
 // tb.TempDir contains the test's name, and on macOS often exceeds the 103 bytes that a socket's path may have.
 func SocketPath(tb testing.TB) string {
 	tb.Helper()
-	dir, err := os.MkdirTemp("", "socket")
+	dir, err := os.MkdirTemp("", "socket") //nolint:usetesting // tb.TempDir is too long for a socket
 	if err != nil {
 		tb.Fatal(err)
 	}
