@@ -62,12 +62,6 @@ func (w *warnings) list() (all []string) {
 	return all
 }
 
-func (w *warnings) has(about topic) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.byTopic[about].text != ""
-}
-
 func (w *warnings) hasFromCheck() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
