@@ -25,10 +25,11 @@ func TestBehindAProxy(t *testing.T) {
 	p.here(p.text) // reserves the ports for longer than a subtest
 	comet := cloud.New(t).Comet("a", "--path", peer.WebappPath)
 	serveWithConnectionLogins(t, comet.Listen, p.here("10.0.0.1:8080"), p.here("10.0.0.2:8080"))
-	blocks := p.blocks("## Keep your proxy")
+	blocks := p.blocks("### Start the balancer")
 	p.file(blocks[0])
 	p.run(blocks[1])
 	p.awaitListener("127.0.0.1:8080")
+	p.followConsole(blocks[2])
 	p.writeNginxMain("front.conf")
 	for proxy, arguments := range map[string]string{"HAProxy": " -db -f front.cfg", "nginx": " -p . -e stderr -c main.conf"} {
 		for _, path := range []string{"/app/", peer.WebappPath} {
@@ -43,6 +44,7 @@ func TestBehindAProxy(t *testing.T) {
 				p.file(p.blocks("### Behind " + proxy)[0], "/app/", path)
 				defer p.run(program + arguments).Stop(proc.Patience)
 				p.awaitListener("10.0.0.5:80")
+				p.followConsole(p.blocks("### Check the result")[0])
 				origin := "http://" + p.here("10.0.0.5:80")
 				for _, transport := range []string{peer.LongPolling, peer.WebSocket} {
 					c := peer.Start(t, peer.Options{Project: "node8", URL: origin + peer.WebappPath, Transport: transport})
