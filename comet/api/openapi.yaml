@@ -3,8 +3,9 @@ info:
   title: Halley
   version: "1"
   description: >-
-    For backends. Any comet that has HALLEY_API_TOKEN answers for the whole cloud, directly or through a balancer.
-    Requests from web pages are refused. Later releases may add fields to answers.
+    Backends use this API to publish messages, read history and manage users. Send requests to a balancer, or to any comet
+    that has HALLEY_API_TOKEN. Each comet responds for the whole cluster. Requests from browsers are refused.
+    Later releases may add fields to responses.
 servers:
   - url: http://127.0.0.1:8080
 security:
@@ -13,16 +14,17 @@ paths:
   /halley/v1/publish:
     post:
       operationId: publish
-      summary: Publish one message, or a list in its order.
+      summary: Publish one message, or a list of messages in order.
       description: >-
-        The body may be as large as the comets' max-message-size, 64 KiB by default. If any message is invalid, none is
-        published. After 502 and 504 a message may have been published; after other errors, only those in `results`.
+        The body may be as large as the comets' max-message-size, which is 64 KiB by default. If any message in a list is invalid,
+        none is published. After status 502 or 504, a message may or may not have been published. After any other error,
+        only the messages in the error's `results` were published.
       parameters:
         - name: Idempotency-Key
           in: header
           description: >-
-            Only for durable channels. If the same request is repeated within two minutes, byte for byte, each message is
-            kept once and gets the same position.
+            Makes retries safe. If you repeat the request byte for byte within two minutes, each message is stored only once
+            and gets the same position. The header is allowed only if all messages are for durable channels.
           schema: {type: string, minLength: 1, maxLength: 255}
       requestBody:
         required: true
@@ -34,7 +36,7 @@ paths:
                 - {type: array, maxItems: 1000, items: {$ref: "#/components/schemas/Message"}}
       responses:
         "200":
-          description: On its way or, on a durable channel, kept. A list gets one result for each message.
+          description: The message was published and, on a durable channel, stored. A list gets one result for each message.
           content:
             application/json:
               schema:
@@ -48,7 +50,7 @@ paths:
         "401": {$ref: "#/components/responses/Error"}
         "403": {$ref: "#/components/responses/Error"}
         "413":
-          description: Too large. A body of more than twice the limit is refused unread, in plain text.
+          description: The body is too large, or the list is too long. A body of more than twice the limit is not read, and gets a plain-text response.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Error"}
@@ -60,28 +62,28 @@ paths:
   /halley/v1/history:
     get:
       operationId: history
-      summary: Read what is kept of a durable channel, the oldest first.
+      summary: Read the stored messages of a durable channel, oldest first.
       parameters:
         - {name: channel, in: query, required: true, description: A channel or a pattern., schema: {type: string}}
         - name: after
           in: query
-          description: A position, such as `next` of the page before. Without it, the page begins with the oldest message.
+          description: Return only messages after this position, such as `next` of the previous response. Without `after`, the response begins with the oldest stored message.
           schema: {$ref: "#/components/schemas/Position"}
         - name: limit
           in: query
-          description: A page also ends at about 256 KiB.
+          description: The largest number of messages to return. A response also ends at about 256 KiB.
           schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
         - name: last
           in: query
-          description: Reads backwards, and returns the newest so many, up to 256 KiB. Not with `after` or `limit`.
+          description: Read backwards, and return at most this many of the newest messages, up to 256 KiB. You cannot combine `last` with `after` or `limit`.
           schema: {type: integer, minimum: 1, maximum: 1000}
         - name: before
           in: query
-          description: Reads backwards from below this position, such as `before` of the last answer. Without `last`, that is 100.
+          description: Read backwards, and return only messages before this position, such as `before` of the previous response. Without `last`, at most 100 messages are returned.
           schema: {$ref: "#/components/schemas/Position"}
       responses:
         "200":
-          description: A page.
+          description: The messages, and where to continue.
           content:
             application/json:
               schema:
@@ -90,9 +92,9 @@ paths:
                 properties:
                   messages: {type: array, items: {$ref: "#/components/schemas/KeptMessage"}}
                   next: {$ref: "#/components/schemas/Position"}
-                  more: {type: boolean, description: "Ask again, after `next`, even if this page is empty. While it is true, `next` is good only for that. Backwards, ask with `before` instead; `next` is then always where a subscription continues the page."}
+                  more: {type: boolean, description: "True if there may be further messages, even if `messages` is empty. When reading forwards, repeat the request with `after` set to `next`, and use `next` for nothing else while `more` is true. When reading backwards, repeat the request with the response's `before`. In a backwards response, `next` is always the position from which a subscription continues these messages."}
                   before: {$ref: "#/components/schemas/Position"}
-                  gap: {type: string, enum: [expired, not_durable], description: "Only backwards. Messages may be missing from the page or after it: the store has lost some, or did not get them."}
+                  gap: {type: string, enum: [expired, not_durable], description: "Present only when reading backwards, if messages may be missing among or after the returned ones. With expired, the store has lost messages. With not_durable, some messages never reached the store."}
         "400": {$ref: "#/components/responses/Error"}
         "401": {$ref: "#/components/responses/Error"}
         "403": {$ref: "#/components/responses/Error"}
@@ -102,23 +104,23 @@ paths:
   /halley/v1/presence:
     get:
       operationId: presence
-      summary: List the users who are subscribed to a channel on any comet, or were a moment ago.
+      summary: List the users who are subscribed to a channel on any comet, or were subscribed within the last 10 seconds.
       parameters:
-        - {name: channel, in: query, required: true, description: One of presence-channels; not a pattern., schema: {type: string}}
-        - {name: after, in: query, description: The last name of the page before., schema: {type: string}}
+        - {name: channel, in: query, required: true, description: A channel that matches the setting presence-channels. It must not be a pattern., schema: {type: string}}
+        - {name: after, in: query, description: Return only the names that sort after this name. Pass the last name of the previous response., schema: {type: string}}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}}
       responses:
         "200":
-          description: A page.
+          description: The names of the users.
           content:
             application/json:
               schema:
                 type: object
                 required: [users, count, more]
                 properties:
-                  users: {type: array, description: Sorted by their bytes., items: {type: string}}
-                  count: {type: integer, description: The users on all pages.}
-                  more: {type: boolean, description: "Ask again, after the last name."}
+                  users: {type: array, description: The names in the order of their bytes., items: {type: string}}
+                  count: {type: integer, description: "The total number of users in the channel, including those that are not in this response."}
+                  more: {type: boolean, description: True if there are further names. Repeat the request with `after` set to the last name.}
         "400": {$ref: "#/components/responses/Error"}
         "401": {$ref: "#/components/responses/Error"}
         "403": {$ref: "#/components/responses/Error"}
@@ -126,13 +128,13 @@ paths:
         5XX: {$ref: "#/components/responses/Error"}
   /halley/v1/users/{name}:
     parameters:
-      - {name: name, in: path, required: true, description: "Percent-encoded, slashes too.", schema: {type: string}}
+      - {name: name, in: path, required: true, description: "The user's name. Percent-encode it, including any slashes.", schema: {type: string}}
     get:
       operationId: lookUpUser
       summary: List a user's sessions on all comets.
       responses:
         "200":
-          description: The sessions. There are none if the user is not connected.
+          description: The user's sessions. The list is empty if the user is not connected.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/User"}
@@ -144,11 +146,11 @@ paths:
     delete:
       operationId: disconnectUser
       summary: End a user's sessions on all comets.
-      description: This does not revoke the user's tokens. A request with a body is refused.
+      description: The request does not revoke the user's tokens or cookies. A request with a body is refused.
       parameters:
         - name: reconnect
           in: query
-          description: Advise the clients to handshake again. Otherwise they are told to stay away.
+          description: With true, the clients are told to handshake again. With false, they are told not to reconnect.
           schema: {type: boolean, default: false}
       responses:
         "200":
@@ -163,19 +165,19 @@ paths:
         5XX: {$ref: "#/components/responses/Error"}
   /halley/v1/users/{name}/subscriptions:
     parameters:
-      - {name: name, in: path, required: true, description: "Percent-encoded, slashes too.", schema: {type: string}}
+      - {name: name, in: path, required: true, description: "The user's name. Percent-encode it, including any slashes.", schema: {type: string}}
     delete:
       operationId: removeUserFromChannel
       summary: End a user's subscriptions to a channel on all comets.
       description: >-
-        Patterns that cover the channel end too, and so does the watch of its presence. A client that cannot be told gets a
-        new session. On a comet that has the API but not this operation, all the user's sessions do. Nothing keeps the user from subscribing
-        again, except the rules. A request with a body is refused.
+        The request also ends the user's subscriptions to the channel's presence, and to patterns that cover the channel.
+        A client that cannot be told about a removal, such as CometD's or Faye's, loses its session and starts a new one.
+        The user can subscribe again unless the channel rules or your backend refuse that. A request with a body is refused.
       parameters:
         - {name: channel, in: query, required: true, description: A channel or a pattern., schema: {type: string}}
       responses:
         "200":
-          description: The sessions that were affected, as they were before. The user may still be subscribed on the comets in `missing`.
+          description: The affected sessions, as they were before the removal. The user may still be subscribed on the comets in `missing`.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/User"}
@@ -203,11 +205,11 @@ components:
         channel:
           type: string
           maxLength: 1024
-          description: Not a pattern, not below /meta, /oort or /seti, and none that tells presence. Below /service only with `user`.
+          description: The channel must not be a pattern, a presence channel, or below /meta, /oort or /seti. A channel below /service is allowed only together with `user`.
         data: {description: "Any JSON value, nested at most 120 levels deep."}
         user:
           oneOf: [{type: string, minLength: 1}, {type: integer}]
-          description: Deliver only to this user's sessions, subscribed or not, at most once. Not on a durable channel.
+          description: Deliver the message only to this user's sessions, whether or not they are subscribed. The message is delivered at most once and is never stored, so the channel must not be durable.
     Result:
       type: object
       additionalProperties: false
@@ -221,16 +223,16 @@ components:
         time: {type: string, format: date-time}
         channel: {type: string}
         data: {}
-        user: {type: string, description: "Who published it, if a rule asked for that."}
+        user: {type: string, description: "The name of the publisher, if the channel's rule has `sender: true`."}
     User:
       type: object
       required: [count, sessions, missing]
       properties:
-        count: {type: integer, description: The user's sessions on the comets that have answered.}
-        sessions: {type: array, description: At most 100 of each comet., items: {$ref: "#/components/schemas/Session"}}
+        count: {type: integer, description: The number of the user's sessions on the comets that responded.}
+        sessions: {type: array, description: At most 100 sessions from each comet., items: {$ref: "#/components/schemas/Session"}}
         missing:
           type: array
-          description: The comets that have not answered.
+          description: The servers that gave no result. The user may have further sessions there.
           items:
             type: object
             required: [comet, reason, present]
@@ -238,44 +240,44 @@ components:
               comet: {type: string}
               reason:
                 enum: [silent, unreachable, unsupported]
-                description: A silent one may still do what it was asked. CometD's servers and older comets are unsupported.
-              present: {type: boolean, description: "The user was there, as far as is known."}
+                description: A silent server did not respond in time, but may still carry out the request. An unreachable server is not linked with this comet in both directions. An unsupported server does not have this feature, as is the case for CometD servers.
+              present: {type: boolean, description: "True if the user was on that server, as far as is known."}
         recent:
           type: array
           description: >
-            Only in a lookup: the user's ended sessions and refused handshakes, the oldest first. Each comet keeps the last
-            8 events of each of its last 5,000 users or more, until it restarts.
+            The user's ended sessions and refused handshakes, oldest first. Only a lookup returns this field. Each comet remembers
+            the last 8 events per user, for at least its last 5,000 users, until it restarts.
           items:
             type: object
             required: [time, cometName, event, reason, count]
             properties:
-              time: {type: string, format: date-time, description: When it last happened.}
+              time: {type: string, format: date-time, description: When the event last happened.}
               cometName: {type: string}
               event: {enum: [session_ended, handshake_refused]}
-              reason: {type: string, description: "Such as queue_full, token_expired or expired; see docs/troubleshooting.md."}
-              count: {type: integer, description: How often it happened in a row.}
-              address: {type: string, description: The IP address of the last such client.}
+              reason: {type: string, description: "The cause, such as queue_full, token_expired or expired. docs/troubleshooting.md explains each cause."}
+              count: {type: integer, description: How many times in a row the event happened.}
+              address: {type: string, description: The IP address of the client in the latest of these events.}
     Session:
       type: object
       required: [comet, id, state, transport, seconds, held, queue, queueBytes, subscriptions]
       properties:
-        comet: {type: string, description: Its URL.}
+        comet: {type: string, description: The URL of the comet that has the session.}
         cometName: {type: string, description: The name of that comet.}
-        id: {type: string, description: "The beginning of the clientId, as in the comet's log."}
+        id: {type: string, description: "The beginning of the clientId, as it appears in the comet's log."}
         state: {type: string}
         transport: {type: string}
-        peer: {type: boolean, description: Always false.}
-        address: {type: string, description: "The client's own, if the comet trusts the proxies in between."}
-        remote: {type: string, description: Where its connection comes from.}
-        seconds: {type: number, description: Its age.}
-        held: {type: boolean, description: The comet holds a connect.}
-        queue: {type: integer, description: "Messages that wait, or are not acknowledged."}
+        peer: {type: boolean, description: Always false for a user's session.}
+        address: {type: string, description: "The client's own IP address, provided that the comet trusts the proxies in between."}
+        remote: {type: string, description: "The address that the connection comes from, which may be a balancer's."}
+        seconds: {type: number, description: The age of the session.}
+        held: {type: boolean, description: True if the comet is holding a /meta/connect of the client open.}
+        queue: {type: integer, description: The number of messages that wait for delivery or for the client's acknowledgement.}
         queueBytes: {type: integer}
         subscriptions: {type: integer}
         channels: {type: array, description: The first 20 subscriptions., items: {type: string}}
         refusals:
           type: array
-          description: The last subscribes and publishes that were refused, the oldest first.
+          description: The latest subscribes and publishes that the comet refused, oldest first.
           items:
             type: object
             required: [time, operation, channel, error]
@@ -290,33 +292,34 @@ components:
       properties:
         error:
           description: |
-            | status | error | |
+            | status | error | meaning |
             |---|---|---|
-            | 400 | bad_request, bad_channel | see `message` |
-            | 400 | durable_user | a message to a user on a durable channel |
-            | 400 | not_durable | history or an Idempotency-Key for a channel that is not durable |
-            | 400 | no_presence | the channel is a pattern, or not among the presence-channels |
-            | 400 | unknown_position | the store has not issued `after` |
-            | 401 | unauthorized | the token is missing or wrong |
-            | 403 | browser | the request has an Origin or Sec-Fetch-Site header |
-            | 404, 405 | not_found, method_not_allowed | there is no such operation |
-            | 410 | expired | messages after `after` are no longer kept |
-            | 413 | too_large | the body or the list |
-            | 422 | message_deleted | by a listener or extension of the comet |
-            | 429 | too_many_requests | the balancer's requests-per-ip |
-            | 500 | internal_error | see `message` |
-            | 501 | no_users | the embedding program has not connected users |
-            | 502, 504 | comet_lost, comet_timeout | the request may have been carried out, in part or whole; also if the store has not confirmed several messages of a list |
-            | 503 | elsewhere, no_comet | nothing was done, unless the balancer has resent a request with an Idempotency-Key |
-            | 503 | not_kept, store_away | the store refused the message, or does not answer |
-            | 504 | store_timeout | the store may still keep the message |
+            | 400 | `bad_request`, `bad_channel` | The request or its channel is invalid. `message` says why. |
+            | 400 | `durable_user` | A message to a user names a durable channel. |
+            | 400 | `not_durable` | The request reads history or has an `Idempotency-Key`, but the channel is not durable. |
+            | 400 | `no_presence` | The channel is a pattern, or does not match `presence-channels`. |
+            | 400 | `unknown_position` | The store never issued the position in `after`. |
+            | 401 | `unauthorized` | The API token is missing or wrong. |
+            | 403 | `browser` | The request has an `Origin` or `Sec-Fetch-Site` header, so it seems to come from a browser. |
+            | 404, 405 | `not_found`, `method_not_allowed` | The API has no such route, or the route does not take this method. |
+            | 410 | `expired` | The messages after `after` are no longer stored. If they were lost through damaged files, the response has `next`, and you can continue after that position. |
+            | 413 | `too_large` | The body is too large, or the list is too long. A body of more than twice the limit gets a plain-text response. |
+            | 422 | `message_deleted` | A listener or an extension in an embedding Go program dropped the message. |
+            | 429 | `too_many_requests` | The caller has exceeded the balancer's `requests-per-ip`. |
+            | 500 | `internal_error` | The comet failed. `message` says why. |
+            | 501 | `no_users` | The comet is embedded in a Go program that has not set up users. |
+            | 502, 504 | `comet_lost`, `comet_timeout` | The comet failed or took too long. It may have carried out the request, partly or completely. A list also gets `comet_timeout` if the store leaves several of its messages unconfirmed. |
+            | 503 | `elsewhere`, `no_comet` | No comet took the request. Nothing was done, unless the balancer had already resent a request with an `Idempotency-Key`. |
+            | 503 | `not_kept` | The store did not accept the message. |
+            | 503 | `store_away` | The store does not respond. |
+            | 504 | `store_timeout` | The store did not confirm the message in time, but may still store it. |
           enum: [bad_request, bad_channel, durable_user, not_durable, no_presence, unknown_position, unauthorized, browser,
             not_found, method_not_allowed, expired, too_large, message_deleted, too_many_requests, internal_error, no_users,
             comet_lost, comet_timeout, elsewhere, no_comet, not_kept, store_away, store_timeout]
-        message: {type: string, description: For people.}
-        next: {type: integer, format: int64, description: "With expired, if the store has lost messages by damage: the position after which the history goes on."}
-        index: {type: integer, description: "In a list, the message that has failed, from 0. Those after it were not tried."}
+        message: {type: string, description: An explanation for people. Use `error` in your code.}
+        next: {type: integer, format: int64, description: "Present with the error expired if messages were lost through damaged files. The history continues after this position."}
+        index: {type: integer, description: "The place of the failed message in a list, counted from 0. The messages after it were not tried."}
         results:
           type: array
-          description: In a list, the results of the messages that were published, which are the first ones.
+          description: The results of the messages that were published before a list failed. These are the first messages of the list.
           items: {$ref: "#/components/schemas/Result"}

@@ -161,9 +161,15 @@ const (
 var fileName = regexp.MustCompile(`^(?:#|//|<!--) (\S+\.\w+)(?: -->)?\n`)
 
 // do writes the files and runs the commands below a heading. It returns the programs that go on in the background.
-func (a *application) do(heading string) (running []*proc.Process) {
+func (a *application) do(heading string) []*proc.Process {
 	a.tb.Helper()
-	for _, block := range a.blocks(heading) {
+	return a.doBlocks(a.blocks(heading))
+}
+
+// doBlocks is do for chosen blocks.
+func (a *application) doBlocks(blocks []string) (running []*proc.Process) {
+	a.tb.Helper()
+	for _, block := range blocks {
 		if name := fileName.FindStringSubmatch(block); name != nil {
 			text := strings.NewReplacer(a.changes...).Replace(a.here(block))
 			if err := os.WriteFile(filepath.Join(a.dir, name[1]), []byte(text), 0o600); err != nil {
