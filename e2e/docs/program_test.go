@@ -42,7 +42,7 @@ func TestEmbeddedCometPublishes(t *testing.T) {
 
 // With the page's service and authorizer, clients can call the one and are stopped by the other.
 func TestEmbeddedCometAuthorizes(t *testing.T) {
-	at := startEmbedded(t, build(t, change(t, embedded(t), [][2]string{{serve, snippet(t, "// The answer goes") + serve}})))
+	at := startEmbedded(t, build(t, change(t, embedded(t), [][2]string{{serve, snippet(t, "// The reply goes") + serve}})))
 	if got := connect(t, at).call("/service/greet", "you"); got != "Hello you" {
 		t.Errorf("the service answered %v", got)
 	}
