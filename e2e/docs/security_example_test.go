@@ -39,7 +39,7 @@ func TestSecurityExample(t *testing.T) {
 		case "sh":
 			script += block
 			if strings.Contains(block, "balancer --listen") {
-				script += "until ((SECONDS > 30)) || comet health http://" + addresses["127.0.0.1:8080"] + "/cometd 2>/dev/null; do sleep 0.1; done\n"
+				script += "until ((SECONDS > 30)) || comet health http://" + addresses["127.0.0.1:8080"] + "/cometd &>/dev/null; do sleep 0.1; done\n"
 			}
 		case "console":
 			for line := range strings.Lines(block) {
