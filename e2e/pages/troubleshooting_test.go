@@ -60,6 +60,9 @@ func startOnCall(t *testing.T) *onCall {
 	jar, _ := cookiejar.New(nil)
 	c := &onCall{application: &application{page: open(t, "troubleshooting.md", "52"), env: []string{apiToken}}}
 	c.client = &http.Client{Jar: jar, Timeout: proc.Patience}
+	// balancer status sorts listed servers by URL, and the page shows a before b.
+	a, b := c.here("127.0.0.1:8081"), c.here("127.0.0.1:8082")
+	c.moved["127.0.0.1:8081"], c.moved["127.0.0.1:8082"] = min(a, b), max(a, b)
 	for name, text := range map[string]string{
 		"jwt.secret": onCallSecret,
 		"rules.yaml": "rules: [{channel: /rooms/*, allow: [subscribe, publish], who: authenticated, sender: true}]",
