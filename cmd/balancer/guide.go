@@ -21,20 +21,20 @@ var guide = cli.Guide{
 	},
 	Topics: []cli.Topic{
 		{Title: "The process", Settings: "listen tls-listen admin name path port-file log-level log-format watch-config demo-page"},
-		{Title: "Discovery", Page: "balancing.md#where-comets-come-from", Settings: "gossip gossip-advertise join comets comets-file dns-interval dns-server"},
-		{Title: "Routing", Page: "balancing.md#how-a-client-stays-with-its-comet", Settings: "keys place ip-prefix4 ip-prefix6 slow-start route-cookie shared-sessions learn-sessions learn-time"},
+		{Title: "Discovery", Page: "routing.md#the-server-list", Settings: "gossip gossip-advertise join comets comets-file dns-interval dns-server"},
+		{Title: "Routing", Page: "routing.md#how-a-client-stays-with-its-server", Settings: "keys place ip-prefix4 ip-prefix6 slow-start route-cookie shared-sessions learn-sessions learn-time"},
 		{Title: "The browser cookie", Settings: "browser-cookie-name browser-cookie-domain browser-cookie-path browser-cookie-max-age browser-cookie-secure " +
 			"browser-cookie-http-only browser-cookie-same-site browser-cookie-partitioned"},
-		{Title: "Health checks", Page: "balancing.md#health-checks", Settings: "check check-path check-interval recheck-interval check-timeout fall rise passive-failures passive-window max-ejected"},
+		{Title: "Health checks", Page: "routing.md#health-checks", Settings: "check check-path check-interval recheck-interval check-timeout fall rise passive-failures passive-window max-ejected"},
 		{Title: "Limits", Page: "edge.md#limits", Settings: "handshake-rate handshake-burst handshake-wait handshake-rate-prefix requests-per-ip max-conns max-conns-per-ip " +
 			"comet-max-conns comet-max-held comet-max-waiting comet-max-queue comet-sources queue-time max-body"},
 		{Title: "Timeouts", Settings: "read-timeout write-timeout idle-timeout dial-timeout redial connect-timeout upstream-timeout hold retry-min retry-max max-idle max-idle-time"},
-		{Title: "Drains and restarts", Page: "failures.md#planned-restarts", Settings: "drain-time drain-rate rebalance-after stop-delay stop-time handover-socket"},
+		{Title: "Drains and restarts", Page: "restarts.md#restart-servers-and-balancers", Settings: "drain-time drain-rate rebalance-after stop-delay stop-time handover-socket"},
 		{Title: "TLS", Page: "edge.md#tls", Settings: "tls-cert tls-key tls-client-ca tls-client-cert tls-min-version tls-ticket-keys tls-handshake-timeout redirect-https hsts " +
 			"comet-ca comet-cert comet-key comet-server-name comet-insecure"},
 		{Title: "Headers and the PROXY protocol", Page: "edge.md#behind-another-proxy", Settings: "trusted-proxies forward-headers headers-with-underscores " +
 			"request-id-header trace proxy-protocol comet-proxy-protocol"},
 		{Title: "Origins", Page: "security.md#origins", Settings: "origins cors-headers"},
-		{Title: "Access log", Page: "metrics.md#access-log", Settings: "access-log access-log-format"},
+		{Title: "Access log", Page: "admin.md#access-log", Settings: "access-log access-log-format"},
 	},
 }

@@ -64,10 +64,10 @@ func checkDeb(t *testing.T) {
 func runBalancingExample(t *testing.T) {
 	sh := newShell(t)
 	front, admin, first, second := testenv.Addr(t), testenv.Addr(t), testenv.Addr(t), testenv.Addr(t)
-	local := strings.NewReplacer("0.0.0.0:8080", front, "127.0.0.1:9090", admin, "10.0.0.1:8080", first, "10.0.0.1", first, "10.0.0.2:8080", second)
-	example := local.Replace(sh.run(`grep -oE '^    balancer .*--admin [^#]*' "$REPOSITORY/README.md"`))
+	local := strings.NewReplacer("127.0.0.1:8090", front, "127.0.0.1:9090", admin, "127.0.0.1:8081", first, "127.0.0.1:8082", second)
+	example := local.Replace(sh.run(`grep -oE '^    balancer .*--admin [^&]*' "$REPOSITORY/README.md"`))
 	commands := strings.Split(example, "\n")
-	if len(commands) != 4 || strings.Contains(example, "10.0.0.") {
+	if len(commands) != 4 {
 		t.Fatalf("want a start, drain, undrain and rebalance on loopback:\n%s", example)
 	}
 	start := func(command string) *proc.Process {
