@@ -74,7 +74,7 @@ func relayAnswer(ctx *fasthttp.RequestCtx, w *upstream.Conn, br *bufio.Reader, l
 	answer, head, err := upstream.NextAnswer(br, ctx.IsHead())
 	if err != nil {
 		putReader(br)
-		return w.FailAnswer(fmt.Errorf("read answer: %w", err))
+		return w.FailAnswer(fmt.Errorf("read response: %w", err))
 	}
 	return relayAfterHead(ctx, w, br, answer, head, limits, rec, done, denied)
 }
@@ -88,7 +88,7 @@ func relayAfterHead(ctx *fasthttp.RequestCtx, w *upstream.Conn, br *bufio.Reader
 	ctx.Response.ResetBody() // left over from a broken answer
 	err := headers.SetResponse(ctx, answer.AppendHead(nil, head))
 	if err != nil {
-		return fail(fmt.Errorf("read answer: %w", err))
+		return fail(fmt.Errorf("read response: %w", err))
 	}
 	continuesLogin := w.IsBound() && answer.Status == fasthttp.StatusUnauthorized && !answer.Close
 	if continuesLogin && w.Upload != nil {
@@ -126,7 +126,7 @@ func relayAfterHead(ctx *fasthttp.RequestCtx, w *upstream.Conn, br *bufio.Reader
 			err = ctx.Response.ReadBody(br, 0)
 		}
 		if err != nil {
-			return fail(fmt.Errorf("read answer: %w", err))
+			return fail(fmt.Errorf("read response: %w", err))
 		}
 		if denied != nil && denied(ctx.Response.Body()) {
 			done = func() {}
@@ -255,7 +255,7 @@ func (b *answerBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-var errCutShort = errors.New("the comet's answer was cut short")
+var errCutShort = errors.New("the server's response was cut short")
 
 // Close gives the connection back if the answer was read to its end.
 func (b *answerBody) Close() error {

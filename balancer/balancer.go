@@ -111,7 +111,7 @@ func New(cfg Config, members Members) (*Balancer, error) {
 	b.tlsFiles = append(b.certs.files(), live.connector.TLS.Files()...)
 	b.handshaking = newHandshakingConns(maxHandshakes, b.acceptMetrics.handshakes.WithLabelValues(string(tlsCrowded)).Inc)
 	if live.conf().CometTLS.Insecure {
-		b.log.Warn("the certificates of comets are not verified (comet-insecure)")
+		b.log.Warn("server certificates are not verified (comet-insecure)")
 	}
 	b.fast = newFastPath(b)
 	b.server = b.newServer()

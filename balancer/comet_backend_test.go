@@ -158,7 +158,7 @@ func TestCometsFileIsFollowed(t *testing.T) {
 			t.Errorf("weight %d", w)
 		}
 		write("nowhere\n")
-		b.until("the mistake is logged", func() bool { return logs.FilterMessageSnippet("cannot be used").Len() == 1 })
+		b.until("the mistake is logged", func() bool { return logs.FilterMessageSnippet("reload failed").Len() == 1 })
 		if failed := b.scrape("list_reloads_total", "result=failed"); failed != 1 || !b.comet(z).Is(lifecycle.Healthy) {
 			t.Errorf("%v failures, z is %s", failed, b.comet(z).State())
 		}

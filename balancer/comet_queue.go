@@ -95,7 +95,7 @@ func (b *Balancer) acquirePermit(rq *request, d fleet.Decision) (permit.Permit, 
 	return p, nil
 }
 
-var errAtLimit = errors.New("the comet is at a limit of its own")
+var errAtLimit = errors.New("the server has reached its limit")
 
 // waitInQueue waits in a comet's queue. A poll stops waiting when its client hangs up or the balancer stops;
 // other requests get the stop time to finish.

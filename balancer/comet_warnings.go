@@ -107,7 +107,7 @@ func healthWarnings(c *fleet.Status) (all []string) {
 }
 
 func (b *Balancer) logWarning(c *fleet.Comet, text string) {
-	b.log.Warn("a setting looks wrong", zap.String("comet", c.Name), zap.Error(errors.New(text)))
+	b.log.Warn("possible misconfiguration", zap.String("comet", c.Name), zap.Error(errors.New(text)))
 }
 
 // warnAfterCheck warns if a comet that has passed a check does not serve the balancer's path, or has warnings of its own.

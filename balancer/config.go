@@ -258,7 +258,7 @@ func (c *Config) Validate() error {
 		errs.Addf("route-cookie", "needs cookie in keys")
 	}
 	if c.Keys == (Keys{}) {
-		errs.Addf("keys", "at least one key is needed; without any, clients cannot return to their comets")
+		errs.Addf("keys", "at least one key is needed; without any, clients cannot return to their servers")
 	}
 	errs.Each("trusted-proxies", c.TrustedProxies, func(entry string) error {
 		_, err := clientip.ParseProxies([]string{entry})

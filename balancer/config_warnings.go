@@ -16,7 +16,7 @@ import (
 
 func (b *Balancer) warnAboutSetting(rq *request, about topic, format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); rq.conf.warnings.setFromRequest(about, text) {
-		b.log.Warn("a setting looks wrong", zap.Error(errors.New(text)))
+		b.log.Warn("possible misconfiguration", zap.Error(errors.New(text)))
 	}
 }
 
@@ -58,8 +58,8 @@ func (b *Balancer) warnAboutCookieScope(rq *request) {
 			continue
 		}
 		if settings := settingsToCover(cookie, &rq.conf.pinCookie); settings != nil {
-			b.warnAboutSetting(rq, topicCookieScope, "the application's cookie %.60q reaches further than %s, so some requests with it may go to another server; "+
-				"if it holds a login, set %s", cookie.Name, rq.conf.pinCookie.Name, strings.Join(settings, ", "))
+			b.warnAboutSetting(rq, topicCookieScope, "the application's cookie %.60q has a wider scope or lifetime than %s, so "+
+				"some requests with it may go to another server; if it holds a login, set %s", cookie.Name, rq.conf.pinCookie.Name, strings.Join(settings, ", "))
 			return
 		}
 	}

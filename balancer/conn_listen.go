@@ -67,14 +67,14 @@ func (b *Balancer) ServeListeners(ctx context.Context, handler fasthttp.RequestH
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		if err := b.hangupPoller.Run(watch); err != nil {
-			b.log.Warn("hang-ups of waiting clients are not noticed", zap.Error(err))
+			b.log.Warn("cannot detect disconnects of waiting clients", zap.Error(err))
 		}
 	})
 	watching.Go(func() { b.releasePolls(watch) })
 	if loops {
 		watching.Go(func() {
 			if err := b.loops.Run(watch); err != nil {
-				b.log.Warn("everything is served by goroutines", zap.Error(err))
+				b.log.Warn("event loops are unavailable; serving all connections with goroutines", zap.Error(err))
 			}
 			fast.waitForWorkers()
 		})

@@ -254,7 +254,7 @@ func (b *Balancer) emptyComet(ctx context.Context, dr *drain) {
 		dr.updateMinRate(now)
 		if !warned && moved.Denied > 0 {
 			warned = true
-			b.log.Warn("moved clients are denied a new session; if only this comet has their logins, use drain --keep", zap.String("comet", c.Name))
+			b.log.Warn("moved clients are denied a new session; if only this server has their logins, use drain --keep", zap.String("comet", c.Name))
 		}
 		if !forced && !dr.keepsClients && dr.mustForceMoves(now) && b.fleet.Snapshot().NumAccepting() > 0 {
 			forced = true

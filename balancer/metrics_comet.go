@@ -182,9 +182,9 @@ type cometGauges struct{ fleet *fleet.Fleet }
 
 var (
 	cometUseDesc = prometheus.NewDesc("halley_balancer_comet_connections",
-		"Connections in use to a comet, by purpose.", []string{"comet", "use"}, nil)
+		"Connections in use to a server, by purpose.", []string{"comet", "use"}, nil)
 	cometQueueDesc = prometheus.NewDesc("halley_balancer_comet_queue",
-		"Requests queued for a comet that has reached a limit.", []string{"comet"}, nil)
+		"Requests queued for a server that has reached a limit.", []string{"comet"}, nil)
 )
 
 func (cometGauges) Describe(ch chan<- *prometheus.Desc) {

@@ -251,5 +251,5 @@ func (b *Balancer) awaitPeerOrders(ctx context.Context) {
 			return
 		}
 	}
-	b.log.Warn("the other balancers have not said which comets are drained; can they reach this one's gossip port over TCP?")
+	b.log.Warn("no drain state received from the other balancers; check that they can reach this balancer's gossip port over TCP")
 }

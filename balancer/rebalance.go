@@ -253,7 +253,7 @@ func (b *Balancer) runRebalancing(ctx context.Context, status RebalanceStatus) (
 			what = "the load is still uneven"
 		}
 		if s.Stopped {
-			b.log.Warn("rebalancing stopped: most moved clients are denied a new session; does only one comet have each login?")
+			b.log.Warn("rebalancing stopped: most moved clients are denied a new session; check whether each login is valid on only one server")
 		}
 		b.log.Info(what, zap.Int("moved", s.Moved), zap.Int("denied", s.Denied), zap.Int("unmovable", s.Unmovable), zap.Duration("after", s.Ended.Sub(s.Began).Round(time.Second)))
 	}

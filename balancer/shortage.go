@@ -28,7 +28,7 @@ func newShortageReporter(log *zap.Logger) *shortageReporter {
 		log: log, logLimits: make(map[shortage.Resource]*loglimit.Limiter),
 		count: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: "halley", Subsystem: "balancer", Name: "shortages_total",
-			Help: "Connections and new sessions for which the balancer's machine had no room, by what it lacked.",
+			Help: "Connections and new sessions that the balancer's machine lacked the resources for, by resource.",
 		}, []string{"resource"}),
 	}
 	for lack := range shortage.Limits {
@@ -40,7 +40,7 @@ func newShortageReporter(log *zap.Logger) *shortageReporter {
 
 func (r *shortageReporter) report(lack shortage.Resource, fields ...zap.Field) {
 	r.count.WithLabelValues(string(lack)).Inc()
-	r.logLimits[lack].Log(r.log, zap.WarnLevel, "this machine is running short",
+	r.logLimits[lack].Log(r.log, zap.WarnLevel, "this machine is running out of a resource",
 		append(fields, zap.String("resource", string(lack)), zap.String("limit", shortage.Limits[lack]))...)
 }
 
@@ -62,7 +62,7 @@ func (rq *request) beginsSession() bool {
 	return rq.Kind == fleet.KindBayeux && (rq.Handshake || rq.Upgrade)
 }
 
-var errNoRoom = errors.New("the remaining connections are kept for existing sessions")
+var errNoRoom = errors.New("the remaining connections are reserved for existing sessions")
 
 // checkRoomForSession returns a failure if a new session at c would take what existing ones need.
 func (b *Balancer) checkRoomForSession(c *fleet.Comet) *upstream.Failure {

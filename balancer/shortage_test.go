@@ -67,7 +67,7 @@ func TestShortageIsNoFaultOfTheComet(t *testing.T) {
 				time.Sleep(5 * time.Second)
 				expect(handshakeBody, `"successful":true`)
 				b.untilState(a, lifecycle.Healthy)
-				lines := logs.FilterMessage("this machine is running short").All()
+				lines := logs.FilterMessage("this machine is running out of a resource").All()
 				if len(lines) != 3 || !strings.Contains(lines[0].ContextMap()["limit"].(string), limit) {
 					t.Errorf("logged %v", lines)
 				}

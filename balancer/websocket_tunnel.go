@@ -56,7 +56,7 @@ func (b *Balancer) upgradeRelay(ctx *fasthttp.RequestCtx, rq *request) relayFunc
 		if err != nil {
 			putReader(br)
 			w.Close()
-			return &upstream.Failure{Stage: upstream.Answering, Err: fmt.Errorf("read answer to upgrade: %w", err)}
+			return &upstream.Failure{Stage: upstream.Answering, Err: fmt.Errorf("read response to upgrade: %w", err)}
 		}
 		defer rq.watched.End(resultOfStatus(a.Status, true))
 		if a.Status != fasthttp.StatusSwitchingProtocols {

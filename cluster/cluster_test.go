@@ -256,7 +256,7 @@ func TestTwoLiveNodesOfOneNameAreLoggedOnce(t *testing.T) {
 			cfg.Join = []string{a.Addr()}
 			twins = append(twins, start(t, net, cfg))
 		}
-		const text = "two live nodes have one name: give each its own"
+		const text = "two live nodes have the same name; give each its own"
 		eventually(t, "the log line", func() bool { return a.logs.FilterMessage(text).Len() > 0 })
 		// Both are really there, so both are shown.
 		a.awaitState(twins[0], Up)

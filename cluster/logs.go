@@ -47,6 +47,9 @@ func (l *gossipLog) Write(line []byte) (int, error) {
 	if strings.HasPrefix(text, "Failed fallback TCP ping") {
 		level = zapcore.DebugLevel // like an unanswered UDP ping; a node failure is logged separately
 	}
+	if strings.HasPrefix(text, "Refuting a suspect message") {
+		level = zapcore.DebugLevel // routine after one late ping, and nothing that an operator can act on
+	}
 	if l.leaving.Load() && strings.HasPrefix(text, "Suspect ") {
 		level = zapcore.DebugLevel
 	}

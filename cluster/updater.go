@@ -103,7 +103,7 @@ func (u *updater) logDuplicates() <-chan time.Time {
 	due, wait := u.table.dueDuplicates(time.Now(), u.doubleAfter)
 	for _, pair := range due {
 		a, b := u.table.live[pair.a], u.table.live[pair.b]
-		u.logs.log.Error("two live nodes have one name: give each its own",
+		u.logs.log.Error("two live nodes have the same name; give each its own",
 			zap.String("name", a.Name), zap.String("tag", a.Tag), zap.String("gossip", a.Addr),
 			zap.String("other_tag", b.Tag), zap.String("other_gossip", b.Addr))
 	}

@@ -78,7 +78,7 @@ func (s *Server) newDurable() *durable {
 	}
 	d.appends = prometheus.NewCounterVec(opts("appends_total", "Messages published here on durable channels, by result."), []string{"result"})
 	d.gaps = prometheus.NewCounterVec(opts("gaps_total", "Subscriptions that could not be continued, by reason."), []string{"reason"})
-	d.caughtUp = prometheus.NewCounter(opts("caught_up_total", "Messages that subscribers got later than live."))
+	d.caughtUp = prometheus.NewCounter(opts("caught_up_total", "Messages that subscribers received from the store instead of live."))
 	up := prometheus.NewGaugeFunc(prometheus.GaugeOpts(opts("store_up", "1 if the store answered its last check.")), func() float64 {
 		if _, err := d.journal.Status(); err != nil {
 			return 0
@@ -151,9 +151,9 @@ func (s *Server) onStoreReaderGap() {
 func (s *Server) onStoreChecked(err error) {
 	d := s.durable
 	if err != nil && !d.storeDown {
-		s.log.Warn("the store does not answer; durable channels wait", zap.Error(err))
+		s.log.Warn("the store does not respond; durable channels are waiting", zap.Error(err))
 	} else if err == nil && d.storeDown {
-		s.log.Info("the store answers")
+		s.log.Info("the store responds")
 	}
 	d.storeDown = err != nil
 	s.warnMismatches()

@@ -72,10 +72,12 @@ const (
 )
 
 var mismatchTexts = map[Mismatch]string{
-	MismatchNoStore: "a linked comet does not read the store, so what is published there is not kept; " +
-		"start it with the same durable-channels and store, or publish on durable channels only at comets that have them",
-	MismatchStore:    "a linked comet has another store, so each keeps only what is published at its own comets; give all comets the same store",
-	MismatchChannels: "a linked comet has other durable channels, so not all of their messages are kept; give all comets the same durable-channels",
+	MismatchNoStore: "a linked comet does not read the store, so what is published there is not stored; start it with the same " +
+		"durable-channels and store, or publish on durable channels only at comets that have them",
+	MismatchStore: "a linked comet uses a different store, so each store has only what is published at its own comets; give all " +
+		"comets the same store",
+	MismatchChannels: "a linked comet has different durable channels, so not all of their messages are stored; give all comets the " +
+		"same durable-channels",
 }
 
 func (r *storeReport) mismatchWith(own *storeReport) Mismatch {

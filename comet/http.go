@@ -71,7 +71,8 @@ func (s *Server) Handler(ctx *fasthttp.RequestCtx) {
 // refuseOrigin answers a request from a page that may not use this comet.
 func (s *Server) refuseOrigin(ctx *fasthttp.RequestCtx, origin string) {
 	if suppressed, ok := s.originWarnings.Allow(time.Now()); ok {
-		s.log.Warn("origin refused", zap.String("origin", truncateForLog(origin)), zap.String("host", truncateForLog(string(ctx.Host()))), zap.Int("suppressed", suppressed))
+		s.log.Warn("origin refused", zap.String("origin", truncateForLog(origin)), zap.String("host", truncateForLog(string(ctx.Host()))),
+			zap.String("hint", "to allow this origin, add it to the setting origins"), zap.Int("suppressed", suppressed))
 	}
 	s.refuseRequest(ctx, RefusedOrigin, fasthttp.StatusForbidden, "this origin is not allowed; see the server's setting origins")
 }

@@ -18,7 +18,7 @@ import (
 
 // The log lines for [DropUnreadable].
 const (
-	unreadableFayeName   = "dropped a message for a Faye client, which throws on a channel with a blank or one of #*+.{}"
+	unreadableFayeName   = "dropped a message for a Faye client, which throws on a channel with a space or one of #*+.{}"
 	unreadableCometDName = "dropped a message for a CometD server, which cannot take a channel with a blank segment or a final blank"
 	unreadableNumber     = "dropped a message for a CometD server, whose JSON parser overflows on one of its numbers"
 	unreadableArrays     = "dropped a message for a CometD server, whose JSON parser fails on an array in an array; let it link over WebSocket"

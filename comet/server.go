@@ -124,7 +124,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	if len(cfg.DurableChannels) > 0 {
 		if cfg.Store == nil {
-			return nil, errors.New("comet: durable-channels: there is no store to keep them")
+			return nil, errors.New("comet: durable-channels: no store is configured")
 		}
 		s.durable = s.newDurable()
 		s.coverage, s.channels.interest.always = s.durable.journal.Coverage(), s.durable.channels
@@ -165,7 +165,7 @@ func (s *Server) Run(ctx context.Context) error {
 	watching.Go(func() {
 		if err := s.poller.Run(watch); err != nil {
 			// Not fatal: a hang-up is then noticed when the answer is written.
-			s.log.Warn("hang-ups of waiting clients are not noticed", zap.Error(err))
+			s.log.Warn("cannot detect disconnects of waiting clients", zap.Error(err))
 		}
 	})
 	watching.Go(func() { s.durable.run(watch) })
@@ -233,13 +233,13 @@ func (s *Server) waitForCallbacks() {
 		select {
 		case <-idle:
 		case <-timer.C:
-			s.log.Warn("remote calls or callbacks of local sessions do not return")
+			s.log.Warn("remote calls or callbacks of local sessions have not returned")
 			return
 		}
 	}
 	select {
 	case <-s.handlers.Close():
 	case <-timer.C:
-		s.log.Warn("requests of net/http do not end")
+		s.log.Warn("net/http requests have not ended")
 	}
 }

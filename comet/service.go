@@ -37,7 +37,7 @@ func (s *Server) HandleService(channel string, f Service) (remove func(), err er
 			return ""
 		}
 		if err := m.From.Deliver(bayeux.CleanChannel(m.Channel), answer); err != nil {
-			s.log.Warn("the answer of a service was not delivered", zap.String("channel", m.Channel), zap.Error(err))
+			s.log.Warn("the reply of a service was not delivered", zap.String("channel", m.Channel), zap.Error(err))
 		}
 		return ""
 	})

@@ -136,7 +136,7 @@ type connectRequest struct {
 // The reasons for which a connect is refused. Its client has to handshake again.
 var (
 	errSessionOver     = errors.New("the session cannot go on")
-	errMessagesEvicted = errors.New("messages that the client lacks are no longer kept")
+	errMessagesEvicted = errors.New("messages that the client lacks are no longer stored")
 )
 
 // beginConnect records a /meta/connect, completes the held one, and returns how long the new one may be

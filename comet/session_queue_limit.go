@@ -54,7 +54,7 @@ func (s *Server) reportDroppedAnswer(session *session, messages int) {
 	}
 	s.countDropped(DropTotalBytes, messages)
 	if suppressed, ok := s.queueWarnings.Allow(time.Now()); ok {
-		s.log.Warn("an answer was not sent: too much waits already", zap.String("reason", string(DropTotalBytes)),
+		s.log.Warn("reply dropped: too much is queued already", zap.String("reason", string(DropTotalBytes)),
 			zap.Int("messages", messages), zap.Int("suppressed", suppressed))
 	}
 }

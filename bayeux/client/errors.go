@@ -26,9 +26,9 @@ var (
 	// connection was closed.
 	ErrOverflow = errors.New("received messages are not consumed")
 	// ErrTooLarge: a frame or an answer is larger than [Config.MaxMessageSize].
-	ErrTooLarge = errors.New("answer is too large")
+	ErrTooLarge = errors.New("response is too large")
 	// ErrProtocol: the server sent something that is not Bayeux.
-	ErrProtocol = errors.New("not a Bayeux answer")
+	ErrProtocol = errors.New("not a Bayeux response")
 	// ErrServerDisconnect: the server has ended the session with a /meta/disconnect. Run returns this
 	// error, since CometD's clients stop then, too.
 	ErrServerDisconnect = errors.New("disconnected by the server")

@@ -118,7 +118,7 @@ func (r *runner) handshakeOver(ctx context.Context, usable []Transport) decision
 		return decision{step: stepStop, reason: ReasonNoTransport, err: err}
 	}
 	s := r.session()
-	r.log.Info("bayeux client: session", zap.String("session", shortID(s.id)), zap.String("transport", string(r.transport)))
+	r.log.Info("bayeux client: session started", zap.String("session", shortID(s.id)), zap.String("transport", string(r.transport)))
 	select {
 	case <-s.handled:
 	case <-ctx.Done():
@@ -264,7 +264,7 @@ func (r *runner) connectionLost(err error) {
 	r.up = false
 	r.c.queueSetDisconnected(true)
 	r.c.breaks.Add(1)
-	r.log.Info("bayeux client: connection broke", zap.Error(err))
+	r.log.Info("bayeux client: connection lost", zap.Error(err))
 	if tell := r.c.cfg.OnBreak; tell != nil {
 		r.c.queueCallback(func() { tell(err) })
 	}
@@ -281,7 +281,7 @@ func (r *runner) sessionLost(err error) {
 		return
 	}
 	r.c.queueSetDisconnected(true)
-	r.log.Info("bayeux client: session is over", zap.String("session", shortID(s.id)), zap.Error(err))
+	r.log.Info("bayeux client: session ended", zap.String("session", shortID(s.id)), zap.Error(err))
 	if tell := r.c.cfg.OnDisconnect; tell != nil {
 		r.c.queueCallback(func() { tell(err) })
 	}
@@ -304,7 +304,7 @@ func (r *runner) closeSession() {
 		ctx, cancel := context.WithTimeout(context.Background(), r.c.cfg.DisconnectTimeout)
 		defer cancel()
 		if _, err := r.send(ctx, m, r.c.cfg.DisconnectTimeout); err != nil {
-			r.log.Debug("bayeux client: no answer to the disconnect", zap.Error(err))
+			r.log.Debug("bayeux client: no reply to the disconnect", zap.Error(err))
 		}
 	}
 	r.closeConn("Disconnect")

@@ -131,7 +131,7 @@ func (c *Config) Validate() error {
 		case !bayeux.ValidChannel(entry):
 			return fmt.Errorf("%q is not a channel name", entry)
 		case !isObservable(entry):
-			return fmt.Errorf("%q cannot be observed: not a broadcast channel, or reserved for the cloud", entry)
+			return fmt.Errorf("%q cannot be observed: not a broadcast channel, or reserved for the cluster", entry)
 		}
 		return nil
 	})

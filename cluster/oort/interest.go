@@ -123,7 +123,7 @@ func (c *Cloud) Confirmed(ctx context.Context, channel string) {
 		if l.delaysSubscribe(channel) {
 			l.late = true
 			c.counts.late.Add(1)
-			c.warnLimited("late", "a comet is late to confirm; clients do not wait for it until it answers", zap.String("url", l.url))
+			c.warnLimited("late", "a comet is slow to confirm subscriptions; clients do not wait for it until it replies", zap.String("url", l.url))
 		}
 	}
 	c.releaseAllWaiters()

@@ -162,7 +162,7 @@ func (c *Cloud) applyReplies(l *link, session uint64, batch []client.Request, re
 		default:
 			l.subscriptions[ch] = subscriptionDenied
 			c.counts.denied.Add(1)
-			c.warnLimited("denied", "a comet does not let us observe a channel",
+			c.warnLimited("denied", "a comet refuses to forward a channel",
 				zap.String("url", l.url), zap.String("channel", ch), zap.String("error", replies[i].Error))
 		}
 		c.releaseWaiters(ch)
@@ -198,7 +198,7 @@ func (c *Cloud) finishJoin(l *link, session uint64, successful bool) bool {
 		return true // a newer session has started, and sends its own join
 	}
 	if !successful {
-		c.warnLimited("join-refused", "a comet does not take our join; sent again", zap.String("url", l.url))
+		c.warnLimited("join-refused", "a comet did not accept the join; retrying", zap.String("url", l.url))
 		return false
 	}
 	c.applyLinkEvent(l, evJoined)

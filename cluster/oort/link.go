@@ -142,7 +142,7 @@ func (l *link) runClient(parent context.Context) {
 	cl, err := client.New(l.clientConfig())
 	if err != nil {
 		// The URL was validated earlier, so this is a bug.
-		c.log.Error("link cannot be made", zap.String("url", l.url), zap.Error(err))
+		c.log.Error("link creation failed", zap.String("url", l.url), zap.Error(err))
 		return
 	}
 	c.mu.Lock()
@@ -195,11 +195,11 @@ func (l *link) handleRefusal(err error) bool {
 		return true
 	}
 	if l.state != Refused {
-		text := "a comet refuses our handshake; tried again with pauses"
+		text := "a comet refuses this comet's handshake; retrying"
 		if strings.HasPrefix(refusal.Text, "403:") {
 			text += "; do both have the same secret (HALLEY_OORT_SECRET, CometD's oort.secret), and is this URL one that it knows as its own?"
 		} else if refusal.Text == "" {
-			text += "; it may be waiting for our former session to expire"
+			text += "; it may be waiting for this comet's previous session to expire"
 		}
 		l.cloud.log.Warn(text,
 			zap.String("url", l.url), zap.String("error", refusal.Text))

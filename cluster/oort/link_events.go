@@ -40,7 +40,7 @@ func (l *link) onHandshake(r client.Reply) {
 		if other != l && cmp.Or(other.peerID, other.formerID) == ext.ID && other.state != Duplicate && other.state != Closed {
 			// The peer has dropped the older session, as newer ones win there. The older link may have
 			// heard so already. If it went on dialling, the two would oust each other for ever.
-			c.log.Info("two links lead to one comet; the newer stays", zap.String("url", ext.URL),
+			c.log.Info("two links lead to the same comet; keeping the newer link", zap.String("url", ext.URL),
 				zap.String("older", other.url), zap.String("newer", l.url))
 			other.duplicateOf = l
 			c.applyLinkEvent(other, evDuplicate)
@@ -58,7 +58,7 @@ var errNoOort = errors.New("a Bayeux server that does not speak Oort")
 // container may serve Bayeux before it starts Oort, so the link tries again after its usual pause. The lock is held.
 func (l *link) endSessionWithoutOort() {
 	if isNew := !l.lacksOort.Swap(true); isNew {
-		l.cloud.log.Warn("a Bayeux server is no Oort comet, or its Oort has not started yet; retrying", zap.String("url", l.url))
+		l.cloud.log.Warn("a Bayeux server does not speak Oort, or its Oort has not started yet; retrying", zap.String("url", l.url))
 	}
 	l.lastErr, l.handshakeSent, l.refusals = errNoOort, time.Time{}, 0
 	l.cloud.applyLinkEvent(l, evEnded)
@@ -141,7 +141,7 @@ func (c *Cloud) applyLinkEvent(l *link, e event) {
 	if (old == Joined) != (l.state == Joined) {
 		level = zap.InfoLevel
 	}
-	c.log.Log(level, "link", zap.String("url", l.url), zap.Stringer("from", old), zap.Stringer("to", l.state))
+	c.log.Log(level, "link state changed", zap.String("url", l.url), zap.Stringer("from", old), zap.Stringer("to", l.state))
 	if l.state == Joined || old.isConnected() != l.state.isConnected() {
 		l.late = false
 		c.releaseAllWaiters()

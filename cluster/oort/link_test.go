@@ -123,7 +123,7 @@ func TestTooLargeForTheOtherComet(t *testing.T) {
 		sub.gets("/b 1")
 		eventually(t, func() bool { return said.FilterMessageSnippet("larger than its receiver accepts").Len() == 1 },
 			func() string { return "not a word of it" })
-		if n := said.FilterMessageSnippet("connection broke").Len(); n > 0 {
+		if n := said.FilterMessageSnippet("connection lost").Len(); n > 0 {
 			t.Errorf("the link broke %d times", n)
 		}
 	})
@@ -157,7 +157,7 @@ func TestAnySecretOfTheListLinks(t *testing.T) {
 				c.Static, c.Log = []string{other.url}, zap.New(core)
 			}})
 			mesh(t, n, other)
-			if refused := said.FilterMessageSnippet("refuses our handshake"); refused.Len() > 0 {
+			if refused := said.FilterMessageSnippet("refuses this comet's handshake"); refused.Len() > 0 {
 				t.Errorf("it paused between its secrets: %v", refused.All())
 			}
 		})

@@ -93,7 +93,7 @@ func (c *Cloud) ensureLink(u, alias string, now time.Time) *link {
 		return l
 	}
 	if len(c.links) >= c.cfg.MaxLinks {
-		c.warnLimited("links-full", "a comet is not linked: there are too many",
+		c.warnLimited("links-full", "comet not linked: too many links",
 			zap.String("url", u), zap.Int("max-links", c.cfg.MaxLinks))
 		return nil
 	}
@@ -221,7 +221,7 @@ func (c *Cloud) requestReverseLink(l *link, now time.Time) time.Duration {
 	if now.Before(due) {
 		return due.Sub(now)
 	}
-	c.log.Debug("a comet does not link back; shaking hands anew", zap.String("url", l.url))
+	c.log.Debug("a comet has not linked back; repeating the handshake", zap.String("url", l.url))
 	l.goodbyeAt = time.Time{}
 	c.restartLink(l)
 	return 0

@@ -56,7 +56,7 @@ func (r *linkReport) String() string {
 		return "cut off from the store of durable channels, which other comets reach"
 	}
 	if len(r.missing) == 0 {
-		return "was cut off from the cloud, and is about to return"
+		return "was cut off from the cluster, and is about to return"
 	}
 	var named []string
 	for _, g := range r.missing[:min(len(r.missing), maxNamed)] {
@@ -65,7 +65,7 @@ func (r *linkReport) String() string {
 	if more := len(r.missing) - len(named); more > 0 {
 		named = append(named, fmt.Sprintf("and %d more", more))
 	}
-	return "cut off from the cloud: cannot reach " + strings.Join(named, ", ")
+	return "cut off from the cluster: cannot reach " + strings.Join(named, ", ")
 }
 
 // surveyLinks compares the links with a view. It returns this comet with its present numbers of links
@@ -204,7 +204,7 @@ func (c *Cloud) warnUnjoined(l *link, now time.Time) time.Duration {
 	say, again := l.warned.isDue(now, l.unjoinedSince, kind)
 	if say {
 		l.warned = lastWarning{at: now, kind: kind}
-		c.log.Warn("a configured comet is not joined; tried on", zap.String("url", l.url),
+		c.log.Warn("a configured comet has not joined; retrying", zap.String("url", l.url),
 			zap.Duration("since", now.Sub(l.unjoinedSince).Round(time.Second)), zap.Error(why))
 	}
 	return again
@@ -220,7 +220,7 @@ func (l *link) whyUnjoined() error {
 	case l.lastErr != nil:
 		return l.lastErr
 	}
-	return errors.New("no answer yet")
+	return errors.New("no response yet")
 }
 
 // errorKind returns an error's text without the connection's addresses, whose ports change with each
@@ -241,7 +241,7 @@ func (l *link) onRetry(err error) {
 	defer l.cloud.mu.Unlock()
 	before := client.IsCertificateError(l.lastErr)
 	if client.IsCertificateError(err) && !before {
-		l.cloud.log.Warn("the certificate of a comet is not trusted, so there is no link to it; tried on",
+		l.cloud.log.Warn("link failed: the certificate of a comet is not trusted; retrying",
 			zap.String("url", l.url), zap.Error(err))
 	}
 	l.lastErr, l.handshakeSent = err, time.Time{}

@@ -60,7 +60,7 @@ func TestUnjoinedStaticCometIsLogged(t *testing.T) {
 		lines := func(after time.Duration) []observer.LoggedEntry {
 			time.Sleep(after) // virtual time
 			synctest.Wait()
-			got := logs.FilterMessageSnippet("is not joined").All()
+			got := logs.FilterMessageSnippet("a configured comet has not joined").All()
 			logs.TakeAll()
 			return got
 		}

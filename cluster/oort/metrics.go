@@ -76,7 +76,7 @@ var (
 	descPeers = prometheus.NewDesc("halley_oort_peers",
 		"Other comets that have a session here.", nil, nil)
 	descCutOff = prometheus.NewDesc("halley_oort_cut_off",
-		"1 while this comet has stepped back because it is cut off from the cloud, else 0.", nil, nil)
+		"1 while this comet has taken itself out of service because it is cut off from the cluster, else 0.", nil, nil)
 	descIsolated = prometheus.NewDesc("halley_oort_isolated",
 		"1 while this comet is linked with none of the servers in its setting oort, else 0.", nil, nil)
 	descUnreachable = prometheus.NewDesc("halley_oort_unreachable",
@@ -90,7 +90,7 @@ var (
 	descDropped = prometheus.NewDesc("halley_oort_dropped_total",
 		"Messages from other comets that were not delivered, and of components that were not sent, by reason.", []string{"reason"}, nil)
 	descDenied = prometheus.NewDesc("halley_oort_denied_total",
-		"Channels that another comet did not let us observe.", nil, nil)
+		"Channels that another comet refused to forward to this comet.", nil, nil)
 	descLate = prometheus.NewDesc("halley_oort_late_total",
 		"Times that a subscribe stopped waiting for another comet to confirm that it forwards the channel.", nil, nil)
 )

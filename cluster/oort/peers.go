@@ -134,7 +134,7 @@ func (c *Cloud) handlePeerJoin(sessionID string, data bayeux.RawJSON) {
 		return
 	}
 	if (id != "" && id != p.id) || u != p.url {
-		c.warnLimited("join", "a comet joins as another than it shook hands as", zap.String("url", p.url), zap.String("joins-as", truncateForLog(u)),
+		c.warnLimited("join", "a comet joined with a different identity than in its handshake", zap.String("url", p.url), zap.String("joins-as", truncateForLog(u)),
 			zap.String("id", p.id), zap.String("joins-as-id", truncateForLog(id)))
 		return
 	}
@@ -160,7 +160,7 @@ func (c *Cloud) handlePeerList(sessionID string, data bayeux.RawJSON) {
 		return
 	}
 	if !ok || strings.HasPrefix(string(data), `"`) {
-		c.warnLimited("cloud-list", "a comet announced something that is no list", zap.String("url", p.url))
+		c.warnLimited("cloud-list", "a comet announced a malformed list of comets", zap.String("url", p.url))
 		return
 	}
 	now := time.Now()

@@ -65,7 +65,7 @@ func (c *Cloud) maintainStanding(ctx context.Context) {
 		c.report.Store(r)
 		switch {
 		case r.cutOff && !was:
-			c.log.Error("stepping back: this comet takes no clients while it is cut off", zap.Stringer("cause", r))
+			c.log.Error("out of service: this comet takes no clients while it is cut off", zap.Stringer("cause", r))
 			comeBack = c.suspendService(ctx, comet)
 		case was && !r.cutOff:
 			c.log.Info("serving again: this comet is no longer cut off", zap.Int("links", self.Links))

@@ -81,7 +81,7 @@ func TestWrongSecretStepsBack(t *testing.T) {
 	b, _ := gossiping(t, "b", plan{change: func(*oort.Config) {}}, seed)
 	c, _ := gossiping(t, "c", plan{change: func(*oort.Config) {}}, seed)
 	const why = " (it refuses the handshake; is the Oort secret the same?)"
-	bad.stands("cut off from the cloud: cannot reach b" + why + ", c" + why)
+	bad.stands("cut off from the cluster: cannot reach b" + why + ", c" + why)
 	bad.shows("halley_oort_cut_off 1")
 	b.shows(`halley_oort_unreachable{comet="a",reason="refused"} 1`)
 	b.stands("<nil>")
@@ -105,7 +105,7 @@ func TestUntrustedCometStepsBackUntilItIsTrusted(t *testing.T) {
 	p := secure(t, nil, renewed, renewed, zap.NewNop())
 	p.change = func(c *oort.Config) { c.GetTLS = trust.Load }
 	b, _ := gossiping(t, "b", p, seed)
-	a.stands("cut off from the cloud: cannot reach b (it does not link back; its log says why)")
+	a.stands("cut off from the cluster: cannot reach b (it does not link back; its log says why)")
 	b.shows(`halley_oort_unreachable{comet="a",reason="certificate"} 1`)
 	b.stands("<nil>")
 

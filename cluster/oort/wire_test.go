@@ -179,7 +179,7 @@ func TestServerWithoutOortGetsFewHandshakesAndKeepsNoSession(t *testing.T) {
 		for range sessions {
 			equal(t, "an attempt", append(lines(p.batch()), lines(p.batch())...), []string{"/meta/handshake ", "/meta/disconnect "})
 		}
-		if got := logs.FilterMessageSnippet("no Oort comet").Len(); got != 1 {
+		if got := logs.FilterMessageSnippet("or its Oort has not started yet").Len(); got != 1 {
 			t.Errorf("got %d warnings that the server has no Oort, want 1", got)
 		}
 		if got, most := logs.Len(), minutes+5; got > most {
@@ -217,7 +217,7 @@ func testRefusedLink(t *testing.T, advice string) {
 	}
 	p.refuseIf(nil)
 	eventually(t, func() bool { return c.stateOf(p.url()) == Handshaken })
-	if n := logs.FilterMessageSnippet("refuses our handshake").Len(); n != 1 {
+	if n := logs.FilterMessageSnippet("refuses this comet's handshake").Len(); n != 1 {
 		t.Errorf("logged %d times", n)
 	}
 }

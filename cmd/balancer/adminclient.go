@@ -28,7 +28,7 @@ type adminClient struct{ addr, token string }
 
 func declareAdmin(s *cli.Settings) *adminClient {
 	a := &adminClient{}
-	s.String(&a.addr, "admin", "ADDR", "Admin address of the balancer, as in its --admin.")
+	s.String(&a.addr, "admin", "ADDR", "Address of the balancer's admin listener, as given to its --admin.")
 	s.Secret(&a.token, "admin-token", "Admin token of the balancer, if it has one.")
 	return a
 }
@@ -94,7 +94,11 @@ func (a *adminClient) requestJSON(ctx context.Context, method, path string, into
 	switch resp.StatusCode {
 	case http.StatusOK:
 	case http.StatusUnauthorized:
-		return errors.New(a.addr + " rejects the token: set HALLEY_ADMIN_TOKEN or HALLEY_ADMIN_TOKEN_FILE as for the balancer")
+		problem := "rejects the token"
+		if a.token == "" {
+			problem = "needs a token"
+		}
+		return fmt.Errorf("%s %s: set HALLEY_ADMIN_TOKEN or HALLEY_ADMIN_TOKEN_FILE as for the balancer", a.addr, problem)
 	default:
 		text, _ := io.ReadAll(io.LimitReader(resp.Body, 300))
 		said := strings.TrimSpace(string(text))
@@ -108,7 +112,7 @@ func (a *adminClient) requestJSON(ctx context.Context, method, path string, into
 		return fmt.Errorf("%s: %w (%s): --admin must be the balancer's admin address, not the one for clients", req.URL, status, said)
 	}
 	if err := json.NewDecoder(resp.Body).Decode(into); err != nil {
-		return errors.New("the answer is not from a balancer")
+		return errors.New("the response is not from a balancer")
 	}
 	return nil
 }

@@ -23,9 +23,11 @@ func demoCommand() cli.Command {
 		Declare: func(s *cli.Settings) cli.Action {
 			cfg := demo.DefaultConfig()
 			verbose := false
-			s.String(&cfg.Listen, "listen", "ADDR", "Address of the page and the balancer, HOST:PORT. Port 0 picks a free one. Anyone who can reach it can stop the comets.")
+			s.String(&cfg.Listen, "listen", "ADDR", "Address of the demo page and the balancer, HOST:PORT. Port 0 picks a free "+
+				"port. Anyone who can reach this address can stop the comets.")
 			s.Int(&cfg.Comets, "comets", "COMETS", "How many comets to run.").NoEnv()
-			s.Duration(&cfg.RebalanceAfter, "rebalance-after", "Rebalance once the load has been uneven for this long. 0 never does.").NoEnv()
+			s.Duration(&cfg.RebalanceAfter, "rebalance-after", "Rebalance automatically once the load has been uneven for this "+
+				"long. 0 disables automatic rebalancing.").NoEnv()
 			s.Bool(&verbose, "verbose", "Log what the balancer and the comets do.").NoEnv()
 			return cli.Action{
 				Check: func() error {

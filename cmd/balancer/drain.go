@@ -22,15 +22,16 @@ func drainCommand() cli.Command {
 	return cli.Command{
 		Name:    "drain",
 		Args:    "COMET",
-		Brief:   "Move the clients of a comet to others and send it no new ones.",
+		Brief:   "Move a server's clients to other servers and send it no new ones.",
 		MinArgs: 1,
 		MaxArgs: 1,
 		Declare: func(s *cli.Settings) cli.Action {
 			var force, keep, wait bool
 			admin := declareAdmin(s)
-			s.Bool(&force, "force", "Drain the comet even if no other one accepts new sessions. Its clients stay until one does.")
-			s.Bool(&keep, "keep", "Move nobody: the comet gets no new users, and keeps those that it has, with their logins.").NoEnv()
-			s.Bool(&wait, "wait", "Print the progress, and return when no client or application request is left at any balancer.")
+			s.Bool(&force, "force", "Drain the server even if no other server accepts new sessions. Its clients stay until another "+
+				"server can take them.")
+			s.Bool(&keep, "keep", "Only stop sending new users to the server. Existing users stay on it and remain logged in.").NoEnv()
+			s.Bool(&wait, "wait", "Print the progress, and wait until no balancer has a client or an application request left on the server.")
 			return cli.Action{
 				Check: func() error { return admin.checkSettings(s) },
 				Run: func(ctx context.Context, call cli.Call) error {
@@ -48,7 +49,11 @@ func drainCommand() cli.Command {
 					peers := &peerWatch{admin: admin, warnings: call.Stderr}
 					if !wait {
 						_, _ = peers.fetchPeers(ctx) // only for its warnings
-						_, err := fmt.Fprintln(call.Stdout, "draining; repeat the command with --wait to see when no client is left")
+						state := "draining"
+						if keep {
+							state = call.Args[0] + " takes no new users, and its existing users stay"
+						}
+						_, err := fmt.Fprintln(call.Stdout, state+"; repeat the command with --wait to see when no client is left")
 						return err
 					}
 					return awaitDrain(ctx, peers, call.Stdout, comets)
@@ -62,7 +67,7 @@ func undrainCommand() cli.Command {
 	return cli.Command{
 		Name:    "undrain",
 		Args:    "COMET",
-		Brief:   "Undo drain. Clients that have moved stay where they are.",
+		Brief:   "Undo a drain. The server gets new sessions again, but clients that have moved stay where they are.",
 		MinArgs: 1,
 		MaxArgs: 1,
 		Declare: func(s *cli.Settings) cli.Action {
@@ -136,7 +141,7 @@ func formatProgress(p balancer.DrainProgress) string {
 		line += fmt.Sprintf(", uploads left: %d", p.Uploads)
 	}
 	if p.Denied > 0 {
-		line += fmt.Sprintf(", denied: %d (if only this comet has their logins, use --keep)", p.Denied)
+		line += fmt.Sprintf(", denied: %d (if only this server has their logins, use --keep)", p.Denied)
 	}
 	return line
 }

@@ -115,7 +115,7 @@ func (g *gossip) restartMembership(ctx context.Context) *cluster.Cluster {
 		if err != nil {
 			if err.Error() != told { // avoid logging every second while the network is down
 				told = err.Error()
-				g.log.Warn("gossip cannot restart yet, trying again", zap.Error(err))
+				g.log.Warn("gossip restart failed; retrying", zap.Error(err))
 			}
 			continue
 		}

@@ -19,7 +19,9 @@ import (
 
 // declareHandover binds the setting for taking over listening sockets.
 func declareHandover(s *cli.Settings, set *settings) {
-	s.String(&set.HandoverSocket, "handover-socket", "FILE", "Unix socket for restarts without refused connections: a new balancer takes over the listening sockets of the running one, which then stops. Empty disables it.").Created()
+	s.String(&set.HandoverSocket, "handover-socket", "FILE", "Path of a Unix socket for restarts that refuse no connections. A new "+
+		"balancer with the same path takes over the listening sockets of the running balancer, which then stops. Empty disables "+
+		"handovers.").Created()
 }
 
 // maxSocketPath is the maximum length of a Unix socket's path, less what is appended to it.
@@ -85,7 +87,7 @@ func (p *process) closeListeners() {
 func (p *process) joinGossip(ctx context.Context) error {
 	if old := p.predecessor; old != nil && old.Gossip() != "" && old.Gossip() == p.set.Gossip {
 		if err := old.AskToLeaveGossip(); err != nil {
-			p.log.Warn("the balancer before this one does not leave the gossip", zap.Error(err))
+			p.log.Warn("the previous balancer has not left the gossip", zap.Error(err))
 		}
 	}
 	return p.members.run(ctx)
@@ -107,7 +109,7 @@ func (p *process) beginServing(ctx context.Context) error {
 		}
 		p.tookOver.Store(true)
 		p.predecessor.Close()
-		p.log.Info("took over from the balancer before this one")
+		p.log.Info("took over from the previous balancer")
 	}
 	close(p.serving)
 	return nil

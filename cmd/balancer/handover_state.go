@@ -42,7 +42,7 @@ func (s *stateTransfer) startReading(from *handover.Predecessor) {
 		return
 	}
 	warn := func(err error) {
-		s.log.Warn("drains and learnt sessions of the balancer before this one may be missing", zap.Error(err))
+		s.log.Warn("drains and learned sessions of the previous balancer may be missing", zap.Error(err))
 	}
 	pipe, err := from.OpenState()
 	if err != nil {
@@ -72,7 +72,7 @@ func (s *stateTransfer) startWriting(pipe *os.File) {
 		defer pipe.Close()
 		defer context.AfterFunc(s.ctx, func() { _ = pipe.SetWriteDeadline(time.Now().Add(lastWriteTimeout)) })()
 		if err := s.balancer.WriteState(s.ctx, pipe); err != nil {
-			s.log.Debug("the next balancer no longer reads this one's state", zap.Error(err))
+			s.log.Debug("the next balancer stopped reading the handover state", zap.Error(err))
 		}
 	})
 }

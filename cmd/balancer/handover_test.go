@@ -97,7 +97,7 @@ func TestFailedSuccessorChangesNothing(t *testing.T) {
 			ports := awaitPorts(t, old, file)
 			next := start(t, nil, append(args, c.args...)...)
 			if c.stop {
-				await(t, "it has the sockets", func() bool { return strings.Contains(old.stderr.String(), "has the listening sockets") })
+				await(t, "it has the sockets", func() bool { return strings.Contains(old.stderr.String(), "passed the listening sockets") })
 				next.cancel()
 			}
 			if got := next.wait(t); got != c.status || strings.Contains(next.stderr.String(), "took over") {

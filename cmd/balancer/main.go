@@ -3,10 +3,10 @@
 //	balancer [serve]  --listen ADDR ...   run a balancer; see balancer serve --help for its settings
 //	balancer demo                         run a balancer and comets in one process, with a page to try them
 //	balancer status                       show the comets of a running balancer
-//	balancer page                         print the URL of its page for operators
+//	balancer page                         print the URL of its admin dashboard
 //	balancer drain COMET                  move a comet's clients to others
 //	balancer undrain COMET                undo that
-//	balancer rebalance                    move clients from the fuller comets to the emptier
+//	balancer rebalance                    move clients from busier servers to less loaded ones
 //	balancer config --check FILE          report all mistakes in a configuration
 //	balancer config --example             print a configuration with every setting
 //	balancer version                      print the version

@@ -11,7 +11,7 @@ import (
 func pageCommand() cli.Command {
 	return cli.Command{
 		Name:  "page",
-		Brief: "Print the URL of the operator's page, with the admin token.",
+		Brief: "Print the URL of the admin dashboard, with the admin token.",
 		Declare: func(s *cli.Settings) cli.Action {
 			admin := declareAdmin(s)
 			return cli.Action{

@@ -38,8 +38,8 @@ type peerWatch struct {
 }
 
 var peerWarnings = map[balancer.PeerState]string{
-	balancer.PeerBehind:   "has not confirmed the order yet",
-	balancer.PeerSeparate: "does not take part: it is of version 0.3 or older; repeat the command there",
+	balancer.PeerBehind:   "has not confirmed the command yet",
+	balancer.PeerSeparate: "does not take part: it runs version 0.3 or older; repeat the command there",
 	balancer.PeerLost:     "does not take part: it has crashed or is cut off",
 }
 
@@ -48,7 +48,7 @@ func (w *peerWatch) fetchPeers(ctx context.Context) ([]balancer.PeerStatus, erro
 	var peers []balancer.PeerStatus
 	err := w.admin.requestJSON(ctx, http.MethodGet, "/balancers", &peers)
 	if errors.Is(err, errNoRoute) {
-		w.warnOnce("this balancer is of version 0.3 or older, and tells no other; repeat the command at each")
+		w.warnOnce("this balancer runs version 0.3 or older and does not pass the command on; repeat the command at each balancer")
 		return nil, nil
 	}
 	for _, p := range peers {
@@ -103,7 +103,7 @@ func (w *peerWatch) sumRebalancing(ctx context.Context, sum balancer.RebalanceSt
 			sum.Moved, sum.Left, sum.Denied = sum.Moved+s.Moved, sum.Left+s.Left, sum.Denied+s.Denied
 			sum.Unmovable, sum.Even, sum.Stopped = sum.Unmovable+s.Unmovable, sum.Even && s.Even, sum.Stopped || s.Stopped
 		} else if !isBehind(p) {
-			w.warnOfPeer(p, "does not take part: it has missed the order, or has fewer than two comets")
+			w.warnOfPeer(p, "does not take part: it has missed the command, or has fewer than two comets")
 		}
 	}
 	return &sum, err

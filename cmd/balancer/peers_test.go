@@ -47,7 +47,7 @@ func TestWaitCoversAllBalancers(t *testing.T) {
 			}
 		}
 		status, out, said = runProgram(nil, call...)
-		if status != 0 || !strings.Contains(out, "clients moved: 2") || !strings.Contains(said, "tells no other") {
+		if status != 0 || !strings.Contains(out, "clients moved: 2") || !strings.Contains(said, "does not pass the command on") {
 			t.Errorf("%s at an older balancer: status %d, printed %q, said %q", args, status, out, said)
 		}
 	}

@@ -16,11 +16,11 @@ import (
 func rebalanceCommand() cli.Command {
 	return cli.Command{
 		Name:  "rebalance",
-		Brief: "Move clients from the fuller comets to the emptier.",
+		Brief: "Move clients from busier servers to less loaded ones.",
 		Declare: func(s *cli.Settings) cli.Action {
 			wait := false
 			admin := declareAdmin(s)
-			s.Bool(&wait, "wait", "Print the progress, return at the end, and fail if the load is still uneven.")
+			s.Bool(&wait, "wait", "Print the progress and wait until rebalancing ends. The command fails if the load is still uneven.")
 			return cli.Action{
 				Check: func() error { return admin.checkSettings(s) },
 				Run: func(ctx context.Context, call cli.Call) error {
@@ -77,14 +77,15 @@ func rebalanceResult(w io.Writer, status *balancer.RebalanceStatus) error {
 	}
 	switch {
 	case status.Stopped:
-		return errors.New(moved + "; stopped, because most were denied a new session. A client cannot move if only its comet has its login")
+		return errors.New(moved + "; stopped, because most were denied a new session. A client cannot move if only its server has its login")
 	case status.Even:
 		_, err := fmt.Fprintln(w, moved+"; the load is even")
 		return err
 	case status.Unmovable > 0:
-		return fmt.Errorf("%s; the load is still uneven: %d cannot be moved, because they are routed by address or share a cookie", moved, status.Unmovable)
+		return fmt.Errorf("%s; the load is still uneven: %d cannot be moved, because they are routed by client IP or share a cookie", moved, status.Unmovable)
 	}
-	return errors.New(moved + "; the load is still uneven: clients did not poll within drain-time, arrived slowly or went elsewhere, or the comets kept changing")
+	return errors.New(moved + "; the load is still uneven: clients did not poll within drain-time, arrived slowly or went " +
+		"elsewhere, or the set of servers kept changing")
 }
 
 // rebalanceAction is the admin action behind rebalance. It returns the status.

@@ -47,7 +47,7 @@ func TestRebalanceCommand(t *testing.T) {
 
 func TestRebalanceSaysWhyItFailed(t *testing.T) {
 	t.Parallel()
-	for unmovable, want := range []string{"did not poll within drain-time", "1 cannot be moved, because they are routed by address"} {
+	for unmovable, want := range []string{"did not poll within drain-time", "1 cannot be moved, because they are routed by client IP"} {
 		err := rebalanceResult(io.Discard, &balancer.RebalanceStatus{Ended: time.Now(), Unmovable: unmovable})
 		if !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%v, want %q", err, want)

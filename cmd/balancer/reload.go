@@ -141,7 +141,7 @@ func (r *reloader) reload() error {
 		return nil // the initial load found no change; do not count it as a reload
 	}
 	for _, warning := range next.Source.Warnings() {
-		r.log.Warn("the settings are used, but may not do what was meant", zap.String("warning", warning))
+		r.log.Warn("settings applied with warnings", zap.String("warning", warning))
 	}
 	r.total.WithLabelValues(result).Inc()
 	r.lastOK.Set(1)

@@ -43,7 +43,8 @@ func declareServe(s *cli.Settings) *settings {
 	host, _ := os.Hostname()
 	set := &settings{
 		Settings: startup.Declare(s, "127.0.0.1:8080", cmp.Or(host, "balancer"), startup.Usage{
-			Listen: "clients", Name: "Name of this balancer in the gossip.", Admin: "a web page for operators, /healthz, /readyz, /metrics, /comets, /log-level and /debug/pprof/",
+			Listen: "clients", Name: "Name of this balancer in the cluster.", Admin: "the admin dashboard, /healthz, /readyz, " +
+				"/metrics, /comets, /log-level and /debug/pprof/",
 			TLSListen: "Additional address for clients that use TLS, HOST:PORT. To listen only here, add --listen \"\". If --tls-listen is not set and there is a certificate (--tls-cert), --listen uses TLS.",
 		}),
 		balancer: balancer.DefaultConfig(), keys: []string{keyClientID, keyCookie, keyIP}, watch: true,
@@ -51,16 +52,30 @@ func declareServe(s *cli.Settings) *settings {
 	b := &set.balancer
 
 	declareDiscovery(s, b)
-	cli.Enum(s, &b.Place, "place", []balancer.Place{balancer.PlaceAuto, balancer.PlaceLoad, balancer.PlaceIP}, "How to choose the comet of a new session or a new browser, unless a login decides. auto: new browsers go by client address, and overflow to other servers if one gets far more than its share. Handshakes over HTTP go to the less loaded of two random comets, except Faye's, which go by client address. WebSockets without a cookie go by load only if all comets gossip or --learn-sessions is set. load: like auto, but also by load for new browsers, for Faye, and for handshakes with only the application's cookies. ip: always by client address.")
-	s.Words(&set.keys, "keys", "KEY", []string{keyClientID, keyCookie, keyIP}, "What ties a client to its comet, any of client-id, cookie, ip.")
+	cli.Enum(s, &b.Place, "place", []balancer.Place{balancer.PlaceAuto, balancer.PlaceLoad, balancer.PlaceIP}, "How to choose the server for a new "+
+		"session or a new browser, unless a login already ties the user to a server. With auto, new browsers are routed by "+
+		"client IP, and overflow to other servers if one server gets far more than its share. Handshakes over HTTP are sent to "+
+		"the less loaded of two random servers, but Faye's handshakes are routed by client IP. WebSockets without a cookie are "+
+		"sent to a less loaded server only if all servers use gossip or --learn-sessions is set. The value load works like auto, "+
+		"but also picks a less loaded server for new browsers, for Faye, and for handshakes that have only the application's "+
+		"cookies. With ip, everything is routed by client IP.")
+	s.Words(&set.keys, "keys", "KEY", []string{keyClientID, keyCookie, keyIP}, "What the balancer uses to keep a client on its "+
+		"server: any of client-id (the Bayeux clientId), cookie and ip (the client IP).")
 
 	s.List(&b.TrustedProxies, "trusted-proxies", "CIDR", "Networks of proxies whose X-Forwarded-*, Forwarded and PROXY protocol headers are trusted.")
-	s.Duration(&b.DrainTime, "drain-time", "Time in which the clients of a draining comet are moved to others. Keep it above the time for which comets hold a poll (their timeout setting). drain --wait also waits this long for downloads.")
-	s.Int(&b.DrainRate, "drain-rate", "PER SECOND", "How many clients per second to move off a draining comet; fewer while their new sessions are slow to begin, more if --drain-time requires it. 0 uses the value of --handshake-rate.")
-	s.Duration(&b.RebalanceAfter, "rebalance-after", "Rebalance once the load has been uneven for this long, with no comet draining, coming or going. 0 never does: a client that moves misses messages on channels that are not durable.")
+	s.Duration(&b.DrainTime, "drain-time", "How long a drain may take to move a server's clients to other servers. Set it higher "+
+		"than the time for which the servers hold a poll (their timeout setting). drain --wait also waits this long for "+
+		"downloads.")
+	s.Int(&b.DrainRate, "drain-rate", "PER SECOND", "How many clients per second to move off a draining server. The balancer moves "+
+		"fewer while their new sessions are slow to start, and more if --drain-time requires it. 0 uses the value of "+
+		"--handshake-rate.")
+	s.Duration(&b.RebalanceAfter, "rebalance-after", "Rebalance automatically once the load has been uneven for this long, while "+
+		"no server is draining, joining or leaving. A client that moves misses messages on channels that are not durable. 0 "+
+		"disables automatic rebalancing.")
 	s.String(&b.AccessLog, "access-log", "FILE", "Log every finished request to this file, or to stdout or stderr. Empty disables the access log.").Created()
 	cli.Enum(s, &b.AccessLogFormat, "access-log-format", []balancer.AccessLogFormat{balancer.AccessLogJSON, balancer.AccessLogCombined}, "Format of the access log: json, or combined as in Apache and nginx.")
-	s.Duration(&set.stopDelay, "stop-delay", "How long to go on serving after SIGTERM while /readyz answers 503, so that whatever is in front can stop sending clients. --stop-time begins after it.").Typical(5 * time.Second)
+	s.Duration(&set.stopDelay, "stop-delay", "How long to keep serving after SIGTERM while /readyz responds with 503, so that a "+
+		"proxy in front has time to stop sending clients. --stop-time starts after this delay.").Typical(5 * time.Second)
 	s.Duration(&b.StopTime, "stop-time", "How long requests in progress may take to finish when the balancer stops. WebSockets are closed one by one over this time.")
 	s.Bool(&set.demoPage, "demo-page", "Serve the page of `balancer demo` at / and /demo/. Anyone who opens it can drain comets, and kill those that run with --demo-kill. For demonstrations only.")
 	declareHandover(s, set)
@@ -97,35 +112,47 @@ func declareReloads(s *cli.Settings) {
 }
 
 func declareChecks(s *cli.Settings, b *balancer.Config) {
-	cli.Enum(s, &b.Check, "check", []balancer.Check{balancer.CheckConnect, balancer.CheckBayeux, balancer.CheckHTTP}, "Type of health check: connect sends a small message that leaves no trace, bayeux goes through a whole session, http sends GET --check-path.")
+	cli.Enum(s, &b.Check, "check", []balancer.Check{balancer.CheckConnect, balancer.CheckBayeux, balancer.CheckHTTP}, "Type of health check. connect sends one "+
+		"small Bayeux message that creates no session, bayeux opens and closes a whole session, and http sends a GET request to "+
+		"--check-path.")
 	s.String(&b.CheckPath, "check-path", "PATH", "Path to request with --check http. A status from 200 to 399 is healthy.")
-	s.Duration(&b.CheckInterval, "check-interval", "Pause between health checks of a healthy comet.")
-	s.Duration(&b.RecheckInterval, "recheck-interval", "Pause between health checks of a comet that is down or failed its last check.")
+	s.Duration(&b.CheckInterval, "check-interval", "Time between health checks of a healthy server.")
+	s.Duration(&b.RecheckInterval, "recheck-interval", "Time between health checks of a server that is down or failed its last check.")
 	s.Duration(&b.CheckTimeout, "check-timeout", "Timeout for a health check.")
-	s.Int(&b.Fall, "fall", "CHECKS", "How many checks in a row must fail before a comet is marked down, provided that another comet passes its checks.")
-	s.Int(&b.Rise, "rise", "CHECKS", "How many checks in a row must succeed before a comet is healthy again.")
-	s.Int(&b.Outliers.PassiveFailures, "passive-failures", "CLIENTS", "Suspect a comet, and check it at once, when this many clients have seen it fail within --passive-window. "+
-		"Send it no new sessions when the handshakes of this many clients in a row have failed there. 0 disables both.")
+	s.Int(&b.Fall, "fall", "CHECKS", "How many health checks in a row must fail before a server is marked down, provided that "+
+		"another server passes its checks.")
+	s.Int(&b.Rise, "rise", "CHECKS", "How many health checks in a row must succeed before a server is marked healthy again.")
+	s.Int(&b.Outliers.PassiveFailures, "passive-failures", "CLIENTS", "When requests of this many clients fail at a server within "+
+		"--passive-window, the server is marked suspect and checked immediately. When handshakes of this many clients in a row "+
+		"fail at a server, it gets no new sessions. 0 disables both rules.")
 	s.Duration(&b.Outliers.PassiveWindow, "passive-window", "Time window of --passive-failures.")
-	s.Int(&b.Outliers.MaxEjected, "max-ejected", "PERCENT", "At most this percentage of comets (rounded up, at least one) is taken out of service because of failed checks or requests. Comets that refuse connections are always taken out.")
+	s.Int(&b.Outliers.MaxEjected, "max-ejected", "PERCENT", "Maximum percentage of servers (rounded up, at least one) that may be "+
+		"taken out of service because of failed checks or requests. Servers that refuse connections are always taken out.")
 }
 
 func declareLimits(s *cli.Settings, l *balancer.Limits) {
 	s.Bytes(&l.MaxBody, "max-body", "Maximum size of a request body under --path. Other paths have no limit.")
-	s.Duration(&l.DialTimeout, "dial-timeout", "Timeout for connecting to a comet.")
-	s.Duration(&l.Redial, "redial", "How long to keep retrying when connecting to a comet times out. After that, the comet is suspect, and its health checks decide.")
-	s.Duration(&l.ConnectTimeout, "connect-timeout", "How long a comet may hold a /meta/connect.")
-	s.Duration(&l.UpstreamTimeout, "upstream-timeout", "How long a comet may stay silent while it answers a request other than a /meta/connect.")
-	s.Duration(&l.Hold, "hold", "How long a request waits when no comet can take it. Handshakes and polls wait longer, by a random time between --retry-min and --retry-max, but at most 8 s in all.")
+	s.Duration(&l.DialTimeout, "dial-timeout", "Timeout for connecting to a server.")
+	s.Duration(&l.Redial, "redial", "How long to keep retrying when connecting to a server times out. After this time the server "+
+		"is marked suspect, and its health checks decide whether it is down.")
+	s.Duration(&l.ConnectTimeout, "connect-timeout", "How long a server may hold a poll (a /meta/connect request).")
+	s.Duration(&l.UpstreamTimeout, "upstream-timeout", "How long a server may send nothing while it responds to a request other than a /meta/connect.")
+	s.Duration(&l.Hold, "hold", "How long a request waits when no server can take it. Handshakes and polls wait longer, by a "+
+		"random time between --retry-min and --retry-max, but at most 8 s in total.")
 	s.Duration(&l.RetryMin, "retry-min", "Minimum extra time that a handshake or a poll waits before it is refused.")
-	s.Duration(&l.RetryMax, "retry-max", "Maximum extra time that a handshake or a poll waits before it is refused. Each waits for a random time between --retry-min and this.")
-	s.Int(&l.MaxIdle, "max-idle", "CONNECTIONS", "How many idle connections to keep open to each comet.")
-	s.Duration(&l.MaxIdleTime, "max-idle-time", "Close idle connections to comets after this time. Keep it below the comets' own idle timeout.")
-	s.Int(&l.Comet.MaxConns, "comet-max-conns", "CONNECTIONS", "Maximum number of connections in use to one comet: requests, held polls and WebSockets. 0 means no limit.")
-	s.Int(&l.Comet.MaxHeld, "comet-max-held", "POLLS", "Maximum number of requests with a /meta/connect in progress at one comet. 0 means no limit.")
-	s.Int(&l.Comet.MaxWaiting, "comet-max-waiting", "REQUESTS", "Maximum number of requests other than held polls that are waiting for an answer from one comet. 0 means no limit.")
-	s.Int(&l.Comet.MaxQueue, "comet-max-queue", "REQUESTS", "Maximum number of requests in the queue of a comet that has reached one of these limits. As many application requests may wait for a paused server.")
-	s.Duration(&l.QueueTime, "queue-time", "How long a request may wait in this queue before it is refused.")
+	s.Duration(&l.RetryMax, "retry-max", "Maximum extra time that a handshake or a poll waits before it is refused. Each waits for "+
+		"a random time between --retry-min and --retry-max.")
+	s.Int(&l.MaxIdle, "max-idle", "CONNECTIONS", "How many idle connections to keep open to each server.")
+	s.Duration(&l.MaxIdleTime, "max-idle-time", "Close idle connections to servers after this time. Set it lower than the servers' own idle timeout.")
+	s.Int(&l.Comet.MaxConns, "comet-max-conns", "CONNECTIONS", "Maximum number of connections in use to one server, counting "+
+		"requests, held polls and WebSockets. 0 means no limit.")
+	s.Int(&l.Comet.MaxHeld, "comet-max-held", "POLLS", "Maximum number of requests with a /meta/connect in progress at one server. 0 means no limit.")
+	s.Int(&l.Comet.MaxWaiting, "comet-max-waiting", "REQUESTS", "Maximum number of requests other than held polls that are waiting "+
+		"for a response from one server. 0 means no limit.")
+	s.Int(&l.Comet.MaxQueue, "comet-max-queue", "REQUESTS", "Maximum number of requests queued for a server that has reached "+
+		"--comet-max-conns, --comet-max-held or --comet-max-waiting. The same number of application requests may wait for a "+
+		"paused server.")
+	s.Duration(&l.QueueTime, "queue-time", "How long a request may wait in a server's queue (see --comet-max-queue) before it is refused.")
 }
 
 // check reports everything that is wrong with the settings. It binds nothing and looks up no names.

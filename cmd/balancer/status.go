@@ -23,7 +23,7 @@ import (
 func statusCommand() cli.Command {
 	return cli.Command{
 		Name:  "status",
-		Brief: "Show the comets of a running balancer.",
+		Brief: "Show the servers behind a running balancer.",
 		Declare: func(s *cli.Settings) cli.Action {
 			asJSON, watch := false, false
 			admin := declareAdmin(s)

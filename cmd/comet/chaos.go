@@ -23,7 +23,7 @@ func chaosCommand() cli.Command {
 	return cli.Command{
 		Name:    "chaos",
 		Args:    "URL",
-		Brief:   "Break a Bayeux server while clients use it, and report what they lost.",
+		Brief:   "Inject faults into a server and report what its clients lost.",
 		MinArgs: 1,
 		MaxArgs: 1,
 		Declare: func(s *cli.Settings) cli.Action {
@@ -62,14 +62,14 @@ func (c *chaosSettings) declare(s *cli.Settings) {
 	s.String(&c.compose, "compose", "SERVICE", "Docker Compose service to break, as SERVICE or PROJECT/SERVICE. One of its containers, chosen at random, is killed, stopped, paused or disconnected "+
 		"and comes back after --outage. This happens after 10 s (or halfway through a run shorter than 20 s) and then every 20 s. To choose the times, use --at or --every without a command.").NoEnv()
 	traffic{clients: &r.Clients, rooms: &r.Rooms, publishers: &r.Publishers, size: &r.Size, rate: &r.Rate, channels: &r.Channels}.declare(s)
-	s.Float(&r.Arrivals, "arrivals", "PER-SECOND", "How many new clients per second try to get in during the run. They log in with the accounts of the other clients, "+
-		"so set 0 if a user may be logged in only once.").NoEnv()
+	s.Float(&r.Arrivals, "arrivals", "PER-SECOND", "How many new clients per second try to connect during the run. They log in "+
+		"with the accounts of the other clients, so set this to 0 if a user may be logged in only once.").NoEnv()
 	deeds := make([]string, 0, 4)
 	for _, d := range chaos.AllActions() {
 		deeds = append(deeds, string(d))
 	}
 	c.actions = slices.Clone(deeds)
-	s.Words(&c.actions, "deeds", "DEED", deeds, "Kinds of faults to choose from.").NoEnv()
+	s.Words(&c.actions, "deeds", "FAULT", deeds, "Kinds of faults that --compose chooses from.").NoEnv()
 	s.Duration(&c.outage, "outage", "How long a container stays down.").NoEnv()
 	s.Int(&c.seed, "seed", "NUMBER", "Seed of the random choices, to repeat a run. 0 picks one and prints it.").NoEnv()
 
@@ -78,10 +78,11 @@ func (c *chaosSettings) declare(s *cli.Settings) {
 	shares := []chaos.Share{chaos.None, chaos.Half, chaos.All}
 	cli.Enum(s, &r.Cookies, "cookies", shares, "How many clients keep cookies. CometD's own servers use a cookie to recognize the browser that is polling.").NoEnv()
 	cli.Enum(s, &r.Ack, "ack", shares, "How many clients use message acknowledgement.").NoEnv()
-	s.Bool(&r.Resume, "resume", "Audit durable channels: clients resume, and the exit status is 1 if a message is missed, doubled or in another order than at other clients, or if there is a gap. "+
-		"The comets' --durable-channels must cover --channel, as they do in the demo.").NoEnv()
+	s.Bool(&r.Resume, "resume", "Audit durable channels: clients resume, and the exit status is 1 if a message is missed, "+
+		"duplicated or received in a different order than at other clients, or if there is a gap. The comets' --durable-channels "+
+		"must cover --channel, as they do in the demo.").NoEnv()
 	s.Int(&r.Addresses, "addresses", "ADDRESSES", "How many local addresses the clients connect from, if the server is on this machine. 0 gives each client its own.").NoEnv()
-	s.Duration(&r.Ramp, "ramp", "Time over which clients connect. 0 is as fast as possible.").NoEnv()
+	s.Duration(&r.Ramp, "ramp", "Time over which clients connect. 0 connects them as fast as possible.").NoEnv()
 	s.Duration(&r.Duration, "duration", "How long to publish.").NoEnv()
 	s.Duration(&r.Late, "late", "Delay after which a message counts as late.").NoEnv()
 	s.Duration(&r.Settle, "settle", "Pause before publishing starts. After publishing, the run ends when nothing has arrived for this long, or after --grace at the latest.").NoEnv()
@@ -89,7 +90,7 @@ func (c *chaosSettings) declare(s *cli.Settings) {
 
 	s.List(&c.expect, "expect", "EXPECTATION", "Conditions for the whole run, such as 'silence<5s, arrivals.failed=0, missed<0.5%'. "+
 		"The exit status is 1 if one fails, or if deliveries have not resumed by the end. Available values: "+
-		strings.Join(chaos.Expectable(), ", ")+".").NoEnv()
+		strings.Join(chaos.Expectable(), ", ")+". The value doubled counts duplicated deliveries, and overtaken counts deliveries that were out of order.").NoEnv()
 	s.String(&c.report, "report", "FILE", "Also write the report to this file, as an HTML page.").NoEnv().Created()
 	s.Bool(&c.asJSON, "json", "Print the report as JSON.").NoEnv()
 	c.client.declare(s)

@@ -60,7 +60,7 @@ func TestChaosResumeFails(t *testing.T) {
 	doubling := crowdtest.New(t)
 	doubling.Durable, doubling.Deliver = true, func(_ string, _ int, m string) []string { return []string{m, m} }
 	for url, want := range map[string]string{
-		doubling.URL: "deliveries were doubled\n",
+		doubling.URL: "deliveries were duplicated\n",
 		lone(t).URL:  "start all comets with --durable-channels '/chaos/**'\n",
 	} {
 		if got := finish(t, append(shortChaos, "--resume", url)...); got.status != 1 || !strings.HasSuffix(got.stderr.String(), want) {

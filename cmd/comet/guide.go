@@ -10,18 +10,18 @@ var guide = cli.Guide{
 	Common: []cli.Common{
 		{Name: "listen", Brief: "Address for clients and other nodes."},
 		{Name: "name", Brief: "Unique name; by default the host name."},
-		{Name: "gossip", Brief: "Address for gossip, to form a cloud."},
+		{Name: "gossip", Brief: "Address for gossip, to form a cluster."},
 		{Name: "join", Brief: "Gossip addresses of other nodes."},
 		{Name: "admin", Brief: "Address of /readyz and /metrics."},
-		{Name: "durable-channels", Brief: "Channels whose messages are kept."},
-		{Name: "store", Brief: "Where a cloud keeps them: nats://HOST:PORT."},
-		{Name: "origins", Brief: "Web origins to allow; by default its own host."},
+		{Name: "durable-channels", Brief: "Channels whose messages are stored."},
+		{Name: "store", Brief: "The cluster's message store, nats://HOST:PORT."},
+		{Name: "origins", Brief: "Allowed web origins; by default the same host."},
 		{Name: "jwt-key-file", Brief: "Public keys that verify clients' tokens."},
 		{Name: "config", Brief: "YAML file; comet config --example prints one."},
 	},
 	Topics: []cli.Topic{
 		{Title: "The process", Settings: "listen admin name path port-file log-level log-format drain-timeout drain-rate shutdown-timeout demo-kill"},
-		{Title: "The cloud", Settings: "gossip gossip-advertise join url oort oort-channels"},
+		{Title: "The cluster", Settings: "gossip gossip-advertise join url oort oort-channels"},
 		{Title: "Durable channels", Settings: "durable-channels store store-dir store-max-age store-max-bytes store-credentials store-ca"},
 		{Title: "Presence", Settings: "presence-channels"},
 		{Title: "Protocol", Settings: "timeout interval max-interval max-processing sweep-period handshake-reconnect broadcast-to-publisher " +

@@ -28,14 +28,16 @@ func healthCommand() cli.Command {
 	return cli.Command{
 		Name: "health",
 		Args: "URL...",
-		Brief: "Open and close a session. The exit status is 0 if that works within 3 s, otherwise 1. Without HALLEY_TOKEN, a server that asks for a token passes, too. " +
-			"With several URLs, each server must also hear what is published at the others.",
+		Brief: "Check a server by opening and closing a session. The exit status is 0 if that works within 3 s, otherwise 1. " +
+			"Without HALLEY_TOKEN, a server that requires a token also passes. With several URLs, each server must also receive the " +
+			"messages published on the others.",
 		MinArgs: 1,
 		MaxArgs: -1,
 		Declare: func(s *cli.Settings) cli.Action {
 			var flags clientFlags
 			channel := "/health/cloud"
-			s.String(&channel, "channel", "CHANNEL", "Where to publish, with several URLs. CometD's servers forward only their oort.channels.").NoEnv()
+			s.String(&channel, "channel", "CHANNEL", "Channel for the test messages when several URLs are given. CometD servers "+
+				"forward only the channels in their oort.channels.").NoEnv()
 			flags.declare(s)
 			flags.declareLogin(s)
 			check := func() error { return errors.Join(checkProbeChannel(channel), flags.check()) }
@@ -48,7 +50,8 @@ func healthCommand() cli.Command {
 				}
 				err := checkHealth(ctx, call.Args[0], &flags)
 				if wantsToken(err) && !flags.hasCredentials(call.Args[0]) {
-					fmt.Fprintf(call.Stdout, "The server answers, and refuses clients without a token or a login. Set HALLEY_TOKEN to check a whole session; %s.\n", flags.adviseLogin())
+					fmt.Fprintf(call.Stdout, "The server responds, but refuses clients without a token or a login. Set "+
+						"HALLEY_TOKEN to check a whole session; %s.\n", flags.adviseLogin())
 					return nil
 				}
 				return flags.explainError(call.Args[0], err)

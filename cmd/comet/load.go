@@ -50,8 +50,9 @@ type traffic struct {
 
 func (t traffic) declare(s *cli.Settings) {
 	s.Int(t.clients, "clients", "CLIENTS", "How many clients subscribe.").NoEnv()
-	s.String((*string)(t.channels), "channel", "CHANNEL", "Where to subscribe and publish. With a pattern such as '/chat/*', the run makes up channels that match it. "+
-		"A channel such as /chat/test is used as it is for one room, and as a prefix for several.").NoEnv()
+	s.String((*string)(t.channels), "channel", "CHANNEL", "Channel to subscribe and publish to. With a pattern such as '/chat/*', "+
+		"the run generates channels that match it. A channel such as /chat/test is used as it is for one room, and as a prefix "+
+		"for several.").NoEnv()
 	s.Int(t.rooms, "rooms", "CHANNELS", "How many channels to spread the clients over. The report calls them rooms.").NoEnv()
 	s.Int(t.publishers, "publishers", "SESSIONS", "How many sessions publish, at most one per channel.").NoEnv()
 	s.Float(t.rate, "rate", "PER-SECOND", "How many messages to publish per second, over all channels.").NoEnv()
@@ -72,7 +73,7 @@ func declareLoad(s *cli.Settings, c *load.Config) {
 	s.Int(&c.Waves, "waves", "WAVES", "Before the warm-up, send one message to all clients at once, this many times. Memory is measured after each.").NoEnv()
 	s.Duration(&c.Settle, "settle", "How long to wait once all clients have connected. With --pid, also how long to wait after each wave before measuring memory.").NoEnv()
 	s.Int(&c.AtOnce, "at-once", "CLIENTS", "How many clients connect at the same time.").NoEnv()
-	s.Duration(&c.Timeout, "timeout", "Timeout for an answer, a wave or a delivery.").NoEnv()
+	s.Duration(&c.Timeout, "timeout", "Timeout for a reply, a wave or a delivery.").NoEnv()
 	s.Int(&c.PID, "pid", "PID", "Process ID of the server on this machine, to measure its memory and CPU time (Linux). 0 disables it.").NoEnv()
 }
 

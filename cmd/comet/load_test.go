@@ -22,7 +22,7 @@ func TestLoad(t *testing.T) {
 		if got.status != 0 {
 			t.Fatalf("status %d: %s%s", got.status, got.stdout, got.stderr)
 		}
-		for _, text := range []string{": 5 clients over " + transport + " in 1 room", "wave 1", "latency", "lost 0, doubled 0"} {
+		for _, text := range []string{": 5 clients over " + transport + " in 1 room", "wave 1", "latency", "lost 0, duplicated 0"} {
 			if !strings.Contains(got.stdout.String(), text) {
 				t.Errorf("no %q in\n%s", text, got.stdout)
 			}

@@ -1,5 +1,4 @@
-// Command comet is a Bayeux server that forms a cloud with others, and has tools to use one from a
-// terminal.
+// Command comet is a clustered Bayeux server, and has tools to use one from a terminal.
 //
 //	comet [serve]  --listen ADDR ...   run a comet; see comet serve --help for its settings
 //	comet sub URL CHANNEL...           print messages published to channels
@@ -21,7 +20,7 @@
 // SIGTERM stops the comet gracefully: it announces that it is leaving, moves its clients away, leaves
 // the other comets and the gossip, closes the remaining connections, and exits with status 0. A second
 // SIGTERM stops it immediately, with status 1. With gossip, --oort or HALLEY_OORT_SECRET it is part of
-// a cloud, otherwise it serves alone.
+// a cluster, otherwise it serves alone.
 //
 // A comet that detected its own address restarts within the same process if that address is replaced by
 // another. Its sessions are lost.
@@ -71,7 +70,7 @@ func main() {
 func program(stdin io.Reader) *cli.Program {
 	return &cli.Program{
 		Name:    "comet",
-		Brief:   "A Bayeux server that forms a cloud with others.",
+		Brief:   "A clustered Bayeux server.",
 		Default: "serve",
 		Commands: []cli.Command{
 			serveCommand(),

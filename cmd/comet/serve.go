@@ -120,7 +120,7 @@ func watchAddress(ctx context.Context, found hostaddr.Watcher, log *zap.Logger) 
 	if !to.IsValid() {
 		return nil
 	}
-	log.Warn("this node's address has changed, restarting the comet", zap.Stringer("from", from), zap.Stringer("to", to))
+	log.Warn("this node's address has changed; restarting the comet", zap.Stringer("from", from), zap.Stringer("to", to))
 	return errMoved
 }
 

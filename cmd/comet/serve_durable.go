@@ -25,17 +25,20 @@ func declareDurable(s *cli.Settings, set *settings) {
 	st := &set.store
 	st.cfg = jetstream.DefaultConfig()
 	st.maxBytes = int(st.cfg.MaxBytes)
-	s.List(&set.comet.DurableChannels, "durable-channels", "CHANNEL", "Channels and patterns whose messages are kept, so that clients miss nothing in a failover. Needs --store or --store-dir.")
-	s.List(&st.cfg.URLs, "store", "URL", "The nodes of the store that the comets of a cloud share: nats://HOST:PORT of \"comet store\", or of a NATS of your own.")
-	s.String(&st.dir, "store-dir", "DIR", "Directory for a store inside this comet. Only for a comet that serves alone.")
-	s.Duration(&st.cfg.MaxAge, "store-max-age", "How long the store keeps a message. It can stay on the disk for longer.")
-	s.Bytes(&st.maxBytes, "store-max-bytes", "How much the store keeps. The oldest messages make room.")
+	s.List(&set.comet.DurableChannels, "durable-channels", "CHANNEL", "Channels and patterns whose messages are stored, so that "+
+		"clients miss nothing in a failover. This needs --store or --store-dir.")
+	s.List(&st.cfg.URLs, "store", "URL", "URLs of the store that all comets of a cluster share, as nats://HOST:PORT. List the "+
+		"nodes of \"comet store\", or those of your own NATS server.")
+	s.String(&st.dir, "store-dir", "DIR", "Directory for a store embedded in this comet. Use it only for a comet that is not part of a cluster.")
+	s.Duration(&st.cfg.MaxAge, "store-max-age", "Retention time of stored messages. An expired message can remain on disk for longer.")
+	s.Bytes(&st.maxBytes, "store-max-bytes", "Maximum total size of stored messages. When the store is full, the oldest messages are deleted.")
 	declareExternalNATS(s, &st.cfg, &st.ca)
 }
 
 func declareExternalNATS(s *cli.Settings, cfg *jetstream.Config, ca *string) {
-	s.Path(&cfg.CredentialsFile, "store-credentials", "Credentials file for a NATS of your own.")
-	s.Path(ca, "store-ca", "PEM file with the CAs that sign the certificate of a NATS of your own. Empty uses the system's.")
+	s.Path(&cfg.CredentialsFile, "store-credentials", "Credentials file for your own NATS server.")
+	s.Path(ca, "store-ca", "PEM file with the certificate authorities (CAs) that sign the certificate of your own NATS server. If "+
+		"empty, the system's CAs are used.")
 }
 
 // checkDurable reports what is wrong with the store's settings. A comet without durable channels starts with any.
@@ -44,11 +47,12 @@ func (s *settings) checkDurable(r *cli.Report) {
 	switch {
 	case len(s.comet.DurableChannels) == 0:
 	case st.dir == "" && len(st.cfg.URLs) == 0:
-		r.Add("durable-channels", errors.New("needs a store: --store-dir DIR for one comet, or --store nats://HOST:4222 for a cloud"))
+		r.Add("durable-channels", errors.New("needs a store: --store-dir DIR for one comet, or --store nats://HOST:4222 for a cluster"))
 	case st.dir != "" && len(st.cfg.URLs) > 0:
 		r.Add("store-dir", errors.New("cannot be combined with --store; give the directory to \"comet store\" alone"))
 	case st.dir != "" && (s.Gossips() || len(s.oort.Static) > 0):
-		r.Add("store-dir", errors.New("would give each comet of the cloud a store of its own; run \"comet store\", and name it with --store nats://HOST:4222"))
+		r.Add("store-dir", errors.New("would give each comet of the cluster a store of its own; run \"comet store\", and name it "+
+			"with --store nats://HOST:4222"))
 	default:
 		cfg, _, err := s.storeConfig(nil)
 		r.Add("store-ca", err)
@@ -89,7 +93,7 @@ func (s *settings) openStore(log *zap.Logger) (closeStore func(), err error) {
 	if closeStore, err = s.runStore(log); err == nil {
 		return closeStore, nil
 	}
-	log.Warn("the store cannot be told that durable channels are off; empty it before you turn them on again", zap.Error(err))
+	log.Warn("could not record in the store that durable channels are off; empty the store before you turn them on again", zap.Error(err))
 	return func() {}, nil
 }
 

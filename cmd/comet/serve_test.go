@@ -259,7 +259,7 @@ func TestCutOffCometIsNeitherReadyNorHealthy(t *testing.T) {
 		})
 	}
 	answers(b, http.StatusServiceUnavailable, "cannot reach a (it refuses the handshake")
-	b.says(b.stderr, "stepping back")
+	b.says(b.stderr, "out of service")
 	a.says(a.stderr, "a comet is alive, but not linked with this one")
 	answers(a, http.StatusOK, "")
 

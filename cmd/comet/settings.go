@@ -33,15 +33,18 @@ func declareServe(s *cli.Settings) *settings {
 	host, _ := os.Hostname() // if this fails, Check asks for a name
 	set := &settings{
 		Settings: startup.Declare(s, "127.0.0.1:8081", host, startup.Usage{
-			Listen: "clients, balancers and other comets", Name: "Name of this comet. It must be unique in the cloud: a newer comet with this name is taken for a restart.", Admin: "/healthz, /readyz, /metrics, /sessions, /channels, /log-level and /debug/pprof/",
+			Listen: "clients, balancers and other comets", Name: "Name of this comet. It must be unique in the cluster, because a " +
+				"newer comet with the same name is treated as a restart of this one.", Admin: "/healthz, /readyz, /metrics, /sessions, /channels, /log-level and /debug/pprof/",
 		}),
 		comet: comet.DefaultConfig(), oort: oort.DefaultConfig(), drain: 25 * time.Second,
 	}
 	s.List(&set.urls, "url", "URL", "This comet's Oort URL, at which balancers and other comets reach it directly. Any further URLs are aliases. Defaults to the address of --listen with --path.")
-	s.List(&set.oort.Static, "oort", "URL", "Oort URLs of comets that do not gossip.")
-	s.List(&set.oort.Channels, "oort-channels", "CHANNEL", "Channels that the other comets always forward to this one, even without a subscriber here.")
+	s.List(&set.oort.Static, "oort", "URL", "Oort URLs of servers to link with that do not use gossip, such as CometD servers. "+
+		"Oort is the protocol between the servers of a cluster, which CometD calls a cloud.")
+	s.List(&set.oort.Channels, "oort-channels", "CHANNEL", "Channels that the other comets always forward to this one, even without a local subscriber.")
 	s.Duration(&set.drain, "drain-timeout", "How long the comet may take to stop after SIGTERM, including the time to move its clients away.")
-	s.Bool(&set.demoKill, "demo-kill", "Let the demo page of a balancer (--demo-page) crash this comet. Something else has to restart it. For demonstrations only.")
+	s.Bool(&set.demoKill, "demo-kill", "Let the demo page of a balancer (--demo-page) crash this comet. A supervisor such as "+
+		"Docker has to restart it. For demonstrations only.")
 	declareDurable(s, set)
 	s.List(&set.presence, "presence-channels", "CHANNEL", "Channels and patterns on which clients and backends can ask which users are subscribed.")
 	declareComet(s, &set.comet)
@@ -51,9 +54,13 @@ func declareServe(s *cli.Settings) *settings {
 		"--listen", set.sharesCertificate)
 	declareAccess(s, &t.access)
 	declareBackend(s, &t.backend)
-	s.String(&t.userClaim, "user-claim", "NAME", "Claim of a client's token that names its user, such as sub. Messages to that user reach all its sessions, on any comet. Empty: sub if HALLEY_API_TOKEN, --backend-cookie or --presence-channels is set, and otherwise sessions have no user.")
-	s.Secret(&set.oort.Secret, "oort-secret", "Secret that all comets of the cloud share. To change it, give several with commas between them. Each is accepted.")
-	s.Secret(&set.apiToken, "api-token", "Token with which backends use the HTTP API: at least 32 characters. To change it, give several with commas between them. Without it, there is no API.")
+	s.String(&t.userClaim, "user-claim", "NAME", "Token claim that names a client's user, such as sub. A message to that user "+
+		"reaches all of the user's sessions, on any comet. If empty, the claim is sub when HALLEY_API_TOKEN, --backend-cookie or "+
+		"--presence-channels is set; otherwise sessions have no user.")
+	s.Secret(&set.oort.Secret, "oort-secret", "Secret that all comets of the cluster share. To rotate it, list several secrets "+
+		"separated by commas; all of them are accepted.")
+	s.Secret(&set.apiToken, "api-token", "Token that backends send to use the HTTP API, at least 32 characters long. To rotate it, "+
+		"list several tokens separated by commas. Without a token, the API is disabled.")
 	return set
 }
 
@@ -71,7 +78,7 @@ func declareComet(s *cli.Settings, c *comet.Config) {
 
 // declareProtocol binds the protocol settings that are visible to clients.
 func declareProtocol(s *cli.Settings, c *comet.Config) {
-	s.Duration(&c.Timeout, "timeout", "How long to hold a /meta/connect.")
+	s.Duration(&c.Timeout, "timeout", "How long to hold a poll (a /meta/connect request) when there is no message to deliver.")
 	s.Duration(&c.Interval, "interval", "How long clients should pause between /meta/connect requests.")
 	s.Duration(&c.MaxInterval, "max-interval", "How long to wait for a client's next /meta/connect, on top of --interval, before its session expires. Unless this is set, sessions of Halley's own client get 45s.")
 	s.Duration(&c.MaxProcessing, "max-processing", "How long a session lives without a message from its client while its /meta/connect is held. Must be longer than --timeout. 0 or less means no limit.")
@@ -85,7 +92,8 @@ func declareProtocol(s *cli.Settings, c *comet.Config) {
 	s.List(&c.LazyChannels, "lazy-channels", "CHANNEL[=TIME]", "Channels and patterns whose messages may be held back and sent together with others, for up to TIME. TIME defaults to --max-lazy-timeout.")
 	s.Duration(&c.MaxLazyTimeout, "max-lazy-timeout", "Maximum delay of a lazy message. 0 disables delays.")
 	s.Bool(&c.TrustClientSession, "trust-client-session", "Accept a clientId even if the request lacks the browser cookie from that session's handshake.")
-	s.Int(&c.MaxSessionsPerBrowser, "max-sessions-per-browser", "CONNECTS", "How many /meta/connect requests to hold at a time for one browser cookie. 0 holds none, a negative number means no limit. Clients without the cookie are not limited.")
+	s.Int(&c.MaxSessionsPerBrowser, "max-sessions-per-browser", "CONNECTS", "How many /meta/connect requests to hold at a time for "+
+		"one browser cookie. 0 holds none, and a negative number means no limit. Clients without the cookie are not limited.")
 	s.Duration(&c.MultiSessionInterval, "multi-session-interval", "How often sessions beyond --max-sessions-per-browser should poll. 0 refuses their /meta/connect requests.")
 	s.Int(&c.DuplicateMetaConnectHTTPResponseCode, "duplicate-meta-connect-http-response-code", "STATUS", "HTTP status for a held /meta/connect that a newer one replaces.")
 }
@@ -94,9 +102,10 @@ func declareProtocol(s *cli.Settings, c *comet.Config) {
 func declareLimits(s *cli.Settings, c *comet.Config) {
 	s.Bytes(&c.MaxMessageSize, "max-message-size", "Maximum size of a request body or a WebSocket message.")
 	s.Int(&c.MaxQueue, "max-queue", "MESSAGES", "Maximum number of messages queued for a session.")
-	s.Bytes(&c.MaxQueueBytes, "max-queue-bytes", "Maximum size of the queue of a session.")
-	s.Bytes(&c.MaxTotalQueueBytes, "max-total-queue-bytes", "Maximum size of all queues together.")
-	cli.Enum(s, &c.FullQueue, "full-queue", []comet.FullQueue{comet.FullQueueCut, comet.FullQueueDrop}, "What to do with a message for a full queue: cut ends the session, drop drops the message.")
+	s.Bytes(&c.MaxQueueBytes, "max-queue-bytes", "Maximum total size of the messages queued for one session.")
+	s.Bytes(&c.MaxTotalQueueBytes, "max-total-queue-bytes", "Maximum total size of the messages queued for all sessions.")
+	cli.Enum(s, &c.FullQueue, "full-queue", []comet.FullQueue{comet.FullQueueCut, comet.FullQueueDrop}, "What to do when a session's queue is "+
+		"full: cut ends the session, and drop discards the new message.")
 	s.Int(&c.PeerQueueFactor, "peer-queue-factor", "FACTOR", "The queue for another comet may be this many times as large as the queue for a client.")
 	s.Int(&c.MaxSessions, "max-sessions", "SESSIONS", "Maximum number of clients with a session. 0 means no limit.")
 	s.Int(&c.MaxSubscriptions, "max-subscriptions", "CHANNELS", "Maximum number of channels and patterns that a session may subscribe to. 0 means no limit.")
@@ -108,12 +117,14 @@ func declareTransports(s *cli.Settings, c *comet.Config) {
 	s.Words(&c.AllowedTransports, "allowed-transports", "TRANSPORT", comet.DefaultConfig().AllowedTransports, "Transports to accept, in the order in which they are announced.")
 	s.String(&c.CallbackParameter, "callback-parameter", "NAME", "Query parameter with the name of the JSONP callback.")
 	s.Int(&c.CallbackParameterMaxLength, "callback-parameter-max-length", "CHARACTERS", "Maximum length of the JSONP callback's name.")
-	s.String(&c.WebSocketProtocol, "ws-protocol", "NAME", "WebSocket subprotocol that clients must offer. Empty: none is required.")
+	s.String(&c.WebSocketProtocol, "ws-protocol", "NAME", "WebSocket subprotocol that clients must offer. If empty, no subprotocol is required.")
 	s.Bool(&c.WebSocketPermessageDeflate, "ws-enable-extension-permessage-deflate", "Allow compression on WebSockets (permessage-deflate).")
-	s.Int(&c.WebSocketMessagesPerFrame, "ws-messages-per-frame", "MESSAGES", "Maximum number of messages in a WebSocket frame. 0 or less puts all that are queued into one.")
+	s.Int(&c.WebSocketMessagesPerFrame, "ws-messages-per-frame", "MESSAGES", "Maximum number of messages in a WebSocket frame. 0 "+
+		"or less puts all queued messages into one frame.")
 	s.Duration(&c.WebSocketIdleTimeout, "ws-idle-timeout", "Close a WebSocket when nothing has been received on it for this long.")
 	s.Bool(&c.RequireHandshakePerConnection, "ws-require-handshake-per-connection", "Reject a clientId on any WebSocket other than the one of its handshake.")
-	s.Duration(&c.ShutdownTimeout, "shutdown-timeout", "How long to wait, as the last step of a shutdown, for clients to read what is queued for them. Counts towards --drain-timeout.")
+	s.Duration(&c.ShutdownTimeout, "shutdown-timeout", "How long to wait, as the last step of a shutdown, for clients to read what "+
+		"is queued for them. This time counts towards --drain-timeout.")
 	s.Int(&c.DrainRate, "drain-rate", "SESSIONS", "Minimum number of sessions per second to move away when the comet stops.")
 }
 

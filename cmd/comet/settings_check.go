@@ -105,7 +105,7 @@ func lintSettings(r *cli.Report) {
 	}
 	r.Lint("jwt-fields", func(field string) error {
 		if strings.Contains(field, " ") {
-			return fmt.Errorf("%q is one name with blanks in it: a list needs commas", field)
+			return fmt.Errorf("%q is read as one name that contains spaces: a list needs commas", field)
 		}
 		return nil
 	})

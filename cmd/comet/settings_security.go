@@ -23,25 +23,33 @@ type security struct {
 
 func declareAccess(s *cli.Settings, c *access.Config) {
 	*c = access.DefaultConfig()
-	s.String(&c.KeyFile, "jwt-key-file", "FILE", "PEM file with the public keys (RSA, EC, Ed25519) or certificates that verify clients' tokens (JWT). Reloaded when it changes. If this, --jwt-jwks-file or --jwt-secret-file is set, clients need a token.")
-	s.String(&c.JWKSFile, "jwt-jwks-file", "FILE", "JSON Web Key Set with such keys, instead of --jwt-key-file: a file, or the https URL at which an identity provider publishes it (jwks_uri).")
+	s.String(&c.KeyFile, "jwt-key-file", "FILE", "PEM file with the public keys (RSA, EC, Ed25519) or certificates that verify "+
+		"clients' tokens (JWT). The file is reloaded when it changes. If --jwt-key-file, --jwt-jwks-file or --jwt-secret-file is "+
+		"set, clients need a token.")
+	s.String(&c.JWKSFile, "jwt-jwks-file", "FILE", "JSON Web Key Set that verifies clients' tokens, instead of --jwt-key-file. "+
+		"Give a file, or the https URL at which an identity provider publishes its keys (jwks_uri).")
 	s.String(&c.SecretFile, "jwt-secret-file", "FILE", "File with an HMAC secret of at least 32 bytes, instead of --jwt-key-file.")
-	s.Words(&c.Algorithms, "jwt-algorithms", "NAME", access.Algorithms(), "Signature algorithms to accept, any of "+strings.Join(access.Algorithms(), ", ")+". Empty: all that fit the keys.")
-	s.String(&c.Issuer, "jwt-issuer", "NAME", "Required issuer (iss) of tokens. Empty accepts any.")
-	s.List(&c.Audience, "jwt-audience", "NAME", "Accepted audiences (aud) of tokens. Empty accepts any.")
-	s.Duration(&c.Leeway, "jwt-leeway", "How far the clocks of token issuers may differ from this one.")
+	s.Words(&c.Algorithms, "jwt-algorithms", "NAME", access.Algorithms(), "Signature algorithms to accept, any of "+strings.Join(access.Algorithms(), ", ")+". If empty, all algorithms that match "+
+		"the keys are accepted.")
+	s.String(&c.Issuer, "jwt-issuer", "NAME", "Required issuer (iss) of tokens. If empty, any issuer is accepted.")
+	s.List(&c.Audience, "jwt-audience", "NAME", "Accepted audiences (aud) of tokens. If empty, any audience is accepted.")
+	s.Duration(&c.Leeway, "jwt-leeway", "How far the clocks of token issuers may differ from this comet's clock.")
 	s.Bool(&c.RequireExpiry, "jwt-require-expiry", "Reject tokens that do not expire (exp).")
 	s.List(&c.Fields, "jwt-fields", "FIELD", "Fields in the ext of a handshake that may contain the token. If none does, the token is read from the header Authorization: Bearer.")
 	s.Bool(&c.EndExpired, "jwt-end-expired", "End a session when its token expires, so that the client returns with a new one.")
-	s.Bool(&c.Anonymous, "anonymous", "Accept clients without a token or --backend-cookie. One that is sent still has to be valid.")
-	s.String(&c.RulesFile, "rules-file", "FILE", "YAML file with rules for who may subscribe to, publish to and create which channels (docs/security.md). Reloaded when it changes. Empty: everyone may do everything.")
+	s.Bool(&c.Anonymous, "anonymous", "Accept anonymous users, who send neither a token nor --backend-cookie. A token or cookie "+
+		"that is sent must still be valid.")
+	s.String(&c.RulesFile, "rules-file", "FILE", "YAML file with rules for who may subscribe to, publish to and create which "+
+		"channels (docs/security.md). The file is reloaded when it changes. Without rules, every client may use every channel.")
 }
 
 func declareBackend(s *cli.Settings, c *backend.Config) {
-	s.String(&c.URL, "backend-url", "URL", "Where the comet asks your backend: https, or http in a network that you trust. Rules with ask need it.")
-	s.String(&c.Cookie, "backend-cookie", "NAME", "Cookie by which the backend identifies clients without a token.")
-	s.List(&c.Channels, "backend-channels", "CHANNEL", "Service channels and patterns whose messages and remote calls the backend answers.")
-	s.Secret(&c.Secret, "backend-secret", "Signs requests to --backend-url: whsec_ and 24 to 64 bytes in base64. To change it, give several with commas between them.")
+	s.String(&c.URL, "backend-url", "URL", "URL at which the comet calls your backend. Use https, or http in a network that you "+
+		"trust. Rules with ask need this setting.")
+	s.String(&c.Cookie, "backend-cookie", "NAME", "Name of the cookie by which your backend identifies clients that have no token.")
+	s.List(&c.Channels, "backend-channels", "CHANNEL", "Service channels and patterns whose messages and remote calls are passed to your backend.")
+	s.Secret(&c.Secret, "backend-secret", "Secret that signs requests to --backend-url: whsec_ followed by 24 to 64 bytes in "+
+		"base64. To rotate it, list several secrets separated by commas.")
 }
 
 // sharesCertificate reports whether a certificate in the balancer's variables is for this comet,

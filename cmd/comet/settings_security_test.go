@@ -251,7 +251,7 @@ func TestCertificateIsReplacedUnderLoad(t *testing.T) {
 	if got := server.metric(`halley_tls_reloads_total{result="ok"}`); got != "1" {
 		t.Errorf("%s reloads", got)
 	}
-	if !strings.Contains(server.stderr.String(), "changed files cannot be used") {
+	if !strings.Contains(server.stderr.String(), "reload failed") {
 		t.Errorf("not a word of the broken key: %s", server.stderr)
 	}
 }

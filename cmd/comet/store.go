@@ -28,9 +28,11 @@ func storeCommand() cli.Command {
 		Declare: func(s *cli.Settings) cli.Action {
 			n := declareStoreNode(s)
 			n.cfg.Name, _ = os.Hostname() // if this fails, Check asks for a name
-			s.String(&n.cfg.Dir, "store-dir", "DIR", "Directory for the messages. It is created if need be.")
-			s.List(&n.cfg.Nodes, "store-nodes", "NAME=HOST:PORT", "All three nodes of the store, with the addresses at which they reach each other. These need another port than --listen. Names can never change. Empty: the store has one node.")
-			s.String(&n.cfg.Name, "name", "NAME", "Which of --store-nodes this one is. Defaults to the host name.").HideDefault("store-1")
+			s.String(&n.cfg.Dir, "store-dir", "DIR", "Directory for the stored messages. It is created if it does not exist.")
+			s.List(&n.cfg.Nodes, "store-nodes", "NAME=HOST:PORT", "All three nodes of the store, with the addresses at which they "+
+				"reach each other. These addresses need a different port than --listen. A node's name can never change. If empty, the "+
+				"store has a single node.")
+			s.String(&n.cfg.Name, "name", "NAME", "Name of this node in --store-nodes. Defaults to the host name.").HideDefault("store-1")
 			n.admin.DeclareAdmin("/healthz, /readyz, /metrics, /log-level and /debug/pprof/")
 			level, format := s.Log(), s.LogFormat()
 			return cli.Action{
@@ -84,8 +86,9 @@ type storeNode struct {
 
 func declareStoreNode(s *cli.Settings) *storeNode {
 	n := &storeNode{source: s, admin: startup.Settings{Source: s}, cfg: engine.Config{Listen: "127.0.0.1:4222"}}
-	s.String(&n.cfg.Listen, "listen", "ADDR", "The node's address for comets.")
-	s.Secret(&n.secret, "oort-secret", "Secret of the cloud, which comets and other nodes have to know. To change it, give several with commas between them. Each is accepted.")
+	s.String(&n.cfg.Listen, "listen", "ADDR", "Address at which comets reach the node.")
+	s.Secret(&n.secret, "oort-secret", "Secret of the cluster, which the comets and the other store nodes must also have. To "+
+		"rotate it, list several secrets separated by commas; all of them are accepted.")
 	return n
 }
 

@@ -22,10 +22,11 @@ const restoreTimeout = 30 * time.Second
 func storeRestoreCommand() cli.Command {
 	return cli.Command{
 		Name: "store-restore", Args: "DIR|URL", MinArgs: 1, MaxArgs: 1,
-		Brief: "Prepare a restored backup for clients: the directory of a single node, or a running store without comets.",
+		Brief: "Prepare a restored backup of the store for use. Run this after restoring the backup and before any comet connects. " +
+			"Give the directory of a single-node store, or the URL of a running store.",
 		Declare: func(s *cli.Settings) cli.Action {
 			cfg, secret, ca := jetstream.DefaultConfig(), "", ""
-			s.Secret(&secret, "oort-secret", "Secret of the cloud, for a URL.")
+			s.Secret(&secret, "oort-secret", "Secret of the cluster. It is needed only with a URL.")
 			declareExternalNATS(s, &cfg, &ca)
 			level, format := s.Log(), s.LogFormat()
 			return cli.Action{Run: func(ctx context.Context, call cli.Call) (err error) {
@@ -93,7 +94,8 @@ func markRestored(ctx context.Context, call cli.Call, cfg jetstream.Config) erro
 	defer cancel()
 	records, err := jetstream.MarkRestored(ctx, cfg)
 	if err == nil {
-		_, err = fmt.Fprintf(call.Stdout, "The log has %d messages, and comets may use it. Clients from before will be told of a gap.\n", records)
+		_, err = fmt.Fprintf(call.Stdout, "The log has %d messages, and comets may use it. Clients that resume from before the "+
+			"restore will be told of a gap.\n", records)
 	}
 	return err
 }

@@ -29,10 +29,11 @@ func subCommand() cli.Command {
 			flags := declareToolFlags(s, "How long the first subscription may take. Once subscribed, sub keeps trying to reconnect if the connection is lost, and continues durable channels where it left off.")
 			var options subOptions
 			var caller apiCaller
-			s.Bool(&options.watch, "api", "Watch any broadcast channel or pattern with HALLEY_API_TOKEN, whatever the rules say, and begin each line with the time and the sender. "+
-				"The watch is read-only, absent from presence, and logged by the comet.").NoEnv()
+			s.Bool(&options.watch, "api", "Watch any broadcast channel or pattern with HALLEY_API_TOKEN, regardless of the rules, "+
+				"and begin each line with the time and the sender. The watch is read-only, absent from presence, and logged by the comet.").NoEnv()
 			caller.declare(s)
-			s.Duration(&options.since, "since", "Begin this long ago, as far as messages are kept. The channels must be durable.").NoEnv()
+			s.Duration(&options.since, "since", "Start with the messages published this long ago, if they are still stored. The "+
+				"channels must be durable.").NoEnv()
 			check := func() error {
 				var errs []error
 				if options.since < 0 {
@@ -151,7 +152,7 @@ func (s *subscriber) subscribe() {
 	}
 	for _, channel := range s.channels {
 		if s.past && !s.everSubscribed && replies[0].ExtField(resume.Ext).Field(bayeux.CleanChannel(channel)) == "" {
-			s.stop(fmt.Errorf("--since: %s is not durable, so nothing of it is kept; see --durable-channels of comet serve", channel))
+			s.stop(fmt.Errorf("--since: %s is not durable, so its messages are not stored; see --durable-channels of comet serve", channel))
 			return
 		}
 	}
@@ -160,7 +161,7 @@ func (s *subscriber) subscribe() {
 }
 
 var gapCauses = map[resume.Reason]string{
-	resume.Expired:    "they are no longer kept",
+	resume.Expired:    "they are no longer stored",
 	resume.Unknown:    "the store does not know where sub left off",
 	resume.NotDurable: "the channel was not durable all the time",
 	resume.TooLarge:   "one is too large",

@@ -65,7 +65,7 @@ func TestSubReadsBackResumesAndTellsGaps(t *testing.T) {
 			stop()
 			log.Wipe()
 			keeping(t, addr, log)
-			sub.says(sub.stderr, "comet: gap in /d/*: messages may be missing (they are no longer kept)\n")
+			sub.says(sub.stderr, "comet: gap in /d/*: messages may be missing (they are no longer stored)\n")
 			if status := sub.stop(); status != cli.ExitDone {
 				t.Errorf("status %d: %s", status, sub.stderr)
 			}

@@ -33,8 +33,10 @@ func tokenCommand() cli.Command {
 		Declare: func(s *cli.Settings) cli.Action {
 			f := &tokenFlags{userClaim: "sub", lifetime: 15 * time.Minute}
 			s.String(&f.keys.SecretFile, "jwt-secret-file", "FILE", "File with the HMAC secret of the comets.")
-			s.String(&f.keys.JWKSFile, "jwt-jwks-file", "FILE", "JSON Web Key Set, instead of --jwt-secret-file. Its first key of type oct signs.")
-			s.Words(&f.keys.Algorithms, "jwt-algorithms", "NAME", access.Algorithms(), "Signature algorithms that the comets accept. Empty: HS256.")
+			s.String(&f.keys.JWKSFile, "jwt-jwks-file", "FILE", "JSON Web Key Set, instead of --jwt-secret-file. The token is "+
+				"signed with its first key of type oct.")
+			s.Words(&f.keys.Algorithms, "jwt-algorithms", "NAME", access.Algorithms(), "Signature algorithms that the comets "+
+				"accept. If empty, HS256 is used.")
 			s.String(&f.keys.Issuer, "jwt-issuer", "NAME", "Issuer (iss) of the token.")
 			s.List(&f.keys.Audience, "jwt-audience", "NAME", "Audiences (aud) of the token.")
 			s.String(&f.userClaim, "user-claim", "NAME", "Claim that names the user.")

@@ -25,7 +25,7 @@ const auto client.Transport = "auto"
 func declareToolFlags(s *cli.Settings, timeoutUsage string) *toolFlags {
 	f := &toolFlags{transport: auto, timeout: 10 * time.Second}
 	cli.Enum(s, &f.transport, "transport", []client.Transport{auto, client.WebSocket, client.LongPolling},
-		"Transport to use. auto is WebSocket, or long-polling if that does not work.").NoEnv()
+		"Transport to use. auto tries WebSocket and falls back to long-polling.").NoEnv()
 	s.Duration(&f.timeout, "timeout", timeoutUsage).NoEnv()
 	f.client.declare(s)
 	return f

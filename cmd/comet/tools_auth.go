@@ -37,7 +37,8 @@ type clientFlags struct {
 
 // declareHTTP declares what any request needs, also one to the API.
 func (f *clientFlags) declareHTTP(s *cli.Settings) {
-	s.String(&f.caFile, "ca-file", "FILE", "PEM file with the CAs to trust for https and wss URLs. Empty uses the system's.").NoEnv()
+	s.String(&f.caFile, "ca-file", "FILE", "PEM file with the certificate authorities (CAs) to trust for https and wss URLs. If "+
+		"empty, the system's CAs are used.").NoEnv()
 	s.Repeated(&f.headerLines, "header", "'NAME: VALUE'", "Header to send with each request, such as Cookie or Host. Can be repeated.").NoEnv()
 }
 
@@ -135,7 +136,7 @@ func addHeader(header http.Header, line string) error {
 	case !httpguts.ValidHeaderFieldValue(value):
 		return errors.New("the value has a line break or another control character")
 	case slices.Contains(ownHeaders, name) || strings.HasPrefix(name, "Sec-Websocket-"):
-		return fmt.Errorf("%s is up to the transport", name)
+		return fmt.Errorf("%s is set by the transport", name)
 	case name == "Host" && !httpguts.ValidHostHeader(value):
 		return errors.New("the value of Host must be like example.com or example.com:8080")
 	case before != "" && (name == "Host" || name == "Authorization"):

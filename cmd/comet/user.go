@@ -32,7 +32,7 @@ func userCommand() cli.Command {
 			caller := apiCaller{client: &clientFlags{}, timeout: 10 * time.Second}
 			caller.client.declareHTTP(s)
 			caller.declare(s)
-			s.Duration(&caller.timeout, "timeout", "How long the answer may take.").NoEnv()
+			s.Duration(&caller.timeout, "timeout", "How long to wait for the response.").NoEnv()
 			return cli.Action{Check: caller.client.check, Run: func(ctx context.Context, call cli.Call) error {
 				// Dots too, or a proxy might take the name ".." for a step up.
 				name := strings.ReplaceAll(url.PathEscape(call.Args[1]), ".", "%2E")
@@ -57,7 +57,7 @@ type apiCaller struct {
 }
 
 func (c *apiCaller) declare(s *cli.Settings) {
-	s.Secret(&c.token, "api-token", "The comets' token for the HTTP API. Of several, the first is sent.")
+	s.Secret(&c.token, "api-token", "The comets' token for the HTTP API. If several are listed, the first is sent.")
 }
 
 func (c *apiCaller) publish(ctx context.Context, address, user, channel string, data bayeux.RawJSON) error {
@@ -100,7 +100,7 @@ func (c *apiCaller) call(ctx context.Context, method, address, path, body string
 	answer, err := io.ReadAll(io.LimitReader(response.Body, maxData))
 	switch why := bayeux.RawJSON(answer).Field("message").Text(); {
 	case err != nil:
-		return nil, fmt.Errorf("read the answer: %w", err)
+		return nil, fmt.Errorf("read the response: %w", err)
 	case response.StatusCode == http.StatusOK && json.Valid(answer):
 		return answer, nil
 	case why != "":

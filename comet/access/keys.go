@@ -104,7 +104,7 @@ func lintSecret(secret []byte) error {
 	var warnings mistakes
 	trimmed := bytes.TrimSpace(secret)
 	if len(trimmed) < len(secret) {
-		warnings.add("the blanks before or after the secret count as part of it, so tokens signed without them are refused; remove them")
+		warnings.add("the spaces before or after the secret count as part of it, so tokens signed without them are refused; remove them")
 	}
 	if bytes.ContainsAny(trimmed, "\r\n") { // only a doubt, since openssl rand -base64 64 prints one secret on two lines
 		warnings = append(warnings, invalid.Doubt(errors.New("has several lines, which together are one secret, so tokens signed with "+

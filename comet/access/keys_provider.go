@@ -172,18 +172,18 @@ func (p *provider) download(ctx context.Context) ([]byte, error) {
 	}
 	defer answer.Body.Close()
 	if answer.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("the answer has status %d instead of 200", answer.StatusCode)
+		return nil, fmt.Errorf("the response has status %d instead of 200", answer.StatusCode)
 	}
 	data, err := io.ReadAll(io.LimitReader(answer.Body, maxKeySet+1))
 	switch {
 	case err != nil:
 		return nil, err
 	case len(data) > maxKeySet:
-		return nil, fmt.Errorf("the answer has more than %d bytes", maxKeySet)
+		return nil, fmt.Errorf("the response has more than %d bytes", maxKeySet)
 	}
 	data = charset.Decode(data) // as for a file
 	if _, err := splitKeySet(data); err != nil {
-		return nil, fmt.Errorf("the answer %w; use the URL that the provider calls jwks_uri", err)
+		return nil, fmt.Errorf("the response %w; use the URL that the provider calls jwks_uri", err)
 	}
 	return data, nil
 }

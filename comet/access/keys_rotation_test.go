@@ -98,7 +98,7 @@ func TestRotationOfTheDocumentation(t *testing.T) {
 		newTokens := signWith("new-secret.txt")
 		expect(g, oldTokens, "in")
 		expect(g, newTokens, "in")
-		if got := g.logged.FilterMessage("changed files were read again").Len(); got != 1 {
+		if got := g.logged.FilterMessage("files reloaded").Len(); got != 1 {
 			t.Errorf("got %d of the log lines that step 3 waits for, want 1", got)
 		}
 

@@ -16,39 +16,39 @@ const maxLogged = 200
 
 // logRefusedHandshake names the user only if the token's signature was good; claims is nil otherwise.
 func (p *Policy) logRefusedHandshake(s *comet.Session, m *comet.Message, claims Claims, why Denial) {
-	p.refusals.Log(p.log, zap.WarnLevel, "a handshake is refused; others in the same second are only counted",
+	p.refusals.Log(p.log, zap.WarnLevel, "handshake refused",
 		zap.String("reason", string(why)), p.userField(claims), zap.Stringer("client", s.ClientAddr()), zap.Stringer("remote", m.RemoteAddr()))
 }
 
 // logEndedLogin takes the place of the line about the refused handshake, whose limit it shares.
 func (p *Policy) logEndedLogin(claims Claims, lifetime, age time.Duration) {
-	p.refusals.Log(p.log, zap.WarnLevel, "a login is over when the backend's answer comes; give a longer expires_in",
+	p.refusals.Log(p.log, zap.WarnLevel, "login expired before the backend's response arrived; return a longer expires_in",
 		p.userField(claims), zap.Duration("expires_in", lifetime), zap.Duration("age", age))
 }
 
 // logRefusedOperation has a limit of its own, so that strangers' handshakes do not hide what users are refused.
 func (p *Policy) logRefusedOperation(s *comet.Session, op Operation, channel string, why Reason) {
-	text := "no rule allows an operation"
+	text := "operation denied by the rules"
 	if why == AskBackend {
-		text = "the backend refuses an operation"
+		text = "operation denied by the backend"
 	}
 	hint := zap.Skip()
 	if cause := p.rules.Load().explainRefusal(op, channel, ClaimsOf(s)); cause != "" && why == NoClaim {
 		hint = zap.String("hint", cause)
 	}
-	p.denials.Log(p.log, zap.WarnLevel, text+"; others in the same second are only counted",
+	p.denials.Log(p.log, zap.WarnLevel, text,
 		zap.String("operation", string(op)), zap.String("channel", truncateForLog(channel)), zap.String("reason", string(why)),
 		p.userField(ClaimsOf(s)), zap.Stringer("client", s.ClientAddr()), zap.Stringer("remote", s.RemoteAddr()), hint)
 }
 
 func (p *Policy) logRefusedToken(s *comet.Session, why Denial) {
-	p.denials.Log(p.log, zap.WarnLevel, "a session's new token is refused; others in the same second are only counted",
+	p.denials.Log(p.log, zap.WarnLevel, "token renewal refused",
 		zap.String("reason", string(why)), p.userField(ClaimsOf(s)), zap.Stringer("client", s.ClientAddr()))
 }
 
 // logLimitedPublish has a limit of its own, so that a flood does not hide other refusals.
 func (p *Policy) logLimitedPublish(s *comet.Session, channel string, bad bayeux.Error) {
-	p.limited.Log(p.log, zap.WarnLevel, "a publish is over its rule's limit; others in the same second are only counted",
+	p.limited.Log(p.log, zap.WarnLevel, "publish exceeds the rate limit of its rule",
 		zap.String("channel", truncateForLog(channel)), zap.Error(bad), p.userField(ClaimsOf(s)), zap.Stringer("client", s.ClientAddr()))
 }
 
@@ -59,13 +59,13 @@ func (p *Policy) logUnusableClaim(s *comet.Session, limit *loglimit.Limiter) {
 		return
 	}
 	if hint := rules.explainUnusableClaim(claims); hint != "" {
-		limit.Log(p.log, zap.WarnLevel, "a user has no channel, because a claim cannot be a segment", p.userField(claims), zap.String("hint", hint))
+		limit.Log(p.log, zap.WarnLevel, "a user's claim is not a valid channel segment", p.userField(claims), zap.String("hint", hint))
 	}
 }
 
 func (p *Policy) logKeyWarnings(v *verifier, f keyFile) {
 	if err := v.warnings(); err != nil {
-		p.log.Warn("the key is used, but may have a mistake", zap.Error(prefixWithFile(f.path, err)))
+		p.log.Warn("key loaded with warnings", zap.Error(prefixWithFile(f.path, err)))
 	}
 }
 

@@ -109,7 +109,7 @@ func TestBlankAfterASecretIsLoggedAndKept(t *testing.T) {
 		secret := []byte(strings.Repeat("s", 32) + " ")
 		g := guard(t, func(c *Config) { c.SecretFile = file(t, "secret", secret) })
 		g.answers(sign(t, jwt.SigningMethodHS256, secret, withClaims(nil), nil), "in")
-		if g.logged.FilterMessageSnippet("may have a mistake").Len() != 1 {
+		if g.logged.FilterMessageSnippet("key loaded with warnings").Len() != 1 {
 			t.Errorf("logged %v", g.logged.All())
 		}
 	})

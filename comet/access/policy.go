@@ -82,7 +82,7 @@ func New(cfg Config) (*Policy, error) {
 			if err == nil {
 				p.rules.Store(r)
 				for _, w := range r.warnings {
-					p.log.Warn("the rules are used, but have a mistake", zap.Error(prefixWithFile(cfg.RulesFile, w)))
+					p.log.Warn("rules loaded with warnings", zap.Error(prefixWithFile(cfg.RulesFile, w)))
 				}
 			}
 			return err
@@ -97,7 +97,7 @@ func New(cfg Config) (*Policy, error) {
 // logSkippedKeys names the first of the keys that cannot be used.
 func (p *Policy) logSkippedKeys(skipped []error) {
 	if len(skipped) > 0 {
-		p.log.Warn("keys that cannot be used are skipped; tokens signed with them are refused",
+		p.log.Warn("skipped unusable keys; tokens signed with them are refused",
 			zap.Int("keys", len(skipped)), zap.Errors("reasons", skipped[:min(len(skipped), 5)]))
 	}
 }

@@ -114,7 +114,7 @@ func New(cfg Config, server *comet.Server) (*API, error) {
 		a.tokens = append(a.tokens, sha256.Sum256([]byte(token)))
 	}
 	a.requests = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "halley_comet_api_requests_total", Help: "Requests to the HTTP API, by result: ok, or the error in the answer.",
+		Name: "halley_comet_api_requests_total", Help: "Requests to the HTTP API, by result: ok, or the error in the response.",
 	}, []string{"result"})
 	a.succeeded = a.requests.WithLabelValues("ok")
 	return a, nil

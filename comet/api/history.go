@@ -93,7 +93,7 @@ func (a *API) readForwards(ctx context.Context, channel string, query url.Values
 		lost.Next = h.Through
 		return nil, lost
 	case h.Gap == resume.Expired:
-		return nil, newFailure(http.StatusGone, "expired", "messages after %d are no longer kept; leave out after to get what is", after)
+		return nil, newFailure(http.StatusGone, "expired", "messages after %d are no longer stored; leave out after to get the stored messages", after)
 	case h.Gap != "":
 		return nil, newFailure(http.StatusBadRequest, "unknown_position", "the store has not issued the position %d", after)
 	}
@@ -101,7 +101,7 @@ func (a *API) readForwards(ctx context.Context, channel string, query url.Values
 }
 
 func storeAway() *failure {
-	return newFailure(http.StatusServiceUnavailable, "store_away", "the store does not answer")
+	return newFailure(http.StatusServiceUnavailable, "store_away", "the store does not respond")
 }
 
 func keptMessages(records []store.Record) []keptMessage {

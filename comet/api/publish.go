@@ -55,7 +55,8 @@ func (a *API) publishAll(all []publication, keys []string) (results []result, in
 		case a.server.Derived(bayeux.CleanChannel(p.Channel)):
 			f = newFailure(http.StatusBadRequest, "bad_channel", "%q is reserved for presence", p.Channel)
 		case p.user != "" && durable:
-			f = newFailure(http.StatusBadRequest, "durable_user", "%q is durable, but a message to a user is never kept; give the user a channel of their own", p.Channel)
+			f = newFailure(http.StatusBadRequest, "durable_user", "%q is durable, but a message to a user is never stored; give "+
+				"the user a channel of their own", p.Channel)
 		case len(keys) > 0 && !durable:
 			// The balancer relies on this: it resends whatever has a key.
 			f = newFailure(http.StatusBadRequest, "not_durable", "%q is not durable, so an Idempotency-Key could not prevent a repeat", p.Channel)
@@ -98,7 +99,7 @@ func (a *API) publishInOrder(ctx context.Context, all []publication, keys []stri
 		if inDoubt > 0 {
 			// An index would promise that the rest were not tried, and callers expect one with store_timeout.
 			return nil, -1, newFailure(http.StatusGatewayTimeout, "comet_timeout",
-				"the store did not confirm the messages %d to %d in time, and may still keep them", len(results), len(results)+inDoubt)
+				"the store did not confirm the messages %d to %d in time, and may still store them", len(results), len(results)+inDoubt)
 		} else if err != nil {
 			return results, len(results), publishFailure(err)
 		}
@@ -117,7 +118,7 @@ func idempotencyKeyFor(keys []string, index int, m *bayeux.Message) string {
 func publishFailure(err error) *failure {
 	switch {
 	case errors.Is(err, bayeux.ErrorStoreTimeout):
-		return newFailure(http.StatusGatewayTimeout, "store_timeout", "the store did not confirm the message in time, and may still keep it")
+		return newFailure(http.StatusGatewayTimeout, "store_timeout", "the store did not confirm the message in time, and may still store it")
 	case errors.Is(err, bayeux.ErrorNotKept):
 		return newFailure(http.StatusServiceUnavailable, "not_kept", "the store did not take the message, or the request's time was over")
 	case errors.Is(err, bayeux.ErrorMessageDeleted):

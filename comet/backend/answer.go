@@ -53,11 +53,11 @@ func readIdentity(status int, body []byte) (Identity, error) {
 	seconds, _ := strconv.ParseFloat(string(answer["expires_in"]), 64)
 	switch {
 	case who.User == "" || len(who.User) > maxUser:
-		return Identity{}, fmt.Errorf("the answer has no user: a string or whole number of 1 to %d bytes, or null", maxUser)
+		return Identity{}, fmt.Errorf("the response has no user: a string or whole number of 1 to %d bytes, or null", maxUser)
 	case seconds < 1:
-		return Identity{}, errors.New("the answer has no expires_in: a number of seconds, at least 1")
+		return Identity{}, errors.New("the response has no expires_in: a number of seconds, at least 1")
 	case who.Claims != "" && who.Claims[0] != '{':
-		return Identity{}, errors.New("the claims of the answer are not an object")
+		return Identity{}, errors.New("the claims of the response are not an object")
 	}
 	who.Lifetime = time.Duration(min(seconds, maxLifetime.Seconds()) * float64(time.Second))
 	return who, nil
@@ -71,7 +71,7 @@ func readPermission(status int, body []byte) (struct{}, error) {
 	case status == http.StatusNotFound, status == http.StatusGone:
 		err = fmt.Errorf("%w: %w", err, ErrNotFound)
 	case err == nil && answer["allow"] != "true":
-		err = errors.New("the answer has no allow: true or false")
+		err = errors.New("the response has no allow: true or false")
 	}
 	return struct{}{}, err
 }
@@ -87,7 +87,7 @@ func readResult(status int, body []byte) (bayeux.RawJSON, error) {
 	case err != nil:
 		return "", err
 	case answer["data"] == "":
-		return "", errors.New("the answer has neither data nor error")
+		return "", errors.New("the response has neither data nor error")
 	}
 	return answer["data"], nil
 }
@@ -105,9 +105,9 @@ func readSuccess(status int, body []byte) (map[string]bayeux.RawJSON, error) {
 	answer, err := readObject(body)
 	switch {
 	case !isSuccess(status):
-		return answer, fmt.Errorf("the answer has status %d", status)
+		return answer, fmt.Errorf("the response has status %d", status)
 	case answer["error"] != "" && answer["error"] != "null":
-		return answer, errors.New("the answer has a member error")
+		return answer, errors.New("the response has a member named error")
 	}
 	return answer, err
 }
@@ -116,12 +116,12 @@ func readSuccess(status int, body []byte) (map[string]bayeux.RawJSON, error) {
 func readObject(body []byte) (map[string]bayeux.RawJSON, error) {
 	object, err := bayeux.JSON(bayeux.RawJSON(strings.Trim(string(body), " \t\r\n")))
 	if err != nil || !strings.HasPrefix(string(object), "{") {
-		return nil, errors.New("the answer is not a JSON object")
+		return nil, errors.New("the response is not a JSON object")
 	}
 	members, count := make(map[string]bayeux.RawJSON), 0
 	object.Members(func(name string, value bayeux.RawJSON) { members[name], count = value, count+1 })
 	if count > len(members) {
-		return nil, errors.New("the answer has a member twice")
+		return nil, errors.New("the response has a duplicate member")
 	}
 	return members, nil
 }

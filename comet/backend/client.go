@@ -50,7 +50,7 @@ var ErrRefused = errors.New("refused")
 var ErrNotFound = errors.New("not found")
 
 // ErrBlocked is an HTML page with status 403 for a handshake.
-var ErrBlocked = errors.New("an HTML page with status 403, as from a firewall or a CSRF check; to refuse a cookie, answer 401")
+var ErrBlocked = errors.New("an HTML page with status 403, as from a firewall or a CSRF check; to refuse a cookie, respond with 401")
 
 // Client asks one backend. Its methods may be called from any goroutine.
 type Client struct {

@@ -56,7 +56,7 @@ func (c *Client) recordOutcome(q question, r response, err error) {
 	if r.status != 0 {
 		fields = append(fields, zap.Int("status", r.status), shortField("content_type", r.mediaType), zap.Int("bytes", len(r.body)))
 	}
-	c.warnings.Log(c.log, zap.WarnLevel, "no clear answer from the backend; others in the same second are only counted", fields...)
+	c.warnings.Log(c.log, zap.WarnLevel, "backend request failed", fields...)
 }
 
 func shortField(name, text string) zap.Field { return zap.String(name, fmt.Sprintf("%.200s", text)) }

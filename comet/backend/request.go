@@ -104,10 +104,10 @@ func (c *Client) postAndObserve(q question) response {
 	down, changed := q.lane.recordResult(q, backendAnswered(r.status, r.err))
 	switch {
 	case changed && down:
-		c.outages.Log(c.log, zap.WarnLevel, "the backend seems down; until it answers, clients that it has failed get one such request a second between them",
+		c.outages.Log(c.log, zap.WarnLevel, "the backend seems down; until it responds, clients whose requests failed share one retry per second",
 			zap.String("type", q.kind))
 	case changed:
-		c.recoveries.Log(c.log, zap.InfoLevel, "the backend answers again", zap.String("type", q.kind))
+		c.recoveries.Log(c.log, zap.InfoLevel, "the backend has recovered", zap.String("type", q.kind))
 	}
 	return r
 }
@@ -121,11 +121,11 @@ func backendAnswered(status int, err error) bool {
 	return err == nil || errors.Is(err, errTooLarge)
 }
 
-var errTooLarge = errors.New("the answer is too large")
+var errTooLarge = errors.New("the response is too large")
 
 // post uses the transport directly, which follows no redirects, and whose errors do not quote the URL.
 func (c *Client) post(q question) response {
-	ctx, cancel := context.WithTimeoutCause(c.life, q.lane.timeout, fmt.Errorf("no answer within %v", q.lane.timeout))
+	ctx, cancel := context.WithTimeoutCause(c.life, q.lane.timeout, fmt.Errorf("no response within %v", q.lane.timeout))
 	defer cancel()
 	request, err := c.newRequest(ctx, q, time.Now())
 	if err != nil {

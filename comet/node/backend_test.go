@@ -283,7 +283,7 @@ func TestRulesAskTheBackend(t *testing.T) {
 
 		a.answers(200, `{"allow":false}`, time.Second) // the log takes one refusal a second
 		a.post(ann.subscribe("/rooms/2"), "403:denied_by_not_granting:subscribe_denied")
-		if a.logged.FilterMessageSnippet("the backend refuses").Len() != 1 {
+		if a.logged.FilterMessageSnippet("denied by the backend").Len() != 1 {
 			a.t.Errorf("the log has %v", a.logged.All())
 		}
 		a.post(ann.publish("/rooms/1"), "403:denied_by_not_granting:publish_denied")

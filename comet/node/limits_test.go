@@ -35,7 +35,7 @@ func TestLimitIsForEachUserOrAddress(t *testing.T) {
 		a.publishesOnly(a.visitFrom(1), "/rooms/1", 3)
 		a.publishesOnly(a.visitFrom(1), "/rooms/1", 0)
 		a.publishesOnly(a.visitFrom(2), "/rooms/1", 3)
-		if n := a.logged.FilterMessageSnippet("over its rule's limit").Len(); n != 1 {
+		if n := a.logged.FilterMessageSnippet("exceeds the rate limit").Len(); n != 1 {
 			t.Errorf("%d lines in the log, want 1", n)
 		}
 		time.Sleep(3 * time.Second)

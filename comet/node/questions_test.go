@@ -66,7 +66,7 @@ func TestOneBrokenChannelLeavesTheOthersAlone(t *testing.T) {
 				for range 4 {
 					a.post(ann.connect(), succeeded)
 				}
-				line := a.logged.FilterMessageSnippet("no clear answer").All()[0].ContextMap()
+				line := a.logged.FilterMessageSnippet("backend request failed").All()[0].ContextMap()
 				if line["user"] != "ann" || line["channel"] != "/rooms/broken" || line["status"] != int64(status) {
 					a.t.Errorf("the log has %v", line)
 				}

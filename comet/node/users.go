@@ -40,7 +40,7 @@ func (n *Node) associateByClaim() func(*comet.Session, *comet.Message) {
 		}
 		user := claims.Text(n.cfg.UserClaim)
 		if err := n.seti.Associate(user, session); err != nil {
-			warnings.Log(n.cfg.Log, zap.WarnLevel, "a session has no user: its token lacks the claim, or that is no usable name",
+			warnings.Log(n.cfg.Log, zap.WarnLevel, "a session has no user: its token lacks the claim, or the claim is not a usable name",
 				zap.String("claim", n.cfg.UserClaim), zap.Stringer("client", session.ClientAddr()))
 		}
 		if n.seti.DisconnectedDuring(user, handshake) { // since userPolicy has looked

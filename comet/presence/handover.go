@@ -68,7 +68,7 @@ func (p *Presence) catchUp(ctx context.Context) {
 		return len(asked) == 0
 	})
 	if !complete && ctx.Err() == nil {
-		p.log.Warn("telling who is present although not all comets have answered", zap.Strings("missing", asked))
+		p.log.Warn("reporting presence although not all comets have replied", zap.Strings("missing", asked))
 	}
 }
 

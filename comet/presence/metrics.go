@@ -4,7 +4,7 @@ import "github.com/prometheus/client_golang/prometheus"
 
 var (
 	descUsers = prometheus.NewDesc("halley_presence_users",
-		"Users who are present, once for each channel: at this comet (local), and in the whole cloud (cloud).", []string{"where"}, nil)
+		"Users who are present, once for each channel: at this comet (local), and in the whole cluster (cloud).", []string{"where"}, nil)
 	descWatchers = prometheus.NewDesc("halley_presence_watchers", "Subscriptions at this comet that ask who is present.", nil, nil)
 )
 

@@ -66,7 +66,7 @@ func (p *Presence) shareChanges() {
 		if !come {
 			_ = p.shared.Delete(k) // fails only after Close
 		} else if err := p.shared.Put(k, 1); err != nil { // full of pairs whose turn to be deleted has not come
-			p.warnings.Log(p.log, zap.WarnLevel, "the other comets will hear of a user later", zap.Error(err))
+			p.warnings.Log(p.log, zap.WarnLevel, "presence update to the other comets is delayed", zap.Error(err))
 			p.mu.Lock()
 			p.unshared.note(k, true)
 			p.mu.Unlock()

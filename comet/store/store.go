@@ -60,7 +60,7 @@ type Page struct {
 }
 
 // ErrExpired means that the records after a position are no longer all there.
-var ErrExpired = errors.New("the position is older than what the store keeps")
+var ErrExpired = errors.New("the position is older than the store's retention")
 
 // LostError means that records within the log are lost, as by damage to a file. It counts as [ErrExpired].
 type LostError struct {

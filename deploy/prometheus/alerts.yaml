@@ -7,14 +7,14 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not answer, or refuses the token for metrics."
+          summary: "{{ $labels.instance }} does not respond, or refuses the metrics token."
 
       - alert: HalleyNoHealthyComet
         expr: halley_balancer_comets{state="healthy"} == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The balancer {{ $labels.instance }} has no healthy comet."
+          summary: "The balancer {{ $labels.instance }} has no healthy server."
 
       - alert: HalleyCometDown
         # A balancer forgets a comet that has been down for 15 minutes, and this alert ends with it.
@@ -29,7 +29,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "Comets that fail their checks are still in use at {{ $labels.instance }}. See balancer status, and check its own network."
+          summary: "Servers that fail their health checks are still in use at {{ $labels.instance }}. Run balancer status, and check the balancer's own network."
 
       - alert: HalleyHandshakesFail
         # A server that is avoided is tried again about once a minute, which keeps this alert firing.
@@ -65,7 +65,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Polls through {{ $labels.instance }} keep reaching comets that do not know their session."
+          summary: "Polls through {{ $labels.instance }} keep reaching servers that do not know their session."
 
       - alert: HalleyMovesForced
         # The counter appears with its first count, which increase() does not see.
@@ -103,14 +103,14 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has stepped back, and serves no clients."
+          summary: "{{ $labels.instance }} is cut off from the cluster and has taken itself out of service."
 
       - alert: HalleyQueuesOverflow
         expr: sum without (reason) (rate(halley_comet_drops_total{reason=~"queue_.*|unacked_.*|total_bytes|forgotten"}[5m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} keeps dropping messages for full queues."
+          summary: "{{ $labels.instance }} keeps dropping messages because queues are full."
 
       - alert: HalleyPublishesSlow
         expr: histogram_quantile(0.99, rate(halley_comet_publish_seconds_bucket[5m])) > 1
@@ -134,7 +134,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} does not reach the store."
+          summary: "{{ $labels.instance }} cannot reach the store."
 
       - alert: HalleyStoreRefuses
         expr: sum without (result) (rate(halley_comet_appends_total{result!="kept"}[2m])) > 0
@@ -161,14 +161,14 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The log is full, and reaches back only {{ $value | humanizeDuration }}."
+          summary: "The store is full, so its retention is only {{ $value | humanizeDuration }}."
 
       - alert: HalleyStoreNodeMissing
         expr: max by (job) (halley_comet_store_nodes_missing) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The store lacks a node. If another fails, durable publishes stop."
+          summary: "A store node is missing. If another node fails, durable publishes stop."
 
       - alert: HalleyStoreNodeUnready
         expr: halley_store_ready == 0
@@ -195,7 +195,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The changed settings of {{ $labels.instance }} have mistakes. Its log lists them."
+          summary: "The changed settings of {{ $labels.instance }} have errors and were not applied. Its log lists the errors."
 
       - alert: HalleyAccessReloadFailed
         expr: halley_comet_access_last_reload_success == 0
@@ -215,7 +215,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has used 90 % of the files that it may open."
+          summary: "{{ $labels.instance }} has used 90 % of its open file limit."
 
       - alert: HalleyBalancerRunsShort
         expr: increase(halley_balancer_shortages_total[5m]) > 0
@@ -227,4 +227,4 @@ groups:
         expr: increase(halley_balancer_panics_total[10m]) > 0 or increase(halley_comet_panics_total[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has met a bug in Halley. Its log has the stack."
+          summary: "{{ $labels.instance }} has hit a bug in Halley. Its log has the stack trace."

@@ -14,7 +14,7 @@ tests:
         eval_time: 27m
         exp_alerts:
           - exp_labels: {job: halley, instance: a, severity: warning}
-            exp_annotations: {summary: "a does not answer, or refuses the token for metrics."}
+            exp_annotations: {summary: "a does not respond, or refuses the metrics token."}
       - {alertname: HalleyTargetDown, eval_time: 45m}
 
   - interval: 1m
@@ -29,7 +29,7 @@ tests:
         eval_time: 27m
         exp_alerts:
           - exp_labels: {job: halley, instance: a, state: healthy, severity: critical}
-            exp_annotations: {summary: "The balancer a has no healthy comet."}
+            exp_annotations: {summary: "The balancer a has no healthy server."}
       - {alertname: HalleyNoHealthyComet, eval_time: 45m}
 
   - interval: 1m
@@ -57,7 +57,7 @@ tests:
         eval_time: 27m
         exp_alerts:
           - exp_labels: {job: halley, instance: a, severity: critical}
-            exp_annotations: {summary: "Comets that fail their checks are still in use at a. See balancer status, and check its own network."}
+            exp_annotations: {summary: "Servers that fail their health checks are still in use at a. Run balancer status, and check the balancer's own network."}
       - {alertname: HalleyManyCometsFail, eval_time: 45m}
 
   - interval: 1m
@@ -87,7 +87,7 @@ tests:
         eval_time: 27m
         exp_alerts:
           - exp_labels: {job: halley, instance: a, severity: warning}
-            exp_annotations: {summary: "Polls through a keep reaching comets that do not know their session."}
+            exp_annotations: {summary: "Polls through a keep reaching servers that do not know their session."}
       - {alertname: HalleySessionsUnknown, eval_time: 45m}
 
   - interval: 1m
@@ -162,7 +162,7 @@ tests:
         eval_time: 27m
         exp_alerts:
           - exp_labels: {job: halley, instance: a, severity: warning}
-            exp_annotations: {summary: "a has stepped back, and serves no clients."}
+            exp_annotations: {summary: "a is cut off from the cluster and has taken itself out of service."}
       - {alertname: HalleyCometCutOff, eval_time: 45m}
 
   - interval: 1m
@@ -177,7 +177,7 @@ tests:
         eval_time: 27m
         exp_alerts:
           - exp_labels: {job: halley, instance: a, severity: warning}
-            exp_annotations: {summary: "a keeps dropping messages for full queues."}
+            exp_annotations: {summary: "a keeps dropping messages because queues are full."}
       - {alertname: HalleyQueuesOverflow, eval_time: 45m}
 
   - interval: 1m
@@ -207,7 +207,7 @@ tests:
         eval_time: 27m
         exp_alerts:
           - exp_labels: {job: halley, instance: a, severity: critical}
-            exp_annotations: {summary: "a does not reach the store."}
+            exp_annotations: {summary: "a cannot reach the store."}
       - {alertname: HalleyStoreDown, eval_time: 45m}
 
   - interval: 1m
@@ -248,7 +248,7 @@ tests:
         eval_time: 27m
         exp_alerts:
           - exp_labels: {job: halley, instance: a, severity: warning}
-            exp_annotations: {summary: "The changed settings of a have mistakes. Its log lists them."}
+            exp_annotations: {summary: "The changed settings of a have errors and were not applied. Its log lists the errors."}
       - {alertname: HalleyReloadFailed, eval_time: 45m}
 
   - interval: 1m
@@ -282,7 +282,7 @@ tests:
         eval_time: 27m
         exp_alerts:
           - exp_labels: {job: halley, instance: a, severity: warning}
-            exp_annotations: {summary: "a has used 90 % of the files that it may open."}
+            exp_annotations: {summary: "a has used 90 % of its open file limit."}
       - {alertname: HalleyFilesRunOut, eval_time: 45m}
 
   - interval: 1m
@@ -297,9 +297,9 @@ tests:
         eval_time: 27m
         exp_alerts:
           - exp_labels: {job: halley, instance: a, severity: warning}
-            exp_annotations: {summary: "a has met a bug in Halley. Its log has the stack."}
+            exp_annotations: {summary: "a has hit a bug in Halley. Its log has the stack trace."}
           - exp_labels: {job: halley, instance: b, severity: warning}
-            exp_annotations: {summary: "b has met a bug in Halley. Its log has the stack."}
+            exp_annotations: {summary: "b has hit a bug in Halley. Its log has the stack trace."}
       - {alertname: HalleyPanicked, eval_time: 45m}
 
   - interval: 1m
@@ -318,7 +318,7 @@ tests:
         eval_time: 27m
         exp_alerts:
           - exp_labels: {job: halley, severity: warning}
-            exp_annotations: {summary: "The log is full, and reaches back only 2m 0s."}
+            exp_annotations: {summary: "The store is full, so its retention is only 2m 0s."}
       - {alertname: HalleyStoreHistoryShort, eval_time: 45m}
 
   - interval: 1m
@@ -331,7 +331,7 @@ tests:
         eval_time: 27m
         exp_alerts:
           - exp_labels: {job: halley, severity: warning}
-            exp_annotations: {summary: "The store lacks a node. If another fails, durable publishes stop."}
+            exp_annotations: {summary: "A store node is missing. If another node fails, durable publishes stop."}
       - {alertname: HalleyStoreNodeMissing, eval_time: 45m}
 
   - interval: 1m

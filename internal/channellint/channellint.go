@@ -25,7 +25,7 @@ func CheckSegment(segment string) string {
 	switch {
 	case segment == "*" || segment == "**":
 	case strings.TrimSpace(segment) != segment || strings.Contains(segment, " # "):
-		return "is one name with blanks in it: a list needs commas, and a rule has one channel"
+		return "is read as one name that contains spaces: a list needs commas, and a rule has one channel"
 	case strings.Contains(segment, "${") || strings.Contains(segment, "$("):
 		return literal + "variables are not expanded"
 	case strings.ContainsAny(segment, "{}"):

@@ -41,7 +41,7 @@ const ChannelAdvice = "choose a --channel on which these clients may subscribe a
 // Other answers with which a session cannot go on.
 var (
 	ErrDisconnected = errors.New("the server has disconnected the session")
-	ErrNoReply      = errors.New("the answer contains no reply")
+	ErrNoReply      = errors.New("the response contains no reply")
 )
 
 // frame is the result of [Link.Receive].

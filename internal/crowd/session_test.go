@@ -56,7 +56,7 @@ func TestHandle(t *testing.T) {
 	}{
 		{&socketLink{}, connect, true, ""},
 		{&socketLink{}, `{"channel":"/a","data":1}`, false, ""},
-		{&pollLink{}, `{"channel":"/a","data":1}`, false, "the answer contains no reply"},
+		{&pollLink{}, `{"channel":"/a","data":1}`, false, "the response contains no reply"},
 		{&socketLink{}, connect + `,{"channel":"/meta/disconnect","successful":true}`, true, "the server has disconnected the session"},
 		{&socketLink{}, `{"channel":"/meta/connect","successful":false,"error":"500::x"}`, false, `refused: "500::x"`},
 		{&socketLink{}, `{"channel":"/meta/subscribe","successful":false,"error":"403::x"}`, false, ""},

@@ -2,8 +2,8 @@
 package reasons
 
 var sentences = map[string]string{
-	"answers":              "It answers its health checks.",
-	"on_probation":         "It answers again, but has failed too often to be trusted yet.",
+	"answers":              "It passes its health checks.",
+	"on_probation":         "It responds again, but has failed too often to be trusted yet.",
 	"client_failures":      "Requests of several clients have failed.",
 	"check_failed":         "A health check has failed.",
 	"checks_failed":        "Its health checks fail.",

@@ -57,7 +57,7 @@ type Metrics struct {
 func NewMetrics() *Metrics {
 	all := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Namespace: "halley", Subsystem: "balancer", Name: "access_log_lines_total",
-		Help: "Lines of the access log, by what became of them.",
+		Help: "Lines of the access log, by result.",
 	}, []string{"result"})
 	return &Metrics{
 		all: all, written: all.WithLabelValues("written"), dropped: all.WithLabelValues("dropped"), failed: all.WithLabelValues("failed"),
@@ -180,7 +180,7 @@ func (l *Log) countWritten() {
 	l.metrics.written.Add(float64(l.buffered))
 	if l.failing && l.buffered > 0 {
 		l.failing = false
-		l.log.Info("access log is written again", zap.String("file", l.path))
+		l.log.Info("access log writes have recovered", zap.String("file", l.path))
 	}
 	l.buffered = 0
 }
@@ -192,7 +192,7 @@ func (l *Log) dropBuffered(err error) {
 	l.out.Reset(l.file)
 	if !l.failing {
 		l.failing = true
-		l.log.Warn("access log cannot be written", zap.String("file", l.path), zap.Error(err))
+		l.log.Warn("access log write failed", zap.String("file", l.path), zap.Error(err))
 	}
 }
 

@@ -445,7 +445,7 @@ func TestNameServerFailure(t *testing.T) {
 			b.after(30 * time.Second)
 			b.wantAddrs("ill", "10.0.0.1:80, 10.0.0.9:80")
 		}
-		if n := logs.FilterMessageSnippet("cannot be looked up").Len(); n != 4 {
+		if n := logs.FilterMessageSnippet("DNS lookup failed").Len(); n != 4 {
 			t.Errorf("%d lines of log for 4 changes", n)
 		}
 		d.Set("comets", "10.0.0.2")

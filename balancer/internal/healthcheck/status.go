@@ -13,11 +13,11 @@ const maxExplanation = 1024
 // The cures for answers that come from something other than a Bayeux endpoint.
 const (
 	pathHint   = "set --path to the Bayeux endpoint, with the application's context path"
-	filterHint = "if a login filter answers, use --check http with a --check-path that needs no login; otherwise " + pathHint
+	filterHint = "if a login filter responds, use --check http with a --check-path that needs no login; otherwise " + pathHint
 )
 
 var (
-	errNoReplies = errors.New("the answer is not an array of messages; " + filterHint)
+	errNoReplies = errors.New("the response is not an array of messages; " + filterHint)
 	// errNeedsLogin ends a check with success: like a denied handshake, it shows that the application runs.
 	errNeedsLogin = errors.New("the endpoint needs a login")
 )

@@ -45,12 +45,12 @@ const (
 
 var (
 	// ErrPartial means that more of the head must come.
-	ErrPartial = errors.New("the answer's header is incomplete")
+	ErrPartial = errors.New("the response's header is incomplete")
 
-	errNoHTTP  = errors.New("the answer is not HTTP")
-	errLine    = errors.New("the answer has a malformed header")
-	errLength  = errors.New("the answer has an invalid Content-Length, or several")
-	errFraming = errors.New("the answer has a Transfer-Encoding other than chunked")
+	errNoHTTP  = errors.New("the response is not HTTP")
+	errLine    = errors.New("the response has a malformed header")
+	errLength  = errors.New("the response has an invalid Content-Length, or several")
+	errFraming = errors.New("the response has a Transfer-Encoding other than chunked")
 )
 
 // ReadAnswer parses the head at the start of data. It is the only place that decides where an answer ends
@@ -260,7 +260,7 @@ func NextAnswer(br *bufio.Reader, toHead bool) (a Answer, head []byte, err error
 	case err != nil:
 		return a, nil, err
 	case a.Status == http.StatusSwitchingProtocols:
-		return a, nil, errors.New("the answer switches protocols although no upgrade was requested")
+		return a, nil, errors.New("the response switches protocols although no upgrade was requested")
 	case toHead:
 		a.Body = 0
 	}
@@ -277,7 +277,7 @@ func NextUpgrade(br *bufio.Reader) (a Answer, head []byte, err error) {
 			return a, head, nil
 		}
 	}
-	return a, nil, fmt.Errorf("more than %d interim answers", maxInterim)
+	return a, nil, fmt.Errorf("more than %d interim responses", maxInterim)
 }
 
 func nextHead(br *bufio.Reader) (a Answer, head []byte, err error) {

@@ -70,7 +70,7 @@ func (c *Conn) noAnswerFailure(err error, cut bool) *Failure {
 		// Hence !cut: if the write saw the reset, the read sees only EOF.
 		return &Failure{Stage: Unsent, Err: errors.New("connection was closed before the request arrived")}
 	}
-	return &Failure{Stage: Sent, Err: fmt.Errorf("await answer: %w", err)}
+	return &Failure{Stage: Sent, Err: fmt.Errorf("await response: %w", err)}
 }
 
 // isRequestUnacked tells whether it is certain that nothing of the present request was acknowledged.

@@ -170,7 +170,7 @@ func (c *Conn) handleTimeout() {
 	case c.State == ConnReceiving:
 		c.reportFailure(c.FailAnswer(errSlowAnswer))
 	default:
-		c.failUnlessAnswered(Timeout, fmt.Errorf("no answer within %v", c.Wait))
+		c.failUnlessAnswered(Timeout, fmt.Errorf("no response within %v", c.Wait))
 	}
 }
 
@@ -185,8 +185,8 @@ func (c *Conn) failUnlessAnswered(why Stage, err error) {
 }
 
 var (
-	errDialTimeout = errors.New("dial: no answer in time")
-	errSlowAnswer  = fmt.Errorf("the answer did not come in time: %w", os.ErrDeadlineExceeded)
+	errDialTimeout = errors.New("dial: no response in time")
+	errSlowAnswer  = fmt.Errorf("the response did not come in time: %w", os.ErrDeadlineExceeded)
 )
 
 func (c *Conn) finishDial(e eventloop.Events) {
@@ -241,7 +241,7 @@ func (c *Conn) readAnswer() {
 		c.failRequest(Released, ErrInterrupted)
 		return
 	case err != nil && before > 0:
-		c.reportFailure(c.FailAnswer(fmt.Errorf("read answer: %w", err)))
+		c.reportFailure(c.FailAnswer(fmt.Errorf("read response: %w", err)))
 		return
 	case err != nil:
 		c.reportFailure(c.closeWithFailure(c.noAnswerFailure(err, c.spoiled)))

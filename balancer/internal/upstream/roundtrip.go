@@ -164,7 +164,7 @@ func (c *Conn) awaitAnswer(out *Request, abortReason func() *Failure) *Failure {
 	case woken:
 		return &Failure{Stage: why, Err: ErrInterrupted}
 	case errors.Is(err, os.ErrDeadlineExceeded) && !c.spoiled:
-		return &Failure{Stage: Timeout, Err: fmt.Errorf("no answer within %v", wait)}
+		return &Failure{Stage: Timeout, Err: fmt.Errorf("no response within %v", wait)}
 	default:
 		return c.noAnswerFailure(err, cut)
 	}
@@ -194,4 +194,4 @@ func (c *Conn) releaseAndRead() (*chunk.Chunk, error) {
 }
 
 // ErrInterrupted is the error of a request whose wait was interrupted.
-var ErrInterrupted = errors.New("stopped waiting for the answer")
+var ErrInterrupted = errors.New("stopped waiting for the response")

@@ -195,7 +195,7 @@ func TestLargestParts(t *testing.T) {
 		small := opened(object.NewObject(k[2].Links, name, ""))(c)
 		time.Sleep(15 * time.Second)
 		assertPrints(c, fmt.Sprint(len(a.Owners()), small.Owners()), fmt.Sprint(3, []string{a.Self(), small.Self()}))
-		assertPrints(c, c.Logs.FilterMessageSnippet("connection broke").Len(), "0")
+		assertPrints(c, c.Logs.FilterMessageSnippet("connection lost").Len(), "0")
 		if c.Logs.FilterMessageSnippet("larger than its receiver accepts").Len() == 0 {
 			c.Error("the owner has logged nothing")
 		}

@@ -18,8 +18,8 @@ const (
 
 var dropTexts = map[dropReason]string{
 	dropMalformed:   "a comet has sent a malformed message, or an invalid name of a user",
-	dropFull:        "the users of the other comets are too many to keep; this one gets all messages to users",
-	dropUnreachable: "a message to a user, or an answer, could not be sent to a comet",
+	dropFull:        "too many users on other comets to track; this comet receives all messages to users",
+	dropUnreachable: "a message to a user, or a reply, could not be sent to a comet",
 }
 
 // dropCounter counts and logs what is dropped.

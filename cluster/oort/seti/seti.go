@@ -28,9 +28,9 @@ var (
 	// ErrUser means that a name is empty, longer than [MaxUser], or not UTF-8.
 	ErrUser = errors.New("a user's name must be 1 to 1024 bytes of UTF-8")
 	// ErrChannel means that users cannot get messages on a channel.
-	ErrChannel = errors.New("the channel is invalid, a pattern, or reserved for the protocol or the cloud")
+	ErrChannel = errors.New("the channel is invalid, a pattern, or reserved for the protocol or the cluster")
 	// ErrLeft means that nothing was done, because this comet has left the cloud. Ask another one.
-	ErrLeft = errors.New("the comet has left the cloud")
+	ErrLeft = errors.New("the comet has left the cluster")
 )
 
 // Config is the configuration of a [Seti].

@@ -109,7 +109,7 @@ function plot(figure, values, interval) {
   edge.setAttribute('d', line && `M${line}`);
 }
 
-const names = ['Comet', 'State', 'Since', 'Sessions', 'Polls', 'WebSockets', 'Requests/s', 'Messages/s', 'Answer', 'Handshakes', ''];
+const names = ['Server', 'State', 'Since', 'Sessions', 'Polls', 'WebSockets', 'Requests/s', 'Messages/s', 'Response', 'Handshakes', ''];
 const rows = new Map(); // by comet: its row, which stays while it is there
 
 const stores = new Map([['up', 'store up'], ['down', 'STORE DOWN'], ['mismatch', 'DISAGREES ABOUT THE STORE']]);
@@ -175,7 +175,7 @@ function comet(c, now, latest) {
   const path = `/comets/${encodeURIComponent(c.name)}/`;
   button.onclick = () => drains
     ? sure(`Send new sessions to ${called} again? Clients that have moved stay where they are.`, 'Undrain', () => ask(`${path}undrain`, { method: 'POST' }))
-    : sure(`Move all clients of ${called} to other comets and send it no new ones?`, 'Drain', () => ask(`${path}drain`, { method: 'POST' }));
+    : sure(`Move all clients of ${called} to other servers and send it no new ones?`, 'Drain', () => ask(`${path}drain`, { method: 'POST' }));
   return [key, row];
 }
 
@@ -253,14 +253,14 @@ async function look() {
     put($('fresh'), 'Live');
     $('fresh').className = 'info';
   } catch (error) {
-    put($('fresh'), `Not answering: ${error.message}`);
+    put($('fresh'), `Not responding: ${error.message}`);
     $('fresh').className = 'error';
   }
   timer = setTimeout(look, every);
 }
 
 $('rebalance').onclick = () => sure(
-  'Move clients from the fuller comets to the emptier? While a client moves, it misses messages on channels that are not durable.',
+  'Move clients from busier servers to less loaded ones? While a client moves, it misses messages on channels that are not durable.',
   'Rebalance', () => ask('/rebalance', { method: 'POST' }));
 
 $('level').onchange = () => {

@@ -47,7 +47,7 @@ func (c Config) Validate() error {
 	if c.Listen != "" || len(c.Nodes) > 0 {
 		errs.Add("Listen", err)
 		if len(c.Secrets) == 0 || slices.Contains(c.Secrets, "") {
-			errs.Addf("Secrets", "a store that listens needs the cloud's secret")
+			errs.Addf("Secrets", "a store that listens needs the cluster's secret")
 		}
 	}
 	if len(c.Nodes) == 0 {
@@ -67,7 +67,7 @@ func (c Config) Validate() error {
 		case twice:
 			return fmt.Errorf("%q repeats a name or an address", entry)
 		case name == c.Name && nodePort == port:
-			return errors.New("the nodes need another port for each other than the one for comets")
+			return errors.New("the nodes need different ports for each other and for comets")
 		}
 		return nil
 	})

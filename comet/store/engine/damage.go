@@ -69,7 +69,7 @@ func (e *Engine) openLogs(ctx context.Context) (*logSet, error) {
 		e.repairing.Store(false)
 		e.repairName = ""
 	case e.Damaged():
-		e.cfg.Log.Warn("store has had damaged files; remove this folder when you have read its reports",
+		e.cfg.Log.Warn("store has set damaged files aside; remove this folder after reading its reports",
 			zap.String("folder", filepath.Join(e.cfg.Dir, damagedDir)))
 	}
 	if logs.replica {
@@ -124,6 +124,6 @@ func (e *Engine) repair(ctx context.Context, findings []logfiles.Flaw, damaged [
 			return err
 		}
 	}
-	e.cfg.Log.Warn("store goes on with the records that are whole; clients are told of gaps", zap.String("folder", folder))
+	e.cfg.Log.Warn("store continues with the intact records; clients are told of gaps", zap.String("folder", folder))
 	return nil
 }

@@ -115,14 +115,14 @@ func TestMistakes(t *testing.T) {
 	t.Parallel()
 	nodes := three(t)
 	refused(t, Config{}, "a directory is needed")
-	refused(t, node(t, "a", nil), "needs the cloud's secret")
+	refused(t, node(t, "a", nil), "needs the cluster's secret")
 	refused(t, node(t, "a", nodes[:2], "s"), "list all three, or none")
 	refused(t, node(t, "d", nodes, "s"), "none of the nodes")
 	refused(t, node(t, "a", []string{nodes[0], nodes[1], nodes[1]}, "s"), "repeats")
 	refused(t, node(t, "a", []string{nodes[0], nodes[1], "c:6222"}, "s"), "NAME=HOST:PORT")
 	cfg := node(t, "a", nodes, "s")
 	cfg.Listen = nodes[0][2:]
-	refused(t, cfg, "another port")
+	refused(t, cfg, "different ports")
 	cfg.Listen = testenv.Listen(t).Addr().String()
 	refused(t, cfg, "address already in use")
 	refused(t, node(t, "a", []string{"a=" + cfg.Listen, nodes[1], nodes[2]}, "s"), "address already in use")
@@ -161,7 +161,7 @@ func TestNodesNeedACommonSecret(t *testing.T) {
 	logged := func(text string) bool {
 		return logs.Filter(func(e observer.LoggedEntry) bool { return strings.Contains(e.ContextMap()["text"].(string), text) }).Len() > 0
 	}
-	testenv.Until(t, storetest.Patience, "c to refuse", func() bool { return logged("does not know the cloud's secret") })
+	testenv.Until(t, storetest.Patience, "c to refuse", func() bool { return logged("does not know the cluster's secret") })
 	if logged("PRODUCTION") {
 		t.Error("the log says that nodes are not verified")
 	}

@@ -10,7 +10,7 @@ var (
 	readyDesc    = prometheus.NewDesc("halley_store_ready", "1 if this node can write and has caught up.", nil, nil)
 	damagedDesc  = prometheus.NewDesc("halley_store_damaged", "1 if this node has found damage in its files.", nil, nil)
 	diskDesc     = prometheus.NewDesc("halley_store_disk_bytes", "Size of the file system that holds the directory.", nil, nil)
-	diskFreeDesc = prometheus.NewDesc("halley_store_disk_free_bytes", "Room that is left in that file system.", nil, nil)
+	diskFreeDesc = prometheus.NewDesc("halley_store_disk_free_bytes", "Free space in the file system that holds the directory.", nil, nil)
 )
 
 // CheckHealth is [Check] for an engine in this process.

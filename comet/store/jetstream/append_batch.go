@@ -31,7 +31,7 @@ const (
 
 var (
 	errNotSent        = errors.New("the batch has not reached the stream")
-	errNoConfirmation = errors.New("the answer is no confirmation from the stream")
+	errNoConfirmation = errors.New("the response is not a confirmation from the stream")
 )
 
 // size is that of some records.

@@ -56,7 +56,7 @@ func (s *Store) fetchBatch(ctx context.Context, conn *nats.Conn, subject string,
 		case b.status != "" && m.Header.Get(js.LastSequenceHeader) == "", b.status == readwire.StatusFailed:
 			return batch{}, fmt.Errorf("reading the log: %.3s %.200q", b.status, m.Header.Get("Description"))
 		case m.Header.Get(js.LastSequenceHeader) != strconv.FormatUint(previous, 10):
-			return batch{}, errors.New("reading the log: a part of the answer is missing")
+			return batch{}, errors.New("reading the log: a part of the response is missing")
 		case b.status != "":
 			b.through, _ = strconv.ParseUint(m.Header.Get(readwire.ThroughHeader), 10, 64)
 			return b, nil

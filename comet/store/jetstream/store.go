@@ -119,6 +119,9 @@ func (s *Store) dial(ctx context.Context, turn int) (*nats.Conn, error) {
 		}
 	}
 	conn, err := opts.Connect()
+	if errors.Is(err, nats.ErrNoServers) {
+		return nil, fmt.Errorf("no store responds at %s: %w", node, err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", node, err)
 	}

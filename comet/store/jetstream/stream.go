@@ -33,7 +33,7 @@ func requestJSON(ctx context.Context, conn *nats.Conn, m *nats.Msg, result any) 
 	defer cancel()
 	answer, err := conn.RequestMsgWithContext(ctx, m)
 	if errors.Is(err, nats.ErrNoResponders) || errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("JetStream does not answer: %w", err)
+		return fmt.Errorf("JetStream does not respond: %w", err)
 	} else if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (s *Store) ensureStream(ctx context.Context, conn *nats.Conn) error {
 	}
 	span := positionsOf(info)
 	if span.Log == s.preparedLog && span.End < s.highest {
-		s.logger.Warn("store has gone back, and will issue positions twice; a restored backup needs comet store-restore",
+		s.logger.Warn("store has reverted to an older state and will reuse positions; a restored backup needs comet store-restore",
 			zap.Uint64("end", span.End), zap.Uint64("formerEnd", s.highest))
 	}
 	s.highest = span.End
@@ -155,9 +155,9 @@ func (s *Store) createStream(ctx context.Context, conn *nats.Conn) error {
 	case err != nil:
 		return fmt.Errorf("creating the stream %s: %w", s.stream, err)
 	case s.preparedLog != "":
-		s.logger.Warn("store has lost its log; a new one is begun", zap.String("stream", s.stream))
+		s.logger.Warn("store has lost its log; starting an empty log", zap.String("stream", s.stream))
 	default:
-		s.logger.Info("store has a new log", zap.String("stream", s.stream), zap.Int("replicas", cfg.Replicas))
+		s.logger.Info("created an empty log in the store", zap.String("stream", s.stream), zap.Int("replicas", cfg.Replicas))
 	}
 	return nil
 }

@@ -123,8 +123,8 @@ func (r *Report) Broken() error {
 		}
 	}
 	add(r.Total.Missed, "missed")
-	add(r.Total.Doubled, "doubled")
-	add(r.Total.Disordered, "in another order than at other clients")
+	add(r.Total.Doubled, "duplicated")
+	add(r.Total.Disordered, "in a different order than at other clients")
 	for _, reason := range slices.Sorted(maps.Keys(r.Gaps)) {
 		all = append(all, fmt.Sprintf("%s told (%s)", countWithVerb(int64(r.Gaps[reason]), "gap"), escape.Text(reason)))
 	}

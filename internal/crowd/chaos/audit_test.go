@@ -107,8 +107,8 @@ func TestAuditDetects(t *testing.T) {
 	}{
 		"a miss":                      {false, func(_, b string) []string { return []string{at(b, 7)} }, "1 delivery was missed"},
 		"a miss at all":               {true, func(a, _ string) []string { return []string{at(a, 6)} }, "4 deliveries were missed"},
-		"a double":                    {false, func(a, b string) []string { return []string{at(a, 6), at(b, 7), at(a, 8)} }, "1 delivery was doubled"},
-		"disorder":                    {false, func(a, b string) []string { return []string{at(b, 6), at(a, 7)} }, "in another order than at other clients"},
+		"a double":                    {false, func(a, b string) []string { return []string{at(a, 6), at(b, 7), at(a, 8)} }, "1 delivery was duplicated"},
+		"disorder":                    {false, func(a, b string) []string { return []string{at(b, 6), at(a, 7)} }, "in a different order than at other clients"},
 		"positions that go back":      {false, func(a, b string) []string { return []string{at(b, 7), at(a, 6)} }, "1 delivery was missed"},
 		"no fault: a message resent":  {false, func(a, b string) []string { return []string{at(a, 6), at(b, 7), at(a, 6)} }, ""},
 		"no fault: one order for all": {true, func(a, b string) []string { return []string{at(b, 6), at(a, 7)} }, ""},

@@ -108,7 +108,7 @@ func (c *client) failureOf(at step, err error) *failure {
 	return t
 }
 
-const noAnswerInTime = "no answer in time"
+const noAnswerInTime = "no response in time"
 
 func (c *client) describeError(at step, err error) *failure {
 	channel := bayeux.MetaConnect

@@ -129,7 +129,7 @@ func TestNoAnswerInTime(t *testing.T) {
 			}
 			return successful(m, `,"advice":{"timeout":30000}`)
 		})
-		if !c.connectWithRetries() || c.handleReceived(c.Link.Receive()) || c.failure.refused || c.failure.why != "no answer in time" || c.run.now() != 40*time.Second {
+		if !c.connectWithRetries() || c.handleReceived(c.Link.Receive()) || c.failure.refused || c.failure.why != "no response in time" || c.run.now() != 40*time.Second {
 			t.Errorf("after %v: %+v", c.run.now(), c.failure)
 		}
 	})

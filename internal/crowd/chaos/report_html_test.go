@@ -27,7 +27,7 @@ func TestPage(t *testing.T) {
 	}
 	for _, want := range []string{
 		"The longest silence was 1.10 s, and 10 of 1,000 deliveries were missed", "3 of 10 clients lost the connection or the session, and all came back.",
-		"docker kill &#39;a&#39; &amp;&amp; echo &lt;b&gt;", "This fault failed: exit status 1.", "closed with 1006 (the connection ended without a close frame or an answer)",
+		"docker kill &#39;a&#39; &amp;&amp; echo &lt;b&gt;", "This fault failed: exit status 1.", "closed with 1006 (the connection ended without a close frame or a response)",
 		`x1="16.67%"`, // the first fault, at 10 of 60 s
 		">2,000<", ">50 s<",
 	} {

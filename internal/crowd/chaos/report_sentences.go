@@ -87,7 +87,7 @@ func (r *Report) describePart(o *Outcome, when string) []string {
 		say("%s caught up.", countWithVerb(o.CaughtUp, "delivery"))
 	}
 	if o.Doubled > 0 {
-		say("%s doubled: a client got the same message again.", countWithVerb(o.Doubled, "delivery"))
+		say("%s duplicated: a client got the same message again.", countWithVerb(o.Doubled, "delivery"))
 	}
 	if o.Late > 0 {
 		say("%s more than %s late; the slowest took %s.", countWithVerb(o.Late, "delivery"), formatMillis(r.LateMillis), formatMillis(o.Latency.Max))
@@ -96,7 +96,7 @@ func (r *Report) describePart(o *Outcome, when string) []string {
 		say("%s out of order.", countWithVerb(o.Overtaken, "delivery"))
 	}
 	if o.Disordered > 0 {
-		say("%s in another order than at other clients.", countWithVerb(o.Disordered, "delivery"))
+		say("%s in a different order than at other clients.", countWithVerb(o.Disordered, "delivery"))
 	}
 	if o.Refused > 0 {
 		say("%s refused by the server.", countWithVerb(int64(o.Refused), "publish"))
@@ -179,10 +179,10 @@ func (r *Report) describeUnpublished() string {
 // meanings explains reasons to readers who do not know the protocols.
 var meanings = []struct{ part, meaning string }{
 	{"closed with 1001", "the server went away"},
-	{"closed with 1006", "the connection ended without a close frame or an answer"},
+	{"closed with 1006", "the connection ended without a close frame or a response"},
 	{"closed with 1012", "the server wants the client to reconnect"},
 	{"closed with 1013", "the server wants the client to try again later"},
-	{"EOF", "the connection ended without a close frame or an answer"},
+	{"EOF", "the connection ended without a close frame or a response"},
 	{"402:", "the server no longer knows the session"},
 }
 

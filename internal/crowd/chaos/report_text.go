@@ -102,7 +102,7 @@ func (r *Report) writeTable(b *strings.Builder) {
 	for _, g := range r.Total.Groups {
 		widest = max(widest, len(r.Name(g.Kind)))
 	}
-	fmt.Fprintln(t, "\tclients\tsilence\tcut off\thalf back after\t99% after\tall after\tmissed\tdoubled\tlate\t")
+	fmt.Fprintln(t, "\tclients\tsilence\tcut off\thalf back after\t99% after\tall after\tmissed\tduplicated\tlate\t")
 	for _, g := range r.Total.Groups {
 		back := []string{"-", "-", "-"}
 		if g.Back.Count > 0 {

@@ -19,7 +19,7 @@ func TestSentences(t *testing.T) {
 	want := []string{
 		"1,100 of 1,200 clients lost the connection or the session, and 2 did not come back.",
 		"1 of 1,000,000 deliveries was missed (less than 0.01%).",
-		"2 deliveries were doubled: a client got the same message again.",
+		"2 deliveries were duplicated: a client got the same message again.",
 		"3 deliveries were more than 1.00 s late; the slowest took 2.50 s.",
 		"1 delivery was out of order.",
 		"1 publish was refused by the server.",
@@ -194,13 +194,13 @@ In total
   10 of 1,000 deliveries were missed (1%).
   9 of 9 new clients got in: half within 3.0 ms, the slowest after 900 ms; 2 had to retry.
 
-             clients  silence  cut off  half back after  99% after  all after  missed  doubled  late
-  websocket       10   1.10 s        3            12 ms     1.04 s     1.04 s      10        0     0
+             clients  silence  cut off  half back after  99% after  all after  missed  duplicated  late
+  websocket       10   1.10 s        3            12 ms     1.04 s     1.04 s      10           0     0
 
 A delivery is one message to one client.
 
 Why clients and publishers were disconnected
-       3  closed with 1006 (the connection ended without a close frame or an answer)
+       3  closed with 1006 (the connection ended without a close frame or a response)
 
 Why publishes were refused
        2  402::session_unknown (the server no longer knows the session)

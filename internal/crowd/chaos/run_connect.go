@@ -47,7 +47,7 @@ func (r *run) connectClients(ctx, staying context.Context, all *sync.WaitGroup) 
 		r.mu.Lock()
 		now := r.connecting
 		r.mu.Unlock()
-		now.why = cmp.Or(now.why, fmt.Sprintf("no answer within %v", networkDelay))
+		now.why = cmp.Or(now.why, fmt.Sprintf("no response within %v", networkDelay))
 		switch {
 		case r.notDurable.Load():
 			return fmt.Errorf("%w: choose a durable --channel, or start all comets with --durable-channels '%s'", errNotDurable, r.cfg.Channels.Pattern(len(r.rooms)))

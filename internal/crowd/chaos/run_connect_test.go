@@ -28,7 +28,7 @@ func TestConnectClients(t *testing.T) {
 	}{
 		"all":                     {connectProgress{publishers: 1, clients: 3}, 0, 0, "connecting 3 clients over WebSocket"},
 		"no client":               {connectProgress{publishers: 1, why: "refused"}, 0, 10 * s, "no client could connect: refused"},
-		"no answer":               {connectProgress{}, 0, 10 * s, "no client could connect: no answer within 10s"},
+		"no answer":               {connectProgress{}, 0, 10 * s, "no client could connect: no response within 10s"},
 		"nothing at the URL":      {connectProgress{why: "HTTP status 404", wrongURL: true}, 20 * s, 0, "no client could connect: HTTP status 404"},
 		"no publisher":            {connectProgress{clients: 3, why: "refused"}, 0, 10 * s, "a publisher could not connect: refused"},
 		"not all":                 {connectProgress{publishers: 1, clients: 2, why: "refused"}, 0, 10 * s, "1 of 3 clients have not connected: refused"},
@@ -133,7 +133,7 @@ func TestTemporaryFailureIsNoWrongURL(t *testing.T) {
 	text := crowd.NewBuffer()
 	*text = append(*text, "[]"...)
 	// After a successful handshake, the URL cannot be wrong.
-	if c := newLoneClient(t, Kind{}, nil); c.handleReceived(text, nil) || c.failure.wrongURL || c.failure.why != "the answer contains no reply on /meta/connect" {
+	if c := newLoneClient(t, Kind{}, nil); c.handleReceived(text, nil) || c.failure.wrongURL || c.failure.why != "the response contains no reply on /meta/connect" {
 		t.Errorf("an answer without a reply to the connect: %+v", c.failure)
 	}
 }

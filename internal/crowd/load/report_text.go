@@ -33,7 +33,7 @@ func (r *Report) Write(w io.Writer) error {
 		line("  unanswered", "%d", r.Unanswered)
 	}
 	writeReasons(line, "  refused", r.Refused)
-	line("delivered", "%d; lost %d, doubled %d, overtaken %d, stray %d", r.Delivered, r.Lost, r.Doubled, r.Overtaken, r.Stray)
+	line("delivered", "%d; lost %d, duplicated %d, out of order %d, stray %d", r.Delivered, r.Lost, r.Doubled, r.Overtaken, r.Stray)
 	writeReasons(line, "gone", r.Gone)
 	if err := t.Flush(); err != nil {
 		return err

@@ -105,7 +105,7 @@ func (f *Files) reloadIfChanged(log *zap.Logger) {
 				f.onChange(nil)
 				return
 			}
-			log.Info("changed files were read again", zap.Strings("files", f.paths))
+			log.Info("files reloaded", zap.Strings("files", f.paths))
 			return
 		}
 		err = f.withPaths(err)
@@ -120,7 +120,7 @@ func (f *Files) reloadIfChanged(log *zap.Logger) {
 			f.onChange(err)
 			return
 		}
-		log.Error("changed files cannot be used: what they held before stays in force", zap.Error(err))
+		log.Error("reload failed; keeping the previous contents of the files", zap.Error(err))
 	default:
 		f.lastError = mistake // perhaps they are being written
 	}

@@ -52,7 +52,7 @@ func (f *File) logWarnings(ctx context.Context, log *zap.Logger) {
 		for _, w := range f.namedWarnings() {
 			current[w.Error()] = true
 			if !logged[w.Error()] {
-				log.Warn("a file of certificates is used, but has a mistake", zap.Error(w))
+				log.Warn("certificate file loaded with warnings", zap.Error(w))
 			}
 		}
 		logged = current

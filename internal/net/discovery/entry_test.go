@@ -80,7 +80,7 @@ func TestParseFile(t *testing.T) {
 		"YAML mappings": {data: "- url: http://a\n  weight: 5\n  backup: false\n- {url: 'dns://b:81', family: ipv4, backup: true}\n",
 			want: "a:80 5, dns://b:81 1"},
 		"names":            {data: "http://a name=java-1\nhttp://b name=Java-1\n", err: "line 2: \"http://b name=Java-1\": has the name of another comet"},
-		"names in YAML":    {data: "- {url: http://a, name: 1}\n- {url: http://b, name: x y}\n", err: "entry 2: has name: x y; use url, name, weight (a number), backup (true or false), family (ipv4 or ipv6)"},
+		"names in YAML":    {data: "- {url: http://a, name: 1}\n- {url: http://b, name: x y}\n", err: `entry 2: has name "x y": use 1 to 128 letters, digits and . _ -`},
 		"YAML in a line":   {data: "[http://a, 'http://b weight=7']", want: "a:80 1, b:80 7"},
 		"empty":            {data: "# none\n", err: "lists no comet"},
 		"nothing":          {data: "", err: "lists no comet"},

@@ -156,6 +156,8 @@ func mappingToLine(m map[string]yamlfile.Scalar) (string, error) {
 		case key == "url":
 		case key == "weight", key == "name" && value != nil && len(strings.Fields(fmt.Sprint(value))) == 1:
 			text += fmt.Sprintf(" %s=%v", key, value)
+		case key == "name":
+			return "", fmt.Errorf("has name %q: use 1 to %d letters, digits and . _ -", field.Text, maxName)
 		case key == "backup" && value == true:
 			text += " backup"
 		case key == "backup" && value == false:

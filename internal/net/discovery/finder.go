@@ -125,7 +125,7 @@ func (f *Finder) loadFile(contents [][]byte) error {
 		return errors.Join(append(warnings, err)...)
 	}
 	for _, w := range warnings {
-		f.cfg.Log.Warn("the list of comets is used, but has a mistake", zap.String("file", f.cfg.File), zap.Error(w))
+		f.cfg.Log.Warn("server list loaded with warnings", zap.String("file", f.cfg.File), zap.Error(w))
 	}
 	f.mu.Lock()
 	f.fromFile = list
@@ -221,7 +221,7 @@ func (f *Finder) applyLookup(l lookup, at *watchedName, got []Comet, err error) 
 	case result == lookupOK && (changed || (was != lookupOK && was != "")):
 		f.cfg.Log.Info("comets looked up", zap.Stringer("name", l), zap.Int("comets", known))
 	case result != lookupOK && was != result:
-		f.cfg.Log.Warn("comets cannot be looked up: those that are known stay", zap.Stringer("name", l),
+		f.cfg.Log.Warn("DNS lookup failed; keeping the known servers", zap.Stringer("name", l),
 			zap.Int("comets", known), zap.String("reason", string(result)), zap.Error(err))
 	}
 	if changed {

@@ -5,7 +5,7 @@ import "github.com/prometheus/client_golang/prometheus"
 // newLookupCounter returns the counter of lookups by name and result.
 func newLookupCounter() *prometheus.CounterVec {
 	return prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "halley_balancer_lookups_total", Help: "DNS lookups of comets, by result.",
+		Name: "halley_balancer_lookups_total", Help: "DNS lookups of servers, by result.",
 	}, []string{"name", "result"})
 }
 

@@ -26,7 +26,8 @@ func (p *Program) configCommand(of Command) Command {
 		Declare: func(s *Settings) Action {
 			var check string
 			var example bool
-			s.String(&check, "check", "FILE", "Read FILE as "+of.Name+" would, with the current environment, and report all mistakes. Mistakes in FILE count as a failure (exit status 1).").NoEnv()
+			s.String(&check, "check", "FILE", "Read FILE as "+of.Name+" would, with the current environment, and report all "+
+				"errors. The exit status is 1 if there are any.").NoEnv()
 			s.Bool(&example, "example", "Print a file with every setting, its unit, default and purpose, and whether a change needs a restart.").NoEnv()
 			return Action{
 				Check: func() error {

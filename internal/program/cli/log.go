@@ -46,7 +46,7 @@ const (
 // LogFormat declares --log-format and returns its variable.
 func (s *Settings) LogFormat() *LogFormat {
 	format := LogAuto
-	Enum(s, &format, "log-format", []LogFormat{LogAuto, LogJSON, LogText}, "Format of the log. auto is text on a terminal and json elsewhere.")
+	Enum(s, &format, "log-format", []LogFormat{LogAuto, LogJSON, LogText}, "Format of the log. auto writes text to a terminal and json otherwise.")
 	return &format
 }
 

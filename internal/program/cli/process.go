@@ -44,7 +44,7 @@ func SignalContext(parent context.Context) (ctx context.Context, stop func()) {
 				if time.Since(first) <= signalDebounce {
 					continue
 				}
-				NewLogger(os.Stderr, LogWarn).Warn("told twice to end: stopped at once", zap.Stringer("signal", s))
+				NewLogger(os.Stderr, LogWarn).Warn("second signal received; stopping immediately", zap.Stringer("signal", s))
 				os.Exit(ExitFailed)
 			}
 		}

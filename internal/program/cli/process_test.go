@@ -109,7 +109,7 @@ func TestSignals(t *testing.T) {
 			}
 			stdin.Close()
 			cmd.Wait()
-			if want := map[bool]int{true: 1}[c.status == ExitFailed]; strings.Count(errs.String(), "\n") != want || strings.Count(errs.String(), "told twice to end") != want {
+			if want := map[bool]int{true: 1}[c.status == ExitFailed]; strings.Count(errs.String(), "\n") != want || strings.Count(errs.String(), "second signal received") != want {
 				t.Errorf("logged %q", &errs)
 			}
 			if got := cmd.ProcessState.ExitCode(); got != c.status {

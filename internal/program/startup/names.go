@@ -76,13 +76,16 @@ type TLS struct {
 // address uses them. speaksTLS reports, once everything else has been read, whether a
 // certificate that is set only in the other program's variables is for this program, too.
 func (n Names) DeclareTLS(s *cli.Settings, t TLS, listen string, speaksTLS func(variable func(name string) string) bool) {
-	usage := "Use TLS on " + listen + " with the certificates in these PEM files, the leaf first in each. With several, clients get the one for the host name they ask for, or else the first. The files are reloaded when they change."
+	usage := "Use TLS on " + listen + " with the certificates in these PEM files, each with the leaf certificate first. With " +
+		"several files, a client gets the certificate for the host name that it asks for, or else the first certificate. The " +
+		"files are reloaded when they change."
 	if n.program == Comet.program {
 		usage += " HALLEY_TLS_CERT is ignored if it seems to be meant for the balancer (docs/settings.md)."
 	}
 	s.Paths(t.CertFiles, "tls-cert", usage)
-	s.Paths(t.KeyFiles, "tls-key", "PEM files with the private keys, in the same order.")
-	s.Path(t.CometCA, "comet-ca", "PEM file with the CAs that sign the certificates of comets with an https URL. Empty uses the system's.")
+	s.Paths(t.KeyFiles, "tls-key", "PEM files with the private keys, in the same order as --tls-cert.")
+	s.Path(t.CometCA, "comet-ca", "PEM file with the certificate authorities (CAs) that sign the certificates of servers with an "+
+		"https URL. If empty, the system's CAs are used.")
 	for _, r := range renamed {
 		if n.program == Comet.program {
 			s.FormerName(r.name, r.ofComets)

@@ -56,7 +56,8 @@ func Declare(s *cli.Settings, listen, name string, usage Usage) *Settings {
 		s.String(&set.TLSListen, "tls-listen", "ADDR", usage.TLSListen)
 	}
 	s.String(&set.Name, "name", "NAME", usage.Name+" Defaults to the host name.").HideDefault("node-1")
-	s.String(&set.Gossip, "gossip", "ADDR", "Address for gossip, on TCP and UDP. Empty disables gossip.")
+	s.String(&set.Gossip, "gossip", "ADDR", "Address for gossip, the protocol by which balancers and comets find each other. It "+
+		"uses TCP and UDP. Empty disables gossip.")
 	s.String(&set.Advertise, "gossip-advertise", "ADDR", "Gossip address that other nodes should use. Defaults to --gossip. If that listens on all interfaces, this node's own address is used as the host.")
 	s.List(&set.Cluster.Join, "join", "ADDR", "Gossip addresses of other nodes. It is enough if one of them is running. Names are resolved again on each attempt.")
 	set.DeclareAdmin(usage.Admin)
@@ -70,7 +71,7 @@ func Declare(s *cli.Settings, listen, name string, usage Usage) *Settings {
 func (s *Settings) DeclareAdmin(routes string) {
 	s.Source.String(&s.Admin, "admin", "ADDR", "Address of the admin listener, with "+routes+". Empty disables it.")
 	s.Source.Secret(&s.AdminToken, "admin-token", "Bearer token that the admin listener requires.")
-	s.Source.Secret(&s.MetricsToken, "metrics-token", "Bearer token that can read /metrics and nothing else. It needs HALLEY_ADMIN_TOKEN, too.")
+	s.Source.Secret(&s.MetricsToken, "metrics-token", "Bearer token that can read /metrics and nothing else. HALLEY_ADMIN_TOKEN must also be set.")
 }
 
 // Clients points to what both programs can set for their clients.
@@ -83,8 +84,12 @@ type Clients struct {
 
 // Declare binds the settings.
 func (c Clients) Declare(s *cli.Settings) {
-	s.String(c.Path, "path", "PATH", "URL path of the Bayeux endpoint. Paths below it belong to it, too.")
-	s.List(c.Origins, "origins", "ORIGIN", "Web origins to allow, such as https://a.example or https://*.a.example; * allows any origin, file:// allows apps that load their pages from files, and null allows all pages without an origin. Empty: pages of the same host only. Halley's comets refuse other origins; the balancer uses the list for the CORS headers of its own answers, and to refuse JSONP from other pages. Give both the same list.")
+	s.String(c.Path, "path", "PATH", "URL path of the Bayeux endpoint. Requests for paths below it also count as Bayeux requests.")
+	s.List(c.Origins, "origins", "ORIGIN", "Web origins to allow, such as https://a.example or https://*.a.example. The value * "+
+		"allows any origin, file:// allows apps that load their pages from files, and null allows all pages without an origin. "+
+		"If empty, only pages from the same host are allowed. Halley's comets refuse other origins. The balancer uses the list "+
+		"for the CORS headers of its own responses, and to refuse JSONP from other origins. Use the same list for balancers and "+
+		"comets.")
 	s.List(c.CORSHeaders, "cors-headers", "HEADER", "Request headers that pages of other origins may send in addition to those of Bayeux clients, such as traceparent,baggage; * allows any. Use the same list for balancers and comets.")
 	s.Duration(c.ReadTimeout, "read-timeout", "How long it may take to receive the header of a request and, under --path, its body.")
 	s.Duration(c.WriteTimeout, "write-timeout", "Close the connection of a client that has stopped reading for this long.")
@@ -93,10 +98,11 @@ func (c Clients) Declare(s *cli.Settings) {
 }
 
 func declareCookie(s *cli.Settings, c *bayeux.Cookie) {
-	s.String(&c.Name, "browser-cookie-name", "NAME", "Name of the cookie that keeps a browser on its comet.")
-	s.String(&c.Domain, "browser-cookie-domain", "DOMAIN", "Domain of the cookie. Empty: the host that set it.")
+	s.String(&c.Name, "browser-cookie-name", "NAME", "Name of the browser cookie, which identifies a browser and keeps it on its server.")
+	s.String(&c.Domain, "browser-cookie-domain", "DOMAIN", "Domain of the cookie. If empty, the cookie is sent only to the host that set it.")
 	s.String(&c.Path, "browser-cookie-path", "PATH", "Path of the cookie. Browsers send it with requests below this path.")
-	s.Int(&c.MaxAge, "browser-cookie-max-age", "SECONDS", "How long browsers keep the cookie. Negative: until they are closed.")
+	s.Int(&c.MaxAge, "browser-cookie-max-age", "SECONDS", "How long browsers keep the cookie. With a negative value, they keep it "+
+		"until they are closed.")
 	s.Bool(&c.Secure, "browser-cookie-secure", "Send the cookie over TLS only (Secure).")
 	s.Bool(&c.HTTPOnly, "browser-cookie-http-only", "Hide the cookie from scripts (HttpOnly).")
 	s.String(&c.SameSite, "browser-cookie-same-site", "Lax|Strict|None", "SameSite attribute of the cookie. By default the attribute is omitted.")

@@ -75,7 +75,7 @@ func (o *Offer) Run(ctx context.Context) error {
 			o.Log.Info("another process has taken over")
 			return ErrTaken
 		case err != nil && ctx.Err() == nil:
-			o.Log.Warn("another process came to take over, and did not", zap.Error(err))
+			o.Log.Warn("handover to another process failed", zap.Error(err))
 		}
 	}
 }
@@ -95,7 +95,7 @@ func (o *Offer) serveSuccessor(ctx context.Context, conn *net.UnixConn) (taken b
 	if err := o.sendSockets(l); err != nil {
 		return false, err
 	}
-	o.Log.Info("another process has the listening sockets, and gets ready")
+	o.Log.Info("passed the listening sockets to another process; waiting until it is ready")
 	deadline := time.Now().Add(cmp.Or(o.readyTimeout, ReadyTimeout))
 	yielded, sentState := false, false
 	defer func() {

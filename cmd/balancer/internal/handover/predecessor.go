@@ -136,7 +136,7 @@ func (p *Predecessor) sendAndExpect(say, want string) error {
 	case err != nil:
 		return errors.Join(saying, err)
 	case got != want:
-		return fmt.Errorf("unexpected answer to %q: %q", say, got)
+		return fmt.Errorf("unexpected response to %q: %q", say, got)
 	}
 	return nil
 }

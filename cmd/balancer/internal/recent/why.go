@@ -32,7 +32,7 @@ func explainError(err error) string {
 		if lookup.IsNotFound {
 			return "DNS does not know " + lookup.Name + "."
 		}
-		return "DNS gives no answer for " + lookup.Name + "."
+		return "No DNS response for " + lookup.Name + "."
 	}
 	if bad, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return "Its certificate is not accepted: " + strings.TrimPrefix(bad.Err.Error(), "x509: ") + "."
@@ -47,9 +47,9 @@ func explainError(err error) string {
 	case errors.Is(err, syscall.EMFILE):
 		return "This balancer has too many open files."
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded), errors.As(err, &timeout) && timeout.Timeout():
-		return "There was no answer in time."
+		return "There was no response in time."
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), onNetwork && (errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)):
-		return "The connection was closed without an answer."
+		return "The connection was closed without a response."
 	}
 	return asSentence(redact.Text(strings.TrimPrefix(err.Error(), "check: ")))
 }

@@ -45,7 +45,7 @@ func (s *Show) publishNumbers(ctx context.Context) {
 	}
 	c, err := client.New(cfg)
 	if err != nil {
-		s.log.Error("cannot publish for the demo page", zap.Error(err))
+		s.log.Error("publishing for the demo page failed", zap.Error(err))
 		return
 	}
 	ended := make(chan struct{})

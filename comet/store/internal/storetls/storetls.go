@@ -24,12 +24,12 @@ import (
 // ServerPrefix begins the name of each node of Halley's own store.
 const ServerPrefix = "halley-store-"
 
-var errStranger = errors.New("the other side does not know the cloud's secret")
+var errStranger = errors.New("the other side does not know the cluster's secret")
 
 // Config returns the configuration for both ends of a connection.
 func Config(secrets []string) (*tls.Config, error) {
 	if len(secrets) == 0 || slices.Contains(secrets, "") {
-		return nil, errors.New("Halley's store needs the cloud's secret") //nolint:staticcheck // a name
+		return nil, errors.New("Halley's store needs the cluster's secret") //nolint:staticcheck // a name
 	}
 	public, private, err := ed25519.GenerateKey(nil)
 	if err != nil {
