@@ -150,7 +150,7 @@ func TestWarningsAboutPatterns(t *testing.T) {
 		"/a/{ sub }":                               "between the braces",
 		"/a/{|hex}":                                "between the braces",
 		"/order-*":                                 "wildcard",
-		"/a /b":                                    "blanks",
+		"/a /b":                                    "contains spaces",
 	} {
 		err := errors.Join(rulesFor(t, strings.Split(patterns, ";")...).Warnings()...)
 		if (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
