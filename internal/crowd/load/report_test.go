@@ -32,7 +32,7 @@ CPU time      1.00 s, 3.00 s per million deliveries; this tool 2.00 s
 published     30 in the whole run
   unanswered  1
   refused     4: 403::x
-delivered     29; lost 5, doubled 6, overtaken 7, stray 8
+delivered     29; lost 5, duplicated 6, out of order 7, stray 8
 gone          1: closed with 1006
 `
 	if b.String() != want {
