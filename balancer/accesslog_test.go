@@ -78,10 +78,10 @@ func TestAccessLog(t *testing.T) {
 			t.Errorf("line %d: path %s", i, got.Path)
 		}
 		if got.Kind != want.Kind || got.Method != want.Method || got.By != want.By || got.Comet != want.Comet || got.Reason != want.Reason ||
-			got.Status != want.Status || got.Unknown != want.Unknown || got.End != want.End || got.Referer != want.Referer || want.Agent != "" && got.Agent != want.Agent {
+			got.Status != want.Status || got.Unknown != want.Unknown || got.End != want.End || got.Referer != want.Referer || (want.Agent != "" && got.Agent != want.Agent) {
 			t.Errorf("line %d: %+v, want %+v", i, got, want)
 		}
-		if want.By == "comet" && (got.Waited == 0 || got.Out == 0) || want.Method == "POST" && got.In == 0 || want.Kind == "tunnel" && got.In < len("hello") {
+		if (want.By == "comet" && (got.Waited == 0 || got.Out == 0)) || (want.Method == "POST" && got.In == 0) || (want.Kind == "tunnel" && got.In < len("hello")) {
 			t.Errorf("line %d: %+v", i, got)
 		}
 	}

@@ -70,7 +70,7 @@ func TestLimitsAreChecked(t *testing.T) {
 		for value, fine := range map[time.Duration]bool{-1: false, 0: setting.zero, 1: true} {
 			l := DefaultLimits()
 			*setting.of(&l) = value
-			if err := l.validate(); (err == nil) != fine || err != nil && !strings.Contains(err.Error(), setting.name+": ") {
+			if err := l.validate(); (err == nil) != fine || (err != nil && !strings.Contains(err.Error(), setting.name+": ")) {
 				t.Errorf("%s of %d: %v", setting.name, value, err)
 			}
 		}
@@ -90,7 +90,7 @@ func TestLimitsAreChecked(t *testing.T) {
 		for value, fine := range map[int]bool{-1: false, 0: setting.zero, 1: true} {
 			l := DefaultLimits()
 			*setting.of(&l) = value
-			if err := l.validate(); (err == nil) != fine || err != nil && !strings.Contains(err.Error(), setting.name+": ") {
+			if err := l.validate(); (err == nil) != fine || (err != nil && !strings.Contains(err.Error(), setting.name+": ")) {
 				t.Errorf("%s of %d: %v", setting.name, value, err)
 			}
 		}

@@ -264,7 +264,7 @@ func TestTLSMistakes(t *testing.T) {
 		cfg.TLS.CertFiles, cfg.TLS.KeyFiles = []string{cert}, []string{key}
 		tc.change(&cfg.TLS)
 		err := cfg.Validate()
-		if (err == nil) != (tc.want == "") || err != nil && !strings.HasPrefix(err.Error(), tc.want) {
+		if (err == nil) != (tc.want == "") || (err != nil && !strings.HasPrefix(err.Error(), tc.want)) {
 			t.Errorf("%s: %v, want %q", tc.name, err, tc.want)
 		}
 	}

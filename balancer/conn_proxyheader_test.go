@@ -70,7 +70,7 @@ func TestProxyProtocol(t *testing.T) {
 				}
 			}
 			got, _ := io.ReadAll(conn) // what was not read turns the end into a reset
-			if !strings.Contains(string(got), tc.want) || tc.want == "" && len(got) > 0 {
+			if !strings.Contains(string(got), tc.want) || (tc.want == "" && len(got) > 0) {
 				t.Errorf("got %q, want %q", got, tc.want)
 			}
 			if n := a.requests() - before; (n == 1) != strings.HasPrefix(tc.want, "for=") {

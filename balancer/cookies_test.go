@@ -64,7 +64,7 @@ func TestTunnelCookie(t *testing.T) {
 		t.Fatal(err)
 	}
 	set := strings.TrimPrefix(strings.Split(resp.Header.Get("Set-Cookie"), ";")[0], "BAYEUX_BROWSER=")
-	if tag, _, ok := sticky.SplitCookie(set); !ok || tag != b.comet(a).NameTag && tag != b.comet(c).NameTag {
+	if tag, _, ok := sticky.SplitCookie(set); !ok || (tag != b.comet(a).NameTag && tag != b.comet(c).NameTag) {
 		t.Errorf("Set-Cookie %q", resp.Header.Get("Set-Cookie"))
 	}
 	for _, own := range []*fakeComet{a, c} {

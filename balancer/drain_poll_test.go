@@ -312,7 +312,7 @@ func TestUndoRewrite(t *testing.T) {
 		rq.limitHoldTime(rq.connectMessage(), time.Second)
 		rq.limitHoldTime(rq.connectMessage(), 0)
 		rq.out.Wait, rq.head.Uncompressed = time.Second, true
-		if string(rq.out.Body) == text && rq.head.Target == nil || rq.connectMessage().Advice == "" {
+		if (string(rq.out.Body) == text && rq.head.Target == nil) || rq.connectMessage().Advice == "" {
 			t.Errorf("%s: nothing was changed", method)
 		}
 		rq.undoRewrite()
@@ -338,7 +338,7 @@ func TestRouteToDrainingByWeight(t *testing.T) {
 		rq := &request{conf: b.snapshot()}
 		rq.IP = clientIP(i)
 		d, found := b.routeToDraining(rq, fleet.Decision{Reason: ReasonIP})
-		if found != was[i] || found && d.Comet != c {
+		if found != was[i] || (found && d.Comet != c) {
 			t.Fatalf("client %d was there: %v, is looked for there: %v", i, was[i], found)
 		}
 	}

@@ -420,7 +420,7 @@ func TestFastPathEarlyAnswer(t *testing.T) {
 					b.fast.postToLoops(func(l *fastLoop) {
 						some := false
 						for _, p := range l.pools {
-							some = some || p.First != nil && p.First.State == upstream.ConnReceiving
+							some = some || (p.First != nil && p.First.State == upstream.ConnReceiving)
 						}
 						found <- some
 					})

@@ -318,14 +318,14 @@ func readAlike(t *testing.T, head []byte, a upstream.Answer) {
 		return
 	}
 	bodiless := a.Status == 204 || a.Status == 304
-	if h.StatusCode() != a.Status || h.ContentLength() != a.Body && !bodiless || br.Buffered() > 0 {
+	if h.StatusCode() != a.Status || (h.ContentLength() != a.Body && !bodiless) || br.Buffered() > 0 {
 		t.Fatalf("%q: %d with %d bytes, and by the HTTP library %d with %d", head, a.Status, a.Body, h.StatusCode(), h.ContentLength())
 	}
 	res, err := http.ReadResponse(bufio.NewReader(bytes.NewReader(head)), nil)
 	if err != nil {
 		t.Fatalf("%q is refused by clients: %v", head, err)
 	}
-	if length := max(a.Body, -1); res.StatusCode != a.Status || res.ContentLength != int64(length) && !bodiless || len(res.TransferEncoding) > 0 != (a.Body == headers.Chunked) && !bodiless {
+	if length := max(a.Body, -1); res.StatusCode != a.Status || (res.ContentLength != int64(length) && !bodiless) || (len(res.TransferEncoding) > 0 != (a.Body == headers.Chunked) && !bodiless) {
 		t.Fatalf("%q: %d with %d bytes, and by clients %d with %d", head, a.Status, a.Body, res.StatusCode, res.ContentLength)
 	}
 }
@@ -624,7 +624,7 @@ func postOnNewConn(t *testing.T, addr string) (saw clientSaw) {
 		saw.body = "" // how much of it came is a matter of time
 	}
 	maps.DeleteFunc(saw.header, func(name string, values []string) bool {
-		return name == "Set-Cookie" && ourCookie.MatchString(values[0]) || name == "Date" && saw.status == http.StatusOK && len(values[0]) == len(http.TimeFormat)
+		return (name == "Set-Cookie" && ourCookie.MatchString(values[0])) || (name == "Date" && saw.status == http.StatusOK && len(values[0]) == len(http.TimeFormat))
 	})
 	return saw
 }

@@ -277,7 +277,7 @@ func TestLateHandshakeTellsItsAge(t *testing.T) {
 		}
 		for _, kind := range []string{"queued", "ordinary", "repeated"} {
 			age := <-ages
-			if ms, _ := strconv.Atoi(age); kind == "ordinary" && age != "" || kind != "ordinary" && ms < 190 {
+			if ms, _ := strconv.Atoi(age); (kind == "ordinary" && age != "") || (kind != "ordinary" && ms < 190) {
 				t.Errorf("%s: %q", kind, age)
 			}
 		}

@@ -68,14 +68,14 @@ func TestVerdictAfterFailure(t *testing.T) {
 
 			// Another comet is preferred to a refusal or an unknown outcome.
 			f.hasOtherComet = yes
-			wantAside := w == replyDenied || w == replyOutcomeUnknown || w == replyRetryLater && s != upstream.QueueFull && s != upstream.QueueTimeout
-			if got := f.verdict(); got != w && !wantAside || (got == tryOtherComet) != wantAside {
+			wantAside := w == replyDenied || w == replyOutcomeUnknown || (w == replyRetryLater && s != upstream.QueueFull && s != upstream.QueueTimeout)
+			if got := f.verdict(); (got != w && !wantAside) || (got == tryOtherComet) != wantAside {
 				t.Errorf("after %v, %d, with another comet: %v", s, i, got)
 			}
 
 			// A poll that is resent at shutdown never has an unknown outcome.
 			f.hasOtherComet, f.resentForShutdown = no, true
-			if got := f.verdict(); got != w && (w != replyOutcomeUnknown || got != replyReconnect) || got == replyOutcomeUnknown {
+			if got := f.verdict(); (got != w && (w != replyOutcomeUnknown || got != replyReconnect)) || got == replyOutcomeUnknown {
 				t.Errorf("after %v, %d, called: %v", s, i, got)
 			}
 		}
@@ -289,7 +289,7 @@ func TestDeniedWithNowhereToGo(t *testing.T) {
 		}
 		r := got.one(t)
 		late := r.Error == "403::handshake_denied" // its time was over before there was news of the comet
-		if r.Error != c.err && !late || !r.advises("handshake") || !b.comet(a).Is(c.state) {
+		if (r.Error != c.err && !late) || !r.advises("handshake") || !b.comet(a).Is(c.state) {
 			t.Errorf("%s, the comet is %v", got.body, b.comet(a).State())
 		}
 	}

@@ -466,7 +466,7 @@ func (c *faultyComet) serve(conn net.Conn, br *bufio.Reader) bool {
 	if err := json.Unmarshal(body, &messages); err != nil {
 		c.ledger.note("no messages") // nobody sends such
 	}
-	if strings.Contains(string(body), "halleycheck") || len(messages) == 1 && messages[0].ID == "1" {
+	if strings.Contains(string(body), "halleycheck") || (len(messages) == 1 && messages[0].ID == "1") {
 		answer := `[{"id":"1","channel":"/meta/connect","successful":false,"error":"402::session_unknown"}]`
 		_, err := fmt.Fprintf(conn, "HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", len(answer), answer)
 		return err == nil

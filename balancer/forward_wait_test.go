@@ -224,7 +224,7 @@ func TestLateMessageOnASocketWithoutComet(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, frame, err := conn.ReadMessage()
-		if back && !websocket.IsCloseError(err, 1013) || !back && !strings.Contains(string(frame), "402::session_unknown") {
+		if (back && !websocket.IsCloseError(err, 1013)) || (!back && !strings.Contains(string(frame), "402::session_unknown")) {
 			t.Errorf("a comet is back: %v: %s, %v", back, frame, err)
 		}
 		conn.Close()
@@ -245,7 +245,7 @@ func TestNoComet(t *testing.T) {
 		if r.ID != "1" || !r.failed() || r.Error != "503::no_comet" {
 			t.Fatalf("%s: %+v", body, r)
 		}
-		if body != handshakeBody && r.Advice != nil || body == handshakeBody && !r.advises("handshake") {
+		if (body != handshakeBody && r.Advice != nil) || (body == handshakeBody && !r.advises("handshake")) {
 			t.Errorf("%s: advice %+v", body, r.Advice)
 		}
 	}

@@ -88,7 +88,7 @@ func testRefusedBodies(t *testing.T, format AccessLogFormat) {
 			}
 		}
 		head, body, _ := strings.Cut(got, "\r\n\r\n")
-		if err != nil || !strings.HasPrefix(head, fmt.Sprintf("HTTP/1.1 %d ", c.status)) || !strings.Contains(head, "Connection: close") || c.text != "" && body != c.text {
+		if err != nil || !strings.HasPrefix(head, fmt.Sprintf("HTTP/1.1 %d ", c.status)) || !strings.Contains(head, "Connection: close") || (c.text != "" && body != c.text) {
 			t.Errorf("%s: %q %v", c.name, got, err)
 		}
 		outs[i] = len(body)

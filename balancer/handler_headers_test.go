@@ -100,7 +100,7 @@ func TestRequestIDs(t *testing.T) {
 		if len(told) != 1 || len(answered) != 1 || told[0] != answered[0] {
 			t.Fatalf("%s: the comet has %q, the client %q", tc.name, told, answered)
 		}
-		if tc.want == "made" && !made.MatchString(told[0]) || tc.want != "made" && told[0] != tc.want {
+		if (tc.want == "made" && !made.MatchString(told[0])) || (tc.want != "made" && told[0] != tc.want) {
 			t.Errorf("%s: %q", tc.name, told)
 		}
 	}
@@ -293,7 +293,7 @@ func TestNamesOfAnswersPassAsTheyCame(t *testing.T) {
 		r.answer.Store("HTTP/1.1 200 OK\r\n" + tc.answer)
 		got := b.raw(tc.request + "\r\nHost: h\r\n\r\n")
 		<-r.got
-		if ids := id.FindAllString(got, -1); len(ids) > 1 || len(ids) == 0 && tc.name != "until the end" {
+		if ids := id.FindAllString(got, -1); len(ids) > 1 || (len(ids) == 0 && tc.name != "until the end") {
 			t.Errorf("%s: ids %q", tc.name, ids)
 		}
 		got = id.ReplaceAllString(got, "\r\n")

@@ -127,7 +127,7 @@ func TestIdleConnectionIsReadOnceMore(t *testing.T) {
 		late := time.AfterFunc(10*time.Second, func() { c.Close() })
 		p := make([]byte, 100)
 		n, err := c.Read(p)
-		if got := string(p[:n]); sends && got != "POST /" || !sends && !errors.Is(err, os.ErrDeadlineExceeded) {
+		if got := string(p[:n]); (sends && got != "POST /") || (!sends && !errors.Is(err, os.ErrDeadlineExceeded)) {
 			t.Errorf("sends %v: read %q, %v", sends, got, err)
 		}
 		if sends {

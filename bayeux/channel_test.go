@@ -71,17 +71,17 @@ func FuzzChannel(f *testing.F) {
 		segments := strings.Split(clean, "/")[1:]
 		for i, segment := range segments {
 			wild := segment == "*" || segment == "**"
-			if segment == "" || wild && i < len(segments)-1 || wild && !IsWild(clean) || CleanChannel(clean) != clean {
+			if segment == "" || (wild && i < len(segments)-1) || (wild && !IsWild(clean)) || CleanChannel(clean) != clean {
 				t.Fatalf("%q is valid, and %q clean", name, clean)
 			}
 		}
 		all := Covering(clean)
-		if all[0] != clean || clean != "/**" && all[len(all)-1] != "/**" {
+		if all[0] != clean || (clean != "/**" && all[len(all)-1] != "/**") {
 			t.Fatalf("Covering(%q) = %q", clean, all)
 		}
 		seen := map[string]bool{}
 		for _, p := range all {
-			if seen[p] || !ValidChannel(p) && len(p) <= MaxChannelLen { // nobody subscribes to one that is too long
+			if seen[p] || (!ValidChannel(p) && len(p) <= MaxChannelLen) { // nobody subscribes to one that is too long
 				t.Fatalf("Covering(%q) = %q", clean, all)
 			}
 			seen[p] = true

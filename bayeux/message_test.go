@@ -144,7 +144,7 @@ func FuzzParse(f *testing.F) {
 			if err != nil || len(again) != 1 {
 				t.Fatalf("the broadcast of %q is not a message: %q: %v", m.Raw, out, err)
 			}
-			if b := again[0]; b.Channel != CleanChannel(m.Channel) || b.Data != m.Data || objectOrNull(string(m.Ext)) && b.Ext != m.Ext || b.ClientID != "" || b.HasID || b.Advice != "" {
+			if b := again[0]; b.Channel != CleanChannel(m.Channel) || b.Data != m.Data || (objectOrNull(string(m.Ext)) && b.Ext != m.Ext) || b.ClientID != "" || b.HasID || b.Advice != "" {
 				t.Fatalf("the broadcast of %q is %q", m.Raw, out)
 			}
 			r := ReplyTo(m).Fail(ErrorSessionUnknown)
@@ -181,7 +181,7 @@ func TestNumberOfMessagesIsBoundedBySize(t *testing.T) {
 			"a form":   slices.Repeat([][]byte{[]byte(c.message)}, c.n),
 		} {
 			got, err := ParseAll(texts)
-			if !errors.Is(err, c.want) || err == nil && len(got) != c.n {
+			if !errors.Is(err, c.want) || (err == nil && len(got) != c.n) {
 				t.Errorf("%d times %s in %s: %d messages, error %v", c.n, c.message, form, len(got), err)
 			}
 		}

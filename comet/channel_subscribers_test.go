@@ -120,7 +120,7 @@ func TestMillionsOfNamesFromOneClient(t *testing.T) {
 				{Channel: bayeux.MetaSubscribe, ClientID: id, Subscription: bayeux.RawJSON(fmt.Sprintf(`"/c/%d"`, i))},
 			})
 			last := x.replies[3]
-			if (i < 1000) != last.Successful || i >= 1000 && last.Error != "403:denied_by_limit:subscribe_denied" {
+			if (i < 1000) != last.Successful || (i >= 1000 && last.Error != "403:denied_by_limit:subscribe_denied") {
 				t.Fatalf("subscription %d: %+v", i, last)
 			}
 		}

@@ -103,7 +103,7 @@ func TestThrottledSocketGoesOn(t *testing.T) {
 func (f *fixture) throttled() bool {
 	for k := range f.sockets() {
 		k.mu.Lock()
-		throttled := k.isReaderPausedLocked() && (k.stalled != nil && !k.reading || k.resumed != nil)
+		throttled := k.isReaderPausedLocked() && ((k.stalled != nil && !k.reading) || k.resumed != nil)
 		k.mu.Unlock()
 		if throttled {
 			return true

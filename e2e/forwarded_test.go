@@ -139,7 +139,7 @@ func TestProxyProtocolAddressKeepsTheSocket(t *testing.T) {
 		t.Fatal(err)
 	}
 	line, err := bufio.NewReader(stranger).ReadString('\n')
-	if err == nil && !strings.Contains(line, " 400 ") || err != nil && !errors.Is(err, io.EOF) {
+	if (err == nil && !strings.Contains(line, " 400 ")) || (err != nil && !errors.Is(err, io.EOF)) {
 		t.Errorf("a stranger with a header is answered %q, %v", line, err)
 	}
 }

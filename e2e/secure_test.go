@@ -126,7 +126,7 @@ func TestTokensRulesAndTLS(t *testing.T) {
 				"/room/main": "", "/user/ann/*": "",
 				"/user/bob/*": "403:denied_by_not_granting:subscribe_denied", "/**": "403:denied_by_not_granting:subscribe_denied",
 			} {
-				if err := ann.Subscribe(ctx, channel); want == "" && err != nil || want != "" && !errors.Is(err, client.Refused(want)) {
+				if err := ann.Subscribe(ctx, channel); (want == "" && err != nil) || (want != "" && !errors.Is(err, client.Refused(want))) {
 					t.Errorf("ann subscribes to %s: %v", channel, err)
 				}
 			}

@@ -79,7 +79,7 @@ func TestFramesOfTheServer(t *testing.T) {
 					t.Fatal(err)
 				}
 				<-s.readerDone
-				if n := len(client.inbox.events); n != c.messages || c.end != nil && !reflect.DeepEqual(s.failure(), c.end) {
+				if n := len(client.inbox.events); n != c.messages || (c.end != nil && !reflect.DeepEqual(s.failure(), c.end)) {
 					t.Errorf("%d messages, then %v", n, s.failure())
 				}
 				if m, _, err := new(wsframe.Decoder).Next(sent()); m.Op != wsframe.OpClose || wsframe.CodeOf(m.Payload) != c.told {

@@ -15,7 +15,7 @@ func TestParseHistoryRequest(t *testing.T) {
 		`{"before":9007199254740991,"limit":1001}`: "{9007199254740991 1000}",
 		`{"before":9007199254740992}`:              "", `{"before":0}`: "", `{"before":"1"}`: "", `{"limit":0}`: "", `{"limit":-1}`: "", `{"limit":1.5}`: "", `[]`: "", `7`: "",
 	} {
-		if r, ok := ParseHistoryRequest(text); ok != (want != "") || ok && fmt.Sprint(r) != want {
+		if r, ok := ParseHistoryRequest(text); ok != (want != "") || (ok && fmt.Sprint(r) != want) {
 			t.Errorf("%s: got %v, %t; want %q", text, r, ok, want)
 		}
 	}
@@ -25,7 +25,7 @@ func FuzzHistory(f *testing.F) {
 	f.Add(`{"before":17,"limit":20,"last":3}`, `"ann"</script>`)
 	f.Fuzz(func(t *testing.T, text, user string) {
 		r, ok := ParseHistoryRequest(bayeux.RawJSON(text))
-		if ok && (r.Limit < 1 || r.Limit > MaxLast || r.Before >= 1<<53) || ParseMark(bayeux.RawJSON(text)).Last >= 1<<53 {
+		if (ok && (r.Limit < 1 || r.Limit > MaxLast || r.Before >= 1<<53)) || ParseMark(bayeux.RawJSON(text)).Last >= 1<<53 {
 			t.Fatalf("%+v", r)
 		}
 		if !json.Valid([]byte(text)) || !utf8.ValidString(user) {

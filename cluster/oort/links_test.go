@@ -38,7 +38,7 @@ func TestShouldKeep(t *testing.T) {
 	for i := range tests {
 		tt := &tests[i]
 		keep, until := tt.link.shouldKeep(now, forget)
-		if keep != tt.keep || keep && until != tt.until {
+		if keep != tt.keep || (keep && until != tt.until) {
 			t.Errorf("%s: %v, %v", tt.name, keep, until)
 		}
 	}

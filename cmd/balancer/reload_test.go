@@ -288,7 +288,7 @@ func TestReloadUnderLoad(t *testing.T) {
 				body, _ := io.ReadAll(resp.Body)
 				resp.Body.Close()
 				moved := strings.Contains(string(body), `"reconnect":"handshake"`) // from a comet that is listed no more
-				if resp.StatusCode != http.StatusOK || !moved && !strings.Contains(string(body), `"successful":true`) {
+				if resp.StatusCode != http.StatusOK || (!moved && !strings.Contains(string(body), `"successful":true`)) {
 					t.Errorf("%s: %s", resp.Status, body)
 					return
 				}

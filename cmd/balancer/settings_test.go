@@ -173,7 +173,7 @@ func TestMistakes(t *testing.T) {
 		}
 	}
 	c = start(t, nil, "--listen", "127.0.0.1:0", "--join", "127.0.0.1:1")
-	if got := c.wait(t); got != cli.ExitUsage || !strings.Contains(c.stderr.String(), "--comets") && !strings.Contains(c.stderr.String(), "comets:") ||
+	if got := c.wait(t); got != cli.ExitUsage || (!strings.Contains(c.stderr.String(), "--comets") && !strings.Contains(c.stderr.String(), "comets:")) ||
 		!strings.Contains(c.stderr.String(), "no effect without --gossip") {
 		t.Errorf("no comets: status %d\n%s", got, c.stderr.String())
 	}

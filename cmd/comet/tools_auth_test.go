@@ -66,7 +66,7 @@ func TestToolsSendHeaders(t *testing.T) {
 		got := start(t, []string{"HALLEY_API_TOKEN=token"}, nil, args...)
 		got.wait()
 		said := got.stdout.String() + got.stderr.String()
-		if got.status != c.status || !asked.Load() || c.polls && !pinned.Load() || strings.Contains(said, "hush") {
+		if got.status != c.status || !asked.Load() || (c.polls && !pinned.Load()) || strings.Contains(said, "hush") {
 			t.Errorf("%s: status %d, asked %v, pinned %v: %s", c.line, got.status, asked.Load(), pinned.Load(), said)
 		}
 	}

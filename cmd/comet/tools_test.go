@@ -239,7 +239,7 @@ func TestToolsTryAgainUntilTheirTimeout(t *testing.T) {
 
 			hasty := finish(t, slices.Insert(args, 1, "--timeout", "200ms")...)
 			tries, end, gaveUp := strings.Cut(hasty.stderr.String(), "comet: gave up after 200ms")
-			if hasty.status != 1 || !gaveUp || strings.Contains(tries, "; trying again\n") && !strings.Contains(end, cause) {
+			if hasty.status != 1 || !gaveUp || (strings.Contains(tries, "; trying again\n") && !strings.Contains(end, cause)) {
 				t.Errorf("%s: status %d: %s", args, hasty.status, hasty.stderr)
 			}
 		}

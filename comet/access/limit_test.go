@@ -163,7 +163,7 @@ func FuzzLimit(f *testing.F) {
 		for n < 100 && b.takeMessage(&r.rules[0], "ann", int64(size), now) {
 			n++
 		}
-		if (n > 0) != l.admitsSize(int64(size)) || l.Messages > 0 && n > l.Messages || l.Bytes > 0 && n*int64(size) > l.Bytes {
+		if (n > 0) != l.admitsSize(int64(size)) || (l.Messages > 0 && n > l.Messages) || (l.Bytes > 0 && n*int64(size) > l.Bytes) {
 			t.Errorf("%+v lets %d messages of %d bytes through", l, n, size)
 		}
 	})

@@ -237,7 +237,7 @@ func TestRulesAreAsked(t *testing.T) {
 			{"a service", ann.Publish(ctx, "/service/echo", "1"), ""},
 			{"another service", ann.Publish(ctx, "/service/other", "1"), noPublish},
 		} {
-			if c.want == "" && c.err != nil || c.want != "" && !errors.Is(c.err, client.Refused(c.want)) {
+			if (c.want == "" && c.err != nil) || (c.want != "" && !errors.Is(c.err, client.Refused(c.want))) {
 				t.Errorf("%s: %v, want %q", c.name, c.err, c.want)
 			}
 		}

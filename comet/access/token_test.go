@@ -147,10 +147,10 @@ func TestVerify(t *testing.T) {
 				t.Fatal(err)
 			}
 			claims, ends, why := v.verify(c.token)
-			if why != c.want || why == "" && claims == nil || why == DeniedSignature && claims != nil {
+			if why != c.want || (why == "" && claims == nil) || (why == DeniedSignature && claims != nil) {
 				t.Fatalf("%q %v, want %q", why, claims, c.want)
 			}
-			if why == "" && (claims["sub"] != "ann" || cfg.RequireExpiry && ends.IsZero()) {
+			if why == "" && (claims["sub"] != "ann" || (cfg.RequireExpiry && ends.IsZero())) {
 				t.Errorf("claims %v, until %v", claims, ends)
 			}
 			// A changed letter of the claims is never believed.

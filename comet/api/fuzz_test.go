@@ -19,7 +19,7 @@ func FuzzParsePublish(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body string) {
 		all, isList, failed := parsePublish([]byte(body))
 		if failed != nil {
-			if failed.status != 400 && failed.status != 413 || len(failed.Message) > 1000 {
+			if (failed.status != 400 && failed.status != 413) || len(failed.Message) > 1000 {
 				t.Fatalf("%+v", failed)
 			}
 			return

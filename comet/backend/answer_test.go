@@ -105,14 +105,14 @@ func FuzzAnswers(f *testing.F) {
 			t.Errorf("the result is %s", data)
 		}
 		who, err := readIdentity(status, body)
-		if err != nil || who == (Identity{}) && sound {
+		if err != nil || (who == (Identity{}) && sound) {
 			return
 		}
 		user := string(members["user"])
 		if strings.HasPrefix(user, `"`) && json.Unmarshal(members["user"], &user) != nil {
 			t.Fatal("the user is no string")
 		}
-		if !sound || who.User != user || who.Lifetime < time.Second || who.Lifetime > maxLifetime || who.Claims != "" && who.Claims[0] != '{' {
+		if !sound || who.User != user || who.Lifetime < time.Second || who.Lifetime > maxLifetime || (who.Claims != "" && who.Claims[0] != '{') {
 			t.Errorf("it is %+v", who)
 		}
 	})

@@ -83,7 +83,7 @@ func TestSenderIsAddedWhereARuleAsks(t *testing.T) {
 			ann.publish("/named"): true, ann.publish("/asked"): true, ann.publish("/plain"): false, a.visitFrom(1).publish("/named"): false,
 		} {
 			a.post(message, succeeded)
-			if got := a.post(reader.retry(), `"data":[1]`); strings.Contains(got, `"halley.user":"ann"`) != named || !named && strings.Contains(got, "halley.user") {
+			if got := a.post(reader.retry(), `"data":[1]`); strings.Contains(got, `"halley.user":"ann"`) != named || (!named && strings.Contains(got, "halley.user")) {
 				t.Errorf("%s arrives as %s", message, got)
 			}
 		}

@@ -94,7 +94,7 @@ func postList(ctx context.Context, s *site, l *ledger, addr string, messages []m
 		return err
 	}
 	for i, m := range messages {
-		if i >= len(answer.Results) || i > 0 && answer.Results[i].Position <= answer.Results[i-1].Position {
+		if i >= len(answer.Results) || (i > 0 && answer.Results[i].Position <= answer.Results[i-1].Position) {
 			s.t.Errorf("the list %v got the positions %v", messages, answer.Results)
 			break
 		}

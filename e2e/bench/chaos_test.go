@@ -31,7 +31,7 @@ func TestBoundChaosClients(t *testing.T) {
 		}
 		size := r.Tool.MemoryPerClient
 		t.Logf("%s: %d bytes for each of %d clients", transport, size, r.Connected)
-		if r.Connected != clients || size > most && !testenv.Race { // whose detector has a memory of its own
+		if r.Connected != clients || (size > most && !testenv.Race) { // whose detector has a memory of its own
 			t.Errorf("%s: %d of %d clients, %d bytes each, want %d at most", transport, r.Connected, clients, size, most)
 		}
 	}

@@ -32,7 +32,7 @@ func TestSmallRuns(t *testing.T) {
 					cfg.Waves = 1
 				}
 				r := measure(t, srv, cfg)
-				if !r.Clean() || r.Memory.BeforeBytes == 0 || r.Delivered == 0 && s.name != "sockets" {
+				if !r.Clean() || r.Memory.BeforeBytes == 0 || (r.Delivered == 0 && s.name != "sockets") {
 					t.Errorf("%+v", r)
 				}
 				if m := r.Measured; m != nil && (m.Deliveries == 0 || m.Latency.P99 <= 0 || m.ServerCPU <= 0) {

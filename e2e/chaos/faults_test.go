@@ -60,7 +60,7 @@ func killed(t *testing.T, b brand, s server, again func() server) server {
 	if f.Back.P50 < 1000 {
 		t.Errorf("half of them were back after %.0f ms, and CometD's client waits for a second", f.Back.P50)
 	}
-	if f.Handshakes != sessions || s.made != nil && s.made() != sessions {
+	if f.Handshakes != sessions || (s.made != nil && s.made() != sessions) {
 		t.Errorf("%d handshakes are reported for %d sessions, and the server has made %d", f.Handshakes, sessions, s.count())
 	}
 	return s

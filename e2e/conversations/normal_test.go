@@ -97,8 +97,8 @@ var headers = []string{
 func (n names) pick(h http.Header, status int) []string {
 	var all []string
 	for _, name := range headers {
-		if status != http.StatusOK && !strings.HasPrefix(name, "Access-Control") ||
-			name == "X-Content-Type-Options" && !script(h) {
+		if (status != http.StatusOK && !strings.HasPrefix(name, "Access-Control")) ||
+			(name == "X-Content-Type-Options" && !script(h)) {
 			continue
 		}
 		for _, v := range h.Values(name) {

@@ -60,7 +60,7 @@ func (p *player) do(s *step, want *answer) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if a.outcome == held && s.verb != "ANSWER" || a.outcome == nothing && s.verb == "SEND" {
+	if (a.outcome == held && s.verb != "ANSWER") || (a.outcome == nothing && s.verb == "SEND") {
 		if err := p.catchUp(); err != nil {
 			return nil, err
 		}

@@ -115,7 +115,7 @@ func (c *cluster) change(f func()) {
 	for _, service := range c.all.of("Service") {
 		for _, p := range c.pods {
 			spec := service.Get("spec")
-			if spec.Get("clusterIP").Str != "None" || !selects(spec.Get("selector"), p.workload) || !p.ready && !spec.Get("publishNotReadyAddresses").Bool() {
+			if spec.Get("clusterIP").Str != "None" || !selects(spec.Get("selector"), p.workload) || (!p.ready && !spec.Get("publishNotReadyAddresses").Bool()) {
 				continue
 			}
 			fmt.Fprintln(&hosts, p.ip, nameOf(service))

@@ -27,7 +27,7 @@ func session(c *peer.Client) (id string) {
 func served(c *peer.Client, mark int) (at time.Time, yes bool) {
 	anew := false
 	for _, e := range c.All()[mark:] {
-		anew = anew || e.Event == "handshake" && e.OK
+		anew = anew || (e.Event == "handshake" && e.OK)
 		if anew && e.Event == "message" {
 			return time.UnixMilli(e.At), true
 		}
@@ -66,7 +66,7 @@ func heard(t *testing.T, c *peer.Client, channels ...string) (all []said) {
 	t.Helper()
 	last, gaveUp := map[string]int{}, false
 	for _, e := range c.All() {
-		gaveUp = gaveUp || e.Event == "broken" && strings.Contains(e.Error, "Timeout")
+		gaveUp = gaveUp || (e.Event == "broken" && strings.Contains(e.Error, "Timeout"))
 		var m said
 		if e.Event != "message" || json.Unmarshal(e.Data, &m) != nil || m.By == "" {
 			continue

@@ -48,7 +48,7 @@ func TestKilledUnderFewBound(t *testing.T) {
 		half, p99 := times[len(times)/2], times[(len(times)*99-1)/100]
 		t.Logf("of %d clients half were served again after %v, 99 %% after %v", len(times), half.took, p99.took)
 		switch {
-		case t.Failed() || p99.took <= limit && kills >= row:
+		case t.Failed() || (p99.took <= limit && kills >= row):
 			return
 		case kills == most:
 			t.Fatalf("99 %% of %d clients were served again after %v, want %v:%s\nhalf of them after %v:%s",

@@ -89,7 +89,7 @@ func hears(t *testing.T, c *peer.Client, what string) {
 	const patience = 50 // looks
 	mark, looks, ref := c.Mark(), 0, ""
 	proc.Until(t, proc.Patience, c.Name+" hears itself "+what, func() error {
-		if outcome, known := c.Outcome(ref); looks%patience == 0 || known && !outcome.OK {
+		if outcome, known := c.Outcome(ref); looks%patience == 0 || (known && !outcome.OK) {
 			ref, looks = fmt.Sprintf("%s %s %d", c.Name, what, c.Mark()), 0
 			c.Publish(news, strconv.Quote(ref), ref)
 		}

@@ -43,7 +43,7 @@ func failover(t *testing.T, o peer.Options, net string) (took time.Duration, cli
 	proc.Until(t, proc.Patience, "a message after the kill", func() error {
 		subscribed := false
 		for _, e := range client.All()[mark:] {
-			subscribed = subscribed || e.Event == "handshake" && e.OK
+			subscribed = subscribed || (e.Event == "handshake" && e.OK)
 			if subscribed && e.Event == "message" {
 				back = e.At
 				return nil

@@ -89,7 +89,7 @@ func TestSecureClientsBound(t *testing.T) {
 		if got := p.Transport(); got != options[i].Transport {
 			t.Errorf("%s uses %s now", p.Name, got)
 		}
-		if n := p.Times("handshake"); stays[p] && n != 1 || n > 2 {
+		if n := p.Times("handshake"); (stays[p] && n != 1) || n > 2 {
 			t.Errorf("%s made %d handshakes: %s", p.Name, n, events(p, marks[p]))
 		}
 	}

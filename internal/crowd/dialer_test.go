@@ -40,7 +40,7 @@ func TestClientsTellTheirAddress(t *testing.T) {
 			if d.spreadSources {
 				want = localAddress(client).String()
 			}
-			if got.told != want || d.spreadSources && got.peer != want {
+			if got.told != want || (d.spreadSources && got.peer != want) {
 				t.Errorf("client %d over %s comes from %s and tells %q, want %q", client, transport, got.peer, got.told, want)
 			}
 		}

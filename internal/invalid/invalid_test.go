@@ -30,7 +30,7 @@ func TestErrors(t *testing.T) {
 	}
 	for i, err := range got {
 		var e *Error
-		if !errors.As(err, &e) || e.Setting != want[i].Setting || e.Entry != want[i].Entry || want[i].Err != nil && !errors.Is(err, want[i].Err) {
+		if !errors.As(err, &e) || e.Setting != want[i].Setting || e.Entry != want[i].Entry || (want[i].Err != nil && !errors.Is(err, want[i].Err)) {
 			t.Errorf("%d: %+v, want %+v", i, e, want[i])
 		}
 	}

@@ -77,7 +77,7 @@ func TestLoginWithoutAPin(t *testing.T) {
 		was.state.Store(uint32(lifecycle.Suspect))
 		for kind, r := range requestsOfAUser {
 			r.IP, r.HasCookies = testIP(i), true
-			if d := route(&r, testSnapshot(cs...), testOptions(uint64(i))); d.Comet != was || r.ClientID == "" && (d.PinOnLogin || !strings.HasPrefix(d.Pin, string(was.NameTag))) {
+			if d := route(&r, testSnapshot(cs...), testOptions(uint64(i))); d.Comet != was || (r.ClientID == "" && (d.PinOnLogin || !strings.HasPrefix(d.Pin, string(was.NameTag)))) {
 				t.Errorf("%s by address: %+v", kind, d)
 			}
 			r.Cookie = sticky.NewCookie(cs[0].NameTag)

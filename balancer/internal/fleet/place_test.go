@@ -41,7 +41,7 @@ func TestPlaceDrawsAll(t *testing.T) {
 		count[pickLessLoaded(cs, &o)]++
 	}
 	for i, c := range cs {
-		if n := count[c]; i == 2 && n != 0 || i != 2 && (n < 800 || n > 1200) {
+		if n := count[c]; (i == 2 && n != 0) || (i != 2 && (n < 800 || n > 1200)) {
 			t.Errorf("comet %d was drawn %d times of 4000", i, n)
 		}
 	}

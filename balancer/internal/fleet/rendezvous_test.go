@@ -201,7 +201,7 @@ func TestChangesMoveOnlyWhoMust(t *testing.T) {
 				continue
 			}
 			moved++
-			if wins && now != cs[c.at].Name || !wins && was[i] != cs[c.at].Name {
+			if (wins && now != cs[c.at].Name) || (!wins && was[i] != cs[c.at].Name) {
 				t.Fatalf("%s: client %d moved from %s to %s", c.name, i, was[i], now)
 			}
 		}

@@ -372,7 +372,7 @@ func FuzzRoute(f *testing.F) {
 			r.Kind = KindPage
 		}
 		d := route(r, testSnapshot(cs...), testOptions(uint64(bits)))
-		if d.Comet == nil && d.Owner != cs[0] || d.Comet == cs[0] {
+		if (d.Comet == nil && d.Owner != cs[0]) || d.Comet == cs[0] {
 			t.Errorf("%+v", d)
 		}
 		if r.Handshake && d.Comet == cs[1] && r.Kind == KindBayeux {
@@ -409,7 +409,7 @@ func TestRouteLearnt(t *testing.T) {
 	} {
 		cs[0].state.Store(uint32(c.state))
 		d := route(&c.request, s, o)
-		if d.Comet != c.to || d.Reason != c.reason || c.to == nil && d.Owner != cs[0] {
+		if d.Comet != c.to || d.Reason != c.reason || (c.to == nil && d.Owner != cs[0]) {
 			t.Errorf("%s: %+v", c.name, d)
 		}
 	}

@@ -38,7 +38,7 @@ func TestKeysOff(t *testing.T) {
 			t.Helper()
 			r.IP = testIP(7)
 			d := route(&r, s, o)
-			if to != nil && d.Comet != to || d.Comet == nil || d.Reason != why || (d.SetCookie != "") != sets || d.RequestCookie != d.SetCookie {
+			if (to != nil && d.Comet != to) || d.Comet == nil || d.Reason != why || (d.SetCookie != "") != sets || d.RequestCookie != d.SetCookie {
 				t.Errorf("%+v: %s: %+v", k, name, d)
 			}
 		}

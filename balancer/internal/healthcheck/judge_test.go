@@ -40,7 +40,7 @@ func TestJudge(t *testing.T) {
 	} {
 		h := c.before
 		e, why, happens := h.Judge(c.state, c.result, 2, 3, time.Unix(100, 0))
-		if happens != c.happens || why != c.why || happens && e != c.event || h != c.after {
+		if happens != c.happens || why != c.why || (happens && e != c.event) || h != c.after {
 			t.Errorf("%s: %v %q %v %+v", c.name, e, why, happens, h)
 		}
 	}

@@ -131,7 +131,7 @@ func FuzzProxyHeader(f *testing.F) {
 			}
 			return
 		}
-		if n < 8 || n > len(data) || n > v2FixedLen+maxV2Payload || data[0] == 'P' && n > maxV1Len {
+		if n < 8 || n > len(data) || n > v2FixedLen+maxV2Payload || (data[0] == 'P' && n > maxV1Len) {
 			t.Fatalf("a header of %d bytes", n)
 		}
 		if again, status := findEnd(append(bytes.Clone(data), 'x')); again != n || status != Complete {

@@ -66,7 +66,7 @@ func FuzzFactsOf(f *testing.F) {
 			}
 		}
 		checkFacts(t, body, r)
-		if !found || r.Handshake && !strings.Contains(string(body), "hand") && !strings.Contains(string(body), `\u`) {
+		if !found || (r.Handshake && !strings.Contains(string(body), "hand") && !strings.Contains(string(body), `\u`)) {
 			t.Errorf("%+v of %q", r, body)
 		}
 	})

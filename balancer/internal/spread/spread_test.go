@@ -47,7 +47,7 @@ func TestEvenAtRandom(t *testing.T) {
 		for i, change := range plan {
 			sum += change
 			after[i].Clients += change
-			if after[i].Clients < loads[i].Fixed || loads[i].Closed && change > 0 {
+			if after[i].Clients < loads[i].Fixed || (loads[i].Closed && change > 0) {
 				t.Fatalf("%v: %v breaks a bound", loads, plan)
 			}
 		}
@@ -58,7 +58,7 @@ func TestEvenAtRandom(t *testing.T) {
 				}
 			}
 		}
-		if again := Even(after); sum != 0 || again.Moves() != 0 && !slices.ContainsFunc(loads, func(l Load) bool { return l.Closed }) {
+		if again := Even(after); sum != 0 || (again.Moves() != 0 && !slices.ContainsFunc(loads, func(l Load) bool { return l.Closed })) {
 			t.Fatalf("%v: %v, and then %v", loads, plan, again)
 		}
 	}

@@ -39,7 +39,7 @@ func TestLearntTable(t *testing.T) {
 		has := func(id string, want sticky.Tag) {
 			t.Helper()
 			tag, ok := l.Find(id)
-			if ok != (want != none) || ok && tag != want {
+			if ok != (want != none) || (ok && tag != want) {
 				t.Errorf("%s: %s, %v", id, tag, ok)
 			}
 		}

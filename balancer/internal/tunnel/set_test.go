@@ -58,7 +58,7 @@ func TestCloseGraduallyIsEven(t *testing.T) {
 			all := fill(s, n)
 			began := time.Now()
 			s.CloseGradually(t.Context(), Draining, window, 0)
-			if took := time.Since(began); took > window || n >= 100 && took < window*8/10 {
+			if took := time.Since(began); took > window || (n >= 100 && took < window*8/10) {
 				t.Errorf("%d tunnels took %v", n, took)
 			}
 			var at []time.Duration

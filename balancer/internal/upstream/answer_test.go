@@ -105,7 +105,7 @@ func TestReadAnswer(t *testing.T) {
 		if c.passed != "" {
 			want = c.passed + "\r\n"
 		}
-		if a.Plain && a.HasHopByHop != (c.passed != "") || a.Head != len(whole) {
+		if (a.Plain && a.HasHopByHop != (c.passed != "")) || a.Head != len(whole) {
 			t.Errorf("%q: headers end here %v, %d bytes", c.head, a.HasHopByHop, a.Head)
 		}
 		if got := string(a.AppendHead(nil, []byte(whole))); !strings.EqualFold(got, want) {

@@ -41,7 +41,7 @@ func TestOf(t *testing.T) {
 		if e.Incoming(m) != ok {
 			t.Errorf("%s: passes %v", text, !ok)
 		}
-		if _, err := Of(m); (err == nil) != (ok && Is(m)) || err != nil && !errors.Is(err, ErrMalformed) {
+		if _, err := Of(m); (err == nil) != (ok && Is(m)) || (err != nil && !errors.Is(err, ErrMalformed)) {
 			t.Errorf("%s: %v", text, err)
 		}
 	}

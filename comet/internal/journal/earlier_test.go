@@ -104,7 +104,7 @@ func TestPagesBackwardsHaveEachRecordOnce(t *testing.T) {
 			l.reads = 0
 			f, err := j.FindEarlier(t.Context(), q)
 			left := want[:len(want)-len(got)]
-			if err != nil || len(f.Records) != q.countFitting(left) && l.reads < searchReads {
+			if err != nil || (len(f.Records) != q.countFitting(left) && l.reads < searchReads) {
 				t.Fatalf("seed %d: %d of %d records after %d reads: %v", seed, len(f.Records), q.countFitting(left), l.reads, err)
 			}
 			hole := slices.ContainsFunc(l.records, func(r store.Record) bool { return r.Channel == "" && f.After < r.Position && r.Position <= q.UpTo })

@@ -38,7 +38,7 @@ func TestExpectations(t *testing.T) {
 		if err == nil {
 			err = r.Check([]Expectation{e})
 		}
-		if err == nil && want != "" || err != nil && (want == "" || !strings.HasPrefix(err.Error(), want)) {
+		if (err == nil && want != "") || (err != nil && (want == "" || !strings.HasPrefix(err.Error(), want))) {
 			t.Errorf("%s: %v\nwant %s", text, err, want)
 		}
 	}

@@ -26,7 +26,7 @@ func TestCommand(t *testing.T) {
 	} {
 		said := ""
 		err := Command(command).Do(t.Context(), func(what string) { said = what })
-		if got := fmt.Sprint(err); said != command || err == nil && want != "" || err != nil && got != want {
+		if got := fmt.Sprint(err); said != command || (err == nil && want != "") || (err != nil && got != want) {
 			t.Errorf("%s: %q, %v", command, said, err)
 		}
 	}

@@ -208,7 +208,7 @@ func TestCookiesAndAddresses(t *testing.T) {
 					with++
 				}
 			}
-			if addresses == 0 && (len(hosts) != 22 || with != 11) || addresses > 0 && len(hosts) != addresses {
+			if (addresses == 0 && (len(hosts) != 22 || with != 11)) || (addresses > 0 && len(hosts) != addresses) {
 				t.Errorf("%d addresses, %d with cookies", len(hosts), with)
 			}
 		})

@@ -65,7 +65,7 @@ func TestChainIsServedWholeOrItsMistakeIsNamed(t *testing.T) {
 			served, _ := set.Certificate(&tls.ClientHelloInfo{})
 			length, err = len(served.Certificate), SetWarnings(certs, keys)
 		}
-		if length != c.length || (err == nil) != (c.said == "") || err != nil && !strings.Contains(err.Error(), c.said) {
+		if length != c.length || (err == nil) != (c.said == "") || (err != nil && !strings.Contains(err.Error(), c.said)) {
 			t.Errorf("%d certificates, %v; want %d, %q", length, err, c.length, c.said)
 		}
 	}

@@ -145,7 +145,7 @@ func TestMistakes(t *testing.T) {
 			err  error
 			want string
 		}{{certErr, c.ofCert}, {keyErr, c.ofKey}} {
-			if (said.err == nil) != (said.want == "") || said.err != nil && !strings.Contains(said.err.Error(), said.want) {
+			if (said.err == nil) != (said.want == "") || (said.err != nil && !strings.Contains(said.err.Error(), said.want)) {
 				t.Errorf("%s: %v, want %q", c.name, said.err, said.want)
 			}
 		}

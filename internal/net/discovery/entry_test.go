@@ -93,7 +93,7 @@ func TestParseFile(t *testing.T) {
 	} {
 		list, err := parseFile([]byte(c.data))
 		if c.err != "" {
-			if err == nil || !strings.HasPrefix(err.Error(), c.err) && !strings.HasSuffix(err.Error(), c.err) {
+			if err == nil || (!strings.HasPrefix(err.Error(), c.err) && !strings.HasSuffix(err.Error(), c.err)) {
 				t.Errorf("%s: %v, want %q", name, err, c.err)
 			}
 			continue
@@ -135,7 +135,7 @@ func FuzzParseFile(f *testing.F) {
 		keys := map[string]bool{}
 		for _, e := range list {
 			isName := e.lookup != (lookup{})
-			if keys[e.key()] || isName == (e.comet.Addr != "") || isName && e.lookup.name == "" || e.comet.Weight > maxWeight {
+			if keys[e.key()] || isName == (e.comet.Addr != "") || (isName && e.lookup.name == "") || e.comet.Weight > maxWeight {
 				t.Errorf("%+v", e)
 			}
 			keys[e.key()] = true

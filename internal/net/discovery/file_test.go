@@ -42,7 +42,7 @@ func TestNothingInTheFileIsSkippedSilently(t *testing.T) {
 		for _, line := range logged.All() {
 			warnings += fmt.Sprint(line.ContextMap()["error"])
 		}
-		if comets != c.comets || !strings.HasPrefix(warnings, c.warning) || c.warning == "" && warnings != "" {
+		if comets != c.comets || !strings.HasPrefix(warnings, c.warning) || (c.warning == "" && warnings != "") {
 			t.Errorf("%q: comets %q, warnings %q", c.text, comets, warnings)
 		}
 		if err := CheckFile(path); (err != nil) != (c.warning != "") {

@@ -89,7 +89,7 @@ func TestResolveWithoutInterfaces(t *testing.T) {
 	unreadable := func() ([]ownAddr, error) { return nil, errors.New("no permission") }
 	for addr, want := range map[string]string{"comet:7946": "comet:7946", "10.1.2.3:80": "10.1.2.3:80", ":80": "", "10.1.0.0/16:80": ""} {
 		got, err := resolveAddr(addr, false, unreadable)
-		if got != want || want == "" && (err == nil || !strings.Contains(err.Error(), "no permission")) {
+		if got != want || (want == "" && (err == nil || !strings.Contains(err.Error(), "no permission"))) {
 			t.Errorf("%s: %q, %v; want %q", addr, got, err, want)
 		}
 	}

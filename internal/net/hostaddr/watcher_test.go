@@ -59,7 +59,7 @@ func TestDetectChange(t *testing.T) {
 			}
 			h.interfaces = func() ([]ownAddr, error) { return all, nil }
 			from, to := h.detectChange(present)
-			if got := to.String(); to.IsValid() != (c.want != "") || to.IsValid() && got != c.want {
+			if got := to.String(); to.IsValid() != (c.want != "") || (to.IsValid() && got != c.want) {
 				t.Errorf("from %v to %v, want %q", from, to, c.want)
 			}
 			h.interfaces = func() ([]ownAddr, error) { return nil, errors.New("no permission") }

@@ -113,7 +113,7 @@ func TestTLSWritesOnceWhateverThereIsRoomFor(t *testing.T) {
 	for rest, turn := sent, 0; len(rest) > 0; turn++ {
 		piece := rest[:min(len(rest), 1+turn*997%50_000)]
 		n, err := p.TryWrite(piece)
-		if (n < len(piece)) != errors.Is(err, ErrAgain) || err != nil && !errors.Is(err, ErrAgain) {
+		if (n < len(piece)) != errors.Is(err, ErrAgain) || (err != nil && !errors.Is(err, ErrAgain)) {
 			t.Fatalf("%d of %d bytes: %v", n, len(piece), err)
 		}
 		if server.nextByteBuffered {

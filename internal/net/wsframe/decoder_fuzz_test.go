@@ -44,7 +44,7 @@ func decodeAll(stream []byte, step, limit int, deflate bool) (h heard) {
 			if h.end != nil {
 				return h
 			}
-			h.inPieces = h.inPieces || d.part != nil && d.part.begun
+			h.inPieces = h.inPieces || (d.part != nil && d.part.begun)
 			switch {
 			case got.Op == 0:
 			case got.Deflated:

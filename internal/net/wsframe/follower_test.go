@@ -101,7 +101,7 @@ func TestFramesOfEveryFormAtEverySplit(t *testing.T) {
 					for j := i; j <= len(form); j++ {
 						var f wsframe.Follower
 						messages := f.Feed(form[:i]) + f.Feed(form[i:j])
-						if f.AtFrameBoundary() != (j == 0 || j == len(form) && op != 0x88) {
+						if f.AtFrameBoundary() != (j == 0 || (j == len(form) && op != 0x88)) {
 							t.Fatalf("% x at %d, then %d: between is %v", form, i, j, f.AtFrameBoundary())
 						}
 						messages += f.Feed(form[j:])

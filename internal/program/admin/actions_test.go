@@ -57,10 +57,10 @@ func TestActions(t *testing.T) {
 			}
 			w := httptest.NewRecorder()
 			a.ServeHTTP(w, r)
-			if w.Code != c.status || c.body != "" && w.Body.String() != c.body {
+			if w.Code != c.status || (c.body != "" && w.Body.String() != c.body) {
 				t.Errorf("%d %s", w.Code, w.Body)
 			}
-			if c.did != "" && (len(done) != 1 || done[0] != c.did) || c.did == "" && len(done) > 0 {
+			if (c.did != "" && (len(done) != 1 || done[0] != c.did)) || (c.did == "" && len(done) > 0) {
 				t.Errorf("did %q", done)
 			}
 		})

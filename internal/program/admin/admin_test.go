@@ -55,7 +55,7 @@ func TestAdmin(t *testing.T) {
 			}
 			w := httptest.NewRecorder()
 			a.ServeHTTP(w, r)
-			if w.Code != c.status || c.body != "" && w.Body.String() != c.body {
+			if w.Code != c.status || (c.body != "" && w.Body.String() != c.body) {
 				t.Errorf("%d %s", w.Code, w.Body)
 			}
 		})

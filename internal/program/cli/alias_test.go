@@ -72,10 +72,10 @@ func TestOtherNames(t *testing.T) {
 			}
 			var r twoNamed
 			status, _, said := r.run(c.env, args...)
-			if (status != ExitDone) != c.fails || !c.fails && (strings.Join(r.certs, ",") != c.cert || r.ca != c.ca) {
+			if (status != ExitDone) != c.fails || (!c.fails && (strings.Join(r.certs, ",") != c.cert || r.ca != c.ca)) {
 				t.Errorf("status %d, read %+v: %s", status, r, said)
 			}
-			if want := strings.ReplaceAll(c.says, "FILE:", file+":"); !strings.Contains(said, want) || want == "" && said != "" {
+			if want := strings.ReplaceAll(c.says, "FILE:", file+":"); !strings.Contains(said, want) || (want == "" && said != "") {
 				t.Errorf("said %q, want %q", said, want)
 			}
 		})

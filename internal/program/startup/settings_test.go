@@ -33,7 +33,7 @@ func TestClashingAddresses(t *testing.T) {
 		if err := r.Err(); err != nil {
 			said = err.Error()
 		}
-		if c.want == "" && strings.Contains(said, "already") || !strings.Contains(said, c.want) || strings.Count(said, "already") > 1 {
+		if (c.want == "" && strings.Contains(said, "already")) || !strings.Contains(said, c.want) || strings.Count(said, "already") > 1 {
 			t.Errorf("%+v: said %q", c, said)
 		}
 	}

@@ -167,7 +167,7 @@ func (w *trial) unlinked() string {
 	for _, a := range w.actors {
 		linked := map[string]bool{a.Links.ID(): true}
 		for _, p := range a.Links.Peers() {
-			linked[p.ID] = linked[p.ID] || p.State == oort.Joined && p.Member
+			linked[p.ID] = linked[p.ID] || (p.State == oort.Joined && p.Member)
 		}
 		for _, b := range w.actors {
 			if !linked[b.Links.ID()] || a.Sees(b.Comet) != cluster.Up {

@@ -47,7 +47,7 @@ func (a *actor) toggleObjects() {
 		defer o.mu.Unlock()
 		at := [2]string{c.Owner, c.Key}
 		// A score is the time at which it was put, so it never falls, not even with a restart.
-		if c.Old != o.told[at] || c.HasNew && c.New < o.newest[at] {
+		if c.Old != o.told[at] || (c.HasNew && c.New < o.newest[at]) {
 			a.cloud.Errorf("%s is told %+v; it has %d, and has had %d", a.id, c, o.told[at], o.newest[at])
 		}
 		if delete(o.told, at); c.HasNew {

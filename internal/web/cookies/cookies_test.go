@@ -38,7 +38,7 @@ func FuzzFirst(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, before string) {
 		apart, joined := First("id", []byte(before), []byte("id=last")), First("id", []byte(before+"; id=last"))
-		if !bytes.Equal(apart, joined) || bytes.Contains(apart, []byte(";")) || !bytes.Contains([]byte(before), []byte("id")) && string(apart) != "last" {
+		if !bytes.Equal(apart, joined) || bytes.Contains(apart, []byte(";")) || (!bytes.Contains([]byte(before), []byte("id")) && string(apart) != "last") {
 			t.Errorf("%q apart, %q joined", apart, joined)
 		}
 	})

@@ -72,7 +72,7 @@ func FuzzReadersAgree(f *testing.F) {
 		var uri fasthttp.URI
 		uri.SetPathBytes(WithoutParameters(path))
 		resolved := strings.HasPrefix(string(uri.Path())+"/", "/cometd/")
-		if resolved && !MayReach("/cometd", path) || !resolved && Contains("/cometd", path) && !HasDotDot(path) {
+		if (resolved && !MayReach("/cometd", path)) || (!resolved && Contains("/cometd", path) && !HasDotDot(path)) {
 			t.Errorf("%q resolves to %q", path, uri.Path())
 		}
 	})

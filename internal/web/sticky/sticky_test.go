@@ -72,7 +72,7 @@ func FuzzSplitCookie(f *testing.F) {
 	form := regexp.MustCompile(`^[0-9A-Za-z]{26}$`)
 	f.Fuzz(func(t *testing.T, v string) {
 		tag, random, ok := SplitCookie(v)
-		if ok != form.MatchString(v) || ok && (!tag.Valid() || Repin(tag, random) != v) {
+		if ok != form.MatchString(v) || (ok && (!tag.Valid() || Repin(tag, random) != v)) {
 			t.Fatalf("SplitCookie(%q) = %q, %q, %v", v, tag, random, ok)
 		}
 		if id, is := ClientIDTag(v); is && (ok || !id.Valid() || !strings.HasPrefix(v, string(id))) {

@@ -41,7 +41,7 @@ func TestKillWithAndWithoutResuming(t *testing.T) {
 				r.press("comets/"+dead+"/start", http.StatusNoContent)
 				r.until("three are healthy again", healthy(3))
 			}
-			if s.Resume && missed > 0 || !s.Resume && caught > 0 {
+			if (s.Resume && missed > 0) || (!s.Resume && caught > 0) {
 				t.Errorf("%d missed, %d caught up: %+v", missed, caught, s.Fault)
 			}
 		})

@@ -88,12 +88,12 @@ func TestWhoMayCommand(t *testing.T) {
 		if want := map[bool]int{true: 204, false: 403}[c.may]; status != want || (len(f.done) == 1) != c.may {
 			t.Errorf("%+v: %d, %v", c, status, f.done)
 		}
-		if got := string(answer.Header.Peek("Access-Control-Allow-Origin")); c.may && got != c.origin || !c.may && got != "" {
+		if got := string(answer.Header.Peek("Access-Control-Allow-Origin")); (c.may && got != c.origin) || (!c.may && got != "") {
 			t.Errorf("%+v: Access-Control-Allow-Origin %q", c, got)
 		}
 		// A page that may not send commands gets no CORS header, so it cannot read either.
 		status, answer = ask(newShow(t, f, strings.Fields(c.listed)...), "GET", c.host, "/demo/state", c.origin)
-		if got := string(answer.Header.Peek("Access-Control-Allow-Origin")); status != 200 || c.may && got != c.origin || !c.may && got != "" {
+		if got := string(answer.Header.Peek("Access-Control-Allow-Origin")); status != 200 || (c.may && got != c.origin) || (!c.may && got != "") {
 			t.Errorf("%+v: the state: %d, Access-Control-Allow-Origin %q", c, status, got)
 		}
 	}

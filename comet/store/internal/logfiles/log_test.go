@@ -156,7 +156,7 @@ func FuzzMend(f *testing.F) {
 				next++
 				return true
 			})
-			if err != nil || progress.Through <= at || !progress.Lost && progress.Through != next-1 {
+			if err != nil || progress.Through <= at || (!progress.Lost && progress.Through != next-1) {
 				t.Fatalf("after %d: %+v, %v", at, progress, err)
 			}
 			at = progress.Through
