@@ -77,14 +77,14 @@ func TestStoreHasAnAdminListener(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			listen, admin, dir := testenv.Addr(t), testenv.Addr(t), t.TempDir()
-			ended := make(chan int, 1)
+			ended, log := make(chan int, 1), newOutput()
 			go func() {
-				ended <- runStore(t.Context(), "", io.Discard, "store", "--listen", listen, "--admin", admin, "--store-dir", dir,
+				ended <- runStore(t.Context(), "", log, "store", "--listen", listen, "--admin", admin, "--store-dir", dir,
 					"--name", "a", "--store-nodes", c.nodes)
 			}()
 			t.Cleanup(func() {
 				if status := <-ended; status != cli.ExitDone {
-					t.Errorf("status %d", status)
+					t.Errorf("got status %d, want 0:\n%s", status, log)
 				}
 			})
 			await := func(path, pattern string) {
