@@ -38,14 +38,14 @@ func TestDocsHaveWorkingConfigurations(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "comets.txt"), []byte("http://10.0.0.1:8080\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	files := regexp.MustCompile(`/[\w/-]*/[\w-]+\.(crt|key|sock|log|txt)\b`)
-	ofOthers := regexp.MustCompile(`^((#.*\n)?rules:|# comet\.yaml|image:)`)
+	files := regexp.MustCompile(`/[\w/-]*/([\w-]+\.(crt|key|sock|log|txt)|ticket-keys)\b`)
+	ofOthers := regexp.MustCompile(`^((#.*\n)?rules:|# comet\.yaml|# \.github/|image:)`)
 	n := 0
 	for _, page := range markdown(t) {
 		for _, m := range regexp.MustCompile("(?ms)^```yaml\n(.*?)^```").FindAllStringSubmatch(page.text, -1) {
 			text := m[1]
 			if ofOthers.MatchString(text) {
-				continue // a comet's, or the values of the chart
+				continue // a comet's, a CI job, or the values of the chart
 			}
 			n++
 			text = files.ReplaceAllStringFunc(text, func(file string) string {
