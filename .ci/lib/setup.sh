@@ -17,7 +17,7 @@ install() {
 	local status=0
 	require=node,java,docker,browser,netns,haproxy,nginx,openssl,curl,slowhttptest,strace,prometheus,systemd,python
 	if $full; then
-		require+=,rpm,dpkg,redis,kubernetes
+		require+=,rpm,dpkg,redis,kubernetes,history
 	fi
 	(go version && go mod download && install_linter) &
 	local linter=$!

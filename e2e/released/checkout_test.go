@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/e2e/internal/proc"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 var errNoHistory = errors.New("building a release needs git and the whole history; in a shallow clone, run git fetch --unshallow")
@@ -21,7 +22,7 @@ func (r release) programs(t *testing.T) programs {
 	t.Helper()
 	_, bin, err := r.checkOut()
 	if errors.Is(err, errNoHistory) && !*update {
-		t.Skip(err)
+		testenv.Lacks(t, "history", err)
 	}
 	must(t, err)
 	return programs{version: r.version, path: func(name string) string { return filepath.Join(bin, name) }}
