@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -90,5 +91,17 @@ func TestLookupTellsRefusalsOnlyOfAuthenticNames(t *testing.T) {
 
 		a.hasRecent("ann", "handshake_refused expired 3")
 		a.hasRecent("bob")
+	})
+}
+
+func TestLookupTellsThatASessionWasDrained(t *testing.T) {
+	withOperator(t, func(a *application) {
+		ann := a.enter(tokenOf("ann", "", time.Hour))
+		draining, cancel := context.WithTimeout(a.t.Context(), time.Minute)
+		defer cancel()
+		go a.node.Server().Drain(draining)
+		a.post(ann.connect(), `"reconnect":"handshake"`)
+		time.Sleep(2 * time.Minute)
+		a.hasRecent("ann", "session_ended drained 1")
 	})
 }
