@@ -133,6 +133,12 @@ func (s *connSet) closeIdle(ctx context.Context) {
 
 func anyConn(net.Conn) bool { return true }
 
+// hasNoTunnel reports whether conn carries anything other than a WebSocket, which only its tunnel can close in order.
+func hasNoTunnel(conn net.Conn) bool {
+	c, ok := conn.(*clientConn)
+	return !ok || !c.hasTunnel.Load()
+}
+
 // hasSentNothing reports whether conn has sent nothing yet. Browsers open such connections in advance, and
 // fasthttp treats them as busy until they are 5 s old.
 func hasSentNothing(conn net.Conn) bool {
@@ -161,6 +167,7 @@ type clientConn struct {
 	readTimedOut        atomic.Bool   // the last read timed out
 	unreadInput         atomic.Bool   // the client may still be sending what nobody will read
 	forceClosed         atomic.Bool   // it was closed because the balancer stops, or to make room
+	hasTunnel           atomic.Bool   // it was upgraded to a WebSocket
 	idleState           atomic.Uint32 // whether it is between two requests
 	tls                 *tlsConn      // the TLS layer, set before the server gets the connection; nil without TLS
 

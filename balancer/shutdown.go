@@ -57,7 +57,7 @@ func (b *Balancer) shutDown(within time.Duration) {
 	b.tunnels.CloseAll(tunnel.Stopping)
 	b.waitForClients(ctx)
 	b.handshaking.closeAll()
-	b.clients.closeMatching(anyConn)
+	b.clients.closeMatching(hasNoTunnel) // the tunnels may still be writing their close frames
 	b.fast.closeAll()
 	for _, c := range b.fleet.Snapshot().Comets {
 		backendOf(c).pool.Interrupt(upstream.Lost)
@@ -65,6 +65,7 @@ func (b *Balancer) shutDown(within time.Duration) {
 	ctx, cancel = context.WithTimeout(context.Background(), cleanupTimeout)
 	defer cancel()
 	b.waitForClients(ctx)
+	b.clients.closeMatching(anyConn)
 }
 
 // handOverTick is the interval between checks for remaining clients.

@@ -2,6 +2,7 @@ package balancer
 
 import (
 	"bufio"
+	"bytes"
 	"fmt"
 	"io"
 	"net"
@@ -304,7 +305,7 @@ func TestStopSpreadsTheEnds(t *testing.T) {
 
 func testStopSpreadsTheEnds(t *testing.T, way tunnelDriver) {
 	const n = 100
-	cfg := quickConfig()
+	cfg := patientConfig()
 	cfg.StopTime = time.Second
 	b := way.startWithComets(t, cfg, newFakeComet(t, "a", echoSocket))
 	ends := make(chan error, n)
@@ -338,6 +339,28 @@ func testStopSpreadsTheEnds(t *testing.T, way tunnelDriver) {
 	if got := metricValue(t, b.metrics.closedTunnels.WithLabelValues(tunnel.Stopping.String())); got != n {
 		t.Errorf("%v are counted", got)
 	}
+}
+
+// A WebSocket that is still open when the stop time ends gets a close frame too. Here, the comet never confirms the close.
+func TestStopSendsCloseFramesAfterTheStopTime(t *testing.T) {
+	t.Parallel()
+	forEachDriver(t, func(t *testing.T, way tunnelDriver) {
+		cfg := patientConfig()
+		cfg.StopTime = answerTime / 10
+		cometSides := make(chan net.Conn, 1)
+		b := way.startWithComets(t, cfg, newFakeComet(t, "a", rawSocket(cometSides)))
+		client, fromBalancer, _ := b.rawDial("")
+		defer (<-cometSides).Close()
+
+		stopped := make(chan struct{})
+		go func() { b.stop(); close(stopped) }()
+		got, err := io.ReadAll(fromBalancer)
+		if want := wsframe.CloseFrame(wsframe.GoingAway); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("the client got % x and %v, want the close frame % x", got, err, want)
+		}
+		client.Close()
+		<-stopped
+	})
 }
 
 // A new WebSocket gets time to subscribe before a stopping balancer closes it. Otherwise its session would go on

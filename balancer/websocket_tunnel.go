@@ -106,7 +106,11 @@ const tunnelStartTimeout = 10 * time.Second
 // shut even if the comet goes down in between.
 func (b *Balancer) openTunnel(ctx *fasthttp.RequestCtx, rq *request, w *upstream.Conn, d fleet.Decision, answer, frames []byte, end func()) {
 	w.Conn.SetDeadline(time.Time{})
-	owner := b.newTunnelOwner(rq, d, clientConnOf(ctx.Conn()), end)
+	client := clientConnOf(ctx.Conn())
+	if client != nil {
+		client.hasTunnel.Store(true)
+	}
+	owner := b.newTunnelOwner(rq, d, client, end)
 	sides := b.tunnelSides(ctx.Conn(), w)
 	if s := b.attachWebSocket(rq, owner, answer); s != nil {
 		sides.Mover, owner.dialogue = s, &s.dialogue
