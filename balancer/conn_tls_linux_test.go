@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -130,21 +129,12 @@ func TestSlowTunnelOverTLS(t *testing.T) {
 	cfg.Limits.WriteTimeout = 800 * time.Millisecond
 	s := startOverTLS(t, cfg, newFakeComet(t, "a", rawSocket(comets)))
 	s.syncLoops()
-	client := s.open()
-	client.NetConn().(*net.TCPConn).SetReadBuffer(16 << 10)
-	br, _ := s.upgradeOver(client, "/socket", "", "")
-	comet := <-comets
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	defer comet.Close()
-	writeUntilBlocked(&wg, comet)
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for began := time.Now(); time.Since(began) < 3*cfg.Limits.WriteTimeout; <-tick.C {
-		if _, err := br.Read(make([]byte, 64<<10)); err != nil {
-			t.Fatalf("cut after %v: %v", time.Since(began), err)
-		}
-	}
+	expectSlowClientIsKept(t, cfg.Limits.WriteTimeout, func() (io.Reader, net.Conn) {
+		client := s.open()
+		client.NetConn().(*net.TCPConn).SetReadBuffer(16 << 10)
+		br, _ := s.upgradeOver(client, "/socket", "", "")
+		return br, <-comets
+	})
 	if carried := s.currentDriver(); carried != inLoop {
 		t.Errorf("it is carried by %v", carried)
 	}

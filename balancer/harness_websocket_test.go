@@ -183,6 +183,45 @@ func writeUntilBlocked(wg *sync.WaitGroup, conn net.Conn) {
 	})
 }
 
+// expectSlowClientIsKept floods a tunnel from the comet's side, while its client reads a little at a time for three
+// write timeouts. The tunnel stays open until the test ends.
+//
+// A busy machine can hold the client up for so long that the balancer is right to cut it off. Such an attempt did not
+// test a client that keeps reading, so it is made again with a new tunnel.
+func expectSlowClientIsKept(t *testing.T, writeTimeout time.Duration, open func() (client io.Reader, comet net.Conn)) {
+	t.Helper()
+	const attempts = 3
+	for range attempts {
+		client, comet := open()
+		var flood sync.WaitGroup
+		t.Cleanup(func() { comet.Close(); flood.Wait() })
+		writeUntilBlocked(&flood, comet)
+		longestPause, err := readSlowly(client, 3*writeTimeout)
+		if err == nil {
+			return
+		}
+		if longestPause < writeTimeout/2 {
+			t.Fatalf("the client was cut off although it paused for at most %v: %v", longestPause, err)
+		}
+		t.Logf("the client was cut off after it was held up for %v", longestPause)
+	}
+	t.Fatalf("the client was held up and cut off in all %d attempts", attempts)
+}
+
+// readSlowly reads every 20 ms for a period, or until an error. It returns the longest time that one turn took.
+func readSlowly(from io.Reader, period time.Duration) (longestPause time.Duration, err error) {
+	tick := time.NewTicker(20 * time.Millisecond)
+	defer tick.Stop()
+	buf := make([]byte, 64<<10)
+	for began := time.Now(); err == nil && time.Since(began) < period; {
+		turnBegan := time.Now()
+		<-tick.C
+		_, err = from.Read(buf)
+		longestPause = max(longestPause, time.Since(turnBegan))
+	}
+	return longestPause, err
+}
+
 // closingTunnel is a tunnel to be closed gracefully, with both its ends.
 type closingTunnel struct {
 	*testBalancer

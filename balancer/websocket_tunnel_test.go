@@ -274,21 +274,11 @@ func testTunnelOfSlowClient(t *testing.T, way tunnelDriver) {
 	cfg := quickConfig()
 	cfg.Limits.WriteTimeout = 800 * time.Millisecond
 	b := way.startWithComets(t, cfg, a)
-	client, br, _ := b.rawDial("")
-	client.(*net.TCPConn).SetReadBuffer(16 << 10)
-	comet := <-comets
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	defer comet.Close()
-	writeUntilBlocked(&wg, comet)
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	buf := make([]byte, 64<<10)
-	for began := time.Now(); time.Since(began) < 3*cfg.Limits.WriteTimeout; <-tick.C {
-		if _, err := br.Read(buf); err != nil {
-			t.Fatalf("cut after %v: %v", time.Since(began), err)
-		}
-	}
+	expectSlowClientIsKept(t, cfg.Limits.WriteTimeout, func() (io.Reader, net.Conn) {
+		client, br, _ := b.rawDial("")
+		client.(*net.TCPConn).SetReadBuffer(16 << 10)
+		return br, <-comets
+	})
 	if b.tunnels.Len() != 1 {
 		t.Error("the tunnel has ended")
 	}

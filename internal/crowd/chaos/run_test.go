@@ -199,8 +199,13 @@ func testAPublisherIsSentAway(t *testing.T, check timeCheck) {
 	})}}
 	r := mustRun(t, cfg)
 	o := r.Total
-	if o.Published != 200 || o.Hit != 0 || o.Missed != 0 || o.Late < 400 || o.Refused != 0 || o.Delivered != int64(5*(200-o.Unknown)) {
+	if o.Published != 200 || o.Hit != 0 || o.Missed != 0 || o.Refused != 0 || o.Delivered != int64(5*(200-o.Unknown)) {
 		t.Errorf("%+v", o)
+	}
+	// What was due while the publishers were away arrives late, unless they had sent it before they noticed.
+	// A busy machine makes them notice later.
+	if o.Late == 0 || o.Late+int64(5*o.Unknown) < 400 {
+		t.Errorf("%d deliveries are late, and the fate of %d messages is unknown", o.Late, o.Unknown)
 	}
 	check(t, "the slowest", o.Latency.Max, 800*time.Millisecond, 300*time.Millisecond)
 }
