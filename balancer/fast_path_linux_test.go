@@ -426,7 +426,12 @@ func sameBothWays(t *testing.T, request, answer string) (laned int) {
 			t.Fatal(err)
 		}
 		io.Copy(io.Discard, res.Body)
-		asked[i], answered[i] = <-got, raw.String()
+		answered[i] = raw.String()
+		select {
+		case asked[i] = <-got: // the comet reports a request before it answers
+		default:
+			t.Fatalf("the request did not reach the comet, and the client was answered\n%s", answered[i])
+		}
 		laned += r.fastAnswers()
 	}
 	if masked := ourCookie.ReplaceAllString(asked[0], ""); masked != ourCookie.ReplaceAllString(asked[1], "") {

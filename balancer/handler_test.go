@@ -103,7 +103,9 @@ func TestBigBodiesStream(t *testing.T) {
 			io.CopyN(w, &endlessBody{}, size)
 		}
 	})
-	b := startWithComets(t, quickConfig(), a)
+	cfg := quickConfig()
+	cfg.CheckInterval = time.Hour // health checks allocate too, and the slower the machine, the more of them run
+	b := startWithComets(t, cfg, a)
 	want := sha256.New()
 	io.CopyN(want, &endlessBody{}, size)
 

@@ -4,7 +4,7 @@ import "testing"
 
 func TestHandshakeResultsOnAWebSocket(t *testing.T) {
 	t.Parallel()
-	s := scriptSocket(t, patientConfig(), "")
+	s := scriptSocket(t, quickConfig(), "")
 	for _, why := range []string{"403::denied", "503::no_database"} {
 		s.sendToComet(handshakeBody)
 		s.sendFromComet(refusedHandshake(why))
@@ -24,7 +24,7 @@ func TestHandshakeResultsOnAWebSocket(t *testing.T) {
 func TestHandshakeOnAWebSocketLeavesAnAvoidedServer(t *testing.T) {
 	t.Parallel()
 	for _, isRetry := range []bool{false, true} {
-		s := scriptSocket(t, patientConfig(), "")
+		s := scriptSocket(t, quickConfig(), "")
 		if isRetry {
 			s.sendToComet(handshakeBody)
 			s.sendFromComet(refusedHandshake("500::failed"))

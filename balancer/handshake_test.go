@@ -77,7 +77,7 @@ func TestHandshakeResultsOverHTTP(t *testing.T) {
 func TestUsersBehindOneAddressRevealABrokenServer(t *testing.T) {
 	t.Parallel()
 	sick := newFakeComet(t, "sick", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
-	r := startWithFastPathIf(t, true, patientConfig(), sick, newFakeComet(t, "well", respondChunked(200, acceptedHandshake)))
+	r := startWithFastPathIf(t, true, quickConfig(), sick, newFakeComet(t, "well", respondChunked(200, acceptedHandshake)))
 	r.until("the server is avoided", func() bool {
 		r.post(handshakeBody, "Connection: close")
 		return r.comet(sick).IsAvoided()
@@ -91,7 +91,7 @@ func TestUsersBehindOneAddressRevealABrokenServer(t *testing.T) {
 func TestSuspectServerKeepsClientsWithoutCookies(t *testing.T) {
 	t.Parallel()
 	a, b := newFakeComet(t, "a", answerOK), newFakeComet(t, "b", answerOK)
-	r := startWithFastPathIf(t, true, patientConfig(), a, b)
+	r := startWithFastPathIf(t, true, quickConfig(), a, b)
 	if r.post(connectBody("1", "any")); a.requests() == 0 {
 		a, b = b, a
 	}

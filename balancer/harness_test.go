@@ -81,14 +81,8 @@ func quickConfig() Config {
 	cfg.Limits.Hold = 0
 	cfg.Limits.RetryMin, cfg.Limits.RetryMax = time.Millisecond, time.Millisecond // refusals come at once
 	cfg.RequestIDHeader = ""                                                      // the same request is the same bytes
-	// A busy machine may keep a client silent for longer than the defaults.
+	// A busy machine can reach the defaults of these timeouts. A test that needs one of them sets it.
 	cfg.Limits.ReadTimeout, cfg.TLS.HandshakeTimeout = time.Minute, time.Minute
-	return cfg
-}
-
-// patientConfig has no timeout that a busy machine could reach.
-func patientConfig() Config {
-	cfg := quickConfig()
 	cfg.CheckTimeout, cfg.Limits.DialTimeout, cfg.Limits.QueueTime = time.Minute, time.Minute, time.Minute
 	return cfg
 }

@@ -219,7 +219,7 @@ func lopsidedFleet(t *testing.T, a, c *fakeComet) *testBalancer {
 	t.Helper()
 	t.Parallel()
 	needsFastPath(t)
-	cfg := patientConfig() // a check that times out would interrupt the rebalancing
+	cfg := quickConfig()
 	cfg.Routing.SlowStart = 0
 	return startWithFastPathIf(t, true, cfg, a, c)
 }

@@ -250,7 +250,7 @@ func TestDrainWaitsForDownloadsUntilItsDeadline(t *testing.T) {
 func TestPollsAtAStandInLeaveTheLoginAlone(t *testing.T) {
 	t.Parallel()
 	home, other := newFakeComet(t, "home", application("home")), newFakeComet(t, "other", application("other"))
-	r := startWithFastPathIf(t, true, patientConfig(), home, other)
+	r := startWithFastPathIf(t, true, quickConfig(), home, other)
 	login := "; sid=home; " + strings.TrimPrefix(r.pinOf(home), "Cookie: ")
 	for at, want := range map[*fakeComet]string{home: "home", other: ""} {
 		got := r.post(connectBody("1", "c"), r.cookieOf(at)+login)

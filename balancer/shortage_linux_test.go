@@ -23,7 +23,7 @@ import (
 // startWithPorts starts a balancer that believes it has 20 ports for each comet.
 func startWithPorts(t *testing.T, comets ...*fakeComet) *testBalancer {
 	t.Helper()
-	b, err := New(patientConfig(), gossipOf(comets...))
+	b, err := New(quickConfig(), gossipOf(comets...))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,7 +81,7 @@ func TestShortageKeepsPortsForSessions(t *testing.T) {
 func TestShortageKeepsFilesForSessions(t *testing.T) {
 	t.Parallel()
 	a, other := newFakeComet(t, "a", answerOK), newFakeComet(t, "b", answerOK)
-	made, err := New(patientConfig(), gossipOf(a, other))
+	made, err := New(quickConfig(), gossipOf(a, other))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -157,7 +157,7 @@ func TestShortageOfRealPorts(t *testing.T) {
 			t.Cleanup(func() { conn.Close() })
 		}
 		setKernel("ipv4/ip_local_port_range", many)
-		cfg := patientConfig()
+		cfg := quickConfig()
 		b := runBalancer(t, cfg, gossipOf(a))
 		client := b.connection()
 		client.SetDeadline(time.Now().Add(time.Minute))
@@ -194,7 +194,7 @@ func TestShortageIsNotAnUnusableAddress(t *testing.T) {
 		if _, err := os.Stat("/proc/sys/net/ipv6"); err == nil {
 			setKernel("ipv6/conf/lo/disable_ipv6", "1")
 		}
-		cfg := patientConfig()
+		cfg := quickConfig()
 		cfg.Comets = []string{"http://[::1]:8081"}
 		b := runBalancer(t, cfg, nil)
 		if state := b.fleet.Snapshot().Comets[0].State(); state != lifecycle.Suspect || b.scrape("shortages_total") > 0 {
@@ -213,7 +213,7 @@ func TestCometSources(t *testing.T) {
 			w.Header().Set("Connection", "close")
 			answerOK(w, r)
 		})
-		cfg := patientConfig()
+		cfg := quickConfig()
 		cfg.CheckInterval, cfg.CometSources = time.Hour, []string{"127.0.0.2", "127.0.0.3"}
 		b := startWithFastPathIf(t, fast, cfg, a)
 		seen := map[any]int{}

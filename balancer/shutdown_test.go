@@ -305,7 +305,7 @@ func TestStopSpreadsTheEnds(t *testing.T) {
 
 func testStopSpreadsTheEnds(t *testing.T, way tunnelDriver) {
 	const n = 100
-	cfg := patientConfig()
+	cfg := quickConfig()
 	cfg.StopTime = time.Second
 	b := way.startWithComets(t, cfg, newFakeComet(t, "a", echoSocket))
 	ends := make(chan error, n)
@@ -345,7 +345,7 @@ func testStopSpreadsTheEnds(t *testing.T, way tunnelDriver) {
 func TestStopSendsCloseFramesAfterTheStopTime(t *testing.T) {
 	t.Parallel()
 	forEachDriver(t, func(t *testing.T, way tunnelDriver) {
-		cfg := patientConfig()
+		cfg := quickConfig()
 		cfg.StopTime = answerTime / 10
 		cometSides := make(chan net.Conn, 1)
 		b := way.startWithComets(t, cfg, newFakeComet(t, "a", rawSocket(cometSides)))
