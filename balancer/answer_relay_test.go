@@ -62,7 +62,9 @@ func TestStreamingEcho(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			reads := make(chan error, 1)
 			a := newFakeComet(t, "a", echo(reads))
-			b := startWithComets(t, quickConfig(), a)
+			cfg := quickConfig()
+			cfg.CheckInterval = time.Hour // health checks allocate too
+			b := startWithComets(t, cfg, a)
 			want := sha256.New()
 			io.CopyN(want, &endlessBody{}, size)
 			var before, after runtime.MemStats

@@ -53,19 +53,17 @@ func TestNamesChangeUnderLoad(t *testing.T) {
 	if n := crowd.moves(); n != 0 {
 		t.Errorf("%d clients lost their sessions to a comet that came", n)
 	}
-	// Now the service is at a comet that the name has already.
-	z.SetZone(t, address(name, two), service(srv, second, two), address(second, two))
-	// Each name is looked up at its own time. Until both are, clients may move from one of these comets to the other.
-	for _, m := range []*cloud.Comet{one, three} {
-		proc.Until(t, proc.Patience, m.Name+", which no record names any more, drains", func() error {
-			if state := states(t, b)[listed(m)]; state != "draining" && state != "" {
-				return fmt.Errorf("it is %s", state)
-			}
-			return nil
-		})
-	}
-	crowd.leaves(tagOf(t, one))
+	// The comets go one after the other. Otherwise a client could move from the first to the second, and lose that
+	// session too before it has subscribed. First, the service changes to a comet that the name has already.
+	z.SetZone(t, address(name, one), address(name, two), service(srv, second, two), address(second, two))
 	crowd.leaves(tagOf(t, three))
+	z.SetZone(t, address(name, two), service(srv, second, two), address(second, two))
+	crowd.leaves(tagOf(t, one))
+	for _, m := range []*cloud.Comet{one, three} {
+		if state := states(t, b)[listed(m)]; state != "draining" && state != "" {
+			t.Errorf("%s, which no record names any more, is %s", m.Name, state)
+		}
+	}
 	if s := states(t, b); s[listed(two)] != "healthy" || s[listed(four)] != "healthy" {
 		t.Errorf("%v", s)
 	}
