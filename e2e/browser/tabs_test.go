@@ -36,6 +36,7 @@ func TestTwoTabs(t *testing.T) {
 	}
 	other := wire.New(t, m.URL())
 	other.MustHandshake()
+	other.Listen() // or its session would expire while the tabs open
 	first := open()
 	other.MustPublish("/chat", `"one"`)
 	first.Message(proc.Patience, 0, "/chat", `"one"`)
