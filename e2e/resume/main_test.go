@@ -16,10 +16,9 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-func TestMain(m *testing.M) {
-	testenv.SideBySide()
-	proc.Main(m)
-}
+// These tests keep browsers and crowds of Node clients busy, so they keep go test's default of one parallel test for
+// each processor. With testenv.SideBySide they would starve each other.
+func TestMain(m *testing.M) { proc.Main(m) }
 
 const (
 	durableChannels = "/orders/**,/chat/*,/quiet/*"
