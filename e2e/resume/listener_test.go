@@ -46,26 +46,25 @@ func startListeners(t *testing.T, addr string, each int) (all []*listener) {
 		for _, transports := range slices.Repeat([][]string{{peer.WebSocket}, {peer.LongPolling}, {peer.WebSocket, peer.LongPolling}}, each) {
 			l := &listener{Script: filepath.Join(root, script), Transports: transports, network: cut.New(t, addr)}
 			l.URL, l.name = "http://"+l.network.Addr()+cloud.Path, fmt.Sprintf("listener %d (%s over %s)", len(all), script, transports)
+			l.start(t, root)
 			all = append(all, l)
 		}
 	}
-	options, err := json.Marshal(all)
-	if err != nil {
-		t.Fatal(err)
-	}
-	proc.Start(t, proc.Spec{
-		Name: "listeners", Path: "node", Args: []string{filepath.Join(root, "testdata/clients/resume/stream.js"), string(options)},
-		OnLine: func(line string) {
-			index, event, _ := strings.Cut(line, " ")
-			if i, err := strconv.Atoi(index); err == nil {
-				all[i].note(event)
-			}
-		},
-	})
 	for _, l := range all {
 		l.awaitSessions(t, 1)
 	}
 	return all
+}
+
+// start gives the listener a process of its own. In a shared one, the messages of other listeners could keep the event
+// loop busy until this one takes its connection for dead.
+func (l *listener) start(t *testing.T, root string) {
+	options, err := json.Marshal(l)
+	if err != nil {
+		t.Fatal(err)
+	}
+	script := filepath.Join(root, "testdata/clients/resume/stream.js")
+	proc.Start(t, proc.Spec{Name: l.name, Path: "node", Args: []string{script, string(options)}, OnLine: l.note})
 }
 
 func (l *listener) note(event string) {
