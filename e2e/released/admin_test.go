@@ -56,6 +56,7 @@ func (s *story) tell() {
 	}
 	s.asks("balancer", front.Admin, "GET", "comets", `"links"`, `"version"`)
 	s.asks("balancer", front.Admin, "GET", "log-level")
+	s.asks("balancer", front.Admin, "GET", "absent-drains")
 	for _, route := range []string{"healthz", "readyz", "metrics", "debug/pprof/"} {
 		s.asks("comet", a.Admin, "GET", route)
 		s.asks("balancer", front.Admin, "GET", route)

@@ -39,6 +39,7 @@ func TestHTTPAPI(t *testing.T) {
 	}
 	logIn(t, comet, signToken(secret, "bob"))
 	rs.record("comet", comet.apiRequest("DELETE", "users/bob?reconnect=true", ""))
+	rs.record("comet", comet.apiRequest("GET", "users/bob", ""), `"recent":[{`)
 	rs.check("httpapi.txt")
 }
 

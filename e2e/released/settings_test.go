@@ -140,12 +140,12 @@ var (
 // needed are values of settings that have no default, and without which others are mistakes.
 var needed = map[string]string{
 	"--comets": "http://127.0.0.1:8081", "--name": "a", "--trusted-proxies": "127.0.0.1",
-	"--at": "10s", "--every": "10s", "--login": "/login", "--store-dir": "store",
+	"--at": "10s", "--every": "10s", "--login": "/login", "--store-dir": "store", "--claim": "role=admin",
 }
 
-// conflict matches an error about a combination of flags, such as "only works with --compose". The test passes all
-// flags at once, and such an error shows that the flag and its value were understood.
-var conflict = regexp.MustCompile(`\bwith --\w`)
+// conflict matches an error about a combination of flags, such as "only works with --compose", or about a variable that
+// a flag needs. The test passes all flags at once, and such an error shows that the flag and its value were understood.
+var conflict = regexp.MustCompile(`\bwith --\w|^set HALLEY_`)
 
 // settingsOf reads the help of a command.
 func settingsOf(t *testing.T, program, command string) []setting {

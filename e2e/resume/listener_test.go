@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -42,7 +43,7 @@ func startListeners(t *testing.T, addr string, each int) (all []*listener) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, script := range []string{"comet/js/halley.js", "testdata/released/halley-0.4.0.js"} {
+	for _, script := range distinctScripts(t, root) {
 		for _, transports := range slices.Repeat([][]string{{peer.WebSocket}, {peer.LongPolling}, {peer.WebSocket, peer.LongPolling}}, each) {
 			l := &listener{Script: filepath.Join(root, script), Transports: transports, network: cut.New(t, addr)}
 			l.URL, l.name = "http://"+l.network.Addr()+cloud.Path, fmt.Sprintf("listener %d (%s over %s)", len(all), script, transports)
@@ -54,6 +55,22 @@ func startListeners(t *testing.T, addr string, each int) (all []*listener) {
 		l.awaitSessions(t, 1)
 	}
 	return all
+}
+
+// distinctScripts returns today's client, and each released one that differs from it.
+func distinctScripts(t *testing.T, root string) (scripts []string) {
+	seen := map[string]bool{}
+	for _, script := range []string{"comet/js/halley.js", "testdata/released/halley-0.5.0.js", "testdata/released/halley-0.4.0.js"} {
+		text, err := os.ReadFile(filepath.Join(root, script))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !seen[string(text)] {
+			scripts = append(scripts, script)
+		}
+		seen[string(text)] = true
+	}
+	return scripts
 }
 
 // start gives the listener a process of its own. In a shared one, the messages of other listeners could keep the event
