@@ -62,7 +62,7 @@ func newLiveConfig(cfg Config) (*liveConfig, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &liveConfig{connector: &upstream.Connector{TLS: dialer, Proxy: cfg.CometProxyProtocol}}
+	l := &liveConfig{connector: &upstream.Connector{TLS: dialer, Proxy: cfg.CometProxyProtocol, Log: cfg.Log}}
 	l.connector.Sources = func() upstream.Sources { return l.current.Load().sources }
 	l.current.Store(first)
 	return l, nil

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/netip"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -452,19 +451,5 @@ func TestFastPathEarlyAnswer(t *testing.T) {
 				t.Error("the connection is kept")
 			}
 		})
-	}
-}
-
-// A resolved address that expires between routing and dialling is still used. Dialling the zero address would be
-// refused, and mark the comet down.
-func TestAddressGrowsOld(t *testing.T) {
-	u := liveOf(t, quickConfig()).newPool("comet.example:80")
-	if _, ok := u.AddrPort(); ok {
-		t.Fatal("a name is known that was never dialled")
-	}
-	at := netip.MustParseAddrPort("10.0.0.1:80")
-	u.Resolved.Store(&upstream.ResolvedAddr{Addr: at, At: time.Now().Add(-2 * upstream.ResolveTTL)})
-	if got, ok := u.AddrPort(); got != at || ok {
-		t.Errorf("%v, known %v", got, ok)
 	}
 }

@@ -332,25 +332,6 @@ func TestFastPathMakesRoom(t *testing.T) {
 	}
 }
 
-// A resolved address expires.
-func TestFastPathForgetsNames(t *testing.T) {
-	u := &upstream.Pool{}
-	for _, c := range []struct {
-		s  *upstream.ResolvedAddr
-		ok bool
-	}{
-		{nil, false},
-		{&upstream.ResolvedAddr{}, true}, // an address
-		{&upstream.ResolvedAddr{At: time.Now()}, true},
-		{&upstream.ResolvedAddr{At: time.Now().Add(-upstream.ResolveTTL - time.Second)}, false},
-	} {
-		u.Resolved.Store(c.s)
-		if _, ok := u.AddrPort(); ok != c.ok {
-			t.Errorf("%+v: %v", c.s, ok)
-		}
-	}
-}
-
 // A request that finds its comet at a limit leaves the fast path and counts once against requests-per-ip.
 func TestFastPathCountsARequestOnce(t *testing.T) {
 	needsFastPath(t)

@@ -36,6 +36,7 @@ type looped struct {
 	loopPool   *LoopPool
 	Client     AnswerHandler // nil: idle
 	prev, Next *Conn         // in the pool
+	dialled    *ResolvedAddr
 
 	Wait time.Duration // for the answer
 	// buf is what is left of the request to be written, or what has come of the answer.
@@ -67,13 +68,14 @@ func (c *Conn) SendAsync(h AnswerHandler, request []byte, held bool, wait, dialT
 		return
 	}
 	p := c.loopPool
-	addr, _ := p.Pool.AddrPort() // it was known just now
+	c.dialled = p.Pool.Resolved.Load() // it was known just now
+	addr := c.dialled.Addr
 	err := p.Pool.connector.trySources(func(bind bindFunc) error {
 		return shortage.ClarifyDial(p.Loop.Dial(&c.Sock, addr, bind, c), addr)
 	})
 	if err != nil {
 		c.Client = nil
-		h.OnFailure(&Failure{Stage: dialStage(err), Err: err})
+		h.OnFailure(&Failure{Stage: c.noteFailedDial(err), Err: err})
 		return
 	}
 	if p.Pool.AddConn() {
@@ -85,6 +87,15 @@ func (c *Conn) SendAsync(h AnswerHandler, request []byte, held bool, wait, dialT
 	p.First = c
 	c.buf = bytes.Clone(request)
 	p.Loop.Timeouts(dialTimeout).Set(&c.Sock)
+}
+
+// noteFailedDial returns the stage of a failed dial, and has the address forgotten if it has refused.
+func (c *Conn) noteFailedDial(err error) Stage {
+	stage := dialStage(err)
+	if stage == Refused {
+		c.Pool.noteRefused(c.dialled.Addr)
+	}
+	return stage
 }
 
 // releasePoll half-closes a held poll, and limits the wait for its end.
@@ -191,7 +202,7 @@ var (
 
 func (c *Conn) finishDial(e eventloop.Events) {
 	if err := c.Sock.Err(); err != nil {
-		c.failRequest(dialStage(err), fmt.Errorf("dial %s: %w", c.Pool.addr, err))
+		c.failRequest(c.noteFailedDial(err), fmt.Errorf("dial %s: %w", c.Pool.addr, err))
 		return
 	}
 	if e&(eventloop.Writable|eventloop.Hangup) == 0 {

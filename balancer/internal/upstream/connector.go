@@ -2,17 +2,17 @@ package upstream
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
-	"net/netip"
+	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
-	"github.com/halleycomet/halley/balancer/internal/shortage"
 	"github.com/halleycomet/halley/internal/files/tlsfiles"
 	"github.com/halleycomet/halley/internal/net/seam"
+	"go.uber.org/zap"
 )
 
 // Connector makes the connections to comets.
@@ -20,9 +20,17 @@ type Connector struct {
 	TLS     *tlsfiles.Dialer
 	Proxy   ProxyVersion   // the PROXY header that starts each connection
 	Sources func() Sources // returns the current ones; may be nil
+	Log     *zap.Logger    // for failed DNS lookups; may be nil
 
 	turn atomic.Uint64             // chooses the source of the next dial
 	Host atomic.Pointer[seam.Host] // dials in place of the kernel; nil except in tests
+
+	// lookupIPAddr replaces the system's resolver. It is nil except in tests.
+	lookupIPAddr func(ctx context.Context, name string) ([]net.IPAddr, error)
+
+	mu sync.Mutex
+	// Guarded by mu.
+	addresses map[string]*address // by "name:port", for the open pools of comets that have a host name
 }
 
 // Opened is a new connection to a comet, with the state needed to tell later whether a request may have
@@ -36,9 +44,13 @@ type Opened struct {
 }
 
 // Open dials addr, sends the PROXY header if one is configured, and runs the TLS handshake if certName is
-// set. ctx bounds the whole operation.
-func (c *Connector) Open(ctx context.Context, addr, certName string, from Origin) (o Opened, err error) {
-	conn, err := c.dial(ctx, addr)
+// set. ctx bounds the whole operation. If addr has a host name, Open shares what is known about it with the [Pool] for addr.
+func (c *Connector) Open(ctx context.Context, addr, certName string, from Origin) (Opened, error) {
+	return c.open(ctx, addr, c.addressOf(addr), certName, from, lookupPatience)
+}
+
+func (c *Connector) open(ctx context.Context, addr string, a *address, certName string, from Origin, patience time.Duration) (o Opened, err error) {
+	conn, err := c.dial(ctx, addr, a, patience)
 	if err != nil {
 		return o, err
 	}
@@ -68,34 +80,6 @@ func (c *Connector) Open(ctx context.Context, addr, certName string, from Origin
 	}
 	o.Conn = over
 	return o, nil
-}
-
-func (c *Connector) dial(ctx context.Context, addr string) (net.Conn, error) {
-	if host := c.Host.Load(); host != nil {
-		return (*host).DialContext(ctx, "tcp", addr)
-	}
-	var conn net.Conn
-	err := c.trySources(func(bind bindFunc) (err error) {
-		conn, err = dialBound(ctx, addr, bind)
-		return err
-	})
-	return conn, err
-}
-
-// dialBound dials addr, and calls bind for each address of it that is tried.
-func dialBound(ctx context.Context, addr string, bind bindFunc) (net.Conn, error) {
-	d := net.Dialer{Control: func(_, resolved string, raw syscall.RawConn) (failed error) {
-		to, _ := netip.ParseAddrPort(resolved) // the dialer has formatted it
-		err := raw.Control(func(fd uintptr) { failed = bind(fd, to.Addr()) })
-		return errors.Join(err, failed)
-	}}
-	conn, err := d.DialContext(ctx, "tcp", addr)
-	if op, ok := errors.AsType[*net.OpError](err); ok {
-		if to, ok := op.Addr.(*net.TCPAddr); ok {
-			err = shortage.ClarifyDial(err, to.AddrPort())
-		}
-	}
-	return conn, err
 }
 
 // tlsHandshakeError means that the TCP connection succeeded but the TLS handshake failed.

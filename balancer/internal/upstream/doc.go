@@ -11,9 +11,16 @@
 // Both use the same Conn type: in an event loop, [Conn.SendAsync] sends a request and reports the result to an
 // [AnswerHandler]. For both, conn.go decides how a request failed and whether the connection can be reused.
 //
+// A comet's host name is looked up for each connection, except in event loops, which dial the address that the name last
+// led to. If a lookup fails or is slow, the last known addresses are dialled. An address that refuses a connection is
+// forgotten. This memory (address.go) lasts as long as a Pool for the name is open.
+//
 // # Goroutines and locks
 //
 // A Conn belongs to the goroutine that took it, or to its event loop. A second goroutine runs while a
 // request body is streamed (upload). Pool.mu guards the sets of idle and waiting connections, which other
 // goroutines may inspect or interrupt. No other lock is taken under it.
+//
+// Each host name has at most one lookup at a time, in a goroutine that may outlast the dial that started it. The lookup ends
+// after lookupTimeout, or when the name's last Pool is closed. Connector.mu is taken before address.mu.
 package upstream

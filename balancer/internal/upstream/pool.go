@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"net"
-	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -34,8 +33,8 @@ type Pool struct {
 	connector *Connector
 
 	// Safe for any goroutine.
-	Resolved    atomic.Pointer[ResolvedAddr] // the address that addr stands for; nil: not known
-	IdleInLoops atomic.Int32                 // idle connections of the event loops
+	*address                 // the IP addresses that addr stands for
+	IdleInLoops atomic.Int32 // idle connections of the event loops
 
 	mu sync.Mutex
 	// Guarded by mu.
@@ -67,15 +66,13 @@ type Limits struct {
 // New returns a pool without dialling. It calls limits whenever it needs them, so they may change.
 func New(addr string, connector *Connector, limits func() *Limits) *Pool {
 	p := &Pool{addr: addr, limits: limits, connector: connector, proxy: connector.Proxy, waiting: make(map[*Conn]*Request)}
+	p.address = connector.retainAddress(addr)
 	p.boundByClient = make(map[*Binding]*list.Element)
 	p.streams = make(map[*Conn]struct{})
 	p.Dial = func(from Origin, timeout time.Duration) (Opened, error) {
 		ctx, cancel := awake.WithTimeout(context.Background(), timeout)
 		defer cancel()
-		return connector.Open(ctx, p.addr, p.CertName, from)
-	}
-	if to, err := netip.ParseAddrPort(addr); err == nil {
-		p.Resolved.Store(&ResolvedAddr{Addr: to})
+		return connector.open(ctx, p.addr, p.address, p.CertName, from, min(lookupPatience, timeout/4))
 	}
 	return p
 }
@@ -100,11 +97,6 @@ func (p *Pool) Get(from Origin, fresh bool, timeout time.Duration) (*Conn, *Fail
 		p.open--
 		p.mu.Unlock()
 		return nil, &Failure{Stage: dialStage(err), Err: err}
-	}
-	if s := p.Resolved.Load(); s == nil || !s.At.IsZero() {
-		if a, ok := o.Conn.RemoteAddr().(*net.TCPAddr); ok {
-			p.Resolved.Store(&ResolvedAddr{a.AddrPort(), time.Now()})
-		}
 	}
 	return &Conn{
 		Pool: p, ackCounts: ackCounts{atOpen: o.acked}, sent: o.sent,
@@ -269,8 +261,12 @@ func (p *Pool) ReleasePolls(most int) (n int) {
 // they are done.
 func (p *Pool) Close() {
 	p.mu.Lock()
+	wasOpen := !p.closed
 	p.closed = true
 	p.mu.Unlock()
+	if wasOpen {
+		p.connector.releaseAddress(p.addr)
+	}
 	p.CloseIdle()
 }
 
@@ -363,23 +359,4 @@ func dialStage(err error) Stage {
 func (p *Pool) UsableInLoop() bool {
 	_, ok := p.AddrPort()
 	return ok && p.CertName == "" && p.proxy == ProxyOff
-}
-
-// ResolveTTL is how long a resolved address is cached.
-const ResolveTTL = 30 * time.Second
-
-// ResolvedAddr is the address that a name resolved to.
-type ResolvedAddr struct {
-	Addr netip.AddrPort
-	At   time.Time
-}
-
-// AddrPort returns the comet's IP address and port, if they were given literally or the name was dialled
-// recently.
-func (p *Pool) AddrPort() (addr netip.AddrPort, ok bool) {
-	s := p.Resolved.Load()
-	if s == nil {
-		return addr, false
-	}
-	return s.Addr, s.At.IsZero() || time.Since(s.At) <= ResolveTTL
 }
