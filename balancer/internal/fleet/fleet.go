@@ -166,13 +166,15 @@ func (f *Fleet) Owner(clientID string) *Comet {
 // why.
 func (f *Fleet) Route(r *RoutingKeys) Decision {
 	s := f.Snapshot()
-	d := route(r, s, f.currentRouteOptions())
+	o := f.currentRouteOptions()
+	o.place = f.placementFor(r, s, &o)
+	d := route(r, s, o)
 	isBrowserWithoutKey := r.Browser && d.Reason == ReasonPageNoKey
 	if d.Comet != nil && (r.beginsSession() || isBrowserWithoutKey) {
 		d.Comet.Load.placed.Add(1)
 	}
 	if d.isNewBrowser {
-		s.countNewBrowser(d.Comet)
+		s.countNewBrowser(d.Comet, o.prefixes.Key(r.IP))
 	}
 	if s.HasSuspect && d.Comet != nil && r.beginsSession() {
 		return f.steerToTrial(r, d, s)

@@ -8,13 +8,31 @@ import (
 // A new browser is placed by its address, because many of its later requests will lack the pin and be routed by address too:
 // a POST from an identity provider, requests from an iframe or to a subdomain, and all that follow a static first page.
 //
-// So that a large office does not fill one server, this is consistent hashing with bounded loads. A server's bound is the
-// largest of these three, in recent new browsers.
+// So that a large office does not fill one server, this is consistent hashing with bounded loads: browsers overflow from a
+// server that has reached its bound. Overflow breaks the requests without a pin, so it applies only to heavy addresses.
+//
+// A server's bound is the larger of these two, in recent new browsers.
 const (
-	minBrowserBound   = 50
 	browserSlack      = 30  // above its share
 	maxBrowserPercent = 125 // of its share
 )
+
+// placementFor returns the configured placement, or PlaceIP for a browser that must not overflow.
+func (f *Fleet) placementFor(r *RoutingKeys, s *Snapshot, o *routeOptions) Place {
+	mayBeNewBrowser := r.Navigates && !r.HasCookies && r.IsForApplication() && s.hasPages()
+	if o.place != PlaceAuto || !mayBeNewBrowser {
+		return o.place
+	}
+	if !s.isHeavyAddress(o.prefixes.Key(r.IP)) {
+		return PlaceIP
+	}
+	return PlaceAuto
+}
+
+func (s *Snapshot) isHeavyAddress(key uint64) bool {
+	usual := chooseByHashAmong(s.Comets, key, (*Comet).pageRank)
+	return usual != nil && usual.Load.browsers.byAddress.isHeavy(key)
+}
 
 // placeBrowser chooses the server for an application request whose cookies lead to none.
 func placeBrowser(r *RoutingKeys, s *Snapshot, o *routeOptions) (*Comet, Reason) {
@@ -57,6 +75,8 @@ type browserCounts struct {
 	// share is what it would have received by weight. It grows only while the server is in service, so one that has just
 	// joined is owed nothing, and draws no browsers away from their addresses.
 	share atomic.Int64
+	// byAddress counts the browsers whose address leads to this server, including those that have overflowed.
+	byAddress addressCounts
 
 	decayedAt time.Time // guarded by Fleet.mu
 }
@@ -65,7 +85,7 @@ const oneBrowser = 1 << 16
 
 func (n *browserCounts) hasRoom() bool {
 	share := n.share.Load()
-	return n.received.Load() < max(minBrowserBound*oneBrowser, share+browserSlack*oneBrowser, share*maxBrowserPercent/100)
+	return n.received.Load() < max(share+browserSlack*oneBrowser, share*maxBrowserPercent/100)
 }
 
 // decay forgets a tenth every five minutes, which is half in about half an hour.
@@ -74,11 +94,15 @@ func (n *browserCounts) decay() {
 		n.decayedAt = time.Now()
 		n.received.Add(-n.received.Load() / 10)
 		n.share.Add(-n.share.Load() / 10)
+		n.byAddress.decay()
 	}
 }
 
-// countNewBrowser counts a browser that was placed at a server, and the shares of all that could have got it.
-func (s *Snapshot) countNewBrowser(at *Comet) {
+// countNewBrowser counts a browser that was placed at a server, the shares of all that could have got it, and its address.
+func (s *Snapshot) countNewBrowser(at *Comet, key uint64) {
+	if usual := chooseByHashAmong(s.Comets, key, (*Comet).pageRank); usual != nil {
+		usual.Load.browsers.byAddress.add(key)
+	}
 	var total uint64
 	for _, c := range s.Comets {
 		total += c.pageWeightBeside(at)

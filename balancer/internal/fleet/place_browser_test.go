@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"net/netip"
 	"testing"
 	"time"
 )
@@ -87,4 +88,69 @@ func TestEarlierBrowsersAreForgotten(t *testing.T) {
 			t.Errorf("%d of 40 users stay together", got)
 		}
 	})
+}
+
+// A monitor that keeps no cookies looks like an office, and fills the server of its address.
+func TestLoneUsersDoNotOverflowBesideAHeavyAddress(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(3), func(t *testing.T, b *testFleet) {
+		b.busiest(firstPage, 300)
+		for i := 2; i < 200; i++ {
+			b.busiest(firstPage, 5)
+			user := firstPage
+			user.IP = testIP(i)
+			if got := b.fleet.Route(&user).Reason; got != ReasonPageIP {
+				t.Fatalf("user %d was placed by %s, want the address", i, got)
+			}
+		}
+	})
+}
+
+func TestOfficeSpreadsAmongManyOtherAddresses(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+		overflowed := 0
+		for i := range 3000 {
+			colleague, stranger := firstPage, firstPage
+			colleague.IP = netip.AddrFrom16([16]byte{0: 0x20, 14: byte(i >> 8), 15: byte(i)}) // all in one /64
+			stranger.IP = testIP(i)
+			if b.fleet.Route(&colleague).Reason != ReasonPageIP {
+				overflowed++
+			}
+			if got := b.fleet.Route(&stranger).Reason; got != ReasonPageIP {
+				t.Fatalf("stranger %d was placed by %s, want the address", i, got)
+			}
+		}
+		// The office's server would get 4,500 of 6,000 browsers, and its bound is 3,750.
+		if overflowed < 600 {
+			t.Errorf("%d browsers of the office have overflowed, want about 750", overflowed)
+		}
+	})
+}
+
+func TestAddressCountsAreBoundedAndNeverTooHigh(t *testing.T) {
+	t.Parallel()
+	const office, smallOffice = 0, 1
+	var counts addressCounts
+	for range heavyBrowsers - 1 {
+		counts.add(smallOffice)
+	}
+	for key := uint64(2); key < 100_000; key++ {
+		counts.add(key)
+		if key%100 == 0 {
+			counts.add(office)
+		}
+		if counts.isHeavy(key) || counts.isHeavy(smallOffice) || len(counts.browsers) > maxCountedAddresses {
+			t.Fatalf("after %d addresses, a light one is heavy, or too many are counted (%d)", key, len(counts.browsers))
+		}
+	}
+	if !counts.isHeavy(office) {
+		t.Error("an address with a hundredth of all browsers is not heavy")
+	}
+	for range 100 {
+		counts.decay()
+	}
+	if got := len(counts.browsers); got != 0 {
+		t.Errorf("%d addresses are left after a long time, want none", got)
+	}
 }
