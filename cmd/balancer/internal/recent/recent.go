@@ -1,5 +1,8 @@
 // Package recent keeps the last lines of a log in memory, for those who ask a running program what
 // happened lately. It has no goroutine; one mutex guards the lines.
+//
+// The balancer logs several lines about one change, such as the restart of a server. [Events] joins those lines
+// (events.go), and words each change as sentences (sentences.go, fields.go and why.go).
 package recent
 
 import (
@@ -19,6 +22,10 @@ type Line struct {
 	Fields  map[string]any `json:"fields,omitempty"`
 	// Why has the fields reason and error as sentences.
 	Why string `json:"why,omitempty"`
+	// Summary is one sentence that says what has happened, and Details are any further sentences.
+	// [Events] and [Describe] set them.
+	Summary string `json:"summary,omitempty"`
+	Details string `json:"details,omitempty"`
 }
 
 // Lines holds the most recent log lines. The zero value keeps none.
