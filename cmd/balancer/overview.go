@@ -72,14 +72,16 @@ func newObserver(b *balancer.Balancer, c *containerNames, metrics prometheus.Gat
 
 func (o *observer) buildOverview() any {
 	comets := o.balancer.Comets()
+	labels := map[string]string{}
 	for i := range comets {
 		if called := o.containers.displayName(&comets[i]); called != comets[i].Called() {
 			comets[i].Label = called
 		}
+		labels[comets[i].Name] = comets[i].Called()
 	}
 	return overview{
 		Now: time.Now(), Version: cli.Version(), Comets: comets, AbsentDrains: o.balancer.AbsentDrains(), Rebalancing: o.balancer.Rebalancing(),
-		Interval: overviewInterval.Seconds(), History: o.history.Series(), Events: o.events.List(),
+		Interval: overviewInterval.Seconds(), History: o.history.Series(), Events: recent.Events(o.events.List(), labels),
 	}
 }
 

@@ -99,7 +99,7 @@ func TestObserverCountsSessionsThatLive(t *testing.T) {
 func TestPageHasOnlyRelativeURLs(t *testing.T) {
 	t.Parallel()
 	absolute := regexp.MustCompile("(src|href)=\"/.*|fetch\\(([^`]|`[^.]).*")
-	for _, name := range []string{"index.html", "page.js"} {
+	for _, name := range []string{"index.html", "page.js", "summary.js"} {
 		text, err := fs.ReadFile(adminPage(), name)
 		if err != nil {
 			t.Fatal(err)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"slices"
 	"strconv"
@@ -241,23 +240,14 @@ func printOverview(w io.Writer, o *overview) error {
 	return err
 }
 
-// eventLine formats an event: which comet, what, why.
+// eventLine formats an event with the sentences that the admin dashboard shows.
 func eventLine(e recent.Line) string {
-	line := e.Time.Local().Format(time.TimeOnly) + "  "
-	comet, about := e.Fields["comet"].(string)
-	if name, ok := e.Fields["name"].(string); ok && about {
-		comet = name // the name from the list of comets
+	if e.Summary == "" { // A balancer of an earlier release sends only the log line.
+		e = recent.Describe(e)
 	}
-	if about {
-		line += comet + ": " + strings.TrimPrefix(e.Message, "comet ")
-	} else {
-		line += e.Message
-	}
-	for _, key := range slices.Sorted(maps.Keys(e.Fields)) {
-		// The omitted fields appear in the table or in the previous event.
-		if known := []string{"comet", "name", "tag", "addr", "from"}; !about || !slices.Contains(known, key) {
-			line += fmt.Sprintf("  %s=%v", key, e.Fields[key])
-		}
+	line := e.Time.Local().Format(time.TimeOnly) + "  " + e.Summary
+	if e.Details != "" {
+		line += " " + e.Details
 	}
 	return escape.Text(line)
 }

@@ -122,14 +122,15 @@ func TestOverviewForPeople(t *testing.T) {
 			{Name: history.Name{What: "sessions"}, Values: []float64{9}},
 		},
 		Events: []recent.Line{
-			{Time: now, Message: "comet down", Fields: map[string]any{"comet": "a", "reason": "connection_refused", "tag": "x"}},
+			{Time: now, Message: "comet down", Fields: map[string]any{"comet": "a"}, Summary: "a is down.", Details: "It said \x1b[2J."},
+			// A balancer of an earlier release sends no sentences.
 			{Time: now, Message: "comet healthy", Fields: map[string]any{"comet": "http://10.0.0.1", "name": "b"}},
-			{Time: now, Message: "settings read", Fields: map[string]any{"changed": []string{"log-level"}}},
+			{Time: now, Message: "settings read", Fields: map[string]any{"changed": []any{"log-level"}}},
 		},
 	})
 	text := out.String()
 	if err != nil || !strings.HasPrefix(text, "03:04:05  12 client connections  30 WebSocket messages per second  140 requests per second  9 sessions\n\nCOMET ") || !strings.Contains(text, "\na ") ||
-		!strings.HasSuffix(text, "\n\n03:04:05  a: down  reason=connection_refused\n03:04:05  b: healthy\n03:04:05  settings read  changed=[log-level]\n\n") {
+		!strings.HasSuffix(text, "\n\n03:04:05  a is down. It said \\u001b[2J.\n03:04:05  b is healthy.\n03:04:05  Settings read. Changed: log-level.\n\n") {
 		t.Errorf("%v\n%s", err, text)
 	}
 }

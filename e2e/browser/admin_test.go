@@ -18,7 +18,7 @@ import (
 )
 
 // An operator gives the token to the page of the admin, drains a comet there, takes that back, and changes the level of the
-// log. The admin says the same to others.
+// log. The admin says the same to others. When the other comet is killed, the header says so, and a drain is refused.
 func TestAdminPage(t *testing.T) {
 	const token = "ein Schlüssel – a token of this test"
 	c := cloud.New(t)
@@ -33,23 +33,34 @@ func TestAdminPage(t *testing.T) {
 	if folder := os.Getenv(screenshots); folder != "" {
 		args = append(args, folder)
 	}
-	var done []string
-	failed, events := "", ""
+	var done, events []string
+	failed := ""
 	script := peer.Operate(t, func(line string) {
-		var report struct{ Step, Failed, Events string }
+		var report struct {
+			Step, Failed string
+			Events       []string
+		}
 		if json.Unmarshal([]byte(line), &report) != nil {
 			return
 		}
 		if failed = report.Failed; failed == "" {
 			done = append(done, report.Step)
 		}
-		events += report.Events
+		events = append(events, report.Events...)
+		if report.Step == "level" {
+			comets[1].Kill()
+		}
 	}, args...)
-	if code := script.Wait(2 * time.Minute); code != 0 || !slices.Equal(done, []string{"seen", "drained", "undrained", "level", "done"}) {
+	if code := script.Wait(2 * time.Minute); code != 0 || !slices.Equal(done, []string{"seen", "drained", "undrained", "dialog", "level", "down", "refused", "done"}) {
 		t.Fatalf("the script ended with %d after %q: %s\n%s", code, done, failed, script.Log())
 	}
-	if !strings.Contains(events, "first is draining. An operator has drained it.") {
-		t.Errorf("the page says of the drain %q", events)
+	wantEvents := []string{
+		"first is back in service. Its drain has ended.",
+		"first is drained. An operator has drained it. No client had to be moved.",
+		"first has joined and is healthy.",
+	}
+	if !slices.Equal(events, wantEvents) {
+		t.Errorf("the page has the events %q, want %q", events, wantEvents)
 	}
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, admin+"/log-level", nil)
 	if err != nil {

@@ -1,7 +1,8 @@
-'use strict';
+import { summarize } from './summary.js';
 
 const $ = (id) => document.getElementById(id);
 const every = 2000; // milliseconds between two looks
+const patience = 10_000; // A balancer that has not responded within this many milliseconds counts as unreachable.
 const tokenKey = `token ${location.pathname}`; // other prefixes of this origin may be other balancers
 storeTokenFromURL();
 let token = sessionStorage.getItem(tokenKey) || '';
@@ -23,7 +24,8 @@ async function ask(path, options = {}) {
   for (;;) {
     const bytes = String.fromCharCode(...new TextEncoder().encode(token)); // fetch refuses a header with other characters
     const headers = { ...options.headers, ...(token && { Authorization: `Bearer ${bytes}` }) };
-    const answer = await fetch(`.${path}`, { ...options, headers }); // a proxy may serve the page under a prefix
+    const signal = AbortSignal.timeout(patience);
+    const answer = await fetch(`.${path}`, { ...options, headers, signal }); // a proxy may serve the page under a prefix
     if (answer.status === 401) {
       await enter();
       continue;
@@ -46,6 +48,7 @@ function enter() {
       entering = null;
       done();
     };
+    showSummary({ severity: 'unknown', text: 'Admin token needed' }, '');
     put($('wrong'), token && 'The balancer does not accept this token.');
     dialog.showModal();
   });
@@ -53,14 +56,18 @@ function enter() {
 }
 
 // sure asks before something is done, does it, and tells why when it did not work.
-function sure(question, word, act) {
+// With offersKeep, the dialog also asks what a drain should do with the server's clients.
+function sure(question, word, act, { offersKeep = false } = {}) {
   const dialog = $('ask'), yes = dialog.querySelector('.do');
   $('question').textContent = question;
   $('said').textContent = '';
+  dialog.querySelector('form').reset();
+  $('drain-kind').hidden = !offersKeep;
   yes.textContent = word;
   yes.onclick = async (event) => {
     event.preventDefault();
     yes.disabled = true;
+    $('said').textContent = '';
     try {
       await act();
       dialog.close();
@@ -69,9 +76,19 @@ function sure(question, word, act) {
       $('said').textContent = error.message;
     } finally {
       yes.disabled = false;
+      if (dialog.open) yes.focus(); // The button lost the focus while it was disabled.
     }
   };
   dialog.showModal();
+}
+
+// confirmDrain asks whether and how to drain the server whose admin routes begin with path.
+function confirmDrain(called, path) {
+  const drain = () => {
+    const keepsClients = $('drain-kind').querySelector(':checked').value === 'keep';
+    return ask(`${path}drain${keepsClients ? '?keep=true' : ''}`, { method: 'POST' });
+  };
+  sure(`Drain ${called}? It will get no new users until you undrain it.`, 'Drain', drain, { offersKeep: true });
 }
 
 const number = (n) => n >= 100 || Number.isInteger(n) ? Math.round(n).toLocaleString('en') : n.toPrecision(2);
@@ -131,6 +148,14 @@ function handshakes({ accepted = 0, denied = 0, errors = 0, medianMillis = 0 } =
   return [`${accepted} of ${total}`, details.filter(Boolean).join('\n')];
 }
 
+// shownState tells the phases of a drain apart, because the JSON says "draining" until the drain is undone.
+function shownState({ state, drain }) {
+  if (state !== 'draining' || !drain) return state;
+  if (drain.paused) return 'paused';
+  const hasMovedAllClients = drain.done && !drain.keep;
+  return hasMovedAllClients ? 'drained' : state;
+}
+
 function comet(c, now, latest) {
   const key = `${c.name} ${c.tag ?? ''} ${c.url}`;
   let row = rows.get(key);
@@ -157,8 +182,15 @@ function comet(c, now, latest) {
   const reason = c.reason?.replaceAll('_', ' ');
   const explained = c.explanation?.replace(/\.$/, '') || reason;
   const why = c.checkError?.endsWith(reason) ? explained : [explained, c.checkError].filter(Boolean).join(': ');
-  const state = c.state === 'draining' && c.drain?.done && !c.drain.keep ? 'drained' : c.state; // the JSON says draining until the drain is undone
-  fill(1, state, state === 'down' && drains ? `${why}. When it is back, it will get no new sessions` : [why, ...c.warnings ?? []].join('. Warning: '));
+  const state = shownState(c);
+  const notes = [why];
+  if (state === 'down' && drains) {
+    notes.push('When it is back, it will get no new sessions');
+  } else {
+    if (state === 'paused') notes.push(c.drain.paused.replace(/\.$/, ''));
+    notes.push(...(c.warnings ?? []).map((warning) => `Warning: ${warning}`));
+  }
+  fill(1, state === 'paused' ? 'drain paused' : state, notes.filter(Boolean).join('. '));
   row.cells[1].className = `state ${state}`;
   fill(2, ago(new Date(c.since), now), c.drain && drains ? drainProgress(c.drain) : '');
   fill(3, c.state === 'down' ? '–' : number(c.load));
@@ -175,26 +207,23 @@ function comet(c, now, latest) {
   const path = `/comets/${encodeURIComponent(c.name)}/`;
   button.onclick = () => drains
     ? sure(`Send new sessions to ${called} again? Clients that have moved stay where they are.`, 'Undrain', () => ask(`${path}undrain`, { method: 'POST' }))
-    : sure(`Move all clients of ${called} to other servers and send it no new ones?`, 'Drain', () => ask(`${path}drain`, { method: 'POST' }));
+    : confirmDrain(called, path);
   return [key, row];
 }
 
-function event(e, labels) {
+const levelWords = new Map([['warn', 'Warning: '], ['error', 'Error: ']]);
+
+// event returns the list item for an event, whose sentences the balancer has written.
+function event(e) {
   const item = document.createElement('li'), time = document.createElement('time'), text = document.createElement('span');
   const at = new Date(e.time);
   time.dateTime = e.time;
   time.textContent = at.toLocaleTimeString('en', { hour12: false });
   item.className = e.level;
-  const { comet, tag, addr, from, state, reason, error, by, ...fields } = e.fields ?? {}; // what the table has, or the next event
-  const called = comet && (fields.name || labels.get(comet) || comet.replace(/^https?:\/\//, ''));
-  if (comet) delete fields.name;
-  const why = reason !== 'inherited' ? e.why : by === comet ? 'It has restarted.' : `It is now called ${by}.`;
-  const what = e.message.replace(/^comet /, '');
-  const verb = /^(found|spared)/.test(what) ? ' was' : /^\w+$/.test(what) ? ' is' : ':';
-  text.append(Object.assign(document.createElement('b'), { textContent: comet ? `${called}${verb} ${what}.` : `${what[0].toUpperCase()}${what.slice(1)}.` }));
-  if (why) text.append(` ${why}`);
-  const more = Object.entries(fields).filter(([, v]) => v !== '' && v !== 0).map(([k, v]) => `${k.replaceAll('_', ' ').replace('tunnels', 'WebSockets')} ${typeof v === 'object' ? JSON.stringify(v) : v}`);
-  if (more.length) text.append(` (${more.join(', ')})`);
+  const summary = document.createElement('b');
+  summary.textContent = `${levelWords.get(e.level) ?? ''}${e.summary}`;
+  text.append(summary);
+  if (e.details) text.append(` ${e.details}`);
   item.append(time, text);
   return item;
 }
@@ -216,7 +245,7 @@ function rebalancing(r, now) {
   return `Rebalanced ${ago(new Date(r.ended), now)} ago: ${moves(r.moved, r.denied)}, ${r.stopped ? 'and therefore stopped' : result}`;
 }
 
-let newest = ''; // the event on top
+let shownEvents = ''; // This is the JSON of the listed events. An event can change while it is not the newest one.
 
 function show(o) {
   const now = new Date(o.now);
@@ -236,28 +265,48 @@ function show(o) {
   $('none').hidden = all.length > 0;
   put($('rebalancing'), rebalancing(o.rebalancing, now));
   $('rebalance').disabled = Boolean(o.rebalancing && !o.rebalancing.ended);
-  const labels = new Map(o.comets.map((c) => [c.name, c.label]));
-  const top = JSON.stringify([o.events[0], ...labels]);
-  if (top !== newest) {
-    newest = top;
-    $('events').replaceChildren(...o.events.map((e) => event(e, labels)));
+  const events = JSON.stringify(o.events);
+  if (events !== shownEvents) {
+    shownEvents = events;
+    $('events').replaceChildren(...o.events.map(event));
   }
 }
 
+// showSummary fills the header. Unless all is well, it also puts the summary into the title, which a background tab shows.
+function showSummary({ severity, text }, freshness) {
+  put($('summary'), text);
+  $('summary').dataset.severity = severity;
+  put($('fresh'), freshness);
+  document.title = severity === 'ok' ? 'Halley balancer' : `${text} – Halley balancer`;
+}
+
 let timer = 0;
+let lastUpdate = ''; // This is the time of day at which the page last got an overview.
 
 async function look() {
   clearTimeout(timer);
   try {
-    show(await ask('/overview'));
-    put($('fresh'), 'Live');
-    $('fresh').className = 'info';
+    const overview = await ask('/overview');
+    show(overview);
+    showSummary(summarize(overview.comets), 'Live');
+    lastUpdate = new Date().toLocaleTimeString('en', { hour12: false });
+    document.querySelector('main').classList.remove('stale');
   } catch (error) {
-    put($('fresh'), `Not responding: ${error.message}`);
-    $('fresh').className = 'error';
+    const cause = error.name === 'TimeoutError' ? `No response within ${patience / 1000} s` : error.message;
+    const age = lastUpdate && ` The data below is from ${lastUpdate}.`;
+    showSummary({ severity: 'error', text: 'Balancer not responding' }, `${cause.replace(/\.$/, '')}.${age}`);
+    document.querySelector('main').classList.add('stale');
   }
+  clearTimeout(timer); // A dialog may have started another look meanwhile.
   timer = setTimeout(look, every);
 }
+
+$('cancel').onclick = () => $('ask').close();
+
+// If Enter has opened the dialog and is still held down, it must not also confirm the dialog.
+$('ask').onkeydown = (event) => {
+  if (event.key === 'Enter' && event.repeat) event.preventDefault();
+};
 
 $('rebalance').onclick = () => sure(
   'Move clients from busier servers to less loaded ones? While a client moves, it misses messages on channels that are not durable.',
@@ -268,6 +317,8 @@ $('level').onchange = () => {
   sure(`Change the log level to ${level} until the next restart?`, 'Change',
     () => ask('/log-level', { method: 'PUT', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify({ level }) }));
 };
-$('ask').onclose = () => ask('/log-level').then((l) => { $('level').value = l.level; });
+$('ask').onclose = () => ask('/log-level').then(
+  (l) => { $('level').value = l.level; },
+  () => { $('level').value = ''; }); // The level is unknown, and the header says that the balancer does not respond.
 
 look().then(() => $('ask').onclose());

@@ -1,9 +1,12 @@
 // Uses the page of a balancer's admin as an operator would: gives the token, drains a comet and takes that back,
-// rebalances, changes the level of the log. Prints one line of JSON per step, as drive.mjs does.
+// rebalances, changes the level of the log. Prints one line of JSON per step, as drive.mjs does. The balancer must have two
+// servers, and the caller kills the other one after the step "level".
 //
 //   node operate.mjs ADMIN-URL TOKEN COMET [FOLDER FOR SCREENSHOTS]
+import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { launch } from './chromium.mjs';
+import { checkOverviews, expectSummary } from './overviews.mjs';
 
 const [base, token, comet, shots] = process.argv.slice(2);
 const browser = await launch();
@@ -11,8 +14,8 @@ const page = await browser.newPage({ viewport: { width: 1280, height: 900 } });
 page.setDefaultTimeout(20_000);
 const problems = [];
 page.on('pageerror', (error) => problems.push(String(error)));
-// What the page may not load is told there; so is the answer 401 that is expected.
-page.on('console', (message) => { if (message.type() === 'error' && !/ 401 /.test(message.text())) problems.push(message.text()); });
+// What the page may not load is told there; so are the responses 401 and 409, which are expected.
+page.on('console', (message) => { if (message.type() === 'error' && !/ 40[19] /.test(message.text())) problems.push(message.text()); });
 
 async function step(name, facts = {}) {
   if (shots) await page.screenshot({ path: join(shots, `admin ${name}.png`), fullPage: true });
@@ -37,19 +40,35 @@ try {
   }
   const scale = await page.locator('.scale').first().textContent();
   if (!/^\d+ min ago.*now$/.test(scale)) throw new Error(`the time scale reads ${scale}`);
+  await expectSummary(page, 'ok', '2 servers healthy');
   await step('seen');
 
   await row.locator('button').click();
   await page.click('#ask button.do');
   await row.locator('td.drained').waitFor(); // it has no clients to move
-  await step('drained', { events: await page.textContent('#events') });
+  await expectSummary(page, 'ok', '1 of 2 servers drained');
+  await step('drained');
 
   await row.locator('button', { hasText: 'Undrain' }).click();
+  assert.equal(await page.isVisible('#drain-kind'), false, 'an undrain offers the choices of a drain');
   await page.keyboard.press('Escape'); // no, after all
   await row.locator('button').click();
   await page.click('#ask button.do');
   await row.locator('td.healthy').waitFor();
-  await step('undrained');
+  await step('undrained', { events: await page.locator('#events li span', { hasText: comet }).allTextContents() });
+
+  // The keyboard alone starts a drain that keeps the clients. Holding Enter down only opens the dialog.
+  await row.locator('button').focus();
+  await page.keyboard.down('Enter');
+  await page.keyboard.down('Enter');
+  await page.keyboard.up('Enter');
+  await page.keyboard.press('ArrowDown');
+  await step('dialog');
+  await page.keyboard.press('Enter');
+  await row.getByText('keeps its users').waitFor();
+  await row.locator('button', { hasText: 'Undrain' }).click();
+  await page.click('#ask button.do');
+  await row.locator('td.healthy').waitFor();
 
   await page.click('#rebalance');
   await page.click('#ask button.do');
@@ -62,6 +81,17 @@ try {
   await page.click('#ask button[value=no]');
   await page.waitForFunction(() => document.getElementById('level').value === 'debug');
   await step('level');
+
+  await expectSummary(page, 'error', '1 of 2 servers down');
+  await step('down');
+  await row.locator('button').press('Enter');
+  assert.equal(await page.inputValue('#drain-kind :checked'), 'move', 'the dialog remembers the choice of an earlier drain');
+  await page.keyboard.press('Enter');
+  await page.locator('#ask[open] #said', { hasText: 'no other' }).waitFor();
+  await page.locator('#ask button.do:focus').waitFor();
+  await step('refused');
+
+  await checkOverviews(browser, base);
 
   // The URL that `balancer page` prints: in a new tab, and in one that is asking for the token.
   for (const asking of [false, true]) {
