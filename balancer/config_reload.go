@@ -3,6 +3,7 @@ package balancer
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"reflect"
 	"slices"
 	"strings"
@@ -28,6 +29,8 @@ import (
 type liveConfig struct {
 	// Safe for any goroutine.
 	current atomic.Pointer[configSnapshot]
+	// widerCookie has the attributes of the application's cookie for which overflow is off, or is nil. It is changed under mu.
+	widerCookie atomic.Pointer[http.Cookie]
 
 	// Fixed after construction.
 	connector *upstream.Connector
@@ -177,6 +180,7 @@ func (b *Balancer) Reload(cfg Config) (applied, needRestart []string, err error)
 		return nil, nil, fmt.Errorf("balancer: reload: %w", err)
 	}
 	l.current.Store(next)
+	b.reviewOverflowLocked()
 	b.fleet.Reloaded()
 	return applied, needRestart, nil
 }

@@ -3,12 +3,8 @@ package balancer
 import (
 	"errors"
 	"fmt"
-	"net/http"
-	"strings"
-	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
-	"github.com/halleycomet/halley/bayeux"
 	"go.uber.org/zap"
 )
 
@@ -45,51 +41,4 @@ func (b *Balancer) warnAboutTimeout(rq *request, at *fleet.Comet) {
 		b.warnAboutSetting(rq, topicUpstreamTimeout, "%s took longer than upstream-timeout (%v) to respond, so its client got an error; "+
 			"raise upstream-timeout if such slow responses are expected", at.Name, limits.UpstreamTimeout)
 	}
-}
-
-// warnAboutCookieScope looks for a cookie in the response that browsers will send with more requests than the pin.
-func (b *Balancer) warnAboutCookieScope(rq *request) {
-	if len(b.fleet.Snapshot().Comets) < 2 {
-		return
-	}
-	for _, line := range rq.ctx.Response.Header.Cookies() {
-		cookie, err := http.ParseSetCookie(string(line))
-		if err != nil || cookie.Name == rq.conf.Cookie.Name {
-			continue
-		}
-		if settings := settingsToCover(cookie, &rq.conf.pinCookie); settings != nil {
-			b.warnAboutSetting(rq, topicCookieScope, "the application's cookie %.60q has a wider scope or lifetime than %s, so "+
-				"some requests with it may go to another server; if it holds a login, set %s", cookie.Name, rq.conf.pinCookie.Name, strings.Join(settings, ", "))
-			return
-		}
-	}
-}
-
-// settingsToCover returns the settings with which the pin would reach as far as an application's cookie, or nil if it does.
-func settingsToCover(cookie *http.Cookie, pin *bayeux.Cookie) (settings []string) {
-	lifetime := time.Duration(cookie.MaxAge) * time.Second
-	if cookie.MaxAge == 0 && !cookie.Expires.IsZero() {
-		lifetime = time.Until(cookie.Expires)
-	}
-	if isDeletion := lifetime < 0; isDeletion {
-		return nil
-	}
-	dotted := func(domain string) string { return "." + strings.ToLower(strings.TrimPrefix(domain, ".")) }
-	if cookie.Domain != "" && !strings.HasSuffix(dotted(cookie.Domain), dotted(pin.Domain)) {
-		settings = append(settings, fmt.Sprintf("browser-cookie-domain: %.100q", cookie.Domain))
-	}
-	switch {
-	case cookie.SameSite == http.SameSiteNoneMode && !strings.EqualFold(pin.SameSite, "None"):
-		settings = append(settings, "browser-cookie-same-site: None", "browser-cookie-secure: true")
-	case cookie.SameSite != http.SameSiteStrictMode && strings.EqualFold(pin.SameSite, "Strict"):
-		settings = append(settings, "browser-cookie-same-site: Lax")
-	}
-	if cookie.Partitioned && !pin.Partitioned {
-		settings = append(settings, "browser-cookie-partitioned: true")
-	}
-	// Lasting cookies that scripts can read are mostly preferences. A minute allows for the server's clock.
-	if cookie.HttpOnly && lifetime > time.Duration(max(0, pin.MaxAge))*time.Second+time.Minute {
-		settings = append(settings, "browser-cookie-max-age to its lifetime")
-	}
-	return settings
 }

@@ -74,3 +74,24 @@ func TestCookiesThatReachFurtherThanThePin(t *testing.T) {
 		}
 	}
 }
+
+func TestCookiesThatCrossSitesWithoutThePin(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ attributes, pinSameSite, want string }{
+		{"", "", "[]"},
+		{"", "None", "[]"},
+		{"", "Lax", `[browser-cookie-same-site: ""]`},
+		{"", "Strict", `[browser-cookie-same-site: ""]`},
+		{"SameSite=Lax", "Lax", "[]"},
+		{"SameSite=Lax", "Strict", "[browser-cookie-same-site: Lax]"},
+		{"SameSite=Strict", "Strict", "[]"},
+	} {
+		cookie, err := http.ParseSetCookie("sid=1; " + c.attributes)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprint(settingsToCover(cookie, &bayeux.Cookie{SameSite: c.pinSameSite})); got != c.want {
+			t.Errorf("%q beside a pin with %q: got %s, want %s", c.attributes, c.pinSameSite, got, c.want)
+		}
+	}
+}

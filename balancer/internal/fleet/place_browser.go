@@ -9,7 +9,8 @@ import (
 // a POST from an identity provider, requests from an iframe or to a subdomain, and all that follow a static first page.
 //
 // So that a large office does not fill one server, this is consistent hashing with bounded loads: browsers overflow from a
-// server that has reached its bound. Overflow breaks the requests without a pin, so it applies only to heavy addresses.
+// server that has reached its bound. Overflow breaks the requests without a pin, so it applies only to heavy addresses,
+// and only while no login is known to reach further than the pin.
 //
 // A server's bound is the larger of these two, in recent new browsers.
 const (
@@ -17,13 +18,16 @@ const (
 	maxBrowserPercent = 125 // of its share
 )
 
+// AllowOverflow says whether the new browsers of heavy addresses may go to other servers. At first they may.
+func (f *Fleet) AllowOverflow(allow bool) { f.overflowOff.Store(!allow) }
+
 // placementFor returns the configured placement, or PlaceIP for a browser that must not overflow.
 func (f *Fleet) placementFor(r *RoutingKeys, s *Snapshot, o *routeOptions) Place {
 	mayBeNewBrowser := r.Navigates && !r.HasCookies && r.IsForApplication() && s.hasPages()
 	if o.place != PlaceAuto || !mayBeNewBrowser {
 		return o.place
 	}
-	if !s.isHeavyAddress(o.prefixes.Key(r.IP)) {
+	if f.overflowOff.Load() || !s.isHeavyAddress(o.prefixes.Key(r.IP)) {
 		return PlaceIP
 	}
 	return PlaceAuto

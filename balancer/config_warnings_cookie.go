@@ -1,0 +1,107 @@
+package balancer
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/bayeux"
+)
+
+// This file notices that a cookie of the application reaches further than the pin. A request may then carry a login but no
+// pin, and is routed by its address. That finds the login only if the browser has not overflowed, so overflow is turned off.
+
+// warnAboutCookieScope looks for a cookie in the response that browsers will send with more requests than the pin.
+func (b *Balancer) warnAboutCookieScope(rq *request) {
+	if len(b.fleet.Snapshot().Comets) < 2 {
+		return
+	}
+	for _, line := range rq.ctx.Response.Header.Cookies() {
+		cookie, err := http.ParseSetCookie(string(line))
+		if err != nil || cookie.Name == rq.conf.Cookie.Name {
+			continue
+		}
+		settings := settingsToCover(cookie, &rq.conf.pinCookie)
+		if settings == nil {
+			continue
+		}
+		b.stopOverflowFor(cookie)
+		var overflow string
+		if rq.conf.Place == fleet.PlaceAuto && rq.conf.Keys.IP {
+			overflow = ", and overflow is off: all new browsers of one IP address go to the same server"
+		}
+		b.warnAboutSetting(rq, topicCookieScope, "the application's cookie %.60q has a wider scope or lifetime than %s, so "+
+			"some requests with it may go to another server%s; if it holds a login, set %s",
+			cookie.Name, rq.conf.pinCookie.Name, overflow, strings.Join(settings, ", "))
+		return
+	}
+}
+
+// stopOverflowFor turns overflow off until the pin reaches as far as cookie. Unlike the warning, this does not end with time,
+// because browsers keep a login long after it was set.
+func (b *Balancer) stopOverflowFor(cookie *http.Cookie) {
+	if b.live.widerCookie.Load() != nil {
+		return
+	}
+	scope := &http.Cookie{
+		Domain: strings.Clone(cookie.Domain), SameSite: cookie.SameSite, Partitioned: cookie.Partitioned,
+		HttpOnly: cookie.HttpOnly, MaxAge: int(lifetimeOf(cookie) / time.Second),
+	}
+	b.live.mu.Lock()
+	defer b.live.mu.Unlock()
+	b.live.widerCookie.CompareAndSwap(nil, scope)
+	b.reviewOverflowLocked() // a reload may have widened the pin since the request began
+}
+
+// reviewOverflowLocked turns overflow off or on, by the current cookie settings. The caller holds liveConfig.mu.
+func (b *Balancer) reviewOverflowLocked() {
+	cookie := b.live.widerCookie.Load()
+	isCovered := cookie == nil || settingsToCover(cookie, &b.snapshot().pinCookie) == nil
+	if isCovered {
+		b.live.widerCookie.Store(nil)
+	}
+	b.fleet.AllowOverflow(isCovered)
+}
+
+// lifetimeOf returns 0 for a cookie that ends with the browser, and a negative time for one that is being deleted.
+func lifetimeOf(cookie *http.Cookie) time.Duration {
+	if cookie.MaxAge == 0 && !cookie.Expires.IsZero() {
+		return min(time.Until(cookie.Expires), maxCookieLifetime)
+	}
+	return time.Duration(min(cookie.MaxAge, int(maxCookieLifetime/time.Second))) * time.Second
+}
+
+// maxCookieLifetime is the longest time for which browsers keep a cookie, whatever its attributes say.
+const maxCookieLifetime = 400 * 24 * time.Hour
+
+// settingsToCover returns the settings with which the pin would reach as far as an application's cookie, or nil if it does.
+func settingsToCover(cookie *http.Cookie, pin *bayeux.Cookie) (settings []string) {
+	lifetime := lifetimeOf(cookie)
+	if isDeletion := lifetime < 0; isDeletion {
+		return nil
+	}
+	dotted := func(domain string) string { return "." + strings.ToLower(strings.TrimPrefix(domain, ".")) }
+	if cookie.Domain != "" && !strings.HasSuffix(dotted(cookie.Domain), dotted(pin.Domain)) {
+		settings = append(settings, fmt.Sprintf("browser-cookie-domain: %.100q", cookie.Domain))
+	}
+	// Some browsers send a cookie without SameSite on requests from other sites, and others do so while it is new.
+	lacksSameSite := cookie.SameSite == 0 || cookie.SameSite == http.SameSiteDefaultMode
+	switch {
+	case cookie.SameSite == http.SameSiteNoneMode && !strings.EqualFold(pin.SameSite, "None"):
+		settings = append(settings, "browser-cookie-same-site: None", "browser-cookie-secure: true")
+	case lacksSameSite && pin.SameSite != "" && !strings.EqualFold(pin.SameSite, "None"):
+		settings = append(settings, `browser-cookie-same-site: ""`)
+	case cookie.SameSite == http.SameSiteLaxMode && strings.EqualFold(pin.SameSite, "Strict"):
+		settings = append(settings, "browser-cookie-same-site: Lax")
+	}
+	if cookie.Partitioned && !pin.Partitioned {
+		settings = append(settings, "browser-cookie-partitioned: true")
+	}
+	// Lasting cookies that scripts can read are mostly preferences. A minute allows for the server's clock.
+	if cookie.HttpOnly && lifetime > time.Duration(max(0, pin.MaxAge))*time.Second+time.Minute {
+		settings = append(settings, "browser-cookie-max-age to its lifetime")
+	}
+	return settings
+}
