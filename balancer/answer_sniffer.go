@@ -26,6 +26,7 @@ type sniffer struct {
 	notify      func(arrival.Event) // is told whether the handshake was accepted or denied
 	watched     *fleet.Handshake    // gets the result; may be nil
 	result      fleet.HandshakeResult
+	session     string // the clientId, if the result is that it was accepted
 	jsonp       bool
 	answer      []byte
 	tooLong     bool // the answer is too long to inspect
@@ -82,6 +83,7 @@ func (s *sniffer) finishAnswer(status int, encoding string) {
 		s.notify(arrival.Denied)
 	}
 	for _, id := range ids {
+		s.session = id
 		s.notify(arrival.Accepted)
 		s.comet.NoteSession(id)
 		s.lossBackoff.NoteSession(s.ip, id, time.Now())
@@ -99,7 +101,7 @@ func (s *sniffer) endHandshake() (failed bool) {
 	if !s.isWatched() {
 		return false
 	}
-	s.watched.End(s.result)
+	s.watched.EndWithSession(s.result, s.session)
 	return s.result != fleet.HandshakeAccepted && s.result != fleet.HandshakeUnknown
 }
 

@@ -30,6 +30,7 @@ type backend struct {
 
 	pauseWaiters atomic.Int64    // application requests that wait for the end of its pause
 	checkCookies healthcheck.Jar // belongs to the goroutine of its checks
+	probeCookies healthcheck.Jar // likewise
 
 	warnings warnings // has a lock of its own
 
@@ -104,6 +105,9 @@ func (b *Balancer) checkComet(ctx context.Context, c *fleet.Comet) (healthcheck.
 	if result == healthcheck.Skipped {
 		b.noteShortage(c, err)
 	}
+	if c.MustProveIdentity() && facts.Tag != c.Tag { // these may be the facts of a stranger
+		return result, facts.Tag, err
+	}
 	if facts.Bayeux {
 		c.NoteBayeux()
 	}
@@ -131,7 +135,11 @@ func (l *liveConfig) checkComet(ctx context.Context, c *fleet.Comet) (healthchec
 	// After a failure another process may answer, of which gossip knows nothing yet. The check for listed comets tells
 	// its tag, so that sessions made through other balancers lead to it.
 	known := c.Gossips && !c.Is(Down) && !c.Is(Suspect)
-	return healthcheck.Run(ctx, healthcheck.Target{Endpoint: c.Endpoint, Gossips: known, Cookies: &backendOf(c).checkCookies}, by, dial)
+	to := healthcheck.Target{
+		Endpoint: c.Endpoint, Gossips: known, WantsTag: c.MustProveIdentity(),
+		Cookies: &backendOf(c).checkCookies, ProbeCookies: &backendOf(c).probeCookies,
+	}
+	return healthcheck.Run(ctx, to, by, dial)
 }
 
 // sweepIdleConns closes connections to comets that have been idle for too long.

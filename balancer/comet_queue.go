@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
-	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/permit"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/bayeux"
@@ -71,7 +70,7 @@ func (b *Balancer) acquirePermit(rq *request, d fleet.Decision) (permit.Permit, 
 		to.counts.incCounter(b.metrics.queueResults, string(how))
 		return permit.Permit{}, &upstream.Failure{Stage: stage, Err: err}
 	}
-	if other, found := b.pickOtherComet(rq, d); found && other.Comet.State().Openness() > lifecycle.Full.Openness() {
+	if other, found := b.pickOtherComet(rq, d); found && other.Comet.LetsUsersIn() && !other.Comet.Is(Full) {
 		return ended(queueDiverted, upstream.Diverted, errAtLimit)
 	}
 	w, ok := to.permits.Enqueue(use)

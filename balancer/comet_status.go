@@ -28,8 +28,11 @@ type CometStatus struct {
 	State  string    `json:"state"`
 	Since  time.Time `json:"since"`
 	Reason string    `json:"reason"`
-	// Explanation is Reason as a sentence for people. Its wording may change.
+	// Explanation says in sentences for people what Reason means, and whether the comet serves users. Its wording may change.
 	Explanation string `json:"explanation"`
+	// LetsUsersIn reports whether clients that leave another comet can expect a session at this one. A drain moves clients
+	// only while some other comet does.
+	LetsUsersIn bool `json:"letsUsersIn"`
 	// Drains lists the reasons for draining the comet. They remain while it is down, so that it gets no new sessions
 	// when it returns.
 	Drains []string `json:"drains,omitempty"`
@@ -93,7 +96,7 @@ func (b *Balancer) Comets() []CometStatus {
 			Tunnels: to.tunnels.Len(), Connections: to.pool.NumConns(), Queue: to.permits.Waiters() + to.pauseWaiters.Load(), Unknown: to.counts.unknownSessions(),
 			Drain: to.drain.Load().status(), Gossips: c.Gossips, Weight: c.Weight(), Backup: c.Backup(),
 			Version: c.Gossip.Version, Warnings: slices.Concat(healthWarnings(&c), to.warnings.list(), b.snapshot().warnings.list()),
-			Explanation: reasons.Explain(string(c.Reason)),
+			Explanation: strings.TrimSpace(reasons.Explain(string(c.Reason)) + " " + c.Finding), LetsUsersIn: c.LetsUsersIn(),
 			Handshakes: HandshakeStatus{
 				Accepted: c.Handshakes.Accepted, Denied: c.Handshakes.Denied, Errors: c.Handshakes.Errors,
 				MedianMillis: float64(c.HandshakeLatency.Microseconds()) / 1000,

@@ -94,10 +94,13 @@ func (w *warnings) setFromRequest(about topic, text string) (isNew bool) {
 	return isNew
 }
 
-// healthWarnings describe trouble that the state of a comet does not show. The fleet has logged it.
+// healthWarnings describe trouble that the state of a comet does not show.
 func healthWarnings(c *fleet.Status) (all []string) {
 	if c.Spared {
-		all = append(all, "health checks keep failing, but no session is ended: either no other server is known to work, or max-ejected is reached")
+		all = append(all, "health checks keep failing, but no session is ended: either no other server is known to do its work better, or max-ejected is reached")
+	}
+	if c.FailsClients {
+		all = append(all, "its latest new sessions have all failed; it still gets new users, but no clients are moved to it")
 	}
 	if c.DeniesTooMany {
 		all = append(all, fmt.Sprintf("it denied %d of its last %d handshakes, far more than the other servers; compare their keys, rules and clocks",

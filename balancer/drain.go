@@ -16,6 +16,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
+	"github.com/halleycomet/halley/internal/reasons"
 	"github.com/halleycomet/halley/internal/sleep"
 )
 
@@ -56,6 +57,7 @@ type drain struct {
 	polls         atomic.Int64 // clients moved by their poll
 	tunnels       atomic.Int64 // tunnels closed
 	forced        atomic.Int64 // the subset of polls that may miss queued messages
+	paused        atomic.Bool  // see drain_pause.go
 	done          atomic.Bool  // no active client is left, and none is under way
 }
 
@@ -133,6 +135,10 @@ type DrainStatus struct {
 	Downloads int64 `json:"downloads"`
 	// Keep reports whether the clients stay; see [Balancer.DrainKeepingClients].
 	Keep bool `json:"keep,omitempty"`
+	// Paused says in a sentence why no clients are moved at the moment. It is empty unless the drain is paused.
+	Paused string `json:"paused,omitempty"`
+	// Overdue reports whether the drain is still paused after Deadline. It begins anew when the pause ends.
+	Overdue bool `json:"overdue,omitempty"`
 	// Done reports whether no poll, WebSocket or upload is left, and no moved client waits for its new session. Downloads are
 	// waited for only until Deadline, because an event stream never ends, unless the clients stay anyway.
 	Done bool `json:"done"`
@@ -144,11 +150,16 @@ func (dr *drain) status() *DrainStatus {
 	}
 	uploads, downloads := dr.comet.Load.Uploads.Load(), dr.comet.Load.Downloads.Load()
 	awaitsRequests := uploads > 0 || (downloads > 0 && (dr.keepsClients || time.Now().Before(dr.deadline)))
-	return &DrainStatus{
+	s := &DrainStatus{
 		Began: dr.began, Deadline: dr.deadline, Polls: dr.polls.Load(), Tunnels: dr.tunnels.Load(),
 		Forced: dr.forced.Load(), Denied: dr.arrivals.Progress().Denied, Uploads: uploads, Downloads: downloads, Keep: dr.keepsClients,
 		Done: dr.done.Load() && !awaitsRequests && dr.keepsClients == dr.comet.KeepsClients(),
 	}
+	if dr.paused.Load() {
+		s.Paused = reasons.Explain(reasonNoOtherServer)
+		s.Overdue = time.Now().After(dr.deadline)
+	}
+	return s
 }
 
 // drainManager holds the state shared by drains and rebalancing. It queues comets that have begun to drain, for
@@ -212,18 +223,26 @@ func (b *Balancer) runDrains(ctx context.Context) {
 // runDrain drains one comet, until the comet stops draining or is down or gone. It begins anew if the kind of drain
 // changes, or if another has begun meanwhile, whose runDrain may have seen this one and given up.
 func (b *Balancer) runDrain(ctx context.Context, c *fleet.Comet) {
+	var restarted *drain
 	for c.Is(lifecycle.Draining) && ctx.Err() == nil {
 		dr := newDrain(c, b.conf(), c.Load.Known(), b.drains.arrivals.NewMove())
 		dr.keepsClients = c.KeepsClients()
+		if restarted != nil {
+			dr.continueCounts(restarted)
+		}
 		if !backendOf(c).drain.CompareAndSwap(nil, dr) {
 			return // it drains already
 		}
-		b.emptyComet(ctx, dr)
+		restarted = nil
+		if b.emptyComet(ctx, dr) {
+			restarted = dr
+		}
 	}
 }
 
 // emptyComet carries out a drain for as long as it applies, also after the last client has left, in case another arrives.
-func (b *Balancer) emptyComet(ctx context.Context, dr *drain) {
+// mustRestart is that of updatePause.
+func (b *Balancer) emptyComet(ctx context.Context, dr *drain) (mustRestart bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	c := dr.comet
 	b.drains.active.Add(1)
@@ -248,15 +267,18 @@ func (b *Balancer) emptyComet(ctx context.Context, dr *drain) {
 	for forced, warned := false, false; waitDrainTick(ctx); {
 		if !dr.stillApplies() {
 			b.logDrainEnd(dr, "draining ended")
-			return
+			return false
 		}
 		now, moved := time.Now(), dr.arrivals.Advance()
+		if b.updatePause(dr, now) {
+			return true
+		}
 		dr.updateMinRate(now)
 		if !warned && moved.Denied > 0 {
 			warned = true
 			b.log.Warn("moved clients are denied a new session; if only this server has their logins, use drain --keep", zap.String("comet", c.Name))
 		}
-		if !forced && !dr.keepsClients && dr.mustForceMoves(now) && b.fleet.Snapshot().NumAccepting() > 0 {
+		if !forced && dr.mustForceMoves(now) && dr.mayMoveClients(b.fleet.Snapshot()) {
 			forced = true
 			backendOf(c).pool.InterruptPolls()
 			b.fast.interruptPolls(backendOf(c).pool)
@@ -269,6 +291,7 @@ func (b *Balancer) emptyComet(ctx context.Context, dr *drain) {
 			b.logDrainEnd(dr, "drained")
 		}
 	}
+	return false
 }
 
 func (b *Balancer) logDrainEnd(dr *drain, what string) {
@@ -285,7 +308,7 @@ func (b *Balancer) logDrainEnd(dr *drain, what string) {
 func (b *Balancer) closeTunnels(ctx context.Context, dr *drain) {
 	set := backendOf(dr.comet).tunnels
 	for sleep.For(ctx, drainTick/2) {
-		if set.Len() == 0 || b.fleet.Snapshot().NumAccepting() == 0 {
+		if set.Len() == 0 || !dr.mayMoveClients(b.fleet.Snapshot()) {
 			continue
 		}
 		unasked := slices.DeleteFunc(set.All(), func(t tunnel.Closer) bool { return t.GracefulReason() != tunnel.None })
@@ -320,7 +343,7 @@ func (dr *drain) canAdviseHandshake(e tunnel.Closer) bool {
 var (
 	// ErrNoSuchComet means that no comet has this name.
 	ErrNoSuchComet = errors.New("no comet has that name")
-	// ErrLastComet means that no other comet accepts new sessions.
+	// ErrLastComet means that no other comet lets users in.
 	ErrLastComet = errors.New("no other comet accepts new sessions")
 	// ErrSeveralComets means that the name matches several comets.
 	ErrSeveralComets = errors.New("the name matches several comets")
@@ -333,8 +356,8 @@ var (
 // lasts until [Balancer.Undrain] is called at one of them or all have stopped, even if the comet restarts.
 //
 // The name is that of [CometStatus], or anything else that identifies one comet: its Label, URL, host:port, host, port
-// or tag. Drain fails with [ErrLastComet] if no other comet accepts new sessions. With force it succeeds, but moves no
-// clients until another comet accepts new sessions.
+// or tag. A new drain fails with [ErrLastComet] if no other comet lets users in (see [CometStatus]). With force it
+// succeeds. Any drain pauses for as long as no other comet lets users in.
 func (b *Balancer) Drain(name string, force bool) error {
 	return b.beginDrain(name, force, fleet.MoveClients)
 }
@@ -352,18 +375,14 @@ func (b *Balancer) beginDrain(name string, force bool, mode fleet.DrainMode) err
 	if err != nil {
 		return fmt.Errorf("drain %q: %w", input, err)
 	}
-	known, others := false, false
-	for _, c := range b.fleet.Snapshot().Comets {
-		if c.Name == name {
-			known = true
-		} else if c.AcceptsSessions() {
-			others = true
-		}
-	}
+	s := b.fleet.Snapshot()
+	known := slices.ContainsFunc(s.Comets, func(c *fleet.Comet) bool { return c.Name == name })
+	// A drain that is paused can be repeated, to wait for it, or changed into one that keeps its clients.
+	isRepeated := b.fleet.Orders().Comets[name].Drains()
 	switch {
 	case !known:
 		return fmt.Errorf("drain %q: %w", input, noSuchComet(b.Comets()))
-	case !others && !force:
+	case !s.LetsUsersInBeside(name) && !force && !isRepeated:
 		return fmt.Errorf("drain %q: %w", name, ErrLastComet)
 	}
 	if err := b.fleet.Drain(name, mode); err != nil {

@@ -47,7 +47,7 @@ func (b *Balancer) preparePollForMove(rq *request, d fleet.Decision) {
 	if d.Reason != ReasonDraining { // otherwise the session may not belong to this comet
 		dr.lastPoll.Store(now.UnixNano())
 	}
-	if dr.keepsClients || b.fleet.Snapshot().NumAccepting() == 0 {
+	if !dr.mayMoveClients(b.fleet.Snapshot()) {
 		return // it stays, or there is nowhere to go
 	}
 	connect := rq.connectMessage()
@@ -303,7 +303,7 @@ func (b *Balancer) routeToDraining(rq *request, d fleet.Decision) (fleet.Decisio
 		return d, false
 	}
 	isSetAside := func(c *fleet.Comet) bool {
-		return (backendOf(c).isBeingEmptied() || c.IsSuspectButServing()) && !b.sharesSessions(c)
+		return (backendOf(c).isBeingEmptied() || c.IsWorthAsking()) && !b.sharesSessions(c)
 	}
 	c := b.fleet.CometBeforeDrain(rq.IP, isSetAside)
 	if c == nil || !isSetAside(c) || (c == d.Comet && c.Is(Suspect)) {

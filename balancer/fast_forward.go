@@ -176,6 +176,10 @@ func (c *fastConn) OnAnswer(a upstream.Answer, answer []byte) {
 		l.parseRequest(&l.rq, c.peer, c.tls, c.request) // the routing keys identify the reporting client
 		l.b.fleet.ReportFault(c.comet, what, &l.rq.RoutingKeys)
 	}
+	if r.hasFailedConnect() {
+		l.parseRequest(&l.rq, c.peer, c.tls, c.request)
+		l.b.reportFailedConnect(c.comet, l.rq.ClientID)
+	}
 	l.b.recordRequest(&r, c)
 	l.path.metrics.answers.Inc()
 	if hsts := l.b.conf().TLS.strictTransport(); hsts != "" && c.tls != nil && !hasHeader(answer[:len(answer)-body], fasthttp.HeaderStrictTransportSecurity) {

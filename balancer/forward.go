@@ -150,7 +150,7 @@ func (b *Balancer) routeOrWait(rq *request) fleet.Decision {
 		seen := b.fleet.Snapshot()
 		reserved := rq.wait.reserved
 		rq.wait.reserved = nil
-		if reserved != nil && reserved.Comet.AcceptsSessions() && !seen.HasBetter(reserved.Comet) {
+		if reserved != nil && reserved.Comet.GetsSessions() && !seen.HasBetter(reserved.Comet) {
 			return *reserved
 		}
 		why, admitted := b.admitNewSession(rq)

@@ -51,6 +51,7 @@ func (a *attempt) run() (verdict, *upstream.Failure) {
 			a.rq.rec.relayedFrom = a.Comet
 			fail = a.relay(w, a.Decision, end)
 			if fail == nil {
+				a.rq.noteApplicationResponse(a.Comet.Current())
 				a.b.protectLogin(a.rq, a.Comet)
 				a.b.fleet.ReportFault(a.Comet, faultOfStatus(a.rq.ctx.Response.StatusCode(), a.rq.Kind, a.rq.out.Held), &a.rq.RoutingKeys)
 				return delivered, nil
@@ -101,6 +102,7 @@ func (a *attempt) reportFailure(fail *upstream.Failure) {
 		}
 		return
 	}
+	a.b.noteUnanswered(a.rq, a.Comet.Current(), fail)
 	a.b.fleet.ReportFault(a.Comet, faultOf(fail.Stage, a.rq.Kind, fail.Reused), &a.rq.RoutingKeys)
 }
 

@@ -18,11 +18,11 @@ import (
 
 // handshakeClient tells clients apart: browsers by their cookies, and others by address and connection, since many may
 // share one address.
-func handshakeClient(c arrival.Client, conn any) uint64 {
+func handshakeClient(c arrival.Client, conn any, address uint64) fleet.Client {
 	if hasCookie := c[0] != 0 || c[1] != 0; hasCookie {
 		conn = nil
 	}
-	return maphash.Comparable(keySeed, [2]any{c, conn})
+	return fleet.Client{ID: maphash.Comparable(keySeed, [2]any{c, conn}), Address: address}
 }
 
 // watchHandshake begins to time a handshake, or an upgrade, which may fail in its place. A handshake that is batched with a
@@ -35,7 +35,7 @@ func (b *Balancer) watchHandshake(rq *request, at *fleet.Comet) {
 	if slot := rq.connSlot(); slot != nil { // the ID changes whenever the connection leaves the fast path
 		conn = slot.id
 	}
-	rq.watched = b.fleet.BeginHandshake(at, handshakeClient(b.identifyClient(rq), conn))
+	rq.watched = b.fleet.BeginHandshake(at, handshakeClient(b.identifyClient(rq), conn, b.fleet.AddressKey(rq.IP)))
 }
 
 // ignoreAuthenticationStep keeps the challenges of a Windows login from counting as denials.
@@ -87,7 +87,7 @@ func (rq *request) patienceLeft() time.Duration {
 // watchHandshake is called when the client's handshake goes to the present server. One is timed at a time.
 func (s *webSocket) watchHandshake() {
 	if o := s.owner; o.watched == nil && o.slot != nil {
-		o.watched = s.b.fleet.BeginHandshake(o.comet, handshakeClient(o.client, o.slot.id))
+		o.watched = s.b.fleet.BeginHandshake(o.comet, handshakeClient(o.client, o.slot.id, o.address))
 	}
 }
 
@@ -101,7 +101,8 @@ func (o *tunnelOwner) endHandshakeByReply(r *dialogue.CometResult) {
 	switch {
 	case o.watched == nil:
 	case r.HandshakeReplied:
-		o.endHandshake(resultOfReply(r.NewSession != "", r.HandshakeError))
+		o.watched.EndWithSession(resultOfReply(r.NewSession != "", r.HandshakeError), r.NewSession)
+		o.watched = nil
 	case r.Unread:
 		o.endHandshake(fleet.HandshakeUnknown)
 	}
@@ -122,6 +123,6 @@ func (o *tunnelOwner) endHandshakeByClose(code wsframe.Code) {
 // shouldAvoidServer reports whether a handshake that the client has just sent should go to another server. An upgrade
 // follows its cookie even to an avoided server, since it may continue a session, and clients retry on the same WebSocket.
 func (s *webSocket) shouldAvoidServer() bool {
-	c := s.owner.comet.Current()
-	return c.IsAvoided() && !s.owner.placedForHandshake && s.b.fleet.Snapshot().HasBetter(c) && !s.b.isStopping()
+	isShunned := s.b.fleet.Snapshot().Shuns(s.owner.comet.Current(), s.owner.address)
+	return isShunned && !s.owner.placedForHandshake && !s.b.isStopping()
 }

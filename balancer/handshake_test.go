@@ -31,10 +31,10 @@ func respondChunked(status int, body string) http.HandlerFunc {
 func (r *testBalancer) avoid(sick, well *fakeComet) {
 	r.t.Helper()
 	for client := range uint64(5) {
-		r.fleet.BeginHandshake(r.comet(sick), client).End(fleet.HandshakeError)
+		r.fleet.BeginHandshake(r.comet(sick), fleet.Client{ID: client, Address: client}).End(fleet.HandshakeError)
 	}
 	r.until("the server is avoided", func() bool {
-		r.fleet.BeginHandshake(r.comet(well), 0).End(fleet.HandshakeAccepted)
+		r.fleet.BeginHandshake(r.comet(well), fleet.Client{}).End(fleet.HandshakeAccepted)
 		return r.comet(sick).IsAvoided()
 	})
 }

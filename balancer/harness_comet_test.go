@@ -28,11 +28,12 @@ import (
 // fakeComet is an HTTP server in the place of a comet. It answers the balancer's
 // checks; everything else goes to the handler of the test.
 type fakeComet struct {
-	t    *testing.T
-	addr string
-	tag  sticky.Tag
-	name string
-	tls  *tls.Config // nil: plain
+	gossips atomic.Bool // it has been announced, and so tells checks its tag
+	t       *testing.T
+	addr    string
+	tag     sticky.Tag
+	name    string
+	tls     *tls.Config // nil: plain
 
 	introduced bool // connections begin with a PROXY header
 
@@ -111,7 +112,11 @@ func (c *fakeComet) handle(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		if buf.String() == healthcheck.ConnectBody {
-			io.WriteString(w, `[{"id":"1","channel":"/meta/connect","successful":false,"error":"402::session_unknown"}]`)
+			ext := ""
+			if c.gossips.Load() {
+				ext = fmt.Sprintf(`,"ext":{%q:%q}`, sticky.ExtTag, c.tag)
+			}
+			fmt.Fprintf(w, `[{"id":"1","channel":"/meta/connect","successful":false,"error":"402::session_unknown"%s}]`, ext)
 			return
 		}
 		r.Body = io.NopCloser(&buf)
@@ -147,6 +152,7 @@ func (c *fakeComet) kill() {
 }
 
 func (c *fakeComet) node() cluster.Node {
+	c.gossips.Store(true)
 	return cluster.Node{
 		Name: c.name, Tag: string(c.tag), Role: cluster.RoleComet, URL: c.url() + "/cometd",
 		State: cluster.Up, Started: time.Unix(1, 0),

@@ -30,11 +30,11 @@ type requestRecord struct {
 	// sniffer inspects the answer to a handshake; nil for other requests.
 	sniffer *sniffer
 	// answer is the body of the answer to a poll, or its beginning, if keepsAnswer is set.
-	answer      []byte
-	keepsAnswer bool
-	// sessionUnknown: the comet told a poll that it does not know the session.
+	answer         []byte
+	keepsAnswer    bool
 	hasMessages    bool // a poll got an array, and no web page
-	sessionUnknown bool
+	sessionUnknown bool // the comet told a poll that it does not know the session
+	serverError    bool // it replied to a poll with an error of its own
 	// truncated: the answer broke off within its body.
 	truncated bool
 	// closeReason is why the balancer ended a tunnel; tunnel.None when it did not.
@@ -90,8 +90,8 @@ func (b *Balancer) recordRequest(r *requestRecord, of describer) {
 		r.ended = time.Now()
 	}
 	b.metrics.countRequest(r)
-	if r.hasMessages && r.comet != nil {
-		r.comet.NoteBayeux()
+	if r.answeredBy == byComet && r.comet != nil {
+		noteBayeuxOutcome(r)
 	}
 	// An upgrade that became a tunnel has its line at the tunnel's end.
 	tunneled := r.kind == recordUpgrade && r.answeredBy == byComet && r.status == fasthttp.StatusSwitchingProtocols
@@ -135,6 +135,9 @@ func (b *Balancer) recordCometAnswer(rq *request, d fleet.Decision) {
 	r := &rq.rec
 	r.answeredBy, r.comet, r.reason, r.bytesIn = byComet, d.Comet, d.Reason, rq.bodyBytesRead()
 	r.status = rq.ctx.Response.StatusCode()
+	if r.hasFailedConnect() {
+		b.reportFailedConnect(d.Comet, rq.ClientID)
+	}
 	if r.sessionUnknown {
 		rq.connSlot().noteSessionLost(rq.ClientID)
 	} else if r.kind == recordPoll {
@@ -174,10 +177,11 @@ func (rq *request) bodyBytesRead() int64 {
 	return int64(len(rq.out.Body))
 }
 
-// noteSessionUnknown records whether the answer to a poll seems to be a 402.
+// noteSessionUnknown records whether the answer to a poll seems to be a 402, or a server error.
 func (r *requestRecord) noteSessionUnknown(answer []byte) {
 	r.hasMessages = r.kind == recordPoll && len(answer) > 0 && answer[0] == '['
 	r.sessionUnknown = r.kind == recordPoll && reply.MentionsSessionUnknown(answer)
+	r.serverError = r.kind == recordPoll && reply.FailsConnect(answer)
 }
 
 // inspectAnswer passes the next part of an answer to the sniffer and the census.

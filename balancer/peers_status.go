@@ -1,6 +1,9 @@
 package balancer
 
-import "maps"
+import (
+	"cmp"
+	"maps"
+)
 
 // PeerState says whether another balancer follows the same orders as this one.
 type PeerState string
@@ -66,6 +69,9 @@ type DrainProgress struct {
 	Uploads   int64 `json:"uploads"`
 	Downloads int64 `json:"downloads"`
 	Done      bool  `json:"done"`
+	// Paused and Overdue are those of any [DrainStatus] that has them.
+	Paused  string `json:"paused,omitempty"`
+	Overdue bool   `json:"overdue,omitempty"`
 }
 
 // ProgressOfDrain sums up the comets with a name. Those that are down count as done: their clients have noticed.
@@ -79,6 +85,8 @@ func ProgressOfDrain(comets []CometStatus, name string) DrainProgress {
 		if d := c.Drain; d != nil { // otherwise the drain is just starting, or the comet moves its clients itself
 			p.Moved, p.Forced, p.Denied, p.Uploads, p.Done = d.Polls+d.Tunnels, d.Forced, int64(d.Denied), d.Uploads, d.Done
 			p.Downloads = d.Downloads
+			p.Paused = d.Paused
+			p.Overdue = d.Overdue
 		}
 		sum = sum.Add(p)
 	}
@@ -90,6 +98,6 @@ func (p DrainProgress) Add(q DrainProgress) DrainProgress {
 	return DrainProgress{
 		Moved: p.Moved + q.Moved, Forced: p.Forced + q.Forced, Denied: p.Denied + q.Denied,
 		Polls: p.Polls + q.Polls, Tunnels: p.Tunnels + q.Tunnels, Uploads: p.Uploads + q.Uploads, Downloads: p.Downloads + q.Downloads,
-		Done: p.Done && q.Done,
+		Done: p.Done && q.Done, Paused: cmp.Or(p.Paused, q.Paused), Overdue: p.Overdue || q.Overdue,
 	}
 }

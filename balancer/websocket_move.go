@@ -65,7 +65,7 @@ func (s *webSocket) TryMove(why tunnel.CloseReason, code wsframe.Code) (last []b
 	switch {
 	case why != tunnel.None:
 		s.b.countMovedSocket(why.String())
-	case code == wsframe.Normal && s.owner.comet.Current().AcceptsSessions():
+	case code == wsframe.Normal && s.owner.comet.Current().GetsSessions():
 		s.moving.pendingFrames, last = append([]byte{}, last...), nil // see TakeClient
 	default:
 		s.b.countMovedSocket(movedEnded)
@@ -110,7 +110,7 @@ func (s *webSocket) isCometLoss(why tunnel.CloseReason, code wsframe.Code) bool 
 		return true
 	case wsframe.Normal: // some servers say so when they stop
 		c := s.owner.comet.Current()
-		return !c.Gossips || !c.AcceptsSessions()
+		return !c.Gossips || !c.GetsSessions()
 	}
 	return false
 }

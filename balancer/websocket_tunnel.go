@@ -171,6 +171,7 @@ type tunnelOwner struct {
 	mayPoll atomic.Bool
 
 	client  arrival.Client
+	address uint64           // the client's, see [fleet.Fleet.AddressKey]
 	watched *fleet.Handshake // the handshake that awaits its reply, or nil
 
 	// for a rebalancing
@@ -191,7 +192,7 @@ func (b *Balancer) newTunnelOwner(rq *request, d fleet.Decision, client *clientC
 	o := &tunnelOwner{
 		b: b, comet: d.Comet, messages: backendOf(d.Comet.Current()).counts.tunnelMessages, endLoad: end, client: b.identifyClient(rq),
 		reason: d.Reason, began: rq.rec.began, waited: rq.rec.waited, request: b.saveDescription(rq),
-		placedForHandshake: rq.Rehandshake || d.IsTrial,
+		placedForHandshake: rq.Rehandshake || d.IsTrial, address: b.fleet.AddressKey(rq.IP),
 	}
 	if rq.Kind == fleet.KindBayeux {
 		d.Comet.NoteBayeux()
@@ -217,8 +218,14 @@ func (o *tunnelOwner) noteDeparture(dr *drain) {
 // CountMessages counts messages.
 func (o *tunnelOwner) CountMessages(messages int) { o.messages.Add(float64(messages)) }
 
-// OnCometData shows that the comet is not silent.
-func (o *tunnelOwner) OnCometData() { o.comet.Current().NoteResponse() }
+// OnCometData shows that the comet is not silent, and that it serves a session.
+func (o *tunnelOwner) OnCometData() {
+	c := o.comet.Current()
+	c.NoteResponse()
+	if o.bayeux && o.inSession.Load() {
+		c.NoteServed(fleet.KindBayeux)
+	}
+}
 
 // Refuse answers a message that the client sends after its comet was sent a close frame.
 func (o *tunnelOwner) Refuse(message []byte) []byte { return reply.RefuseLate(message, o.dialogue) }

@@ -13,6 +13,7 @@ import (
 	"github.com/halleycomet/halley/balancer"
 	"github.com/halleycomet/halley/internal/program/admin"
 	"github.com/halleycomet/halley/internal/program/cli"
+	"github.com/halleycomet/halley/internal/program/escape"
 )
 
 // progressInterval is the interval at which the progress of a drain is polled.
@@ -28,10 +29,11 @@ func drainCommand() cli.Command {
 		Declare: func(s *cli.Settings) cli.Action {
 			var force, keep, wait bool
 			admin := declareAdmin(s)
-			s.Bool(&force, "force", "Drain the server even if no other server accepts new sessions. Its clients stay until another "+
+			s.Bool(&force, "force", "Drain the server even if no other server lets users in. Its clients stay until another "+
 				"server can take them.")
 			s.Bool(&keep, "keep", "Only stop sending new users to the server. Existing users stay on it and remain logged in.").NoEnv()
-			s.Bool(&wait, "wait", "Print the progress, and wait until no balancer has a client or an application request left on the server.")
+			s.Bool(&wait, "wait", "Print the progress, and wait until no balancer has a client or an application request left on the server. "+
+				"Exit with status 1 if the drain is still paused at drain-time.")
 			return cli.Action{
 				Check: func() error { return admin.checkSettings(s) },
 				Run: func(ctx context.Context, call cli.Call) error {
@@ -113,6 +115,9 @@ func awaitDrain(ctx context.Context, peers *peerWatch, w io.Writer, comets []bal
 			return nil
 		case progress.Done:
 			return nil
+		case progress.Overdue:
+			return fmt.Errorf("drain-time is over, and the drain of %s is still paused; its clients stay until another server "+
+				"lets users in, or until you undrain it", called)
 		}
 		select {
 		case <-tick.C:
@@ -142,6 +147,9 @@ func formatProgress(p balancer.DrainProgress) string {
 	}
 	if p.Denied > 0 {
 		line += fmt.Sprintf(", denied: %d (if only this server has their logins, use --keep)", p.Denied)
+	}
+	if p.Paused != "" {
+		line += "; paused: " + escape.Text(p.Paused)
 	}
 	return line
 }

@@ -96,6 +96,9 @@ func printStatus(w io.Writer, comets []balancer.CometStatus, now time.Time) erro
 		if c.Reason == reasonSuperseded {
 			fmt.Fprintf(w, "%s has been replaced by a newer comet with the same name. To run both, give each its own --name.\n", c.URL)
 		}
+		if c.Drain != nil && c.Drain.Paused != "" {
+			fmt.Fprintf(w, "The drain of comet %q is paused. %s\n", c.Called(), escape.Text(c.Drain.Paused))
+		}
 		if hasPendingDrain(&c) {
 			fmt.Fprintf(w, "When %s is back, it will get no new sessions: %s\n", c.Called(), strings.Join(c.Drains, ", "))
 		}
@@ -171,6 +174,9 @@ func formatDrain(c *balancer.CometStatus) string {
 	moved := fmt.Sprintf("%d moved", d.Polls+d.Tunnels)
 	if d.Denied > 0 {
 		moved += fmt.Sprintf(", %d denied", d.Denied)
+	}
+	if d.Paused != "" {
+		return "paused, " + moved
 	}
 	if d.Done {
 		return "done, " + moved

@@ -1,4 +1,4 @@
-// Package reasons explains why a server is in its state, for the balancer's status and its list of recent events.
+// Package reasons explains why a server is in its state, or its drain is paused, for the balancer's status and its list of recent events.
 package reasons
 
 var sentences = map[string]string{
@@ -24,9 +24,12 @@ var sentences = map[string]string{
 	"unlisted":             "It is no longer listed.",
 	"forgotten":            "It crashed and has not returned.",
 	"found":                "It has just been found.",
-	"last_resort":          "Its health checks fail, but so do those of all other servers, so it is used as a last resort.",
+	"last_resort":          "Its health checks fail, but no other server is any better, so it is used as a last resort.",
 	"handshakes_failing":   "It fails handshakes while other servers accept them, so it gets new users only for an occasional trial.",
-	"handshakes_recovered": "It accepts handshakes again.",
+	"connects_failing":     "It accepts handshakes but fails the first connects, so it gets new users only for an occasional trial.",
+	"unidentified":         "Something responds at its address, but has not shown that it is this comet.",
+	"no_other_server":      "No other server lets users in.",
+	"handshakes_recovered": "It lets users in again.",
 	"handshakes_retried":   "It has failed handshakes, and is being given another chance.",
 }
 

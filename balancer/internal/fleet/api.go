@@ -37,7 +37,7 @@ func routeAPI(r *RoutingKeys, s *Snapshot, o *routeOptions) Decision {
 		if !c.offersAPI.Load() || !c.IsAlive() || c.Is(lifecycle.Unknown) {
 			return worstRank, 0
 		}
-		rank, weight = c.sessionRank()
+		rank, weight = workSession.rank(c)
 		if weight == 0 {
 			return worstRank, 1
 		}

@@ -6,7 +6,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 )
 
-// This file says which servers get application requests ("pages"), and ranks them.
+// This file says which servers get application requests ("pages").
 
 // hasPages reports whether any server has pages, be it down. A comet that gossips counts only while it answers, since it
 // may never have been asked.
@@ -37,15 +37,25 @@ func (c *Comet) hasPages() bool { return !c.pageless.Load() }
 // servesPages reports whether c, which may be nil, still gets the application requests of its users.
 func (s *Snapshot) servesPages(c *Comet) bool {
 	switch {
-	case c == nil, !c.hasPages(), !c.IsAlive():
+	case c == nil, !c.hasPages():
 		return false
-	case c.isMaintenancePage(): // it has no logins, whatever cookies it sets
-		return !s.HasBetter(c) && c.keepsUsers()
-	case c.HasOutlastedPause(): // it is not down only for want of a witness, and a maintenance page may be better
-		return !s.HasBetter(c)
+	case !c.assessment().holdsLogins, c.HasOutlastedPause(): // a pause may end between two checks
+		return s.isBestForItsUsers(c)
 	}
 	isDrained := !c.keepsUsers() && c.emptied.Load()
 	return !isDrained || s.NumAccepting() == 0
+}
+
+// isBestForItsUsers reports whether the users of a server that has no claim to them would be no better off elsewhere. A server that
+// nobody has tried keeps them against one that fails its checks too, or they would lose their logins to whichever was tried first.
+func (s *Snapshot) isBestForItsUsers(c *Comet) bool {
+	own := c.assessment().grades[workPage]
+	return own != gradeBarred && !s.hasBetterAt(func(other *Comet) (rank int, weight uint64) {
+		if other != c && own == gradeUnproven && other.FailsChecks() {
+			return worstRank, 0
+		}
+		return workPage.rank(other)
+	}, c)
 }
 
 // keepsUsers reports whether c lives, and nobody is being moved from it.
@@ -53,29 +63,7 @@ func (c *Comet) keepsUsers() bool {
 	return c.IsAlive() && (!c.Is(lifecycle.Draining) || c.KeepsClients())
 }
 
-// pageRank is sessionRank for pages. Servers with a weight of 0, and then those that drain, are the last resort.
-func (c *Comet) pageRank() (rank int, weight uint64) {
-	rank, weight = c.sessionRank()
-	switch {
-	case !c.hasPages(), !c.IsAlive(), c.Is(lifecycle.Unknown):
-		return worstRank, 0
-	case weight == 0:
-		return max(rank, worstRank-1), 1
-	}
-	return rank, weight
-}
-
-// loginRank is pageRank for a browser that may be logged in: its address leads to the same server while that is
-// suspect or full, unless it fails handshakes or has long been unresponsive.
-func (c *Comet) loginRank() (rank int, weight uint64) {
-	rank, weight = c.pageRank()
-	if c.AcceptsSessions() && !c.IsAvoided() && !c.HasOutlastedPause() {
-		rank = int(c.tier.Load())
-	}
-	return rank, weight
-}
-
-// listedRank is pageRank as if no server were away.
+// listedRank ranks the application servers as if no server were away.
 func (c *Comet) listedRank() (rank int, weight uint64) {
 	if !c.hasPages() {
 		return worstRank, 0
@@ -83,10 +71,10 @@ func (c *Comet) listedRank() (rank int, weight uint64) {
 	return int(c.tier.Load()), uint64(c.weight.Load())
 }
 
-// pagelessRank is sessionRank among the comets without pages.
+// pagelessRank ranks the comets without pages for a new session.
 func (c *Comet) pagelessRank() (rank int, weight uint64) {
 	if c.hasPages() {
 		return worstRank, 0
 	}
-	return c.sessionRank()
+	return workSession.rank(c)
 }

@@ -10,18 +10,29 @@ import (
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
+// checkReport is how one check has ended.
+type checkReport struct {
+	began       time.Time
+	askedForTag bool
+	result      healthcheck.Result
+	tag         sticky.Tag
+	err         error
+}
+
+func (r *checkReport) gotResponse() bool { return healthcheck.GotResponse(r.result, r.err) }
+
 // runChecks checks a comet until ctx ends: at once, then at intervals, or when woken.
 func (f *Fleet) runChecks(ctx context.Context, c *Comet) {
 	for {
-		began := time.Now()
-		result, tag, err := f.cfg.Check(ctx, c)
+		r := checkReport{began: time.Now(), askedForTag: c.MustProveIdentity()}
+		r.result, r.tag, r.err = f.cfg.Check(ctx, c)
 		if ctx.Err() != nil {
 			return
 		}
-		c.counts.CountCheck(result)
+		c.counts.CountCheck(r.result)
 		c.Load.decayPlacedSessions()
-		pause := f.applyCheck(c, began, result, tag, err)
-		if result == healthcheck.Failed && c.IsAlive() {
+		pause := f.applyCheck(c, r)
+		if r.result == healthcheck.Failed && c.IsAlive() {
 			c.cancelCheckNow() // a server gets the whole pause to recover before its next failure counts
 		}
 		timer := time.NewTimer(jitter(pause))
@@ -37,48 +48,47 @@ func (f *Fleet) runChecks(ctx context.Context, c *Comet) {
 }
 
 // applyCheck applies the result of a check and returns the pause before the next one.
-func (f *Fleet) applyCheck(c *Comet, began time.Time, result healthcheck.Result, tag sticky.Tag, err error) (pause time.Duration) {
+func (f *Fleet) applyCheck(c *Comet, r checkReport) (pause time.Duration) {
 	s := f.cfg.Settings()
 	pause = s.CheckInterval
-	c.noteTag(tag)
 	f.update(func() {
+		if c.MustProveIdentity() && !r.askedForTag && r.gotResponse() {
+			pause = 0 // the doubt has arisen during the check, which cannot settle it
+			return
+		}
 		if !c.Gossips {
-			f.trackLeaving(c, began, result, s.Check)
-			if tag != "" && tag != c.checkedTag {
-				c.checkedTag, f.dirty = tag, true
+			f.trackLeaving(c, r.began, r.result, s.Check)
+			if r.tag != "" && r.tag != c.checkedTag {
+				c.checkedTag, f.dirty = r.tag, true
 			}
 		}
-		if result == healthcheck.Leaving {
-			result = healthcheck.OK
+		if r.result == healthcheck.Leaving {
+			r.result = healthcheck.OK
 		}
-		c.health.SetFailure(result, err)
+		c.health.SetFailure(r.result, r.err)
 		// Doing this only once per check limits how fast a comet can flap between full and open.
 		f.reopenIfRecovered(c)
 		if !c.checked {
 			c.checked, f.dirty = true, true
 		}
 		f.reviewHandshakes(c)
-		// A success that began before the comet was in doubt does not lift the doubt.
-		isOutdated := (c.Is(lifecycle.Down) || c.Is(lifecycle.Suspect)) && began.Before(c.since)
-		if result == healthcheck.OK {
-			c.evidence = evidence{}
+		if r.result != healthcheck.Skipped {
+			f.judgeCheck(c, &r)
 		}
-		if result != healthcheck.OK || !isOutdated {
-			f.judgeCheck(c, began, result, err)
-		}
-		f.trackPause(c, began)
+		f.trackPause(c, r.began)
 		c.Load.browsers.decay()
-		f.publishStanding(c)
+		f.reassess(c)
+		f.judgeByWitnesses()
 		f.applyLastResort()
-		if result == healthcheck.OK && c.cond.Base == lifecycle.Healthy {
+		if r.result == healthcheck.OK && c.cond.Base == lifecycle.Healthy {
 			c.spared.Store(false)
 		}
 		f.removeIfUnlisted(c)
 		f.forgetCrashed(c)
-		// There is no hurry to recheck a comet that gossip has given up: it can only return as a new
+		// There is no hurry to recheck a comet that gossip has given up: it will most likely return as a new
 		// incarnation, which gossip will announce.
 		doubted := c.cond.Base == lifecycle.Down || c.cond.Base == lifecycle.Suspect
-		if (result != healthcheck.OK || doubted) && !(c.Is(lifecycle.Down) && c.health.GivenUp) {
+		if (r.result != healthcheck.OK || doubted) && !(c.Is(lifecycle.Down) && c.health.GivenUp) {
 			pause = s.RecheckInterval
 		}
 	})
@@ -86,17 +96,44 @@ func (f *Fleet) applyCheck(c *Comet, began time.Time, result healthcheck.Result,
 	return pause
 }
 
-// judgeCheck changes the states that the result of a check calls for. The caller holds mu.
-func (f *Fleet) judgeCheck(c *Comet, began time.Time, result healthcheck.Result, err error) {
+// judgeCheck changes the state that the result of a check calls for, without regard to other servers. The caller holds mu.
+func (f *Fleet) judgeCheck(c *Comet, r *checkReport) {
+	c.isUnidentified = c.isFromStranger(r)
+	if c.isUnidentified {
+		f.rejectStranger(c, r)
+		return
+	}
+	c.noteTag(r.tag)
 	s := f.cfg.Settings()
-	switch e, why, happens := c.health.Judge(c.cond.Base, result, s.Fall, s.Rise, time.Now()); {
+	// A response to a check that began before the comet was in doubt does not lift the doubt.
+	isOutdated := (c.Is(lifecycle.Down) || c.Is(lifecycle.Suspect)) && r.began.Before(c.since)
+	if c.runs.add(r.began, &c.health, c.health.Fall(s.Fall)) {
+		c.forgetTraffic()
+	}
+	if r.result == healthcheck.OK {
+		c.evidence = evidence{}
+		if isOutdated {
+			return
+		}
+	}
+	switch e, why, happens := c.health.Judge(c.cond.Base, r.result, s.Fall, s.Rise, time.Now()); {
 	case !happens:
-	case result == healthcheck.OK:
+	case r.result == healthcheck.OK:
 		c.wasHealthy = true
 		f.applyEvent(c, e, why)
-		f.judgeByWitness(c, began)
 	default:
-		f.judgeFailedCheck(c, began, e, why, err)
+		if c.Is(lifecycle.Down) && r.gotResponse() && !isOutdated {
+			c.noteFailingProcess()
+		}
+		f.judgeFailedCheck(c, r, e, why)
+	}
+}
+
+// noteFailingProcess records that a process responds at the address of a server that is down, although it may never pass a check.
+func (c *Comet) noteFailingProcess() {
+	c.provenDead = false
+	if c.why == lifecycle.CauseRefused || c.why == lifecycle.CauseUnidentified {
+		c.why = lifecycle.CauseChecksFailed
 	}
 }
 

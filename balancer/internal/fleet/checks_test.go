@@ -133,14 +133,14 @@ func TestLateSuccess(t *testing.T) {
 	var a *Comet
 	list, _ := b.fleet.finder.List()
 	b.fleet.update(func() { a = b.fleet.applyList(list)[0] })
-	b.fleet.applyCheck(a, time.Now(), healthcheck.OK, "", nil)
+	b.applyCheck(a, time.Now(), healthcheck.OK, "", nil)
 	began := time.Now()
 	b.fleet.ReportRefused(a)
-	b.fleet.applyCheck(a, began.Add(-time.Millisecond), healthcheck.OK, "", nil)
+	b.applyCheck(a, began.Add(-time.Millisecond), healthcheck.OK, "", nil)
 	if !a.Is(lifecycle.Down) {
 		t.Error(a.State())
 	}
-	b.fleet.applyCheck(a, time.Now().Add(time.Millisecond), healthcheck.OK, "", nil)
+	b.applyCheck(a, time.Now().Add(time.Millisecond), healthcheck.OK, "", nil)
 	if !a.Is(lifecycle.Healthy) {
 		t.Error(a.State())
 	}
@@ -161,7 +161,7 @@ func TestStatusSaysWhatCheckFailed(t *testing.T) {
 		{healthcheck.Failed, errors.New("check: HTTP status 501"), "HTTP status 501"},
 		{healthcheck.OK, nil, ""},
 	} {
-		b.fleet.applyCheck(a, time.Now(), c.result, "", c.err)
+		b.applyCheck(a, time.Now(), c.result, "", c.err)
 		if got := b.fleet.Status()[0].CheckError; got != c.want {
 			t.Errorf("after %v the status says %q, not %q", c.err, got, c.want)
 		}
@@ -231,8 +231,8 @@ func TestTagOfAListedComet(t *testing.T) {
 		first, second := b.comet("a:80"), b.comet("b:80")
 		starts := func() (clientID string) {
 			tag := sticky.NewTag()
-			b.fleet.applyCheck(first, time.Now(), healthcheck.OK, tag, nil)
-			b.fleet.applyCheck(second, time.Now(), healthcheck.OK, tag, nil)
+			b.applyCheck(first, time.Now(), healthcheck.OK, tag, nil)
+			b.applyCheck(second, time.Now(), healthcheck.OK, tag, nil)
 			return sticky.NewClientID(tag)
 		}
 		want := func(when, clientID string, c *Comet) {

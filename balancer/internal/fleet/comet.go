@@ -44,12 +44,14 @@ type Comet struct {
 	offersAPI          atomic.Bool                // it takes requests for the HTTP API
 	pageless           atomic.Bool                // it has said that it serves no pages
 	keepsClients       atomic.Bool                // it drains, but nobody is to be moved
+	isLeaving          atomic.Bool                // see IsLeaving
 	emptied            atomic.Bool                // see NoteEmptied
 	spared             atomic.Bool                // it would be ejected, but there is no witness, or too many comets already are
-	standing           atomic.Uint32              // its standing among the suspect servers
+	assessed           atomic.Pointer[assessment] // read it with assessment
+	mustProveIdentity  atomic.Bool                // see identity.go
+	traffic            [2]traffic                 // by Kind
 	silentSince        atomic.Pointer[time.Time]  // when its checks ceased to get a response; nil if they get one
 	wasUpBeforeSilence atomic.Bool                // otherwise its users have left already
-	isAvoided          atomic.Bool                // mirrors cond.Avoided
 	speaksBayeux       atomic.Bool                // see NoteBayeux
 	hasLoginFilter     atomic.Bool                // see NoteLoginFilter
 	handshakeSentAt    atomic.Int64               // when it was last sent a handshake, in Unix nanoseconds
@@ -72,11 +74,16 @@ type Comet struct {
 	checked    bool // at least one check has ended
 
 	wasHealthy    bool // it has passed its checks since it last refused a connection
+	runs          checkRuns
 	evidence      evidence
 	handshakes    handshakeHistory
 	trial         trialSchedule
 	deniesTooMany bool
 	reportedLost  bool // OnDown has been told that it is lost
+
+	isListed        bool      // the list has its address
+	isUnidentified  bool      // the latest check may have reached another process; see identity.go
+	respondingSince time.Time // since when its address responds while it is down and gossip lists it; zero otherwise
 }
 
 // Backend is what the fleet's owner keeps with a comet, the connections to it above all. The fleet uses it by these
@@ -142,72 +149,11 @@ func (c *Comet) State() lifecycle.State { return lifecycle.State(c.state.Load())
 // IsAlive reports whether requests of the comet's sessions may be sent to it.
 func (c *Comet) IsAlive() bool { return c.State().Lives() }
 
-// worstRank is the rank of a comet that takes no new sessions.
-const worstRank = 1 << 20
-
-// rank orders the comets for new sessions, lowest first: by openness, then by standing, then by backup tier.
-func (c *Comet) rank() int {
-	state, s := c.State(), standingPassesChecks
-	if state == lifecycle.Suspect {
-		s = standing(c.standing.Load())
-	}
-	if state.Openness() == 0 || s == standingBarred {
-		return worstRank
-	}
-	return (lifecycle.MostOpen-state.Openness())<<18 | int(s)<<16 | int(c.tier.Load())
-}
-
-// IsUnresponsive reports whether the server has been healthy, and its latest check got no response.
-func (c *Comet) IsUnresponsive() bool { return standing(c.standing.Load()) == standingUnresponsive }
-
-// IsSuspectButServing reports whether a suspect server is still worth asking for a session that it may have.
-func (c *Comet) IsSuspectButServing() bool {
-	keepsTimingOut := c.IsUnresponsive() && c.spared.Load()
-	return c.Is(lifecycle.Suspect) && c.AcceptsSessions() && !keepsTimingOut
-}
-
-// NoteBayeux records that the server has sent a Bayeux reply, or accepted a WebSocket at the Bayeux path.
-func (c *Comet) NoteBayeux() {
-	if !c.speaksBayeux.Load() { // this is on the path of each request, where a write would be costly
-		c.speaksBayeux.Store(true)
-	}
-}
-
-// NoteLoginFilter records that the server has asked a check of its Bayeux endpoint for a login.
-func (c *Comet) NoteLoginFilter() { c.hasLoginFilter.Store(true) }
-
-// SpeaksBayeux reports whether the server is known to be more than a web server that passes the checks. Behind a login
-// filter no check can see a reply, so the filter counts instead, except on a backup: a maintenance page may forbid POST.
-func (c *Comet) SpeaksBayeux() bool {
-	return c.Gossips || c.speaksBayeux.Load() || (c.hasLoginFilter.Load() && !c.Backup())
-}
-
-// isMaintenancePage reports whether the server is a backup with no sign of the application.
-func (c *Comet) isMaintenancePage() bool {
-	return c.Backup() && !c.SpeaksBayeux() && !c.hasLoginFilter.Load()
-}
-
-// AcceptsSessions reports whether the comet may get new sessions, if only while no better one does.
-func (c *Comet) AcceptsSessions() bool {
-	_, weight := c.sessionRank()
-	return weight > 0
-}
-
 // Weight is how many new clients the comet gets in proportion to others.
 func (c *Comet) Weight() int { return int(c.weight.Load()) }
 
 // Backup reports whether the comet gets new sessions only while no primary comet takes any.
 func (c *Comet) Backup() bool { return c.tier.Load() > 0 }
-
-// sessionRank returns the comet's rank and weight for new sessions. Among comets with a nonzero weight, those
-// of the lowest rank share new sessions in proportion to their weights.
-func (c *Comet) sessionRank() (rank int, weight uint64) {
-	rank = c.rank()
-	if rank == worstRank {
-		return rank, 0
-	}
-	return rank, uint64(c.weight.Load())
-}
 
 // Current returns c's latest successor, or c itself if it has none. A comet may get a successor at its
 // address if it was known only from the list, or has restarted.

@@ -125,6 +125,8 @@ func (f *Fleet) applyList(list []discovery.Comet) (found []*Comet) {
 	}
 	for _, c := range f.comets {
 		l, listed := at[c.Addr]
+		c.isListed = listed
+		c.updateIdentityDemand()
 		switch {
 		case listed:
 			f.applyListEntry(c, l)
@@ -154,6 +156,7 @@ func (f *Fleet) applyListEntry(c *Comet, l discovery.Comet) {
 	share, tier := c.weight.Swap(l.Weight), c.tier.Swap(l.Tier)
 	if share != l.Weight || tier != l.Tier {
 		f.dirty = true // requests may be waiting for a comet
+		f.reassess(c)
 	}
 }
 
@@ -223,6 +226,7 @@ func (f *Fleet) addComet(at discovery.Endpoint, name string, tag sticky.Tag, sta
 		c.Load = &Load{}
 	}
 	f.updateKeepsClients(c)
+	f.reassess(c)
 	c.state.Store(uint32(c.cond.State()))
 	if c.Is(lifecycle.Draining) {
 		f.drains = append(f.drains, drainEvent{c, c.drains[0]})
@@ -257,11 +261,12 @@ func (f *Fleet) inheritState(c, old *Comet) {
 	}
 	if !old.Gossips {
 		c.health = old.health
+		c.runs = old.runs
 		c.downAt.Store(old.downAt.Load())
 	}
-	f.publishStanding(c)
 	old.successor.Store(c)
 	old.cond = old.cond.Next(lifecycle.EventGone)
+	f.reassess(old)
 	old.state.Store(uint32(lifecycle.Gone))
 	old.since, old.why = time.Now(), lifecycle.CauseInherited
 	f.moveToTombstones(old)
@@ -293,6 +298,7 @@ func (f *Fleet) applyNode(c *Comet, n *gossipNode) {
 	f.setDraining(c, lifecycle.CauseGoodbye, n.State == cluster.Leaving)
 	if givenUp := n.State == cluster.Failed; givenUp != c.health.GivenUp {
 		c.health.GivenUp = givenUp
+		c.updateIdentityDemand()
 		c.checkNow()
 	}
 	if c.health.GivenUp && !n.newest && c.Is(lifecycle.Down) {

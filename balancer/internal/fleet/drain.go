@@ -22,12 +22,16 @@ const (
 // KeepsClients reports whether the comet drains with [KeepClients], and for no other reason than that it has left the list.
 func (c *Comet) KeepsClients() bool { return c.keepsClients.Load() }
 
+// IsLeaving reports whether the comet is shutting down or has left the list, so that its drain cannot wait.
+func (c *Comet) IsLeaving() bool { return c.isLeaving.Load() }
+
 // updateKeepsClients is called when the reasons for draining c have changed. The caller holds mu.
 func (f *Fleet) updateKeepsClients(c *Comet) {
-	isLeaving := slices.ContainsFunc(c.drains, func(why lifecycle.Cause) bool {
+	c.isLeaving.Store(slices.ContainsFunc(c.drains, func(why lifecycle.Cause) bool { return why != lifecycle.CauseAdmin }))
+	isShuttingDown := slices.ContainsFunc(c.drains, func(why lifecycle.Cause) bool {
 		return why != lifecycle.CauseAdmin && why != lifecycle.CauseUnlisted
 	})
-	c.keepsClients.Store(len(c.drains) > 0 && !isLeaving && f.orders.Find(c.Name).Kind == KeepClients)
+	c.keepsClients.Store(len(c.drains) > 0 && !isShuttingDown && f.orders.Find(c.Name).Kind == KeepClients)
 }
 
 // Drain keeps new clients away from all comets of a name, also when they restart, until [Fleet.Undrain]. The latest mode

@@ -181,7 +181,7 @@ func TestOpenness(t *testing.T) {
 	cs := gossiping(4)
 	set := func(states ...lifecycle.State) {
 		for i, s := range states {
-			cs[i].state.Store(uint32(s))
+			cs[i].setState(s)
 		}
 	}
 	for _, c := range []struct {

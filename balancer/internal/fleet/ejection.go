@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"slices"
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
@@ -8,25 +9,22 @@ import (
 	"go.uber.org/zap"
 )
 
-// This file has all rules by which a failing server is taken out of service. They share one idea: a failure may be the
-// fault of the balancer's network, or of something that all servers need, so it counts against a server only if another
-// server does better at the same time.
+// This file has the rules by which a failing server is taken out of service. They share one idea: a failure may be the
+// fault of the balancer's network, of something that all servers need, or of a client, so it counts against a server only if
+// another server does better at the same time. What "better" means is in assessment.go.
 //
-//  1. A refused connection marks a server down at once, which ends its sessions.
+//  1. A refused connection marks a server down at once, which ends its sessions. So does a stranger at its address (identity.go).
 //  2. Any other failure only makes it suspect: it keeps its sessions, and new ones prefer other servers.
-//  3. A suspect server that keeps failing its checks is marked down once a witness passes a later check.
-//  4. If no server passes its checks, those that may still work serve as a last resort.
-//  5. A server that fails handshakes while another accepts them is avoided: it is suspect whatever its checks say. So is one
-//     that gets all the handshakes, as when all users share an address, since only then can the others be compared.
+//  3. A suspect server that keeps failing its checks is marked down once there is a witness (witness.go).
+//  4. If no server that passes its checks lets users in, the best of those that are down return as a last resort.
+//  5. A server that fails new sessions while another accepts them is avoided: it is suspect whatever its checks say. So is one
+//     that gets all of them, since only then can the others be compared.
 //
 // Settings.MaxEjected limits rules 3 and 5, and the failures that clients report under rule 2.
 //
 // The callers of all functions in this file hold Fleet.mu.
 
 const (
-	// witnessTime is how long a witness must have been healthy. After a common outage, it gives the other servers time to
-	// pass a check too.
-	witnessTime = 3 * time.Second
 	// comparisonTime is how long a server may fail handshakes while no other server gets any.
 	comparisonTime = 2 * time.Second
 	// lastResortLogInterval is how often the log repeats that all servers fail.
@@ -35,41 +33,39 @@ const (
 
 // evidence is what the checks have shown against a server. It is zero while the server passes them.
 type evidence struct {
-	why         lifecycle.Cause // why it is to be marked down; empty until enough checks have failed
-	since       time.Time       // when enough had failed
-	latestBegan time.Time       // when the latest failed check began
-	askedAt     time.Time       // when the other servers were last checked for this reason
-	err         error           // of that check
+	why     lifecycle.Cause // why it is to be marked down; empty until enough checks have failed
+	since   time.Time       // when enough had failed
+	askedAt time.Time       // when the other servers were last checked for this reason
+	err     error           // of the latest failed check
 }
 
 func (c *Comet) awaitsWitness() bool { return c.evidence.why != "" && c.cond.Base == lifecycle.Suspect }
 
-// judgeFailedCheck applies rules 1 and 2 to a check that began at began. e and why are what the server's own checks call
-// for, without regard to other servers.
-func (f *Fleet) judgeFailedCheck(c *Comet, began time.Time, e lifecycle.Event, why lifecycle.Cause, err error) {
-	if c.health.Symptom == healthcheck.Redirect && began.After(c.since) {
-		c.provenDead = false // a new process is there, although it may never pass a check
-	}
-	if e == lifecycle.EventFails && (why.ProvesDeath() || !c.mayHaveSessions()) {
-		f.applyEvent(c, e, why, zap.Error(err))
+// judgeFailedCheck applies rules 1 and 2. e and why are what the server's own checks call for.
+func (f *Fleet) judgeFailedCheck(c *Comet, r *checkReport, e lifecycle.Event, why lifecycle.Cause) {
+	if e == lifecycle.EventFails && (why.ProvesDeath() || c.isPlainlyWrong()) {
+		f.applyEvent(c, e, why, zap.Error(r.err))
 		return
 	}
 	if !c.IsAlive() {
 		return
 	}
 	asksOthers := c.cond.Base != lifecycle.Suspect
-	f.applyEvent(c, lifecycle.EventDoubt, lifecycle.CauseCheck, zap.Error(err))
+	f.applyEvent(c, lifecycle.EventDoubt, lifecycle.CauseCheck, zap.Error(r.err))
 	// A check may time out in the queue of a server that is working through the logins of a dead server's clients.
-	isOnlyBusy := c.health.Symptom == healthcheck.NoResponse && c.handshakes.lastSession.After(began)
+	isOnlyBusy := c.health.Symptom == healthcheck.NoResponse && c.handshakes.lastSession.After(r.began)
 	switch {
 	case e != lifecycle.EventFails, isOnlyBusy:
 		c.evidence = evidence{}
-	case c.awaitsWitness(): // none has appeared during a whole check
-		c.evidence.latestBegan, c.evidence.err = began, err
-		f.noteSuppressedEjection(c, why)
+	case c.awaitsWitness():
+		c.evidence.err = r.err
+		if time.Since(c.runs.checks.since) >= evidenceTime+comparisonTime { // a witness has had time enough to appear
+			f.noteSuppressedEjection(c, why)
+		}
 		asksOthers = time.Since(c.evidence.askedAt) >= witnessTime // their own next check may be far off
 	default:
-		c.evidence, asksOthers = evidence{why: why, since: time.Now(), latestBegan: began, err: err}, true
+		c.evidence = evidence{why: why, since: time.Now(), err: r.err}
+		asksOthers = true
 	}
 	if asksOthers {
 		c.evidence.askedAt = time.Now()
@@ -77,18 +73,10 @@ func (f *Fleet) judgeFailedCheck(c *Comet, began time.Time, e lifecycle.Event, w
 	}
 }
 
-// mayHaveSessions reports whether marking a failing server down could end any session. One that has never passed a check
-// may have sessions from before this balancer started, unless it is plainly the wrong server.
-func (c *Comet) mayHaveSessions() bool {
-	isWrongServer := c.health.Symptom == healthcheck.WrongResponse || c.isUnfit()
-	return c.IsAlive() && (c.wasHealthy || !isWrongServer)
-}
-
-// isUnfit reports whether the latest check has shown that the server must get no new session, not even as a last resort.
-func (c *Comet) isUnfit() bool {
-	isHalley := c.Gossips || c.checkedTag != ""
-	isCutOff := isHalley && c.health.Symptom == healthcheck.Unavailable
-	return isCutOff || c.health.Symptom == healthcheck.Untrusted
+// isPlainlyWrong reports whether the first check of a server shows that it cannot have sessions from before this balancer
+// started, so that marking it down needs no witness.
+func (c *Comet) isPlainlyWrong() bool {
+	return c.cond.Base == lifecycle.Unknown && (c.health.Endpoint == healthcheck.WrongResponse || c.isUnfit())
 }
 
 // checkHealthyServersNow finds out at once whether the others share a failure, or can be witnesses.
@@ -100,40 +88,35 @@ func (f *Fleet) checkHealthyServersNow() {
 	}
 }
 
-// judgeByWitness applies rule 3 after a server has passed a check that began at began. A witness must be able to take
-// the clients, so a maintenance page or a draining server is none.
-func (f *Fleet) judgeByWitness(witness *Comet, began time.Time) {
-	healthySince := witness.health.HealthySince()
-	isSettled := witness.cond.Base == lifecycle.Healthy && time.Since(healthySince) >= witnessTime
-	if !isSettled || !witness.SpeaksBayeux() || !witness.AcceptsSessions() {
-		return
-	}
-	for _, c := range f.comets {
-		isWitnessed := c.awaitsWitness() && !began.Before(c.evidence.since) && !healthySince.After(c.evidence.latestBegan)
-		if isWitnessed && f.mayEject(c, isDown) {
-			f.applyEvent(c, lifecycle.EventFails, c.evidence.why, zap.Error(c.evidence.err))
-		}
-	}
-}
-
-// applyLastResort applies rule 4. Suspect servers are in use anyway. A server that is down returns only if it responds to
-// its checks, since clients would wait in vain for a silent one.
+// applyLastResort applies rule 4. A server that is down returns only if it is as good as any that is in service, so no witness
+// can mark it down again at once.
 func (f *Fleet) applyLastResort() {
+	best := gradeBarred
+	anyPasses := false
 	for _, c := range f.comets {
-		if c.Is(lifecycle.Unknown) || (c.AcceptsSessions() && !c.awaitsWitness()) {
-			return // it passes its checks, or may yet
+		a := c.assessment()
+		mayYetPass := a.failsChecks && c.GetsSessions() && !c.awaitsWitness() && !c.recovering
+		if c.Is(lifecycle.Unknown) || mayYetPass || (a.letsUsersIn && !a.failsChecks) {
+			return
 		}
+		if a.failsChecks || a.isAvoided {
+			best = min(best, a.grades[workSession], a.ifUp)
+		}
+		anyPasses = anyPasses || (c.GetsSessions() && !a.failsChecks)
+	}
+	if best == gradeBarred {
+		return
 	}
 	inUse := 0
 	for _, c := range f.comets {
-		if c.Is(lifecycle.Down) && !c.provenDead && !c.cond.Draining && c.standingByChecks() == standingFailsChecks {
+		if c.assessment().ifUp == best {
 			f.applyEvent(c, lifecycle.EventLastResort, lifecycle.CauseLastResort)
 		}
-		if c.AcceptsSessions() {
+		if c.GetsSessions() {
 			inUse++
 		}
 	}
-	if inUse > 0 && time.Since(f.lastResortLogged) >= lastResortLogInterval {
+	if !anyPasses && time.Since(f.lastResortLogged) >= lastResortLogInterval {
 		f.lastResortLogged = time.Now()
 		f.cfg.Log.Error("all servers fail their health checks; keeping their sessions and using them as a last resort", zap.Int("in_use", inUse))
 	}
@@ -143,71 +126,59 @@ func (f *Fleet) applyLastResort() {
 func (f *Fleet) judgeHandshakes() {
 	needed := f.cfg.Settings().PassiveFailures
 	for _, c := range f.comets {
-		if !c.cond.Avoided && !c.handshakes.keepsFailing(needed) {
+		failures := c.handshakes.fullStreak(needed)
+		if !c.cond.Avoided && failures == nil {
 			continue
 		}
-		anyDoesBetter, anyWorks, allUntried := false, false, true
-		for _, peer := range f.comets {
-			if peer != c && peer.AcceptsSessions() && !peer.cond.Avoided && !peer.isMaintenancePage() {
-				anyDoesBetter = anyDoesBetter || peer.handshakes.doesBetterThan(&c.handshakes)
-				anyWorks = anyWorks || !peer.handshakes.keepsFailing(needed)
-				allUntried = allUntried && peer.isUntriedBeside(&c.handshakes)
-			}
-		}
-		othersMayDoBetter := anyDoesBetter || (anyWorks && allUntried)
+		peers := f.peersOf(c)
+		allFail := len(peers) > 0 && !slices.ContainsFunc(peers, func(peer *Comet) bool { return peer.handshakes.fullStreak(needed) == nil })
 		switch {
-		case c.cond.Avoided && (!anyWorks || needed == 0):
+		case !c.cond.Avoided:
+			if !allFail && c.IsAlive() && c.isOutdoneBy(peers, failures) && f.mayEject(c, isDownOrAvoided) {
+				f.beginAvoiding(c, failures)
+			}
+		case c.handshakes.hasSucceededSince(c.trial.changedAt, c.trial.awaitsConnect):
+			f.stopAvoiding(c, lifecycle.CauseHandshakesRecovered)
+		case allFail, needed == 0:
 			f.stopAvoiding(c, lifecycle.CauseRetried)
-		case c.cond.Avoided && c.trial.isAbandoned():
-			c.handshakes.forgiveOneError() // the next one completes the streak again
+		case c.trial.isAbandoned():
+			c.handshakes.forgivenAt = time.Now() // the next failure completes the streak again
 			f.stopAvoiding(c, lifecycle.CauseRetried)
-		case !c.cond.Avoided && othersMayDoBetter && c.IsAlive() && f.mayEject(c, isDownOrAvoided):
-			f.beginAvoiding(c)
 		}
 	}
 }
 
-// isUntriedBeside reports whether the server looks well, but has had no chance to do better than one that keeps failing.
-func (c *Comet) isUntriedBeside(failing *handshakeHistory) bool {
-	if len(failing.streak) == 0 || time.Since(failing.streakSince) < comparisonTime {
-		return false
+// peersOf returns the servers that would get the new sessions of c, unless they fail them too.
+func (f *Fleet) peersOf(c *Comet) (peers []*Comet) {
+	for _, peer := range f.comets {
+		isReachable := peer.assessment().grades[workSession] < gradeSilent
+		if peer != c && isReachable && !peer.cond.Avoided {
+			peers = append(peers, peer)
+		}
 	}
-	return len(c.handshakes.streak) == 0 && c.handshakeSentAt.Load() < failing.streak[0].began.UnixNano()
+	return peers
 }
 
-// standing orders the suspect servers for new sessions, the best first.
-type standing uint32
-
-const (
-	standingPassesChecks standing = iota
-	standingFailsChecks           // but it responds to them
-	standingAvoided
-	standingUnresponsive
-	standingBarred // it gets no new sessions at all
-)
-
-func (c *Comet) standingByChecks() standing {
-	switch symptom := c.health.Symptom; {
-	case symptom == healthcheck.NoSymptom:
-		return standingPassesChecks
-	case c.isUnfit(), !c.wasHealthy && symptom != healthcheck.Redirect:
-		return standingBarred
-	case symptom.LacksResponse():
-		return standingUnresponsive
+// isOutdoneBy reports whether new sessions may fare better at the peers than at c, which has these failures. If those come from
+// one address, a peer must have accepted that very address. Routing sends it there to find out.
+func (c *Comet) isOutdoneBy(peers []*Comet, failures *streak) bool {
+	address, isOfOneAddress := failures.loneAddress()
+	allUntried := len(peers) > 0 && !isOfOneAddress && time.Since(failures.since) >= comparisonTime
+	for _, peer := range peers {
+		h := &peer.handshakes
+		workedMeanwhile := h.lastError.Before(failures.first().began) && h.lastAccepted.After(failures.last().began)
+		if isOfOneAddress {
+			workedMeanwhile = h.hasAccepted(address, failures.last().began, failures.ofConnects)
+		}
+		// Servers that all fail often have streaks by chance.
+		failsFarLess := 2*h.counts.errorPercent() <= c.handshakes.counts.errorPercent()
+		if workedMeanwhile && failsFarLess {
+			return true
+		}
+		isUntried := len(h.streak.failures) == 0 && peer.handshakeSentAt.Load() < failures.first().began.UnixNano()
+		allUntried = allUntried && isUntried
 	}
-	return standingFailsChecks
-}
-
-// publishStanding lets routing, which takes no lock, see the results of these rules.
-func (f *Fleet) publishStanding(c *Comet) {
-	s := c.standingByChecks()
-	if c.cond.Avoided {
-		s = max(s, standingAvoided)
-	}
-	c.isAvoided.Store(c.cond.Avoided)
-	if c.standing.Swap(uint32(s)) != uint32(s) && c.Is(lifecycle.Suspect) {
-		f.dirty = true // requests may be waiting for a server
-	}
+	return allUntried
 }
 
 // maxEjectedOf returns how many of n comets may be ejected at a time.
@@ -218,9 +189,11 @@ func isDown(c *Comet) bool          { return c.Is(lifecycle.Down) }
 func isDownOrAvoided(c *Comet) bool { return isDown(c) || c.cond.Avoided }
 func isDownOrSuspect(c *Comet) bool { return isDown(c) || c.Is(lifecycle.Suspect) }
 
-// countsForLimit leaves out the servers that drain, are certainly dead, or have never been of use.
+// countsForLimit leaves out the servers that drain, are dead, or have never been of use.
 func (c *Comet) countsForLimit() bool {
-	return !c.cond.Draining && !c.provenDead && (c.wasHealthy || c.AcceptsSessions())
+	isDead := c.provenDead || c.isUnidentified || c.hasFailedEverybodyFor(MaxPause)
+	hasBeenOfUse := c.wasHealthy || c.assessment().grades[workSession].works()
+	return !c.cond.Draining && !isDead && hasBeenOfUse
 }
 
 // countEjected counts the servers other than c, and those of them that are ejected.

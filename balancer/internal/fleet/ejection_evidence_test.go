@@ -15,10 +15,12 @@ func TestWitnessCheckMustBeginAfterTheFailures(t *testing.T) {
 		witness, earlier := b.comet("c1:80"), time.Now()
 		b.silent("c1:80") // This holds up its own checks for the rest of the test.
 		b.fails("c0:80", responds(healthcheck.ServerError))
-		b.after(1900 * time.Millisecond)
-		b.fleet.applyCheck(witness, earlier, healthcheck.OK, "", nil)
+		b.after(1200 * time.Millisecond)
+		b.comet("c0:80").NoteFailed(KindBayeux)
+		b.after(700 * time.Millisecond)
+		b.applyCheck(witness, earlier, healthcheck.OK, "", nil)
 		b.want("c0:80", lifecycle.Suspect)
-		b.fleet.applyCheck(witness, time.Now(), healthcheck.OK, "", nil)
+		b.applyCheck(witness, time.Now(), healthcheck.OK, "", nil)
 		b.want("c0:80", lifecycle.Down)
 	})
 }
@@ -27,13 +29,11 @@ func TestWitnessCheckMustBeginAfterTheFailures(t *testing.T) {
 func TestHandshakesDoNotExcuseAnErrorResponse(t *testing.T) {
 	t.Parallel()
 	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
-		b.silent("c0:80") // This holds up its own checks for the rest of the test.
-		for range 2 {
-			began := time.Now()
+		b.fails("c0:80", errHealthPage)
+		for range 80 {
 			b.handshakes("c0:80", HandshakeAccepted, 1)
-			b.fleet.applyCheck(b.comet("c0:80"), began, healthcheck.Failed, "", responds(healthcheck.ServerError))
+			b.after(100 * time.Millisecond)
 		}
-		b.after(1500 * time.Millisecond)
 		b.want("c0:80", lifecycle.Down)
 	})
 }

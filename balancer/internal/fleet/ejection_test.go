@@ -107,9 +107,9 @@ func TestOutliersOfWhatIsLeft(t *testing.T) {
 		if err := b.fleet.Drain("http://c2:80", MoveClients); err != nil {
 			t.Fatal(err)
 		}
-		b.silent("c3:80")
-		b.silent("c4:80")
-		b.silent("c6:80")
+		b.fails("c3:80", errHealthPage)
+		b.fails("c4:80", errHealthPage)
+		b.fails("c6:80", errHealthPage)
 		b.after(time.Minute)
 		if down := b.inState(lifecycle.Down); down != 5 || b.inState(lifecycle.Suspect) != 1 {
 			t.Errorf("%+v", b.fleet.Status())

@@ -36,7 +36,7 @@ func (b *testFleet) wantNewSessionsAt(want string) {
 	b.t.Helper()
 	got := []string{}
 	for _, c := range b.fleet.Snapshot().Comets {
-		if c.AcceptsSessions() && !b.fleet.Snapshot().HasBetter(c) {
+		if c.GetsSessions() && !b.fleet.Snapshot().HasBetter(c) {
 			got = append(got, c.Addr)
 		}
 	}
@@ -91,7 +91,7 @@ func TestFirstServerBackWaitsBeforeItIsAWitness(t *testing.T) {
 		b.after(10 * time.Second)
 		b.wantNewSessionsAt("c0:80 c1:80 c2:80")
 		b.answers("c0:80")
-		b.after(2500 * time.Millisecond)
+		b.after(4500 * time.Millisecond)
 		b.want("c1:80", lifecycle.Suspect)
 		b.answers("c1:80")
 		b.after(3 * time.Second)
@@ -122,8 +122,8 @@ func TestLastResort(t *testing.T) {
 		state cluster.State
 		want  string
 	}{
-		"failing health page": {responds(healthcheck.ServerError), cluster.Up, "a:80"},
-		"shutting down":       {responds(healthcheck.ServerError), cluster.Leaving, ""},
+		"failing health page": {errHealthPage, cluster.Up, "a:80"},
+		"shutting down":       {errHealthPage, cluster.Leaving, ""},
 		"cut off":             {responds(healthcheck.Unavailable), cluster.Up, ""},
 		"untrusted":           {&tls.CertificateVerificationError{Err: errors.New("expired")}, cluster.Up, ""},
 		"silent":              {errSilent, cluster.Up, ""},
@@ -205,6 +205,7 @@ func TestRandomSchedulesKeepAHealthyServerUp(t *testing.T) {
 					}
 					b.handshakes(c.Addr, HandshakeResults[random.IntN(len(HandshakeResults))], random.IntN(7))
 				}
+				servers[0].NoteServed(KindBayeux) // as the others may have accepted handshakes, users get through
 				b.after(time.Duration(random.IntN(8000)) * time.Millisecond)
 				if servers[0].DownAt() != 0 {
 					t.Fatalf("seed %d, step %d: the healthy server was marked down", seed, step)

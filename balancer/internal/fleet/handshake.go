@@ -1,9 +1,10 @@
 package fleet
 
 import (
+	"net/netip"
 	"time"
 
-	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/balancer/internal/rendezvous"
 	"go.uber.org/zap"
 )
 
@@ -29,17 +30,33 @@ var HandshakeResults = [...]HandshakeResult{HandshakeAccepted, HandshakeDenied, 
 // handshakeTimeout is half of the time after which CometD's clients give up. The handshake itself goes on.
 const handshakeTimeout = 5 * time.Second
 
-// Handshake is a client's handshake that a server has been sent.
-type Handshake struct {
-	fleet  *Fleet
-	server *Comet
-	client uint64
-	began  time.Time
-	timer  *time.Timer
+// Client tells the sender of a handshake from others, as far as that is possible.
+type Client struct {
+	ID      uint64 // any number; one program may have many
+	Address uint64 // see [Fleet.AddressKey]
 }
 
-// BeginHandshake starts to time a handshake. client is any number that tells its client from others.
-func (f *Fleet) BeginHandshake(c *Comet, client uint64) *Handshake {
+// AddressKey returns what routing by address knows of a client.
+func (f *Fleet) AddressKey(ip netip.Addr) uint64 { return f.cfg.Settings().Prefixes.Key(ip) }
+
+// SessionKey stands for a clientId.
+type SessionKey uint64
+
+// KeyOfSession returns the key of a clientId.
+func KeyOfSession(clientID string) SessionKey { return SessionKey(rendezvous.Hash(clientID)) }
+
+// Handshake is a client's handshake that a server has been sent.
+type Handshake struct {
+	fleet   *Fleet
+	server  *Comet
+	client  Client
+	session SessionKey
+	began   time.Time
+	timer   *time.Timer
+}
+
+// BeginHandshake starts to time a handshake.
+func (f *Fleet) BeginHandshake(c *Comet, client Client) *Handshake {
 	h := &Handshake{fleet: f, server: c, client: client, began: time.Now()}
 	c.Current().handshakeSentAt.Store(h.began.UnixNano())
 	h.timer = time.AfterFunc(handshakeTimeout, func() { f.update(func() { f.recordHandshake(h, HandshakeTimeout) }) })
@@ -47,7 +64,10 @@ func (f *Fleet) BeginHandshake(c *Comet, client uint64) *Handshake {
 }
 
 // End records the result, unless the handshake has timed out or ended before. The receiver may be nil.
-func (h *Handshake) End(result HandshakeResult) {
+func (h *Handshake) End(result HandshakeResult) { h.EndWithSession(result, "") }
+
+// EndWithSession is End for a reply, which has a clientId if the handshake was accepted.
+func (h *Handshake) EndWithSession(result HandshakeResult, clientID string) {
 	if h == nil {
 		return
 	}
@@ -59,6 +79,8 @@ func (h *Handshake) End(result HandshakeResult) {
 		if c := h.server.Current(); result == HandshakeAccepted { // however late, it shows that the server lives
 			c.handshakes.lastSession = time.Now()
 			c.NoteBayeux()
+			c.NoteServed(KindBayeux)
+			h.session = KeyOfSession(clientID)
 		}
 		if isFirstResult {
 			h.fleet.recordHandshake(h, result)
@@ -69,15 +91,36 @@ func (h *Handshake) End(result HandshakeResult) {
 // recordHandshake records a result and acts on it. The caller holds mu.
 func (f *Fleet) recordHandshake(h *Handshake, result HandshakeResult) {
 	c := h.server.Current()
-	c.counts.CountHandshake(result, time.Since(h.began))
-	if !c.IsAlive() {
+	past := pastHandshake{result: result, client: h.client, session: h.session, began: h.began, took: time.Since(h.began)}
+	c.counts.CountHandshake(result, past.took)
+	if c.IsAlive() {
+		c.handshakes.add(past, f.cfg.Settings().PassiveFailures)
+		f.actOnHandshake(c, &past)
+	}
+}
+
+// ReportFailedConnect reports that a connect has met with a failure of the server. If its session is new, that counts as a
+// failed handshake: the user has not got in.
+func (f *Fleet) ReportFailedConnect(c *Comet, session SessionKey) {
+	c = c.Current()
+	if !isWithin(handshakeTimeout+firstConnectTime, &c.handshakeSentAt) { // it has no new session
 		return
 	}
-	c.handshakes.add(h, result, f.cfg.Settings().PassiveFailures)
+	f.update(func() {
+		if past := c.handshakes.failFirstConnect(session); past != nil && c.IsAlive() {
+			f.actOnHandshake(c, past)
+		}
+	})
+}
+
+// actOnHandshake is called when the history has a new result. The caller holds mu.
+func (f *Fleet) actOnHandshake(c *Comet, past *pastHandshake) {
 	c.Load.unsuccessful.Store(int32(c.handshakes.counts.unsuccessfulPercent()))
-	if result == HandshakeAccepted && c.cond.Avoided && !h.began.Before(c.trial.changedAt) {
-		f.stopAvoiding(c, lifecycle.CauseHandshakesRecovered)
+	if past.isError() {
+		c.NoteFailed(KindBayeux)
 	}
+	c.trial.noteResult(past)
+	f.reassess(c)
 	f.judgeHandshakes()
 }
 
@@ -85,7 +128,7 @@ func (f *Fleet) recordHandshake(h *Handshake, result HandshakeResult) {
 func (f *Fleet) reviewHandshakes(c *Comet) {
 	c.handshakes.expire()
 	c.Load.unsuccessful.Store(int32(c.handshakes.counts.unsuccessfulPercent()))
-	if c.cond.Avoided || len(c.handshakes.streak) > 0 {
+	if c.cond.Avoided || c.handshakes.counts.Errors > 0 || len(c.handshakes.streak.failures) > 0 {
 		f.judgeHandshakes()
 	}
 	before := c.deniesTooMany

@@ -26,10 +26,10 @@ func percent(part, whole int) int { return 100 * part / max(1, whole) }
 type handshakeHistory struct {
 	recent []pastHandshake // in the order in which they ended
 	counts HandshakeCounts // of recent
-	// streak has the latest errors since a handshake was last accepted, one for each client. Denials neither add to it nor
-	// end it, since a server may deny a client without needing the part of it that is broken.
-	streak      []pastHandshake
-	streakSince time.Time // of its first error, which may have left it since
+	// streak has the errors since a handshake was last accepted. Denials neither add to it nor end it, since a server may deny
+	// a client without needing the part of it that is broken.
+	streak     streak
+	forgivenAt time.Time // a streak counts only if it has grown since
 
 	lastAccepted time.Time // in time
 	lastSession  time.Time // the same, or after a timeout
@@ -37,31 +37,54 @@ type handshakeHistory struct {
 }
 
 type pastHandshake struct {
-	result HandshakeResult
-	client uint64
-	began  time.Time
-	took   time.Duration
+	result        HandshakeResult
+	client        Client
+	session       SessionKey // if it was accepted
+	failedConnect bool       // it was accepted, but has become an error by its session's first connect
+	began         time.Time
+	took          time.Duration
 }
 
-func (h *handshakeHistory) add(ended *Handshake, result HandshakeResult, maxStreak int) {
-	now := time.Now()
-	past := pastHandshake{result, ended.client, ended.began, now.Sub(ended.began)}
+func (p *pastHandshake) ended() time.Time { return p.began.Add(p.took) }
+
+func (p *pastHandshake) isError() bool {
+	return p.result == HandshakeError || p.result == HandshakeTimeout
+}
+
+// showsSuccess reports whether the handshake was accepted and, if withConnect is set, its first connect has had time to fail.
+func (p *pastHandshake) showsSuccess(withConnect bool) bool {
+	return p.result == HandshakeAccepted && (!withConnect || time.Since(p.ended()) >= firstConnectTime)
+}
+
+func (h *handshakeHistory) add(past pastHandshake, maxStreak int) {
 	if len(h.recent) == maxRecent {
 		h.dropOldest()
 	}
 	h.recent = append(h.recent, past)
-	h.count(result, 1)
-	switch result {
-	case HandshakeAccepted:
-		h.lastAccepted, h.streak = now, nil
-	case HandshakeError, HandshakeTimeout:
-		h.lastError = now
-		if len(h.streak) == 0 {
-			h.streakSince = now
-		}
-		h.streak = append(slices.DeleteFunc(h.streak, func(p pastHandshake) bool { return p.client == past.client }), past)
-		h.streak = h.streak[max(0, len(h.streak)-maxStreak):]
+	h.count(past.result, 1)
+	switch {
+	case past.result == HandshakeAccepted:
+		h.lastAccepted = past.ended()
+		h.streak = streak{}
+	case past.isError():
+		h.lastError = past.ended()
+		h.streak.add(past, maxStreak)
 	}
+}
+
+// failFirstConnect turns the handshake of a session into an error, and returns it. It returns nil if the session is not new.
+func (h *handshakeHistory) failFirstConnect(session SessionKey) *pastHandshake {
+	i := slices.IndexFunc(h.recent, func(p pastHandshake) bool { return p.session == session && p.result == HandshakeAccepted })
+	if i < 0 || h.recent[i].showsSuccess(true) {
+		return nil
+	}
+	p := &h.recent[i]
+	h.count(HandshakeAccepted, -1)
+	h.count(HandshakeError, 1)
+	p.result = HandshakeError
+	p.failedConnect = true
+	h.lastError = time.Now()
+	return p
 }
 
 func (h *handshakeHistory) count(result HandshakeResult, by int) {
@@ -85,25 +108,29 @@ func (h *handshakeHistory) expire() {
 	for len(h.recent) > 0 && isOld(h.recent[0]) {
 		h.dropOldest()
 	}
-	h.streak = slices.DeleteFunc(h.streak, isOld)
+	h.streak.failures = slices.DeleteFunc(h.streak.failures, isOld)
 }
 
-func (h *handshakeHistory) forgiveOneError() { h.streak = h.streak[min(1, len(h.streak)):] }
-
-// keepsFailing reports whether this many clients in a row have met an error. It is never so for 0.
-func (h *handshakeHistory) keepsFailing(clients int) bool {
-	return clients > 0 && len(h.streak) >= clients
+// hasSucceededSince reports whether a handshake that began at or after a time shows success.
+func (h *handshakeHistory) hasSucceededSince(t time.Time, withConnect bool) bool {
+	return slices.ContainsFunc(h.recent, func(p pastHandshake) bool { return !p.began.Before(t) && p.showsSuccess(withConnect) })
 }
 
-// doesBetterThan reports whether this server has worked throughout the streak of errors of another. It must also have at
-// most half of the other's error rate, because servers that all fail often have streaks by chance.
-func (h *handshakeHistory) doesBetterThan(failing *handshakeHistory) bool {
-	if len(failing.streak) == 0 {
-		return false
+// hasAccepted is hasSucceededSince for the clients at one address.
+func (h *handshakeHistory) hasAccepted(address uint64, since time.Time, withConnect bool) bool {
+	return slices.ContainsFunc(h.recent, func(p pastHandshake) bool {
+		return p.client.Address == address && !p.began.Before(since) && p.showsSuccess(withConnect)
+	})
+}
+
+// hasJustFailed reports whether the latest handshake from an address was an error.
+func (h *handshakeHistory) hasJustFailed(address uint64) bool {
+	for _, p := range slices.Backward(h.recent) {
+		if p.client.Address == address {
+			return p.isError()
+		}
 	}
-	first, last := failing.streak[0], failing.streak[len(failing.streak)-1]
-	workedMeanwhile := h.lastError.Before(first.began) && h.lastAccepted.After(last.began)
-	return workedMeanwhile && 2*h.counts.errorPercent() <= failing.counts.errorPercent()
+	return false
 }
 
 // medianLatency counts a timeout as handshakeTimeout. It is 0 without recent handshakes.

@@ -14,7 +14,7 @@ import (
 func (b *testFleet) handshakes(addr string, result HandshakeResult, n int) {
 	for range n {
 		time.Sleep(time.Millisecond)
-		b.fleet.BeginHandshake(b.comet(addr), rand.Uint64()).End(result)
+		b.fleet.BeginHandshake(b.comet(addr), testClient(rand.Uint64())).End(result)
 	}
 }
 
@@ -38,13 +38,13 @@ func TestWhichHandshakesTakeAServerOut(t *testing.T) {
 		"denials":    {func(b *testFleet) { b.handshakes("c0:80", HandshakeDenied, 100) }, false},
 		"no reply": {func(b *testFleet) {
 			for client := range uint64(5) {
-				b.fleet.BeginHandshake(b.comet("c0:80"), client)
+				b.fleet.BeginHandshake(b.comet("c0:80"), testClient(client))
 			}
 			b.after(handshakeTimeout)
 		}, true},
 		"errors of one client": {func(b *testFleet) {
 			for range 100 {
-				b.fleet.BeginHandshake(b.comet("c0:80"), 1).End(HandshakeError)
+				b.fleet.BeginHandshake(b.comet("c0:80"), testClient(1)).End(HandshakeError)
 			}
 		}, false},
 		"errors between successes": {func(b *testFleet) {
@@ -103,7 +103,7 @@ func TestAvoidedServerKeepsSessionsAndPinnedLogins(t *testing.T) {
 			{Handshake: true, Cookie: cookie}:                                 false,
 			{Handshake: true, Cookie: cookie, Login: Login{HasCookies: true}}: false,
 			{Handshake: true, Login: Login{HasCookies: true}}:                 false,
-			{Kind: KindPage, Browser: true}:                                   false,
+			{Kind: KindPage, Browser: true, Navigates: true}:                  false,
 		} {
 			for i := range 10 {
 				keys.IP = testIP(i)

@@ -8,7 +8,8 @@ import (
 )
 
 // Checks cannot show that an avoided server works again, because they have no login. So now and then it gets one real
-// handshake, a trial, and it returns to service as soon as it accepts one.
+// handshake, a trial, and it returns to service as soon as one succeeds. Only an error postpones the next trial: a denial
+// may be the client's own fault.
 
 const (
 	// The pause between trials doubles from minTrialPause to maxTrialPause.
@@ -19,11 +20,28 @@ const (
 // trialSchedule says when an avoided server gets its next trial. Fleet.mu guards it.
 type trialSchedule struct {
 	changedAt time.Time // when the server was last avoided, or returned
-	last      time.Time // of the latest trial, or changedAt before the first
+	last      time.Time // of the latest trial that has failed, or changedAt before the first
 	pause     time.Duration
+
+	claimedAt     time.Time // of the trial that is under way; zero if none is
+	awaitsConnect bool      // the server has failed first connects, so an accepted handshake is not enough
 }
 
-func (t *trialSchedule) isDue() bool { return time.Since(t.last) >= t.pause }
+func (t *trialSchedule) isDue() bool {
+	isUnderWay := time.Since(t.claimedAt) <= handshakeTimeout+time.Second // one whose client has left gets no result
+	return time.Since(t.last) >= t.pause && !isUnderWay
+}
+
+// noteResult ends the trial that is under way, if this is its result.
+func (t *trialSchedule) noteResult(p *pastHandshake) {
+	if t.claimedAt.IsZero() || p.began.Before(t.claimedAt) || p.result == HandshakeAccepted {
+		return
+	}
+	t.claimedAt = time.Time{}
+	if p.isError() {
+		t.backOff()
+	}
+}
 
 // isAbandoned reports whether no suitable client has come for a trial, as when all browsers are pinned by their first
 // page. The server then returns untried, or it would stay out for ever.
@@ -34,14 +52,23 @@ func (t *trialSchedule) backOff() {
 }
 
 // beginAvoiding keeps new sessions away from c. The caller holds mu.
-func (f *Fleet) beginAvoiding(c *Comet) {
+func (f *Fleet) beginAvoiding(c *Comet, failures *streak) {
 	if isRelapse := time.Since(c.trial.changedAt) < maxTrialPause; !isRelapse {
 		c.trial.pause = 0
 	}
 	c.trial.changedAt = time.Now()
 	c.trial.backOff()
-	streak := c.handshakes.streak
-	f.applyEvent(c, lifecycle.EventAvoid, lifecycle.CauseHandshakesFailing, zap.String("last", string(streak[len(streak)-1].result)))
+	c.trial.claimedAt = time.Time{}
+	c.trial.awaitsConnect = failures.ofConnects
+	f.applyEvent(c, lifecycle.EventAvoid, c.trial.cause(), zap.String("last", string(failures.last().result)))
+}
+
+// cause is why the server is avoided.
+func (t *trialSchedule) cause() lifecycle.Cause {
+	if t.awaitsConnect {
+		return lifecycle.CauseConnectsFailing
+	}
+	return lifecycle.CauseHandshakesFailing
 }
 
 // stopAvoiding returns c to service. The caller holds mu.
@@ -50,13 +77,10 @@ func (f *Fleet) stopAvoiding(c *Comet, why lifecycle.Cause) {
 	f.applyEvent(c, lifecycle.EventStopAvoiding, why)
 }
 
-// IsAvoided reports whether the server gets no new sessions because it fails handshakes.
-func (c *Comet) IsAvoided() bool { return c.isAvoided.Load() }
-
 // steerToTrial sends a new session to an avoided server if that is due for a trial.
 func (f *Fleet) steerToTrial(r *RoutingKeys, d Decision, s *Snapshot) Decision {
 	for _, c := range s.Comets {
-		if c.IsAvoided() && f.suitsTrial(r, d, c) && f.claimTrial(c) {
+		if c.IsAvoided() && f.suitsTrial(r, d, c) && f.claimTrial(c, r, d.Comet) {
 			d = f.Steer(r, d, c)
 			d.Pin, d.IsTrial = "", true
 			break
@@ -67,7 +91,7 @@ func (f *Fleet) steerToTrial(r *RoutingKeys, d Decision, s *Snapshot) Decision {
 
 // suitsTrial reports whether the session could have been placed at c, so that its client will find it there.
 func (f *Fleet) suitsTrial(r *RoutingKeys, d Decision, c *Comet) bool {
-	isOtherwiseWell := c.AcceptsSessions() && !c.IsUnresponsive() && c.tier.Load() <= d.Comet.tier.Load()
+	isOtherwiseWell := c.GetsSessions() && !c.IsUnresponsive() && c.tier.Load() <= d.Comet.tier.Load()
 	isNewBrowser := r.Cookie == "" && r.Pin == "" && r.Route == "" && r.ClientID == ""
 	switch mayHaveLogin := r.HasCookies && c.hasPages() && !c.Gossips; {
 	case !isOtherwiseWell, !isNewBrowser, r.Rehandshake:
@@ -78,12 +102,13 @@ func (f *Fleet) suitsTrial(r *RoutingKeys, d Decision, c *Comet) bool {
 	return f.CometBeforeDrain(r.IP, func(other *Comet) bool { return other == c }) == c
 }
 
-func (f *Fleet) claimTrial(c *Comet) bool {
+// claimTrial gives no trial to a client that has just failed at its usual server too.
+func (f *Fleet) claimTrial(c *Comet, r *RoutingKeys, usual *Comet) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !c.trial.isDue() {
+	if !c.trial.isDue() || (usual != c && usual.handshakes.hasJustFailed(f.AddressKey(r.IP))) {
 		return false
 	}
-	c.trial.backOff()
+	c.trial.claimedAt = time.Now()
 	return true
 }

@@ -59,13 +59,13 @@ func TestDrainingOrSilentServerGetsNoTrial(t *testing.T) {
 func TestOnlyANewSuccessEndsAvoidance(t *testing.T) {
 	t.Parallel()
 	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
-		earlier := b.fleet.BeginHandshake(b.comet("c0:80"), 1)
+		earlier := b.fleet.BeginHandshake(b.comet("c0:80"), testClient(1))
 		sick := b.avoidFirst()
 		earlier.End(HandshakeAccepted)
 		b.want("c0:80", lifecycle.Suspect)
 		b.handshakes("c0:80", HandshakeDenied, 1)
 		b.want("c0:80", lifecycle.Suspect)
-		late := b.fleet.BeginHandshake(sick, 1)
+		late := b.fleet.BeginHandshake(sick, testClient(1))
 		b.after(handshakeTimeout)
 		late.End(HandshakeAccepted)
 		b.want("c0:80", lifecycle.Suspect)

@@ -100,6 +100,7 @@ var (
 	errFrozen          = errors.New("frozen") // a check waits until it answers again
 	errMaintenancePage = errors.New("passes the check without speaking Bayeux")
 	errLeaving         = errors.New("leaving")
+	errHealthPage      = &healthcheck.PageError{Err: responds(healthcheck.ServerError)} // the Bayeux endpoint replies
 )
 
 func newBench(t *testing.T, g *gossip, listed ...string) *testFleet {
@@ -238,7 +239,10 @@ func (b *testFleet) check(ctx context.Context, c *Comet) (healthcheck.Result, st
 		return healthcheck.OK, "", nil
 	case mood == nil:
 		c.NoteBayeux()
-		return healthcheck.OK, "", nil
+		return healthcheck.OK, c.Tag, nil
+	case errors.Is(mood, errHealthPage):
+		c.NoteBayeux()
+		return healthcheck.Failed, c.Tag, mood
 	case errors.Is(mood, errLeaving):
 		return healthcheck.Leaving, "", nil
 	case errors.Is(mood, errRefused):
@@ -250,6 +254,11 @@ func (b *testFleet) check(ctx context.Context, c *Comet) (healthcheck.Result, st
 		}
 	}
 	return healthcheck.Failed, "", mood
+}
+
+// applyCheck has the fleet take over the result of a check that the test has made up.
+func (b *testFleet) applyCheck(c *Comet, began time.Time, result healthcheck.Result, tag sticky.Tag, err error) {
+	b.fleet.applyCheck(c, checkReport{began: began, askedForTag: true, result: result, tag: tag, err: err})
 }
 
 func (b *testFleet) fails(addr string, how error) {
@@ -379,9 +388,33 @@ func testComet(name string, tag sticky.Tag, s lifecycle.State) *Comet {
 	}
 	c := newComet(discovery.Endpoint{Origin: origin, Addr: strings.TrimPrefix(origin, "http://"), URL: origin}, name, tag, time.Time{})
 	c.Load = &Load{}
-	c.state.Store(uint32(s))
+	c.NoteBayeux()
+	c.setState(s)
 	return c
 }
+
+// setState, setWeight and setTier change a comet that is in no fleet.
+func (c *Comet) setState(s lifecycle.State) {
+	c.cond = lifecycle.Condition{Base: s, Draining: s == lifecycle.Draining, Full: s == lifecycle.Full}
+	if c.cond.Draining || c.cond.Full {
+		c.cond.Base = lifecycle.Healthy
+	}
+	c.state.Store(uint32(s))
+	c.assessed.Store(new(c.assess(streakVerdict{})))
+}
+
+func (c *Comet) setWeight(weight uint32) {
+	c.weight.Store(weight)
+	c.setState(c.State())
+}
+
+func (c *Comet) setTier(tier uint32) {
+	c.tier.Store(tier)
+	c.setState(c.State())
+}
+
+// testClient has an address of its own.
+func testClient(n uint64) Client { return Client{ID: n, Address: n} }
 
 func testTag(i int) sticky.Tag { return sticky.Tag(fmt.Sprintf("tag%05d", i)) }
 

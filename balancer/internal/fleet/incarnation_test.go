@@ -15,39 +15,32 @@ import (
 func TestSessionsOfARestartedCometLeadToIt(t *testing.T) {
 	t.Parallel()
 	session := sticky.NewClientID(testTag(3))
-	for name, reveal := range map[string]func(*Fleet, *Comet){
-		"handshake": func(_ *Fleet, c *Comet) { c.NoteSession(session) },
-		"check":     func(f *Fleet, c *Comet) { f.applyCheck(c, time.Now(), healthcheck.OK, testTag(3), nil) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
-				g := newGossip()
-				b := newBench(t, g)
-				close(g.synced)
-				b.run()
-				other := at("b", "b:80", 2, cluster.Up)
-				g.setView(at("a", "a:80", 1, cluster.Up), other)
-				old := b.comet("a:80")
-				reveal(b.fleet, old)
-				if d := b.owner(3); d.Comet != old || d.Reason != ReasonClientID {
-					t.Errorf("before the gossip: %+v", d)
-				}
+	testenv.Bubble(t, func(t *testing.T) {
+		g := newGossip()
+		b := newBench(t, g)
+		close(g.synced)
+		b.run()
+		other := at("b", "b:80", 2, cluster.Up)
+		g.setView(at("a", "a:80", 1, cluster.Up), other)
+		old := b.comet("a:80")
+		old.NoteSession(session)
+		if d := b.owner(3); d.Comet != old || d.Reason != ReasonClientID {
+			t.Errorf("before the gossip: %+v", d)
+		}
 
-				g.setView(at("a", "a:80", 1, cluster.Failed), at("a", "a:80", 3, cluster.Up), other)
-				now := b.comet("a:80")
-				b.want("a:80", lifecycle.Healthy)
-				if d := b.owner(3); d.Comet != now || now.Tag != testTag(3) {
-					t.Errorf("after the gossip: %+v", d)
-				}
-				if old.Current() != now || len(b.downs) > 0 {
-					t.Error("the connections of the new sessions were given up")
-				}
-				if d := b.owner(1); d.Reason != ReasonOwnerDown {
-					t.Errorf("a session from before the restart: %+v", d)
-				}
-			})
-		})
-	}
+		g.setView(at("a", "a:80", 1, cluster.Failed), at("a", "a:80", 3, cluster.Up), other)
+		now := b.comet("a:80")
+		b.want("a:80", lifecycle.Healthy)
+		if d := b.owner(3); d.Comet != now || now.Tag != testTag(3) {
+			t.Errorf("after the gossip: %+v", d)
+		}
+		if old.Current() != now || len(b.downs) > 0 {
+			t.Error("the connections of the new sessions were given up")
+		}
+		if d := b.owner(1); d.Reason != ReasonOwnerDown {
+			t.Errorf("a session from before the restart: %+v", d)
+		}
+	})
 }
 
 func TestListedCometRestartsBetweenTwoChecks(t *testing.T) {
@@ -56,7 +49,7 @@ func TestListedCometRestartsBetweenTwoChecks(t *testing.T) {
 		b := newBench(t, nil, "http://a:80", "http://b:80")
 		b.run()
 		c := b.comet("b:80")
-		b.fleet.applyCheck(c, time.Now(), healthcheck.OK, testTag(1), nil)
+		b.applyCheck(c, time.Now(), healthcheck.OK, testTag(1), nil)
 		first := c.Incarnation()
 		before, after := sticky.NewClientID(testTag(1)), sticky.NewClientID(testTag(2))
 		c.NoteSession(after)

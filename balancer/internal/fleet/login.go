@@ -15,6 +15,8 @@ import (
 //  3. New Bayeux sessions go to the home, or to a comet that serves no application (keepWithLogin).
 //  4. While the home is unavailable, one other server stands in. It becomes the home only when it sets a cookie, which may
 //     be a new login, and never during a pause (addPin).
+//  5. A home that is avoided keeps its application requests. If it is only a guess, new sessions go to a stand-in
+//     (standInForSessions).
 
 // Login is what a request tells of the server that has its user's login.
 type Login struct {
@@ -30,6 +32,7 @@ type home struct {
 	pinned  bool   // the affinity cookie names the server
 	standIn bool   // the server takes the place of one that is unavailable, and may return with the login
 	paused  *Comet // that other server, if it is only paused
+	shunned *Comet // that other server, if it is only avoided, and the request is for the Bayeux endpoint
 	routed  *Comet // the server that the route cookie names, or nil
 }
 
@@ -71,15 +74,15 @@ func findLoginServer(r *RoutingKeys, s *Snapshot, o *routeOptions) home {
 		h.server, h.pinned, h.standIn = named.byPin, true, false
 	case s.servesPages(named.byRoute):
 		h.server, h.standIn = named.byRoute, named.hasPin
-	case s.keepsUnpinnedBrowsers(named.byBrowserCookie):
+	case s.keepsUnpinnedBrowsers(named.byBrowserCookie) && (r.HasCookies || !o.shuns(named.byBrowserCookie)):
 		h.server = named.byBrowserCookie
 	case named.hasPin, named.byBrowserCookie != nil: // all tabs and balancers choose the same stand-in
-		h.server = chooseByHashAmong(s.Comets, rendezvous.Hash(named.random), (*Comet).pageRank)
+		h.server = chooseByHashAmong(s.Comets, rendezvous.Hash(named.random), o.newBrowserRank)
 		h.reason, h.standIn = ReasonPageRehomed, true
 	case r.HasCookies && o.keys.IP:
 		key := o.prefixes.Key(r.IP)
 		usual = cmp.Or(usual, chooseByHashAmong(s.Comets, key, (*Comet).listedRank))
-		h.server, h.reason = chooseByHashAmong(s.Comets, key, (*Comet).loginRank), ReasonPageIP
+		h.server, h.reason = chooseByHashAmong(s.Comets, key, workLogin.rank), ReasonPageIP
 		h.standIn = h.standIn || h.server != usual
 	}
 	if r.HasCookies && usual != nil && usual.hasPages() && usual.IsPaused() {
@@ -89,9 +92,9 @@ func findLoginServer(r *RoutingKeys, s *Snapshot, o *routeOptions) home {
 }
 
 // keepsUnpinnedBrowsers reports whether the browser cookie alone makes c, which may be nil, a browser's home. It does not
-// hold anybody at a server that fails handshakes, or at a backup that is no longer needed.
+// hold anybody at a backup that is no longer needed.
 func (s *Snapshot) keepsUnpinnedBrowsers(c *Comet) bool {
-	return s.servesPages(c) && !c.IsAvoided() && !(c.Backup() && s.HasBetter(c))
+	return s.servesPages(c) && !(c.Backup() && s.hasBetterAt(workPage.rank, c))
 }
 
 // findSessionLoginServer is findLoginServer for the Bayeux endpoint, where a mere guess does not always bind a session.
@@ -100,13 +103,38 @@ func findSessionLoginServer(r *RoutingKeys, s *Snapshot, o *routeOptions) home {
 		return home{}
 	}
 	switch h := findLoginServer(r, s, o); {
-	case h.server == nil:
+	case h.server == nil, !h.server.IsAlive():
 	case h.server.Gossips && !h.pinned: // Halley's comets take a user's session wherever the application's pages came from
 	case h.reason == ReasonPageIP && r.Handshake && o.place == PlaceLoad:
+	case o.shuns(h.server):
+		return h.standInForSessions(r, s, o)
 	default:
 		return h
 	}
 	return home{}
+}
+
+func (h home) isNamed() bool { return h.pinned || (h.routed != nil && h.server == h.routed) }
+
+// standInForSessions replaces a home that is avoided. A browser that is known to have its login there stays, since no other server
+// would let it in, unless its session has moved already.
+func (h home) standInForSessions(r *RoutingKeys, s *Snapshot, o *routeOptions) home {
+	tag, random, hasBrowserCookie := sticky.SplitCookie(r.Cookie)
+	standIn := s.byNameTag[tag]
+	switch {
+	case standIn != nil && standIn.LetsUsersIn() && !o.shuns(standIn):
+	case h.isNamed():
+		return h
+	case hasBrowserCookie:
+		standIn = chooseByHashAmong(s.Comets, rendezvous.Hash(random), o.sessionRank)
+	default:
+		standIn = chooseByHashAmong(s.Comets, o.prefixes.Key(r.IP), o.sessionRank)
+	}
+	if standIn != nil && standIn != h.server {
+		h.shunned = h.server
+		h.server = standIn
+	}
+	return h
 }
 
 // routePage routes an application request.
@@ -174,13 +202,18 @@ func (r *RoutingKeys) redirectForLogin(d Decision, c *Comet, o *routeOptions) De
 
 // addPin lets the response name the home in the affinity cookie.
 func (h home) addPin(r *RoutingKeys, d Decision, o *routeOptions) Decision {
-	// A backup may be a maintenance page, which its visitors must be able to leave.
-	pinsOnlyOnLogin := h.pinned || h.standIn || h.server.Backup()
+	// A backup may be a maintenance page, which its visitors must be able to leave. So must those of a server that fails sessions.
+	pinsOnlyOnLogin := h.pinned || h.standIn || h.server.Backup() || o.shuns(h.server)
+	isUnnamed := r.Pin == "" && h.routed == nil // a new browser cookie would make a stand-in the home
 	switch {
 	case !o.keys.Cookie:
 	case h.paused != nil:
-		if r.Pin == "" && h.routed == nil { // otherwise the new browser cookie would make the stand-in the home
+		if isUnnamed {
 			d.Pin = o.newCookie(h.paused.NameTag)
+		}
+	case h.shunned != nil:
+		if isUnnamed && d.SetCookie != "" {
+			d.Pin = o.newCookie(h.shunned.NameTag)
 		}
 	case !pinsOnlyOnLogin:
 		d.Pin = h.pinValue(r, o)
@@ -216,12 +249,14 @@ func (f *Fleet) MissingPin(r *RoutingKeys) string {
 // only paused. c does not know that login, and must not replace its cookies.
 func (f *Fleet) HasLoginElsewhere(r *RoutingKeys, c *Comet) bool {
 	o := f.currentRouteOptions()
-	h := findLoginServer(r, f.Snapshot(), &o)
+	s := f.Snapshot()
+	o.shunFailures(r, s)
+	h := findLoginServer(r, s, &o)
 	if h.paused != nil {
 		return h.paused != c.Current()
 	}
-	isNamed := h.pinned || (h.routed != nil && h.server == h.routed)
-	return isNamed && h.server != c.Current() && h.server.keepsUsers()
+	mayHaveLogin := h.isNamed() || (h.server != nil && o.shuns(h.server))
+	return mayHaveLogin && h.server != c.Current() && h.server.keepsUsers()
 }
 
 // KnowsRoute reports whether the value of a route cookie names a server.

@@ -32,7 +32,7 @@ func TestServerSeesOnlyTheBrowserCookieThatWasRouted(t *testing.T) {
 func TestOnlyTheHomeMayReplaceTheCookiesOfALogin(t *testing.T) {
 	t.Parallel()
 	pause := func(c *Comet) {
-		c.state.Store(uint32(lifecycle.Down))
+		c.setState(lifecycle.Down)
 		c.wasUpBeforeSilence.Store(true)
 		c.silentSince.Store(new(time.Now()))
 	}
@@ -43,7 +43,7 @@ func TestOnlyTheHomeMayReplaceTheCookiesOfALogin(t *testing.T) {
 		"healthy":         {func(*Comet) {}, true},
 		"paused":          {pause, true},
 		"after its pause": {func(home *Comet) { pause(home); time.Sleep(MaxPause) }, false},
-		"down":            {func(home *Comet) { home.state.Store(uint32(lifecycle.Down)) }, false},
+		"down":            {func(home *Comet) { home.setState(lifecycle.Down) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -14,6 +14,7 @@ func withoutPages(n int) []*Comet {
 	cs := gossiping(n)
 	for _, c := range cs {
 		c.NotePages(false)
+		c.setState(c.State())
 	}
 	return cs
 }
@@ -42,12 +43,12 @@ func destinations(r RoutingKeys, cs ...*Comet) map[*Comet]int {
 func TestLoginHolds(t *testing.T) {
 	for state, change := range map[string]func(*Comet){
 		"healthy":     func(*Comet) {},
-		"not checked": func(c *Comet) { c.state.Store(uint32(lifecycle.Unknown)) },
-		"suspect":     func(c *Comet) { c.state.Store(uint32(lifecycle.Suspect)) },
-		"full":        func(c *Comet) { c.state.Store(uint32(lifecycle.Full)) },
-		"backup":      func(c *Comet) { c.tier.Store(1); c.NoteBayeux() },
-		"weight 0":    func(c *Comet) { c.weight.Store(0) },
-		"kept":        func(c *Comet) { c.state.Store(uint32(lifecycle.Draining)); c.keepsClients.Store(true) },
+		"not checked": func(c *Comet) { c.setState(lifecycle.Unknown) },
+		"suspect":     func(c *Comet) { c.setState(lifecycle.Suspect) },
+		"full":        func(c *Comet) { c.setState(lifecycle.Full) },
+		"backup":      func(c *Comet) { c.setTier(1); c.NoteBayeux() },
+		"weight 0":    func(c *Comet) { c.setWeight(0) },
+		"kept":        func(c *Comet) { c.setState(lifecycle.Draining); c.keepsClients.Store(true) },
 	} {
 		cs := listedOnly(4)
 		cs[0].label, cs[1].label = "eu.java-1", "java-1"
@@ -74,7 +75,7 @@ func TestLoginWithoutAPin(t *testing.T) {
 	cs := listedOnly(4)
 	for i := range 50 {
 		was := chooseByHash(cs, testKey(i))
-		was.state.Store(uint32(lifecycle.Suspect))
+		was.setState(lifecycle.Suspect)
 		for kind, r := range requestsOfAUser {
 			r.IP, r.HasCookies = testIP(i), true
 			if d := route(&r, testSnapshot(cs...), testOptions(uint64(i))); d.Comet != was || (r.ClientID == "" && (d.PinOnLogin || !strings.HasPrefix(d.Pin, string(was.NameTag)))) {
@@ -85,7 +86,7 @@ func TestLoginWithoutAPin(t *testing.T) {
 				t.Errorf("%s by cookie: %+v", kind, d)
 			}
 		}
-		was.state.Store(uint32(lifecycle.Healthy))
+		was.setState(lifecycle.Healthy)
 	}
 }
 
@@ -108,18 +109,18 @@ func TestCometsWithoutPages(t *testing.T) {
 			t.Errorf("%s: %d of 100 went the right way", when, n)
 		}
 	}
-	home.state.Store(uint32(lifecycle.Draining))
+	home.setState(lifecycle.Draining)
 	want("sessions in a drain", handshake, comet)
 	want("pages in a drain", page, home)
 	home.NoteEmptied(true)
-	other.weight.Store(0)
+	other.setWeight(0)
 	want("pages after a drain", page, other)
-	other.state.Store(uint32(lifecycle.Down))
+	other.setState(lifecycle.Down)
 	want("pages after the last server's drain", page, home)
 	if n := destinations(page, home, other)[home]; n != 100 {
 		t.Errorf("a forced drain has left %d of 100 pages", n)
 	}
-	home.state.Store(uint32(lifecycle.Down))
+	home.setState(lifecycle.Down)
 	want("pages while their servers are down", page, nil)
 	want("preflights meanwhile", RoutingKeys{Kind: KindPage, Endpoint: true}, comet)
 	cs = cs[2:]
@@ -129,7 +130,7 @@ func TestCometsWithoutPages(t *testing.T) {
 // While its server is away, all that a browser sends goes to one other server, from any address.
 func TestStandIn(t *testing.T) {
 	cs := listedOnly(4)
-	cs[0].state.Store(uint32(lifecycle.Down))
+	cs[0].setState(lifecycle.Down)
 	used := map[*Comet]bool{}
 	for range 100 {
 		login := pinnedTo(cs[0])
@@ -155,9 +156,9 @@ func TestOnlyALoginPinsToAStandIn(t *testing.T) {
 	s, o := testSnapshot(cs...), testOptions(1)
 	for _, r := range []RoutingKeys{{}, {Cookie: sticky.NewCookie(away.NameTag)}, {Login: Login{Route: "away"}}, {Login: pinnedTo(away)}} {
 		r.Kind, r.IP, r.HasCookies = KindPage, testIP(1), true
-		away.state.Store(uint32(lifecycle.Down))
+		away.setState(lifecycle.Down)
 		d := route(&r, s, o)
-		away.state.Store(uint32(lifecycle.Healthy))
+		away.setState(lifecycle.Healthy)
 		r.Pin = d.Pin
 		if !d.PinOnLogin || route(&r, s, o).Comet != d.Comet {
 			t.Errorf("%+v: %+v", r, d)
@@ -182,7 +183,7 @@ func FuzzRouteLogin(f *testing.F) {
 	f.Fuzz(func(t *testing.T, pin, routeCookie, cookie string, bits uint8) {
 		cs := append(listedOnly(2), withoutPages(1)...)
 		cs[0].label = "java-1"
-		cs[0].state.Store(uint32(lifecycle.Down))
+		cs[0].setState(lifecycle.Down)
 		r := &RoutingKeys{Kind: KindPage, Cookie: cookie, Browser: bits&1 != 0, Login: Login{pin, routeCookie, bits&2 != 0}}
 		if d := route(r, testSnapshot(cs...), testOptions(uint64(bits))); d.Comet != cs[1] {
 			t.Errorf("%+v", d)

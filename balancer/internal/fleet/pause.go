@@ -56,7 +56,8 @@ func (c *Comet) NoteResponse() {
 func (f *Fleet) trackPause(c *Comet, began time.Time) {
 	_, wasSilent := c.PauseEnd()
 	isReturning := c.health.Symptom == healthcheck.NoSymptom && c.Is(lifecycle.Down)
-	switch isSilent := c.health.Symptom == healthcheck.NoResponse; {
+	isSilent := c.health.Symptom == healthcheck.NoResponse && c.health.Endpoint == healthcheck.NoResponse
+	switch {
 	case isReturning:
 		return
 	case isSilent && !wasSilent:

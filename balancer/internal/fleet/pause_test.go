@@ -212,6 +212,7 @@ func TestOnlyABackupWithTheApplicationKeepsItsUsers(t *testing.T) {
 		spare := b.comet("spare:80")
 		b.wantPinnedPage(spare, "c0:80")
 		spare.NoteLoginFilter()
+		b.after(2 * time.Second)
 		b.wantPinnedPage(spare, "spare:80")
 	})
 }

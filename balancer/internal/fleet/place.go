@@ -29,7 +29,7 @@ func placeSession(r *RoutingKeys, s *Snapshot, o routeOptions) Decision {
 	if byLoad {
 		d.Comet = pickLessLoaded(s.Comets, &o)
 	} else {
-		d.Comet = chooseByHash(s.Comets, o.prefixes.Key(r.IP))
+		d.Comet = chooseByHashAmong(s.Comets, o.prefixes.Key(r.IP), o.sessionRank)
 	}
 	if d.Comet == nil {
 		d.Reason = reasonByKind(r, ReasonNoComet, ReasonPageNoComet)
@@ -63,7 +63,7 @@ func canRouteByClientID(s *Snapshot, o *routeOptions) bool {
 		return true
 	}
 	for _, c := range s.Comets {
-		if c.AcceptsSessions() && !c.Gossips {
+		if c.GetsSessions() && !c.Gossips {
 			return false
 		}
 	}
@@ -105,11 +105,11 @@ func placeReason(r *RoutingKeys, byLoad bool) Reason {
 // client to one that has just joined. During slow start, the comet that became healthy later gets only
 // some of the draws it wins.
 func pickLessLoaded(comets []*Comet, o *routeOptions) *Comet {
-	return pickLessLoadedAmong(comets, o, (*Comet).sessionRank)
+	return pickLessLoadedAmong(comets, o, o.sessionRank)
 }
 
 // pickLessLoadedAmong is the same with another ranking function.
-func pickLessLoadedAmong(comets []*Comet, o *routeOptions, rankOf func(*Comet) (rank int, weight uint64)) *Comet {
+func pickLessLoadedAmong(comets []*Comet, o *routeOptions, rankOf rankFunc) *Comet {
 	open := make([]candidate, 0, 16)
 	lowest, total := worstRank, 0
 	for _, c := range comets {
@@ -149,6 +149,7 @@ func pickLessLoadedAmong(comets []*Comet, o *routeOptions, rankOf func(*Comet) (
 func (f *Fleet) PickOther(r *RoutingKeys, d Decision) (again Decision, ok bool) {
 	var others []*Comet
 	s, o := f.Snapshot(), f.currentRouteOptions()
+	o.shunFailures(r, s)
 	home := findSessionLoginServer(r, s, &o).server
 	bound := home != nil && home.keepsUsers() && (r.Pin != "" || r.Route != "") // a guess is not worth a failure
 	for _, c := range s.Comets {

@@ -34,7 +34,7 @@ func (f *Fleet) placementFor(r *RoutingKeys, s *Snapshot, o *routeOptions) Place
 }
 
 func (s *Snapshot) isHeavyAddress(key uint64) bool {
-	usual := chooseByHashAmong(s.Comets, key, (*Comet).pageRank)
+	usual := chooseByHashAmong(s.Comets, key, workNewBrowser.rank)
 	return usual != nil && usual.Load.browsers.byAddress.isHeavy(key)
 }
 
@@ -42,15 +42,20 @@ func (s *Snapshot) isHeavyAddress(key uint64) bool {
 func placeBrowser(r *RoutingKeys, s *Snapshot, o *routeOptions) (*Comet, Reason) {
 	canBePinned := r.Browser && o.keys.Cookie
 	if !o.keys.IP || (canBePinned && o.place == PlaceLoad) {
-		return pickLessLoadedAmong(s.Comets, o, (*Comet).pageRank), ReasonPageNoKey
+		return pickLessLoadedAmong(s.Comets, o, o.newBrowserRank), ReasonPageNoKey
 	}
 	key := o.prefixes.Key(r.IP)
-	first := chooseByHashAmong(s.Comets, key, (*Comet).pageRank)
-	if first == nil || !canBePinned || !r.Navigates || o.place == PlaceIP {
+	if !canBePinned || !r.Navigates { // only its address will lead it back to a login, so it goes where that leads
+		return chooseByHashAmong(s.Comets, key, workPage.rank), ReasonPageIP
+	}
+	first := chooseByHashAmong(s.Comets, key, o.newBrowserRank)
+	if first == nil || o.place == PlaceIP {
 		return first, ReasonPageIP
 	}
 	chosen := chooseByHashAmong(s.Comets, key, func(c *Comet) (rank int, weight uint64) {
 		switch weight = c.pageWeightBeside(first); {
+		case o.shuns(c) && c != first:
+			return worstRank, 0
 		case c == o.preferred:
 			return 0, weight
 		case c.Load.browsers.hasRoom():
@@ -66,8 +71,8 @@ func placeBrowser(r *RoutingKeys, s *Snapshot, o *routeOptions) (*Comet, Reason)
 
 // pageWeightBeside returns the weight of c if it is as good a choice for new browsers as other, and otherwise 0.
 func (c *Comet) pageWeightBeside(other *Comet) uint64 {
-	rank, weight := c.pageRank()
-	if otherRank, _ := other.pageRank(); rank != otherRank {
+	rank, weight := workNewBrowser.rank(c)
+	if otherRank, _ := workNewBrowser.rank(other); rank != otherRank {
 		return 0
 	}
 	return weight
@@ -104,7 +109,7 @@ func (n *browserCounts) decay() {
 
 // countNewBrowser counts a browser that was placed at a server, the shares of all that could have got it, and its address.
 func (s *Snapshot) countNewBrowser(at *Comet, key uint64) {
-	if usual := chooseByHashAmong(s.Comets, key, (*Comet).pageRank); usual != nil {
+	if usual := chooseByHashAmong(s.Comets, key, workNewBrowser.rank); usual != nil {
 		usual.Load.browsers.byAddress.add(key)
 	}
 	var total uint64

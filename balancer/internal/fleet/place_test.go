@@ -34,7 +34,7 @@ func TestPlacePrefersLessLoaded(t *testing.T) {
 // Equal comets are drawn evenly, and closed ones never.
 func TestPlaceDrawsAll(t *testing.T) {
 	cs := gossiping(5)
-	cs[2].state.Store(uint32(lifecycle.Draining))
+	cs[2].setState(lifecycle.Draining)
 	count := map[*Comet]int{}
 	o := testOptions(3)
 	for range 4000 {
@@ -62,14 +62,14 @@ func TestPinnableMixed(t *testing.T) {
 	if canPinSession(s, o) {
 		t.Error("mixed, no cookies")
 	}
-	cs[2].state.Store(uint32(lifecycle.Down))
+	cs[2].setState(lifecycle.Down)
 	if !canPinSession(s, o) {
 		t.Error("only ours take sessions")
 	}
 	if !canPinSession(s, &routeOptions{keys: allKeys()}) || canPinSession(s, &routeOptions{keys: Keys{IP: true}}) {
 		t.Error("keys")
 	}
-	cs[2].state.Store(uint32(lifecycle.Healthy))
+	cs[2].setState(lifecycle.Healthy)
 	o.learnt = func(string) (sticky.Tag, bool) { return "", false }
 	if !canPinSession(s, o) {
 		t.Error("clientIds are learnt")
@@ -158,7 +158,7 @@ func TestPlaceByGossipAndWeight(t *testing.T) {
 		a, z := at("a", "a", 1, cluster.Up), at("z", "z", 2, cluster.Up)
 		a.Load, z.Load = 100, 299
 		b, g := synced(t, a, z)
-		b.comet("z:80").weight.Store(3)
+		b.comet("z:80").setWeight(3)
 		to := func() string { return b.fleet.Route(&RoutingKeys{Handshake: true}).Comet.Name }
 		if got := to(); got != "z" {
 			t.Errorf("100 of weight 1 and 299 of weight 3: to %s", got)

@@ -68,7 +68,7 @@ func TestDenialAfterTheCheckBegan(t *testing.T) {
 		a, began := b.comet("a:80"), time.Now()
 		time.Sleep(time.Millisecond)
 		b.fleet.ReportDenied(a, true)
-		b.fleet.applyCheck(a, began, healthcheck.OK, "", nil)
+		b.applyCheck(a, began, healthcheck.OK, "", nil)
 		b.want("a:80", lifecycle.Draining)
 	})
 }

@@ -6,16 +6,19 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/rendezvous"
 )
 
+// rankFunc ranks a server for some work, as [work.rank] does.
+type rankFunc func(*Comet) (rank int, weight uint64)
+
 // chooseByHash returns the comet for a key among those that take new sessions, or nil if there are none.
 // Each comet's bid depends only on its weight and a hash of the key and its name, so all balancers agree
 // whatever the order of their comets. Adding a comet or raising its weight only moves keys to it;
 // removing it or lowering its weight only moves keys away from it. No key moves between two other comets.
 func chooseByHash(comets []*Comet, key uint64) *Comet {
-	return chooseByHashAmong(comets, key, (*Comet).sessionRank)
+	return chooseByHashAmong(comets, key, workSession.rank)
 }
 
 // chooseByHashAmong is the same with another ranking function.
-func chooseByHashAmong(comets []*Comet, key uint64, rankOf func(*Comet) (rank int, weight uint64)) *Comet {
+func chooseByHashAmong(comets []*Comet, key uint64, rankOf rankFunc) *Comet {
 	var best *Comet
 	var highest rendezvous.Bid
 	lowest := worstRank
@@ -38,6 +41,6 @@ func (f *Fleet) CometBeforeDrain(ip netip.Addr, emptying func(*Comet) bool) *Com
 		if emptying(c) {
 			return int(c.tier.Load()), uint64(c.weight.Load())
 		}
-		return c.sessionRank()
+		return workSession.rank(c)
 	})
 }

@@ -28,7 +28,7 @@ func TestRendezvousMovesOnlyTheLost(t *testing.T) {
 	cs := gossiping(5)
 	before := owners(cs)
 	for _, s := range []lifecycle.State{lifecycle.Down, lifecycle.Draining, lifecycle.Unknown} {
-		cs[3].state.Store(uint32(s))
+		cs[3].setState(s)
 		moved, lost := 0, 0
 		for i, now := range owners(cs) {
 			if before[i] == cs[3].Name {
@@ -45,7 +45,7 @@ func TestRendezvousMovesOnlyTheLost(t *testing.T) {
 			t.Errorf("%s: %d moved, %d lost", s, moved, lost)
 		}
 	}
-	cs[3].state.Store(uint32(lifecycle.Healthy))
+	cs[3].setState(lifecycle.Healthy)
 	for i, now := range owners(cs) {
 		if now != before[i] {
 			t.Fatalf("client %d did not come back", i)
@@ -126,7 +126,7 @@ func BenchmarkRendezvous(b *testing.B) {
 func BenchmarkRendezvousWeighted(b *testing.B) {
 	cs := gossiping(16)
 	for i, c := range cs {
-		c.weight.Store(uint32(i + 1))
+		c.setWeight(uint32(i + 1))
 	}
 	for b.Loop() {
 		chooseByHash(cs, testKey(1))
@@ -135,7 +135,7 @@ func BenchmarkRendezvousWeighted(b *testing.B) {
 
 func weigh(cs []*Comet, weights ...uint32) {
 	for i, w := range weights {
-		cs[i].weight.Store(w)
+		cs[i].setWeight(w)
 	}
 }
 
@@ -222,10 +222,10 @@ func FuzzRendezvousAgrees(f *testing.F) {
 		var here []*Comet
 		for i, b := range shape[:min(len(shape), 40)] {
 			c := testComet(fmt.Sprintf("c%d", i%37), "", lifecycle.Healthy) // a name may stand there twice
-			c.weight.Store(uint32(b&31) * uint32(b&31) * 60)
-			c.tier.Store(uint32(b >> 7))
+			c.setWeight(uint32(b&31) * uint32(b&31) * 60)
+			c.setTier(uint32(b >> 7))
 			if b&0x60 == 0x60 {
-				c.state.Store(uint32(lifecycle.Down))
+				c.setState(lifecycle.Down)
 			}
 			here = append(here, c)
 		}
@@ -236,7 +236,7 @@ func FuzzRendezvousAgrees(f *testing.F) {
 			t.Errorf("%v and %v", a, b)
 		}
 		for _, c := range here {
-			if _, w := c.sessionRank(); w > 0 && a == nil {
+			if _, w := workSession.rank(c); w > 0 && a == nil {
 				t.Errorf("nobody, but %s is open", c.Name)
 			}
 		}
@@ -246,8 +246,8 @@ func FuzzRendezvousAgrees(f *testing.F) {
 // The backups get new sessions only while no comet of a lower tier takes any.
 func TestTiers(t *testing.T) {
 	cs, o := gossiping(4), testOptions(1)
-	cs[2].tier.Store(1)
-	cs[3].tier.Store(1)
+	cs[2].setTier(1)
+	cs[3].setTier(1)
 	takes := func(want ...int) {
 		t.Helper()
 		got := map[*Comet]bool{}
@@ -265,11 +265,11 @@ func TestTiers(t *testing.T) {
 		}
 	}
 	takes(0, 1)
-	cs[0].state.Store(uint32(lifecycle.Down))
+	cs[0].setState(lifecycle.Down)
 	takes(1)
-	cs[1].weight.Store(0)
+	cs[1].setWeight(0)
 	takes(2, 3)
-	cs[0].state.Store(uint32(lifecycle.Healthy))
+	cs[0].setState(lifecycle.Healthy)
 	takes(0)
 }
 
@@ -277,7 +277,7 @@ func TestTiers(t *testing.T) {
 func TestBackupsAreOutbid(t *testing.T) {
 	for _, backup := range []int{0, 1} {
 		cs := gossiping(2)
-		cs[backup].tier.Store(1)
+		cs[backup].setTier(1)
 		for i := range 1000 {
 			if c := chooseByHash(cs, testKey(i)); c != cs[1-backup] {
 				t.Fatal("a backup has clients beside a healthy comet")

@@ -102,6 +102,9 @@ type routeOptions struct {
 	slowStart time.Duration
 	// preferred wins any choice by load in which it takes part. It may be nil.
 	preferred *Comet
+	// shunsForAddress says that the servers which keep failing the clients at address count as avoided; see shun.go.
+	shunsForAddress bool
+	address         uint64
 	// randIntN draws a number below n.
 	randIntN func(n int) int
 	// now is the time.
@@ -122,6 +125,7 @@ type routeOptions struct {
 // Pages go to the server that has the user's login, and no new session goes to another one with pages (login.go).
 func route(r *RoutingKeys, s *Snapshot, o routeOptions) Decision {
 	o.preferred = r.ConnServer
+	o.shunFailures(r, s)
 	switch {
 	case !s.Ready:
 		return Decision{Reason: reasonByKind(r, ReasonNotReady, ReasonPageNotReady)}
@@ -183,7 +187,7 @@ func routeByCookie(r *RoutingKeys, s *Snapshot, o *routeOptions) (Decision, bool
 	c, fresh := s.byNameTag[tag], r.beginsSession()
 	switch {
 	case c != nil && o.movesSessionsFrom(c) && (!c.IsAlive() || s.NumAccepting() > 0):
-	case c != nil && fresh && r.mayBeginSessionOn(c, s),
+	case c != nil && fresh && r.mayBeginSessionOn(c, s, o),
 		c != nil && !fresh && c.IsAlive():
 		return Decision{Comet: c, Reason: reasonByKind(r, ReasonCookie, ReasonPageCookie)}, true
 	case c != nil && !fresh && r.Kind == KindBayeux:
@@ -193,7 +197,7 @@ func routeByCookie(r *RoutingKeys, s *Snapshot, o *routeOptions) (Decision, bool
 	}
 	// The comet is chosen by the part of the cookie that never changes, so all tabs
 	// of a browser, through all balancers, move to the same one.
-	to := chooseByHash(s.Comets, rendezvous.Hash(random))
+	to := chooseByHashAmong(s.Comets, rendezvous.Hash(random), o.sessionRank)
 	if to == nil {
 		return Decision{Reason: reasonByKind(r, ReasonNoComet, ReasonPageNoComet)}, true
 	}
@@ -211,7 +215,7 @@ func routeByCookie(r *RoutingKeys, s *Snapshot, o *routeOptions) (Decision, bool
 // mayBeginSessionOn reports whether a handshake or upgrade whose cookie names c stays on c. A suspect, full or
 // backup comet keeps upgrades, which may belong to its sessions, but loses handshakes to a better-ranked
 // comet. A weight of 0, or a drain that keeps its clients, keeps away new clients, but not returning ones.
-func (r *RoutingKeys) mayBeginSessionOn(c *Comet, s *Snapshot) bool {
+func (r *RoutingKeys) mayBeginSessionOn(c *Comet, s *Snapshot, o *routeOptions) bool {
 	switch c.State() {
 	case lifecycle.Unknown:
 		return true
@@ -219,7 +223,8 @@ func (r *RoutingKeys) mayBeginSessionOn(c *Comet, s *Snapshot) bool {
 		return c.KeepsClients()
 	case lifecycle.Healthy, lifecycle.Suspect, lifecycle.Full:
 		mayContinueSession := !r.Handshake && !r.Rehandshake
-		return mayContinueSession || c.rank() == 0 || (c.rank() < worstRank && !s.HasBetter(c))
+		keepsReturningClients := c.Is(lifecycle.Healthy) && !c.Backup() && !o.shuns(c)
+		return mayContinueSession || keepsReturningClients || (c.GetsSessions() && !s.hasBetterAt(o.sessionRank, c))
 	}
 	return false
 }

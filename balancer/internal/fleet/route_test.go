@@ -165,7 +165,7 @@ func TestRoute(t *testing.T) {
 			if c.listed {
 				cs = listedOnly(5)
 			}
-			cs[0].state.Store(uint32(c.state))
+			cs[0].setState(c.state)
 			s := testSnapshot(cs...)
 			r := c.request
 			r.IP = ip
@@ -222,8 +222,8 @@ func checkCookies(t *testing.T, d Decision, set, sameRandom bool) {
 // With no healthy comet nothing is routed, but sessions on a dead comet are still reported lost.
 func TestRouteNoComet(t *testing.T) {
 	cs := gossiping(2)
-	cs[0].state.Store(uint32(lifecycle.Down))
-	cs[1].state.Store(uint32(lifecycle.Draining))
+	cs[0].setState(lifecycle.Down)
+	cs[1].setState(lifecycle.Draining)
 	s := testSnapshot(cs...)
 	pinned := sticky.Repin(cs[0].NameTag, testRandom)
 	for _, c := range []struct {
@@ -251,7 +251,7 @@ func TestRouteNoComet(t *testing.T) {
 // Before it is ready, the fleet routes nothing and reports no session lost.
 func TestRouteNotReady(t *testing.T) {
 	cs := gossiping(2)
-	cs[0].state.Store(uint32(lifecycle.Down))
+	cs[0].setState(lifecycle.Down)
 	s := testSnapshot(cs...)
 	s.Ready = false
 	for _, r := range []RoutingKeys{
@@ -302,8 +302,8 @@ func TestRouteByListedName(t *testing.T) {
 // comet and give it the same cookie.
 func TestRepinAgrees(t *testing.T) {
 	here, there := gossiping(6), gossiping(6)
-	here[2].state.Store(uint32(lifecycle.Down))
-	there[2].state.Store(uint32(lifecycle.Gone)) // the other one has even forgotten it
+	here[2].setState(lifecycle.Down)
+	there[2].setState(lifecycle.Gone) // the other one has even forgotten it
 	s := testSnapshot(here...)
 	other := testSnapshot(there[5], there[0], there[3], there[1], there[4])
 	to := map[string]int{}
@@ -362,8 +362,8 @@ func FuzzRoute(f *testing.F) {
 	f.Add("tag00000abcdefghijklmnopqrstuv", "abcdefghABCDEFGHIJKLMNOPQR", uint8(0))
 	f.Fuzz(func(t *testing.T, clientID, cookie string, bits uint8) {
 		cs := gossiping(3)
-		cs[0].state.Store(uint32(lifecycle.Down))
-		cs[1].state.Store(uint32(lifecycle.Draining))
+		cs[0].setState(lifecycle.Down)
+		cs[1].setState(lifecycle.Draining)
 		r := &RoutingKeys{
 			ClientID: clientID, Cookie: cookie, IP: testIP(int(bits)),
 			Handshake: bits&1 != 0, Upgrade: bits&2 != 0, Faye: bits&4 != 0,
@@ -407,13 +407,13 @@ func TestRouteLearnt(t *testing.T) {
 		{"handshake", RoutingKeys{ClientID: "foreign", Handshake: true, Cookie: sticky.NewCookie(cs[1].NameTag)}, lifecycle.Healthy, cs[1], ReasonCookie},
 		{"page", RoutingKeys{Kind: KindPage, ClientID: "foreign", Cookie: sticky.NewCookie(cs[1].NameTag)}, lifecycle.Healthy, cs[1], ReasonPageCookie},
 	} {
-		cs[0].state.Store(uint32(c.state))
+		cs[0].setState(c.state)
 		d := route(&c.request, s, o)
 		if d.Comet != c.to || d.Reason != c.reason || (c.to == nil && d.Owner != cs[0]) {
 			t.Errorf("%s: %+v", c.name, d)
 		}
 	}
-	cs[0].state.Store(uint32(lifecycle.Healthy))
+	cs[0].setState(lifecycle.Healthy)
 	o.keys.Cookie = false
 	if d := route(&RoutingKeys{Handshake: true}, s, o); d.Reason != ReasonPlacedLoad {
 		t.Errorf("a handshake goes by %s", d.Reason)

@@ -81,9 +81,9 @@ func FuzzForgedKeys(f *testing.F) {
 	f.Fuzz(func(t *testing.T, clientID, cookie string, bits uint16, shape uint32) {
 		cs := append(gossiping(3), listedOnly(3)...)
 		for i, c := range cs {
-			c.state.Store(shape >> (4 * i) & 7 % uint32(lifecycle.NumStates))
-			c.weight.Store(shape >> (4*i + 3) & 1)
-			c.tier.Store(shape >> 24 & uint32(i) & 1)
+			c.setState(lifecycle.State(shape >> (4 * i) & 7 % uint32(lifecycle.NumStates)))
+			c.setWeight(shape >> (4*i + 3) & 1)
+			c.setTier(shape >> 24 & uint32(i) & 1)
 		}
 		if len(cookie) > sticky.TagLen && bits&0x200 != 0 {
 			cookie = string(cs[bits%6].NameTag) + cookie[sticky.TagLen:]

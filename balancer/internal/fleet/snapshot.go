@@ -21,6 +21,9 @@ type Snapshot struct {
 	// HasSuspect says that one of them was suspect when the snapshot was taken. Each change of state makes a new one.
 	HasSuspect bool
 
+	// hasFailedAddress says that one of them keeps failing the clients at some address.
+	hasFailedAddress bool
+
 	// byTag finds an incarnation, including recently gone ones.
 	byTag map[sticky.Tag]*Comet
 
@@ -36,7 +39,7 @@ type Snapshot struct {
 func (s *Snapshot) NumAccepting() int {
 	n, lowest := 0, worstRank
 	for _, c := range s.Comets {
-		switch rank, weight := c.sessionRank(); {
+		switch rank, weight := workSession.rank(c); {
 		case weight == 0 || rank > lowest:
 		case rank < lowest:
 			n, lowest = 1, rank
@@ -48,14 +51,19 @@ func (s *Snapshot) NumAccepting() int {
 }
 
 // HasBetter reports whether any comet ranks better than c for new sessions.
-func (s *Snapshot) HasBetter(c *Comet) bool {
-	mine := c.rank()
-	for _, other := range s.Comets {
-		if rank, weight := other.sessionRank(); weight > 0 && rank < mine {
-			return true
-		}
-	}
-	return false
+func (s *Snapshot) HasBetter(c *Comet) bool { return s.hasBetterAt(workSession.rank, c) }
+
+func (s *Snapshot) hasBetterAt(rankOf rankFunc, c *Comet) bool {
+	own, _ := rankOf(c)
+	return slices.ContainsFunc(s.Comets, func(other *Comet) bool {
+		rank, _ := rankOf(other)
+		return rank < own
+	})
+}
+
+// LetsUsersInBeside reports whether the clients of the servers with a name have somewhere else to go.
+func (s *Snapshot) LetsUsersInBeside(name string) bool {
+	return slices.ContainsFunc(s.Comets, func(c *Comet) bool { return c.Name != name && c.LetsUsersIn() })
 }
 
 // publishSnapshot swaps the snapshot and wakes those who wait for a change. The caller holds
@@ -85,6 +93,7 @@ func (f *Fleet) publishSnapshot() {
 	}
 	for _, c := range s.Comets {
 		s.HasSuspect = s.HasSuspect || c.Is(lifecycle.Suspect)
+		s.hasFailedAddress = s.hasFailedAddress || c.assessment().hasFailedAddress
 		s.byLabel[cmp.Or(c.label, c.Name)] = c
 		if known := s.byTag[c.checkedTag]; c.checkedTag != "" && (known == nil || c.isBetterAddress(known)) {
 			s.byTag[c.checkedTag] = c
@@ -98,7 +107,9 @@ func (f *Fleet) publishSnapshot() {
 // isBetterAddress reports whether a comet that is known under two addresses is better reached as c. If its sessions went to
 // an address that drains, they would be told to move for ever.
 func (c *Comet) isBetterAddress(other *Comet) bool {
-	outranksListed := !other.Gossips && c.rank() < other.rank()
+	own, _ := workSession.rank(c)
+	others, _ := workSession.rank(other)
+	outranksListed := !other.Gossips && own < others
 	return c.IsAlive() && (!other.IsAlive() || outranksListed)
 }
 

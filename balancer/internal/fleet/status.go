@@ -23,6 +23,10 @@ type Status struct {
 	CheckError string
 	// Spared says that it keeps its sessions only because no other server does better, or because of MaxEjected.
 	Spared bool
+	// Finding says in sentences what its assessment adds to Reason, if anything.
+	Finding string
+	// FailsClients says that it keeps failing new sessions, although it is not avoided.
+	FailsClients bool
 	// Handshakes are the results of its recent handshakes, and HandshakeLatency is their median duration.
 	Handshakes       HandshakeCounts
 	HandshakeLatency time.Duration
@@ -47,6 +51,7 @@ func (f *Fleet) Status() []Status {
 		all = append(all, Status{
 			Comet: c, Label: c.label, Since: c.since, Reason: c.currentCause(), Drains: slices.Clone(c.drains), CheckError: c.health.Failure,
 			Gossip: said[c.key()], Spared: c.spared.Load() && c.awaitsWitness(),
+			Finding: c.finding(f.Snapshot()), FailsClients: f.judgeStreak(c).isCredible && !c.cond.Avoided,
 			Handshakes: c.handshakes.counts, HandshakeLatency: c.handshakes.medianLatency(), DeniesTooMany: c.deniesTooMany,
 		})
 	}
@@ -61,7 +66,27 @@ func (c *Comet) currentCause() lifecycle.Cause {
 	case c.awaitsWitness():
 		return c.evidence.why
 	case c.cond.Avoided:
-		return lifecycle.CauseHandshakesFailing
+		return c.trial.cause()
 	}
 	return c.why
+}
+
+var findings = map[grade]string{
+	gradeServing:  "It still seems to serve users.",
+	gradeUnproven: "No user has shown whether it works.",
+	gradeErrors:   "Its users get errors.",
+	gradeSilent:   "It does not respond.",
+	gradeNoBayeux: "It has not replied in Bayeux, so it counts as a maintenance page.",
+}
+
+// finding puts the assessment into words. The caller holds Fleet.mu.
+func (c *Comet) finding(s *Snapshot) string {
+	a := c.assessment()
+	switch {
+	case c.Is(lifecycle.Down) && c.hasPages() && s.isBestForItsUsers(c):
+		return "It still gets application requests, because no other server does them better."
+	case a.isAvoided && !a.failsChecks: // the reason says it all
+		return ""
+	}
+	return findings[a.grades[workSession]]
 }

@@ -34,7 +34,8 @@ func (f *Fleet) suspect(c *Comet, why lifecycle.Cause, detail zap.Field) {
 func (f *Fleet) ReportAnswer(c *Comet) {
 	c = c.Current()
 	c.NoteResponse()
-	if c.Is(lifecycle.Down) {
+	isUnexpected := c.Is(lifecycle.Down) && c.assessment().grades[workPage] == gradeBarred
+	if isUnexpected {
 		c.checkNow()
 	}
 }
@@ -82,20 +83,25 @@ func (f *Fleet) applyEvent(c *Comet, e lifecycle.Event, why lifecycle.Cause, mor
 	}
 	if e == lifecycle.EventFails && why.ProvesDeath() { // nothing is known of the next process at this address
 		c.provenDead, c.wasHealthy, c.handshakes = true, false, handshakeHistory{}
+		c.runs = checkRuns{}
+		c.forgetTraffic()
 		c.speaksBayeux.Store(false)
 		c.hasLoginFilter.Store(false)
 		f.dirty = c.silentSince.Swap(nil) != nil || f.dirty // requests may be waiting for the end of its pause
 	}
-	f.publishStanding(c)
 	c.isFull.Store(c.cond.Full)
 	if e == lifecycle.EventFull {
 		c.fullAt.Store(now.UnixNano())
 	}
 	from, to := before.State(), c.cond.State()
+	if to != from || before.Base != c.cond.Base {
+		c.recovering = before.Base == lifecycle.Down || !c.wasHealthy || (c.recovering && before.Base == lifecycle.Suspect)
+	}
+	c.updateIdentityDemand()
+	f.reassess(c)
 	if to == from {
 		return
 	}
-	c.recovering = before.Base == lifecycle.Down || !c.wasHealthy || (c.recovering && before.Base == lifecycle.Suspect)
 	returns := from == lifecycle.Unknown || from == lifecycle.Draining || c.recovering || before.Avoided
 	if to == lifecycle.Healthy && returns && f.ready {
 		c.slowStartAt.Store(now.UnixNano())

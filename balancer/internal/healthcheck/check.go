@@ -36,7 +36,7 @@ const (
 	// an answer.
 	Bayeux Kind = "bayeux"
 	// HTTP sends a GET request for Settings.Page. A status from 200 to 399 is a success. A comet without pages
-	// gets Connect then.
+	// gets Connect then. If the page fails, the error is a [PageError].
 	HTTP Kind = "http"
 )
 
@@ -67,8 +67,11 @@ const maxAnswer = 64 << 10
 // Target is the comet that a check asks.
 type Target struct {
 	discovery.Endpoint
-	Gossips bool // it is one of ours
-	Cookies *Jar // kept from check to check; nil begins without any
+	Gossips  bool // it is one of ours
+	WantsTag bool // the check is to find out the tag of its process, if need be by a handshake
+
+	Cookies      *Jar // kept from check to check; nil begins without any
+	ProbeCookies *Jar // the same for the probes of its endpoint, which run beside a check
 }
 
 // Settings say what a check asks for.
@@ -81,7 +84,7 @@ type Settings struct {
 	FindEndpoint bool // HTTP also asks whether there is anything at Path
 }
 
-// Facts are what a comet's answers reveal about it.
+// Facts are what a comet's answers reveal about it. A failed check reveals at most Tag, Bayeux and NeedsLogin.
 type Facts struct {
 	Tag     sticky.Tag // the one in its clientIds
 	API     string     // the value of [endpoint.APIHeader]
@@ -104,42 +107,42 @@ func Run(ctx context.Context, to Target, s Settings, dial Dial) (Result, Facts, 
 	c := newChecker(ctx, to, s.Path, dial)
 	defer c.client.CloseIdleConnections()
 	var err error
+	var probe *endpointProbe
 	if s.Kind == HTTP {
+		probe = scheduleProbe(ctx, to, s, dial)
+		defer probe.stop()
 		err = c.get(s.Page)
 	}
+	isJudgedByPage := s.Kind == HTTP && (err == nil || !c.NoPages) // else the page is meant for the servers beside this comet
 	switch {
-	case s.Kind == HTTP && (err == nil || !c.NoPages): // else the page is meant for the servers beside this comet
-		if err == nil && to.Gossips && c.API == "" {
-			_, _ = c.post(EmptyBody) // only for the facts: the page may be the embedding program's
-		}
-		if err == nil && !to.Gossips && s.FindEndpoint {
-			probe := *c                    // the other facts must not differ from check to check
-			_, _ = probe.post(ConnectBody) // only for the facts
-			c.NoEndpoint, c.Bayeux, c.NeedsLogin = lacksEndpoint(probe.status), probe.Bayeux, probe.NeedsLogin
-		}
+	case isJudgedByPage && err == nil:
+		c.addEndpointFacts(to, s)
+	case isJudgedByPage:
 	case s.Kind == Bayeux:
 		err = c.runSession()
-	case to.Gossips:
+	case to.Gossips && !to.WantsTag:
 		_, err = c.post(EmptyBody)
 	default:
-		var replies []bayeux.Message
-		if replies, err = c.post(ConnectBody); err == nil && len(replies) == 0 {
-			err = errNoReplies
-		}
+		err = c.connect(to.WantsTag)
 	}
-	c.cookies.noteResult(err == nil || errors.Is(err, errNeedsLogin))
+	c.cookies.noteResult(passes(err))
 	switch {
 	case err == nil && c.leaving:
 		return Leaving, c.Facts, nil
-	case err == nil, errors.Is(err, errNeedsLogin):
+	case passes(err):
 		return OK, c.Facts, nil
 	case shortage.Of(err) != shortage.None:
 		return Skipped, Facts{}, fmt.Errorf("check: %w", err)
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return Refused, Facts{}, fmt.Errorf("check: %w", err)
+	case isJudgedByPage:
+		symptom, facts := probe.result()
+		return Failed, facts, fmt.Errorf("check: %w", &PageError{Endpoint: symptom, Err: c.withSymptom(err)})
 	}
-	return Failed, Facts{}, fmt.Errorf("check: %w", c.withSymptom(err))
+	return Failed, c.endpointFacts(), fmt.Errorf("check: %w", c.withSymptom(err))
 }
+
+func passes(err error) bool { return err == nil || errors.Is(err, errNeedsLogin) }
 
 // checker is one check: a connection, and what a client would remember.
 type checker struct {
@@ -171,6 +174,43 @@ func newChecker(ctx context.Context, to Target, path string, dial Dial) *checker
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	return c
+}
+
+// endpointFacts are the facts that hold even if the check fails.
+func (c *checker) endpointFacts() Facts {
+	return Facts{Tag: c.Tag, Bayeux: c.Bayeux, NeedsLogin: c.NeedsLogin}
+}
+
+// addEndpointFacts asks the Bayeux endpoint for what a page that has passed does not tell.
+func (c *checker) addEndpointFacts(to Target, s Settings) {
+	if to.Gossips && c.API == "" {
+		_, _ = c.post(EmptyBody) // only for the facts: the page may be the embedding program's
+	}
+	if to.WantsTag || (!to.Gossips && s.FindEndpoint) {
+		asker := *c // the other facts must not differ from check to check
+		_ = asker.connect(to.WantsTag)
+		c.NoEndpoint = lacksEndpoint(asker.status)
+		c.Bayeux = asker.Bayeux
+		c.NeedsLogin = asker.NeedsLogin
+		if to.WantsTag {
+			c.Tag = asker.Tag
+		}
+	}
+}
+
+// connect sends a /meta/connect for an unknown session. Comets put their tag into the reply, except those of version 0.1,
+// which reveal it only in the clientId of a new session.
+func (c *checker) connect(wantsTag bool) error {
+	replies, err := c.post(ConnectBody)
+	switch {
+	case err != nil:
+		return err
+	case len(replies) == 0:
+		return errNoReplies
+	case wantsTag && c.Tag == "":
+		_ = c.runSession() // only for the tag
+	}
+	return nil
 }
 
 // get asks for a path.

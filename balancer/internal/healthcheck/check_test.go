@@ -184,6 +184,9 @@ func TestCheckBySession(t *testing.T) {
 func TestCheckByPath(t *testing.T) {
 	for status, want := range map[int]Result{200: OK, 204: OK, 302: OK, 404: Failed, 500: Failed, 503: Failed} {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if isProbe := r.URL.Path == "/cometd"; isProbe {
+				return
+			}
 			if r.Method != http.MethodGet || r.URL.String() != "/up?deep=1" {
 				t.Errorf("%s %s", r.Method, r.URL)
 			}

@@ -3,5 +3,5 @@
 // [Run] runs one check over HTTP: a small Bayeux request, a whole session, or a page. A [Record]
 // remembers recent results and decides which lifecycle event, if any, a new result causes.
 //
-// The package has no goroutines or locks. The caller schedules the checks and acts on the events.
+// Only the probe beside a slow health page has a goroutine, which ends with its check. The caller schedules the checks and acts on the events.
 package healthcheck

@@ -14,6 +14,7 @@ type Record struct {
 	fails, oks int     // checks in a row
 	Failure    string  // the error of the last check; empty if it succeeded
 	Symptom    Symptom // of the last check that was not skipped
+	Endpoint   Symptom // of the Bayeux endpoint in that check; it differs from Symptom only after a [PageError]
 	GivenUp    bool    // gossip considers the comet dead
 
 	// Flap damping. relapses counts consecutive failures soon after a recovery, healthySince is when the comet
@@ -87,7 +88,7 @@ func (rec *Record) Judge(s lifecycle.State, r Result, fall, rise int, now time.T
 	switch {
 	case r == Refused:
 		return lifecycle.EventFails, lifecycle.CauseRefused, true
-	case rec.GivenUp && rec.fails >= min(fall, fallGivenUp):
+	case rec.GivenUp && rec.fails >= rec.Fall(fall):
 		return lifecycle.EventFails, lifecycle.CauseGivenUp, true
 	case s == lifecycle.Unknown && !rec.Symptom.LacksResponse(), rec.fails >= fall:
 		return lifecycle.EventFails, lifecycle.CauseChecksFailed, true
@@ -95,13 +96,22 @@ func (rec *Record) Judge(s lifecycle.State, r Result, fall, rise int, now time.T
 	return lifecycle.EventDoubt, lifecycle.CauseCheck, true
 }
 
-// HealthySince returns when the comet last became healthy.
-func (rec *Record) HealthySince() time.Time { return rec.healthySince }
+// Fall returns how many checks in a row must fail, given the setting.
+func (rec *Record) Fall(setting int) int {
+	if rec.GivenUp {
+		return min(setting, fallGivenUp)
+	}
+	return setting
+}
 
 // SetFailure stores a short form of the last check's error in Failure, or clears it.
 func (rec *Record) SetFailure(r Result, err error) {
 	if r != Skipped {
 		rec.Symptom = symptomOf(r, err)
+		rec.Endpoint = rec.Symptom
+	}
+	if page, ok := errors.AsType[*PageError](err); ok {
+		rec.Endpoint = page.Endpoint
 	}
 	if r == OK || err == nil {
 		rec.Failure = ""

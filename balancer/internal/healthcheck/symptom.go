@@ -35,6 +35,9 @@ const (
 // LacksResponse reports whether the check was neither refused nor answered.
 func (s Symptom) LacksResponse() bool { return s == NoResponse || s == Closed }
 
+// ShowsApplication reports whether an endpoint with this symptom has a running application behind it.
+func (s Symptom) ShowsApplication() bool { return s == NoSymptom || s == Redirect }
+
 // ResponseError is the error of a check that got a response.
 type ResponseError struct {
 	Symptom Symptom
@@ -58,6 +61,16 @@ func (c *checker) withSymptom(err error) error {
 	}
 	return &ResponseError{WrongResponse, err}
 }
+
+// GotResponse reports whether a check with this result and error, or its probe, has had an HTTP response.
+func GotResponse(r Result, err error) bool {
+	if page, ok := errors.AsType[*PageError](err); ok && page.Endpoint.isResponse() {
+		return true
+	}
+	return r != Skipped && symptomOf(r, err).isResponse()
+}
+
+func (s Symptom) isResponse() bool { return !s.LacksResponse() && s != NotListening && s != Untrusted }
 
 func symptomOf(r Result, err error) Symptom {
 	response, hasResponse := errors.AsType[*ResponseError](err)

@@ -54,22 +54,6 @@ func (s State) String() string {
 // One that was not checked yet is given the benefit of the doubt.
 func (s State) Lives() bool { return s < Down }
 
-// MostOpen is the openness of a healthy comet.
-const MostOpen = 3
-
-// Openness ranks states for new sessions, which go to the comets with the highest nonzero value.
-func (s State) Openness() int {
-	switch s {
-	case Healthy:
-		return MostOpen
-	case Suspect:
-		return 2
-	case Full:
-		return 1
-	}
-	return 0
-}
-
 // Condition is what a comet's state is made of. A comet that drains or is full may be
 // under suspicion, too, or go down and come back, and still drain.
 type Condition struct {
@@ -116,7 +100,7 @@ const (
 	EventUndrain
 	// EventGone: it left, is no longer known, or its address has another owner.
 	EventGone
-	// EventLastResort: it is down, but no other server passes its checks either.
+	// EventLastResort: it is down, but no other server is any better.
 	EventLastResort
 	// EventAvoid: it fails handshakes while other servers accept them.
 	EventAvoid
@@ -191,8 +175,10 @@ const (
 	CauseForgotten        Cause = "forgotten"         // gossip has given it up, and it has been down for long
 	CauseInherited        Cause = "inherited"         // what is at its address is now known under another name or tag
 
-	CauseLastResort          Cause = "last_resort"          // it fails its checks, but so do all others
+	CauseUnidentified        Cause = "unidentified"         // what responds at its address has not shown that it is this comet
+	CauseLastResort          Cause = "last_resort"          // it fails its checks, but no server that passes them lets users in
 	CauseHandshakesFailing   Cause = "handshakes_failing"   // while another server accepts them
+	CauseConnectsFailing     Cause = "connects_failing"     // it accepts handshakes, and then fails the first connects
 	CauseHandshakesRecovered Cause = "handshakes_recovered" // it has accepted one again
 	CauseRetried             Cause = "handshakes_retried"   // no other server does better any more, or no client came for a trial
 )

@@ -82,6 +82,15 @@ func MentionsSessionUnknown(answer []byte) bool {
 	return len(answer) <= MaxSessionUnknown && bytes.Contains(answer, []byte(`"402::`))
 }
 
+// FailsConnect reports whether a short answer has a reply to a /meta/connect with an error that blames the server.
+func FailsConnect(answer []byte) bool {
+	if len(answer) > MaxSessionUnknown || !bytes.Contains(answer, []byte(`"error":"5`)) {
+		return false // spares most answers the parsing
+	}
+	messages, _ := bayeux.Parse(answer) // there are none in an invalid answer
+	return slices.ContainsFunc(messages, func(m bayeux.Message) bool { return m.Channel == bayeux.MetaConnect && IsServerError(m.Error) })
+}
+
 // Denial is the reason why a Halley comet denied a handshake that another comet may accept.
 type Denial uint8
 

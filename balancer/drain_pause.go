@@ -1,0 +1,52 @@
+package balancer
+
+import (
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+)
+
+// A drain moves clients only while they have somewhere to go. Otherwise it pauses, and they keep their sessions.
+
+// reasonNoOtherServer is why a drain pauses.
+const reasonNoOtherServer = "no_other_server"
+
+// hasDestination reports whether the clients can be moved now. A server that is leaving cannot wait, so any other will do.
+func (dr *drain) hasDestination(s *fleet.Snapshot) bool {
+	if dr.comet.IsLeaving() {
+		return s.NumAccepting() > 0
+	}
+	return s.LetsUsersInBeside(dr.comet.Name)
+}
+
+// mayMoveClients is hasDestination for those who move clients. They leave the end of a pause to updatePause.
+func (dr *drain) mayMoveClients(s *fleet.Snapshot) bool {
+	return !dr.keepsClients && !dr.paused.Load() && dr.hasDestination(s)
+}
+
+// updatePause pauses or resumes a drain. It returns true if the drain has been paused beyond its time, and must begin anew, because
+// it would otherwise force all its clients on a server that has only just recovered.
+func (b *Balancer) updatePause(dr *drain, now time.Time) (mustRestart bool) {
+	wasPaused := dr.paused.Load()
+	isPaused := !dr.keepsClients && !dr.done.Load() && !dr.hasDestination(b.fleet.Snapshot())
+	switch {
+	case isPaused && !wasPaused:
+		b.log.Warn("drain paused", zap.String("comet", dr.comet.Name), zap.String("reason", reasonNoOtherServer))
+	case wasPaused && !isPaused && !dr.done.Load():
+		b.log.Info("drain resumed", zap.String("comet", dr.comet.Name))
+		if now.After(dr.lastMoveDeadline()) {
+			return true
+		}
+	}
+	dr.paused.Store(isPaused)
+	return false
+}
+
+// continueCounts takes over what an earlier drain of the same server has moved.
+func (dr *drain) continueCounts(earlier *drain) {
+	dr.polls.Store(earlier.polls.Load())
+	dr.tunnels.Store(earlier.tunnels.Load())
+	dr.forced.Store(earlier.forced.Load())
+}

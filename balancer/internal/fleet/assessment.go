@@ -1,0 +1,241 @@
+package fleet
+
+import (
+	"cmp"
+
+	"github.com/halleycomet/halley/balancer/internal/healthcheck"
+	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+)
+
+// This file answers the question whether a server can serve users. Routing, witnesses, the last resort, drains and the status
+// all use this one answer. docs/routing.md has the same rules as a table.
+
+// grade says how well a server does one kind of work. Work goes to the servers with the lowest grade.
+type grade uint8
+
+const (
+	gradeHealthy     grade = iota // it passes its checks
+	gradeDoubted                  // it passes them, but is on probation, or clients have seen it fail
+	gradeServing                  // it fails them, but serves users, or its Bayeux endpoint replies
+	gradeFull                     // it is healthy, but at a limit
+	gradePagesOnly                // it serves application requests, but its users would get no Bayeux session
+	gradeMaintenance              // it is a maintenance page, and the work is an application request
+	gradeUnproven                 // its checks get errors, and no user has shown whether it works
+	gradeErrors                   // users get errors
+	gradeSilent                   // nobody gets a response
+	gradeNoBayeux                 // it is a maintenance page, and the work is a session
+
+	// These get application requests only, and only for want of any other application server.
+	gradeUnweighted // its weight is 0
+	gradeWithdrawn  // it drains, or is unfit
+	gradeDown       // it is marked down, but responds
+
+	gradeBarred // it gets none of this work
+)
+
+// works reports whether users can expect to be served.
+func (g grade) works() bool { return g <= gradeFull }
+
+// work is something that routing looks for a server for.
+type work uint8
+
+const (
+	workSession    work = iota // a new Bayeux session
+	workPage                   // an application request
+	workNewBrowser             // the first page of a browser, which ties its sessions to the server too
+	workLogin                  // an application request that only its address leads to its login
+
+	numWorks
+)
+
+// assessment is what is known of a server's ability to serve users. It is immutable.
+type assessment struct {
+	grades [numWorks]grade
+	// ifUp is the grade for sessions that a server which is down would have as a last resort.
+	ifUp grade
+
+	// letsUsersIn says that clients who lose their session elsewhere can expect a new one here.
+	letsUsersIn bool
+	// servesApplication says the same of the users of another application server.
+	servesApplication bool
+	// holdsLogins says that its users stay with it even if another server has a better grade.
+	holdsLogins bool
+
+	failsChecks    bool
+	isUnresponsive bool // the latest check of its Bayeux endpoint got no response
+	isAvoided      bool
+	// failedAddress is the one address whose clients keep failing here, if hasFailedAddress is set. Whether that is their
+	// fault or the server's is not known yet, so only their new sessions go elsewhere.
+	failedAddress    uint64
+	hasFailedAddress bool
+}
+
+// notAssessed is the assessment of a server that is gone, or that has only just been found.
+var notAssessed = assessment{grades: [numWorks]grade{gradeBarred, gradeBarred, gradeBarred, gradeBarred}, ifUp: gradeBarred}
+
+// reassess publishes a server's assessment for routing, which takes no lock. The caller holds mu.
+func (f *Fleet) reassess(c *Comet) {
+	a := c.assess(f.judgeStreak(c))
+	if a != *c.assessment() {
+		c.assessed.Store(&a)
+		f.dirty = true // requests may be waiting for a server
+	}
+}
+
+func (c *Comet) assessment() *assessment { return cmp.Or(c.assessed.Load(), &notAssessed) }
+
+// assess derives a server's assessment from its state, its checks and its traffic. The caller holds Fleet.mu.
+func (c *Comet) assess(failures streakVerdict) assessment {
+	a := notAssessed
+	if c.cond.Base == lifecycle.Gone {
+		return a
+	}
+	a.failsChecks = c.health.Symptom != healthcheck.NoSymptom
+	a.isUnresponsive = c.health.Endpoint.LacksResponse()
+	a.isAvoided = c.cond.Avoided
+	a.failedAddress = failures.address
+	a.hasFailedAddress = failures.isOfOneAddress && !c.cond.Avoided
+
+	sessions, pages := c.gradeByEvidence(failures.isCredible)
+	isWithdrawn := c.cond.Draining || c.isUnfit()
+	isInService := c.cond.Base == lifecycle.Healthy || c.cond.Base == lifecycle.Suspect
+	responds := !c.health.Symptom.LacksResponse() || !c.health.Endpoint.LacksResponse()
+	mayBeLastResort := c.cond.Base == lifecycle.Down && a.failsChecks && responds && !c.provenDead && !isWithdrawn
+
+	switch {
+	case isWithdrawn, c.Weight() == 0:
+	case isInService:
+		a.grades[workSession] = sessions
+	case mayBeLastResort:
+		a.ifUp = sessions
+	}
+	a.letsUsersIn = a.grades[workSession].works() && c.SpeaksBayeux() && !failures.isCredible
+	if !c.hasPages() {
+		return a
+	}
+
+	// A server that is back from being down has lost its users, and must show that it works before it keeps any again.
+	isUnprovenReturn := c.recovering && (pages == gradeUnproven || pages == gradeErrors)
+	a.holdsLogins = c.cond.Base.Lives() && !c.isMaintenancePage() && !c.HasOutlastedPause() && !isUnprovenReturn
+	a.servesApplication = isInService && !isWithdrawn && pages.works()
+	switch {
+	case isInService && isWithdrawn:
+		pages = gradeWithdrawn
+	case isInService && c.Weight() == 0:
+		pages = gradeUnweighted
+	case isInService:
+	case mayBeLastResort && pages.works() && c.Weight() > 0:
+		pages = gradePagesOnly
+	case mayBeLastResort:
+		pages = gradeDown
+	default:
+		return a
+	}
+	a.grades[workPage] = pages
+	a.grades[workNewBrowser] = pages
+	a.grades[workLogin] = pages
+	if sessions == gradeErrors {
+		a.grades[workNewBrowser] = max(pages, gradePagesOnly)
+	}
+	if a.holdsLogins && pages < gradeUnweighted {
+		a.grades[workLogin] = gradeHealthy
+	}
+	return a
+}
+
+// gradeByEvidence grades a server by its checks and its traffic alone, whether or not it is in service.
+func (c *Comet) gradeByEvidence(keepsFailingClients bool) (sessions, pages grade) {
+	switch {
+	case c.health.Symptom != healthcheck.NoSymptom:
+		sessions, pages = c.gradeByTraffic(keepsFailingClients)
+	case c.cond.Base != lifecycle.Healthy:
+		sessions, pages = gradeDoubted, gradeDoubted
+	case c.cond.Full:
+		sessions, pages = gradeFull, gradeFull
+	}
+	if c.cond.Avoided {
+		sessions = max(sessions, gradeErrors)
+	}
+	if c.isMaintenancePage() {
+		return gradeNoBayeux, max(pages, gradeMaintenance)
+	}
+	return sessions, pages
+}
+
+// gradeByTraffic grades a server that fails its checks. What users have experienced outweighs what the checks show.
+func (c *Comet) gradeByTraffic(keepsFailingClients bool) (sessions, pages grade) {
+	endpoint := c.health.Endpoint
+	byChecks := gradeUnproven
+	if endpoint.ShowsApplication() {
+		byChecks = gradeServing
+	}
+	switch bayeux := &c.traffic[KindBayeux]; {
+	case bayeux.isServed():
+		sessions = gradeServing
+	case endpoint.LacksResponse():
+		sessions = gradeSilent
+	case bayeux.hasFailed() && byChecks == gradeUnproven: // at an endpoint that replies, it takes several clients
+		sessions = gradeErrors
+	default:
+		sessions = byChecks
+	}
+	if keepsFailingClients {
+		sessions = max(sessions, gradeErrors)
+	}
+	switch application := &c.traffic[KindPage]; {
+	case application.isServed():
+		pages = gradeServing
+	case endpoint.LacksResponse() && c.health.Symptom.LacksResponse():
+		pages = gradeSilent
+	case application.hasFailed():
+		pages = gradeErrors
+	default:
+		pages = byChecks
+	}
+	return sessions, pages
+}
+
+// isUnfit reports whether the latest check has shown that the server must get no new session, not even as a last resort.
+func (c *Comet) isUnfit() bool {
+	isHalley := c.Gossips || c.checkedTag != ""
+	isCutOff := isHalley && c.health.Endpoint == healthcheck.Unavailable
+	return isCutOff || c.health.Symptom == healthcheck.Untrusted || c.isUnidentified
+}
+
+// isMaintenancePage reports whether the server is a backup with no sign of the application.
+func (c *Comet) isMaintenancePage() bool {
+	return c.Backup() && !c.SpeaksBayeux() && !c.hasLoginFilter.Load()
+}
+
+// worstRank is the rank of a server that gets none of the work.
+const worstRank = int(gradeBarred) << 16
+
+// rank returns a server's rank and weight for this work. Among the servers with a nonzero weight, those of the lowest rank share
+// the work in proportion to their weights.
+func (w work) rank(c *Comet) (rank int, weight uint64) { return c.rankAt(c.assessment().grades[w]) }
+
+// rankAt orders servers by grade, and then by backup tier.
+func (c *Comet) rankAt(g grade) (rank int, weight uint64) {
+	if g == gradeBarred {
+		return worstRank, 0
+	}
+	return int(g)<<16 | int(c.tier.Load()), uint64(max(1, c.weight.Load()))
+}
+
+// GetsSessions reports whether the server may get new sessions, if only while no better one does.
+func (c *Comet) GetsSessions() bool { return c.assessment().grades[workSession] != gradeBarred }
+
+// LetsUsersIn reports whether a client that loses its session at another server can expect a new one at this server.
+func (c *Comet) LetsUsersIn() bool { return c.assessment().letsUsersIn }
+
+// IsUnresponsive reports whether the latest check of the server's Bayeux endpoint got no response.
+func (c *Comet) IsUnresponsive() bool { return c.assessment().isUnresponsive }
+
+// IsAvoided reports whether other servers get the new sessions, because this one fails them.
+func (c *Comet) IsAvoided() bool { return c.assessment().isAvoided }
+
+// IsWorthAsking reports whether a suspect server should be asked for a session that it may have.
+func (c *Comet) IsWorthAsking() bool {
+	keepsTimingOut := c.assessment().grades[workSession] == gradeSilent && c.spared.Load()
+	return c.Is(lifecycle.Suspect) && c.GetsSessions() && !keepsTimingOut
+}

@@ -1,0 +1,52 @@
+package fleet
+
+import "slices"
+
+// Failed handshakes from a single address may be the fault of one client, so they do not change a server's state. But all users
+// may be behind that address. So the server is avoided for that address only, until another server has accepted or failed it too.
+
+func (c *Comet) failsAddress(address uint64) bool {
+	a := c.assessment()
+	return a.hasFailedAddress && a.failedAddress == address
+}
+
+// hasRefugeFor reports whether any server lets users in, and does not keep failing those at an address.
+func (s *Snapshot) hasRefugeFor(address uint64) bool {
+	return slices.ContainsFunc(s.Comets, func(c *Comet) bool { return c.LetsUsersIn() && !c.failsAddress(address) })
+}
+
+// Shuns reports whether a handshake from an address should go to another server than c.
+func (s *Snapshot) Shuns(c *Comet, address uint64) bool {
+	return (c.IsAvoided() && s.HasBetter(c)) || (c.failsAddress(address) && s.hasRefugeFor(address))
+}
+
+// shunFailures prepares the options for one request. Sessions that exist are not affected.
+func (o *routeOptions) shunFailures(r *RoutingKeys, s *Snapshot) {
+	if s.hasFailedAddress && (r.beginsSession() || r.IsForApplication()) {
+		o.address = o.prefixes.Key(r.IP)
+		o.shunsForAddress = s.hasRefugeFor(o.address)
+	}
+}
+
+// shuns reports whether c is avoided, for everybody or for this request's address.
+func (o *routeOptions) shuns(c *Comet) bool {
+	return c.IsAvoided() || (o.shunsForAddress && c.failsAddress(o.address))
+}
+
+// sessionRank ranks a server for this request's new session.
+func (o *routeOptions) sessionRank(c *Comet) (rank int, weight uint64) {
+	return o.rankUnlessShunned(c, workSession, gradeErrors)
+}
+
+// newBrowserRank ranks a server as the home of this request's browser.
+func (o *routeOptions) newBrowserRank(c *Comet) (rank int, weight uint64) {
+	return o.rankUnlessShunned(c, workNewBrowser, gradePagesOnly)
+}
+
+func (o *routeOptions) rankUnlessShunned(c *Comet, w work, ifShunned grade) (rank int, weight uint64) {
+	g := c.assessment().grades[w]
+	if o.shuns(c) {
+		g = max(g, ifShunned)
+	}
+	return c.rankAt(g)
+}

@@ -1,0 +1,68 @@
+package fleet
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// servedMemory is how long a response to a user shows that a server works.
+	servedMemory = 10 * time.Second
+	// failureMemory is how long users' failures count against a server that gets no further chance. It is then tried again.
+	failureMemory = time.Minute
+)
+
+// traffic is what users have experienced with one kind of request at a server that fails its checks. Nothing is recorded while
+// it passes them, because a write on the path of each request would be costly.
+type traffic struct {
+	servedAt, failedAt atomic.Int64 // in Unix nanoseconds; 0 never
+}
+
+func isWithin(d time.Duration, at *atomic.Int64) bool {
+	nanos := at.Load()
+	return nanos != 0 && time.Since(time.Unix(0, nanos)) < d
+}
+
+func (t *traffic) isServed() bool  { return isWithin(servedMemory, &t.servedAt) }
+func (t *traffic) hasFailed() bool { return isWithin(failureMemory, &t.failedAt) }
+
+// FailsChecks reports whether the server's latest check has failed. Only then are NoteServed and NoteFailed of use.
+func (c *Comet) FailsChecks() bool { return c.assessment().failsChecks }
+
+// NoteServed records that the server has served a user's Bayeux request or application request.
+func (c *Comet) NoteServed(k Kind) {
+	if c.FailsChecks() {
+		c.traffic[k].servedAt.Store(time.Now().UnixNano())
+	}
+}
+
+// NoteFailed records that such a request got a server error, or no response.
+func (c *Comet) NoteFailed(k Kind) {
+	if c.FailsChecks() {
+		c.traffic[k].failedAt.Store(time.Now().UnixNano())
+	}
+}
+
+// forgetTraffic is called when the checks show that the server has changed.
+func (c *Comet) forgetTraffic() {
+	for k := range c.traffic {
+		c.traffic[k].servedAt.Store(0)
+		c.traffic[k].failedAt.Store(0)
+	}
+}
+
+// NoteBayeux records that the server has sent a Bayeux reply, or accepted a WebSocket at the Bayeux path.
+func (c *Comet) NoteBayeux() {
+	if !c.speaksBayeux.Load() { // this is on the path of each request, where a write would be costly
+		c.speaksBayeux.Store(true)
+	}
+}
+
+// NoteLoginFilter records that the server has asked a check of its Bayeux endpoint for a login.
+func (c *Comet) NoteLoginFilter() { c.hasLoginFilter.Store(true) }
+
+// SpeaksBayeux reports whether the server is known to be more than a web server that passes the checks. Behind a login
+// filter no check can see a reply, so the filter counts instead, except on a backup: a maintenance page may forbid POST.
+func (c *Comet) SpeaksBayeux() bool {
+	return c.Gossips || c.speaksBayeux.Load() || (c.hasLoginFilter.Load() && !c.Backup())
+}
