@@ -2,11 +2,8 @@ package balancer
 
 import (
 	"context"
-	"errors"
 	"net"
-	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
@@ -36,27 +33,7 @@ type backend struct {
 
 	moveLimiter ratelimit.Limiter // paces the WebSockets that move here; guarded by admission.mu
 
-	mu sync.Mutex
-	// Guarded by mu.
-	dialled time.Time // when refusesConnections last dialled
-	refused bool
-}
-
-// refusalCacheTime is how long the result of refusesConnections is cached.
-const refusalCacheTime = 100 * time.Millisecond
-
-// refusesConnections reports whether the comet refuses connections. Concurrent callers share one dial.
-func (be *backend) refusesConnections() bool {
-	be.mu.Lock()
-	defer be.mu.Unlock()
-	if time.Since(be.dialled) > refusalCacheTime {
-		o, err := be.pool.Dial(upstream.Origin{}, time.Second)
-		if err == nil {
-			o.Conn.Close()
-		}
-		be.dialled, be.refused = time.Now(), errors.Is(err, syscall.ECONNREFUSED)
-	}
-	return be.refused
+	prober prober // has a lock of its own
 }
 
 // backendOf returns the backend of a comet in the fleet.

@@ -166,11 +166,29 @@ func (s *scriptedSocket) expectFrame(want ...string) {
 	}
 }
 
-// killComet ends the comet's connection while it holds a connect.
+// loseComet ends the comet's connection as if the comet had died and come back at once. The fake comets go on
+// responding, so the balancer is given the result of a probe that found them dead.
+func (s *scriptedSocket) loseComet() {
+	presumeDead(s.testBalancer)
+	s.comet.Close()
+}
+
+// presumeDead has the balancer take the end of any WebSocket that is open now for the death of its comet.
+func presumeDead(b *testBalancer) {
+	now := time.Now()
+	for _, c := range b.fleet.Snapshot().Comets {
+		p := &backendOf(c).prober
+		p.mu.Lock()
+		p.latest = probeResult{outcome: probeDead, began: now, ended: now.Add(time.Hour)}
+		p.mu.Unlock()
+	}
+}
+
+// killComet loses the comet while it holds a connect.
 func (s *scriptedSocket) killComet() {
 	s.t.Helper()
 	s.sendToComet(connectBody("2", "lost"))
-	s.comet.Close()
+	s.loseComet()
 	s.expectFrame("2 402::session_unknown")
 }
 

@@ -51,6 +51,7 @@ type webSocket struct {
 	owner            *tunnelOwner // of the current tunnel
 	heldFrames       []byte       // the client's first bytes, until it is settled which comet gets them; then see saveHandshake
 	targetSession    string       // the clientId of the session to continue with; empty for a new session
+	session          string       // the clientId of the last handshake or connect in the current tunnel, if any
 	moving           *moveState   // nil until it first leaves a comet
 	settled          bool         // the current comet gets the client's messages
 	sessionLost      bool         // the first message is for a session whose comet is down, or that the balancer has ended
@@ -63,12 +64,12 @@ type webSocket struct {
 
 // moveState is what a WebSocket needs only once it leaves a comet, which most never do.
 type moveState struct {
-	pendingFrames []byte              // frames for the client if the comet that closed with 1000 turns out to have stopped
-	formerComets  []fleet.Incarnation // former comets; late messages for sessions there do not lead back to them
-	origin        *fleet.Decision     // the comet that it has left for the comet of its session, until that accepts it
-	moves         recentMoves
-	browser       clientKey // by the cookie that the client has; it gets none from a repeated upgrade
-	returning     bool      // it was not accepted, and goes back to origin
+	doubt        *doubtfulEnd        // set until a probe has shown whether the session is lost
+	formerComets []fleet.Incarnation // former comets; late messages for sessions there do not lead back to them
+	origin       *fleet.Decision     // the comet that it has left for the comet of its session, until that accepts it
+	moves        recentMoves
+	browser      clientKey // by the cookie that the client has; it gets none from a repeated upgrade
+	returning    bool      // it was not accepted, and goes back to origin
 }
 
 // prepareMove makes sure that s.moving is set.
@@ -125,6 +126,7 @@ func (b *Balancer) attachWebSocket(rq *request, o *tunnelOwner, head []byte) *we
 		s.moving.origin, s.moving.returning = nil, false
 	}
 	s.dialogue, s.owner, s.settled, s.heldFrames, s.handshakeAdvices = dlg, o, false, nil, 0
+	s.session = ""
 	return s
 }
 
@@ -275,6 +277,7 @@ func (s *webSocket) FromComet(p []byte, mayLeave bool) tunnel.Verdict {
 	}
 	if result.NewSession != "" {
 		s.hadSession = true
+		s.session = result.NewSession
 		s.b.noteHandshake(s.owner.client, s.owner.comet, arrival.Accepted)
 		s.owner.comet.NoteSession(result.NewSession)
 		if !s.owner.comet.Gossips {
@@ -295,6 +298,7 @@ func (s *webSocket) noteConnect() {
 		return
 	}
 	s.hadSession = true
+	s.session = id
 	s.noteSession()
 	s.owner.mayPoll.Store(false)
 	switch {

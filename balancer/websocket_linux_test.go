@@ -128,8 +128,8 @@ func TestWhichWebSocketsGoOn(t *testing.T) {
 	}
 	message := wsframetest.Frame(1, true, []byte(`[{"channel":"/a","data":1}]`), false)
 	for _, tc := range []socketEnd{
-		{name: "end of stream", ends: func(_ *fakeComet, c net.Conn) { c.Close() }},
-		{name: "reset", ends: func(_ *fakeComet, c net.Conn) { resetConn(c) }},
+		{name: "end of stream", ends: func(_ *fakeComet, c net.Conn) { c.Close() }, code: wsframe.Restart},
+		{name: "reset", ends: func(_ *fakeComet, c net.Conn) { resetConn(c) }, code: wsframe.Restart},
 		{name: "killed", ends: func(a *fakeComet, _ net.Conn) { a.kill() }},
 		{name: "after half a message", ends: func(_ *fakeComet, c net.Conn) { c.Write(message[:9]); c.Close() }, plain: true},
 		{name: "between fragments", ends: func(_ *fakeComet, c net.Conn) { c.Write(wsframetest.Frame(1, false, []byte("["), false)); c.Close() }, code: wsframe.Restart},
@@ -237,6 +237,7 @@ func TestWebSocketResetWithoutAComet(t *testing.T) {
 	for range 20 {
 		client := b.dialDirect()
 		b.upgradeOver(client, "/cometd", "", "")
+		presumeDead(b)
 		(<-comets).Close()
 		b.until("it has no comet", func() bool { return b.tunnels.Len() == 0 })
 		for range 5 {
@@ -407,7 +408,7 @@ func TestWebSocketInputOfManyTurns(t *testing.T) {
 	frames := compressedPublishes(12)
 	s.client.Write(frames)
 	s.expectBytes(s.comet, frames)
-	s.comet.Close()
+	s.loseComet()
 	var lost []string
 	for i := range 12 {
 		lost = append(lost, fmt.Sprint(i, " 502::comet_lost"))
@@ -481,6 +482,7 @@ func TestSessionOfARestartedCometIsNotLost(t *testing.T) {
 	askSocket(t, conn, "3", "/meta/subscribe", old)
 
 	tag.Store(sticky.NewTag())
+	presumeDead(b)
 	c.mu.Lock()
 	for conn := range c.conns {
 		conn.Close()

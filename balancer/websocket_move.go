@@ -35,42 +35,47 @@ func (s *webSocket) TryMove(why tunnel.CloseReason, code wsframe.Code) (last []b
 	now := time.Now()
 	// A comet that is going down may still accept the upgrade of a client that it has just lost. That is no second move.
 	repeats := s.hasSavedHandshake() && code != wsframe.Normal
-	if s.b.isStopping() || !s.isCometLoss(why, code) {
+	if s.b.isStopping() || !s.mayBeCometLoss(why, code) {
 		return nil, false
 	}
 	if !repeats && !s.moving.moves.allow(now) {
 		return nil, false
 	}
-	replyTo := reply.LostUnanswered
 	s.resumes = s.b.sharesSessions(s.owner.comet)
-	if s.resumes {
-		if s.dialogue.Subscribing() { // the outcome is unknown, and Faye's client repeats it on its next WebSocket
-			return nil, false
-		}
-		replyTo = reply.ReconnectElsewhere
-	}
-	if last, ok = s.dialogue.ReplyToPending(now, replyTo); !ok {
+	if s.resumes && s.dialogue.Subscribing() { // the outcome is unknown, and Faye's client repeats it on its next WebSocket
 		return nil, false
 	}
-	if repeats {
-		s.redirects++
-		last = nil // the next comet answers the handshake
-	} else {
-		s.heldFrames = nil // dialogue still has any incomplete message
+	if !s.dialogue.CanReplyToPending(now) {
+		return nil, false
 	}
 	s.moving.formerComets = append(s.moving.formerComets, s.owner.comet.Incarnation())
 	if len(s.moving.formerComets) > maxSocketMoves {
 		s.moving.formerComets = s.moving.formerComets[1:]
 	}
-	switch {
-	case why != tunnel.None:
-		s.b.countMovedSocket(why.String())
-	case code == wsframe.Normal && s.owner.comet.Current().GetsSessions():
-		s.moving.pendingFrames, last = append([]byte{}, last...), nil // see TakeClient
-	default:
-		s.b.countMovedSocket(movedEnded)
+	if repeats { // the next comet answers the handshake, and there is no session to lose
+		s.redirects++
+		s.b.countMovedSocket(moveReasonOf(why))
+		s.replyForLostComet()
+		return nil, true
 	}
-	return last, true
+	s.heldFrames = nil // dialogue still has any incomplete message
+	if why == tunnel.None && s.needsProbe(code, now) {
+		s.moving.doubt = &doubtfulEnd{comet: s.owner.comet, code: code, opened: s.owner.began, ended: now}
+		return nil, true
+	}
+	s.b.countMovedSocket(moveReasonOf(why))
+	return s.replyForLostComet(), true
+}
+
+// replyForLostComet returns the replies to the messages that the comet has left unanswered, and forgets those messages.
+// TryMove has made sure that the replies can be given.
+func (s *webSocket) replyForLostComet() []byte {
+	replyTo := reply.LostUnanswered
+	if s.resumes {
+		replyTo = reply.ReconnectElsewhere
+	}
+	frame, _ := s.dialogue.ReplyToPending(time.Now(), replyTo)
+	return frame
 }
 
 // renewTicket is for a client that was moved, and whose next comet wants the handshake on a new connection. During a
@@ -97,8 +102,16 @@ const (
 
 func (b *Balancer) countMovedSocket(why string) { b.metrics.movedSockets.WithLabelValues(why).Inc() }
 
-// isCometLoss reports whether a tunnel ends because its comet is lost or leaving, so that the client may move.
-func (s *webSocket) isCometLoss(why tunnel.CloseReason, code wsframe.Code) bool {
+// moveReasonOf returns the reason for the move that follows the end of a tunnel.
+func moveReasonOf(why tunnel.CloseReason) string {
+	if why == tunnel.None {
+		return movedEnded
+	}
+	return why.String()
+}
+
+// mayBeCometLoss reports whether a tunnel may have ended because its comet is lost or leaving, so that the client may move.
+func (s *webSocket) mayBeCometLoss(why tunnel.CloseReason, code wsframe.Code) bool {
 	switch why {
 	case tunnel.CometDown, tunnel.CometStuck, tunnel.Draining:
 		return true
@@ -147,19 +160,6 @@ func (s *webSocket) TakeClient(client net.Conn, unread []byte) {
 		s.b.countMovedSocket(movedSession)
 		s.moving.origin = &fleet.Decision{Comet: comet, Reason: reason}
 		s.b.fast.nextLoop().submitToServer(at, s.repeatUpgrade(unread))
-	case s.moving.pendingFrames != nil:
-		at.frames, s.moving.pendingFrames = s.moving.pendingFrames, nil
-		c := &clientConn{TCPConn: tcp, clients: s.b.clients, slot: at.slot.retain()}
-		s.b.clients.add(c) // so that a stopping balancer waits for it
-		go func() {
-			if backendOf(comet).refusesConnections() {
-				s.b.countMovedSocket(movedEnded)
-			} else {
-				at.frames, at.closeAfterFrames = wsframe.CloseFrame(wsframe.Normal), true
-			}
-			s.b.fast.adoptDetachedSocket(at)
-			s.b.clients.remove(c)
-		}()
 	default:
 		s.b.fast.adoptDetachedSocket(at)
 	}
@@ -271,8 +271,11 @@ func (b *Balancer) handleFailedMove(ctx *fasthttp.RequestCtx, s *webSocket) {
 	})
 }
 
-// closedRefused is a reason in halley_balancer_tunnels_closed_total, beside those of tunnel.CloseReason.
-const closedRefused = "refused"
+// Reasons in halley_balancer_tunnels_closed_total, beside those of tunnel.CloseReason.
+const (
+	closedRefused = "refused"
+	closedBroken  = "broken" // the connection to the comet broke, and the comet may still have the session
+)
 
 // A WebSocket that has lost its comet waits in its event loop until the client sends a message for
 // another comet: a handshake, or a message for a session on a live comet. All other messages are
@@ -298,12 +301,15 @@ func (c *fastConn) becomeDetached(s *webSocket, last []byte, ends bool) {
 	if c.loop.stopping {
 		c.closeDetached(wsframe.GoingAway, tunnel.Stopping.String())
 	}
+	if c.awaitsProbe() {
+		c.requestProbe()
+	}
 }
 
 // serveDetached is called when the socket is readable or writable.
 func (c *fastConn) serveDetached() {
 	defer contain.RecoverMarked(c.handlePanic)
-	for c.state == clientDetached && c.writeFrames(nil) {
+	for c.state == clientDetached && c.writeFrames(nil) && !c.awaitsProbe() {
 		if s := c.detached; len(s.heldFrames) > 0 && !c.closeAfterWrite { // the replies to earlier messages are flushed
 			c.detached = nil
 			c.handToServer(exitMoved, s.repeatUpgrade(c.sock.TakeBack()))

@@ -26,7 +26,7 @@ func TestWebSocketPublishMayHaveBeenRead(t *testing.T) {
 	s.sendToComet(connectBody("2", "lost"))
 	s.sendToComet(publishBody("3", "lost"))
 	s.sendToComet(`[{"id":"4","channel":"/meta/subscribe","clientId":"lost","subscription":"/a"}]`)
-	s.comet.Close()
+	s.first.kill()
 	s.expectFrame("3 502::comet_lost", "4 402::session_unknown", "2 402::session_unknown")
 }
 
@@ -112,7 +112,7 @@ func TestWebSocketMovesThreeTimesAMinute(t *testing.T) {
 		s.sendFromComet(welcome)
 		s.expectFrame("1")
 	}
-	s.comet.Close()
+	s.loseComet()
 	s.expectFrame("close 1012")
 
 	var m recentMoves
@@ -241,7 +241,7 @@ func TestWebSocketLosesItsCometWithinItsFirstMessage(t *testing.T) {
 	s.client.Write(frame[:20])
 	s.comet.Write(wsframe.TextFrame(false, []byte(`[{"id":"0","channel":"/a"}]`)))
 	s.expectFrame("0")
-	s.comet.Close()
+	s.first.kill()
 	s.until("it has lost its comet", func() bool { return s.scrape("tunnels_moved_total") == 1 })
 	s.client.Write(frame[20:])
 	s.expectFrame("2 402::session_unknown")
@@ -414,7 +414,7 @@ func TestWebSocketRepeatsNothingElse(t *testing.T) {
 				s.sendFromComet(c.replyTo)
 				s.expectFrame("1")
 			}
-			s.comet.Close()
+			s.loseComet()
 			if c.want != "" {
 				s.expectFrame(c.want)
 			}

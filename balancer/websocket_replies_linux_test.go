@@ -24,7 +24,7 @@ func TestPingThatALostCometTookIsAnswered(t *testing.T) {
 	s.sendFrame(ping("two"))
 	s.comet.Write(pong("one"))
 	s.expectBytes(s.client, pong("one"))
-	s.comet.Close()
+	s.loseComet()
 	s.expectBytes(s.client, pong("two"))
 	s.expectFrame("2 402::session_unknown")
 
@@ -113,7 +113,7 @@ func TestLostSubscribeInABatchIsNotRefused(t *testing.T) {
 	s := scriptSocket(t, quickConfig(), "")
 	s.sendToComet(`[{"channel":"/meta/connect","clientId":"lost","connectionType":"websocket","id":"2"},` +
 		`{"channel":"/meta/subscribe","clientId":"lost","subscription":"/a","id":"3"}]`)
-	s.comet.Close()
+	s.first.kill()
 	s.expectFrame("3", "2 402::session_unknown")
 }
 

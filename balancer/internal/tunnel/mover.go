@@ -21,7 +21,8 @@ type Mover interface {
 	AwaitsConnect() bool
 	// TryMove reports whether the client can continue after the tunnel ends, and returns the frames to
 	// send to the client first. why is None if the comet ended the tunnel. code is the comet's close code,
-	// or 0 if there was no close frame. Once TryMove has returned true, it is not called again.
+	// or 0 if there was no close frame. Once TryMove has returned true, it is not called again, and the mover
+	// is responsible for any close frame.
 	TryMove(why CloseReason, code wsframe.Code) (last []byte, ok bool)
 	// Pong returns the frame that a client that leaves is owed for a ping, if any.
 	Pong() []byte

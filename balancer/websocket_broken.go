@@ -1,0 +1,80 @@
+package balancer
+
+import (
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/balancer/internal/reply"
+	"github.com/halleycomet/halley/internal/net/wsframe"
+)
+
+// This file decides what becomes of a WebSocket whose comet has ended it without announcing a shutdown. The balancer
+// ends the client's session only if it has evidence that the session is lost.
+
+// doubtfulEnd is the end of a tunnel whose comet may be dead, or may still have the client's session.
+type doubtfulEnd struct {
+	comet  *fleet.Comet
+	code   wsframe.Code // the comet's close code, or 0 if there was no close frame
+	opened time.Time
+	ended  time.Time
+}
+
+// needsProbe reports whether the comet has ended a tunnel in a way that leaves open whether the session is lost.
+func (s *webSocket) needsProbe(code wsframe.Code, now time.Time) bool {
+	c := s.owner.comet.Current()
+	isBroken := code == 0 && c.IsAlive() && !s.resumes // a shared session survives the move in either case
+	mayHaveStopped := code == wsframe.Normal && c.GetsSessions()
+	if !isBroken && !mayHaveStopped {
+		return false
+	}
+	return !backendOf(c).prober.knowsDeath(probeQuery{opened: s.owner.began, asked: now})
+}
+
+// awaitsProbe reports whether the client's messages are left unread, because it is not known yet how to reply to them.
+func (c *fastConn) awaitsProbe() bool {
+	return c.state == clientDetached && !c.closeAfterWrite && c.detached.moving.doubt != nil
+}
+
+// requestProbe has settleByProbe called in the connection's loop.
+func (c *fastConn) requestProbe() {
+	loop := c.loop
+	end := c.detached.moving.doubt
+	comet := end.comet.Current()
+	loop.path.clients.Add(1) // so that a stopping balancer waits for the probe
+	done := func(result probeResult) {
+		loop.events.Post(func() { c.settleByProbe(result) }) // a loop that has ended has closed its connections
+		loop.path.clients.Add(-1)
+	}
+	query := probeQuery{opened: end.opened, asked: end.ended, done: done}
+	backendOf(comet).prober.ask(query, func() probeResult { return loop.b.probeComet(comet) })
+}
+
+// settleByProbe tells a client whose session is lost to handshake, on the same WebSocket. Any other client's WebSocket is
+// closed, and the client resumes its session on a new one. Connecting the old WebSocket to the comet again would hide
+// from the client that messages may have been lost on the way, and would retry without the client's backoff.
+func (c *fastConn) settleByProbe(result probeResult) {
+	if !c.awaitsProbe() {
+		return
+	}
+	s := c.detached
+	end := s.moving.doubt
+	s.moving.doubt = nil
+	if result.provesLossOf(s.session) || !end.comet.Current().IsAlive() {
+		s.b.countMovedSocket(movedEnded)
+		c.writeFrames(s.replyForLostComet())
+	} else {
+		c.closeAfterWrite = true
+		c.writeFrames(s.closeKeepingSession(end.code))
+	}
+	c.serveDetached()
+}
+
+// closeKeepingSession returns the last frames for a client whose comet may still have its session. Publishes get a reply,
+// because Faye's client would otherwise send them again.
+func (s *webSocket) closeKeepingSession(code wsframe.Code) []byte {
+	if code == 0 {
+		code = wsframe.Restart
+		s.b.metrics.closedTunnels.WithLabelValues(closedBroken).Inc()
+	}
+	return append(s.dialogue.ReplyToPublishes(reply.LostUnanswered), wsframe.CloseFrame(code)...)
+}

@@ -1,0 +1,60 @@
+package balancer
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
+)
+
+func TestProberSharesOnlyResultsThatApply(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		var p prober
+		outcomes := make(chan probeOutcome)
+		probe := func() probeResult {
+			began := time.Now()
+			outcome := <-outcomes
+			return probeResult{outcome: outcome, began: began, ended: time.Now()}
+		}
+		results := make(chan probeOutcome, 10)
+		ask := func(opened time.Time) {
+			time.Sleep(time.Millisecond)
+			p.ask(probeQuery{opened: opened, asked: time.Now(), done: func(r probeResult) { results <- r.outcome }}, probe)
+			synctest.Wait()
+		}
+		expect := func(step string, want ...probeOutcome) {
+			t.Helper()
+			synctest.Wait()
+			if len(results) != len(want) {
+				t.Fatalf("%s: %d queries were answered, want %d", step, len(results), len(want))
+			}
+			for _, outcome := range want {
+				if got := <-results; got != outcome {
+					t.Errorf("%s: got the outcome %d, want %d", step, got, outcome)
+				}
+			}
+		}
+
+		opened := time.Now()
+		ask(opened)
+		ask(opened)
+		outcomes <- probeResponded
+		expect("a response does not apply to a later end", probeResponded)
+		ask(opened)
+		outcomes <- probeDead
+		expect("a death applies to all that wait", probeDead, probeDead)
+		ask(opened)
+		expect("a death is remembered", probeDead)
+
+		ask(time.Now())
+		expect("a death does not apply to a newer WebSocket")
+		outcomes <- probeDead
+		expect("the newer WebSocket has its own probe", probeDead)
+
+		time.Sleep(deathMemory)
+		ask(opened)
+		outcomes <- probeResponded
+		expect("a death is forgotten", probeResponded)
+	})
+}
