@@ -2,6 +2,7 @@ package balancer
 
 import (
 	"hash/maphash"
+	"strings"
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/arrival"
@@ -14,7 +15,8 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// This file tells the fleet how each handshake ends, over HTTP and on WebSockets. The fleet's ejection.go has the rules.
+// This file tells the fleet how each handshake ends, over HTTP and on WebSockets, and which connects fail on WebSockets.
+// The fleet's ejection.go has the rules.
 
 // handshakeClient tells clients apart: browsers by their cookies, and others by address and connection, since many may
 // share one address.
@@ -108,15 +110,33 @@ func (o *tunnelOwner) endHandshakeByReply(r *dialogue.CometResult) {
 	}
 }
 
-// endHandshakeByClose ends the timed handshake when the server ends the WebSocket. code is 0 without a close frame. Other
-// codes than these announce a shutdown, or blame the client.
+// endHandshakeByClose ends the timed handshake when the server ends the WebSocket.
 func (o *tunnelOwner) endHandshakeByClose(code wsframe.Code) {
-	const internalError, tryAgainLater, badGateway = 1011, 1013, 1014
-	switch code {
-	case 0, internalError, tryAgainLater, badGateway:
+	if isServerFailure(code) {
 		o.endHandshake(fleet.HandshakeError)
-	default:
+	} else {
 		o.endHandshake(fleet.HandshakeUnknown)
+	}
+}
+
+// isServerFailure reports whether a close code blames the server. It is 0 without a close frame. Other codes announce a
+// shutdown, or blame the client.
+func isServerFailure(code wsframe.Code) bool {
+	const internalError, tryAgainLater, badGateway = 1011, 1013, 1014
+	return code == 0 || code == internalError || code == tryAgainLater || code == badGateway
+}
+
+// noteConnectError is called with the error of a reply to a connect, which is usually empty.
+func (s *webSocket) noteConnectError(text string) {
+	if s.session != "" && text != "" && (reply.IsServerError(text) || strings.HasPrefix(text, "402:")) {
+		s.b.reportFailedConnect(s.owner.comet, s.session)
+	}
+}
+
+// noteCloseByServer counts it as a failed connect if the server breaks the WebSocket before it has replied to any.
+func (s *webSocket) noteCloseByServer(code wsframe.Code) {
+	if s.session != "" && isServerFailure(code) && s.dialogue.AwaitsFirstConnectReply() {
+		s.b.reportFailedConnect(s.owner.comet, s.session)
 	}
 }
 

@@ -39,3 +39,32 @@ func TestHandshakeOnAWebSocketLeavesAnAvoidedServer(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedFirstConnectOnAWebSocketCountsAsAnError(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		reply  string // empty if the server breaks the connection
+		errors int
+	}{
+		"server error":      {"500::failed", 1},
+		"unknown session":   {"402::session_unknown", 1},
+		"client's own":      {"403::denied", 0},
+		"broken connection": {"", 1},
+	} {
+		s := scriptSocket(t, quickConfig(), "")
+		s.sendToComet(handshakeBody)
+		s.sendFromComet(acceptedHandshake)
+		s.expectFrame("1")
+		s.sendToComet(connectBody("2", "session"))
+		if c.reply == "" {
+			s.comet.Close()
+			s.until("the tunnel has ended", func() bool { return s.CometsNamed("first")[0].Tunnels == 0 })
+		} else {
+			s.sendFromComet(`[{"id":"2","channel":"/meta/connect","successful":false,"error":"` + c.reply + `"}]`)
+			s.expectFrame("2 " + c.reply)
+		}
+		if got := s.CometsNamed("first")[0].Handshakes; got.Errors != c.errors || got.Accepted != 1-c.errors {
+			t.Errorf("%s: got %+v, want %d errors", name, got, c.errors)
+		}
+	}
+}

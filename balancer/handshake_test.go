@@ -136,3 +136,33 @@ func TestHandshakeGetsAReplyInTimeWhenAllServersAreGone(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedFirstPollCountsAsAnError(t *testing.T) {
+	t.Parallel()
+	failure := func(why string) string {
+		return `[{"id":"2","channel":"/meta/connect","successful":false,"error":"` + why + `"}]`
+	}
+	for name, c := range map[string]struct {
+		status int
+		body   string
+		errors int
+	}{
+		"HTTP error":      {500, "", 1},
+		"Bayeux error":    {200, failure("500::failed"), 1},
+		"unknown session": {200, failure("402::session_unknown"), 1},
+		"client's own":    {200, failure("403::denied"), 0},
+		"a message":       {200, `[{"channel":"/news","data":{"error":"500::quoted"}}]`, 0},
+	} {
+		server := newFakeComet(t, "a", respondChunked(200, acceptedHandshake))
+		r := startWithFastPathIf(t, true, quickConfig(), server)
+		r.post(handshakeBody)
+		server.serve(func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(c.status)
+			io.WriteString(w, c.body)
+		})
+		r.post(connectBody("2", "session"), "Connection: keep-alive")
+		if got := r.Comets()[0].Handshakes; got.Errors != c.errors || got.Accepted != 1-c.errors {
+			t.Errorf("%s: got %+v, want %d errors", name, got, c.errors)
+		}
+	}
+}

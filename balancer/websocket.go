@@ -266,6 +266,7 @@ func (s *webSocket) FromComet(p []byte, mayLeave bool) tunnel.Verdict {
 	}
 	result := s.dialogue.FromComet(p)
 	s.owner.endHandshakeByReply(&result)
+	s.noteConnectError(result.ConnectError)
 	s.noteSession()
 	if result.Refused {
 		s.b.noteHandshake(s.owner.client, s.owner.comet, arrival.Denied)

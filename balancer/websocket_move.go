@@ -28,6 +28,7 @@ func (s *webSocket) TryMove(why tunnel.CloseReason, code wsframe.Code) (last []b
 	s.prepareMove()
 	if why == tunnel.None {
 		s.owner.endHandshakeByClose(code)
+		s.noteCloseByServer(code)
 	}
 	if code == wsframe.PolicyViolation && s.hasSavedHandshake() && len(s.moving.formerComets) > 0 {
 		s.renewTicket()

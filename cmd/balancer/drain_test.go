@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
@@ -81,5 +82,36 @@ func TestDrainAndUndrain(t *testing.T) {
 	}
 	if got := c.end(t); got != cli.ExitDone {
 		t.Errorf("status %d: %s", got, c.stderr.String())
+	}
+}
+
+func TestWaitFailsIfTheDrainIsStillPausedAtDrainTime(t *testing.T) {
+	t.Parallel()
+	held := make(chan struct{})
+	only := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), "a-user") {
+			close(held)
+			<-r.Context().Done()
+		}
+		io.WriteString(w, `[{"id":"1","channel":"/meta/connect","successful":false,"error":"402::session_unknown"}]`)
+	}))
+	file := filepath.Join(t.TempDir(), "ports")
+	c := start(t, nil, "--listen", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--port-file", file, "--comets", only.URL+" name=only", "--drain-time", "1s")
+	ports := awaitPorts(t, c, file)
+	poll, err := net.Dial("tcp", ports.Listen)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer poll.Close()
+	const connect = `[{"id":"1","channel":"/meta/connect","clientId":"a-user"}]`
+	fmt.Fprintf(poll, "POST /cometd HTTP/1.1\r\nHost: site\r\nContent-Length: %d\r\n\r\n%s", len(connect), connect)
+	<-held
+
+	got, out, said := runProgram(nil, "drain", "--force", "--wait", "only", "--admin", ports.Admin)
+	if got != 1 || !strings.Contains(out, "paused: No other server lets users in.") || !strings.Contains(said, "still paused") {
+		t.Errorf("got the status %d, %q and %q, want 1 and the reason for the pause", got, out, said)
+	}
+	if _, out, _ := runProgram(nil, "status", "--admin", ports.Admin); !strings.Contains(out, `The drain of comet "only" is paused.`) {
+		t.Errorf("the status does not show the pause:\n%s", out)
 	}
 }

@@ -57,6 +57,7 @@ type Dialogue struct {
 	broken          bool    // what the client sends cannot be read
 	batch           bool    // the last WebSocket message of the client held several Bayeux messages
 	connects        bool    // the client has sent a /meta/connect
+	connectReplied  bool    // the comet has replied to one since the last handshake
 	acks            bool    // it uses the ack extension
 	delivered       bool    // since its last connect, the comet has sent something that may be a delivery
 	clientLeft      bool    // the client has said goodbye
@@ -109,6 +110,9 @@ func (d *Dialogue) AwaitsConnect() bool {
 	owesAcknowledgement := d.acks && d.delivered
 	return isBetweenConnects || owesAcknowledgement
 }
+
+// AwaitsFirstConnectReply reports whether the client has sent a /meta/connect, and no reply to any has been seen.
+func (d *Dialogue) AwaitsFirstConnectReply() bool { return d.connectID != "" && !d.connectReplied }
 
 // HasSession reports whether the comet has accepted the client's session, or seems to hold its connect. Where replies
 // cannot be read, a rejection may have been followed by a new session.
@@ -175,6 +179,7 @@ func (d *Dialogue) noteRequest(o *scanner.Outline, now time.Time) {
 		return
 	case bayeux.MetaHandshake:
 		d.handshakeUnseen, d.session = d.opaque, ""
+		d.connectReplied = false
 		d.connects, d.acks = false, bytes.Contains(o.Ext, ackField)
 	case bayeux.MetaConnect:
 		d.session = string(o.ClientID)
@@ -210,6 +215,8 @@ type CometResult struct {
 	NewSession string // the clientId of a session that has begun
 	Refused    bool   // a handshake was refused, and the client is not advised to try again
 	Work       int    // as in Progress
+
+	ConnectError string // of a reply to a connect
 
 	HandshakeReplied bool
 	HandshakeError   string // of that reply
@@ -272,6 +279,10 @@ func (d *Dialogue) noteReplies(text []byte, result *CometResult) {
 			d.delivered = true
 		case string(o.Channel) == bayeux.MetaConnect:
 			d.accepted, d.rejected = o.Successful, !o.Successful
+			d.connectReplied = true
+			if !o.Successful && result.ConnectError == "" {
+				result.ConnectError = errorOf(text, i)
+			}
 			if string(o.ID) == d.connectID {
 				d.connectID = ""
 			}

@@ -163,7 +163,7 @@ func (f *Fleet) peersOf(c *Comet) (peers []*Comet) {
 // one address, a peer must have accepted that very address. Routing sends it there to find out.
 func (c *Comet) isOutdoneBy(peers []*Comet, failures *streak) bool {
 	address, isOfOneAddress := failures.loneAddress()
-	allUntried := len(peers) > 0 && !isOfOneAddress && time.Since(failures.since) >= comparisonTime
+	noneHasFailed := len(peers) > 0 && !isOfOneAddress && time.Since(failures.since) >= comparisonTime
 	for _, peer := range peers {
 		h := &peer.handshakes
 		workedMeanwhile := h.lastError.Before(failures.first().began) && h.lastAccepted.After(failures.last().began)
@@ -175,10 +175,13 @@ func (c *Comet) isOutdoneBy(peers []*Comet, failures *streak) bool {
 		if workedMeanwhile && failsFarLess {
 			return true
 		}
-		isUntried := len(h.streak.failures) == 0 && peer.handshakeSentAt.Load() < failures.first().began.UnixNano()
-		allUntried = allUntried && isUntried
+		// A peer that gets no handshakes cannot show that it does better. It must have accepted any that it got last.
+		lastSent := time.Unix(0, peer.handshakeSentAt.Load())
+		isUntried := lastSent.Before(failures.first().began)
+		hasKeptUp := h.lastError.Before(failures.first().began) && !lastSent.After(h.lastAccepted) && failsFarLess
+		noneHasFailed = noneHasFailed && len(h.streak.failures) == 0 && (isUntried || hasKeptUp)
 	}
-	return allUntried
+	return noneHasFailed
 }
 
 // maxEjectedOf returns how many of n comets may be ejected at a time.

@@ -27,9 +27,11 @@ type trialSchedule struct {
 	awaitsConnect bool      // the server has failed first connects, so an accepted handshake is not enough
 }
 
-func (t *trialSchedule) isDue() bool {
-	isUnderWay := time.Since(t.claimedAt) <= handshakeTimeout+time.Second // one whose client has left gets no result
-	return time.Since(t.last) >= t.pause && !isUnderWay
+func (t *trialSchedule) isDue() bool { return time.Since(t.last) >= t.pause && !t.isUnderWay() }
+
+// isUnderWay has a time limit, because a trial whose client leaves gets no result.
+func (t *trialSchedule) isUnderWay() bool {
+	return time.Since(t.claimedAt) < handshakeTimeout+firstConnectTime
 }
 
 // noteResult ends the trial that is under way, if this is its result.
@@ -45,7 +47,9 @@ func (t *trialSchedule) noteResult(p *pastHandshake) {
 
 // isAbandoned reports whether no suitable client has come for a trial, as when all browsers are pinned by their first
 // page. The server then returns untried, or it would stay out for ever.
-func (t *trialSchedule) isAbandoned() bool { return time.Since(t.last) >= maxTrialPause+minTrialPause }
+func (t *trialSchedule) isAbandoned() bool {
+	return time.Since(t.last) >= maxTrialPause+minTrialPause && !t.isUnderWay()
+}
 
 func (t *trialSchedule) backOff() {
 	t.last, t.pause = time.Now(), min(max(2*t.pause, minTrialPause), maxTrialPause)

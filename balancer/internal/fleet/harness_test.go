@@ -100,6 +100,8 @@ var (
 	errFrozen          = errors.New("frozen") // a check waits until it answers again
 	errMaintenancePage = errors.New("passes the check without speaking Bayeux")
 	errLeaving         = errors.New("leaving")
+	errNoTag           = errors.New("passes the check without a tag")
+	errOtherComet      = errors.New("passes the check with another tag")
 	errHealthPage      = &healthcheck.PageError{Err: responds(healthcheck.ServerError)} // the Bayeux endpoint replies
 )
 
@@ -235,7 +237,9 @@ func (b *testFleet) check(ctx context.Context, c *Comet) (healthcheck.Result, st
 		b.mu.Unlock()
 	}
 	switch {
-	case errors.Is(mood, errMaintenancePage):
+	case errors.Is(mood, errOtherComet):
+		return healthcheck.OK, testTag(999), nil
+	case errors.Is(mood, errMaintenancePage), errors.Is(mood, errNoTag):
 		return healthcheck.OK, "", nil
 	case mood == nil:
 		c.NoteBayeux()

@@ -78,7 +78,8 @@ func (f *Fleet) hasWitnesses(c *Comet) bool {
 	own := c.assessment()
 	isHopeless := own.grades[workSession] != gradeUnproven && c.hasFailedEverybodyFor(quietFailureTime)
 	forSessions := false
-	forPages := !own.servesApplication || !own.grades[workSession].works()
+	sessionsMayWork := c.runs.endpoint.passes || own.grades[workSession].works()
+	forPages := !own.servesApplication || !sessionsMayWork
 	for _, w := range f.comets {
 		if w == c || w.runs.latestBegan.Before(c.evidence.since) {
 			continue

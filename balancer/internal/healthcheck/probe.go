@@ -2,7 +2,6 @@ package healthcheck
 
 import (
 	"context"
-	"sync"
 	"time"
 )
 
@@ -20,34 +19,49 @@ func (e *PageError) Unwrap() error { return e.Err }
 
 // endpointProbe is a probe that runs at most once, on a connection of its own.
 type endpointProbe struct {
-	// result runs the probe, or waits for it if it has begun.
-	result func() (Symptom, Facts)
-
-	timer  *time.Timer
+	run    func()
+	timer  *time.Timer // calls run, unless it is stopped first
 	cancel context.CancelFunc
+	done   chan struct{}
+
+	// These are set before done is closed.
+	symptom Symptom
+	facts   Facts
 }
 
 // scheduleProbe lets the probe begin by itself if the page is slow. Both then end within the time of one check.
 func scheduleProbe(ctx context.Context, to Target, s Settings, dial Dial) *endpointProbe {
 	ctx, cancel := context.WithCancel(ctx)
 	to.Cookies = to.ProbeCookies
-	result := sync.OnceValues(func() (Symptom, Facts) {
+	p := &endpointProbe{cancel: cancel, done: make(chan struct{})}
+	p.run = func() {
+		defer close(p.done)
 		c := newChecker(ctx, to, s.Path, dial)
 		defer c.client.CloseIdleConnections()
 		err := c.connect(to.WantsTag)
 		c.cookies.noteResult(passes(err))
-		if passes(err) {
-			return NoSymptom, c.endpointFacts()
+		p.facts = c.endpointFacts()
+		if !passes(err) {
+			p.symptom = symptomOf(Failed, c.withSymptom(err))
 		}
-		return symptomOf(Failed, c.withSymptom(err)), c.endpointFacts()
-	})
-	return &endpointProbe{result: result, timer: time.AfterFunc(s.Timeout/4, func() { result() }), cancel: cancel}
+	}
+	p.timer = time.AfterFunc(s.Timeout/4, p.run)
+	return p
+}
+
+// result runs the probe now, or waits for it if it has begun.
+func (p *endpointProbe) result() (Symptom, Facts) {
+	if p.timer.Stop() {
+		p.run()
+	}
+	<-p.done
+	return p.symptom, p.facts
 }
 
 // stop returns once the probe can no longer use its cookies.
 func (p *endpointProbe) stop() {
 	p.cancel()
 	if !p.timer.Stop() {
-		p.result()
+		<-p.done
 	}
 }

@@ -1,0 +1,325 @@
+package balancer
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+var twoApplications = []role{roleApplication, roleApplication}
+
+func (s *siteServer) want(state State, reason string) {
+	s.site.t.Helper()
+	if got := s.status(); got.State != state.String() || got.Reason != reason {
+		s.site.t.Errorf("%s is %s (%s), want %s (%s)", s.name, got.State, got.Reason, state, reason)
+	}
+}
+
+// wantVisitorsAt checks which servers new browsers at many addresses get their first page from.
+func (s *site) wantVisitorsAt(want ...*siteServer) {
+	s.t.Helper()
+	got, wanted := map[string]bool{}, map[string]bool{}
+	for address := range 30 {
+		got[s.newUser(address).load("/")] = true
+	}
+	for _, server := range want {
+		wanted[server.name] = true
+	}
+	if fmt.Sprint(got) != fmt.Sprint(wanted) {
+		s.t.Errorf("visitors get the pages of %v, want %v", got, wanted)
+	}
+}
+
+// usersAt returns users who have a session at a server, each from an address of their own.
+func (s *site) usersAt(server *siteServer, n int) (users []*siteUser) {
+	for address := 0; len(users) < n; address++ {
+		if u := s.newUser(address); u.enter() && u.server() == server {
+			users = append(users, u)
+		}
+	}
+	return users
+}
+
+func (s *site) timesDown() int { return int(s.scrape("comet_transitions_total", "state=down")) }
+
+func TestHealthPagesThatFailOneAfterAnotherEndNoSession(t *testing.T) {
+	withSite(t, []role{roleApplication, roleApplication, roleApplication}, func(t *testing.T, s *site) {
+		for i, server := range s.servers {
+			s.users.Go(func() {
+				time.Sleep(time.Duration(i) * 1500 * time.Millisecond)
+				server.begin(faultHealth)
+				time.Sleep(20 * time.Second)
+				server.end(faultHealth)
+			})
+		}
+		s.users.Wait()
+		if got := s.timesDown(); got != 0 {
+			t.Errorf("servers were marked down %d times, want never", got)
+		}
+		s.servers[0].begin(faultHealth) // this time it is alone
+		time.Sleep(8 * time.Second)
+		if got := s.timesDown(); got != 1 {
+			t.Errorf("servers were marked down %d times, want once", got)
+		}
+	})
+}
+
+func TestCometIsAWitnessOnlyAgainstADeadApplicationServer(t *testing.T) {
+	withSite(t, []role{roleApplication, roleComet}, func(_ *testing.T, s *site) {
+		app := s.servers[0]
+		app.begin(faultHealth)
+		time.Sleep(time.Minute)
+		app.want(Suspect, "checks_failed")
+		s.wantVisitorsAt(app)
+		app.begin(faultBadGateway)
+		time.Sleep(8 * time.Second)
+		app.want(Down, "checks_failed")
+		app.end(faultBadGateway) // the comet keeps the sessions, but cannot serve the pages
+		time.Sleep(2 * time.Second)
+		s.wantVisitorsAt(app)
+	})
+}
+
+func TestServerThatFailsHandshakesIsNoWitnessAndBringsBackTheLastResort(t *testing.T) {
+	for name, isFoundFirst := range map[string]bool{"found first": true, "found later": false} {
+		t.Run(name, func(t *testing.T) {
+			withSite(t, twoApplications, func(t *testing.T, s *site) {
+				working, sick := s.servers[0], s.servers[1]
+				enterAll := func() (entered int) {
+					for address := range 40 {
+						time.Sleep(200 * time.Millisecond)
+						if s.newUser(address).enter() {
+							entered++
+						}
+					}
+					return entered
+				}
+				sick.begin(faultHandshakes)
+				if isFoundFirst {
+					enterAll()
+				}
+				working.begin(faultHealth)
+				time.Sleep(10 * time.Second)
+				if got := s.timesDown() == 0; got != isFoundFirst {
+					t.Errorf("the working server has kept its sessions: %v, want %v", got, isFoundFirst)
+				}
+				enterAll()
+				if got := enterAll(); got < 38 { // the others are trials
+					t.Errorf("%d of 40 users got in, want at least 38", got)
+				}
+				sick.want(Suspect, "handshakes_failing")
+			})
+		})
+	}
+}
+
+func TestDeadServerIsLeftWhileAllHealthPagesFail(t *testing.T) {
+	for _, common := range []fault{faultHealth, faultSlowHealth} {
+		for _, death := range []fault{faultSilent, faultBadGateway} {
+			t.Run(fmt.Sprint(common, ",", death), func(t *testing.T) {
+				withSite(t, twoApplications, func(_ *testing.T, s *site) {
+					s.servers[0].begin(common)
+					s.servers[1].begin(common)
+					time.Sleep(10 * time.Second)
+					s.wantVisitorsAt(s.servers...)
+					s.servers[0].begin(death)
+					time.Sleep(12 * time.Second)
+					s.servers[0].want(Down, "checks_failed")
+					s.wantVisitorsAt(s.servers[1])
+				})
+			})
+		}
+	}
+}
+
+func TestRestartWhileHealthPagesFailKeepsTheSiteOpen(t *testing.T) {
+	withSite(t, twoApplications, func(t *testing.T, s *site) {
+		for _, server := range s.servers {
+			server.begin(faultHealth)
+		}
+		for _, server := range s.servers {
+			server.begin(faultKilled)
+			time.Sleep(2 * time.Second)
+			server.end(faultKilled)
+			time.Sleep(2 * time.Second)
+			server.want(Suspect, "last_resort")
+		}
+		s.wantVisitorsAt(s.servers...)
+		if got := s.servers[0].status(); !s.newUser(0).enter() || !got.LetsUsersIn || !strings.Contains(got.Explanation, "seems to serve users") {
+			t.Errorf("got the status %+v, want a server that lets users in and says so", got)
+		}
+	})
+}
+
+func TestMaintenancePageShowsOnlyWhileUsersGetErrors(t *testing.T) {
+	withSite(t, []role{roleApplication, roleSorry}, func(_ *testing.T, s *site) {
+		app, sorry := s.servers[0], s.servers[1]
+		app.begin(faultHealth)
+		time.Sleep(5 * time.Second)
+		s.wantVisitorsAt(app)
+		app.begin(faultPages)
+		for range 12 { // until its last good page is forgotten
+			s.newUser(0).load("/")
+			time.Sleep(time.Second)
+		}
+		s.wantVisitorsAt(sorry)
+		app.end(faultPages)
+		time.Sleep(time.Minute)
+		s.wantVisitorsAt(app)
+	})
+}
+
+func TestOneClientChangesNoState(t *testing.T) {
+	for name, cookie := range map[string]func(int) string{
+		"no cookie":          func(int) string { return "X-Cookie: none" },
+		"application cookie": func(int) string { return "Cookie: token=1" },
+		"invented cookies":   func(n int) string { return fmt.Sprintf("Cookie: BAYEUX_BROWSER=%026d", n) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSite(t, []role{roleApplication, roleApplication, roleApplication}, func(t *testing.T, s *site) {
+				before := s.scrape("comet_transitions_total")
+				for n := range 100 {
+					s.newUser(500).sendBayeux(`{"id":"1","channel":"/meta/handshake","ext":"faulty"}`, cookie(n))
+					time.Sleep(time.Second)
+					if n%25 == 24 && !s.newUser(n).enter() {
+						t.Error("another user has not got in")
+					}
+				}
+				if got := s.scrape("comet_transitions_total") - before; got != 0 || s.Drain("app0", false) != nil {
+					t.Errorf("%v changes of state, want none, and a drain that is accepted: %+v", got, s.Comets())
+				}
+			})
+		})
+	}
+}
+
+func TestUsersBehindOneAddressFindASickServer(t *testing.T) {
+	for f, reason := range map[fault]string{faultHandshakes: "handshakes_failing", faultConnects: "connects_failing"} {
+		for name, cookie := range map[string]string{"new browsers": "X-Cookie: none", "with other cookies": "Cookie: consent=1"} {
+			t.Run(fmt.Sprint(f, ",", name), func(t *testing.T) {
+				withSite(t, twoApplications, func(t *testing.T, s *site) {
+					sick := s.servers[0]
+					address := s.addressOf(sick)
+					sick.begin(f)
+					failed := 0
+					for range 40 {
+						u := s.newUser(address)
+						u.load("/", cookie)
+						if !u.enter(cookie) {
+							failed++
+						}
+						time.Sleep(500 * time.Millisecond)
+					}
+					sick.want(Suspect, reason)
+					if failed < 5 || failed > 7 {
+						t.Errorf("%d of 40 users have failed, want the 5 that it takes to tell, and at most 2 trials", failed)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestServerThatFailsConnectsReturnsOnlyAfterOneSucceeds(t *testing.T) {
+	withSite(t, twoApplications, func(t *testing.T, s *site) {
+		sick := s.servers[0]
+		arriveFor := func(d time.Duration) {
+			for address := range int(d / time.Second) {
+				s.newUser(address).enter()
+				time.Sleep(time.Second)
+			}
+		}
+		sick.begin(faultConnects)
+		arriveFor(2 * time.Minute)
+		sick.want(Suspect, "connects_failing")
+		if got := s.scrape("comet_transitions_total", "reason=handshakes_recovered"); got != 0 {
+			t.Errorf("the server has returned %v times, want never", got)
+		}
+		sick.end(faultConnects)
+		arriveFor(70 * time.Second)
+		sick.want(Healthy, "handshakes_recovered")
+	})
+}
+
+// The user has a login without the affinity cookie, as in an iframe or after the browser was closed.
+func TestAvoidingAServerMovesNoLogin(t *testing.T) {
+	withSite(t, twoApplications, func(t *testing.T, s *site) {
+		sick := s.servers[0]
+		u := s.newUser(s.addressOf(sick))
+		login := "Cookie: sid=" + sick.name
+		sick.begin(faultHandshakes)
+		for address := range 60 {
+			s.newUser(address).enter()
+			time.Sleep(50 * time.Millisecond)
+		}
+		sick.want(Suspect, "handshakes_failing")
+		for step, isTrue := range []func() bool{
+			func() bool { return u.load("/", login) == sick.name },
+			func() bool { return u.enter(login) && u.server() != sick },
+			func() bool { return u.load("/", login) == sick.name },
+			func() bool { return u.enter(login) && u.server() != sick },
+			func() bool { return !strings.Contains(u.cookies(), "sid=") },
+			func() bool { return s.newUser(u.address).load("/login", "Sec-Fetch-Dest: iframe") == sick.name },
+		} {
+			if !isTrue() {
+				t.Fatalf("step %d has failed; the user has the cookies %s", step, u.cookies())
+			}
+		}
+	})
+}
+
+func TestDrainNeedsAServerThatLetsUsersIn(t *testing.T) {
+	withSite(t, twoApplications, func(t *testing.T, s *site) {
+		drained, sick := s.servers[0], s.servers[1]
+		sick.begin(faultHandshakes)
+		ended := make(chan time.Time, 30)
+		for _, u := range s.usersAt(drained, cap(ended)) {
+			s.users.Go(func() {
+				for s.ctx.Err() == nil && !u.poll() {
+				}
+				ended <- time.Now()
+			})
+		}
+		time.Sleep(3 * time.Second)
+		if err := s.Drain(drained.name, false); !errors.Is(err, ErrLastComet) {
+			t.Fatalf("got %v, want %v", err, ErrLastComet)
+		}
+		if err := errors.Join(s.Drain(drained.name, true), s.Drain(drained.name, false)); err != nil {
+			t.Fatalf("forcing the drain, and repeating it: %v", err)
+		}
+		for _, isOverdue := range []bool{false, true} {
+			for range 4 {
+				s.newUser(0).enter()
+				time.Sleep(10 * time.Second)
+			}
+			if got := drained.status().Drain; got.Paused == "" || got.Overdue != isOverdue || got.Done || len(ended) > 0 {
+				t.Fatalf("got %+v and %d ended sessions, want a paused drain that is overdue: %v", got, len(ended), isOverdue)
+			}
+		}
+		sick.end(faultHandshakes)
+		s.newUser(0).enter()
+		time.Sleep(time.Minute)
+		if got := drained.status().Drain; !got.Done || got.Paused != "" || got.Forced > 0 || len(ended) != cap(ended) {
+			t.Errorf("got %+v and %d ended sessions, want all %d moved without force", got, len(ended), cap(ended))
+		}
+	})
+}
+
+func TestServerThatLeavesTheListIsNotHeldBack(t *testing.T) {
+	withSite(t, twoApplications, func(t *testing.T, s *site) {
+		leaving, sick := s.servers[0], s.servers[1]
+		sick.begin(faultHandshakes)
+		u := s.usersAt(leaving, 30)[0]
+		cfg := *s.conf()
+		cfg.Comets = cfg.Comets[1:]
+		if _, _, err := s.Reload(cfg); err != nil || sick.status().LetsUsersIn {
+			t.Fatalf("reload: %v; the other server lets users in: %v", err, sick.status().LetsUsersIn)
+		}
+		time.Sleep(time.Second)
+		if !u.poll() {
+			t.Error("the client was not told to handshake")
+		}
+	})
+}
