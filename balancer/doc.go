@@ -36,7 +36,8 @@
 // Package lifecycle defines the states of a comet, and the one function that changes them. The events that cause a
 // change come from health checks, requests, the gossip, the operator and the list of comets. Only a refused connection
 // proves that a comet is down. Other failures, including those of handshakes (handshake.go), count only while another
-// comet does better, and take at most Outliers.MaxEjected percent of the comets out of use.
+// comet does better, and take at most Outliers.MaxEjected percent of the comets out of use. Whether a comet can serve
+// users is judged in one place, by its checks and by the traffic that comet_outcome.go reports.
 //
 // # What clients see
 //
@@ -57,7 +58,10 @@
 //     with the advice to handshake. The WebSocket then continues with the comet that takes the handshake
 //     (websocket_move.go). If that is not possible, it is closed with 1012, or without a close frame if a frame is
 //     incomplete.
-//   - If the comet of a WebSocket drains, the same happens at some point within the drain time. No message is lost: the
+//   - If a comet ends a WebSocket without announcing a shutdown, one probe, which all its WebSockets share, shows whether
+//     it is lost (websocket_probe.go). If it is not, unanswered publishes get 502::comet_lost, the WebSocket is closed with
+//     1012, and the client resumes its session (websocket_broken.go).
+//   - If the comet of a WebSocket drains, it is left like a lost one at some point within the drain time. No message is lost: the
 //     comet first gets a close frame, as if from the client, and its last messages are passed on.
 //   - With Routing.SharedSessions, a client whose comet is lost or drains gets no 402: its poll goes to another comet,
 //     and on a WebSocket its connect succeeds, so that the next one does.
@@ -153,6 +157,7 @@
 //     at once, their goroutines are started in batches of two per processor;
 //   - another one while a request's body is streamed, which ends before the request and its answer do;
 //   - one that watches for clients that hang up while their requests wait outside the fast path;
+//   - one for each comet that is being probed, and for each host name that is being looked up;
 //   - one that releases polls when the balancer stops.
 //
 // Systems other than Linux have no event loops: each connection has a goroutine and each tunnel two. An idle tunnel
@@ -172,6 +177,7 @@
 //	census.mu, rebalanceRound.mu  the counts and the moves of a rebalancing; rebalancer.mu its status
 //	peerSet.mu                    the reports of the other balancers
 //	arrival.Tracker.mu            the clients that were moved
+//	prober.mu                     the WebSockets that wait for a probe of one comet
 //	warnings.mu                   the suspected mistakes about one comet
 //	connSet.mu                    the connections of clients
 //	liveConfig.mu                 held during a reload

@@ -105,7 +105,7 @@ func newMetrics() *metrics {
 		queueSeconds:     histograms("queue_seconds", "Time that requests spent queued for a server that had reached a limit.", queueBuckets, "comet"),
 		transitions:      counters("comet_transitions_total", "Changes of a server's state, by new state and reason.", "comet", "state", "reason"),
 		faults:           counters("faults_total", "Failures of a server seen by requests, by kind.", "comet", "fault"),
-		spared:           counters("spared_total", "Ejections suppressed because no other server is healthy, or by max-ejected.", "comet", "reason"),
+		spared:           counters("spared_total", "Ejections suppressed for want of a witness, or by max-ejected.", "comet", "reason"),
 		handshakes:       counters("comet_handshakes_total", "Handshakes of clients at a server, by result.", "comet", "result"),
 		handshakeSeconds: histograms("comet_handshake_seconds", "Time until a server replied to a handshake. A timeout counts as 5 s.", requestBuckets, "comet"),
 		checks:           counters("checks_total", "Health checks, by result.", "comet", "result"),

@@ -54,7 +54,7 @@ func declareServe(s *cli.Settings) *settings {
 	declareDiscovery(s, b)
 	cli.Enum(s, &b.Place, "place", []balancer.Place{balancer.PlaceAuto, balancer.PlaceLoad, balancer.PlaceIP}, "How to choose the server for a new "+
 		"session or a new browser, unless a login already ties the user to a server. With auto, new browsers are routed by "+
-		"client IP, and overflow to other servers if one server gets far more than its share. Handshakes over HTTP are sent to "+
+		"client IP, and those of a very busy address overflow to other servers. Handshakes over HTTP are sent to "+
 		"the less loaded of two random servers, but Faye's handshakes are routed by client IP. WebSockets without a cookie are "+
 		"sent to a less loaded server only if all servers use gossip or --learn-sessions is set. The value load works like auto, "+
 		"but also picks a less loaded server for new browsers, for Faye, and for handshakes that have only the application's "+
@@ -120,14 +120,15 @@ func declareChecks(s *cli.Settings, b *balancer.Config) {
 	s.Duration(&b.RecheckInterval, "recheck-interval", "Time between health checks of a server that is down or failed its last check.")
 	s.Duration(&b.CheckTimeout, "check-timeout", "Timeout for a health check.")
 	s.Int(&b.Fall, "fall", "CHECKS", "How many health checks in a row must fail before a server is marked down, provided that "+
-		"another server passes its checks.")
+		"another server can do its work. A server that still responds must also have failed for 5 s.")
 	s.Int(&b.Rise, "rise", "CHECKS", "How many health checks in a row must succeed before a server is marked healthy again.")
 	s.Int(&b.Outliers.PassiveFailures, "passive-failures", "CLIENTS", "When requests of this many clients fail at a server within "+
 		"--passive-window, the server is marked suspect and checked immediately. When handshakes of this many clients in a row "+
 		"fail at a server, it gets no new sessions. 0 disables both rules.")
 	s.Duration(&b.Outliers.PassiveWindow, "passive-window", "Time window of --passive-failures.")
 	s.Int(&b.Outliers.MaxEjected, "max-ejected", "PERCENT", "Maximum percentage of servers (rounded up, at least one) that may be "+
-		"taken out of service because of failed checks or requests. Servers that refuse connections are always taken out.")
+		"taken out of service because of failed checks or requests. Servers that refuse connections, or have failed all checks and "+
+		"users for 20 s, do not count.")
 }
 
 func declareLimits(s *cli.Settings, l *balancer.Limits) {

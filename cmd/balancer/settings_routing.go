@@ -17,7 +17,7 @@ func declareDiscovery(s *cli.Settings, b *balancer.Config) {
 	s.String(&b.Discovery.CometsFile, "comets-file", "FILE", "File that lists more servers in the format of --comets, one per line "+
 		"or as a YAML sequence. The balancer checks it for changes every second.")
 	s.Duration(&b.Discovery.DNSInterval, "dns-interval", "Time between DNS lookups of a dns:// or srv:// entry.")
-	s.String(&b.Discovery.DNSServer, "dns-server", "ADDR", "DNS server to query, HOST:PORT. If empty, the system's resolver is used.")
+	s.String(&b.Discovery.DNSServer, "dns-server", "ADDR", "DNS server to query for dns:// and srv:// entries, HOST:PORT. If empty, the system's resolver is used.")
 }
 
 func declareRouting(s *cli.Settings, r *balancer.Routing) {

@@ -6,8 +6,8 @@
 //	requests ──────────┘ ReportRefused, ReportFault and the other Report methods
 //
 // Membership comes from gossip and from a list; a comet found in both counts once. Health is learnt from
-// checks and requests, and is one of the states of package lifecycle. The file ejection.go has the five rules
-// by which a failing server is taken out of service.
+// checks and requests, and is one of the states of package lifecycle. The file assessment.go says how well a server
+// serves users, and ejection.go has the five rules by which a failing server is taken out of service.
 //
 // Where a request goes is decided by a pure function of its [RoutingKeys] and of an immutable [Snapshot]. Its keys
 // are asked in order: the clientId, the browser cookie, the address of the client. A new session goes to the less
@@ -22,9 +22,9 @@
 // Failures that clients see are hanging dials, broken new connections, unreadable or late answers, and the statuses
 // 500, 502, 503 and 504 at the Bayeux path. A 500 for a /meta/connect does not count, because CometD ends a replaced
 // poll that way. Each client counts once, and those at one address for at most half of the setting passive-failures.
-// Handshakes are judged apart from other requests, see [Handshake].
+// Handshakes and first connects are judged apart from other requests, see [Handshake].
 //
-// Comets that refuse connections, drain or have never answered are left out of the percentage that may be ejected.
+// Comets that are dead, drain or have never been of use are left out of the percentage that may be ejected.
 //
 // A comet that fails twice in a row within a minute of becoming healthy stays suspect until 2 s after the failure. Each
 // further failure doubles that time, up to a minute.

@@ -108,6 +108,7 @@ func (f *Fleet) ReportFailedConnect(c *Comet, session SessionKey) {
 	}
 	f.update(func() {
 		if past := c.handshakes.failFirstConnect(session); past != nil && c.IsAlive() {
+			c.counts.CountFault(FaultFirstConnect)
 			f.actOnHandshake(c, past)
 		}
 	})

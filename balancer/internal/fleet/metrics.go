@@ -12,7 +12,7 @@ var (
 	statesDesc = prometheus.NewDesc("halley_balancer_comets", "Known servers, by state.", []string{"state"}, nil)
 	stateDesc  = prometheus.NewDesc("halley_balancer_comet_state", "1 for the current state of a server.", []string{"comet", "state"}, nil)
 	sparedDesc = prometheus.NewDesc("halley_balancer_comets_spared", "Failing servers that stay in service because no other server "+
-		"is healthy, or because of max-ejected.", nil, nil)
+		"does their work better, or because of max-ejected.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.

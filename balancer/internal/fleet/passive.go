@@ -25,6 +25,8 @@ const (
 	FaultTimeout Fault = "timeout"
 	// FaultStatus: the answer was 500, 502, 503 or 504.
 	FaultStatus Fault = "status"
+	// FaultFirstConnect: a new session has failed; see [Fleet.ReportFailedConnect].
+	FaultFirstConnect Fault = "first_connect"
 )
 
 // reporter identifies a client that saw a fault, by its address and its session, if any. Each reporter

@@ -46,6 +46,7 @@ func (s *streak) loneAddress() (address uint64, ok bool) {
 func (h *handshakeHistory) fullStreak(clients int) *streak {
 	s := &h.streak
 	if len(s.failures) < clients && h.counts.Errors > 0 {
+		clients = min(clients, maxRecent)
 		s = h.streakOfConnects(clients)
 	}
 	if clients == 0 || len(s.failures) < clients || !s.last().ended().After(h.forgivenAt) {
