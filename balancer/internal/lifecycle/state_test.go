@@ -51,20 +51,21 @@ func TestNext(t *testing.T) {
 
 func TestPredicates(t *testing.T) {
 	for s, want := range [NumStates]struct {
-		name  string
-		lives bool
+		name     string
+		lives    bool
+		openness int
 	}{
-		Unknown:  {"unknown", true},
-		Healthy:  {"healthy", true},
-		Suspect:  {"suspect", true},
-		Full:     {"full", true},
-		Draining: {"draining", true},
-		Down:     {"down", false},
-		Gone:     {"gone", false},
+		Unknown:  {"unknown", true, 0},
+		Healthy:  {"healthy", true, 3},
+		Suspect:  {"suspect", true, 2},
+		Full:     {"full", true, 1},
+		Draining: {"draining", true, 0},
+		Down:     {"down", false, 0},
+		Gone:     {"gone", false, 0},
 	} {
 		s := State(s)
-		if s.String() != want.name || s.Lives() != want.lives {
-			t.Errorf("%s: lives %v", s, s.Lives())
+		if s.String() != want.name || s.Lives() != want.lives || s.Openness() != want.openness {
+			t.Errorf("%s: lives %v, openness %d", s, s.Lives(), s.Openness())
 		}
 	}
 }
