@@ -30,16 +30,22 @@ func (b *Balancer) reportFailedConnect(c *fleet.Comet, clientID string) {
 	b.fleet.ReportFailedConnect(c, fleet.KeyOfSession(clientID))
 }
 
-// noteApplicationResponse is called with the response in rq.ctx. A static file shows nothing, since a broken application or a web
-// server in front of it may still serve those.
-func (rq *request) noteApplicationResponse(c *fleet.Comet) {
+// noteApplicationResponse is called with the response in rq.ctx. A static file does not show that the application works,
+// since a web server in front of it may serve those.
+func (b *Balancer) noteApplicationResponse(rq *request, c *fleet.Comet) {
 	h := &rq.ctx.Response.Header
-	switch status := h.StatusCode(); {
-	case !rq.IsForApplication(), !c.FailsChecks():
-	case status >= fasthttp.StatusInternalServerError:
+	hasFailed := h.StatusCode() >= fasthttp.StatusInternalServerError
+	hasSucceeded := h.StatusCode() < fasthttp.StatusBadRequest
+	switch {
+	case !rq.IsForApplication():
+		return
+	case hasFailed:
 		c.NoteFailed(fleet.KindPage)
-	case status < fasthttp.StatusBadRequest && !headers.InvitesCaching(h):
+	case hasSucceeded && c.FailsChecks() && !headers.InvitesCaching(h):
 		c.NoteServed(fleet.KindPage)
+	}
+	if rq.Navigates && (hasFailed || hasSucceeded) {
+		b.fleet.ReportPage(c, &rq.RoutingKeys, hasFailed)
 	}
 }
 

@@ -102,6 +102,9 @@ func healthWarnings(c *fleet.Status) (all []string) {
 	if c.FailsClients {
 		all = append(all, "its latest new sessions have all failed; it still gets new users, but no clients are moved to it")
 	}
+	if c.FailsPages {
+		all = append(all, "its latest visitors have all got server errors, so new ones go to another application server, if there is one")
+	}
 	if c.DeniesTooMany {
 		all = append(all, fmt.Sprintf("it denied %d of its last %d handshakes, far more than the other servers; compare their keys, rules and clocks",
 			c.Handshakes.Denied, c.Handshakes.Total()))
@@ -122,7 +125,7 @@ func (b *Balancer) warnAfterCheck(c *fleet.Comet, facts healthcheck.Facts) {
 	switch path := b.conf().Path; {
 	case c.Path != "" && !endpoint.Contains(strings.TrimSuffix(c.Path, "/"), []byte(path)) && !endpoint.Contains(path, []byte(c.Path)):
 		texts = []string{fmt.Sprintf("it serves Bayeux at %q, but the balancer's path is %q; give both the same --path", c.Path, path)}
-	case facts.NoEndpoint:
+	case facts.NoEndpoint && !c.Backup(): // a maintenance page has none
 		texts = []string{fmt.Sprintf("it has no Bayeux endpoint at %q; set --path to the endpoint, with the application's context path", path)}
 	}
 	for _, text := range backendOf(c).warnings.setFromHealthCheck(texts) {

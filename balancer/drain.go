@@ -383,7 +383,7 @@ func (b *Balancer) beginDrain(name string, force bool, mode fleet.DrainMode) err
 	case !known:
 		return fmt.Errorf("drain %q: %w", input, noSuchComet(b.Comets()))
 	case !s.LetsUsersInBeside(name) && !force && !isRepeated:
-		return fmt.Errorf("drain %q: %w", name, ErrLastComet)
+		return fmt.Errorf("drain %q: %w, so its clients would have nowhere to go; force begins the drain anyway", input, ErrLastComet)
 	}
 	if err := b.fleet.Drain(name, mode); err != nil {
 		return fmt.Errorf("drain %q: %w", input, noSuchComet(b.Comets())) // the comet has just been removed

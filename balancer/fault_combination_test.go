@@ -160,13 +160,12 @@ func TestMaintenancePageShowsOnlyWhileUsersGetErrors(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		s.wantVisitorsAt(app)
 		app.begin(faultPages)
-		for range 12 { // until its last good page is forgotten
-			s.newUser(0).load("/")
-			time.Sleep(time.Second)
+		for address := range 5 {
+			s.newUser(address).load("/")
 		}
 		s.wantVisitorsAt(sorry)
 		app.end(faultPages)
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute + time.Second) // the errors expire, and the next check notices that
 		s.wantVisitorsAt(app)
 	})
 }
@@ -321,5 +320,33 @@ func TestServerThatLeavesTheListIsNotHeldBack(t *testing.T) {
 		if !u.poll() {
 			t.Error("the client was not told to handshake")
 		}
+	})
+}
+
+func TestServerWhosePagesFailGetsNoVisitorsAndIsNoWitness(t *testing.T) {
+	withSite(t, twoApplications, func(t *testing.T, s *site) {
+		working, broken := s.servers[0], s.servers[1]
+		u := s.newUser(s.addressOf(broken))
+		u.load("/login")
+		broken.begin(faultPages)
+		for range 20 {
+			u.load("/")
+		}
+		if got := broken.status().Warnings; got != nil {
+			t.Errorf("got the warnings %q after the failures of one user, want none", got)
+		}
+		for address := range 30 {
+			s.newUser(address).load("/")
+		}
+		s.wantVisitorsAt(working)
+		working.begin(faultHealth)
+		time.Sleep(20 * time.Second)
+		s.wantVisitorsAt(working)
+		working.want(Suspect, "checks_failed")
+		broken.end(faultPages)
+		if got := u.load("/"); got != broken.name {
+			t.Errorf("the user got the page of %q, want that of the server with the login", got)
+		}
+		s.wantVisitorsAt(broken)
 	})
 }

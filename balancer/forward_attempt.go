@@ -51,7 +51,7 @@ func (a *attempt) run() (verdict, *upstream.Failure) {
 			a.rq.rec.relayedFrom = a.Comet
 			fail = a.relay(w, a.Decision, end)
 			if fail == nil {
-				a.rq.noteApplicationResponse(a.Comet.Current())
+				a.b.noteApplicationResponse(a.rq, a.Comet.Current())
 				a.b.protectLogin(a.rq, a.Comet)
 				a.b.fleet.ReportFault(a.Comet, faultOfStatus(a.rq.ctx.Response.StatusCode(), a.rq.Kind, a.rq.out.Held), &a.rq.RoutingKeys)
 				return delivered, nil

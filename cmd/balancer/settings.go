@@ -128,7 +128,7 @@ func declareChecks(s *cli.Settings, b *balancer.Config) {
 	s.Duration(&b.Outliers.PassiveWindow, "passive-window", "Time window of --passive-failures.")
 	s.Int(&b.Outliers.MaxEjected, "max-ejected", "PERCENT", "Maximum percentage of servers (rounded up, at least one) that may be "+
 		"taken out of service because of failed checks or requests. Servers that refuse connections, or have failed all checks and "+
-		"users for 20 s, do not count.")
+		"users for 20 s, are taken out even beyond this limit.")
 }
 
 func declareLimits(s *cli.Settings, l *balancer.Limits) {

@@ -26,7 +26,7 @@ var sentences = map[string]string{
 	"found":                "It has just been found.",
 	"last_resort":          "Its health checks fail, but no other server is any better, so it is used as a last resort.",
 	"handshakes_failing":   "It fails handshakes while other servers accept them, so it gets new users only for an occasional trial.",
-	"connects_failing":     "It accepts handshakes but fails the first connects, so it gets new users only for an occasional trial.",
+	"connects_failing":     "Its new sessions fail at their first connect, so it gets new users only for an occasional trial.",
 	"unidentified":         "Something responds at its address, but has not shown that it is this comet.",
 	"no_other_server":      "No other server lets users in.",
 	"handshakes_recovered": "It lets users in again.",

@@ -19,6 +19,7 @@ const (
 	gradeServing                  // it fails them, but serves users, or its Bayeux endpoint replies
 	gradeFull                     // it is healthy, but at a limit
 	gradePagesOnly                // it serves application requests, but its users would get no Bayeux session
+	gradePageErrors               // it passes its checks, but visitors get errors
 	gradeMaintenance              // it is a maintenance page, and the work is an application request
 	gradeUnproven                 // its checks get errors, and no user has shown whether it works
 	gradeErrors                   // users get errors
@@ -62,6 +63,7 @@ type assessment struct {
 	holdsLogins bool
 
 	failsChecks    bool
+	failsPages     bool
 	isUnresponsive bool // the latest check of its Bayeux endpoint got no response
 	isAvoided      bool
 	// failedAddress is the one address whose clients keep failing here, if hasFailedAddress is set. Whether that is their
@@ -117,7 +119,8 @@ func (c *Comet) assess(failures streakVerdict) assessment {
 	// A server that is back from being down has lost its users, and must show that it works before it keeps any again.
 	isUnprovenReturn := c.recovering && (pages == gradeUnproven || pages == gradeErrors)
 	a.holdsLogins = c.cond.Base.Lives() && !c.isMaintenancePage() && !c.HasOutlastedPause() && !isUnprovenReturn
-	a.servesApplication = isInService && !isWithdrawn && pages.works()
+	a.failsPages = pages == gradeErrors || c.keepsFailingPages()
+	a.servesApplication = isInService && !isWithdrawn && pages.works() && !a.failsPages
 	switch {
 	case isInService && isWithdrawn:
 		pages = gradeWithdrawn
@@ -136,6 +139,9 @@ func (c *Comet) assess(failures streakVerdict) assessment {
 	a.grades[workLogin] = pages
 	if sessions == gradeErrors {
 		a.grades[workNewBrowser] = max(pages, gradePagesOnly)
+	}
+	if a.failsPages {
+		a.grades[workNewBrowser] = max(pages, gradePageErrors)
 	}
 	if a.holdsLogins && pages < gradeUnweighted {
 		a.grades[workLogin] = gradeHealthy
@@ -183,7 +189,7 @@ func (c *Comet) gradeByTraffic(keepsFailingClients bool) (sessions, pages grade)
 		sessions = max(sessions, gradeErrors)
 	}
 	switch application := &c.traffic[KindPage]; {
-	case application.isServed():
+	case application.isServed() && !c.keepsFailingPages():
 		pages = gradeServing
 	case endpoint.LacksResponse() && c.health.Symptom.LacksResponse():
 		pages = gradeSilent

@@ -56,6 +56,8 @@ type Comet struct {
 	hasLoginFilter     atomic.Bool                // see NoteLoginFilter
 	handshakeSentAt    atomic.Int64               // when it was last sent a handshake, in Unix nanoseconds
 	heardAt            atomic.Int64               // see NoteResponse; likewise
+	pagesFailedAt      atomic.Int64               // see ReportPage; likewise
+	pageFailures       faultReports               // since it last served a page
 	faults             faultReports               // recent failures seen by clients
 
 	// Guarded by Fleet.mu.

@@ -86,6 +86,12 @@ func (f *faultReports) add(w reporter, now time.Time, need int, window time.Dura
 	return true
 }
 
+func (f *faultReports) clear() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.seen = nil
+}
+
 // ReportFault records a fault that a request saw at c, and ignores an empty one. Once enough clients have
 // seen a fault, c becomes suspect and is checked at once.
 func (f *Fleet) ReportFault(c *Comet, what Fault, r *RoutingKeys) {

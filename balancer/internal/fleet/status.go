@@ -27,6 +27,8 @@ type Status struct {
 	Finding string
 	// FailsClients says that it keeps failing new sessions, although it is not avoided.
 	FailsClients bool
+	// FailsPages says that visitors get errors, although it passes its checks.
+	FailsPages bool
 	// Handshakes are the results of its recent handshakes, and HandshakeLatency is their median duration.
 	Handshakes       HandshakeCounts
 	HandshakeLatency time.Duration
@@ -52,6 +54,7 @@ func (f *Fleet) Status() []Status {
 			Comet: c, Label: c.label, Since: c.since, Reason: c.currentCause(), Drains: slices.Clone(c.drains), CheckError: c.health.Failure,
 			Gossip: said[c.key()], Spared: c.spared.Load() && c.awaitsWitness(),
 			Finding: c.finding(f.Snapshot()), FailsClients: f.judgeStreak(c).isCredible && !c.cond.Avoided,
+			FailsPages: c.assessment().failsPages && !c.FailsChecks() && !c.isMaintenancePage(),
 			Handshakes: c.handshakes.counts, HandshakeLatency: c.handshakes.medianLatency(), DeniesTooMany: c.deniesTooMany,
 		})
 	}
@@ -85,6 +88,8 @@ func (c *Comet) finding(s *Snapshot) string {
 	switch {
 	case c.Is(lifecycle.Down) && c.hasPages() && s.isBestForItsUsers(c):
 		return "It still gets application requests, because no other server does them better."
+	case a.failsPages && a.grades[workSession].works():
+		return "Its application requests get errors, but its Bayeux endpoint replies."
 	case a.isAvoided && !a.failsChecks: // the reason says it all
 		return ""
 	}

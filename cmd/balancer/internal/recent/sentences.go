@@ -42,7 +42,7 @@ func (c *change) sentences(names serverNames) (summary string, details []string)
 	case "drain resumed":
 		return "The drain of " + server + " has resumed.", nil
 	case "comet spared: too many fail at once":
-		return server + " stays in service, because too many servers are failing at once.", c.otherDetails()
+		return server + " is failing, but keeps its sessions.", []string{c.Why, "Either no other server can do its work better, or max-ejected is reached."}
 	case "rebalancing", "rebalanced", "the load is still uneven":
 		return c.rebalancingSentences()
 	case "listening":
