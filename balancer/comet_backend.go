@@ -113,7 +113,7 @@ func (l *liveConfig) checkComet(ctx context.Context, c *fleet.Comet) (healthchec
 	// its tag, so that sessions made through other balancers lead to it.
 	known := c.Gossips && !c.Is(Down) && !c.Is(Suspect)
 	to := healthcheck.Target{
-		Endpoint: c.Endpoint, Gossips: known, WantsTag: c.MustProveIdentity(),
+		Endpoint: c.Endpoint, Gossips: known, WantsTag: c.WantsTag(),
 		Cookies: &backendOf(c).checkCookies, ProbeCookies: &backendOf(c).probeCookies,
 	}
 	return healthcheck.Run(ctx, to, by, dial)

@@ -21,9 +21,10 @@ func noteBayeuxOutcome(r *requestRecord) {
 	}
 }
 
-// hasFailedConnect reports whether a server has responded to a poll with an error of its own, or as if it had no such session.
+// hasFailedConnect reports whether a server has responded to a poll with an error of its own. A 402 is none, since it
+// may follow the client's own disconnect.
 func (r *requestRecord) hasFailedConnect() bool {
-	return r.kind == recordPoll && (r.status >= fasthttp.StatusInternalServerError || r.sessionUnknown || r.serverError)
+	return r.kind == recordPoll && (r.status >= fasthttp.StatusInternalServerError || r.serverError)
 }
 
 func (b *Balancer) reportFailedConnect(c *fleet.Comet, clientID string) {

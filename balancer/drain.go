@@ -106,7 +106,7 @@ func (b *Balancer) notePollForDrain(c *fleet.Comet) {
 		return
 	}
 	dr.lastPoll.Store(time.Now().UnixNano())
-	if !dr.keepsClients && b.sharesSessions(c) && b.fleet.Snapshot().NumAccepting() > 0 {
+	if b.sharesSessions(c) && dr.mayMoveClients(b.fleet.Snapshot()) {
 		b.countMovedPoll(dr, false)
 	}
 }

@@ -13,24 +13,16 @@ import (
 // reasonNoOtherServer is why a drain pauses.
 const reasonNoOtherServer = "no_other_server"
 
-// hasDestination reports whether the clients can be moved now. A server that is leaving cannot wait, so any other will do.
-func (dr *drain) hasDestination(s *fleet.Snapshot) bool {
-	if dr.comet.IsLeaving() {
-		return s.NumAccepting() > 0
-	}
-	return s.LetsUsersInBeside(dr.comet.Name)
-}
-
-// mayMoveClients is hasDestination for those who move clients. They leave the end of a pause to updatePause.
+// mayMoveClients reports whether clients can be moved now. Only updatePause ends a pause.
 func (dr *drain) mayMoveClients(s *fleet.Snapshot) bool {
-	return !dr.keepsClients && !dr.paused.Load() && dr.hasDestination(s)
+	return !dr.keepsClients && !dr.paused.Load() && s.CanTakeClientsOf(dr.comet)
 }
 
 // updatePause pauses or resumes a drain. It returns true if the drain has been paused beyond its time, and must begin anew, because
 // it would otherwise force all its clients on a server that has only just recovered.
 func (b *Balancer) updatePause(dr *drain, now time.Time) (mustRestart bool) {
 	wasPaused := dr.paused.Load()
-	isPaused := !dr.keepsClients && !dr.done.Load() && !dr.hasDestination(b.fleet.Snapshot())
+	isPaused := !dr.keepsClients && !dr.done.Load() && !b.fleet.Snapshot().CanTakeClientsOf(dr.comet)
 	switch {
 	case isPaused && !wasPaused:
 		b.log.Warn("drain paused", zap.String("comet", dr.comet.Name), zap.String("reason", reasonNoOtherServer))

@@ -303,7 +303,8 @@ func (b *Balancer) routeToDraining(rq *request, d fleet.Decision) (fleet.Decisio
 		return d, false
 	}
 	isSetAside := func(c *fleet.Comet) bool {
-		return (backendOf(c).isBeingEmptied() || c.IsWorthAsking()) && !b.sharesSessions(c)
+		continuesElsewhere := b.sharesSessions(c) && b.fleet.Snapshot().CanTakeClientsOf(c)
+		return (backendOf(c).isBeingEmptied() || c.IsWorthAsking()) && !continuesElsewhere
 	}
 	c := b.fleet.CometBeforeDrain(rq.IP, isSetAside)
 	if c == nil || !isSetAside(c) || (c == d.Comet && c.Is(Suspect)) {

@@ -350,3 +350,101 @@ func TestServerWhosePagesFailGetsNoVisitorsAndIsNoWitness(t *testing.T) {
 		s.wantVisitorsAt(broken)
 	})
 }
+
+func TestOneClientDelaysNoFailover(t *testing.T) {
+	withSite(t, twoApplications, func(t *testing.T, s *site) {
+		s.newUser(500).enter()
+		s.users.Go(func() {
+			for s.ctx.Err() == nil {
+				s.newUser(500).sendBayeux(`{"id":"1","channel":"/meta/handshake","ext":"faulty"}`)
+				time.Sleep(time.Second)
+			}
+		})
+		time.Sleep(20 * time.Second)
+		s.servers[0].begin(faultSilent)
+		time.Sleep(6 * time.Second)
+		s.servers[0].want(Down, "checks_failed")
+	})
+}
+
+func TestDeadServerBesideASickOneDoesNotFlap(t *testing.T) {
+	withSite(t, twoApplications, func(t *testing.T, s *site) {
+		s.servers[0].begin(faultBadGateway)
+		s.servers[1].begin(faultConnects)
+		for address := range 120 {
+			s.newUser(address).enter()
+			time.Sleep(time.Second)
+		}
+		if got := s.timesDown(); got > 3 { // the sick server is tried again once a minute
+			t.Errorf("servers were marked down %d times in two minutes, want at most 3", got)
+		}
+	})
+}
+
+func TestOneFailedPageMovesNoLoginAndEndsNoSession(t *testing.T) {
+	for _, other := range []role{roleApplication, roleComet} {
+		t.Run(string(other), func(t *testing.T) {
+			withSite(t, []role{roleApplication, other}, func(t *testing.T, s *site) {
+				app := s.servers[0]
+				u := s.newUser(s.addressOf(app))
+				if other == roleApplication { // it returns as a last resort
+					s.servers[1].begin(faultHealth)
+					app.begin(faultKilled)
+					time.Sleep(2 * time.Second)
+					app.end(faultKilled)
+				}
+				app.begin(faultHealth)
+				time.Sleep(2 * time.Second)
+				u.load("/login")
+				time.Sleep(20 * time.Second)
+				before := s.timesDown()
+				app.begin(faultPages)
+				u.load("/")
+				app.end(faultPages)
+				time.Sleep(10 * time.Second)
+				if got := u.load("/"); got != app.name || s.timesDown() != before {
+					t.Errorf("the user got the page of %q, and the server is %s; want it to keep its users", got, app.status().State)
+				}
+			})
+		})
+	}
+}
+
+func TestPausedDrainMovesNoSharedSession(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, v virtualNet) {
+		s := newSite(v, []role{roleApplication, roleSorry}, func(cfg *Config) { cfg.Routing.SharedSessions = true })
+		u := s.usersAt(s.servers[0], 1)[0]
+		if err := s.Drain("app0", true); err != nil {
+			t.Fatal(err)
+		}
+		withoutCookies := s.newUser(u.address)
+		for range 3 {
+			for _, user := range []*siteUser{u, withoutCookies} {
+				s.users.Go(func() {
+					if got := user.sendBayeux(fmt.Sprintf(`{"id":"1","channel":"/meta/connect","clientId":%q}`, u.session)); !got.Successful {
+						t.Errorf("got the reply %+v, want success", got)
+					}
+				})
+			}
+			s.users.Wait()
+		}
+	})
+}
+
+func TestDrainPausesForUsersWhoShareAnAddress(t *testing.T) {
+	withSite(t, twoApplications, func(t *testing.T, s *site) {
+		for range 10 {
+			s.newUser(0).enter()
+		}
+		if err := s.Drain("app0", false); err != nil {
+			t.Fatal(err)
+		}
+		s.servers[1].begin(faultHandshakes)
+		for range 5 {
+			s.newUser(0).enter()
+		}
+		if s.fleet.Snapshot().LetsUsersInBeside(s.servers[0].status().Name) {
+			t.Error("the drain still has a destination")
+		}
+	})
+}

@@ -2,7 +2,6 @@ package balancer
 
 import (
 	"hash/maphash"
-	"strings"
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/arrival"
@@ -128,7 +127,7 @@ func isServerFailure(code wsframe.Code) bool {
 
 // noteConnectError is called with the error of a reply to a connect, which is usually empty.
 func (s *webSocket) noteConnectError(text string) {
-	if s.session != "" && text != "" && (reply.IsServerError(text) || strings.HasPrefix(text, "402:")) {
+	if s.session != "" && text != "" && reply.IsServerError(text) {
 		s.b.reportFailedConnect(s.owner.comet, s.session)
 	}
 }

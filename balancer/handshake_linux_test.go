@@ -47,7 +47,7 @@ func TestFailedFirstConnectOnAWebSocketCountsAsAnError(t *testing.T) {
 		errors int
 	}{
 		"server error":      {"500::failed", 1},
-		"unknown session":   {"402::session_unknown", 1},
+		"unknown session":   {"402::session_unknown", 0},
 		"client's own":      {"403::denied", 0},
 		"broken connection": {"", 1},
 	} {

@@ -149,7 +149,7 @@ func TestFailedFirstPollCountsAsAnError(t *testing.T) {
 	}{
 		"HTTP error":      {500, "", 1},
 		"Bayeux error":    {200, failure("500::failed"), 1},
-		"unknown session": {200, failure("402::session_unknown"), 1},
+		"unknown session": {200, failure("402::session_unknown"), 0},
 		"client's own":    {200, failure("403::denied"), 0},
 		"a message":       {200, `[{"channel":"/news","data":{"error":"500::quoted"}}]`, 0},
 	} {

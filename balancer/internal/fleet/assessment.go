@@ -99,7 +99,8 @@ func (c *Comet) assess(failures streakVerdict) assessment {
 	a.hasFailedAddress = failures.isOfOneAddress && !c.cond.Avoided
 
 	sessions, pages := c.gradeByEvidence(failures.isCredible)
-	isWithdrawn := c.cond.Draining || c.isUnfit()
+	isVacant := c.MustProveIdentity() && sessions == gradeSilent // whatever responds next may be a stranger
+	isWithdrawn := c.cond.Draining || c.isUnfit() || isVacant
 	isInService := c.cond.Base == lifecycle.Healthy || c.cond.Base == lifecycle.Suspect
 	responds := !c.health.Symptom.LacksResponse() || !c.health.Endpoint.LacksResponse()
 	mayBeLastResort := c.cond.Base == lifecycle.Down && a.failsChecks && responds && !c.provenDead && !isWithdrawn
@@ -116,11 +117,13 @@ func (c *Comet) assess(failures streakVerdict) assessment {
 		return a
 	}
 
+	// While its endpoint replies, one user's error is enough to send new visitors elsewhere, but moves no login and no session.
+	mayServePages := pages.works() || (pages == gradeErrors && c.health.Endpoint.ShowsApplication())
 	// A server that is back from being down has lost its users, and must show that it works before it keeps any again.
-	isUnprovenReturn := c.recovering && (pages == gradeUnproven || pages == gradeErrors)
+	isUnprovenReturn := c.recovering && !mayServePages && pages != gradeSilent
 	a.holdsLogins = c.cond.Base.Lives() && !c.isMaintenancePage() && !c.HasOutlastedPause() && !isUnprovenReturn
 	a.failsPages = pages == gradeErrors || c.keepsFailingPages()
-	a.servesApplication = isInService && !isWithdrawn && pages.works() && !a.failsPages
+	a.servesApplication = isInService && !isWithdrawn && mayServePages && !c.keepsFailingPages()
 	switch {
 	case isInService && isWithdrawn:
 		pages = gradeWithdrawn
@@ -205,7 +208,7 @@ func (c *Comet) gradeByTraffic(keepsFailingClients bool) (sessions, pages grade)
 func (c *Comet) isUnfit() bool {
 	isHalley := c.Gossips || c.checkedTag != ""
 	isCutOff := isHalley && c.health.Endpoint == healthcheck.Unavailable
-	return isCutOff || c.health.Symptom == healthcheck.Untrusted || c.isUnidentified
+	return isCutOff || c.health.Symptom == healthcheck.Untrusted || c.identity.isUnidentified
 }
 
 // isMaintenancePage reports whether the server is a backup with no sign of the application.

@@ -24,7 +24,7 @@ func (r *checkReport) gotResponse() bool { return healthcheck.GotResponse(r.resu
 // runChecks checks a comet until ctx ends: at once, then at intervals, or when woken.
 func (f *Fleet) runChecks(ctx context.Context, c *Comet) {
 	for {
-		r := checkReport{began: time.Now(), askedForTag: c.MustProveIdentity()}
+		r := checkReport{began: time.Now(), askedForTag: c.WantsTag()}
 		r.result, r.tag, r.err = f.cfg.Check(ctx, c)
 		if ctx.Err() != nil {
 			return
@@ -98,8 +98,7 @@ func (f *Fleet) applyCheck(c *Comet, r checkReport) (pause time.Duration) {
 
 // judgeCheck changes the state that the result of a check calls for, without regard to other servers. The caller holds mu.
 func (f *Fleet) judgeCheck(c *Comet, r *checkReport) {
-	c.isUnidentified = c.isFromStranger(r)
-	if c.isUnidentified {
+	if mayBeStranger := c.identify(r); mayBeStranger {
 		f.rejectStranger(c, r)
 		return
 	}

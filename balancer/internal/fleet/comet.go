@@ -44,11 +44,12 @@ type Comet struct {
 	offersAPI          atomic.Bool                // it takes requests for the HTTP API
 	pageless           atomic.Bool                // it has said that it serves no pages
 	keepsClients       atomic.Bool                // it drains, but nobody is to be moved
-	isLeaving          atomic.Bool                // see IsLeaving
+	isLeaving          atomic.Bool                // it is shutting down or has left the list, so its drain cannot wait
 	emptied            atomic.Bool                // see NoteEmptied
 	spared             atomic.Bool                // it would be ejected, but there is no witness, or too many comets already are
 	assessed           atomic.Pointer[assessment] // read it with assessment
 	mustProveIdentity  atomic.Bool                // see identity.go
+	wantsTag           atomic.Bool                // likewise
 	traffic            [2]traffic                 // by Kind
 	silentSince        atomic.Pointer[time.Time]  // when its checks ceased to get a response; nil if they get one
 	wasUpBeforeSilence atomic.Bool                // otherwise its users have left already
@@ -83,9 +84,8 @@ type Comet struct {
 	deniesTooMany bool
 	reportedLost  bool // OnDown has been told that it is lost
 
-	isListed        bool      // the list has its address
-	isUnidentified  bool      // the latest check may have reached another process; see identity.go
-	respondingSince time.Time // since when its address responds while it is down and gossip lists it; zero otherwise
+	isListed bool // the list has its address
+	identity identity
 }
 
 // Backend is what the fleet's owner keeps with a comet, the connections to it above all. The fleet uses it by these

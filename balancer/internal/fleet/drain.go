@@ -22,9 +22,6 @@ const (
 // KeepsClients reports whether the comet drains with [KeepClients], and for no other reason than that it has left the list.
 func (c *Comet) KeepsClients() bool { return c.keepsClients.Load() }
 
-// IsLeaving reports whether the comet is shutting down or has left the list, so that its drain cannot wait.
-func (c *Comet) IsLeaving() bool { return c.isLeaving.Load() }
-
 // updateKeepsClients is called when the reasons for draining c have changed. The caller holds mu.
 func (f *Fleet) updateKeepsClients(c *Comet) {
 	c.isLeaving.Store(slices.ContainsFunc(c.drains, func(why lifecycle.Cause) bool { return why != lifecycle.CauseAdmin }))

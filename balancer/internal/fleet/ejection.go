@@ -194,7 +194,7 @@ func isDownOrSuspect(c *Comet) bool { return isDown(c) || c.Is(lifecycle.Suspect
 
 // countsForLimit leaves out the servers that drain, are dead, or have never been of use.
 func (c *Comet) countsForLimit() bool {
-	isDead := c.provenDead || c.isUnidentified || c.hasFailedEverybodyFor(MaxPause)
+	isDead := c.provenDead || c.identity.isUnidentified || c.hasFailedEverybodyFor(MaxPause)
 	hasBeenOfUse := c.wasHealthy || c.assessment().grades[workSession].works()
 	return !c.cond.Draining && !isDead && hasBeenOfUse
 }

@@ -18,34 +18,54 @@ import (
 // process up several times as fast.
 const vouchTime = 10 * time.Second
 
-// MustProveIdentity reports whether a check has to find out the tag of the process at the comet's address.
+// identity is what the checks have shown of the process at a comet's address. Fleet.mu guards it.
+type identity struct {
+	// showsTag and hidesTag say how the comet responds when it is asked for its tag. A login filter hides the tag, and so does
+	// a comet of version 0.1 that denies handshakes. Neither is set until that is known.
+	showsTag, hidesTag bool
+	// taglessSince is since when its address has responded without a tag, while gossip has listed it; zero otherwise.
+	taglessSince   time.Time
+	isUnidentified bool // the latest check may have reached another process
+}
+
+// MustProveIdentity reports whether the comet's address may have passed to another process.
 func (c *Comet) MustProveIdentity() bool { return c.mustProveIdentity.Load() }
+
+// WantsTag reports whether a check has to ask for the tag of the process at the comet's address.
+func (c *Comet) WantsTag() bool { return c.wantsTag.Load() }
 
 // updateIdentityDemand is called when the comet's state, the gossip or the list has changed. The caller holds Fleet.mu.
 func (c *Comet) updateIdentityDemand() {
+	isFoundByGossip := c.Gossips && !c.isListed
 	mayBeDead := c.cond.Base == lifecycle.Down || c.health.GivenUp
-	c.mustProveIdentity.Store(c.Gossips && !c.isListed && mayBeDead)
+	isNew := !c.identity.showsTag && !c.identity.hidesTag
+	c.wantsTag.Store(isFoundByGossip && (mayBeDead || isNew))
+	c.mustProveIdentity.Store(isFoundByGossip && mayBeDead)
 }
 
-// isFromStranger reports whether a check's response may have come from another process than the comet. The caller holds Fleet.mu.
-func (c *Comet) isFromStranger(r *checkReport) bool {
-	if c.health.GivenUp || !r.gotResponse() || !c.MustProveIdentity() {
-		c.respondingSince = time.Time{}
-	} else if c.respondingSince.IsZero() {
-		c.respondingSince = r.began
+// identify records what a check has shown, and reports whether its response may have come from a stranger. The caller holds Fleet.mu.
+func (c *Comet) identify(r *checkReport) (mayBeStranger bool) {
+	id := &c.identity
+	isTagless := r.askedForTag && r.gotResponse() && r.tag == ""
+	if !isTagless || c.health.GivenUp {
+		id.taglessSince = time.Time{}
+	} else if id.taglessSince.IsZero() {
+		id.taglessSince = r.began
 	}
+	isVouchedFor := !id.taglessSince.IsZero() && time.Since(id.taglessSince) >= vouchTime
+	id.showsTag = id.showsTag || r.tag == c.Tag
+	id.hidesTag = !id.showsTag && (id.hidesTag || (isVouchedFor && r.result == healthcheck.OK))
+	c.updateIdentityDemand()
 	switch {
 	case !c.Gossips, c.isListed, !r.gotResponse():
-		return false
+		id.isUnidentified = false
 	case r.tag != "":
-		return r.tag != c.Tag
-	case !c.MustProveIdentity():
-		return false
-	case c.IsAlive(): // only gossip has lost it, and its login filter has always hidden the tag
-		return !c.hasLoginFilter.Load()
+		id.isUnidentified = r.tag != c.Tag
+	default:
+		isOnlyLostByGossip := c.IsAlive() && id.hidesTag
+		id.isUnidentified = c.MustProveIdentity() && !isVouchedFor && !isOnlyLostByGossip
 	}
-	isVouchedFor := !c.respondingSince.IsZero() && time.Since(c.respondingSince) >= vouchTime
-	return !isVouchedFor
+	return id.isUnidentified
 }
 
 // rejectStranger marks the comet down without a witness, since no request may go to its address. The caller holds mu.

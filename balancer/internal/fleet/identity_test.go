@@ -45,6 +45,7 @@ func TestStrangerAtTheAddressOfACometGetsNoRequest(t *testing.T) {
 						b.wantNoRequestsAt(a)
 					}
 					b.fails("a:80", stranger)
+					b.after(2 * time.Second)
 					g.setView(at("a", "a", 1, cluster.Failed))
 					b.wantNoRequestsAt(a)
 					b.after(time.Minute)
@@ -100,11 +101,12 @@ func TestCometThatOnlyGossipHasLostKeepsItsSessions(t *testing.T) {
 	t.Parallel()
 	for _, hasLoginFilter := range []bool{false, true} {
 		testenv.Bubble(t, func(t *testing.T) {
-			b, g := synced(t, at("a", "a", 1, cluster.Up))
+			b, g := synced(t)
 			if hasLoginFilter {
 				b.fails("a:80", errNoTag)
-				b.comet("a:80").NoteLoginFilter()
 			}
+			g.setView(at("a", "a", 1, cluster.Up))
+			b.after(vouchTime + 2*time.Second)
 			g.setView(at("a", "a", 1, cluster.Failed))
 			// This check was under way, and has not asked for the tag.
 			b.fleet.applyCheck(b.comet("a:80"), checkReport{began: time.Now(), result: healthcheck.OK})
@@ -114,4 +116,19 @@ func TestCometThatOnlyGossipHasLostKeepsItsSessions(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSilentCometThatGossipHasLostGetsNoNewSessions(t *testing.T) {
+	t.Parallel()
+	testenv.Bubble(t, func(t *testing.T) {
+		b, g := synced(t, at("a", "a", 1, cluster.Up))
+		b.silent("a:80")
+		g.setView(at("a", "a", 1, cluster.Failed))
+		b.after(10 * time.Second)
+		b.want("a:80", lifecycle.Suspect)
+		b.wantNewSessionsAt("")
+		b.answers("a:80")
+		b.after(3 * time.Second)
+		b.wantNewSessionsAt("a:80")
+	})
 }

@@ -164,7 +164,7 @@ func keepWithLogin(r *RoutingKeys, d Decision, s *Snapshot, o *routeOptions) Dec
 		return h.addPin(r, h.placeNewSession(r, d, s, o), o)
 	case h.reason == ReasonPageIP:
 		return Decision{Comet: h.server, Reason: reasonByKind(r, ReasonIP, ReasonPageIP)}
-	case o.movesSessionsFrom(h.server):
+	case o.movesSessionsFrom(h.server, s):
 		return d
 	default:
 		return Decision{Comet: h.server, Reason: reasonByKind(r, ReasonLogin, ReasonPageCookie)}

@@ -156,8 +156,8 @@ func (r *RoutingKeys) IsForApplication() bool { return r.Kind == KindPage && !r.
 func (r *RoutingKeys) beginsSession() bool { return r.Handshake || (r.Upgrade && r.Kind == KindBayeux) }
 
 // movesSessionsFrom reports whether the sessions of c are to go on at other servers now.
-func (o *routeOptions) movesSessionsFrom(c *Comet) bool {
-	return o.shared && !c.Gossips && !c.keepsUsers()
+func (o *routeOptions) movesSessionsFrom(c *Comet, s *Snapshot) bool {
+	return o.shared && !c.Gossips && !c.keepsUsers() && (!c.IsAlive() || s.CanTakeClientsOf(c))
 }
 
 // ownerOf is the comet of a session, if its clientId tells that.
@@ -186,7 +186,7 @@ func routeByCookie(r *RoutingKeys, s *Snapshot, o *routeOptions) (Decision, bool
 	}
 	c, fresh := s.byNameTag[tag], r.beginsSession()
 	switch {
-	case c != nil && o.movesSessionsFrom(c) && (!c.IsAlive() || s.NumAccepting() > 0):
+	case c != nil && o.movesSessionsFrom(c, s):
 	case c != nil && fresh && r.mayBeginSessionOn(c, s, o),
 		c != nil && !fresh && c.IsAlive():
 		return Decision{Comet: c, Reason: reasonByKind(r, ReasonCookie, ReasonPageCookie)}, true

@@ -66,6 +66,14 @@ func (s *Snapshot) LetsUsersInBeside(name string) bool {
 	return slices.ContainsFunc(s.Comets, func(c *Comet) bool { return c.Name != name && c.LetsUsersIn() })
 }
 
+// CanTakeClientsOf reports whether the clients of a server can be moved now. One that is leaving cannot wait, so any other will do.
+func (s *Snapshot) CanTakeClientsOf(c *Comet) bool {
+	if c.isLeaving.Load() {
+		return s.NumAccepting() > 0
+	}
+	return s.LetsUsersInBeside(c.Name)
+}
+
 // publishSnapshot swaps the snapshot and wakes those who wait for a change. The caller holds
 // mu.
 func (f *Fleet) publishSnapshot() {

@@ -35,7 +35,7 @@ func (s *streak) loneAddress() (address uint64, ok bool) {
 	counts := make(map[uint64]int, len(s.failures))
 	for _, p := range s.failures {
 		counts[p.client.Address]++
-		if counts[p.client.Address] > max(1, len(s.failures)/2) {
+		if counts[p.client.Address] > len(s.failures)/2 {
 			return p.client.Address, true
 		}
 	}
@@ -84,16 +84,32 @@ type streakVerdict struct {
 	address        uint64
 }
 
-// judgeStreak believes a single address only if that has got in at some server before. The caller holds mu.
+// judgeStreak believes a single address only if it is that of most users. The caller holds mu.
 func (f *Fleet) judgeStreak(c *Comet) (v streakVerdict) {
 	s := c.handshakes.fullStreak(f.cfg.Settings().PassiveFailures)
 	if s == nil || time.Since(s.last().ended()) >= failureMemory {
 		return v
 	}
 	v.address, v.isOfOneAddress = s.loneAddress()
-	v.isCredible = !v.isOfOneAddress
-	for _, server := range f.comets {
-		v.isCredible = v.isCredible || server.handshakes.hasAccepted(v.address, time.Time{}, s.ofConnects)
-	}
+	v.isCredible = !v.isOfOneAddress || f.isAddressOfMostUsers(v.address)
 	return v
+}
+
+// isAddressOfMostUsers reports whether several clients have got in from an address lately, and more than from all others together.
+// The caller holds mu.
+func (f *Fleet) isAddressOfMostUsers(address uint64) bool {
+	clients := map[uint64]bool{}
+	others := 0
+	for _, c := range f.comets {
+		for _, p := range c.handshakes.recent {
+			switch {
+			case p.result != HandshakeAccepted:
+			case p.client.Address == address:
+				clients[p.client.ID] = true
+			default:
+				others++
+			}
+		}
+	}
+	return len(clients) >= f.cfg.Settings().PassiveFailures && len(clients) > others
 }

@@ -89,7 +89,7 @@ func (f *Fleet) hasWitnesses(c *Comet) bool {
 			forSessions = forSessions || other.letsUsersIn
 			forPages = forPages || other.servesApplication
 		}
-		if isHopeless && other.grades[workSession].works() && w.SpeaksBayeux() {
+		if isHopeless && other.letsUsersIn {
 			return true
 		}
 	}

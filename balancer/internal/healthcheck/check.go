@@ -120,6 +120,9 @@ func Run(ctx context.Context, to Target, s Settings, dial Dial) (Result, Facts, 
 	case isJudgedByPage:
 	case s.Kind == Bayeux:
 		err = c.runSession()
+		if err == nil && to.WantsTag && c.Tag == "" { // the handshake was denied
+			_ = c.connect(false) // only for the tag
+		}
 	case to.Gossips && !to.WantsTag:
 		_, err = c.post(EmptyBody)
 	default:

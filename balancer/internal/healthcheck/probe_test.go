@@ -94,3 +94,18 @@ func TestEachCheckFindsTheTagOfEachRelease(t *testing.T) {
 		}
 	}
 }
+
+func TestTagIsFoundAlthoughHandshakesAreDenied(t *testing.T) {
+	t.Parallel()
+	tag := sticky.NewTag()
+	_, facts, _ := checkInVirtualTime(t, Bayeux, true, func(w http.ResponseWriter, r *http.Request) {
+		if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), sticky.CheckClientID) {
+			fmt.Fprintf(w, `[{"channel":"/meta/connect","successful":false,"ext":{%q:%q}}]`, sticky.ExtTag, tag)
+			return
+		}
+		io.WriteString(w, `[{"channel":"/meta/handshake","successful":false}]`)
+	})
+	if facts.Tag != tag {
+		t.Errorf("got the tag %q, want %q", facts.Tag, tag)
+	}
+}
