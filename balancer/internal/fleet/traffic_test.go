@@ -1,0 +1,83 @@
+package fleet
+
+import (
+	"testing"
+	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/healthcheck"
+	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+)
+
+// wantFinding checks what the status says of the first server after its next check.
+func (b *testFleet) wantFinding(want grade) {
+	b.t.Helper()
+	b.after(time.Second)
+	if got := b.fleet.Status()[0].Finding; got != findings[want] {
+		b.t.Errorf("got the finding %q, want %q", got, findings[want])
+	}
+}
+
+func TestHandshakesShowWhetherAServerWorksUntilItsChecksChange(t *testing.T) {
+	t.Parallel()
+	for result, want := range map[HandshakeResult]grade{HandshakeAccepted: gradeServing, HandshakeError: gradeErrors, HandshakeDenied: gradeUnproven} {
+		withFleet(t, hosts(1), func(_ *testing.T, b *testFleet) {
+			b.failEverywhere(responds(healthcheck.ServerError))
+			b.handshakes("c0:80", result, 1)
+			b.wantFinding(want)
+			b.answers("c0:80")
+			b.after(time.Second)
+			b.fails("c0:80", responds(healthcheck.ServerError))
+			b.after(time.Second)
+			b.wantFinding(gradeUnproven)
+		})
+	}
+}
+
+func TestItTakesSeveralClientsToDiscreditAnEndpointThatReplies(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(1), func(_ *testing.T, b *testFleet) {
+		b.failEverywhere(errHealthPage)
+		b.handshakes("c0:80", HandshakeError, 4)
+		b.wantFinding(gradeServing)
+		b.handshakes("c0:80", HandshakeError, 1)
+		b.wantFinding(gradeErrors)
+	})
+}
+
+func TestPagesGoToAServerWithErrorsRatherThanToASilentOne(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+		b.silent("c0:80")
+		b.fails("c1:80", responds(healthcheck.ServerError))
+		b.after(6 * time.Second)
+		b.comet("c1:80").NoteFailed(KindPage)
+		b.after(time.Second)
+		b.wantPagesAt("c1:80")
+	})
+}
+
+func TestNewBrowsersAreNotTiedToAServerThatFailsSessions(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+		b.failEverywhere(responds(healthcheck.ServerError))
+		b.comet("c0:80").NoteFailed(KindBayeux)
+		b.serveFor("c0:80", KindPage, time.Second)
+		b.serveFor("c1:80", KindPage, time.Second)
+		b.wantPagesAt("c1:80")
+		b.wantPinnedPage(b.comet("c0:80"), "c0:80")
+	})
+}
+
+func TestRestartedServerKeepsItsUsersUntilTheyGetErrors(t *testing.T) {
+	t.Parallel()
+	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+		b.failEverywhere(errRefused)
+		b.failEverywhere(responds(healthcheck.ServerError))
+		b.want("c0:80", lifecycle.Suspect)
+		b.serveFor("c1:80", KindPage, time.Second)
+		b.wantPinnedPage(b.comet("c0:80"), "c0:80")
+		b.comet("c0:80").NoteFailed(KindPage)
+		b.after(time.Second)
+		b.wantPinnedPage(b.comet("c0:80"), "c1:80")
+	})
+}
