@@ -34,6 +34,15 @@ func TestWhichFailuresShowThatAServerLetsNoUsersIn(t *testing.T) {
 		"one address that has got in before": {func(b *testFleet) {
 			b.handshakesFrom(1, "c0:80", HandshakeAccepted, 1)
 			b.handshakesFrom(1, "c0:80", HandshakeError, 5)
+		}, false},
+		"the address of some users": {func(b *testFleet) {
+			b.handshakes("c0:80", HandshakeAccepted, 6)
+			b.handshakesFrom(1, "c0:80", HandshakeAccepted, 5)
+			b.handshakesFrom(1, "c0:80", HandshakeError, 5)
+		}, false},
+		"the address of most users": {func(b *testFleet) {
+			b.handshakesFrom(1, "c0:80", HandshakeAccepted, 5)
+			b.handshakesFrom(1, "c0:80", HandshakeError, 5)
 		}, true},
 	} {
 		withFleet(t, hosts(1), func(t *testing.T, b *testFleet) {
