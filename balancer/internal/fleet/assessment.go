@@ -86,6 +86,13 @@ func (f *Fleet) reassess(c *Comet) {
 
 func (c *Comet) assessment() *assessment { return cmp.Or(c.assessed.Load(), &notAssessed) }
 
+// availability is whether a server may be given work, however well it would do that.
+type availability struct {
+	isInService     bool // it has been checked, and is not down
+	isWithdrawn     bool // it must get no new session
+	mayBeLastResort bool // it is down, but responds
+}
+
 // assess derives a server's assessment from its state, its checks and its traffic. The caller holds Fleet.mu.
 func (c *Comet) assess(failures streakVerdict) assessment {
 	a := notAssessed
@@ -100,42 +107,48 @@ func (c *Comet) assess(failures streakVerdict) assessment {
 
 	sessions, pages := c.gradeByEvidence(failures.isCredible)
 	isVacant := c.MustProveIdentity() && sessions == gradeSilent // whatever responds next may be a stranger
-	isWithdrawn := c.cond.Draining || c.isUnfit() || isVacant
-	isInService := c.cond.Base == lifecycle.Healthy || c.cond.Base == lifecycle.Suspect
+	at := availability{
+		isInService: c.cond.Base == lifecycle.Healthy || c.cond.Base == lifecycle.Suspect,
+		isWithdrawn: c.cond.Draining || c.isUnfit() || isVacant,
+	}
 	responds := !c.health.Symptom.LacksResponse() || !c.health.Endpoint.LacksResponse()
-	mayBeLastResort := c.cond.Base == lifecycle.Down && a.failsChecks && responds && !c.provenDead && !isWithdrawn
+	at.mayBeLastResort = c.cond.Base == lifecycle.Down && a.failsChecks && responds && !c.provenDead && !at.isWithdrawn
 
 	switch {
-	case isWithdrawn, c.Weight() == 0:
-	case isInService:
+	case at.isWithdrawn, c.Weight() == 0:
+	case at.isInService:
 		a.grades[workSession] = sessions
-	case mayBeLastResort:
+	case at.mayBeLastResort:
 		a.ifUp = sessions
 	}
 	a.letsUsersIn = a.grades[workSession].works() && c.SpeaksBayeux() && !failures.isCredible
-	if !c.hasPages() {
-		return a
+	if c.hasPages() {
+		c.assessApplication(&a, at, sessions, pages)
 	}
+	return a
+}
 
+// assessApplication fills in what an assessment says about application requests. sessions and pages are those of gradeByEvidence.
+func (c *Comet) assessApplication(a *assessment, at availability, sessions, pages grade) {
 	// While its endpoint replies, one user's error is enough to send new visitors elsewhere, but moves no login and no session.
 	mayServePages := pages.works() || (pages == gradeErrors && c.health.Endpoint.ShowsApplication())
 	// A server that is back from being down has lost its users, and must show that it works before it keeps any again.
 	isUnprovenReturn := c.recovering && !mayServePages && pages != gradeSilent
 	a.holdsLogins = c.cond.Base.Lives() && !c.isMaintenancePage() && !c.HasOutlastedPause() && !isUnprovenReturn
 	a.failsPages = pages == gradeErrors || c.keepsFailingPages()
-	a.servesApplication = isInService && !isWithdrawn && mayServePages && !c.keepsFailingPages()
+	a.servesApplication = at.isInService && !at.isWithdrawn && mayServePages && !c.keepsFailingPages()
 	switch {
-	case isInService && isWithdrawn:
+	case at.isInService && at.isWithdrawn:
 		pages = gradeWithdrawn
-	case isInService && c.Weight() == 0:
+	case at.isInService && c.Weight() == 0:
 		pages = gradeUnweighted
-	case isInService:
-	case mayBeLastResort && pages.works() && c.Weight() > 0:
+	case at.isInService:
+	case at.mayBeLastResort && pages.works() && c.Weight() > 0:
 		pages = gradePagesOnly
-	case mayBeLastResort:
+	case at.mayBeLastResort:
 		pages = gradeDown
 	default:
-		return a
+		return
 	}
 	a.grades[workPage] = pages
 	a.grades[workNewBrowser] = pages
@@ -149,7 +162,6 @@ func (c *Comet) assess(failures streakVerdict) assessment {
 	if a.holdsLogins && pages < gradeUnweighted {
 		a.grades[workLogin] = gradeHealthy
 	}
-	return a
 }
 
 // gradeByEvidence grades a server by its checks and its traffic alone, whether or not it is in service.

@@ -294,6 +294,7 @@ func (f *Fleet) addTombstone(n *gossipNode, why lifecycle.Cause) {
 // applyNode applies gossip about a comet that is in the fleet. The caller holds mu.
 func (f *Fleet) applyNode(c *Comet, n *gossipNode) {
 	c.Load.setGossipedSessions(int64(n.Load))
+	c.identity.announcesVersion = n.Version != ""
 	f.setDraining(c, lifecycle.CauseSuperseded, !n.newest)
 	f.setDraining(c, lifecycle.CauseGoodbye, n.State == cluster.Leaving)
 	if givenUp := n.State == cluster.Failed; givenUp != c.health.GivenUp {

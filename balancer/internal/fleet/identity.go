@@ -23,6 +23,7 @@ type identity struct {
 	// showsTag and hidesTag say how the comet responds when it is asked for its tag. A login filter hides the tag, and so does
 	// a comet of version 0.1 that denies handshakes. Neither is set until that is known.
 	showsTag, hidesTag bool
+	announcesVersion   bool // in the gossip, which comets before version 0.3 do not
 	// taglessSince is since when its address has responded without a tag, while gossip has listed it; zero otherwise.
 	taglessSince   time.Time
 	isUnidentified bool // the latest check may have reached another process
@@ -38,8 +39,10 @@ func (c *Comet) WantsTag() bool { return c.wantsTag.Load() }
 func (c *Comet) updateIdentityDemand() {
 	isFoundByGossip := c.Gossips && !c.isListed
 	mayBeDead := c.cond.Base == lifecycle.Down || c.health.GivenUp
-	isNew := !c.identity.showsTag && !c.identity.hidesTag
-	c.wantsTag.Store(isFoundByGossip && (mayBeDead || isNew))
+	// A comet counts the question as a request for an unknown session, so it is asked in advance only if it may hide its tag.
+	mayHideTag := c.hasLoginFilter.Load() || !c.identity.announcesVersion
+	isUndecided := mayHideTag && !c.identity.showsTag && !c.identity.hidesTag
+	c.wantsTag.Store(isFoundByGossip && (mayBeDead || isUndecided))
 	c.mustProveIdentity.Store(isFoundByGossip && mayBeDead)
 }
 

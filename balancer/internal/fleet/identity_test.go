@@ -132,3 +132,29 @@ func TestSilentCometThatGossipHasLostGetsNoNewSessions(t *testing.T) {
 		b.wantNewSessionsAt("a:80")
 	})
 }
+
+func TestCometIsAskedForItsTagInAdvanceOnlyIfItMayHideIt(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		version                 string
+		hasLoginFilter, isAsked bool
+	}{{"v0.6.0", false, false}, {"v0.6.0", true, true}, {"", false, true}} {
+		testenv.Bubble(t, func(t *testing.T) {
+			b, g := synced(t)
+			b.fails("a:80", errNoTag)
+			node := at("a", "a", 1, cluster.Up)
+			node.Version = c.version
+			g.setView(node)
+			a := b.comet("a:80")
+			if c.hasLoginFilter {
+				a.NoteLoginFilter()
+			}
+			b.after(2 * time.Second)
+			atFirst := a.WantsTag()
+			b.after(vouchTime + 2*time.Second)
+			if atFirst != c.isAsked || a.WantsTag() {
+				t.Errorf("%+v: asked at first: %v, and later: %v", c, atFirst, a.WantsTag())
+			}
+		})
+	}
+}
