@@ -2,8 +2,6 @@ package balancer
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -337,77 +335,4 @@ func (b *Balancer) closeTunnels(ctx context.Context, dr *drain) {
 // could not publish until the poll returns.
 func (dr *drain) canAdviseHandshake(e tunnel.Closer) bool {
 	return dr.comet.Load.Held.Load() == 0 || !ownerOfTunnel(e).mayPoll.Load()
-}
-
-// Errors returned by [Balancer.Drain] and [Balancer.Undrain].
-var (
-	// ErrNoSuchComet means that no comet has this name.
-	ErrNoSuchComet = errors.New("no comet has that name")
-	// ErrLastComet means that no other comet lets users in.
-	ErrLastComet = errors.New("no other comet accepts new sessions")
-	// ErrSeveralComets means that the name matches several comets.
-	ErrSeveralComets = errors.New("the name matches several comets")
-	// ErrStillDrains means that the comet still drains for another reason.
-	ErrStillDrains = errors.New("the comet is still draining")
-)
-
-// Drain takes a comet out of use. It gets no new sessions, and its clients are moved to others at [Config.DrainRate]
-// and within [Config.DrainTime], without losing queued messages. The drain applies to all [Balancer.Peers] as well. It
-// lasts until [Balancer.Undrain] is called at one of them or all have stopped, even if the comet restarts.
-//
-// The name is that of [CometStatus], or anything else that identifies one comet: its Label, URL, host:port, host, port
-// or tag. A new drain fails with [ErrLastComet] if no other comet lets users in (see [CometStatus]). With force it
-// succeeds. Any drain pauses for as long as no other comet lets users in.
-func (b *Balancer) Drain(name string, force bool) error {
-	return b.beginDrain(name, force, fleet.MoveClients)
-}
-
-// DrainKeepingClients is like [Balancer.Drain], but moves nobody: the comet gets no new users, and keeps the pages and
-// sessions of those that it has. A later call of either method replaces the earlier.
-func (b *Balancer) DrainKeepingClients(name string, force bool) error {
-	return b.beginDrain(name, force, fleet.KeepClients)
-}
-
-func (b *Balancer) beginDrain(name string, force bool, mode fleet.DrainMode) error {
-	defer b.peers.reportSoon()
-	input := name
-	name, err := b.cometName(input)
-	if err != nil {
-		return fmt.Errorf("drain %q: %w", input, err)
-	}
-	s := b.fleet.Snapshot()
-	known := slices.ContainsFunc(s.Comets, func(c *fleet.Comet) bool { return c.Name == name })
-	// A drain that is paused can be repeated, to wait for it, or changed into one that keeps its clients.
-	isRepeated := b.fleet.Orders().Comets[name].Drains()
-	switch {
-	case !known:
-		return fmt.Errorf("drain %q: %w", input, noSuchComet(b.Comets()))
-	case !s.LetsUsersInBeside(name) && !force && !isRepeated:
-		return fmt.Errorf("drain %q: %w, so its clients would have nowhere to go; force begins the drain anyway", input, ErrLastComet)
-	}
-	if err := b.fleet.Drain(name, mode); err != nil {
-		return fmt.Errorf("drain %q: %w", input, noSuchComet(b.Comets())) // the comet has just been removed
-	}
-	return nil
-}
-
-// Undrain reverts [Balancer.Drain]. Clients that were moved stay where they are. It returns
-// [ErrStillDrains] if the comet drains for another reason: it is shutting down, or no longer
-// listed. It also accepts the names that [Balancer.AbsentDrains] returns.
-func (b *Balancer) Undrain(name string) error {
-	defer b.peers.reportSoon()
-	input := name
-	name, err := b.nameToUndrain(input)
-	if err != nil {
-		return fmt.Errorf("undrain %q: %w", input, err)
-	}
-	if err = b.fleet.Undrain(name); err == nil {
-		return nil
-	}
-	for _, c := range b.fleet.Snapshot().Comets {
-		if c.Name == name {
-			return fmt.Errorf("%w: %w", ErrStillDrains, err)
-		}
-	}
-	return fmt.Errorf("undrain %q: %w", input, noSuchComet(b.Comets()))
 }
