@@ -50,7 +50,7 @@ linters:
     forbidigo:
       forbid:
         - pattern: ^synctest\.Test$
-          msg: use testenv.Bubble, which does not crash the race detector
+          msg: use testenv.Run, which does not crash the race detector
     misspell:
       ignore-rules:
         # "again", of which there may be several.

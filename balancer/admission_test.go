@@ -201,7 +201,7 @@ func TestTooManyRequestsOfAnAddress(t *testing.T) {
 // Nine thousand clients reconnect at once, and retry immediately when refused. Admissions never exceed the rate, no
 // wait exceeds its limit, and all clients are admitted in the time that the rate requires.
 func TestAdmissionOfNineThousandClients(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		const clients, rate, accepting = 9000, 200, 3
 		conf := DefaultConfig()
 		conf.HandshakeRate = rate
@@ -259,7 +259,7 @@ func TestAdmissionOfNineThousandClients(t *testing.T) {
 
 // Each network has its own handshake rate, which does not affect other networks.
 func TestHandshakeRateOfANetwork(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		conf := DefaultConfig()
 		conf.HandshakeRatePrefix, conf.Routing.IPPrefix4 = 10, 24
 		a := newAdmission(time.Now)
@@ -294,7 +294,7 @@ func TestHandshakeRateOfANetwork(t *testing.T) {
 
 // An address over its request rate is told when to retry.
 func TestRequestsPerIP(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		conf := DefaultConfig()
 		a := newAdmission(time.Now)
 		ip := netip.MustParseAddr("10.1.1.1")

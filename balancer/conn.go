@@ -116,7 +116,7 @@ func (s *connSet) closeIdle(ctx context.Context) {
 			}
 			idle = true
 			if cc.idleState.CompareAndSwap(connIdle, connIdleClosing) {
-				cc.TCPConn.SetReadDeadline(upstream.PastDeadline)
+				cc.tcpConn.SetReadDeadline(upstream.PastDeadline)
 			}
 		}
 		s.mu.Unlock()
@@ -148,8 +148,8 @@ func hasSentNothing(conn net.Conn) bool {
 
 // wrapConn wraps an accepted TCP connection in a clientConn. Other connections are returned unchanged.
 func (s *connSet) wrapConn(conn net.Conn) net.Conn {
-	if tcp, ok := conn.(*net.TCPConn); ok {
-		return &clientConn{TCPConn: tcp, clients: s}
+	if tcp, ok := asTCP(conn); ok {
+		return &clientConn{tcpConn: tcp, clients: s}
 	}
 	return conn
 }
@@ -158,7 +158,7 @@ func (s *connSet) wrapConn(conn net.Conn) net.Conn {
 // EOF: fasthttp mistakes EOF between two chunks for the end of the body, so a partial upload would be
 // forwarded as complete.
 type clientConn struct {
-	*net.TCPConn
+	tcpConn
 	clients             *connSet
 	proxiedAddr         net.Addr    // client address reported by a proxy; nil means the peer's
 	sentData            atomic.Bool // the client has sent data
@@ -187,7 +187,7 @@ func (c *clientConn) RemoteAddr() net.Addr {
 	if c.proxiedAddr != nil {
 		return c.proxiedAddr
 	}
-	return c.TCPConn.RemoteAddr()
+	return c.tcpConn.RemoteAddr()
 }
 
 // setAnswerSource records the comet connection from which an answer is being streamed. Pass nil when the answer
@@ -211,7 +211,7 @@ func (c *clientConn) forceClose() {
 		(*comet).Close()
 	}
 	c.clients.remove(c)
-	c.TCPConn.Close()
+	c.tcpConn.Close()
 }
 
 // Close closes the connection without losing an answer that was just written. Closing with unread data
@@ -220,12 +220,12 @@ func (c *clientConn) Close() error {
 	if c.returningToLoop.Swap(false) {
 		return c.returnToLoop()
 	}
-	if c.unreadInput.Swap(false) && c.TCPConn.CloseWrite() == nil {
-		c.TCPConn.SetReadDeadline(time.Now().Add(tunnel.Linger))
-		_, _ = io.Copy(io.Discard, c.TCPConn) // bounded by the deadline
+	if c.unreadInput.Swap(false) && c.tcpConn.CloseWrite() == nil {
+		c.tcpConn.SetReadDeadline(time.Now().Add(tunnel.Linger))
+		_, _ = io.Copy(io.Discard, c.tcpConn) // bounded by the deadline
 	}
 	c.clients.remove(c)
-	return c.TCPConn.Close()
+	return c.tcpConn.Close()
 }
 
 // setUnreadInput records whether part of a request will never be read.
@@ -239,7 +239,7 @@ func setUnreadInput(conn net.Conn, left bool) {
 // release the request's reader while an upload still uses it, because only closing the answer stops the
 // upload.
 func (c *clientConn) SetWriteDeadline(t time.Time) error {
-	_ = c.TCPConn.SetWriteDeadline(t)
+	_ = c.tcpConn.SetWriteDeadline(t)
 	return nil
 }
 
@@ -261,9 +261,9 @@ func (c *clientConn) setIdle(idle bool) {
 
 // SetReadDeadline substitutes a deadline in the past if the time already ran out on the fast path, or by closeIdle.
 func (c *clientConn) SetReadDeadline(t time.Time) error {
-	err := c.TCPConn.SetReadDeadline(t) // first, so that it cannot undo a concurrent closeIdle
+	err := c.tcpConn.SetReadDeadline(t) // first, so that it cannot undo a concurrent closeIdle
 	if (c.handoff != nil && c.handoff.timedOut) || c.idleState.Load() == connIdleClosing {
-		return c.TCPConn.SetReadDeadline(upstream.PastDeadline)
+		return c.tcpConn.SetReadDeadline(upstream.PastDeadline)
 	}
 	return err
 }
@@ -277,7 +277,7 @@ func (c *clientConn) Write(p []byte) (int, error) {
 	if c.tls == nil && c.isParked() {
 		return len(p), nil
 	}
-	return c.TCPConn.Write(p)
+	return c.tcpConn.Write(p)
 }
 
 func (c *clientConn) Read(p []byte) (int, error) {
@@ -286,9 +286,9 @@ func (c *clientConn) Read(p []byte) (int, error) {
 			return n, err
 		}
 	}
-	n, err := c.TCPConn.Read(p)
+	n, err := c.tcpConn.Read(p)
 	if errors.Is(err, os.ErrDeadlineExceeded) && c.extendIfRequestArrived() {
-		n, err = c.TCPConn.Read(p)
+		n, err = c.tcpConn.Read(p)
 	} else if c.tls == nil {
 		c.halfCloseAtShutdown(err, c)
 	}
@@ -310,7 +310,7 @@ func (c *clientConn) extendIfRequestArrived() bool {
 		return false
 	}
 	raw, err := c.SyscallConn()
-	return err == nil && tcpinfo.HasUnread(raw) && c.TCPConn.SetReadDeadline(time.Now().Add(firstByteGrace)) == nil
+	return err == nil && tcpinfo.HasUnread(raw) && c.tcpConn.SetReadDeadline(time.Now().Add(firstByteGrace)) == nil
 }
 
 // halfCloseAtShutdown half-closes an idle connection as soon as its read times out during shutdown. Closing thousands

@@ -315,11 +315,11 @@ func (h *handshakingConns) add(c *clientConn) (undo func()) {
 	over := h.closed
 	h.mu.Unlock()
 	if over {
-		c.TCPConn.Close()
+		c.tcpConn.Close()
 	}
 	if oldest != nil {
 		h.onEvict()
-		oldest.TCPConn.Close()
+		oldest.tcpConn.Close()
 	}
 	return func() {
 		h.mu.Lock()
@@ -345,7 +345,7 @@ func (h *handshakingConns) evict(kind evictionClass, n int) int {
 	}
 	h.mu.Unlock()
 	for _, c := range stalled {
-		c.TCPConn.Close()
+		c.tcpConn.Close()
 		c.slot.forceRelease() // the new connection cannot wait for the handshake to fail
 	}
 	return len(stalled)
@@ -370,7 +370,7 @@ func (h *handshakingConns) closeMatching(which func(net.Conn) bool) {
 	}
 	h.mu.Unlock()
 	for _, c := range some {
-		c.TCPConn.Close()
+		c.tcpConn.Close()
 	}
 }
 

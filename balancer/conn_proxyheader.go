@@ -51,17 +51,17 @@ func (b *Balancer) readProxyHeader(c *clientConn, mode ProxyProtocol) error {
 		}
 		return nil
 	}
-	if peer, ok := c.TCPConn.RemoteAddr().(*net.TCPAddr); !ok || !conf.proxies.IsTrusted(clientip.Normalize(peer.AddrPort().Addr())) {
+	if peer, ok := c.tcpConn.RemoteAddr().(*net.TCPAddr); !ok || !conf.proxies.IsTrusted(clientip.Normalize(peer.AddrPort().Addr())) {
 		if mode == ProxyProtocolRequired {
-			return result(proxyUntrusted, fmt.Errorf("%v is not a trusted proxy", c.TCPConn.RemoteAddr()))
+			return result(proxyUntrusted, fmt.Errorf("%v is not a trusted proxy", c.tcpConn.RemoteAddr()))
 		}
 		return nil
 	}
-	c.TCPConn.SetReadDeadline(time.Now().Add(conf.Limits.ReadTimeout))
-	defer c.TCPConn.SetReadDeadline(time.Time{})
+	c.tcpConn.SetReadDeadline(time.Now().Add(conf.Limits.ReadTimeout))
+	defer c.tcpConn.SetReadDeadline(time.Time{})
 	buf := chunk.Get()
 	defer buf.Free()
-	n, status, err := proxyheader.Peek(c.TCPConn, buf.Buf[:proxyheader.MaxLen])
+	n, status, err := proxyheader.Peek(c, buf.Buf[:proxyheader.MaxLen])
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return result(proxyTimeout, err)
@@ -75,7 +75,7 @@ func (b *Balancer) readProxyHeader(c *clientConn, mode ProxyProtocol) error {
 		return result(proxyNone, nil)
 	}
 	header := buf.Buf[:n]
-	if _, err := io.ReadFull(c.TCPConn, header); err != nil {
+	if _, err := io.ReadFull(c.tcpConn, header); err != nil {
 		return result(proxyClosed, err)
 	}
 	client, err := proxyheader.Parse(header)

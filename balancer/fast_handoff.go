@@ -100,7 +100,7 @@ func (c *clientConn) returnToLoop() error {
 	}
 	c.slot.release()
 	c.clients.remove(c)
-	return c.TCPConn.Close()
+	return c.tcpConn.Close()
 }
 
 // takePriorAttempt returns and clears the request's attempt on the fast path, or nil if there was none.

@@ -65,7 +65,7 @@ func (b blockingJob) Run(w *workerpool.Worker) {
 
 // A connection that blocks on the rest of its request frees its worker at once.
 func TestHandoffFreesItsWorker(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		var workers workerpool.Pool
 		n := 10 * runtime.GOMAXPROCS(0)
 		b := blockingJob{t, make(chan struct{}), make(chan time.Time, n)}

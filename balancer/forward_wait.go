@@ -164,7 +164,7 @@ func (b *Balancer) waitInGoroutine(rq *request, left time.Duration, changed <-ch
 	if rq.shouldWait() {
 		watcher := rq.out.Watcher
 		if watcher == nil { // an upgrade: watch only during the wait, since a tunnel will take the connection
-			watcher = &upstream.HangupWatcher{Poller: b.hangupPoller, Conn: rq.ctx.Conn(), Out: &rq.out}
+			watcher = &upstream.HangupWatcher{Poller: b.hangupPoller, Conn: withoutLayers(rq.ctx.Conn()), Out: &rq.out}
 			defer watcher.End()
 		}
 		watcher.Begin()

@@ -190,7 +190,7 @@ func (b *Balancer) serveBayeux(ctx *fasthttp.RequestCtx, rq *request, body *clie
 		rq.ClientID, rq.Handshake, rq.Faye = facts.ClientID, facts.Handshake, facts.Faye
 		rq.idempotency = idempotencyOf(messages)
 		rq.API = rq.isSessionlessPublish(&ctx.Request.Header) && b.awaitAPISupport(rq)
-		rq.out.Watcher = &upstream.HangupWatcher{Poller: b.hangupPoller, Conn: ctx.Conn(), Out: &rq.out}
+		rq.out.Watcher = &upstream.HangupWatcher{Poller: b.hangupPoller, Conn: withoutLayers(ctx.Conn()), Out: &rq.out}
 		if facts.Connect {
 			rq.out.Wait, rq.out.Held = rq.conf.Limits.ConnectTimeout, true
 			rq.rec.kind = recordPoll

@@ -92,5 +92,5 @@ func inVirtualTime(t *testing.T, test func(*testing.T, virtualNet)) {
 	t.Helper()
 	testenv.Heavy(t)                      // a bubble would take a processor from the tests in real time
 	new(fasthttp.ResponseHeader).Header() // starts the clock of the Date header, which never ends, outside the bubble
-	testenv.Bubble(t, func(t *testing.T) { test(t, virtualNet{t, memnet.New(time.Millisecond)}) })
+	testenv.Run(t, func(t *testing.T) { test(t, virtualNet{t, memnet.New(time.Millisecond)}) })
 }

@@ -95,7 +95,9 @@ func (m *recentMoves) allow(now time.Time) bool {
 // isMovableUpgrade reports whether the WebSocket of an upgrade can go on with another comet.
 func (b *Balancer) isMovableUpgrade(ctx *fasthttp.RequestCtx) bool {
 	h := &ctx.Request.Header
-	return b.fast != nil && b.loops != nil && clientConnOf(ctx.Conn()) != nil && len(h.RequestURI())+len(h.RawHeaders()) < maxUpgrade
+	c := clientConnOf(ctx.Conn())
+	canWaitInLoop := b.fast != nil && b.loops != nil && c != nil && c.socket() != nil
+	return canWaitInLoop && len(h.RequestURI())+len(h.RawHeaders()) < maxUpgrade
 }
 
 // negotiatedOptions returns the subprotocol and the extensions in the answer to an upgrade.

@@ -9,7 +9,7 @@ import (
 )
 
 func TestProberSharesOnlyResultsThatApply(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		var p prober
 		outcomes := make(chan probeOutcome)
 		probe := func() probeResult {

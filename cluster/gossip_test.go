@@ -171,7 +171,7 @@ func TestKill(t *testing.T) {
 
 // A kill message is ignored if it is malformed, names another incarnation, or the node has no OnKill.
 func TestKillAffectsOnlyTheNamedIncarnation(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		c, err := New(testConfig("a", "a2"))
 		if err != nil {
 			t.Fatal(err)

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
@@ -18,7 +17,7 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { testenv.Main(m) }
 
 // patience bounds every wait for a condition; no test takes as long as that. What gossip has missed comes
 // with the first exchange of the full state, up to twice SyncInterval after the start.
@@ -39,7 +38,7 @@ func newNetwork() *network {
 func bubble(t *testing.T, test func(*testing.T, *network)) {
 	t.Helper()
 	t.Parallel()
-	testenv.Bubble(t, func(t *testing.T) { test(t, newNetwork()) })
+	testenv.Run(t, func(t *testing.T) { test(t, newNetwork()) })
 }
 
 const gossipPort = 7946

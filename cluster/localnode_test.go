@@ -10,7 +10,7 @@ import (
 )
 
 func TestAnnounce(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		s := newLocalNode(tableNode("a", "1", 1))
 		ctx, cancel := context.WithCancel(t.Context())
 		type told struct {

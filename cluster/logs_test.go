@@ -36,7 +36,7 @@ func TestLinesKeepTheirLevels(t *testing.T) {
 
 // A flood of one class of lines is limited and counted, and silences no other class.
 func TestLogLimit(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		core, seen := observer.New(zapcore.InfoLevel)
 		l := newGossipLog(zap.New(core), &counters{})
 		for range 100 {

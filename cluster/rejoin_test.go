@@ -88,7 +88,7 @@ func (s *fakeRejoiner) dialled() map[string]int {
 
 func TestRejoinerNeverGivesUpAndResolvesAnew(t *testing.T) {
 	t.Parallel()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		s := newFakeRejoiner("seed.example:7946", "10.0.0.9:1000", "10.0.0.1:7946")
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
@@ -177,7 +177,7 @@ func TestRejoinerLogsAMissingNodeOnce(t *testing.T) {
 }
 
 func TestRejoinerLeavesStrangersAloneForAWhile(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		// A seed behind address translation: it answers, and is a member elsewhere.
 		s := newFakeRejoiner("192.0.2.1:1")
 		s.nonMembers = map[string]time.Time{}

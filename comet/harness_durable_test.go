@@ -39,7 +39,7 @@ type world struct {
 func inWorld(t *testing.T, test func(*world)) {
 	testenv.Heavy(t)                          // a bubble would take a processor from the tests in real time
 	_ = new(fasthttp.ResponseHeader).Header() // starts fasthttp's clock outside the bubble
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Minute) }) // for fasthttp's workers to end
 		test(&world{T: t, network: memnet.New(0), log: memstore.New()})
 	})

@@ -157,7 +157,7 @@ func inBubble(t *testing.T, body func(t *testing.T, s *Server)) {
 
 func inBubbleOf(t *testing.T, change func(*Config), body func(t *testing.T, s *Server)) {
 	t.Helper()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		cfg := testConfig()
 		change(&cfg)
 		s, err := New(cfg)

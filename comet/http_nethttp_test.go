@@ -269,7 +269,7 @@ func TestShutdownOfNetHTTP(t *testing.T) {
 
 // Run returns only when the last answer has been written.
 func TestRunWaitsForServeHTTP(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		s := testServer(t, patience)
 		body, send := io.Pipe()
 		w := httptest.NewRecorder()

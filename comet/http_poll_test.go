@@ -190,7 +190,7 @@ func TestPollSlowly(t *testing.T) {
 		{"too slow", 1500 * time.Millisecond, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				server, client := net.Pipe()
 				defer client.Close()
 				var ctx fasthttp.RequestCtx

@@ -290,7 +290,7 @@ func TestWriteProgress(t *testing.T) {
 		{"fast", 1 << 20, 120, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				server, client := net.Pipe()
 				defer client.Close()
 				k := newSocket(testServer(t, 10*time.Second), server, false, callerBrowser)
@@ -336,7 +336,7 @@ func TestWriteProgressOfParkedSockets(t *testing.T) {
 		{"a little at a time", 100, 5, true, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				f := &inFlightWrite{progress: writeProgress{timeout: 10 * time.Second}}
 				f.recordStall(0, netpoll.ErrAgain)
 				for n := 0; n < c.seconds && f.progress.timeLeft() > 0; n++ {

@@ -50,7 +50,7 @@ func (k *socket) unsentBytes() int {
 // Each of these compressed frames is worth 300 KB of replies, and one read holds them all.
 func TestCompressedBatchesLeaveFewReplies(t *testing.T) {
 	testenv.Heavy(t)
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		k := deafSocket(t)
 		flood := bytes.Repeat(clientText(true, batchOf(2000, `{"channel":"/meta/connect"}`)), 10)
 		handled := make(chan struct{})
@@ -78,7 +78,7 @@ func TestCompressedBatchesLeaveFewReplies(t *testing.T) {
 
 func TestHandshakesOnOneSocketArePaced(t *testing.T) {
 	testenv.Heavy(t)
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		k := deafSocket(t)
 		go k.handleInput(bytes.Repeat(clientText(false, `{"channel":"/meta/handshake"}`), 150), nil)
 		for _, step := range []struct {
@@ -200,7 +200,7 @@ func FuzzSocket(f *testing.F) {
 	}
 
 	f.Fuzz(func(t *testing.T, ext, messages string, raw []byte, shape uint8) {
-		testenv.Bubble(t, func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) {
 			cfg := testConfig()
 			cfg.MaxMessageSize = limit
 			s, err := New(cfg)

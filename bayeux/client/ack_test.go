@@ -69,7 +69,7 @@ func TestAcknowledgedMessages(t *testing.T) {
 		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				f := newFake(t)
 				f.on("/meta/handshake", answering(`"successful":true,"clientId":"c1","ext":`+tt.granted))
 				f.on("/meta/connect", append(slices.Clone(tt.connects), silence)...)
@@ -117,7 +117,7 @@ func TestMessagesOfAnAcknowledgedHandshakeComeOnce(t *testing.T) {
 		"cut off": {WebSocket, granted, []scripted{then(numbered(1), closing(1001, "")), batch}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				f := newFake(t)
 				f.on("/meta/handshake", tt.handshake)
 				f.on("/meta/connect", tt.connects...)
@@ -138,7 +138,7 @@ func TestOnlyABatchIsGivenUp(t *testing.T) {
 		"[]":                            "0",
 		`[{"channel":"/a","data":NaN}]`: "1",
 	} {
-		testenv.Bubble(t, func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) {
 			f := newFake(t)
 			f.on("/meta/handshake", answering(`"successful":true,"clientId":"c1","ext":{"ack":true}`))
 			f.on("/meta/connect", status(200, body))
@@ -166,7 +166,7 @@ func TestLongBatchOverASlowLine(t *testing.T) {
 	t.Parallel()
 	for _, via := range []Transport{WebSocket, LongPolling} {
 		t.Run(string(via), func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				f := newFake(t)
 				f.on("/meta/handshake", answering(`"successful":true,"clientId":"c1","ext":{"ack":true}`))
 				f.on("/meta/connect", then(numbered(make([]int, 1000)...), endOfBatch(1)), then(numbered(1), silence), silence, silence, silence)

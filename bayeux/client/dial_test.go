@@ -103,7 +103,7 @@ func TestWebSocketThroughAProxy(t *testing.T) {
 }
 
 func TestProxyRefusesOrIsSilent(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		for _, c := range []struct{ scheme, answer, want string }{
 			{"http", "HTTP/1.1 407 Who Is There\r\n\r\n", "through the proxy proxy.test: Who Is There"},
 			{"http", "HTTP/1.1 407\r\n\r\n", "through the proxy proxy.test: unreadable refusal"},

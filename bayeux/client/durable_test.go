@@ -43,7 +43,7 @@ func onStage(t *testing.T, test func(*stage)) {
 	_ = new(fasthttp.ResponseHeader).Header() // starts fasthttp's clock outside the bubble
 	for _, transport := range []client.Transport{client.WebSocket, client.LongPolling} {
 		t.Run(string(transport), func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				t.Cleanup(func() { time.Sleep(time.Minute) }) // for fasthttp's workers to end
 				s := &stage{T: t, transport: transport, network: memnet.New(0), log: memstore.New(), stop: func() {}}
 				s.replaceComet()

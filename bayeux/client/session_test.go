@@ -15,7 +15,7 @@ import (
 func bubble(t *testing.T, name string, f func(*testing.T, *fake)) {
 	t.Helper()
 	t.Run(name, func(t *testing.T) {
-		testenv.Bubble(t, func(t *testing.T) { f(t, newFake(t)) })
+		testenv.Run(t, func(t *testing.T) { f(t, newFake(t)) })
 	})
 }
 

@@ -72,7 +72,7 @@ func TestFramesOfTheServer(t *testing.T) {
 		"bad gateway":             {1000, "\x88\x02\x03\xf6", 0, &CloseError{Code: 1014}, 1002},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				client, sent := rawServer(t, c.limit, deflateHeader, c.frames)
 				s, err := client.dialSocket(t.Context())
 				if err != nil {
@@ -92,7 +92,7 @@ func TestFramesOfTheServer(t *testing.T) {
 
 func TestBatchIsOneUncompressedFrame(t *testing.T) {
 	t.Parallel()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		client, sent := rawServer(t, 1000, deflateHeader, "")
 		s, err := client.dialSocket(t.Context())
 		if err != nil {
@@ -108,7 +108,7 @@ func TestBatchIsOneUncompressedFrame(t *testing.T) {
 
 func TestHandshakeResponseIsLimited(t *testing.T) {
 	t.Parallel()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		client, _ := rawServer(t, 1000, "X: "+strings.Repeat("x", 2*maxHandshake)+"\r\n", "")
 		if _, err := client.dialSocket(t.Context()); !errors.Is(err, errLongHandshake) {
 			t.Error(err)
@@ -118,7 +118,7 @@ func TestHandshakeResponseIsLimited(t *testing.T) {
 
 func TestCountIsToldInAPong(t *testing.T) {
 	t.Parallel()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		client, sent := rawServer(t, 1000, "", "")
 		s, err := client.dialSocket(t.Context())
 		if err != nil {

@@ -126,7 +126,7 @@ func TestTracker(t *testing.T) {
 }
 
 func TestTrackerBeginsInThePast(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		var tr Tracker
 		tr.SetSince("/a", time.Now().Add(-time.Minute))
 		tr.SetPosition("/b", 7)

@@ -11,9 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/valyala/fasthttp"
-	"go.uber.org/goleak"
-
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/internal/test/memnet"
@@ -125,12 +122,7 @@ func equal[T comparable](t *testing.T, what string, got, want []T) {
 
 // fasthttp's worker pool sleeps out its last period after its server has been shut down, and
 // its clock runs for good.
-func TestMain(m *testing.M) {
-	new(fasthttp.ResponseHeader).Header() // starts that clock, which must not happen in a bubble
-	goleak.VerifyTestMain(m,
-		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"),
-		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"))
-}
+func TestMain(m *testing.M) { testenv.Main(m) }
 
 // countSessions returns how many handshakes the peer has accepted when some virtual time has passed.
 func (p *javaPeer) countSessions(after time.Duration) int {

@@ -38,7 +38,7 @@ var networks sync.Map
 func bubble(t *testing.T, test func(*testing.T)) {
 	t.Helper()
 	t.Parallel()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		networks.Store(t, memnet.New(latency))
 		t.Cleanup(func() {
 			networks.Delete(t)

@@ -147,7 +147,7 @@ func startConfirmed(ctx context.Context, c *Cloud, channel string) (returned fun
 }
 
 func TestConfirmedWaitsForAllJoinedLinks(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		c, _ := newTestCloud(t, nil)
 		b, d := c.joinedLink(urlB, "id-b"), c.joinedLink(urlC, "id-c")
 		c.ensureLink("http://down/cometd", "", time.Now())
@@ -175,7 +175,7 @@ func TestConfirmedWaitsForAllJoinedLinks(t *testing.T) {
 
 // A link that is about to join is waited for: its join brings the channel.
 func TestConfirmedWaitsForJoin(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		c, _ := newTestCloud(t, nil)
 		c.Interest("/chat", true)
 		l := c.ensureLink(urlB, "", time.Now())
@@ -230,7 +230,7 @@ func TestConfirmedDoesNotWaitInVain(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				c, _ := newTestCloud(t, nil)
 				c.handshakeFrom(t, "s1", extOf(urlB, "id-b"))
 				l := c.joinedLink(urlB, "id-b")
@@ -250,7 +250,7 @@ func TestConfirmedDoesNotWaitInVain(t *testing.T) {
 }
 
 func TestConfirmedIsBounded(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		c, _ := newTestCloud(t, nil)
 		l := c.joinedLink(urlB, "id-b")
 		c.Interest("/chat", true)
@@ -284,7 +284,7 @@ func TestConfirmedIsBounded(t *testing.T) {
 }
 
 func TestConfirmedOfWhatIsNotObserved(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		c, _ := newTestCloud(t, nil)
 		c.joinedLink(urlB, "id-b")
 		c.Interest("/service/x", true)

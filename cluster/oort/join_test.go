@@ -92,7 +92,7 @@ func TestChangesComeInBatches(t *testing.T) {
 
 func TestOnlyOldServersGetTheJoinAgain(t *testing.T) {
 	for joinID, want := range map[string]int{"": 1, "java-1": 0} {
-		testenv.Bubble(t, func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) {
 			p := newJavaPeer(t)
 			c, _ := runCloud(t, p, nil)
 			checkJoins := func(when string, want int) {

@@ -42,7 +42,7 @@ func TestUnjoinedWarningIsDue(t *testing.T) {
 // An unreachable configured comet is logged with the reason after a few seconds, not at each attempt. A comet known only by
 // gossip is not logged here.
 func TestUnjoinedStaticCometIsLogged(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		core, logs := observer.New(zap.WarnLevel)
 		port := 40000
 		c, _ := newTestCloud(t, func(cfg *Config) {

@@ -154,7 +154,7 @@ func TestGoodbyeOfAServerThatStays(t *testing.T) {
 		"unlisted, of CometD 2": {sessions: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				p := newJavaPeer(t)
 				cloud, _ := runCloud(t, p, func(cfg *Config) {
 					if !c.static {
@@ -180,7 +180,7 @@ func TestGoodbyeOfAServerThatStays(t *testing.T) {
 }
 
 func TestServerThatNeverLinksBackIsInvitedAgain(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		p := newJavaPeer(t)
 		for range 5 {
 			p.deliver <- `{"channel":"/a","data":1}` // so that the first connects are answered

@@ -128,7 +128,7 @@ func TestReturnedPeerIsDialledAtOnce(t *testing.T) {
 		}, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) { // no time passes
+			testenv.Run(t, func(t *testing.T) { // no time passes
 				c, _ := newTestCloud(t, nil)
 				c.applyView(&cluster.View{Nodes: []cluster.Node{cometNode(urlB, "1", cluster.Up, 1)}})
 				c.handshakeFrom(t, "s1", extOf(urlB, "old"))

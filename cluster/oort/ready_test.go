@@ -40,7 +40,7 @@ func joins(c *Cloud, session, id, url string) {
 }
 
 func TestReadyWhenLinkedInBothDirections(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		c, _ := newTestCloud(t, func(cfg *Config) { cfg.Static = []string{urlB} })
 		ready := startWaitReady(t.Context(), c)
 		if ready() {
@@ -87,7 +87,7 @@ func TestReadyDoesNotWaitInVain(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				c, _ := newTestCloud(t, func(cfg *Config) { cfg.Static = []string{urlB} })
 				ready := startWaitReady(t.Context(), c)
 				if ready() {
@@ -103,7 +103,7 @@ func TestReadyDoesNotWaitInVain(t *testing.T) {
 }
 
 func TestReadyIsBounded(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		c, _ := newTestCloud(t, func(cfg *Config) { cfg.Static = []string{urlB} })
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
@@ -123,7 +123,7 @@ func TestReadyIsBounded(t *testing.T) {
 // After a timeout, the log says whether comets are unlinked or not known yet.
 func TestReadySaysWhatIsMissing(t *testing.T) {
 	for said, static := range map[string][]string{"not all comets are linked yet": {urlB}, "the other comets are not known yet": nil} {
-		testenv.Bubble(t, func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) {
 			core, logs := observer.New(zap.WarnLevel)
 			c, _ := newTestCloud(t, func(cfg *Config) { cfg.Static, cfg.Log = static, zap.New(core) })
 			c.WaitReady(t.Context())
@@ -146,7 +146,7 @@ func (m lateMembers) Watch(context.Context) <-chan *cluster.View { return m.view
 func (m lateMembers) Synced() <-chan struct{}                    { return m.synced }
 
 func TestReadyWaitsForTheCluster(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		m := lateMembers{make(chan *cluster.View, 1), make(chan struct{})}
 		m.views <- &cluster.View{}
 		cfg := testConfig()

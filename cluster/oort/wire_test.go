@@ -26,7 +26,7 @@ func lines(msgs []bayeux.Message) []string {
 }
 
 func TestHandshakeAndJoinOnTheWire(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		p := newJavaPeer(t)
 		c, f := runCloud(t, p, func(cfg *Config) { cfg.Channels = []string{"/static/**"} })
 		c.Interest("/chat", true)
@@ -71,7 +71,7 @@ func TestHandshakeAndJoinOnTheWire(t *testing.T) {
 }
 
 func TestGoodbyeOnTheWire(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		p := newJavaPeer(t)
 		c, _ := newTestCloud(t, p.known)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -91,7 +91,7 @@ func TestGoodbyeOnTheWire(t *testing.T) {
 
 // A peer that no longer answers does not block the shutdown.
 func TestGoodbyeIsBounded(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		p := newJavaPeer(t)
 		c, _ := newTestCloud(t, p.known)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -110,7 +110,7 @@ func TestGoodbyeIsBounded(t *testing.T) {
 }
 
 func TestJoinIsRepeatedUntilItIsTaken(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		p := newJavaPeer(t)
 		refusals := 2
 		p.refuseIf(func(m *bayeux.Message) string {
@@ -148,7 +148,7 @@ func (p *javaPeer) listenWithoutOort(hasOort *atomic.Bool) (url string) {
 
 func TestLinkRetriesUntilOortHasStarted(t *testing.T) {
 	t.Parallel()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		var hasOort atomic.Bool
 		p := newJavaPeer(t)
 		url := p.listenWithoutOort(&hasOort)
@@ -164,7 +164,7 @@ func TestLinkRetriesUntilOortHasStarted(t *testing.T) {
 
 func TestServerWithoutOortGetsFewHandshakesAndKeepsNoSession(t *testing.T) {
 	t.Parallel()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		const minutes = 5
 		core, logs := observer.New(zap.InfoLevel)
 		p := newJavaPeer(t)
@@ -192,7 +192,7 @@ func TestServerWithoutOortGetsFewHandshakesAndKeepsNoSession(t *testing.T) {
 func TestRefusedLinkIsTriedAgainAndLoggedOnce(t *testing.T) {
 	for _, advice := range []string{"none", "handshake", "retry"} {
 		t.Run(advice, func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) { testRefusedLink(t, advice) })
+			testenv.Run(t, func(t *testing.T) { testRefusedLink(t, advice) })
 		})
 	}
 }
@@ -225,7 +225,7 @@ func testRefusedLink(t *testing.T, advice string) {
 func TestSecretOfOlderCometD(t *testing.T) {
 	const sha1OfS = "oPFJCiDQIRyZe0S8NX4Zct6riuM=" // printf s | openssl dgst -sha1 -binary | base64
 	secretOf := func(m *bayeux.Message) string { return m.ExtField(ExtKey).Field("oortSecret").Text() }
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		core, logs := observer.New(zap.WarnLevel)
 		p := newJavaPeer(t)
 		p.refuseIf(func(m *bayeux.Message) string {

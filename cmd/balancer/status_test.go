@@ -138,7 +138,7 @@ func TestOverviewForPeople(t *testing.T) {
 // status --watch survives a restart of the balancer. Not parallel, since it replaces http.DefaultClient.
 func TestWatchWaitsForTheBalancer(t *testing.T) {
 	defer func(c *http.Client) { http.DefaultClient = c }(http.DefaultClient)
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		network := memnet.New(time.Millisecond)
 		http.DefaultClient = &http.Client{Transport: &http.Transport{DialContext: network.Host("operator").DialContext}}
 		ln, err := network.Host("balancer").Listen(":80")

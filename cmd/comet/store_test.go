@@ -120,7 +120,7 @@ func TestWhenAStoreNodeHasStarted(t *testing.T) {
 		"finds the others and catches up": {30, 0, 2, 30},
 		"never catches up":                {never, 0, 2, 60},
 	} {
-		testenv.Bubble(t, func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) {
 			second := 0
 			check := checkStoreStart(func() error {
 				if second < c.healthyAt {

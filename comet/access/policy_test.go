@@ -52,7 +52,7 @@ func inVirtualTime(t *testing.T, test func(*testing.T)) {
 	t.Helper()
 	t.Parallel()
 	new(fasthttp.ResponseHeader).Header() // starts the clock of the Date header, which never ends, outside the bubble
-	testenv.Bubble(t, test)
+	testenv.Run(t, test)
 }
 
 func guard(t *testing.T, change func(*Config), prepare ...func(*Policy)) *guarded {

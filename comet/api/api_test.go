@@ -77,7 +77,7 @@ func (f *fixture) sendsElsewhere() {
 
 func TestDrainWaitsForRequests(t *testing.T) {
 	t.Parallel()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		f := start(t)
 		if f.offer() != endpoint.APIOffered || f.send("POST", "/cometd", "[]").header.Get(endpoint.APIHeader) != "" {
 			t.Error("the API is not offered, or not only to checks")
@@ -97,7 +97,7 @@ func TestDrainWaitsForRequests(t *testing.T) {
 func TestDrainLingersOnlyAfterUse(t *testing.T) {
 	t.Parallel()
 	for idle, want := range map[time.Duration]time.Duration{time.Second: lingerTime, recentUse: 0} {
-		testenv.Bubble(t, func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) {
 			f := start(t)
 			f.call("POST", "publish", "[]")
 			time.Sleep(idle)
@@ -112,7 +112,7 @@ func TestDrainLingersOnlyAfterUse(t *testing.T) {
 
 func TestCometThatIsCutOffSendsElsewhere(t *testing.T) {
 	t.Parallel()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		f := start(t)
 		ctx, linked := context.WithCancel(t.Context())
 		go f.server.StepBack(ctx, func() string { return "cut off" })

@@ -39,7 +39,7 @@ func (f *fixture) pages(query string) (pages [][]string) {
 
 func TestHistory(t *testing.T) {
 	t.Parallel()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		f := start(t)
 		want := func(query string, pages ...[]string) {
 			t.Helper()
@@ -86,7 +86,7 @@ func TestHistory(t *testing.T) {
 
 func TestHistoryBackwards(t *testing.T) {
 	t.Parallel()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		f := start(t)
 		f.conn.SetLagging(true)
 		f.call("POST", "publish", list(message("/kept/a", `"1"`), message("/kept/a", `"2"`), message("/kept/a", `"3"`), message("/kept/b", `"4"`)))

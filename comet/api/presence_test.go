@@ -9,7 +9,7 @@ import (
 
 func TestPresence(t *testing.T) {
 	t.Parallel()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		f := start(t)
 		f.want(f.call("GET", "presence?channel=/rooms/1", ""), 200, `{"count":0,"more":false,"users":[]}`)
 		for _, user := range []string{"bob", odd, "cy", "bob", ""} {

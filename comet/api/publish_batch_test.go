@@ -64,7 +64,7 @@ func TestListIsBatchedBetweenOtherMessages(t *testing.T) {
 
 func TestUnconfirmedBatchDoesNotClaimThatTheRestWereNotTried(t *testing.T) {
 	t.Parallel()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		f, _ := startBatching(t)
 		lost, plain := message("/kept/lost", "1"), message("/plain", "1")
 		f.want(f.call("POST", "publish", list(plain, lost, lost)), 504, `{"error":"comet_timeout"}`)

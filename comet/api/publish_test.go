@@ -101,7 +101,7 @@ func TestListFailsHalfWay(t *testing.T) {
 		"not_kept":      {func(f *fixture, on bool) { f.kept.SetFull(on) }, 503},
 		"store_timeout": {func(f *fixture, on bool) { f.kept.SetDown(on) }, 504},
 	} {
-		testenv.Bubble(t, func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) {
 			f := start(t)
 			f.beforeAppend(func(r store.Record) { c.fault(f, r.Channel == "/kept/b") })
 			body, key := list(message("/kept/a", "1"), message("/kept/b", "2"), message("/kept/c", "3")), "Idempotency-Key: k"
@@ -120,7 +120,7 @@ func TestListFailsHalfWay(t *testing.T) {
 
 func TestSlowStoreEndsAListInTime(t *testing.T) {
 	t.Parallel()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		f := start(t)
 		f.beforeAppend(func(store.Record) { time.Sleep(3 * time.Second) })
 		began := time.Now()

@@ -196,7 +196,7 @@ func (f *fake) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func withFake(t *testing.T, status int, delay time.Duration, test func(*testing.T, *Client, *fake)) {
 	t.Parallel()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		f := new(fake)
 		f.status.Store(int64(status))
 		f.delay.Store(int64(delay))

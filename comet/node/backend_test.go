@@ -103,7 +103,7 @@ const (
 func withApplication(t *testing.T, change func(*node.Config), test func(*application)) {
 	t.Parallel()
 	new(fasthttp.ResponseHeader).Header() // starts the clock of the Date header, which never ends, outside the bubble
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		network := memnet.New(time.Millisecond)
 		host := network.Host("comet")
 		ln, err := host.Listen(host.Addr(8081))

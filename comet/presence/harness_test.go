@@ -39,7 +39,7 @@ func must(t testing.TB, err error) {
 // alone runs a test in virtual time, with a comet that serves alone.
 func alone(t *testing.T, test func(*testing.T, *node.Node), options ...func(*node.Config)) {
 	t.Parallel()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		cfg := node.Config{URL: "http://alone/cometd", PresenceChannels: []string{"/rooms/*"}, Server: new(comet.DefaultConfig())}
 		for _, option := range options {
 			option(&cfg)

@@ -20,7 +20,7 @@ func TestLog(t *testing.T) {
 		"the default": {&Limiter{}, []int64{0, 9, 9, 9, 9, 4}},
 		"a burst":     {&Limiter{Burst: 3, Every: 1950 * time.Millisecond}, []int64{0, 0, 0, 17, 18, 5}},
 	} {
-		testenv.Bubble(t, func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) {
 			core, lines := observer.New(zap.InfoLevel)
 			log, written := zap.New(core), 0
 			for range 45 {

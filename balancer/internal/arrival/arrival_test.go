@@ -10,7 +10,7 @@ import (
 const address = 7
 
 func inMove(t *testing.T, test func(*testing.T, *Tracker, *Move)) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		tracker := new(Tracker)
 		m := tracker.NewMove()
 		test(t, tracker, m)

@@ -10,7 +10,7 @@ import (
 )
 
 func TestAwakeTimeout(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		type key struct{}
 		began := time.Now()
 		ctx, cancel := WithTimeout(context.WithValue(t.Context(), key{}, "value"), time.Second)

@@ -16,7 +16,7 @@ import (
 // A comet that falls silent is down after two checks that time out, is then asked
 // more often, and is back at once when it answers again.
 func TestSilentComet(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b := newBench(t, nil, "http://a", "http://b")
 		b.run()
 		b.want("a:80", lifecycle.Healthy)
@@ -42,7 +42,7 @@ func TestSilentComet(t *testing.T) {
 
 // After a single failed check, new sessions go elsewhere and existing ones are unaffected.
 func TestHiccup(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b := newBench(t, nil, "http://a", "http://b")
 		b.run()
 		a := b.comet("a:80")
@@ -77,7 +77,7 @@ func TestHiccup(t *testing.T) {
 
 // A refused dial marks a comet down at once and wakes its waiters. It is healthy again soon after it listens.
 func TestRefused(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b := newBench(t, nil, "http://a", "http://b")
 		b.run()
 		a := b.comet("a:80")
@@ -115,7 +115,7 @@ func TestRefused(t *testing.T) {
 
 // A comet that could not be dialled for long enough is only suspect.
 func TestUnreachable(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b := newBench(t, nil, "http://a")
 		b.run()
 		a := b.comet("a:80")
@@ -170,7 +170,7 @@ func TestStatusSaysWhatCheckFailed(t *testing.T) {
 
 // An answer of a comet that is down has it checked now.
 func TestAnsweredWhileDown(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b := newBench(t, nil, "http://a")
 		b.settings.Load().RecheckInterval = time.Hour // nothing runs yet
 		b.run()
@@ -201,7 +201,7 @@ func TestJitter(t *testing.T) {
 
 // Slow start applies to a comet that was down, but not to one that was only suspect.
 func TestSlowStartAfterSuspicion(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b := newBench(t, nil, "http://a", "http://b")
 		b.run()
 		c := b.comet("a:80")
@@ -225,7 +225,7 @@ func TestSlowStartAfterSuspicion(t *testing.T) {
 
 // Checks tell the tag of a listed comet, which here has two addresses.
 func TestTagOfAListedComet(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b := newBench(t, nil, "http://a:80", "http://b:80")
 		b.run()
 		first, second := b.comet("a:80"), b.comet("b:80")

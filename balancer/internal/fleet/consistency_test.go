@@ -15,7 +15,7 @@ import (
 
 // The check that the other tests rely on finds what is broken on purpose.
 func TestConsistencyCheck(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b, g := synced(t, at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up), at("old", "c", 3, cluster.Up))
 		g.setView(at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up))
 		f, a, other := b.fleet, b.comet("a:80"), b.comet("b:80")
@@ -133,7 +133,7 @@ func TestConsistencyCheck(t *testing.T) {
 // Whatever happens to the comets, in whatever order: what the fleet knows never contradicts itself.
 func TestConsistentWhateverHappens(t *testing.T) {
 	for seed := range uint64(20) {
-		testenv.Bubble(t, func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 1))
 			hosts := []string{"a", "b", "c", "d"}
 			g := newGossip()

@@ -22,7 +22,7 @@ import (
 // The gossip gives a comet up. One that answers is kept; one that does not is down
 // after its second failure; when it is back, the gossip says so.
 func TestGivenUp(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b, g := synced(t, at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up))
 		b.settings.Load().Fall = 5
 		n := b.asked("a:80")
@@ -61,7 +61,7 @@ func TestGivenUp(t *testing.T) {
 // it up meanwhile: it keeps its sessions. One that has died is down as soon as it refuses.
 func TestStandstillOfComet(t *testing.T) {
 	for phase := range 20 {
-		testenv.Bubble(t, func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) {
 			b, g := synced(t, at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up))
 			b.after(10*time.Second + time.Duration(phase)*50*time.Millisecond)
 			b.freezes("a:80")
@@ -86,7 +86,7 @@ func TestStandstillOfComet(t *testing.T) {
 // A comet that says goodbye gets no new sessions, and its sessions are lost once it has left. Withdrawing the goodbye
 // restores it.
 func TestGoodbye(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b, g := synced(t, at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up))
 		a := b.comet("a:80")
 		g.setView(at("a", "a", 1, cluster.Leaving), at("b", "b", 2, cluster.Up))
@@ -137,7 +137,7 @@ func TestGoodbye(t *testing.T) {
 
 // The gossip forgets a comet altogether.
 func TestUnlisted(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b, g := synced(t, at("a", "a", 1, cluster.Up))
 		g.setView()
 		if d := b.owner(1); d.Reason != ReasonOwnerDown || len(b.downs) != 1 {
@@ -149,7 +149,7 @@ func TestUnlisted(t *testing.T) {
 // A killed comet comes back at another address. The old incarnation gets no new
 // sessions, is given up, and its clients are told.
 func TestRestartElsewhere(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b, g := synced(t, at("a", "a1", 1, cluster.Up))
 		b.silent("a1:80")
 		g.setView(at("a", "a1", 1, cluster.Up), at("a", "a2", 2, cluster.Up))
@@ -178,7 +178,7 @@ func TestRestartElsewhere(t *testing.T) {
 func TestRestartInPlace(t *testing.T) {
 	for _, noticed := range []bool{true, false} {
 		t.Run(fmt.Sprintf("noticed=%v", noticed), func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				b, g := synced(t, at("a", "a", 1, cluster.Up), at("b", "b", 3, cluster.Up))
 				old := b.comet("a:80")
 				if noticed {
@@ -214,7 +214,7 @@ func TestRestartInPlace(t *testing.T) {
 // Another comet has the address of a dead one (containers do that): the check that it
 // answers says nothing of the dead one.
 func TestAddressTaken(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b, g := synced(t, at("a", "x", 1, cluster.Up))
 		a := b.comet("x:80")
 		g.setView(at("a", "x", 1, cluster.Up), at("b", "x", 2, cluster.Up))
@@ -230,7 +230,7 @@ func TestAddressTaken(t *testing.T) {
 // A comet of the list turns out to gossip: one comet, under its gossip name; its
 // clients notice nothing. When it leaves, the list still has the address.
 func TestListedAndGossips(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		g := newGossip()
 		b := newBench(t, g, "http://a", "http://b")
 		b.run()
@@ -275,7 +275,7 @@ func TestListedAndGossips(t *testing.T) {
 
 // Invalid nodes, and those that are not comets, are ignored.
 func TestGossipNonsense(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		balancer := at("lb", "lb", 2, cluster.Up)
 		balancer.Role = cluster.RoleBalancer
 		noURL := at("c", "", 3, cluster.Up)
@@ -291,7 +291,7 @@ func TestGossipNonsense(t *testing.T) {
 // A comet is not taken for superseded by a balancer that was given its name: that of their
 // machine is the default of both.
 func TestBalancerWithTheNameOfAComet(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		balancer := at("vm", "lb", 2, cluster.Up)
 		balancer.Role = cluster.RoleBalancer
 		b, _ := synced(t, at("vm", "a", 1, cluster.Up), balancer)
@@ -301,7 +301,7 @@ func TestBalancerWithTheNameOfAComet(t *testing.T) {
 
 // Tombstones are bounded, and include comets that the balancer never saw alive.
 func TestTombstonesAreBounded(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b, g := synced(t)
 		const n = maxTombstones + 10
 		var dead []cluster.Node
@@ -367,7 +367,7 @@ func (b *testFleet) wantAddrs(what, want string) {
 // A name is resolved periodically. New addresses are used at once. One that is missing twice is drained, and removed
 // once idle, unless it returns.
 func TestNameIsFollowed(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		d := dnstest.NewTable(map[string][]string{"comets": {"10.0.0.1", "10.0.0.2"}}, nil)
 		b, _ := found(t, d, nil, "dns://comets:81 weight=3")
 		b.run()
@@ -414,7 +414,7 @@ func TestNameIsFollowed(t *testing.T) {
 
 // An unlisted comet is removed when its time is up, even with clients, and at once when it is down.
 func TestUnlistedEnds(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		d := dnstest.NewTable(map[string][]string{"comets": {"10.0.0.1", "10.0.0.2", "10.0.0.3"}}, nil)
 		b, _ := found(t, d, nil, "dns://comets")
 		b.run()
@@ -435,7 +435,7 @@ func TestUnlistedEnds(t *testing.T) {
 
 // No answer, and an empty one, change nothing, and are logged once.
 func TestNameServerFailure(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		d := dnstest.NewTable(map[string][]string{"comets": {"10.0.0.1"}}, nil)
 		b, logs := found(t, d, nil, "dns://comets", "http://10.0.0.9")
 		b.run()
@@ -464,7 +464,7 @@ func TestNameServerFailure(t *testing.T) {
 // The balancer is not ready before each name was asked for, and is when one has no
 // answer.
 func TestReadyAfterLookups(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		d := dnstest.NewTable(nil, nil)
 		d.FailWith(errors.New("timeout"))
 		b, _ := found(t, d, nil, "dns://comets")
@@ -484,7 +484,7 @@ func TestReadyAfterLookups(t *testing.T) {
 // SRV records supply ports, weights and backups. A gossiping comet at such an address has that weight while it is
 // listed.
 func TestServiceAndGossip(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		two := &net.SRV{Target: "b.", Port: 8080, Weight: 9, Priority: 2}
 		d := dnstest.NewTable(
 			map[string][]string{"a.": {"10.0.0.1"}, "b.": {"10.0.0.2"}},
@@ -523,7 +523,7 @@ func TestServiceAndGossip(t *testing.T) {
 
 // A reload takes names off and on.
 func TestReloadOfNames(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		d := dnstest.NewTable(map[string][]string{"a": {"10.0.0.1"}, "b": {"10.0.0.2"}}, nil)
 		b, _ := found(t, d, nil, "dns://a")
 		b.run()
@@ -544,7 +544,7 @@ func TestReloadOfNames(t *testing.T) {
 // A comet that is added to the list is found and gets sessions; one that is taken off
 // keeps what it has, and gets none.
 func TestReloadOfTheList(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b := newBench(t, nil, "http://a", "http://b")
 		b.run()
 		b.after(time.Second)
@@ -567,7 +567,7 @@ func TestReloadOfTheList(t *testing.T) {
 
 // A reload triggers checks and a refresh of the list at once.
 func TestReloadIsTold(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b := newBench(t, nil, "http://a")
 		b.settings.Load().CheckInterval = time.Hour // nothing runs yet
 		b.run()
@@ -582,7 +582,7 @@ func TestReloadIsTold(t *testing.T) {
 
 // Naming a listed comet changes neither its identity nor any routing.
 func TestNamesInTheListMoveNobody(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b := newBench(t, nil, "http://a", "http://b")
 		b.run()
 		a := b.comet("a:80")
@@ -610,7 +610,7 @@ func TestNamesInTheListMoveNobody(t *testing.T) {
 
 // A comet that gossips has a name, which the one in the list does not replace.
 func TestNameOfOneThatGossips(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		g := newGossip()
 		b := newBench(t, g, "http://a name=java-1")
 		b.run()

@@ -15,7 +15,7 @@ import (
 
 // A comet that the admin drains keeps its sessions and gets no new ones, across restarts and until it is undrained.
 func TestDrainByAdmin(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b, g := synced(t, at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up))
 		a := b.comet("a:80")
 		if err := b.fleet.Drain("a", MoveClients); err != nil {
@@ -72,7 +72,7 @@ func TestDrainByAdmin(t *testing.T) {
 
 // The reasons for draining are independent.
 func TestDrainForTwoReasons(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b, g := synced(t, at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up))
 		if err := b.fleet.Drain("a", MoveClients); err != nil {
 			t.Fatal(err)
@@ -110,7 +110,7 @@ func TestDrainForTwoReasons(t *testing.T) {
 // A comet of the list that the admin drains turns out to gossip: it is the same one,
 // and drains under its new name.
 func TestDrainInherited(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		g := newGossip()
 		b := newBench(t, g, "http://a", "http://b")
 		b.run()
@@ -131,7 +131,7 @@ func TestDrainInherited(t *testing.T) {
 
 // That holds for each incarnation that has the new name, also when the newest leaves.
 func TestDrainInheritedByAll(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		g := newGossip()
 		b := newBench(t, g, "http://a", "http://b")
 		b.run()
@@ -153,7 +153,7 @@ func TestDrainInheritedByAll(t *testing.T) {
 
 // The comet is stopped and undrained, and another takes its address.
 func TestUndrainEndsTheInheritedDrain(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		g := newGossip()
 		b := newBench(t, g, "http://a", "http://b")
 		b.run()

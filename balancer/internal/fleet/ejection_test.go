@@ -41,7 +41,7 @@ func (b *testFleet) inState(s lifecycle.State) (n int) {
 // All comets fall silent at once: they are suspect, keep
 // their sessions and get the new ones. Those that are back are as before, one by one.
 func TestFleetIsNotEmptied(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b := newBench(t, nil, hosts(4)...)
 		b.run()
 		for i := range 4 {
@@ -93,7 +93,7 @@ func TestFleetIsNotEmptied(t *testing.T) {
 
 // Dead, draining and never healthy comets do not count for max-ejected, so two of the other four may be down.
 func TestOutliersOfWhatIsLeft(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b := newBench(t, nil, hosts(8)...)
 		b.silent("c5:80")
 		b.run()
@@ -122,7 +122,7 @@ func TestOutliersOfWhatIsLeft(t *testing.T) {
 
 // A flapping comet has an ever longer probation, during which it keeps its sessions. A long healthy period resets that.
 func TestFlapping(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b := newBench(t, nil, "http://a", "http://b")
 		b.run()
 		a := b.comet("a:80")
@@ -158,7 +158,7 @@ func TestFlapping(t *testing.T) {
 
 // Passive failures respect max-ejected, for which draining comets do not count.
 func TestOutliersByClients(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b := newBench(t, nil, hosts(4)...)
 		b.run()
 		f := b.fleet
@@ -190,7 +190,7 @@ func TestOutliersByClients(t *testing.T) {
 
 // A successful check clears the spared mark.
 func TestSparedUntilItAnswers(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b := newBench(t, nil, hosts(4)...)
 		b.reload(func(s *Settings) { s.PassiveFailures = 1 })
 		b.run()

@@ -23,7 +23,7 @@ func responds(s healthcheck.Symptom) error {
 // withFleet runs a test with listed servers that have been healthy for a while.
 func withFleet(t *testing.T, list []string, test func(*testing.T, *testFleet)) {
 	t.Helper()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b := newBench(t, nil, list...)
 		b.run()
 		b.after(2 * time.Minute)
@@ -130,7 +130,7 @@ func TestLastResort(t *testing.T) {
 		"dead":                {errRefused, cluster.Up, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				b, _ := synced(t, at("a", "a", 1, c.state), at("b", "b", 2, cluster.Up))
 				b.fails("a:80", c.check)
 				b.until("a:80", lifecycle.Down)
@@ -148,7 +148,7 @@ func TestLastResort(t *testing.T) {
 func TestUnfitServerKeepsItsSessionsButGetsNoNewOnes(t *testing.T) {
 	t.Parallel()
 	for _, failure := range []error{responds(healthcheck.Unavailable), &tls.CertificateVerificationError{Err: errors.New("expired")}} {
-		testenv.Bubble(t, func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) {
 			b, _ := synced(t, at("a", "a", 1, cluster.Up))
 			b.fails("a:80", failure)
 			b.after(time.Minute)
@@ -160,7 +160,7 @@ func TestUnfitServerKeepsItsSessionsButGetsNoNewOnes(t *testing.T) {
 
 func TestServersThatRedirectTheirChecksFromTheStart(t *testing.T) {
 	t.Parallel()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b := newBench(t, nil, append(hosts(3), "http://spare backup")...)
 		core, logs := observer.New(zap.ErrorLevel)
 		b.fleet.cfg.Log = zap.New(core)

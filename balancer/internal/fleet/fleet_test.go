@@ -15,7 +15,7 @@ import (
 
 // Ready only when each listed comet was checked once, the silent one too.
 func TestReadyAfterFirstRound(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b := newBench(t, nil, "http://a", "http://b")
 		if b.fleet.Snapshot().Ready {
 			t.Error("ready before it runs")
@@ -37,7 +37,7 @@ func TestReadyAfterFirstRound(t *testing.T) {
 // Ready only after the gossip is synced, however healthy the list is; a session whose
 // comet the balancer has not heard of by then is not called dead.
 func TestReadyAfterSync(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		g := newGossip()
 		b := newBench(t, g, "http://a")
 		b.run()
@@ -64,7 +64,7 @@ func TestReadyAfterSync(t *testing.T) {
 
 // A view that arrives with the sync counts before the balancer says that it is ready.
 func TestReadyTakesTheSyncedView(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		g := newGossip()
 		b := newBench(t, g)
 		b.silent("c:80")
@@ -84,7 +84,7 @@ func TestReadyTakesTheSyncedView(t *testing.T) {
 
 // Loads come with the gossip; placements count until then.
 func TestLoadFromGossip(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		node := at("a", "a", 1, cluster.Up)
 		node.Load = 7
 		b, g := synced(t, node)
@@ -107,7 +107,7 @@ func TestLoadFromGossip(t *testing.T) {
 }
 
 func TestStatusAndMetrics(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b, _ := synced(t, at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Leaving))
 		b.after(time.Second)
 		s := b.fleet.Status()
@@ -128,7 +128,7 @@ func TestStatusAndMetrics(t *testing.T) {
 // Requests, refusals, views and checks at once: for the race detector. At the end
 // everything is as the last word says.
 func TestFleetConcurrently(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		up := []cluster.Node{at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up), at("c", "c", 3, cluster.Up)}
 		b, g := synced(t, up...)
 		var wg sync.WaitGroup
@@ -169,7 +169,7 @@ func TestFleetConcurrently(t *testing.T) {
 
 // A removed comet's metrics are deleted, unless another incarnation has its name.
 func TestMetricsForget(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b, g := synced(t, at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up))
 		g.setView(at("a", "a", 1, cluster.Left), at("a", "a2", 3, cluster.Up), at("b", "b", 2, cluster.Left))
 		if b.counts["a"] == nil || len(b.counts) != 1 {

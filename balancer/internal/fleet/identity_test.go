@@ -34,7 +34,7 @@ func TestStrangerAtTheAddressOfACometGetsNoRequest(t *testing.T) {
 	} {
 		for _, wasRefused := range []bool{true, false} {
 			t.Run(name, func(t *testing.T) {
-				testenv.Bubble(t, func(t *testing.T) {
+				testenv.Run(t, func(t *testing.T) {
 					b, g := synced(t, at("a", "a", 1, cluster.Up))
 					a := b.comet("a:80")
 					if wasRefused { // otherwise the address has changed hands between two checks
@@ -74,7 +74,7 @@ func TestWhatBringsBackACometThatWasDown(t *testing.T) {
 		"not gossip against another tag":       {errOtherComet, cluster.Up, false, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				b, g := synced(t, at("a", "a", 1, cluster.Up))
 				if c.isListed {
 					b.setList("http://a")
@@ -100,7 +100,7 @@ func TestWhatBringsBackACometThatWasDown(t *testing.T) {
 func TestCometThatOnlyGossipHasLostKeepsItsSessions(t *testing.T) {
 	t.Parallel()
 	for _, hasLoginFilter := range []bool{false, true} {
-		testenv.Bubble(t, func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) {
 			b, g := synced(t)
 			if hasLoginFilter {
 				b.fails("a:80", errNoTag)
@@ -120,7 +120,7 @@ func TestCometThatOnlyGossipHasLostKeepsItsSessions(t *testing.T) {
 
 func TestSilentCometThatGossipHasLostGetsNoNewSessions(t *testing.T) {
 	t.Parallel()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b, g := synced(t, at("a", "a", 1, cluster.Up))
 		b.silent("a:80")
 		g.setView(at("a", "a", 1, cluster.Failed))
@@ -139,7 +139,7 @@ func TestCometIsAskedForItsTagInAdvanceOnlyIfItMayHideIt(t *testing.T) {
 		version                 string
 		hasLoginFilter, isAsked bool
 	}{{"v0.6.0", false, false}, {"v0.6.0", true, true}, {"", false, true}} {
-		testenv.Bubble(t, func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) {
 			b, g := synced(t)
 			b.fails("a:80", errNoTag)
 			node := at("a", "a", 1, cluster.Up)

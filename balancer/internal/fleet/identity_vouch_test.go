@@ -11,7 +11,7 @@ import (
 
 func TestGossipVouchesOnlyForAnAddressThatHasRespondedThroughout(t *testing.T) {
 	t.Parallel()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b, _ := synced(t, at("a", "a", 1, cluster.Up))
 		for range 2 {
 			b.refuses("a:80")

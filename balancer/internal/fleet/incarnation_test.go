@@ -15,7 +15,7 @@ import (
 func TestSessionsOfARestartedCometLeadToIt(t *testing.T) {
 	t.Parallel()
 	session := sticky.NewClientID(testTag(3))
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		g := newGossip()
 		b := newBench(t, g)
 		close(g.synced)
@@ -45,7 +45,7 @@ func TestSessionsOfARestartedCometLeadToIt(t *testing.T) {
 
 func TestListedCometRestartsBetweenTwoChecks(t *testing.T) {
 	t.Parallel()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b := newBench(t, nil, "http://a:80", "http://b:80")
 		b.run()
 		c := b.comet("b:80")

@@ -47,7 +47,7 @@ func TestOnlyTheHomeMayReplaceTheCookiesOfALogin(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				cs := listedOnly(2)
 				home, other := cs[0], cs[1]
 				c.change(home)

@@ -48,7 +48,7 @@ func TestEvidence(t *testing.T) {
 
 // A late fault does not recreate the metrics of a removed comet.
 func TestFaultOfTheGone(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b, g := synced(t, at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up))
 		a := b.comet("a:80")
 		b.fleet.ReportFault(a, FaultReset, &RoutingKeys{})
@@ -70,7 +70,7 @@ func TestFaultReporters(t *testing.T) {
 	if a := of("a"); a == of("b") || a != of("a") || a == of("") || of("").session != 0 {
 		t.Error("sessions are not told apart")
 	}
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b, _ := synced(t, at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up))
 		a := b.comet("a:80")
 		b.refuses("a:80")

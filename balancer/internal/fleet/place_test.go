@@ -154,7 +154,7 @@ func TestPlaceByWeight(t *testing.T) {
 
 // What the comets gossip of their sessions is put in proportion to their weights.
 func TestPlaceByGossipAndWeight(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		a, z := at("a", "a", 1, cluster.Up), at("z", "z", 2, cluster.Up)
 		a.Load, z.Load = 100, 299
 		b, g := synced(t, a, z)
@@ -173,7 +173,7 @@ func TestPlaceByGossipAndWeight(t *testing.T) {
 
 // The share of a returning comet grows during its slow start. Cookies and addresses choose it at once.
 func TestSlowStart(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		a, z := at("a", "a", 1, cluster.Up), at("z", "z", 2, cluster.Up)
 		a.Load = 1000
 		b, _ := synced(t, a, z)
@@ -214,7 +214,7 @@ func TestSlowStart(t *testing.T) {
 
 // A single failed check starts no slow start, and comets that start together share the load.
 func TestSlowStartOfSeveral(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b, g := synced(t, at("a", "a", 1, cluster.Up))
 		b.fleet.update(func() { f := b.fleet; f.applyEvent(b.comet("a:80"), lifecycle.EventDoubt, lifecycle.CauseCheck) })
 		b.until("a:80", lifecycle.Healthy)

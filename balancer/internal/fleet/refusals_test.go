@@ -13,7 +13,7 @@ import (
 
 // A denial expires unless gossip confirms it.
 func TestDenialIsForgotten(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b, g := synced(t, at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up))
 		a, other := b.comet("a:80"), b.comet("b:80")
 		b.fleet.ReportDenied(a, true)
@@ -36,7 +36,7 @@ func TestDenialIsForgotten(t *testing.T) {
 
 // Checks notice that a listed comet is leaving. Its drain ends when it refuses connections, or a new process answers.
 func TestListedCometLeavesAndComesBack(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b := newBench(t, nil, "http://a:80", "http://b:80")
 		b.run()
 		b.leaves("a:80")
@@ -62,7 +62,7 @@ func TestListedCometLeavesAndComesBack(t *testing.T) {
 
 // A denial outweighs a check that began before it.
 func TestDenialAfterTheCheckBegan(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b := newBench(t, nil, "http://a:80", "http://b:80")
 		b.run()
 		a, began := b.comet("a:80"), time.Now()
@@ -75,7 +75,7 @@ func TestDenialAfterTheCheckBegan(t *testing.T) {
 
 // A full listed comet stays full when it turns out to gossip.
 func TestFullUnderAnotherName(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		g := newGossip()
 		b := newBench(t, g, "http://a", "http://b")
 		b.run()

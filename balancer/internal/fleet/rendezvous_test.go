@@ -289,7 +289,7 @@ func TestBackupsAreOutbid(t *testing.T) {
 // An unlisted comet keeps its weight and tier, by which its clients are found. A gossiping comet loses both with its
 // list entry.
 func TestUnlistedKeepsItsWeight(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		b := newBench(t, nil, "http://a weight=9 backup", "http://b")
 		b.run()
 		if a := b.comet("a:80"); a.weight.Load() != 9 || a.tier.Load() == 0 {

@@ -11,7 +11,7 @@ import (
 )
 
 func TestCrashedCometIsForgotten(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		// Only a has crashed: gossip is wrong about b, and still hears c.
 		b, g := synced(t, at("a", "a", 1, cluster.Up), at("b", "b", 2, cluster.Up), at("c", "c", 3, cluster.Up))
 		b.settings.Load().MaxEjected = 100
@@ -42,7 +42,7 @@ func TestCrashedCometIsForgotten(t *testing.T) {
 }
 
 func TestListedCometIsNotForgotten(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		g := newGossip()
 		b := newBench(t, g, "http://a", "http://witness")
 		b.run()

@@ -8,7 +8,7 @@ import (
 )
 
 func TestStatusHasWhatEachIncarnationSaid(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		before, after := at("a", "x", 1, cluster.Up), at("a", "y", 2, cluster.Up)
 		before.Version, after.Version = "v1", "v2"
 		b, _ := synced(t, before, after)

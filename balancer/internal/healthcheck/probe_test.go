@@ -19,7 +19,7 @@ import (
 
 // checkInVirtualTime runs one check of a server with this handler.
 func checkInVirtualTime(t *testing.T, kind Kind, wantsTag bool, handler http.HandlerFunc) (rec Record, facts Facts, took time.Duration) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		host := memnet.New(0).Host("server")
 		ln, err := host.Listen(":80")
 		if err != nil {

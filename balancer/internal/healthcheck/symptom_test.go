@@ -58,7 +58,7 @@ func TestSymptomsOfFailedChecks(t *testing.T) {
 		"bad certificate":         {Connect, failure(&tls.CertificateVerificationError{Err: errors.New("expired")}), Untrusted},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				to := Target{Endpoint: discovery.Endpoint{Addr: "server:80"}}
 				result, _, err := Run(t.Context(), to, Settings{Kind: c.kind, Path: "/cometd", Page: "/health", Timeout: time.Second}, c.dial)
 				var rec Record

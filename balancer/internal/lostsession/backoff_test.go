@@ -86,7 +86,7 @@ func TestBackoffSparesOtherClients(t *testing.T) {
 
 // Only a session whose client has lost one before leaves the fast path.
 func TestBackoffMayDelay(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		s, ip := NewBackoff(), clientIP(0)
 		want := func(session string, slowed bool) {
 			t.Helper()

@@ -18,7 +18,7 @@ func exchange(t *testing.T, a, b *Book) {
 }
 
 func TestLatestWinsWhateverTheClocks(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		for _, skew := range []time.Duration{-time.Hour, 0, time.Hour} {
 			a, b := NewBook(time.Now().Add(skew)), NewBook(time.Now())
 			exchange(t, a, b)

@@ -4,7 +4,6 @@ package proxyheader
 
 import (
 	"io"
-	"net"
 	"os"
 	"syscall"
 )
@@ -14,7 +13,7 @@ const Supported = true
 
 // Peek waits until a complete PROXY header has arrived or it is clear that there is none. It
 // consumes no bytes.
-func Peek(conn *net.TCPConn, buf []byte) (n int, status Status, err error) {
+func Peek(conn syscall.Conn, buf []byte) (n int, status Status, err error) {
 	raw, err := conn.SyscallConn()
 	if err != nil {
 		return 0, Incomplete, err

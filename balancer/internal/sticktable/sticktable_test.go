@@ -31,7 +31,7 @@ func counted(t *testing.T, c prometheus.Counter) float64 {
 
 // The least recently used goes first, what is not used expires, and each is counted.
 func TestLearntTable(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		events := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "events"}, []string{"event"})
 		room := 3
 		l := New(func() (int, time.Duration) { return room, 5 * time.Minute }, events)
@@ -88,7 +88,7 @@ func TestLearntTable(t *testing.T) {
 
 // Expired entries are removed faster than new ones are added.
 func TestLearntDead(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		l := tableOf(100)
 		const c = sticky.Tag("aaaaaaaa")
 		for _, id := range strings.Fields("a b c d e f g h") {
@@ -150,7 +150,7 @@ func TestLearntMemory(t *testing.T) {
 
 // What a client says can neither change an entry nor push one out, and renews only a session on its own comet.
 func TestClaimAndRenew(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		const a, b = sticky.Tag("aaaaaaaa"), sticky.Tag("bbbbbbbb")
 		l := tableOf(2)
 		has := func(want map[string]sticky.Tag) {

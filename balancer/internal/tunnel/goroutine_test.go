@@ -100,7 +100,7 @@ func (p *goroutineTunnel) expectEOF(t *testing.T, from io.Reader) {
 // A side is stuck only after a whole write timeout without progress. This holds only without TLS, which cannot resume a
 // write that has timed out.
 func TestGoroutineDriverIsPatient(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		const limit = time.Second
 		p := plain.startPair(t, limit)
 		go p.comet.Write(wsframetest.Frame(2, true, make([]byte, 10_000), false))
@@ -126,7 +126,7 @@ func TestGoroutineDriverIsPatient(t *testing.T) {
 func TestGoroutineDriverLetsADeadCometGo(t *testing.T) { everyKind(t, testPairLetsADeadCometGo) }
 
 func testPairLetsADeadCometGo(t *testing.T, k kind) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		p := k.startPair(t, time.Minute)
 		p.CloseNow(CometDown)
 		p.expectBytes(t, p.client, wsframe.CloseFrame(wsframe.Restart))
@@ -176,7 +176,7 @@ func testPairEndsGently(t *testing.T, k kind) {
 		}, 2 * Linger},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				p := k.startPair(t, time.Minute)
 				p.CloseNow(Stopping)
 				p.expectBytes(t, p.client, wsframe.CloseFrame(wsframe.GoingAway))
@@ -207,7 +207,7 @@ func testPairEndsGently(t *testing.T, k kind) {
 func TestGoroutineDriverCounts(t *testing.T) { everyKind(t, testPairCounts) }
 
 func testPairCounts(t *testing.T, k kind) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		said, heard, bye := wsframetest.Frame(1, true, []byte("said"), true), wsframetest.Frame(2, true, []byte("heard"), false), wsframetest.Frame(8, true, []byte{3, 233}, false)
 		p := k.startPairWith(t, time.Minute, Preamble{Frames: slices.Concat(heard, heard), Early: said})
 		p.expectBytes(t, p.client, heard, heard)
@@ -228,7 +228,7 @@ func testPairCounts(t *testing.T, k kind) {
 
 // A side is not stuck because the process itself stood still for longer than the limit.
 func TestGoroutineDriverAfterAStandstill(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		p := plain.startPair(t, time.Second)
 		p.comet.Write(cometSays)
 		synctest.Wait()
@@ -272,7 +272,7 @@ func TestGoroutineDriverIsNotPutOff(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				p := plain.startPair(t, time.Minute)
 				var peers sync.WaitGroup
 				defer peers.Wait()
@@ -287,7 +287,7 @@ func TestGoroutineDriverIsNotPutOff(t *testing.T) {
 
 // A comet that does not read its close frame still has only answerTime.
 func TestGoroutineDriverDoesNotWaitForADeafComet(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		p := plain.startPair(t, time.Minute)
 		p.client.Write(text("never read"))
 		p.CloseGracefully(Stopping)
@@ -300,7 +300,7 @@ func TestGoroutineDriverDoesNotWaitForADeafComet(t *testing.T) {
 // All that a late comet has sent reaches a client that is slow to take it.
 func TestGoroutineDriverForwardsAllOfALateComet(t *testing.T) {
 	everyKind(t, func(t *testing.T, k kind) {
-		testenv.Bubble(t, func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) {
 			p := k.startPair(t, time.Minute)
 			p.CloseGracefully(Stopping)
 			expectCloseFrame(t, p.comet, Stopping)
@@ -324,7 +324,7 @@ func TestGoroutineDriverForwardsAllOfALateComet(t *testing.T) {
 func TestGoroutineDriverTellsADrainingCometThatItsClientMoves(t *testing.T) {
 	everyKind(t, func(t *testing.T, k kind) {
 		for _, why := range []CloseReason{Draining, Stopping} {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				p := k.startPair(t, time.Minute)
 				p.CloseGracefully(why)
 				expectCloseFrame(t, p.comet, why)

@@ -14,13 +14,9 @@ import (
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
-	"go.uber.org/goleak"
 )
 
-func TestMain(m *testing.M) {
-	testenv.SideBySide()
-	goleak.VerifyTestMain(m)
-}
+func TestMain(m *testing.M) { testenv.Main(m) }
 
 // owner is that of a test's tunnel.
 type owner struct {

@@ -72,7 +72,7 @@ func TestGoroutineDriverRefusesLateMessages(t *testing.T) { everyKind(t, testPai
 func testPairRefusesLateMessages(t *testing.T, k kind) {
 	for _, tc := range lateCases {
 		t.Run(tc.name, func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				p := k.startPair(t, time.Minute)
 				p.CloseGracefully(Stopping)
 				p.expectBytes(t, p.comet, toldTheComet)
@@ -106,7 +106,7 @@ func testPairHearsAMessageOut(t *testing.T, k kind) {
 		after time.Duration
 	}{{"its rest comes", true, answerTime / 2}, {"it does not", false, answerTime}} {
 		t.Run(tc.name, func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				p := k.startPair(t, time.Minute)
 				p.CloseGracefully(Draining)
 				expectCloseFrame(t, p.comet, Draining)
@@ -132,7 +132,7 @@ func testPairHearsAMessageOut(t *testing.T, k kind) {
 func TestGoroutineDriverPassesAMessageWhole(t *testing.T) { everyKind(t, testPairPassesAMessageWhole) }
 
 func testPairPassesAMessageWhole(t *testing.T, k kind) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		p := k.startPair(t, time.Minute)
 		begin, rest := wsframetest.Frame(1, false, []byte("be"), true), wsframetest.Frame(0, true, []byte("gun"), true)
 		p.client.Write(begin)

@@ -52,7 +52,7 @@ func fill(s *Set, n int) []*fakeTunnel {
 // The ends of many tunnels are spread evenly over the window, whatever their number.
 func TestCloseGraduallyIsEven(t *testing.T) {
 	for _, n := range []int{1, 3, 100, 9000} {
-		testenv.Bubble(t, func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) {
 			const window = 10 * time.Second
 			s := NewSet()
 			all := fill(s, n)
@@ -89,7 +89,7 @@ func TestCloseGraduallyIsEven(t *testing.T) {
 
 // Tunnels added meanwhile are closed too, and slow ones get a grace after the window.
 func TestCloseGraduallyLatecomersAndFrames(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		const window = 10 * time.Second
 		s := NewSet()
 		all := fill(s, 20)
@@ -120,7 +120,7 @@ func TestCloseGraduallyLatecomersAndFrames(t *testing.T) {
 
 // A tunnel is not closed before its minimum age, however short the window.
 func TestCloseGraduallyWaitsForTheYoung(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		const age = time.Second
 		s := NewSet()
 		old := fill(s, 1)[0]
@@ -147,7 +147,7 @@ func TestCloseGraduallyWaitsForTheYoung(t *testing.T) {
 
 // Without a window all end at once; when ctx ends the rest goes on.
 func TestCloseGraduallyBounds(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		s := NewSet()
 		fill(s, 100)
 		began := time.Now()

@@ -82,7 +82,7 @@ type namedPool struct {
 
 func withNamedPool(t *testing.T, test func(*testing.T, *namedPool)) {
 	t.Helper()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		core, logs := observer.New(zap.WarnLevel)
 		p := &namedPool{t: t, dns: &fakeResolver{}, network: memnet.New(0), logs: logs}
 		p.old = p.listen("old")
@@ -279,7 +279,7 @@ func TestNameWithSeveralAddresses(t *testing.T) {
 
 func TestSilentFamilyHasOnlyAHeadStart(t *testing.T) {
 	t.Parallel()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		all := []netip.AddrPort{netip.MustParseAddrPort("[2001:db8::1]:80"), netip.MustParseAddrPort("192.0.2.1:80")}
 		began := time.Now()
 		conn, err := dialBothFamilies(t.Context(), all, func(ctx context.Context, to netip.AddrPort) (net.Conn, error) {

@@ -19,7 +19,7 @@ import (
 )
 
 func TestMapAlone(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		m := opened(object.NewMap[int64, []int](nil, "m"))(t)
 		succeeds(t, m.Put(1, []int{1}))
 		var heard record
@@ -44,7 +44,7 @@ func TestMapAlone(t *testing.T) {
 }
 
 func TestListAlone(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		l := opened(object.NewList[string](nil, "l"))(t)
 		var heard record
 		l.Listen(func(c object.ListChange[string]) { heard.add(fmt.Sprint(c.Element, ":", c.Added)) })
@@ -117,7 +117,7 @@ func TestBadNamesAndOptions(t *testing.T) {
 
 // A slow listener's backlog is bounded, and still adds up to the current state.
 func TestSlowListener(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		m := opened(object.NewMap[string, int](nil, "m"))(t)
 		goOn, calls, heard := make(chan struct{}), 0, map[string]int{}
 		m.Listen(func(c object.MapChange[string, int]) {
@@ -165,7 +165,7 @@ func BenchmarkItems(b *testing.B) {
 }
 
 func TestStoppedListenerHearsNoFurtherCopies(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		l := opened(object.NewList[string](nil, "l"))(t)
 		succeeds(t, l.Add("a", "a", "a"))
 		var heard record

@@ -219,7 +219,7 @@ func FuzzMessages(f *testing.F) {
 func TestListsForOneCometHaveAPause(t *testing.T) {
 	t.Parallel()
 	s := newJoined(t)
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		for i, waits := range []bool{false, true, false} {
 			s.onMessage(other, &bayeux.Message{Channel: channelAll, Data: `{"userIds":[],"oortURL":"http://other/cometd","presence":true,"alive":true}`})
 			if s.announceToPeers() != waits {

@@ -9,7 +9,7 @@ import (
 )
 
 func TestGateRunsOneSearchOfEachOwner(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		g, end := newGate(), make(chan struct{})
 		var begun atomic.Int64
 		for owner := range gateWidth + 1 {

@@ -34,7 +34,7 @@ func lingerIn(t *testing.T, pool *Pool, ended chan<- waited) net.Conn {
 
 // Only so many connections wait in a goroutine, and only so long. The others are parked at once.
 func TestLingeringIsLimited(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		pool, ended := New(nil), make(chan waited)
 		for range maxLingering {
 			lingerIn(t, pool, ended)

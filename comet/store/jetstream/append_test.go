@@ -173,7 +173,7 @@ func TestBatchInARestoredLog(t *testing.T) {
 
 func TestGroupsOfCallersMerge(t *testing.T) {
 	t.Parallel()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		var g gatherer
 		var sizes []int
 		limits, one := batchLimits{minBatchAlone, size{maxBatchRecords, maxBatchBytes}}, run{make([]*nats.Msg, 1), size{1, 1}}

@@ -32,7 +32,7 @@ func TestAckExtension(t *testing.T) {
 		{true, "", []string{"", "", "", ""}},
 		{false, `,"ext":{"ack":true}`, []string{"", "", "", ""}},
 	} {
-		testenv.Bubble(t, func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) {
 			var got []string
 			a := newLoneClient(t, Kind{Transport: crowd.LongPolling, Like: LikeJavaScript, Ack: c.asks}, func(m *bayeux.Message) string {
 				switch m.Channel {
@@ -59,7 +59,7 @@ func TestAckExtension(t *testing.T) {
 
 // A pause is the client's backoff plus the advised interval. A success resets the backoff.
 func TestPausesBetweenConnects(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		const ok, busy = `,"advice":{"reconnect":"retry"}`, `[{"channel":"/meta/connect","successful":false,"error":"500::busy"%s}]`
 		refusals := map[int]string{2: fmt.Sprintf(busy, `,"advice":{"reconnect":"retry","interval":2000}`), 3: fmt.Sprintf(busy, ""), 5: fmt.Sprintf(busy, "")}
 		var at []time.Duration
@@ -94,7 +94,7 @@ func TestPausesBetweenConnects(t *testing.T) {
 
 // A client that the server disconnects stays away, and is counted.
 func TestTheServerEndsASession(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		connects := 0
 		c := newLoneClient(t, Kind{Transport: crowd.LongPolling, Like: LikeJavaScript}, func(m *bayeux.Message) string {
 			if m.Channel == bayeux.MetaConnect {
@@ -118,7 +118,7 @@ func TestTheServerEndsASession(t *testing.T) {
 
 // A connect times out after the advised timeout plus the client's own allowance.
 func TestNoAnswerInTime(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		connects := 0
 		c := newLoneClient(t, Kind{Transport: crowd.LongPolling, Like: LikeJavaScript}, func(m *bayeux.Message) string {
 			if m.Channel == bayeux.MetaConnect {
@@ -148,7 +148,7 @@ func TestSinceWhenAClientIsAway(t *testing.T) {
 		"the fault was after it was missed": {3, 9500 * time.Millisecond, 2500 * time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				a := newLoneClient(t, Kind{Like: LikeJavaScript}, func(m *bayeux.Message) string { return successful(m, "") })
 				a.everConnected, a.got.Top, a.failure = true, c.got, &failure{step: stepConnect, refused: true}
 				a.room.Published.Store(20)
@@ -172,7 +172,7 @@ func TestSinceWhenAClientIsAway(t *testing.T) {
 // unknown fate do not count.
 func TestWhatAClientMisses(t *testing.T) {
 	for _, refusals := range []int{0, 1} {
-		testenv.Bubble(t, func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) {
 			left := refusals
 			c := newLoneClient(t, Kind{Transport: crowd.LongPolling, Like: LikeJavaScript}, func(m *bayeux.Message) string {
 				if m.Channel == bayeux.MetaSubscribe && left > 0 {
@@ -200,7 +200,7 @@ func TestWhatAClientMisses(t *testing.T) {
 
 // A client hit by two faults counts for each, and once in the total.
 func TestOneClientIsHitTwice(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		a := newLoneClient(t, Kind{Like: LikeJavaScript}, func(m *bayeux.Message) string { return successful(m, "") })
 		a.everConnected = true
 		var after time.Duration
@@ -337,7 +337,7 @@ func TestRepliesToPublishes(t *testing.T) {
 			return c.Pause(c.ctx, time.Second)
 		},
 	} {
-		testenv.Bubble(t, func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) {
 			c := newLoneClient(t, Kind{Transport: crowd.WebSocket, Like: LikeJavaScript}, nil)
 			c.room.Published.Store(4)
 			c.room.addPublishOutcome(3, fateReceived)

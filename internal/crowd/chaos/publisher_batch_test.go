@@ -31,7 +31,7 @@ func TestTooLargeBatchIsSplit(t *testing.T) {
 		"not even one message fits": {0, fateRefused},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				const overdue = 20
 				r := newLoneClient(t, Kind{}, nil).run
 				link := &limitedLink{publishLink{answer: answer(true, "")}, c.limit}

@@ -32,7 +32,7 @@ func TestWhatBecomesOfAMessage(t *testing.T) {
 		"not published if nobody ever does": {time.Hour, answer(true, ""), publishCounts{}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				to := &room{Room: crowd.Room{Channel: "/x"}, step: 100 * time.Millisecond, fates: make([]atomic.Uint32, 10)}
 				r := &run{
 					begin: time.Now(), ctx: t.Context(), rooms: []*room{to}, marks: crowd.NewMarks(crowd.NewRunName(), 100),

@@ -37,7 +37,7 @@ func TestConnectClients(t *testing.T) {
 		"not all, over some time": {connectProgress{publishers: 1, clients: 2, why: "refused"}, 20 * s, 30 * s, "1 of 3 clients have not connected: refused"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				r, got := newLoneClient(t, Kind{}, nil).run, ""
 				r.clients, r.publishers, r.connecting = nil, []*publisher{{run: r}}, c.come
 				r.cfg = Config{Clients: 3, Transport: crowd.WebSocket, Ramp: c.ramp, Log: func(line string) { got = line }}
@@ -255,7 +255,7 @@ func TestProgress(t *testing.T) {
 
 // Clients start evenly over the ramp, and each room has the same number of each kind.
 func TestClientsAreSpread(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		r := newLoneClient(t, Kind{}, nil).run
 		r.tally = newTally(make([]Kind, 2), time.Second, time.Second)
 		r.clients, r.rooms, r.cfg = nil, []*room{{}, {Room: crowd.Room{Index: 1}}}, Config{Clients: 8, Ramp: 16 * time.Second}

@@ -40,7 +40,7 @@ func TestWhenFaultsHappen(t *testing.T) {
 		"never, the run was over": {Planned{At: 20 * s, Act: slowAct(s)}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				r := newLoneClient(t, Kind{}, nil).run
 				ctx, cancel := context.WithTimeout(t.Context(), 10*s)
 				defer cancel()
@@ -77,7 +77,7 @@ func TestAwaitQuiet(t *testing.T) {
 		"after a fault": {func(a *client) { a.run.tally.beginWindow("x", -6*s).until = 0 }, 6 * s},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testenv.Bubble(t, func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) {
 				a := newLoneClient(t, Kind{}, nil)
 				a.run.cfg.Settle = 2 * s
 				a.everConnected, a.run.connecting.clients = true, 1
@@ -96,7 +96,7 @@ func TestAwaitQuiet(t *testing.T) {
 
 // An interrupted run shortens the grace period, but still waits long enough for a correct report.
 func TestGraceAfterAnInterruption(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		const s = time.Second
 		a := newLoneClient(t, Kind{}, nil) // which is away
 		a.everConnected, a.run.connecting.clients = true, 1
@@ -112,7 +112,7 @@ func TestGraceAfterAnInterruption(t *testing.T) {
 
 // Publishers still busy after the grace period are stopped, and their last messages get a moment to arrive.
 func TestPublishersThatAreNotDone(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		a := newLoneClient(t, Kind{}, nil)
 		a.run.cfg.Settle = 2 * time.Second
 		a.run.tally.addConnected(1, 0)

@@ -34,7 +34,7 @@ func withService(t *testing.T, latency time.Duration, test func(*service)) {
 	t.Helper()
 	testenv.Heavy(t)
 	new(fasthttp.ResponseHeader).Header() // starts the clock of the Date header, which never ends, outside the bubble
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		network := memnet.New(latency)
 		s := &service{T: t, Host: network.Host("server"), tool: network.Host("tool"), cfg: DefaultConfig()}
 		s.cfg.URL, s.cfg.Duration = "http://"+s.Addr(80)+"/cometd", 20*time.Second

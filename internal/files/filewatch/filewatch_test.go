@@ -137,7 +137,7 @@ func TestSymbolicLinks(t *testing.T) {
 }
 
 func TestRunLooksEachPeriod(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		d := newDesk(t, "1", "1")
 		if err := d.files.Load(); err != nil {
 			t.Fatal(err)

@@ -121,7 +121,7 @@ func TestBestCertificateIsServed(t *testing.T) {
 
 func TestExpiryIsLoggedOnceAndNoRenewalBringsItAbout(t *testing.T) {
 	t.Parallel()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		authority, dir := tlstest.New(t), t.TempDir()
 		set, err := Load(authority.Pair(t, dir, time.Now().Add(time.Minute)))
 		if err != nil {

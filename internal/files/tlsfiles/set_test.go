@@ -33,7 +33,7 @@ func TestFilesAreReadAgain(t *testing.T) {
 	}
 	before := authorities.Pool()
 	files := append(set.Files(), authorities.File())
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		go RunAll(t.Context(), files, zap.NewNop())
 		authority.Named(t, dir, "a", pkix.Name{CommonName: "a"}, expires.Add(time.Hour), "a.example")
 		newer, err := os.ReadFile(other.File)

@@ -62,7 +62,7 @@ func TestPairFollowsItsFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		go RunAll(t.Context(), pair.Files(), zap.NewNop())
 		wait := func() {
 			time.Sleep(2*Period + time.Second)

@@ -36,7 +36,7 @@ func accept4(e syscall.Errno) error {
 }
 
 func TestFailuresThatPass(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		conn, _ := net.Pipe()
 		var told []error
 		var errs []error
@@ -68,7 +68,7 @@ func TestFailuresThatStay(t *testing.T) {
 }
 
 func TestCloseEndsAPause(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		inner := &failing{errs: []error{accept4(syscall.EMFILE), accept4(syscall.EMFILE), accept4(syscall.EMFILE)}}
 		l := WithRetry(inner, func(error) {})
 		ended := make(chan error)

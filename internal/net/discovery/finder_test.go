@@ -66,7 +66,7 @@ func (f *finding) series() int {
 
 // The option backup applies to every comet of a DNS name, on top of the priorities of SRV records.
 func TestNamesOfBackups(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		d := dnstest.NewTable(
 			map[string][]string{"plain": {"10.0.0.1"}, "x.": {"10.0.0.2"}, "y.": {"10.0.0.3"}},
 			map[string][]*net.SRV{"_c._tcp.z": {{Target: "x.", Port: 80, Priority: 1}, {Target: "y.", Port: 80, Priority: 2}}},
@@ -89,7 +89,7 @@ func TestNamesOfBackups(t *testing.T) {
 
 // A name that is no longer listed disappears from the metrics, and a late answer for it is ignored.
 func TestNameIsForgotten(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		f := find(t, dnstest.NewTable(map[string][]string{"a": {"10.0.0.1"}, "b": {"10.0.0.2"}}, nil), "dns://a", "dns://b")
 		var gone lookup
 		var was *watchedName

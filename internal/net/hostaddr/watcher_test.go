@@ -75,7 +75,7 @@ func TestDetectChange(t *testing.T) {
 
 // A new address counts once two checks in a row have seen it.
 func TestChangeMustBeSeenTwice(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		a, b, c := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("10.0.0.3")
 		finds := []netip.Addr{{}, b, {}, b, c, c, b}
 		began, looks := time.Now(), 0

@@ -7,12 +7,15 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/netip"
 	"reflect"
 )
 
 // Host is a machine on a simulated network. Addresses are "host:port".
 type Host interface {
 	DialContext(ctx context.Context, network, address string) (net.Conn, error)
+	// DialFrom opens a TCP connection from one of the host's loopback addresses.
+	DialFrom(ctx context.Context, source netip.Addr, address string) (net.Conn, error)
 	Listen(address string) (net.Listener, error)
 	ListenPacket(address string) (net.PacketConn, error)
 }

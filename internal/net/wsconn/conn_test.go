@@ -170,7 +170,7 @@ func TestServerWritesNothingAfterItsCloseFrame(t *testing.T) {
 }
 
 func TestReadAndWriteDeadlines(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		nc, peer := net.Pipe()
 		conn := Server(nc, small)
 		defer conn.Close()

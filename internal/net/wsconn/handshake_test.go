@@ -59,7 +59,7 @@ func TestUpgradeRequest(t *testing.T) {
 
 // Frames that arrive with the response are read, and the WebSocket outlives the context.
 func TestFramesArriveWithTheResponse(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		conn, _, err := Upgrade(answering(accepted+strings.Repeat("\x81\x05early", 100)), request(ctx, t, nil), small)
@@ -78,7 +78,7 @@ func TestFramesArriveWithTheResponse(t *testing.T) {
 }
 
 func TestResponsesThatOpenNoWebSocket(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		for _, response := range []string{
 			"HTTP/1.1 403 Forbidden\r\nContent-Length: 2\r\n\r\nno",
 			"HTTP/1.1 200 OK\r\n\r\nwithout an end",
@@ -95,7 +95,7 @@ func TestResponsesThatOpenNoWebSocket(t *testing.T) {
 
 // The limit is on the response's header, and not on the frames that follow it.
 func TestResponseHeaderIsLimited(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		padded := func(n int) string { return strings.Replace(accepted, "KEY", "KEY\r\nX: "+strings.Repeat("x", n), 1) }
 		if _, _, err := Upgrade(answering(padded(maxHeader)), request(t.Context(), t, nil), small); !errors.Is(err, errLongHeader) {
 			t.Errorf("%v, want %v", err, errLongHeader)
@@ -114,7 +114,7 @@ func TestResponseHeaderIsLimited(t *testing.T) {
 }
 
 func TestUpgradeEndsWithItsContext(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		for cancelAfter, want := range map[time.Duration]error{time.Second: context.Canceled, time.Hour: os.ErrDeadlineExceeded} {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer time.AfterFunc(cancelAfter, cancel).Stop()

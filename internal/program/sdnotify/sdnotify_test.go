@@ -38,7 +38,7 @@ func TestReport(t *testing.T) {
 			[]step{{notReady: errors.New(strings.Repeat("é", 5000))}}, false, []string{"STATUS=not ready: " + strings.Repeat("é", 500)}, 0,
 		},
 	} {
-		testenv.Bubble(t, func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) {
 			ctx, signal := context.WithCancel(t.Context())
 			defer signal()
 			quit := make(chan struct{})

@@ -179,6 +179,12 @@ func (c *Conn) closeLocked() {
 	c.transmitLocked() // forgets c, if it has nothing left to send
 }
 
+// ReadFrom copies r to the connection, as a *net.TCPConn does.
+func (c *Conn) ReadFrom(r io.Reader) (int64, error) { return io.Copy(struct{ io.Writer }{c}, r) }
+
+// WriteTo copies the connection to w, as a *net.TCPConn does.
+func (c *Conn) WriteTo(w io.Writer) (int64, error) { return io.Copy(w, struct{ io.Reader }{c}) }
+
 // OnHangup implements [seam.Conn].
 func (c *Conn) OnHangup(f func()) (cancel func()) {
 	stop := context.AfterFunc(c.hangup, f)

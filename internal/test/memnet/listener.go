@@ -71,17 +71,27 @@ func (l *listener) closeLocked() {
 }
 
 // DialContext is that of a net.Dialer, for TCP. The address may have the name of a host. The connection is a [*Conn].
-func (h *Host) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+func (h *Host) DialContext(ctx context.Context, _, address string) (net.Conn, error) {
+	return h.DialFrom(ctx, h.host, address)
+}
+
+// DialFrom implements [seam.Host].
+func (h *Host) DialFrom(ctx context.Context, source netip.Addr, address string) (net.Conn, error) {
+	const network = "tcp"
+	if !h.owns(source) {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: os.NewSyscallError("bind", syscall.EADDRNOTAVAIL)}
+	}
 	n := h.network
 	n.mu.Lock()
 	to, err := h.resolveLocked(address)
-	from := h.freePortLocked()
+	from := h.freePortLocked(source)
+	roundTrip := 2 * n.latency
 	n.mu.Unlock()
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
 	}
 	select {
-	case <-time.After(2 * n.latency):
+	case <-time.After(roundTrip):
 	case <-ctx.Done():
 	}
 	for {

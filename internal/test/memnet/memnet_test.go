@@ -49,7 +49,7 @@ func newPair(t *testing.T, latency time.Duration) *pair {
 
 func withPair(t *testing.T, test func(*pair)) {
 	t.Helper()
-	testenv.Bubble(t, func(t *testing.T) { test(newPair(t, latency)) })
+	testenv.Run(t, func(t *testing.T) { test(newPair(t, latency)) })
 }
 
 func (p *pair) is(what string, got, want error) {

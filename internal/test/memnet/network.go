@@ -2,8 +2,10 @@ package memnet
 
 import (
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"sync"
 	"syscall"
@@ -14,10 +16,9 @@ import (
 
 // Network connects hosts. Use it only in the bubble in which it was created.
 type Network struct {
-	latency time.Duration
-
 	mu sync.Mutex
 	// Guarded by mu, like all state of hosts and sockets.
+	latency     time.Duration
 	hosts       map[string]*Host // the newest of each name
 	listeners   map[netip.AddrPort]*listener
 	packetConns map[netip.AddrPort]*packetConn
@@ -33,6 +34,24 @@ func New(latency time.Duration) *Network {
 		latency: latency, hosts: make(map[string]*Host), listeners: make(map[netip.AddrPort]*listener),
 		packetConns: make(map[netip.AddrPort]*packetConn), conns: make(map[*Conn]struct{}),
 		faults: make(map[Scope]fault), changed: make(chan struct{}), sent: make(map[uint16]int64),
+	}
+}
+
+// SetLatency changes how long everything takes to arrive that is sent from now on.
+func (n *Network) SetLatency(latency time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.latency = latency
+}
+
+// Close ends all faults and kills all hosts, so that nothing waits for the network any more.
+func (n *Network) Close() {
+	n.Heal()
+	n.mu.Lock()
+	hosts := slices.Collect(maps.Values(n.hosts))
+	n.mu.Unlock()
+	for _, h := range hosts {
+		h.Kill()
 	}
 }
 
@@ -60,6 +79,9 @@ type Host struct {
 
 var _ seam.Host = (*Host)(nil)
 
+// Localhost is the name of the host whose address is 127.0.0.1. Like a Linux machine, it can bind all of 127.0.0.0/8.
+const Localhost = "localhost"
+
 // Host returns the host of that name, which it creates if there is none. After [Host.Kill] it returns a new Host with
 // the same address and the same faults, for the next process.
 func (n *Network) Host(name string) *Host {
@@ -67,6 +89,8 @@ func (n *Network) Host(name string) *Host {
 	defer n.mu.Unlock()
 	h := n.hosts[name]
 	switch {
+	case h == nil && name == Localhost:
+		h = &Host{Scope: Scope{network: n, host: netip.AddrFrom4([4]byte{127, 0, 0, 1})}, name: name}
 	case h == nil:
 		i := len(n.hosts) + 1
 		h = &Host{Scope: Scope{network: n, host: netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)})}, name: name}
@@ -138,24 +162,29 @@ func (h *Host) bindLocked(address string, taken func(netip.AddrPort) bool) (neti
 		return addr, err
 	case h.killed:
 		return addr, net.ErrClosed
-	case addr.Addr() != h.host:
+	case !h.owns(addr.Addr()):
 		return addr, fmt.Errorf("bind %v: %w", addr, syscall.EADDRNOTAVAIL)
 	case addr.Port() == 0:
-		return h.freePortLocked(), nil
+		return h.freePortLocked(addr.Addr()), nil
 	case taken(addr):
 		return addr, fmt.Errorf("bind %v: %w", addr, syscall.EADDRINUSE)
 	}
 	return addr, nil
 }
 
+// owns reports whether h can bind an address.
+func (h *Host) owns(ip netip.Addr) bool {
+	return ip == h.host || (h.host.IsLoopback() && ip.Is4() && ip.IsLoopback())
+}
+
 // firstFreePort is the lowest port that a host chooses by itself.
 const firstFreePort = 32768
 
 // freePortLocked returns the next port on which nothing listens. Ports are used in turn.
-func (h *Host) freePortLocked() netip.AddrPort {
+func (h *Host) freePortLocked(ip netip.Addr) netip.AddrPort {
 	for {
 		h.lastPort = max(h.lastPort+1, firstFreePort)
-		addr := netip.AddrPortFrom(h.host, h.lastPort)
+		addr := netip.AddrPortFrom(ip, h.lastPort)
 		if h.network.listeners[addr] == nil && h.network.packetConns[addr] == nil {
 			return addr
 		}

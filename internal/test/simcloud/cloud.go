@@ -12,7 +12,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/valyala/fasthttp"
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -46,10 +45,6 @@ type Cloud struct {
 	runs  []*run // of all balancers and comets, ended or not
 }
 
-// startDateClock makes fasthttp start the goroutine that updates its Date header. That one never ends, so it must not
-// be started in a bubble.
-var startDateClock = sync.OnceFunc(func() { new(fasthttp.ResponseHeader).Header() })
-
 // Test runs test with an empty cloud, in a bubble of its own.
 func Test(t *testing.T, test func(*Cloud)) {
 	t.Helper()
@@ -58,10 +53,10 @@ func Test(t *testing.T, test func(*Cloud)) {
 		t.Fatal(err)
 	}
 	t.Logf("HALLEY_SEED=%d", seed)
-	startDateClock()
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		c := &Cloud{T: t, Rand: rand.New(rand.NewPCG(seed, 0)), Store: memstore.New(), began: time.Now()}
-		c.Network = memnet.New(c.Between(50*time.Microsecond, 2*time.Millisecond))
+		c.Network = testenv.Network(t)
+		c.Network.SetLatency(c.Between(50*time.Microsecond, 2*time.Millisecond))
 		c.log, c.Logs = observer.New(zapcore.InfoLevel)
 		t.Cleanup(c.end)
 		test(c)

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"net/http"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"testing"
@@ -26,6 +27,9 @@ func SideBySide() {
 	// another test's request.
 	if shared, ok := http.DefaultTransport.(*http.Transport); ok {
 		http.DefaultClient.Transport = shared.Clone()
+	}
+	if !isStrict() {
+		debug.SetGCPercent(400) // Tests have small heaps, so the default spends a fifth of their time on collections.
 	}
 	flag.Parse()
 	given := false

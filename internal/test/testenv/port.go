@@ -36,6 +36,9 @@ var portsEnd = sync.OnceValue(func() int {
 // system may give it to anybody.
 func Port(tb testing.TB) string {
 	tb.Helper()
+	if s := simulationOf(tb); s != nil {
+		return strconv.Itoa(lowestPort + int(s.ports.Add(1)))
+	}
 	var err error
 	for range 1000 {
 		port := lowestPort + rand.IntN(portsEnd()-lowestPort)
@@ -58,7 +61,19 @@ func Addr(tb testing.TB) string {
 // Listen listens on an [Addr] until the test ends. If it is closed earlier, connections are refused.
 func Listen(tb testing.TB) net.Listener {
 	tb.Helper()
-	ln, err := new(net.ListenConfig).Listen(tb.Context(), "tcp", Addr(tb))
+	return ListenAt(tb, Addr(tb))
+}
+
+// ListenAt is like [Listen] for a given address, such as that of a server that starts again.
+func ListenAt(tb testing.TB, addr string) net.Listener {
+	tb.Helper()
+	var ln net.Listener
+	var err error
+	if s := simulationOf(tb); s != nil {
+		ln, err = s.localhost().Listen(addr)
+	} else {
+		ln, err = net.Listen("tcp", addr)
+	}
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -66,13 +81,18 @@ func Listen(tb testing.TB) net.Listener {
 	return ln
 }
 
-// Serve is [httptest.NewServer] on an [Addr], for a server that is closed before the test ends.
+// Serve is [httptest.NewServer] on the test's network. Reach the server with [Client], not with its own Client method.
 func Serve(tb testing.TB, h http.Handler) *httptest.Server {
 	tb.Helper()
-	s := httptest.NewUnstartedServer(h)
-	s.Listener.Close()
-	s.Listener = Listen(tb)
+	s := Unstarted(tb, h)
 	s.Start()
+	return s
+}
+
+// Unstarted is like [Serve] for a server that the test configures and starts itself.
+func Unstarted(tb testing.TB, h http.Handler) *httptest.Server {
+	tb.Helper()
+	s := &httptest.Server{Listener: Listen(tb), Config: &http.Server{Handler: h}}
 	tb.Cleanup(s.Close)
 	return s
 }

@@ -6,7 +6,7 @@ import (
 )
 
 func TestUntil(t *testing.T) {
-	Bubble(t, func(t *testing.T) {
+	Run(t, func(t *testing.T) {
 		for after, want := range map[time.Duration]string{
 			0:           "",
 			time.Second: "",
@@ -22,7 +22,7 @@ func TestUntil(t *testing.T) {
 }
 
 func TestReceive(t *testing.T) {
-	Bubble(t, func(t *testing.T) {
+	Run(t, func(t *testing.T) {
 		v, c := &verdict{TB: t}, make(chan int)
 		time.AfterFunc(time.Second, func() { c <- 7 })
 		if n := Receive(v, 2*time.Second, "a number", c); n != 7 || v.said != "" {

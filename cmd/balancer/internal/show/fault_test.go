@@ -113,7 +113,7 @@ func (f *mortal) Kill(string) error {
 
 // A client is away from the moment at which its comet ends, though the balancer has held its poll for two seconds more.
 func TestAClientThatNoticesLate(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		f := &mortal{}
 		s := newShow(t, &f.fleet)
 		s.fleet = f
@@ -168,7 +168,7 @@ func TestClientsThatCameLater(t *testing.T) {
 
 // If the publisher loses its comet too, the report shows its silence, which explains why clients missed little.
 func TestThePublisherWasCutOff(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		s := newShow(t, &fleet{})
 		silent := func(lasted time.Duration) float64 {
 			s.recordPublishOutage(time.Now(), lasted)

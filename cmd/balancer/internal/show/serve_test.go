@@ -242,7 +242,7 @@ func TestWhatAClientMissed(t *testing.T) {
 
 // Actions within two seconds are one fault, whose description has a bounded length.
 func TestWhenAFaultIsAnother(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		s := newShow(t, &fleet{})
 		s.recordAction("one")
 		time.Sleep(actionWindow - 1)
@@ -266,7 +266,7 @@ func TestWhenAFaultIsAnother(t *testing.T) {
 
 // The report has the median and the longest time that clients were without a comet.
 func TestHowLongClientsWereAway(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		s := newShow(t, &fleet{})
 		for range 6 { // every other one over long-polling
 			v := s.newVisitor()
@@ -305,7 +305,7 @@ func TestHowLongClientsWereAway(t *testing.T) {
 
 // Clients come by their number, and leave when nobody has looked at them for ten minutes.
 func TestClientsLeaveWhenNobodyLooks(t *testing.T) {
-	testenv.Bubble(t, func(t *testing.T) {
+	testenv.Run(t, func(t *testing.T) {
 		s := newShow(t, &fleet{})
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)

@@ -8,9 +8,9 @@ import (
 )
 
 // With synctest.Test, this crashes the race detector.
-func TestBubbleWithManyDueTimers(t *testing.T) {
+func TestRunWithManyDueTimers(t *testing.T) {
 	before := runtime.GOMAXPROCS(0)
-	Bubble(t, func(*testing.T) {
+	Run(t, func(*testing.T) {
 		var readers sync.WaitGroup
 		for range 8 {
 			readers.Go(func() {
