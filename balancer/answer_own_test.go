@@ -11,6 +11,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/permit"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // Each message of a batch is answered, the poll last.
@@ -215,7 +216,7 @@ func TestOwnAnswers(t *testing.T) {
 func TestInvalidUpgradeWithoutComet(t *testing.T) {
 	t.Parallel()
 	b, _ := startWithoutComet(t, quickConfig())
-	transport := &http.Transport{}
+	transport := testenv.Transport(t)
 	defer transport.CloseIdleConnections()
 	for want, header := range map[string]http.Header{
 		"version must be 13":      {"Sec-WebSocket-Version": {"8"}, "Sec-WebSocket-Key": {"a2V5"}},

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"runtime"
 	"strings"
@@ -228,7 +227,7 @@ func TestDuplexIsCutShort(t *testing.T) {
 		})
 		t.Run(name+", client ends its half", func(t *testing.T) {
 			b, a, c, reads := begin(t, quickConfig())
-			c.Conn.(*net.TCPConn).CloseWrite()
+			c.Conn.(testenv.Conn).CloseWrite()
 			if err := <-reads; err == nil {
 				t.Error("the comet took it for a whole")
 			}
@@ -300,7 +299,9 @@ func TestListenersMayBeSilentForLong(t *testing.T) {
 	}
 	const size = 1 << 10
 	t.Run("client", func(t *testing.T) {
-		inVirtualTime(t, func(t *testing.T, v virtualNet) {
+		testenv.NeedVirtualTime(t)
+		testenv.Run(t, func(t *testing.T) {
+			v := newVirtualNet(t)
 			c := v.talk(func(w http.ResponseWriter, r *http.Request) {
 				c, one := http.NewResponseController(w), make([]byte, size)
 				c.EnableFullDuplex()
@@ -321,7 +322,9 @@ func TestListenersMayBeSilentForLong(t *testing.T) {
 	})
 	for what, early := range map[string]bool{"comet": true, "comet without an answer yet": false} {
 		t.Run(what, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T, v virtualNet) {
+			testenv.NeedVirtualTime(t)
+			testenv.Run(t, func(t *testing.T) {
+				v := newVirtualNet(t)
 				c := v.talk(func(w http.ResponseWriter, r *http.Request) {
 					if early {
 						c := http.NewResponseController(w)

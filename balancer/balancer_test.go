@@ -3,11 +3,11 @@ package balancer
 import (
 	"context"
 	"errors"
-	"net"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -55,10 +55,7 @@ func TestServeEndsWithItsListener(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testenv.Listen(t)
 	done := make(chan error)
 	go func() { done <- b.Serve(context.Background(), ln) }()
 	ln.Close()

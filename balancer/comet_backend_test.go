@@ -96,7 +96,9 @@ func TestNamesOverTLS(t *testing.T) {
 // The file is read at the start, and again when it changes; a broken one changes
 // nothing.
 func TestCometsFileIsFollowed(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, v virtualNet) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		v := newVirtualNet(t)
 		path := filepath.Join(t.TempDir(), "comets")
 		write := func(text string) {
 			t.Helper()
@@ -139,7 +141,9 @@ func TestCometsFileIsFollowed(t *testing.T) {
 }
 
 func TestChecksShareOneHTTPSession(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, v virtualNet) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		v := newVirtualNet(t)
 		var sessions, expired atomic.Int32
 		a := v.comet("a", func(w http.ResponseWriter, r *http.Request) {
 			switch r.Header.Get("Cookie") {

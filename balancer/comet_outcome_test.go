@@ -6,16 +6,20 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // withApplication runs a test with a site that has a maintenance page, and an application with this handler.
 func withApplication(t *testing.T, handler http.HandlerFunc, test func(*testing.T, *site)) {
 	t.Helper()
-	inVirtualTime(t, func(t *testing.T, v virtualNet) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		v := newVirtualNet(t)
 		server := &http.Server{Handler: handler}
 		go server.Serve(v.listen("app"))
 		t.Cleanup(func() { server.Close() })
-		test(t, newSite(v, []role{roleSorry}, func(cfg *Config) {
+		test(t, newSite(t, []role{roleSorry}, func(cfg *Config) {
 			cfg.Comets = append(cfg.Comets, "http://"+v.network.Host("app").Addr(80)+" name=app")
 		}))
 	})

@@ -274,11 +274,7 @@ func TestTLSMistakes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
+	ln := testenv.Listen(t)
 	if err := b.ServeListeners(t.Context(), b.Handler, Listener{Listener: ln, TLS: true}); err == nil || !strings.Contains(err.Error(), "needs a certificate") {
 		t.Errorf("TLS without a certificate: %v", err)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 )
@@ -27,7 +28,9 @@ func TestWrongSettingsNameThemselves(t *testing.T) {
 		"browser-cookie-domain": get("/login", acceptHTML),
 	} {
 		t.Run(setting, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T, v virtualNet) {
+			testenv.NeedVirtualTime(t)
+			testenv.Run(t, func(t *testing.T) {
+				v := newVirtualNet(t)
 				server := func(w http.ResponseWriter, r *http.Request) {
 					if r.URL.Path == "/login" {
 						w.Header().Set("Set-Cookie", "sid=secret; Domain=example.com")

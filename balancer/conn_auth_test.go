@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // connLogins is a server that authenticates connections, as NTLM does. "SCHEME hello" begins a login, and "SCHEME NAME"
@@ -128,7 +130,9 @@ func TestAuthenticatedConnectionsCountTowardsTheLimit(t *testing.T) {
 }
 
 func TestConnectionLoginSurvivesPausesAndSlowUploads(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, v virtualNet) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		v := newVirtualNet(t)
 		a, cfg := v.comet("a", connLogins(discardBody)), DefaultConfig()
 		cfg.Comets = []string{a.url()}
 		r, conn := v.run(cfg, nil)
@@ -145,7 +149,9 @@ func TestConnectionLoginSurvivesPausesAndSlowUploads(t *testing.T) {
 
 // The balancer ends a moved client's old session with that client's headers, and Negotiate logs in with one request.
 func TestDrainDoesNotAuthenticateASharedConnection(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, v virtualNet) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		v := newVirtualNet(t)
 		a := v.comet("a", func(w http.ResponseWriter, r *http.Request) {
 			discardBody(w, r)
 			io.WriteString(w, `[{"id":"1","channel":"/meta/connect","successful":true}]`)

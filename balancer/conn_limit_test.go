@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"runtime"
 	"sync/atomic"
@@ -20,8 +21,8 @@ import (
 // dialSilent opens a connection from the given address and sends nothing.
 func (r *testBalancer) dialSilent(from string) net.Conn {
 	r.t.Helper()
-	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
-	conn, err := d.Dial("tcp", r.addr)
+	dial := testenv.DialerFrom(r.t, netip.MustParseAddr(from))
+	conn, err := dial(r.t.Context(), "tcp", r.addr)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -210,20 +211,14 @@ func TestNoFileDescriptors(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ln, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testenv.Listen(t)
 	full := &exhaustedListener{Listener: ln}
 	full.left.Store(3)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	applyFastPathSetting(b)
 	go func() { ended <- b.Serve(ctx, full) }()
-	conn, err := net.Dial("tcp4", ln.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	conn := testenv.Dial(t, ln.Addr().String())
 	defer conn.Close()
 	if _, err := conn.Write([]byte("GET /cometd HTTP/1.0\r\n\r\n")); err != nil {
 		t.Fatal(err)

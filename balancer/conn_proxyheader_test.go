@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -85,9 +86,9 @@ func TestProxyProtocol(t *testing.T) {
 
 // untilRead waits until what was sent has been acknowledged: it then comes as a piece
 // of its own.
-func (r *testBalancer) untilRead(conn *net.TCPConn) {
+func (r *testBalancer) untilRead(conn testenv.Conn) {
 	r.t.Helper()
-	raw, err := conn.SyscallConn()
+	raw, err := conn.(syscall.Conn).SyscallConn()
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -212,7 +213,7 @@ func testProxyOut(t *testing.T, version upstream.ProxyVersion, secure bool) {
 	}
 	one, two := b.connection(), b.connection()
 	for range 3 {
-		for _, conn := range []*net.TCPConn{one, two} {
+		for _, conn := range []testenv.Conn{one, two} {
 			if got := ask(conn, ""); got != conn.LocalAddr().String() {
 				t.Errorf("the comet was told %q, not %v", got, conn.LocalAddr())
 			}

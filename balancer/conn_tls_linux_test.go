@@ -14,6 +14,7 @@ import (
 
 	"github.com/fasthttp/websocket"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // Over TLS, ordinary requests take the fast path and get the TLS-related headers. Others go to the server, and their
@@ -53,7 +54,7 @@ func TestTunnelOverTLSInALoop(t *testing.T) {
 	needsFastPath(t)
 	s := startOverTLS(t, quickConfig(), newFakeComet(t, "a", echoSocket))
 	s.syncLoops()
-	dialer := websocket.Dialer{TLSClientConfig: s.client}
+	dialer := websocket.Dialer{NetDialContext: testenv.Dialer(t), TLSClientConfig: s.client}
 	conn, _, err := dialer.Dial("wss://"+s.addr+"/cometd", nil)
 	if err != nil {
 		t.Fatal(err)

@@ -34,7 +34,7 @@ func TestRequestsOverTLS(t *testing.T) {
 		w.Write(body)
 	})
 	s := startOverTLS(t, quickConfig(), a)
-	web := &http.Client{Transport: &http.Transport{TLSClientConfig: s.client, ForceAttemptHTTP2: true}}
+	web := &http.Client{Transport: &http.Transport{DialContext: testenv.Dialer(t), TLSClientConfig: s.client, ForceAttemptHTTP2: true}}
 	defer web.CloseIdleConnections()
 	for _, size := range []int{10, 100_000, 3_000_000} {
 		for _, body := range []io.Reader{bytes.NewReader(make([]byte, size)), io.LimitReader(zeroes{}, int64(size))} {
@@ -49,7 +49,7 @@ func TestRequestsOverTLS(t *testing.T) {
 			}
 		}
 	}
-	dialer := websocket.Dialer{TLSClientConfig: s.client}
+	dialer := websocket.Dialer{NetDialContext: testenv.Dialer(t), TLSClientConfig: s.client}
 	ws, _, err := dialer.Dial("wss://"+s.addr+"/cometd", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -83,7 +83,7 @@ func testClientOverTLSHangsUp(t *testing.T) (slowest time.Duration) {
 	s := startOverTLS(t, quickConfig(), c)
 	for name, leave := range map[string]func(*tls.Conn){
 		"closed":      func(c *tls.Conn) { c.Close() },
-		"its end":     func(c *tls.Conn) { c.NetConn().(*net.TCPConn).CloseWrite() },
+		"its end":     func(c *tls.Conn) { c.NetConn().(testenv.Conn).CloseWrite() },
 		"with resets": func(c *tls.Conn) { resetConn(c.NetConn()) },
 	} {
 		conn := s.open()
@@ -297,10 +297,7 @@ func TestALPNOffers(t *testing.T) {
 // With more than one protocol, a connection goes to the one that was negotiated.
 func TestALPNChoosesTheDriver(t *testing.T) {
 	s := startOverTLS(t, quickConfig(), newFakeComet(t, "a", answerOK))
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testenv.Listen(t)
 	e, err := s.newAcceptor(Listener{Listener: ln, TLS: true})
 	if err != nil {
 		t.Fatal(err)

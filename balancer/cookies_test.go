@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fasthttp/websocket"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/permit"
 	"github.com/halleycomet/halley/internal/web/sticky"
@@ -59,7 +58,7 @@ func TestTunnelCookie(t *testing.T) {
 	cfg := quickConfig()
 	cfg.Place = PlaceIP // without a cookie, the WebSocket would find its session by the clientId alone
 	b := runBalancer(t, cfg, gossipOf(a, c))
-	_, resp, err := websocket.DefaultDialer.Dial("ws://"+b.addr+"/cometd", nil)
+	_, resp, err := socketDialer(t).Dial("ws://"+b.addr+"/cometd", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +79,7 @@ func TestTunnelCookie(t *testing.T) {
 func TestUpgradeWithoutUserAgentGetsNoCookie(t *testing.T) {
 	b := startWithComets(t, quickConfig(), newFakeComet(t, "a", echoSocket))
 	for agent, want := range map[string]int{"": 0, "Mozilla/5.0": 1} {
-		conn, res, err := websocket.DefaultDialer.Dial("ws://"+b.addr+"/cometd", http.Header{"User-Agent": {agent}})
+		conn, res, err := socketDialer(t).Dial("ws://"+b.addr+"/cometd", http.Header{"User-Agent": {agent}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -106,7 +105,7 @@ func TestTunnelStaysWhereItWasLed(t *testing.T) {
 			cookie := "BAYEUX_BROWSER=" + sticky.NewCookie(b.comet(a).NameTag)
 			upgrade := func(when string) {
 				before := other.requests()
-				conn, resp, err := websocket.DefaultDialer.Dial("ws://"+b.addr+"/cometd", http.Header{"Cookie": {cookie}})
+				conn, resp, err := socketDialer(t).Dial("ws://"+b.addr+"/cometd", http.Header{"Cookie": {cookie}})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -233,7 +232,7 @@ func TestRouteCookie(t *testing.T) {
 		if got := b.post(connectBody("1", "old"), cookies).body; got != server.name {
 			t.Errorf("a poll for %s went to %s", server.name, got)
 		}
-		conn, resp, err := websocket.DefaultDialer.Dial("ws://"+b.addr+"/cometd", http.Header{"Cookie": {cookies[len("Cookie: "):]}})
+		conn, resp, err := socketDialer(t).Dial("ws://"+b.addr+"/cometd", http.Header{"Cookie": {cookies[len("Cookie: "):]}})
 		if err != nil {
 			t.Fatal(err)
 		}

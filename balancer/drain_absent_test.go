@@ -5,10 +5,13 @@ import (
 	"testing"
 
 	"github.com/halleycomet/halley/balancer/internal/orders"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestDrainsOfAbsentServersAreListedAndUndrained(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, v virtualNet) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		v := newVirtualNet(t)
 		const retired = "http://192.0.2.1:8080"
 		cfg := DefaultConfig()
 		cfg.Comets = []string{v.comet("a", answerOK).url() + " name=go-1", v.comet("z", answerOK).url()}

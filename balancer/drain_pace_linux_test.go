@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fasthttp/websocket"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // The denials come by a reply or by the status of the repeated upgrade. Until they are certain, nobody else is moved.
@@ -58,7 +59,7 @@ func TestDenialOnANewWebSocketIsRead(t *testing.T) {
 	writeSocket(t, old, "2", "/meta/connect", askSocket(t, old, "1", "/meta/handshake", "").ClientID)
 	b.drain(a)
 	readReply(t, old)
-	conn, _, err := (&websocket.Dialer{EnableCompression: true}).Dial("ws://"+b.addr+"/cometd", http.Header{"Cookie": {pin[len("Cookie: "):]}})
+	conn, _, err := (&websocket.Dialer{NetDialContext: testenv.Dialer(t), EnableCompression: true}).Dial("ws://"+b.addr+"/cometd", http.Header{"Cookie": {pin[len("Cookie: "):]}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/sleep"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -155,7 +156,9 @@ func TestMovesGoAtThePaceOfArrivals(t *testing.T) {
 		"rebalancing": {(*plannedMove).rebalanceAll, 100 * time.Millisecond, 13 * time.Second, 60},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T, v virtualNet) {
+			testenv.NeedVirtualTime(t)
+			testenv.Run(t, func(t *testing.T) {
+				v := newVirtualNet(t)
 				m := newPlannedMove(v, 120, oneAtATime(c.each))
 				took := c.move(m)
 				if sessions, _, away := m.seen(); sessions != c.moved || away > 2500*time.Millisecond || took > c.within {
@@ -178,7 +181,9 @@ func TestDrainReportsDenials(t *testing.T) {
 		"redirect": {10, func(w http.ResponseWriter) { w.WriteHeader(http.StatusFound) }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T, v virtualNet) {
+			testenv.NeedVirtualTime(t)
+			testenv.Run(t, func(t *testing.T) {
+				v := newVirtualNet(t)
 				m := newPlannedMove(v, c.users, func(w http.ResponseWriter) bool { c.deny(w); return false })
 				if took := m.drainAll(); m.progress(m.from).Denied != c.users || took > 50*time.Second {
 					t.Errorf("%+v after %v", m.progress(m.from), took)
@@ -189,7 +194,9 @@ func TestDrainReportsDenials(t *testing.T) {
 }
 
 func TestRebalancingStopsWhenMostAreDenied(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, v virtualNet) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		v := newVirtualNet(t)
 		m := newPlannedMove(v, 60, func(w http.ResponseWriter) bool { io.WriteString(w, denyHandshake); return false })
 		m.rebalanceAll()
 		s := m.Rebalancing()
@@ -206,7 +213,9 @@ func TestRebalancingStopsWhenMostAreDenied(t *testing.T) {
 }
 
 func TestRebalancingGoesOnAfterOneDenial(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, v virtualNet) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		v := newVirtualNet(t)
 		var asked atomic.Int64
 		m := newPlannedMove(v, 60, func(w http.ResponseWriter) bool {
 			if asked.Add(1) == 1 {
@@ -223,7 +232,9 @@ func TestRebalancingGoesOnAfterOneDenial(t *testing.T) {
 }
 
 func TestDrainThatKeepsItsClients(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, v virtualNet) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		v := newVirtualNet(t)
 		var newcomers atomic.Int64
 		m := newPlannedMove(v, 5, func(http.ResponseWriter) bool { newcomers.Add(1); return true })
 		if err := m.DrainKeepingClients(m.from.url(), false); err != nil {
@@ -248,7 +259,9 @@ func TestDrainThatKeepsItsClients(t *testing.T) {
 
 // An upload under way may take longer than the drain time. New ones go elsewhere once the clients have left.
 func TestDrainWaitsForUploads(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, v virtualNet) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		v := newVirtualNet(t)
 		m := newPlannedMove(v, 0, nil)
 		browser := m.newBrowser(m.from)
 		upload := func(body io.Reader) {

@@ -8,10 +8,13 @@ import (
 
 	"github.com/fasthttp/websocket"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestDrainThatBeginsAnewKeepsItsCounts(t *testing.T) {
-	withSite(t, twoApplications, func(t *testing.T, s *site) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		s := newSite(t, twoApplications, nil)
 		drained, other := s.servers[0], s.servers[1]
 		users := s.usersAt(drained, 2)
 		if err := s.Drain(drained.name, false); err != nil {
@@ -33,7 +36,9 @@ func TestDrainThatBeginsAnewKeepsItsCounts(t *testing.T) {
 }
 
 func TestPausedDrainClosesNoWebSocket(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, v virtualNet) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		v := newVirtualNet(t)
 		drained, sick := v.comet("drained", echoSocket), v.comet("sick", echoSocket)
 		cfg := DefaultConfig()
 		cfg.Comets = []string{"http://" + drained.addr + " name=drained", "http://" + sick.addr}

@@ -15,6 +15,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"golang.org/x/sys/unix"
 )
 
@@ -32,7 +33,7 @@ func TestFastPathBeginsShutdown(t *testing.T) {
 		io.WriteString(w, "[]")
 	})
 	b := startWithComets(t, quickConfig(), a)
-	connected := func() (*net.TCPConn, *bufio.Reader) {
+	connected := func() (testenv.Conn, *bufio.Reader) {
 		conn := b.connection()
 		conn.SetDeadline(time.Now().Add(20 * time.Second))
 		return conn, bufio.NewReader(conn)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/eventloop"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"golang.org/x/sys/unix"
 )
 
@@ -282,7 +283,7 @@ func TestFastPathKeepsNothingThatItEnded(t *testing.T) {
 }
 
 // startWithPooledConn is a balancer in front of a tap, and a connection that was answered in its event loop.
-func startWithPooledConn(t *testing.T) (b *testBalancer, comet *tap, conn *net.TCPConn, ask func() string) {
+func startWithPooledConn(t *testing.T) (b *testBalancer, comet *tap, conn testenv.Conn, ask func() string) {
 	t.Helper()
 	b, comet = startWithTap(t, nil)
 	conn = b.connection()

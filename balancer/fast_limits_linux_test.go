@@ -218,7 +218,7 @@ func TestFastPathStops(t *testing.T) {
 	})
 	b := startWithComets(t, quickConfig(), a)
 	published, polls := b.connection(), b.connection()
-	for _, conn := range []*net.TCPConn{published, polls} {
+	for _, conn := range []net.Conn{published, polls} {
 		conn.SetDeadline(time.Now().Add(20 * time.Second))
 	}
 	postRaw(t, published, publishBody("1", "x"))

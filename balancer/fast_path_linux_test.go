@@ -478,11 +478,7 @@ func normalizeAnswer(message string) string {
 // cometThatAnswers gives every request but checks the same answer, and reports the requests. It closes the connection
 // if the answer has no length.
 func cometThatAnswers(t *testing.T, answer string, asked chan<- string) (url string) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { ln.Close() })
+	ln := testenv.Listen(t)
 	serve := func(conn net.Conn) {
 		defer conn.Close()
 		conn.SetDeadline(time.Now().Add(60 * time.Second))
@@ -609,10 +605,7 @@ type clientSaw struct {
 
 // postOnNewConn sends a message on a new connection.
 func postOnNewConn(t *testing.T, addr string) (saw clientSaw) {
-	conn, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	conn := testenv.Dial(t, addr)
 	defer conn.Close()
 	conn.SetDeadline(time.Now().Add(20 * time.Second))
 	io.WriteString(conn, rawRequest(publishBody("1", "x"), "Cookie: BAYEUX_BROWSER=abcdefgh12345678901234567\r\n"))
@@ -636,11 +629,7 @@ func postOnNewConn(t *testing.T, addr string) (saw clientSaw) {
 
 // cometThatCloses answers each request but checks with these bytes, and then ends the connection.
 func cometThatCloses(f *testing.F, answer *atomic.Pointer[[]byte]) (addr string) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		f.Fatal(err)
-	}
-	f.Cleanup(func() { ln.Close() })
+	ln := testenv.Listen(f)
 	serve := func(conn *net.TCPConn) {
 		defer conn.Close()
 		br := bufio.NewReader(conn)

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 var twoApplications = []role{roleApplication, roleApplication}
@@ -45,7 +47,9 @@ func (s *site) usersAt(server *siteServer, n int) (users []*siteUser) {
 func (s *site) timesDown() int { return int(s.scrape("comet_transitions_total", "state=down")) }
 
 func TestHealthPagesThatFailOneAfterAnotherEndNoSession(t *testing.T) {
-	withSite(t, []role{roleApplication, roleApplication, roleApplication}, func(t *testing.T, s *site) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		s := newSite(t, []role{roleApplication, roleApplication, roleApplication}, nil)
 		for i, server := range s.servers {
 			s.users.Go(func() {
 				time.Sleep(time.Duration(i) * 1500 * time.Millisecond)
@@ -67,7 +71,9 @@ func TestHealthPagesThatFailOneAfterAnotherEndNoSession(t *testing.T) {
 }
 
 func TestCometIsAWitnessOnlyAgainstADeadApplicationServer(t *testing.T) {
-	withSite(t, []role{roleApplication, roleComet}, func(_ *testing.T, s *site) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		s := newSite(t, []role{roleApplication, roleComet}, nil)
 		app := s.servers[0]
 		app.begin(faultHealth)
 		time.Sleep(time.Minute)
@@ -85,7 +91,9 @@ func TestCometIsAWitnessOnlyAgainstADeadApplicationServer(t *testing.T) {
 func TestServerThatFailsHandshakesIsNoWitnessAndBringsBackTheLastResort(t *testing.T) {
 	for name, isFoundFirst := range map[string]bool{"found first": true, "found later": false} {
 		t.Run(name, func(t *testing.T) {
-			withSite(t, twoApplications, func(t *testing.T, s *site) {
+			testenv.NeedVirtualTime(t)
+			testenv.Run(t, func(t *testing.T) {
+				s := newSite(t, twoApplications, nil)
 				working, sick := s.servers[0], s.servers[1]
 				enterAll := func() (entered int) {
 					for address := range 40 {
@@ -119,7 +127,9 @@ func TestDeadServerIsLeftWhileAllHealthPagesFail(t *testing.T) {
 	for _, common := range []fault{faultHealth, faultSlowHealth} {
 		for _, death := range []fault{faultSilent, faultBadGateway} {
 			t.Run(fmt.Sprint(common, ",", death), func(t *testing.T) {
-				withSite(t, twoApplications, func(_ *testing.T, s *site) {
+				testenv.NeedVirtualTime(t)
+				testenv.Run(t, func(t *testing.T) {
+					s := newSite(t, twoApplications, nil)
 					s.servers[0].begin(common)
 					s.servers[1].begin(common)
 					time.Sleep(10 * time.Second)
@@ -135,7 +145,9 @@ func TestDeadServerIsLeftWhileAllHealthPagesFail(t *testing.T) {
 }
 
 func TestRestartWhileHealthPagesFailKeepsTheSiteOpen(t *testing.T) {
-	withSite(t, twoApplications, func(t *testing.T, s *site) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		s := newSite(t, twoApplications, nil)
 		for _, server := range s.servers {
 			server.begin(faultHealth)
 		}
@@ -154,7 +166,9 @@ func TestRestartWhileHealthPagesFailKeepsTheSiteOpen(t *testing.T) {
 }
 
 func TestMaintenancePageShowsOnlyWhileUsersGetErrors(t *testing.T) {
-	withSite(t, []role{roleApplication, roleSorry}, func(_ *testing.T, s *site) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		s := newSite(t, []role{roleApplication, roleSorry}, nil)
 		app, sorry := s.servers[0], s.servers[1]
 		app.begin(faultHealth)
 		time.Sleep(5 * time.Second)
@@ -177,7 +191,9 @@ func TestOneClientChangesNoState(t *testing.T) {
 		"invented cookies":   func(n int) string { return fmt.Sprintf("Cookie: BAYEUX_BROWSER=%026d", n) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			withSite(t, []role{roleApplication, roleApplication, roleApplication}, func(t *testing.T, s *site) {
+			testenv.NeedVirtualTime(t)
+			testenv.Run(t, func(t *testing.T) {
+				s := newSite(t, []role{roleApplication, roleApplication, roleApplication}, nil)
 				before := s.scrape("comet_transitions_total")
 				for n := range 100 {
 					s.newUser(500).sendBayeux(`{"id":"1","channel":"/meta/handshake","ext":"faulty"}`, cookie(n))
@@ -198,7 +214,9 @@ func TestUsersBehindOneAddressFindASickServer(t *testing.T) {
 	for f, reason := range map[fault]string{faultHandshakes: "handshakes_failing", faultConnects: "connects_failing"} {
 		for name, cookie := range map[string]string{"new browsers": "X-Cookie: none", "with other cookies": "Cookie: consent=1"} {
 			t.Run(fmt.Sprint(f, ",", name), func(t *testing.T) {
-				withSite(t, twoApplications, func(t *testing.T, s *site) {
+				testenv.NeedVirtualTime(t)
+				testenv.Run(t, func(t *testing.T) {
+					s := newSite(t, twoApplications, nil)
 					sick := s.servers[0]
 					address := s.addressOf(sick)
 					sick.begin(f)
@@ -222,7 +240,9 @@ func TestUsersBehindOneAddressFindASickServer(t *testing.T) {
 }
 
 func TestServerThatFailsConnectsReturnsOnlyAfterOneSucceeds(t *testing.T) {
-	withSite(t, twoApplications, func(t *testing.T, s *site) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		s := newSite(t, twoApplications, nil)
 		sick := s.servers[0]
 		arriveFor := func(d time.Duration) {
 			for address := range int(d / time.Second) {
@@ -244,7 +264,9 @@ func TestServerThatFailsConnectsReturnsOnlyAfterOneSucceeds(t *testing.T) {
 
 // The user has a login without the affinity cookie, as in an iframe or after the browser was closed.
 func TestAvoidingAServerMovesNoLogin(t *testing.T) {
-	withSite(t, twoApplications, func(t *testing.T, s *site) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		s := newSite(t, twoApplications, nil)
 		sick := s.servers[0]
 		u := s.newUser(s.addressOf(sick))
 		login := "Cookie: sid=" + sick.name
@@ -270,7 +292,9 @@ func TestAvoidingAServerMovesNoLogin(t *testing.T) {
 }
 
 func TestDrainNeedsAServerThatLetsUsersIn(t *testing.T) {
-	withSite(t, twoApplications, func(t *testing.T, s *site) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		s := newSite(t, twoApplications, nil)
 		drained, sick := s.servers[0], s.servers[1]
 		sick.begin(faultHandshakes)
 		ended := make(chan time.Time, 30)
@@ -307,7 +331,9 @@ func TestDrainNeedsAServerThatLetsUsersIn(t *testing.T) {
 }
 
 func TestServerThatLeavesTheListIsNotHeldBack(t *testing.T) {
-	withSite(t, twoApplications, func(t *testing.T, s *site) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		s := newSite(t, twoApplications, nil)
 		leaving, sick := s.servers[0], s.servers[1]
 		sick.begin(faultHandshakes)
 		u := s.usersAt(leaving, 30)[0]
@@ -324,7 +350,9 @@ func TestServerThatLeavesTheListIsNotHeldBack(t *testing.T) {
 }
 
 func TestServerWhosePagesFailGetsNoVisitorsAndIsNoWitness(t *testing.T) {
-	withSite(t, twoApplications, func(t *testing.T, s *site) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		s := newSite(t, twoApplications, nil)
 		working, broken := s.servers[0], s.servers[1]
 		u := s.newUser(s.addressOf(broken))
 		u.load("/login")
@@ -352,7 +380,9 @@ func TestServerWhosePagesFailGetsNoVisitorsAndIsNoWitness(t *testing.T) {
 }
 
 func TestOneClientDelaysNoFailover(t *testing.T) {
-	withSite(t, twoApplications, func(t *testing.T, s *site) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		s := newSite(t, twoApplications, nil)
 		s.newUser(500).enter()
 		s.users.Go(func() {
 			for s.ctx.Err() == nil {
@@ -368,7 +398,9 @@ func TestOneClientDelaysNoFailover(t *testing.T) {
 }
 
 func TestDeadServerBesideASickOneDoesNotFlap(t *testing.T) {
-	withSite(t, twoApplications, func(t *testing.T, s *site) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		s := newSite(t, twoApplications, nil)
 		s.servers[0].begin(faultBadGateway)
 		s.servers[1].begin(faultConnects)
 		for address := range 120 {
@@ -384,7 +416,9 @@ func TestDeadServerBesideASickOneDoesNotFlap(t *testing.T) {
 func TestOneFailedPageMovesNoLoginAndEndsNoSession(t *testing.T) {
 	for _, other := range []role{roleApplication, roleComet} {
 		t.Run(string(other), func(t *testing.T) {
-			withSite(t, []role{roleApplication, other}, func(t *testing.T, s *site) {
+			testenv.NeedVirtualTime(t)
+			testenv.Run(t, func(t *testing.T) {
+				s := newSite(t, []role{roleApplication, other}, nil)
 				app := s.servers[0]
 				u := s.newUser(s.addressOf(app))
 				if other == roleApplication { // it returns as a last resort
@@ -411,8 +445,9 @@ func TestOneFailedPageMovesNoLoginAndEndsNoSession(t *testing.T) {
 }
 
 func TestPausedDrainMovesNoSharedSession(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, v virtualNet) {
-		s := newSite(v, []role{roleApplication, roleSorry}, func(cfg *Config) { cfg.Routing.SharedSessions = true })
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		s := newSite(t, []role{roleApplication, roleSorry}, func(cfg *Config) { cfg.Routing.SharedSessions = true })
 		u := s.usersAt(s.servers[0], 1)[0]
 		if err := s.Drain("app0", true); err != nil {
 			t.Fatal(err)
@@ -432,7 +467,9 @@ func TestPausedDrainMovesNoSharedSession(t *testing.T) {
 }
 
 func TestDrainPausesForUsersWhoShareAnAddress(t *testing.T) {
-	withSite(t, twoApplications, func(t *testing.T, s *site) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		s := newSite(t, twoApplications, nil)
 		for range 10 {
 			s.newUser(0).enter()
 		}

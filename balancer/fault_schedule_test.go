@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 var scheduleSeeds = flag.Uint64("schedules", 3, "how many seeded schedules of faults run for each size of fleet and number of faults")
@@ -50,7 +52,9 @@ func TestSeededSchedulesOfSimultaneousFaults(t *testing.T) {
 			for seed := range *scheduleSeeds {
 				t.Run(fmt.Sprintf("servers=%d,faults=%d,seed=%d", size, faults, seed), func(t *testing.T) {
 					random := rand.New(rand.NewPCG(seed, uint64(size*10+faults)))
-					withSite(t, randomRoles(random, size), func(_ *testing.T, at *site) {
+					testenv.NeedVirtualTime(t)
+					testenv.Run(t, func(t *testing.T) {
+						at := newSite(t, randomRoles(random, size), nil)
 						s := &schedule{site: at, began: time.Now(), sharesAddress: random.IntN(3) == 0}
 						for range faults {
 							s.planFault(random)

@@ -252,7 +252,9 @@ func TestHangingDialIsTriedAnew(t *testing.T) {
 }
 
 func TestLateHandshakeTellsItsAge(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, v virtualNet) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		v := newVirtualNet(t)
 		const delay = 200 * time.Millisecond
 		ages := make(chan string, 8)
 		a := v.comet("a", func(w http.ResponseWriter, r *http.Request) {
@@ -297,13 +299,13 @@ func testClientOfAPollHangsUp(t *testing.T) (slowest time.Duration) {
 	b := startWithComets(t, quickConfig(), c)
 	for i, tc := range []struct {
 		name  string
-		leave func(*net.TCPConn)
+		leave func(testenv.Conn)
 		body  string
 	}{
-		{"closed", func(c *net.TCPConn) { c.Close() }, connectBody("1", c.clientID())},
-		{"reset", func(c *net.TCPConn) { resetConn(c) }, connectBody("1", c.clientID())},
-		{"half closed", func(c *net.TCPConn) { c.CloseWrite() }, connectBody("1", c.clientID())},
-		{"a publish", func(c *net.TCPConn) { c.Close() }, publishBody("1", c.clientID())},
+		{"closed", func(c testenv.Conn) { c.Close() }, connectBody("1", c.clientID())},
+		{"reset", func(c testenv.Conn) { resetConn(c) }, connectBody("1", c.clientID())},
+		{"half closed", func(c testenv.Conn) { c.CloseWrite() }, connectBody("1", c.clientID())},
+		{"a publish", func(c testenv.Conn) { c.Close() }, publishBody("1", c.clientID())},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			conn := b.connection()

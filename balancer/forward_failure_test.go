@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -21,6 +20,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/net/discovery"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -342,7 +342,7 @@ func TestCheckOfCometThatLeaves(t *testing.T) {
 		healthcheck.Connect: `[{"channel":"/meta/connect","successful":false,"error":"402::session_unknown","ext":{"halley.elsewhere":"leaving"}}]`,
 		healthcheck.Bayeux:  denialWithReason(leavingAdvice, bayeux.ElsewhereLeaving),
 	} {
-		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, replyTo) }))
+		s := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, replyTo) }))
 		cfg := DefaultConfig()
 		cfg.Check = by
 		u, err := discovery.ParseURL(s.URL)

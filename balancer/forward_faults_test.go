@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"io"
 	"math/rand/v2"
 	"net"
@@ -20,6 +19,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/balancer/internal/upstream"
 
 	"github.com/halleycomet/halley/balancer/internal/permit"
 	"github.com/halleycomet/halley/internal/test/testenv"
@@ -111,7 +112,7 @@ func (c *faultyClient) closeRandomly() {
 	case 0:
 		resetConn(c.conn)
 	case 1:
-		c.conn.(*net.TCPConn).CloseWrite()
+		c.conn.(testenv.Conn).CloseWrite()
 		io.Copy(io.Discard, c.conn)
 	}
 	c.dial()

@@ -385,10 +385,7 @@ func (c *closingComet) acted() map[string]int {
 }
 
 func newClosingComet(t *testing.T, secure bool) *closingComet {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testenv.Listen(t)
 	c := &closingComet{url: "http://" + ln.Addr().String(), closed: make(chan struct{}, 1), ids: map[string]int{}}
 	if secure {
 		authority := tlstest.New(t)

@@ -403,7 +403,7 @@ func TestNotReady(t *testing.T) {
 func TestUpgradeWithoutComet(t *testing.T) {
 	t.Parallel()
 	b, _ := startWithoutComet(t, quickConfig())
-	conn, resp, err := websocket.DefaultDialer.Dial("ws://"+b.addr+"/cometd", http.Header{"Origin": {"https://other.example"}})
+	conn, resp, err := socketDialer(t).Dial("ws://"+b.addr+"/cometd", http.Header{"Origin": {"https://other.example"}})
 	if err != nil {
 		t.Fatalf("%v %+v", err, resp)
 	}
@@ -421,7 +421,7 @@ func TestUpgradeWithoutComet(t *testing.T) {
 	conn.Close()
 	b.until("the socket is gone", func() bool { return b.clients.len() == 0 && b.ownSockets.Load() == 0 })
 	// Of other paths it is a plain 503.
-	_, resp, err = websocket.DefaultDialer.Dial("ws://"+b.addr+"/other", nil)
+	_, resp, err = socketDialer(t).Dial("ws://"+b.addr+"/other", nil)
 	if err == nil || resp == nil || resp.StatusCode != http.StatusServiceUnavailable {
 		t.Errorf("another path: %v %+v", err, resp)
 	}
@@ -436,7 +436,7 @@ func TestUpgradeIsHeld(t *testing.T) {
 	a.serve(echoSocket)
 	done := make(chan error)
 	go func() {
-		conn, _, err := websocket.DefaultDialer.Dial("ws://"+b.addr+"/cometd", nil)
+		conn, _, err := socketDialer(t).Dial("ws://"+b.addr+"/cometd", nil)
 		if err == nil {
 			err = echoes(conn, "hello")
 			conn.Close()
@@ -454,7 +454,7 @@ func TestUpgradeIsHeld(t *testing.T) {
 func TestSilentUpgradeWithoutComet(t *testing.T) {
 	t.Parallel()
 	b, _ := startWithoutComet(t, quickConfig())
-	conn, _, err := websocket.DefaultDialer.Dial("ws://"+b.addr+"/cometd", nil)
+	conn, _, err := socketDialer(t).Dial("ws://"+b.addr+"/cometd", nil)
 	if err != nil {
 		t.Fatal(err)
 	}

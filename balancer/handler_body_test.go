@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -18,6 +17,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // A bad body is refused with the matching status, and an oversized Content-Length before the body is read. The access
@@ -69,13 +69,10 @@ func testRefusedBodies(t *testing.T, format AccessLogFormat) {
 	}
 	outs := make([]int, len(cases))
 	for i, c := range cases {
-		conn, err := net.Dial("tcp", b.addr)
-		if err != nil {
-			t.Fatal(err)
-		}
+		conn := testenv.Dial(t, b.addr)
 		io.WriteString(conn, c.sent)
 		if c.hangUp {
-			conn.(*net.TCPConn).CloseWrite()
+			conn.(testenv.Conn).CloseWrite()
 		}
 		conn.SetReadDeadline(time.Now().Add(20 * time.Second))
 		all, err := io.ReadAll(conn)

@@ -3,7 +3,6 @@ package balancer
 import (
 	"context"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	comets "github.com/halleycomet/halley/comet"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/framing"
 	"github.com/valyala/fasthttp"
 )
@@ -122,10 +122,7 @@ func newCountingComet(t *testing.T) *countingComet {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ln, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testenv.Listen(t)
 	c := &countingComet{addr: ln.Addr().String()}
 	server := s.FasthttpServer()
 	handler, refuse := server.Handler, server.ErrorHandler
@@ -209,10 +206,7 @@ func TestHostileRequestsAtAComet(t *testing.T) {
 
 // A default fasthttp server parses the bytes after a form as another request. No other client may get that answer.
 func TestFormBeforeAnotherServer(t *testing.T) {
-	ln, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testenv.Listen(t)
 	over := make(chan struct{})
 	server := &fasthttp.Server{ReadBufferSize: 16 << 10, ReduceMemoryUsage: true, Handler: func(ctx *fasthttp.RequestCtx) {
 		ctx.SetBody(ctx.Path())

@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"runtime"
@@ -115,7 +114,7 @@ func TestBigBodiesStream(t *testing.T) {
 	for _, length := range []int64{size, -1} {
 		req, _ := http.NewRequest(http.MethodPut, b.url+"/upload", io.LimitReader(&endlessBody{}, size))
 		req.ContentLength = length
-		resp, err := testClient.Do(req)
+		resp, err := b.client.Do(req)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -125,7 +124,7 @@ func TestBigBodiesStream(t *testing.T) {
 		}
 	}
 	for _, query := range []string{"", "?length=1"} {
-		resp, err := testClient.Get(b.url + "/download" + query)
+		resp, err := b.client.Get(b.url + "/download" + query)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -157,7 +156,7 @@ func TestAnswersAreNotHeldBack(t *testing.T) {
 		}
 	})
 	b := startWithComets(t, quickConfig(), a)
-	resp, err := testClient.Get(b.url + "/events")
+	resp, err := b.client.Get(b.url + "/events")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -176,11 +175,7 @@ func TestAnswersAreNotHeldBack(t *testing.T) {
 // An answer that precedes the end of the request is relayed, and the rest of the body is not parsed as a request.
 func TestEarlyAnswer(t *testing.T) {
 	t.Parallel()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { ln.Close() })
+	ln := testenv.Listen(t)
 	go func() {
 		for {
 			conn, err := ln.Accept()
@@ -210,10 +205,7 @@ func TestEarlyAnswer(t *testing.T) {
 	b := runBalancer(t, cfg, nil)
 	smuggled := "GET /smuggled HTTP/1.1\r\nHost: h\r\n\r\n"
 	body := strings.Repeat("x", 8<<20) + smuggled
-	conn, err := net.Dial("tcp", b.addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	conn := testenv.Dial(t, b.addr)
 	defer conn.Close()
 	go fmt.Fprintf(conn, "POST /upload HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
 	conn.SetReadDeadline(time.Now().Add(20 * time.Second))
@@ -322,10 +314,7 @@ func testSlowRequest(t *testing.T) (slowest time.Duration) {
 		"Bayeux body": {"POST /cometd HTTP/1.1\r\nHost: h\r\nContent-Length: 10\r\n\r\n[", "408"},
 		"page body":   {"POST /page HTTP/1.1\r\nHost: h\r\nContent-Length: 100000\r\n\r\n" + strings.Repeat("x", 10_000), "408"},
 	} {
-		conn, err := net.Dial("tcp", b.addr)
-		if err != nil {
-			t.Fatal(err)
-		}
+		conn := testenv.Dial(t, b.addr)
 		io.WriteString(conn, tc.sent)
 		began := time.Now()
 		conn.SetReadDeadline(time.Now().Add(20 * time.Second))
@@ -361,7 +350,7 @@ func TestOwnPages(t *testing.T) {
 	b := startBalancer(t, made)
 	b.until("ready", b.Ready)
 	for path, want := range map[string]string{"/mine": "mine", "/other": "the comet's", "/cometd": "the comet's"} {
-		resp, err := testClient.Get(b.url + path)
+		resp, err := b.client.Get(b.url + path)
 		if err != nil {
 			t.Fatal(err)
 		}

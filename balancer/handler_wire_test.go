@@ -237,11 +237,7 @@ func TestUnfinishedAnswerIsWaitedForOnce(t *testing.T) {
 		cfg := quickConfig()
 		cfg.Limits.UpstreamTimeout = 100 * time.Millisecond
 		cfg.CheckInterval = time.Hour
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { ln.Close() })
+		ln := testenv.Listen(t)
 		go func() {
 			for {
 				conn, err := ln.Accept()
@@ -298,7 +294,7 @@ func FuzzForward(f *testing.F) {
 		defer conn.Close()
 		conn.SetDeadline(time.Now().Add(10 * time.Second))
 		conn.Write(raw) // may fail when a refusal has closed the connection
-		conn.(*net.TCPConn).CloseWrite()
+		conn.(testenv.Conn).CloseWrite()
 		if _, err := io.Copy(io.Discard, conn); err != nil && isTimeout(err) {
 			t.Fatalf("the connection does not end: %q", raw)
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 const acceptedHandshake = `[{"id":"1","channel":"/meta/handshake","successful":true,"clientId":"session"}]`
@@ -54,7 +55,9 @@ func TestHandshakeResultsOverHTTP(t *testing.T) {
 		"late":         {func(w http.ResponseWriter, _ *http.Request) { time.Sleep(6 * time.Second); w.WriteHeader(500) }, "timeout"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T, v virtualNet) {
+			testenv.NeedVirtualTime(t)
+			testenv.Run(t, func(t *testing.T) {
+				v := newVirtualNet(t)
 				a, b, cfg := v.comet("a", c.server), v.comet("b", c.server), DefaultConfig()
 				cfg.Comets = []string{a.url(), b.url()}
 				r, conn := v.run(cfg, nil)
@@ -110,7 +113,9 @@ func TestHandshakeGetsAReplyInTimeWhenAllServersAreGone(t *testing.T) {
 	for _, servers := range []int{1, 2, 5} {
 		for _, frozen := range []bool{true, false} {
 			t.Run(fmt.Sprint(servers, frozen), func(t *testing.T) {
-				inVirtualTime(t, func(t *testing.T, v virtualNet) {
+				testenv.NeedVirtualTime(t)
+				testenv.Run(t, func(t *testing.T) {
+					v := newVirtualNet(t)
 					cfg := DefaultConfig()
 					for i := range servers {
 						cfg.Comets = append(cfg.Comets, v.comet(fmt.Sprint("c", i), answerOK).url())

@@ -70,10 +70,7 @@ func (c *fakeComet) serve(h http.HandlerFunc) { c.handler.Store(&h) }
 // start begins, or begins anew at the same address after kill.
 func (c *fakeComet) start(addr string) {
 	c.t.Helper()
-	ln, err := net.Listen("tcp", addr)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	ln := testenv.ListenAt(c.t, addr)
 	c.addr = ln.Addr().String()
 	c.dead = make(chan struct{})
 	c.mu.Lock() // connections of before kill may still be ending
@@ -168,7 +165,7 @@ func (c *fakeComet) url() string {
 
 // resetConn ends a connection so that the other side gets a reset.
 func resetConn(conn net.Conn) {
-	if tcp, ok := conn.(*net.TCPConn); ok {
+	if tcp, ok := conn.(testenv.Conn); ok {
 		tcp.SetLinger(0)
 	}
 	conn.Close()

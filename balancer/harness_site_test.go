@@ -69,7 +69,8 @@ type site struct {
 }
 
 // newSite starts servers, which are called by their role and index, and a balancer that checks their health pages.
-func newSite(v virtualNet, roles []role, change func(*Config)) *site {
+func newSite(t *testing.T, roles []role, change func(*Config)) *site {
+	v := newVirtualNet(t)
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &site{net: v, ctx: ctx}
 	cfg := DefaultConfig()
@@ -100,11 +101,6 @@ func newSite(v virtualNet, roles []role, change func(*Config)) *site {
 	})
 	time.Sleep(2 * time.Second)
 	return s
-}
-
-func withSite(t *testing.T, roles []role, test func(*testing.T, *site)) {
-	t.Helper()
-	inVirtualTime(t, func(t *testing.T, v virtualNet) { test(t, newSite(v, roles, nil)) })
 }
 
 // start begins a new process. The caller holds mu, if others know the server.

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
-	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -22,6 +21,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/internal/test/testenv"
+	"github.com/halleycomet/halley/internal/test/tlstest"
 	"github.com/halleycomet/halley/internal/web/sticky"
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
@@ -70,6 +70,9 @@ type testBalancer struct {
 	url  string
 	stop func()
 
+	client *http.Client
+	cancel context.CancelCauseFunc // begins the shutdown, without waiting for it
+
 	way    tunnelDriver // of its tunnels, if the test has chosen one
 	behind string       // the balancer's own address, if addr is that of a TLS proxy
 }
@@ -110,20 +113,32 @@ func runBalancer(t *testing.T, cfg Config, members Members) *testBalancer {
 	return r
 }
 
+// startBalancer starts a balancer, behind a proxy that adds TLS if the suite runs over TLS.
 func startBalancer(t *testing.T, b *Balancer) *testBalancer {
 	t.Helper()
+	if !everythingOverTLS {
+		return startAt(t, b, false)
+	}
+	addCertificate(t, b)
+	r := startAt(t, b, true)
+	r.behind = r.addr
+	r.addr = tlstest.Stunnel(t, r.behind)
+	r.url = "http://" + r.addr
+	return r
+}
+
+// startAt starts a balancer with one listener.
+func startAt(t *testing.T, b *Balancer, secure bool) *testBalancer {
+	t.Helper()
 	ln := testenv.Listen(t)
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(testenv.Context(t)))
 	var wg sync.WaitGroup
 	applyFastPathSetting(b)
-	addr, behind := ln.Addr().String(), ""
-	if everythingOverTLS {
-		addr, behind = secureClients(t, b, ln), addr
-	}
 	wg.Go(func() { b.Run(ctx) })
-	wg.Go(func() { b.ServeListeners(ctx, nil, Listener{Listener: ln, TLS: everythingOverTLS}) })
-	r := &testBalancer{Balancer: b, t: t, addr: addr, url: "http://" + addr, behind: behind}
-	r.stop = sync.OnceFunc(func() { cancel(); wg.Wait() })
+	wg.Go(func() { b.ServeListeners(ctx, nil, Listener{Listener: ln, TLS: secure}) })
+	addr := ln.Addr().String()
+	r := &testBalancer{Balancer: b, t: t, addr: addr, url: "http://" + addr, client: newTestClient(t), cancel: cancel}
+	r.stop = sync.OnceFunc(func() { cancel(nil); wg.Wait() })
 	t.Cleanup(func() { r.mustBeConsistent(); r.stop(); r.mustBeEmpty() })
 	return r
 }
@@ -213,10 +228,16 @@ type httpResult struct {
 	replies []parsedReply
 }
 
-var testClient = &http.Client{
-	Transport:     &http.Transport{MaxIdleConnsPerHost: 100, DisableCompression: true},
-	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	Timeout:       30 * time.Second,
+// newTestClient returns a client that passes on what it gets as it is.
+func newTestClient(t *testing.T) *http.Client {
+	transport := testenv.Transport(t)
+	transport.MaxIdleConnsPerHost = 100
+	transport.DisableCompression = true
+	return &http.Client{
+		Transport:     transport,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		Timeout:       2 * time.Minute,
+	}
 }
 
 // do sends a request; headers are "Name: value".
@@ -236,7 +257,7 @@ func (r *testBalancer) do(method, path, body string, headers ...string) (*httpRe
 		}
 		req.Header.Set(name, value)
 	}
-	resp, err := testClient.Do(req)
+	resp, err := r.client.Do(req)
 	if err != nil {
 		return nil, err
 	}
@@ -314,13 +335,19 @@ func applyFastPathSetting(b *Balancer) {
 	}
 }
 
-func TestMain(m *testing.M) { testenv.Main(m) }
+func TestMain(m *testing.M) {
+	testenv.AllowSockets()
+	testenv.Main(m)
+}
 
 // fastAnswers is how many requests were answered on the fast path.
 func (r *testBalancer) fastAnswers() int { return int(r.scrape("lane_answers_total")) }
 
 func needsFastPath(t testing.TB) {
 	t.Helper()
+	if testenv.Virtual(t) {
+		t.Fatal("virtual time bypasses the fast path, so this test must not be in testenv.Run")
+	}
 	testenv.NeedLinux(t, testenv.Epoll)
 	if withoutFastPath {
 		t.Skip("without the fast path")
@@ -348,10 +375,7 @@ func rawRequest(body string, more ...string) string {
 // poolOf makes connections to a listener that hands their other ends to the test.
 func poolOf(t *testing.T) (pool *upstream.Pool, others <-chan net.Conn) {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testenv.Listen(t)
 	accepted := make(chan net.Conn, 16)
 	go func() {
 		for {
@@ -380,7 +404,7 @@ func connOf(t *testing.T, pool *upstream.Pool) *upstream.Conn {
 // syncLoops waits until the event loops have run all calls posted so far.
 func (r *testBalancer) syncLoops() {
 	r.t.Helper()
-	if r.fast == nil || runtime.GOOS != "linux" {
+	if r.fast == nil || !testenv.Linux || testenv.Virtual(r.t) {
 		return
 	}
 	for _, l := range r.fast.loops {
@@ -560,17 +584,7 @@ func startForHandOver(t *testing.T, fast bool, cfg Config, comets ...*fakeComet)
 	if !fast {
 		b.fast = nil
 	}
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancelCause(context.Background())
-	var wg sync.WaitGroup
-	wg.Go(func() { b.Run(ctx) })
-	wg.Go(func() { b.Serve(ctx, ln) })
-	r = &testBalancer{Balancer: b, t: t, addr: ln.Addr().String(), url: "http://" + ln.Addr().String()}
-	r.stop = sync.OnceFunc(func() { cancel(nil); wg.Wait() })
-	t.Cleanup(r.stop)
+	r = startAt(t, b, false)
 	r.until("ready", b.Ready)
 	if fast {
 		for _, l := range b.fast.loops {
@@ -578,7 +592,7 @@ func startForHandOver(t *testing.T, fast bool, cfg Config, comets ...*fakeComet)
 		}
 	}
 	return r, func() {
-		cancel(ErrHandedOver)
+		r.cancel(ErrHandedOver)
 		r.until("it stops", b.isStopping)
 		if !fast {
 			return
@@ -606,10 +620,7 @@ func startFuzzBalancer(f *testing.F, comet string, maxIdle int, change func(*Bal
 	if err != nil {
 		f.Fatal(err)
 	}
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		f.Fatal(err)
-	}
+	ln := testenv.Listen(f)
 	ctx, cancel := context.WithCancel(context.Background())
 	var parts sync.WaitGroup
 	change(b)

@@ -2,14 +2,12 @@ package balancer
 
 import (
 	"cmp"
-	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"io"
 	"net"
 	"net/http"
 	"os"
-	"sync"
 	"testing"
 	"time"
 
@@ -33,9 +31,8 @@ func plainOnly(t *testing.T, why string) {
 	}
 }
 
-// secureClients gives a balancer a certificate, and returns the address of a proxy that adds TLS for plain clients.
-// Call it before the balancer runs.
-func secureClients(t *testing.T, b *Balancer, ln net.Listener) string {
+// addCertificate gives a balancer a certificate. Call it before the balancer runs.
+func addCertificate(t *testing.T, b *Balancer) {
 	t.Helper()
 	authority := tlstest.New(t)
 	cert, key := authority.Pair(t, t.TempDir(), time.Now().Add(time.Hour))
@@ -46,7 +43,6 @@ func secureClients(t *testing.T, b *Balancer, ln net.Listener) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return tlstest.Stunnel(t, ln.Addr().String())
 }
 
 // ownAddr is the address at which the balancer itself listens.
@@ -56,11 +52,7 @@ func (r *testBalancer) ownAddr() string { return cmp.Or(r.behind, r.addr) }
 // on when its bytes arrive.
 func (r *testBalancer) dialDirect() net.Conn {
 	r.t.Helper()
-	conn, err := net.Dial("tcp", r.ownAddr())
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	r.t.Cleanup(func() { conn.Close() })
+	conn := testenv.Dial(r.t, r.ownAddr())
 	return r.wrapTLS(conn)
 }
 
@@ -153,12 +145,17 @@ func (s *tlsBalancer) connect(change ...func(*tls.Config)) (*tls.Conn, error) {
 	for _, c := range change {
 		c(cfg)
 	}
-	conn, err := tls.Dial("tcp", s.addr, cfg)
-	if err == nil {
-		s.t.Cleanup(func() { conn.Close() })
-		conn.SetDeadline(time.Now().Add(20 * time.Second))
+	if cfg.ServerName == "" {
+		cfg.ServerName = "127.0.0.1"
 	}
-	return conn, err
+	conn := tls.Client(testenv.Dial(s.t, s.addr), cfg)
+	conn.SetDeadline(time.Now().Add(20 * time.Second))
+	if err := conn.Handshake(); err != nil {
+		conn.Close()
+		return nil, err
+	}
+	s.t.Cleanup(func() { conn.Close() })
+	return conn, nil
 }
 
 func (s *tlsBalancer) open(change ...func(*tls.Config)) *tls.Conn {
@@ -205,22 +202,4 @@ func startOverTLS(t *testing.T, cfg Config, comets ...*fakeComet) *tlsBalancer {
 	t.Helper()
 	s := &tlsBalancer{authority: tlstest.New(t)}
 	return s.start(t, cfg, comets...)
-}
-
-// startAt starts a balancer with one listener.
-func startAt(t *testing.T, b *Balancer, secure bool) *testBalancer {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	var wg sync.WaitGroup
-	applyFastPathSetting(b)
-	wg.Go(func() { b.Run(ctx) })
-	wg.Go(func() { b.ServeListeners(ctx, nil, Listener{Listener: ln, TLS: secure}) })
-	r := &testBalancer{Balancer: b, t: t, addr: ln.Addr().String(), url: "http://" + ln.Addr().String()}
-	r.stop = sync.OnceFunc(func() { cancel(); wg.Wait() })
-	t.Cleanup(func() { r.mustBeConsistent(); r.stop(); r.mustBeEmpty() })
-	return r
 }

@@ -14,15 +14,20 @@ import (
 	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
-	"github.com/valyala/fasthttp"
 )
 
-// Balancers with their default times in front of comets that a test writes, in virtual time. There is no fast path.
-
-// virtualNet is the network of a test in virtual time.
+// virtualNet is a network on which the balancer, each comet and the clients have a host of their own, so that a test can
+// give each of them faults. Its balancers usually keep their default times.
 type virtualNet struct {
 	t       *testing.T
 	network *memnet.Network
+}
+
+func newVirtualNet(t *testing.T) virtualNet {
+	t.Helper()
+	network := testenv.Network(t)
+	network.SetLatency(time.Millisecond)
+	return virtualNet{t, network}
 }
 
 func (v virtualNet) listen(host string) net.Listener {
@@ -65,7 +70,6 @@ func (v virtualNet) run(cfg Config, members Members) (*testBalancer, net.Conn) {
 		cancel()
 		wg.Wait()
 		r.mustBeEmpty()
-		time.Sleep(time.Minute) // fasthttp's cleaner of workers sleeps on
 	})
 	r.until("ready", b.Ready)
 	conn, err := v.network.Host("client").DialContext(ctx, "tcp", ln.Addr().String())
@@ -86,11 +90,4 @@ func (v virtualNet) talk(handler http.HandlerFunc) *duplexConn {
 	io.WriteString(conn, "POST /talk HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n")
 	chunked := httputil.NewChunkedWriter(conn)
 	return &duplexConn{Conn: conn, t: v.t, body: chunked, end: func() { chunked.Close(); io.WriteString(conn, "\r\n") }}
-}
-
-func inVirtualTime(t *testing.T, test func(*testing.T, virtualNet)) {
-	t.Helper()
-	testenv.Heavy(t)                      // a bubble would take a processor from the tests in real time
-	new(fasthttp.ResponseHeader).Header() // starts the clock of the Date header, which never ends, outside the bubble
-	testenv.Run(t, func(t *testing.T) { test(t, virtualNet{t, memnet.New(time.Millisecond)}) })
 }

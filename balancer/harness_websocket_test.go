@@ -19,6 +19,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/net/wsframe/wsframetest"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // tunnelDriver selects what runs a test's tunnels.
@@ -104,6 +105,11 @@ func echoes(conn *websocket.Conn, text string) error {
 	return err
 }
 
+// socketDialer opens WebSockets on the test's network.
+func socketDialer(t *testing.T) *websocket.Dialer {
+	return &websocket.Dialer{NetDialContext: testenv.Dialer(t)}
+}
+
 func (r *testBalancer) dial(path string, headers ...string) *websocket.Conn {
 	r.t.Helper()
 	h := http.Header{}
@@ -111,7 +117,7 @@ func (r *testBalancer) dial(path string, headers ...string) *websocket.Conn {
 		name, value, _ := strings.Cut(line, ": ")
 		h.Add(name, value)
 	}
-	conn, _, err := websocket.DefaultDialer.Dial("ws://"+r.addr+path, h)
+	conn, _, err := socketDialer(r.t).Dial("ws://"+r.addr+path, h)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -145,11 +151,7 @@ func (r *testBalancer) rawDial(early string) (net.Conn, *bufio.Reader, string) {
 // rawUpgrade has another path, and more headers.
 func (r *testBalancer) rawUpgrade(path, headers, early string) (net.Conn, *bufio.Reader, string) {
 	r.t.Helper()
-	conn, err := net.Dial("tcp", r.addr)
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	r.t.Cleanup(func() { conn.Close() })
+	conn := testenv.Dial(r.t, r.addr)
 	br, head := r.upgradeOver(conn, path, headers, early)
 	return conn, br, head
 }

@@ -18,6 +18,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // tap is a comet that writes down every byte that it gets, request by request.
@@ -37,10 +39,7 @@ const brokenMark = "BROKEN: "
 
 func newTap(t testing.TB) *tap {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testenv.Listen(t)
 	p := &tap{addr: ln.Addr().String(), answer: tapAnswer, conns: map[net.Conn]bool{}}
 	t.Cleanup(func() { ln.Close() })
 	go func() {
@@ -190,10 +189,7 @@ var ways = map[string]func(conn net.Conn, text string) error{
 // does not say that no more will come: the balancer has to know the end of a request by itself.
 func (r *testBalancer) send(way, text string) (answers string, err error) {
 	r.t.Helper()
-	conn, err := net.Dial("tcp", r.addr)
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	conn := testenv.Dial(r.t, r.addr)
 	defer conn.Close()
 	conn.SetDeadline(time.Now().Add(20 * time.Second))
 	sent := ways[way](conn, text) // fails when the balancer has closed before it was all written
@@ -238,11 +234,7 @@ func (c *duplexConn) answer() *http.Response {
 // openDuplex sends the head of a POST with a body of that length; -1 is chunked.
 func openDuplex(b *testBalancer, length int64) *duplexConn {
 	b.t.Helper()
-	conn, err := net.Dial("tcp", b.addr)
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	b.t.Cleanup(func() { conn.Close() })
+	conn := testenv.Dial(b.t, b.addr)
 	conn.SetDeadline(time.Now().Add(time.Minute))
 	c := &duplexConn{Conn: conn, t: b.t, body: conn, end: func() {}}
 	framing := fmt.Sprintf("Content-Length: %d", length)
@@ -303,14 +295,9 @@ func postRaw(t *testing.T, conn net.Conn, body string) {
 	}
 }
 
-func (r *testBalancer) connection() *net.TCPConn {
+func (r *testBalancer) connection() testenv.Conn {
 	r.t.Helper()
-	conn, err := net.Dial("tcp", r.addr)
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	r.t.Cleanup(func() { conn.Close() })
-	return conn.(*net.TCPConn)
+	return testenv.Dial(r.t, r.addr)
 }
 
 // endlessBody is an endless body of which nothing is kept.
@@ -363,10 +350,7 @@ func (r *recorder) serveOne(conn net.Conn, in *bufio.Reader, wire *bytes.Buffer)
 
 func newRecorder(t *testing.T) *recorder {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testenv.Listen(t)
 	r := &recorder{addr: ln.Addr().String(), got: make(chan string, 1)}
 	r.answer.Store("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")
 	t.Cleanup(func() { ln.Close() })
@@ -400,14 +384,11 @@ func startWithRecorder(t *testing.T, changes ...func(*Config)) (*testBalancer, *
 // count as gone then.
 func (r *testBalancer) raw(request string) string {
 	r.t.Helper()
-	conn, err := net.Dial("tcp", r.addr)
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	conn := testenv.Dial(r.t, r.addr)
 	defer conn.Close()
 	io.WriteString(conn, request)
 	if !strings.Contains(request, "Connection: close") {
-		conn.(*net.TCPConn).CloseWrite()
+		conn.CloseWrite()
 	}
 	conn.SetReadDeadline(time.Now().Add(20 * time.Second))
 	got, err := io.ReadAll(conn)

@@ -103,7 +103,7 @@ func TestClientWithoutCookies(t *testing.T) {
 		}
 	}
 	b := runBalancer(t, quickConfig(), gossipOf(newFakeComet(t, "a", comet), newFakeComet(t, "b", comet)))
-	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	client := &http.Client{Transport: &http.Transport{DialContext: testenv.Dialer(t), DisableKeepAlives: true}}
 	post := func(body, cookie string) (clientID, whole string) {
 		r, err := http.NewRequest(http.MethodPost, "http://"+b.addr+"/cometd", strings.NewReader(body))
 		if err != nil {
@@ -241,7 +241,9 @@ func TestRefusedBesideASubscribe(t *testing.T) {
 
 // If a poll came with a subscribe that is refused, its reply tells the client at once that the session is over.
 func TestPollBesideARefusedSubscribe(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, v virtualNet) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		v := newVirtualNet(t)
 		a := v.comet("a", answerOK)
 		cfg := DefaultConfig()
 		cfg.Limits.Comet.MaxConns, cfg.Limits.Comet.MaxQueue = 1, 0

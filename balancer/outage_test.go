@@ -13,6 +13,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/test/memnet"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // twoServers is an application on the servers home and other, in virtual time, with a user who is pinned to home.
@@ -48,7 +49,9 @@ func application(name string) http.HandlerFunc {
 
 func withTwoServers(t *testing.T, cfg Config, test func(*testing.T, *twoServers)) {
 	t.Helper()
-	inVirtualTime(t, func(t *testing.T, v virtualNet) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		v := newVirtualNet(t)
 		s := &twoServers{v: v, home: v.comet("home", application("home")), other: v.comet("other", application("other")), host: v.network.Host("home")}
 		cfg.Comets = []string{s.home.url(), s.other.url()}
 		s.testBalancer, _ = v.run(cfg, nil)

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // Requests other than a GET of a top-level page may never get the pin, so they must stay at the server of their address.
@@ -24,7 +26,9 @@ func TestOnlyTopLevelPagesOfALargeOfficeSpread(t *testing.T) {
 		"script":          {"GET", "Accept: */*", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T, v virtualNet) {
+			testenv.NeedVirtualTime(t)
+			testenv.Run(t, func(t *testing.T) {
+				v := newVirtualNet(t)
 				cfg := DefaultConfig()
 				cfg.Comets = []string{v.comet("a", application("a")).url(), v.comet("b", application("b")).url()}
 				_, conn := v.run(cfg, nil)
@@ -55,7 +59,9 @@ func TestNoOverflowWhileALoginReachesFurtherThanThePin(t *testing.T) {
 		},
 	} {
 		t.Run(attributes, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T, v virtualNet) {
+			testenv.NeedVirtualTime(t)
+			testenv.Run(t, func(t *testing.T) {
+				v := newVirtualNet(t)
 				server := func(name string) string {
 					return v.comet(name, func(w http.ResponseWriter, r *http.Request) {
 						if r.URL.Path == "/login" {

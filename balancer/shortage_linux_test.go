@@ -150,11 +150,7 @@ func TestShortageOfRealPorts(t *testing.T) {
 		setKernel("ipv4/tcp_max_tw_buckets", "0")
 		setKernel("ipv4/ip_local_port_range", few)
 		for range 20 { // before there are health checks that compete for them
-			conn, err := net.Dial("tcp", a.addr)
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() { conn.Close() })
+			testenv.Dial(t, a.addr)
 		}
 		setKernel("ipv4/ip_local_port_range", many)
 		cfg := quickConfig()

@@ -14,6 +14,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/permit"
 	"github.com/halleycomet/halley/balancer/internal/shortage"
 	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 )
@@ -40,7 +41,9 @@ func TestShortageIsNoFaultOfTheComet(t *testing.T) {
 		&net.DNSError{Err: "socket: " + syscall.EMFILE.Error()}: "ulimit -n",
 	} {
 		t.Run(err.Error(), func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T, v virtualNet) {
+			testenv.NeedVirtualTime(t)
+			testenv.Run(t, func(t *testing.T) {
+				v := newVirtualNet(t)
 				a := v.comet("a", answerOK)
 				core, logs := observer.New(zap.WarnLevel)
 				cfg := DefaultConfig()
@@ -77,7 +80,9 @@ func TestShortageIsNoFaultOfTheComet(t *testing.T) {
 }
 
 func TestShortageOutlastsThePauseBetweenPolls(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, v virtualNet) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		v := newVirtualNet(t)
 		a := v.comet("a", answerOK)
 		b, _ := v.run(DefaultConfig(), gossipOf(a))
 		c := b.comet(a)

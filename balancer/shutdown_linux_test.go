@@ -13,6 +13,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/internal/net/tcpinfo"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 	"golang.org/x/sys/unix"
 )
@@ -92,16 +93,9 @@ func peerPort(c *fastConn) (port uint16) {
 
 // The same holds for connections that wait in goroutines, with or without TLS.
 func TestIdleConnectionIsReadOnceMore(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
+	ln := testenv.Listen(t)
 	for _, sends := range []bool{true, false} { // the next request
-		client, err := net.Dial("tcp", ln.Addr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
+		client := testenv.Dial(t, ln.Addr().String())
 		defer client.Close()
 		accepted, err := ln.Accept()
 		if err != nil {

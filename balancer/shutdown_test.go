@@ -55,10 +55,7 @@ func testStop(t *testing.T) time.Duration {
 		wg.Go(func() { replies[i] = b.post(connectBody(fmt.Sprint(i), a.clientID())).one(t) })
 	}
 	wg.Go(func() { published = b.post(publishBody("p", a.clientID())).one(t) })
-	idle, err := net.Dial("tcp", b.addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	idle := testenv.Dial(t, b.addr)
 	defer idle.Close()
 	b.until("all are under way", func() bool {
 		return held.Load() == polls && slow.Load() == 1 && b.clients.len()+b.fast.len() == polls+2
@@ -80,7 +77,7 @@ func testStop(t *testing.T) time.Duration {
 	if published.failed() {
 		t.Errorf("the publish: %+v", published)
 	}
-	if _, err := net.Dial("tcp", b.ownAddr()); err == nil {
+	if _, err := testenv.Dialer(t)(t.Context(), "tcp", b.ownAddr()); err == nil {
 		t.Error("it still accepts connections")
 	}
 	if n := backendOf(b.comet(a)).pool.NumConns(); n != 0 {

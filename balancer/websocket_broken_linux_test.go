@@ -5,12 +5,12 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/halleycomet/halley/internal/net/wsframe"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -29,7 +29,7 @@ func openProbedSocket(t *testing.T, respond http.HandlerFunc) *probedSocket {
 	s := &probedSocket{}
 	s.upgrades = make(chan net.Conn, 1)
 	s.respond.Store(new(respondWithTag(probedTag)))
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Upgrade") != "" {
 			rawSocket(s.upgrades)(w, r)
 			return

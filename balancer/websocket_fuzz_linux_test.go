@@ -9,9 +9,7 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"slices"
 	"strconv"
@@ -21,6 +19,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/net/wsframe"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -56,8 +55,7 @@ type socketRig struct {
 func newSocketRig(f *testing.F) *socketRig {
 	rig := &socketRig{stop: func() {}}
 	for i, tag := range []sticky.Tag{"comet000", "comet001"} {
-		server := httptest.NewServer(rig)
-		f.Cleanup(server.Close)
+		server := testenv.Serve(f, rig)
 		rig.comets = append(rig.comets, &fakeComet{name: fmt.Sprint("c", i), tag: tag, addr: server.Listener.Addr().String()})
 	}
 	f.Cleanup(func() { rig.stop() })
@@ -77,10 +75,7 @@ func (rig *socketRig) ready(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testenv.Listen(t)
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() { b.Run(ctx) })
@@ -170,10 +165,7 @@ func FuzzWebSocket(f *testing.F) {
 
 // play is the client: it upgrades, sends its bytes in two parts, half-closes, and returns all that it gets.
 func (rig *socketRig) play(t *testing.T, name string, deflate bool, says []byte, cut int) []byte {
-	conn, err := net.Dial("tcp", rig.addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	conn := testenv.Dial(t, rig.addr)
 	defer resetConn(conn) // leaves no port in TIME_WAIT
 	offer := ""
 	if deflate {
@@ -192,7 +184,7 @@ func (rig *socketRig) play(t *testing.T, name string, deflate bool, says []byte,
 		conn.SetReadDeadline(time.Now().Add(time.Millisecond)) // the parts arrive apart, and a move can begin
 		got.ReadFrom(from)
 	}
-	conn.(*net.TCPConn).CloseWrite()
+	conn.(testenv.Conn).CloseWrite()
 	conn.SetReadDeadline(time.Now().Add(time.Minute))
 	if _, err := got.ReadFrom(from); errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatal("the WebSocket does not end")

@@ -21,6 +21,7 @@ import (
 	"github.com/halleycomet/halley/internal/net/contain"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/net/wsframe/wsframetest"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 	"github.com/halleycomet/halley/internal/web/sticky"
 	"go.uber.org/zap"
@@ -93,7 +94,7 @@ func TestWebSocketsArePlacedByLoad(t *testing.T) {
 	b := runBalancer(t, quickConfig(), gossipOf(all...))
 	var cookies []string
 	for range 30 {
-		conn, resp, err := websocket.DefaultDialer.Dial("ws://"+b.addr+"/cometd", nil)
+		conn, resp, err := socketDialer(t).Dial("ws://"+b.addr+"/cometd", nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -438,11 +439,7 @@ func TestPanicInATLSHandshakeEndsItsConnection(t *testing.T) {
 	s := startOverTLS(t, cfg, newFakeComet(t, "a", answerOK))
 	faulty := s.certs.server.Clone()
 	faulty.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { panic(contain.Drill) }
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
+	ln := testenv.Listen(t)
 	go func() {
 		if conn, err := tls.Dial("tcp", ln.Addr().String(), s.client); err == nil {
 			conn.Close()

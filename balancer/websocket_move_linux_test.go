@@ -17,6 +17,7 @@ import (
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/net/wsframe/wsframetest"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/endpoint"
 	"github.com/valyala/fasthttp"
 )
@@ -178,10 +179,7 @@ func TestWebSocketIsRefusedByAnOwnHandler(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testenv.Listen(t)
 	var expired atomic.Bool
 	var wg sync.WaitGroup
 	t.Cleanup(wg.Wait)

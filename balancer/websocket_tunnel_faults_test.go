@@ -328,7 +328,7 @@ func testCometKilledAtAnyPlace(t *testing.T, way tunnelDriver) {
 			b := way.startWithComets(t, cfg, a)
 			var line *recordingConn
 			dialer := websocket.Dialer{EnableCompression: true, NetDial: func(network, addr string) (net.Conn, error) {
-				c, err := net.Dial(network, addr)
+				c, err := testenv.Dialer(t)(t.Context(), network, addr)
 				line = &recordingConn{Conn: c}
 				return line, err
 			}}

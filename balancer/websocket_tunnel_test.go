@@ -34,7 +34,7 @@ func testTunnel(t *testing.T, way tunnelDriver) {
 	a := newFakeComet(t, "a", echoSocket)
 	b := way.startWithComets(t, quickConfig(), a)
 	for i, compress := range []bool{false, true} {
-		dialer := websocket.Dialer{EnableCompression: compress, Subprotocols: []string{"chat"}}
+		dialer := websocket.Dialer{NetDialContext: testenv.Dialer(t), EnableCompression: compress, Subprotocols: []string{"chat"}}
 		conn, resp, err := dialer.Dial("ws://"+b.addr+"/other/path?x=1", nil)
 		if err != nil {
 			t.Fatal(err)
@@ -117,7 +117,7 @@ func testTunnelIsRaw(t *testing.T, way tunnelDriver) {
 		t.Errorf("%q %v", buf, err)
 	}
 	// The client's end is seen by the comet, and what the comet still says arrives.
-	client.(*net.TCPConn).CloseWrite()
+	client.(testenv.Conn).CloseWrite()
 	if n, err := comet.Read(buf); !errors.Is(err, io.EOF) {
 		t.Errorf("%d %v", n, err)
 	}
@@ -311,7 +311,7 @@ func TestUpgradeAnswersInOtherWords(t *testing.T) {
 func TestUpgradeRefusedByComet(t *testing.T) {
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) { http.Error(w, "not here", http.StatusForbidden) })
 	b := startWithComets(t, quickConfig(), a)
-	_, resp, err := websocket.DefaultDialer.Dial("ws://"+b.addr+"/cometd", nil)
+	_, resp, err := socketDialer(t).Dial("ws://"+b.addr+"/cometd", nil)
 	if !errors.Is(err, websocket.ErrBadHandshake) || resp.StatusCode != http.StatusForbidden {
 		t.Errorf("%v %+v", err, resp)
 	}

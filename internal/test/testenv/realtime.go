@@ -2,7 +2,6 @@ package testenv
 
 import (
 	"os"
-	"strings"
 	"sync"
 	"testing"
 )
@@ -28,23 +27,25 @@ var socketsAllowed bool
 // virtual time bypasses the fast path.
 func AllowSockets() { socketsAllowed = true }
 
-// virtualOnly has the names of the tests that have called NeedVirtualTime as its keys.
+// virtualOnly has the tests that have called NeedVirtualTime as its keys.
 var virtualOnly sync.Map
 
-// NeedVirtualTime exempts a test and its subtests from [AllowSockets]. Call it before [Run] in a test that waits
-// for long, asserts exact times, or uses [Network].
+// NeedVirtualTime exempts a test from [AllowSockets], because it waits for long, asserts exact times or uses [Network].
+// Call it before [Run], in place of t.Parallel. A run on real sockets repeats such a test only for the race detector.
 func NeedVirtualTime(t *testing.T) {
-	virtualOnly.Store(t.Name(), true)
-	t.Cleanup(func() { virtualOnly.Delete(t.Name()) })
+	t.Helper()
+	if onSockets() && !Race {
+		t.Skipf("skipped: runs only in virtual time, without %s", SocketsVar)
+	}
+	Heavy(t)
+	virtualOnly.Store(t, true)
+	t.Cleanup(func() { virtualOnly.Delete(t) })
 }
 
-func needsVirtualTime(t *testing.T) bool {
-	name := ""
-	for level := range strings.SplitAfterSeq(t.Name(), "/") {
-		name += level
-		if _, found := virtualOnly.Load(strings.TrimSuffix(name, "/")); found {
-			return true
-		}
-	}
-	return false
+func onSockets() bool { return socketsAllowed && wantsSockets() }
+
+// runsOnSockets reports whether Run gives a test real sockets and real time.
+func runsOnSockets(t *testing.T) bool {
+	_, exempt := virtualOnly.Load(t)
+	return onSockets() && !exempt
 }

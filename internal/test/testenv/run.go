@@ -25,7 +25,7 @@ import (
 // After [AllowSockets], Run may use real sockets and real time instead.
 func Run(t *testing.T, test func(*testing.T)) {
 	t.Helper()
-	if socketsAllowed && wantsSockets() && !needsVirtualTime(t) {
+	if runsOnSockets(t) {
 		test(t)
 		return
 	}

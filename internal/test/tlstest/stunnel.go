@@ -1,6 +1,7 @@
 package tlstest
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -9,12 +10,15 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // stunnel speaks TLS with a server for clients that do not. It passes on what happens to a
 // connection: its bytes, the end of either half, a reset. Each client keeps its address.
 type stunnel struct {
 	net.Listener
+	tb     testing.TB
 	to     string
 	config *tls.Config
 	all    sync.WaitGroup
@@ -29,12 +33,8 @@ const lingerTime = time.Second
 // Stunnel starts a proxy from plain TCP to a TLS server, and returns its address. It ends with the test.
 func Stunnel(t testing.TB, to string) string {
 	t.Helper()
-	s := &stunnel{to: to, config: &tls.Config{InsecureSkipVerify: true}, conns: make(map[net.Conn]struct{})}
-	var err error
-	s.Listener, err = net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := &stunnel{tb: t, to: to, config: &tls.Config{InsecureSkipVerify: true}, conns: make(map[net.Conn]struct{})}
+	s.Listener = testenv.Listen(t)
 	s.all.Go(s.serve)
 	t.Cleanup(s.stop)
 	return s.Addr().String()
@@ -78,7 +78,7 @@ func (s *stunnel) serve() {
 		s.trackConn(client)
 		s.all.Go(func() {
 			defer s.untrackConn(client)
-			s.proxyConn(client.(*net.TCPConn))
+			s.proxyConn(client.(testenv.Conn))
 		})
 	}
 }
@@ -95,10 +95,10 @@ func (r *errorRecorder) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (s *stunnel) proxyConn(client *net.TCPConn) {
+func (s *stunnel) proxyConn(client testenv.Conn) {
 	defer client.Close()
-	from := &net.TCPAddr{IP: client.RemoteAddr().(*net.TCPAddr).IP}
-	under, err := (&net.Dialer{LocalAddr: from}).Dial("tcp", s.to)
+	from := client.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
+	under, err := testenv.DialerFrom(s.tb, from)(context.Background(), "tcp", s.to)
 	if err != nil {
 		resetConn(client)
 		return
@@ -107,7 +107,9 @@ func (s *stunnel) proxyConn(client *net.TCPConn) {
 	s.trackConn(under)
 	defer s.untrackConn(under)
 	for _, conn := range []net.Conn{client, under} { // or much waits here when one side reads nothing
-		_ = conn.(*net.TCPConn).SetWriteBuffer(32 << 10)
+		if tcp, ok := conn.(*net.TCPConn); ok {
+			_ = tcp.SetWriteBuffer(32 << 10)
+		}
 	}
 	over := tls.Client(under, s.config)
 	if over.Handshake() != nil {
@@ -127,7 +129,7 @@ func (s *stunnel) proxyConn(client *net.TCPConn) {
 			return
 		}
 		_ = over.CloseWrite()
-		_ = under.(*net.TCPConn).CloseWrite()
+		_ = under.(testenv.Conn).CloseWrite()
 	})
 	both.Go(func() {
 		if _, err := io.Copy(client, over); err != nil {
@@ -142,6 +144,6 @@ func (s *stunnel) proxyConn(client *net.TCPConn) {
 
 // resetConn closes a connection with a TCP reset.
 func resetConn(conn net.Conn) {
-	_ = conn.(*net.TCPConn).SetLinger(0)
+	_ = conn.(testenv.Conn).SetLinger(0)
 	_ = conn.Close()
 }
