@@ -11,80 +11,86 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/accesslog"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"go.uber.org/zap"
 )
 
 // Each request is logged once when it finishes, and a WebSocket when it closes, with or without the fast path.
 func TestAccessLog(t *testing.T) {
 	t.Parallel()
-	file := filepath.Join(t.TempDir(), "access.log")
-	cfg := quickConfig()
-	cfg.AccessLog = file
-	s := newBayeuxServer(time.Minute, "s")
-	a := newFakeComet(t, "a", s.ServeHTTP)
-	b := startWithComets(t, cfg, a)
-	b.post(handshakeBody, "User-Agent: tester", "Referer: http://page.example/\"x\"")
-	b.post(publishBody("1", "s"))
-	b.post(connectBody("2", "nobody"))
-	b.get("/page?q=%0d&r=" + strings.Repeat("x", 3000))
-	b.do("TRACE", "/", "")
-	conn := b.dial("/cometd")
-	if err := echoes(conn, "hello"); err != nil {
-		t.Fatal(err)
-	}
-	conn.Close()
-	b.until("the tunnel has ended", func() bool { return b.tunnels.Len() == 0 })
-	b.stop()
-	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	type line struct {
-		Time                                             time.Time
-		Client, Kind, Method, Path, Proto, Host, By, End string
-		Comet, Reason, Agent, Referer                    string
-		Status                                           int
-		In, Out                                          int
-		Seconds, Waited                                  float64
-		Unknown                                          bool `json:"unknown_session"`
-	}
-	var lines []line
-	for one := range strings.Lines(string(text)) {
-		var l line
-		if err := json.Unmarshal([]byte(one), &l); err != nil {
-			t.Fatalf("%v: %s", err, one)
+	testenv.Run(t, func(t *testing.T) {
+		file := filepath.Join(t.TempDir(), "access.log")
+		cfg := quickConfig()
+		cfg.AccessLog = file
+		s := newBayeuxServer(time.Minute, "s")
+		if testenv.Virtual(t) {
+			testenv.Network(t).SetLatency(time.Millisecond) // The log says how long a request has waited.
 		}
-		if l.Client != "127.0.0.1" || time.Since(l.Time) > time.Minute || l.Proto != "HTTP/1.1" || l.Seconds < l.Waited {
-			t.Errorf("%s", one)
+		a := newFakeComet(t, "a", s.ServeHTTP)
+		b := startWithComets(t, cfg, a)
+		b.post(handshakeBody, "User-Agent: tester", "Referer: http://page.example/\"x\"")
+		b.post(publishBody("1", "s"))
+		b.post(connectBody("2", "nobody"))
+		b.get("/page?q=%0d&r=" + strings.Repeat("x", 3000))
+		b.do("TRACE", "/", "")
+		conn := b.dial("/cometd")
+		if err := echoes(conn, "hello"); err != nil {
+			t.Fatal(err)
 		}
-		lines = append(lines, l)
-	}
-	if len(lines) != 6 {
-		t.Fatalf("%d lines:\n%s", len(lines), text)
-	}
-	name := "http://" + a.addr
-	for i, want := range []line{
-		{Kind: "message", Method: "POST", Path: "/cometd", By: "comet", Comet: name, Reason: "placed_load", Status: 200, Agent: "tester", Referer: "http://page.example/\"x\""},
-		{Kind: "message", Method: "POST", Path: "/cometd", By: "comet", Comet: name, Reason: "ip", Status: 200},
-		{Kind: "poll", Method: "POST", Path: "/cometd", By: "comet", Comet: name, Reason: "ip", Status: 200, Unknown: true},
-		{Kind: "page", Method: "GET", By: "comet", Comet: name, Reason: "page_ip", Status: 400},
-		{Kind: "page", Method: "TRACE", Path: "/", By: "refused", Reason: "method", Status: 405},
-		{Kind: "tunnel", Method: "GET", Path: "/cometd", By: "comet", Comet: name, Reason: "placed_ip", Status: 101, End: "none"},
-	} {
-		got := lines[i]
-		if want.Path == "" && (len(got.Path) != 2048+len("…") || !strings.HasPrefix(got.Path, "/page?q=%0d&r=xxx")) {
-			t.Errorf("line %d: path of %d: %.40s", i, len(got.Path), got.Path)
-		} else if want.Path != "" && got.Path != want.Path {
-			t.Errorf("line %d: path %s", i, got.Path)
+		conn.Close()
+		b.until("the tunnel has ended", func() bool { return b.tunnels.Len() == 0 })
+		b.stop()
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
 		}
-		if got.Kind != want.Kind || got.Method != want.Method || got.By != want.By || got.Comet != want.Comet || got.Reason != want.Reason ||
-			got.Status != want.Status || got.Unknown != want.Unknown || got.End != want.End || got.Referer != want.Referer || (want.Agent != "" && got.Agent != want.Agent) {
-			t.Errorf("line %d: %+v, want %+v", i, got, want)
+		type line struct {
+			Time                                             time.Time
+			Client, Kind, Method, Path, Proto, Host, By, End string
+			Comet, Reason, Agent, Referer                    string
+			Status                                           int
+			In, Out                                          int
+			Seconds, Waited                                  float64
+			Unknown                                          bool `json:"unknown_session"`
 		}
-		if (want.By == "comet" && (got.Waited == 0 || got.Out == 0)) || (want.Method == "POST" && got.In == 0) || (want.Kind == "tunnel" && got.In < len("hello")) {
-			t.Errorf("line %d: %+v", i, got)
+		var lines []line
+		for one := range strings.Lines(string(text)) {
+			var l line
+			if err := json.Unmarshal([]byte(one), &l); err != nil {
+				t.Fatalf("%v: %s", err, one)
+			}
+			if l.Client != "127.0.0.1" || time.Since(l.Time) > time.Minute || l.Proto != "HTTP/1.1" || l.Seconds < l.Waited {
+				t.Errorf("%s", one)
+			}
+			lines = append(lines, l)
 		}
-	}
+		if len(lines) != 6 {
+			t.Fatalf("%d lines:\n%s", len(lines), text)
+		}
+		name := "http://" + a.addr
+		for i, want := range []line{
+			{Kind: "message", Method: "POST", Path: "/cometd", By: "comet", Comet: name, Reason: "placed_load", Status: 200, Agent: "tester", Referer: "http://page.example/\"x\""},
+			{Kind: "message", Method: "POST", Path: "/cometd", By: "comet", Comet: name, Reason: "ip", Status: 200},
+			{Kind: "poll", Method: "POST", Path: "/cometd", By: "comet", Comet: name, Reason: "ip", Status: 200, Unknown: true},
+			{Kind: "page", Method: "GET", By: "comet", Comet: name, Reason: "page_ip", Status: 400},
+			{Kind: "page", Method: "TRACE", Path: "/", By: "refused", Reason: "method", Status: 405},
+			{Kind: "tunnel", Method: "GET", Path: "/cometd", By: "comet", Comet: name, Reason: "placed_ip", Status: 101, End: "none"},
+		} {
+			got := lines[i]
+			if want.Path == "" && (len(got.Path) != 2048+len("…") || !strings.HasPrefix(got.Path, "/page?q=%0d&r=xxx")) {
+				t.Errorf("line %d: path of %d: %.40s", i, len(got.Path), got.Path)
+			} else if want.Path != "" && got.Path != want.Path {
+				t.Errorf("line %d: path %s", i, got.Path)
+			}
+			if got.Kind != want.Kind || got.Method != want.Method || got.By != want.By || got.Comet != want.Comet || got.Reason != want.Reason ||
+				got.Status != want.Status || got.Unknown != want.Unknown || got.End != want.End || got.Referer != want.Referer || (want.Agent != "" && got.Agent != want.Agent) {
+				t.Errorf("line %d: %+v, want %+v", i, got, want)
+			}
+			if (want.By == "comet" && (got.Waited == 0 || got.Out == 0)) || (want.Method == "POST" && got.In == 0) || (want.Kind == "tunnel" && got.In < len("hello")) {
+				t.Errorf("line %d: %+v", i, got)
+			}
+		}
+	})
 }
 
 // New fails if the access log cannot be opened: before anything listens, and before a predecessor hands over its
@@ -124,17 +130,19 @@ func BenchmarkFinishWithAccessLog(bench *testing.B) {
 
 func TestAccessLogHasNoSecrets(t *testing.T) {
 	t.Parallel()
-	const secret = "sesame0123456789sesame"
-	for _, format := range []AccessLogFormat{AccessLogJSON, AccessLogCombined} {
-		cfg := quickConfig()
-		cfg.AccessLog, cfg.AccessLogFormat = filepath.Join(t.TempDir(), "log"), format
-		b := startWithComets(t, cfg, newFakeComet(t, "a", answerOK))
-		b.get("/cometd?jsonp=f&message=" + secret)
-		b.get("/cometd/"+secret, "Accept: text/event-stream")
-		b.post(connectBody("1", secret), "Referer: http://h/app;jsessionid="+secret)
-		b.stop()
-		if text, err := os.ReadFile(cfg.AccessLog); err != nil || strings.Count(string(text), "xxxxx") != 3 || strings.Contains(string(text), "sesame") {
-			t.Errorf("%s, %v", text, err)
+	testenv.Run(t, func(t *testing.T) {
+		const secret = "sesame0123456789sesame"
+		for _, format := range []AccessLogFormat{AccessLogJSON, AccessLogCombined} {
+			cfg := quickConfig()
+			cfg.AccessLog, cfg.AccessLogFormat = filepath.Join(t.TempDir(), "log"), format
+			b := startWithComets(t, cfg, newFakeComet(t, "a", answerOK))
+			b.get("/cometd?jsonp=f&message=" + secret)
+			b.get("/cometd/"+secret, "Accept: text/event-stream")
+			b.post(connectBody("1", secret), "Referer: http://h/app;jsessionid="+secret)
+			b.stop()
+			if text, err := os.ReadFile(cfg.AccessLog); err != nil || strings.Count(string(text), "xxxxx") != 3 || strings.Contains(string(text), "sesame") {
+				t.Errorf("%s, %v", text, err)
+			}
 		}
-	}
+	})
 }

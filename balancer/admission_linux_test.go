@@ -6,6 +6,7 @@ import (
 
 	"github.com/fasthttp/websocket"
 	"github.com/halleycomet/halley/balancer/internal/fleet"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // crowdOnOneComet opens n WebSockets, kills their comet, and has them handshake. They share an address, so all of them
@@ -46,6 +47,7 @@ func crowdOnOneComet(t *testing.T, cfg Config, n int) (*testBalancer, []*websock
 
 // A comet gets moved WebSockets at its own rate, even if the fleet as a whole could take more.
 func TestMovedWebSocketsKeepToTheRateOfTheirComet(t *testing.T) {
+	testenv.NeedRealTime(t)
 	t.Parallel()
 	cfg := quickConfig()
 	cfg.HandshakeRate, cfg.HandshakeWait = 10, 5*time.Second
@@ -62,6 +64,7 @@ func TestMovedWebSocketsKeepToTheRateOfTheirComet(t *testing.T) {
 
 // A moved WebSocket whose turn does not come is refused, stays open, and gets its session later.
 func TestMovedWebSocketWithoutATurnTriesAgain(t *testing.T) {
+	testenv.NeedRealTime(t)
 	t.Parallel()
 	cfg := quickConfig()
 	cfg.HandshakeRate, cfg.HandshakeWait = 1, time.Second
@@ -84,6 +87,7 @@ func TestMovedWebSocketWithoutATurnTriesAgain(t *testing.T) {
 
 // A WebSocket goes elsewhere if its next comet is drained while it waits for its turn there.
 func TestMovedWebSocketAvoidsACometThatDrainsMeanwhile(t *testing.T) {
+	testenv.NeedRealTime(t)
 	t.Parallel()
 	cfg := quickConfig()
 	cfg.HandshakeRate, cfg.HandshakeWait = 1, 7*time.Second

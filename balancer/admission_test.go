@@ -63,139 +63,145 @@ func startWithFrozenRates(t *testing.T, cfg Config, c *fakeComet) *testBalancer 
 // after waiting retry.
 func TestHandshakesReachTheCometAtThePace(t *testing.T) {
 	t.Parallel()
-	var mu sync.Mutex
-	var came []time.Time
-	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
-		mu.Lock()
-		came = append(came, time.Now())
-		mu.Unlock()
-		answerOK(w, r)
-	})
-	cfg := quickConfig()
-	cfg.HandshakeRate, cfg.HandshakeBurst, cfg.HandshakeWait = 100, 0, 300*time.Millisecond
-	b := startWithComets(t, cfg, a)
-	const clients = 150
-	began := time.Now()
-	var wg sync.WaitGroup
-	for range clients {
-		wg.Go(func() {
-			for {
-				r, err := b.do("POST", "/cometd", handshakeMessage)
-				if err != nil || r.status != 200 {
-					t.Errorf("%v, %+v", err, r)
-					return
-				}
-				if wasAdmitted(t, r.body) {
-					return
-				}
-			}
+	testenv.Run(t, func(t *testing.T) {
+		var mu sync.Mutex
+		var came []time.Time
+		a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+			mu.Lock()
+			came = append(came, time.Now())
+			mu.Unlock()
+			answerOK(w, r)
 		})
-	}
-	wg.Wait()
-	if took := time.Since(began); took < (clients-10)*time.Second/100 {
-		t.Errorf("%d handshakes in %v at 100 a second", clients, took)
-	}
-	mu.Lock()
-	defer mu.Unlock()
-	if len(came) != clients {
-		t.Errorf("%d handshakes of %d clients", len(came), clients)
-	}
-	for i := range came {
-		n := 0
-		for _, at := range came[i:] {
-			if at.Sub(came[i]) < 500*time.Millisecond {
-				n++
+		cfg := quickConfig()
+		cfg.HandshakeRate, cfg.HandshakeBurst, cfg.HandshakeWait = 100, 0, 300*time.Millisecond
+		b := startWithComets(t, cfg, a)
+		const clients = 150
+		began := time.Now()
+		var wg sync.WaitGroup
+		for range clients {
+			wg.Go(func() {
+				for {
+					r, err := b.do("POST", "/cometd", handshakeMessage)
+					if err != nil || r.status != 200 {
+						t.Errorf("%v, %+v", err, r)
+						return
+					}
+					if wasAdmitted(t, r.body) {
+						return
+					}
+				}
+			})
+		}
+		wg.Wait()
+		if took := time.Since(began); took < (clients-10)*time.Second/100 {
+			t.Errorf("%d handshakes in %v at 100 a second", clients, took)
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		if len(came) != clients {
+			t.Errorf("%d handshakes of %d clients", len(came), clients)
+		}
+		for i := range came {
+			n := 0
+			for _, at := range came[i:] {
+				if at.Sub(came[i]) < 500*time.Millisecond {
+					n++
+				}
+			}
+			if n > 50+70 { // those that were late on a busy machine; without a pace it is all of them
+				t.Fatalf("%d in half a second", n)
 			}
 		}
-		if n > 50+70 { // those that were late on a busy machine; without a pace it is all of them
-			t.Fatalf("%d in half a second", n)
-		}
-	}
+	})
 }
 
 // A handshake that would wait too long is refused without reaching the comet. Each message gets a reply, in JSON or
 // JSONP; an upgrade is accepted, answered and closed with 1013.
 func TestHandshakeOverTheRateIsRefused(t *testing.T) {
 	t.Parallel()
-	a := newFakeComet(t, "a", answerOK)
-	cfg := quickConfig()
-	cfg.HandshakeRate, cfg.HandshakeBurst, cfg.HandshakeWait = 1, 0, 0
-	b := startWithFrozenRates(t, cfg, a)
-	if r := b.post(handshakeMessage); !strings.Contains(r.body, `"successful":true`) {
-		t.Fatalf("the first: %+v", r)
-	}
-	before := a.requests()
-	r := b.post(`[{"id":"1","channel":"/meta/handshake","version":"1.0"},{"id":"2","channel":"/x","data":1}]`)
-	if n := strings.Count(r.body, string(bayeux.ErrorTooMany)); r.status != 200 || n != 2 || !strings.Contains(r.body, `"id":"2"`) {
-		t.Errorf("a batch: %+v", r)
-	}
-	if wasAdmitted(t, r.body) {
-		t.Error("it is let in")
-	}
-	r = b.get("/cometd?jsonp=cb&message=" + url.QueryEscape(handshakeMessage))
-	if r.status != 200 || !strings.HasPrefix(strings.TrimPrefix(r.body, "/**/"), "cb(") || !strings.Contains(r.body, string(bayeux.ErrorTooMany)) {
-		t.Errorf("JSONP: %+v", r)
-	}
-	conn := b.dial("/cometd")
-	defer conn.Close()
-	if err := conn.WriteMessage(websocket.TextMessage, []byte(handshakeMessage)); err != nil {
-		t.Fatal(err)
-	}
-	_, frame, err := conn.ReadMessage()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if wasAdmitted(t, string(frame)) {
-		t.Errorf("WebSocket: %s", frame)
-	}
-	if _, _, err := conn.ReadMessage(); !websocket.IsCloseError(err, 1013) {
-		t.Errorf("WebSocket: closed with %v", err)
-	}
-	if n := a.requests(); n != before {
-		t.Errorf("%d requests reached the comet", n-before)
-	}
-	// Other requests are not limited.
-	for range 20 {
-		if r := b.post(`[{"id":"1","channel":"/x","data":1}]`); !strings.Contains(r.body, `"successful":true`) {
-			t.Fatalf("a publish: %+v", r)
+	testenv.Run(t, func(t *testing.T) {
+		a := newFakeComet(t, "a", answerOK)
+		cfg := quickConfig()
+		cfg.HandshakeRate, cfg.HandshakeBurst, cfg.HandshakeWait = 1, 0, 0
+		b := startWithFrozenRates(t, cfg, a)
+		if r := b.post(handshakeMessage); !strings.Contains(r.body, `"successful":true`) {
+			t.Fatalf("the first: %+v", r)
 		}
-	}
-	if n := b.scrape("answered_total", "reason=handshake_rate"); n != 3 {
-		t.Errorf("%v are counted", n)
-	}
+		before := a.requests()
+		r := b.post(`[{"id":"1","channel":"/meta/handshake","version":"1.0"},{"id":"2","channel":"/x","data":1}]`)
+		if n := strings.Count(r.body, string(bayeux.ErrorTooMany)); r.status != 200 || n != 2 || !strings.Contains(r.body, `"id":"2"`) {
+			t.Errorf("a batch: %+v", r)
+		}
+		if wasAdmitted(t, r.body) {
+			t.Error("it is let in")
+		}
+		r = b.get("/cometd?jsonp=cb&message=" + url.QueryEscape(handshakeMessage))
+		if r.status != 200 || !strings.HasPrefix(strings.TrimPrefix(r.body, "/**/"), "cb(") || !strings.Contains(r.body, string(bayeux.ErrorTooMany)) {
+			t.Errorf("JSONP: %+v", r)
+		}
+		conn := b.dial("/cometd")
+		defer conn.Close()
+		if err := conn.WriteMessage(websocket.TextMessage, []byte(handshakeMessage)); err != nil {
+			t.Fatal(err)
+		}
+		_, frame, err := conn.ReadMessage()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if wasAdmitted(t, string(frame)) {
+			t.Errorf("WebSocket: %s", frame)
+		}
+		if _, _, err := conn.ReadMessage(); !websocket.IsCloseError(err, 1013) {
+			t.Errorf("WebSocket: closed with %v", err)
+		}
+		if n := a.requests(); n != before {
+			t.Errorf("%d requests reached the comet", n-before)
+		}
+		// Other requests are not limited.
+		for range 20 {
+			if r := b.post(`[{"id":"1","channel":"/x","data":1}]`); !strings.Contains(r.body, `"successful":true`) {
+				t.Fatalf("a publish: %+v", r)
+			}
+		}
+		if n := b.scrape("answered_total", "reason=handshake_rate"); n != 3 {
+			t.Errorf("%v are counted", n)
+		}
+	})
 }
 
 // One address that sends too much is told so in Bayeux, elsewhere with 429 and
 // Retry-After; behind a trusted proxy the forwarded address counts.
 func TestTooManyRequestsOfAnAddress(t *testing.T) {
 	t.Parallel()
-	a := newFakeComet(t, "a", answerOK)
-	cfg := quickConfig()
-	cfg.RequestsPerIP, cfg.TrustedProxies = 5, []string{"127.0.0.1"}
-	b := startWithFrozenRates(t, cfg, a)
-	from := func(ip string) string { return "X-Forwarded-For: " + ip }
-	const publish = `[{"id":"1","channel":"/x","data":1}]`
-	in := 0
-	var last *httpResult
-	for range 30 {
-		last = b.post(publish, from("10.0.0.1"))
-		if strings.Contains(last.body, `"successful":true`) {
-			in++
+	testenv.Run(t, func(t *testing.T) {
+		a := newFakeComet(t, "a", answerOK)
+		cfg := quickConfig()
+		cfg.RequestsPerIP, cfg.TrustedProxies = 5, []string{"127.0.0.1"}
+		b := startWithFrozenRates(t, cfg, a)
+		from := func(ip string) string { return "X-Forwarded-For: " + ip }
+		const publish = `[{"id":"1","channel":"/x","data":1}]`
+		in := 0
+		var last *httpResult
+		for range 30 {
+			last = b.post(publish, from("10.0.0.1"))
+			if strings.Contains(last.body, `"successful":true`) {
+				in++
+			}
 		}
-	}
-	if in != 11 { // what is saved up in 2 s, and the one that is due
-		t.Errorf("%d of 30 at once", in)
-	}
-	if last.status != 200 || wasAdmitted(t, last.body) {
-		t.Errorf("the last: %+v", last)
-	}
-	r := b.get("/page", from("10.0.0.1"))
-	if r.status != http.StatusTooManyRequests || r.header.Get("Retry-After") == "" {
-		t.Errorf("a page: %+v", r)
-	}
-	if r := b.post(publish, from("10.0.0.2")); !strings.Contains(r.body, `"successful":true`) {
-		t.Errorf("another address: %+v", r)
-	}
+		if in != 11 { // what is saved up in 2 s, and the one that is due
+			t.Errorf("%d of 30 at once", in)
+		}
+		if last.status != 200 || wasAdmitted(t, last.body) {
+			t.Errorf("the last: %+v", last)
+		}
+		r := b.get("/page", from("10.0.0.1"))
+		if r.status != http.StatusTooManyRequests || r.header.Get("Retry-After") == "" {
+			t.Errorf("a page: %+v", r)
+		}
+		if r := b.post(publish, from("10.0.0.2")); !strings.Contains(r.body, `"successful":true`) {
+			t.Errorf("another address: %+v", r)
+		}
+	})
 }
 
 // Nine thousand clients reconnect at once, and retry immediately when refused. Admissions never exceed the rate, no
@@ -338,44 +344,46 @@ func TestRequestsPerIP(t *testing.T) {
 // the balancer stops.
 func TestAdmittedOnce(t *testing.T) {
 	t.Parallel()
-	cfg := quickConfig()
-	cfg.HandshakeRate, cfg.HandshakeBurst, cfg.HandshakeWait = 1, 0, 0
-	var b *testBalancer
-	begins := func() *request {
-		rq := &request{conf: b.snapshot(), ctx: &fasthttp.RequestCtx{}, wait: waitState{arrived: time.Now()}}
-		rq.Kind, rq.Handshake, rq.IP = fleet.KindBayeux, true, clientIP(1)
-		return rq
-	}
-	a := newFakeComet(t, "a", answerOK)
-	b = startWithComets(t, cfg, a)
-	first := begins()
-	for range 3 {
-		if why, ok := b.admitNewSession(first); !ok {
-			t.Fatal(why)
+	testenv.Run(t, func(t *testing.T) {
+		cfg := quickConfig()
+		cfg.HandshakeRate, cfg.HandshakeBurst, cfg.HandshakeWait = 1, 0, 0
+		var b *testBalancer
+		begins := func() *request {
+			rq := &request{conf: b.snapshot(), ctx: &fasthttp.RequestCtx{}, wait: waitState{arrived: time.Now()}}
+			rq.Kind, rq.Handshake, rq.IP = fleet.KindBayeux, true, clientIP(1)
+			return rq
 		}
-	}
-	if _, ok := b.admitNewSession(begins()); ok {
-		t.Error("another is let through at once")
-	}
-	cfg.HandshakeWait = time.Minute
-	b = startWithComets(t, cfg, a)
-	b.admitNewSession(begins())
-	const waiters = 30
-	done := make(chan bool)
-	for range waiters {
-		go func() { _, ok := b.admitNewSession(begins()); done <- ok }()
-	}
-	b.until("all wait", func() bool { return b.admission.waiting.Load() == waiters })
-	began := time.Now()
-	go b.stop()
-	for range waiters {
-		if !<-done {
-			t.Error("sent away")
+		a := newFakeComet(t, "a", answerOK)
+		b = startWithComets(t, cfg, a)
+		first := begins()
+		for range 3 {
+			if why, ok := b.admitNewSession(first); !ok {
+				t.Fatal(why)
+			}
 		}
-	}
-	if n, took := b.admission.waiting.Load(), time.Since(began); n != 0 || took > 10*time.Second {
-		t.Errorf("%d still wait, after %v", n, took)
-	}
+		if _, ok := b.admitNewSession(begins()); ok {
+			t.Error("another is let through at once")
+		}
+		cfg.HandshakeWait = time.Minute
+		b = startWithComets(t, cfg, a)
+		b.admitNewSession(begins())
+		const waiters = 30
+		done := make(chan bool)
+		for range waiters {
+			go func() { _, ok := b.admitNewSession(begins()); done <- ok }()
+		}
+		b.until("all wait", func() bool { return b.admission.waiting.Load() == waiters })
+		began := time.Now()
+		go b.stop()
+		for range waiters {
+			if !<-done {
+				t.Error("sent away")
+			}
+		}
+		if n, took := b.admission.waiting.Load(), time.Since(began); n != 0 || took > 10*time.Second {
+			t.Errorf("%d still wait, after %v", n, took)
+		}
+	})
 }
 
 // startWithSlowRates starts a balancer whose rate limits do not refill, and whose requests wait as long as possible.
@@ -401,104 +409,112 @@ func startWithSlowRates(t *testing.T, change func(*Config)) (*testBalancer, *fak
 // Handshakes that wait for a comet are rate-limited from the moment it returns. Other fleet changes admit none of them.
 func TestTurnsBeginWithAComet(t *testing.T) {
 	t.Parallel()
-	b, a := startWithSlowRates(t, func(cfg *Config) {
-		cfg.HandshakeRate, cfg.HandshakeBurst, cfg.HandshakeWait = 1, 0, time.Minute
+	testenv.Run(t, func(t *testing.T) {
+		b, a := startWithSlowRates(t, func(cfg *Config) {
+			cfg.HandshakeRate, cfg.HandshakeBurst, cfg.HandshakeWait = 1, 0, time.Minute
+		})
+		a.kill()
+		b.untilState(a, lifecycle.Down)
+		const clients = 7
+		answered := make(chan struct{}, clients)
+		for range clients {
+			go func() { b.do(http.MethodPost, "/cometd", handshakeBody); answered <- struct{}{} }()
+		}
+		b.until("all wait", func() bool { return b.numWaiting() == clients })
+		if n := b.admission.waiting.Load(); n != 0 {
+			t.Errorf("%d have a turn before there is a comet", n)
+		}
+		a.start(a.addr)
+		<-answered
+		b.until("the others wait for their turn", func() bool { return b.admission.waiting.Load() == clients-1 })
+		b.fleet.ReportFull(b.comet(a), 0) // an irrelevant fleet change
+		b.syncLoops()
+		if b.numWaiting() == 0 {
+			t.Error("all are let in at once")
+		}
 	})
-	a.kill()
-	b.untilState(a, lifecycle.Down)
-	const clients = 7
-	answered := make(chan struct{}, clients)
-	for range clients {
-		go func() { b.do(http.MethodPost, "/cometd", handshakeBody); answered <- struct{}{} }()
-	}
-	b.until("all wait", func() bool { return b.numWaiting() == clients })
-	if n := b.admission.waiting.Load(); n != 0 {
-		t.Errorf("%d have a turn before there is a comet", n)
-	}
-	a.start(a.addr)
-	<-answered
-	b.until("the others wait for their turn", func() bool { return b.admission.waiting.Load() == clients-1 })
-	b.fleet.ReportFull(b.comet(a), 0) // an irrelevant fleet change
-	b.syncLoops()
-	if b.numWaiting() == 0 {
-		t.Error("all are let in at once")
-	}
 }
 
 // A handshake that got no turn tries again when the fleet changes.
 func TestFleetChangeRetriesAdmission(t *testing.T) {
-	b, a := startWithSlowRates(t, func(cfg *Config) { cfg.HandshakeWait = time.Minute })
-	next := func(turn time.Duration) {
-		b.admission.mu.Lock()
-		defer b.admission.mu.Unlock()
-		b.admission.handshakes = ratelimit.Limiter{}
-		b.admission.handshakes.Reserve(b.admission.now(), turn, 0, 0)
-	}
-	next(time.Hour)
-	done := make(chan bool)
-	go func() {
-		rq := &request{conf: b.snapshot(), ctx: &fasthttp.RequestCtx{}, wait: waitState{arrived: time.Now()}}
-		rq.Kind, rq.Handshake, rq.IP = fleet.KindBayeux, true, clientIP(1)
-		_, ok := b.admitNewSession(rq)
-		done <- ok
-	}()
-	b.until("it waits", func() bool { return b.admission.waiting.Load() == 1 })
-	next(0)
-	b.fleet.ReportFull(b.comet(a), 0) // an irrelevant fleet change
-	if !<-done {
-		t.Error("it is refused")
-	}
+	testenv.Run(t, func(t *testing.T) {
+		b, a := startWithSlowRates(t, func(cfg *Config) { cfg.HandshakeWait = time.Minute })
+		next := func(turn time.Duration) {
+			b.admission.mu.Lock()
+			defer b.admission.mu.Unlock()
+			b.admission.handshakes = ratelimit.Limiter{}
+			b.admission.handshakes.Reserve(b.admission.now(), turn, 0, 0)
+		}
+		next(time.Hour)
+		done := make(chan bool)
+		go func() {
+			rq := &request{conf: b.snapshot(), ctx: &fasthttp.RequestCtx{}, wait: waitState{arrived: time.Now()}}
+			rq.Kind, rq.Handshake, rq.IP = fleet.KindBayeux, true, clientIP(1)
+			_, ok := b.admitNewSession(rq)
+			done <- ok
+		}()
+		b.until("it waits", func() bool { return b.admission.waiting.Load() == 1 })
+		next(0)
+		b.fleet.ReportFull(b.comet(a), 0) // an irrelevant fleet change
+		if !<-done {
+			t.Error("it is refused")
+		}
+	})
 }
 
 // Over the rate of an address, requests that clients would only repeat wait, and others are refused. Neither holds a
 // permit.
 func TestPollsOfABusyAddressWait(t *testing.T) {
 	t.Parallel()
-	b, a := startWithSlowRates(t, func(cfg *Config) { cfg.RequestsPerIP = 10 })
-	for range 21 {
-		if r := b.post(publishBody("1", "x")).one(t); r.failed() {
-			t.Fatalf("%+v", r)
+	testenv.Run(t, func(t *testing.T) {
+		b, a := startWithSlowRates(t, func(cfg *Config) { cfg.RequestsPerIP = 10 })
+		for range 21 {
+			if r := b.post(publishBody("1", "x")).one(t); r.failed() {
+				t.Fatalf("%+v", r)
+			}
 		}
-	}
-	if r := b.post(publishBody("1", "x")).one(t); r.Error != string(bayeux.ErrorTooMany) {
-		t.Errorf("a publish: %+v", r)
-	}
-	if got := b.get("/page"); got.status != http.StatusTooManyRequests || got.header.Get("Retry-After") != "1" {
-		t.Errorf("a page: %d, to come back after %s s", got.status, got.header.Get("Retry-After"))
-	}
-	if r := b.post(connectBody("1", "x")).one(t); r.failed() {
-		t.Errorf("a poll: %+v", r)
-	}
-	b.until("no room is taken", func() bool { return backendOf(b.comet(a)).permits.Conns() == 0 })
+		if r := b.post(publishBody("1", "x")).one(t); r.Error != string(bayeux.ErrorTooMany) {
+			t.Errorf("a publish: %+v", r)
+		}
+		if got := b.get("/page"); got.status != http.StatusTooManyRequests || got.header.Get("Retry-After") != "1" {
+			t.Errorf("a page: %d, to come back after %s s", got.status, got.header.Get("Retry-After"))
+		}
+		if r := b.post(connectBody("1", "x")).one(t); r.failed() {
+			t.Errorf("a poll: %+v", r)
+		}
+		b.until("no room is taken", func() bool { return backendOf(b.comet(a)).permits.Conns() == 0 })
+	})
 }
 
 // A request counts once for its address, however often it is looked at while it waits.
 func TestWaitingCountsOnce(t *testing.T) {
 	t.Parallel()
-	b, a := startWithSlowRates(t, func(cfg *Config) { cfg.RequestsPerIP = 10 })
-	a.kill()
-	b.untilState(a, lifecycle.Down)
-	const clients = 5
-	answers := make(chan *httpResult, clients)
-	for range clients {
-		go func() { got, _ := b.do(http.MethodPost, "/cometd", handshakeBody); answers <- got }()
-	}
-	b.until("all wait", func() bool { return b.numWaiting() == clients })
-	a.start(a.addr)
-	for range clients {
-		if got := <-answers; got == nil || got.one(t).failed() {
-			t.Errorf("%+v", got)
+	testenv.Run(t, func(t *testing.T) {
+		b, a := startWithSlowRates(t, func(cfg *Config) { cfg.RequestsPerIP = 10 })
+		a.kill()
+		b.untilState(a, lifecycle.Down)
+		const clients = 5
+		answers := make(chan *httpResult, clients)
+		for range clients {
+			go func() { got, _ := b.do(http.MethodPost, "/cometd", handshakeBody); answers <- got }()
 		}
-	}
-	left := 0
-	for ; left < 100; left++ {
-		if _, ok := b.admission.reserveRequest(&b.snapshot().Config, netip.MustParseAddr("127.0.0.1"), 0); !ok {
-			break
+		b.until("all wait", func() bool { return b.numWaiting() == clients })
+		a.start(a.addr)
+		for range clients {
+			if got := <-answers; got == nil || got.one(t).failed() {
+				t.Errorf("%+v", got)
+			}
 		}
-	}
-	if left != 21-clients {
-		t.Errorf("%d more may come, not %d", left, 21-clients)
-	}
+		left := 0
+		for ; left < 100; left++ {
+			if _, ok := b.admission.reserveRequest(&b.snapshot().Config, netip.MustParseAddr("127.0.0.1"), 0); !ok {
+				break
+			}
+		}
+		if left != 21-clients {
+			t.Errorf("%d more may come, not %d", left, 21-clients)
+		}
+	})
 }
 
 // Only a request that the fast path has read completely is parked. No request is lost or served twice.
@@ -509,30 +525,32 @@ func TestOnlyCompleteRequestsAreParked(t *testing.T) {
 		"longer than fast look at": {"", strings.Repeat("x", 20*maxFastBody)},
 	} {
 		t.Run(name, func(t *testing.T) {
-			cfg := quickConfig()
-			cfg.Limits.RetryMin, cfg.Limits.RetryMax = time.Minute, time.Minute
-			b, a := startWithoutComet(t, cfg)
-			before := a.requests()
-			conn := b.connection()
-			conn.SetDeadline(time.Now().Add(20 * time.Second))
-			br, sent := bufio.NewReader(conn), rawRequest(`[{"id":"h","channel":"/meta/handshake","version":"1.0","ext":{"x":"`+c.ext+`"}}]`)
-			if c.before != "" {
-				sent = rawRequest(c.before) + sent
-			}
-			io.WriteString(conn, sent)
-			b.until("it waits", func() bool { return b.numWaiting() == 1 })
-			a.start(a.addr)
-			if c.before != "" {
-				if _, got := httpAnswer(t, br); !strings.Contains(got, "503::no_comet") {
-					t.Errorf("the first: %s", got)
+			testenv.Run(t, func(t *testing.T) {
+				cfg := quickConfig()
+				cfg.Limits.RetryMin, cfg.Limits.RetryMax = time.Minute, time.Minute
+				b, a := startWithoutComet(t, cfg)
+				before := a.requests()
+				conn := b.connection()
+				conn.SetDeadline(time.Now().Add(20 * time.Second))
+				br, sent := bufio.NewReader(conn), rawRequest(`[{"id":"h","channel":"/meta/handshake","version":"1.0","ext":{"x":"`+c.ext+`"}}]`)
+				if c.before != "" {
+					sent = rawRequest(c.before) + sent
 				}
-			}
-			if _, got := httpAnswer(t, br); !strings.Contains(got, `"id":"h"`) || !strings.Contains(got, `"successful":true`) {
-				t.Errorf("answered %s", got)
-			}
-			if n := a.requests() - before; n != 1 {
-				t.Errorf("the comet got %d requests", n)
-			}
+				io.WriteString(conn, sent)
+				b.until("it waits", func() bool { return b.numWaiting() == 1 })
+				a.start(a.addr)
+				if c.before != "" {
+					if _, got := httpAnswer(t, br); !strings.Contains(got, "503::no_comet") {
+						t.Errorf("the first: %s", got)
+					}
+				}
+				if _, got := httpAnswer(t, br); !strings.Contains(got, `"id":"h"`) || !strings.Contains(got, `"successful":true`) {
+					t.Errorf("answered %s", got)
+				}
+				if n := a.requests() - before; n != 1 {
+					t.Errorf("the comet got %d requests", n)
+				}
+			})
 		})
 	}
 }

@@ -100,32 +100,34 @@ func TestConversation(t *testing.T) {
 	t.Parallel()
 	for name, length := range framings {
 		t.Run(name, func(t *testing.T) {
-			reads := make(chan error, 1)
-			a := newFakeComet(t, "a", echo(reads))
-			b := startWithComets(t, quickConfig(), a)
-			const times, size = 20, 10 << 10
-			c := openDuplex(b, length(times*size))
-			said, heard := make([]byte, size), make([]byte, size)
-			for i := range times {
-				(&endlessBody{n: int64(i)}).Read(said)
-				if _, err := c.body.Write(said); err != nil {
-					t.Fatal(err)
+			testenv.Run(t, func(t *testing.T) {
+				reads := make(chan error, 1)
+				a := newFakeComet(t, "a", echo(reads))
+				b := startWithComets(t, quickConfig(), a)
+				const times, size = 20, 10 << 10
+				c := openDuplex(b, length(times*size))
+				said, heard := make([]byte, size), make([]byte, size)
+				for i := range times {
+					(&endlessBody{n: int64(i)}).Read(said)
+					if _, err := c.body.Write(said); err != nil {
+						t.Fatal(err)
+					}
+					if i == 0 {
+						c.answer()
+					}
+					if _, err := io.ReadFull(c.resp.Body, heard); err != nil || string(heard) != string(said) {
+						t.Fatalf("turn %d: %v", i, err)
+					}
 				}
-				if i == 0 {
-					c.answer()
+				c.end()
+				if n, err := c.resp.Body.Read(heard); n != 0 || err != io.EOF {
+					t.Errorf("at the end: %d bytes, %v", n, err)
 				}
-				if _, err := io.ReadFull(c.resp.Body, heard); err != nil || string(heard) != string(said) {
-					t.Fatalf("turn %d: %v", i, err)
+				if err := <-reads; err != nil {
+					t.Errorf("the comet: %v", err)
 				}
-			}
-			c.end()
-			if n, err := c.resp.Body.Read(heard); n != 0 || err != io.EOF {
-				t.Errorf("at the end: %d bytes, %v", n, err)
-			}
-			if err := <-reads; err != nil {
-				t.Errorf("the comet: %v", err)
-			}
-			b.waitUntilIdle(a)
+				b.waitUntilIdle(a)
+			})
 		})
 	}
 }
@@ -143,37 +145,39 @@ func TestAnswerWithoutTheBody(t *testing.T) {
 	for name, length := range framings {
 		for what, answer := range answers {
 			t.Run(name+", "+what, func(t *testing.T) {
-				ended := make(chan struct{})
-				a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
-					conn, rw := hijack(w)
-					defer conn.Close()
-					go io.WriteString(conn, answer)
-					io.Copy(io.Discard, rw) // until the balancer ends it
-					close(ended)
+				testenv.Run(t, func(t *testing.T) {
+					ended := make(chan struct{})
+					a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+						conn, rw := hijack(w)
+						defer conn.Close()
+						go io.WriteString(conn, answer)
+						io.Copy(io.Discard, rw) // until the balancer ends it
+						close(ended)
+					})
+					b := startWithComets(t, quickConfig(), a)
+					c := openDuplex(b, length(1<<40))
+					sent := make(chan struct{})
+					go func() { io.Copy(c.body, &flood{t: t}); close(sent) }()
+					began := time.Now()
+					resp := c.answer()
+					got, err := io.ReadAll(resp.Body)
+					_, want, _ := strings.Cut(answer, "\r\n\r\n")
+					if what == "chunked" {
+						want = "much"
+					}
+					if err != nil || string(got) != want || !resp.Close || resp.Status[:3] != answer[9:12] {
+						t.Errorf("%s, %d bytes, close %v, %v", resp.Status, len(got), resp.Close, err)
+					}
+					if took := time.Since(began); took > testenv.Bound(2*time.Second) {
+						t.Errorf("it took %v", took)
+					}
+					if what != "refused" {
+						c.Close() // else it is the balancer that ends it, after a while
+					}
+					<-sent
+					<-ended
+					b.waitUntilIdle(a)
 				})
-				b := startWithComets(t, quickConfig(), a)
-				c := openDuplex(b, length(1<<40))
-				sent := make(chan struct{})
-				go func() { io.Copy(c.body, &endlessBody{}); close(sent) }()
-				began := time.Now()
-				resp := c.answer()
-				got, err := io.ReadAll(resp.Body)
-				_, want, _ := strings.Cut(answer, "\r\n\r\n")
-				if what == "chunked" {
-					want = "much"
-				}
-				if err != nil || string(got) != want || !resp.Close || resp.Status[:3] != answer[9:12] {
-					t.Errorf("%s, %d bytes, close %v, %v", resp.Status, len(got), resp.Close, err)
-				}
-				if took := time.Since(began); took > testenv.Bound(2*time.Second) {
-					t.Errorf("it took %v", took)
-				}
-				if what != "refused" {
-					c.Close() // else it is the balancer that ends it, after a while
-				}
-				<-sent
-				<-ended
-				b.waitUntilIdle(a)
 			})
 		}
 	}
@@ -182,23 +186,25 @@ func TestAnswerWithoutTheBody(t *testing.T) {
 // An answer comes while the client pauses within its body.
 func TestAnswerWithinAPause(t *testing.T) {
 	t.Parallel()
-	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
-		c := http.NewResponseController(w)
-		c.EnableFullDuplex() // or net/http would wait for the body
-		w.Header().Set("Content-Length", "0")
-		w.WriteHeader(http.StatusForbidden)
-		c.Flush()
+	testenv.Run(t, func(t *testing.T) {
+		a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+			c := http.NewResponseController(w)
+			c.EnableFullDuplex() // or net/http would wait for the body
+			w.Header().Set("Content-Length", "0")
+			w.WriteHeader(http.StatusForbidden)
+			c.Flush()
+		})
+		b := startWithComets(t, quickConfig(), a)
+		c := openDuplex(b, -1)
+		io.WriteString(c.body, "hello")
+		if resp := c.answer(); resp.StatusCode != http.StatusForbidden || !resp.Close {
+			t.Errorf("%s, close %v", resp.Status, resp.Close)
+		}
+		if n, err := c.Read(make([]byte, 1)); n != 0 || !errors.Is(err, io.EOF) {
+			t.Errorf("then %d bytes, %v", n, err)
+		}
+		b.waitUntilIdle(a)
 	})
-	b := startWithComets(t, quickConfig(), a)
-	c := openDuplex(b, -1)
-	io.WriteString(c.body, "hello")
-	if resp := c.answer(); resp.StatusCode != http.StatusForbidden || !resp.Close {
-		t.Errorf("%s, close %v", resp.Status, resp.Close)
-	}
-	if n, err := c.Read(make([]byte, 1)); n != 0 || !errors.Is(err, io.EOF) {
-		t.Errorf("then %d bytes, %v", n, err)
-	}
-	b.waitUntilIdle(a)
 }
 
 // If one side disconnects midway, the other is disconnected too, and a partial body or answer never looks complete.
@@ -218,67 +224,79 @@ func TestDuplexIsCutShort(t *testing.T) {
 			return b, a, c, reads
 		}
 		t.Run(name+", client resets", func(t *testing.T) {
-			b, a, c, reads := begin(t, quickConfig())
-			resetConn(c.Conn)
-			if err := <-reads; err == nil {
-				t.Error("the comet took it for a whole")
-			}
-			b.waitUntilIdle(a)
+			testenv.Run(t, func(t *testing.T) {
+				b, a, c, reads := begin(t, quickConfig())
+				resetConn(c.Conn)
+				if err := <-reads; err == nil {
+					t.Error("the comet took it for a whole")
+				}
+				b.waitUntilIdle(a)
+			})
 		})
 		t.Run(name+", client ends its half", func(t *testing.T) {
-			b, a, c, reads := begin(t, quickConfig())
-			c.Conn.(testenv.Conn).CloseWrite()
-			if err := <-reads; err == nil {
-				t.Error("the comet took it for a whole")
-			}
-			if _, err := io.Copy(io.Discard, c.resp.Body); err == nil {
-				t.Error("the client took it for a whole")
-			}
-			b.waitUntilIdle(a)
+			testenv.Run(t, func(t *testing.T) {
+				b, a, c, reads := begin(t, quickConfig())
+				c.Conn.(testenv.Conn).CloseWrite()
+				if err := <-reads; err == nil {
+					t.Error("the comet took it for a whole")
+				}
+				if _, err := io.Copy(io.Discard, c.resp.Body); err == nil {
+					t.Error("the client took it for a whole")
+				}
+				b.waitUntilIdle(a)
+			})
 		})
 		t.Run(name+", comet dies", func(t *testing.T) {
-			b, a, c, _ := begin(t, quickConfig())
-			a.kill()
-			if _, err := io.Copy(io.Discard, c.resp.Body); err == nil {
-				t.Error("the client took it for a whole")
-			}
-			b.waitUntilIdle(a)
+			testenv.Run(t, func(t *testing.T) {
+				b, a, c, _ := begin(t, quickConfig())
+				a.kill()
+				if _, err := io.Copy(io.Discard, c.resp.Body); err == nil {
+					t.Error("the client took it for a whole")
+				}
+				b.waitUntilIdle(a)
+			})
 		})
 		t.Run(name+", client takes nothing", func(t *testing.T) {
-			cfg := quickConfig()
-			cfg.Limits.WriteTimeout = 100 * time.Millisecond
-			b, a, c, reads := begin(t, cfg)
-			if _, err := io.Copy(c.body, &endlessBody{}); err == nil {
-				t.Error("all of it was sent")
-			}
-			if err := <-reads; err == nil {
-				t.Error("the comet took it for a whole")
-			}
-			b.waitUntilIdle(a)
+			testenv.Run(t, func(t *testing.T) {
+				cfg := quickConfig()
+				cfg.Limits.WriteTimeout = 100 * time.Millisecond
+				b, a, c, reads := begin(t, cfg)
+				if _, err := io.Copy(c.body, &flood{t: t}); err == nil {
+					t.Error("all of it was sent")
+				}
+				if err := <-reads; err == nil {
+					t.Error("the comet took it for a whole")
+				}
+				b.waitUntilIdle(a)
+			})
 		})
 		t.Run(name+", both are silent", func(t *testing.T) {
-			cfg := quickConfig()
-			cfg.Limits.ConnectTimeout = time.Second // this also limits the first echo
-			b, a, c, reads := begin(t, cfg)
-			if err := <-reads; err == nil {
-				t.Error("the comet took it for a whole")
-			}
-			if _, err := io.Copy(io.Discard, c.resp.Body); err == nil {
-				t.Error("the client took it for a whole")
-			}
-			b.waitUntilIdle(a)
+			testenv.Run(t, func(t *testing.T) {
+				cfg := quickConfig()
+				cfg.Limits.ConnectTimeout = time.Second // this also limits the first echo
+				b, a, c, reads := begin(t, cfg)
+				if err := <-reads; err == nil {
+					t.Error("the comet took it for a whole")
+				}
+				if _, err := io.Copy(io.Discard, c.resp.Body); err == nil {
+					t.Error("the client took it for a whole")
+				}
+				b.waitUntilIdle(a)
+			})
 		})
 		t.Run(name+", the balancer stops", func(t *testing.T) {
-			cfg := quickConfig()
-			cfg.StopTime = 50 * time.Millisecond
-			b, _, c, reads := begin(t, cfg)
-			b.stop()
-			if err := <-reads; err == nil {
-				t.Error("the comet took it for a whole")
-			}
-			if _, err := io.Copy(io.Discard, c.resp.Body); err == nil {
-				t.Error("the client took it for a whole")
-			}
+			testenv.Run(t, func(t *testing.T) {
+				cfg := quickConfig()
+				cfg.StopTime = 50 * time.Millisecond
+				b, _, c, reads := begin(t, cfg)
+				b.stop()
+				if err := <-reads; err == nil {
+					t.Error("the comet took it for a whole")
+				}
+				if _, err := io.Copy(io.Discard, c.resp.Body); err == nil {
+					t.Error("the client took it for a whole")
+				}
+			})
 		})
 	}
 }

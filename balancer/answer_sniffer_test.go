@@ -17,6 +17,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/lostsession"
 	"github.com/halleycomet/halley/balancer/internal/sticktable"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // What is learnt from an answer, and which answers cannot be read.
@@ -126,48 +127,50 @@ func TestLearnFromAnswers(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			a, z := foreignComet(t, "a", write), foreignComet(t, "z", write)
-			cfg := quickConfig()
-			cfg.Routing.LearnSessions = 1000
-			b := startWithComets(t, cfg, a, z)
-			began := map[string]int{}
-			for i := range 20 {
-				if i%2 == 0 {
-					b.post(handshakeBody)
-				} else {
-					b.get("/cometd/?jsonp=cb&message=" + url.QueryEscape(handshakeBody))
-				}
-			}
-			if n := b.stickTable.Len(); n != 20 {
-				t.Fatalf("%d of 20 sessions were learnt", n)
-			}
-			learnt := func(c *fakeComet) float64 { return requestsOf(t, b, c, ReasonLearnt) }
-			for i := range 20 {
-				for _, c := range []*fakeComet{a, z} {
-					id := fmt.Sprintf("%s-%d", c.name, i+1)
-					if tag, ok := b.stickTable.Find(id); ok {
-						if tag != b.comet(c).NameTag {
-							t.Errorf("%s is another's", id)
-						}
-						began[c.name]++
-						b.post(connectBody("1", id))
+			testenv.Run(t, func(t *testing.T) {
+				a, z := foreignComet(t, "a", write), foreignComet(t, "z", write)
+				cfg := quickConfig()
+				cfg.Routing.LearnSessions = 1000
+				b := startWithComets(t, cfg, a, z)
+				began := map[string]int{}
+				for i := range 20 {
+					if i%2 == 0 {
+						b.post(handshakeBody)
+					} else {
+						b.get("/cometd/?jsonp=cb&message=" + url.QueryEscape(handshakeBody))
 					}
 				}
-			}
-			if began["a"] == 0 || began["z"] == 0 || began["a"]+began["z"] != 20 {
-				t.Errorf("sessions: %v", began)
-			}
-			if learnt(a) != float64(began["a"]) || learnt(z) != float64(began["z"]) {
-				t.Errorf("%v and %v requests of %v sessions", learnt(a), learnt(z), began)
-			}
-			a.kill()
-			b.untilState(a, lifecycle.Down)
-			if r := b.post(connectBody("1", "a-1")).one(t); r.Error != "402::session_unknown" || r.Advice == nil || r.Advice.Reconnect != "handshake" {
-				t.Errorf("its comet is down: %+v", r)
-			}
-			if got := b.post(connectBody("1", "z-1")); !strings.Contains(got.body, `"comet":"z"`) {
-				t.Errorf("the other's: %s", got.body)
-			}
+				if n := b.stickTable.Len(); n != 20 {
+					t.Fatalf("%d of 20 sessions were learnt", n)
+				}
+				learnt := func(c *fakeComet) float64 { return requestsOf(t, b, c, ReasonLearnt) }
+				for i := range 20 {
+					for _, c := range []*fakeComet{a, z} {
+						id := fmt.Sprintf("%s-%d", c.name, i+1)
+						if tag, ok := b.stickTable.Find(id); ok {
+							if tag != b.comet(c).NameTag {
+								t.Errorf("%s is another's", id)
+							}
+							began[c.name]++
+							b.post(connectBody("1", id))
+						}
+					}
+				}
+				if began["a"] == 0 || began["z"] == 0 || began["a"]+began["z"] != 20 {
+					t.Errorf("sessions: %v", began)
+				}
+				if learnt(a) != float64(began["a"]) || learnt(z) != float64(began["z"]) {
+					t.Errorf("%v and %v requests of %v sessions", learnt(a), learnt(z), began)
+				}
+				a.kill()
+				b.untilState(a, lifecycle.Down)
+				if r := b.post(connectBody("1", "a-1")).one(t); r.Error != "402::session_unknown" || r.Advice == nil || r.Advice.Reconnect != "handshake" {
+					t.Errorf("its comet is down: %+v", r)
+				}
+				if got := b.post(connectBody("1", "z-1")); !strings.Contains(got.body, `"comet":"z"`) {
+					t.Errorf("the other's: %s", got.body)
+				}
+			})
 		})
 	}
 }
@@ -181,60 +184,66 @@ func requestsOf(t *testing.T, b *testBalancer, c *fakeComet, why Reason) float64
 // What clients send, and answers that begin no session, make no entry.
 func TestForgedIDsAreNotLearnt(t *testing.T) {
 	t.Parallel()
-	a := foreignComet(t, "a", func(w http.ResponseWriter, answer string) { io.WriteString(w, answer) })
-	cfg := quickConfig()
-	cfg.Routing.LearnSessions = 1000
-	b := startWithComets(t, cfg, a)
-	for i := range 20 {
-		b.post(connectBody("1", fmt.Sprintf("forged-%d", i)))
-		b.post(publishBody("1", fmt.Sprintf("forged-%d", i)))
-		b.post(fmt.Sprintf(`[{"id":"1","channel":"/meta/handshake","clientId":"forged-%d","version":"wrong version"}]`, i))
-	}
-	if n := b.stickTable.Len(); n != 0 {
-		t.Errorf("%d entries", n)
-	}
-	// A handshake that names a session does not take it over.
-	b.post(handshakeBody)
-	b.post(`[{"id":"1","channel":"/meta/handshake","clientId":"a-1"}]`)
-	if _, ok := b.stickTable.Find("a-1"); !ok || b.stickTable.Len() != 2 {
-		t.Errorf("%d entries", b.stickTable.Len())
-	}
+	testenv.Run(t, func(t *testing.T) {
+		a := foreignComet(t, "a", func(w http.ResponseWriter, answer string) { io.WriteString(w, answer) })
+		cfg := quickConfig()
+		cfg.Routing.LearnSessions = 1000
+		b := startWithComets(t, cfg, a)
+		for i := range 20 {
+			b.post(connectBody("1", fmt.Sprintf("forged-%d", i)))
+			b.post(publishBody("1", fmt.Sprintf("forged-%d", i)))
+			b.post(fmt.Sprintf(`[{"id":"1","channel":"/meta/handshake","clientId":"forged-%d","version":"wrong version"}]`, i))
+		}
+		if n := b.stickTable.Len(); n != 0 {
+			t.Errorf("%d entries", n)
+		}
+		// A handshake that names a session does not take it over.
+		b.post(handshakeBody)
+		b.post(`[{"id":"1","channel":"/meta/handshake","clientId":"a-1"}]`)
+		if _, ok := b.stickTable.Find("a-1"); !ok || b.stickTable.Len() != 2 {
+			t.Errorf("%d entries", b.stickTable.Len())
+		}
+	})
 }
 
 // Nothing is learnt if learning is off, or from comets that gossip.
 func TestLearnOff(t *testing.T) {
 	t.Parallel()
-	say := func(w http.ResponseWriter, answer string) { io.WriteString(w, answer) }
-	a := foreignComet(t, "a", say)
-	b := startWithComets(t, quickConfig(), a)
-	b.post(handshakeBody)
-	ours := foreignComet(t, "b", say)
-	cfg := quickConfig()
-	cfg.Routing.LearnSessions = 10
-	g := runBalancer(t, cfg, gossipOf(ours))
-	g.post(handshakeBody)
-	if n, m := b.stickTable.Len(), g.stickTable.Len(); n+m != 0 {
-		t.Errorf("%d and %d entries", n, m)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		say := func(w http.ResponseWriter, answer string) { io.WriteString(w, answer) }
+		a := foreignComet(t, "a", say)
+		b := startWithComets(t, quickConfig(), a)
+		b.post(handshakeBody)
+		ours := foreignComet(t, "b", say)
+		cfg := quickConfig()
+		cfg.Routing.LearnSessions = 10
+		g := runBalancer(t, cfg, gossipOf(ours))
+		g.post(handshakeBody)
+		if n, m := b.stickTable.Len(), g.stickTable.Len(); n+m != 0 {
+			t.Errorf("%d and %d entries", n, m)
+		}
+	})
 }
 
 // Answers that cannot be read are counted and passed on as they are.
 func TestLearnUnreadable(t *testing.T) {
 	t.Parallel()
-	bodies := []string{"<html>", `[{"channel":"/meta/handshake","successful":true,"clientId":"x"`, strings.Repeat(" ", maxBufferedAnswer+1)}
-	i := 0
-	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, bodies[i]) })
-	cfg := quickConfig()
-	cfg.Routing.LearnSessions = 10
-	b := startWithComets(t, cfg, a)
-	for i = range bodies {
-		if got := b.post(handshakeBody); got.body != bodies[i] {
-			t.Errorf("%d bytes", len(got.body))
+	testenv.Run(t, func(t *testing.T) {
+		bodies := []string{"<html>", `[{"channel":"/meta/handshake","successful":true,"clientId":"x"`, strings.Repeat(" ", maxBufferedAnswer+1)}
+		i := 0
+		a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, bodies[i]) })
+		cfg := quickConfig()
+		cfg.Routing.LearnSessions = 10
+		b := startWithComets(t, cfg, a)
+		for i = range bodies {
+			if got := b.post(handshakeBody); got.body != bodies[i] {
+				t.Errorf("%d bytes", len(got.body))
+			}
 		}
-	}
-	if n := metricValue(t, b.metrics.learnt.WithLabelValues("unreadable")); n != 3 || b.stickTable.Len() != 0 {
-		t.Errorf("%v counted, %d entries", n, b.stickTable.Len())
-	}
+		if n := metricValue(t, b.metrics.learnt.WithLabelValues("unreadable")); n != 3 || b.stickTable.Len() != 0 {
+			t.Errorf("%v counted, %d entries", n, b.stickTable.Len())
+		}
+	})
 }
 
 // For any answer, only clientIds that a JSON parser finds in a handshake reply are learnt.

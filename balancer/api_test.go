@@ -81,68 +81,74 @@ func TestAPIGoesOnlyToCometsThatOfferIt(t *testing.T) {
 		"with checks for a page": func(c *Config) { c.Check, c.CheckPath = healthcheck.HTTP, "/healthz" },
 	} {
 		t.Run(name, func(t *testing.T) {
-			gossiping, listed := newAPIComet(t, "gossiping", endpoint.APIOffered), newAPIComet(t, "listed", endpoint.APIOffered)
-			older, foreign := newAPIComet(t, "older", ""), newAPIComet(t, "foreign", "")
-			cfg := apiConfig()
-			cfg.Comets = []string{listed.url(), foreign.url()}
-			change(&cfg)
-			b := runBalancer(t, cfg, gossipOf(&gossiping.fakeComet, &older.fakeComet))
-			for i := range 40 {
-				from := "X-Forwarded-For: " + fmt.Sprintf("10.%d.0.1", i)
-				first := b.call("POST", apiPublish, apiMessage, from).body
-				for _, path := range []string{apiPublish, "/cometd"} { // the second as with Faye
-					if got := b.call("POST", path, apiMessage, from, "Connection: keep-alive").body; got != first {
-						t.Fatalf("%s: %q, and before %q", path, got, first)
+			testenv.Run(t, func(t *testing.T) {
+				gossiping, listed := newAPIComet(t, "gossiping", endpoint.APIOffered), newAPIComet(t, "listed", endpoint.APIOffered)
+				older, foreign := newAPIComet(t, "older", ""), newAPIComet(t, "foreign", "")
+				cfg := apiConfig()
+				cfg.Comets = []string{listed.url(), foreign.url()}
+				change(&cfg)
+				b := runBalancer(t, cfg, gossipOf(&gossiping.fakeComet, &older.fakeComet))
+				for i := range 40 {
+					from := "X-Forwarded-For: " + fmt.Sprintf("10.%d.0.1", i)
+					first := b.call("POST", apiPublish, apiMessage, from).body
+					for _, path := range []string{apiPublish, "/cometd"} { // the second as with Faye
+						if got := b.call("POST", path, apiMessage, from, "Connection: keep-alive").body; got != first {
+							t.Fatalf("%s: %q, and before %q", path, got, first)
+						}
 					}
 				}
-			}
-			if older.got.Load()+foreign.got.Load() > 0 || gossiping.got.Load() == 0 || (listed.got.Load() == 0) != (cfg.Check == healthcheck.HTTP) {
-				t.Errorf("gossiping %d, listed %d, older %d, foreign %d", gossiping.got.Load(), listed.got.Load(), older.got.Load(), foreign.got.Load())
-			}
+				if older.got.Load()+foreign.got.Load() > 0 || gossiping.got.Load() == 0 || (listed.got.Load() == 0) != (cfg.Check == healthcheck.HTTP) {
+					t.Errorf("gossiping %d, listed %d, older %d, foreign %d", gossiping.got.Load(), listed.got.Load(), older.got.Load(), foreign.got.Load())
+				}
+			})
 		})
 	}
 }
 
 func TestAPIPathStaysTheApplications(t *testing.T) {
 	t.Parallel()
-	app, cfg := newAPIComet(t, "app", ""), apiConfig()
-	cfg.Limits.MaxBody = 100
-	b := startWithComets(t, cfg, &app.fakeComet)
-	if got := b.call("POST", apiPublish, strings.Repeat("x", 20000)); got.body != "app 20000" {
-		t.Errorf("%d %s", got.status, got.body)
-	}
-	app.instead.Store(func(w http.ResponseWriter) bool { conn, _ := hijack(w); resetConn(conn); return true })
-	if got := b.call("POST", apiPublish, apiMessage, "Idempotency-Key: k"); got.status != 502 || app.got.Load() != 2 {
-		t.Errorf("%d %s after %d requests", got.status, got.body, app.got.Load())
-	}
+	testenv.Run(t, func(t *testing.T) {
+		app, cfg := newAPIComet(t, "app", ""), apiConfig()
+		cfg.Limits.MaxBody = 100
+		b := startWithComets(t, cfg, &app.fakeComet)
+		if got := b.call("POST", apiPublish, strings.Repeat("x", 20000)); got.body != "app 20000" {
+			t.Errorf("%d %s", got.status, got.body)
+		}
+		app.instead.Store(func(w http.ResponseWriter) bool { conn, _ := hijack(w); resetConn(conn); return true })
+		if got := b.call("POST", apiPublish, apiMessage, "Idempotency-Key: k"); got.status != 502 || app.got.Load() != 2 {
+			t.Errorf("%d %s after %d requests", got.status, got.body, app.got.Load())
+		}
+	})
 }
 
 func TestAPIRequestWaitsForTheFirstChecks(t *testing.T) {
 	t.Parallel()
-	ours, foreign, cfg := newAPIComet(t, "ours", endpoint.APIOffered), newAPIComet(t, "foreign", ""), apiConfig()
-	cfg.Comets, cfg.Limits.Hold = []string{foreign.url()}, time.Minute
-	members := &fakeGossip{views: make(chan *cluster.View, 8), done: make(chan struct{})}
-	members.set()
-	starting, err := New(cfg, members)
-	if err != nil {
-		t.Fatal(err)
-	}
-	b, answers := startBalancer(t, starting), make(chan string)
-	b.syncLoops()
-	for i := range 8 {
-		go func() {
-			got, err := b.do("POST", []string{apiPublish, "/cometd"}[i%2], apiMessage, apiBearer, fmt.Sprintf("X-Forwarded-For: 10.%d.0.1", i))
-			answers <- fmt.Sprint(got, err)
-		}()
-	}
-	b.until("the requests wait", func() bool { return b.numWaiting() == 8 })
-	members.set(&ours.fakeComet)
-	close(members.done)
-	for range 8 {
-		if got := <-answers; !strings.Contains(got, "ours 25") {
-			t.Error(got)
+	testenv.Run(t, func(t *testing.T) {
+		ours, foreign, cfg := newAPIComet(t, "ours", endpoint.APIOffered), newAPIComet(t, "foreign", ""), apiConfig()
+		cfg.Comets, cfg.Limits.Hold = []string{foreign.url()}, time.Minute
+		members := &fakeGossip{views: make(chan *cluster.View, 8), done: make(chan struct{})}
+		members.set()
+		starting, err := New(cfg, members)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
+		b, answers := startBalancer(t, starting), make(chan string)
+		b.syncLoops()
+		for i := range 8 {
+			go func() {
+				got, err := b.do("POST", []string{apiPublish, "/cometd"}[i%2], apiMessage, apiBearer, fmt.Sprintf("X-Forwarded-For: 10.%d.0.1", i))
+				answers <- fmt.Sprint(got, err)
+			}()
+		}
+		b.until("the requests wait", func() bool { return b.numWaiting() == 8 })
+		members.set(&ours.fakeComet)
+		close(members.done)
+		for range 8 {
+			if got := <-answers; !strings.Contains(got, "ours 25") {
+				t.Error(got)
+			}
+		}
+	})
 }
 
 // firstAndSecond returns a balancer, the comet to which it sends the test's requests, and the other one with the API.
@@ -158,66 +164,74 @@ func firstAndSecond(t *testing.T) (b *testBalancer, first, second *apiComet) {
 
 func TestAPIRequestLeavesACometThatLeaves(t *testing.T) {
 	t.Parallel()
-	for _, path := range []string{apiPublish, "/cometd"} {
-		b, first, second := firstAndSecond(t)
-		first.instead.Store(first.leave)
-		long := apiMessage + strings.Repeat(" ", 2*maxBufferedBody)
-		for range 2 {
-			got := b.call("POST", path, long)
-			if got.body != fmt.Sprint(second.name, " ", len(long)) || got.header.Get(endpoint.APIHeader) != "" || first.got.Load() != 1 {
-				t.Errorf("%s: %v; the first has had %d", path, got, first.got.Load())
+	testenv.Run(t, func(t *testing.T) {
+		for _, path := range []string{apiPublish, "/cometd"} {
+			b, first, second := firstAndSecond(t)
+			first.instead.Store(first.leave)
+			long := apiMessage + strings.Repeat(" ", 2*maxBufferedBody)
+			for range 2 {
+				got := b.call("POST", path, long)
+				if got.body != fmt.Sprint(second.name, " ", len(long)) || got.header.Get(endpoint.APIHeader) != "" || first.got.Load() != 1 {
+					t.Errorf("%s: %v; the first has had %d", path, got, first.got.Load())
+				}
+			}
+			second.instead.Store(second.leave)
+			got := b.call("POST", apiPublish, apiMessage)
+			if got.status != 503 || !strings.HasPrefix(got.body, `{"error":"no_comet"`) || got.header.Get("Retry-After") == "" {
+				t.Errorf("with no comet left: %v", got)
 			}
 		}
-		second.instead.Store(second.leave)
-		got := b.call("POST", apiPublish, apiMessage)
-		if got.status != 503 || !strings.HasPrefix(got.body, `{"error":"no_comet"`) || got.header.Get("Retry-After") == "" {
-			t.Errorf("with no comet left: %v", got)
-		}
-	}
+	})
 }
 
 func TestAPIRequestIsResentOnlyIfThatIsSafe(t *testing.T) {
 	t.Parallel()
-	b, first, second := firstAndSecond(t)
-	first.instead.Store(func(w http.ResponseWriter) bool {
-		if first.got.Load() > 1 {
-			return false
+	testenv.Run(t, func(t *testing.T) {
+		b, first, second := firstAndSecond(t)
+		first.instead.Store(func(w http.ResponseWriter) bool {
+			if first.got.Load() > 1 {
+				return false
+			}
+			conn, _ := hijack(w)
+			resetConn(conn)
+			return true
+		})
+		for _, c := range []struct {
+			method, path, header, want string
+			sent                       int64
+		}{
+			{"POST", apiPublish, "X: y", `{"error":"comet_lost"`, 1},
+			{"POST", "/cometd", "X: y", "502::comet_lost", 1},
+			{"DELETE", endpoint.APIPath + "/users/ann", "X: y", `{"error":"comet_lost"`, 1},
+			{"POST", apiPublish, "Idempotency-Key: k", first.name + " 25", 2},
+			{"GET", endpoint.APIPath + "/users/ann", "X: y", first.name + " 25", 2},
+		} {
+			first.got.Store(0)
+			if got := b.call(c.method, c.path, apiMessage, c.header); !strings.Contains(got.body, c.want) || first.got.Load()+second.got.Load() != c.sent {
+				t.Errorf("%+v: %v, sent %d times", c, got, first.got.Load()+second.got.Load())
+			}
 		}
-		conn, _ := hijack(w)
-		resetConn(conn)
-		return true
 	})
-	for _, c := range []struct {
-		method, path, header, want string
-		sent                       int64
-	}{
-		{"POST", apiPublish, "X: y", `{"error":"comet_lost"`, 1},
-		{"POST", "/cometd", "X: y", "502::comet_lost", 1},
-		{"DELETE", endpoint.APIPath + "/users/ann", "X: y", `{"error":"comet_lost"`, 1},
-		{"POST", apiPublish, "Idempotency-Key: k", first.name + " 25", 2},
-		{"GET", endpoint.APIPath + "/users/ann", "X: y", first.name + " 25", 2},
-	} {
-		first.got.Store(0)
-		if got := b.call(c.method, c.path, apiMessage, c.header); !strings.Contains(got.body, c.want) || first.got.Load()+second.got.Load() != c.sent {
-			t.Errorf("%+v: %v, sent %d times", c, got, first.got.Load()+second.got.Load())
-		}
-	}
 }
 
 func TestBackendPublishWithoutAComet(t *testing.T) {
 	t.Parallel()
-	a := newFakeComet(t, "a", answerOK)
-	b := startWithComets(t, quickConfig(), a)
-	a.kill()
-	if got := b.call(http.MethodPost, "/cometd", apiMessage); got.status != http.StatusServiceUnavailable || !strings.Contains(got.body, "503::no_comet") {
-		t.Errorf("%d %s", got.status, got.body)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		a := newFakeComet(t, "a", answerOK)
+		b := startWithComets(t, quickConfig(), a)
+		a.kill()
+		if got := b.call(http.MethodPost, "/cometd", apiMessage); got.status != http.StatusServiceUnavailable || !strings.Contains(got.body, "503::no_comet") {
+			t.Errorf("%d %s", got.status, got.body)
+		}
+	})
 }
 
 func TestContinueInJavasSpelling(t *testing.T) {
 	t.Parallel()
-	b := startWithComets(t, quickConfig(), newFakeComet(t, "a", answerOK))
-	if got := b.raw("POST /p HTTP/1.1\r\nHost: h\r\nExpect: 100-Continue\r\nConnection: close\r\nContent-Length: 2\r\n\r\n[]"); !strings.HasPrefix(got, "HTTP/1.1 100 ") {
-		t.Errorf("%q", got)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		b := startWithComets(t, quickConfig(), newFakeComet(t, "a", answerOK))
+		if got := b.raw("POST /p HTTP/1.1\r\nHost: h\r\nExpect: 100-Continue\r\nConnection: close\r\nContent-Length: 2\r\n\r\n[]"); !strings.HasPrefix(got, "HTTP/1.1 100 ") {
+			t.Errorf("%q", got)
+		}
+	})
 }

@@ -23,218 +23,228 @@ import (
 // has room again.
 func TestQueueForAComet(t *testing.T) {
 	t.Parallel()
-	a, other := newGatedComet(t, "a"), newFakeComet(t, "b", func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Served-By", "b")
-		answerOK(w, r)
-	})
-	cfg := quickConfig()
-	cfg.Limits.Comet.MaxWaiting, cfg.Limits.QueueTime = 1, time.Minute
-	b := runBalancer(t, cfg, gossipOf(a.fakeComet, other))
-	c := b.comet(a.fakeComet)
-	session := a.clientID()
-	var wg sync.WaitGroup
-	for i := range 4 {
-		wg.Go(func() {
-			if r := b.post(publishBody(fmt.Sprint(i), session)).one(t); r.failed() || r.ID != fmt.Sprint(i) {
-				t.Errorf("publish %d: %+v", i, r)
+	testenv.Run(t, func(t *testing.T) {
+		a, other := newGatedComet(t, "a"), newFakeComet(t, "b", func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Served-By", "b")
+			answerOK(w, r)
+		})
+		cfg := quickConfig()
+		cfg.Limits.Comet.MaxWaiting, cfg.Limits.QueueTime = 1, time.Minute
+		b := runBalancer(t, cfg, gossipOf(a.fakeComet, other))
+		c := b.comet(a.fakeComet)
+		session := a.clientID()
+		var wg sync.WaitGroup
+		for i := range 4 {
+			wg.Go(func() {
+				if r := b.post(publishBody(fmt.Sprint(i), session)).one(t); r.failed() || r.ID != fmt.Sprint(i) {
+					t.Errorf("publish %d: %+v", i, r)
+				}
+			})
+			b.until("it is there, or queues", func() bool {
+				return backendOf(c).permits.InUse(permit.Request) == 1 && backendOf(c).permits.Waiters() == int64(i)
+			})
+		}
+		b.untilState(a.fakeComet, lifecycle.Full)
+		for _, g := range []struct {
+			name, label string
+			want        float64
+		}{{"comet_connections", "use=request", 1}, {"comet_connections", "use=poll", 0}, {"comet_queue", "comet=a", 3}, {"comet_state", "state=full", 1}} {
+			if n := b.scrape(g.name, "comet=a", g.label); n != g.want {
+				t.Errorf("%s of %s is %v", g.name, g.label, n)
 			}
-		})
-		b.until("it is there, or queues", func() bool {
-			return backendOf(c).permits.InUse(permit.Request) == 1 && backendOf(c).permits.Waiters() == int64(i)
-		})
-	}
-	b.untilState(a.fakeComet, lifecycle.Full)
-	for _, g := range []struct {
-		name, label string
-		want        float64
-	}{{"comet_connections", "use=request", 1}, {"comet_connections", "use=poll", 0}, {"comet_queue", "comet=a", 3}, {"comet_state", "state=full", 1}} {
-		if n := b.scrape(g.name, "comet=a", g.label); n != g.want {
-			t.Errorf("%s of %s is %v", g.name, g.label, n)
 		}
-	}
-	for range 20 {
-		if got := b.post(handshakeBody); got.header.Get("Served-By") != "b" || got.one(t).failed() {
-			t.Errorf("a new session: %s %s", got.header.Get("Served-By"), got.body)
+		for range 20 {
+			if got := b.post(handshakeBody); got.header.Get("Served-By") != "b" || got.one(t).failed() {
+				t.Errorf("a new session: %s %s", got.header.Get("Served-By"), got.body)
+			}
 		}
-	}
-	for i := range 4 {
-		if id := <-a.came; id != fmt.Sprint(i) {
-			t.Errorf("publish %s came in place of %d", id, i)
+		for i := range 4 {
+			if id := <-a.came; id != fmt.Sprint(i) {
+				t.Errorf("publish %s came in place of %d", id, i)
+			}
+			a.answer <- struct{}{}
 		}
-		a.answer <- struct{}{}
-	}
-	wg.Wait()
-	b.untilState(a.fakeComet, lifecycle.Healthy)
-	if n := metricValue(t, b.metrics.queueResults.WithLabelValues("a", string(queueGranted))); n != 3 {
-		t.Errorf("%v had to queue", n)
-	}
-	if n := b.scrape("queue_seconds"); n != 3 {
-		t.Errorf("%v times were taken", n)
-	}
-	if n := backendOf(c).permits.Conns(); n != 0 {
-		t.Errorf("%d slots are taken", n)
-	}
+		wg.Wait()
+		b.untilState(a.fakeComet, lifecycle.Healthy)
+		if n := metricValue(t, b.metrics.queueResults.WithLabelValues("a", string(queueGranted))); n != 3 {
+			t.Errorf("%v had to queue", n)
+		}
+		if n := b.scrape("queue_seconds"); n != 3 {
+			t.Errorf("%v times were taken", n)
+		}
+		if n := backendOf(c).permits.Conns(); n != 0 {
+			t.Errorf("%d slots are taken", n)
+		}
+	})
 }
 
 // A handshake that is pinned to a comet at its limit, before anybody noticed that it is
 // full, goes to another, and its cookie with it.
 func TestHandshakeAvoidsAFullComet(t *testing.T) {
 	t.Parallel()
-	a, other := newGatedComet(t, "a"), newGatedComet(t, "b")
-	cfg := quickConfig()
-	cfg.Limits.Comet.MaxConns = 1
-	b := runBalancer(t, cfg, gossipOf(a.fakeComet, other.fakeComet))
-	s, _ := backendOf(b.comet(a.fakeComet)).permits.TryAcquire(permit.Tunnel)
-	cookie := sticky.NewCookie(b.comet(a.fakeComet).NameTag)
-	got := b.post(handshakeBody, "Cookie: BAYEUX_BROWSER="+cookie)
-	if got.header.Get("Served-By") != "b" || !strings.Contains(got.header.Get("Set-Cookie"), string(b.comet(other.fakeComet).NameTag)) {
-		t.Errorf("%v %s", got.header, got.body)
-	}
-	if n := metricValue(t, b.metrics.queueResults.WithLabelValues("a", string(queueDiverted))); n != 1 {
-		t.Errorf("%v went aside", n)
-	}
-	// With nowhere else to go it waits like all the rest.
-	s2, _ := backendOf(b.comet(other.fakeComet)).permits.TryAcquire(permit.Tunnel)
-	done := make(chan *httpResult)
-	go func() { done <- b.post(handshakeBody, "Cookie: BAYEUX_BROWSER="+cookie) }()
-	b.until("it queues", func() bool {
-		return backendOf(b.comet(a.fakeComet)).permits.Waiters()+backendOf(b.comet(other.fakeComet)).permits.Waiters() == 1
+	testenv.Run(t, func(t *testing.T) {
+		a, other := newGatedComet(t, "a"), newGatedComet(t, "b")
+		cfg := quickConfig()
+		cfg.Limits.Comet.MaxConns = 1
+		b := runBalancer(t, cfg, gossipOf(a.fakeComet, other.fakeComet))
+		s, _ := backendOf(b.comet(a.fakeComet)).permits.TryAcquire(permit.Tunnel)
+		cookie := sticky.NewCookie(b.comet(a.fakeComet).NameTag)
+		got := b.post(handshakeBody, "Cookie: BAYEUX_BROWSER="+cookie)
+		if got.header.Get("Served-By") != "b" || !strings.Contains(got.header.Get("Set-Cookie"), string(b.comet(other.fakeComet).NameTag)) {
+			t.Errorf("%v %s", got.header, got.body)
+		}
+		if n := metricValue(t, b.metrics.queueResults.WithLabelValues("a", string(queueDiverted))); n != 1 {
+			t.Errorf("%v went aside", n)
+		}
+		// With nowhere else to go it waits like all the rest.
+		s2, _ := backendOf(b.comet(other.fakeComet)).permits.TryAcquire(permit.Tunnel)
+		done := make(chan *httpResult)
+		go func() { done <- b.post(handshakeBody, "Cookie: BAYEUX_BROWSER="+cookie) }()
+		b.until("it queues", func() bool {
+			return backendOf(b.comet(a.fakeComet)).permits.Waiters()+backendOf(b.comet(other.fakeComet)).permits.Waiters() == 1
+		})
+		s.Release()
+		s2.Release()
+		if r := (<-done).one(t); r.failed() {
+			t.Errorf("%+v", r)
+		}
 	})
-	s.Release()
-	s2.Release()
-	if r := (<-done).one(t); r.failed() {
-		t.Errorf("%+v", r)
-	}
 }
 
 // A request that times out in the queue, or finds it full, is refused: in Bayeux if it has messages, and otherwise with
 // 503.
 func TestQueueTimeIsOver(t *testing.T) {
-	a := newGatedComet(t, "a")
-	cfg := quickConfig()
-	cfg.Origins = []string{"https://page.example"}
-	cfg.Limits.Comet.MaxConns, cfg.Limits.QueueTime = 1, 20*time.Millisecond
-	b := runBalancer(t, cfg, gossipOf(a.fakeComet))
-	s, _ := backendOf(b.comet(a.fakeComet)).permits.TryAcquire(permit.Tunnel)
-	defer s.Release()
-	session := a.clientID()
-	batch := fmt.Sprintf(`[{"id":"p","channel":"/chat","clientId":%[1]q,"data":1},{"id":"c","channel":"/meta/connect","clientId":%[1]q,"connectionType":"long-polling"}]`, session)
-	check := func(name string, got *httpResult) {
-		t.Helper()
-		if len(got.replies) != 2 || got.header.Get("Access-Control-Allow-Origin") != "https://page.example" {
-			t.Fatalf("%s: %d %v %s", name, got.status, got.header, got.body)
-		}
-		for i, id := range []string{"p", "c"} {
-			r := got.replies[i]
-			if r.ID != id || !r.failed() || r.Error != "503::no_comet" || r.Advice != nil {
-				t.Errorf("%s: %s", name, got.body)
+	testenv.Run(t, func(t *testing.T) {
+		a := newGatedComet(t, "a")
+		cfg := quickConfig()
+		cfg.Origins = []string{"https://page.example"}
+		cfg.Limits.Comet.MaxConns, cfg.Limits.QueueTime = 1, 20*time.Millisecond
+		b := runBalancer(t, cfg, gossipOf(a.fakeComet))
+		s, _ := backendOf(b.comet(a.fakeComet)).permits.TryAcquire(permit.Tunnel)
+		defer s.Release()
+		session := a.clientID()
+		batch := fmt.Sprintf(`[{"id":"p","channel":"/chat","clientId":%[1]q,"data":1},{"id":"c","channel":"/meta/connect","clientId":%[1]q,"connectionType":"long-polling"}]`, session)
+		check := func(name string, got *httpResult) {
+			t.Helper()
+			if len(got.replies) != 2 || got.header.Get("Access-Control-Allow-Origin") != "https://page.example" {
+				t.Fatalf("%s: %d %v %s", name, got.status, got.header, got.body)
+			}
+			for i, id := range []string{"p", "c"} {
+				r := got.replies[i]
+				if r.ID != id || !r.failed() || r.Error != "503::no_comet" || r.Advice != nil {
+					t.Errorf("%s: %s", name, got.body)
+				}
 			}
 		}
-	}
-	check("over time", b.post(batch, "Origin: https://page.example"))
-	if got := b.get("/cometd?jsonp=cb&message=" + url.QueryEscape(connectBody("1", session))); !strings.HasPrefix(got.body, "/**/cb([{") {
-		t.Errorf("a script: %s", got.body)
-	}
-	if got := b.get("/page"); got.status != http.StatusServiceUnavailable || got.header.Get("Retry-After") == "" {
-		t.Errorf("a page: %d %v", got.status, got.header)
-	}
-	if n := metricValue(t, b.metrics.answered.WithLabelValues(string(ReasonQueueTimeout))); n != 3 {
-		t.Errorf("%v were told so", n)
-	}
+		check("over time", b.post(batch, "Origin: https://page.example"))
+		if got := b.get("/cometd?jsonp=cb&message=" + url.QueryEscape(connectBody("1", session))); !strings.HasPrefix(got.body, "/**/cb([{") {
+			t.Errorf("a script: %s", got.body)
+		}
+		if got := b.get("/page"); got.status != http.StatusServiceUnavailable || got.header.Get("Retry-After") == "" {
+			t.Errorf("a page: %d %v", got.status, got.header)
+		}
+		if n := metricValue(t, b.metrics.answered.WithLabelValues(string(ReasonQueueTimeout))); n != 3 {
+			t.Errorf("%v were told so", n)
+		}
 
-	next := cfg
-	next.Limits.Comet.MaxQueue = 0
-	if _, _, err := b.Reload(next); err != nil {
-		t.Fatal(err)
-	}
-	check("no place in the queue", b.post(batch, "Origin: https://page.example"))
-	if n := metricValue(t, b.metrics.answered.WithLabelValues(string(ReasonQueueFull))); n != 1 {
-		t.Errorf("%v were told so", n)
-	}
+		next := cfg
+		next.Limits.Comet.MaxQueue = 0
+		if _, _, err := b.Reload(next); err != nil {
+			t.Fatal(err)
+		}
+		check("no place in the queue", b.post(batch, "Origin: https://page.example"))
+		if n := metricValue(t, b.metrics.answered.WithLabelValues(string(ReasonQueueFull))); n != 1 {
+			t.Errorf("%v were told so", n)
+		}
+	})
 }
 
 // A queued poll stops waiting when its comet goes down, its client hangs up or the balancer stops.
 func TestQueueEnds(t *testing.T) {
-	a := newGatedComet(t, "a")
-	other := newFakeComet(t, "b", answerOK)
-	cfg := quickConfig()
-	cfg.Limits.Comet.MaxHeld, cfg.Limits.QueueTime = 1, time.Minute
-	rise := cfg.Rise
-	cfg.Rise = 1 << 30 // one that is down stays away, or its poll would queue once more
-	b := runBalancer(t, cfg, gossipOf(a.fakeComet, other))
-	c := b.comet(a.fakeComet)
-	queueing := func(n int64) {
-		t.Helper()
-		b.until(fmt.Sprint(n, " queue"), func() bool { return backendOf(c).permits.Waiters() == n })
-	}
-	s, _ := backendOf(c).permits.TryAcquire(permit.Poll)
-	if testenv.Linux { // Elsewhere, the balancer does not notice a hang-up.
-		conn := b.connection()
-		postRaw(t, conn, connectBody("1", a.clientID()))
+	testenv.Run(t, func(t *testing.T) {
+		a := newGatedComet(t, "a")
+		other := newFakeComet(t, "b", answerOK)
+		cfg := quickConfig()
+		cfg.Limits.Comet.MaxHeld, cfg.Limits.QueueTime = 1, time.Minute
+		rise := cfg.Rise
+		cfg.Rise = 1 << 30 // one that is down stays away, or its poll would queue once more
+		b := runBalancer(t, cfg, gossipOf(a.fakeComet, other))
+		c := b.comet(a.fakeComet)
+		queueing := func(n int64) {
+			t.Helper()
+			b.until(fmt.Sprint(n, " queue"), func() bool { return backendOf(c).permits.Waiters() == n })
+		}
+		s, _ := backendOf(c).permits.TryAcquire(permit.Poll)
+		if testenv.Linux { // Elsewhere, the balancer does not notice a hang-up.
+			conn := b.connection()
+			postRaw(t, conn, connectBody("1", a.clientID()))
+			queueing(1)
+			conn.Close()
+			queueing(0)
+			// It is counted when it has left.
+			b.until("one hung up", func() bool {
+				return metricValue(t, b.metrics.queueResults.WithLabelValues("a", string(queueClientGone))) == 1
+			})
+		}
+
+		poll := func() chan parsedReply {
+			done := make(chan parsedReply, 1)
+			go func() {
+				defer close(done)
+				done <- b.post(connectBody("1", a.clientID())).one(t)
+			}()
+			return done
+		}
+		done := poll()
 		queueing(1)
-		conn.Close()
-		queueing(0)
-		// It is counted when it has left.
-		b.until("one hung up", func() bool {
-			return metricValue(t, b.metrics.queueResults.WithLabelValues("a", string(queueClientGone))) == 1
-		})
-	}
+		b.fleet.ReportRefused(c)
+		if r := <-done; r.Error != "402::session_unknown" || r.Advice.Reconnect != "handshake" {
+			t.Errorf("its comet is down: %+v", r)
+		}
+		cfg.Rise = rise
+		if _, _, err := b.Reload(cfg); err != nil {
+			t.Fatal(err)
+		}
+		b.untilState(a.fakeComet, lifecycle.Healthy)
 
-	poll := func() chan parsedReply {
-		done := make(chan parsedReply, 1)
-		go func() {
-			defer close(done)
-			done <- b.post(connectBody("1", a.clientID())).one(t)
-		}()
-		return done
-	}
-	done := poll()
-	queueing(1)
-	b.fleet.ReportRefused(c)
-	if r := <-done; r.Error != "402::session_unknown" || r.Advice.Reconnect != "handshake" {
-		t.Errorf("its comet is down: %+v", r)
-	}
-	cfg.Rise = rise
-	if _, _, err := b.Reload(cfg); err != nil {
-		t.Fatal(err)
-	}
-	b.untilState(a.fakeComet, lifecycle.Healthy)
-
-	done = poll()
-	queueing(1)
-	go b.stop()
-	if r := <-done; r.failed() || r.Advice != nil {
-		t.Errorf("the balancer stops: %+v", r)
-	}
-	s.Release()
+		done = poll()
+		queueing(1)
+		go b.stop()
+		if r := <-done; r.failed() || r.Advice != nil {
+			t.Errorf("the balancer stops: %+v", r)
+		}
+		s.Release()
+	})
 }
 
 // Queued requests proceed when a reload raises the limit.
 func TestQueueAfterReload(t *testing.T) {
 	t.Parallel()
-	a := newGatedComet(t, "a")
-	cfg := quickConfig()
-	cfg.Comets = []string{a.url()}
-	cfg.Limits.Comet.MaxWaiting, cfg.Limits.QueueTime = 1, time.Minute
-	b := runBalancer(t, cfg, nil)
-	c := b.comet(a.fakeComet)
-	var wg sync.WaitGroup
-	for i := range 2 {
-		wg.Go(func() { b.post(publishBody(fmt.Sprint(i), "x")) })
-		b.until("it is there, or queues", func() bool {
-			return backendOf(c).permits.InUse(permit.Request) == 1 && backendOf(c).permits.Waiters() == int64(i)
-		})
-	}
-	cfg.Limits.Comet.MaxWaiting = 2
-	if _, _, err := b.Reload(cfg); err != nil {
-		t.Fatal(err)
-	}
-	b.until("both are there", func() bool { return backendOf(c).permits.InUse(permit.Request) == 2 })
-	for range 2 {
-		<-a.came
-		a.answer <- struct{}{}
-	}
-	wg.Wait()
+	testenv.Run(t, func(t *testing.T) {
+		a := newGatedComet(t, "a")
+		cfg := quickConfig()
+		cfg.Comets = []string{a.url()}
+		cfg.Limits.Comet.MaxWaiting, cfg.Limits.QueueTime = 1, time.Minute
+		b := runBalancer(t, cfg, nil)
+		c := b.comet(a.fakeComet)
+		var wg sync.WaitGroup
+		for i := range 2 {
+			wg.Go(func() { b.post(publishBody(fmt.Sprint(i), "x")) })
+			b.until("it is there, or queues", func() bool {
+				return backendOf(c).permits.InUse(permit.Request) == 1 && backendOf(c).permits.Waiters() == int64(i)
+			})
+		}
+		cfg.Limits.Comet.MaxWaiting = 2
+		if _, _, err := b.Reload(cfg); err != nil {
+			t.Fatal(err)
+		}
+		b.until("both are there", func() bool { return backendOf(c).permits.InUse(permit.Request) == 2 })
+		for range 2 {
+			<-a.came
+			a.answer <- struct{}{}
+		}
+		wg.Wait()
+	})
 }
 
 // A permit granted just as its poll is cancelled does not leak.

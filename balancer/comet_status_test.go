@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestResolveCometName(t *testing.T) {
@@ -78,39 +80,41 @@ func TestNoSuchComet(t *testing.T) {
 // The status tells what a comet is used for.
 func TestStatusOfUse(t *testing.T) {
 	t.Parallel()
-	a := newGatedComet(t, "a")
-	held := a.handler.Load()
-	a.serve(func(w http.ResponseWriter, r *http.Request) {
-		if r.Header.Get("Upgrade") != "" {
-			echoSocket(w, r)
-			return
+	testenv.Run(t, func(t *testing.T) {
+		a := newGatedComet(t, "a")
+		held := a.handler.Load()
+		a.serve(func(w http.ResponseWriter, r *http.Request) {
+			if r.Header.Get("Upgrade") != "" {
+				echoSocket(w, r)
+				return
+			}
+			(*held)(w, r)
+		})
+		cfg := quickConfig()
+		cfg.Limits.Comet.MaxWaiting, cfg.Limits.QueueTime = 1, time.Minute
+		b := runBalancer(t, cfg, gossipOf(a.fakeComet))
+		session := a.clientID()
+		conn := b.dial("/cometd")
+		if err := echoes(conn, "hello"); err != nil {
+			t.Fatal(err)
 		}
-		(*held)(w, r)
-	})
-	cfg := quickConfig()
-	cfg.Limits.Comet.MaxWaiting, cfg.Limits.QueueTime = 1, time.Minute
-	b := runBalancer(t, cfg, gossipOf(a.fakeComet))
-	session := a.clientID()
-	conn := b.dial("/cometd")
-	if err := echoes(conn, "hello"); err != nil {
-		t.Fatal(err)
-	}
-	var wg sync.WaitGroup
-	for _, body := range []string{connectBody("1", session), publishBody("2", session), publishBody("3", session), publishBody("4", session)} {
-		wg.Go(func() { b.post(body) })
-	}
-	b.until("the status tells so", func() bool {
-		s := b.Comets()[0]
-		return s.Held == 1 && s.Tunnels == 1 && s.Queue == 2 && s.Connections == 3
-	})
-	for range 4 {
-		<-a.came
-		a.answer <- struct{}{}
-	}
-	wg.Wait()
-	conn.Close()
-	b.until("the status tells so", func() bool {
-		s := b.Comets()[0]
-		return s.Held == 0 && s.Tunnels == 0 && s.Queue == 0
+		var wg sync.WaitGroup
+		for _, body := range []string{connectBody("1", session), publishBody("2", session), publishBody("3", session), publishBody("4", session)} {
+			wg.Go(func() { b.post(body) })
+		}
+		b.until("the status tells so", func() bool {
+			s := b.Comets()[0]
+			return s.Held == 1 && s.Tunnels == 1 && s.Queue == 2 && s.Connections == 3
+		})
+		for range 4 {
+			<-a.came
+			a.answer <- struct{}{}
+		}
+		wg.Wait()
+		conn.Close()
+		b.until("the status tells so", func() bool {
+			s := b.Comets()[0]
+			return s.Held == 0 && s.Tunnels == 0 && s.Queue == 0
+		})
 	})
 }

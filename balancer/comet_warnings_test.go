@@ -22,111 +22,123 @@ func inFrontOf(t *testing.T, cfg Config, server http.HandlerFunc) (*testBalancer
 
 func TestChecksBehindAFilter(t *testing.T) {
 	t.Parallel()
-	for status, cures := range map[int][]string{
-		401: nil, 403: nil,
-		302: {`"/login"`, "--check http", "--path"},
-		404: {"/cometd", "--path"},
-		200: {"--check http", "--path"},
-	} {
-		for _, check := range []Check{CheckConnect, CheckBayeux} {
-			cfg := quickConfig()
-			cfg.Check = check
-			b, _ := inFrontOf(t, cfg, func(w http.ResponseWriter, _ *http.Request) {
-				w.Header().Set("Location", "/login;jsessionid=secret?next=x")
-				w.WriteHeader(status)
-				io.WriteString(w, "<html>")
-			})
-			c := b.Comets()[0]
-			if (c.State == "healthy") != (cures == nil) {
-				t.Errorf("%d to %s: %s", status, check, c.State)
-			}
-			for _, cure := range cures {
-				if !strings.Contains(c.CheckError, cure) {
-					t.Errorf("%d to %s: %q lacks %s", status, check, c.CheckError, cure)
+	testenv.Run(t, func(t *testing.T) {
+		for status, cures := range map[int][]string{
+			401: nil, 403: nil,
+			302: {`"/login"`, "--check http", "--path"},
+			404: {"/cometd", "--path"},
+			200: {"--check http", "--path"},
+		} {
+			for _, check := range []Check{CheckConnect, CheckBayeux} {
+				cfg := quickConfig()
+				cfg.Check = check
+				b, _ := inFrontOf(t, cfg, func(w http.ResponseWriter, _ *http.Request) {
+					w.Header().Set("Location", "/login;jsessionid=secret?next=x")
+					w.WriteHeader(status)
+					io.WriteString(w, "<html>")
+				})
+				c := b.Comets()[0]
+				if (c.State == "healthy") != (cures == nil) {
+					t.Errorf("%d to %s: %s", status, check, c.State)
 				}
+				for _, cure := range cures {
+					if !strings.Contains(c.CheckError, cure) {
+						t.Errorf("%d to %s: %q lacks %s", status, check, c.CheckError, cure)
+					}
+				}
+				b.stop()
 			}
-			b.stop()
 		}
-	}
+	})
 }
 
 // Behind a filter that redirects, the servers need a check for a page, which a comet beside them does not have.
 func TestCheckForAPageAtACometWithoutPages(t *testing.T) {
 	t.Parallel()
-	cfg := quickConfig()
-	cfg.Check = CheckHTTP
-	b, _ := inFrontOf(t, cfg, func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set(endpoint.PagesHeader, endpoint.NoPages)
-		if r.Method == http.MethodGet {
-			w.WriteHeader(http.StatusNotFound)
+	testenv.Run(t, func(t *testing.T) {
+		cfg := quickConfig()
+		cfg.Check = CheckHTTP
+		b, _ := inFrontOf(t, cfg, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set(endpoint.PagesHeader, endpoint.NoPages)
+			if r.Method == http.MethodGet {
+				w.WriteHeader(http.StatusNotFound)
+			}
+			answerOK(w, r)
+		})
+		if c := b.Comets()[0]; c.State != "healthy" {
+			t.Errorf("%+v", c)
 		}
-		answerOK(w, r)
 	})
-	if c := b.Comets()[0]; c.State != "healthy" {
-		t.Errorf("%+v", c)
-	}
 }
 
 func TestWarningOfAMissingEndpoint(t *testing.T) {
 	t.Parallel()
-	var deployed atomic.Bool
-	var asked atomic.Int64
-	cfg := quickConfig()
-	cfg.Check = CheckHTTP
-	b, logs := inFrontOf(t, cfg, func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/cometd" && !deployed.Load() {
-			asked.Add(1)
-			w.WriteHeader(http.StatusNotFound)
+	testenv.Run(t, func(t *testing.T) {
+		var deployed atomic.Bool
+		var asked atomic.Int64
+		cfg := quickConfig()
+		cfg.Check = CheckHTTP
+		b, logs := inFrontOf(t, cfg, func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/cometd" && !deployed.Load() {
+				asked.Add(1)
+				w.WriteHeader(http.StatusNotFound)
+			}
+		})
+		b.until("it was asked again", func() bool { return asked.Load() > 2 })
+		if c := b.Comets()[0]; c.State != "healthy" || !strings.Contains(strings.Join(c.Warnings, ""), "--path") || logs.Len() != 1 {
+			t.Errorf("%+v; logged %v", c, logs.All())
 		}
+		deployed.Store(true)
+		b.until("the warning has ended", func() bool { return b.Comets()[0].Warnings == nil })
 	})
-	b.until("it was asked again", func() bool { return asked.Load() > 2 })
-	if c := b.Comets()[0]; c.State != "healthy" || !strings.Contains(strings.Join(c.Warnings, ""), "--path") || logs.Len() != 1 {
-		t.Errorf("%+v; logged %v", c, logs.All())
-	}
-	deployed.Store(true)
-	b.until("the warning has ended", func() bool { return b.Comets()[0].Warnings == nil })
 }
 
 func TestWarningOfHandshakesOutsideThePath(t *testing.T) {
 	t.Parallel()
-	bayeux := newBayeuxServer(0)
-	b, logs := inFrontOf(t, quickConfig(), func(w http.ResponseWriter, r *http.Request) {
-		if !strings.HasPrefix(r.URL.Path, "/app/cometd") {
-			w.WriteHeader(http.StatusUnauthorized)
-			return
+	testenv.Run(t, func(t *testing.T) {
+		bayeux := newBayeuxServer(0)
+		b, logs := inFrontOf(t, quickConfig(), func(w http.ResponseWriter, r *http.Request) {
+			if !strings.HasPrefix(r.URL.Path, "/app/cometd") {
+				w.WriteHeader(http.StatusUnauthorized)
+				return
+			}
+			bayeux.ServeHTTP(w, r)
+		})
+		for _, path := range []string{"/made-up", "/app/cometd/handshake;jsessionid=secret", "/app/cometd/other"} {
+			if _, err := b.do(http.MethodPost, path, handshakeBody); err != nil {
+				t.Fatal(err)
+			}
 		}
-		bayeux.ServeHTTP(w, r)
+		if c := b.Comets()[0]; c.State != "healthy" || !strings.Contains(strings.Join(c.Warnings, ""), `at "/app/cometd",`) || logs.Len() != 1 {
+			t.Errorf("%+v; logged %v", c, logs.All())
+		}
 	})
-	for _, path := range []string{"/made-up", "/app/cometd/handshake;jsessionid=secret", "/app/cometd/other"} {
-		if _, err := b.do(http.MethodPost, path, handshakeBody); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if c := b.Comets()[0]; c.State != "healthy" || !strings.Contains(strings.Join(c.Warnings, ""), `at "/app/cometd",`) || logs.Len() != 1 {
-		t.Errorf("%+v; logged %v", c, logs.All())
-	}
 }
 
 func TestWarningOfACometWithAnotherPath(t *testing.T) {
 	t.Parallel()
-	for path, warnings := range map[string]int{"/cometd": 0, "/": 0, "/cometd/a": 0, "/app/cometd": 1, "/cometd2": 1} {
-		cfg := quickConfig()
-		cfg.Path = path
-		if c := runBalancer(t, cfg, gossipOf(newFakeComet(t, "a", answerOK))).Comets()[0]; len(c.Warnings) != warnings || c.State != "healthy" {
-			t.Errorf("%s: %+v", path, c)
+	testenv.Run(t, func(t *testing.T) {
+		for path, warnings := range map[string]int{"/cometd": 0, "/": 0, "/cometd/a": 0, "/app/cometd": 1, "/cometd2": 1} {
+			cfg := quickConfig()
+			cfg.Path = path
+			if c := runBalancer(t, cfg, gossipOf(newFakeComet(t, "a", answerOK))).Comets()[0]; len(c.Warnings) != warnings || c.State != "healthy" {
+				t.Errorf("%s: %+v", path, c)
+			}
 		}
-	}
+	})
 }
 
 func TestPathAsAServletMapping(t *testing.T) {
 	t.Parallel()
-	cfg := quickConfig()
-	cfg.Path, cfg.Comets = "/cometd/*", []string{newFakeComet(t, "a", answerOK).url()}
-	b := runBalancer(t, cfg, nil)
-	if cookieIn(b.post(handshakeBody).header, "BAYEUX_BROWSER") == "" {
-		t.Error("the handshake passed as a page")
-	}
-	if _, restart, err := b.Reload(cfg); err != nil || restart != nil {
-		t.Errorf("%v, %v", restart, err)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		cfg := quickConfig()
+		cfg.Path, cfg.Comets = "/cometd/*", []string{newFakeComet(t, "a", answerOK).url()}
+		b := runBalancer(t, cfg, nil)
+		if cookieIn(b.post(handshakeBody).header, "BAYEUX_BROWSER") == "" {
+			t.Error("the handshake passed as a page")
+		}
+		if _, restart, err := b.Reload(cfg); err != nil || restart != nil {
+			t.Errorf("%v, %v", restart, err)
+		}
+	})
 }

@@ -76,26 +76,28 @@ func TestAuthenticatedConnectionsAreNotShared(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			cfg := quickConfig()
-			cfg.Limits.MaxIdle, cfg.Limits.MaxIdleTime = 2, time.Hour
-			a, b := newFakeComet(t, "a", connLogins(discardBody)), newFakeComet(t, "b", connLogins(discardBody))
-			r := startWithFastPathIf(t, true, cfg, a, b)
-			schemes := []string{"NTLM", "Negotiate", "ntlm", "Kerberos"}
-			conns := make([]net.Conn, 12)
-			for i := range conns { // all logins are in progress at the same time
-				conns[i] = r.connection()
-				wantUser(t, conns[i], request, schemes[i%4]+" hello", "")
-			}
-			for i, conn := range conns {
-				wantUser(t, conn, request, fmt.Sprint(schemes[i%4], " user", i), fmt.Sprint("user", i))
-				wantUser(t, r.connection(), request, "", "")
-			}
-			for i, conn := range conns {
-				wantUser(t, conn, request, "", fmt.Sprint("user", i))
-				conn.Close()
-			}
-			r.until("only shared connections are left", func() bool {
-				return backendOf(r.comet(a)).pool.NumConns()+backendOf(r.comet(b)).pool.NumConns() <= 2*cfg.Limits.MaxIdle
+			testenv.Run(t, func(t *testing.T) {
+				cfg := quickConfig()
+				cfg.Limits.MaxIdle, cfg.Limits.MaxIdleTime = 2, time.Hour
+				a, b := newFakeComet(t, "a", connLogins(discardBody)), newFakeComet(t, "b", connLogins(discardBody))
+				r := startWithFastPathIf(t, true, cfg, a, b)
+				schemes := []string{"NTLM", "Negotiate", "ntlm", "Kerberos"}
+				conns := make([]net.Conn, 12)
+				for i := range conns { // all logins are in progress at the same time
+					conns[i] = r.connection()
+					wantUser(t, conns[i], request, schemes[i%4]+" hello", "")
+				}
+				for i, conn := range conns {
+					wantUser(t, conn, request, fmt.Sprint(schemes[i%4], " user", i), fmt.Sprint("user", i))
+					wantUser(t, r.connection(), request, "", "")
+				}
+				for i, conn := range conns {
+					wantUser(t, conn, request, "", fmt.Sprint("user", i))
+					conn.Close()
+				}
+				r.until("only shared connections are left", func() bool {
+					return backendOf(r.comet(a)).pool.NumConns()+backendOf(r.comet(b)).pool.NumConns() <= 2*cfg.Limits.MaxIdle
+				})
 			})
 		})
 	}
@@ -103,30 +105,34 @@ func TestAuthenticatedConnectionsAreNotShared(t *testing.T) {
 
 func TestUpgradeUsesTheAuthenticatedConnection(t *testing.T) {
 	t.Parallel()
-	r := startWithComets(t, quickConfig(), newFakeComet(t, "a", connLogins(echoSocket)))
-	conn := r.connection()
-	wantUser(t, conn, browserRequest, "NTLM hello", "")
-	if _, head := r.upgradeOver(conn, "/cometd", "Authorization: NTLM ann\r\n", ""); !strings.HasPrefix(head, "HTTP/1.1 101") {
-		t.Errorf("got %q, want status 101", head)
-	}
-	conn.Close()
+	testenv.Run(t, func(t *testing.T) {
+		r := startWithComets(t, quickConfig(), newFakeComet(t, "a", connLogins(echoSocket)))
+		conn := r.connection()
+		wantUser(t, conn, browserRequest, "NTLM hello", "")
+		if _, head := r.upgradeOver(conn, "/cometd", "Authorization: NTLM ann\r\n", ""); !strings.HasPrefix(head, "HTTP/1.1 101") {
+			t.Errorf("got %q, want status 101", head)
+		}
+		conn.Close()
+	})
 }
 
 func TestAuthenticatedConnectionsCountTowardsTheLimit(t *testing.T) {
 	t.Parallel()
-	cfg := quickConfig()
-	cfg.Limits.Comet.MaxConns = 2
-	a := newFakeComet(t, "a", connLogins(discardBody))
-	r := startWithComets(t, cfg, a)
-	ann, bob := r.connection(), r.connection()
-	logInOn(t, ann, "ann")
-	logInOn(t, bob, "bob")
-	wantUser(t, r.connection(), rawRequest(connectBody("1", "session")), "", "")
-	if got := backendOf(r.comet(a)).pool.NumConns(); got > 2 {
-		t.Errorf("%d connections to the server, want at most 2", got)
-	}
-	wantUser(t, bob, browserRequest, "", "bob")
-	wantUser(t, ann, browserRequest, "", "")
+	testenv.Run(t, func(t *testing.T) {
+		cfg := quickConfig()
+		cfg.Limits.Comet.MaxConns = 2
+		a := newFakeComet(t, "a", connLogins(discardBody))
+		r := startWithComets(t, cfg, a)
+		ann, bob := r.connection(), r.connection()
+		logInOn(t, ann, "ann")
+		logInOn(t, bob, "bob")
+		wantUser(t, r.connection(), rawRequest(connectBody("1", "session")), "", "")
+		if got := backendOf(r.comet(a)).pool.NumConns(); got > 2 {
+			t.Errorf("%d connections to the server, want at most 2", got)
+		}
+		wantUser(t, bob, browserRequest, "", "bob")
+		wantUser(t, ann, browserRequest, "", "")
+	})
 }
 
 func TestConnectionLoginSurvivesPausesAndSlowUploads(t *testing.T) {
@@ -173,25 +179,29 @@ func TestDrainDoesNotAuthenticateASharedConnection(t *testing.T) {
 
 func TestReservedConnectionClosesWhenItsClientChangesServer(t *testing.T) {
 	t.Parallel()
-	a, b := newFakeComet(t, "a", connLogins(discardBody)), newFakeComet(t, "b", connLogins(discardBody))
-	r := startWithFastPathIf(t, true, quickConfig(), a, b)
-	conn := r.connection()
-	for _, server := range []*fakeComet{a, b} {
-		wantUser(t, conn, withHeaderLine(rawRequest(connectBody("1", server.name)), r.cookieOf(server)), "NTLM hello", "")
-	}
-	if atA, atB := backendOf(r.comet(a)).pool.NumConns(), backendOf(r.comet(b)).pool.NumConns(); atA != 0 || atB != 1 {
-		t.Errorf("%d connections to the old server and %d to the new one, want 0 and 1", atA, atB)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		a, b := newFakeComet(t, "a", connLogins(discardBody)), newFakeComet(t, "b", connLogins(discardBody))
+		r := startWithFastPathIf(t, true, quickConfig(), a, b)
+		conn := r.connection()
+		for _, server := range []*fakeComet{a, b} {
+			wantUser(t, conn, withHeaderLine(rawRequest(connectBody("1", server.name)), r.cookieOf(server)), "NTLM hello", "")
+		}
+		if atA, atB := backendOf(r.comet(a)).pool.NumConns(), backendOf(r.comet(b)).pool.NumConns(); atA != 0 || atB != 1 {
+			t.Errorf("%d connections to the old server and %d to the new one, want 0 and 1", atA, atB)
+		}
+	})
 }
 
 func TestSharedConnectionMakesRoomBeforeAReservedOne(t *testing.T) {
 	t.Parallel()
-	cfg := quickConfig()
-	cfg.Limits.Comet.MaxConns = 2
-	r := startWithComets(t, cfg, newFakeComet(t, "a", connLogins(discardBody)))
-	ann := r.connection()
-	logInOn(t, ann, "ann")
-	wantUser(t, r.connection(), browserRequest, "", "")
-	logInOn(t, r.connection(), "bob")
-	wantUser(t, ann, browserRequest, "", "ann")
+	testenv.Run(t, func(t *testing.T) {
+		cfg := quickConfig()
+		cfg.Limits.Comet.MaxConns = 2
+		r := startWithComets(t, cfg, newFakeComet(t, "a", connLogins(discardBody)))
+		ann := r.connection()
+		logInOn(t, ann, "ann")
+		wantUser(t, r.connection(), browserRequest, "", "")
+		logInOn(t, r.connection(), "bob")
+		wantUser(t, ann, browserRequest, "", "ann")
+	})
 }

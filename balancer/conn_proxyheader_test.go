@@ -182,7 +182,9 @@ func TestProxyProtocolToComets(t *testing.T) {
 			if secure {
 				name += " over TLS"
 			}
-			t.Run(name, func(t *testing.T) { testProxyOut(t, version, secure) })
+			t.Run(name, func(t *testing.T) {
+				testenv.Run(t, func(t *testing.T) { testProxyOut(t, version, secure) })
+			})
 		}
 	}
 }

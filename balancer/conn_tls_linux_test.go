@@ -20,6 +20,7 @@ import (
 // Over TLS, ordinary requests take the fast path and get the TLS-related headers. Others go to the server, and their
 // connections return.
 func TestFastPathOverTLS(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		io.Copy(io.Discard, r.Body)
@@ -51,6 +52,7 @@ func TestFastPathOverTLS(t *testing.T) {
 
 // A WebSocket over TLS is carried by an event loop, with what its client said early.
 func TestTunnelOverTLSInALoop(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	s := startOverTLS(t, quickConfig(), newFakeComet(t, "a", echoSocket))
 	s.syncLoops()
@@ -72,6 +74,7 @@ func TestTunnelOverTLSInALoop(t *testing.T) {
 
 // write-timeout also applies over TLS.
 func TestWriteTimeoutOverTLS(t *testing.T) {
+	testenv.NeedRealTime(t)
 	needsFastPath(t)
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		io.Copy(io.Discard, r.Body)
@@ -95,34 +98,37 @@ func TestWriteTimeoutOverTLS(t *testing.T) {
 
 // A partial answer is relayed at once over TLS too.
 func TestAnswerIsNotHeldBackOverTLS(t *testing.T) {
-	more := make(chan struct{})
-	a := newFakeComet(t, "a", func(w http.ResponseWriter, _ *http.Request) {
-		const all = 100_000 // too long to be collected
-		w.Header().Set("Content-Length", fmt.Sprint(all))
-		io.WriteString(w, "at once")
-		_ = http.NewResponseController(w).Flush()
-		<-more
-		w.Write(make([]byte, all-len("at once")))
+	testenv.Run(t, func(t *testing.T) {
+		more := make(chan struct{})
+		a := newFakeComet(t, "a", func(w http.ResponseWriter, _ *http.Request) {
+			const all = 100_000 // too long to be collected
+			w.Header().Set("Content-Length", fmt.Sprint(all))
+			io.WriteString(w, "at once")
+			_ = http.NewResponseController(w).Flush()
+			<-more
+			w.Write(make([]byte, all-len("at once")))
+		})
+		s := startOverTLS(t, quickConfig(), a)
+		conn := s.open(func(c *tls.Config) { c.MinVersion = tls.VersionTLS13 })
+		io.WriteString(conn, "GET /page HTTP/1.1\r\nHost: h\r\n\r\n")
+		res, err := http.ReadResponse(bufio.NewReader(conn), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		first := make([]byte, len("at once"))
+		if _, err := io.ReadFull(res.Body, first); err != nil || string(first) != "at once" {
+			t.Errorf("read %q: %v", first, err)
+		}
+		close(more)
+		if _, err := io.Copy(io.Discard, res.Body); err != nil && !errors.Is(err, io.EOF) {
+			t.Error(err)
+		}
 	})
-	s := startOverTLS(t, quickConfig(), a)
-	conn := s.open(func(c *tls.Config) { c.MinVersion = tls.VersionTLS13 })
-	io.WriteString(conn, "GET /page HTTP/1.1\r\nHost: h\r\n\r\n")
-	res, err := http.ReadResponse(bufio.NewReader(conn), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	first := make([]byte, len("at once"))
-	if _, err := io.ReadFull(res.Body, first); err != nil || string(first) != "at once" {
-		t.Errorf("read %q: %v", first, err)
-	}
-	close(more)
-	if _, err := io.Copy(io.Discard, res.Body); err != nil && !errors.Is(err, io.EOF) {
-		t.Error(err)
-	}
 }
 
 // A client that takes a little now and then keeps its WebSocket over TLS, too.
 func TestSlowTunnelOverTLS(t *testing.T) {
+	testenv.NeedRealTime(t)
 	t.Parallel()
 	needsFastPath(t)
 	comets := make(chan net.Conn, 1)

@@ -16,6 +16,7 @@ func swapValue[T any](p *T, v T) (restore func()) {
 
 // The check that the other tests rely on notices broken invariants.
 func TestConsistencyCheck(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	cfg := quickConfig()
 	cfg.Limits.ReadTimeout = time.Hour

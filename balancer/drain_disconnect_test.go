@@ -10,6 +10,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/valyala/fasthttp"
 )
 
@@ -49,20 +50,22 @@ func TestSendOwnRequest(t *testing.T) {
 		{"too long", fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n", maxDisconnectAnswer+1), fasthttp.ErrBodyTooLarge, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			p, others := poolOf(t)
-			stays := make(chan net.Conn, 1)
-			go func() {
-				conn := <-others
-				_, _ = conn.Read(make([]byte, 100))
-				io.WriteString(conn, c.answer)
-				stays <- conn
-			}()
-			out := upstream.Request{Head: []byte("POST / HTTP/1.1\r\nContent-Length: 0\r\n\r\n"), Wait: 20 * time.Second}
-			err := sendOwnRequest(&fleet.Comet{Backend: &backend{pool: p}}, &out, 20*time.Second)
-			defer (<-stays).Close()
-			if keeps := p.NumIdle() == 1; !errors.Is(err, c.fails) || keeps != c.keeps || p.NumConns() != p.NumIdle() {
-				t.Errorf("%v; kept: %v; %d connections", err, keeps, p.NumConns())
-			}
+			testenv.Run(t, func(t *testing.T) {
+				p, others := poolOf(t)
+				stays := make(chan net.Conn, 1)
+				go func() {
+					conn := <-others
+					_, _ = conn.Read(make([]byte, 100))
+					io.WriteString(conn, c.answer)
+					stays <- conn
+				}()
+				out := upstream.Request{Head: []byte("POST / HTTP/1.1\r\nContent-Length: 0\r\n\r\n"), Wait: 20 * time.Second}
+				err := sendOwnRequest(&fleet.Comet{Backend: &backend{pool: p}}, &out, 20*time.Second)
+				defer (<-stays).Close()
+				if keeps := p.NumIdle() == 1; !errors.Is(err, c.fails) || keeps != c.keeps || p.NumConns() != p.NumIdle() {
+					t.Errorf("%v; kept: %v; %d connections", err, keeps, p.NumConns())
+				}
+			})
 		})
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 // The denials come by a reply or by the status of the repeated upgrade. Until they are certain, nobody else is moved.
 func TestRebalancingStopsWhenWebSocketsAreDenied(t *testing.T) {
+	testenv.NeedRealTime(t)
 	t.Parallel()
 	for name, deny := range map[string]http.HandlerFunc{
 		"filter": func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) },
@@ -47,6 +48,7 @@ func TestRebalancingStopsWhenWebSocketsAreDenied(t *testing.T) {
 
 // CometD's client first asks for its old session, so the denial is not the first message, and must not be compressed.
 func TestDenialOnANewWebSocketIsRead(t *testing.T) {
+	testenv.NeedRealTime(t)
 	a := newBayeuxComet(t, "a")
 	b := lopsidedFleet(t, a, newFakeComet(t, "c", func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Sec-WebSocket-Extensions") != "" {
@@ -71,6 +73,7 @@ func TestDenialOnANewWebSocketIsRead(t *testing.T) {
 
 // Nobody arrives, so each second only a few more go than in the one before.
 func TestDrainPacesWebSockets(t *testing.T) {
+	testenv.NeedRealTime(t)
 	a := newBayeuxComet(t, "a")
 	b := lopsidedFleet(t, a, newBayeuxComet(t, "c"))
 	for range 60 {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/fleet"
 	"github.com/halleycomet/halley/bayeux"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/valyala/fasthttp"
 	"golang.org/x/time/rate"
 )
@@ -40,153 +41,163 @@ func TestDrainLeavesOtherAnswers(t *testing.T) {
 		{"nothing of Bayeux", 200, `<html>`, false, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			left := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
-				_, _ = io.Copy(io.Discard, r.Body)
-				w.Header().Set("ETag", `"x"`)
-				w.WriteHeader(c.status)
-				io.WriteString(w, c.body)
-			})
-			cfg := quickConfig()
-			cfg.AccessLog = filepath.Join(t.TempDir(), "log")
-			b := startWithFastPathIf(t, true, cfg, left, newFakeComet(t, "b", answerOK))
-			b.drain(left)
-			got := b.post(connectBody("1", "s"), b.cookieOf(left))
-			if got.status != c.status {
-				t.Errorf("status %d", got.status)
-			}
-			if tagged := got.header.Get("ETag") != ""; tagged == c.moved {
-				t.Errorf("has the tag of what the comet wrote: %v", tagged)
-			}
-			if c.moved {
-				if last := got.replies[len(got.replies)-1]; !movedReply(last) {
-					t.Errorf("%+v", last)
+			testenv.Run(t, func(t *testing.T) {
+				left := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+					_, _ = io.Copy(io.Discard, r.Body)
+					w.Header().Set("ETag", `"x"`)
+					w.WriteHeader(c.status)
+					io.WriteString(w, c.body)
+				})
+				cfg := quickConfig()
+				cfg.AccessLog = filepath.Join(t.TempDir(), "log")
+				b := startWithFastPathIf(t, true, cfg, left, newFakeComet(t, "b", answerOK))
+				b.drain(left)
+				got := b.post(connectBody("1", "s"), b.cookieOf(left))
+				if got.status != c.status {
+					t.Errorf("status %d", got.status)
 				}
-			} else if got.body != c.body {
-				t.Errorf("%s", got.body)
-			}
-			if st := b.progress(left); st.Polls != c.polls || st.Forced != 0 || b.scrape("moved_total", "how=poll") != float64(c.polls) {
-				t.Errorf("progress %+v", st)
-			}
-			b.stop()
-			line, err := os.ReadFile(cfg.AccessLog)
-			var logged struct{ Out int }
-			if err == nil {
-				err = json.Unmarshal(line, &logged)
-			}
-			if err != nil || logged.Out != len(got.body) {
-				t.Errorf("%v, of %d bytes are logged: %s", err, len(got.body), line)
-			}
+				if tagged := got.header.Get("ETag") != ""; tagged == c.moved {
+					t.Errorf("has the tag of what the comet wrote: %v", tagged)
+				}
+				if c.moved {
+					if last := got.replies[len(got.replies)-1]; !movedReply(last) {
+						t.Errorf("%+v", last)
+					}
+				} else if got.body != c.body {
+					t.Errorf("%s", got.body)
+				}
+				if st := b.progress(left); st.Polls != c.polls || st.Forced != 0 || b.scrape("moved_total", "how=poll") != float64(c.polls) {
+					t.Errorf("progress %+v", st)
+				}
+				b.stop()
+				line, err := os.ReadFile(cfg.AccessLog)
+				var logged struct{ Out int }
+				if err == nil {
+					err = json.Unmarshal(line, &logged)
+				}
+				if err != nil || logged.Out != len(got.body) {
+					t.Errorf("%v, of %d bytes are logged: %s", err, len(got.body), line)
+				}
+			})
 		})
 	}
 }
 
 // A client with the ack extension counts as forced only if its last answer has unacknowledged messages.
 func TestDrainForces(t *testing.T) {
-	cfg := quickConfig()
-	cfg.DrainTime = 400 * time.Millisecond
-	s := newBayeuxServer(time.Minute, "held", "r", "s")
-	b, left, _, cookie := fleetOfTwo(t, cfg, s)
-	// When the time is over, all polls under way are broken off, once. This one shows when that has happened.
-	held := make(chan *httpResult, 1)
-	go func() { held <- b.post(connectBody("1", "held"), cookie) }()
-	b.until("it is held", func() bool {
-		return left.requests() == 1 && (!withoutFastPath || backendOf(b.comet(left)).pool.NumWaiting() == 1)
+	testenv.Run(t, func(t *testing.T) {
+		cfg := quickConfig()
+		cfg.DrainTime = 400 * time.Millisecond
+		s := newBayeuxServer(time.Minute, "held", "r", "s")
+		b, left, _, cookie := fleetOfTwo(t, cfg, s)
+		// When the time is over, all polls under way are broken off, once. This one shows when that has happened.
+		held := make(chan *httpResult, 1)
+		go func() { held <- b.post(connectBody("1", "held"), cookie) }()
+		b.until("it is held", func() bool {
+			return left.requests() == 1 && (!withoutFastPath || backendOf(b.comet(left)).pool.NumWaiting() == 1)
+		})
+		b.drain(left)
+		if r := (<-held).one(t); !movedReply(r) {
+			t.Fatalf("the poll that was held: %+v", r)
+		}
+		s.queue("s", "hello")
+		for _, c := range []struct {
+			session               string
+			replies, polls, force int
+		}{{"r", 1, 2, 0}, {"s", 2, 3, 1}} {
+			got := b.post(strings.Replace(connectBody("1", c.session), `"id"`, `"ext":{"ack":3},"id"`, 1), cookie)
+			if len(got.replies) != c.replies || !movedReply(got.replies[c.replies-1]) {
+				t.Errorf("%s", got.body)
+			}
+			if st := b.progress(left); st.Polls != int64(c.polls) || st.Forced != int64(c.force) {
+				t.Errorf("progress %+v", st)
+			}
+			if polls, forced := b.scrape("moved_total", "how=poll"), b.scrape("moved_total", "how=forced"); polls != float64(c.polls) || forced != float64(c.force) {
+				t.Errorf("%v moved, %v of them by force", polls, forced)
+			}
+		}
 	})
-	b.drain(left)
-	if r := (<-held).one(t); !movedReply(r) {
-		t.Fatalf("the poll that was held: %+v", r)
-	}
-	s.queue("s", "hello")
-	for _, c := range []struct {
-		session               string
-		replies, polls, force int
-	}{{"r", 1, 2, 0}, {"s", 2, 3, 1}} {
-		got := b.post(strings.Replace(connectBody("1", c.session), `"id"`, `"ext":{"ack":3},"id"`, 1), cookie)
-		if len(got.replies) != c.replies || !movedReply(got.replies[c.replies-1]) {
-			t.Errorf("%s", got.body)
-		}
-		if st := b.progress(left); st.Polls != int64(c.polls) || st.Forced != int64(c.force) {
-			t.Errorf("progress %+v", st)
-		}
-		if polls, forced := b.scrape("moved_total", "how=poll"), b.scrape("moved_total", "how=forced"); polls != float64(c.polls) || forced != float64(c.force) {
-			t.Errorf("%v moved, %v of them by force", polls, forced)
-		}
-	}
 }
 
 // A connect whose timeout is already short is not rewritten.
 func TestDrainOfShortPolls(t *testing.T) {
-	s := newBayeuxServer(time.Minute, "s")
-	b, left, _, cookie := fleetOfTwo(t, quickConfig(), s)
-	b.drain(left)
-	dr := backendOf(b.comet(left)).drain.Load()
-	dr.maxRate.SetBurst(0) // no client gets a turn
-	for _, ms := range []int{500, 9000} {
-		s.queue("s", "hello") // or it would be held
-		b.post(strings.Replace(connectBody("1", "s"), `"id"`, fmt.Sprintf(`"advice":{"timeout":%d},"id"`, ms), 1), cookie)
-	}
-	s.note(func() {
-		if len(s.timeouts) != 2 || s.timeouts[0] != "500" || len(s.timeouts[1]) != 4 || s.timeouts[1] > "3000" {
-			t.Errorf("the comet was asked to hold for %q ms", s.timeouts)
+	testenv.Run(t, func(t *testing.T) {
+		s := newBayeuxServer(time.Minute, "s")
+		b, left, _, cookie := fleetOfTwo(t, quickConfig(), s)
+		b.drain(left)
+		dr := backendOf(b.comet(left)).drain.Load()
+		dr.maxRate.SetBurst(0) // no client gets a turn
+		for _, ms := range []int{500, 9000} {
+			s.queue("s", "hello") // or it would be held
+			b.post(strings.Replace(connectBody("1", "s"), `"id"`, fmt.Sprintf(`"advice":{"timeout":%d},"id"`, ms), 1), cookie)
+		}
+		s.note(func() {
+			if len(s.timeouts) != 2 || s.timeouts[0] != "500" || len(s.timeouts[1]) != 4 || s.timeouts[1] > "3000" {
+				t.Errorf("the comet was asked to hold for %q ms", s.timeouts)
+			}
+		})
+		if dr.lastPoll.Load() == 0 {
+			t.Error("nobody was seen who is to be waited for")
 		}
 	})
-	if dr.lastPoll.Load() == 0 {
-		t.Error("nobody was seen who is to be waited for")
-	}
 }
 
 // When a poll from before the drain returns, its client has yet to be moved.
 func TestDrainWaitsForTheClientOfAnOldPoll(t *testing.T) {
-	s := newBayeuxServer(time.Minute, "s")
-	b, left, _, cookie := fleetOfTwo(t, quickConfig(), s)
-	b.post(publishBody("1", "s"), cookie) // so that the fast path has a connection
-	release, answered := make(chan struct{}), make(chan struct{})
-	left.serve(func(w http.ResponseWriter, r *http.Request) { <-release; answerOK(w, r) })
-	go func() {
-		defer close(answered)
-		b.post(connectBody("2", "s"), cookie)
-	}()
-	b.until("the poll is held", func() bool { return b.comet(left).Load.Held.Load() == 1 })
-	b.drain(left)
-	soon := time.Now().Add(drainGrace)
-	close(release)
-	<-answered
-	if backendOf(b.comet(left)).drain.Load().isQuiet(soon) {
-		t.Error("the drain does not wait for the client's next poll")
-	}
+	testenv.Run(t, func(t *testing.T) {
+		s := newBayeuxServer(time.Minute, "s")
+		b, left, _, cookie := fleetOfTwo(t, quickConfig(), s)
+		b.post(publishBody("1", "s"), cookie) // so that the fast path has a connection
+		release, answered := make(chan struct{}), make(chan struct{})
+		left.serve(func(w http.ResponseWriter, r *http.Request) { <-release; answerOK(w, r) })
+		go func() {
+			defer close(answered)
+			b.post(connectBody("2", "s"), cookie)
+		}()
+		b.until("the poll is held", func() bool { return b.comet(left).Load.Held.Load() == 1 })
+		b.drain(left)
+		soon := time.Now().Add(drainGrace)
+		close(release)
+		<-answered
+		if backendOf(b.comet(left)).drain.Load().isQuiet(soon) {
+			t.Error("the drain does not wait for the client's next poll")
+		}
+	})
 }
 
 // The end of the drain time spares a poll that is already moving its client. The comet has taken the
 // queued messages for its answer, so a second poll would come back empty.
 func TestDrainSparesAPollThatMovesItsClient(t *testing.T) {
 	t.Parallel()
-	cfg := quickConfig()
-	cfg.DrainTime = 2 * time.Second
-	s := newBayeuxServer(time.Minute, "held", "slow")
-	b, left, _, cookie := fleetOfTwo(t, cfg, s)
-	brokenOff := make(chan struct{})
-	left.serve(func(w http.ResponseWriter, r *http.Request) {
-		made := httptest.NewRecorder()
-		s.ServeHTTP(made, r)
-		if strings.Contains(made.Body.String(), "hello") {
-			<-brokenOff
+	testenv.Run(t, func(t *testing.T) {
+		cfg := quickConfig()
+		cfg.DrainTime = 2 * time.Second
+		s := newBayeuxServer(time.Minute, "held", "slow")
+		b, left, _, cookie := fleetOfTwo(t, cfg, s)
+		brokenOff := make(chan struct{})
+		left.serve(func(w http.ResponseWriter, r *http.Request) {
+			made := httptest.NewRecorder()
+			s.ServeHTTP(made, r)
+			if strings.Contains(made.Body.String(), "hello") {
+				<-brokenOff
+			}
+			w.Write(made.Body.Bytes())
+		})
+		go func() {
+			defer close(brokenOff)
+			b.post(connectBody("1", "held"), cookie)
+		}()
+		b.until("it is held", func() bool {
+			return left.requests() == 1 && (!withoutFastPath || backendOf(b.comet(left)).pool.NumWaiting() == 1)
+		})
+		b.drain(left)
+		s.queue("slow", "hello")
+		got := b.post(connectBody("1", "slow"), cookie)
+		if len(got.replies) != 2 || !strings.Contains(got.body, "hello") || !movedReply(got.replies[1]) {
+			t.Errorf("want the message and the advice to handshake, got %s", got.body)
 		}
-		w.Write(made.Body.Bytes())
+		<-brokenOff
 	})
-	go func() {
-		defer close(brokenOff)
-		b.post(connectBody("1", "held"), cookie)
-	}()
-	b.until("it is held", func() bool {
-		return left.requests() == 1 && (!withoutFastPath || backendOf(b.comet(left)).pool.NumWaiting() == 1)
-	})
-	b.drain(left)
-	s.queue("slow", "hello")
-	got := b.post(connectBody("1", "slow"), cookie)
-	if len(got.replies) != 2 || !strings.Contains(got.body, "hello") || !movedReply(got.replies[1]) {
-		t.Errorf("want the message and the advice to handshake, got %s", got.body)
-	}
-	<-brokenOff
 }
 
 // startRoutingByAddress is a balancer that goes by address alone, in front of a server to which all
@@ -208,32 +219,34 @@ func startRoutingByAddress(t *testing.T) (b *testBalancer, home *fakeComet, here
 
 // The poll of a client that was moved before uses up no turn of a drain.
 func TestDrainTurnsByAddress(t *testing.T) {
-	b, home, here, _ := startRoutingByAddress(t)
-	b.drain(home)
-	dr := backendOf(b.comet(home)).drain.Load()
-	dr.maxRate.SetLimit(0) // none comes
-	dr.maxRate.SetBurst(1)
-	poll := func(session string) parsedReply {
-		return b.post(strings.Replace(connectBody("1", session), `"id"`, `"advice":{"timeout":0},"id"`, 1)).one(t)
-	}
-	for range 5 {
-		if r := poll("moved"); r.failed() {
-			t.Fatalf("one that was moved: %+v", r)
+	testenv.Run(t, func(t *testing.T) {
+		b, home, here, _ := startRoutingByAddress(t)
+		b.drain(home)
+		dr := backendOf(b.comet(home)).drain.Load()
+		dr.maxRate.SetLimit(0) // none comes
+		dr.maxRate.SetBurst(1)
+		poll := func(session string) parsedReply {
+			return b.post(strings.Replace(connectBody("1", session), `"id"`, `"advice":{"timeout":0},"id"`, 1)).one(t)
 		}
-	}
-	if dr.lastPoll.Load() != 0 {
-		t.Error("a client that was moved counts as one who is to be waited for")
-	}
-	if r := poll("stays"); !movedReply(r) {
-		t.Errorf("its turn is there, and it is not moved: %+v", r)
-	}
-	if dr.lastPoll.Load() == 0 {
-		t.Error("one of its own clients does not")
-	}
-	here.note(func() { here.queues["late"] = nil })
-	if r := poll("late"); r.failed() {
-		t.Errorf("moved with no turn left: %+v", r)
-	}
+		for range 5 {
+			if r := poll("moved"); r.failed() {
+				t.Fatalf("one that was moved: %+v", r)
+			}
+		}
+		if dr.lastPoll.Load() != 0 {
+			t.Error("a client that was moved counts as one who is to be waited for")
+		}
+		if r := poll("stays"); !movedReply(r) {
+			t.Errorf("its turn is there, and it is not moved: %+v", r)
+		}
+		if dr.lastPoll.Load() == 0 {
+			t.Error("one of its own clients does not")
+		}
+		here.note(func() { here.queues["late"] = nil })
+		if r := poll("late"); r.failed() {
+			t.Errorf("moved with no turn left: %+v", r)
+		}
+	})
 }
 
 // At most one burst of returned turns is kept.
@@ -262,19 +275,21 @@ func TestDrainTurnsGivenBack(t *testing.T) {
 
 // A 402 is recognized even if the draining comet would compress it. The next comet gets the original request.
 func TestDrainByAddressOfCompressingComet(t *testing.T) {
-	b, home, here, there := startRoutingByAddress(t)
-	here.note(func() { here.gzips = true })
-	b.drain(home)
-	backendOf(b.comet(home)).drain.Load().maxRate.SetBurst(0)
-	for _, body := range []string{publishBody("1", "moved"), strings.Replace(connectBody("1", "moved"), `"id"`, `"advice":{"timeout":0},"id"`, 1)} {
-		if r := b.post(body, "Accept-Encoding: gzip").one(t); r.failed() {
-			t.Errorf("%s: %+v", body, r)
+	testenv.Run(t, func(t *testing.T) {
+		b, home, here, there := startRoutingByAddress(t)
+		here.note(func() { here.gzips = true })
+		b.drain(home)
+		backendOf(b.comet(home)).drain.Load().maxRate.SetBurst(0)
+		for _, body := range []string{publishBody("1", "moved"), strings.Replace(connectBody("1", "moved"), `"id"`, `"advice":{"timeout":0},"id"`, 1)} {
+			if r := b.post(body, "Accept-Encoding: gzip").one(t); r.failed() {
+				t.Errorf("%s: %+v", body, r)
+			}
 		}
-	}
-	there.note(func() {
-		if there.encoded != 2 {
-			t.Errorf("%d of 2 requests accept what their client does", there.encoded)
-		}
+		there.note(func() {
+			if there.encoded != 2 {
+				t.Errorf("%d of 2 requests accept what their client does", there.encoded)
+			}
+		})
 	})
 }
 
@@ -325,21 +340,23 @@ func TestUndoRewrite(t *testing.T) {
 
 // The comet that an address had before a drain is chosen by weight.
 func TestRouteToDrainingByWeight(t *testing.T) {
-	a, other := newFakeComet(t, "a", answerOK), newFakeComet(t, "b", answerOK)
-	cfg := quickConfig()
-	cfg.Comets = []string{a.url() + " weight=9", other.url()}
-	b := runBalancer(t, cfg, nil)
-	c, was := b.comet(a), map[int]bool{}
-	for i := range 300 {
-		was[i] = b.fleet.Route(&fleet.RoutingKeys{IP: clientIP(i)}).Comet == c
-	}
-	b.drain(a)
-	for i := range 300 {
-		rq := &request{conf: b.snapshot()}
-		rq.IP = clientIP(i)
-		d, found := b.routeToDraining(rq, fleet.Decision{Reason: ReasonIP})
-		if found != was[i] || (found && d.Comet != c) {
-			t.Fatalf("client %d was there: %v, is looked for there: %v", i, was[i], found)
+	testenv.Run(t, func(t *testing.T) {
+		a, other := newFakeComet(t, "a", answerOK), newFakeComet(t, "b", answerOK)
+		cfg := quickConfig()
+		cfg.Comets = []string{a.url() + " weight=9", other.url()}
+		b := runBalancer(t, cfg, nil)
+		c, was := b.comet(a), map[int]bool{}
+		for i := range 300 {
+			was[i] = b.fleet.Route(&fleet.RoutingKeys{IP: clientIP(i)}).Comet == c
 		}
-	}
+		b.drain(a)
+		for i := range 300 {
+			rq := &request{conf: b.snapshot()}
+			rq.IP = clientIP(i)
+			d, found := b.routeToDraining(rq, fleet.Decision{Reason: ReasonIP})
+			if found != was[i] || (found && d.Comet != c) {
+				t.Fatalf("client %d was there: %v, is looked for there: %v", i, was[i], found)
+			}
+		}
+	})
 }

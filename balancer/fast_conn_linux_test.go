@@ -22,6 +22,7 @@ import (
 // At shutdown, idle connections are closed, unused ones get a short grace, and active ones close after their answer.
 // Later connections are closed at once.
 func TestFastPathBeginsShutdown(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	came, answer := make(chan struct{}), make(chan struct{})
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
@@ -85,6 +86,7 @@ func TestFastPathBeginsShutdown(t *testing.T) {
 
 // A client that half-closes still gets an answer that arrives within WatchDelay of its request.
 func TestFastPathAnswersAfterHalfClose(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	answer := make(chan struct{}, 1)
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
@@ -130,6 +132,7 @@ func TestFastPathAnswersAfterHalfClose(t *testing.T) {
 
 // An idle connection keeps its buffer only if that is small.
 func TestFastPathKeepsSmallBuffers(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	b := startWithComets(t, quickConfig(), newFakeComet(t, "a", answerOK))
 	conn := b.connection()
@@ -256,6 +259,7 @@ func TestFastPathSlowReader(t *testing.T) {
 
 // A client that does not read is closed after write-timeout.
 func TestFastPathWriteTimeout(t *testing.T) {
+	testenv.NeedRealTime(t)
 	needsFastPath(t)
 	cfg := quickConfig()
 	cfg.Limits.WriteTimeout = 50 * time.Millisecond
@@ -265,6 +269,7 @@ func TestFastPathWriteTimeout(t *testing.T) {
 
 // Each progress of a write restarts write-timeout.
 func TestFastPathWriteTimeoutAnew(t *testing.T) {
+	testenv.NeedRealTime(t)
 	needsFastPath(t)
 	cfg := quickConfig()
 	cfg.Limits.WriteTimeout = time.Hour
@@ -319,6 +324,7 @@ func TestFastPathNoticesTheEnd(t *testing.T) {
 
 // An answer that leaves the fast path and then stalls has the usual timeout.
 func TestFastPathLeavesStalledAnswers(t *testing.T) {
+	testenv.NeedRealTime(t)
 	for name, answer := range map[string]string{
 		"long":      "HTTP/1.1 200 OK\r\nContent-Length: 40000\r\n\r\nhalf",
 		"in chunks": "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTrailer: ",

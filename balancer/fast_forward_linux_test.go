@@ -85,6 +85,7 @@ func TestFastPathSendsNothingTwice(t *testing.T) {
 
 // An answer that came before the comet broke off the request counts.
 func TestFastPathAnswerBeforeAReset(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	answer := make(chan struct{})
 	b := scriptedOne(t, newScriptedComet(t, func(conn *net.TCPConn, br *bufio.Reader, _ string, length int) bool {
@@ -141,6 +142,7 @@ func untilTCP(s *eventloop.Socket, state uint8) {
 
 // After dial-timeout, a hanging dial is left to the handler.
 func TestFastPathHangingDial(t *testing.T) {
+	testenv.NeedRealTime(t)
 	needsFastPath(t)
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -177,6 +179,7 @@ func TestFastPathHangingDial(t *testing.T) {
 
 // On a connection that has served before, too, an answer has limits.upstream-timeout.
 func TestFastPathWaitsForAnswers(t *testing.T) {
+	testenv.NeedRealTime(t)
 	needsFastPath(t)
 	end := make(chan struct{})
 	t.Cleanup(func() { close(end) })
@@ -205,6 +208,7 @@ func TestFastPathWaitsForAnswers(t *testing.T) {
 
 // A connection with extra bytes after an answer is not reused.
 func TestFastPathKeepsNothingBehindAnAnswer(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	b, comet := startWithTap(t, nil)
 	comet.answerWith(tapAnswer + evil)
@@ -221,6 +225,7 @@ func TestFastPathKeepsNothingBehindAnAnswer(t *testing.T) {
 
 // A connection whose EOF arrives with the answer is not reused.
 func TestFastPathKeepsNothingThatEnds(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	answer := make(chan struct{})
 	b := scriptedOne(t, newScriptedComet(t, func(conn *net.TCPConn, br *bufio.Reader, _ string, length int) bool {
@@ -251,6 +256,7 @@ func TestFastPathKeepsNothingThatEnds(t *testing.T) {
 
 // A connection that was half-closed to release a poll is not reused, even if the comet answers.
 func TestFastPathKeepsNothingThatItEnded(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	answer, end := make(chan struct{}), make(chan struct{})
 	t.Cleanup(func() { close(end) })
@@ -304,6 +310,7 @@ func (p *tap) stray() {
 
 // Unsolicited bytes from a comet are never taken for the next answer, whether their event is pending or not yet polled.
 func TestFastPathTakesNoStrayAnswer(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	b, comet, conn, ask := startWithPooledConn(t)
 	request := rawRequest(publishBody("1", "x"))
@@ -454,6 +461,7 @@ func (s dialNotifier) Ready(_ *eventloop.Socket, e eventloop.Events) {
 
 // No connection is kept to a removed comet, not even one whose answer was in progress.
 func TestFastPathDropsConnectionsOfARemovedComet(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	rest := make(chan struct{})
 	cfg := quickConfig()

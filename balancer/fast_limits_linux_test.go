@@ -20,6 +20,7 @@ import (
 
 // A request that needs the handler leaves the fast path before any of it is sent.
 func TestFastPathParses(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	cfg := quickConfig()
 	cfg.Limits.MaxBody = 100
@@ -54,6 +55,7 @@ func TestFastPathParses(t *testing.T) {
 
 // Idle comet connections are closed when the comet closes them or goes down, or when they time out.
 func TestFastPathIdleCometConnections(t *testing.T) {
+	testenv.NeedRealTime(t)
 	t.Parallel()
 	needsFastPath(t)
 	for _, c := range []struct {
@@ -117,6 +119,7 @@ func TestFastPathBelievesClose(t *testing.T) {
 
 // Once an answer has begun, the rest must come within upstream-timeout, even for a poll. The request is not resent.
 func TestFastPathAnswerStops(t *testing.T) {
+	testenv.NeedRealTime(t)
 	needsFastPath(t)
 	var came atomic.Int32
 	a := newFakeComet(t, "a", nil)
@@ -138,6 +141,7 @@ func TestFastPathAnswerStops(t *testing.T) {
 
 // A poll may wait longer than other requests and counts as held. Its permit is released when its client hangs up.
 func TestFastPathHoldsPolls(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	var held atomic.Int32
 	release := make(chan struct{}, 1)
@@ -201,6 +205,7 @@ func TestFastPathSeesFaults(t *testing.T) {
 // During shutdown, answers carry Connection: close. A comet that ignores the release of a poll does not delay the
 // shutdown.
 func TestFastPathStops(t *testing.T) {
+	testenv.NeedRealTime(t)
 	t.Parallel()
 	needsFastPath(t)
 	var held atomic.Int32
@@ -272,6 +277,7 @@ func TestFastPathInterruptsOnlyPolls(t *testing.T) {
 // A new connection has read-timeout for its first request, and each request for its
 // rest, whatever idle-timeout is.
 func TestFastPathReadTimeout(t *testing.T) {
+	testenv.NeedRealTime(t)
 	needsFastPath(t)
 	cfg := quickConfig()
 	cfg.Limits.ReadTimeout, cfg.Limits.IdleTimeout = 100*time.Millisecond, time.Hour
@@ -334,6 +340,7 @@ func TestFastPathMakesRoom(t *testing.T) {
 
 // A request that finds its comet at a limit leaves the fast path and counts once against requests-per-ip.
 func TestFastPathCountsARequestOnce(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	const others = 25
 	free := make(chan struct{})

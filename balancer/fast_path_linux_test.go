@@ -109,6 +109,7 @@ func TestFastPathExits(t *testing.T) {
 
 // Requests may arrive in any pieces or pipelined, also behind a held poll.
 func TestFastPathTakesPieces(t *testing.T) {
+	t.Parallel()
 	needsFastPath(t)
 	var held atomic.Int32
 	release := make(chan struct{})
@@ -158,6 +159,7 @@ func TestFastPathTakesPieces(t *testing.T) {
 
 // A request whose rest does not come ends in time, as without the fast path.
 func TestFastPathDoesNotWaitForever(t *testing.T) {
+	testenv.NeedRealTime(t)
 	a := newFakeComet(t, "a", answerOK)
 	cfg := quickConfig()
 	cfg.Limits.ReadTimeout = 100 * time.Millisecond
@@ -384,16 +386,24 @@ func TestFastPathMatchesHandler(t *testing.T) {
 	for _, name := range []string{"TE", "Upgrade", "Trailer", "Keep-Alive", "Proxy-Connection", "Proxy-Authenticate", "Proxy-Authentication-Info"} {
 		answers[name] = answer("200 OK", name+": x", "X-Other: 1")
 	}
-	laned := 0
+	var laned atomic.Int32
+	compare := func(name, request, answer string) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			laned.Add(int32(sameBothWays(t, request, answer)))
+		})
+	}
 	for name, request := range requests {
-		t.Run("request/"+name, func(t *testing.T) { laned += sameBothWays(t, request, answers["plain"]) })
+		compare("request/"+name, request, answers["plain"])
 	}
 	for name, answer := range answers {
-		t.Run("answer/"+name, func(t *testing.T) { laned += sameBothWays(t, requests["publish"], answer) })
+		compare("answer/"+name, requests["publish"], answer)
 	}
-	if most := len(requests) + len(answers); laned < most/2 || laned > most {
-		t.Errorf("%d of %d comparisons had a request that went by an event loop", laned, most)
-	}
+	t.Cleanup(func() { // This runs after the subtests.
+		if got, most := int(laned.Load()), len(requests)+len(answers); got < most/2 || got > most {
+			t.Errorf("%d of %d comparisons had a request that went by an event loop", got, most)
+		}
+	})
 }
 
 // sameBothWays sends a request with and without the fast path, and compares what comets and clients saw. It returns how

@@ -142,84 +142,88 @@ func TestFaults(t *testing.T) {
 // until the immediate check succeeds.
 func TestOneBadClientEjectsNobody(t *testing.T) {
 	t.Parallel()
-	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
-		body, _ := io.ReadAll(r.Body)
-		r.Body = io.NopCloser(strings.NewReader(string(body)))
-		switch {
-		case strings.Contains(string(body), `"id":"break"`):
-			conn, _ := hijack(w)
-			resetConn(conn)
-		case strings.Contains(string(body), `"id":"500"`):
-			w.WriteHeader(http.StatusInternalServerError)
-		default:
-			answerOK(w, r)
+	testenv.Run(t, func(t *testing.T) {
+		a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+			body, _ := io.ReadAll(r.Body)
+			r.Body = io.NopCloser(strings.NewReader(string(body)))
+			switch {
+			case strings.Contains(string(body), `"id":"break"`):
+				conn, _ := hijack(w)
+				resetConn(conn)
+			case strings.Contains(string(body), `"id":"500"`):
+				w.WriteHeader(http.StatusInternalServerError)
+			default:
+				answerOK(w, r)
+			}
+		})
+		cfg := quickConfig()
+		cfg.CheckInterval = time.Hour // it is what clients find out that counts
+		cfg.Outliers.PassiveWindow = time.Hour
+		cfg.TrustedProxies = []string{"127.0.0.1"}
+		b := runBalancer(t, cfg, gossipOf(a, newFakeComet(t, "b", answerOK)))
+		faults := func(what fleet.Fault) float64 {
+			return metricValue(t, b.metrics.faults.WithLabelValues("a", string(what)))
+		}
+		suspected := b.metrics.transitions.WithLabelValues("a", lifecycle.Suspect.String(), string(lifecycle.CausePassive))
+		checks := b.metrics.checks.WithLabelValues("a", string(healthcheck.OK))
+
+		for range 20 {
+			if r := b.post(publishBody("break", a.clientID())).one(t); r.Error != "502::comet_lost" {
+				t.Fatalf("%+v", r)
+			}
+		}
+		if n := faults(fleet.FaultReset); n != 20 {
+			t.Errorf("%v faults were seen", n)
+		}
+		for i := range 20 {
+			b.post(connectBody("500", a.clientID()), fmt.Sprintf("X-Forwarded-For: 198.51.100.%d", i))
+		}
+		if n := faults(fleet.FaultStatus); n != 0 {
+			t.Errorf("%v faults were seen in polls that were superseded", n)
+		}
+		if n, asked := metricValue(t, suspected), metricValue(t, checks); n != 0 || asked != 1 {
+			t.Fatalf("suspected %v times, checked %v times", n, asked)
+		}
+		for i := range 3 { // the one from before counts for two
+			b.post(publishBody("500", a.clientID()), fmt.Sprintf("X-Forwarded-For: 192.0.2.%d", i))
+		}
+		if n := metricValue(t, suspected); n != 1 {
+			t.Errorf("suspected %v times", n)
+		}
+		b.untilState(a, lifecycle.Healthy)
+		if n := metricValue(t, checks); n != 2 {
+			t.Errorf("checked %v times", n)
 		}
 	})
-	cfg := quickConfig()
-	cfg.CheckInterval = time.Hour // it is what clients find out that counts
-	cfg.Outliers.PassiveWindow = time.Hour
-	cfg.TrustedProxies = []string{"127.0.0.1"}
-	b := runBalancer(t, cfg, gossipOf(a, newFakeComet(t, "b", answerOK)))
-	faults := func(what fleet.Fault) float64 {
-		return metricValue(t, b.metrics.faults.WithLabelValues("a", string(what)))
-	}
-	suspected := b.metrics.transitions.WithLabelValues("a", lifecycle.Suspect.String(), string(lifecycle.CausePassive))
-	checks := b.metrics.checks.WithLabelValues("a", string(healthcheck.OK))
-
-	for range 20 {
-		if r := b.post(publishBody("break", a.clientID())).one(t); r.Error != "502::comet_lost" {
-			t.Fatalf("%+v", r)
-		}
-	}
-	if n := faults(fleet.FaultReset); n != 20 {
-		t.Errorf("%v faults were seen", n)
-	}
-	for i := range 20 {
-		b.post(connectBody("500", a.clientID()), fmt.Sprintf("X-Forwarded-For: 198.51.100.%d", i))
-	}
-	if n := faults(fleet.FaultStatus); n != 0 {
-		t.Errorf("%v faults were seen in polls that were superseded", n)
-	}
-	if n, asked := metricValue(t, suspected), metricValue(t, checks); n != 0 || asked != 1 {
-		t.Fatalf("suspected %v times, checked %v times", n, asked)
-	}
-	for i := range 3 { // the one from before counts for two
-		b.post(publishBody("500", a.clientID()), fmt.Sprintf("X-Forwarded-For: 192.0.2.%d", i))
-	}
-	if n := metricValue(t, suspected); n != 1 {
-		t.Errorf("suspected %v times", n)
-	}
-	b.untilState(a, lifecycle.Healthy)
-	if n := metricValue(t, checks); n != 2 {
-		t.Errorf("checked %v times", n)
-	}
 }
 
 // A comet that resets each new connection under its clients, and does not answer its
 // checks either, is first suspect and then down: its polls are answered.
 func TestSuspectThenDown(t *testing.T) {
 	t.Parallel()
-	var ill atomic.Bool
-	a := newFakeComet(t, "a", answerOK)
-	cfg := quickConfig()
-	cfg.CheckInterval = time.Hour
-	cfg.TrustedProxies = []string{"127.0.0.1"}
-	cfg.Outliers.PassiveFailures = 2
-	b := runBalancer(t, cfg, gossipOf(a, newFakeComet(t, "b", answerOK)))
-	a.resetWhile(&ill)
-	ill.Store(true)
-	for i := range 2 {
-		b.post(publishBody("1", a.clientID()), fmt.Sprintf("X-Forwarded-For: 192.0.2.%d", i))
-	}
-	b.untilState(a, lifecycle.Down)
-	if n := metricValue(t, b.metrics.transitions.WithLabelValues("a", lifecycle.Suspect.String(), string(lifecycle.CausePassive))); n != 1 {
-		t.Errorf("suspected %v times", n)
-	}
-	if r := b.post(connectBody("1", a.clientID())).one(t); r.Error != "402::session_unknown" {
-		t.Errorf("%+v", r)
-	}
-	ill.Store(false)
-	b.untilState(a, lifecycle.Healthy)
+	testenv.Run(t, func(t *testing.T) {
+		var ill atomic.Bool
+		a := newFakeComet(t, "a", answerOK)
+		cfg := quickConfig()
+		cfg.CheckInterval = time.Hour
+		cfg.TrustedProxies = []string{"127.0.0.1"}
+		cfg.Outliers.PassiveFailures = 2
+		b := runBalancer(t, cfg, gossipOf(a, newFakeComet(t, "b", answerOK)))
+		a.resetWhile(&ill)
+		ill.Store(true)
+		for i := range 2 {
+			b.post(publishBody("1", a.clientID()), fmt.Sprintf("X-Forwarded-For: 192.0.2.%d", i))
+		}
+		b.untilState(a, lifecycle.Down)
+		if n := metricValue(t, b.metrics.transitions.WithLabelValues("a", lifecycle.Suspect.String(), string(lifecycle.CausePassive))); n != 1 {
+			t.Errorf("suspected %v times", n)
+		}
+		if r := b.post(connectBody("1", a.clientID())).one(t); r.Error != "402::session_unknown" {
+			t.Errorf("%+v", r)
+		}
+		ill.Store(false)
+		b.untilState(a, lifecycle.Healthy)
+	})
 }
 
 // A comet denies handshakes because it leaves, or is full, before the gossip says so: the
@@ -235,73 +239,79 @@ func TestDeniedHandshakeGoesElsewhere(t *testing.T) {
 		"policy":  {`{"reconnect":"none"}`, lifecycle.Healthy, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
-				if callback := r.URL.Query().Get("jsonp"); callback != "" {
-					fmt.Fprintf(w, "/**/%s(%s);", callback, denialWith(c.advice))
-					return
+			testenv.Run(t, func(t *testing.T) {
+				a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+					if callback := r.URL.Query().Get("jsonp"); callback != "" {
+						fmt.Fprintf(w, "/**/%s(%s);", callback, denialWith(c.advice))
+						return
+					}
+					io.WriteString(w, denialWith(c.advice))
+				})
+				other := newFakeComet(t, "b", answerOK)
+				b := runBalancer(t, quickConfig(), gossipOf(a, other))
+				to := b.comet(other)
+				cookie := "Cookie: BAYEUX_BROWSER=" + sticky.NewCookie(b.comet(a).NameTag)
+				got := b.post(handshakeBody, cookie)
+				if r := got.one(t); r.failed() == c.moves {
+					t.Fatalf("%s", got.body)
 				}
-				io.WriteString(w, denialWith(c.advice))
+				if moved := strings.Contains(got.header.Get("Set-Cookie"), string(to.NameTag)); moved != c.moves {
+					t.Errorf("%v", got.header)
+				}
+				if !b.comet(a).Is(c.state) {
+					t.Errorf("it is %v", b.comet(a).State())
+				}
+				for range 10 {
+					if r := b.post(handshakeBody).one(t); r.failed() && c.moves {
+						t.Errorf("%+v", r)
+					}
+				}
+				if n := a.requests(); c.moves && n != 1 {
+					t.Errorf("it was asked %d times", n)
+				}
+				if n, want := metricValue(t, b.metrics.answered.WithLabelValues(string(ReasonNoComet))), 0.0; n != want {
+					t.Errorf("%v were answered", n)
+				}
 			})
-			other := newFakeComet(t, "b", answerOK)
-			b := runBalancer(t, quickConfig(), gossipOf(a, other))
-			to := b.comet(other)
-			cookie := "Cookie: BAYEUX_BROWSER=" + sticky.NewCookie(b.comet(a).NameTag)
-			got := b.post(handshakeBody, cookie)
-			if r := got.one(t); r.failed() == c.moves {
-				t.Fatalf("%s", got.body)
-			}
-			if moved := strings.Contains(got.header.Get("Set-Cookie"), string(to.NameTag)); moved != c.moves {
-				t.Errorf("%v", got.header)
-			}
-			if !b.comet(a).Is(c.state) {
-				t.Errorf("it is %v", b.comet(a).State())
-			}
-			for range 10 {
-				if r := b.post(handshakeBody).one(t); r.failed() && c.moves {
-					t.Errorf("%+v", r)
-				}
-			}
-			if n := a.requests(); c.moves && n != 1 {
-				t.Errorf("it was asked %d times", n)
-			}
-			if n, want := metricValue(t, b.metrics.answered.WithLabelValues(string(ReasonNoComet))), 0.0; n != want {
-				t.Errorf("%v were answered", n)
-			}
 		})
 	}
 }
 
 // With no other comet, a denied handshake waits, and is then advised to retry at once, whatever the comet advised.
 func TestDeniedWithNowhereToGo(t *testing.T) {
-	for _, c := range []struct {
-		advice string
-		state  lifecycle.State
-		err    string
-	}{{leavingAdvice, lifecycle.Draining, "503::no_comet"}, {fullAdvice, lifecycle.Full, "403::handshake_denied"}} {
-		a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
-			fmt.Fprintf(w, "/**/cb(%s);", denialWith(c.advice))
-		})
-		b := runBalancer(t, quickConfig(), gossipOf(a))
-		got := b.get("/cometd?jsonp=cb&message=" + url.QueryEscape(handshakeBody))
-		script, _ := strings.CutPrefix(got.body, "/**/cb(")
-		if err := json.Unmarshal([]byte(strings.TrimSuffix(script, ");")), &got.replies); err != nil {
-			t.Fatalf("%v in %s", err, got.body)
+	testenv.Run(t, func(t *testing.T) {
+		for _, c := range []struct {
+			advice string
+			state  lifecycle.State
+			err    string
+		}{{leavingAdvice, lifecycle.Draining, "503::no_comet"}, {fullAdvice, lifecycle.Full, "403::handshake_denied"}} {
+			a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+				fmt.Fprintf(w, "/**/cb(%s);", denialWith(c.advice))
+			})
+			b := runBalancer(t, quickConfig(), gossipOf(a))
+			got := b.get("/cometd?jsonp=cb&message=" + url.QueryEscape(handshakeBody))
+			script, _ := strings.CutPrefix(got.body, "/**/cb(")
+			if err := json.Unmarshal([]byte(strings.TrimSuffix(script, ");")), &got.replies); err != nil {
+				t.Fatalf("%v in %s", err, got.body)
+			}
+			r := got.one(t)
+			late := r.Error == "403::handshake_denied" // its time was over before there was news of the comet
+			if (r.Error != c.err && !late) || !r.advises("handshake") || !b.comet(a).Is(c.state) {
+				t.Errorf("%s, the comet is %v", got.body, b.comet(a).State())
+			}
 		}
-		r := got.one(t)
-		late := r.Error == "403::handshake_denied" // its time was over before there was news of the comet
-		if (r.Error != c.err && !late) || !r.advises("handshake") || !b.comet(a).Is(c.state) {
-			t.Errorf("%s, the comet is %v", got.body, b.comet(a).State())
-		}
-	}
+	})
 }
 
 // A denial by a server other than Halley's is relayed unchanged.
 func TestDeniedByAnotherServer(t *testing.T) {
-	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, denialWith(leavingAdvice)) })
-	b := startWithComets(t, quickConfig(), a)
-	if got := b.post(handshakeBody); got.body != denialWith(leavingAdvice) || !b.comet(a).Is(lifecycle.Healthy) {
-		t.Errorf("%s, the comet is %v", got.body, b.comet(a).State())
-	}
+	testenv.Run(t, func(t *testing.T) {
+		a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, denialWith(leavingAdvice)) })
+		b := startWithComets(t, quickConfig(), a)
+		if got := b.post(handshakeBody); got.body != denialWith(leavingAdvice) || !b.comet(a).Is(lifecycle.Healthy) {
+			t.Errorf("%s, the comet is %v", got.body, b.comet(a).State())
+		}
+	})
 }
 
 // denialWithReason is a denial by a Halley comet, with the ext field that sends the client elsewhere.
@@ -320,40 +330,44 @@ func TestListedCometSendsElsewhere(t *testing.T) {
 		{fullAdvice, bayeux.ElsewhereFull, lifecycle.Full},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, denialWithReason(c.advice, c.why)) })
-			other := newFakeComet(t, "b", answerOK)
-			cfg := quickConfig()
-			cfg.CheckInterval = time.Minute // so that no check clears the denial
-			b := startWithComets(t, cfg, a, other)
-			got := b.post(handshakeBody, "Cookie: BAYEUX_BROWSER="+sticky.NewCookie(b.comet(a).NameTag))
-			if r := got.one(t); r.failed() || !strings.Contains(got.header.Get("Set-Cookie"), string(b.comet(other).NameTag)) {
-				t.Errorf("%v, %s", got.header, got.body)
-			}
-			if !b.comet(a).Is(c.state) {
-				t.Errorf("it is %v", b.comet(a).State())
-			}
+			testenv.Run(t, func(t *testing.T) {
+				a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, denialWithReason(c.advice, c.why)) })
+				other := newFakeComet(t, "b", answerOK)
+				cfg := quickConfig()
+				cfg.CheckInterval = time.Minute // so that no check clears the denial
+				b := startWithComets(t, cfg, a, other)
+				got := b.post(handshakeBody, "Cookie: BAYEUX_BROWSER="+sticky.NewCookie(b.comet(a).NameTag))
+				if r := got.one(t); r.failed() || !strings.Contains(got.header.Get("Set-Cookie"), string(b.comet(other).NameTag)) {
+					t.Errorf("%v, %s", got.header, got.body)
+				}
+				if !b.comet(a).Is(c.state) {
+					t.Errorf("it is %v", b.comet(a).State())
+				}
+			})
 		})
 	}
 }
 
 // Both kinds of Bayeux check notice that a listed comet is leaving.
 func TestCheckOfCometThatLeaves(t *testing.T) {
-	for by, replyTo := range map[healthcheck.Kind]string{
-		healthcheck.Connect: `[{"channel":"/meta/connect","successful":false,"error":"402::session_unknown","ext":{"halley.elsewhere":"leaving"}}]`,
-		healthcheck.Bayeux:  denialWithReason(leavingAdvice, bayeux.ElsewhereLeaving),
-	} {
-		s := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, replyTo) }))
-		cfg := DefaultConfig()
-		cfg.Check = by
-		u, err := discovery.ParseURL(s.URL)
-		if err != nil {
-			t.Fatal(err)
+	testenv.Run(t, func(t *testing.T) {
+		for by, replyTo := range map[healthcheck.Kind]string{
+			healthcheck.Connect: `[{"channel":"/meta/connect","successful":false,"error":"402::session_unknown","ext":{"halley.elsewhere":"leaving"}}]`,
+			healthcheck.Bayeux:  denialWithReason(leavingAdvice, bayeux.ElsewhereLeaving),
+		} {
+			s := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, replyTo) }))
+			cfg := DefaultConfig()
+			cfg.Check = by
+			u, err := discovery.ParseURL(s.URL)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got, _, err := liveOf(t, cfg).checkComet(context.Background(), &fleet.Comet{Endpoint: u, Backend: new(backend)}); got != healthcheck.Leaving || err != nil {
+				t.Errorf("%s: %s, %v", by, got, err)
+			}
+			s.Close()
 		}
-		if got, _, err := liveOf(t, cfg).checkComet(context.Background(), &fleet.Comet{Endpoint: u, Backend: new(backend)}); got != healthcheck.Leaving || err != nil {
-			t.Errorf("%s: %s, %v", by, got, err)
-		}
-		s.Close()
-	}
+	})
 }
 
 // Each stage after which a request is resent is a documented metric label.

@@ -207,6 +207,7 @@ func (r *testBalancer) waitForLoopDescriptors() {
 // Under random faults of clients and comets, each publish reaches a comet at most once, in agreement with its reply. No
 // client gets another's answer, and nothing leaks. HALLEY_FAULTS=1m runs each part for a minute.
 func TestFaultsOnBothSides(t *testing.T) {
+	testenv.NeedRealTime(t)
 	lasts := time.Second
 	if s := os.Getenv("HALLEY_FAULTS"); s != "" {
 		var err error

@@ -26,7 +26,9 @@ import (
 // id of its own poll.
 func TestKillUnderHeldPoll(t *testing.T) {
 	t.Parallel()
-	testKillUnderHeldPoll(t)
+	testenv.Run(t, func(t *testing.T) {
+		testKillUnderHeldPoll(t)
+	})
 }
 
 // testKillUnderHeldPoll returns how long after the kill the last poll was answered.
@@ -83,35 +85,39 @@ func testKillUnderHeldPoll(t *testing.T) (slowest time.Duration) {
 // A comet that breaks connections but is still there gets its polls again.
 func TestBlipKeepsSessions(t *testing.T) {
 	t.Parallel()
-	var tries atomic.Int32
-	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
-		if tries.Add(1) == 1 {
-			conn, _ := hijack(w)
-			resetConn(conn)
-			return
+	testenv.Run(t, func(t *testing.T) {
+		var tries atomic.Int32
+		a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+			if tries.Add(1) == 1 {
+				conn, _ := hijack(w)
+				resetConn(conn)
+				return
+			}
+			answerOK(w, r)
+		})
+		b := runBalancer(t, quickConfig(), gossipOf(a))
+		if r := b.post(connectBody("1", a.clientID())).one(t); r.failed() || tries.Load() != 2 {
+			t.Errorf("%+v after %d tries", r, tries.Load())
 		}
-		answerOK(w, r)
 	})
-	b := runBalancer(t, quickConfig(), gossipOf(a))
-	if r := b.post(connectBody("1", a.clientID())).one(t); r.failed() || tries.Load() != 2 {
-		t.Errorf("%+v after %d tries", r, tries.Load())
-	}
 }
 
 // Resends to a comet that breaks every connection are limited.
 func TestRetriesAreBounded(t *testing.T) {
 	t.Parallel()
-	var tries atomic.Int32
-	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
-		tries.Add(1)
-		conn, _ := hijack(w)
-		resetConn(conn)
+	testenv.Run(t, func(t *testing.T) {
+		var tries atomic.Int32
+		a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+			tries.Add(1)
+			conn, _ := hijack(w)
+			resetConn(conn)
+		})
+		b := runBalancer(t, quickConfig(), gossipOf(a))
+		r := b.post(connectBody("1", a.clientID())).one(t)
+		if r.Error != "502::comet_lost" || r.Advice != nil || tries.Load() != maxResends+1 {
+			t.Errorf("%+v after %d tries", r, tries.Load())
+		}
 	})
-	b := runBalancer(t, quickConfig(), gossipOf(a))
-	r := b.post(connectBody("1", a.clientID())).one(t)
-	if r.Error != "502::comet_lost" || r.Advice != nil || tries.Load() != maxResends+1 {
-		t.Errorf("%+v after %d tries", r, tries.Load())
-	}
 }
 
 // A handshake is placed elsewhere when its comet refuses, breaks or is silent, and
@@ -120,35 +126,37 @@ func TestHandshakeMoves(t *testing.T) {
 	t.Parallel()
 	for _, broken := range []string{"refused", "broken", "silent"} {
 		t.Run(broken, func(t *testing.T) {
-			release := make(chan struct{})
-			a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+			testenv.Run(t, func(t *testing.T) {
+				release := make(chan struct{})
+				a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+					if broken == "silent" {
+						<-release
+					}
+					conn, _ := hijack(w)
+					resetConn(conn)
+				})
+				t.Cleanup(func() { close(release) })
+				other := newFakeComet(t, "b", answerOK)
+				cfg := quickConfig()
+				cfg.CheckInterval = time.Hour // only requests find out
 				if broken == "silent" {
-					<-release
+					cfg.Limits.UpstreamTimeout = time.Second // this also limits the other comet
 				}
-				conn, _ := hijack(w)
-				resetConn(conn)
+				b := startWithComets(t, cfg, a, other)
+				if broken == "refused" {
+					a.kill()
+				}
+				cookie := sticky.NewCookie(b.comet(a).NameTag)
+				got := b.post(handshakeBody, "Cookie: x=1; BAYEUX_BROWSER="+cookie)
+				if r := got.one(t); r.failed() {
+					t.Fatalf("%s", got.body)
+				}
+				set := got.header.Get("Set-Cookie")
+				want := sticky.Repin(b.comet(other).NameTag, cookie[sticky.TagLen:])
+				if !strings.HasPrefix(set, "BAYEUX_BROWSER="+want) {
+					t.Errorf("Set-Cookie %q, want %s", set, want)
+				}
 			})
-			t.Cleanup(func() { close(release) })
-			other := newFakeComet(t, "b", answerOK)
-			cfg := quickConfig()
-			cfg.CheckInterval = time.Hour // only requests find out
-			if broken == "silent" {
-				cfg.Limits.UpstreamTimeout = time.Second // this also limits the other comet
-			}
-			b := startWithComets(t, cfg, a, other)
-			if broken == "refused" {
-				a.kill()
-			}
-			cookie := sticky.NewCookie(b.comet(a).NameTag)
-			got := b.post(handshakeBody, "Cookie: x=1; BAYEUX_BROWSER="+cookie)
-			if r := got.one(t); r.failed() {
-				t.Fatalf("%s", got.body)
-			}
-			set := got.header.Get("Set-Cookie")
-			want := sticky.Repin(b.comet(other).NameTag, cookie[sticky.TagLen:])
-			if !strings.HasPrefix(set, "BAYEUX_BROWSER="+want) {
-				t.Errorf("Set-Cookie %q, want %s", set, want)
-			}
 		})
 	}
 }
@@ -157,158 +165,172 @@ func TestHandshakeMoves(t *testing.T) {
 // that nobody knows goes to a comet, which answers as it likes.
 func TestAnswersOfCometsPassUnchanged(t *testing.T) {
 	t.Parallel()
-	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("X-Comet", "a")
-		w.WriteHeader(http.StatusInternalServerError)
-		io.WriteString(w, "superseded")
-	})
-	other := newFakeComet(t, "b", answerOK)
-	b := runBalancer(t, quickConfig(), gossipOf(a, other))
-	cookie := "Cookie: BAYEUX_BROWSER=" + sticky.NewCookie(b.comet(other).NameTag)
-	for range 5 {
-		if got := b.post(connectBody("1", a.clientID()), cookie); got.status != 500 || got.body != "superseded" || got.header.Get("X-Comet") != "a" {
-			t.Errorf("%d %s", got.status, got.body)
+	testenv.Run(t, func(t *testing.T) {
+		a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("X-Comet", "a")
+			w.WriteHeader(http.StatusInternalServerError)
+			io.WriteString(w, "superseded")
+		})
+		other := newFakeComet(t, "b", answerOK)
+		b := runBalancer(t, quickConfig(), gossipOf(a, other))
+		cookie := "Cookie: BAYEUX_BROWSER=" + sticky.NewCookie(b.comet(other).NameTag)
+		for range 5 {
+			if got := b.post(connectBody("1", a.clientID()), cookie); got.status != 500 || got.body != "superseded" || got.header.Get("X-Comet") != "a" {
+				t.Errorf("%d %s", got.status, got.body)
+			}
 		}
-	}
-	if n := metricValue(t, b.metrics.requests.WithLabelValues("a", string(ReasonClientID), "5xx")); n != 5 {
-		t.Errorf("%v requests by clientId", n)
-	}
-	if got := b.post("this is not JSON", cookie); got.status != 200 || other.requests() != 1 {
-		t.Errorf("what is no message goes by cookie: %d %q", got.status, got.body)
-	}
+		if n := metricValue(t, b.metrics.requests.WithLabelValues("a", string(ReasonClientID), "5xx")); n != 5 {
+			t.Errorf("%v requests by clientId", n)
+		}
+		if got := b.post("this is not JSON", cookie); got.status != 200 || other.requests() != 1 {
+			t.Errorf("what is no message goes by cookie: %d %q", got.status, got.body)
+		}
+	})
 }
 
 // A dial that hangs is tried for a while, then the client is told to retry in the same session.
 func TestHangingDial(t *testing.T) {
 	t.Parallel()
-	a, other := newFakeComet(t, "a", answerOK), newFakeComet(t, "b", answerOK)
-	cfg := quickConfig()
-	cfg.CheckInterval = time.Hour
-	cfg.Limits.DialTimeout, cfg.Limits.Redial = 30*time.Millisecond, time.Second
-	b := runBalancer(t, cfg, gossipOf(a, other))
-	var dials atomic.Int32
-	backendOf(b.comet(a)).pool.Resolved.Store(nil) // or the fast path dials, which has no dial to replace
-	backendOf(b.comet(a)).pool.Dial = func(_ upstream.Origin, d time.Duration) (upstream.Opened, error) {
-		dials.Add(1)
-		time.Sleep(d) // the dial hangs
-		return upstream.Opened{}, &net.OpError{Op: "dial", Err: timeoutError{}}
-	}
-	began := time.Now()
-	r := b.post(connectBody("1", a.clientID())).one(t)
-	took := time.Since(began)
-	if r.Error != "503::no_comet" || r.Advice != nil {
-		t.Errorf("%+v", r)
-	}
-	if took < cfg.Limits.Redial || dials.Load() < 3 {
-		t.Errorf("gave up after %v and %d dials", took, dials.Load())
-	}
-	if n := metricValue(t, b.metrics.reroutes.WithLabelValues("dial_timeout")); n < 3 {
-		t.Errorf("%v reroutes counted", n)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		a, other := newFakeComet(t, "a", answerOK), newFakeComet(t, "b", answerOK)
+		cfg := quickConfig()
+		cfg.CheckInterval = time.Hour
+		cfg.Limits.DialTimeout, cfg.Limits.Redial = 30*time.Millisecond, time.Second
+		b := runBalancer(t, cfg, gossipOf(a, other))
+		var dials atomic.Int32
+		backendOf(b.comet(a)).pool.Resolved.Store(nil) // or the fast path dials, which has no dial to replace
+		backendOf(b.comet(a)).pool.Dial = func(_ upstream.Origin, d time.Duration) (upstream.Opened, error) {
+			dials.Add(1)
+			time.Sleep(d) // the dial hangs
+			return upstream.Opened{}, &net.OpError{Op: "dial", Err: timeoutError{}}
+		}
+		began := time.Now()
+		r := b.post(connectBody("1", a.clientID())).one(t)
+		took := time.Since(began)
+		if r.Error != "503::no_comet" || r.Advice != nil {
+			t.Errorf("%+v", r)
+		}
+		if took < cfg.Limits.Redial || dials.Load() < 3 {
+			t.Errorf("gave up after %v and %d dials", took, dials.Load())
+		}
+		if n := metricValue(t, b.metrics.reroutes.WithLabelValues("dial_timeout")); n < 3 {
+			t.Errorf("%v reroutes counted", n)
+		}
+	})
 }
 
 // A comet that falls silent breaks no connection: once the checks find out, its
 // polls are answered all the same.
 func TestSilentCometReleasesPolls(t *testing.T) {
 	t.Parallel()
-	var held atomic.Int32
-	a := newFakeComet(t, "a", nil)
-	a.serve(holdConnects(&a, &held))
-	cfg := quickConfig()
-	cfg.Rise = 1 << 30 // checks are answered, and shall not bring it back
-	b := runBalancer(t, cfg, gossipOf(a, newFakeComet(t, "b", answerOK)))
-	done := make(chan parsedReply, 1)
-	go func() {
-		defer close(done)
-		done <- b.post(connectBody("1", a.clientID())).one(t)
-	}()
-	b.until("held", func() bool {
-		return held.Load() == 1 && (!withoutFastPath || backendOf(b.comet(a)).pool.NumWaiting() == 1)
+	testenv.Run(t, func(t *testing.T) {
+		var held atomic.Int32
+		a := newFakeComet(t, "a", nil)
+		a.serve(holdConnects(&a, &held))
+		cfg := quickConfig()
+		cfg.Rise = 1 << 30 // checks are answered, and shall not bring it back
+		b := runBalancer(t, cfg, gossipOf(a, newFakeComet(t, "b", answerOK)))
+		done := make(chan parsedReply, 1)
+		go func() {
+			defer close(done)
+			done <- b.post(connectBody("1", a.clientID())).one(t)
+		}()
+		b.until("held", func() bool {
+			return held.Load() == 1 && (!withoutFastPath || backendOf(b.comet(a)).pool.NumWaiting() == 1)
+		})
+		b.fleet.ReportRefused(b.comet(a))
+		if r := <-done; r.Error != "402::session_unknown" || r.Advice == nil || r.Advice.Reconnect != "handshake" {
+			t.Errorf("%+v", r)
+		}
 	})
-	b.fleet.ReportRefused(b.comet(a))
-	if r := <-done; r.Error != "402::session_unknown" || r.Advice == nil || r.Advice.Reconnect != "handshake" {
-		t.Errorf("%+v", r)
-	}
 }
 
 // If a comet times out, the balancer answers and does not resend.
 func TestTimeout(t *testing.T) {
-	var held atomic.Int32
-	release := make(chan struct{})
-	a := newFakeComet(t, "a", func(http.ResponseWriter, *http.Request) { held.Add(1); <-release })
-	t.Cleanup(func() { close(release) })
-	cfg := quickConfig()
-	cfg.CheckInterval = time.Hour
-	cfg.Limits.UpstreamTimeout, cfg.Limits.ConnectTimeout = 50*time.Millisecond, 50*time.Millisecond
-	b := runBalancer(t, cfg, gossipOf(a))
-	for _, body := range []string{publishBody("1", a.clientID()), connectBody("1", a.clientID())} {
-		if r := b.post(body).one(t); r.Error != "502::comet_lost" || r.ID != "1" {
-			t.Errorf("%+v", r)
+	testenv.Run(t, func(t *testing.T) {
+		var held atomic.Int32
+		release := make(chan struct{})
+		a := newFakeComet(t, "a", func(http.ResponseWriter, *http.Request) { held.Add(1); <-release })
+		t.Cleanup(func() { close(release) })
+		cfg := quickConfig()
+		cfg.CheckInterval = time.Hour
+		cfg.Limits.UpstreamTimeout, cfg.Limits.ConnectTimeout = 50*time.Millisecond, 50*time.Millisecond
+		b := runBalancer(t, cfg, gossipOf(a))
+		for _, body := range []string{publishBody("1", a.clientID()), connectBody("1", a.clientID())} {
+			if r := b.post(body).one(t); r.Error != "502::comet_lost" || r.ID != "1" {
+				t.Errorf("%+v", r)
+			}
 		}
-	}
-	b.until("the comet has read both", func() bool { return held.Load() >= 2 })
-	if held.Load() != 2 {
-		t.Errorf("sent %d times", held.Load())
-	}
-	if n := metricValue(t, b.metrics.answered.WithLabelValues(string(ReasonTimeout))); n != 2 {
-		t.Errorf("%v timeouts counted", n)
-	}
-	if got := b.get("/page"); got.status != http.StatusGatewayTimeout {
-		t.Errorf("a page: %d", got.status)
-	}
+		b.until("the comet has read both", func() bool { return held.Load() >= 2 })
+		if held.Load() != 2 {
+			t.Errorf("sent %d times", held.Load())
+		}
+		if n := metricValue(t, b.metrics.answered.WithLabelValues(string(ReasonTimeout))); n != 2 {
+			t.Errorf("%v timeouts counted", n)
+		}
+		if got := b.get("/page"); got.status != http.StatusGatewayTimeout {
+			t.Errorf("a page: %d", got.status)
+		}
+	})
 }
 
 // A publish that was read before the connection broke is not sent again.
 func TestPublishIsNeverDoubled(t *testing.T) {
 	t.Parallel()
-	var read atomic.Int32
-	breaks := func(w http.ResponseWriter, r *http.Request) {
-		body, _ := io.ReadAll(r.Body)
-		if !strings.Contains(string(body), "/chat") {
-			r.Body = io.NopCloser(strings.NewReader(string(body)))
-			answerOK(w, r)
-			return
+	testenv.Run(t, func(t *testing.T) {
+		var read atomic.Int32
+		breaks := func(w http.ResponseWriter, r *http.Request) {
+			body, _ := io.ReadAll(r.Body)
+			if !strings.Contains(string(body), "/chat") {
+				r.Body = io.NopCloser(strings.NewReader(string(body)))
+				answerOK(w, r)
+				return
+			}
+			read.Add(1)
+			conn, _ := hijack(w)
+			resetConn(conn)
 		}
-		read.Add(1)
-		conn, _ := hijack(w)
-		resetConn(conn)
-	}
-	a := newFakeComet(t, "a", breaks)
-	b := runBalancer(t, quickConfig(), gossipOf(a))
-	tries := 50
-	for i := range tries {
-		id := a.clientID()
-		b.post(connectBody("0", id)) // leaves an idle connection
-		batch := fmt.Sprintf(`[{"id":"s","channel":"/meta/subscribe","clientId":%q,"subscription":["/a","/b"]},
+		a := newFakeComet(t, "a", breaks)
+		b := runBalancer(t, quickConfig(), gossipOf(a))
+		tries := 50
+		for i := range tries {
+			id := a.clientID()
+			b.post(connectBody("0", id)) // leaves an idle connection
+			batch := fmt.Sprintf(`[{"id":"s","channel":"/meta/subscribe","clientId":%q,"subscription":["/a","/b"]},
 			{"id":"p","channel":"/chat","clientId":%q,"data":{"x":1}},{"id":"q","channel":"/service/x","clientId":%q,"data":1}]`, id, id, id)
-		got := b.post(batch)
-		if got.status != 200 || len(got.replies) != 3 {
-			t.Fatalf("try %d: %d %s", i, got.status, got.body)
-		}
-		for j, want := range []string{"s", "p", "q"} {
-			lost := "502::comet_lost"
-			if want == "s" {
-				lost = "402::session_unknown" // nobody would repeat it
+			got := b.post(batch)
+			if got.status != 200 || len(got.replies) != 3 {
+				t.Fatalf("try %d: %d %s", i, got.status, got.body)
 			}
-			if r := got.replies[j]; r.ID != want || !r.failed() || r.Error != lost || r.Data != nil {
-				t.Fatalf("try %d: %s", i, got.body)
+			for j, want := range []string{"s", "p", "q"} {
+				lost := "502::comet_lost"
+				if want == "s" {
+					lost = "402::session_unknown" // nobody would repeat it
+				}
+				if r := got.replies[j]; r.ID != want || !r.failed() || r.Error != lost || r.Data != nil {
+					t.Fatalf("try %d: %s", i, got.body)
+				}
+			}
+			if !strings.Contains(got.body, `"subscription":["/a","/b"]`) {
+				t.Fatalf("the subscription is not echoed: %s", got.body)
 			}
 		}
-		if !strings.Contains(got.body, `"subscription":["/a","/b"]`) {
-			t.Fatalf("the subscription is not echoed: %s", got.body)
+		if n := read.Load(); int(n) != tries {
+			t.Errorf("%d publishes were read %d times", tries, n)
 		}
-	}
-	if n := read.Load(); int(n) != tries {
-		t.Errorf("%d publishes were read %d times", tries, n)
-	}
+	})
 }
 
 // A comet closes idle connections whenever it likes: no client ever notices, not
 // even with a publish.
 func TestStaleConnectionsNeverSurface(t *testing.T) {
 	t.Parallel()
-	t.Run("plain", func(t *testing.T) { testStale(t, false) })
-	t.Run("over TLS", func(t *testing.T) { testStale(t, true) })
+	t.Run("plain", func(t *testing.T) {
+		testStale(t, false)
+	})
+	t.Run("over TLS", func(t *testing.T) {
+		testStale(t, true)
+	})
 }
 
 func testStale(t *testing.T, secure bool) {
@@ -317,9 +339,9 @@ func testStale(t *testing.T, secure bool) {
 	cfg.CheckInterval = time.Hour
 	cfg.Comets, cfg.CometTLS.CAFile = []string{closer.url}, closer.authority
 	b := runBalancer(t, cfg, nil)
-	tries := 1000
+	tries := testenv.Rounds(50, 1000)
 	if testenv.Race {
-		tries = 200
+		tries = min(tries, 200)
 	}
 	for i := range tries {
 		if r := b.post(publishBody(fmt.Sprint(i), "foreign")).one(t); r.failed() {
@@ -334,9 +356,14 @@ func testStale(t *testing.T, secure bool) {
 
 // If the comet's close crosses a publish, it may be unknown whether that was read. It then fails and is not resent.
 func TestCrossingCloseNeverDoubles(t *testing.T) {
+	testenv.NeedRealTime(t)
 	t.Parallel()
-	t.Run("plain", func(t *testing.T) { testCrossing(t, false) })
-	t.Run("over TLS", func(t *testing.T) { testCrossing(t, true) })
+	t.Run("plain", func(t *testing.T) {
+		testCrossing(t, false)
+	})
+	t.Run("over TLS", func(t *testing.T) {
+		testCrossing(t, true)
+	})
 }
 
 // testCrossing returns the share of the publishes that failed.
@@ -442,33 +469,35 @@ func TestGivenUpRequestsAreTakenBack(t *testing.T) {
 		tls  *tls.Config
 	}{{"plain", nil}, {"over TLS", serverTLS(t, authority)}} {
 		t.Run(tc.name, func(t *testing.T) {
-			var held atomic.Int32
-			ended := make(chan error, 1)
-			a := newSecureComet(t, "a", tc.tls, func(w http.ResponseWriter, _ *http.Request) {
-				conn, _ := hijack(w)
-				defer conn.Close()
-				held.Add(1)
-				_, err := conn.Read(make([]byte, 1))
-				ended <- err
+			testenv.Run(t, func(t *testing.T) {
+				var held atomic.Int32
+				ended := make(chan error, 1)
+				a := newSecureComet(t, "a", tc.tls, func(w http.ResponseWriter, _ *http.Request) {
+					conn, _ := hijack(w)
+					defer conn.Close()
+					held.Add(1)
+					_, err := conn.Read(make([]byte, 1))
+					ended <- err
+				})
+				cfg := quickConfig()
+				cfg.Rise, cfg.CometTLS.CAFile = 1<<30, authority.File // checks are answered, and shall not bring it back
+				b := runBalancer(t, cfg, gossipOf(a, newFakeComet(t, "b", answerOK)))
+				done := make(chan parsedReply, 1)
+				go func() {
+					defer close(done)
+					done <- b.post(publishBody("1", a.clientID())).one(t)
+				}()
+				b.until("sent", func() bool {
+					return held.Load() == 1 && ((tc.tls == nil && b.hasFastPath()) || backendOf(b.comet(a)).pool.NumWaiting() == 1)
+				})
+				b.giveUp(a)
+				if r := <-done; r.Error != "502::comet_lost" {
+					t.Errorf("%+v", r)
+				}
+				if err := <-ended; !errors.Is(err, syscall.ECONNRESET) {
+					t.Errorf("the comet was told %v", err)
+				}
 			})
-			cfg := quickConfig()
-			cfg.Rise, cfg.CometTLS.CAFile = 1<<30, authority.File // checks are answered, and shall not bring it back
-			b := runBalancer(t, cfg, gossipOf(a, newFakeComet(t, "b", answerOK)))
-			done := make(chan parsedReply, 1)
-			go func() {
-				defer close(done)
-				done <- b.post(publishBody("1", a.clientID())).one(t)
-			}()
-			b.until("sent", func() bool {
-				return held.Load() == 1 && ((tc.tls == nil && !withoutFastPath) || backendOf(b.comet(a)).pool.NumWaiting() == 1)
-			})
-			b.giveUp(a)
-			if r := <-done; r.Error != "502::comet_lost" {
-				t.Errorf("%+v", r)
-			}
-			if err := <-ended; !errors.Is(err, syscall.ECONNRESET) {
-				t.Errorf("the comet was told %v", err)
-			}
 		})
 	}
 }

@@ -25,7 +25,9 @@ import (
 func TestRefusedBodies(t *testing.T) {
 	t.Parallel()
 	for _, format := range []AccessLogFormat{AccessLogJSON, AccessLogCombined} {
-		t.Run(string(format), func(t *testing.T) { testRefusedBodies(t, format) })
+		t.Run(string(format), func(t *testing.T) {
+			testenv.Run(t, func(t *testing.T) { testRefusedBodies(t, format) })
+		})
 	}
 }
 
@@ -120,100 +122,110 @@ func testRefusedBodies(t *testing.T, format AccessLogFormat) {
 // What is outside the Bayeux path has no limit.
 func TestPagesOfAnyLength(t *testing.T) {
 	t.Parallel()
-	cfg := quickConfig()
-	cfg.Limits.MaxBody = 1000
-	b := startWithComets(t, cfg, newFakeComet(t, "a", answerOK))
-	if got, err := b.do("POST", "/page", strings.Repeat("x", 5000)); err != nil || got.status != 200 {
-		t.Errorf("%+v", got)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		cfg := quickConfig()
+		cfg.Limits.MaxBody = 1000
+		b := startWithComets(t, cfg, newFakeComet(t, "a", answerOK))
+		if got, err := b.do("POST", "/page", strings.Repeat("x", 5000)); err != nil || got.status != 200 {
+			t.Errorf("%+v", got)
+		}
+	})
 }
 
 // JSON with a form's Content-Type, as from curl -d, is parsed as JSON, as comets do. It is routed by its clientId, and
 // a publish is not resent.
 func TestLabelledAsAForm(t *testing.T) {
 	t.Parallel()
-	var read atomic.Int32
-	breaks := func(w http.ResponseWriter, r *http.Request) {
-		body, _ := io.ReadAll(r.Body)
-		if !strings.Contains(string(body), "/chat") {
-			r.Body = io.NopCloser(strings.NewReader(string(body)))
-			answerOK(w, r)
-			return
+	testenv.Run(t, func(t *testing.T) {
+		var read atomic.Int32
+		breaks := func(w http.ResponseWriter, r *http.Request) {
+			body, _ := io.ReadAll(r.Body)
+			if !strings.Contains(string(body), "/chat") {
+				r.Body = io.NopCloser(strings.NewReader(string(body)))
+				answerOK(w, r)
+				return
+			}
+			read.Add(1)
+			conn, _ := hijack(w)
+			resetConn(conn)
 		}
-		read.Add(1)
-		conn, _ := hijack(w)
-		resetConn(conn)
-	}
-	a, other := newFakeComet(t, "a", breaks), newFakeComet(t, "b", breaks)
-	b := runBalancer(t, quickConfig(), gossipOf(a, other))
-	const label = "Content-Type: application/x-www-form-urlencoded"
-	for i, c := range []*fakeComet{a, other, a, other} {
-		id := c.clientID()
-		got := b.post(fmt.Sprintf(`[{"id":"p","channel":"/chat","clientId":%q,"data":"a&message=[]&"}]`, id), label)
-		if r := got.one(t); r.ID != "p" || r.Error != "502::comet_lost" {
-			t.Errorf("publish %d: %s", i, got.body)
+		a, other := newFakeComet(t, "a", breaks), newFakeComet(t, "b", breaks)
+		b := runBalancer(t, quickConfig(), gossipOf(a, other))
+		const label = "Content-Type: application/x-www-form-urlencoded"
+		for i, c := range []*fakeComet{a, other, a, other} {
+			id := c.clientID()
+			got := b.post(fmt.Sprintf(`[{"id":"p","channel":"/chat","clientId":%q,"data":"a&message=[]&"}]`, id), label)
+			if r := got.one(t); r.ID != "p" || r.Error != "502::comet_lost" {
+				t.Errorf("publish %d: %s", i, got.body)
+			}
+			if n := read.Load(); int(n) != i+1 {
+				t.Errorf("%d publishes were read %d times", i+1, n)
+			}
 		}
-		if n := read.Load(); int(n) != i+1 {
-			t.Errorf("%d publishes were read %d times", i+1, n)
+		a.kill()
+		b.until("the comet is missed", func() bool {
+			return b.post(connectBody("c", a.clientID()), label).one(t).Error == "402::session_unknown"
+		})
+		if r := b.post(connectBody("c", other.clientID()), label).one(t); r.failed() {
+			t.Errorf("the other one: %+v", r)
 		}
-	}
-	a.kill()
-	b.until("the comet is missed", func() bool {
-		return b.post(connectBody("c", a.clientID()), label).one(t).Error == "402::session_unknown"
 	})
-	if r := b.post(connectBody("c", other.clientID()), label).one(t); r.failed() {
-		t.Errorf("the other one: %+v", r)
-	}
 }
 
 func TestLongBatchIsRoutedButNotKept(t *testing.T) {
 	t.Parallel()
-	comets := []*fakeComet{newFakeComet(t, "a", answerOK), newFakeComet(t, "b", answerOK)}
-	b := runBalancer(t, quickConfig(), gossipOf(comets...))
-	batch := func(c *fakeComet) string {
-		return `[{"channel":"/a","clientId":"` + c.clientID() + `"}` + strings.Repeat(`,{"channel":"/a"}`, maxKeptMessages) + "]"
-	}
-	for _, c := range comets {
-		if a := b.post(batch(c)); a.status != http.StatusOK || c.requests() != 1 {
-			t.Errorf("status %d, and comet %s has had %d requests", a.status, c.name, c.requests())
+	testenv.Run(t, func(t *testing.T) {
+		comets := []*fakeComet{newFakeComet(t, "a", answerOK), newFakeComet(t, "b", answerOK)}
+		b := runBalancer(t, quickConfig(), gossipOf(comets...))
+		batch := func(c *fakeComet) string {
+			return `[{"channel":"/a","clientId":"` + c.clientID() + `"}` + strings.Repeat(`,{"channel":"/a"}`, maxKeptMessages) + "]"
 		}
-	}
-	comets[0].kill()
-	comets[1].kill()
-	if a := b.post(batch(comets[0])); a.status < http.StatusInternalServerError {
-		t.Errorf("status %d: the balancer has kept the messages, and replied to them", a.status)
-	}
+		for _, c := range comets {
+			if a := b.post(batch(c)); a.status != http.StatusOK || c.requests() != 1 {
+				t.Errorf("status %d, and comet %s has had %d requests", a.status, c.name, c.requests())
+			}
+		}
+		comets[0].kill()
+		comets[1].kill()
+		if a := b.post(batch(comets[0])); a.status < http.StatusInternalServerError {
+			t.Errorf("status %d: the balancer has kept the messages, and replied to them", a.status)
+		}
+	})
 }
 
 func TestFormIsRead(t *testing.T) {
 	t.Parallel()
-	b, a := startWithDeadComet(t, quickConfig())
-	form := url.Values{"message": {connectBody("1", a.clientID()), publishBody("2", a.clientID())}}.Encode()
-	got := b.post(form, "Content-Type: application/x-www-form-urlencoded; charset=UTF-8")
-	if len(got.replies) != 2 || got.replies[0].ID != "2" || got.replies[1].ID != "1" {
-		t.Errorf("%d %s", got.status, got.body)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		b, a := startWithDeadComet(t, quickConfig())
+		form := url.Values{"message": {connectBody("1", a.clientID()), publishBody("2", a.clientID())}}.Encode()
+		got := b.post(form, "Content-Type: application/x-www-form-urlencoded; charset=UTF-8")
+		if len(got.replies) != 2 || got.replies[0].ID != "2" || got.replies[1].ID != "1" {
+			t.Errorf("%d %s", got.status, got.body)
+		}
+	})
 }
 
 func TestBodyOverTheLimit(t *testing.T) {
-	a := newFakeComet(t, "a", answerOK)
-	cfg := quickConfig()
-	cfg.Limits.MaxBody = 10_000
-	b := startWithComets(t, cfg, a)
-	fits := `[{"id":"1","channel":"/chat","data":"` + strings.Repeat("x", 9000) + `"}]`
-	if got := b.post(fits); got.one(t).failed() {
-		t.Errorf("%s", got.body)
-	}
-	over := `[{"id":"1","channel":"/chat","data":"` + strings.Repeat("x", 20_000) + `"}]`
-	if got := b.post(over); got.status != http.StatusRequestEntityTooLarge || !strings.Contains(got.body, "max-body") {
-		t.Errorf("%d %s", got.status, got.body)
-	}
-	if a.requests() != 1 {
-		t.Errorf("%d requests came through", a.requests())
-	}
-	if n := metricValue(t, b.metrics.refused.WithLabelValues(string(reasonTooLarge))); n != 1 {
-		t.Errorf("%v refusals counted", n)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		a := newFakeComet(t, "a", answerOK)
+		cfg := quickConfig()
+		cfg.Limits.MaxBody = 10_000
+		b := startWithComets(t, cfg, a)
+		fits := `[{"id":"1","channel":"/chat","data":"` + strings.Repeat("x", 9000) + `"}]`
+		if got := b.post(fits); got.one(t).failed() {
+			t.Errorf("%s", got.body)
+		}
+		over := `[{"id":"1","channel":"/chat","data":"` + strings.Repeat("x", 20_000) + `"}]`
+		if got := b.post(over); got.status != http.StatusRequestEntityTooLarge || !strings.Contains(got.body, "max-body") {
+			t.Errorf("%d %s", got.status, got.body)
+		}
+		if a.requests() != 1 {
+			t.Errorf("%d requests came through", a.requests())
+		}
+		if n := metricValue(t, b.metrics.refused.WithLabelValues(string(reasonTooLarge))); n != 1 {
+			t.Errorf("%v refusals counted", n)
+		}
+	})
 }
 
 func TestIdempotencyOf(t *testing.T) {
@@ -240,22 +252,24 @@ func TestIdempotencyOf(t *testing.T) {
 
 // After an upload, the usual timeout applies to the answer.
 func TestSilenceAfterUpload(t *testing.T) {
-	release := make(chan struct{})
-	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
-		io.Copy(io.Discard, r.Body)
-		<-release
+	testenv.Run(t, func(t *testing.T) {
+		release := make(chan struct{})
+		a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+			io.Copy(io.Discard, r.Body)
+			<-release
+		})
+		t.Cleanup(func() { close(release) })
+		cfg := quickConfig()
+		cfg.CheckInterval = time.Hour
+		cfg.Limits.UpstreamTimeout = 50 * time.Millisecond
+		b := startWithComets(t, cfg, a)
+		c := openDuplex(b, -1)
+		io.WriteString(c.body, "hello")
+		c.end()
+		if resp := c.answer(); resp.StatusCode != http.StatusGatewayTimeout {
+			t.Errorf("%s", resp.Status)
+		}
 	})
-	t.Cleanup(func() { close(release) })
-	cfg := quickConfig()
-	cfg.CheckInterval = time.Hour
-	cfg.Limits.UpstreamTimeout = 50 * time.Millisecond
-	b := startWithComets(t, cfg, a)
-	c := openDuplex(b, -1)
-	io.WriteString(c.body, "hello")
-	c.end()
-	if resp := c.answer(); resp.StatusCode != http.StatusGatewayTimeout {
-		t.Errorf("%s", resp.Status)
-	}
 }
 
 // An upload fails when its comet goes down or stops reading.
@@ -263,29 +277,31 @@ func TestUploadToLostComet(t *testing.T) {
 	t.Parallel()
 	for _, how := range []string{"down", "stuck"} {
 		t.Run(how, func(t *testing.T) {
-			var reading atomic.Bool
-			a := newFakeComet(t, "a", nil)
-			a.serve(func(w http.ResponseWriter, r *http.Request) {
-				io.ReadFull(r.Body, make([]byte, 1)) // the head comes before the balancer waits for the answer, the body after
-				reading.Store(true)
-				<-a.dead
+			testenv.Run(t, func(t *testing.T) {
+				var reading atomic.Bool
+				a := newFakeComet(t, "a", nil)
+				a.serve(func(w http.ResponseWriter, r *http.Request) {
+					io.ReadFull(r.Body, make([]byte, 1)) // the head comes before the balancer waits for the answer, the body after
+					reading.Store(true)
+					<-a.dead
+				})
+				cfg := quickConfig()
+				cfg.CheckInterval, cfg.RecheckInterval = time.Hour, time.Hour
+				if how == "stuck" {
+					cfg.Limits.UpstreamTimeout = 100 * time.Millisecond
+				}
+				b := startWithComets(t, cfg, a)
+				c := openDuplex(b, -1)
+				go io.Copy(c.body, &endlessBody{})
+				b.until("it is under way", reading.Load)
+				if how == "down" {
+					b.giveUp(a)
+				}
+				if resp := c.answer(); resp.StatusCode != http.StatusBadGateway || !resp.Close {
+					t.Errorf("%s, close %v", resp.Status, resp.Close)
+				}
+				b.until("the connection has ended", func() bool { return backendOf(b.comet(a)).pool.NumConns() == 0 })
 			})
-			cfg := quickConfig()
-			cfg.CheckInterval, cfg.RecheckInterval = time.Hour, time.Hour
-			if how == "stuck" {
-				cfg.Limits.UpstreamTimeout = 100 * time.Millisecond
-			}
-			b := startWithComets(t, cfg, a)
-			c := openDuplex(b, -1)
-			go io.Copy(c.body, &endlessBody{})
-			b.until("it is under way", reading.Load)
-			if how == "down" {
-				b.giveUp(a)
-			}
-			if resp := c.answer(); resp.StatusCode != http.StatusBadGateway || !resp.Close {
-				t.Errorf("%s, close %v", resp.Status, resp.Close)
-			}
-			b.until("the connection has ended", func() bool { return backendOf(b.comet(a)).pool.NumConns() == 0 })
 		})
 	}
 }
@@ -293,79 +309,85 @@ func TestUploadToLostComet(t *testing.T) {
 // A short body is buffered, so its request can use an idle connection, and be resent if that was closed.
 func TestShortBodiesAreCheap(t *testing.T) {
 	t.Parallel()
-	var mu sync.Mutex
-	peers := map[string]int{}
-	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
-		mu.Lock()
-		peers[r.RemoteAddr]++
-		mu.Unlock()
-		body, _ := io.ReadAll(r.Body)
-		w.Write(body)
-	})
-	cfg := quickConfig()
-	cfg.CheckInterval = time.Hour
-	b := startWithComets(t, cfg, a)
-	for range 5 {
-		want := strings.Repeat("x", maxBufferedBody)
-		if got, err := b.do(http.MethodPost, "/form", want); err != nil || got.body != want {
-			t.Fatalf("%v %+v", err, got)
+	testenv.Run(t, func(t *testing.T) {
+		var mu sync.Mutex
+		peers := map[string]int{}
+		a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+			mu.Lock()
+			peers[r.RemoteAddr]++
+			mu.Unlock()
+			body, _ := io.ReadAll(r.Body)
+			w.Write(body)
+		})
+		cfg := quickConfig()
+		cfg.CheckInterval = time.Hour
+		b := startWithComets(t, cfg, a)
+		for range 5 {
+			want := strings.Repeat("x", maxBufferedBody)
+			if got, err := b.do(http.MethodPost, "/form", want); err != nil || got.body != want {
+				t.Fatalf("%v %+v", err, got)
+			}
 		}
-	}
-	if len(peers) != 1 {
-		t.Errorf("the comet saw the connections %v", peers)
-	}
+		if len(peers) != 1 {
+			t.Errorf("the comet saw the connections %v", peers)
+		}
+	})
 }
 
 // An upload that finishes before its answer leaves both connections reusable.
 func TestUploadKeepsConnection(t *testing.T) {
 	t.Parallel()
-	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
-		io.Copy(io.Discard, r.Body)
-		io.WriteString(w, "thanks")
-	})
-	b := startWithComets(t, quickConfig(), a)
-	for name, length := range framings {
-		b.until(name, func() bool { // one try may be unlucky
-			const size = 100 << 10
-			c := openDuplex(b, length(size))
-			defer c.Close()
-			io.CopyN(c.body, &endlessBody{}, size)
-			c.end()
-			resp := c.answer()
-			got, err := io.ReadAll(resp.Body)
-			if err != nil || string(got) != "thanks" {
-				t.Fatalf("%q %v", got, err)
-			}
-			if resp.Close {
-				return false
-			}
-			fmt.Fprint(c, "GET /more HTTP/1.1\r\nHost: h\r\n\r\n")
-			if resp := c.answer(); resp.StatusCode != http.StatusOK {
-				t.Fatal(resp.Status)
-			}
-			return true
+	testenv.Run(t, func(t *testing.T) {
+		a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+			io.Copy(io.Discard, r.Body)
+			io.WriteString(w, "thanks")
 		})
-	}
+		b := startWithComets(t, quickConfig(), a)
+		for name, length := range framings {
+			b.until(name, func() bool { // one try may be unlucky
+				const size = 100 << 10
+				c := openDuplex(b, length(size))
+				defer c.Close()
+				io.CopyN(c.body, &endlessBody{}, size)
+				c.end()
+				resp := c.answer()
+				got, err := io.ReadAll(resp.Body)
+				if err != nil || string(got) != "thanks" {
+					t.Fatalf("%q %v", got, err)
+				}
+				if resp.Close {
+					return false
+				}
+				fmt.Fprint(c, "GET /more HTTP/1.1\r\nHost: h\r\n\r\n")
+				if resp := c.answer(); resp.StatusCode != http.StatusOK {
+					t.Fatal(resp.Status)
+				}
+				return true
+			})
+		}
+	})
 }
 
 // A streamed upload is never resent.
 func TestUploadIsNotSentTwice(t *testing.T) {
 	t.Parallel()
-	var tries atomic.Int32
-	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
-		tries.Add(1)
-		io.ReadFull(r.Body, make([]byte, 10))
-		conn, _ := hijack(w)
-		resetConn(conn)
+	testenv.Run(t, func(t *testing.T) {
+		var tries atomic.Int32
+		a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+			tries.Add(1)
+			io.ReadFull(r.Body, make([]byte, 10))
+			conn, _ := hijack(w)
+			resetConn(conn)
+		})
+		b := startWithComets(t, quickConfig(), a)
+		c := openDuplex(b, -1)
+		io.WriteString(c.body, "0123456789")
+		resp, err := http.ReadResponse(bufio.NewReader(c), nil)
+		if err != nil || resp.StatusCode != http.StatusBadGateway || tries.Load() != 1 {
+			t.Errorf("%v %+v after %d tries", err, resp, tries.Load())
+		}
+		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, io.EOF) && err == nil {
+			t.Errorf("the connection goes on: %v", err)
+		}
 	})
-	b := startWithComets(t, quickConfig(), a)
-	c := openDuplex(b, -1)
-	io.WriteString(c.body, "0123456789")
-	resp, err := http.ReadResponse(bufio.NewReader(c), nil)
-	if err != nil || resp.StatusCode != http.StatusBadGateway || tries.Load() != 1 {
-		t.Errorf("%v %+v after %d tries", err, resp, tries.Load())
-	}
-	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, io.EOF) && err == nil {
-		t.Errorf("the connection goes on: %v", err)
-	}
 }

@@ -6,13 +6,13 @@ import (
 	"io"
 	"net/http"
 	"regexp"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
 
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 )
 
@@ -51,16 +51,18 @@ func TestForwardHeaders(t *testing.T) {
 			given},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			b, r := startWithRecorder(t, func(c *Config) {
-				c.ForwardHeaders = tc.adds
-				if tc.trusted != "" {
-					c.TrustedProxies = []string{tc.trusted}
+			testenv.Run(t, func(t *testing.T) {
+				b, r := startWithRecorder(t, func(c *Config) {
+					c.ForwardHeaders = tc.adds
+					if tc.trusted != "" {
+						c.TrustedProxies = []string{tc.trusted}
+					}
+				})
+				b.raw("GET /x HTTP/1.1\r\nHost: " + tc.host + "\r\n" + tc.sent + "Connection: close\r\n\r\n")
+				if got, want := <-r.got, "GET /x HTTP/1.1\r\nHost: "+tc.host+"\r\n"+tc.want+"\r\n"; got != want {
+					t.Errorf("got\n%s\nwant\n%s", got, want)
 				}
 			})
-			b.raw("GET /x HTTP/1.1\r\nHost: " + tc.host + "\r\n" + tc.sent + "Connection: close\r\n\r\n")
-			if got, want := <-r.got, "GET /x HTTP/1.1\r\nHost: "+tc.host+"\r\n"+tc.want+"\r\n"; got != want {
-				t.Errorf("got\n%s\nwant\n%s", got, want)
-			}
 		})
 	}
 }
@@ -69,55 +71,57 @@ func TestForwardHeaders(t *testing.T) {
 // choose it.
 func TestRequestIDs(t *testing.T) {
 	t.Parallel()
-	made := regexp.MustCompile(`^[0-9a-f]{32}$`)
-	for _, tc := range []struct {
-		name, given, trusted, want string // want: "made", "none" or the id
-	}{
-		{"none is given", "", "", "made"},
-		{"a stranger's", "abc", "", "made"},
-		{"a proxy's", "abc-1.2_3~4+5/6=7:8@9", "127.0.0.1", "abc-1.2_3~4+5/6=7:8@9"},
-		{"a proxy's as long as may be", strings.Repeat("a", 64), "127.0.0.1", strings.Repeat("a", 64)},
-		{"a proxy's that is too long", strings.Repeat("a", 65), "127.0.0.1", "made"},
-		{"a proxy's with something else in it", `a"b`, "127.0.0.1", "made"},
-	} {
-		b, r := startWithRecorder(t, func(c *Config) {
-			c.RequestIDHeader = "x-request-ID"
-			if tc.trusted != "" {
-				c.TrustedProxies = []string{tc.trusted}
+	testenv.Run(t, func(t *testing.T) {
+		made := regexp.MustCompile(`^[0-9a-f]{32}$`)
+		for _, tc := range []struct {
+			name, given, trusted, want string // want: "made", "none" or the id
+		}{
+			{"none is given", "", "", "made"},
+			{"a stranger's", "abc", "", "made"},
+			{"a proxy's", "abc-1.2_3~4+5/6=7:8@9", "127.0.0.1", "abc-1.2_3~4+5/6=7:8@9"},
+			{"a proxy's as long as may be", strings.Repeat("a", 64), "127.0.0.1", strings.Repeat("a", 64)},
+			{"a proxy's that is too long", strings.Repeat("a", 65), "127.0.0.1", "made"},
+			{"a proxy's with something else in it", `a"b`, "127.0.0.1", "made"},
+		} {
+			b, r := startWithRecorder(t, func(c *Config) {
+				c.RequestIDHeader = "x-request-ID"
+				if tc.trusted != "" {
+					c.TrustedProxies = []string{tc.trusted}
+				}
+			})
+			r.answer.Store("HTTP/1.1 200 OK\r\nX-REQUEST-ID: of the comet\r\nX-Request-Id: again\r\nContent-Length: 2\r\n\r\nok")
+			sent := "GET /x HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"
+			if tc.given != "" {
+				sent = strings.Replace(sent, "\r\n\r\n", "\r\nX-Request-ID: "+tc.given+"\r\n\r\n", 1)
 			}
-		})
-		r.answer.Store("HTTP/1.1 200 OK\r\nX-REQUEST-ID: of the comet\r\nX-Request-Id: again\r\nContent-Length: 2\r\n\r\nok")
-		sent := "GET /x HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"
-		if tc.given != "" {
-			sent = strings.Replace(sent, "\r\n\r\n", "\r\nX-Request-ID: "+tc.given+"\r\n\r\n", 1)
+			answered := headersOf(t, b.raw(sent)).Values("X-Request-Id")
+			req, err := http.ReadRequest(bufio.NewReader(strings.NewReader(<-r.got)))
+			if err != nil {
+				t.Fatal(err)
+			}
+			told := req.Header.Values("X-Request-Id")
+			if len(told) != 1 || len(answered) != 1 || told[0] != answered[0] {
+				t.Fatalf("%s: the comet has %q, the client %q", tc.name, told, answered)
+			}
+			if (tc.want == "made" && !made.MatchString(told[0])) || (tc.want != "made" && told[0] != tc.want) {
+				t.Errorf("%s: %q", tc.name, told)
+			}
 		}
-		answered := headersOf(t, b.raw(sent)).Values("X-Request-Id")
-		req, err := http.ReadRequest(bufio.NewReader(strings.NewReader(<-r.got)))
-		if err != nil {
-			t.Fatal(err)
+		// What the balancer answers itself has one too.
+		cfg := quickConfig()
+		cfg.RequestIDHeader = DefaultConfig().RequestIDHeader
+		b := startWithComets(t, cfg, newFakeComet(t, "a", answerOK))
+		one, other := b.post(publishBody("1", "x")).header.Get("X-Request-Id"), b.post(publishBody("1", "x")).header.Get("X-Request-Id")
+		if !made.MatchString(one) || one == other {
+			t.Errorf("%q, then %q", one, other)
 		}
-		told := req.Header.Values("X-Request-Id")
-		if len(told) != 1 || len(answered) != 1 || told[0] != answered[0] {
-			t.Fatalf("%s: the comet has %q, the client %q", tc.name, told, answered)
+		a := newFakeComet(t, "a", answerOK)
+		b = runBalancer(t, cfg, gossipOf(a))
+		a.kill()
+		if got := b.post(connectBody("1", a.clientID())); !made.MatchString(got.header.Get("X-Request-Id")) || got.one(t).Error == "" {
+			t.Errorf("our own answer: %v", got.header)
 		}
-		if (tc.want == "made" && !made.MatchString(told[0])) || (tc.want != "made" && told[0] != tc.want) {
-			t.Errorf("%s: %q", tc.name, told)
-		}
-	}
-	// What the balancer answers itself has one too.
-	cfg := quickConfig()
-	cfg.RequestIDHeader = DefaultConfig().RequestIDHeader
-	b := startWithComets(t, cfg, newFakeComet(t, "a", answerOK))
-	one, other := b.post(publishBody("1", "x")).header.Get("X-Request-Id"), b.post(publishBody("1", "x")).header.Get("X-Request-Id")
-	if !made.MatchString(one) || one == other {
-		t.Errorf("%q, then %q", one, other)
-	}
-	a := newFakeComet(t, "a", answerOK)
-	b = runBalancer(t, cfg, gossipOf(a))
-	a.kill()
-	if got := b.post(connectBody("1", a.clientID())); !made.MatchString(got.header.Get("X-Request-Id")) || got.one(t).Error == "" {
-		t.Errorf("our own answer: %v", got.header)
-	}
+	})
 }
 
 func headersOf(t *testing.T, answer string) http.Header {
@@ -156,52 +160,56 @@ func TestTraces(t *testing.T) {
 		{"off, whatever it is", TraceOff, []string{"nonsense"}, true, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			b, r := startWithRecorder(t, func(c *Config) { c.Trace = tc.trace })
-			sent := "GET /x HTTP/1.1\r\nHost: a\r\nConnection: close\r\n"
-			for _, v := range tc.given {
-				sent += "traceparent: " + v + "\r\n"
-			}
-			b.raw(sent + "tracestate: vendor=1\r\n\r\n")
-			req, err := http.ReadRequest(bufio.NewReader(strings.NewReader(<-r.got)))
-			if err != nil {
-				t.Fatal(err)
-			}
-			parents, states := req.Header.Values("Traceparent"), req.Header.Values("Tracestate")
-			switch {
-			case tc.kept:
-				if len(parents) != 1 || parents[0] != tc.given[0] || len(states) != 1 {
+			testenv.Run(t, func(t *testing.T) {
+				b, r := startWithRecorder(t, func(c *Config) { c.Trace = tc.trace })
+				sent := "GET /x HTTP/1.1\r\nHost: a\r\nConnection: close\r\n"
+				for _, v := range tc.given {
+					sent += "traceparent: " + v + "\r\n"
+				}
+				b.raw(sent + "tracestate: vendor=1\r\n\r\n")
+				req, err := http.ReadRequest(bufio.NewReader(strings.NewReader(<-r.got)))
+				if err != nil {
+					t.Fatal(err)
+				}
+				parents, states := req.Header.Values("Traceparent"), req.Header.Values("Tracestate")
+				switch {
+				case tc.kept:
+					if len(parents) != 1 || parents[0] != tc.given[0] || len(states) != 1 {
+						t.Errorf("%q, %q", parents, states)
+					}
+				case tc.flags == "":
+					if len(parents) != 0 || len(states) != 1 {
+						t.Errorf("%q, %q", parents, states)
+					}
+				case len(parents) != 1 || !begun.MatchString(parents[0]) || !strings.HasSuffix(parents[0], tc.flags) || len(states) != 0:
 					t.Errorf("%q, %q", parents, states)
 				}
-			case tc.flags == "":
-				if len(parents) != 0 || len(states) != 1 {
-					t.Errorf("%q, %q", parents, states)
-				}
-			case len(parents) != 1 || !begun.MatchString(parents[0]) || !strings.HasSuffix(parents[0], tc.flags) || len(states) != 0:
-				t.Errorf("%q, %q", parents, states)
-			}
+			})
 		})
 	}
 }
 
 // Hop-by-hop headers are removed from answers, and all others are kept.
 func TestAnswersHopByHop(t *testing.T) {
-	b, r := startWithRecorder(t)
-	for _, tc := range []struct{ name, sent, want, lost string }{
-		{"nominated", "Connection: X-Hop, close\r\nX-Hop: 1\r\nX-End: 2\r\n", "X-End", "X-Hop"},
-		{"nominated in another spelling", "connection: x-HOP\r\nX-Hop: 1\r\nX-End: 2\r\n", "X-End", "X-Hop"},
-		{"keep-alive", "Keep-Alive: timeout=5\r\nX-End: 2\r\n", "X-End", "Keep-Alive"},
-		{"of proxies", "Proxy-Connection: keep-alive\r\nX-End: 2\r\n", "X-End", "Proxy-Connection"},
-		{"a proxy's demand", "Proxy-Authenticate: Basic\r\nWWW-Authenticate: Basic\r\n", "Www-Authenticate", "Proxy-Authenticate"},
-		{"an upgrade", "Upgrade: h2c\r\nConnection: Upgrade\r\nX-End: 2\r\n", "X-End", "Upgrade"},
-		{"what must not be lost", "Connection: Content-Length, X-Hop\r\nX-Hop: 1\r\n", "Content-Length", "X-Hop"},
-	} {
-		r.answer.Store("HTTP/1.1 200 OK\r\n" + tc.sent + "Content-Length: 2\r\n\r\nok")
-		h := headersOf(t, b.raw("GET /x HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"))
-		<-r.got
-		if h.Get(tc.want) == "" || h.Get(tc.lost) != "" {
-			t.Errorf("%s: %v", tc.name, h)
+	testenv.Run(t, func(t *testing.T) {
+		b, r := startWithRecorder(t)
+		for _, tc := range []struct{ name, sent, want, lost string }{
+			{"nominated", "Connection: X-Hop, close\r\nX-Hop: 1\r\nX-End: 2\r\n", "X-End", "X-Hop"},
+			{"nominated in another spelling", "connection: x-HOP\r\nX-Hop: 1\r\nX-End: 2\r\n", "X-End", "X-Hop"},
+			{"keep-alive", "Keep-Alive: timeout=5\r\nX-End: 2\r\n", "X-End", "Keep-Alive"},
+			{"of proxies", "Proxy-Connection: keep-alive\r\nX-End: 2\r\n", "X-End", "Proxy-Connection"},
+			{"a proxy's demand", "Proxy-Authenticate: Basic\r\nWWW-Authenticate: Basic\r\n", "Www-Authenticate", "Proxy-Authenticate"},
+			{"an upgrade", "Upgrade: h2c\r\nConnection: Upgrade\r\nX-End: 2\r\n", "X-End", "Upgrade"},
+			{"what must not be lost", "Connection: Content-Length, X-Hop\r\nX-Hop: 1\r\n", "Content-Length", "X-Hop"},
+		} {
+			r.answer.Store("HTTP/1.1 200 OK\r\n" + tc.sent + "Content-Length: 2\r\n\r\nok")
+			h := headersOf(t, b.raw("GET /x HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"))
+			<-r.got
+			if h.Get(tc.want) == "" || h.Get(tc.lost) != "" {
+				t.Errorf("%s: %v", tc.name, h)
+			}
 		}
-	}
+	})
 }
 
 func TestHeaderMistakes(t *testing.T) {
@@ -228,117 +236,129 @@ func TestHeaderMistakes(t *testing.T) {
 
 // Some programs know Sec-WebSocket-Key, ETag or x-api-key in this one spelling.
 func TestNamesOfRequestsPassAsTheyCame(t *testing.T) {
-	b, r := startWithRecorder(t)
-	r.keeps.Store(true)
-	const names = "Sec-WebSocket-Key: a\r\nx-api-key: b\r\nX-API-Key: c\r\nDNT: 1\r\ncontent-TYPE: application/json\r\n"
-	for way, request := range map[string]string{
-		"page":    "GET /page HTTP/1.1\r\nHost: h\r\n" + names + "\r\n",
-		"message": "POST /cometd HTTP/1.1\r\nHost: h\r\nConnection: close\r\n" + names + "Content-Length: 36\r\n\r\n" + `[{"channel":"/a","clientId":"none"}]`,
-		"upgrade": "GET /cometd HTTP/1.1\r\nHost: h\r\nconnection: upgrade\r\nupgrade: websocket\r\n" + names + "\r\n",
-	} {
-		b.raw(request)
-		if got := <-r.got; !strings.Contains(got, "\r\n"+names) {
-			t.Errorf("%s: %q", way, got)
+	testenv.Run(t, func(t *testing.T) {
+		b, r := startWithRecorder(t)
+		r.keeps.Store(true)
+		const names = "Sec-WebSocket-Key: a\r\nx-api-key: b\r\nX-API-Key: c\r\nDNT: 1\r\ncontent-TYPE: application/json\r\n"
+		for way, request := range map[string]string{
+			"page":    "GET /page HTTP/1.1\r\nHost: h\r\n" + names + "\r\n",
+			"message": "POST /cometd HTTP/1.1\r\nHost: h\r\nConnection: close\r\n" + names + "Content-Length: 36\r\n\r\n" + `[{"channel":"/a","clientId":"none"}]`,
+			"upgrade": "GET /cometd HTTP/1.1\r\nHost: h\r\nconnection: upgrade\r\nupgrade: websocket\r\n" + names + "\r\n",
+		} {
+			b.raw(request)
+			if got := <-r.got; !strings.Contains(got, "\r\n"+names) {
+				t.Errorf("%s: %q", way, got)
+			}
 		}
-	}
+	})
 }
 
 // Untrusted headers and framing headers are recognized in any spelling.
 func TestNamesAreKnownInAnySpelling(t *testing.T) {
 	plainOnly(t, "comets are told of https")
-	b, r := startWithRecorder(t, func(c *Config) { c.RequestIDHeader = "X-Request-ID" })
-	spellings := []func(string) string{strings.ToLower, strings.ToUpper, func(name string) string {
-		return strings.ToLower(name[:1]) + strings.ToUpper(name[1:])
-	}}
-	for _, spelled := range spellings {
-		var sent strings.Builder
-		for _, name := range []string{
-			"X-Forwarded-For", "X-Forwarded-Proto", "X-Forwarded-Host", "X-Forwarded-Port", "X-Forwarded-Prefix", "Forwarded", "X-Real-IP",
-			"X-Request-ID", "Proxy", "Proxy-Authorization", "Proxy-Connection", "Keep-Alive", "TE", "HTTP2-Settings", "X-Hop",
-		} {
-			sent.WriteString(spelled(name) + ": evil\r\n")
+	testenv.Run(t, func(t *testing.T) {
+		b, r := startWithRecorder(t, func(c *Config) { c.RequestIDHeader = "X-Request-ID" })
+		spellings := []func(string) string{strings.ToLower, strings.ToUpper, func(name string) string {
+			return strings.ToLower(name[:1]) + strings.ToUpper(name[1:])
+		}}
+		for _, spelled := range spellings {
+			var sent strings.Builder
+			for _, name := range []string{
+				"X-Forwarded-For", "X-Forwarded-Proto", "X-Forwarded-Host", "X-Forwarded-Port", "X-Forwarded-Prefix", "Forwarded", "X-Real-IP",
+				"X-Request-ID", "Proxy", "Proxy-Authorization", "Proxy-Connection", "Keep-Alive", "TE", "HTTP2-Settings", "X-Hop",
+			} {
+				sent.WriteString(spelled(name) + ": evil\r\n")
+			}
+			b.raw("POST /page HTTP/1.1\r\n" + spelled("Host") + ": h\r\n" + sent.String() + spelled("Connection") + ": x-hop\r\n" +
+				spelled("Expect") + ": 100-continue\r\n" + spelled("Transfer-Encoding") + ": chunked\r\n\r\n2\r\nhi\r\n0\r\n\r\n")
+			got := <-r.got
+			id := regexp.MustCompile(`X-Request-ID: [0-9a-f]{32}\r\n`).FindString(got)
+			want := "POST /page HTTP/1.1\r\nHost: h\r\nX-Forwarded-For: 127.0.0.1\r\nX-Forwarded-Proto: http\r\nX-Forwarded-Host: h\r\n" +
+				id + "Transfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\n\r\n"
+			if id == "" || got != want {
+				t.Errorf("got\n%s\nwant\n%s", got, want)
+			}
 		}
-		b.raw("POST /page HTTP/1.1\r\n" + spelled("Host") + ": h\r\n" + sent.String() + spelled("Connection") + ": x-hop\r\n" +
-			spelled("Expect") + ": 100-continue\r\n" + spelled("Transfer-Encoding") + ": chunked\r\n\r\n2\r\nhi\r\n0\r\n\r\n")
-		got := <-r.got
-		id := regexp.MustCompile(`X-Request-ID: [0-9a-f]{32}\r\n`).FindString(got)
-		want := "POST /page HTTP/1.1\r\nHost: h\r\nX-Forwarded-For: 127.0.0.1\r\nX-Forwarded-Proto: http\r\nX-Forwarded-Host: h\r\n" +
-			id + "Transfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\n\r\n"
-		if id == "" || got != want {
-			t.Errorf("got\n%s\nwant\n%s", got, want)
-		}
-	}
+	})
 }
 
 // Of a name that came in several spellings the last one is kept.
 func TestNamesOfAnswersPassAsTheyCame(t *testing.T) {
-	b, r := startWithRecorder(t, func(c *Config) { c.RequestIDHeader = "X-Request-ID" })
-	id := regexp.MustCompile(`\r\nX-Request-ID: [0-9a-f]{32}\r\n`)
-	const names = "ETag: \"x\"\r\nx-a: 1\r\nWWW-Authenticate: Basic\r\nLast-Modified: x\r\nX-b: 2\r\nx-A: 3\r\n"
-	for _, tc := range []struct{ name, request, answer, want string }{
-		{"of known length", "GET /p HTTP/1.1",
-			names + "connection: x-HOP\r\nX-Hop: 1\r\nx-request-id: of the comet\r\nContent-Length: 2\r\n\r\nok",
-			"Content-Length: 2\r\nETag: \"x\"\r\nx-A: 1\r\nWWW-Authenticate: Basic\r\nLast-Modified: x\r\nX-b: 2\r\nx-A: 3\r\n\r\nok"},
-		{"in chunks, with trailers", "GET /p HTTP/1.1",
-			names + "Transfer-Encoding: chunked\r\nTrailer: x-sum, X-SIZE\r\n\r\n2\r\nok\r\n0\r\nX-Sum: 7\r\nx-size: 2\r\n\r\n",
-			"Transfer-Encoding: chunked\r\nETag: \"x\"\r\nx-A: 1\r\nWWW-Authenticate: Basic\r\nLast-Modified: x\r\nX-b: 2\r\nx-A: 3\r\nTrailer: x-sum, X-SIZE\r\n" +
-				"\r\n2\r\nok\r\n0\r\nx-sum: 7\r\nX-SIZE: 2\r\n\r\n"},
-		{"until the end", "GET /p HTTP/1.0",
-			names + "Transfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n\r\n",
-			"ETag: \"x\"\r\nx-A: 1\r\nWWW-Authenticate: Basic\r\nLast-Modified: x\r\nX-b: 2\r\nx-A: 3\r\nConnection: close\r\n\r\nok"},
-		{"to an upgrade", "GET /cometd HTTP/1.1\r\nConnection: upgrade\r\nUpgrade: websocket",
-			"Sec-WebSocket-Version: 13\r\nContent-Length: 0\r\n\r\n",
-			"Content-Length: 0\r\nSec-WebSocket-Version: 13\r\n\r\n"},
-	} {
-		r.answer.Store("HTTP/1.1 200 OK\r\n" + tc.answer)
-		got := b.raw(tc.request + "\r\nHost: h\r\n\r\n")
-		<-r.got
-		if ids := id.FindAllString(got, -1); len(ids) > 1 || (len(ids) == 0 && tc.name != "until the end") {
-			t.Errorf("%s: ids %q", tc.name, ids)
+	testenv.Run(t, func(t *testing.T) {
+		b, r := startWithRecorder(t, func(c *Config) { c.RequestIDHeader = "X-Request-ID" })
+		id := regexp.MustCompile(`\r\nX-Request-ID: [0-9a-f]{32}\r\n`)
+		const names = "ETag: \"x\"\r\nx-a: 1\r\nWWW-Authenticate: Basic\r\nLast-Modified: x\r\nX-b: 2\r\nx-A: 3\r\n"
+		for _, tc := range []struct{ name, request, answer, want string }{
+			{"of known length", "GET /p HTTP/1.1",
+				names + "connection: x-HOP\r\nX-Hop: 1\r\nx-request-id: of the comet\r\nContent-Length: 2\r\n\r\nok",
+				"Content-Length: 2\r\nETag: \"x\"\r\nx-A: 1\r\nWWW-Authenticate: Basic\r\nLast-Modified: x\r\nX-b: 2\r\nx-A: 3\r\n\r\nok"},
+			{"in chunks, with trailers", "GET /p HTTP/1.1",
+				names + "Transfer-Encoding: chunked\r\nTrailer: x-sum, X-SIZE\r\n\r\n2\r\nok\r\n0\r\nX-Sum: 7\r\nx-size: 2\r\n\r\n",
+				"Transfer-Encoding: chunked\r\nETag: \"x\"\r\nx-A: 1\r\nWWW-Authenticate: Basic\r\nLast-Modified: x\r\nX-b: 2\r\nx-A: 3\r\nTrailer: x-sum, X-SIZE\r\n" +
+					"\r\n2\r\nok\r\n0\r\nx-sum: 7\r\nX-SIZE: 2\r\n\r\n"},
+			{"until the end", "GET /p HTTP/1.0",
+				names + "Transfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n\r\n",
+				"ETag: \"x\"\r\nx-A: 1\r\nWWW-Authenticate: Basic\r\nLast-Modified: x\r\nX-b: 2\r\nx-A: 3\r\nConnection: close\r\n\r\nok"},
+			{"to an upgrade", "GET /cometd HTTP/1.1\r\nConnection: upgrade\r\nUpgrade: websocket",
+				"Sec-WebSocket-Version: 13\r\nContent-Length: 0\r\n\r\n",
+				"Content-Length: 0\r\nSec-WebSocket-Version: 13\r\n\r\n"},
+		} {
+			r.answer.Store("HTTP/1.1 200 OK\r\n" + tc.answer)
+			got := b.raw(tc.request + "\r\nHost: h\r\n\r\n")
+			<-r.got
+			if ids := id.FindAllString(got, -1); len(ids) > 1 || (len(ids) == 0 && tc.name != "until the end") {
+				t.Errorf("%s: ids %q", tc.name, ids)
+			}
+			got = id.ReplaceAllString(got, "\r\n")
+			if got != "HTTP/1.1 200 OK\r\n"+tc.want {
+				t.Errorf("%s:\n%q\nwant\n%q", tc.name, got, tc.want)
+			}
 		}
-		got = id.ReplaceAllString(got, "\r\n")
-		if got != "HTTP/1.1 200 OK\r\n"+tc.want {
-			t.Errorf("%s:\n%q\nwant\n%q", tc.name, got, tc.want)
-		}
-	}
+	})
 }
 
 // The comet's spellings do not apply to the balancer's own answer.
 func TestNamesOfOwnAnswers(t *testing.T) {
-	b, r := startWithRecorder(t)
-	r.answer.Store("HTTP/1.1 200 OK\r\ncache-control: x\r\nContent-Length: 9\r\n\r\ncut")
-	if got := b.raw("GET /p HTTP/1.1\r\nHost: h\r\n\r\n"); !strings.HasPrefix(got, "HTTP/1.1 502 ") || !strings.Contains(got, "\r\nCache-Control: no-store\r\n") {
-		t.Errorf("%q", got)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		b, r := startWithRecorder(t)
+		r.answer.Store("HTTP/1.1 200 OK\r\ncache-control: x\r\nContent-Length: 9\r\n\r\ncut")
+		if got := b.raw("GET /p HTTP/1.1\r\nHost: h\r\n\r\n"); !strings.HasPrefix(got, "HTTP/1.1 502 ") || !strings.Contains(got, "\r\nCache-Control: no-store\r\n") {
+			t.Errorf("%q", got)
+		}
+	})
 }
 
 // The spellings of a broken answer do not apply to the next one.
 func TestNamesOfTheSecondAnswer(t *testing.T) {
-	var tries atomic.Int32
-	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body)
-		conn, _ := hijack(w)
-		defer conn.Close()
-		if tries.Add(1) == 1 {
-			io.WriteString(conn, "HTTP/1.1 200 OK\r\nx-a: 1\r\nContent-Length: 9\r\n\r\ncut")
-			return
+	testenv.Run(t, func(t *testing.T) {
+		var tries atomic.Int32
+		a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+			_, _ = io.Copy(io.Discard, r.Body)
+			conn, _ := hijack(w)
+			defer conn.Close()
+			if tries.Add(1) == 1 {
+				io.WriteString(conn, "HTTP/1.1 200 OK\r\nx-a: 1\r\nContent-Length: 9\r\n\r\ncut")
+				return
+			}
+			io.WriteString(conn, "HTTP/1.1 200 OK\r\nX-A: 2\r\netag: 3\r\nContent-Length: 2\r\n\r\n[]")
+		})
+		b := runBalancer(t, quickConfig(), gossipOf(a))
+		got := b.raw("POST /cometd HTTP/1.1\r\nHost: h\r\nConnection: close\r\nContent-Length: " + strconv.Itoa(len(handshakeBody)) + "\r\n\r\n" + handshakeBody)
+		if !strings.Contains(got, "\r\nX-A: 2\r\netag: 3\r\n") || tries.Load() != 2 {
+			t.Errorf("after %d tries: %q", tries.Load(), got)
 		}
-		io.WriteString(conn, "HTTP/1.1 200 OK\r\nX-A: 2\r\netag: 3\r\nContent-Length: 2\r\n\r\n[]")
 	})
-	b := runBalancer(t, quickConfig(), gossipOf(a))
-	got := b.raw("POST /cometd HTTP/1.1\r\nHost: h\r\nConnection: close\r\nContent-Length: " + strconv.Itoa(len(handshakeBody)) + "\r\n\r\n" + handshakeBody)
-	if !strings.Contains(got, "\r\nX-A: 2\r\netag: 3\r\n") || tries.Load() != 2 {
-		t.Errorf("after %d tries: %q", tries.Load(), got)
-	}
 }
 
 func TestWebSocketWithoutACometIsSpelledAsInTheRFC(t *testing.T) {
 	t.Parallel()
-	b, _ := startWithoutComet(t, quickConfig())
-	_, _, head := b.rawUpgrade("/cometd", "", "")
-	if !strings.HasPrefix(head, "HTTP/1.1 101 ") || !strings.Contains(head, "\r\nSec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n") {
-		t.Errorf("%q", head)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		b, _ := startWithoutComet(t, quickConfig())
+		_, _, head := b.rawUpgrade("/cometd", "", "")
+		if !strings.HasPrefix(head, "HTTP/1.1 101 ") || !strings.Contains(head, "\r\nSec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n") {
+			t.Errorf("%q", head)
+		}
+	})
 }
 
 // Headers that CGI servers would confuse with the balancer's own are dropped, from any sender and on both paths.
@@ -380,7 +400,7 @@ func TestHeadersThatLookAlike(t *testing.T) {
 				}
 				// Not b.raw: a client that half-closes its connection counts as gone.
 				fmt.Fprintf(b.connection(), "%sContent-Length: %d\r\n\r\n%s", sent, len(body), body)
-				if way == "event loop" && b.fast != nil && runtime.GOOS == "linux" {
+				if way == "event loop" && b.hasFastPath() {
 					b.until("it went this way", func() bool { return testutil.ToFloat64(b.fast.metrics.answers) == 1 })
 				}
 				req, err := http.ReadRequest(bufio.NewReader(strings.NewReader(<-r.got)))
@@ -415,13 +435,15 @@ func TestHeadersThatLookAlike(t *testing.T) {
 
 func TestRealIPIsTheClientsAddress(t *testing.T) {
 	t.Parallel()
-	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Header["X-Real-Ip"]) })
-	for proxy, want := range map[string]string{"127.0.0.1": "[192.0.2.1]", "10.0.0.1": "[127.0.0.1]"} {
-		cfg := quickConfig()
-		cfg.ForwardHeaders, cfg.TrustedProxies = []string{ForwardRealIP}, []string{proxy}
-		got := startWithComets(t, cfg, a).post(connectBody("1", "c"), "X-Forwarded-For: 192.0.2.1", "X-Real-IP: 203.0.113.9").body
-		if got != want {
-			t.Errorf("trusting %s, the server got %s, want %s", proxy, got, want)
+	testenv.Run(t, func(t *testing.T) {
+		a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Header["X-Real-Ip"]) })
+		for proxy, want := range map[string]string{"127.0.0.1": "[192.0.2.1]", "10.0.0.1": "[127.0.0.1]"} {
+			cfg := quickConfig()
+			cfg.ForwardHeaders, cfg.TrustedProxies = []string{ForwardRealIP}, []string{proxy}
+			got := startWithComets(t, cfg, a).post(connectBody("1", "c"), "X-Forwarded-For: 192.0.2.1", "X-Real-IP: 203.0.113.9").body
+			if got != want {
+				t.Errorf("trusting %s, the server got %s, want %s", proxy, got, want)
+			}
 		}
-	}
+	})
 }

@@ -49,12 +49,16 @@ const smuggledRequest = "GET /inside HTTP/1.1\r\nHost: h\r\n\r\n"
 //
 // Serial: a connection is kept only if its upload has ended 10 ms after the answer began.
 func TestHostileRequests(t *testing.T) {
-	b, comet := startWithTap(t, func(c *Config) { c.Keys.Cookie = false }) // an upgrade would get one
 	for way := range ways {
 		for _, path := range []string{"/cometd", "/page"} {
-			for _, tc := range hostiles {
-				t.Run(way+path+"/"+tc.name, func(t *testing.T) { tc.try(t, b, comet, way, path) })
-			}
+			t.Run(way+path, func(t *testing.T) {
+				testenv.Run(t, func(t *testing.T) {
+					b, comet := startWithTap(t, func(c *Config) { c.Keys.Cookie = false }) // an upgrade would get one
+					for _, tc := range hostiles {
+						tc.try(t, b, comet, way, path)
+					}
+				})
+			})
 		}
 	}
 }
@@ -134,7 +138,7 @@ func newCountingComet(t *testing.T) *countingComet {
 		c.read.Add(1)
 		refuse(ctx, err)
 	}
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(context.WithoutCancel(testenv.Context(t)))
 	var running sync.WaitGroup
 	running.Go(func() { s.Run(ctx) })
 	running.Go(func() { server.Serve(s.Parking(server, ln)) })
@@ -151,24 +155,25 @@ func newCountingComet(t *testing.T) *countingComet {
 //
 // Serial: as TestHostileRequests.
 func TestHostileRequestsAtAComet(t *testing.T) {
-	c := newCountingComet(t)
-	cfg := quickConfig()
-	cfg.CheckInterval = time.Hour
-	cfg.Comets = []string{"http://" + c.addr}
-	b := runBalancer(t, cfg, nil)
-	// The comet may read half a request at any time after it was sent. So those come last, when nothing is counted any more.
-	var whole, halves []hostile
-	for _, tc := range hostiles {
-		if tc.late {
-			halves = append(halves, tc)
-		} else {
-			whole = append(whole, tc)
+	testenv.Run(t, func(t *testing.T) {
+		c := newCountingComet(t)
+		cfg := quickConfig()
+		cfg.CheckInterval = time.Hour
+		cfg.Comets = []string{"http://" + c.addr}
+		b := runBalancer(t, cfg, nil)
+		// The comet may read half a request at any time after it was sent. So those come last, when nothing is counted any more.
+		var whole, halves []hostile
+		for _, tc := range hostiles {
+			if tc.late {
+				halves = append(halves, tc)
+			} else {
+				whole = append(whole, tc)
+			}
 		}
-	}
-	n := 0
-	for _, path := range []string{"/cometd", "/page"} {
-		for _, tc := range slices.Concat(whole, halves) {
-			t.Run(path+"/"+tc.name, func(t *testing.T) {
+		n := 0
+		for _, path := range []string{"/cometd", "/page"} {
+			for _, tc := range slices.Concat(whole, halves) {
+				what := path + ", " + tc.name
 				want := int64(1)
 				switch {
 				case tc.refused != "":
@@ -179,7 +184,7 @@ func TestHostileRequestsAtAComet(t *testing.T) {
 				before := c.read.Load()
 				answers, err := b.send("at once", strings.ReplaceAll(tc.sent, "{P}", path)+behind)
 				if err != nil {
-					t.Fatal(err)
+					t.Fatalf("%s: %v", what, err)
 				}
 				// A page's body is streamed. If the answer overtakes it, the balancer says that it closes the connection,
 				// and does not read the request behind.
@@ -188,52 +193,54 @@ func TestHostileRequestsAtAComet(t *testing.T) {
 					want = min(want, 1)
 				}
 				if tc.refused == "" && strings.Contains(answers, "HTTP/1.1 431 ") {
-					t.Errorf("the comet finds the head too long")
+					t.Errorf("%s: the comet finds the head too long", what)
 				}
 				n++
 				other := fmt.Sprintf(`[{"id":"other%d","channel":"/meta/handshake","version":"1.0","supportedConnectionTypes":["long-polling"]}]`, n)
 				answer := b.raw(fmt.Sprintf("POST /cometd HTTP/1.1\r\nHost: other\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s", len(other), other))
 				if !strings.Contains(answer, fmt.Sprintf(`"id":"other%d"`, n)) {
-					t.Errorf("the next client is answered %q", answer)
+					t.Errorf("%s: the next client is answered %q", what, answer)
 				}
 				if got := c.read.Load() - before - 1; got != want && !(tc.late && path == "/page") { // half a request counts, if it comes
-					t.Errorf("the comet read %d requests, not %d", got, want)
+					t.Errorf("%s: the comet read %d requests, not %d", what, got, want)
 				}
-			})
+			}
 		}
-	}
+	})
 }
 
 // A default fasthttp server parses the bytes after a form as another request. No other client may get that answer.
 func TestFormBeforeAnotherServer(t *testing.T) {
-	ln := testenv.Listen(t)
-	over := make(chan struct{})
-	server := &fasthttp.Server{ReadBufferSize: 16 << 10, ReduceMemoryUsage: true, Handler: func(ctx *fasthttp.RequestCtx) {
-		ctx.SetBody(ctx.Path())
-		if string(ctx.Path()) == "/inside" {
-			<-over
+	testenv.Run(t, func(t *testing.T) {
+		ln := testenv.Listen(t)
+		over := make(chan struct{})
+		server := &fasthttp.Server{ReadBufferSize: 16 << 10, ReduceMemoryUsage: true, Handler: func(ctx *fasthttp.RequestCtx) {
+			ctx.SetBody(ctx.Path())
+			if string(ctx.Path()) == "/inside" {
+				<-over
+			}
+		}}
+		served := make(chan error, 1)
+		go func() { served <- server.Serve(ln) }()
+		t.Cleanup(func() {
+			close(over)
+			server.Shutdown()
+			<-served
+		})
+		cfg := quickConfig()
+		cfg.Check, cfg.CheckInterval = healthcheck.HTTP, time.Hour
+		cfg.Comets = []string{"http://" + ln.Addr().String()}
+		b := runBalancer(t, cfg, nil)
+		for _, path := range []string{"/cometd", "/page"} {
+			sent := strings.ReplaceAll(rawPost("Connection: close\r\n"+formHeaders, form), "{P}", path)
+			if answer, err := b.send("at once", sent); err != nil || !strings.HasSuffix(answer, "\r\n\r\n"+path) {
+				t.Fatalf("the form is answered %q (%v)", answer, err)
+			}
+			if answer := b.raw("GET " + path + "/next HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n"); !strings.HasSuffix(answer, "\r\n\r\n"+path+"/next") {
+				t.Errorf("the next client is answered %q", answer)
+			}
 		}
-	}}
-	served := make(chan error, 1)
-	go func() { served <- server.Serve(ln) }()
-	t.Cleanup(func() {
-		close(over)
-		server.Shutdown()
-		<-served
 	})
-	cfg := quickConfig()
-	cfg.Check, cfg.CheckInterval = healthcheck.HTTP, time.Hour
-	cfg.Comets = []string{"http://" + ln.Addr().String()}
-	b := runBalancer(t, cfg, nil)
-	for _, path := range []string{"/cometd", "/page"} {
-		sent := strings.ReplaceAll(rawPost("Connection: close\r\n"+formHeaders, form), "{P}", path)
-		if answer, err := b.send("at once", sent); err != nil || !strings.HasSuffix(answer, "\r\n\r\n"+path) {
-			t.Fatalf("the form is answered %q (%v)", answer, err)
-		}
-		if answer := b.raw("GET " + path + "/next HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n"); !strings.HasSuffix(answer, "\r\n\r\n"+path+"/next") {
-			t.Errorf("the next client is answered %q", answer)
-		}
-	}
 }
 
 // The forms of requests are those of RFC 9112 and of the catalogues of request smuggling: two

@@ -79,33 +79,37 @@ func TestHandshakeResultsOverHTTP(t *testing.T) {
 
 func TestUsersBehindOneAddressRevealABrokenServer(t *testing.T) {
 	t.Parallel()
-	sick := newFakeComet(t, "sick", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
-	r := startWithFastPathIf(t, true, quickConfig(), sick, newFakeComet(t, "well", respondChunked(200, acceptedHandshake)))
-	r.until("the server is avoided", func() bool {
-		r.post(handshakeBody, "Connection: close")
-		return r.comet(sick).IsAvoided()
+	testenv.Run(t, func(t *testing.T) {
+		sick := newFakeComet(t, "sick", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+		r := startWithFastPathIf(t, true, quickConfig(), sick, newFakeComet(t, "well", respondChunked(200, acceptedHandshake)))
+		r.until("the server is avoided", func() bool {
+			r.post(handshakeBody, "Connection: close")
+			return r.comet(sick).IsAvoided()
+		})
+		if got := r.CometsNamed(sick.url())[0]; got.State != "suspect" || got.Handshakes.Errors < 5 || !strings.Contains(got.Explanation, "fails handshakes") {
+			t.Errorf("got the status %+v, want one that tells of the failed handshakes", got)
+		}
 	})
-	if got := r.CometsNamed(sick.url())[0]; got.State != "suspect" || got.Handshakes.Errors < 5 || !strings.Contains(got.Explanation, "fails handshakes") {
-		t.Errorf("got the status %+v, want one that tells of the failed handshakes", got)
-	}
 }
 
 // Only their address leads these clients to their sessions, from before and after the first server became suspect.
 func TestSuspectServerKeepsClientsWithoutCookies(t *testing.T) {
 	t.Parallel()
-	a, b := newFakeComet(t, "a", answerOK), newFakeComet(t, "b", answerOK)
-	r := startWithFastPathIf(t, true, quickConfig(), a, b)
-	if r.post(connectBody("1", "any")); a.requests() == 0 {
-		a, b = b, a
-	}
-	a.serve(newBayeuxServer(0, "old").ServeHTTP)
-	b.serve(newBayeuxServer(0, "new").ServeHTTP)
-	r.avoid(a, b)
-	for _, session := range []string{"old", "new"} {
-		if got := r.post(connectBody("1", session)).one(t); got.failed() {
-			t.Errorf("the %s session got %q, want success", session, got.Error)
+	testenv.Run(t, func(t *testing.T) {
+		a, b := newFakeComet(t, "a", answerOK), newFakeComet(t, "b", answerOK)
+		r := startWithFastPathIf(t, true, quickConfig(), a, b)
+		if r.post(connectBody("1", "any")); a.requests() == 0 {
+			a, b = b, a
 		}
-	}
+		a.serve(newBayeuxServer(0, "old").ServeHTTP)
+		b.serve(newBayeuxServer(0, "new").ServeHTTP)
+		r.avoid(a, b)
+		for _, session := range []string{"old", "new"} {
+			if got := r.post(connectBody("1", session)).one(t); got.failed() {
+				t.Errorf("the %s session got %q, want success", session, got.Error)
+			}
+		}
+	})
 }
 
 func TestHandshakeGetsAReplyInTimeWhenAllServersAreGone(t *testing.T) {
@@ -144,30 +148,32 @@ func TestHandshakeGetsAReplyInTimeWhenAllServersAreGone(t *testing.T) {
 
 func TestFailedFirstPollCountsAsAnError(t *testing.T) {
 	t.Parallel()
-	failure := func(why string) string {
-		return `[{"id":"2","channel":"/meta/connect","successful":false,"error":"` + why + `"}]`
-	}
-	for name, c := range map[string]struct {
-		status int
-		body   string
-		errors int
-	}{
-		"HTTP error":      {500, "", 1},
-		"Bayeux error":    {200, failure("500::failed"), 1},
-		"unknown session": {200, failure("402::session_unknown"), 0},
-		"client's own":    {200, failure("403::denied"), 0},
-		"a message":       {200, `[{"channel":"/news","data":{"error":"500::quoted"}}]`, 0},
-	} {
-		server := newFakeComet(t, "a", respondChunked(200, acceptedHandshake))
-		r := startWithFastPathIf(t, true, quickConfig(), server)
-		r.post(handshakeBody)
-		server.serve(func(w http.ResponseWriter, _ *http.Request) {
-			w.WriteHeader(c.status)
-			io.WriteString(w, c.body)
-		})
-		r.post(connectBody("2", "session"), "Connection: keep-alive")
-		if got := r.Comets()[0].Handshakes; got.Errors != c.errors || got.Accepted != 1-c.errors {
-			t.Errorf("%s: got %+v, want %d errors", name, got, c.errors)
+	testenv.Run(t, func(t *testing.T) {
+		failure := func(why string) string {
+			return `[{"id":"2","channel":"/meta/connect","successful":false,"error":"` + why + `"}]`
 		}
-	}
+		for name, c := range map[string]struct {
+			status int
+			body   string
+			errors int
+		}{
+			"HTTP error":      {500, "", 1},
+			"Bayeux error":    {200, failure("500::failed"), 1},
+			"unknown session": {200, failure("402::session_unknown"), 0},
+			"client's own":    {200, failure("403::denied"), 0},
+			"a message":       {200, `[{"channel":"/news","data":{"error":"500::quoted"}}]`, 0},
+		} {
+			server := newFakeComet(t, "a", respondChunked(200, acceptedHandshake))
+			r := startWithFastPathIf(t, true, quickConfig(), server)
+			r.post(handshakeBody)
+			server.serve(func(w http.ResponseWriter, _ *http.Request) {
+				w.WriteHeader(c.status)
+				io.WriteString(w, c.body)
+			})
+			r.post(connectBody("2", "session"), "Connection: keep-alive")
+			if got := r.Comets()[0].Handshakes; got.Errors != c.errors || got.Accepted != 1-c.errors {
+				t.Errorf("%s: got %+v, want %d errors", name, got, c.errors)
+			}
+		}
+	})
 }

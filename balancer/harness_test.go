@@ -20,6 +20,7 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
 	"github.com/halleycomet/halley/balancer/internal/upstream"
 	"github.com/halleycomet/halley/cluster"
+	"github.com/halleycomet/halley/internal/net/seam"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 	"github.com/halleycomet/halley/internal/web/sticky"
@@ -97,6 +98,9 @@ func liveOf(t *testing.T, cfg Config) *liveConfig {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if host := seam.HostOf(testenv.Context(t)); host != nil {
+		l.connector.Host.Store(&host) // as Run does
+	}
 	return l
 }
 
@@ -138,7 +142,7 @@ func startAt(t *testing.T, b *Balancer, secure bool) *testBalancer {
 	wg.Go(func() { b.ServeListeners(ctx, nil, Listener{Listener: ln, TLS: secure}) })
 	addr := ln.Addr().String()
 	r := &testBalancer{Balancer: b, t: t, addr: addr, url: "http://" + addr, client: newTestClient(t), cancel: cancel}
-	r.stop = sync.OnceFunc(func() { cancel(nil); wg.Wait() })
+	r.stop = func() { cancel(nil); wg.Wait() }
 	t.Cleanup(func() { r.mustBeConsistent(); r.stop(); r.mustBeEmpty() })
 	return r
 }
@@ -343,6 +347,11 @@ func TestMain(m *testing.M) {
 // fastAnswers is how many requests were answered on the fast path.
 func (r *testBalancer) fastAnswers() int { return int(r.scrape("lane_answers_total")) }
 
+// hasFastPath reports whether event loops serve the balancer's requests.
+func (r *testBalancer) hasFastPath() bool {
+	return r.fast != nil && testenv.Linux && !testenv.Virtual(r.t)
+}
+
 func needsFastPath(t testing.TB) {
 	t.Helper()
 	if testenv.Virtual(t) {
@@ -404,7 +413,7 @@ func connOf(t *testing.T, pool *upstream.Pool) *upstream.Conn {
 // syncLoops waits until the event loops have run all calls posted so far.
 func (r *testBalancer) syncLoops() {
 	r.t.Helper()
-	if r.fast == nil || !testenv.Linux || testenv.Virtual(r.t) {
+	if !r.hasFastPath() {
 		return
 	}
 	for _, l := range r.fast.loops {

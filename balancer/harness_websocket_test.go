@@ -44,6 +44,24 @@ func forEachDriver(t *testing.T, test func(*testing.T, tunnelDriver)) {
 	}
 }
 
+// run runs a test of goroutines in virtual time, and a test of an event loop on real sockets.
+func (way tunnelDriver) run(t *testing.T, test func(*testing.T)) {
+	t.Helper()
+	if way == inGoroutines {
+		testenv.Run(t, test)
+		return
+	}
+	test(t)
+}
+
+// needRealTime marks a test that depends on a timeout, which an event loop can only wait for in real time.
+func (way tunnelDriver) needRealTime(t *testing.T) {
+	t.Helper()
+	if way != inGoroutines {
+		testenv.NeedRealTime(t)
+	}
+}
+
 // startWithComets starts a balancer whose tunnels use this driver.
 func (way tunnelDriver) startWithComets(t *testing.T, cfg Config, comets ...*fakeComet) *testBalancer {
 	t.Helper()
@@ -174,13 +192,14 @@ func (r *testBalancer) upgradeOver(conn net.Conn, path, headers, early string) (
 }
 
 // writeUntilBlocked writes frames until the other side stops reading.
-func writeUntilBlocked(wg *sync.WaitGroup, conn net.Conn) {
+func writeUntilBlocked(t *testing.T, wg *sync.WaitGroup, conn net.Conn) {
 	wg.Go(func() {
 		full := wsframetest.Frame(1, true, make([]byte, 60_000), false)
 		for {
 			if _, err := conn.Write(full); err != nil {
 				return
 			}
+			letClockAdvance(t)
 		}
 	})
 }
@@ -197,7 +216,7 @@ func expectSlowClientIsKept(t *testing.T, writeTimeout time.Duration, open func(
 		client, comet := open()
 		var flood sync.WaitGroup
 		t.Cleanup(func() { comet.Close(); flood.Wait() })
-		writeUntilBlocked(&flood, comet)
+		writeUntilBlocked(t, &flood, comet)
 		longestPause, err := readSlowly(client, 3*writeTimeout)
 		if err == nil {
 			return

@@ -311,6 +311,24 @@ func (p *endlessBody) Read(b []byte) (int, error) {
 	return len(b), nil
 }
 
+// letClockAdvance belongs in a loop that never has to wait, because virtual time stands still while anything runs.
+func letClockAdvance(t *testing.T) {
+	if testenv.Virtual(t) {
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
+// flood is an endlessBody for a test that waits for a timeout meanwhile.
+type flood struct {
+	endlessBody
+	t *testing.T
+}
+
+func (f *flood) Read(b []byte) (int, error) {
+	letClockAdvance(f.t)
+	return f.endlessBody.Read(b)
+}
+
 // recorder is a comet that keeps the last request as it came over the wire, and
 // answers what it is told to, byte for byte.
 type recorder struct {

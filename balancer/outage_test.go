@@ -252,35 +252,39 @@ func TestDrainWaitsForDownloadsUntilItsDeadline(t *testing.T) {
 // The session stays at the stand-in after the pause, and its polls take the fast path.
 func TestPollsAtAStandInLeaveTheLoginAlone(t *testing.T) {
 	t.Parallel()
-	home, other := newFakeComet(t, "home", application("home")), newFakeComet(t, "other", application("other"))
-	r := startWithFastPathIf(t, true, quickConfig(), home, other)
-	login := "; sid=home; " + strings.TrimPrefix(r.pinOf(home), "Cookie: ")
-	for at, want := range map[*fakeComet]string{home: "home", other: ""} {
-		got := r.post(connectBody("1", "c"), r.cookieOf(at)+login)
-		if got.body != at.name || cookieIn(got.header, "sid") != want || cookieIn(got.header, "new") != "1" {
-			t.Errorf("%s set %q, want sid=%q and its new cookie", got.body, got.header["Set-Cookie"], want)
+	testenv.Run(t, func(t *testing.T) {
+		home, other := newFakeComet(t, "home", application("home")), newFakeComet(t, "other", application("other"))
+		r := startWithFastPathIf(t, true, quickConfig(), home, other)
+		login := "; sid=home; " + strings.TrimPrefix(r.pinOf(home), "Cookie: ")
+		for at, want := range map[*fakeComet]string{home: "home", other: ""} {
+			got := r.post(connectBody("1", "c"), r.cookieOf(at)+login)
+			if got.body != at.name || cookieIn(got.header, "sid") != want || cookieIn(got.header, "new") != "1" {
+				t.Errorf("%s set %q, want sid=%q and its new cookie", got.body, got.header["Set-Cookie"], want)
+			}
 		}
-	}
+	})
 }
 
 func TestVisitorsLeaveAMaintenancePage(t *testing.T) {
 	t.Parallel()
-	site, sorry, cfg := newPageServer(t, "site"), newPageServer(t, "sorry"), quickConfig()
-	cfg.Comets = []string{site.url(), sorry.url() + " backup"}
-	site.kill()
-	r := runBalancer(t, cfg, nil)
-	cookies := "Cookie: theme=dark"
-	for _, got := range []*httpResult{r.get("/", acceptHTML, cookies), r.post(handshakeBody, cookies)} {
-		for _, c := range (&http.Response{Header: got.header}).Cookies() {
-			cookies += "; " + c.Name + "=" + c.Value
+	testenv.Run(t, func(t *testing.T) {
+		site, sorry, cfg := newPageServer(t, "site"), newPageServer(t, "sorry"), quickConfig()
+		cfg.Comets = []string{site.url(), sorry.url() + " backup"}
+		site.kill()
+		r := runBalancer(t, cfg, nil)
+		cookies := "Cookie: theme=dark"
+		for _, got := range []*httpResult{r.get("/", acceptHTML, cookies), r.post(handshakeBody, cookies)} {
+			for _, c := range (&http.Response{Header: got.header}).Cookies() {
+				cookies += "; " + c.Name + "=" + c.Value
+			}
 		}
-	}
-	during := r.get("/", acceptHTML, cookies).body
-	site.start(site.addr)
-	r.untilState(site, Healthy)
-	if after := r.get("/", acceptHTML, cookies).body; during != "sorry" || after != "site" {
-		t.Errorf("with %s, got %q and then %q, want sorry and then site", cookies, during, after)
-	}
+		during := r.get("/", acceptHTML, cookies).body
+		site.start(site.addr)
+		r.untilState(site, Healthy)
+		if after := r.get("/", acceptHTML, cookies).body; during != "sorry" || after != "site" {
+			t.Errorf("with %s, got %q and then %q, want sorry and then site", cookies, during, after)
+		}
+	})
 }
 
 // giveUp does at once what the balancer does when a server has been silent for a long time.

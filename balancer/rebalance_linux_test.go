@@ -9,6 +9,7 @@ import (
 
 	"github.com/fasthttp/websocket"
 	"github.com/halleycomet/halley/balancer/internal/reply"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 )
@@ -22,6 +23,7 @@ func (r *testBalancer) browserOn(c *fakeComet, i int) string {
 
 // The WebSockets stay open, and go on with the other comet although their cookies name the first.
 func TestRebalanceMovesWebSockets(t *testing.T) {
+	testenv.NeedRealTime(t)
 	a, c := newBayeuxComet(t, "a"), newBayeuxComet(t, "c")
 	b := lopsidedFleet(t, a, c)
 	told := make(chan *websocket.Conn, 6)
@@ -53,6 +55,7 @@ func TestRebalanceMovesWebSockets(t *testing.T) {
 }
 
 func TestRebalanceLeavesWebSocketsThatAnAddressPlaces(t *testing.T) {
+	testenv.NeedRealTime(t)
 	a, c := newBayeuxComet(t, "a"), newBayeuxComet(t, "c")
 	b := lopsidedFleet(t, a, c)
 	for range 2 {
@@ -73,6 +76,7 @@ func TestRebalanceLeavesWebSocketsThatAnAddressPlaces(t *testing.T) {
 // A poll on the fast path is counted there, and leaves it only to be moved. The answer that moves it has what was queued
 // and a cookie for the next comet. Sessions that share their cookie stay.
 func TestRebalanceMovesPolls(t *testing.T) {
+	testenv.NeedRealTime(t)
 	s := newBayeuxServer(20*time.Millisecond, "0", "1", "2", "3")
 	a, c := newFakeComet(t, "a", s.ServeHTTP), newFakeComet(t, "c", newBayeuxServer(20*time.Millisecond).ServeHTTP)
 	b := lopsidedFleet(t, a, c)
@@ -131,6 +135,7 @@ func TestRebalanceMovesPolls(t *testing.T) {
 
 // Anybody can poll for made-up sessions, also so that the answer is an HTTP error, or too long to be searched for a 402.
 func TestRebalanceCountsNoMadeUpSessions(t *testing.T) {
+	testenv.NeedRealTime(t)
 	s := newBayeuxServer(0)
 	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Origin") != "" {

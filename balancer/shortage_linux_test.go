@@ -80,24 +80,26 @@ func TestShortageKeepsPortsForSessions(t *testing.T) {
 
 func TestShortageKeepsFilesForSessions(t *testing.T) {
 	t.Parallel()
-	a, other := newFakeComet(t, "a", answerOK), newFakeComet(t, "b", answerOK)
-	made, err := New(quickConfig(), gossipOf(a, other))
-	if err != nil {
-		t.Fatal(err)
-	}
-	made.connLimiter.defaultMax = 20
-	b := startBalancer(t, made)
-	b.until("ready", b.Ready)
-	b.occupy(a, 9)
-	release := b.occupy(other, 9)
-	if got := b.post(handshakeBody); !strings.Contains(got.body, "503::no_comet") || b.scrape("shortages_total", "resource=files") == 0 {
-		t.Errorf("a handshake: %s", got.body)
-	}
-	if got := b.post(publishBody("1", a.clientID())); got.one(t).failed() {
-		t.Errorf("a publish: %s", got.body)
-	}
-	release()
-	b.until("a handshake succeeds", func() bool { return !b.post(handshakeBody).one(t).failed() })
+	testenv.Run(t, func(t *testing.T) {
+		a, other := newFakeComet(t, "a", answerOK), newFakeComet(t, "b", answerOK)
+		made, err := New(quickConfig(), gossipOf(a, other))
+		if err != nil {
+			t.Fatal(err)
+		}
+		made.connLimiter.defaultMax = 20
+		b := startBalancer(t, made)
+		b.until("ready", b.Ready)
+		b.occupy(a, 9)
+		release := b.occupy(other, 9)
+		if got := b.post(handshakeBody); !strings.Contains(got.body, "503::no_comet") || b.scrape("shortages_total", "resource=files") == 0 {
+			t.Errorf("a handshake: %s", got.body)
+		}
+		if got := b.post(publishBody("1", a.clientID())); got.one(t).failed() {
+			t.Errorf("a publish: %s", got.body)
+		}
+		release()
+		b.until("a handshake succeeds", func() bool { return !b.post(handshakeBody).one(t).failed() })
+	})
 }
 
 // A WebSocket goes to another comet in spite of its cookie, and from there to its session if it has one.

@@ -147,30 +147,32 @@ func TestIdleConnectionIsReadOnceMore(t *testing.T) {
 // A stopping balancer half-closes idle connections before the server closes them, with close_notify over TLS.
 func TestStopTellsIdleConnections(t *testing.T) {
 	t.Parallel()
-	s := (&tlsBalancer{authority: tlstest.New(t), byServer: true}).start(t, quickConfig(), newFakeComet(t, "a", answerOK))
-	wire := &countedConn{Conn: s.connection()}
-	conn := tls.Client(wire, s.client)
-	defer conn.Close()
-	io.WriteString(conn, "GET /x HTTP/1.1\r\nHost: a\r\n\r\n")
-	br := bufio.NewReader(conn)
-	httpAnswer(t, br)
-	var idle *clientConn
-	s.until("it is idle", func() bool {
-		s.clients.mu.Lock()
-		defer s.clients.mu.Unlock()
-		for c := range s.clients.set {
-			idle, _ = c.(*clientConn)
+	testenv.Run(t, func(t *testing.T) {
+		s := (&tlsBalancer{authority: tlstest.New(t), byServer: true}).start(t, quickConfig(), newFakeComet(t, "a", answerOK))
+		wire := &countedConn{Conn: s.connection()}
+		conn := tls.Client(wire, s.client)
+		defer conn.Close()
+		io.WriteString(conn, "GET /x HTTP/1.1\r\nHost: a\r\n\r\n")
+		br := bufio.NewReader(conn)
+		httpAnswer(t, br)
+		var idle *clientConn
+		s.until("it is idle", func() bool {
+			s.clients.mu.Lock()
+			defer s.clients.mu.Unlock()
+			for c := range s.clients.set {
+				idle, _ = c.(*clientConn)
+			}
+			return idle != nil && idle.idleState.Load() == connIdle
+		})
+		before := wire.got
+		s.stop()
+		if _, err := br.ReadByte(); err != io.EOF || wire.got == before {
+			t.Errorf("the client is told %v, in %d bytes", err, wire.got-before)
 		}
-		return idle != nil && idle.idleState.Load() == connIdle
+		if idle.idleState.Load() != connIdleClosing {
+			t.Error("the server closed it without a look at what had come")
+		}
 	})
-	before := wire.got
-	s.stop()
-	if _, err := br.ReadByte(); err != io.EOF || wire.got == before {
-		t.Errorf("the client is told %v, in %d bytes", err, wire.got-before)
-	}
-	if idle.idleState.Load() != connIdleClosing {
-		t.Error("the server closed it without a look at what had come")
-	}
 }
 
 // countedConn counts what comes.

@@ -2,6 +2,7 @@ package balancer
 
 import (
 	"bufio"
+	"compress/gzip"
 	"fmt"
 	"io"
 	"net"
@@ -13,16 +14,24 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/upstream"
-	"github.com/valyala/fasthttp"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// withAndWithoutFastPath runs a test with requests on the fast path, and without.
+// withAndWithoutFastPath runs a test of a shutdown with requests on the fast path, and without.
 func withAndWithoutFastPath(t *testing.T, test func(t *testing.T, fast bool)) {
-	t.Run("fast", func(t *testing.T) {
+	t.Run("fast", func(t *testing.T) { runShutdownTest(t, true, test) })
+	t.Run("handler", func(t *testing.T) { runShutdownTest(t, false, test) })
+}
+
+// runShutdownTest runs a test of the handler in virtual time. On the fast path, the steps of a shutdown take real time.
+func runShutdownTest(t *testing.T, fast bool, test func(t *testing.T, fast bool)) {
+	if fast {
 		needsFastPath(t)
+		testenv.NeedRealTime(t)
 		test(t, true)
-	})
-	t.Run("handler", func(t *testing.T) { test(t, false) })
+		return
+	}
+	testenv.Run(t, func(t *testing.T) { test(t, false) })
 }
 
 const queued = `{"channel":"/news","data":"queued"}`
@@ -131,77 +140,76 @@ func TestStopResendsAPollThatIsStillHeld(t *testing.T) {
 		} {
 			t.Run(way+", "+name, func(t *testing.T) {
 				t.Parallel()
-				if way == "fast" {
-					needsFastPath(t)
-				}
-				say := func(w http.ResponseWriter, r *http.Request, text string) {
+				runShutdownTest(t, way == "fast", func(t *testing.T, fast bool) {
+					say := func(w http.ResponseWriter, r *http.Request, text string) {
+						if way == "jsonp" {
+							text = "/**/f(" + text + ")"
+						}
+						if r.Header.Get("Accept-Encoding") == "gzip" {
+							w.Header().Set("Content-Encoding", "gzip")
+							text = gzipped(text)
+						}
+						w.Header().Set("Content-Length", fmt.Sprint(len(text)))
+						io.WriteString(w, text)
+						w.(http.Flusher).Flush()
+					}
+					var held atomic.Int32
+					superseded, ended := make(chan struct{}), make(chan struct{})
+					a := newFakeComet(t, "a", nil)
+					a.serve(func(w http.ResponseWriter, r *http.Request) {
+						text := r.URL.Query().Get("message")
+						if way != "jsonp" {
+							body, _ := io.ReadAll(r.Body)
+							text = string(body)
+						}
+						if strings.Contains(text, `"advice":{"timeout":0}`) {
+							close(superseded)
+							<-ended // the balancer waits only a moment for the end of the first poll
+							say(w, r, "["+queued+","+replyTo+"]")
+							return
+						}
+						defer close(ended)
+						held.Add(1)
+						select { // as CometD's server in Jetty
+						case <-superseded:
+						case <-a.dead:
+						}
+						if tc.last == "" {
+							w.WriteHeader(http.StatusInternalServerError)
+							return
+						}
+						say(w, r, tc.last)
+					})
+					b, stop := startForHandOver(t, fast, quickConfig(), a)
+					poll := strings.Replace(connectBody("1", a.clientID()), `"channel"`, tc.ext+`"channel"`, 1)
+					method, path := http.MethodPost, "/cometd"
 					if way == "jsonp" {
-						text = "/**/f(" + text + ")"
+						method, path, poll = http.MethodGet, "/cometd?jsonp=f&message="+url.QueryEscape(poll), ""
 					}
-					if r.Header.Get("Accept-Encoding") == "gzip" {
-						w.Header().Set("Content-Encoding", "gzip")
-						text = string(fasthttp.AppendGzipBytes(nil, []byte(text)))
+					var headers []string
+					if strings.Contains(name, "compressed") {
+						headers = append(headers, "Accept-Encoding: gzip")
 					}
-					w.Header().Set("Content-Length", fmt.Sprint(len(text)))
-					io.WriteString(w, text)
-					w.(http.Flusher).Flush()
-				}
-				var held atomic.Int32
-				superseded, ended := make(chan struct{}), make(chan struct{})
-				a := newFakeComet(t, "a", nil)
-				a.serve(func(w http.ResponseWriter, r *http.Request) {
-					text := r.URL.Query().Get("message")
-					if way != "jsonp" {
-						body, _ := io.ReadAll(r.Body)
-						text = string(body)
+					got := make(chan *requestResult, 1)
+					go func() { a, err := b.do(method, path, poll, headers...); got <- &requestResult{a, err} }()
+					b.until("the poll is held", func() bool { return held.Load() == 1 })
+					stop()
+					g := <-got
+					if g.err != nil {
+						t.Fatal(g.err)
 					}
-					if strings.Contains(text, `"advice":{"timeout":0}`) {
-						close(superseded)
-						<-ended // the balancer waits only a moment for the end of the first poll
-						say(w, r, "["+queued+","+replyTo+"]")
-						return
+					begin := "["
+					if way == "jsonp" {
+						begin = "/**/f(["
 					}
-					defer close(ended)
-					held.Add(1)
-					select { // as CometD's server in Jetty
-					case <-superseded:
-					case <-a.dead:
+					if !strings.HasPrefix(g.body, begin+tc.want+`,{"id":"1"`) || strings.Count(g.body, "/meta/connect") != 1 {
+						t.Errorf("answered %s", g.body)
 					}
-					if tc.last == "" {
-						w.WriteHeader(http.StatusInternalServerError)
-						return
+					if !strings.Contains(g.body, `"ack":7`) || strings.Contains(g.body, "advice") {
+						t.Errorf("the reply is not that of the comet: %s", g.body)
 					}
-					say(w, r, tc.last)
+					b.until("no connection to the comet is kept", func() bool { return backendOf(b.comet(a)).pool.NumConns() == 0 })
 				})
-				b, stop := startForHandOver(t, way == "fast", quickConfig(), a)
-				poll := strings.Replace(connectBody("1", a.clientID()), `"channel"`, tc.ext+`"channel"`, 1)
-				method, path := http.MethodPost, "/cometd"
-				if way == "jsonp" {
-					method, path, poll = http.MethodGet, "/cometd?jsonp=f&message="+url.QueryEscape(poll), ""
-				}
-				var headers []string
-				if strings.Contains(name, "compressed") {
-					headers = append(headers, "Accept-Encoding: gzip")
-				}
-				got := make(chan *requestResult, 1)
-				go func() { a, err := b.do(method, path, poll, headers...); got <- &requestResult{a, err} }()
-				b.until("the poll is held", func() bool { return held.Load() == 1 })
-				stop()
-				g := <-got
-				if g.err != nil {
-					t.Fatal(g.err)
-				}
-				begin := "["
-				if way == "jsonp" {
-					begin = "/**/f(["
-				}
-				if !strings.HasPrefix(g.body, begin+tc.want+`,{"id":"1"`) || strings.Count(g.body, "/meta/connect") != 1 {
-					t.Errorf("answered %s", g.body)
-				}
-				if !strings.Contains(g.body, `"ack":7`) || strings.Contains(g.body, "advice") {
-					t.Errorf("the reply is not that of the comet: %s", g.body)
-				}
-				b.until("no connection to the comet is kept", func() bool { return backendOf(b.comet(a)).pool.NumConns() == 0 })
 			})
 		}
 	}
@@ -288,35 +296,39 @@ func TestStopSpreadsThePolls(t *testing.T) {
 // An answer that is in flight when its poll is released is relayed, because the comet no longer has its messages.
 func TestStopTakesWhatIsOnItsWay(t *testing.T) {
 	t.Parallel()
-	for _, way := range []string{"fast", "handler"} {
-		t.Run(way, func(t *testing.T) {
-			var held atomic.Int32
-			a := newFakeComet(t, "a", nil)
-			a.serve(func(w http.ResponseWriter, r *http.Request) {
-				_, _ = io.ReadAll(r.Body)
-				held.Add(1)
-				<-r.Context().Done() // as late as can be
-				io.WriteString(w, `[{"channel":"/news","data":"queued"},{"id":"1","channel":"/meta/connect","successful":true}]`)
-			})
-			b, err := New(quickConfig(), gossipOf(a))
-			if err != nil {
-				t.Fatal(err)
-			}
-			if way == "handler" {
-				b.fast = nil
-			} else if b.fast == nil {
-				t.Skip("skipped: there is no fast path")
-			}
-			r := startBalancer(t, b)
-			r.until("ready", b.Ready)
-			got := make(chan *httpResult, 1)
-			go func() { got <- r.post(connectBody("1", a.clientID())) }()
-			r.until("the poll is held", func() bool { return held.Load() == 1 })
-			go r.stop()
-			if a := <-got; !strings.Contains(a.body, "queued") {
-				t.Errorf("lost: %s", a.body)
-			}
-			r.until("no connection to the comet is kept", func() bool { return backendOf(r.comet(a)).pool.NumConns() == 0 })
+	withAndWithoutFastPath(t, func(t *testing.T, fast bool) {
+		var held atomic.Int32
+		a := newFakeComet(t, "a", nil)
+		a.serve(func(w http.ResponseWriter, r *http.Request) {
+			_, _ = io.ReadAll(r.Body)
+			held.Add(1)
+			<-r.Context().Done() // as late as can be
+			io.WriteString(w, `[{"channel":"/news","data":"queued"},{"id":"1","channel":"/meta/connect","successful":true}]`)
 		})
-	}
+		b, err := New(quickConfig(), gossipOf(a))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !fast {
+			b.fast = nil
+		}
+		r := startBalancer(t, b)
+		r.until("ready", b.Ready)
+		got := make(chan *httpResult, 1)
+		go func() { got <- r.post(connectBody("1", a.clientID())) }()
+		r.until("the poll is held", func() bool { return held.Load() == 1 })
+		go r.stop()
+		if a := <-got; !strings.Contains(a.body, "queued") {
+			t.Errorf("lost: %s", a.body)
+		}
+		r.until("no connection to the comet is kept", func() bool { return backendOf(r.comet(a)).pool.NumConns() == 0 })
+	})
+}
+
+func gzipped(text string) string {
+	var packed strings.Builder
+	w := gzip.NewWriter(&packed)
+	io.WriteString(w, text)
+	w.Close()
+	return packed.String()
 }

@@ -22,7 +22,9 @@ import (
 // A stopping balancer releases held polls without ending their sessions, and lets other requests finish.
 func TestStop(t *testing.T) {
 	t.Parallel()
-	testStop(t)
+	testenv.Run(t, func(t *testing.T) {
+		testStop(t)
+	})
 }
 
 // testStop returns how long the stop took.
@@ -88,97 +90,104 @@ func testStop(t *testing.T) time.Duration {
 
 // A request that does not end is cut off when the balancer stops.
 func TestStopDoesNotWaitForever(t *testing.T) {
-	var slow atomic.Int32
-	a := newFakeComet(t, "a", nil)
-	a.serve(func(w http.ResponseWriter, r *http.Request) { slow.Add(1); <-a.dead })
-	cfg := quickConfig()
-	cfg.StopTime = 100 * time.Millisecond
-	b := startWithComets(t, cfg, a)
-	done := make(chan error)
-	go func() {
-		_, err := b.do(http.MethodPost, "/cometd", publishBody("p", "x"))
-		done <- err
-	}()
-	b.until("it is under way", func() bool { return slow.Load() == 1 })
-	b.stop()
-	<-done
-	if n := b.clients.len(); n != 0 {
-		t.Errorf("%d connections are left", n)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		var slow atomic.Int32
+		a := newFakeComet(t, "a", nil)
+		a.serve(func(w http.ResponseWriter, r *http.Request) { slow.Add(1); <-a.dead })
+		cfg := quickConfig()
+		cfg.StopTime = 100 * time.Millisecond
+		b := startWithComets(t, cfg, a)
+		done := make(chan error)
+		go func() {
+			_, err := b.do(http.MethodPost, "/cometd", publishBody("p", "x"))
+			done <- err
+		}()
+		b.until("it is under way", func() bool { return slow.Load() == 1 })
+		b.stop()
+		<-done
+		if n := b.clients.len(); n != 0 {
+			t.Errorf("%d connections are left", n)
+		}
+	})
 }
 
 // A streamed answer from a stalled comet is cut off at shutdown, and its reader ends.
 func TestStopCutsStreams(t *testing.T) {
-	for _, version := range []string{"1.1", "1.0"} {
-		ended := make(chan struct{})
-		a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
-			io.WriteString(w, "begun")
-			w.(http.Flusher).Flush()
-			<-r.Context().Done()
-			close(ended)
-		})
-		cfg := quickConfig()
-		cfg.StopTime = 100 * time.Millisecond
-		b := startWithComets(t, cfg, a)
-		conn := b.connection()
-		fmt.Fprintf(conn, "GET /events HTTP/%s\r\nHost: h\r\n\r\n", version)
-		got := ""
-		for buf := make([]byte, 1024); !strings.Contains(got, "begun"); {
-			n, err := conn.Read(buf)
-			got += string(buf[:n])
-			if err != nil {
-				t.Fatalf("%v after %q", err, got)
+	testenv.Run(t, func(t *testing.T) {
+		for _, version := range []string{"1.1", "1.0"} {
+			ended := make(chan struct{})
+			a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+				io.WriteString(w, "begun")
+				w.(http.Flusher).Flush()
+				<-r.Context().Done()
+				close(ended)
+			})
+			cfg := quickConfig()
+			cfg.StopTime = 100 * time.Millisecond
+			b := startWithComets(t, cfg, a)
+			conn := b.connection()
+			fmt.Fprintf(conn, "GET /events HTTP/%s\r\nHost: h\r\n\r\n", version)
+			got := ""
+			for buf := make([]byte, 1024); !strings.Contains(got, "begun"); {
+				n, err := conn.Read(buf)
+				got += string(buf[:n])
+				if err != nil {
+					t.Fatalf("%v after %q", err, got)
+				}
 			}
+			b.stop()
+			select {
+			case <-ended:
+			case <-time.After(10 * time.Second):
+				t.Fatalf("HTTP/%s: the comet still has its connection", version)
+			}
+			b.until("its goroutine has ended", func() bool { return backendOf(b.comet(a)).pool.NumConns() == 0 })
 		}
-		b.stop()
-		select {
-		case <-ended:
-		case <-time.After(10 * time.Second):
-			t.Fatalf("HTTP/%s: the comet still has its connection", version)
-		}
-		b.until("its goroutine has ended", func() bool { return backendOf(b.comet(a)).pool.NumConns() == 0 })
-	}
+	})
 }
 
 // At shutdown, a busy keep-alive connection is not closed between two requests. Its next answer has Connection: close.
 func TestStopAnnouncesConnectionClose(t *testing.T) {
 	t.Parallel()
-	a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
-		io.Copy(io.Discard, r.Body)
-		io.WriteString(w, `[{"id":"p","channel":"/chat","successful":true}]`)
-	})
-	b := startWithComets(t, quickConfig(), a)
-	const conns = 20
-	var busy, cut atomic.Int32
-	var wg sync.WaitGroup
-	for range conns {
-		conn := b.connection()
-		wg.Go(func() {
-			in := bufio.NewReader(conn)
-			for n := 1; ; n++ {
-				body := publishBody("p", "x")
-				fmt.Fprintf(conn, "POST /cometd HTTP/1.1\r\nHost: h\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
-				res, err := http.ReadResponse(in, nil)
-				if err != nil {
-					cut.Add(1)
-					return
-				}
-				io.Copy(io.Discard, res.Body)
-				if n == 10 {
-					busy.Add(1)
-				}
-				if res.Close {
-					return
-				}
-			}
+	testenv.Run(t, func(t *testing.T) {
+		a := newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+			io.Copy(io.Discard, r.Body)
+			io.WriteString(w, `[{"id":"p","channel":"/chat","successful":true}]`)
 		})
-	}
-	b.until("all are at work", func() bool { return busy.Load() == conns })
-	b.stop()
-	wg.Wait()
-	if n := cut.Load(); n > conns/4 { // those that paused for a moment may be
-		t.Errorf("%d of %d busy connections were cut off between two requests", n, conns)
-	}
+		b := startWithComets(t, quickConfig(), a)
+		const conns = 20
+		var busy, cut atomic.Int32
+		var wg sync.WaitGroup
+		for range conns {
+			conn := b.connection()
+			wg.Go(func() {
+				in := bufio.NewReader(conn)
+				for n := 1; ; n++ {
+					body := publishBody("p", "x")
+					fmt.Fprintf(conn, "POST /cometd HTTP/1.1\r\nHost: h\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
+					res, err := http.ReadResponse(in, nil)
+					if err != nil {
+						cut.Add(1)
+						return
+					}
+					io.Copy(io.Discard, res.Body)
+					letClockAdvance(t)
+					if n == 10 {
+						busy.Add(1)
+					}
+					if res.Close {
+						return
+					}
+				}
+			})
+		}
+		b.until("all are at work", func() bool { return busy.Load() == conns })
+		b.stop()
+		wg.Wait()
+		if n := cut.Load(); n > conns/4 { // those that paused for a moment may be
+			t.Errorf("%d of %d busy connections were cut off between two requests", n, conns)
+		}
+	})
 }
 
 // gatedConn reads nothing until its gate is opened.
@@ -207,74 +216,80 @@ const lastPage = "GET /x HTTP/1.1\r\nHost: a\r\n\r\n"
 // that have sent nothing are closed.
 func TestStopLetsHandshakesEnd(t *testing.T) {
 	t.Parallel()
-	s := startOverTLS(t, quickConfig(), newFakeComet(t, "a", answerOK))
-	gate := make(chan struct{})
-	conn, shook := s.beginHandshake(gate)
-	silent := s.connection()
-	s.until("both shake hands", func() bool { return s.handshaking.len() == 2 })
-	stopped := make(chan struct{})
-	go func() { s.stop(); close(stopped) }()
-	waitForHangup(t, silent)
-	close(gate)
-	if err := <-shook; err != nil {
-		t.Fatal(err)
-	}
-	if got := sendAndReadAll(t, conn, lastPage); !strings.HasPrefix(got, "HTTP/1.1 200 ") || !strings.Contains(got, "\r\nConnection: close\r\n") {
-		t.Errorf("it gets %q", got)
-	}
-	<-stopped
+	testenv.Run(t, func(t *testing.T) {
+		s := startOverTLS(t, quickConfig(), newFakeComet(t, "a", answerOK))
+		gate := make(chan struct{})
+		conn, shook := s.beginHandshake(gate)
+		silent := s.connection()
+		s.until("both shake hands", func() bool { return s.handshaking.len() == 2 })
+		stopped := make(chan struct{})
+		go func() { s.stop(); close(stopped) }()
+		waitForHangup(t, silent)
+		close(gate)
+		if err := <-shook; err != nil {
+			t.Fatal(err)
+		}
+		if got := sendAndReadAll(t, conn, lastPage); !strings.HasPrefix(got, "HTTP/1.1 200 ") || !strings.Contains(got, "\r\nConnection: close\r\n") {
+			t.Errorf("it gets %q", got)
+		}
+		<-stopped
+	})
 }
 
 // The first request after such a handshake may take the whole stop time.
 func TestStopAwaitsTheFirstRequest(t *testing.T) {
 	t.Parallel()
-	s := startOverTLS(t, quickConfig(), newFakeComet(t, "a", answerOK))
-	gate := make(chan struct{})
-	conn, shook := s.beginHandshake(gate)
-	silent := s.connection()
-	s.until("both shake hands", func() bool { return s.handshaking.len() == 2 })
-	stopped := make(chan struct{})
-	go func() { s.stop(); close(stopped) }()
-	s.until("it stops", s.isStopping)
-	close(gate)
-	if err := <-shook; err != nil {
-		t.Fatal(err)
-	}
-	waitForHangup(t, silent)
-	if got := sendAndReadAll(t, conn, lastPage); !strings.HasPrefix(got, "HTTP/1.1 200 ") || !strings.Contains(got, "\r\nConnection: close\r\n") {
-		t.Errorf("it gets %q", got)
-	}
-	<-stopped
+	testenv.Run(t, func(t *testing.T) {
+		s := startOverTLS(t, quickConfig(), newFakeComet(t, "a", answerOK))
+		gate := make(chan struct{})
+		conn, shook := s.beginHandshake(gate)
+		silent := s.connection()
+		s.until("both shake hands", func() bool { return s.handshaking.len() == 2 })
+		stopped := make(chan struct{})
+		go func() { s.stop(); close(stopped) }()
+		s.until("it stops", s.isStopping)
+		close(gate)
+		if err := <-shook; err != nil {
+			t.Fatal(err)
+		}
+		waitForHangup(t, silent)
+		if got := sendAndReadAll(t, conn, lastPage); !strings.HasPrefix(got, "HTTP/1.1 200 ") || !strings.Contains(got, "\r\nConnection: close\r\n") {
+			t.Errorf("it gets %q", got)
+		}
+		<-stopped
+	})
 }
 
 // A handshake that does not end is cut off when the time is over, and so is one after
 // which nothing comes.
 func TestStopCutsHandshakes(t *testing.T) {
-	cfg := quickConfig()
-	cfg.StopTime, cfg.TLS.HandshakeTimeout = 300*time.Millisecond, time.Hour
-	s := startOverTLS(t, cfg, newFakeComet(t, "a", answerOK))
-	gate, never := make(chan struct{}), make(chan struct{})
-	defer close(never)
-	conn, shook := s.beginHandshake(gate)
-	s.beginHandshake(never)
-	began := time.Now()
-	stopped := make(chan struct{})
-	go func() { s.stop(); close(stopped) }()
-	s.until("it stops", s.isStopping)
-	close(gate)
-	if err := <-shook; err != nil {
-		t.Fatal(err)
-	}
-	<-stopped
-	if took := time.Since(began); took > testenv.Bound(2*time.Second) {
-		t.Errorf("stopping took %v", took)
-	}
-	if n := s.handshaking.len() + s.clients.len(); n != 0 {
-		t.Errorf("%d connections are left", n)
-	}
-	if n, err := conn.Read(make([]byte, 1)); err == nil {
-		t.Errorf("it gets %d bytes", n)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		cfg := quickConfig()
+		cfg.StopTime, cfg.TLS.HandshakeTimeout = 300*time.Millisecond, time.Hour
+		s := startOverTLS(t, cfg, newFakeComet(t, "a", answerOK))
+		gate, never := make(chan struct{}), make(chan struct{})
+		defer close(never)
+		conn, shook := s.beginHandshake(gate)
+		s.beginHandshake(never)
+		began := time.Now()
+		stopped := make(chan struct{})
+		go func() { s.stop(); close(stopped) }()
+		s.until("it stops", s.isStopping)
+		close(gate)
+		if err := <-shook; err != nil {
+			t.Fatal(err)
+		}
+		<-stopped
+		if took := time.Since(began); took > testenv.Bound(2*time.Second) {
+			t.Errorf("stopping took %v", took)
+		}
+		if n := s.handshaking.len() + s.clients.len(); n != 0 {
+			t.Errorf("%d connections are left", n)
+		}
+		if n, err := conn.Read(make([]byte, 1)); err == nil {
+			t.Errorf("it gets %d bytes", n)
+		}
+	})
 }
 
 func TestStopWindow(t *testing.T) {
@@ -301,62 +316,68 @@ func TestStopSpreadsTheEnds(t *testing.T) {
 }
 
 func testStopSpreadsTheEnds(t *testing.T, way tunnelDriver) {
-	const n = 100
-	cfg := quickConfig()
-	cfg.StopTime = time.Second
-	b := way.startWithComets(t, cfg, newFakeComet(t, "a", echoSocket))
-	ends := make(chan error, n)
-	var wg sync.WaitGroup
-	for range n {
-		conn := b.dial("/cometd")
-		wg.Go(func() {
-			_, _, err := conn.ReadMessage()
-			conn.Close()
-			ends <- err
-		})
-	}
-	began := time.Now()
-	stopped := make(chan struct{})
-	go func() { b.stop(); close(stopped) }()
-	var half time.Duration
-	for i := range n {
-		if err := <-ends; !websocket.IsCloseError(err, int(wsframe.GoingAway)) {
-			t.Errorf("number %d ends with %v", i, err)
+	way.needRealTime(t)
+	way.run(t, func(t *testing.T) {
+		const n = 100
+		cfg := quickConfig()
+		cfg.StopTime = time.Second
+		b := way.startWithComets(t, cfg, newFakeComet(t, "a", echoSocket))
+		ends := make(chan error, n)
+		var wg sync.WaitGroup
+		for range n {
+			conn := b.dial("/cometd")
+			wg.Go(func() {
+				_, _, err := conn.ReadMessage()
+				conn.Close()
+				ends <- err
+			})
 		}
-		if i == n/2 {
-			half = time.Since(began)
+		began := time.Now()
+		stopped := make(chan struct{})
+		go func() { b.stop(); close(stopped) }()
+		var half time.Duration
+		for i := range n {
+			if err := <-ends; !websocket.IsCloseError(err, int(wsframe.GoingAway)) {
+				t.Errorf("number %d ends with %v", i, err)
+			}
+			if i == n/2 {
+				half = time.Since(began)
+			}
 		}
-	}
-	window := shutdownClosePeriod(n, cfg.StopTime)
-	if took := time.Since(began); half < window/4 || took < window/2 {
-		t.Errorf("half of them had ended after %v, the last after %v", half, took)
-	}
-	wg.Wait()
-	<-stopped
-	if got := metricValue(t, b.metrics.closedTunnels.WithLabelValues(tunnel.Stopping.String())); got != n {
-		t.Errorf("%v are counted", got)
-	}
+		window := shutdownClosePeriod(n, cfg.StopTime)
+		if took := time.Since(began); half < window/4 || took < window/2 {
+			t.Errorf("half of them had ended after %v, the last after %v", half, took)
+		}
+		wg.Wait()
+		<-stopped
+		if got := metricValue(t, b.metrics.closedTunnels.WithLabelValues(tunnel.Stopping.String())); got != n {
+			t.Errorf("%v are counted", got)
+		}
+	})
 }
 
 // A WebSocket that is still open when the stop time ends gets a close frame too. Here, the comet never confirms the close.
 func TestStopSendsCloseFramesAfterTheStopTime(t *testing.T) {
 	t.Parallel()
 	forEachDriver(t, func(t *testing.T, way tunnelDriver) {
-		cfg := quickConfig()
-		cfg.StopTime = answerTime / 10
-		cometSides := make(chan net.Conn, 1)
-		b := way.startWithComets(t, cfg, newFakeComet(t, "a", rawSocket(cometSides)))
-		client, fromBalancer, _ := b.rawDial("")
-		defer (<-cometSides).Close()
+		way.needRealTime(t)
+		way.run(t, func(t *testing.T) {
+			cfg := quickConfig()
+			cfg.StopTime = answerTime / 10
+			cometSides := make(chan net.Conn, 1)
+			b := way.startWithComets(t, cfg, newFakeComet(t, "a", rawSocket(cometSides)))
+			client, fromBalancer, _ := b.rawDial("")
+			defer (<-cometSides).Close()
 
-		stopped := make(chan struct{})
-		go func() { b.stop(); close(stopped) }()
-		got, err := io.ReadAll(fromBalancer)
-		if want := wsframe.CloseFrame(wsframe.GoingAway); err != nil || !bytes.Equal(got, want) {
-			t.Errorf("the client got % x and %v, want the close frame % x", got, err, want)
-		}
-		client.Close()
-		<-stopped
+			stopped := make(chan struct{})
+			go func() { b.stop(); close(stopped) }()
+			got, err := io.ReadAll(fromBalancer)
+			if want := wsframe.CloseFrame(wsframe.GoingAway); err != nil || !bytes.Equal(got, want) {
+				t.Errorf("the client got % x and %v, want the close frame % x", got, err, want)
+			}
+			client.Close()
+			<-stopped
+		})
 	})
 }
 
@@ -378,11 +399,16 @@ func TestStopLeavesTimeToSubscribe(t *testing.T) {
 		}
 	}
 	forEachDriver(t, func(t *testing.T, way tunnelDriver) {
-		b := way.startWithComets(t, cfg, newFakeComet(t, "a", echoSocket))
-		test(t, b, b.stop)
+		way.needRealTime(t)
+		way.run(t, func(t *testing.T) {
+			b := way.startWithComets(t, cfg, newFakeComet(t, "a", echoSocket))
+			test(t, b, b.stop)
+		})
 	})
 	t.Run("handed over", func(t *testing.T) {
-		b, stop := startForHandOver(t, testenv.Linux, cfg, newFakeComet(t, "a", echoSocket))
-		test(t, b, stop)
+		testenv.Run(t, func(t *testing.T) {
+			b, stop := startForHandOver(t, testenv.Linux && !testenv.Virtual(t), cfg, newFakeComet(t, "a", echoSocket))
+			test(t, b, stop)
+		})
 	})
 }

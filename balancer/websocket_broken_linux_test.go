@@ -77,6 +77,7 @@ func resetWithoutResponse(w http.ResponseWriter, _ *http.Request) {
 
 // Only the publish gets a reply. The client repeats its connect on a new WebSocket, and so keeps its session.
 func TestBrokenConnectionKeepsTheSession(t *testing.T) {
+	testenv.NeedRealTime(t)
 	t.Parallel()
 	var wasReset atomic.Bool
 	for name, respond := range map[string]http.HandlerFunc{
@@ -110,6 +111,7 @@ func TestBrokenConnectionKeepsTheSession(t *testing.T) {
 }
 
 func TestDeadCometThatAcceptsConnectionsLosesTheSession(t *testing.T) {
+	testenv.NeedRealTime(t)
 	t.Parallel()
 	for name, respond := range map[string]http.HandlerFunc{
 		"it is being killed":    resetWithoutResponse,

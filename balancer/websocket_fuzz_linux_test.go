@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"net"
 	"net/http"
 	"os"
 	"slices"
@@ -75,7 +76,10 @@ func (rig *socketRig) ready(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ln := testenv.Listen(t)
+	ln, err := net.Listen("tcp", "127.0.0.1:0") // It outlives t.
+	if err != nil {
+		t.Fatal(err)
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() { b.Run(ctx) })

@@ -356,28 +356,30 @@ func TestWebSocketFindsItsSessionOnASecureComet(t *testing.T) {
 // A comet with TLS is read while writes to it are blocked. Otherwise one that writes before it reads would deadlock.
 func TestTunnelReadsASecureCometThatIsBehind(t *testing.T) {
 	t.Parallel()
-	comets := make(chan net.Conn, 1)
-	cfg, newComet := secureComets(t)
-	cfg.Limits.WriteTimeout = time.Minute
-	client, answers, _ := runBalancer(t, cfg, gossipOf(newComet("a", rawSocket(comets)))).rawDial("")
-	comet := <-comets
-	defer comet.Close()
-	defer client.Close()
-	for much := wsframetest.Frame(2, true, make([]byte, 64<<10), true); ; { // until the buffers on the way are full
-		client.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
-		if _, err := client.Write(much); errors.Is(err, os.ErrDeadlineExceeded) {
-			break
-		} else if err != nil {
-			t.Fatal(err)
+	testenv.Run(t, func(t *testing.T) {
+		comets := make(chan net.Conn, 1)
+		cfg, newComet := secureComets(t)
+		cfg.Limits.WriteTimeout = time.Minute
+		client, answers, _ := runBalancer(t, cfg, gossipOf(newComet("a", rawSocket(comets)))).rawDial("")
+		comet := <-comets
+		defer comet.Close()
+		defer client.Close()
+		for much := wsframetest.Frame(2, true, make([]byte, 64<<10), true); ; { // until the buffers on the way are full
+			client.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
+			if _, err := client.Write(much); errors.Is(err, os.ErrDeadlineExceeded) {
+				break
+			} else if err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	sent := wsframetest.Frame(1, true, []byte("meanwhile"), false)
-	comet.Write(sent)
-	got := make([]byte, len(sent))
-	client.SetReadDeadline(time.Now().Add(20 * time.Second))
-	if _, err := io.ReadFull(answers, got); err != nil || !bytes.Equal(got, sent) {
-		t.Errorf("the client got %q, %v", got, err)
-	}
+		sent := wsframetest.Frame(1, true, []byte("meanwhile"), false)
+		comet.Write(sent)
+		got := make([]byte, len(sent))
+		client.SetReadDeadline(time.Now().Add(20 * time.Second))
+		if _, err := io.ReadFull(answers, got); err != nil || !bytes.Equal(got, sent) {
+			t.Errorf("the client got %q, %v", got, err)
+		}
+	})
 }
 
 // compressingSocket is a scriptedSocket whose messages may be compressed, each by itself.
@@ -405,6 +407,7 @@ func compressedPublishes(n int) (frames []byte) {
 
 // What takes many turns is neither lost nor reordered: in a tunnel, without a comet, and on the way to the next one.
 func TestWebSocketInputOfManyTurns(t *testing.T) {
+	t.Parallel()
 	s := compressingSocket(t)
 	frames := compressedPublishes(12)
 	s.client.Write(frames)
@@ -426,6 +429,7 @@ func TestWebSocketInputOfManyTurns(t *testing.T) {
 }
 
 func TestWebSocketAnnouncesTheGreatestFrame(t *testing.T) {
+	t.Parallel()
 	s := scriptSocket(t, quickConfig(), "")
 	frame := append([]byte("\x81\xff\x7f\xff\xff\xff\xff\xff\xff\xffmask"), bytes.Repeat([]byte("x"), maxFirstMessage)...)
 	s.client.Write(frame)
@@ -433,28 +437,26 @@ func TestWebSocketAnnouncesTheGreatestFrame(t *testing.T) {
 }
 
 func TestPanicInATLSHandshakeEndsItsConnection(t *testing.T) {
-	core, logs := observer.New(zap.ErrorLevel)
-	cfg := quickConfig()
-	cfg.Log = zap.New(core)
-	s := startOverTLS(t, cfg, newFakeComet(t, "a", answerOK))
-	faulty := s.certs.server.Clone()
-	faulty.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { panic(contain.Drill) }
-	ln := testenv.Listen(t)
-	go func() {
-		if conn, err := tls.Dial("tcp", ln.Addr().String(), s.client); err == nil {
-			conn.Close()
+	testenv.Run(t, func(t *testing.T) {
+		core, logs := observer.New(zap.ErrorLevel)
+		cfg := quickConfig()
+		cfg.Log = zap.New(core)
+		s := startOverTLS(t, cfg, newFakeComet(t, "a", answerOK))
+		faulty := s.certs.server.Clone()
+		faulty.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { panic(contain.Drill) }
+		ln := testenv.Listen(t)
+		go tls.Client(testenv.Dial(t, ln.Addr().String()), s.client).Handshake()
+		conn, err := ln.Accept()
+		if err != nil {
+			t.Fatal(err)
 		}
-	}()
-	conn, err := ln.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := s.admitConn(conn).(*clientConn)
-	defer c.Close()
-	if _, err := s.handshakeTLS(c, faulty); err == nil || sumOf(t, "panics_total", s.Collectors()) != 1 || logs.FilterMessageSnippet("panic").Len() != 1 {
-		t.Errorf("%v; %v panics are counted, and the log has %v", err, metricValue(t, s.panics.count), logs.All())
-	}
-	s.open()
+		c := s.admitConn(conn).(*clientConn)
+		defer c.Close()
+		if _, err := s.handshakeTLS(c, faulty); err == nil || sumOf(t, "panics_total", s.Collectors()) != 1 || logs.FilterMessageSnippet("panic").Len() != 1 {
+			t.Errorf("%v; %v panics are counted, and the log has %v", err, metricValue(t, s.panics.count), logs.All())
+		}
+		s.open()
+	})
 }
 
 // Faye's client keeps its WebSocket, handshakes over HTTP, and subscribes on the WebSocket. Its comet has restarted,

@@ -23,6 +23,7 @@ import (
 )
 
 func TestWebSocketPublishMayHaveBeenRead(t *testing.T) {
+	t.Parallel()
 	s := scriptSocket(t, quickConfig(), "")
 	s.sendToComet(connectBody("2", "lost"))
 	s.sendToComet(publishBody("3", "lost"))
@@ -33,6 +34,7 @@ func TestWebSocketPublishMayHaveBeenRead(t *testing.T) {
 
 // In a drain, only messages that never reached the comet get 402, however many there are.
 func TestWebSocketMessagesDuringADrain(t *testing.T) {
+	testenv.NeedRealTime(t)
 	t.Parallel()
 	s := scriptSocket(t, quickConfig(), "")
 	s.sendToComet(connectBody("2", "lost"))
@@ -54,6 +56,7 @@ func TestWebSocketMessagesDuringADrain(t *testing.T) {
 
 // A drain leaves a WebSocket alone while its client's connect is held over HTTP, as Faye's first one is.
 func TestDrainWaitsForAConnectOnTheWebSocket(t *testing.T) {
+	testenv.NeedRealTime(t)
 	t.Parallel()
 	s := scriptSocket(t, quickConfig(), "")
 	held := &s.testBalancer.comet(s.first).Load.Held
@@ -71,6 +74,7 @@ func TestDrainWaitsForAConnectOnTheWebSocket(t *testing.T) {
 
 // A message that takes long to pass is not cut off while the drain has time left.
 func TestDrainWaitsForASlowMessage(t *testing.T) {
+	testenv.NeedRealTime(t)
 	t.Parallel()
 	s := scriptSocket(t, quickConfig(), "")
 	s.sendToComet(connectBody("2", "lost"))
@@ -89,6 +93,7 @@ func TestDrainWaitsForASlowMessage(t *testing.T) {
 }
 
 func TestWebSocketAvoidsACometAtItsLimit(t *testing.T) {
+	t.Parallel()
 	cfg := quickConfig()
 	cfg.Limits.Comet.MaxConns, cfg.Routing.SlowStart = 1, 0
 	s := scriptSocket(t, cfg, "")
@@ -128,6 +133,7 @@ func TestWebSocketMovesThreeTimesAMinute(t *testing.T) {
 }
 
 func TestWebSocketIsNotAccepted(t *testing.T) {
+	testenv.NeedRealTime(t)
 	t.Parallel()
 	for name, handler := range map[string]http.HandlerFunc{
 		"refused":             func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) },
@@ -214,6 +220,7 @@ func TestWebSocketWithALongUpgrade(t *testing.T) {
 
 // A ping does not wait for the first message, which still leads to its session.
 func TestWebSocketPingsBeforeItsFirstMessage(t *testing.T) {
+	t.Parallel()
 	s := scriptSocket(t, quickConfig(), "")
 	ping := wsframetest.Frame(9, true, []byte("there?"), true)
 	s.client.Write(ping)
@@ -226,6 +233,7 @@ func TestWebSocketPingsBeforeItsFirstMessage(t *testing.T) {
 
 // A WebSocket cannot go to the comet of its session while another comet is in the middle of a message.
 func TestWebSocketStaysWithinAMessage(t *testing.T) {
+	t.Parallel()
 	s := scriptSocket(t, quickConfig(), "")
 	fragment := wsframetest.Frame(1, false, []byte("["), false)
 	s.comet.Write(fragment)
@@ -234,6 +242,7 @@ func TestWebSocketStaysWithinAMessage(t *testing.T) {
 }
 
 func TestWebSocketLosesItsCometWithinItsFirstMessage(t *testing.T) {
+	t.Parallel()
 	s := scriptSocket(t, quickConfig(), "")
 	frame := clientFrame(connectBody("2", "lost"))
 	s.client.Write(frame[:20])
@@ -260,6 +269,7 @@ func TestWebSocketCloseFrameInTwoParts(t *testing.T) {
 }
 
 func TestWebSocketIgnoresTheAdvice(t *testing.T) {
+	t.Parallel()
 	s := scriptSocket(t, quickConfig(), "")
 	s.killComet()
 	for range maxHandshakeAdvices + 1 {
@@ -488,6 +498,7 @@ func TestWebSocketNeverHandshakes(t *testing.T) {
 }
 
 func TestRepeatedUpgradeTellsItsAge(t *testing.T) {
+	testenv.NeedRealTime(t)
 	t.Parallel()
 	s := scriptSocket(t, quickConfig(), "")
 	ages := make(chan string, 2)

@@ -12,10 +12,12 @@ import (
 	"github.com/halleycomet/halley/balancer/internal/tunnel"
 	"github.com/halleycomet/halley/internal/net/wsframe"
 	"github.com/halleycomet/halley/internal/net/wsframe/wsframetest"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
 func TestPingThatALostCometTookIsAnswered(t *testing.T) {
+	t.Parallel()
 	s := scriptSocket(t, quickConfig(), "")
 	ping := func(text string) []byte { return wsframetest.Frame(wsframe.OpPing, true, []byte(text), true) }
 	pong := func(text string) []byte { return wsframetest.Frame(wsframe.OpPong, true, []byte(text), false) }
@@ -39,6 +41,7 @@ func TestPingThatALostCometTookIsAnswered(t *testing.T) {
 
 // A WebSocket keeps the headers of its upgrade, and the token in them runs out.
 func TestRefusalAfterASessionClosesTheWebSocket(t *testing.T) {
+	t.Parallel()
 	const refusal = `[{"id":"1","channel":"/meta/handshake","successful":false,"error":"403::handshake_denied","advice":{"reconnect":"none"}}]`
 	s := scriptSocket(t, quickConfig(), "")
 	s.sendToComet(handshakeBody)
@@ -55,6 +58,7 @@ const lateSubscribe = `[{"id":"3","channel":"/meta/subscribe","clientId":"%s","s
 
 // A session does not go on without a subscription that a stopping balancer has refused.
 func TestSubscribeRefusedAtAStopEndsTheSession(t *testing.T) {
+	testenv.NeedRealTime(t)
 	s := scriptSocket(t, quickConfig(), "")
 	s.sendToComet(connectBody("2", "alive"))
 	// The tunnel does not end within a frame of the comet's, however late the subscribe comes.
@@ -73,6 +77,7 @@ func TestSubscribeRefusedAtAStopEndsTheSession(t *testing.T) {
 
 // A session also ends if its subscribe came while its comet did not accept the WebSocket.
 func TestSubscribeRefusedOnTheWayEndsTheSession(t *testing.T) {
+	t.Parallel()
 	s := scriptSocket(t, quickConfig(), "")
 	s.killComet()
 	session := s.second.clientID()
@@ -87,12 +92,14 @@ func TestSubscribeRefusedOnTheWayEndsTheSession(t *testing.T) {
 // A session also ends if its subscribe is refused because there is no comet.
 func TestSubscribeRefusedWithoutACometEndsTheSession(t *testing.T) {
 	t.Parallel()
-	b, _ := startWithoutComet(t, quickConfig())
-	conn, from, _ := b.rawUpgrade("/cometd", "", string(clientFrame(fmt.Sprintf(lateSubscribe, "alive"))))
-	(&scriptedSocket{closingTunnel: closingTunnel{testBalancer: b, client: conn}, received: from}).expectFrame("3 402::session_unknown")
-	if !b.endedSessions.Has("alive") {
-		t.Error("the session's next connect would reach its comet")
-	}
+	testenv.Run(t, func(t *testing.T) {
+		b, _ := startWithoutComet(t, quickConfig())
+		conn, from, _ := b.rawUpgrade("/cometd", "", string(clientFrame(fmt.Sprintf(lateSubscribe, "alive"))))
+		(&scriptedSocket{closingTunnel: closingTunnel{testBalancer: b, client: conn}, received: from}).expectFrame("3 402::session_unknown")
+		if !b.endedSessions.Has("alive") {
+			t.Error("the session's next connect would reach its comet")
+		}
+	})
 }
 
 // The comet has restarted, and only its answer on a WebSocket tells the new tag.
@@ -110,6 +117,7 @@ func TestHandshakeOnAWebSocketTellsTheTag(t *testing.T) {
 
 // aiocometd subscribes in one frame with its connect, and forgets a channel that is refused.
 func TestLostSubscribeInABatchIsNotRefused(t *testing.T) {
+	t.Parallel()
 	s := scriptSocket(t, quickConfig(), "")
 	s.sendToComet(`[{"channel":"/meta/connect","clientId":"lost","connectionType":"websocket","id":"2"},` +
 		`{"channel":"/meta/subscribe","clientId":"lost","subscription":"/a","id":"3"}]`)
@@ -119,6 +127,7 @@ func TestLostSubscribeInABatchIsNotRefused(t *testing.T) {
 
 // With the ack extension, messages wait in the comet for the next connect. A drain lets that connect pass first.
 func TestDrainWaitsForTheNextConnect(t *testing.T) {
+	testenv.NeedRealTime(t)
 	const (
 		acking   = `[{"id":"%s","channel":"/meta/connect","clientId":"c","ext":{"ack":1}}]`
 		delivery = `[{"channel":"/a","data":1}]`
@@ -190,22 +199,24 @@ func TestSharedSessionGoesOnPolling(t *testing.T) {
 	for name, leave := range waysToLeave {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			first, second := newBayeuxServer(time.Minute, "s"), newBayeuxServer(time.Minute, "s")
-			a, c := newFakeComet(t, "a", first.ServeHTTP), newFakeComet(t, "c", second.ServeHTTP)
-			cfg := sharingSessions()
-			cfg.DrainTime = time.Second // ends the held poll
-			b := startWithComets(t, cfg, a, c)
-			second.queue("s", "hello")
-			cookie, held := b.cookieOf(a), make(chan *httpResult)
-			go func() { got, _ := b.do("POST", "/cometd", connectBody("1", "s"), cookie); held <- got }()
-			b.until("the poll is held", func() bool { return a.requests() == 1 })
-			leave(b, a)
-			got := (<-held).body
-			second.queue("s", "again")
-			got += b.post(connectBody("2", "s"), cookie).body
-			if strings.Contains(got, "402") || !strings.Contains(got, "hello") || !strings.Contains(got, "again") {
-				t.Error(got)
-			}
+			testenv.Run(t, func(t *testing.T) {
+				first, second := newBayeuxServer(time.Minute, "s"), newBayeuxServer(time.Minute, "s")
+				a, c := newFakeComet(t, "a", first.ServeHTTP), newFakeComet(t, "c", second.ServeHTTP)
+				cfg := sharingSessions()
+				cfg.DrainTime = time.Second // ends the held poll
+				b := startWithComets(t, cfg, a, c)
+				second.queue("s", "hello")
+				cookie, held := b.cookieOf(a), make(chan *httpResult)
+				go func() { got, _ := b.do("POST", "/cometd", connectBody("1", "s"), cookie); held <- got }()
+				b.until("the poll is held", func() bool { return a.requests() == 1 })
+				leave(b, a)
+				got := (<-held).body
+				second.queue("s", "again")
+				got += b.post(connectBody("2", "s"), cookie).body
+				if strings.Contains(got, "402") || !strings.Contains(got, "hello") || !strings.Contains(got, "again") {
+					t.Error(got)
+				}
+			})
 		})
 	}
 }

@@ -22,6 +22,7 @@ func TestTunnelEndsInOrder(t *testing.T) {
 }
 
 func testTunnelEndsInOrder(t *testing.T, way tunnelDriver) {
+	way.needRealTime(t)
 	t.Parallel()
 	said, more := wsframetest.Frame(1, true, []byte("said by the client"), true), wsframetest.Frame(1, true, noise(300), false)
 	long := wsframetest.Frame(1, true, noise(60_000), false)
@@ -137,20 +138,22 @@ func testTunnelEndsInOrder(t *testing.T, way tunnelDriver) {
 			}
 			t.Run(tc.name+", "+why.String(), func(t *testing.T) {
 				t.Parallel()
-				comets := make(chan net.Conn, 1)
-				b := way.startWithComets(t, quickConfig(), newFakeComet(t, "a", rawSocket(comets)))
-				l := &closingTunnel{testBalancer: b, why: why}
-				l.client, _, _ = b.rawDial("")
-				l.comet = <-comets
-				defer l.comet.Close()
-				tc.ends(l)
-				l.expectEOF(l.client)
-				l.client.Close()
-				l.comet.Close()
-				b.until("the tunnel has ended", func() bool { return b.tunnels.Len() == 0 && b.clients.len() == 0 })
-				if n := metricValue(t, b.metrics.closedTunnels.WithLabelValues(why.String())); n != 1 {
-					t.Errorf("counted %v times", n)
-				}
+				way.run(t, func(t *testing.T) {
+					comets := make(chan net.Conn, 1)
+					b := way.startWithComets(t, quickConfig(), newFakeComet(t, "a", rawSocket(comets)))
+					l := &closingTunnel{testBalancer: b, why: why}
+					l.client, _, _ = b.rawDial("")
+					l.comet = <-comets
+					defer l.comet.Close()
+					tc.ends(l)
+					l.expectEOF(l.client)
+					l.client.Close()
+					l.comet.Close()
+					b.until("the tunnel has ended", func() bool { return b.tunnels.Len() == 0 && b.clients.len() == 0 })
+					if n := metricValue(t, b.metrics.closedTunnels.WithLabelValues(why.String())); n != 1 {
+						t.Errorf("counted %v times", n)
+					}
+				})
 			})
 		}
 	}
@@ -163,21 +166,24 @@ func TestTunnelEndsByItself(t *testing.T) {
 }
 
 func testTunnelEndsByItself(t *testing.T, way tunnelDriver) {
-	fromClient, fromComet := wsframetest.Frame(8, true, []byte{3, 232}, true), wsframetest.Frame(8, true, []byte{3, 232}, false)
-	comets := make(chan net.Conn, 1)
-	b := way.startWithComets(t, quickConfig(), newFakeComet(t, "a", rawSocket(comets)))
-	l := &closingTunnel{testBalancer: b, why: tunnel.Stopping}
-	l.client, _, _ = b.rawDial("")
-	l.comet = <-comets
-	l.client.Write(fromClient)
-	l.expectBytes(l.comet, fromClient)
-	l.closeGracefully()
-	l.comet.Write(fromComet)
-	l.comet.Close()
-	l.expectBytes(l.client, fromComet)
-	l.expectEOF(l.client)
-	l.client.Close()
-	b.until("the tunnel has ended", func() bool { return b.tunnels.Len() == 0 && b.clients.len() == 0 })
+	way.needRealTime(t)
+	way.run(t, func(t *testing.T) {
+		fromClient, fromComet := wsframetest.Frame(8, true, []byte{3, 232}, true), wsframetest.Frame(8, true, []byte{3, 232}, false)
+		comets := make(chan net.Conn, 1)
+		b := way.startWithComets(t, quickConfig(), newFakeComet(t, "a", rawSocket(comets)))
+		l := &closingTunnel{testBalancer: b, why: tunnel.Stopping}
+		l.client, _, _ = b.rawDial("")
+		l.comet = <-comets
+		l.client.Write(fromClient)
+		l.expectBytes(l.comet, fromClient)
+		l.closeGracefully()
+		l.comet.Write(fromComet)
+		l.comet.Close()
+		l.expectBytes(l.client, fromComet)
+		l.expectEOF(l.client)
+		l.client.Close()
+		b.until("the tunnel has ended", func() bool { return b.tunnels.Len() == 0 && b.clients.len() == 0 })
+	})
 }
 
 // A comet that goes down while its answer is awaited ends the tunnel at once.
@@ -187,20 +193,23 @@ func TestTunnelEndsByDeath(t *testing.T) {
 }
 
 func testTunnelEndsByDeath(t *testing.T, way tunnelDriver) {
-	comets := make(chan net.Conn, 1)
-	a := newFakeComet(t, "a", rawSocket(comets))
-	b := way.startWithComets(t, quickConfig(), a)
-	l := &closingTunnel{testBalancer: b, why: tunnel.Stopping}
-	l.client, _, _ = b.rawDial("")
-	l.comet = <-comets
-	defer l.comet.Close()
-	l.closeGracefully()
-	l.expectClose()
-	b.giveUp(a)
-	l.expectBytes(l.client, wsframe.CloseFrame(wsframe.Restart))
-	l.expectEOF(l.client)
-	l.client.Close()
-	b.until("the tunnel has ended", func() bool { return b.tunnels.Len() == 0 && b.clients.len() == 0 })
+	way.needRealTime(t)
+	way.run(t, func(t *testing.T) {
+		comets := make(chan net.Conn, 1)
+		a := newFakeComet(t, "a", rawSocket(comets))
+		b := way.startWithComets(t, quickConfig(), a)
+		l := &closingTunnel{testBalancer: b, why: tunnel.Stopping}
+		l.client, _, _ = b.rawDial("")
+		l.comet = <-comets
+		defer l.comet.Close()
+		l.closeGracefully()
+		l.expectClose()
+		b.giveUp(a)
+		l.expectBytes(l.client, wsframe.CloseFrame(wsframe.Restart))
+		l.expectEOF(l.client)
+		l.client.Close()
+		b.until("the tunnel has ended", func() bool { return b.tunnels.Len() == 0 && b.clients.len() == 0 })
+	})
 }
 
 // Messages sent after the comet got a close frame are refused before the client gets its own.
@@ -210,22 +219,25 @@ func TestTunnelRefusesLateMessages(t *testing.T) {
 }
 
 func testTunnelRefusesLateMessages(t *testing.T, way tunnelDriver) {
-	for _, why := range []tunnel.CloseReason{tunnel.Draining, tunnel.Stopping} {
-		comets := make(chan net.Conn, 1)
-		b := way.startWithComets(t, quickConfig(), newFakeComet(t, "a", rawSocket(comets)))
-		l := &closingTunnel{testBalancer: b, why: why}
-		l.client = b.dialDirect()
-		b.upgradeOver(l.client, "/socket", "", "")
-		l.comet = <-comets
-		l.closeGracefully()
-		l.expectClose()
-		l.client.Write(wsframetest.Frame(1, true, []byte(`[{"id":"7","channel":"/a","data":{"x":1},"clientId":"c"}]`), true))
-		l.comet.Write(wsframetest.Frame(8, true, []byte{3, 233}, false))
-		const refusal = `[{"id":"7","channel":"/a","successful":false,"error":"503::no_comet"}]`
-		l.expectBytes(l.client, append(wsframetest.Frame(1, true, []byte(refusal), false), wsframe.CloseFrame(closeCodes[why])...))
-		l.expectEOF(l.client)
-		l.client.Close()
-		l.comet.Close()
-		b.until("the tunnel has ended", func() bool { return b.tunnels.Len() == 0 && b.clients.len() == 0 })
-	}
+	way.needRealTime(t)
+	way.run(t, func(t *testing.T) {
+		for _, why := range []tunnel.CloseReason{tunnel.Draining, tunnel.Stopping} {
+			comets := make(chan net.Conn, 1)
+			b := way.startWithComets(t, quickConfig(), newFakeComet(t, "a", rawSocket(comets)))
+			l := &closingTunnel{testBalancer: b, why: why}
+			l.client = b.dialDirect()
+			b.upgradeOver(l.client, "/socket", "", "")
+			l.comet = <-comets
+			l.closeGracefully()
+			l.expectClose()
+			l.client.Write(wsframetest.Frame(1, true, []byte(`[{"id":"7","channel":"/a","data":{"x":1},"clientId":"c"}]`), true))
+			l.comet.Write(wsframetest.Frame(8, true, []byte{3, 233}, false))
+			const refusal = `[{"id":"7","channel":"/a","successful":false,"error":"503::no_comet"}]`
+			l.expectBytes(l.client, append(wsframetest.Frame(1, true, []byte(refusal), false), wsframe.CloseFrame(closeCodes[why])...))
+			l.expectEOF(l.client)
+			l.client.Close()
+			l.comet.Close()
+			b.until("the tunnel has ended", func() bool { return b.tunnels.Len() == 0 && b.clients.len() == 0 })
+		}
+	})
 }

@@ -93,78 +93,80 @@ func TestTunnelsUnderFaults(t *testing.T) {
 }
 
 func testTunnelsUnderFaults(t *testing.T, way tunnelDriver) {
-	for round := range tunnelFaults {
-		comets := make(chan net.Conn, 1)
-		a := newFakeComet(t, "a", rawSocket(comets))
-		b := way.startWithComets(t, quickConfig(), a)
-		var wg sync.WaitGroup
-		for i := range testenv.Clients(16) {
-			rnd := rand.New(rand.NewPCG(uint64(round), uint64(i)))
-			down, up := randomFrames(rnd, 20), randomFrames(rnd, 20)
-			client, br, _ := b.rawDial("")
-			comet := <-comets
-			client.SetDeadline(time.Now().Add(60 * time.Second))
-			comet.SetDeadline(time.Now().Add(60 * time.Second))
-			var said, asked int
-			var got, heard []byte
-			var sides sync.WaitGroup
-			seeds := []uint64{rnd.Uint64(), rnd.Uint64(), rnd.Uint64(), rnd.Uint64()}
-			of := func(n int) *rand.Rand { return rand.New(rand.NewPCG(seeds[n], 1)) }
-			cut := len(down)
-			if round == cometCut {
-				cut = rnd.IntN(len(down))
+	way.run(t, func(t *testing.T) {
+		for round := range tunnelFaults {
+			comets := make(chan net.Conn, 1)
+			a := newFakeComet(t, "a", rawSocket(comets))
+			b := way.startWithComets(t, quickConfig(), a)
+			var wg sync.WaitGroup
+			for i := range testenv.Clients(16) {
+				rnd := rand.New(rand.NewPCG(uint64(round), uint64(i)))
+				down, up := randomFrames(rnd, 20), randomFrames(rnd, 20)
+				client, br, _ := b.rawDial("")
+				comet := <-comets
+				client.SetDeadline(time.Now().Add(60 * time.Second))
+				comet.SetDeadline(time.Now().Add(60 * time.Second))
+				var said, asked int
+				var got, heard []byte
+				var sides sync.WaitGroup
+				seeds := []uint64{rnd.Uint64(), rnd.Uint64(), rnd.Uint64(), rnd.Uint64()}
+				of := func(n int) *rand.Rand { return rand.New(rand.NewPCG(seeds[n], 1)) }
+				cut := len(down)
+				if round == cometCut {
+					cut = rnd.IntN(len(down))
+				}
+				upCut := len(up)
+				if round == clientCut {
+					upCut = rnd.IntN(len(up))
+				}
+				sides.Go(func() {
+					said, _ = writeInPieces(of(0), comet, down[:cut])
+					if round == cometDone || round == cometCut {
+						tunnel.CloseWrite(comet)
+					}
+				})
+				sides.Go(func() {
+					asked, _ = writeInPieces(of(1), client, up[:upCut])
+					switch round {
+					case clientDone:
+						tunnel.CloseWrite(client)
+					case clientCut:
+						resetConn(client)
+					}
+				})
+				sides.Go(func() {
+					got, _ = readsSlowly(of(2), br)
+					if round != clientDone {
+						tunnel.CloseWrite(client)
+					}
+				})
+				sides.Go(func() {
+					heard, _ = readsSlowly(of(3), comet)
+					comet.Close()
+				})
+				wg.Go(func() {
+					sides.Wait()
+					client.Close()
+					checkTunnel(t, round, down[:said], got)
+					if !bytes.HasPrefix(up[:asked], heard) {
+						t.Errorf("%d: the comet heard something else from byte %d on", round, commonPrefixLen(up, heard))
+					}
+					if round == clientDone && len(heard) < len(up) {
+						t.Errorf("the comet heard %d bytes of %d", len(heard), len(up))
+					}
+				})
 			}
-			upCut := len(up)
-			if round == clientCut {
-				upCut = rnd.IntN(len(up))
+			if round == drained {
+				b.tunnels.CloseAll(tunnel.Draining)
 			}
-			sides.Go(func() {
-				said, _ = writeInPieces(of(0), comet, down[:cut])
-				if round == cometDone || round == cometCut {
-					tunnel.CloseWrite(comet)
-				}
-			})
-			sides.Go(func() {
-				asked, _ = writeInPieces(of(1), client, up[:upCut])
-				switch round {
-				case clientDone:
-					tunnel.CloseWrite(client)
-				case clientCut:
-					resetConn(client)
-				}
-			})
-			sides.Go(func() {
-				got, _ = readsSlowly(of(2), br)
-				if round != clientDone {
-					tunnel.CloseWrite(client)
-				}
-			})
-			sides.Go(func() {
-				heard, _ = readsSlowly(of(3), comet)
-				comet.Close()
-			})
-			wg.Go(func() {
-				sides.Wait()
-				client.Close()
-				checkTunnel(t, round, down[:said], got)
-				if !bytes.HasPrefix(up[:asked], heard) {
-					t.Errorf("%d: the comet heard something else from byte %d on", round, commonPrefixLen(up, heard))
-				}
-				if round == clientDone && len(heard) < len(up) {
-					t.Errorf("the comet heard %d bytes of %d", len(heard), len(up))
-				}
-			})
+			wg.Wait()
+			b.until("no tunnel is left", func() bool { return b.tunnels.Len() == 0 })
+			if n := backendOf(b.comet(a)).permits.Conns(); n != 0 {
+				t.Errorf("%d connections are in use", n)
+			}
+			b.stop()
 		}
-		if round == drained {
-			b.tunnels.CloseAll(tunnel.Draining)
-		}
-		wg.Wait()
-		b.until("no tunnel is left", func() bool { return b.tunnels.Len() == 0 })
-		if n := backendOf(b.comet(a)).permits.Conns(); n != 0 {
-			t.Errorf("%d connections are in use", n)
-		}
-		b.stop()
-	}
+	})
 }
 
 // checkTunnel compares what the comet said with what the client got.
@@ -299,74 +301,76 @@ func testCometKilledAtAnyPlace(t *testing.T, way tunnelDriver) {
 		}, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			var conn atomic.Pointer[dyingConn]
-			var a *fakeComet
-			killed := make(chan struct{})
-			fragments := websocket.Upgrader{EnableCompression: true, WriteBufferSize: 4096 + 14, CheckOrigin: func(*http.Request) bool { return true }}
-			a = newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
-				wrap := func(c net.Conn) net.Conn {
-					d := &dyingConn{Conn: c, left: -1, kill: sync.OnceFunc(func() { go func() { a.kill(); close(killed) }() })}
-					conn.Store(d)
-					return d
+			way.run(t, func(t *testing.T) {
+				var conn atomic.Pointer[dyingConn]
+				var a *fakeComet
+				killed := make(chan struct{})
+				fragments := websocket.Upgrader{EnableCompression: true, WriteBufferSize: 4096 + 14, CheckOrigin: func(*http.Request) bool { return true }}
+				a = newFakeComet(t, "a", func(w http.ResponseWriter, r *http.Request) {
+					wrap := func(c net.Conn) net.Conn {
+						d := &dyingConn{Conn: c, left: -1, kill: sync.OnceFunc(func() { go func() { a.kill(); close(killed) }() })}
+						conn.Store(d)
+						return d
+					}
+					c, err := fragments.Upgrade(hijackOf{w, wrap}, r, nil)
+					if err != nil {
+						t.Error(err)
+						return
+					}
+					d := conn.Load()
+					d.mu.Lock()
+					d.wrote.Reset() // the 101
+					d.mu.Unlock()
+					c.ReadMessage() // the disconnect
+					tc.says(c, d.dieAfter)
+					d.kill()
+					<-killed
+				})
+				cfg := quickConfig()
+				cfg.CheckInterval = time.Hour // a check that finds the comet dead cuts off what is still on its way
+				b := way.startWithComets(t, cfg, a)
+				var line *recordingConn
+				dialer := websocket.Dialer{EnableCompression: true, NetDial: func(network, addr string) (net.Conn, error) {
+					c, err := testenv.Dialer(t)(t.Context(), network, addr)
+					line = &recordingConn{Conn: c}
+					return line, err
+				}}
+				path := "/socket"
+				if way == followed {
+					path = "/cometd"
 				}
-				c, err := fragments.Upgrade(hijackOf{w, wrap}, r, nil)
+				c, resp, err := dialer.Dial("ws://"+b.addr+path, nil)
 				if err != nil {
-					t.Error(err)
-					return
+					t.Fatal(err)
+				}
+				defer c.Close()
+				if resp.Header.Get("Sec-WebSocket-Extensions") == "" {
+					t.Fatal("no compression was negotiated")
+				}
+				err = c.WriteMessage(websocket.TextMessage, []byte(`[{"channel":"/meta/disconnect"}]`))
+				for err == nil {
+					_, _, err = c.ReadMessage()
 				}
 				d := conn.Load()
+				line.mu.Lock()
+				_, got, _ := bytes.Cut(line.all.Bytes(), []byte("\r\n\r\n"))
 				d.mu.Lock()
-				d.wrote.Reset() // the 101
+				want := bytes.Clone(d.wrote.Bytes())
 				d.mu.Unlock()
-				c.ReadMessage() // the disconnect
-				tc.says(c, d.dieAfter)
-				d.kill()
-				<-killed
+				if tc.bye {
+					want = append(want, wsframe.CloseFrame(wsframe.Restart)...)
+				}
+				if !bytes.Equal(got, want) {
+					t.Errorf("the client got %d bytes, and was to get %d, the close frame included; the same up to %d", len(got), len(want), commonPrefixLen(got, want))
+				}
+				line.mu.Unlock()
+				var end *websocket.CloseError
+				if told := errors.As(err, &end) && end.Code == int(wsframe.Restart); told != tc.bye {
+					t.Errorf("the client ends with %v", err)
+				}
+				c.Close()
+				b.until("the tunnel has ended", func() bool { return b.tunnels.Len() == 0 })
 			})
-			cfg := quickConfig()
-			cfg.CheckInterval = time.Hour // a check that finds the comet dead cuts off what is still on its way
-			b := way.startWithComets(t, cfg, a)
-			var line *recordingConn
-			dialer := websocket.Dialer{EnableCompression: true, NetDial: func(network, addr string) (net.Conn, error) {
-				c, err := testenv.Dialer(t)(t.Context(), network, addr)
-				line = &recordingConn{Conn: c}
-				return line, err
-			}}
-			path := "/socket"
-			if way == followed {
-				path = "/cometd"
-			}
-			c, resp, err := dialer.Dial("ws://"+b.addr+path, nil)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer c.Close()
-			if resp.Header.Get("Sec-WebSocket-Extensions") == "" {
-				t.Fatal("no compression was negotiated")
-			}
-			err = c.WriteMessage(websocket.TextMessage, []byte(`[{"channel":"/meta/disconnect"}]`))
-			for err == nil {
-				_, _, err = c.ReadMessage()
-			}
-			d := conn.Load()
-			line.mu.Lock()
-			_, got, _ := bytes.Cut(line.all.Bytes(), []byte("\r\n\r\n"))
-			d.mu.Lock()
-			want := bytes.Clone(d.wrote.Bytes())
-			d.mu.Unlock()
-			if tc.bye {
-				want = append(want, wsframe.CloseFrame(wsframe.Restart)...)
-			}
-			if !bytes.Equal(got, want) {
-				t.Errorf("the client got %d bytes, and was to get %d, the close frame included; the same up to %d", len(got), len(want), commonPrefixLen(got, want))
-			}
-			line.mu.Unlock()
-			var end *websocket.CloseError
-			if told := errors.As(err, &end) && end.Code == int(wsframe.Restart); told != tc.bye {
-				t.Errorf("the client ends with %v", err)
-			}
-			c.Close()
-			b.until("the tunnel has ended", func() bool { return b.tunnels.Len() == 0 })
 		})
 	}
 }

@@ -111,7 +111,7 @@ func (c *Conn) Write(p []byte) (n int, err error) {
 		}
 		if room := BufferSize - c.inFlight - c.peer.received.Len(); room > 0 && (mine || !c.writing) {
 			part := p[n:min(len(p), n+room)]
-			c.sendLocked(segment{data: bytes.Clone(part)})
+			c.sendDataLocked(part)
 			n += len(part)
 			if n == len(p) {
 				return n, nil
@@ -198,6 +198,23 @@ func (c *Conn) WasReset() bool {
 	return c.gotReset
 }
 
+// sendDataLocked sends a part of the caller's buffer. It copies the part only if that does not arrive at once.
+func (c *Conn) sendDataLocked(part []byte) {
+	n := c.host.network
+	arrivesAtOnce := n.latency == 0 && len(c.sending) == 0 && !c.isStalledLocked()
+	if !arrivesAtOnce {
+		c.sendLocked(segment{data: bytes.Clone(part)})
+		return
+	}
+	n.countLocked(c.local, c.remote, len(part))
+	c.peer.receiveLocked(segment{data: part})
+}
+
+// isStalledLocked reports whether a fault holds back what c sends.
+func (c *Conn) isStalledLocked() bool {
+	return c.host.network.faultsLocked(c.local, c.remote)&(swallowed|frozen) != 0
+}
+
 func (c *Conn) sendLocked(s segment) {
 	if c.gotReset {
 		return
@@ -206,7 +223,7 @@ func (c *Conn) sendLocked(s segment) {
 	s.due = time.Now().Add(n.latency)
 	c.sending = append(c.sending, s)
 	c.inFlight += len(s.data)
-	n.sent[min(c.local.Port(), c.remote.Port())] += int64(len(s.data))
+	n.countLocked(c.local, c.remote, len(s.data))
 	n.conns[c] = struct{}{} // a closed connection still answers with a reset
 	c.transmitLocked()
 }
@@ -216,7 +233,7 @@ func (c *Conn) transmitLocked() {
 	n := c.host.network
 	for len(c.sending) > 0 {
 		s := c.sending[0]
-		if n.faultsLocked(c.local, c.remote)&(swallowed|frozen) != 0 {
+		if c.isStalledLocked() {
 			return
 		}
 		if wait := time.Until(s.due); wait > 0 {

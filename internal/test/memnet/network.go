@@ -68,6 +68,11 @@ func (n *Network) Traffic(port uint16) (conns int, sent int64) {
 	return conns, n.sent[port]
 }
 
+// countLocked adds bytes to the traffic between two addresses.
+func (n *Network) countLocked(a, b netip.AddrPort, bytes int) {
+	n.sent[min(a.Port(), b.Port())] += int64(bytes)
+}
+
 // Host is a machine, as one process on it sees it. Its Scope is all of its traffic.
 type Host struct {
 	Scope

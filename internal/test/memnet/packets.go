@@ -63,7 +63,7 @@ func (p *packetConn) WriteTo(b []byte, addr net.Addr) (int, error) {
 	case n.blockedLocked(p.addr, to):
 		return len(b), nil
 	}
-	n.sent[min(p.addr.Port(), to.Port())] += int64(len(b))
+	n.countLocked(p.addr, to, len(b))
 	sent := packet{data: bytes.Clone(b), from: p.addr}
 	if n.latency == 0 {
 		n.deliverLocked(sent, to)

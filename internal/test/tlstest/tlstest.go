@@ -88,7 +88,7 @@ func certTemplate(name string, expires time.Time) *x509.Certificate {
 	}
 	return &x509.Certificate{
 		SerialNumber: serial, Subject: pkix.Name{CommonName: name},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: expires,
+		NotBefore: time.Unix(0, 0), NotAfter: expires, // Virtual time begins in the year 2000.
 	}
 }
 

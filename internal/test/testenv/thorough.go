@@ -6,24 +6,32 @@ import (
 	"testing"
 )
 
-// SocketsVar names the variable that is "on" in the stages of CI that may wait in real time.
-const SocketsVar = "HALLEY_TEST_SOCKETS"
+// ThoroughVar names the variable that is "on" in the stages of CI in which tests may take their time.
+const ThoroughVar = "HALLEY_TEST_THOROUGH"
 
-func wantsSockets() bool { return os.Getenv(SocketsVar) == "on" }
+func isThorough() bool { return os.Getenv(ThoroughVar) == "on" }
 
-// NeedRealTime skips the test unless [SocketsVar] is on. It is for a test of the kernel, an event loop or a process
-// that has to wait until a real timeout runs out.
+// NeedRealTime skips the test unless [ThoroughVar] is on. It is for a test of the kernel, an event loop or a process
+// that depends on a real timeout.
 func NeedRealTime(tb testing.TB) {
 	tb.Helper()
-	if !wantsSockets() {
-		tb.Skipf("skipped: waits in real time; set %s=on to run it", SocketsVar)
+	if !isThorough() {
+		tb.Skipf("skipped: depends on real time; set %s=on to run it", ThoroughVar)
 	}
+}
+
+// Rounds returns how often a test repeats a random or racy scenario: many times if [ThoroughVar] is on, and otherwise few.
+func Rounds(few, many int) int {
+	if isThorough() {
+		return many
+	}
+	return few
 }
 
 // socketsAllowed is written only before the tests begin.
 var socketsAllowed bool
 
-// AllowSockets makes [Run] use real sockets and real time if [SocketsVar] is on. The balancer's TestMain calls it, because
+// AllowSockets makes [Run] use real sockets and real time if [ThoroughVar] is on. The balancer's TestMain calls it, because
 // virtual time bypasses the fast path.
 func AllowSockets() { socketsAllowed = true }
 
@@ -35,14 +43,14 @@ var virtualOnly sync.Map
 func NeedVirtualTime(t *testing.T) {
 	t.Helper()
 	if onSockets() && !Race {
-		t.Skipf("skipped: runs only in virtual time, without %s", SocketsVar)
+		t.Skipf("skipped: runs only in virtual time, without %s", ThoroughVar)
 	}
 	Heavy(t)
 	virtualOnly.Store(t, true)
 	t.Cleanup(func() { virtualOnly.Delete(t) })
 }
 
-func onSockets() bool { return socketsAllowed && wantsSockets() }
+func onSockets() bool { return socketsAllowed && isThorough() }
 
 // runsOnSockets reports whether Run gives a test real sockets and real time.
 func runsOnSockets(t *testing.T) bool {
