@@ -10,18 +10,15 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// withApplication runs a test with a site that has a maintenance page, and an application with this handler.
-func withApplication(t *testing.T, handler http.HandlerFunc, test func(*testing.T, *site)) {
+// newSiteWith starts a site that has a maintenance page, and an application with this handler.
+func newSiteWith(t *testing.T, handler http.HandlerFunc) *site {
 	t.Helper()
-	testenv.NeedVirtualTime(t)
-	testenv.Run(t, func(t *testing.T) {
-		v := newVirtualNet(t)
-		server := &http.Server{Handler: handler}
-		go server.Serve(v.listen("app"))
-		t.Cleanup(func() { server.Close() })
-		test(t, newSite(t, []role{roleSorry}, func(cfg *Config) {
-			cfg.Comets = append(cfg.Comets, "http://"+v.network.Host("app").Addr(80)+" name=app")
-		}))
+	v := newVirtualNet(t)
+	server := &http.Server{Handler: handler}
+	go server.Serve(v.listen("app"))
+	t.Cleanup(func() { server.Close() })
+	return newSite(t, []role{roleSorry}, func(cfg *Config) {
+		cfg.Comets = append(cfg.Comets, "http://"+v.network.Host("app").Addr(80)+" name=app")
 	})
 }
 
@@ -37,22 +34,24 @@ func TestWhichResponsesShowThatAnApplicationWorks(t *testing.T) {
 		"no response":                {[]string{"/abort"}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withApplication(t, func(w http.ResponseWriter, r *http.Request) {
-				switch r.URL.Path {
-				case "/cometd":
-					io.WriteString(w, `[{"channel":"/meta/connect","successful":false}]`)
-				case "/health", "/error":
-					w.WriteHeader(http.StatusInternalServerError)
-				case "/static":
-					w.Header().Set("ETag", `"1"`)
-				case "/missing":
-					w.WriteHeader(http.StatusNotFound)
-				case "/abort":
-					panic(http.ErrAbortHandler)
-				default:
-					io.WriteString(w, "app")
-				}
-			}, func(t *testing.T, s *site) {
+			testenv.NeedVirtualTime(t)
+			testenv.Run(t, func(t *testing.T) {
+				s := newSiteWith(t, func(w http.ResponseWriter, r *http.Request) {
+					switch r.URL.Path {
+					case "/cometd":
+						io.WriteString(w, `[{"channel":"/meta/connect","successful":false}]`)
+					case "/health", "/error":
+						w.WriteHeader(http.StatusInternalServerError)
+					case "/static":
+						w.Header().Set("ETag", `"1"`)
+					case "/missing":
+						w.WriteHeader(http.StatusNotFound)
+					case "/abort":
+						panic(http.ErrAbortHandler)
+					default:
+						io.WriteString(w, "app")
+					}
+				})
 				for _, path := range c.paths {
 					s.newUser(0).load(path)
 				}
@@ -67,16 +66,18 @@ func TestWhichResponsesShowThatAnApplicationWorks(t *testing.T) {
 }
 
 func TestOnlyPollsOfKnownSessionsShowThatAServerWorks(t *testing.T) {
-	withApplication(t, func(w http.ResponseWriter, r *http.Request) {
-		switch body, _ := io.ReadAll(r.Body); {
-		case strings.Contains(string(body), `"clientId":"known"`):
-			io.WriteString(w, `[{"id":"1","channel":"/meta/connect","successful":true}]`)
-		case strings.Contains(string(body), `"clientId":"lost"`):
-			io.WriteString(w, `[{"id":"1","channel":"/meta/connect","successful":false,"error":"402::session_unknown"}]`)
-		default:
-			w.WriteHeader(http.StatusInternalServerError)
-		}
-	}, func(t *testing.T, s *site) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		s := newSiteWith(t, func(w http.ResponseWriter, r *http.Request) {
+			switch body, _ := io.ReadAll(r.Body); {
+			case strings.Contains(string(body), `"clientId":"known"`):
+				io.WriteString(w, `[{"id":"1","channel":"/meta/connect","successful":true}]`)
+			case strings.Contains(string(body), `"clientId":"lost"`):
+				io.WriteString(w, `[{"id":"1","channel":"/meta/connect","successful":false,"error":"402::session_unknown"}]`)
+			default:
+				w.WriteHeader(http.StatusInternalServerError)
+			}
+		})
 		u := s.newUser(0)
 		for _, u.session = range []string{"lost", "known"} {
 			u.poll()

@@ -30,9 +30,12 @@ import (
 
 // The harness_*_test.go files have the helpers that several test files share. They run balancers in front of fake comets.
 //
-// Tests that wait are parallel. Short tests of drains, denials and short-lived sessions are not: they must end
-// within a few seconds that no setting changes (drainGrace, for one), and other tests would use those up. Nor are
-// short tests whose own timeout of some milliseconds also limits the steps that lead up to it.
+// A test in testenv.Run runs in virtual time, and again on real sockets with the fast path in a thorough run, unless it
+// calls testenv.NeedVirtualTime. A test of the fast path itself, or of the kernel, is not in testenv.Run.
+//
+// For the sake of the run on real sockets, some short tests are not parallel: those of drains, denials and short-lived
+// sessions, which must end within a few seconds that no setting changes (drainGrace, for one), and those whose own
+// timeout of some milliseconds also limits the steps that lead up to it.
 
 // fakeGossip is a membership that does not change by itself.
 type fakeGossip struct {

@@ -47,18 +47,15 @@ func application(name string) http.HandlerFunc {
 	}
 }
 
-func withTwoServers(t *testing.T, cfg Config, test func(*testing.T, *twoServers)) {
+func newTwoServers(t *testing.T, cfg Config) *twoServers {
 	t.Helper()
-	testenv.NeedVirtualTime(t)
-	testenv.Run(t, func(t *testing.T) {
-		v := newVirtualNet(t)
-		s := &twoServers{v: v, home: v.comet("home", application("home")), other: v.comet("other", application("other")), host: v.network.Host("home")}
-		cfg.Comets = []string{s.home.url(), s.other.url()}
-		s.testBalancer, _ = v.run(cfg, nil)
-		defer v.network.Heal()
-		time.Sleep(5 * time.Second)
-		test(t, s)
-	})
+	v := newVirtualNet(t)
+	s := &twoServers{v: v, home: v.comet("home", application("home")), other: v.comet("other", application("other")), host: v.network.Host("home")}
+	cfg.Comets = []string{s.home.url(), s.other.url()}
+	s.testBalancer, _ = v.run(cfg, nil)
+	t.Cleanup(v.network.Heal)
+	time.Sleep(5 * time.Second)
+	return s
 }
 
 // begin sends a request of the user on a new connection. line is a method and a path.
@@ -94,7 +91,9 @@ func staysOpenFor(conn net.Conn, d time.Duration) bool {
 }
 
 func TestServerThatStopsListeningFinishesItsRequests(t *testing.T) {
-	withTwoServers(t, DefaultConfig(), func(t *testing.T, s *twoServers) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		s := newTwoServers(t, DefaultConfig())
 		accepted := []net.Conn{s.begin("POST /order?28s", "x"), s.begin("GET /report?28s", ""), s.begin("POST /cometd?28s", publishBody("1", "c"))}
 		own, bayeux := s.begin("GET /socket", "", upgradeHeaders), s.begin("GET /cometd", "", upgradeHeaders)
 		s.host.Refuse()
@@ -115,7 +114,9 @@ func TestPauseLogsNobodyOut(t *testing.T) {
 	t.Parallel()
 	for name, pause := range map[string]func(*memnet.Host){"frozen": (*memnet.Host).Freeze, "dials hang": (*memnet.Host).Swallow} {
 		t.Run(name, func(t *testing.T) {
-			withTwoServers(t, DefaultConfig(), func(t *testing.T, s *twoServers) {
+			testenv.NeedVirtualTime(t)
+			testenv.Run(t, func(t *testing.T) {
+				s := newTwoServers(t, DefaultConfig())
 				pause(s.host)
 				var clicks []net.Conn
 				for range 16 {
@@ -141,7 +142,9 @@ func TestPauseLogsNobodyOut(t *testing.T) {
 func TestUnresponsiveServerIsGivenUp(t *testing.T) {
 	cfg := DefaultConfig()
 	cfg.Limits.Comet.MaxQueue = 1
-	withTwoServers(t, cfg, func(t *testing.T, s *twoServers) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		s := newTwoServers(t, cfg)
 		order, lasting := s.begin("POST /order?5s", "x"), []net.Conn{s.begin("GET /socket", "", upgradeHeaders), s.begin("GET /stream?1h", "")}
 		publish := s.begin("POST /cometd?5s", publishBody("1", "c"))
 		s.host.Freeze()
@@ -172,7 +175,9 @@ func TestUnresponsiveServerIsGivenUp(t *testing.T) {
 }
 
 func TestApplicationIsGivenUpWithoutAWitness(t *testing.T) {
-	withTwoServers(t, DefaultConfig(), func(t *testing.T, s *twoServers) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		s := newTwoServers(t, DefaultConfig())
 		order, own, bayeux := s.begin("POST /order?5s", "x"), s.begin("GET /socket", "", upgradeHeaders), s.begin("GET /cometd", "", upgradeHeaders)
 		s.host.Freeze()
 		s.v.network.Host("other").Freeze()
@@ -192,7 +197,9 @@ func TestServerThatStillSendsIsNotGivenUp(t *testing.T) {
 	cfg.Check, cfg.CheckPath = CheckHTTP, "/health"
 	for head, headers := range map[string]string{"200 OK\r\n": "", "101 OK\r\n" + upgradeHeaders: upgradeHeaders} {
 		t.Run(head[:3], func(t *testing.T) {
-			withTwoServers(t, cfg, func(t *testing.T, s *twoServers) {
+			testenv.NeedVirtualTime(t)
+			testenv.Run(t, func(t *testing.T) {
+				s := newTwoServers(t, cfg)
 				s.home.serve(func(w http.ResponseWriter, r *http.Request) {
 					if r.URL.Path == cfg.CheckPath {
 						<-r.Context().Done()
@@ -218,7 +225,9 @@ func TestServerThatStillSendsIsNotGivenUp(t *testing.T) {
 }
 
 func TestWaitingRequestMovesWhenItsServerRefuses(t *testing.T) {
-	withTwoServers(t, DefaultConfig(), func(t *testing.T, s *twoServers) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		s := newTwoServers(t, DefaultConfig())
 		s.host.Swallow()
 		s.untilState(s.home, Down)
 		waiting, began := s.begin("GET /", ""), time.Now()
@@ -234,7 +243,9 @@ func TestDrainWaitsForDownloadsUntilItsDeadline(t *testing.T) {
 	t.Parallel()
 	for download, want := range map[string]time.Duration{"/report?20s": 20 * time.Second, "/stream?100s": time.Minute} {
 		t.Run(download, func(t *testing.T) {
-			withTwoServers(t, DefaultConfig(), func(t *testing.T, s *twoServers) {
+			testenv.NeedVirtualTime(t)
+			testenv.Run(t, func(t *testing.T) {
+				s := newTwoServers(t, DefaultConfig())
 				conn := s.begin("GET "+download, "")
 				s.drain(s.home)
 				time.Sleep(want - time.Second)

@@ -3,13 +3,17 @@ package balancer
 import (
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // The queue has one place, so the second request is refused unless the first has given its place back.
 func TestRequestsLeaveTheQueueAfterAPause(t *testing.T) {
 	cfg := DefaultConfig()
 	cfg.Limits.Comet.MaxQueue = 1
-	withTwoServers(t, cfg, func(_ *testing.T, s *twoServers) {
+	testenv.NeedVirtualTime(t)
+	testenv.Run(t, func(t *testing.T) {
+		s := newTwoServers(t, cfg)
 		for range 2 {
 			s.host.Freeze()
 			s.untilState(s.home, Down)

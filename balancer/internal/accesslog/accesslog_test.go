@@ -43,50 +43,52 @@ func TestAccessLines(t *testing.T) {
 
 // A rotated file is reopened. A full disk only drops lines, which are counted.
 func TestAccessLogAndItsFile(t *testing.T) {
-	dir := t.TempDir()
-	file := filepath.Join(dir, "access.log")
-	run := func(path string) (*Log, func()) {
-		l, err := Open(path, JSON, zap.NewNop(), NewMetrics())
-		if err != nil {
+	testenv.Run(t, func(t *testing.T) {
+		dir := t.TempDir()
+		file := filepath.Join(dir, "access.log")
+		run := func(path string) (*Log, func()) {
+			l, err := Open(path, JSON, zap.NewNop(), NewMetrics())
+			if err != nil {
+				t.Fatal(err)
+			}
+			return l, l.Start()
+		}
+		has := func(file string) int {
+			text, _ := os.ReadFile(file)
+			return strings.Count(string(text), "\n")
+		}
+		l, end := run(file)
+		l.Append(testEntry())
+		waitFor(t, "the first line", func() bool { return has(file) == 1 })
+		if err := os.Rename(file, file+".1"); err != nil {
 			t.Fatal(err)
 		}
-		return l, l.Start()
-	}
-	has := func(file string) int {
-		text, _ := os.ReadFile(file)
-		return strings.Count(string(text), "\n")
-	}
-	l, end := run(file)
-	l.Append(testEntry())
-	waitFor(t, "the first line", func() bool { return has(file) == 1 })
-	if err := os.Rename(file, file+".1"); err != nil {
-		t.Fatal(err)
-	}
-	waitFor(t, "the file is there again", func() bool { _, err := os.Stat(file); return err == nil })
-	l.Append(testEntry())
-	end()
-	if has(file) != 1 || has(file+".1") != 1 || testutil.ToFloat64(l.metrics.written) != 2 {
-		t.Errorf("%d and %d lines, %v written", has(file+".1"), has(file), testutil.ToFloat64(l.metrics.written))
-	}
-
-	if _, err := os.Stat("/dev/full"); err == nil {
-		l, end := run("/dev/full")
+		waitFor(t, "the file is there again", func() bool { _, err := os.Stat(file); return err == nil })
 		l.Append(testEntry())
-		waitFor(t, "the failure is counted", func() bool { return testutil.ToFloat64(l.metrics.failed) == 1 })
 		end()
-	}
+		if has(file) != 1 || has(file+".1") != 1 || testutil.ToFloat64(l.metrics.written) != 2 {
+			t.Errorf("%d and %d lines, %v written", has(file+".1"), has(file), testutil.ToFloat64(l.metrics.written))
+		}
 
-	// Nobody writes: the queue is bounded.
-	l = &Log{metrics: NewMetrics(), lines: make(chan *line, maxLines)}
-	for range maxLines + 5 {
-		l.Append(testEntry())
-	}
-	if n := testutil.ToFloat64(l.metrics.dropped); n != 5 {
-		t.Errorf("%v dropped", n)
-	}
-	if _, err := Open(dir, JSON, zap.NewNop(), NewMetrics()); err == nil || !strings.Contains(err.Error(), dir) {
-		t.Errorf("a directory: %v", err)
-	}
+		if _, err := os.Stat("/dev/full"); err == nil {
+			l, end := run("/dev/full")
+			l.Append(testEntry())
+			waitFor(t, "the failure is counted", func() bool { return testutil.ToFloat64(l.metrics.failed) == 1 })
+			end()
+		}
+
+		// Nobody writes: the queue is bounded.
+		l = &Log{metrics: NewMetrics(), lines: make(chan *line, maxLines)}
+		for range maxLines + 5 {
+			l.Append(testEntry())
+		}
+		if n := testutil.ToFloat64(l.metrics.dropped); n != 5 {
+			t.Errorf("%v dropped", n)
+		}
+		if _, err := Open(dir, JSON, zap.NewNop(), NewMetrics()); err == nil || !strings.Contains(err.Error(), dir) {
+			t.Errorf("a directory: %v", err)
+		}
+	})
 }
 
 // Queued lines are written at the end, a line larger than the buffer is counted at once, and writing resumes after a

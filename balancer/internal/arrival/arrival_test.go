@@ -9,17 +9,18 @@ import (
 
 const address = 7
 
-func inMove(t *testing.T, test func(*testing.T, *Tracker, *Move)) {
-	testenv.Run(t, func(t *testing.T) {
-		tracker := new(Tracker)
-		m := tracker.NewMove()
-		test(t, tracker, m)
+// beginMove returns a tracker with one move. When the test ends, it closes the move and checks that nothing is left.
+func beginMove(t *testing.T) (*Tracker, *Move) {
+	tracker := new(Tracker)
+	m := tracker.NewMove()
+	t.Cleanup(func() {
 		m.Close()
 		m.Depart(Client{2: address}, "a")
 		if n := tracker.size.Load(); n != 0 || len(tracker.trips) != 0 {
 			t.Errorf("%d clients are left under %d keys", n, len(tracker.trips))
 		}
 	})
+	return tracker, m
 }
 
 func after(m *Move, d time.Duration) Progress {
@@ -36,7 +37,8 @@ func fill(m *Move) (n int) {
 }
 
 func TestPace(t *testing.T) {
-	inMove(t, func(t *testing.T, tracker *Tracker, m *Move) {
+	testenv.Run(t, func(t *testing.T) {
+		tracker, m := beginMove(t)
 		step := func(when string, want int, then ...Event) {
 			t.Helper()
 			if got := fill(m); got != want {
@@ -78,7 +80,8 @@ func TestWhichDenialsCount(t *testing.T) {
 			t.Note(anonymous, "b", Accepted)
 		}},
 	} {
-		inMove(t, func(t *testing.T, tracker *Tracker, m *Move) {
+		testenv.Run(t, func(t *testing.T) {
+			tracker, m := beginMove(t)
 			m.Depart(c.moved, "a")
 			for range 5 {
 				tracker.Note(c.denied, "b", Sent)
@@ -95,7 +98,8 @@ func TestWhichDenialsCount(t *testing.T) {
 }
 
 func TestManyBehindOneAddress(t *testing.T) {
-	inMove(t, func(t *testing.T, tracker *Tracker, m *Move) {
+	testenv.Run(t, func(t *testing.T) {
+		tracker, m := beginMove(t)
 		for range maxTrips + 1 {
 			m.Depart(Client{2: address}, "a")
 		}

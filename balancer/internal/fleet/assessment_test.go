@@ -6,6 +6,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // serveFor has users served by a server, once a second.
@@ -29,7 +30,8 @@ func (b *testFleet) wantPagesAt(want string) {
 func TestTrafficOutweighsChecksForEachKindOfWork(t *testing.T) {
 	t.Parallel()
 	for _, other := range []error{errSilent, responds(healthcheck.ServerError)} {
-		withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+		testenv.Run(t, func(t *testing.T) {
+			b := startSettled(t, hosts(2))
 			b.silent("c0:80")
 			b.fails("c1:80", other)
 			b.after(4 * time.Second)
@@ -44,7 +46,8 @@ func TestTrafficOutweighsChecksForEachKindOfWork(t *testing.T) {
 
 func TestOnlyTrafficIsAWitnessOnlyAfterALongSilence(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(3), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(3))
 		for _, c := range b.fleet.Snapshot().Comets {
 			b.silent(c.Addr)
 		}
@@ -59,7 +62,8 @@ func TestOnlyTrafficIsAWitnessOnlyAfterALongSilence(t *testing.T) {
 
 func TestLastResortLeavesOutAServerThatIsWorse(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		b.fails("c0:80", responds(healthcheck.ServerError))
 		b.until("c0:80", lifecycle.Down)
 		b.fails("c1:80", errHealthPage)
@@ -72,7 +76,8 @@ func TestLastResortLeavesOutAServerThatIsWorse(t *testing.T) {
 
 func TestOneFailedCheckBringsBackNoServer(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		b.fails("c0:80", errHealthPage)
 		b.until("c0:80", lifecycle.Down)
 		b.fails("c1:80", errHealthPage)
@@ -99,7 +104,8 @@ func (b *testFleet) putOnProbation(addr string) {
 
 func TestServerOnProbationIsAWitness(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		b.putOnProbation("c1:80")
 		b.putOnProbation("c1:80")
 		b.putOnProbation("c1:80")
@@ -112,7 +118,8 @@ func TestServerOnProbationIsAWitness(t *testing.T) {
 
 func TestServerOnProbationPrecedesAMaintenancePage(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(1), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(1))
 		b.fails("sorry:80", errMaintenancePage)
 		b.setList("http://c0", "http://sorry backup")
 		b.putOnProbation("c0:80")
@@ -124,7 +131,8 @@ func TestServerOnProbationPrecedesAMaintenancePage(t *testing.T) {
 func TestDeadServersAreLeftBeyondMaxEjected(t *testing.T) {
 	t.Parallel()
 	for _, death := range []error{errSilent, responds(healthcheck.ServerError)} {
-		withFleet(t, hosts(4), func(t *testing.T, b *testFleet) {
+		testenv.Run(t, func(t *testing.T) {
+			b := startSettled(t, hosts(4))
 			for _, addr := range []string{"c0:80", "c1:80", "c2:80"} {
 				b.fails(addr, death)
 			}
@@ -140,7 +148,8 @@ func TestDeadServersAreLeftBeyondMaxEjected(t *testing.T) {
 
 func TestAvoidanceOutlastsTheOtherServers(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		b.avoidFirst()
 		b.leaves("c1:80")
 		b.after(10 * time.Second)
@@ -152,7 +161,8 @@ func TestAvoidanceOutlastsTheOtherServers(t *testing.T) {
 func TestDeniedTrialPostponesNothing(t *testing.T) {
 	t.Parallel()
 	for result, isDue := range map[HandshakeResult]bool{HandshakeDenied: true, HandshakeError: false} {
-		withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+		testenv.Run(t, func(t *testing.T) {
+			b := startSettled(t, hosts(2))
 			b.avoidFirst()
 			b.after(minTrialPause)
 			first := b.getsTrial(RoutingKeys{Handshake: true})
@@ -167,7 +177,8 @@ func TestDeniedTrialPostponesNothing(t *testing.T) {
 
 func TestClientThatFailsEverywhereGetsNoTrial(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		b.avoidFirst()
 		b.after(minTrialPause)
 		faulty := RoutingKeys{Handshake: true, IP: testIP(999)}
@@ -190,7 +201,8 @@ func TestWhichConnectsTakeAServerOut(t *testing.T) {
 		"one in between":      {[]bool{true, true, true, false, true, true}, 0, false},
 		"later connects":      {[]bool{true, true, true, true, true}, firstConnectTime, false},
 	} {
-		withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+		testenv.Run(t, func(t *testing.T) {
+			b := startSettled(t, hosts(2))
 			sick := b.comet("c0:80")
 			for i := range c.fails {
 				b.fleet.BeginHandshake(sick, testClient(uint64(i))).EndWithSession(HandshakeAccepted, string(testTag(i)))

@@ -6,12 +6,14 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // A check that was already under way may have crossed the network just before that failed for all servers.
 func TestWitnessCheckMustBeginAfterTheFailures(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		witness, earlier := b.comet("c1:80"), time.Now()
 		b.silent("c1:80") // This holds up its own checks for the rest of the test.
 		b.fails("c0:80", responds(healthcheck.ServerError))
@@ -28,7 +30,8 @@ func TestWitnessCheckMustBeginAfterTheFailures(t *testing.T) {
 // Accepted handshakes excuse a check that times out, but not a health page that reports a failure.
 func TestHandshakesDoNotExcuseAnErrorResponse(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		b.fails("c0:80", errHealthPage)
 		for range 80 {
 			b.handshakes("c0:80", HandshakeAccepted, 1)
@@ -41,7 +44,8 @@ func TestHandshakesDoNotExcuseAnErrorResponse(t *testing.T) {
 // Only Halley's comets say with status 503 that they are cut off from their cluster.
 func TestOtherServerWithStatus503IsALastResort(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		b.fails("c0:80", responds(healthcheck.Unavailable))
 		b.silent("c1:80")
 		b.after(10 * time.Second)

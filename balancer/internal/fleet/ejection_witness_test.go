@@ -20,15 +20,13 @@ func responds(s healthcheck.Symptom) error {
 	return &healthcheck.ResponseError{Symptom: s, Err: errors.New("unexpected response")}
 }
 
-// withFleet runs a test with listed servers that have been healthy for a while.
-func withFleet(t *testing.T, list []string, test func(*testing.T, *testFleet)) {
+// startSettled starts a fleet whose listed servers have been healthy for a while.
+func startSettled(t *testing.T, list []string) *testFleet {
 	t.Helper()
-	testenv.Run(t, func(t *testing.T) {
-		b := newBench(t, nil, list...)
-		b.run()
-		b.after(2 * time.Minute)
-		test(t, b)
-	})
+	b := newBench(t, nil, list...)
+	b.run()
+	b.after(2 * time.Minute)
+	return b
 }
 
 // wantNewSessionsAt checks which servers get new sessions.
@@ -48,7 +46,8 @@ func (b *testFleet) wantNewSessionsAt(want string) {
 func TestSilentServerIsDownInTime(t *testing.T) {
 	t.Parallel()
 	for range 20 { // the checks have jitter
-		withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+		testenv.Run(t, func(t *testing.T) {
+			b := startSettled(t, hosts(2))
 			b.silent("c0:80")
 			b.after(3100 * time.Millisecond)
 			b.wantNewSessionsAt("c1:80")
@@ -72,7 +71,8 @@ func TestWhoIsNoWitness(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+			testenv.Run(t, func(t *testing.T) {
+				b := startSettled(t, hosts(2))
 				disqualify(b)
 				b.silent("c0:80")
 				b.after(time.Minute)
@@ -84,7 +84,8 @@ func TestWhoIsNoWitness(t *testing.T) {
 
 func TestFirstServerBackWaitsBeforeItIsAWitness(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(3), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(3))
 		for _, c := range b.fleet.Snapshot().Comets {
 			b.fails(c.Addr, responds(healthcheck.ServerError))
 		}
@@ -102,7 +103,8 @@ func TestFirstServerBackWaitsBeforeItIsAWitness(t *testing.T) {
 
 func TestBusyServerKeepsItsSessionsWhileItAcceptsHandshakes(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		b.silent("c0:80")
 		for range 15 {
 			b.handshakes("c0:80", HandshakeAccepted, 1)
@@ -189,7 +191,8 @@ func TestRandomSchedulesKeepAHealthyServerUp(t *testing.T) {
 	own := []error{nil, nil, errSilent, errRefused, responds(healthcheck.ServerError)}
 	for seed := range uint64(40) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		withFleet(t, hosts(1+random.IntN(4)), func(t *testing.T, b *testFleet) {
+		testenv.Run(t, func(t *testing.T) {
+			b := startSettled(t, hosts(1+random.IntN(4)))
 			servers := b.fleet.Snapshot().Comets
 			for step := range 30 {
 				ofAll := shared[random.IntN(len(shared))]
@@ -224,7 +227,8 @@ func TestRandomSchedulesKeepAHealthyServerUp(t *testing.T) {
 
 func TestRollingRestartBehindARedirectingFilter(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		for _, addr := range []string{"c0:80", "c1:80", "c0:80"} {
 			b.refuses(addr)
 			b.after(3 * time.Second)
@@ -238,7 +242,8 @@ func TestRollingRestartBehindARedirectingFilter(t *testing.T) {
 func TestLoginFilterMakesAWitnessExceptOnABackup(t *testing.T) {
 	t.Parallel()
 	for entry, want := range map[string]lifecycle.State{"http://other": lifecycle.Down, "http://other backup": lifecycle.Suspect} {
-		withFleet(t, hosts(1), func(_ *testing.T, b *testFleet) {
+		testenv.Run(t, func(t *testing.T) {
+			b := startSettled(t, hosts(1))
 			b.fails("other:80", errMaintenancePage)
 			b.setList("http://c0", entry)
 			b.comet("other:80").NoteLoginFilter()

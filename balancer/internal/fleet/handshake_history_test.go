@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func TestWhatInterruptsAStreakOfErrors(t *testing.T) {
@@ -21,7 +22,8 @@ func TestWhatInterruptsAStreakOfErrors(t *testing.T) {
 		}, lifecycle.Healthy},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+			testenv.Run(t, func(t *testing.T) {
+				b := startSettled(t, hosts(2))
 				b.handshakes("c0:80", HandshakeError, 4)
 				c.between(b)
 				b.handshakes("c0:80", HandshakeError, 1)
@@ -35,7 +37,8 @@ func TestWhatInterruptsAStreakOfErrors(t *testing.T) {
 // Where all servers fail every other handshake, one of them soon has a streak by chance.
 func TestPeerThatOftenFailsDoesNoBetter(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		for range 10 {
 			for _, addr := range []string{"c0:80", "c1:80"} {
 				b.handshakes(addr, HandshakeError, 1)
@@ -50,7 +53,8 @@ func TestPeerThatOftenFailsDoesNoBetter(t *testing.T) {
 
 func TestOnlyTheLatestFinishedHandshakesCount(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(1), func(t *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(1))
 		b.handshakes("c0:80", HandshakeDenied, 10)
 		b.handshakes("c0:80", HandshakeAccepted, maxRecent)
 		b.handshakes("c0:80", HandshakeUnknown, 10)

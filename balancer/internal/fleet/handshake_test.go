@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -65,7 +66,8 @@ func TestWhichHandshakesTakeAServerOut(t *testing.T) {
 		}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+			testenv.Run(t, func(t *testing.T) {
+				b := startSettled(t, hosts(2))
 				c.happens(b)
 				b.want("c0:80", lifecycle.Healthy) // no peer has shown that it does better
 				b.handshakes("c1:80", HandshakeAccepted, 1)
@@ -80,7 +82,8 @@ func TestWhichHandshakesTakeAServerOut(t *testing.T) {
 
 func TestAvoidedServersAreLimited(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(4), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(4))
 		for i := range 3 {
 			b.handshakes(fmt.Sprintf("c%d:80", i), HandshakeError, 5)
 			b.handshakes("c3:80", HandshakeAccepted, 1)
@@ -93,7 +96,8 @@ func TestAvoidedServersAreLimited(t *testing.T) {
 
 func TestAvoidedServerKeepsSessionsAndPinnedLogins(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		sick := b.avoidFirst()
 		cookie := sticky.NewCookie(sick.NameTag)
 		for keys, stays := range map[RoutingKeys]bool{
@@ -118,7 +122,8 @@ func TestAvoidedServerKeepsSessionsAndPinnedLogins(t *testing.T) {
 func TestTrialsBackOffUntilOneSucceeds(t *testing.T) {
 	t.Parallel()
 	for _, byAddress := range []bool{false, true} {
-		withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+		testenv.Run(t, func(t *testing.T) {
+			b := startSettled(t, hosts(2))
 			usual := map[int]*Comet{}
 			for i := range 10 {
 				usual[i] = chooseByHash(b.fleet.Snapshot().Comets, testKey(i))
@@ -149,7 +154,8 @@ func TestTrialsBackOffUntilOneSucceeds(t *testing.T) {
 
 func TestAvoidedServerReturnsIfNobodyComesForATrial(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		b.avoidFirst()
 		b.after(70 * time.Second)
 		b.handshakes("c1:80", HandshakeAccepted, 1)
@@ -162,7 +168,8 @@ func TestAvoidedServerReturnsIfNobodyComesForATrial(t *testing.T) {
 
 func TestDenyingServerGetsItsShareAndAWarning(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		b.comet("c1:80").Load.Busy.Store(10_000)
 		b.handshakes("c0:80", HandshakeDenied, 10)
 		b.handshakes("c1:80", HandshakeAccepted, 10)
@@ -191,7 +198,8 @@ func TestDenyingServerGetsItsShareAndAWarning(t *testing.T) {
 // Users behind one address all go to one server, so its peers cannot show that they do better.
 func TestServerThatGetsAllHandshakesIsAvoidedUntilItsPeerFailsToo(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		b.handshakes("c0:80", HandshakeError, 5)
 		b.after(4 * time.Second)
 		b.wantNewSessionsAt("c1:80")

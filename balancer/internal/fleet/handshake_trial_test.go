@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -21,7 +22,8 @@ func (b *testFleet) getsTrial(r RoutingKeys) bool {
 
 func TestTrialTakesNoBrowserFromAnotherServer(t *testing.T) {
 	t.Parallel()
-	withFleet(t, []string{"http://c0", "http://c1 name=well"}, func(t *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, []string{"http://c0", "http://c1 name=well"})
 		b.avoidFirst()
 		b.after(minTrialPause)
 		well := b.comet("c1:80")
@@ -44,7 +46,8 @@ func TestTrialTakesNoBrowserFromAnotherServer(t *testing.T) {
 func TestDrainingOrSilentServerGetsNoTrial(t *testing.T) {
 	t.Parallel()
 	for _, check := range []error{errLeaving, errSilent} {
-		withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+		testenv.Run(t, func(t *testing.T) {
+			b := startSettled(t, hosts(2))
 			b.avoidFirst()
 			b.after(minTrialPause)
 			b.fails("c0:80", check)
@@ -58,7 +61,8 @@ func TestDrainingOrSilentServerGetsNoTrial(t *testing.T) {
 
 func TestOnlyANewSuccessEndsAvoidance(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		earlier := b.fleet.BeginHandshake(b.comet("c0:80"), testClient(1))
 		sick := b.avoidFirst()
 		earlier.End(HandshakeAccepted)
@@ -77,7 +81,8 @@ func TestOnlyANewSuccessEndsAvoidance(t *testing.T) {
 func TestTrialsKeepBackingOffAfterARelapse(t *testing.T) {
 	t.Parallel()
 	for wellFor, isDue := range map[time.Duration]bool{time.Second: false, 2 * time.Minute: true} {
-		withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+		testenv.Run(t, func(t *testing.T) {
+			b := startSettled(t, hosts(2))
 			b.avoidFirst()
 			b.handshakes("c0:80", HandshakeAccepted, 1)
 			b.after(wellFor)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -37,7 +38,8 @@ func (b *testFleet) wantPinnedPage(home *Comet, want string) {
 
 func TestWhichCookiesWaitForAPausedServer(t *testing.T) {
 	t.Parallel()
-	withFleet(t, []string{"http://c0 name=first", "http://c1"}, func(t *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, []string{"http://c0 name=first", "http://c1"})
 		paused := b.pauseFirst()
 		cookie := sticky.NewCookie(paused.NameTag)
 		for keys, waits := range map[RoutingKeys]bool{
@@ -58,7 +60,8 @@ func TestWhichCookiesWaitForAPausedServer(t *testing.T) {
 // The handshake replaces the browser cookie, which was the only one that named the server with the login.
 func TestFailoverDuringAPausePinsTheBrowserToItsHome(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		paused := b.pauseFirst()
 		d := b.fleet.Route(&RoutingKeys{Handshake: true, Cookie: sticky.NewCookie(paused.NameTag), Login: Login{HasCookies: true}})
 		if d.Comet != b.comet("c1:80") || d.PinOnLogin || !strings.HasPrefix(d.Pin, string(paused.NameTag)) {
@@ -69,7 +72,8 @@ func TestFailoverDuringAPausePinsTheBrowserToItsHome(t *testing.T) {
 
 func TestPauseLastsUntilEnoughChecksHavePassed(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		b.reload(func(s *Settings) { s.Rise = 20 })
 		paused := b.pauseFirst()
 		b.answers("c0:80")
@@ -82,7 +86,8 @@ func TestPauseLastsUntilEnoughChecksHavePassed(t *testing.T) {
 
 func TestSecondPauseGetsItsOwnTime(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		for range 2 {
 			paused := b.pauseFirst()
 			b.after(13 * time.Second)
@@ -98,7 +103,8 @@ func TestSecondPauseGetsItsOwnTime(t *testing.T) {
 // A machine that is switched off after its process has ended has no logins to come back with.
 func TestSilenceAfterACrashIsNoPause(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		b.refuses("c0:80")
 		b.after(2 * time.Second)
 		b.wantPinnedPage(b.pauseFirst(), "c1:80")
@@ -107,7 +113,8 @@ func TestSilenceAfterACrashIsNoPause(t *testing.T) {
 
 func TestErrorResponseEndsAPauseAndWakesItsRequests(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		paused := b.pauseFirst()
 		changed := b.fleet.Changed()
 		b.fails("c0:80", responds(healthcheck.ServerError))
@@ -124,7 +131,8 @@ func TestErrorResponseEndsAPauseAndWakesItsRequests(t *testing.T) {
 // Kubernetes takes a paused pod off the list when its readiness probe fails.
 func TestPausedServerIsAwaitedAfterItLeavesTheList(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		paused := b.pauseFirst()
 		b.setList("http://c1")
 		b.wantPinnedPage(paused, "waits")
@@ -138,7 +146,8 @@ func TestPausedServerIsAwaitedAfterItLeavesTheList(t *testing.T) {
 // A maintenance page is no witness, so the silent server is never marked down.
 func TestMaintenancePageTakesOverAfterAPause(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(1), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(1))
 		b.fails("sorry:80", errMaintenancePage)
 		b.setList("http://c0", "http://sorry backup")
 		b.silent("c0:80")
@@ -151,7 +160,8 @@ func TestMaintenancePageTakesOverAfterAPause(t *testing.T) {
 
 func TestServerThatRespondsToClientsIsNotSilent(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(1), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(1))
 		b.fails("sorry:80", errMaintenancePage)
 		b.setList("http://c0", "http://sorry backup")
 		b.silent("c0:80")
@@ -165,7 +175,8 @@ func TestServerThatRespondsToClientsIsNotSilent(t *testing.T) {
 
 func TestDownloadFromADownServerKeepsNobodyWaiting(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		paused := b.pauseFirst()
 		for range 3 {
 			paused.NoteResponse()
@@ -179,7 +190,8 @@ func TestDownloadFromADownServerKeepsNobodyWaiting(t *testing.T) {
 
 func TestClosedConnectionsAreNoPause(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		b.fails("c0:80", io.EOF)
 		b.until("c0:80", lifecycle.Down)
 		b.wantPinnedPage(b.comet("c0:80"), "c1:80")
@@ -188,7 +200,8 @@ func TestClosedConnectionsAreNoPause(t *testing.T) {
 
 func TestRequestWithoutThePinWaitsForTheServerOfItsAddress(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		homes := map[RoutingKeys]*Comet{}
 		for i := range 20 {
 			keys := RoutingKeys{Kind: KindPage, IP: testIP(i), Login: Login{HasCookies: true}}
@@ -205,7 +218,8 @@ func TestRequestWithoutThePinWaitsForTheServerOfItsAddress(t *testing.T) {
 
 func TestOnlyABackupWithTheApplicationKeepsItsUsers(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(1), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(1))
 		b.fails("spare:80", errMaintenancePage)
 		b.setList("http://c0", "http://spare backup")
 		b.after(time.Second)
@@ -219,7 +233,8 @@ func TestOnlyABackupWithTheApplicationKeepsItsUsers(t *testing.T) {
 
 func TestRefusedUndrainMovesNobody(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		kept := b.comet("c0:80")
 		if err := b.fleet.Drain(kept.Name, KeepClients); err != nil {
 			t.Fatal(err)

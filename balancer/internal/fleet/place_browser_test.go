@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 var firstPage = RoutingKeys{Kind: KindPage, Browser: true, Navigates: true, IP: testIP(1)}
@@ -23,7 +25,8 @@ func TestOfficeStaysTogetherUntilItIsLarge(t *testing.T) {
 	t.Parallel()
 	for _, servers := range []int{2, 3, 10} {
 		for users, want := range map[int]int{48: 48, 1000: 1310 / servers} {
-			withFleet(t, hosts(servers), func(t *testing.T, b *testFleet) {
+			testenv.Run(t, func(t *testing.T) {
+				b := startSettled(t, hosts(servers))
 				if got := b.busiest(firstPage, users); got > want || (users == want && got != users) {
 					t.Errorf("of %d users at %d servers, one got %d; want about %d", users, servers, got, want)
 				}
@@ -47,7 +50,8 @@ func TestWhatOverflows(t *testing.T) {
 		"a POST, by load":      {PlaceLoad, post, true},
 		"a page, by overflows": {PlaceAuto, firstPage, true},
 	} {
-		withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+		testenv.Run(t, func(t *testing.T) {
+			b := startSettled(t, hosts(2))
 			b.reload(func(s *Settings) { s.Place = c.place })
 			b.busiest(firstPage, 500)
 			usual, elsewhere := chooseByHash(b.fleet.Snapshot().Comets, testKey(1)), false
@@ -64,7 +68,8 @@ func TestWhatOverflows(t *testing.T) {
 
 func TestNewServerCausesNoOverflow(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		for i := range 2000 {
 			if i == 1000 {
 				b.setList(hosts(4)...)
@@ -80,7 +85,8 @@ func TestNewServerCausesNoOverflow(t *testing.T) {
 
 func TestEarlierBrowsersAreForgotten(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		b.reload(func(s *Settings) { s.CheckInterval = time.Minute })
 		b.busiest(firstPage, 1000)
 		b.after(6 * time.Hour)
@@ -93,7 +99,8 @@ func TestEarlierBrowsersAreForgotten(t *testing.T) {
 // A monitor that keeps no cookies looks like an office, and fills the server of its address.
 func TestLoneUsersDoNotOverflowBesideAHeavyAddress(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(3), func(t *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(3))
 		b.busiest(firstPage, 300)
 		for i := 2; i < 200; i++ {
 			b.busiest(firstPage, 5)
@@ -108,7 +115,8 @@ func TestLoneUsersDoNotOverflowBesideAHeavyAddress(t *testing.T) {
 
 func TestOfficeSpreadsAmongManyOtherAddresses(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		overflowed := 0
 		for i := range 3000 {
 			colleague, stranger := firstPage, firstPage

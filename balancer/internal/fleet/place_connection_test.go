@@ -1,11 +1,16 @@
 package fleet
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
+)
 
 // An NTLM login takes several requests without a cookie. It fails if one of them overflows to another server.
 func TestConnectionLoginDoesNotOverflow(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(3), func(t *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(3))
 		for user := range 300 {
 			next := firstPage
 			next.ConnServer = b.fleet.Route(&next).Comet

@@ -59,7 +59,8 @@ func TestListedCometIsNotForgotten(t *testing.T) {
 
 func TestKeptServerOutlastsItsEntryInTheList(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		old := b.comet("c0:80")
 		if err := b.fleet.Drain(old.Name, KeepClients); err != nil {
 			t.Fatal(err)

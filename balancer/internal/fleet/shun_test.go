@@ -1,10 +1,15 @@
 package fleet
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
+)
 
 func TestServerIsShunnedOnlyForAnAddressThatMayDoBetterElsewhere(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		isShunnedFor := func(ip int) bool { return b.fleet.Snapshot().Shuns(b.comet("c0:80"), testKey(ip)) }
 		b.handshakesFrom(1, "c0:80", HandshakeError, 5)
 		if own, other := isShunnedFor(1), isShunnedFor(2); !own || other {

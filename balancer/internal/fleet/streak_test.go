@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // handshakesFrom is handshakes for clients that all have the address testIP(ip).
@@ -45,7 +46,8 @@ func TestWhichFailuresShowThatAServerLetsNoUsersIn(t *testing.T) {
 			b.handshakesFrom(1, "c0:80", HandshakeError, 5)
 		}, true},
 	} {
-		withFleet(t, hosts(1), func(t *testing.T, b *testFleet) {
+		testenv.Run(t, func(t *testing.T) {
+			b := startSettled(t, hosts(1))
 			c.happens(b)
 			if got := b.fleet.Status()[0]; got.FailsClients != c.fails || got.LetsUsersIn() == c.fails {
 				t.Errorf("%s: fails clients: %v, lets users in: %v; want %v and %v", name, got.FailsClients, got.LetsUsersIn(), c.fails, !c.fails)
@@ -56,7 +58,8 @@ func TestWhichFailuresShowThatAServerLetsNoUsersIn(t *testing.T) {
 
 func TestOneAddressTakesAServerOutOnlyByGettingInElsewhereAfterwards(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		b.handshakesFrom(1, "c1:80", HandshakeAccepted, 1)
 		b.handshakesFrom(1, "c0:80", HandshakeError, 5)
 		b.after(2 * comparisonTime)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // wantFinding checks what the status says of the first server after its next check.
@@ -20,7 +21,8 @@ func (b *testFleet) wantFinding(want grade) {
 func TestHandshakesShowWhetherAServerWorksUntilItsChecksChange(t *testing.T) {
 	t.Parallel()
 	for result, want := range map[HandshakeResult]grade{HandshakeAccepted: gradeServing, HandshakeError: gradeErrors, HandshakeDenied: gradeUnproven} {
-		withFleet(t, hosts(1), func(_ *testing.T, b *testFleet) {
+		testenv.Run(t, func(t *testing.T) {
+			b := startSettled(t, hosts(1))
 			b.failEverywhere(responds(healthcheck.ServerError))
 			b.handshakes("c0:80", result, 1)
 			b.wantFinding(want)
@@ -35,7 +37,8 @@ func TestHandshakesShowWhetherAServerWorksUntilItsChecksChange(t *testing.T) {
 
 func TestItTakesSeveralClientsToDiscreditAnEndpointThatReplies(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(1), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(1))
 		b.failEverywhere(errHealthPage)
 		b.handshakes("c0:80", HandshakeError, 4)
 		b.wantFinding(gradeServing)
@@ -46,7 +49,8 @@ func TestItTakesSeveralClientsToDiscreditAnEndpointThatReplies(t *testing.T) {
 
 func TestPagesGoToAServerWithErrorsRatherThanToASilentOne(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		b.silent("c0:80")
 		b.fails("c1:80", responds(healthcheck.ServerError))
 		b.after(6 * time.Second)
@@ -58,7 +62,8 @@ func TestPagesGoToAServerWithErrorsRatherThanToASilentOne(t *testing.T) {
 
 func TestNewBrowsersAreNotTiedToAServerThatFailsSessions(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		b.failEverywhere(responds(healthcheck.ServerError))
 		b.comet("c0:80").NoteFailed(KindBayeux)
 		b.serveFor("c0:80", KindPage, time.Second)
@@ -70,7 +75,8 @@ func TestNewBrowsersAreNotTiedToAServerThatFailsSessions(t *testing.T) {
 
 func TestRestartedServerKeepsItsUsersUntilTheyGetErrors(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		b.failEverywhere(errRefused)
 		b.failEverywhere(responds(healthcheck.ServerError))
 		b.want("c0:80", lifecycle.Suspect)

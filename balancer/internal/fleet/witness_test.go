@@ -6,6 +6,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer/internal/healthcheck"
 	"github.com/halleycomet/halley/balancer/internal/lifecycle"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // failEverywhere makes the checks of all servers fail, and waits until each has failed enough of them.
@@ -18,7 +19,8 @@ func (b *testFleet) failEverywhere(how error) {
 
 func TestApplicationServerNeedsAWitnessThatTakesItsPages(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(3), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(3))
 		b.comet("c1:80").NotePages(false)
 		b.leaves("c2:80")
 		b.until("c2:80", lifecycle.Draining)
@@ -33,7 +35,8 @@ func TestApplicationServerNeedsAWitnessThatTakesItsPages(t *testing.T) {
 
 func TestPlainWebServerIsNoWitnessEvenAfterALongSilence(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(1), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(1))
 		b.fails("web:80", errMaintenancePage)
 		b.setList("http://c0", "http://web")
 		b.silent("c0:80")
@@ -44,7 +47,8 @@ func TestPlainWebServerIsNoWitnessEvenAfterALongSilence(t *testing.T) {
 
 func TestTrafficElsewhereIsAWitnessOnlyOnceAUserHasFailed(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		b.failEverywhere(responds(healthcheck.ServerError))
 		b.serveFor("c1:80", KindBayeux, 2*quietFailureTime)
 		b.want("c0:80", lifecycle.Suspect)
@@ -56,7 +60,8 @@ func TestTrafficElsewhereIsAWitnessOnlyOnceAUserHasFailed(t *testing.T) {
 
 func TestServerThatClientsHearFromIsNotGivenUp(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		b.failEverywhere(errSilent)
 		for range 2 * quietFailureTime / time.Second {
 			b.comet("c0:80").NoteResponse()
@@ -68,7 +73,8 @@ func TestServerThatClientsHearFromIsNotGivenUp(t *testing.T) {
 
 func TestServerThatServesUsersKeepsThemWhileAllChecksFail(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(t *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		b.silent("c0:80")
 		b.fails("c1:80", errHealthPage)
 		b.serveFor("c0:80", KindBayeux, time.Minute)
@@ -80,7 +86,8 @@ func TestServerThatServesUsersKeepsThemWhileAllChecksFail(t *testing.T) {
 
 func TestBrokenServerGetsTimeToRecoverFromACommonOutage(t *testing.T) {
 	t.Parallel()
-	withFleet(t, hosts(2), func(_ *testing.T, b *testFleet) {
+	testenv.Run(t, func(t *testing.T) {
+		b := startSettled(t, hosts(2))
 		b.failEverywhere(responds(healthcheck.ServerError))
 		b.comet("c0:80").NoteFailed(KindBayeux)
 		b.answers("c1:80")

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
@@ -41,30 +40,32 @@ func TestCheck(t *testing.T) {
 		{"without end", 200, "[" + strings.Repeat(" ", 2*maxAnswer) + "]", Failed},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				body, _ := io.ReadAll(r.Body)
-				m, err := bayeux.Parse(body)
-				if err != nil || len(m) != 1 || m[0].Channel != bayeux.MetaConnect || r.Method != "POST" || r.URL.Path != "/cometd" {
-					t.Errorf("%s %s %s", r.Method, r.URL, body)
-				} else if _, ours := sticky.ClientIDTag(m[0].ClientID); ours {
-					t.Errorf("asks for a session that could be: %s", body)
+			testenv.Run(t, func(t *testing.T) {
+				s := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					body, _ := io.ReadAll(r.Body)
+					m, err := bayeux.Parse(body)
+					if err != nil || len(m) != 1 || m[0].Channel != bayeux.MetaConnect || r.Method != "POST" || r.URL.Path != "/cometd" {
+						t.Errorf("%s %s %s", r.Method, r.URL, body)
+					} else if _, ours := sticky.ClientIDTag(m[0].ClientID); ours {
+						t.Errorf("asks for a session that could be: %s", body)
+					}
+					w.Header().Set("Location", "/elsewhere")
+					w.WriteHeader(c.status)
+					io.WriteString(w, c.body)
+				}))
+				defer s.Close()
+				if got, err := runCheck(t, Settings{Kind: Connect}, s.URL); got != c.want || (err != nil) != (c.want != OK) {
+					t.Errorf("%s, %v; want %s", got, err, c.want)
 				}
-				w.Header().Set("Location", "/elsewhere")
-				w.WriteHeader(c.status)
-				io.WriteString(w, c.body)
-			}))
-			defer s.Close()
-			if got, err := runCheck(t, Settings{Kind: Connect}, s.URL); got != c.want || (err != nil) != (c.want != OK) {
-				t.Errorf("%s, %v; want %s", got, err, c.want)
-			}
+			})
 		})
 	}
 }
 
-// dialPlain connects to a server without TLS.
-func dialPlain(ctx context.Context, addr, _ string) (net.Conn, error) {
-	var d net.Dialer
-	return d.DialContext(ctx, "tcp", addr)
+// dialPlain returns a function that connects to a server without TLS.
+func dialPlain(t *testing.T) func(ctx context.Context, addr, certName string) (net.Conn, error) {
+	dial := testenv.Dialer(t)
+	return func(ctx context.Context, addr, _ string) (net.Conn, error) { return dial(ctx, "tcp", addr) }
 }
 
 // runCheck is the result of a check with some settings, of a server at a URL.
@@ -75,44 +76,48 @@ func runCheck(t *testing.T, s Settings, url string) (Result, error) {
 		t.Fatal(err)
 	}
 	s.Path, s.Timeout = "/cometd", cmp.Or(s.Timeout, time.Minute)
-	result, _, err := Run(context.Background(), Target{Endpoint: u}, s, dialPlain)
+	result, _, err := Run(context.Background(), Target{Endpoint: u}, s, dialPlain(t))
 	return result, err
 }
 
 // A server that is gone, and one that takes the request and says nothing, are told
 // apart.
 func TestCheckRefusedAndSilent(t *testing.T) {
-	done := make(chan struct{})
-	s := testenv.Serve(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-done }))
-	if got, err := runCheck(t, Settings{Kind: Connect, Timeout: 50 * time.Millisecond}, s.URL); got != Failed {
-		t.Errorf("silent: %s, %v", got, err)
-	}
-	close(done)
-	s.Close()
-	if got, err := runCheck(t, Settings{Kind: Connect}, s.URL); got != Refused {
-		t.Errorf("gone: %s, %v", got, err)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		done := make(chan struct{})
+		s := testenv.Serve(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-done }))
+		if got, err := runCheck(t, Settings{Kind: Connect, Timeout: 50 * time.Millisecond}, s.URL); got != Failed {
+			t.Errorf("silent: %s, %v", got, err)
+		}
+		close(done)
+		s.Close()
+		if got, err := runCheck(t, Settings{Kind: Connect}, s.URL); got != Refused {
+			t.Errorf("gone: %s, %v", got, err)
+		}
+	})
 }
 
 // A gossiping comet is checked with an empty array, which it does not count.
 func TestCheckOfOurs(t *testing.T) {
-	for answer, want := range map[string]Result{`[]`: OK, `<html>`: Failed, ``: Failed} {
-		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if body, _ := io.ReadAll(r.Body); string(body) != "[]" || r.Method != "POST" {
-				t.Errorf("%s %s", r.Method, body)
+	testenv.Run(t, func(t *testing.T) {
+		for answer, want := range map[string]Result{`[]`: OK, `<html>`: Failed, ``: Failed} {
+			s := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if body, _ := io.ReadAll(r.Body); string(body) != "[]" || r.Method != "POST" {
+					t.Errorf("%s %s", r.Method, body)
+				}
+				io.WriteString(w, answer)
+			}))
+			u, err := discovery.ParseURL(s.URL)
+			if err != nil {
+				t.Fatal(err)
 			}
-			io.WriteString(w, answer)
-		}))
-		u, err := discovery.ParseURL(s.URL)
-		if err != nil {
-			t.Fatal(err)
+			by := Settings{Kind: Connect, Path: "/cometd", Timeout: time.Minute}
+			if got, _, err := Run(context.Background(), Target{Endpoint: u, Gossips: true}, by, dialPlain(t)); got != want {
+				t.Errorf("%q: %s, %v; want %s", answer, got, err, want)
+			}
+			s.Close()
 		}
-		by := Settings{Kind: Connect, Path: "/cometd", Timeout: time.Minute}
-		if got, _, err := Run(context.Background(), Target{Endpoint: u, Gossips: true}, by, dialPlain); got != want {
-			t.Errorf("%q: %s, %v; want %s", answer, got, err, want)
-		}
-		s.Close()
-	}
+	})
 }
 
 // session is a server with one session at a time, as strict as CometD's: the session
@@ -160,42 +165,50 @@ func TestCheckBySession(t *testing.T) {
 		{"cannot end it", bayeux.MetaDisconnect, Failed, whole},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			h := &session{conn: map[string]bool{}, fail: c.fail}
-			s := httptest.NewServer(h)
-			defer s.Close()
-			for range 2 {
-				if got, err := runCheck(t, Settings{Kind: Bayeux}, s.URL); got != c.want || (err != nil) != (c.want != OK) {
-					t.Errorf("%s, %v", got, err)
+			testenv.Run(t, func(t *testing.T) {
+				h := &session{conn: map[string]bool{}, fail: c.fail}
+				s := testenv.Serve(t, h)
+				defer s.Close()
+				for range 2 {
+					if got, err := runCheck(t, Settings{Kind: Bayeux}, s.URL); got != c.want || (err != nil) != (c.want != OK) {
+						t.Errorf("%s, %v", got, err)
+					}
 				}
-			}
-			if want := append(slices.Clone(c.said), c.said...); !slices.Equal(h.said, want) || len(h.conn) != 2 {
-				t.Errorf("it said %q, on %d connections", h.said, len(h.conn))
-			}
+				if want := append(slices.Clone(c.said), c.said...); !slices.Equal(h.said, want) || len(h.conn) != 2 {
+					t.Errorf("it said %q, on %d connections", h.said, len(h.conn))
+				}
+			})
 		})
 	}
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, `[]`) }))
-	defer s.Close()
-	if got, err := runCheck(t, Settings{Kind: Bayeux}, s.URL); got != Failed {
-		t.Errorf("who does not reply: %s, %v", got, err)
-	}
+	t.Run("does not reply", func(t *testing.T) {
+		testenv.Run(t, func(t *testing.T) {
+			s := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, `[]`) }))
+			defer s.Close()
+			if got, err := runCheck(t, Settings{Kind: Bayeux}, s.URL); got != Failed {
+				t.Errorf("who does not reply: %s, %v", got, err)
+			}
+		})
+	})
 }
 
 // A check by a path: what counts is the status.
 func TestCheckByPath(t *testing.T) {
-	for status, want := range map[int]Result{200: OK, 204: OK, 302: OK, 404: Failed, 500: Failed, 503: Failed} {
-		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if isProbe := r.URL.Path == "/cometd"; isProbe {
-				return
+	testenv.Run(t, func(t *testing.T) {
+		for status, want := range map[int]Result{200: OK, 204: OK, 302: OK, 404: Failed, 500: Failed, 503: Failed} {
+			s := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if isProbe := r.URL.Path == "/cometd"; isProbe {
+					return
+				}
+				if r.Method != http.MethodGet || r.URL.String() != "/up?deep=1" {
+					t.Errorf("%s %s", r.Method, r.URL)
+				}
+				w.Header().Set("Location", "/elsewhere")
+				w.WriteHeader(status)
+			}))
+			if got, err := runCheck(t, Settings{Kind: HTTP, Page: "/up?deep=1"}, s.URL); got != want {
+				t.Errorf("%d: %s, %v", status, got, err)
 			}
-			if r.Method != http.MethodGet || r.URL.String() != "/up?deep=1" {
-				t.Errorf("%s %s", r.Method, r.URL)
-			}
-			w.Header().Set("Location", "/elsewhere")
-			w.WriteHeader(status)
-		}))
-		if got, err := runCheck(t, Settings{Kind: HTTP, Page: "/up?deep=1"}, s.URL); got != want {
-			t.Errorf("%d: %s, %v", status, got, err)
+			s.Close()
 		}
-		s.Close()
-	}
+	})
 }

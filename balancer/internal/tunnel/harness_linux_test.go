@@ -130,6 +130,7 @@ func (h *manualTunnel) do(what func()) {
 // awaitTimeout waits for a side's next timeout, without delivering it.
 func (h *manualTunnel) awaitTimeout(s *eventloop.Socket, meanwhile func()) {
 	h.t.Helper()
+	testenv.NeedRealTime(h.t)
 	until(h.t, "its time passes", func() (passed bool) {
 		meanwhile()
 		h.do(func() {

@@ -82,6 +82,7 @@ func testTunnelWithoutLoop(t *testing.T, k kind) {
 func TestTunnelOfWhichALoopTakesHalf(t *testing.T) { everyKind(t, testTunnelOfWhichALoopTakesHalf) }
 
 func testTunnelOfWhichALoopTakesHalf(t *testing.T, k kind) {
+	testenv.NeedRealTime(t)
 	for _, end := range []func(*Tunnel){
 		func(t *Tunnel) { t.CloseNow(Stopping) },
 		func(t *Tunnel) { t.CloseGracefully(Stopping) },

@@ -80,21 +80,19 @@ type namedPool struct {
 	old, new string // the IP addresses of two servers
 }
 
-func withNamedPool(t *testing.T, test func(*testing.T, *namedPool)) {
+func newNamedPool(t *testing.T) *namedPool {
 	t.Helper()
-	testenv.Run(t, func(t *testing.T) {
-		core, logs := observer.New(zap.WarnLevel)
-		p := &namedPool{t: t, dns: &fakeResolver{}, network: memnet.New(0), logs: logs}
-		p.old = p.listen("old")
-		p.new = p.listen("new")
-		p.dns.set(dnsReply{ips: []string{p.old}})
-		connector := &Connector{Proxy: ProxyOff, Log: zap.New(core), lookupIPAddr: p.dns.lookupIPAddr}
-		var host seam.Host = p.network.Host("balancer")
-		connector.Host.Store(&host)
-		p.Pool = New(namedComet, connector, func() *Limits { return &Limits{} })
-		defer p.Close()
-		test(t, p)
-	})
+	core, logs := observer.New(zap.WarnLevel)
+	p := &namedPool{t: t, dns: &fakeResolver{}, network: testenv.Network(t), logs: logs}
+	p.old = p.listen("old")
+	p.new = p.listen("new")
+	p.dns.set(dnsReply{ips: []string{p.old}})
+	connector := &Connector{Proxy: ProxyOff, Log: zap.New(core), lookupIPAddr: p.dns.lookupIPAddr}
+	var host seam.Host = p.network.Host("balancer")
+	connector.Host.Store(&host)
+	p.Pool = New(namedComet, connector, func() *Limits { return &Limits{} })
+	t.Cleanup(p.Close)
+	return p
 }
 
 func (p *namedPool) listen(name string) (ip string) {
@@ -162,7 +160,8 @@ func TestFailedLookupsDoNotFailAComet(t *testing.T) {
 	t.Parallel()
 	for name, failure := range map[string]dnsReply{"NXDOMAIN": nxDomain, "SERVFAIL": servFail, "no address": {}, "silence": silence} {
 		t.Run(name, func(t *testing.T) {
-			withNamedPool(t, func(t *testing.T, p *namedPool) {
+			testenv.Run(t, func(t *testing.T) {
+				p := newNamedPool(t)
 				p.mustReach(p.check, p.old)
 				p.dns.set(failure)
 				var waited time.Duration
@@ -188,7 +187,8 @@ func TestFailedLookupsDoNotFailAComet(t *testing.T) {
 
 func TestLookupLeavesMostOfAShortDialTimeout(t *testing.T) {
 	t.Parallel()
-	withNamedPool(t, func(_ *testing.T, p *namedPool) {
+	testenv.Run(t, func(t *testing.T) {
+		p := newNamedPool(t)
 		p.mustReach(p.request, p.old)
 		p.dns.set(silence)
 		p.mustReach(func() (Opened, error) { return p.Dial(Origin{}, lookupPatience/2) }, p.old)
@@ -197,7 +197,8 @@ func TestLookupLeavesMostOfAShortDialTimeout(t *testing.T) {
 
 func TestNameWithoutKnownAddressNeedsItsLookup(t *testing.T) {
 	t.Parallel()
-	withNamedPool(t, func(_ *testing.T, p *namedPool) {
+	testenv.Run(t, func(t *testing.T) {
+		p := newNamedPool(t)
 		p.dns.set(nxDomain)
 		p.mustFail(Unreachable)
 		p.dns.set(silence)
@@ -211,7 +212,8 @@ func TestNameWithoutKnownAddressNeedsItsLookup(t *testing.T) {
 
 func TestMovedNameIsFollowedAtOnce(t *testing.T) {
 	t.Parallel()
-	withNamedPool(t, func(_ *testing.T, p *namedPool) {
+	testenv.Run(t, func(t *testing.T) {
+		p := newNamedPool(t)
 		p.mustReach(p.request, p.old)
 		p.dns.set(dnsReply{ips: []string{p.new}, delay: lookupPatience / 2})
 		p.mustReach(p.check, p.new)
@@ -221,7 +223,8 @@ func TestMovedNameIsFollowedAtOnce(t *testing.T) {
 
 func TestMovedNameIsFollowedAfterASlowLookup(t *testing.T) {
 	t.Parallel()
-	withNamedPool(t, func(_ *testing.T, p *namedPool) {
+	testenv.Run(t, func(t *testing.T) {
+		p := newNamedPool(t)
 		p.mustReach(p.request, p.old)
 		p.dns.set(dnsReply{ips: []string{p.new}, delay: 5 * time.Second})
 		p.mustReach(p.request, p.old)
@@ -242,7 +245,8 @@ func TestAddressThatRefusesIsForgotten(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withNamedPool(t, func(_ *testing.T, p *namedPool) {
+			testenv.Run(t, func(t *testing.T) {
+				p := newNamedPool(t)
 				p.mustReach(p.request, p.old)
 				p.dns.set(nxDomain)
 				p.network.Host("old").Refuse()
@@ -260,7 +264,8 @@ func TestAddressThatRefusesIsForgotten(t *testing.T) {
 func TestNameWithSeveralAddresses(t *testing.T) {
 	t.Parallel()
 	const unreachableIPv6 = "2001:db8::1"
-	withNamedPool(t, func(t *testing.T, p *namedPool) {
+	testenv.Run(t, func(t *testing.T) {
+		p := newNamedPool(t)
 		p.network.Host("old").Refuse()
 		p.dns.set(dnsReply{ips: []string{unreachableIPv6, p.old, p.new}})
 		if took := p.mustReach(p.request, p.new); took != 0 {
@@ -300,7 +305,8 @@ func TestSilentFamilyHasOnlyAHeadStart(t *testing.T) {
 // mark the comet down.
 func TestEventLoopsNeedARecentDialByName(t *testing.T) {
 	t.Parallel()
-	withNamedPool(t, func(t *testing.T, p *namedPool) {
+	testenv.Run(t, func(t *testing.T) {
+		p := newNamedPool(t)
 		literal := New("192.0.2.1:80", p.connector, p.limits)
 		p.loopsMustDial("")
 		p.mustReach(p.request, p.old)
@@ -318,7 +324,8 @@ func TestEventLoopsNeedARecentDialByName(t *testing.T) {
 
 func TestNameIsForgottenWithItsLastPool(t *testing.T) {
 	t.Parallel()
-	withNamedPool(t, func(t *testing.T, p *namedPool) {
+	testenv.Run(t, func(t *testing.T) {
+		p := newNamedPool(t)
 		p.mustReach(p.request, p.old)
 		p.dns.set(silence)
 		second := New(namedComet, p.connector, p.limits)

@@ -10,6 +10,7 @@ import (
 	"github.com/halleycomet/halley/cluster/oort"
 	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // Faults overlap while the comets publish, write and see users come and go. Nothing is ever doubled or out of order, and
@@ -17,8 +18,10 @@ import (
 func TestSmallCloudsConverge(t *testing.T) {
 	t.Parallel()
 	converge(t, "5 comets, short faults", 5, 0, 0, time.Second, time.Second, 5*time.Second, 5*time.Second)
-	converge(t, "7 comets, sessions expire", 7, 12*time.Second, 25*time.Second, 50*time.Second)
-	converge(t, "5 comets, forgotten", 5, forgotten)
+	if testenv.Thorough() {
+		converge(t, "7 comets, sessions expire", 7, 12*time.Second, 25*time.Second, 50*time.Second)
+		converge(t, "5 comets, forgotten", 5, forgotten)
+	}
 }
 
 // forgotten is longer than every timeout. The longest is ForgetAfter of the links.

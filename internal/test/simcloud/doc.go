@@ -28,7 +28,7 @@
 //
 // # What needs real sockets
 //
-// There is no epoll and no TCP_INFO. The balancer has no fast path and no TLS for clients, and closes a WebSocket with
+// There is no epoll and no TCP_INFO. The balancer has no fast path and reads no PROXY header, and closes a WebSocket with
 // 1012 where it would have moved it. Comets park no connections. Hang-ups of waiting clients are noticed on Linux only.
 // A frozen process's timers keep running, so freezing a balancer is not like stopping it.
 //

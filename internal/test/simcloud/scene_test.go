@@ -8,6 +8,7 @@ import (
 	"github.com/halleycomet/halley/bayeux/client"
 	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/simcloud"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // scene is three comets behind a balancer. One of them is the victim. Each has a subscriber of either transport, and a
@@ -113,3 +114,5 @@ func (s *scene) noticedNothing(clients []*simcloud.Client) {
 
 // links is the traffic of the links between the victim and the source of the numbers.
 func (s *scene) links() memnet.Scope { return s.victim.With(s.source.Host).Port(simcloud.BayeuxPort) }
+
+func TestMain(m *testing.M) { testenv.Main(m) }

@@ -9,20 +9,21 @@ import (
 // ThoroughVar names the variable that is "on" in the stages of CI in which tests may take their time.
 const ThoroughVar = "HALLEY_TEST_THOROUGH"
 
-func isThorough() bool { return os.Getenv(ThoroughVar) == "on" }
+// Thorough reports whether [ThoroughVar] is on.
+func Thorough() bool { return os.Getenv(ThoroughVar) == "on" }
 
 // NeedRealTime skips the test unless [ThoroughVar] is on. It is for a test of the kernel, an event loop or a process
 // that depends on a real timeout.
 func NeedRealTime(tb testing.TB) {
 	tb.Helper()
-	if !isThorough() {
+	if !Thorough() {
 		tb.Skipf("skipped: depends on real time; set %s=on to run it", ThoroughVar)
 	}
 }
 
 // Rounds returns how often a test repeats a random or racy scenario: many times if [ThoroughVar] is on, and otherwise few.
 func Rounds(few, many int) int {
-	if isThorough() {
+	if Thorough() {
 		return many
 	}
 	return few
@@ -50,7 +51,7 @@ func NeedVirtualTime(t *testing.T) {
 	t.Cleanup(func() { virtualOnly.Delete(t) })
 }
 
-func onSockets() bool { return socketsAllowed && isThorough() }
+func onSockets() bool { return socketsAllowed && Thorough() }
 
 // runsOnSockets reports whether Run gives a test real sockets and real time.
 func runsOnSockets(t *testing.T) bool {

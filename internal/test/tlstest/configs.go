@@ -7,15 +7,31 @@ import (
 	"io"
 	"net"
 	"os"
+	"sync"
 	"testing"
-	"time"
 )
 
 // Configs returns the configurations of a server and of a client that trusts it.
 func Configs(t testing.TB) (server, client *tls.Config) {
 	t.Helper()
+	shared.Lock()
+	defer shared.Unlock()
+	if shared.server == nil {
+		shared.server, shared.client = newConfigs(t)
+	}
+	return shared.server.Clone(), shared.client.Clone()
+}
+
+// shared has the originals of what Configs returns. Some tests open hundreds of connections, and keys are costly.
+var shared struct {
+	sync.Mutex
+	server, client *tls.Config
+}
+
+func newConfigs(t testing.TB) (server, client *tls.Config) {
+	t.Helper()
 	authority := New(t)
-	pair, err := tls.LoadX509KeyPair(authority.Pair(t, t.TempDir(), time.Now().Add(time.Hour)))
+	pair, err := tls.LoadX509KeyPair(authority.Pair(t, t.TempDir(), farFuture))
 	if err != nil {
 		t.Fatal(err)
 	}

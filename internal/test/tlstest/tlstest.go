@@ -25,11 +25,14 @@ type Authority struct {
 	key  *ecdsa.PrivateKey
 }
 
+// farFuture is an expiry that neither real nor virtual time reaches.
+var farFuture = time.Date(2200, time.January, 1, 0, 0, 0, 0, time.UTC)
+
 // New makes an authority in a directory that ends with the test.
 func New(t testing.TB) *Authority {
 	t.Helper()
 	a := &Authority{File: filepath.Join(t.TempDir(), "ca.pem"), key: newKey(t)}
-	template := certTemplate("authority of the test", time.Now().Add(time.Hour))
+	template := certTemplate("authority of the test", farFuture)
 	template.IsCA, template.BasicConstraintsValid, template.KeyUsage = true, true, x509.KeyUsageCertSign
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &a.key.PublicKey, a.key)
 	if err != nil {
