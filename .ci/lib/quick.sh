@@ -104,7 +104,10 @@ quick() {
 		tested=$(untagged $tested)
 	fi
 	if [ -n "${tested// /}" ]; then
-		run_stage test 'logged go_test $tested'
+		run_stage thorough 'logged thoroughly $tested'
+	fi
+	if grep -qx ./balancer <<<"$tested"; then
+		run_stage test 'logged go_test ./balancer' # in virtual time, which the thorough run has replaced with real sockets
 	fi
 	if grep -vE '_test\.go$|^(e2e|examples)/' <<<"$changed" | grep -E '\.go$|^testdata/released/|^CHANGELOG\.md$' >/dev/null; then
 		run_stage released "${stages[released]}"

@@ -4,18 +4,25 @@
 # The stage vet has already analysed the code, and go test would do so again for each set of build flags.
 go_test() { HALLEY_REQUIRE=$require go test -count=1 -vet=off "$@"; }
 
+# thoroughly ARGUMENT...: tests also wait for real timeouts and play all their rounds, and the balancer's use real sockets.
+thoroughly() { HALLEY_TEST_THOROUGH=on go_test "$@"; }
+
+# race ARGUMENT...: by default, each test binary would sleep for a second before it exits.
+race() { GORACE=atexit_sleep_ms=0 thoroughly -race -timeout 20m "$@"; }
+
 # The programs and libraries run under the race detector for each change. The tools' clients, the examples and the tests that
 # only start processes do so before a release.
 race_tools='/(e2e|examples|internal/crowd)(/|$)'
-race_product() { go_test -race -timeout 20m $(go list ./... | grep -vE "$race_tools"); }
-race_others() { go_test -race -timeout 20m $(go list ./... | grep -E "$race_tools"); }
+race_product() { race $(go list ./... | grep -vE "$race_tools"); }
+race_others() { race $(go list ./... | grep -E "$race_tools"); }
 
-# Once more without the fast path, on the way that everything else must be able to go, and
-# once with clients that come over TLS.
-balancer_variants() {
-	local status=0
-	HALLEY_TEST_FASTPATH=off go_test ./balancer || status=1
-	HALLEY_TEST_TLS=on go_test ./balancer || status=1
+# Virtual time bypasses the fast path, so the balancer's tests run again on real sockets, plain and over TLS. The stage
+# race tests the rest of the product thoroughly, which leaves the tools.
+sockets() {
+	local others status=0
+	others=$(packages_with 'testenv\.(NeedRealTime|Rounds|Thorough)\(' '' | grep -E "$race_tools")
+	thoroughly ./balancer $others || status=1
+	HALLEY_TEST_TLS=on thoroughly ./balancer || status=1
 	return $status
 }
 
@@ -49,7 +56,7 @@ random_seeds() {
 	go_test -tags e2e -run AnyMoment ./e2e/moves -seed 0 || status=1
 	go_test -tags e2e -run RandomPoints ./e2e/resume -seed 0 || status=1
 	go_test ./balancer -run SeededSchedules -schedules 40 || status=1
-	HALLEY_SEED=random go_test -count=10 ./internal/test/simcloud || status=1
+	HALLEY_SEED=random thoroughly -count=10 ./internal/test/simcloud || status=1
 	return $status
 }
 

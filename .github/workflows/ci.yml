@@ -42,7 +42,7 @@ jobs:
             stages: fuzz
           # After the stage install, a test fails if its tool is missing, instead of being skipped.
           - name: race
-            stages: install variants race
+            stages: install sockets race
             root: true
           - name: e2e
             stages: install docker e2e
