@@ -22,7 +22,6 @@ import (
 // Handshakes that no comet can take wait without a goroutine, and are served when one is
 // back, each once and in its order.
 func TestHandshakesWaitOnTheFastPath(t *testing.T) {
-	t.Parallel()
 	needsFastPath(t)
 	cfg := longWaitConfig()
 	cfg.HandshakeWait = time.Minute // connecting all clients over TLS can take seconds

@@ -76,24 +76,32 @@ start_docker() {
 		echo "dockerd is running"
 		return
 	fi
-	local log
+	local log driver
 	log=$(mktemp)
-	# vfs works in every file system, also in one that lies on an overlay itself.
-	dockerd --storage-driver=vfs >"$log" 2>&1 &
+	# vfs copies each layer whole, which takes minutes, but it also works in a file system that is an overlay itself.
+	for driver in overlay2 vfs; do
+		start_dockerd "$driver" "$log" && return
+	done
+	echo "dockerd did not start; its last lines:"
+	tail -n 20 "$log"
+	require=${require/,docker/}
+	echo "docker is no longer required: the compose scenario runs in network namespaces alone (e2e/netns)"
+}
+
+# start_dockerd DRIVER LOG: starts the daemon with this storage driver, and waits until it answers.
+start_dockerd() {
+	dockerd --storage-driver="$1" >"$2" 2>&1 &
 	dockerd_pid=$!
 	for _ in $(seq 60); do
 		if docker info >/dev/null 2>&1; then
-			echo "started dockerd, process $dockerd_pid"
+			echo "started dockerd with $1, process $dockerd_pid"
 			return
 		fi
 		kill -0 "$dockerd_pid" 2>/dev/null || break
 		sleep 1
 	done
-	echo "dockerd did not start; its last lines:"
-	tail -n 20 "$log"
 	stop_docker
-	require=${require/,docker/}
-	echo "docker is no longer required: the compose scenario runs in network namespaces alone (e2e/netns)"
+	return 1
 }
 
 stop_docker() {

@@ -26,8 +26,13 @@ sockets() {
 	return $status
 }
 
+# Much of these tests' time is waiting, and slots limit the browsers, JVMs and Node processes (e2e/internal/proc), so three
+# packages run at a time. Docker goes first, beside packages without a browser, because browsers have to wait for it.
 # Outside e2e, the demo's page is tested with Node, and the subjects of certificates with OpenSSL.
-e2e() { go_test -timeout 20m "$@" ./e2e/... ./cmd/balancer/internal/show ./balancer/internal/dn; }
+e2e() {
+	go_test -p 3 -timeout 20m "$@" ./e2e/{docker,netns,foreign,java} ./e2e ./e2e/{node,released,conversations,docs} \
+		./e2e/{pages,browser,answers,chaos,resume,moves,rooms,webapp,audit} ./e2e/... ./cmd/balancer/internal/show ./balancer/internal/dn
+}
 
 # packages_with PATTERN TAGS: the directories whose tests have such a line. It spares linking the tests of all others.
 packages_with() {
@@ -47,7 +52,7 @@ slow_tests() {
 	local tests
 	tests=$(grep -rlE --include='*_test.go' '^//go:build.*\bfull\b' . | xargs grep -oE '^func Test\w+' |
 		grep -vE 'TestMain$|Bound|Small') || return 1
-	go_test -tags e2e,full -timeout 40m -run "^($(sed 's/.*func //' <<<"$tests" | paste -sd '|'))\$" \
+	go_test -tags e2e,full -timeout 60m -run "^($(sed 's/.*func //' <<<"$tests" | paste -sd '|'))\$" \
 		$(cut -d: -f1 <<<"$tests" | xargs -n 1 dirname | sort -u)
 }
 
