@@ -77,7 +77,9 @@ func build(name, path string) error {
 		return err
 	}
 	defer unlock()
-	args := []string{"build", "-o", shared}
+	// Debug information makes linking slow, and stack traces do not need it. A stamp of the commit would outdate the
+	// program with each commit.
+	args := []string{"build", "-ldflags=-s -w", "-buildvcs=false", "-o", shared}
 	if testenv.Race {
 		args = append(args, "-race")
 	}
