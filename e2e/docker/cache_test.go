@@ -9,13 +9,14 @@ import (
 	"strings"
 )
 
-// compiled adds the standard library and other modules from this machine's build cache, compiled as the Dockerfile
-// would. Halley's own packages are left to the image's build. If the cache's layout changes, that build is only slower.
+// compiled adds the programs' packages from this machine's build cache, compiled as the Dockerfile would. The image's
+// build uses an entry only if it has the same sources, so it still fails if it lacks a file. If the cache's layout
+// changes, that build is only slower.
 func (b *bundle) compiled(module string) {
 	if b.err != nil {
 		return
 	}
-	const format = "{{if and .Export (not (and .Module .Module.Main))}}{{.BuildID}} {{.Export}}{{end}}"
+	const format = "{{if .Export}}{{.BuildID}} {{.Export}}{{end}}"
 	list, err := goOutput(module, "list", "-trimpath", "-deps", "-export", "-f", format, "./cmd/balancer", "./cmd/comet")
 	b.err = err
 	for line := range strings.Lines(string(list)) {
