@@ -6,7 +6,6 @@
 package answers
 
 import (
-	"sync"
 	"testing"
 	"time"
 
@@ -16,7 +15,7 @@ import (
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
 
-func TestMain(m *testing.M) { proc.Main(m) }
+func TestMain(m *testing.M) { proc.MainWithSlots(m) }
 
 // answer is one row: what the clients meet with. All kinds of them do at the same time: those that rest, those that
 // talk, and those that come only then.
@@ -106,21 +105,13 @@ func TestAnswersInPages(t *testing.T) {
 // one process, which falls seconds behind on a busy machine if it has too many.
 func run(t *testing.T, kinds []kind, atOnce int, chosen func(*answer) bool) {
 	t.Helper()
+	rows := proc.NewGroup(t, atOnce)
 	authority := tlstest.New(t)
 	kinds, hosts := openHosts(t, kinds, authority)
-	var rows sync.WaitGroup
-	slots := make(chan struct{}, atOnce)
 	for i := range answers {
-		a := &answers[i]
-		if !chosen(a) {
-			continue
+		if a := &answers[i]; chosen(a) {
+			rows.Run(a.name, func(t *testing.T) { play(t, a, kinds, hosts, authority) })
 		}
-		slots <- struct{}{}
-		rows.Go(func() {
-			defer func() { <-slots }()
-			// Not t.Parallel, which would run as many as there are processors.
-			t.Run(a.name, func(t *testing.T) { play(t, a, kinds, hosts, authority) })
-		})
 	}
 	rows.Wait()
 }

@@ -32,16 +32,20 @@ var (
 func TestMain(m *testing.M) {
 	flag.StringVar(&proc.Prebuilt, "programs", "", "a folder with the balancer and comet to audit, such as a release's")
 	testenv.SideBySide()
-	proc.Main(m)
+	proc.MainWithSlots(m)
 }
 
 func TestShortAudit(t *testing.T) { audit(t, *firstSeed, 18*time.Second) }
 
 func audit(t *testing.T, seed uint64, length time.Duration) {
 	needClients(t)
+	withBrowser := seed%4 == 1 // a browser is costly
+	if withBrowser {
+		proc.KeepsInterfaces(t)
+	}
 	random := rand.New(rand.NewPCG(seed, 0))
 	s, l := newSite(t), newLedger(t, seed)
-	devices := newDevices(s, l, random, seed%4 == 1) // a browser is costly
+	devices := newDevices(s, l, random, withBrowser)
 	publishers := []publisher{newAPIPublisher(s, l, "api1"), newAPIPublisher(s, l, "api2")}
 	for _, d := range devices {
 		d.start()

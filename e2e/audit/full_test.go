@@ -9,12 +9,9 @@ import (
 )
 
 func TestTwentySeeds(t *testing.T) {
-	running := make(chan struct{}, 2)
 	for seed := *firstSeed; seed < *firstSeed+20; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			running <- struct{}{}
-			t.Cleanup(func() { <-running })
 			audit(t, seed, 45*time.Second)
 		})
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/proc"
 )
 
-func TestMain(m *testing.M) { proc.Main(m) }
+func TestMain(m *testing.M) { proc.MainWithSlots(m) }
 
 // screenshots names the variable with the folder that gets a picture of each step.
 const screenshots = "HALLEY_SCREENSHOTS"

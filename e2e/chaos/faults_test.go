@@ -14,7 +14,7 @@ import (
 func TestServers(t *testing.T) {
 	for _, b := range brands {
 		t.Run(b.name, func(t *testing.T) {
-			t.Parallel() // they mostly wait
+			t.Parallel()
 			s := b.start(t, anywhere)
 			t.Run("nothing happens", func(t *testing.T) { nothing(t, b, s, s.url) })
 			t.Run("nothing happens behind a balancer", func(t *testing.T) {

@@ -21,7 +21,7 @@ import (
 	"github.com/halleycomet/halley/internal/crowd/chaos"
 )
 
-func TestMain(m *testing.M) { proc.Main(m) }
+func TestMain(m *testing.M) { proc.MainWithSlots(m) }
 
 // What every run has.
 const (

@@ -21,7 +21,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the recorded answers in testdata/bayeux")
 
-func TestMain(m *testing.M) { proc.Main(m) }
+func TestMain(m *testing.M) { proc.MainWithSlots(m) }
 
 // ours is the server whose answers are the truth; others are compared with it.
 const ours = "comet"

@@ -20,10 +20,11 @@ func TestCompose(t *testing.T) {
 	if testenv.Race {
 		t.Skip("skipped: the programs run in containers, where the race detector sees nothing")
 	}
+	builderImage := builder(t) // Making and removing it changes no interface, so browsers may run meanwhile.
 	proc.ChangesInterfaces(t)
 	p := newProject(t, newestCompose(t))
 	p.copySources()
-	p.env = append(p.env, "BUILDER="+builder(t))
+	p.env = append(p.env, "BUILDER="+builderImage)
 	p.up()
 	p.awaitHealth()
 	keys := p.checkKeys()

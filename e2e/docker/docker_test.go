@@ -12,7 +12,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/proc"
 )
 
-func TestMain(m *testing.M) { proc.Main(m) }
+func TestMain(m *testing.M) { proc.MainWithSlots(m) }
 
 // docker runs one command of the client and returns what it printed. A failure is
 // the test's, but lets it go on: cleanups call this too.

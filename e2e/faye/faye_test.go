@@ -15,7 +15,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/wire"
 )
 
-func TestMain(m *testing.M) { proc.Main(m) }
+func TestMain(m *testing.M) { proc.MainWithSlots(m) }
 
 func TestMatrix(t *testing.T) {
 	var all []matrix.Kind

@@ -14,7 +14,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/proc"
 )
 
-func TestMain(m *testing.M) { proc.Main(m) }
+func TestMain(m *testing.M) { proc.MainWithSlots(m) }
 
 // each runs a test in front of each kind of server.
 func each(t *testing.T, test func(t *testing.T, kind string)) {

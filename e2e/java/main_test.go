@@ -12,4 +12,4 @@ import (
 
 var errNone = errors.New("none yet")
 
-func TestMain(m *testing.M) { proc.Main(m) }
+func TestMain(m *testing.M) { proc.MainWithSlots(m) }

@@ -34,18 +34,16 @@ func TestEveryClient(t *testing.T) {
 	if !testenv.Race { // it is dear, and nothing else runs there than without the race detector
 		all[page] = peer.StartBrowser(t)
 	}
-	for name, test := range map[string]func(*testing.T, hosts){
-		"outlives its comet":                 outlivesComet,
-		"outlives its CometD server":         outlivesServer,
-		"finds its session at a comet":       findsComet,
-		"finds its session at CometD server": func(t *testing.T, h hosts) { t.Helper(); findsServer(t, h) },
-		"finds its learnt session":           func(t *testing.T, h hosts) { t.Helper(); findsServer(t, h, "--learn-sessions", "1000") },
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel() // they mostly wait
-			test(t, all)
-		})
-	}
+	group := proc.NewGroup(t, 2)
+	group.Run("outlives its CometD server", func(t *testing.T) { outlivesServer(t, all) }) // It waits longest.
+	group.Run("outlives its comet", func(t *testing.T) { outlivesComet(t, all) })
+	group.Run("finds its session at a comet", func(t *testing.T) { findsComet(t, all) })
+	group.Run("at CometD servers", func(t *testing.T) {
+		urls := startServers(t)
+		t.Run("finds its session", func(t *testing.T) { findsServer(t, all, urls) })
+		t.Run("finds its learnt session", func(t *testing.T) { findsServer(t, all, urls, "--learn-sessions", "1000") })
+	})
+	group.Wait()
 }
 
 // enter brings one of each to a URL, and waits until it has subscribed to the news over its WebSocket.
@@ -196,12 +194,18 @@ func findsComet(t *testing.T, h hosts) {
 	found(t, s.door, h.enter(t, "http://"+s.door.Addr()+cloud.Path))
 }
 
-func findsServer(t *testing.T, h hosts, flags ...string) {
+// startServers returns the URLs of three CometD servers.
+func startServers(t *testing.T) []string {
 	t.Helper()
 	var urls []string
 	for i := range 3 {
 		urls = append(urls, peer.StartServer(t, peer.JavaServer, fmt.Sprint("server-", i+1), "127.0.0.1:0").URL)
 	}
+	return urls
+}
+
+func findsServer(t *testing.T, h hosts, urls []string, flags ...string) {
+	t.Helper()
 	front := cloud.New(t).StaticBalancer("balancer", urls, flags...)
 	front.Ready()
 	for _, url := range urls {

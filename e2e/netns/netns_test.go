@@ -19,7 +19,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/site"
 )
 
-func TestMain(m *testing.M) { proc.Main(m) }
+func TestMain(m *testing.M) { proc.MainWithSlots(m) }
 
 // TestNamespaces is the compose scenario, as TestCompose of e2e/docker drives it.
 func TestNamespaces(t *testing.T) {

@@ -23,7 +23,7 @@ import (
 // errNone says that a condition waits for something to happen at all.
 var errNone = errors.New("none yet")
 
-func TestMain(m *testing.M) { proc.Main(m) }
+func TestMain(m *testing.M) { proc.MainWithSlots(m) }
 
 // kinds is every version over every transport.
 func kinds() []peer.Options {

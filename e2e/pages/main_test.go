@@ -10,4 +10,4 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/proc"
 )
 
-func TestMain(m *testing.M) { proc.Main(m) }
+func TestMain(m *testing.M) { proc.MainWithSlots(m) }

@@ -23,17 +23,12 @@ var uncompressed = []string{"--ws-enable-extension-permessage-deflate=false"}
 func TestClients(t *testing.T) {
 	t.Parallel()
 	h := startHost(t, "")
-	for name, test := range map[string]func(*testing.T, *peer.Host){
-		"faults":      func(t *testing.T, h *peer.Host) { faults(t, h, newSite(t, uncompressed, nil), "") },
-		"lost answer": lostAnswer,
-		"gaps":        gaps,
-		"replay ids":  replayIDs,
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			test(t, h)
-		})
-	}
+	group := proc.NewGroup(t, 2)
+	group.Run("faults", func(t *testing.T) { faults(t, h, newSite(t, uncompressed, nil), "") })
+	group.Run("lost answer", func(t *testing.T) { lostAnswer(t, h) })
+	group.Run("gaps", func(t *testing.T) { gaps(t, h) })
+	group.Run("replay ids", func(t *testing.T) { replayIDs(t, h) })
+	group.Wait()
 }
 
 // faults takes all clients through a kill, a drain and a freeze of their comet, and a restart of the balancer. They use

@@ -16,9 +16,7 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// These tests keep browsers and crowds of Node clients busy, so they keep go test's default of one parallel test for
-// each processor. With testenv.SideBySide they would starve each other.
-func TestMain(m *testing.M) { proc.Main(m) }
+func TestMain(m *testing.M) { proc.MainWithSlots(m) }
 
 const (
 	durableChannels = "/orders/**,/chat/*,/quiet/*"

@@ -19,10 +19,9 @@ import (
 
 var seed = flag.Uint64("seed", 1, "of the points at which connections are cut; 0 takes a random one")
 
-// The tests with thousands of deliveries do not run in parallel with others, whose clients they would starve.
-
 // Connections break after a random number of bytes, also while they resume. Plain messages still arrive once and in order.
 func TestCutAtRandomPoints(t *testing.T) {
+	t.Parallel()
 	if *seed == 0 {
 		*seed = rand.Uint64()
 	}
@@ -100,6 +99,7 @@ func TestStreamOutlivesTheBalancer(t *testing.T) {
 
 // Clients are moved while a slow network still holds back their messages.
 func TestMovesLoseNoQueuedMessage(t *testing.T) {
+	t.Parallel()
 	for name, move := range map[string]func(*testing.T, *cloud.Balancer, *cloud.Comet){
 		"drain":     drain,
 		"shutdown":  func(_ *testing.T, _ *cloud.Balancer, m *cloud.Comet) { m.Signal(syscall.SIGTERM) },

@@ -29,7 +29,7 @@ const (
 	secret   = "the key with which comets sign it"
 )
 
-func TestMain(m *testing.M) { proc.Main(m) }
+func TestMain(m *testing.M) { proc.MainWithSlots(m) }
 
 // What the users do and must see is in testdata/clients/browser/rooms.
 func TestRooms(t *testing.T) {

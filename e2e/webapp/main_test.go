@@ -9,7 +9,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/proc"
 )
 
-func TestMain(m *testing.M) { proc.Main(m) }
+func TestMain(m *testing.M) { proc.MainWithSlots(m) }
 
 // generations are tested with every change. The others are in full_test.go.
 var generations = []string{"2.9", "4.0"}

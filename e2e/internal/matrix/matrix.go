@@ -3,7 +3,6 @@ package matrix
 import (
 	"errors"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/halleycomet/halley/e2e/internal/cloud"
@@ -36,19 +35,13 @@ const atOnce = 8
 
 // Run runs every scenario with every kind.
 func Run(t *testing.T, kinds ...Kind) {
-	var wg sync.WaitGroup
-	slots := make(chan struct{}, atOnce)
+	group := proc.NewGroup(t, atOnce)
 	for _, k := range kinds {
 		for _, s := range scenarios {
-			wg.Go(func() {
-				slots <- struct{}{}
-				defer func() { <-slots }()
-				// Not t.Parallel, which would run as many as there are processors.
-				t.Run(k.Name()+"/"+s.name, func(t *testing.T) { s.run(t, k) })
-			})
+			group.Run(k.Name()+"/"+s.name, func(t *testing.T) { s.run(t, k) })
 		}
 	}
-	wg.Wait()
+	group.Wait()
 }
 
 var scenarios = []struct {

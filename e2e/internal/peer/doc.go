@@ -4,5 +4,6 @@
 // as the web application of testdata/webapp with its users.
 //
 // It installs what is missing, once for all test binaries (they run at the same time, so a
-// lock file orders them), and skips by name what the machine cannot run.
+// lock file orders them), and skips by name what the machine cannot run. A package that uses it runs its
+// tests by [proc.MainWithSlots].
 package peer

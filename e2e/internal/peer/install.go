@@ -86,10 +86,12 @@ func dir(tb testing.TB, name string) string {
 	return projects[name].prepare(tb, filepath.Join("testdata", "clients", name))
 }
 
-// prepare makes the project ready in a folder of the repository, and returns its full path.
+// prepare makes the project ready in a folder of the repository, and returns its full path. Every use of a peer
+// begins here, so the test has a slot from here on.
 func (p *project) prepare(tb testing.TB, folder string) string {
 	tb.Helper()
 	testenv.Need(tb, p.need)
+	proc.TakeSlot(tb)
 	root, err := proc.Root()
 	if err != nil {
 		tb.Fatal(err)

@@ -43,6 +43,7 @@ func ChangesInterfaces(tb testing.TB) {
 // KeepsInterfaces keeps other tests from changing the network interfaces until this one ends.
 func KeepsInterfaces(tb testing.TB) {
 	tb.Helper()
+	TakeSlot(tb) // A test that still waits for a slot should not hold others up.
 	if !changing.Load() {
 		lockInterfaces(tb, syscall.LOCK_SH)
 	}

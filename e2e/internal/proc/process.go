@@ -43,9 +43,13 @@ type Process struct {
 	code int
 }
 
-// Start starts a process and kills it, if it still lives, when the test ends.
+// Start starts a process and kills it, if it still lives, when the test ends. Under [MainWithSlots], it first waits
+// until the test has a slot.
 func Start(tb testing.TB, s Spec) *Process {
 	tb.Helper()
+	if machineSlots != nil || s.Path == "node" || s.Path == "java" {
+		TakeSlot(tb)
+	}
 	p := &Process{Name: s.Name, tb: tb, done: make(chan struct{}), log: newLines()}
 	p.cmd = exec.Command(s.Path, s.Args...)
 	p.cmd.Dir = s.Dir
