@@ -3,8 +3,8 @@
 // other people's clients and servers are in the directories beside it.
 //
 // Without a build tag, only one run through a kill is made here, and a few quick checks in the other
-// directories. The rest needs the tag e2e; limits on time and memory need bounds as well, and
-// sieges and the benchmarks' small runs need full too.
+// directories. The rest needs the tag e2e; limits on time and memory need bounds and full as well. The
+// benchmarks' small runs and the older versions of other projects need full.
 //
 // Tests under load, and those that stop a process for a time, run one by one; the others are parallel.
 //

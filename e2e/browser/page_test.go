@@ -1,4 +1,4 @@
-//go:build e2e && bounds
+//go:build e2e && bounds && full
 
 package browser
 
