@@ -75,8 +75,8 @@ var answers = []answer{
 
 // kinds are the columns: each library over each of its transports.
 var kinds = []kind{
-	{"CometD JavaScript", peer.WebSocket, "node8", "node8", time.Second},
-	{"CometD JavaScript", peer.LongPolling, "node8", "node8", time.Second},
+	{"CometD JavaScript", peer.WebSocket, peer.JavaScript(), peer.JavaScript(), time.Second},
+	{"CometD JavaScript", peer.LongPolling, peer.JavaScript(), peer.JavaScript(), time.Second},
 	{"CometD Java", peer.WebSocket, "java-client", "java-client", time.Second},
 	{"CometD Java", peer.LongPolling, "java-client", "java-client", time.Second},
 	{"Faye", peer.WebSocket, "faye", "faye", 5 * time.Second},
@@ -85,8 +85,8 @@ var kinds = []kind{
 
 // pages are the columns of what only pages do. Theirs have another origin than the balancer.
 var pages = []kind{
-	{"CometD JavaScript", peer.LongPolling, "node8", inBrowser, time.Second},
-	{"CometD JavaScript", peer.CallbackPolling, "node8", inBrowser, time.Second},
+	{"CometD JavaScript", peer.LongPolling, peer.JavaScript(), inBrowser, time.Second},
+	{"CometD JavaScript", peer.CallbackPolling, peer.JavaScript(), inBrowser, time.Second},
 	{"Faye", peer.CallbackPolling, "faye", inBrowser, 5 * time.Second},
 }
 

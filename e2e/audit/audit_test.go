@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/judge"
+	"github.com/halleycomet/halley/e2e/internal/peer"
 	"github.com/halleycomet/halley/e2e/internal/proc"
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
@@ -35,9 +36,9 @@ func TestMain(m *testing.M) {
 	proc.MainWithSlots(m)
 }
 
-func TestShortAudit(t *testing.T) { audit(t, *firstSeed, 18*time.Second) }
+func TestShortAudit(t *testing.T) { audit(t, *firstSeed, 18*time.Second, []string{peer.JavaScript()}) }
 
-func audit(t *testing.T, seed uint64, length time.Duration) {
+func audit(t *testing.T, seed uint64, length time.Duration, cometds []string) {
 	needClients(t)
 	withBrowser := seed%4 == 1 // a browser is costly
 	if withBrowser {
@@ -45,7 +46,7 @@ func audit(t *testing.T, seed uint64, length time.Duration) {
 	}
 	random := rand.New(rand.NewPCG(seed, 0))
 	s, l := newSite(t), newLedger(t, seed)
-	devices := newDevices(s, l, random, withBrowser)
+	devices := newDevices(s, l, random, cometds, withBrowser)
 	publishers := []publisher{newAPIPublisher(s, l, "api1"), newAPIPublisher(s, l, "api2")}
 	for _, d := range devices {
 		d.start()

@@ -52,7 +52,8 @@ var interests = [][]string{
 	{"/chat/lobby", "/chat/*", "/orders/us", "/orders/**"},
 }
 
-func newDevices(s *site, l *ledger, random *rand.Rand, withBrowser bool) []device {
+// newDevices gives the applications in Node the projects of CometD's client by turns.
+func newDevices(s *site, l *ledger, random *rand.Rand, cometds []string, withBrowser bool) []device {
 	turn := random.IntN(12)
 	app := func(library, transport string) *application {
 		turn++
@@ -66,12 +67,13 @@ func newDevices(s *site, l *ledger, random *rand.Rand, withBrowser bool) []devic
 		return a
 	}
 	const socket, poll = peer.WebSocket, peer.LongPolling
+	cometd := func(i int) string { return cometds[i%len(cometds)] }
 	script := fetchScript(s)
 	devices := []device{
-		newNode(s, l, script, "nodeA", app("node5", socket), app("node7", poll), app("node8", socket), app("node9", poll),
+		newNode(s, l, script, "nodeA", app(cometd(0), socket), app(cometd(1), poll), app(cometd(2), socket), app(cometd(3), poll),
 			app("faye", socket), app("faye", poll), app("halley", socket), app("halley", poll)),
 		newGoProgram(s, l, app("go", socket)),
-		newNode(s, l, releasedScript(s), "nodeB", app("node5", poll), app("node7", socket), app("node8", poll), app("node9", socket),
+		newNode(s, l, releasedScript(s), "nodeB", app(cometd(0), poll), app(cometd(1), socket), app(cometd(2), poll), app(cometd(3), socket),
 			app("faye", socket), app("faye", poll), app("halley", poll), app("halley", socket)),
 		newGoProgram(s, l, app("go", poll)),
 	}

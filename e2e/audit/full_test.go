@@ -4,15 +4,19 @@ package audit
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/e2e/internal/peer"
 )
 
 func TestTwentySeeds(t *testing.T) {
+	everyVersion := append(slices.Clone(peer.OlderJavaScript), peer.JavaScript())
 	for seed := *firstSeed; seed < *firstSeed+20; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			audit(t, seed, 45*time.Second)
+			audit(t, seed, 45*time.Second, everyVersion)
 		})
 	}
 }

@@ -15,20 +15,21 @@ const elsewhere = "http://localhost:8000"
 // Clients in the tabs of a real browser: CometD's and Faye's over all the transports that they have there,
 // from a page of the comet's origin and from another one.
 func TestMatrix(t *testing.T) {
-	b := peer.StartBrowser(t)
-	var all []matrix.Kind
-	for _, o := range []peer.Options{
-		{Project: "node5", Transport: peer.CallbackPolling},
-		{Project: "node7", Transport: peer.CallbackPolling},
-		{Project: "node8", Transport: peer.CallbackPolling},
-		{Project: "node9", Transport: peer.CallbackPolling},
-		{Project: "node9", Transport: peer.WebSocket},
-		{Project: "node9", Transport: peer.LongPolling},
-		{Project: "node9", Transport: peer.LongPolling, Page: elsewhere},
+	runMatrix(t, []peer.Options{
+		{Project: peer.JavaScript(), Transport: peer.CallbackPolling},
+		{Project: peer.JavaScript(), Transport: peer.WebSocket},
+		{Project: peer.JavaScript(), Transport: peer.LongPolling},
+		{Project: peer.JavaScript(), Transport: peer.LongPolling, Page: elsewhere},
 		{Project: "faye", Transport: peer.WebSocket},
 		{Project: "faye", Transport: peer.LongPolling},
 		{Project: "faye", Transport: peer.CallbackPolling, Page: elsewhere},
-	} {
+	})
+}
+
+func runMatrix(t *testing.T, clients []peer.Options) {
+	b := peer.StartBrowser(t)
+	var all []matrix.Kind
+	for _, o := range clients {
 		o.Jar = "all" // the comets are many
 		k := matrix.Kind{Options: o, Start: b.Open, HasAck: o.Project != "faye"}
 		if o.Page != "" {

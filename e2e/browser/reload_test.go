@@ -18,9 +18,9 @@ import (
 func TestReload(t *testing.T) {
 	b := peer.StartBrowser(t)
 	for _, o := range []peer.Options{
-		{Project: "node9", Transport: peer.WebSocket},
-		{Project: "node9", Transport: peer.LongPolling},
-		{Project: "node5", Transport: peer.CallbackPolling},
+		{Project: peer.JavaScript(), Transport: peer.WebSocket},
+		{Project: peer.JavaScript(), Transport: peer.LongPolling},
+		{Project: peer.JavaScript(), Transport: peer.CallbackPolling},
 	} {
 		t.Run(o.Name(), func(t *testing.T) {
 			m := cloud.New(t).Comet("comet-1")

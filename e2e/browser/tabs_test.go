@@ -20,7 +20,7 @@ func TestTwoTabs(t *testing.T) {
 	m := cloud.New(t).Comet("comet-1")
 	b := peer.StartBrowser(t)
 	open := func() *peer.Client {
-		c := b.Open(t, peer.Options{Project: "node9", Transport: peer.LongPolling, URL: m.URL(), Jar: "one"})
+		c := b.Open(t, peer.Options{Project: peer.JavaScript(), Transport: peer.LongPolling, URL: m.URL(), Jar: "one"})
 		c.Subscribe("/chat")
 		c.Connected(proc.Patience, 0)
 		c.Subscribed(proc.Patience, 0, "/chat")

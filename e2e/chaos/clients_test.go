@@ -18,7 +18,7 @@ import (
 // A fault happens to clients of the libraries and to those of the program at the same time: each of these is back when its
 // model is, and by as many handshakes.
 func TestBackLikeTheLibrariesBound(t *testing.T) {
-	all := []*library{{like: chaos.LikeJavaScript, project: "node8"}, {like: chaos.LikeJava, project: "java-client"}, {like: chaos.LikeFaye, project: "faye"}}
+	all := []*library{{like: chaos.LikeJavaScript, project: peer.JavaScript()}, {like: chaos.LikeJava, project: "java-client"}, {like: chaos.LikeFaye, project: "faye"}}
 	for _, l := range all {
 		l.host = peer.StartHost(t, l.project, "")
 	}

@@ -29,8 +29,8 @@ func TestFaultsOverTLS(t *testing.T) {
 	cert, key := authority.Pair(t, t.TempDir(), time.Now().Add(time.Hour))
 	hosts := []host{
 		{peer.StartHost(t, "java-client", authority.File), "java-client"},
-		{peer.StartHost(t, "node9", authority.File), "node9"},
-		{peer.StartBrowser(t, cert), "node8"},
+		{peer.StartHost(t, peer.JavaScript(), authority.File), peer.JavaScript()},
+		{peer.StartBrowser(t, cert), peer.JavaScript()},
 	}
 	for _, tc := range []struct {
 		name   string

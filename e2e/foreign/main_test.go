@@ -83,7 +83,7 @@ func clients(t *testing.T, url, net string, n int) []*peer.Client {
 	var all []*peer.Client
 	for i := range n {
 		all = append(all, peer.Start(t, peer.Options{
-			Project:   []string{"node8", "node7"}[i%2],
+			Project:   peer.JavaScript(),
 			Transport: peer.LongPolling,
 			URL:       url,
 			Local:     fmt.Sprintf("127.0.%s.%d", net, i+1),

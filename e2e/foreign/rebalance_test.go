@@ -20,7 +20,7 @@ func TestRebalance(t *testing.T) {
 	all := clients(t, b.URL(), "46", 3)
 	browser := peer.StartBrowser(t)
 	for i, transport := range []string{peer.WebSocket, peer.WebSocket, peer.LongPolling, peer.LongPolling, peer.LongPolling} {
-		all = append(all, browser.Open(t, peer.Options{Project: "node8", Transport: transport, URL: b.URL(), Jar: fmt.Sprint(i)}))
+		all = append(all, browser.Open(t, peer.Options{Project: peer.JavaScript(), Transport: transport, URL: b.URL(), Jar: fmt.Sprint(i)}))
 	}
 	listen(all[3:], 3)
 	drain(t, b, "undrain", servers[1].URL)

@@ -108,7 +108,7 @@ func secureClients(t *testing.T, url string, authority *tlstest.Authority, place
 		for i, local := range locals {
 			transports = append(transports, []string{peer.WebSocket, peer.LongPolling}[i%2])
 			all = append(all, peer.Start(t, peer.Options{
-				Project: []string{"node8", "node9"}[i/2%2], Transport: transports[len(all)],
+				Project: peer.JavaScript(), Transport: transports[len(all)],
 				URL: url, Local: local, Authority: authority.File,
 			}))
 		}

@@ -19,8 +19,8 @@ func TestBinary(t *testing.T) {
 	var all []*peer.Client
 	for i, o := range []peer.Options{
 		{Project: "java-client", Transport: peer.WebSocket},
-		{Project: "node5", Transport: peer.LongPolling},
-		{Project: "node9", Transport: peer.WebSocket},
+		{Project: peer.JavaScript(), Transport: peer.LongPolling},
+		{Project: peer.JavaScript(), Transport: peer.WebSocket},
 	} {
 		o.URL = comets[i%2].URL()
 		c := peer.Start(t, o)

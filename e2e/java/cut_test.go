@@ -30,7 +30,7 @@ func TestCutLinkOfAJavaServer(t *testing.T) {
 	front.Retarget(m.Listen)
 	joined(t, j, m, url)
 
-	theirs := peer.Start(t, peer.Options{Project: "node8", URL: j.URL, Transport: peer.WebSocket})
+	theirs := peer.Start(t, peer.Options{Project: peer.JavaScript(), URL: j.URL, Transport: peer.WebSocket})
 	theirs.Subscribe("/chat/room")
 	theirs.Subscribed(proc.Patience, 0, "/chat/room")
 	ours := wire.New(t, m.URL())
@@ -81,7 +81,7 @@ func TestCutLinkToAJavaServer(t *testing.T) {
 	ours.MustHandshake()
 	ours.MustSubscribe("/chat/room")
 	ours.Listen()
-	theirs := peer.Start(t, peer.Options{Project: "node8", URL: j.URL, Transport: peer.WebSocket})
+	theirs := peer.Start(t, peer.Options{Project: peer.JavaScript(), URL: j.URL, Transport: peer.WebSocket})
 	theirs.Connected(proc.Patience, 0)
 	proc.Until(t, proc.Patience, "a message crosses the link", func() error {
 		if theirs.Publish("/chat/room", `"probe"`, "probe"); len(ours.Received()) == 0 {

@@ -47,7 +47,7 @@ func TestDurableChannelsReachAJavaServerOnce(t *testing.T) {
 		w.Listen()
 		ours = append(ours, w)
 	}
-	theirs := peer.Start(t, peer.Options{Project: "node8", URL: j.URL, Transport: peer.WebSocket})
+	theirs := peer.Start(t, peer.Options{Project: peer.JavaScript(), URL: j.URL, Transport: peer.WebSocket})
 	theirs.Subscribe(channel)
 	theirs.Connected(proc.Patience, 0)
 	theirs.Subscribed(proc.Patience, 0, channel)

@@ -40,7 +40,7 @@ func TestChatWithAJavaServer(t *testing.T) {
 	ours.MustHandshake()
 	ours.MustSubscribe("/chat/room")
 	ours.Listen()
-	theirs := peer.Start(t, peer.Options{Project: "node8", URL: j.URL, Transport: peer.WebSocket})
+	theirs := peer.Start(t, peer.Options{Project: peer.JavaScript(), URL: j.URL, Transport: peer.WebSocket})
 	theirs.Subscribe("/chat/room")
 	theirs.Connected(proc.Patience, 0)
 	theirs.Subscribed(proc.Patience, 0, "/chat/room")
@@ -97,7 +97,7 @@ func TestJavaServerJoinsTwoComets(t *testing.T) {
 	for _, m := range comets {
 		joined(t, j, m, m.URL())
 	}
-	theirs := peer.Start(t, peer.Options{Project: "node7", URL: j.URL, Transport: peer.LongPolling})
+	theirs := peer.Start(t, peer.Options{Project: peer.JavaScript(), URL: j.URL, Transport: peer.LongPolling})
 	theirs.Subscribe("/chat/room")
 	theirs.Connected(proc.Patience, 0)
 	theirs.Subscribed(proc.Patience, 0, "/chat/room")
@@ -174,7 +174,7 @@ func TestRefusedJavaServerComesBack(t *testing.T) {
 	c.Secret, c.Seeds = right, nil
 	again := c.Comet("comet-1", "--listen", m.Listen)
 	joined(t, j, again, again.URL())
-	theirs := peer.Start(t, peer.Options{Project: "node8", URL: j.URL, Transport: peer.WebSocket})
+	theirs := peer.Start(t, peer.Options{Project: peer.JavaScript(), URL: j.URL, Transport: peer.WebSocket})
 	theirs.Subscribe("/chat/room")
 	theirs.Connected(proc.Patience, 0)
 	theirs.Subscribed(proc.Patience, 0, "/chat/room")

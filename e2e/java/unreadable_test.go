@@ -19,7 +19,7 @@ func TestMessagesThatAJavaServerCannotRead(t *testing.T) {
 	j := peer.StartJava(t, "java", c.Secret, []string{"/chat/**"}, nil)
 	m := c.Comet("comet-1", "--oort", j.URL)
 	joined(t, j, m, m.URL())
-	theirs := peer.Start(t, peer.Options{Project: "node8", URL: j.URL, Transport: peer.WebSocket})
+	theirs := peer.Start(t, peer.Options{Project: peer.JavaScript(), URL: j.URL, Transport: peer.WebSocket})
 	theirs.Subscribe("/chat/room")
 	theirs.Subscribed(proc.Patience, 0, "/chat/room")
 	ours := wire.New(t, m.URL())

@@ -29,11 +29,11 @@ func TestKilledUnderFewBound(t *testing.T) {
 	for _, m := range s.comets {
 		s.speak(m, 30*time.Millisecond, 0)
 	}
-	h := peer.StartHost(t, "node8", "")
+	h := peer.StartHost(t, peer.JavaScript(), "")
 	var rounds [][]back
 	for kills := 1; ; kills++ {
 		// New ones each time: a socket is moved three times a minute at most.
-		all := s.enter(h, "node8", clients)
+		all := s.enter(h, peer.JavaScript(), clients)
 		hit := fullest(all)
 		dead := s.owner(hit[0])
 		before, connections := marks(all), s.door.Accepted()

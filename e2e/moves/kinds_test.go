@@ -5,7 +5,9 @@ package moves
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -19,21 +21,27 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// hosts are processes that have clients of one project each, or pages.
+// hosts are processes that have clients of one project each, or pages. Where the host is nil, each client has a
+// process of its own.
 type hosts map[string]*peer.Host
 
 // page is the host that has a browser.
 const page = "page"
 
-// TestEveryClient has a client of each library and version, in Node, in Java and in a page, go through the same.
+// TestEveryClient has a client of each library, in Node, in Java and in a page, go through the same.
 func TestEveryClient(t *testing.T) {
 	all := hosts{}
-	for _, project := range []string{"node8", "node9", "java-client", "faye"} {
+	for _, project := range []string{peer.JavaScript(), "java-client", "faye"} {
 		all[project] = peer.StartHost(t, project, "")
 	}
 	if !testenv.Race { // it is dear, and nothing else runs there than without the race detector
 		all[page] = peer.StartBrowser(t)
 	}
+	moveClients(t, all)
+}
+
+// moveClients takes a client of each host through every scenario.
+func moveClients(t *testing.T, all hosts) {
 	group := proc.NewGroup(t, 2)
 	group.Run("outlives its CometD server", func(t *testing.T) { outlivesServer(t, all) }) // It waits longest.
 	group.Run("outlives its comet", func(t *testing.T) { outlivesComet(t, all) })
@@ -50,16 +58,16 @@ func TestEveryClient(t *testing.T) {
 func (h hosts) enter(t *testing.T, url string) []*peer.Client {
 	t.Helper()
 	var all []*peer.Client
-	for _, project := range []string{"node5", "node7", "node8", "node9", "java-client", "faye", page} {
+	for _, project := range slices.Sorted(maps.Keys(h)) {
 		o := peer.Options{Project: project, Transport: peer.WebSocket, URL: url, Defaults: true}
 		host := h[project]
 		switch {
-		case project == "node5" || project == "node7": // their cookies are those of the process
+		case host == nil:
 			all = append(all, peer.Start(t, o))
 		case project != page:
 			all = append(all, host.Open(t, o))
-		case host != nil:
-			o.Project = "node9"
+		default:
+			o.Project = peer.JavaScript()
 			c := host.Open(t, o)
 			c.Name = "a page with " + c.Name
 			all = append(all, c)

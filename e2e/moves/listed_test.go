@@ -15,7 +15,7 @@ import (
 // With listed comets, the cookie and the address of a moved WebSocket still lead to the old comet. When that is back, the
 // client's next WebSocket must find the new session all the same, even through a balancer that never saw the move.
 func TestMovedSessionIsFoundAmongListedComets(t *testing.T) {
-	host := peer.StartHost(t, "node8", "")
+	host := peer.StartHost(t, peer.JavaScript(), "")
 	for _, check := range []string{"connect", "bayeux"} {
 		t.Run(check, func(t *testing.T) {
 			s := &scene{T: t, cloud: cloud.New(t)}
@@ -24,7 +24,7 @@ func TestMovedSessionIsFoundAmongListedComets(t *testing.T) {
 			list := []string{"http://" + s.comets[0].Listen, "http://" + s.comets[1].Listen}
 			s.front = s.cloud.StaticBalancer("balancer", list, "--check", check)
 			s.door = cut.New(t, s.front.Listen)
-			all := s.enter(host, "node8", 1)
+			all := s.enter(host, peer.JavaScript(), 1)
 			c := all[0]
 			old := s.owner(c)
 			s.speak(s.comets[1-old], 20*time.Millisecond, 0)

@@ -93,7 +93,7 @@ func TestKilledAtAnyMoment(t *testing.T) {
 	s.front = s.cloud.Balancer("balancer", "--access-log", "stdout")
 	s.covered()
 	s.door = cut.New(t, s.front.Listen)
-	for _, project := range []string{"node8", "java-client", "faye"} {
+	for _, project := range []string{peer.JavaScript(), "java-client", "faye"} {
 		s.hosts = append(s.hosts, peer.StartHost(t, project, ""))
 	}
 	s.come(2)
@@ -151,7 +151,7 @@ func (s *storm) start(i int) {
 
 // come brings n clients of each kind. It does not wait for them.
 func (s *storm) come(n int) {
-	for i, project := range []string{"node8", "java-client", "faye"} {
+	for i, project := range []string{peer.JavaScript(), "java-client", "faye"} {
 		s.all = append(s.all, s.bring(s.hosts[i], project, n)...)
 	}
 }

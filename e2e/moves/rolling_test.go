@@ -38,7 +38,7 @@ func TestRollingRestart(t *testing.T) {
 	s := open(t, 3)
 	f := step{make(chan struct{}), make(chan struct{})}
 	end, report := s.crowd(testenv.Clients(60), f)
-	all := s.enter(peer.StartHost(t, "node8", ""), "node8", 9)
+	all := s.enter(peer.StartHost(t, peer.JavaScript(), ""), peer.JavaScript(), 9)
 	select {
 	case <-f.ready:
 	case r := <-report:

@@ -49,7 +49,7 @@ func compareSilences(t *testing.T, url, fault string) {
 	const channel = "/witnessed"
 	witnesses := map[crowd.Transport]*peer.Client{}
 	for _, transport := range []crowd.Transport{crowd.WebSocket, crowd.LongPolling} {
-		w := peer.Start(t, peer.Options{Project: "node8", URL: url, Transport: string(transport)})
+		w := peer.Start(t, peer.Options{Project: peer.JavaScript(), URL: url, Transport: string(transport)})
 		w.Subscribe(channel)
 		w.Subscribed(proc.Patience, 0, channel)
 		witnesses[transport] = w

@@ -63,7 +63,7 @@ func TestClientsOutlastTheBackend(t *testing.T) {
 
 	rooms := []string{"/rooms/1", "/rooms/2", "/rooms/3"}
 	var all []*peer.Client
-	for _, project := range []string{"node7", "faye"} {
+	for _, project := range []string{peer.JavaScript(), "faye"} {
 		for _, transport := range []string{peer.WebSocket, peer.LongPolling} {
 			p := peer.Start(t, peer.Options{Project: project, Transport: transport, URL: asBrowser(t, b.Listen, fmt.Sprint("user-", len(all)))})
 			for _, room := range rooms {

@@ -61,7 +61,7 @@ func failover(t *testing.T, o peer.Options, net string) (took time.Duration, cli
 // Long-polling: the held poll is answered by the balancer, and the client
 // handshakes after the interval it is told, not after a back-off of its own.
 func TestKillBoundLongPolling(t *testing.T) {
-	for i, project := range []string{"node8", "node7"} {
+	for i, project := range []string{peer.JavaScript(), "node7"} {
 		t.Run(project, func(t *testing.T) {
 			took, c, mark := failover(t, peer.Options{Project: project, Transport: peer.LongPolling}, fmt.Sprint(23+i))
 			if limit := testenv.Bound(500 * time.Millisecond); took > limit {
@@ -77,7 +77,7 @@ func TestKillBoundLongPolling(t *testing.T) {
 // WebSocket: the client waits out one back-off of its own, one second, then it is
 // told to handshake on its first frame.
 func TestKillBoundWebSocket(t *testing.T) {
-	for i, project := range []string{"node8", "node7"} {
+	for i, project := range []string{peer.JavaScript(), "node7"} {
 		t.Run(project, func(t *testing.T) {
 			took, c, mark := failover(t, peer.Options{Project: project, Transport: peer.WebSocket}, fmt.Sprint(25+i))
 			if limit := testenv.Bound(1500 * time.Millisecond); took > limit {

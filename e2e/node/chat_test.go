@@ -12,7 +12,7 @@ import (
 	"github.com/halleycomet/halley/e2e/internal/wire"
 )
 
-// Clients of both versions over both transports chat through the balancer, on
+// Clients over both transports chat through the balancer, on
 // several comets, each message exactly once on each.
 func TestChat(t *testing.T) {
 	c := cloud.New(t)
@@ -164,7 +164,7 @@ func TestAllCometsDown(t *testing.T) {
 		awaitBroken(t, p, marks[i])
 	}
 	// New ones come while nothing is there to hold them.
-	late := peer.Start(t, peer.Options{Project: "node8", Transport: peer.WebSocket, URL: b.URL(), Local: "127.0.22.100"})
+	late := peer.Start(t, peer.Options{Project: peer.JavaScript(), Transport: peer.WebSocket, URL: b.URL(), Local: "127.0.22.100"})
 	late.Subscribe("/chat/room")
 
 	back := c.Comet("comet-1")

@@ -1,8 +1,7 @@
 //go:build e2e
 
-// Package node tests Halley with unmodified CometD JavaScript clients, versions 8
-// and 7, over WebSocket and long-polling, each in a process of its own and bound
-// to an address of its own.
+// Package node tests Halley with unmodified CometD JavaScript clients over WebSocket and long-polling, each in a
+// process of its own and bound to an address of its own.
 package node
 
 import (
@@ -25,13 +24,13 @@ var errNone = errors.New("none yet")
 
 func TestMain(m *testing.M) { proc.MainWithSlots(m) }
 
-// kinds is every version over every transport.
+// kinds are two clients for each transport.
 func kinds() []peer.Options {
 	return []peer.Options{
-		{Project: "node8", Transport: peer.WebSocket},
-		{Project: "node8", Transport: peer.LongPolling},
-		{Project: "node7", Transport: peer.WebSocket},
-		{Project: "node7", Transport: peer.LongPolling},
+		{Project: peer.JavaScript(), Transport: peer.WebSocket},
+		{Project: peer.JavaScript(), Transport: peer.LongPolling},
+		{Project: peer.JavaScript(), Transport: peer.WebSocket},
+		{Project: peer.JavaScript(), Transport: peer.LongPolling},
 	}
 }
 

@@ -52,7 +52,7 @@ func TestRemovedClientsKeepTheirOtherRooms(t *testing.T) {
 		})
 	}
 	var all []*peer.Client
-	for _, project := range []string{"node7", "faye"} {
+	for _, project := range []string{peer.JavaScript(), "faye"} {
 		for _, transport := range []string{peer.WebSocket, peer.LongPolling} {
 			p := peer.Start(t, peer.Options{Project: project, Transport: transport, URL: asBrowser(t, home.Listen, fmt.Sprint("user-", len(all)))})
 			p.Subscribe("/rooms/1")

@@ -47,7 +47,7 @@ func TestBehindAProxy(t *testing.T) {
 				p.followConsole(p.blocks("### Check the result")[0])
 				origin := "http://" + p.here("10.0.0.5:80")
 				for _, transport := range []string{peer.LongPolling, peer.WebSocket} {
-					c := peer.Start(t, peer.Options{Project: "node8", URL: origin + peer.WebappPath, Transport: transport})
+					c := peer.Start(t, peer.Options{Project: peer.JavaScript(), URL: origin + peer.WebappPath, Transport: transport})
 					c.Subscribe("/self")
 					c.Subscribed(proc.Patience, 0, "/self")
 					c.Publish("/self", "1", "1")

@@ -145,7 +145,7 @@ func TestFromCometD(t *testing.T) {
 
 	m.do(m.blocks("### Step 1:")...)
 	for _, transport := range []string{peer.WebSocket, peer.LongPolling, peer.LongPolling} {
-		c := peer.Start(t, peer.Options{Project: "node8", URL: "http://" + m.here("10.0.0.5:8080") + cloud.Path, Transport: transport})
+		c := peer.Start(t, peer.Options{Project: peer.JavaScript(), URL: "http://" + m.here("10.0.0.5:8080") + cloud.Path, Transport: transport})
 		c.Subscribe(room)
 		m.clients = append(m.clients, c)
 	}

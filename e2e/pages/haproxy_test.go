@@ -56,7 +56,7 @@ func TestFromHAProxy(t *testing.T) {
 				peer.LongPolling: "http://" + p.here("10.0.0.5:80"),
 				peer.WebSocket:   "https://" + p.here("10.0.0.5:443"),
 			} {
-				c := peer.Start(t, peer.Options{Project: "node8", URL: url + cloud.Path, Transport: transport, Authority: authority.File})
+				c := peer.Start(t, peer.Options{Project: peer.JavaScript(), URL: url + cloud.Path, Transport: transport, Authority: authority.File})
 				c.Subscribe("/self")
 				c.Subscribed(proc.Patience, 0, "/self")
 				for n := range 10 {

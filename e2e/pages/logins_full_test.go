@@ -4,4 +4,6 @@ package pages
 
 import "testing"
 
-func TestGuidesKeepLoginsOfOtherGenerations(t *testing.T) { followGuides(t, "3.1", "5.0", "8") }
+func TestGuidesKeepLoginsOfOtherGenerations(t *testing.T) {
+	followGuides(t, "2.9", "3.1", "4.0", "5.0")
+}

@@ -28,7 +28,7 @@ type loginSite struct {
 	origin  string
 }
 
-func TestGuidesKeepLogins(t *testing.T) { followGuides(t, "2.9", "4.0") }
+func TestGuidesKeepLogins(t *testing.T) { followGuides(t, "8") }
 
 func followGuides(t *testing.T, generations ...string) {
 	testenv.Need(t, "haproxy")

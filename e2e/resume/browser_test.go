@@ -16,9 +16,9 @@ func TestPages(t *testing.T) {
 	h := peer.StartBrowser(t)
 	s := newSite(t, []string{"--origins", origin, "--max-interval", "2m"}, []string{"--origins", origin})
 	pages := []peer.Options{
-		{Project: "node9", Transport: peer.WebSocket, Reload: true},
-		{Project: "node7", Transport: peer.LongPolling, Reload: true, Ack: true},
-		{Project: "node8", Transport: peer.CallbackPolling},
+		{Project: peer.JavaScript(), Transport: peer.WebSocket, Reload: true},
+		{Project: peer.JavaScript(), Transport: peer.LongPolling, Reload: true, Ack: true},
+		{Project: peer.JavaScript(), Transport: peer.CallbackPolling},
 		{Project: "faye", Transport: peer.CallbackPolling},
 	}
 	var all []subscriber

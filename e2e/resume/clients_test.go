@@ -37,11 +37,11 @@ func faults(t *testing.T, h *peer.Host, s *site, url string, balancerFlags ...st
 	if url == "" {
 		url = s.front.URL()
 	}
-	all := subscribeAll(t, h, kinds, url, "/orders/**", "/orders/eu", "/chat/*", "/quiet/kill", "/quiet/drain", "/quiet/freeze", "/quiet/restart")
+	all := subscribeAll(t, h, kinds(), url, "/orders/**", "/orders/eu", "/chat/*", "/quiet/kill", "/quiet/drain", "/quiet/freeze", "/quiet/restart")
 	for _, transport := range []string{peer.WebSocket, peer.LongPolling} {
 		all = append(all, subscribe(t, h, peer.Options{Project: jsforce, Transport: transport, URL: url}, "/orders/eu"))
 	}
-	plain := subscribe(t, h, peer.Options{Project: "node9", Transport: peer.WebSocket, URL: url}, "/orders/eu")
+	plain := subscribe(t, h, peer.Options{Project: peer.JavaScript(), Transport: peer.WebSocket, URL: url}, "/orders/eu")
 	l := newLedger(t, s.publishing.URL())
 	l.reaches(all, "/orders/eu") // jsforce has no position until it has had a message
 	busy := []string{"/orders/eu", "/orders/us/west", "/chat/lobby"}
@@ -76,7 +76,7 @@ func faults(t *testing.T, h *peer.Host, s *site, url string, balancerFlags ...st
 	stop()
 	l.audit(all)
 
-	for i, o := range kinds {
+	for i, o := range kinds() {
 		if got := all[i].Transport(); got != o.Transport {
 			t.Errorf("%s ends up with %s", all[i].Name, got)
 		}
@@ -104,7 +104,7 @@ func lostAnswer(t *testing.T, h *peer.Host) {
 	s := newSite(t, []string{"--max-interval", "2m"}, nil)
 	var all []subscriber
 	var proxies []*cut.Proxy
-	for _, o := range withReleased {
+	for _, o := range withReleased() {
 		p := cut.New(t, s.front.Listen)
 		o.URL, o.Resume = "http://"+p.Addr()+cloud.Path, true
 		all, proxies = append(all, subscribe(t, h, o, "/orders/**", "/chat/lobby")), append(proxies, p)
@@ -130,7 +130,7 @@ func lostAnswer(t *testing.T, h *peer.Host) {
 	}
 	l.publish("/orders/eu")
 	l.audit(all)
-	for _, c := range all[:len(withReleased)] { // jsforce needs a new session
+	for _, c := range all[:len(withReleased())] { // jsforce needs a new session
 		if n := c.Times("handshake"); n != 1 {
 			t.Errorf("%s made %d handshakes", c.Name, n)
 		}
@@ -149,7 +149,7 @@ func gaps(t *testing.T, h *peer.Host) {
 	awaitStore(t, m)
 	b := c.StaticBalancer("balancer", []string{"http://" + addr})
 	b.Ready()
-	all, l := subscribeAll(t, h, withReleased, b.URL(), "/orders/**"), newLedger(t, m.URL())
+	all, l := subscribeAll(t, h, withReleased(), b.URL(), "/orders/**"), newLedger(t, m.URL())
 	l.reaches(all, "/orders/eu")
 	m.Kill()
 	m = start(first...)

@@ -17,7 +17,8 @@ import (
 func TestAwayForAMinute(t *testing.T) {
 	t.Parallel()
 	h, s := startHost(t, ""), newSite(t, nil, nil)
-	all := subscribeAll(t, h, kinds, s.front.URL(), "/orders/**", "/orders/eu", "/quiet/away")
+	everyVersion := kindsWith(append([]string{peer.JavaScript()}, peer.OlderJavaScript...)...)
+	all := subscribeAll(t, h, everyVersion, s.front.URL(), "/orders/**", "/orders/eu", "/quiet/away")
 	all = append(all, subscribe(t, h, peer.Options{Project: jsforce, Transport: peer.LongPolling, URL: s.front.URL()}, "/orders/eu"))
 	l := newLedger(t, s.publishing.URL())
 	l.reaches(all, "/orders/eu")

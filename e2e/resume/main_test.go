@@ -23,27 +23,31 @@ const (
 	jsforce         = "resume" // its project
 )
 
-// kinds are each library with each transport that it has in Node. CometD's have the ack extension by turns.
-var kinds = []peer.Options{
-	{Project: "node5", Transport: peer.WebSocket},
-	{Project: "node5", Transport: peer.LongPolling, Ack: true},
-	{Project: "node7", Transport: peer.WebSocket, Ack: true},
-	{Project: "node7", Transport: peer.LongPolling},
-	{Project: "node8", Transport: peer.WebSocket},
-	{Project: "node8", Transport: peer.LongPolling, Ack: true},
-	{Project: "node9", Transport: peer.WebSocket, Ack: true},
-	{Project: "node9", Transport: peer.LongPolling},
-	{Project: "faye", Transport: peer.WebSocket},
-	{Project: "faye", Transport: peer.LongPolling},
+// kinds have CometD's client over each transport, with and without the ack extension, and Faye's.
+func kinds() []peer.Options { return kindsWith(peer.JavaScript(), peer.JavaScript()) }
+
+// kindsWith returns these projects of CometD and Faye's, with each transport that they have in Node. CometD's have the ack
+// extension by turns.
+func kindsWith(cometds ...string) (all []peer.Options) {
+	for i, project := range cometds {
+		all = append(all,
+			peer.Options{Project: project, Transport: peer.WebSocket, Ack: i%2 == 1},
+			peer.Options{Project: project, Transport: peer.LongPolling, Ack: i%2 == 0})
+	}
+	return append(all,
+		peer.Options{Project: "faye", Transport: peer.WebSocket},
+		peer.Options{Project: "faye", Transport: peer.LongPolling})
 }
 
 // withReleased adds the last release's halley.js, which browsers have cached. That does not survive a lost subscribe.
-var withReleased = slices.Concat(kinds, []peer.Options{
-	{Project: "node9", Transport: peer.WebSocket, Released: true},
-	{Project: "node7", Transport: peer.LongPolling, Released: true},
-	{Project: "faye", Transport: peer.WebSocket, Released: true},
-})
+func withReleased() []peer.Options {
+	return append(kinds(),
+		peer.Options{Project: peer.JavaScript(), Transport: peer.WebSocket, Released: true},
+		peer.Options{Project: peer.JavaScript(), Transport: peer.LongPolling, Released: true},
+		peer.Options{Project: "faye", Transport: peer.WebSocket, Released: true})
+}
 
+// needLibraries installs all versions, because testdata/clients/resume/libraries.js loads them all.
 func needLibraries(t *testing.T) {
 	for _, project := range []string{"node5", "node7", "node8", "node9", "faye", jsforce} {
 		peer.Need(t, project)

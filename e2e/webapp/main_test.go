@@ -12,7 +12,7 @@ import (
 func TestMain(m *testing.M) { proc.MainWithSlots(m) }
 
 // generations are tested with every change. The others are in full_test.go.
-var generations = []string{"2.9", "4.0"}
+var generations = []string{"8"}
 
 // runGenerations runs a test for each generation, side by side.
 func runGenerations(t *testing.T, generations []string, test func(t *testing.T, generation string)) {

@@ -4,7 +4,6 @@ package webapp
 
 import (
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -15,11 +14,15 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// Users in Chromium keep their login and their responses through what happens to their Tomcat.
-func TestApplicationRequestsOnTomcat(t *testing.T) {
-	t.Parallel()
+func TestApplicationRequests(t *testing.T) {
+	runGenerations(t, generations, func(t *testing.T, generation string) { keepLogins(t, generation) })
+}
+
+// keepLogins has users in Chromium keep their login and their responses through what happens to their server. It returns
+// one of the users, that user's server, and the balancer.
+func keepLogins(t *testing.T, generation string) (*peer.User, *peer.Webapp, *cloud.Balancer) {
 	s := &site{browser: peer.StartWebappBrowser(t)}
-	s.servers = peer.StartWebappPair(t, peer.WebappOptions{Generation: "4.0", Secret: "secret", Timeout: 2 * time.Second})
+	s.servers = peer.StartWebappPair(t, peer.WebappOptions{Generation: generation, Secret: "secret", Timeout: 2 * time.Second})
 	b := s.startBalancer(t, peer.GuardSession, "--place", "auto")
 	var users peer.Users
 	for _, transport := range []string{peer.LongPolling, peer.WebSocket, peer.LongPolling, peer.WebSocket} {
@@ -48,9 +51,7 @@ func TestApplicationRequestsOnTomcat(t *testing.T) {
 	})
 	awaitTwoHealthy(t, b)
 	checkLoggedIn()
-
-	t.Log("a graceful stop during an order")
-	meanwhile(t, func() { users[0].RequestSlowly(100) }, func() { stopGracefully(t, home, b) })
+	return users[0], home, b
 }
 
 // meanwhile runs fault beside what a user does.
@@ -63,13 +64,4 @@ func meanwhile(t *testing.T, user, fault func()) {
 	}()
 	defer func() { <-done }()
 	user()
-}
-
-func stopGracefully(t *testing.T, server *peer.Webapp, b *cloud.Balancer) {
-	defer server.Send("finish")
-	testenv.Until(t, proc.Patience, "the server has the order", func() bool { return server.Times("slow") > 0 })
-	if err := server.Send("stop-listening"); err != nil {
-		t.Error(err)
-	}
-	testenv.Until(t, proc.Patience, "the server is down", func() bool { return strings.Contains(b.Log(), "connection_refused") })
 }

@@ -13,7 +13,7 @@ import (
 )
 
 func TestToolsBehindALogin(t *testing.T) {
-	runGenerations(t, generations, func(t *testing.T, generation string) {
+	runGenerations(t, []string{"2.9", "4.0"}, func(t *testing.T, generation string) {
 		pair := peer.StartWebappPair(t, peer.WebappOptions{Generation: generation, Secret: "secret", Guard: peer.GuardRedirect})
 		a, b := pair[0].Origin()+peer.WebappPath, pair[1].Origin()+peer.WebappPath
 		login := []string{"--login", "/app/login", "user=u{n}"}

@@ -89,7 +89,7 @@ each(cometds, 'callbacks that return one by one each catch up, and a listener he
     }
 });
 
-each(['node5', 'node9'], 'positions do not swell a batch beyond what the comet takes', async (project) => {
+each(cometds, 'positions do not swell a batch beyond what the comet takes', async (project) => {
     for (const limit of [65536, 8192]) {
         const {page, comet, component} = await start(project);
         const parts = Array.from({length: 500}, (_, i) => component(`/orders/${1e9 + i}`));

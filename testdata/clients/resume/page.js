@@ -120,7 +120,8 @@ async function connected(project, options) {
     return page;
 }
 
-const cometds = ['node5', 'node7', 'node8', 'node9'];
+// e2e/resume repeats the tests with each older version.
+const cometds = [process.env.HALLEY_TEST_COMETD_JS || 'node9'];
 
 /** @param {string[]} projects @param {string} name @param {(project: string, t: test.TestContext) => Promise<void>} run */
 function each(projects, name, run) {
