@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 
@@ -21,6 +22,7 @@ type project struct {
 	sums  []string   // patterns of the files whose content decides whether it is ready
 	out   string     // what the command makes: the stamp lies in it, and goes with it
 	steps [][]string // one of these commands, tried in order, makes it ready
+	tune  []string   // a command that then makes its program start faster; it may fail
 	once  sync.Once
 	err   error
 }
@@ -38,9 +40,9 @@ var projects = map[string]*project{
 	"resume":      ofNode(),
 	"react":       ofNode(),
 	"flask":       ofPython(),
-	"java-oort":   ofJava("OortNode", "Application"),
-	"java-client": ofJava("Client"),
-	"java-server": ofJava("Server"),
+	"java-oort":   ofJavaServer("java-oort"),
+	"java-client": ofJava(),
+	"java-server": ofJavaServer("java-server"),
 }
 
 func ofNode() *project {
@@ -55,15 +57,20 @@ func ofPython() *project {
 	}}
 }
 
-func ofJava(classes ...string) *project {
-	sums := []string{"pom.xml"}
-	for _, class := range classes {
-		sums = append(sums, "src/main/java/halley/"+class+".java")
-	}
+func ofJava() *project {
+	sums := []string{"pom.xml", "src/main/java/halley/*.java"}
 	return &project{need: "java", sums: sums, out: "target", steps: [][]string{
 		{"mvn", "-B", "-q", "-o", "package"},
 		{"mvn", "-B", "-q", "package"},
 	}}
+}
+
+// ofJavaServer also runs the server once, to archive its classes. The server stops at once, because its stdin is empty.
+func ofJavaServer(name string) *project {
+	p := ofJava()
+	p.tune = append([]string{"java", "-XX:ArchiveClassesAtExit=" + classArchive}, quickJVM...)
+	p.tune = append(p.tune, "-jar", "target/"+name+".jar", "--listen", "127.0.0.1:0")
+	return p
 }
 
 // errStep marks that the commands failed which fetch and build: what the machine
@@ -119,6 +126,7 @@ func (p *project) install(path string) error {
 	if err != nil {
 		return err
 	}
+	want = append(want, strings.Join(p.tune, " ")...)
 	stamp := filepath.Join(path, p.out, ".installed")
 	if have, err := os.ReadFile(stamp); err == nil && bytes.Equal(have, want) {
 		return nil
@@ -129,11 +137,21 @@ func (p *project) install(path string) error {
 		cmd.Dir = path
 		out, err := cmd.CombinedOutput()
 		if err == nil {
+			p.runTune(path)
 			return os.WriteFile(stamp, want, 0o644)
 		}
 		failed = fmt.Errorf("%w: %v: %w\n%s", errStep, step, err, out)
 	}
 	return failed
+}
+
+func (p *project) runTune(path string) {
+	if p.tune == nil {
+		return
+	}
+	cmd := exec.Command(p.tune[0], p.tune[1:]...)
+	cmd.Dir = path
+	_ = cmd.Run() // The program also runs without it.
 }
 
 // readFiles joins the content of the files that match the patterns.

@@ -10,9 +10,20 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// jvm are the arguments with which java runs a project for a short test: it starts with less work than by default.
+// quickJVM are flags with which a JVM does less work in a short test than by default.
+var quickJVM = []string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"}
+
+// classArchive has the classes of a server, parsed and verified, which halves the work of its start.
+const classArchive = "target/classes.jsa"
+
+// jvm are the arguments with which java runs a project for a short test.
 func jvm(heap, project string) []string {
-	return []string{"-Xmx" + heap, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-jar", "target/" + project + ".jar"}
+	args := append([]string{"-Xmx" + heap}, quickJVM...)
+	if projects[project].tune != nil {
+		// The JVM does without an archive that is missing or outdated. It would say so on stdout, which is for events.
+		args = append(args, "-XX:SharedArchiveFile="+classArchive, "-Xlog:disable", "-Xlog:all=warning:stderr")
+	}
+	return append(args, "-jar", "target/"+project+".jar")
 }
 
 // Java is CometD's Java server with Oort.
