@@ -50,8 +50,9 @@ func elsewhere(t *testing.T, b *cloud.Balancer, comets []*cloud.Comet, than *clo
 func TestKilledCometsSessionsAreToldToHandshake(t *testing.T) {
 	t.Parallel()
 	c := cloud.New(t)
-	comets := c.Comets(3)
-	b := c.Balancer("balancer")
+	// The kill is noticed by broken connections. The timeouts are put out of a busy machine's reach.
+	comets := c.Comets(3, "--timeout", "1m", "--max-interval", "10m")
+	b := c.Balancer("balancer", "--check-timeout", "1m", "--dial-timeout", "1m")
 	if testenv.Linux {
 		b.Covers(comets...) // It connects from many loopback addresses.
 	} else {

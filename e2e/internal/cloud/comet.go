@@ -36,13 +36,13 @@ func (c *Cloud) Comet(name string, args ...string) *Comet {
 	return m
 }
 
-// Comets starts n comets, named comet-1 and so on, and waits until each of them
-// carries a message to each other.
-func (c *Cloud) Comets(n int) []*Comet {
+// Comets starts n comets, named comet-1 and so on, with the same flags. It waits
+// until each of them carries a message to each other.
+func (c *Cloud) Comets(n int, args ...string) []*Comet {
 	c.tb.Helper()
 	var all []*Comet
 	for i := range n {
-		all = append(all, c.Comet(fmt.Sprintf("comet-%d", i+1)))
+		all = append(all, c.Comet(fmt.Sprintf("comet-%d", i+1), args...))
 	}
 	c.Linked(all...)
 	return all
