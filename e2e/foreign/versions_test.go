@@ -9,8 +9,6 @@ import (
 )
 
 func TestOlderVersions(t *testing.T) {
-	for _, project := range []string{"node7", "node8"} {
-		peer.Repeat(t, project, TestFleet, TestRollingRestart, TestFailover, TestStandstill)
-	}
-	peer.Repeat(t, "node8", TestSecureFleet)
+	peer.Repeat(t, "node7", TestFleet, TestRollingRestart, TestFailover, TestStandstill)
+	peer.Repeat(t, "node8", TestFleet, TestRollingRestart, TestFailover, TestStandstill, TestSecureFleet)
 }
