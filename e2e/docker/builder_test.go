@@ -16,6 +16,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/halleycomet/halley/e2e/internal/proc"
 )
@@ -121,7 +122,8 @@ func (b *bundle) file(path, name string) {
 		b.err = err
 		return
 	}
-	b.err = b.WriteHeader(&tar.Header{Name: name, Mode: int64(info.Mode().Perm()), Size: info.Size()})
+	// The go command touches each old entry of its cache that it uses, and Docker would then store the entry again.
+	b.err = b.WriteHeader(&tar.Header{Name: name, Mode: int64(info.Mode().Perm()), Size: info.Size(), ModTime: time.Now()})
 	if b.err == nil {
 		_, b.err = io.Copy(b, f)
 	}
