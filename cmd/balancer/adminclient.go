@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/balancer"
+	"github.com/halleycomet/halley/internal/net/seam"
 	"github.com/halleycomet/halley/internal/program/cli"
 )
 
@@ -75,6 +76,14 @@ func dialAddr(addr string) string {
 	return addr
 }
 
+// httpClient returns a client for the host of ctx.
+func httpClient(ctx context.Context) *http.Client {
+	if dial := seam.DialFunc(ctx); dial != nil {
+		return &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
+	}
+	return http.DefaultClient
+}
+
 // requestJSON sends a request and decodes the answer.
 func (a *adminClient) requestJSON(ctx context.Context, method, path string, into any) error {
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
@@ -86,7 +95,7 @@ func (a *adminClient) requestJSON(ctx context.Context, method, path string, into
 	if a.token != "" {
 		req.Header.Set("Authorization", "Bearer "+a.token)
 	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := httpClient(ctx).Do(req)
 	if err != nil {
 		return err
 	}

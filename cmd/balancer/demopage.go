@@ -20,7 +20,7 @@ type demoFleet struct {
 }
 
 // addDemoPage adds the page to the balancer. The page's own clients connect like all others.
-func (p *process) addDemoPage() (err error) {
+func (p *process) addDemoPage(ctx context.Context) (err error) {
 	c := &demoFleet{balancer: p.balancer, containers: &p.containers}
 	if p.members != nil {
 		c.kill = func(tag string) error { return p.members.current.Load().Kill(tag) }
@@ -33,7 +33,7 @@ func (p *process) addDemoPage() (err error) {
 		at = p.listeners.TLS
 	}
 	b := &p.set.balancer
-	p.demoPage, err = show.New(context.Background(), show.Config{
+	p.demoPage, err = show.New(context.WithoutCancel(ctx), show.Config{
 		Fleet: c, Origins: b.Origins, Cookie: b.Cookie, URL: show.OwnURL(scheme, at.Addr(), b.Path), Log: p.log,
 		Rebalancing: func() bool { return p.balancer.Rebalancing().UnderWay() },
 	})

@@ -42,7 +42,7 @@ var socketSettings = []string{"listen", "tls-listen", "admin"}
 
 // bindListeners gets the listening sockets from a supervisor, from the balancer that has them now, or by
 // binding the addresses.
-func (p *process) bindListeners() (err error) {
+func (p *process) bindListeners(ctx context.Context) (err error) {
 	given, err := handover.Activated(socketSettings...)
 	if err != nil {
 		return cli.Usagef("%v", err) // a supervisor need not try again
@@ -64,7 +64,7 @@ func (p *process) bindListeners() (err error) {
 	if p.predecessor != nil {
 		from = append(from, p.predecessor.Take)
 	}
-	p.listeners, err = p.set.Bind(from...)
+	p.listeners, err = p.set.Bind(ctx, from...)
 	for setting, ln := range given {
 		ln.Close()
 		err = errors.Join(err, cli.Usagef("socket activation: there is a socket for %s, which is not set", setting))

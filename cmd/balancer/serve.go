@@ -44,7 +44,7 @@ func serveCommand() cli.Command {
 				sighup := make(chan os.Signal, 1)
 				signal.Notify(sighup, syscall.SIGHUP)
 				defer signal.Stop(sighup)
-				p, err := newProcess(set, log, level, events, call, sighup)
+				p, err := newProcess(ctx, set, log, level, events, call, sighup)
 				if err != nil {
 					return err
 				}
@@ -91,17 +91,17 @@ type process struct {
 }
 
 // newProcess builds the parts. Apart from listening, nothing runs yet.
-func newProcess(set *settings, log *zap.Logger, level zap.AtomicLevel, events *recent.Lines, call cli.Call, sighup chan os.Signal) (*process, error) {
+func newProcess(ctx context.Context, set *settings, log *zap.Logger, level zap.AtomicLevel, events *recent.Lines, call cli.Call, sighup chan os.Signal) (*process, error) {
 	p := &process{set: set, log: log, level: level, serving: make(chan struct{}), offering: make(chan struct{})}
-	if err := p.buildComponents(events, call, sighup); err != nil {
+	if err := p.buildComponents(ctx, events, call, sighup); err != nil {
 		p.closeListeners()
 		return nil, err
 	}
 	return p, nil
 }
 
-func (p *process) buildComponents(events *recent.Lines, call cli.Call, sighup chan os.Signal) (err error) {
-	if err = p.bindListeners(); err != nil {
+func (p *process) buildComponents(ctx context.Context, events *recent.Lines, call cli.Call, sighup chan os.Signal) (err error) {
+	if err = p.bindListeners(ctx); err != nil {
 		return err
 	}
 	if p.set.Gossips() {
@@ -129,7 +129,7 @@ func (p *process) buildComponents(events *recent.Lines, call cli.Call, sighup ch
 		p.balancer.InheritTicketKeys(p.predecessor.TicketKeys())
 	}
 	if p.set.demoPage {
-		if err = p.addDemoPage(); err != nil {
+		if err = p.addDemoPage(ctx); err != nil {
 			return err
 		}
 	}
@@ -180,7 +180,7 @@ func (p *process) run(ctx context.Context) error {
 	defer p.state.stop()
 	var g run.Group
 	add := func(name string, run func(context.Context) error) {
-		execute, interrupt := cli.Actor(run)
+		execute, interrupt := cli.Actor(ctx, run)
 		g.Add(func() error {
 			if err := execute(); err != nil {
 				return fmt.Errorf("%s: %w", name, err)

@@ -96,7 +96,7 @@ func runPub(ctx context.Context, flags *toolFlags, url, channel string, data bay
 		last = err
 		waits.onRetry(err)
 	}
-	c, err := flags.client.newClient(cfg, nil)
+	c, err := flags.client.newClient(ctx, cfg, nil)
 	if err != nil {
 		return err
 	}

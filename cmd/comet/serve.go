@@ -18,6 +18,7 @@ import (
 	"github.com/halleycomet/halley/comet"
 	"github.com/halleycomet/halley/comet/node"
 	"github.com/halleycomet/halley/internal/net/hostaddr"
+	"github.com/halleycomet/halley/internal/net/seam"
 	"github.com/halleycomet/halley/internal/program/admin"
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/program/sdnotify"
@@ -56,11 +57,12 @@ func serveCommand() cli.Command {
 // runComet runs one incarnation of the comet until ctx ends, and waits at most --drain-timeout for it to leave.
 func runComet(ctx context.Context, set *settings, log *zap.Logger, level zap.AtomicLevel) error {
 	found := newAddrWatcher(set) // before binding, so that changes during binding are noticed
-	listeners, err := set.Bind()
+	listeners, err := set.Bind(ctx)
 	if err != nil {
 		return err
 	}
 	defer listeners.Close()
+	set.oort.Dial = seam.DialFunc(ctx)
 	n, err := newNode(set, listeners, log, level)
 	if err != nil {
 		return err

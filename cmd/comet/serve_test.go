@@ -291,7 +291,7 @@ func TestWhoLetsItselfBeKilled(t *testing.T) {
 			t.Error("it lets itself be killed unless it is told not to")
 		}
 		set.demoKill = willing
-		listeners, err := set.Bind()
+		listeners, err := set.Bind(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -139,7 +139,7 @@ func (n *storeNode) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	listeners, err := n.admin.Bind()
+	listeners, err := n.admin.Bind(ctx)
 	if err != nil {
 		return err
 	}

@@ -111,7 +111,7 @@ func runSub(ctx context.Context, flags *toolFlags, options subOptions, url strin
 	}
 	cfg.Durable, cfg.OnMessage, cfg.OnGap = true, s.printMessage, s.warnOfGap
 	var err error
-	s.client, err = flags.client.newClient(cfg, nil)
+	s.client, err = flags.client.newClient(ctx, cfg, nil)
 	if err != nil {
 		return err
 	}

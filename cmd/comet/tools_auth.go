@@ -18,6 +18,7 @@ import (
 	"github.com/halleycomet/halley/internal/crowd"
 	"github.com/halleycomet/halley/internal/crowd/chaos"
 	"github.com/halleycomet/halley/internal/files/tlsfiles"
+	"github.com/halleycomet/halley/internal/net/seam"
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/program/redact"
 )
@@ -91,19 +92,20 @@ func (f *clientFlags) logIn(ctx context.Context, address string, user int) (*cro
 	}
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: f.config.Clone()}
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: seam.DialFunc(ctx), TLSClientConfig: f.config.Clone()}
 	browser := crowd.Browser{Server: u, Transport: transport, Header: header, Cookies: &crowd.Jar{}}
 	return browser.Cookies, browser.LogIn(ctx, f.login, user)
 }
 
 // newClient creates a client with the cookies of a login, which may be nil. It can fail only because of the command line.
-func (f *clientFlags) newClient(cfg client.Config, cookies *crowd.Jar) (*client.Client, error) {
+func (f *clientFlags) newClient(ctx context.Context, cfg client.Config, cookies *crowd.Jar) (*client.Client, error) {
 	u, header, err := f.authorizeURL(cfg.URL)
 	if err != nil {
 		return nil, err
 	}
 	cookies.AddTo(header)
 	cfg.URL, cfg.Header, cfg.TLS = u.String(), header, f.config
+	cfg.Dial = seam.DialFunc(ctx)
 	c, err := client.New(cfg)
 	if err != nil {
 		return nil, cli.Usagef("%v", err)

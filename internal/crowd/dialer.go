@@ -122,8 +122,9 @@ func (d *Dialer) dialAs(ctx context.Context, client int) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if d.Frozen > 0 && client >= d.Frozen {
-		if err := conn.(*net.TCPConn).SetReadBuffer(4 << 10); err != nil {
+	isFrozen := d.Frozen > 0 && client >= d.Frozen
+	if tcp, ok := conn.(*net.TCPConn); ok && isFrozen {
+		if err := tcp.SetReadBuffer(4 << 10); err != nil {
 			conn.Close()
 			return nil, err
 		}
@@ -145,13 +146,7 @@ func (d *Dialer) dialAs(ctx context.Context, client int) (net.Conn, error) {
 const keepAlive = 45 * time.Second
 
 func (d *Dialer) dialTCP(ctx context.Context, client int, address string) (net.Conn, error) {
-	if host := seam.HostOf(ctx); host != nil {
-		ctx, cancel := context.WithTimeout(ctx, d.timeout)
-		defer cancel()
-		return host.DialContext(ctx, "tcp", address)
-	}
-	nd := net.Dialer{Timeout: d.timeout, LocalAddr: d.SourceAddr(client), KeepAlive: keepAlive}
-	return nd.DialContext(ctx, "tcp", address)
+	return seam.Dial(ctx, &net.Dialer{Timeout: d.timeout, LocalAddr: d.SourceAddr(client), KeepAlive: keepAlive}, "tcp", address)
 }
 
 // forwardedFor returns the client's address for X-Forwarded-For, or "" if clients share an address or it is given.
@@ -181,21 +176,28 @@ func (d *Dialer) SourceAddr(client int) net.Addr {
 // canVarySourceAddrs says whether clients of a host may have addresses of their own: the host resolves to IPv4
 // loopback, and the system has all of 127.0.0.0/8, as Linux does.
 func canVarySourceAddrs(ctx context.Context, u *url.URL) bool {
-	addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip4", u.Hostname())
-	if err != nil {
+	if !resolvesToLoopback(ctx, u.Hostname()) {
 		return false
 	}
-	for _, a := range addrs {
-		if !a.Unmap().IsLoopback() {
-			return false
-		}
-	}
-	probe, err := (&net.ListenConfig{}).Listen(ctx, "tcp", net.JoinHostPort(localAddress(MaxClients-1).String(), "0"))
+	probe, err := seam.Listen(ctx, net.JoinHostPort(localAddress(MaxClients-1).String(), "0"))
 	if err != nil {
 		return false
 	}
 	probe.Close()
-	return len(addrs) > 0
+	return true
+}
+
+// resolvesToLoopback reports whether a host has IPv4 addresses, and all of them are on loopback.
+func resolvesToLoopback(ctx context.Context, host string) bool {
+	if seam.HostOf(ctx) != nil { // A simulated network has no name server.
+		addr, _ := netip.ParseAddr(host)
+		return addr.IsLoopback()
+	}
+	addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip4", host)
+	if err != nil || len(addrs) == 0 {
+		return false
+	}
+	return !slices.ContainsFunc(addrs, func(a netip.Addr) bool { return !a.Unmap().IsLoopback() })
 }
 
 // localAddress returns the source address of client n, for up to MaxClients clients. Addresses start at

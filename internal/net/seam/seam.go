@@ -1,6 +1,6 @@
 // Package seam is where tests reach into the product from other packages, without a place in its public API. It lets
-// them replace the kernel's network (see internal/test/memnet), and call the consistency checks. The programs use
-// neither.
+// them replace the kernel's network (see internal/test/memnet), and call the consistency checks. Outside of tests,
+// the programs use neither.
 package seam
 
 import (
@@ -30,9 +30,9 @@ type Conn interface {
 
 type hostKey struct{}
 
-// WithHost returns a context for the Run and Serve methods of a balancer, a comet or a cluster. They then open their
-// sockets on h, and wait for them in goroutines: a goroutine that waits for epoll would keep the clock of
-// testing/synctest from advancing.
+// WithHost returns a context for a command, or for the Run and Serve methods of a balancer, a comet or a cluster. They
+// then open their sockets on h, and wait for them in goroutines: a goroutine that waits for epoll would keep the clock
+// of testing/synctest from advancing.
 func WithHost(ctx context.Context, h Host) context.Context {
 	return context.WithValue(ctx, hostKey{}, h)
 }

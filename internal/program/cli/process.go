@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/halleycomet/halley/internal/net/hostaddr"
+	"github.com/halleycomet/halley/internal/net/seam"
 )
 
 // signalDebounce is the time in which several signals count as one. Some tools (timeout, many supervisors)
@@ -57,10 +58,10 @@ func SignalContext(parent context.Context) (ctx context.Context, stop func()) {
 	}
 }
 
-// Actor turns a blocking Run(ctx) into the pair of functions that oklog/run needs. Its context does
-// not end with the signal: the group decides who stops when.
-func Actor(run func(context.Context) error) (execute func() error, interrupt func(error)) {
-	ctx, cancel := context.WithCancelCause(context.Background())
+// Actor turns a blocking Run(ctx) into the pair of functions that oklog/run needs. Its context has the
+// values of parent, but does not end with it: the group decides who stops when.
+func Actor(parent context.Context, run func(context.Context) error) (execute func() error, interrupt func(error)) {
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(parent))
 	return func() error { return run(ctx) }, func(err error) { cancel(err) }
 }
 
@@ -74,12 +75,12 @@ func limitMemory() {
 }
 
 // Listen listens on the address of a setting.
-func Listen(setting, addr string) (net.Listener, error) {
+func Listen(ctx context.Context, setting, addr string) (net.Listener, error) {
 	addr, err := hostaddr.Resolve(addr)
 	if err != nil {
 		return nil, fmt.Errorf("--%s: %w; use 0.0.0.0:PORT to listen on all of them", setting, err)
 	}
-	ln, err := net.Listen("tcp", addr)
+	ln, err := seam.Listen(ctx, addr)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return nil, fmt.Errorf("--%s: %w: another program uses this port; choose another, or 0 for a free one", setting, err)

@@ -131,7 +131,7 @@ func TestStopWithoutSignal(t *testing.T) {
 }
 
 func TestActor(t *testing.T) {
-	execute, interrupt := Actor(func(ctx context.Context) error { <-ctx.Done(); return context.Cause(ctx) })
+	execute, interrupt := Actor(t.Context(), func(ctx context.Context) error { <-ctx.Done(); return context.Cause(ctx) })
 	why := errors.New("the other ended")
 	done := make(chan error, 1)
 	go func() { done <- execute() }()

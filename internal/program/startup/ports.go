@@ -26,7 +26,7 @@ type Source func(setting, addr string) (net.Listener, error)
 // Bind listens on the addresses of the settings, or takes the listeners that a source has. Without
 // sources it first removes the port file of a previous process. With sources that process may be
 // running, and must not be replaced by one that will fail to write the file.
-func (s *Settings) Bind(from ...Source) (l Listeners, err error) {
+func (s *Settings) Bind(ctx context.Context, from ...Source) (l Listeners, err error) {
 	switch {
 	case s.PortFile == "":
 	case len(from) == 0:
@@ -44,7 +44,7 @@ func (s *Settings) Bind(from ...Source) (l Listeners, err error) {
 		if a.addr == "" {
 			continue
 		}
-		*a.ln, err = takeOrListen(a.setting, a.addr, from)
+		*a.ln, err = takeOrListen(ctx, a.setting, a.addr, from)
 		if err != nil {
 			*a.ln = nil
 			l.Close()
@@ -68,13 +68,13 @@ func (s *Settings) checkAdmin(ln net.Listener) error {
 	return cli.Usagef("HALLEY_ADMIN_TOKEN: missing, but required because the socket for admin listens on %s, which is not loopback", ln.Addr())
 }
 
-func takeOrListen(setting, addr string, from []Source) (net.Listener, error) {
+func takeOrListen(ctx context.Context, setting, addr string, from []Source) (net.Listener, error) {
 	for _, source := range from {
 		if ln, err := source(setting, addr); ln != nil || err != nil {
 			return ln, err
 		}
 	}
-	return cli.Listen(setting, addr)
+	return cli.Listen(ctx, setting, addr)
 }
 
 // KeepPortFile keeps the port file for a successor that uses the same addresses.

@@ -45,7 +45,7 @@ func TestAdminSocketNeedsATokenWhateverTheSettingSays(t *testing.T) {
 	} {
 		socket := &givenSocket{addr: c.addr}
 		s := Settings{Admin: "127.0.0.1:9090", AdminToken: c.token}
-		_, err := s.Bind(func(_, _ string) (net.Listener, error) { return socket, nil })
+		_, err := s.Bind(t.Context(), func(_, _ string) (net.Listener, error) { return socket, nil })
 		if (err != nil) != c.refused || socket.closed != c.refused {
 			t.Errorf("%s with token %q: %v, closed: %v", c.addr, c.token, err, socket.closed)
 		}
@@ -93,7 +93,7 @@ func TestPortFileIsThereWhileTheAddressesAre(t *testing.T) {
 	if err := (cli.Ports{Listen: "127.0.0.1:1"}).WriteFile(path); err != nil {
 		t.Fatal(err)
 	}
-	l, err := s.Bind()
+	l, err := s.Bind(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,7 +108,7 @@ func TestPortFileIsThereWhileTheAddressesAre(t *testing.T) {
 		t.Error("stays behind")
 	}
 
-	if l, err = s.Bind(); err != nil {
+	if l, err = s.Bind(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if err := (cli.Ports{Listen: "127.0.0.1:1"}).WriteFile(path); err != nil {
@@ -120,14 +120,14 @@ func TestPortFileIsThereWhileTheAddressesAre(t *testing.T) {
 	}
 
 	s.PortFile = t.TempDir()
-	if _, err := s.Bind(); err == nil || !strings.Contains(err.Error(), s.PortFile) {
+	if _, err := s.Bind(t.Context()); err == nil || !strings.Contains(err.Error(), s.PortFile) {
 		t.Errorf("a directory: %v", err)
 	}
 	if _, err := os.Stat(s.PortFile); err != nil {
 		t.Errorf("the directory: %v", err)
 	}
 	s.PortFile, s.Listen = path, "256.0.0.1:0"
-	if _, err := s.Bind(); err == nil || there() {
+	if _, err := s.Bind(t.Context()); err == nil || there() {
 		t.Errorf("%v; the file is there: %v", err, there())
 	}
 }

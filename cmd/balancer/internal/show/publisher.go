@@ -11,6 +11,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/client"
+	"github.com/halleycomet/halley/internal/net/seam"
 )
 
 // A number is published every publishInterval, for publishAfterView after the page was last viewed. Failovers are much
@@ -36,7 +37,7 @@ func (s *Show) publishNumbers(ctx context.Context) {
 	cfg.Transports, cfg.Proxy, cfg.TLS = []client.Transport{client.LongPolling}, nil, unverifiedTLSConfig()
 	cfg.BackoffMin = time.Second // as in CometD's clients
 	cfg.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
-		return (&net.Dialer{LocalAddr: s.dialer.SourceAddr(maxVisitors)}).DialContext(ctx, network, address)
+		return seam.Dial(ctx, &net.Dialer{LocalAddr: s.dialer.SourceAddr(maxVisitors)}, network, address)
 	}
 	cfg.OnHandshake = func(r client.Reply) {
 		s.mu.Lock()
