@@ -4,29 +4,30 @@ import (
 	"errors"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"net/netip"
 	"testing"
 	"time"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// A client with its own source address also sends it as X-Forwarded-For.
+// A client with its own source address also sends it as X-Forwarded-For. The sockets are real, because the
+// kernel has to grant these addresses.
 func TestClientsTellTheirAddress(t *testing.T) {
 	type seen struct{ peer, told string }
 	requests := make(chan seen, 1)
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	s := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		host, _, _ := net.SplitHostPort(r.RemoteAddr)
 		requests <- seen{host, r.Header.Get("X-Forwarded-For")}
 		http.Error(w, "no Bayeux here", http.StatusNotFound)
 	}))
-	defer s.Close()
-	d, err := NewDialer(t.Context(), s.URL, nil, "", 10*time.Second)
+	d, err := NewDialer(testenv.Context(t), s.URL, nil, "", time.Minute)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, transport := range []Transport{WebSocket, LongPolling} {
 		for _, client := range []int{3, 300} {
-			l, err := d.Open(t.Context(), transport, client, nil)
+			l, err := d.Open(testenv.Context(t), transport, client, nil)
 			if transport == LongPolling {
 				defer l.Close()
 				if err := l.Send([]byte("[]")); err != nil {
@@ -48,15 +49,27 @@ func TestClientsTellTheirAddress(t *testing.T) {
 }
 
 func TestLocalAddresses(t *testing.T) {
-	seen := map[netip.Addr]bool{}
+	var last netip.Addr
 	for i := range MaxClients {
 		a := localAddress(i)
 		b := a.As4()
-		if !a.IsLoopback() || b[1] == 0 || b[3] == 0 || b[3] == 255 || seen[a] {
-			t.Fatalf("%d: %v", i, a)
+		if !a.IsLoopback() || b[1] == 0 || b[3] == 0 || b[3] == 255 || !last.Less(a) {
+			t.Fatalf("client %d has %v, want a usable loopback address above %v", i, a, last)
 		}
-		seen[a] = true
+		last = a
 	}
+}
+
+// A frozen client gets a small receive buffer from the kernel, and is connected all the same.
+func TestFrozenClientIsConnected(t *testing.T) {
+	d := dialer(t, testenv.Serve(t, &echo{status: http.StatusOK}).URL, nil, "")
+	d.Frozen = 1
+	l, err := d.Open(t.Context(), WebSocket, d.Frozen, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	say(t, l, "[]")
 }
 
 func TestInvalidURL(t *testing.T) {

@@ -3,14 +3,15 @@ package crowd
 import (
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"net/url"
 	"strings"
 	"sync/atomic"
 	"testing"
 
-	"github.com/halleycomet/halley/internal/crowd/crowdtest"
 	"golang.org/x/net/http/httpguts"
+
+	"github.com/halleycomet/halley/internal/crowd/crowdtest"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 const searchForm = `<form action=/search><input type=hidden name=scope value=all></form>`
@@ -35,35 +36,36 @@ func TestHiddenFields(t *testing.T) {
 // Like Spring Security, the server changes the token at the login, wants it with every POST, and has no home page.
 func TestLoginWithACSRFToken(t *testing.T) {
 	t.Parallel()
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch r.Method + " " + r.URL.Path + " " + r.Header.Get("X-CSRF-TOKEN") + r.PostFormValue("_csrf") {
-		case "GET /login ":
-			io.WriteString(w, `<form method=post action=/login><input name=_csrf type=hidden value=before></form>`)
-		case "POST /login before":
-			http.Redirect(w, r, "/home", http.StatusFound)
-		case "GET /home ":
-			http.NotFound(w, r)
-		case "GET /page ":
-			io.WriteString(w, `<meta name=_csrf content=after>`)
-		case "POST /cometd after":
-			io.WriteString(w, `[{"channel":"/meta/handshake","successful":true,"clientId":"s"}]`)
-		default:
-			w.WriteHeader(http.StatusForbidden)
+	testenv.Run(t, func(t *testing.T) {
+		s := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			switch r.Method + " " + r.URL.Path + " " + r.Header.Get("X-CSRF-TOKEN") + r.PostFormValue("_csrf") {
+			case "GET /login ":
+				io.WriteString(w, `<form method=post action=/login><input name=_csrf type=hidden value=before></form>`)
+			case "POST /login before":
+				http.Redirect(w, r, "/home", http.StatusFound)
+			case "GET /home ":
+				http.NotFound(w, r)
+			case "GET /page ":
+				io.WriteString(w, `<meta name=_csrf content=after>`)
+			case "POST /cometd after":
+				io.WriteString(w, `[{"channel":"/meta/handshake","successful":true,"clientId":"s"}]`)
+			default:
+				w.WriteHeader(http.StatusForbidden)
+			}
+		}))
+		d, login, cookies := dialer(t, s.URL+"/cometd", nil, ""), Login{"/login", "/login username=u{n}", "/page"}, &Jar{}
+		for range 2 { // the second login must not send the first one's token
+			if err := d.LogIn(testenv.Context(t), login, 1, 0, cookies); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}))
-	defer s.Close()
-	d, login, cookies := dialer(t, s.URL+"/cometd", nil, ""), Login{"/login", "/login username=u{n}", "/page"}, &Jar{}
-	for range 2 { // the second login must not send the first one's token
-		if err := d.LogIn(t.Context(), login, 1, 0, cookies); err != nil {
-			t.Fatal(err)
+		if !d.OffersOnlyLongPolling(testenv.Context(t), login) {
+			t.Error("the handshake after the login failed")
 		}
-	}
-	if !d.OffersOnlyLongPolling(t.Context(), login) {
-		t.Error("the handshake after the login failed")
-	}
-	if d.OffersOnlyLongPolling(t.Context(), nil) {
-		t.Error("a server that denies both transports is taken for one without WebSockets")
-	}
+		if d.OffersOnlyLongPolling(testenv.Context(t), nil) {
+			t.Error("a server that denies both transports is taken for one without WebSockets")
+		}
+	})
 }
 
 func FuzzLoginPage(f *testing.F) {
@@ -79,17 +81,18 @@ func FuzzLoginPage(f *testing.F) {
 
 func TestNoFallbackForAServerThatWasStarting(t *testing.T) {
 	t.Parallel()
-	server := crowdtest.New(t)
-	var hasStarted atomic.Bool
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !hasStarted.Swap(true) {
-			w.WriteHeader(http.StatusServiceUnavailable)
-			return
+	testenv.Run(t, func(t *testing.T) {
+		server := crowdtest.New(t)
+		var hasStarted atomic.Bool
+		s := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if !hasStarted.Swap(true) {
+				w.WriteHeader(http.StatusServiceUnavailable)
+				return
+			}
+			server.ServeHTTP(w, r)
+		}))
+		if dialer(t, s.URL+"/cometd", nil, "").OffersOnlyLongPolling(testenv.Context(t), nil) {
+			t.Error("got long-polling after one 503, want WebSockets")
 		}
-		server.ServeHTTP(w, r)
-	}))
-	defer s.Close()
-	if dialer(t, s.URL+"/cometd", nil, "").OffersOnlyLongPolling(t.Context(), nil) {
-		t.Error("got long-polling after one 503, want WebSockets")
-	}
+	})
 }

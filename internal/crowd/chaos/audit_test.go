@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -28,12 +27,9 @@ func startDurableComet(t *testing.T, pattern string) (*comet.Server, *memstore.L
 	if err != nil {
 		t.Fatal(err)
 	}
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testenv.Listen(t)
 	var serving sync.WaitGroup
-	serving.Go(func() { server.Serve(t.Context(), ln) })
+	serving.Go(func() { server.Serve(testenv.Context(t), ln) })
 	t.Cleanup(serving.Wait)
 	testenv.Until(t, time.Minute, "the store", func() bool { span, err := server.StoreStatus(); return err == nil && span.End > 0 })
 	run := quickConfig("http://" + ln.Addr().String() + "/cometd")
@@ -43,27 +39,29 @@ func startDurableComet(t *testing.T, pattern string) (*comet.Server, *memstore.L
 
 func TestResumeCatchesUp(t *testing.T) {
 	t.Parallel()
-	server, log, cfg := startDurableComet(t, "/chaos/**")
-	// The subscribers lose their sessions before the first message, and get none until the last has been kept.
-	var first sync.Once
-	server.AddExtension(comet.Extension{Incoming: func(m *comet.Message) bool {
-		if bayeux.KindOf(m.Channel) == bayeux.Broadcast {
-			first.Do(func() {
-				for _, s := range server.AllSessions() {
-					if len(s.Subscriptions()) > 0 {
-						s.Expire()
+	testenv.Run(t, func(t *testing.T) {
+		server, log, cfg := startDurableComet(t, "/chaos/**")
+		// The subscribers lose their sessions before the first message, and get none until the last has been kept.
+		var first sync.Once
+		server.AddExtension(comet.Extension{Incoming: func(m *comet.Message) bool {
+			if bayeux.KindOf(m.Channel) == bayeux.Broadcast {
+				first.Do(func() {
+					for _, s := range server.AllSessions() {
+						if len(s.Subscriptions()) > 0 {
+							s.Expire()
+						}
 					}
-				}
-			})
+				})
+			}
+			kept := len(log.Records())
+			return m.Channel != bayeux.MetaHandshake || kept == 0 || kept == 100
+		}})
+		r := mustRun(t, cfg)
+		if o := r.Total; r.Broken() != nil || o.Hit != cfg.Clients || o.Delivered != 500 || o.CaughtUp == 0 {
+			t.Errorf("%v: %+v", r.Broken(), o)
 		}
-		kept := len(log.Records())
-		return m.Channel != bayeux.MetaHandshake || kept == 0 || kept == 100
-	}})
-	r := mustRun(t, cfg)
-	if o := r.Total; r.Broken() != nil || o.Hit != cfg.Clients || o.Delivered != 500 || o.CaughtUp == 0 {
-		t.Errorf("%v: %+v", r.Broken(), o)
-	}
-	says(t, r, fmt.Sprintf("passed: each client got every confirmed message once and in the same order, and %d deliver", r.Total.CaughtUp))
+		says(t, r, fmt.Sprintf("passed: each client got every confirmed message once and in the same order, and %d deliver", r.Total.CaughtUp))
+	})
 }
 
 func says(t *testing.T, r *Report, want string) {
@@ -79,10 +77,12 @@ func says(t *testing.T, r *Report, want string) {
 
 func TestResumeNeedsDurableChannels(t *testing.T) {
 	t.Parallel()
-	_, _, cfg := startDurableComet(t, "/orders/**")
-	if _, err := Run(t.Context(), cfg); !errors.Is(err, errNotDurable) {
-		t.Error(err)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		_, _, cfg := startDurableComet(t, "/orders/**")
+		if _, err := Run(testenv.Context(t), cfg); !errors.Is(err, errNotDurable) {
+			t.Error(err)
+		}
+	})
 }
 
 // marked adds to a message what a comet would.
@@ -118,30 +118,32 @@ func TestAuditDetects(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f, fifth, chosen := crowdtest.New(t), "", ""
-			f.Durable = true
-			f.Deliver = func(session string, n int, m string) []string {
-				chosen = cmp.Or(chosen, session)
-				switch {
-				case !c.each && session != chosen:
-				case n == 4:
-					fifth = m
-					return nil
-				case n == 5:
-					return c.send(fifth, m)
+			testenv.Run(t, func(t *testing.T) {
+				f, fifth, chosen := crowdtest.New(t), "", ""
+				f.Durable = true
+				f.Deliver = func(session string, n int, m string) []string {
+					chosen = cmp.Or(chosen, session)
+					switch {
+					case !c.each && session != chosen:
+					case n == 4:
+						fifth = m
+						return nil
+					case n == 5:
+						return c.send(fifth, m)
+					}
+					return []string{m}
 				}
-				return []string{m}
-			}
-			cfg := quickConfig(f.URL)
-			cfg.Resume, cfg.Clients, cfg.Rooms, cfg.Rate, cfg.Grace = true, 4, 1, 20, testenv.Bound(time.Second)
-			r := mustRun(t, cfg)
-			if err := r.Broken(); c.want == "" && err == nil {
-				says(t, r, "audit of durable channels passed")
-			} else if err == nil || c.want == "" || !strings.HasSuffix(err.Error(), c.want) || strings.Contains(err.Error(), ",") {
-				t.Errorf("%v, want %q", err, c.want)
-			} else {
-				says(t, r, err.Error()[1:])
-			}
+				cfg := quickConfig(f.URL)
+				cfg.Resume, cfg.Clients, cfg.Rooms, cfg.Rate, cfg.Grace = true, 4, 1, 20, time.Second
+				r := mustRun(t, cfg)
+				if err := r.Broken(); c.want == "" && err == nil {
+					says(t, r, "audit of durable channels passed")
+				} else if err == nil || c.want == "" || !strings.HasSuffix(err.Error(), c.want) || strings.Contains(err.Error(), ",") {
+					t.Errorf("%v, want %q", err, c.want)
+				} else {
+					says(t, r, err.Error()[1:])
+				}
+			})
 		})
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"strconv"
 	"sync"
 	"testing"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/halleycomet/halley/internal/crowd"
 	"github.com/halleycomet/halley/internal/crowd/crowdtest"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // denyHandshake answers like CometD with a policy that finds no login.
@@ -52,52 +52,54 @@ func TestClientsLogInAgain(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			server := crowdtest.New(t)
-			var logins sync.Map // by cookie
-			denied := make(chan struct{})
-			noteDenial := sync.OnceFunc(func() { close(denied) })
-			front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				switch _, known := logins.Load(r.Header.Get("Cookie")); {
-				case r.URL.Path == "/login":
-					logins.Store(r.URL.RawQuery, true)
-					w.Header().Set("Set-Cookie", r.URL.RawQuery)
-				case known:
-					server.ServeHTTP(w, r)
-				default:
-					deny.ServeHTTP(w, r)
-					noteDenial()
-				}
-			}))
-			defer front.Close()
-			cfg := quickConfig(front.URL + "/cometd")
-			cfg.Login, cfg.Duration = crowd.Login{"/login?user={n}"}, 2*time.Second
-			cfg.Plan = []Planned{{Act: act(func() {
-				for n := range cfg.Clients {
-					if n == cfg.Clients/2 {
-						<-denied // a poll of the first half has ended, and its next connect came without a login
+			testenv.Run(t, func(t *testing.T) {
+				server := crowdtest.New(t)
+				var logins sync.Map // by cookie
+				denied := make(chan struct{})
+				noteDenial := sync.OnceFunc(func() { close(denied) })
+				front := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					switch _, known := logins.Load(r.Header.Get("Cookie")); {
+					case r.URL.Path == "/login":
+						logins.Store(r.URL.RawQuery, true)
+						w.Header().Set("Set-Cookie", r.URL.RawQuery)
+					case known:
+						server.ServeHTTP(w, r)
+					default:
+						deny.ServeHTTP(w, r)
+						noteDenial()
 					}
-					logins.Delete("user=" + strconv.Itoa(n+1))
+				}))
+				cfg := quickConfig(front.URL + "/cometd")
+				cfg.Login, cfg.Duration = crowd.Login{"/login?user={n}"}, 2*time.Second
+				cfg.Plan = []Planned{{Act: act(func() {
+					for n := range cfg.Clients {
+						if n == cfg.Clients/2 {
+							<-denied // a poll of the first half has ended, and its next connect came without a login
+						}
+						logins.Delete("user=" + strconv.Itoa(n+1))
+					}
+					server.Forget(func(subscription string, _ int) bool { return subscription != "" })
+				})}}
+				r := mustRun(t, cfg)
+				if r.Troubles["lost its login"] != cfg.Clients || r.Total.Away != 0 {
+					t.Errorf("%d are away; %v", r.Total.Away, r.Troubles)
 				}
-				server.Forget(func(subscription string, _ int) bool { return subscription != "" })
-			})}}
-			r := mustRun(t, cfg)
-			if r.Troubles["lost its login"] != cfg.Clients || r.Total.Away != 0 {
-				t.Errorf("%d are away; %v", r.Total.Away, r.Troubles)
-			}
+			})
 		})
 	}
 }
 
 func TestLoginThatNeverWorksEndsTheRun(t *testing.T) {
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != "/login" {
-			w.WriteHeader(http.StatusForbidden)
+	testenv.Run(t, func(t *testing.T) {
+		s := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path != "/login" {
+				w.WriteHeader(http.StatusForbidden)
+			}
+		}))
+		cfg := quickConfig(s.URL)
+		cfg.Login = crowd.Login{"/login"}
+		if _, err := Run(testenv.Context(t), cfg); !errors.Is(err, ErrDenied) {
+			t.Error(err)
 		}
-	}))
-	defer s.Close()
-	cfg := quickConfig(s.URL)
-	cfg.Login = crowd.Login{"/login"}
-	if _, err := Run(t.Context(), cfg); !errors.Is(err, ErrDenied) {
-		t.Error(err)
-	}
+	})
 }

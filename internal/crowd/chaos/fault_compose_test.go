@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/halleycomet/halley/internal/crowd/crowdtest"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // docker answers docker's commands as a machine with some containers does.
@@ -168,10 +169,12 @@ func TestComposeStaysWithItsProject(t *testing.T) {
 
 // An unknown service is reported before the run starts.
 func TestComposeIsAskedFirst(t *testing.T) {
-	f := crowdtest.New(t)
-	cfg := quickConfig(f.URL)
-	cfg.Plan = []Planned{{Act: &Compose{Service: "comet", Docker: (&docker{}).run}}}
-	if _, err := Run(t.Context(), cfg); !errors.Is(err, ErrNoContainer) {
-		t.Error(err)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		f := crowdtest.New(t)
+		cfg := quickConfig(f.URL)
+		cfg.Plan = []Planned{{Act: &Compose{Service: "comet", Docker: (&docker{}).run}}}
+		if _, err := Run(testenv.Context(t), cfg); !errors.Is(err, ErrNoContainer) {
+			t.Error(err)
+		}
+	})
 }

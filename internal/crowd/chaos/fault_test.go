@@ -14,7 +14,7 @@ import (
 )
 
 func TestCommand(t *testing.T) {
-	testenv.Heavy(t)
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "done")
 	for command, want := range map[string]string{
 		"echo x > " + file:                     "",
@@ -37,7 +37,7 @@ func TestCommand(t *testing.T) {
 
 // A command that still runs when the publishing ends may come to its end.
 func TestACommandGoesOn(t *testing.T) {
-	testenv.Heavy(t)
+	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	file := filepath.Join(t.TempDir(), "done")
 	err := Command("sleep 0.2; echo x > "+file).Do(ctx, func(string) { time.AfterFunc(50*time.Millisecond, cancel) })
@@ -57,7 +57,7 @@ func TestACommandThatHasBegunRuns(t *testing.T) {
 }
 
 func TestACommandThatDoesNotEndIsKilled(t *testing.T) {
-	testenv.Heavy(t)
+	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	err := Command("exec sleep 600").run(ctx, func(string) { time.AfterFunc(50*time.Millisecond, cancel) }, 50*time.Millisecond)
 	if err == nil || !strings.Contains(err.Error(), "was killed; what it would have restored may still be down") {
@@ -84,14 +84,16 @@ func (lastingAct) Do(ctx context.Context, begun func(string)) error {
 
 // Messages that a fault has delayed are waited for, and do not count as missed.
 func TestWhatComesLongAfterAFault(t *testing.T) {
-	testenv.Heavy(t)
-	f := crowdtest.New(t)
-	f.Delay = 900 * time.Millisecond
-	cfg := quickConfig(f.URL) // it settles when nothing has come for 300 ms
-	cfg.Plan = []Planned{{Act: lastingAct{}}}
-	if r := mustRun(t, cfg); r.Total.Missed != 0 || r.Total.Delivered != 500 {
-		t.Errorf("%+v", r.Total.Deliveries)
-	}
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := crowdtest.New(t)
+		f.Delay = 900 * time.Millisecond
+		cfg := quickConfig(f.URL) // it settles when nothing has come for 250 ms
+		cfg.Plan = []Planned{{Act: lastingAct{}}}
+		if r := mustRun(t, cfg); r.Total.Missed != 0 || r.Total.Delivered != 500 {
+			t.Errorf("%+v", r.Total.Deliveries)
+		}
+	})
 }
 
 // late is an act that cannot begin before the run ends.
@@ -104,18 +106,24 @@ func (late) Do(ctx context.Context, _ func(string)) error {
 }
 
 func TestNoFaultBeginsAfterTheRun(t *testing.T) {
-	testenv.Heavy(t)
-	cfg := quickConfig(crowdtest.New(t).URL)
-	cfg.Plan = []Planned{{Act: late{}}}
-	if r := mustRun(t, cfg); len(r.Faults) != 0 {
-		t.Errorf("%+v", r.Faults)
-	}
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		cfg := quickConfig(crowdtest.New(t).URL)
+		cfg.Plan = []Planned{{Act: late{}}}
+		if r := mustRun(t, cfg); len(r.Faults) != 0 {
+			t.Errorf("%+v", r.Faults)
+		}
+	})
 }
 
 // A command ends even if it leaves a child running.
 func TestACommandLeavesSomethingRunning(t *testing.T) {
-	begun := time.Now()
-	if err := Command("sleep 20 & echo $! >&2").Do(t.Context(), func(string) {}); err != nil || time.Since(begun) > 15*time.Second {
-		t.Errorf("%v after %v", err, time.Since(begun))
+	t.Parallel()
+	child := filepath.Join(t.TempDir(), "child")
+	if err := Command("sleep 600 & echo $! > "+child).Do(t.Context(), func(string) {}); err != nil {
+		t.Error(err)
+	}
+	if err := Command("kill $(cat "+child+")").Do(t.Context(), func(string) {}); err != nil {
+		t.Errorf("got %v, want a child that is still running", err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -15,20 +16,21 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// quickConfig is a run that takes no longer than a test may.
+func TestMain(m *testing.M) { testenv.Main(m) }
+
+// quickConfig is a small and short run.
 func quickConfig(url string) Config {
 	c := DefaultConfig()
 	c.URL, c.Clients, c.Rooms, c.Publishers, c.Rate = url, 20, 4, 2, 200
-	c.Arrivals = 0            // many tests count the sessions at the server
-	c.Late = 10 * time.Second // a busy machine is not what is tested
-	c.Duration, c.Settle, c.Grace = 500*time.Millisecond, testenv.Bound(250*time.Millisecond), testenv.Bound(5*time.Second)
+	c.Arrivals = 0 // many tests count the sessions at the server
+	c.Duration, c.Settle, c.Grace = 500*time.Millisecond, 250*time.Millisecond, 5*time.Second
 	return c
 }
 
 func mustRun(t *testing.T, cfg Config) *Report {
 	t.Helper()
 	cfg.Log = func(line string) { t.Log(line) }
-	r, err := Run(t.Context(), cfg)
+	r, err := Run(testenv.Context(t), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,14 +47,11 @@ func (a act) Do(_ context.Context, begun func(string)) error {
 	return nil
 }
 
-// timeCheck judges a time in milliseconds, which is least at best, and up to slack more on a quiet machine.
-type timeCheck func(t *testing.T, what string, ms float64, least, slack time.Duration)
-
-// atLeast is the timeCheck that holds on a busy machine, too.
-func atLeast(t *testing.T, what string, ms float64, least, _ time.Duration) {
+// checkMillis compares a time of a report, which is rounded by less than a hundredth, with the exact one.
+func checkMillis(t *testing.T, what string, got float64, want time.Duration) {
 	t.Helper()
-	if ms < toMillis(least) {
-		t.Errorf("%s: %.1f ms, want at least %v", what, ms, least)
+	if math.Abs(got-toMillis(want)) > toMillis(max(want, time.Millisecond))/100 {
+		t.Errorf("%s: got %.1f ms, want %v", what, got, want)
 	}
 }
 

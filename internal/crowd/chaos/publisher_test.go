@@ -54,36 +54,37 @@ func TestWhatBecomesOfAMessage(t *testing.T) {
 
 // A long-polling publisher whose connects fail keeps its session, and goes on publishing over its second connection.
 func TestWhoPollsPublishesWhileItsConnectIsBroken(t *testing.T) {
-	testenv.Heavy(t)
-	testenv.NeedLinux(t, testenv.LoopbackRange)
-	f := crowdtest.New(t)
-	var mu sync.Mutex
-	subscribed, connects := map[string]bool{}, map[string]int{}
-	f.Request = func(r *http.Request) {
-		body, err := io.ReadAll(r.Body)
-		if err != nil {
-			return
-		}
-		r.Body = io.NopCloser(bytes.NewReader(body))
-		from, _, _ := net.SplitHostPort(r.RemoteAddr)
-		mu.Lock()
-		defer mu.Unlock()
-		switch {
-		case bytes.Contains(body, []byte(bayeux.MetaSubscribe)):
-			subscribed[from] = true
-		case bytes.Contains(body, []byte(bayeux.MetaConnect)) && !subscribed[from]:
-			connects[from]++
-			if connects[from] > 3 {
-				panic(http.ErrAbortHandler)
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := crowdtest.New(t)
+		var mu sync.Mutex
+		subscribed, connects := map[string]bool{}, map[string]int{}
+		f.Request = func(r *http.Request) {
+			body, err := io.ReadAll(r.Body)
+			if err != nil {
+				return
+			}
+			r.Body = io.NopCloser(bytes.NewReader(body))
+			from, _, _ := net.SplitHostPort(r.RemoteAddr)
+			mu.Lock()
+			defer mu.Unlock()
+			switch {
+			case bytes.Contains(body, []byte(bayeux.MetaSubscribe)):
+				subscribed[from] = true
+			case bytes.Contains(body, []byte(bayeux.MetaConnect)) && !subscribed[from]:
+				connects[from]++
+				if connects[from] > 3 {
+					panic(http.ErrAbortHandler)
+				}
 			}
 		}
-	}
-	cfg := quickConfig(f.URL)
-	cfg.Transport, cfg.Duration = crowd.LongPolling, time.Second
-	r := mustRun(t, cfg)
-	if o := r.Total; len(r.Troubles) == 0 || o.Published != 200 || o.Delivered != 1000 || o.Hit != 0 || o.Handshakes != 0 {
-		t.Errorf("%v, %+v", r.Troubles, o)
-	}
+		cfg := quickConfig(f.URL)
+		cfg.Transport, cfg.Duration = crowd.LongPolling, time.Second
+		r := mustRun(t, cfg)
+		if o := r.Total; len(r.Troubles) == 0 || o.Published != 200 || o.Delivered != 1000 || o.Hit != 0 || o.Handshakes != 0 {
+			t.Errorf("%v, %+v", r.Troubles, o)
+		}
+	})
 }
 
 func TestOrderCountsOnlyBetweenRequests(t *testing.T) {

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 func html(t *testing.T, r *Report) string {
@@ -20,7 +18,7 @@ func html(t *testing.T, r *Report) string {
 }
 
 func TestPage(t *testing.T) {
-	testenv.Heavy(t)
+	t.Parallel()
 	text := html(t, sample())
 	if !strings.HasPrefix(text, "<!doctype html>") {
 		t.Errorf("begins with %.20q", text)

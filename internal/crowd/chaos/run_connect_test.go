@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
@@ -85,29 +84,30 @@ func TestRemainingClients(t *testing.T) {
 
 // A redirect, a page or a 404 at the URL is reported at once, over each transport.
 func TestNothingOfBayeuxAtTheURL(t *testing.T) {
-	testenv.Heavy(t)
-	for _, c := range []struct {
-		answer        http.HandlerFunc
-		polls, socket string // the end of what is told
-	}{
-		{http.NotFound, "HTTP status 404", "the server does not accept WebSockets: 404 Not Found"},
-		{func(w http.ResponseWriter, r *http.Request) {
-			http.Redirect(w, r, "/cometd", http.StatusMovedPermanently)
-		}, "/cometd; use that URL", "/cometd; use that URL"},
-		{func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<h1>It works!</h1>") }, "contains no reply on /meta/handshake", "the server does not accept WebSockets: 200 OK"},
-	} {
-		s := httptest.NewServer(c.answer)
-		defer s.Close()
-		for transport, want := range map[crowd.Transport]string{MixedTransports: c.polls, crowd.LongPolling: c.polls, crowd.WebSocket: c.socket} {
-			cfg := quickConfig(s.URL)
-			cfg.Transport = transport
-			begun := time.Now()
-			_, err := Run(t.Context(), cfg)
-			if took := time.Since(begun); !errors.Is(err, errNoneConnected) || !strings.HasSuffix(err.Error(), want) || took > networkDelay/2 {
-				t.Errorf("%s: after %v: %v, want %s", transport, took, err, want)
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		for _, c := range []struct {
+			answer        http.HandlerFunc
+			polls, socket string // the end of what is told
+		}{
+			{http.NotFound, "HTTP status 404", "the server does not accept WebSockets: 404 Not Found"},
+			{func(w http.ResponseWriter, r *http.Request) {
+				http.Redirect(w, r, "/cometd", http.StatusMovedPermanently)
+			}, "/cometd; use that URL", "/cometd; use that URL"},
+			{func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<h1>It works!</h1>") }, "contains no reply on /meta/handshake", "the server does not accept WebSockets: 200 OK"},
+		} {
+			s := testenv.Serve(t, c.answer)
+			for transport, want := range map[crowd.Transport]string{MixedTransports: c.polls, crowd.LongPolling: c.polls, crowd.WebSocket: c.socket} {
+				cfg := quickConfig(s.URL)
+				cfg.Transport = transport
+				begun := time.Now()
+				_, err := Run(testenv.Context(t), cfg)
+				if took := time.Since(begun); !errors.Is(err, errNoneConnected) || !strings.HasSuffix(err.Error(), want) || took > networkDelay/2 {
+					t.Errorf("%s: after %v: %v, want %s", transport, took, err, want)
+				}
 			}
 		}
-	}
+	})
 }
 
 // A temporary failure is not taken for a wrong URL, nor is a refused upgrade if some clients use long-polling.
@@ -140,77 +140,78 @@ func TestTemporaryFailureIsNoWrongURL(t *testing.T) {
 
 // A run that is interrupted before publishing returns at once and without a report, even if the server is silent.
 func TestInterruptedBeforeTheBegin(t *testing.T) {
-	testenv.Heavy(t)
-	silent, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer silent.Close()
-	for _, url := range []string{"http://" + silent.Addr().String(), crowdtest.New(t).URL} {
-		cfg := quickConfig(url)
-		cfg.Settle = time.Hour
-		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-		defer cancel()
-		begun := time.Now()
-		_, err := Run(ctx, cfg)
-		if took := time.Since(begun); !errors.Is(err, ErrEarly) || took > networkDelay/2 {
-			t.Errorf("%s: %v after %v", url, err, took)
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		silent := testenv.Listen(t)
+		for _, url := range []string{"http://" + silent.Addr().String(), crowdtest.New(t).URL} {
+			cfg := quickConfig(url)
+			cfg.Settle = time.Hour
+			ctx, cancel := context.WithTimeout(testenv.Context(t), 300*time.Millisecond)
+			defer cancel()
+			begun := time.Now()
+			_, err := Run(ctx, cfg)
+			if took := time.Since(begun); !errors.Is(err, ErrEarly) || took != 300*time.Millisecond {
+				t.Errorf("%s: got %v after %v, want %v after 300ms", url, err, took, ErrEarly)
+			}
 		}
-	}
+	})
 }
 
 // An interrupted run without faults reports at once, and publishes nothing more.
 func TestInterruptedWhilePublishing(t *testing.T) {
-	testenv.Heavy(t)
-	f := crowdtest.New(t)
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	f.Deliver = func(_ string, _ int, m string) []string {
-		cancel()
-		return []string{m}
-	}
-	cfg := quickConfig(f.URL)
-	cfg.Duration, cfg.Grace = time.Hour, time.Hour
-	begun := time.Now()
-	r, err := Run(ctx, cfg)
-	if took := time.Since(begun); err != nil || !r.Interrupted || took > graceInterrupted {
-		t.Errorf("%v after %v", err, took)
-	}
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		f := crowdtest.New(t)
+		ctx, cancel := context.WithCancel(testenv.Context(t))
+		defer cancel()
+		f.Deliver = func(_ string, _ int, m string) []string {
+			cancel()
+			return []string{m}
+		}
+		cfg := quickConfig(f.URL)
+		cfg.Duration, cfg.Grace = time.Hour, time.Hour
+		begun := time.Now()
+		r, err := Run(ctx, cfg)
+		if took := time.Since(begun); err != nil || !r.Interrupted || took > graceInterrupted {
+			t.Errorf("%v after %v", err, took)
+		}
+	})
 }
 
 // Only clients that keep cookies send them, and the configured number of source addresses is used.
 func TestCookiesAndAddresses(t *testing.T) {
-	testenv.Heavy(t)
+	t.Parallel()
 	for _, addresses := range []int{0, 5} {
 		t.Run(fmt.Sprint(addresses), func(t *testing.T) {
-			f := crowdtest.New(t)
-			f.Header = func(h http.Header) { h.Set("Set-Cookie", "Home=1; Path=/") }
-			var mu sync.Mutex
-			hosts := map[string]bool{} // whether a cookie came from there
-			f.Request = func(r *http.Request) {
-				host, _, _ := net.SplitHostPort(r.RemoteAddr)
+			testenv.Run(t, func(t *testing.T) {
+				f := crowdtest.New(t)
+				f.Header = func(h http.Header) { h.Set("Set-Cookie", "Home=1; Path=/") }
+				var mu sync.Mutex
+				hosts := map[string]bool{} // whether a cookie came from there
+				f.Request = func(r *http.Request) {
+					host, _, _ := net.SplitHostPort(r.RemoteAddr)
+					mu.Lock()
+					defer mu.Unlock()
+					hosts[host] = hosts[host] || r.Header.Get("Cookie") == "Home=1"
+				}
+				cfg := quickConfig(f.URL)
+				cfg.Transport, cfg.Cookies, cfg.Addresses, cfg.Duration, cfg.Settle = crowd.LongPolling, Half, addresses, 100*time.Millisecond, 0
+				r := mustRun(t, cfg)
+				if g := r.Total.Groups; len(g) != 2 || !g[0].Cookies || g[1].Cookies {
+					t.Errorf("%+v", g)
+				}
 				mu.Lock()
 				defer mu.Unlock()
-				hosts[host] = hosts[host] || r.Header.Get("Cookie") == "Home=1"
-			}
-			cfg := quickConfig(f.URL)
-			cfg.Transport, cfg.Cookies, cfg.Addresses, cfg.Duration, cfg.Settle = crowd.LongPolling, Half, addresses, 100*time.Millisecond, 0
-			r := mustRun(t, cfg)
-			if g := r.Total.Groups; len(g) != 2 || !g[0].Cookies || g[1].Cookies {
-				t.Errorf("%+v", g)
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			testenv.NeedLinux(t, testenv.LoopbackRange)
-			with := 0
-			for _, shown := range hosts {
-				if shown {
-					with++
+				with := 0
+				for _, shown := range hosts {
+					if shown {
+						with++
+					}
 				}
-			}
-			if (addresses == 0 && (len(hosts) != 22 || with != 11)) || (addresses > 0 && len(hosts) != addresses) {
-				t.Errorf("%d addresses, %d with cookies", len(hosts), with)
-			}
+				if (addresses == 0 && (len(hosts) != 22 || with != 11)) || (addresses > 0 && len(hosts) != addresses) {
+					t.Errorf("%d addresses, %d with cookies", len(hosts), with)
+				}
+			})
 		})
 	}
 }

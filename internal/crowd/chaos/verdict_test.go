@@ -1,7 +1,6 @@
 package chaos
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"regexp"
@@ -16,7 +15,6 @@ import (
 	"github.com/halleycomet/halley/internal/net/seam"
 	"github.com/halleycomet/halley/internal/test/memnet"
 	"github.com/halleycomet/halley/internal/test/testenv"
-	"github.com/valyala/fasthttp"
 )
 
 // service is a real comet in virtual time, and the configuration of a run against it.
@@ -26,36 +24,30 @@ type service struct {
 	server *comet.Server
 	tool   *memnet.Host
 	cfg    Config
-	ended  <-chan struct{}
 }
 
-// withService runs a test against a comet whose network has this latency in each direction.
-func withService(t *testing.T, latency time.Duration, test func(*service)) {
+// newService starts a comet whose network has this latency in each direction.
+func newService(t *testing.T, latency time.Duration) *service {
 	t.Helper()
-	testenv.Heavy(t)
-	new(fasthttp.ResponseHeader).Header() // starts the clock of the Date header, which never ends, outside the bubble
-	testenv.Run(t, func(t *testing.T) {
-		network := memnet.New(latency)
-		s := &service{T: t, Host: network.Host("server"), tool: network.Host("tool"), cfg: DefaultConfig()}
-		s.cfg.URL, s.cfg.Duration = "http://"+s.Addr(80)+"/cometd", 20*time.Second
-		s.cfg.Clients, s.cfg.Rooms, s.cfg.Rate = 4, 2, 20
-		ln, err := s.Listen(s.Addr(80))
-		if err != nil {
-			t.Fatal(err)
-		}
-		cfg := comet.DefaultConfig()
-		cfg.Name = "server"
-		if s.server, err = comet.New(cfg); err != nil {
-			t.Fatal(err)
-		}
-		ctx, cancel := context.WithCancel(seam.WithHost(t.Context(), s.Host))
-		defer time.Sleep(5 * time.Minute) // for fasthttp's cleaner of workers
-		defer cancel()
-		defer network.Heal()
-		s.ended = ctx.Done()
-		go s.server.Serve(ctx, ln)
-		test(s)
-	})
+	network := testenv.Network(t)
+	network.SetLatency(latency)
+	s := &service{T: t, Host: network.Host("server"), tool: network.Host("tool"), cfg: DefaultConfig()}
+	s.cfg.URL = "http://" + s.Addr(80) + "/cometd"
+	s.cfg.Duration = 20 * time.Second
+	s.cfg.Clients = 4
+	s.cfg.Rooms = 2
+	s.cfg.Rate = 20
+	ln, err := s.Listen(s.Addr(80))
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg := comet.DefaultConfig()
+	cfg.Name = "server"
+	if s.server, err = comet.New(cfg); err != nil {
+		t.Fatal(err)
+	}
+	go s.server.Serve(seam.WithHost(t.Context(), s.Host), ln)
+	return s
 }
 
 func (s *service) at(when time.Duration, fault func()) {
@@ -101,7 +93,7 @@ func (s *service) expect(r *Report, list string) {
 func never() bool { return false }
 
 func (s *service) hang() bool {
-	<-s.ended
+	<-s.Context().Done()
 	return false
 }
 
@@ -138,7 +130,9 @@ func TestDocumentedExpectationsFailABrokenService(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withService(t, time.Millisecond, func(s *service) {
+			t.Parallel()
+			testenv.Run(t, func(t *testing.T) {
+				s := newService(t, time.Millisecond)
 				if c.atStart {
 					c.fault(s)
 				} else {
@@ -157,7 +151,9 @@ func TestDocumentedExpectationsFailABrokenService(t *testing.T) {
 }
 
 func TestAnyExpectationImpliesThatDeliveriesResume(t *testing.T) {
-	withService(t, time.Millisecond, func(s *service) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		s := newService(t, time.Millisecond)
 		s.at(11*time.Second, s.Freeze)
 		r := s.mustRun()
 		if with, without := r.Verdict(s.expectations("doubled=0")), r.Verdict(nil); with == nil || without != nil {
@@ -175,7 +171,9 @@ func TestAnyExpectationImpliesThatDeliveriesResume(t *testing.T) {
 }
 
 func TestSilenceCountsAgainstItsFault(t *testing.T) {
-	withService(t, time.Millisecond, func(s *service) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		s := newService(t, time.Millisecond)
 		s.at(3*time.Second, func() { s.Swallow(); time.Sleep(6 * time.Second); s.Heal() })
 		s.at(13*time.Second, func() { defer s.filter("/chaos", never)(); time.Sleep(2 * time.Second) })
 		r := s.mustRun()
@@ -189,14 +187,18 @@ func TestSilenceCountsAgainstItsFault(t *testing.T) {
 }
 
 func TestTimeBetweenRareMessagesIsNoSilence(t *testing.T) {
-	withService(t, time.Millisecond, func(s *service) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		s := newService(t, time.Millisecond)
 		s.cfg.Rate = 0.25
 		s.expect(s.mustRun(), "silence<50ms")
 	})
 }
 
 func TestArrivalsAreCountedApart(t *testing.T) {
-	withService(t, time.Millisecond, func(s *service) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		s := newService(t, time.Millisecond)
 		s.at(5250*time.Millisecond, func() { defer s.filter(bayeux.MetaSubscribe, never)(); time.Sleep(2 * time.Second) })
 		r := s.mustRun()
 		s.expect(r, "arrivals.failed=0, arrivals.retried=4, arrivals.max>1.7s, arrivals.p50<50ms, handshakes.peak=0, hit=0, stray=0")
@@ -221,7 +223,9 @@ func TestArrivalsNeedNoAccountsOfTheirOwn(t *testing.T) {
 }
 
 func TestDistantServerIsNotLate(t *testing.T) {
-	withService(t, 100*time.Millisecond, func(s *service) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		s := newService(t, 100*time.Millisecond)
 		s.expect(s.mustRun(), "late=0, missed=0, overtaken=0, latency.max<900ms")
 		s.cfg.Size, s.cfg.Duration = maxBatchBytes, 5*time.Second
 		if got := s.mustRun().Tool.Bottleneck; !strings.Contains(got, "publishers could not keep up") {
@@ -231,7 +235,9 @@ func TestDistantServerIsNotLate(t *testing.T) {
 }
 
 func TestExpectationsOfArrivalsNeedAnArrival(t *testing.T) {
-	withService(t, time.Millisecond, func(s *service) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		s := newService(t, time.Millisecond)
 		s.cfg.Arrivals, s.cfg.Duration = 0, time.Second
 		r := s.mustRun()
 		for _, text := range []string{"arrivals.failed=0", "arrivals.max<1s"} {
@@ -243,7 +249,9 @@ func TestExpectationsOfArrivalsNeedAnArrival(t *testing.T) {
 }
 
 func TestRunWaitsForItsLastArrivals(t *testing.T) {
-	withService(t, time.Millisecond, func(s *service) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		s := newService(t, time.Millisecond)
 		s.cfg.Duration = 2 * time.Second
 		s.at(1250*time.Millisecond, func() {
 			s.filter(bayeux.MetaHandshake, func() bool { time.Sleep(4 * time.Second); return true })
@@ -253,7 +261,9 @@ func TestRunWaitsForItsLastArrivals(t *testing.T) {
 }
 
 func TestReportTellsOfFailedArrivals(t *testing.T) {
-	withService(t, time.Millisecond, func(s *service) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		s := newService(t, time.Millisecond)
 		s.cfg.Duration = 2 * time.Second
 		s.at(1250*time.Millisecond, func() { s.filter(bayeux.MetaHandshake, never) })
 		var text strings.Builder
@@ -271,7 +281,9 @@ func TestReportTellsOfFailedArrivals(t *testing.T) {
 }
 
 func TestLosingTheLastMessagesIsNoOutage(t *testing.T) {
-	withService(t, time.Millisecond, func(s *service) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		s := newService(t, time.Millisecond)
 		s.cfg.Duration = 2 * time.Second
 		s.at(1475*time.Millisecond, func() { s.filter("/chaos", never) })
 		s.expect(s.mustRun(), "silence>400ms, silence<600ms")

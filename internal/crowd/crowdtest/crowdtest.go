@@ -17,6 +17,7 @@ import (
 
 	"github.com/halleycomet/halley/bayeux"
 	"github.com/halleycomet/halley/bayeux/resume"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // Server is a Bayeux server with faults: each is a function that a test sets before
@@ -42,13 +43,19 @@ type Server struct {
 
 	sockets sync.WaitGroup // sockets that are being read
 
-	mu        sync.Mutex
+	mu        lock
 	sessions  map[string]*session // guarded by mu, like all below
 	created   int
 	ended     int                 // sessions that said goodbye
 	published map[string][]string // messages, by channel
 	clients   map[string]*client  // by address
 }
+
+// lock is a mutex whose holder may sleep in virtual time, as a fault does. Waiting for a sync.Mutex would stop the clock.
+type lock chan struct{}
+
+func (l lock) Lock()   { l <- struct{}{} }
+func (l lock) Unlock() { <-l }
 
 type session struct {
 	id           string
@@ -69,10 +76,10 @@ type client struct {
 	got     map[string]bool
 }
 
-// New starts a server that does everything right.
+// New starts a server that does everything right, on the test's network.
 func New(t *testing.T) *Server {
 	f := &Server{
-		sessions: map[string]*session{}, published: map[string][]string{}, clients: map[string]*client{},
+		mu: make(lock, 1), sessions: map[string]*session{}, published: map[string][]string{}, clients: map[string]*client{},
 		Advice:  `{"reconnect":"retry","interval":0,"timeout":200}`,
 		Deliver: func(_ string, _ int, m string) []string { return []string{m} },
 		Refuse:  func(string, int, *bayeux.Message) string { return "" },
@@ -80,8 +87,7 @@ func New(t *testing.T) *Server {
 		Header:  func(http.Header) {},
 		Request: func(*http.Request) {},
 	}
-	f.Server = httptest.NewServer(f)
-	t.Cleanup(f.Close)
+	f.Server = testenv.Serve(t, f)
 	return f
 }
 

@@ -11,31 +11,9 @@ import (
 	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
-// publishing makes the warm-up of a run last until the server has got n publishes, however busy the machine is. It
-// wraps f.Refuse.
-func publishing(t *testing.T, f *crowdtest.Server, cfg *Config, n int) {
-	enough, refuse := make(chan struct{}), f.Refuse
-	f.Refuse = func(session string, nth int, m *bayeux.Message) string {
-		if bayeux.KindOf(m.Channel) == bayeux.Broadcast && nth == n-1 { // of the one publisher, to the one room
-			close(enough)
-		}
-		return refuse(session, nth, m)
-	}
-	cfg.Log = func(line string) {
-		if !strings.HasPrefix(line, "measuring") {
-			return
-		}
-		select {
-		case <-enough:
-		case <-time.After(20 * time.Second):
-			t.Errorf("fewer than %d messages are published", n)
-		}
-	}
-}
-
 // Each fault of the server is counted as what it is, and as nothing else.
 func TestFaultsAreCounted(t *testing.T) {
-	testenv.Heavy(t)
+	t.Parallel()
 	type outcome struct{ lost, doubled, overtaken, stray int64 }
 	held := ""
 	for name, c := range map[string]struct {
@@ -80,138 +58,148 @@ func TestFaultsAreCounted(t *testing.T) {
 	} {
 		for _, transport := range []Transport{WebSocket, LongPolling} {
 			t.Run(name+"/"+string(transport), func(t *testing.T) {
-				f := crowdtest.New(t)
-				f.Deliver = c.deliver
-				cfg := quickConfig(f.URL, transport)
-				cfg.Timeout = testenv.Bound(2 * time.Second) // the run waits a fifth of this for lost messages
-				publishing(t, f, &cfg, 10)
-				r := mustRun(t, cfg)
-				if got := (outcome{r.Lost, r.Doubled, r.Overtaken, r.Stray}); got != c.want {
-					t.Errorf("%+v, want %+v", got, c.want)
-				}
-				if r.Clean() != (c.want == outcome{}) {
-					t.Errorf("clean: %v", r.Clean())
-				}
-				if want := r.Published*int64(cfg.Clients) - c.want.lost; r.Delivered != want || r.Published < 10 {
-					t.Errorf("%d delivered of %d published, want %d", r.Delivered, r.Published, want)
-				}
+				testenv.Run(t, func(t *testing.T) {
+					f := crowdtest.New(t)
+					f.Deliver = c.deliver
+					cfg := quickConfig(f.URL, transport)
+					cfg.Timeout = 2 * time.Second // the run waits a fifth of this for lost messages
+					r := mustRun(t, cfg)
+					if got := (outcome{r.Lost, r.Doubled, r.Overtaken, r.Stray}); got != c.want {
+						t.Errorf("%+v, want %+v", got, c.want)
+					}
+					if r.Clean() != (c.want == outcome{}) {
+						t.Errorf("clean: %v", r.Clean())
+					}
+					if want := r.Published*int64(cfg.Clients) - c.want.lost; r.Delivered != want || r.Published < 10 {
+						t.Errorf("%d delivered of %d published, want %d", r.Delivered, r.Published, want)
+					}
+				})
 			})
 		}
 	}
 }
 
 // In a closed loop nobody waits for a client that is gone.
-//
-// Serial: it counts what is published in a second.
 func TestAClosedLoopGoesOnWithoutTheGone(t *testing.T) {
-	f := crowdtest.New(t)
-	f.Deliver = func(s string, n int, m string) []string {
-		if s == "s2" && n == 3 {
-			f.Cut(s)
-			return nil
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		addLatency(t)
+		f := crowdtest.New(t)
+		f.Deliver = func(s string, n int, m string) []string {
+			if s == "s2" && n == 3 {
+				f.Cut(s)
+				return nil
+			}
+			return []string{m}
 		}
-		return []string{m}
-	}
-	cfg := quickConfig(f.URL, WebSocket)
-	cfg.Window, cfg.Timeout, cfg.Duration = 2, 5*time.Second, time.Second
-	if r := mustRun(t, cfg); len(r.Gone) != 1 || r.Published < 30 {
-		t.Errorf("%d published, gone: %v", r.Published, r.Gone)
-	}
+		cfg := quickConfig(f.URL, WebSocket)
+		cfg.Window = 2
+		cfg.Timeout = 5 * time.Second
+		if r := mustRun(t, cfg); len(r.Gone) != 1 || r.Published < 30 {
+			t.Errorf("%d published, gone: %v", r.Published, r.Gone)
+		}
+	})
 }
 
 // In a closed loop a lost delivery is waited for until the timeout, and then the loop goes on.
-//
-// Serial: it counts what is published in a given time.
 func TestALossDoesNotStopTheLoop(t *testing.T) {
-	f := crowdtest.New(t)
-	f.Deliver = func(s string, n int, m string) []string {
-		if s == "s1" && n == 10 {
-			return nil
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		addLatency(t)
+		f := crowdtest.New(t)
+		f.Deliver = func(s string, n int, m string) []string {
+			if s == "s1" && n == 10 {
+				return nil
+			}
+			return []string{m}
 		}
-		return []string{m}
-	}
-	cfg := quickConfig(f.URL, WebSocket)
-	f.Advice = `{"reconnect":"retry","interval":0,"timeout":60000}`
-	cfg.Window, cfg.Timeout, cfg.Duration = 4, time.Second, 300*time.Millisecond
-	publishing(t, f, &cfg, 30)
-	r := mustRun(t, cfg)
-	if r.Lost != 1 || r.Published < 30 {
-		t.Errorf("%d lost of %d", r.Lost, r.Published)
-	}
+		cfg := quickConfig(f.URL, WebSocket)
+		f.Advice = `{"reconnect":"retry","interval":0,"timeout":60000}`
+		cfg.Window, cfg.Timeout, cfg.Duration = 4, time.Second, 1300*time.Millisecond
+		r := mustRun(t, cfg)
+		if r.Lost != 1 || r.Published < 60 {
+			t.Errorf("%d lost of %d", r.Lost, r.Published)
+		}
+	})
 }
 
 func TestRefusedPublishesAreNotLost(t *testing.T) {
-	testenv.Heavy(t)
-	for _, transport := range []Transport{WebSocket, LongPolling} {
-		for _, window := range []int{0, 2} {
-			f := crowdtest.New(t)
-			f.Refuse = func(_ string, n int, m *bayeux.Message) string {
-				if strings.HasPrefix(m.Channel, "/load/") && (n == 2 || n == 4) {
-					return "403::publish_denied"
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		addLatency(t)
+		for _, transport := range []Transport{WebSocket, LongPolling} {
+			for _, window := range []int{0, 2} {
+				f := crowdtest.New(t)
+				f.Refuse = func(_ string, n int, m *bayeux.Message) string {
+					if strings.HasPrefix(m.Channel, "/load/") && (n == 2 || n == 4) {
+						return "403::publish_denied"
+					}
+					return ""
 				}
-				return ""
-			}
-			cfg := quickConfig(f.URL, transport)
-			cfg.Window = window
-			publishing(t, f, &cfg, 10)
-			r := mustRun(t, cfg)
-			if r.Refused["403::publish_denied"] != 2 || r.Lost != 0 || r.Clean() || r.Delivered != (r.Published-2)*int64(cfg.Clients) {
-				t.Errorf("%s, window %d: %+v", transport, window, r)
+				cfg := quickConfig(f.URL, transport)
+				cfg.Window = window
+				r := mustRun(t, cfg)
+				if r.Refused["403::publish_denied"] != 2 || r.Lost != 0 || r.Clean() || r.Delivered != (r.Published-2)*int64(cfg.Clients) {
+					t.Errorf("%s, window %d: %+v", transport, window, r)
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestClientsThatGoAreCountedByReason(t *testing.T) {
-	testenv.Heavy(t)
-	f := crowdtest.New(t)
-	f.Deliver = func(s string, n int, m string) []string {
-		if s == "s2" && n == 3 {
-			f.Cut(s)
-			return nil
-		}
-		return []string{m}
-	}
-	f.Refuse = func(s string, _ int, m *bayeux.Message) string {
-		if s == "s5" && m.Channel == bayeux.MetaSubscribe {
-			return "403::subscribe_denied"
-		}
-		return ""
-	}
-	cfg := quickConfig(f.URL, WebSocket)
-	publishing(t, f, &cfg, 10)
-	r := mustRun(t, cfg)
-	if r.Connected != 9 || r.Gone[`/meta/subscribe: refused: "403::subscribe_denied"`] != 1 || len(r.Gone) != 2 || r.Clean() {
-		t.Errorf("%+v", r)
-	}
-	if want := r.Published - 3; r.Lost != want {
-		t.Errorf("%d lost, want %d", r.Lost, want)
-	}
-}
-
-func TestALostPublisherEndsTheRun(t *testing.T) {
-	testenv.Heavy(t)
-	for _, transport := range []Transport{WebSocket, LongPolling} {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
 		f := crowdtest.New(t)
-		f.Refuse = func(s string, n int, m *bayeux.Message) string {
-			// The publisher is the first to come; its second held connect.
-			if s == "s0" && m.Channel == bayeux.MetaConnect && n == 2 {
-				return "402::session_unknown"
+		f.Deliver = func(s string, n int, m string) []string {
+			if s == "s2" && n == 3 {
+				f.Cut(s)
+				return nil
+			}
+			return []string{m}
+		}
+		f.Refuse = func(s string, _ int, m *bayeux.Message) string {
+			if s == "s5" && m.Channel == bayeux.MetaSubscribe {
+				return "403::subscribe_denied"
 			}
 			return ""
 		}
-		if transport == WebSocket {
-			f.Deliver = func(_ string, n int, m string) []string {
-				if n == 5 {
-					f.Cut("s0")
+		cfg := quickConfig(f.URL, WebSocket)
+		r := mustRun(t, cfg)
+		if r.Connected != 9 || r.Gone[`/meta/subscribe: refused: "403::subscribe_denied"`] != 1 || len(r.Gone) != 2 || r.Clean() {
+			t.Errorf("%+v", r)
+		}
+		if want := r.Published - 3; r.Lost != want {
+			t.Errorf("%d lost, want %d", r.Lost, want)
+		}
+	})
+}
+
+func TestALostPublisherEndsTheRun(t *testing.T) {
+	t.Parallel()
+	testenv.Run(t, func(t *testing.T) {
+		for _, transport := range []Transport{WebSocket, LongPolling} {
+			f := crowdtest.New(t)
+			f.Refuse = func(s string, n int, m *bayeux.Message) string {
+				// The publisher is the first to come; its second held connect.
+				if s == "s0" && m.Channel == bayeux.MetaConnect && n == 2 {
+					return "402::session_unknown"
 				}
-				return []string{m}
+				return ""
+			}
+			if transport == WebSocket {
+				f.Deliver = func(_ string, n int, m string) []string {
+					if n == 5 {
+						f.Cut("s0")
+					}
+					return []string{m}
+				}
+			}
+			cfg := quickConfig(f.URL, transport)
+			cfg.Duration = time.Minute
+			if _, err := Run(testenv.Context(t), cfg); !errors.Is(err, errPublisher) {
+				t.Errorf("%s: %v", transport, err)
 			}
 		}
-		cfg := quickConfig(f.URL, transport)
-		cfg.Duration = time.Minute
-		if _, err := Run(t.Context(), cfg); !errors.Is(err, errPublisher) {
-			t.Errorf("%s: %v", transport, err)
-		}
-	}
+	})
 }
