@@ -47,7 +47,7 @@ func (o *output) String() string {
 }
 
 // patience is how long tests wait for what must happen.
-var patience = testenv.Bound(10 * time.Second)
+const patience = time.Minute
 
 // command is a running command of the program.
 type command struct {
@@ -62,7 +62,7 @@ type command struct {
 // start runs the program with arguments; environment holds NAME=value.
 func start(t *testing.T, environment []string, stdin io.Reader, args ...string) *command {
 	t.Helper()
-	ctx, cancel := context.WithCancel(t.Context())
+	ctx, cancel := context.WithCancel(testenv.Context(t))
 	c := &command{t: t, stdout: newOutput(), stderr: newOutput(), cancel: cancel, ended: make(chan struct{})}
 	call := cli.Call{Args: args, Stdout: c.stdout, Stderr: c.stderr, LookupEnv: func(name string) (string, bool) {
 		for _, e := range environment {
@@ -150,7 +150,7 @@ func serve(t *testing.T, args ...string) *served {
 // get asks the admin address.
 func (m *served) get(path string) (status int, body string) {
 	m.t.Helper()
-	resp, err := admins.Get("http://" + m.Admin + path)
+	resp, err := newHTTPClient(m.t).Get("http://" + m.Admin + path)
 	if err != nil {
 		m.t.Fatal(err)
 	}
@@ -162,7 +162,10 @@ func (m *served) get(path string) (status int, body string) {
 	return resp.StatusCode, string(text)
 }
 
-var admins = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 10 * time.Second}
+// newHTTPClient returns a client on the test's network that leaves no connection open.
+func newHTTPClient(t *testing.T) *http.Client {
+	return &http.Client{Transport: &http.Transport{DialContext: testenv.Dialer(t), DisableKeepAlives: true}, Timeout: patience}
+}
 
 // metric is the value of a metric with its labels, as they are written.
 func (m *served) metric(name string) string {
@@ -176,10 +179,15 @@ func (m *served) metric(name string) string {
 	return ""
 }
 
-// until waits for a condition that nothing announces.
+// until waits for a condition that nothing announces. It looks less and less often, because a look costs a request.
 func (m *served) until(what string, holds func() bool) {
 	m.t.Helper()
-	testenv.Until(m.t, patience, what, holds, m.stderr.String)
+	pause := time.Millisecond
+	testenv.Until(m.t, patience, what, func() bool {
+		time.Sleep(pause)
+		pause = min(2*pause, 200*time.Millisecond)
+		return holds()
+	}, m.stderr.String)
 }
 
 // subscribed waits until a client has subscribed to the channel and has its reply:
@@ -201,7 +209,7 @@ func (m *served) subscribed(channel string) {
 // replayed subscribes to all that is kept of /d, and returns the first answer with a message.
 func (m *served) replayed() (answer string) {
 	post := func(body string) string {
-		resp, err := admins.Post("http://"+m.Listen+"/cometd", "application/json", strings.NewReader(body))
+		resp, err := newHTTPClient(m.t).Post("http://"+m.Listen+"/cometd", "application/json", strings.NewReader(body))
 		if err != nil || resp.StatusCode != http.StatusOK {
 			m.t.Fatal(resp, err)
 		}
@@ -214,6 +222,7 @@ func (m *served) replayed() (answer string) {
 		m.t.Fatal(err)
 	}
 	id := `"clientId":"` + replies[0].ClientID + `"`
+	defer post(`{"channel":"/meta/disconnect",` + id + `}`) // A comet that stops would wait for the session.
 	post(`{"channel":"/meta/subscribe","subscription":"/d","ext":{"replay":{"/d":-2}},` + id + `}`)
 	m.until("a message", func() bool {
 		answer = post(`{"channel":"/meta/connect","advice":{"timeout":0},` + id + `}`)

@@ -12,20 +12,21 @@ func TestDurableChannelsOutliveTheComet(t *testing.T) {
 	t.Parallel()
 	addr := testenv.Addr(t)
 	store := start(t, nil, nil, "store", "--listen", addr, "--store-dir", t.TempDir())
-	defer store.stop()
 	store.says(store.stderr, `"msg":"listening"`)
-	for _, where := range []string{"--store-dir=" + t.TempDir(), "--store=nats://" + addr} {
-		args := []string{"--listen", "127.0.0.1:0", "--durable-channels", "/d", where}
-		first := serve(t, args...)
-		if c := finish(t, "pub", "http://"+first.Listen+"/cometd", "/d", `"kept"`); c.wait() != cli.ExitDone {
-			t.Fatalf("%s: %s", where, c.stderr)
-		}
-		first.stop()
-		second := serve(t, args...)
-		if answer := second.replayed(); !strings.Contains(answer, `"payload":"kept"`) {
-			t.Errorf("%s: %s", where, answer)
-		}
-		second.stop()
+	for name, where := range map[string]string{"own store": "--store-dir=" + t.TempDir(), "shared store": "--store=nats://" + addr} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			args := []string{"--listen", "127.0.0.1:0", "--durable-channels", "/d", where}
+			first := serve(t, args...)
+			if c := finish(t, "pub", "--timeout", patience.String(), "http://"+first.Listen+"/cometd", "/d", `"kept"`); c.wait() != cli.ExitDone {
+				t.Fatalf("%s: %s", where, c.stderr)
+			}
+			first.stop()
+			second := serve(t, args...)
+			if answer := second.replayed(); !strings.Contains(answer, `"payload":"kept"`) {
+				t.Errorf("%s: %s", where, answer)
+			}
+		})
 	}
 }
 

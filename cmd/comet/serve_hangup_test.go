@@ -15,7 +15,7 @@ func TestSIGHUPIsIgnored(t *testing.T) {
 		t.Fatal(err)
 	}
 	server.says(server.stderr, "ignored SIGHUP")
-	if got := finish(t, "health", server.URL); got.status != 0 {
+	if got := finish(t, "pub", "--timeout", patience.String(), server.URL, "/a", "1"); got.status != 0 {
 		t.Errorf("status %d: %s", got.status, got.stderr)
 	}
 }

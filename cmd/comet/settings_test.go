@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"flag"
 	"io"
-	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -19,6 +17,7 @@ import (
 	"github.com/halleycomet/halley/internal/program/cli"
 	"github.com/halleycomet/halley/internal/program/startup"
 	"github.com/halleycomet/halley/internal/test/docstest"
+	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/test/tlstest"
 )
 
@@ -200,58 +199,60 @@ func TestExtensionsAreOff(t *testing.T) {
 
 func TestExtensionsAreInstalled(t *testing.T) {
 	t.Parallel()
-	cfg := comet.DefaultConfig()
-	cfg.Name = "a"
-	s, err := comet.New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	(&extensions{timesync: true, timestamp: true, maxInactivity: time.Nanosecond}).install(s)
-	ln, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- s.Serve(ctx, ln) }()
-	defer func() {
-		cancel()
-		if err := <-done; err != nil {
-			t.Errorf("Serve: %v", err)
-		}
-	}()
-	post := func(message string) string {
-		resp, err := http.Post("http://"+ln.Addr().String()+"/cometd", "application/json", strings.NewReader(message))
+	testenv.Run(t, func(t *testing.T) {
+		cfg := comet.DefaultConfig()
+		cfg.Name = "a"
+		s, err := comet.New(cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer resp.Body.Close()
-		body, err := io.ReadAll(resp.Body)
-		if err != nil {
+		(&extensions{timesync: true, timestamp: true, maxInactivity: time.Nanosecond}).install(s)
+		ln := testenv.Listen(t)
+		ctx, cancel := context.WithCancel(testenv.Context(t))
+		done := make(chan error, 1)
+		go func() { done <- s.Serve(ctx, ln) }()
+		defer func() {
+			cancel()
+			if err := <-done; err != nil {
+				t.Errorf("Serve: %v", err)
+			}
+		}()
+		post := func(message string) string {
+			resp, err := newHTTPClient(t).Post("http://"+ln.Addr().String()+"/cometd", "application/json", strings.NewReader(message))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer resp.Body.Close()
+			body, err := io.ReadAll(resp.Body)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return string(body)
+		}
+		shake := post(`[{"channel":"/meta/handshake","ext":{"timesync":{"tc":7}}}]`)
+		for _, want := range []string{`"timesync":{"tc":7,"ts":`, `"timestamp":"`} {
+			if !strings.Contains(shake, want) {
+				t.Errorf("%s lacks %s", shake, want)
+			}
+		}
+		var replies []struct{ ClientID string }
+		if err := json.Unmarshal([]byte(shake), &replies); err != nil {
 			t.Fatal(err)
 		}
-		return string(body)
-	}
-	shake := post(`[{"channel":"/meta/handshake","ext":{"timesync":{"tc":7}}}]`)
-	for _, want := range []string{`"timesync":{"tc":7,"ts":`, `"timestamp":"`} {
-		if !strings.Contains(shake, want) {
-			t.Errorf("%s lacks %s", shake, want)
+		time.Sleep(time.Second)
+		if got := post(`[{"channel":"/meta/connect","clientId":"` + replies[0].ClientID + `"}]`); !strings.Contains(got, `"reconnect":"none"`) {
+			t.Errorf("inactive: %s", got)
 		}
-	}
-	var replies []struct{ ClientID string }
-	if err := json.Unmarshal([]byte(shake), &replies); err != nil {
-		t.Fatal(err)
-	}
-	if got := post(`[{"channel":"/meta/connect","clientId":"` + replies[0].ClientID + `"}]`); !strings.Contains(got, `"reconnect":"none"`) {
-		t.Errorf("inactive: %s", got)
-	}
+	})
 }
 
 func TestPresenceWithoutUsersIsWarnedOf(t *testing.T) {
 	t.Parallel()
-	m := lone(t, "--admin", "127.0.0.1:0", "--presence-channels", "/rooms/*")
-	m.says(m.stderr, "no session will have a user")
-	if _, metrics := m.get("/metrics"); !strings.Contains(metrics, "halley_presence_watchers") {
-		t.Error("the comet has no presence")
-	}
+	testenv.Run(t, func(t *testing.T) {
+		m := lone(t, "--admin", "127.0.0.1:0", "--presence-channels", "/rooms/*")
+		m.says(m.stderr, "no session will have a user")
+		if _, metrics := m.get("/metrics"); !strings.Contains(metrics, "halley_presence_watchers") {
+			t.Error("the comet has no presence")
+		}
+	})
 }

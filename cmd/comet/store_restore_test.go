@@ -15,7 +15,7 @@ func TestStoreRestore(t *testing.T) {
 	dir, ofThree := t.TempDir(), t.TempDir()
 	args := []string{"--listen", "127.0.0.1:0", "--durable-channels", "/d", "--store-dir", dir}
 	first := serve(t, args...)
-	if c := finish(t, "pub", "http://"+first.Listen+"/cometd", "/d", `"kept"`); c.wait() != cli.ExitDone {
+	if c := finish(t, "pub", "--timeout", patience.String(), "http://"+first.Listen+"/cometd", "/d", `"kept"`); c.wait() != cli.ExitDone {
 		t.Fatal(c.stderr)
 	}
 	first.stop()

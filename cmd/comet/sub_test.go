@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -23,7 +22,7 @@ func keeping(t *testing.T, addr string, log *memstore.Log, texts ...string) (sto
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithCancel(t.Context())
+	ctx, cancel := context.WithCancel(testenv.Context(t))
 	web := &http.Server{Handler: server, ConnContext: comet.ConnContext}
 	var running sync.WaitGroup
 	running.Go(func() { server.Run(ctx) })
@@ -39,10 +38,7 @@ func keeping(t *testing.T, addr string, log *memstore.Log, texts ...string) (sto
 			t.Fatal(err)
 		}
 	}
-	ln, err := net.Listen("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testenv.ListenAt(t, addr)
 	running.Go(func() { web.Serve(ln) })
 	return stop
 }
@@ -52,38 +48,42 @@ func TestSubReadsBackResumesAndTellsGaps(t *testing.T) {
 	for _, transport := range []string{"websocket", "long-polling"} {
 		t.Run(transport, func(t *testing.T) {
 			t.Parallel()
-			addr, log := testenv.Addr(t), memstore.New()
-			stop := keeping(t, addr, log, "before")
-			sub := start(t, nil, nil, "sub", "--transport", transport, "--since", "10m", "http://"+addr+"/cometd", "/d/*")
-			sub.says(sub.stdout, "before")
-			stop()
-			stop = keeping(t, addr, log, "between")
-			sub.says(sub.stdout, "between")
-			if got, said := sub.stdout.String(), sub.stderr.String(); got != "/d/a \"before\"\n/d/a \"between\"\n" || strings.Contains(said, "gap") {
-				t.Errorf("printed\n%s%s", got, said)
-			}
-			stop()
-			log.Wipe()
-			keeping(t, addr, log)
-			sub.says(sub.stderr, "comet: gap in /d/*: messages may be missing (they are no longer stored)\n")
-			if status := sub.stop(); status != cli.ExitDone {
-				t.Errorf("status %d: %s", status, sub.stderr)
-			}
+			testenv.Run(t, func(t *testing.T) {
+				addr, log := testenv.Addr(t), memstore.New()
+				stop := keeping(t, addr, log, "before")
+				sub := start(t, nil, nil, "sub", "--transport", transport, "--since", "10m", "http://"+addr+"/cometd", "/d/*")
+				sub.says(sub.stdout, "before")
+				stop()
+				stop = keeping(t, addr, log, "between")
+				sub.says(sub.stdout, "between")
+				if got, said := sub.stdout.String(), sub.stderr.String(); got != "/d/a \"before\"\n/d/a \"between\"\n" || strings.Contains(said, "gap") {
+					t.Errorf("printed\n%s%s", got, said)
+				}
+				stop()
+				log.Wipe()
+				keeping(t, addr, log)
+				sub.says(sub.stderr, "comet: gap in /d/*: messages may be missing (they are no longer stored)\n")
+				if status := sub.stop(); status != cli.ExitDone {
+					t.Errorf("status %d: %s", status, sub.stderr)
+				}
+			})
 		})
 	}
 }
 
 func TestSubSinceIsRefused(t *testing.T) {
 	t.Parallel()
-	addr := testenv.Addr(t)
-	keeping(t, addr, memstore.New())
-	url := "http://" + addr + "/cometd"
-	sub := finish(t, "sub", "--since", "10m", url, "/d/a", "/plain")
-	if said := sub.stderr.String(); sub.status != cli.ExitFailed || !strings.Contains(said, "/plain is not durable") || strings.Count(said, "\n") != 1 {
-		t.Errorf("status %d: %s", sub.status, said)
-	}
-	sub = finish(t, "sub", "--since=-1s", url, "/d/a")
-	if sub.status != cli.ExitUsage || !strings.Contains(sub.stderr.String(), "--since: -1s is negative") {
-		t.Errorf("status %d: %s", sub.status, sub.stderr)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		addr := testenv.Addr(t)
+		keeping(t, addr, memstore.New())
+		url := "http://" + addr + "/cometd"
+		sub := finish(t, "sub", "--since", "10m", url, "/d/a", "/plain")
+		if said := sub.stderr.String(); sub.status != cli.ExitFailed || !strings.Contains(said, "/plain is not durable") || strings.Count(said, "\n") != 1 {
+			t.Errorf("status %d: %s", sub.status, said)
+		}
+		sub = finish(t, "sub", "--since=-1s", url, "/d/a")
+		if sub.status != cli.ExitUsage || !strings.Contains(sub.stderr.String(), "--since: -1s is negative") {
+			t.Errorf("status %d: %s", sub.status, sub.stderr)
+		}
+	})
 }

@@ -27,21 +27,23 @@ func TestSubWatchesWithTimeAndSender(t *testing.T) {
 	for _, transport := range []string{"websocket", "long-polling"} {
 		t.Run(transport, func(t *testing.T) {
 			t.Parallel()
-			secret := "--jwt-secret-file=" + written(t, "secret", jwtSecret)
-			server, url := serveWithAPI(t, secret, "--rules-file",
-				written(t, "rules.yaml", `rules: [{channel: /signed, allow: [publish], who: authenticated, sender: true}, {channel: /plain, allow: [publish], who: anyone}]`))
-			ann := tokenFor(t, secret, "ann\n- /x")
-			watch := start(t, append(ann, withAPIToken...), nil, "sub", "--api", "--timeout", patience.String(), "--transport", transport, url, "/*")
-			server.subscribed("/*")
-			for _, channel := range []string{"/signed", "/plain"} {
-				start(t, ann, nil, "pub", "--timeout", patience.String(), url, channel, `{"a": 1}`).wait()
-			}
-			watch.says(watch.stdout, "/plain")
-			const when = `\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z`
-			want := regexp.MustCompile(`^` + when + ` "ann\\n- /x" /signed {"a":1}\n` + when + ` - /plain {"a":1}\n$`)
-			if got := watch.stdout.String(); !want.MatchString(got) {
-				t.Errorf("got %q, want %s", got, want)
-			}
+			testenv.Run(t, func(t *testing.T) {
+				secret := "--jwt-secret-file=" + written(t, "secret", jwtSecret)
+				server, url := serveWithAPI(t, secret, "--rules-file",
+					written(t, "rules.yaml", `rules: [{channel: /signed, allow: [publish], who: authenticated, sender: true}, {channel: /plain, allow: [publish], who: anyone}]`))
+				ann := tokenFor(t, secret, "ann\n- /x")
+				watch := start(t, append(ann, withAPIToken...), nil, "sub", "--api", "--timeout", patience.String(), "--transport", transport, url, "/*")
+				server.subscribed("/*")
+				for _, channel := range []string{"/signed", "/plain"} {
+					start(t, ann, nil, "pub", "--timeout", patience.String(), url, channel, `{"a": 1}`).wait()
+				}
+				watch.says(watch.stdout, "/plain")
+				const when = `\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z`
+				want := regexp.MustCompile(`^` + when + ` "ann\\n- /x" /signed {"a":1}\n` + when + ` - /plain {"a":1}\n$`)
+				if got := watch.stdout.String(); !want.MatchString(got) {
+					t.Errorf("got %q, want %s", got, want)
+				}
+			})
 		})
 	}
 }
@@ -72,44 +74,48 @@ func TestSubWatchIgnoresATimeThatThePublisherWrote(t *testing.T) {
 
 func TestSubWatchExplainsFailures(t *testing.T) {
 	t.Parallel()
-	_, url := serveWithAPI(t)
-	otherServer := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var body [1024]byte
-		n, _ := r.Body.Read(body[:])
-		if messages, _ := bayeux.Parse(body[:n]); len(messages) > 0 {
-			reply := bayeux.ReplyTo(&messages[0])
-			reply.Successful, reply.ClientID, reply.SupportedConnectionTypes = true, "1", []string{"long-polling"}
-			w.Write(append(reply.AppendJSON([]byte("[")), ']'))
+	testenv.Run(t, func(t *testing.T) {
+		_, url := serveWithAPI(t)
+		otherServer := testenv.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			var body [1024]byte
+			n, _ := r.Body.Read(body[:])
+			if messages, _ := bayeux.Parse(body[:n]); len(messages) > 0 {
+				reply := bayeux.ReplyTo(&messages[0])
+				reply.Successful, reply.ClientID, reply.SupportedConnectionTypes = true, "1", []string{"long-polling"}
+				w.Write(append(reply.AppendJSON([]byte("[")), ']'))
+			}
+		})).URL
+		for want, c := range map[string]struct {
+			env []string
+			url string
+		}{
+			"set HALLEY_API_TOKEN":          {nil, url},
+			"does not accept the API token": {[]string{"HALLEY_API_TOKEN=wrong"}, url},
+			"is not a comet":                {withAPIToken, otherServer},
+		} {
+			sub := start(t, c.env, nil, "sub", "--api", "--timeout", patience.String(), "--transport", "long-polling", c.url, "/a")
+			if sub.wait() == 0 || !strings.Contains(sub.stderr.String(), want) {
+				t.Errorf("got %q, want an error with %q", sub.stderr, want)
+			}
 		}
-	})).URL
-	for want, c := range map[string]struct {
-		env []string
-		url string
-	}{
-		"set HALLEY_API_TOKEN":          {nil, url},
-		"does not accept the API token": {[]string{"HALLEY_API_TOKEN=wrong"}, url},
-		"is not a comet":                {withAPIToken, otherServer},
-	} {
-		sub := start(t, c.env, nil, "sub", "--api", "--timeout", patience.String(), "--transport", "long-polling", c.url, "/a")
-		if sub.wait() == 0 || !strings.Contains(sub.stderr.String(), want) {
-			t.Errorf("got %q, want an error with %q", sub.stderr, want)
-		}
-	}
+	})
 }
 
 func TestSubSendsTheAPITokenOnlyWhenAsked(t *testing.T) {
 	t.Parallel()
-	server, _ := serveWithAPI(t)
-	var sawToken atomic.Bool
-	url := filtered(t, server, func(_ http.ResponseWriter, r *http.Request) bool {
-		if r.Header.Get("Authorization") != "" {
-			sawToken.Store(true)
+	testenv.Run(t, func(t *testing.T) {
+		server, _ := serveWithAPI(t)
+		var sawToken atomic.Bool
+		url := filtered(t, server, func(_ http.ResponseWriter, r *http.Request) bool {
+			if r.Header.Get("Authorization") != "" {
+				sawToken.Store(true)
+			}
+			return true
+		})
+		start(t, withAPIToken, nil, "sub", "--timeout", patience.String(), url, "/a")
+		server.subscribed("/a")
+		if sawToken.Load() {
+			t.Error("got a request with Authorization, want none without --api")
 		}
-		return true
 	})
-	start(t, withAPIToken, nil, "sub", "--timeout", patience.String(), url, "/a")
-	server.subscribed("/a")
-	if sawToken.Load() {
-		t.Error("got a request with Authorization, want none without --api")
-	}
 }

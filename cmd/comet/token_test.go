@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/golang-jwt/jwt/v5"
+
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // tokenFor runs the command token, and returns the variable with which the tools use its result.
@@ -26,20 +28,22 @@ func TestTokenTriesTheRules(t *testing.T) {
 	for flag, content := range map[string]string{"--jwt-secret-file": jwtSecret + "\r\n", "--jwt-jwks-file": keySet} {
 		t.Run(flag, func(t *testing.T) {
 			t.Parallel()
-			shared := []string{flag, written(t, "key", content), "--jwt-issuer", "us", "--jwt-audience", "chat"}
-			rules := written(t, "rules.yaml", `rules: [{channel: "/user/{sub}", allow: [publish], claims: [{name: team, equals: red}]}]`)
-			url := "http://" + lone(t, append([]string{"--rules-file", rules}, shared...)...).Listen + "/cometd"
-			red, blue := tokenFor(t, append(shared, "--claim", "team=red", "ann")...), tokenFor(t, append(shared, "--claim", "team=blue", "ann")...)
-			for _, c := range []struct {
-				token   []string
-				channel string
-				want    int
-			}{{red, "/user/ann", 0}, {red, "/user/bob", 1}, {blue, "/user/ann", 1}} {
-				pub := start(t, c.token, nil, "pub", "--timeout", patience.String(), url, c.channel, "1")
-				if got := pub.wait(); got != c.want {
-					t.Errorf("%s: got status %d, want %d: %s", c.channel, got, c.want, pub.stderr)
+			testenv.Run(t, func(t *testing.T) {
+				shared := []string{flag, written(t, "key", content), "--jwt-issuer", "us", "--jwt-audience", "chat"}
+				rules := written(t, "rules.yaml", `rules: [{channel: "/user/{sub}", allow: [publish], claims: [{name: team, equals: red}]}]`)
+				url := "http://" + lone(t, append([]string{"--rules-file", rules}, shared...)...).Listen + "/cometd"
+				red, blue := tokenFor(t, append(shared, "--claim", "team=red", "ann")...), tokenFor(t, append(shared, "--claim", "team=blue", "ann")...)
+				for _, c := range []struct {
+					token   []string
+					channel string
+					want    int
+				}{{red, "/user/ann", 0}, {red, "/user/bob", 1}, {blue, "/user/ann", 1}} {
+					pub := start(t, c.token, nil, "pub", "--timeout", patience.String(), url, c.channel, "1")
+					if got := pub.wait(); got != c.want {
+						t.Errorf("%s: got status %d, want %d: %s", c.channel, got, c.want, pub.stderr)
+					}
 				}
-			}
+			})
 		})
 	}
 }
