@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net"
 	"sync"
+
+	"github.com/halleycomet/halley/internal/net/seam"
 )
 
 var errCut = errors.New("this comet was stopped")
@@ -51,8 +53,7 @@ func (c *cutter) isCut() bool {
 
 // dial is a dialer of TCP connections that the cutter can reset.
 func (c *cutter) dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	var d net.Dialer
-	conn, err := d.DialContext(ctx, network, addr)
+	conn, err := seam.Dial(ctx, &net.Dialer{}, network, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -62,8 +63,7 @@ func (c *cutter) dial(ctx context.Context, network, addr string) (net.Conn, erro
 func (c *cutter) trackTCP(conn net.Conn) (net.Conn, error) {
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {
-		conn.Close()
-		return nil, errors.New("not a TCP connection")
+		return c.trackPipe(conn) // The network is simulated.
 	}
 	return c.add(&cutConn{TCPConn: tcp, cutter: c})
 }

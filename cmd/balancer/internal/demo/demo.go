@@ -20,6 +20,7 @@ import (
 	"github.com/halleycomet/halley/cmd/balancer/internal/show"
 	"github.com/halleycomet/halley/comet/store/engine"
 	"github.com/halleycomet/halley/internal/invalid"
+	"github.com/halleycomet/halley/internal/net/seam"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
@@ -82,7 +83,7 @@ type demo struct {
 	members  *cluster.Cluster
 	balancer *balancer.Balancer
 	show     *show.Show
-	engine   *engine.Engine // the store of all comets
+	storage  storage
 	nodes    []*node
 
 	cometsCtx context.Context // parent context of every comet; set when run begins
@@ -97,7 +98,7 @@ func Run(ctx context.Context, cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return err
 	}
-	listener, err := net.Listen("tcp", cfg.Listen)
+	listener, err := seam.Listen(ctx, cfg.Listen)
 	if err != nil {
 		return fmt.Errorf("listen: %w", err)
 	}
@@ -107,7 +108,11 @@ func Run(ctx context.Context, cfg Config) error {
 		return fmt.Errorf("directory for the store: %w", err)
 	}
 	defer os.RemoveAll(dir)
-	d, err := newDemo(ctx, cfg, listener, dir)
+	nats, err := engine.New(engine.Config{Dir: dir, Log: cfg.Log})
+	if err != nil {
+		return err
+	}
+	d, err := newDemo(ctx, cfg, listener, natsStorage{nats})
 	if err != nil {
 		return err
 	}
@@ -120,9 +125,9 @@ func Run(ctx context.Context, cfg Config) error {
 //	              ┊      └─ show (page, buttons)
 //	  node, node, node …   see node.go
 //	              ┊
-//	           engine      keeps durable channels in dir
-func newDemo(ctx context.Context, cfg Config, listener net.Listener, dir string) (*demo, error) {
-	d := &demo{cfg: cfg, listener: listener, origins: pageOrigins(listener.Addr()), key: make([]byte, 32), secret: rand.Text()}
+//	           storage     keeps durable channels
+func newDemo(ctx context.Context, cfg Config, listener net.Listener, storage storage) (*demo, error) {
+	d := &demo{cfg: cfg, listener: listener, storage: storage, origins: pageOrigins(listener.Addr()), key: make([]byte, 32), secret: rand.Text()}
 	rand.Read(d.key) // never fails: crypto/rand ends the program instead
 	var err error
 
@@ -151,10 +156,6 @@ func newDemo(ctx context.Context, cfg Config, listener net.Listener, dir string)
 	}
 	d.balancer.ServePages(d.show.Serve)
 
-	d.engine, err = engine.New(engine.Config{Dir: dir, Log: cfg.Log})
-	if err != nil {
-		return nil, err
-	}
 	for i := range cfg.Comets {
 		d.nodes = append(d.nodes, &node{name: fmt.Sprintf("comet-%d", i+1), demo: d})
 	}
@@ -191,7 +192,7 @@ func (d *demo) run(ctx context.Context) error {
 	}
 	stored, endStore := context.WithCancel(context.WithoutCancel(ctx)) // the store outlasts the comets
 	defer endStore()
-	add(func(context.Context) error { return d.engine.Run(stored) })
+	add(func(context.Context) error { return d.storage.Run(stored) })
 	add(d.members.Run)
 	add(d.balancer.Run)
 	add(func(ctx context.Context) error { return d.balancer.Serve(ctx, d.listener) })
@@ -211,7 +212,7 @@ func (d *demo) run(ctx context.Context) error {
 
 // startNodes starts the comets when there is a gossip to join, and a store. It returns when all of them read the store.
 func (d *demo) startNodes(ctx context.Context) error {
-	for _, ready := range []<-chan struct{}{d.members.Started(), d.engine.Ready()} {
+	for _, ready := range []<-chan struct{}{d.members.Started(), d.storage.Ready()} {
 		select {
 		case <-ready:
 		case <-ctx.Done():

@@ -17,11 +17,52 @@ import (
 
 	"github.com/halleycomet/halley/cluster"
 	"github.com/halleycomet/halley/cmd/balancer/internal/show"
+	"github.com/halleycomet/halley/internal/net/seam"
+	"github.com/halleycomet/halley/internal/test/memstore"
 	"github.com/halleycomet/halley/internal/test/testenv"
 	"github.com/halleycomet/halley/internal/web/sticky"
 )
 
-var patience = testenv.Bound(10 * time.Second)
+const (
+	patience  = time.Minute
+	pollPause = 50 * time.Millisecond
+)
+
+// memoryStorage stands in for NATS in virtual time.
+type memoryStorage struct{ log *memstore.Log }
+
+func (memoryStorage) Run(ctx context.Context) error {
+	<-ctx.Done()
+	return nil
+}
+
+func (memoryStorage) Ready() <-chan struct{} {
+	ready := make(chan struct{})
+	close(ready)
+	return ready
+}
+
+func (s memoryStorage) connect(*cutter, *zap.Logger) (storeClient, error) {
+	return memoryClient{s.log.Conn()}, nil
+}
+
+type memoryClient struct{ *memstore.Conn }
+
+func (memoryClient) Run(context.Context) error { return nil }
+
+// runInMemory is Run with a memoryStorage.
+func runInMemory(ctx context.Context, cfg Config) error {
+	listener, err := seam.Listen(ctx, cfg.Listen)
+	if err != nil {
+		return err
+	}
+	defer listener.Close()
+	d, err := newDemo(ctx, cfg, listener, memoryStorage{memstore.New()})
+	if err != nil {
+		return err
+	}
+	return d.run(ctx)
+}
 
 // running is a demo whose greeting was read.
 type running struct {
@@ -30,15 +71,20 @@ type running struct {
 	end  func() error
 }
 
+// start runs a demo until the test ends. It has NATS only in real time.
 func start(t *testing.T, comets int) *running {
 	t.Helper()
-	ctx, cancel := context.WithCancel(context.Background())
+	run := Run
+	if testenv.Virtual(t) {
+		run = runInMemory
+	}
+	ctx, cancel := context.WithCancel(testenv.Context(t))
 	said, out := io.Pipe()
 	cfg := DefaultConfig()
 	cfg.Listen, cfg.Comets, cfg.Out = "127.0.0.1:0", comets, out
 	ended := make(chan error, 1)
 	go func() {
-		err := Run(ctx, cfg)
+		err := run(ctx, cfg)
 		out.CloseWithError(io.EOF)
 		ended <- err
 	}()
@@ -70,7 +116,7 @@ func (r *running) ask(method, path string, header http.Header) (int, http.Header
 	}
 	req.Header = header
 	req.Close = true
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := testenv.Client(r.t).Do(req)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -87,6 +133,7 @@ func (r *running) until(what string, wanted func([]show.Comet) bool) (comets []s
 	r.t.Helper()
 	var body string
 	testenv.Until(r.t, patience, what, func() bool {
+		time.Sleep(pollPause)
 		_, _, body = r.ask(http.MethodGet, "/demo/comets", nil)
 		comets = nil
 		if err := json.Unmarshal([]byte(body), &comets); err != nil {
@@ -111,99 +158,101 @@ func healthy(n int) func([]show.Comet) bool {
 
 func TestStopAndStart(t *testing.T) {
 	t.Parallel()
-	r := start(t, 3)
-	before := r.until("three are healthy", healthy(3))
-	if status, _, body := r.ask(http.MethodPost, "/demo/comets/comet-2/stop", nil); status != http.StatusNoContent {
-		t.Fatalf("stop: %d %s", status, body)
-	}
-	down := r.until("two are healthy", healthy(2))
-	if c := down[1]; c.Running || c.State != "down" || c.Tag != "" {
-		t.Errorf("the stopped comet is %+v", c)
-	}
-	if status, _, _ := r.ask(http.MethodPost, "/demo/comets/comet-2/stop", nil); status != http.StatusConflict {
-		t.Errorf("stop of a stopped comet: %d", status)
-	}
-	if status, _, body := r.ask(http.MethodPost, "/demo/comets/comet-2/start", nil); status != http.StatusNoContent {
-		t.Fatalf("start: %d %s", status, body)
-	}
-	after := r.until("three are healthy again", healthy(3))
-	if after[1].Tag == before[1].Tag || after[1].URL == before[1].URL {
-		t.Errorf("it came back as the same incarnation: %+v", after[1])
-	}
+	testenv.Run(t, func(t *testing.T) {
+		r := start(t, 3)
+		before := r.until("three are healthy", healthy(3))
+		if status, _, body := r.ask(http.MethodPost, "/demo/comets/comet-2/stop", nil); status != http.StatusNoContent {
+			t.Fatalf("stop: %d %s", status, body)
+		}
+		down := r.until("two are healthy", healthy(2))
+		if c := down[1]; c.Running || c.State != "down" || c.Tag != "" {
+			t.Errorf("the stopped comet is %+v", c)
+		}
+		if status, _, _ := r.ask(http.MethodPost, "/demo/comets/comet-2/stop", nil); status != http.StatusConflict {
+			t.Errorf("stop of a stopped comet: %d", status)
+		}
+		if status, _, body := r.ask(http.MethodPost, "/demo/comets/comet-2/start", nil); status != http.StatusNoContent {
+			t.Fatalf("start: %d %s", status, body)
+		}
+		after := r.until("three are healthy again", healthy(3))
+		if after[1].Tag == before[1].Tag || after[1].URL == before[1].URL {
+			t.Errorf("it came back as the same incarnation: %+v", after[1])
+		}
+	})
 }
 
 // A killed comet sends no goodbye, so the gossip has to detect the failure.
 func TestStopSaysGoodbyeToNobody(t *testing.T) {
 	t.Parallel()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer listener.Close()
-	cfg := DefaultConfig()
-	cfg.Comets, cfg.Log = 2, zap.NewNop()
-	d, err := newDemo(t.Context(), cfg, listener, t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- d.run(ctx) }()
-	defer func() {
-		cancel()
-		<-ended
-	}()
-	state := func(v *cluster.View, tag string) cluster.State {
-		for _, n := range v.Nodes {
-			if n.Tag == tag {
-				return n.State
-			}
+	testenv.Run(t, func(t *testing.T) {
+		listener := testenv.Listen(t)
+		cfg := DefaultConfig()
+		cfg.Comets, cfg.Log = 2, zap.NewNop()
+		d, err := newDemo(testenv.Context(t), cfg, listener, memoryStorage{memstore.New()})
+		if err != nil {
+			t.Fatal(err)
 		}
-		return 0
-	}
-	tag := ""
-	deadline := time.After(patience)
-	for views := d.members.Watch(ctx); ; {
-		select {
-		case v := <-views:
-			if tag == "" {
-				if l := d.nodes[0].current(); l != nil && state(v, string(l.Server().Tag())) == cluster.Up {
-					tag = string(l.Server().Tag())
-					go d.nodes[0].kill()
+		ctx, cancel := context.WithCancel(testenv.Context(t))
+		ended := make(chan error, 1)
+		go func() { ended <- d.run(ctx) }()
+		defer func() {
+			cancel()
+			<-ended
+		}()
+		state := func(v *cluster.View, tag string) cluster.State {
+			for _, n := range v.Nodes {
+				if n.Tag == tag {
+					return n.State
 				}
-				continue
 			}
-			switch got := state(v, tag); got {
-			case cluster.Up:
-			case cluster.Failed:
-				return
-			default:
-				t.Fatalf("the stopped comet is said to be %v", got)
-			}
-		case <-deadline:
-			t.Fatal("nobody ever found out")
+			return 0
 		}
-	}
+		tag := ""
+		deadline := time.After(patience)
+		for views := d.members.Watch(ctx); ; {
+			select {
+			case v := <-views:
+				if tag == "" {
+					if l := d.nodes[0].current(); l != nil && state(v, string(l.Server().Tag())) == cluster.Up {
+						tag = string(l.Server().Tag())
+						go d.nodes[0].kill()
+					}
+					continue
+				}
+				switch got := state(v, tag); got {
+				case cluster.Up:
+				case cluster.Failed:
+					return
+				default:
+					t.Fatalf("the stopped comet is said to be %v", got)
+				}
+			case <-deadline:
+				t.Fatal("nobody ever found out")
+			}
+		}
+	})
 }
 
 func TestMoveNamesAnotherHealthyComet(t *testing.T) {
 	t.Parallel()
-	r := start(t, 2)
-	r.until("two are healthy", healthy(2))
-	status, header, body := r.ask(http.MethodPost, "/demo/move?from=comet-1", nil)
-	cookie := header.Get("Set-Cookie")
-	if status != http.StatusNoContent || !strings.HasPrefix(cookie, "BAYEUX_BROWSER=") {
-		t.Fatalf("%d %s, cookie %q", status, body, cookie)
-	}
-	value, _, _ := strings.Cut(strings.TrimPrefix(cookie, "BAYEUX_BROWSER="), ";")
-	if got := r.pinned(value); got != "comet-2" {
-		t.Errorf("the cookie leads to %s", got)
-	}
-	r.ask(http.MethodPost, "/demo/comets/comet-2/stop", nil)
-	r.until("one is healthy", healthy(1))
-	if status, _, _ := r.ask(http.MethodPost, "/demo/move?from=comet-1", nil); status != http.StatusConflict {
-		t.Errorf("a move to nobody: %d", status)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		r := start(t, 2)
+		r.until("two are healthy", healthy(2))
+		status, header, body := r.ask(http.MethodPost, "/demo/move?from=comet-1", nil)
+		cookie := header.Get("Set-Cookie")
+		if status != http.StatusNoContent || !strings.HasPrefix(cookie, "BAYEUX_BROWSER=") {
+			t.Fatalf("%d %s, cookie %q", status, body, cookie)
+		}
+		value, _, _ := strings.Cut(strings.TrimPrefix(cookie, "BAYEUX_BROWSER="), ";")
+		if got := r.pinned(value); got != "comet-2" {
+			t.Errorf("the cookie leads to %s", got)
+		}
+		r.ask(http.MethodPost, "/demo/comets/comet-2/stop", nil)
+		r.until("one is healthy", healthy(1))
+		if status, _, _ := r.ask(http.MethodPost, "/demo/move?from=comet-1", nil); status != http.StatusConflict {
+			t.Errorf("a move to nobody: %d", status)
+		}
+	})
 }
 
 // pinned handshakes with a cookie and returns the comet that it led to.
@@ -215,7 +264,7 @@ func (r *running) pinned(cookie string) string {
 	}
 	req.AddCookie(&http.Cookie{Name: "BAYEUX_BROWSER", Value: cookie})
 	req.Close = true
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := testenv.Client(r.t).Do(req)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -235,66 +284,70 @@ func (r *running) pinned(cookie string) string {
 // Browsers of one machine have one address, and still come to different comets.
 func TestThePageSpreadsNewBrowsers(t *testing.T) {
 	t.Parallel()
-	r := start(t, 3)
-	r.until("three are healthy", healthy(3))
-	given := func(had string) string {
-		header := http.Header{}
-		if had != "" {
-			header.Set("Cookie", "BAYEUX_BROWSER="+had)
+	testenv.Run(t, func(t *testing.T) {
+		r := start(t, 3)
+		r.until("three are healthy", healthy(3))
+		given := func(had string) string {
+			header := http.Header{}
+			if had != "" {
+				header.Set("Cookie", "BAYEUX_BROWSER="+had)
+			}
+			_, header, _ = r.ask(http.MethodGet, "/", header)
+			value, _, _ := strings.Cut(strings.TrimPrefix(header.Get("Set-Cookie"), "BAYEUX_BROWSER="), ";")
+			return value
 		}
-		_, header, _ = r.ask(http.MethodGet, "/", header)
-		value, _, _ := strings.Cut(strings.TrimPrefix(header.Get("Set-Cookie"), "BAYEUX_BROWSER="), ";")
-		return value
-	}
-	first := given("")
-	seen := map[string]bool{r.pinned(first): true, r.pinned(given("")): true, r.pinned(given("")): true}
-	if len(seen) != 3 {
-		t.Errorf("three browsers are on %v", seen)
-	}
-	if again := given(first); again != "" {
-		t.Errorf("a browser that has a cookie got %q", again)
-	}
-	// The cookie of another cloud on this machine: browsers share cookies between ports.
-	if other := given(sticky.NewCookie(sticky.NameTag("elsewhere"))); other == "" {
-		t.Error("a browser whose cookie names no comet here got none")
-	}
-	r.ask(http.MethodPost, "/demo/comets/comet-2/stop", nil)
-	r.until("two are healthy", healthy(2))
-	for range 3 {
-		if tag, _, _ := sticky.SplitCookie(given("")); tag == sticky.NameTag("comet-2") {
-			t.Error("a browser was sent to a comet that is down")
+		first := given("")
+		seen := map[string]bool{r.pinned(first): true, r.pinned(given("")): true, r.pinned(given("")): true}
+		if len(seen) != 3 {
+			t.Errorf("three browsers are on %v", seen)
 		}
-	}
+		if again := given(first); again != "" {
+			t.Errorf("a browser that has a cookie got %q", again)
+		}
+		// The cookie of another cloud on this machine: browsers share cookies between ports.
+		if other := given(sticky.NewCookie(sticky.NameTag("elsewhere"))); other == "" {
+			t.Error("a browser whose cookie names no comet here got none")
+		}
+		r.ask(http.MethodPost, "/demo/comets/comet-2/stop", nil)
+		r.until("two are healthy", healthy(2))
+		for range 3 {
+			if tag, _, _ := sticky.SplitCookie(given("")); tag == sticky.NameTag("comet-2") {
+				t.Error("a browser was sent to a comet that is down")
+			}
+		}
+	})
 }
 
 func TestWhoMayCommand(t *testing.T) {
 	t.Parallel()
-	r := start(t, 1)
-	port := r.base[strings.LastIndexByte(r.base, ':')+1:]
-	for origin, want := range map[string]int{
-		"http://localhost:" + port: http.StatusConflict, // it may; there is nowhere to move to
-		"http://127.0.0.1:" + port: http.StatusConflict,
-		"http://evil.example":      http.StatusForbidden,
-		"http://localhost:1":       http.StatusForbidden,
-		"null":                     http.StatusForbidden,
-	} {
-		status, header, _ := r.ask(http.MethodPost, "/demo/move?from=comet-1", http.Header{"Origin": {origin}})
-		if status != want {
-			t.Errorf("origin %s: %d, want %d", origin, status, want)
+	testenv.Run(t, func(t *testing.T) {
+		r := start(t, 1)
+		port := r.base[strings.LastIndexByte(r.base, ':')+1:]
+		for origin, want := range map[string]int{
+			"http://localhost:" + port: http.StatusConflict, // it may; there is nowhere to move to
+			"http://127.0.0.1:" + port: http.StatusConflict,
+			"http://evil.example":      http.StatusForbidden,
+			"http://localhost:1":       http.StatusForbidden,
+			"null":                     http.StatusForbidden,
+		} {
+			status, header, _ := r.ask(http.MethodPost, "/demo/move?from=comet-1", http.Header{"Origin": {origin}})
+			if status != want {
+				t.Errorf("origin %s: %d, want %d", origin, status, want)
+			}
+			if allowed := header.Get("Access-Control-Allow-Origin") == origin; allowed != (want != http.StatusForbidden) {
+				t.Errorf("origin %s: Access-Control-Allow-Origin %q", origin, header.Get("Access-Control-Allow-Origin"))
+			}
 		}
-		if allowed := header.Get("Access-Control-Allow-Origin") == origin; allowed != (want != http.StatusForbidden) {
-			t.Errorf("origin %s: Access-Control-Allow-Origin %q", origin, header.Get("Access-Control-Allow-Origin"))
+		for path, want := range map[string]int{"/demo/comets/none/stop": 404, "/demo/comets/none/drain": 404, "/demo/comets/none/start": 404, "/demo/comets/comet-1/kick": 404, "/demo/x": 404} {
+			if status, _, _ := r.ask(http.MethodPost, path, nil); status != want {
+				t.Errorf("%s: %d, want %d", path, status, want)
+			}
 		}
-	}
-	for path, want := range map[string]int{"/demo/comets/none/stop": 404, "/demo/comets/none/drain": 404, "/demo/comets/none/start": 404, "/demo/comets/comet-1/kick": 404, "/demo/x": 404} {
-		if status, _, _ := r.ask(http.MethodPost, path, nil); status != want {
-			t.Errorf("%s: %d, want %d", path, status, want)
+		status, header, body := r.ask(http.MethodGet, "/", nil)
+		if status != http.StatusOK || !strings.Contains(body, "<title>") || !strings.Contains(header.Get("Content-Security-Policy"), "default-src 'self'") {
+			t.Errorf("the page: %d, %v", status, header)
 		}
-	}
-	status, header, body := r.ask(http.MethodGet, "/", nil)
-	if status != http.StatusOK || !strings.Contains(body, "<title>") || !strings.Contains(header.Get("Content-Security-Policy"), "default-src 'self'") {
-		t.Errorf("the page: %d, %v", status, header)
-	}
+	})
 }
 
 // On loopback, every name of this machine is an allowed origin. Elsewhere only the demo's own host is.
@@ -310,12 +363,17 @@ func TestPageOrigins(t *testing.T) {
 	}
 }
 
+// With real sockets and NATS, a comet can be killed and started again, and the demo cleans up after itself.
 func TestEndsWithNothingLeft(t *testing.T) {
 	testenv.NoLeaks(t)
 	temporary := t.TempDir()
 	t.Setenv("TMPDIR", temporary)
-	r := start(t, 2)
-	r.until("two are healthy", healthy(2))
+	r := start(t, 1)
+	r.until("it is healthy", healthy(1))
+	r.press("comets/comet-1/kill", http.StatusNoContent)
+	r.until("none is healthy", healthy(0))
+	r.press("comets/comet-1/start", http.StatusNoContent)
+	r.until("it is healthy again", healthy(1))
 	if has, _ := os.ReadDir(temporary); len(has) != 1 {
 		t.Errorf("the temporary directory has %v, want that of the store", has)
 	}
@@ -339,16 +397,14 @@ func TestMistakesInTheConfiguration(t *testing.T) {
 }
 
 func TestTakenPort(t *testing.T) {
-	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer taken.Close()
-	cfg := DefaultConfig()
-	cfg.Listen = taken.Addr().String()
-	if err := Run(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "listen: ") || !strings.Contains(err.Error(), cfg.Listen) {
-		t.Errorf("a taken port: %v", err)
-	}
+	testenv.Run(t, func(t *testing.T) {
+		taken := testenv.Listen(t)
+		cfg := DefaultConfig()
+		cfg.Listen = taken.Addr().String()
+		if err := Run(testenv.Context(t), cfg); err == nil || !strings.Contains(err.Error(), "listen: ") || !strings.Contains(err.Error(), cfg.Listen) {
+			t.Errorf("a taken port: %v", err)
+		}
+	})
 }
 
 func TestMain(m *testing.M) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/halleycomet/halley/balancer"
 	"github.com/halleycomet/halley/cmd/balancer/internal/show"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 type guest struct {
@@ -41,7 +42,7 @@ type seen struct {
 
 func (r *running) sees(what string, cond func(*seen) bool) *seen {
 	r.t.Helper()
-	tick := time.NewTicker(50 * time.Millisecond)
+	tick := time.NewTicker(pollPause)
 	defer tick.Stop()
 	for deadline := time.After(patience); ; {
 		_, _, body := r.ask(http.MethodGet, "/demo/state", nil)
@@ -71,72 +72,75 @@ func (r *running) press(path string, want int) {
 // miss nothing.
 func TestTheCloudAtWork(t *testing.T) {
 	t.Parallel()
-	r := start(t, 3)
-	r.until("three are healthy", healthy(3))
-	r.press("clients?more=6", http.StatusNoContent)
-	all := func(s *seen) bool {
-		return len(s.Clients) == 6 && !slices.ContainsFunc(s.Clients, func(c guest) bool {
-			return c.Comet == "" || c.Got == 0
+	testenv.Run(t, func(t *testing.T) {
+		testenv.Network(t).SetLatency(time.Millisecond) // Otherwise a client could be back in no time.
+		r := start(t, 3)
+		r.until("three are healthy", healthy(3))
+		r.press("clients?more=6", http.StatusNoContent)
+		all := func(s *seen) bool {
+			return len(s.Clients) == 6 && !slices.ContainsFunc(s.Clients, func(c guest) bool {
+				return c.Comet == "" || c.Got == 0
+			})
+		}
+		s := r.sees("six clients hear the numbers", all)
+		if s.Speaker == "" || s.Number == 0 {
+			t.Errorf("published by %q: %d", s.Speaker, s.Number)
+		}
+		dead := s.Clients[1].Comet // of one over long-polling
+		r.press("comets/"+dead+"/kill", http.StatusNoContent)
+		after := r.sees("they are back", func(s *seen) bool {
+			return all(s) && len(s.Fault.Kinds) == 2 && s.Fault.Kinds[1].Hit > 0 && s.Fault.Kinds[0].Away+s.Fault.Kinds[1].Away == 0
 		})
-	}
-	s := r.sees("six clients hear the numbers", all)
-	if s.Speaker == "" || s.Number == 0 {
-		t.Errorf("published by %q: %d", s.Speaker, s.Number)
-	}
-	dead := s.Clients[1].Comet // of one over long-polling
-	r.press("comets/"+dead+"/kill", http.StatusNoContent)
-	after := r.sees("they are back", func(s *seen) bool {
-		return all(s) && len(s.Fault.Kinds) == 2 && s.Fault.Kinds[1].Hit > 0 && s.Fault.Kinds[0].Away+s.Fault.Kinds[1].Away == 0
-	})
-	if polls := after.Fault.Kinds[1]; after.Fault.What != dead+" was killed" || polls.Clients != 3 || polls.Median <= 0 || polls.Missed > 0 {
-		t.Errorf("%+v", after.Fault)
-	}
+		if polls := after.Fault.Kinds[1]; after.Fault.What != dead+" was killed" || polls.Clients != 3 || polls.Median <= 0 || polls.Missed > 0 {
+			t.Errorf("%+v", after.Fault)
+		}
 
-	others := slices.DeleteFunc(slices.Clone(after.Comets), func(c show.Comet) bool { return c.Name == dead })
-	r.press("comets/"+others[0].Name+"/drain", http.StatusNoContent)
-	alone := r.sees("one comet has all", func(s *seen) bool {
-		return all(s) && !slices.ContainsFunc(s.Clients, func(c guest) bool {
-			return c.Comet != others[1].Name
+		others := slices.DeleteFunc(slices.Clone(after.Comets), func(c show.Comet) bool { return c.Name == dead })
+		r.press("comets/"+others[0].Name+"/drain", http.StatusNoContent)
+		alone := r.sees("one comet has all", func(s *seen) bool {
+			return all(s) && !slices.ContainsFunc(s.Clients, func(c guest) bool {
+				return c.Comet != others[1].Name
+			})
 		})
+		for _, c := range alone.Comets {
+			want := map[string]string{dead: "down", others[0].Name: "draining", others[1].Name: "healthy"}[c.Name]
+			if c.State != want || c.Drains != (want == "draining") || c.Running != (want != "down") {
+				t.Errorf("%+v, want %s", c, want)
+			}
+		}
+		r.press("comets/"+others[1].Name+"/drain", http.StatusConflict) // the last one
+		r.press("comets/"+dead+"/start", http.StatusNoContent)
+		r.press("comets/"+others[0].Name+"/start", http.StatusNoContent)
+		r.press("comets/"+others[0].Name+"/start", http.StatusConflict)
+		r.until("three are healthy", healthy(3))
+		for _, c := range after.Comets {
+			r.press("comets/"+c.Name+"/kill", http.StatusNoContent)
+		}
+		r.sees("nobody has a comet for more than a second", func(s *seen) bool {
+			alone := slices.IndexFunc(s.Clients, func(c guest) bool { return c.Comet != "" }) < 0
+			for _, k := range s.Fault.Kinds {
+				alone = alone && k.Away == k.Clients
+			}
+			if !alone {
+				t.Errorf("without comets: %+v", s)
+			}
+			return !alone || s.Fault.Last > 1200
+		})
+		for _, c := range after.Comets {
+			r.press("comets/"+c.Name+"/start", http.StatusNoContent)
+		}
+		back := r.sees("all are back, and the publisher", func(s *seen) bool { return all(s) && s.Fault.Silent >= 1000 })
+		for _, k := range back.Fault.Kinds {
+			if k.Missed > 0 {
+				t.Errorf("missed through a kill of all comets: %+v", k)
+			}
+			if k.Median < 1200 {
+				t.Errorf("back sooner than there was a comet: %+v", k)
+			}
+		}
+		r.press("clients?more=0", http.StatusNoContent)
+		r.sees("they are gone", func(s *seen) bool { return len(s.Clients) == 0 })
 	})
-	for _, c := range alone.Comets {
-		want := map[string]string{dead: "down", others[0].Name: "draining", others[1].Name: "healthy"}[c.Name]
-		if c.State != want || c.Drains != (want == "draining") || c.Running != (want != "down") {
-			t.Errorf("%+v, want %s", c, want)
-		}
-	}
-	r.press("comets/"+others[1].Name+"/drain", http.StatusConflict) // the last one
-	r.press("comets/"+dead+"/start", http.StatusNoContent)
-	r.press("comets/"+others[0].Name+"/start", http.StatusNoContent)
-	r.press("comets/"+others[0].Name+"/start", http.StatusConflict)
-	r.until("three are healthy", healthy(3))
-	for _, c := range after.Comets {
-		r.press("comets/"+c.Name+"/kill", http.StatusNoContent)
-	}
-	r.sees("nobody has a comet for more than a second", func(s *seen) bool {
-		alone := slices.IndexFunc(s.Clients, func(c guest) bool { return c.Comet != "" }) < 0
-		for _, k := range s.Fault.Kinds {
-			alone = alone && k.Away == k.Clients
-		}
-		if !alone {
-			t.Errorf("without comets: %+v", s)
-		}
-		return !alone || s.Fault.Last > 1200
-	})
-	for _, c := range after.Comets {
-		r.press("comets/"+c.Name+"/start", http.StatusNoContent)
-	}
-	back := r.sees("all are back, and the publisher", func(s *seen) bool { return all(s) && s.Fault.Silent >= 1000 })
-	for _, k := range back.Fault.Kinds {
-		if k.Missed > 0 {
-			t.Errorf("missed through a kill of all comets: %+v", k)
-		}
-		if k.Median < 1200 {
-			t.Errorf("back sooner than there was a comet: %+v", k)
-		}
-	}
-	r.press("clients?more=0", http.StatusNoContent)
-	r.sees("they are gone", func(s *seen) bool { return len(s.Clients) == 0 })
 }
 
 // A command that the current state does not allow is refused, and is no server error.

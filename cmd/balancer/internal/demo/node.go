@@ -5,7 +5,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"net"
 	"sync"
 	"time"
 
@@ -16,7 +15,7 @@ import (
 	"github.com/halleycomet/halley/cmd/balancer/internal/show"
 	"github.com/halleycomet/halley/comet"
 	cometnode "github.com/halleycomet/halley/comet/node"
-	"github.com/halleycomet/halley/comet/store/jetstream"
+	"github.com/halleycomet/halley/internal/net/seam"
 	"github.com/halleycomet/halley/internal/sleep"
 )
 
@@ -37,7 +36,7 @@ type node struct {
 type incarnation struct {
 	*cometnode.Node
 	cutter *cutter
-	store  *jetstream.Store
+	store  storeClient
 	cancel context.CancelCauseFunc
 	ended  chan struct{}
 }
@@ -121,11 +120,11 @@ func (n *node) newIncarnation() (*incarnation, error) {
 	d, l := n.demo, &incarnation{cutter: newCutter(), ended: make(chan struct{})}
 	log := d.cfg.Log.With(zap.String("comet", n.name))
 	var err error
-	l.store, err = newStore(d.engine, l.cutter, log)
+	l.store, err = d.storage.connect(l.cutter, log)
 	if err != nil {
 		return nil, err
 	}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := seam.Listen(d.cometsCtx, "127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/comet/store/engine"
 	"github.com/halleycomet/halley/comet/store/jetstream"
 )
@@ -13,10 +14,24 @@ import (
 // logBytes limits the log, which lies in a temporary directory, and so perhaps in memory.
 const logBytes = 64 << 20
 
-// newStore returns one comet's client of the engine. Its connections pass through the comet's cutter.
-func newStore(e *engine.Engine, c *cutter, log *zap.Logger) (*jetstream.Store, error) {
+// storage keeps the durable channels of all comets. It is NATS, except in tests in virtual time, where NATS cannot run.
+type storage interface {
+	Run(ctx context.Context) error
+	Ready() <-chan struct{}
+	// connect returns one comet's client, whose connections pass through the comet's cutter.
+	connect(c *cutter, log *zap.Logger) (storeClient, error)
+}
+
+type storeClient interface {
+	store.Store
+	Run(ctx context.Context) error
+}
+
+type natsStorage struct{ *engine.Engine }
+
+func (s natsStorage) connect(c *cutter, log *zap.Logger) (storeClient, error) {
 	cfg := jetstream.DefaultConfig()
-	cfg.Engine, cfg.MaxBytes, cfg.Log = cutEngine{e, c}, logBytes, log
+	cfg.Engine, cfg.MaxBytes, cfg.Log = cutEngine{s.Engine, c}, logBytes, log
 	return jetstream.New(cfg)
 }
 

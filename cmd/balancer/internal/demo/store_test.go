@@ -10,6 +10,7 @@ import (
 
 	"github.com/halleycomet/halley/comet/store"
 	"github.com/halleycomet/halley/comet/store/engine"
+	"github.com/halleycomet/halley/internal/test/testenv"
 )
 
 // Comets are killed until a number is published during a failover. It is caught up on, or missed if resuming is off.
@@ -18,32 +19,34 @@ func TestKillWithAndWithoutResuming(t *testing.T) {
 	for _, position := range []string{"on", "off"} {
 		t.Run(position, func(t *testing.T) {
 			t.Parallel()
-			r := start(t, 3)
-			r.until("three are healthy", healthy(3))
-			r.press("resume/"+position, http.StatusNoContent)
-			r.press("clients?more=8", http.StatusNoContent)
-			s := r.allHear(8)
-			if s.Resume != (position == "on") {
-				t.Errorf("resume is %v", s.Resume)
-			}
-			missed, caught := 0, 0
-			for deadline := time.Now().Add(patience); missed+caught == 0; {
-				if time.Now().After(deadline) {
-					t.Fatalf("no kill met a number: %+v", s.Fault)
+			testenv.Run(t, func(t *testing.T) {
+				r := start(t, 3)
+				r.until("three are healthy", healthy(3))
+				r.press("resume/"+position, http.StatusNoContent)
+				r.press("clients?more=8", http.StatusNoContent)
+				s := r.allHear(8)
+				if s.Resume != (position == "on") {
+					t.Errorf("resume is %v", s.Resume)
 				}
-				at := slices.IndexFunc(s.Clients, func(c guest) bool { return c.Comet != s.Speaker })
-				dead := s.Clients[max(at, 0)].Comet
-				r.press("comets/"+dead+"/kill", http.StatusNoContent)
-				s = r.allHear(8)
-				for _, k := range s.Fault.Kinds {
-					missed, caught = missed+k.Missed, caught+k.Caught
+				missed, caught := 0, 0
+				for deadline := time.Now().Add(patience); missed+caught == 0; {
+					if time.Now().After(deadline) {
+						t.Fatalf("no kill met a number: %+v", s.Fault)
+					}
+					at := slices.IndexFunc(s.Clients, func(c guest) bool { return c.Comet != s.Speaker })
+					dead := s.Clients[max(at, 0)].Comet
+					r.press("comets/"+dead+"/kill", http.StatusNoContent)
+					s = r.allHear(8)
+					for _, k := range s.Fault.Kinds {
+						missed, caught = missed+k.Missed, caught+k.Caught
+					}
+					r.press("comets/"+dead+"/start", http.StatusNoContent)
+					r.until("three are healthy again", healthy(3))
 				}
-				r.press("comets/"+dead+"/start", http.StatusNoContent)
-				r.until("three are healthy again", healthy(3))
-			}
-			if (s.Resume && missed > 0) || (!s.Resume && caught > 0) {
-				t.Errorf("%d missed, %d caught up: %+v", missed, caught, s.Fault)
-			}
+				if (s.Resume && missed > 0) || (!s.Resume && caught > 0) {
+					t.Errorf("%d missed, %d caught up: %+v", missed, caught, s.Fault)
+				}
+			})
 		})
 	}
 }
@@ -77,7 +80,7 @@ func TestCutEndsTheWayToTheStore(t *testing.T) {
 	}
 	running.Go(func() { e.Run(ctx) })
 	connect := func(c *cutter) store.Store {
-		s, err := newStore(e, c, nil)
+		s, err := natsStorage{e}.connect(c, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -37,7 +37,7 @@ func (f *fleet) Start(name string) error { return f.do("start", name) }
 
 func newShow(t *testing.T, f *fleet, listed ...string) *Show {
 	t.Helper()
-	s, err := New(t.Context(), Config{Fleet: f, Origins: listed, Cookie: bayeux.DefaultCookie(), URL: "http://127.0.0.1:0/cometd"}) // where nobody can listen
+	s, err := New(testenv.Context(t), Config{Fleet: f, Origins: listed, Cookie: bayeux.DefaultCookie(), URL: "http://127.0.0.1:0/cometd"}) // where nobody can listen
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -307,7 +307,7 @@ func TestHowLongClientsWereAway(t *testing.T) {
 func TestClientsLeaveWhenNobodyLooks(t *testing.T) {
 	testenv.Run(t, func(t *testing.T) {
 		s := newShow(t, &fleet{})
-		ctx, cancel := context.WithCancel(t.Context())
+		ctx, cancel := context.WithCancel(testenv.Context(t))
 		ended := make(chan error, 1)
 		go func() { ended <- s.Run(ctx) }()
 		press := func(path string) {
